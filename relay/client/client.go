@@ -47,6 +47,7 @@ type Client struct {
 	perByte   *rate.Limiter
 	warned    bool      // that others can read
 	forged    bool      // a receipt, which was logged
+	askLimit  bool      // a relay has closed a connection with CodeTooLarge
 	renewAt   time.Time // the token of this connection; zero: never
 	connected sync.Once
 }

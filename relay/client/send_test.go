@@ -13,6 +13,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -388,4 +389,32 @@ func (c *gatedConn) Write(k transport.Kind, msgs [][]byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.Conn.Write(k, msgs)
+}
+
+// TestRelayPayloadLimit checks that messages above a relay's own size limit fail, and do not
+// block the ones behind them.
+func TestRelayPayloadLimit(t *testing.T) {
+	const limit = 8 << 10
+	for _, excess := range []int{1, 10 * limit} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t)
+			r.limits.Dialects = map[string]relay.DialectLimits{"brep": {MessageBytes: frame.BrepHeaderSize + limit}}
+			r.start()
+			bob := identity(t, 2)
+			a, b := r.client(identity(t, 1), nil), r.client(bob, nil)
+			fits := strings.Repeat("x", limit-len(bob.Public()))
+			large := fits + strings.Repeat("x", excess)
+			for _, text := range []string{"first", large, fits} {
+				send(t, a, bob, text, Clear(), NoWait())
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			_, err := a.Send(ctx, bob.Public(), Text(large), Clear())
+			require.True(t, isRefused(err, frame.CodeTooLarge), err)
+			require.Equal(t, "first", next(t, b).Text())
+			require.Equal(t, fits, next(t, b).Text())
+			none(t, b)
+			require.Empty(t, a.Pending())
+		})
+	}
 }

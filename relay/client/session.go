@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -46,12 +47,27 @@ func (c *Client) serve(s *brep.Client) error {
 	cancel()
 	wg.Wait()
 	c.stand.sever()
+	if re, ok := errors.AsType[*brep.RelayError](err); ok && re.Code == frame.CodeTooLarge {
+		c.askLimit = true
+	}
 	return err
+}
+
+// payloadLimit returns the size of the largest payload that may be sent on this connection.
+// A relay answers a larger one by closing the connection, so resending it would block all
+// later messages. Few relays lower the limit, so they are asked only after that has happened.
+func (c *Client) payloadLimit(ctx context.Context) int {
+	if c.askLimit {
+		if said, err := c.Capabilities(ctx); err == nil && said.Limits.MessageBytes > 0 {
+			return said.Limits.MessageBytes
+		}
+	}
+	return maxPayload
 }
 
 // write sends what is pending, at the pace that relays allow.
 func (c *Client) write(ctx context.Context, s *brep.Client) {
-	legacy := s.Relay().Version == 1
+	legacy, limit := s.Relay().Version == 1, c.payloadLimit(ctx)
 	for {
 		p, err := c.out.next(ctx)
 		if err != nil {
@@ -60,6 +76,10 @@ func (c *Client) write(ctx context.Context, s *brep.Client) {
 		id := p.frame.ID
 		if legacy && (p.frame.Type >= frame.TypeRequest || p.frame.Flags&frame.FlagEphemeral != 0) {
 			c.out.fail(id, ErrLegacySession)
+			continue
+		}
+		if len(p.frame.Payload) > limit {
+			c.out.fail(id, &RefusedError{frame.CodeTooLarge, fmt.Sprintf("the relay accepts payloads of up to %d bytes", limit)})
 			continue
 		}
 		if c.pace(ctx, p.frame.Size()) != nil {
