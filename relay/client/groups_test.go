@@ -360,3 +360,20 @@ func TestGroupRoomEmpty(t *testing.T) {
 		require.Empty(t, p.Data)
 	})
 }
+
+// TestWritingInRoom checks that Writing seals a message however the room was joined.
+func TestWritingInRoom(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		a, e := r.client(identity(t, 1), nil), r.client(identity(t, 4), nil)
+		g, err := a.NewGroup(t.Context())
+		require.NoError(t, err)
+		stranger := join(t, e, "r")
+		_, err = join(t, a, "r").Send(t.Context(), []byte("secret"), g.Writing(NamesClear))
+		require.NoError(t, err)
+		p, err := stranger.feed.next(t.Context(), e.drop)
+		require.NoError(t, err)
+		require.NotContains(t, string(p.Data), "secret")
+		require.NoError(t, (&groupSealer{g, NamesClear}).open(p))
+		require.Equal(t, "secret", string(p.Data))
+	})
+}

@@ -44,7 +44,9 @@ func (r *Room) Send(ctx context.Context, data []byte, options ...SendOption) (Re
 		return Receipt{}, err
 	}
 	o := sendOptionsOf(options)
-	o.sealer = r.feed.sealer
+	if o.sealer == nil {
+		o.sealer = r.feed.sealer
+	}
 	return r.c.publish(ctx, feedKey{frame.TypeRoomSend, r.name}, data, o)
 }
 
