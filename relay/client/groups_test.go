@@ -377,3 +377,26 @@ func TestWritingInRoom(t *testing.T) {
 		require.Equal(t, "secret", string(p.Data))
 	})
 }
+
+// TestGroupKeyStoreFails checks that a key that could not be stored is delivered again.
+func TestGroupKeyStoreFails(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		alice, bob := identity(t, 1), identity(t, 2)
+		store := &slowState{State: inbox.NewMemoryState(nil)}
+		member := func(c *Config) { takeFrom(alice)(c); c.Store = store }
+		a, b := r.client(alice, nil), r.client(bob, member)
+		g, err := a.NewGroup(t.Context())
+		require.NoError(t, err)
+		store.fail.Store(true)
+		require.NoError(t, g.Add(t.Context(), bob.Public()))
+		time.Sleep(time.Second)
+		require.NotZero(t, store.failures.Load())
+		require.NoError(t, b.Close())
+
+		store.fail.Store(false)
+		b = r.client(bob, member)
+		time.Sleep(time.Second)
+		epoch, _ := b.Group(alice.Public(), g.ID()).Epoch()
+		require.EqualValues(t, 1, epoch)
+	})
+}

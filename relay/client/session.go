@@ -205,6 +205,9 @@ func ackUnread(s *brep.Client, f *frame.Brep) {
 func (c *Client) receiveGroupKey(a *arrival) {
 	if err := c.takeGroupKey(a.letter); err != nil {
 		c.drop(a.letter.From, err)
+		if !errors.Is(err, errGroupKey) && !errors.Is(err, errGroupUnasked) {
+			return // not stored: the relay delivers it again after the next login
+		}
 		a.frame.Flags &^= frame.FlagReceipt
 	}
 	a.acknowledge()
