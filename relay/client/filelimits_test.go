@@ -100,3 +100,19 @@ func TestFileControlRefused(t *testing.T) {
 		require.True(t, h.cancelled)
 	})
 }
+
+// TestFileCancelFlood checks that cancellations do not pile up while the receiver is busy.
+func TestFileCancelFlood(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		bob := identity(t, 2)
+		b := r.client(bob, nil)
+		for range 2 * windowLetters {
+			b.files.post(0, func() { <-b.life.Done() })
+		}
+		h := r.hand(t, identity(t, 1), bob.Public())
+		for range 10 {
+			h.control(crypto.TransferControl{Op: crypto.TransferCancel})
+		}
+		require.LessOrEqual(t, len(b.files.queue), 2*windowLetters+1)
+	})
+}

@@ -85,14 +85,18 @@ func (fs *files) take(a *arrival) error {
 	if err != nil {
 		return err
 	}
-	fs.mu.Lock()
-	full := len(fs.queue) > 2*windowLetters || fs.bytes > 3*windowBytes
-	fs.mu.Unlock()
-	if full { // no relay with a window causes that
+	if fs.isFull() {
 		return errNoRoom
 	}
 	fs.post(len(p.Data), func() { fs.part(a, &p) })
 	return nil
+}
+
+// isFull reports whether the queue holds more than the parts in a relay's window account for.
+func (fs *files) isFull() bool {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	return len(fs.queue) > 2*windowLetters || fs.bytes > 3*windowBytes
 }
 
 func (fs *files) takeControl(a *arrival) error {
@@ -108,6 +112,9 @@ func (fs *files) takeControl(a *arrival) error {
 		o.hear(&ctl)
 	}
 	if ctl.Op == crypto.TransferCancel {
+		if fs.isFull() {
+			return errNoRoom
+		}
 		fs.post(0, func() { fs.cancelled(k) }) // after the parts before it
 	}
 	a.acknowledge()
