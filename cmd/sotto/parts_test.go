@@ -128,10 +128,12 @@ func TestReceiveRefuses(t *testing.T) {
 	small := filepath.Join(t.TempDir(), "small")
 	require.NoError(t, os.WriteFile(small, data[:2000], 0o600))
 	require.Zero(t, sotto(t, "send", "--relay", r.url, to, small).code)
-	got := sotto(t, "recv", "--relay", r.url, "--identity", bob, "--dir", t.TempDir(), "--max-file=1K", idle)
-	assert.Equal(t, exitFailed, got.code)
-	assert.Contains(t, got.errOut, `"small", cannot be saved, and stays at the relay: it is larger than --max-file`)
-	got = sotto(t, "recv", "--relay", r.url, "--identity", bob, "--dir", t.TempDir(), "--max-file=2K", idle)
+	for _, limit := range []string{"--max-file=1K", "--max-dir=1K"} {
+		got := sotto(t, "recv", "--relay", r.url, "--identity", bob, "--dir", t.TempDir(), limit, idle)
+		assert.Equal(t, exitFailed, got.code)
+		assert.Contains(t, got.errOut, `"small", cannot be saved, and stays at the relay: it is larger than --max-file, or `)
+	}
+	got := sotto(t, "recv", "--relay", r.url, "--identity", bob, "--dir", t.TempDir(), "--max-file=2K", idle)
 	assert.Zero(t, got.code, got.errOut)
 }
 

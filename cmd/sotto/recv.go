@@ -32,7 +32,7 @@ func (p *program) recvCommand() *cli.Command {
 			p.boolFlag("follow", "go on until interrupted or another login with this identity, and connect again when the relay is lost"),
 			p.stringFlag("dir", "", "`DIR` for files, made when the first comes (default sotto/files where configuration is kept)"),
 			p.stringFlag("max-file", "1G", "the largest file to save, in bytes or with K, M or G behind it, as `SIZE`; 0 for none"),
-			p.stringFlag("max-dir", "8G", "how large --dir may become by such files, as `SIZE`"),
+			p.stringFlag("max-dir", "8G", "how large --dir may become, as `SIZE`"),
 			p.durationFlag("idle", 2*time.Second, "`TIME` without a message after which it ends, unless with --follow"),
 			p.durationFlag("timeout", 30*time.Second, "`TIME` to wait for the login, unless with --follow, or for more of a file"),
 		),
@@ -164,12 +164,7 @@ func (r *collection) show(l *client.Letter) error {
 	path := ""
 	if l.Type == crypto.File {
 		var err error
-		if int64(len(l.Data)) > r.maxFile {
-			err = errors.New("it is larger than --max-file")
-		} else {
-			path, err = r.save(l)
-		}
-		if err != nil {
+		if path, err = r.save(l); err != nil {
 			r.unsaved++
 			r.p.complain("a file from %v, %q, cannot be saved, and stays at the relay: %v", l.From, l.Name, err)
 			return client.ErrLater

@@ -28,7 +28,7 @@ type transfer struct {
 	id   [16]byte
 }
 
-// filePolicy is what the user has said of large files.
+// filePolicy is what the user has said of files.
 func (r *collection) filePolicy() *client.FilePolicy {
 	accept := func(context.Context, client.FileOffer) (string, error) { return "", client.ErrFileLimit }
 	if r.maxFile > 0 && r.maxDir > 0 {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -24,9 +25,12 @@ func (r *collection) findDir() error {
 	return nil
 }
 
-// save writes a file that came in, and returns where.
+// save writes a file that came in, if the policy accepts it, and returns where.
 func (r *collection) save(l *client.Letter) (string, error) {
-	if err := os.MkdirAll(r.dir, 0o700); err != nil {
+	offer := client.FileOffer{From: l.From, Name: l.Name, Size: int64(len(l.Data))}
+	if _, err := r.files.Accept(context.Background(), offer); errors.Is(err, client.ErrFileLimit) {
+		return "", fmt.Errorf("it is larger than --max-file, or %s would be larger than --max-dir", r.dir)
+	} else if err != nil {
 		return "", err
 	}
 	name, err := saveNew(r.dir, l.Name, l.Data)
