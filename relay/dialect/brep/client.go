@@ -286,6 +286,8 @@ func (c *Client) next() (frame.Brep, error) {
 		return frame.Brep{}, errHandshakeAgain
 	case c.legacy() && !isLegacyType(f.Type):
 		return frame.Brep{}, errNotLegacy
+	case f.Type == frame.TypePing && len(f.Payload) != pingSize:
+		return frame.Brep{}, fmt.Errorf("brep: PING of %d bytes: %w", len(f.Payload), frame.ErrMalformed)
 	}
 	c.last = sessionError(&f)
 	return f, nil
@@ -301,7 +303,7 @@ func (c *Client) read() (transport.Kind, []byte, error) {
 	c.heard = now // what came since the last call has not been looked at
 	for {
 		if !now.Before(c.nextPing) {
-			c.out.offer(&frame.Brep{Type: frame.TypePing, Sender: c.key, Payload: make([]byte, 8)})
+			c.out.offer(&frame.Brep{Type: frame.TypePing, Sender: c.key, Payload: make([]byte, pingSize)})
 			c.nextPing = now.Add(c.interval)
 		}
 		silent := c.heard.Add(c.interval * 5 / 2)

@@ -128,6 +128,10 @@ func TestReceiveEnds(t *testing.T) {
 		{"a second handshake", formExtended, func(r *fakeRelay) {
 			r.write(&frame.Brep{Type: frame.TypeHandshake, Payload: make([]byte, 32)})
 		}, errHandshakeAgain, false},
+		{"PING of the wrong size", formExtended, func(r *fakeRelay) {
+			r.write(&frame.Brep{Type: frame.TypePing, Payload: make([]byte, 9)})
+			closes(1000, "")(r)
+		}, frame.ErrMalformed, false},
 		{"PING from a legacy relay", formLegacy, func(r *fakeRelay) {
 			r.write(&frame.Brep{Type: frame.TypePing, Payload: make([]byte, 8)})
 		}, errNotLegacy, false},
