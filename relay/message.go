@@ -68,7 +68,8 @@ const (
 // An Outcome is the answer to a message.
 type Outcome struct {
 	Status Status
-	Code   Code // why it was refused
+	Code   Code   // why it was refused
+	Reason string // the Refusal.Reason of this server's Policy, if that refused and gave one
 }
 
 // A Receipt tells a session what became of a message whose outcome was Pending.

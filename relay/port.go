@@ -120,7 +120,9 @@ func (p *Port) Send(m *Message) Outcome {
 	}
 	if hook := p.s.Policy.Send; hook != nil {
 		if r := p.askSend(hook, m); r != nil {
-			return p.s.refuse(r.Code)
+			o := p.s.refuse(r.Code)
+			o.Reason = r.Reason
+			return o
 		}
 	}
 	return p.s.route(m, p)

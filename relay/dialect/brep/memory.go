@@ -19,7 +19,7 @@ const (
 	rememberFor = 10 * time.Minute
 	rememberMax = 4096 // of one sender
 
-	// rememberAll bounds what is remembered of all senders together: some 50 MB, and
+	// rememberAll bounds what is remembered of all senders together: some 60 MB, and
 	// as much for proofs. Past it those that are gone are forgotten first, and then
 	// those that are here are remembered rememberMin of, whatever others do.
 	rememberAll = 1 << 19
@@ -79,6 +79,7 @@ type fate struct {
 type outcome struct {
 	status frame.ReceiptStatus
 	code   relay.Code
+	reason string // if empty, the name of the code is sent
 	proof  *proof // of ReceiptAcknowledged
 }
 

@@ -131,3 +131,22 @@ func TestLegacyHearsNothing(t *testing.T) {
 		require.EqualValues(t, 2, r.server.Stats().Refused)
 	})
 }
+
+// TestPolicyReason checks that the sender gets the sentence with which a policy refused.
+func TestPolicyReason(t *testing.T) {
+	const reason = "members only"
+	refuse := func(context.Context, relay.SendInfo) error {
+		return &relay.Refusal{Code: relay.CodeDenied, Reason: reason}
+	}
+	set := func(r *rig) { r.server.Policy = relay.Policy{Send: refuse, Publish: refuse} }
+	key := identity(t, 2).Public()
+	for typ, payload := range map[frame.Type][]byte{frame.TypeData: key[:], frame.TypePublish: {0, 1, 't'}} {
+		bubble(t, set, func(t *testing.T, r *rig) {
+			alice := r.login(identity(t, 1), formExtended)
+			alice.send(withID(alice.frame(typ, payload), 1, frame.FlagReceipt))
+			require.Equal(t, reason, alice.receipt(1).Reason)
+			alice.send(withID(alice.frame(typ, payload), 2, 0))
+			require.Equal(t, reason, alice.error().Sentence)
+		})
+	}
+}

@@ -1,6 +1,8 @@
 package brep
 
 import (
+	"cmp"
+
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/relay"
@@ -62,7 +64,7 @@ func (s *session) report(id relay.ID, flags uint8, o outcome, must bool) {
 	case flags&frame.FlagReceipt != 0 && id != relay.ID{}:
 		to.receipt(id, o)
 	case must:
-		to.replyError(id, o.code, o.code.String())
+		to.replyError(id, o.code, o.sentence())
 	}
 }
 
@@ -72,7 +74,7 @@ func (s *session) receipt(id relay.ID, o outcome) {
 	case frame.ReceiptAcknowledged:
 		r.Recipient, r.Signature = o.proof.recipient, o.proof.signature
 	case frame.ReceiptRefused, frame.ReceiptExpired:
-		r.Code, r.Reason = frame.Code(o.code), o.code.String()
+		r.Code, r.Reason = frame.Code(o.code), o.sentence()
 	}
 	var buf [256]byte
 	s.reply(frame.TypeReceipt, 0, r.Append(buf[:0]))
@@ -85,8 +87,10 @@ func outcomeOf(o relay.Outcome) outcome {
 	case relay.Stored:
 		return outcome{status: frame.ReceiptStored}
 	}
-	return outcome{status: frame.ReceiptRefused, code: o.Code}
+	return outcome{status: frame.ReceiptRefused, code: o.Code, reason: o.Reason}
 }
+
+func (o outcome) sentence() string { return cmp.Or(o.reason, o.code.String()) }
 
 // outcomeLater returns what a notice says of a message that was taken before, and
 // the flags of the message.

@@ -67,7 +67,8 @@ func (s *session) publication(f *frame.Brep, msg []byte, publish func(m *relay.M
 	}
 	o := relay.Outcome{Status: relay.Delivered}
 	if err != nil {
-		o = relay.Outcome{Code: relay.AsRefusal(err).Code}
+		r := relay.AsRefusal(err)
+		o = relay.Outcome{Code: r.Code, Reason: r.Reason}
 	}
 	s.answer(f.ID, f.Flags, o)
 	return nil
