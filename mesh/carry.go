@@ -289,7 +289,7 @@ func (m *Mesh) passOn(r *frame.LinkReceipt) {
 	case frame.ReceiptExpired:
 		n.Kind = relay.NoticeExpired
 	case frame.ReceiptRefused:
-		n.Kind = relay.NoticeDropped
+		n.Kind, n.Code = relay.NoticeDropped, relay.Code(r.Code)
 	default:
 		return
 	}
@@ -315,7 +315,7 @@ func (m *Mesh) Follow(sender relay.Address, n relay.Notice) {
 	case relay.NoticeExpired:
 		r.Status, r.Code = frame.ReceiptExpired, frame.CodeExpired
 	case relay.NoticeDropped:
-		r.Status, r.Code = frame.ReceiptRefused, frame.CodeInboxFull
+		r.Status, r.Code = frame.ReceiptRefused, frame.Code(n.Code)
 	default:
 		return
 	}

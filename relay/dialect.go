@@ -79,6 +79,7 @@ type Notice struct {
 	ID    ID
 	Flags uint8
 	Proof []byte // as its recipient gave it to Acknowledge
+	Code  Code   // the reason, for NoticeDropped
 }
 
 // NoticeKind says what a Notice is about.

@@ -161,7 +161,7 @@ func (s *Server) returned(st *seat, p *Port, was *slot, r inbox.Result) {
 		s.count.delivered.Add(1)
 	case taken:
 		s.count.dropped[dropRefused].Add(1)
-		s.tell(from, p, Notice{Kind: NoticeDropped, Peer: st.addr, ID: id, Flags: flags})
+		s.tell(from, p, Notice{Kind: NoticeDropped, Code: codeOf(r.Err), Peer: st.addr, ID: id, Flags: flags})
 	default: // the slot is the only place again
 		s.count.queued.Add(1)
 	}

@@ -63,7 +63,11 @@ func (s *Server) tellSenders(entries []*inbox.Entry, what NoticeKind) {
 	by.openBatch()
 	defer by.closeBatch()
 	for _, e := range entries {
-		s.tell(e.From, &by, Notice{Kind: what, Peer: e.To, ID: e.ID, Flags: e.Flags})
+		n := Notice{Kind: what, Peer: e.To, ID: e.ID, Flags: e.Flags}
+		if what == NoticeDropped { // entries are evicted only to make room
+			n.Code = CodeInboxFull
+		}
+		s.tell(e.From, &by, n)
 	}
 }
 

@@ -150,3 +150,15 @@ func TestPolicyReason(t *testing.T) {
 		})
 	}
 }
+
+// TestDroppedByFullStore checks the code for a message that was handed over and then could
+// not be put back into the inbox.
+func TestDroppedByFullStore(t *testing.T) {
+	full := func(r *rig) { r.server.Inbox = inbox.NewMemory(&inbox.MemoryOptions{MaxBytes: 1}) }
+	bubble(t, full, func(t *testing.T, r *rig) {
+		p := &pair{r, r.login(identity(t, 1), formExtended), identity(t, 2)}
+		courses["recipient goes"].run(p, frame.FlagReceipt)
+		require.Equal(t, handedOver, p.alice.receipt(1).Status)
+		require.Equal(t, frame.CodeStorageFull, p.alice.receipt(1).Code)
+	})
+}

@@ -107,7 +107,7 @@ func outcomeLater(n *relay.Notice) (o outcome, flags uint8, ok bool) {
 	case relay.NoticeExpired:
 		return outcome{status: frame.ReceiptExpired, code: relay.CodeExpired}, n.Flags, true
 	case relay.NoticeDropped:
-		return outcome{status: frame.ReceiptRefused, code: relay.CodeInboxFull}, n.Flags, true
+		return outcome{status: frame.ReceiptRefused, code: n.Code}, n.Flags, true
 	}
 	return outcome{}, 0, false
 }
