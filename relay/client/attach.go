@@ -14,10 +14,10 @@ const (
 	attachAgain = 10 * time.Second
 )
 
-// keepAttached tells a relay, in the mesh's words, that we are there, so that other
-// relays bring our messages and our mail: at once, and again at half time, until the
-// connection ends. A relay that knows no mesh is left in peace; one whose mesh has not
-// begun, or whose clock differs, is told again.
+// keepAttached sends the relay a signed statement that we are connected to it, so that the
+// mesh routes our messages there. It renews the statement at half its lifetime until the
+// connection ends. It stops if the relay has no mesh, and retries after other refusals, such
+// as for clock skew or a mesh that has not started yet.
 func (c *Client) keepAttached(ctx context.Context, relay crypto.PublicKey) {
 	again := attachAgain
 	for {

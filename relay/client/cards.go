@@ -13,8 +13,9 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 )
 
-// Pairing returns who we are and the serial of our card, so that who gets it cannot
-// be made to do without. The caller adds where the relay is.
+// Pairing returns the Client's public key and the serial of its current card. A contact who
+// passes them to [Client.Pair] cannot be downgraded to suite 2. The caller fills in the fields
+// that describe the relay.
 func (c *Client) Pairing() crypto.Pairing {
 	p := crypto.Pairing{Key: c.cfg.Identity.Public()}
 	if card, _ := c.keys.current(); card != nil {
@@ -23,9 +24,9 @@ func (c *Client) Pairing() crypto.Pairing {
 	return p
 }
 
-// Pair notes what a pairing string says of its owner's card: that there is one, with
-// at least that serial. Without one nothing is sent then, not even at first contact.
-// The relay in it is for Config.Dial and Config.Relay.
+// Pair records that p.Key has a card with a serial of at least p.Card. From then on, sealing a
+// message to that contact fails without such a card, even at first contact. A zero serial has
+// no effect. Pair ignores the relay named in p; use that for Config.Dial and Config.Relay.
 func (c *Client) Pair(ctx context.Context, p crypto.Pairing) error {
 	if err := p.Key.Check(); err != nil {
 		return fmt.Errorf("client: contact: %w", err)
@@ -33,10 +34,10 @@ func (c *Client) Pair(ctx context.Context, p crypto.Pairing) error {
 	return c.book.promise(ctx, p.Key, p.Card)
 }
 
-// Forget forgets which card a contact had, so that the next message to it is sealed
-// as to somebody new. It is for a [*CardError] that has an explanation: the contact
-// has lost its identity's keys, say, or uses a program without cards now. Messages
-// to it may then be sealed with suite 2.
+// Forget discards what is known about a contact's cards, so that the next message is sealed as
+// at first contact, possibly with suite 2. Call it after a [*CardError] that has a harmless
+// explanation, for example if the contact has lost its card keys or switched to a program
+// without cards.
 func (c *Client) Forget(ctx context.Context, contact crypto.PublicKey) error {
 	return c.book.forget(ctx, contact)
 }
@@ -115,7 +116,7 @@ func isRefused(err error, code frame.Code) bool {
 	return errors.As(err, &r) && r.Code == code
 }
 
-// keepCard sees to it that the relay has our card, until the connection ends.
+// keepCard publishes our card, and each renewal of it, until the connection ends.
 func (c *Client) keepCard(ctx context.Context) {
 	for {
 		card, renewed := c.keys.current()

@@ -15,8 +15,8 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 )
 
-// A Client is a key that is logged in at a relay, most of the time. See the
-// package comment for who may call what.
+// A Client keeps one identity logged in at a relay, reconnecting as needed. Its methods are
+// safe for concurrent use.
 type Client struct {
 	cfg   Config
 	in    *inbound
@@ -45,19 +45,19 @@ type Client struct {
 	open      *opener
 	perMsg    *rate.Limiter
 	perByte   *rate.Limiter
-	warned    bool      // that others can read
-	forged    bool      // a receipt, which was logged
+	warned    bool      // about an unencrypted connection
+	forged    bool      // a forged receipt has been logged
 	askLimit  bool      // a relay has closed a connection with CodeTooLarge
-	renewAt   time.Time // the token of this connection; zero: never
+	renewAt   time.Time // when to renew this connection's token; zero means never
 	connected sync.Once
 }
 
-// New returns a Client after its first login. Until ctx ends, or the Client is
-// refused for good (see [Client.Err]), it keeps trying; a relay that is not there
-// yet is no error. Once New has returned, ctx does not matter any more: end the
-// Client with Close.
+// New returns a Client after its first login, or immediately with Config.StartOffline. It
+// retries until ctx is done or a permanent error occurs (see [Client.Err]), so the relay need
+// not be up yet. If ctx is done first, the error wraps both ctx.Err() and the error of the
+// last attempt.
 //
-// When ctx ends, the error wraps its error and that of the last attempt.
+// ctx has no effect after New has returned. Call Close to end the Client.
 func New(ctx context.Context, config *Config) (*Client, error) {
 	if err := config.check(); err != nil {
 		return nil, err
@@ -109,17 +109,14 @@ func (c *Client) noLogin(err error) error {
 	return fmt.Errorf("client: no login: %w: %w", err, c.last)
 }
 
-// Messages returns the letters that come in, from first to last, as long as the
-// loop goes on. It may be called again, and the next letter comes then. If more
-// than one loop runs, each letter goes to one of them.
+// Messages returns an iterator over incoming letters, in order. A later call continues with
+// the next letter. If several loops run at once, each letter goes to one of them.
 //
-// The application has taken a letter, and the relay is told so, when the loop
-// comes back for the next, and also when the loop is left by break or return; not
-// if it panics. Use [Client.Handle] where it may turn out otherwise. The package
-// comment says what becomes of letters that are not taken.
+// A letter is consumed, and acknowledged to the relay, when the loop body finishes with it.
+// That includes break and return, but not a panic. Use [Client.Handle] if processing can fail.
+// The package comment describes what happens to unconsumed letters.
 //
-// The last pair has no letter but the reason: ctx's error, or that of
-// [Client.Err].
+// The final pair has a nil letter and either ctx.Err() or the error of [Client.Err].
 func (c *Client) Messages(ctx context.Context) iter.Seq2[*Letter, error] {
 	return func(yield func(*Letter, error) bool) {
 		for more := true; more; {
@@ -135,15 +132,14 @@ func (c *Client) Messages(ctx context.Context) iter.Seq2[*Letter, error] {
 	}
 }
 
-// Handle calls f for each letter that comes in, one at a time, or with
-// [Concurrently] one of each sender at a time, until f returns an error, ctx or the
-// Client ends, and returns that error. f may call any method, also Send, and wait for
-// its receipt.
+// Handle calls f for each incoming letter, one at a time unless [Concurrently] is given. It
+// runs until f returns an error, ctx is done or the Client ends, and returns the corresponding
+// error. f may call any method of the Client, and may wait in Send for a receipt.
 //
-// The application has taken a letter, and the relay is told so, when f returns
-// nil. With an error, or a panic, it has not: it is the next one that Handle or
-// Messages gets, from this Client or from the next with this identity. With an
-// error that is [ErrLater], Handle goes on with the letter after it.
+// If f returns nil, the letter is consumed and acknowledged to the relay. If f fails or
+// panics, the letter is the next one that Handle or Messages delivers, on this Client or the
+// next with this identity. The exception is [ErrLater], after which Handle continues with the
+// following letter.
 func (c *Client) Handle(ctx context.Context, f func(context.Context, *Letter) error, options ...HandleOption) error {
 	o := handleOptions{atOnce: 1}
 	for _, set := range options {
@@ -178,10 +174,10 @@ type HandleOption func(*handleOptions)
 
 type handleOptions struct{ atOnce int }
 
-// Concurrently has Handle call its function for up to n letters at once, of
-// different senders: those of one sender come in order, one at a time. After an
-// error no more letters are taken, and Handle returns it when the other calls have
-// returned. A panic ends the program.
+// Concurrently makes Handle call its function for up to n letters at once. Letters from the
+// same sender are still handled one at a time, in order. After an error, Handle starts no more
+// calls, and returns the error when the running ones have finished. A panic in the function
+// terminates the program.
 func Concurrently(n int) HandleOption { return func(o *handleOptions) { o.atOnce = n } }
 
 // handle gives f letters until it fails.
@@ -193,7 +189,8 @@ func (c *Client) handle(ctx context.Context, together *crew, f func(*Letter) err
 	}
 }
 
-// hand gives f the next letter, and does with it what f's error says.
+// hand calls f with the next letter, and acknowledges, skips or requeues it depending on the
+// result.
 func (c *Client) hand(ctx context.Context, together *crew, f func(*Letter) error) error {
 	a, err := c.in.take(ctx, together)
 	if err != nil {
@@ -215,26 +212,28 @@ func (c *Client) hand(ctx context.Context, together *crew, f func(*Letter) error
 	return nil
 }
 
-// Close ends the Client. What waits in Send or for a letter returns, and messages
-// that have no receipt yet end with ErrClosed, or stay in the Store if there is one
-// (see Send). What has been given to the connection, and that letters have been taken,
-// is written, for which it waits a second at most. Letters that have not been taken stay with the relay, also one
-// that is being handled: it comes again, even if it is taken after Close, unless it
-// was recorded in the Store before the next Client with that began.
+// Close ends the Client and unblocks all calls that wait for a receipt or a letter. Messages
+// without a receipt fail with ErrClosed; if there is a Store, they remain in it (see
+// [Client.Send]). Close waits up to a second to flush frames and acknowledgements that were
+// already passed to the connection.
 //
-// It may be called any number of times, and returns nil when everything has
-// ended.
+// Unconsumed letters stay at the relay. A letter that is being handled is delivered again even
+// if its handler succeeds after Close, unless it is recorded in the Store before the next
+// Client starts.
+//
+// Close may be called more than once. It returns nil after the Client's goroutines have
+// exited.
 func (c *Client) Close() error {
 	c.end(ErrClosed)
 	<-c.done
 	return nil
 }
 
-// Err returns why the Client has ended: ErrClosed, or what the relay is refused
-// for (a *handshake.Error, a *handshake.KeyMismatchError, an error of
-// Config.Trust) or has refused us with (a *brep.RelayError whose Final method
-// says so, such as one with frame.CodeReplaced after a newer login of the same
-// key). Nil: it has not ended.
+// Err returns nil while the Client runs, and afterwards the reason why it ended. That is
+// ErrClosed after Close. If the Client rejected the relay, it is or wraps a *handshake.Error,
+// a *handshake.KeyMismatchError or an error of Config.Trust. If the relay rejected the Client,
+// it is a *brep.RelayError whose Final method returns true, for example with
+// frame.CodeReplaced after a newer login with the same key.
 func (c *Client) Err() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -257,14 +256,14 @@ func (c *Client) end(err error) {
 	}
 }
 
-// Stats counts what came in.
+// Stats holds counters of incoming traffic since New.
 type Stats struct {
-	Letters uint64 // for the application
-	Repeats uint64 // of those, dropped
-	Dropped uint64 // messages and publications that did not verify, open or parse, or for which there was no room
+	Letters uint64 // letters queued for the application
+	Repeats uint64 // duplicate letters that were dropped; not included in Letters
+	Dropped uint64 // messages and publications that were reported to Trace.Dropped
 
-	Publications uint64 // for subscriptions and rooms, gaps not counted
-	Missed       uint64 // of those, not taken in time
+	Publications uint64 // publications queued for subscriptions and rooms, excluding gaps
+	Missed       uint64 // those of Publications that were discarded from a full buffer
 }
 
 type counters struct{ letters, repeats, dropped, publications, missed atomic.Uint64 }

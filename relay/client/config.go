@@ -14,174 +14,184 @@ import (
 	"github.com/sotto-relay/sotto/transport"
 )
 
-// A Config says who the client is and how it reaches its relay. Zero fields mean
-// what is said there. New copies it; what it points to is not changed as long as
-// the Client lives.
+// A Config specifies a Client's identity and how it reaches its relay. Only Identity and Dial
+// are required. New makes a shallow copy, so values that the Config refers to must not be
+// modified while the Client runs.
 type Config struct {
 	Identity *crypto.Identity // required
 	Dial     transport.Dialer // required; called again for every reconnect
 
-	// Address names the relay in Trust: a URL without its query, say. Required
-	// with a Trust.
+	// Address is the name under which Trust records the relay, such as its URL without the
+	// query. It is required if Trust is set.
 	Address string
 
-	// Relay is the key that the relay must have, if it is known (pinning). Nil:
-	// the one that it had when first reached at Address (trust on first use).
+	// Relay pins the relay's public key. If nil, the key first seen at Address is expected
+	// (trust on first use).
 	Relay *crypto.PublicKey
 
-	// Trust remembers the keys of relays. Nil: a memory of this Client's own.
+	// Trust records the keys of relays. If nil, they are kept in this Client's memory.
 	Trust handshake.TrustStore
 
-	// Others are relays that one that goes away may send us to, by the address that it
-	// gives. The next connection is made there, and the one after that with Dial
-	// again. Other addresses are not followed. Nil: none is.
+	// Others lists, by address, the relays to which a relay that shuts down may redirect the
+	// Client. A redirect applies to one connection; the next uses Dial again. Redirects to
+	// unlisted addresses are ignored.
 	Others map[string]Other
 
-	// AllowLegacy allows a relay that speaks handshake v1 only, unless it is pinned
-	// or was seen to speak v2: it proves nothing and has us sign 32 bytes of its
-	// choice. It carries no sealed messages; see ErrLegacySession.
+	// AllowLegacy permits a relay that speaks only handshake v1, unless its key is pinned or
+	// it has spoken v2 before. Such a relay is not authenticated, gets our signature over 32
+	// bytes of its choice, and cannot carry sealed messages (see ErrLegacySession).
 	AllowLegacy bool
 
-	// Contacts returns the X25519 key of a contact that was given by hand, as by a
-	// user of MERK-BREP. Such a contact gets ENCRYPTED_DATA (spec brep.md), which
-	// neither hides lengths nor binds the sender, instead of SEALED. It is called
-	// by Send. Nil: there are none.
+	// Contacts, if not nil, looks up the manually configured X25519 key of a contact, such as
+	// a user of MERK-BREP. Instead of SEALED, such a contact gets ENCRYPTED_DATA (spec
+	// brep.md), which neither hides the length nor binds the sender. Contacts is called when a
+	// message is sent, possibly concurrently.
 	Contacts func(crypto.PublicKey) (crypto.X25519Key, bool)
 
-	// Groups says whether to take a group's key from somebody, who is its owner then.
-	// It is called by the goroutine that reads, for each key of a group that was not
-	// taken yet. Nil: none is taken, but of groups that the Store has.
+	// Groups reports whether to join a group when a key for it arrives. The key's sender is
+	// the group's owner. It is called on the goroutine that reads from the connection, and
+	// only for groups that are not known yet. If nil, keys are accepted only for groups that
+	// are already in the Store.
 	Groups func(owner crypto.PublicKey, id crypto.GroupID) bool
 
-	// Credential returns a token for relays whose policy asks for one, such as
-	// policy.Tokens, and when it is to be called for the next: well before the token
-	// expires; zero: never. It is called before each connection, which presents the
-	// token if its medium can (transport.WithToken), and while there is one when it is
-	// time, of which the relay is told at once; from one goroutine at a time, and ctx
-	// bounds it. When it fails, or the relay refuses a renewal, it is called again as
-	// after a lost connection. A session that the relay ends for want of authentication
-	// is followed by another, with a new token; a login that it refuses so is the end.
-	// The token does not belong into the error, which is logged; relays in Others get
-	// it too. Nil: there is none.
+	// Credential, if not nil, returns a token for relays that require one (see policy.Tokens),
+	// and the time at which to renew it. That time should be well before the token expires;
+	// zero means never.
+	//
+	// It is called before each connection, which presents the token if its transport can (see
+	// transport.WithToken), and at the renewal time, when the new token is sent on the open
+	// connection. Calls do not overlap and must respect ctx. If it fails, or the relay refuses
+	// a renewal, it is retried with the reconnect backoff. If the relay ends a session as not
+	// authenticated, the Client reconnects with a new token. If it refuses a login for that
+	// reason, the Client ends.
+	//
+	// The error is logged, so it must not contain the token. Relays in Others receive the
+	// token too.
 	Credential func(ctx context.Context) (token string, renew time.Time, err error)
 
-	// Encrypted says whether the medium of a connection is encrypted, such as
+	// Encrypted reports whether a connection's transport is encrypted, for example:
 	//
 	//	func(c transport.Conn) bool { return c.Value(ws.TLSKey) != nil }
 	//
-	// If it is not, and leads to another machine, the client warns. Nil: it is not.
+	// The Client warns about an unencrypted connection to another machine. If nil, all
+	// connections count as unencrypted.
 	Encrypted func(transport.Conn) bool
 
-	// StartOffline has New return at once, and not wait for the first login.
+	// StartOffline makes New return without waiting for the first login.
 	StartOffline bool
 
-	// PingInterval is for media that do not notice by themselves that the peer is
-	// gone, such as TCP (30 s there): the connection counts as lost when nothing
-	// has come for 2.5 times as long. Zero: no PINGs are sent.
+	// PingInterval is the time between PINGs, for transports that do not detect a dead peer
+	// themselves. Use 30 s for TCP. The connection is considered lost after 2.5 intervals
+	// without a frame. Zero disables PINGs.
 	PingInterval time.Duration
 
-	// Before attempt n to reconnect, from 0, the client waits a random time of at
-	// most BackoffMin·2ⁿ and BackoffMax (full jitter; 500 ms and 30 s). A connection
-	// that lasted for BackoffMax begins with 0 again.
+	// BackoffMin and BackoffMax control exponential backoff with full jitter. Before reconnect
+	// attempt n, counted from 0, the Client waits a random time of up to min(BackoffMin·2ⁿ,
+	// BackoffMax). A connection that lasts for BackoffMax resets n. The defaults are 500 ms
+	// and 30 s.
 	BackoffMin, BackoffMax time.Duration
 
-	// Store keeps what is to survive the program: messages that are pending, the
-	// ids of letters that were taken and of files that came, the keys of our cards and the
-	// cards of contacts, all for this Identity; keys are encrypted with what is derived
-	// from it. With it, nothing is lost or comes twice when the program is killed (see
-	// the package comment). It is the caller's, who closes it after the Client, and
-	// after all functions that got a Letter. Two Clients with one Identity do not share a Store at a time: each
-	// would send what the other does, and the relay lets one of them in only.
-	// inbox/disk has one in a directory. Nil: the Client's memory.
+	// Store persists the Identity's pending messages, the IDs of consumed letters and
+	// completed files, its card keys, its groups, and its contacts' cards. Keys are encrypted
+	// with a key derived from the Identity. A Store extends the delivery guarantees across
+	// crashes of the program (see the package comment). Package inbox/disk provides one. If
+	// nil, this state is kept in memory.
+	//
+	// The caller closes the Store after the Client is closed and all letter handlers have
+	// returned. Two Clients with the same Identity must not use a Store at the same time: each
+	// would send the other's messages, and the relay admits only one.
 	Store inbox.State
 
-	// PendingMessages and PendingBytes bound the messages that have no receipt yet
-	// (256 and 8 MiB): beyond them Send waits. One of any size passes when it is
-	// alone.
+	// PendingMessages and PendingBytes limit the messages that have no receipt yet. Send
+	// blocks at the limit, but a single message may exceed PendingBytes. The defaults are 256
+	// and 8 MiB.
 	PendingMessages, PendingBytes int
 
-	// KeptMessages and KeptBytes bound the messages that have a receipt, and wait for
-	// a better one (4,096 and 64 MiB; see the package comment). Beyond them the oldest
-	// go that the relay says to have stored, or has had for 15 s; if there are none,
-	// Send waits.
+	// KeptMessages and KeptBytes limit the messages that have a receipt but are still pending
+	// (see the package comment). At the limit, the Client forgets the oldest ones that have
+	// been Handed for 15 s, or are Stored and not waiting for Until(Read). If there are none,
+	// Send blocks. The defaults are 4,096 and 64 MiB.
 	KeptMessages, KeptBytes int
 
-	// MessageRate and ByteRate are how fast messages are sent, per second, and the
-	// bursts how much at once (180 and 128; 7 MiB and 16 MiB, headers included). A
-	// relay closes a connection over 200 and 400, 8 MiB and 32 MiB by default, and
-	// counts when messages come in: those that the network held up come at once.
-	// Since at most the pending ones can, burst and Pending together have to stay
-	// below its burst.
+	// These fields configure the token buckets that pace sending. The defaults are 180
+	// messages per second with a burst of 128, and 7 MiB per second with a burst of 16 MiB,
+	// including headers.
+	//
+	// By default, a relay closes a connection that exceeds 200 messages per second (burst 400)
+	// or 8 MiB per second (burst 32 MiB). It measures on arrival, and after a network stall
+	// all messages without a receipt can arrive at once. So each burst plus the matching
+	// Pending limit must stay below the relay's burst.
 	MessageRate  float64
 	MessageBurst int
 	ByteRate     float64
 	ByteBurst    int
 
-	// Remembered is how many letters that were taken are remembered, to drop repeats,
-	// for 14 days at most (65,536, at about 250 bytes each).
+	// Remembered is the number of consumed letters whose IDs are kept, for up to 14 days, to
+	// detect duplicates. Each takes about 250 bytes. The default is 65,536.
 	Remembered int
 
-	// Files says which large files others may send us. Nil: none.
+	// Files decides which files sent with SendFile are accepted. If nil, all are refused.
 	Files *FilePolicy
 
-	Logger *slog.Logger // nil: slog.Default()
-	Trace  *Trace       // nil: nobody watches
+	Logger *slog.Logger // if nil, slog.Default() is used
+	Trace  *Trace       // optional
 }
 
-// An Other is another relay than that of Config.Dial. In Config.Trust its name is the
-// address. It gets tokens of Config.Credential as well.
+// An Other is an alternative relay in Config.Others. Config.Trust records it under its address
+// in that map. It receives the tokens of Config.Credential too.
 type Other struct {
 	Dial  transport.Dialer  // required
 	Relay *crypto.PublicKey // as Config.Relay
 }
 
-// A Trace watches a Client. Functions may be nil. They are called by the
-// goroutine that does the work, so they return soon and call no method of the
-// Client but Err and Stats.
+// A Trace is a set of optional hooks for observing a Client. They are called synchronously,
+// possibly concurrently. They must return quickly, and must not call methods of the Client
+// other than Err and Stats.
 type Trace struct {
 	// Connected is called after each login.
 	Connected func(handshake.Relay)
 
-	// Disconnected is called after a connection has ended, or an attempt failed,
-	// and another is made after retryIn. The end for good is told by Err.
+	// Disconnected is called when a connection has ended or an attempt has failed, and the
+	// Client will try again after retryIn. Permanent failures are reported by Client.Err
+	// instead.
 	Disconnected func(err error, retryIn time.Duration)
 
-	// FirstContact is called when a relay proved to have a key and none was
-	// expected: the time to compare fingerprints.
+	// FirstContact is called with a relay's authenticated key if no key was pinned or known
+	// for it. This is the time to compare fingerprints.
 	FirstContact func(crypto.PublicKey)
 
-	// Unencrypted is called at most once, when the medium leads to another machine
-	// and is not encrypted (see Config.Encrypted).
+	// Unencrypted is called for the first unencrypted connection to another machine (see
+	// Config.Encrypted).
 	Unencrypted func(net.Addr)
 
-	// Dropped is called for a message that did not become a Letter. why wraps an
-	// error of package crypto, or is transport.ErrTooLarge, of an unknown sender,
-	// or tells that too many letters were unread for one that the relay does not
-	// keep. The sender is the relay's word.
+	// Dropped is called for an incoming message or publication that is discarded. If it failed
+	// to verify, decrypt or parse, why usually wraps an error of package crypto. If it
+	// exceeded the read limit, why is transport.ErrTooLarge and from is zero. Other causes
+	// include a full queue and a group key that is missing, refused or could not be stored.
+	// The sender is not authenticated.
 	Dropped func(from crypto.PublicKey, why error)
 
-	// Card is called when the relay's word about a contact's card is doubtful, and a
-	// message was sealed all the same, to a card that the contact has for sure.
+	// Card is called when the relay claims to have no card for a contact whose known card is
+	// still valid. The message is sealed to the known card.
 	Card func(contact crypto.PublicKey, why error)
 
-	// Settled is called once for each message that no Send waits for, since it was
-	// sent with NoWait or found in the Store, with what Send would have returned: the
-	// receipt that was asked for, or an error and how far the message had come. For a
-	// publication the key is zero.
+	// Settled reports the result of a message that no Send is waiting for, because it was sent
+	// with NoWait or restored from the Store. It is called once, with the requested receipt,
+	// or with an error and the status reached so far. For a publication, to is zero.
 	Settled func(to crypto.PublicKey, r Receipt, err error)
 
-	// Revoked is called when a message for which Send or Settled has given a receipt
-	// fails after all while it is pending: err is ErrExpired, ErrUnread or a
-	// *RefusedError, and r says how far it had come.
+	// Revoked is called when a pending message fails after Send or Settled has reported
+	// success. err is ErrExpired, ErrUnread or a *RefusedError, and r has the status reached
+	// so far.
 	Revoked func(to crypto.PublicKey, r Receipt, err error)
 
-	// BadReceipt is called when a relay says that a message was read and has no
-	// signature of the recipient's to show. It counts as Handed.
+	// BadReceipt is called for a Read receipt without a valid signature of the recipient. The
+	// receipt is treated as Handed.
 	BadReceipt func(to crypto.PublicKey, id [16]byte)
 
-	// StoreFailed is called when Config.Store has failed, other than for Send, which
-	// returns its error, or New; and for what is found in it that cannot be read. Messages
-	// and ids of letters among that are deleted.
+	// StoreFailed is called for errors of Config.Store in background work; Send and New return
+	// theirs. It is also called for entries that cannot be decoded. Such entries are deleted
+	// if they hold messages or IDs.
 	StoreFailed func(err error)
 }
 

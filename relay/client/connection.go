@@ -20,7 +20,7 @@ import (
 // dialTimeout bounds dialling and logging in.
 const dialTimeout = 30 * time.Second
 
-// run has one connection after the other, until the end.
+// run connects and reconnects until the Client ends.
 func (c *Client) run() {
 	var beside sync.WaitGroup
 	beside.Go(func() { c.keys.run(c.life) })
@@ -115,8 +115,8 @@ func (c *Client) after(err error) destination {
 	return c.home()
 }
 
-// connect dials and logs in. That another relay will not do is never permanent: we
-// are there on a hint.
+// connect dials and logs in. Errors from a relay in Config.Others are never permanent, because
+// the redirect was only a hint.
 func (c *Client) connect(to destination) (*brep.Client, error) {
 	session, err := c.login(to)
 	if err != nil && to.isOther {
@@ -160,8 +160,7 @@ func (c *Client) login(to destination) (*brep.Client, error) {
 	return session, nil
 }
 
-// warn tells once that what is not sealed can be read on the way, and who talks
-// to whom.
+// warn reports, once, that a connection to another machine is not encrypted.
 func (c *Client) warn(conn transport.Conn) {
 	if c.warned || c.cfg.Encrypted(conn) || isLocal(conn.RemoteAddr()) {
 		return

@@ -11,9 +11,9 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 )
 
-// A CardError means that the relay's word about a contact's card cannot be, so that
-// nothing was sent: it lies, or somebody else does, or it has lost its memory.
-// errors.Is tells what is wrong, and [Client.Forget] begins anew with the contact.
+// A CardError reports that a message was not sent because the contact's card is invalid or
+// contradicts what is known about it. This indicates an attack, or a relay that has lost its
+// data. Use errors.Is to find the cause, and [Client.Forget] to start over with the contact.
 type CardError struct {
 	Contact crypto.PublicKey
 	Err     error
@@ -23,43 +23,44 @@ func (e *CardError) Error() string {
 	return fmt.Sprintf("client: card of %v: %v", e.Contact, e.Err)
 }
 
-// Unwrap returns one of the errors below.
+// Unwrap returns e.Err, which is one of the ErrCard errors.
 func (e *CardError) Unwrap() error { return e.Err }
 
-// What is wrong with a card.
+// Causes of a [CardError].
 var (
-	// ErrCardForged: it is none, or its identity has not signed it.
+	// ErrCardForged means that the card is malformed or its signature is invalid.
 	ErrCardForged = errors.New("not signed by its identity")
 
-	// ErrCardSwapped: it is somebody else's.
+	// ErrCardSwapped means that the card belongs to another identity.
 	ErrCardSwapped = errors.New("of another identity")
 
-	// ErrCardTime: it has ended or not begun.
+	// ErrCardTime means that the card has expired or is not valid yet.
 	ErrCardTime = errors.New("not valid now")
 
-	// ErrCardRolledBack: a newer one was seen, or promised by a pairing string.
+	// ErrCardRolledBack means that a higher serial was seen before or given to Client.Pair, or
+	// that a different card had the same serial.
 	ErrCardRolledBack = errors.New("older than one that was seen")
 
-	// ErrCardWithheld: there is none, and one was seen or promised. So it is too when
-	// the contact has not renewed its card for 90 days, or has none any more.
+	// ErrCardWithheld means that the relay has no card, although one was seen before or
+	// announced to Client.Pair. This also happens if the contact has not renewed its card for
+	// 90 days, or has erased it.
 	ErrCardWithheld = errors.New("there is none, and there was one")
 
-	// ErrCardUnused: the contact has a card, and Config.Contacts an X25519 key for
-	// what is sealed with less.
+	// ErrCardUnused means that Config.Contacts returned an X25519 key for a contact known to
+	// have a card. Using that key would be a downgrade.
 	ErrCardUnused = errors.New("to be sealed with less than a card that was seen")
 )
 
 const (
-	// askAgain is how long the answer about a contact holds, whose card is to be
-	// renewed or who has none.
+	// askAgain is how long a lookup is cached if the contact has no card, or one that is due
+	// for renewal.
 	askAgain = 10 * time.Minute
 
-	// checkAgain is how long it holds about a contact whose card serves: who has lost
-	// its keys has another card before its time, and does not read what is sealed to
-	// this one.
+	// checkAgain is how long other lookups are cached. A contact that loses its keys publishes
+	// a new card early, and cannot open what is sealed to the old one.
 	checkAgain = 24 * time.Hour
 
-	// patience bounds the wait for a card where something else will do.
+	// patience is the timeout of a lookup if there is a key to fall back on.
 	patience = 10 * time.Second
 
 	// maxContacts is how many contacts are kept in memory beside those in the store.
@@ -223,7 +224,7 @@ func (b *cardbook) forget(ctx context.Context, who crypto.PublicKey) error {
 	return nil
 }
 
-// mayDoWithout is an error if a contact has a card, for all that was heard.
+// mayDoWithout returns an error if the contact is known to have a card.
 func (b *cardbook) mayDoWithout(ctx context.Context, who crypto.PublicKey) error {
 	k, err := b.take(ctx, who)
 	if err != nil {
@@ -236,14 +237,13 @@ func (b *cardbook) mayDoWithout(ctx context.Context, who crypto.PublicKey) error
 	return nil
 }
 
-// sealKey returns the key to seal to a contact with (spec native.md, "Choice"):
-// that of its card, for suite 3, or the derived one for suite 2 if it has none and
-// never had.
+// sealKey returns the key for sealing to a contact (spec native.md, "Choice"): its card's key
+// for suite 3, or the derived key for suite 2 if it never had a card.
 //
-// At first contact it asks the relay, unless there is no connection, and not for
-// long: a relay that withholds a card then cannot be noticed anyway. So it does now
-// and then about a card that serves, which goes on to serve if there is no answer. It
-// waits for a card that was promised or seen and will not do any more.
+// At first contact, the lookup is skipped while offline and has a short timeout, since a
+// withheld card could not be detected anyway. The same applies to refreshing a valid card,
+// which stays in use if there is no answer. If a card is required and no known one is usable,
+// sealKey waits for the relay.
 func (b *cardbook) sealKey(ctx context.Context, who crypto.PublicKey) (*crypto.SealKey, error) {
 	k, err := b.take(ctx, who)
 	if err != nil {

@@ -7,19 +7,19 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 )
 
-// A Content is what a message says. It is made by [Text], [JSON], [File] or
-// [Raw], and may be sent more than once.
+// A Content is the body of a message. It is created by [Text], [JSON], [File] or [Raw], and
+// may be sent more than once.
 type Content struct {
 	crypto.Content
 	err error
 }
 
-// Text is a text. Send refuses what is not UTF-8.
+// Text returns text content. Send fails if s is not valid UTF-8, except with [Clear].
 func Text(s string) Content {
 	return Content{Content: crypto.Content{Type: crypto.Text, Data: []byte(s)}}
 }
 
-// JSON is v as encoding/json marshals it. If that fails, Send returns the error.
+// JSON returns v encoded with encoding/json. If encoding fails, Send returns the error.
 func JSON(v any) Content {
 	data, err := json.Marshal(v)
 	if err != nil {
@@ -28,14 +28,14 @@ func JSON(v any) Content {
 	return Content{Content: crypto.Content{Type: crypto.JSON, Data: data}}
 }
 
-// File is a small file, whole: its name, without a directory, and its bytes,
-// which are not copied. Send refuses a name that [crypto.SafeFileName] does. For
-// large files there is [Client.SendFile].
+// File returns content that holds an entire small file. It does not copy data. Send fails
+// unless name is a base name that [crypto.SafeFileName] accepts. Use [Client.SendFile] for
+// files that do not fit into a message.
 func File(name string, data []byte) Content {
 	return Content{Content: crypto.Content{Type: crypto.File, Name: name, Data: data}}
 }
 
-// Raw is bytes with a meaning of the application's own. They are not copied.
+// Raw returns binary content in an application-defined format. It does not copy data.
 func Raw(data []byte) Content {
 	return Content{Content: crypto.Content{Type: crypto.Raw, Data: data}}
 }

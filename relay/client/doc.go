@@ -1,121 +1,126 @@
-// Package client is the client of a brep relay: it logs in, stays logged in,
-// seals what it sends, opens what it gets, and keeps a message until it is safe.
+// Package client is the client of a brep relay. It logs in and reconnects, encrypts outgoing
+// messages, decrypts and verifies incoming ones, and resends each message until it is stored
+// or acknowledged.
 //
 //	c, err := client.New(ctx, &client.Config{Identity: id, Dial: ws.Dialer(url, nil)})
 //	receipt, err := c.Send(ctx, friend, client.Text("hello"))
 //	for letter, err := range c.Messages(ctx) { … }
 //
-// It is not a connection: [github.com/sotto-relay/sotto/relay/dialect/brep.Client]
-// is, and a Client has one after the other. It links no medium; the program
-// passes the [transport.Dialer] of the one that it wants.
+// A Client outlives its connections, each of which is a
+// [github.com/sotto-relay/sotto/relay/dialect/brep.Client]. The package links no transport;
+// the program passes in a [transport.Dialer].
 //
 // # Sealing
 //
-// What is sent is sealed to the recipient (spec native.md, "Sealing"), so that a relay
-// sees who writes to whom, when, and about how much. [Signed] and [Clear] are for
-// those who want less. What comes in is opened and verified, and [Letter] says how
-// it was protected; what fails is counted, told to [Trace], and goes no further.
+// Messages are sealed by default: padded, encrypted to the recipient and signed
+// (spec native.md, "Sealing"). A relay sees only who writes to whom, when, and roughly how
+// much. [Signed] and [Clear] select less protection. An incoming message is a [Letter], which
+// says how it was protected. Messages that fail decryption or verification are dropped,
+// counted and reported to [Trace].
 //
-// Whose card the relay has gets SEALED of suite 3, which a quantum computer does not
-// open either; who has none gets suite 2, with the key derived from the identity. A
-// card that was seen once is not done without any more: a relay that forges it, rolls
-// it back, or has none when it has ended, makes Send fail with a [*CardError]. At first
-// contact nobody can notice that a card is withheld; [Client.Pair] takes a promise of
-// one from elsewhere. Nor is there anybody to ask without a connection: what is sent
-// then to somebody new has suite 2. A card that is valid serves until its end,
-// connection or not. The relay is asked once a day for another one, and more often when
-// half of its life is over: who loses his keys is then written to with new ones.
+// A card is a signed set of public encryption keys that a client publishes at its relay. If
+// our relay has the recipient's card, messages are sealed with suite 3, which is post-quantum.
+// Otherwise they are sealed with suite 2, to a key derived from the recipient's identity.
 //
-// Our own card is valid for 90 days and renewed after 45, so that who was away for 45
-// days or less can be written to. With Config.Store its keys are random, and erased 15
-// days after its end: in its last moment a message can be sealed that is tried for 7
-// days and waits in an inbox for 7, and one is for clocks; but only once the relay has
-// taken the card that is valid then, since our clock may be wrong. Then nobody who gets
-// hold of the identity opens what was sealed to them, unless the medium below the Store
-// still has what was deleted. Without a Store, random keys would end with the Client,
-// and what waits in the inbox with them: the keys are derived from the identity instead,
-// which opens everything then. What is sealed to a card whose keys another Store has
-// cannot be opened, so an identity has one Store.
+// Once a contact's card has been seen, there is no fallback to suite 2. If the relay forges
+// the card, rolls it back, or has none after the known one has expired, Send fails with a
+// [*CardError]. A card that is withheld at first contact goes unnoticed, unless [Client.Pair]
+// was told to expect one. Messages to a new contact that are sent while offline also use suite
+// 2. A known card is used until it expires, online or not. The Client checks for a newer one
+// once a day, and more often in the second half of the card's lifetime, so that contacts who
+// have lost their keys become reachable again.
 //
-// What is published to topics and rooms is readable unless a [Group] seals it.
+// The Client's own card is valid for 90 days and renewed after 45, so it stays valid during an
+// absence of up to 45 days. With Config.Store, its private keys are random and are erased 15
+// days after it expires: 7 days for retries, 7 in an inbox, and one for clock skew. In case
+// the local clock is wrong, erasure also waits until the relay has accepted the current card.
+// From then on, a stolen identity cannot decrypt messages sealed to the old card, unless
+// deleted data can be recovered from the storage device. Only the Store that has a card's keys
+// can open messages sealed to it, so always use the same Store with an identity.
+//
+// Without a Store, random keys would be lost with the Client, and the messages in its inbox
+// with them. The keys are then derived from the identity, and there is no forward secrecy.
+//
+// Publications to topics and rooms are not encrypted unless they are sealed for a [Group].
 //
 // # Delivery
 //
-// A message gets a random id and its bytes once. In an extended session (a relay
-// that speaks handshake v2) it is pending until it is safe, and sent again, in order
-// and before anything newer, after every reconnect; the recipient's Client drops
-// repeats. It is safe when it is [Stored] at a relay that says of itself to be
-// durable, and else when it is [Read], as it is where [Until] asks for that: the
-// recipient's signature is verified, all other receipts are the relay's word. After 7
-// days it is given up.
+// Each message gets a random ID and is encoded once. In an extended session (with a relay that
+// speaks handshake v2) it is pending until it is [Stored] by a relay that declares itself
+// durable, or until it is [Read]. With Until(Read), only the latter counts. Pending messages
+// are resent after every reconnect, in order and before newer ones, for up to 7 days. The
+// recipient's Client drops duplicates. A Read receipt carries the recipient's signature, which
+// is verified; all other receipts are unverified claims of the relay.
 //
-// So [Client.Send] may return, with [Handed] say, long before a message is safe. One that is
-// then refused after all, or expires, is told to Trace.Revoked. A sealed message that is
-// handed over and never stored nor read is sent again for those 7 days: nobody but
-// Clients and their like can have got it, and to them repeats are none. One that is
-// not sealed may have gone to a recipient with a legacy session, who acknowledges
-// nothing and knows no repeats. So what is only Handed after 15 s on one connection is
-// taken for that, and not sent again; relays with an inbox have stored by then what was
-// not acknowledged. Where the connection breaks before, or a relay that is not durable
-// has stored it, such a recipient may get it twice, so that others miss nothing.
+// [Client.Send] may therefore return, for example with [Handed], while the message is still
+// pending. If it is refused or expires afterwards, Trace.Revoked is called.
 //
-// A letter that comes in stays the relay's until the application has taken it (see
-// [Client.Messages] and [Client.Handle]); then it is remembered for 14 days and
-// acknowledged, with our signature if the sender asked for a receipt. The relay hands
-// out 256 letters and 8 MiB before that, and goes on with receipts, so an application
-// may send from where it takes letters, or take none. Letters that were not taken when
-// the connection or the Client ends come again after the next login, in order.
+// A sealed message that never gets beyond Handed stays pending for the full 7 days, which is
+// harmless because only clients that drop duplicates can receive it. An unsealed message may
+// have gone to a legacy session, which neither acknowledges nor drops duplicates. The Client
+// assumes so, and stops resending, if the message is still only Handed after 15 s on one
+// connection; by then a relay with an inbox would have stored it for an extended session. If
+// the connection breaks earlier, or a relay that is not durable has stored the message, a
+// legacy recipient may get it twice. This is the price of not losing messages to other
+// recipients.
 //
-// So nothing is lost and nothing reaches the application twice, across cut connections,
-// killed relays and reconnects, as long as both Clients live. With [Config].Store that
-// holds for programs that are killed and started again with the same Store, except that
-// the letter whose function was running when the program died comes again, and so does
-// each of several that are handled at once ([Concurrently], and loops side by side).
-// There a message is in the Store when Send takes it, and a letter that was taken is
-// recorded there before it is acknowledged and before the next is handed out: with a
-// store on disk, at the price of a write each, which letters that are handled at the
-// same time share. Without a Store, pending messages end with the Client, and a letter
-// can come to the next Client a second time if the relay had not heard that it was
-// taken.
+// The relay keeps an incoming letter until the application has consumed it (see
+// [Client.Messages] and [Client.Handle]). The Client then remembers its ID for 14 days (see
+// Config.Remembered) and acknowledges it, with a signature if the sender asked for a receipt.
+// The relay delivers up to 256 unacknowledged letters or 8 MiB. Receipts keep arriving when
+// that window is full, so an application may send from its handler, or never read letters at
+// all. Letters that are unconsumed when the connection or the Client ends are delivered again
+// after the next login, in order.
 //
-// This does not hold for ephemeral messages and those without an id, nor in legacy
-// sessions: there a relay lets go of a message once it is written, so that those on
-// their way, or unread here, are lost with the connection or the program. A legacy
-// session has no receipts either.
+// As long as both Clients run, nothing is lost and nothing reaches the application twice, even
+// if connections are cut and relays are killed. With [Config].Store this also holds for a
+// program that is killed and restarted with the same Store, except that letters whose handlers
+// were running are delivered again. That is one letter, or several with [Concurrently] or
+// concurrent loops. To achieve this, Send writes each message to the Store, and a consumed
+// letter is recorded there before it is acknowledged and before the next is handled. That
+// costs one write each; letters that are handled concurrently can share one. Without a Store,
+// pending messages are lost with the Client, and the next Client gets a letter again if its
+// acknowledgement did not reach the relay.
+//
+// These guarantees do not cover ephemeral messages, messages without an ID, or legacy
+// sessions. The relay forgets such a message once it has written it, so those in transit or
+// unconsumed are lost with the connection or the program. Legacy sessions have no receipts
+// either.
 //
 // # Topics, rooms and matches
 //
-// [Client.Subscribe], [Client.JoinRoom] and [Client.FindMatch] ask the relay for
-// something that it forgets with the session, so the Client asks again after every
-// reconnect, before it sends anything else. [Client.Publish] and [Room.Send] sign;
-// who listens verifies, and what does not verify is dropped and counted.
+// [Client.Subscribe], [Client.JoinRoom] and [Client.FindMatch] create state that the relay
+// discards when the session ends. The Client restores it after every reconnect, before it
+// sends any messages. [Client.Publish] and [Room.Send] sign their data. Receivers verify it,
+// and drop and count what fails.
 //
-// Nothing is kept for listeners but the last value of a topic, if it is published
-// with [Retain]. Where the connection was lost, the relay dropped something, or the
-// loop was too slow, a [Publication] says Gap, in its place in the stream. No
-// listener holds up letters, receipts or another listener.
+// The relay stores no publications, except the last one of each topic that was published with
+// [Retain]. A [Publication] with Gap set marks the place in a stream where the connection was
+// lost, the application was too slow, or the relay dropped publications to a topic. A slow
+// subscriber does not delay letters, receipts or other subscribers.
 //
-// # Relays of others
+// # Other relays
 //
-// Where the relay is in a mesh (package mesh), contacts may be at other relays. For that
-// a Client signs, for an hour at a time and at each login, that it is at this relay,
-// which passes the statement on: some relays of the mesh then know where it is.
+// If the relay is part of a mesh (package mesh), contacts may be connected to other relays. To
+// be reachable from there, the Client signs a statement that it is at this relay. The
+// statement is valid for an hour, and is renewed at each login and before it expires. The
+// relay passes it on, so some other relays learn where the Client is. Cards are not passed on.
 //
 // # Files
 //
-// A [File] is a message like any other. [Client.SendFile] sends a file of any size,
-// to a Client whose [FilePolicy] takes it, in parts that are sealed as letters are
-// and that no application sees (spec native.md, "Files"). Cut connections and a
-// receiver that is started again hold it up only; a sender that is started again
-// names the transfer. A receiver has the file whole and once, or not at all, except
-// that it may come twice if the receiver ends after it was saved, and before the
-// relay has heard so. With Config.Store that takes a program that is killed in the moment
-// between saving and recording it.
+// A [File] is an ordinary message. [Client.SendFile] streams a file of any size to a Client
+// whose [FilePolicy] accepts it. The parts are sealed like letters, but are not shown to the
+// application (spec native.md, "Files"). A transfer resumes by itself after a reconnect or a
+// restart of the receiver. A restarted sender resumes it by passing the same
+// FileSource.Transfer.
 //
-// # Goroutines
+// The receiver gets a file completely or not at all. It can get it twice only if it stops
+// after saving the file and before the relay has the confirmation. With Config.Store, it would
+// have to be killed between saving the file and recording that.
 //
-// Every method may be called by any goroutine at any time, also by a function
-// that was called with a Letter. A Client has two goroutines of its own from [New]
-// until it ends, and a few more while it is connected or receives files;
-// [Client.Close] waits for all of them.
+// # Concurrency
+//
+// All methods are safe for concurrent use, and may be called from a letter handler. A Client
+// runs a few goroutines from [New] until it ends, and more while it is connected or receiving
+// files. [Client.Close] waits for all of them.
 package client

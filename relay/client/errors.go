@@ -9,51 +9,49 @@ import (
 	"github.com/sotto-relay/sotto/relay/dialect/brep"
 )
 
-// Errors of Send, besides [*RefusedError], the context's, those of package crypto
-// for a recipient's key or a content that will not do, those of Config.Store, and
-// the reason for which the Client ended, which is ErrClosed after Close.
+// Errors returned by Send. It can also return a [*RefusedError], a [*CardError], the context's
+// error, an error of package crypto for an invalid recipient or content, an error of
+// Config.Store, or the error of [Client.Err].
 var (
-	// ErrClosed is what every method returns after Close.
+	// ErrClosed means that the Client, Subscription or Room has been closed.
 	ErrClosed = errors.New("client: closed")
 
-	// ErrTooLarge means that the message makes a frame with a payload of more than
-	// 4 MiB, once it is padded and sealed, or a name is too long. Nothing was sent.
+	// ErrTooLarge means that the payload exceeds 4 MiB after padding and sealing, or that a
+	// name is too long. Nothing was sent. If a relay has a lower limit, exceeding it yields a
+	// *RefusedError with frame.CodeTooLarge.
 	ErrTooLarge = errors.New("client: message too large")
 
-	// ErrLegacySession means that the relay speaks handshake v1 only, and the
-	// message has to be sealed, or is not to be stored, which such a relay cannot
-	// do. Nothing was sent.
+	// ErrLegacySession means that the relay speaks only handshake v1, and so supports no
+	// sealed or ephemeral messages, publications or requests. Nothing was sent.
 	ErrLegacySession = errors.New("client: not possible with a relay that speaks handshake v1")
 
-	// ErrExpired means that 7 days have passed without the receipt that ends the
-	// matter. The message may have arrived, and is not sent again.
+	// ErrExpired means that the message was still pending after 7 days. It may have arrived,
+	// and is not sent again.
 	ErrExpired = errors.New("client: no receipt for 7 days")
 
-	// ErrUnread means that the relay had stored the message, and the recipient did
-	// not come for it in the time for which relays do.
+	// ErrUnread means that the message expired in the recipient's inbox at the relay.
 	ErrUnread = errors.New("client: the message has expired unread")
 
-	// ErrCancelled means that Client.Cancel has taken the message back. It may have
+	// ErrCancelled means that the message was withdrawn with Client.Cancel. It may have
 	// arrived.
 	ErrCancelled = errors.New("client: message cancelled")
 
-	// ErrEphemeral means that more was asked for with Until than there is for an
-	// ephemeral message, which is handed over or refused. Nothing was sent.
+	// ErrEphemeral means that Ephemeral was combined with Until(Stored) or Until(Read), which
+	// an ephemeral message never reaches. Nothing was sent.
 	ErrEphemeral = errors.New("client: an ephemeral message is neither stored nor acknowledged")
 )
 
-// ErrLater is for a function that Client.Handle calls to return: the letter is
-// left to the relay, which brings it again after the next login, and Handle goes
-// on. Until then it takes its room in the relay's window of 256 letters and 8 MiB,
-// and when there is none left, no other letters come. One that the relay does not
-// keep (see the package comment) is lost.
+// ErrLater can be returned by the function passed to [Client.Handle] to skip a letter without
+// acknowledging it. The relay delivers it again after the next login. Until then it occupies
+// part of the relay's window of 256 letters and 8 MiB; if the window fills up, delivery stops.
+// A skipped letter that the relay does not keep (see the package comment) is lost.
 var ErrLater = errors.New("client: left for later")
 
-// A RefusedError means that the relay has refused one message or request, and
-// goes on with others. Trying again is for the caller to decide by the code.
+// A RefusedError reports that the relay refused one message or request. The Client remains
+// usable and does not retry; the caller can decide that from Code.
 type RefusedError struct {
 	Code   frame.Code
-	Reason string // the relay's words, UTF-8, possibly empty
+	Reason string // an explanation in UTF-8, possibly empty; not to be trusted
 }
 
 func (e *RefusedError) Error() string {

@@ -8,11 +8,10 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 )
 
-// Errors that end the transfer of a file, besides those of reading, of the disk,
-// of contexts and of [Client.Send].
+// Errors that end a file transfer. I/O errors, context errors and the errors of [Client.Send]
+// can end one too.
 var (
-	// ErrFileRefused means that the recipient does not want the file: nothing but its
-	// first part was sent.
+	// ErrFileRefused means that the recipient declined the file. Only the first part was sent.
 	ErrFileRefused = errors.New("client: the file was refused")
 
 	// ErrFileCancelled means that the other side has ended the transfer.
@@ -21,80 +20,81 @@ var (
 	// ErrFileStalled means that the transfer has made no progress for too long.
 	ErrFileStalled = errors.New("client: the transfer makes no progress")
 
-	// ErrFileDamaged means that what came is not what was announced: other bytes,
-	// another size, or parts that make no file.
+	// ErrFileDamaged means that the parts received are inconsistent, or do not match the
+	// announced size or hash.
 	ErrFileDamaged = errors.New("client: the file is not what was announced")
 
-	// ErrFileContact means that the recipient is one of Config.Contacts, who know no
-	// large files: send a [File].
+	// ErrFileContact means that the recipient is in Config.Contacts, and so does not support
+	// file transfers. Send a [File] instead.
 	ErrFileContact = errors.New("client: this contact cannot receive large files")
 
 	// ErrFileContent means that a FileSource has no Content.
 	ErrFileContent = errors.New("client: a file without a content to read")
 
-	// ErrFileRoom means that a file was refused, without asking Accept, since there were
-	// as many as a FilePolicy allows.
+	// ErrFileRoom means that a file was refused without calling Accept, because the
+	// FilePolicy's limit on concurrent transfers was reached.
 	ErrFileRoom = errors.New("client: there are too many files already")
 
-	// ErrFileTransfer means that this transfer to this recipient is under way.
+	// ErrFileTransfer means that a transfer with the same ID and recipient is in progress.
 	ErrFileTransfer = errors.New("client: a transfer with this id is under way")
 )
 
-// A FilePolicy says which files a Client takes. What others offer without being
-// asked costs nothing but memory for its first part until Accept has agreed.
-// Zero fields mean what is said there.
+// A FilePolicy decides which file transfers a Client accepts. Until Accept agrees, an offer
+// takes only the memory for its first part. The policy does not apply to a [File], which
+// arrives as a Letter.
 type FilePolicy struct {
-	// Accept returns the directory for a file, or the reason why it is refused; the
-	// sender learns only that it is. It may take its time, and ask somebody: each
-	// call has a goroutine of its own, and Client.Close waits for it. ctx ends with
-	// the offer. See SaveTo. Required.
+	// Accept returns the directory in which to save a file, or an error to refuse it. The
+	// sender does not see the error. Each call runs on its own goroutine and may block, for
+	// example to ask the user. ctx is cancelled when the offer or the Client ends, and
+	// Client.Close waits for the call. If Accept is nil, all files are refused. See SaveTo.
 	//
-	// The directory holds a hidden file that grows, and then, if the size and the
-	// SHA-256 are as announced, the file under its name, or the like of it that is
-	// not taken: no file is overwritten.
+	// The data is written to a hidden file in the directory. If size and SHA-256 match the
+	// offer, that file gets the offered name, or a numbered variant if the name is taken. No
+	// file is overwritten.
 	Accept func(ctx context.Context, offer FileOffer) (dir string, err error)
 
-	// Event is called for each step of each file. It is called by the goroutine
-	// that writes files, so it returns soon, and neither waits for anything that a
-	// file takes nor calls Close. Nil: nobody watches.
+	// Event, if not nil, reports the progress and the result of each transfer. It runs on the
+	// goroutine that writes files, so it must return quickly, and must not wait for a transfer
+	// or call Close.
 	Event func(FileEvent)
 
-	// Transfers and PerSender bound the files that are offered or come in at a time
-	// (16 and 4). What is beyond is refused, and the Event has ErrFileRoom. A place is
-	// taken while Accept has not returned, and then until the file is whole or has made
-	// no progress for Idle. So a few strangers can take all of them, where Accept agrees
-	// to strangers' files, or waits with them, and there is no Known.
+	// Transfers and PerSender limit concurrent incoming transfers, in total and per sender.
+	// The defaults are 16 and 4. Further offers are refused, with ErrFileRoom in the event. A
+	// transfer counts from the call of Accept until it completes or fails. So unless Known is
+	// set, a few strangers can occupy all slots if Accept agrees to their files or blocks on
+	// them.
 	Transfers, PerSender int
 
-	// Known says whose files find room however many strangers come: the files of all
-	// others have half of Transfers at most. It is called for each offer, by the goroutine
-	// that writes files, so it returns soon. Nil: all are alike.
+	// Known, if not nil, reports whether a sender is trusted. All other senders together may
+	// use at most half of Transfers. It is called for each offer on the goroutine that writes
+	// files, and must return quickly.
 	Known func(crypto.PublicKey) bool
 
-	// Idle is for how long a transfer may make no progress before it is ended and
-	// its hidden file removed (24 h).
+	// Idle is how long a transfer may go without progress before it fails and its hidden file
+	// is removed. The default is 24 hours.
 	Idle time.Duration
 }
 
-// A FileOffer is a file that somebody wants to send us. All of it is the sender's
-// word.
+// A FileOffer describes a file that a peer wants to send. From is authenticated; Transfer,
+// Name and Size are chosen by the sender.
 type FileOffer struct {
 	From     crypto.PublicKey
-	Transfer [16]byte // of the sender's choice
+	Transfer [16]byte // the ID of the transfer
 	Name     string   // safe to join to a directory, see crypto.SafeFileName
 	Size     int64    // in bytes
 
-	// Underway is how many bytes other files, accepted or still to be, have left to
-	// write.
+	// Underway is the number of bytes still to be written for other transfers, including
+	// undecided offers. It is set only for Accept.
 	Underway int64
 }
 
-// A FileEvent is a step of a file that comes in. The last has a Path or an Err.
+// A FileEvent reports the progress of an incoming file. The final event of a transfer has
+// either Path or Err set.
 type FileEvent struct {
 	FileOffer
-	Done int64  // bytes that are written
-	Path string // of the file, which is whole and verified
-	Err  error  // why there will be none; Accept's error among others
+	Done int64  // bytes written so far
+	Path string // path of the complete, verified file
+	Err  error  // why the transfer failed; may be the error of Accept
 }
 
 func (p *FilePolicy) withDefaults() *FilePolicy {

@@ -28,16 +28,15 @@ type transferEnd struct {
 	offer  [16]byte // id of the message with part 0, if not
 }
 
-// headerSum stands for a header, whose name is nobody's business on a disk.
+// headerSum hashes a header, so that the Store does not contain file names.
 func headerSum(h *crypto.TransferHeader) [32]byte {
 	b := binary.BigEndian.AppendUint64(nil, uint64(h.Size))
 	return sha256.Sum256(append(append(b, h.SHA256[:]...), h.Name...))
 }
 
-// ends remembers the latest ends of transfers, for what still comes of them. Those of
-// whole files are by themselves, since others cost a stranger nothing, and come in any
-// number; and they are in the store, so that the next Client does not take the file
-// again.
+// ends remembers how recent transfers ended, in order to answer late parts. Completed
+// transfers have their own list, because strangers can cause any number of failed ones. They
+// are also persisted, so that the next Client does not accept the same file again.
 type ends struct {
 	whole, others someEnds
 	shelf         *shelf // nil: none

@@ -235,9 +235,9 @@ func (fs *files) fail(t *incoming, why error) {
 	fs.say(t.key, crypto.TransferCancel)
 }
 
-// CancelFile ends a transfer that comes in, or is offered, from our side: its
-// last event has ErrFileRefused, and the sender's SendFile returns. A transfer that
-// is over is left alone.
+// CancelFile cancels an incoming transfer or offer, asynchronously. Its final event has
+// ErrFileRefused, and the sender's SendFile fails. It does nothing if the transfer has already
+// ended.
 func (c *Client) CancelFile(from crypto.PublicKey, transfer [16]byte) {
 	c.files.post(0, func() {
 		if t := c.files.in[transferKey{from, transfer}]; t != nil {

@@ -17,19 +17,20 @@ import (
 	"github.com/sotto-relay/sotto/internal/filename"
 )
 
-// ErrFileLimit is the error of SaveTo for an offer that is beyond its limits.
+// ErrFileLimit is the error with which [SaveTo] refuses an offer that exceeds its limits.
 var ErrFileLimit = errors.New("client: the file is beyond the limits")
 
-// SaveLimits bound what SaveTo accepts. Zero fields mean what is said there.
+// SaveLimits restricts what [SaveTo] accepts. Zero fields select the defaults. Subdirectories
+// are not counted.
 type SaveLimits struct {
-	Size  int64                       // bytes of one file (1 GiB)
-	Total int64                       // bytes of all that is in the directory, subdirectories aside (8 GiB)
-	Files int                         // files in the directory, since empty ones take room too (10,000)
-	From  func(crypto.PublicKey) bool // who may send; called by any goroutine (everybody)
+	Size  int64                       // bytes per file; default 1 GiB
+	Total int64                       // bytes in the directory; default 8 GiB
+	Files int                         // files in the directory; default 10,000
+	From  func(crypto.PublicKey) bool // allowed senders, called concurrently; default all
 }
 
-// SaveTo is for [FilePolicy].Accept: what is within the limits is accepted into
-// dir, which is made if need be, for its owner alone.
+// SaveTo returns a function for [FilePolicy].Accept that accepts files within the limits into
+// dir. It creates dir with mode 0700 if necessary.
 func SaveTo(dir string, l SaveLimits) func(context.Context, FileOffer) (string, error) {
 	orDefault(&l.Size, 1<<30)
 	orDefault(&l.Total, 8<<30)

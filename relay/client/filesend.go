@@ -30,35 +30,35 @@ const (
 	maxReturns = 16
 )
 
-// A FileSource is a file to send. It is not changed while it is sent, or the
-// receiver will not take it.
+// A FileSource describes a file to send. If the content changes during the transfer, the
+// receiver rejects it.
 type FileSource struct {
-	Name    string      // without a directory; crypto.SafeFileName holds
+	Name    string      // a base name that crypto.SafeFileName accepts
 	Size    int64       // in bytes, exactly
 	Content io.ReaderAt // required, for an empty file too
 
-	// Transfer names this sending of this file to this recipient. Zero: a random
-	// one. With the same one as before, the receiver goes on where it was
-	// interrupted, also by a restart of either program.
+	// Transfer is the ID of this transfer of this file to this recipient. If zero, a random ID
+	// is used. Reusing an ID resumes an interrupted transfer, even after a restart of either
+	// program.
 	Transfer [16]byte
 
-	// Progress is called, by SendFile's goroutine, when the receiver has written
-	// more: that many bytes. Nil: nobody watches.
+	// Progress, if not nil, is called on SendFile's goroutine with the total number of bytes
+	// that the receiver has written, whenever that grows.
 	Progress func(done int64)
 }
 
-// SendFile sends a file of any size, sealed, and returns nil when the receiver has
-// it whole, with the right SHA-256, under its name. The file is read twice: the
-// first time for the SHA-256.
+// SendFile sends a file of any size in sealed parts. It returns nil once the receiver has
+// verified the SHA-256 and saved the file under its final name. The content is read twice,
+// first to compute the hash.
 //
-// One small part is sent, and the rest once the receiver's [FilePolicy] has
-// accepted: until then, and while the receiver is away, SendFile waits. Never are
-// more than 16 parts of 256 KiB on their way, so that neither a slow receiver nor
-// the relay has to keep the file. It goes on after every reconnect.
+// SendFile sends one small part as an offer, and the rest after the receiver's [FilePolicy]
+// has accepted it. It waits while the receiver is offline, resumes after reconnects, and
+// returns ErrFileStalled after 7 days without progress. At most 16 parts of 256 KiB are in
+// flight, so a slow receiver pauses the transfer and the relay does not buffer the whole file.
 //
-// ctx's end cancels the transfer. So does every error but that of a Client that
-// ends: then the receiver keeps what it has, for FileSource.Transfer and
-// [FilePolicy].Idle.
+// If ctx is done or an error occurs, the transfer is cancelled at the receiver too. But if the
+// Client ends, the receiver keeps the partial file for [FilePolicy].Idle, and the transfer can
+// be resumed with FileSource.Transfer.
 func (c *Client) SendFile(ctx context.Context, to crypto.PublicKey, f FileSource) error {
 	if _, byHand := c.cfg.Contacts(to); byHand {
 		return ErrFileContact
@@ -132,8 +132,8 @@ type outgoing struct {
 	returns   int   // how often that was so without progress in between
 }
 
-// hear takes what the receiver says. Who says the same again, or less, has lost
-// what came after that: the offer in a restart, parts in a power cut.
+// hear processes a control message from the receiver. A repeated or lower position means that
+// the receiver has lost what followed: the offer in a restart, or parts in a power cut.
 func (o *outgoing) hear(c *crypto.TransferControl) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -386,8 +386,7 @@ func (s *sending) settled(err error) error {
 	return nil
 }
 
-// isPassing says whether the relay has refused a message for something that
-// passes.
+// isPassing reports whether err is a temporary refusal by the relay.
 func isPassing(err error) bool {
 	var refused *RefusedError
 	if !errors.As(err, &refused) {

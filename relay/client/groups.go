@@ -32,12 +32,12 @@ const (
 	groupKeyEntry = 8 + 52
 )
 
-// Errors with which publications and keys of groups are dropped, or not sent.
+// Errors of group operations.
 var (
-	// ErrNoGroupKey means that no key of that group, or of its epoch, has come.
+	// ErrNoGroupKey means that the Client has no key for the group, or for the epoch.
 	ErrNoGroupKey = errors.New("client: no key of the group")
 
-	// ErrNotOwner means that the group is somebody else's to change.
+	// ErrNotOwner means that the operation is reserved for the group's owner.
 	ErrNotOwner = errors.New("client: not the owner of the group")
 
 	errUnsealed     = errors.New("client: not sealed for the group")
@@ -45,14 +45,14 @@ var (
 	errGroupKey     = errors.New("client: a key of a group that is none, or not a newer one")
 )
 
-// Names says what relays see of the names of topics (spec native.md, "Blinded
-// topics"). Those of rooms are not hidden.
+// Names selects how much of a topic's name is hidden from relays
+// (spec native.md, "Blinded topics"). Room names are never hidden.
 type Names uint8
 
 const (
-	NamesClear   Names = iota // all
-	NamesBlinded              // that topics begin with the same levels; filters have # and + as the last level only
-	NamesFlat                 // which levels are equal; filters may have + anywhere
+	NamesClear   Names = iota // relays see the name
+	NamesBlinded              // they see which topics share a prefix; wildcards only as the last level
+	NamesFlat                 // they see which levels are equal; + is allowed at any level
 )
 
 // A groupName is one of all groups: ids are for one owner only.
@@ -213,35 +213,34 @@ func (g *groups) set(n groupName, s *groupState) {
 	g.changed = make(chan struct{})
 }
 
-// A Group is a set of keys, whom its owner tells a secret: with it they hide from
-// relays, and from all others, what they say in topics and rooms, and the names of
-// topics. Who is a member is on the owner's list; a relay's word about it counts for
-// nothing. Every member can read and write, and Publication.From says who wrote.
+// A Group is a set of identities that share a secret key, which its owner distributes. The key
+// encrypts publications to topics and rooms, and can blind topic names. The owner's list alone
+// defines membership; the relay has no say. Every member can read and write, and
+// Publication.From identifies the author.
 //
-// When a member leaves there is a new epoch with another secret. What was published
-// before the others have it can be read by who has left; and for 15 days they take
-// what is written with an old one, so that Publication.From is to be looked at.
-// Keys of at most 7 old epochs are kept.
+// Removing a member starts a new epoch with a new key. The removed member can still read what
+// others publish before they get that key. Publications under the keys of up to 7 earlier
+// epochs are accepted for 15 days, so check Publication.From to exclude former members.
 //
-// Blinded names are others in each epoch. Subscriptions with them go on under the new
-// names, after a [Publication] with Gap. What was retained under the old names is
-// cleared, by each Client what it has published itself: by the owner's before there is
-// a new epoch, by a member's when it has the new key, and again when it starts, until
-// the relay agrees. What a member retained that is away, or has left, stays until then,
-// or for good. A Client remembers the latest 1,024 names of a Group under which it had
-// something retained; what is older is not cleared. Nothing is retained under the new
-// names until it is published again.
+// Blinded names change with each epoch. Subscriptions move to the new names after a
+// [Publication] with Gap set, but retained values have to be published again. Each Client
+// clears the values that it retained under the old names: the owner before it starts the
+// epoch, a member when it gets the new key, and both again at startup until the relay
+// confirms. So the values of an offline member remain until it returns, and those of a removed
+// member remain indefinitely. A Client tracks its latest 1,024 retained names per Group, and
+// does not clear older ones.
 //
-// Without a Config.Store a Group lasts as long as the Client. A member without one takes,
-// after a restart, the first key of the owner's that comes, and nothing tells that it is
-// an old one, which the relay has kept and brings again; the member writes with that
-// until a newer one comes. All methods may be called by any goroutine.
+// Without Config.Store, a Group lasts only as long as the Client. After a restart, such a
+// member accepts the first key from the owner that arrives. It cannot detect an old key
+// replayed by the relay, and writes with that until a newer one arrives.
+//
+// All methods are safe for concurrent use.
 type Group struct {
 	c    *Client
 	name groupName
 }
 
-// NewGroup makes a group that is ours, without members but us.
+// NewGroup creates a group with the Client as its owner and only member.
 func (c *Client) NewGroup(ctx context.Context) (*Group, error) {
 	key, err := crypto.NewGroup()
 	if err != nil {
@@ -253,22 +252,23 @@ func (c *Client) NewGroup(ctx context.Context) (*Group, error) {
 	})
 }
 
-// Group returns the group of an owner with an id. Its key may come later, from that
-// owner only, if Config.Groups accepts it; see [Group.Epoch].
+// Group returns a handle for the group with the given owner and ID. Its key need not have
+// arrived yet (see [Group.Epoch]). Keys are accepted only from the owner, subject to
+// Config.Groups.
 func (c *Client) Group(owner crypto.PublicKey, id crypto.GroupID) *Group {
 	return &Group{c, groupName{owner, id}}
 }
 
-// ID returns the id, which is the owner's for this group.
+// ID returns the group's ID, which is unique among the groups of its owner.
 func (g *Group) ID() crypto.GroupID { return g.name.id }
 
-// Owner returns whose list says who is a member.
+// Owner returns the public key of the group's owner.
 func (g *Group) Owner() crypto.PublicKey { return g.name.owner }
 
-// Epoch returns the number of the latest key, zero if there is none yet, and a channel
-// that is closed when it, or that of another group, may be another. Numbers increase, by
-// any amount. What is to be retained under blinded names is then to be published again;
-// subscriptions go on.
+// Epoch returns the number of the current epoch, or zero if no key has arrived. Numbers
+// increase, but are not consecutive. The channel is closed at the next change to any of the
+// Client's groups. After a new epoch, publish values retained under blinded names again;
+// subscriptions continue by themselves.
 func (g *Group) Epoch() (uint32, <-chan struct{}) {
 	s, changed := g.c.groups.get(g.name)
 	if s == nil {
@@ -277,7 +277,8 @@ func (g *Group) Epoch() (uint32, <-chan struct{}) {
 	return s.latest().Epoch(), changed
 }
 
-// Members returns the owner's list, without the owner; to others it is empty.
+// Members returns the members other than the owner. It is empty unless the Client is the
+// owner.
 func (g *Group) Members() []crypto.PublicKey {
 	s, _ := g.c.groups.get(g.name)
 	if s == nil {
@@ -286,10 +287,10 @@ func (g *Group) Members() []crypto.PublicKey {
 	return slices.Clone(s.members)
 }
 
-// Add adds members to the owner's list and sends them the key. They cannot read what
-// was published in earlier epochs. The errors are ErrNotOwner, those of Config.Store,
-// and those of [Client.Send] with NoWait: then they are on the list all the same, and
-// Share goes on.
+// Add adds members and sends them the current key, which does not open publications of earlier
+// epochs. It returns ErrNotOwner, an error for an invalid key, an error of Config.Store, or
+// errors of [Client.Send] with NoWait. In the last case the members have been added, and
+// [Group.Share] retries the sending.
 func (g *Group) Add(ctx context.Context, members ...crypto.PublicKey) error {
 	for _, m := range members {
 		if err := m.Check(); err != nil {
@@ -311,14 +312,14 @@ func (g *Group) Add(ctx context.Context, members ...crypto.PublicKey) error {
 	return g.share(ctx, members)
 }
 
-// Remove takes members off the owner's list, begins a new epoch, and sends the others
-// its key. Before that it clears what this Client has had retained under blinded names
-// (see [Group]): if there is any, it waits for a connection and the relay's receipts, and
-// so does meanwhile who publishes with Retain and Writing.
+// Remove removes members, starts a new epoch, and sends its key to the remaining members. It
+// first clears any values that this Client retained under blinded names (see [Group]). That
+// needs a connection and the relay's receipts, and meanwhile blocks calls of Publish with
+// Retain and Writing.
 //
-// Errors are those of Add. If ctx or the Client ends before all is cleared, the epoch has
-// not begun, the list is as it was, and Remove can be called again. If the relay refuses
-// to clear, the epoch begins all the same, and the error is a [*RefusedError] besides.
+// It returns errors as Add does. If ctx is done or the Client ends during the clearing,
+// members and epoch are unchanged, and Remove can be called again. If the relay refuses to
+// clear a value, the epoch starts anyway and the error wraps a [*RefusedError].
 func (g *Group) Remove(ctx context.Context, members ...crypto.PublicKey) error {
 	refused, err := g.rekey(ctx, members)
 	if err != nil {
@@ -327,7 +328,7 @@ func (g *Group) Remove(ctx context.Context, members ...crypto.PublicKey) error {
 	return errors.Join(refused, g.Share(ctx))
 }
 
-// Share sends all members the latest key, again for those who have it.
+// Share sends the current key to all members, including those that already have it.
 func (g *Group) Share(ctx context.Context) error { return g.share(ctx, g.Members()) }
 
 func (g *Group) edit(ctx context.Context, f func(*groupState) (*groupState, error)) error {
@@ -397,16 +398,16 @@ func (c *Client) takeGroupKey(l *Letter) error {
 	})
 }
 
-// Reading has a subscription, or a room, take what is sealed for the group, and
-// nothing else, but for publications without data to topics: anybody who knows the
-// name can end what is retained there, so Publication.From is to be looked at. In a
-// room, what is sent is sealed too.
+// Reading makes a subscription or room decrypt publications sealed for the group, and drop all
+// others. In a room, it also seals what Room.Send sends. Empty publications to topics are
+// passed through: anybody who knows a topic's name can clear its retained value that way, so
+// check Publication.From.
 func (g *Group) Reading(n Names) SubscribeOption {
 	return func(o *subscribeOptions) { o.sealer = &groupSealer{g, n} }
 }
 
-// Writing has what is published sealed for the group. What has no data is published
-// as it is, since for the relay that ends what is retained.
+// Writing seals a publication for the group. An empty publication to a topic is not sealed,
+// because the relay has to recognize it to clear a retained value.
 func (g *Group) Writing(n Names) SendOption {
 	return func(o *sendOptions) { o.sealer = &groupSealer{g, n} }
 }

@@ -22,7 +22,7 @@ const (
 type arrival struct {
 	letter *Letter
 	key    letterKey
-	keyed  bool // the key is one
+	keyed  bool // key is valid
 	kept   bool // the relay has it until it is acknowledged
 
 	session *brep.Client // where it came, the last time
@@ -69,8 +69,8 @@ type repeat uint8
 const (
 	isNew   repeat = iota
 	isTaken        // the application has taken it, under this id: acknowledge it again
-	isSpare        // acknowledge it, not signed: nothing was read under its id, or not yet
-	isHeld         // it is the relay's hold on a letter that is unread: one is left to each
+	isSpare        // acknowledge it without a signature: nothing was consumed under its id
+	isHeld         // a redelivery of an unconsumed letter: acknowledged when that is consumed
 )
 
 // repeats says whether a letter has come before. ENCRYPTED_DATA has not been seen under

@@ -211,9 +211,9 @@ func (r *keyring) isKept() bool {
 	return r.kept != nil && r.kept == r.newest()
 }
 
-// outdo makes a card with a higher serial than the one that the relay has, which is
-// another client's with this identity: what is sealed to that one we cannot open.
-// A relay has no more of it than that we do so now and then.
+// outdo replaces our card after the relay reported one with a higher serial. That card was
+// made by another client with this identity, and we cannot open what is sealed to it. Renewals
+// are rate-limited, so a lying relay gains little.
 func (r *keyring) outdo(ctx context.Context) error {
 	card, _ := r.current()
 	switch {

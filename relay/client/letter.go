@@ -9,11 +9,11 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 )
 
-// A Letter is a message that came in, opened and verified as far as its
-// Protection says. It is the application's.
+// A Letter is an incoming message that has been decrypted and verified to the extent that
+// Protection indicates. The application may keep and modify it.
 type Letter struct {
-	From crypto.PublicKey // who sent it; proved as far as Protection says
-	ID   [16]byte         // the sender's, or the relay's for a sender that speaks v1; zero in a legacy session
+	From crypto.PublicKey // the sender; Protection says whether it is authenticated
+	ID   [16]byte         // set by the sender, or by the relay for a v1 sender; zero in a legacy session
 
 	Type crypto.ContentType // Raw, Text, JSON or File
 	Name string             // of a File: safe to join to a directory, see crypto.SafeFileName
@@ -28,33 +28,32 @@ func (l *Letter) Text() string { return string(l.Data) }
 // JSON unmarshals Data into v, as encoding/json does.
 func (l *Letter) JSON(v any) error { return json.Unmarshal(l.Data, v) }
 
-// A Protection says what the sender did for a message, and so what is known of
-// it. The order is that of strength.
+// A Protection says how the sender protected a message. Higher values are stronger.
 type Protection uint8
 
 const (
-	// ProtectionClear (DATA): nothing. Relays could read and change it, and that
-	// it is by From is the relay's word. Its Type is always Raw.
+	// ProtectionClear (DATA) means no protection. Relays could read and modify the message and
+	// forge From. Its Type is always Raw.
 	ProtectionClear Protection = iota
 
-	// ProtectionUnsigned (SIGNED_DATA of 32 bytes in the old layout): as
-	// ProtectionClear. The signature can have been made for a v1 handshake.
+	// ProtectionUnsigned (SIGNED_DATA of 32 bytes in the old layout) is no better than
+	// ProtectionClear, because the signature could come from a v1 handshake.
 	ProtectionUnsigned
 
-	// ProtectionLegacy (SIGNED_DATA in the old layout): From has signed the
-	// content, but not for whom. Relays could read it.
+	// ProtectionLegacy (SIGNED_DATA in the old layout) means that From signed the content, but
+	// not the recipient. Relays could read it.
 	ProtectionLegacy
 
-	// ProtectionSigned (SIGNED_DATA): From has signed the content, for us. Relays
+	// ProtectionSigned (SIGNED_DATA) means that From signed both content and recipient. Relays
 	// could read it.
 	ProtectionSigned
 
-	// ProtectionEncrypted (ENCRYPTED_DATA): only we could read it. From has signed
-	// the ciphertext, which does not prove to have made it.
+	// ProtectionEncrypted (ENCRYPTED_DATA) means that the message was encrypted to us. From
+	// signed the ciphertext, but could have copied it from somebody else.
 	ProtectionEncrypted
 
-	// ProtectionSealed (SEALED): only we could read it, and From has sealed it, for
-	// us, under this ID.
+	// ProtectionSealed (SEALED) means that From encrypted and signed the message, and that it
+	// is bound to the sender, the recipient and the ID.
 	ProtectionSealed
 )
 

@@ -23,14 +23,15 @@ type search struct {
 	err   error
 }
 
-// FindMatch waits for somebody else who looks for a match in the game, first come
-// first served, and returns his key, which is the relay's word: what he sends is
-// proved by it. The name of a game is one as of a room. When ctx ends, the search
-// does; somebody who was found just then waits in vain. Over a reconnect the search
-// goes on, at the end of the queue.
+// FindMatch waits for another client that is looking for a match in the same game, and returns
+// its key. Clients are paired in order of arrival. The relay could name any key; only the
+// peer's messages are authenticated. Game names follow the rules for room names.
 //
-// One search for a game may run at a time. The error is a [*RefusedError],
-// [ErrLegacySession], ctx's, or that of [Client.Err].
+// After a reconnect, the search continues at the end of the queue. It is cancelled when ctx is
+// done; a peer that was matched at that very moment is not notified.
+//
+// It is an error to run two searches for one game at once. Other errors are a [*RefusedError],
+// [ErrLegacySession], ctx.Err(), or the error of [Client.Err].
 func (c *Client) FindMatch(ctx context.Context, game string) (crypto.PublicKey, error) {
 	if err := ctx.Err(); err != nil {
 		return crypto.PublicKey{}, err
@@ -92,8 +93,8 @@ func (s *standing) found(q *search, r *frame.Response) {
 	s.finish(q, err)
 }
 
-// giveUp ends a search, unless it has just ended, and tells the relay, if that was
-// asked: who gives up sooner than requests may be sent leaves none of them behind.
+// giveUp ends a search unless it has already ended. If its request is still queued, it is
+// withdrawn instead of being followed by a cancellation, so that requests do not pile up.
 func (s *standing) giveUp(q *search, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -87,8 +87,8 @@ type outbox struct {
 	answers []answer      // to be told once mu is free
 }
 
-// An answer is what there is to tell of a message: to who waits, or to the Trace.
-// One that is not the first revokes that.
+// An answer is the result of a message, for a waiting Send or for the Trace. A second answer
+// revokes the first.
 type answer struct {
 	p     *pending
 	first bool
@@ -383,7 +383,7 @@ func (o *outbox) remove(e *list.Element) {
 	o.wake()
 }
 
-// land ends a flight.
+// land removes p from the counts of messages that have no receipt.
 func (o *outbox) land(p *pending) {
 	o.flying.remove(p)
 	o.pending.remove(p)

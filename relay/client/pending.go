@@ -6,23 +6,23 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 )
 
-// A Pending is a message that is sent again after a reconnect, since the relay, or
-// the recipient, does not have it for good (see the package comment).
+// A Pending describes a message that will be resent after a reconnect, because it has no final
+// receipt yet (see the package comment).
 type Pending struct {
 	ID     [16]byte
-	To     crypto.PublicKey // zero: a publication
-	Made   time.Time        // by Send
+	To     crypto.PublicKey // zero for a publication
+	Made   time.Time        // when Send created the message
 	Size   int              // of the frame, in bytes
 	Status Status           // the highest receipt so far, or Queued
 }
 
-// Pending returns the messages that are pending, in the order in which they are
-// sent: all of which Send has returned, and those that it waits for.
+// Pending returns the pending messages in sending order, whether or not their Send has
+// returned.
 func (c *Client) Pending() []Pending { return c.out.list() }
 
-// Cancel takes a pending message back: it is not sent any more, and its Send returns
-// ErrCancelled or Trace.Settled is told so, unless they have a receipt already. It may
-// have arrived, or be on its way. False: there is none with this id.
+// Cancel withdraws a pending message, and reports whether there was one with this ID. The
+// message is not sent again, but may have arrived or be in transit. Its Send or Trace.Settled
+// reports ErrCancelled, unless it has already reported a receipt.
 func (c *Client) Cancel(id [16]byte) bool {
 	return c.out.failIf(id, func(p *pending) bool { return p.ready }, ErrCancelled)
 }

@@ -9,19 +9,19 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 )
 
-// A Publication is what was published to a topic or sent to a room, with its
-// publisher's signature verified, or tells of a gap. It is the application's.
+// A Publication is a message to a topic or room whose signature has been verified, or a marker
+// for a gap. The application may keep and modify it.
 type Publication struct {
-	// Gap says that here publications are missing, or may be: the connection was
-	// lost meanwhile, the relay dropped some, they were not taken in time, or a
-	// Group has other blinded names from here on. All else is zero.
+	// Gap indicates that publications may be missing at this point: the connection was lost,
+	// the relay dropped some to a topic, the buffer overflowed, or a Group's blinded names
+	// changed. If it is set, all other fields are zero.
 	Gap bool
 
-	Topic    string           // or the room
-	From     crypto.PublicKey // who signed topic, ID and Data
-	ID       [16]byte         // the publisher's; zero: none
+	Topic    string           // the topic or room as the relay sees it, so possibly blinded
+	From     crypto.PublicKey // the publisher, who signed the topic, ID and data
+	ID       [16]byte         // chosen by the publisher; may be zero
 	Data     []byte
-	Retained bool // it was published before, and kept; see Subscribe
+	Retained bool // a stored value rather than a live publication; see Subscribe
 }
 
 // A sealer hides from relays what publications say, and maybe their names (spec
@@ -61,8 +61,8 @@ type feed struct {
 	count  *counters
 
 	// Under standing's mu.
-	asking *call // for it alone, in the session in which it began; nil: no matter
-	alone  bool  // nothing was asked for under its key then
+	asking *call // its own initial request, which leave can withdraw; may be nil
+	alone  bool  // no other feed had the same key when that request was made
 
 	more    chan struct{} // with room for one: take may have something
 	settled chan struct{} // closed at the first answer of the relay, or the end

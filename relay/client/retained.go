@@ -54,9 +54,9 @@ func (s *groupState) forget(cleared []retainedName) *groupState {
 	return &next
 }
 
-// hold waits until nobody else makes names from the latest key of a group to have
-// something retained, and lets nobody until free is called. Who clears the names of a
-// key holds it until there is another, so that nothing is published after that.
+// hold takes the lock that serializes retained publications with changes of epoch. rekey holds
+// it from clearing the old names until the new key is in place, so that nothing is retained
+// under an old name afterwards.
 func (g *groups) hold(ctx context.Context) (free func(), err error) {
 	select {
 	case g.naming <- struct{}{}:

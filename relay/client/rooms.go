@@ -7,17 +7,17 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 )
 
-// A Room is one that the Client is in. It joins again after every reconnect. Its
-// methods may be called by any goroutine.
+// A Room is a room that the Client has joined, and rejoins after every reconnect. Its methods
+// are safe for concurrent use.
 type Room struct {
 	c    *Client
 	name string
 	feed *feed
 }
 
-// JoinRoom joins a room, which exists as long as somebody is in it, and has a name
-// of at most 128 bytes without control characters. It returns when the relay has
-// agreed, with errors as [Client.Subscribe].
+// JoinRoom joins a room and waits for the relay's confirmation. A room exists as long as it
+// has members. Its name has at most 128 bytes and no control characters. The errors are those
+// of [Client.Subscribe].
 func (c *Client) JoinRoom(ctx context.Context, name string, options ...SubscribeOption) (*Room, error) {
 	f, err := c.enter(ctx, feedKey{frame.TypeRoomSend, name}, subscribeOptionsOf(options))
 	if err != nil {
@@ -29,16 +29,17 @@ func (c *Client) JoinRoom(ctx context.Context, name string, options ...Subscribe
 // Name returns the name of the room.
 func (r *Room) Name() string { return r.name }
 
-// Members returns how many were in the room when the Client joined it, the last
-// time, itself included. It is the relay's word.
+// Members returns the number of members, including the Client, that the relay reported when
+// the Client last joined.
 func (r *Room) Members() int {
 	r.feed.mu.Lock()
 	defer r.feed.mu.Unlock()
 	return r.feed.members
 }
 
-// Send sends data to all others in the room, signed with the Client's identity, and
-// returns as [Client.Publish] does. The option is [NoWait].
+// Send signs data and sends it to all other members. It returns as [Client.Publish] does. The
+// valid options are [NoWait] and [Group.Writing]; the latter is implied if the room was joined
+// with [Group.Reading].
 func (r *Room) Send(ctx context.Context, data []byte, options ...SendOption) (Receipt, error) {
 	if err := r.feed.reason(); err != nil {
 		return Receipt{}, err
@@ -50,11 +51,13 @@ func (r *Room) Send(ctx context.Context, data []byte, options ...SendOption) (Re
 	return r.c.publish(ctx, feedKey{frame.TypeRoomSend, r.name}, data, o)
 }
 
-// Messages returns what the others send, as [Subscription.Messages] does.
+// Messages returns an iterator over what other members send, like [Subscription.Messages].
+// However, no gap marks room messages that the relay drops for a slow connection: the protocol
+// reports that only for topics.
 func (r *Room) Messages(ctx context.Context) iter.Seq2[*Publication, error] {
 	return r.c.publications(ctx, r.feed)
 }
 
-// Leave leaves the room, unless the Client has joined it more than once, and ends
-// the loops with ErrClosed. It may be called any number of times.
+// Leave ends the Room's iterators with ErrClosed. The Client leaves the room at the relay
+// unless it has another Room with the same name. Leave may be called more than once.
 func (r *Room) Leave() { r.c.stand.leave(r.feed) }

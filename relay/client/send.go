@@ -11,25 +11,26 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 )
 
-// A Receipt says how far a message has come when Send returns. All but Read is the
-// relay's word. The recipient signs for an ID, not for what it read under that: an evil
-// relay that brings something of its own making in the place of the message gets that
-// signature too if the application takes it, which can tell by a Protection below
-// ProtectionSealed.
+// A Receipt reports the delivery status of a message. Read is signed by the recipient; Handed
+// and Stored are unverified claims of the relay.
+//
+// The recipient's signature covers the sender and the ID, but not the content. A malicious
+// relay can obtain it by substituting its own message under the same ID, if the receiving
+// application consumes that. A substitute always has a Protection below ProtectionSealed.
 type Receipt struct {
-	ID     [16]byte // of the message; the Letter has the same
+	ID     [16]byte // the message's ID, which the recipient sees as Letter.ID
 	Status Status
 }
 
-// A Status says how far a message has come.
+// A Status is a stage in the delivery of a message. Higher values are later stages.
 type Status uint8
 
 const (
-	Queued  Status = iota // NoWait: it will be sent, and sent again until there is a receipt
-	Written               // legacy session: it was given to the connection, and nothing will be heard of it
-	Handed                // the relay has queued it for the recipient's connection
-	Stored                // the relay keeps it for the recipient
-	Read                  // the recipient's application has taken it, which the recipient has signed
+	Queued  Status = iota // in the Client's outbox, without a receipt yet; see NoWait
+	Written               // passed to the connection of a legacy session, which has no receipts
+	Handed                // queued by the relay for the recipient's connection
+	Stored                // in the recipient's inbox at the relay
+	Read                  // consumed by the recipient's application, and signed for
 )
 
 // String returns "queued", "written", "handed", "stored" or "read".
@@ -66,51 +67,51 @@ func sendOptionsOf(options []SendOption) (o sendOptions) {
 	return o
 }
 
-// Signed sends the message signed and readable by relays (SIGNED_DATA), also to
-// those who know no SEALED.
+// Signed sends the message signed but not encrypted (SIGNED_DATA). Relays can read it, and
+// legacy clients can receive it.
 func Signed() SendOption {
 	return func(o *sendOptions) { o.frameType = frame.TypeSignedData }
 }
 
-// Clear sends the message readable and unsigned (DATA). It has no type then and
-// arrives as Raw; a File cannot be sent so.
+// Clear sends the message neither signed nor encrypted (DATA). The content type is lost, so it
+// arrives as Raw. A File cannot be sent this way.
 func Clear() SendOption {
 	return func(o *sendOptions) { o.frameType = frame.TypeData }
 }
 
-// Ephemeral has the relay hand the message over now or refuse it with
-// frame.CodeNotHere, and never store it.
+// Ephemeral tells the relay never to store the message. If the recipient is offline, it is
+// refused with frame.CodeNotHere.
 func Ephemeral() SendOption { return func(o *sendOptions) { o.ephemeral = true } }
 
-// NoWait has Send return, with Queued, once the message is in the bounded queue
-// of those without a receipt, and in the Store if there is one. What becomes of it
-// is told to Trace.Settled; the context does not matter to it any more. Messages
-// that one goroutine sends so arrive in order.
+// NoWait makes Send return with Queued as soon as the message is in the outbox, and in the
+// Store if there is one. Send still blocks while the outbox is full. Afterwards the context
+// has no effect, and the result goes to Trace.Settled. Messages that one goroutine sends to
+// one recipient arrive in order.
 func NoWait() SendOption { return func(o *sendOptions) { o.noWait = true } }
 
-// Until has Send, or with NoWait Trace.Settled, wait for a receipt of at least this
-// Status: Handed as without it, Stored, or Read. It comes sooner, with a lower one,
-// where there are no better: Written in a legacy session, and Handed if a message
-// that is not sealed went to a recipient who acknowledges nothing, which shows after
-// 15 s, or if it is let go after that, as Config.KeptMessages says.
+// Until makes Send, or Trace.Settled with NoWait, wait for at least the given Status: Handed
+// (the default), Stored or Read.
+//
+// A lower Status is reported if no better one can be expected. In a legacy session that is
+// Written. It is Handed if there is no further receipt for 15 s and the message either is
+// unsealed, so that its recipient may never acknowledge it, or is evicted as described at
+// Config.KeptMessages.
 func Until(s Status) SendOption { return func(o *sendOptions) { o.until = s } }
 
 // maxPayload is what relays accept by default (spec brep.md, "Frame").
 const maxPayload = 4 << 20
 
-// Send sends a message and returns at the relay's first receipt, Handed, Stored or
-// Read, at a better one with [Until], or with a [*RefusedError]. While there is no
-// connection it waits for one. The content may be changed after it has returned; the
-// message is pending for longer, see [Client.Pending].
+// Send sends a message and waits for the first receipt (Handed, Stored or Read), or for the
+// one requested with [Until]. If the relay refuses the message, the error is a
+// [*RefusedError]. While offline, Send waits for a connection. After it returns, the content
+// may be modified, although the message may still be pending (see [Client.Pending]).
 //
-// When ctx ends, Send returns its error and the message is not sent again. It has
-// arrived or not: only a receipt tells. The same holds for every error that comes
-// after the message was taken, so who sends the same content again after an error
-// may have it arrive twice. But with a Store, a message that is pending when the
-// Client ends stays there, Send returns the reason of the end all the same, and the
-// next Client sends it.
+// If ctx is done first, Send returns ctx.Err() and the message is not sent again. After this
+// or any other error that occurs once the message is queued, it may or may not have arrived,
+// so sending the same content again can create a duplicate. If the Client ends, Send returns
+// the reason; with a Store, the message remains there and the next Client sends it.
 //
-// Messages to one recipient are sent in the order in which Send took them.
+// Messages to one recipient are sent in the order in which Send queued them.
 func (c *Client) Send(ctx context.Context, to crypto.PublicKey, content Content, options ...SendOption) (Receipt, error) {
 	if err := ctx.Err(); err != nil {
 		return Receipt{}, err

@@ -41,7 +41,7 @@ func (k feedKey) enter() []byte {
 	return body("subscribe", "topic", k.name)
 }
 
-// leave returns the request for no more of them.
+// leave returns the request that unsubscribes or leaves the room.
 func (k feedKey) leave() []byte {
 	if k.as == frame.TypeRoomSend {
 		return body("leave_room", "room", k.name)
@@ -175,9 +175,8 @@ func (s *standing) hasLeft(f *feed, from feedKey) {
 	remove(s.leaving, from, f)
 }
 
-// leave ends a feed that the application does not want any more. What the relay was
-// not asked for is not asked for, so that who gives up sooner than requests may be sent
-// leaves none of them behind.
+// leave ends a feed at the application's request. If its request is still queued, it is
+// withdrawn instead of being followed by an unsubscription, so that requests do not pile up.
 func (s *standing) leave(f *feed) {
 	f.end(ErrClosed, true)
 	s.mu.Lock()

@@ -30,8 +30,7 @@ func (o *outbox) isFinal(p *pending) bool {
 
 func (p *pending) isQuiet(now time.Time) bool { return !p.quietAt.IsZero() && !p.quietAt.After(now) }
 
-// keeps says whether there is room for what has a receipt, after some of it was
-// let go if need be.
+// keeps reports whether p would fit within maxKept, after evicting messages if necessary.
 func (o *outbox) keeps(p *pending) bool {
 	now := time.Now()
 	for e := o.all.Front(); e != nil && !o.kept.takes(p, o.maxKept); {
@@ -44,9 +43,9 @@ func (o *outbox) keeps(p *pending) bool {
 	return o.kept.takes(p, o.maxKept)
 }
 
-// tend ends what is too old, and lets go of what the relay says no more of: if
-// others than we can have read it, since a repeat is none to a recipient that
-// acknowledges nothing, and remembers nothing. Sealed messages never go to those.
+// tend fails expired messages, and releases unsealed ones that have been Handed for quietTime.
+// Their recipient is presumably a legacy client, which would see a resent message twice.
+// Sealed messages never reach such clients.
 func (o *outbox) tend() {
 	o.update(func() {
 		now := time.Now()

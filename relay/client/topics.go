@@ -12,14 +12,14 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 )
 
-// A Subscription is a filter, to whose topics the Client listens. It is renewed
-// after every reconnect. Its methods may be called by any goroutine.
+// A Subscription receives the publications to topics that match a filter. It is restored after
+// every reconnect. Its methods are safe for concurrent use.
 type Subscription struct {
 	c    *Client
 	feed *feed
 }
 
-// A SubscribeOption changes how publications are taken.
+// A SubscribeOption configures a Subscription or Room.
 type SubscribeOption func(*subscribeOptions)
 
 type subscribeOptions struct {
@@ -27,9 +27,9 @@ type subscribeOptions struct {
 	sealer sealer // nil: none
 }
 
-// Buffer sets how many publications wait for the application, at least 2. Without it
-// only their size counts: 16 MiB, with 256 bytes for each besides its data and topic.
-// The oldest go when there are more, and leave a gap.
+// Buffer limits the number of publications buffered for the application; the minimum is 2.
+// With or without it, the buffer holds at most 16 MiB, counting data, topic and 256 bytes per
+// publication. On overflow, the oldest are replaced by a gap.
 func Buffer(publications int) SubscribeOption {
 	return func(o *subscribeOptions) { o.buffer = max(publications, 2) }
 }
@@ -42,18 +42,16 @@ func subscribeOptionsOf(options []SubscribeOption) subscribeOptions {
 	return o
 }
 
-// Subscribe listens to the topics that match a filter: levels between slashes, of
-// which + stands for any one, and a last # for any number. It returns when the
-// relay has agreed, waiting for a connection if there is none. What is published
-// from then on comes with [Subscription.Messages], and before what is new of a
-// topic comes what the relay has retained of it.
+// Subscribe subscribes to the topics that match a filter. A filter consists of levels
+// separated by slashes, where + matches any one level and a final # any number of levels.
+// Subscribe waits for a connection and for the relay's confirmation. [Subscription.Messages]
+// then yields each topic's retained value, if any, before its live publications.
 //
-// A publication comes once for each Subscription of the Client that matches. The
-// retained ones come again after a reconnect, and when another Subscription is
-// made that matches.
+// A publication is delivered once to each matching Subscription. Retained values are delivered
+// again after a reconnect, and when the Client makes another Subscription that matches them.
 //
-// The error is a [*RefusedError] for what is no filter, or one too many;
-// [ErrLegacySession]; ctx's; or that of [Client.Err].
+// The error is a [*RefusedError], for example for an invalid filter or too many subscriptions,
+// [ErrLegacySession], ctx.Err(), or the error of [Client.Err].
 func (c *Client) Subscribe(ctx context.Context, filter string, options ...SubscribeOption) (*Subscription, error) {
 	f, err := c.enter(ctx, feedKey{frame.TypePublish, filter}, subscribeOptionsOf(options))
 	if err != nil {
@@ -85,17 +83,17 @@ func (c *Client) enter(ctx context.Context, key feedKey, o subscribeOptions) (*f
 	}
 }
 
-// Messages returns the publications, and the gaps between them, in the order of
-// the relay, as long as the loop goes on. It may be called again and goes on then.
-// If more than one loop runs, each publication goes to one of them.
+// Messages returns an iterator over publications and gaps, in the order in which the relay
+// sent them. A later call continues where the last one stopped. If several loops run at once,
+// each publication goes to one of them.
 //
-// Publications are not kept for those who are away, or slow. A [Publication] with
-// Gap says where some are missing, or may be; it comes once what is retained and
-// new follows.
+// Publications are not stored for offline or slow subscribers. A [Publication] with Gap set
+// marks where some may be missing. After a lost connection it appears when the subscription
+// has been restored, before the retained and new publications.
 //
-// The last pair has no publication but the reason: ctx's error, ErrClosed after
-// Close, that of [Client.Err], or a [*RefusedError] if the relay did not agree
-// again after a reconnect.
+// The final pair has a nil publication and an error: ctx.Err(), ErrClosed after Close, the
+// error of [Client.Err], or a [*RefusedError] if the relay refused to restore the
+// subscription.
 func (s *Subscription) Messages(ctx context.Context) iter.Seq2[*Publication, error] {
 	return s.c.publications(ctx, s.feed)
 }
@@ -111,13 +109,12 @@ func (c *Client) publications(ctx context.Context, f *feed) iter.Seq2[*Publicati
 	}
 }
 
-// Close ends the Subscription, and its loops with ErrClosed. It may be called any
-// number of times.
+// Close unsubscribes and ends the Subscription's iterators with ErrClosed. It may be called
+// more than once.
 func (s *Subscription) Close() { s.c.stand.leave(s.feed) }
 
-// Retain has the relay keep the publication, for those who subscribe to its topic
-// later, until there is another with Retain. One without data ends that. It is for
-// Publish alone.
+// Retain makes the relay store the publication for later subscribers, replacing the topic's
+// previous retained value. Empty data clears the value. It is valid only for Publish.
 func Retain() SendOption { return func(o *sendOptions) { o.retain = true } }
 
 var (
@@ -125,17 +122,17 @@ var (
 	errRetainLetter  = errors.New("client: Retain is for publications")
 )
 
-// Publish publishes data to a topic, signed with the Client's identity, to all who
-// are subscribed to it just now, and to itself if it is. It returns at the relay's
-// receipt, which is [Handed] whether there is anybody or not, or a
-// [*RefusedError]. The options are [Retain] and [NoWait].
+// Publish signs data and publishes it to the current subscribers of a topic, including the
+// Client itself if it is one. It returns the relay's receipt, which is [Handed] even if there
+// are no subscribers, or a [*RefusedError]. The valid options are [Retain], [NoWait] and
+// [Group.Writing].
 //
-// Relays can read what is published, and repeat or withhold it.
+// Relays can replay or withhold a publication, and can read it unless it is sealed for a
+// group.
 //
-// It waits, and is sent again after a reconnect, as [Client.Send] says, and in
-// order with what Send sends; but it ends with the Client, whatever Config.Store is
-// there. A relay knows what it has had before, unless it was itself started again:
-// then a publication may come twice.
+// Publications are queued and resent like the messages of [Client.Send], and in order with
+// them, but are never written to Config.Store. The relay drops duplicates. If it has
+// restarted, or the resend comes more than 10 minutes later, a publication may arrive twice.
 func (c *Client) Publish(ctx context.Context, topic string, data []byte, options ...SendOption) (Receipt, error) {
 	return c.publish(ctx, feedKey{frame.TypePublish, topic}, data, sendOptionsOf(options))
 }

@@ -9,30 +9,30 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 )
 
-// Block has the relay keep from us what the key sends, and refuse it with
-// frame.CodeDenied, until Unblock. Publications and rooms are not concerned.
+// Block makes the relay refuse messages from key to this identity with frame.CodeDenied, until
+// Unblock is called. Topics and rooms are not affected.
 //
-// Errors of this and the following methods are as those of [Client.Subscribe].
+// Block, Unblock, Erase and Capabilities wait and fail as [Client.Subscribe] does.
 func (c *Client) Block(ctx context.Context, key crypto.PublicKey) error {
 	_, err := c.request(ctx, body("block", "key", key.String()))
 	return err
 }
 
-// Unblock ends Block. It is no error if the key was not blocked.
+// Unblock undoes Block. It is not an error if the key was not blocked.
 func (c *Client) Unblock(ctx context.Context, key crypto.PublicKey) error {
 	_, err := c.request(ctx, body("unblock", "key", key.String()))
 	return err
 }
 
-// Erase has the relay remove what it keeps of us: what waits in our inbox, our
-// card, what we had it retain, and whom we have blocked. It is for who leaves: until
-// the next login, which brings the card again, the relay tells others that there is none.
+// Erase makes the relay delete this identity's inbox, card, retained values and block list. It
+// is meant for leaving a relay. Contacts find no card until the Client publishes one again, as
+// it does at each login.
 func (c *Client) Erase(ctx context.Context) error {
 	_, err := c.request(ctx, []byte(`{"t":"erase"}`))
 	return err
 }
 
-// Capabilities returns what the relay says of itself: its limits, features and load.
+// Capabilities returns the limits, features and load that the relay reports.
 func (c *Client) Capabilities(ctx context.Context) (*frame.Capabilities, error) {
 	r, err := c.request(ctx, []byte(`{"t":"capabilities"}`))
 	if err != nil {
