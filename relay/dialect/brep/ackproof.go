@@ -13,9 +13,9 @@ func ackMessage(sender [32]byte, id [16]byte) []byte {
 	return append(append(b, sender[:]...), id[:]...)
 }
 
-// VerifyAck returns nil if a RECEIPT of frame.ReceiptAcknowledged shows that the
-// recipient of our message has acknowledged it: it names this recipient, who has
-// signed it for this sender. Else the error is one of package crypto.
+// VerifyAck checks a receipt with status frame.ReceiptAcknowledged. It returns nil if the
+// receipt names recipient and has its valid signature over sender and the message ID.
+// Otherwise it returns an error of package crypto.
 func VerifyAck(r *frame.Receipt, sender, recipient crypto.PublicKey) error {
 	if r.Recipient != recipient {
 		return crypto.ErrSignature

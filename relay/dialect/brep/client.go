@@ -13,32 +13,29 @@ import (
 	"github.com/sotto-relay/sotto/transport"
 )
 
-// ClientOptions are what a client brings to a connection. They are not changed
-// while Connect runs.
+// ClientOptions configures [Connect]. It must not be modified during the call.
 type ClientOptions struct {
 	Identity *crypto.Identity // required
 
-	// Expect is the key that the relay must have, pinned or seen before (see
-	// handshake.Expect). Nil accepts any, and the Client's Relay then says
-	// FirstContact. A relay that is expected to have a key is never spoken to in
-	// v1.
+	// Expect is the key that the relay must have, because it is pinned or was seen before (see
+	// handshake.Expect). Setting it rules out handshake v1. If nil, any key is accepted, and
+	// Client.Relay reports FirstContact.
 	Expect *crypto.PublicKey
 
-	// AllowLegacy allows a relay that speaks v1 only, which proves nothing and has
-	// us sign 32 bytes of its choice.
+	// AllowLegacy permits a relay that speaks only v1. Such a relay is not authenticated, and
+	// gets our signature over 32 bytes of its choice.
 	AllowLegacy bool
 
-	// HandshakeTimeout bounds the handshake. Zero: 10 s.
+	// HandshakeTimeout limits the duration of the handshake. The default is 10 s.
 	HandshakeTimeout time.Duration
 
-	// PingInterval is for media that do not notice by themselves that the peer is
-	// gone, such as TCP (spec brep.md, "Errors seen by a peer": 30 s). An extended
-	// session then sends PINGs this far apart, and Receive fails after 2.5 times as
-	// long without a frame. Zero, and in a legacy session: none are sent.
+	// PingInterval is the time between PINGs, for transports that do not detect a dead peer
+	// themselves. Use 30 s for TCP (spec brep.md, "Errors seen by a peer"). Receive fails
+	// after 2.5 intervals without a frame. Zero disables PINGs, and legacy sessions have none.
 	PingInterval time.Duration
 
-	// ManualAck leaves it to the caller to acknowledge messages, with Ack. If it is
-	// not set, Receive acknowledges the message that it returned before.
+	// ManualAck makes the caller responsible for acknowledging messages with Ack. Otherwise
+	// each call of Receive acknowledges the previous message.
 	ManualAck bool
 }
 
@@ -53,15 +50,13 @@ var (
 	errNotLegacy      = errors.New("brep: the relay sent a frame of an extended session in a legacy one")
 )
 
-// A Client is the client's end of one connection, after the handshake. It ends
-// with the connection. Send, Ack, Relay and Close may be called by any goroutine
-// at any time; Receive by one at a time, and somebody has to, since PINGs are
-// answered there.
+// A Client is the client side of one authenticated connection. It does not reconnect. Send,
+// Ack, Relay and Close are safe for concurrent use. Receive may be called by one goroutine at
+// a time, and must be called continually, because it answers PINGs.
 //
-// What the relay has handed to an extended session it keeps until it is
-// acknowledged, and at most 256 messages and 8 MiB at a time. What is not
-// acknowledged when the session ends comes again in the next one, first and in
-// order (spec native.md, "Delivery").
+// In an extended session, the relay keeps each delivered message until it is acknowledged,
+// within a window of 256 messages and 8 MiB. Messages that are unacknowledged when the session
+// ends are delivered first in the next one, in order (spec native.md, "Delivery").
 type Client struct {
 	conn      transport.Conn
 	identity  *crypto.Identity
@@ -80,15 +75,13 @@ type Client struct {
 	readBy   time.Time // the read deadline that is set
 }
 
-// Connect runs the handshake over conn and owns it from then on: it is closed
-// when Connect fails, and with the Client. ctx bounds the handshake, not the
-// connection. The conn's read limit is left as it is: frames of up to 4 MiB and
-// 120 bytes have to pass.
+// Connect performs the handshake over conn. It takes ownership of conn, which is closed if
+// Connect fails or when the Client is closed. ctx applies only to the handshake. Connect does
+// not change the read limit, which should allow frames of 4 MiB plus 120 bytes.
 //
-// The error is a *handshake.Error when we refused the relay (it wraps
-// handshake.ErrLegacyRelay, a *handshake.KeyMismatchError and others), a
-// *[RelayError] when the relay refused us, and wraps the context's error when
-// the time was up.
+// If the client rejects the relay, the error is a *handshake.Error, which may wrap
+// handshake.ErrLegacyRelay or a *handshake.KeyMismatchError. If the relay rejects the client,
+// it is a [*RelayError]. After a timeout or cancellation, it wraps the context's error.
 func Connect(ctx context.Context, conn transport.Conn, o *ClientOptions) (*Client, error) {
 	timeout := o.HandshakeTimeout
 	if timeout <= 0 {
@@ -154,23 +147,22 @@ func shakeHands(conn transport.Conn, cfg *handshake.ClientConfig) (handshake.Rel
 	}
 }
 
-// Relay returns whom the connection leads to: the key that the relay proved to
-// have, the version of the handshake, the features announced, and whether this
-// was the first contact. After version 1 the session is legacy.
+// Relay returns the result of the handshake: the relay's authenticated key, the handshake
+// version, the announced features, and whether this was the first contact. Version 1 means a
+// legacy session.
 func (c *Client) Relay() handshake.Relay { return c.relay }
 
 func (c *Client) legacy() bool { return c.relay.Version == 1 }
 
-// Send queues frames to be written in order, all or none, together with what
-// others send meanwhile. While 1 MiB or more waits it blocks, until ctx ends. A
-// nil error does not say that the relay has the frames: that is what receipts
-// are for.
+// Send queues either all of the frames, in order, or none. Frames of concurrent calls are
+// written in batches. If the frames would grow a non-empty queue beyond 1 MiB, Send blocks
+// until there is room or ctx is done. A nil error does not mean that the relay has received
+// them; only a receipt does.
 //
-// The frames are neither kept nor changed. On the wire their sender is always
-// our own key, and in a legacy session flags and id are zero; a type that a
-// legacy session does not have is ErrExtendedOnly. After the end of the
-// connection the error says why it ended, as Receive's does, and is net.ErrClosed
-// after Close.
+// Send neither retains nor modifies the frames. On the wire, the sender is always the Client's
+// key. In a legacy session, flags and ID are sent as zero, and types unknown to version 1
+// yield ErrExtendedOnly. After the connection has ended, Send returns the reason, as Receive
+// does; after Close that is net.ErrClosed.
 func (c *Client) Send(ctx context.Context, frames ...*frame.Brep) error {
 	size := 0
 	for _, f := range frames {
@@ -194,20 +186,17 @@ func (c *Client) Send(ctx context.Context, frames ...*frame.Brep) error {
 	})
 }
 
-// Receive waits for the next frame. Its payload is valid until the next call.
-// PINGs are answered and PONGs noted; neither is returned. Nothing of the frame
-// but its layout has been checked, neither sender nor signature.
+// Receive waits for the next frame other than PING, which it answers, and PONG. The payload is
+// valid until the next call. Only the frame's layout is checked, not its sender or signature.
 //
-// Unless ManualAck was set, calling Receive says that the message that it returned
-// before has been handled: it is acknowledged, together with others that come at
-// the same time. So the message that was returned last comes again in the next
+// Unless ManualAck is set, each call acknowledges the message that the previous call returned,
+// possibly in a batch with others. So the last message returned is delivered again in the next
 // session.
 //
-// A frame over the conn's read limit is transport.ErrTooLarge: it was skipped,
-// and the session goes on. After any other error the connection is closed. It is
-// a *[RelayError] when the relay said why: in an ERROR frame about no frame in
-// particular (which was returned) that nothing came after, or with a close code.
-// After Close it is net.ErrClosed.
+// transport.ErrTooLarge reports a frame that exceeded the read limit and was skipped; the
+// session continues. After any other error, the connection is closed. The error is a
+// [*RelayError] if the relay gave a reason: a close code, or a final GOAWAY or ERROR frame
+// without a message ID, which Receive has also returned. After Close it is net.ErrClosed.
 func (c *Client) Receive() (frame.Brep, error) {
 	c.ack(&c.returned, !c.isBatcher)
 	c.returned = frame.Brep{}
@@ -235,14 +224,13 @@ func (c *Client) Receive() (frame.Brep, error) {
 	}
 }
 
-// Ack acknowledges a message that Receive has returned, with ManualAck, once it
-// has been handled: the relay forgets it. All but the payload of m is looked at.
-// What needs no acknowledgement is passed over: frames that are no messages,
-// those without an id, ephemeral ones, and all of a legacy session.
+// Ack acknowledges a message returned by Receive, so that the relay deletes it. Use it with
+// ManualAck, after handling the message. Only the header of m is used. Ack ignores frames that
+// need no acknowledgement: control frames, publications, ephemeral messages, messages without
+// an ID, and everything in a legacy session.
 //
-// It neither waits nor fails: if the connection has ended, the message comes
-// again in the next session. Acknowledgements that meet on the way are written
-// together.
+// Ack never blocks or fails. If the connection has ended, the message is delivered again in
+// the next session. Acknowledgements are written in batches.
 func (c *Client) Ack(m *frame.Brep) { c.ack(m, true) }
 
 // ack is Ack. If now is false the acknowledgement may wait for others.
@@ -329,10 +317,9 @@ func (c *Client) read() (transport.Kind, []byte, error) {
 	}
 }
 
-// Close ends the connection, after what has been queued is written,
-// acknowledgements too, for which it waits a second at most. The message that
-// Receive returned last is not acknowledged. It may be called any number of
-// times, and always returns nil.
+// Close waits up to a second for queued frames and acknowledgements to be written, and closes
+// the connection. It does not acknowledge the last message returned by Receive. It may be
+// called more than once, and always returns nil.
 func (c *Client) Close() error {
 	c.out.drain()
 	return c.conn.Close(transport.CloseNormal, "")

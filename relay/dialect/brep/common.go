@@ -26,8 +26,8 @@ func (c *common) lock(key crypto.PublicKey) (unlock func()) {
 	return c.locks.Lock(string(key[:]))
 }
 
-// kept returns what a peer may know of an error of the stores, which it is counted
-// as.
+// kept converts a storage error into a refusal that may be shown to the peer, and counts
+// unexpected ones.
 func (s *session) kept(err error) error {
 	var r *relay.Refusal
 	switch {

@@ -12,47 +12,48 @@ import (
 	"github.com/sotto-relay/sotto/transport"
 )
 
-// A Dialect is the relay's half. It is not changed while a server uses it, and
-// may be shared by listeners and copied.
+// A Dialect is the server side of brep, and implements relay.Dialect. It may be copied and
+// shared between listeners, but must not be modified while a server uses it.
 type Dialect struct {
-	// Identity is the relay's; its public key is K_r of the handshake. Required.
+	// Identity is the relay's identity, whose public key is K_r in the handshake. It is
+	// required.
 	Identity *crypto.Identity
 
 	// RequireV2 refuses clients that speak v1 only. They are closed with 1008.
 	RequireV2 bool
 
-	// SealedOnly refuses what a relay could read, DATA and SIGNED_DATA, with
-	// CodeDenied; a legacy session is told nothing, and it is counted.
+	// SealedOnly refuses the unencrypted types DATA and SIGNED_DATA with CodeDenied. Refusals
+	// are counted; a legacy session is not notified. Publications are not affected.
 	SealedOnly bool
 
-	// Durable says that the server's inbox survives a crash: what clients of
-	// extended sessions are promised by a receipt "stored" (feature bit 0 of the
-	// confirmation, spec native.md, "Delivery").
+	// Durable declares that the server's inbox survives a crash. It sets feature bit 0 of the
+	// handshake, which lets clients discard a message at the receipt "stored"
+	// (spec native.md, "Delivery").
 	Durable bool
 
-	// Version and Transports are told to those who ask for capabilities.
+	// Version and Transports are reported in response to a capabilities request.
 	Version    string
 	Transports []string
 
-	// Advertise is the address at which clients reach this relay, told to those
-	// that ask for servers: at most 255 bytes of UTF-8. Empty: none is told.
+	// Advertise is the relay's public address, at most 255 bytes of UTF-8. If not empty, it is
+	// included in responses to REQUEST_SERVERS.
 	Advertise string
 
-	// Mesh links with other relays. Nil: they are refused.
+	// Mesh handles links with other relays. If nil, their connections are refused.
 	Mesh Mesh
 
-	// PresenceQueries lets clients ask whether a key is connected here
-	// (QUERY_CLIENT). Without it the answer is "not found", whatever is true.
+	// PresenceQueries lets clients ask whether a key is connected here (QUERY_CLIENT).
+	// Otherwise the answer is always "not found", except to a client that has logged in with
+	// the relay's own key.
 	PresenceQueries bool
 
-	// InUse says what becomes of a login with a key that is connected already. The
-	// zero value has the newer session take over (spec brep.md, "Data frames").
+	// InUse selects what happens when a key that is already connected logs in again. By
+	// default the newer session takes over (spec brep.md, "Data frames").
 	InUse relay.InUse
 
-	// PingInterval is for listeners of a medium that does not notice by itself
-	// that a peer is gone, such as TCP (spec brep.md, "Errors seen by a peer":
-	// 30 s). Extended sessions then get PINGs this far apart, and are closed after
-	// 2.5 to 3 times as long without a frame from them. Zero: none are sent.
+	// PingInterval is the time between PINGs to extended sessions, for transports that do not
+	// detect a dead peer themselves. Use 30 s for TCP (spec brep.md, "Errors seen by a peer").
+	// A session is closed after 2.5 to 3 intervals without a frame. Zero disables PINGs.
 	PingInterval time.Duration
 }
 
@@ -98,8 +99,8 @@ var (
 	errAdvertise  = errors.New("brep: Dialect.Advertise is longer than 255 bytes or not UTF-8")
 )
 
-// NewSession begins a connection with the challenge. It fails when the Dialect is
-// not set up right or there is no randomness.
+// NewSession starts a session by sending the handshake challenge. It fails if Identity is nil,
+// Advertise is invalid, or the random source fails.
 func (d Dialect) NewSession(p *relay.Port) (relay.Session, error) {
 	switch {
 	case d.Identity == nil:
@@ -128,13 +129,13 @@ func (d Dialect) NewSession(p *relay.Port) (relay.Session, error) {
 	return s, nil
 }
 
-// Render puts a message into the form of a session (spec brep.md, "Byte for
-// byte"): all but flags and id stays as it came.
+// Render appends m to buf, encoded for a legacy or an extended session
+// (spec brep.md, "Byte for byte"). It changes only the flags, the ID, and the type of a
+// publication. It returns relay.ErrUnfit if the session cannot carry the frame.
 //
-// A message that a session could not write anymore comes back in that session's
-// form, with the flags and the id of the sender beside it; those of a legacy
-// sender are zero and random since the entrance. So they are what an extended
-// session gets, whatever the bytes hold.
+// For an extended session, a message's flags and ID come from m.Flags and m.ID rather than
+// m.Data, which may have been rendered for a legacy session that ended before writing it. For
+// a legacy sender they are zero and a random ID assigned on arrival.
 func (Dialect) Render(buf []byte, form uint8, m *relay.Message) (transport.Kind, []byte, error) {
 	if len(m.Data) < frame.BrepHeaderSize || form == formLegacy && !isLegacyType(typeOf(m.Data)) {
 		return 0, buf, relay.ErrUnfit

@@ -1,25 +1,22 @@
-// Package brep is the binary dialect: messages between Ed25519 keys, in frames
-// of a 120-byte header and a payload (spec brep.md; what it adds for extended
-// sessions, spec native.md).
+// Package brep implements the binary dialect, which carries messages between Ed25519 keys in
+// frames with a 120-byte header (spec brep.md, and spec native.md for extended sessions).
 //
-// It has two halves. [Dialect] is the relay's: give it to a relay.Server, which
-// owns the connections and calls it. [Client] is the other end of one
-// connection; it logs in, sends and receives frames, and knows nothing of what
-// is in them. Reconnecting, keeping messages until a receipt, signing and
-// sealing are left to package client.
+// [Dialect] is the server side. Pass it to a relay.Server, which owns the connections.
+// [Client] is the client side of a single connection: it logs in, and sends and receives
+// frames without interpreting their content. Package client adds reconnecting, resending,
+// signing and sealing.
 //
-// A session is legacy after a v1 handshake and extended after v2. A legacy peer
-// sees the five frame types of version 1, with flags and id zero or as another
-// legacy peer sent them, and close codes; an extended one also sees the types
-// from 0x10 up, receipts, and an ERROR frame before a close.
+// A session is legacy after handshake v1, and extended after v2. A legacy peer sees only close
+// codes and the five frame types of version 1. Their flags and ID are zero, unless another
+// legacy peer set them. An extended peer also sees the types from 0x10 up, including receipts
+// and an ERROR frame before a close.
 //
-// Extended sessions have the verbs of the json dialect too, in REQUESTs and in
-// frames of their own: rooms, topics, games; and cards, a list of blocked keys and
-// the erasure of all that is kept. What the verbs do is the relay's (relay.Port);
-// here they are read and answered. What came with an id is remembered for ten
-// minutes, so that what comes again is answered and not delivered again.
+// Extended sessions support the rooms, topics and matchmaking of the json dialect. Those are
+// implemented by relay.Port; this package decodes requests and encodes responses. It adds
+// cards, block lists and the erasure of an identity's data. Message IDs are remembered for ten
+// minutes, so that a duplicate is answered but not delivered again.
 //
-// A relay reads the header of a frame and the first 32 bytes of a payload, the
-// recipient's key, or a name. It forwards frames byte for byte and verifies no
-// signature but those of the handshake and of cards.
+// To route a frame, the relay uses only the header and the start of the payload: the
+// recipient's 32-byte key, or the name of a topic or room. It forwards payloads byte for byte,
+// and verifies the signatures of handshakes and cards, but not those of messages.
 package brep

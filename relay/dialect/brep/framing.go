@@ -5,8 +5,8 @@ import (
 	"github.com/sotto-relay/sotto/transport"
 )
 
-// Framing cuts a stream into frames, which say themselves how long they are. A
-// stream of another protocol is refused at its first byte.
+// Framing returns the framing for stream transports. Frames carry their own length. A stream
+// of another protocol is rejected at its first byte.
 func (Dialect) Framing() transport.Framing { return Framing{} }
 
 // Framing is the [transport.Framing] of frames, for both ends of a stream.

@@ -11,17 +11,18 @@ import (
 	"github.com/sotto-relay/sotto/relay"
 )
 
-// A relay remembers for a while what became of the messages of each sender. One
-// that comes again is answered with that, and not delivered again (spec native.md,
-// "Delivery"). What was refused at the door may be tried again, in the session that has
-// been told: who was cut off before does not know, and has sent others behind it.
+// The relay remembers the outcomes of each sender's recent messages. A duplicate is answered
+// with the original outcome and is not delivered again (spec native.md, "Delivery"). A message
+// that was refused on arrival may be retried, but only in a session that was told of the
+// refusal. A sender that was disconnected before learning of it has sent later messages, so
+// accepting its resend would break the order.
 const (
 	rememberFor = 10 * time.Minute
 	rememberMax = 4096 // of one sender
 
-	// rememberAll bounds what is remembered of all senders together: some 60 MB, and
-	// as much for proofs. Past it those that are gone are forgotten first, and then
-	// those that are here are remembered rememberMin of, whatever others do.
+	// rememberAll limits the entries of all senders together, to about 60 MB plus 50 MB for
+	// proofs. At the limit, disconnected senders are evicted first. A connected sender always
+	// gets rememberMin entries.
 	rememberAll = 1 << 19
 	rememberMin = 64
 )
@@ -197,9 +198,9 @@ func (x *sent) recall(m *frame.Brep, by uint32) *fate {
 	return nil
 }
 
-// learn notes what became of a message. It returns false for what is out of date
-// already: a receipt is never followed by one that says less. asks is where the
-// message has come again meanwhile, if it has; else the session numbered by is told.
+// learn records the outcome of a message. news is false if a higher status is already known.
+// asks is the session that resent the message while its outcome was open, and should get the
+// answer. If it is nil, the session numbered by gets it.
 func (x *sent) learn(id relay.ID, o outcome, by uint32) (asks *session, news bool) {
 	f := x.find(id)
 	switch {

@@ -11,29 +11,28 @@ import (
 	"github.com/sotto-relay/sotto/transport"
 )
 
-// A Mesh takes the connections of other relays over, and hears from clients what
-// concerns it. A *mesh.Mesh is one. Its methods may be called concurrently, and must
-// not block.
+// A Mesh takes over connections from other relays, and handles client requests that concern
+// them. *mesh.Mesh implements it. Its methods may be called concurrently, and must not block.
 type Mesh interface {
-	// Admits says whether to link with a relay that claims to have a key.
+	// Admits reports whether to link with a relay that claims key, which is not yet
+	// authenticated.
 	Admits(key crypto.PublicKey) bool
 
-	// Accept takes over the connection of a relay that has proved its key, with
-	// Port.Become.
+	// Accept takes over the connection of an authenticated relay by calling Port.Become.
 	Accept(p *relay.Port, peer handshake.Peer) error
 
-	// Attach takes a client's signed statement that it is connected here.
+	// Attach handles a client's signed statement that it is connected to this relay.
 	Attach(client crypto.PublicKey, statement []byte) error
 
-	// Servers returns relays to tell a client of, and calls added, from any goroutine,
-	// for each that comes later, until cancel.
+	// Servers returns the relays to announce to a client. Until cancel is called, it calls
+	// added, from any goroutine, for each relay that is linked later.
 	Servers(added func(address string)) (known []frame.ServerInfo, cancel func())
 
-	// Find looks for a client at all relays, and calls tell, from any goroutine, with the
-	// key of the one where it is, or nil.
+	// Find locates a client in the mesh. It calls tell, from any goroutine, with the key of
+	// the client's relay, or with nil if the client was not found.
 	Find(client crypto.PublicKey, tell func(relay *crypto.PublicKey))
 
-	// Suggest takes a client's hint that there is a relay at an address.
+	// Suggest handles a client's hint that there is a relay at address.
 	Suggest(client crypto.PublicKey, address string)
 }
 

@@ -8,8 +8,7 @@ import (
 	"github.com/sotto-relay/sotto/relay"
 )
 
-// nodeInfo takes NODE_INFO (spec brep.md). What only relays say, a client says in
-// vain.
+// nodeInfo handles NODE_INFO (spec brep.md). Subtypes that only relays send are ignored.
 func (s *session) nodeInfo(f *frame.Brep) error {
 	n, err := frame.DecodeNodeInfo(f.Payload)
 	if err != nil && !errors.Is(err, frame.ErrUnknownSubtype) {

@@ -132,7 +132,7 @@ func (s *session) Notify(n relay.Notice) {
 	}
 }
 
-// Follow notes what became of a message whose sender is away. He may ask.
+// Follow records the outcome of a message whose sender is offline, to answer a later resend.
 func (c *common) Follow(sender relay.Address, n relay.Notice) {
 	o, _, ok := outcomeLater(&n)
 	if !ok || len(sender.Name) != len(crypto.PublicKey{}) {

@@ -11,22 +11,21 @@ import (
 	"github.com/sotto-relay/sotto/transport"
 )
 
-// A RelayError is what the relay said when it ended the connection or refused
-// the login: in an ERROR frame, or with a close code. It is the relay's word.
+// A RelayError is the reason that a relay gave for closing the connection or refusing the
+// login, in an ERROR or GOAWAY frame or with a close code. Its fields are not verified.
 type RelayError struct {
-	// Code is exact in an extended session. A legacy one has a close code only,
-	// and Code is then what the reason names, or else one that the close code may
-	// stand for: CodeDenied for 1008.
+	// Code is exact if it came in a frame. If there is only a close code, as in a legacy
+	// session, Code is the one named by the close reason, or else an approximation such as
+	// CodeDenied for 1008.
 	Code   frame.Code
 	Reason string // a sentence, at most 123 bytes of UTF-8, possibly empty
 
-	// RetryAfter is when a relay that goes away asks its clients to come back, each
-	// at a time of its own; zero: it did not say.
+	// RetryAfter is how long a relay that is shutting down asks this client to wait before
+	// reconnecting, or zero. It differs between clients, to spread the load.
 	RetryAfter time.Duration
 
-	// Other is the address of another relay that a relay that goes away names, of any
-	// length and content; empty for none. It is a hint: followed only to an address
-	// that one was configured with.
+	// Other is the address of an alternative relay named in GOAWAY, or empty. Its length and
+	// content are unchecked. Follow it only if it matches a configured address.
 	Other string
 }
 
@@ -37,9 +36,8 @@ func (e *RelayError) Error() string {
 	return fmt.Sprintf("brep: the relay refuses: %v: %q", e.Code, e.Reason)
 }
 
-// Final says that connecting again without a change is no use or does harm: the
-// login was refused, or a newer one of the same key has replaced this one (spec
-// native.md, "Codes").
+// Final reports whether the client should not reconnect automatically, because it was rejected
+// or a newer login with the same key has replaced it (spec native.md, "Codes").
 func (e *RelayError) Final() bool {
 	switch e.Code {
 	case frame.CodeNotAuthenticated, frame.CodeBadSignature, frame.CodeSpoofedSender,
