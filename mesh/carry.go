@@ -2,7 +2,6 @@ package mesh
 
 import (
 	"encoding/binary"
-	"hash/maphash"
 	"slices"
 	"time"
 
@@ -30,27 +29,11 @@ type item struct {
 
 func (it *item) size() int { return len(it.f.Data) }
 
-// An arrival is a message that came from another relay.
-type arrival struct {
-	from   crypto.PublicKey
-	sum    uint64              // of what came, so that nobody can have another message taken for it
-	status frame.ReceiptStatus // 0: not known yet
-	left   bool                // it has been lent to another relay since, and may come back
-}
-
 // A departure is a message that wants receipts, and was sent to another relay.
 type departure struct {
-	to     crypto.PublicKey
+	to     crypto.PublicKey    // the relay
+	client crypto.PublicKey    // the recipient
 	status frame.ReceiptStatus // that the sender knows of
-}
-
-// sum is a hash of a frame, but for what changes on its way.
-func (m *Mesh) sum(f *frame.Brep) uint64 {
-	var h maphash.Hash
-	h.SetSeed(m.seed)
-	_, _ = h.Write(f.Signature[:])
-	_, _ = h.Write(f.Payload)
-	return h.Sum64()
 }
 
 // Forward takes a message whose recipient is not here (relay.Forwarder).
@@ -246,7 +229,7 @@ func (l *link) receipt(payload []byte, now time.Time) error {
 			l.window[0].over = now
 		}
 		if it.f.Flags&frame.FlagReceipt != 0 && r.Status != frame.ReceiptRefused {
-			m.out.put(key, &departure{l.key, min(r.Status, frame.ReceiptStored)}, now.Add(crossedFor))
+			m.out.put(key, &departure{l.key, it.to, min(r.Status, frame.ReceiptStored)}, now.Add(crossedFor))
 		}
 		switch {
 		case r.Status == frame.ReceiptStored && m.mayLend(l):
@@ -271,7 +254,7 @@ func (l *link) receipt(payload []byte, now time.Time) error {
 	}
 	if d, ok := m.out.get(key, now); ok && d.to == l.key && r.Status > d.status {
 		d.status = r.Status
-		m.passOn(&r)
+		m.passOn(&r, d.client)
 		return nil
 	}
 	l.wasted(now)
@@ -279,13 +262,13 @@ func (l *link) receipt(payload []byte, now time.Time) error {
 }
 
 // passOn tells a sender, here or on another relay, what became of a message later.
-func (m *Mesh) passOn(r *frame.LinkReceipt) {
-	n := relay.Notice{ID: r.ID, Flags: frame.FlagReceipt}
+func (m *Mesh) passOn(r *frame.LinkReceipt, recipient crypto.PublicKey) {
+	n := relay.Notice{Peer: addressOf(recipient), ID: r.ID, Flags: frame.FlagReceipt}
 	switch r.Status {
 	case frame.ReceiptStored:
 		n.Kind = relay.NoticeStored
 	case frame.ReceiptAcknowledged:
-		n.Kind, n.Peer, n.Proof = relay.NoticeAcknowledged, addressOf(r.Recipient), r.Signature[:]
+		n.Kind, n.Proof = relay.NoticeAcknowledged, r.Signature[:]
 	case frame.ReceiptExpired:
 		n.Kind = relay.NoticeExpired
 	case frame.ReceiptRefused:
@@ -300,16 +283,17 @@ func (m *Mesh) passOn(r *frame.LinkReceipt) {
 // (relay.Follower).
 func (m *Mesh) Follow(sender relay.Address, n relay.Notice) {
 	from, ok := clientOf(sender)
-	if !ok || n.Kind != relay.NoticeAcknowledged && n.Flags&frame.FlagReceipt == 0 {
+	to, toOK := clientOf(n.Peer)
+	if !ok || !toOK || n.Kind != relay.NoticeAcknowledged && n.Flags&frame.FlagReceipt == 0 {
 		return
 	}
 	r := frame.LinkReceipt{Sender: from, Receipt: frame.Receipt{ID: n.ID}}
 	switch n.Kind {
 	case relay.NoticeAcknowledged:
-		if len(n.Peer.Name) != len(r.Recipient) || len(n.Proof) != len(r.Signature) {
+		if len(n.Proof) != len(r.Signature) {
 			return
 		}
-		r.Status, r.Recipient, r.Signature = frame.ReceiptAcknowledged, [32]byte([]byte(n.Peer.Name)), [64]byte(n.Proof)
+		r.Status, r.Recipient, r.Signature = frame.ReceiptAcknowledged, to, [64]byte(n.Proof)
 	case relay.NoticeStored:
 		r.Status = frame.ReceiptStored
 	case relay.NoticeExpired:
@@ -321,16 +305,18 @@ func (m *Mesh) Follow(sender relay.Address, n relay.Notice) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	key := message{from, n.ID}
-	a, ok := m.in.get(key, time.Now())
+	key, now := delivery{message{from, n.ID}, to}, time.Now()
+	a, ok := m.in.get(key, now)
 	if !ok {
 		return
 	}
-	if r.Status > frame.ReceiptStored {
-		m.in.put(key, &arrival{sum: a.sum, status: r.Status}, time.Now().Add(crossedFor)) // said once, or relays could go round in circles
+	for _, source := range a.from {
+		if l := m.links[source]; l != nil {
+			m.send(l, frame.TypeReceipt, r.Append(nil))
+		}
 	}
-	if l := m.links[a.from]; l != nil {
-		m.send(l, frame.TypeReceipt, r.Append(nil))
+	if r.Status > frame.ReceiptStored {
+		m.in.put(key, &arrival{sum: a.sum, receipt: r.Receipt}, now.Add(crossedFor)) // said once, or relays could go round in circles
 	}
 }
 
@@ -367,7 +353,7 @@ func (l *link) message(f *frame.Brep, msg []byte, now time.Time) error {
 		l.wasted(now)
 		return nil
 	}
-	if key.id != (relay.ID{}) && l.isRepeat(key, m.sum(f), now) {
+	if key.id != (relay.ID{}) && l.isRepeat(delivery{key, on.to}, m.sum(f), now) {
 		return nil
 	}
 	msgOut := relay.Message{
@@ -376,7 +362,7 @@ func (l *link) message(f *frame.Brep, msg []byte, now time.Time) error {
 		Note: f.Sender[:],
 	}
 	if o := l.port.Arrive(&msgOut); o.Status != relay.Pending {
-		l.settle(key, o)
+		l.settle(delivery{key, on.to}, o)
 		if o.Status == relay.Refused && o.Code == relay.CodeNotHere {
 			l.turnAway(on, key, frame.CodeNotHere)
 		}
@@ -406,25 +392,20 @@ func (l *link) wasted(now time.Time) {
 
 // isRepeat says whether a message has come before. It is then answered as the first
 // time, if that was.
-func (l *link) isRepeat(key message, sum uint64, now time.Time) bool {
+func (l *link) isRepeat(key delivery, sum uint64, now time.Time) bool {
 	m := l.m
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	l.used = now
-	a, ok := m.in.get(key, now)
-	if !ok || a.sum != sum {
-		m.in.put(key, &arrival{from: l.key, sum: sum}, now.Add(crossedFor))
+	a, repeat := l.arrived(key, sum, now)
+	if !repeat {
 		l.owed++
 		return false
 	}
 	l.port.Ignored("repeat")
 	l.wasted(now)
-	switch a.status {
-	case 0:
-	case frame.ReceiptStored, frame.ReceiptHandedOver:
-		l.answer(key, frame.Receipt{Status: a.status})
-	default:
-		l.answer(key, frame.Receipt{Status: frame.ReceiptHandedOver}) // and more had been said
+	if a.receipt.Status != 0 {
+		l.answer(key.message, a.receipt)
 	}
 	return true
 }
@@ -432,7 +413,7 @@ func (l *link) isRepeat(key message, sum uint64, now time.Time) bool {
 // Settled says what became of a message or an entry that was on its way to the inbox.
 // Its note is the sender, and of an entry the number behind that.
 func (l *link) Settled(r relay.Receipt) {
-	key := message{crypto.PublicKey(r.Note), r.ID}
+	key := delivery{message{crypto.PublicKey(r.Note), r.ID}, crypto.PublicKey([]byte(r.To.Name))}
 	if number := r.Note[len(key.sender):]; len(number) > 0 {
 		l.kept(binary.BigEndian.Uint64(number), key, r.Outcome)
 		return
@@ -441,7 +422,7 @@ func (l *link) Settled(r relay.Receipt) {
 }
 
 // settle answers a message that came.
-func (l *link) settle(key message, o relay.Outcome) {
+func (l *link) settle(key delivery, o relay.Outcome) {
 	if key.id == (relay.ID{}) {
 		return
 	}
@@ -457,15 +438,16 @@ func (l *link) settle(key message, o relay.Outcome) {
 	defer m.mu.Unlock()
 	l.owed--
 	l.used = time.Now()
-	if a, ok := m.in.get(key, l.used); ok {
+	if r.Status == frame.ReceiptRefused {
+		l.wasted(l.used)
+	}
+	if a, ok := m.in.get(key, l.used); ok && a.receipt.Status == 0 {
+		a.receipt = r
 		if r.Status == frame.ReceiptRefused {
-			l.wasted(l.used)
 			m.in.remove(key) // it may be tried again
-		} else if a.status == 0 {
-			a.status = r.Status
 		}
 	}
-	l.answer(key, r)
+	l.answer(key.message, r)
 }
 
 // answer has a RECEIPT sent.

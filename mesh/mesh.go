@@ -99,7 +99,7 @@ type Mesh struct {
 	flying   map[crypto.PublicKey]*flight
 	quiet    *lasting[crypto.PublicKey, quiet]
 	backing  map[crypto.PublicKey]int // messages on their way back to the server, by recipient
-	in       *lasting[message, *arrival]
+	in       *lasting[delivery, *arrival]
 	out      *lasting[message, *departure]
 
 	here     map[crypto.PublicKey]*presence
@@ -147,7 +147,7 @@ func New(c *Config) *Mesh {
 		flying:   make(map[crypto.PublicKey]*flight),
 		quiet:    newLasting[crypto.PublicKey, quiet](placesMost),
 		backing:  make(map[crypto.PublicKey]int),
-		in:       newLasting[message, *arrival](crossedMost),
+		in:       newLasting[delivery, *arrival](crossedMost),
 		out:      newLasting[message, *departure](crossedMost),
 		here:     make(map[crypto.PublicKey]*presence),
 		owned:    make(map[crypto.PublicKey]*owned),

@@ -69,13 +69,12 @@ func (l *link) keep(payload []byte, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	key := message{f.Sender, f.ID}
 	switch f.Type {
 	case frame.TypeData, frame.TypeSignedData, frame.TypeEncryptedData, frame.TypeSealed:
 	default:
 		return frame.ErrMalformed
 	}
-	if len(f.Payload) < len(key.sender) {
+	if len(f.Payload) < len(crypto.PublicKey{}) {
 		return frame.ErrMalformed
 	}
 	if l.m.inTheClear(f.Type) {
@@ -83,7 +82,8 @@ func (l *link) keep(payload []byte, now time.Time) error {
 		return nil // it stays where it is
 	}
 	client := crypto.PublicKey(f.Payload)
-	switch wanted, stored := l.wants(client, key, l.m.sum(&f), now); {
+	key := delivery{message{f.Sender, f.ID}, client}
+	switch wanted, stored := l.wants(key, l.m.sum(&f), now); {
 	case !wanted:
 		l.misbehaves(0.2, "mail that nobody asked for") // or not any more
 		return nil
@@ -109,8 +109,8 @@ func (l *link) keep(payload []byte, now time.Time) error {
 
 // wants says whether mail of a client was asked for here, and whether that message is
 // stored already.
-func (l *link) wants(client crypto.PublicKey, key message, sum uint64, now time.Time) (wanted, stored bool) {
-	m := l.m
+func (l *link) wants(key delivery, sum uint64, now time.Time) (wanted, stored bool) {
+	m, client := l.m, key.to
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	l.used = now
@@ -128,16 +128,19 @@ func (l *link) wants(client crypto.PublicKey, key message, sum uint64, now time.
 	if key.id == (relay.ID{}) {
 		return true, false
 	}
-	a, ok := m.in.get(key, now)
-	if !ok || a.sum != sum {
-		m.in.put(key, &arrival{from: l.key, sum: sum}, now.Add(crossedFor))
+	a, repeat := l.arrived(key, sum, now)
+	if !repeat {
 		return true, false
 	}
-	return true, !a.left && a.status != 0 && a.status <= frame.ReceiptAcknowledged
+	if a.receipt.Status == frame.ReceiptAcknowledged {
+		l.answer(key.message, a.receipt) // the holder has missed it
+		return true, true
+	}
+	return true, !a.left && a.receipt.Status != 0 && a.receipt.Status <= frame.ReceiptStored
 }
 
 // kept says what became of an entry.
-func (l *link) kept(number uint64, key message, o relay.Outcome) {
+func (l *link) kept(number uint64, key delivery, o relay.Outcome) {
 	m := l.m
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -145,14 +148,13 @@ func (l *link) kept(number uint64, key message, o relay.Outcome) {
 	l.used = time.Now()
 	a, known := m.in.get(key, l.used)
 	if o.Status != relay.Stored {
-		if known && a.status == 0 {
+		if known && a.receipt.Status == 0 {
 			m.in.remove(key) // it may be tried again, or come another way
 		}
 		return
 	}
-	if known {
-		a.left = false
-		a.status = max(a.status, frame.ReceiptStored)
+	if known && a.receipt.Status != frame.ReceiptAcknowledged {
+		a.left, a.receipt = false, frame.Receipt{Status: frame.ReceiptStored}
 	}
 	m.send(l, frame.TypeDone, frame.AppendEntryNumbers(nil, number))
 }

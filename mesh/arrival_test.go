@@ -1,0 +1,106 @@
+package mesh
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
+)
+
+// dataFrame returns a message with the id "id" that asks for receipts.
+func dataFrame(from, to *crypto.Identity, text string) *frame.Brep {
+	key := to.Public()
+	return &frame.Brep{Type: frame.TypeData, ID: textID("id"), Sender: from.Public(), Flags: frame.FlagReceipt, Payload: append(key[:], text...)}
+}
+
+// forward sends f as a live message.
+func (r *rogue) forward(f *frame.Brep) {
+	r.write(f)
+	synctest.Wait()
+}
+
+// handOver sends f as stored mail.
+func (r *rogue) handOver(f *frame.Brep) {
+	r.say(frame.TypeMail, f.Payload[:32])
+	r.say(frame.TypeEntry, (&frame.Entry{Number: 1, Frame: f.Append(nil)}).Append(nil))
+	synctest.Wait()
+}
+
+// readers returns the recipients in the read receipts that arrive within a second.
+func (r *rogue) readers() (keys []crypto.PublicKey) {
+	time.Sleep(time.Second)
+	synctest.Wait()
+	for len(r.in) > 0 {
+		if f := <-r.in; f.Type == frame.TypeReceipt {
+			lr, err := frame.DecodeLinkReceipt(f.Payload)
+			require.NoError(r.t, err)
+			if lr.Status == frame.ReceiptAcknowledged {
+				keys = append(keys, lr.Recipient)
+			}
+		}
+	}
+	return keys
+}
+
+// A relay that reuses the sender and id of a message does not divert its receipts.
+func TestReceiptsNotDiverted(t *testing.T) {
+	alice, bob, accomplice, absent := identity(t, 1), identity(t, 2), identity(t, 3), identity(t, 4)
+	genuine := dataFrame(alice, bob, "genuine")
+	retyped := *genuine
+	retyped.Type = frame.TypeSignedData
+	for name, c := range map[string]struct {
+		send  func(*rogue, *frame.Brep)
+		frame *frame.Brep
+		first bool
+	}{
+		"other content":       {(*rogue).forward, dataFrame(alice, bob, "forged"), false},
+		"as mail":             {(*rogue).handOver, dataFrame(alice, bob, "forged"), false},
+		"to an accomplice":    {(*rogue).forward, dataFrame(alice, accomplice, "forged"), false},
+		"refused":             {(*rogue).forward, dataFrame(alice, absent, "forged"), false},
+		"a copy, first":       {(*rogue).forward, genuine, true},
+		"another type, first": {(*rogue).forward, &retyped, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, w *world) {
+				a := w.start("a", "")
+				honest, evil := a.rogue(identity(t, 151)), a.rogue(identity(t, 152))
+				a.attach(accomplice)
+				reader := a.attach(bob)
+				reader.mute.Store(true)
+				if c.first {
+					c.send(evil, c.frame)
+				}
+				honest.forward(genuine)
+				if !c.first {
+					c.send(evil, c.frame)
+				}
+				assert.Contains(t, reader.hears(time.Second), "genuine")
+				reader.conn.Ack(genuine)
+				assert.Equal(t, []crypto.PublicKey{bob.Public()}, honest.readers())
+			})
+		})
+	}
+}
+
+// A relay that repeats a message, having missed its receipts, learns that it was read.
+func TestRepeatGetsReceipt(t *testing.T) {
+	for name, repeat := range map[string]func(*rogue, *frame.Brep){"live": (*rogue).forward, "as mail": (*rogue).handOver} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, w *world) {
+				a := w.start("a", "")
+				r, bob := a.rogue(identity(t, 151)), a.attach(identity(t, 2))
+				f := dataFrame(identity(t, 1), bob.id, "one")
+				r.forward(f)
+				require.Len(t, r.readers(), 1)
+				repeat(r, f)
+				assert.Len(t, r.readers(), 1)
+				assert.Equal(t, []string{"one"}, bob.hears(time.Second))
+			})
+		})
+	}
+}
