@@ -104,3 +104,23 @@ func TestRepeatGetsReceipt(t *testing.T) {
 		})
 	}
 }
+
+// DONE makes the holder delete its copy, so a copy in a session's memory is not enough.
+func TestDoneOnlyWhenStored(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		a := w.start("a", "")
+		r, bob := a.rogue(identity(t, 151)), a.attach(identity(t, 2))
+		bob.mute.Store(true)
+		f := dataFrame(identity(t, 1), bob.id, "one")
+		r.forward(f)
+		r.handOver(f)
+		r.gets(frame.TypeDone)
+		assert.Equal(t, 1, a.stored())
+		for range bob.hears(time.Second) {
+			bob.conn.Ack(f)
+		}
+		assert.Len(t, r.readers(), 1)
+		assert.Zero(t, a.stored())
+		w.balanced()
+	})
+}

@@ -136,7 +136,8 @@ func (l *link) wants(key delivery, sum uint64, now time.Time) (wanted, stored bo
 		l.answer(key.message, a.receipt) // the holder has missed it
 		return true, true
 	}
-	return true, !a.left && a.receipt.Status != 0 && a.receipt.Status <= frame.ReceiptStored
+	// "Handed over" is not enough: that copy is in memory only.
+	return true, !a.left && a.receipt.Status == frame.ReceiptStored
 }
 
 // kept says what became of an entry.
