@@ -124,3 +124,21 @@ func TestDoneOnlyWhenStored(t *testing.T) {
 		w.balanced()
 	})
 }
+
+// Receipts find their way back when the link that the message came over is gone.
+func TestReceiptWithoutLink(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		a, b := w.start("a", "b"), w.start("b", "")
+		settle()
+		alice, bob := a.attach(identity(t, 1)), b.attach(identity(t, 2))
+		bob.mute.Store(true)
+		synctest.Wait()
+		alice.text(bob.id, "one")
+		f := bob.next()
+		require.Equal(t, []string{"one:1"}, alice.hears(tick+tick/10)) // between two attempts to reconnect
+		w.cut(func(_, _ string) bool { return true })
+		synctest.Wait()
+		bob.conn.Ack(&f)
+		assert.Equal(t, []string{"one:3"}, alice.hears(time.Minute))
+	})
+}

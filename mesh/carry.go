@@ -311,9 +311,7 @@ func (m *Mesh) Follow(sender relay.Address, n relay.Notice) {
 		return
 	}
 	for _, source := range a.from {
-		if l := m.links[source]; l != nil {
-			m.send(l, frame.TypeReceipt, r.Append(nil))
-		}
+		m.ask(source, frame.TypeReceipt, r.Append(nil), now)
 	}
 	if r.Status > frame.ReceiptStored {
 		m.in.put(key, &arrival{sum: a.sum, receipt: r.Receipt}, now.Add(crossedFor)) // said once, or relays could go round in circles
