@@ -1,7 +1,7 @@
 // Federation is three relays of different operators in one process, and clients of
 // theirs, who write to one another as if there was one relay. Ann writes to Bob, who is
 // at another relay; that relay stops, so her next message waits at hers; it comes back,
-// and Bob comes to where his message is.
+// and Bob logs in at the third relay, which fetches his mail.
 //
 //	go run ./examples/federation
 package main
@@ -159,7 +159,7 @@ func run(ctx context.Context, out io.Writer) error {
 		defer func() { o.end() }()
 		fmt.Fprintf(out, "%s is up\n", o.name)
 	}
-	oak, elm := all[0], all[1]
+	oak, elm, fir := all[0], all[1], all[2]
 	annID, errAnn := crypto.GenerateIdentity()
 	bobID, errBob := crypto.GenerateIdentity()
 	if err := errors.Join(errAnn, errBob); err != nil {
@@ -170,10 +170,10 @@ func run(ctx context.Context, out io.Writer) error {
 		return err
 	}
 	defer ann.Close()
-	return talk(ctx, out, ann, bob, oak, elm)
+	return talk(ctx, out, ann, bob, elm, fir)
 }
 
-func talk(ctx context.Context, out io.Writer, ann, bob *person, oak, elm *operator) error {
+func talk(ctx context.Context, out io.Writer, ann, bob *person, elm, fir *operator) error {
 	if err := handed(ctx, ann, bob, "hello from oak"); err != nil {
 		return err
 	}
@@ -195,11 +195,11 @@ func talk(ctx context.Context, out io.Writer, ann, bob *person, oak, elm *operat
 		return err
 	}
 	fmt.Fprintln(out, "elm is up again")
-	if err := bob.login(ctx, oak); err != nil {
+	if err := bob.login(ctx, fir); err != nil {
 		return err
 	}
 	defer bob.Close()
-	fmt.Fprintln(out, "bob comes to oak, where his mail is")
+	fmt.Fprintln(out, "bob comes to fir, which fetches his mail from oak")
 	return bob.read(ctx, out)
 }
 

@@ -26,7 +26,7 @@ bob reads: "hello from oak" (sealed)
 elm is down
 ann writes to bob: stored
 elm is up again
-bob comes to oak, where his mail is
+bob comes to fir, which fetches his mail from oak
 bob reads: "are you there?" (sealed)
 `, out.String())
 }
