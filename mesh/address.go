@@ -16,10 +16,13 @@ const (
 	dialTimeout = 10 * time.Second
 )
 
-// CheckAddress says whether a relay of a stranger's may be dialled at an address, as
-// far as can be told before its name is resolved (spec mesh.md, "Links"). It is a ws
-// or wss URL of at most 255 bytes. Addresses of private networks and this machine's
-// own are for those who allow them.
+// CheckAddress returns an error if address must not be dialled, as far as can be determined
+// without resolving it. The address must be a ws or wss URL of at most 255 bytes, without
+// user info or a fragment. Its host must be an IP address in standard notation or an ASCII
+// name without punycode or a trailing dot.
+//
+// Private and loopback addresses are accepted only if private is true. Link-local,
+// multicast, reserved and cloud metadata addresses are never accepted.
 func CheckAddress(address string, private bool) error {
 	if len(address) > maxAddress {
 		return errors.New("mesh: address longer than 255 bytes")
@@ -74,7 +77,7 @@ func prefixes(all ...string) (ps []netip.Prefix) {
 	return ps
 }
 
-// inside are the networks that may be allowed.
+// inside returns the networks that Config.PrivateAddresses allows.
 func inside() []netip.Prefix {
 	return prefixes("127.0.0.0/8", "10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10",
 		"198.18.0.0/15", "::1/128", "fc00::/7")

@@ -9,34 +9,36 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 )
 
-// An Admission says which relays to link with. It may be called concurrently, and
-// must not block.
+// An Admission decides which relays to link with. Admit is also called every second for
+// existing links, which are closed once it returns false. It must be safe for concurrent
+// use, and must neither block nor call the Mesh.
 type Admission interface {
 	Admit(relay crypto.PublicKey) bool
 }
 
-// Open admits everybody.
+// Open is an [Admission] that admits every relay.
 type Open struct{}
 
 // Admit returns true.
 func (Open) Admit(crypto.PublicKey) bool { return true }
 
-// Closed admits those on the list. Peers of the Config are admitted beside it, as
-// soon as their key is known.
+// Closed is an [Admission] that admits the listed keys. Config.Peers are admitted in
+// addition, as soon as their keys are known.
 type Closed []crypto.PublicKey
 
-// Admit says whether a key is on the list.
+// Admit reports whether the key is in the list.
 func (c Closed) Admit(relay crypto.PublicKey) bool { return slices.Contains(c, relay) }
 
-// A Peer is a relay that the operator names.
+// A Peer is a relay configured by the operator.
 type Peer struct {
 	Address string            // a ws or wss URL
-	Key     *crypto.PublicKey // nil: that of whoever is there first is remembered
+	Key     *crypto.PublicKey // the expected key; nil means trust on first use
 }
 
 var errPeer = errors.New("mesh: a peer is a ws or wss URL, and perhaps # and its key in 64 hex digits")
 
-// ParsePeer reads URL or URL#KEY, the key in hex.
+// ParsePeer parses "URL" or "URL#KEY", where KEY is a public key in 64 hex digits. The URL
+// must pass [CheckAddress] with private addresses allowed.
 func ParsePeer(s string) (Peer, error) {
 	address, digits, pinned := strings.Cut(s, "#")
 	if CheckAddress(address, true) != nil {

@@ -8,9 +8,9 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 )
 
-// An attested is the clients of which somebody has shown us a valid attachment, each by
-// the relay that showed it, ourselves included. Who makes up clients fills only his own
-// share: when it is full the oldest of the relay with the most goes.
+// An attested is the set of clients for which a valid attachment has been seen, grouped by
+// the relay that showed it, which may be this one. When the set is full, the oldest client
+// of the largest group is evicted, so a relay that invents clients displaces only its own.
 type attested struct {
 	most    int
 	by      map[crypto.PublicKey]crypto.PublicKey

@@ -23,7 +23,7 @@ type item struct {
 	to    crypto.PublicKey
 	key   message
 	n     uint64    // on its link
-	over  time.Time // a receipt came for one that was sent later
+	over  time.Time // when a later message got its receipt; zero if none has
 	again bool      // the relay that it was sent to did not have the recipient
 }
 
@@ -36,7 +36,9 @@ type departure struct {
 	status frame.ReceiptStatus // that the sender knows of
 }
 
-// Forward takes a message whose recipient is not here (relay.Forwarder).
+// Forward takes over a message and looks for its recipient at other relays. It returns false
+// if the message is not between two brep clients, or if the Mesh is not running and is not
+// still returning earlier messages for the recipient. It implements [relay.Forwarder].
 func (m *Mesh) Forward(f *relay.Forwarded) bool {
 	to, ok := clientOf(f.To)
 	from, fromOK := clientOf(f.From)
@@ -133,17 +135,17 @@ func (m *Mesh) landed(it *item) (last bool) {
 	return true
 }
 
-// land is landed, and has those go on that waited for it.
+// land calls landed and, after the last message of a flight, goOn.
 func (m *Mesh) land(it *item) {
 	if m.landed(it) {
 		m.goOn(it.to)
 	}
 }
 
-// recall gives back what is on its way to a client, before what came later is stored:
-// there may be no answer, and then it would be stored behind that. What arrives all the same
-// is known there when it comes again. Of a client that never attached nothing moves, so
-// it would get both.
+// recall returns a client's unanswered messages to the server before later ones are stored,
+// which would otherwise overtake them. If a recalled message arrives after all, its stored
+// copy is recognised as a duplicate. Nothing is recalled if the client's mail cannot follow
+// it, since it would then get both copies.
 func (m *Mesh) recall(client crypto.PublicKey) {
 	f := m.flying[client]
 	if f == nil || !m.attested.has(client) || !m.mayLend(f.l) {
@@ -160,7 +162,7 @@ func (m *Mesh) recall(client crypto.PublicKey) {
 	}
 }
 
-// goOn has those messages for a client go on that waited for what was on its way.
+// goOn routes the messages that were waiting for a client's flight to end.
 func (m *Mesh) goOn(client crypto.PublicKey) {
 	if s := m.searches[client]; s != nil && s.phase == landing {
 		delete(m.searches, client)
@@ -279,8 +281,8 @@ func (m *Mesh) passOn(r *frame.LinkReceipt, recipient crypto.PublicKey) {
 	m.later(func() { m.srv.Tell(addressOf(r.Sender), n) })
 }
 
-// Follow tells the relay that a message came from what became of it
-// (relay.Follower).
+// Follow sends n as a receipt to the relays that the message came from, dialling them if
+// necessary. They are remembered for ten minutes. It implements [relay.Follower].
 func (m *Mesh) Follow(sender relay.Address, n relay.Notice) {
 	from, ok := clientOf(sender)
 	to, toOK := clientOf(n.Peer)
@@ -388,8 +390,8 @@ func (l *link) wasted(now time.Time) {
 	}
 }
 
-// isRepeat says whether a message has come before. It is then answered as the first
-// time, if that was.
+// isRepeat reports whether a message is a duplicate. If so, it answers with the receipt of
+// the original, if there is one yet.
 func (l *link) isRepeat(key delivery, sum uint64, now time.Time) bool {
 	m := l.m
 	m.mu.Lock()
@@ -408,8 +410,8 @@ func (l *link) isRepeat(key delivery, sum uint64, now time.Time) bool {
 	return true
 }
 
-// Settled says what became of a message or an entry that was on its way to the inbox.
-// Its note is the sender, and of an entry the number behind that.
+// Settled receives the outcome of storing a message or an entry. The note holds the sender's
+// key, followed for an entry by its number.
 func (l *link) Settled(r relay.Receipt) {
 	key := delivery{message{crypto.PublicKey(r.Note), r.ID}, crypto.PublicKey([]byte(r.To.Name))}
 	if number := r.Note[len(key.sender):]; len(number) > 0 {

@@ -1,20 +1,24 @@
-// Package mesh links relays of different operators (spec mesh.md): they find one
-// another, carry messages to wherever a recipient is connected, and hand over the mail
-// of a client that has moved. It trusts none of them: where a client is, it believes
-// the client alone; a relay that withholds can delay, and not read or take.
+// Package mesh links relays of different operators, as specified in docs/spec/mesh.md.
+// Relays discover one another, forward messages to the relay where the recipient is
+// connected, and transfer the stored mail of clients that have moved. Only messages of
+// [relay.RealmBrep] are forwarded.
 //
-// A [Mesh] is the Forwarder of a relay.Server, which knows no more of it than that,
-// and what the brep dialect gives the connections of other relays to. It carries
-// messages of relay.RealmBrep.
+// Relays do not trust one another. A client proves its location with an attachment, a signed
+// statement that names its relay. Attachments are kept by the client's owners, three relays
+// chosen by rendezvous hashing, which can withhold them but not forge them. Stored mail
+// moves only for a valid attachment. If no attachment of a client has ever been seen, any
+// linked relay can claim its new messages; see SECURITY.md.
+//
+// A [Mesh] is the [relay.Forwarder] of a server, and takes over the connections of other
+// relays from the brep dialect:
 //
 //	m := mesh.New(&mesh.Config{Identity: id, Dial: dial, Peers: peers})
 //	server := &relay.Server{Inbox: store, Mesh: m}
 //	mux.Handle("/", ws.Handler(server.Speak(brep.Dialect{Identity: id, Mesh: m}), nil))
 //	go m.Run(ctx, server)
 //
-// All that a Mesh knows is under one lock. What it does because of that (frames to
-// other relays, messages given back to the server) are effects: they wait in one
-// queue, in order, and are done by one goroutine without the lock. None blocks. So
-// whatever calls a Mesh returns at once, and what is sent or given back for one
-// recipient keeps its order.
+// One mutex guards the state of a Mesh. Side effects, such as sending a frame or returning a
+// message to the server, are queued and run in order by one goroutine, without the mutex.
+// Callers therefore never wait for the network, and the messages for one recipient keep
+// their order.
 package mesh

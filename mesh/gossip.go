@@ -26,8 +26,8 @@ func (m *Mesh) requestServers(l *link) {
 	m.sendNodeInfo(l, frame.NodeInfo{Subtype: frame.NodeInfoRequestServers})
 }
 
-// requestOfSome asks for the relays that others know. Lists are most of what a link
-// costs, and as many as there are links that we want tell of all soon enough.
+// requestOfSome requests relay lists over at most linksMost links. Lists are the main cost
+// of a link, and that many are enough to discover all relays quickly.
 func (m *Mesh) requestOfSome() {
 	asked := 0
 	for _, l := range m.links {
@@ -92,9 +92,9 @@ func (l *link) nodeInfo(payload []byte, now time.Time) error {
 // A watch is somebody who wants to know of new relays.
 type watch struct{ added func(address string) }
 
-// Servers returns the relays that are linked and have an address, and has added called
-// for each one that is later, until cancel. It is called from any goroutine and must
-// not block.
+// Servers returns up to 64 linked relays whose addresses are known. Until cancel is called,
+// it also calls added with the address announced on each new link; calls that are already
+// queued may follow cancel. added may run on any goroutine and must not block.
 func (m *Mesh) Servers(added func(address string)) (servers []frame.ServerInfo, cancel func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -122,8 +122,9 @@ func (m *Mesh) tellWatches(address string) {
 	}
 }
 
-// Suggest takes a client's hint that there is a relay at an address. It is dialled
-// only if everybody is admitted, and not often.
+// Suggest queues a relay address, suggested by a client, for dialling. It has an effect only
+// if Config.Admission is [Open]. Each client may suggest four addresses per hour, and each
+// address is tried once per hour. Invalid and known addresses are ignored.
 func (m *Mesh) Suggest(client crypto.PublicKey, address string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

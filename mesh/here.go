@@ -37,7 +37,7 @@ const (
 	placesEach  = 8                // of one client
 	holdersEach = 8
 	ownedMost   = 400_000 // in all
-	ownedShare  = 4       // a relay has at most this part of the room that the others leave, and it does
+	ownedShare  = 4       // a relay may add entries while it has fewer than the free room divided by this
 	holderFor   = 7 * 24 * time.Hour
 )
 
@@ -52,8 +52,13 @@ func attachment(b *frame.Attachment, now time.Time) (crypto.Attachment, error) {
 	return a, err
 }
 
-// Attach takes a client's statement that it is connected here. The error is a
-// *relay.Refusal.
+// Attach verifies a client's attachment to this relay (136 bytes, see [crypto.Attach]) and
+// announces it to the client's owners. It does nothing if the client has disconnected, or if
+// the attachment extends the previous one by less than a minute.
+//
+// The error is a [*relay.Refusal] with CodeMalformed, CodeBadSignature, CodeExpired (also if
+// valid for more than 70 minutes), CodeDenied (wrong client or relay), CodeOverloaded
+// (before Run) or CodeNotFound (after Stop).
 func (m *Mesh) Attach(client crypto.PublicKey, statement []byte) error {
 	if len(statement) != len(frame.Attachment{}) {
 		return &relay.Refusal{Code: relay.CodeMalformed, Reason: "not an attachment"}
@@ -127,7 +132,8 @@ const (
 	retellMost = 300
 )
 
-// retell tells those who have become owners, of some clients at a time.
+// retell announces clients and mail to owners that have not been told yet, one batch per
+// call.
 func (m *Mesh) retell(now time.Time) {
 	if len(m.retold) == 0 {
 		if m.told == m.voters.version {
@@ -163,8 +169,8 @@ func (m *Mesh) retell(now time.Time) {
 // remindEvery is after how many ticks a relay is told again of clients and mail.
 const remindEvery = 600
 
-// remind has some relays told again, each in its turn: those that started anew while there
-// was no link with them have forgotten, and nothing else says so.
+// remind schedules repeated announcements to each relay in turn. A relay that restarted
+// while we had no link with it has lost them, and we cannot detect that.
 func (m *Mesh) remind(now time.Time) {
 	n := uint64(len(m.voters.keys))
 	for i := (m.ticks - 1) * n / remindEvery; i < m.ticks*n/remindEvery; i++ {
@@ -187,7 +193,7 @@ func (m *Mesh) remind(now time.Time) {
 	}
 }
 
-// forgetTold has a relay told again, which may have forgotten what it was.
+// forgetTold schedules all announcements to a relay again, since it may have lost them.
 func (m *Mesh) forgetTold(relay crypto.PublicKey) {
 	for _, h := range m.here {
 		delete(h.told, relay)
@@ -201,7 +207,8 @@ func (m *Mesh) forgetTold(relay crypto.PublicKey) {
 	m.voters.changed()
 }
 
-// Comes has a client's mail stay here (relay.Forwarder).
+// Comes stops the transfer of a client's mail and releases its leases, because the client is
+// logging in here. It implements [relay.Forwarder].
 func (m *Mesh) Comes(a relay.Address) {
 	client, ok := clientOf(a)
 	if !ok {
@@ -224,7 +231,8 @@ func (m *Mesh) Comes(a relay.Address) {
 	}
 }
 
-// Came says that a client has a session here (relay.Forwarder).
+// Came ends any lookup for a client that has logged in here, and returns the waiting
+// messages to the server. It implements [relay.Forwarder].
 func (m *Mesh) Came(a relay.Address) {
 	client, ok := clientOf(a)
 	if !ok {
@@ -243,7 +251,8 @@ func (m *Mesh) Came(a relay.Address) {
 	m.heldNoMore(client)
 }
 
-// Went says that a client has no session any more (relay.Forwarder).
+// Went tells a client's owners that it has left, and announces any mail that remains here.
+// It implements [relay.Forwarder].
 func (m *Mesh) Went(a relay.Address) {
 	client, ok := clientOf(a)
 	if !ok {

@@ -5,8 +5,7 @@ import (
 	"time"
 )
 
-// A lasting is a map of bounded size whose values last for a time. When it is full
-// the one that was put or used longest ago goes.
+// A lasting is an LRU cache whose entries also expire.
 type lasting[K comparable, V any] struct {
 	most  int
 	index map[K]*list.Element
@@ -44,7 +43,7 @@ func (l *lasting[K, V]) get(key K, now time.Time) (value V, ok bool) {
 	return x.value, true
 }
 
-// use is get, and has the key count as put last when room is needed.
+// use is like get, but also marks the key as recently used.
 func (l *lasting[K, V]) use(key K, now time.Time) (value V, ok bool) {
 	if value, ok = l.get(key, now); ok {
 		l.order.MoveToBack(l.index[key])
@@ -59,8 +58,8 @@ func (l *lasting[K, V]) remove(key K) {
 	}
 }
 
-// sweep removes what is over, of the front of the order: all of it, where values
-// last equally long and none is used.
+// sweep removes expired entries from the old end of the list. That finds all of them if they
+// have the same lifetime and use is never called.
 func (l *lasting[K, V]) sweep(now time.Time) {
 	for e := l.order.Front(); e != nil && !now.Before(e.Value.(lasts[K, V]).until); e = l.order.Front() {
 		l.remove(e.Value.(lasts[K, V]).key)

@@ -267,9 +267,8 @@ func (x *lending) gone(e *lent) {
 	x.l.lent -= e.size
 }
 
-// lent says whether a lending rests: there is nothing to send, and nothing under way,
-// which the next round gives back if the lending is over. It goes on when there is
-// something (resume).
+// lent reports whether the goroutine of a lending should exit, and records it if so. That is
+// the case if may is true and no entry awaits DONE or deletion. resume starts a new one.
 func (m *Mesh) lent(x *lending, may bool) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -281,7 +280,7 @@ func (m *Mesh) lent(x *lending, may bool) bool {
 	return true
 }
 
-// rest is for a lending that has no goroutine, for now or for good.
+// rest cleans up after a lending whose goroutine has exited.
 func (m *Mesh) rest(x *lending) {
 	to := addressOf(x.client)
 	over := x.stop || x.l.ended || !time.Now().Before(x.until)

@@ -26,7 +26,7 @@ type link struct {
 	named    bool             // by the operator, without a key
 	durable  bool             // the other relay's inbox survives a crash
 	onDemand bool             // closed when it is not used any more
-	since    time.Time        // there is the link
+	since    time.Time        // when the link was established
 	heard    atomic.Int64     // when something came, ns since 1970
 	control  *rate.Limiter    // of frames that are no messages, and of messages that are of no use here
 	gossip   *rate.Limiter    // of relays that are suggested
@@ -44,8 +44,8 @@ type link struct {
 	recalled bool // messages were given back, and no receipt has come since
 	used     time.Time
 	owed     int       // messages and entries that came and are not answered
-	listed   time.Time // relays were sent
-	told     bool      // clients, of its address
+	listed   time.Time // when a list of relays was last sent
+	told     bool      // clients have been told its address
 	lent     int       // bytes of entries
 	retired  bool      // another link with the same relay has taken over
 	leaving  bool      // it is about to be closed
@@ -59,7 +59,7 @@ type link struct {
 const messageMost = frame.BrepHeaderSize + 4<<20
 
 const (
-	acceptMost     = 512 // links in all, from which the least used of those that others made go
+	acceptMost     = 512 // total links; beyond it, the least recently used incoming one is closed
 	listEvery      = 5 * time.Second
 	windowMessages = 1024
 	windowBytes    = 8 << 20
@@ -103,7 +103,8 @@ func (linkDialect) Render(buf []byte, _ uint8, _ *relay.Message) (transport.Kind
 	return transport.Binary, buf, relay.ErrUnfit // nobody's address is at a link
 }
 
-// Admits says whether to link with the relay that has a key.
+// Admits reports whether a link with the given relay would be accepted now: the Mesh is
+// running, and the key is admitted, not banned, and not the relay's own.
 func (m *Mesh) Admits(key crypto.PublicKey) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -126,8 +127,10 @@ func (m *Mesh) listed(key crypto.PublicKey) bool {
 	return r != nil && r.trust == seeded || m.cfg.Admission.Admit(key)
 }
 
-// Accept takes over the connection of a relay that dialled and has proved its key,
-// for the session that has it.
+// Accept turns an incoming connection into a link, once the other relay has completed the
+// handshake. It must be called by the session of p, which it replaces (see
+// [relay.Port.Become]). If the relay is not admitted, the error is a [*relay.Refusal] with
+// CodeDenied.
 func (m *Mesh) Accept(p *relay.Port, peer handshake.Peer) error {
 	return m.begin(&link{m: m, port: p, key: peer.Key, durable: peer.Features&handshake.FeatureDurable != 0})
 }
@@ -201,7 +204,7 @@ func (l *link) dialler() crypto.PublicKey {
 
 func less(a, b crypto.PublicKey) bool { return string(a[:]) < string(b[:]) }
 
-// up has a new link used.
+// up puts a new link into service.
 func (m *Mesh) up(l *link, now time.Time) {
 	p := m.peer(l.key)
 	queue := p.queue

@@ -39,8 +39,8 @@ func (m *Mesh) findMail(ctx context.Context) error {
 	return err
 }
 
-// Kept says that a message was stored for a client that is not here
-// (relay.Forwarder).
+// Kept announces to a client's owners that mail is stored here, and resumes any transfer of
+// it. It implements [relay.Forwarder].
 func (m *Mesh) Kept(a relay.Address) {
 	client, ok := clientOf(a)
 	if !ok {

@@ -15,41 +15,45 @@ import (
 	"github.com/sotto-relay/sotto/transport"
 )
 
-// A Config says what a Mesh is made of. It is not changed afterwards.
+// A Config configures a [Mesh]. [New] makes a shallow copy, so the values it refers to must
+// not be modified afterwards.
 type Config struct {
-	Identity *crypto.Identity // the relay's; required
+	Identity *crypto.Identity // the relay's identity; required
 
-	// Dial opens a connection to a relay at a ws or wss URL, by d and nothing else:
-	// d refuses the addresses that strangers must not have us dial. It follows no
-	// redirects. Nil: this relay is dialled, and dials nobody.
+	// Dial connects to the relay at a ws or wss URL. It must make all network connections
+	// through d, which rejects forbidden IP addresses, and must not follow redirects. It is
+	// called concurrently. If Dial is nil, the relay only accepts links.
 	Dial func(ctx context.Context, address string, d *net.Dialer) (transport.Conn, error)
 
-	// Peers are kept up with, for ever.
+	// Peers lists the relays to stay linked with. They are always admitted, and are
+	// redialled indefinitely, with backoff.
 	Peers []Peer
 
-	// Admission says which other relays to link with. Nil: Closed, with nobody but
-	// Peers.
+	// Admission decides which other relays to link with. If nil, only Peers are admitted.
 	Admission Admission
 
-	// Advertise is the address at which other relays and clients reach this one. Empty:
-	// it is not told.
+	// Advertise is the ws or wss URL at which other relays and clients reach this relay. If
+	// empty, no address is announced.
 	Advertise string
 
-	// PrivateAddresses allows addresses of private networks and of this machine.
+	// PrivateAddresses allows dialling private and loopback addresses, including those of
+	// Peers.
 	PrivateAddresses bool
 
-	// SealedOnly refuses what a relay could read, DATA and SIGNED_DATA, from other
-	// relays, as brep.Dialect.SealedOnly does from clients.
+	// SealedOnly refuses unencrypted messages (DATA and SIGNED_DATA) from other relays, as
+	// brep.Dialect.SealedOnly does for clients.
 	SealedOnly bool
 
-	// Durable says that the server's inbox survives a crash.
+	// Durable declares that the server's inbox survives a crash. A durable relay transfers
+	// mail only to other durable relays. Set brep.Dialect.Durable to the same value.
 	Durable bool
 
-	// State keeps the directory, and which clients attach. Nil: nothing is kept. For whom
-	// there is mail the server's inbox says, if it is an inbox.Lister.
+	// State persists the directory of relays and the set of clients known to use
+	// attachments. If nil, both are lost at a restart. The recipients of stored mail are
+	// read from the server's inbox instead, if it is an [inbox.Lister].
 	State inbox.State
 
-	// Logger gets what operators should know. Nil: slog.Default().
+	// Logger receives events of interest to operators. If nil, [slog.Default] is used.
 	Logger *slog.Logger
 }
 
@@ -77,20 +81,20 @@ type Mesh struct {
 	peers   map[crypto.PublicKey]*peer
 	links   map[crypto.PublicKey]*link // that take new frames
 	all     map[*link]struct{}
-	bad     *lasting[relayAt, struct{}]          // where another relay was than announced
-	dead    *lasting[crypto.PublicKey, struct{}] // relays that were forgotten, since they were never there
+	bad     *lasting[relayAt, struct{}]          // addresses that answered with an unexpected key
+	dead    *lasting[crypto.PublicKey, struct{}] // relays removed as unreachable
 	own     *lasting[string, struct{}]           // addresses of our own
 	hints   []string                             // addresses that clients named
 	hinted  *lasting[crypto.PublicKey, int]
 	tried   *lasting[string, struct{}] // addresses that clients named, and that were taken up
-	dials   float64                    // discovered relays that may be dialled now
-	demand  float64                    // and those that there is something for
-	asks    float64                    // searches that may begin now, and holdings that owners may be told of
+	dials   float64                    // token bucket for dialling discovered relays
+	demand  float64                    // token bucket for dialling on demand
+	asks    float64                    // token bucket for lookups and mail announcements
 	watches map[*watch]struct{}
 	voters  voters
-	told    uint64             // version of voters that all are told of what they own
+	told    uint64             // version of voters when retell last began a round
 	untold  bool               // an owner that could not be reached is to be told
-	retold  []crypto.PublicKey // clients of which owners are still to be told
+	retold  []crypto.PublicKey // clients still to be announced to their owners
 
 	searches map[crypto.PublicKey]*search
 	places   *lasting[crypto.PublicKey, place]
@@ -127,7 +131,7 @@ const (
 	tick        = time.Second
 )
 
-// New returns a Mesh, which does nothing before Run.
+// New returns a Mesh. It is inactive until [Mesh.Run] is called.
 func New(c *Config) *Mesh {
 	m := &Mesh{
 		cfg: *c, self: c.Identity.Public(), log: c.Logger,
@@ -170,10 +174,12 @@ var (
 	errOther = errors.New("mesh: the server has another Mesh, or none")
 )
 
-// Run links with other relays, on behalf of a server that has the Mesh as its Mesh,
-// until ctx ends or the server closes. Before and after that nobody is linked with,
-// and messages are stored as without a mesh. When it returns, all that it started has
-// ended. The error is of the state store, or for a wrong call.
+// Run maintains links with other relays until ctx is done or the server closes. When it
+// returns, all its goroutines have ended. While Run is not running there are no links, and
+// messages are stored as they would be without a mesh.
+//
+// Run returns an error if srv.Mesh is not m, if Run or Stop was called before, or if
+// Config.State cannot be read. Otherwise it returns nil; write errors are logged.
 func (m *Mesh) Run(ctx context.Context, srv *relay.Server) error {
 	if srv.Mesh != m {
 		return errOther
@@ -232,8 +238,8 @@ func (m *Mesh) Run(ctx context.Context, srv *relay.Server) error {
 	return nil
 }
 
-// Stop gives all messages back and ends what Run does. It implements
-// relay.Forwarder.
+// Stop returns all pending messages to the server, closes the links and makes Run return. It
+// implements [relay.Forwarder].
 func (m *Mesh) Stop() {
 	m.mu.Lock()
 	on := m.phase == running
@@ -297,7 +303,8 @@ func (m *Mesh) load(ctx context.Context) (*directory, *attested, error) {
 	return dir, attested, err
 }
 
-// keepSaved saves until ctx ends: beside what is done in time, since a store may be slow.
+// keepSaved calls save every tick until ctx is done. It has its own goroutine so that a slow
+// store does not delay timeouts.
 func (m *Mesh) keepSaved(ctx context.Context) {
 	clock := time.NewTicker(tick)
 	defer clock.Stop()
@@ -316,8 +323,7 @@ func (m *Mesh) keepSaved(ctx context.Context) {
 	}
 }
 
-// save writes what has changed to the state store. What cannot be written has changed
-// still.
+// save writes changes to the state store. Those that fail stay marked for the next call.
 func (m *Mesh) save(ctx context.Context) error {
 	m.mu.Lock()
 	relays, clients := m.dir.changed(), m.attested.some()
@@ -337,8 +343,8 @@ func (m *Mesh) save(ctx context.Context) error {
 	return err
 }
 
-// write writes values until one cannot be, and takes those written out of them. Nil ones
-// are deleted.
+// write stores values and removes them from the map, stopping at the first error. A nil
+// value deletes its key.
 func (m *Mesh) write(ctx context.Context, bucket string, values map[string][]byte) (err error) {
 	for key, value := range values {
 		if value == nil {
@@ -354,7 +360,7 @@ func (m *Mesh) write(ctx context.Context, bucket string, values map[string][]byt
 	return nil
 }
 
-// look does what time has come for.
+// look does the periodic work of one tick.
 func (m *Mesh) look(now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -385,7 +391,7 @@ func (m *Mesh) look(now time.Time) {
 	}
 }
 
-// addressOf returns the address of a client in the waist.
+// addressOf returns the server's address for a client key.
 func addressOf(client crypto.PublicKey) relay.Address {
 	return relay.Address{Realm: relay.RealmBrep, Name: string(client[:])}
 }

@@ -195,8 +195,8 @@ func (m *Mesh) dial(ctx context.Context, o *outgoing) error {
 	return err
 }
 
-// failed notes the end of a connection that we opened, and of one to a relay with a
-// known key that there was no link.
+// failed records the end of an outgoing connection. If the relay's key was known and no link
+// was established, it counts a failure and backs off.
 func (m *Mesh) failed(o *outgoing, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -340,8 +340,8 @@ func (m *Mesh) dialHints() {
 	}
 }
 
-// fails says whether a relay was not there when it was dialled: once, if somebody else
-// said where it is, since made up relays would own clients in vain.
+// fails reports whether a relay is too unreachable to be an owner. One failed dial is enough
+// for a relay that was only suggested, since it may not exist.
 func (m *Mesh) fails(key crypto.PublicKey) bool {
 	p := m.peers[key]
 	if p == nil {

@@ -147,8 +147,10 @@ func (m *Mesh) tell(s *search, relay *crypto.PublicKey) {
 	s.askers = nil
 }
 
-// Find looks for a client at other relays, as for the recipient of a message, and calls
-// tell, from any goroutine and later, with the key of the one where it is, or nil.
+// Find looks up the relay where a client is connected, using the location cache. It returns
+// immediately. tell is called once, with that relay's key, or with nil if the client was not
+// found or the lookup rate is exceeded. tell may run on any goroutine and must not block. It
+// is not called if Run has already returned.
 func (m *Mesh) Find(client crypto.PublicKey, tell func(relay *crypto.PublicKey)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -350,8 +352,7 @@ func (m *Mesh) next(s *search, now time.Time) {
 // query asks all relays that are linked whether they have the client.
 func (m *Mesh) query(s *search, now time.Time) {
 	q, _ := m.quiet.get(s.client, now)
-	// Nobody is believed who says without an attachment that a client is there which makes
-	// them.
+	// For a client known to use attachments, a claim without one is not believed.
 	if m.attested.has(s.client) || now.Before(q.until) || len(m.links) == 0 {
 		m.missing(s, now)
 		return

@@ -1,29 +1,30 @@
 package mesh
 
-// Stats says what a Mesh has, and has done. Its names are those of spec mesh.md.
+// Stats is a snapshot of the gauges and counters of a [Mesh].
 type Stats struct {
-	// Now.
-	Links     int // with other relays
-	Relays    int // in the directory, itself not counted
-	Attached  int // clients here, of which owners are told
-	Owned     int // clients of which this relay, as an owner, knows something
+	// Gauges.
+	Links     int // linked relays
+	Relays    int // other relays in the directory
+	Attached  int // clients attached to this relay
+	Owned     int // clients whose location or mail this relay tracks as an owner
 	MailFor   int // clients that are not here and have mail here
 	Searching int // clients that are being looked for
-	Waiting   int // bytes of messages for them
-	Cached    int // places in the location cache, also that a client is nowhere
+	Waiting   int // bytes of messages waiting for those lookups
+	Cached    int // entries in the location cache, including negative ones
 
-	// Since New. A lookup ends with Found or Missing, or when the client comes here.
-	CacheHits   uint64 // messages for whose recipient the cache had an answer
-	CacheMisses uint64 // and had none, so that a lookup was due
+	// Counters since New. A lookup counts as Found or Missing, unless it ends because the
+	// client logs in here.
+	CacheHits   uint64 // messages whose recipient was in the location cache
+	CacheMisses uint64 // messages that required a lookup
 	Lookups     uint64
-	Queries     uint64 // of those, what all relays that are linked were asked with QUERY_CLIENT
+	Queries     uint64 // lookups that fell back to sending QUERY_CLIENT over all links
 	Found       uint64
 	Missing     uint64
 	Carried     uint64 // messages that were sent over a link
-	NotHere     uint64 // of those, for clients that were not there
+	NotHere     uint64 // carried messages that were refused as not-here
 }
 
-// Stats returns the Stats of now.
+// Stats returns the current statistics.
 func (m *Mesh) Stats() Stats {
 	m.mu.Lock()
 	defer m.mu.Unlock()

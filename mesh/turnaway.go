@@ -9,7 +9,7 @@ import (
 	"github.com/sotto-relay/sotto/transport"
 )
 
-// A course is what the order of messages is kept on.
+// A course is a sender and a recipient: the scope within which messages are ordered.
 type course struct{ from, to crypto.PublicKey }
 
 // A turn is a message that was refused and will come again, here or another way.
@@ -19,8 +19,9 @@ type turn struct {
 	ping uint64 // the PONG comes when the other relay knows
 }
 
-// turnAway has those refused that follow a message which was: they must not come
-// before it if they could be taken by now. That ends when the other relay knows.
+// turnAway refuses further messages on a course after one was refused, so that they cannot
+// overtake it. It sends a PING; the PONG shows that the other relay has seen the refusal,
+// and lifts the block.
 func (l *link) turnAway(on course, key message, code frame.Code) {
 	if _, before := l.away[on]; before || key.id == (relay.ID{}) || len(l.away) >= windowMessages {
 		return
@@ -31,7 +32,7 @@ func (l *link) turnAway(on course, key message, code frame.Code) {
 	l.port.Reply(transport.Binary, f.Append(nil))
 }
 
-// turnedAway says with which code a message is refused for that; 0: it is not.
+// turnedAway returns the code with which turnAway blocks a message, or 0.
 func (l *link) turnedAway(on course, key message) frame.Code {
 	t, ok := l.away[on]
 	if ok && t.key == key { // it is sent again
