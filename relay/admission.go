@@ -95,9 +95,9 @@ func (g *gate) leave(src netip.Prefix) {
 	}
 }
 
-// Source returns the prefix that stands for an address in limits and blocks: a
-// single IPv4 address, or the /64 of an IPv6 one. It is invalid for media
-// without IP addresses, which no source limit concerns.
+// Source returns the prefix under which limits and blocks apply to a remote address: the /32
+// of an IPv4 address or the /64 of an IPv6 address. For media without IP addresses the
+// prefix is invalid, and per-source connection limits and blocks do not apply.
 func Source(a net.Addr) netip.Prefix {
 	var ip netip.Addr
 	switch a := a.(type) {
@@ -139,7 +139,7 @@ func (h *handler) Admit(remote net.Addr) error {
 	return nil
 }
 
-// turn checks all that may turn a connection away, with check of the gate last.
+// turn returns the reason to reject a new connection, or nil. It calls check last.
 func (s *Server) turn(src netip.Prefix, check func(netip.Prefix, time.Time) *Refusal) *Refusal {
 	now := time.Now()
 	s.mu.Lock()
@@ -173,9 +173,9 @@ func (b blocklist) has(src netip.Prefix, now time.Time) bool {
 	return false
 }
 
-// Block turns connections from a prefix away for a time, and ends those that are
-// there. A duration of zero or less lifts the block. It returns how many were
-// ended.
+// Block rejects connections from the prefix p for the duration d, closes the existing ones
+// as [Server.Kick] does, and returns their number. If d is zero or negative, it lifts the
+// block on exactly that prefix.
 func (s *Server) Block(p netip.Prefix, d time.Duration) int {
 	s.init()
 	p = unmapped(p).Masked()

@@ -6,70 +6,71 @@ import (
 	"github.com/sotto-relay/sotto/transport"
 )
 
-// A Claim is a session's wish to be an address.
+// A Claim is a session's request to receive the messages for an address. See [Port.Claim].
 type Claim struct {
 	Address Address
 
-	// Greeting is sent before anything that is for the address: the confirmation
-	// of a login. May be empty.
+	// Greeting, if not empty, is sent as a message of the given Kind before any message for
+	// the address. It is typically the confirmation of a login.
 	Greeting []byte
 	Kind     transport.Kind
 
-	// Latest has the claim count as of now. Without it a first claim counts as of the
-	// beginning of the connection: a handshake that the network held up does not
-	// take over from a newer connection.
+	// Latest ranks the claim by the current time. By default, a session's first claim ranks
+	// by the time its connection was opened, so that a delayed handshake cannot take over
+	// from a newer connection.
 	Latest bool
 
-	// Weak sessions cannot take an address over from one that is not.
+	// Weak prevents the session from taking over from a session that is not weak.
 	Weak bool
 
-	// Acks says that the session acknowledges what it is sent (Acknowledge). What
-	// it has not acknowledged when it ends goes back to the inbox.
+	// Acks declares that the session acknowledges messages with [Port.Acknowledge]. Messages
+	// that are unacknowledged when it ends return to the inbox.
 	Acks bool
 
-	// InUse says what becomes of a session that has the address already. The zero
-	// value has it taken over.
+	// InUse selects what happens if another session has the address. The default is
+	// TakeOver.
 	InUse InUse
 
-	// Token is presented to the policy; empty: what came with the connection.
+	// Token is passed to Policy.Claim. If empty, the session's current token is used,
+	// initially the one presented with the connection.
 	Token string
 
-	// Confirm, if not nil, is called when what was in the inbox at the time of the
-	// claim has been queued for the peer, with the number of those messages, unless
-	// the session ends before that. What it Replies comes next; nothing else is its
-	// to do, for it may be called on any goroutine and under locks.
+	// Confirm, if not nil, is called once the messages that were in the inbox at the time of
+	// the claim have been queued for the peer, with their number. It is not called if the
+	// session ends first. Its replies directly follow those messages. It may run on any
+	// goroutine and under locks, so it must call nothing but [Port.Reply].
 	Confirm func(queued int)
 
-	// Unproven says that the peer has not shown yet that what is sent reaches it
-	// (Port.Unproven with no credit). Confirm is then called at once, with the
-	// number of messages that wait.
+	// Unproven has the effect of [Port.Unproven] with no credit. Confirm is then called
+	// immediately, with the number of messages in the inbox.
 	Unproven bool
 
 	allowed bool // it has been counted as a takeover
 }
 
-// ErrInUse is in the Refusal of a claim for an address that is in use, with Reject.
+// ErrInUse is wrapped in the [Refusal] of a claim that fails because of [Reject].
 var ErrInUse = errors.New("address in use")
 
-// InUse is a policy for an address that is in use.
+// InUse selects how to handle a claim for an address that another session has.
 type InUse uint8
 
 const (
 	TakeOver InUse = iota // the older session is closed with CodeReplaced
 	Reject                // the newer one is refused with CodeDenied
-	Share                 // both get a copy of what is live; what is stored goes to one
+	Share                 // all sessions get live messages; stored ones go to only one
 )
 
-// Claim makes the session the one that messages for an address go to, and so
-// ready. An older session of the address is closed with CodeReplaced; what it
-// had not written comes to this one. The inbox is flushed from here on.
+// Claim binds the session to an address, marks it as ready, and starts delivering the
+// address's inbox. By default, an older session with that address is closed with
+// CodeReplaced, and its unwritten messages go to this one.
 //
-// A session that has an address moves to the new one: it leaves the queues for
-// games, and keeps groups and subscriptions. One that acknowledges cannot. The
-// same address again is only confirmed, with what waits in its inbox.
+// A session that already has an address moves to the new one. It leaves all matchmaking
+// queues, but keeps its groups and subscriptions. Claiming the same address again only
+// renews the token, if one is given, and calls Confirm with the number of messages in the
+// inbox. Sessions that use Acks can claim only once.
 //
-// The error is a *Refusal, or that of the inbox. It leaves the session the address
-// that it had, unless that was given up already for the new one: then the session ends.
+// The error is a [*Refusal] or an error from the inbox. After an error the session keeps its
+// previous address, unless that was already released, in which case the session ends.
 func (p *Port) Claim(c Claim) error {
 	if p.seat != nil && (c.Acks || p.out.window.on) {
 		return &Refusal{Code: CodeInternal, Err: errors.New("relay: the session has an address already")}

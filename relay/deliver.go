@@ -15,11 +15,13 @@ type outsider struct {
 func (o *outsider) limits() *DialectLimits { return &o.lim }
 func (o *outsider) settled(r Receipt)      { o.done <- r }
 
-// Deliver brings a message of the embedding program's to its recipient, as if a
-// session of d had sent it: m.Data is in d's wire form, m.From whoever the caller
-// says. It waits until the message is delivered, stored or refused, or until ctx
-// ends, with ctx's error; then it may have been stored all the same. The Policy is
-// not asked.
+// Deliver sends a message on behalf of the embedding program, as if a session of d had sent
+// it. m.Data must be in d's wire format. m.From is used as given, and the Policy is not
+// consulted.
+//
+// Deliver waits until the message is delivered, stored or refused; a refusal is an Outcome,
+// not an error. If ctx is done first, it returns ctx.Err(), and the message may still be
+// delivered or stored. On a closed server it returns [ErrServerClosed].
 func (s *Server) Deliver(ctx context.Context, d Dialect, m *Message) (Outcome, error) {
 	if err := s.add(); err != nil {
 		return Outcome{Code: CodeGoingAway}, err
@@ -39,8 +41,9 @@ func (s *Server) Deliver(ctx context.Context, d Dialect, m *Message) (Outcome, e
 	}
 }
 
-// Remove deletes entries of an inbox that have been handed over outside of a
-// session, and counts them as delivered. It returns how many were there.
+// Remove deletes inbox entries, given by sequence number, that were delivered outside a
+// session, and counts them as delivered. It returns the number of entries that existed. The
+// error is [ErrServerClosed] or comes from the inbox.
 func (s *Server) Remove(ctx context.Context, to Address, seqs ...uint64) (int, error) {
 	if err := s.add(); err != nil {
 		return 0, err
@@ -55,8 +58,9 @@ func (s *Server) Remove(ctx context.Context, to Address, seqs ...uint64) (int, e
 	return n, err
 }
 
-// Watch returns a channel that gets a value after something has been stored for
-// an address, one for all that was since the last. cancel ends it.
+// Watch returns a channel that receives a value after a message has been stored for a.
+// Notifications that have not been received yet are coalesced. The caller must call cancel
+// to stop watching; the channel is never closed.
 func (s *Server) Watch(a Address) (stored <-chan struct{}, cancel func()) {
 	s.init()
 	c := make(chan struct{}, 1)

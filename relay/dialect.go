@@ -7,78 +7,81 @@ import (
 	"github.com/sotto-relay/sotto/transport"
 )
 
-// A Dialect is a wire protocol. It is stateless and safe for concurrent use;
-// what belongs to a connection is in its Session.
+// A Dialect implements a wire protocol. It must be stateless and safe for concurrent use.
+// Per-connection state belongs in its [Session].
 type Dialect interface {
 	// Name is the dialect's name in limits, logs and counters, such as "brep".
 	Name() string
 
-	// Limits are the dialect's defaults. The server's Limits override them.
+	// Limits returns the dialect's default limits, which Server.Limits can override.
 	Limits() DialectLimits
 
-	// NewSession begins a connection. It may Reply at once.
+	// NewSession creates the session for a new connection. It may call [Port.Reply]. An
+	// error closes the connection.
 	NewSession(*Port) (Session, error)
 
-	// Render appends m in the given form (Port.SetForm) to buf. It is called under
-	// the lock of a queue, so it only copies and patches. ErrUnfit: m cannot be
-	// put in this form; it waits in the inbox for a session that can take it.
+	// Render appends m to buf in the given form (see [Port.SetForm]). It runs under a
+	// queue's lock, so it should only copy and patch bytes. If the form cannot represent m,
+	// it returns [ErrUnfit]; a direct message then waits in the inbox for a suitable
+	// session.
 	Render(buf []byte, form uint8, m *Message) (transport.Kind, []byte, error)
 }
 
 // A Session is the dialect's side of one connection. The server calls its
 // methods and the functions given to Port.After one at a time.
 type Session interface {
-	// Receive handles one message. It never blocks, and msg is only its until it
-	// returns. An error ends the connection: a *Refusal with its code, any other
-	// with CodeInternal. For one that keeps the connection, Receive replies and
-	// returns nil.
+	// Receive handles one message. It must not block or retain msg. An error closes the
+	// connection, with the code of a [*Refusal] or else with CodeInternal. To report an
+	// error and keep the connection, reply and return nil.
 	Receive(ctx context.Context, k transport.Kind, msg []byte) error
 
-	// Close is called once, last, with the reason. It may still Reply (an error
-	// frame); whether that arrives depends on the peer.
+	// Close is called once, as the last of these calls, with the reason for closing. It may
+	// still reply, for example with an error frame, but delivery is not guaranteed.
 	Close(err error)
 }
 
-// A Metered session answers for a message that was over the connection's rate,
-// or over its size limit and so has not been read (msg is nil); Code of r says
-// which. A nil error drops it and goes on. Without this method the connection is
-// closed.
+// Metered is an optional interface for sessions that handle exceeded limits themselves.
+// Excess is called instead of Receive for a message over the rate limit (r.Code is
+// CodeRateLimited) or the size limit (CodeTooLarge; msg is nil). If it returns nil, the
+// message is dropped and the connection stays open. Sessions without this method are closed.
 type Metered interface {
 	Excess(r *Refusal, msg []byte) error
 }
 
-// An Answering session says which messages only answer what it was sent, such as
-// acknowledgements. As many of them as it was sent messages that want one do not
-// count against its rate of messages.
+// Answering is an optional interface for sessions. Answers reports whether msg is merely a
+// response, such as an acknowledgement. For each message sent to the peer that requires a
+// response, one response is exempt from the message rate limit.
 type Answering interface {
 	Answers(msg []byte) bool
 }
 
-// A Settler learns what became of messages whose Outcome was Pending. It is
-// called from any goroutine, concurrently with Receive, and must not block.
+// Settler is an optional interface for sessions. Settled receives the final outcome of a
+// message that was [Pending]. It may be called from any goroutine, concurrently with
+// Receive, and must not block.
 type Settler interface {
 	Settled(Receipt)
 }
 
-// A Notified session is told what it did not ask for just then. Notify is called
-// from any goroutine, concurrently with Receive, and must not block; all it does
-// with the Port is to Reply.
+// Notified is an optional interface for sessions that receive asynchronous events. Notify
+// may be called from any goroutine, concurrently with Receive. It must not block, and may
+// use the Port only to reply.
 type Notified interface {
 	Notify(Notice)
 }
 
-// A Notice tells a session of something. What it points to is borrowed.
+// A Notice is an event reported to a session. The memory it refers to is valid only during
+// the call.
 type Notice struct {
 	Kind NoticeKind
 	Name Address // the game, or the topic filter
-	Peer Address // who plays, or the recipient of a message
+	Peer Address // the matched player, or the recipient of the message
 
-	Asked bool // it is the answer to the session's own Match, which has not returned
+	Asked bool // the notice answers the session's own call of Match, which is still running
 
-	// Of a message that the session had sent.
+	// These fields are set in notices about a message that the session sent.
 	ID    ID
 	Flags uint8
-	Proof []byte // as its recipient gave it to Acknowledge
+	Proof []byte // as passed to Port.Acknowledge by the recipient
 	Code  Code   // the reason, for NoticeDropped
 }
 
@@ -86,15 +89,15 @@ type Notice struct {
 type NoticeKind uint8
 
 const (
-	NoticeWaiting NoticeKind = iota // in the queue for a game
-	NoticeMatched                   // with a peer
+	NoticeWaiting NoticeKind = iota // the session is queued for a game
+	NoticeMatched                   // the session was matched with Peer
 	NoticeGap                       // publications were dropped
 
-	// A message that had been delivered or stored (the Outcome of Send) was
-	NoticeAcknowledged // by its recipient
-	NoticeStored       // since the recipient did not acknowledge it in time, or went
-	NoticeExpired      // unread
-	NoticeDropped      // to make room in a full inbox, or since the inbox had none for it
+	// The remaining kinds concern a message whose Outcome was Delivered or Stored.
+	NoticeAcknowledged // the recipient acknowledged it
+	NoticeStored       // it was stored, because the recipient left or did not acknowledge in time
+	NoticeExpired      // it expired unread
+	NoticeDropped      // it was evicted from a full inbox, or did not fit into one
 )
 
 // ErrUnfit is returned by Render for a message that a form cannot carry.

@@ -1,11 +1,11 @@
-// Package relay is a blind message relay to embed in a program. It carries
-// messages between addresses, keeps them for those who are away, fans them out
-// to groups, and never looks inside.
+// Package relay implements an embeddable blind message relay. It routes messages between
+// addresses, stores them for offline recipients and fans them out to groups, without
+// inspecting their content.
 //
-// A [Server] is wired from parts: a [Dialect] speaks a wire format, a
-// [transport.Listener] or an http.Handler brings connections, an [inbox.Store]
-// keeps what cannot be delivered now. The zero Server relays between live
-// connections.
+// A [Server] is assembled from parts: a [Dialect] implements a wire protocol, a
+// [transport.Listener] or an http.Handler supplies connections, and an [inbox.Store] holds
+// messages that cannot be delivered yet. The zero Server relays between live connections
+// only. A message takes this path:
 //
 //	bytes -> transport.Conn.Read            whole messages of bounded size
 //	      -> read loop                      rate, then
@@ -14,11 +14,9 @@
 //	      -> outbox                         never blocks
 //	      -> transport.Conn.Write           coalesced
 //
-// The server owns the loops, the limits, the queues and the counters; a dialect
-// owns no goroutine, so it is tested by calling Receive with bytes. The package
-// imports no cryptography, and neither net/http nor crypto/rand: that it can
-// read nothing is a property of the import graph, held by a test.
+// The server owns the read and write loops, limits, queues and counters. A dialect has no
+// goroutines, so it can be tested by calling Receive with bytes. The package imports no
+// cryptography, not even through net/http or crypto/rand; a test enforces this.
 //
-// Application data ends up in inboxes and queues only as it came. Nothing of it
-// is logged.
+// Application data is queued and stored as it was received, and is never logged.
 package relay

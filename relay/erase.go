@@ -2,9 +2,9 @@ package relay
 
 import "context"
 
-// EraseInbox deletes what waits in the inbox of the session's address and returns
-// how many messages that were. Those that are on their way to the peer already may
-// still come.
+// EraseInbox deletes the stored messages for the session's address and returns the number
+// deleted, even if the inbox then returns an error. Messages already queued for the peer may
+// still be delivered.
 func (p *Port) EraseInbox(ctx context.Context) (n int, err error) {
 	s, a := p.s, p.Address()
 	if s.Inbox == nil || a == (Address{}) {

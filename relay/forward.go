@@ -5,39 +5,40 @@ import (
 	"strings"
 )
 
-// A Forwarder brings messages to recipients who are connected to another relay,
-// and hears of what it has to know for that. Its methods are called from any
-// goroutine, must not block, and may be called under locks of the server's: before
-// they return they call nothing of the server but Online and Waiting, and Release of its
-// Inbox.
+// A Forwarder delivers messages to recipients connected to other relays. Package mesh
+// implements it.
+//
+// Except for Stop, its methods may be called from any goroutine and under the server's
+// locks. They must not block, and may call back only [Server.Online], [Server.Waiting] and
+// the Release method of the inbox.
 type Forwarder interface {
 	Follower
 
-	// Forward takes a message whose recipient has no session here, or one that comes
-	// behind such messages, and calls its Settle or Return once, later. False: it
-	// does not carry messages of this kind.
+	// Forward offers a message whose recipient has no local session, or that must stay
+	// behind earlier forwarded messages. If it returns true, the Forwarder must later call
+	// either Settle or Return, exactly once. If it returns false, the server handles the
+	// message.
 	Forward(*Forwarded) bool
 
-	// Comes says that an address is about to get a session. Entries of its inbox that
-	// are leased for another relay are released when it returns, or what is new would
-	// come before them.
+	// Comes is called before an address gets a session. It must release the address's inbox
+	// entries that are leased to other relays, so that new messages cannot overtake them.
 	Comes(Address)
 
-	// Came and Went say that an address has got a session, and has none any more.
-	// At the time of the call that may have changed again (Server.Online).
+	// Came is called after an address gets a session, and Went after it loses its last one.
+	// The state may have changed again by then; see [Server.Online].
 	Came(Address)
 	Went(Address)
 
-	// Kept says that a message has been stored for an address without a session.
+	// Kept is called after a message is stored for an address without a session.
 	Kept(Address)
 
-	// Stop returns everything, and forwards nothing afterwards. It is called without
-	// locks, when there are no sessions any more, and returns when it is done.
+	// Stop gives all pending messages back to the server before it returns, and disables
+	// forwarding. Each Shutdown calls it, without locks, after all sessions have ended.
 	Stop()
 }
 
-// A Forwarded is a message in the hands of a Forwarder, with a copy of all that the
-// Message points to.
+// A Forwarded is a message that was handed to a [Forwarder]. It owns a copy of the message's
+// data, so it may be retained.
 type Forwarded struct {
 	Message
 
@@ -94,7 +95,8 @@ func (s *Server) went(st *seat) {
 	}
 }
 
-// Settle says what became of the message elsewhere.
+// Settle reports the message's outcome at another relay to its sender. The status must not
+// be Pending.
 func (f *Forwarded) Settle(o Outcome) {
 	c := &f.s.count
 	if o.Status == Refused {
@@ -107,9 +109,9 @@ func (f *Forwarded) Settle(o Outcome) {
 	f.tell(o)
 }
 
-// Return gives the message back: it is for a session here if there is one now, else
-// for the inbox. Messages for one recipient that are returned one after the other
-// keep their order.
+// Return gives the message back to the server, which delivers it if the recipient now has a
+// session, and otherwise stores or refuses it. Messages for one recipient keep the order in
+// which they are returned.
 func (f *Forwarded) Return() {
 	o := f.seat.offer(&f.Message, f.by)
 	result := Outcome{Status: Delivered}
@@ -135,9 +137,9 @@ func (f *Forwarded) tell(o Outcome) {
 	f.by.settled(Receipt{To: f.To, ID: f.ID, Flags: f.Flags, Note: f.Note, Outcome: o})
 }
 
-// Arrive brings a message that another relay has sent on to its recipient, if that
-// has a session here; else it is refused with CodeNotHere. m.From is whoever the
-// other relay says.
+// Arrive delivers a message forwarded by another relay. If the recipient has no local
+// session, it is refused with CodeNotHere. m.From is used as given. The realm's [Screener]
+// and Policy.Send are consulted, and the Outcome is as for [Port.Send].
 func (p *Port) Arrive(m *Message) Outcome {
 	s := p.s
 	m.received = s.now()
@@ -163,8 +165,9 @@ func (p *Port) Arrive(m *Message) Outcome {
 	return s.refuse(CodeNotHere)
 }
 
-// Keep stores a message that another relay had stored, whether its recipient is
-// here or not: it is Stored only when it is durable, as far as the inbox is.
+// Keep stores a message transferred from another relay's inbox, with the same checks as
+// [Port.Arrive]. It does so even if the recipient is online, so the outcome is never
+// Delivered. Stored means that the inbox has committed the message.
 func (p *Port) Keep(m *Message) Outcome {
 	m.received = p.s.now()
 	if p.s.screens(m) {
@@ -176,8 +179,8 @@ func (p *Port) Keep(m *Message) Outcome {
 	return p.s.store(m, p, entrusted)
 }
 
-// Waiting says whether messages for an address are in its inbox, or on their way
-// there. When the inbox cannot say, they may be.
+// Waiting reports whether messages for a are in the inbox or being written to it. It returns
+// true if the inbox fails.
 func (s *Server) Waiting(a Address) bool {
 	s.init()
 	if s.Inbox == nil {
@@ -195,15 +198,15 @@ func (s *Server) Waiting(a Address) bool {
 	return n > 0 || err != nil
 }
 
-// Online says whether a session has an address. A Forwarder may call it, and
-// Waiting, at any time.
+// Online reports whether a session has the address a. A Forwarder may call Online and
+// Waiting at any time.
 func (s *Server) Online(a Address) bool {
 	s.init()
 	return s.online(a)
 }
 
-// Flush has the inbox of an address looked through again, for entries whose lease
-// has ended, if a session has the address.
+// Flush starts a new pass over the inbox of a, to deliver entries whose lease has ended. It
+// does not wait, and does nothing if a has no session.
 func (s *Server) Flush(a Address) {
 	s.init()
 	if st := s.router.find(a); st != nil && s.Inbox != nil {
@@ -221,8 +224,8 @@ func (s *Server) Flush(a Address) {
 	}
 }
 
-// Tell tells the sessions of an address of a message of theirs, as if it had
-// been delivered here; the notice is borrowed.
+// Tell passes a notice about a message sent by a to the sessions of a, or to the [Follower]
+// implementations if there are none. It does not retain n.
 func (s *Server) Tell(a Address, n Notice) {
 	s.init()
 	var by outsider
@@ -231,9 +234,9 @@ func (s *Server) Tell(a Address, n Notice) {
 	s.tell(a, &by, n)
 }
 
-// Become has the connection go on in another dialect, with that one's limits and a
-// session of its. It is for the session's own calls, once, before Ready and Claim,
-// which may not be called after it.
+// Become switches the connection to another dialect, with that dialect's limits and the
+// given session, and marks it as ready. The previous session's Close is not called. Only the
+// session itself may call Become, once, and in place of Ready and Claim.
 func (p *Port) Become(d Dialect, session Session) {
 	p.speaker = p.s.speaker(d)
 	p.out.mu.Lock()

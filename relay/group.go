@@ -32,16 +32,18 @@ type rendered struct {
 	data    *shared
 }
 
-// Errors of Join, in a Refusal with CodeQuota.
+// Errors of [Port.Join], wrapped in a [Refusal] with CodeQuota.
 var (
-	ErrTooManyGroups = errors.New("relay: too many groups") // of the session's
+	ErrTooManyGroups = errors.New("relay: too many groups") // see DialectLimits.Groups
 	ErrGroupFull     = errors.New("relay: group is full")
 )
 
-// Join adds the session to a group: it gets what others publish there. Joining
-// twice is joining once. confirm, if not nil, is called with the number of
-// members before anything of the group's can come; it runs under a lock, so all
-// it does is to Reply. The error is a *Refusal.
+// Join adds the session to a group, so that it receives the group's publications. Joining
+// again has no further effect. confirm, if not nil, is called with the number of members,
+// including this one, before any publication can arrive. It runs under a lock and must call
+// nothing but [Port.Reply].
+//
+// The error is a [*Refusal], from the policy or with CodeQuota.
 func (p *Port) Join(a Address, confirm func(members int)) error {
 	if err := p.askJoin(a); err != nil {
 		return err
@@ -88,7 +90,7 @@ func (g *group) add(p *Port) {
 	g.members = append(g.members, p)
 }
 
-// Member says whether the session is in a group.
+// Member reports whether the session is in the group a.
 func (p *Port) Member(a Address) bool {
 	p.s.router.moves.RLock()
 	defer p.s.router.moves.RUnlock()
@@ -97,7 +99,7 @@ func (p *Port) Member(a Address) bool {
 	return in
 }
 
-// Leave takes the session out of a group. It is no error not to be in it.
+// Leave removes the session from the group a, if it is a member.
 func (p *Port) Leave(a Address) {
 	p.s.router.moves.RLock()
 	defer p.s.router.moves.RUnlock()
@@ -139,26 +141,29 @@ func (p *Port) leaveGroup(sh *groupShard, g *group) {
 	}
 }
 
-// PublishOptions say how Publish goes about it.
+// PublishOptions are the options of [Port.Publish].
 type PublishOptions struct {
-	// Echo has the session itself get a copy, if it is a member.
+	// Echo also sends the message to the publishing session, if it is a member.
 	Echo bool
 
-	// Whole closes a member whose outbox is full with CodeOverloaded, instead of
-	// leaving anything out.
+	// Whole disconnects a member whose outbox is full, with CodeOverloaded, instead of
+	// dropping publications.
 	Whole bool
 
-	// Each, if not nil, is told of each member's Session whose queue m has entered,
-	// under locks.
+	// Each, if not nil, is called with the session of each member for which the message was
+	// queued. It runs under locks and must not block.
 	Each func(Session)
 
 	filter Address // that a subscriber gets it by
 }
 
-// Publish sends m to the members of the group m.To, this session excepted, and
-// returns how many that were. Nothing is stored. m.To is set to the name that it
-// leads to, if there are members, and may be kept. A member whose outbox is full
-// loses its oldest publications, counted. The error is the policy's, a *Refusal.
+// Publish sends m to the other members of the group m.To and returns the number of
+// recipients. Nothing is stored. A member whose outbox is full loses its oldest
+// publications, which are counted in [Stats].
+//
+// Publish sets m.From. If the group has members, it also sets m.To to the group's current
+// name (see [Port.Move]), which the caller may retain. The error is a [*Refusal] from the
+// policy.
 func (p *Port) Publish(m *Message, o PublishOptions) (n int, err error) {
 	m.From = p.Address()
 	if hook := p.s.Policy.Publish; hook != nil {

@@ -8,9 +8,8 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// levels remembers how much of its rate a session had used up when it ended, by
-// where it came from and its address, until it would be nothing: so that a new
-// connection buys nothing.
+// levels keeps the message rate limiters of ended sessions, by source and address, until
+// they have refilled. Reconnecting therefore does not reset the limit.
 type levels struct {
 	mu    sync.Mutex
 	of    map[levelKey]*rate.Limiter

@@ -6,26 +6,26 @@ import (
 	"github.com/sotto-relay/sotto/pubsub"
 )
 
-// Limits bound what a server takes and holds. A zero field means its default,
-// never "unbounded".
+// Limits bounds the resources of a server. A zero field selects the default; it never means
+// unlimited.
 type Limits struct {
 	// WriteTimeout is how long a write may make no progress before the connection
 	// is cut as slow. Default 30 s.
 	WriteTimeout time.Duration
 
-	// OutboxMessages and OutboxBytes bound what waits in memory for one
-	// connection. What exceeds them goes to the inbox. A single longer message
-	// still passes through an empty outbox. Defaults 1,024 and 1 MiB.
+	// OutboxMessages and OutboxBytes limit the in-memory send queue of one connection.
+	// Excess messages go to the inbox. An empty outbox accepts one message even if it is
+	// larger. Defaults 1,024 and 1 MiB.
 	OutboxMessages int
 	OutboxBytes    int
 
-	// WindowMessages and WindowBytes bound what a session that acknowledges may be
-	// sent and has not acknowledged. Defaults 256 and 8 MiB.
+	// WindowMessages and WindowBytes limit the unacknowledged messages of a session that
+	// uses Claim.Acks. Defaults 256 and 8 MiB.
 	WindowMessages int
 	WindowBytes    int
 
-	// AckTimeout is how long a message may be unacknowledged by a session that
-	// acknowledges, before it is stored as well. Default 10 s.
+	// AckTimeout is how long such a message may remain unacknowledged before a copy is
+	// stored. Default 10 s.
 	AckTimeout time.Duration
 
 	// ControlBytes bounds the replies that wait for one connection; beyond it the
@@ -36,8 +36,8 @@ type Limits struct {
 	// written to its recipient. Default 256 KiB.
 	FlushBytes int
 
-	// RetainedValues and RetainedBytes bound the retained values of all topics, and
-	// a quarter of them those of one publisher. Defaults 100,000 and 256 MiB.
+	// RetainedValues and RetainedBytes limit the retained values of all topics together. One
+	// publisher may use a quarter of each. Defaults 100,000 and 256 MiB.
 	RetainedValues int
 	RetainedBytes  int64
 
@@ -48,68 +48,71 @@ type Limits struct {
 	// PurgeInterval is the time between purges of expired entries. Default 1 min.
 	PurgeInterval time.Duration
 
-	// HookTimeout bounds each question to the Policy. Default 5 s.
+	// HookTimeout limits each call of a Policy function. Default 5 s.
 	HookTimeout time.Duration
 
-	// TakeoverBurst sessions may replace one another at an address in a row, then
-	// one each TakeoverInterval. Defaults 10 and 2 s.
+	// TakeoverBurst and TakeoverInterval limit how often sessions may replace one another at
+	// an address: a burst, then one per interval. Defaults 10 and 2 s.
 	TakeoverBurst    int
 	TakeoverInterval time.Duration
 
-	// Unready is how many connections may be open that are not ready yet: what they
-	// can pin together is this times DialectLimits.UnreadyBytes and some KiB each.
-	// Default 10,000.
+	// Unready limits the number of connections that are not ready yet (see [Port.Ready]).
+	// Each can hold DialectLimits.UnreadyBytes plus a few KiB of memory. Default 10,000.
 	Unready int
 
-	// Unmetered lifts rates and counts: those whose zero value in Dialects is not
-	// overridden there. What bounds memory stays.
+	// Unmetered lifts MessageRate, ByteRate, SourceConnections, ConnectRate, Groups,
+	// Subscriptions and Matches of all dialects, except where Dialects sets them. All other
+	// limits remain.
 	Unmetered bool
 
 	// Dialects override the defaults of dialects, by name.
 	Dialects map[string]DialectLimits
 }
 
-// DialectLimits are the limits that differ between dialects. Zero fields mean
-// the dialect's default, and where it has none, what is said here.
+// DialectLimits holds the limits that differ between dialects. A zero field selects the
+// dialect's default or, if it has none, the default given here. A rate needs a burst: bursts
+// have no general default, and a message that exceeds one is always rejected.
 type DialectLimits struct {
-	MessageBytes int           // one message, as the transport counts it; 64 KiB
-	UnreadyBytes int           // one message before the session is ready; 4 KiB
-	ReadyTimeout time.Duration // from the start of the connection to ready; 10 s
-	MessageRate  float64       // messages per second and connection; not metered
+	MessageBytes int           // size of a transport message; default 64 KiB
+	UnreadyBytes int           // the same, before the session is ready; default 4 KiB
+	ReadyTimeout time.Duration // time for a new connection to become ready; default 10 s
+	MessageRate  float64       // messages per second per connection; default unlimited
 	MessageBurst int
-	ByteRate     float64 // bytes per second and connection; not metered
+	ByteRate     float64 // bytes per second per connection; default unlimited
 	ByteBurst    int
 
-	// Connections at a time from one source (see Source), and new ones a second in
-	// all, shared fairly between sources: 1,000 and 500.
+	// SourceConnections limits the open connections from one [Source]. ConnectRate limits
+	// the total of new connections per second, shared fairly between sources. Defaults 1,000
+	// and 500.
 	SourceConnections int
 	ConnectRate       float64
 
-	// What one connection may be in at a time: 4,096 groups, 100 subscriptions to
-	// topics, 10 queues for games. And members of one group; not bounded.
+	// Groups, Subscriptions and Matches limit the groups, topic filters and matchmaking
+	// queues of one connection. Defaults 4,096, 100 and 10. GroupMembers limits the size of
+	// a group, and is unlimited by default.
 	Groups        int
 	Subscriptions int
 	Matches       int
 	GroupMembers  int
-	Aliases       int // live ones that it made (Port.Move); 64
+	Aliases       int // unexpired aliases per connection (Port.Move); default 64
 
-	TopicBytes  int // of a topic or a filter; 512
-	TopicLevels int // likewise; 32
+	TopicBytes  int // length of a topic or filter; default 512
+	TopicLevels int // levels of a topic or filter; default 32
 
-	OutboxMessages int // as in Limits; those of Limits
+	OutboxMessages int // these three default to the fields of Limits
 	OutboxBytes    int
 	ControlBytes   int
 
-	InboxMessages  int           // per recipient; only the store's own bound
-	InboxBytes     int64         // likewise
-	InboxPerSender int           // entries from one sender to one recipient; likewise
-	SenderTotal    int           // entries from one sender to all recipients; likewise
-	InboxTTL       time.Duration // for ever
-	DropOldest     bool          // at a full inbox drop the oldest instead of refusing the new one
+	// Inbox quotas. By default, only the store's own bounds apply.
+	InboxMessages  int           // entries per recipient
+	InboxBytes     int64         // bytes per recipient
+	InboxPerSender int           // entries from one sender to one recipient
+	SenderTotal    int           // entries from one sender to all recipients
+	InboxTTL       time.Duration // lifetime of an entry; default unlimited
+	DropOldest     bool          // a full inbox evicts its oldest entry instead of refusing the new one
 }
 
-// MaxLimits returns limits that meter nothing: for benchmarks and trusted
-// networks.
+// MaxLimits returns Limits with Unmetered set, for benchmarks and trusted networks.
 func MaxLimits() Limits { return Limits{Unmetered: true} }
 
 // unlimited is what Unmetered makes of a limit that has a default.
@@ -122,7 +125,8 @@ func def[T int | int64 | float64 | time.Duration](v *T, d T) {
 	}
 }
 
-// WithDefaults returns the limits as a server has them.
+// WithDefaults returns a copy of l with defaults in place of zero and negative fields. It
+// leaves Dialects unchanged.
 func (l Limits) WithDefaults() Limits {
 	def(&l.WriteTimeout, 30*time.Second)
 	def(&l.OutboxMessages, 1024)
@@ -143,8 +147,8 @@ func (l Limits) WithDefaults() Limits {
 	return l
 }
 
-// ForDialect returns the limits of d as a server has them: its defaults with what
-// overrides them. l has its own defaults already.
+// ForDialect returns the effective limits of d: those in l.Dialects, then d's defaults, then
+// the general ones. l must be a result of [Limits.WithDefaults].
 func (l Limits) ForDialect(d Dialect) DialectLimits {
 	r, base := l.Dialects[d.Name()], d.Limits()
 	if l.Unmetered {

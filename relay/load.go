@@ -10,11 +10,12 @@ import (
 	"time"
 )
 
-// A Tier says how loaded the process is.
+// A Tier is the load level of the process, derived every second from memory use and timer
+// latency.
 type Tier int32
 
-// Tiers. A server that is Degraded goes on and says so; one that is Overloaded
-// lets no new session claim an address.
+// Load tiers. Degraded is only reported. While the server is Overloaded, claims for
+// addresses are refused.
 const (
 	Normal Tier = iota
 	Degraded

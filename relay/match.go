@@ -11,10 +11,12 @@ type games struct {
 	queues map[Address]*list.List // of *Port, first come first; none is empty
 }
 
-// Match puts the session into the queue for a game, or brings it together with
-// the first one there that has another address. The answers come by Notify, in
-// order: NoticeWaiting, also to one that waits already, and NoticeMatched to both.
-// The error is a *Refusal with CodeQuota for one that waits for too many games.
+// Match pairs the session with the longest-waiting session for game that has a different
+// address, or else adds it to the game's queue. Results arrive in order through [Notified]:
+// NoticeWaiting if the session is queued or already was, and NoticeMatched for both sessions
+// of a pair.
+//
+// If the session is in too many queues, the error is a [*Refusal] with CodeQuota.
 func (p *Port) Match(game Address) error {
 	peer, err := p.match(game)
 	if peer == nil {
@@ -51,8 +53,7 @@ func (p *Port) match(game Address) (peer *Port, err error) {
 	return nil, nil
 }
 
-// CancelMatch takes the session out of the queue for a game. It is no error not
-// to be in it.
+// CancelMatch removes the session from the queue for game, if it is in it.
 func (p *Port) CancelMatch(game Address) {
 	g := &p.s.games
 	g.mu.Lock()

@@ -7,15 +7,15 @@ import (
 	"github.com/sotto-relay/sotto/transport"
 )
 
-// Realm, Address and ID are those of the inbox, which stores them.
+// Realm, Address and ID are aliases of the types in package inbox.
 type (
 	Realm   = inbox.Realm
 	Address = inbox.Address
 	ID      = inbox.ID
 )
 
-// Realms in use. A realm number is stored, so it is never given to another.
-// Groups, topics and games are name spaces beside the addresses of a realm.
+// Realms in use. Realm numbers are persisted, so they must never be reassigned.
+// Within a realm, addresses, groups, topics and games have separate name spaces.
 const (
 	RealmBrep    Realm = 1 // addresses are Ed25519 keys, 32 bytes
 	RealmJSON    Realm = 2 // UTF-8
@@ -24,30 +24,30 @@ const (
 	RealmNative  Realm = 5 // groups, topics and games of sessions whose addresses are of RealmBrep
 )
 
-// A Message is what a dialect hands to the router: one message in its wire form
-// with what the relay has to know about it.
+// A Message is a message in a dialect's wire format, together with the metadata needed to
+// route it.
 //
-// A Message and the memory it points to are borrowed for the call they are
-// passed to, in both directions: who keeps any of it copies it.
+// A Message and the memory it refers to are valid only during the call they are passed to.
+// Both the server and dialects must copy anything they retain.
 type Message struct {
 	To   Address
-	From Address // set by the Port: a session cannot send under another's name
-	ID   ID      // zero: none
+	From Address // overwritten when a session sends or publishes, so it cannot be spoofed
+	ID   ID      // zero if the message has no id
 
-	// Form and Flags belong to the dialect and are kept with the message: Form
-	// says which of its forms Data is in, for Render.
+	// Form and Flags are defined by the dialect and stored with the message. Form tells
+	// Render how Data is encoded.
 	Form  uint8
 	Flags uint8
 	Data  []byte
 
 	Ephemeral bool          // never stored: delivered now or refused
-	TTL       time.Duration // how long it may be stored; zero: as long as the dialect's limit says, which is also the most
+	TTL       time.Duration // maximum time in the inbox; DialectLimits.InboxTTL is the default and the cap
 
-	// Note comes back in the Receipt, if the Outcome is Pending: what the dialect
-	// needs to tell the sender. The relay does not look at it.
+	// Note is opaque data of the dialect. If the Outcome is Pending, it is returned in the
+	// Receipt.
 	Note []byte
 
-	Retained bool // a topic's retained value, replayed: set for Render
+	Retained bool // set for Render when a topic's retained value is replayed
 
 	received int64  // nanoseconds since the server's start; zero: now
 	copied   bool   // another session of the recipient has taken it
@@ -59,13 +59,13 @@ type Status uint8
 
 // Statuses. Only Pending is followed by another one.
 const (
-	Refused   Status = iota // with a Code
+	Refused   Status = iota // not accepted; Outcome.Code has the reason
 	Delivered               // entered the queue of a live session
-	Stored                  // in the inbox, durable as far as the store is
-	Pending                 // on its way to the inbox; Settled tells the end
+	Stored                  // committed to the inbox; durable if the store is
+	Pending                 // being stored or forwarded; a Settler gets the final status
 )
 
-// An Outcome is the answer to a message.
+// An Outcome is the result of sending a message.
 type Outcome struct {
 	Status Status
 	Code   Code   // why it was refused

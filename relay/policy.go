@@ -10,30 +10,28 @@ import (
 	"github.com/sotto-relay/sotto/transport"
 )
 
-// A Policy decides what sessions may do. A nil function allows; an error
-// refuses, and should be a *Refusal, since any other tells the peer nothing but
-// CodeInternal. A Refusal with Close set ends the session where the refusal
-// alone would not.
+// A Policy authorizes the actions of sessions. A nil function allows the action, and an
+// error refuses it. Errors should be of type [*Refusal]; the peer sees any other as
+// CodeInternal. A Refusal with Close set also ends the session.
 //
-// Functions run on a goroutine of their own, under Limits.HookTimeout, and may
-// be called concurrently. One that takes longer has refused; what it returns
-// later is ignored. One that panics ends the session. Meanwhile the session that
-// asked waits, and no other.
+// Each call runs on its own goroutine, possibly concurrently with others, and blocks only
+// the session concerned. A call that exceeds Limits.HookTimeout counts as a refusal with
+// CodeOverloaded, and its result is ignored. A panic ends the session.
 type Policy struct {
-	// Connect is asked before anything is read.
+	// Connect is called for each new connection, before anything is read from it.
 	Connect func(context.Context, ConnInfo) error
 
-	// Claim is asked when a session wants an address, after it has proven what its
-	// dialect has it prove, and again when it brings a new token (Port.Renew).
+	// Claim is called when a session claims an address, after the dialect's own
+	// authentication, and again when it presents a new token (see [Port.Renew]).
 	Claim func(context.Context, ClaimInfo) (Grant, error)
 
-	// Send is asked for every message to an address, Publish for every one to a
-	// group or a topic, Join for every group that a session joins, Subscribe for
-	// every filter. What they point to is borrowed for the call.
+	// Send is called for each direct message, Publish for each message to a group or topic,
+	// Join for each group joined, and Subscribe for each topic filter. They must copy any
+	// part of their arguments that they retain.
 	//
-	// Send is asked for what comes from other relays too: Conn is the link, which waits
-	// as a session does, From whoever the other relay says that it is of, and a refusal
-	// does not end the link.
+	// Send is also called for messages from other relays. Conn then describes the link,
+	// which is blocked during the call, and From is only the other relay's claim. A refusal
+	// never closes the link.
 	Send      func(context.Context, SendInfo) error
 	Publish   func(context.Context, SendInfo) error
 	Join      func(context.Context, JoinInfo) error
@@ -43,38 +41,37 @@ type Policy struct {
 // A ConnInfo describes a connection.
 type ConnInfo struct {
 	ID      uint64 // unique in this Server
-	Dialect string // in which it began
+	Dialect string // name of the connection's initial dialect
 	Remote  net.Addr
 	Opened  time.Time
 
-	// Value returns what the medium knows of the connection (transport.Conn).
+	// Value returns transport-specific information; see [transport.Conn].
 	Value func(key any) any
 }
 
-// A ClaimInfo is the wish of a session for an address.
+// A ClaimInfo describes a session's request for an address.
 type ClaimInfo struct {
 	Conn    ConnInfo
 	Address Address
 	Weak    bool   // as in Claim
-	Token   string // presented with the connection or in-band; empty: none
+	Token   string // presented with the connection or in-band; may be empty
 }
 
-// A Grant is what a Claim function gives.
+// A Grant holds the terms on which Policy.Claim allows a claim.
 type Grant struct {
-	// Expires ends the session with CodeNotAuthenticated, unless it is renewed
-	// before. Zero: never.
+	// Expires is the time at which the session is closed with CodeNotAuthenticated, unless
+	// it renews the grant first. The zero time means no expiry.
 	Expires time.Time
 }
 
-// A SendInfo is a message on its way.
+// A SendInfo describes a message that is being sent or published.
 type SendInfo struct {
 	Conn     ConnInfo
 	From, To Address // To is a group or a topic when it is published
 	Size     int     // of the message in wire form, in bytes
 }
 
-// A JoinInfo is the wish of a session to be in a group, or to get what is
-// published to topics.
+// A JoinInfo describes a request to join a group or subscribe to a topic filter.
 type JoinInfo struct {
 	Conn  ConnInfo
 	From  Address
@@ -98,8 +95,8 @@ func (p *Port) ask(hook func(context.Context) error) error {
 	return err
 }
 
-// consult runs a hook of the embedder's: in time, contained, and for no longer than
-// the connection lasts.
+// consult runs a policy function and recovers its panics. It stops waiting after
+// HookTimeout, or when the connection ends.
 func (p *Port) consult(hook func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(p.ctx, p.s.limits.HookTimeout)
 	defer cancel()
@@ -141,7 +138,7 @@ func (p *Port) askClaim(a Address) (g Grant, err error) {
 	return granted, nil
 }
 
-// hold has the session end with a grant, and not with the one before.
+// hold replaces the session's expiry timer with that of g.
 func (p *Port) hold(g Grant) {
 	if p.expiry != nil {
 		p.expiry()
@@ -154,8 +151,9 @@ func (p *Port) hold(g Grant) {
 	}
 }
 
-// Renew presents a new token for a session that has an address. An error leaves
-// the authorization as it was.
+// Renew passes a new token to Policy.Claim and replaces the session's grant. If the policy
+// refuses, the error is a [*Refusal] and the old token and grant remain. If the session has
+// no address yet, the token is only saved for Claim.
 func (p *Port) Renew(token string) error {
 	old := p.token
 	p.token = token

@@ -23,16 +23,18 @@ type speaker struct {
 	outbox  outboxLimits
 	gate    *gate // of all that speak the dialect
 
-	// Of those that do in datagrams: where they come from can be forged, so they must
-	// not take the places of connections.
+	// datagrams is a separate gate for datagram peers. Their source addresses can be
+	// spoofed, so they must not use up the quota of real connections.
 	datagrams *gate
 }
 
-// A Port is a session's way into the relay: one connection.
+// A Port is the server's side of one connection, through which a [Session] uses the relay.
 //
-// Send, Join, Leave and Publish are for the session's own calls (Receive, Close,
-// functions given to After, NewSession); Claim, Ready and SetForm for Receive and
-// NewSession. The other methods may be called by anybody.
+// Reply, End, Ignored, Info, Lead, Limits, Load, Log, Online, Queued, RemoteAddr, Shared,
+// Source, State, Unproven, Credit and Prove may be called from any goroutine. Claim, Ready
+// and SetForm may be called only from NewSession and Receive. All other methods may be
+// called only from the calls that the server serializes: NewSession, Receive, Close and
+// functions passed to After.
 type Port struct {
 	s       *Server
 	conn    transport.Conn
@@ -83,9 +85,9 @@ type Port struct {
 	err    error         // why; before ended is closed
 }
 
-// Ready says that the peer has done what its dialect wants of it before it may
-// hold resources: the time limit ends and longer messages are read. Claim
-// implies it.
+// Ready marks the dialect's handshake as complete. It cancels the ReadyTimeout and raises
+// the read limit from UnreadyBytes to MessageBytes (see [DialectLimits]). Claim calls it
+// implicitly.
 func (p *Port) Ready() {
 	if p.ready {
 		return
@@ -105,13 +107,14 @@ func (p *Port) Address() Address {
 	return p.seat.addr
 }
 
-// SetForm sets the form that messages are rendered in for this session. Before
-// Claim and Join.
+// SetForm sets the form passed to Dialect.Render for this session. It must be called before
+// Claim, Join and Subscribe.
 func (p *Port) SetForm(form uint8) { p.form = form }
 
-// Send brings m to its recipient. From is set here. It does not block; an Outcome
-// that is Pending is followed by a call of the session's Settled. (A session
-// that keeps one Message for all its calls saves an allocation each.)
+// Send sets m.From to the session's address and routes m to the recipient's session, another
+// relay or the inbox. It waits only for Policy.Send. If the status is Pending, the final
+// outcome is reported through [Settler]. Send does not retain m, so a session can reuse one
+// Message to avoid allocations.
 func (p *Port) Send(m *Message) Outcome {
 	m.From = p.Address()
 	m.received = 0
@@ -128,20 +131,20 @@ func (p *Port) Send(m *Message) Outcome {
 	return p.s.route(m, p)
 }
 
-// Unproven says that the peer has to show first that what is sent reaches it. Until
-// Prove, nothing is sent to it from the inbox, and no more than credit bytes of
-// other things: what exceeds them is stored, or dropped where it cannot be.
+// Unproven marks the peer's network address as unvalidated, to prevent traffic
+// amplification. Until Prove is called, the peer is sent nothing from the inbox, and at most
+// credit bytes of other data. Anything more is stored if possible, and otherwise dropped.
 func (p *Port) Unproven(credit int) { p.out.setCredit(true, credit) }
 
-// Credit adds to the bytes that may be sent to a peer that is unproven.
+// Credit allows n more bytes to be sent to an unproven peer.
 func (p *Port) Credit(n int) { p.out.addCredit(n) }
 
-// Prove ends what Unproven began.
+// Prove lifts the restrictions of [Port.Unproven].
 func (p *Port) Prove() { p.out.setCredit(false, 0) }
 
-// Acknowledge says that the peer has taken over the message that came from an
-// address with an id. One that nobody waits for is ignored. With a proof that is
-// not empty the sender's session is told (NoticeAcknowledged).
+// Acknowledge records that the peer has received the message with the given sender and id.
+// It is ignored if no such message awaits acknowledgement. If proof is not empty, the sender
+// gets it in a NoticeAcknowledged.
 func (p *Port) Acknowledge(from Address, id ID, proof []byte) {
 	delivered, awaited, flush := p.out.acknowledge(from, id)
 	if awaited && len(proof) > 0 {
@@ -156,8 +159,8 @@ func (p *Port) Acknowledge(from Address, id ID, proof []byte) {
 	}
 }
 
-// Reply queues one message for the peer. It does not block. What is replied
-// while the connection goes down may be lost.
+// Reply queues a copy of msg for the peer, without blocking. If queued replies exceed
+// ControlBytes, the connection is closed. Replies made while it is closing may be lost.
 func (p *Port) Reply(k transport.Kind, msg []byte) {
 	switch p.out.pushFrame(control, frame{k, msg}) {
 	case first:
@@ -169,8 +172,8 @@ func (p *Port) Reply(k transport.Kind, msg []byte) {
 	}
 }
 
-// After calls f after d, unless the connection has ended by then, in turn with
-// the session's other calls. The function returned cancels it.
+// After calls f after d, serialized with the session's other calls, unless the connection
+// has ended. Like After itself, cancel may be called only from those calls.
 func (p *Port) After(d time.Duration, f func()) (cancel func()) {
 	var t *time.Timer
 	t = time.AfterFunc(d, func() {
@@ -191,17 +194,17 @@ func (p *Port) After(d time.Duration, f func()) (cancel func()) {
 	}
 }
 
-// End closes the connection, after the session has been told; AsRefusal(err) is
-// what the peer hears. It returns at once.
+// End starts closing the connection and returns immediately. The session's Close receives
+// err, and the peer receives the close code and sentence of AsRefusal(err).
 func (p *Port) End(err error) { p.fail(err) }
 
-// Ignored counts something that the dialect dropped or ignored, under a fixed
-// word of the dialect's such as "unknown type".
+// Ignored counts discarded input in Stats.Ignored. what must come from a fixed set of
+// labels, such as "unknown type".
 func (p *Port) Ignored(what string) {
 	p.s.count.ignore(p.speaker.dialect.Name() + ": " + what)
 }
 
-// Online says whether a session has an address.
+// Online reports whether any session has the address a.
 func (p *Port) Online(a Address) bool { return p.s.online(a) }
 
 // RemoteAddr is the peer's address.
@@ -210,7 +213,7 @@ func (p *Port) RemoteAddr() net.Addr { return p.conn.RemoteAddr() }
 // Log returns the server's logger.
 func (p *Port) Log() *slog.Logger { return p.s.log }
 
-// Queued returns how many messages wait in the inbox of an address.
+// Queued returns the number of messages in the inbox of a. Errors are logged.
 func (p *Port) Queued(a Address) int {
 	if p.s.Inbox == nil {
 		return 0
@@ -222,11 +225,12 @@ func (p *Port) Queued(a Address) int {
 	return n
 }
 
-// Source is what stands for the peer's address in limits; see [Source].
+// Source returns the [Source] of the peer's address.
 func (p *Port) Source() netip.Prefix { return p.source }
 
-// Shared returns what the sessions of a server have in common under a key of
-// their dialect's, made by create for the first that asks.
+// Shared returns the value that all sessions of the server share under key, calling create
+// if there is none. Concurrent callers may each call create, but all get the same value. The
+// key must be comparable. See also [Follower] and [Screener].
 func (p *Port) Shared(key any, create func() any) any {
 	v, ok := p.s.shared.Load(key)
 	if !ok {

@@ -8,8 +8,8 @@ import (
 	"github.com/sotto-relay/sotto/transport"
 )
 
-// A Code says why something was refused. Numbers and names are those of spec
-// "native"; each dialect maps them to what its wire has.
+// A Code is the reason for a refusal. Numbers and names are defined in docs/spec/native.md.
+// Each dialect maps them to its own wire format.
 type Code uint16
 
 // Codes.
@@ -80,14 +80,14 @@ func (c Code) closeCode() uint16 {
 	return transport.CloseInternal
 }
 
-// A Refusal is an error for a stranger's eyes: a code and a fixed sentence.
-// Details belong into Err, which is logged and never sent.
+// A Refusal is an error that can be reported to an untrusted peer, as a code and a fixed
+// sentence. Details belong in Err, which is logged but never sent.
 type Refusal struct {
 	Code       Code
-	Reason     string        // one fixed sentence, at most 123 bytes; empty: the code's name
-	Close      uint16        // close code instead of the code's own
-	RetryAfter time.Duration // zero: not said
-	Err        error         // for the log
+	Reason     string        // a fixed sentence of at most 123 bytes; defaults to the name of Code
+	Close      uint16        // WebSocket close code; if zero, it is derived from Code
+	RetryAfter time.Duration // suggested delay before a retry; zero if unspecified
+	Err        error         // the underlying error, if any
 }
 
 func (r *Refusal) Error() string {
@@ -100,7 +100,7 @@ func (r *Refusal) Error() string {
 // Unwrap returns Err.
 func (r *Refusal) Unwrap() error { return r.Err }
 
-// Sentence returns the words that the peer may see.
+// Sentence returns the text for the peer: Reason or, if that is empty, the name of Code.
 func (r *Refusal) Sentence() string {
 	if r.Reason != "" {
 		return r.Reason
@@ -115,9 +115,9 @@ func (r *Refusal) closeCode() uint16 {
 	return r.Code.closeCode()
 }
 
-// AsRefusal returns err as a Refusal. An error that is none becomes one with
-// CodeInternal, so that a stranger learns nothing of it; nil and the end of the
-// peer's connection become CodeNone.
+// AsRefusal returns the Refusal in err's chain. If there is none, it wraps err in one: with
+// CodeNone if err is nil or the peer disconnected, and otherwise with CodeInternal, which
+// reveals nothing to the peer. It never returns nil.
 func AsRefusal(err error) *Refusal {
 	var r *Refusal
 	if errors.As(err, &r) {

@@ -108,8 +108,8 @@ func (a *values) account(topic string, v *retained, n int) {
 	a.of[v.from] = mine
 }
 
-// EraseRetained clears the values that topics retain of the session's address, and
-// returns how many those were. Subscribers are not told.
+// EraseRetained clears the retained values published by the session's address and returns
+// their number. Subscribers are not notified.
 func (p *Port) EraseRetained() (n int) {
 	for _, sp := range p.s.topics.spaces.Range {
 		n += p.s.topics.retained.erase(sp.(*space), p.Address())

@@ -11,7 +11,7 @@ import (
 // maxHops is how many aliases may lead from a name to where it leads.
 const maxHops = 8
 
-// Errors of Move, in a Refusal: with CodeDenied and with CodeQuota.
+// Errors of [Port.Move], wrapped in a [Refusal] with CodeDenied and CodeQuota respectively.
 var (
 	ErrMoveConflict   = errors.New("relay: the name leads elsewhere")
 	ErrTooManyAliases = errors.New("relay: too many aliases")
@@ -147,24 +147,25 @@ func (g *group) rlock() *group {
 	}
 }
 
-// Lead returns the name that the name of a group leads to: itself, unless it is
-// an alias (see Move). It may be called by anybody.
+// Lead resolves a group name through any aliases (see [Port.Move]). It returns a itself if
+// that is not an alias. It may be called from any goroutine.
 func (p *Port) Lead(a Address) Address {
 	lead, _ := p.s.router.findGroup(a)
 	return lead
 }
 
-// Move brings the members of one group into another, which need not exist, and
-// makes its name an alias of the other for a time: who joins, leaves or publishes
-// under the one does so under the other. No publication under either name is lost
-// or comes twice for it. Afterwards the old name is one like any other.
+// Move merges the group from into the group to, which need not exist. For the duration
+// grace, from is an alias: joining, leaving and publishing under it apply to the new name.
+// Afterwards it is an ordinary name again. No publication under either name is lost or
+// duplicated by the move. Policy.Join is consulted for both names.
 //
-// A name that is an alias does not move. If it leads to the other already, that
-// is no error; else it is a *Refusal with CodeDenied and ErrMoveConflict. So is
-// a destination that is an alias, unless it leads back: then that alias ends. And
-// so is a ninth hop. Past a limit of aliases the error is a *Refusal with
-// CodeQuota. lead is where the name that is in the way leads, else to. The policy
-// is asked as for a Join of both.
+// If from already resolves to the destination, Move does nothing. If to is an alias that
+// resolves to from, that alias is removed and the group moves back.
+//
+// The error is a [*Refusal]. It wraps [ErrMoveConflict] if either name is any other alias,
+// or if a chain would exceed eight aliases, and [ErrTooManyAliases] if a limit is reached.
+// It has CodeMalformed if the names are equal or in different realms. lead is the name that
+// a conflicting alias resolves to, and otherwise equals to.
 func (p *Port) Move(from, to Address, grace time.Duration) (lead Address, err error) {
 	if from == to || from.Realm != to.Realm {
 		return to, &Refusal{Code: CodeMalformed}

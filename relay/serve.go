@@ -14,9 +14,9 @@ import (
 // How connections come to a Server: from listeners, handlers and the program itself,
 // up to the session that its dialect begins.
 
-// Serve accepts connections from l and speaks d with them, until l fails or the
-// server closes; then it closes l and returns the error, ErrServerClosed in the
-// second case.
+// Serve accepts connections from l and serves them with the dialect d. It retries temporary
+// errors of Accept. It always closes l and returns an error: [ErrServerClosed] after Drain,
+// Shutdown or Close, and otherwise the listener's.
 func (s *Server) Serve(l transport.Listener, d Dialect) error {
 	if err := s.add(); err != nil {
 		_ = l.Close()
@@ -71,9 +71,9 @@ func isTemporary(err error) bool {
 	return errors.As(err, &t) && t.Temporary()
 }
 
-// Speak returns a handler that speaks d with the connections it is given. It
-// returns at once, and is a [transport.Admitter]. After Close it closes them
-// with 1001.
+// Speak returns a handler that serves connections with the dialect d. Its HandleConn returns
+// immediately, and it implements [transport.Admitter]. After Drain, Shutdown or Close, it
+// closes new connections with code 1001.
 func (s *Server) Speak(d Dialect) transport.Handler {
 	return &handler{s, s.speaker(d)}
 }
@@ -112,10 +112,10 @@ func (h *handler) HandleConn(c transport.Conn) {
 	}
 }
 
-// ServeConn speaks d with one connection and returns when that has ended, with
-// the reason: nil when the peer went, ErrServerClosed when the server had closed
-// before, a *Refusal when it turned the connection away. The end of ctx ends the
-// connection.
+// ServeConn serves c with the dialect d until the connection ends, and closes it when ctx is
+// done. It returns nil if the peer disconnected, [ErrServerClosed] if the server was already
+// draining or closed, a [*Refusal] if the connection was not admitted, and otherwise the
+// error that ended the session.
 func (s *Server) ServeConn(ctx context.Context, c transport.Conn, d Dialect) error {
 	p, err := s.open(c, s.speaker(d))
 	if err != nil {
@@ -130,7 +130,7 @@ func (s *Server) ServeConn(ctx context.Context, c transport.Conn, d Dialect) err
 	return p.err
 }
 
-// Dial connects the embedding program as a client of d, in memory.
+// Dial returns the client end of an in-memory connection that is served with the dialect d.
 func (s *Server) Dial(d Dialect) transport.Conn {
 	client, server := pipe.New()
 	s.Speak(d).HandleConn(server)

@@ -12,10 +12,11 @@ import (
 	"github.com/sotto-relay/sotto/transport"
 )
 
-// State is the small store for what has to outlive a restart beside messages.
+// State is a key-value store for data other than messages that must survive a restart.
 type State = inbox.State
 
-// ErrServerClosed is returned after Shutdown or Close.
+// ErrServerClosed is returned after Shutdown or Close, and by Serve and ServeConn also after
+// Drain.
 var ErrServerClosed = errors.New("relay: server closed")
 
 // A Server relays messages between the connections it is given. The zero value
@@ -23,29 +24,30 @@ var ErrServerClosed = errors.New("relay: server closed")
 // before the first use and not changed afterwards. All methods may be called
 // concurrently.
 type Server struct {
-	// Inbox keeps messages for those who are away. Nil: they are refused. The
+	// Inbox stores messages for offline recipients. If nil, such messages are refused. The
 	// server does not close it.
 	Inbox inbox.Store
 
-	// State keeps what dialects know of keys, and the retained values of topics.
-	// Nil: a bounded store in memory.
+	// State stores the dialects' data about keys, and the retained values of topics. If nil,
+	// a bounded in-memory store is used.
 	State State
 
-	// Limits bound what connections can take. The zero value has safe defaults.
+	// Limits bounds the resources that connections can use. The zero value has safe
+	// defaults.
 	Limits Limits
 
-	// Mesh brings messages to recipients that are connected to other relays. Nil:
-	// they are stored or refused.
+	// Mesh forwards messages to recipients at other relays. If nil, all recipients without a
+	// local session count as offline.
 	Mesh Forwarder
 
 	// Policy decides what sessions may do. The zero value allows everything.
 	Policy Policy
 
-	// Trace watches. Nil: nobody does.
+	// Trace, if not nil, receives connection and load events.
 	Trace *Trace
 
-	// Logger gets what operators should know, and never application data. Nil:
-	// slog.Default().
+	// Logger receives events of interest to operators, never application data. If nil,
+	// [slog.Default] is used.
 	Logger *slog.Logger
 
 	once   sync.Once
@@ -133,10 +135,10 @@ func (s *Server) add() error {
 	return nil
 }
 
-// Drain takes no new connections and ends those that are there, in their
-// dialect's words for "going away": what is queued for them is written, or
-// stored when ctx ends before that. It returns nil when all has been written,
-// else ctx's error. It may be called more than once, and without any listener.
+// Drain closes all listeners, rejects new connections, and ends the existing ones with
+// CodeGoingAway. Queued messages are written until ctx is done; the rest are stored, if
+// there is an inbox. Drain waits for all connections to end and returns ctx.Err(). It may be
+// called more than once, and on a server without listeners.
 func (s *Server) Drain(ctx context.Context) error {
 	s.init()
 	s.mu.Lock()
@@ -158,8 +160,8 @@ func (s *Server) Drain(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// Shutdown drains, then closes the server: it returns when everything that the
-// server started has ended.
+// Shutdown calls Drain, stops the Forwarder, and waits for all goroutines of the server to
+// end. It returns the error of Drain.
 func (s *Server) Shutdown(ctx context.Context) error {
 	err := s.Drain(ctx)
 	s.mu.Lock()
@@ -183,8 +185,8 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	return err
 }
 
-// Close is Shutdown without time: what is queued is stored where there is an
-// inbox.
+// Close is like Shutdown, but does not wait for queued messages to be written. They are
+// stored, if there is an inbox. It always returns nil.
 func (s *Server) Close() error {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()

@@ -10,12 +10,12 @@ import (
 // A SessionInfo is a snapshot of a session.
 type SessionInfo struct {
 	ConnInfo
-	Address Address // zero: none yet
+	Address Address // zero until the session has claimed one
 	Waiting int     // bytes in its outbox
 }
 
-// Sessions yields the sessions that are there, in no order. No lock is held
-// meanwhile.
+// Sessions iterates over the current sessions in unspecified order. No lock is held while
+// the loop body runs.
 func (s *Server) Sessions() iter.Seq[SessionInfo] {
 	return func(yield func(SessionInfo) bool) {
 		for _, p := range s.allPorts() {
@@ -41,8 +41,8 @@ func (s *Server) allPorts() []*Port {
 	return ports
 }
 
-// A Match picks sessions: those that fit all of its fields that are set. One
-// with none picks none.
+// A Match selects the sessions that match all of its non-zero fields. The zero Match selects
+// none.
 type Match struct {
 	Address Address
 	Conn    uint64 // ConnInfo.ID
@@ -65,8 +65,9 @@ func (m Match) fits(p *Port) bool {
 // kickGrace is how long a session that is kicked may take for its last words.
 const kickGrace = 50 * time.Millisecond
 
-// Kick ends sessions now: revocation. It returns how many, when their addresses
-// are free and their connections closed. A nil reason is CodeDenied.
+// Kick ends the selected sessions, for example to revoke access. It waits until their
+// addresses are released and their connections closed, and returns their number. If why is
+// nil, CodeDenied is used.
 func (s *Server) Kick(who Match, why *Refusal) int {
 	if why == nil {
 		why = &Refusal{Code: CodeDenied}

@@ -5,27 +5,28 @@ import (
 	"sync/atomic"
 )
 
-// Stats counts messages in copies, one a recipient. At any moment at which
-// nothing is moving
+// Stats holds the counters of a server. A message counts once per recipient. Whenever the
+// server is idle,
 //
 //	Accepted + Found = Delivered + Expired + Dropped + Held
 //
-// What was refused at the door is in Refused and nowhere else.
+// Messages that were never accepted count as Refused, outside this equation.
 type Stats struct {
 	Accepted  uint64
 	Found     uint64 // in the inbox at the start
-	Delivered uint64 // written to a connection
+	Delivered uint64 // delivered to a connection or to another relay
 	Expired   uint64 // unread in the inbox
 	Dropped   uint64 // the sum of DroppedBy
 	DroppedBy map[string]uint64
 	Held      int64 // in outboxes, on the way to the inbox, and in it
 	Refused   uint64
-	Ignored   map[string]uint64 // by dialect and what it was; no messages of the sum above
+	Ignored   map[string]uint64 // calls of Port.Ignored, by "dialect: label"; outside the equation
 
 	Sessions int // connections that are open
 
-	// Connections that ended, and that were turned away before they were any, by
-	// the names of codes; "none" stands for a peer that went. All codes are there.
+	// Ended counts closed connections, and Turned those that were not admitted. Both have an
+	// entry for the name of every Code. "none" means a normal close, such as a disconnect by
+	// the peer.
 	Ended    map[string]uint64
 	Turned   map[string]uint64
 	Messages uint64 // received from connections, whatever became of them

@@ -7,15 +7,16 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 )
 
-// A Follower is told what became of messages whose sender has no session just then.
-// It is what sessions share under their Realm as the key (Port.Shared). Follow is
+// A Follower receives notices about messages whose sender has no session. A dialect
+// registers one with [Port.Shared], using the sender's [Realm] as the key. Follow may be
 // called from any goroutine and must not block.
 type Follower interface {
 	Follow(sender Address, n Notice)
 }
 
-// A Screener says which messages from other relays a recipient does not want. It is
-// what sessions share under the Realm of the recipient. Screens must not block.
+// A Screener filters messages from other relays. If Screens returns true, the message is
+// refused with CodeDenied. A dialect registers one with [Port.Shared], using the recipient's
+// [Realm] as the key. Screens is called concurrently and must not block.
 type Screener interface {
 	Screens(to, from Address) bool
 }
@@ -27,8 +28,8 @@ func (s *Server) screens(m *Message) bool {
 	return ok && c.Screens(m.To, m.From)
 }
 
-// tell tells the sessions of an address something, or else what follows its realm.
-// by sees to the flushing.
+// tell notifies the sessions of a or, if there are none, the Forwarder and the realm's
+// Follower. Replies are flushed with the batch of by.
 func (s *Server) tell(a Address, by origin, n Notice) {
 	var p *Port
 	var others []*Port

@@ -61,10 +61,9 @@ func (t *topics) space(r Realm) *space {
 	return sp.(*space)
 }
 
-// look looks at some topics that retain a value, from one on, and returns those
-// that a filter matches, and where to go on; "" is the end. Many may have to be
-// looked at for few that match: all sessions together take one processor for that
-// at most, whatever they subscribe to.
+// look scans a batch of retained topics, starting at from. It returns those that match
+// filter, and the position to resume at, or "" at the end. Scans can be expensive, so a
+// mutex limits all sessions together to one processor.
 func (t *topics) look(topics []string, sp *space, filter, from string) (_ []string, next string) {
 	t.looking.Lock()
 	defer t.looking.Unlock()
@@ -79,23 +78,25 @@ type subscriptions struct {
 	replays replays
 }
 
-// Retain says what a publication does to the value that its topic retains.
+// Retain selects how a publication affects the retained value of its topic.
 type Retain uint8
 
 const (
-	RetainNo    Retain = iota // nothing
-	RetainValue               // it is the value from here on
-	RetainClear               // there is none from here on
+	RetainNo    Retain = iota // leave it unchanged
+	RetainValue               // replace it with this publication
+	RetainClear               // delete it
 )
 
-// Subscribe has the session get what is published to the topics that a filter
-// matches: once each, however many of its filters match. confirm, if not nil, is
-// called before any of that can come; it runs under a lock, so all it does is to
-// Reply. Then come the values that the topics retain, in order of the topics'
-// bytes and as fast as the peer reads, but for those that something live has
-// replaced by then. Subscribing again sends them again, and is one subscription.
+// Subscribe subscribes the session to the topics that match filter. It receives each
+// publication once, even if several of its filters match. confirm, if not nil, is called
+// before any publication can arrive. It runs under a lock and must call nothing but
+// [Port.Reply].
 //
-// The error is a *Refusal: CodeInvalidFilter, CodeQuota, or the policy's.
+// Retained values follow, in byte order of their topics and as fast as the peer reads,
+// except for those superseded by a live publication. Subscribing to the same filter again
+// resends them, but adds no second subscription.
+//
+// The error is a [*Refusal], with CodeInvalidFilter or CodeQuota, or from the policy.
 func (p *Port) Subscribe(filter Address, confirm func()) error {
 	if !p.names().ValidFilter(filter.Name) {
 		return &Refusal{Code: CodeInvalidFilter}
@@ -122,8 +123,8 @@ func (p *Port) Subscribe(filter Address, confirm func()) error {
 	return nil
 }
 
-// Unsubscribe ends a subscription. It is no error if there is none. What is being
-// published just then may still come.
+// Unsubscribe removes the subscription to filter, if there is one. Concurrent publications
+// may still arrive.
 func (p *Port) Unsubscribe(filter Address) {
 	sp := p.s.topics.space(filter.Realm)
 	sp.tree.Unsubscribe(p, filter.Name)
@@ -150,14 +151,15 @@ func (p *Port) names() pubsub.Limits {
 	return pubsub.Limits{Bytes: l.TopicBytes, Levels: l.TopicLevels}
 }
 
-// PublishTopic sends m to all who have subscribed to the topic m.To, this session
-// included, and returns how many those are. Nothing is stored for those who are
-// away. A session whose outbox is full loses its oldest publications, counted, and
-// is told by a NoticeGap for each filter that they came by. r says what becomes of
-// the value that the topic retains: it is kept in the State soon afterwards.
+// PublishTopic sets m.From, sends m to the subscribers of the topic m.To, which may include
+// this session, and returns their number. Nothing is stored for offline clients. A
+// subscriber whose outbox is full loses its oldest publications, which are counted in
+// [Stats], and gets a NoticeGap for each affected filter. Changes to the retained value,
+// selected by r, are written to Server.State asynchronously.
 //
-// The error is a *Refusal: CodeInvalidTopic, CodeRetainedFull, CodeOverloaded when
-// the State is far behind, or the policy's. Then nothing was sent.
+// The error is a [*Refusal], with CodeInvalidTopic, CodeRetainedFull or CodeOverloaded (too
+// many pending writes to the State), or from the policy. After an error, nothing has been
+// sent.
 func (p *Port) PublishTopic(m *Message, r Retain) (n int, err error) {
 	m.From = p.Address()
 	refusal := p.mayPublish(m)

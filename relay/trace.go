@@ -2,16 +2,15 @@ package relay
 
 import "runtime/debug"
 
-// A Trace watches a Server. Functions may be nil, may be called concurrently,
-// and must return soon: they run where things happen. So they must not call what
-// waits for sessions to end (Kick, Block, Drain, Shutdown, Close), except in a
-// goroutine of their own. They cannot change anything, and one that panics is
-// logged.
+// A Trace is a set of hooks for observing a [Server]. Any of them may be nil. They are
+// called synchronously, possibly concurrently, and must return quickly. They must start a
+// goroutine to call methods that wait for sessions to end (Kick, Block, Drain, Shutdown,
+// Close). Panics are recovered and logged.
 type Trace struct {
 	Opened  func(ConnInfo)           // a connection was admitted
-	Claimed func(ConnInfo, Address)  // a session has an address
-	Closed  func(ConnInfo, *Refusal) // a connection has ended; CodeNone: the peer went
-	Turned  func(ConnInfo, *Refusal) // a connection was turned away before it was one
+	Claimed func(ConnInfo, Address)  // a session claimed an address
+	Closed  func(ConnInfo, *Refusal) // a connection ended; CodeNone if the peer disconnected
+	Turned  func(ConnInfo, *Refusal) // a connection was not admitted
 	Load    func(Tier)               // the load tier changed
 }
 
