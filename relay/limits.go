@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"math"
 	"time"
 
 	"github.com/sotto-relay/sotto/pubsub"
@@ -70,16 +71,15 @@ type Limits struct {
 }
 
 // DialectLimits holds the limits that differ between dialects. A zero field selects the
-// dialect's default or, if it has none, the default given here. A rate needs a burst: bursts
-// have no general default, and a message that exceeds one is always rejected.
+// dialect's default or, if it has none, the default given here.
 type DialectLimits struct {
 	MessageBytes int           // size of a transport message; default 64 KiB
 	UnreadyBytes int           // the same, before the session is ready; default 4 KiB
 	ReadyTimeout time.Duration // time for a new connection to become ready; default 10 s
 	MessageRate  float64       // messages per second per connection; default unlimited
-	MessageBurst int
-	ByteRate     float64 // bytes per second per connection; default unlimited
-	ByteBurst    int
+	MessageBurst int           // default one second of MessageRate
+	ByteRate     float64       // bytes per second per connection; default unlimited
+	ByteBurst    int           // default one second of ByteRate, and at least MessageBytes
 
 	// SourceConnections limits the open connections from one [Source]. ConnectRate limits
 	// the total of new connections per second, shared fairly between sources. Defaults 1,000
@@ -147,6 +147,9 @@ func (l Limits) WithDefaults() Limits {
 	return l
 }
 
+// oneSecond returns the burst that a rate fills in a second.
+func oneSecond(rate float64) int { return int(math.Ceil(min(rate, math.MaxInt32))) }
+
 // ForDialect returns the effective limits of d: those in l.Dialects, then d's defaults, then
 // the general ones. l must be a result of [Limits.WithDefaults].
 func (l Limits) ForDialect(d Dialect) DialectLimits {
@@ -170,6 +173,10 @@ func (l Limits) ForDialect(d Dialect) DialectLimits {
 	def(&r.InboxTTL, base.InboxTTL)
 	r.DropOldest = r.DropOldest || base.DropOldest
 	def(&r.MessageBytes, 64<<10)
+	def(&r.MessageBurst, oneSecond(r.MessageRate))
+	if r.ByteRate > 0 {
+		def(&r.ByteBurst, max(oneSecond(r.ByteRate), r.MessageBytes))
+	}
 	def(&r.UnreadyBytes, 4<<10)
 	def(&r.ReadyTimeout, 10*time.Second)
 	def(&r.SourceConnections, base.SourceConnections)

@@ -223,11 +223,13 @@ func TestRate(t *testing.T) {
 		server Limits
 		sent   int // answered before the connection is closed
 	}{
-		"messages":  {limits: DialectLimits{MessageRate: 1, MessageBurst: 5}, sent: 5},
-		"bytes":     {limits: DialectLimits{ByteRate: 1, ByteBurst: 10}, sent: 5},
-		"override":  {DialectLimits{MessageRate: 1, MessageBurst: 5}, Limits{Dialects: map[string]DialectLimits{"words": {MessageBurst: 7}}}, 7},
-		"unmetered": {DialectLimits{MessageRate: 1, MessageBurst: 5}, MaxLimits(), 30},
-		"both":      {DialectLimits{MessageRate: 1, MessageBurst: 5}, Limits{Unmetered: true, Dialects: map[string]DialectLimits{"words": {MessageRate: 1}}}, 5},
+		"messages":      {limits: DialectLimits{MessageRate: 1, MessageBurst: 5}, sent: 5},
+		"bytes":         {limits: DialectLimits{ByteRate: 1, ByteBurst: 10}, sent: 5},
+		"no burst":      {limits: DialectLimits{MessageRate: 4.5}, sent: 5},
+		"no byte burst": {limits: DialectLimits{ByteRate: 1}, sent: 30},
+		"override":      {DialectLimits{MessageRate: 1, MessageBurst: 5}, Limits{Dialects: map[string]DialectLimits{"words": {MessageBurst: 7}}}, 7},
+		"unmetered":     {DialectLimits{MessageRate: 1, MessageBurst: 5}, MaxLimits(), 30},
+		"both":          {DialectLimits{MessageRate: 1, MessageBurst: 5}, Limits{Unmetered: true, Dialects: map[string]DialectLimits{"words": {MessageRate: 1}}}, 5},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
