@@ -25,15 +25,22 @@ type item struct {
 	n     uint64    // on its link
 	over  time.Time // when a later message got its receipt; zero if none has
 	again bool      // the relay that it was sent to did not have the recipient
+
+	// trusted is set if "stored" from that relay is passed on, so that the sender discards
+	// its copy. Otherwise the sender hears "handed over".
+	trusted bool
 }
 
 func (it *item) size() int { return len(it.f.Data) }
 
+func (it *item) sealed() bool { return frame.Type(it.f.Data[frame.BrepTypeOffset]) == frame.TypeSealed }
+
 // A departure is a message that wants receipts, and was sent to another relay.
 type departure struct {
-	to     crypto.PublicKey    // the relay
-	client crypto.PublicKey    // the recipient
-	status frame.ReceiptStatus // that the sender knows of
+	to      crypto.PublicKey    // the relay
+	client  crypto.PublicKey    // the recipient
+	status  frame.ReceiptStatus // that the sender knows of
+	trusted bool                // as in item
 }
 
 // Forward takes over a message and looks for its recipient at other relays. It returns false
@@ -231,10 +238,10 @@ func (l *link) receipt(payload []byte, now time.Time) error {
 			l.window[0].over = now
 		}
 		if it.f.Flags&frame.FlagReceipt != 0 && r.Status != frame.ReceiptRefused {
-			m.out.put(key, &departure{l.key, it.to, min(r.Status, frame.ReceiptStored)}, now.Add(crossedFor))
+			m.out.put(key, &departure{l.key, it.to, min(r.Status, frame.ReceiptStored), it.trusted}, now.Add(crossedFor))
 		}
 		switch {
-		case r.Status == frame.ReceiptStored && m.mayLend(l):
+		case r.Status == frame.ReceiptStored && it.trusted:
 			m.later(func() { it.f.Settle(relay.Outcome{Status: relay.Stored}) })
 		case r.Status != frame.ReceiptRefused:
 			m.later(func() { it.f.Settle(relay.Outcome{Status: relay.Delivered}) })
@@ -251,12 +258,11 @@ func (l *link) receipt(payload []byte, now time.Time) error {
 			return nil
 		}
 	}
-	if r.Status == frame.ReceiptStored && !m.mayLend(l) {
-		return nil // that it was handed over has been said
-	}
 	if d, ok := m.out.get(key, now); ok && d.to == l.key && r.Status > d.status {
 		d.status = r.Status
-		m.passOn(&r, d.client)
+		if r.Status != frame.ReceiptStored || d.trusted && m.mayLend(l) {
+			m.passOn(&r, d.client)
+		}
 		return nil
 	}
 	l.wasted(now)

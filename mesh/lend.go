@@ -246,7 +246,7 @@ func (m *Mesh) lendOne(ctx context.Context, x *lending, e *inbox.Entry, now time
 		key := message{from, e.ID}
 		if flags&frame.FlagReceipt != 0 {
 			// Now, since it may be read before DONE is here.
-			m.out.put(key, &departure{l.key, x.client, frame.ReceiptStored}, now.Add(crossedFor))
+			m.out.put(key, &departure{l.key, x.client, frame.ReceiptStored, true}, now.Add(crossedFor))
 		}
 		if a, ok := m.in.get(delivery{key, x.client}, now); ok {
 			a.left = true

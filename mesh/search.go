@@ -189,6 +189,8 @@ func (m *Mesh) dispatch(it *item, p place, l *link, now time.Time) {
 		return
 	}
 	if !p.attached || !m.mayLend(l) || m.backing[it.to] == 0 && !m.srv.Waiting(addressOf(it.to)) {
+		// Any relay can claim a legacy client, but recipients of sealed messages can attach.
+		it.trusted = m.mayLend(l) && (p.attached || !it.sealed())
 		m.carry(it, l, now)
 		return
 	}
