@@ -174,7 +174,7 @@ func (c *Client) resume() {
 		k.next = now.Add(k.wait)
 		list = append(list, k.out)
 	}
-	c.out.first(list...)
+	_ = c.out.first(list...) // end finishes the calls
 }
 
 // left notes that the relay does not let us in again, if there is an error.

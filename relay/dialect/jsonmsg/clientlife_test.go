@@ -222,6 +222,19 @@ func TestClientEnds(t *testing.T) {
 			assert.ErrorIs(t, err, net.ErrClosed)
 		})
 	})
+	t.Run("closed during a write", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			ann, _ := scripted(t, &jsonmsg.ClientOptions{Address: "ann", MessageBurst: 1 << 20}, nil)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+			defer cancel()
+			time.AfterFunc(time.Second, func() { _ = ann.Close() })
+			var err error
+			for err == nil { // the relay does not read
+				err = ann.SendRoom(ctx, "hall", "x")
+			}
+			assert.ErrorIs(t, err, net.ErrClosed)
+		})
+	})
 	t.Run("taken over", func(t *testing.T) {
 		inOffice(t, nil, func(t *testing.T, o *office) {
 			ann := o.person(&jsonmsg.ClientOptions{Address: "ann", Reconnect: true})

@@ -218,7 +218,9 @@ func (l *clientLink) send() {
 			continue
 		}
 		if err := l.write(msg); err != nil {
-			l.c.out.first(o) // not whole: the relay has not got it
+			if closed := l.c.out.first(o); closed != nil { // retry it on the next connection
+				o.ended(closed)
+			}
 			l.broke(err)
 			return
 		}

@@ -84,15 +84,17 @@ func (q *clientOutbox) offer(msg []byte) {
 }
 
 // first puts messages at the beginning of the queue, in which they may be already.
-func (q *clientOutbox) first(list ...*outgoing) {
+// If the queue is closed it returns the reason, and does not call ended.
+func (q *clientOutbox) first(list ...*outgoing) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.closed != nil {
-		return // what they are for has been told
+		return q.closed
 	}
 	rest := slices.DeleteFunc(q.queue, func(o *outgoing) bool { return slices.Contains(list, o) })
 	q.queue = append(slices.Clone(list), rest...)
 	signal(q.more)
+	return nil
 }
 
 // drop removes a message. It may have been written.
