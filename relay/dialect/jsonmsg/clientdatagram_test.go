@@ -270,3 +270,16 @@ func TestClientNewestToken(t *testing.T) {
 		p.silent()
 	})
 }
+
+// TestClientTakenOverInDatagrams: the client does not take the address back, although no close
+// follows the error.
+func TestClientTakenOverInDatagrams(t *testing.T) {
+	inField(t, func(t *testing.T, f *field) {
+		dev := connect(t, f.device, &jsonmsg.ClientOptions{Address: "dev", Reconnect: true})
+		time.Sleep(time.Second)
+		successor := f.person(named("dev"))
+		time.Sleep(5 * time.Minute)
+		assert.ErrorIs(t, dev.Err(), jsonmsg.ErrTakenOver)
+		assert.NoError(t, successor.Err())
+	})
+}

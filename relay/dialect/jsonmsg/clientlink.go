@@ -145,6 +145,8 @@ func (l *clientLink) why(err error) error {
 	switch cause := context.Cause(l.ctx); {
 	case cause != nil:
 		return cause
+	case errors.Is(err, ErrTakenOver):
+		return err
 	case l.last != nil:
 		return fmt.Errorf("%w (%w)", l.last, err)
 	}

@@ -100,6 +100,9 @@ func (l *clientLink) failed(m *incoming) error {
 		return nil
 	}
 	l.c.in.add(e)
+	if e.Reason == ErrTakenOver { // over datagrams, no close follows
+		return e
+	}
 	return nil
 }
 
