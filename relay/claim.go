@@ -23,6 +23,12 @@ type Claim struct {
 	// Weak prevents the session from taking over from a session that is not weak.
 	Weak bool
 
+	// Strength grades the credentials behind the claim, for dialects in which an address can come
+	// to require better ones while it is in use. A claim is refused with ErrOutranked if the
+	// session that has the address is stronger. A claim that succeeds, even a repeated one,
+	// closes all weaker sessions that share the address, with CodeReplaced.
+	Strength uint8
+
 	// Acks declares that the session acknowledges messages with [Port.Acknowledge]. Messages
 	// that are unacknowledged when it ends return to the inbox.
 	Acks bool
@@ -50,6 +56,9 @@ type Claim struct {
 
 // ErrInUse is wrapped in the [Refusal] of a claim that fails because of [Reject].
 var ErrInUse = errors.New("address in use")
+
+// ErrOutranked is wrapped in the Refusal of a claim whose Strength is too low.
+var ErrOutranked = errors.New("relay: the address is held with stronger credentials")
 
 // InUse selects how to handle a claim for an address that another session has.
 type InUse uint8
@@ -131,6 +140,7 @@ func (p *Port) claim(c *Claim) error {
 		}
 		return err
 	}
+	p.s.evictWeaker(st, p, c.Strength)
 	p.seat = st
 	p.address.Store(&st.addr)
 	p.Ready()
@@ -142,7 +152,7 @@ func (p *Port) claim(c *Claim) error {
 	})
 	p.s.came(st)
 	if old != nil {
-		go old.end(&Refusal{Code: CodeReplaced, Reason: "replaced by a newer login"})
+		go old.end(replaced())
 	}
 	return nil
 }
@@ -154,6 +164,7 @@ func (p *Port) claimAgain(c *Claim) error {
 			return err
 		}
 	}
+	p.s.evictWeaker(p.seat, p, c.Strength)
 	if c.Confirm != nil {
 		c.Confirm(p.Queued(c.Address))
 	}

@@ -55,6 +55,7 @@ type Port struct {
 	session Session
 	seat    *seat
 	weak    bool
+	grade   uint8  // Claim.Strength; under the seat's lock
 	rank    uint64 // of the claim, in time; under the seat's lock
 	token   string
 	expiry  func() // cancels the timer of the grant

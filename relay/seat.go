@@ -215,7 +215,7 @@ func (s *Server) sit(st *seat, p *Port, c *Claim) (old *Port, err error) {
 	defer st.order.Unlock()
 	s.comes(st) // before the inbox is read
 	st.mu.Lock()
-	p.rank = p.id
+	p.rank, p.grade = p.id, c.Strength
 	if c.Latest {
 		p.rank = s.lastID.Add(1)
 	}
@@ -270,15 +270,46 @@ func (st *seat) contest(p *Port, c *Claim) *Refusal {
 	case !c.Latest && p.id < st.port.rank:
 		// The network or the policy held the older connection up: its login is not
 		// the newest, and its peer has given it up, perhaps for the newer one.
-		return &Refusal{Code: CodeReplaced, Reason: "replaced by a newer login"}
+		return replaced()
 	case c.Weak && !st.port.weak:
 		return &Refusal{Code: CodeDenied, Reason: "a weaker login cannot take over"}
+	case c.Strength < st.port.grade:
+		return &Refusal{Code: CodeDenied, Reason: ErrInUse.Error(), Err: ErrOutranked}
 	case c.InUse == Reject && !st.port.out.isUnproven():
 		return &Refusal{Code: CodeDenied, Reason: ErrInUse.Error(), Err: ErrInUse}
 	case c.InUse == Share || c.allowed:
 		return nil
 	}
 	return st.slowDown(&p.s.limits)
+}
+
+func replaced() *Refusal { return &Refusal{Code: CodeReplaced, Reason: "replaced by a newer login"} }
+
+// evictWeaker records the strength of p's claim and closes the weaker sessions in the seat.
+func (s *Server) evictWeaker(st *seat, p *Port, strength uint8) {
+	if strength == 0 {
+		return
+	}
+	st.order.Lock()
+	defer st.order.Unlock()
+	st.mu.Lock()
+	p.grade = strength
+	// The live session comes last, so that no weaker one is promoted in its place.
+	weaker := slices.DeleteFunc(append(slices.Clone(st.others), st.port), func(q *Port) bool {
+		return q == nil || q.grade >= strength
+	})
+	promoted := false
+	for _, q := range weaker {
+		promoted = s.getUp(st, q)
+	}
+	st.mu.Unlock()
+	for _, q := range weaker {
+		s.retire(st, q)
+		q.fail(replaced())
+	}
+	if promoted {
+		s.putDone(st, 0, false)
+	}
 }
 
 // allow is contest for a session that has an address to lose, before it does. The

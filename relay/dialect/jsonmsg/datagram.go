@@ -98,7 +98,7 @@ func (s *session) registerDatagram(r *registration) error {
 		err := s.port.Claim(c)
 		switch {
 		case err == nil:
-			s.own = r
+			s.own, r.token = r, "" // the policy is not asked again
 		case !errors.Is(err, relay.ErrInUse) || s.dialect.InUse == relay.Reject:
 			return err
 		}
@@ -114,15 +114,15 @@ func (s *session) takeEffect(ctx context.Context, r *registration) (on bool, err
 	if s.pending == r {
 		s.pending = nil
 	}
-	undo, err := s.record(ctx, r)
-	if err == nil && s.own != r {
-		if err = s.port.Claim(s.claim(r)); err != nil {
-			undo()
-		}
+	required, err := s.needsProof(ctx, r) // the key may have been proven in the meantime
+	if required {
+		err = errProof
+	}
+	if err == nil {
+		err = s.complete(ctx, r)
 	}
 	switch {
 	case err == nil:
-		s.became(r)
 		return true, nil
 	case s.own == r:
 		// It has had the address all the while, and may not keep it.

@@ -27,7 +27,7 @@ func (s *session) rules() *rules {
 }
 
 // mayHave says whether r may have its address, whoever asks for it: a name that is
-// bound belongs to its key.
+// bound belongs to its key. It sets r.owner.
 func (s *session) mayHave(ctx context.Context, r *registration) error {
 	p, bound, err := s.books().aliases.find(ctx, s.rules(), r.addr)
 	if err != nil {
@@ -36,6 +36,7 @@ func (s *session) mayHave(ctx context.Context, r *registration) error {
 	if bound && (!r.keyed || p.key != r.key) {
 		return errBound
 	}
+	r.owner = bound
 	return nil
 }
 
@@ -74,6 +75,7 @@ func (s *session) record(ctx context.Context, r *registration) (undo func(), err
 	if err != nil {
 		return nil, s.stateFailed(err)
 	}
+	r.owner = true
 	if fresh {
 		undo = func() {
 			if err := b.aliases.remove(ctx, s.rules(), r.addr); err != nil {

@@ -2,6 +2,7 @@ package jsonmsg
 
 import (
 	"context"
+	"errors"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
@@ -18,6 +19,7 @@ type registration struct {
 	token string // for the policy
 
 	complete bool // it is what the session is, and the name is bound
+	owner    bool // the address is known to be bound to key
 	doubtful bool // it binds no name
 
 	// What the holder of the key has to send before this takes effect; nil: nothing.
@@ -27,6 +29,17 @@ type registration struct {
 
 // alias says whether the address is a name that is bound to a key.
 func (r *registration) alias() bool { return r.keyed && !crypto.IsAddress(r.addr) }
+
+// strength returns the relay.Claim.Strength of r.
+func (r *registration) strength() uint8 {
+	switch {
+	case r.secret != nil:
+		return 2
+	case r.owner:
+		return 1
+	}
+	return 0
+}
 
 // register takes a registration. One that is refused changes nothing.
 func (s *session) register(ctx context.Context, w *work) error {
@@ -102,8 +115,17 @@ func (s *session) complete(ctx context.Context, r *registration) error {
 		return err
 	}
 	c := s.claim(r)
-	c.Confirm = func(queued int) { s.reply(frame.AppendRegistered(nil, r.addr, "", queued)) }
-	if err := s.port.Claim(c); err != nil {
+	if s.datagram == nil { // otherwise it was confirmed together with the token
+		c.Confirm = func(queued int) { s.reply(frame.AppendRegistered(nil, r.addr, "", queued)) }
+	}
+	switch err := s.port.Claim(c); {
+	case errors.Is(err, relay.ErrOutranked):
+		// The owner has registered since r was checked, and relies on the binding.
+		if r.keyed && !r.doubtful {
+			return errProof
+		}
+		return errBound
+	case err != nil:
 		undo()
 		return err
 	}
@@ -116,7 +138,7 @@ func (s *session) complete(ctx context.Context, r *registration) error {
 func (s *session) claim(r *registration) relay.Claim {
 	return relay.Claim{
 		Address: address(r.addr), Kind: transport.Text, Token: r.token,
-		InUse: s.dialect.InUse, Latest: true,
+		InUse: s.dialect.InUse, Latest: true, Strength: r.strength(),
 	}
 }
 
