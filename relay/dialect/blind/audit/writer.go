@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// A writer brings lines to one sink. Its fields are under the log's mu, but for
-// batch, which is the running goroutine's.
+// A writer brings lines to one sink. The log's mu guards running. The fields after it belong
+// to the running goroutine; Close reads them after that has ended.
 type writer struct {
 	log     *Log
 	sink    Sink
@@ -68,10 +68,9 @@ func (w *writer) take() bool {
 	return true
 }
 
-// wrote accounts for the first n lines of the batch.
+// wrote accounts for the first n lines of the batch. It must not hold the log's mu, because
+// the Logger may block.
 func (w *writer) wrote(n int, err error) {
-	w.log.mu.Lock()
-	defer w.log.mu.Unlock()
 	for _, line := range w.batch[:n] {
 		if line.Lost == 0 {
 			w.next++
