@@ -154,6 +154,7 @@ func (c *Client) Receive(ctx context.Context) (Event, error) {
 		msg, err := c.read(ctx, conn)
 		switch {
 		case errors.Is(err, transport.ErrTooLarge):
+			return Event{Err: err}, nil
 		case errors.Is(err, os.ErrDeadlineExceeded) && ctx.Err() != nil:
 			return Event{}, ctx.Err()
 		case err != nil:

@@ -324,6 +324,29 @@ func TestClientManyKeys(t *testing.T) {
 	})
 }
 
+// TestClientInvalidKey: a key that is not UTF-8 does not cost the other subscriptions.
+func TestClientInvalidKey(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		ann, bob := r.device(t, "ann", nil), r.device(t, "bob", nil)
+		ann.Subscribe("\xff", "x")
+		require.Equal(t, "connected", ann.next())
+		synctest.Wait()
+		bob.send("x", "one")
+		require.Equal(t, "bob x one", ann.next())
+	})
+}
+
+// TestClientSkippedFrame: a frame over the read limit is reported.
+func TestClientSkippedFrame(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		near, far := pipe.Options{Limit: 500}.New()
+		ann := r.device(t, "ann", func(context.Context) (transport.Conn, error) { return near, nil })
+		require.Equal(t, "connected", ann.next())
+		(&peer{Conn: far, t: t}).say("x " + strings.Repeat("c", 500))
+		require.Equal(t, transport.ErrTooLarge.Error(), ann.next())
+	})
+}
+
 // TestClientContext: the end of a context ends the call and nothing else.
 func TestClientContext(t *testing.T) {
 	bubble(t, func(t *testing.T, r *rig) {
@@ -429,7 +452,7 @@ func TestClientRefuses(t *testing.T) {
 		} {
 			assert.Error(t, c.Send(t.Context(), m), name)
 		}
-		for _, pair := range [][2]string{{"", "k"}, {"k", ""}, {"k", "k"}, {"k", long}} {
+		for _, pair := range [][2]string{{"", "k"}, {"k", ""}, {"k", "k"}, {"k", long}, {"k", "\xff"}} {
 			assert.Equal(t, errKeys, c.Rotate(t.Context(), pair[0], pair[1]))
 		}
 	})

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"net"
+	"slices"
+	"unicode/utf8"
 
 	"github.com/sotto-relay/sotto/frame"
 )
@@ -44,7 +46,7 @@ func (c *Client) change(f func()) {
 // one; they then Follow. (Before the rotation the new key would lead to those only
 // who had subscribed to it.) The error is a *[DeniedError], ctx's, or net.ErrClosed.
 func (c *Client) Rotate(ctx context.Context, from, to string) error {
-	if from == "" || to == "" || from == to || max(len(from), len(to)) > DefaultKeyBytes {
+	if invalidKey(from) || invalidKey(to) || from == to || max(len(from), len(to)) > DefaultKeyBytes {
 		return errKeys // which a relay ignores
 	}
 	r := &rotation{to, make(chan error, 1)}
@@ -120,6 +122,7 @@ func (c *Client) settle(op, from, to, reason string) {
 // a relay.
 func keysMessages(op string, keys []string) (msgs [][]byte) {
 	const enough = 64 << 10
+	keys = slices.DeleteFunc(slices.Clone(keys), invalidKey) // or the relay drops the whole message
 	for len(keys) > 0 {
 		b := append([]byte{channelControl}, `{"op":"`+op+`","entityIds":[`...)
 		for len(keys) > 0 && len(b) < enough {
@@ -131,8 +134,10 @@ func keysMessages(op string, keys []string) (msgs [][]byte) {
 	return msgs
 }
 
+func invalidKey(key string) bool { return key == "" || !utf8.ValidString(key) }
+
 func rotateMessage(from, to string) []byte {
 	return appendRotate([]byte{channelControl}, "rotate", []byte(from), []byte(to))
 }
 
-var errKeys = errors.New("blind: the keys of a rotation are two, of 1 to 512 bytes")
+var errKeys = errors.New("blind: a rotation needs two different keys of 1 to 512 bytes of UTF-8")
