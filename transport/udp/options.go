@@ -9,6 +9,9 @@ import (
 // maxDatagram is the default for MaxDatagram and Limit.
 const maxDatagram = 16_384
 
+// maxRate is one datagram per nanosecond, the resolution of a bucket.
+const maxRate = int(time.Second)
+
 // Options are for a listener. Zero fields mean the defaults; Demux must be set.
 type Options struct {
 	// Demux says what a datagram is. One that is open may begin a session; one
@@ -50,8 +53,8 @@ type Options struct {
 func (o Options) withDefaults() Options {
 	o.MaxDatagram = or(o.MaxDatagram, maxDatagram)
 	o.IdleTimeout = or(o.IdleTimeout, 5*time.Minute)
-	o.SourceRate = or(o.SourceRate, 50)
-	o.PaceRate = or(o.PaceRate, 50)
+	o.SourceRate = min(or(o.SourceRate, 50), maxRate)
+	o.PaceRate = min(or(o.PaceRate, 50), maxRate)
 	o.Backlog = or(o.Backlog, 128)
 	o.QueueBytes = max(or(o.QueueBytes, 64<<10), o.MaxDatagram+overhead)
 	return o

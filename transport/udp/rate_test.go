@@ -49,6 +49,17 @@ func TestSourceRate(t *testing.T) {
 	})
 }
 
+// TestHugeRates: rates of more than one datagram per nanosecond mean no limit.
+func TestHugeRates(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, Options{Demux: demux, SourceRate: 2e9, PaceRate: 2e9})
+		alice, _ := r.proven(aliceAt, "alice")
+		n, err := alice.Write(0, [][]byte{{1}, {2}})
+		require.NoError(t, err)
+		assert.Equal(t, 2, n)
+	})
+}
+
 // TestGuessing has a million tokens be tried.
 func TestGuessing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
