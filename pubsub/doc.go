@@ -1,22 +1,17 @@
-// Package pubsub finds who has subscribed to a topic, and keeps the last value
-// of topics for those who come later. It knows no wire format, no connection and
-// no message: subscribers and values are whatever the caller has.
+// Package pubsub matches topics against subscriptions and stores a retained value per topic. It
+// is independent of wire formats and connections: subscribers and values are type parameters.
 //
-// Topics and filters are those of spec json.md, "topics". A topic is levels with
-// '/' between them, any of which may be empty; a filter is a topic whose levels
-// may be '+', which stands for any one level, and whose last may be '#', which
-// stands for the rest and for nothing. '$' is not special. Names are compared as
-// bytes: whether they are UTF-8, and how it is normalized, is not looked at.
+// A topic is a sequence of levels separated by '/'. Levels may be empty. In a filter, the level
+// '+' matches any one level, and a final '#' matches any number of levels, including none. '$'
+// is not special. Names are compared as bytes, without UTF-8 validation or normalization. See
+// spec json.md, "topics".
 //
-// A [Tree] holds subscriptions. Filters without wildcards are in a hash map, the
-// others in a trie of which each node has as many levels as no filter tells
-// apart. So a match visits at most two nodes for each filter with wildcards,
-// whatever filters there are: a subscription costs a match no more than a
-// delivery costs.
+// A [Tree] holds subscriptions: filters without wildcards in a hash table, the others in a
+// path-compressed trie. The trie has at most two nodes per filter, so even with hostile filters
+// the cost of a match is at most linear in the number of subscriptions.
 //
-// [Retained] holds values by topic, in order.
+// [Retained] holds values, sorted by topic.
 //
-// Both are safe for concurrent use. Matches run concurrently with one another; a
-// change keeps them out for the time of one step of a walk down the trie, of some
-// microseconds, however many subscriptions there are.
+// Both are safe for concurrent use. Matches run in parallel. A change of one subscription
+// blocks them briefly, typically for microseconds, because large tables are resized in parts.
 package pubsub

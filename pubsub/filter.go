@@ -2,26 +2,27 @@ package pubsub
 
 import "strings"
 
-// Bounds of topics and filters where Limits says nothing.
+// Default limits of topics and filters.
 const (
 	MaxBytes  = 512
 	MaxLevels = 32
 )
 
-// Limits bound topics and filters. Zero fields stand for MaxBytes and MaxLevels.
+// Limits restricts the size of topics and filters. Zero fields mean MaxBytes and MaxLevels.
 type Limits struct {
 	Bytes  int
 	Levels int // '#' counts as one
 }
 
-// ValidTopic says whether something may be published to a topic: a name within
-// the limits, without '+', '#' and NUL.
+// ValidTopic reports whether topic can be published to: it is not empty, is within the limits,
+// and contains no '+', '#' or NUL.
 func (l Limits) ValidTopic(topic string) bool {
 	return l.fits(topic) && !strings.ContainsAny(topic, "+#")
 }
 
-// ValidFilter says whether a filter may be subscribed to: a name within the
-// limits, without NUL, in which '+' and '#' are whole levels and '#' is the last.
+// ValidFilter reports whether filter can be subscribed to: it is not empty, is within the
+// limits, contains no NUL, and has '+' only as a whole level and '#' only as the whole last
+// level.
 func (l Limits) ValidFilter(filter string) bool {
 	if !l.fits(filter) {
 		return false
@@ -47,7 +48,7 @@ func (l Limits) fits(name string) bool {
 	return name != "" && len(name) <= bytes && strings.Count(name, "/") < levels && strings.IndexByte(name, 0) < 0
 }
 
-// Match says whether a filter matches a topic. Both are valid.
+// Match reports whether filter matches topic. Both must be valid.
 func Match(filter, topic string) bool {
 	path, levels, rest := cut(filter)
 	if !levels {
@@ -57,8 +58,8 @@ func Match(filter, topic string) bool {
 	return ok && (rest || !more)
 }
 
-// cut returns the levels of a filter before a # at its end. There are none before
-// a # alone.
+// cut removes a final '#' level from filter. levels reports whether any levels remain in path,
+// and rest whether there was a '#'.
 func cut(filter string) (path string, levels, rest bool) {
 	if filter == "#" {
 		return "", false, true
@@ -67,8 +68,8 @@ func cut(filter string) (path string, levels, rest bool) {
 	return path, true, rest
 }
 
-// consume takes levels, any of which may be +, from the front of a topic. It
-// returns those behind them, if they match.
+// consume matches levels, which may include '+', against the start of topic. It returns the
+// remaining levels of topic; more distinguishes one empty level from none.
 func consume(levels, topic string) (below string, more, ok bool) {
 	i := 0
 	for j := range len(levels) {

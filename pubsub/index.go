@@ -5,9 +5,9 @@ import (
 	"math/bits"
 )
 
-// An index finds items by a key that they know. It is a hash table of which no
-// change takes long, however many items it has, that gives memory back, and whose
-// items are one look away: what a Go map is not. The zero value is empty.
+// An index is an open-addressing hash table of items that contain their own keys. Large tables
+// are split into parts, which bounds the time of a resize. Unlike a Go map, it shrinks when
+// items are deleted. The zero value is empty.
 type index[K any, T keyed[K]] struct {
 	n     int       // items
 	slots []slot[T] // a power of two, none or some of them free

@@ -6,13 +6,14 @@ import (
 	"strings"
 )
 
-// An order is strings in order of their bytes: blocks, none of them empty.
+// An order is a sorted set of strings, stored as a list of non-empty blocks.
 type order struct {
 	blocks [][]string
 }
 
-// blockSize is the most strings of a block. A change moves a part of one block
-// and, once in a while, of the list of blocks: microseconds up to millions.
+// blockSize is the maximum number of strings in a block. A change shifts part of one block and
+// occasionally part of the list of blocks, which takes microseconds even for millions of
+// strings.
 const blockSize = 256
 
 // find returns the block and the place in it where s is, or would go.

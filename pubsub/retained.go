@@ -6,8 +6,7 @@ import (
 	"sync"
 )
 
-// Retained holds a value for each topic that has one. All methods may be called
-// concurrently.
+// Retained maps topics to values. Create one with [NewRetained]. It is safe for concurrent use.
 type Retained[V any] struct {
 	seed   maphash.Seed
 	mu     sync.RWMutex
@@ -62,11 +61,12 @@ func (r *Retained[V]) Clear(topic string) {
 	}
 }
 
-// Topics looks at up to look topics that have a value, in order of their bytes
-// and from one on ("" for the first), and appends those that a valid filter
-// matches. It returns where to go on, "" at the end. So a long list is gone
-// through in steps of bounded time; what is set or cleared between them may or
-// may not be seen.
+// Topics appends the topics that match filter to dst, in byte order. The filter must be valid.
+// The scan starts at from, inclusive ("" for the beginning), and examines at most look topics,
+// which bounds the time of a call.
+//
+// next is the value of from for the next call, or "" if the scan is complete. Topics that are
+// set or cleared between calls may or may not be seen.
 func (r *Retained[V]) Topics(dst []string, filter, from string, look int) (topics []string, next string) {
 	first, end := span(filter)
 	r.mu.RLock()
@@ -85,8 +85,8 @@ func (r *Retained[V]) Topics(dst []string, filter, from string, look int) (topic
 	return dst, ""
 }
 
-// span returns the bounds of the topics that a filter can match: the first, and
-// what is behind the last, "" if nothing is.
+// span returns a range [first, end) that contains all topics that filter can match. An empty
+// end means no upper bound.
 func span(filter string) (first, end string) {
 	i := strings.IndexAny(filter, "+#")
 	if i < 0 {

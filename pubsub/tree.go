@@ -7,8 +7,8 @@ import (
 	"sync"
 )
 
-// A Tree finds the subscribers of topics. S identifies a subscriber, such as a
-// pointer. All methods may be called concurrently.
+// A Tree holds subscriptions and finds the subscribers of a topic. S identifies a subscriber
+// and is typically a pointer. Create a Tree with [NewTree]. It is safe for concurrent use.
 type Tree[S comparable] struct {
 	mu      sync.RWMutex
 	version uint64
@@ -28,7 +28,7 @@ type filter struct {
 
 func (f *filter) is(text string) bool { return f.text == text }
 
-// A Hit is a subscriber of a topic, with one of its filters that match.
+// A Hit is a subscriber found by [Tree.Match], with one of its matching filters.
 type Hit[S comparable] struct {
 	Subscriber S
 	Filter     string
@@ -43,10 +43,12 @@ func NewTree[S comparable]() *Tree[S] {
 	}
 }
 
-// Subscribe adds a subscription to a valid filter, unless it is there, and
-// returns the new version of the tree: each Match returns the version that it
-// has seen, and those from this version on find the subscription. then, if not
-// nil, is called before any of them can; it must not call the Tree.
+// Subscribe subscribes s to the filter text, which must be valid. An existing subscription is
+// not duplicated. Every call increments the version of the tree and returns it; a Match that
+// returns this version or a later one ran after the subscription was added.
+//
+// If then is not nil, it is called with the tree locked, before any such Match. It must not
+// call methods of the Tree.
 func (t *Tree[S]) Subscribe(s S, text string, then func()) (version uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -70,8 +72,8 @@ func (t *Tree[S]) Subscribe(s S, text string, then func()) (version uint64) {
 	return t.version
 }
 
-// Unsubscribe removes a subscription and says whether it was there. It takes
-// time in proportion to how many the subscriber has.
+// Unsubscribe removes the subscription of s to the filter text and reports whether it existed.
+// Its cost is linear in the number of subscriptions of s.
 func (t *Tree[S]) Unsubscribe(s S, text string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -83,8 +85,8 @@ func (t *Tree[S]) Unsubscribe(s S, text string) bool {
 	return true
 }
 
-// UnsubscribeAll removes all subscriptions of a subscriber, one after the other,
-// so that matches need not wait for all of it.
+// UnsubscribeAll removes all subscriptions of s. It is not atomic: matches can run between two
+// removals.
 func (t *Tree[S]) UnsubscribeAll(s S) {
 	for t.unsubscribeLast(s) {
 	}
@@ -100,7 +102,7 @@ func (t *Tree[S]) unsubscribeLast(s S) (done bool) {
 	return i != 0
 }
 
-// Has says whether there is a subscription.
+// Has reports whether s is subscribed to exactly the filter text.
 func (t *Tree[S]) Has(s S, text string) bool {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
@@ -119,9 +121,10 @@ func (t *Tree[S]) Count(s S) int {
 	return len(t.roster.at(i).filters)
 }
 
-// Match appends the subscribers that have a filter which matches a valid topic,
-// each once and in no order, and returns the version of the tree that it has
-// seen. It does not allocate where hits have room.
+// Match appends to hits every subscriber with a filter that matches topic, once each and in no
+// particular order. The topic must be valid. It returns the extended slice and the version of
+// the tree (see [Tree.Subscribe]). In steady state it does not allocate if hits has enough
+// capacity.
 func (t *Tree[S]) Match(hits []Hit[S], topic string) ([]Hit[S], uint64) {
 	x := t.scratch.Get().(*scratch)
 	t.mu.RLock()

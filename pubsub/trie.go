@@ -5,9 +5,8 @@ import (
 	"strings"
 )
 
-// A trie holds filters with wildcards. No node but the root is there without a
-// filter that ends in it, or two children to tell apart: there are at most two
-// nodes a filter, however many levels it has.
+// A trie holds the filters that have wildcards. It is path-compressed: every node except the
+// root ends a filter or has at least two children, so there are at most two nodes per filter.
 type trie struct {
 	seed maphash.Seed
 	root node
