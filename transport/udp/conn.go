@@ -102,7 +102,7 @@ func (c *conn) expire() {
 	c.endLocked(io.EOF)
 }
 
-// stop has nothing be waited for. mu is held.
+// stop stops the timers and wakes blocked readers and writers. The caller holds mu.
 func (c *conn) stop() {
 	c.idle.Stop()
 	c.readBy.Stop()

@@ -10,12 +10,12 @@ import (
 	"github.com/sotto-relay/sotto/transport"
 )
 
-// Dialer returns a function that connects a socket to an address, HOST:PORT; o may
-// be nil. Nothing is sent for that: whether anybody is there remains to be seen.
+// Dialer returns a function that opens a UDP socket connected to address (HOST:PORT). o may be
+// nil. Dialling sends nothing, so it succeeds even if nothing listens there; the operating
+// system may report that later as an error of Read or Write.
 //
-// A datagram is a message of the Conn. Names and tokens in them are the dialect's
-// business. A system may report that nothing listens at the address as an error of
-// Read or Write, which ends the Conn. Neither end learns of the other's Close.
+// Each message of the Conn is one datagram. The dialect must add the name and token. Neither
+// side is notified when the other closes.
 func Dialer(address string, o *DialOptions) transport.Dialer {
 	if o == nil {
 		o = &DialOptions{}

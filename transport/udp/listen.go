@@ -9,9 +9,9 @@ import (
 // readBuffer is what is asked of the system for each socket. It may grant less.
 const readBuffer = 1 << 20
 
-// Listen opens up to n sockets for an address, HOST:PORT, that share what comes in
-// by its source. Where the system cannot share it there is one socket. An address
-// that anybody else has is an error: it is not shared with him.
+// Listen opens n sockets, at least one, on address (HOST:PORT). The kernel distributes incoming
+// datagrams among them by source (SO_REUSEPORT). On systems other than Linux it opens one
+// socket. It fails if the address is already in use, even by sockets that allow sharing.
 func Listen(ctx context.Context, address string, n int) (sockets []net.PacketConn, err error) {
 	defer func() {
 		if err != nil {
@@ -36,7 +36,7 @@ func Listen(ctx context.Context, address string, n int) (sockets []net.PacketCon
 		if n <= 1 || len(sockets) > 1 {
 			continue
 		}
-		// From here on, so that the first had to have the address to itself.
+		// Sharing is enabled after the first bind, so that this fails if the address is in use.
 		raw, err := u.SyscallConn()
 		if err == nil {
 			err = share(raw)

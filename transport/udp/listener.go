@@ -14,8 +14,8 @@ import (
 	"github.com/sotto-relay/sotto/transport"
 )
 
-// A Listener has the sessions of its sockets. Its methods may be called
-// concurrently.
+// A Listener demultiplexes the datagrams of one or more sockets into sessions. It is safe for
+// concurrent use.
 type Listener struct {
 	options Options
 	sockets []socket
@@ -27,8 +27,8 @@ type Listener struct {
 	queues  sync.Pool // of *queue
 	seed    maphash.Seed
 
-	// mu guards what says where sessions are: this, and fields of theirs. It is
-	// taken before a session's own.
+	// mu guards the fields below, and the source and tokens of every conn. It is taken before
+	// conn.mu.
 	mu       sync.Mutex
 	conns    map[*conn]struct{}
 	bySource map[netip.AddrPort]*conn
@@ -39,9 +39,9 @@ type Listener struct {
 
 var _ transport.Listener = (*Listener)(nil)
 
-// NewListener returns a listener for the sessions of sockets, which it closes when
-// it has been closed and the last of its sessions has ended. A socket is a
-// net.UDPConn, or anything else with addresses that are *net.UDPAddr.
+// NewListener returns a Listener that reads from sockets, whose addresses must be of type
+// *net.UDPAddr. o must not be nil. The Listener owns the sockets and closes them once it has
+// been closed and its last session has ended.
 func NewListener(sockets []net.PacketConn, o *Options) *Listener {
 	l := &Listener{
 		options:  o.withDefaults(),
@@ -67,9 +67,8 @@ func (l *Listener) now() time.Duration { return time.Since(l.begun) }
 // Addr returns the address of the first socket.
 func (l *Listener) Addr() net.Addr { return l.sockets[0].LocalAddr() }
 
-// Accept waits for a datagram that opens a session. After Close the error is
-// net.ErrClosed. When a socket has failed for good, it is that socket's error, and
-// all sessions end.
+// Accept waits for the next new session. After Close it returns net.ErrClosed. If a socket
+// fails permanently, all sessions end and Accept returns the socket's error.
 func (l *Listener) Accept() (transport.Conn, error) {
 	l.start.Do(func() {
 		for _, s := range l.sockets {
@@ -89,8 +88,8 @@ func (l *Listener) Accept() (transport.Conn, error) {
 	}
 }
 
-// Close ends every Accept, and the sessions that nobody has accepted. Those that
-// were go on. It does not wait.
+// Close unblocks Accept and closes the sessions that have not been accepted. Accepted sessions
+// continue. Close does not block and always returns nil.
 func (l *Listener) Close() error {
 	l.close(net.ErrClosed)
 	for {

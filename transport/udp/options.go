@@ -12,41 +12,42 @@ const maxDatagram = 16_384
 // maxRate is one datagram per nanosecond, the resolution of a bucket.
 const maxRate = int(time.Second)
 
-// Options are for a listener. Zero fields mean the defaults; Demux must be set.
+// Options configures a [Listener]. Demux is required; other zero fields mean their defaults.
 type Options struct {
-	// Demux says what a datagram is. One that is open may begin a session; one
-	// with a name and a token belongs to the session that has been issued the two,
-	// or to nobody. Name and token may be parts of the datagram.
+	// Demux classifies a datagram. If open is true, the datagram may start a session. Otherwise
+	// name and token, if present, identify its session; they may alias datagram.
 	//
-	// It is called for everything that anybody sends, of at most 65,535 bytes,
-	// concurrently. It must be quick, and keeps nothing.
+	// Demux is called concurrently, with untrusted input of 1 to 65,535 bytes. It must be fast
+	// and must not retain datagram.
 	Demux func(datagram []byte) (open bool, name, token []byte)
 
-	// Answer, if not nil, returns the answer to a datagram that is not open and
-	// has neither name nor token, or nothing. It is called as Demux is. What is
-	// longer than three times the datagram is not sent.
+	// Answer, if not nil, returns the reply to a datagram that opens no session and has neither
+	// name nor token, or nil for no reply. The rules for Demux apply to it too. Replies of more
+	// than three times the size of the datagram are dropped.
 	Answer func(datagram []byte) []byte
 
-	// MaxDatagram is how long a message may be, in bytes (16,384). It is the read
-	// limit that sessions start with, and a higher one has no effect. A longer
-	// datagram is transport.ErrTooLarge for its session, and opens none.
+	// MaxDatagram is the maximum size of a received message in bytes, and both the initial and
+	// the highest read limit of a session. A larger datagram cannot open a session; in an
+	// existing one, Read reports it as transport.ErrTooLarge. The default is 16,384.
 	MaxDatagram int
 
-	// IdleTimeout is how long a session lasts without a datagram (5 min).
+	// IdleTimeout ends a session that has received nothing for this long. The default is 5
+	// minutes.
 	IdleTimeout time.Duration
 
-	// SourceRate is how many datagrams a second are looked at from one IPv4 address
-	// or /64 of IPv6, and at once (50). PaceRate is how many a session is sent (50).
-	// A million is no limit.
+	// SourceRate is the number of datagrams accepted per second, and in a burst, from one IPv4
+	// address or IPv6 /64. It is applied before Demux. PaceRate is the number sent per second
+	// to one session. Both default to 50; a million is in effect unlimited.
 	SourceRate int
 	PaceRate   int
 
-	// Backlog is how many sessions may wait for Accept (128). No other is opened
-	// meanwhile.
+	// Backlog is the number of sessions that may wait for Accept. While it is reached, no new
+	// sessions are opened. The default is 128.
 	Backlog int
 
-	// QueueBytes is how much may wait for one session's Read (64 KiB, at least
-	// MaxDatagram). Each datagram counts 64 bytes more than it has.
+	// QueueBytes is the size of a session's receive queue. Each datagram counts as its size
+	// plus 64 bytes. The default is 64 KiB; there is always room for one datagram of
+	// MaxDatagram bytes.
 	QueueBytes int
 }
 
@@ -67,11 +68,11 @@ func or[T ~int | ~int64](value, otherwise T) T {
 	return value
 }
 
-// DialOptions are for a Dialer.
+// DialOptions configures a [Dialer].
 type DialOptions struct {
-	// Limit is the read limit that a connection starts with, in bytes (16,384).
+	// Limit is the initial read limit in bytes. The default is 16,384.
 	Limit int
 
-	// Dial opens the connection, of datagrams; nil means a net.Dialer.
+	// Dial opens the datagram socket. If it is nil, a net.Dialer is used.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 }

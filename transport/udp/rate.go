@@ -6,13 +6,12 @@ import (
 	"time"
 )
 
-// A bucket lets so many things a second through, and as many at once as it holds.
-// It is the time at which it will be full again, by the clock of the Listener. The
-// zero value is full.
+// A bucket is a token bucket, represented by the time on the Listener's clock at which it will
+// be full again. The zero value is full.
 type bucket time.Duration
 
-// take takes up to n out and returns how many that were. The bucket holds what it
-// lets through in a time, depth.
+// take removes up to n tokens and returns their number. The capacity of the bucket is the
+// number of tokens that accrue during depth.
 func (b *bucket) take(n int, now time.Duration, perSecond int, depth time.Duration) int {
 	each := time.Second / time.Duration(perSecond)
 	full := max(time.Duration(*b), now)

@@ -13,8 +13,8 @@ import (
 const (
 	tokenSize = 32 // hex digits
 
-	// mostTokens bounds those of a session that hold: the oldest and the newest.
-	// There may be some under way when a dialect sends one with every answer.
+	// mostTokens limits the valid tokens of a session; the oldest and the most recent ones are
+	// kept. Several can be in flight if a dialect sends one with every reply.
 	mostTokens = 16
 )
 
@@ -26,8 +26,8 @@ type token struct {
 	to    netip.AddrPort // what it proves when it comes from there; zero once the session has moved
 }
 
-// opening returns the session, locked, that a datagram which opens one is for: a
-// new one unless one is at its source. Nil: it is refused.
+// opening returns the session for an opening datagram, locked: the existing one at that source,
+// or a new one. It returns nil if the listener is closed or its backlog is full.
 func (l *Listener) opening(from netip.AddrPort) *conn {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -105,7 +105,7 @@ func (c *conn) revoke(i, j int) {
 	c.tokens = slices.Delete(c.tokens, i, j)
 }
 
-// Renew is transport.Datagram's.
+// Renew implements transport.Datagram.
 func (c *conn) Renew(name string) string {
 	l := c.l
 	l.mu.Lock()
@@ -132,7 +132,7 @@ func (c *conn) Renew(name string) string {
 	return string(t.value[:])
 }
 
-// Proven is transport.Datagram's.
+// Proven implements transport.Datagram.
 func (c *conn) Proven() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

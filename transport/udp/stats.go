@@ -2,23 +2,23 @@ package udp
 
 import "sync/atomic"
 
-// Stats are what a Listener has counted, in datagrams.
+// Stats holds the counters of a Listener. All count datagrams.
 type Stats struct {
-	Received int64 // all that came in
-	Sent     int64 // what the sockets took
+	Received int64 // including those that were dropped
+	Sent     int64 // accepted by the sockets
 
-	// What was dropped of that which came in, by reason.
-	Limited    int64 // over the rate of its source
-	WrongPair  int64 // the session of its name and token is none
-	Unanswered int64 // neither open nor of a session, and without an answer
-	Refused    int64 // open, with too many sessions waiting for Accept, or after Close
-	TooLarge   int64 // open, over MaxDatagram
-	Overrun    int64 // its session had not read what came before
-	Empty      int64 // of no bytes
+	// Incoming datagrams that were dropped, by reason.
+	Limited    int64 // over SourceRate
+	WrongPair  int64 // name and token match no session
+	Unanswered int64 // outside any session, and not answered
+	Refused    int64 // opening, while the backlog was full or after Close
+	TooLarge   int64 // opening, and larger than MaxDatagram
+	Overrun    int64 // the session's receive queue was full
+	Empty      int64 // zero length
 
-	// What was dropped of that which sessions wrote.
-	Unproven int64 // over three times what came in from an unproven source
-	Unsent   int64 // what the network did not want
+	// Outgoing datagrams that were dropped, by reason.
+	Unproven int64 // over the amplification limit of an unproven session
+	Unsent   int64 // the socket returned an error
 }
 
 type counters struct {
@@ -27,7 +27,7 @@ type counters struct {
 	unsent                                                                      atomic.Int64
 }
 
-// Stats returns the numbers so far. It may be called by anybody at any time.
+// Stats returns the current counters.
 func (l *Listener) Stats() Stats {
 	c := &l.count
 	return Stats{

@@ -1,55 +1,54 @@
-// Package udp carries sessions over datagrams: [NewListener] for the server's
-// side, [Dialer] for the client's. A datagram is a message. It may be lost, come
-// twice or late: nothing is sent again here, and nothing is put in order.
+// Package udp provides sessions over UDP: [NewListener] for servers and [Dialer] for clients.
+// Each datagram is one message. Datagrams can be lost, duplicated or reordered; the package
+// neither retransmits nor sorts them.
 //
-// The package knows no dialect. Functions of the dialect's ([Options]) say what a
-// datagram is: one that may open a session, one that belongs to the session that
-// its name and its token say, or neither.
+// The package is independent of dialects. The function Demux in [Options] classifies each
+// datagram as one that opens a session, one that carries the name and token of a session, or
+// neither.
 //
 // # Sessions
 //
-// A session is found by a pair of a name and a token (32 hex digits of 128
-// random bits) that [transport.Datagram] has issued for it: the session's Conn
-// gives it under [transport.DatagramKey]. It begins with a datagram that opens it,
-// which is the first that its Conn reads. Another such datagram from the same
-// source (IP address and port) goes to the same session. (Of two sessions at one
-// source, the one that was there first has it.) Anybody can forge that one, so
-// it moves nothing and proves nothing. A pair that is not right is dropped
-// without an answer, and so is what is nobody's and is not to be answered.
+// A session starts with an opening datagram, which is the first message that its Conn reads.
+// Further opening datagrams from the same source (IP address and port) go to the same session;
+// if two sessions are at one source, to the one that was there first. Since opening datagrams
+// can be spoofed, they never move a session or validate its address.
 //
-// A token holds until a newer one of its session has been used. (Of more than 16
-// the second oldest goes.) A right pair from somewhere else moves the session
-// there.
+// All other datagrams of a session carry its name and a token of 128 random bits, as 32
+// hexadecimal digits. The dialect issues tokens through the [transport.Datagram] that
+// Conn.Value returns for [transport.DatagramKey]. A valid pair from another source moves the
+// session there. Datagrams with an invalid pair are dropped silently, as are those without one,
+// unless Options.Answer replies to them.
 //
-// # Proof
+// A token is valid until a newer token of the session has been used. A session has at most 16
+// valid tokens; issuing another revokes the second oldest.
 //
-// A session is proven when a token comes back from the source that it was issued
-// to. It stays so from another port of that IP address. At another IP address it
-// is unproven again, and tokens from before the move prove nothing; so whoever
-// has a token of his own cannot have a stranger taken for himself.
+// # Address validation
 //
-// A dialect tells the peer its new token after a move by sending one whenever it
-// reads a datagram with a pair while Proven is false: such a datagram came with
-// a token from before the move. Being an answer, that is within the credit.
+// A session is proven once a token comes back from the source it was issued to. It remains
+// proven if only the port changes. At another IP address it is unproven again, and tokens from
+// before the move cannot prove it. So the holder of a token cannot direct traffic at a victim
+// by spoofing the victim's address.
 //
-// An unproven session has credit: as long as it is unproven where it is, it is
-// sent at most three times the bytes that came from there, not counting headers of
-// the network, and not counting the first message of a session after the first
-// Renew, which is the one with the token. What is over it is dropped and counted:
-// a relay keeps its own, tighter account, so that messages wait instead.
+// A dialect should reply with a new token whenever it reads a datagram with a valid pair while
+// Proven is false. That is how the peer gets a token for its new address.
 //
-// # Conns
+// To limit amplification, an unproven session is sent at most three times the payload bytes
+// received from its current source. The first message after the first Renew, which carries the
+// token, is exempt. Messages over the limit are dropped and counted. A relay enforces a
+// stricter limit of its own, so that messages wait instead.
 //
-// A Conn of the listener is a [transport.TryWriter] and a [transport.Batcher].
-// There are neither kinds of messages nor close codes: all is Binary, and a peer
-// is not told of the end. Read returns io.EOF when nothing came in for
-// Options.IdleTimeout. What comes in faster than it is read is dropped, and
-// counted. Write waits for the pace (Options.PaceRate) and for room in the socket;
-// TryWrite takes nothing instead. What cannot be sent (a message that is no
-// datagram, a network that cannot be reached) is dropped, and counted. An idle
-// session holds a timer, and no goroutine or buffer.
+// # Connections
 //
-// There is a goroutine for each socket, from the first Accept on. A Listener
-// answers from the address that the system chooses: where a host has several,
-// give it a socket for each instead of one for all.
+// The listener's Conns implement [transport.TryWriter] and [transport.Batcher]. All messages
+// are Binary, and the peer is not notified of Close. Read returns io.EOF after
+// Options.IdleTimeout without a datagram. Datagrams that overflow the receive queue are dropped
+// and counted.
+//
+// Write waits for the send rate (Options.PaceRate) and for space in the socket buffer; TryWrite
+// returns 0 instead. Messages that cannot be sent, because they are too large or the network is
+// unreachable, are dropped and counted.
+//
+// An idle session holds a timer, but no goroutine or buffer. The first Accept starts one
+// goroutine per socket. The operating system chooses the source address of replies, so on a
+// host with several addresses, use one socket per address instead of a wildcard socket.
 package udp
