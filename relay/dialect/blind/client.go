@@ -18,37 +18,41 @@ import (
 	"github.com/sotto-relay/sotto/transport"
 )
 
-// A Sealer seals what frames carry, and opens it. It may be called concurrently.
+// A Sealer encrypts, signs, verifies and decrypts the content of frames. It must be safe for
+// concurrent use.
 type Sealer interface {
-	// Nonce returns a nonce for the header of one frame, not empty.
+	// Nonce returns a non-empty nonce for the header of a new frame.
 	Nonce() string
 
-	// Seal seals data. encoded is the header as it will stand in the frame: what a
-	// signature and a ciphertext should be bound to.
+	// Seal encrypts and signs data. encoded is h exactly as it will appear in the frame; the
+	// signature and the ciphertext should authenticate it. The signature may have at most
+	// 65,535 bytes.
 	Seal(h *frame.BlindHeader, encoded, data []byte) (signature, ciphertext []byte, err error)
 
-	// Open checks a frame and opens it. What it is given is valid for the call.
+	// Open verifies and decrypts a frame. It must not retain f.
 	Open(f *frame.BlindFrame) (data []byte, err error)
 }
 
-// A ClientConfig is what a Client needs. It is not changed afterwards.
+// ClientConfig configures a [Client].
 type ClientConfig struct {
 	Dial   transport.Dialer // required
 	Sealer Sealer           // required
-	Sender string           // of all frames; required
+	Sender string           // the sender field of every header; required
 
-	// Lost is told why there is no connection, and when it will be tried again.
-	// Nil: nobody is.
+	// Lost, if not nil, is called from Receive when reading or connecting fails, with the error
+	// and the delay before the next attempt.
 	Lost func(err error, in time.Duration)
 }
 
-// A Client is a device: it subscribes to keys, and sends and receives frames. When
-// its connection is lost it connects again and resubscribes, for as long as
-// somebody is in Receive. Nobody keeps frames for it meanwhile: at every Event
-// that says Connected it has to bring itself up to date with the others.
+// A Client subscribes to routing keys, and sends and receives frames. It has no goroutine of
+// its own: [Client.Receive] connects, reconnects and restores the subscriptions. Frames sent
+// while it is disconnected are lost, so the application must synchronize with its peers after
+// every Event with Connected set.
 //
-// Receive is for one goroutine at a time. The other methods may be called by any
-// at any time, but wait for Receive to be called by another one.
+// Only one goroutine at a time may call Receive. The other methods are safe for concurrent use.
+// Send and Rotate depend on Receive to establish the connection, and Rotate also to read the
+// reply. A write in progress is not interrupted by a context, but by Close or after 30 s
+// without progress.
 type Client struct {
 	config ClientConfig
 	seq    atomic.Uint64 // of the last frame
@@ -59,8 +63,8 @@ type Client struct {
 	attempt int       // to connect, since the last connection that held
 	since   time.Time // when the connection began
 
-	// Who has its one place may write, and change what the relay is to know. (A
-	// channel, since a write can take long, and a context ends the wait for it.)
+	// out is the lock for writing to the connection and for keys and rotations. It is a channel
+	// so that a context can cancel the wait for it.
 	out       chan struct{}
 	keys      map[string]struct{}
 	rotations map[string]*rotation // by the key that is to be rotated
@@ -75,29 +79,29 @@ type rotation struct {
 	done chan error // has room for one
 }
 
-// An Event is what a Client has received.
+// An Event is a received frame or the notice of a new connection.
 type Event struct {
-	// Connected says that there is a new connection, with all subscriptions. What
-	// was sent in the meantime has been missed. Nothing else is set then.
+	// Connected reports that a connection was established and the subscriptions were sent.
+	// Earlier frames may have been missed. If it is set, all other fields are zero.
 	Connected bool
 
 	Header frame.BlindHeader
-	Data   []byte // opened; valid until the next Receive
-	Err    error  // why the frame could not be parsed or opened; there is no Data then
+	Data   []byte // the plaintext; valid until the next Receive
+	Err    error  // the frame was too large, or could not be parsed or opened; Data is nil
 }
 
 // A Message is what a Client sends in one frame.
 type Message struct {
 	Kind     frame.BlindKind
 	EntityID string
-	Route    string // the key that it goes to; empty: EntityID
+	Route    string // the routing key; if empty, EntityID is used
 	Data     []byte
 }
 
 // A DeniedError says why a key was not rotated.
 type DeniedError struct {
 	From   string
-	To     string // for a conflict: where the key that is in the way leads
+	To     string // the requested key, or the target of the conflicting alias
 	Reason string // "conflict", "limit" or "not-authorized"
 }
 
@@ -107,13 +111,12 @@ const (
 	writeTimeout = 30 * time.Second
 	dialTimeout  = 30 * time.Second
 
-	// The time between tries to connect is random, and at most as long as the
-	// first, doubled each time, or the second.
+	// The delay between connection attempts is random. Its upper bound starts at shortestWait
+	// and doubles up to longestWait.
 	shortestWait = 100 * time.Millisecond
 	longestWait  = 30 * time.Second
 
-	// longEnough is how long a connection has to hold for the next try to be a
-	// first one.
+	// longEnough is how long a connection must last to reset the backoff.
 	longEnough = time.Minute
 )
 
@@ -129,8 +132,8 @@ func NewClient(c ClientConfig) *Client {
 	}
 }
 
-// Close ends the connection, and everything that waits with net.ErrClosed. It may
-// be called any number of times, and always returns nil.
+// Close closes the connection and makes pending and later calls fail with net.ErrClosed. It is
+// idempotent and always returns nil.
 func (c *Client) Close() error {
 	c.cancel()
 	c.mu.Lock()
@@ -141,9 +144,9 @@ func (c *Client) Close() error {
 	return nil
 }
 
-// Receive waits for the next event, connecting as often as it takes. The error is
-// ctx's, or net.ErrClosed after Close; after ctx's it may be called again, and has
-// lost nothing.
+// Receive waits for the next event, reconnecting as needed. The error is ctx.Err(), or
+// net.ErrClosed after Close. After a context error, Receive can be called again and no event is
+// lost.
 func (c *Client) Receive(ctx context.Context) (Event, error) {
 	for {
 		conn := c.current()
@@ -301,8 +304,8 @@ func (c *Client) lose(conn transport.Conn) {
 	}
 }
 
-// tell writes messages if there is a connection; if not, resume will do without
-// them. The caller has locked.
+// tell writes control messages if there is a connection. Otherwise resume will send the current
+// state on the next one. The caller holds out.
 func (c *Client) tell(msgs ...[]byte) {
 	if conn := c.current(); conn != nil && write(conn, msgs) != nil {
 		c.lose(conn)
@@ -321,12 +324,12 @@ func write(conn transport.Conn, msgs [][]byte) error {
 	return nil
 }
 
-// Send seals a message and sends it, waiting for a connection if there is none. A
-// nil error says that it has been written, and not that anybody has it.
+// Send seals m and writes it, waiting for a connection if necessary. A nil error means that the
+// frame was written, not that it was delivered.
 //
-// What a relay would drop without a word is an error here: a frame over 1 MiB, a
-// key over 512 bytes, a header that is none. More than 200 messages a second on
-// average, or 4 MiB, it drops all the same: pacing is the caller's.
+// Send rejects frames that a relay with default limits would drop silently: those over 1 MiB,
+// with a key over 512 bytes, or with an invalid header. It does not limit the rate: the caller
+// must stay within the relay's limits, by default 200 messages and 4 MiB per second.
 func (c *Client) Send(ctx context.Context, m Message) error {
 	h := frame.BlindHeader{
 		Kind: m.Kind, EntityID: m.EntityID, Sender: c.config.Sender, Seq: float64(c.seq.Add(1)),

@@ -12,7 +12,8 @@ import (
 
 var errRotating = errors.New("blind: this key is being rotated")
 
-// Subscribe subscribes to keys, now and on every connection to come.
+// Subscribe subscribes to keys on the current connection and all later ones. Keys that are
+// empty or not UTF-8 are ignored. The relay does not confirm subscriptions.
 func (c *Client) Subscribe(keys ...string) {
 	c.change(func() {
 		for _, key := range keys {
@@ -40,11 +41,16 @@ func (c *Client) change(f func()) {
 	}
 }
 
-// Rotate moves all who subscribe to one key to another, and waits for the relay's
-// answer, if need be on the next connection. After that, and before the relay's
-// grace window ends, the others have to be told the new key, in a frame to the old
-// one; they then Follow. (Before the rotation the new key would lead to those only
-// who had subscribed to it.) The error is a *[DeniedError], ctx's, or net.ErrClosed.
+// Rotate moves all subscribers of the key from to the key to, and waits for the relay's reply.
+// The request is repeated after a reconnect.
+//
+// After Rotate returns, and within the relay's grace window, announce the new key in a frame to
+// the old one, so that the peers can call [Client.Follow]. Do not announce it earlier: until
+// the rotation, the new key reaches only its own subscribers.
+//
+// The keys must differ and be 1 to 512 bytes of UTF-8, and only one rotation of a key may be
+// pending. Other errors are a *[DeniedError], ctx.Err() and net.ErrClosed. After a context
+// error the rotation may have taken place; it is safe to repeat.
 func (c *Client) Rotate(ctx context.Context, from, to string) error {
 	if invalidKey(from) || invalidKey(to) || from == to || max(len(from), len(to)) > DefaultKeyBytes {
 		return errKeys // which a relay ignores
@@ -71,9 +77,9 @@ func (c *Client) Rotate(ctx context.Context, from, to string) error {
 	}
 }
 
-// Follow replaces a key that somebody else has rotated by the new one. (To
-// unsubscribe from the old one would be to unsubscribe from the new one, as long
-// as it leads there.)
+// Follow replaces the subscription to from with one to to, after a peer has rotated the key.
+// Use it instead of Unsubscribe: while the old key is an alias, unsubscribing from it
+// unsubscribes from the new key.
 func (c *Client) Follow(from, to string) {
 	c.change(func() {
 		c.rename(from, to)

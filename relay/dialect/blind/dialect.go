@@ -25,32 +25,32 @@ const (
 type RotatePolicy uint8
 
 const (
-	RotateOpen       RotatePolicy = iota // everybody, as existing clients need it
-	RotateSubscriber                     // those who subscribe to it
+	RotateOpen       RotatePolicy = iota // any connection, as existing clients expect
+	RotateSubscriber                     // only subscribers of the key
 )
 
-// A Dialect is the relay's half. It is used as a value, and not changed while it
-// is in use.
+// A Dialect is the server side of the blind dialect. The zero value is ready to use. It may be
+// copied, but must not be modified while in use.
 //
-// Its routing keys are groups of relay.RealmBlind, and subscriptions and frames
-// are put to the server's Policy as Join and Publish.
+// Routing keys are groups in relay.RealmBlind. The server's Policy.Join is consulted for
+// subscriptions and for both keys of a rotation, and Policy.Publish for frames.
 type Dialect struct {
 	// Rotate says who may rotate a key. The zero value is RotateOpen.
 	Rotate RotatePolicy
 
-	// Grace is how long a key that was rotated still leads to the new one. Default
-	// 10 minutes.
+	// Grace is how long a rotated key remains an alias of the new key. The default is 10
+	// minutes.
 	Grace time.Duration
 
-	// KeyBytes is how long the keys that are routed, and the entities that are
-	// logged, may be. Default 512.
+	// KeyBytes is the maximum size of a routing key or entity ID in bytes. The default is 512.
 	KeyBytes int
 
-	// Audit logs each delivery. Nil: none is logged. The server does not close it.
+	// Audit, if not nil, records every delivery. The server does not close it.
 	Audit *audit.Log
 
-	// ConnID names a connection in the audit log. Nil: its ConnInfo.Opened and ID,
-	// which do not repeat after a restart.
+	// ConnID returns the name of a connection in the audit log. It may be called concurrently.
+	// If it is nil, the name is derived from ConnInfo.Opened and ID, and is unique across
+	// restarts.
 	ConnID func(relay.ConnInfo) string
 }
 
@@ -59,9 +59,8 @@ var _ relay.Dialect = Dialect{}
 // Name returns "blind".
 func (Dialect) Name() string { return "blind" }
 
-// Limits are those of spec blind.md; MessageBytes is a frame and the channel byte.
-// The outbox is larger than other dialects', since a connection that it does not
-// suffice for is closed.
+// Limits returns the defaults of spec blind.md. MessageBytes includes the channel byte. The
+// outbox is larger than in other dialects, because an overflow closes the connection.
 func (Dialect) Limits() relay.DialectLimits {
 	return relay.DialectLimits{
 		MessageBytes:   1<<20 + 1,
@@ -76,7 +75,7 @@ func (Dialect) Limits() relay.DialectLimits {
 	}
 }
 
-// NewSession begins a connection. There is nothing that it has to do first.
+// NewSession implements relay.Dialect. There is no handshake: the session is ready at once.
 func (d Dialect) NewSession(p *relay.Port) (relay.Session, error) {
 	if d.Grace <= 0 {
 		d.Grace = DefaultGrace
@@ -100,7 +99,7 @@ func (d *Dialect) connID(c relay.ConnInfo) string {
 	return strconv.FormatInt(c.Opened.UnixMilli(), 36) + "-" + strconv.FormatUint(c.ID, 36)
 }
 
-// Render appends a message as it came.
+// Render appends m.Data to buf unchanged, as a binary message.
 func (Dialect) Render(buf []byte, _ uint8, m *relay.Message) (transport.Kind, []byte, error) {
 	return transport.Binary, append(buf, m.Data...), nil
 }

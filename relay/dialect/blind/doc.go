@@ -1,18 +1,15 @@
-// Package blind is the dialect of blind fan-out: sealed frames between those who
-// subscribe to opaque keys (spec blind.md). A Brainstorm client connects
-// unchanged.
+// Package blind implements the blind dialect, which fans out sealed frames to the subscribers
+// of opaque routing keys (spec blind.md). It is compatible with Brainstorm clients.
 //
-// It has two halves. [Dialect] is the relay's: give it to a relay.Server, which
-// owns the connections and calls it. [Client] is a device's: it builds, seals,
-// opens and parses frames, and reconnects. What seals is given to it, as a
-// [Sealer].
+// [Dialect] is the server side, for use with a relay.Server. [Client] is the client side: it
+// builds and parses frames and reconnects automatically. The application supplies the
+// cryptography as a [Sealer].
 //
-// The relay's half reads the length and the header of a frame, and nothing behind
-// it; it sends the same bytes to every other subscriber of the routing key. It
-// keeps nothing: who is away misses what is sent, and asks the others when he is
-// back. No package that this one imports reaches any cryptography, which is held
-// by a test; so there is nothing here to open a frame with.
+// The server reads only the header of a frame and its length, and forwards the frame unchanged
+// to all other subscribers of the routing key. It stores nothing: a device that was offline
+// must ask its peers for what it missed. The package imports no cryptography, even indirectly,
+// and a test enforces that.
 //
-// Over WebSocket, messages are binary. Their first byte is the channel: 0 for
-// control, which is JSON, and 1 for a frame.
+// All messages are binary WebSocket messages. The first byte is the channel: 0 for control
+// messages in JSON, 1 for frames.
 package blind

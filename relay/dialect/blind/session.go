@@ -31,7 +31,7 @@ type session struct {
 
 var _ relay.Metered = (*session)(nil)
 
-// Receive takes one message. What is wrong with it is counted, and nobody told.
+// Receive handles one message. Invalid messages are dropped and counted, without a reply.
 func (s *session) Receive(_ context.Context, k transport.Kind, msg []byte) error {
 	switch {
 	case k != transport.Binary:
@@ -102,9 +102,8 @@ const (
 	overPause = time.Second
 )
 
-// Excess drops a message that was too large, or over the rate. A connection that
-// stays over the rate is closed: one that for ten seconds never was a second
-// without a message that had to be dropped.
+// Excess counts a message that was too large or over the rate. It closes a connection that has
+// exceeded the rate at least once a second for ten seconds.
 func (s *session) Excess(r *relay.Refusal, _ []byte) error {
 	if r.Code != relay.CodeRateLimited {
 		s.port.Ignored("too large")

@@ -8,8 +8,8 @@ import (
 	"sync"
 )
 
-// A File is a sink that appends to a file: a JSON object a line. The file may be
-// renamed at any time; Reopen then begins a new one.
+// A File is a Sink that appends one JSON object per line to a file. To rotate the file, rename
+// it and call [File.Reopen].
 type File struct {
 	path string
 	open func(path string) (file, error)
@@ -29,8 +29,9 @@ type file interface {
 	Truncate(size int64) error
 }
 
-// OpenFile opens a file, or makes it, for nobody else to read. If it ends within a
-// line, as after a power cut, what is appended begins with a line feed.
+// OpenFile opens path for appending, and creates it with mode 0600 if necessary. Named pipes
+// are rejected. If the file ends with an incomplete line, for example after a power failure,
+// the first write starts a new line.
 func OpenFile(path string) (*File, error) {
 	f := &File{path: path, open: openAppend}
 	return f, f.Reopen()
@@ -44,8 +45,8 @@ func openAppend(path string) (file, error) {
 	return os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
 }
 
-// Reopen opens the path anew: after a rename, what comes goes into a new file. If
-// it fails the file before stays in use.
+// Reopen opens the path again, which creates a new file if the old one was renamed. If it
+// fails, the old file remains in use.
 func (f *File) Reopen() error {
 	file, err := f.open(f.path)
 	if err != nil {
@@ -77,7 +78,7 @@ func endsWithin(path string) bool {
 	return err == nil && last[0] != '\n'
 }
 
-// Write appends lines.
+// Write implements Sink. After a short write it removes the incomplete line if it can.
 func (f *File) Write(lines []Line) (int, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

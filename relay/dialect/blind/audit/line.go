@@ -8,14 +8,14 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 )
 
-// A Line says that one frame entered the queue of one recipient. Or, if Lost is
-// not zero, that so many lines are missing in its place; then TS is when that was
-// written, and nothing else is set.
+// A Line records that one frame entered the queue of one recipient. If Lost is not zero, it
+// instead marks a gap of that many lines; TS is then the time at which it was written, and the
+// other fields are zero.
 type Line struct {
 	TS     int64  // in milliseconds since 1970
-	From   string // id of the connection that it came from
-	To     string // and of the one that it goes to
-	Entity string // the header's entityId, or what that leads to
+	From   string // connection ID of the sender
+	To     string // connection ID of the recipient
+	Entity string // the header's entityId, with aliases resolved
 	Kind   string
 	Bytes  int // length of the frame without the channel byte
 	Lost   int
@@ -46,15 +46,15 @@ func (l *Line) texts() [4]text {
 	return [...]text{{"fromConnId", l.From}, {"toConnId", l.To}, {"entityId", l.Entity}, {"kind", l.Kind}}
 }
 
-// A Sink takes the lines of a Log.
+// A Sink is a destination for the lines of a [Log].
 type Sink interface {
-	// Write takes lines, in order, and returns how many it took: all, or fewer with
-	// an error. Those that it did not take come again. It is called by one goroutine
-	// at a time, and keeps nothing of the slice.
+	// Write writes lines in order and returns how many it wrote. If n < len(lines), it must
+	// return an error; the rest is retried after a second. Write is called by one goroutine at
+	// a time and must not retain lines.
 	Write(lines []Line) (n int, err error)
 }
 
-// Func is a function as a Sink.
+// Func adapts a function to the Sink interface.
 type Func func(Line)
 
 // Write calls f for each line.
@@ -65,8 +65,8 @@ func (f Func) Write(lines []Line) (int, error) {
 	return len(lines), nil
 }
 
-// Slog returns a sink that logs each line: at level Info the attributes of which
-// are named as in a file, with the message "delivered"; at level Warn "lost".
+// Slog returns a Sink that logs deliveries at level Info with the message "delivered", and gaps
+// at level Warn with the message "lost". The attributes are named as in [Line.Append].
 func Slog(logger *slog.Logger) Sink {
 	return Func(func(l Line) {
 		ctx := context.Background()

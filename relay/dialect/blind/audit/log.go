@@ -1,14 +1,13 @@
-// Package audit logs what a blind relay delivered: one line for each frame and
-// recipient, with connections, entity, kind and size, and never a byte of the
-// frame (spec blind.md, "Audit").
+// Package audit records the deliveries of a blind relay. There is one line per frame and
+// recipient, with the connection IDs, entity, kind and size, but nothing of the frame's body
+// (spec blind.md, "Audit").
 //
-// A [Log] keeps the last lines in memory and brings all of them to its sinks: a
-// [File], a slog.Logger ([Slog]), a function ([Func]). It never holds up who
-// delivers: lines wait in a queue of bounded length, and when a sink cannot keep
-// up, or its disk is full, those that are lost are counted, and the count is
-// written as a line of its own, in their place, as soon as writing works again.
+// A [Log] keeps recent lines in memory and passes all lines to its sinks: a [File], a
+// slog.Logger ([Slog]) or a function ([Func]). Sinks never block delivery. Lines wait in a
+// bounded queue; if a sink is slow or failing, the oldest are dropped, and a line with their
+// number is written in their place once the sink recovers.
 //
-// Everything here may be called by any goroutine.
+// Log and File are safe for concurrent use.
 package audit
 
 import (
@@ -40,15 +39,15 @@ const (
 // A Log is an audit log. The zero value keeps lines in memory only. Fields are set
 // before the first use and not changed afterwards.
 type Log struct {
-	// Sinks get every line. Each is written by a goroutine of its own, which lives
-	// while there is something to write.
+	// Sinks receive every line. Each has its own goroutine, which runs only while lines are
+	// pending.
 	Sinks []Sink
 
 	// Queue is how many lines may wait for a sink. Default 65,536.
 	Queue int
 
-	// Logger is told when a sink begins to fail, and when it works again. Nil:
-	// slog.Default().
+	// Logger reports when a sink starts failing, recovers or has lost lines. If it is nil,
+	// slog.Default() is used.
 	Logger *slog.Logger
 
 	mu      sync.Mutex
@@ -60,8 +59,8 @@ type Log struct {
 	closing chan struct{} // closed with Close
 }
 
-// Delivered logs that a frame entered the queues of connections: a copy of line
-// for each of them, with that as To. The strings are kept.
+// Delivered records one copy of line for each connection ID in to, with To set to that ID. It
+// retains the strings, but not the slice.
 func (l *Log) Delivered(line Line, to []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -119,9 +118,12 @@ func (l *Log) Recent() []Line {
 	return l.appendLines(make([]Line, 0, n), l.count-n, l.count)
 }
 
-// Close writes what waits, as far as the sinks take it at once, and closes those
-// that are an io.Closer. The error says how many lines were lost at the end, or what
-// closing failed with. What is delivered afterwards is kept in memory only.
+// Close flushes the pending lines and closes the sinks that implement io.Closer. A failing sink
+// is not retried further. The error reports how many lines could not be written, or why a sink
+// could not be closed. If flushing takes more than 5 s, Close returns an error and closes no
+// sink.
+//
+// Lines recorded after Close are kept in memory only. Further calls return nil.
 func (l *Log) Close() error {
 	l.mu.Lock()
 	l.init()
