@@ -15,42 +15,42 @@ import (
 	"github.com/sotto-relay/sotto/transport"
 )
 
-// A Client is an address that is registered at a relay: the client's half of the
-// dialect, over any medium. It seals what it sends to the keys of its peers, which
-// it learns and pins, and opens what it gets. [Client.Events] says what comes in.
+// A Client is the client side of the json dialect: one address, registered at a relay over any
+// medium. It learns and pins the keys of its peers, encrypts the messages it sends to them and
+// decrypts those it receives. Incoming traffic is reported by [Client.Events].
 //
-// Every method may be called by any goroutine at any time, also by the loop over
-// Events. A Client has a goroutine of its own from [Connect] until it ends, and a
-// few more while it is connected; [Client.Close] waits for all of them.
+// All methods are safe for concurrent use and may be called from the loop over Events. A Client
+// runs background goroutines from [Connect] until it ends; [Client.Close] waits for them.
+//
+// Join, Leave, Subscribe, Unsubscribe, FindMatch, CancelMatch and Capabilities wait for the
+// relay's reply, across reconnects, and return a refusal as a *[RelayError]. The methods that
+// send messages return once the message is written; a refusal arrives as an event.
 //
 // # Keys
 //
-// A message is a NaCl box (X25519, XSalsa20, Poly1305; spec json.md) under a random
-// nonce, and brings its sender's key. The first key that an address is seen with is
-// pinned (trust on first use, see [PinStore]); another key never replaces it
-// silently. An address of 16 characters that is the hash of a key is only ever
-// believed with that key, so that a relay cannot be in between even the first time.
+// A message is a NaCl box (X25519, XSalsa20, Poly1305) with a random nonce, accompanied by the
+// sender's public key. The first key seen for an address is pinned (trust on first use, see
+// [PinStore]) and is never replaced silently. For a self-certifying address, the 16-character
+// hash of a key, only that key is accepted, so the relay cannot intercept even the first
+// contact.
 //
-// Who has to write to somebody whose key is not known asks for it: a message with
-// his own key and an empty ct, which a Client answers in kind. [Client.Send] does
-// so, and waits.
+// To learn a peer's key, a client announces its own in a message with an empty ct, and the peer
+// replies in the same way. [Client.Send] does this automatically.
 //
-// # What is promised
+// # Delivery
 //
-// Nothing is answered for a message that a relay hands over at once. That it
-// arrived is known when the recipient says so, with [Client.Ack]: without it, a
-// message that was on its way when a connection broke may or may not have arrived.
-// What comes in is either an event or, if the same box came before, dropped; what
-// cannot be opened is an event too ([Unreadable]).
+// The relay does not confirm live deliveries. Only the recipient's [Client.Ack] shows that a
+// message arrived; a message in flight when a connection breaks may be lost. Replays of any of
+// the last 4,096 boxes sent or received are dropped. Messages that cannot be decrypted are
+// reported as [Unreadable].
 //
 // # Datagrams
 //
-// Over datagrams the registration is sent until it is answered, and every later
-// datagram carries the address and the newest token. As soon as there is a new
-// token, and then every Keepalive, the Client unsubscribes from a random topic to
-// which nobody has subscribed: that changes nothing, brings the token back, and is
-// answered, which shows that the session is still there. What is asked of the relay
-// is asked again until it is answered; messages are not sent again.
+// Over datagrams, the registration is repeated until it is answered, and every later datagram
+// carries the address and the latest token. After each new token, and then every Keepalive, the
+// Client unsubscribes from a random topic. That has no effect, but returns the token, and the
+// reply shows that the session is alive. Requests are retransmitted until they are answered;
+// messages are not.
 type Client struct {
 	o    ClientOptions
 	addr string
@@ -75,84 +75,81 @@ type Client struct {
 	filters map[string]bool // subscribed to
 }
 
-// Times that nobody has to set.
+// Fixed timeouts and intervals.
 const (
 	clientWriteTimeout = 30 * time.Second // without any progress
 	lastWordsTime      = time.Second      // to read why nothing can be written
-	askAgain           = 10 * time.Second // for a key; and how often one is told
+	askAgain           = 10 * time.Second // between key announcements to one peer
 )
 
-// ClientOptions say who a Client is and how it goes about it. Zero fields mean
-// what is said there. Connect copies them; what they point to is not changed as
-// long as the Client lives.
+// ClientOptions configures a [Client]. At least one of Address and Key is required. Connect
+// copies the options; the keys they point to must not be modified while the Client is in use.
 type ClientOptions struct {
-	// Address is the address to register. With a Key, it is bound to it: nobody can
-	// register it without that key, as long as it is used every 90 days. Without,
-	// anybody can. Empty: the address that is the hash of Key.
+	// Address is the address to register. If Key is set, the address is bound to it until it
+	// has been unused for 90 days (the relay's default); otherwise anybody can register it. If
+	// Address is empty, it is derived from Key.
 	Address string
 
-	// Key opens what comes in, and is told to peers. Nil: a new one, of which the
-	// relay is told nothing; peers that have pinned the one before will object.
+	// Key is the client's private key; its public key is sent to peers. If it is nil, a new key
+	// is generated and is not registered with the relay. Peers that have pinned an earlier key
+	// will reject it.
 	Key *crypto.X25519PrivateKey
 
-	// Token is for a relay with a policy that wants one.
+	// Token is the credential for a relay whose policy requires one.
 	Token string
 
-	// Prove asks the relay to have us prove that Key is ours, after which nobody
-	// else can register it. A relay without an identity does not ask; see
-	// [Connected].
+	// Prove requests a proof of possession of Key. Afterwards, nobody can register the public
+	// key without the private key. A relay without an identity, or over datagrams, ignores the
+	// request; see Proven in [Registered].
 	Prove bool
 
-	// Relay is the key that a relay that asks for the proof must have, if it is
-	// known. Nil: the one that it had when it first asked, at RelayAddress (trust on
-	// first use). Trust remembers those; nil: a memory of this Client's own.
+	// Relay is the public key that the relay must present in a challenge. If it is nil, the
+	// first key seen is remembered in Trust under RelayAddress (trust on first use). Trust
+	// requires RelayAddress; if Trust is nil, the key is remembered for the life of the Client.
 	Relay        *crypto.PublicKey
 	RelayAddress string
 	Trust        handshake.TrustStore
 
-	// Pins remembers the keys of peers. Nil: a [MemoryPins] of this Client's own.
+	// Pins stores the keys of peers. If it is nil, a new [MemoryPins] is used.
 	Pins PinStore
 
-	// XChaCha has messages sealed with XChaCha20 in the place of XSalsa20, for peers
-	// that want it (libsodium's crypto_box_curve25519xchacha20poly1305). Both are
-	// opened, whatever this says.
+	// XChaCha selects XChaCha20 instead of XSalsa20 for outgoing messages (libsodium's
+	// crypto_box_curve25519xchacha20poly1305). Incoming messages may always use either.
 	XChaCha bool
 
-	// Reconnect has the Client register again when its connection is lost, rejoin
-	// its rooms and renew its subscriptions. Before attempt n, from 0, it waits a
-	// random time of at most BackoffMin·2ⁿ and BackoffMax (500 ms and 30 s). Without
-	// it the Client ends with its connection.
+	// Reconnect makes the Client register again after losing its connection, and restore its
+	// rooms and subscriptions. Otherwise it ends with the connection. Before retry n, counted
+	// from 0, it waits a random time of up to min(BackoffMin·2ⁿ, BackoffMax). The defaults are
+	// 500 ms and 30 s. A Client whose address was taken over does not reconnect.
 	Reconnect              bool
 	BackoffMin, BackoffMax time.Duration
 
-	// RegisterTimeout bounds dialling and registering (30 s).
+	// RegisterTimeout limits each attempt to dial and register. The default is 30 s.
 	RegisterTimeout time.Duration
 
-	// MessageRate is how many messages are sent per second, and MessageBurst how
-	// many at once (18 and 16). What exceeds the relay's rate, 20 and 20 by default,
-	// it refuses.
+	// MessageRate and MessageBurst limit outgoing messages, per second and per burst. The
+	// defaults, 18 and 16, are just below a relay's default limits of 20 and 20.
 	MessageRate  float64
 	MessageBurst int
 
-	// MessageBytes is how long a message may be as JSON: 65,536, and 16,384 in
-	// datagrams. A longer one would end the connection.
+	// MessageBytes is the maximum size of an outgoing message in bytes of JSON. Larger ones
+	// fail with transport.ErrTooLarge, since the relay might close the connection. The default
+	// is 65,536, or 16,384 over datagrams.
 	MessageBytes int
 
-	// Keepalive is the time between signs of life in a session of datagrams, which
-	// the relay forgets after 5 minutes, and routers on the way often after 30 s
-	// (25 s).
+	// Keepalive is the interval between keepalives over datagrams. The default is 25 s: relays
+	// expire idle sessions after 5 minutes, and NAT routers often after 30 s.
 	Keepalive time.Duration
 }
 
-// Connect returns a Client that is registered. What the relay has kept for it, and
-// all else, comes as events from then on, and Connect does not wait for it. Without
-// Reconnect there is one attempt; with it, ctx bounds the attempts, unless the relay
-// refuses for good. Once Connect has returned, ctx does not matter any more: end the
-// Client with Close.
+// Connect dials a relay and registers. o must not be nil. Connect does not wait for the stored
+// messages, which arrive as events. Without Reconnect it makes one attempt; with it, it retries
+// until ctx ends or the relay refuses permanently. ctx has no effect after Connect returns;
+// call Close to end the Client.
 //
-// The error is a *[RelayError] when the relay refused the registration, a
-// *handshake.KeyMismatchError when it is another relay that asks for a proof, and
-// wraps ctx's error when the time was up.
+// The error wraps a *[RelayError] if the relay refused the registration, a
+// *handshake.KeyMismatchError if a challenge came from an unexpected relay, and ctx.Err() if
+// ctx ended.
 func Connect(ctx context.Context, dial transport.Dialer, o *ClientOptions) (*Client, error) {
 	if dial == nil {
 		return nil, errors.New("json: Connect has no Dialer") // here, since a panic in a goroutine of ours would end the program
@@ -241,25 +238,25 @@ func orElse[T int | float64 | time.Duration](v *T, d T) {
 // Address returns the address that the Client is registered under.
 func (c *Client) Address() string { return c.addr }
 
-// Key returns the key that messages to the Client are sealed to. People can compare
-// keys by their [crypto.X25519Key.Address], which is 16 characters.
+// Key returns the Client's public key. Its [crypto.X25519Key.Address] is a 16-character
+// fingerprint that people can compare.
 func (c *Client) Key() crypto.X25519Key { return c.key.Public() }
 
-// Err returns why the Client has ended, nil if it has not: net.ErrClosed after
-// Close, else what Connect or reading failed with. That is a *[RelayError] if the
-// relay said why.
+// Err returns the reason the Client ended, or nil while it is running. That is net.ErrClosed
+// after Close, and otherwise the error of the last connection, which wraps a *[RelayError] if
+// the relay gave a reason.
 func (c *Client) Err() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.err
 }
 
-// Close ends the Client, and what waits in its methods, with net.ErrClosed. The
-// events that have come in can still be taken. It may be called any number of
-// times, and returns nil when everything has ended.
+// Close ends the Client and waits for its goroutines. Pending calls fail with net.ErrClosed;
+// events that were already received can still be read. Close is idempotent and always returns
+// nil.
 //
-// A relay is not told of the end of a session of datagrams: it sends what comes in
-// the next 5 minutes to nobody, unless the address is registered again.
+// Over datagrams the relay is not notified. Messages to the address are lost until the session
+// expires, by default after 5 minutes, or the address is registered again.
 func (c *Client) Close() error {
 	c.end(net.ErrClosed)
 	<-c.done

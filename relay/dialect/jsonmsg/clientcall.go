@@ -22,7 +22,7 @@ type clientCall struct {
 	out    *outgoing
 	take   func(*incoming) // reads the answer; may be nil
 	finish func(error)     // may be called more than once; the first counts
-	renews bool            // what a connection before had
+	renews bool            // restores a room or subscription after a reconnect
 
 	// Guarded by the Client's lock: in datagrams, when to ask again.
 	next time.Time
@@ -145,8 +145,8 @@ func (c *Client) askAgain(now time.Time) {
 	}
 }
 
-// resume has everything asked that a new connection has to know before anything
-// else: our rooms and filters, and the calls without an answer.
+// resume queues, ahead of all other messages, the requests that a new connection needs:
+// unanswered calls, rooms and subscriptions.
 func (c *Client) resume() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -188,7 +188,7 @@ func (c *Client) left(in map[string]bool, name string, e *Left) {
 	c.in.add(e)
 }
 
-// note has a name be one to return to after a reconnect, or not.
+// note adds name to, or removes it from, a set that is restored after a reconnect.
 func (c *Client) note(in map[string]bool, name string, yes bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -199,8 +199,7 @@ func (c *Client) note(in map[string]bool, name string, yes bool) {
 	}
 }
 
-// Join enters a room and returns how many are in it, we included. It does no harm to
-// join twice.
+// Join joins a room and returns the number of members, including this Client. It is idempotent.
 func (c *Client) Join(ctx context.Context, room string) (members int, err error) {
 	k := newCall("join_room", "joined_room", "room", room)
 	k.take = func(o *incoming) {
@@ -213,31 +212,30 @@ func (c *Client) Join(ctx context.Context, room string) (members int, err error)
 	return members, nil
 }
 
-// Leave leaves a room, in which we need not be.
+// Leave leaves a room. It is not an error if the Client is not a member.
 func (c *Client) Leave(ctx context.Context, room string) error {
 	c.note(c.rooms, room, false)
 	return c.call(ctx, newCall("leave_room", "left_room", "room", room))
 }
 
-// Subscribe asks for what is published to the topics that a filter matches: + stands
-// for one level, # for all that follow. The values that are retained for them come
-// first, as events, in the order of topics; so again if we subscribe again.
+// Subscribe subscribes to the topics that match filter, in which + matches one level and a
+// final # any number of levels. Matching retained values arrive as [Publication] events, sorted
+// by topic. Subscribing again replays them.
 func (c *Client) Subscribe(ctx context.Context, filter string) error {
 	k := newCall("subscribe", "subscribed", "topic", filter)
 	k.take = func(*incoming) { c.note(c.filters, filter, true) }
 	return c.call(ctx, k)
 }
 
-// Unsubscribe ends a subscription, which there need not be.
+// Unsubscribe removes a subscription. It is not an error if there is none.
 func (c *Client) Unsubscribe(ctx context.Context, filter string) error {
 	c.note(c.filters, filter, false)
 	return c.call(ctx, newCall("unsubscribe", "unsubscribed", "topic", filter))
 }
 
-// FindMatch waits for somebody to play with, first come, first served, and returns
-// his address. When ctx ends the relay is told to look no further. If it had found
-// somebody already, a [Matched] event says so, as he has been told. One call at a
-// time can wait for a game.
+// FindMatch waits for another player of game and returns that player's address. Players are
+// paired in order of arrival. If ctx ends, the request is cancelled; a match that the relay has
+// already made is then reported as a [Matched] event. Only one call per game may be pending.
 func (c *Client) FindMatch(ctx context.Context, game string) (peer string, err error) {
 	k := newCall("find_match", "matched", "game", game)
 	k.take = func(o *incoming) { peer = o.text("peer") }
@@ -251,8 +249,8 @@ func (c *Client) FindMatch(ctx context.Context, game string) (peer string, err e
 	return "", err
 }
 
-// CancelMatch has the relay look no further; FindMatch returns ErrMatchCancelled,
-// unless it has found somebody.
+// CancelMatch leaves the queue of game. A pending FindMatch returns ErrMatchCancelled, unless
+// it has already been matched.
 func (c *Client) CancelMatch(ctx context.Context, game string) error {
 	k := newCall("cancel_match", "match_cancelled", "game", game)
 	k.take = func(*incoming) {
@@ -262,7 +260,7 @@ func (c *Client) CancelMatch(ctx context.Context, game string) error {
 	return c.call(ctx, k)
 }
 
-// Capabilities returns what the relay says of itself.
+// Capabilities returns the relay's version, features, limits and load.
 func (c *Client) Capabilities(ctx context.Context) (*frame.Capabilities, error) {
 	var answer []byte
 	k := newCall("capabilities", "capabilities", "", "")

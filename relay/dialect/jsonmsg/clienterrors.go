@@ -8,12 +8,11 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 )
 
-// A Reason is what a relay says is wrong, in its own words. Those of spec json.md
-// are here; `invalid field: …` names the field. It is an error so that errors.Is
-// finds it in a *[RelayError].
+// A Reason is the text of an error message from a relay. It implements error, so that errors.Is
+// can match it in a *[RelayError].
 type Reason string
 
-// Reasons.
+// The reasons of spec json.md, except "invalid field: NAME", whose text varies.
 const (
 	ErrInvalidJSON    Reason = "invalid JSON"
 	ErrUnknownType    Reason = "unknown type"
@@ -43,15 +42,14 @@ const (
 	ErrStorageFull    Reason = "storage full"
 )
 
-// Error returns the words, quoted, as they are a stranger's.
+// Error returns the text, quoted and truncated to 200 characters because it is untrusted.
 func (r Reason) Error() string { return fmt.Sprintf("%.200q", string(r)) }
 
-// A RelayError is an error that the relay has answered with. It is also an event,
-// for a message that nothing waits for the end of: one that was sent, or none in
-// particular. It wraps its Reason.
+// A RelayError is an error message from the relay. It is returned by the call that caused it
+// or, if no call is waiting for a reply, reported as an event. It wraps its Reason.
 type RelayError struct {
 	Reason Reason
-	ID     string // of the message that it is about; empty: that had none, or there is none
+	ID     string // ID of the message that caused the error, if any
 }
 
 func (e *RelayError) Error() string { return "json: the relay says " + e.Reason.Error() }
@@ -59,22 +57,20 @@ func (e *RelayError) Error() string { return "json: the relay says " + e.Reason.
 // Unwrap returns the Reason.
 func (e *RelayError) Unwrap() error { return e.Reason }
 
-// Errors of this package's own, besides those of package crypto for a key that
-// will not do, and transport.ErrTooLarge for a message that is longer than
-// ClientOptions.MessageBytes.
+// Errors returned by a Client. It can also return errors of package crypto for an unusable key,
+// and transport.ErrTooLarge for a message over ClientOptions.MessageBytes.
 var (
-	// ErrNoKey means that no key of the peer is known: he has not answered yet.
+	// ErrNoKey means that the peer has not announced its key yet.
 	ErrNoKey = errors.New("json: the peer's key is not known")
 
 	// ErrMatchCancelled is returned by FindMatch after CancelMatch.
 	ErrMatchCancelled = errors.New("json: cancelled")
 
-	// ErrUntaken is what waiting for an answer ends with when nobody has taken an
-	// event for 10 s and so many are waiting that the Client has stopped reading.
+	// ErrUntaken means that a reply cannot be read, because the event queue has been full for
+	// 10 s. See [Client.Events].
 	ErrUntaken = errors.New("json: events are not taken, so that no answers are read")
 
-	// ErrText means that a name or a text is not UTF-8, which JSON is. Nothing was
-	// sent.
+	// ErrText means that a string is not valid UTF-8, as JSON requires. Nothing was sent.
 	ErrText = errors.New("json: not UTF-8")
 
 	errMatching  = errors.New("json: a match for this game is being looked for already")
@@ -83,9 +79,9 @@ var (
 	errChallenge = errors.New("json: the relay's challenge is not one for us")
 )
 
-// A KeyChangedError means that a peer has another key than the one pinned. Either
-// it has a new one, or somebody is in between. Ask it by another way, and have the
-// store forget the old one.
+// A KeyChangedError means that a peer presented a key other than the pinned one. Either the
+// peer has a new key, or this is a man-in-the-middle attack. Verify the key out of band before
+// removing the old one from the PinStore.
 type KeyChangedError struct {
 	Peer        string
 	Pinned, Got crypto.X25519Key
@@ -95,8 +91,8 @@ func (e *KeyChangedError) Error() string {
 	return fmt.Sprintf("json: the key of %q is %v, and %v is pinned", e.Peer, e.Got, e.Pinned)
 }
 
-// A ForeignKeyError means that an address that is the hash of a key came with
-// another key: somebody is in between.
+// A ForeignKeyError means that a self-certifying address came with a key that it is not derived
+// from, which indicates an attack.
 type ForeignKeyError struct {
 	Peer string
 	Got  crypto.X25519Key

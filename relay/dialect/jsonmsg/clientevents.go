@@ -9,18 +9,17 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 )
 
-// An Event is what a Client has to tell: one of *[Message], *[Unreadable],
-// *[PeerKey], *[Ack], *[Queued], *[RoomMessage], *[Publication], *[Matched],
-// *[RelayError], *[Left], *[Registered] and *[Disconnected]. It is the
-// application's.
+// An Event is one of *[Message], *[Unreadable], *[PeerKey], *[Ack], *[Queued], *[RoomMessage],
+// *[Publication], *[Matched], *[RelayError], *[Left], *[Registered] and *[Disconnected]. The
+// application may retain it.
 //
-// From and To are the relay's word for who an address is. Only what was opened with
-// a peer's key is by the one who has that key.
+// The fields From and To are supplied by the relay and are not authenticated. Only the Data of
+// a Message is known to come from the holder of a key.
 type Event interface{ size() int }
 
-// A Message came sealed for us from the holder of Key, which is the one that is
-// pinned for From. ID is what an [Client.Ack] repeats, empty if the sender gave
-// none; it is not sealed.
+// A Message is a decrypted message from the holder of Key. That is the key pinned for From,
+// unless a preceding [PeerKey] event reported that pinning failed. ID is the sender's optional
+// identifier, for [Client.Ack]; it is neither encrypted nor authenticated.
 type Message struct {
 	From string
 	Key  crypto.X25519Key
@@ -28,66 +27,67 @@ type Message struct {
 	Data []byte
 }
 
-// An Unreadable message came and could not be opened, or was no message at all. Err
-// is a *[KeyChangedError] or *[ForeignKeyError] when it brings another key than the
-// one to expect, ErrNoKey when it brings none and none is known, an error of package
-// crypto when it is none of that key's, transport.ErrTooLarge when it was skipped,
-// or what the PinStore failed with. Pub, Nonce and CT are as they came.
+// Unreadable reports a message that could not be parsed or decrypted. Pub, Nonce and CT are as
+// received.
+//
+// Err is a *[KeyChangedError] or *[ForeignKeyError] if the message carried an unexpected key,
+// ErrNoKey if it carried none and none is pinned, an error of package crypto if decryption
+// failed, transport.ErrTooLarge if it exceeded the read limit, or an error of the PinStore or
+// the parser.
 type Unreadable struct {
 	From, ID       string
 	Pub, Nonce, CT string
 	Err            error
 }
 
-// A PeerKey was seen for the first time, and is pinned (Err is nil); or a peer
-// announced a key that is not taken: Err is a *[KeyChangedError], a
-// *[ForeignKeyError], or what the PinStore failed with.
+// PeerKey reports a new key of a peer. If Err is nil, the key has been pinned. Otherwise Err is
+// a *[KeyChangedError], a *[ForeignKeyError], an error of package crypto for a malformed key,
+// or an error of the PinStore.
 type PeerKey struct {
 	Peer string
 	Key  crypto.X25519Key
 	Err  error
 }
 
-// An Ack says that From has the message with that ID. It is not sealed: a relay can
-// make one up.
+// An Ack reports that From has received the message with this ID. It is not authenticated: a
+// relay can forge it.
 type Ack struct{ From, ID string }
 
-// Queued says that To is away, and that the relay keeps the message with that ID
-// for him.
+// Queued reports that the relay has stored the message with this ID, because To is offline or
+// slow.
 type Queued struct{ To, ID string }
 
-// A RoomMessage was sent to a room. What CT says is between its members, see
-// [SharedKey].
+// A RoomMessage is a message to a room. The members agree on the format of CT; see [SharedKey].
 type RoomMessage struct{ Room, From, CT string }
 
-// A Publication has a topic that one of our filters matches. Retained: it is the
-// value that the relay has kept, and not just published.
+// A Publication is a message on a subscribed topic. Retained is true if it is a stored value
+// rather than a live publication.
 type Publication struct {
 	Topic, From, CT string
 	Retained        bool
 }
 
-// A Matched event comes for a match that nobody waits for any more: the context of
-// [Client.FindMatch] ended before the relay heard of it.
+// Matched reports a match that no call is waiting for: the context of [Client.FindMatch] ended,
+// but the relay made the match before it received the cancellation.
 type Matched struct{ Game, Peer string }
 
-// Left says that we are no longer in a room, or subscribed to a filter (the other of
-// the two is empty), since the relay has refused it after a reconnect.
+// Left reports that the relay refused to restore a room or a subscription after a reconnect.
+// Either Room or Filter is set.
 type Left struct {
 	Room, Filter string
 	Err          error
 }
 
-// Registered says that the address is ours, for the first time or after a
-// [Disconnected]. Queued messages were waiting: they came before it, but for
-// datagrams, where they follow. Proven: the relay has had us prove that we have the
-// key. After a reconnect, publications and room messages may have been missed.
+// Registered reports a successful registration, initially or after [Disconnected]. Queued is
+// the number of stored messages; they precede this event, except over datagrams, where they
+// follow it. Proven reports whether the Client proved possession of its key. After a reconnect,
+// publications and room messages may have been missed.
 type Registered struct {
 	Queued int
 	Proven bool
 }
 
-// Disconnected says that the connection is lost, and will be tried again.
+// Disconnected reports that the connection was lost and the Client will reconnect.
 type Disconnected struct{ Err error }
 
 const eventSize = 64
@@ -105,15 +105,15 @@ func (*Left) size() int          { return eventSize }
 func (*Registered) size() int    { return eventSize }
 func (*Disconnected) size() int  { return eventSize }
 
-// Events returns what comes in, in order, from first to last, as long as the loop
-// goes on. It may be called again, and the next event comes then. If more than one
-// loop runs, each event goes to one of them.
+// Events returns an iterator over incoming events, in order. A later call continues with the
+// next event. If several loops run concurrently, each event goes to one of them.
 //
-// While 1,024 events or 8 MiB wait to be taken, the Client does not read, and the
-// relay keeps what is for it. (In datagrams it is lost.) A method that waits for an
-// answer fails with ErrUntaken when that has been so for 10 s.
+// While 1,024 events or 8 MiB are unread, the Client stops reading from the connection. The
+// relay then stores direct messages, but may drop publications and room messages; over
+// datagrams, any message may be lost. After 10 s in that state, methods that wait for a reply
+// fail with ErrUntaken.
 //
-// The last pair has no event but the reason: ctx's error, or that of [Client.Err].
+// The sequence ends with a nil event and an error: ctx.Err() or [Client.Err].
 func (c *Client) Events(ctx context.Context) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		for {

@@ -14,15 +14,13 @@ import (
 	"github.com/sotto-relay/sotto/internal/atomicfile"
 )
 
-// FilePins is a PinStore in a file of one line per peer: the key in standard base64,
-// a space, and the address. The file has mode 0600 and is replaced as a whole, so a
-// reader never sees half of it. One that does not exist is empty. It is read at
-// every call: a person makes a peer forgotten by deleting its line. It holds 10,000
-// peers, and takes no others then.
+// FilePins is a PinStore in a text file, for up to 10,000 peers. Each line consists of a key in
+// standard base64, a space and an address. The file has mode 0600 and is replaced atomically; a
+// missing file counts as empty. It is read on every call, so a user can remove a pin by
+// deleting its line.
 //
-// A line that is anything else, or an address that has two, is an error that names
-// the file, and nothing of the file is used: skipping the line would trust whoever
-// has that address next.
+// A malformed line or a duplicate address makes every call fail with an error that names the
+// file and line. Skipping the line would mean trusting the next key seen for that address.
 type FilePins struct {
 	path string
 
@@ -31,8 +29,8 @@ type FilePins struct {
 	replace sync.Mutex
 }
 
-// NewFilePins returns FilePins at path, in a directory that exists. One process at a
-// time may write to one file, through one FilePins.
+// NewFilePins returns a FilePins for path, whose directory must exist. Only one FilePins, in
+// one process, may write to a file at a time.
 func NewFilePins(path string) *FilePins { return &FilePins{path: path} }
 
 // Lookup implements PinStore.
@@ -65,7 +63,7 @@ func (p *FilePins) Remember(address string, key crypto.X25519Key) error {
 	return atomicfile.Write(p.path, []byte(strings.Join(append(pins.lines, pinLine(address, key)), "")))
 }
 
-// Forget has the next key of address be its first one again.
+// Forget removes the pin of address, if any, so that the next key seen is trusted.
 func (p *FilePins) Forget(address string) error {
 	p.replace.Lock()
 	defer p.replace.Unlock()
@@ -132,7 +130,7 @@ func parsePin(line string) (address string, key crypto.X25519Key, err error) {
 	return address, key, nil
 }
 
-// isPinnable refuses what is no address, and so may not be one line.
+// isPinnable rejects invalid addresses, which could contain line breaks.
 func isPinnable(address string) error {
 	if !frame.IsName(address, frame.MaxName) || !utf8.ValidString(address) {
 		return fmt.Errorf("json: %q is no address", address)

@@ -8,23 +8,22 @@ import (
 )
 
 // A PinStore remembers the key with which each peer was first seen (trust on first
-// use). Addresses are compared as they are. All methods may be called concurrently.
+// use). Addresses are compared as bytes. All methods may be called concurrently.
 type PinStore interface {
 	// Lookup returns the key remembered for address; ok is false if there is none.
 	Lookup(address string) (key crypto.X25519Key, ok bool, err error)
 
-	// Remember records the key of address, unless there is one. If that is another
-	// key, it stays, and the error is a *KeyChangedError.
+	// Remember pins key for address. If a different key is already pinned, it keeps that
+	// key and returns a *KeyChangedError.
 	Remember(address string, key crypto.X25519Key) error
 }
 
-// mostPins bounds a store: strangers fill it.
+// mostPins limits the size of a store, since any sender can add to it.
 const mostPins = 10_000
 
 var errPinsFull = errors.New("json: too many pinned keys")
 
-// MemoryPins is a PinStore that forgets when the process ends. It holds 10,000 peers,
-// and takes no others then. The zero value is empty and ready to use.
+// MemoryPins is a PinStore in memory, for up to 10,000 peers. The zero value is ready to use.
 type MemoryPins struct {
 	mu   sync.Mutex
 	keys map[string]crypto.X25519Key
@@ -38,7 +37,7 @@ func (m *MemoryPins) Lookup(address string) (crypto.X25519Key, bool, error) {
 	return key, ok, nil
 }
 
-// Remember implements PinStore.
+// Remember implements PinStore. It fails if the store is full.
 func (m *MemoryPins) Remember(address string, key crypto.X25519Key) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -55,7 +54,7 @@ func (m *MemoryPins) Remember(address string, key crypto.X25519Key) error {
 	return nil
 }
 
-// Forget has the next key of address be its first one again. It never fails.
+// Forget removes the pin of address, so that the next key seen is trusted. It never fails.
 func (m *MemoryPins) Forget(address string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()

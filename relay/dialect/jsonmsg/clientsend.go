@@ -11,16 +11,15 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 )
 
-// Send seals data for an address and sends it. id may be empty; with one, what the
-// relay and the recipient have to say of the message has it too: a [Queued] event, a
-// *[RelayError] event, an [Ack] event. Of a message that the relay hands over at
-// once it says nothing.
+// Send encrypts data and sends it to the address to. id is optional, and is repeated in the
+// [Queued], [RelayError] and [Ack] events for this message. The relay does not confirm a live
+// delivery.
 //
-// If no key of the recipient is known, he is told ours and asked for his, now and
-// then, until it comes or ctx ends; then the error wraps ErrNoKey.
+// If the recipient's key is unknown, Send announces the Client's key every 10 s until the
+// recipient replies. If ctx ends first, the error wraps ErrNoKey.
 //
-// Send returns when the medium has taken the message. If ctx ends before that, it
-// may or may not have been sent.
+// Send returns once the message has been written to the connection. If ctx ends before that,
+// the message may or may not have been sent.
 func (c *Client) Send(ctx context.Context, to, id string, data []byte) error {
 	if !frame.IsName(to, frame.MaxName) {
 		return ErrInvalidAddr
@@ -40,8 +39,9 @@ func (c *Client) Send(ctx context.Context, to, id string, data []byte) error {
 	return c.post(ctx, encode("send", fields...))
 }
 
-// Announce tells somebody our key: a message with an empty ct. A Client answers with
-// its own, which is an event when it is new.
+// Announce sends the Client's public key to an address, in a message with an empty ct. A
+// receiving Client replies with its own key, which is reported as a [PeerKey] event if it is
+// new.
 func (c *Client) Announce(ctx context.Context, to string) error {
 	c.peers.asks(to)
 	return c.post(ctx, c.announcement(to))
@@ -95,8 +95,8 @@ func (c *Client) awaitKey(ctx context.Context, to string, changed, stalled <-cha
 // withoutKey returns the error for what ended while the key was not known.
 func withoutKey(err error) error { return fmt.Errorf("%w: %w", ErrNoKey, err) }
 
-// Ack tells the sender of a message with an ID that it has arrived. The relay sees
-// that.
+// Ack acknowledges m to its sender. It fails if m has no ID. Acknowledgements are not
+// encrypted.
 func (c *Client) Ack(ctx context.Context, m *Message) error {
 	if m.ID == "" {
 		return errors.New("json: a message without an ID cannot be acknowledged")
@@ -104,16 +104,15 @@ func (c *Client) Ack(ctx context.Context, m *Message) error {
 	return c.post(ctx, encode("ack", "to", m.From, "id", m.ID))
 }
 
-// SendRoom sends to all others in a room. ct is passed on as it is: seal it, with a
-// [SharedKey] say.
+// SendRoom sends ct to all other members of a room that the Client has joined. It does not
+// encrypt ct; see [SharedKey].
 func (c *Client) SendRoom(ctx context.Context, room, ct string) error {
 	return c.post(ctx, encode("room_send", "room", room, "ct", ct))
 }
 
-// Publish sends to all that have subscribed to a topic, ourselves included. ct is
-// passed on as it is: seal it, with a [SharedKey] say. With retain the relay keeps it
-// for those who subscribe later, in the place of the value before; an empty one
-// removes that.
+// Publish sends ct to all subscribers of topic, including this Client if it is one. It does not
+// encrypt ct; see [SharedKey]. If retain is true, ct replaces the topic's retained value, which
+// later subscribers receive; an empty ct deletes that value.
 func (c *Client) Publish(ctx context.Context, topic, ct string, retain bool) error {
 	msg := encode("publish", "topic", topic, "ct", ct)
 	if retain {

@@ -11,18 +11,18 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 )
 
-// A SharedKey seals what goes to many: to a room or a topic whose members have all
-// been given the same 32 bytes, by messages to each of them, say. Printing one shows
-// no secret. It may be used concurrently.
+// A SharedKey encrypts messages for rooms and topics whose members share a 32-byte secret,
+// distributed for example with [Client.Send]. It is safe for concurrent use, and printing it
+// does not reveal the secret.
 //
-// It says that one of those who have the key has written something for that room or
-// topic, and not which of them: From is the relay's word. Who leaves still has the
-// key.
+// A message that decrypts was written for that room or topic by some holder of the secret; the
+// sender is not authenticated. Members who leave can still decrypt.
 type SharedKey struct {
 	derive func(name string) *[32]byte // a closure: nothing can print what is in one
 }
 
-// NewSharedKey returns the key that 32 random bytes are, else crypto.ErrMalformed.
+// NewSharedKey returns the SharedKey for a secret of 32 random bytes. For any other length it
+// returns crypto.ErrMalformed.
 func NewSharedKey(secret []byte) (*SharedKey, error) {
 	if len(secret) != 32 {
 		return nil, crypto.ErrMalformed
@@ -35,10 +35,9 @@ func NewSharedKey(secret []byte) (*SharedKey, error) {
 	}}, nil
 }
 
-// Seal returns what to send to a room or to publish to a topic: the standard base64
-// of a random nonce of 24 bytes and NaCl's secretbox (XSalsa20, Poly1305) under the
-// HMAC-SHA-256, with the shared key, of "sotto shared key v1", a zero byte and the
-// name.
+// Seal encrypts data for the room or topic name. The result is the standard base64 encoding of
+// a random 24-byte nonce followed by a NaCl secretbox (XSalsa20, Poly1305). The key of the box
+// is HMAC-SHA-256(secret, "sotto shared key v1\x00" + name).
 func (k *SharedKey) Seal(name string, data []byte) (ct string, err error) {
 	var nonce [24]byte
 	if _, err := rand.Read(nonce[:]); err != nil {
@@ -47,9 +46,8 @@ func (k *SharedKey) Seal(name string, data []byte) (ct string, err error) {
 	return base64.StdEncoding.EncodeToString(secretbox.Seal(nonce[:], data, &nonce, k.derive(name))), nil
 }
 
-// Open opens what came in a room or with a topic. It is crypto.ErrMalformed if it is
-// none of Seal's, and crypto.ErrOpen if it was not sealed for that name with this
-// key.
+// Open decrypts a result of Seal. It returns crypto.ErrMalformed if ct has the wrong format,
+// and crypto.ErrOpen if it was modified or sealed with another key or name.
 func (k *SharedKey) Open(name, ct string) ([]byte, error) {
 	b, err := decode(ct)
 	if err != nil || len(b) < 24+secretbox.Overhead {

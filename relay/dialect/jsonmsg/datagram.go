@@ -19,8 +19,8 @@ import (
 // amplify is how many bytes an unproven peer may be sent for each of its own.
 const amplify = 3
 
-// heard notes what a datagram shows of the peer, before it is handled, and says
-// whether it is to be.
+// heard updates the amplification credit and the address validation for an incoming datagram,
+// and reports whether the datagram should be handled.
 func (s *session) heard(ctx context.Context, w *work, register bool) (on bool, err error) {
 	if !s.proven {
 		s.port.Credit(amplify * w.size)
@@ -79,9 +79,10 @@ func (s *session) renew(r *registration) {
 // at once, within its credit. One that is in use, or another than the session has,
 // waits for the token.
 func (s *session) registerDatagram(r *registration) error {
-	// Of two registrations that wait, one may be forged, and a token will not tell
-	// which: neither key gets the name, nor does one of which nothing is left to
-	// compare with.
+	// If two pending registrations differ in their keys, one may be spoofed, and the token does
+	// not show which. So neither binds the name. Nor does one that replaces a pending
+	// registration of another address, since an earlier one to compare it with may have been
+	// forgotten.
 	if p := s.waiting(r.addr); p != nil && (p.doubtful || p.keyed != r.keyed || p.key != r.key) {
 		p.doubtful, r.doubtful = true, true
 	}
@@ -132,10 +133,9 @@ func (s *session) takeEffect(ctx context.Context, r *registration) (on bool, err
 	return false, err
 }
 
-// Demux says what a datagram is, for transport/udp: open is one that may begin a
-// session; any other belongs to a session if it has a name and a token. It may be
-// called concurrently and keeps nothing; name and token may be parts of the
-// datagram.
+// Demux classifies a datagram, for udp.Options.Demux. open is true for register messages. For
+// other messages it returns the fields from_addr and token, which are empty if missing and may
+// alias datagram. It is safe for concurrent use and does not retain datagram.
 func Demux(datagram []byte) (open bool, name, token []byte) {
 	w := newWork()
 	defer w.free()
@@ -159,9 +159,9 @@ func own(text []byte, v frame.Value) []byte {
 
 func isVerb(w *work, verb string) bool { return string(w.in.Text(w.in.Get("t"))) == verb }
 
-// Answer returns a function that answers datagrams of no session, for
-// transport/udp: those that ask for capabilities with the short form, others with
-// nothing. load is [relay.Server.Load]. It may be called concurrently.
+// Answer returns a function for udp.Options.Answer. That function replies to capabilities with
+// the short form, ignores all other datagrams, and is safe for concurrent use. Pass
+// [relay.Server.Load] as load.
 func Answer(load func() relay.Tier) func(datagram []byte) []byte {
 	return func(datagram []byte) []byte {
 		w := newWork()

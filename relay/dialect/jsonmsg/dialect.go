@@ -9,37 +9,39 @@ import (
 	"github.com/sotto-relay/sotto/transport"
 )
 
-// A Dialect is the relay's half. The zero value works. It is not changed while a
-// server uses it, and may be shared by listeners and copied.
+// A Dialect is the server side of the json dialect. The zero value is ready to use. It may be
+// copied and shared between listeners, but must not be modified while in use.
 type Dialect struct {
-	// Identity is the relay's, for proofs of possession; its public key is K_r. Nil:
-	// no proofs are offered.
+	// Identity identifies the relay in proofs of possession; its public key is K_r in the spec.
+	// If it is nil, proofs are not offered.
 	Identity *crypto.Identity
 
-	// RequireProof refuses every registration with a public key whose holder does
-	// not prove that he has the secret one; and so all of them without an Identity,
-	// and in datagrams, which have no proofs.
+	// RequireProof requires proof of possession for every registration with a public key. Where
+	// proofs are unavailable, without an Identity or over datagrams, all such registrations
+	// fail.
 	RequireProof bool
 
-	// InUse says what becomes of a registration of an address that is in use. The
-	// zero value has the newer one take over.
+	// InUse is the policy for registering an address that is in use. The default is
+	// relay.TakeOver. With relay.Share, binding an address or proving its key closes the
+	// sessions that share it without that key or proof.
 	InUse relay.InUse
 
-	// Version and Transports are told to those who ask for capabilities.
+	// Version and Transports are reported in the reply to capabilities.
 	Version    string
 	Transports []string
 
-	// NameBytes is how long an address, a room or a game may be. Zero: 128.
+	// NameBytes is the maximum size of an address, room or game in bytes. The default is 128.
 	NameBytes int
 
-	// DatagramBytes is how long a message for a session in datagrams may be, in
-	// bytes; longer ones wait for a session that can take them. Zero: 16,384.
+	// DatagramBytes is the maximum size in bytes of a message delivered over datagrams. Larger
+	// direct messages stay in the inbox until the recipient uses another medium. The default is
+	// 16,384.
 	DatagramBytes int
 
-	// Aliases is how many aliases a relay has at most, and how many keys it
-	// remembers as proven; AliasesPerSource how many of each from one source
-	// (relay.Source), where there is one; and AliasTTL how long they are kept
-	// unused. Zero: 1,000,000 and 1,000, and 90 days.
+	// Aliases limits the number of addresses bound to keys and, separately, the number of keys
+	// remembered as proven (default 1,000,000). AliasesPerSource limits both per relay.Source,
+	// for connections that have one (default 1,000). AliasTTL is how long unused entries are
+	// kept (default 90 days).
 	Aliases          int
 	AliasesPerSource int
 	AliasTTL         time.Duration
@@ -61,7 +63,7 @@ func (Dialect) Name() string { return "json" }
 func (Dialect) Limits() relay.DialectLimits {
 	return relay.DialectLimits{
 		MessageBytes:      64 << 10,
-		UnreadyBytes:      64 << 10, // what is longer is no message, before registering as after it
+		UnreadyBytes:      64 << 10, // the same limit applies before registration
 		ReadyTimeout:      time.Minute,
 		MessageRate:       20,
 		MessageBurst:      20,
@@ -77,7 +79,7 @@ func (Dialect) Limits() relay.DialectLimits {
 	}
 }
 
-// NewSession begins a connection. Nothing is sent.
+// NewSession implements relay.Dialect. It sends nothing: the client speaks first.
 func (d Dialect) NewSession(p *relay.Port) (relay.Session, error) {
 	value := p.Info().Value
 	s := &session{dialect: d.withDefaults(), port: p}
@@ -108,7 +110,8 @@ func (d Dialect) withDefaults() Dialect {
 	return d
 }
 
-// Render appends m as it came; in a retained value it says so.
+// Render appends m.Data to buf as a text message, with "retained" set to true for a retained
+// value. It returns relay.ErrUnfit if the session uses datagrams and m exceeds DatagramBytes.
 func (d Dialect) Render(buf []byte, form uint8, m *relay.Message) (transport.Kind, []byte, error) {
 	switch {
 	case form == formDatagram && len(m.Data) > d.withDefaults().DatagramBytes:
@@ -119,11 +122,11 @@ func (d Dialect) Render(buf []byte, form uint8, m *relay.Message) (transport.Kin
 	return transport.Text, append(buf, m.Data...), nil
 }
 
-// Framing cuts a stream into messages.
+// Framing returns the framing of the dialect on byte streams.
 func (Dialect) Framing() transport.Framing { return Framing{} }
 
-// Framing is the [transport.Framing] of messages, for both ends of a stream: each
-// stands behind its length, u32 big-endian.
+// Framing is the [transport.Framing] of the dialect, for clients and servers. Each message is
+// preceded by its length as a big-endian uint32.
 type Framing struct{}
 
 // Next finds the first message in b (see frame.NextJSON).

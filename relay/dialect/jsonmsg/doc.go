@@ -1,12 +1,12 @@
-// Package jsonmsg is the json dialect: messages between addresses, with
-// acknowledgements, matchmaking, rooms, and topics with retained values (spec
-// json.md). A message is one JSON object: in a WebSocket text message, behind its
-// length in a stream ([Framing]), or in a datagram ([Demux], [Answer]).
+// Package jsonmsg implements the json dialect: messages between addresses, acknowledgements,
+// matchmaking, rooms, and topics with retained values (spec json.md). Each message is one JSON
+// object, sent as a WebSocket text message, with a length prefix on a stream ([Framing]), or as
+// a datagram ([Demux], [Answer]).
 //
-// [Dialect] is the relay's half: give it to a relay.Server, which owns the
-// connections and calls it. It does no I/O and starts no goroutines.
+// [Dialect] is the server side, for use with a relay.Server, which owns the connections and
+// goroutines. It parses, validates and answers requests; relay.Port carries them out. The
+// fields pub, nonce, ct and id must be strings, but are otherwise opaque and forwarded
+// unchanged.
 //
-// What the verbs do is the relay's (relay.Port); here they are read, checked and
-// answered. A relay reads names and topics, and no more of pub, nonce, ct and id
-// than that they are strings: they come to the recipient as the sender wrote them.
+// [Client] is the client side. It adds end-to-end encryption, key pinning and reconnection.
 package jsonmsg

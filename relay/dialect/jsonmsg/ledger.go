@@ -58,8 +58,8 @@ const (
 	sweepStep = 16
 )
 
-// step is how exact the time of the last use is kept, a day for 90: what would
-// change it by less writes nothing.
+// step is the resolution of the time of last use: one day for a TTL of 90 days. Smaller changes
+// are not written.
 func (r *rules) step() time.Duration { return r.ttl / 90 }
 
 func (p *page) encode() []byte {
@@ -67,7 +67,8 @@ func (p *page) encode() []byte {
 	return append(append(b, p.key[:]...), p.source...)
 }
 
-// decodePage returns a page that nobody has used for a value that is none.
+// decodePage decodes a stored value. A malformed one yields the zero page, which counts as
+// expired.
 func decodePage(b []byte) (p page) {
 	if len(b) >= pageHead {
 		p.used = time.Unix(int64(binary.BigEndian.Uint64(b)), 0)

@@ -52,9 +52,9 @@ func (s *session) needsProof(ctx context.Context, r *registration) (bool, error)
 	return proven, nil
 }
 
-// record notes what a registration says of names and keys. undo takes back what is
-// new of the name. (A registration of the same two that began meanwhile loses the
-// name with it, until the next one.)
+// record stores the proof and the binding of r. undo removes the binding if it is new. A
+// concurrent registration of the same name and key then loses the binding too, until it
+// registers again.
 func (s *session) record(ctx context.Context, r *registration) (undo func(), err error) {
 	undo = func() {}
 	source := ""

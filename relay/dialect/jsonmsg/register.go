@@ -10,20 +10,19 @@ import (
 	"github.com/sotto-relay/sotto/transport"
 )
 
-// A registration is the wish of a peer for an address, and later what the session
-// is.
+// A registration is a peer's request for an address and, once complete, the identity of its
+// session.
 type registration struct {
 	addr  string
 	key   crypto.X25519Key
 	keyed bool   // there is a key
 	token string // for the policy
 
-	complete bool // it is what the session is, and the name is bound
+	complete bool // it has taken effect, including any binding
 	owner    bool // the address is known to be bound to key
-	doubtful bool // it binds no name
+	doubtful bool // it may be spoofed, and so must not bind the name
 
-	// What the holder of the key has to send before this takes effect; nil: nothing.
-	// He has then shown that it is his.
+	// secret is the expected answer to the challenge, or nil if no proof was requested.
 	secret []byte
 }
 
@@ -73,7 +72,7 @@ func (s *session) register(ctx context.Context, w *work) error {
 	return nil
 }
 
-// registration reads one. It shares nothing with the message.
+// registration parses a register message. The result does not alias the message.
 func (w *work) registration(nameBytes int) (*registration, error) {
 	r := new(registration)
 	addr, err := w.opaque("addr")
@@ -108,7 +107,7 @@ func (w *work) registration(nameBytes int) (*registration, error) {
 	return r, nil
 }
 
-// complete makes the session what r says.
+// complete records the binding and proof of r and claims its address.
 func (s *session) complete(ctx context.Context, r *registration) error {
 	undo, err := s.record(ctx, r)
 	if err != nil {

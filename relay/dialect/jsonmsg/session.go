@@ -40,8 +40,8 @@ type ending struct {
 	id  frame.Value
 }
 
-// A work is the memory for one message. It is not a session's, of which most are
-// idle.
+// A work is the scratch memory for handling one message. It is pooled rather than kept per
+// session, since most sessions are idle.
 type work struct {
 	in   frame.Object
 	id   frame.Value // of the message, if it has one that is a string
