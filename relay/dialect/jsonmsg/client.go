@@ -79,7 +79,7 @@ type Client struct {
 const (
 	clientWriteTimeout = 30 * time.Second // without any progress
 	lastWordsTime      = time.Second      // to read why nothing can be written
-	askAgain           = 10 * time.Second // between key announcements to one peer
+	askAgain           = 10 * time.Second // at least, between key announcements to one peer
 )
 
 // ClientOptions configures a [Client]. At least one of Address and Key is required. Connect

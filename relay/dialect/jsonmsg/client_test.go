@@ -366,6 +366,20 @@ func TestClientAway(t *testing.T) {
 	})
 }
 
+// An inbox drops its oldest messages when it is full, so waiting for the key of somebody
+// who is away must not fill it.
+func TestClientAnnouncesRarely(t *testing.T) {
+	inOffice(t, nil, func(t *testing.T, o *office) {
+		ann := o.person(named("ann"))
+		ctx, cancel := context.WithTimeout(context.Background(), time.Hour)
+		defer cancel()
+		require.ErrorIs(t, ann.Send(ctx, "bob", "", []byte("hello")), jsonmsg.ErrNoKey)
+		bob := connect(t, o.dial, named("bob"))
+		want[*jsonmsg.PeerKey](bob)
+		assert.Equal(t, 9, want[*jsonmsg.Registered](bob).Queued)
+	})
+}
+
 // TestClientKeyChanges: a new key is told of, and nothing is opened with it, until
 // the old one is forgotten.
 func TestClientKeyChanges(t *testing.T) {

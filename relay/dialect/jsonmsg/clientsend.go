@@ -15,8 +15,9 @@ import (
 // [Queued], [RelayError] and [Ack] events for this message. The relay does not confirm a live
 // delivery.
 //
-// If the recipient's key is unknown, Send announces the Client's key every 10 s until the
-// recipient replies. If ctx ends first, the error wraps ErrNoKey.
+// If the recipient's key is unknown, Send announces the Client's key until the recipient
+// replies, at intervals that double from 10 s to an hour, since each announcement takes a place
+// in the recipient's inbox. If ctx ends first, the error wraps ErrNoKey.
 //
 // Send returns once the message has been written to the connection. If ctx ends before that,
 // the message may or may not have been sent.
@@ -54,7 +55,7 @@ func (c *Client) announcement(to string) []byte {
 // keyOf returns the key of an address, and waits for it.
 func (c *Client) keyOf(ctx context.Context, to string) (crypto.X25519Key, error) {
 	stalled := c.in.stalled()
-	for {
+	for wait := askAgain; ; wait = min(2*wait, time.Hour) {
 		changed := c.peers.changes()
 		key, known, err := c.peers.lookup(to)
 		if known || err != nil {
@@ -63,15 +64,15 @@ func (c *Client) keyOf(ctx context.Context, to string) (crypto.X25519Key, error)
 		if err := c.Announce(ctx, to); err != nil {
 			return key, withoutKey(err)
 		}
-		if err := c.awaitKey(ctx, to, changed, stalled); err != nil {
+		if err := c.awaitKey(ctx, to, wait, changed, stalled); err != nil {
 			return key, err
 		}
 	}
 }
 
 // awaitKey returns when the key of an address is known, or it is time to ask again.
-func (c *Client) awaitKey(ctx context.Context, to string, changed, stalled <-chan struct{}) error {
-	again := time.NewTimer(askAgain)
+func (c *Client) awaitKey(ctx context.Context, to string, wait time.Duration, changed, stalled <-chan struct{}) error {
+	again := time.NewTimer(wait)
 	defer again.Stop()
 	for {
 		select {
