@@ -109,6 +109,19 @@ func TestJSONEverywhere(t *testing.T) {
 	assert.Zero(t, r.end())
 }
 
+func TestUDPMetrics(t *testing.T) {
+	r := serve(t, "--metrics", "127.0.0.1:0", "--listen", "udp://127.0.0.1:0", "--listen", "udp://127.0.0.1:0")
+	for i, l := range r.ready.Listeners[1:] {
+		p := talk(t, udp.Dialer(strings.TrimPrefix(l.URL, "udp://"), nil))
+		p.say(transport.Text, `{"t":"send","to":"bob","from_addr":"ann","token":"guessed"}`)
+		p.register(strconv.Itoa(i)) // answered after the first has been dropped
+	}
+	_, body := request(t, "GET", r.ready.Metrics)
+	assert.Contains(t, body, "\nsotto_udp_dropped_total{reason=\"wrong-token\"} 2\n")
+	assert.Contains(t, body, "\nsotto_udp_dropped_total{reason=\"rate-limited\"} 0\n")
+	assert.Zero(t, r.end())
+}
+
 func TestBlindAndAudit(t *testing.T) {
 	log := filepath.Join(t.TempDir(), "audit")
 	r := serve(t, "--audit", log)

@@ -17,6 +17,7 @@ import (
 	"github.com/sotto-relay/sotto/mesh"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/metrics"
+	"github.com/sotto-relay/sotto/transport/udp"
 )
 
 // parseMetrics checks the value of --metrics.
@@ -53,7 +54,7 @@ func (s *service) openMetrics() (net.Listener, error) {
 
 // newMetricsServer returns the server of the operator's listener. Unlike those of
 // the relay it answers until the end of a drain. m may be nil.
-func newMetricsServer(srv *relay.Server, m *mesh.Mesh, h *health, log *slog.Logger) *http.Server {
+func newMetricsServer(srv *relay.Server, m *mesh.Mesh, udps []*udp.Listener, h *health, log *slog.Logger) *http.Server {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(metrics.New(srv), collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
@@ -62,6 +63,9 @@ func newMetricsServer(srv *relay.Server, m *mesh.Mesh, h *health, log *slog.Logg
 	}
 	if m != nil {
 		registry.MustRegister(meshMetrics(m)...)
+	}
+	if len(udps) > 0 {
+		registry.MustRegister(udpMetrics(udps)...)
 	}
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{MaxRequestsInFlight: 4}))

@@ -170,7 +170,7 @@ func TestReadyAndStore(t *testing.T) {
 	ask := func() (int, string, string) {
 		answer, seen := httptest.NewRecorder(), httptest.NewRecorder()
 		h.readyz(answer, nil)
-		newMetricsServer(new(relay.Server), nil, h, slog.New(slog.DiscardHandler)).Handler.ServeHTTP(seen, httptest.NewRequest("GET", "/metrics", nil))
+		newMetricsServer(new(relay.Server), nil, nil, h, slog.New(slog.DiscardHandler)).Handler.ServeHTTP(seen, httptest.NewRequest("GET", "/metrics", nil))
 		return answer.Code, answer.Body.String(), seen.Body.String()
 	}
 	status, body, seen := ask()

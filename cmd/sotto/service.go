@@ -100,11 +100,14 @@ func (s *service) start(id *crypto.Identity, held *holdings, listeners []*listen
 	o.join(id)
 	o.waits, o.endWaits = context.WithCancel(context.Background())
 	mailbox := s.mailbox(srv, id, held)
+	var udps []*udp.Listener
 	for _, l := range listeners {
 		o.announced.Listeners = append(o.announced.Listeners, readyListener{l.url()})
 		switch {
 		case l.sockets != nil:
-			o.serve(s.datagrams(srv, l, id))
+			ul := s.datagrams(srv, l)
+			udps = append(udps, ul)
+			o.serve(func() error { return srv.Serve(ul, s.json(id)) })
 			continue
 		case !l.isWeb():
 			o.serve(s.stream(srv, l, id))
@@ -121,7 +124,7 @@ func (s *service) start(id *crypto.Identity, held *holdings, listeners []*listen
 		o.webs = append(o.webs, web)
 		o.serve(func() error { return web.Serve(l.overTLS(s.log)) })
 	}
-	o.operators = newMetricsServer(srv, o.mesh, o.health, s.log)
+	o.operators = newMetricsServer(srv, o.mesh, udps, o.health, s.log)
 	if operators != nil {
 		o.announced.Metrics = "http://" + operators.Addr().String() + "/metrics"
 		s.log.Info("for operators", "metrics", o.announced.Metrics)
@@ -224,11 +227,11 @@ func (s *service) stream(srv *relay.Server, l *listener, id *crypto.Identity) fu
 	}
 }
 
-// datagrams returns what serves a udp:// listener.
-func (s *service) datagrams(srv *relay.Server, l *listener, id *crypto.Identity) func() error {
+// datagrams starts reading the sockets of a udp:// listener.
+func (s *service) datagrams(srv *relay.Server, l *listener) *udp.Listener {
 	o := s.limits.datagram
 	o.Demux, o.Answer = jsonmsg.Demux, jsonmsg.Answer(srv.Load)
-	return func() error { return srv.Serve(udp.NewListener(l.sockets, &o), s.json(id)) }
+	return udp.NewListener(l.sockets, &o)
 }
 
 // overTLS returns the listener for an HTTP server, which shakes hands itself.
