@@ -21,7 +21,7 @@ import { Outbox, untilAborted } from './outbox.js';
 import { type Gap, type GroupOption, type Publication, Publications, type Room } from './publications.js';
 import { type Answer, Requests } from './requests.js';
 import { Retry } from './retry.js';
-import { Sender, type Receipt, type SendOptions } from './sender.js';
+import { type Receipt, receiptOf, Sender, type SendOptions } from './sender.js';
 import { isPrivate, type Server, Servers } from './servers.js';
 import type { Session, WebSocketClass } from './session.js';
 import { MemoryStorage, type Storage } from './storage.js';
@@ -130,12 +130,14 @@ export class Client extends Emitter<ClientEvents> {
     this.contacts = new Contacts(storage, of('contact'), this.requests, onError);
     this.outbox = new Outbox(
       storage, of('outbox'), options.pending?.messages ?? 1024, options.pending?.bytes ?? 32 << 20, onError,
+      (p) => {
+        if (p.error === undefined) this.emit('receipt', receiptOf(p));
+        else if (p.error.byRelay || p.error.code === 'expired') this.emit('refused', { ...receiptOf(p), error: p.error });
+      },
     );
     this.sender = new Sender({
       identity, contacts: this.contacts, outbox: this.outbox,
       x25519: (contact) => options.x25519?.(contact),
-      onReceipt: (r) => this.emit('receipt', r),
-      onRefused: (r, error) => this.emit('refused', { ...r, error }),
     });
     this.acks = new Acks(identity);
     this.inbox = new Inbox({

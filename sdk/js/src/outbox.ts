@@ -33,6 +33,7 @@ export interface Pending {
   status: Status;
   error?: SottoError; // why it ended
   name?: string; // in the storage
+  reported: boolean; // sent by the application, which gets events for it
   watchers: Set<() => void>; // called when status or error is another
 }
 
@@ -52,6 +53,8 @@ export class Outbox {
     private readonly storage: Storage, private readonly prefix: string,
     private readonly maxMessages: number, private readonly maxBytes: number,
     private readonly onError: (err: SottoError) => void = () => undefined,
+    /** Called when the status or error of a `reported` message changes. */
+    private readonly onReport: (p: Pending) => void = () => undefined,
   ) {}
 
   /** How many messages are on their way, and their bytes. */
@@ -68,8 +71,8 @@ export class Outbox {
     for (const [name, value] of await this.storage.list(this.prefix)) {
       this.next = Math.max(this.next, parseInt(name.slice(this.prefix.length), 10) + 1);
       try {
-        const { frame, made } = value as { frame: Bytes; made: number };
-        this.put({ frame: decodeFrame(frame), made, status: 'queued', name, watchers: new Set() });
+        const { frame, made, reported } = value as { frame: Bytes; made: number; reported: boolean };
+        this.put({ frame: decodeFrame(frame), made, status: 'queued', name, reported, watchers: new Set() });
       } catch (err) {
         this.onError(asError(err)); // it is damaged; the others go out
       }
@@ -77,7 +80,7 @@ export class Outbox {
   }
 
   /** Takes a message, and waits for room if there is none. One of any size passes when it is alone. */
-  async add(frame: Frame, keep: boolean, signal?: AbortSignal): Promise<Pending> {
+  async add(frame: Frame, keep: boolean, signal?: AbortSignal, reported = false): Promise<Pending> {
     await this.load();
     const size = frame.payload.length;
     while (this.error === undefined && this.all.size > 0 &&
@@ -86,13 +89,13 @@ export class Outbox {
     }
     if (this.error !== undefined) throw this.error;
     signal?.throwIfAborted();
-    const p: Pending = { frame, made: Date.now(), status: 'queued', watchers: new Set() };
+    const p: Pending = { frame, made: Date.now(), status: 'queued', reported, watchers: new Set() };
     this.put(p);
     if (keep) {
       // Another page may be taking over, and count as we do.
       const name = (p.name = `${this.prefix}${String(this.next++).padStart(12, '0')}-${hex(frame.id.subarray(0, 4))}`);
       try {
-        await this.storage.set(name, { frame: encodeFrame(frame), made: p.made });
+        await this.storage.set(name, { frame: encodeFrame(frame), made: p.made, reported });
       } catch (err) {
         this.fail(p, asError(err)); // a storage that is full, say
         throw err;
@@ -103,6 +106,7 @@ export class Outbox {
   }
 
   private put(p: Pending): void {
+    if (p.reported) p.watchers.add(() => this.onReport(p));
     this.all.set(hex(p.frame.id), p);
     this.bytes += p.frame.payload.length;
     this.unsent.push(p);

@@ -42,8 +42,6 @@ export interface SenderOptions {
   outbox: Outbox;
   /** Returns the X25519 key of a contact that was given by hand, as by a user of MERK-BREP. */
   x25519(contact: Key): Bytes | undefined;
-  onReceipt(r: Receipt): void;
-  onRefused(r: Receipt, err: SottoError): void;
 }
 
 const maxBuffered = 1 << 20; // in the socket
@@ -63,12 +61,11 @@ export class Sender {
     const turn = this.inTurn(to, async () => {
       o.signal?.throwIfAborted();
       const frame = await this.prepare(to, recipient, content, o);
-      const added = await this.options.outbox.add(frame, keep, o.signal);
+      const added = await this.options.outbox.add(frame, keep, o.signal, content.type <= ContentType.file);
       if (o.signal?.aborted) this.options.outbox.fail(added, givenUp());
       return added;
     });
     const p = await untilAborted(turn, o.signal);
-    if (content.type <= ContentType.file) this.report(p);
     await this.reach(p, o.until ?? 'handed', o.signal);
     return receiptOf(p);
   }
@@ -113,15 +110,6 @@ export class Sender {
     }
     const id = newID();
     return frame(Type.sealed, { id, ...(await seal(identity, await contacts.sealKey(to, o.signal), id, content)) });
-  }
-
-  /** Tells what becomes of a message, from now on. */
-  private report(p: Pending): void {
-    p.watchers.add(() => {
-      const r = receiptOf(p);
-      if (p.error === undefined) this.options.onReceipt(r);
-      else if (p.error.byRelay) this.options.onRefused(r, p.error);
-    });
   }
 
   private async reach(p: Pending, until: Status, signal?: AbortSignal): Promise<void> {
@@ -203,7 +191,7 @@ export class Sender {
 
 const givenUp = () => new SottoError('aborted', 'given up');
 
-function receiptOf(p: Pending): Receipt {
+export function receiptOf(p: Pending): Receipt {
   return { id: hex(p.frame.id), to: hex(p.frame.payload.subarray(0, 32)), status: p.status };
 }
 

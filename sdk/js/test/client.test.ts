@@ -194,3 +194,21 @@ test('a relay with another key than the pinned one is refused', async () => {
   const c = await newClient(relay, { relay: relay.key });
   assert.equal(c.connected, true);
 });
+
+test('the outcome of messages left by an earlier client is reported', async (t) => {
+  const [identity, bob, storage] = [await Identity.generate(), await Identity.generate(), new MemoryStorage()];
+  const first = idleClient(relay, { identity, storage });
+  const queue = () => first.send(bob.key, 'x', { protection: 'signed', until: 'queued' });
+  const longAgo = t.mock.method(Date, 'now', () => 0);
+  const stale = await queue();
+  longAgo.mock.restore();
+  const fresh = await queue();
+  await first.close();
+  const second = idleClient(relay, { identity, storage });
+  const heard = new Map<string, string>();
+  second.on('receipt', (r) => heard.set(r.id, r.status));
+  second.on('refused', (r) => heard.set(r.id, r.error.code));
+  await second.connect();
+  await second.send(bob.key, 'after those');
+  assert.deepEqual([heard.get(stale.id), heard.get(fresh.id)], ['expired', 'stored']);
+});
