@@ -149,7 +149,7 @@ export class Client extends Emitter<ClientEvents> {
     });
     this.publications = new Publications({
       requests: this.requests, onError,
-      publish: (type, name, content, flags) => this.sender.publish(type, name, content, flags),
+      publish: (type, flags, prepare) => this.sender.publish(type, flags, prepare),
       onGap: (gap) => this.emit('gap', gap),
     });
     this.matches = new Matches(this.requests);

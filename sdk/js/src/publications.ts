@@ -9,6 +9,7 @@ import { asError, malformed, SottoError } from './errors.js';
 import { matches } from './filters.js';
 import type { Group } from './groups.js';
 import type { Answer, Ask, Requests } from './requests.js';
+import type { Sender } from './sender.js';
 import { Flag, type Frame, Type } from './wire/frame.js';
 import { decodePublication, frameToSign } from './wire/payload.js';
 
@@ -71,8 +72,7 @@ interface Joined {
 
 export interface PublicationsOptions {
   requests: Requests;
-  /** Sends a signed frame to a topic or room, and waits for the relay's receipt. */
-  publish(type: number, name: string, content: Bytes, flags: number): Promise<void>;
+  publish: Sender['publish'];
   onGap(gap: Gap): void;
   onError(err: SottoError): void;
 }
@@ -114,8 +114,10 @@ export class Publications {
   async publish(topic: string, body: string | Uint8Array, how: GroupOption & { retain?: boolean }): Promise<void> {
     checkHow(how);
     const content = contentOf(body);
-    const name = await wireName(topic, how, false);
-    await this.options.publish(Type.publish, name, await sealed(name, content, how), how.retain ? Flag.retain : 0);
+    await this.options.publish(Type.publish, how.retain ? Flag.retain : 0, async () => {
+      const name = await wireName(topic, how, false);
+      return [name, await sealed(name, content, how)];
+    });
   }
 
   /** Joins a room, once the relay has agreed. */
@@ -141,8 +143,8 @@ export class Publications {
       },
       send: async (body) => {
         if (this.rooms.get(name) !== joined) throw new SottoError('not-in-room', name);
-        const content = await sealed(name, contentOf(body), how);
-        await this.options.publish(Type.roomSend, name, content, 0);
+        const content = contentOf(body);
+        await this.options.publish(Type.roomSend, 0, async () => [name, await sealed(name, content, how)]);
       },
       leave: async () => {
         if (this.rooms.get(name) !== joined) return;

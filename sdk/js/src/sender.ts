@@ -12,6 +12,7 @@ import { malformed, SottoError } from './errors.js';
 import { Outbox, type Pending, reaches, type Status, untilAborted } from './outbox.js';
 import { Pacer, sleep } from './pacer.js';
 import type { Session } from './session.js';
+import { Turns } from './turns.js';
 import { Flag, type Frame, maxPayload, newFrame, Type } from './wire/frame.js';
 import {
   ackToSign, decodeError, decodeReceipt, encodePublication, frameToSign, ReceiptStatus,
@@ -48,7 +49,7 @@ const maxBuffered = 1 << 20; // in the socket
 
 export class Sender {
   private readonly pacer = new Pacer();
-  private readonly turns = new Map<Key, Promise<unknown>>(); // by recipient, so that the order is kept
+  private readonly turns = new Turns(); // by recipient, so that the order is kept
 
   constructor(private readonly options: SenderOptions) {}
 
@@ -58,7 +59,7 @@ export class Sender {
    */
   async send(to: Key, content: Content, o: SendOptions, keep = o.ephemeral !== true): Promise<Receipt> {
     const recipient = checkedKeyBytes(to);
-    const turn = this.inTurn(to, async () => {
+    const turn = this.turns.run(to, async () => {
       o.signal?.throwIfAborted();
       const frame = await this.prepare(to, recipient, content, o);
       const added = await this.options.outbox.add(frame, keep, o.signal, content.type <= ContentType.file);
@@ -70,24 +71,16 @@ export class Sender {
     return receiptOf(p);
   }
 
-  /** Sends a publication, and waits for the relay's receipt. */
-  async publish(type: number, name: string, content: Bytes, flags: number): Promise<void> {
-    const id = newID();
-    const payload = encodePublication(name, content);
-    const signature = await this.options.identity.sign(frameToSign(type, id, payload));
-    const frame = newFrame(type, { flags: flags | Flag.receipt, id, payload, signature });
-    await this.reach(await this.options.outbox.add(checkSize(frame), false), 'handed');
-  }
-
-  private async inTurn<T>(to: Key, f: () => Promise<T>): Promise<T> {
-    const turn = (this.turns.get(to) ?? Promise.resolve()).then(f);
-    const settled = turn.catch(() => undefined);
-    this.turns.set(to, settled);
-    try {
-      return await turn;
-    } finally {
-      if (this.turns.get(to) === settled) this.turns.delete(to);
-    }
+  /** Sends the publication that prepare returns, in the order of the calls, and waits for the relay's receipt. */
+  async publish(type: number, flags: number, prepare: () => Promise<[name: string, content: Bytes]>): Promise<void> {
+    const p = await this.turns.run('publications', async () => {
+      const id = newID();
+      const payload = encodePublication(...(await prepare()));
+      const signature = await this.options.identity.sign(frameToSign(type, id, payload));
+      const frame = newFrame(type, { flags: flags | Flag.receipt, id, payload, signature });
+      return this.options.outbox.add(checkSize(frame), false);
+    });
+    await this.reach(p, 'handed');
   }
 
   /** Makes the frame, once for all times that it is sent. */

@@ -148,3 +148,17 @@ test('servers are listed, and another one is used when it is selected', async ()
   await second.stop();
 });
 
+
+test('publications keep the order of the calls, even if an earlier one takes longer to sign', async () => {
+  const [alice, bob] = [await newClient(relay), await newClient(relay)];
+  const got: number[] = [];
+  await bob.subscribe('order', (p) => got.push(p.bytes.length), clear);
+  await bob.join('order', (p) => got.push(p.bytes.length), clear);
+  const room = await alice.join('order', () => undefined, clear);
+  const sizes = [500_000, ...Array.from({ length: 20 }, (_, i) => i + 1)];
+  for (const send of [(b: Uint8Array) => alice.publish('order', b, clear), room.send]) {
+    await Promise.all(sizes.map((n) => send(new Uint8Array(n))));
+    await until(() => got.length === sizes.length);
+    assert.deepEqual(got.splice(0), sizes);
+  }
+});
