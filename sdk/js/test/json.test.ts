@@ -76,6 +76,7 @@ test('a message for somebody who is away is queued, and comes later', async () =
 test('another key than the pinned one is not taken', async () => {
   const alice = await newClient();
   const bob = await newClient({ address: 'robert' });
+  bob.on('message', () => undefined);
   await alice.send('robert', 'x', { acked: true });
   await bob.close();
   // The relay binds the alias; another relay, or a lying one, would not.
@@ -185,3 +186,35 @@ test('libsodium reads what we send, and we read what it sends', { skip: python =
   assert.fail('Python has not shown it');
 });
 
+test('messages to one address keep the order of the calls', async (t) => {
+  const storage = new MemoryStorage();
+  const [alice, bob] = [await newClient({ storage }), await newClient()];
+  const got = next<JsonMessage>((f) => bob.on('message', f), 3);
+  await alice.send(bob.address!, '1');
+  t.mock.method(storage, 'get', async (name: string) => {
+    await bob.capabilities(); // a lookup that takes a round trip
+    return storage.get(name);
+  }, { times: 1 });
+  await Promise.all(['2', '3'].map((text) => alice.send(bob.address!, text)));
+  assert.deepEqual((await got).map((m) => m.text), ['1', '2', '3']);
+  await Promise.all([alice.close(), bob.close()]);
+});
+
+test('a message that no listener has seen is not acknowledged', async () => {
+  const [alice, bob] = [await newClient(), await newClient()];
+  const acks = next<{ id: string }>((f) => alice.on('ack', f));
+  await bob.subscribe('listen', () => bob.on('message', () => undefined));
+  await alice.send(bob.address!, 'x', { id: 'unseen' });
+  await alice.publish('listen', 'now');
+  await alice.send(bob.address!, 'x', { id: 'seen' });
+  assert.equal((await acks)[0]!.id, 'seen');
+  await Promise.all([alice.close(), bob.close()]);
+});
+
+test('closing the client ends a search for a match', { timeout: 30_000 }, async () => {
+  const alice = await newClient();
+  const ended = assert.rejects(alice.findMatch('solitaire'), { code: 'closed' });
+  await alice.capabilities(); // by now the relay has answered "waiting"
+  await alice.close();
+  await ended;
+});

@@ -10,6 +10,7 @@ import type { Gap } from '../publications.js';
 import { Retry } from '../retry.js';
 import type { WebSocketClass } from '../session.js';
 import { MemoryStorage, type Storage } from '../storage.js';
+import { Turns } from '../turns.js';
 import { FinalError, type JsonObject, Link, refused } from './link.js';
 import { askAgain, Peers } from './peers.js';
 
@@ -89,6 +90,7 @@ export class JsonClient extends Emitter<JsonClientEvents> {
 
   private readonly peers: Peers;
   private readonly pacer = new Pacer(18, 16);
+  private readonly turns = new Turns(); // by recipient
   private readonly retry: Retry;
   private readonly life = new AbortController();
   private readonly WebSocket: WebSocketClass;
@@ -204,10 +206,15 @@ export class JsonClient extends Emitter<JsonClientEvents> {
   async send(to: string, body: string | Uint8Array, o: { id?: string; acked?: boolean; signal?: AbortSignal } = {}): Promise<void> {
     const data = typeof body === 'string' ? utf8(body) : new Uint8Array(body); // and not what becomes of it while we wait
     const id = o.id ?? (o.acked ? hex(random(16)) : undefined);
-    const key = to === this.address ? this.options.identity.x25519.public : await this.keyOf(to, o.signal);
-    const arrived = o.acked ? this.acked(to, id!, o.signal) : undefined;
-    arrived?.catch(() => undefined); // it may not be sent at all
-    await this.post({ t: 'send', to, pub: this.key, ...(await this.peers.seal(key, data)), ...(id !== undefined && { id }) }, o.signal);
+    let arrived: Promise<void> | undefined;
+    const written = this.turns.run(to, async () => {
+      o.signal?.throwIfAborted();
+      const key = to === this.address ? this.options.identity.x25519.public : await this.keyOf(to, o.signal);
+      arrived = o.acked ? this.acked(to, id!, o.signal) : undefined;
+      arrived?.catch(() => undefined); // it may not be sent at all
+      await this.post({ t: 'send', to, pub: this.key, ...(await this.peers.seal(key, data)), ...(id !== undefined && { id }) }, o.signal);
+    });
+    await untilAborted(written, o.signal);
     await arrived;
   }
 
@@ -276,7 +283,7 @@ export class JsonClient extends Emitter<JsonClientEvents> {
     const answers = (m: JsonObject) => (m.t === 'waiting' || m.t === 'matched') && m.game === game;
     const asked = this.call({ t: 'find_match', game }, answers, signal).then(() => (search.waits = true));
     try {
-      return await untilAborted(Promise.race([matched, asked.then(() => matched)]), signal);
+      return await untilAborted(untilAborted(Promise.race([matched, asked.then(() => matched)]), this.life.signal), signal);
     } catch (err) {
       if (signal?.aborted) this.post({ t: 'cancel_match', game }).catch(() => undefined); // the end cancels it, too
       throw err;
@@ -403,6 +410,7 @@ export class JsonClient extends Emitter<JsonClientEvents> {
   }
 
   private async handOver(m: JsonMessage): Promise<void> {
+    if (this.listenersOf('message').length === 0) return;
     try {
       await Promise.all(this.listenersOf('message').map(async (f) => f(m)));
       if (m.id !== undefined) await this.post({ t: 'ack', to: m.from, id: m.id });
