@@ -116,7 +116,7 @@ export class Publications {
     const content = contentOf(body);
     await this.options.publish(Type.publish, how.retain ? Flag.retain : 0, async () => {
       const name = await wireName(topic, how, false);
-      return [name, await sealed(name, content, how)];
+      return [name, content.length === 0 ? content : await sealed(name, content, how)];
     });
   }
 
@@ -185,7 +185,9 @@ export class Publications {
       const type = f.type === Type.message ? Type.publish : Type.roomSend;
       await verify(f.sender, frameToSign(type, f.id, f.payload), f.signature);
       const listeners = type === Type.publish ? this.subscribersOf(name) : [this.rooms.get(name)];
-      for (const l of listeners) if (l !== undefined) await this.hand(l, f, name, content);
+      for (const l of listeners) {
+        if (l !== undefined) await this.hand(l, f, name, content).catch((err: unknown) => this.options.onError(asError(err)));
+      }
     } catch (err) {
       this.options.onError(asError(err));
     }
@@ -199,8 +201,9 @@ export class Publications {
 
   private async hand(to: Target, f: Frame, name: string, content: Bytes): Promise<void> {
     const retained = (f.flags & Flag.retain) !== 0;
-    // An empty content says that a retained value was cleared, and is not sealed.
-    const bytes = to.how.group && content.length > 0 ? await to.how.group.open(name, content) : content;
+    // An empty publication to a topic clears its retained value, and is not sealed. Rooms retain nothing.
+    const clears = f.type === Type.message && content.length === 0;
+    const bytes = to.how.group && !clears ? await to.how.group.open(name, content) : content;
     const text = fromUTF8(bytes) ?? new TextDecoder().decode(bytes);
     const publication = { name: to.shown ?? name, from: hex(f.sender), id: hex(f.id), bytes, text, retained };
     void (async () => to.f(publication))().catch((err: unknown) => this.options.onError(asError(err)));
@@ -228,5 +231,5 @@ async function wireName(name: string, how: GroupOption, isFilter: boolean): Prom
 }
 
 async function sealed(name: string, content: Bytes, how: GroupOption): Promise<Bytes> {
-  return how.group === undefined || content.length === 0 ? content : how.group.seal(name, content);
+  return how.group === undefined ? content : how.group.seal(name, content);
 }

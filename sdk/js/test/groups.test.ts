@@ -136,3 +136,27 @@ test('members read what is published, blinded too, and who has left does not', a
   await until(() => heard.length > 0);
   assert.deepEqual(heard.map((p) => p.text), ['a member']);
 });
+
+test('an empty message in a sealed room is accepted from members only', async () => {
+  const [owner, bob, eve] = [await newClient(relay), await newClient(relay, { acceptGroup: () => true }), await newClient(relay)];
+  const group = await owner.createGroup();
+  await owner.invite(group, bob.key);
+  await until(() => bob.groups.length > 0);
+  const heard: string[] = [];
+  await bob.join('quiet', (p) => heard.push(p.from), { group: bob.groups[0]! });
+  await (await eve.join('quiet', () => undefined, { clear: true })).send('');
+  await (await owner.join('quiet', () => undefined, { group })).send('');
+  await until(() => heard.includes(owner.key));
+  assert.deepEqual(heard, [owner.key]);
+});
+
+test('a subscription that cannot open a publication does not hide it from the others', async () => {
+  const c = await newClient(relay);
+  const groups = [await c.createGroup(), await c.createGroup()];
+  const heard: string[] = [];
+  for (const group of groups) await c.subscribe('shared', (p) => heard.push(p.text), { group });
+  await c.publish('shared', 'second group', { group: groups[1]! });
+  await c.publish('shared', 'first group', { group: groups[0]! });
+  await until(() => heard.includes('first group'));
+  assert.deepEqual(heard, ['second group', 'first group']);
+});
