@@ -150,6 +150,7 @@ export class Client extends Emitter<ClientEvents> {
     this.publications = new Publications({
       requests: this.requests, onError,
       publish: (type, flags, prepare) => this.sender.publish(type, flags, prepare),
+      retains: (group, name) => this.groupKeys.retains(group, name),
       onGap: (gap) => this.emit('gap', gap),
     });
     this.matches = new Matches(this.requests);
@@ -160,6 +161,7 @@ export class Client extends Emitter<ClientEvents> {
       self: identity.key, storage, prefix: of('group'),
       send: (to, content) => this.sender.send(to, content, { until: 'queued' }),
       accept: (owner, id) => options.acceptGroup?.(owner, id) ?? false,
+      clear: (name) => this.publish(name, '', { clear: true, retain: true }),
       onKey: (group) => this.emit('group', group),
       onError,
     });

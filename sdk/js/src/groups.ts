@@ -12,7 +12,11 @@ import type { Storage } from './storage.js';
 const keptKeys = 8;
 const keyTime = 15 * 24 * 3600 * 1000;
 
+/** The most names with retained values that are remembered for a group. */
+const keptNames = 1024;
+
 interface Kept {
+  retained?: string[];
   members: Key[]; // of a group of ours
   keys: { encoded: Bytes; replaced?: number }[]; // the oldest first; when there was another
 }
@@ -21,6 +25,8 @@ interface Kept {
 export class Group {
   private keys: { key: GroupKey; replaced?: number }[] = [];
   private list: Key[] = [];
+  /** @internal The blinded names under which the owner has published retained values, oldest first. */
+  retained: string[] = [];
 
   constructor(
     /** Who decides about its members. */
@@ -77,13 +83,14 @@ export class Group {
   /** @internal */
   toKept(): Kept {
     const keys = this.keys.map(({ key, replaced }) => ({ encoded: key.encode(), ...(replaced && { replaced }) }));
-    return { members: this.members, keys };
+    return { members: this.members, keys, retained: [...this.retained] };
   }
 
   /** @internal */
   static fromKept(owner: Key, id: string, kept: Kept): Group {
     const g = new Group(owner, id);
     g.list = kept.members;
+    g.retained = [...(kept.retained ?? [])];
     g.keys = kept.keys.map(({ encoded, replaced }) => ({ key: new GroupKey(encoded), ...(replaced && { replaced }) }));
     return g;
   }
@@ -97,6 +104,8 @@ export interface GroupsOptions {
   accept(owner: Key, id: string): boolean;
   /** Sends a content, sealed. */
   send(to: Key, content: Content): Promise<unknown>;
+  /** Clears the retained value of a topic, given by its name on the wire. */
+  clear(name: string): Promise<void>;
   onKey(group: Group): void;
   /** A group that was kept is damaged. */
   onError(err: SottoError): void;
@@ -142,9 +151,20 @@ export class Groups {
     await this.give(group, member);
   }
 
-  /** Takes a member off the list, begins a new epoch, and sends the others its key. */
+  /** Records a blinded name under which a value is about to be retained, so that `remove` can clear it. */
+  async retains(group: Group, name: string): Promise<void> {
+    if (group.owner !== this.options.self || group.retained.includes(name)) return;
+    group.retained = [...group.retained, name].slice(-keptNames);
+    await this.save(group);
+  }
+
+  /** Clears retained values, takes a member off the list, begins a new epoch, and sends the others its key. */
   async remove(group: Group, member: Key): Promise<void> {
     this.checkOwn(group);
+    await Promise.all(group.retained.splice(0).map((name) => this.options.clear(name).catch((err: unknown) => {
+      group.retained.push(name); // for the next epoch: a refusal must not keep a member in the group
+      this.options.onError(asError(err));
+    })));
     group.setMembers(group.members.filter((m) => m !== member));
     group.add(group.latest.next());
     await this.save(group);

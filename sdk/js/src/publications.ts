@@ -73,6 +73,8 @@ interface Joined {
 export interface PublicationsOptions {
   requests: Requests;
   publish: Sender['publish'];
+  /** Called before a value is retained under a blinded name. */
+  retains(group: Group, name: string): Promise<void>;
   onGap(gap: Gap): void;
   onError(err: SottoError): void;
 }
@@ -116,7 +118,9 @@ export class Publications {
     const content = contentOf(body);
     await this.options.publish(Type.publish, how.retain ? Flag.retain : 0, async () => {
       const name = await wireName(topic, how, false);
-      return [name, content.length === 0 ? content : await sealed(name, content, how)];
+      if (content.length === 0) return [name, content];
+      if (how.retain && how.group && name !== topic) await this.options.retains(how.group, name);
+      return [name, await sealed(name, content, how)];
     });
   }
 

@@ -186,7 +186,7 @@ test('two pages that overlap keep the messages of both', async () => {
 test('a key of a group that could not be kept is kept when it comes again', async () => {
   const storage = new MemoryStorage();
   const options = {
-    self: (await Identity.generate()).key, storage, prefix: 'group/', accept: () => true, send: async () => undefined,
+    self: (await Identity.generate()).key, storage, prefix: 'group/', accept: () => true, send: async () => undefined, clear: async () => undefined,
     onKey: () => undefined, onError: (err: SottoError) => assert.fail(err),
   };
   const groups = new Groups(options);

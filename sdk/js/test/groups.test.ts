@@ -74,7 +74,7 @@ test('keys are taken from the owner of a group that is wanted, and newer ones on
   const heard: number[] = [];
   const options = {
     self, storage: new MemoryStorage(), prefix: 'group/', accept: (o: string) => o === owner,
-    send: async () => undefined, onKey: (g: Group) => heard.push(g.epoch), onError: () => undefined,
+    send: async () => undefined, clear: async () => undefined, onKey: (g: Group) => heard.push(g.epoch), onError: () => undefined,
   };
   const groups = new Groups(options);
   const key = (epoch: number) => concat(bytes('01'.repeat(16)), u32(epoch), random(32));
@@ -159,4 +159,19 @@ test('a subscription that cannot open a publication does not hide it from the ot
   await c.publish('shared', 'first group', { group: groups[0]! });
   await until(() => heard.includes('first group'));
   assert.deepEqual(heard, ['second group', 'first group']);
+});
+
+test('values retained under blinded names are cleared before a new epoch, also after a reload', async () => {
+  const options = { identity: await Identity.generate(), storage: new MemoryStorage() };
+  const [first, eve] = [await newClient(relay, options), await newClient(relay)];
+  const group = await first.createGroup();
+  for (const names of ['clear', 'blinded', 'flat'] as const) await first.publish('a/b', 'x', { group, names, retain: true });
+  await first.close();
+  const second = await newClient(relay, options);
+  await second.expel(second.groups[0]!, eve.key);
+  const seen: string[] = [];
+  await eve.subscribe('+/+', (p) => seen.push(p.name), { clear: true });
+  await eve.publish('the/end', 'x', { clear: true });
+  await until(() => seen.includes('the/end'));
+  assert.deepEqual(seen, ['a/b', 'the/end']);
 });
