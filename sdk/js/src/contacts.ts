@@ -9,6 +9,7 @@ import { derivedSealKey, type SealKey } from './crypto/seal.js';
 import { asError, SottoError } from './errors.js';
 import { type Requests, textField } from './requests.js';
 import type { Storage } from './storage.js';
+import { Turns } from './turns.js';
 
 /** How far a contact's clock may be ahead of ours, and ours of a contact's. */
 export const clockSkew = 10 * 60 * 1000;
@@ -20,11 +21,11 @@ interface Contact {
   floor: bigint; // the highest serial that was seen or promised; 0 for none
   card?: Card; // the one with the highest serial that was seen
   asked: number; // when the relay has answered, ms since 1970
-  turn: Promise<unknown>; // one asks at a time
 }
 
 export class Contacts {
   private readonly all = new Map<Key, Contact>();
+  private readonly turns = new Turns();
 
   /** Contacts are kept under names that begin with prefix. onError is told of a card that is wrong where another serves. */
   constructor(
@@ -72,23 +73,21 @@ export class Contacts {
 
   /** Forgets which card a contact had, so that the next message is sealed as to somebody new. */
   forget(who: Key): Promise<void> {
-    return this.inTurn(who, async () => {
+    return this.turns.run(who, async () => {
       await this.storage.delete(this.prefix + who);
       this.all.delete(who);
     });
   }
 
   private inTurn<T>(who: Key, f: (k: Contact) => Promise<T>): Promise<T> {
-    let k = this.all.get(who);
-    if (k === undefined) {
-      k = { floor: 0n, asked: 0, turn: Promise.resolve() };
-      k.turn = this.load(who, k);
-      this.all.set(who, k);
-    }
-    const contact = k;
-    const turn = contact.turn.then(() => f(contact));
-    contact.turn = turn.catch(() => undefined);
-    return turn;
+    return this.turns.run(who, async () => {
+      let k = this.all.get(who);
+      if (k === undefined) {
+        await this.load(who, (k = { floor: 0n, asked: 0 }));
+        this.all.set(who, k); // only now: after a failed load the contact would look new
+      }
+      return f(k);
+    });
   }
 
   private async load(who: Key, k: Contact): Promise<void> {

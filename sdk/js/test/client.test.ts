@@ -212,3 +212,12 @@ test('the outcome of messages left by an earlier client is reported', async (t) 
   await second.send(bob.key, 'after those');
   assert.deepEqual([heard.get(stale.id), heard.get(fresh.id)], ['expired', 'stored']);
 });
+
+test('a failed read of the storage does not make the client forget that a contact has a card', async (t) => {
+  const [options, bob] = [{ identity: await Identity.generate(), storage: new MemoryStorage() }, await Identity.generate()];
+  await idleClient(relay, options).promiseCard(bob.key, 5n);
+  const alice = await newClient(relay, options);
+  t.mock.method(options.storage, 'get', () => Promise.reject(new Error('busy')), { times: 1 });
+  await assert.rejects(alice.send(bob.key, 'x'), /busy/);
+  await assert.rejects(alice.send(bob.key, 'x'), { code: 'card' });
+});
