@@ -114,5 +114,5 @@ function safeAddressOf(url: string): string | undefined {
 /** Says whether a connection to url is encrypted, or stays on this machine. */
 export function isPrivate(url: string): boolean {
   const { protocol, hostname } = new URL(url);
-  return protocol === 'wss:' || hostname === 'localhost' || hostname === '[::1]' || /^127\./.test(hostname);
+  return protocol === 'wss:' || hostname === 'localhost' || hostname === '[::1]' || /^127(\.\d+){3}$/.test(hostname);
 }

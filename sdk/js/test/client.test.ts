@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { after, before, test } from 'node:test';
 import { type FileProgress, Identity, type Letter, MemoryStorage, type Publication, type Receipt } from '../src/index.js';
+import { isPrivate } from '../src/servers.js';
 import { closeClients, GoClient, idleClient, newClient, next, type Relay, scratch, startRelay, until } from './relay.js';
 
 let relay: Relay;
@@ -220,4 +221,9 @@ test('a failed read of the storage does not make the client forget that a contac
   t.mock.method(options.storage, 'get', () => Promise.reject(new Error('busy')), { times: 1 });
   await assert.rejects(alice.send(bob.key, 'x'), /busy/);
   await assert.rejects(alice.send(bob.key, 'x'), { code: 'card' });
+});
+
+test('only TLS and loopback count as secure', () => {
+  for (const url of ['wss://relay.example', 'ws://localhost', 'ws://127.0.0.2:80', 'ws://[::1]']) assert.ok(isPrivate(url), url);
+  for (const url of ['ws://relay.example', 'ws://127.relay.example', 'ws://127.0.0.1.example']) assert.ok(!isPrivate(url), url);
 });
