@@ -104,7 +104,10 @@ export class FileReceiver {
     } catch {
       decision = false;
     }
-    if (t.cancelled) return;
+    if (t.cancelled) {
+      if (decision && decision !== true) await decision.abort(new SottoError('cancelled', 'the transfer has ended')).catch(() => undefined);
+      return;
+    }
     if (!decision) return this.end(key, t, new SottoError('cancelled', 'the file was refused'));
     if (decision === true) t.pieces = [];
     else t.writer = decision.getWriter();

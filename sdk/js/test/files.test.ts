@@ -229,3 +229,13 @@ test('a file goes on after the relay was away', async () => {
   await Promise.all([sender.close(), bob.close()]);
   await other.stop();
 });
+
+test('a stream is aborted if the sender has cancelled while it was being chosen', async () => {
+  let aborted = false;
+  const receiver: FileReceiver = new FileReceiver(async () => undefined, () => {
+    receiver.cancelled(alice, transfer);
+    return new WritableStream({ abort: () => void (aborted = true) });
+  }, () => undefined);
+  await receiver.part(alice, { transfer, index: 0, last: true, header: { name: 'x', size: 1, sha256: '00'.repeat(32) }, data: utf8('x') });
+  assert.ok(aborted);
+});
