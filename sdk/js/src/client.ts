@@ -6,19 +6,19 @@ import { Contacts } from './contacts.js';
 import { ContentType } from './crypto/content.js';
 import { decodeControl, decodePart } from './crypto/filepart.js';
 import { GroupKey } from './crypto/group.js';
-import type { Identity, Key } from './crypto/identity.js';
+import type { Key } from './crypto/identity.js';
 import { asError, malformed, SottoError } from './errors.js';
 import { Emitter, type Off } from './events.js';
-import { type AcceptFile, type FileProgress, FileReceiver } from './filereceive.js';
+import { FileReceiver } from './filereceive.js';
 import { FileSender, type SendFileOptions, type SendPart } from './filesend.js';
 import { type Group, Groups } from './groups.js';
-import type { RelayInfo } from './handshake.js';
 import { type Arrival, Inbox } from './inbox.js';
 import { Keyring } from './keyring.js';
-import { type Body, contentOf, type Letter, letterOf, openFrame, type Opened } from './letter.js';
+import { type Body, contentOf, letterOf, openFrame, type Opened } from './letter.js';
 import { Matches } from './match.js';
+import type { ClientEvents, ClientOptions } from './options.js';
 import { Outbox, untilAborted } from './outbox.js';
-import { type Gap, type GroupOption, type Publication, Publications, type Room } from './publications.js';
+import { type GroupOption, type Publication, Publications, type Room } from './publications.js';
 import { type Answer, Requests } from './requests.js';
 import { Retry } from './retry.js';
 import { type Receipt, receiptOf, Sender, type SendOptions } from './sender.js';
@@ -29,60 +29,6 @@ import { forgetKey } from './trust.js';
 import { type Frame, isLetter, newFrame, Type } from './wire/frame.js';
 import { decodeServers, requestServers } from './wire/nodeinfo.js';
 import { decodeSealed } from './wire/payload.js';
-
-/** Who a client is and how it reaches its relay. */
-export interface ClientOptions {
-  identity: Identity;
-  /** The relay, or several of which one is selected: the first, until another one is. */
-  url: string | { url: string; key?: Key }[];
-  /** The key that the relay at a single url must have. Not given: the one that it had when first reached there. */
-  relay?: Key;
-  /** Where messages on their way, keys of cards and keys of relays are kept. Not given: in memory. */
-  storage?: Storage;
-  /** Not given: that of the platform, which Node has from version 22 on. */
-  WebSocket?: WebSocketClass;
-  /** Allows a relay that speaks handshake v1 only. It proves nothing, and carries no sealed messages. */
-  allowLegacy?: boolean;
-  /** A token for the relay's policy; a function is asked for every connection. */
-  token?: string | (() => string | Promise<string>);
-  /** Returns the X25519 key of a contact that was given by hand; who has none gets SEALED. */
-  x25519?(contact: Key): Bytes | undefined;
-  /** Decides about files that others offer. Not given: all are refused. */
-  acceptFile?: AcceptFile;
-  /** Says whether a group of somebody's is wanted, whose first key has come. Not given: none is. */
-  acceptGroup?(owner: Key, id: string): boolean;
-  /** Before attempt n to reconnect, from 0, it waits a random time of at most min·2ⁿ and max ms (500 and 30,000). */
-  backoff?: { min?: number; max?: number };
-  /** What may be on its way: beyond that `send` waits (1,024 messages, 32 MiB). */
-  pending?: { messages?: number; bytes?: number };
-}
-
-/** What a client tells. */
-export interface ClientEvents {
-  /** After each login. */
-  connected: RelayInfo & { url: string };
-  /** A connection has ended, or an attempt failed. Another is made after retryIn ms; undefined: none, the client has ended. */
-  disconnected: { error: SottoError; retryIn: number | undefined };
-  /** The relay is not on this machine, and the connection is not encrypted. */
-  insecure: { url: string };
-  /** A message. It is acknowledged when the listeners have returned, and promises they returned are fulfilled; if one
-   * throws, it comes again after the next login. Without a listener it waits. */
-  message: Letter;
-  /** A message that was sent has come further. */
-  receipt: Receipt;
-  /** The relay has refused a message, or it expired. `send` throws the same, if it still waits. */
-  refused: Receipt & { error: SottoError };
-  /** A step of a file that comes in. */
-  file: FileProgress;
-  /** The key of a group came from its owner: it is new, or begins another epoch. */
-  group: Group;
-  /** Publications were missed. */
-  gap: Gap;
-  /** Something went wrong that no call reports. Without a listener it is passed over. */
-  error: Error;
-  /** The list of servers, or the selected one, is another. */
-  serversChanged: Server[];
-}
 
 /**
  * A key that is logged in at a relay, most of the time. It seals what it sends, opens

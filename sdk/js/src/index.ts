@@ -1,4 +1,5 @@
-export { Client, type ClientEvents, type ClientOptions } from './client.js';
+export { Client } from './client.js';
+export type { ClientEvents, ClientOptions } from './options.js';
 export { fingerprint } from './crypto/fingerprint.js';
 export { Identity, type IdentityKeys, type Key } from './crypto/identity.js';
 export { formatPairing, type Pairing, parsePairing } from './pairing.js';
