@@ -31,9 +31,12 @@ import { decodeServers, requestServers } from './wire/nodeinfo.js';
 import { decodeSealed } from './wire/payload.js';
 
 /**
- * A key that is logged in at a relay, most of the time. It seals what it sends, opens
- * what it gets, and keeps a message until the relay has answered for it. All methods may
- * be called at any time, also by listeners.
+ * A client of a sotto relay. It keeps one identity logged in, reconnecting as needed. It seals
+ * outgoing messages, opens incoming ones, and resends each message until it is stored durably or
+ * acknowledged.
+ *
+ * All methods may be called at any time, including from listeners. Those that need the relay
+ * wait for a connection.
  */
 export class Client extends Emitter<ClientEvents> {
   private readonly storage: Storage;
@@ -122,19 +125,20 @@ export class Client extends Emitter<ClientEvents> {
     });
   }
 
-  /** Our key, which others write to. */
+  /** The client's public key, which is its address. */
   get key(): Key {
     return this.#options.identity.key;
   }
 
-  /** Whether there is a connection. */
+  /** Whether the client is logged in at the moment. */
   get connected(): boolean {
     return this.session !== undefined;
   }
 
   /**
-   * Begins, and returns after the first login. Until then, and after, it keeps trying,
-   * unless it is refused for good, which is the error. An abort ends the wait only.
+   * Starts the client and resolves once it is logged in. Failed attempts are retried, so it
+   * rejects only on a permanent error, such as `denied` or `key-mismatch`. Aborting the signal
+   * ends the wait but does not stop the client.
    */
   async connect(signal?: AbortSignal): Promise<void> {
     if (this.connected) return;
@@ -165,7 +169,10 @@ export class Client extends Emitter<ClientEvents> {
     return why;
   }
 
-  /** Ends the client. What waits ends with `closed`; what a storage keeps is left to the next client. */
+  /**
+   * Stops the client permanently. Pending calls reject with `closed`. Pending messages stay in
+   * the storage for the next client.
+   */
   async close(): Promise<void> {
     this.acks.flush();
     const closed = new SottoError('closed', 'closed');
@@ -180,43 +187,61 @@ export class Client extends Emitter<ClientEvents> {
     return off;
   }
 
-  /** Sends a message, sealed if not said otherwise, and returns when it has come as far as asked. */
+  /**
+   * Sends a message, sealed by default, and resolves when it reaches the status `options.until`.
+   * Messages to one recipient are sent in the order of the calls.
+   *
+   * It rejects with `too-large` if the message exceeds 4 MiB once padded and sealed, with `card`
+   * if the recipient's card cannot be trusted, and with the relay's code if the relay refuses
+   * it.
+   */
   async send(to: Key, body: Body, options: SendOptions = {}): Promise<Receipt> {
     return this.sender.send(to, contentOf(body), options);
   }
 
   /**
-   * Sends a file of any size, sealed, and returns when the receiver has it whole. One
-   * small part is sent before the receiver has accepted. It goes on after a reconnect.
+   * Sends a file of any size, sealed, and resolves when the recipient has all of it. Only the
+   * first 16 KiB are sent before the recipient accepts. The transfer resumes after a reconnect.
+   * It rejects with `cancelled` if the recipient refuses or cancels.
    */
   sendFile(to: Key, file: Blob, options: SendFileOptions = {}): Promise<void> {
     return this.filesOut.sendFile(to, file, options);
   }
 
-  /** The groups that we own or were invited to. */
+  /** The groups that this client owns or has joined. Stored groups are loaded by `connect`. */
   get groups(): Group[] {
     return this.groupKeys.list();
   }
 
-  /** Makes a group of which we are the owner. */
+  /** Creates a group owned by this client. */
   createGroup(): Promise<Group> {
     return this.groupKeys.create();
   }
 
-  /** Makes somebody a member of a group of ours. */
+  /**
+   * Adds a member to a group and queues the group key for it. Rejects with `denied` unless this
+   * client is the owner.
+   */
   invite(group: Group, member: Key): Promise<void> {
     return this.groupKeys.invite(group, member);
   }
 
-  /** Ends a membership: what is sealed for the group from now on the member cannot read. */
+  /**
+   * Removes a member and starts a new epoch, whose key is sent to the remaining members. Rejects
+   * with `denied` unless this client is the owner.
+   *
+   * It first clears the values that this client has retained under the group's blinded names
+   * (the latest 1,024), waiting for the relay if there are any. A failure to clear is an `error`
+   * event. Values retained by other members are not cleared.
+   */
   expel(group: Group, member: Key): Promise<void> {
     return this.groupKeys.remove(group, member);
   }
 
   /**
-   * Calls f for what is published to topics that a filter matches, and returns what ends
-   * that. After each login it subscribes again, and a `gap` tells that something may be
-   * missing.
+   * Subscribes to the topics that match a filter, in which `+` is any one level and a final `#`
+   * any number of levels. Resolves to a function that unsubscribes. After a reconnect the client
+   * resubscribes and emits `gap`.
    */
   subscribe(
     filter: string, f: (p: Publication) => void, options: GroupOption & { signal?: AbortSignal },
@@ -224,22 +249,31 @@ export class Client extends Emitter<ClientEvents> {
     return this.publications.subscribe(filter, f, options, options.signal);
   }
 
-  /** Publishes to a topic, and returns at the relay's receipt. */
+  /**
+   * Publishes to a topic, in the order of the calls, and resolves on the relay's receipt. With
+   * `retain` the relay keeps the value for later subscribers, and an empty body clears it.
+   */
   publish(topic: string, body: string | Uint8Array, options: GroupOption & { retain?: boolean }): Promise<void> {
     return this.publications.publish(topic, body, options);
   }
 
-  /** Joins a room, and calls f for what others send there. */
+  /**
+   * Joins a room and calls f for each message from the others. After a reconnect the client
+   * rejoins and emits `gap`.
+   */
   join(room: string, f: (p: Publication) => void, options: GroupOption & { signal?: AbortSignal }): Promise<Room> {
     return this.publications.join(room, f, options, options.signal);
   }
 
-  /** Waits for somebody who wants to play the same game, and returns who it is. */
+  /**
+   * Waits for another client that asks for the same game, and resolves to its key. One search
+   * per game may run at a time.
+   */
   findMatch(game: string, signal?: AbortSignal): Promise<Key> {
     return this.matches.find(game, signal);
   }
 
-  /** Has the relay take nothing from a key for us any more. */
+  /** Asks the relay to refuse messages from a key to this client, until `unblock`. */
   async block(key: Key): Promise<void> {
     await this.requests.ask('block', { key });
   }
@@ -248,12 +282,15 @@ export class Client extends Emitter<ClientEvents> {
     await this.requests.ask('unblock', { key });
   }
 
-  /** Has the relay erase what it keeps for us: inbox, cards, retained values, blocked keys. */
+  /**
+   * Asks the relay to erase this identity's inbox, card, retained values and block list. The
+   * client publishes its card again at the next login, or within an hour.
+   */
   async erase(): Promise<void> {
     await this.requests.ask('erase');
   }
 
-  /** Asks the relay what it can do: the fields of json.md's `capabilities`. */
+  /** Returns the relay's limits, features and load: see `capabilities` in docs/spec/json.md. */
   capabilities(): Promise<Answer> {
     return this.requests.ask('capabilities');
   }
@@ -263,37 +300,49 @@ export class Client extends Emitter<ClientEvents> {
     await this.requests.ask('auth', { token });
   }
 
-  /** Returns the serial of our card, for a pairing string: who has it cannot be made to seal without the card. */
+  /**
+   * Returns the serial number of this client's card (its signed encryption keys), for use in a
+   * pairing string. A sender that knows the serial notices if the relay withholds the card.
+   */
   cardSerial(): Promise<bigint> {
     return this.keyring.serial();
   }
 
-  /** Notes that a contact has a card with at least that serial, as a pairing string says. */
+  /**
+   * Records that a contact has a card with at least this serial, as its pairing string states.
+   * Sending to the contact then fails with `card` rather than use an older card or none.
+   */
   promiseCard(contact: Key, serial: bigint): Promise<void> {
     return this.contacts.promise(contact, serial);
   }
 
-  /** Forgets which card a contact had: for a `card` error that has an explanation. */
+  /** Forgets a contact's card. Use it after a `card` error whose cause you know to be harmless. */
   forgetCard(contact: Key): Promise<void> {
     return this.contacts.forget(contact);
   }
 
-  /** Forgets the key that was seen of a relay: for a `key-mismatch` that has an explanation. */
+  /**
+   * Forgets the remembered key of a relay. Use it after a `key-mismatch` whose cause you know to
+   * be harmless, then create a new client.
+   */
   forgetRelay(url: string): Promise<void> {
     return forgetKey(this.storage, url);
   }
 
-  /** The relays that are known. */
+  /** The configured and discovered relays. */
   get servers(): Server[] {
     return this.known.list();
   }
 
-  /** The relay that is used. */
+  /** The selected relay. */
   get server(): Server {
     return this.known.selected;
   }
 
-  /** Uses another relay, which is in the list of servers. */
+  /**
+   * Switches to another relay and stores the choice. Rejects with `malformed` if the URL is not
+   * in `servers`.
+   */
   async selectServer(url: string): Promise<void> {
     const before = this.known.selected.url;
     await this.known.select(url);
@@ -403,7 +452,7 @@ export class Client extends Emitter<ClientEvents> {
   }
 }
 
-/** A text that is no JSON would have every listener throw, and fill the relay's window for good. */
+/** Rejects invalid JSON, which would make every listener throw and so occupy the relay's window forever. */
 function checkJSON(data: Bytes): void {
   try {
     JSON.parse(fromUTF8(data) ?? '');
@@ -412,7 +461,10 @@ function checkJSON(data: Bytes): void {
   }
 }
 
-/** An offer may wait for a person, and a listener for a file: neither holds up the others. */
+/**
+ * Returns the delivery queue of a message. Queues are separate because a file offer may wait for
+ * the user, and a listener for a file.
+ */
 function laneOf(f: Frame, { content }: Opened): string {
   switch (content.type) {
     case ContentType.filePart:

@@ -6,34 +6,38 @@ const relayCodes = [
   'going-away', 'hop-limit', 'not-found', 'unknown-verb', 'expired', 'internal',
 ] as const;
 
-/** What a relay says of a refusal. A number that has no name is "code-N". */
+/** The error codes of the relay protocol. An unknown number N becomes "code-N". */
 export type RelayCode = Exclude<(typeof relayCodes)[number], ''> | `code-${number}`;
 
 /**
- * Why something failed here.
+ * The error codes that only the client produces.
  *
- * - `weak-key`: a key of small order, in no canonical form, or on no curve
- * - `unopened`: what was sealed does not open
- * - `unknown-key`: sealed to a key, or in a way, that we do not have
- * - `key-mismatch`: the relay has another key than the one pinned or seen before
- * - `legacy-relay`: the relay speaks handshake v1 only, which was not allowed
- * - `legacy-session`: not possible with a relay that speaks handshake v1
- * - `card`: a contact's card is forged, rolled back, withheld or no longer valid
- * - `identity`: stored keys are damaged, or of another kind than asked for
+ * - `weak-key`: a key has small order, is not canonical, or is not on the curve
+ * - `unopened`: decryption failed
+ * - `unknown-key`: the message needs a key or cipher suite that this client does not have
+ * - `key-mismatch`: the key of the relay, or of a json peer, differs from the pinned or remembered one
+ * - `legacy-relay`: the relay supports only handshake v1, which is not allowed
+ * - `legacy-session`: the operation is not available after handshake v1
+ * - `card`: a contact's card is forged, rolled back, withheld or expired
+ * - `identity`: an identity is damaged, or cannot be exported
  * - `disconnected`: there is no connection, or it ended before the answer
- * - `timeout`, `aborted`, `closed`: the time was up, the caller gave up, the client has ended
- * - `refused`: a relay refused in the json dialect, whose words are the message
- * - `cancelled`: a file was refused or given up by the other side
+ * - `timeout`, `aborted`, `closed`: time ran out, the caller gave up, or the client was closed
+ * - `refused`: a relay refused in the json dialect; the message contains its text
+ * - `cancelled`: a file transfer was refused or cancelled
  */
 export type OwnCode =
   | 'weak-key' | 'unopened' | 'unknown-key' | 'key-mismatch' | 'legacy-relay' | 'legacy-session'
   | 'card' | 'identity' | 'disconnected' | 'timeout' | 'aborted' | 'closed' | 'refused' | 'cancelled';
 
-/** Every error of this package. Its text names keys, never secrets. */
+/**
+ * The error type of this package. Messages may contain public keys, but never secrets. An
+ * aborted call rejects with the signal's reason instead, and errors of a Storage may be passed
+ * on unchanged.
+ */
 export class SottoError extends Error {
   override readonly name = 'SottoError';
 
-  /** `byRelay` says that the relay refused, and not we. */
+  /** `byRelay` is true if the error came from the relay. */
   constructor(readonly code: RelayCode | OwnCode, message: string, readonly byRelay = false) {
     super(message === code ? code : `${code}: ${message}`);
   }

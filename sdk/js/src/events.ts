@@ -1,18 +1,18 @@
-/** Returns the listener that it was returned for to rest. */
+/** Removes the listener for which it was returned. */
 export type Off = () => void;
 
-/** Listeners by the name of an event, each of which has one value. */
+/** A typed event emitter. Each event carries one value. */
 export class Emitter<Events extends { error: Error }> {
   private readonly listeners: { [K in keyof Events]?: Set<(value: Events[K]) => unknown> } = {};
 
-  /** Has f called for each event of that name, until the returned function is called. */
+  /** Adds a listener, and returns a function that removes it. */
   on<K extends keyof Events>(name: K, f: (value: Events[K]) => unknown): Off {
     const set = (this.listeners[name] ??= new Set());
     set.add(f);
     return () => void set.delete(f);
   }
 
-  /** Has f called once. */
+  /** Like `on`, but removes the listener at its first event. */
   once<K extends keyof Events>(name: K, f: (value: Events[K]) => unknown): Off {
     const off = this.on(name, (value) => {
       off();

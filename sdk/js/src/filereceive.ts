@@ -7,31 +7,32 @@ import type { Key } from './crypto/identity.js';
 import { asError, SottoError } from './errors.js';
 import type { SendPart } from './filesend.js';
 
-/** A file that somebody wants to send us. All of it is the sender's word. */
+/** A file that a sender offers. The name and size are as the sender claims. */
 export interface FileOffer {
   from: Key;
-  /** Names the transfer, in hex. */
+  /** The id of the transfer, in hex. */
   transfer: string;
-  /** Safe to join to a directory. */
+  /** The file name, without a directory. It is safe to append to a path. */
   name: string;
   size: number; // bytes
 }
 
-/** A step of a file that comes in. The last has a blob, or `whole`, or an error. */
+/** The state of an incoming file. The last event of a transfer has `whole` or `error` set. */
 export interface FileProgress extends FileOffer {
-  /** How many bytes have come. */
+  /** The number of bytes received. */
   done: number;
-  /** All has come, with the SHA-256 that was announced. */
+  /** Whether the file is complete and matches the announced SHA-256. */
   whole: boolean;
-  /** The file, if it was accepted with `true`. */
+  /** The complete file, if it was accepted with `true`. */
   blob?: Blob;
-  /** Why there will be none. */
+  /** Why the transfer failed. */
   error?: SottoError;
 }
 
 /**
- * Decides about an offer: undefined or false refuses it; true collects the file in memory; a stream
- * gets it in pieces, and is closed once all has come and is as announced, or aborted.
+ * Decides about an offered file. Return false or undefined, or throw, to refuse it. Return true
+ * to collect it in memory, or a stream to receive it in chunks. The stream is closed once the
+ * file is complete and verified, and aborted otherwise.
  */
 export type AcceptFile = (o: FileOffer) => Decision | Promise<Decision>;
 type Decision = boolean | undefined | WritableStream<Uint8Array>;

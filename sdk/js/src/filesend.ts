@@ -18,9 +18,9 @@ const window = 16;
 const maxReturns = 16;
 
 export interface SendFileOptions {
-  /** Not given: the name of a File. */
+  /** The file name, without a directory. Default: the name of the File. Required for other Blobs. */
   name?: string;
-  /** Called when the receiver has written more: how many bytes, of how many. */
+  /** Called with the number of bytes that the recipient has confirmed, and the total. */
   onProgress?(done: number, size: number): void;
   /** An abort cancels the transfer. */
   signal?: AbortSignal;

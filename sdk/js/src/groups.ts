@@ -21,7 +21,7 @@ interface Kept {
   keys: { encoded: Bytes; replaced?: number }[]; // the oldest first; when there was another
 }
 
-/** A group that we own or were let into. */
+/** A set of clients that share a key for sealed topics and rooms. Its owner controls the membership. */
 export class Group {
   private keys: { key: GroupKey; replaced?: number }[] = [];
   private list: Key[] = [];
@@ -29,18 +29,21 @@ export class Group {
   retained: string[] = [];
 
   constructor(
-    /** Who decides about its members. */
+    /** The key of the owner. */
     readonly owner: Key,
-    /** 32 hexadecimal digits, which are the owner's for this group. */
+    /** 32 hexadecimal digits. Unique only among the groups of one owner. */
     readonly id: string,
   ) {}
 
-  /** The number of the latest key. Blinded names are others in each: subscribe again with them. */
+  /**
+   * The number of the current key. Blinded names change with each epoch, so subscribe to them
+   * again when it changes.
+   */
   get epoch(): number {
     return this.latest.epoch;
   }
 
-  /** The owner's list, without the owner; to others it is empty. */
+  /** The members, excluding the owner. Empty unless this client is the owner. */
   get members(): Key[] {
     return [...this.list];
   }

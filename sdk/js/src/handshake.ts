@@ -14,15 +14,18 @@ import { type Frame, newFrame, Type } from './wire/frame.js';
 
 const roleClient = Uint8Array.of(0);
 
-/** Whom a connection leads to. */
+/** What the handshake established about the relay. */
 export interface RelayInfo {
-  /** The key that the relay proved to have; undefined in v1, where none is proved. */
+  /** The relay's authenticated key. Undefined after handshake v1. */
   key?: Key;
-  /** Of the handshake. A session after version 1 is a legacy one. */
+  /**
+   * The handshake version. Version 1 gives a legacy session, without receipts, requests or
+   * sealed messages.
+   */
   version: 1 | 2;
-  /** The relay says that its inbox survives its end. */
+  /** Whether the relay claims that stored messages survive its restart. */
   durable: boolean;
-  /** No key was expected: the time to compare fingerprints. */
+  /** Whether the key was trusted on first use just now. If so, the user should compare its fingerprint. */
   firstContact: boolean;
 }
 

@@ -9,14 +9,14 @@ import { openSigned } from './crypto/signed.js';
 import { malformed, SottoError } from './errors.js';
 import { type Frame, Type } from './wire/frame.js';
 
-/** What a message says: a string is text, bytes are raw, and json and file make the rest. */
+/** The content of an outgoing message: text, raw bytes, a JSON value or a small file. */
 export type Body = string | Uint8Array | JSONBody | FileBody;
 
 export interface JSONBody {
   json: unknown;
 }
 
-/** A small file, whole. */
+/** A file that fits in one message. Use `Client.sendFile` for larger ones. */
 export interface FileBody {
   name: string; // without a directory
   bytes: Uint8Array;
@@ -39,20 +39,20 @@ export function contentOf(body: Body): Content {
 }
 
 /**
- * What the sender did for a message, and so what is known of it.
+ * How an incoming message was protected.
  *
- * - `sealed`: only we could read it, and the sender sealed it, for us, under this id
- * - `encrypted`: only we could read it. The sender signed the ciphertext, which does not prove to have made it
- * - `signed`: the sender signed it, for us. Relays could read it
- * - `legacy`: the sender signed it, but not for whom
- * - `unsigned`, `clear`: nothing. Who sent it is the relay's word
+ * - `sealed`: encrypted for this client, and bound to its sender, recipient and id
+ * - `encrypted`: encrypted for this client. The sender signed the ciphertext, but may not be its author
+ * - `signed`: signed by the sender for this recipient. Relays could read it
+ * - `legacy`: like `signed`, but the signature does not cover the recipient
+ * - `unsigned`, `clear`: not protected. Only the relay vouches for the sender
  */
 export type Protection = 'sealed' | 'encrypted' | 'signed' | 'legacy' | 'unsigned' | 'clear';
 
-/** A message that came in. */
+/** An incoming message. */
 export class Letter {
   constructor(
-    /** Who sent it, proved as far as `protection` says. */
+    /** The sender's key. `protection` tells whether it is authenticated. */
     readonly from: Key,
     /** The message id in hex; all zeros from a legacy relay. */
     readonly id: string,
@@ -60,27 +60,27 @@ export class Letter {
     private readonly content: Content,
   ) {}
 
-  /** What it says. The type of content is one of this list. */
+  /** The type of the content. */
   get type(): 'text' | 'json' | 'file' | 'raw' {
     return (['raw', 'text', 'json', 'file'] as const)[this.content.type] ?? 'raw';
   }
 
-  /** Its bytes: of a text or a JSON text the UTF-8, of a file what is in it. */
+  /** The content. Text and JSON are in UTF-8. */
   get bytes(): Bytes {
     return this.content.data;
   }
 
-  /** The name of a file, which is safe to join to a directory. */
+  /** The file name, which is safe to append to a path. Undefined for other types. */
   get name(): string | undefined {
     return this.content.name;
   }
 
-  /** The bytes as text; U+FFFD stands for what is not UTF-8. */
+  /** The content as text, with invalid UTF-8 replaced by U+FFFD. */
   get text(): string {
     return fromUTF8(this.content.data) ?? new TextDecoder().decode(this.content.data);
   }
 
-  /** The value of a JSON text. Throws what JSON.parse throws, for letters of another type. */
+  /** Parses the content as JSON. It can throw a SyntaxError only if `type` is not `json`. */
   json(): unknown {
     return JSON.parse(this.text);
   }

@@ -13,56 +13,84 @@ import type { Server } from './servers.js';
 import type { WebSocketClass } from './session.js';
 import type { Storage } from './storage.js';
 
-/** Who a client is and how it reaches its relay. */
+/** The configuration of a Client. */
 export interface ClientOptions {
   identity: Identity;
-  /** The relay, or several of which one is selected: the first, until another one is. */
+  /**
+   * The ws:// or wss:// URL of the relay, or a list of relays with optional pinned keys. One is
+   * used at a time: the first, unless another has been selected.
+   */
   url: string | { url: string; key?: Key }[];
-  /** The key that the relay at a single url must have. Not given: the one that it had when first reached there. */
+  /** Pins the key of the relay, if `url` is a string. Default: trust on first use. */
   relay?: Key;
-  /** Where messages on their way, keys of cards and keys of relays are kept. Not given: in memory. */
+  /**
+   * Stores pending messages, the ids of received ones, and the keys of cards, groups and relays.
+   * Default: in memory.
+   */
   storage?: Storage;
-  /** Not given: that of the platform, which Node has from version 22 on. */
+  /** The WebSocket class. Default: the global one, which Node has from version 22 on. */
   WebSocket?: WebSocketClass;
-  /** Allows a relay that speaks handshake v1 only. It proves nothing, and carries no sealed messages. */
+  /**
+   * Allows relays that support only handshake v1. They are not authenticated and cannot carry
+   * sealed messages.
+   */
   allowLegacy?: boolean;
-  /** A token for the relay's policy; a function is asked for every connection. */
+  /**
+   * An access token for the relay's policy, sent in the URL's query. A function is called for
+   * every connection.
+   */
   token?: string | (() => string | Promise<string>);
-  /** Returns the X25519 key of a contact that was given by hand; who has none gets SEALED. */
+  /**
+   * Returns a contact's separate X25519 key (32 bytes), as MERK-BREP users exchange by hand.
+   * Messages to that contact are then `encrypted` instead of `sealed`. Return undefined for all
+   * other contacts.
+   */
   x25519?(contact: Key): Bytes | undefined;
-  /** Decides about files that others offer. Not given: all are refused. */
+  /** Decides whether to accept a file sent with `sendFile`. Default: refuse all. */
   acceptFile?: AcceptFile;
-  /** Says whether a group of somebody's is wanted, whose first key has come. Not given: none is. */
+  /** Decides whether to accept an invitation to a group. Default: refuse all. */
   acceptGroup?(owner: Key, id: string): boolean;
-  /** Before attempt n to reconnect, from 0, it waits a random time of at most min·2ⁿ and max ms (500 and 30,000). */
+  /**
+   * The delay before reconnect attempt n (from 0) is random, up to min·2ⁿ ms and at most max ms.
+   * Defaults: 500 and 30,000.
+   */
   backoff?: { min?: number; max?: number };
-  /** What may be on its way: beyond that `send` waits (1,024 messages, 32 MiB). */
+  /** Limits on pending outgoing messages, beyond which `send` waits. Defaults: 1,024 messages and 32 MiB. */
   pending?: { messages?: number; bytes?: number };
 }
 
-/** What a client tells. */
+/** The events of a Client, and the values passed to their listeners. */
 export interface ClientEvents {
-  /** After each login. */
+  /** The client has logged in, for the first time or after a reconnect. */
   connected: RelayInfo & { url: string };
-  /** A connection has ended, or an attempt failed. Another is made after retryIn ms; undefined: none, the client has ended. */
+  /**
+   * A connection ended or an attempt failed. The next attempt follows in `retryIn` ms. If that
+   * is undefined, the client has stopped permanently.
+   */
   disconnected: { error: SottoError; retryIn: number | undefined };
   /** The relay is not on this machine, and the connection is not encrypted. */
   insecure: { url: string };
-  /** A message. It is acknowledged when the listeners have returned, and promises they returned are fulfilled; if one
-   * throws, it comes again after the next login. Without a listener it waits. */
+  /**
+   * A message arrived. Messages are delivered one at a time, and wait while there is no
+   * listener. A message is acknowledged once all listeners have returned and their promises have
+   * resolved. If one fails, the message is redelivered after the next login.
+   */
   message: Letter;
-  /** A message that was sent has come further. */
+  /** The status of an outgoing message advanced. This includes pending messages restored from the storage. */
   receipt: Receipt;
-  /** The relay has refused a message, or it expired. `send` throws the same, if it still waits. */
+  /**
+   * The relay refused a message, or it expired. If `send` is still waiting, it rejects with the
+   * same error.
+   */
   refused: Receipt & { error: SottoError };
-  /** A step of a file that comes in. */
+  /** An incoming file made progress, completed or failed. */
   file: FileProgress;
-  /** The key of a group came from its owner: it is new, or begins another epoch. */
+  /** A group's owner sent its key: an accepted invitation, or the start of a new epoch. */
   group: Group;
-  /** Publications were missed. */
+  /** Publications may have been missed, because of a reconnect or because the relay dropped them. */
   gap: Gap;
-  /** Something went wrong that no call reports. Without a listener it is passed over. */
+  /** An error that no method call reports. It is ignored if there is no listener. */
   error: Error;
-  /** The list of servers, or the selected one, is another. */
+  /** The list of servers or the selected server changed. */
   serversChanged: Server[];
 }

@@ -13,9 +13,13 @@ const retryTime = 7 * 24 * 3600 * 1000;
 const rememberDone = 10_000;
 
 /**
- * How far a message has come: `queued` here, `written` to a legacy session, of which
- * nothing is heard; `handed` to a connection of the recipient and `stored` for it, both
- * the relay's word; `read`, acknowledged by the recipient, whose signature was checked.
+ * The delivery status of an outgoing message, in ascending order. Steps may be skipped.
+ *
+ * - `queued`: waiting in this client
+ * - `written`: sent to a legacy relay, which gives no receipts
+ * - `handed`: passed to a connection of the recipient, according to the relay
+ * - `stored`: stored for the recipient, according to the relay
+ * - `read`: acknowledged by the recipient's client, with a verified signature
  */
 export type Status = 'queued' | 'written' | 'handed' | 'stored' | 'read';
 

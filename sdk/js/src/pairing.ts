@@ -9,21 +9,24 @@ import { base64url, fromBase64url, hex } from './bytes.js';
 import { checkedKeyBytes, type Key } from './crypto/identity.js';
 import { malformed } from './errors.js';
 
-/** Who somebody is and at which relay. It has no secrets, but who can change it on the way can take that place. */
+/**
+ * A contact's key and relay. It is not secret, but anyone who can alter it in transit can
+ * impersonate the contact.
+ */
 export interface Pairing {
   key: Key;
   /** The relay's address over WebSocket: ws:// or wss://, without a query. */
   url: string;
   /** The key that the relay must have. */
   relay?: Key;
-  /** The serial of a card that there is: see Client.promiseCard. */
+  /** The serial number of the contact's card. Pass it to `Client.promiseCard`. */
   card?: bigint;
 }
 
 const most = 1024;
 const maxSerial = 2n ** 64n - 1n;
 
-/** Writes a pairing string. */
+/** Returns the sotto:// string for a pairing. Throws `malformed` or `weak-key` if a field is invalid. */
 export function formatPairing(p: Pairing): string {
   const url = /^(wss?):\/\/([^/?#]*)(\/[^?#]*)?$/.exec(p.url);
   if (url === null) throw malformed('a relay has a ws:// or wss:// URL without a query');
@@ -37,7 +40,10 @@ export function formatPairing(p: Pairing): string {
   return text;
 }
 
-/** Reads what formatPairing writes, and nothing else. */
+/**
+ * Parses a pairing string in the exact form that `formatPairing` produces. Throws `malformed` or
+ * `weak-key` otherwise.
+ */
 export function parsePairing(text: string): Pairing {
   const m = /^sotto:\/\/([A-Za-z0-9_-]{43})@([^/?#@]+)(\/[^?#]*)?\?(?:relay=([A-Za-z0-9_-]{43})&)?(?:card=([1-9][0-9]{0,19})&)?tls=([01])$/.exec(text);
   if (m === null || text.length > most || !isHost(m[2]!) || !isPath(m[3] ?? '')) throw malformed('not a pairing string');

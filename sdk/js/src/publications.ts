@@ -14,26 +14,29 @@ import { Flag, type Frame, Type } from './wire/frame.js';
 import { decodePublication, frameToSign } from './wire/payload.js';
 
 /**
- * How publications are protected. With a group they are sealed for its members, and what
- * was not is dropped; `names` says what relays see of the names of topics. `clear` has
- * relays read them. Signed they are in any case.
+ * How publications are protected. They are always signed. With `clear`, relays can read them.
+ * With `group`, they are sealed for its members, and `names` (default `clear`) controls what
+ * relays learn about topic names.
+ *
+ * With `group`, incoming publications that are not sealed for it are dropped, except for empty
+ * ones on topics. These clear retained values and anyone can send them, so check `from`.
  */
 export type GroupOption = { group: Group; names?: Names; clear?: false } | { clear: true; group?: undefined };
 
-/** What was published to a topic or a room. Its signature was verified. */
+/** A message from a topic or room, with a verified signature. */
 export interface Publication {
-  /** The topic or room; of a blinded topic what relays see, unless the filter says what it is. */
+  /** The topic or room. For a blinded topic matched by a wildcard, this is the blinded name. */
   name: string;
   from: Key;
   id: string; // hex
   bytes: Bytes;
-  /** The bytes as text; U+FFFD stands for what is not UTF-8. */
+  /** The content as text, with invalid UTF-8 replaced by U+FFFD. */
   text: string;
-  /** A value that the relay has kept for those who subscribe. */
+  /** Whether this is a retained value, replayed on subscribing. */
   retained: boolean;
 }
 
-/** Publications to a topic or room were missed. */
+/** The subscription or room in which publications may have been missed. */
 export interface Gap {
   topic?: string; // the filter
   room?: string;
@@ -50,7 +53,7 @@ interface Subscription {
 /** A room that was joined. */
 export interface Room {
   readonly name: string;
-  /** How many there are, as of the latest join. It is the relay's word. */
+  /** The number of members, including this client, that the relay reported at the latest join. */
   readonly members: number;
   /** Sends to all others who are in the room, and waits for the relay's receipt. */
   send(body: string | Uint8Array): Promise<void>;

@@ -18,19 +18,28 @@ import {
   ackToSign, decodeError, decodeReceipt, encodePublication, frameToSign, ReceiptStatus,
 } from './wire/payload.js';
 
-/** How a message is sent. */
+/** The options of `Client.send`. */
 export interface SendOptions {
-  /** Sealed for its recipient; or `signed`, readable by relays; or `clear`, not even signed, of bytes only. */
+  /**
+   * `sealed` (the default) is end-to-end encrypted. `signed` can be read by relays. `clear` is
+   * not even signed, arrives as raw bytes, and cannot carry a file.
+   */
   protection?: 'sealed' | 'signed' | 'clear';
-  /** When `send` returns; `handed` if not given. Of a legacy relay nothing beyond `written` is heard. */
+  /**
+   * `send` resolves at this status or a higher one. Default: `handed`. With a legacy relay it
+   * waits for `written` at most.
+   */
   until?: Status;
-  /** The relay hands it over now, or refuses it with `not-here`. */
+  /**
+   * Never store the message: if the recipient is offline, the relay refuses it with `not-here`.
+   * Its status does not go beyond `handed`.
+   */
   ephemeral?: boolean;
-  /** An abort ends the wait, and the message is not sent again. It may have arrived. */
+  /** Aborting ends the wait and stops retransmission. The message may still arrive. */
   signal?: AbortSignal;
 }
 
-/** How far a message has come. */
+/** The delivery status of an outgoing message. */
 export interface Receipt {
   id: string; // hex
   to: Key;

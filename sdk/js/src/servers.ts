@@ -9,9 +9,12 @@ import type { ServerInfo } from './wire/nodeinfo.js';
 /** A relay. */
 export interface Server {
   url: string;
-  /** The key that it must have. Of one that was discovered it is another relay's word. */
+  /** The pinned key. For a discovered relay it is only another relay's claim, and is not enforced. */
   key?: Key;
-  /** It was not configured, but told of by a relay. Such a one is used only when it is selected. */
+  /**
+   * Whether it was announced by a relay rather than configured. A discovered relay is never
+   * selected automatically.
+   */
   discovered: boolean;
 }
 

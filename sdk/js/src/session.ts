@@ -8,7 +8,7 @@ import { Heartbeat } from './heartbeat.js';
 import { decodeFrame, encodeFrame, type Frame, headerSize, maxPayload, newFrame, Type } from './wire/frame.js';
 import { decodeError, decodeGoAway } from './wire/payload.js';
 
-/** What a WebSocket class has to be like: that of browsers, of Node from 22 on, or of the package ws. */
+/** A WebSocket constructor, such as that of a browser, of Node 22 and later, or of the package ws. */
 export type WebSocketClass = new (url: string) => WebSocketLike;
 
 /** The part of a WebSocket that is used. */

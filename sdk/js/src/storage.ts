@@ -4,9 +4,9 @@ import { base64, fromBase64 } from './bytes.js';
 import { Identity, type IdentityKeys } from './crypto/identity.js';
 
 /**
- * A place for values by name: strings, numbers, booleans, Uint8Arrays, and arrays and
- * plain objects of those; CryptoKeys too where `holdsKeys` is true. Values are copied.
- * What has to be kept secret is in there: nobody else should be able to read it.
+ * A key-value store for the state of a client. Values are strings, numbers, booleans,
+ * Uint8Arrays, and arrays and plain objects of those; also CryptoKeys if `holdsKeys` is true.
+ * Calls may overlap. The store holds secret keys, so it must be private.
  */
 export interface Storage {
   readonly holdsKeys: boolean;
@@ -15,14 +15,14 @@ export interface Storage {
   /** Returns the value, or undefined if there is none. */
   get(name: string): Promise<unknown>;
   set(name: string, value: unknown): Promise<void>;
-  /** Sets a value unless there is one. False: there is, and it stays. */
+  /** Sets a value only if the name has none, and returns whether it did. */
   add(name: string, value: unknown): Promise<boolean>;
   delete(name: string): Promise<void>;
-  /** Returns what has a name that begins with prefix, in the order of names. */
+  /** Returns the entries whose names begin with prefix, sorted by name. */
   list(prefix: string): Promise<[name: string, value: unknown][]>;
 }
 
-/** Keeps values until the page or program ends. */
+/** Keeps values in memory, without copying them. */
 export class MemoryStorage implements Storage {
   readonly holdsKeys = true;
   readonly persistent: boolean = false;
@@ -55,14 +55,14 @@ export class MemoryStorage implements Storage {
 export type WebStorageArea = Pick<globalThis.Storage, 'getItem' | 'setItem' | 'removeItem' | 'key' | 'length'>;
 
 /**
- * Keeps values in localStorage or the like, as text. Every script of the origin can
- * read them, secret keys too; IndexedDBStorage is better where there is one.
+ * Keeps values as text in localStorage or a similar area. Every script of the origin can read
+ * them, including secret keys, so prefer IndexedDBStorage.
  */
 export class WebStorage implements Storage {
   readonly holdsKeys = false;
   readonly persistent = true;
 
-  /** Names begin with prefix there. */
+  /** The prefix is prepended to every name in the area. */
   constructor(private readonly area: WebStorageArea = localStorage, private readonly prefix = 'sotto:') {}
 
   async get(name: string): Promise<unknown> {
@@ -108,7 +108,7 @@ function fromText(text: string): unknown {
   return JSON.parse(text, (_, v) => (typeof v?.$bytes === 'string' ? fromBase64(v.$bytes) : v));
 }
 
-/** Keeps values in IndexedDB, CryptoKeys that nobody can read among them. */
+/** Keeps values in IndexedDB, which can hold non-extractable CryptoKeys. */
 export class IndexedDBStorage implements Storage {
   readonly holdsKeys = true;
   readonly persistent = true;
@@ -181,7 +181,10 @@ export class IndexedDBStorage implements Storage {
   }
 }
 
-/** Keeps an identity under a name, unless there is one. False: there is, and it stays. */
+/**
+ * Stores an identity only if the name has none, and returns whether it did. The identity must be
+ * extractable unless `storage.holdsKeys` is true.
+ */
 export async function saveIdentity(storage: Storage, identity: Identity, name = 'identity'): Promise<boolean> {
   return storage.add(name, storage.holdsKeys ? identity.toKeys() : await identity.export());
 }
@@ -194,9 +197,9 @@ export async function loadIdentity(storage: Storage, name = 'identity'): Promise
 }
 
 /**
- * Returns the identity kept under a name, or makes one and keeps it. Pages that do this
- * at the same time end up with the same. A new one is extractable if asked for, or if
- * the storage can keep no other.
+ * Loads the identity stored under `options.name` (default "identity"), or generates and stores
+ * one. Pages that call it concurrently get the same identity. A new identity is extractable only
+ * if requested, or if the storage cannot hold CryptoKeys.
  */
 export async function loadOrCreateIdentity(
   storage: Storage, options: { name?: string; extractable?: boolean } = {},

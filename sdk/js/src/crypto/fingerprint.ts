@@ -2,8 +2,9 @@ import { concat, sha256, utf8, view } from '../bytes.js';
 import { type Key, keyBytes } from './identity.js';
 
 /**
- * Returns six words for people to compare keys by. They hold 66 bits: enough against a
- * key that was made to have the same words as another, not a name for the key.
+ * Returns six words, separated by spaces, by which people can compare a key. They encode 66 bits
+ * of its hash: enough to resist forging a match for a given key, but too few to serve as an
+ * identifier.
  */
 export async function fingerprint(key: Key): Promise<string> {
   const words = (await import('./words.js')).words.split(' ');

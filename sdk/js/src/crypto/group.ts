@@ -18,9 +18,13 @@ const lastEpoch = 0xffffffff;
 const mostLevels = 22;
 
 /**
- * What relays see of the names of topics: all; `blinded`, that topics begin with the same
- * levels, where filters have # and + as the last level only; or `flat`, which levels are
- * equal, where filters may have + anywhere.
+ * How much relays learn about the names of a group's topics.
+ *
+ * - `clear`: the whole name
+ * - `blinded`: which topics share leading levels. Filters may have `+` or `#` only as the last level
+ * - `flat`: which levels are equal. Filters may have `+` anywhere
+ *
+ * Blinded and flat names have at most 22 levels.
  */
 export type Names = 'clear' | 'blinded' | 'flat';
 

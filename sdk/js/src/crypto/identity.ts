@@ -4,7 +4,7 @@ import { toMontgomery } from './curve.js';
 import { checkKey } from './verify.js';
 import { exportPrivate, importPair, type X25519Pair } from './x25519.js';
 
-/** A public key, which is also the name of whoever holds it: 64 lower-case hexadecimal digits. */
+/** An Ed25519 public key, which is also its holder's address: 64 lower-case hexadecimal digits. */
 export type Key = string;
 
 /** Returns the 32 bytes of a key, which is not checked further. All but 64 lower-case digits is `malformed`. */
@@ -21,7 +21,7 @@ export function checkedKeyBytes(key: Key): Bytes {
   return b;
 }
 
-/** The keys of an identity, as a storage for CryptoKeys keeps them. */
+/** The keys of an identity, in the form in which a Storage with `holdsKeys` keeps them. */
 export interface IdentityKeys {
   public: Bytes;
   signing: CryptoKey;
@@ -31,15 +31,15 @@ export interface IdentityKeys {
 }
 
 /**
- * An Ed25519 key pair, whose public half is the name of whoever holds it, with the
- * X25519 key pair that messages to that name are sealed to. It is immutable.
+ * An Ed25519 key pair, whose public key is the holder's address, and the X25519 key pair derived
+ * from it. It is immutable.
  */
 export class Identity {
   /** The public key. */
   readonly key: Key;
   /** The public key, 32 bytes. */
   readonly public: Bytes;
-  /** The X25519 pair that follows from the seed: for SEALED without a card. */
+  /** The X25519 pair derived from the seed. It opens messages sealed without a card. */
   readonly derived: X25519Pair;
   /** The X25519 pair for ENCRYPTED_DATA and boxes: a separate one, or else the derived one. */
   readonly x25519: X25519Pair;
@@ -55,15 +55,15 @@ export class Identity {
   }
 
   /**
-   * Returns a new random identity. If it is extractable, `export` returns its secrets.
-   * If not, nothing can read them, and only a storage for CryptoKeys, such as
-   * IndexedDB, can keep them.
+   * Generates a random identity. By default it is not extractable: scripts cannot read its
+   * secret keys, `export` fails, and only a Storage with `holdsKeys`, such as IndexedDBStorage,
+   * can store it.
    */
   static generate(options: { extractable?: boolean } = {}): Promise<Identity> {
     return Identity.fromSeed(random(32), options);
   }
 
-  /** Returns the identity that the 32-byte seed of RFC 8032 stands for. */
+  /** Derives an identity from a 32-byte Ed25519 seed (RFC 8032). */
   static async fromSeed(seed: Bytes, options: { extractable?: boolean } = {}): Promise<Identity> {
     const extractable = options.extractable ?? false;
     const signing = await importPair('Ed25519', seed, extractable);
@@ -81,17 +81,17 @@ export class Identity {
     });
   }
 
-  /** Returns the identity that a storage kept. */
+  /** Restores an identity from the result of `toKeys`. */
   static fromKeys(keys: IdentityKeys): Identity {
     return new Identity(keys);
   }
 
-  /** Returns what a storage for CryptoKeys keeps. */
+  /** Returns the keys in a form that a Storage with `holdsKeys` can store. */
   toKeys(): IdentityKeys {
     return { ...this.#keys };
   }
 
-  /** Returns the same identity with a separate X25519 key, given by its 32 bytes, as users of MERK-BREP have. */
+  /** Returns a copy with a separate 32-byte X25519 private key, as MERK-BREP users have. */
   async withX25519(secret: Bytes): Promise<Identity> {
     return new Identity({ ...this.#keys, separate: await importPair('X25519', secret, this.extractable) });
   }
@@ -102,16 +102,16 @@ export class Identity {
   }
 
   /**
-   * Returns the Ed25519 signature over msg, 64 bytes. What is signed must begin with a
-   * label that says what it is for, or else be nothing that another party chose.
+   * Returns the 64-byte Ed25519 signature of msg. If another party can influence msg, it must
+   * begin with a domain separation label.
    */
   async sign(msg: Bytes): Promise<Bytes> {
     return new Uint8Array(await crypto.subtle.sign('Ed25519', this.#keys.signing, msg));
   }
 
   /**
-   * Returns the secret of the card with that number, 64 bytes, which is the same every
-   * time. It is for those who can keep no keys, since it can never be erased.
+   * Derives the 64-byte secret of the card with this number, for clients without persistent
+   * storage. It can always be derived again, so it gives no forward secrecy.
    */
   async cardSecret(number: bigint): Promise<Bytes> {
     const info = concat(utf8('sotto card keys v1\x00'), u64(number));
@@ -120,8 +120,8 @@ export class Identity {
   }
 
   /**
-   * Returns the identity, secrets included, as the text of an identity file: that of
-   * `sotto --identity FILE`. One that is not extractable is an error, `identity`.
+   * Returns the identity, including its secret keys, in the file format of `sotto --identity
+   * FILE`. Rejects with `identity` if it is not extractable.
    */
   async export(): Promise<string> {
     if (!this.extractable) throw new SottoError('identity', 'made so that its secrets cannot be read');
@@ -139,7 +139,10 @@ export class Identity {
     return lines.join('\n') + '\n';
   }
 
-  /** Returns the identity in the text of an identity file. What is not byte for byte one is `identity`. */
+  /**
+   * Parses an identity file. Rejects with `identity` unless the text is exactly as `export`
+   * writes it, including the final newline.
+   */
   static async import(text: string, options: { extractable?: boolean } = {}): Promise<Identity> {
     const fields = new Map(text.split('\n').map((line) => line.split(' ', 2) as [string, string | undefined]));
     const seed = fromHex(fields.get('ed25519-seed') ?? '', 32);
@@ -158,7 +161,7 @@ export class Identity {
     return separate === undefined ? id : id.withX25519(separate);
   }
 
-  /** Returns the public key, so that an identity in a JSON text shows nothing else. */
+  /** Returns the public key, so that JSON.stringify reveals nothing else. */
   toJSON(): Key {
     return this.key;
   }

@@ -15,27 +15,30 @@ import { FinalError, type JsonObject, Link, refused } from './link.js';
 import { askAgain, Peers } from './peers.js';
 
 export interface JsonClientOptions {
-  /** Of the relay: where it speaks json, as at the path /json. */
+  /** The WebSocket URL at which the relay speaks the json dialect, usually with the path /json. */
   url: string;
-  /** Its X25519 key opens what comes in, and is told to peers. */
+  /** The identity whose X25519 key is used for messages and announced to peers. */
   identity: Identity;
-  /** The address to register, bound to the key. Not given: the one that is the hash of the key. */
+  /** The address to register and bind to the key. Default: `addressOfKey` of the key. */
   address?: string;
-  /** Asks the relay to have us prove that the key is ours; nobody else can register it then. */
+  /** Prove possession of the key to the relay, so that nobody else can register with it. */
   prove?: boolean;
-  /** The key that a relay that asks for a proof must have. Not given: the one it had when it first asked. */
+  /** Pins the key of a relay that asks for a proof. Default: trust on first use. */
   relay?: Key;
-  /** For a relay whose policy wants one. */
+  /** An access token for the relay's policy. */
   token?: string;
-  /** Where the keys of peers are pinned. Not given: in memory. */
+  /** Stores the pinned keys of peers and of the relay. Default: in memory. */
   storage?: Storage;
   WebSocket?: WebSocketClass;
-  /** How to seal: `xchacha20` for peers that want it. Both are opened. */
+  /** The cipher for outgoing messages. Default: `xsalsa20`. Incoming messages may use either. */
   cipher?: BoxCipher;
   backoff?: { min?: number; max?: number };
 }
 
-/** A message that came in. Who sent it and its id are the relay's word; that its sender has the pinned key is proved. */
+/**
+ * An incoming message. It was sealed with the key pinned for `from`; the address itself and the
+ * id are not authenticated.
+ */
 export interface JsonMessage {
   from: string;
   id?: string;
@@ -43,7 +46,7 @@ export interface JsonMessage {
   text: string;
 }
 
-/** What was sent to a room or published. All of it is the relay's word. */
+/** A message from a room or topic. None of its fields is authenticated. */
 export interface JsonPublication {
   name: string; // of the room or topic
   from: string;
@@ -52,16 +55,19 @@ export interface JsonPublication {
 }
 
 export interface JsonClientEvents {
-  /** After each registration. */
+  /** The client has registered, for the first time or after a reconnect. */
   connected: { address: string; queued: number; proven: boolean };
   disconnected: { error: SottoError; retryIn: number | undefined };
-  /** A message. If it has an id it is acknowledged when the listeners have returned. */
+  /**
+   * A message arrived. If it has an id, it is acknowledged once all listeners have returned.
+   * Without a listener it is dropped unacknowledged, so add one before `connect`.
+   */
   message: JsonMessage;
-  /** The recipient is not here, and the relay keeps the message. */
+  /** The recipient is offline, and the relay has stored the message. */
   queued: { to: string; id?: string };
-  /** The recipient says that a message has arrived. */
+  /** The recipient acknowledged a message. */
   ack: { from: string; id: string };
-  /** A key was pinned. */
+  /** A peer's key (base64) was pinned on first use. */
   peer: { address: string; key: string };
   gap: Gap;
   error: Error;
@@ -80,9 +86,9 @@ type Listener = (p: JsonPublication) => void;
 const maxMessage = 65_536;
 
 /**
- * An address that is registered at a relay that speaks json, as the users of nowwx7 have
- * it. Messages are NaCl boxes. Unlike those of Client they have no receipts: that one has
- * arrived is known when its recipient says so.
+ * A client of the json dialect, which nowwx7 uses. It keeps one address registered, reconnecting
+ * as needed. Messages are NaCl boxes. Unlike Client, it gets no receipts and does not resend
+ * messages: only the recipient's `ack` confirms delivery.
  */
 export class JsonClient extends Emitter<JsonClientEvents> {
   /** The address, once it was registered. */
@@ -120,7 +126,11 @@ export class JsonClient extends Emitter<JsonClientEvents> {
     return base64(this.options.identity.x25519.public);
   }
 
-  /** Begins, and returns after the first registration. It keeps trying, unless it is refused for good. */
+  /**
+   * Starts the client and resolves once it is registered. Failed attempts are retried, so it
+   * rejects only on a permanent error. Aborting the signal ends the wait but does not stop the
+   * client.
+   */
   async connect(signal?: AbortSignal): Promise<void> {
     if (this.link !== undefined) return;
     const up = new Promise<void>((resolve) => this.once('connected', () => resolve()));
@@ -131,7 +141,7 @@ export class JsonClient extends Emitter<JsonClientEvents> {
     await untilAborted(Promise.race([up, ended]), signal);
   }
 
-  /** Ends the client. */
+  /** Stops the client permanently. Pending calls reject with `closed`. */
   async close(): Promise<void> {
     this.life.abort(new SottoError('closed', 'closed'));
     await (this.running ??= this.run());
@@ -199,9 +209,12 @@ export class JsonClient extends Emitter<JsonClientEvents> {
   }
 
   /**
-   * Seals a message for an address and sends it. If no key of the recipient is known, the
-   * recipient is told ours and asked, now and then, until it comes. With `acked` it returns
-   * when the recipient has said that it arrived, else when it was written.
+   * Seals and sends a message. Messages to one address are sent in the order of the calls. If
+   * the recipient's key is unknown, the client announces its own every 10 s until the recipient
+   * answers.
+   *
+   * It resolves when the message is written or, with `acked`, when the recipient acknowledges
+   * it. It rejects with `too-large` above 65,536 bytes of JSON.
    */
   async send(to: string, body: string | Uint8Array, o: { id?: string; acked?: boolean; signal?: AbortSignal } = {}): Promise<void> {
     const data = typeof body === 'string' ? utf8(body) : new Uint8Array(body); // and not what becomes of it while we wait
@@ -218,18 +231,18 @@ export class JsonClient extends Emitter<JsonClientEvents> {
     await arrived;
   }
 
-  /** Tells somebody our key: a JsonClient answers with its own. */
+  /** Sends this client's public key to an address. A JsonClient answers with its own. */
   async announce(to: string, signal?: AbortSignal): Promise<void> {
     this.peers.asks(to);
     await this.post(this.announcement(to), signal);
   }
 
-  /** Forgets the pinned key of an address: it has a new one, as you have made sure. */
+  /** Forgets the pinned key of an address. Use it once you have verified that the peer has a new key. */
   forget(address: string): Promise<void> {
     return this.peers.forget(address);
   }
 
-  /** Calls f for what is published to topics that a filter matches, and returns what ends that. */
+  /** Subscribes to the topics that match a filter, and resolves to a function that unsubscribes. */
   async subscribe(filter: string, f: Listener): Promise<() => Promise<void>> {
     const there = this.topics.get(filter) ?? new Set<Listener>();
     this.topics.set(filter, there);
@@ -246,12 +259,15 @@ export class JsonClient extends Emitter<JsonClientEvents> {
     };
   }
 
-  /** Publishes ct as it is: seal it, if relays are not to read it. An empty one with retain clears what was retained. */
+  /**
+   * Publishes ct unchanged, so relays can read it unless you encrypt it. With `retain`, an empty
+   * ct clears the retained value.
+   */
   publish(topic: string, ct: string, o: { retain?: boolean } = {}): Promise<void> {
     return this.post({ t: 'publish', topic, ct, ...(o.retain && { retain: true }) });
   }
 
-  /** Joins a room, calls f for what others send there, and returns how many are in it. */
+  /** Joins a room, calls f for each message from the others, and resolves to the number of members. */
   async join(room: string, f: Listener): Promise<number> {
     if (this.rooms.has(room)) throw malformed('already in that room');
     this.rooms.set(room, f);
@@ -264,7 +280,7 @@ export class JsonClient extends Emitter<JsonClientEvents> {
     }
   }
 
-  /** Sends ct as it is to all others in a room. */
+  /** Sends ct unchanged to the other members of a room. */
   sendRoom(room: string, ct: string): Promise<void> {
     return this.post({ t: 'room_send', room, ct });
   }
@@ -274,7 +290,7 @@ export class JsonClient extends Emitter<JsonClientEvents> {
     await this.call({ t: 'leave_room', room }, (m) => m.t === 'left_room' && m.room === room);
   }
 
-  /** Waits for somebody who wants to play the same game, and returns the address. */
+  /** Waits for another client that asks for the same game, and resolves to its address. */
   async findMatch(game: string, signal?: AbortSignal): Promise<string> {
     if (this.games.has(game)) throw malformed('already searching for that game');
     const search = { found: (_: string): void => undefined, waits: false };
@@ -292,7 +308,7 @@ export class JsonClient extends Emitter<JsonClientEvents> {
     }
   }
 
-  /** Asks the relay what it can do. */
+  /** Returns the relay's limits, features and load. */
   capabilities(): Promise<JsonObject> {
     return this.call({ t: 'capabilities' }, (m) => m.t === 'capabilities');
   }

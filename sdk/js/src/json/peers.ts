@@ -13,7 +13,7 @@ export const askAgain = 10_000; // ms
 const mostTold = 1024;
 const mostBoxes = 4096;
 
-/** Returns the address that is the hash of a key (spec json.md, "register"). */
+/** Returns the self-certifying address of a 32-byte X25519 key: 16 base32 characters of its SHA-256. */
 export async function addressOfKey(key: Bytes): Promise<string> {
   const alphabet = 'ABCDEFGHIJKLMNOPQRSTUVWXYZ234567';
   let bits = 0n;
