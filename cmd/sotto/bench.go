@@ -16,18 +16,17 @@ func (p *program) benchCommand() *cli.Command {
 		Name:      "bench",
 		Usage:     "measure a relay",
 		ArgsUsage: "URL",
-		Description: "Sends messages between pairs of fresh identities and shows how many arrive and how\n" +
-			"long they take. A relay that is not ours is kept below its default rates, so what is\n" +
-			"measured there is latency. With --local there is a relay for the purpose, without\n" +
-			"limits, in the same process as its clients.",
+		Description: "Sends messages between pairs of new identities and reports throughput and latency.\n" +
+			"With a URL it stays below the default rate limits, so it measures only latency. With\n" +
+			"--local it starts a relay without limits, in the same process as the clients.",
 		Flags: []cli.Flag{
-			p.boolFlag("local", "measure a relay of its own on this machine"),
+			p.boolFlag("local", "start a relay in this process and measure that"),
 			p.relayKeyFlag(),
 			p.caFlag(),
 			p.intFlag("pairs", 4, "`NUMBER` of senders, each with a recipient"),
 			p.intFlag("size", 128, "`BYTES` of content in each message"),
 			p.durationFlag("duration", 5*time.Second, "`TIME` to send for"),
-			p.intFlag("count", 0, "`NUMBER` of messages after which a sender is done (default as many as fit)"),
+			p.intFlag("count", 0, "stop each sender after this `NUMBER` of messages (default: no limit)"),
 			p.boolFlag("json", "print JSON"),
 		},
 		Action: func(ctx context.Context, cmd *cli.Command) error {

@@ -20,18 +20,18 @@ func (p *program) chatCommand() *cli.Command {
 		Name:      "chat",
 		Usage:     "talk in a room",
 		ArgsUsage: "ROOM",
-		Description: "Joins a room, which is there as long as somebody is in it, sends each line of standard\n" +
-			"input to the others, signed with your identity, and shows what they say, until the\n" +
-			"input ends. The relay can read it, unless all have the file of --key: one makes it\n" +
-			"with --new-key, and gives it to the others in a safe way. Lines that begin with a\n" +
-			"slash are commands: /who tells how many were there when you came, /quit leaves, and\n" +
-			"//text says /text.\n" +
-			"Nothing is kept for those who are away: a line that begins with gap says where the\n" +
-			"connection was lost. An identity is logged in once at a relay: this ends a\n" +
-			"recv --follow with the same.",
+		Description: "Joins a room, sends each line of standard input to the other members, signed with your\n" +
+			"identity, and prints their messages until the input ends. A room exists as long as it\n" +
+			"has members. The relay can read the messages unless everyone uses the same --key file:\n" +
+			"create it with --new-key and share it over a secure channel.\n\n" +
+			"Lines that begin with a slash are commands: /who prints the number of members at the\n" +
+			"time you joined, /quit leaves, and //text sends /text.\n\n" +
+			"Messages are not stored for members who are offline. A line that begins with 'gap'\n" +
+			"marks where the connection was lost. An identity can have only one session at a relay,\n" +
+			"so this command ends a running recv --follow that uses the same identity.",
 		Flags: append(p.clientFlags(),
-			p.stringFlag("key", "", "`FILE` with the key of the room: what is said is sealed with it"),
-			p.stringFlag("new-key", "", "as --key, but make the key and `FILE`"),
+			p.stringFlag("key", "", "seal messages with the room key in `FILE`"),
+			p.stringFlag("new-key", "", "like --key, but first generate the key and write it to `FILE`"),
 		),
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			v, err := p.parseChat(cmd)

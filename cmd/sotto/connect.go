@@ -29,21 +29,21 @@ func (p *program) clientFlags() []cli.Flag {
 		p.caFlag(),
 		p.identityFlag(),
 		p.knownRelaysFlag(),
-		p.boolFlag("state", "keep what has to survive in a directory beside the identity; see sotto id --help"),
-		p.boolFlag("json", "print JSON, one value a line"),
+		p.boolFlag("state", "keep persistent state in a directory next to the identity file; see sotto id --help"),
+		p.boolFlag("json", "print JSON, one value per line"),
 	}
 }
 
 func (p *program) relayKeyFlag() cli.Flag {
-	return p.stringFlag("relay-key", "", "the key that the relay must have, in `HEX` (default the one seen there before)")
+	return p.stringFlag("relay-key", "", "require this relay key, in `HEX` (default: the key remembered for the relay)")
 }
 
 func (p *program) caFlag() cli.Flag {
-	return p.stringFlag("ca", "", "`FILE` with the certificate of an authority of your own, in PEM (default those of the system)")
+	return p.stringFlag("ca", "", "trust the CA certificate in this PEM `FILE` (default: the system's roots)")
 }
 
 func (p *program) knownRelaysFlag() cli.Flag {
-	return p.stringFlag("known-relays", "", "`FILE` that remembers the keys of relays (default sotto/known_relays where configuration is kept)")
+	return p.stringFlag("known-relays", "", "`FILE` of remembered relay keys (default: sotto/known_relays in the user's configuration directory)")
 }
 
 // An account is an identity at a relay.

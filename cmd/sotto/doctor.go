@@ -16,15 +16,15 @@ func (p *program) doctorCommand() *cli.Command {
 		Name:      "doctor",
 		Usage:     "check a relay from outside",
 		ArgsUsage: "URL",
-		Description: "Checks step by step whether clients can use a relay, with two identities made for\n" +
-			"the purpose, and says what to do where something is wrong: each line is ok, warn or\n" +
-			"FAIL. It leaves nothing behind; a key that is new here is not remembered.",
+		Description: "Checks step by step whether clients can use a relay, using two temporary identities.\n" +
+			"Each result is ok, warn or FAIL, with advice if something is wrong. It leaves nothing\n" +
+			"behind, and does not remember the key of a relay that it sees for the first time.",
 		Flags: []cli.Flag{
 			p.relayKeyFlag(),
 			p.caFlag(),
 			p.knownRelaysFlag(),
 			p.durationFlag("timeout", 10*time.Second, "`TIME` that each check may take"),
-			p.boolFlag("json", "print JSON, one value a line"),
+			p.boolFlag("json", "print JSON, one value per line"),
 		},
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			e, err := p.parseDoctor(cmd)

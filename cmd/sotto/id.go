@@ -18,17 +18,18 @@ func (p *program) idCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "id",
 		Usage: "show your address and fingerprint",
-		Description: "Shows the identity in a file, and makes it if there is none. Others write to the\n" +
-			"address; the fingerprint is for comparing it over the telephone.\n" +
-			"With --pairing it shows a text that says, beside the address, where the relay is, its\n" +
-			"key, and that there is a card, with which more is sealed; sotto send takes it for TO.\n\n" +
-			"Any command that connects makes a state for the identity with --state, a directory\n" +
-			"beside its file, and from then on all of them use it, one at a time: messages without\n" +
-			"a receipt are kept and sent by the next command, what was shown once is not shown\n" +
-			"again, the cards of contacts are remembered, and keys that others seal to are erased\n" +
-			"in time. It belongs to the identity: without it what was sealed to its keys is lost.",
+		Description: "Prints your address and fingerprint, and creates the identity file if it is missing.\n" +
+			"Others send to the address. The fingerprint is for verifying it, by phone for example.\n\n" +
+			"With --pairing it prints a pairing string, which sotto send accepts as TO. The string\n" +
+			"contains your address, the relay's URL and key, and the serial number of your card\n" +
+			"(your published encryption keys), so senders notice if the card is withheld.\n\n" +
+			"With --state, any command that connects creates a state directory next to the identity\n" +
+			"file. From then on all commands use it, one at a time. Messages without a receipt are\n" +
+			"resent by the next command, messages are not shown twice, the cards of contacts are\n" +
+			"remembered, and old decryption keys are erased. Keep the directory with the identity:\n" +
+			"without it, messages sealed to its keys cannot be read.",
 		Flags: append(p.clientFlags(),
-			p.boolFlag("pairing", "log in at --relay, and show a text with which others find you there"),
+			p.boolFlag("pairing", "log in at --relay and print a pairing string"),
 			p.durationFlag("timeout", 30*time.Second, "`TIME` to wait for the relay, with --pairing"),
 		),
 		Action: func(ctx context.Context, cmd *cli.Command) error {
@@ -48,7 +49,7 @@ func (p *program) idCommand() *cli.Command {
 }
 
 func (p *program) identityFlag() cli.Flag {
-	return p.stringFlag("identity", "", "`FILE` of your identity (default sotto/identity where configuration is kept)")
+	return p.stringFlag("identity", "", "your identity `FILE` (default: sotto/identity in the user's configuration directory)")
 }
 
 // showIdentity shows it with a pairing string, unless that is empty.

@@ -45,15 +45,16 @@ func (p *program) inboxCommand() *cli.Command {
 	}
 	return &cli.Command{
 		Name:  "inbox",
-		Usage: "look after the store of a relay that is stopped",
-		Description: "DIR is what was given to serve --data; no relay may run on it. TO is a recipient as\n" +
-			"ls shows it: brep:KEY, json:ADDRESS, mailbox:KEY. What messages hold is never shown.",
+		Usage: "inspect and maintain the store of a stopped relay",
+		Description: "DIR is the directory given to serve --data; no relay may be running on it. TO is a\n" +
+			"recipient as ls prints it: brep:KEY, json:ADDRESS or mailbox:KEY. The contents of\n" +
+			"messages are never shown.",
 		Commands: []*cli.Command{
 			verb("ls", "list the recipients", "DIR", 1, 1, (*storeAdmin).list),
 			verb("show", "list the messages of a recipient", "DIR TO", 2, 2, (*storeAdmin).show),
-			verb("purge", "delete the messages of a recipient, or what has expired of all", "DIR [TO]", 1, 2, (*storeAdmin).purge),
-			verb("compact", "give the space of what was deleted back", "DIR", 1, 1, (*storeAdmin).compact),
-			verb("check", "read everything and compare checksums", "DIR", 1, 1, (*storeAdmin).check),
+			verb("purge", "delete the messages of a recipient, or without TO all expired messages", "DIR [TO]", 1, 2, (*storeAdmin).purge),
+			verb("compact", "reclaim the disk space of deleted messages", "DIR", 1, 1, (*storeAdmin).compact),
+			verb("check", "read everything and verify checksums", "DIR", 1, 1, (*storeAdmin).check),
 		},
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			return usage(ctx, cmd, errors.New("inbox wants one of ls, show, purge, compact and check"), true)
@@ -161,7 +162,7 @@ func (s *storeAdmin) purge(ctx context.Context) error {
 	}{deleted}, fmt.Sprintf("%d messages deleted", deleted))
 }
 
-// remove deletes the messages of the recipient, or what has expired of all.
+// remove deletes the messages of the recipient, or without TO all expired messages.
 func (s *storeAdmin) remove(ctx context.Context) (deleted int, err error) {
 	if s.to != nil {
 		return s.db.Remove(ctx, *s.to)

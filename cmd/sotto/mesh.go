@@ -21,10 +21,10 @@ import (
 func (p *program) meshFlags() []cli.Flag {
 	return []cli.Flag{
 		p.stringsFlag("peer", nil, "`URL` of a relay to link with, or URL#KEY with its key in hex; may be repeated"),
-		p.stringFlag("mesh", "", "`POLICY` for other relays: closed, to peers and the keys of --mesh-allow, or open (default closed with any of these flags; without them there is no mesh)"),
-		p.stringFlag("mesh-allow", "", "`FILE` of keys, one a line, of relays that may link"),
+		p.stringFlag("mesh", "", "admission `POLICY` for other relays: closed (only --peer and --mesh-allow) or open (default: closed if any mesh flag is set, otherwise no mesh)"),
+		p.stringFlag("mesh-allow", "", "`FILE` with the keys of relays that may link, one per line"),
 		p.stringFlag("advertise", "", "`URL` at which other relays and clients reach this relay"),
-		p.boolFlag("mesh-private-addresses", "link with relays at addresses of private networks and of this machine"),
+		p.boolFlag("mesh-private-addresses", "allow links to relays at private and loopback addresses"),
 	}
 }
 

@@ -27,7 +27,7 @@ func (p *program) meshCommand() *cli.Command {
 				p.caFlag(),
 				p.knownRelaysFlag(),
 				p.durationFlag("timeout", 20*time.Second, "`TIME` to wait for the relay"),
-				p.boolFlag("json", "print JSON, one value a line"),
+				p.boolFlag("json", "print JSON, one value per line"),
 			}),
 			Action: func(ctx context.Context, cmd *cli.Command) error {
 				q, err := p.parseInquiry(cmd)
@@ -45,19 +45,18 @@ func (p *program) meshCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "mesh",
 		Usage: "ask a relay about other relays",
-		Description: "Asks with an identity made for the purpose, if none is given, and remembers nothing.\n" +
-			"More is among the metrics of a relay: see serve --metrics.",
+		Description: "Uses a temporary identity unless one is given, and saves nothing. A relay's metrics\n" +
+			"have more detail: see serve --metrics.",
 		Commands: []*cli.Command{
 			verb("peers", "list the relays that a relay is linked with", "",
-				"Lists the key and address of the relay itself, if it was given --advertise, and of those\n"+
-					"that it is linked with now. Those that have told no address are not among them.",
+				"Lists the key and address of each relay that is currently linked, and of the relay\n"+
+					"itself if it runs with --advertise. Relays that advertise no address are omitted.",
 				(*inquiry).parsePeers),
 			verb("find", "ask where a client is connected", "KEY",
-				"KEY is the client's, as sotto id shows it. With the identity of the relay itself, which\n"+
-					"its operator has (serve --identity, or identity in the directory of --data), the relay\n"+
-					"looks for the client at the others too, as it does for messages. Strangers hear of this\n"+
-					"relay alone, and only if it was given --presence-queries: else it is not found, whatever\n"+
-					"is true.",
+				"KEY is the client's address, as sotto id prints it. With the relay's own identity\n"+
+					"(serve --identity, or DIR/identity under --data), the relay also searches the other\n"+
+					"relays, as it does for messages. Anyone else learns only about this relay, and only if\n"+
+					"it runs with --presence-queries; otherwise the answer is always 'not found'.",
 				(*inquiry).parseFind,
 				p.stringFlag("identity", "", "`FILE` of the relay's own identity, to ask as its operator")),
 		},

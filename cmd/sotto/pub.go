@@ -20,14 +20,14 @@ func (p *program) pubCommand() *cli.Command {
 		Name:      "pub",
 		Usage:     "publish to a topic",
 		ArgsUsage: "TOPIC [TEXT]",
-		Description: "Publishes TEXT, or that of -m, or else what standard input has without its last line\n" +
-			"break, to all who are subscribed to TOPIC just now, signed with your identity, and\n" +
-			"waits for the relay's receipt. Relays can read it. With --retain the relay keeps it,\n" +
-			"instead of what it kept before, for those who subscribe later.",
+		Description: "Publishes a message to the current subscribers of TOPIC and waits for the relay's\n" +
+			"receipt. The message is TEXT, the value of -m, or standard input without its final\n" +
+			"newline. It is signed with your identity but not encrypted, so relays can read it.\n" +
+			"With --retain it replaces the topic's retained value, which later subscribers receive.",
 		Flags: append(p.clientFlags(),
 			p.messageFlag(),
-			p.boolFlag("retain", "keep it as the topic's value; an empty one clears that"),
-			p.boolFlag("clear-retained", "clear the topic's value"),
+			p.boolFlag("retain", "make the message the topic's retained value; an empty message clears it"),
+			p.boolFlag("clear-retained", "clear the topic's retained value"),
 			p.durationFlag("timeout", 30*time.Second, "`TIME` to wait for a connection and the receipt"),
 		),
 		Action: func(ctx context.Context, cmd *cli.Command) error {

@@ -19,22 +19,22 @@ import (
 func (p *program) recvCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "recv",
-		Usage: "show what has come",
-		Description: "Shows the messages that wait for you, and ends when nothing has come for --idle.\n" +
-			"The relay keeps each until it has been shown or saved; what went into a pipe counts\n" +
-			"as shown, whether or not the program at its other end has read it.\n" +
-			"Each begins with the sender's first digits and fingerprint, and how it was protected\n" +
-			"unless it was sealed. Control characters are escaped, and lines after the first\n" +
-			"indented. Files are saved in --dir under names that are not taken; of those that are\n" +
-			"too large for a message nothing is written before --max-file has been asked, and what\n" +
-			"is not whole when recv ends goes on with the next one.",
+		Usage: "receive messages and files",
+		Description: "Prints your waiting messages, and exits once none has arrived for the --idle time. The\n" +
+			"relay keeps each message until it has been printed or saved. Writing to a pipe counts\n" +
+			"as printing, even if the other program never reads it.\n\n" +
+			"Each message begins with the sender's shortened address and fingerprint and, unless it\n" +
+			"was sealed, how it was protected. Control characters are escaped and continuation\n" +
+			"lines are indented.\n\n" +
+			"Files are saved in --dir and never overwrite existing ones. Their size is checked\n" +
+			"against --max-file before anything is written. The next recv resumes incomplete files.",
 		Flags: append(p.clientFlags(),
-			p.boolFlag("follow", "go on until interrupted or another login with this identity, and connect again when the relay is lost"),
-			p.stringFlag("dir", "", "`DIR` for files, made when the first comes (default sotto/files where configuration is kept)"),
-			p.stringFlag("max-file", "1G", "the largest file to save, in bytes or with K, M or G behind it, as `SIZE`; 0 for none"),
-			p.stringFlag("max-dir", "8G", "how large --dir may become, as `SIZE`"),
-			p.durationFlag("idle", 2*time.Second, "`TIME` without a message after which it ends, unless with --follow"),
-			p.durationFlag("timeout", 30*time.Second, "`TIME` to wait for the login, unless with --follow, or for more of a file"),
+			p.boolFlag("follow", "keep receiving and reconnecting until interrupted, or until this identity logs in elsewhere"),
+			p.stringFlag("dir", "", "save files in `DIR`, created when needed (default: sotto/files in the user's configuration directory)"),
+			p.stringFlag("max-file", "1G", "maximum `SIZE` of a file, in bytes or with the suffix K, M or G; 0 refuses files"),
+			p.stringFlag("max-dir", "8G", "refuse files if --dir would exceed this `SIZE`"),
+			p.durationFlag("idle", 2*time.Second, "exit after this `TIME` without a message; ignored with --follow"),
+			p.durationFlag("timeout", 30*time.Second, "`TIME` to wait for the login (except with --follow) or for the next part of a file"),
 		),
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			r, err := p.parseRecv(cmd)

@@ -22,23 +22,23 @@ func (p *program) sendCommand() *cli.Command {
 		Name:      "send",
 		Usage:     "send text or files",
 		ArgsUsage: "TO [FILE…]",
-		Description: "Sends text, from -m or else from standard input, or files to TO, an address or a\n" +
-			"pairing string (sotto id --pairing), sealed so that only its holder can read them, and\n" +
-			"prints the receipt: handed to the recipient's connection or stored for the recipient,\n" +
-			"which is the relay's word, or read, which the recipient has signed.\n" +
-			"A file that is too large for a message (4 MiB) is sent in parts, while the recipient\n" +
-			"is there to accept it; interrupted, the same command goes on where it was. With a\n" +
-			"state (--state) what has no receipt in time is kept, and sent by the next command\n" +
-			"with this identity and relay.\n" +
-			"What waits for you is left to recv. But an identity is logged in once at a relay:\n" +
-			"to send with one ends a recv --follow with the same.",
+		Description: "Sends files, or text from -m or standard input, sealed so that only the recipient can\n" +
+			"read them. TO is an address or a pairing string (see sotto id --pairing).\n\n" +
+			"It prints the receipt: 'handed' to the recipient's connection or 'stored' for the\n" +
+			"recipient, both as reported by the relay, or 'read', which the recipient has signed.\n\n" +
+			"A file too large for one message (4 MiB) is sent in parts, and the recipient must be\n" +
+			"online to accept it. Repeat the command to resume an interrupted transfer. With\n" +
+			"--state, messages that get no receipt in time are kept, and resent by the next command\n" +
+			"that uses this identity and relay.\n\n" +
+			"Your incoming messages are left for recv. An identity can have only one session at a\n" +
+			"relay, so this command ends a running recv --follow that uses the same identity.",
 		Flags: append(p.clientFlags(),
 			p.messageFlag(),
-			p.stringFlag("until", "", "wait for this `RECEIPT`: handed, stored or read (default the first)"),
-			p.boolFlag("forget-card", "forget which card TO had, as if it were somebody new"),
-			p.boolFlag("signed", "sign only: relays can read it"),
+			p.stringFlag("until", "", "wait for this `RECEIPT`: handed, stored or read (default: whichever comes first)"),
+			p.boolFlag("forget-card", "forget the remembered card of TO and treat it as a new contact"),
+			p.boolFlag("signed", "sign without encrypting, so relays can read the message"),
 			p.boolFlag("clear", "neither seal nor sign; not for files"),
-			p.durationFlag("timeout", 30*time.Second, "`TIME` to wait for a connection and the receipts, or for a part to be taken"),
+			p.durationFlag("timeout", 30*time.Second, "`TIME` to wait for a connection and the receipts, or for a file part to be accepted"),
 		),
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			s, err := p.parseSend(cmd)

@@ -21,49 +21,52 @@ import (
 )
 
 func (p *program) serveCommand() *cli.Command {
-	config := p.stringFlag("config", "", "`FILE` with a line NAME = VALUE for each flag to set; flags and environment win")
+	config := p.stringFlag("config", "", "read flags from `FILE`, one NAME = VALUE per line; the command line and environment take precedence")
 	config.Destination = &p.settings.path
-	cleartext := p.boolFlag("allow-cleartext", "take messages that a relay could read, which is the default; =false refuses them")
+	cleartext := p.boolFlag("allow-cleartext", "accept unencrypted messages (the default); --allow-cleartext=false refuses them")
 	cleartext.Value = true
 	p.settings.flags = slices.Concat([]cli.Flag{
 		config, // the first, so that it is known when the others look for their values
 		p.stringsFlag("listen", []string{defaultRelay}, "`URL` to listen on, see above; may be repeated"),
-		p.stringFlag("data", "", "`DIR` for what has to survive: messages that wait, aliases, retained values, cards, the identity; without it all is in memory"),
+		p.stringFlag("data", "", "`DIR` for persistent state: stored messages, aliases, retained values, cards and the identity (default: keep everything in memory)"),
 		p.boolFlag("quarantine", "move a damaged store in --data aside and report it, instead of refusing to start"),
-		p.stringFlag("identity", "", "`FILE` of the relay's identity, made when missing; default DIR/identity of --data, without it there is a fresh one"),
-		p.stringFlag("contacts", "", "`FILE` of keys, one a line, that may use the mailbox, or open for everybody; without it there is no mailbox"),
-		p.boolFlag("contacts-strict", "mail is taken for contacts only, too"),
-		p.stringFlag("json-in-use", "takeover", "`POLICY` of json for an address that is in use: takeover, reject or share"),
-		p.boolFlag("json-require-proof", "in json, have every public key proven"),
-		p.stringFlag("blind-rotate", "open", "`POLICY` of blind for who may rotate a key: open or subscriber"),
-		p.boolFlag("demo", "show browsers a page with chat, rooms and games at /demo/"),
-		p.stringFlag("audit", "", "`FILE` for the audit log of blind, a JSON object a line"),
+		p.stringFlag("identity", "", "the relay's identity `FILE`, created if missing (default: DIR/identity with --data, otherwise a new identity at each start)"),
+		p.stringFlag("contacts", "", "enable the mailbox for the keys in `FILE`, one per line, or for everyone with 'open'"),
+		p.boolFlag("contacts-strict", "require mailbox recipients to be in --contacts as well"),
+		p.stringFlag("json-in-use", "takeover", "`POLICY` when a json address is already in use: takeover, reject or share"),
+		p.boolFlag("json-require-proof", "require json clients to prove possession of the keys they register"),
+		p.stringFlag("blind-rotate", "open", "`POLICY` for who may rotate a key in the blind dialect: open or subscriber"),
+		p.boolFlag("demo", "serve a web page with chat, rooms and games at /demo/"),
+		p.stringFlag("audit", "", "write the blind dialect's audit log to `FILE`, one JSON object per line"),
 		p.stringFlag("ready", "", "`FILE` to write the relay's key and URLs to, as JSON, when it accepts connections"),
-		p.boolFlag("require-v2", "refuse clients that only speak the old handshake"),
-		p.boolFlag("presence-queries", "tell any client of brep whether another is connected here (other relays are always told)"),
+		p.boolFlag("require-v2", "refuse clients that support only handshake v1"),
+		p.boolFlag("presence-queries", "let any brep client ask whether another is connected here (linked relays always may)"),
 		cleartext,
-		p.stringsFlag("origin", nil, "`HOST` of web pages that browsers may connect from, or https://HOST:PORT; may be repeated (default any)"),
-		p.stringsFlag("trusted-proxy", nil, "`CIDR` of proxies that are believed whom they speak for; may be repeated"),
-		p.boolFlag("proxy-protocol", "trusted proxies begin their connections with a PROXY header, on every --listen"),
-		p.stringsFlag("limit", nil, "`NAME=VALUE`; may be repeated, see --help-limits"),
-		p.stringFlag("limits", "on", "`off` lifts rates and counts; what bounds memory stays"),
+		p.stringsFlag("origin", nil, "allow browser connections only from pages at this `HOST` or https://HOST:PORT; may be repeated (default: any)"),
+		p.stringsFlag("trusted-proxy", nil, "trust proxies in this `CIDR` range to report client addresses; may be repeated"),
+		p.boolFlag("proxy-protocol", "expect a PROXY protocol header from trusted proxies, on every --listen"),
+		p.stringsFlag("limit", nil, "set a limit, as `NAME=VALUE`; may be repeated, see --help-limits"),
+		p.stringFlag("limits", "on", "`off` lifts the limits on rates and counts; memory bounds still apply"),
 		p.boolFlag("help-limits", "list the limits, their defaults and meanings"),
-		p.stringFlag("metrics", "", "`HOST:PORT` for Prometheus metrics, profiles and probes; for operators only"),
-		p.durationFlag("drain", 30*time.Second, "`TIME` that draining may take"),
+		p.stringFlag("metrics", "", "serve Prometheus metrics, profiles and health probes at `HOST:PORT`; keep it private"),
+		p.durationFlag("drain", 30*time.Second, "maximum `TIME` for draining at shutdown"),
 		p.stringFlag("log-level", "info", "`LEVEL` of the log on standard error: debug, info, warn or error"),
 		p.stringFlag("log-format", "text", "`FORMAT` of the log: text or json"),
 	}, p.meshFlags())
 	return &cli.Command{
 		Name:  "serve",
-		Usage: "relay messages",
-		Description: "Relays messages between keys and addresses, and keeps them for those who are away.\n" +
-			"It listens on ws://HOST:PORT and tcp://HOST:PORT, with TLS on wss:// and tls://, with\n" +
-			"?cert=FILE&key=FILE or ?acme=DOMAIN, and on udp://HOST:PORT. Over WebSocket it speaks\n" +
-			"brep, json and blind at /brep, /json and /blind, and that of ?root= elsewhere; over TCP\n" +
-			"that of ?dialect=brep or json; over UDP json. ?page=FILE is shown to browsers.\n" +
-			"SIGTERM and SIGINT drain: nobody new is let in, those who are here are told and get\n" +
-			"what is queued for them. A second signal ends the program at once. SIGHUP reloads\n" +
-			"certificates, pages, contacts and the keys of --mesh-allow, and opens the audit log anew.",
+		Usage: "run a relay",
+		Description: "Relays messages between keys and addresses, and stores them for offline recipients.\n\n" +
+			"--listen takes these URLs:\n" +
+			"  ws://HOST:PORT    the dialects brep, json and blind at /brep, /json and /blind;\n" +
+			"                    ?root=DIALECT sets the dialect of other paths (default brep),\n" +
+			"                    ?page=FILE the page that browsers see\n" +
+			"  tcp://HOST:PORT   one dialect: ?dialect=brep or ?dialect=json\n" +
+			"  wss://, tls://    the same with TLS: ?cert=FILE&key=FILE or ?acme=DOMAIN\n" +
+			"  udp://HOST:PORT   the json dialect\n\n" +
+			"SIGTERM and SIGINT drain the relay: it refuses new connections, notifies its clients\n" +
+			"and sends them what is queued. A second signal exits immediately. SIGHUP reloads\n" +
+			"certificates, pages, contacts and the keys of --mesh-allow, and reopens the audit log.",
 		Flags: p.settings.flags,
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			if cmd.Bool("help-limits") {

@@ -16,17 +16,19 @@ import (
 func (p *program) subCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "sub",
-		Usage:     "show what is published",
+		Usage:     "subscribe to topics",
 		ArgsUsage: "FILTER…",
-		Description: "Shows what is published to the topics that match, first what the relay has retained,\n" +
-			"until it is interrupted. In a FILTER, + is any one level of a topic (a/+/c), and # at\n" +
-			"the end any number (a/#); what matches several is shown for each.\n" +
-			"Each begins with the publisher's first digits and fingerprint, and the topic. Control\n" +
-			"characters are escaped, and lines after the first indented. A line that begins with\n" +
-			"gap says where some may be missing: nothing is kept for those who are away or slow.\n" +
-			"An identity is logged in once at a relay: this ends a recv --follow with the same.",
+		Description: "Prints the retained values of the matching topics, then new publications until it is\n" +
+			"interrupted. In a FILTER, + matches any one level (a/+/c) and a final # any number of\n" +
+			"levels (a/#). A publication that matches several filters is printed once for each.\n\n" +
+			"Each publication begins with the publisher's shortened address and fingerprint, and\n" +
+			"the topic. Control characters are escaped and continuation lines are indented.\n" +
+			"Publications are not stored for offline or slow subscribers; a line that begins with\n" +
+			"'gap' marks where some may be missing.\n\n" +
+			"An identity can have only one session at a relay, so this command ends a running recv\n" +
+			"--follow that uses the same identity.",
 		Flags: append(p.clientFlags(),
-			p.intFlag("count", 0, "`NUMBER` of publications after which it ends (default never)"),
+			p.intFlag("count", 0, "exit after this `NUMBER` of publications (default: no limit)"),
 		),
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			w, err := p.parseSub(cmd)
