@@ -81,15 +81,15 @@ export class App {
       const play = m.type === 'json' && m.protection === 'sealed' ? playOf(m.text) : undefined;
       if (play !== undefined) return this.tables.take(m.from, play);
       const what = `${m.protection} ${m.type} from ${shortKey(m.from)}, ${m.bytes.length} bytes`;
-      if (!this.book.hasPlaceFor(m.from)) return log.add(`${what}, who is a stranger: there are too many contacts to keep it`, true);
+      if (!this.book.hasPlaceFor(m.from)) return log.add(`${what}: discarded, because the contact list is full`, true);
       log.add(what);
       await this.chat.receive(m);
     });
     client.on('receipt', (r) => this.chat.receipt(r));
     client.on('refused', (r) => this.chat.refused(r));
     client.on('file', (p) => this.chat.file(p));
-    client.on('gap', ({ room, topic }) => log.add(`something may be missing in ${room ?? topic}`));
-    client.on('insecure', () => log.add('the connection to the relay is not encrypted; messages are, all the same', true));
+    client.on('gap', ({ room, topic }) => log.add(`messages may have been missed in ${room ?? topic}`));
+    client.on('insecure', () => log.add('the connection to the relay is not encrypted; direct messages are still end-to-end encrypted', true));
     client.on('error', (err) => log.add(messageOf(err), true));
     client.on('serversChanged', () => this.tell('servers'));
     client.connect().catch(() => undefined); // is told as disconnected

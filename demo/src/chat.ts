@@ -28,14 +28,14 @@ export class Chat {
       ...(!sealed && { note: `not sealed (${m.protection}): relays could read it` }),
     };
     if (m.type === 'raw') {
-      entry.text = `${m.bytes.length} bytes that are no text`;
+      entry.text = `${m.bytes.length} bytes of binary data`;
     } else if (m.type === 'file') {
       Object.assign(entry, { kind: 'file', text: plainName(m.name!), size: m.bytes.length, progress: 'done' });
       if (this.book.get(m.from)?.known) this.book.files.set(entry.id, new Blob([m.bytes]));
     } else {
       const text = m.type === 'json' ? pretty(m.text) : m.text;
       Object.assign(entry, { kind: m.type, text: text.slice(0, mostText) });
-      if (text.length > mostText) entry.note = `only the beginning of ${size(m.bytes.length)} is shown and kept`;
+      if (text.length > mostText) entry.note = `truncated from ${size(m.bytes.length)}`;
     }
     await this.book.put(m.from, entry);
   }

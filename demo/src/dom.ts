@@ -40,7 +40,7 @@ export function copyButton(what: string, text: () => string): HTMLButtonElement 
       announce(`${what} copied`);
       b.textContent = 'Copied';
     } catch {
-      b.textContent = 'Select it by hand';
+      b.textContent = 'Copy manually';
     }
     setTimeout(() => (b.textContent = 'Copy'), 2000);
   }, { 'aria-label': `Copy ${what}`, class: 'quiet' });

@@ -23,7 +23,7 @@ const main = byID('main');
 
 async function start(): Promise<void> {
   if (!('subtle' in crypto) || !('locks' in navigator)) {
-    return fail('Browsers encrypt only in pages that come over https:// or from this machine. Open this one there.');
+    return fail('Open this page over https:// or on localhost. Browsers offer their encryption functions only there.');
   }
   // The relay speaks brep beside us; behind a proxy that has a path, too.
   const url = new URL('../brep', location.href.split('#')[0]);
@@ -116,9 +116,9 @@ function show(app: App): void {
 /** What can be done about a client that has ended. */
 function mend(app: App): HTMLElement {
   const code = (app.why as { code?: string } | undefined)?.code;
-  if (code !== 'key-mismatch') return button('Connect again', () => app.connect());
-  return button('Its key has changed', () => {
-    const ask = `${messageOf(app.why)}.\n\nThis is so after a relay was set up anew, and also if somebody is in between. Trust the new key?`;
+  if (code !== 'key-mismatch') return button('Reconnect', () => app.connect());
+  return button('Relay key changed', () => {
+    const ask = `${messageOf(app.why)}.\n\nEither the relay was reinstalled, or someone is intercepting the connection. Trust the new key?`;
     if (confirm(ask)) void app.trustAnew().catch(fail);
   });
 }
@@ -130,7 +130,7 @@ function notice(text: string, label: string, click: () => void): HTMLElement {
 function fail(err: unknown): void {
   const text = messageOf(err);
   byID('link').replaceChildren('not started');
-  main.replaceChildren(h('div', { class: 'card notice' }, h('h1', {}, 'This does not work here'), h('p', {}, text)));
+  main.replaceChildren(h('div', { class: 'card notice' }, h('h1', {}, 'sotto cannot start'), h('p', {}, text)));
   announce(text);
 }
 

@@ -80,7 +80,7 @@ test('what is no pairing link is refused in words', { skip }, async () => {
   await ann.go('chats');
   for (const [wrong, want] of [
     ['nonsense', 'not a pairing string'], [ann.key, 'that is your own key'], ['ff'.repeat(32), 'weak-key'],
-    [(await pairingOf(ben)).replace(/relay=.{43}/, 'relay=' + 'A'.repeat(42) + 'E'), /another key than|weak-key/],
+    [(await pairingOf(ben)).replace(/relay=.{43}/, 'relay=' + 'A'.repeat(42) + 'E'), /a different key|weak-key/],
   ]) {
     await ann.page.getByLabel('Pairing link or key').fill(wrong);
     await ann.page.getByRole('button', { name: 'Add', exact: true }).click();
@@ -124,7 +124,7 @@ test('two pages chat sealed, and see that it has arrived', { skip }, async () =>
   await ann.page.getByLabel('as JSON').check();
   await ann.say('{"move": [1, 2]}');
   await ann.say('{"move": ');
-  await ann.page.getByRole('alert').filter({ hasText: 'That is no JSON' }).waitFor();
+  await ann.page.getByRole('alert').filter({ hasText: 'Invalid JSON' }).waitFor();
   await ann.page.getByLabel('as JSON').uncheck();
   await ben.sees('"move": [');
   await ann.page.getByLabel('as JSON').check();
@@ -161,9 +161,9 @@ test('names, messages, rooms and files are text, whatever is in them', { skip },
   const [download] = await Promise.all([ben.page.waitForEvent('download'), save.click()]);
   assert.match(download.suggestedFilename(), /gpj\.exe$/);
   await both((p) => p.go('rooms'));
-  await both((p) => p.page.getByLabel('Your name there').fill(markup));
+  await both((p) => p.page.getByLabel('Nickname').fill(markup));
   await both((p) => p.page.getByRole('button', { name: 'Enter' }).click());
-  await both((p) => p.page.getByLabel('Say to the room').fill(markup));
+  await both((p) => p.page.getByLabel('Message the room').fill(markup));
   await ann.page.keyboard.press('Enter');
   await ben.page.locator('.who').getByText(markup).waitFor();
   await both((p) => p.page.getByRole('button', { name: 'Leave' }).click());
@@ -230,7 +230,7 @@ test('a page that was away gets its messages, over a restart of the relay', { sk
   await ben.page.close();
   await ann.go(`chats/${ben.key}`);
   await ann.say('while you were away');
-  await ann.sees('while you were away', 'kept by the relay');
+  await ann.sees('while you were away', 'stored by the relay');
   await relay.stop();
   await ann.page.locator('#link[data-link="offline"]').waitFor();
   await ann.say('while nobody was there');
@@ -241,9 +241,9 @@ test('a page that was away gets its messages, over a restart of the relay', { sk
   await ann.page.locator('#room').fill('library'); // is better
   await ann.page.getByRole('button', { name: 'Enter' }).click();
   await ann.go('relay');
-  await ann.page.getByRole('button', { name: 'Ask what it can do' }).click();
+  await ann.page.getByRole('button', { name: 'Show capabilities' }).click();
   await ann.page.getByText('Waiting for the relay').waitFor();
-  assert.match(await text(ann, '.facts'), /down; tried again by itself/);
+  assert.match(await text(ann, '.facts'), /offline; reconnecting automatically/);
   await relay.start();
   await ann.connected();
   await ann.page.getByText('"dialect": "brep"').waitFor();
@@ -252,7 +252,7 @@ test('a page that was away gets its messages, over a restart of the relay', { sk
   await ann.page.locator('#room').fill('lobby');
   await ann.page.getByRole('button', { name: 'Leave' }).click();
   await ann.go(`chats/${ben.key}`);
-  await ann.sees('while nobody was there', 'kept by the relay');
+  await ann.sees('while nobody was there', 'stored by the relay');
   await ben.open();
   await ben.page.getByRole('link', { name: /Ann.*2 unread/ }).click();
   await ben.sees('while you were away');
@@ -264,16 +264,16 @@ test('a page that was away gets its messages, over a restart of the relay', { sk
 
 test('rooms are for all who enter', { skip }, async () => {
   await both((p) => p.go('rooms'));
-  await ann.page.getByLabel('Your name there').fill(wide('Ann'));
+  await ann.page.getByLabel('Nickname').fill(wide('Ann'));
   await ann.page.getByRole('button', { name: 'Enter' }).click();
   await ann.page.getByText('You are the first here.').waitFor();
-  await ben.page.getByLabel('Your name there').fill(wide('Ben'));
+  await ben.page.getByLabel('Nickname').fill(wide('Ben'));
   await ben.page.getByRole('button', { name: 'Enter' }).click();
   await ben.page.getByText('1 other is here.').waitFor();
-  await ben.page.getByLabel('Say to the room').fill('anybody?');
+  await ben.page.getByLabel('Message the room').fill('anybody?');
   await ben.page.keyboard.press('Enter');
   await ann.sees('anybody?', 'Ben');
-  await ann.page.getByLabel('Say to the room').fill('me!');
+  await ann.page.getByLabel('Message the room').fill('me!');
   await ann.page.keyboard.press('Enter');
   await ben.sees('me!', 'Ann');
   await audit('a room');
@@ -318,7 +318,7 @@ test('rock, paper, scissors is played to its end', { skip }, async () => {
   await sitDown('Rock, paper, scissors');
   for (const [round, [a, b, score]] of [['rock', 'rock', '0 to 0'], ['rock', 'paper', '0 to 1'], ['scissors', 'paper', '1 to 1'], ['paper', 'rock', '2 to 1']].entries()) {
     await ann.page.getByRole('button', { name: a }).click();
-    await says(ben, 'The other one has chosen');
+    await says(ben, 'Your opponent has chosen');
     assert.equal(await ben.page.locator('.rounds li').count(), round, 'nothing is shown yet');
     await ben.page.getByRole('button', { name: b }).click();
     await both((p) => p.page.locator('.rounds li').nth(round).waitFor());
@@ -332,7 +332,7 @@ test('rock, paper, scissors is played to its end', { skip }, async () => {
 test('who leaves a game tells the other one', { skip }, async () => {
   await sitDown('Tic-tac-toe');
   await ann.page.getByRole('button', { name: 'Leave', exact: true }).click();
-  await says(ben, 'The other one has left.');
+  await says(ben, 'Your opponent has left.');
   await ben.page.getByRole('button', { name: 'Leave', exact: true }).click();
 });
 
@@ -362,10 +362,10 @@ describe('side by side', { concurrency: true }, () => {
       await p.page.getByRole('button', { name: 'Play Rock, paper, scissors' }).click();
     }
     await dan.page.getByRole('button', { name: 'rock' }).click();
-    await says(cat, 'The other one has chosen');
+    await says(cat, 'Your opponent has chosen');
     await crash(dan); // without a chance to say so
     await cat.page.getByRole('button', { name: 'paper' }).click();
-    await says(cat, 'The other one has not shown the choice. You have won.');
+    await says(cat, 'Your opponent did not reveal their choice. You have won.');
     assert.deepEqual(cat.faults, []);
     await Promise.all([cat, dan].map((p) => p.context.close()));
   });
@@ -380,7 +380,7 @@ describe('side by side', { concurrency: true }, () => {
     await fay.say('are you there?');
     await eve.say('nobody hears me');
     await eve.page.locator('#link[data-link="offline"]').waitFor();
-    await fay.sees('are you there?', 'kept by the relay');
+    await fay.sees('are you there?', 'stored by the relay');
     assert.equal(await eve.page.getByText('are you there?').count(), 0);
     assert.equal(await fay.page.getByText('nobody hears me').count(), 0);
     await eve.offline(false);
@@ -493,15 +493,15 @@ test('a relay that has another key is not trusted before the user agrees', { ski
   other.port = relay.port;
   await other.start();
   relay = other;
-  await ann.page.getByRole('button', { name: 'Its key has changed' }).click();
+  await ann.page.getByRole('button', { name: 'Relay key changed' }).click();
   await ann.connected();
-  await ben.page.getByRole('button', { name: 'Its key has changed' }).waitFor();
+  await ben.page.getByRole('button', { name: 'Relay key changed' }).waitFor();
 });
 
 test('a page that comes over http from elsewhere says why it does not work', { skip }, async () => {
   const page = await ann.context.newPage();
   await page.goto(relay.url.replace('127.0.0.1', 'far.test'));
-  await page.locator('#main').getByText('Browsers encrypt only in pages that come over https://').waitFor();
+  await page.locator('#main').getByText('Open this page over https://').waitFor();
   await page.close();
 });
 

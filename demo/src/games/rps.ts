@@ -111,14 +111,14 @@ export class Match {
     const m = data as Partial<{ round: number; commit: string; pick: string; nonce: string }> | null;
     if (typeof m !== 'object' || m === null || m.round !== this.round || this.isOver) throw new Error('a message out of turn');
     if (typeof m.commit === 'string') {
-      if (this.commit !== undefined || !/^[0-9a-f]{64}$/.test(m.commit)) throw new Error('a second commitment, or none');
+      if (this.commit !== undefined || !/^[0-9a-f]{64}$/.test(m.commit)) throw new Error('a repeated or invalid commitment');
       this.commit = m.commit;
       return void this.show();
     }
     // A choice is shown to who has committed, which we have.
     if (this.commit === undefined || !this.shown) throw new Error('a choice that was not committed to');
     if (!(await verify(this.of(this.place.peer), this.commit, m.pick, m.nonce))) {
-      throw new Error('what was shown is not what was committed to');
+      throw new Error('the revealed choice does not match the commitment');
     }
     const mine = this.chosen!.pick;
     const theirs = m.pick as Pick;

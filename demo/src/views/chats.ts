@@ -12,7 +12,7 @@ export class ChatsView {
   readonly icon = 'chats';
   readonly element: HTMLElement;
   private readonly list = h('ul', { class: 'contacts' });
-  private readonly empty = h('p', { class: 'muted' }, 'Nobody yet. Add somebody by a pairing link or a key; yours is on the page “Me”.');
+  private readonly empty = h('p', { class: 'muted' }, 'No contacts yet. Add someone with their pairing link or key; yours are under “Me”. To try it alone, also open this page in a private window.');
   private readonly side: HTMLElement;
   private readonly place = h('div', { class: 'talk-place' });
   private readonly who: HTMLInputElement;
@@ -27,7 +27,7 @@ export class ChatsView {
       h('h2', {}, 'Add a contact'),
       h('label', { for: 'add-key' }, 'Pairing link or key'), this.who,
       h('label', { for: 'add-name' }, 'Name'), this.name,
-      h('p', { id: 'add-help', class: 'muted small' }, 'Then compare the six words of the key with your contact, on the phone, say.'),
+      h('p', { id: 'add-help', class: 'muted small' }, 'Afterwards, compare the six-word fingerprint with your contact, by phone for example.'),
       this.problem,
       h('button', { class: 'primary' }, 'Add'),
     );
@@ -50,7 +50,7 @@ export class ChatsView {
     if (this.talk?.who !== key) {
       this.talk?.close();
       this.talk = key === undefined ? undefined : new TalkView(this.app, key);
-      this.place.replaceChildren(this.talk?.element ?? h('p', { class: 'muted hint' }, 'Choose somebody to talk to.'));
+      this.place.replaceChildren(this.talk?.element ?? h('p', { class: 'muted hint' }, 'Select a contact to start chatting.'));
     }
     this.element.classList.toggle('has-talk', this.talk !== undefined);
     this.talk?.shown();
@@ -91,10 +91,10 @@ export class ChatsView {
     const p = parsePairing(link === null ? text : decodeURIComponent(link[1]!));
     const ours = this.app.relay?.key;
     if (p.url === this.app.url && p.relay !== undefined && ours !== undefined && p.relay !== ours) {
-      throw new Error('the link says that this relay has another key than the one it has shown us: do not go on before that is clear');
+      throw new Error('this link gives a different key for the relay than the one it presented: find out why before you continue');
     }
     const elsewhere = p.relay === undefined || ours === undefined ? p.url !== this.app.url : p.relay !== ours;
-    if (elsewhere && !confirm(`That is somebody at another relay, ${p.url}.\n\nThis page uses its own relay only: messages arrive if the two are linked, and wait or are refused otherwise. Add the contact all the same?`)) return undefined;
+    if (elsewhere && !confirm(`This contact uses another relay, ${p.url}.\n\nThis page uses its own relay only: messages are delivered only if the two relays are linked. Add the contact anyway?`)) return undefined;
     if (p.card !== undefined) await this.app.client.promiseCard(p.key, p.card);
     return p.key;
   }
@@ -113,7 +113,7 @@ export class ChatsView {
       avatar(c),
       h('span', { class: 'grow' },
         h('span', { class: 'name clip' }, nameOf(c)),
-        h('span', { class: 'muted small clip' }, last === undefined ? 'nothing said yet' : (last.mine ? 'You: ' : '') + last.text)),
+        h('span', { class: 'muted small clip' }, last === undefined ? 'No messages yet' : (last.mine ? 'You: ' : '') + last.text)),
       h('span', { class: 'aside' },
         h('span', { class: 'muted small' }, time(c.last)),
         c.unread > 0 && h('span', { class: 'unread' }, String(c.unread), h('span', { class: 'unseen' }, ' unread'))),

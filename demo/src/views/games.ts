@@ -19,9 +19,9 @@ export interface Playing {
 export type PlayGame = (table: Table, say: (text: string) => void, over: (text: string) => void) => Playing;
 
 const games: { name: Game; title: string; about: string; play: PlayGame }[] = [
-  { name: 'tic-tac-toe', title: 'Tic-tac-toe', about: 'Three in a row. Who is away for fifteen seconds has left.', play: playTicTacToe },
-  { name: 'rock-paper-scissors', title: 'Rock, paper, scissors', about: 'Both commit before either shows, so nobody cheats. Two rounds win. Who does not show within 20 seconds loses.', play: playRPS },
-  { name: 'pong', title: 'Pong', about: 'Real time: thirty sealed messages a second that nobody keeps. Three points win.', play: playPong },
+  { name: 'tic-tac-toe', title: 'Tic-tac-toe', about: 'Get three in a row. The game ends if a player is offline for 15 seconds.', play: playTicTacToe },
+  { name: 'rock-paper-scissors', title: 'Rock, paper, scissors', about: 'First to win two rounds. Both players commit before revealing, so nobody can cheat. Failing to reveal within 20 seconds forfeits the game.', play: playRPS },
+  { name: 'pong', title: 'Pong', about: 'First to three points. Move with the arrow keys, mouse or touch. Runs on 30 encrypted messages per second, none of them stored.', play: playPong },
 ];
 
 export class GamesView {
@@ -42,7 +42,7 @@ export class GamesView {
       ...games.map((g) => h('section', { class: 'card stack' },
         h('h2', {}, g.title), h('p', {}, g.about),
         button('Play', () => this.search(g), { class: 'primary', 'aria-label': `Play ${g.title}` }))),
-      h('p', { class: 'muted small wide' }, 'The relay finds somebody who wants to play the same. To try it alone, open this page in a private window, too.'),
+      h('p', { class: 'muted small wide' }, 'The relay matches you with someone who picks the same game. To try it alone, also open this page in a private window.'),
     );
   }
 
@@ -51,9 +51,9 @@ export class GamesView {
     this.end = () => stop.abort();
     const cancel = button('Cancel', () => stop.abort(), { class: 'quiet' });
     this.element.replaceChildren(h('h1', {}, g.title), h('section', { class: 'card stack wide' },
-      h('p', { role: 'status' }, 'Waiting for somebody who wants to play, too …'), h('div', { class: 'pulse', 'aria-hidden': 'true' }), h('p', {}, cancel)));
+      h('p', { role: 'status' }, 'Waiting for an opponent …'), h('div', { class: 'pulse', 'aria-hidden': 'true' }), h('p', {}, cancel)));
     cancel.focus();
-    announce('Waiting for somebody who wants to play, too');
+    announce('Waiting for an opponent');
     try {
       this.play(g, await this.app.tables.sit(g.name, stop.signal));
     } catch (err) {

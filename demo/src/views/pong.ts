@@ -22,9 +22,9 @@ export const playPong: PlayGame = (table, say, over) => {
   let turns = 0;
   let told = '';
 
-  const canvas = h('canvas', { width: field.width * 4, height: field.height * 4, role: 'img', 'aria-label': 'The field of pong' });
+  const canvas = h('canvas', { width: field.width * 4, height: field.height * 4, role: 'img', 'aria-label': 'Pong court' });
   const element = h('div', {
-    class: 'pong', tabindex: 0, role: 'application', 'aria-label': 'Pong: the arrow keys up and down move your paddle',
+    class: 'pong', tabindex: 0, role: 'application', 'aria-label': 'Pong: the up and down arrow keys move your paddle',
     keydown: (e: KeyboardEvent) => press(e, true), keyup: (e: KeyboardEvent) => press(e, false), blur: () => keys.clear(),
     pointerdown: (e: PointerEvent) => point(e), pointermove: (e: PointerEvent) => point(e),
   }, canvas);
@@ -43,7 +43,7 @@ export const playPong: PlayGame = (table, say, over) => {
     const [mine, theirs] = [state.score[side], state.score[1 - side]!];
     const won = winner(state);
     if (won !== undefined) return over(`${mine} to ${theirs}. ${won === side ? 'You have won.' : 'You have lost.'}`);
-    const text = `${mine} to ${theirs}. You are on the ${side === 0 ? 'left' : 'right'}.` + (isAway() ? ' Waiting for the other one …' : '');
+    const text = `${mine} to ${theirs}. You are on the ${side === 0 ? 'left' : 'right'}.` + (isAway() ? ' Waiting for your opponent …' : '');
     if (text !== told) say((told = text));
   };
   const isAway = (): boolean => Date.now() - heard > silence;
@@ -77,7 +77,7 @@ export const playPong: PlayGame = (table, say, over) => {
     const own = state.paddles[1];
     Object.assign(state, s, { paddles: [s.paddles[0], own] });
     tell();
-  }, () => over('The other one has left.'));
+  }, () => over('Your opponent has left.'));
   draw(canvas, state, side);
   return { element, stop: () => clearInterval(timer) };
 };

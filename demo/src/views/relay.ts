@@ -14,20 +14,20 @@ export class RelayView {
   private readonly servers = h('ul', { class: 'servers' });
   private readonly log = h('ol');
   private readonly scroll = h('div', { class: 'log mono', role: 'log', 'aria-label': 'Log', tabindex: 0 }, this.log);
-  private readonly can = h('pre', { tabindex: 0, hidden: true, 'aria-label': 'What the relay can do' });
+  private readonly can = h('pre', { tabindex: 0, hidden: true, 'aria-label': 'Relay capabilities' });
 
   constructor(private readonly app: App) {
     this.element = h('div', { class: 'columns' },
       h('h1', {}, 'Relay'),
       h('section', { class: 'card stack' },
-        h('h2', {}, 'The relay in use'), this.facts,
-        h('p', { class: 'actions' }, button('Ask what it can do', () => this.ask(), { class: 'quiet' }),
-          button('Have it erase all it keeps for me', () => this.erase(), { class: 'quiet' })),
+        h('h2', {}, 'Current relay'), this.facts,
+        h('p', { class: 'actions' }, button('Show capabilities', () => this.ask(), { class: 'quiet' }),
+          button('Erase my data on the relay', () => this.erase(), { class: 'quiet' })),
         this.can,
       ),
       h('section', { class: 'card stack' },
         h('h2', {}, 'Servers'), this.servers,
-        h('p', { class: 'muted small' }, 'Relays tell one another’s addresses. This page may connect to its own host only: use another relay from the page that it serves.'),
+        h('p', { class: 'muted small' }, 'Linked relays are listed here. This page can connect only to its own host; to use another relay, open that relay’s page.'),
       ),
       h('section', { class: 'card stack wide' },
         h('div', { class: 'talk-head' }, h('h2', { class: 'grow' }, 'Log'), button('Clear', () => this.app.log.clear(), { class: 'quiet' })),
@@ -49,11 +49,11 @@ export class RelayView {
     const fact = (name: string, ...value: (string | Node)[]) => [h('dt', {}, name), h('dd', {}, ...value)];
     this.facts.replaceChildren(
       ...fact('Address', h('span', { class: 'mono' }, app.client.server.url)),
-      ...fact('Connection', { connecting: 'being made', connected: 'up', offline: 'down; tried again by itself', ended: `ended: ${messageOf(app.why)}` }[app.link]),
+      ...fact('Connection', { connecting: 'connecting', connected: 'connected', offline: 'offline; reconnecting automatically', ended: `ended: ${messageOf(app.why)}` }[app.link]),
       ...(key === undefined ? [] : [
-        ...fact('Key', h('span', { class: 'copy-row' }, h('span', { class: 'mono' }, key), copyButton('key of the relay', () => key))),
-        ...fact('In words', words, app.relay!.firstContact ? ' (seen for the first time: compare them)' : ''),
-        ...fact('Messages that wait', app.relay!.durable ? 'survive a restart of the relay' : 'are lost when the relay restarts; this page then sends its own again'),
+        ...fact('Key', h('span', { class: 'copy-row' }, h('span', { class: 'mono' }, key), copyButton('relay key', () => key))),
+        ...fact('Fingerprint', words, app.relay!.firstContact ? ' (first connection: verify it with the operator)' : ''),
+        ...fact('Stored messages', app.relay!.durable ? 'survive a restart of the relay' : 'are lost when the relay restarts; this page then resends yours'),
       ]),
     );
     const used = app.client.server.url;
@@ -80,11 +80,11 @@ export class RelayView {
   }
 
   private async erase(): Promise<void> {
-    if (!confirm('Messages that wait for you at this relay are lost then. Go on?')) return;
-    if (this.app.link !== 'connected') this.app.log.add('the relay is asked to erase what it keeps for us once there is a connection');
+    if (!confirm('This erases your undelivered messages, block list and published encryption keys from the relay. New contacts may be unable to write to you until you reload this page. Continue?')) return;
+    if (this.app.link !== 'connected') this.app.log.add('offline: your data will be erased once the connection is back');
     try {
       await this.app.client.erase();
-      this.app.log.add('the relay has erased what it kept for us');
+      this.app.log.add('the relay has erased your data');
     } catch (err) {
       this.app.log.add(messageOf(err), true);
     }

@@ -26,8 +26,8 @@ export class RoomsView {
     const join = h('form', { class: 'card stack', submit: (e: Event) => this.join(e) },
       h('h2', {}, 'Enter a room'),
       h('label', { for: 'room' }, 'Room'), this.name,
-      h('label', { for: 'nick' }, 'Your name there'), this.nick,
-      h('p', { class: 'muted small' }, 'Whoever enters the same name is in the same room. What is said is signed, and public: relays could read it.'),
+      h('label', { for: 'nick' }, 'Nickname'), this.nick,
+      h('p', { class: 'muted small' }, 'Anyone who knows a room’s name can enter it. Messages are signed but not encrypted, so the relay can read them.'),
       this.problem,
       h('button', { class: 'primary' }, 'Enter'),
     );
@@ -37,7 +37,7 @@ export class RoomsView {
 
   private idle(): void {
     this.element.classList.remove('has-talk');
-    this.place.replaceChildren(h('p', { class: 'muted hint' }, 'You are in no room.'));
+    this.place.replaceChildren(h('p', { class: 'muted hint' }, 'You are not in a room.'));
   }
 
   private join(e: Event): void {
@@ -49,7 +49,7 @@ export class RoomsView {
 
   private async enter(name: string, signal: AbortSignal): Promise<void> {
     if (signal.aborted) return;
-    this.problem.textContent = this.app.link === 'connected' ? '' : 'There is no connection: you enter once there is one.';
+    this.problem.textContent = this.app.link === 'connected' ? '' : 'There is no connection: you will enter the room once it is back.';
     try {
       await this.leave();
       localStorage.setItem('sotto-nick', this.nick.value);
@@ -79,13 +79,13 @@ class RoomTalk {
   readonly element: HTMLElement;
   private readonly title = h('h2', { class: 'grow clip' });
   private readonly list = h('ol');
-  private readonly scroll = h('div', { class: 'messages', role: 'log', 'aria-label': 'What is said in the room', tabindex: 0 }, this.list);
+  private readonly scroll = h('div', { class: 'messages', role: 'log', 'aria-label': 'Room messages', tabindex: 0 }, this.list);
   private readonly text: HTMLInputElement;
   private readonly problem = h('p', { class: 'problem', role: 'alert' });
   private room: Room | undefined;
 
   constructor(private readonly app: App, private readonly nick: string, leave: () => void) {
-    this.text = h('input', { id: 'room-say', 'aria-label': 'Say to the room', placeholder: 'Say to the room', autocomplete: 'off', maxlength: 2000 });
+    this.text = h('input', { id: 'room-say', 'aria-label': 'Message the room', placeholder: 'Message the room', autocomplete: 'off', maxlength: 2000 });
     this.element = h('section', { class: 'talk card', 'aria-label': 'Room' },
       h('div', { class: 'talk-head' }, this.title, button('Leave', leave, { class: 'quiet' })),
       this.scroll,

@@ -4,15 +4,15 @@ import { icon } from '../icons.js';
 import { messageOf } from '../text.js';
 import type { PlayGame } from './games.js';
 
-const withheld = 'The other one has not shown the choice. You have won.';
+const withheld = 'Your opponent did not reveal their choice. You have won.';
 
 /** Three buttons, and what has happened in the rounds before. */
 export const playRPS: PlayGame = (table, say, over) => {
   let stopped = false;
   const rounds = h('ol', { class: 'rounds', 'aria-label': 'Rounds' });
   const match = new Match({ table: table.id, self: table.self, peer: table.peer }, async (m) => (await table.send(m)) === 'taken', (mine, theirs, result) => {
-    const how = result > 0 ? 'you win' : result < 0 ? 'you lose' : 'nobody wins';
-    rounds.append(h('li', {}, `You ${mine}, the other ${theirs}: ${how}.`));
+    const how = result > 0 ? 'you win' : result < 0 ? 'you lose' : 'a tie';
+    rounds.append(h('li', {}, `You chose ${mine}, your opponent ${theirs}: ${how}.`));
   }, () => {
     if (stopped) return;
     over(withheld);
@@ -23,8 +23,8 @@ export const playRPS: PlayGame = (table, say, over) => {
     const score = `${mine} to ${theirs}. `;
     for (const b of buttons) b.setAttribute('aria-disabled', String(stopped || match.hasChosen || match.isOver));
     if (match.isOver) return over(score + (mine > theirs ? 'You have won.' : 'You have lost.'));
-    if (match.hasChosen) say(`${score}Your choice is sealed. Waiting for the other one …`);
-    else say(score + (match.isAwaited ? 'The other one has chosen. Choose!' : 'Choose!'));
+    if (match.hasChosen) say(`${score}Your choice is locked in. Waiting for your opponent …`);
+    else say(score + (match.isAwaited ? 'Your opponent has chosen. Choose!' : 'Choose!'));
   };
   const buttons = picks.map((pick) => button('', async () => {
     if (stopped || match.hasChosen) return;
@@ -43,8 +43,8 @@ export const playRPS: PlayGame = (table, say, over) => {
       await match.take(data);
       if (match.round !== round) for (const b of buttons) b.setAttribute('aria-pressed', 'false');
       draw();
-    }).catch((err: unknown) => over(`The other one does not keep to the rules: ${messageOf(err)}.`));
-  }, () => (turn = turn.then(() => over(match.hasShown ? withheld : 'The other one has left.'))));
+    }).catch((err: unknown) => over(`Your opponent broke the rules: ${messageOf(err)}.`));
+  }, () => (turn = turn.then(() => over(match.hasShown ? withheld : 'Your opponent has left.'))));
   draw();
   return {
     element: h('div', { class: 'stack' }, h('div', { class: 'picks', role: 'group', 'aria-label': 'Your choice' }, ...buttons), rounds),

@@ -9,8 +9,8 @@ import { messageOf, shortKey, size, time } from '../text.js';
 import { avatar, nameOf } from './chats.js';
 
 const words: Record<Entry['progress'], string> = {
-  sending: 'sealing…', queued: 'waiting for the relay…', written: 'sent', stored: '✓ kept by the relay', handed: '✓ delivered',
-  read: '✓✓ received', received: '', offered: 'is offered to you', running: 'under way', done: 'whole', failed: 'failed',
+  sending: 'encrypting…', queued: 'waiting for the relay…', written: 'sent', stored: '✓ stored by the relay', handed: '✓ delivered',
+  read: '✓✓ received', received: '', offered: 'offered to you', running: 'in progress', done: 'complete', failed: 'failed',
 };
 
 export class TalkView {
@@ -38,10 +38,10 @@ export class TalkView {
         this.text,
         h('button', { class: 'primary' }, 'Send')),
       h('p', { class: 'small muted composer-row' },
-        this.asJSON, h('label', { for: 'as-json' }, 'as JSON'), h('span', { class: 'grow right wide-only' }, 'Files may be dropped anywhere here')),
+        this.asJSON, h('label', { for: 'as-json' }, 'as JSON'), h('span', { class: 'grow right wide-only' }, 'Drop files here to send them')),
     );
     this.element = h('section', {
-      class: 'talk card', 'aria-label': 'Talk',
+      class: 'talk card', 'aria-label': 'Conversation',
       dragover: (e: DragEvent) => this.drag(e, true), dragleave: (e: DragEvent) => this.drag(e, false), drop: (e: DragEvent) => this.drop(e),
     }, this.head, this.scroll, form);
     const redraw = coalesced(() => this.draw());
@@ -96,8 +96,8 @@ export class TalkView {
     if (this.head.dataset.state === state) return;
     this.head.dataset.state = state;
     const check = h('details', { class: 'grow-row small' },
-      h('summary', {}, 'Check the key'),
-      h('p', {}, 'Six words that stand for it: ', h('strong', { class: 'words' }, '…')),
+      h('summary', {}, 'Verify key'),
+      h('p', {}, 'Fingerprint: ', h('strong', { class: 'words' }, '…')),
       h('p', { class: 'mono' }, this.who, ' ', copyButton('key', () => this.who)),
     );
     void fingerprint(this.who).then((w) => (check.querySelector('.words')!.textContent = w));
@@ -112,14 +112,14 @@ export class TalkView {
   }
 
   private async remove(): Promise<void> {
-    if (!confirm('Remove this contact and all that was said?')) return;
+    if (!confirm('Remove this contact and delete the conversation?')) return;
     this.app.chat.endAll(this.who);
     await this.app.book.remove(this.who);
     location.hash = '#/chats';
   }
 
   private async block(): Promise<void> {
-    if (this.app.link !== 'connected') this.problem.textContent = 'There is no connection: the relay is asked once there is one.';
+    if (this.app.link !== 'connected') this.problem.textContent = 'There is no connection: the sender will be blocked once it is back.';
     try {
       await this.app.client.block(this.who);
       this.app.chat.endAll(this.who);
@@ -148,7 +148,7 @@ export class TalkView {
       this.toEnd();
     } catch (err) {
       this.text.value ||= text;
-      this.problem.textContent = err instanceof SyntaxError ? `That is no JSON: ${err.message}` : messageOf(err);
+      this.problem.textContent = err instanceof SyntaxError ? `Invalid JSON: ${err.message}` : messageOf(err);
     }
   }
 
@@ -166,7 +166,7 @@ export class TalkView {
   private sendFiles(files: FileList | null | undefined): void {
     for (const f of files ?? []) {
       this.app.chat.sendFile(this.who, f).catch((err: unknown) => (this.problem.textContent = messageOf(err)));
-      announce(`${f.name} is offered`);
+      announce(`Offered ${f.name}`);
     }
     this.toEnd();
   }
@@ -223,7 +223,7 @@ class Row {
     if (e.mine && e.progress === 'running') return [answer('Cancel', false, 'quiet')];
     if (e.mine || e.progress !== 'done') return [];
     const blob = this.app.book.files.get(e.id);
-    if (blob === undefined) return [h('span', { class: 'small muted' }, 'It is not kept: files are until the page is closed, and those of strangers never.')];
+    if (blob === undefined) return [h('span', { class: 'small muted' }, 'Not available. Files are kept only until the page is closed, and files from strangers are discarded.')];
     const type = imageType(e.text);
     this.close();
     const url = (this.url = URL.createObjectURL(type === undefined ? blob : new Blob([blob], { type })));

@@ -40,16 +40,16 @@ export const playTicTacToe: PlayGame = (table, say, over) => {
     });
     if (won !== undefined) return over(won.mark === own ? 'You have won.' : 'You have lost.');
     if (isOver(board)) return over('A draw.');
-    say(turn(board) === own ? `You are ${own}. It is your turn.` : `You are ${own}. The other one is thinking …`);
+    say(turn(board) === own ? `You are ${own}. It is your turn.` : `You are ${own}. Your opponent is thinking …`);
   };
 
   table.listen((data) => {
     const next = move(board, (data as { at?: unknown } | null)?.at, own === 'X' ? 'O' : 'X');
     if (stopped) return;
-    if (next === undefined) return over('The other one does not keep to the rules.');
+    if (next === undefined) return over('Your opponent broke the rules.');
     board = next;
     draw();
-  }, () => over('The other one has left.'));
+  }, () => over('Your opponent has left.'));
   draw();
   return {
     element,
