@@ -3,15 +3,12 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { after, before, describe, test } from 'node:test';
-import decodeQR from 'qr/decode.js';
-import { browser, buildSotto, launch, Person, Relay } from './kit.mjs';
+import { auditPage, browser, buildSotto, crash, launch, Person, readQR, Relay } from './kit.mjs';
 
 const skip = existsSync(browser) ? false : `there is no ${browser}`;
 if (skip) console.error(`\nSKIPPED: ${skip}, so the demo is not tried in a browser (apt-get install chromium)\n`);
 
-const axe = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
 const phone = { viewport: { width: 390, height: 800 }, isMobile: true, hasTouch: true, colorScheme: 'dark' };
 let chromium, relay, ann, ben;
 
@@ -28,34 +25,12 @@ after(async () => {
 });
 
 const both = (f) => Promise.all([f(ann), f(ben)]);
-/** Holds that what both see has no serious fault by axe, and is not wider than a phone. */
-async function audit(what) {
-  await both(async (p) => {
-    await p.page.waitForTimeout(50);
-    const wide = await p.page.evaluate(() => Math.max(...['html', '#main', '.messages'].map((s) => document.querySelector(s)).map((e) => (e ? e.scrollWidth - e.clientWidth : 0))));
-    assert.ok(wide <= 0, `${what}: ${wide} pixels too wide`);
-    await p.page.evaluate(axe);
-    const faults = await p.page.evaluate(async () => (await window.axe.run(document)).violations
-      .map((v) => `${v.impact}: ${v.id}: ${v.nodes.map((n) => n.target).join(' ')}`));
-    assert.deepEqual(faults.filter((f) => /^(serious|critical)/.test(f)), [], what);
-  });
-}
+const audit = (what) => both((p) => auditPage(p, what));
 
 /** The widest name that there can be. */
 const wide = (name) => name.padEnd(40, 'W');
 
 const text = (p, locator) => p.page.locator(locator).textContent();
-
-/** Returns what a QR code made of squares says. */
-function readQR(path, size) {
-  const scale = 4;
-  const width = size * scale;
-  const data = new Uint8Array(width * width * 4).fill(255);
-  for (const [, x, y] of path.matchAll(/M(\d+) (\d+)/g)) {
-    for (let dy = 0; dy < scale; dy++) data.fill(0, ((y * scale + dy) * width + x * scale) * 4, ((y * scale + dy) * width + (+x + 1) * scale) * 4);
-  }
-  return decodeQR({ width, height: width, data });
-}
 
 test('a pairing link and its QR code lead to a contact', { skip }, async () => {
   await ben.go('me');
@@ -392,13 +367,6 @@ describe('side by side', { concurrency: true }, () => {
     await Promise.all([eve, fay].map((p) => p.context.close()));
   });
 });
-
-/** Ends a page as the end of the browser would. */
-async function crash(p) {
-  const session = await p.context.newCDPSession(p.page);
-  session.send('Page.crash').catch(() => undefined);
-  await p.page.waitForEvent('crash');
-}
 
 test('a second tab asks before it takes over', { skip }, async () => {
   const second = await ann.context.newPage();

@@ -1,13 +1,16 @@
 // A relay that serves the demo, and a browser to open it in.
 
+import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { chromium } from 'playwright-core';
+import decodeQR from 'qr/decode.js';
 
 /** Where Debian's package has it. */
 export const browser = process.env.CHROMIUM ?? '/usr/bin/chromium';
@@ -168,4 +171,35 @@ export class Person {
   async sees(text, state = '') {
     await this.page.locator('.messages li').filter({ hasText: text }).filter({ hasText: state }).first().waitFor();
   }
+}
+
+/** Returns what a QR code made of squares says. */
+export function readQR(path, size) {
+  const scale = 4;
+  const width = size * scale;
+  const data = new Uint8Array(width * width * 4).fill(255);
+  for (const [, x, y] of path.matchAll(/M(\d+) (\d+)/g)) {
+    for (let dy = 0; dy < scale; dy++) data.fill(0, ((y * scale + dy) * width + x * scale) * 4, ((y * scale + dy) * width + (+x + 1) * scale) * 4);
+  }
+  return decodeQR({ width, height: width, data });
+}
+
+/** Ends a page as the end of the browser would. */
+export async function crash(p) {
+  const session = await p.context.newCDPSession(p.page);
+  session.send('Page.crash').catch(() => undefined);
+  await p.page.waitForEvent('crash');
+}
+
+const axe = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
+
+/** Checks that axe finds no serious fault in a page, and that it does not scroll sideways. */
+export async function auditPage(p, what) {
+  await p.page.waitForTimeout(50);
+  const wide = await p.page.evaluate(() => Math.max(...['html', '#main', '.messages'].map((s) => document.querySelector(s)).map((e) => (e ? e.scrollWidth - e.clientWidth : 0))));
+  assert.ok(wide <= 0, `${what}: ${wide} pixels too wide`);
+  await p.page.evaluate(axe);
+  const faults = await p.page.evaluate(async () => (await window.axe.run(document)).violations
+    .map((v) => `${v.impact}: ${v.id}: ${v.nodes.map((n) => n.target).join(' ')}`));
+  assert.deepEqual(faults.filter((f) => /^(serious|critical)/.test(f)), [], what);
 }
