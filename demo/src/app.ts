@@ -103,8 +103,7 @@ export class App {
 
   /** Trusts whatever key the relay has now: after a relay was set up anew. */
   async trustAnew(): Promise<void> {
-    const { protocol, host, pathname } = new URL(this.url);
-    await this.storage.delete(`relay/${protocol}//${host}${pathname}`);
+    await this.client.forgetRelay(this.url);
     this.connect();
   }
 

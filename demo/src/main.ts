@@ -33,7 +33,7 @@ async function start(): Promise<void> {
     show(app);
     await taken;
     await app.close();
-    main.replaceChildren(notice('Another tab has taken over.', 'Use this one', () => location.reload()));
+    location.reload(); // finds the lock taken, and leaves no control that could log in again
   });
 }
 
@@ -50,6 +50,7 @@ async function alone(f: (taken: Promise<void>) => Promise<void>): Promise<void> 
     try {
       await navigator.locks.request(name, steal ? { steal } : { ifAvailable: true }, (lock) => {
         if (lock === null) {
+          byID('link').replaceChildren('not connected');
           main.replaceChildren(notice('sotto is open in another tab.', 'Use it here', () => void run(true).catch(fail)));
           return;
         }
@@ -81,7 +82,7 @@ function show(app: App): void {
     const hash = location.hash.slice(1);
     if (hash === 'main') return main.focus();
     const [, name = '', rest = ''] = /^\/([a-z]+)\/?(.*)$/.exec(hash) ?? (hash.startsWith('add=') ? ['', 'chats', hash] : []);
-    const view = views[name] ?? views.chats!;
+    const view = views[links.has(name) ? name : 'chats']!;
     for (const [n, a] of links) {
       if (views[n] === view) a.setAttribute('aria-current', 'page');
       else a.removeAttribute('aria-current');

@@ -32,6 +32,11 @@ const wide = (name) => name.padEnd(40, 'W');
 
 const text = (p, locator) => p.page.locator(locator).textContent();
 
+test('an unknown route shows the start page', { skip }, async () => {
+  await ann.go('constructor');
+  assert.match(await text(ann, '#main'), /No contacts yet.*Select a contact/);
+});
+
 test('a pairing link and its QR code lead to a contact', { skip }, async () => {
   await ben.go('me');
   await ben.page.waitForFunction(() => document.querySelector('#pairing-link').textContent.includes('relay='));
@@ -368,14 +373,24 @@ describe('side by side', { concurrency: true }, () => {
   });
 });
 
+test('a long conversation stays in order and inside the window', { skip }, async () => {
+  await ann.go(`chats/${relay.key}`); // a stranger, with whom 20 messages are kept
+  const texts = Array.from({ length: 22 }, (_, i) => `line ${i}`);
+  for (const t of texts) await ann.say(t);
+  await ann.sees(texts.at(-1));
+  const overflow = await ann.page.evaluate(() => document.documentElement.scrollHeight - innerHeight);
+  assert.deepEqual([overflow, await ann.page.locator('.said').allTextContents()], [0, texts.slice(-20)]);
+});
+
 test('a second tab asks before it takes over', { skip }, async () => {
   const second = await ann.context.newPage();
   await second.goto(relay.url);
   await second.getByRole('button', { name: 'Use it here' }).click();
   await second.locator('#link[data-link="connected"]').waitFor();
-  await ann.page.getByRole('heading', { name: 'Another tab has taken over.' }).waitFor();
+  await ann.page.getByRole('heading', { name: 'another tab' }).waitFor();
+  assert.equal(await ann.page.locator('#link button, #pages a').count(), 0);
   await second.close();
-  await ann.page.getByRole('button', { name: 'Use this one' }).click();
+  await ann.page.getByRole('button', { name: 'Use it here' }).click();
   await ann.connected();
 });
 

@@ -14,7 +14,8 @@ export class ChatsView {
   private readonly list = h('ul', { class: 'contacts' });
   private readonly empty = h('p', { class: 'muted' }, 'No contacts yet. Add someone with their pairing link or key; yours are under “Me”. To try it alone, also open this page in a private window.');
   private readonly side: HTMLElement;
-  private readonly place = h('div', { class: 'talk-place' });
+  private readonly hint = h('p', { class: 'muted hint' }, 'Select a contact to start chatting.');
+  private readonly place = h('div', { class: 'talk-place' }, this.hint);
   private readonly who: HTMLInputElement;
   private readonly name: HTMLInputElement;
   private readonly problem = h('p', { class: 'problem', role: 'alert' });
@@ -50,7 +51,7 @@ export class ChatsView {
     if (this.talk?.who !== key) {
       this.talk?.close();
       this.talk = key === undefined ? undefined : new TalkView(this.app, key);
-      this.place.replaceChildren(this.talk?.element ?? h('p', { class: 'muted hint' }, 'Select a contact to start chatting.'));
+      this.place.replaceChildren(this.talk?.element ?? this.hint);
     }
     this.element.classList.toggle('has-talk', this.talk !== undefined);
     this.talk?.shown();

@@ -69,16 +69,16 @@ export class TalkView {
     const atEnd = scrollHeight - scrollTop - clientHeight < 60;
     const kept = new Set<Row>();
     // An entry that we send gets another id once the relay is to know it; its place stays.
-    entries.forEach((e, i) => {
+    for (const e of entries) {
       let row = this.rows.get(e.id) ?? [...this.rows.values()].find((r) => r.entry === e);
       if (row === undefined) {
         row = new Row(this.app, e);
-        this.list.insertBefore(row.element, this.list.children[i] ?? null);
+        this.list.append(row.element);
       }
       this.rows.set(e.id, row);
       row.draw(e);
       kept.add(row);
-    });
+    }
     for (const [id, row] of this.rows) {
       if (kept.has(row) && row.entry.id === id) continue;
       this.rows.delete(id);
