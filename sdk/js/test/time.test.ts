@@ -281,3 +281,39 @@ test('pauses between attempts are random, and bounded', () => {
     assert.ok(Math.max(...waits) > most / 2 && Math.min(...waits) < most / 2);
   }
 });
+
+test('waiting for the key of a json peer neither spins nor fills its inbox', async (t) => {
+  mock.timers.enable({ apis: ['Date', 'setInterval', 'setTimeout'], now: 0 });
+  const announced: number[] = [];
+  let say!: (m: object) => void;
+  class Socket extends EventTarget {
+    constructor() {
+      super();
+      say = (m) => queueMicrotask(() => this.dispatchEvent(Object.assign(new Event('message'), { data: JSON.stringify(m) })));
+      queueMicrotask(() => this.dispatchEvent(new Event('open')));
+    }
+    send(text: string): void {
+      const m = JSON.parse(text) as { t: string; to?: string };
+      if (m.t === 'register') say({ t: 'registered', addr: 'me', queued: 0 });
+      if (m.t === 'capabilities') say(m);
+      if (m.to === 'away') announced.push(Date.now() / 1000);
+    }
+    close(): void {
+      this.dispatchEvent(new Event('close'));
+    }
+  }
+  const storage = new MemoryStorage();
+  const client = new JsonClient({ url: 'ws://fake.example/', identity: await Identity.generate(), storage, WebSocket: Socket as unknown as WebSocketClass });
+  await client.connect();
+  const stored = t.mock.method(storage, 'add').mock;
+  const sent = assert.rejects(client.send('away', 'hello'), { code: 'closed' });
+  while (announced.length === 0) await turn();
+  say({ t: 'deliver', from: 'other', pub: client.key, nonce: '', ct: '' }); // wakes all who wait for a key
+  while (stored.callCount() === 0) await turn();
+  for (let s = 0; s < 320; s += 10) {
+    await turn();
+    mock.timers.tick(10_000);
+  }
+  assert.deepEqual(announced, [0, 10, 30, 70, 150, 310]);
+  await Promise.all([client.close(), sent]);
+});

@@ -210,7 +210,7 @@ export class JsonClient extends Emitter<JsonClientEvents> {
 
   /**
    * Seals and sends a message. Messages to one address are sent in the order of the calls. If
-   * the recipient's key is unknown, the client announces its own every 10 s until the recipient
+   * the recipient's key is unknown, the client announces its own repeatedly until the recipient
    * answers.
    *
    * It resolves when the message is written or, with `acked`, when the recipient acknowledges
@@ -319,15 +319,24 @@ export class JsonClient extends Emitter<JsonClientEvents> {
 
   /** Returns the key of an address, and waits for it. */
   private async keyOf(to: string, signal?: AbortSignal): Promise<Bytes> {
-    for (;;) {
-      const key = await this.peers.lookup(to);
-      if (key !== undefined) return key;
-      const changed = this.peers.changed();
-      await this.announce(to, signal);
-      const stop = signal ? AbortSignal.any([signal, this.life.signal]) : this.life.signal;
-      for (const until = Date.now() + askAgain; (await this.peers.lookup(to)) === undefined && Date.now() < until; ) {
-        await Promise.race([changed, sleep(Math.min(askAgain, 250), stop)]);
+    const known = await this.peers.lookup(to);
+    if (known !== undefined) return known;
+    const found = new AbortController();
+    const stop = AbortSignal.any([found.signal, this.life.signal, ...(signal ? [signal] : [])]);
+    try {
+      // Announcements become rarer, since each takes a place in the recipient's inbox.
+      for (let wait = askAgain; ; wait = Math.min(2 * wait, 3_600_000)) {
+        await this.announce(to, signal);
+        const over = sleep(wait, stop).catch(() => undefined).then(() => true);
+        for (let again = false; !again; stop.throwIfAborted()) {
+          const changed = this.peers.changed().then(() => false);
+          const key = await this.peers.lookup(to);
+          if (key !== undefined) return key;
+          again = await Promise.race([over, changed]);
+        }
       }
+    } finally {
+      found.abort();
     }
   }
 
