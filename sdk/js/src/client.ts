@@ -85,7 +85,7 @@ export class Client extends Emitter<ClientEvents> {
       },
     );
     this.sender = new Sender({
-      identity, contacts: this.contacts, outbox: this.outbox,
+      identity, contacts: this.contacts, outbox: this.outbox, requests: this.requests,
       x25519: (contact) => options.x25519?.(contact),
     });
     this.acks = new Acks(identity);

@@ -11,6 +11,7 @@ import { isSigned } from './crypto/verify.js';
 import { malformed, SottoError } from './errors.js';
 import { Outbox, type Pending, reaches, type Status, untilAborted } from './outbox.js';
 import { Pacer, sleep } from './pacer.js';
+import type { Requests } from './requests.js';
 import type { Session } from './session.js';
 import { Turns } from './turns.js';
 import { Flag, type Frame, maxPayload, newFrame, Type } from './wire/frame.js';
@@ -50,6 +51,7 @@ export interface SenderOptions {
   identity: Identity;
   contacts: Contacts;
   outbox: Outbox;
+  requests: Requests;
   /** Returns the X25519 key of a contact that was given by hand, as by a user of MERK-BREP. */
   x25519(contact: Key): Bytes | undefined;
 }
@@ -59,6 +61,7 @@ const maxBuffered = 1 << 20; // in the socket
 export class Sender {
   private readonly pacer = new Pacer();
   private readonly turns = new Turns(); // by recipient, so that the order is kept
+  private askLimit = false; // a relay has closed a connection with too-large
 
   constructor(private readonly options: SenderOptions) {}
 
@@ -137,8 +140,14 @@ export class Sender {
   /** Sends what is pending, at the pace that relays allow, until the signal is aborted. */
   async write(session: Session, signal: AbortSignal): Promise<void> {
     const { outbox } = this.options;
+    void session.ended.then(({ reason }) => (this.askLimit ||= reason.code === 'too-large'));
+    const limit = await this.payloadLimit(signal);
     for (;;) {
       const p = await outbox.take(signal);
+      if (p.frame.payload.length > limit) {
+        outbox.fail(p, new SottoError('too-large', `the relay accepts payloads of up to ${limit} bytes`, true));
+        continue;
+      }
       if (session.legacy && (p.frame.type > Type.encryptedData || p.frame.flags & Flag.ephemeral)) {
         outbox.fail(p, new SottoError('legacy-session', 'not possible with a relay that speaks handshake v1'));
         continue;
@@ -152,6 +161,18 @@ export class Sender {
         outbox.settle(p);
       }
     }
+  }
+
+  /**
+   * Returns the size of the largest payload that may be sent. A relay answers a larger one by
+   * closing the connection, so resending it would block all later messages. Few relays lower the
+   * limit, so they are asked only after that has happened.
+   */
+  private async payloadLimit(signal: AbortSignal): Promise<number> {
+    if (!this.askLimit) return maxPayload;
+    const said = await this.options.requests.ask('capabilities', {}, signal).catch(() => undefined);
+    const limit = (said?.limits as { message_bytes?: unknown } | undefined)?.message_bytes;
+    return typeof limit === 'number' && limit > 0 ? limit : maxPayload;
   }
 
   /** Takes a RECEIPT. */

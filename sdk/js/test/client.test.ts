@@ -227,3 +227,16 @@ test('only TLS and loopback count as secure', () => {
   for (const url of ['wss://relay.example', 'ws://localhost', 'ws://127.0.0.2:80', 'ws://[::1]']) assert.ok(isPrivate(url), url);
   for (const url of ['ws://relay.example', 'ws://127.relay.example', 'ws://127.0.0.1.example']) assert.ok(!isPrivate(url), url);
 });
+
+test('a message above the limit of the relay fails, and does not block later ones', async (t) => {
+  const strict = await startRelay(['--limit', 'brep-payload-bytes=8192']);
+  t.after(() => strict.stop());
+  const [alice, bob] = [await newClient(strict), await newClient(strict)];
+  bob.on('message', () => undefined);
+  const signal = AbortSignal.timeout(30_000);
+  await Promise.all([
+    assert.rejects(alice.send(bob.key, new Uint8Array(10_000), { signal }), { code: 'too-large' }),
+    alice.send(bob.key, 'small', { until: 'read', signal }),
+  ]);
+  await Promise.all([alice.close(), bob.close()]);
+});
