@@ -22,12 +22,12 @@ import { type GroupOption, type Publication, Publications, type Room } from './p
 import { type Answer, Requests } from './requests.js';
 import { Retry } from './retry.js';
 import { type Receipt, receiptOf, Sender, type SendOptions } from './sender.js';
-import { isPrivate, type Server, Servers } from './servers.js';
+import { checkedURL, isPrivate, type Server, Servers } from './servers.js';
 import type { Session, WebSocketClass } from './session.js';
 import { MemoryStorage, type Storage } from './storage.js';
 import { forgetKey } from './trust.js';
 import { type Frame, isLetter, newFrame, Type } from './wire/frame.js';
-import { decodeServers, requestServers } from './wire/nodeinfo.js';
+import { decodeServers, encodeAddServer, requestServers } from './wire/nodeinfo.js';
 import { decodeSealed } from './wire/payload.js';
 
 /**
@@ -329,7 +329,7 @@ export class Client extends Emitter<ClientEvents> {
     return forgetKey(this.storage, url);
   }
 
-  /** The configured and discovered relays. */
+  /** The configured, added and discovered relays. */
   get servers(): Server[] {
     return this.known.list();
   }
@@ -347,6 +347,29 @@ export class Client extends Emitter<ClientEvents> {
     const before = this.known.selected.url;
     await this.known.select(url);
     if (this.known.selected.url !== before) this.connection.reconnect();
+  }
+
+  /**
+   * Adds a relay to `servers` or replaces its entry, and stores the list. A `key` is pinned. Like
+   * `removeServer`, it rejects with `denied` for the selected relay and those in the options.
+   */
+  addServer(url: string, key?: Key): Promise<void> {
+    return this.known.add(url, key);
+  }
+
+  /** Removes a relay from `servers`. It may be discovered again. */
+  removeServer(url: string): Promise<void> {
+    return this.known.remove(url);
+  }
+
+  /**
+   * Suggests that the selected relay link with another one (ADD_SERVER), connecting first if
+   * necessary. There is no answer: if the link comes up, the other relay appears in `servers`.
+   */
+  async suggestServer(url: string, signal?: AbortSignal): Promise<void> {
+    const payload = encodeAddServer(checkedURL(url));
+    await this.connect(signal);
+    this.session?.send(newFrame(Type.nodeInfo, { payload }));
   }
 
   /** A session begins. */

@@ -1,7 +1,7 @@
-// NODE_INFO (spec brep.md): subtype u8 ‖ by subtype. A client asks for servers and
-// is told of them; the other subtypes are for relays.
+// NODE_INFO (spec brep.md): subtype u8 ‖ by subtype. A client asks for servers, is
+// told of them and suggests them; the other subtypes are for relays.
 
-import { type Bytes, fromUTF8, hex, view } from '../bytes.js';
+import { type Bytes, concat, fromUTF8, hex, utf8, view } from '../bytes.js';
 import { malformed } from '../errors.js';
 
 /** A relay that another one knows of. */
@@ -12,6 +12,13 @@ export interface ServerInfo {
 
 /** The payload that asks for servers. */
 export const requestServers: Bytes = Uint8Array.of(2);
+
+/** Returns the payload of an ADD_SERVER. */
+export function encodeAddServer(address: string): Bytes {
+  const b = utf8(address);
+  if (b.length > 255) throw malformed('an address has at most 255 bytes');
+  return concat(Uint8Array.of(4, b.length), b);
+}
 
 /**
  * Returns the servers in a RESPONSE_SERVERS or ADD_SERVER, and undefined for what is
