@@ -41,13 +41,18 @@ var (
 
 // check checks a proof in the order of spec mailbox.md.
 func (h *handler) check(ctx context.Context, p *proof) error {
-	if !p.stamp.IsZero() && time.Since(p.stamp).Abs() > h.Window {
+	if h.stale(p) {
 		return errStamp
 	}
 	if crypto.Verify(p.key, p.signed, &p.sig) != nil {
 		return errSignature
 	}
 	return h.checkContact(ctx, p.key, errContact)
+}
+
+// stale reports whether p has a timestamp outside the window.
+func (h *handler) stale(p *proof) bool {
+	return !p.stamp.IsZero() && time.Since(p.stamp).Abs() > h.Window
 }
 
 func (h *handler) checkContact(ctx context.Context, key crypto.PublicKey, unknown *refusal) error {
@@ -89,6 +94,8 @@ func (h *handler) begin(ctx context.Context, p *proof) (end func(), err error) {
 		err = failed(err)
 	case used:
 		err = errUsed
+	case h.stale(p): // it expired after check, so the ledger may have forgotten it
+		err = errStamp
 	case count >= h.PerKey:
 		err = later(http.StatusTooManyRequests, "too many requests of this key", time.Minute)
 	case p.nonce != nil:

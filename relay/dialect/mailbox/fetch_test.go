@@ -424,3 +424,14 @@ func TestLongPollEnds(t *testing.T) {
 		assert.Equal(t, time.Second, time.Since(began))
 	})
 }
+
+// TestReplayAtExpiry: a request that waits behind an identical one is refused even if
+// the record of its timestamp has expired in the meantime.
+func TestReplayAtExpiry(t *testing.T) {
+	bubble(t, nil, func(t *testing.T, r *rig) {
+		target := "/relay/fetch" + query(r.bob, time.Now().Add(-290*time.Second))
+		go func() { _, _ = r.try(t.Context(), "GET", target+"&wait=30", "") }()
+		synctest.Wait()
+		r.do("GET", target, "").requireRefused(t, http.StatusUnauthorized)
+	})
+}
