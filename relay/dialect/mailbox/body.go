@@ -42,7 +42,6 @@ func (h *handler) readBody(w http.ResponseWriter, r *http.Request, limit int64) 
 	}
 	rc := http.NewResponseController(w)
 	_ = rc.SetReadDeadline(time.Now().Add(h.limits.ReadyTimeout)) // or else the http.Server's holds
-	defer func() { _ = rc.SetReadDeadline(time.Time{}) }()
 
 	src := relay.Source(h.remote(r))
 	data, err := h.readAll(http.MaxBytesReader(w, r.Body, limit), src)
@@ -63,6 +62,8 @@ func (h *handler) readBody(w http.ResponseWriter, r *http.Request, limit int64) 
 		free()
 		return body{}, err
 	}
+	// After an error the deadline stays, because net/http reads the rest of the body.
+	_ = rc.SetReadDeadline(time.Time{})
 	return body{data, free}, nil
 }
 

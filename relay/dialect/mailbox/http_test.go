@@ -3,6 +3,7 @@ package mailbox
 import (
 	"bufio"
 	"fmt"
+	"io"
 	"net/http"
 	"net/netip"
 	"strings"
@@ -240,4 +241,22 @@ func TestNoSessions(t *testing.T) {
 	assert.Error(t, err)
 	_, _, err = Dialect{}.Render(nil, 0, &relay.Message{})
 	assert.Equal(t, relay.ErrUnfit, err)
+}
+
+// TestStalledBody: the connection is closed after the 408, also if the missing part of
+// the body is so short that net/http tries to read it.
+func TestStalledBody(t *testing.T) {
+	for _, rest := range []string{"Content-Length: 1000\r\n\r\n{", "Transfer-Encoding: chunked\r\n\r\n1\r\n{"} {
+		bubble(t, nil, func(t *testing.T, r *rig) {
+			c, err := r.listener.dial()
+			require.NoError(t, err)
+			defer c.Close()
+			require.NoError(t, c.SetDeadline(time.Now().Add(time.Minute)))
+			_, err = io.WriteString(c, "POST /relay/store HTTP/1.1\r\nHost: relay\r\n"+rest)
+			require.NoError(t, err)
+			answer, err := io.ReadAll(c)
+			assert.NoError(t, err, rest)
+			assert.Contains(t, string(answer), "HTTP/1.1 408", rest)
+		})
+	}
 }
