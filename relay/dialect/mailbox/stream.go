@@ -13,8 +13,8 @@ import (
 const defaultLease = time.Minute
 
 // stream answers GET /relay/stream: Server-Sent Events until the client goes, the
-// context of the request ends, or a write fails. Blobs that were not acknowledged by
-// then are visible again at once.
+// context of the request ends, a write fails, or the key is no longer a contact. Blobs
+// that were not acknowledged by then are visible again at once.
 func (h *handler) stream(w http.ResponseWriter, r *http.Request) error {
 	q, err := queryOf(r, "pubkey", "signature", "timestamp", "lease")
 	if err != nil {
@@ -85,6 +85,9 @@ func (s *streaming) run(ctx context.Context) {
 		case <-stored:
 		case <-again.C:
 		case <-ctx.Done():
+			return
+		}
+		if s.h.checkContact(ctx, s.to, errContact) != nil {
 			return
 		}
 	}

@@ -2,6 +2,7 @@ package mailbox
 
 import (
 	"bufio"
+	"context"
 	"encoding/json"
 	"net/http"
 	"strings"
@@ -125,4 +126,33 @@ func TestStreamIsKeptAlive(t *testing.T) {
 		requireFree(t, &r.mailbox.waiting)
 		_ = e.Close()
 	})
+}
+
+// contactsUntil admits everybody until a time, and then only one key.
+type contactsUntil struct {
+	end   time.Time
+	stays crypto.PublicKey
+}
+
+func (c contactsUntil) Known(_ context.Context, key crypto.PublicKey) (bool, error) {
+	return key == c.stays || time.Now().Before(c.end), nil
+}
+
+// TestContactRemoved: open streams and long polls of a removed contact end, and deliver
+// nothing more.
+func TestContactRemoved(t *testing.T) {
+	for _, path := range []string{"/relay/stream", "/relay/fetch"} {
+		bubble(t, func(r *rig) {
+			r.contacts = contactsUntil{time.Now().Add(time.Second), r.alice.Public()}
+		}, func(t *testing.T, r *rig) {
+			time.AfterFunc(2*time.Second, func() { r.mustStore(r.alice, r.bob.Public(), "secret") })
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			rep, err := r.try(ctx, "GET", path+query(r.bob, time.Now())+"&wait=30", "")
+			synctest.Wait()
+			assert.NoError(t, err, path)
+			assert.NotContains(t, rep.body, "secret", path)
+			assert.Equal(t, []string{"secret"}, r.pending(r.bob), path)
+		})
+	}
 }
