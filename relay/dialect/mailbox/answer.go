@@ -15,8 +15,8 @@ import (
 //
 // It counts as handed over once the connection has taken it: the write and the
 // flush of the last byte have returned no error, in time. net/http then holds none
-// of it, but for the end mark of a chunked response, which a long one is. What the
-// kernel does with it later cannot be known here; that is what leases are for.
+// of it (but see unframed). What the kernel does with it later cannot be known here;
+// that is what leases are for.
 type answer struct {
 	w       http.ResponseWriter
 	rc      *http.ResponseController
@@ -25,6 +25,11 @@ type answer struct {
 	buf     []byte
 	begun   bool // something has been written
 	err     error
+
+	// unframed makes a body of unknown length end with the connection instead of being
+	// chunked. net/http writes the last chunk only after the handler has returned. If the
+	// relay died before that, the client would discard blobs that are already deleted.
+	unframed bool
 }
 
 const answerChunk = 32 << 10
@@ -61,6 +66,9 @@ func (a *answer) blob(e *inbox.Entry, id string) {
 func (a *answer) write() {
 	if a.err != nil {
 		return
+	}
+	if h := a.w.Header(); a.unframed && !a.begun && h.Get("Content-Length") == "" {
+		h.Set("Transfer-Encoding", "identity") // net/http does not send this value
 	}
 	deadline := time.Now().Add(a.timeout)
 	if !a.until.IsZero() && a.until.Before(deadline) {

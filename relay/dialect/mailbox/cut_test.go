@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/race"
 	"github.com/sotto-relay/sotto/relay"
 )
@@ -332,4 +333,29 @@ func TestUnflushable(t *testing.T) {
 		})
 		assert.Equal(t, []string{"x"}, r.pending(r.bob))
 	})
+}
+
+// A crashingStore calls crash after each Delete.
+type crashingStore struct {
+	inbox.Store
+	crash func()
+}
+
+func (s crashingStore) Delete(ctx context.Context, to inbox.Address, seqs ...uint64) (int, error) {
+	defer s.crash()
+	return s.Store.Delete(ctx, to, seqs...)
+}
+
+// TestCrashAfterRemoval: if the relay dies right after it has deleted blobs, the client
+// has a complete response.
+func TestCrashAfterRemoval(t *testing.T) {
+	for _, size := range []int{1, 3 * answerChunk} {
+		bubble(t, func(r *rig) {
+			r.server.Inbox = crashingStore{r.server.Inbox, func() { _ = r.web.Close() }}
+		}, func(t *testing.T, r *rig) {
+			blob := strings.Repeat("x", size)
+			r.mustStore(r.alice, r.bob.Public(), blob)
+			assert.Equal(t, []string{blob}, blobs(r.fetch(r.bob, "")))
+		})
+	}
 }

@@ -59,6 +59,7 @@ func (h *handler) fetch(w http.ResponseWriter, r *http.Request) error {
 	defer end()
 
 	f := &fetching{h: h, answer: h.newAnswer(w, "application/json"), to: p.key, limit: limit, lease: lease}
+	f.unframed = lease == 0 && r.ProtoMajor == 1
 	if err := f.run(ctx, min(wait, h.MaxWait)); err != nil {
 		h.release(f.to, f.held)
 		if !f.begun {
