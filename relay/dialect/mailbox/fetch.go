@@ -18,6 +18,10 @@ const (
 
 	// answerTime is how long an answer without a lease may take in all.
 	answerTime = time.Hour
+
+	// pageTime is how long blobs are added to an answer with a limit. On a slow link, a
+	// full one could outlast the lease or the client's timeout at every attempt.
+	pageTime = 10 * time.Second
 )
 
 // A held blob is one that is leased.
@@ -152,17 +156,18 @@ func (f *fetching) await(ctx context.Context, wait time.Duration) error {
 func (f *fetching) blobs(ctx context.Context) error {
 	f.buf = append(f.buf[:0], `{"blobs":[`...)
 	to := address(f.to)
-	until := time.Now().Add(answerTime)
+	began := time.Now()
+	until := began.Add(answerTime)
 	if f.lease > 0 {
 		// An answer that takes longer than the lease would have blobs in it that
 		// others can have.
-		until = time.Now().Add(f.lease)
+		until = began.Add(f.lease)
 	}
 	for e, err := range f.h.srv.Inbox.Entries(ctx, to, 0) {
 		if err != nil {
 			return failed(err)
 		}
-		if f.limit > 0 && len(f.held) == f.limit {
+		if f.limit > 0 && (len(f.held) == f.limit || f.begun && time.Since(began) > pageTime) {
 			f.more = true
 			return nil
 		}

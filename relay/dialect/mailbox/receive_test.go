@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -229,5 +230,37 @@ func FuzzEvents(f *testing.F) {
 			require.NoError(t, err)
 			require.LessOrEqual(t, len(b), 4*len(body))
 		}
+	})
+}
+
+// A slowBody delivers 50 KB per second.
+type slowBody struct{ io.ReadCloser }
+
+func (b slowBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p[:min(len(p), 10_000)])
+	time.Sleep(time.Duration(n) * time.Second / 50_000)
+	return n, err
+}
+
+// TestReceiveSlowLink: letters arrive although all of them together take longer than one
+// request may.
+func TestReceiveSlowLink(t *testing.T) {
+	bubble(t, nil, func(t *testing.T, r *rig) {
+		const n = 10
+		for i := range n {
+			r.mustStore(r.alice, r.bob.Public(), strings.Repeat(fmt.Sprint(i), 500_000))
+		}
+		c := r.newClient(r.bob, r.through(func(req *http.Request, next http.RoundTripper) (*http.Response, error) {
+			resp, err := next.RoundTrip(req)
+			if err == nil {
+				resp.Body = slowBody{resp.Body}
+			}
+			return resp, err
+		}))
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+		defer cancel()
+		var got string
+		_ = c.Receive(ctx, func(_ context.Context, l *Letter) error { got += l.Blob[:1]; return nil })
+		assert.Equal(t, "0123456789", got)
 	})
 }
