@@ -66,7 +66,9 @@ func (c *Client) Stream(ctx context.Context, handle func(context.Context, *Lette
 			return ctx.Err()
 		case in.failed != nil:
 			return in.failed
-		case refused != nil && refused.lasting():
+		case refused != nil && refused.Status == http.StatusUnauthorized && c.adjust(refused.clock):
+			// Try again with the relay's time.
+		case refused != nil && refused.lasting(), errors.Is(err, errTooLarge):
 			return err
 		case time.Since(began) > c.options.BackoffMax:
 			n = 0
@@ -151,7 +153,10 @@ func (c *Client) readEvents(ctx context.Context, body io.Reader, letters chan<- 
 			return ctx.Err()
 		}
 	}
-	if err := lines.Err(); err != nil {
+	switch err := lines.Err(); {
+	case errors.Is(err, bufio.ErrTooLong):
+		return errTooLarge
+	case err != nil:
 		return withoutURL(err)
 	}
 	return io.ErrUnexpectedEOF

@@ -264,3 +264,27 @@ func TestReceiveSlowLink(t *testing.T) {
 		assert.Equal(t, "0123456789", got)
 	})
 }
+
+// TestReceiveErrors: Receive and Stream both correct a wrong clock, and both give up on a
+// letter that is too large.
+func TestReceiveErrors(t *testing.T) {
+	for name, receive := range receivers {
+		for _, tt := range []struct {
+			set  func(*Client)
+			want error
+		}{
+			{func(c *Client) { c.ahead = -time.Hour }, errTest},
+			{func(c *Client) { c.options.AnswerBytes = 500 }, errTooLarge},
+		} {
+			bubble(t, nil, func(t *testing.T, r *rig) {
+				r.mustStore(r.alice, r.bob.Public(), strings.Repeat("x", 1000))
+				c := r.newClient(r.bob, nil)
+				tt.set(c)
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+				defer cancel()
+				err := receive(c, ctx, func(context.Context, *Letter) error { return errTest })
+				assert.ErrorIs(t, err, tt.want, name)
+			})
+		}
+	}
+}
