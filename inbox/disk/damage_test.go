@@ -14,6 +14,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -300,6 +301,30 @@ func TestDamageRandom(t *testing.T) {
 				})
 			}
 			s.damaged(t, spoiled, file, fmt.Sprintf("at random with %d", seed))
+		}
+	})
+}
+
+// TestQuarantineCut cuts the power before every change that a quarantine makes. The next
+// Open completes it.
+func TestQuarantineCut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem := vfs.NewCrashableMem()
+		db := reopen(t, &Options{FS: mem, tune: quiet})
+		require.NoError(t, putTo(db, bob, "x", inbox.Quota{}).Err)
+		require.NoError(t, db.Close())
+		require.NoError(t, writeFile(mem, "data", markerName, []byte("damaged")))
+		cuts := make(chan vfs.FS, 1000)
+		fsys := errorfs.Wrap(mem, changes(func(int64, errorfs.Op) error {
+			cuts <- mem.CrashClone(vfs.CrashCloneCfg{})
+			return nil
+		}))
+		require.NoError(t, reopen(t, &Options{FS: fsys, tune: quiet, Quarantine: true}).Close())
+		close(cuts)
+		for cut := range cuts {
+			db := reopen(t, &Options{FS: cut, tune: quiet, Quarantine: true})
+			assert.Equal(t, []string{"x"}, held(t, db, bob))
+			require.NoError(t, db.Close())
 		}
 	})
 }

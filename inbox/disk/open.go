@@ -112,8 +112,8 @@ func (db *DB) openAs(m marker) (err error) {
 	ready := m.state == stateReady
 	aside, rescue := strings.CutPrefix(m.state, stateRescue)
 	if rescue {
-		if db.rescued == nil { // the process that began it did not come to the end
-			db.rescued = new(Rescue)
+		if db.rescued == nil {
+			db.rescued = &Rescue{Why: errors.New("an earlier quarantine was interrupted")}
 		}
 		if !db.exists(aside) && db.exists(dbName) {
 			if err := db.move(dbName, aside); err != nil {
