@@ -202,7 +202,9 @@ func (s *sample) damaged(t *testing.T, spoiled func() vfs.FS, file, how string) 
 	db, err2 := Open("data", &Options{FS: spoiled(), tune: quiet, Quarantine: true})
 	require.NoError(t, err2, what)
 	defer db.Close()
-	assert.Equal(t, err != nil, db.Rescued() != nil, what)
+	if err != nil {
+		assert.NotNil(t, db.Rescued(), what)
+	}
 	missing := s.missing(t, db, what)
 	if r := db.Rescued(); r != nil {
 		assert.GreaterOrEqual(t, r.Messages, len(s.there)-len(missing), what)
@@ -210,14 +212,23 @@ func (s *sample) damaged(t *testing.T, spoiled func() vfs.FS, file, how string) 
 		if len(missing) > 0 && how != "missing" && !strings.HasPrefix(how, "replaced") { // then nobody knows what it held
 			assert.NotEmpty(t, r.Lost, what)
 		}
-		check, err := db.Check(ctx)
-		require.NoError(t, err)
-		assert.Empty(t, check.Damaged, what)
-		assert.GreaterOrEqual(t, check.Messages, len(s.there)-len(missing), what)
 	}
+	check, err := db.Check(ctx)
+	require.NoError(t, err)
+	assert.Empty(t, check.Damaged, what)
+	assert.GreaterOrEqual(t, check.Messages, len(s.there)-len(missing), what)
 	assert.NoError(t, putTo(db, alice, "new", inbox.Quota{}).Err, what)
 	require.NoError(t, db.Close(), what)
 	return len(missing)
+}
+
+// TestQuarantineOfSoundStore: a store without damage is left in place.
+func TestQuarantineOfSoundStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db := reopen(t, &Options{FS: newSample(t).fs, tune: quiet, Quarantine: true})
+		defer db.Close()
+		assert.Nil(t, db.Rescued())
+	})
 }
 
 // TestDamage damages each file in each way. It is refused with a sentence, or

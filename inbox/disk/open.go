@@ -250,6 +250,9 @@ func (db *DB) load(m marker, path string, rescued bool) error {
 		db.values = 0
 		err = db.scan([]byte{stateSpace}, visitor{bad: bad, use: func([]byte, []byte) error { db.values++; return nil }})
 	}
+	if err == nil && db.o.Quarantine && !rescued {
+		err = db.scan([]byte{dataSpace}, visitor{bad: bad, use: func([]byte, []byte) error { return nil }})
+	}
 	var open *openError
 	switch {
 	case errors.As(err, &open):
