@@ -164,6 +164,7 @@ func (db *DB) apply(g *group, o op) {
 // write hands a group to Pebble.
 func (db *DB) write(g *group) {
 	defer db.recover()
+	db.throttle()
 	db.recordTime(g, timeEvery)
 	if !g.batch.Empty() {
 		db.recordSum(g)

@@ -3,6 +3,7 @@ package disk
 import (
 	"bytes"
 	"context"
+	"math"
 	"slices"
 	"time"
 
@@ -21,8 +22,30 @@ func (db *DB) tidy(o *pebble.Options) {
 		o.TargetFileSizes[i] = table
 	}
 	o.LBaseMaxBytes = 16 * table
-	o.L0CompactionFileThreshold = 16 // of two tables' size at most, for which room is left; see available
+	o.L0CompactionFileThreshold = 16        // of two tables' size at most, for which room is left; see available
+	o.L0StopWritesThreshold = math.MaxInt32 // see throttle
 	db.stretch = 8 * uint64(table)
+}
+
+const (
+	maxSublevels  = 12 // of level 0, as in Pebble's default
+	throttlePause = 10 * time.Millisecond
+)
+
+// throttle makes the committer wait while compactions are too far behind. It replaces
+// Pebble's write stall, which cannot be interrupted, and never ends if a table that must
+// be compacted is unreadable. In that case the store fails.
+func (db *DB) throttle() {
+	if !db.flushed.Swap(false) {
+		return // only a flush adds to level 0, and Metrics is expensive
+	}
+	for db.Err() == nil && db.pebble.Metrics().Levels[0].Sublevels > maxSublevels {
+		if err := db.blocked.Load(); err != nil {
+			db.fail(*err)
+			return
+		}
+		time.Sleep(throttlePause)
+	}
 }
 
 // Compact rewrites what is stored without what was deleted. That happens by

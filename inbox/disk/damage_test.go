@@ -339,3 +339,29 @@ func TestQuarantineCut(t *testing.T) {
 		}
 	})
 }
+
+// TestDamageBlocksCompaction: when a damaged table has blocked compactions for so long
+// that writes must stop, the store fails instead of hanging. Quarantine repairs it.
+func TestDamageBlocksCompaction(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem := vfs.NewMem()
+		db := reopen(t, &Options{FS: mem, CacheBytes: 1, tune: func(o *pebble.Options) { quiet(o); o.MemTableSize = 64 << 10 }})
+		data := strings.Repeat("x", 3000)
+		for range 9 {
+			require.NoError(t, putTo(db, alice, data, inbox.Quota{}).Err)
+		}
+		require.NoError(t, db.pebble.Flush())
+		synctest.Wait()
+		spoilTables(t, mem)
+		stored := 0
+		for ; putTo(db, bob, data, inbox.Quota{}).Err == nil; stored++ {
+			require.Less(t, stored, 2000)
+		}
+		assert.Regexp(t, `\.sst is damaged.*quarantine`, db.Close())
+
+		db = reopen(t, &Options{FS: mem, tune: quiet, Quarantine: true})
+		defer db.Close()
+		assert.Equal(t, stored, len(held(t, db, bob)))
+		assert.NoError(t, putTo(db, bob, data, inbox.Quota{}).Err)
+	})
+}

@@ -107,9 +107,11 @@ type DB struct {
 	loose        atomic.Int64 // bytes of entries that were deleted since the last makeRoom
 	tidyAt       atomic.Int64 // the time from which on there may be another
 	damaged      atomic.Int64
-	warned       atomic.Int64  // when tidying up was last said to have failed
-	durable      atomic.Uint64 // Seqs up to it are durable
-	acknowledged atomic.Uint64 // groups up to it are
+	warned       atomic.Int64          // when tidying up was last said to have failed
+	durable      atomic.Uint64         // Seqs up to it are durable
+	acknowledged atomic.Uint64         // groups up to it are
+	flushed      atomic.Bool           // a memtable was flushed since the last throttle
+	blocked      atomic.Pointer[error] // why a compaction could not read a table
 	rescued      *Rescue
 
 	mu     sync.Mutex

@@ -1,8 +1,10 @@
 package disk
 
 import (
+	"errors"
 	"fmt"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -35,7 +37,14 @@ const warnEvery = 10 * time.Second
 // events are what Pebble tells of its work in the background, which goes on.
 func (db *DB) events() *pebble.EventListener {
 	return &pebble.EventListener{
+		FlushEnd: func(pebble.FlushInfo) { db.flushed.Store(true) },
 		BackgroundError: func(err error) {
+			switch {
+			case isDamage(err):
+				db.blocked.Store(new(errors.New(blame(err) + "; restore a backup, or start with quarantine")))
+			case errors.Is(err, syscall.EIO):
+				db.blocked.Store(&err)
+			}
 			now, last := time.Now().UnixNano(), db.warned.Load()
 			if db.failed() == nil && now-last >= int64(warnEvery) && db.warned.CompareAndSwap(last, now) {
 				db.log.Warn("inbox store: tidying up failed, and is tried again", "dir", db.dir, "err", line(err))

@@ -180,6 +180,7 @@ func (db *DB) openAs(m marker) (err error) {
 func (db *DB) openPebble(path string, ready bool) (err error) {
 	db.fs = newGuard(db.o.FS, db.fail)
 	db.failure.Store(nil)
+	db.blocked.Store(nil)
 	o := &pebble.Options{
 		FS:                 db.fs,
 		CacheSize:          db.o.CacheBytes,
