@@ -186,6 +186,7 @@ func (db *DB) acknowledge() {
 		}
 		if err == nil && g.number > 0 {
 			db.acknowledged.Store(g.number)
+			db.raiseWatermark()
 		}
 		for _, o := range g.ops {
 			o.finish(err)

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -60,6 +61,7 @@ func newSample(t *testing.T) (s sample) {
 	put(150, inLog)
 	require.NoError(t, db.pebble.Flush())
 	put(inLog, 400)
+	time.Sleep(2 * time.Second) // for the watermark
 	_, err := vfs.Clone(mem, s.fs, "data", "data")
 	require.NoError(t, err)
 	require.NoError(t, db.Close())
@@ -180,15 +182,9 @@ func (s *sample) damaged(t *testing.T, spoiled func() vfs.FS, file, how string) 
 		assert.True(t, open.damaged, "%s: %v", what, err)
 		assert.ErrorContains(t, err, "data/", what)
 	} else {
-		// Either it did not matter, or a log was cut off where nobody can tell its
-		// end from a torn one, or it is data that nobody reads before it is wanted.
+		// Either it did not matter, or it is data that is only read on demand.
 		missing := s.missing(t, db, what)
-		youngest := s.there[len(s.there)-len(missing):]
-		switch {
-		case len(missing) == 0:
-		case strings.HasSuffix(file, ".log"):
-			assert.Equal(t, youngest, missing, "%s: opened with a gap", what)
-		default:
+		if len(missing) > 0 {
 			assert.True(t, standAlone(missing), "%s: opened as if nothing were missing: %v", what, missing)
 			assert.Positive(t, db.Damaged(), what)
 			check, err := db.Check(ctx)
@@ -210,7 +206,7 @@ func (s *sample) damaged(t *testing.T, spoiled func() vfs.FS, file, how string) 
 		assert.GreaterOrEqual(t, r.Messages, len(s.there)-len(missing), what)
 		assert.NotEmpty(t, r.Moved, what)
 		if len(missing) > 0 && how != "missing" && !strings.HasPrefix(how, "replaced") { // then nobody knows what it held
-			assert.NotEmpty(t, r.Lost, what)
+			assert.True(t, len(r.Lost) > 0 || strings.Contains(r.Why.Error(), "log ends too early"), what)
 		}
 	}
 	check, err := db.Check(ctx)

@@ -82,6 +82,7 @@ func def[T int | int64](v *T, d T) {
 // A DB is an open directory. All methods may be called concurrently.
 type DB struct {
 	dir     string
+	id      []byte
 	o       Options
 	log     *slog.Logger
 	fs      *guard
@@ -101,7 +102,7 @@ type DB struct {
 	idle         chan struct{} // closed when Pebble is
 	ctx          context.Context
 	cancel       context.CancelFunc // of ctx, when it closes
-	tidying      sync.WaitGroup     // the committer's, of makeRoom
+	tidying      sync.WaitGroup     // goroutines of makeRoom and raiseWatermark
 	closed       atomic.Bool
 	failure      atomic.Pointer[error]
 	loose        atomic.Int64 // bytes of entries that were deleted since the last makeRoom
@@ -112,6 +113,7 @@ type DB struct {
 	acknowledged atomic.Uint64         // groups up to it are
 	flushed      atomic.Bool           // a memtable was flushed since the last throttle
 	blocked      atomic.Pointer[error] // why a compaction could not read a table
+	raising      atomic.Bool           // a write of the watermark is scheduled
 	rescued      *Rescue
 
 	mu     sync.Mutex

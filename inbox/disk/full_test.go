@@ -3,6 +3,7 @@ package disk
 import (
 	"log/slog"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -233,8 +234,11 @@ func TestTakenBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := vfs.NewCrashableMem()
 		fs, fault := failing(mem, errorfs.OpFileWrite)
+		var mu sync.Mutex
 		var clones []*vfs.MemFS
 		fs = errorfs.Wrap(fs, changes(func(int64, errorfs.Op) error {
+			mu.Lock()
+			defer mu.Unlock()
 			if clones != nil {
 				clones = append(clones, mem.CrashClone(vfs.CrashCloneCfg{}))
 			}
@@ -246,7 +250,9 @@ func TestTakenBack(t *testing.T) {
 
 		var enospc error = syscall.ENOSPC
 		fault.Store(&enospc)
+		mu.Lock()
 		clones = []*vfs.MemFS{mem.CrashClone(vfs.CrashCloneCfg{})}
+		mu.Unlock()
 		answers := make(chan inbox.Result, 3)
 		put := func(id byte) {
 			e := &inbox.Entry{To: bob, From: alice, ID: inbox.ID{id}, Data: []byte{id}}

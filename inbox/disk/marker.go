@@ -16,6 +16,7 @@ import (
 // A directory holds, beside the lock:
 //
 //	STORE   the marker: four lines that say whose directory this is
+//	SYNCED  the watermark
 //	db      Pebble's own
 //
 //	sotto store

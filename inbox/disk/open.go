@@ -243,6 +243,7 @@ func (db *DB) load(m marker, path string, rescued bool) error {
 	if hex.EncodeToString(id) != m.id {
 		return &openError{path: path, what: "is that of another store than " + markerName + " says", damaged: true}
 	}
+	db.id = id
 	db.clock = newClock(recorded)
 	db.recorded = db.clock.now()
 	bad := func(_ []byte, err error) error { return damaged(err) }

@@ -44,9 +44,9 @@ func (db *DB) recordSum(g *group) {
 }
 
 // lostGroup returns a group that was acknowledged and is not there, according to
-// what can be read of the logs in a directory of Pebble's, or zero.
+// the watermark and what can be read of the logs in a directory of Pebble's, or zero.
 func (db *DB) lostGroup(path string, last sum) uint64 {
-	lost := last.group
+	lost := max(last.group, db.watermark())
 	w := wreck{fs: db.o.FS, dir: path, lost: func(string, error) {}}
 	if w.list(isLog) != nil {
 		return 0
