@@ -173,7 +173,10 @@ func makeDir(fsys vfs.FS, dir string) error {
 		return err
 	}
 	for above := fsys.PathDir(dir); ; dir, above = above, fsys.PathDir(above) {
-		if err := syncDir(fsys, above); err != nil || above == dir {
+		switch err := syncDir(fsys, above); {
+		case errors.Is(err, fs.ErrPermission):
+			return nil // this user has created neither it nor its parents
+		case err != nil || above == dir:
 			return err
 		}
 	}

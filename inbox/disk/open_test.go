@@ -378,3 +378,19 @@ func TestNumbers(t *testing.T) {
 		require.NoError(t, db.Close())
 	}
 }
+
+// TestOpenBelowPrivate: a store can be created below a directory that may be entered but
+// not read.
+func TestOpenBelowPrivate(t *testing.T) {
+	mem := vfs.NewMem()
+	require.NoError(t, mem.MkdirAll("users/me", 0o700))
+	fsys := errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind == errorfs.OpOpenDir && op.Path == "users" {
+			return syscall.EACCES
+		}
+		return nil
+	}))
+	db, err := Open("users/me/data", &Options{FS: fsys})
+	require.NoError(t, err)
+	assert.NoError(t, db.Close())
+}
