@@ -16,7 +16,7 @@ import (
 // What follows is for operators, mostly while no relay runs. None of it shows
 // what messages hold. Expired entries that have not been purged are included.
 
-// A Recipient is somebody who has messages.
+// A Recipient summarizes one inbox, including expired messages that have not been purged.
 type Recipient struct {
 	Address  inbox.Address
 	Messages int
@@ -24,7 +24,7 @@ type Recipient struct {
 	Oldest   time.Time
 }
 
-// A Message is what is known of a message.
+// A Message is the metadata of a stored message.
 type Message struct {
 	Seq     uint64
 	From    inbox.Address
@@ -72,8 +72,8 @@ func (db *DB) Messages(ctx context.Context, to inbox.Address) ([]Message, error)
 	return list, nil
 }
 
-// Remove deletes all of a recipient's messages, and returns how many there were.
-// Those that have expired of all recipients go with Purge of [DB.Inbox].
+// Remove deletes all messages of a recipient and returns how many it deleted. To delete
+// the expired messages of all recipients, call Purge on [DB.Inbox].
 func (db *DB) Remove(ctx context.Context, to inbox.Address) (removed int, err error) {
 	list, err := db.Messages(ctx, to)
 	for chunk := range slices.Chunk(list, purgeBatch) {
@@ -90,18 +90,21 @@ func (db *DB) Remove(ctx context.Context, to inbox.Address) (removed int, err er
 	return removed, err
 }
 
-// A Check says what [DB.Check] found.
+// A Check is the result of [DB.Check]. Its counts cover the intact data.
 type Check struct {
 	Messages int
 	Bytes    int64    // of their data
 	Values   int      // of the state
-	Damaged  []string // a sentence for each thing
+	Damaged  []string // one sentence per damaged message or part of the state
 }
 
-// Check reads everything and compares the checksums, changing nothing. What is
-// damaged is left out of everything else too: to be rid of it, restore a backup,
-// or open with Options.Quarantine. It reads message by message, as recipients do:
-// who goes through Pebble's tables in order meets the damage of one in others.
+// Check reads all messages and state values and verifies their checksums, without
+// modifying the store. Damage is reported in the result, not as an error. Damaged messages
+// are never delivered; to remove the damage, restore a backup or open with
+// Options.Quarantine.
+//
+// Messages are looked up one by one, as for delivery, because a sequential scan would
+// attribute the damage of one table to messages in others.
 func (db *DB) Check(ctx context.Context) (c Check, err error) {
 	if err := db.check(ctx); err != nil {
 		return c, err

@@ -13,9 +13,8 @@ import (
 // cleanEvery is how often Compact looks for the room of what it has rewritten.
 const cleanEvery = time.Millisecond
 
-// tidy has Pebble, and Compact, rewrite so little at a time that there is room for it
-// beside what is there, also on a disk that is full: in the reserve. By itself Pebble
-// lets tables grow to 128 MB, and rewrites a dozen at once.
+// tidy keeps compactions small enough to fit in the reserve of a full disk. By default,
+// Pebble lets tables grow to 128 MB and rewrites a dozen at once.
 func (db *DB) tidy(o *pebble.Options) {
 	table := min(4<<20, max(64<<10, db.o.Reserve/32))
 	for i := range o.TargetFileSizes {
@@ -48,9 +47,9 @@ func (db *DB) throttle() {
 	}
 }
 
-// Compact rewrites what is stored without what was deleted. That happens by
-// itself; this does it at once. It goes from stretch to stretch, so free space of
-// some 100 MB is enough for a store of any size.
+// Compact reclaims the space of deleted data now, instead of leaving that to background
+// compactions. It rewrites one key range (a stretch) at a time, so about 100 MB of free
+// space is enough for a store of any size.
 func (db *DB) Compact(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return err

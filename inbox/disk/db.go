@@ -17,36 +17,36 @@ import (
 
 // Options are the options of [Open]. A nil pointer means the defaults.
 type Options struct {
-	// Quarantine has Open move what is damaged aside, to names that end in
-	// ".bad-<time>", and go on with what can be read of it, instead of returning
-	// an error. [DB.Rescued] says what became of it.
+	// Quarantine makes Open recover from damage instead of failing: it renames the store's
+	// files to names that end in ".bad-<time>", and copies the readable data to a new store.
+	// [DB.Rescued] reports the result. To find damage, Open then reads all message data, which
+	// takes longer.
 	Quarantine bool
 
-	// Existing has Open fail where there is no store, instead of making one.
+	// Existing makes Open fail if there is no store, instead of creating one.
 	Existing bool
 
-	// MaxBytes bounds the messages stored: their data, names, and 128 bytes each.
-	// Zero means 64 GiB. MaxMessages bounds their number, and so the memory that
-	// the index takes. Zero means 4,000,000: about one gigabyte, or two and a half
-	// if each is for a recipient of its own. Beyond either, and beyond Reserve,
-	// there is inbox.ErrStorageFull.
+	// MaxBytes limits the total size of messages, counting data, names and 128 bytes each.
+	// Zero means 64 GiB. MaxMessages limits their number, and thus the size of the index. Zero
+	// means 4,000,000, which takes about 1 GB of memory, or 2.5 GB if each has a different
+	// recipient. Beyond either limit, Put fails with inbox.ErrStorageFull.
 	MaxBytes    int64
 	MaxMessages int
 
-	// Reserve is how much room on the disk is left free, so that there is some for
-	// deleting and for tidying up, which takes up to half of it. Beside it there is
-	// room for a copy of what came last, until that has been tidied up: up to 128 MiB,
-	// and more while the disk does not keep up. Zero means 128 MiB, or an eighth of a
-	// disk of less than 1 GiB. What is stored stays readable and deletable below it,
-	// and there is room again as soon as the disk has some.
-	// Should something else fill the disk to the last byte, what needs to be written
-	// waits until it can be.
+	// Reserve is the disk space, in bytes, kept free for deletions and compactions; the latter
+	// use up to half of it. Zero means 128 MiB, or an eighth of a disk smaller than 1 GiB. In
+	// addition, space is kept for a copy of recent data that awaits compaction: up to 128 MiB,
+	// or more while the disk cannot keep up.
+	//
+	// With less free space, Put fails with inbox.ErrStorageFull until there is enough again.
+	// Stored messages can still be read and deleted. If another program fills the disk
+	// completely, pending writes wait for space.
 	Reserve int64
 
 	// CacheBytes is the size of the cache of blocks read. Zero means 32 MiB.
 	CacheBytes int64
 
-	// Logger gets what operators should know, and never what messages hold. Nil:
+	// Logger receives events for operators, never the contents of messages. If it is nil,
 	// nothing is logged.
 	Logger *slog.Logger
 
@@ -79,7 +79,7 @@ func def[T int | int64](v *T, d T) {
 	}
 }
 
-// A DB is an open directory. All methods may be called concurrently.
+// A DB is an open store. It is safe for concurrent use.
 type DB struct {
 	dir     string
 	id      []byte
@@ -140,9 +140,9 @@ func (db *DB) Inbox() inbox.Store { return store{db} }
 // State returns the state store. Closing it closes the DB.
 func (db *DB) State() inbox.State { return state{db} }
 
-// Err returns nil while the DB works, else inbox.ErrClosed or why it has failed:
-// then it has to be closed and opened again, which a disk that is broken may not
-// allow.
+// Err returns nil while the DB is usable, inbox.ErrClosed after Close, and otherwise the
+// cause of its failure. A failed DB must be closed and reopened, which may require
+// repairing the disk.
 func (db *DB) Err() error {
 	if db.closed.Load() {
 		return inbox.ErrClosed
@@ -157,12 +157,12 @@ func (db *DB) failed() error {
 	return nil
 }
 
-// Damaged returns how many times something was found damaged since Open: entries
-// and stretches of the disk that are left out. [DB.Check] tells more.
+// Damaged returns how many times a damaged entry or block was encountered since Open.
+// [DB.Check] gives details.
 func (db *DB) Damaged() int64 { return db.damaged.Load() }
 
-// Full says whether there is no room for any message, however small, by
-// Options.MaxBytes, MaxMessages or Reserve.
+// Full reports whether Options.MaxBytes, MaxMessages or Reserve leaves no room for even
+// the smallest message.
 func (db *DB) Full() bool {
 	db.mu.Lock()
 	n, _ := db.index.Sum()
@@ -175,9 +175,9 @@ func (db *DB) Full() bool {
 // Dir returns the directory.
 func (db *DB) Dir() string { return db.dir }
 
-// Close waits until what was begun is durable, and makes later calls fail with
-// inbox.ErrClosed. It may be called more than once. It returns why the DB has
-// failed, if it has.
+// Close waits until pending writes are durable and unlocks the directory. Later operations
+// fail with inbox.ErrClosed. If the DB has failed, Close returns the cause. It may be
+// called more than once.
 func (db *DB) Close() error {
 	db.closed.Store(true)
 	db.shut()
@@ -202,7 +202,7 @@ func (db *DB) fail(err error) {
 	}
 }
 
-// shut ends what runs, once, and returns when that has ended.
+// shut stops all goroutines and closes Pebble. Every call waits until that is done.
 func (db *DB) shut() {
 	if !db.closing.CompareAndSwap(false, true) {
 		<-db.idle
@@ -236,8 +236,8 @@ func (db *DB) enter() error {
 	return err
 }
 
-// settle leaves nothing to the log, whose end nobody can tell from a torn one, so
-// that the next Open is quick.
+// settle flushes the log to tables, where truncation is always detectable and the next
+// Open need not replay it.
 func (db *DB) settle() {
 	g := &group{batch: db.pebble.NewBatch()}
 	db.recordTime(g, 0)

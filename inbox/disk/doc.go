@@ -1,20 +1,20 @@
-// Package disk is the [inbox.Store] and [inbox.State] that survive a crash: one
-// directory, one process, [Pebble] below.
+// Package disk implements a crash-safe [inbox.Store] and [inbox.State] in one directory,
+// on top of [Pebble].
 //
-// What is answered is durable: a put's done, the return of Delete, of State.Put
-// and State.Delete come after an fsync, which all that wait at that moment share.
-// The bytes of messages are on disk; what must be known to keep order, quotas
-// and leases is in memory, [inbox.Index], and is read back at Open (about 250
-// bytes for an entry, 700 for one that is the only one of its recipient; a second
-// or two for a million).
+// A write is acknowledged only after an fsync, which concurrent writers share. This holds
+// for the done callback of Put and for the return of Delete, State.Put and State.Delete.
 //
-// A DB takes no part in deciding what a message means, does not compress or
-// encrypt, and shares nothing between processes: a second one is refused with
-// the name of the first.
+// Message data is on disk. Order, quotas and leases are tracked in memory, in an
+// [inbox.Index] that [Open] rebuilds in one or two seconds per million entries. It takes
+// about 250 bytes per entry, or 700 for a recipient's only entry.
 //
-// A disk that fails makes the DB fail, for good: from the first write or fsync
-// that went wrong nothing reaches the disk any more, every call returns an error,
-// and [DB.Err] says which. A disk that is full does not: see [Options].
+// A DB does not interpret, compress or encrypt messages. Only one process can have a
+// directory open; a second one gets an error that names the first.
+//
+// After a failed write or fsync, the DB has failed permanently: it writes nothing more,
+// all operations return an error, and [DB.Err] reports the cause. It also fails if an
+// unreadable table blocks compactions until writes have to stop. A full disk is not a
+// failure; see [Options].
 //
 // [Pebble]: https://github.com/cockroachdb/pebble
 package disk

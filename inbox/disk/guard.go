@@ -34,8 +34,8 @@ type guard struct {
 	patient atomic.Bool   // waits for room, else fails at once
 
 	mu      sync.Mutex
-	keep    bool          // what is to be removed is only noted, until
-	kept    []string      // it is clear that Pebble knows what it does
+	keep    bool          // defer removals until letGo
+	kept    []string      // files whose removal was deferred
 	waiting int           // calls that wait for room
 	since   time.Time     // when the first of them began to
 	full    chan struct{} // closed when that is too long ago
@@ -178,8 +178,8 @@ func (g *guard) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	return f, err
 }
 
-// Open takes its time for what the dark has swallowed: Pebble takes none before it
-// tries a compaction again that cannot succeed.
+// Open delays its errors once the guard is dark. Files created since then do not exist,
+// and Pebble retries a failed compaction without a pause.
 func (g *guard) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
 	f, err := g.FS.Open(name, opts...)
 	if err != nil && g.dark.Load() {
@@ -215,8 +215,8 @@ func (g *guard) Remove(name string) error {
 	return g.try(name, func() error { return g.FS.Remove(name) })
 }
 
-// letGo removes what was to be removed so far. Before it, a Pebble that takes a
-// damaged manifest for the whole truth removes nothing.
+// letGo performs the deferred removals. They wait until the store has been validated,
+// because with a damaged manifest Pebble would delete tables that are still needed.
 func (g *guard) letGo() {
 	g.mu.Lock()
 	kept := g.kept

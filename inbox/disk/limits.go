@@ -12,10 +12,10 @@ import (
 // what it records on the way.
 
 const (
-	timeEvery = time.Minute            // the time is recorded, with what is written
-	spaceFor  = 100 * time.Millisecond // free space is believed, unless much was put since
-	tidyEvery = 10 * time.Second       // while the disk is full, what was deleted is tidied up, so often at most
-	sayEvery  = time.Minute            // that it is full
+	timeEvery = time.Minute            // how often the time is recorded along with a write
+	spaceFor  = 100 * time.Millisecond // how long free space is cached, unless much is written
+	tidyEvery = 10 * time.Second       // minimum pause between compactions on a full disk
+	sayEvery  = time.Minute            // minimum pause between warnings that the store is full
 	seqBlock  = 1 << 16                // numbers that may be skipped by a crash
 )
 
@@ -81,10 +81,10 @@ func (db *DB) available() uint64 {
 	return u.AvailBytes - min(u.AvailBytes, last)
 }
 
-// makeRoom has what was deleted tidied up, which Pebble does at its own time: too
-// late for a disk that is full. While something waits to be written that would
-// wait behind it. At most half of the time goes into it, since of a large store it
-// takes minutes. The caller holds db.mu.
+// makeRoom starts a compaction, because Pebble's own come too late for a full disk. It
+// does not while a write waits for space, which would block the compaction too. Compacting
+// a large store takes minutes, so it runs at most half of the time. The caller holds
+// db.mu.
 func (db *DB) makeRoom() {
 	began := db.clock.now()
 	if waits, _ := db.fs.waits(); waits || db.loose.Load() == 0 || int64(began) < db.tidyAt.Load() {

@@ -19,10 +19,10 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 )
 
-// Open opens the store in a directory, which it makes if it is not there. It
-// returns at once when another process has it open. Errors are sentences that
-// name the path and say what to do; what is damaged is never taken for an empty
-// store.
+// Open opens the store in dir, creating it if necessary. o may be nil. If the store is
+// already open, in this process or another, Open fails immediately. Errors name the path
+// and suggest a remedy. A damaged store is never treated as empty; see Options.Quarantine.
+// The caller must close the DB.
 func Open(dir string, o *Options) (*DB, error) {
 	db := &DB{o: o.withDefaults(), dir: dir, groups: make(chan *group, 1), taken: make(map[uint64]bool)}
 	db.acked, db.idle = make(chan struct{}), make(chan struct{})
@@ -106,7 +106,8 @@ func unreadable(path string, err error) error {
 	return e
 }
 
-// openAs opens what the marker says is there, and makes it ready if it is not.
+// openAs opens the database that m describes, first completing its creation or rescue if m
+// is not in the ready state.
 func (db *DB) openAs(m marker) (err error) {
 	fsys, path := db.o.FS, db.o.FS.PathJoin(db.dir, dbName)
 	ready := m.state == stateReady
@@ -215,8 +216,8 @@ func (db *DB) openPebble(path string, ready bool) (err error) {
 	return err
 }
 
-// load checks that the marker and Pebble belong together, and that all is there
-// that was, and reads what is kept in memory.
+// load rebuilds the in-memory index, and checks that the database belongs to the marker
+// and that nothing is missing from it.
 func (db *DB) load(m marker, path string, rescued bool) error {
 	damaged := func(err error) error {
 		file := path
@@ -316,7 +317,7 @@ func (db *DB) loadIndex(v visitor) error {
 	return err
 }
 
-// begin makes an empty Pebble the store of a marker.
+// begin writes the marker's id to a new database.
 func (db *DB) begin(m marker) error {
 	id, err := hex.DecodeString(m.id)
 	if err != nil {

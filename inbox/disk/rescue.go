@@ -11,20 +11,20 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// A Rescue says what Open moved aside, and what could be brought over from it.
+// A Rescue describes what [Open] did with a damaged store under Options.Quarantine.
 type Rescue struct {
-	Why      error    // what was found
-	Moved    []string // what is not used any more; nobody removes it
-	Messages int      // brought over
-	Values   int      // of the state, brought over
-	Lost     []string // what could not be read, in words for operators
+	Why      error    // the damage that was found
+	Moved    []string // new paths of the old files, which are never deleted automatically
+	Messages int      // number of messages recovered
+	Values   int      // number of state values recovered
+	Lost     []string // descriptions of the unreadable parts
 }
 
-// Rescued returns what Options.Quarantine made Open do, nil if nothing.
+// Rescued returns the result of the quarantine, or nil if Open did not perform one.
 func (db *DB) Rescued() *Rescue { return db.rescued }
 
-// setAside moves the marker aside and makes one that has what is in db brought
-// over, by this or, should it not come to its end, by the next Open.
+// setAside renames the marker and writes a new one in the rescue state, so that the next
+// Open resumes the rescue if this one is interrupted.
 func (db *DB) setAside(why *openError) (marker, error) {
 	fsys := db.o.FS
 	suffix := ".bad-" + time.Now().UTC().Format("20060102T150405Z")
@@ -109,8 +109,7 @@ func (db *DB) rescue(name string) error {
 	return err
 }
 
-// ofStore says whether a key says something of a store as a whole that is not true
-// for what was rescued of it.
+// ofStore reports whether key is metadata that must not be copied to a rescued store.
 func ofStore(key []byte) bool {
 	return string(key) == string(metaKey("id")) || string(key) == string(metaKey("sum"))
 }
