@@ -1,9 +1,9 @@
-// Package inbox keeps messages for recipients who are away.
+// Package inbox stores messages for recipients who are offline.
 //
-// A [Store] knows recipients, senders, ids and times, and never looks inside a
-// message. [Memory] is the implementation that keeps everything in this
-// process; others live in packages of their own. All pass the same suite
-// (package inboxtest). The promises are those of spec "inbox".
+// A [Store] knows recipients, senders, ids and times, and treats messages as opaque bytes.
+// A [State] holds a relay's other data. [Memory] and [MemoryState] implement them in
+// memory, package disk on disk. Package inboxtest is the conformance suite. The guarantees
+// are specified in docs/spec/inbox.md.
 package inbox
 
 import (
@@ -13,9 +13,9 @@ import (
 	"time"
 )
 
-// A Realm keeps the names of different dialects apart: "alice" of one is nobody
-// in another. Realms are numbered by whoever puts dialects together; the number
-// is stored, so it must not change.
+// A Realm is a namespace for addresses, so that "alice" in one dialect is unrelated to
+// "alice" in another. The program that combines dialects assigns the numbers. They are
+// stored, so they must not change.
 type Realm uint8
 
 // An Address names a sender or a recipient within a realm. It is comparable.
@@ -30,33 +30,34 @@ type ID [16]byte
 // An Entry is a message in an inbox.
 type Entry struct {
 	To, From Address
-	ID       ID     // zero: none, and so never recognised as a repeat
-	Form     uint8  // the dialect's own: in which form Data is
-	Flags    uint8  // the dialect's own
+	ID       ID     // zero if there is none; such entries are not deduplicated
+	Form     uint8  // the encoding of Data, defined by the dialect
+	Flags    uint8  // defined by the dialect
 	Data     []byte // the encoded message, opaque
 
 	Stored  time.Time // when the relay accepted it
-	Expires time.Time // never handed out from then on; a zero time never expires
+	Expires time.Time // not returned from this time on; zero means never
 
-	// Seq is at least 1, grows with each entry of a recipient, perhaps with
-	// gaps, and is never reused while the store is open. Put sets it.
+	// Seq is the sequence number, assigned by the store and ignored by Put. It is at least 1,
+	// increases with each entry of a recipient, possibly with gaps, and is never reused while
+	// the store is open.
 	Seq uint64
 }
 
-// A Quota bounds what one recipient's inbox may hold. Zero fields do not bound.
+// A Quota limits the contents of one recipient's inbox. A zero field means no limit.
 // Expired entries do not count.
 type Quota struct {
 	Messages  int   // entries
 	Bytes     int64 // sum of len(Data)
-	PerSender int   // entries from one sender; one more is always refused
+	PerSender int   // entries from one sender; DropOldest does not apply
 
-	// SenderTotal bounds the entries from one sender to all recipients together,
-	// of those that were put with a SenderTotal; one more is always refused.
+	// SenderTotal limits the entries from one sender across all recipients. Only entries that
+	// were put with a SenderTotal count. DropOldest does not apply.
 	SenderTotal int
 
-	// DropOldest makes room at Messages and Bytes by dropping the oldest
-	// entries, leased or not, instead of refusing the new one. What is larger
-	// than Bytes by itself is refused all the same, and drops nothing.
+	// DropOldest makes Put evict the oldest entries, even leased ones, instead of refusing an
+	// entry that would exceed Messages or Bytes. An entry that is itself larger than Bytes is
+	// still refused, and evicts nothing.
 	DropOldest bool
 }
 
@@ -64,23 +65,22 @@ type Quota struct {
 type Result struct {
 	// Seq is the entry's number, or for a repeat that of the entry still stored.
 	Seq uint64
-	// Repeat says that an unexpired entry with this recipient, sender and id (not
-	// zero) is stored already, and so nothing was.
+	// Repeat reports that nothing was stored because there already is an unexpired entry with
+	// the same recipient, sender and non-zero ID.
 	Repeat bool
 	// Dropped are the entries that made room (Quota.DropOldest), oldest first.
 	// Their Data is nil.
 	Dropped []*Entry
-	// Expired are entries that the store found expired and removed on the way,
-	// also when it refused the new one. Their Data is nil. Purge does not see
-	// them again.
+	// Expired lists expired entries that Put removed, even if it refused the new one. Their
+	// Data is nil. Purge will not report them.
 	Expired []*Entry
-	// Err is nil when the entry is durable, as far as the store is; else
-	// ErrInboxFull, ErrSenderQuota, ErrStorageFull, ErrExpired, ErrClosed, the
-	// context's error, or what failed.
+	// Err is nil if the entry is stored (durably, in a persistent store). Otherwise it is or
+	// wraps ErrInboxFull, ErrSenderQuota, ErrStorageFull, ErrExpired, ErrClosed, the context's
+	// error, or an error of the implementation.
 	Err error
 }
 
-// Errors of a Put that the sender is told of.
+// Reasons for which Put refuses an entry. Compare with [errors.Is].
 var (
 	ErrInboxFull   = errors.New("inbox full")               // the recipient's quota
 	ErrSenderQuota = errors.New("too many from one sender") // Quota.PerSender, Quota.SenderTotal
@@ -89,15 +89,16 @@ var (
 	ErrClosed      = errors.New("inbox: store is closed")
 )
 
-// A Store keeps entries. All methods may be called concurrently. A context that
-// ends stops waiting, not what was begun.
+// A Store holds the inboxes of all recipients. It is safe for concurrent use. Cancelling a
+// context stops the caller's wait, but an operation that has started may still take
+// effect.
 type Store interface {
-	// Put queues an entry for storing and returns without waiting for I/O. It
-	// keeps neither e nor e.Data: it copies before it returns. done is called
-	// once, when the entry is durable or has been refused; that may be before Put
-	// returns, and on any goroutine, so done must not block. Puts for one
-	// recipient take effect, and their dones are called, in the order of the
-	// calls.
+	// Put queues an entry for storage and returns without waiting for I/O. It does not retain
+	// e or e.Data.
+	//
+	// done is called exactly once, when the entry is durable or has been refused. It may be
+	// called before Put returns and on any goroutine, and must not block. Puts for the same
+	// recipient take effect and complete in the order of the calls.
 	Put(ctx context.Context, e *Entry, q Quota, done func(Result))
 
 	// Entries yields the live entries of a recipient whose Seq is at least from,
@@ -107,41 +108,40 @@ type Store interface {
 	// body of the loop runs, which may call any method.
 	Entries(ctx context.Context, to Address, from uint64) iter.Seq2[*Entry, error]
 
-	// Delete removes entries by number, leased, expired or not. Numbers that are
-	// not there are no error. It returns how many were there, also with an error:
-	// then they are gone, and may come back after a restart.
+	// Delete removes entries by sequence number, including leased and expired ones, and
+	// ignores unknown numbers. It returns the number of entries removed. If it also returns an
+	// error, those entries may reappear after a restart.
 	Delete(ctx context.Context, to Address, seqs ...uint64) (int, error)
 
-	// Lease hides entries from Entries until the given time, or until Release or
-	// a restart. It returns those that were there, unexpired and not leased yet.
-	// A leased entry expires like any other.
+	// Lease hides entries from Entries until the given time, a Release or a restart. It
+	// returns the numbers of the entries it leased, skipping those that are missing, expired
+	// or already leased. A lease does not delay expiry.
 	Lease(ctx context.Context, to Address, until time.Time, seqs ...uint64) ([]uint64, error)
 
-	// Release ends leases: Entries yields those entries again, in their old places.
-	// Numbers that are not there, or not leased, are no error.
+	// Release ends leases, so that Entries yields the entries again in their original order.
+	// It ignores entries that are missing or not leased.
 	Release(ctx context.Context, to Address, seqs ...uint64) error
 
 	// Count returns how many live entries a recipient has, leased ones included,
 	// and the sum of their len(Data).
 	Count(ctx context.Context, to Address) (messages int, bytes int64, err error)
 
-	// Totals returns what the store holds in all, entries that have expired but
-	// have not been purged included.
+	// Totals returns the number of entries in the store and the sum of their len(Data),
+	// including expired entries that have not been purged.
 	Totals(ctx context.Context) (messages int, bytes int64, err error)
 
-	// Purge removes up to max expired entries and calls expired, if not nil, for
-	// each one removed (Data is nil). It returns how many: max means that there
-	// may be more. It never holds up other calls for more than a few
-	// milliseconds, whatever max is.
+	// Purge removes up to max expired entries and returns their number; if that is max, there
+	// may be more. If expired is not nil, it is called for each of them, with nil Data.
+	// Regardless of max, Purge delays other calls by at most a few milliseconds.
 	Purge(ctx context.Context, max int, expired func(*Entry)) (int, error)
 
-	// Close makes every later call fail with ErrClosed, after what was begun is
-	// durable. It may be called more than once.
+	// Close waits until pending writes are durable. Later calls of other methods fail with
+	// ErrClosed. Close may be called more than once.
 	Close() error
 }
 
-// A Lister is a Store that can say whom it keeps entries for. Without that, a mesh
-// does not know after a restart whose mail there is, until more of it comes.
+// A Lister is a Store that can list its recipients. A mesh uses it to find stored mail
+// after a restart; otherwise it learns of a recipient only when more mail arrives.
 type Lister interface {
 	// Addressees returns the recipients that have entries, in no order. Those whose
 	// entries have all expired may be among them.

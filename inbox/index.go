@@ -7,16 +7,16 @@ import (
 	"time"
 )
 
-// Never is the time of what does not expire: 292 years after the start.
+// Never is the expiry time of a record that does not expire (about 292 years).
 const Never = time.Duration(math.MaxInt64)
 
-// An Index keeps the accounts of a store: which entries are in which inbox, in
-// which order, from whom and until when, and what a [Quota] leaves room for. The
-// bytes are its user's matter; V is what he wants to find with an entry. It is
-// for those who implement a [Store], and not safe for concurrent use. The zero
-// value is empty.
+// An Index is the in-memory bookkeeping for implementations of [Store]. It tracks the
+// order, senders, sizes and expiry of the entries in each inbox, and enforces a [Quota].
+// It does not hold message data; the caller attaches a value of type V to each entry.
 //
-// Time is counted from wherever the user likes.
+// Times are durations since an epoch that the caller chooses, and the current time must
+// not be negative. Sizes are len(Entry.Data). The zero value is an empty index. An Index
+// is not safe for concurrent use.
 type Index[V any] struct {
 	// Totals are the counts for Quota.SenderTotal, which several indices may
 	// share. Nil makes Admit ignore that quota.
@@ -31,7 +31,7 @@ type Index[V any] struct {
 	bytes    int64
 }
 
-// A Record is an entry in an [Index]. Its fields are for reading, but Leased.
+// A Record is an entry in an [Index]. Callers may modify only Leased.
 type Record[V any] struct {
 	Seq     uint64
 	ID      ID
@@ -74,15 +74,15 @@ type idKey struct {
 
 // An Admission is the answer to [Index.Admit].
 type Admission[V any] struct {
-	Expired []*Record[V] // were in the inbox, and have been removed
+	Expired []*Record[V] // expired records that Admit removed from the inbox
 	Repeat  *Record[V]   // the entry that is stored already
 	Dropped []*Record[V] // must be removed before the new one is added
 	Err     error        // nil, ErrExpired, ErrInboxFull, ErrSenderQuota
 }
 
-// Admit says what becomes of e, which has a number of bytes and expires at a time.
-// Unless that is a repeat or an error, the caller removes what is to be dropped and
-// adds e, or calls Withdraw.
+// Admit removes the recipient's expired records and decides whether e may be stored under
+// q. If the result has neither Repeat nor Err, Admit has reserved a place in Totals. The
+// caller must then either Remove the Dropped records and Add e, or call Withdraw.
 func (x *Index[V]) Admit(e *Entry, size int, expires time.Duration, q Quota, now time.Duration) (a Admission[V]) {
 	if expires <= now {
 		a.Err = ErrExpired
@@ -116,17 +116,18 @@ func (x *Index[V]) Admit(e *Entry, size int, expires time.Duration, q Quota, now
 	return a
 }
 
-// Withdraw undoes an Admit that is not followed by Add.
+// Withdraw releases the reservation of a successful Admit that is not followed by Add.
 func (x *Index[V]) Withdraw(e *Entry, q Quota) { x.Totals.untake(e.From, q.SenderTotal) }
 
-// Add adds an entry of a number of bytes that Admit let in.
+// Add adds an entry that Admit has accepted, with the next sequence number.
 func (x *Index[V]) Add(e *Entry, size int, expires time.Duration, q Quota, v V) *Record[V] {
 	x.last++
 	return x.add(e, x.last, size, expires, q.SenderTotal > 0, v)
 }
 
-// Restore adds an entry that was stored before, with its number. A recipient's
-// come in order of their numbers. counted says whether a SenderTotal applied.
+// Restore adds a previously stored entry under e.Seq, without checking quotas. The entries
+// of a recipient must be restored in order of Seq. counted tells whether the entry was put
+// with a Quota.SenderTotal.
 func (x *Index[V]) Restore(e *Entry, size int, expires time.Duration, counted bool, v V) *Record[V] {
 	if counted {
 		x.Totals.take(e.From, math.MaxInt, 0)
@@ -135,7 +136,7 @@ func (x *Index[V]) Restore(e *Entry, size int, expires time.Duration, counted bo
 	return x.add(e, e.Seq, size, expires, counted, v)
 }
 
-// Skip makes the numbers to come greater than one.
+// Skip ensures that future sequence numbers are greater than seq.
 func (x *Index[V]) Skip(seq uint64) { x.last = max(x.last, seq) }
 
 func (x *Index[V]) add(e *Entry, seq uint64, size int, expires time.Duration, counted bool, v V) *Record[V] {
@@ -171,7 +172,7 @@ func (x *Index[V]) add(e *Entry, seq uint64, size int, expires time.Duration, co
 	return rec
 }
 
-// Remove takes out a record that is there.
+// Remove removes rec, which must be in the index.
 func (x *Index[V]) Remove(rec *Record[V]) {
 	b := rec.box
 	if rec.Expires != Never {
@@ -214,8 +215,8 @@ func (x *Index[V]) Find(to Address, seq uint64) *Record[V] {
 	return nil
 }
 
-// Visible fills batch with a recipient's records from a Seq to a last one that are
-// neither expired nor leased, and returns how many it found.
+// Visible fills batch, in order, with the recipient's records that have from <= Seq <=
+// last and are neither expired nor leased. It returns their number.
 func (x *Index[V]) Visible(batch []*Record[V], to Address, from, last uint64, now time.Duration) (n int) {
 	b := x.boxes.get(to)
 	if b == nil {
@@ -234,8 +235,8 @@ func (x *Index[V]) Visible(batch []*Record[V], to Address, from, last uint64, no
 	return n
 }
 
-// All yields all records, expired and leased ones included: recipient after
-// recipient, each one's in order of their numbers.
+// All yields all records, including expired and leased ones, grouped by recipient and in
+// order of Seq within each group. The index must not be modified during the iteration.
 func (x *Index[V]) All() iter.Seq[*Record[V]] {
 	return func(yield func(*Record[V]) bool) {
 		for _, b := range x.boxes.m {

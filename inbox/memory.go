@@ -30,9 +30,8 @@ func cost(to, from Address, size int) int64 {
 // MemoryOptions are the options of [NewMemory] and [NewMemoryState]. A nil
 // pointer means the defaults.
 type MemoryOptions struct {
-	// MaxBytes bounds the memory taken, about: Data, names and what it costs to
-	// keep them count, so an entry without Data counts too. Zero means 1 GiB.
-	// Beyond it there is ErrStorageFull.
+	// MaxBytes is the approximate memory limit. It counts data, names and a fixed overhead per
+	// entry. A Put that would exceed it fails with ErrStorageFull. Zero means 1 GiB.
 	MaxBytes int64
 }
 
@@ -43,16 +42,14 @@ func (o *MemoryOptions) maxBytes() int64 {
 	return o.MaxBytes
 }
 
-// Memory is the [Store] that keeps its entries in this process and loses them
-// with it. Its methods do not wait for anything but each other, and it starts no
-// goroutine. Put calls done before it returns, without holding a lock. A
-// recipient without entries takes no memory.
+// Memory is an in-memory [Store]. Its entries are lost when the process exits. It does no
+// I/O and starts no goroutines. Put calls done before it returns, without holding a lock.
+// A recipient without entries takes no memory.
 //
-// Time is the wall clock at NewMemory plus what the monotonic clock has counted
-// since, so setting the wall clock makes nothing expire early or late (spec
-// "inbox", Time). A time that was made with time.Now().Add(d) means d from then
-// on, whatever the wall clock does; one without a monotonic reading is taken as
-// it stands.
+// Its clock is the wall time at NewMemory plus the monotonic time elapsed since, so
+// changes to the system clock do not affect expiry. A time with a monotonic reading, such
+// as time.Now().Add(d), is reached after d; other times are compared with the store's
+// clock.
 type Memory struct {
 	start  time.Time
 	seed   maphash.Seed
@@ -90,8 +87,7 @@ var (
 	_ Lister = (*Memory)(nil)
 )
 
-// NewMemory returns an empty store. It needs no Close, unless callers that still
-// use it shall be refused.
+// NewMemory returns an empty store. o may be nil. Closing it is optional.
 func NewMemory(o *MemoryOptions) *Memory {
 	m := &Memory{start: time.Now(), seed: maphash.MakeSeed(), max: o.maxBytes()}
 	for i := range m.shards {
@@ -189,8 +185,7 @@ func (m *Memory) reserve(n int64) bool {
 	}
 }
 
-// Entries implements [Store]. It ends with the last entry that was there when it
-// began.
+// Entries implements [Store]. It does not yield entries added after the iteration began.
 func (m *Memory) Entries(ctx context.Context, to Address, from uint64) iter.Seq2[*Entry, error] {
 	return func(yield func(*Entry, error) bool) {
 		var batch [batchSize]*Record[kept]
@@ -358,7 +353,7 @@ func (m *Memory) purge(s *shard, batch []*Record[kept]) (n int, err error) {
 	return n, nil
 }
 
-// Close implements [Store]. It lets go of all entries.
+// Close implements [Store]. It discards all entries.
 func (m *Memory) Close() error {
 	for i := range m.shards {
 		s := &m.shards[i]

@@ -8,21 +8,18 @@ import (
 	"sync"
 )
 
-// A State keeps small values by bucket and key: what a relay must remember
-// beside messages (spec "inbox"). Buckets and keys are any bytes and compared as
-// bytes. A bucket is there while it has a key. All methods may be called
-// concurrently, and after Close fail with ErrClosed.
+// A State is a key-value store for the small values that a relay keeps in addition to
+// messages. Bucket names and keys are arbitrary bytes, compared bytewise. A bucket exists
+// as long as it has a key. A State is safe for concurrent use.
 type State interface {
-	// Get returns a copy of a value. ok is false when there is none, which is no
-	// error.
+	// Get returns a copy of a value. For a missing key, ok is false and err is nil.
 	Get(ctx context.Context, bucket, key string) (value []byte, ok bool, err error)
 
-	// Put sets a value, of which it keeps a copy. When it returns nil, the value
-	// is durable, as far as the store is. Without room it changes nothing and
-	// fails with ErrStorageFull.
+	// Put stores a copy of value. In a persistent store, it is durable when Put returns nil.
+	// If the store is full, Put changes nothing and returns ErrStorageFull.
 	Put(ctx context.Context, bucket, key string, value []byte) error
 
-	// Delete removes a value. One that is not there is no error.
+	// Delete removes a value. A missing key is not an error.
 	Delete(ctx context.Context, bucket, key string) error
 
 	// Range yields the items of a bucket whose key is at least from, in order of
@@ -31,7 +28,8 @@ type State interface {
 	// runs, which may call any method. An error ends the loop.
 	Range(ctx context.Context, bucket, from string) iter.Seq2[Item, error]
 
-	// Close may be called more than once.
+	// Close makes later calls of other methods fail with ErrClosed. It may be called more than
+	// once.
 	Close() error
 }
 
@@ -41,15 +39,14 @@ type Item struct {
 	Value []byte
 }
 
-// itemOverhead is what an item takes beside its bytes, about.
+// itemOverhead is the approximate memory overhead of an item, in bytes.
 const itemOverhead = 128
 
 func itemCost(bucket, key string, value []byte) int64 {
 	return int64(len(bucket)+len(key)+len(value)) + itemOverhead
 }
 
-// MemoryState is the [State] that keeps its values in this process and loses
-// them with it.
+// MemoryState is an in-memory [State]. Its values are lost when the process exits.
 type MemoryState struct {
 	max int64
 
@@ -61,8 +58,7 @@ type MemoryState struct {
 
 var _ State = (*MemoryState)(nil)
 
-// NewMemoryState returns an empty state store. It needs no Close, unless callers
-// that still use it shall be refused.
+// NewMemoryState returns an empty state store. o may be nil. Closing it is optional.
 func NewMemoryState(o *MemoryOptions) *MemoryState {
 	return &MemoryState{max: o.maxBytes(), buckets: make(map[string]*sorted)}
 }
@@ -180,7 +176,7 @@ func (m *MemoryState) list(ctx context.Context, bucket, from string, batch []Ite
 	return s.list(batch, from), nil
 }
 
-// Close implements [State]. It lets go of all values.
+// Close implements [State]. It discards all values.
 func (m *MemoryState) Close() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()

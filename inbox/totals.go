@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// SenderTotals count the unexpired entries of each sender that were put with a
-// Quota.SenderTotal. The indices that share them go by the same time, and each
-// may be under a lock of its own. The zero value is empty.
+// SenderTotals counts each sender's unexpired entries that were put with a
+// Quota.SenderTotal. Several indices may share it concurrently if they use the same epoch.
+// The zero value is ready to use.
 type SenderTotals[V any] struct {
 	mu       sync.Mutex
 	accounts table[Address, *account[V]]
@@ -99,7 +99,7 @@ func (t *SenderTotals[V]) less(from Address) {
 	}
 }
 
-// Reset empties t, after all indices that share it.
+// Reset clears all counts. The indices that share t must have been emptied first.
 func (t *SenderTotals[V]) Reset() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -1,13 +1,12 @@
-// Package inboxtest holds implementations of [inbox.Store] and [inbox.State] to
-// their contracts. It is for their tests, and needs nothing but this module and
-// the standard library:
+// Package inboxtest is the conformance suite for implementations of [inbox.Store] and
+// [inbox.State]. It depends only on this module and the standard library:
 //
 //	func TestStore(t *testing.T) {
 //		inboxtest.TestStore(t, func(t *testing.T) inbox.Store { return mystore.New() }, nil)
 //	}
 //
-// It tests what every implementation promises. What only one promises (a crash
-// that loses nothing, a bound on memory) is for tests of its own.
+// It covers the contracts of the interfaces. Additional guarantees of an implementation,
+// such as crash safety or a memory limit, need their own tests.
 package inboxtest
 
 import (
@@ -19,30 +18,29 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 )
 
-// Options say what the implementation under test needs or can do. A nil pointer
-// means that all are zero.
+// Options describes the implementation under test. A nil *Options is equivalent to the
+// zero value.
 type Options struct {
-	// Clock is the time that all stores which open returns go by. Nil means the
-	// standard library's: each case then runs in a testing/synctest bubble of
-	// its own, open is called within it, and what the store starts must have
-	// ended when its Close returns. A store that cannot run in a bubble, since
-	// it uses the network, needs a Clock.
+	// Clock is the clock used by all stores that open returns. If it is nil, they must use
+	// package time: each test case, including its call of open, then runs in its own
+	// testing/synctest bubble, and the store's goroutines must have exited when Close returns.
+	// A store that cannot run in a bubble, for example because it uses the network, needs a
+	// Clock.
 	Clock Clock
 
-	// Reopen closes a store and opens it again on the same data. Nil means that
-	// nothing outlives Close. Only TestStore uses it.
+	// Reopen closes a store and opens it again on the same data, for TestStore. Leave it nil
+	// if the store is not persistent.
 	Reopen func(t *testing.T, s inbox.Store) inbox.Store
 
 	// ReopenState is the same for TestState.
 	ReopenState func(t *testing.T, s inbox.State) inbox.State
 
-	// Seed makes the random cases repeat a run, whose seed they log. Zero means
-	// a new seed.
+	// Seed seeds the randomized cases, which log their seed so that a run can be repeated.
+	// Zero picks a random one.
 	Seed uint64
 }
 
-// A Clock is a time that the suite moves. Its methods may be called
-// concurrently.
+// A Clock is a fake clock that the suite advances. It must be safe for concurrent use.
 type Clock interface {
 	Now() time.Time
 	Advance(d time.Duration) // d > 0
@@ -74,8 +72,8 @@ func (o *Options) rand(t *testing.T) *rand.Rand {
 	return rand.New(rand.NewPCG(seed, seed))
 }
 
-// TestStore tests a store. open returns a new and empty one, whose own bound on
-// bytes is not below 64 MiB; TestStore closes it.
+// TestStore runs the conformance tests for [inbox.Store] as subtests of t. open must
+// return a new, empty store with a capacity of at least 64 MiB. TestStore closes it.
 func TestStore(t *testing.T, open func(*testing.T) inbox.Store, o *Options) {
 	if o == nil {
 		o = new(Options)
@@ -89,8 +87,8 @@ func TestStore(t *testing.T, open func(*testing.T) inbox.Store, o *Options) {
 	}
 }
 
-// TestState tests a state store. open returns a new and empty one, whose own
-// bound on bytes is not below 64 MiB; TestState closes it.
+// TestState runs the conformance tests for [inbox.State] as subtests of t. open must
+// return a new, empty store with a capacity of at least 64 MiB. TestState closes it.
 func TestState(t *testing.T, open func(*testing.T) inbox.State, o *Options) {
 	if o == nil {
 		o = new(Options)
