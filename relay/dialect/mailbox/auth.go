@@ -15,8 +15,8 @@ import (
 	"github.com/sotto-relay/sotto/relay"
 )
 
-// A proof is what a request shows: a key and a signature by it. Of those that are
-// not for storing, a timestamp or a nonce counts once.
+// A proof is the authentication of a request: a key and its signature. Each nonce, and
+// each version 1 timestamp of a fetch or stream, can be used only once.
 type proof struct {
 	key    crypto.PublicKey
 	signed []byte
@@ -66,8 +66,8 @@ func (h *handler) checkContact(ctx context.Context, key crypto.PublicKey, unknow
 	return nil
 }
 
-// id identifies what counts once: of the key, the nonce, or else the timestamp, which
-// has another length.
+// id identifies p for replay detection: a hash of the key and the nonce or, without one,
+// the timestamp. The two differ in length, so they cannot collide.
 func (p *proof) id() relay.ID {
 	once := p.nonce
 	if once == nil {
@@ -79,9 +79,8 @@ func (p *proof) id() relay.ID {
 	return relay.ID(h.Sum(nil))
 }
 
-// begin has a proof to itself until end is called, if it has not been used. A
-// request that is the same waits meanwhile. A nonce is used up at once; a
-// timestamp once use is called.
+// begin locks an unused proof until end is called; identical requests wait. It consumes a
+// nonce immediately. A timestamp is consumed when the caller calls use.
 func (h *handler) begin(ctx context.Context, p *proof) (end func(), err error) {
 	id := p.id()
 	if err := h.turn(ctx, p.key, id); err != nil {
@@ -108,8 +107,8 @@ func (h *handler) begin(ctx context.Context, p *proof) (end func(), err error) {
 	return end, nil
 }
 
-// turn waits until no other request has a proof to itself. That takes as long as a
-// long poll, and counts as one.
+// turn acquires the lock of a proof. The wait can last as long as a long poll, so it
+// counts against the same limits.
 func (h *handler) turn(ctx context.Context, key crypto.PublicKey, id relay.ID) error {
 	if h.busy.tryLock(id) {
 		return nil
@@ -125,7 +124,7 @@ func (h *handler) turn(ctx context.Context, key crypto.PublicKey, id relay.ID) e
 	return nil
 }
 
-// use has a proof count as used.
+// use records p as used.
 func (h *handler) use(ctx context.Context, p *proof) error {
 	if err := h.used.add(ctx, p.key, p.stamp.Add(h.Window), p.id()); err != nil {
 		return failed(err)

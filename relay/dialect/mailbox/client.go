@@ -18,40 +18,39 @@ import (
 	"github.com/sotto-relay/sotto/internal/ecma"
 )
 
-// ClientOptions are for [NewClient]. Zero fields mean what is said here.
+// ClientOptions configures [NewClient]. Zero fields select the defaults.
 type ClientOptions struct {
 	URL      string           // of the relay: "https://relay.example.org"; required
 	Identity *crypto.Identity // required
 
-	// Relay is the key that the relay must have (pinning): what is signed for it is
-	// worth nothing elsewhere. Nil: the one that it names when it is first asked.
+	// Relay pins the relay's public key. Signatures cover it, so they are invalid at other
+	// relays. If it is nil, the client asks the relay for its key on first use.
 	Relay *crypto.PublicKey
 
-	// Legacy signs as version 1 does, with the key, the timestamp and the signature
-	// in the URL of a fetch, where servers and proxies log it: for Crow's relay. It
-	// names no relay, so whoever reads it can use it at another within 5 minutes.
+	// Legacy selects version 1 signatures, which Crow's relay requires. The key, timestamp and
+	// signature of a fetch are then in the URL, which servers and proxies log. They do not
+	// name the relay, so anyone who sees them can replay them at another relay for 5 minutes.
 	Legacy bool
 
-	// HTTP makes the requests; its CheckRedirect is not used, since a signature is
-	// for one path. Nil: http.DefaultTransport.
+	// HTTP sends the requests. Redirects are never followed, because a signature covers the
+	// path. If it is nil, http.DefaultTransport is used.
 	HTTP *http.Client
 
-	// Before attempt n to repeat a request, from 0, the client waits a random time of
-	// at most BackoffMin·2ⁿ and BackoffMax (full jitter; 500 ms and 30 s), or as long
-	// as the relay asks it to.
+	// BackoffMin (default 500 ms) and BackoffMax (30 s) control the delay before retry n,
+	// counted from 0: a random time of up to min(BackoffMin·2ⁿ, BackoffMax), or the relay's
+	// Retry-After if that is longer.
 	BackoffMin, BackoffMax time.Duration
 
-	// AnswerBytes bounds an answer, and an event of a stream (256 MiB).
+	// AnswerBytes is the maximum size of a response or stream event. The default is 256 MiB.
 	AnswerBytes int64
 }
 
-// A Client is one key's access to the mailbox of one relay. Its methods may be
-// called concurrently. It has no goroutine but while a method runs, and nothing to
-// close.
+// A Client accesses the mailbox of one relay with one identity. It is safe for concurrent
+// use, runs no background goroutines, and need not be closed.
 //
-// Requests are repeated until their context ends, or the relay refuses them in a
-// way that repeating does not mend; then the error is a *StatusError. No error
-// holds a URL or a blob.
+// Requests are retried after network errors and the statuses 408, 429 and 5xx, until their
+// context is done. Other refusals are returned as a [*StatusError]. Each attempt may take
+// one minute, plus the wait of a long poll. Errors never contain a URL or a blob.
 type Client struct {
 	options ClientOptions
 	http    http.Client
@@ -66,15 +65,16 @@ type Client struct {
 type Letter struct {
 	From crypto.PublicKey
 
-	// Blob is UTF-8. A surrogate without a partner, which a sender in JavaScript can
-	// put there, is in its 3 bytes of WTF-8.
+	// Blob is UTF-8, except that unpaired surrogates, which JavaScript senders can produce,
+	// are encoded in 3 bytes as in WTF-8.
 	Blob string
 
 	Stored time.Time // when the relay took it
 	ID     string    // for Ack; empty without a lease
 }
 
-// NewClient returns a client. It makes no request.
+// NewClient returns a client, or an error if the URL is invalid or Identity is nil. It
+// does not contact the relay.
 func NewClient(o *ClientOptions) (*Client, error) {
 	c := &Client{options: *o, relay: o.Relay}
 	u, err := url.Parse(o.URL)
@@ -101,9 +101,12 @@ const storeTime = 9 * time.Minute
 
 var errBlob = errors.New("mailbox: a blob is UTF-8, and not empty")
 
-// Store stores a blob, which is UTF-8 and not empty, and returns when it expires.
-// It is stored once, however often the request has to be repeated; for that it is
-// repeated for nine minutes at most.
+// Store stores a blob for a recipient and returns its expiry time. The blob must be
+// non-empty UTF-8.
+//
+// The relay ignores an identical blob from the same sender to the same recipient while it
+// is pending and for ten minutes afterwards. Store retries for at most nine minutes, so
+// retries create no duplicates.
 func (c *Client) Store(ctx context.Context, to crypto.PublicKey, blob string) (expires time.Time, err error) {
 	if blob == "" || !utf8.ValidString(blob) {
 		return time.Time{}, errBlob
@@ -127,16 +130,18 @@ func (c *Client) Store(ctx context.Context, to crypto.PublicKey, blob string) (e
 	return answer.Expires, err
 }
 
-// FetchOptions say what a fetch asks for. Crow's relay knows none of it.
+// FetchOptions configures [Client.Fetch]. Durations are rounded up to whole seconds.
+// Crow's relay supports none of these options.
 type FetchOptions struct {
-	Limit int           // at most so many letters; zero: all
-	Wait  time.Duration // for a letter, if there is none, in seconds
-	Lease time.Duration // hides the letters for so many seconds, until Ack; zero: they are removed
+	Limit int           // maximum number of letters; zero means all
+	Wait  time.Duration // how long to wait if the mailbox is empty
+	Lease time.Duration // how long letters stay hidden, awaiting Ack; zero deletes them at once
 }
 
-// Fetch returns letters, oldest first, and whether there are more than the limit.
-// Without a lease they are gone from the relay, also if the answer is lost on its way:
-// so then a connection that breaks is an error, and not tried again.
+// Fetch returns letters, oldest first. With a Limit, more reports whether others remain.
+//
+// Without a Lease, the relay deletes the letters once it has written them, even if the
+// response is then lost. Network errors are therefore returned instead of retried.
 func (c *Client) Fetch(ctx context.Context, o FetchOptions) (letters []Letter, more bool, err error) {
 	q := make(url.Values)
 	set := func(name string, n int64) {
@@ -181,8 +186,7 @@ func (c *Client) letters(r *http.Response) (letters []Letter, more bool, err err
 // seconds rounds up.
 func seconds(d time.Duration) int64 { return int64(math.Ceil(d.Seconds())) }
 
-// Ack removes letters that were fetched with a lease. To acknowledge again changes
-// nothing.
+// Ack deletes leased letters, given their Letter.ID. It is idempotent.
 func (c *Client) Ack(ctx context.Context, ids ...string) error {
 	if len(ids) == 0 {
 		return nil

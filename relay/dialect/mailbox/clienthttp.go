@@ -17,13 +17,13 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 )
 
-// A StatusError is a relay's refusal.
+// A StatusError is a response with a status other than 200.
 type StatusError struct {
-	Status     int           // as 403
-	Sentence   string        // the relay's words, at most 200 bytes; may be empty
-	RetryAfter time.Duration // zero: not said
+	Status     int           // HTTP status code
+	Sentence   string        // the relay's error text, at most 200 bytes; may be empty
+	RetryAfter time.Duration // from the Retry-After header; zero if absent
 
-	clock time.Time // the relay's, zero: not said
+	clock time.Time // from the Date header; zero if absent
 }
 
 func (e *StatusError) Error() string {
@@ -51,7 +51,7 @@ const (
 type call struct {
 	make func(context.Context) (*http.Request, error) // anew each time, since a signature counts once
 	read func(*http.Response) error                   // of an answer that is 200; nil: nothing
-	once bool                                         // the relay's word alone has it made again
+	once bool                                         // retry only after a StatusError
 }
 
 // do makes a request, reads the answer, and begins again if either fails in a way

@@ -6,16 +6,16 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 )
 
-// Contacts say who may use a mailbox. A file of keys is a *policy.KeyFile, whose
-// Watch has it follow the file.
+// Contacts decides which keys may use the mailbox. *policy.KeyFile implements it with a
+// file of keys, which its Watch method reloads on changes.
 type Contacts interface {
-	// Known says whether a key is a contact. It may be called concurrently, and
-	// waits no longer than ctx. An error is logged, and the client is asked to come
-	// back later.
+	// Known reports whether key is a contact. It is called for each signed request, and again
+	// whenever a stream or long poll wakes up. It must be safe for concurrent use, and return
+	// when ctx is done. An error is logged and answered with 503; an open stream just ends.
 	Known(ctx context.Context, key crypto.PublicKey) (bool, error)
 }
 
-// Open are Contacts that know everybody.
+// Open is a [Contacts] that admits every key.
 type Open struct{}
 
 // Known returns true.

@@ -8,8 +8,8 @@ import (
 	"github.com/sotto-relay/sotto/transport"
 )
 
-// Dialect is what a relay.Server has to know of the mailbox: its name in limits
-// and counters, and its defaults. It has no sessions, since its requests are HTTP.
+// Dialect identifies the mailbox in the limits and counters of a relay.Server, and
+// provides its default limits. It has no sessions; requests are served by [Handler].
 type Dialect struct{}
 
 var _ relay.Dialect = Dialect{}
@@ -17,10 +17,10 @@ var _ relay.Dialect = Dialect{}
 // Name returns "mailbox".
 func (Dialect) Name() string { return "mailbox" }
 
-// Limits returns the defaults of spec mailbox.md. Here MessageBytes is the size of
-// a blob, in bytes of UTF-8; MessageRate and MessageBurst are requests of one
-// source (see relay.Source); ReadyTimeout is how long the body of a request may
-// take; SenderTotal is what one sender has pending.
+// Limits returns the default limits. In this dialect, MessageBytes is the maximum size of
+// a blob in UTF-8, MessageRate (per second) and MessageBurst limit the requests of one
+// [relay.Source], ReadyTimeout is the time allowed for a request body, and SenderTotal
+// limits the pending blobs of one sender.
 func (Dialect) Limits() relay.DialectLimits {
 	return relay.DialectLimits{
 		MessageBytes:  1 << 20,
@@ -35,10 +35,10 @@ func (Dialect) Limits() relay.DialectLimits {
 
 var errNoSessions = errors.New("mailbox: the dialect has no sessions; mount its Handler")
 
-// NewSession fails.
+// NewSession always returns an error.
 func (Dialect) NewSession(*relay.Port) (relay.Session, error) { return nil, errNoSessions }
 
-// Render fails: there is no session that a blob could be sent to.
+// Render always returns [relay.ErrUnfit], because there are no sessions to render for.
 func (Dialect) Render(buf []byte, _ uint8, _ *relay.Message) (transport.Kind, []byte, error) {
 	return 0, buf, relay.ErrUnfit
 }

@@ -12,32 +12,31 @@ import (
 	"github.com/sotto-relay/sotto/transport"
 )
 
-// Options are for [Handler]. Zero fields mean what is said here. Limits of blobs
-// and mailboxes are those of the relay.Server, by the name of [Dialect].
+// Options configures [Handler]. Zero fields select the defaults in parentheses. Limits on
+// blobs and mailboxes are set in the relay.Server's Limits, under the name of [Dialect].
 type Options struct {
-	// Relay is the relay's public key, for which clients sign requests in a header.
-	// Nil: only signatures of version 1 are taken.
+	// Relay is the relay's public key, which signatures in the Authorization header cover. If
+	// it is nil, only version 1 signatures, in the URL or body, are accepted.
 	Relay *crypto.PublicKey
 
-	// Strict has recipients be contacts too, not only senders and readers.
+	// Strict requires recipients to be contacts, in addition to senders and readers.
 	Strict bool
 
-	// TrustedProxies are believed what they say of their clients, in
-	// X-Forwarded-For (see ws.Options).
+	// TrustedProxies lists the proxies whose X-Forwarded-For header is used, as in ws.Options.
 	TrustedProxies []netip.Prefix
 
 	Window  time.Duration // how far a timestamp may be from the relay's clock (5 min)
-	PerKey  int           // requests of one key that are remembered, within twice the window (1,000)
-	Repeats time.Duration // how long a blob that was removed is recognised when it is stored again (10 min)
+	PerKey  int           // unexpired timestamps and nonces per key; each lasts up to 2*Window (1,000)
+	Repeats time.Duration // how long a removed blob is still deduplicated (10 min)
 
-	MaxWait    time.Duration // ?wait beyond it is shortened (60 s)
-	MaxLease   time.Duration // ?lease beyond it is refused (1 h)
-	Waiting    int           // long polls and streams at a time (10,000)
-	WaitingKey int           // those of one key (16)
+	MaxWait    time.Duration // a longer ?wait is reduced to this (60 s)
+	MaxLease   time.Duration // a longer ?lease is refused (1 h)
+	Waiting    int           // concurrent long polls and streams (10,000)
+	WaitingKey int           // the same, per key (16)
 
-	// BodyBytes bounds the request bodies in memory at a time, and a quarter of it
-	// those of one source (256 MiB). What is made of a body while it is checked
-	// takes up to twelve times as much again, in the worst case.
+	// BodyBytes limits the total size of request bodies in memory (256 MiB). One source may
+	// use a quarter of it. In the worst case, parsing a body takes another twelve times its
+	// size.
 	BodyBytes int64
 }
 
@@ -59,17 +58,17 @@ func orDefault[T int | int64 | time.Duration](v *T, d T) {
 	}
 }
 
-// Handler returns the mailbox of a server, which must have an Inbox, for contacts;
-// nil knows nobody. o may be nil. A server has one Handler, which may be mounted
-// more than once: at "/relay/" of a mux.
+// Handler returns the handler that serves the mailboxes of srv to contacts. If contacts is
+// nil, every key is refused. o may be nil. Handler panics if srv has no Inbox. Create only
+// one handler per server, and mount it at "/relay/" of any number of muxes.
 //
-// The handler sets deadlines for bodies and answers itself, so timeouts of the
-// http.Server do not cut a long poll. ReadHeaderTimeout and MaxHeaderBytes are the
-// http.Server's to set. Long polls and streams end with the request's context: an
-// http.Server that is to shut down quickly ends its BaseContext.
+// The handler sets its own read and write deadlines, so the timeouts of the http.Server do
+// not interrupt long polls. Still set ReadTimeout, ReadHeaderTimeout and MaxHeaderBytes
+// there. Long polls and streams end with the request's context; to shut down quickly,
+// cancel the server's BaseContext.
 //
-// Middleware around it has to let http.ResponseController through (Unwrap). What
-// cannot be flushed is taken for not handed over, and stays in the mailbox.
+// Middleware that wraps the ResponseWriter must support [http.ResponseController] with an
+// Unwrap method. If a response cannot be flushed, its blobs stay in the mailbox.
 func Handler(srv *relay.Server, contacts Contacts, o *Options) http.Handler {
 	if srv.Inbox == nil {
 		panic("mailbox: the relay.Server has no Inbox")

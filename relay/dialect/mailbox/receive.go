@@ -23,13 +23,16 @@ const (
 // A handler of letters that have come in. Returning nil acknowledges one.
 type handleFunc = func(context.Context, *Letter) error
 
-// Receive hands letters over, oldest first, one at a time, with long polls and
-// leases: a letter is removed from the relay after handle has returned nil for it.
-// So none is lost, and one may come again, if this process or the relay ends in
-// between. Receive returns the error of handle, or ctx's, or a *StatusError for what
-// does not pass.
+// Receive long-polls the mailbox and calls handle for each letter, one at a time and
+// oldest first. It runs until handle returns an error, ctx is done, the relay refuses
+// permanently (a [*StatusError]) or a response exceeds AnswerBytes, and returns that
+// error.
 //
-// At a relay that knows no leases (Crow's) a letter is gone when it is handed over.
+// Delivery is at least once. Letters are leased for two minutes, and deleted only after
+// handle has returned nil. A letter can arrive again if its lease expires, or this process
+// or the relay stops, before it is acknowledged.
+//
+// Crow's relay has no leases, and deletes letters when they are fetched.
 func (c *Client) Receive(ctx context.Context, handle func(context.Context, *Letter) error) error {
 	in := &inbound{c: c, handle: handle, done: make(map[string]struct{})}
 	for {
@@ -52,9 +55,8 @@ func (c *Client) Receive(ctx context.Context, handle func(context.Context, *Lett
 	}
 }
 
-// Stream is Receive over one lasting request, so that letters come at once: for
-// relays that have streams, which Crow's has not. It connects again when the
-// connection breaks.
+// Stream is like [Client.Receive], but receives Server-Sent Events over one long-lived
+// request, and reconnects if that breaks. Crow's relay does not support it.
 func (c *Client) Stream(ctx context.Context, handle func(context.Context, *Letter) error) error {
 	in := &inbound{c: c, handle: handle, done: make(map[string]struct{})}
 	for n := 0; ; n++ {
