@@ -90,12 +90,18 @@ func walk(it cursor, prefix []byte, bad func(from []byte, err error) error, each
 // is between two damaged stretches may be stepped over.
 func resume(it cursor, at []byte, fixed int) []byte {
 	width := max(len(at), 32) // keys that agree in so much are not told apart
-	if at[0] == entrySpace || at[0] == dataSpace {
+	var suffix []byte
+	switch at[0] {
+	case entrySpace:
 		width = max(len(at), seqKeySize)
+	case dataSpace:
+		// Try only first parts: a message that lacks a part is lost anyway, and each seek
+		// into a damaged one is slow (see partSize).
+		width, suffix = seqKeySize, make([]byte, partKeySize-seqKeySize)
 	}
 	inside := make([]byte, width)
 	copy(inside, at)
-	key := func(n *big.Int) []byte { return n.FillBytes(make([]byte, width)) }
+	key := func(n *big.Int) []byte { return append(n.FillBytes(make([]byte, width)), suffix...) }
 	outside := func(n *big.Int) bool {
 		it.SeekGE(key(n))
 		return !isDamage(it.Error())

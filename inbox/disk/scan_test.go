@@ -140,3 +140,21 @@ func TestSuccessor(t *testing.T) {
 	assert.Nil(t, successor([]byte("\xff\xff")))
 	assert.Equal(t, uint64(5), binary.BigEndian.Uint64(seqKey(entrySpace, 5)[1:]))
 }
+
+// TestWalkParts: passing a damaged part takes few seeks, and skips no other message.
+func TestWalkParts(t *testing.T) {
+	var keys [][]byte
+	for i := range 9 {
+		keys = append(keys, partKey(uint64(1+i/3), i%3))
+	}
+	for bad := 3; bad < 6; bad++ {
+		c := &torn{keys: keys, block: func(i int) int { return i }, bad: map[int]bool{bad: true}}
+		var got [][]byte
+		require.NoError(t, walk(c, []byte{dataSpace}, func([]byte, error) error { return nil }, func() error {
+			got = append(got, c.Key())
+			return nil
+		}))
+		assert.Subset(t, got, slices.Concat(keys[:3], keys[6:]))
+		assert.LessOrEqual(t, c.seeks, 5, "block %d", bad)
+	}
+}
