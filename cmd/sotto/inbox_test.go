@@ -117,7 +117,7 @@ func TestQuarantine(t *testing.T) {
 	}
 	tables, err := filepath.Glob(filepath.Join(storeDir(data), "db", "*.sst"))
 	require.NoError(t, err)
-	require.Len(t, tables, 1)
+	require.Len(t, tables, 2, "entries, then metadata")
 	table, err := os.OpenFile(tables[0], os.O_WRONLY, 0)
 	require.NoError(t, err)
 	_, err = table.WriteAt([]byte("damaged"), 50_000)

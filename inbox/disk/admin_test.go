@@ -96,20 +96,22 @@ func TestOperators(t *testing.T) {
 	})
 }
 
-// spoilTables flips a byte in the middle of each table.
-func spoilTables(t *testing.T, mem *vfs.MemFS) {
+// spoilTable flips a byte in the middle of the largest table.
+func spoilTable(t *testing.T, mem *vfs.MemFS) {
 	names, err := mem.List("data/db")
 	require.NoError(t, err)
-	n := 0
+	var largest []byte
 	for _, name := range names {
 		if isTable(name) {
 			b, err := mem.UnsafeGetFileDataBuffer("data/db/" + name)
 			require.NoError(t, err)
-			b[len(b)/2] ^= 1
-			n++
+			if len(b) > len(largest) {
+				largest = b
+			}
 		}
 	}
-	require.Positive(t, n)
+	require.NotEmpty(t, largest)
+	largest[len(largest)/2] ^= 1
 }
 
 // TestDamagedMeanwhile: a message that the disk damages while the store is open
@@ -135,7 +137,7 @@ func TestDamagedMeanwhile(t *testing.T) {
 		}
 		assert.Zero(t, putAll())
 		require.NoError(t, db.pebble.Flush())
-		spoilTables(t, mem)
+		spoilTable(t, mem)
 		for range 2 {
 			got := held(t, db, bob)
 			assert.Len(t, got, 8)
@@ -170,7 +172,7 @@ func TestDamagedState(t *testing.T) {
 		db := reopen(t, &Options{FS: mem, tune: func(o *pebble.Options) { quiet(o); o.CacheSize = 1 }})
 		require.NoError(t, db.State().Put(ctx, "b", "k", make([]byte, 3000)))
 		require.NoError(t, db.pebble.Flush())
-		spoilTables(t, mem)
+		spoilTable(t, mem)
 		_, ok, err := db.State().Get(ctx, "b", "k")
 		assert.False(t, ok)
 		assert.True(t, isDamage(err), "%v", err)

@@ -23,7 +23,18 @@ func (db *DB) tidy(o *pebble.Options) {
 	o.LBaseMaxBytes = 16 * table
 	o.L0CompactionFileThreshold = 16        // of two tables' size at most, for which room is left; see available
 	o.L0StopWritesThreshold = math.MaxInt32 // see throttle
+	o.Experimental.SpanPolicyFunc = tablePerSpace
 	db.stretch = 8 * uint64(table)
+}
+
+// tablePerSpace ends a table where its key space ends. Every flush has both entries and
+// the sum; a table with both would span the keys of all future entries, and Pebble would
+// rewrite their tables to merge them with it.
+func tablePerSpace(first []byte) (_ pebble.SpanPolicy, end []byte, _ error) {
+	if len(first) > 0 && first[0] < stateSpace { // the last one
+		end = []byte{first[0] + 1}
+	}
+	return pebble.SpanPolicy{}, end, nil
 }
 
 const (

@@ -348,7 +348,7 @@ func TestDamageBlocksCompaction(t *testing.T) {
 		}
 		require.NoError(t, db.pebble.Flush())
 		synctest.Wait()
-		spoilTables(t, mem)
+		spoilTable(t, mem)
 		stored := 0
 		for ; putTo(db, bob, data, inbox.Quota{}).Err == nil; stored++ {
 			require.Less(t, stored, 2000)
