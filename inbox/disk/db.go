@@ -91,6 +91,7 @@ type DB struct {
 	stretch uint64 // bytes that Compact rewrites at a time
 	clock   clock
 	queue   queue
+	puts    sync.Pool // of *put
 	groups  chan *group
 	turn    chan struct{} // has one while no group is on its way
 

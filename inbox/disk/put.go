@@ -29,6 +29,14 @@ type put struct {
 	res    inbox.Result
 }
 
+// newPut returns an empty put, if possible a finished one with its buffer.
+func (db *DB) newPut() *put {
+	if p, ok := db.puts.Get().(*put); ok {
+		return p
+	}
+	return &put{db: db}
+}
+
 // A draft is a value that lacks the key's share of its sum, and has room for it.
 type draft struct {
 	body []byte
@@ -46,7 +54,8 @@ var (
 
 // Put implements [inbox.Store].
 func (s store) Put(ctx context.Context, e *inbox.Entry, q inbox.Quota, done func(inbox.Result)) {
-	p := &put{db: s.DB, done: done, quota: q}
+	p := s.newPut()
+	p.done, p.quota = done, q
 	switch err := ctx.Err(); {
 	case err != nil:
 		p.res.Err = err
@@ -77,11 +86,11 @@ func (p *put) encode(e *inbox.Entry) {
 	}
 	p.e = *e
 	if n := parts(len(e.Data)); n == 0 {
-		b := make([]byte, 0, h.length()+len(e.Data)+sumSize)
+		b := slices.Grow(p.entry.body, h.length()+len(e.Data)+sumSize)
 		p.entry = newDraft(append(h.append(b), e.Data...))
 	} else {
 		h.kind |= external
-		p.entry = newDraft(h.append(make([]byte, 0, h.length()+sumSize)))
+		p.entry = newDraft(h.append(slices.Grow(p.entry.body, h.length()+sumSize)))
 		p.parts = make([]draft, 0, n)
 		for part := range slices.Chunk(e.Data, partSize) {
 			p.parts = append(p.parts, newDraft(append(make([]byte, 0, len(part)+sumSize), part...)))
@@ -142,9 +151,7 @@ func (p *put) write(g *group, seq uint64) {
 }
 
 func (p *put) finish(err error) {
-	if p.entry.body != nil {
-		p.db.queue.leave(p.size)
-	}
+	p.db.queue.leave(p.size)
 	if p.res.Repeat && p.db.taken[p.res.Seq] {
 		err = inbox.ErrStorageFull
 	}
@@ -152,4 +159,6 @@ func (p *put) finish(err error) {
 		p.res.Seq, p.res.Repeat, p.res.Err = 0, false, err
 	}
 	p.done(p.res)
+	*p = put{db: p.db, entry: draft{body: p.entry.body[:0]}}
+	p.db.puts.Put(p)
 }
