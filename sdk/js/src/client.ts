@@ -1,6 +1,6 @@
 import { Acks } from './acks.js';
 import { keepAttached } from './attach.js';
-import { type Bytes, fromUTF8, hex, isZero } from './bytes.js';
+import { type Bytes, fromUTF8, hex } from './bytes.js';
 import { Connection } from './connection.js';
 import { Contacts } from './contacts.js';
 import { ContentType } from './crypto/content.js';
@@ -92,7 +92,6 @@ export class Client extends Emitter<ClientEvents> {
     this.inbox = new Inbox({
       storage, prefix: of('seen'), onError,
       open: (f) => this.openLetter(f),
-      lane: (f, o) => laneOf(f, o),
       deliver: (a) => this.deliver(a),
       acknowledge: (a) => this.acks.add(a.frame, a.session),
     });
@@ -482,21 +481,4 @@ function checkJSON(data: Bytes): void {
   } catch {
     throw malformed('JSON that is none');
   }
-}
-
-/**
- * Returns the delivery queue of a message. Queues are separate because a file offer may wait for
- * the user, and a listener for a file.
- */
-function laneOf(f: Frame, { content }: Opened): string {
-  switch (content.type) {
-    case ContentType.filePart:
-      // Nor does an offer hold up the parts of its own file, which are dropped until it was accepted.
-      return hex(f.sender) + hex(content.data.subarray(0, 16)) + (isZero(content.data.subarray(16, 20)) ? hex(f.id) : '');
-    case ContentType.fileControl:
-      return 'files';
-    case ContentType.groupKey:
-      return 'groups';
-  }
-  return 'application';
 }

@@ -2,6 +2,7 @@
 // the application has taken it (spec native.md, "Delivery").
 
 import { hex, isZero, sha256 } from './bytes.js';
+import { ContentType } from './crypto/content.js';
 import { asError, SottoError } from './errors.js';
 import type { Opened } from './letter.js';
 import type { Session } from './session.js';
@@ -30,8 +31,6 @@ export interface InboxOptions {
   storage: Storage;
   prefix: string; // of names in the storage
   open(f: Frame): Promise<Opened>;
-  /** Names the queue that a letter waits in. Each hands over one at a time. */
-  lane(f: Frame, o: Opened): string;
   /** Hands a letter over. What it throws leaves the letter with the relay. */
   deliver(a: Arrival): Promise<void>;
   acknowledge(a: Arrival): Promise<void>;
@@ -91,7 +90,7 @@ export class Inbox {
     const { length } = opened.content.data;
     this.waiting++;
     this.waitingBytes += length;
-    this.queue(this.options.lane(frame, opened), async () => {
+    this.queue(laneOf(frame, opened), async () => {
       await this.hand(a);
       this.waiting--;
       this.waitingBytes -= length;
@@ -162,4 +161,21 @@ async function keyOf(f: Frame): Promise<string> {
 /** Says whether a relay that has written a frame to an extended session keeps it until it is acknowledged. */
 export function isKept(f: Frame): boolean {
   return !isZero(f.id) && (f.flags & Flag.ephemeral) === 0;
+}
+
+/**
+ * Returns the delivery queue of a message. Queues are separate because a file offer may wait for
+ * the user, and a listener for a file.
+ */
+function laneOf(f: Frame, { content }: Opened): string {
+  switch (content.type) {
+    case ContentType.filePart:
+      // Nor does an offer hold up the parts of its own file, which are dropped until it was accepted.
+      return hex(f.sender) + hex(content.data.subarray(0, 16)) + (isZero(content.data.subarray(16, 20)) ? hex(f.id) : '');
+    case ContentType.fileControl:
+      return 'files';
+    case ContentType.groupKey:
+      return 'groups';
+  }
+  return 'application';
 }
