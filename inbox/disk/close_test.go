@@ -63,3 +63,31 @@ func TestCloseWhileReading(t *testing.T) {
 		assert.Greater(t, <-closed, time.Second, "Close did not wait")
 	})
 }
+
+// Close does not wait for a Compact to end by itself: on a disk that has failed, it may never.
+func TestCloseInterruptsCompact(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs := errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+			if isTable(op.Path) && op.Kind == errorfs.OpCreate {
+				time.Sleep(time.Minute)
+			}
+			return nil
+		}))
+		db := reopen(t, &Options{FS: fs, tune: quiet})
+		require.NoError(t, putTo(db, bob, "x", inbox.Quota{}).Err)
+		compacted := make(chan error, 1)
+		go func() { compacted <- db.Compact(ctx) }()
+		synctest.Wait()
+		require.NoError(t, db.Close())
+		assert.ErrorIs(t, <-compacted, inbox.ErrClosed)
+	})
+}
+
+// A read that panics has failed; it has not found an empty value.
+func TestPanicWhileReading(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db := openMem(t)
+		defer db.Close()
+		assert.ErrorContains(t, db.get(metaKey("id"), func([]byte) error { panic("boom") }), "boom")
+	})
+}

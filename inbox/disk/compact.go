@@ -61,15 +61,19 @@ func (db *DB) throttle() {
 // Compact reclaims the space of deleted data now, instead of leaving that to background
 // compactions. It rewrites one key range (a stretch) at a time, so about 100 MB of free
 // space is enough for a store of any size.
-func (db *DB) Compact(ctx context.Context) error {
+func (db *DB) Compact(ctx context.Context) (err error) {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
 	if err := db.enter(); err != nil {
 		return err
 	}
-	defer db.readers.Done()
+	defer db.leave(&err)
 	defer db.recover()
+	// Close waits for this call, and after a failure Pebble may never get to it.
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(db.ctx, cancel)()
 	flushed, err := db.pebble.AsyncFlush() // or the tables would not tell what was deleted
 	if err != nil {
 		return err

@@ -225,7 +225,7 @@ func (db *DB) shut() {
 	}
 }
 
-// enter begins a read from Pebble, which ends with db.readers.Done. It returns
+// enter begins a read from Pebble, which ends with leave. It returns
 // [DB.Err] once that is not nil.
 func (db *DB) enter() error {
 	db.gate.RLock()
@@ -235,6 +235,17 @@ func (db *DB) enter() error {
 		db.readers.Add(1)
 	}
 	return err
+}
+
+// leave ends a read, and replaces its error if the store has failed meanwhile, by a panic of
+// that read perhaps, or if Close has interrupted it.
+func (db *DB) leave(err *error) {
+	if f := db.failed(); f != nil {
+		*err = f
+	} else if db.closed.Load() && errors.Is(*err, context.Canceled) {
+		*err = inbox.ErrClosed
+	}
+	db.readers.Done()
 }
 
 // settle flushes the log to tables, where truncation is always detectable and the next

@@ -22,7 +22,7 @@ func (db *DB) scan(prefix []byte, v visitor) (err error) {
 	if err := db.enter(); err != nil {
 		return err
 	}
-	defer db.readers.Done()
+	defer db.leave(&err)
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("%w: %v", errDamaged, p)

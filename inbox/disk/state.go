@@ -20,7 +20,7 @@ func (db *DB) get(key []byte, use func(body []byte) error) (err error) {
 	if err := db.enter(); err != nil {
 		return err
 	}
-	defer db.readers.Done()
+	defer db.leave(&err)
 	defer db.recover()
 	value, c, err := db.pebble.Get(key)
 	if err != nil {
@@ -149,7 +149,7 @@ func (s state) list(bucket, from string) (items []inbox.Item, more bool, err err
 	if err := s.enter(); err != nil {
 		return nil, false, err
 	}
-	defer s.readers.Done()
+	defer s.leave(&err)
 	defer s.recover()
 	prefix := stateKey(bucket, "")
 	it, err := s.pebble.NewIter(&pebble.IterOptions{LowerBound: stateKey(bucket, from), UpperBound: successor(prefix)})
