@@ -361,3 +361,23 @@ func TestDamageBlocksCompaction(t *testing.T) {
 		assert.NoError(t, putTo(db, bob, data, inbox.Quota{}).Err)
 	})
 }
+
+// Pebble retries a compaction that meets damage at once, and for ever. Unless the store paces
+// that, it takes a core and floods the log, and the clock of this test stands still.
+func TestDamagedCompactionIsPaced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem := vfs.NewMem()
+		db := reopen(t, &Options{FS: mem, CacheBytes: 1, tune: quiet})
+		defer db.Close()
+		for i := range 6 {
+			require.NoError(t, db.State().Put(ctx, "bucket", "key", make([]byte, 4000)))
+			require.NoError(t, db.pebble.Flush())
+			if i == 0 {
+				spoilTable(t, mem)
+			}
+		}
+		time.Sleep(10 * damagePause)
+		assert.InDelta(t, 10, db.Damaged(), 5)
+		assert.NoError(t, putTo(db, bob, "x", inbox.Quota{}).Err)
+	})
+}

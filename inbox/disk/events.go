@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -34,13 +35,18 @@ func line(err error) string {
 // warnEvery is how often what Pebble tries ten times a second is said to fail.
 const warnEvery = 10 * time.Second
 
+// damagePause is the time between attempts at a compaction that meets damage.
+const damagePause = time.Second
+
 // events are what Pebble tells of its work in the background, which goes on.
 func (db *DB) events() *pebble.EventListener {
+	var retrying atomic.Bool // a compaction has failed for damage, and Pebble repeats it at once
 	return &pebble.EventListener{
 		FlushEnd: func(pebble.FlushInfo) { db.flushed.Store(true) },
 		BackgroundError: func(err error) {
 			switch {
 			case isDamage(err):
+				retrying.Store(true)
 				db.blocked.Store(new(errors.New(blame(err) + "; restore a backup, or start with quarantine")))
 			case errors.Is(err, syscall.EIO):
 				db.blocked.Store(&err)
@@ -52,6 +58,9 @@ func (db *DB) events() *pebble.EventListener {
 		},
 		DataCorruption: func(info pebble.DataCorruptionInfo) {
 			db.damage("damaged file "+info.Path, info.Details)
+			if retrying.Swap(false) {
+				time.Sleep(damagePause) // not in BackgroundError, which holds Pebble's lock
+			}
 		},
 	}
 }
