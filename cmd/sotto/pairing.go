@@ -39,7 +39,7 @@ func (p *program) parseMeeting(cmd *cli.Command) (*meeting, error) {
 func (m *meeting) run(ctx context.Context) error {
 	var pairing crypto.Pairing
 	err := m.briefly(ctx, m.timeout, false, func(ctx context.Context, c *client.Client) error {
-		if _, err := c.Capabilities(ctx); err != nil { // the relay is given our card before it answers
+		if err := c.PublishCard(ctx); err != nil {
 			return m.explain(ctx, err)
 		}
 		pairing = c.Pairing()

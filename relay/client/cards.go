@@ -15,13 +15,27 @@ import (
 
 // Pairing returns the Client's public key and the serial of its current card. A contact who
 // passes them to [Client.Pair] cannot be downgraded to suite 2. The caller fills in the fields
-// that describe the relay.
+// that describe the relay, and calls [Client.PublishCard] before handing the result out.
 func (c *Client) Pairing() crypto.Pairing {
 	p := crypto.Pairing{Key: c.cfg.Identity.Public()}
 	if card, _ := c.keys.current(); card != nil {
 		p.Card = card.Serial()
 	}
 	return p
+}
+
+// PublishCard returns once the relay holds the Client's current card or a newer one, waiting for
+// a connection if necessary. The Client also publishes its card in the background, but until
+// that has happened, a contact who relies on [Client.Pairing] gets a [*CardError].
+func (c *Client) PublishCard(ctx context.Context) error {
+	card, _ := c.keys.current()
+	if card == nil {
+		return nil // Pairing promises none
+	}
+	if err := c.putCard(ctx, card); !isRefused(err, frame.CodeDenied) { // denied: it has a newer one
+		return err
+	}
+	return nil
 }
 
 // Pair records that p.Key has a card with a serial of at least p.Card. From then on, sealing a
