@@ -102,8 +102,8 @@ func TestChaos(t *testing.T) {
 	}
 	trouble.Go(func() { // the relay is killed, and some of the people
 		rnd := rand.New(rand.NewPCG(seed, 0))
-		for sleep(ctx, time.Duration(200+rnd.IntN(800))*time.Millisecond) {
-			if rnd.IntN(2) == 0 {
+		for first := true; sleep(ctx, time.Duration(200+rnd.IntN(800))*time.Millisecond) || first; first = false {
+			if first || rnd.IntN(2) == 0 { // a short run kills it too
 				v.kill()
 				v.start()
 				continue
