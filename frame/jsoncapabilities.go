@@ -11,6 +11,9 @@ type Capabilities struct {
 	Features   []string           `json:"features"`
 	Limits     CapabilitiesLimits `json:"limits"`
 	LoadTier   string             `json:"load_tier"`
+
+	// Time is the relay's clock in milliseconds since 1970. Only brep reports it.
+	Time int64 `json:"time,omitempty"`
 }
 
 // CapabilitiesLimits are the limits that a client may want to know. Zero stands
@@ -30,6 +33,13 @@ type CapabilitiesLimits struct {
 	RoomMembers       int     `json:"room_members"`
 	InboxMessages     int     `json:"inbox_messages"` // of an address
 	InboxSeconds      int64   `json:"inbox_seconds"`
+
+	// Only brep reports the remaining limits (spec native.md). Rates are per connection.
+	BytesPerSecond        float64 `json:"bytes_per_second,omitempty"`
+	ByteBurst             int     `json:"byte_burst,omitempty"`
+	PublicationsPerSecond float64 `json:"publications_per_second,omitempty"`
+	PublicationBurst      int     `json:"publication_burst,omitempty"`
+	InboxSenderBytes      int64   `json:"inbox_sender_bytes,omitempty"` // from one sender in one inbox
 }
 
 // Append appends {"t":"capabilities","version":…,"dialect":…,"transports":[…],

@@ -61,9 +61,9 @@ type Limits struct {
 	// Each can hold DialectLimits.UnreadyBytes plus a few KiB of memory. Default 10,000.
 	Unready int
 
-	// Unmetered lifts MessageRate, ByteRate, SourceConnections, ConnectRate, Groups,
-	// Subscriptions and Matches of all dialects, except where Dialects sets them. All other
-	// limits remain.
+	// Unmetered lifts MessageRate, ByteRate, PublicationRate, SourceConnections, ConnectRate,
+	// Groups, Subscriptions and Matches of all dialects, except where Dialects sets them. All
+	// other limits remain.
 	Unmetered bool
 
 	// Dialects override the defaults of dialects, by name.
@@ -80,6 +80,12 @@ type DialectLimits struct {
 	MessageBurst int           // default one second of MessageRate
 	ByteRate     float64       // bytes per second per connection; default unlimited
 	ByteBurst    int           // default one second of ByteRate, and at least MessageBytes
+
+	// PublicationRate and PublicationBurst are a second, tighter budget for the messages that a
+	// [Throttled] session reports as costly. If Limits.Dialects sets MessageRate, that is also
+	// the default PublicationRate. The burst defaults to MessageBurst.
+	PublicationRate  float64
+	PublicationBurst int
 
 	// SourceConnections limits the open connections from one [Source]. ConnectRate limits
 	// the total of new connections per second, shared fairly between sources. Defaults 1,000
@@ -110,6 +116,10 @@ type DialectLimits struct {
 	SenderTotal    int           // entries from one sender to all recipients
 	InboxTTL       time.Duration // lifetime of an entry; default unlimited
 	DropOldest     bool          // a full inbox evicts its oldest entry instead of refusing the new one
+
+	// InboxSenderBytes limits the bytes from one sender to one recipient; see
+	// inbox.Quota.SenderBytes. A dialect's default scales with InboxBytes.
+	InboxSenderBytes int64
 }
 
 // MaxLimits returns Limits with Unmetered set, for benchmarks and trusted networks.
@@ -154,8 +164,15 @@ func oneSecond(rate float64) int { return int(math.Ceil(min(rate, math.MaxInt32)
 // the general ones. l must be a result of [Limits.WithDefaults].
 func (l Limits) ForDialect(d Dialect) DialectLimits {
 	r, base := l.Dialects[d.Name()], d.Limits()
+	if base.PublicationRate > 0 {
+		def(&r.PublicationRate, r.MessageRate)
+	}
+	if r.InboxBytes > 0 && base.InboxBytes > 0 && base.InboxSenderBytes < base.InboxBytes {
+		share := float64(base.InboxSenderBytes) / float64(base.InboxBytes)
+		base.InboxSenderBytes = int64(math.Ceil(share * float64(r.InboxBytes)))
+	}
 	if l.Unmetered {
-		base.MessageRate, base.ByteRate = 0, 0
+		base.MessageRate, base.ByteRate, base.PublicationRate = 0, 0, 0
 		base.SourceConnections, base.ConnectRate = unlimited, unlimited
 		base.Groups, base.Subscriptions, base.Matches = unlimited, unlimited, unlimited
 	}
@@ -169,11 +186,18 @@ func (l Limits) ForDialect(d Dialect) DialectLimits {
 	def(&r.InboxMessages, base.InboxMessages)
 	def(&r.InboxBytes, base.InboxBytes)
 	def(&r.InboxPerSender, base.InboxPerSender)
+	def(&r.InboxSenderBytes, base.InboxSenderBytes)
 	def(&r.SenderTotal, base.SenderTotal)
 	def(&r.InboxTTL, base.InboxTTL)
 	r.DropOldest = r.DropOldest || base.DropOldest
 	def(&r.MessageBytes, 64<<10)
 	def(&r.MessageBurst, oneSecond(r.MessageRate))
+	def(&r.PublicationRate, base.PublicationRate)
+	if r.PublicationRate > 0 {
+		def(&r.PublicationBurst, base.PublicationBurst)
+		def(&r.PublicationBurst, r.MessageBurst)
+		def(&r.PublicationBurst, oneSecond(r.PublicationRate))
+	}
 	if r.ByteRate > 0 {
 		def(&r.ByteBurst, max(oneSecond(r.ByteRate), r.MessageBytes))
 	}

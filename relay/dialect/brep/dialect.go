@@ -75,22 +75,24 @@ func (Dialect) Name() string { return "brep" }
 // rooms, topics and games those of spec json.md.
 func (Dialect) Limits() relay.DialectLimits {
 	return relay.DialectLimits{
-		MessageBytes:   frame.BrepHeaderSize + 4<<20,
-		UnreadyBytes:   1 << 10, // a v2 answer has 217 bytes
-		ReadyTimeout:   readyTimeout,
-		MessageRate:    200,
-		MessageBurst:   400,
-		ByteRate:       8 << 20,
-		ByteBurst:      32 << 20,
-		Groups:         50,
-		GroupMembers:   10_000,
-		Subscriptions:  100,
-		Matches:        10,
-		ControlBytes:   256 << 10, // a recipient that goes causes a window of receipts and more
-		InboxMessages:  10_000,
-		InboxBytes:     64 << 20,
-		InboxPerSender: 1_000,
-		InboxTTL:       7 * 24 * time.Hour,
+		MessageBytes:     frame.BrepHeaderSize + 4<<20,
+		UnreadyBytes:     1 << 10, // a v2 answer has 217 bytes
+		ReadyTimeout:     readyTimeout,
+		MessageRate:      10_000,
+		PublicationRate:  200,
+		MessageBurst:     400,
+		ByteRate:         16 << 20,
+		ByteBurst:        32 << 20,
+		Groups:           50,
+		GroupMembers:     10_000,
+		Subscriptions:    100,
+		Matches:          10,
+		ControlBytes:     256 << 10, // a recipient that goes causes a window of receipts and more
+		InboxMessages:    10_000,
+		InboxBytes:       64 << 20,
+		InboxPerSender:   1_000,
+		InboxSenderBytes: 32 << 20,
+		InboxTTL:         7 * 24 * time.Hour,
 	}
 }
 

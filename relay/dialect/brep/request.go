@@ -206,7 +206,7 @@ func (s *session) capabilities(_ context.Context, q *request) error {
 	l := s.port.Limits()
 	c := frame.Capabilities{
 		Version: s.dialect.Version, Dialect: s.dialect.Name(), Transports: s.dialect.Transports,
-		Features: []string{"receipts", "matchmaking", "rooms", "topics", "retained", "cards", "blocks"},
+		Features: []string{"receipts", "matchmaking", "rooms", "topics", "retained", "cards", "blocks", "throttle"},
 		Limits: frame.CapabilitiesLimits{
 			MessageBytes:      l.MessageBytes - frame.BrepHeaderSize,
 			MessagesPerSecond: max(0, l.MessageRate),
@@ -221,8 +221,16 @@ func (s *session) capabilities(_ context.Context, q *request) error {
 			RoomMembers:       max(0, l.GroupMembers),
 			InboxMessages:     max(0, l.InboxMessages),
 			InboxSeconds:      max(0, int64(l.InboxTTL/time.Second)),
+			InboxSenderBytes:  min(l.InboxSenderBytes, l.InboxBytes),
 		},
 		LoadTier: s.port.Load().String(),
+		Time:     time.Now().UnixMilli(),
+	}
+	if l.ByteRate > 0 {
+		c.Limits.BytesPerSecond, c.Limits.ByteBurst = l.ByteRate, l.ByteBurst
+	}
+	if l.PublicationRate > 0 {
+		c.Limits.PublicationsPerSecond, c.Limits.PublicationBurst = l.PublicationRate, l.PublicationBurst
 	}
 	if s.dialect.Mesh != nil {
 		c.Features = append(c.Features, "mesh")
