@@ -91,6 +91,13 @@ type Batcher interface {
 	SetDry(dry func())
 }
 
+// A Progresser is a Conn that counts the bytes it has moved, including framing, control frames
+// and parts of messages. Written bytes have been accepted by the medium, and may still be in its
+// buffers. Any goroutine may call Progress at any time.
+type Progresser interface {
+	Progress() (read, written int64)
+}
+
 // A Listener accepts connections, like a net.Listener. After Close, Accept returns
 // net.ErrClosed.
 type Listener interface {
@@ -183,6 +190,16 @@ var ErrEmpty = errors.New("transport: empty message")
 // ErrMalformed is wrapped in errors of [Conn.Read] if the peer violated the protocol of the medium
 // or of its [Framing].
 var ErrMalformed = errors.New("transport: malformed")
+
+// ErrInvalidAddress is wrapped in errors of a [Dialer] that can never succeed, because its URL or
+// address is malformed or has the wrong scheme.
+var ErrInvalidAddress = errors.New("invalid address")
+
+// ErrRejected is wrapped in errors of a [Dialer] that got a definite answer, which will not
+// change until somebody changes a configuration: an HTTP status such as 401, 403 or 404, an
+// answer in another protocol, or an untrusted certificate. Network failures and the statuses
+// 408, 425, 429 and 5xx are not rejections.
+var ErrRejected = errors.New("connection rejected")
 
 // A CloseError is returned by [Conn.Read] after the connection was closed with a code, by the peer
 // or by the Conn itself.

@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -47,6 +48,7 @@ type Conn struct {
 	framer Framer
 
 	messageTimeout time.Duration
+	read, written  atomic.Int64 // bytes
 
 	mu        sync.Mutex
 	err       error         // what Read returns from the end on
@@ -83,8 +85,10 @@ func (c *Conn) Init(nc net.Conn, o Config) {
 		c.out = newBuffered(nc, c.pools)
 		c.in.B = make([]byte, idleSize)
 	}
+	c.out = counted{c.out, &c.written}
 	if len(o.First) > 0 {
 		c.in.W = copy(c.readSpace(), o.First)
+		c.read.Store(int64(c.in.W))
 	}
 }
 
@@ -128,6 +132,7 @@ func (c *Conn) Fill() error {
 	}
 	switch {
 	case n > 0:
+		c.read.Add(int64(n))
 		c.in.W += n // an error that lasts is seen by the next call
 		return nil
 	case errors.Is(err, os.ErrDeadlineExceeded):
@@ -190,6 +195,9 @@ func (c *Conn) setReadDeadline() error {
 	}
 	return c.nc.SetReadDeadline(by)
 }
+
+// Progress implements transport.Progresser.
+func (c *Conn) Progress() (read, written int64) { return c.read.Load(), c.written.Load() }
 
 // SetDry is transport.Batcher's.
 func (c *Conn) SetDry(dry func()) { c.dry = dry }

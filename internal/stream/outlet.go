@@ -4,6 +4,7 @@ import (
 	"net"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/sotto-relay/sotto/internal/deadline"
@@ -21,6 +22,18 @@ type Outlet interface {
 	Flushed() error
 
 	SetDeadline(t time.Time) error
+}
+
+// A counted outlet adds up the bytes that it takes.
+type counted struct {
+	Outlet
+	total *atomic.Int64
+}
+
+func (o counted) Put(b []byte, wait bool) (int, error) {
+	n, err := o.Outlet.Put(b, wait)
+	o.total.Add(int64(n))
+	return n, err
 }
 
 // A buffered outlet is for connections that cannot be written without waiting,

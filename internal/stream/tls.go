@@ -3,6 +3,7 @@ package stream
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"net"
 )
 
@@ -22,4 +23,17 @@ func ClientTLS(ctx context.Context, nc net.Conn, config *tls.Config, address str
 		return nil, err
 	}
 	return t, nil
+}
+
+// TLSRejected reports whether err is a failure of a TLS handshake that would happen again: the
+// certificate is not trusted, the server does not speak TLS, or it refuses this client.
+func TLSRejected(err error) bool {
+	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "remote error" {
+		// Servers send this alert while they cannot obtain a certificate.
+		const internalError tls.AlertError = 80
+		return op.Err.Error() != internalError.Error()
+	}
+	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
+	_, notTLS := errors.AsType[tls.RecordHeaderError](err)
+	return untrusted || notTLS
 }

@@ -19,9 +19,10 @@ type conn struct {
 }
 
 var (
-	_ transport.Conn      = (*conn)(nil)
-	_ transport.TryWriter = (*conn)(nil)
-	_ transport.Batcher   = (*conn)(nil)
+	_ transport.Conn       = (*conn)(nil)
+	_ transport.TryWriter  = (*conn)(nil)
+	_ transport.Progresser = (*conn)(nil)
+	_ transport.Batcher    = (*conn)(nil)
 )
 
 func newConn(nc net.Conn, f transport.Framing, o *ConnOptions, p *stream.Pools) *conn {

@@ -5,12 +5,17 @@ import (
 	"fmt"
 	"net"
 
+	"github.com/sotto-relay/sotto/internal/netaddr"
 	"github.com/sotto-relay/sotto/internal/stream"
 	"github.com/sotto-relay/sotto/transport"
 )
 
 // Dialer returns a function that connects to an address, HOST:PORT; o may be
-// nil. The Conn is a [transport.TryWriter] and a [transport.Batcher].
+// nil. The Conn is a [transport.TryWriter], a [transport.Batcher] and a
+// [transport.Progresser].
+//
+// The connection is direct: HTTP_PROXY and HTTPS_PROXY do not apply. Errors may wrap
+// [transport.ErrInvalidAddress] or, with TLS, [transport.ErrRejected].
 func Dialer(address string, f transport.Framing, o *DialOptions) transport.Dialer {
 	if o == nil {
 		o = &DialOptions{}
@@ -18,7 +23,15 @@ func Dialer(address string, f transport.Framing, o *DialOptions) transport.Diale
 	options := o.ConnOptions.withDefaults()
 	pools := new(stream.Pools)
 	return func(ctx context.Context) (transport.Conn, error) {
+		if o.Dial == nil {
+			if err := netaddr.CheckHostPort("tcp", address); err != nil {
+				return nil, fmt.Errorf("tcp: %w: %w", transport.ErrInvalidAddress, err)
+			}
+		}
 		nc, err := o.open(ctx, address)
+		if stream.TLSRejected(err) {
+			err = fmt.Errorf("%w: %w", transport.ErrRejected, err)
+		}
 		if err != nil {
 			return nil, fmt.Errorf("tcp: connecting to %s: %w", address, err)
 		}

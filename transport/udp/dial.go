@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/netaddr"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -25,6 +26,11 @@ func Dialer(address string, o *DialOptions) transport.Dialer {
 		open = new(net.Dialer).DialContext
 	}
 	return func(ctx context.Context) (transport.Conn, error) {
+		if o.Dial == nil {
+			if err := netaddr.CheckHostPort("udp", address); err != nil {
+				return nil, fmt.Errorf("udp: %w: %w", transport.ErrInvalidAddress, err)
+			}
+		}
 		nc, err := open(ctx, "udp", address)
 		if err != nil {
 			return nil, fmt.Errorf("udp: connecting to %s: %w", address, err)

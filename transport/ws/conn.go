@@ -31,9 +31,10 @@ type conn struct {
 }
 
 var (
-	_ transport.Conn      = (*conn)(nil)
-	_ transport.TryWriter = (*conn)(nil)
-	_ transport.Batcher   = (*conn)(nil)
+	_ transport.Conn       = (*conn)(nil)
+	_ transport.TryWriter  = (*conn)(nil)
+	_ transport.Progresser = (*conn)(nil)
+	_ transport.Batcher    = (*conn)(nil)
 )
 
 // newConn starts a connection. first is what has been read already.

@@ -2,6 +2,7 @@ package ws
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/gorilla/websocket"
 
+	"github.com/sotto-relay/sotto/internal/netaddr"
 	"github.com/sotto-relay/sotto/internal/stream"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -51,9 +53,9 @@ func Dialer(rawURL string, o *DialOptions) transport.Dialer {
 	options := o.ConnOptions.withDefaults()
 	shared := new(stream.Pools)
 	return func(ctx context.Context) (transport.Conn, error) {
-		u, err := url.Parse(rawURL)
+		u, err := parseURL(rawURL)
 		if err != nil {
-			return nil, errors.New("ws: malformed URL") // err would repeat it
+			return nil, fmt.Errorf("ws: %w: %w", transport.ErrInvalidAddress, err)
 		}
 		c, err := dial(ctx, rawURL, o, &options, shared)
 		if err != nil {
@@ -61,6 +63,31 @@ func Dialer(rawURL string, o *DialOptions) transport.Dialer {
 		}
 		return c, nil
 	}
+}
+
+// parseURL parses a WebSocket URL. Its errors do not repeat the URL, which may contain a token.
+func parseURL(rawURL string) (*url.URL, error) {
+	u, err := url.Parse(rawURL)
+	switch {
+	case err != nil, u.Scheme != "ws" && u.Scheme != "wss", u.Host == "":
+		return nil, errors.New("malformed URL; expected ws://HOST/PATH or wss://HOST/PATH")
+	case u.User != nil:
+		return nil, errors.New("the URL must not contain a user name or password; use a token")
+	}
+	return u, netaddr.CheckHostPort("tcp", net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "80")))
+}
+
+func rejected(err error) error { return fmt.Errorf("%w: %w", transport.ErrRejected, err) }
+
+// statusError adds an unexpected HTTP status to err, and marks it as a rejection unless the
+// status is temporary.
+func statusError(err error, status int) error {
+	err = fmt.Errorf("%w: status %d", err, status)
+	switch {
+	case status >= 500, status == http.StatusRequestTimeout, status == http.StatusTooEarly, status == http.StatusTooManyRequests:
+		return err
+	}
+	return rejected(err)
 }
 
 type openFunc func(ctx context.Context, network, address string) (net.Conn, error)
@@ -86,10 +113,15 @@ func dial(ctx context.Context, rawURL string, o *DialOptions, options *ConnOptio
 		Subprotocols:      o.Subprotocols,
 	}
 	g, resp, err := d.DialContext(ctx, rawURL, o.header(ctx))
-	if err == nil {
+	switch {
+	case err == nil:
 		err = checkAnswer(resp, o)
-	} else if resp != nil {
-		err = fmt.Errorf("%w: status %d", err, resp.StatusCode)
+	case resp != nil:
+		err = statusError(err, resp.StatusCode)
+	case stream.TLSRejected(err):
+		err = rejected(err)
+	case nc != nil && nc.left < maxAnswer && !nc.broken: // the answer is not HTTP
+		err = rejected(err)
 	}
 	if nc == nil {
 		return nil, err
@@ -137,9 +169,9 @@ func checkAnswer(resp *http.Response, o *DialOptions) error {
 	proto := resp.Header.Get("Sec-WebSocket-Protocol")
 	switch {
 	case len(resp.Header.Values("Sec-WebSocket-Extensions")) > 0:
-		return errors.New("the server agreed to an extension that nobody asked for")
+		return rejected(errors.New("the server agreed to an extension that nobody asked for"))
 	case proto != "" && !slices.Contains(o.Subprotocols, proto):
-		return errors.New("the server agreed to a subprotocol that nobody asked for")
+		return rejected(errors.New("the server agreed to a subprotocol that nobody asked for"))
 	}
 	return nil
 }
@@ -151,9 +183,10 @@ const maxAnswer = 64 << 10
 // than the answer to the request and the frames behind it stay in br.
 type answerConn struct {
 	net.Conn
-	br   *bufio.Reader
-	left int
-	stop func() bool // stops watching the context
+	br     *bufio.Reader
+	left   int
+	broken bool        // reading has failed
+	stop   func() bool // stops watching the context
 }
 
 func (c *answerConn) Read(b []byte) (int, error) {
@@ -161,5 +194,7 @@ func (c *answerConn) Read(b []byte) (int, error) {
 		return 0, errors.New("the answer is too long")
 	}
 	c.left--
-	return c.br.Read(b[:1])
+	n, err := c.br.Read(b[:1])
+	c.broken = c.broken || err != nil
+	return n, err
 }
