@@ -2,10 +2,11 @@
 //
 //   - [NewPair] is a relay with two clients, in memory: for a program that uses
 //     them.
-//   - A [Network] is a way between two ends that delays, stalls, cuts, corrupts
+//   - A [Network] is a way between two ends that delays, throttles, suspends, cuts, corrupts
 //     and swallows what is sent, by a script or by a seed. It goes around a
 //     [transport.Dialer], or around the net.Conns below a WebSocket or TCP; a
 //     [Listener] makes those in memory.
+//   - [SkewedClock] is the clock of a machine whose time is wrong.
 //   - A [PacketNetwork] carries datagrams between addresses: loses, duplicates and
 //     delays them, and lets them be forged.
 //   - [TestDialect] is the conformance suite of [relay.Dialect]: what every

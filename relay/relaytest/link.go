@@ -12,10 +12,6 @@ import (
 	"github.com/sotto-relay/sotto/transport/pipe"
 )
 
-// queued is how many messages or reads are on their way in one direction at most,
-// beside what the media at both ends hold.
-const queued = 16
-
 // A piece is a message, or what one read of a stream returned, or the end.
 type piece struct {
 	due  time.Time
@@ -58,7 +54,7 @@ type way struct {
 	link     *link
 	dir      int
 	from, to side
-	queue    chan piece
+	queue    *queue
 	done     chan struct{} // closed when give has returned
 	luck     *rand.Rand    // of give
 	jitter   *rand.Rand    // of take
@@ -73,12 +69,7 @@ func (w *way) take() {
 		if f.Jitter > 0 {
 			p.due = p.due.Add(time.Duration(w.jitter.Int64N(int64(f.Jitter))))
 		}
-		select {
-		case w.queue <- p:
-		case <-w.done:
-			return
-		}
-		if err != nil {
+		if !w.queue.push(p, f.Buffer, w.done) || err != nil {
 			return
 		}
 	}
@@ -88,10 +79,8 @@ func (w *way) take() {
 func (w *way) give() {
 	defer close(w.done)
 	for {
-		var p piece
-		select {
-		case p = <-w.queue:
-		case <-w.link.broken:
+		p, ok := w.queue.pop(w.link.broken)
+		if !ok {
 			return
 		}
 		f, ok := w.await(p.due)
@@ -111,10 +100,30 @@ func (w *way) give() {
 		case f.Corrupt > 0 && w.luck.Float64() < f.Corrupt && len(p.data) > 0:
 			p.data[w.luck.IntN(len(p.data))] ^= 1 << w.luck.IntN(8)
 		}
-		if w.to.write(p.kind, p.data, &f) != nil {
+		if !w.deliver(p, f) {
 			return // that side has ended: whoever reads from it passes that on
 		}
 	}
+}
+
+// deliver writes a piece as fast as the bandwidth allows, and reports whether it succeeded.
+func (w *way) deliver(p piece, f Faults) (ok bool) {
+	const packet = 1460
+	_, stream := w.to.(*streamSide)
+	for left := len(p.data); left > 0 && f.Bandwidth > 0; {
+		n := min(left, max(packet, f.Bandwidth/100))
+		takes := time.Duration(n) * time.Second / time.Duration(f.Bandwidth)
+		if f, ok = w.await(w.link.net.reserve(w.dir, takes)); !ok {
+			return false
+		}
+		if left -= n; stream && left > 0 {
+			if w.to.write(p.kind, p.data[:n], &f) != nil {
+				return false
+			}
+			p.data = p.data[n:]
+		}
+	}
+	return w.to.write(p.kind, p.data, &f) == nil
 }
 
 // await waits until a piece is due and nothing holds it back. False: the link

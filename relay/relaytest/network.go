@@ -36,6 +36,16 @@ type Faults struct {
 	// Segment delivers a byte stream in writes of so many bytes at most: 1 for one
 	// byte at a time. Zero: as it comes. It means nothing for messages.
 	Segment int
+
+	// Bandwidth is the capacity in bytes per second, which all connections of the Network share
+	// fairly. Zero is unlimited. A byte stream arrives packet by packet; a message of
+	// [Network.Conn] arrives at once, so its recipient sees no progress before that.
+	Bandwidth int
+
+	// Buffer is how many bytes each connection accepts ahead of their delivery, as kernels and
+	// proxies do. A writer that fills it is blocked until a third is free. Zero selects the
+	// small buffers described at Stall.
+	Buffer int
 }
 
 // A Step is a part of a script: for so long the network has these faults.
@@ -56,13 +66,15 @@ type Step struct {
 type Network struct {
 	seed uint64
 
-	mu      sync.Mutex
-	faults  [2]Faults     // out, in
-	changed chan struct{} // closed when faults change
-	links   map[*link]struct{}
-	opened  uint64
-	closed  bool
-	wg      sync.WaitGroup
+	mu        sync.Mutex
+	faults    [2]Faults     // out, in
+	changed   chan struct{} // closed when faults change
+	links     map[*link]struct{}
+	opened    uint64
+	busy      [2]time.Time // until when the bandwidth is reserved
+	suspended int          // calls of Suspend that have not been resumed
+	closed    bool
+	wg        sync.WaitGroup
 }
 
 // NewNetwork returns a Network without faults, which ends with the test: its
@@ -86,6 +98,26 @@ func (n *Network) Set(out, in Faults) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.faults = [2]Faults{out, in}
+	n.notify()
+}
+
+// Suspend makes the network silent in both directions until resume is called, whatever Set and
+// Play do meanwhile. To each end, the other looks like a stopped process or a sleeping laptop:
+// nothing arrives, not even the end of the connection, and nothing is lost. The timers of both
+// ends keep running. Calls may overlap.
+func (n *Network) Suspend() (resume func()) {
+	add := func(delta int) {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.suspended += delta
+		n.notify()
+	}
+	add(1)
+	return sync.OnceFunc(func() { add(-1) })
+}
+
+// notify wakes the goroutines that wait for the faults to change. The caller holds mu.
+func (n *Network) notify() {
 	close(n.changed)
 	n.changed = make(chan struct{})
 }
@@ -122,7 +154,8 @@ func (n *Network) Play(ctx context.Context, script []Step) {
 }
 
 // Random returns a script of so many steps of at most so long each, with faults of
-// every kind but Corrupt, which only a peer with its own checks survives. One seed
+// every kind but Bandwidth, Buffer and Corrupt,
+// which only a peer with its own checks survives. One seed
 // makes one script.
 func (n *Network) Random(steps int, longest time.Duration) []Step {
 	r := rand.New(rand.NewPCG(n.seed, 0))
@@ -230,7 +263,7 @@ func (n *Network) start(l *link) bool {
 			link: l, dir: dir, from: l.sides[dir], to: to,
 			luck:   rand.New(rand.NewPCG(n.seed, 4*n.opened+uint64(dir))),
 			jitter: rand.New(rand.NewPCG(n.seed, 4*n.opened+2+uint64(dir))),
-			queue:  make(chan piece, queued), done: make(chan struct{}),
+			queue:  newQueue(), done: make(chan struct{}),
 		}
 		l.loops.Go(w.take)
 		l.loops.Go(w.give)
@@ -256,7 +289,20 @@ func (n *Network) all() []*link {
 func (n *Network) state(dir int) (Faults, <-chan struct{}) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.faults[dir], n.changed
+	f := n.faults[dir]
+	f.Stall = f.Stall || n.suspended > 0
+	return f, n.changed
+}
+
+// reserve occupies a direction for d, after earlier reservations, and returns when that ends.
+func (n *Network) reserve(dir int, d time.Duration) time.Time {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if now := time.Now(); n.busy[dir].Before(now) {
+		n.busy[dir] = now
+	}
+	n.busy[dir] = n.busy[dir].Add(d)
+	return n.busy[dir]
 }
 
 func (n *Network) close() {
