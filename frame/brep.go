@@ -131,3 +131,12 @@ func NextBrep(b []byte, max int) (skip, n int, err error) {
 	}
 	return 0, int(size), nil
 }
+
+// IsReply reports whether f is a reply, which is for secondary sessions only (spec native.md,
+// "Secondary sessions").
+func (f *Brep) IsReply() bool {
+	return f.Type == TypeSealed && f.Flags&FlagsReply == FlagsReply && f.Size() <= MaxReply
+}
+
+// FromSecondary reports whether f, a direct message, was sent by a secondary session.
+func (f *Brep) FromSecondary() bool { return f.Flags&FlagsReply == FlagSecondary }

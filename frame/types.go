@@ -28,6 +28,8 @@ type Type uint8
 //	0x1A PONG            both  the 8 bytes of the PING
 //	0x1B GOAWAY          r→c   see GoAway
 //	0x1C SEALED          c→c   recipient 32 ‖ suite u8 ‖ key id 8 ‖ enc 32 or 1120 ‖ ciphertext
+//	0x1D SKIP            c→r   sender 32 ‖ id 16
+//	0x1E INCOMING        r→c   size of the frames that follow u32
 //	0x20 to 0x26         r→r   see mesh.go
 const (
 	TypeHandshake     Type = 0x01
@@ -49,6 +51,8 @@ const (
 	TypePong        Type = 0x1A
 	TypeGoAway      Type = 0x1B
 	TypeSealed      Type = 0x1C
+	TypeSkip        Type = 0x1D
+	TypeIncoming    Type = 0x1E
 
 	TypeHere  Type = 0x20
 	TypeWhere Type = 0x21
@@ -74,7 +78,20 @@ const (
 	FlagReceipt   = 1 << 0   // the sender wants a receipt
 	FlagEphemeral = 1 << 1   // never to be stored
 	FlagRetain    = 1 << 2   // to be retained, or sent because it was
+	FlagStore     = 1 << 3   // to be stored even if the recipient is online
 	FlagHops      = 0xf << 4 // how many relay links the frame has crossed; at 15 it goes no further
 
 	FlagErrorID = 1 << 0 // of an ERROR frame: the payload ends with an id
+
+	// Flags of direct messages (spec native.md, "Secondary sessions").
+	FlagSecondary = 1 << 2                        // unless ephemeral: sent by a secondary session
+	FlagsReply    = FlagSecondary | FlagEphemeral // both together: for secondary sessions only
+
+	// Flags of a client's answer in handshake v2 (spec native.md, "Login options").
+	FlagLoginSecondary = 1 << 0
+	FlagLoginIncoming  = 1 << 1
 )
+
+// MaxReply is the size of the largest direct message that a secondary session receives, header
+// included.
+const MaxReply = 4 << 10

@@ -15,6 +15,8 @@ type AcceptorConfig struct {
 	Rand     io.Reader        // of challenges and nonces; nil: crypto/rand. Its failure is an error
 	Features uint32           // sent in confirmations
 
+	// AllowSecondary grants a secondary session to v2 clients that ask for one.
+	AllowSecondary bool
 	// RequireV2 refuses v1 clients.
 	RequireV2 bool
 	// AllowV1 says whether a key may log in with v1: not if it ever did with v2.
@@ -30,6 +32,9 @@ type Peer struct {
 	Key     crypto.PublicKey
 	Role    Role // RoleClient or RoleDialler
 	Version int  // 1 or 2. What v1 proves, a hostile relay in between could have passed on
+
+	// Secondary reports that the client was granted a secondary session.
+	Secondary bool
 
 	// Features of a relay that dialled, known when the handshake is done.
 	Features uint32
@@ -101,7 +106,12 @@ func (a *Acceptor) receiveClient(f *frame.Brep) (*frame.Brep, error) {
 	}
 	a.peer = &Peer{Key: x.client, Role: RoleClient, Version: 2}
 	a.done = true
-	return x.confirm(a.cfg.Identity, a.cfg.Features), nil
+	features := a.cfg.Features
+	if a.cfg.AllowSecondary && f.Flags&frame.FlagLoginSecondary != 0 {
+		a.peer.Secondary = true
+		features |= FeatureSecondary
+	}
+	return x.confirm(a.cfg.Identity, features), nil
 }
 
 // receiveV1 takes the v1 answer of a client.

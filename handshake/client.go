@@ -20,6 +20,8 @@ type ClientConfig struct {
 	// AllowLegacy allows v1, in which the relay proves nothing and has us sign 32
 	// bytes of its choice.
 	AllowLegacy bool
+	// Secondary asks for a secondary session. A relay that grants it sets FeatureSecondary.
+	Secondary bool
 }
 
 // A Relay is whom a Client or a Dialler has reached.
@@ -95,7 +97,11 @@ func (c *Client) receiveChallenge(f *frame.Brep) (*frame.Brep, error) {
 		return nil, err
 	}
 	c.exchange = x
-	return x.answer(c.cfg.Identity), nil
+	answer := x.answer(c.cfg.Identity)
+	if c.cfg.Secondary {
+		answer.Flags = frame.FlagLoginSecondary
+	}
+	return answer, nil
 }
 
 func (c *Client) receiveConfirmV1(f *frame.Brep) error {

@@ -46,6 +46,10 @@ const (
 // durable. Bits that are not known are ignored.
 const FeatureDurable uint32 = 1 << 0
 
+// FeatureSecondary is a feature bit of the confirmation: the client asked for a secondary session
+// and got one.
+const FeatureSecondary uint32 = 1 << 1
+
 // A challenge is the 32 random bytes that start an exchange. It is public once
 // it has been sent.
 type challenge [challengeSize]byte

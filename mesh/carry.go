@@ -337,8 +337,12 @@ func (l *link) message(f *frame.Brep, msg []byte, now time.Time) error {
 			return err
 		}
 	}
+	if f.IsReply() {
+		l.reply(f, msg)
+		return nil
+	}
 	on := course{f.Sender, crypto.PublicKey(f.Payload)}
-	if m.srv.Online(addressOf(f.Sender)) {
+	if m.srv.Online(addressOf(f.Sender)) && !signedBySecondary(f) {
 		// Forged; or its sender is at both relays, or was there: the other one keeps it.
 		l.refuse(key, frame.CodeSpoofedSender)
 		l.turnAway(on, key, frame.CodeSpoofedSender)
@@ -362,10 +366,11 @@ func (l *link) message(f *frame.Brep, msg []byte, now time.Time) error {
 	if key.id != (relay.ID{}) && l.isRepeat(delivery{key, on.to}, m.sum(f), now) {
 		return nil
 	}
+	l.expectReplies(f, now)
 	msgOut := relay.Message{
 		To: relay.Address{Realm: relay.RealmBrep, Name: string(f.Payload[:len(key.sender)])}, From: addressOf(f.Sender),
 		ID: f.ID, Form: frame.FormExtended, Flags: f.Flags, Data: msg, Ephemeral: f.Flags&frame.FlagEphemeral != 0,
-		Note: f.Sender[:],
+		StoreFirst: f.Flags&frame.FlagStore != 0, Note: f.Sender[:],
 	}
 	if o := l.port.Arrive(&msgOut); o.Status != relay.Pending {
 		l.settle(delivery{key, on.to}, o)

@@ -104,6 +104,7 @@ type Mesh struct {
 	quiet    *lasting[crypto.PublicKey, quiet]
 	backing  map[crypto.PublicKey]int // messages on their way back to the server, by recipient
 	in       *lasting[delivery, *arrival]
+	replies  *lasting[course, replyRoute]
 	out      *lasting[message, *departure]
 
 	here     map[crypto.PublicKey]*presence
@@ -152,6 +153,7 @@ func New(c *Config) *Mesh {
 		quiet:    newLasting[crypto.PublicKey, quiet](placesMost),
 		backing:  make(map[crypto.PublicKey]int),
 		in:       newLasting[delivery, *arrival](crossedMost),
+		replies:  newLasting[course, replyRoute](crossedMost),
 		out:      newLasting[message, *departure](crossedMost),
 		here:     make(map[crypto.PublicKey]*presence),
 		owned:    make(map[crypto.PublicKey]*owned),
@@ -387,6 +389,7 @@ func (m *Mesh) look(now time.Time) {
 		m.places.sweep(now)
 		m.quiet.sweep(now)
 		m.in.sweep(now)
+		m.replies.sweep(now)
 		m.out.sweep(now)
 	}
 }

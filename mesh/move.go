@@ -91,9 +91,11 @@ func (l *link) keep(payload []byte, now time.Time) error {
 		l.kept(e.Number, key, relay.Outcome{Status: relay.Stored})
 		return nil
 	}
+	l.expectReplies(&f, now)
 	m := relay.Message{
 		To: addressOf(client), From: addressOf(f.Sender), ID: f.ID, Form: frame.FormExtended, Flags: f.Flags,
-		Data: e.Frame, Note: binary.BigEndian.AppendUint64(f.Sender[:], e.Number),
+		Data: e.Frame, StoreFirst: f.Flags&frame.FlagStore != 0,
+		Note: binary.BigEndian.AppendUint64(f.Sender[:], e.Number),
 	}
 	if !e.Expires.IsZero() {
 		if m.TTL = e.Expires.Sub(now); m.TTL <= 0 {

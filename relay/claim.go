@@ -37,6 +37,17 @@ type Claim struct {
 	// TakeOver.
 	InUse InUse
 
+	// Secondary makes the session one that sends from the address and gets the notices about it,
+	// but leaves its messages to other sessions and the inbox (see [Observer]). It replaces no
+	// session and is never replaced, and the address does not count as online because of it.
+	// Acks, InUse, Strength and Confirm must not be set.
+	Secondary bool
+
+	// Announce, if not nil, returns a binary message that is written before a message of 64 KiB or
+	// more, given the size of that and the rest of its batch. It lets a peer that sees only whole
+	// messages tell a slow link from a dead one. It runs under locks and must not use the Port.
+	Announce func(bytes int) []byte
+
 	// Token is passed to Policy.Claim. If empty, the session's current token is used,
 	// initially the one presented with the connection.
 	Token string
@@ -114,6 +125,7 @@ func (p *Port) claim(c *Claim) error {
 		defer p.closeBatch()
 	}
 	p.out.setWindow(c.Acks, &p.s.limits)
+	p.out.setAnnounce(c.Announce)
 	if c.Unproven {
 		p.Unproven(0)
 	}
@@ -150,7 +162,9 @@ func (p *Port) claim(c *Claim) error {
 			t.Claimed(p.Info(), st.addr)
 		}
 	})
-	p.s.came(st)
+	if !c.Secondary {
+		p.s.came(st)
+	}
 	if old != nil {
 		go old.end(replaced())
 	}

@@ -149,6 +149,9 @@ func (p *Port) Arrive(m *Message) Outcome {
 	if r := p.askArrived(m); r != nil {
 		return s.refuse(r.Code)
 	}
+	if m.SecondaryOnly {
+		return s.routeToSecondaries(m, p, false)
+	}
 	if st := s.router.find(m.To); st != nil {
 		st.copyToOthers(m, p)
 		o := st.offer(m, p)

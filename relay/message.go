@@ -43,6 +43,15 @@ type Message struct {
 	Ephemeral bool          // never stored: delivered now or refused
 	TTL       time.Duration // maximum time in the inbox; DialectLimits.InboxTTL is the default and the cap
 
+	// StoreFirst passes the message through the inbox even if its recipient is online, so that
+	// the outcome is Stored. It has no effect without an inbox, or on an ephemeral message. See
+	// also [Replacer].
+	StoreFirst bool
+
+	// SecondaryOnly offers the message only to the recipient's secondary sessions (see
+	// [Observer]). It is never stored.
+	SecondaryOnly bool
+
 	// Note is opaque data of the dialect. If the Outcome is Pending, it is returned in the
 	// Receipt.
 	Note []byte

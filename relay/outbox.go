@@ -44,6 +44,9 @@ type outbox struct {
 	credit   int
 
 	window window // what was written and is not acknowledged, if the session does that
+
+	skips    *skipSet         // nil until the session skips a message
+	announce func(int) []byte // see Claim.Announce
 }
 
 // outboxLimits bound outboxes of one dialect.
@@ -282,6 +285,9 @@ func (o *outbox) take() bool {
 			return false
 		}
 	}
+	if o.announce != nil {
+		o.announceLarge()
+	}
 	o.done = 0
 	o.out.vec()
 	return true
@@ -354,6 +360,7 @@ func (o *outbox) wrote(n int) (delivered int, waits bool) {
 func (o *outbox) finish(s *slot) (delivered int) {
 	isMessage := s.class == message || s.class == awaiting
 	switch {
+	case s.skipped: // the inbox has it
 	case isMessage && s.seq != 0:
 		o.entries--
 		o.written = append(o.written, s.seq)

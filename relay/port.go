@@ -144,10 +144,11 @@ func (p *Port) Credit(n int) { p.out.addCredit(n) }
 func (p *Port) Prove() { p.out.setCredit(false, 0) }
 
 // Acknowledge records that the peer has received the message with the given sender and id.
-// It is ignored if no such message awaits acknowledgement. If proof is not empty, the sender
-// gets it in a NoticeAcknowledged.
+// It is ignored if no such message awaits acknowledgement or was skipped. If proof is not
+// empty, the sender gets it in a NoticeAcknowledged.
 func (p *Port) Acknowledge(from Address, id ID, proof []byte) {
 	delivered, awaited, flush := p.out.acknowledge(from, id)
+	awaited = awaited || p.deleteSkipped(from, id)
 	if awaited && len(proof) > 0 {
 		p.s.tell(from, p, Notice{Kind: NoticeAcknowledged, Peer: p.Address(), ID: id, Proof: proof})
 	}

@@ -57,7 +57,7 @@ func (b *backlog) end() {
 // time, deletes what has been written, and lets messages go live once it has
 // caught up.
 func (s *Server) runPump(st *seat, p *Port, found *backlog, done chan struct{}) {
-	next := uint64(1)
+	next := p.out.resumePoint(1)
 	st.mu.Lock()
 	wake := st.wake
 	st.mu.Unlock()
@@ -103,6 +103,7 @@ func (s *Server) runPump(st *seat, p *Port, found *backlog, done chan struct{}) 
 				st.pump = nil
 			}
 			p.out.forgetCopies()
+			p.out.resumePoint(next)
 			st.mu.Unlock()
 			if opened {
 				p.closeBatch()
@@ -149,6 +150,9 @@ func (s *Server) pumpEntries(st *seat, p *Port, found *backlog, from uint64) (la
 // pumpEntry queues one entry, waiting for room, unless it does not fit the
 // session. It is not to go on when the session has left the seat.
 func (s *Server) pumpEntry(st *seat, p *Port, e *inbox.Entry, tenure uint64) (queued, on bool) {
+	if p.out.hasSkipped(e) {
+		return false, true
+	}
 	m := Message{
 		To: e.To, From: e.From, ID: e.ID, Form: e.Form, Flags: e.Flags, Data: e.Data,
 		seq: e.Seq,
@@ -186,10 +190,12 @@ func (s *Server) pumpEntry(st *seat, p *Port, e *inbox.Entry, tenure uint64) (qu
 // deleteWritten removes the entries that p has written. They count as delivered
 // now: what expired meanwhile has been counted as that.
 func (s *Server) deleteWritten(st *seat, p *Port) {
-	seqs := p.out.takeWritten()
-	if len(seqs) == 0 {
-		return
+	if seqs := p.out.takeWritten(); len(seqs) > 0 {
+		s.deleteDelivered(st, seqs...)
 	}
+}
+
+func (s *Server) deleteDelivered(st *seat, seqs ...uint64) {
 	// Not the session's context: what was written must go, whatever became of it.
 	n, err := s.Inbox.Delete(context.WithoutCancel(s.ctx), st.addr, seqs...)
 	if err != nil {

@@ -98,6 +98,9 @@ func (s *Server) route(m *Message, by origin) Outcome {
 	if m.received == 0 {
 		m.received = s.now()
 	}
+	if m.SecondaryOnly {
+		return s.routeToSecondaries(m, by, true)
+	}
 	o := absent
 	if st := s.router.find(m.To); st != nil {
 		st.copyToOthers(m, by)
@@ -133,15 +136,22 @@ func (s *Server) store(m *Message, by origin, o offer) Outcome {
 	lim := by.limits()
 	e := s.entry(m, lim)
 	e.To = st.addr
-	q := inbox.Quota{
+	p := &put{s: s, st: st, by: by, id: m.ID, flags: m.Flags, note: bytes.Clone(m.Note), misfit: misfit}
+	q, done := inboxQuota(lim), p.done
+	if m.StoreFirst {
+		done = s.replacing(st, e, q, done)
+	}
+	st.order.RLock()
+	s.Inbox.Put(s.ctx, e, q, done)
+	st.order.RUnlock()
+	return p.returned()
+}
+
+func inboxQuota(lim *DialectLimits) inbox.Quota {
+	return inbox.Quota{
 		Messages: lim.InboxMessages, Bytes: lim.InboxBytes,
 		PerSender: lim.InboxPerSender, SenderTotal: lim.SenderTotal, DropOldest: lim.DropOldest,
 	}
-	p := &put{s: s, st: st, by: by, id: m.ID, flags: m.Flags, note: bytes.Clone(m.Note), misfit: misfit}
-	st.order.RLock()
-	s.Inbox.Put(s.ctx, e, q, p.done)
-	st.order.RUnlock()
-	return p.returned()
 }
 
 // entry makes the inbox entry for m. It borrows from m; Put copies.

@@ -37,6 +37,9 @@ type seat struct {
 	pump    chan struct{} // closed when the running pump ends; nil: none runs
 	wake    chan struct{} // with room for one: a put has ended; made for the first pump
 
+	secondaries []*Port // see Claim.Secondary
+	duplicates  duplicateQueue
+
 	watchers []chan struct{} // likewise, of Server.Watch
 }
 
@@ -57,6 +60,10 @@ func (st *seat) offer(m *Message, by origin) offer {
 	if p == nil || st.backlog {
 		st.mu.Unlock()
 		return absent
+	}
+	if m.StoreFirst && !m.Ephemeral && p.s.Inbox != nil {
+		st.mu.Unlock()
+		return entrusted
 	}
 	v := p.out.pushMessage(message, m, p.speaker.dialect, p.form)
 	switch v {
@@ -128,8 +135,13 @@ func (s *Server) putBack(st *seat, p *Port, left []leftover) {
 			TTL: time.Duration(l.ttl), received: l.received,
 		}
 		s.keep(st)
-		// No quota: these were accepted, and the outbox bounded them.
-		s.Inbox.Put(s.ctx, s.entry(&m, p.limits()), inbox.Quota{}, func(r inbox.Result) {
+		// No quota: these were accepted, and the outbox bounded them. But a session can skip
+		// any number of messages.
+		var quota inbox.Quota
+		if l.skipped {
+			quota = inboxQuota(p.limits())
+		}
+		s.Inbox.Put(s.ctx, s.entry(&m, p.limits()), quota, func(r inbox.Result) {
 			s.returned(st, p, &l.slot, r)
 		})
 	}
@@ -205,6 +217,9 @@ func (s *Server) keep(st *seat) { s.router.acquire(st.addr) }
 // pump finds none. The session that was there is returned, already cut off: what
 // it had not written is in the inbox.
 func (s *Server) sit(st *seat, p *Port, c *Claim) (old *Port, err error) {
+	if c.Secondary {
+		return nil, st.addSecondary(p, c)
+	}
 	waiting := 0
 	if c.Unproven && s.Inbox != nil {
 		if waiting, _, err = s.Inbox.Count(s.ctx, c.Address); err != nil {
@@ -265,7 +280,7 @@ func (s *Server) sit(st *seat, p *Port, c *Claim) (old *Port, err error) {
 // share it, and counts a takeover. The caller holds st.mu.
 func (st *seat) contest(p *Port, c *Claim) *Refusal {
 	switch {
-	case st.port == nil:
+	case st.port == nil || c.Secondary:
 		return nil
 	case !c.Latest && p.id < st.port.rank:
 		// The network or the policy held the older connection up: its login is not
@@ -334,38 +349,6 @@ func (st *seat) slowDown(l *Limits) *Refusal {
 	return nil
 }
 
-// copyToOthers queues copies of m for the sessions that share the address. One
-// that has no room goes without.
-func (st *seat) copyToOthers(m *Message, by origin) {
-	st.mu.Lock()
-	alone := len(st.others) == 0
-	st.mu.Unlock()
-	if alone {
-		return
-	}
-	if by.openBatch() { // so that nothing is written under the lock
-		defer by.closeBatch()
-	}
-	st.mu.Lock()
-	defer st.mu.Unlock()
-	for _, p := range st.others {
-		c := &p.s.count
-		switch p.out.pushMessage(publication, m, p.speaker.dialect, p.form) {
-		case first:
-			by.flushLater(p)
-			fallthrough
-		case pushed:
-			m.copied = true
-			c.queued.Add(1)
-		case full:
-			c.dropped[dropSlow].Add(1)
-		default:
-			continue
-		}
-		c.accepted.Add(1)
-	}
-}
-
 // leave takes p out of the seat, if it is still in it, and brings what it had
 // not written back to the inbox.
 func (s *Server) leave(st *seat, p *Port) {
@@ -409,6 +392,7 @@ func (s *Server) getUp(st *seat, p *Port) (promoted bool) {
 	if i := slices.Index(st.others, p); i >= 0 {
 		st.others = slices.Delete(st.others, i, i+1)
 	}
+	st.secondaries = slices.DeleteFunc(st.secondaries, func(q *Port) bool { return q == p })
 	if st.port != p {
 		return false
 	}

@@ -60,6 +60,7 @@ type slot struct {
 	ephemeral bool
 	copied    bool // another session of the address has it
 	acked     bool // before its writing was accounted for
+	skipped   bool // see Port.Skip
 }
 
 // live says whether the slot is the only place where its message is.
@@ -108,4 +109,13 @@ func (b *batch) vec() {
 		b.vecs = append(b.vecs, b.buf[off:end:end])
 		off = end
 	}
+}
+
+// bytesOf returns the bytes of a slot of b, after vec.
+func (b *batch) bytesOf(s *slot) []byte {
+	i := 0
+	for &b.slots[i] != s {
+		i++
+	}
+	return b.vecs[i]
 }

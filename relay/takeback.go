@@ -127,6 +127,8 @@ type spilled struct {
 	seq     uint64 // with this entry; zero: refused
 	written bool   // the slot has ended: written,
 	taken   bool   // or taken back
+
+	unordered bool // entries before the copy may be unread, so the pump must not continue after it
 }
 
 // end notes the end of the slot in how.
@@ -143,7 +145,9 @@ func (c *spilled) stored(o *outbox, seq uint64) (written, taken bool) {
 	defer o.mu.Unlock()
 	c.put, c.seq = true, seq
 	o.copying--
-	o.copied = max(o.copied, seq)
+	if !c.unordered {
+		o.copied = max(o.copied, seq)
+	}
 	if c.written || c.taken {
 		c.both(o)
 	}

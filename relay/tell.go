@@ -28,28 +28,28 @@ func (s *Server) screens(m *Message) bool {
 	return ok && c.Screens(m.To, m.From)
 }
 
-// tell notifies the sessions of a or, if there are none, the Forwarder and the realm's
-// Follower. Replies are flushed with the batch of by.
+// tell notifies the sessions of a or, if there are none, the realm's Follower. A Forwarder that
+// reaches secondary sessions is always notified, since the sender may be one at another relay.
+// Replies are flushed with the batch of by.
 func (s *Server) tell(a Address, by origin, n Notice) {
 	var p *Port
 	var others []*Port
 	if st := s.router.find(a); st != nil {
 		st.mu.Lock()
-		p, others = st.port, slices.Clone(st.others)
+		p, others = st.port, slices.Concat(st.others, st.secondaries)
 		st.mu.Unlock()
 	}
-	if p == nil {
-		if s.Mesh != nil {
-			s.Mesh.Follow(a, n)
-		}
-		if f, ok := s.shared.Load(a.Realm); ok {
-			if f, ok := f.(Follower); ok {
-				f.Follow(a, n)
-			}
-		}
-		return
+	if _, always := s.Mesh.(replyForwarder); always || s.Mesh != nil && p == nil {
+		s.Mesh.Follow(a, n)
 	}
-	p.notifyBy(by, n)
+	if p != nil {
+		p.notifyBy(by, n)
+	} else if len(others) == 0 {
+		shared, _ := s.shared.Load(a.Realm)
+		if f, ok := shared.(Follower); ok {
+			f.Follow(a, n)
+		}
+	}
 	for _, q := range others {
 		q.notifyBy(by, n)
 	}

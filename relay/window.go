@@ -133,10 +133,17 @@ func (o *outbox) acknowledge(from Address, id ID) (delivered int, awaited, flush
 			b, s = second, again
 		}
 	}
-	switch {
-	case s == nil:
+	if s == nil {
 		return 0, false, false
-	case s.class == message: // it was faster than whoever wrote
+	}
+	return o.release(b, s)
+}
+
+// release takes a slot out of the window. The results are those of acknowledge. The caller holds
+// mu.
+func (o *outbox) release(b *batch, s *slot) (delivered int, awaited, flush bool) {
+	w := &o.window
+	if s.class == message { // it was faster than whoever wrote
 		awaited, s.acked = !s.acked, true
 		return 0, awaited, false
 	}
@@ -215,7 +222,7 @@ func (o *outbox) awaited(from Address, id ID, live bool) (*batch, *slot) {
 			return o.out, s
 		}
 		for i := o.done; i < len(o.out.slots); i++ {
-			if s := &o.out.slots[i]; s.id == id && s.from == from && !(live && s.isStored()) && o.window.wants(s) {
+			if s := &o.out.slots[i]; s.id == id && s.from == from && !s.skipped && !(live && s.isStored()) && o.window.wants(s) {
 				return o.out, s
 			}
 		}

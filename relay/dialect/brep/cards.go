@@ -9,6 +9,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/relay"
 )
 
 // The cards of clients (spec native.md, "Sealing") are kept in the state store:
@@ -112,4 +113,32 @@ func (s *session) getCard(ctx context.Context, q *request) error {
 	}
 	s.respond(q, frame.AppendCard(nil, base64.StdEncoding.EncodeToString(card)))
 	return nil
+}
+
+// Replaces reports whether newer is a stored message that its sender has sealed again, to the
+// recipient's current card (spec native.md, "Unreadable messages"). It implements relay.Replacer.
+func (*common) Replaces(ctx context.Context, state relay.State, newer, stored []byte) bool {
+	f, sealed, ok := decodeSealedFrame(newer)
+	_, old, oldOK := decodeSealedFrame(stored)
+	if !ok || !oldOK || sealed.KeyID == old.KeyID {
+		return false
+	}
+	value, _, err := state.Get(ctx, cardsBucket, string(sealed.Recipient[:]))
+	if err != nil {
+		return false
+	}
+	_, encoded := decodeCard(value)
+	card, err := crypto.ParseCard(encoded)
+	// The frame may have come from another relay, which must not be able to destroy mail.
+	return err == nil && card.KeyID() == sealed.KeyID &&
+		crypto.VerifyFrame(f.Sender, uint8(f.Type), f.ID, f.Payload, &f.Signature) == nil
+}
+
+func decodeSealedFrame(b []byte) (f frame.Brep, s frame.Sealed, ok bool) {
+	f, err := frame.DecodeBrep(b)
+	if err != nil || f.Type != frame.TypeSealed {
+		return f, s, false
+	}
+	s, err = frame.DecodeSealed(f.Payload)
+	return f, s, err == nil
 }

@@ -37,6 +37,10 @@ type ClientOptions struct {
 	// ManualAck makes the caller responsible for acknowledging messages with Ack. Otherwise
 	// each call of Receive acknowledges the previous message.
 	ManualAck bool
+
+	// Secondary asks for a session that leaves the inbox to another one (spec native.md,
+	// "Secondary sessions"). If the relay grants it, Client.Relay has handshake.FeatureSecondary.
+	Secondary bool
 }
 
 // ErrExtendedOnly is returned by Send for a frame of a type from 0x10 up in a
@@ -97,7 +101,7 @@ func Connect(ctx context.Context, conn transport.Conn, o *ClientOptions) (*Clien
 		b.SetDry(c.out.flushAcks)
 	}
 	relay, err := shakeHands(conn, &handshake.ClientConfig{
-		Identity: o.Identity, Expect: o.Expect, AllowLegacy: o.AllowLegacy,
+		Identity: o.Identity, Expect: o.Expect, AllowLegacy: o.AllowLegacy, Secondary: o.Secondary,
 	})
 	if !stop() {
 		return nil, fmt.Errorf("brep: handshake: %w", ctx.Err())
@@ -232,6 +236,14 @@ func (c *Client) Receive() (frame.Brep, error) {
 // Ack never blocks or fails. If the connection has ended, the message is delivered again in
 // the next session. Acknowledgements are written in batches.
 func (c *Client) Ack(m *frame.Brep) { c.ack(m, true) }
+
+// Skip is like Ack, but the relay keeps the message for the next session and only frees its
+// place in the window. Use it with ManualAck.
+func (c *Client) Skip(m *frame.Brep) {
+	if !c.legacy() && isKept(m) {
+		c.out.skip(m)
+	}
+}
 
 // ack is Ack. If now is false the acknowledgement may wait for others.
 func (c *Client) ack(m *frame.Brep, now bool) {

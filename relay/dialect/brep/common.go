@@ -17,7 +17,10 @@ type common struct {
 	locks  striped.Mutexes // by key
 }
 
-var _ relay.Follower = (*common)(nil)
+var (
+	_ relay.Follower = (*common)(nil)
+	_ relay.Replacer = (*common)(nil)
+)
 
 func newCommon() any { return &common{memory: newMemory()} }
 

@@ -115,6 +115,8 @@ func (d Dialect) NewSession(p *relay.Port) (relay.Session, error) {
 		Identity:  d.Identity,
 		RequireV2: d.RequireV2,
 		AllowV1:   s.allowV1,
+
+		AllowSecondary: true,
 	}
 	if d.Durable {
 		cfg.Features |= handshake.FeatureDurable

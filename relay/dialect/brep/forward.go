@@ -20,6 +20,9 @@ func (s *session) forward(f *frame.Brep, msg []byte) error {
 	if len(f.Payload) < recipientSize {
 		return errShort
 	}
+	if s.peers != nil {
+		s.peers.add(f.Payload[:recipientSize])
+	}
 	if s.sent != nil {
 		s.sent.turn.Lock()
 		defer s.sent.turn.Unlock()
@@ -37,6 +40,8 @@ func (s *session) forward(f *frame.Brep, msg []byte) error {
 	if s.form == formExtended {
 		m.Flags = f.Flags
 		m.Ephemeral = f.Flags&frame.FlagEphemeral != 0
+		m.StoreFirst = f.Flags&frame.FlagStore != 0
+		m.SecondaryOnly = f.IsReply()
 	} else {
 		m.ID = newID()
 	}

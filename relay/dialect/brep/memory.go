@@ -73,6 +73,7 @@ type fate struct {
 	came      time.Duration // since memory.start
 	asks      *session      // where the message came again before there was an outcome
 	told      uint32        // the number of the session that knows that it was refused at the door
+	owner     uint32        // the number of the secondary session that sent it last; zero for a primary one
 }
 
 // An outcome is what a receipt says of a message. The zero value stands for a

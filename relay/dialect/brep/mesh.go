@@ -55,6 +55,9 @@ func (s *session) attach(_ context.Context, q *request) error {
 	if s.dialect.Mesh == nil {
 		return errUnknownVerb
 	}
+	if s.peers != nil {
+		return &relay.Refusal{Code: relay.CodeDenied, Reason: "a secondary session cannot attach"}
+	}
 	text, err := q.text("stmt")
 	if err != nil {
 		return err

@@ -19,8 +19,10 @@ func (s *session) isRepeat(f *frame.Brep) bool {
 	defer x.mu.Unlock()
 	first := x.recall(f, s.number)
 	if first == nil {
+		x.at(x.next - 1).owner = s.owner()
 		return false
 	}
+	first.owner = s.owner()
 	s.port.Ignored("repeat")
 	if first.told != 0 {
 		first.told = s.number
@@ -41,13 +43,14 @@ func (s *session) answer(id relay.ID, flags uint8, o relay.Outcome) {
 	if s.form == formLegacy || o.Status == relay.Pending {
 		return
 	}
-	s.report(id, flags, outcomeOf(o), o.Status == relay.Refused)
+	s.report(id, flags, outcomeOf(o), false)
 }
 
 // report tells the peer an outcome, if that is news: with a receipt if it wants
 // them, else with an ERROR if it has to know. Replies are made under the lock, so
-// that they leave in the order of what is known.
-func (s *session) report(id relay.ID, flags uint8, o outcome, must bool) {
+// that they leave in the order of what is known. later is set for the outcomes
+// that follow the first, of which all sessions of the key are notified.
+func (s *session) report(id relay.ID, flags uint8, o outcome, later bool) {
 	to := s
 	if x := s.sent; x != nil && id != (relay.ID{}) {
 		x.mu.Lock()
@@ -58,12 +61,16 @@ func (s *session) report(id relay.ID, flags uint8, o outcome, must bool) {
 			return
 		case asks != nil:
 			to = asks
+		case later:
+			if f := x.find(id); f != nil && f.owner != s.owner() {
+				return // another session of this key sent it
+			}
 		}
 	}
 	switch {
 	case flags&frame.FlagReceipt != 0 && id != relay.ID{}:
 		to.receipt(id, o)
-	case must:
+	case !later && o.status == frame.ReceiptRefused:
 		to.replyError(id, o.code, o.sentence())
 	}
 }
@@ -127,7 +134,7 @@ func (s *session) Notify(n relay.Notice) {
 		s.gap(&n)
 	default:
 		if o, flags, ok := outcomeLater(&n); ok {
-			s.report(n.ID, flags, o, false)
+			s.report(n.ID, flags, o, true)
 		}
 	}
 }

@@ -150,6 +150,17 @@ func (q *sendQueue) ack(a *frame.Ack, now bool) {
 	}
 }
 
+// skip adds a SKIP frame for m. Like an acknowledgement, it does not wait for room.
+func (q *sendQueue) skip(m *frame.Brep) {
+	f := frame.Brep{Type: frame.TypeSkip, Sender: q.key, Payload: slices.Concat(m.Sender[:], m.ID[:])}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.ended() == nil && len(q.batch.ends) < 2*sendQueueBytes/frame.BrepHeaderSize {
+		q.batch.add(&f)
+		q.added(f.Size())
+	}
+}
+
 // flushAcks has the acknowledgements written that wait for others.
 func (q *sendQueue) flushAcks() {
 	q.mu.Lock()

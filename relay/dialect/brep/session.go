@@ -2,6 +2,7 @@ package brep
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"math/rand/v2"
 	"time"
@@ -27,6 +28,7 @@ type session struct {
 	number   uint32        // in the memory; zero in a legacy session
 	msg      relay.Message // the one that is being sent, so that none is allocated
 	asked    *request      // the find_match that is being answered
+	peers    *peerSet      // nil unless this is a secondary session
 	life     life
 	unwatch  func() // ends what servers began; nil: nothing
 }
@@ -88,6 +90,8 @@ func (s *session) receiveExtended(ctx context.Context, f *frame.Brep, msg []byte
 	case frame.TypePong:
 	case frame.TypeAck:
 		return s.acknowledge(f.Payload)
+	case frame.TypeSkip:
+		return s.skip(f.Payload)
 	default:
 		s.port.Ignored("unknown type")
 	}
@@ -112,9 +116,29 @@ func (s *session) acknowledge(payload []byte) error {
 	}
 }
 
-// Answers says whether msg is an ACK.
+// skip handles a SKIP frame.
+func (s *session) skip(payload []byte) error {
+	if len(payload) != recipientSize+len(relay.ID{}) {
+		return &relay.Refusal{Code: relay.CodeMalformed}
+	}
+	from := relay.Address{Realm: relay.RealmBrep, Name: borrow(payload[:recipientSize])}
+	s.port.Skip(from, relay.ID(payload[recipientSize:]))
+	return nil
+}
+
+// announce returns the INCOMING frame for a write of the given size.
+func (s *session) announce(bytes int) []byte {
+	f := frame.Brep{
+		Type: frame.TypeIncoming, Sender: s.dialect.Identity.Public(),
+		Payload: binary.BigEndian.AppendUint32(nil, uint32(bytes)),
+	}
+	return f.Append(nil)
+}
+
+// Answers says whether msg is an ACK or a SKIP.
 func (s *session) Answers(msg []byte) bool {
-	return s.form == formExtended && len(msg) >= frame.BrepHeaderSize && typeOf(msg) == frame.TypeAck
+	return s.form == formExtended && len(msg) >= frame.BrepHeaderSize &&
+		(typeOf(msg) == frame.TypeAck || typeOf(msg) == frame.TypeSkip)
 }
 
 // authenticate takes a frame before the peer is known.
@@ -138,14 +162,21 @@ func (s *session) authenticate(ctx context.Context, f frame.Brep) error {
 		s.sent, s.number = s.common.memory.enter(s.key), s.common.memory.numbered()
 	}
 	s.port.SetForm(s.form)
-	err = s.port.Claim(relay.Claim{
+	claim := relay.Claim{
 		Address:  relay.Address{Realm: relay.RealmBrep, Name: string(s.key[:])},
 		Greeting: answer.Append(nil),
 		Kind:     transport.Binary,
 		Weak:     peer.Version == 1,
-		Acks:     peer.Version == 2,
-		InUse:    s.dialect.InUse,
-	})
+	}
+	if peer.Secondary {
+		claim.Secondary, s.peers = true, new(peerSet)
+	} else {
+		claim.Acks, claim.InUse = peer.Version == 2, s.dialect.InUse
+	}
+	if peer.Version == 2 && f.Flags&frame.FlagLoginIncoming != 0 {
+		claim.Announce = s.announce
+	}
+	err = s.port.Claim(claim)
 	if err == nil && peer.Version == 2 {
 		s.rememberV2(ctx)
 		s.watchLife()

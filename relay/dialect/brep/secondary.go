@@ -1,0 +1,50 @@
+package brep
+
+import (
+	"sync"
+
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/relay"
+)
+
+const maxPeers = 1024
+
+// A peerSet holds the keys that a secondary session has written to. Once it is full, it contains
+// every key. It is safe for concurrent use.
+type peerSet struct {
+	mu   sync.Mutex
+	keys map[string]bool
+}
+
+func (p *peerSet) add(key []byte) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.keys == nil {
+		p.keys = make(map[string]bool)
+	}
+	if len(p.keys) < maxPeers && !p.keys[string(key)] {
+		p.keys[string(key)] = true
+	}
+}
+
+func (p *peerSet) has(key string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.keys) == maxPeers || p.keys[key]
+}
+
+// Observes selects the messages that may be file controls or notices for this secondary session
+// (spec native.md, "Secondary sessions"). It implements relay.Observer.
+func (s *session) Observes(m *relay.Message) bool {
+	m.Flags |= frame.FlagEphemeral
+	return len(m.Data) >= frame.BrepHeaderSize && len(m.Data) <= frame.MaxReply &&
+		typeOf(m.Data) == frame.TypeSealed && s.peers.has(m.From.Name)
+}
+
+// owner returns the value of fate.owner for the messages of this session.
+func (s *session) owner() uint32 {
+	if s.peers == nil {
+		return 0
+	}
+	return s.number
+}
