@@ -1,4 +1,5 @@
-// Package deadline makes a wait on a sync.Cond end at a time that may be moved.
+// Package deadline computes timeouts that follow the progress of a transfer, and
+// makes a wait on a sync.Cond end at a time that may be moved.
 // It makes timers only, no goroutine, and works in a testing/synctest bubble.
 package deadline
 

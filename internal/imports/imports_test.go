@@ -78,7 +78,7 @@ var linked = map[string][]string{
 	},
 	"transport/certs":      {"golang.org/x/crypto", "golang.org/x/net", "golang.org/x/text"},
 	"transport/proxyproto": {"github.com/pires/go-proxyproto"},
-	"transport/ws":         {"github.com/gorilla/websocket"},
+	"transport/ws":         {"github.com/gorilla/websocket", "golang.org/x/net"},
 	"handshake":            {"filippo.io/edwards25519", "golang.org/x/crypto"},
 	"crypto":               {"filippo.io/edwards25519", "golang.org/x/crypto"},
 }
@@ -87,7 +87,8 @@ var linked = map[string][]string{
 var owners = map[string]string{
 	"github.com/gorilla/websocket":     "transport/ws",
 	"github.com/cockroachdb/pebble/v2": "inbox/disk",
-	"golang.org/x/net":                 "transport/udp",
+	"golang.org/x/net/proxy":           "transport/ws",
+	"golang.org/x/net/ipv4":            "transport/udp",
 	"golang.org/x/sys":                 "transport/udp",
 	"github.com/nats-io/nats.go":       "/nats",
 	"github.com/pires/go-proxyproto":   "transport/proxyproto",

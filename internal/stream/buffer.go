@@ -10,6 +10,10 @@ type Buffer struct {
 	// Units counts what has been consumed as a whole: messages, or whatever else
 	// its peer may take the message timeout for.
 	Units uint64
+
+	// Padding counts bytes consumed since the last Fill that did not advance the message, such
+	// as control frames between its fragments. They earn the peer no time.
+	Padding int
 }
 
 // Grow at least doubles the memory if it is full: so that grows with what has

@@ -1,19 +1,19 @@
 package stream
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"io"
+	"math"
 	"net"
 	"os"
 	"sync"
 	"sync/atomic"
 	"time"
-)
 
-// ErrSlow is returned by Fill when what has begun to come in takes longer than
-// the message timeout.
-var ErrSlow = errors.New("message takes too long")
+	"github.com/sotto-relay/sotto/internal/deadline"
+)
 
 // past is a deadline that has passed.
 var past = time.Unix(1, 0)
@@ -39,20 +39,20 @@ type Conn struct {
 	in      *Buffer
 	partial func() bool
 	dry     func()
-	isDry   bool          // dry was called since Read was
-	timed   uint64        // the unit that messageBy is for
+	isDry   bool // dry was called since Read was
+	timer   messageTimer
 	reading chan struct{} // one token: the right to read nc
 
 	// Of whoever has the turn.
 	turn   chan struct{} // one token: the right to use framer and out
 	framer Framer
 
-	messageTimeout time.Duration
-	read, written  atomic.Int64 // bytes
+	read, written atomic.Int64 // bytes
 
 	mu        sync.Mutex
 	err       error         // what Read returns from the end on
 	ended     chan struct{} // closed when err is set
+	lingering *lingering    // set by Linger
 	readBy    time.Time     // the user's deadline
 	messageBy time.Time     // zero between messages; written by the reading goroutine
 }
@@ -62,10 +62,13 @@ type Config struct {
 	Pools *Pools
 
 	// In is what Fill reads into. Partial says whether something has begun that
-	// the peer owes the rest of, which may take MessageTimeout.
+	// the peer owes the rest of, which may take MessageTimeout plus the time that
+	// its bytes earn. SlowBytes, if positive, replaces the default limit on the memory
+	// of all messages in Pools that have taken longer than MessageTimeout.
 	In             *Buffer
 	Partial        func() bool
 	MessageTimeout time.Duration
+	SlowBytes      int64
 
 	// First has been read already: at most MaxFirst bytes.
 	First []byte
@@ -76,7 +79,11 @@ type Config struct {
 // Init begins a connection over nc.
 func (c *Conn) Init(nc net.Conn, o Config) {
 	c.nc, c.pools, c.in, c.partial, c.framer = nc, o.Pools, o.In, o.Partial, o.Framer
-	c.messageTimeout = o.MessageTimeout
+	c.timer = messageTimer{
+		budget:    deadline.Budget{Timeout: o.MessageTimeout},
+		slowBytes: &o.Pools.slowBytes,
+		slowLimit: cmp.Or(max(o.SlowBytes, 0), defaultSlowLimit()),
+	}
 	c.reading, c.turn, c.ended = make(chan struct{}, 1), make(chan struct{}, 1), make(chan struct{})
 	if c.sock = newSocket(nc); c.sock != nil {
 		c.out = c.sock
@@ -103,7 +110,8 @@ func (c *Conn) BeginRead() error {
 }
 
 // Fill reads more than nothing into the Buffer behind In.W, or fails: with
-// os.ErrDeadlineExceeded, after which it can be called again, with ErrSlow, with
+// os.ErrDeadlineExceeded, after which it can be called again, with ErrSlow or
+// ErrSlowMemory, with
 // io.EOF, with io.ErrUnexpectedEOF when Partial, or with an error of the network.
 func (c *Conn) Fill() error {
 	if !c.isDry {
@@ -116,11 +124,44 @@ func (c *Conn) Fill() error {
 		return c.err
 	}
 	defer func() { <-c.reading }()
-	if err := c.timeMessage(); err != nil {
+	if c.partial() {
+		return c.fillMessage()
+	}
+	c.timer.stop()
+	if err := c.setMessageDeadline(time.Time{}); err != nil {
 		return err
 	}
-	var n int
-	var err error
+	n, err := c.readSome()
+	c.timer.record(n, 0)
+	return err
+}
+
+// fillMessage is Fill within a message.
+func (c *Conn) fillMessage() error {
+	for {
+		wait, err := c.timer.next(c.in)
+		if err != nil {
+			return err
+		}
+		start := time.Now()
+		if err := c.setMessageDeadline(start.Add(wait)); err != nil {
+			return err
+		}
+		n, err := c.readSome()
+		waited := time.Since(start)
+		if waited > wait+time.Second { // this process was suspended, which is not the peer's fault
+			c.timer.record(n, 0)
+		} else {
+			c.timer.record(n, waited)
+		}
+		if err != os.ErrDeadlineExceeded || waited < wait {
+			return err
+		}
+	}
+}
+
+// readSome reads from the network once.
+func (c *Conn) readSome() (n int, err error) {
 	if c.sock != nil {
 		n, err = c.sock.read()
 	} else {
@@ -134,13 +175,13 @@ func (c *Conn) Fill() error {
 	case n > 0:
 		c.read.Add(int64(n))
 		c.in.W += n // an error that lasts is seen by the next call
-		return nil
+		return n, nil
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return c.deadlineError()
+		return 0, os.ErrDeadlineExceeded
 	case err == io.EOF && c.partial():
-		return io.ErrUnexpectedEOF
+		return 0, io.ErrUnexpectedEOF
 	}
-	return err
+	return 0, err
 }
 
 // readSpace returns where to read to, which is never empty.
@@ -159,11 +200,10 @@ func (c *Conn) releaseSpace() {
 	}
 }
 
-// timeMessage sets the deadline for the rest of a message that has begun, or
-// lifts it. It costs nothing where messages come in as a whole.
-func (c *Conn) timeMessage() error {
-	begun, timed := c.partial(), !c.messageBy.IsZero()
-	if begun == timed && (!timed || c.timed == c.in.Units) && !c.HasEnded() {
+// setMessageDeadline sets or lifts the deadline within a message. It costs nothing
+// where messages come in as a whole.
+func (c *Conn) setMessageDeadline(t time.Time) error {
+	if t.IsZero() && c.messageBy.IsZero() && !c.HasEnded() {
 		return nil
 	}
 	c.mu.Lock()
@@ -171,20 +211,8 @@ func (c *Conn) timeMessage() error {
 	if c.err != nil {
 		return c.err
 	}
-	c.timed, c.messageBy = c.in.Units, time.Time{}
-	if begun {
-		c.messageBy = time.Now().Add(c.messageTimeout)
-	}
+	c.messageBy = t
 	return c.setReadDeadline()
-}
-
-func (c *Conn) deadlineError() error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if !c.messageBy.IsZero() && !time.Now().Before(c.messageBy) {
-		return ErrSlow
-	}
-	return os.ErrDeadlineExceeded
 }
 
 // setReadDeadline is called with mu held.
@@ -267,21 +295,48 @@ func (c *Conn) End(err error, lastWords func(Outlet) error) error {
 	return err
 }
 
-// linger closes the network connection, after lingerTime at the latest.
+// A lingering is a request made with Linger.
+type lingering struct {
+	limit time.Duration
+	done  chan struct{}
+}
+
+// Linger makes a later End discard any amount of input until the peer closes, for at most d, so
+// that no reset destroys what was written last. The channel is closed after the network
+// connection. It is nil if End has been called already.
+func (c *Conn) Linger(d time.Duration) <-chan struct{} {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.err != nil {
+		return nil
+	}
+	if c.lingering == nil {
+		c.lingering = &lingering{d, make(chan struct{})}
+	}
+	return c.lingering.done
+}
+
+// linger closes the network connection, by default after lingerTime at the latest.
 func (c *Conn) linger(lastWords func(Outlet) error) {
+	limit, discard := lingerTime, int64(lingerBytes)
+	if l := c.lingering; l != nil {
+		limit, discard = max(limit, l.limit), math.MaxInt64
+		defer close(l.done)
+	}
 	bottom := c.nc
 	if t, ok := c.nc.(*tls.Conn); ok {
 		bottom = t.NetConn() // its own Close may wait for another 5 s
 	}
-	hard := time.AfterFunc(lingerTime, func() { bottom.Close() })
+	hard := time.AfterFunc(limit, func() { bottom.Close() })
 	defer hard.Stop()
 	defer c.nc.Close()
+	// Whoever writes or reads has been interrupted. From here on nobody does.
+	c.reading <- struct{}{}
+	c.timer.stop()
 	if lastWords == nil {
 		return
 	}
-	// Whoever writes or reads has been interrupted. From here on nobody does.
 	c.turn <- struct{}{}
-	c.reading <- struct{}{}
 	c.out.SetDeadline(time.Time{})
 	c.nc.SetReadDeadline(time.Time{})
 	if lastWords(c.out) != nil || c.out.Flushed() != nil {
@@ -291,5 +346,5 @@ func (c *Conn) linger(lastWords func(Outlet) error) {
 	if !ok || half.CloseWrite() != nil {
 		return
 	}
-	io.CopyN(io.Discard, c.nc, lingerBytes)
+	io.CopyN(io.Discard, c.nc, discard)
 }

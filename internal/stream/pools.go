@@ -1,6 +1,9 @@
 package stream
 
-import "sync"
+import (
+	"sync"
+	"sync/atomic"
+)
 
 const (
 	readSize  = 16 << 10 // of a buffer that a socket is read into
@@ -12,7 +15,10 @@ const (
 // Pools are the buffers that the connections of one listener or dialer share, so
 // that those that are idle hold none. The zero value is ready; all methods may
 // be called concurrently.
-type Pools struct{ read, write, large sync.Pool }
+type Pools struct {
+	read, write, large sync.Pool
+	slowBytes          atomic.Int64 // see messageTimer
+}
 
 func (p *Pools) readBuffer() []byte {
 	if b, ok := p.read.Get().(*[readSize]byte); ok {

@@ -34,6 +34,7 @@ func newConn(nc net.Conn, f transport.Framing, o *ConnOptions, p *stream.Pools) 
 		In:             &c.in.Buffer,
 		Partial:        c.in.partial,
 		MessageTimeout: o.MessageTimeout,
+		SlowBytes:      o.SlowBytes,
 		Framer:         &c.w,
 	})
 	return c
@@ -49,8 +50,8 @@ func (c *conn) Read() (transport.Kind, []byte, error) {
 		return transport.Binary, b, nil
 	case err == transport.ErrTooLarge, errors.Is(err, os.ErrDeadlineExceeded) && !c.HasEnded():
 		return 0, nil, err
-	case err == stream.ErrSlow:
-		err = &transport.CloseError{Code: transport.ClosePolicy, Reason: err.Error()}
+	case err == stream.ErrSlow || err == stream.ErrSlowMemory:
+		err = &transport.CloseError{Code: transport.CloseTryLater, Reason: err.Error()}
 	}
 	return 0, nil, c.End(err, nil)
 }

@@ -228,8 +228,12 @@ func TestMessageTimeout(t *testing.T) {
 					require.NoError(t, err)
 					_, _, err = server.Read()
 				}
-				assert.Equal(t, &transport.CloseError{Code: transport.ClosePolicy, Reason: "message takes too long"}, err)
-				assert.Equal(t, 10*time.Second, time.Since(begin))
+				assert.Equal(t, &transport.CloseError{Code: transport.CloseTryLater, Reason: "message takes too long"}, err)
+				want := 10
+				if name == "long, with all but a byte" {
+					want = 60 // the most that received bytes can earn
+				}
+				assert.InDelta(t, want, time.Since(begin).Seconds(), 0.1)
 				client.Close()
 				time.Sleep(time.Minute)
 			})

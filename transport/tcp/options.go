@@ -20,9 +20,16 @@ type ConnOptions struct {
 	// (4 MiB + 120).
 	Limit int
 
-	// MessageTimeout is how long a message that has begun to come in may take
-	// (10 s).
+	// MessageTimeout is how long Read waits for the rest of a message (10 s). Every KiB
+	// received adds a second, and up to a minute can be saved up. So a message of any size
+	// arrives as long as the peer averages 1 KiB/s.
 	MessageTimeout time.Duration
+
+	// SlowBytes limits the total received size of the unfinished messages that have taken
+	// longer than MessageTimeout, over all connections that share these options (256 MiB, or a
+	// quarter of GOMEMLIMIT if that is less). The first 64 KiB of each are exempt. The
+	// connection that exceeds it is closed with code 1013.
+	SlowBytes int64
 }
 
 func (o ConnOptions) withDefaults() ConnOptions {

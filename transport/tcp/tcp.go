@@ -14,8 +14,8 @@
 //
 // What a peer does wrong ends the connection at once, and Read says why: an error
 // of the Framing (wrapped), or a *transport.CloseError with 1009 for a message
-// over four times the read limit and with 1008 for one that does not come in
-// within MessageTimeout. A peer that goes is io.EOF between messages and
+// over four times the read limit and with 1013 for one that arrives too slowly
+// (see [ConnOptions]). A peer that goes is io.EOF between messages and
 // io.ErrUnexpectedEOF within one.
 //
 // Close never waits. A goroutine ends this side of the stream, after what was

@@ -93,7 +93,7 @@ func TestWriterResumes(t *testing.T) {
 				asked++
 			}
 			if random.IntN(5) == 0 {
-				w.queue.addPing()
+				w.queue.addPing([]byte{})
 				asked++
 			}
 			before := out.got.Len()

@@ -22,12 +22,12 @@ type conn struct {
 	remote  net.Addr // nil: that of the network connection
 	proto   string
 	start   time.Time
-	lastIn  atomic.Int64 // time since start
-	in      reader       // of the reading goroutine
-	w       writer       // of whoever has the turn
+	in      reader // of the reading goroutine
+	w       writer // of whoever has the turn
 
-	alive    *time.Timer
-	nextPing time.Duration // since start; of checkAlive
+	alive     *time.Timer
+	heartbeat heartbeat
+	retrying  atomic.Bool // a timer will call flushControls
 }
 
 var (
@@ -39,8 +39,10 @@ var (
 
 // newConn starts a connection. first is what has been read already.
 func newConn(nc net.Conn, client bool, o *ConnOptions, p *stream.Pools, first []byte) *conn {
-	c := &conn{options: o, start: time.Now(), nextPing: o.PingInterval}
-	c.in = reader{masked: !client, limit: o.Limit, pools: p, fill: c.fill, control: c.handleControl}
+	c := &conn{options: o, start: time.Now()}
+	c.heartbeat.nextPing, c.heartbeat.nextCheck = o.PingInterval, min(o.PingInterval, o.IdleTimeout)
+	c.heartbeat.silentSince.Store(notWaiting)
+	c.in = reader{masked: !client, limit: o.Limit, pools: p, fill: c.fill, control: c.handleControl, since: c.start}
 	c.w = writer{masked: client}
 	if client {
 		c.w.secret = rand.Uint64()
@@ -50,11 +52,12 @@ func newConn(nc net.Conn, client bool, o *ConnOptions, p *stream.Pools, first []
 		In:             &c.in.Buffer,
 		Partial:        c.in.partial,
 		MessageTimeout: o.MessageTimeout,
+		SlowBytes:      o.SlowBytes,
 		First:          first,
 		Framer:         &c.w,
 	})
 	c.alive = time.AfterFunc(math.MaxInt64, c.checkAlive)
-	c.alive.Reset(min(o.PingInterval, o.IdleTimeout)) // which checkAlive needs alive for
+	c.alive.Reset(c.heartbeat.nextCheck) // which checkAlive needs alive for
 	return c
 }
 
@@ -66,8 +69,8 @@ func (c *conn) Read() (transport.Kind, []byte, error) {
 	if err == nil || err == transport.ErrTooLarge {
 		return k, b, err
 	}
-	if err == stream.ErrSlow {
-		err = &transport.CloseError{Code: transport.ClosePolicy, Reason: err.Error()}
+	if err == stream.ErrSlow || err == stream.ErrSlowMemory {
+		err = &transport.CloseError{Code: transport.CloseTryLater, Reason: err.Error()}
 	}
 	if said, ok := errors.AsType[*transport.CloseError](err); ok {
 		err = c.end(said, closePayload(said.Code, said.Reason))
@@ -77,18 +80,13 @@ func (c *conn) Read() (transport.Kind, []byte, error) {
 	return 0, nil, err
 }
 
-func (c *conn) fill() error {
-	err := c.Fill()
-	if err == nil {
-		c.lastIn.Store(int64(time.Since(c.start)))
-	}
-	return err
-}
-
 // handleControl is called by the reader. The payload is valid until it returns.
 func (c *conn) handleControl(opcode byte, payload []byte) error {
 	switch opcode {
+	case opPong:
+		c.handlePong(payload)
 	case opPing:
+		c.heartbeat.pings.Add(1)
 		c.w.queue.addPong(payload)
 		c.flushControls()
 	case opClose:
@@ -124,11 +122,20 @@ func (c *conn) TryWrite(k transport.Kind, msgs [][]byte) (int, error) {
 func (c *conn) flushControls() {
 	stuck := false // midway through a message: its next Write takes them along
 	flush := func(out stream.Outlet) {
-		stream.Send(out, c.in.pools, &c.w, 0, nil, false)
+		_, err := stream.Send(out, c.in.pools, &c.w, 0, nil, false)
+		// If the outlet is busy, there may be no later Write to take them along.
+		if err == nil && c.w.sent == 0 && len(c.w.control) > 0 && c.retrying.CompareAndSwap(false, true) {
+			time.AfterFunc(time.Second, c.retryControls)
+		}
 		stuck = c.w.midway()
 	}
 	for c.w.queue.due.Load() && !stuck && c.Between(flush) {
 	}
+}
+
+func (c *conn) retryControls() {
+	c.retrying.Store(false)
+	c.flushControls()
 }
 
 func (c *conn) SetReadLimit(n int) { c.in.limit = min(max(n, 0), math.MaxInt/8) }

@@ -39,10 +39,9 @@ func TestPingsAfterDeadline(t *testing.T) {
 			server.SetWriteDeadline(time.Now().Add(-time.Minute))
 			go client.Read()
 			go server.Read()
-			heard := server.lastIn.Load()
-			server.w.queue.addPing()
+			server.w.queue.addPing([]byte{})
 			server.flushControls()
-			assert.Eventually(t, func() bool { return server.lastIn.Load() > heard }, 10*time.Second, time.Millisecond, "a pong")
+			assert.Eventually(t, func() bool { read, _ := server.Progress(); return read > 0 }, 10*time.Second, time.Millisecond, "a pong")
 		})
 	}
 }

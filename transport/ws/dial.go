@@ -36,16 +36,17 @@ type DialOptions struct {
 	// Subprotocols are asked for, the best first.
 	Subprotocols []string
 
-	// Dial opens the network connection; nil means a net.Dialer. A name must be
+	// Dial opens the network connection; if it is set, no proxy is used. A name must be
 	// resolved within it, so what it refuses to connect to is not connected to.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
 // Dialer returns a function that connects to a ws or wss URL; o may be nil.
-// Redirects are not followed and proxies not used. Errors name the host, not
-// the rest of the URL.
+// Unless o.Dial is set, it connects through the [Proxy] of the environment. Redirects
+// are not followed. Errors name the host, not the rest of the URL, and may wrap
+// [transport.ErrInvalidAddress] or [transport.ErrRejected].
 //
-// The Conn is a [transport.TryWriter] and a [transport.Batcher].
+// The Conn is a [transport.TryWriter], a [transport.Batcher] and a [transport.Progresser].
 func Dialer(rawURL string, o *DialOptions) transport.Dialer {
 	if o == nil {
 		o = &DialOptions{}
@@ -150,15 +151,23 @@ func (o *DialOptions) header(ctx context.Context) http.Header {
 	return h
 }
 
-func (o *DialOptions) open(ctx context.Context, network, address string) (net.Conn, error) {
+func (o *DialOptions) connect(ctx context.Context, scheme, network, address string) (net.Conn, error) {
 	if o.Dial != nil {
 		return o.Dial(ctx, network, address)
 	}
-	return new(net.Dialer).DialContext(ctx, network, address)
+	via, err := Proxy(&url.URL{Scheme: scheme, Host: address})
+	if err != nil {
+		return nil, err
+	}
+	return DialThrough(ctx, via, address)
+}
+
+func (o *DialOptions) open(ctx context.Context, network, address string) (net.Conn, error) {
+	return o.connect(ctx, "ws", network, address)
 }
 
 func (o *DialOptions) openTLS(ctx context.Context, network, address string) (net.Conn, error) {
-	nc, err := o.open(ctx, network, address)
+	nc, err := o.connect(ctx, "wss", network, address)
 	if err != nil {
 		return nil, err
 	}

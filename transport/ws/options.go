@@ -22,15 +22,24 @@ type ConnOptions struct {
 	// (4 MiB + 120).
 	Limit int
 
-	// MessageTimeout is how long a message or control frame that has begun to
-	// come in may take (10 s).
+	// MessageTimeout is how long Read waits for the rest of a message (10 s). Every KiB
+	// received adds a second, and up to a minute can be saved up. So a message of any size
+	// arrives as long as the peer averages 1 KiB/s.
 	MessageTimeout time.Duration
+
+	// SlowBytes limits the total received size of the unfinished messages that have taken
+	// longer than MessageTimeout, over all connections that share these options (256 MiB, or a
+	// quarter of GOMEMLIMIT if that is less). The first 64 KiB of each are exempt. The
+	// connection that exceeds it is closed with code 1013.
+	SlowBytes int64
 
 	// PingInterval is the time between pings that are sent (30 s).
 	PingInterval time.Duration
 
-	// IdleTimeout is how long nothing at all may come in before the connection
-	// is closed (75 s). Answers to pings count, what is sent does not.
+	// IdleTimeout is how long Read may wait without receiving a byte before the connection
+	// is closed (75 s). Pings and pongs count. A client that sends no pings of its own, such
+	// as a browser, is silent while it downloads. So a server waits that long again for every
+	// 64 KiB not yet confirmed by a pong, up to 24 times in all.
 	IdleTimeout time.Duration
 }
 

@@ -13,6 +13,10 @@ const (
 	// frames within a second: both cost the peer next to nothing to send.
 	maxFragments = 1 << 14
 	maxControls  = 100
+
+	// Heartbeats that were queued behind a slow message arrive together. So a peer saves up one
+	// more control frame every two seconds, up to this number.
+	maxSavedControls = 1000
 )
 
 // A reader puts messages together from what fill reads. All its state is in its
@@ -41,7 +45,7 @@ type reader struct {
 	msg       *[]byte
 	pools     *stream.Pools
 
-	controls int       // since
+	controls int       // since then, less those saved up
 	since    time.Time // the beginning of a second
 }
 
@@ -158,12 +162,15 @@ func (d *reader) controlFrame() error {
 	}
 	if !d.inMessage {
 		d.Units++
+	} else {
+		d.Padding += headSize(len(b), d.masked) + len(b)
 	}
 	if now := time.Now(); now.Sub(d.since) > time.Second {
-		d.since, d.controls = now, 0
+		saved := min(now.Sub(d.since)/(2*time.Second), maxSavedControls)
+		d.since, d.controls = now, max(min(d.controls, 0)-int(saved), -maxSavedControls)
 	}
 	if d.controls++; d.controls > maxControls {
-		return &transport.CloseError{Code: transport.ClosePolicy, Reason: "too many control frames"}
+		return &transport.CloseError{Code: transport.CloseTryLater, Reason: "too many control frames"}
 	}
 	return d.control(d.frame.opcode, b)
 }

@@ -69,11 +69,11 @@ func TestSilence(t *testing.T) {
 			}
 		}()
 		_, _, err := server.Read()
-		assert.Equal(t, &transport.CloseError{Code: transport.ClosePolicy, Reason: "idle timeout"}, err)
+		assert.Equal(t, &transport.CloseError{Code: transport.CloseTryLater, Reason: "idle timeout"}, err)
 		assert.Equal(t, 75*time.Second, time.Since(begin))
 		<-heardAll
 		assert.Equal(t, 2, bytes.Count(heard.Bytes(), []byte("\x89\x00")), "pings")
-		assert.True(t, bytes.HasSuffix(heard.Bytes(), []byte(closing(1008, "idle timeout"))))
+		assert.True(t, bytes.HasSuffix(heard.Bytes(), []byte(closing(1013, "idle timeout"))))
 		time.Sleep(2 * time.Second)
 	})
 }
@@ -132,8 +132,8 @@ func TestMessageTimeout(t *testing.T) {
 					require.NoError(t, err)
 					_, _, err = server.Read()
 				}
-				assert.Equal(t, &transport.CloseError{Code: transport.ClosePolicy, Reason: "message takes too long"}, err)
-				assert.Equal(t, 10*time.Second, time.Since(begin))
+				assert.Equal(t, &transport.CloseError{Code: transport.CloseTryLater, Reason: "message takes too long"}, err)
+				assert.InDelta(t, 10, time.Since(begin).Seconds(), 0.1)
 				client.Close()
 				time.Sleep(time.Minute)
 			})

@@ -189,8 +189,8 @@ func TestWire(t *testing.T) {
 		{"most fragments", fragments(maxFragments, ""), []string{"\x82"}, 0},
 		{"100,000 fragments", masked(2, "") + strings.Repeat(masked(0, ""), 100_000), nil, 1008},
 		{"one more fragment", fragments(maxFragments+1, ""), nil, 1008},
-		{"pong flood", strings.Repeat(masked(0x8a, ""), 10_000), nil, 1008},
-		{"control frames within a message", masked(2, "a") + strings.Repeat(masked(0x8a, "x"), maxControls+1), nil, 1008},
+		{"pong flood", strings.Repeat(masked(0x8a, ""), 10_000), nil, 1013},
+		{"control frames within a message", masked(2, "a") + strings.Repeat(masked(0x8a, "x"), maxControls+1), nil, 1013},
 
 		{"close", masked(0x88, closing(1000, "bye")), nil, 1000},
 		{"close without a code", masked(0x88, ""), nil, 1005},

@@ -98,6 +98,8 @@ func (w *writer) Advance(n int, msgs [][]byte) (whole int) {
 	}
 	if len(w.control) == 0 {
 		w.control = nil
+	} else {
+		w.queue.due.Store(true)
 	}
 	return whole
 }
@@ -137,11 +139,11 @@ func (w *writer) key(number uint64) (key [4]byte) {
 // messages: the answer to the latest ping and a ping of ours. Any goroutine may
 // add to it.
 type controlQueue struct {
-	due atomic.Bool // something is in it
+	due atomic.Bool // something is in it, or in writer.control
 
 	mu   sync.Mutex
 	pong []byte // the payload, nil for none
-	ping bool
+	ping []byte // likewise
 }
 
 // addPong replaces a pong that still waits, as RFC 6455, section 5.5.3, allows.
@@ -155,10 +157,10 @@ func (q *controlQueue) addPong(payload []byte) {
 	q.due.Store(true)
 }
 
-func (q *controlQueue) addPing() {
+func (q *controlQueue) addPing(payload []byte) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.ping = true
+	q.ping = payload
 	q.due.Store(true)
 }
 
@@ -172,10 +174,10 @@ func (q *controlQueue) take(b []byte, masked bool) []byte {
 	if q.pong != nil {
 		b = appendControl(b, opPong, q.pong, masked, randomKey(masked))
 	}
-	if q.ping {
-		b = appendControl(b, opPing, nil, masked, randomKey(masked))
+	if q.ping != nil {
+		b = appendControl(b, opPing, q.ping, masked, randomKey(masked))
 	}
-	q.pong, q.ping = nil, false
+	q.pong, q.ping = nil, nil
 	q.due.Store(false)
 	return b
 }
