@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/deadline"
 	"github.com/sotto-relay/sotto/internal/ecma"
 )
 
@@ -22,6 +23,7 @@ type answer struct {
 	rc      *http.ResponseController
 	timeout time.Duration // for each chunk
 	until   time.Time     // of the whole answer; zero: as long as chunks are taken
+	written int64         // bytes; they extend timeout and until
 	buf     []byte
 	begun   bool // something has been written
 	err     error
@@ -70,11 +72,12 @@ func (a *answer) write() {
 	if h := a.w.Header(); a.unframed && !a.begun && h.Get("Content-Length") == "" {
 		h.Set("Transfer-Encoding", "identity") // net/http does not send this value
 	}
-	deadline := time.Now().Add(a.timeout)
-	if !a.until.IsZero() && a.until.Before(deadline) {
-		deadline = a.until
+	by := time.Now().Add(deadline.Stretch(a.timeout, a.written))
+	if end := a.until.Add(extraTime(a.written)); !a.until.IsZero() && end.Before(by) {
+		by = end
 	}
-	_ = a.rc.SetWriteDeadline(deadline) // what cannot have any has another way to end
+	_ = a.rc.SetWriteDeadline(by) // what cannot have any has another way to end
+	a.written += int64(len(a.buf))
 	_, a.err = a.w.Write(a.buf)
 	a.buf, a.begun = a.buf[:0], true
 }

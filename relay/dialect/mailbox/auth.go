@@ -23,6 +23,10 @@ type proof struct {
 	sig    [64]byte
 	stamp  time.Time // zero: none, as with a blob that is signed itself
 	nonce  []byte    // nil: none, and so the timestamp counts once
+
+	// The upload of a body does not age its timestamp. maxUpload depends only on the signed
+	// body, so a replay cannot outlast the record of its nonce.
+	upload, maxUpload time.Duration
 }
 
 const (
@@ -52,7 +56,8 @@ func (h *handler) check(ctx context.Context, p *proof) error {
 
 // stale reports whether p has a timestamp outside the window.
 func (h *handler) stale(p *proof) bool {
-	return !p.stamp.IsZero() && time.Since(p.stamp).Abs() > h.Window
+	age := time.Since(p.stamp)
+	return !p.stamp.IsZero() && (age < -h.Window || age > h.Window+min(p.upload, p.maxUpload))
 }
 
 func (h *handler) checkContact(ctx context.Context, key crypto.PublicKey, unknown *refusal) error {
@@ -126,7 +131,7 @@ func (h *handler) turn(ctx context.Context, key crypto.PublicKey, id relay.ID) e
 
 // use records p as used.
 func (h *handler) use(ctx context.Context, p *proof) error {
-	if err := h.used.add(ctx, p.key, p.stamp.Add(h.Window), p.id()); err != nil {
+	if err := h.used.add(ctx, p.key, p.stamp.Add(h.Window+p.maxUpload), p.id()); err != nil {
 		return failed(err)
 	}
 	return nil

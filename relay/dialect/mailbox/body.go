@@ -41,10 +41,12 @@ func (h *handler) readBody(w http.ResponseWriter, r *http.Request, limit int64) 
 		return body{}, errBodySize
 	}
 	rc := http.NewResponseController(w)
-	_ = rc.SetReadDeadline(time.Now().Add(h.limits.ReadyTimeout)) // or else the http.Server's holds
+	timed := newTimedBody(r.Body, h.limits.ReadyTimeout, func(d time.Duration) {
+		_ = rc.SetReadDeadline(time.Now().Add(d)) // or else the http.Server's holds
+	})
 
 	src := relay.Source(h.remote(r))
-	data, err := h.readAll(http.MaxBytesReader(w, r.Body, limit), src)
+	data, err := h.readAll(http.MaxBytesReader(w, timed, limit), src)
 	free := func() { h.bodies.giveBack(src, int64(cap(data))) }
 	var tooLarge *http.MaxBytesError
 	switch {

@@ -1,11 +1,13 @@
 package mailbox
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
+	"net"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -16,6 +18,8 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/ecma"
+	"github.com/sotto-relay/sotto/internal/netaddr"
+	"github.com/sotto-relay/sotto/transport"
 )
 
 // ClientOptions configures [NewClient]. Zero fields select the defaults.
@@ -33,7 +37,8 @@ type ClientOptions struct {
 	Legacy bool
 
 	// HTTP sends the requests. Redirects are never followed, because a signature covers the
-	// path. If it is nil, http.DefaultTransport is used.
+	// path. If it is nil, http.DefaultTransport is used, which honours HTTP_PROXY,
+	// HTTPS_PROXY and NO_PROXY.
 	HTTP *http.Client
 
 	// BackoffMin (default 500 ms) and BackoffMax (30 s) control the delay before retry n,
@@ -49,8 +54,10 @@ type ClientOptions struct {
 // use, runs no background goroutines, and need not be closed.
 //
 // Requests are retried after network errors and the statuses 408, 429 and 5xx, until their
-// context is done. Other refusals are returned as a [*StatusError]. Each attempt may take
-// one minute, plus the wait of a long poll. Errors never contain a URL or a blob.
+// context is done. Other refusals are returned as a [*StatusError]. They and untrusted
+// certificates match [transport.ErrRejected]. Each attempt may take one minute, plus the wait
+// of a long poll and a second for every KiB transferred.
+// Errors never contain a URL or a blob.
 type Client struct {
 	options ClientOptions
 	http    http.Client
@@ -79,8 +86,9 @@ func NewClient(o *ClientOptions) (*Client, error) {
 	c := &Client{options: *o, relay: o.Relay}
 	u, err := url.Parse(o.URL)
 	switch {
-	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.RawQuery != "" || u.Fragment != "" || u.User != nil:
-		return nil, errors.New("mailbox: ClientOptions.URL is not http(s)://HOST")
+	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.RawQuery != "" || u.Fragment != "" || u.User != nil,
+		netaddr.CheckHostPort("tcp", net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "80"))) != nil:
+		return nil, fmt.Errorf("mailbox: %w: ClientOptions.URL is not http(s)://HOST", transport.ErrInvalidAddress)
 	case o.Identity == nil:
 		return nil, errors.New("mailbox: ClientOptions has no Identity")
 	}
@@ -106,7 +114,7 @@ var errBlob = errors.New("mailbox: a blob is UTF-8, and not empty")
 //
 // The relay ignores an identical blob from the same sender to the same recipient while it
 // is pending and for ten minutes afterwards. Store retries for at most nine minutes, so
-// retries create no duplicates.
+// retries create no duplicates, unless the upload itself outlasts the tenth.
 func (c *Client) Store(ctx context.Context, to crypto.PublicKey, blob string) (expires time.Time, err error) {
 	if blob == "" || !utf8.ValidString(blob) {
 		return time.Time{}, errBlob
@@ -118,14 +126,15 @@ func (c *Client) Store(ctx context.Context, to crypto.PublicKey, blob string) (e
 		sig := c.options.Identity.Sign(body)
 		body = fmt.Appendf(body[:len(body)-1], `,"signature":"%x","senderPubkey":"%s"}`, sig, c.options.Identity)
 	}
-	ctx, cancel := context.WithTimeout(ctx, storeTime)
+	ctx, cancel := context.WithTimeout(ctx, storeTime+extraTime(int64(len(body))))
 	defer cancel()
 	var answer struct{ Expires time.Time }
 	err = c.do(ctx, call{
 		make: func(ctx context.Context) (*http.Request, error) {
 			return c.request(ctx, http.MethodPost, "/relay/store", nil, body)
 		},
-		read: func(r *http.Response) error { return c.decode(r, &answer) },
+		read:       func(r *http.Response) error { return c.decode(r, &answer) },
+		retryUntil: time.Now().Add(storeTime),
 	})
 	return answer.Expires, err
 }

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/stream"
+	"github.com/sotto-relay/sotto/transport"
 )
 
 // A StatusError is a response with a status other than 200.
@@ -30,10 +32,13 @@ func (e *StatusError) Error() string {
 	return fmt.Sprintf("mailbox: the relay answered %d: %q", e.Status, e.Sentence)
 }
 
+// Is reports whether target is [transport.ErrRejected] and the status is not a temporary one.
+func (e *StatusError) Is(target error) bool { return target == transport.ErrRejected && e.lasting() }
+
 // lasting says whether the same request would be refused again.
 func (e *StatusError) lasting() bool {
 	switch e.Status {
-	case http.StatusRequestTimeout, http.StatusTooManyRequests:
+	case http.StatusRequestTimeout, http.StatusTooEarly, http.StatusTooManyRequests:
 		return false
 	}
 	return e.Status < 500
@@ -52,6 +57,8 @@ type call struct {
 	make func(context.Context) (*http.Request, error) // anew each time, since a signature counts once
 	read func(*http.Response) error                   // of an answer that is 200; nil: nothing
 	once bool                                         // retry only after a StatusError
+
+	retryUntil time.Time // zero: no limit
 }
 
 // do makes a request, reads the answer, and begins again if either fails in a way
@@ -66,7 +73,7 @@ func (c *Client) do(ctx context.Context, call call) error {
 		var refused *StatusError
 		wait := c.backoff(n)
 		switch errors.As(err, &refused); {
-		case refused == nil && call.once || errors.Is(err, errTooLarge):
+		case refused == nil && (call.once || errors.Is(err, transport.ErrRejected)) || errors.Is(err, errTooLarge):
 			return err
 		case refused == nil:
 		case refused.Status == http.StatusUnauthorized && !adjusted && c.adjust(refused.clock):
@@ -78,6 +85,9 @@ func (c *Client) do(ctx context.Context, call call) error {
 		}
 		if !pause(ctx, wait) {
 			return errors.Join(ctx.Err(), err)
+		}
+		if !call.retryUntil.IsZero() && time.Now().After(call.retryUntil) {
+			return errors.Join(context.DeadlineExceeded, err)
 		}
 	}
 }
@@ -91,9 +101,18 @@ func (c *Client) attempt(ctx context.Context, call *call) error {
 		return err
 	}
 	wait, _ := strconv.Atoi(r.URL.Query().Get("wait"))
-	ctx, cancel := context.WithTimeout(ctx, attemptTime+time.Duration(wait)*time.Second)
-	defer cancel()
-	return c.roundTrip(r.WithContext(ctx), call.read)
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	limit := attemptTime + time.Duration(wait)*time.Second + extraTime(r.ContentLength)
+	late := time.AfterFunc(limit, func() { cancel(context.DeadlineExceeded) })
+	defer late.Stop()
+	return c.roundTrip(r.WithContext(ctx), func(resp *http.Response) error {
+		if call.read == nil {
+			return nil
+		}
+		resp.Body = newTimedBody(resp.Body, attemptTime, func(d time.Duration) { late.Reset(d) })
+		return call.read(resp)
+	})
 }
 
 // roundTrip makes one request, and has read read the answer if it is 200.
@@ -106,9 +125,6 @@ func (c *Client) roundTrip(r *http.Request, read func(*http.Response) error) err
 	if resp.StatusCode != http.StatusOK {
 		return statusError(resp)
 	}
-	if read == nil {
-		return nil
-	}
 	return read(resp)
 }
 
@@ -117,6 +133,9 @@ func withoutURL(err error) error {
 	var u *url.Error
 	if errors.As(err, &u) {
 		err = u.Err
+	}
+	if stream.TLSRejected(err) || errors.Is(err, http.ErrSchemeMismatch) {
+		err = fmt.Errorf("%w: %w", transport.ErrRejected, err)
 	}
 	return fmt.Errorf("mailbox: %w", err)
 }

@@ -115,8 +115,8 @@ func TestCutLongAnswer(t *testing.T) {
 	})
 }
 
-// TestSlowReader: one that does not take 32 KiB in 30 s is cut, and loses nothing; so is
-// one whose answer lasts longer than the lease of what is in it.
+// TestSlowReader: one that stops reading is cut, and loses nothing. A lease ends on time even if
+// its answer is still being written.
 func TestSlowReader(t *testing.T) {
 	bubble(t, nil, func(t *testing.T, r *rig) {
 		r.mustStore(r.alice, r.bob.Public(), strings.Repeat("x", 1_000_000))
@@ -128,7 +128,7 @@ func TestSlowReader(t *testing.T) {
 		assert.Empty(t, r.pending(r.bob))
 		time.Sleep(29 * time.Second)
 		assert.Empty(t, r.pending(r.bob))
-		time.Sleep(2 * time.Second)
+		time.Sleep(7 * time.Minute) // 30 s for each 64 KiB that was written
 		assert.Len(t, r.pending(r.bob), 1)
 		_ = c.Close()
 
@@ -140,6 +140,7 @@ func TestSlowReader(t *testing.T) {
 		assert.Empty(t, r.pending(r.bob))
 		time.Sleep(4 * time.Second)
 		assert.Len(t, r.pending(r.bob), 1)
+		time.Sleep(4 * time.Minute)
 		n, err := io.Copy(io.Discard, c)
 		assert.NoError(t, err, "closed")
 		assert.Less(t, n, int64(100_000))

@@ -19,7 +19,8 @@ func (Dialect) Name() string { return "mailbox" }
 
 // Limits returns the default limits. In this dialect, MessageBytes is the maximum size of
 // a blob in UTF-8, MessageRate (per second) and MessageBurst limit the requests of one
-// [relay.Source], ReadyTimeout is the time allowed for a request body, and SenderTotal
+// [relay.Source], ReadyTimeout is the time allowed for a request body, plus a second
+// for every KiB received, and SenderTotal
 // limits the pending blobs of one sender.
 func (Dialect) Limits() relay.DialectLimits {
 	return relay.DialectLimits{

@@ -159,15 +159,14 @@ func (f *fetching) blobs(ctx context.Context) error {
 	began := time.Now()
 	until := began.Add(answerTime)
 	if f.lease > 0 {
-		// An answer that takes longer than the lease would have blobs in it that
-		// others can have.
 		until = began.Add(f.lease)
 	}
 	for e, err := range f.h.srv.Inbox.Entries(ctx, to, 0) {
 		if err != nil {
 			return failed(err)
 		}
-		if f.limit > 0 && (len(f.held) == f.limit || f.begun && time.Since(began) > pageTime) {
+		full := f.limit > 0 && (len(f.held) == f.limit || f.begun && time.Since(began) > pageTime)
+		if full || f.begun && !time.Now().Before(until) { // no blob begins after the lease
 			f.more = true
 			return nil
 		}

@@ -172,7 +172,7 @@ func TestBodyMemory(t *testing.T) {
 			defer half(fmt.Sprintf("203.0.113.1%d", i)).Close()
 		}
 		store("203.0.113.2").requireRefused(t, http.StatusServiceUnavailable)
-		time.Sleep(31 * time.Second) // they are cut
+		time.Sleep(61 * time.Second) // they are cut
 		synctest.Wait()
 		assert.Equal(t, http.StatusOK, store("203.0.113.1").status)
 		requireFree(t, &r.mailbox.bodies)

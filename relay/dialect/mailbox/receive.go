@@ -11,6 +11,8 @@ import (
 	"net/url"
 	"strconv"
 	"time"
+
+	"github.com/sotto-relay/sotto/transport"
 )
 
 const (
@@ -26,7 +28,8 @@ type handleFunc = func(context.Context, *Letter) error
 // Receive long-polls the mailbox and calls handle for each letter, one at a time and
 // oldest first. It runs until handle returns an error, ctx is done, the relay refuses
 // permanently (a [*StatusError]) or a response exceeds AnswerBytes, and returns that
-// error.
+// error. Once it has reached the relay, it keeps retrying after rejections that are not the
+// relay's own, such as a proxy's 404 or the certificate of a captive portal.
 //
 // Delivery is at least once. Letters are leased for two minutes, and deleted only after
 // handle has returned nil. A letter can arrive again if its lease expires, or this process
@@ -36,23 +39,37 @@ type handleFunc = func(context.Context, *Letter) error
 func (c *Client) Receive(ctx context.Context, handle func(context.Context, *Letter) error) error {
 	in := &inbound{c: c, handle: handle, done: make(map[string]struct{})}
 	for {
-		asked := time.Now()
-		letters, _, err := c.Fetch(ctx, FetchOptions{Limit: receiveLimit, Wait: receiveWait, Lease: receiveLease})
-		if err != nil {
+		err := c.pollOnce(ctx, in)
+		switch {
+		case err == nil:
+		case in.failed != nil || !in.intercepted(err):
 			return err
-		}
-		for i := range letters {
-			if err := in.take(ctx, &letters[i]); err != nil {
-				return errors.Join(err, in.ack(ctx))
-			}
-		}
-		if err := in.ack(ctx); err != nil {
-			return err
-		}
-		if len(letters) == 0 && time.Since(asked) < pollPause && !pause(ctx, pollPause) {
-			return ctx.Err()
+		case !pause(ctx, c.options.BackoffMax):
+			return errors.Join(ctx.Err(), err)
 		}
 	}
+}
+
+// pollOnce fetches, handles and acknowledges one batch of letters.
+func (c *Client) pollOnce(ctx context.Context, in *inbound) error {
+	asked := time.Now()
+	letters, _, err := c.Fetch(ctx, FetchOptions{Limit: receiveLimit, Wait: receiveWait, Lease: receiveLease})
+	if err != nil {
+		return err
+	}
+	in.established = true
+	for i := range letters {
+		if err := in.take(ctx, &letters[i]); err != nil {
+			return errors.Join(err, in.ack(ctx))
+		}
+	}
+	if err := in.ack(ctx); err != nil {
+		return err
+	}
+	if len(letters) == 0 && time.Since(asked) < pollPause && !pause(ctx, pollPause) {
+		return ctx.Err()
+	}
+	return nil
 }
 
 // Stream is like [Client.Receive], but receives Server-Sent Events over one long-lived
@@ -70,7 +87,7 @@ func (c *Client) Stream(ctx context.Context, handle func(context.Context, *Lette
 			return in.failed
 		case refused != nil && refused.Status == http.StatusUnauthorized && c.adjust(refused.clock):
 			// Try again with the relay's time.
-		case refused != nil && refused.lasting(), errors.Is(err, errTooLarge):
+		case errors.Is(err, transport.ErrRejected) && !in.intercepted(err), errors.Is(err, errTooLarge):
 			return err
 		case time.Since(began) > c.options.BackoffMax:
 			n = 0
@@ -101,6 +118,7 @@ func (c *Client) streamOnce(ctx context.Context, in *inbound) error {
 	silence := time.AfterFunc(attemptTime, cancel)
 	defer silence.Stop()
 	return c.roundTrip(r, func(resp *http.Response) error {
+		in.established = true
 		letters, ended := make(chan Letter, receiveLimit), make(chan error, 1)
 		go func() {
 			defer close(letters)
@@ -128,10 +146,11 @@ func (c *Client) streamOnce(ctx context.Context, in *inbound) error {
 // readEvents reads the events of a stream. The relay says something every lookAgain,
 // so a connection that is silent for longer is dead; silence ends it.
 func (c *Client) readEvents(ctx context.Context, body io.Reader, letters chan<- Letter, silence *time.Timer) error {
-	lines := bufio.NewScanner(body)
+	timed := newTimedBody(io.NopCloser(body), 3*lookAgain, func(d time.Duration) { silence.Reset(d) })
+	lines := bufio.NewScanner(timed)
 	lines.Buffer(nil, int(min(c.options.AnswerBytes, 1<<30)))
 	for {
-		silence.Reset(3 * lookAgain)
+		timed.budget.Begin()
 		more := lines.Scan()
 		silence.Stop() // the handler may take its time
 		if !more {
@@ -170,6 +189,15 @@ type inbound struct {
 	handle handleFunc
 	failed error               // of handle
 	done   map[string]struct{} // ids of letters that were taken and may not be acknowledged yet
+
+	established bool // the relay has answered
+}
+
+// intercepted reports whether err is a rejection by something other than the relay, which has
+// answered before. The relay's own refusals have a sentence.
+func (in *inbound) intercepted(err error) bool {
+	refused, _ := errors.AsType[*StatusError](err)
+	return in.established && errors.Is(err, transport.ErrRejected) && (refused == nil || refused.Sentence == "")
 }
 
 // take hands a letter over, unless it has been before and comes again because the

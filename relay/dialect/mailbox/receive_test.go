@@ -174,7 +174,7 @@ func TestSilence(t *testing.T) {
 		assert.Empty(t, silent)
 		assert.Equal(t, "x", (<-letters).Blob)
 		began := time.Now()
-		assert.Equal(t, 3*lookAgain, (<-silent).Sub(began))
+		assert.Equal(t, 3*lookAgain, (<-silent).Sub(began).Truncate(time.Second))
 		_ = events.Close()
 		assert.Error(t, <-ended)
 	})

@@ -31,6 +31,7 @@ var errRecipient = refuse(http.StatusForbidden, "the recipient is not a contact 
 
 // store answers POST /relay/store.
 func (h *handler) store(w http.ResponseWriter, r *http.Request) error {
+	start := time.Now()
 	b, err := h.readBody(w, r, escapeFactor*int64(h.limits.MessageBytes)+bodyOverhead)
 	if err != nil {
 		return err
@@ -40,6 +41,7 @@ func (h *handler) store(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	p.upload, p.maxUpload = time.Since(start), extraTime(int64(len(b.data)))
 	ctx := r.Context()
 	if err := h.check(ctx, p); err != nil {
 		return err

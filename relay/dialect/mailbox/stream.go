@@ -2,11 +2,13 @@ package mailbox
 
 import (
 	"context"
+	"maps"
 	"net/http"
 	"slices"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/deadline"
 )
 
 // defaultLease is that of a stream that does not say how long.
@@ -43,7 +45,7 @@ func (h *handler) stream(w http.ResponseWriter, r *http.Request) error {
 
 	a := h.newAnswer(w, "text/event-stream")
 	w.Header().Set("X-Accel-Buffering", "no") // a proxy that collects answers would hold it up
-	s := &streaming{answer: a, h: h, to: p.key, lease: lease}
+	s := &streaming{answer: a, h: h, to: p.key, lease: lease, repeatAfter: make(map[uint64]time.Time)}
 	defer func() { h.release(s.to, s.held) }()
 	s.run(ctx)
 	return nil
@@ -69,6 +71,11 @@ type streaming struct {
 	to    crypto.PublicKey
 	lease time.Duration
 	held  []held
+
+	// A blob whose lease ends while it may still be in a buffer is not sent again yet, or a
+	// slow link would fill up with copies.
+	sent        deadline.Transit
+	repeatAfter map[uint64]time.Time // by number in the mailbox
 }
 
 func (s *streaming) run(ctx context.Context) {
@@ -97,17 +104,26 @@ func (s *streaming) run(ctx context.Context) {
 func (s *streaming) events(ctx context.Context) error {
 	now, to := time.Now(), address(s.to)
 	s.held = slices.DeleteFunc(s.held, func(b held) bool { return !now.Before(b.until) })
+	maps.DeleteFunc(s.repeatAfter, func(_ uint64, t time.Time) bool { return !now.Before(t) })
 	for e, err := range s.h.srv.Inbox.Entries(ctx, to, 0) {
 		if err != nil {
 			return err
 		}
-		until := time.Now().Add(s.lease)
+		if _, inTransit := s.repeatAfter[e.Seq]; inTransit {
+			continue
+		}
+		now = time.Now()
+		until := now.Add(s.lease)
 		leased, err := s.h.srv.Inbox.Lease(ctx, to, until, e.Seq)
 		if err != nil {
 			return err
 		}
 		if len(leased) == 0 {
 			continue
+		}
+		s.sent.Add(now, int64(len(e.Data)))
+		if d := s.sent.Left(now); d > lookAgain {
+			s.repeatAfter[e.Seq] = until.Add(d)
 		}
 		b := held{e.Seq, e.ID, until}
 		s.held = append(s.held, b)
