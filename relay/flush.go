@@ -4,8 +4,8 @@ import (
 	"errors"
 	"os"
 	"sync"
-	"time"
 
+	"github.com/sotto-relay/sotto/internal/deadline"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -131,7 +131,7 @@ func (p *Port) writeBatch(write func(transport.Kind, [][]byte) (int, error)) (wh
 func (p *Port) drain() {
 	for {
 		for whole := false; !whole; {
-			_ = p.conn.SetWriteDeadline(time.Now().Add(p.s.limits.WriteTimeout))
+			_ = p.conn.SetWriteDeadline(deadline.ForWrite(p.conn, p.s.limits.WriteTimeout))
 			if p.out.isStopped() { // after the deadline was set: halt sets it to the past
 				p.out.giveUp()
 				return

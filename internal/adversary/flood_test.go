@@ -158,7 +158,7 @@ func TestStrangersOnTheWire(t *testing.T) {
 		"unmasked":                    {unmasked, transport.CloseProtocol},
 		"a reserved bit":              {wsFrame(wsBinary|0x40, login), transport.CloseProtocol},
 		"a reserved opcode":           {wsFrame(0x83, login), transport.CloseProtocol},
-		"a flood of pings":            {repeat(200, wsFrame(wsPing, []byte("ping"))), transport.ClosePolicy},
+		"a flood of pings":            {repeat(200, wsFrame(wsPing, []byte("ping"))), transport.CloseTryLater},
 		"a flood of empty fragments":  {append(wsFrame(0x02, nil), repeat(20_000, wsFrame(0, nil))...), transport.ClosePolicy},
 		"a flood of fragments":        {append(wsFrame(0x02, nil), repeat(20_000, wsFrame(0, []byte{1}))...), transport.CloseTooLarge},
 		"nothing":                     {nil, transport.CloseTryLater},

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/deadline"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -52,7 +53,7 @@ type ClientConfig struct {
 // Only one goroutine at a time may call Receive. The other methods are safe for concurrent use.
 // Send and Rotate depend on Receive to establish the connection, and Rotate also to read the
 // reply. A write in progress is not interrupted by a context, but by Close or after 30 s
-// without progress.
+// without progress, or up to 12 minutes if much data may be buffered on the way.
 type Client struct {
 	config ClientConfig
 	seq    atomic.Uint64 // of the last frame
@@ -147,6 +148,9 @@ func (c *Client) Close() error {
 // Receive waits for the next event, reconnecting as needed. The error is ctx.Err(), or
 // net.ErrClosed after Close. After a context error, Receive can be called again and no event is
 // lost.
+//
+// Until the first connection succeeds, Receive also returns dial errors that wrap
+// [transport.ErrInvalidAddress] or [transport.ErrRejected]. Later ones go to Lost.
 func (c *Client) Receive(ctx context.Context) (Event, error) {
 	for {
 		conn := c.current()
@@ -217,6 +221,9 @@ func (c *Client) connect(ctx context.Context) error {
 		conn, err := c.config.Dial(dialling)
 		stop()
 		cancel()
+		if c.since.IsZero() && (errors.Is(err, transport.ErrInvalidAddress) || errors.Is(err, transport.ErrRejected)) {
+			return err
+		}
 		if err == nil {
 			if err = c.resume(ctx, conn); err == nil {
 				c.since = time.Now()
@@ -314,7 +321,7 @@ func (c *Client) tell(msgs ...[]byte) {
 
 func write(conn transport.Conn, msgs [][]byte) error {
 	for len(msgs) > 0 {
-		_ = conn.SetWriteDeadline(time.Now().Add(writeTimeout))
+		_ = conn.SetWriteDeadline(deadline.ForWrite(conn, writeTimeout))
 		n, err := conn.Write(transport.Binary, msgs)
 		if err != nil {
 			return err

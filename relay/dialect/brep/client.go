@@ -10,6 +10,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
+	"github.com/sotto-relay/sotto/internal/deadline"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -31,7 +32,7 @@ type ClientOptions struct {
 
 	// PingInterval is the time between PINGs, for transports that do not detect a dead peer
 	// themselves. Use 30 s for TCP (spec brep.md, "Errors seen by a peer"). Receive fails
-	// after 2.5 intervals without a frame. Zero disables PINGs, and legacy sessions have none.
+	// after 2.5 intervals without a byte. Zero disables PINGs, and legacy sessions have none.
 	PingInterval time.Duration
 
 	// ManualAck makes the caller responsible for acknowledging messages with Ack. Otherwise
@@ -301,6 +302,7 @@ func (c *Client) read() (transport.Kind, []byte, error) {
 	}
 	now := time.Now()
 	c.heard = now // what came since the last call has not been looked at
+	received, _ := deadline.Progress(c.conn)
 	for {
 		if !now.Before(c.nextPing) {
 			c.out.offer(&frame.Brep{Type: frame.TypePing, Sender: c.key, Payload: make([]byte, pingSize)})
@@ -326,13 +328,21 @@ func (c *Client) read() (transport.Kind, []byte, error) {
 			c.heard = now
 			return kind, msg, err
 		}
+		// A deadline that fires very late means that this process was suspended.
+		if n, _ := deadline.Progress(c.conn); n > received || now.Sub(by) > c.interval {
+			c.heard, received = now, n
+		}
 	}
 }
 
 // Close waits up to a second for queued frames and acknowledgements to be written, and closes
-// the connection. It does not acknowledge the last message returned by Receive. It may be
-// called more than once, and always returns nil.
+// the connection. If acknowledgements may still be on their way over a WebSocket or TCP, it
+// waits until the relay has closed its side too, for 5 to 15 s depending on the data ahead of
+// them, so that the program can exit without losing them.
+//
+// Close does not acknowledge the last message returned by Receive. It may be called more than
+// once, and always returns nil.
 func (c *Client) Close() error {
-	c.out.drain()
-	return c.conn.Close(transport.CloseNormal, "")
+	c.out.close()
+	return nil
 }

@@ -1,8 +1,12 @@
 package brep
 
 import (
+	"time"
+
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/deadline"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/transport"
 )
 
 const pingSize = 8
@@ -11,26 +15,53 @@ const pingSize = 8
 const silentHalves = 5
 
 // life notes whether the peer is there (spec brep.md, "Errors seen by a peer").
-// What is sent to it does not count.
+// Any received byte counts. What is sent to the peer does not, but may delay its PONG.
 type life struct {
-	heard  bool // since the last look
+	heard  bool // a frame, since the last look
 	halves int  // looks at intervals of half a PingInterval
 	silent int  // of those, since it was heard
+
+	read, written int64 // Port.Progress at the last look
+	sent          deadline.Transit
+	backlog       int64 // the most that may have been in transit during this silence
 }
+
+// A client that uploads uploadBytes within uploadInterval gets a PONG; see confirmUpload.
+const (
+	uploadInterval = 20 * time.Second
+	uploadBytes    = 4 << 10
+)
 
 func (s *session) watchLife() {
 	if half := s.dialect.PingInterval / 2; half > 0 {
 		s.port.After(half, s.lookForLife)
+	} else if read, _ := s.port.Progress(); read > 0 && s.port.Info().Value(transport.KindsKey) == nil {
+		s.port.After(uploadInterval, s.confirmUpload)
 	}
 }
 
-func (s *session) lookForLife() {
-	l := &s.life
-	l.silent++
-	if l.heard {
-		l.heard, l.silent = false, 0
+// confirmUpload sends a sign of life to a client whose PING may be queued behind its own data.
+// It is needed on byte streams where the relay sends no pings.
+func (s *session) confirmUpload() {
+	read, _ := s.port.Progress()
+	if read-s.life.read >= uploadBytes || s.port.Paused() {
+		s.reply(frame.TypePong, 0, make([]byte, pingSize))
 	}
-	if l.silent >= silentHalves {
+	s.life.read = read
+	s.port.After(uploadInterval, s.confirmUpload)
+}
+
+func (s *session) lookForLife() {
+	l, now := &s.life, time.Now()
+	read, written := s.port.Progress()
+	l.silent++
+	// The bytes before the first look include the handshake.
+	if l.heard || l.halves > 0 && read > l.read || s.port.Paused() {
+		l.heard, l.silent, l.backlog = false, 0, 0
+	}
+	l.sent.Add(now, written-l.written)
+	l.read, l.written, l.backlog = read, written, max(l.backlog, l.sent.Bytes(now))
+	if half := s.dialect.PingInterval / 2; time.Duration(l.silent)*half >= deadline.Stretch(silentHalves*half, l.backlog) {
 		s.port.End(&relay.Refusal{Code: relay.CodeGoingAway, Reason: "nothing heard for too long"})
 		return
 	}

@@ -66,6 +66,9 @@ func sessionError(f *frame.Brep) *RelayError {
 	if err != nil || e.ID != [16]byte{} {
 		return nil
 	}
+	if e.Code == frame.CodeNotAuthenticated && e.Sentence == "not ready in time" {
+		e.Code = frame.CodeOverloaded // a timeout, which is not final
+	}
 	reason := e.Sentence[:min(len(e.Sentence), maxReason)]
 	return &RelayError{Code: e.Code, Reason: strings.ToValidUTF8(reason, "")}
 }
@@ -88,6 +91,10 @@ func lastWords(last *RelayError, err error) error {
 // codeOfClose returns the code that the reason of a close names, else one that
 // fits its close code.
 func codeOfClose(ce *transport.CloseError) (frame.Code, bool) {
+	switch ce.Reason {
+	case "idle timeout", "message takes too long", "too many control frames":
+		return 0, false // not a refusal, although older relays send these with 1008
+	}
 	if c := frame.CodeOf(ce.Reason); c != 0 {
 		return c, true
 	}

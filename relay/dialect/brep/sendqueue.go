@@ -11,6 +11,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/deadline"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -18,6 +19,8 @@ const (
 	sendQueueBytes = 1 << 20          // what may wait in a Client, being written included
 	writeTimeout   = 30 * time.Second // without any progress
 	closeTimeout   = time.Second      // for what is queued at Close
+	ackLatency     = 5 * time.Second  // allowed for an acknowledgement, beyond its transfer time
+	maxCloseTime   = 15 * time.Second // with acknowledgements in transit
 	acksTogether   = 64               // in one ACK frame, and what may wait for more to come
 	keptBuffer     = 64 << 10         // what a queue that is empty holds on to, twice
 )
@@ -44,6 +47,8 @@ type sendQueue struct {
 	err     error         // why the connection ended; nothing is taken any more
 	broken  error         // what a failed write said, until there is an err
 	writer  sync.WaitGroup
+	sent    deadline.Transit
+	acksBy  time.Time // when the acknowledgements written so far should have arrived
 
 	// Owned by the goroutine that writes.
 	out  sendBatch
@@ -208,14 +213,41 @@ func (q *sendQueue) wake() {
 	}
 }
 
-// drain takes nothing more, and waits until what is queued has been written, or
-// the connection has been closed because that took too long.
-func (q *sendQueue) drain() {
+// A lingerer is a connection that can wait for its peer to close; see stream.Conn.Linger.
+type lingerer interface {
+	Linger(time.Duration) <-chan struct{}
+}
+
+// close implements Client.Close.
+func (q *sendQueue) close() {
 	q.flushAcks()
 	_ = q.end(net.ErrClosed)
-	t := time.AfterFunc(closeTimeout, func() { _ = q.conn.Close(transport.CloseNormal, "") })
+	l, canLinger := q.conn.(lingerer)
+	start, limit := time.Now(), closeTimeout
+	if canLinger && q.ackTransit() > 0 {
+		limit = maxCloseTime
+	}
+	t := time.AfterFunc(limit, func() { _ = q.conn.Close(transport.CloseNormal, "") })
 	q.writer.Wait()
 	t.Stop()
+	var closed <-chan struct{}
+	if left := min(q.ackTransit(), limit-time.Since(start)); canLinger && left > 0 {
+		closed = l.Linger(left)
+	}
+	_ = q.conn.Close(transport.CloseNormal, "")
+	if closed != nil {
+		<-closed
+	}
+}
+
+// ackTransit returns how much longer acknowledgements may take to reach the relay.
+func (q *sendQueue) ackTransit() time.Duration {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if len(q.acks) > 0 {
+		return maxCloseTime
+	}
+	return time.Until(q.acksBy)
 }
 
 // write writes until nothing waits.
@@ -240,7 +272,15 @@ func (q *sendQueue) take() bool {
 	if len(q.out.buf) > 0 {
 		q.wake()
 	}
+	hasAcks := len(q.acks) > 0
 	q.addAcks()
+	if size := len(q.batch.buf); size > 0 {
+		now := time.Now()
+		q.sent.Add(now, int64(size))
+		if hasAcks {
+			q.acksBy = now.Add(q.sent.Left(now) + ackLatency)
+		}
+	}
 	q.out.buf, q.out.ends = q.out.buf[:0], q.out.ends[:0]
 	if len(q.batch.ends) == 0 {
 		q.batch.trim()
@@ -266,10 +306,10 @@ func (q *sendQueue) fail(err error) {
 }
 
 // writeAll writes messages. It fails when the medium takes nothing for
-// writeTimeout.
+// writeTimeout, stretched by what it may have buffered.
 func writeAll(conn transport.Conn, msgs [][]byte) error {
 	for len(msgs) > 0 {
-		if err := conn.SetWriteDeadline(time.Now().Add(writeTimeout)); err != nil {
+		if err := conn.SetWriteDeadline(deadline.ForWrite(conn, writeTimeout)); err != nil {
 			return err
 		}
 		n, err := conn.Write(transport.Binary, msgs)

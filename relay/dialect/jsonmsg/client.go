@@ -124,7 +124,8 @@ type ClientOptions struct {
 	Reconnect              bool
 	BackoffMin, BackoffMax time.Duration
 
-	// RegisterTimeout limits each attempt to dial and register. The default is 30 s.
+	// RegisterTimeout limits each attempt to dial and register. The default is 30 s. It is
+	// extended while a stored message is arriving.
 	RegisterTimeout time.Duration
 
 	// MessageRate and MessageBurst limit outgoing messages, per second and per burst. The
@@ -149,7 +150,8 @@ type ClientOptions struct {
 //
 // The error wraps a *[RelayError] if the relay refused the registration, a
 // *handshake.KeyMismatchError if a challenge came from an unexpected relay, and ctx.Err() if
-// ctx ended.
+// ctx ended. Dial errors that wrap [transport.ErrInvalidAddress] or [transport.ErrRejected]
+// are returned at once, even with Reconnect.
 func Connect(ctx context.Context, dial transport.Dialer, o *ClientOptions) (*Client, error) {
 	if dial == nil {
 		return nil, errors.New("json: Connect has no Dialer") // here, since a panic in a goroutine of ours would end the program

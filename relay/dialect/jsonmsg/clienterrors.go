@@ -73,6 +73,7 @@ var (
 	// ErrText means that a string is not valid UTF-8, as JSON requires. Nothing was sent.
 	ErrText = errors.New("json: not UTF-8")
 
+	errProofLate = errors.New("json: the proof reached the relay too late")
 	errMatching  = errors.New("json: a match for this game is being looked for already")
 	errNotJSON   = errors.New("json: the relay sent what is no message")
 	errSilent    = errors.New("json: the relay does not answer any more")
@@ -109,7 +110,9 @@ func (e *refusedError) Error() string { return e.err.Error() }
 func (e *refusedError) Unwrap() error { return e.err }
 
 // passing are the reasons for which another attempt to register is worth making.
-var passing = []Reason{ErrOverloaded, ErrRateLimited, ErrAddressInUse, ErrStorageFull}
+// A relay says "not registered" when the registration is late, and may say "internal" when its
+// policy times out.
+var passing = []Reason{ErrOverloaded, ErrRateLimited, ErrAddressInUse, ErrStorageFull, ErrNotRegistered, "internal"}
 
 // isFinal says whether registering again without a change is no use, or does harm:
 // as taking back an address that somebody has taken over.
@@ -118,5 +121,5 @@ func isFinal(err error) bool {
 	if errors.As(err, &refused) {
 		return !slices.ContainsFunc(passing, func(r Reason) bool { return errors.Is(err, r) })
 	}
-	return errors.Is(err, ErrTakenOver) || errors.Is(err, ErrProofFailed)
+	return errors.Is(err, ErrTakenOver) || errors.Is(err, ErrProofFailed) && !errors.Is(err, errProofLate)
 }

@@ -87,7 +87,8 @@ type Registered struct {
 	Proven bool
 }
 
-// Disconnected reports that the connection was lost and the Client will reconnect.
+// Disconnected reports that the connection was lost and the Client will reconnect. It is
+// repeated when attempts begin to fail with transport.ErrRejected.
 type Disconnected struct{ Err error }
 
 const eventSize = 64

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/deadline"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -19,6 +20,7 @@ func (c *Client) run() {
 		c.in.close(c.Err())
 		close(c.done)
 	}()
+	var established, wasRejected bool
 	for attempt := 0; ; attempt++ {
 		begin := time.Now()
 		registered, err := c.connect()
@@ -28,13 +30,20 @@ func (c *Client) run() {
 		if c.life.Err() != nil {
 			return
 		}
-		if !c.o.Reconnect || isFinal(err) {
+		select {
+		case <-c.online:
+			established = true
+		default:
+		}
+		rejected := errors.Is(err, transport.ErrRejected) || errors.Is(err, transport.ErrInvalidAddress)
+		if !c.o.Reconnect || isFinal(err) || rejected && !established {
 			c.end(err)
 			return
 		}
-		if registered {
+		if registered || rejected && !wasRejected {
 			c.in.add(&Disconnected{err})
 		}
+		wasRejected = rejected
 		if !c.pause(attempt, err) {
 			return
 		}
@@ -123,7 +132,14 @@ func (l *clientLink) most() int {
 // run registers and reads until the connection ends, and returns why. ctx bounds the
 // registration.
 func (l *clientLink) run(ctx context.Context) (registered bool, err error) {
-	l.inTime = context.AfterFunc(ctx, func() { l.end(fmt.Errorf("json: registering: %w", ctx.Err())) })
+	late, expire := context.WithCancel(context.Background())
+	defer expire()
+	l.inTime = context.AfterFunc(late, func() { l.end(fmt.Errorf("json: registering: %w", ctx.Err())) })
+	l.running.Go(func() {
+		if l.awaitTimeout(ctx) {
+			expire()
+		}
+	})
 	l.running.Go(func() {
 		<-l.ctx.Done()
 		_ = l.conn.Close(transport.CloseNormal, "")
@@ -138,6 +154,29 @@ func (l *clientLink) run(ctx context.Context) (registered bool, err error) {
 	l.end(err)
 	l.running.Wait()
 	return l.registered, err
+}
+
+// awaitTimeout waits until ctx has ended and the time earned by received bytes has passed: the
+// first sign of a registration may be a large stored message. It returns false if the
+// connection ends first.
+func (l *clientLink) awaitTimeout(ctx context.Context) bool {
+	select {
+	case <-ctx.Done():
+	case <-l.ctx.Done():
+		return false
+	}
+	for start := time.Now(); ; {
+		read, _ := deadline.Progress(l.conn)
+		left := deadline.TransferTime(min(read, int64(l.most()))) - time.Since(start)
+		if left < time.Second {
+			return true
+		}
+		select {
+		case <-time.After(left):
+		case <-l.ctx.Done():
+			return false
+		}
+	}
 }
 
 // why returns why the connection has ended, when reading failed with err.
@@ -243,7 +282,7 @@ func (l *clientLink) write(msg []byte) error {
 	l.writing.Lock()
 	defer l.writing.Unlock()
 	for {
-		if err := l.conn.SetWriteDeadline(time.Now().Add(clientWriteTimeout)); err != nil {
+		if err := l.conn.SetWriteDeadline(deadline.ForWrite(l.conn, clientWriteTimeout)); err != nil {
 			return err
 		}
 		n, err := l.conn.Write(transport.Text, [][]byte{msg})

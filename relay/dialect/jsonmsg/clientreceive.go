@@ -4,6 +4,7 @@ import (
 	"crypto/subtle"
 	"encoding/base64"
 	"errors"
+	"fmt"
 	"strconv"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -92,6 +93,8 @@ func (l *clientLink) confirmed(m *incoming) {
 func (l *clientLink) failed(m *incoming) error {
 	e := &RelayError{Reason: Reason(m.text("msg")), ID: m.text("id")}
 	switch {
+	case !l.accepted && l.proven && e.Reason == ErrProofFailed:
+		return fmt.Errorf("%w: %w", errProofLate, e) // we opened the box, so the proof was right
 	case !l.accepted && e.ID == "":
 		return &refusedError{e}
 	case e.ID == "":
