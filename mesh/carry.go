@@ -29,6 +29,8 @@ type item struct {
 	// trusted is set if "stored" from that relay is passed on, so that the sender discards
 	// its copy. Otherwise the sender hears "handed over".
 	trusted bool
+
+	arrives time.Time // at the other relay, at the latest
 }
 
 func (it *item) size() int { return len(it.f.Data) }
@@ -95,6 +97,7 @@ func (m *Mesh) carry(it *item, l *link, now time.Time) {
 	}
 	flags = flags&^frame.FlagHops | (hops+1)<<4
 	l.used = now
+	it.arrives = l.congestion.add(now, it.size())
 	m.count.Carried++
 	m.later(func() { l.port.Reply(transport.Binary, onLink(it.f.Data, flags, it.f.ID)) })
 	if it.f.ID == (relay.ID{}) { // there can be no receipt
@@ -158,6 +161,9 @@ func (m *Mesh) recall(client crypto.PublicKey) {
 	if f == nil || !m.attested.has(client) || !m.mayLend(f.l) {
 		return
 	}
+	if !f.l.recalled && len(f.l.window) > 0 {
+		f.l.congestion.recalled = f.l.window[0].arrives
+	}
 	f.l.recalled = true
 	for i := 0; i < len(f.l.window); i++ {
 		if it := f.l.window[i]; it.to == client {
@@ -201,7 +207,7 @@ func (l *link) take(key message) *item {
 
 // overdue gives back what a link has not answered, while it has answered later ones.
 func (m *Mesh) overdue(l *link, now time.Time) {
-	for len(l.window) > 0 && !l.window[0].over.IsZero() && now.Sub(l.window[0].over) > receiptTime {
+	for len(l.window) > 0 && !l.window[0].over.IsZero() && l.congestion.late(l.window[0].over, receiptTime, now) {
 		it := l.take(l.window[0].key)
 		m.back(it)
 		m.land(it)
@@ -234,6 +240,7 @@ func (l *link) receipt(payload []byte, now time.Time) error {
 	}
 	if it := l.take(key); it != nil {
 		l.progress = now
+		l.caughtUp()
 		if len(l.window) > 0 && l.window[0].n < it.n && l.window[0].over.IsZero() {
 			l.window[0].over = now
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/deadline"
 	"github.com/sotto-relay/sotto/relay"
 )
 
@@ -30,11 +31,11 @@ type lending struct {
 
 // A lent is an entry under way.
 type lent struct {
-	x      *lending
-	number uint64 // on the link
-	seq    uint64 // in the inbox
-	size   int
-	ends   time.Time // the lease
+	x       *lending
+	number  uint64 // on the link
+	seq     uint64 // in the inbox
+	size    int
+	arrives time.Time // at the other relay, at the latest
 }
 
 const (
@@ -147,7 +148,7 @@ func (m *Mesh) lend(x *lending) {
 		x.done = nil
 		var release []uint64
 		for e := range x.out {
-			if over || !now.Before(e.ends) {
+			if over || x.l.congestion.late(e.arrives, leaseFor, now) {
 				x.gone(e)
 				release = append(release, e.seq)
 			}
@@ -223,7 +224,8 @@ func (m *Mesh) lendOne(ctx context.Context, x *lending, e *inbox.Entry, now time
 	if x.stop {
 		return true, nil // the next round ends it
 	}
-	leased, err := m.srv.Inbox.Lease(ctx, addressOf(x.client), now.Add(leaseFor), e.Seq)
+	// lend releases the entry as soon as DONE is late.
+	leased, err := m.srv.Inbox.Lease(ctx, addressOf(x.client), now.Add(leaseFor+2*deadline.MaxTransit), e.Seq)
 	if err != nil || len(leased) == 0 {
 		return false, err
 	}
@@ -234,7 +236,7 @@ func (m *Mesh) lendOne(ctx context.Context, x *lending, e *inbox.Entry, now time
 		flags = 0
 	}
 	l.entry++
-	lends := &lent{x: x, number: l.entry, seq: e.Seq, size: len(e.Data), ends: now.Add(leaseFor)}
+	lends := &lent{x: x, number: l.entry, seq: e.Seq, size: len(e.Data), arrives: l.congestion.add(now, len(e.Data))}
 	x.out[lends] = struct{}{}
 	x.bytes += lends.size
 	l.lent += lends.size
@@ -315,6 +317,7 @@ func (l *link) done(payload []byte, now time.Time) error {
 		}
 		if e := l.entries[number]; e != nil {
 			e.x.gone(e)
+			l.caughtUp()
 			e.x.done = append(e.x.done, e.seq)
 			signal(e.x.poke)
 		} else { // its lease has run out

@@ -53,6 +53,8 @@ type link struct {
 	lendings map[*lending]struct{}
 	entries  map[uint64]*lent
 	entry    uint64 // the last number
+
+	congestion congestion // under m.mu
 }
 
 // messageMost is the longest message that a link carries, as brep has it.
@@ -366,13 +368,14 @@ func (l *link) receiveControl(f *frame.Brep, now time.Time) error {
 // lookAtLinks ends links that are dead, not used or taken over.
 func (m *Mesh) lookAtLinks(now time.Time) {
 	for l := range m.all {
+		l.watchProgress(now)
 		m.overdue(l, now)
 		switch {
 		case !m.listed(l.key):
 			m.end(l, &relay.Refusal{Code: relay.CodeDenied, Reason: "no link with this relay any more"})
 		case now.UnixNano()-l.heard.Load() > silenceMost.Nanoseconds():
 			m.end(l, &relay.Refusal{Code: relay.CodeGoingAway, Reason: "nothing heard for too long"})
-		case (len(l.window) > 0 || l.recalled) && now.Sub(l.progress) > receiptTime:
+		case l.receiptsLate(now):
 			m.end(l, &relay.Refusal{Code: relay.CodeOverloaded, Reason: "no receipts"})
 		case len(l.window) > 0 || l.owed > 0 || len(l.entries) > 0:
 		case l.retired && now.Sub(l.used) > retiredFor:

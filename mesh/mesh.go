@@ -21,7 +21,8 @@ type Config struct {
 	Identity *crypto.Identity // the relay's identity; required
 
 	// Dial connects to the relay at a ws or wss URL. It must make all network connections
-	// through d, which rejects forbidden IP addresses, and must not follow redirects. It is
+	// through d, which rejects forbidden IP addresses, and must not follow redirects or use a
+	// proxy. It is
 	// called concurrently. If Dial is nil, the relay only accepts links.
 	Dial func(ctx context.Context, address string, d *net.Dialer) (transport.Conn, error)
 

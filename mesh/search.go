@@ -8,6 +8,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/deadline"
 )
 
 // A place is where a client is.
@@ -446,7 +447,10 @@ func (m *Mesh) notHere(it *item, l *link, now time.Time) {
 // lookAtSearches ends what takes too long.
 func (m *Mesh) lookAtSearches(now time.Time) {
 	for _, s := range m.searches {
-		if !now.Before(s.until) {
+		// Recalling messages that are merely slow would send them over the same link twice.
+		f := m.flying[s.client]
+		slow := s.phase == landing && f != nil && f.l.congestion.busy(now) && now.Sub(s.until) < deadline.MaxTransit
+		if !now.Before(s.until) && (!slow || m.srv.Online(addressOf(s.client))) {
 			m.next(s, now)
 		}
 	}

@@ -242,7 +242,7 @@ func TestSlowLinkBytes(t *testing.T) {
 		}
 		assert.LessOrEqual(t, a.mesh.waiting, searchBytes+size)
 		a.mesh.mu.Unlock()
-		time.Sleep(time.Minute)
+		time.Sleep(2 * time.Minute) // the first message could take 98 s to arrive
 		assert.True(t, slow.isGone())
 		assert.Equal(t, many, a.stored())
 		w.balanced()
