@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/url"
 	"time"
 
 	"github.com/urfave/cli/v3"
@@ -49,6 +50,7 @@ type examination struct {
 	written            error // of standard output
 
 	// What one check finds and the next ones build on.
+	proxy    *url.URL // nil: connections are direct
 	ann, ben *patient
 }
 

@@ -12,12 +12,24 @@ import (
 	"net/url"
 	"strings"
 	"time"
+
+	"github.com/sotto-relay/sotto/demo"
+	"github.com/sotto-relay/sotto/transport/ws"
 )
 
 // The checks of what lies below the relay: names, TCP, TLS and HTTP.
 
 func (e *examination) checkName(ctx context.Context) (status, text, advice string) {
 	host := e.url.Hostname()
+	if e.isWeb() {
+		var err error
+		if e.proxy, err = ws.Proxy(e.url); err != nil {
+			return statusFail, err.Error(), "correct the variable"
+		}
+	}
+	if e.proxy != nil {
+		return statusOK, host + " is resolved by the proxy " + e.proxy.Host, ""
+	}
 	addresses, err := net.DefaultResolver.LookupHost(ctx, host)
 	if err != nil {
 		return statusFail, err.Error(), "correct the name, or its entry in the DNS"
@@ -27,7 +39,10 @@ func (e *examination) checkName(ctx context.Context) (status, text, advice strin
 
 func (e *examination) checkConnect(ctx context.Context) (status, text, advice string) {
 	start := time.Now()
-	c, err := new(net.Dialer).DialContext(ctx, "tcp", e.hostPort())
+	c, err := ws.DialThrough(ctx, e.proxy, e.hostPort())
+	if err != nil && e.proxy != nil {
+		return statusFail, err.Error(), "the proxy must allow CONNECT to " + e.hostPort() + "; check its credentials, or add the relay to NO_PROXY"
+	}
 	if err != nil {
 		return statusFail, err.Error(), "is the relay running, is the port right, and does a firewall let it through?"
 	}
@@ -40,23 +55,26 @@ func since(start time.Time) time.Duration { return time.Since(start).Round(10 * 
 // certificate shakes hands and returns what the relay has shown, unverified: so
 // that it can be told what is wrong with it.
 func (e *examination) certificate(ctx context.Context) (tls.ConnectionState, error) {
-	d := tls.Dialer{Config: &tls.Config{
-		ServerName:         e.url.Hostname(),
-		InsecureSkipVerify: true, //nolint:gosec // verified by checkTLS; nothing is sent here
-		MinVersion:         tls.VersionTLS12,
-	}}
-	c, err := d.DialContext(ctx, "tcp", e.hostPort())
+	nc, err := ws.DialThrough(ctx, e.proxy, e.hostPort())
 	if err != nil {
 		return tls.ConnectionState{}, err
 	}
+	c := tls.Client(nc, &tls.Config{
+		ServerName:         e.url.Hostname(),
+		InsecureSkipVerify: true, //nolint:gosec // verified by checkTLS; nothing is sent here
+		MinVersion:         tls.VersionTLS12,
+	})
 	defer c.Close()
-	return c.(*tls.Conn).ConnectionState(), nil
+	err = c.HandshakeContext(ctx)
+	return c.ConnectionState(), err
 }
 
 func (e *examination) checkTLS(ctx context.Context) (status, text, advice string) {
 	if !e.isTLS() {
-		if a, err := net.ResolveTCPAddr("tcp", e.hostPort()); err == nil && a.IP.IsLoopback() {
-			return statusOK, "none, on this machine", ""
+		if e.proxy == nil {
+			if a, err := net.ResolveTCPAddr("tcp", e.hostPort()); err == nil && a.IP.IsLoopback() {
+				return statusOK, "none, on this machine", ""
+			}
 		}
 		return statusWarn, "none: who writes to whom can be seen on the way", "have the relay listen on wss:// or tls://, or put a proxy with TLS in front"
 	}
@@ -118,11 +136,16 @@ func (e *examination) checkExpiry(ctx context.Context) (status, text, advice str
 
 // get asks the relay for a path over HTTP.
 func (e *examination) get(ctx context.Context, path string) (*http.Response, error) {
+	return e.request(ctx, url.URL{Path: path}, http.Header{})
+}
+
+// request sends a GET for the path and query of u, and returns the start of the response.
+func (e *examination) request(ctx context.Context, u url.URL, header http.Header) (*http.Response, error) {
 	roots, err := e.roots()
 	if err != nil {
 		return nil, err
 	}
-	u := url.URL{Scheme: "http", Host: e.url.Host, Path: path}
+	u.Scheme, u.Host = "http", e.url.Host
 	if e.isTLS() {
 		u.Scheme = "https"
 	}
@@ -130,8 +153,12 @@ func (e *examination) get(ctx context.Context, path string) (*http.Response, err
 	if err != nil {
 		return nil, err
 	}
+	r.Header = header
 	web := &http.Client{
 		Transport: &http.Transport{
+			DialContext: func(_ context.Context, _, address string) (net.Conn, error) {
+				return ws.DialThrough(ctx, e.proxy, address)
+			},
 			DisableKeepAlives:      true,
 			MaxResponseHeaderBytes: 64 << 10,
 			TLSClientConfig:        &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12},
@@ -143,6 +170,9 @@ func (e *examination) get(ctx context.Context, path string) (*http.Response, err
 		return nil, err
 	}
 	defer resp.Body.Close()
+	if resp.StatusCode == http.StatusSwitchingProtocols {
+		return resp, nil
+	}
 	body, err := io.ReadAll(io.LimitReader(resp.Body, 64))
 	resp.Body = io.NopCloser(strings.NewReader(string(body)))
 	return resp, err
@@ -189,4 +219,35 @@ func (e *examination) checkReady(ctx context.Context) (status, text, advice stri
 		return statusFail, "the relay says " + answer, "wait for it to come back; if it is overloaded, see its metrics"
 	}
 	return statusWarn, "GET /readyz is answered with " + resp.Status, "no harm if it is another program's relay, or behind a proxy that keeps probes inside"
+}
+
+const upgradeAdvice = "a reverse proxy must pass the Upgrade and Connection headers on, over HTTP/1.1; for nginx, add " +
+	`proxy_http_version 1.1; proxy_set_header Upgrade $http_upgrade; proxy_set_header Connection "upgrade";`
+
+// dropsUpgrade reports whether a valid WebSocket request gets one of the answers that a relay
+// gives to a plain HTTP request.
+func (e *examination) dropsUpgrade(ctx context.Context) bool {
+	resp, err := e.request(ctx, *e.url, http.Header{
+		"Upgrade":               {"websocket"},
+		"Connection":            {"Upgrade"},
+		"Sec-Websocket-Version": {"13"},
+		"Sec-Websocket-Key":     {"AAAAAAAAAAAAAAAAAAAAAA=="},
+	})
+	if err != nil {
+		return false
+	}
+	switch resp.StatusCode {
+	case http.StatusOK: // any web server may say that, so look for the relay behind it
+		body, _ := io.ReadAll(resp.Body)
+		if strings.HasPrefix(string(body), "This is a sotto relay") {
+			return true
+		}
+		health, err := e.get(ctx, "/healthz")
+		return err == nil && health.StatusCode == http.StatusOK && strings.HasPrefix(health.Header.Get("Content-Type"), "text/plain")
+	case http.StatusFound:
+		return strings.HasSuffix(resp.Header.Get("Location"), demo.Path)
+	case http.StatusBadRequest:
+		return resp.Header.Get("Sec-Websocket-Version") != ""
+	}
+	return resp.StatusCode == http.StatusUpgradeRequired || resp.StatusCode == http.StatusHTTPVersionNotSupported
 }

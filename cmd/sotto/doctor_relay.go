@@ -46,6 +46,8 @@ func (e *examination) checkLogin(ctx context.Context) (status, text, advice stri
 			"ask its operator; if the new one is right, delete its line in " + e.known
 	case errors.Is(err, handshake.ErrLegacyRelay):
 		return statusFail, "the relay speaks the old handshake only", "update it: with that one it proves nothing to its clients"
+	case e.isWeb() && e.dropsUpgrade(ctx):
+		return statusFail, "the WebSocket request reached the relay as plain HTTP", upgradeAdvice
 	}
 	return statusFail, err.Error(), "is it a relay that speaks brep there, and may strangers log in?"
 }

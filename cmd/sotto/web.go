@@ -5,10 +5,12 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/sotto-relay/sotto/demo"
+	"github.com/sotto-relay/sotto/internal/deadline"
 )
 
 // A webServer is the HTTP side of a relay, on one listener: upgrades to dialects
@@ -29,9 +31,9 @@ type webServer struct {
 func (s *webServer) listen(ctx context.Context, log *slog.Logger) {
 	s.Server = http.Server{
 		Handler:           http.HandlerFunc(s.serve),
-		ReadHeaderTimeout: 5 * time.Second,
-		ReadTimeout:       10 * time.Second,
-		WriteTimeout:      10 * time.Second,
+		ReadHeaderTimeout: 15 * time.Second, // also limits the TLS handshake
+		ReadTimeout:       30 * time.Second,
+		WriteTimeout:      responseTimeout,
 		IdleTimeout:       30 * time.Second,
 		MaxHeaderBytes:    16 << 10,
 		BaseContext:       func(net.Listener) context.Context { return ctx },
@@ -51,9 +53,9 @@ func (s *webServer) serve(w http.ResponseWriter, r *http.Request) {
 	case isUpgrade || r.Method != http.MethodGet && r.Method != http.MethodHead:
 		upgrade.ServeHTTP(w, r) // which refuses what is no upgrade
 	case s.demo != nil && strings.HasPrefix(r.URL.Path+"/", demo.Path):
-		s.demo.ServeHTTP(w, r)
+		s.demo.ServeHTTP(&progressWriter{ResponseWriter: w}, r)
 	case r.URL.Path == "/" && s.page != nil:
-		s.page.ServeHTTP(w, r)
+		s.page.ServeHTTP(&progressWriter{ResponseWriter: w}, r)
 	case r.URL.Path == "/" && s.demo != nil:
 		http.Redirect(w, r, demo.Path, http.StatusFound)
 	case r.URL.Path == "/":
@@ -65,4 +67,27 @@ func (s *webServer) serve(w http.ResponseWriter, r *http.Request) {
 	default:
 		upgrade.ServeHTTP(w, r)
 	}
+}
+
+// responseTimeout is how long a response may make no progress.
+const responseTimeout = 30 * time.Second
+
+// A progressWriter renews the write deadline for each part of a response.
+type progressWriter struct {
+	http.ResponseWriter
+	written int64
+}
+
+func (w *progressWriter) Write(b []byte) (total int, err error) {
+	rc := http.NewResponseController(w.ResponseWriter)
+	for part := range slices.Chunk(b, 16<<10) {
+		_ = rc.SetWriteDeadline(time.Now().Add(deadline.Stretch(responseTimeout, w.written)))
+		n, err := w.ResponseWriter.Write(part)
+		total += n
+		w.written += int64(n)
+		if err != nil {
+			return total, err
+		}
+	}
+	return total, nil
 }
