@@ -59,6 +59,11 @@ type Quota struct {
 	// entry that would exceed Messages or Bytes. An entry that is itself larger than Bytes is
 	// still refused, and evicts nothing.
 	DropOldest bool
+
+	// SenderBytes limits the sum of len(Data) from one sender. It does not apply to a sender
+	// that has no entry in the inbox, so one message of any size fits. DropOldest does not
+	// apply. Support is optional for a Store; those built on [Index] have it.
+	SenderBytes int64
 }
 
 // A Result is the answer to a Put.
@@ -83,7 +88,7 @@ type Result struct {
 // Reasons for which Put refuses an entry. Compare with [errors.Is].
 var (
 	ErrInboxFull   = errors.New("inbox full")               // the recipient's quota
-	ErrSenderQuota = errors.New("too many from one sender") // Quota.PerSender, Quota.SenderTotal
+	ErrSenderQuota = errors.New("too many from one sender") // Quota.PerSender, SenderBytes or SenderTotal
 	ErrStorageFull = errors.New("storage full")             // the store as a whole
 	ErrExpired     = errors.New("expired")                  // Entry.Expires was past already
 	ErrClosed      = errors.New("inbox: store is closed")

@@ -60,6 +60,7 @@ func (rec *Record[V]) at() *int32         { return &rec.place }
 type sender struct {
 	address Address
 	count   int
+	bytes   int64
 }
 
 type senderKey[V any] struct {
@@ -108,7 +109,8 @@ func (x *Index[V]) Admit(e *Entry, size int, expires time.Duration, q Quota, now
 		a.Err = ErrInboxFull
 		return a
 	}
-	if !x.Totals.take(e.From, q.SenderTotal, now) {
+	overShare := from != nil && q.SenderBytes > 0 && from.bytes > q.SenderBytes-int64(size)
+	if overShare || !x.Totals.take(e.From, q.SenderTotal, now) {
 		a.Err = ErrSenderQuota
 		return a
 	}
@@ -154,6 +156,7 @@ func (x *Index[V]) add(e *Entry, seq uint64, size int, expires time.Duration, co
 	}
 	rec := &Record[V]{Seq: seq, ID: e.ID, Size: size, Expires: expires, Value: v, box: b, from: from}
 	from.count++
+	from.bytes += int64(size)
 	if rec.ID != (ID{}) {
 		x.ids.set(idKey{from, rec.ID}, rec)
 	}
@@ -188,6 +191,7 @@ func (x *Index[V]) Remove(rec *Record[V]) {
 	x.messages--
 	x.bytes -= int64(rec.Size)
 	x.ForgetID(rec)
+	rec.from.bytes -= int64(rec.Size)
 	if rec.from.count--; rec.from.count == 0 {
 		x.senders.delete(senderKey[V]{b, rec.from.address})
 	}

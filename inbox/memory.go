@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/sotto-relay/sotto/internal/memlimit"
 )
 
 const (
@@ -31,13 +33,14 @@ func cost(to, from Address, size int) int64 {
 // pointer means the defaults.
 type MemoryOptions struct {
 	// MaxBytes is the approximate memory limit. It counts data, names and a fixed overhead per
-	// entry. A Put that would exceed it fails with ErrStorageFull. Zero means 1 GiB.
+	// entry. A Put that would exceed it fails with ErrStorageFull. Zero means 1 GiB, but at most
+	// a third (for a MemoryState, a sixteenth) of the memory that the process may use.
 	MaxBytes int64
 }
 
-func (o *MemoryOptions) maxBytes() int64 {
+func (o *MemoryOptions) maxBytes(divisor int64) int64 {
 	if o == nil || o.MaxBytes <= 0 {
-		return 1 << 30
+		return memlimit.Share(divisor, 1<<30)
 	}
 	return o.MaxBytes
 }
@@ -89,7 +92,7 @@ var (
 
 // NewMemory returns an empty store. o may be nil. Closing it is optional.
 func NewMemory(o *MemoryOptions) *Memory {
-	m := &Memory{start: time.Now(), seed: maphash.MakeSeed(), max: o.maxBytes()}
+	m := &Memory{start: time.Now(), seed: maphash.MakeSeed(), max: o.maxBytes(3)}
 	for i := range m.shards {
 		m.shards[i].Totals = &m.totals
 	}

@@ -26,7 +26,7 @@ var (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func TestMemory(t *testing.T) {
-	inboxtest.TestStore(t, func(*testing.T) inbox.Store { return inbox.NewMemory(nil) }, nil)
+	inboxtest.TestStore(t, func(*testing.T) inbox.Store { return inbox.NewMemory(nil) }, &inboxtest.Options{SenderBytes: true})
 }
 
 func put(s inbox.Store, e *inbox.Entry, q inbox.Quota) (res inbox.Result) {

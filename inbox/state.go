@@ -60,7 +60,7 @@ var _ State = (*MemoryState)(nil)
 
 // NewMemoryState returns an empty state store. o may be nil. Closing it is optional.
 func NewMemoryState(o *MemoryOptions) *MemoryState {
-	return &MemoryState{max: o.maxBytes(), buckets: make(map[string]*sorted)}
+	return &MemoryState{max: o.maxBytes(16), buckets: make(map[string]*sorted)}
 }
 
 // Get implements [State].

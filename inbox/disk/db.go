@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/memlimit"
 )
 
 // Options are the options of [Open]. A nil pointer means the defaults.
@@ -29,7 +30,8 @@ type Options struct {
 	// MaxBytes limits the total size of messages, counting data, names and 128 bytes each.
 	// Zero means 64 GiB. MaxMessages limits their number, and thus the size of the index. Zero
 	// means 4,000,000, which takes about 1 GB of memory, or 2.5 GB if each has a different
-	// recipient. Beyond either limit, Put fails with inbox.ErrStorageFull.
+	// recipient, but no more than fit into a quarter of the memory that the process may use.
+	// Beyond either limit, Put fails with inbox.ErrStorageFull.
 	MaxBytes    int64
 	MaxMessages int
 
@@ -43,7 +45,8 @@ type Options struct {
 	// completely, pending writes wait for space.
 	Reserve int64
 
-	// CacheBytes is the size of the cache of blocks read. Zero means 32 MiB.
+	// CacheBytes is the size of the cache of blocks read. Zero means 32 MiB, but at most a
+	// sixteenth of the memory that the process may use.
 	CacheBytes int64
 
 	// Logger receives events for operators, never the contents of messages. If it is nil,
@@ -62,8 +65,8 @@ func (o *Options) withDefaults() Options {
 		r = *o
 	}
 	def(&r.MaxBytes, 64<<30)
-	def(&r.MaxMessages, 4_000_000)
-	def(&r.CacheBytes, 32<<20)
+	def(&r.MaxMessages, int(memlimit.Share(4*640, 4_000_000))) // an entry takes up to 640 bytes of index
+	def(&r.CacheBytes, memlimit.Share(16, 32<<20))
 	if r.Logger == nil {
 		r.Logger = slog.New(slog.DiscardHandler)
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/memlimit"
 )
 
 // These are the committer's: what it looks at before it lets something in, and
@@ -21,14 +22,15 @@ const (
 
 // fit returns how much goes to Pebble's log before it is written to tables, and
 // sets Options.Reserve if it is not set. There are up to five logs of that size,
-// most of them to be written over, for which a small disk has no room.
+// most of them to be written over, for which a small disk has no room. Each log also has
+// a table of its size in memory.
 func (db *DB) fit() (logSize uint64) {
 	total := int64(math.MaxInt64)
 	if u, err := db.o.FS.GetDiskUsage(db.dir); err == nil {
 		total = int64(u.TotalBytes)
 	}
 	def(&db.o.Reserve, min(128<<20, max(1, total/8)))
-	return uint64(min(32<<20, max(1<<20, total/128)))
+	return uint64(max(1<<20, min(memlimit.Share(32, 32<<20), total/128)))
 }
 
 // room says whether the store may grow. The caller holds db.mu.

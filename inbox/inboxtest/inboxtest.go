@@ -38,6 +38,9 @@ type Options struct {
 	// Seed seeds the randomized cases, which log their seed so that a run can be repeated.
 	// Zero picks a random one.
 	Seed uint64
+
+	// SenderBytes declares that the store enforces inbox.Quota.SenderBytes, which is then tested.
+	SenderBytes bool
 }
 
 // A Clock is a fake clock that the suite advances. It must be safe for concurrent use.

@@ -51,6 +51,7 @@ func (m *model) put(e *inbox.Entry, q inbox.Quota, now time.Time) (res inbox.Res
 	}
 	live := m.of(e.To, func(e *modelEntry) bool { return e.live(now) })
 	messages, bytes, sender := len(live)+1, int64(len(e.Data)), 1
+	senderBytes := bytes
 	for _, other := range live {
 		if other.From == e.From && other.ID == e.ID && e.ID != (inbox.ID{}) {
 			return inbox.Result{Seq: other.Seq, Repeat: true}
@@ -58,6 +59,7 @@ func (m *model) put(e *inbox.Entry, q inbox.Quota, now time.Time) (res inbox.Res
 		bytes += int64(len(other.Data))
 		if other.From == e.From {
 			sender++
+			senderBytes += int64(len(other.Data))
 		}
 	}
 	if q.PerSender > 0 && sender > q.PerSender {
@@ -81,6 +83,9 @@ func (m *model) put(e *inbox.Entry, q inbox.Quota, now time.Time) (res inbox.Res
 		messages--
 		bytes -= int64(len(oldest.Data))
 		res.Dropped = append(res.Dropped, &oldest.Entry)
+	}
+	if q.SenderBytes > 0 && sender > 1 && senderBytes > q.SenderBytes {
+		return inbox.Result{Err: inbox.ErrSenderQuota}
 	}
 	if q.SenderTotal > 0 && total > q.SenderTotal {
 		return inbox.Result{Err: inbox.ErrSenderQuota}
@@ -215,6 +220,9 @@ func (r *rig) randomPut(m *model, rnd *rand.Rand, to inbox.Address) {
 	}
 	if rnd.IntN(3) == 0 {
 		q.SenderTotal = 1 + rnd.IntN(15)
+	}
+	if r.o.SenderBytes && rnd.IntN(3) == 0 {
+		q.SenderBytes = 1 + rnd.Int64N(30)
 	}
 	want := m.put(e, q, now)
 	got := r.put(e, q)

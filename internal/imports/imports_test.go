@@ -83,6 +83,9 @@ var linked = map[string][]string{
 	"crypto":               {"filippo.io/edwards25519", "golang.org/x/crypto"},
 }
 
+// memoryModules find the memory limit. They come with package inbox, in addition to linked.
+var memoryModules = []string{"github.com/KimMachineGun/automemlimit", "github.com/pbnjay/memory"}
+
 // owners says who alone may import a module.
 var owners = map[string]string{
 	"github.com/gorilla/websocket":     "transport/ws",
@@ -93,6 +96,8 @@ var owners = map[string]string{
 	"github.com/nats-io/nats.go":       "/nats",
 	"github.com/pires/go-proxyproto":   "transport/proxyproto",
 	"github.com/urfave/cli/v3":         "cmd/sotto",
+
+	"github.com/KimMachineGun/automemlimit": "internal/memlimit",
 }
 
 // blind are the packages that reach no cryptography, and nothing that does.
@@ -210,7 +215,10 @@ func TestLinked(t *testing.T) {
 				mods = append(mods, m.Path)
 			}
 		}
-		slices.Sort(mods)
-		assert.Equal(t, linked[name], mods, "modules that %s links", name)
+		want := linked[name]
+		if name == "internal/memlimit" || slices.Contains(p.Deps, module+"inbox") || name == "inbox" {
+			want = slices.Concat(want, memoryModules)
+		}
+		assert.ElementsMatch(t, want, mods, "modules that %s links", name)
 	}
 }
