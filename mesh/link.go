@@ -91,11 +91,12 @@ func (linkDialect) Limits() relay.DialectLimits {
 		ReadyTimeout: 10 * time.Second,
 		// Messages to other relays are control here: what bounds them is the window,
 		// and the entries under way.
-		ControlBytes:   2*windowBytes + 8<<20,
-		InboxMessages:  10_000,
-		InboxBytes:     64 << 20,
-		InboxPerSender: 1_000,
-		InboxTTL:       7 * 24 * time.Hour,
+		ControlBytes:     2*windowBytes + 8<<20,
+		InboxMessages:    10_000,
+		InboxBytes:       64 << 20,
+		InboxPerSender:   1_000,
+		InboxSenderBytes: 32 << 20,
+		InboxTTL:         7 * 24 * time.Hour,
 	}
 }
 

@@ -26,6 +26,12 @@ type gate struct {
 // admitted in one.
 const recentMost = 4096
 
+// The reasons for which a gate refuses a connection.
+const (
+	reasonSourceConnections = "too many connections from this source"
+	reasonConnectRate       = "too many new connections"
+)
+
 func newGate(l *DialectLimits) *gate {
 	return &gate{
 		perSource: l.SourceConnections, perSecond: l.ConnectRate,
@@ -57,7 +63,7 @@ func (g *gate) peek(src netip.Prefix, now time.Time) *Refusal {
 
 func (g *gate) check(src netip.Prefix, now time.Time) *Refusal {
 	if g.perSource > 0 && src.IsValid() && g.open[src] >= g.perSource {
-		return &Refusal{Code: CodeOverloaded, Reason: "too many connections from this source", RetryAfter: time.Second}
+		return &Refusal{Code: CodeOverloaded, Reason: reasonSourceConnections, RetryAfter: time.Second}
 	}
 	if g.perSecond <= 0 {
 		return nil
@@ -82,7 +88,7 @@ func (g *gate) check(src netip.Prefix, now time.Time) *Refusal {
 	share := max(1, g.perSecond/float64(max(sources, g.before)+1))
 	scarce := g.tokens < g.perSecond/3
 	if scarce && g.recent[src]+1 > share || g.tokens <= -g.perSecond || !known && sources > recentMost {
-		return &Refusal{Code: CodeOverloaded, Reason: "too many new connections", RetryAfter: time.Second}
+		return &Refusal{Code: CodeOverloaded, Reason: reasonConnectRate, RetryAfter: time.Second}
 	}
 	return nil
 }
@@ -133,14 +139,14 @@ func unmapped(p netip.Prefix) netip.Prefix {
 // Admit says whether a connection from an address would be admitted now: for
 // media that can refuse before they have one, as at an HTTP upgrade. Nil admits.
 func (h *handler) Admit(remote net.Addr) error {
-	if r := h.s.turn(Source(remote), h.speaker.gate.peek); r != nil {
+	if r := h.s.turn(h.speaker, Source(remote), h.speaker.gate.peek); r != nil {
 		return r
 	}
 	return nil
 }
 
 // turn returns the reason to reject a new connection, or nil. It calls check last.
-func (s *Server) turn(src netip.Prefix, check func(netip.Prefix, time.Time) *Refusal) *Refusal {
+func (s *Server) turn(sp *speaker, src netip.Prefix, check func(netip.Prefix, time.Time) *Refusal) *Refusal {
 	now := time.Now()
 	s.mu.Lock()
 	closing := s.closing || s.draining
@@ -153,9 +159,18 @@ func (s *Server) turn(src netip.Prefix, check func(netip.Prefix, time.Time) *Ref
 	case blocked:
 		return &Refusal{Code: CodeDenied, Reason: "blocked"}
 	case full:
+		s.limited("", "Unready")
 		return &Refusal{Code: CodeOverloaded, Reason: "too many connections that have not logged in", RetryAfter: time.Second}
 	}
-	return check(src, now)
+	r := check(src, now)
+	switch {
+	case r == nil:
+	case r.Reason == reasonSourceConnections:
+		s.limited(sp.dialect.Name(), "SourceConnections")
+	case r.Reason == reasonConnectRate:
+		s.limited(sp.dialect.Name(), "ConnectRate")
+	}
+	return r
 }
 
 // A blocklist is a set of prefixes, each until a time.

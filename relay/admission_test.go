@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/memlimit"
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/sotto-relay/sotto/transport/pipe"
 	"github.com/stretchr/testify/assert"
@@ -178,8 +179,8 @@ func TestTiers(t *testing.T) {
 	} {
 		assert.Equal(t, c.want, nextTier(c.now, c.memory, c.delay), "%+v", c)
 	}
-	assert.Positive(t, memoryUsed())
-	assert.Less(t, int64(memoryUsed()), memoryLimit())
+	assert.Positive(t, memlimit.Used())
+	assert.Less(t, int64(memlimit.Used()), memlimit.Limit())
 }
 
 func TestOverloaded(t *testing.T) {

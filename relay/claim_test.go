@@ -412,7 +412,7 @@ func TestLevel(t *testing.T) {
 		}
 		bob.say("x")
 		_, code := bob.rest()
-		assert.Equal(t, uint16(transport.ClosePolicy), code)
+		assert.Equal(t, uint16(transport.CloseTryLater), code)
 
 		alice = b.as("alice")
 		for range 4 { // 10 - 8 + 2
@@ -421,7 +421,7 @@ func TestLevel(t *testing.T) {
 		}
 		alice.say("x")
 		_, code = alice.rest()
-		assert.Equal(t, uint16(transport.ClosePolicy), code)
+		assert.Equal(t, uint16(transport.CloseTryLater), code)
 		time.Sleep(time.Minute)
 		carol := b.as("carol")
 		require.NoError(t, carol.Close(0, ""))

@@ -48,6 +48,15 @@ type Metered interface {
 	Excess(r *Refusal, msg []byte) error
 }
 
+// Throttled is an optional interface for sessions whose connection is read more slowly when
+// it exceeds a rate. No message is dropped for that reason, and [Metered] then applies only
+// to the size limit. Costly reports whether msg also counts against
+// DialectLimits.PublicationRate. It may be called concurrently with Close and with functions
+// passed to Port.After.
+type Throttled interface {
+	Costly(msg []byte) bool
+}
+
 // Answering is an optional interface for sessions. Answers reports whether msg is merely a
 // response, such as an acknowledgement. For each message sent to the peer that requires a
 // response, one response is exempt from the message rate limit.

@@ -8,11 +8,11 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// levels keeps the message rate limiters of ended sessions, by source and address, until
+// levels keeps the rate limiters of ended sessions, by source and address, until
 // they have refilled. Reconnecting therefore does not reset the limit.
 type levels struct {
 	mu    sync.Mutex
-	of    map[levelKey]*rate.Limiter
+	of    map[levelKey]rates
 	swept time.Time
 }
 
@@ -23,7 +23,7 @@ type levelKey struct {
 
 // keepLevel is called at the end of a session. The caller holds p.loop.
 func (p *Port) keepLevel() {
-	if p.seat == nil || p.perMsg == nil || isFull(p.perMsg) {
+	if p.seat == nil || p.rates.refilled() {
 		return
 	}
 	l := &p.s.levels
@@ -32,31 +32,42 @@ func (p *Port) keepLevel() {
 	if now := time.Now(); now.Sub(l.swept) > time.Second {
 		l.swept = now
 		for k, old := range l.of {
-			if isFull(old) {
+			if old.refilled() {
 				delete(l.of, k)
 			}
 		}
 	}
 	if l.of == nil {
-		l.of = make(map[levelKey]*rate.Limiter)
+		l.of = make(map[levelKey]rates)
 	}
-	l.of[levelKey{p.source, p.seat.addr}] = p.perMsg
+	l.of[levelKey{p.source, p.seat.addr}] = p.rates
 }
 
 // resumeLevel goes on where the session before this one was. The caller holds
 // p.loop, and reads.
 func (p *Port) resumeLevel() {
-	if p.perMsg == nil {
+	if p.rates == (rates{}) {
 		return
 	}
 	l := &p.s.levels
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	k := levelKey{p.source, p.seat.addr}
-	if old := l.of[k]; old != nil && old.Tokens() < p.perMsg.Tokens() {
-		p.perMsg = old
-	}
+	old := l.of[k]
+	p.rates.messages = emptier(p.rates.messages, old.messages)
+	p.rates.publications = emptier(p.rates.publications, old.publications)
 	delete(l.of, k)
 }
 
-func isFull(l *rate.Limiter) bool { return l.Tokens() >= float64(l.Burst()) }
+// emptier returns old if it has fewer tokens than current, and otherwise current.
+func emptier(current, old *rate.Limiter) *rate.Limiter {
+	if current != nil && old != nil && old.Tokens() < current.Tokens() {
+		return old
+	}
+	return current
+}
+
+// refilled reports whether the buckets that outlast a session are full.
+func (r rates) refilled() bool { return isFull(r.messages) && isFull(r.publications) }
+
+func isFull(l *rate.Limiter) bool { return l == nil || l.Tokens() >= float64(l.Burst()) }

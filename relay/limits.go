@@ -4,6 +4,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/memlimit"
 	"github.com/sotto-relay/sotto/pubsub"
 )
 
@@ -38,9 +39,14 @@ type Limits struct {
 	FlushBytes int
 
 	// RetainedValues and RetainedBytes limit the retained values of all topics together. One
-	// publisher may use a quarter of each. Defaults 100,000 and 256 MiB.
+	// publisher may use a quarter of each. Defaults 100,000 and 256 MiB, but a Server
+	// defaults to no more than one value per 8 KiB of the memory limit, and an eighth of it.
 	RetainedValues int
 	RetainedBytes  int64
+
+	// StateBytes limits the in-memory store that is used if Server.State is nil. Default 1 GiB,
+	// but a Server defaults to no more than a sixteenth of the memory limit.
+	StateBytes int64
 
 	// Aliases is how many names of groups may be aliases at a time (Port.Move).
 	// Default 100,000.
@@ -148,12 +154,23 @@ func (l Limits) WithDefaults() Limits {
 	def(&l.FlushBytes, 256<<10)
 	def(&l.RetainedValues, 100_000)
 	def(&l.RetainedBytes, 256<<20)
+	def(&l.StateBytes, 1<<30)
 	def(&l.Aliases, 100_000)
 	def(&l.PurgeInterval, time.Minute)
 	def(&l.HookTimeout, 5*time.Second)
 	def(&l.Unready, 10_000)
 	def(&l.TakeoverBurst, 10)
 	def(&l.TakeoverInterval, 2*time.Second)
+	return l
+}
+
+// fitMemory returns a copy of l in which the unset limits on stored data have defaults that
+// fit into the memory of the process, together with a full inbox.Memory.
+func (l Limits) fitMemory() Limits {
+	ceiling := Limits{}.WithDefaults()
+	def(&l.RetainedValues, int(memlimit.Share(8<<10, int64(ceiling.RetainedValues))))
+	def(&l.RetainedBytes, memlimit.Share(8, ceiling.RetainedBytes))
+	def(&l.StateBytes, memlimit.Share(16, ceiling.StateBytes))
 	return l
 }
 

@@ -1,13 +1,10 @@
 package relay
 
 import (
-	"bytes"
-	"math"
-	"os"
-	"runtime/debug"
-	"runtime/metrics"
-	"strconv"
+	"runtime"
 	"time"
+
+	"github.com/sotto-relay/sotto/internal/memlimit"
 )
 
 // A Tier is the load level of the process, derived every second from memory use and timer
@@ -64,7 +61,8 @@ func (s *Server) watchLoad() {
 			return
 		}
 		defer s.wg.Done()
-		memory, delay := float64(memoryUsed())/float64(s.memory), time.Since(due)
+		delay := time.Since(due)
+		memory := s.memoryInUse()
 		s.mu.Lock()
 		before := s.delay
 		s.delay = delay
@@ -91,33 +89,18 @@ func (s *Server) setTier(t Tier, memory float64, delay time.Duration) {
 	}
 }
 
-// memoryUsed returns the bytes that the Go runtime has of the system.
-func memoryUsed() uint64 {
-	sample := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
-	metrics.Read(sample)
-	return sample[0].Value.Uint64() - sample[1].Value.Uint64()
-}
+// collectInterval is the minimum time between forced garbage collections.
+const collectInterval = 5 * time.Second
 
-// memoryLimit is the soft limit of the Go runtime (GOMEMLIMIT), or that of the
-// control group, or the memory of the host.
-func memoryLimit() int64 {
-	limit := debug.SetMemoryLimit(-1)
-	if limit < math.MaxInt64 {
-		return limit
+// memoryInUse returns the fraction of the memory limit that is in use. The figure dates from
+// the last garbage collection, and a relay that refuses logins may not have another for
+// minutes, so a figure high enough for that is refreshed.
+func (s *Server) memoryInUse() float64 {
+	fraction := func() float64 { return float64(memlimit.Used()) / float64(s.memory) }
+	if f := fraction(); f < thresholds[Overloaded].memoryDown || time.Since(s.collected) < collectInterval {
+		return f
 	}
-	if b, err := os.ReadFile("/sys/fs/cgroup/memory.max"); err == nil {
-		if n, err := strconv.ParseInt(string(bytes.TrimSpace(b)), 10, 64); err == nil && n > 0 {
-			return n
-		}
-	}
-	if b, err := os.ReadFile("/proc/meminfo"); err == nil {
-		if _, rest, ok := bytes.Cut(b, []byte("MemTotal:")); ok {
-			if f := bytes.Fields(rest); len(f) > 0 {
-				if kb, err := strconv.ParseInt(string(f[0]), 10, 64); err == nil && kb > 0 {
-					return kb << 10
-				}
-			}
-		}
-	}
-	return math.MaxInt64
+	runtime.GC()
+	s.collected = time.Now()
+	return fraction()
 }

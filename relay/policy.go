@@ -117,6 +117,7 @@ func (p *Port) consult(hook func(context.Context) error) error {
 		if p.ctx.Err() != nil {
 			return errPeerGone
 		}
+		p.Limited("HookTimeout")
 		return &Refusal{Code: CodeOverloaded, Reason: "the policy took too long", Err: ctx.Err()}
 	}
 }
@@ -146,7 +147,7 @@ func (p *Port) hold(g Grant) {
 	}
 	if !g.Expires.IsZero() {
 		p.expiry = p.After(time.Until(g.Expires), func() {
-			p.fail(&Refusal{Code: CodeNotAuthenticated, Reason: "the authorization has expired"})
+			p.fail(&Refusal{Code: CodeNotAuthenticated, Close: transport.CloseTryLater, Reason: "the authorization has expired"})
 		})
 	}
 }

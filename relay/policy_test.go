@@ -159,7 +159,7 @@ func TestGrantExpires(t *testing.T) {
 		said, code := p.rest()
 		assert.Equal(t, 29*time.Second, time.Since(start))
 		assert.Equal(t, []string{"bye not-authenticated"}, said)
-		assert.Equal(t, uint16(transport.ClosePolicy), code)
+		assert.Equal(t, uint16(transport.CloseTryLater), code)
 	})
 }
 

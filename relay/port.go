@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/transport"
-	"golang.org/x/time/rate"
 )
 
 // A speaker is a dialect with its limits, as one Serve or Speak set it up.
@@ -76,8 +75,8 @@ type Port struct {
 	batching bool
 	batched  int // bytes
 	now      time.Time
-	perMsg   *rate.Limiter
-	perByte  *rate.Limiter
+	rates    rates
+	resume   *time.Timer // ends a pause in reading; nil before the first one
 
 	batcher // of the messages that are read
 
@@ -168,6 +167,7 @@ func (p *Port) Reply(k transport.Kind, msg []byte) {
 	case first:
 		p.flushLater(p)
 	case full:
+		p.Limited("ControlBytes")
 		p.fail(&Refusal{Code: CodeOverloaded, Reason: "too many unread replies"})
 	case held:
 		p.Ignored("reply to an unproven peer")
@@ -334,6 +334,7 @@ func (p *Port) readOne() error {
 func (p *Port) readFailed(err error) error {
 	switch {
 	case errors.Is(err, transport.ErrTooLarge):
+		p.Limited(p.sizeLimit())
 		return p.excess(&Refusal{Code: CodeTooLarge}, nil)
 	case errors.Is(err, transport.ErrMalformed):
 		return &Refusal{Code: CodeMalformed, Err: err}
@@ -350,11 +351,11 @@ const (
 //go:noinline
 func (p *Port) received(k transport.Kind, msg []byte) error {
 	p.s.count.messages.Add(1)
-	if !p.batching {
-		p.batching, p.batched, p.now = true, 0, time.Now()
-		p.openBatch()
-	}
-	if p.perMsg != nil && !p.free(msg) && !p.perMsg.AllowN(p.now, 1) || p.perByte != nil && !p.perByte.AllowN(p.now, len(msg)) {
+	p.beginBatch()
+	if !p.charge(msg) {
+		if p.ending.Load() {
+			return errPeerGone
+		}
 		return p.excess(&Refusal{Code: CodeRateLimited}, msg)
 	}
 	p.loop.Lock()
@@ -371,6 +372,14 @@ func (p *Port) received(k transport.Kind, msg []byte) error {
 		p.endBatch()
 	}
 	return err
+}
+
+// beginBatch starts a batch of incoming messages, unless one is in progress.
+func (p *Port) beginBatch() {
+	if !p.batching {
+		p.batching, p.batched, p.now = true, 0, time.Now()
+		p.openBatch()
+	}
 }
 
 // free says whether a message does not count against the rate.

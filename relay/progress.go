@@ -13,5 +13,5 @@ func (p *Port) Progress() (read, written int64) { return deadline.Progress(p.con
 // rate. A session must not take that for silence of its peer.
 func (p *Port) Paused() bool {
 	overdrawn := func(bucket *rate.Limiter) bool { return bucket != nil && bucket.Tokens() < 0 }
-	return overdrawn(p.perMsg) || overdrawn(p.perByte)
+	return overdrawn(p.rates.messages) || overdrawn(p.rates.publications) || overdrawn(p.rates.bytes)
 }

@@ -68,11 +68,11 @@ func (c Code) closeCode() uint16 {
 		return transport.CloseNormal
 	case CodeMalformed, CodeUnsupportedVersion:
 		return transport.CloseProtocol
-	case CodeNotAuthenticated, CodeBadSignature, CodeSpoofedSender, CodeRateLimited, CodeDenied, CodeReplaced:
+	case CodeNotAuthenticated, CodeBadSignature, CodeSpoofedSender, CodeDenied, CodeReplaced:
 		return transport.ClosePolicy
 	case CodeTooLarge:
 		return transport.CloseTooLarge
-	case CodeOverloaded, CodeQuota:
+	case CodeRateLimited, CodeOverloaded, CodeQuota:
 		return transport.CloseTryLater
 	case CodeGoingAway:
 		return transport.CloseGoingAway

@@ -246,7 +246,7 @@ func TestRate(t *testing.T) {
 				}
 				said, code := p.rest()
 				assert.Equal(t, []string{"bye rate-limited"}, said)
-				assert.Equal(t, uint16(transport.ClosePolicy), code)
+				assert.Equal(t, uint16(transport.CloseTryLater), code)
 			})
 		})
 	}

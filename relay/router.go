@@ -149,7 +149,7 @@ func (s *Server) store(m *Message, by origin, o offer) Outcome {
 
 func inboxQuota(lim *DialectLimits) inbox.Quota {
 	return inbox.Quota{
-		Messages: lim.InboxMessages, Bytes: lim.InboxBytes,
+		Messages: lim.InboxMessages, Bytes: lim.InboxBytes, SenderBytes: lim.InboxSenderBytes,
 		PerSender: lim.InboxPerSender, SenderTotal: lim.SenderTotal, DropOldest: lim.DropOldest,
 	}
 }

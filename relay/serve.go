@@ -8,7 +8,6 @@ import (
 
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/sotto-relay/sotto/transport/pipe"
-	"golang.org/x/time/rate"
 )
 
 // How connections come to a Server: from listeners, handlers and the program itself,
@@ -146,7 +145,7 @@ func (s *Server) open(c transport.Conn, sp *speaker) (*Port, error) {
 	if p.gate = sp.gate; c.Value(transport.DatagramKey) != nil {
 		p.gate = sp.datagrams
 	}
-	if r := s.turn(p.source, p.gate.enter); r != nil {
+	if r := s.turn(sp, p.source, p.gate.enter); r != nil {
 		return nil, s.turned(p, r)
 	}
 	if s.add() != nil {
@@ -163,6 +162,7 @@ func (s *Server) open(c transport.Conn, sp *speaker) (*Port, error) {
 	}
 	c.SetReadLimit(l.UnreadyBytes)
 	p.late = time.AfterFunc(l.ReadyTimeout, func() {
+		p.Limited("ReadyTimeout")
 		// 1013, not 1008: it may be the network that was slow, and then trying again
 		// is right.
 		p.end(&Refusal{Code: CodeNotAuthenticated, Close: transport.CloseTryLater, Reason: "not ready in time"})
@@ -181,17 +181,6 @@ func (s *Server) open(c transport.Conn, sp *speaker) (*Port, error) {
 		p.fail(&Refusal{Code: CodeGoingAway})
 	}
 	return p, nil
-}
-
-// meter sets the rates of the dialect.
-func (p *Port) meter() {
-	p.perMsg, p.perByte = nil, nil
-	if l := &p.speaker.limits; l.MessageRate > 0 {
-		p.perMsg = rate.NewLimiter(rate.Limit(l.MessageRate), l.MessageBurst)
-	}
-	if l := &p.speaker.limits; l.ByteRate > 0 {
-		p.perByte = rate.NewLimiter(rate.Limit(l.ByteRate), l.ByteBurst)
-	}
 }
 
 // turned turns a connection away, and returns the error for that.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/memlimit"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -46,6 +47,15 @@ type Server struct {
 	// Trace, if not nil, receives connection and load events.
 	Trace *Trace
 
+	// OnLimit, if not nil, is called each time a limit refuses, drops or delays something. limit
+	// is the name of a field of DialectLimits, Limits or the dialect, such as "MessageRate", or
+	// a comma-separated list of the possible causes. "Inbox" stands for the capacity of the
+	// store, and "Load" for overload. dialect may be empty if the limit is server-wide.
+	//
+	// It may be called concurrently and under locks, so it must return quickly and must not call
+	// the Server.
+	OnLimit func(dialect, limit string)
+
 	// Logger receives events of interest to operators, never application data. If nil,
 	// [slog.Default] is used.
 	Logger *slog.Logger
@@ -66,6 +76,8 @@ type Server struct {
 	tier   atomic.Int32  // a Tier
 	memory int64         // that the process may use, in bytes
 	pumps  sync.WaitGroup
+
+	collected time.Time // when the load monitor, which owns it, last forced a garbage collection
 
 	mu        sync.Mutex
 	closing   bool
@@ -89,13 +101,13 @@ func (s *Server) init() {
 		if s.log == nil {
 			s.log = slog.Default()
 		}
+		s.limits = s.Limits.fitMemory().WithDefaults()
 		kept := s.State
 		if kept == nil {
-			s.State = inbox.NewMemoryState(nil)
+			s.State = defaultState{inbox.NewMemoryState(&inbox.MemoryOptions{MaxBytes: s.limits.StateBytes}), s}
 		}
-		s.limits = s.Limits.WithDefaults()
 		s.start = time.Now()
-		s.memory = memoryLimit()
+		s.memory = memlimit.Limit()
 		s.ctx, s.cancel = context.WithCancel(context.Background())
 		s.router.init()
 		s.closed = make(chan struct{})

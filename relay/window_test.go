@@ -230,7 +230,7 @@ func TestAcknowledgementsAreFree(t *testing.T) {
 		}
 		said, code := bob.rest()
 		assert.Equal(t, []string{"bye rate-limited"}, said)
-		assert.Equal(t, uint16(transport.ClosePolicy), code)
+		assert.Equal(t, uint16(transport.CloseTryLater), code)
 	})
 }
 

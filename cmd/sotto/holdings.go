@@ -9,6 +9,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/inbox/disk"
+	"github.com/sotto-relay/sotto/internal/memlimit"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/dialect/blind/audit"
 	"github.com/sotto-relay/sotto/relay/dialect/mailbox"
@@ -65,14 +66,20 @@ func (s *service) hold(ctx context.Context) (_ *holdings, err error) {
 
 func (s *service) holdStore(h *holdings) error {
 	if s.data == "" {
-		h.inbox = inbox.NewMemory(nil)
+		h.inbox = inbox.NewMemory(&inbox.MemoryOptions{MaxBytes: s.limits.storeBytes})
+		if memory := memlimit.Limit(); s.limits.storeBytes > memory/2 {
+			s.log.Warn("--limit store-bytes exceeds half of the memory, so a full store may prevent logins: lower it, or use --data", "memory", memory)
+		}
 		s.log.Warn("everything is kept in memory, and lost when this program ends: give --data a directory")
 		return nil
 	}
 	if err := os.MkdirAll(s.data, 0o700); err != nil {
 		return fmt.Errorf("--data: %w", err)
 	}
-	db, err := disk.Open(storeDir(s.data), &disk.Options{Quarantine: s.quarantine, Logger: s.log})
+	db, err := disk.Open(storeDir(s.data), &disk.Options{
+		Quarantine: s.quarantine, Logger: s.log,
+		MaxBytes: s.limits.storeBytes, MaxMessages: s.limits.storeMessages, Reserve: s.limits.storeReserve,
+	})
 	if err != nil {
 		return fmt.Errorf("--data: %w", err)
 	}

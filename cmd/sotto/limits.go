@@ -27,6 +27,9 @@ type limits struct {
 
 	// Instead of MessageBytes, which count the frame's header and the channel too.
 	brepPayload, blindFrame int
+
+	storeBytes, storeReserve int64
+	storeMessages            int
 }
 
 func newLimits() *limits {
@@ -90,13 +93,11 @@ func parseLimits(all string, settings []string) (*limits, error) {
 	return l, checkBursts(l.relay)
 }
 
-// checkBursts refuses a burst that the largest message would never pass.
+// checkBursts refuses a burst that the largest json message would never pass. The other
+// dialects delay such a message instead.
 func checkBursts(l relay.Limits) error {
-	l = l.WithDefaults()
-	for _, d := range dialects {
-		if of := l.ForDialect(d); of.ByteRate > 0 && of.MessageBytes > of.ByteBurst {
-			return fmt.Errorf("--limit %s-byte-burst is %d, and has to be %d at least, or the largest message never passes", d.Name(), of.ByteBurst, of.MessageBytes)
-		}
+	if of := l.WithDefaults().ForDialect(jsonmsg.Dialect{}); of.ByteRate > 0 && of.MessageBytes > of.ByteBurst {
+		return fmt.Errorf("--limit json-byte-burst is %d, and has to be %d at least, or the largest message never passes", of.ByteBurst, of.MessageBytes)
 	}
 	return nil
 }

@@ -46,8 +46,9 @@ func TestEveryLimitHasAName(t *testing.T) {
 	}
 	unnamed(l.relay, "Unmetered", "Dialects")
 	unnamed(*l.dialects["brep"], "MessageBytes", "Aliases", "TopicBytes", "TopicLevels", "SenderTotal", "OutboxMessages", "OutboxBytes")
-	unnamed(*l.dialects["json"], "UnreadyBytes", "Aliases", "SenderTotal", "OutboxMessages", "OutboxBytes", "ControlBytes")
-	unnamed(*l.dialects["blind"], "MessageBytes", "UnreadyBytes", "ReadyTimeout", "GroupMembers", "Subscriptions", "Matches", "TopicBytes", "TopicLevels",
+	unnamed(*l.dialects["json"], "PublicationRate", "PublicationBurst", "UnreadyBytes", "Aliases", "SenderTotal", "OutboxMessages", "OutboxBytes", "ControlBytes")
+	unnamed(*l.dialects["blind"], "PublicationRate", "PublicationBurst", "InboxSenderBytes",
+		"MessageBytes", "UnreadyBytes", "ReadyTimeout", "GroupMembers", "Subscriptions", "Matches", "TopicBytes", "TopicLevels",
 		"InboxMessages", "InboxBytes", "InboxPerSender", "SenderTotal", "InboxTTL", "DropOldest", "ControlBytes")
 }
 

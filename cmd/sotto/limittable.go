@@ -59,6 +59,7 @@ func kept() []column {
 		{"inbox-messages", "messages stored per recipient", func(l *relay.DialectLimits) any { return &l.InboxMessages }},
 		{"inbox-bytes", "bytes stored per recipient", func(l *relay.DialectLimits) any { return &l.InboxBytes }},
 		{"inbox-per-sender", "messages stored per recipient from one sender", func(l *relay.DialectLimits) any { return &l.InboxPerSender }},
+		{"inbox-sender-bytes", "bytes stored per recipient from one sender; for brep, half of inbox-bytes unless set", func(l *relay.DialectLimits) any { return &l.InboxSenderBytes }},
 		{"inbox-ttl", "how long a message is stored", func(l *relay.DialectLimits) any { return &l.InboxTTL }},
 		{"inbox-drop-oldest", "when an inbox is full, drop the oldest message instead of refusing the new one", func(l *relay.DialectLimits) any { return &l.DropOldest }},
 	}
@@ -69,6 +70,8 @@ func brepLimits() []limit {
 	l = append(l, of("brep", traffic()...)...)
 	l = append(l, of("brep", kept()...)...)
 	l = append(l, of("brep",
+		column{"publication-rate", "publications, room messages and requests per second on one connection; follows an explicit brep-rate", func(l *relay.DialectLimits) any { return &l.PublicationRate }},
+		column{"publication-burst", "size of a burst above that rate; follows brep-burst", func(l *relay.DialectLimits) any { return &l.PublicationBurst }},
 		column{"rooms", "rooms per session", func(l *relay.DialectLimits) any { return &l.Groups }},
 		column{"room-members", "sessions per room", func(l *relay.DialectLimits) any { return &l.GroupMembers }},
 		column{"subscriptions", "topic filters per session", func(l *relay.DialectLimits) any { return &l.Subscriptions }},
@@ -144,8 +147,12 @@ func commonLimits() []limit {
 		{"ack-timeout", "time without an acknowledgement before such a message is also stored", func(l *limits) any { return &l.relay.AckTimeout }},
 		{"control-bytes", "bytes of replies waiting for one connection before it is closed", func(l *limits) any { return &l.relay.ControlBytes }},
 		{"flush-bytes", "bytes of a stored backlog in memory at a time, per connection", func(l *limits) any { return &l.relay.FlushBytes }},
-		{"retained-values", "retained values in total; a quarter of them for one publisher", func(l *limits) any { return &l.relay.RetainedValues }},
-		{"retained-bytes", "the same in bytes", func(l *limits) any { return &l.relay.RetainedBytes }},
+		{"store-bytes", "bytes of stored messages in total; 0 is a third of the memory up to 1 GiB, or 64 GiB with --data", func(l *limits) any { return &l.storeBytes }},
+		{"store-messages", "stored messages in total, with --data; 0 is one per 2560 bytes of memory up to 4000000", func(l *limits) any { return &l.storeMessages }},
+		{"store-reserve-bytes", "disk space kept free, with --data; 0 is an eighth of the disk up to 128 MiB", func(l *limits) any { return &l.storeReserve }},
+		{"state-bytes", "bytes of cards, aliases and blocks, without --data; by default at most a sixteenth of the memory", func(l *limits) any { return &l.relay.StateBytes }},
+		{"retained-values", "retained values in total; a quarter of them for one publisher; by default at most one per 8 KiB of memory", func(l *limits) any { return &l.relay.RetainedValues }},
+		{"retained-bytes", "the same in bytes; by default at most an eighth of the memory", func(l *limits) any { return &l.relay.RetainedBytes }},
 		{"aliases", "rotated routing keys that lead to others", func(l *limits) any { return &l.relay.Aliases }},
 		{"purge-interval", "interval between purges of expired messages", func(l *limits) any { return &l.relay.PurgeInterval }},
 		{"hook-timeout", "time a policy may take to decide", func(l *limits) any { return &l.relay.HookTimeout }},

@@ -214,6 +214,7 @@ func TestTurnedAway(t *testing.T) {
 	require.NoError(t, resp.Body.Close())
 	assert.Equal(t, http.StatusServiceUnavailable, resp.StatusCode)
 	assert.Equal(t, "1", resp.Header.Get("Retry-After"))
+	r.wants(&r.errOut, "raise --limit brep-connections")
 
 	require.NoError(t, first.Close(transport.CloseNormal, ""))
 	require.Eventually(t, func() bool {

@@ -234,7 +234,7 @@ func TestWrongUsage(t *testing.T) {
 		{"serve --limit brep-inbox-bytes=9223372036854775808", "a whole number"},
 		{"serve --limit brep-inbox-ttl=7", "a time above 0"},
 		{"serve --limit brep-inbox-drop-oldest=maybe", "true or false"},
-		{"serve --limit brep-byte-burst=1000", "has to be 4194424 at least"},
+		{"serve --limit json-byte-rate=1000 --limit json-byte-burst=1000", "has to be 65536 at least"},
 		{"serve --limits none", "on or off"},
 		{"serve --drain -1s", "in the past"},
 		{"serve --drain soon", "drain"},

@@ -112,7 +112,7 @@ func (s *service) holdRelays(h *holdings) error {
 func inboxOf(l relay.DialectLimits) relay.DialectLimits {
 	return relay.DialectLimits{
 		InboxMessages: l.InboxMessages, InboxBytes: l.InboxBytes, InboxPerSender: l.InboxPerSender,
-		SenderTotal: l.SenderTotal, InboxTTL: l.InboxTTL, DropOldest: l.DropOldest,
+		InboxSenderBytes: l.InboxSenderBytes, SenderTotal: l.SenderTotal, InboxTTL: l.InboxTTL, DropOldest: l.DropOldest,
 	}
 }
 

@@ -181,6 +181,8 @@ func (s *service) parseFiles(*cli.Command) error {
 	switch {
 	case s.quarantine && s.data == "":
 		return errors.New("--quarantine is for a store: give --data a directory")
+	case s.data == "" && (s.limits.storeMessages > 0 || s.limits.storeReserve > 0):
+		return errors.New("--limit store-messages and store-reserve-bytes require --data; use store-bytes for the store in memory")
 	case s.strict && s.contacts == "":
 		return errors.New("--contacts-strict is for a mailbox: give --contacts a file, or open")
 	case s.data != "" && s.identity == "":

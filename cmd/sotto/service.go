@@ -16,6 +16,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/demo"
+	"github.com/sotto-relay/sotto/internal/memlimit"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/dialect/jsonmsg"
 	"github.com/sotto-relay/sotto/transport"
@@ -43,6 +44,7 @@ func (s *service) run(ctx context.Context) (err error) {
 	if err := removeReady(s.ready); err != nil {
 		return err
 	}
+	memlimit.SetRuntimeLimit()
 	held, err := s.hold(ctx)
 	if err != nil {
 		return err
@@ -80,6 +82,8 @@ type operation struct {
 	*holdings
 	srv       *relay.Server
 	listeners []*listener
+	udps      []*udp.Listener
+	limitLog  *limitLog
 	webs      []*webServer
 	waits     context.Context // of requests: it ends when the drain begins
 	endWaits  context.CancelFunc
@@ -97,16 +101,17 @@ func (s *service) start(id *crypto.Identity, held *holdings, listeners []*listen
 		service: s, holdings: held, srv: srv, listeners: listeners, health: &health{load: srv.Load, store: held.store},
 		announced: readiness{Key: id.String()}, served: make(chan error, len(listeners)+2),
 	}
+	o.limitLog = newLimitLog(s.log)
+	srv.OnLimit = o.limitLog.hit
 	o.join(id)
 	o.waits, o.endWaits = context.WithCancel(context.Background())
 	mailbox := s.mailbox(srv, id, held)
-	var udps []*udp.Listener
 	for _, l := range listeners {
 		o.announced.Listeners = append(o.announced.Listeners, readyListener{l.url()})
 		switch {
 		case l.sockets != nil:
 			ul := s.datagrams(srv, l)
-			udps = append(udps, ul)
+			o.udps = append(o.udps, ul)
 			o.serve(func() error { return srv.Serve(ul, s.json(id)) })
 			continue
 		case !l.isWeb():
@@ -124,7 +129,7 @@ func (s *service) start(id *crypto.Identity, held *holdings, listeners []*listen
 		o.webs = append(o.webs, web)
 		o.serve(func() error { return web.Serve(l.overTLS(s.log)) })
 	}
-	o.operators = newMetricsServer(srv, o.mesh, udps, o.health, s.log)
+	o.operators = newMetricsServer(srv, o.mesh, o.udps, o.health, s.log)
 	if operators != nil {
 		o.announced.Metrics = "http://" + operators.Addr().String() + "/metrics"
 		s.log.Info("for operators", "metrics", o.announced.Metrics)
@@ -140,10 +145,17 @@ func (o *operation) serve(f func() error) {
 }
 
 // wait returns when ctx ends, or with the error of what has stopped serving.
-// Meanwhile it reloads files when it is told to.
+// Meanwhile it reloads files when it is told to, and logs dropped datagrams.
 func (o *operation) wait(ctx context.Context, reload <-chan os.Signal) error {
+	poll, counted := time.Tick(time.Second), make([]udp.Stats, len(o.udps))
 	for {
 		select {
+		case <-poll:
+			for i, l := range o.udps {
+				now := l.Stats()
+				o.limitLog.datagrams(counted[i], now)
+				counted[i] = now
+			}
 		case err := <-o.served:
 			o.served <- err // for end
 			return err

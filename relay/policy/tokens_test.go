@@ -54,7 +54,7 @@ func TestTokens(t *testing.T) {
 		"expires now":           {"now", "", "not-authenticated: the token has expired", transport.ClosePolicy},
 		"expired":               {"past", "", "not-authenticated: the token has expired", transport.ClosePolicy},
 		"for somebody else":     {"alice's", "", "denied: the token is for another address", transport.ClosePolicy},
-		"verifier's own answer": {"limited", "", "rate-limited: too many guesses", transport.ClosePolicy},
+		"verifier's own answer": {"limited", "", "rate-limited: too many guesses", transport.CloseTryLater},
 		"verifier failed":       {"outage", "", "internal: internal", transport.CloseInternal},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -120,7 +120,7 @@ func TestExpiry(t *testing.T) {
 				time.Sleep(time.Until(start.Add(c.lasts - 1)))
 				p.say("send bob still here")
 				p.expect("still here")
-				p.expectEnd(expired, transport.ClosePolicy)
+				p.expectEnd(expired, transport.CloseTryLater)
 				assert.Equal(t, c.lasts, time.Since(start))
 			})
 		})
@@ -134,7 +134,7 @@ func TestExpiry(t *testing.T) {
 			synctest.Wait()
 			_, err := p.Write(transport.Text, [][]byte{[]byte("auth hour")})
 			assert.Error(t, err)
-			p.expectEnd(expired, transport.ClosePolicy)
+			p.expectEnd(expired, transport.CloseTryLater)
 			assert.Zero(t, r.Stats().Sessions)
 		})
 	})

@@ -44,7 +44,7 @@ func (s *session) keys(o *frame.Object, f func(key []byte) bool) {
 		switch {
 		case len(key) == 0: // skipped, as the spec says
 		case len(key) > s.dialect.KeyBytes:
-			s.port.Ignored("key too long")
+			s.keyTooLong()
 		case !f(key):
 			return
 		}
@@ -85,7 +85,7 @@ func (s *session) rotate(from, to []byte) {
 		s.port.Ignored("malformed control")
 		return
 	case len(from) > most || len(to) > most:
-		s.port.Ignored("key too long")
+		s.keyTooLong()
 		return
 	case s.dialect.Rotate == RotateSubscriber && !s.port.Member(address(from)):
 		s.answer("rotate-denied", from, to, reasonNotAuthorized)

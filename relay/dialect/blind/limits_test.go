@@ -52,7 +52,7 @@ func TestSize(t *testing.T) {
 }
 
 // TestRate: 200 messages a second, 400 at once, and 4 MiB a second, 16 MiB at
-// once; what is over is dropped and counted.
+// once; the rest is delayed.
 func TestRate(t *testing.T) {
 	for name, c := range map[string]struct {
 		text        string
@@ -67,54 +67,20 @@ func TestRate(t *testing.T) {
 				a, s := r.as("a"), r.as("s")
 				a.say(subscribe("x"))
 				synctest.Wait()
-				for _, most := range []int{c.burst, c.rate} {
-					for range most + 10 {
+				start, count := time.Now(), c.burst+12*c.rate
+				go func() {
+					for range count {
 						s.say(c.text)
-						synctest.Wait()
 					}
-					for range most {
-						require.Equal(t, c.text, a.hear())
-					}
-					a.silentFor(time.Second)
+				}()
+				for range count {
+					require.Equal(t, c.text, a.hear())
 				}
-				assert.Equal(t, map[string]uint64{"over the rate": 20}, r.ignored())
+				assert.InDelta(t, 12, time.Since(start).Seconds(), 0.2)
+				assert.Empty(t, r.ignored())
 			})
 		})
 	}
-}
-
-// TestStaysOver: a connection that for ten seconds never is a second without a
-// message over the rate is closed with 1008; one that pauses is not.
-func TestStaysOver(t *testing.T) {
-	flood := func(s *peer, d time.Duration) time.Duration {
-		start := time.Now()
-		for time.Since(start) < d {
-			for range 100 {
-				for msgs := [][]byte{message("x one")}; len(msgs) > 0; {
-					n, err := s.Write(transport.Binary, msgs)
-					if err != nil {
-						return time.Since(start)
-					}
-					msgs = msgs[n:]
-				}
-			}
-			time.Sleep(250 * time.Millisecond) // 400 a second
-		}
-		return d
-	}
-	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, nil)
-		s := r.as("s")
-		flood(s, 3*time.Second) // until the burst is used up
-		time.Sleep(10 * time.Second)
-		for range 3 {
-			require.Equal(t, 11*time.Second, flood(s, 11*time.Second))
-			time.Sleep(3 * time.Second)
-		}
-		assert.InDelta(t, 12, flood(s, time.Minute).Seconds(), 2)
-		_, code := s.rest()
-		assert.Equal(t, uint16(transport.ClosePolicy), code)
-	})
 }
 
 // TestSlow: a subscriber whose queue overflows is closed with 1013 and has missed

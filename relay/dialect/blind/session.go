@@ -24,12 +24,12 @@ type session struct {
 	// Of the frame that is being sent, for the audit log.
 	each func(relay.Session) // delivered; nil: there is no log
 	to   []string            // ids of those whose queues it has entered
-
-	// The stretch of time in which the connection has been over its rate.
-	overSince, overLast time.Time
 }
 
-var _ relay.Metered = (*session)(nil)
+var (
+	_ relay.Metered   = (*session)(nil)
+	_ relay.Throttled = (*session)(nil)
+)
 
 // Receive handles one message. Invalid messages are dropped and counted, without a reply.
 func (s *session) Receive(_ context.Context, k transport.Kind, msg []byte) error {
@@ -61,7 +61,7 @@ func (s *session) forward(msg []byte) {
 		return
 	}
 	if max(len(s.route.Key), len(s.route.EntityID)) > s.dialect.KeyBytes {
-		s.port.Ignored("key too long")
+		s.keyTooLong()
 		return
 	}
 	s.msg = relay.Message{To: address(s.route.Key), Data: msg}
@@ -95,30 +95,18 @@ func (s *session) log(size int) {
 	}
 }
 
-// How long a connection may be over its rate, without a pause, before it is
-// closed.
-const (
-	overMost  = 10 * time.Second
-	overPause = time.Second
-)
+// Costly returns false: all frames fan out, so the message rate is the only budget.
+func (s *session) Costly([]byte) bool { return false }
 
-// Excess counts a message that was too large or over the rate. It closes a connection that has
-// exceeded the rate at least once a second for ten seconds.
-func (s *session) Excess(r *relay.Refusal, _ []byte) error {
-	if r.Code != relay.CodeRateLimited {
-		s.port.Ignored("too large")
-		return nil
-	}
-	s.port.Ignored("over the rate")
-	now := time.Now()
-	if now.Sub(s.overLast) >= overPause {
-		s.overSince = now
-	}
-	s.overLast = now
-	if now.Sub(s.overSince) >= overMost {
-		return &relay.Refusal{Code: relay.CodeRateLimited, Reason: "over the rate for too long"}
-	}
+// Excess counts a message that was too large.
+func (s *session) Excess(*relay.Refusal, []byte) error {
+	s.port.Ignored("too large")
 	return nil
+}
+
+func (s *session) keyTooLong() {
+	s.port.Ignored("key too long")
+	s.port.Limited("KeyBytes")
 }
 
 // Close has nothing to say: the close code does.

@@ -122,7 +122,8 @@ func TestCapabilities(t *testing.T) {
 		require.Equal(t, "normal", got.LoadTier)
 		require.Contains(t, got.Features, "durable")
 		require.Equal(t, frame.CapabilitiesLimits{
-			MessageBytes: 4 << 20, MessagesPerSecond: 200, MessageBurst: 400, SourceConnections: 1000,
+			BytesPerSecond: 16 << 20, ByteBurst: 32 << 20, PublicationsPerSecond: 200, PublicationBurst: 400, InboxSenderBytes: 32 << 20,
+			MessageBytes: 4 << 20, MessagesPerSecond: 10_000, MessageBurst: 400, SourceConnections: 1000,
 			NameBytes: 128, TopicBytes: 512, TopicLevels: 32, Subscriptions: 100, Rooms: 50, Matches: 10,
 			RoomMembers: 10_000, InboxMessages: 10_000, InboxSeconds: 7 * 24 * 3600,
 		}, got.Limits)

@@ -2,11 +2,8 @@ package brep
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -306,39 +303,6 @@ func TestMisconfigured(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(r *rig) { set(&r.Dialect) }, func(t *testing.T, r *rig) {
 				require.EqualValues(t, transport.CloseInternal, closeOf(t, r.dial()))
-			})
-		})
-	}
-}
-
-// TestOverRate: past the rate limit the connection ends, and that of nobody else.
-func TestOverRate(t *testing.T) {
-	for form, name := range formNames {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, nil, func(t *testing.T, r *rig) {
-				p := r.login(identity(t, 1), uint8(form))
-				info := p.frame(frame.TypeNodeInfo, []byte{7}).Append(nil)
-				time.Sleep(10 * time.Second) // the login is made up for
-				for range 400 {
-					p.put(0, info)
-				}
-				synctest.Wait()
-				time.Sleep(time.Second)
-				for range 200 {
-					p.put(0, info)
-				}
-				synctest.Wait()
-				require.EqualValues(t, 600, r.server.Stats().Ignored["brep: NODE_INFO"])
-				p.put(0, info)
-				if form == int(formExtended) {
-					require.Equal(t, frame.CodeRateLimited, p.error().Code)
-				}
-				code, err := p.closed()
-				require.EqualValues(t, 1008, code)
-				var re *RelayError
-				require.True(t, errors.As(err, &re))
-				require.Equal(t, frame.CodeRateLimited, re.Code)
-				require.False(t, re.Final(), "it may come again")
 			})
 		})
 	}

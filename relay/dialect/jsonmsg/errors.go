@@ -28,6 +28,7 @@ var (
 	errGames         = &relay.Refusal{Code: relay.CodeQuota, Reason: "too many games"}
 	errSubscriptions = &relay.Refusal{Code: relay.CodeQuota, Reason: "too many subscriptions"}
 	errStorageFull   = &relay.Refusal{Code: relay.CodeStorageFull}
+	errAliases       = &relay.Refusal{Code: relay.CodeStorageFull, Err: errStorageFull}
 	errOverloaded    = &relay.Refusal{Code: relay.CodeOverloaded}
 )
 

@@ -90,8 +90,8 @@ func (l *ledger) find(ctx context.Context, r *rules, name string) (p page, ok bo
 
 func (r *rules) hold(p *page) bool { return time.Since(p.used) < r.ttl+r.step() }
 
-// record gives a name to a key, or notes its use by it. It fails with errBound and
-// errStorageFull. fresh says that the key did not have it.
+// record gives a name to a key, or notes its use by it. It fails with errBound,
+// errAliases and errStorageFull. fresh says that the key did not have it.
 func (l *ledger) record(ctx context.Context, r *rules, name string, key [32]byte, source string) (fresh bool, err error) {
 	if err := l.count(ctx, r); err != nil {
 		return false, err
@@ -113,7 +113,7 @@ func (l *ledger) record(ctx context.Context, r *rules, name string, key [32]byte
 		return false, err
 	}
 	if !l.reserve(r, source) {
-		return false, errStorageFull
+		return false, errAliases
 	}
 	p = page{used: time.Now(), key: key, source: source}
 	if err := r.state.Put(ctx, l.bucket, name, p.encode()); err != nil {
@@ -154,7 +154,11 @@ func (l *ledger) use(ctx context.Context, r *rules, name string, p page) error {
 		return nil
 	}
 	p.used = now
-	return r.state.Put(ctx, l.bucket, name, p.encode())
+	err := r.state.Put(ctx, l.bucket, name, p.encode())
+	if errors.Is(err, inbox.ErrStorageFull) {
+		return nil // the owner must be able to log in and empty the store
+	}
+	return err
 }
 
 // remove frees a name.

@@ -111,6 +111,9 @@ func (s *session) useNames() {
 // stateFailed returns what the peer is told. What failed is counted, and logged at
 // a level that strangers cannot flood.
 func (s *session) stateFailed(err error) error {
+	if errors.Is(err, errAliases) {
+		s.port.Limited("AliasesPerSource,Aliases")
+	}
 	var r *relay.Refusal
 	if errors.As(err, &r) {
 		return err

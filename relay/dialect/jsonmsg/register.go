@@ -43,6 +43,9 @@ func (r *registration) strength() uint8 {
 // register takes a registration. One that is refused changes nothing.
 func (s *session) register(ctx context.Context, w *work) error {
 	r, err := w.registration(s.dialect.NameBytes)
+	if errors.Is(err, errInvalidAddr) && len(w.in.Text(w.in.Get("addr"))) > s.dialect.NameBytes {
+		s.port.Limited("NameBytes")
+	}
 	if err != nil {
 		return err
 	}

@@ -196,6 +196,9 @@ func (w *work) flag(name string) (bool, error) {
 // message; invalid is the error for one that is none.
 func (s *session) name(w *work, field string, invalid error) (string, error) {
 	name, err := w.text(field)
+	if len(name) > s.dialect.NameBytes {
+		s.port.Limited("NameBytes")
+	}
 	if err == nil && !frame.IsName(name, s.dialect.NameBytes) {
 		err = invalid
 	}

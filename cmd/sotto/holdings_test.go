@@ -1,0 +1,64 @@
+package main
+
+import (
+	"log/slog"
+	"runtime/debug"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/dialect/brep"
+)
+
+// storeWith opens the store of a process with 128 MiB of memory. The function it returns
+// stores 3 MB messages until one is refused.
+func storeWith(t *testing.T, data string, settings ...string) (fill func(from string) (int, relay.Code)) {
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(128 << 20))
+	l, err := parseLimits("on", settings)
+	require.NoError(t, err)
+	s := &service{data: data, limits: l, log: slog.New(slog.DiscardHandler)}
+	h, err := s.hold(t.Context())
+	require.NoError(t, err)
+	srv := &relay.Server{Inbox: h.inbox, Limits: l.relay}
+	t.Cleanup(func() { _, _ = srv.Close(), h.end() })
+	return func(from string) (int, relay.Code) {
+		m := &relay.Message{From: relay.Address{Name: from}, To: relay.Address{Name: "away"}, Data: make([]byte, 3e6)}
+		for n := 0; ; n++ {
+			o, err := srv.Deliver(t.Context(), brep.Dialect{}, m)
+			require.NoError(t, err)
+			if o.Status != relay.Stored {
+				return n, o.Code
+			}
+		}
+	}
+}
+
+func TestSenderShare(t *testing.T) {
+	for setting, want := range map[string]int{"brep-rate=1": 11, "brep-inbox-bytes=13000000": 2, "brep-inbox-sender-bytes=1": 1} {
+		fill := storeWith(t, "", setting)
+		n, code := fill("stranger")
+		assert.Equal(t, want, n, setting)
+		assert.Equal(t, relay.CodeQuota, code, setting)
+		n, _ = fill("friend")
+		assert.Positive(t, n, setting)
+	}
+}
+
+func TestStoreCaps(t *testing.T) {
+	for _, c := range []struct {
+		data, setting string
+		want          int
+	}{
+		{"", "brep-inbox-bytes=200000000", 14}, // a third of the memory
+		{"", "store-bytes=7000000", 2},
+		{t.TempDir(), "store-bytes=7000000", 2},
+		{t.TempDir(), "store-messages=1", 1},
+		{t.TempDir(), "store-reserve-bytes=1000000000000000000", 0},
+	} {
+		n, code := storeWith(t, c.data, c.setting)("sender")
+		assert.Equal(t, c.want, n, c.setting)
+		assert.Equal(t, relay.CodeStorageFull, code, c.setting)
+	}
+}
