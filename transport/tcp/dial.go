@@ -25,7 +25,7 @@ func Dialer(address string, f transport.Framing, o *DialOptions) transport.Diale
 	return func(ctx context.Context) (transport.Conn, error) {
 		if o.Dial == nil {
 			if err := netaddr.CheckHostPort("tcp", address); err != nil {
-				return nil, fmt.Errorf("tcp: %w: %w", transport.ErrInvalidAddress, err)
+				return nil, fmt.Errorf("tcp: connecting to %s: %w: %w", address, transport.ErrInvalidAddress, err)
 			}
 		}
 		nc, err := o.open(ctx, address)

@@ -28,7 +28,7 @@ func Dialer(address string, o *DialOptions) transport.Dialer {
 	return func(ctx context.Context) (transport.Conn, error) {
 		if o.Dial == nil {
 			if err := netaddr.CheckHostPort("udp", address); err != nil {
-				return nil, fmt.Errorf("udp: %w: %w", transport.ErrInvalidAddress, err)
+				return nil, fmt.Errorf("udp: connecting to %s: %w: %w", address, transport.ErrInvalidAddress, err)
 			}
 		}
 		nc, err := open(ctx, "udp", address)
