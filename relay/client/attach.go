@@ -17,24 +17,29 @@ const (
 // keepAttached sends the relay a signed statement that we are connected to it, so that the
 // mesh routes our messages there. It renews the statement at half its lifetime until the
 // connection ends. It stops if the relay has no mesh, and retries after other refusals, such
-// as for clock skew or a mesh that has not started yet.
-func (c *Client) keepAttached(ctx context.Context, relay crypto.PublicKey) {
+// as for a mesh that has not started yet. skewed receives a value when the local clock has been
+// found to be wrong.
+func (c *Client) keepAttached(ctx context.Context, relay crypto.PublicKey, skewed <-chan struct{}) {
 	again := attachAgain
 	for {
-		statement := crypto.Attach(c.cfg.Identity, relay, time.Now().Add(attachFor))
+		// The relay's time may shorten the statement, but not lengthen it: a relay could otherwise
+		// obtain one with which it fetches our mail long after we have left.
+		ahead := c.skew.ahead()
+		statement := crypto.Attach(c.cfg.Identity, relay, c.cfg.Now().Add(attachFor-max(ahead, 0)))
 		_, err := c.request(ctx, withText(`{"t":"attach","stmt":`, base64.StdEncoding.EncodeToString(statement[:])))
-		wait := attachFor / 2
+		wait := max((attachFor+min(ahead, 0))/2, attachAgain)
 		switch {
 		case ctx.Err() != nil || isRefused(err, frame.CodeUnknownVerb):
 			return
 		case err != nil:
-			c.cfg.Logger.Warn("client: the relay has not taken that we are there", "err", err)
-			wait, again = again, min(2*again, wait)
+			c.cfg.Logger.Warn("client: the relay refused our attachment, so mail from other relays may be delayed", "err", c.skew.explain(err))
+			wait, again = again, min(2*again, attachFor/2)
 		default:
 			again = attachAgain
 		}
 		select {
 		case <-time.After(wait):
+		case <-skewed:
 		case <-ctx.Done():
 			return
 		}

@@ -24,18 +24,48 @@ func (c *Client) Pairing() crypto.Pairing {
 	return p
 }
 
-// PublishCard returns once the relay holds the Client's current card or a newer one, waiting for
-// a connection if necessary. The Client also publishes its card in the background, but until
-// that has happened, a contact who relies on [Client.Pairing] gets a [*CardError].
+// PublishCard returns once the relay holds a card whose keys this Client has, waiting for a
+// connection if necessary. That can change the result of [Client.Pairing]. Unless it is
+// secondary, the Client also publishes its card in the background, but until that has happened, a
+// contact who relies on Pairing gets a [*CardError].
 func (c *Client) PublishCard(ctx context.Context) error {
-	card, _ := c.keys.current()
-	if card == nil {
-		return nil // Pairing promises none
+	const attempts = 3 // another session may be publishing too
+	for range attempts {
+		card, _ := c.keys.current()
+		if card == nil {
+			return nil // Pairing promises none
+		}
+		switch err := c.putCard(ctx, card); {
+		case err == nil:
+			c.keys.keep(card)
+			return nil
+		case isRefused(err, frame.CodeExpired):
+			return c.skew.explain(err)
+		case !isRefused(err, frame.CodeDenied):
+			return err
+		}
+		encoded, err := c.getCard(ctx, card.Identity())
+		if err != nil {
+			return err
+		}
+		theirs, err := crypto.ParseCard(encoded)
+		if err != nil || theirs.Identity() != card.Identity() {
+			return errOutdone
+		}
+		if err := c.keys.outdo(ctx, theirs); err != nil {
+			return err
+		}
 	}
-	if err := c.putCard(ctx, card); !isRefused(err, frame.CodeDenied) { // denied: it has a newer one
-		return err
+	return errOutdone
+}
+
+// offerCard publishes a card for a secondary session if the relay has none. It is the derived
+// card, which the primary session can open wherever it runs.
+func (c *Client) offerCard(ctx context.Context) {
+	card := c.keys.currentDerived()
+	if _, err := c.getCard(ctx, c.cfg.Identity.Public()); card != nil && errors.Is(err, errNoCard) {
+		_ = c.putCard(ctx, card) // without it, contacts use suite 2
 	}
-	return nil
 }
 
 // Pair records that p.Key has a card with a serial of at least p.Card. From then on, sealing a
@@ -73,7 +103,7 @@ func (c *Client) openKeys(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if c.keys, err = newKeyring(ctx, id, own, c.cfg.Logger); err != nil {
+	if c.keys, err = newKeyring(ctx, id, own, c.cfg.Logger, c.cfg.Now); err != nil {
 		return err
 	}
 	shared, err := newSafe(&c.cfg, groupsBucket, store)
@@ -85,7 +115,7 @@ func (c *Client) openKeys(ctx context.Context) error {
 	}
 	c.open = &opener{id, c.keys}
 	c.book = &cardbook{
-		safe: contacts, relay: c, alarm: c.cfg.Trace.Card,
+		safe: contacts, relay: c, alarm: c.cfg.Trace.Card, now: c.cfg.Now, skew: &c.skew,
 		contacts: make(map[crypto.PublicKey]*contact),
 	}
 	return nil
@@ -96,6 +126,35 @@ func (c *Client) isOnline() bool {
 	c.ask.mu.Lock()
 	defer c.ask.mu.Unlock()
 	return c.ask.up
+}
+
+// untilStalled implements cardSource. On a slow link, a request or its answer can wait for
+// minutes behind large messages.
+func (c *Client) untilStalled(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithTimeout(ctx, maxPatience)
+	go func() {
+		defer cancel()
+		for busy := true; busy; {
+			before, sending := c.traffic(), c.out.isSending()
+			select {
+			case <-time.After(patience):
+			case <-ctx.Done():
+				return
+			}
+			busy = c.isOnline() && (sending || c.traffic() != before)
+		}
+	}()
+	return ctx, cancel
+}
+
+// awaitFirstLogin gives a Client that was started offline the time to log in, so that its first
+// messages are sealed to their recipients' current cards.
+func (c *Client) awaitFirstLogin(ctx context.Context) {
+	select {
+	case <-c.tried:
+	case <-ctx.Done():
+	case <-c.life.Done():
+	}
 }
 
 // getCard implements cardSource.
@@ -133,18 +192,10 @@ func isRefused(err error, code frame.Code) bool {
 // keepCard publishes our card, and each renewal of it, until the connection ends.
 func (c *Client) keepCard(ctx context.Context) {
 	for {
-		card, renewed := c.keys.current()
-		var err error
-		if card != nil {
-			err = c.putCard(ctx, card)
-		}
-		switch {
-		case ctx.Err() != nil:
+		_, renewed := c.keys.current()
+		err := c.PublishCard(ctx)
+		if ctx.Err() != nil {
 			return
-		case err == nil && card != nil:
-			c.keys.keep(card)
-		case isRefused(err, frame.CodeDenied):
-			signal(c.keys.outdone)
 		}
 		again := time.NewTimer(askAgain)
 		if err == nil || isRefused(err, frame.CodeUnknownVerb) {

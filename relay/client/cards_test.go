@@ -478,7 +478,7 @@ func TestManyContacts(t *testing.T) {
 		cfg := Config{Identity: identity(t, 1)}.withDefaults()
 		s, err := newSafe(&cfg, contactsBucket, inbox.NewMemoryState(nil))
 		require.NoError(t, err)
-		b := &cardbook{safe: s, relay: noCards{}, contacts: make(map[crypto.PublicKey]*contact)}
+		b := &cardbook{safe: s, relay: noCards{}, now: time.Now, skew: new(skew), contacts: make(map[crypto.PublicKey]*contact)}
 		for n := range uint64(maxContacts + 100) {
 			who := crypto.PublicKey{byte(n), byte(n >> 8)}
 			require.NoError(t, b.promise(t.Context(), who, n+1))
@@ -496,11 +496,11 @@ func TestManyContacts(t *testing.T) {
 		require.NoError(t, err)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		_, err = b.sealKey(ctx, who)
+		_, _, err = b.sealKey(ctx, who)
 		require.ErrorIs(t, err, context.DeadlineExceeded, "one at a time")
 		require.Equal(t, 1, k.users)
 		b.release(k)
-		_, err = b.sealKey(t.Context(), who)
+		_, _, err = b.sealKey(t.Context(), who)
 		require.NoError(t, err)
 	})
 }
@@ -541,4 +541,8 @@ func TestContactDamaged(t *testing.T) {
 		send(t, a, bob, "again")
 		require.Equal(t, []byte{3}, p.sent())
 	})
+}
+
+func (noCards) untilStalled(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithCancel(ctx)
 }

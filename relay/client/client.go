@@ -10,9 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/time/rate"
-
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/transport"
 )
 
 // A Client keeps one identity logged in at a relay, reconnecting as needed. Its methods are
@@ -24,11 +23,15 @@ type Client struct {
 	ask   *calls
 	stand *standing
 	files *files
+	pacer *pacer
+	skew  skew
 
-	keys   *keyring
-	book   *cardbook
-	groups *groups
+	keys    *keyring
+	book    *cardbook
+	groups  *groups
+	notices *notices
 
+	tried  chan struct{} // closed when the first attempt to log in has succeeded or failed
 	online chan struct{} // closed at the first login
 	done   chan struct{} // closed when all goroutines have ended
 
@@ -38,24 +41,25 @@ type Client struct {
 	kill context.CancelFunc
 
 	mu   sync.Mutex
-	err  error // why it ended
-	last error // why there is no connection
+	err  error          // why it ended
+	last error          // why there is no connection
+	conn transport.Conn // the latest one
 
 	// Owned by run, and what it calls.
 	open      *opener
-	perMsg    *rate.Limiter
-	perByte   *rate.Limiter
 	warned    bool      // about an unencrypted connection
 	forged    bool      // a forged receipt has been logged
 	askLimit  bool      // a relay has closed a connection with CodeTooLarge
 	renewAt   time.Time // when to renew this connection's token; zero means never
 	connected sync.Once
+	attempted sync.Once
 }
 
 // New returns a Client after its first login, or immediately with Config.StartOffline. It
 // retries until ctx is done or a permanent error occurs (see [Client.Err]), so the relay need
 // not be up yet. If ctx is done first, the error wraps both ctx.Err() and the error of the
-// last attempt.
+// last attempt. A malformed address fails at once. A rejection such as HTTP 401 or 404 may be
+// temporary, so it is retried, but logged as a warning at once (see also Trace.Disconnected).
 //
 // ctx has no effect after New has returned. Call Close to end the Client.
 func New(ctx context.Context, config *Config) (*Client, error) {
@@ -85,17 +89,18 @@ func New(ctx context.Context, config *Config) (*Client, error) {
 
 func newClient(cfg Config) *Client {
 	c := &Client{
-		cfg:     cfg,
-		in:      newInbound(cfg.Remembered),
-		online:  make(chan struct{}),
-		done:    make(chan struct{}),
-		perMsg:  rate.NewLimiter(rate.Limit(cfg.MessageRate), cfg.MessageBurst),
-		perByte: rate.NewLimiter(rate.Limit(cfg.ByteRate), cfg.ByteBurst),
+		cfg:    cfg,
+		in:     newInbound(cfg.Remembered),
+		online: make(chan struct{}),
+		done:   make(chan struct{}),
+		tried:  make(chan struct{}),
+		pacer:  newPacer(&cfg),
 	}
 	c.out = newOutbox(load{cfg.PendingMessages, cfg.PendingBytes}, load{cfg.KeptMessages, cfg.KeptBytes}, cfg.Trace)
 	c.ask = newCalls()
 	c.stand = newStanding(c.ask)
 	c.files = newFiles(c, cfg.Files)
+	c.notices = newNotices(c)
 	c.life, c.kill = context.WithCancel(context.Background())
 	return c
 }
@@ -138,8 +143,8 @@ func (c *Client) Messages(ctx context.Context) iter.Seq2[*Letter, error] {
 //
 // If f returns nil, the letter is consumed and acknowledged to the relay. If f fails or
 // panics, the letter is the next one that Handle or Messages delivers, on this Client or the
-// next with this identity. The exception is [ErrLater], after which Handle continues with the
-// following letter.
+// next with this identity. The exceptions are [ErrLater] and [ErrDiscarded], after which Handle
+// continues with the following letter.
 func (c *Client) Handle(ctx context.Context, f func(context.Context, *Letter) error, options ...HandleOption) error {
 	o := handleOptions{atOnce: 1}
 	for _, set := range options {
@@ -157,7 +162,7 @@ func (c *Client) Handle(ctx context.Context, f func(context.Context, *Letter) er
 		handling.Go(func() {
 			ends <- c.handle(taking, together, func(l *Letter) error {
 				err := f(ctx, l)
-				if err != nil && !errors.Is(err, ErrLater) {
+				if err != nil && !errors.Is(err, ErrLater) && !errors.Is(err, ErrDiscarded) {
 					ends <- err
 					stop() // before the letter is there again
 				}
@@ -205,7 +210,12 @@ func (c *Client) hand(ctx context.Context, together *crew, f func(*Letter) error
 	case err == nil:
 		then = c.in.settle
 	case errors.Is(err, ErrLater):
-		then = c.in.leave
+		then = func(a *arrival) { c.in.leave(a).Skip(&a.frame) }
+	case errors.Is(err, ErrDiscarded):
+		if a.letter.Protection == ProtectionSealed {
+			c.awaitSent(c.notices.discarded(senderOf(&a.frame), a.frame.ID))
+		}
+		then = func(a *arrival) { ackUnread(c.in.leave(a), &a.frame) }
 	default:
 		return err
 	}
@@ -230,7 +240,8 @@ func (c *Client) Close() error {
 }
 
 // Err returns nil while the Client runs, and afterwards the reason why it ended. That is
-// ErrClosed after Close. If the Client rejected the relay, it is or wraps a *handshake.Error,
+// ErrClosed after Close, and wraps transport.ErrInvalidAddress if Dial can never succeed.
+// If the Client rejected the relay, it is or wraps a *handshake.Error,
 // a *handshake.KeyMismatchError or an error of Config.Trust. If the relay rejected the Client,
 // it is a *brep.RelayError whose Final method returns true, for example with
 // frame.CodeReplaced after a newer login with the same key.

@@ -77,6 +77,20 @@ type Config struct {
 	// connections count as unencrypted.
 	Encrypted func(transport.Conn) bool
 
+	// Secondary makes this an additional session of the Identity. It sends messages and files,
+	// publishes, subscribes and gets its own receipts, but receives no letters, files or group
+	// keys. It neither ends the Client that does, nor is ended by it. At a relay that is too old
+	// for this, it takes over like any other login, and leaves all letters there.
+	Secondary bool
+
+	// DiscardUnreadable deletes the messages described at [ErrUnreadable] instead of leaving them
+	// at the relay. Set it only if no other device has keys of this Identity.
+	DiscardUnreadable bool
+
+	// Now returns the time by which cards and attachments are dated and checked. If nil,
+	// time.Now is used.
+	Now func() time.Time
+
 	// StartOffline makes New return without waiting for the first login.
 	StartOffline bool
 
@@ -99,7 +113,7 @@ type Config struct {
 	//
 	// The caller closes the Store after the Client is closed and all letter handlers have
 	// returned. Two Clients with the same Identity must not use a Store at the same time: each
-	// would send the other's messages, and the relay admits only one.
+	// would send the other's messages.
 	Store inbox.State
 
 	// PendingMessages and PendingBytes limit the messages that have no receipt yet. Send
@@ -110,17 +124,14 @@ type Config struct {
 	// KeptMessages and KeptBytes limit the messages that have a receipt but are still pending
 	// (see the package comment). At the limit, the Client forgets the oldest ones that have
 	// been Handed for 15 s, or are Stored and not waiting for Until(Read). If there are none,
-	// Send blocks. The defaults are 4,096 and 64 MiB.
+	// Send blocks. The defaults are 4,096 and 64 MiB. The same limits apply to the stored messages
+	// whose content stays in memory so that they can be sealed again (see [ErrUnreadable]).
 	KeptMessages, KeptBytes int
 
-	// These fields configure the token buckets that pace sending. The defaults are 180
-	// messages per second with a burst of 128, and 7 MiB per second with a burst of 16 MiB,
-	// including headers.
-	//
-	// By default, a relay closes a connection that exceeds 200 messages per second (burst 400)
-	// or 8 MiB per second (burst 32 MiB). It measures on arrival, and after a network stall
-	// all messages without a receipt can arrive at once. So each burst plus the matching
-	// Pending limit must stay below the relay's burst.
+	// These fields configure the token buckets that pace sending, in messages and in bytes per
+	// second. A zero field adopts the limit that the relay reports after the login. Until then,
+	// the defaults are 180 messages per second with a burst of 128, and 7 MiB per second with a
+	// burst of 16 MiB, including headers.
 	MessageRate  float64
 	MessageBurst int
 	ByteRate     float64
@@ -168,8 +179,13 @@ type Trace struct {
 	// to verify, decrypt or parse, why usually wraps an error of package crypto. If it
 	// exceeded the read limit, why is transport.ErrTooLarge and from is zero. Other causes
 	// include a full queue and a group key that is missing, refused or could not be stored.
-	// The sender is not authenticated.
+	// The sender is not authenticated. If why wraps [ErrUnreadable], the sender is authenticated
+	// and the message stays at the relay.
 	Dropped func(from crypto.PublicKey, why error)
+
+	// ClockSkew is called after a login at which the local clock is found to differ from the
+	// relay's by more than five minutes, unless that was already so at the previous one.
+	ClockSkew func(*ClockError)
 
 	// Card is called when the relay claims to have no card for a contact whose known card is
 	// still valid. The message is sealed to the known card.
@@ -182,7 +198,8 @@ type Trace struct {
 
 	// Revoked is called when a pending message fails after Send or Settled has reported
 	// success. err is ErrExpired, ErrUnread or a *RefusedError, and r has the status reached
-	// so far.
+	// so far. It is also called with ErrUnreadable or ErrDiscarded when a recipient says so of an
+	// earlier message, even one from another Client. The ID is then only the recipient's word.
 	Revoked func(to crypto.PublicKey, r Receipt, err error)
 
 	// BadReceipt is called for a Read receipt without a valid signature of the recipient. The
@@ -190,8 +207,8 @@ type Trace struct {
 	BadReceipt func(to crypto.PublicKey, id [16]byte)
 
 	// StoreFailed is called for errors of Config.Store in background work; Send and New return
-	// theirs. It is also called for entries that cannot be decoded. Such entries are deleted
-	// if they hold messages or IDs.
+	// theirs. It is also called for entries that cannot be decoded. Such entries are kept,
+	// since a newer version may have written them.
 	StoreFailed func(err error)
 }
 
@@ -222,6 +239,9 @@ func (c Config) withDefaults() Config {
 	if c.Encrypted == nil {
 		c.Encrypted = func(transport.Conn) bool { return false }
 	}
+	if c.Now == nil {
+		c.Now = time.Now
+	}
 	if c.Logger == nil {
 		c.Logger = slog.Default()
 	}
@@ -231,10 +251,6 @@ func (c Config) withDefaults() Config {
 	orDefault(&c.PendingBytes, 8<<20)
 	orDefault(&c.KeptMessages, 4096)
 	orDefault(&c.KeptBytes, 64<<20)
-	orDefault(&c.MessageRate, 180)
-	orDefault(&c.MessageBurst, 128)
-	orDefault(&c.ByteRate, 7<<20)
-	orDefault(&c.ByteBurst, 16<<20)
 	orDefault(&c.Remembered, 1<<16)
 	c.Trace = c.Trace.withDefaults()
 	return c
@@ -266,6 +282,9 @@ func (t *Trace) withDefaults() *Trace {
 	}
 	if full.Dropped == nil {
 		full.Dropped = func(crypto.PublicKey, error) {}
+	}
+	if full.ClockSkew == nil {
+		full.ClockSkew = func(*ClockError) {}
 	}
 	if full.Card == nil {
 		full.Card = func(crypto.PublicKey, error) {}

@@ -25,6 +25,7 @@ func (c *Client) run() {
 	var beside sync.WaitGroup
 	beside.Go(func() { c.keys.run(c.life) })
 	beside.Go(func() { c.files.run(c.life) })
+	beside.Go(func() { c.notices.run(c.life) })
 	beside.Go(c.clearOld)
 	defer func() {
 		c.kill()            // it is, unless run panics
@@ -64,8 +65,13 @@ func (c *Client) run() {
 // pause waits before the next attempt. False: the Client has ended.
 func (c *Client) pause(attempt int, err error) bool {
 	c.mu.Lock()
+	before := c.last
 	c.last = err
 	c.mu.Unlock()
+	c.attempted.Do(func() { close(c.tried) })
+	if errors.Is(err, transport.ErrRejected) && !errors.Is(before, transport.ErrRejected) {
+		c.cfg.Logger.Warn("client: the server rejected the connection; check the URL and the credentials", "err", err)
+	}
 	d := backoff(attempt, c.cfg.BackoffMin, c.cfg.BackoffMax)
 	var re *brep.RelayError
 	if errors.As(err, &re) { // a relay that goes away spreads its clients' return
@@ -141,10 +147,13 @@ func (c *Client) login(to destination) (*brep.Client, error) {
 		return nil, err
 	}
 	conn.SetReadLimit(frame.BrepHeaderSize + maxPayload)
+	c.mu.Lock()
+	c.conn = conn
+	c.mu.Unlock()
 	c.warn(conn)
 	session, err := brep.Connect(ctx, conn, &brep.ClientOptions{
 		Identity: c.cfg.Identity, Expect: expect, AllowLegacy: c.cfg.AllowLegacy,
-		PingInterval: c.cfg.PingInterval, ManualAck: true,
+		PingInterval: c.cfg.PingInterval, ManualAck: true, Secondary: c.cfg.Secondary,
 	})
 	if err != nil {
 		return nil, err
@@ -158,6 +167,17 @@ func (c *Client) login(to destination) (*brep.Client, error) {
 		c.cfg.Trace.FirstContact(r.Key)
 	}
 	return session, nil
+}
+
+// traffic returns the number of bytes moved on the latest connection, if its transport counts them.
+func (c *Client) traffic() int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if p, ok := c.conn.(transport.Progresser); ok {
+		read, written := p.Progress()
+		return read + written
+	}
+	return 0
 }
 
 // warn reports, once, that a connection to another machine is not encrypted.

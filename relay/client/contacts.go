@@ -23,7 +23,7 @@ func (e *CardError) Error() string {
 	return fmt.Sprintf("client: card of %v: %v", e.Contact, e.Err)
 }
 
-// Unwrap returns e.Err, which is one of the ErrCard errors.
+// Unwrap returns e.Err, which is or wraps one of the ErrCard errors.
 func (e *CardError) Unwrap() error { return e.Err }
 
 // Causes of a [CardError].
@@ -60,8 +60,10 @@ const (
 	// a new card early, and cannot open what is sealed to the old one.
 	checkAgain = 24 * time.Hour
 
-	// patience is the timeout of a lookup if there is a key to fall back on.
-	patience = 10 * time.Second
+	// patience is how long a lookup waits on an idle connection if there is a key to fall back
+	// on, and maxPatience how long on a busy one: 8 MiB take 18 minutes at 64 kbit/s.
+	patience    = 10 * time.Second
+	maxPatience = 20 * time.Minute
 
 	// maxContacts is how many contacts are kept in memory beside those in the store.
 	maxContacts = 4096
@@ -75,6 +77,8 @@ const contactsBucket = "client/contacts/"
 type cardbook struct {
 	safe  *safe
 	relay cardSource
+	now   func() time.Time
+	skew  *skew
 	alarm func(crypto.PublicKey, error) // a card is wrong and another serves
 
 	mu       sync.Mutex
@@ -89,11 +93,14 @@ type cardSource interface {
 
 	// isOnline says whether there is a connection.
 	isOnline() bool
+
+	// untilStalled returns a context that ends when no answer is to be expected any more.
+	untilStalled(context.Context) (context.Context, context.CancelFunc)
 }
 
 var (
 	errNoCard  = errors.New("client: the relay has no card")
-	errOutdone = errors.New("client: the relay has a newer card, which another client made that keeps its keys")
+	errOutdone = errors.New("client: the relay has a newer card of this identity, which could not be replaced")
 )
 
 // A contact is what is known of somebody's cards.
@@ -244,20 +251,21 @@ func (b *cardbook) mayDoWithout(ctx context.Context, who crypto.PublicKey) error
 // withheld card could not be detected anyway. The same applies to refreshing a valid card,
 // which stays in use if there is no answer. If a card is required and no known one is usable,
 // sealKey waits for the relay.
-func (b *cardbook) sealKey(ctx context.Context, who crypto.PublicKey) (*crypto.SealKey, error) {
+func (b *cardbook) sealKey(ctx context.Context, who crypto.PublicKey) (_ *crypto.SealKey, serial uint64, _ error) {
 	k, err := b.take(ctx, who)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	defer b.release(k)
-	now := time.Now()
+	now := b.now()
 	derived := k.card == nil && k.floor == 0
 	serves := k.card != nil && isValid(k.card, now) && k.card.Serial() >= k.floor
-	best := func() (*crypto.SealKey, error) {
+	best := func() (*crypto.SealKey, uint64, error) {
 		if derived {
-			return who.SealKey()
+			key, err := who.SealKey()
+			return key, 0, err
 		}
-		return k.card.SealKey(crypto.SuiteXWing), nil
+		return k.card.SealKey(crypto.SuiteXWing), k.card.Serial(), nil
 	}
 	asking := ctx
 	if derived || serves {
@@ -270,24 +278,24 @@ func (b *cardbook) sealKey(ctx context.Context, who crypto.PublicKey) (*crypto.S
 			return best()
 		}
 		var cancel context.CancelFunc
-		asking, cancel = context.WithTimeout(ctx, patience)
+		asking, cancel = b.relay.untilStalled(ctx)
 		defer cancel()
 	}
 	err = b.ask(asking, who, k, now)
 	switch {
 	case err == nil:
-		return k.card.SealKey(crypto.SuiteXWing), nil
+		return k.card.SealKey(crypto.SuiteXWing), k.card.Serial(), nil
 	case ctx.Err() != nil:
-		return nil, ctx.Err()
+		return nil, 0, ctx.Err()
 	case errors.Is(err, errNoCard) && !derived:
 		err = &CardError{who, ErrCardWithheld}
 		if !serves {
-			return nil, err
+			return nil, 0, err
 		}
 		b.alarm(who, err)
 	case errors.Is(err, errNoCard), asking.Err() != nil, serves && !errors.As(err, new(*CardError)):
 	default:
-		return nil, err
+		return nil, 0, err
 	}
 	k.asked = now // though there is no answer, perhaps
 	return best()
@@ -300,15 +308,42 @@ func (b *cardbook) ask(ctx context.Context, who crypto.PublicKey, k *contact, no
 		return err
 	}
 	card, err := crypto.ParseCard(encoded)
-	switch {
-	case err != nil:
+	if err != nil {
 		return &CardError{who, ErrCardForged}
+	}
+	return b.accept(ctx, who, k, card, now)
+}
+
+// refresh takes a card that a contact has sent us, if it is good, and returns the card to seal to,
+// or nil. Strangers' cards are ignored, so that they cannot fill the store.
+func (b *cardbook) refresh(ctx context.Context, who crypto.PublicKey, card *crypto.Card) *crypto.Card {
+	k, err := b.take(ctx, who)
+	if err != nil {
+		return nil
+	}
+	defer b.release(k)
+	if k.card == nil {
+		return nil
+	}
+	now := b.now()
+	if b.accept(ctx, who, k, card, now) != nil {
+		k.asked = time.Time{} // the relay may have a better one
+	}
+	if !isValid(k.card, now) || k.card.Serial() < k.floor {
+		return nil
+	}
+	return k.card
+}
+
+// accept checks a card against what is known of a contact, and records it.
+func (b *cardbook) accept(ctx context.Context, who crypto.PublicKey, k *contact, card *crypto.Card, now time.Time) error {
+	switch {
 	case card.Identity() != who:
 		return &CardError{who, ErrCardSwapped}
 	case card.Serial() < k.floor, k.card != nil && card.Serial() == k.card.Serial() && card.KeyID() != k.card.KeyID():
 		return &CardError{who, ErrCardRolledBack}
 	case !isValid(card, now):
-		return &CardError{who, ErrCardTime}
+		return &CardError{who, b.skew.explain(ErrCardTime)}
 	}
 	if k.card == nil || card.KeyID() != k.card.KeyID() {
 		if err := b.keep(ctx, who, k, card.Serial(), card); err != nil {

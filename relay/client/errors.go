@@ -7,6 +7,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/relay/dialect/brep"
+	"github.com/sotto-relay/sotto/transport"
 )
 
 // Errors returned by Send. It can also return a [*RefusedError], a [*CardError], the context's
@@ -41,10 +42,21 @@ var (
 	ErrEphemeral = errors.New("client: an ephemeral message is neither stored nor acknowledged")
 )
 
+// ErrUnreadable means that the recipient of an authentic message cannot open it, usually because
+// it was sealed to a card whose keys are in a Store that was lost or is on another machine. The
+// message stays at the relay for a Client that has the keys. The recipient sees the error in
+// Trace.Dropped. The sender's Client seals the message again if it still has the content;
+// otherwise Send, Trace.Settled or Trace.Revoked reports the error.
+var ErrUnreadable = errors.New("client: the recipient could not open the message")
+
+// ErrDiscarded can be returned by the function passed to [Client.Handle] to delete a letter at the
+// relay without confirming that it was read. The sender of a sealed letter gets the same error.
+var ErrDiscarded = errors.New("client: the recipient discarded the message")
+
 // ErrLater can be returned by the function passed to [Client.Handle] to skip a letter without
-// acknowledging it. The relay delivers it again after the next login. Until then it occupies
-// part of the relay's window of 256 letters and 8 MiB; if the window fills up, delivery stops.
-// A skipped letter that the relay does not keep (see the package comment) is lost.
+// acknowledging it. The relay keeps it in the inbox, where it counts against the quota but holds
+// up nothing, and delivers it again after the next login. A skipped letter that the relay does
+// not keep (see the package comment) is lost. [FilePolicy].Accept can return ErrLater too.
 var ErrLater = errors.New("client: left for later")
 
 // A RefusedError reports that the relay refused one message or request. The Client remains
@@ -82,5 +94,5 @@ func isPermanent(err error) bool {
 	case errors.As(err, &byUs): // a message that is none, or no randomness, may pass
 		return byUs.Code != frame.CodeMalformed && byUs.Code != frame.CodeInternal
 	}
-	return errors.As(err, &trust)
+	return errors.As(err, &trust) || errors.Is(err, transport.ErrInvalidAddress)
 }

@@ -48,6 +48,9 @@ type FilePolicy struct {
 	// example to ask the user. ctx is cancelled when the offer or the Client ends, and
 	// Client.Close waits for the call. If Accept is nil, all files are refused. See SaveTo.
 	//
+	// ErrLater refuses the file too, but if its sender has left it at the relay (see
+	// [Client.SendOrStoreFile]), it stays there and is offered again after the next login.
+	//
 	// The data is written to a hidden file in the directory. If size and SHA-256 match the
 	// offer, that file gets the offered name, or a numbered variant if the name is taken. No
 	// file is overwritten.
@@ -83,6 +86,9 @@ type FileOffer struct {
 	Name     string   // safe to join to a directory, see crypto.SafeFileName
 	Size     int64    // in bytes
 
+	// Stored reports that the sender may have left the file at the relay, where ErrLater keeps it.
+	Stored bool
+
 	// Underway is the number of bytes still to be written for other transfers, including
 	// undecided offers. It is set only for Accept.
 	Underway int64
@@ -94,7 +100,7 @@ type FileEvent struct {
 	FileOffer
 	Done int64  // bytes written so far
 	Path string // path of the complete, verified file
-	Err  error  // why the transfer failed; may be the error of Accept
+	Err  error  // why the transfer failed; may be the error of Accept, and wraps ErrLater if it stays at the relay
 }
 
 func (p *FilePolicy) withDefaults() *FilePolicy {

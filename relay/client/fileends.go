@@ -26,6 +26,9 @@ type transferEnd struct {
 	last   uint32   // index of the last part, if whole
 	header [32]byte // likewise, its headerSum
 	offer  [16]byte // id of the message with part 0, if not
+
+	postponed *postponed // if its parts stay at the relay
+	reported  bool       // the sender has been sent a notice
 }
 
 // headerSum hashes a header, so that the Store does not contain file names.

@@ -91,7 +91,9 @@ func TestFileControlRefused(t *testing.T) {
 		require.NoError(t, h.Close())
 		synctest.Wait() // until the relay knows
 		send(t, b.Client, alice, "in the way")
-		b.files.post(0, func() { b.files.say(transferKey{alice.Public(), h.id}, crypto.TransferCancel) })
+		b.files.post(0, func() {
+			b.files.say(peer{key: alice.Public()}, transferKey{alice.Public(), h.id}, crypto.TransferCancel)
+		})
 		time.Sleep(10 * time.Second)
 		h = r.hand(t, alice, bob.Public())
 		require.Equal(t, "in the way", next(t, h.Client).Text())

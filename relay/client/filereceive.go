@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -15,6 +16,8 @@ import (
 // with what is not in that file.
 type incoming struct {
 	key    transferKey
+	sender peer        // of the latest offer
+	stored *storedFile // nil unless the sender may leave the file at the relay
 	header crypto.TransferHeader
 	layout layout
 	data   []byte             // of part 0, until the policy has answered
@@ -31,9 +34,10 @@ type incoming struct {
 
 // A verdict is what became of an offer: a file, or an error.
 type verdict struct {
-	t    *incoming
-	file *partial
-	err  error
+	t     *incoming
+	file  *partial
+	err   error
+	later bool // the error is temporary
 }
 
 // part takes a part.
@@ -47,6 +51,8 @@ func (fs *files) part(a *arrival, p *crypto.TransferPart) {
 		fs.offered(k, a, p)
 	case p.Header != nil:
 		fs.offeredAgain(t, a, p)
+	case t.stored != nil:
+		fs.storedPart(t, a, p)
 	case t.file == nil: // it was sent before the program was started again
 		a.acknowledge()
 	default:
@@ -56,26 +62,40 @@ func (fs *files) part(a *arrival, p *crypto.TransferPart) {
 
 // stray answers a part without an offer.
 func (fs *files) stray(k transferKey, a *arrival) {
-	defer a.acknowledge()
-	switch end, known := fs.finished.get(k); {
-	case !known:
-		fs.finished.set(k, end) // once is enough
-		fs.say(k, crypto.TransferAccept)
-	case end.whole:
-		fs.sayHave(k, end.last)
+	from := senderOf(&a.frame)
+	end, known := fs.finished.get(k)
+	if end.postponed != nil {
+		end.postponed.skip(a)
+		return
 	}
+	defer a.acknowledge()
+	if end.whole {
+		fs.sayHave(from, k, end.last)
+		return
+	}
+	if !known { // once is enough
+		fs.say(from, k, crypto.TransferAccept)
+	}
+	if a.isStored() && !end.reported {
+		end.reported = true
+		fs.c.notices.discarded(from, k.id)
+	}
+	fs.finished.set(k, end)
 }
 
 // offered has the policy decide about a file.
 func (fs *files) offered(k transferKey, a *arrival, p *crypto.TransferPart) {
 	t := &incoming{
 		key: k, header: *p.Header, layout: layout{p.Header.Size, int64(len(p.Data))},
-		data: p.Data, offer: a, stop: func() {}, touched: time.Now(),
+		data: p.Data, offer: a, stop: func() {}, touched: time.Now(), sender: senderOf(&a.frame),
+	}
+	if a.isStored() {
+		t.stored = new(storedFile)
 	}
 	switch end, _ := fs.finished.get(k); {
 	case end.whole && end.header == headerSum(&t.header): // and not another file
 		a.acknowledge()
-		fs.sayHave(k, end.last)
+		fs.sayHave(t.sender, k, end.last)
 		return
 	case end.offer == a.frame.ID: // its acknowledgement was lost
 		a.acknowledge()
@@ -83,10 +103,10 @@ func (fs *files) offered(k transferKey, a *arrival, p *crypto.TransferPart) {
 	case !t.fits(p):
 		a.acknowledge()
 		fs.finished.set(k, transferEnd{offer: a.frame.ID})
-		fs.say(k, crypto.TransferCancel)
+		fs.say(t.sender, k, crypto.TransferCancel)
 		return
 	case fs.isCrowded(k.peer):
-		fs.fail(t, ErrFileRoom)
+		fs.postpone(t, ErrFileRoom)
 		return
 	}
 	offer := t.describe()
@@ -99,6 +119,7 @@ func (fs *files) offered(k transferKey, a *arrival, p *crypto.TransferPart) {
 	fs.running.Go(func() {
 		v := verdict{t: t}
 		dir, err := fs.policy.Accept(ctx, offer)
+		v.later = err == nil || errors.Is(err, ErrLater)
 		if err == nil {
 			err = ctx.Err() // the hidden file may be another offer's of the same transfer by now
 		}
@@ -115,7 +136,7 @@ func (fs *files) offered(k transferKey, a *arrival, p *crypto.TransferPart) {
 }
 
 func (t *incoming) describe() FileOffer {
-	return FileOffer{From: t.key.peer, Transfer: t.key.id, Name: t.header.Name, Size: t.header.Size}
+	return FileOffer{From: t.key.peer, Transfer: t.key.id, Name: t.header.Name, Size: t.header.Size, Stored: t.stored != nil}
 }
 
 // isCrowded says whether there is no room for another transfer from a sender.
@@ -150,6 +171,11 @@ func (fs *files) offeredAgain(t *incoming, a *arrival, p *crypto.TransferPart) {
 		return
 	}
 	repeat := a.frame.ID == t.offer.frame.ID
+	t.sender = senderOf(&a.frame)
+	if t.stored != nil || a.isStored() {
+		t.holdOffer(a, repeat)
+		return
+	}
 	if t.file == nil {
 		if !repeat {
 			t.offer.acknowledge()
@@ -170,25 +196,32 @@ func (fs *files) answered(v verdict) {
 	case fs.in[t.key] != t: // ended meanwhile
 		v.file.remove()
 		return
+	case v.err != nil && v.later:
+		fs.postpone(t, v.err)
+		return
 	case v.err != nil:
 		fs.fail(t, v.err)
 		return
 	}
 	t.file, t.next, t.due = v.file, v.file.whole, true
 	t.touched = time.Now()
-	fs.say(t.key, crypto.TransferAccept)
+	fs.say(t.sender, t.key, crypto.TransferAccept)
 	if t.next == 0 {
 		fs.write(t, t.data)
 	} else {
 		fs.progress(t)
 	}
 	t.data = nil
-	t.offer.acknowledge()
+	if t.stored == nil {
+		t.offer.acknowledge()
+	} else {
+		fs.catchUp(t)
+	}
 }
 
 // follow takes a part after the first.
 func (fs *files) follow(t *incoming, a *arrival, p *crypto.TransferPart) {
-	defer a.acknowledge()
+	defer fs.release(t.key, a)
 	switch i := int64(p.Index); {
 	case !t.fits(p):
 		fs.fail(t, ErrFileDamaged)
@@ -201,8 +234,12 @@ func (fs *files) follow(t *incoming, a *arrival, p *crypto.TransferPart) {
 
 // write writes the next part.
 func (fs *files) write(t *incoming, data []byte) {
-	if err := t.file.write(data); err != nil {
-		fs.fail(t, err)
+	err := t.file.write(data)
+	if err == nil && t.stored != nil {
+		err = t.file.sync()
+	}
+	if err != nil {
+		fs.postpone(t, err)
 		return
 	}
 	t.next++
@@ -218,21 +255,29 @@ func (fs *files) progress(t *incoming) {
 		return
 	}
 	path, err := t.file.finish(t.header.Name, t.header.SHA256)
-	if err != nil {
+	switch {
+	case errors.Is(err, ErrFileDamaged):
 		fs.fail(t, err)
+		return
+	case err != nil:
+		fs.postpone(t, err)
 		return
 	}
 	last := uint32(t.next - 1)
 	fs.drop(t, transferEnd{whole: true, last: last, header: headerSum(&t.header)})
-	fs.awaitTold(fs.sayHave(t.key, last)) // before the program hears of it, and maybe ends
+	fs.c.awaitSent(fs.sayHave(t.sender, t.key, last)) // before the program hears of it, and maybe ends
 	e.Path = path
 	fs.policy.Event(e)
 }
 
 // fail ends a transfer from our side.
 func (fs *files) fail(t *incoming, why error) {
-	fs.abandon(t, why)
-	fs.say(t.key, crypto.TransferCancel)
+	end := transferEnd{reported: t.stored != nil && t.stored.unattended}
+	if end.reported {
+		fs.c.notices.discarded(t.sender, t.key.id)
+	}
+	fs.abandon(t, why, end)
+	fs.say(t.sender, t.key, crypto.TransferCancel)
 }
 
 // CancelFile cancels an incoming transfer or offer, asynchronously. Its final event has
@@ -249,17 +294,21 @@ func (c *Client) CancelFile(from crypto.PublicKey, transfer [16]byte) {
 // cancelled ends a transfer that the sender has ended.
 func (fs *files) cancelled(k transferKey) {
 	if t := fs.in[k]; t != nil {
-		fs.abandon(t, ErrFileCancelled)
+		fs.abandon(t, ErrFileCancelled, transferEnd{reported: true})
+	} else if end, _ := fs.finished.get(k); end.postponed != nil {
+		end.postponed.discard()
+		fs.finished.set(k, transferEnd{reported: true})
 	}
 }
 
-func (fs *files) abandon(t *incoming, why error) {
+func (fs *files) abandon(t *incoming, why error, end transferEnd) {
 	e := FileEvent{FileOffer: t.describe(), Err: why}
 	if t.file != nil {
 		e.Done = t.file.size
 		t.file.remove()
 	}
-	fs.drop(t, transferEnd{offer: t.offer.frame.ID})
+	end.offer = t.offer.frame.ID
+	fs.drop(t, end)
 	fs.policy.Event(e)
 }
 
@@ -268,8 +317,13 @@ func (fs *files) drop(t *incoming, end transferEnd) {
 	t.stop()
 	delete(fs.in, t.key)
 	fs.finished.set(t.key, end)
-	if t.file == nil {
-		t.offer.acknowledge()
+	if t.file == nil || t.stored != nil {
+		fs.release(t.key, t.offer)
+	}
+	if t.stored != nil {
+		for _, early := range t.stored.takeEarly() {
+			fs.release(t.key, early.arrival)
+		}
 	}
 }
 
@@ -282,21 +336,21 @@ func (fs *files) report() {
 		}
 		have := uint32(t.next - 1)
 		if t.due {
-			fs.sayHave(t.key, have)
+			fs.sayHave(t.sender, t.key, have)
 		}
 		if t.missed {
-			fs.sayHave(t.key, have)
+			fs.sayHave(t.sender, t.key, have)
 		}
 		t.due, t.missed = false, false
 	}
 }
 
-func (fs *files) say(k transferKey, op crypto.TransferOp) {
-	fs.tell(k.peer, crypto.TransferControl{Transfer: k.id, Op: op})
+func (fs *files) say(to peer, k transferKey, op crypto.TransferOp) {
+	fs.tell(to, crypto.TransferControl{Transfer: k.id, Op: op})
 }
 
-func (fs *files) sayHave(k transferKey, last uint32) *pending {
-	return fs.tell(k.peer, crypto.TransferControl{Transfer: k.id, Op: crypto.TransferHave, Have: last})
+func (fs *files) sayHave(to peer, k transferKey, last uint32) *pending {
+	return fs.tell(to, crypto.TransferControl{Transfer: k.id, Op: crypto.TransferHave, Have: last})
 }
 
 // expire ends what has made no progress.

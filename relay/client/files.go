@@ -72,6 +72,21 @@ func (fs *files) end(k transferKey) {
 	delete(fs.out, k)
 }
 
+func (fs *files) isSending(k transferKey) bool {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	return fs.out[k] != nil
+}
+
+// reconnected tells the outgoing transfers of a secondary session that replies may have been lost.
+func (fs *files) reconnected() {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	for _, o := range fs.out {
+		signal(o.reconnected)
+	}
+}
+
 // isFile says whether a letter is for files, and not for the application.
 func isFile(l *Letter) bool { return l.Type == crypto.FilePart || l.Type == crypto.FileControl }
 
@@ -124,6 +139,9 @@ func (fs *files) takeControl(a *arrival) error {
 // acknowledge tells the relay that a letter has been taken.
 func (a *arrival) acknowledge() { a.session.Ack(&a.frame) }
 
+// skip leaves a letter at the relay until the next login.
+func (a *arrival) skip() { a.session.Skip(&a.frame) }
+
 // post has the goroutine that receives call f, which holds some bytes.
 func (fs *files) post(bytes int, f func()) {
 	fs.mu.Lock()
@@ -153,34 +171,15 @@ func (fs *files) next() func() {
 
 // tell sends a control, as often as it takes the relay to store or hand it over. It
 // returns the first attempt, nil if there is none.
-func (fs *files) tell(to crypto.PublicKey, ctl crypto.TransferControl) *pending {
+func (fs *files) tell(to peer, ctl crypto.TransferControl) *pending {
 	return fs.try(to, ctl, 0)
 }
 
-// awaitTold waits for the relay to have what was told, for a second at most.
-func (fs *files) awaitTold(p *pending) {
-	if p == nil || !fs.c.isOnline() {
-		return
-	}
-	late := time.NewTimer(time.Second)
-	defer late.Stop()
-	select {
-	case <-p.settled:
-	case <-late.C:
-	case <-fs.c.life.Done():
-	}
-}
-
-func (fs *files) try(to crypto.PublicKey, ctl crypto.TransferControl, tries int) *pending {
+func (fs *files) try(to peer, ctl crypto.TransferControl, tries int) *pending {
 	life := fs.c.life
-	preparing, stop := context.WithTimeout(life, 2*patience) // for a card
-	defer stop()
-	p, err := fs.c.preparePiece(preparing, to, ctl.Content())
-	if err == nil {
-		err = fs.c.enqueue(life, p)
-	}
+	p, err := fs.c.sendControl(life, to, randomID(), ctl.Content())
 	if err != nil {
-		fs.c.cfg.Logger.Debug("client: a file transfer's control was not sent", "to", to, "err", err)
+		fs.c.cfg.Logger.Debug("client: a file transfer's control was not sent", "to", to.key, "err", err)
 		return nil
 	}
 	fs.running.Go(func() {
@@ -203,8 +202,8 @@ func (fs *files) try(to crypto.PublicKey, ctl crypto.TransferControl, tries int)
 }
 
 // again sends a control that was refused, unless it is out of date.
-func (fs *files) again(to crypto.PublicKey, ctl crypto.TransferControl, tries int) {
-	t := fs.in[transferKey{to, ctl.Transfer}]
+func (fs *files) again(to peer, ctl crypto.TransferControl, tries int) {
+	t := fs.in[transferKey{to.key, ctl.Transfer}]
 	if ctl.Op == crypto.TransferHave && t != nil && t.next != int64(ctl.Have)+1 {
 		return
 	}

@@ -76,8 +76,9 @@ type partial struct {
 	file *os.File
 	hash hash.Hash // of what is in it
 
-	size  int64
-	whole int64 // parts that it had when it was opened
+	size   int64
+	whole  int64 // parts that it had when it was opened
+	synced bool  // its directory entry is on the disk
 }
 
 const (
@@ -150,6 +151,15 @@ func (p *partial) write(data []byte) error {
 	p.hash.Write(data)
 	p.size += int64(len(data))
 	return nil
+}
+
+// sync makes what has been written survive a power cut.
+func (p *partial) sync() error {
+	if !p.synced {
+		p.syncDir()
+		p.synced = true
+	}
+	return p.file.Sync()
 }
 
 // finish makes a file of it under that name, or the like that is not taken, and

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"crypto/rand"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -25,6 +24,9 @@ const (
 	firstReminder = 5 * time.Minute
 	maxReminders  = 4
 
+	// lostReminder replaces firstReminder when a reply may have been lost in a reconnect.
+	lostReminder = 5 * time.Second
+
 	// maxReturns is how often a receiver may go back without getting further in
 	// between.
 	maxReturns = 16
@@ -43,7 +45,7 @@ type FileSource struct {
 	Transfer [16]byte
 
 	// Progress, if not nil, is called on SendFile's goroutine with the total number of bytes
-	// that the receiver has written, whenever that grows.
+	// that the receiver has written or, with SendOrStoreFile, the relay has stored, whenever that grows.
 	Progress func(done int64)
 }
 
@@ -60,6 +62,11 @@ type FileSource struct {
 // Client ends, the receiver keeps the partial file for [FilePolicy].Idle, and the transfer can
 // be resumed with FileSource.Transfer.
 func (c *Client) SendFile(ctx context.Context, to crypto.PublicKey, f FileSource) error {
+	return c.sendFile(ctx, to, f, nil)
+}
+
+// sendFile sends a file. If d is not nil, it may leave the file at the relay.
+func (c *Client) sendFile(ctx context.Context, to crypto.PublicKey, f FileSource, d *deposit) error {
 	if _, byHand := c.cfg.Contacts(to); byHand {
 		return ErrFileContact
 	}
@@ -72,15 +79,13 @@ func (c *Client) SendFile(ctx context.Context, to crypto.PublicKey, f FileSource
 		return ErrFileContent
 	}
 	if f.Transfer == [16]byte{} {
-		if _, err := rand.Read(f.Transfer[:]); err != nil {
-			return err
-		}
+		f.Transfer = randomID()
 	}
 	s := &sending{
-		c: c, to: to, source: f,
+		c: c, to: to, source: f, deposit: d,
 		layout: layout{f.Size, min(f.Size, firstPart)},
-		status: &outgoing{have: -1, most: -1, changed: make(chan struct{}, 1)},
-		ended:  make(chan error), reminded: make(chan struct{}),
+		status: &outgoing{have: -1, most: -1, changed: make(chan struct{}, 1), reconnected: make(chan struct{}, 1)},
+		ended:  make(chan partResult), reminded: make(chan struct{}),
 	}
 	if err := s.hash(ctx); err != nil {
 		return fmt.Errorf("client: reading the file: %w", err)
@@ -95,11 +100,11 @@ func (c *Client) SendFile(ctx context.Context, to crypto.PublicKey, f FileSource
 	err := s.run(ctx)
 	withdraw()
 	s.parts.Wait()
-	switch {
-	case err == nil, c.life.Err() != nil, errors.Is(err, ErrFileRefused), errors.Is(err, ErrFileCancelled):
-		return err
+	// A receiver that has postponed a deposit keeps its parts until it is told otherwise.
+	over := d == nil && (errors.Is(err, ErrFileRefused) || errors.Is(err, ErrFileCancelled))
+	if err != nil && c.life.Err() == nil && !over {
+		s.cancel()
 	}
-	s.cancel()
 	return err
 }
 
@@ -109,8 +114,8 @@ func (s *sending) cancel() {
 	ctx, stop := context.WithTimeout(s.c.life, time.Second)
 	defer stop()
 	ctl := crypto.TransferControl{Transfer: s.source.Transfer, Op: crypto.TransferCancel}
-	p, err := s.c.preparePiece(ctx, s.to, ctl.Content())
-	if err != nil || s.c.enqueue(ctx, p) != nil {
+	p, err := s.c.sendControl(ctx, peer{key: s.to}, randomID(), ctl.Content())
+	if err != nil {
 		return // the receiver's patience will end
 	}
 	select {
@@ -119,71 +124,35 @@ func (s *sending) cancel() {
 	}
 }
 
-// outgoing is what the receiver has said about a file that is sent.
-type outgoing struct {
-	changed chan struct{} // with room for one
-
-	mu        sync.Mutex
-	accepted  bool
-	cancelled bool
-	have      int64 // index of the latest part that it has; -1: none
-	most      int64 // the highest that have was
-	back      bool  // it misses what was sent after that
-	returns   int   // how often that was so without progress in between
-}
-
-// hear processes a control message from the receiver. A repeated or lower position means that
-// the receiver has lost what followed: the offer in a restart, or parts in a power cut.
-func (o *outgoing) hear(c *crypto.TransferControl) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	have := int64(c.Have)
-	switch {
-	case c.Op == crypto.TransferCancel:
-		o.cancelled = true
-	case c.Op == crypto.TransferAccept && !o.accepted:
-		o.accepted = true
-	case c.Op == crypto.TransferAccept:
-		o.accepted, o.have, o.back = false, -1, true
-		o.returns++
-	case have > o.have:
-		o.accepted, o.have = true, have
-		if have > o.most {
-			o.most, o.returns = have, 0
-		}
-	default:
-		o.have, o.back = have, true
-		o.returns++
-	}
-	signal(o.changed)
-}
-
-// expectReturn does not count one return, as it is our doing.
-func (o *outgoing) expectReturn() {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.returns--
-}
-
 // A sending is a SendFile that runs. One goroutine owns it.
 type sending struct {
-	c      *Client
-	to     crypto.PublicKey
-	source FileSource
-	sum    [32]byte
-	layout layout
-	status *outgoing
+	c       *Client
+	to      crypto.PublicKey
+	source  FileSource
+	sum     [32]byte
+	layout  layout
+	status  *outgoing
+	deposit *deposit // nil if the file is not to be left at the relay
 
-	next   int64      // index of the part that is sent next
-	ended  chan error // what became of parts
+	next   int64 // index of the part that is sent next
+	ended  chan partResult
+	flying int   // parts without a result
+	shown  int64 // parts reported to Progress
 	parts  sync.WaitGroup
 	pauses int
 
 	reminders int
+	unsure    bool          // a reply may have been lost
 	reminding bool          // there is a reminder that the receiver has not read
 	reminded  chan struct{} // the end of that
 
 	pause <-chan time.Time // until the relay is worth another try; nil: none
+}
+
+// A partResult says what became of a part.
+type partResult struct {
+	index int64
+	err   error
 }
 
 // hash computes the SHA-256 of the source.
@@ -227,21 +196,33 @@ func (s *sending) run(ctx context.Context) error {
 		if have > furthest {
 			furthest, s.pauses, s.reminders = have, 0, 0
 			stalled.Reset(retryTime)
-			if s.source.Progress != nil {
-				s.source.Progress(s.layout.offset(have + 1))
-			}
+			s.progress(have + 1)
 		}
 		if have == s.layout.parts()-1 {
 			return nil
+		}
+		if s.deposit.isActive() {
+			if limit = s.depositLimit(); s.deposit.complete {
+				return nil
+			}
 		}
 		var slot chan<- struct{} // nil: nothing is to be sent
 		if s.pause == nil && s.next <= limit {
 			slot = s.c.files.slots
 		}
 		silent.Reset(firstReminder << min(s.reminders, maxReminders))
+		if s.unsure && slot == nil && s.flying == 0 {
+			silent.Reset(lostReminder)
+		}
 		select {
 		case <-s.status.changed:
+			s.deposit.startAfter(depositAfterSilence)
+		case <-s.deposit.due():
+			s.deposit.active = true
+		case <-s.status.reconnected:
+			s.unsure = s.next > 0
 		case <-silent.C:
+			s.unsure = false
 			if err := s.remind(ctx); err != nil {
 				return err
 			}
@@ -251,12 +232,16 @@ func (s *sending) run(ctx context.Context) error {
 			if err := s.send(ctx); err != nil {
 				return err
 			}
-		case err := <-s.ended:
-			if err := s.settled(err); err != nil {
+		case r := <-s.ended:
+			s.flying--
+			if err := s.settled(r); err != nil {
 				return err
 			}
 		case <-s.pause:
-			s.pause, s.next = nil, have+1
+			s.pause = nil
+			if s.deposit == nil {
+				s.next = have + 1
+			}
 		case <-stalled.C:
 			return ErrFileStalled
 		case <-ctx.Done():
@@ -264,6 +249,14 @@ func (s *sending) run(ctx context.Context) error {
 		case <-s.c.life.Done():
 			return s.c.Err()
 		}
+	}
+}
+
+// progress reports that a number of parts have arrived.
+func (s *sending) progress(parts int64) {
+	if parts > s.shown && s.source.Progress != nil {
+		s.shown = parts
+		s.source.Progress(s.layout.offset(parts))
 	}
 }
 
@@ -294,8 +287,12 @@ func (s *sending) heard() (limit, have int64, err error) {
 
 // send sends the next part. Its slot and its receipt are left to a goroutine.
 func (s *sending) send(ctx context.Context) error {
-	p, err := s.piece(ctx, s.next)
+	index := s.next
+	p, err := s.piece(ctx, index)
 	if err == nil {
+		if s.deposit != nil {
+			p.until, p.storeFirst = Stored, index == 0 || s.deposit.active
+		}
 		err = s.c.enqueue(ctx, p)
 	}
 	if err != nil {
@@ -303,11 +300,15 @@ func (s *sending) send(ctx context.Context) error {
 		return err
 	}
 	s.next++
+	s.flying++
 	s.parts.Go(func() {
-		_, err := s.c.await(ctx, p)
+		r, err := s.c.await(ctx, p)
+		if err == nil && r.Status < p.until {
+			err = ErrFileStalled
+		}
 		<-s.c.files.slots
 		select {
-		case s.ended <- err:
+		case s.ended <- partResult{index, err}:
 		case <-ctx.Done():
 		}
 	})
@@ -375,9 +376,19 @@ func (s *sending) part(index int64) (crypto.Content, error) {
 }
 
 // settled takes what has become of a part.
-func (s *sending) settled(err error) error {
-	if err == nil || !isPassing(err) {
-		return err
+func (s *sending) settled(r partResult) error {
+	switch d := s.deposit; {
+	case r.err == nil:
+		if r.index == 0 && d.due() == nil {
+			d.startAfter(depositAfterOffer)
+		}
+		return nil
+	case !isPassing(r.err), d.isActive() && s.status.isUnanswered() && isFull(r.err):
+		return r.err
+	case d != nil && r.index == 0:
+		s.deposit = nil // there is no room, but the receiver may be online
+	case d != nil:
+		s.next = min(s.next, r.index)
 	}
 	if s.pause == nil {
 		s.pause = time.After(backoffOf(s.pauses))

@@ -221,13 +221,14 @@ func (q *inbound) putBack(a *arrival) {
 	q.wake()
 }
 
-// leave forgets a letter, so that it may come again.
-func (q *inbound) leave(a *arrival) {
+// leave forgets a letter, so that it may come again, and returns the session that brought it last.
+func (q *inbound) leave(a *arrival) *brep.Client {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if a.keyed {
 		delete(q.unread, a.key)
 	}
+	return a.session
 }
 
 // close adds an end to the queue, once, and leaves what the relay keeps to it.

@@ -30,13 +30,15 @@ func openJournal(ctx context.Context, s *shelf, sender crypto.PublicKey) (j *jou
 	j = &journal{shelf: s}
 	j.life, j.giveUp = context.WithCancel(context.Background())
 	err = s.load(ctx, func(it inbox.Item) error {
+		if len(it.Key) == 8 { // even if it cannot be decoded, so that it is not overwritten
+			j.last = binary.BigEndian.Uint64([]byte(it.Key))
+		}
 		p, err := decodePending(it, sender)
 		if err == nil {
 			if now := time.Now(); p.made.After(now) {
 				p.made = now // the clock was wrong
 			}
 			left = append(left, p)
-			j.last = p.number
 		}
 		return err
 	})

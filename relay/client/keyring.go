@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -23,13 +24,11 @@ const (
 	// for 7, as Config.Remembered has it too. The day is for clocks.
 	keyTime = rememberTime + 24*time.Hour
 
-	// outdoAfter and maxCards bound the cards that are made because a relay says
-	// that it has a newer one.
-	outdoAfter = time.Hour
-	maxCards   = 64
+	// maxCards bounds the cards that are made because another Client has published a newer one.
+	maxCards = 1024
 
-	// clockSkew is how far the clock of a contact may be ahead of ours.
-	clockSkew = 10 * time.Minute
+	// clockSkew is how far clocks may differ without harm to cards.
+	clockSkew = 24 * time.Hour
 )
 
 // The bucket of our cards in Config.Store: the key is the serial, u64; the value,
@@ -63,52 +62,94 @@ type keyring struct {
 	logger   *slog.Logger
 	first    *crypto.OpenKey // the key derived from the identity, for those who know no card
 
-	mu      sync.Mutex
-	random  []ownCard // by serial, the oldest first
-	derived []ownCard // likewise
-	open    []*crypto.OpenKey
-	renewed chan struct{} // closed when there is another current card
-	kept    *crypto.Card  // the one that the relay has taken last; nil: none yet
+	now func() time.Time
 
-	taken   chan struct{} // with room for one: kept is another
-	outdone chan struct{} // with room for one: the relay has a card with a higher serial
+	turn     chan struct{}   // with room for one: held by whoever changes the cards
+	loaded   map[string]bool // keys of the stored records that were seen; under turn
+	reloaded time.Time       // under turn
+
+	mu       sync.Mutex
+	random   []ownCard // by serial, the oldest first
+	derived  []ownCard // likewise
+	reissued *ownCard  // a derived card with a higher serial, see reissue; or nil
+	open     []*crypto.OpenKey
+	renewed  chan struct{} // closed when there is another current card
+	kept     *crypto.Card  // the one that the relay has taken last; nil: none yet
+
+	taken chan struct{} // with room for one: kept is another
 }
 
 // newKeyring returns the keyring with what the safe has, which may be nil.
-func newKeyring(ctx context.Context, id *crypto.Identity, s *safe, logger *slog.Logger) (*keyring, error) {
+func newKeyring(ctx context.Context, id *crypto.Identity, s *safe, logger *slog.Logger, now func() time.Time) (*keyring, error) {
 	first, err := id.OpenKey()
 	if err != nil {
 		return nil, err
 	}
 	r := &keyring{
-		identity: id, safe: s, logger: logger, first: first,
-		renewed: make(chan struct{}), taken: make(chan struct{}, 1), outdone: make(chan struct{}, 1),
+		identity: id, safe: s, logger: logger, first: first, now: now,
+		renewed: make(chan struct{}), loaded: make(map[string]bool),
+		taken: make(chan struct{}, 1), turn: make(chan struct{}, 1),
 	}
+	r.open = []*crypto.OpenKey{first}
 	if s != nil {
 		if err := r.load(ctx); err != nil {
 			return nil, err
 		}
 	}
-	r.open = []*crypto.OpenKey{first}
 	if err := r.tend(ctx); err != nil {
 		r.fail(err)
 	}
 	return r, nil
 }
 
+// load adds the stored cards that are not known yet.
 func (r *keyring) load(ctx context.Context) error {
 	for item, err := range r.safe.all(ctx) {
 		if err != nil {
 			return err
 		}
+		if r.loaded[item.Key] {
+			continue
+		}
+		r.loaded[item.Key] = true
 		own, err := decodeOwnCard(item.Value)
 		if err != nil {
 			r.safe.failed(fmt.Errorf("client: a card of ours in the store: %w", err))
 			continue
 		}
-		r.random = append(r.random, own)
+		r.add(own)
 	}
 	return nil
+}
+
+func (r *keyring) add(own ownCard) {
+	r.change(func() {
+		r.random = append(slices.Clone(r.random), own)
+		slices.SortFunc(r.random, func(a, b ownCard) int { return cmp.Compare(a.card.Serial(), b.card.Serial()) })
+	})
+}
+
+// lock takes the turn to change the cards.
+func (r *keyring) lock() (unlock func()) {
+	r.turn <- struct{}{}
+	return func() { <-r.turn }
+}
+
+// reload looks for cards that another process has added to the store, at most once a second, and
+// reports whether there were any.
+func (r *keyring) reload() bool {
+	defer r.lock()()
+	if r.safe == nil || time.Since(r.reloaded) < time.Second {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), storeTime)
+	defer cancel()
+	before := len(r.random)
+	if err := r.load(ctx); err != nil {
+		r.safe.failed(err)
+	}
+	r.reloaded = time.Now()
+	return len(r.random) > before
 }
 
 func decodeOwnCard(b []byte) (ownCard, error) {
@@ -133,16 +174,13 @@ func (r *keyring) run(ctx context.Context) {
 	t := time.NewTicker(time.Hour) // not for days: a timer sleeps as long as the machine does
 	defer t.Stop()
 	for {
-		do := r.tend
 		select {
 		case <-t.C:
 		case <-r.taken:
-		case <-r.outdone:
-			do = r.outdo
 		case <-ctx.Done():
 			return
 		}
-		if err := do(ctx); err != nil && ctx.Err() == nil {
+		if err := r.tend(ctx); err != nil && ctx.Err() == nil {
 			r.fail(err)
 		}
 	}
@@ -157,7 +195,8 @@ func (r *keyring) fail(err error) {
 // card that others use would be gone for good. So the relay has to have taken the
 // newest card, which it does not when that begins in what is the future to it.
 func (r *keyring) tend(ctx context.Context) error {
-	now := time.Now()
+	defer r.lock()()
+	now := r.now()
 	if err := r.derive(now); err != nil {
 		return err
 	}
@@ -165,7 +204,7 @@ func (r *keyring) tend(ctx context.Context) error {
 		return nil
 	}
 	if !r.isFresh(now) {
-		if err := r.renew(ctx); err != nil {
+		if err := r.renew(ctx, 0); err != nil {
 			return err
 		}
 	}
@@ -193,7 +232,7 @@ func (r *keyring) isFresh(now time.Time) bool {
 		return false
 	}
 	from := r.random[n-1].card.NotBefore()
-	return !now.Before(from.Add(-clockSkew)) && now.Before(from.Add(cardRenew))
+	return !now.Before(from) && now.Before(from.Add(cardRenew))
 }
 
 // keep notes that the relay has taken a card.
@@ -211,34 +250,44 @@ func (r *keyring) isKept() bool {
 	return r.kept != nil && r.kept == r.newest()
 }
 
-// outdo replaces our card after the relay reported one with a higher serial. That card was
-// made by another client with this identity, and we cannot open what is sealed to it. Renewals
-// are rate-limited, so a lying relay gains little.
-func (r *keyring) outdo(ctx context.Context) error {
-	card, _ := r.current()
-	switch {
-	case r.safe == nil:
-		return errOutdone
-	case card == nil || time.Since(card.NotBefore()) < outdoAfter || len(r.random) >= maxCards:
-		return nil
+// outdo makes sure that our current card is theirs, which the relay has, or a newer one. Since
+// theirs is signed by our identity, a lying relay cannot make us do so more than once.
+func (r *keyring) outdo(ctx context.Context, theirs *crypto.Card) error {
+	defer r.lock()()
+	if r.safe != nil {
+		if err := r.load(ctx); err != nil {
+			return err
+		}
 	}
-	return r.renew(ctx)
+	switch ours, _ := r.current(); {
+	case ours != nil && (ours.KeyID() == theirs.KeyID() || ours.Serial() > theirs.Serial()):
+		return nil
+	case r.safe == nil:
+		return r.reissue(theirs)
+	case len(r.random) >= maxCards:
+		return errOutdone
+	}
+	return r.renew(ctx, theirs.Serial())
 }
 
 // renew makes a new card, which with a store is current once it is stored. Serials are times,
 // so that they increase even if the store is lost; a clock that was put back does
 // not let them decrease.
-func (r *keyring) renew(ctx context.Context) error {
-	now := time.Now()
-	serial := uint64(now.UnixMilli())
+func (r *keyring) renew(ctx context.Context, above uint64) error {
+	now := r.now()
+	serial := max(uint64(now.UnixMilli()), above+1)
 	if n := len(r.random); n > 0 {
 		serial = max(serial, r.random[n-1].card.Serial()+1)
+	}
+	for r.loaded[serialKey(serial)] { // a record that could not be decoded
+		serial++
 	}
 	keys, err := crypto.GenerateCardKeys()
 	if err != nil {
 		return err
 	}
-	card, err := crypto.NewCard(r.identity, serial, now, now.Add(cardLife), keys)
+	from := now.Add(-clockSkew) // in case our clock is ahead of the relay's or a contact's
+	card, err := crypto.NewCard(r.identity, serial, from, from.Add(cardLife), keys)
 	if err != nil {
 		return err
 	}
@@ -250,39 +299,8 @@ func (r *keyring) renew(ctx context.Context) error {
 	if err := r.safe.put(ctx, serialKey(serial), append(secret[:], card.Bytes()...)); err != nil {
 		return err
 	}
-	r.change(func() { r.random = append(slices.Clip(r.random), own) })
-	return nil
-}
-
-// derive has the derived cards for a time: number n begins n half lives after 1970,
-// and a time of the identity's own later, so that not everybody's begin at once.
-func (r *keyring) derive(now time.Time) error {
-	id := r.identity.Public()
-	const half = int64(cardRenew / time.Millisecond)
-	shift := int64(binary.BigEndian.Uint64(id[:]) % uint64(half))
-	current := (now.UnixMilli() - shift) / half
-	start := func(number int64) time.Time { return time.UnixMilli(number*half + shift) }
-	if n := len(r.derived); n > 0 && r.derived[n-1].card.NotBefore().Equal(start(current)) {
-		return nil
-	}
-	var cards []ownCard
-	for number := max(0, current-2); number <= current; number++ { // the first until its keyTime is over
-		keys, err := r.identity.CardKeys(uint64(number))
-		if err != nil {
-			return err
-		}
-		from := start(number)
-		card, err := crypto.NewCard(r.identity, uint64(from.UnixMilli()), from, from.Add(cardLife), keys)
-		if err != nil {
-			return err
-		}
-		own, err := newOwnCard(card, keys)
-		if err != nil {
-			return err
-		}
-		cards = append(cards, own)
-	}
-	r.change(func() { r.derived = cards })
+	r.loaded[serialKey(serial)] = true
+	r.add(own)
 	return nil
 }
 
@@ -298,6 +316,9 @@ func (r *keyring) change(f func()) {
 			open = append(open, own.open...)
 		}
 	}
+	if r.reissued != nil {
+		open = append(open, r.reissued.open...)
+	}
 	r.open = open
 	if r.newest() != before {
 		close(r.renewed)
@@ -307,6 +328,9 @@ func (r *keyring) change(f func()) {
 
 // newest returns the card that others are to have; nil: none yet.
 func (r *keyring) newest() *crypto.Card {
+	if r.reissued != nil {
+		return r.reissued.card
+	}
 	cards := r.derived
 	if r.safe != nil {
 		cards = r.random

@@ -29,7 +29,7 @@ func testRing(t testing.TB, id *crypto.Identity, store inbox.State) *keyring {
 		own, err = newSafe(&cfg, cardsBucket, store)
 		require.NoError(t, err)
 	}
-	r, err := newKeyring(t.Context(), id, own, cfg.Logger)
+	r, err := newKeyring(t.Context(), id, own, cfg.Logger, cfg.Now)
 	require.NoError(t, err)
 	return r
 }
@@ -134,8 +134,8 @@ func TestStoredKeysAreEncrypted(t *testing.T) {
 
 		var failed []error
 		r.safe.failed = func(err error) { failed = append(failed, err) }
-		again := &keyring{identity: self, safe: r.safe, logger: slog.New(slog.DiscardHandler)}
-		require.NoError(t, again.load(t.Context()))
+		again, err := newKeyring(t.Context(), self, r.safe, r.logger, time.Now)
+		require.NoError(t, err)
 		require.Len(t, again.random, 1)
 		require.Len(t, failed, 1, "the copy elsewhere, and it is told")
 	})
@@ -274,7 +274,7 @@ func TestKeysErased(t *testing.T) {
 		send(t, r.client(identity(t, 1), nil), bob, "fine")
 		require.Equal(t, "fine", next(t, b).Text())
 		synctest.Wait() // what follows is for the keyring's goroutine
-		require.NoError(t, b.keys.renew(t.Context()))
+		require.NoError(t, b.keys.renew(t.Context(), 0))
 		synctest.Wait()
 		b.keys.change(func() { b.keys.random = b.keys.random[1:] })
 		conn, err := r.dial(t.Context())
@@ -318,24 +318,22 @@ func TestOutdone(t *testing.T) {
 		_, renewed := b.keys.current()
 		time.Sleep(3 * askAgain)
 		again, still := b.keys.current()
-		require.Equal(t, card, again, "without a store there is no other card")
+		require.Equal(t, card, again, "the card is reissued only once")
 		require.Equal(t, renewed, still)
 	})
 }
 
-// TestOutdoneByALiar: a relay that says so all the time does not get more than a card
-// an hour, and not more than maxCards.
+// TestOutdoneByALiar: a relay that keeps showing the same card, or our own, gets one new card.
 func TestOutdoneByALiar(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := testRing(t, identity(t, 1), inbox.NewMemoryState(nil))
-		ctx, cancel := context.WithCancel(t.Context())
-		defer cancel()
-		go r.run(ctx)
-		for range 100 * 60 {
-			signal(r.outdone)
-			time.Sleep(time.Minute)
+		theirs := newCard(t, r.identity, 1<<50, time.Now(), cardLife)
+		for range 10 {
+			require.NoError(t, r.outdo(t.Context(), theirs))
+			ours, _ := r.current()
+			require.Greater(t, ours.Serial(), theirs.Serial())
+			require.NoError(t, r.outdo(t.Context(), ours))
 		}
-		require.LessOrEqual(t, len(r.random), maxCards)
-		require.Greater(t, len(r.random), 50)
+		require.Len(t, r.random, 2)
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"fmt"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
@@ -76,7 +77,7 @@ func (p Protection) String() string {
 
 var (
 	errRecipient   = errors.New("client: for another recipient")
-	errContentType = errors.New("client: unknown content type")
+	errContentType = fmt.Errorf("%w: its content type needs a newer version", ErrUnreadable)
 	errUnkept      = errors.New("client: a piece of a file that the relay does not keep")
 	errNoRoom      = errors.New("client: too many unread letters for one that the relay does not keep")
 )
@@ -104,7 +105,7 @@ func (o *opener) open(f *frame.Brep) (*Letter, error) {
 	switch {
 	case err != nil:
 		return nil, err
-	case c.Type > crypto.GroupKeys: // those above File are SEALED
+	case c.Type > noticeType: // those above File are SEALED
 		return nil, errContentType
 	}
 	l.Type, l.Name, l.Data = c.Type, c.Name, c.Data
@@ -116,10 +117,14 @@ func (o *opener) content(f *frame.Brep, l *Letter) (crypto.Content, error) {
 	switch f.Type {
 	case frame.TypeSealed:
 		l.Protection = ProtectionSealed
-		return crypto.OpenSealed(l.From, f.ID, &f.Signature, f.Payload, o.keys.openKeys()...)
+		return o.sealed(f)
 	case frame.TypeEncryptedData:
 		l.Protection = ProtectionEncrypted
-		return crypto.OpenEncrypted(o.identity, l.From, &f.Signature, f.Payload)
+		c, err := crypto.OpenEncrypted(o.identity, l.From, &f.Signature, f.Payload)
+		if errors.Is(err, crypto.ErrOpen) && o.isRecipient(f) {
+			err = fmt.Errorf("%w: it was encrypted to another X25519 key: %w", ErrUnreadable, err)
+		}
+		return c, err
 	case frame.TypeSignedData:
 		payload := bytes.Clone(f.Payload)
 		c, trust, err := crypto.OpenSigned(o.identity.Public(), l.From, &f.Signature, payload)
@@ -127,6 +132,34 @@ func (o *opener) content(f *frame.Brep, l *Letter) (crypto.Content, error) {
 		return c, err
 	}
 	return o.clear(f)
+}
+
+func (o *opener) isRecipient(f *frame.Brep) bool {
+	self := o.identity.Public()
+	return bytes.HasPrefix(f.Payload, self[:])
+}
+
+func (o *opener) sealed(f *frame.Brep) (crypto.Content, error) {
+	open := func(keys ...*crypto.OpenKey) (crypto.Content, error) {
+		return crypto.OpenSealed(f.Sender, f.ID, &f.Signature, f.Payload, keys...)
+	}
+	c, err := open(o.keys.openKeys()...)
+	if !errors.Is(err, crypto.ErrUnknownKey) {
+		return c, err
+	}
+	head, malformed := frame.DecodeSealed(f.Payload)
+	if malformed != nil || !o.isRecipient(f) {
+		return c, err
+	}
+	for key := range o.keys.derivedAs(crypto.Suite(head.Suite), head.KeyID) {
+		if c, err := open(key); !errors.Is(err, crypto.ErrOpen) {
+			return c, err
+		}
+	}
+	if o.keys.reload() {
+		return o.sealed(f)
+	}
+	return c, fmt.Errorf("%w: %w; %s", ErrUnreadable, err, unreadableRemedy)
 }
 
 func (o *opener) clear(f *frame.Brep) (crypto.Content, error) {

@@ -158,7 +158,7 @@ func (r *rig) client(id *crypto.Identity, set func(*Config)) *Client {
 // opener returns what opens for somebody without a relay.
 func testOpener(t testing.TB, id *crypto.Identity) *opener {
 	t.Helper()
-	keys, err := newKeyring(t.Context(), id, nil, slog.New(slog.DiscardHandler))
+	keys, err := newKeyring(t.Context(), id, nil, slog.New(slog.DiscardHandler), time.Now)
 	require.NoError(t, err)
 	return &opener{id, keys}
 }
@@ -283,7 +283,7 @@ func (c *fakeConn) answerOwn(request []byte) bool {
 		c.answer(frame.AppendResponse(nil, q.Number, frame.AppendDone(nil, q.Verb)))
 	case "get_card":
 		c.answer(frame.AppendRefusal(nil, q.Number, frame.CodeNotFound, ""))
-	case "attach":
+	case "attach", "capabilities":
 		c.answer(frame.AppendRefusal(nil, q.Number, frame.CodeUnknownVerb, ""))
 	default:
 		return false

@@ -1,8 +1,10 @@
 package client
 
 import (
+	"cmp"
 	"container/list"
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -21,6 +23,10 @@ type pending struct {
 	awaited bool          // by a Send
 	piece   bool          // of a file: not for the journal, as who sends it does not outlive the Client
 	settled chan struct{} // closed when there is an answer
+
+	storeFirst bool      // sent with frame.FlagStore
+	original   *original // nil if it cannot be sealed again
+	first      *pending  // if it was sealed again: the message that gets the answer
 
 	// Set before settled is closed.
 	receipt Receipt
@@ -80,6 +86,7 @@ type outbox struct {
 	pending load          // queued and flying
 	flying  load
 	kept    load
+	unread  originals
 	room    chan struct{} // closed when there is more of it; nil: nobody waits
 	closed  error         // nothing is taken any more
 	timer   *time.Timer   // of tend
@@ -141,21 +148,30 @@ func (o *outbox) add(p *pending) (full <-chan struct{}, err error) {
 		switch {
 		case o.closed != nil:
 			err = o.closed
+		case o.byID[p.frame.ID] != nil:
+			err = errPending
 		case !o.pending.takes(p, o.maxPending) || !o.keeps(p):
 			if o.room == nil {
 				o.room = make(chan struct{})
 			}
 			full = o.room
 		default:
-			if o.journal != nil && !p.isFleeting() && !p.piece {
-				p.number = o.journal.next()
-			} else {
-				p.ready = true
-			}
-			o.append(p)
+			o.admit(p)
 		}
 	})
 	return full, err
+}
+
+var errPending = errors.New("client: a message with this ID is already pending")
+
+// admit appends a new message, with a number if it belongs in the journal. The caller holds mu.
+func (o *outbox) admit(p *pending) {
+	if o.journal != nil && !p.isFleeting() && !p.piece {
+		p.number = o.journal.next()
+	} else {
+		p.ready = true
+	}
+	o.append(p)
 }
 
 // append adds a message to the end. The caller holds mu, as for all below that do
@@ -345,7 +361,11 @@ func (o *outbox) list() []Pending {
 
 // letGo ends a message with the receipt that it has.
 func (o *outbox) letGo(e *list.Element) {
-	o.tell(e.Value.(*pending), nil)
+	p := e.Value.(*pending)
+	if p.original != nil && p.best != Read {
+		o.unread.add(p.original, o.maxKept)
+	}
+	o.tell(p, nil)
 	o.remove(e)
 }
 
@@ -355,9 +375,9 @@ func (o *outbox) tell(p *pending, err error) {
 	if p.told && (err == nil || err == ErrCancelled) {
 		return
 	}
-	a := answer{p: p, first: !p.told, r: Receipt{p.frame.ID, p.best}, err: err}
+	a := answer{p: cmp.Or(p.first, p), first: !p.told, r: Receipt{p.frame.ID, p.best}, err: err}
 	if a.first {
-		p.told, p.receipt, p.err = true, a.r, err
+		p.told, a.p.receipt, a.p.err = true, a.r, err
 	}
 	o.answers = append(o.answers, a)
 }
@@ -397,6 +417,13 @@ func (o *outbox) wake() {
 		close(o.room)
 		o.room = nil
 	}
+}
+
+// isSending reports whether messages were given to the connection and have no receipt yet.
+func (o *outbox) isSending() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.flying.messages > 0
 }
 
 // has says whether a message is still to be sent.

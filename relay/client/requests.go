@@ -262,18 +262,10 @@ func (c *Client) writeRequests(ctx context.Context, s *brep.Client) {
 			Type: frame.TypeRequest, ID: k.id,
 			Payload: frame.AppendRequest(nil, k.number, k.body),
 		}
-		if c.pace(ctx, f.Size()) != nil || s.Send(ctx, &f) != nil {
+		if c.pacer.wait(ctx, &f) != nil || s.Send(ctx, &f) != nil {
 			return
 		}
 	}
-}
-
-// pace waits until a frame of some bytes may be sent.
-func (c *Client) pace(ctx context.Context, size int) error {
-	if err := c.perMsg.Wait(ctx); err != nil {
-		return err
-	}
-	return c.perByte.WaitN(ctx, min(size, c.cfg.ByteBurst))
 }
 
 // answered takes a RESPONSE.

@@ -1,8 +1,8 @@
 package client
 
 import (
+	"bytes"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"time"
@@ -90,7 +90,8 @@ func Ephemeral() SendOption { return func(o *sendOptions) { o.ephemeral = true }
 func NoWait() SendOption { return func(o *sendOptions) { o.noWait = true } }
 
 // Until makes Send, or Trace.Settled with NoWait, wait for at least the given Status: Handed
-// (the default), Stored or Read.
+// (the default), Stored or Read. If Send waits for Stored, the relay stores the message at once
+// even if the recipient is online.
 //
 // A lower Status is reported if no better one can be expected. In a legacy session that is
 // Written. It is Handed if there is no further receipt for 15 s and the message either is
@@ -124,7 +125,21 @@ func (c *Client) Send(ctx context.Context, to crypto.PublicKey, content Content,
 	if err != nil {
 		return Receipt{}, err
 	}
-	return c.post(ctx, p)
+	if p.until != Stored || !p.awaited {
+		return c.post(ctx, p)
+	}
+	first := *p
+	first.storeFirst, first.settled = true, make(chan struct{})
+	r, err := c.post(ctx, &first)
+	if isFull(err) { // but the recipient may be online to read it
+		return c.post(ctx, p)
+	}
+	return r, err
+}
+
+// isFull reports whether the relay had no room to store a message.
+func isFull(err error) bool {
+	return isRefused(err, frame.CodeQuota) || isRefused(err, frame.CodeInboxFull) || isRefused(err, frame.CodeStorageFull)
 }
 
 // post puts a message into the outbox and returns when its sender wants to.
@@ -157,30 +172,28 @@ func (c *Client) prepare(ctx context.Context, to crypto.PublicKey, content Conte
 	if err := to.Check(); err != nil {
 		return nil, fmt.Errorf("client: recipient: %w", err)
 	}
-	f := frame.Brep{Type: o.frameType, Flags: frame.FlagReceipt, Sender: c.cfg.Identity.Public()}
+	f := frame.Brep{Type: o.frameType, Flags: frame.FlagReceipt, ID: randomID(), Sender: c.cfg.Identity.Public()}
 	if o.ephemeral {
 		f.Flags |= frame.FlagEphemeral
 	}
-	if _, err := rand.Read(f.ID[:]); err != nil {
-		return nil, err
-	}
-	if err := c.protect(ctx, &f, to, content.Content); err != nil {
-		return nil, err
-	}
-	if len(f.Payload) > maxPayload {
-		return nil, ErrTooLarge
-	}
-	return &pending{
+	p := &pending{
 		to: to, frame: f, made: time.Now(), until: min(max(o.until, Handed), Read),
 		awaited: !o.noWait, settled: make(chan struct{}),
-	}, nil
+	}
+	if err := c.protect(ctx, p, content.Content); err != nil {
+		return nil, err
+	}
+	if len(p.frame.Payload) > maxPayload {
+		return nil, ErrTooLarge
+	}
+	return p, nil
 }
 
 var errClearFile = errors.New("a File in the clear would lose its name")
 
 // protect fills in the payload, the signature, and a type that is left open.
-func (c *Client) protect(ctx context.Context, f *frame.Brep, to crypto.PublicKey, content crypto.Content) (err error) {
-	id := c.cfg.Identity
+func (c *Client) protect(ctx context.Context, p *pending, content crypto.Content) (err error) {
+	id, f, to := c.cfg.Identity, &p.frame, p.to
 	switch f.Type {
 	case frame.TypeData:
 		if content.Type == crypto.File {
@@ -200,11 +213,18 @@ func (c *Client) protect(ctx context.Context, f *frame.Brep, to crypto.PublicKey
 		f.Payload, f.Signature, err = crypto.SealEncrypted(id, to, key, content)
 		return badContent(err)
 	}
-	key, err := c.book.sealKey(ctx, to)
+	c.awaitFirstLogin(ctx)
+	key, serial, err := c.book.sealKey(ctx, to)
 	if err != nil {
 		return err
 	}
 	f.Type = frame.TypeSealed
+	if !p.isFleeting() {
+		p.original = &original{to: to, id: f.ID, made: p.made, content: content, serial: serial}
+		if content.Type != crypto.FilePart { // the caller may change it
+			p.original.content.Data = bytes.Clone(content.Data)
+		}
+	}
 	f.Payload, f.Signature, err = crypto.Seal(id, key, f.ID, content)
 	return badContent(err)
 }

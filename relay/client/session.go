@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
@@ -20,7 +21,10 @@ func (c *Client) serve(s *brep.Client) error {
 	c.cfg.Logger.Debug("client: connected", "relay", s.Relay().Key, "handshake", s.Relay().Version)
 	c.cfg.Trace.Connected(s.Relay())
 	answered := c.stand.begin() // before New returns, or a Send finds nobody to ask for a card
+	skewed := make(chan struct{}, 1)
+	c.askCapabilities(skewed)
 	c.connected.Do(func() { close(c.online) })
+	c.attempted.Do(func() { close(c.tried) })
 
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -40,8 +44,13 @@ func (c *Client) serve(s *brep.Client) error {
 		}
 	})
 	if s.Relay().Version > 1 {
-		wg.Go(func() { c.keepCard(ctx) })
-		wg.Go(func() { c.keepAttached(ctx, s.Relay().Key) })
+		if c.cfg.Secondary {
+			c.files.reconnected()
+			wg.Go(func() { c.offerCard(ctx) })
+		} else {
+			wg.Go(func() { c.keepCard(ctx) })
+			wg.Go(func() { c.keepAttached(ctx, s.Relay().Key, skewed) })
+		}
 	}
 	err := c.read(ctx, s)
 	cancel()
@@ -51,6 +60,35 @@ func (c *Client) serve(s *brep.Client) error {
 		c.askLimit = true
 	}
 	return err
+}
+
+// askCapabilities queues the first request of a connection. The answer is handled by the goroutine
+// that reads, so a wrong clock is known before it makes a later request fail.
+func (c *Client) askCapabilities(skewed chan<- struct{}) {
+	asked := c.cfg.Now()
+	_, _ = c.ask.add([]byte(capabilitiesRequest), false, func(r *frame.Response, err error) {
+		if said, err := parseCapabilities(r, err); err == nil {
+			c.adopt(said, asked, skewed)
+		}
+	})
+}
+
+// adopt takes over the relay's rates and compares clocks with it. It signals skewed if the
+// difference has changed by more than a minute.
+func (c *Client) adopt(said *frame.Capabilities, asked time.Time, skewed chan<- struct{}) {
+	c.pacer.adopt(said)
+	if said.Time <= 0 {
+		return
+	}
+	before := c.skew.ahead()
+	c.skew.measure(asked, time.UnixMilli(said.Time), c.cfg.Now())
+	if (c.skew.ahead() - before).Abs() > time.Minute {
+		signal(skewed)
+	}
+	if clock := c.skew.report(); clock != nil && before.Abs() <= reportSkew {
+		c.cfg.Logger.Warn("client: " + clock.Error())
+		c.cfg.Trace.ClockSkew(clock)
+	}
 }
 
 // payloadLimit returns the size of the largest payload that may be sent on this connection.
@@ -82,13 +120,20 @@ func (c *Client) write(ctx context.Context, s *brep.Client) {
 			c.out.fail(id, &RefusedError{frame.CodeTooLarge, fmt.Sprintf("the relay accepts payloads of up to %d bytes", limit)})
 			continue
 		}
-		if c.pace(ctx, p.frame.Size()) != nil {
+		if c.pacer.wait(ctx, &p.frame) != nil {
 			return
 		}
 		if !c.out.has(p) { // any more
 			continue
 		}
-		if s.Send(ctx, &p.frame) != nil {
+		f := p.frame
+		if p.storeFirst {
+			f.Flags |= frame.FlagStore
+		}
+		if s.Relay().Features&handshake.FeatureSecondary != 0 && !p.isFleeting() {
+			f.Flags |= frame.FlagSecondary
+		}
+		if s.Send(ctx, &f) != nil {
 			return
 		}
 		if legacy {
@@ -142,97 +187,6 @@ func (c *Client) awaitRoom(ctx context.Context) error {
 	return nil
 }
 
-// receive makes a letter of a frame, if it is a good one and no repeat. What does
-// not become one is acknowledged at once, or it would come again for ever, but not
-// with a signature, which says that it was read.
-func (c *Client) receive(s *brep.Client, f *frame.Brep) {
-	k, ok := keyOf(f)
-	if ok && c.isRepeat(s, f, k) {
-		return
-	}
-	l, err := c.open.open(f)
-	if err != nil {
-		c.drop(f.Sender, err)
-		ackUnread(s, f)
-		return
-	}
-	extended := s.Relay().Version > 1
-	a := &arrival{
-		letter: l, key: k, keyed: ok, session: s, frame: *f,
-		kept: extended && f.ID != [16]byte{} && f.Flags&frame.FlagEphemeral == 0,
-	}
-	a.frame.Payload = nil
-	if isGroupKey(l) {
-		c.receiveGroupKey(a)
-		return
-	}
-	if isFile(l) {
-		c.receiveFile(a)
-		return
-	}
-	if !c.in.add(a, extended && !a.kept) {
-		c.drop(f.Sender, errNoRoom)
-		return
-	}
-	c.count.letters.Add(1)
-}
-
-// isRepeat says whether a frame is for nothing, since its letter has come before, and
-// acknowledges it where that is due.
-func (c *Client) isRepeat(s *brep.Client, f *frame.Brep, k letterKey) bool {
-	r := c.in.repeats(k, f, s)
-	if r == isNew {
-		return false
-	}
-	c.count.repeats.Add(1)
-	switch r {
-	case isTaken:
-		s.Ack(f)
-	case isSpare:
-		ackUnread(s, f)
-	}
-	return true
-}
-
-// ackUnread acknowledges a frame and does not sign that it was read.
-func ackUnread(s *brep.Client, f *frame.Brep) {
-	unsigned := *f
-	unsigned.Flags &^= frame.FlagReceipt
-	s.Ack(&unsigned)
-}
-
-// receiveGroupKey takes a key of a group's. Repeats do no harm.
-func (c *Client) receiveGroupKey(a *arrival) {
-	if err := c.takeGroupKey(a.letter); err != nil {
-		c.drop(a.letter.From, err)
-		if !errors.Is(err, errGroupKey) && !errors.Is(err, errGroupUnasked) {
-			return // not stored: the relay delivers it again after the next login
-		}
-		a.frame.Flags &^= frame.FlagReceipt
-	}
-	a.acknowledge()
-}
-
-// receiveFile takes what files are made of. It knows repeats by itself.
-func (c *Client) receiveFile(a *arrival) {
-	err := errUnkept
-	if a.kept {
-		err = c.files.take(a)
-	}
-	if err != nil {
-		c.drop(a.letter.From, err)
-	}
-	if err != nil && !errors.Is(err, errNoRoom) {
-		a.frame.Flags &^= frame.FlagReceipt
-		a.acknowledge()
-	}
-}
-
-func (c *Client) drop(from crypto.PublicKey, why error) {
-	c.count.dropped.Add(1)
-	c.cfg.Trace.Dropped(from, why)
-}
-
 // receipt takes the relay's word, or that of the recipient if it has signed.
 func (c *Client) receipt(r *frame.Receipt) {
 	switch r.Status {
@@ -254,6 +208,7 @@ func (c *Client) acknowledged(r *frame.Receipt) {
 	to, ok := c.out.recipient(r.ID)
 	switch {
 	case !ok:
+		c.out.forgetOriginal(r.Recipient, r.ID)
 	case brep.VerifyAck(r, c.cfg.Identity.Public(), to) != nil:
 		if !c.forged { // once, or a relay could fill the log
 			c.forged = true

@@ -25,7 +25,7 @@ const storeTime = 10 * time.Second
 // them durable with one write.
 const writtenTogether = 64
 
-var errStored = errors.New("client: not an entry of a client's, or damaged")
+var errStored = errors.New("client: a stored record is damaged or was written by a newer version; it is kept but not used")
 
 // A shelf is a bucket of Config.Store.
 type shelf struct {
@@ -41,19 +41,16 @@ func newShelf(cfg *Config, bucket string) *shelf {
 	}}
 }
 
-// load calls take for all items, and deletes those that it refuses.
+// load calls take for all items, and reports those that it refuses. They stay in the store.
 func (s *shelf) load(ctx context.Context, take func(inbox.Item) error) error {
-	var refused []string
 	for it, err := range s.state.Range(ctx, s.bucket, "") {
 		if err != nil {
 			return fmt.Errorf("client: store: %w", err)
 		}
 		if err := take(it); err != nil {
 			s.failed(err)
-			refused = append(refused, it.Key)
 		}
 	}
-	s.delete(refused)
 	return nil
 }
 

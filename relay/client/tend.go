@@ -22,7 +22,8 @@ func (o *outbox) isFinal(p *pending) bool {
 		return true
 	case p.isFleeting():
 		return p.best >= Handed
-	case p.until == Read:
+	case p.until == Read, p.original != nil && p.original.resealed:
+		// After resealing, Stored may still be about the unreadable copy.
 		return p.best == Read
 	}
 	return p.safe

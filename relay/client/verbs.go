@@ -34,7 +34,12 @@ func (c *Client) Erase(ctx context.Context) error {
 
 // Capabilities returns the limits, features and load that the relay reports.
 func (c *Client) Capabilities(ctx context.Context) (*frame.Capabilities, error) {
-	r, err := c.request(ctx, []byte(`{"t":"capabilities"}`))
+	return parseCapabilities(c.request(ctx, []byte(capabilitiesRequest)))
+}
+
+const capabilitiesRequest = `{"t":"capabilities"}`
+
+func parseCapabilities(r *frame.Response, err error) (*frame.Capabilities, error) {
 	if err != nil {
 		return nil, err
 	}

@@ -1,0 +1,112 @@
+package client
+
+import (
+	"encoding/binary"
+	"iter"
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+)
+
+// A period is the time for which one derived card is current. Period n begins n half lives after
+// 1970, shifted by identity so that not all cards are renewed at once.
+type period struct {
+	identity *crypto.Identity
+	number   int64
+}
+
+const periodMillis = int64(cardRenew / time.Millisecond)
+
+func periodAt(id *crypto.Identity, now time.Time) period {
+	return period{id, max(0, (now.UnixMilli()-period{id, 0}.start().UnixMilli())/periodMillis)}
+}
+
+func (p period) start() time.Time {
+	key := p.identity.Public()
+	shift := int64(binary.BigEndian.Uint64(key[:]) % uint64(periodMillis))
+	return time.UnixMilli(p.number*periodMillis + shift)
+}
+
+func (p period) keys() (*crypto.CardKeys, error) { return p.identity.CardKeys(uint64(p.number)) }
+
+// card returns the period's card. Its serial is its start, or the given one if that is higher.
+func (p period) card(serial uint64) (ownCard, error) {
+	keys, err := p.keys()
+	if err != nil {
+		return ownCard{}, err
+	}
+	from := p.start()
+	card, err := crypto.NewCard(p.identity, max(serial, uint64(from.UnixMilli())), from, from.Add(cardLife), keys)
+	if err != nil {
+		return ownCard{}, err
+	}
+	return newOwnCard(card, keys)
+}
+
+// derive sets the derived cards for a time: the current one, and the two before it, to which
+// messages may still be sealed.
+func (r *keyring) derive(now time.Time) error {
+	current := periodAt(r.identity, now)
+	if n := len(r.derived); n > 0 && r.derived[n-1].card.NotBefore().Equal(current.start()) {
+		return nil
+	}
+	var cards []ownCard
+	for number := max(0, current.number-2); number <= current.number; number++ {
+		own, err := period{r.identity, number}.card(0)
+		if err != nil {
+			return err
+		}
+		cards = append(cards, own)
+	}
+	r.change(func() { r.derived, r.reissued = cards, nil })
+	return nil
+}
+
+// currentDerived returns the newest derived card, or nil.
+func (r *keyring) currentDerived() *crypto.Card {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.derived) == 0 {
+		return nil
+	}
+	return r.derived[len(r.derived)-1].card
+}
+
+// reissue is outdo without a store. It adopts theirs if that has derived keys, and otherwise
+// issues the current derived card under a higher serial.
+func (r *keyring) reissue(theirs *crypto.Card) error {
+	now := r.now()
+	own, err := periodAt(r.identity, theirs.NotBefore()).card(theirs.Serial())
+	if err != nil || own.card.KeyID() != theirs.KeyID() || now.After(halfLife(theirs)) {
+		own, err = periodAt(r.identity, now).card(max(theirs.Serial()+1, uint64(now.UnixMilli())))
+		if err != nil {
+			return err
+		}
+		r.logger.Warn("client: replacing a card whose keys are in a Store; new mail has no forward secrecy until a Client with a Store logs in")
+	}
+	r.change(func() { r.reissued = &own })
+	return nil
+}
+
+// derivedAs yields the derived keys of a suite under an unknown key id, which may be that of a
+// reissued card. It includes the next period's key, in case our clock is slow.
+func (r *keyring) derivedAs(suite crypto.Suite, id crypto.KeyID) iter.Seq[*crypto.OpenKey] {
+	return func(yield func(*crypto.OpenKey) bool) {
+		current := periodAt(r.identity, r.now())
+		for _, offset := range []int64{0, -1, -2, 1} {
+			keys, err := period{r.identity, current.number + offset}.keys()
+			if err != nil {
+				return
+			}
+			secret := keys.Secret()
+			private := secret[:32]
+			if suite == crypto.SuiteXWing {
+				private = secret[32:]
+			}
+			key, err := crypto.NewOpenKey(r.identity.Public(), suite, id, private)
+			if err != nil || !yield(key) {
+				return
+			}
+		}
+	}
+}
