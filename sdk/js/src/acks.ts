@@ -29,6 +29,11 @@ export class Acks {
     else this.timer ??= setTimeout(() => this.flush(), patience);
   }
 
+  /** Leaves a message in the inbox until the next login, and frees its place in the window. */
+  skip(f: Frame, session: Session): void {
+    if (!session.legacy && isKept(f)) session.send(newFrame(Type.skip, { payload: concat(f.sender, f.id) }));
+  }
+
   /** Sends what waits. */
   flush(): void {
     clearTimeout(this.timer);

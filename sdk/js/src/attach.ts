@@ -2,6 +2,7 @@
 // so that others bring our messages, and our mail, to the relay that we are connected to.
 
 import { base64, type Bytes, concat, u64, utf8 } from './bytes.js';
+import type { Capabilities } from './capabilities.js';
 import { type Identity, type Key, keyBytes } from './crypto/identity.js';
 import { asError, type SottoError } from './errors.js';
 import { sleep } from './pacer.js';
@@ -26,17 +27,21 @@ export async function attachment(identity: Identity, relay: Key, notAfter: numbe
  */
 export async function keepAttached(
   identity: Identity, relay: Key, requests: Requests, onError: (err: SottoError) => void, signal: AbortSignal,
+  clock: Pick<Capabilities, 'skew'> = { skew: 0 },
 ): Promise<void> {
   let again = againTime;
   while (!signal.aborted) {
     let wait = attachTime / 2;
+    const ahead = Math.max(0, clock.skew); // the relay's time may shorten a statement, but never extend it
     try {
-      const stmt = await attachment(identity, relay, Date.now() + attachTime);
+      const stmt = await attachment(identity, relay, Date.now() - ahead + attachTime);
       await requests.ask('attach', { stmt: base64(stmt) }, signal);
       again = againTime;
+      wait = Math.max(againTime, Math.min(wait, (attachTime - ahead + clock.skew) / 2));
     } catch (err) {
       const e = asError(err);
       if (signal.aborted || e.code === 'unknown-verb' || e.code === 'closed') return;
+      if (clock.skew > ahead) continue; // the relay's time has arrived meanwhile
       if (e.code !== 'overloaded') onError(e);
       [wait, again] = [again, Math.min(2 * again, wait)];
     }

@@ -1,34 +1,36 @@
 import { Acks } from './acks.js';
 import { keepAttached } from './attach.js';
-import { type Bytes, fromUTF8, hex } from './bytes.js';
+import { Capabilities, knowsSkipping } from './capabilities.js';
 import { Connection } from './connection.js';
 import { Contacts } from './contacts.js';
-import { ContentType } from './crypto/content.js';
-import { decodeControl, decodePart } from './crypto/filepart.js';
-import { GroupKey } from './crypto/group.js';
 import type { Key } from './crypto/identity.js';
 import { asError, malformed, SottoError } from './errors.js';
 import { Emitter, type Off } from './events.js';
 import { FileReceiver } from './filereceive.js';
-import { FileSender, type SendFileOptions, type SendPart } from './filesend.js';
+import { FileSender, type SendFileOptions } from './filesend.js';
 import { type Group, Groups } from './groups.js';
-import { type Arrival, Inbox } from './inbox.js';
+import { Inbox } from './inbox.js';
 import { Keyring } from './keyring.js';
-import { type Body, contentOf, letterOf, openFrame, type Opened } from './letter.js';
+import { type Body, contentOf, type Letter } from './letter.js';
 import { Matches } from './match.js';
+import { Notices } from './notices.js';
 import type { ClientEvents, ClientOptions } from './options.js';
 import { Outbox, untilAborted } from './outbox.js';
+import { Pacer } from './pacer.js';
 import { type GroupOption, type Publication, Publications, type Room } from './publications.js';
+import { Receiver } from './receiver.js';
+import { Records } from './records.js';
 import { type Answer, Requests } from './requests.js';
 import { Retry } from './retry.js';
+import { Role } from './role.js';
 import { type Receipt, receiptOf, Sender, type SendOptions } from './sender.js';
+import type { SendPart } from './sending.js';
 import { checkedURL, isPrivate, type Server, Servers } from './servers.js';
 import type { Session, WebSocketClass } from './session.js';
 import { MemoryStorage, type Storage } from './storage.js';
-import { forgetKey } from './trust.js';
+import { addressOf, forgetKey } from './trust.js';
 import { type Frame, isLetter, newFrame, Type } from './wire/frame.js';
 import { decodeServers, encodeAddServer, requestServers } from './wire/nodeinfo.js';
-import { decodeSealed } from './wire/payload.js';
 
 /**
  * A client of a sotto relay. It keeps one identity logged in, reconnecting as needed. It seals
@@ -50,6 +52,10 @@ export class Client extends Emitter<ClientEvents> {
   private readonly publications: Publications;
   private readonly matches: Matches;
   private readonly acks: Acks;
+  private readonly receiver: Receiver;
+  private readonly role: Role;
+  private readonly pacer = new Pacer();
+  private readonly relay = new Capabilities((answer) => this.adopt(answer));
   private readonly groupKeys: Groups;
   private readonly filesOut: FileSender;
   private readonly filesIn: FileReceiver;
@@ -67,33 +73,38 @@ export class Client extends Emitter<ClientEvents> {
     const { identity } = options;
     const WebSocket = options.WebSocket ?? (globalThis.WebSocket as WebSocketClass | undefined);
     if (WebSocket === undefined) throw malformed('there is no WebSocket here: pass one in');
-    const storage = (this.storage = options.storage ?? new MemoryStorage());
     const of = (what: string) => `${what}/${identity.key}/`;
     const onError = (err: Error) => this.emit('error', err);
+    const storage = (this.storage = new Records(options.storage ?? new MemoryStorage(), onError));
     const servers = typeof options.url === 'string'
       ? [{ url: options.url, ...(options.relay && { key: options.relay }) }]
       : options.url;
     this.known = new Servers(servers, storage, () => this.emit('serversChanged', this.servers));
+    this.role = new Role(`sotto/${of('primary')}${addressOf(this.known.selected.url)}`, options.secondary);
     this.requests = new Requests((notice) => this.notice(notice));
-    this.keyring = new Keyring(identity, storage, of('card'), this.requests, onError);
-    this.contacts = new Contacts(storage, of('contact'), this.requests, onError);
+    this.keyring = new Keyring(identity, storage, of('card'), this.requests, onError, this.role);
+    this.contacts = new Contacts({
+      storage, prefix: of('contact'), requests: this.requests, onError,
+      online: () => this.connection.online(),
+      wrongClock: () => this.relay.wrongClock,
+    });
     this.outbox = new Outbox(
       storage, of('outbox'), options.pending?.messages ?? 1024, options.pending?.bytes ?? 32 << 20, onError,
       (p) => {
         if (p.error === undefined) this.emit('receipt', receiptOf(p));
-        else if (p.error.byRelay || p.error.code === 'expired') this.emit('refused', { ...receiptOf(p), error: p.error });
+        else if (isRefusal(p.error)) this.emit('refused', { ...receiptOf(p), error: p.error });
       },
     );
     this.sender = new Sender({
-      identity, contacts: this.contacts, outbox: this.outbox, requests: this.requests,
+      identity, contacts: this.contacts, outbox: this.outbox, requests: this.requests, pacer: this.pacer,
       x25519: (contact) => options.x25519?.(contact),
     });
     this.acks = new Acks(identity);
     this.inbox = new Inbox({
       storage, prefix: of('seen'), onError,
-      open: (f) => this.openLetter(f),
-      deliver: (a) => this.deliver(a),
-      acknowledge: (a) => this.acks.add(a.frame, a.session),
+      acks: this.acks,
+      open: (f, secondary) => this.receiver.open(f, secondary),
+      deliver: (delivery, opened) => this.receiver.deliver(delivery, opened),
     });
     this.publications = new Publications({
       requests: this.requests, onError,
@@ -102,9 +113,17 @@ export class Client extends Emitter<ClientEvents> {
       onGap: (gap) => this.emit('gap', gap),
     });
     this.matches = new Matches(this.requests);
-    const send: SendPart = (to, content, signal) => this.sender.send(to, content, signal ? { signal } : {}, false);
-    this.filesOut = new FileSender(send);
-    this.filesIn = new FileReceiver(send, options.acceptFile ?? (() => false), (p) => this.emit('file', p));
+    const notices = new Notices({
+      keyring: this.keyring, contacts: this.contacts, outbox: this.outbox, sender: this.sender,
+      onFailure: (failure) => this.emit('refused', failure),
+    });
+    const send: SendPart = (to, content, o = {}, how = {}) => this.sender.send(to, content, o, { ...how, keep: false });
+    this.filesOut = new FileSender(send, async () => ({ room: await this.relay.fileRoom(), secondary: this.secondary }));
+    this.filesIn = new FileReceiver(send, options.acceptFile ?? (() => 'later'), (p) => this.emit('file', p), {
+      room: () => this.relay.fileRoom(),
+      refetch: () => this.connection.reconnect(),
+      dropped: (from, transfer, reply) => notices.send(from, transfer, 'discarded', reply),
+    });
     this.groupKeys = new Groups({
       self: identity.key, storage, prefix: of('group'),
       send: (to, content) => this.sender.send(to, content, { until: 'queued' }),
@@ -113,8 +132,14 @@ export class Client extends Emitter<ClientEvents> {
       onKey: (group) => this.emit('group', group),
       onError,
     });
+    this.receiver = new Receiver({
+      identity, notices, onError, keyring: this.keyring, filesIn: this.filesIn, filesOut: this.filesOut, groups: this.groupKeys,
+      hasSent: (id) => this.outbox.find(id) !== undefined,
+      onLetter: (letter) => this.deliver(letter),
+      onUnreadable: (message) => this.warn('unreadable', message, message.error),
+    });
     this.connection = new Connection({
-      identity, storage, WebSocket, servers: this.known,
+      identity, storage, WebSocket, servers: this.known, role: this.role,
       allowLegacy: options.allowLegacy ?? false,
       ...(options.token !== undefined && { token: options.token }),
       retry: new Retry(options.backoff?.min, options.backoff?.max),
@@ -132,6 +157,11 @@ export class Client extends Emitter<ClientEvents> {
   /** Whether the client is logged in at the moment. */
   get connected(): boolean {
     return this.session !== undefined;
+  }
+
+  /** Whether the client is secondary at the moment. A promotion is followed by a `connected` event. */
+  get secondary(): boolean {
+    return this.role.secondary;
   }
 
   /**
@@ -152,8 +182,7 @@ export class Client extends Emitter<ClientEvents> {
   private async run(): Promise<SottoError> {
     let why: SottoError;
     try {
-      await Promise.all([this.known.load(), this.inbox.load(), this.outbox.load(), this.groupKeys.load()]);
-      why = await this.connection.run();
+      why = await this.connection.run(this.prepare());
     } catch (err) {
       why = asError(err); // of the storage
     }
@@ -164,8 +193,19 @@ export class Client extends Emitter<ClientEvents> {
     this.filesOut.close(why);
     this.filesIn.close();
     this.keyring.close();
+    this.groupKeys.close();
+    this.relay.giveUp();
+    this.role.close();
     this.emit('disconnected', { error: why, retryIn: undefined });
     return why;
+  }
+
+  private async prepare(): Promise<void> {
+    const takeOver = async () => {
+      await Promise.all([this.inbox.load(), this.outbox.read()]).catch((err: unknown) => this.emit('error', asError(err)));
+    };
+    await this.role.start(takeOver, () => this.connection.reconnect());
+    await Promise.all([this.known.load(), this.inbox.load(), this.outbox.load(), this.groupKeys.load()]);
   }
 
   /**
@@ -199,8 +239,25 @@ export class Client extends Emitter<ClientEvents> {
   }
 
   /**
-   * Sends a file of any size, sealed, and resolves when the recipient has all of it. Only the
-   * first 16 KiB are sent before the recipient accepts. The transfer resumes after a reconnect.
+   * Leaves a message at the relay, where it does not block others, until the next login. Call it
+   * from a `message` listener.
+   */
+  skip(letter: Letter): void {
+    this.receiver.choose(letter, 'skip');
+  }
+
+  /**
+   * Deletes a message at the relay without confirming that it was read. The sender of a sealed
+   * message is told. Call it from a `message` listener.
+   */
+  discard(letter: Letter): void {
+    this.receiver.choose(letter, 'discard');
+  }
+
+  /**
+   * Sends a file of any size, sealed, and resolves when the recipient has all of it. If the
+   * recipient does not answer and the file fits the relay's quota, it is left there: see
+   * `options.until`. The transfer resumes after a reconnect.
    * It rejects with `cancelled` if the recipient refuses or cancels.
    */
   sendFile(to: Key, file: Blob, options: SendFileOptions = {}): Promise<void> {
@@ -383,17 +440,18 @@ export class Client extends Emitter<ClientEvents> {
       this.warned = true;
       this.emit('insecure', { url });
     }
-    this.requests.connect(session, [...this.publications.rejoin(), ...this.matches.again()]);
+    this.requests.connect(session, [this.relay.request(), ...this.publications.rejoin(), ...this.matches.again()]);
     this.outbox.removeOld();
     this.outbox.rewind();
     this.sender.write(session, signal).catch((err: unknown) => {
       if (!signal.aborted) this.emit('error', asError(err));
     });
     session.send(newFrame(Type.nodeInfo, { payload: requestServers }));
-    if (!session.legacy) void this.keyring.announce();
-    if (session.relay.key !== undefined) {
+    if (session.legacy) this.relay.giveUp();
+    else void this.keyring.announce();
+    if (session.relay.key !== undefined && !session.secondary) {
       void keepAttached(
-        this.#options.identity, session.relay.key, this.requests, (err) => this.emit('error', err), signal,
+        this.#options.identity, session.relay.key, this.requests, (err) => this.emit('error', err), signal, this.relay,
       );
     }
     this.emit('connected', { ...session.relay, url });
@@ -426,59 +484,27 @@ export class Client extends Emitter<ClientEvents> {
     else this.matches.take(notice);
   }
 
-  private async openLetter(f: Frame): Promise<Opened> {
-    const keys = f.type === Type.sealed ? await this.keyring.openKeys(decodeSealed(f.payload).keyID) : [];
-    const opened = await openFrame(this.#options.identity, keys, f);
-    // What is malformed would be left with the relay if that were found later.
-    switch (opened.content.type) {
-      case ContentType.json:
-        checkJSON(opened.content.data);
-        break;
-      case ContentType.filePart:
-        decodePart(opened.content.data);
-        break;
-      case ContentType.fileControl:
-        decodeControl(opened.content.data);
-        break;
-      case ContentType.groupKey:
-        new GroupKey(opened.content.data);
-        break;
-      default:
-        if (opened.content.type > ContentType.groupKey) throw malformed('content of an unknown type');
-    }
-    return opened;
+  /** Takes the relay's answer to `capabilities`. */
+  private adopt(answer: Answer): void {
+    this.pacer.adopt(answer);
+    if (knowsSkipping(answer)) this.session?.download.announce(0);
+    const clock = this.relay.wrongClock;
+    if (clock !== undefined) this.warn('clock', clock, new Error(clock.message));
   }
 
-  private async deliver(a: Arrival): Promise<void> {
-    const { type, data } = a.opened.content;
-    const from = hex(a.frame.sender);
-    switch (type) {
-      case ContentType.filePart:
-        return this.filesIn.part(from, decodePart(data));
-      case ContentType.fileControl: {
-        const control = decodeControl(data);
-        this.filesOut.hear(from, control);
-        if (control.op === 'cancel') this.filesIn.cancelled(from, control.transfer);
-        return;
-      }
-      case ContentType.groupKey:
-        // One that is not wanted is done with, all the same.
-        return this.groupKeys.take(from, data).catch((err: unknown) => {
-          if (!(err instanceof SottoError)) throw err; // of the storage
-          this.emit('error', err);
-        });
-    }
+  /** Emits an event that must not go unnoticed: as an error, if it has no listener. */
+  private warn<K extends keyof ClientEvents>(name: K, value: ClientEvents[K], error: Error): void {
+    if (this.listenersOf(name).length > 0) this.emit(name, value);
+    else this.emit('error', error);
+  }
+
+  private async deliver(letter: Letter): Promise<void> {
     while (this.listenersOf('message').length === 0) await new Promise<void>((resolve) => this.listening.push(resolve));
-    const letter = letterOf(a.frame, a.opened);
     await Promise.all(this.listenersOf('message').map(async (f) => f(letter)));
   }
 }
 
-/** Rejects invalid JSON, which would make every listener throw and so occupy the relay's window forever. */
-function checkJSON(data: Bytes): void {
-  try {
-    JSON.parse(fromUTF8(data) ?? '');
-  } catch {
-    throw malformed('JSON that is none');
-  }
+/** Reports whether a message failed on its way, rather than because this client gave up. */
+function isRefusal(err: SottoError): boolean {
+  return err.byRelay || err.code === 'expired' || err.code === 'unknown-key' || err.code === 'cancelled';
 }

@@ -2,11 +2,14 @@
 
 import { rememberKey, expectedKey } from './trust.js';
 import type { Identity } from './crypto/identity.js';
+import { Download } from './download.js';
 import { asError, SottoError } from './errors.js';
 import { untilAborted } from './outbox.js';
 import type { Retry } from './retry.js';
+import type { Role } from './role.js';
 import type { Servers } from './servers.js';
-import { isFinal, Session, SessionEnd, type WebSocketClass } from './session.js';
+import { Session, type WebSocketClass } from './session.js';
+import { isFinal, SessionEnd } from './sessionend.js';
 import type { Storage } from './storage.js';
 import type { Frame } from './wire/frame.js';
 
@@ -19,6 +22,7 @@ export interface ConnectionOptions {
   /** Returns what a policy of the relay may want to see; asked for every connection. */
   token?: string | (() => string | Promise<string>);
   retry: Retry;
+  role: Role;
   onFrame(f: Frame, session: Session): Promise<void>;
   /** A session begins. It ends when the signal is aborted. */
   onUp(session: Session, signal: AbortSignal): void;
@@ -29,17 +33,46 @@ export interface ConnectionOptions {
 export class Connection {
   private readonly life = new AbortController();
   private session: AbortController | undefined; // ends the present session
+  private readonly download = new Download();
+  private loggedIn: AbortSignal | undefined; // of the latest session
+  private firstAttempt: Promise<void> | undefined;
+  private attempted: (() => void) | undefined;
 
   constructor(private readonly options: ConnectionOptions) {}
 
-  /** Connects, and connects again, until it is closed or the relay or we refuse for good; returns why it ended. */
-  async run(): Promise<SottoError> {
-    const { retry, onDown } = this.options;
+  /**
+   * Waits for the outcome of the first login attempt, if the client has been started. It returns
+   * a signal that is aborted when there is no session.
+   */
+  async online(): Promise<AbortSignal> {
+    await this.firstAttempt;
+    return this.loggedIn ?? AbortSignal.abort();
+  }
+
+  /** Waits for `prepared`, then stays connected until it is closed or refused for good; returns why it ended. */
+  async run(prepared: Promise<void>): Promise<SottoError> {
+    this.firstAttempt = new Promise((resolve) => (this.attempted = resolve));
+    try {
+      await prepared;
+      return await this.stayConnected();
+    } finally {
+      this.attempted?.();
+    }
+  }
+
+  private async stayConnected(): Promise<SottoError> {
+    const { retry, role, onDown } = this.options;
     for (let attempt = 0; !this.life.signal.aborted; attempt++) {
       const start = Date.now();
       const { up, end } = await this.connect();
       if (this.life.signal.aborted) break;
-      if (isFinal(end.reason)) return end.reason;
+      this.attempted?.();
+      if (end === standingBy) {
+        onDown(end.reason, Infinity);
+        await untilAborted(Promise.resolve(role.promotion), this.life.signal);
+        continue;
+      }
+      if (await this.mustStop(end.reason)) return end.reason;
       await this.follow(end.elsewhere);
       if (end === reconnecting) {
         attempt = -1;
@@ -51,6 +84,13 @@ export class Connection {
       await retry.pause(wait, this.life.signal);
     }
     return asError(this.life.signal.reason);
+  }
+
+  private async mustStop(reason: SottoError): Promise<boolean> {
+    if (reason.code === 'replaced') return !(await this.options.role.hasNewTab());
+    // A relay that rejects second logins may not have noticed yet that our last session is dead.
+    if (this.loggedIn !== undefined && reason.message.endsWith('address in use')) return false;
+    return isFinal(reason);
   }
 
   /** Ends all. */
@@ -78,12 +118,18 @@ export class Connection {
         ...options,
         url: await untilAborted(this.withToken(server.url), ended.signal),
         ...(expect && { expect }),
+        secondary: options.role.secondary,
+        download: this.download,
         signal: ended.signal,
       });
       await session.ready;
       const { key, firstContact } = session.relay;
       if (key !== undefined && firstContact) await rememberKey(options.storage, server.url, key);
+      ended.signal.throwIfAborted();
+      if (options.role.promotion !== undefined && !session.confirmedSecondary) return { up, end: standingBy };
       up = true;
+      this.loggedIn = ended.signal;
+      this.attempted?.();
       options.onUp(session, ended.signal);
       const end = await session.ended;
       return { up, end: ended.signal.aborted && ended.signal.reason === reconnecting ? reconnecting : end };
@@ -111,3 +157,6 @@ export class Connection {
 }
 
 const reconnecting = new SessionEnd(new SottoError('disconnected', 'reconnecting'));
+const standingBy = new SessionEnd(
+  new SottoError('replaced', 'this relay allows one session per identity; close the other tab, or upgrade the relay'),
+);

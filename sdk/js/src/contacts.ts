@@ -3,16 +3,17 @@
 // with the key derived from the identity.
 
 import { type Bytes, equal, fromBase64, view } from './bytes.js';
-import { type Card, decodeCard, sealKeyOf } from './crypto/card.js';
+import type { ClockSkew } from './capabilities.js';
+import { type Card, decodeCard } from './crypto/card.js';
 import { checkedKeyBytes, type Key } from './crypto/identity.js';
-import { derivedSealKey, type SealKey } from './crypto/seal.js';
 import { asError, SottoError } from './errors.js';
 import { type Requests, textField } from './requests.js';
 import type { Storage } from './storage.js';
+import { exclusively } from './tabs.js';
 import { Turns } from './turns.js';
 
 /** How far a contact's clock may be ahead of ours, and ours of a contact's. */
-export const clockSkew = 10 * 60 * 1000;
+export const clockSkew = 24 * 3600 * 1000;
 
 /** How long the answer holds about a contact whose card is to be renewed or who has none. */
 const askAgain = 10 * 60 * 1000;
@@ -23,37 +24,64 @@ interface Contact {
   asked: number; // when the relay has answered, ms since 1970
 }
 
+export interface ContactsOptions {
+  storage: Storage;
+  prefix: string; // of names in the storage
+  requests: Requests;
+  /** Waits for the first login attempt, and returns a signal that is aborted when there is no session. */
+  online(): Promise<AbortSignal>;
+  wrongClock(): ClockSkew | undefined;
+  /** Told of a card that is wrong where another serves. */
+  onError(err: SottoError): void;
+}
+
 export class Contacts {
   private readonly all = new Map<Key, Contact>();
   private readonly turns = new Turns();
 
-  /** Contacts are kept under names that begin with prefix. onError is told of a card that is wrong where another serves. */
-  constructor(
-    private readonly storage: Storage, private readonly prefix: string, private readonly requests: Requests,
-    private readonly onError: (err: SottoError) => void,
-  ) {}
+  constructor(private readonly options: ContactsOptions) {}
 
-  /** Returns the key to seal to a contact with. It asks the relay, and waits for a connection, unless what is known holds. */
-  sealKey(who: Key, signal?: AbortSignal): Promise<SealKey> {
+  /**
+   * Returns the card to seal to, or undefined if the contact never had one. Only the relay's
+   * answer establishes that, however long it takes. A stored card is checked with the relay
+   * before its first use, unless the client is offline.
+   */
+  cardOf(who: Key, signal?: AbortSignal): Promise<Card | undefined> {
     return this.inTurn(who, async (k) => {
       const now = Date.now();
-      const usable = k.card !== undefined && isValid(k.card, now) && k.card.serial >= k.floor ? k.card : undefined;
+      const usable = usableCard(k);
+      const young = usable !== undefined && now < halfLife(usable);
       const first = k.card === undefined && k.floor === 0n;
       const recent = Math.abs(now - k.asked) < askAgain; // the clock may be put back
-      if (usable !== undefined && (recent || now < halfLife(usable))) return sealKeyOf(usable, 3);
-      if (first && recent) return derivedSealKey(checkedKeyBytes(who));
+      if (usable !== undefined && (recent || (young && k.asked !== 0))) return usable;
+      if (first && recent) return undefined;
       try {
-        return sealKeyOf(await this.ask(who, k, now, signal), 3);
+        const stops = [signal, usable && (await this.options.online())].filter((s) => s !== undefined);
+        return await this.ask(who, k, AbortSignal.any(stops));
       } catch (err) {
         const e = asError(err);
         const none = e.code === 'not-found' || e.code === 'unknown-verb' || e.code === 'legacy-session';
         if (none && e.code !== 'legacy-session') k.asked = now;
-        if (first && none) return derivedSealKey(checkedKeyBytes(who));
+        if (first && none) return undefined;
         const withheld = none ? cardError(who, 'there is none, and there was one') : e;
-        if (usable === undefined || (!none && e.code === 'card')) throw withheld;
-        if (none) this.onError(withheld);
-        return sealKeyOf(usable, 3);
+        if (usable === undefined || (e.code === 'card' && !young)) throw withheld;
+        if (e.code === 'card') k.asked = now;
+        if (withheld.code === 'card') this.options.onError(withheld);
+        return usable;
       }
+    });
+  }
+
+  /**
+   * Takes the card in a contact's notice if it is newer. It returns that card's serial and the
+   * newest usable card. Unless the notice was `expected`, nothing is stored for a stranger.
+   */
+  async update(who: Key, encoded: Bytes, expected: boolean): Promise<{ offered: bigint; newest?: Card }> {
+    const card = await this.verified(who, encoded);
+    if (!expected && (await this.options.storage.get(this.options.prefix + who)) === undefined) return { offered: card.serial };
+    return this.inTurn(who, async (k) => {
+      if (card.serial >= k.floor && card.serial !== k.card?.serial) await this.keep(who, k, card.serial, card);
+      return { offered: card.serial, newest: usableCard(k) };
     });
   }
 
@@ -74,7 +102,7 @@ export class Contacts {
   /** Forgets which card a contact had, so that the next message is sealed as to somebody new. */
   forget(who: Key): Promise<void> {
     return this.turns.run(who, async () => {
-      await this.storage.delete(this.prefix + who);
+      await this.options.storage.delete(this.options.prefix + who);
       this.all.delete(who);
     });
   }
@@ -91,28 +119,40 @@ export class Contacts {
   }
 
   private async load(who: Key, k: Contact): Promise<void> {
-    const kept = (await this.storage.get(this.prefix + who)) as { floor: Bytes; card?: Bytes } | undefined;
+    const kept = (await this.options.storage.get(this.options.prefix + who)) as { floor: Bytes; card?: Bytes } | undefined;
     if (kept === undefined) return;
     k.floor = view(kept.floor).getBigUint64(0);
     try {
       if (kept.card !== undefined) k.card = await decodeCard(kept.card);
     } catch {
-      this.onError(cardError(who, 'what is stored of it is damaged')); // the floor still holds
+      this.options.onError(cardError(who, 'what is stored of it is damaged')); // the floor still holds
     }
   }
 
-  private async keep(who: Key, k: Contact, floor: bigint, card: Card | undefined): Promise<void> {
-    const b = new Uint8Array(8);
-    view(b).setBigUint64(0, floor);
-    await this.storage.set(this.prefix + who, { floor: b, ...(card && { card: card.encoded }) });
-    k.floor = floor;
-    if (card !== undefined) k.card = card;
+  private keep(who: Key, k: Contact, floor: bigint, card: Card | undefined): Promise<void> {
+    return exclusively(this.options.prefix + who, async () => {
+      await this.load(who, k); // another tab may know a newer card
+      if (floor < k.floor) return;
+      const b = new Uint8Array(8);
+      view(b).setBigUint64(0, floor);
+      await this.options.storage.set(this.options.prefix + who, { floor: b, ...(card && { card: card.encoded }) });
+      k.floor = floor;
+      if (card !== undefined) k.card = card;
+    });
   }
 
   /** Gets the contact's card from the relay. */
-  private async ask(who: Key, k: Contact, now: number, signal?: AbortSignal): Promise<Card> {
-    const answer = await this.requests.ask('get_card', { key: who }, signal);
-    const encoded = fromBase64(textField(answer, 'card'));
+  private async ask(who: Key, k: Contact, signal: AbortSignal): Promise<Card> {
+    const answer = await this.options.requests.ask('get_card', { key: who }, signal);
+    const card = await this.verified(who, fromBase64(textField(answer, 'card')));
+    if (card.serial >= k.floor && card.serial !== k.card?.serial) await this.keep(who, k, card.serial, card);
+    if (card.serial < k.floor || !equal(k.card!.id, card.id)) throw cardError(who, 'older than one that was seen');
+    k.asked = Date.now();
+    return card;
+  }
+
+  /** Decodes a card, and checks that it is the contact's and valid now. */
+  private async verified(who: Key, encoded: Bytes | undefined): Promise<Card> {
     let card: Card;
     try {
       card = await decodeCard(encoded ?? new Uint8Array(0));
@@ -120,14 +160,15 @@ export class Contacts {
       throw cardError(who, 'not signed by its identity');
     }
     if (!equal(card.identity, checkedKeyBytes(who))) throw cardError(who, 'of another identity');
-    if (card.serial < k.floor || (k.card?.serial === card.serial && !equal(k.card.id, card.id))) {
-      throw cardError(who, 'older than one that was seen');
+    if (!isValid(card, Date.now())) {
+      throw cardError(who, `not valid now: ${this.options.wrongClock()?.message ?? "check this device's clock and the contact's"}`);
     }
-    if (!isValid(card, now)) throw cardError(who, 'not valid now');
-    k.asked = now;
-    if (k.card === undefined || !equal(k.card.id, card.id)) await this.keep(who, k, card.serial, card);
     return card;
   }
+}
+
+function usableCard({ card, floor }: Contact): Card | undefined {
+  return card !== undefined && isValid(card, Date.now()) && card.serial >= floor ? card : undefined;
 }
 
 function cardError(who: Key, what: string): SottoError {
@@ -135,7 +176,7 @@ function cardError(who: Key, what: string): SottoError {
 }
 
 /** Allows for the contact's clock at the beginning only: after the end it may have erased its keys. */
-function isValid(card: Card, now: number): boolean {
+export function isValid(card: Card, now: number): boolean {
   return now <= card.notAfter && now + clockSkew >= card.notBefore;
 }
 

@@ -14,7 +14,7 @@ export type RelayCode = Exclude<(typeof relayCodes)[number], ''> | `code-${numbe
  *
  * - `weak-key`: a key has small order, is not canonical, or is not on the curve
  * - `unopened`: decryption failed
- * - `unknown-key`: the message needs a key or cipher suite that this client does not have
+ * - `unknown-key`: the message needs a key or cipher suite that its recipient does not have
  * - `key-mismatch`: the key of the relay, or of a json peer, differs from the pinned or remembered one
  * - `legacy-relay`: the relay supports only handshake v1, which is not allowed
  * - `legacy-session`: the operation is not available after handshake v1
@@ -23,7 +23,7 @@ export type RelayCode = Exclude<(typeof relayCodes)[number], ''> | `code-${numbe
  * - `disconnected`: there is no connection, or it ended before the answer
  * - `timeout`, `aborted`, `closed`: time ran out, the caller gave up, or the client was closed
  * - `refused`: a relay refused in the json dialect; the message contains its text
- * - `cancelled`: a file transfer was refused or cancelled
+ * - `cancelled`: a file transfer was refused or cancelled, or the recipient discarded a message
  */
 export type OwnCode =
   | 'weak-key' | 'unopened' | 'unknown-key' | 'key-mismatch' | 'legacy-relay' | 'legacy-session'

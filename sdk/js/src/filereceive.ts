@@ -5,14 +5,18 @@ import { type Bytes, hex } from './bytes.js';
 import { encodeControl, type FileControl, type FileHeader, type FilePart, Layout } from './crypto/filepart.js';
 import type { Key } from './crypto/identity.js';
 import { asError, SottoError } from './errors.js';
-import type { SendPart } from './filesend.js';
+import { localName } from './filename.js';
+import { HeldParts } from './heldparts.js';
+import type { Delivery } from './inbox.js';
+import type { SendPart } from './sending.js';
+import { isStoredFirst, wantsReply } from './wire/frame.js';
 
 /** A file that a sender offers. The name and size are as the sender claims. */
 export interface FileOffer {
   from: Key;
   /** The id of the transfer, in hex. */
   transfer: string;
-  /** The file name, without a directory. It is safe to append to a path. */
+  /** The file name, without a directory. It is safe to append to a path on this platform. */
   name: string;
   size: number; // bytes
 }
@@ -30,12 +34,13 @@ export interface FileProgress extends FileOffer {
 }
 
 /**
- * Decides about an offered file. Return false or undefined, or throw, to refuse it. Return true
+ * Decides about an offered file. Return false or undefined to refuse it. Return true
  * to collect it in memory, or a stream to receive it in chunks. The stream is closed once the
- * file is complete and verified, and aborted otherwise.
+ * file is complete and verified, and aborted otherwise. Return 'later', or throw, to refuse it for
+ * now: if the sender has left it at the relay, it is offered again after the next login.
  */
 export type AcceptFile = (o: FileOffer) => Decision | Promise<Decision>;
-type Decision = boolean | undefined | WritableStream<Uint8Array>;
+type Decision = boolean | undefined | 'later' | WritableStream<Uint8Array>;
 
 /** A transfer that has made no progress for that long is ended when somebody wants its place. */
 const idleTime = 24 * 3600 * 1000;
@@ -44,7 +49,33 @@ const mostOfOne = 4;
 const mostOfAll = 16;
 const rememberEnds = 1024;
 
+/** How long parts may occupy the relay's window while the application decides, in ms. */
+const holdTime = 5000;
+
+/** What it takes to receive files that were left at the relay. */
+export interface StoredFiles {
+  /** The size of the largest such file, or 0 if the relay cannot keep skipped parts. */
+  room(): Promise<number>;
+  /** Logs in again, so that the relay delivers the skipped parts. */
+  refetch(): void;
+  /** Tells the sender that its file was dropped. */
+  dropped(from: Key, transfer: Bytes, reply: boolean): void;
+}
+
+/** What is known about a transfer, also before its offer and after its end. */
+interface Transfer {
+  from: Key;
+  id: Bytes;
+  reply: boolean; // the sender is a secondary session
+  held: HeldParts;
+  last?: number; // the index of the last part, once the file is whole
+}
+
 interface Incoming {
+  transfer: Transfer;
+  storable: boolean; // the sender may leave the file at the relay
+  deciding?: Promise<unknown>; // resolves at the decision, or after holdTime
+  missed: boolean; // parts were skipped without being written
   offer: FileOffer;
   header: FileHeader;
   layout: Layout;
@@ -63,82 +94,120 @@ interface Incoming {
 
 export class FileReceiver {
   private readonly incoming = new Map<string, Incoming>();
-  /** How transfers have ended: the index of the last part if whole. */
-  private readonly ends = new Map<string, number | undefined>();
+  /** The transfers that are not running, oldest first. */
+  private readonly ends = new Map<string, Transfer>();
 
   constructor(
     private readonly send: SendPart, private readonly accept: AcceptFile,
-    private readonly onProgress: (p: FileProgress) => void,
+    private readonly onProgress: (p: FileProgress) => void, private readonly stored?: StoredFiles,
   ) {}
 
   /** Takes a part, and returns when it is written. Those of one transfer but the offer come one after the other. */
-  async part(from: Key, p: FilePart): Promise<void> {
+  async part(from: Key, p: FilePart, delivery?: Delivery): Promise<void> {
     const key = from + hex(p.transfer);
+    const left = delivery !== undefined && isStoredFirst(delivery.frame);
     const t = this.incoming.get(key);
-    if (t !== undefined) return p.header === undefined ? this.follow(key, t, p) : this.offeredAgain(key, t, p);
-    const end = this.ends.get(key);
-    if (end !== undefined) return this.say(from, { transfer: p.transfer, op: 'have', have: end });
-    if (p.header !== undefined) return this.offered(key, from, p, p.header);
-    // A part without an offer, which was lost with an earlier page: ask for it, once.
-    if (!this.ends.has(key)) this.say(from, { transfer: p.transfer, op: 'accept' });
-    this.remember(key, undefined);
+    const known = t?.transfer ?? this.ends.get(key);
+    const isNewOffer = t === undefined && known?.last === undefined && p.header !== undefined;
+    const transfer = known === undefined || isNewOffer ? this.newTransfer(from, p.transfer) : known;
+    const repeated = delivery !== undefined && transfer.held.has(delivery);
+    if (!repeated) transfer.reply = delivery !== undefined && wantsReply(delivery.frame);
+    if (isNewOffer) {
+      await this.offered(key, transfer, p, left);
+    } else if (t !== undefined) {
+      if (p.header === undefined) await this.follow(key, t, p, left);
+      else if (!repeated) this.offeredAgain(key, t, p);
+    } else if (transfer.last !== undefined) {
+      void this.say(transfer, transfer.last);
+    } else if (known === undefined) {
+      // A part without an offer, which was lost with an earlier page: ask for it, once.
+      void this.say(transfer, 'accept');
+      this.remember(key, transfer);
+    }
+    if (delivery === undefined || !(left || t?.storable)) return;
+    // Keeping every part of a file that exceeds the sender's quota would stall the transfer.
+    const needed = left ? 0 : t!.offer.size;
+    if (needed < ((await this.stored?.room()) ?? 0)) await transfer.held.add(delivery);
   }
 
-  private async offered(key: string, from: Key, p: FilePart, header: FileHeader): Promise<void> {
+  private newTransfer(from: Key, id: Bytes): Transfer {
+    const transfer: Transfer = { from, id, reply: false, held: new HeldParts(() => this.stored?.dropped(from, id, transfer.reply)) };
+    return transfer;
+  }
+
+  private async offered(key: string, transfer: Transfer, p: FilePart, storable: boolean): Promise<void> {
+    const { from } = transfer;
+    const header = p.header!;
     for (const [other, t] of this.incoming) {
-      if (Date.now() - t.touched >= idleTime) this.end(other, t, new SottoError('timeout', 'the transfer makes no progress'));
+      if (Date.now() - t.touched >= idleTime) this.end(other, t, new SottoError('timeout', 'the transfer makes no progress'), 'postpone');
     }
     const layout = new Layout(header.size, p.data.length);
     const ofOne = [...this.incoming.values()].filter((t) => t.offer.from === from).length;
     if (ofOne >= mostOfOne || this.incoming.size >= mostOfAll || !layout.fits(p)) {
-      return this.say(from, { transfer: p.transfer, op: 'cancel' });
+      if (!layout.fits(p)) void transfer.held.release('discard');
+      this.remember(key, transfer);
+      return void this.say(transfer, 'cancel');
     }
-    const offer = { from, transfer: hex(p.transfer), name: header.name, size: header.size };
+    const offer = { from, transfer: hex(p.transfer), name: localName(header.name), size: header.size };
     const t: Incoming = {
+      transfer, storable, missed: false,
       offer, header, layout, next: 0, touched: Date.now(), lost: -1, told: -1, due: false, telling: false, cancelled: false,
     };
     this.incoming.set(key, t);
+    const decided = this.decide(key, t, p.data);
+    let timer: ReturnType<typeof setTimeout> | undefined;
+    t.deciding = Promise.race([decided, new Promise((resolve) => (timer = setTimeout(resolve, holdTime)))]);
+    await decided.finally(() => clearTimeout(timer));
+    if (t.missed && !t.cancelled) this.stored?.refetch();
+  }
+
+  /** Asks the application about a file and, if it accepts, writes the first part. */
+  private async decide(key: string, t: Incoming, first: Bytes): Promise<void> {
     let decision: Decision;
     try {
-      decision = await this.accept(offer);
+      decision = await this.accept(t.offer);
       t.hash = (await import('@noble/hashes/sha2.js')).sha256.create();
     } catch {
-      decision = false;
+      decision = 'later'; // a failure is no reason to destroy the file
     }
     if (t.cancelled) {
-      if (decision && decision !== true) await decision.abort(new SottoError('cancelled', 'the transfer has ended')).catch(() => undefined);
+      if (decision && typeof decision === 'object') await decision.abort(new SottoError('cancelled', 'the transfer has ended')).catch(() => undefined);
       return;
     }
     if (!decision) return this.end(key, t, new SottoError('cancelled', 'the file was refused'));
+    if (decision === 'later') return this.end(key, t, new SottoError('cancelled', 'the file was refused for now'), 'postpone');
     if (decision === true) t.pieces = [];
     else t.writer = decision.getWriter();
-    this.say(from, { transfer: p.transfer, op: 'accept' });
-    await (t.began = this.write(key, t, p.data));
+    void this.say(t.transfer, 'accept');
+    await (t.began = this.write(key, t, first));
   }
 
   /** The sender of a part 0 that is known wants to know how far the file has come. */
-  private offeredAgain(key: string, t: Incoming, p: FilePart): void | Promise<void> {
+  private offeredAgain(key: string, t: Incoming, p: FilePart): void {
     if (JSON.stringify(p.header) !== JSON.stringify(t.header) || p.data.length !== t.layout.first) {
       return this.end(key, t, damaged());
     }
     if (t.began === undefined) return; // whoever decides has not yet
-    this.say(t.offer.from, { transfer: p.transfer, op: 'accept' });
+    void this.say(t.transfer, 'accept');
     this.tell(key, t);
   }
 
-  private async follow(key: string, t: Incoming, p: FilePart): Promise<void> {
+  private async follow(key: string, t: Incoming, p: FilePart, left: boolean): Promise<void> {
     if (!t.layout.fits(p)) return this.end(key, t, damaged());
-    if (t.began === undefined) return; // nobody has asked for it
+    if (t.storable) await t.deciding;
+    if (t.began === undefined) {
+      t.missed ||= t.storable;
+      return;
+    }
     await t.began;
     if (t.cancelled) return;
     if (p.index === t.next) return this.write(key, t, p.data);
-    if (p.index < t.next || t.lost === t.next) return;
+    if (p.index < t.next || t.lost === t.next || (left && t.missed)) return;
     // Something is missing. A sender that is told the same again goes back there.
     t.lost = t.next;
-    const control: FileControl = { transfer: p.transfer, op: 'have', have: t.next - 1 };
-    if (t.told !== control.have) this.say(t.offer.from, control);
-    t.told = control.have;
-    this.say(t.offer.from, control);
+    if (t.told !== t.next - 1) void this.say(t.transfer, t.next - 1);
+    t.told = t.next - 1;
+    void this.say(t.transfer, t.told);
   }
 
   private async write(key: string, t: Incoming, data: Bytes): Promise<void> {
@@ -147,7 +216,7 @@ export class FileReceiver {
       t.pieces?.push(data.slice());
       await t.writer?.write(data);
     } catch (err) {
-      return this.end(key, t, asError(err));
+      return this.end(key, t, asError(err), 'postpone');
     }
     if (t.cancelled) return;
     t.next++;
@@ -162,34 +231,43 @@ export class FileReceiver {
     try {
       await t.writer?.close();
     } catch (err) {
-      return this.end(key, t, asError(err));
+      return this.end(key, t, asError(err), 'postpone');
     }
     this.incoming.delete(key);
-    this.remember(key, t.layout.parts - 1);
+    t.transfer.last = t.layout.parts - 1;
+    this.remember(key, t.transfer);
     const blob = t.pieces && new Blob(t.pieces);
     this.onProgress({ ...t.offer, done: t.offer.size, whole: true, ...(blob && { blob }) });
-    this.say(t.offer.from, { transfer: transferOf(key), op: 'have', have: t.layout.parts - 1 });
+    void this.say(t.transfer, t.transfer.last);
+    await t.transfer.held.release('take');
   }
 
   /** Takes a sender's word that a transfer is over. */
   cancelled(from: Key, transfer: Bytes): void {
     const key = from + hex(transfer);
     const t = this.incoming.get(key);
-    if (t !== undefined) this.end(key, t, new SottoError('cancelled', 'ended by the other side'), false);
+    if (t !== undefined) this.stop(key, t, new SottoError('cancelled', 'ended by the other side'));
+    void this.ends.get(key)?.held.cancel();
   }
 
   /** Ends all, as the page ends. */
   close(): void {
-    for (const [key, t] of this.incoming) this.end(key, t, new SottoError('closed', 'closed'), false);
+    for (const [key, t] of this.incoming) this.stop(key, t, new SottoError('closed', 'closed'));
   }
 
-  private end(key: string, t: Incoming, error: SottoError, tell = true): void {
+  /** Fails a transfer and tells the sender. The parts of a postponed one stay at the relay. */
+  private end(key: string, t: Incoming, error: SottoError, parts: 'discard' | 'postpone' = 'discard'): void {
+    this.stop(key, t, error);
+    void this.say(t.transfer, 'cancel');
+    if (parts === 'discard') void t.transfer.held.release('discard');
+  }
+
+  private stop(key: string, t: Incoming, error: SottoError): void {
     t.cancelled = true;
     this.incoming.delete(key);
-    this.remember(key, undefined);
+    this.remember(key, t.transfer);
     t.writer?.abort(error).catch(() => undefined); // it is of no use any more
     this.onProgress({ ...t.offer, done: t.layout.offset(t.next), whole: false, error });
-    if (tell) this.say(t.offer.from, { transfer: transferOf(key), op: 'cancel' });
   }
 
   /** Tells how far the file has come, once for all that comes while that is on its way. */
@@ -201,25 +279,22 @@ export class FileReceiver {
       while (t.due && this.incoming.get(key) === t) {
         t.due = false;
         t.told = t.next - 1;
-        const control = encodeControl({ transfer: transferOf(key), op: 'have', have: t.told });
-        await this.send(t.offer.from, control).catch(() => undefined); // the next one says more
+        await this.say(t.transfer, t.told);
       }
       t.telling = false;
     })();
   }
 
-  private say(to: Key, c: FileControl): void {
-    this.send(to, encodeControl(c)).catch(() => undefined); // refused by a relay that is full, or the end
+  /** Sends a control. A number is the index of the last part that has come. It never rejects. */
+  private async say({ from, id: transfer, reply }: Transfer, what: 'accept' | 'cancel' | number): Promise<void> {
+    const control: FileControl = typeof what === 'number' ? { transfer, op: 'have', have: what } : { transfer, op: what };
+    await this.send(from, encodeControl(control), {}, { reply }).catch(() => undefined); // refused by a relay that is full, or the end
   }
 
-  private remember(key: string, last: number | undefined): void {
-    this.ends.set(key, last);
+  private remember(key: string, transfer: Transfer): void {
+    this.ends.set(key, transfer);
     if (this.ends.size > rememberEnds) this.ends.delete(this.ends.keys().next().value!);
   }
-}
-
-function transferOf(key: string): Bytes {
-  return Uint8Array.from({ length: 16 }, (_, i) => parseInt(key.slice(64 + 2 * i, 66 + 2 * i), 16));
 }
 
 const damaged = () => new SottoError('malformed', 'the file is not what was announced');

@@ -7,6 +7,7 @@ import { GroupKey, type Names } from './crypto/group.js';
 import { checkedKeyBytes, type Key } from './crypto/identity.js';
 import { asError, SottoError } from './errors.js';
 import type { Storage } from './storage.js';
+import { exclusively, tabChannel } from './tabs.js';
 
 /** Old keys open what was published before the latest, and retained since: so many, for so long. */
 const keptKeys = 8;
@@ -90,12 +91,10 @@ export class Group {
   }
 
   /** @internal */
-  static fromKept(owner: Key, id: string, kept: Kept): Group {
-    const g = new Group(owner, id);
-    g.list = kept.members;
-    g.retained = [...(kept.retained ?? [])];
-    g.keys = kept.keys.map(({ encoded, replaced }) => ({ key: new GroupKey(encoded), ...(replaced && { replaced }) }));
-    return g;
+  restore(kept: Kept): void {
+    this.keys = kept.keys.map(({ encoded, replaced }) => ({ key: new GroupKey(encoded), ...(replaced && { replaced }) }));
+    this.list = kept.members;
+    this.retained = [...(kept.retained ?? [])];
   }
 }
 
@@ -116,20 +115,53 @@ export interface GroupsOptions {
 
 export class Groups {
   private readonly all = new Map<string, Group>(); // by owner and id
+  private channel: BroadcastChannel | undefined; // names the groups that another tab has changed
 
   constructor(private readonly options: GroupsOptions) {}
 
   async load(): Promise<void> {
     const { storage, prefix } = this.options;
-    for (const [name, value] of await storage.list(prefix)) {
-      const place = name.slice(prefix.length);
-      const [owner, id] = place.split('/') as [Key, string];
-      try {
-        if (!this.all.has(place)) this.all.set(place, Group.fromKept(owner, id, value as Kept));
-      } catch (err) {
-        this.options.onError(asError(err)); // the others serve
-      }
+    const report = (err: unknown) => this.options.onError(asError(err)); // the others serve
+    if (this.channel === undefined) {
+      this.channel = tabChannel(prefix);
+      this.channel?.addEventListener('message', ({ data }) => void this.follow(String(data)).catch(report));
     }
+    for (const [name] of await storage.list(prefix)) await this.withLatest(name.slice(prefix.length), async () => undefined).catch(report);
+  }
+
+  close(): void {
+    this.channel?.close();
+    this.channel = undefined;
+  }
+
+  /** Reads a group that another tab has changed. */
+  private follow(place: string): Promise<void> {
+    const epoch = this.all.get(place)?.epoch;
+    return this.withLatest(place, async () => {
+      const group = this.all.get(place);
+      if (group !== undefined && group.epoch !== epoch) this.options.onKey(group);
+    });
+  }
+
+  /** Reads a group from the storage, and runs f while no other tab can change it. */
+  private withLatest(place: string, f: () => Promise<void>): Promise<void> {
+    const name = this.options.prefix + place;
+    return exclusively(name, async () => {
+      const kept = (await this.options.storage.get(name)) as Kept | undefined;
+      if (kept !== undefined) {
+        const group = this.all.get(place) ?? new Group(...(place.split('/') as [Key, string]));
+        group.restore(kept);
+        this.all.set(place, group);
+      }
+      await f();
+    });
+  }
+
+  private change(group: Group, edit: () => void): Promise<void> {
+    return this.withLatest(`${group.owner}/${group.id}`, () => {
+      edit();
+      return this.save(group);
+    });
   }
 
   list(): Group[] {
@@ -149,28 +181,28 @@ export class Groups {
   async invite(group: Group, member: Key): Promise<void> {
     checkedKeyBytes(member);
     this.checkOwn(group);
-    group.setMembers([...group.members.filter((m) => m !== member), member]);
-    await this.save(group);
+    await this.change(group, () => group.setMembers([...group.members.filter((m) => m !== member), member]));
     await this.give(group, member);
   }
 
   /** Records a blinded name under which a value is about to be retained, so that `remove` can clear it. */
   async retains(group: Group, name: string): Promise<void> {
     if (group.owner !== this.options.self || group.retained.includes(name)) return;
-    group.retained = [...group.retained, name].slice(-keptNames);
-    await this.save(group);
+    await this.change(group, () => (group.retained = [...group.retained, name].slice(-keptNames)));
   }
 
   /** Clears retained values, takes a member off the list, begins a new epoch, and sends the others its key. */
   async remove(group: Group, member: Key): Promise<void> {
     this.checkOwn(group);
-    await Promise.all(group.retained.splice(0).map((name) => this.options.clear(name).catch((err: unknown) => {
-      group.retained.push(name); // for the next epoch: a refusal must not keep a member in the group
-      this.options.onError(asError(err));
-    })));
-    group.setMembers(group.members.filter((m) => m !== member));
-    group.add(group.latest.next());
-    await this.save(group);
+    const cleared = new Set<string>();
+    // The others are left for the next epoch: a refusal must not keep a member in the group.
+    await Promise.all(group.retained.map((name) =>
+      this.options.clear(name).then(() => cleared.add(name), (err: unknown) => this.options.onError(asError(err)))));
+    await this.change(group, () => {
+      group.retained = group.retained.filter((name) => !cleared.has(name));
+      group.setMembers(group.members.filter((m) => m !== member));
+      group.add(group.latest.next());
+    });
     await Promise.all(group.members.map((m) => this.give(group, m)));
   }
 
@@ -178,6 +210,10 @@ export class Groups {
   async take(from: Key, data: Bytes): Promise<void> {
     const key = new GroupKey(data.slice());
     if (from === this.options.self) return; // ours are made here
+    await this.withLatest(`${from}/${key.id}`, () => this.addKey(from, key));
+  }
+
+  private async addKey(from: Key, key: GroupKey): Promise<void> {
     let group = this.all.get(`${from}/${key.id}`);
     if (group === undefined) {
       if (!this.options.accept(from, key.id)) throw new SottoError('denied', `a group of ${from} that is not wanted`);
@@ -205,5 +241,6 @@ export class Groups {
     const place = `${group.owner}/${group.id}`;
     this.all.set(place, group);
     await this.options.storage.set(this.options.prefix + place, group.toKept());
+    this.channel?.postMessage(place);
   }
 }

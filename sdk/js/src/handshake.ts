@@ -14,6 +14,9 @@ import { type Frame, newFrame, Type } from './wire/frame.js';
 
 const roleClient = Uint8Array.of(0);
 
+/** The flags of the answer (spec native.md, "Login options"). */
+export const LoginOption = { secondary: 1 << 0, incoming: 1 << 1 } as const;
+
 /** What the handshake established about the relay. */
 export interface RelayInfo {
   /** The relay's authenticated key. Undefined after handshake v1. */
@@ -35,12 +38,16 @@ export interface HandshakeOptions {
   expect?: Bytes;
   /** Allows v1, in which the relay proves nothing and has us sign 32 bytes of its choice. */
   allowLegacy: boolean;
+  /** A combination of LoginOption. */
+  flags?: number;
 }
 
 /** One handshake. A bad message changes nothing, and is an error. */
 export class Handshake {
   /** Set at the end. */
   relay?: RelayInfo;
+  /** Whether the relay has confirmed a secondary session. */
+  secondary = false;
 
   private step: 'challenge' | 'v1' | { relay: Bytes; challenge: Bytes; nonce: Bytes } = 'challenge';
 
@@ -78,6 +85,7 @@ export class Handshake {
     );
     this.step = { relay, challenge, nonce };
     return newFrame(Type.handshake, {
+      flags: this.options.flags ?? 0,
       sender: identity.public, signature, payload: concat(challenge, nonce, relay, roleClient),
     });
   }
@@ -94,6 +102,7 @@ export class Handshake {
     if (!(await isSigned(x.relay, signed, f.signature))) {
       throw new SottoError('bad-signature', 'the confirmation is not signed by the relay');
     }
+    this.secondary = (view(features).getUint32(0) & 2) !== 0;
     return {
       key: hex(x.relay),
       version: 2,

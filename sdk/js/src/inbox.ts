@@ -1,13 +1,14 @@
 // Letters that came in: each goes to the application once, and is acknowledged when
 // the application has taken it (spec native.md, "Delivery").
 
+import type { Acks } from './acks.js';
 import { hex, isZero, sha256 } from './bytes.js';
 import { ContentType } from './crypto/content.js';
 import { asError, SottoError } from './errors.js';
 import type { Opened } from './letter.js';
 import type { Session } from './session.js';
 import type { Storage } from './storage.js';
-import { Flag, type Frame, Type } from './wire/frame.js';
+import { Flag, type Frame, newFrame, Type } from './wire/frame.js';
 
 /** 7 days in which a sender tries and 7 in an inbox. */
 const rememberTime = 14 * 24 * 3600 * 1000;
@@ -19,21 +20,33 @@ const rememberMost = 50_000;
 const unreadMost = 512;
 const unreadMostBytes = 32 << 20;
 
-/** A letter on its way to the application. */
-export interface Arrival {
+/** Marks the key of a letter that was discarded, so that a repeat gets no signature either. */
+const discarded = '-discarded';
+
+/** Acknowledge a letter as read, leave it at the relay, or delete it there unread. */
+export type Outcome = 'take' | 'skip' | 'discard';
+
+/** A letter that the relay has delivered. */
+export interface Delivery {
   key: string; // what repeats have in common; '' for none
-  frame: Frame;
-  opened: Opened;
+  frame: Frame; // the header only
+  /** Answers the relay. A skipped letter may be taken or discarded later. */
+  settle(outcome: Outcome): Promise<void>;
+}
+
+interface Arrival extends Delivery {
   session: Session; // where it came, the last time
+  outcome?: Outcome;
 }
 
 export interface InboxOptions {
   storage: Storage;
   prefix: string; // of names in the storage
-  open(f: Frame): Promise<Opened>;
-  /** Hands a letter over. What it throws leaves the letter with the relay. */
-  deliver(a: Arrival): Promise<void>;
-  acknowledge(a: Arrival): Promise<void>;
+  acks: Acks;
+  /** Returns undefined for a letter that is to stay with the relay. */
+  open(f: Frame, secondary: boolean): Promise<Opened | undefined>;
+  /** Hands a letter over. Unless it settles the letter, that is taken, or skipped if it throws. */
+  deliver(delivery: Delivery, opened: Opened): Promise<void>;
   /** A message did not become a letter, or was left with the relay. */
   onError(err: SottoError): void;
 }
@@ -59,55 +72,67 @@ export class Inbox {
   /** Takes a frame that carries a letter, in the order in which they came. */
   async receive(frame: Frame, session: Session): Promise<void> {
     const key = await keyOf(frame);
-    const bare = { ...frame, payload: frame.payload.subarray(0, 0) };
-    const unsigned = { ...bare, flags: bare.flags & ~Flag.receipt }; // acknowledged so, nothing was read under its id
+    const { acks } = this.options;
+    if (this.seen.has(key + discarded)) return acks.add(unsigned(frame), session);
     if (key !== '' && this.seen.has(key)) {
       // ENCRYPTED_DATA comes again under any id: the signature is not to be had for another.
-      const again = frame.type === Type.encryptedData ? unsigned : bare;
-      return this.options.acknowledge({ key, frame: again, opened: undefined!, session });
+      return acks.add(frame.type === Type.encryptedData ? unsigned(frame) : frame, session);
     }
     const before = this.unread.get(key);
     if (before !== undefined) {
       // The relay holds it twice, and one hold is left to each.
-      if (before.session === session) return this.options.acknowledge({ key, frame: unsigned, opened: undefined!, session });
+      if (before.session === session) return acks.add(unsigned(frame), session);
       before.session = session; // acknowledged there, when it is taken
       return;
     }
     // The relay keeps it, or has no window and drops it.
     if (this.waiting >= unreadMost || this.waitingBytes >= unreadMostBytes) return;
-    let opened: Opened;
+    let opened: Opened | undefined;
     try {
-      opened = await this.options.open(frame);
+      opened = await this.options.open(frame, session.secondary);
     } catch (err) {
       this.options.onError(asError(err));
       // What is no letter would come again for ever. What could not be looked at, as a
       // storage failed or a part of the program was not loaded, is left to another login.
-      if (!(err instanceof SottoError)) return;
-      return this.options.acknowledge({ key, frame: unsigned, opened: undefined!, session });
+      if (err instanceof SottoError) return acks.add(unsigned(frame), session);
     }
-    const a: Arrival = { key, frame: bare, opened, session };
+    if (opened === undefined) return acks.skip(frame, session);
+    const a = this.arrival(key, frame, session);
     if (key !== '') this.unread.set(key, a);
     const { length } = opened.content.data;
     this.waiting++;
     this.waitingBytes += length;
     this.queue(laneOf(frame, opened), async () => {
-      await this.hand(a);
+      await this.hand(a, opened);
       this.waiting--;
       this.waitingBytes -= length;
     });
   }
 
-  private async hand(a: Arrival): Promise<void> {
+  /** Copies the header, so that a skipped letter does not keep its payload in memory. */
+  private arrival(key: string, { type, flags, id, sender }: Frame, session: Session): Arrival {
+    const frame = newFrame(type, { flags, id: id.slice(), sender: sender.slice() });
+    const a: Arrival = { key, frame, session, settle: (outcome) => this.settle(a, outcome) };
+    return a;
+  }
+
+  private async hand(a: Arrival, opened: Opened): Promise<void> {
+    let outcome: Outcome = 'take';
     try {
-      await this.options.deliver(a);
+      await this.options.deliver(a, opened);
     } catch (err) {
-      this.unread.delete(a.key); // so that it may come again
+      outcome = 'skip';
       this.options.onError(asError(err));
-      return;
     }
-    if (a.key !== '') await this.note(a.key);
-    this.unread.delete(a.key);
-    await this.options.acknowledge(a);
+    if (a.outcome === undefined) await a.settle(outcome);
+  }
+
+  private async settle(a: Arrival, outcome: Outcome): Promise<void> {
+    a.outcome = outcome;
+    if (outcome !== 'skip' && a.key !== '') await this.note(outcome === 'take' ? a.key : a.key + discarded);
+    if (this.unread.get(a.key) === a) this.unread.delete(a.key);
+    if (outcome === 'skip') this.options.acks.skip(a.frame, a.session);
+    else await this.options.acks.add(outcome === 'take' ? a.frame : unsigned(a.frame), a.session);
   }
 
   private async note(key: string): Promise<void> {
@@ -148,6 +173,11 @@ export class Inbox {
   }
 }
 
+/** Returns the frame to acknowledge if nothing was read under its id. */
+function unsigned(f: Frame): Frame {
+  return { ...f, flags: f.flags & ~Flag.receipt };
+}
+
 /**
  * Returns what repeats of a letter have in common, or '' if nothing does. The signature
  * of ENCRYPTED_DATA does not cover the id, which may be missing too; but its ciphertext
@@ -170,10 +200,12 @@ export function isKept(f: Frame): boolean {
 function laneOf(f: Frame, { content }: Opened): string {
   switch (content.type) {
     case ContentType.filePart:
-      // Nor does an offer hold up the parts of its own file, which are dropped until it was accepted.
+      // Nor does an offer hold up the parts of its own file, which wait only briefly for the decision.
       return hex(f.sender) + hex(content.data.subarray(0, 16)) + (isZero(content.data.subarray(16, 20)) ? hex(f.id) : '');
     case ContentType.fileControl:
       return 'files';
+    case ContentType.notice:
+      return 'notices';
     case ContentType.groupKey:
       return 'groups';
   }

@@ -16,6 +16,7 @@ export type { Gap, GroupOption, Publication, Room } from './publications.js';
 export type { Receipt, SendOptions } from './sender.js';
 export type { Server } from './servers.js';
 export type { WebSocketClass, WebSocketLike } from './session.js';
-export {
-  IndexedDBStorage, loadIdentity, loadOrCreateIdentity, MemoryStorage, saveIdentity, type Storage, WebStorage,
-} from './storage.js';
+export { IndexedDBStorage, MemoryStorage, type Storage, WebStorage } from './storage.js';
+export { loadIdentity, loadOrCreateIdentity, saveIdentity } from './identitystore.js';
+export type { ClockSkew } from './capabilities.js';
+export type { Unreadable } from './receiver.js';

@@ -6,15 +6,15 @@
 // the keys are derived from the identity and the number of the card, which follows
 // from the time. The Go client has the same, so both can have one identity.
 
-import { base64, type Bytes, view } from './bytes.js';
+import { base64, type Bytes, equal, fromBase64, view } from './bytes.js';
 import {
   type Card, type CardSecret, decodeCard, maxCardLife, newCard, newCardSecret, openKeysOf,
 } from './crypto/card.js';
 import type { Identity } from './crypto/identity.js';
 import { derivedOpenKey, type OpenKey } from './crypto/seal.js';
-import { clockSkew } from './contacts.js';
+import { clockSkew, isValid } from './contacts.js';
 import { asError, type SottoError } from './errors.js';
-import type { Requests } from './requests.js';
+import { type Requests, textField } from './requests.js';
 import type { Storage } from './storage.js';
 
 /** Cards are valid for as long as any may be, and are renewed at half time. */
@@ -26,8 +26,8 @@ const cardRenew = maxCardLife / 2;
  */
 const keyTime = 15 * 24 * 3600 * 1000;
 
-/** Before it makes a card because a relay has a newer one, a client waits. */
-const outdoAfter = 3600 * 1000;
+/** How long before its start older clients accept a card. */
+const earlyUse = 10 * 60 * 1000;
 
 /** How often is looked whether a card has to be renewed: a timer sleeps as long as the machine does. */
 const tendTime = 3600 * 1000;
@@ -39,8 +39,13 @@ interface OwnCard {
 
 export class Keyring {
   private readonly derivedKey: OpenKey;
-  private cards: OwnCard[] = []; // the current one last
-  private extra: OwnCard[] = []; // derived ones, which open but are not current
+  private stored: OwnCard[] = []; // with random keys, the newest last
+  private readonly names = new Set<string>(); // of the records that were read or written
+  private derived: OwnCard[] = []; // this period's first
+  private period = NaN; // the number of derived[0]
+  private adopted: Card | undefined; // a card with derived keys under another serial
+  private setAnswered!: () => void;
+  private answered = new Promise<void>((resolve) => (this.setAnswered = resolve)); // by the relay, about the card
   private working: Promise<void> | undefined; // in turn
   private timer: ReturnType<typeof setInterval> | undefined;
 
@@ -48,6 +53,7 @@ export class Keyring {
   constructor(
     private readonly identity: Identity, private readonly storage: Storage, private readonly prefix: string,
     private readonly requests: Requests, private readonly onError: (err: SottoError) => void,
+    private readonly role: { readonly secondary: boolean } = { secondary: false },
   ) {
     this.derivedKey = derivedOpenKey(identity);
   }
@@ -55,20 +61,37 @@ export class Keyring {
   /** Returns the keys to open with what is sealed to the key with this id. */
   async openKeys(id: Bytes): Promise<OpenKey[]> {
     if (id.every((x) => x === 0)) return [this.derivedKey];
-    await (this.working ?? this.tend());
-    return [...this.cards, ...this.extra].flatMap((own) => own.keys);
+    const all = () => [...this.stored, ...this.derived];
+    if (!all().some(({ card }) => equal(card.id, id))) await this.tend();
+    return all().flatMap((own) => own.keys);
   }
 
   /** Returns the serial of our current card, which may not have reached the relay yet. */
   async serial(): Promise<bigint> {
-    await (this.working ?? this.tend());
-    return this.cards.at(-1)!.card.serial;
+    await this.tend();
+    // The primary session decides which card is current, and may use another storage.
+    const published = this.role.secondary ? await this.fetch() : undefined;
+    return (published ?? this.current).serial;
   }
 
-  /** Sees to it that the relay has our card, after each login. */
+  /** Sees to it that the relay has a card whose keys we hold, after each login. */
   async announce(): Promise<void> {
     this.timer ??= setInterval(() => void this.tendAndPut(), tendTime);
-    await this.tendAndPut();
+    await (this.answered = this.tendAndPut());
+    this.setAnswered();
+  }
+
+  /** Returns the current card, once the relay has answered about it. */
+  async announced(): Promise<Card> {
+    await this.answered;
+    return this.current;
+  }
+
+  private get current(): Card {
+    const usable = (card?: Card) => (card !== undefined && isValid(card, Date.now()) ? card : undefined);
+    const own = usable(this.stored.at(-1)?.card) ?? this.derived[0]!.card;
+    const adopted = usable(this.adopted);
+    return adopted !== undefined && adopted.serial >= own.serial ? adopted : own;
   }
 
   close(): void {
@@ -78,46 +101,70 @@ export class Keyring {
   private async tendAndPut(): Promise<void> {
     try {
       await this.tend();
-      await this.put();
+      await this.publish();
     } catch (err) {
       const e = asError(err);
       if (!['closed', 'unknown-verb', 'legacy-session', 'disconnected'].includes(e.code)) this.onError(e);
     }
   }
 
-  private async put(): Promise<void> {
-    const { card } = this.cards.at(-1)!;
+  private async publish(): Promise<void> {
+    if (this.role.secondary && (await this.fetch()) !== undefined) return;
+    const offered = this.current;
     try {
-      await this.requests.ask('put_card', { card: base64(card.encoded) });
+      await this.put(offered);
     } catch (err) {
-      // The relay has a card of another client with this identity: what is sealed to
-      // that one we cannot open.
       if (asError(err).code !== 'denied') throw err;
-      if (!this.storage.persistent || Date.now() - card.notBefore < outdoAfter) return;
-      await this.inTurn(() => this.renew());
-      await this.requests.ask('put_card', { card: base64(this.cards.at(-1)!.card.encoded) });
+      const published = await this.fetch();
+      if (published === undefined || published.serial < offered.serial) throw err;
+      if (this.role.secondary) return;
+      await this.inTurn(() => this.supersede(published));
+      await this.put(this.current);
     }
   }
 
-  /** Reads, makes, renews and erases cards, as it is time to. */
-  private tend(): Promise<void> {
-    return this.inTurn(async () => {
-      const derived = await this.derive(Date.now());
-      if (!this.storage.persistent) {
-        this.cards = derived;
-        return;
-      }
-      this.extra = derived;
-      if (this.cards.length === 0) await this.load();
-      await this.erase(Date.now());
-      if (!this.isFresh(Date.now())) await this.renew();
-    });
+  private async put(card: Card): Promise<void> {
+    await this.requests.ask('put_card', { card: base64(card.encoded) });
   }
 
-  /** Says whether the newest card need not be renewed: one that was made when the clock was ahead is valid for nobody yet. */
-  private isFresh(now: number): boolean {
-    const from = this.cards.at(-1)?.card.notBefore;
-    return from !== undefined && from - clockSkew <= now && now < from + cardRenew;
+  /** Returns this identity's card at the relay, verified, or undefined if there is none. */
+  private async fetch(): Promise<Card | undefined> {
+    try {
+      const answer = await this.requests.ask('get_card', { key: this.identity.key });
+      const card = await decodeCard(fromBase64(textField(answer, 'card')) ?? new Uint8Array(0));
+      return equal(card.identity, this.identity.public) ? card : undefined;
+    } catch (err) {
+      if (asError(err).code === 'not-found') return undefined;
+      throw err;
+    }
+  }
+
+  /** Adopts the card of another holder of the identity if its keys are here, and otherwise makes a newer one. */
+  private async supersede(other: Card): Promise<void> {
+    if (this.current.serial > other.serial) return; // done after an earlier login
+    const held = this.derived.some(({ card }) => equal(card.xwing, other.xwing) && equal(card.x25519, other.x25519));
+    if (held && isFresh(other, Date.now())) {
+      this.adopted = other;
+    } else if (this.storage.persistent) {
+      await this.renew(other.serial);
+    } else {
+      const { notBefore, notAfter } = this.derived[0]!.card;
+      const secret = await this.identity.cardSecret(BigInt(this.period));
+      this.adopted = await newCard(this.identity, other.serial + 1n, notBefore, notAfter, secret);
+    }
+  }
+
+  /** Reads, makes, renews and erases cards, as it is time to. A secondary client only reads. */
+  private tend(): Promise<void> {
+    return this.inTurn(async () => {
+      await this.derive(Date.now());
+      if (!this.storage.persistent) return;
+      await this.load();
+      if (this.role.secondary) return;
+      await this.erase(Date.now());
+      const newest = this.stored.at(-1)?.card;
+      if (newest === undefined || !isFresh(newest, Date.now())) await this.renew(newest?.serial ?? 0n);
+    });
   }
 
   private inTurn(f: () => Promise<void>): Promise<void> {
@@ -129,23 +176,26 @@ export class Keyring {
     return turn;
   }
 
+  /** Reads the cards that are new in the storage, which other tabs may share. */
   private async load(): Promise<void> {
-    for (const [, value] of await this.storage.list(this.prefix)) {
+    for (const [name, value] of await this.storage.list(this.prefix)) {
+      if (this.names.has(name)) continue;
+      this.names.add(name);
       try {
         const { card, secret } = value as { card: Bytes; secret: CardSecret };
         const decoded = await decodeCard(card);
-        this.cards.push({ card: decoded, keys: await openKeysOf(decoded, secret) });
+        this.stored.push({ card: decoded, keys: await openKeysOf(decoded, secret) });
       } catch (err) {
         this.onError(asError(err)); // it is damaged; the others serve
       }
     }
-    this.cards.sort((a, b) => (a.card.serial < b.card.serial ? -1 : 1));
+    this.stored.sort((a, b) => (a.card.serial < b.card.serial ? -1 : 1));
   }
 
   private async erase(now: number): Promise<void> {
-    for (const old of this.cards.filter(({ card }) => card.notAfter + keyTime < now)) {
+    for (const old of this.stored.filter(({ card }) => card.notAfter + keyTime < now)) {
       await this.storage.delete(this.name(old.card));
-      this.cards = this.cards.filter((own) => own !== old);
+      this.stored = this.stored.filter((own) => own !== old);
     }
   }
 
@@ -154,14 +204,14 @@ export class Keyring {
    * they increase even if the storage is lost; a clock that was put back does not let
    * them decrease.
    */
-  private async renew(): Promise<void> {
+  private async renew(last: bigint): Promise<void> {
     const now = Date.now();
-    const last = this.cards.at(-1)?.card.serial ?? 0n;
     const serial = BigInt(now) > last ? BigInt(now) : last + 1n;
     const secret = newCardSecret();
-    const card = await newCard(this.identity, serial, now, now + maxCardLife, secret);
+    const card = await newCard(this.identity, serial, now - clockSkew, now - clockSkew + maxCardLife, secret);
     await this.storage.set(this.name(card), { card: card.encoded, secret });
-    this.cards.push({ card, keys: await openKeysOf(card, secret) });
+    this.names.add(this.name(card));
+    this.stored.push({ card, keys: await openKeysOf(card, secret) });
   }
 
   private name(card: Card): string {
@@ -169,21 +219,27 @@ export class Keyring {
   }
 
   /**
-   * Returns the derived cards for a time: number n begins n half lives after 1970, and
+   * Derives the cards for a time: number n begins n half lives after 1970, and
    * a time of the identity's own later, so that not everybody's begin at once.
    */
-  private async derive(now: number): Promise<OwnCard[]> {
+  private async derive(now: number): Promise<void> {
     const shift = Number(view(this.identity.public).getBigUint64(0) % BigInt(cardRenew));
     const current = Math.floor((now - shift) / cardRenew);
-    const there = this.storage.persistent ? this.extra : this.cards;
-    if (there.at(-1)?.card.notBefore === current * cardRenew + shift) return there;
+    if (current === this.period) return;
     const cards: OwnCard[] = [];
-    for (let number = current - 2; number <= current; number++) { // the first until its keyTime is over
+    // Two back until their keyTime is over, and one ahead for a holder whose clock is.
+    for (const number of [current, current - 1, current - 2, current + 1]) {
       const from = number * cardRenew + shift;
       const secret = await this.identity.cardSecret(BigInt(number));
       const card = await newCard(this.identity, BigInt(from), from, from + maxCardLife, secret);
-      cards.push({ card, keys: await openKeysOf(card, secret) });
+      cards.push({ card, keys: (await openKeysOf(card, secret)).map((key) => ({ ...key, reused: true })) });
     }
-    return cards;
+    this.derived = cards;
+    this.period = current;
   }
+}
+
+/** Says whether a card need not be renewed: one that was made when the clock was ahead is valid for nobody yet. */
+function isFresh(card: Card, now: number): boolean {
+  return card.notBefore - earlyUse <= now && now < card.notBefore + cardRenew && now <= card.notAfter;
 }

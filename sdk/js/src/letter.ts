@@ -1,12 +1,13 @@
 // What clients tell one another: content on its way out, and letters that came in.
 
 import { type Bytes, equal, fromUTF8, hex, utf8 } from './bytes.js';
-import { type Content, ContentType, isSafeFileName, isWellFormed } from './crypto/content.js';
+import { type Content, ContentType, isWellFormed } from './crypto/content.js';
 import { decrypt } from './crypto/encrypted.js';
 import type { Identity, Key } from './crypto/identity.js';
 import { openSealed, type OpenKey } from './crypto/seal.js';
 import { openSigned } from './crypto/signed.js';
 import { malformed, SottoError } from './errors.js';
+import { localName, wireName } from './filename.js';
 import { type Frame, Type } from './wire/frame.js';
 
 /** The content of an outgoing message: text, raw bytes, a JSON value or a small file. */
@@ -34,8 +35,7 @@ export function contentOf(body: Body): Content {
     if (text === undefined) throw malformed('not a JSON value');
     return { type: ContentType.json, data: utf8(text) };
   }
-  if (!isSafeFileName(body.name)) throw malformed('not the name of a file');
-  return { type: ContentType.file, name: body.name, data: new Uint8Array(body.bytes) };
+  return { type: ContentType.file, name: wireName(body.name), data: new Uint8Array(body.bytes) };
 }
 
 /**
@@ -70,9 +70,9 @@ export class Letter {
     return this.content.data;
   }
 
-  /** The file name, which is safe to append to a path. Undefined for other types. */
+  /** The file name, which is safe to append to a path on this platform. Undefined for other types. */
   get name(): string | undefined {
-    return this.content.name;
+    return this.content.name && localName(this.content.name);
   }
 
   /** The content as text, with invalid UTF-8 replaced by U+FFFD. */

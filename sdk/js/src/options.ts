@@ -1,6 +1,7 @@
 // The options and events of a Client.
 
 import type { Bytes } from './bytes.js';
+import type { ClockSkew } from './capabilities.js';
 import type { Identity, Key } from './crypto/identity.js';
 import type { SottoError } from './errors.js';
 import type { AcceptFile, FileProgress } from './filereceive.js';
@@ -8,6 +9,7 @@ import type { Group } from './groups.js';
 import type { RelayInfo } from './handshake.js';
 import type { Letter } from './letter.js';
 import type { Gap } from './publications.js';
+import type { Unreadable } from './receiver.js';
 import type { Receipt } from './sender.js';
 import type { Server } from './servers.js';
 import type { WebSocketClass } from './session.js';
@@ -28,6 +30,12 @@ export interface ClientOptions {
    * Default: in memory.
    */
   storage?: Storage;
+  /**
+   * A secondary client sends, publishes and subscribes, but receives no direct messages and does
+   * not replace the identity's primary session. By default a client is secondary only while
+   * another browser tab uses the same identity and relay. With false it takes over.
+   */
+  secondary?: boolean;
   /** The WebSocket class. Default: the global one, which Node has from version 22 on. */
   WebSocket?: WebSocketClass;
   /**
@@ -46,7 +54,7 @@ export interface ClientOptions {
    * other contacts.
    */
   x25519?(contact: Key): Bytes | undefined;
-  /** Decides whether to accept a file sent with `sendFile`. Default: refuse all. */
+  /** Decides whether to accept a file sent with `sendFile`. Default: 'later'. */
   acceptFile?: AcceptFile;
   /** Decides whether to accept an invitation to a group. Default: refuse all. */
   acceptGroup?(owner: Key, id: string): boolean;
@@ -65,7 +73,8 @@ export interface ClientEvents {
   connected: RelayInfo & { url: string };
   /**
    * A connection ended or an attempt failed. The next attempt follows in `retryIn` ms. If that
-   * is undefined, the client has stopped permanently.
+   * is undefined, the client has stopped permanently. It is Infinity while the client waits for
+   * another tab to close.
    */
   disconnected: { error: SottoError; retryIn: number | undefined };
   /** The relay is not on this machine, and the connection is not encrypted. */
@@ -79,10 +88,15 @@ export interface ClientEvents {
   /** The status of an outgoing message advanced. This includes pending messages restored from the storage. */
   receipt: Receipt;
   /**
-   * The relay refused a message, or it expired. If `send` is still waiting, it rejects with the
-   * same error.
+   * The relay refused a message, it expired, or the recipient cannot read it (`unknown-key`) or
+   * discarded it (`cancelled`). If `send` is still waiting, it rejects with the same error. The id
+   * may be unknown to this client: that of a file, or of a message from an earlier run or another tab.
    */
   refused: Receipt & { error: SottoError };
+  /** A message cannot be read here, and stays at the relay. Without a listener it is an `error` event. */
+  unreadable: Unreadable;
+  /** At a login, the local clock was over 5 minutes off the relay's. Without a listener it is an `error` event. */
+  clock: ClockSkew;
   /** An incoming file made progress, completed or failed. */
   file: FileProgress;
   /** A group's owner sent its key: an accepted invitation, or the start of a new epoch. */

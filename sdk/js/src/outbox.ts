@@ -2,6 +2,7 @@
 // bytes, in order, after every reconnect (spec native.md, "Delivery").
 
 import { type Bytes, hex } from './bytes.js';
+import type { Content } from './crypto/content.js';
 import { asError, SottoError } from './errors.js';
 import type { Storage } from './storage.js';
 import { decodeFrame, encodeFrame, type Frame } from './wire/frame.js';
@@ -39,12 +40,24 @@ export interface Pending {
   name?: string; // in the storage
   reported: boolean; // sent by the application, which gets events for it
   watchers: Set<() => void>; // called when status or error is another
+  sealing?: Sealing;
+  /** Whether a relay without a disk may be trusted with it, so that it takes no room here for days. */
+  expendable?: boolean;
+}
+
+/** What it takes to seal a message again. It is never stored. */
+export interface Sealing {
+  content?: Content; // dropped when memory is short
+  serial: bigint; // of the card that was used; 0 for none
+  resealed: boolean;
 }
 
 export class Outbox {
   private readonly all = new Map<string, Pending>(); // by id in hex, oldest first
   private readonly done = new Map<string, Pending>(); // have come far enough, and may come further
   private unsent: Pending[] = []; // what was not given to this connection yet
+  private readonly resealable = new Set<Sealing>(); // of messages in done, oldest first
+  private resealableBytes = 0;
   private bytes = 0;
   private next = 0; // number of the next one in the storage
   private room: (() => void)[] = []; // called when there is more of it
@@ -71,12 +84,14 @@ export class Outbox {
     return (this.loaded ??= this.read());
   }
 
-  private async read(): Promise<void> {
+  /** Takes over the stored messages that are not known yet, such as those of a tab that has closed. */
+  async read(): Promise<void> {
     for (const [name, value] of await this.storage.list(this.prefix)) {
-      this.next = Math.max(this.next, parseInt(name.slice(this.prefix.length), 10) + 1);
+      this.next = Math.max(this.next, parseInt(name.slice(this.prefix.length), 10) + 1 || 0);
       try {
         const { frame, made, reported } = value as { frame: Bytes; made: number; reported: boolean };
-        this.put({ frame: decodeFrame(frame), made, status: 'queued', name, reported, watchers: new Set() });
+        const p: Pending = { frame: decodeFrame(frame), made, status: 'queued', name, reported, watchers: new Set() };
+        if (this.find(p.frame.id) === undefined) this.put(p);
       } catch (err) {
         this.onError(asError(err)); // it is damaged; the others go out
       }
@@ -84,7 +99,9 @@ export class Outbox {
   }
 
   /** Takes a message, and waits for room if there is none. One of any size passes when it is alone. */
-  async add(frame: Frame, keep: boolean, signal?: AbortSignal, reported = false): Promise<Pending> {
+  async add(
+    frame: Frame, keep: boolean, signal?: AbortSignal, traits: Partial<Pick<Pending, 'reported' | 'sealing' | 'expendable'>> = {},
+  ): Promise<Pending> {
     await this.load();
     const size = frame.payload.length;
     while (this.error === undefined && this.all.size > 0 &&
@@ -93,24 +110,47 @@ export class Outbox {
     }
     if (this.error !== undefined) throw this.error;
     signal?.throwIfAborted();
-    const p: Pending = { frame, made: Date.now(), status: 'queued', reported, watchers: new Set() };
+    const same = this.all.get(hex(frame.id)); // a repeated notice
+    if (same !== undefined) return same;
+    const p: Pending = { frame, made: Date.now(), status: 'queued', reported: false, watchers: new Set(), ...traits };
     this.put(p);
-    if (keep) {
-      // Another page may be taking over, and count as we do.
-      const name = (p.name = `${this.prefix}${String(this.next++).padStart(12, '0')}-${hex(frame.id.subarray(0, 4))}`);
-      try {
-        await this.storage.set(name, { frame: encodeFrame(frame), made: p.made, reported });
-      } catch (err) {
-        this.fail(p, asError(err)); // a storage that is full, say
-        throw err;
-      }
-      if (!this.has(p)) await this.storage.delete(name); // it has ended meanwhile
-    }
+    if (keep) await this.save(p);
     return p;
+  }
+
+  /**
+   * Sends another frame with the same id in place of a message's frame. It does not wait for
+   * room, which only the messages to be replaced might free. The memory for contents bounds the excess.
+   */
+  async replace(p: Pending, frame: Frame, sealing: Sealing): Promise<void> {
+    if (this.find(frame.id) !== p) return; // it has ended meanwhile
+    this.remove(p);
+    this.forget(p);
+    this.unsent = this.unsent.filter((other) => other !== p);
+    p.frame = frame;
+    p.sealing = sealing;
+    this.enqueue(p);
+    if (p.name !== undefined) await this.save(p);
+  }
+
+  private async save(p: Pending): Promise<void> {
+    // Another page may be taking over, and count as we do.
+    const name = (p.name = `${this.prefix}${String(this.next++).padStart(12, '0')}-${hex(p.frame.id.subarray(0, 4))}`);
+    try {
+      await this.storage.set(name, { frame: encodeFrame(p.frame), made: p.made, reported: p.reported });
+    } catch (err) {
+      this.fail(p, asError(err)); // a storage that is full, say
+      throw err;
+    }
+    if (!this.has(p)) await this.storage.delete(name); // it has ended meanwhile
   }
 
   private put(p: Pending): void {
     if (p.reported) p.watchers.add(() => this.onReport(p));
+    this.enqueue(p);
+  }
+
+  private enqueue(p: Pending): void {
     this.all.set(hex(p.frame.id), p);
     this.bytes += p.frame.payload.length;
     this.unsent.push(p);
@@ -147,7 +187,7 @@ export class Outbox {
   advance(p: Pending, status: Status): void {
     if (order.indexOf(status) <= order.indexOf(p.status)) return;
     p.status = status;
-    if (status === 'read') this.done.delete(hex(p.frame.id));
+    if (status === 'read') this.forget(p);
     for (const watch of [...p.watchers]) watch();
   }
 
@@ -157,12 +197,27 @@ export class Outbox {
     // Its recipient is needed, to check an acknowledgement.
     p.frame = { ...p.frame, payload: p.frame.payload.slice(0, 32) };
     this.done.set(hex(p.frame.id), p);
-    if (this.done.size > rememberDone) this.done.delete(this.done.keys().next().value!);
+    if (this.done.size > rememberDone) this.forget(this.done.values().next().value!);
+    if (p.sealing?.content === undefined) return;
+    this.resealable.add(p.sealing);
+    this.resealableBytes += p.sealing.content.data.length;
+    while (this.resealableBytes > this.maxBytes) this.dropContent(this.resealable.values().next().value!);
+  }
+
+  /** Removes a settled message, and returns whether it was one. */
+  private forget(p: Pending): boolean {
+    if (p.sealing !== undefined) this.dropContent(p.sealing);
+    return this.done.delete(hex(p.frame.id));
+  }
+
+  private dropContent(sealing: Sealing): void {
+    if (this.resealable.delete(sealing)) this.resealableBytes -= sealing.content!.data.length;
+    delete sealing.content;
   }
 
   /** Ends a message. */
   fail(p: Pending, err: SottoError): void {
-    if (!this.remove(p) && !this.done.delete(hex(p.frame.id))) return;
+    if (!this.remove(p) && !this.forget(p)) return;
     p.error = err;
     for (const watch of [...p.watchers]) watch();
   }

@@ -1,39 +1,55 @@
+import { limitOf } from './capabilities.js';
+import { askBytes } from './heartbeat.js';
 import { untilAborted } from './outbox.js';
+import type { Answer } from './requests.js';
 
 /** Lets through so much a second, and so much at once. */
 class Bucket {
-  private level: number;
+  private used = 0;
   private at = Date.now();
 
-  constructor(private readonly rate: number, private readonly burst: number) {
-    this.level = burst;
-  }
+  constructor(public rate: number, public burst: number) {}
 
   /** Takes n, and returns after how many ms that is allowed. */
   take(n: number): number {
+    if (this.rate === Infinity) return 0;
     const now = Date.now();
     const passed = Math.max(0, now - this.at); // the clock may be put back
-    this.level = Math.min(this.burst, this.level + (passed / 1000) * this.rate) - n;
+    this.used = Math.max(0, this.used - (passed / 1000) * this.rate) + n;
     this.at = now;
-    return Math.max(0, (-this.level / this.rate) * 1000);
+    return Math.max(0, ((this.used - this.burst) / this.rate) * 1000);
   }
 }
 
-/**
- * Keeps to what relays allow by default: 200 messages and 8 MiB a second. A relay counts
- * when messages come in, so the bursts stay well below its own.
- */
+const cautiousByteRate = 7 << 20;
+
+/** Keeps to the relay's rate limits and, until they are known, to rates that every default relay allows. */
 export class Pacer {
   private readonly messages: Bucket;
-  private readonly bytes = new Bucket(7 << 20, 16 << 20);
+  private readonly bytes = new Bucket(cautiousByteRate, 16 << 20);
+  private readonly publications = new Bucket(Infinity, 0);
 
   constructor(rate = 180, burst = 128) {
     this.messages = new Bucket(rate, burst);
   }
 
+  /** Adopts the limits in an answer to `capabilities`. */
+  adopt(answer: Answer): void {
+    if (typeof answer.limits !== 'object' || answer.limits === null) return;
+    // A relay that does not throttle punishes an excess, and the network may bunch messages up.
+    const throttles = Array.isArray(answer.features) && answer.features.includes('throttle');
+    for (const [bucket, unit] of [[this.messages, 'message'], [this.bytes, 'byte'], [this.publications, 'publication']] as const) {
+      const burst = limitOf(answer, `${unit}_burst`);
+      bucket.rate = limitOf(answer, `${unit}s_per_second`) * (throttles ? 1 : 0.9);
+      if (burst !== Infinity) bucket.burst = burst * (throttles ? 1 : 0.6);
+    }
+    if (!throttles) this.bytes.rate = Math.min(this.bytes.rate, cautiousByteRate);
+  }
+
   /** Waits until a frame of size bytes may be sent. */
-  async wait(size: number, signal: AbortSignal): Promise<void> {
-    const ms = Math.max(this.messages.take(1), this.bytes.take(size));
+  async wait(size: number, signal: AbortSignal, publication = false): Promise<void> {
+    const pings = size < 1024 ? 0 : Math.min(1, size / askBytes); // the heartbeat adds these to an upload
+    const ms = Math.max(this.messages.take(1 + pings), this.bytes.take(size), publication ? this.publications.take(1) : 0);
     if (ms > 0) await sleep(ms, signal);
   }
 }

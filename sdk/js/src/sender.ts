@@ -2,19 +2,20 @@
 
 import { type Bytes, concat, equal, hex } from './bytes.js';
 import type { Contacts } from './contacts.js';
-import { type Content, ContentType } from './crypto/content.js';
+import { type Card, sealKeyOf } from './crypto/card.js';
+import { type Content, ContentType, isControl } from './crypto/content.js';
 import { encrypt } from './crypto/encrypted.js';
 import { checkedKeyBytes, type Identity, type Key, newID } from './crypto/identity.js';
-import { seal } from './crypto/seal.js';
+import { derivedSealKey, seal } from './crypto/seal.js';
 import { signContent } from './crypto/signed.js';
 import { isSigned } from './crypto/verify.js';
 import { malformed, SottoError } from './errors.js';
-import { Outbox, type Pending, reaches, type Status, untilAborted } from './outbox.js';
-import { Pacer, sleep } from './pacer.js';
+import { Outbox, type Pending, reaches, type Sealing, type Status, untilAborted } from './outbox.js';
+import { type Pacer, sleep } from './pacer.js';
 import type { Requests } from './requests.js';
 import type { Session } from './session.js';
 import { Turns } from './turns.js';
-import { Flag, type Frame, maxPayload, newFrame, Type } from './wire/frame.js';
+import { Flag, type Frame, isLetter, maxPayload, newFrame, Type } from './wire/frame.js';
 import {
   ackToSign, decodeError, decodeReceipt, encodePublication, frameToSign, ReceiptStatus,
 } from './wire/payload.js';
@@ -28,7 +29,8 @@ export interface SendOptions {
   protection?: 'sealed' | 'signed' | 'clear';
   /**
    * `send` resolves at this status or a higher one. Default: `handed`. With a legacy relay it
-   * waits for `written` at most.
+   * waits for `written` at most. With `stored`, the relay stores the message at once, even if the
+   * recipient is online.
    */
   until?: Status;
   /**
@@ -47,11 +49,24 @@ export interface Receipt {
   status: Status;
 }
 
+/** The options for messages that the client sends on its own behalf. */
+export interface Handling {
+  /** Whether the storage keeps the message while it is pending. Default: unless it is ephemeral. */
+  keep?: boolean;
+  /** Sends it as a reply, to the recipient's secondary sessions. */
+  reply?: boolean;
+  /** Default: random. */
+  id?: Promise<Bytes>;
+  /** Called when the status or the error changes, also after `send` has resolved. */
+  watch?(p: Pick<Pending, 'status' | 'error'>): void;
+}
+
 export interface SenderOptions {
   identity: Identity;
   contacts: Contacts;
   outbox: Outbox;
   requests: Requests;
+  pacer: Pacer;
   /** Returns the X25519 key of a contact that was given by hand, as by a user of MERK-BREP. */
   x25519(contact: Key): Bytes | undefined;
 }
@@ -59,7 +74,6 @@ export interface SenderOptions {
 const maxBuffered = 1 << 20; // in the socket
 
 export class Sender {
-  private readonly pacer = new Pacer();
   private readonly turns = new Turns(); // by recipient, so that the order is kept
   private askLimit = false; // a relay has closed a connection with too-large
 
@@ -67,14 +81,17 @@ export class Sender {
 
   /**
    * Sends a content, and waits until it has come far enough. Those to one recipient stay
-   * in order. If `keep`, the storage has it until then.
+   * in order.
    */
-  async send(to: Key, content: Content, o: SendOptions, keep = o.ephemeral !== true): Promise<Receipt> {
+  async send(to: Key, content: Content, o: SendOptions, how: Handling = {}): Promise<Receipt> {
     const recipient = checkedKeyBytes(to);
     const turn = this.turns.run(to, async () => {
       o.signal?.throwIfAborted();
-      const frame = await this.prepare(to, recipient, content, o);
-      const added = await this.options.outbox.add(frame, keep, o.signal, content.type <= ContentType.file);
+      const { frame, sealing } = await this.prepare(to, recipient, content, o, how);
+      const added = await this.options.outbox.add(frame, how.keep ?? isLasting(frame), o.signal, {
+        sealing, reported: content.type <= ContentType.file, expendable: content.type === ContentType.notice,
+      });
+      if (how.watch !== undefined) added.watchers.add(how.watch.bind(undefined, added));
       if (o.signal?.aborted) this.options.outbox.fail(added, givenUp());
       return added;
     });
@@ -96,11 +113,14 @@ export class Sender {
   }
 
   /** Makes the frame, once for all times that it is sent. */
-  private async prepare(to: Key, recipient: Bytes, content: Content, o: SendOptions): Promise<Frame> {
-    const flags = Flag.receipt | (o.ephemeral ? Flag.ephemeral : 0);
-    const frame = (type: number, fields: Partial<Frame>) => checkSize(newFrame(type, { flags, id: newID(), ...fields }));
+  private async prepare(
+    to: Key, recipient: Bytes, content: Content, o: SendOptions, how: Handling,
+  ): Promise<{ frame: Frame; sealing?: Sealing }> {
+    const id = (await how.id) ?? newID();
+    const frame = (type: number, fields: Partial<Frame>) => ({ frame: checkSize(newFrame(type, { flags: flagsOf(o, how), id, ...fields })) });
     const { identity, contacts } = this.options;
     if (content.data.length > maxPayload) throw new SottoError('too-large', 'more than 4 MiB');
+    if (isControl(content)) return frame(Type.sealed, await seal(identity, derivedSealKey(recipient), id, content));
     switch (o.protection) {
       case 'clear':
         if (content.type > ContentType.json) throw malformed('a file in the clear would lose its name');
@@ -113,8 +133,20 @@ export class Sender {
       if (await contacts.hasCard(to)) throw new SottoError('card', `${to} has a card, and is to be sent less than sealed`);
       return frame(Type.encryptedData, await encrypt(identity, recipient, x25519, content));
     }
-    const id = newID();
-    return frame(Type.sealed, { id, ...(await seal(identity, await contacts.sealKey(to, o.signal), id, content)) });
+    const card = await contacts.cardOf(to, o.signal);
+    const key = card === undefined ? derivedSealKey(recipient) : sealKeyOf(card, 3);
+    const sealing = o.ephemeral ? undefined : { content, serial: card?.serial ?? 0n, resealed: false };
+    return { ...frame(Type.sealed, await seal(identity, key, id, content)), sealing };
+  }
+
+  /** Seals a message again under the same id, if its content is still here and the card is newer. Returns whether it did. */
+  async reseal(p: Pending, card: Card): Promise<boolean> {
+    const content = p.sealing?.content;
+    if (content === undefined || card.serial <= p.sealing!.serial) return false;
+    const sealed = await seal(this.options.identity, sealKeyOf(card, 3), p.frame.id, content);
+    const frame = checkSize({ ...p.frame, ...sealed, flags: p.frame.flags | Flag.storeFirst });
+    await this.options.outbox.replace(p, frame, { content, serial: card.serial, resealed: true });
+    return true;
   }
 
   private async reach(p: Pending, until: Status, signal?: AbortSignal): Promise<void> {
@@ -152,11 +184,12 @@ export class Sender {
         outbox.fail(p, new SottoError('legacy-session', 'not possible with a relay that speaks handshake v1'));
         continue;
       }
-      await this.pacer.wait(p.frame.payload.length, signal);
+      await this.options.pacer.wait(p.frame.payload.length, signal, !isLetter(p.frame.type));
       while (session.buffered > maxBuffered) await sleep(20, signal);
       if (!outbox.has(p)) continue; // any more
-      session.send(p.frame);
-      if (session.legacy) {
+      const marked = session.confirmedSecondary && isLasting(p.frame);
+      session.send(marked ? { ...p.frame, flags: p.frame.flags | Flag.secondary } : p.frame);
+      if (session.legacy || (p.frame.flags & Flag.receipt) === 0) {
         outbox.advance(p, 'written');
         outbox.settle(p);
       }
@@ -190,7 +223,7 @@ export class Sender {
       case ReceiptStatus.stored:
         outbox.advance(p, 'stored');
         // Without a durable inbox it is kept until it was read: the relay may lose it.
-        if (once || session.relay.durable) outbox.settle(p);
+        if (once || p.expendable || session.relay.durable) outbox.settle(p);
         return;
       case ReceiptStatus.acknowledged: {
         const signed = ackToSign(this.options.identity.public, r.id);
@@ -210,6 +243,12 @@ export class Sender {
     const p = e.id && this.options.outbox.find(e.id);
     if (p !== undefined) this.options.outbox.fail(p, new SottoError(e.code, e.reason || e.code, true));
   }
+}
+
+function flagsOf(o: SendOptions, how: Handling): number {
+  if (how.reply) return Flag.ephemeral | Flag.secondary;
+  if (o.ephemeral) return Flag.receipt | Flag.ephemeral;
+  return Flag.receipt | (o.until === 'stored' ? Flag.storeFirst : 0);
 }
 
 const givenUp = () => new SottoError('aborted', 'given up');

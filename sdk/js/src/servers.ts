@@ -3,6 +3,7 @@
 import { checkedKeyBytes, type Key } from './crypto/identity.js';
 import { malformed, SottoError } from './errors.js';
 import type { Storage } from './storage.js';
+import { exclusively } from './tabs.js';
 import { addressOf } from './trust.js';
 import type { ServerInfo } from './wire/nodeinfo.js';
 
@@ -35,17 +36,21 @@ export class Servers {
 
   /** Reads what was added, discovered and selected before, once. */
   load(): Promise<void> {
-    return (this.loaded ??= this.read());
+    return (this.loaded ??= this.read().then((selected) => {
+      this.current = this.find(selected ?? '') ?? this.current;
+    }));
   }
 
-  private async read(): Promise<void> {
+  /** Reads the stored list, and returns the URL that is selected there. */
+  private async read(): Promise<string | undefined> {
     const kept = (await this.storage.get('servers')) as { others: Server[]; selected: string } | undefined;
-    try {
-      for (const s of kept?.others ?? []) if (this.find(checkedURL(s.url)) === undefined) this.all.push(s);
-    } catch {
-      // It is damaged. What was configured serves.
+    if (kept === undefined) return undefined;
+    this.all = this.all.slice(0, this.fixed);
+    for (const s of [...kept.others, this.current]) {
+      if (safeAddressOf(s.url)?.startsWith('ws') && this.find(s.url) === undefined) this.all.push(s);
     }
-    this.current = (kept && this.find(kept.selected)) ?? this.current;
+    this.current = this.find(this.current.url)!;
+    return kept.selected;
   }
 
   list(): Server[] {
@@ -58,27 +63,26 @@ export class Servers {
 
   /** Selects a relay that is in the list, by its URL. */
   async select(url: string): Promise<void> {
-    await this.load();
-    const s = this.find(url);
-    if (s === undefined) throw malformed('not in the list of servers');
-    if (s === this.current) return;
-    this.current = s;
-    await this.changed();
+    await this.change(() => {
+      const s = this.find(url);
+      if (s === undefined) throw malformed('not in the list of servers');
+      this.current = s;
+    });
   }
 
   /** Adds a relay, or replaces an entry that `remove` could remove. */
   async add(url: string, key?: Key): Promise<void> {
     if (key !== undefined) checkedKeyBytes(key);
-    await this.load();
-    this.all = [...this.without(checkedURL(url)), { url, ...(key && { key }), discovered: false }];
-    await this.changed();
+    await this.change(() => {
+      this.all = [...this.without(checkedURL(url)), { url, ...(key && { key }), discovered: false }];
+    });
   }
 
   /** Removes a relay that is neither selected nor from the options. */
   async remove(url: string): Promise<void> {
-    await this.load();
-    this.all = this.without(url);
-    await this.changed();
+    await this.change(() => {
+      this.all = this.without(url);
+    });
   }
 
   private without(url: string): Server[] {
@@ -97,29 +101,36 @@ export class Servers {
 
   /** Adds what a relay told of. What is no WebSocket URL is passed over. */
   async discover(found: ServerInfo[]): Promise<void> {
-    let news = false;
+    if (found.some((s) => this.find(s.address) === undefined)) await this.change(() => this.append(found));
+  }
+
+  private append(found: ServerInfo[]): void {
     for (const { address, key } of found) {
       if (this.find(address) !== undefined || this.all.filter((s) => s.discovered).length >= most) continue;
       try {
         this.all.push({ url: checkedURL(address), ...(key && { key }), discovered: true });
-        news = true;
       } catch {
         continue; // of another medium
       }
     }
-    if (news) await this.changed();
   }
 
   private find(url: string): Server | undefined {
     return this.all.find((s) => s.url === url || addressOf(s.url) === safeAddressOf(url));
   }
 
-  private async changed(): Promise<void> {
-    await this.storage.set('servers', {
-      others: this.all.slice(this.fixed),
-      selected: this.current.url,
+  /** Applies an edit to the stored list, which another tab may have changed. */
+  private async change(edit: () => void): Promise<void> {
+    await this.load();
+    await exclusively('servers', async () => {
+      const before = JSON.stringify([this.all, this.current]);
+      const stored = await this.read();
+      const { current } = this;
+      edit();
+      const selected = this.current === current ? stored ?? current.url : this.current.url;
+      await this.storage.set('servers', { others: this.all.slice(this.fixed), selected });
+      if (JSON.stringify([this.all, this.current]) !== before) this.onChange();
     });
-    this.onChange();
   }
 }
 
@@ -127,6 +138,7 @@ export class Servers {
 export function checkedURL(url: string): string {
   const { protocol } = parse(url);
   if (protocol !== 'ws:' && protocol !== 'wss:') throw malformed('a relay has a ws:// or wss:// URL');
+  if (url.includes('#')) throw malformed('the URL of a relay must not have a fragment');
   return url;
 }
 

@@ -1,12 +1,13 @@
 // One connection to a relay, from the handshake to its end.
 
-import { type Bytes, random } from './bytes.js';
+import { type Bytes, random, view } from './bytes.js';
 import type { Identity } from './crypto/identity.js';
-import { asError, malformed, relayCodeNamed, type RelayCode, SottoError } from './errors.js';
-import { Handshake, type RelayInfo } from './handshake.js';
+import { Download } from './download.js';
+import { asError, malformed, SottoError } from './errors.js';
+import { Handshake, LoginOption, type RelayInfo } from './handshake.js';
 import { Heartbeat } from './heartbeat.js';
+import { closeError, dialError, SessionEnd, sessionEnd } from './sessionend.js';
 import { decodeFrame, encodeFrame, type Frame, headerSize, maxPayload, newFrame, Type } from './wire/frame.js';
-import { decodeError, decodeGoAway } from './wire/payload.js';
 
 /** A WebSocket constructor, such as that of a browser, of Node 22 and later, or of the package ws. */
 export type WebSocketClass = new (url: string) => WebSocketLike;
@@ -27,6 +28,8 @@ export interface SessionOptions {
   identity: Identity;
   expect?: Bytes;
   allowLegacy: boolean;
+  secondary?: boolean;
+  download?: Download;
   /** Called for each frame after the handshake but PINGs, one at a time, in order. What it throws ends the session. */
   onFrame(f: Frame, session: Session): void | Promise<void>;
   signal: AbortSignal; // ends the session
@@ -39,13 +42,6 @@ const maxUnsent = 64 << 20; // bytes that the relay has not taken: we send much 
 const messageCost = 512; // bytes that a message takes beside its own
 const pingSize = 8;
 
-/** Why a session ended: an error, and when the relay asks its clients to come back. */
-export class SessionEnd extends Error {
-  constructor(readonly reason: SottoError, readonly retryAfter = 0, readonly elsewhere = '') {
-    super(reason.message);
-  }
-}
-
 /** A session with a relay. Its `relay` is set once `ready` has resolved. */
 export class Session {
   relay!: RelayInfo;
@@ -53,6 +49,8 @@ export class Session {
   readonly ready: Promise<void>;
   /** Resolves when the session is over, and all that came has been looked at. */
   readonly ended: Promise<SessionEnd>;
+
+  readonly download: Download;
 
   private readonly socket: WebSocketLike;
   private readonly unread = new Set<Bytes | string>(); // the oldest first: a list would be moved for each that is taken
@@ -69,7 +67,9 @@ export class Session {
   private setEnded!: (end: SessionEnd) => void;
 
   constructor(private readonly options: SessionOptions) {
-    this.handshake = new Handshake(options);
+    this.handshake = new Handshake({ ...options, flags: LoginOption.incoming | (options.secondary ? LoginOption.secondary : 0) });
+    this.download = options.download ?? new Download();
+    this.download.begin();
     this.ended = new Promise((resolve) => (this.setEnded = resolve));
     this.ready = new Promise((resolve, reject) => {
       this.setReady = resolve;
@@ -94,7 +94,9 @@ export class Session {
     this.socket.addEventListener('message', ({ data }) => {
       this.take(typeof data === 'string' ? data : new Uint8Array(data as ArrayBuffer));
     });
-    this.socket.addEventListener('error', () => undefined); // a close follows, which says as much
+    this.socket.addEventListener('error', (event) => {
+      if (greeting === undefined) this.fail(dialError(event)); // otherwise the close that follows says more
+    });
     this.socket.addEventListener('close', ({ code, reason }) => this.finish(code, reason));
     options.signal.addEventListener('abort', () => this.close(), { once: true });
     if (options.signal.aborted) this.close();
@@ -102,6 +104,16 @@ export class Session {
 
   get legacy(): boolean {
     return this.relay.version === 1;
+  }
+
+  /** Whether the client asked for a secondary session, and so must leave letters alone. */
+  get secondary(): boolean {
+    return this.options.secondary === true;
+  }
+
+  /** Whether the relay granted it. An older relay makes every session the primary one. */
+  get confirmedSecondary(): boolean {
+    return this.secondary && this.handshake.secondary;
   }
 
   /** Bytes that were sent and have not left. */
@@ -130,6 +142,7 @@ export class Session {
     if (this.buffered > maxUnsent) return this.fail(new SottoError('overloaded', 'the relay does not take what it asks for'));
     try {
       this.socket.send(encodeFrame(f));
+      this.heartbeat?.sent(headerSize + f.payload.length);
     } catch (err) {
       this.fail(asError(err));
     }
@@ -176,6 +189,7 @@ export class Session {
 
   private async receive(data: Bytes | string): Promise<void> {
     if (typeof data === 'string') throw malformed('the relay sent a text message');
+    this.download.received(data.length);
     if (data.length > headerSize + maxPayload) return; // nothing that anybody may send
     const f = decodeFrame(data);
     this.last = sessionEnd(f);
@@ -185,10 +199,7 @@ export class Session {
       if (answer !== undefined) this.write(answer);
       if (this.handshake.relay !== undefined) {
         this.relay = this.handshake.relay;
-        if (!this.legacy && this.closed === undefined) {
-          const ping = () => this.send(newFrame(Type.ping, { payload: random(pingSize) }));
-          this.heartbeat = new Heartbeat(ping, (err) => this.fail(err));
-        }
+        if (!this.legacy && this.closed === undefined) this.startHeartbeat();
         this.setReady();
       }
       return;
@@ -198,7 +209,20 @@ export class Session {
     if (f.type === Type.ping) {
       if (f.payload.length !== pingSize) throw malformed('a PING of another size');
       this.send(newFrame(Type.pong, { payload: f.payload }));
-    } else if (f.type !== Type.pong) await this.options.onFrame(f, this);
+    } else if (f.type === Type.pong) {
+      this.heartbeat?.answered();
+    } else if (f.type === Type.incoming) {
+      if (f.payload.length === 4) this.download.announce(view(f.payload).getUint32(0));
+    } else await this.options.onFrame(f, this);
+  }
+
+  private startHeartbeat(): void {
+    const ping = () => this.send(newFrame(Type.ping, { payload: random(pingSize) }));
+    const lost = (err: SottoError) => {
+      this.download.timedOut();
+      this.fail(err);
+    };
+    this.heartbeat = new Heartbeat(ping, lost, () => this.download.bytes);
   }
 
   /** The socket has closed. */
@@ -212,40 +236,4 @@ export class Session {
   private settle(): void {
     if (this.closed !== undefined && !this.reading) this.setEnded(this.end ?? this.last ?? this.closed);
   }
-}
-
-/** Returns what an ERROR about no frame in particular, or a GOAWAY, says about the session; of one that is malformed nothing. */
-function sessionEnd(f: Frame): SessionEnd | undefined {
-  try {
-    if (f.type === Type.goAway) {
-      const away = decodeGoAway(f.payload);
-      return new SessionEnd(new SottoError('going-away', 'the relay goes away', true), away.after, away.address);
-    }
-    if (f.type !== Type.error) return undefined;
-    const e = decodeError(f.flags, f.payload);
-    return e.id === undefined ? new SessionEnd(new SottoError(e.code, e.reason, true)) : undefined;
-  } catch {
-    return undefined;
-  }
-}
-
-/** Returns what a close says: the reason may name a code, else the number stands for one. */
-function closeError(code: number, reason: string): SottoError {
-  const byNumber: Record<number, RelayCode> = {
-    1001: 'going-away', 1002: 'malformed', 1003: 'malformed', 1007: 'malformed', 1008: 'denied', 1009: 'too-large',
-    1011: 'internal', 1013: 'overloaded',
-  };
-  const name = relayCodeNamed(reason) ?? byNumber[code];
-  if (name === undefined) return new SottoError('disconnected', `connection lost (${code})`);
-  return new SottoError(name, reason || `closed with ${code}`, true);
-}
-
-/** Says that connecting again without a change is no use or does harm. */
-export function isFinal(err: SottoError): boolean {
-  switch (err.code) {
-    case 'not-authenticated': case 'bad-signature': case 'spoofed-sender': case 'denied': case 'replaced':
-    case 'key-mismatch': case 'legacy-relay': case 'weak-key':
-      return true;
-  }
-  return false;
 }

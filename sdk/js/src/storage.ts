@@ -1,7 +1,6 @@
 // Where a client keeps what has to survive it.
 
 import { base64, fromBase64 } from './bytes.js';
-import { Identity, type IdentityKeys } from './crypto/identity.js';
 
 /**
  * A key-value store for the state of a client. Values are strings, numbers, booleans,
@@ -63,7 +62,9 @@ export class WebStorage implements Storage {
   readonly persistent = true;
 
   /** The prefix is prepended to every name in the area. */
-  constructor(private readonly area: WebStorageArea = localStorage, private readonly prefix = 'sotto:') {}
+  constructor(private readonly area: WebStorageArea = localStorage, private readonly prefix = 'sotto:') {
+    requestPersistence();
+  }
 
   async get(name: string): Promise<unknown> {
     const text = this.area.getItem(this.prefix + name);
@@ -92,7 +93,7 @@ export class WebStorage implements Storage {
       try {
         found.push([name.slice(this.prefix.length), fromText(this.area.getItem(name)!)]);
       } catch {
-        continue; // somebody else's, or damaged: the others serve
+        found.push([name.slice(this.prefix.length), null]); // unreadable, as IndexedDB reports it
       }
     }
     return found.sort(([a], [b]) => (a < b ? -1 : 1));
@@ -108,7 +109,12 @@ function fromText(text: string): unknown {
   return JSON.parse(text, (_, v) => (typeof v?.$bytes === 'string' ? fromBase64(v.$bytes) : v));
 }
 
-/** Keeps values in IndexedDB, which can hold non-extractable CryptoKeys. */
+/** Asks the browser not to evict this origin's data. It may ask the user, so nothing waits for the answer. */
+function requestPersistence(): void {
+  globalThis.navigator?.storage?.persist?.().catch(() => undefined);
+}
+
+/** Keeps values in IndexedDB, which can hold non-extractable CryptoKeys. A write resolves once it is on disk. */
 export class IndexedDBStorage implements Storage {
   readonly holdsKeys = true;
   readonly persistent = true;
@@ -156,7 +162,7 @@ export class IndexedDBStorage implements Storage {
       throw err;
     }));
     return new Promise((resolve, reject) => {
-      const tx = db.transaction('values', mode);
+      const tx = db.transaction('values', mode, { durability: 'strict' });
       const request = ask(tx.objectStore('values'));
       tx.oncomplete = () => resolve(request.result);
       tx.onabort = () => reject(tx.error ?? request.error);
@@ -164,6 +170,7 @@ export class IndexedDBStorage implements Storage {
   }
 
   private open(): Promise<IDBDatabase> {
+    requestPersistence();
     return new Promise((resolve, reject) => {
       const request = this.factory.open(this.name, 1);
       request.onupgradeneeded = () => request.result.createObjectStore('values');
@@ -179,34 +186,4 @@ export class IndexedDBStorage implements Storage {
       request.onerror = () => reject(request.error);
     });
   }
-}
-
-/**
- * Stores an identity only if the name has none, and returns whether it did. The identity must be
- * extractable unless `storage.holdsKeys` is true.
- */
-export async function saveIdentity(storage: Storage, identity: Identity, name = 'identity'): Promise<boolean> {
-  return storage.add(name, storage.holdsKeys ? identity.toKeys() : await identity.export());
-}
-
-/** Returns the identity kept under a name; undefined if there is none. */
-export async function loadIdentity(storage: Storage, name = 'identity'): Promise<Identity | undefined> {
-  const kept = await storage.get(name);
-  if (kept === undefined) return undefined;
-  return typeof kept === 'string' ? Identity.import(kept, { extractable: true }) : Identity.fromKeys(kept as IdentityKeys);
-}
-
-/**
- * Loads the identity stored under `options.name` (default "identity"), or generates and stores
- * one. Pages that call it concurrently get the same identity. A new identity is extractable only
- * if requested, or if the storage cannot hold CryptoKeys.
- */
-export async function loadOrCreateIdentity(
-  storage: Storage, options: { name?: string; extractable?: boolean } = {},
-): Promise<Identity> {
-  const there = await loadIdentity(storage, options.name);
-  if (there !== undefined) return there;
-  const made = await Identity.generate({ extractable: options.extractable === true || !storage.holdsKeys });
-  if (await saveIdentity(storage, made, options.name)) return made;
-  return (await loadIdentity(storage, options.name))!;
 }

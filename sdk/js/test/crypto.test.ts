@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { inspect } from 'node:util';
 import { base64, equal, fromBase64, hex, utf8, view } from '../src/bytes.js';
 import { decodeCard, maxCardLife, newCard, newCardSecret, openKeysOf, sealKeyOf } from '../src/crypto/card.js';
-import { decodeContent, encodeContent, isSafeFileName } from '../src/crypto/content.js';
+import { decodeContent, encodeContent, isFileName } from '../src/crypto/content.js';
 import { isReducedScalar, toMontgomery } from '../src/crypto/curve.js';
 import { decrypt, encrypt } from '../src/crypto/encrypted.js';
 import { fingerprint } from '../src/crypto/fingerprint.js';
@@ -262,10 +262,10 @@ test('content', () => {
     if (bad === '030161') continue; // an empty file "a"
     assert.throws(() => decodeContent(bytes(bad)), { code: 'malformed' }, bad);
   }
-  for (const name of ['', '.', '..', 'a/b', 'a\\b', 'c:d', 'a\0', 'nul', 'NUL.txt', 'com1', 'LPT².x', 'a.', 'a ', 'é'.repeat(128), '\ud800']) {
-    assert.ok(!isSafeFileName(name), name);
+  for (const name of ['', '.', '..', 'a/b', 'a\\b', 'a\0', 'é'.repeat(128), '\ud800']) {
+    assert.ok(!isFileName(name), name);
   }
-  for (const name of ['a', '.hidden', 'com', 'com10', 'nullo', 'é'.repeat(127)]) assert.ok(isSafeFileName(name), name);
+  for (const name of ['a', '.hidden', 'c:d', 'nul', 'a.', 'a ', 'é'.repeat(127)]) assert.ok(isFileName(name), name);
 });
 
 test('fingerprints', async () => {

@@ -437,7 +437,7 @@ test('cards that are forged, swapped, expired, rolled back or withheld are notic
     ['forged', forged],
     ['swapped', (await card(eve, 9n))[0].encoded],
     ['expired', (await card(bob, 9n, now - 2_000_000, now - 1_000))[0].encoded],
-    ['too early', (await card(bob, 9n, now + 2_000_000))[0].encoded],
+    ['too early', (await card(bob, 9n, now + 25 * 3_600_000))[0].encoded],
     ['no card', utf8('x')],
   ];
   for (const [what, encoded] of bad) {

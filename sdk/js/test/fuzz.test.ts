@@ -7,6 +7,7 @@ import { type Bytes, concat, u16, u32, utf8 } from '../src/bytes.js';
 import { decodeContent, encodeContent } from '../src/crypto/content.js';
 import { decodeControl, decodePart, encodeControl, encodePart } from '../src/crypto/filepart.js';
 import { GroupKey } from '../src/crypto/group.js';
+import { decodeNotice, encodeNotice } from '../src/crypto/notice.js';
 import { unpad } from '../src/crypto/seal.js';
 import { SottoError } from '../src/errors.js';
 import { formatPairing, parsePairing } from '../src/pairing.js';
@@ -64,6 +65,11 @@ const decoders: Record<string, Decoder> = {
     seeds: [encodeControl({ transfer: id, op: 'have', have: 9 }).data, encodeControl({ transfer: id, op: 'cancel' }).data],
     decode: decodeControl,
     encode: (b) => encodeControl(decodeControl(b)).data,
+  },
+  notice: {
+    seeds: [concat(Uint8Array.of(1), id, utf8('card')), concat(Uint8Array.of(2), id)],
+    decode: decodeNotice,
+    encode: (b) => encodeNotice(decodeNotice(b)).data,
   },
   groupKey: { seeds: [new Uint8Array(52).fill(3)], decode: (b) => new GroupKey(b), encode: (b) => new GroupKey(b).encode() },
   pairing: {

@@ -10,7 +10,8 @@ import { JsonClient } from '../src/json/index.js';
 import { Keyring } from '../src/keyring.js';
 import { Requests } from '../src/requests.js';
 import { Retry } from '../src/retry.js';
-import { Session, type SessionEnd } from '../src/session.js';
+import { Session } from '../src/session.js';
+import type { SessionEnd } from '../src/sessionend.js';
 import { Type } from '../src/wire/frame.js';
 import { FakeRelay } from './fakerelay.js';
 
@@ -27,16 +28,10 @@ class Disk extends MemoryStorage {
 /** Requests that note what is put. */
 class FakeRequests extends Requests {
   readonly put: bigint[] = [];
-  refuse = false;
   override async ask(verb: string, fields: Record<string, unknown> = {}): Promise<Record<string, unknown>> {
     assert.equal(verb, 'put_card');
     const card = await decodeCard(fromBase64(fields.card as string)!);
     assert.ok(card.notBefore <= Date.now() && Date.now() <= card.notAfter);
-    if (this.refuse) {
-      this.refuse = false;
-      const { SottoError } = await import('../src/errors.js');
-      throw new SottoError('denied', 'a card with a higher serial is here', true);
-    }
     this.put.push(card.serial);
     return {};
   }
@@ -57,27 +52,13 @@ test('a card is renewed at half time, and its keys are erased when nothing seale
       keyring = open(); // another page
     }
     await keyring.announce();
+    // A card is valid from the day before it is made.
     const serials = [...new Set(requests.put)].map((s) => Number(s) - start);
-    assert.deepEqual(serials, [0, 45, 90, 135, 180].filter((at) => at <= d).map((at) => at * day), `day ${d}`);
-    assert.deepEqual(await kept(), serials.filter((at) => at + (90 + 15) * day >= d * day), `day ${d}`);
+    assert.deepEqual(serials, [0, 44, 88, 132, 176].filter((at) => at <= d).map((at) => at * day), `day ${d}`);
+    assert.deepEqual(await kept(), serials.filter((at) => at + (89 + 15) * day >= d * day), `day ${d}`);
   }
   keyring.close();
   assert.deepEqual(errors, []);
-});
-
-test('a card of another client with our identity is outdone, now and then', async () => {
-  const start = 1_800_000_000_000;
-  mock.timers.enable({ apis: ['Date', 'setInterval'], now: start });
-  const [identity, requests] = [await Identity.generate(), new FakeRequests(() => undefined)];
-  const keyring = new Keyring(identity, new Disk(), 'card/', requests, (e) => assert.fail(e));
-  requests.refuse = true;
-  await keyring.announce(); // too young
-  assert.deepEqual(requests.put, []);
-  mock.timers.setTime(start + 3_600_000);
-  requests.refuse = true;
-  await keyring.announce();
-  assert.deepEqual(requests.put, [BigInt(start + 3_600_000)]);
-  keyring.close();
 });
 
 test('without a storage that lasts, the keys are the same for every page', async () => {
@@ -97,7 +78,7 @@ test('without a storage that lasts, the keys are the same for every page', async
   }
   assert.equal(put[0]!.length, 1);
   assert.deepEqual(put[0], put[1]);
-  assert.deepEqual(ids[0]!.length, 6); // three cards of two suites
+  assert.deepEqual(ids[0]!.length, 8); // four cards of two suites
   assert.deepEqual(ids[0], ids[1]);
   // As in Go: number n begins n half lives after 1970, and a time of the identity's own later.
   const half = 45 * day;

@@ -5,7 +5,7 @@ import { malformed } from '../errors.js';
 
 /** The first byte of what is signed or encrypted. Those from filePart up occur in SEALED only. */
 export const ContentType = {
-  raw: 0, text: 1, json: 2, file: 3, filePart: 4, fileControl: 5, groupKey: 6,
+  raw: 0, text: 1, json: 2, file: 3, filePart: 4, fileControl: 5, groupKey: 6, notice: 7,
 } as const;
 
 export interface Content {
@@ -39,21 +39,18 @@ export function decodeContent(b: Bytes): Content {
 
 function check(c: Content): void {
   if (c.type === ContentType.text && fromUTF8(c.data) === undefined) throw malformed('text is not UTF-8');
-  if (c.type === ContentType.file && !isSafeFileName(c.name ?? '')) throw malformed('not the name of a file');
+  if (c.type === ContentType.file && !isFileName(c.name ?? '')) throw malformed('not the name of a file');
   if (c.type !== ContentType.file && c.name !== undefined) throw malformed('a name without a file');
 }
 
-/**
- * Reports whether name, joined to a directory, names a file in it on any system: 1 to
- * 255 bytes of UTF-8 without separators, colons and control characters, that do not
- * end in a dot or a space and are no device of Windows.
- */
-export function isSafeFileName(name: string): boolean {
-  const size = utf8(name).length;
-  if (size === 0 || size > 255 || !isWellFormed(name)) return false;
-  if (/[/\\:\u0000-\u001f\u007f-\u009f]/.test(name) || /[. ]$/.test(name)) return false;
-  const base = name.split('.', 1)[0]!.replace(/ +$/, '').toUpperCase();
-  return !/^(CON|PRN|AUX|NUL|CONIN\$|CONOUT\$|(COM|LPT)[0-9¹²³])$/.test(base);
+/** Reports whether a receiver accepts a file name. It is safe to use only after `localName`. */
+export function isFileName(name: string): boolean {
+  return utf8(name).length <= 255 && isWellFormed(name) && !/^\.{0,2}$|[/\\\0]/.test(name);
+}
+
+/** Reports whether a content is about another message. Every holder of an identity must be able to open it. */
+export function isControl(c: Content): boolean {
+  return c.type === ContentType.fileControl || c.type === ContentType.notice;
 }
 
 /** Reports whether a string has no lone surrogate. */

@@ -6,7 +6,7 @@
 
 import { type Bytes, concat, fromUTF8, u16, u32, utf8, view } from '../bytes.js';
 import { malformed } from '../errors.js';
-import { type Content, ContentType, isSafeFileName } from './content.js';
+import { type Content, ContentType, isFileName } from './content.js';
 
 /** How many bytes a part has at most, the header of the first among them. */
 export const maxPart = 256 << 10;
@@ -16,7 +16,7 @@ const maxSize = 0xffffffff * maxPart;
 
 /** What a file is. */
 export interface FileHeader {
-  name: string; // isSafeFileName holds
+  name: string; // isFileName holds
   size: number; // bytes
   sha256: string; // hex
 }
@@ -59,7 +59,7 @@ function decodeHeader(b: Bytes): FileHeader {
     h = null;
   }
   const { name, size, sha256 } = h ?? {};
-  const isGood = typeof name === 'string' && isSafeFileName(name) &&
+  const isGood = typeof name === 'string' && isFileName(name) &&
     typeof size === 'number' && Number.isInteger(size) && size >= 0 && size <= maxSize &&
     typeof sha256 === 'string' && /^[0-9a-fA-F]{64}$/.test(sha256);
   if (!isGood) throw malformed('not the header of a file');

@@ -2,6 +2,7 @@ import { type Bytes, concat, fromHex, hex, isZero, random, u64, utf8 } from '../
 import { SottoError } from '../errors.js';
 import { toMontgomery } from './curve.js';
 import { checkKey } from './verify.js';
+import { importWrappable } from './wrap.js';
 import { exportPrivate, importPair, type X25519Pair } from './x25519.js';
 
 /** An Ed25519 public key, which is also its holder's address: 64 lower-case hexadecimal digits. */
@@ -72,7 +73,7 @@ export class Identity {
     const scalar = new Uint8Array(await crypto.subtle.digest('SHA-512', seed)).slice(0, 32);
     scalar[0]! &= 248;
     scalar[31] = (scalar[31]! & 127) | 64;
-    const derived = await importPair('X25519', scalar, extractable);
+    const derived = await importWrappable(scalar, extractable);
     return new Identity({
       public: signing.public,
       signing: signing.private,
@@ -93,7 +94,7 @@ export class Identity {
 
   /** Returns a copy with a separate 32-byte X25519 private key, as MERK-BREP users have. */
   async withX25519(secret: Bytes): Promise<Identity> {
-    return new Identity({ ...this.#keys, separate: await importPair('X25519', secret, this.extractable) });
+    return new Identity({ ...this.#keys, separate: await importWrappable(secret, this.extractable) });
   }
 
   /** Whether `export` works. */

@@ -1,7 +1,7 @@
 // SEALED payloads (spec native.md, "Sealing").
 
-import { type Bytes, concat, isZero, u32, utf8, view } from '../bytes.js';
-import { malformed, SottoError } from '../errors.js';
+import { type Bytes, concat, equal, isZero, u32, utf8, view } from '../bytes.js';
+import { asError, malformed, SottoError } from '../errors.js';
 import { frameToSign, decodeSealed } from '../wire/payload.js';
 import { Type } from '../wire/frame.js';
 import { type Content, decodeContent, encodeContent } from './content.js';
@@ -29,6 +29,8 @@ export interface OpenKey {
   id: Bytes;
   pair?: X25519Pair; // suite 2
   seed?: Bytes; // suite 3
+  /** Whether the key may also be in cards with other ids, and so is tried on an unknown id. */
+  reused?: boolean;
 }
 
 /** Returns the key derived from a checked Ed25519 key: to seal to somebody of whom nothing else is known. */
@@ -62,12 +64,19 @@ export async function openSealed(
 ): Promise<Content> {
   const sealed = decodeSealed(payload);
   await verify(sender, frameToSign(Type.sealed, id, payload), signature);
-  const isFor = (k: OpenKey) => k.suite === sealed.suite && k.id.every((x, i) => x === sealed.keyID[i]);
-  const key = self.every((x, i) => x === sealed.recipient[i]) ? keys.find(isFor) : undefined;
-  if (key === undefined) throw new SottoError('unknown-key', 'sealed to a key that we do not have');
-  const secret = await decapsulate(key, sealed.enc);
-  const info = sealInfo(key.suite, sender, self, id);
-  return unpad(await openWith(kemOf(key.suite), secret, info, sealed.ciphertext));
+  const open = async (key: OpenKey) =>
+    openWith(kemOf(key.suite), await decapsulate(key, sealed.enc), sealInfo(key.suite, sender, self, id), sealed.ciphertext);
+  const candidates = equal(self, sealed.recipient) ? keys.filter((k) => k.suite === sealed.suite) : [];
+  const named = candidates.find((k) => equal(k.id, sealed.keyID));
+  if (named !== undefined) return unpad(await open(named));
+  for (const key of candidates.filter((k) => k.reused)) {
+    try {
+      return unpad(await open(key));
+    } catch (err) {
+      if (asError(err).code !== 'unopened') throw err;
+    }
+  }
+  throw new SottoError('unknown-key', 'sealed to a key that we do not have');
 }
 
 const kemOf = (suite: Suite) => (suite === 3 ? kemXWing : kemX25519);

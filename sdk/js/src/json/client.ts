@@ -7,11 +7,14 @@ import { matches } from '../filters.js';
 import { untilAborted } from '../outbox.js';
 import { Pacer, sleep } from '../pacer.js';
 import type { Gap } from '../publications.js';
+import { Records } from '../records.js';
 import { Retry } from '../retry.js';
+import { checkedURL } from '../servers.js';
 import type { WebSocketClass } from '../session.js';
 import { MemoryStorage, type Storage } from '../storage.js';
+import { hold, tabsAt } from '../tabs.js';
 import { Turns } from '../turns.js';
-import { FinalError, type JsonObject, Link, refused } from './link.js';
+import { FinalError, type JsonObject, Link, maxMessage, refused, takenOver } from './link.js';
 import { askAgain, Peers } from './peers.js';
 
 export interface JsonClientOptions {
@@ -82,9 +85,6 @@ interface Call {
 
 type Listener = (p: JsonPublication) => void;
 
-/** What relays accept by default: a longer one would end the connection. */
-const maxMessage = 65_536;
-
 /**
  * A client of the json dialect, which nowwx7 uses. It keeps one address registered, reconnecting
  * as needed. Messages are NaCl boxes. Unlike Client, it gets no receipts and does not resend
@@ -115,7 +115,8 @@ export class JsonClient extends Emitter<JsonClientEvents> {
     const WebSocket = options.WebSocket ?? (globalThis.WebSocket as WebSocketClass | undefined);
     if (WebSocket === undefined) throw malformed('there is no WebSocket here: pass one in');
     this.WebSocket = WebSocket;
-    this.storage = options.storage ?? new MemoryStorage();
+    checkURL(options.url);
+    this.storage = new Records(options.storage ?? new MemoryStorage(), (err) => this.emit('error', err));
     this.retry = new Retry(options.backoff?.min, options.backoff?.max);
     const { x25519, key } = options.identity;
     this.peers = new Peers(x25519, this.storage, `json/${key}/`, options.cipher ?? 'xsalsa20');
@@ -151,7 +152,7 @@ export class JsonClient extends Emitter<JsonClientEvents> {
     let why: SottoError | undefined;
     for (let attempt = 0; why === undefined; attempt++) {
       const start = Date.now();
-      const end = await this.session();
+      const end = await this.sessionAmongTabs();
       if (this.life.signal.aborted) why = asError(this.life.signal.reason);
       else if (end instanceof FinalError) why = end.reason;
       else {
@@ -167,6 +168,24 @@ export class JsonClient extends Emitter<JsonClientEvents> {
     return why;
   }
 
+  /**
+   * Has one connection. The dialect has no secondary sessions, so if another tab takes the
+   * address over, this one waits until that tab's connection has ended.
+   */
+  private async sessionAmongTabs(): Promise<SottoError | FinalError> {
+    const lock = `sotto/json/${this.options.address ?? this.key}/${this.options.url.split('?')[0]}`;
+    const connected = new AbortController();
+    void hold(lock, { mode: 'shared' }, connected.signal);
+    const end = await this.session();
+    const byTab = end instanceof FinalError && end.message.endsWith(takenOver) && (await tabsAt(lock, 'held')).length > 1;
+    connected.abort();
+    if (!byTab) return end;
+    this.emit('disconnected', { error: end.reason, retryIn: Infinity });
+    // Waiting for the lock itself would keep further tabs from sharing it.
+    while (!this.life.signal.aborted && (await tabsAt(lock, 'held')).length > 0) await this.retry.pause(1000, this.life.signal);
+    return end.reason;
+  }
+
   /** Has one connection, and returns why it ended. */
   private async session(): Promise<SottoError | FinalError> {
     const { identity, url, address, relay, token } = this.options;
@@ -174,12 +193,12 @@ export class JsonClient extends Emitter<JsonClientEvents> {
     try {
       const link = new Link({
         url, WebSocket: this.WebSocket, key: identity.x25519, storage: this.storage, signal: this.life.signal,
-        prove: this.options.prove ?? false,
+        prove: this.options.prove ?? false, again: this.address !== undefined,
         ...(address !== undefined && { address }), ...(relay && { relay }), ...(token && { token }),
         onMessage: (m) => this.receive(m),
       });
       const registered = await link.registered;
-      this.up(link, registered);
+      await this.up(link, registered);
       const end = await link.ended;
       this.link = undefined;
       return end;
@@ -188,22 +207,28 @@ export class JsonClient extends Emitter<JsonClientEvents> {
     }
   }
 
-  private up(link: Link, r: JsonClientEvents['connected']): void {
-    this.link = link;
+  /** Restores what the relay has forgotten, within its rate limit, before anything else is sent. */
+  private async up(link: Link, r: JsonClientEvents['connected']): Promise<void> {
     const again = this.address !== undefined;
     this.address = r.address;
+    const send = async (m: JsonObject) => {
+      await this.pacer.wait(0, this.life.signal);
+      link.send(m);
+    };
     if (again) {
       for (const topic of this.topics.keys()) {
         this.emit('gap', { topic });
-        link.send({ t: 'subscribe', topic });
+        await send({ t: 'subscribe', topic });
       }
       for (const room of this.rooms.keys()) {
         this.emit('gap', { room });
-        link.send({ t: 'join_room', room });
+        await send({ t: 'join_room', room });
       }
     }
-    for (const call of this.calls) link.send(call.body);
-    for (const [game, { waits }] of this.games) if (waits) link.send({ t: 'find_match', game }); // else it is among the calls
+    for (const [game, { waits }] of this.games) if (waits) await send({ t: 'find_match', game }); // else it is among the calls
+    for (const call of this.calls) await send(call.body);
+    if (!link.open) return;
+    this.link = link;
     for (const wake of this.connected.splice(0)) wake();
     this.emit('connected', r);
   }
@@ -354,10 +379,11 @@ export class JsonClient extends Emitter<JsonClientEvents> {
 
   /** Sends a message, at the pace that relays allow, once there is a connection. */
   private async post(m: JsonObject, signal?: AbortSignal): Promise<void> {
-    if (utf8(JSON.stringify(m)).length > maxMessage) throw new SottoError('too-large', 'more than 65,536 bytes as JSON');
+    const size = utf8(JSON.stringify(m)).length;
+    if (size > maxMessage) throw new SottoError('too-large', 'more than 65,536 bytes as JSON');
     const stop = signal ? AbortSignal.any([signal, this.life.signal]) : this.life.signal;
     const turn = this.sending.then(async () => {
-      await this.pacer.wait(0, stop);
+      await this.pacer.wait(size, stop);
       while (this.link === undefined) {
         await untilAborted(new Promise<void>((resolve) => this.connected.push(resolve)), stop);
       }
@@ -384,11 +410,20 @@ export class JsonClient extends Emitter<JsonClientEvents> {
     }
   }
 
+  /** Asks again after the relay's rate limit has turned a call away. */
+  private async repeat(call: Call): Promise<void> {
+    await sleep(1000, this.life.signal);
+    if (this.calls.has(call)) await this.post(call.body);
+  }
+
   private async receive(m: JsonObject): Promise<void> {
     const text = (name: string) => (typeof m[name] === 'string' ? m[name] : '');
     const call = [...this.calls].find((c) => (m.t === 'error' ? c.id === m.id : c.answers(m)));
+    if (call !== undefined && m.msg === 'rate limit exceeded') return void this.repeat(call).catch(() => undefined); // the end settles it
     if (call !== undefined) call.settle(m.t === 'error' ? undefined : m, refused(text('msg')));
     switch (m.t) {
+      case 'capabilities':
+        return this.pacer.adopt(m);
       case 'deliver':
         return this.deliver(text('from'), text('id'), text('pub'), text('nonce'), text('ct'));
       case 'ack':
@@ -448,4 +483,10 @@ export class JsonClient extends Emitter<JsonClientEvents> {
     await this.peers.pin(address, key);
     this.emit('peer', { address, key: base64(key) });
   }
+}
+
+/** Throws unless a WebSocket accepts the URL. It may use http or https, or be relative to the page. */
+function checkURL(url: string): void {
+  const page = globalThis.location?.href;
+  checkedURL((URL.canParse(url, page) ? new URL(url, page).href : url).replace(/^http/, 'ws'));
 }

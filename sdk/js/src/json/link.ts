@@ -6,6 +6,7 @@ import type { X25519Pair } from '../crypto/x25519.js';
 import { asError, malformed, SottoError } from '../errors.js';
 import { Heartbeat } from '../heartbeat.js';
 import type { WebSocketClass, WebSocketLike } from '../session.js';
+import { dialError, temporaryReasons } from '../sessionend.js';
 import type { Storage } from '../storage.js';
 import { expectedKey, rememberKey } from '../trust.js';
 
@@ -18,6 +19,8 @@ export interface LinkOptions {
   key: X25519Pair;
   address?: string;
   prove: boolean;
+  /** Whether the client has been registered before. */
+  again: boolean;
   relay?: Key;
   token?: string;
   storage: Storage;
@@ -26,12 +29,12 @@ export interface LinkOptions {
   onMessage(m: JsonObject): void | Promise<void>;
 }
 
-const registerTime = 30_000;
+const registerTime = 30_000; // from the start, and from each message of the backlog
 
-/** What a relay cannot be talked out of by trying again. */
-function isPassing(words: string): boolean {
-  return words === 'relay overloaded, retry later' || words === 'rate limit exceeded';
-}
+/** What relays accept by default: a longer message would end the connection. */
+export const maxMessage = 65_536;
+
+export const takenOver = 'address taken over by a new connection';
 
 /** A refusal that ends the client. */
 export class FinalError extends Error {
@@ -56,13 +59,14 @@ export class Link {
   private setEnded!: (end: SottoError | FinalError) => void;
   private closed = false;
   private closing: ReturnType<typeof setTimeout> | undefined;
-  private heartbeat: Heartbeat | undefined; // once registered
-  private asked = false; // by the heartbeat, which a relay of nowwx7 answers with an error
-  private readonly late = setTimeout(() => this.fail(new SottoError('timeout', 'not registered in time')), registerTime);
+  private opened = false;
+  private heartbeat: Heartbeat | undefined; // once the relay has accepted the registration
+  private late: ReturnType<typeof setTimeout> | undefined;
   private readonly stop = () => this.fail(new SottoError('closed', 'closed'));
 
   constructor(private readonly options: LinkOptions) {
     const socket = (this.socket = new options.WebSocket(options.url));
+    this.awaitRegistration();
     this.ended = new Promise((resolve) => (this.setEnded = resolve));
     this.registered = new Promise((resolve, reject) => {
       this.confirm = resolve;
@@ -70,7 +74,9 @@ export class Link {
     });
     this.registered.catch(() => undefined); // whoever waits for it hears of it
     socket.addEventListener('open', () => this.register());
-    socket.addEventListener('error', () => undefined); // a close follows
+    socket.addEventListener('error', (event) => {
+      if (!this.opened) this.fail(dialError(event)); // otherwise a close follows
+    });
     socket.addEventListener('close', () => this.finish());
     socket.addEventListener('message', ({ data }) => {
       this.heartbeat?.beat();
@@ -82,22 +88,40 @@ export class Link {
     if (options.signal.aborted) this.stop();
   }
 
+  get open(): boolean {
+    return !this.closed && this.end === undefined;
+  }
+
   /** Sends a message. */
   send(m: JsonObject): void {
     try {
-      this.socket.send(JSON.stringify(m));
+      const text = JSON.stringify(m);
+      this.socket.send(text);
+      this.heartbeat?.sent(utf8(text).length);
     } catch (err) {
       this.fail(asError(err));
     }
   }
 
-  /** Has the relay say something: the dialect has no ping. */
-  private ask(): void {
-    this.asked = true;
-    this.send({ t: 'capabilities' });
+  private awaitRegistration(): void {
+    clearTimeout(this.late);
+    if (!this.closed) this.late = setTimeout(() => this.fail(new SottoError('timeout', 'not registered in time')), registerTime);
+  }
+
+  private startHeartbeat(): void {
+    // The dialect has no ping.
+    if (!this.closed) this.heartbeat ??= new Heartbeat(() => this.send({ t: 'capabilities' }), (err) => this.fail(err), () => maxMessage);
+  }
+
+  /** Reports whether a refused registration may succeed at the next attempt. */
+  private isTemporary(words: string): boolean {
+    if (words === 'proof failed') return this.proven; // the proof was correct, so it came late
+    if (words === 'address in use') return this.options.again; // perhaps by our own dead connection
+    return words === 'relay overloaded, retry later' || temporaryReasons.has(words);
   }
 
   private register(): void {
+    this.opened = true;
     const { address, key, prove, token } = this.options;
     this.send({
       t: 'register', pubkey: base64(key.public),
@@ -123,16 +147,20 @@ export class Link {
       if (this.isRegistered) return;
       this.isRegistered = true;
       clearTimeout(this.late);
-      if (!this.closed) this.heartbeat = new Heartbeat(() => this.ask(), (err) => this.fail(err));
+      this.startHeartbeat();
+      this.heartbeat?.ask(); // for the relay's limits
       return this.confirm({ address: String(m.addr), queued: Number(m.queued), proven: this.proven });
+    }
+    if (m.t === 'capabilities') this.heartbeat?.answered();
+    if (!this.isRegistered && (m.t === 'deliver' || m.t === 'ack')) {
+      // The backlog precedes the confirmation, and may take long.
+      this.awaitRegistration();
+      this.startHeartbeat();
     }
     if (m.t === 'error' && m.id === undefined) {
       const words = String(m.msg);
-      if (words === 'unknown type' && this.asked) {
-        this.asked = false;
-        return;
-      }
-      if (!this.isRegistered) throw isPassing(words) ? refused(words) : new FinalError(refused(words));
+      if (words === 'unknown type' && this.heartbeat?.answered()) return; // from a relay of nowwx7
+      if (!this.isRegistered) throw this.isTemporary(words) ? refused(words) : new FinalError(refused(words));
       this.last = words;
     }
     await this.options.onMessage(m);
@@ -182,7 +210,7 @@ export class Link {
   private lastWords(): SottoError | FinalError {
     if (this.last === undefined) return new SottoError('disconnected', 'connection lost');
     const err = refused(this.last);
-    return this.last === 'address taken over by a new connection' ? new FinalError(err) : err;
+    return this.last === takenOver ? new FinalError(err) : err;
   }
 }
 

@@ -39,6 +39,8 @@ export const Type = {
   pong: 0x1a,
   goAway: 0x1b,
   sealed: 0x1c,
+  skip: 0x1d,
+  incoming: 0x1e,
 } as const;
 
 /** Header flags (spec native.md, "Header fields"). */
@@ -46,6 +48,8 @@ export const Flag = {
   receipt: 1 << 0, // the sender wants a receipt
   ephemeral: 1 << 1, // never to be stored
   retain: 1 << 2, // to be retained, or sent because it was
+  secondary: 1 << 2, // of a direct message: from a secondary session or, if ephemeral, a reply to one
+  storeFirst: 1 << 3, // passes through the inbox even if the recipient is online
   errorID: 1 << 0, // of an ERROR: the payload ends with an id
 } as const;
 
@@ -99,4 +103,13 @@ export function decodeFrame(bytes: Uint8Array): Frame {
 /** Says whether frames of this type carry a message from one client to another. */
 export function isLetter(type: number): boolean {
   return type === Type.data || type === Type.signedData || type === Type.encryptedData || type === Type.sealed;
+}
+
+/** Reports whether a letter is from a secondary session, which only replies reach. */
+export function wantsReply(f: Frame): boolean {
+  return (f.flags & (Flag.secondary | Flag.ephemeral)) === Flag.secondary;
+}
+
+export function isStoredFirst(f: Frame): boolean {
+  return (f.flags & Flag.storeFirst) !== 0;
 }

@@ -1,0 +1,75 @@
+// What a relay says about its limits and its clock (spec native.md, "Frame types" and "Clocks").
+
+import type { Answer, Ask } from './requests.js';
+
+const toleratedSkew = 5 * 60_000;
+
+/** A difference between this device's clock and the relay's. */
+export interface ClockSkew {
+  /** How far this device is ahead of the relay, in ms. Negative if it is behind. */
+  skew: number;
+  /** A sentence for the user, with the remedy. */
+  message: string;
+}
+
+/** Returns a limit from an answer to `capabilities`, or Infinity if there is none. */
+export function limitOf(answer: Answer, name: string): number {
+  const limit = (answer.limits as Answer | undefined)?.[name];
+  return typeof limit === 'number' && limit > 0 ? limit : Infinity;
+}
+
+/** Reports whether the relay knows SKIP, INCOMING and storing first. Those that do tell their time. */
+export function knowsSkipping(answer: Answer): boolean {
+  return typeof answer.time === 'number';
+}
+
+/** The latest answer to `capabilities`. */
+export class Capabilities {
+  /** How far the local clock is ahead of the relay's at least, in ms. */
+  skew = 0;
+  private answer: Answer = {};
+  private setKnown!: () => void;
+  private readonly known = new Promise<void>((resolve) => (this.setKnown = resolve));
+
+  constructor(private readonly onAnswer: (answer: Answer) => void) {}
+
+  /** Returns the request to send right after a login. */
+  request(): Ask {
+    const asked = Date.now();
+    const settle = (answer: Answer = {}) => {
+      const { time } = answer;
+      // The relay read its clock at some moment between the request and the answer.
+      this.skew = typeof time === 'number' ? Math.round(Math.min(Math.max(time, asked), Date.now()) - time) : 0;
+      this.answer = answer;
+      this.setKnown();
+      this.onAnswer(answer);
+    };
+    return { verb: 'capabilities', fields: {}, settle };
+  }
+
+  /** Releases those who wait for an answer that will not come. */
+  giveUp(): void {
+    this.setKnown();
+  }
+
+  /** Returns the size of the largest file that a sender can leave at the relay, or 0 if that is not possible. */
+  async fileRoom(): Promise<number> {
+    await this.known;
+    const overhead = 1.04; // padding and sealing of a full part
+    return knowsSkipping(this.answer) ? limitOf(this.answer, 'inbox_sender_bytes') / overhead : 0;
+  }
+
+  /** The difference between the clocks, if it is large enough to report. */
+  get wrongClock(): ClockSkew | undefined {
+    const { skew } = this;
+    if (Math.abs(skew) <= toleratedSkew) return undefined;
+    const difference = `${duration(Math.abs(skew))} ${skew > 0 ? 'ahead of' : 'behind'}`;
+    return { skew, message: `this device's clock is ${difference} the relay's; check the date and time settings` };
+  }
+}
+
+function duration(ms: number): string {
+  const minutes = Math.round(ms / 60_000);
+  if (minutes < 120) return `${minutes} minutes`;
+  return minutes < 48 * 60 ? `${Math.round(minutes / 60)} hours` : `${Math.round(minutes / (24 * 60))} days`;
+}

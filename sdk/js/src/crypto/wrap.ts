@@ -1,0 +1,41 @@
+// X25519 private keys in a form that every browser can store. WebKit accepts an X25519 CryptoKey
+// for IndexedDB, but reads the whole record back as null.
+
+import { type Bytes, random } from '../bytes.js';
+import { SottoError } from '../errors.js';
+import { exportPrivate, importPair, type X25519Pair } from './x25519.js';
+
+/** A private key, encrypted with a non-extractable AES key. */
+export interface WrappedKey {
+  key: CryptoKey;
+  iv: Bytes;
+  ciphertext: Bytes;
+}
+
+/** A non-extractable key cannot be wrapped later, so that is done when it is imported. */
+const prepared = new WeakMap<CryptoKey, WrappedKey>();
+
+/** Imports a private key so that `wrap` works on it. */
+export async function importWrappable(secret: Bytes, extractable: boolean): Promise<X25519Pair> {
+  const pair = await importPair('X25519', secret, extractable);
+  if (!extractable) prepared.set(pair.private, await encrypt(secret));
+  return pair;
+}
+
+export async function wrap(key: CryptoKey): Promise<WrappedKey> {
+  const wrapped = key.extractable ? await encrypt(await exportPrivate(key)) : prepared.get(key);
+  if (wrapped === undefined) {
+    throw new SottoError('identity', 'this storage cannot hold X25519 keys; import the identity from its file first');
+  }
+  return wrapped;
+}
+
+export async function unwrap({ key, iv, ciphertext }: WrappedKey, extractable: boolean): Promise<X25519Pair> {
+  return importWrappable(new Uint8Array(await crypto.subtle.decrypt({ name: 'AES-GCM', iv }, key, ciphertext)), extractable);
+}
+
+async function encrypt(secret: Bytes): Promise<WrappedKey> {
+  const key = await crypto.subtle.generateKey({ name: 'AES-GCM', length: 256 }, false, ['encrypt', 'decrypt']);
+  const iv = random(12);
+  return { key, iv, ciphertext: new Uint8Array(await crypto.subtle.encrypt({ name: 'AES-GCM', iv }, key, secret)) };
+}

@@ -1,0 +1,161 @@
+// Opens incoming messages and passes each to the part of the client that handles its content.
+
+import { type Bytes, equal, fromUTF8, hex } from './bytes.js';
+import { ContentType, isControl } from './crypto/content.js';
+import { decodeControl, decodePart } from './crypto/filepart.js';
+import { GroupKey } from './crypto/group.js';
+import type { Identity, Key } from './crypto/identity.js';
+import { decodeNotice } from './crypto/notice.js';
+import { asError, malformed, SottoError } from './errors.js';
+import type { FileReceiver } from './filereceive.js';
+import type { FileSender } from './filesend.js';
+import type { Groups } from './groups.js';
+import type { Delivery } from './inbox.js';
+import type { Keyring } from './keyring.js';
+import { type Letter, letterOf, openFrame, type Opened } from './letter.js';
+import type { Notices } from './notices.js';
+import { type Frame, Type, wantsReply } from './wire/frame.js';
+import { decodeSealed } from './wire/payload.js';
+
+const maxReply = 4 << 10;
+
+/** An authentic message that this client cannot read. */
+export interface Unreadable {
+  from: Key;
+  /** The message id in hex. A copy that the sender seals again has the same id. */
+  id: string;
+  /** The reason and the remedy. */
+  error: SottoError;
+}
+
+export interface ReceiverOptions {
+  identity: Identity;
+  keyring: Keyring;
+  notices: Notices;
+  filesIn: FileReceiver;
+  filesOut: FileSender;
+  groups: Groups;
+  /** Reports whether this client has sent the message with this id. */
+  hasSent(id: Bytes): boolean;
+  onLetter(letter: Letter): Promise<void>;
+  onUnreadable(message: Unreadable): void;
+  onError(err: SottoError): void;
+}
+
+export class Receiver {
+  /** The letters whose listeners are running, and what is to become of them. */
+  private readonly choices = new Map<Letter, 'take' | 'skip' | 'discard'>();
+
+  constructor(private readonly options: ReceiverOptions) {}
+
+  /** Opens a frame. It returns undefined for one that must stay at the relay, and throws for an invalid one. */
+  async open(f: Frame, secondary: boolean): Promise<Opened | undefined> {
+    if (secondary) return this.openReply(f).catch(() => undefined);
+    let opened: Opened;
+    try {
+      opened = await this.decrypt(f);
+    } catch (err) {
+      if (!equal(f.payload.subarray(0, 32), this.options.identity.public)) throw err;
+      if (f.type === Type.encryptedData && asError(err).code === 'unopened') {
+        return this.unreadable(f, 'was encrypted to another X25519 key, and stays at the relay; read it with the identity file that has that key');
+      }
+      if (asError(err).code !== 'unknown-key') throw err;
+      const { suite } = decodeSealed(f.payload);
+      if (suite !== 2 && suite !== 3) return this.unreadable(f, 'uses an unknown cipher suite; upgrade this client to read it');
+      this.options.notices.send(hex(f.sender), f.id, 'unreadable', wantsReply(f));
+      return this.unreadable(f, 'was sealed to a key that this client does not have, and stays at the relay; ' +
+        'read it on the device that used this identity before, or wait for the sender, who is asked to send it again');
+    }
+    if (opened.content.type > ContentType.notice) return this.unreadable(f, 'has an unknown content type; upgrade this client to read it');
+    // Malformed content would be left at the relay if it were found only on delivery.
+    validators[opened.content.type]?.(opened.content.data);
+    return opened;
+  }
+
+  /** A secondary session takes only the controls and notices about what it has sent itself. */
+  private async openReply(f: Frame): Promise<Opened | undefined> {
+    if (f.type !== Type.sealed || f.payload.length > maxReply) return undefined;
+    const opened = await this.decrypt(f);
+    const { type, data } = opened.content;
+    if (!isControl(opened.content)) return undefined;
+    const id = type === ContentType.notice ? decodeNotice(data).id : decodeControl(data).transfer;
+    return this.options.hasSent(id) || this.options.filesOut.hasSent(hex(f.sender), id) ? opened : undefined;
+  }
+
+  private decrypt(f: Frame): Promise<Opened> {
+    const { identity, keyring } = this.options;
+    if (f.type !== Type.sealed) return openFrame(identity, [], f);
+    return keyring.openKeys(decodeSealed(f.payload).keyID).then((keys) => openFrame(identity, keys, f));
+  }
+
+  private unreadable(f: Frame, why: string): undefined {
+    const from = hex(f.sender);
+    this.options.onUnreadable({ from, id: hex(f.id), error: new SottoError('unknown-key', `a message from ${from} ${why}`) });
+  }
+
+  async deliver(delivery: Delivery, opened: Opened): Promise<void> {
+    const { filesIn, filesOut, groups, notices, onError } = this.options;
+    const { type, data } = opened.content;
+    const from = hex(delivery.frame.sender);
+    switch (type) {
+      case ContentType.filePart:
+        return filesIn.part(from, decodePart(data), delivery);
+      case ContentType.fileControl: {
+        const control = decodeControl(data);
+        filesOut.hear(from, control);
+        if (control.op === 'cancel') filesIn.cancelled(from, control.transfer);
+        return;
+      }
+      case ContentType.notice: {
+        const notice = decodeNotice(data);
+        if (notice.reason === 'discarded' && filesOut.discarded(from, notice.id)) return;
+        return notices.receive(from, notice);
+      }
+      case ContentType.groupKey:
+        // An unwanted key is acknowledged. One that cannot be stored stays at the relay.
+        return groups.take(from, data).catch((err: unknown) => {
+          if (asError(err).code !== 'denied') throw err;
+          onError(asError(err));
+        });
+      default:
+        return this.deliverLetter(delivery, letterOf(delivery.frame, opened));
+    }
+  }
+
+  private async deliverLetter(delivery: Delivery, letter: Letter): Promise<void> {
+    this.choices.set(letter, 'take');
+    try {
+      await this.options.onLetter(letter);
+      const choice = this.choices.get(letter)!;
+      if (choice === 'discard' && letter.protection === 'sealed') {
+        this.options.notices.send(letter.from, delivery.frame.id, 'discarded', wantsReply(delivery.frame));
+      }
+      await delivery.settle(choice);
+    } finally {
+      this.choices.delete(letter);
+    }
+  }
+
+  /** Decides what becomes of a letter when its listeners have returned. */
+  choose(letter: Letter, choice: 'skip' | 'discard'): void {
+    if (!this.choices.has(letter)) throw malformed(`${choice} must be called before the message listener returns`);
+    this.choices.set(letter, choice);
+  }
+}
+
+const validators: Record<number, ((data: Bytes) => unknown) | undefined> = {
+  [ContentType.json]: checkJSON,
+  [ContentType.filePart]: decodePart,
+  [ContentType.fileControl]: decodeControl,
+  [ContentType.groupKey]: (data) => new GroupKey(data),
+  [ContentType.notice]: decodeNotice,
+};
+
+/** Rejects invalid JSON, which would make every listener throw after every login. */
+function checkJSON(data: Bytes): void {
+  try {
+    JSON.parse(fromUTF8(data) ?? '');
+  } catch {
+    throw malformed('JSON that is none');
+  }
+}

@@ -1,0 +1,111 @@
+// The formats of stored records, and the protection of records in other formats.
+
+import { SottoError } from './errors.js';
+import type { Storage } from './storage.js';
+
+type Check = (value: unknown) => boolean;
+
+const isNumber: Check = (v) => typeof v === 'number';
+const isString: Check = (v) => typeof v === 'string';
+const isBoolean: Check = (v) => typeof v === 'boolean';
+const isCard: Check = (v) => v instanceof Uint8Array && v[0] === 1;
+const bytes = (size?: number): Check => (v) => v instanceof Uint8Array && (size === undefined || v.length === size);
+const optional = (check: Check): Check => (v) => v === undefined || check(v);
+const listOf = (check: Check): Check => (v) => Array.isArray(v) && v.every(check);
+
+/** Matches an object with no fields but these. Any other field, such as `version`, marks another format. */
+const object = (fields: Record<string, Check>): Check => (v) =>
+  typeof v === 'object' && v !== null && Object.keys(v).every((name) => Object.hasOwn(fields, name)) &&
+  Object.entries(fields).every(([name, check]) => check((v as Record<string, unknown>)[name]));
+
+interface Format {
+  check: Check;
+  /** For a pinned key, the method that removes it. An unreadable pin must not look like a first contact. */
+  unpin?: string;
+  /** Whether the client can work without saving the record. */
+  dispensable?: boolean;
+}
+
+/** The formats, by the first level of a record's name. */
+const formats: Record<string, Format> = {
+  card: { check: object({ card: isCard, secret: bytes(64) }) },
+  contact: { check: object({ floor: bytes(8), card: optional(isCard) }), unpin: 'forgetCard' },
+  group: {
+    check: object({
+      members: listOf(isString),
+      retained: optional(listOf(isString)),
+      keys: listOf(object({ encoded: bytes(52), replaced: optional(isNumber) })),
+    }),
+  },
+  json: { check: bytes(32), unpin: 'forget' },
+  outbox: { check: object({ frame: bytes(), made: isNumber, reported: optional(isBoolean) }) },
+  relay: { check: (v) => typeof v === 'string' && /^[0-9a-f]{64}$/.test(v), unpin: 'forgetRelay' },
+  seen: { check: isNumber, dispensable: true },
+  servers: {
+    check: object({
+      selected: isString,
+      others: listOf(object({ url: isString, key: optional(isString), discovered: isBoolean })),
+    }),
+    dispensable: true,
+  },
+};
+
+const formatOf = (name: string): Format => formats[name.split('/', 1)[0]!]!;
+
+/**
+ * A client's view of its Storage. It returns only records in a known format. Others may belong
+ * to a newer version, so they are reported, and neither overwritten nor deleted.
+ */
+export class Records implements Storage {
+  readonly holdsKeys: boolean;
+  readonly persistent: boolean;
+  private readonly unknown = new Set<string>();
+
+  constructor(private readonly storage: Storage, private readonly onError: (err: SottoError) => void) {
+    this.holdsKeys = storage.holdsKeys;
+    this.persistent = storage.persistent;
+  }
+
+  async get(name: string): Promise<unknown> {
+    const value = await this.storage.get(name).catch((err: unknown) => {
+      if (err instanceof SyntaxError) return null; // WebStorage found text that is not JSON
+      throw err;
+    });
+    return value !== undefined && this.isKnown(name, value) ? value : undefined;
+  }
+
+  async list(prefix: string): Promise<[string, unknown][]> {
+    return (await this.storage.list(prefix)).filter(([name, value]) => this.isKnown(name, value));
+  }
+
+  async set(name: string, value: unknown): Promise<void> {
+    if (!this.unknown.has(name)) await this.storage.set(name, value);
+    else if (!formatOf(name).dispensable) throw unknownFormat(name);
+  }
+
+  add(name: string, value: unknown): Promise<boolean> {
+    return this.storage.add(name, value);
+  }
+
+  async delete(name: string): Promise<void> {
+    if (!this.unknown.has(name)) await this.storage.delete(name);
+  }
+
+  private isKnown(name: string, value: unknown): boolean {
+    const { check, unpin } = formatOf(name);
+    if (check(value)) return true;
+    if (unpin !== undefined) throw unknownFormat(name);
+    if (!this.unknown.has(name)) this.onError(unknownFormat(name));
+    this.unknown.add(name);
+    return false;
+  }
+}
+
+function unknownFormat(name: string): SottoError {
+  const { unpin } = formatOf(name);
+  return new SottoError(
+    'unsupported-version',
+    `the stored record ${JSON.stringify(name)} is damaged or from a newer version, and was left unchanged; ` +
+      `upgrade the client, or ${unpin === undefined ? 'delete the record' : `call ${unpin}`}`,
+  );
+}

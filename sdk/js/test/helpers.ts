@@ -1,0 +1,56 @@
+// Storages, sockets and waiting, for several tests.
+
+import { mock, type TestContext } from 'node:test';
+import { type Client, type ClientEvents, type ClientOptions, MemoryStorage } from '../src/index.js';
+import { type Frame, Type } from '../src/wire/frame.js';
+import { type Behaviour, FakeRelay } from './fakerelay.js';
+
+/** A storage that claims to last, so that cards get random keys. */
+export class Disk extends MemoryStorage {
+  override readonly persistent: boolean = true;
+}
+
+/** Returns a list that grows with each event. */
+export function collect<K extends keyof ClientEvents>(client: Client, name: K): ClientEvents[K][] {
+  const values: ClientEvents[K][] = [];
+  client.on(name, (value) => values.push(value));
+  return values;
+}
+
+/** Returns a fake relay and a client that is not yet connected. */
+export async function withFakeRelay(t: TestContext, behave: Behaviour = {}, options: Partial<ClientOptions> = {}) {
+  const relay = await FakeRelay.start(behave);
+  const client = await relay.client(options);
+  t.after(async () => {
+    await client.close();
+    mock.timers.reset();
+  });
+  return { relay, client };
+}
+
+/** Returns the fields of a REQUEST, and none for other frames. */
+export function requestIn(f: Frame): Record<string, string> {
+  return f.type === Type.request ? JSON.parse(Buffer.from(f.payload).toString()) : {};
+}
+
+export const turn = () => new Promise((resolve) => setImmediate(resolve));
+
+export function mockTime(): void {
+  mock.timers.enable({ apis: ['Date', 'setInterval', 'setTimeout'], now: Date.now() });
+}
+
+/** Advances the mocked time, second by second. */
+export async function pass(seconds: number): Promise<void> {
+  for (let s = 0; s < seconds; s++) {
+    await turn();
+    mock.timers.tick(1000);
+  }
+  await turn();
+}
+
+/** Waits for a condition without timers, which may be mocked. */
+export async function settled(holds: () => boolean): Promise<void> {
+  for (const start = performance.now(); !holds(); await turn()) {
+    if (performance.now() - start > 60_000) throw new Error(`still false: ${holds}`);
+  }
+}

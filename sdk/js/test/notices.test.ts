@@ -1,0 +1,87 @@
+// What a client answers to mail that it cannot read, and which notices it acts on.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { type Bytes, concat, utf8 } from '../src/bytes.js';
+import { type Card, newCard, newCardSecret } from '../src/crypto/card.js';
+import type { Content } from '../src/crypto/content.js';
+import { encrypt } from '../src/crypto/encrypted.js';
+import { keyBytes, newID } from '../src/crypto/identity.js';
+import { encodeNotice } from '../src/crypto/notice.js';
+import { derivedSealKey, seal } from '../src/crypto/seal.js';
+import { Identity } from '../src/index.js';
+import { Flag, type Frame, newFrame, Type } from '../src/wire/frame.js';
+import { frameToSign } from '../src/wire/payload.js';
+import { collect, withFakeRelay } from './helpers.js';
+import { until } from './relay.js';
+
+const cardOf = (of: Identity, serial: bigint) => newCard(of, serial, Date.now(), Date.now() + 3_600_000, newCardSecret());
+const unreadable = (id: Bytes, card: Card) => encodeNotice({ reason: 'unreadable', id, card: card.encoded });
+const text = { type: 1, data: utf8('x') };
+
+async function sealed(from: Identity, to: string, content: Content): Promise<Frame> {
+  const id = newID();
+  return newFrame(Type.sealed, { id, sender: from.public, ...(await seal(from, derivedSealKey(keyBytes(to)), id, content)) });
+}
+
+test('authentic mail of an unknown suite, content type or X25519 key is skipped', async (t) => {
+  const { relay, client } = await withFakeRelay(t);
+  const told = collect(client, 'unreadable');
+  await client.connect();
+  const [conn, bob] = [await relay.conn(), await Identity.generate()];
+  const suite = await sealed(bob, client.key, text);
+  suite.payload[32] = 9;
+  suite.signature = await bob.sign(frameToSign(Type.sealed, suite.id, suite.payload));
+  const key = newFrame(Type.encryptedData, { id: newID(), sender: bob.public, ...(await encrypt(bob, keyBytes(client.key), bob.x25519.public, text)) });
+  for (const [n, f] of [suite, await sealed(bob, client.key, { ...text, type: 99 }), key].entries()) {
+    conn.send(f.type, f);
+    await until(() => told.length > n);
+    assert.deepEqual((await conn.frame(Type.skip, n)).payload, concat(f.sender, f.id));
+  }
+  await client.close();
+  assert.ok(!conn.got.some((f) => f.type === Type.ack));
+});
+
+test('a message is resealed only on its recipient\'s notice, to a newer card, once', async (t) => {
+  const { relay, client } = await withFakeRelay(t);
+  const failures = collect(client, 'refused');
+  const [bob, eve] = [await Identity.generate(), await Identity.generate()];
+  relay.cards.set(bob.key, (await cardOf(bob, 5n)).encoded);
+  await client.connect();
+  const conn = await relay.conn();
+  const frames = (type: number) => conn.got.filter((f) => f.type === type);
+  const tell = async (from: Identity, about: Frame, card: Card) => {
+    const acks = frames(Type.ack).length;
+    conn.send(Type.sealed, await sealed(from, client.key, unreadable(about.id, card)));
+    await conn.frame(Type.ack, acks);
+  };
+  for (let n = 0; n < 3; n++) {
+    await client.send(bob.key, 'x', { until: 'queued' });
+    conn.receipt((await conn.frame(Type.sealed, n)).id, 2);
+  }
+  const [first, second, third] = frames(Type.sealed);
+  await tell(eve, first, await cardOf(eve, 9n));
+  await tell(bob, second, await cardOf(eve, 9n));
+  await tell(bob, third, await cardOf(bob, 4n));
+  const newer = await cardOf(bob, 6n);
+  await tell(bob, first, newer);
+  await tell(bob, first, newer);
+  await tell(bob, { ...first, id: newID() }, newer);
+  assert.deepEqual(
+    frames(Type.sealed).slice(3).map((f) => [f.id, f.flags, f.payload.slice(32, 41)]),
+    [[first.id, Flag.receipt | Flag.storeFirst, concat(Uint8Array.of(3), newer.id)]],
+  );
+  assert.deepEqual(failures.map((f) => f.error.code), ['unknown-key', 'unknown-key', 'unknown-key']);
+});
+
+test('a secondary client that the relay has not confirmed leaves letters alone', async (t) => {
+  const { relay, client } = await withFakeRelay(t, {}, { secondary: true });
+  const letters = collect(client, 'message');
+  await client.connect();
+  const [conn, bob] = [await relay.conn(), await Identity.generate()];
+  conn.send(Type.sealed, await sealed(bob, client.key, text));
+  await conn.frame(Type.skip);
+  client.send(bob.key, 'x', { until: 'stored' }).catch(() => {});
+  assert.equal((await conn.frame(Type.sealed)).flags, Flag.receipt | Flag.storeFirst);
+  assert.deepEqual(letters, []);
+});
