@@ -14,6 +14,8 @@ export interface Watcher {
   link(): void;
   talk(who: Key): void;
   servers(): void;
+  /** A problem that belongs to no entry of a conversation. */
+  alert(kind: 'clock' | 'failure' | 'storage' | 'unreadable', text: string): void;
 }
 
 export class App {
@@ -50,6 +52,10 @@ export class App {
     return app;
   }
 
+  static deleteIdentity(): Promise<void> {
+    return new IndexedDBStorage().delete('identity');
+  }
+
   get key(): Key {
     return this.identity.key;
   }
@@ -65,6 +71,7 @@ export class App {
     const { storage, identity, url, log } = this;
     const client = (this.client = new Client({
       url, identity, storage, backoff: { min: 300, max: 5000 }, acceptFile: (o) => this.chat.offered(o),
+      secondary: false, // the page itself runs in one tab at a time
     }));
     this.setLink('connecting');
     client.on('connected', (relay) => {
@@ -81,16 +88,29 @@ export class App {
       const play = m.type === 'json' && m.protection === 'sealed' ? playOf(m.text) : undefined;
       if (play !== undefined) return this.tables.take(m.from, play);
       const what = `${m.protection} ${m.type} from ${shortKey(m.from)}, ${m.bytes.length} bytes`;
-      if (!this.book.hasPlaceFor(m.from)) return log.add(`${what}: discarded, because the contact list is full`, true);
+      if (!this.book.hasPlaceFor(m.from) || this.book.unreadable.has(m.from)) {
+        client.skip(m);
+        return log.add(`${what}: left at the relay, because the contact list is full or the conversation is unreadable`, true);
+      }
       log.add(what);
       await this.chat.receive(m);
     });
     client.on('receipt', (r) => this.chat.receipt(r));
-    client.on('refused', (r) => this.chat.refused(r));
+    client.on('refused', async (r) => {
+      const byRecipient = r.error.code === 'cancelled' || r.error.code === 'unknown-key';
+      if (!(await this.chat.refused(r)) && byRecipient && this.book.get(r.to)?.known) {
+        this.tell('alert', 'failure', `A message or file for ${shortKey(r.to)} did not arrive: ${r.error.message}.`);
+      }
+    });
+    client.on('unreadable', ({ from, error }) => this.tell('alert', 'unreadable', error.message.replace(/^.*?: a/, 'A').replace(from, shortKey(from))));
+    client.on('clock', ({ message }) => this.tell('alert', 'clock', `Wrong time: ${message}.`));
     client.on('file', (p) => this.chat.file(p));
     client.on('gap', ({ room, topic }) => log.add(`messages may have been missed in ${room ?? topic}`));
     client.on('insecure', () => log.add('the connection to the relay is not encrypted; direct messages are still end-to-end encrypted', true));
-    client.on('error', (err) => log.add(messageOf(err), true));
+    client.on('error', (err) => {
+      log.add(messageOf(err), true);
+      if ((err as { code?: string }).code === 'unsupported-version') this.tell('alert', 'storage', err.message);
+    });
     client.on('serversChanged', () => this.tell('servers'));
     client.connect().catch(() => undefined); // is told as disconnected
   }

@@ -36,17 +36,24 @@ export class Book {
   private readonly talks = new Map<Key, Entry[]>();
   /** What was received as a file, by the entry, until the page ends. */
   readonly files = new Map<string, Blob>();
+  /** The contacts whose stored records are in an unknown format. Those records are left unchanged. */
+  readonly unreadable = new Set<Key>();
   private closed = false;
 
   /** onChange is told whose talk or entry in the list of contacts is another. */
   constructor(private readonly storage: Storage, private readonly self: Key, private readonly onChange: (who: Key) => void) {}
 
   async load(): Promise<void> {
-    for (const [, value] of await this.storage.list(this.place('contact', ''))) {
-      const c = value as Contact;
-      this.contacts.set(c.key, c);
-      const kept = (await this.storage.get(this.place('talk', c.key))) as Entry[] | undefined;
-      this.talks.set(c.key, (kept ?? []).map(interrupted));
+    const prefix = this.place('contact', '');
+    for (const [name, contact] of await this.storage.list(prefix)) {
+      const key = name.slice(prefix.length);
+      const talk = await this.storage.get(this.place('talk', key));
+      if (isContact(contact) && (talk === undefined || isTalk(talk))) {
+        this.contacts.set(key, contact);
+        this.talks.set(key, (talk ?? []).map(interrupted));
+      } else {
+        this.unreadable.add(key);
+      }
     }
   }
 
@@ -125,6 +132,7 @@ export class Book {
   }
 
   private ensure(key: Key): Contact {
+    if (this.unreadable.has(key)) throw new Error('this conversation is damaged or from a newer version of the page; upgrade the relay');
     let c = this.contacts.get(key);
     if (c === undefined) {
       if (this.contacts.size >= mostContacts) this.makeRoom();
@@ -159,6 +167,15 @@ export class Book {
   private place(what: string, key: string): string {
     return `demo/${what}/${this.self}/${key}`;
   }
+}
+
+function isContact(value: unknown): value is Contact {
+  const c = value as Partial<Contact> | null;
+  return typeof c?.key === 'string' && typeof c.name === 'string' && typeof c.last === 'number' && !('version' in c);
+}
+
+function isTalk(value: unknown): value is Entry[] {
+  return Array.isArray(value) && value.every((e: Partial<Entry> | null) => typeof e?.text === 'string' && typeof e.at === 'number');
 }
 
 /** What was going on when the page ended does not go on. */

@@ -72,11 +72,13 @@ export class Chat {
     await this.book.change(r.to, r.id, (e) => (steps.indexOf(r.status) > steps.indexOf(e.progress) ? { progress: r.status } : {}));
   }
 
-  async refused(r: Receipt & { error: Error }): Promise<void> {
+  /** Marks a message as failed, and returns whether a conversation has it. */
+  async refused(r: Receipt & { error: Error }): Promise<boolean> {
     await this.book.change(r.to, r.id, () => ({ progress: 'failed', note: r.error.message }));
+    return this.book.talk(r.to).some((e) => e.id === r.id);
   }
 
-  /** Offers a file, and sends it once it is accepted. */
+  /** Offers a file, and sends it once it is accepted. Without an answer it is left at the relay. */
   async sendFile(to: Key, file: File): Promise<void> {
     const id = crypto.randomUUID();
     const stop = new AbortController();
@@ -87,6 +89,7 @@ export class Chat {
     try {
       await this.client().sendFile(to, file, {
         signal: stop.signal,
+        onStored: () => void this.book.change(to, id, () => ({ progress: 'stored' })),
         onProgress: (done) => void this.book.change(to, id, () => ({ done }), false),
       });
       await this.book.change(to, id, () => ({ done: file.size, progress: 'read' }));
@@ -95,6 +98,10 @@ export class Chat {
     } finally {
       this.sending.delete(id);
     }
+  }
+
+  isSending(id: string): boolean {
+    return this.sending.has(id);
   }
 
   /** Asks the user about a file. Strangers are refused unasked. */

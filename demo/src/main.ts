@@ -4,6 +4,7 @@ import { App } from './app.js';
 import { announce, button, byID, h } from './dom.js';
 import { type Icon, icon } from './icons.js';
 import { messageOf } from './text.js';
+import { showAlert } from './views/alerts.js';
 import { ChatsView } from './views/chats.js';
 import { GamesView } from './views/games.js';
 import { MeView } from './views/me.js';
@@ -39,20 +40,25 @@ async function start(): Promise<void> {
 
 /**
  * Runs f in one tab at a time, as a key is logged in once. What f is given is fulfilled
- * when another tab takes over.
+ * when another tab takes over. The other tabs wait, and one of them starts when this one closes.
  */
 async function alone(f: (taken: Promise<void>) => Promise<void>): Promise<void> {
   const name = 'sotto-demo';
-  const run = async (steal: boolean): Promise<void> => {
+  const waiting = new AbortController();
+  const takeOver = (): void => {
+    waiting.abort();
+    run({ steal: true }).catch(fail);
+  };
+  const run = async (how: LockOptions): Promise<void> => {
     let lost!: () => void;
     const taken = new Promise<void>((resolve) => (lost = resolve));
     let running: Promise<void> | undefined;
     try {
-      await navigator.locks.request(name, steal ? { steal } : { ifAvailable: true }, (lock) => {
+      await navigator.locks.request(name, how, (lock) => {
         if (lock === null) {
           byID('link').replaceChildren('not connected');
-          main.replaceChildren(notice('sotto is open in another tab.', 'Use it here', () => void run(true).catch(fail)));
-          return;
+          main.replaceChildren(notice('sotto is open in another tab.', 'Use it here', takeOver));
+          return run({ signal: waiting.signal });
         }
         return (running = f(taken));
       });
@@ -62,7 +68,7 @@ async function alone(f: (taken: Promise<void>) => Promise<void>): Promise<void> 
       await running;
     }
   };
-  await run(false);
+  await run({ ifAvailable: true });
 }
 
 function show(app: App): void {
@@ -109,7 +115,8 @@ function show(app: App): void {
     a.querySelector('.unread')?.remove();
     if (n > 0) a.append(h('span', { class: 'unread' }, String(n), h('span', { class: 'unseen' }, ' unread')));
   };
-  app.watch({ link: showLink, talk: showUnread });
+  app.watch({ link: showLink, talk: showUnread, alert: showAlert });
+  if (app.book.unreadable.size > 0) showAlert('book', 'Some conversations are damaged or from a newer version of this page. They were left unchanged.');
   showLink();
   showUnread();
 }
@@ -131,8 +138,15 @@ function notice(text: string, label: string, click: () => void): HTMLElement {
 function fail(err: unknown): void {
   const text = messageOf(err);
   byID('link').replaceChildren('not started');
-  main.replaceChildren(h('div', { class: 'card notice' }, h('h1', {}, 'sotto cannot start'), h('p', {}, text)));
+  main.replaceChildren(h('div', { class: 'card notice' }, h('h1', {}, 'sotto cannot start'), h('p', {}, text),
+    (err as { code?: string }).code === 'identity' && button('Start with a new address', () => void startOver().catch(fail))));
   announce(text);
+}
+
+async function startOver(): Promise<void> {
+  if (!confirm('Delete the unreadable identity? Its address and messages will be lost.')) return;
+  await App.deleteIdentity();
+  location.reload();
 }
 
 start().catch(fail);

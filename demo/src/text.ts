@@ -24,9 +24,9 @@ export function hue(key: Key): number {
   return Math.floor((parseInt(key.slice(0, 4), 16) / 0x10000) * 12);
 }
 
-/** Cuts what somebody calls himself. */
+/** Cuts what somebody calls himself. Joiners and the tags of flag emoji are part of the spelling, and stay. */
 export function cutName(name: string): string {
-  return [...name.replace(/\p{C}/gu, '').trim()].slice(0, 40).join('');
+  return [...name.replace(/(?![\p{Join_Control}\u{e0020}-\u{e007f}])\p{C}/gu, '').trim()].slice(0, 40).join('');
 }
 
 /** Returns the name of a file without the marks that turn letters around, by which a program looks like a picture. */

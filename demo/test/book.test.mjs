@@ -62,3 +62,14 @@ test('a file goes with the message that it came with', async () => {
   }
   assert.deepEqual([book.talk('ann').length, book.files.size, book.files.has('ann/0')], [300, 300, false]);
 });
+
+test('a conversation in an unknown format is reported and kept', async () => {
+  const contact = { key: 'ann', name: '', known: true, unread: 0, last: 1 };
+  for (const [stored, talk] of [[null, []], [{ ...contact, version: 2 }, []], [contact, { version: 2 }], [contact, null]]) {
+    const storage = { list: async () => [['demo/contact/me/ann', stored]], get: async () => talk, set: assert.fail, delete: assert.fail };
+    const book = new Book(storage, 'me', () => {});
+    await book.load();
+    assert.deepEqual([...book.unreadable], ['ann']);
+    await assert.rejects(book.add('ann', ''), /newer version/);
+  }
+});

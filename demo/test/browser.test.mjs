@@ -382,7 +382,7 @@ test('a long conversation stays in order and inside the window', { skip }, async
   assert.deepEqual([overflow, await ann.page.locator('.said').allTextContents()], [0, texts.slice(-20)]);
 });
 
-test('a second tab asks before it takes over', { skip }, async () => {
+test('a second tab asks before it takes over, and the first returns when it closes', { skip }, async () => {
   const second = await ann.context.newPage();
   await second.goto(relay.url);
   await second.getByRole('button', { name: 'Use it here' }).click();
@@ -390,7 +390,6 @@ test('a second tab asks before it takes over', { skip }, async () => {
   await ann.page.getByRole('heading', { name: 'another tab' }).waitFor();
   assert.equal(await ann.page.locator('#link button, #pages a').count(), 0);
   await second.close();
-  await ann.page.getByRole('button', { name: 'Use it here' }).click();
   await ann.connected();
 });
 

@@ -76,6 +76,7 @@ export class ChatsView {
       if (key === undefined) return;
       if (key === this.app.key) throw new Error('that is your own key');
       await this.app.book.add(key, cutName(this.name.value));
+      this.app.client.unblock(key).catch((err: unknown) => this.app.log.add(messageOf(err), true));
       this.problem.textContent = this.who.value = this.name.value = '';
       announce('Contact added');
       location.hash = `#/chats/${key}`;

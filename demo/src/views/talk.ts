@@ -124,7 +124,7 @@ export class TalkView {
       await this.app.client.block(this.who);
       this.app.chat.endAll(this.who);
       await this.app.book.remove(this.who);
-      this.app.log.add(`blocked ${shortKey(this.who)}`);
+      this.app.log.add(`blocked ${shortKey(this.who)}; add the contact to unblock it`);
       location.hash = '#/chats';
     } catch (err) {
       this.problem.textContent = messageOf(err);
@@ -220,7 +220,7 @@ class Row {
     const answer = (label: string, accept: boolean, how: string) =>
       button(label, () => this.app.chat.answer(e.id, accept), { class: how, 'aria-label': `${label} ${e.text}` });
     if (e.progress === 'offered') return [answer('Accept', true, 'primary'), answer('Refuse', false, 'quiet')];
-    if (e.mine && e.progress === 'running') return [answer('Cancel', false, 'quiet')];
+    if (e.mine && this.app.chat.isSending(e.id) && (e.progress === 'running' || e.progress === 'stored')) return [answer('Cancel', false, 'quiet')];
     if (e.mine || e.progress !== 'done') return [];
     const blob = this.app.book.files.get(e.id);
     if (blob === undefined) return [h('span', { class: 'small muted' }, 'Not available. Files are kept only until the page is closed, and files from strangers are discarded.')];

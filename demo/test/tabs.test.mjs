@@ -1,0 +1,128 @@
+// The SDK at default settings in several tabs of a real Chromium, and the demo's warnings.
+
+import assert from 'node:assert/strict';
+import { existsSync } from 'node:fs';
+import { after, before, describe, test } from 'node:test';
+import { fileURLToPath } from 'node:url';
+import { build } from 'esbuild';
+import { auditPage, browser, buildSotto, launch, Person, Relay } from './kit.mjs';
+
+let chromium, relay, sdk;
+
+/** Opens a tab and starts `window.client` in it. */
+async function openTab(context, options = {}) {
+  const page = await context.newPage();
+  await page.goto(`${relay.url}demo/licenses.txt`);
+  await page.evaluate(sdk);
+  await page.evaluate(async ({ json, oldRelay }) => {
+    class WithoutLoginOptions extends WebSocket {
+      send(frame) {
+        super.send(frame[2] === 1 ? frame.with(3, 0) : frame);
+      }
+    }
+    const storage = new sotto.IndexedDBStorage();
+    window.client = new (json ? sotto.JsonClient : sotto.Client)({
+      url: `ws://${location.host}/${json ? 'json' : 'brep'}`, storage, identity: await sotto.loadOrCreateIdentity(storage),
+      ...(oldRelay && { WebSocket: WithoutLoginOptions }),
+    });
+    window.events = [];
+    client.on('message', (m) => events.push(m.text));
+    client.on('connected', () => events.push('connected'));
+    client.on('disconnected', ({ retryIn }) => events.push(Number.isFinite(retryIn) ? 'retry' : `wait ${retryIn}`));
+    void client.connect();
+  }, options);
+  return page;
+}
+
+async function expectEvents(page, ...expected) {
+  const got = await page.evaluate(async (count) => {
+    for (let n = 0; n < 3000 && events.length < count; n++) await new Promise((resolve) => setTimeout(resolve, 20));
+    return events.splice(0);
+  }, expected.length);
+  assert.deepEqual(got, expected);
+}
+
+describe('in Chromium', { skip: !existsSync(browser) }, () => {
+  before(async () => {
+    const contents = "import * as a from './index.js'; import * as b from './json/index.js'; window.sotto = { ...a, ...b };";
+    const resolveDir = fileURLToPath(new URL('../../sdk/js/src', import.meta.url));
+    sdk = (await build({ stdin: { contents, resolveDir }, bundle: true, write: false })).outputFiles[0].text;
+    relay = new Relay(buildSotto());
+    [chromium] = await Promise.all([launch(), relay.start()]);
+  });
+
+  after(async () => {
+    await chromium?.close();
+    await relay?.stop();
+  });
+
+  test('a second tab is secondary until the first one closes', async () => {
+    const context = await chromium.newContext();
+    const first = await openTab(context);
+    await expectEvents(first, 'connected');
+    const second = await openTab(context);
+    await expectEvents(second, 'connected');
+    await second.evaluate(() => client.send(client.key, 'one', { until: 'read' }));
+    await expectEvents(first, 'one');
+    await second.evaluate(() => void client.on('group', () => events.push('group')));
+    await first.evaluate(() => void client.createGroup());
+    await expectEvents(second, 'group');
+    await first.close();
+    await second.evaluate(() => client.send(client.key, 'two'));
+    await expectEvents(second, 'connected', 'two');
+  });
+
+  test('with a relay that has no secondary sessions, the second tab waits', async () => {
+    const context = await chromium.newContext();
+    const first = await openTab(context, { oldRelay: true });
+    await expectEvents(first, 'connected');
+    const second = await openTab(context, { oldRelay: true });
+    await expectEvents(second, 'wait Infinity');
+    await expectEvents(first, 'retry', 'connected');
+    await first.close();
+    await expectEvents(second, 'connected');
+  });
+
+  test('json: the first tab returns when the second one closes', async () => {
+    const context = await chromium.newContext();
+    const first = await openTab(context, { json: true });
+    await expectEvents(first, 'connected');
+    const second = await openTab(context, { json: true });
+    await expectEvents(first, 'wait Infinity');
+    await second.close();
+    await expectEvents(first, 'retry', 'connected');
+  });
+
+  test('the demo shows unreadable mail, its failure and a wrong clock, and keeps text intact', async () => {
+    const [ann, ben] = await Promise.all([Person.come(chromium, relay), Person.come(chromium, relay, { viewport: { width: 390, height: 800 } })]);
+    const text = 'می\u200cخواهم 👩\u200d👩\u200d👧 10\u00a0km';
+    await ann.add(ben, text);
+    await ann.say(text);
+    await ben.go(`chats/${ann.key}`);
+    await ann.sees('km', '✓✓');
+    assert.equal(await ben.page.locator('.said').textContent(), text);
+    assert.equal(await ann.page.locator('.talk h2').textContent(), text);
+
+    await ben.page.goto(`${relay.url}demo/licenses.txt`);
+    await ben.page.evaluate(sdk);
+    await ben.page.evaluate(async () => {
+      const storage = new sotto.IndexedDBStorage();
+      for (const [name] of await storage.list('card/')) await storage.delete(name);
+    });
+    await ann.say('lost');
+    await ann.sees('lost', 'stored');
+    await ann.page.evaluate(sdk);
+    await ann.page.evaluate(() => new sotto.IndexedDBStorage().get('identity')); // waits for earlier writes
+    await ann.page.reload(); // the content is gone, and cannot be resealed
+    await ann.say('resealed');
+    await ann.sees('resealed', 'stored');
+    await ben.context.clock.setSystemTime(Date.now() + 15 * 60_000);
+    await ben.open();
+    await ben.go(`chats/${ann.key}`);
+    await ben.sees('resealed');
+    await ben.page.locator('#alerts').getByText('stays at the relay').waitFor();
+    await ann.sees('lost', 'send it again');
+    await ben.page.locator('#alerts').getByText('15 minutes ahead').waitFor();
+    await auditPage(ben, 'warnings');
+  });
+});
