@@ -90,6 +90,7 @@ func (c *Client) sendFile(ctx context.Context, to crypto.PublicKey, f FileSource
 	if err := s.hash(ctx); err != nil {
 		return fmt.Errorf("client: reading the file: %w", err)
 	}
+	c.awaitFirstLogin(ctx)
 	key := transferKey{to, f.Transfer}
 	if !c.files.begin(key, s.status) {
 		return ErrFileTransfer

@@ -85,6 +85,9 @@ func (fs *files) storedPart(t *incoming, a *arrival, p *crypto.TransferPart) {
 // catchUp takes the parts that came before the policy accepted the file.
 func (fs *files) catchUp(t *incoming) {
 	for _, e := range t.stored.takeEarly() {
+		if fs.c.life.Err() != nil {
+			return
+		}
 		fs.part(e.arrival, e.part)
 	}
 	if s := t.stored.skippedIn; s != nil && fs.in[t.key] == t {

@@ -95,6 +95,7 @@ func TestCardLife(t *testing.T) {
 							require.NoError(t, err)
 						case late > keyTime+day+time.Hour && (o.stored || late > cardRenew):
 							require.ErrorIs(t, err, crypto.ErrUnknownKey)
+							delete(latest, id)
 						}
 					}
 					require.LessOrEqual(t, len(r.openKeys()), 1+2*3+2*3)

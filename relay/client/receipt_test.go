@@ -30,7 +30,7 @@ func TestUntil(t *testing.T) {
 			require.Equal(t, Handed, send(t, a, bob, "2", Until(Handed)).Status)
 			require.Zero(t, time.Since(start))
 			require.Equal(t, Stored, send(t, a, bob, "3", Until(Stored)).Status)
-			require.Equal(t, 10*time.Second, time.Since(start), "when the relay does not wait any more")
+			require.Zero(t, time.Since(start), "the relay stores it without waiting for the recipient")
 			var pending []Status
 			for _, p := range a.Pending() {
 				pending = append(pending, p.Status)
@@ -47,7 +47,7 @@ func TestUntil(t *testing.T) {
 				}
 			}()
 			require.Equal(t, Read, send(t, a, bob, "4", Until(Read)).Status)
-			require.Equal(t, time.Hour+10*time.Second, time.Since(start))
+			require.Equal(t, time.Hour, time.Since(start))
 			synctest.Wait()
 			require.Empty(t, a.Pending())
 			_, err := a.Send(t.Context(), bob.Public(), Text("x"), Ephemeral(), Until(Stored))
@@ -96,8 +96,10 @@ func TestBadLetter(t *testing.T) {
 		})
 		b := r.client(bob, nil)
 		synctest.Wait()
-		receipt := send(t, a, bob, "for other eyes", Until(Read))
-		require.Equal(t, Handed, receipt.Status, "nothing was heard for 15 s")
+		receipt := send(t, a, bob, "for other eyes", Until(Read), NoWait())
+		time.Sleep(time.Minute)
+		require.Equal(t, receipt.ID, a.Pending()[0].ID)
+		require.Equal(t, Stored, a.Pending()[0].Status, "it waits for a holder of the key")
 		require.Equal(t, Stats{Dropped: 1}, b.Stats())
 	})
 }

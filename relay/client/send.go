@@ -91,7 +91,7 @@ func NoWait() SendOption { return func(o *sendOptions) { o.noWait = true } }
 
 // Until makes Send, or Trace.Settled with NoWait, wait for at least the given Status: Handed
 // (the default), Stored or Read. If Send waits for Stored, the relay stores the message at once
-// even if the recipient is online.
+// even if the recipient is online; a message that is not sealed, only if the relay is durable.
 //
 // A lower Status is reported if no better one can be expected. In a legacy session that is
 // Written. It is Handed if there is no further receipt for 15 s and the message either is
@@ -120,6 +120,9 @@ func (c *Client) Send(ctx context.Context, to crypto.PublicKey, content Content,
 	o := sendOptionsOf(options)
 	if o.ephemeral && o.until > Handed {
 		return Receipt{}, ErrEphemeral
+	}
+	if o.frameType == 0 {
+		c.awaitFirstLogin(ctx)
 	}
 	p, err := c.prepare(ctx, to, content, o)
 	if err != nil {
@@ -213,7 +216,6 @@ func (c *Client) protect(ctx context.Context, p *pending, content crypto.Content
 		f.Payload, f.Signature, err = crypto.SealEncrypted(id, to, key, content)
 		return badContent(err)
 	}
-	c.awaitFirstLogin(ctx)
 	key, serial, err := c.book.sealKey(ctx, to)
 	if err != nil {
 		return err

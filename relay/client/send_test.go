@@ -114,7 +114,7 @@ func TestSendRefuses(t *testing.T) {
 		}
 		_, err := a.Send(t.Context(), bob, Raw(make([]byte, maxPayload-32)), Clear())
 		require.NoError(t, err, "the largest")
-		require.Equal(t, uint64(5), r.server.Stats().Messages, "the login, two about cards, an attachment, and the one that was sent")
+		require.Equal(t, uint64(6), r.server.Stats().Messages, "the login, capabilities, two about cards, an attachment, and the one that was sent")
 	})
 }
 
@@ -332,6 +332,9 @@ func TestPendingBytes(t *testing.T) {
 func TestPace(t *testing.T) {
 	skipInRace(t)
 	bubble(t, func(t *testing.T, r *rig) {
+		r.limits.Dialects = map[string]relay.DialectLimits{"brep": {MessageRate: 200, MessageBurst: 400}}
+		r.stop()
+		r.start()
 		bob := identity(t, 2)
 		b := r.client(bob, nil)
 		gate := &gatedDialer{dial: r.dial}
@@ -357,6 +360,7 @@ func TestPace(t *testing.T) {
 		require.Equal(t, 2, r.dialled(), "neither was cut")
 		require.Greater(t, time.Since(start), (n-400)*time.Second/200)
 		require.Less(t, time.Since(start), n*time.Second/100)
+		time.Sleep(time.Minute) // until the stalls are over
 	})
 }
 

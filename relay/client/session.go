@@ -127,12 +127,7 @@ func (c *Client) write(ctx context.Context, s *brep.Client) {
 			continue
 		}
 		f := p.frame
-		if p.storeFirst {
-			f.Flags |= frame.FlagStore
-		}
-		if s.Relay().Features&handshake.FeatureSecondary != 0 && !p.isFleeting() {
-			f.Flags |= frame.FlagSecondary
-		}
+		f.Flags |= p.sessionFlags(s.Relay().Features)
 		if s.Send(ctx, &f) != nil {
 			return
 		}
@@ -140,6 +135,19 @@ func (c *Client) write(ctx context.Context, s *brep.Client) {
 			c.out.receive(id, Written)
 		}
 	}
+}
+
+// sessionFlags returns the flags of a message that depend on the features of the session.
+func (p *pending) sessionFlags(features uint32) (flags uint8) {
+	// What a relay stores only in memory is resent until it is read. The recipient of an unsealed
+	// message may be a legacy client, which would never say so and would see every copy.
+	if p.storeFirst && (p.frame.Type == frame.TypeSealed || features&handshake.FeatureDurable != 0) {
+		flags |= frame.FlagStore
+	}
+	if features&handshake.FeatureSecondary != 0 && !p.isFleeting() {
+		flags |= frame.FlagSecondary
+	}
+	return flags
 }
 
 // read takes what comes until the connection ends, and returns why.

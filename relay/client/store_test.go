@@ -133,7 +133,7 @@ func TestJournalWhileOffline(t *testing.T) {
 	})
 }
 
-// TestJournalDamage: what is no entry of ours is told, and deleted.
+// TestJournalDamage: records that are damaged or of an unknown version are reported and kept.
 func TestJournalDamage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
@@ -181,8 +181,11 @@ func TestJournalDamage(t *testing.T) {
 		})
 		require.Equal(t, bad, told)
 		require.Len(t, a.Pending(), 1)
-		require.Equal(t, []string{key}, keys(t, store, outboxBucket, alice))
-		require.Empty(t, keys(t, store, seenBucket, alice))
+		for range 20 {
+			send(t, a, bob, "new", NoWait())
+		}
+		require.Len(t, keys(t, store, outboxBucket, alice), 1+11+20, "none is deleted or overwritten")
+		require.Len(t, keys(t, store, seenBucket, alice), 3)
 
 		require.NoError(t, store.Close())
 		_, err = New(t.Context(), &Config{Identity: bob, Dial: r.dial, Store: store})

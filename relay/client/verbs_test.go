@@ -125,7 +125,7 @@ func TestPaceOfAll(t *testing.T) {
 		}
 		working.Wait()
 		publish(t, c, "a", "x")
-		require.Greater(t, time.Since(start), 8*time.Second)
+		require.Greater(t, time.Since(start), 2*time.Second, "400 publications beyond the burst")
 		require.Equal(t, 1, r.dialled())
 	})
 }

@@ -1,0 +1,116 @@
+package client
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/relay"
+)
+
+// storeFile leaves a file for an absent recipient, from a Client that then exits.
+func (r *rig) storeFile(to *crypto.Identity, data []byte) {
+	a := r.client(identity(r.t, 1), secondary)
+	ctx, cancel := context.WithTimeout(r.t.Context(), time.Minute)
+	defer cancel()
+	status, err := a.SendOrStoreFile(ctx, to.Public(), source("f", data))
+	require.NoError(r.t, err)
+	require.Equal(r.t, Stored, status)
+	send(r.t, a, to, "behind the file")
+	require.NoError(r.t, a.Close())
+}
+
+func answering(err error) func(*receiver) {
+	return func(b *receiver) {
+		b.policy.Accept = func(context.Context, FileOffer) (string, error) { return "", err }
+	}
+}
+
+func TestStoredFile(t *testing.T) {
+	for _, deciding := range []time.Duration{time.Second, time.Minute} {
+		bubble(t, func(t *testing.T, r *rig) {
+			bob, data := identity(t, 2), content(few(36)*part)
+			r.storeFile(bob, data)
+			start := time.Now()
+			b := r.receiver(bob, func(b *receiver) {
+				save := b.policy.Accept
+				b.policy.Accept = func(ctx context.Context, o FileOffer) (string, error) {
+					time.Sleep(deciding)
+					return save(ctx, o)
+				}
+			})
+			next(t, b.Client)
+			require.LessOrEqual(t, time.Since(start), holdEarly)
+			time.Sleep(2 * time.Minute)
+			b.has("f", data)
+			require.Zero(t, r.inboxLen(bob))
+		})
+	}
+}
+
+func TestStoredFileSurvivesPostponingAndRestart(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		bob, data := identity(t, 2), content(6*part)
+		r.storeFile(bob, data)
+		b := r.receiver(bob, answering(ErrLater))
+		next(t, b.Client)
+		time.Sleep(time.Minute)
+		require.NoError(t, b.Close())
+
+		b = r.receiver(bob, func(b *receiver) { b.policy.Event = func(FileEvent) { time.Sleep(time.Second) } })
+		time.Sleep(2500 * time.Millisecond)
+		require.NoError(t, b.Close())
+		require.Less(t, r.inboxLen(bob), 7, "some parts were acknowledged")
+		require.Equal(t, []string{"hidden"}, b.saved())
+		b.start()
+		time.Sleep(time.Minute)
+		b.has("f", data)
+		require.Zero(t, r.inboxLen(bob))
+	})
+}
+
+func TestStoredFileRefused(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		bob := identity(t, 2)
+		r.storeFile(bob, content(3*part))
+		next(t, r.receiver(bob, answering(ErrFileRefused)).Client)
+		require.Zero(t, r.inboxLen(bob))
+		revoked, trace := revocations()
+		r.visit(identity(t, 1), trace)
+		require.Len(t, revoked, 1)
+		require.ErrorIs(t, <-revoked, ErrDiscarded)
+	})
+}
+
+func TestSendOrStoreFileOnline(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		a, bob, data := r.client(identity(t, 1), secondary), identity(t, 2), content(3*part)
+		r.receiver(bob, answering(ErrLater))
+		_, err := a.SendOrStoreFile(t.Context(), bob.Public(), source("f", data))
+		require.ErrorIs(t, err, ErrFileRefused)
+		require.Zero(t, r.inboxLen(bob))
+
+		b := r.receiver(bob, nil)
+		status, err := a.SendOrStoreFile(t.Context(), bob.Public(), source("f", data))
+		require.NoError(t, err)
+		require.Equal(t, Read, status)
+		b.has("f", data)
+	})
+}
+
+func TestStoredFileWithoutRoom(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		r.limit(relay.DialectLimits{InboxBytes: 10 * part})
+		bob, data := identity(t, 2), content(3*part)
+		r.storeFile(bob, data)
+		_, err := r.client(identity(t, 1), nil).SendOrStoreFile(t.Context(), bob.Public(), source("g", data))
+		require.True(t, isFull(err), "%v", err)
+		b := r.receiver(bob, nil)
+		next(t, b.Client)
+		require.Zero(t, r.inboxLen(bob))
+		require.Equal(t, []string{"f"}, b.saved())
+	})
+}

@@ -1,0 +1,44 @@
+package client
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/frame"
+)
+
+func TestPacerAdoptsLimits(t *testing.T) {
+	throttle, limits := []string{"throttle"}, frame.CapabilitiesLimits{MessagesPerSecond: 10, MessageBurst: 1}
+	for name, o := range map[string]struct {
+		own     Config
+		relay   frame.Capabilities
+		seconds float64
+	}{
+		"unlimited":   {relay: frame.Capabilities{Features: throttle}},
+		"limited":     {relay: frame.Capabilities{Features: throttle, Limits: limits}, seconds: 90},
+		"older relay": {relay: frame.Capabilities{Limits: limits}, seconds: 100},
+		"own rate":    {Config{MessageRate: 100, MessageBurst: 1}, frame.Capabilities{Features: throttle}, 9},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			p, start := newPacer(&o.own), time.Now()
+			p.adopt(&o.relay)
+			for range 901 {
+				require.NoError(t, p.wait(t.Context(), &frame.Brep{Type: frame.TypeSealed}))
+			}
+			require.InDelta(t, o.seconds, time.Since(start).Seconds(), 0.01, name)
+		})
+	}
+}
+
+func TestDefaultPace(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		a, bob, start := r.client(identity(t, 1), nil), identity(t, 2), time.Now()
+		for range 1000 {
+			send(t, a, bob, "x", Clear())
+		}
+		require.Less(t, time.Since(start), 1000*time.Second/2500, "in simulated time")
+	})
+}

@@ -1,0 +1,61 @@
+package client
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func secondary(c *Config) { c.Secondary = true }
+
+func TestSecondarySessions(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		alice, bob := identity(t, 1), identity(t, 2)
+		b, sub := r.client(bob, nil), r.client(alice, secondary)
+		handleWith(t, b, nil)
+		feed, err := sub.Subscribe(t.Context(), "a/#")
+		require.NoError(t, err)
+		require.Equal(t, Stored, send(t, b, alice, "stored").Status)
+
+		primary, pub := r.client(alice, nil), r.client(alice, secondary)
+		publish(t, pub, "a/b", "hi")
+		for p, err := range feed.Messages(t.Context()) {
+			require.NoError(t, err)
+			require.Equal(t, "hi", string(p.Data))
+			break
+		}
+		require.Equal(t, Read, send(t, pub, bob, "y", Until(Read)).Status)
+		send(t, b, alice, "live")
+		send(t, pub, alice, "to myself")
+		for _, want := range []string{"stored", "live", "to myself"} {
+			require.Equal(t, want, next(t, primary).Text())
+		}
+		none(t, pub)
+		none(t, sub)
+		require.Equal(t, 4, r.dialled())
+	})
+}
+
+func TestSecondarySendsFile(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		alice, data := identity(t, 1), content(20*part)
+		r.visit(alice, emptyStore) // the secondary session lacks the keys of this card
+		b := r.receiver(identity(t, 2), func(b *receiver) {
+			save := b.policy.Accept
+			b.policy.Accept = func(ctx context.Context, o FileOffer) (string, error) {
+				time.Sleep(time.Second)
+				r.mu.Lock()
+				defer r.mu.Unlock()
+				_ = r.conns[len(r.conns)-1].Close(0, "") // the sender misses the answer
+				return save(ctx, o)
+			}
+		})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		require.NoError(t, r.client(alice, secondary).SendFile(ctx, b.id.Public(), source("f", data)))
+		b.has("f", data)
+		require.Zero(t, r.inboxLen(alice), "no controls are left behind")
+	})
+}
