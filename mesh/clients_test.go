@@ -1,6 +1,7 @@
 package mesh
 
 import (
+	"bytes"
 	"context"
 	"log/slog"
 	"testing"
@@ -13,9 +14,13 @@ import (
 )
 
 // user logs a Client of relay/client in.
-func (n *node) user(id *crypto.Identity) *relayclient.Client {
+func (n *node) user(id *crypto.Identity, set ...func(*relayclient.Config)) *relayclient.Client {
 	n.w.t.Helper()
-	c, err := relayclient.New(context.Background(), &relayclient.Config{Identity: id, Dial: n.net.Dial, Logger: slog.New(slog.DiscardHandler)})
+	cfg := &relayclient.Config{Identity: id, Dial: n.net.Dial, Logger: slog.New(slog.DiscardHandler)}
+	for _, f := range set {
+		f(cfg)
+	}
+	c, err := relayclient.New(context.Background(), cfg)
 	require.NoError(n.w.t, err)
 	n.w.t.Cleanup(func() { _ = c.Close() })
 	return c
@@ -86,4 +91,54 @@ func TestMailToClient(t *testing.T) {
 		require.Equal(t, "three", letter(t, there))
 		w.balanced()
 	})
+}
+
+// A secondary session gets receipts and file controls across the mesh wherever its primary session
+// is, and attracts no mail.
+func TestSecondarySession(t *testing.T) {
+	for _, primaryAt := range []string{"nowhere", "a", "b", "c"} {
+		t.Run(primaryAt, func(t *testing.T) {
+			bubble(t, func(t *testing.T, w *world) {
+				nodes := map[string]*node{"a": w.start("a", "bc"), "b": w.start("b", "c"), "c": w.start("c", "")}
+				settle()
+				annID, bobID := identity(t, 1), identity(t, 2)
+				bob := nodes["b"].user(bobID, func(c *relayclient.Config) {
+					c.Files = &relayclient.FilePolicy{Accept: relayclient.SaveTo(t.TempDir(), relayclient.SaveLimits{})}
+				})
+				ann := nodes["a"].user(annID, func(c *relayclient.Config) { c.Secondary = true })
+				_, err := bob.Send(t.Context(), annID.Public(), relayclient.Text("waits"))
+				require.NoError(t, err)
+				settle()
+				require.Equal(t, 1, nodes["b"].stored())
+				if n := nodes[primaryAt]; n != nil {
+					require.Equal(t, "waits", letter(t, n.user(annID)))
+				}
+
+				ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+				defer cancel()
+				go bob.Handle(ctx, func(context.Context, *relayclient.Letter) error { return nil })
+				_, err = ann.Send(ctx, bobID.Public(), relayclient.Text("x"), relayclient.Until(relayclient.Read))
+				require.NoError(t, err)
+				file := relayclient.FileSource{Name: "f", Size: 1 << 20, Content: bytes.NewReader(make([]byte, 1<<20))}
+				require.NoError(t, ann.SendFile(ctx, bobID.Public(), file))
+				w.balanced()
+			})
+		})
+	}
+}
+
+func TestMailReachesWrongClock(t *testing.T) {
+	for _, skew := range []time.Duration{15 * time.Minute, 5 * time.Hour, -45 * time.Minute} {
+		bubble(t, func(t *testing.T, w *world) {
+			a, b := w.start("a", "b"), w.start("b", "")
+			settle()
+			id := identity(t, 2)
+			_, err := a.user(identity(t, 1)).Send(t.Context(), id.Public(), relayclient.Text("x"))
+			require.NoError(t, err)
+			start := time.Now()
+			bob := b.user(id, func(c *relayclient.Config) { c.Now = func() time.Time { return time.Now().Add(skew) } })
+			require.Equal(t, "x", letter(t, bob))
+			require.Less(t, time.Since(start), 5*time.Second)
+		})
+	}
 }
