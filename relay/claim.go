@@ -99,6 +99,7 @@ func (p *Port) Claim(c Claim) error {
 		return p.claimAgain(&c)
 	}
 	if p.s.Load() == Overloaded {
+		p.Limited("Load")
 		return &Refusal{Code: CodeOverloaded, Reason: "relay overloaded, retry later"}
 	}
 	weak, token := p.weak, p.token

@@ -8,8 +8,9 @@ import (
 // An outsider sends one message that comes from no connection.
 type outsider struct {
 	batcher
-	lim  DialectLimits
-	done chan Receipt // with room for one
+	dialect string
+	lim     DialectLimits
+	done    chan Receipt // with room for one
 }
 
 func (o *outsider) limits() *DialectLimits { return &o.lim }
@@ -27,7 +28,7 @@ func (s *Server) Deliver(ctx context.Context, d Dialect, m *Message) (Outcome, e
 		return Outcome{Code: CodeGoingAway}, err
 	}
 	defer s.wg.Done()
-	by := &outsider{lim: s.limits.ForDialect(d), done: make(chan Receipt, 1)}
+	by := &outsider{dialect: d.Name(), lim: s.limits.ForDialect(d), done: make(chan Receipt, 1)}
 	m.received = 0
 	o := s.route(m, by)
 	if o.Status != Pending {

@@ -92,7 +92,7 @@ func (p *Port) flush() {
 		whole, err := p.writeBatch(w.TryWrite)
 		if err != nil {
 			if !p.out.giveUp() {
-				p.fail(peerGone(err))
+				p.writeFailed(peerGone(err))
 			}
 			return
 		}
@@ -140,7 +140,7 @@ func (p *Port) drain() {
 			whole, err = p.writeBatch(p.conn.Write)
 			if err != nil {
 				if !p.out.giveUp() {
-					p.fail(p.writeError(err))
+					p.writeFailed(p.writeError(err))
 				}
 				return
 			}
@@ -153,6 +153,7 @@ func (p *Port) drain() {
 
 func (p *Port) writeError(err error) error {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
+		p.Limited("WriteTimeout")
 		return &Refusal{Code: CodeOverloaded, Reason: "too slow", Err: err}
 	}
 	return peerGone(err)

@@ -60,6 +60,7 @@ func (p *Port) Join(a Address, confirm func(members int)) error {
 	switch {
 	case in:
 	case l.Groups > 0 && len(p.groups) >= l.Groups:
+		p.Limited("Groups")
 		return &Refusal{Code: CodeQuota, Err: ErrTooManyGroups}
 	case g == nil:
 		a.Name = string([]byte(a.Name)) // it may be borrowed
@@ -70,6 +71,7 @@ func (p *Port) Join(a Address, confirm func(members int)) error {
 	defer g.mu.Unlock()
 	if !in {
 		if l.GroupMembers > 0 && len(g.members) >= l.GroupMembers {
+			p.Limited("GroupMembers")
 			return &Refusal{Code: CodeQuota, Err: ErrGroupFull}
 		}
 		g.add(p)
@@ -219,6 +221,7 @@ func (p *Port) publishTo(q *Port, m *Message, o *PublishOptions) (taken, lost in
 	}
 	v, lost := q.out.pushPublication(r.kind, r.data, o.Whole, o.filter)
 	if lost > 0 || v == full {
+		q.Limited("OutboxMessages,OutboxBytes")
 		q.tellGaps(p)
 	}
 	switch v {

@@ -3,6 +3,7 @@ package relay
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/transport"
@@ -28,6 +29,38 @@ func (p *Port) sizeLimit() string {
 		return "DatagramBytes,MessageBytes"
 	}
 	return "MessageBytes"
+}
+
+// topicLimit returns the name of the limit that a topic or filter exceeds, or "".
+func topicLimit(topic string, l *DialectLimits) string {
+	switch {
+	case len(topic) > l.TopicBytes:
+		return "TopicBytes"
+	case strings.Count(topic, "/") >= l.TopicLevels:
+		return "TopicLevels"
+	}
+	return ""
+}
+
+// inboxLimited reports the limit, if any, that made the inbox refuse or evict a message.
+func (s *Server) inboxLimited(by origin, r inbox.Result) {
+	var limit string
+	switch {
+	case errors.Is(r.Err, inbox.ErrStorageFull):
+		limit = "Inbox"
+	case errors.Is(r.Err, inbox.ErrSenderQuota):
+		limit = "InboxSenderBytes,InboxPerSender,SenderTotal"
+	case errors.Is(r.Err, inbox.ErrInboxFull), len(r.Dropped) > 0:
+		limit = "InboxBytes,InboxMessages"
+	}
+	switch by := by.(type) {
+	case *Port:
+		by.Limited(limit)
+	case *outsider:
+		s.limited(by.dialect, limit)
+	default:
+		s.limited("mesh", limit)
+	}
 }
 
 // defaultState is the State of a server that was given none. It reports when it is full.

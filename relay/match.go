@@ -46,6 +46,7 @@ func (p *Port) match(game Address) (peer *Port, err error) {
 		}
 	}
 	if max := p.limits().Matches; max > 0 && len(p.games) >= max {
+		p.Limited("Matches")
 		return nil, &Refusal{Code: CodeQuota}
 	}
 	g.add(p, game)

@@ -80,6 +80,8 @@ type Port struct {
 
 	batcher // of the messages that are read
 
+	throttled atomic.Bool // reading has been paused at some time
+
 	ending atomic.Bool
 	ended  chan struct{} // closed when the end is complete
 	err    error         // why; before ended is closed

@@ -56,6 +56,7 @@ func (a *values) change(sp *space, m *Message, r Retain) *Refusal {
 	}
 	v := &retained{from: m.From, id: m.ID, form: m.Form, flags: m.Flags, data: bytes.Clone(m.Data)}
 	if !a.set(sp, m.To.Name, v) {
+		a.s.limited("", "RetainedValues,RetainedBytes")
 		return &Refusal{Code: CodeRetainedFull}
 	}
 	a.changed(m.To)

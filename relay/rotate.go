@@ -220,6 +220,11 @@ func (p *Port) mayMove(from Address) error {
 	case m.longest(from) == maxHops:
 		return errConflict()
 	case l.Aliases > 0 && *p.aliases >= l.Aliases || len(m.live) >= p.s.limits.Aliases:
+		if len(m.live) >= p.s.limits.Aliases {
+			p.s.limited("", "Aliases")
+		} else {
+			p.Limited("Aliases")
+		}
 		return &Refusal{Code: CodeQuota, Err: ErrTooManyAliases}
 	}
 	return nil

@@ -200,6 +200,7 @@ func (p *put) returned() Outcome {
 func (p *put) done(r inbox.Result) {
 	s := p.s
 	s.tally(r)
+	s.inboxLimited(p.by, r)
 	o := Outcome{Status: Stored}
 	switch {
 	case r.Err != nil:

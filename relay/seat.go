@@ -152,6 +152,7 @@ func (s *Server) returned(st *seat, p *Port, was *slot, r inbox.Result) {
 	c, from, id, flags := was.copy, was.from, was.id, was.flags
 	defer s.router.release(st)
 	s.tally(r)
+	s.inboxLimited(p, r)
 	s.count.storing.Add(-1)
 	seq := r.Seq
 	if r.Err != nil {
@@ -295,7 +296,11 @@ func (st *seat) contest(p *Port, c *Claim) *Refusal {
 	case c.InUse == Share || c.allowed:
 		return nil
 	}
-	return st.slowDown(&p.s.limits)
+	r := st.slowDown(&p.s.limits)
+	if r != nil {
+		p.Limited("TakeoverBurst")
+	}
+	return r
 }
 
 func replaced() *Refusal { return &Refusal{Code: CodeReplaced, Reason: "replaced by a newer login"} }

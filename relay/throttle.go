@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"errors"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -66,6 +67,7 @@ func (p *Port) takeTokens(bucket *rate.Limiter, n int, limit string) bool {
 // pauseReading waits for d. It returns false if the connection ends first.
 func (p *Port) pauseReading(d time.Duration) bool {
 	if p.resume == nil {
+		p.throttled.Store(true)
 		p.resume = time.NewTimer(d)
 	} else {
 		p.resume.Reset(d)
@@ -78,4 +80,14 @@ func (p *Port) pauseReading(d time.Duration) bool {
 	case <-p.ctx.Done():
 		return false
 	}
+}
+
+// writeFailed ends the connection. If a throttled peer has closed it, messages may still be
+// unread, so only the writing stops, and the reader ends the connection after the last one.
+func (p *Port) writeFailed(err error) {
+	if p.throttled.Load() && errors.Is(err, errPeerGone) {
+		p.out.stop()
+		return
+	}
+	p.fail(err)
 }

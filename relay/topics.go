@@ -99,6 +99,7 @@ const (
 // The error is a [*Refusal], with CodeInvalidFilter or CodeQuota, or from the policy.
 func (p *Port) Subscribe(filter Address, confirm func()) error {
 	if !p.names().ValidFilter(filter.Name) {
+		p.Limited(topicLimit(filter.Name, p.limits()))
 		return &Refusal{Code: CodeInvalidFilter}
 	}
 	if hook := p.s.Policy.Subscribe; hook != nil {
@@ -111,6 +112,7 @@ func (p *Port) Subscribe(filter Address, confirm func()) error {
 	}
 	sp := p.s.topics.space(filter.Realm)
 	if most := p.limits().Subscriptions; most > 0 && p.subscribed() >= most && !sp.tree.Has(p, filter.Name) {
+		p.Limited("Subscriptions")
 		return &Refusal{Code: CodeQuota}
 	}
 	if p.openBatch() { // so that nothing is written under the tree's lock
@@ -175,6 +177,7 @@ func (p *Port) PublishTopic(m *Message, r Retain) (n int, err error) {
 
 func (p *Port) mayPublish(m *Message) *Refusal {
 	if !p.names().ValidTopic(m.To.Name) {
+		p.Limited(topicLimit(m.To.Name, p.limits()))
 		return &Refusal{Code: CodeInvalidTopic}
 	}
 	if hook := p.s.Policy.Publish; hook != nil {

@@ -88,6 +88,9 @@ func (k limitKey) describe() (name, remedy string) {
 
 // limitName returns the name of the --limit that sets a field for a dialect, or "".
 func limitName(dialect, field string) string {
+	if strings.HasPrefix(dialect, "mesh") && strings.HasPrefix(field, "Inbox") {
+		dialect = "brep" // see inboxOf
+	}
 	switch (limitKey{dialect, field}) {
 	case limitKey{"brep", "MessageBytes"}:
 		return "brep-payload-bytes"

@@ -34,11 +34,20 @@ func TestLimitsAreLogged(t *testing.T) {
 	alias := `{"t":"register","addr":"alias%","pubkey":"` + strings.Repeat("B", 42) + `A="}`
 	send := `{"t":"send","to":"away","payload":"x","id":"%"}`
 	for setting, request := range map[string]string{
-		"json-connect-rate=1":   send,
-		"json-message-bytes=40": send,
-		"json-name-bytes=1":     send,
-		"json-aliases=1":        alias,
-		"state-bytes=1":         alias,
+		"json-connect-rate=1":       send,
+		"json-message-bytes=40":     send,
+		"json-name-bytes=1":         send,
+		"json-aliases=1":            alias,
+		"store-bytes=1":             send,
+		"json-inbox-messages=1":     send,
+		"json-inbox-sender-bytes=1": send,
+		"json-rooms=1":              `{"t":"join_room","room":"r%"}`,
+		"json-room-members=1":       `{"t":"join_room","room":"r"}`,
+		"json-games=1":              `{"t":"find_match","game":"g%"}`,
+		"json-subscriptions=1":      `{"t":"subscribe","topic":"t%"}`,
+		"json-topic-levels=1":       `{"t":"subscribe","topic":"a/b"}`,
+		"takeover-burst=1":          `{"t":"register","addr":"same"}`,
+		"state-bytes=1":             alias,
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			l, err := parseLimits("on", []string{setting})

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/relay"
 )
 
@@ -77,5 +78,27 @@ func TestPauseFlushesAndEnds(t *testing.T) {
 		synctest.Wait()
 		require.NoError(t, r.server.Shutdown(t.Context()))
 		require.Less(t, time.Since(start), 5*time.Second)
+	})
+}
+
+// TestThrottledSenderCloses checks that receipts that cannot be written do not end the reading.
+func TestThrottledSenderCloses(t *testing.T) {
+	bubble(t, func(r *rig) {
+		overrideLimits(relay.DialectLimits{MessageRate: 10, MessageBurst: 5})(r)
+		r.server.Inbox = inbox.NewMemory(nil)
+	}, func(t *testing.T, r *rig) {
+		from, to := r.login(identity(t, 1), formExtended), r.login(identity(t, 2), formLegacy)
+		key := to.id.Public()
+		for i := range byte(50) {
+			from.put(0, withID(from.frame(frame.TypeData, key[:], []byte("hello")), i+1, frame.FlagReceipt).Append(nil))
+		}
+		synctest.Wait()
+		require.NoError(t, from.raw.Close(1000, ""))
+		time.Sleep(time.Second)
+		to.data(from.id, "reply")
+		time.Sleep(time.Minute)
+		require.EqualValues(t, 50, r.server.Stats().Delivered)
+		require.Equal(t, 1, r.server.Stats().Sessions)
+		require.Equal(t, "reply", r.login(from.id, formExtended).text())
 	})
 }

@@ -34,12 +34,21 @@ func (h *handler) admit(remote net.Addr) error {
 		return refusalOf(relay.AsRefusal(err).Code)
 	}
 	if h.srv.Load() == relay.Overloaded {
+		h.limited("Load")
 		return refusalOf(relay.CodeOverloaded)
 	}
 	if !h.sources.allow(relay.Source(remote)) {
+		h.limited("MessageRate")
 		return later(http.StatusTooManyRequests, "too many requests", time.Second)
 	}
 	return nil
+}
+
+// limited reports that a limit has refused a request.
+func (h *handler) limited(limit string) {
+	if h.srv.OnLimit != nil {
+		h.srv.OnLimit(Dialect{}.Name(), limit)
+	}
 }
 
 // sources meter requests by their source. One that has made none for long enough
@@ -112,6 +121,7 @@ func (s *share[User]) giveBack(u User, n int64) {
 // wait takes a place among the requests that wait, for a key.
 func (h *handler) wait(key crypto.PublicKey) (leave func(), err error) {
 	if !h.waiting.take(key, 1) {
+		h.limited("Waiting,WaitingKey")
 		return nil, later(http.StatusTooManyRequests, "too many requests are waiting", 10*time.Second)
 	}
 	return func() { h.waiting.giveBack(key, 1) }, nil

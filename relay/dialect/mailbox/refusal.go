@@ -84,6 +84,12 @@ func (h *handler) refuseTo(w http.ResponseWriter, err error) {
 	if r.err != nil && !errors.Is(r.err, context.Canceled) { // the client went
 		h.log.Error("mailbox: a request failed", "err", r.err)
 	}
+	switch r.status {
+	case http.StatusRequestEntityTooLarge:
+		h.limited("MessageBytes")
+	case http.StatusRequestTimeout:
+		h.limited("ReadyTimeout")
+	}
 	if r.retryAfter > 0 {
 		seconds := int64((r.retryAfter + time.Second - 1) / time.Second)
 		w.Header().Set("Retry-After", strconv.FormatInt(seconds, 10))
