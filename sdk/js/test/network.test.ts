@@ -224,7 +224,7 @@ async function withJsonRelay(t: TestContext) {
 
 test('json: a late registration is retried, and a slow backlog is waited for', async (t) => {
   const { sockets, ends } = await withJsonRelay(t);
-  sockets[0].say({ t: 'error', msg: 'not ready in time' });
+  sockets[0].say({ t: 'error', msg: 'not registered' });
   await pass(2);
   for (let n = 0; n < 20; n++) {
     sockets[1].say({ t: 'ack', from: 'bob', id: String(n) });

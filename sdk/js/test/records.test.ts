@@ -2,7 +2,7 @@ import 'fake-indexeddb/auto';
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { mock, test } from 'node:test';
-import { exchange } from '../src/crypto/x25519.js';
+import { exchange, generateX25519, importPair } from '../src/crypto/x25519.js';
 import { GroupKey } from '../src/crypto/group.js';
 import { hex, random } from '../src/bytes.js';
 import { Groups } from '../src/groups.js';
@@ -147,6 +147,17 @@ test('an identity is reloaded where records with X25519 keys read as null', asyn
     assert.deepEqual(await exchange(loaded.derived.private, made.x25519.public), await exchange(loaded.x25519.private, made.derived.public));
     assert.deepEqual((await storage.list('')).map(([name]) => name), ['identity']);
   }
+});
+
+test('X25519 works where generating fails and keys must not begin with zero, as in WebKit', async (t) => {
+  const secret = random(32).fill(0, 0, 1);
+  const expected = await importPair('X25519', secret, false);
+  const { importKey } = crypto.subtle;
+  t.mock.method(crypto.subtle, 'generateKey', () => Promise.reject(new Error('OperationError')));
+  t.mock.method(crypto.subtle, 'importKey', (format: string, data: Uint8Array, ...rest: unknown[]) =>
+    data[16] === 0 ? Promise.reject(new Error('DataError')) : Reflect.apply(importKey, crypto.subtle, [format, data, ...rest]));
+  assert.deepEqual((await importPair('X25519', secret, false)).public, expected.public);
+  assert.equal((await generateX25519()).public.length, 32);
 });
 
 test('IndexedDB is written with strict durability, and persistence is requested', async (t) => {

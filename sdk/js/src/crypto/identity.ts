@@ -61,7 +61,9 @@ export class Identity {
    * can store it.
    */
   static generate(options: { extractable?: boolean } = {}): Promise<Identity> {
-    return Identity.fromSeed(random(32), options);
+    const seed = random(32);
+    // WebKit on Linux rejects a key whose first byte is zero.
+    return seed[0] === 0 ? Identity.generate(options) : Identity.fromSeed(seed, options);
   }
 
   /** Derives an identity from a 32-byte Ed25519 seed (RFC 8032). */

@@ -1,6 +1,6 @@
 // X25519 (RFC 7748) with WebCrypto.
 
-import { type Bytes, concat, fromBase64url, fromHex, isZero } from '../bytes.js';
+import { type Bytes, concat, fromBase64url, fromHex, isZero, random } from '../bytes.js';
 import { SottoError } from '../errors.js';
 import { isReduced } from './curve.js';
 
@@ -24,7 +24,13 @@ export async function importPair(
   if (isZero(secret)) throw weak();
   const usages: KeyUsage[] = algorithm === 'Ed25519' ? ['sign'] : ['deriveBits'];
   const encoded = concat(pkcs8Head(algorithm), secret);
-  const open = await crypto.subtle.importKey('pkcs8', encoded, algorithm, true, usages);
+  const load = () => crypto.subtle.importKey('pkcs8', encoded, algorithm, true, usages);
+  const open = await load().catch((err: unknown) => {
+    // WebKit on Linux rejects a key whose first byte is zero. X25519 ignores that byte's lowest bit.
+    if (algorithm !== 'X25519' || secret[0] !== 0) throw err;
+    encoded[encoded.length - secret.length] = 1;
+    return load();
+  });
   const { x } = await crypto.subtle.exportKey('jwk', open);
   return {
     public: fromBase64url(x!)!,
@@ -58,6 +64,10 @@ export async function exchange(self: CryptoKey, peer: Bytes): Promise<Bytes> {
 
 /** Returns a fresh pair, of which only the public half can be read. */
 export async function generateX25519(): Promise<X25519Pair> {
-  const pair = (await crypto.subtle.generateKey('X25519', false, ['deriveBits'])) as CryptoKeyPair;
-  return { public: new Uint8Array(await crypto.subtle.exportKey('raw', pair.publicKey)), private: pair.privateKey };
+  try {
+    const pair = (await crypto.subtle.generateKey('X25519', false, ['deriveBits'])) as CryptoKeyPair;
+    return { public: new Uint8Array(await crypto.subtle.exportKey('raw', pair.publicKey)), private: pair.privateKey };
+  } catch {
+    return importPair('X25519', random(32), false); // WebKit on Linux fails to generate about one key in 128
+  }
 }

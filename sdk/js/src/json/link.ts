@@ -117,7 +117,8 @@ export class Link {
   private isTemporary(words: string): boolean {
     if (words === 'proof failed') return this.proven; // the proof was correct, so it came late
     if (words === 'address in use') return this.options.again; // perhaps by our own dead connection
-    return words === 'relay overloaded, retry later' || temporaryReasons.has(words);
+    // A late registration is answered with "not registered", and a policy's timeout may be "internal".
+    return ['relay overloaded, retry later', 'not registered', 'internal'].includes(words) || temporaryReasons.has(words);
   }
 
   private register(): void {
