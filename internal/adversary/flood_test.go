@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -80,13 +81,13 @@ func TestConnectionsOfOneSource(t *testing.T) {
 	})
 }
 
-// A peer that goes over the limits of its connection is thrown out, and nobody
+// A peer that goes over the limits of its connection is slowed down, and nobody
 // else notices.
 func TestFloodsOfAMember(t *testing.T) {
 	big := make([]byte, 1<<20)
 	for name, test := range map[string]struct {
 		frame *frame.Brep
-		most  int // that are taken
+		most  int // that are taken at once
 	}{
 		"PING":     {&frame.Brep{Type: frame.TypePing, Payload: make([]byte, 8)}, 401},
 		"DATA":     {dataFrame(identity(t, bob).Public(), "spam"), 401},
@@ -97,6 +98,7 @@ func TestFloodsOfAMember(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
 				r := newRig(t)
+				r.server.Limits.Dialects = map[string]relay.DialectLimits{"brep": {MessageRate: 200, MessageBurst: 400}}
 				a, b := connect(t, r.from("198.51.100.1"), identity(t, alice)), connect(t, r.from("198.51.100.2"), identity(t, bob))
 				m := connect(t, r.from("192.0.2.66"), identity(t, mallory))
 				before := r.server.Stats().Messages
@@ -109,13 +111,12 @@ func TestFloodsOfAMember(t *testing.T) {
 						}
 					}
 				}()
-				for range 2000 {
-					if m.Send(t.Context(), test.frame) != nil {
-						break
+				go func() {
+					for range test.most + 10 {
+						assert.NoError(t, m.Send(t.Context(), test.frame))
 					}
-				}
-				err := <-read
-				assert.Contains(t, err.Error(), "rate-limited")
+				}()
+				synctest.Wait()
 				assert.LessOrEqual(t, int(r.server.Stats().Messages-before), test.most+1)
 				go func() { // Bob has got some of it
 					for {
@@ -125,6 +126,9 @@ func TestFloodsOfAMember(t *testing.T) {
 					}
 				}()
 				exchange(t, a, a, identity(t, alice).Public(), "hello")
+				time.Sleep(time.Minute)
+				assert.Greater(t, int(r.server.Stats().Messages-before), test.most+10, "the rest is read later")
+				assert.Empty(t, read, "the connection stays open")
 				require.NoError(t, b.Close())
 			})
 		})
