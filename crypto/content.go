@@ -2,8 +2,9 @@ package crypto
 
 import (
 	"strings"
-	"unicode"
 	"unicode/utf8"
+
+	"github.com/sotto-relay/sotto/internal/filename"
 )
 
 // A ContentType is the first byte of what is signed or encrypted. The types of
@@ -50,7 +51,7 @@ func (c Content) encodedLen() int {
 }
 
 // ParseContent reads what AppendBinary wrote, under the same rules. Data is a
-// part of b.
+// part of b. A base name that [SafeFileName] refuses is escaped (spec native.md, "File names").
 func ParseContent(b []byte) (Content, error) {
 	if len(b) == 0 {
 		return Content{}, ErrMalformed
@@ -61,12 +62,20 @@ func ParseContent(b []byte) (Content, error) {
 			return Content{}, ErrMalformed
 		}
 		n := 1 + int(c.Data[0])
-		c.Name, c.Data = string(c.Data[1:n]), c.Data[n:]
+		c.Name, c.Data = receivedName(string(c.Data[1:n])), c.Data[n:]
 	}
 	if err := c.check(); err != nil {
 		return Content{}, err
 	}
 	return c, nil
+}
+
+// receivedName escapes a name that its sender did not. A path stays as it is, to be refused.
+func receivedName(name string) string {
+	if strings.Contains(name, `\`) || len(name) > 255 {
+		return name
+	}
+	return filename.Escape(name)
 }
 
 func (c Content) check() error {
@@ -83,39 +92,12 @@ func (c Content) check() error {
 // directory on any system: 1 to 255 bytes of UTF-8 without separators (/ and \)
 // and control characters, not "." or "..".
 //
-// The answer is the same everywhere, so that a sender learns what a recipient
-// will refuse. So names that Windows takes for something else are refused too:
+// The answer is the same everywhere, and older recipients refuse all other
+// names. So names that Windows takes for something else are refused too:
 // those with a colon (a drive or a stream), those that end in a dot or a space
 // (which it drops), and its devices with or without an extension ("nul.txt").
 // A name that begins with a dot or looks like another is safe in this sense;
 // what is shown to people and what may be overwritten is for the caller to mind.
 func SafeFileName(name string) bool {
-	if name == "" || len(name) > 255 || !utf8.ValidString(name) {
-		return false
-	}
-	for _, r := range name {
-		if r == '/' || r == '\\' || r == ':' || unicode.IsControl(r) {
-			return false
-		}
-	}
-	if last := name[len(name)-1]; last == '.' || last == ' ' {
-		return false // "." and ".." among them
-	}
-	return !isWindowsDevice(name)
-}
-
-// isWindowsDevice knows the names in Microsoft's "Naming Files, Paths, and
-// Namespaces"; the superscript digits count as digits there.
-func isWindowsDevice(name string) bool {
-	base, _, _ := strings.Cut(name, ".")
-	base = strings.ToUpper(strings.TrimRight(base, " "))
-	switch base {
-	case "CON", "PRN", "AUX", "NUL", "CONIN$", "CONOUT$":
-		return true
-	}
-	digit, isPort := strings.CutPrefix(base, "COM")
-	if !isPort {
-		digit, isPort = strings.CutPrefix(base, "LPT")
-	}
-	return isPort && utf8.RuneCountInString(digit) == 1 && strings.Contains("0123456789¹²³", digit)
+	return filename.IsBase(name) && filename.Escape(name) == name
 }

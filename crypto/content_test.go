@@ -84,7 +84,9 @@ func FuzzParseContent(f *testing.F) {
 		}
 		again, err := c.AppendBinary(nil)
 		require.NoError(t, err)
-		require.Equal(t, string(b), string(again))
-		require.Len(t, b, c.encodedLen())
+		if c.Type != File || SafeFileName(string(b[2:][:b[1]])) { // else the name was escaped
+			require.Equal(t, string(b), string(again))
+		}
+		require.Len(t, again, c.encodedLen())
 	})
 }

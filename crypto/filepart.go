@@ -104,7 +104,7 @@ func (p *TransferPart) Content() (Content, error) {
 
 // ParseTransferPart reads the Data of a Content of type FilePart. The part's Data
 // is a piece of it. Unknown flags, too many bytes, and a header that is none, has
-// a name that is not safe or a size that cannot be are [ErrMalformed].
+// a name that is a path or a size that cannot be are [ErrMalformed].
 func ParseTransferPart(b []byte) (TransferPart, error) {
 	if len(b) < partHead || len(b)-partHead > MaxPartSize || b[partHead-1]&^partLast != 0 {
 		return TransferPart{}, ErrMalformed
@@ -143,6 +143,7 @@ func parseTransferHeader(text []byte) (*TransferHeader, error) {
 			return nil, ErrMalformed
 		}
 	}
+	h.Name = receivedName(h.Name)
 	b, err := hex.DecodeString(sum)
 	if err != nil || len(b) != len(h.SHA256) || !h.isValid() {
 		return nil, ErrMalformed

@@ -55,7 +55,7 @@ func TestTransferPartRefused(t *testing.T) {
 		"not UTF-8":          withHeader(strings.Replace(headerJSON, "a.txt", "a\xff", 1)),
 	}
 	for old, changes := range map[string][]string{
-		`"a.txt"`:          {`""`, `"../a"`, `"a/b"`, `"a\u0000"`, `"nul"`, `1`, `null`, `"` + strings.Repeat("n", 256) + `"`},
+		`"a.txt"`:          {`""`, `"../a"`, `"a/b"`, `"a\u0000"`, `".."`, `1`, `null`, `"` + strings.Repeat("n", 256) + `"`},
 		`5`:                {`-1`, `"5"`, `5.5`, `1e3`, `null`, `1125899906580481`, `9223372036854775808`},
 		`"` + sumHex + `"`: {`""`, `null`, `"` + sumHex[2:] + `"`, `"` + sumHex + `00"`, `"` + sumHex[1:] + `g"`},
 		`"name"`:           {`"Name"`},

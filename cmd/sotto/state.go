@@ -5,13 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"log/slog"
 	"os"
 	"slices"
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
-	"github.com/sotto-relay/sotto/inbox/disk"
+	"github.com/sotto-relay/sotto/internal/sharedstate"
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
@@ -30,12 +29,12 @@ func (a *account) openState() (_ inbox.State, closeIt func(), err error) {
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) && !a.keep {
 		return nil, func() {}, nil
 	}
-	db, err := disk.Open(dir, &disk.Options{Logger: slog.New(slog.DiscardHandler)})
+	db, err := sharedstate.Open(context.Background(), dir)
 	if err != nil {
 		return nil, nil, fmt.Errorf("the state of the identity: %w", err)
 	}
 	a.state = dir
-	return db.State(), func() {
+	return db, func() {
 		if err := db.Close(); err != nil {
 			a.p.complain("the state in %s has failed: %v", dir, err)
 		}

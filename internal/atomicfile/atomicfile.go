@@ -5,11 +5,37 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"runtime"
+	"syscall"
 )
 
 // Write replaces the file at path, or makes it, with mode 0600: whoever reads it
-// sees the old content or the new one, also after a crash.
-func Write(path string, content []byte) (err error) {
+// sees the old content or the new one, also after a crash. Once Write has
+// returned nil, the new content survives a power cut.
+func Write(path string, content []byte) error {
+	if err := replace(path, content); err != nil {
+		return err
+	}
+	return SyncDir(filepath.Dir(path))
+}
+
+// SyncDir makes the names in a directory durable. It does nothing where that is impossible: on
+// Windows, on some network file systems, and without permission to read the directory.
+func SyncDir(dir string) error {
+	if runtime.GOOS == "windows" {
+		return nil
+	}
+	d, err := os.Open(dir)
+	if err == nil {
+		err = errors.Join(d.Sync(), d.Close())
+	}
+	if errors.Is(err, errors.ErrUnsupported) || errors.Is(err, syscall.EINVAL) || errors.Is(err, os.ErrPermission) {
+		return nil
+	}
+	return err
+}
+
+func replace(path string, content []byte) (err error) {
 	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*.tmp") // mode 0600
 	if err != nil {
 		return err

@@ -8,8 +8,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
-
-	"github.com/sotto-relay/sotto/crypto"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -36,7 +34,7 @@ func FuzzNumbered(f *testing.F) {
 		f.Add(name, uint16(2))
 	}
 	f.Fuzz(func(t *testing.T, name string, n uint16) {
-		if !crypto.SafeFileName(name) {
+		if !IsBase(name) || Escape(name) != name {
 			t.Skip()
 		}
 		got := Numbered(name, int(n)+1)

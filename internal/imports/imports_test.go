@@ -29,6 +29,7 @@ var allowed = []struct {
 	imports  []string
 }{
 	{[]string{"frame", "crypto", "transport", "inbox", "pubsub", "demo", "internal/"}, nil},
+	{[]string{"internal/sharedstate"}, []string{"inbox", "inbox/disk"}},
 	{[]string{"handshake"}, []string{"crypto", "frame"}},
 	{[]string{"transport/ws", "transport/tcp", "transport/udp", "transport/pipe", "transport/transporttest",
 		"transport/proxyproto", "transport/certs"}, []string{"transport"}},
@@ -83,6 +84,10 @@ var linked = map[string][]string{
 	"crypto":               {"filippo.io/edwards25519", "golang.org/x/crypto"},
 }
 
+func init() {
+	linked["internal/sharedstate"] = append([]string{"github.com/gofrs/flock"}, linked["inbox/disk"]...)
+}
+
 // memoryModules find the memory limit. They come with package inbox, in addition to linked.
 var memoryModules = []string{"github.com/KimMachineGun/automemlimit", "github.com/pbnjay/memory"}
 
@@ -95,6 +100,7 @@ var owners = map[string]string{
 	"golang.org/x/sys":                 "transport/udp",
 	"github.com/nats-io/nats.go":       "/nats",
 	"github.com/pires/go-proxyproto":   "transport/proxyproto",
+	"github.com/gofrs/flock":           "internal/sharedstate",
 	"github.com/urfave/cli/v3":         "cmd/sotto",
 
 	"github.com/KimMachineGun/automemlimit": "internal/memlimit",

@@ -3,8 +3,10 @@ package client
 import (
 	"encoding/json"
 	"fmt"
+	"strings"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/filename"
 )
 
 // A Content is the body of a message. It is created by [Text], [JSON], [File] or [Raw], and
@@ -29,13 +31,16 @@ func JSON(v any) Content {
 }
 
 // File returns content that holds an entire small file. It does not copy data. Send fails
-// unless name is a base name that [crypto.SafeFileName] accepts. Use [Client.SendFile] for
-// files that do not fit into a message.
+// unless name is a base name, without a directory. Use [Client.SendFile] for files
+// that do not fit into a message.
 func File(name string, data []byte) Content {
-	return Content{Content: crypto.Content{Type: crypto.File, Name: name, Data: data}}
+	return Content{Content: crypto.Content{Type: crypto.File, Name: wireName(name), Data: data}}
 }
 
 // Raw returns binary content in an application-defined format. It does not copy data.
 func Raw(data []byte) Content {
 	return Content{Content: crypto.Content{Type: crypto.Raw, Data: data}}
 }
+
+// wireName returns the name under which a file is sent.
+func wireName(name string) string { return filename.Escape(strings.ToValidUTF8(name, "_")) }

@@ -83,7 +83,7 @@ type FilePolicy struct {
 type FileOffer struct {
 	From     crypto.PublicKey
 	Transfer [16]byte // the ID of the transfer
-	Name     string   // safe to join to a directory, see crypto.SafeFileName
+	Name     string   // safe to join to a directory on this system
 	Size     int64    // in bytes
 
 	// Stored reports that the sender may have left the file at the relay, where ErrLater keeps it.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/filename"
 )
 
 // An incoming is a file that is offered or comes in. The goroutine of files owns
@@ -136,7 +137,7 @@ func (fs *files) offered(k transferKey, a *arrival, p *crypto.TransferPart) {
 }
 
 func (t *incoming) describe() FileOffer {
-	return FileOffer{From: t.key.peer, Transfer: t.key.id, Name: t.header.Name, Size: t.header.Size, Stored: t.stored != nil}
+	return FileOffer{From: t.key.peer, Transfer: t.key.id, Name: filename.Local(t.header.Name), Size: t.header.Size, Stored: t.stored != nil}
 }
 
 // isCrowded says whether there is no room for another transfer from a sender.
@@ -254,7 +255,7 @@ func (fs *files) progress(t *incoming) {
 		fs.policy.Event(e)
 		return
 	}
-	path, err := t.file.finish(t.header.Name, t.header.SHA256)
+	path, err := t.file.finish(e.Name, t.header.SHA256)
 	switch {
 	case errors.Is(err, ErrFileDamaged):
 		fs.fail(t, err)

@@ -35,7 +35,7 @@ const (
 // A FileSource describes a file to send. If the content changes during the transfer, the
 // receiver rejects it.
 type FileSource struct {
-	Name    string      // a base name that crypto.SafeFileName accepts
+	Name    string      // a base name, without a directory
 	Size    int64       // in bytes, exactly
 	Content io.ReaderAt // required, for an empty file too
 
@@ -70,6 +70,7 @@ func (c *Client) sendFile(ctx context.Context, to crypto.PublicKey, f FileSource
 	if _, byHand := c.cfg.Contacts(to); byHand {
 		return ErrFileContact
 	}
+	f.Name = wireName(f.Name)
 	switch {
 	case f.Size < 0 || f.Size > crypto.MaxTransferSize:
 		return ErrTooLarge

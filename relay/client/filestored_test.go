@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/filename"
 	"github.com/sotto-relay/sotto/relay"
 )
 
@@ -112,5 +113,23 @@ func TestStoredFileWithoutRoom(t *testing.T) {
 		next(t, b.Client)
 		require.Zero(t, r.inboxLen(bob))
 		require.Equal(t, []string{"f"}, b.saved())
+	})
+}
+
+func TestAwkwardFileNames(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		a, b := r.client(identity(t, 1), nil), r.receiver(identity(t, 2), nil)
+		for _, name := range []string{"Re: offer.pdf", "aux.c"} {
+			_, err := a.Send(t.Context(), b.id.Public(), File(name, nil))
+			require.NoError(t, err)
+			require.Equal(t, filename.Local(name), next(t, b.Client).Name)
+			require.NoError(t, a.SendFile(t.Context(), b.id.Public(), source(name, content(1))))
+			b.has(filename.Local(name), content(1))
+
+			// Other clients do not escape names.
+			parsed, err := crypto.ParseContent(append([]byte{byte(crypto.File), byte(len(name))}, name...))
+			require.NoError(t, err)
+			require.Equal(t, File(name, nil).Name, parsed.Name)
+		}
 	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/filename"
 )
 
 // A Letter is an incoming message that has been decrypted and verified to the extent that
@@ -17,7 +18,7 @@ type Letter struct {
 	ID   [16]byte         // set by the sender, or by the relay for a v1 sender; zero in a legacy session
 
 	Type crypto.ContentType // Raw, Text, JSON or File
-	Name string             // of a File: safe to join to a directory, see crypto.SafeFileName
+	Name string             // of a File: safe to join to a directory on this system
 	Data []byte
 
 	Protection Protection
@@ -108,7 +109,10 @@ func (o *opener) open(f *frame.Brep) (*Letter, error) {
 	case c.Type > noticeType: // those above File are SEALED
 		return nil, errContentType
 	}
-	l.Type, l.Name, l.Data = c.Type, c.Name, c.Data
+	l.Type, l.Data = c.Type, c.Data
+	if c.Type == crypto.File {
+		l.Name = filename.Local(c.Name)
+	}
 	return l, nil
 }
 

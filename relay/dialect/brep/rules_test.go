@@ -186,7 +186,7 @@ func TestIgnored(t *testing.T) {
 		extended, legacy := r.login(identity(t, 1), formExtended), r.login(identity(t, 2), formLegacy)
 		key := identity(t, 3).Public()
 		for _, typ := range []frame.Type{0, 6, 15, frame.TypeResponse, frame.TypeMessage, frame.TypeRoomMessage, frame.TypeReceipt,
-			frame.TypeError, frame.TypeGoAway, frame.TypePong, 0x1d, 0x20, 0x26, 255} {
+			frame.TypeError, frame.TypeGoAway, frame.TypePong, 0x1f, 0x20, 0x26, 255} {
 			extended.send(extended.frame(typ, make([]byte, 10)))
 		}
 		extended.send(extended.frame(frame.TypeAck, make([]byte, 2*frame.AckSize))) // of what it was not sent

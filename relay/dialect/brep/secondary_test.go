@@ -1,0 +1,96 @@
+package brep
+
+import (
+	"encoding/binary"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/transport"
+)
+
+// An optionConn sets login options in the handshake.
+type optionConn struct {
+	transport.Conn
+	options uint8
+}
+
+func (c optionConn) Write(k transport.Kind, msgs [][]byte) (int, error) {
+	if typeOf(msgs[0]) == frame.TypeHandshake {
+		msgs[0][frame.BrepFlagsOffset] = c.options
+	}
+	return c.Conn.Write(k, msgs)
+}
+
+func (r *rig) loginWith(id *crypto.Identity, options uint8) *peer {
+	c, err := Connect(r.t.Context(), optionConn{r.dial(), options}, &ClientOptions{Identity: id})
+	require.NoError(r.t, err)
+	synctest.Wait()
+	return &peer{Client: c, t: r.t, id: id}
+}
+
+func TestSecondaryGetsOnlyItsOwn(t *testing.T) {
+	bubble(t, nil, func(t *testing.T, r *rig) {
+		alice, bob := identity(t, 1), r.login(identity(t, 2), formExtended)
+		aliceKey, bobKey := alice.Public(), bob.id.Public()
+		primary, secondary := r.login(alice, formExtended), r.loginWith(alice, frame.FlagLoginSecondary)
+		sealed := func(id, flags byte) {
+			bob.send(withID(bob.frame(frame.TypeSealed, aliceKey[:], make([]byte, sealedMinSize)), id, flags))
+		}
+		sealed(1, 0) // not copied: the secondary session has not written to bob
+		require.EqualValues(t, 1, primary.next().ID[0])
+
+		secondary.send(withID(secondary.frame(frame.TypeData, bobKey[:]), 2, frame.FlagReceipt))
+		require.Equal(t, frame.TypeReceipt, secondary.next().Type)
+		got := bob.next()
+		bob.Ack(&got)
+		require.Equal(t, frame.TypeReceipt, secondary.next().Type)
+
+		sealed(3, frame.FlagsReply)
+		sealed(4, 0)
+		require.EqualValues(t, 3, secondary.next().ID[0])
+		require.EqualValues(t, frame.FlagEphemeral, secondary.next().Flags, "a copy")
+		got = primary.next()
+		require.EqualValues(t, 4, got.ID[0], "neither the receipts nor the reply")
+		require.Zero(t, got.Flags)
+	})
+}
+
+func TestLargeFramesAreAnnounced(t *testing.T) {
+	bubble(t, nil, func(t *testing.T, r *rig) {
+		a, b := r.login(identity(t, 1), formExtended), r.loginWith(identity(t, 2), frame.FlagLoginIncoming)
+		a.data(b.id, "small")
+		a.data(b.id, string(make([]byte, 64<<10)))
+		require.Equal(t, "small", b.text())
+		announcement, large := b.next(), b.next()
+		require.Equal(t, frame.TypeIncoming, announcement.Type)
+		require.EqualValues(t, large.Size(), binary.BigEndian.Uint32(announcement.Payload))
+	})
+}
+
+func TestOnlyAResealedMessageReplaces(t *testing.T) {
+	alice, bob, state := identity(t, 1), identity(t, 2), inbox.NewMemoryState(nil)
+	sealToNewCard := func() []byte {
+		keys, err := crypto.GenerateCardKeys()
+		require.NoError(t, err)
+		card, err := crypto.NewCard(bob, 1, time.Now(), time.Now().Add(time.Hour), keys)
+		require.NoError(t, err)
+		key := bob.Public()
+		require.NoError(t, state.Put(t.Context(), cardsBucket, string(key[:]), append(encodeTime(card.NotAfter()), card.Bytes()...)))
+		f := frame.Brep{Type: frame.TypeSealed, Sender: alice.Public(), ID: [16]byte{1}}
+		f.Payload, f.Signature, err = crypto.Seal(alice, card.SealKey(crypto.SuiteXWing), f.ID, crypto.Content{})
+		require.NoError(t, err)
+		return f.Append(nil)
+	}
+	old, current, c := sealToNewCard(), sealToNewCard(), new(common)
+	require.True(t, c.Replaces(t.Context(), state, current, old))
+	require.False(t, c.Replaces(t.Context(), state, old, current), "a replay")
+	require.False(t, c.Replaces(t.Context(), state, current, current), "a duplicate")
+	current[len(current)-1]++
+	require.False(t, c.Replaces(t.Context(), state, current, old), "a forgery")
+}
