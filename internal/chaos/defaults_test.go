@@ -3,6 +3,7 @@ package chaos
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"flag"
 	"fmt"
 	"log/slog"
@@ -41,7 +42,7 @@ func TestChaosAtDefaults(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		srv, overWS, overTCP := defaultRelay(t)
-		log := &outcomes{arrived: map[string]int{}, revoked: map[[16]byte]bool{}, accepted: map[string][16]byte{}}
+		log := &outcomes{arrived: map[string]int{}, revoked: map[[4]byte]bool{}, accepted: map[string][16]byte{}}
 		var users []*user
 		for i, kbits := range []int{64, 256, 2000, 8000} {
 			u := &user{t: t, log: log, net: relaytest.NewNetwork(t, seed), store: inbox.NewMemoryState(nil), dir: t.TempDir()}
@@ -180,14 +181,15 @@ type outcomes struct {
 	accepted    map[string][16]byte // sending reported success
 	interrupted int                 // sending reported an error
 	arrived     map[string]int
-	revoked     map[[16]byte]bool
+	revoked     map[[4]byte]bool // by the start of the ID, which a file's parts share
 }
 
 func (o *outcomes) send(ctx context.Context, t *testing.T, c *client.Client, to crypto.PublicKey, name string, size int, inParts bool) {
 	var r client.Receipt
 	var err error
 	if data := make([]byte, size); inParts {
-		copy(r.ID[:], name)
+		sum := sha256.Sum256([]byte(name))
+		r.ID = [16]byte(sum[:])
 		_, err = c.SendOrStoreFile(ctx, to, client.FileSource{Name: name, Size: int64(size), Content: bytes.NewReader(data), Transfer: r.ID})
 	} else {
 		r, err = c.Send(ctx, to, client.File(name, data), client.Until(client.Stored))
@@ -211,7 +213,7 @@ func (o *outcomes) arrive(name string) {
 func (o *outcomes) revoke(_ crypto.PublicKey, r client.Receipt, _ error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.revoked[r.ID] = true
+	o.revoked[[4]byte(r.ID[:])] = true
 }
 
 func (o *outcomes) check(t *testing.T) {
@@ -221,7 +223,7 @@ func (o *outcomes) check(t *testing.T) {
 	for name, id := range o.accepted {
 		if o.arrived[name] == 0 {
 			failed++
-			assert.True(t, o.revoked[id], "message %s (%x) was lost without a report", name, id)
+			assert.True(t, o.revoked[[4]byte(id[:])], "message %s (%x) was lost without a report", name, id)
 		}
 	}
 	assert.Less(t, failed, len(o.accepted)/2)

@@ -15,8 +15,9 @@
 // Messages are sealed by default: padded, encrypted to the recipient and signed
 // (spec native.md, "Sealing"). A relay sees only who writes to whom, when, and roughly how
 // much. [Signed] and [Clear] select less protection. An incoming message is a [Letter], which
-// says how it was protected. Messages that fail decryption or verification are dropped,
-// counted and reported to [Trace].
+// says how it was protected. Messages that are forged or malformed are dropped, counted
+// and reported to [Trace]. An authentic one that the Client cannot open stays at the relay; see
+// [ErrUnreadable].
 //
 // A card is a signed set of public encryption keys that a client publishes at its relay. If
 // our relay has the recipient's card, messages are sealed with suite 3, which is post-quantum.
@@ -27,8 +28,8 @@
 // [*CardError]. A card that is withheld at first contact goes unnoticed, unless [Client.Pair]
 // was told to expect one. Messages to a new contact that are sent while offline also use suite
 // 2. A known card is used until it expires, online or not. The Client checks for a newer one
-// once a day, and more often in the second half of the card's lifetime, so that contacts who
-// have lost their keys become reachable again.
+// once a day, and more often in the second half of the card's lifetime. A contact that has
+// lost its keys sends its new card in answer to the first message that it cannot open.
 //
 // The Client's own card is valid for 90 days and renewed after 45, so it stays valid during an
 // absence of up to 45 days. With Config.Store, its private keys are random and are erased 15
@@ -36,7 +37,8 @@
 // the local clock is wrong, erasure also waits until the relay has accepted the current card.
 // From then on, a stolen identity cannot decrypt messages sealed to the old card, unless
 // deleted data can be recovered from the storage device. Only the Store that has a card's keys
-// can open messages sealed to it, so always use the same Store with an identity.
+// can open messages sealed to it, so use the same Store with an identity where you can. A Client
+// that finds another's card at the relay replaces it, so that it can open new mail.
 //
 // Without a Store, random keys would be lost with the Client, and the messages in its inbox
 // with them. The keys are then derived from the identity, and there is no forward secrecy.
@@ -87,6 +89,11 @@
 // unconsumed are lost with the connection or the program. Legacy sessions have no receipts
 // either.
 //
+// # Several processes
+//
+// One Client of an identity receives its letters; a newer login ends the older one. Up to 64
+// more can run beside it with Config.Secondary, to send, publish and subscribe.
+//
 // # Topics, rooms and matches
 //
 // [Client.Subscribe], [Client.JoinRoom] and [Client.FindMatch] create state that the relay
@@ -112,7 +119,7 @@
 // whose [FilePolicy] accepts it. The parts are sealed like letters, but are not shown to the
 // application (spec native.md, "Files"). A transfer resumes by itself after a reconnect or a
 // restart of the receiver. A restarted sender resumes it by passing the same
-// FileSource.Transfer.
+// FileSource.Transfer. [Client.SendOrStoreFile] also reaches a receiver that is offline.
 //
 // The receiver gets a file completely or not at all. It can get it twice only if it stops
 // after saving the file and before the relay has the confirmation. With Config.Store, it would

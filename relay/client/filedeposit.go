@@ -18,6 +18,7 @@ const (
 // slow to answer. It then leaves the file in the receiver's inbox and returns Stored, or a
 // [*RefusedError] if the inbox has no room. It returns Read if the receiver has saved the file. If
 // the receiver refuses a stored file later, Trace.Revoked gets ErrDiscarded and the transfer ID.
+// Other failures are reported for single parts, whose IDs share its first four bytes.
 //
 // A file that is larger than the relay's quota for one sender (InboxSenderBytes in
 // [Client.Capabilities]) is sent as by SendFile, and so is any file at an older relay.

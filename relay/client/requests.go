@@ -12,8 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/dialect/brep"
 )
 
-// maxRequests is how many requests may be open at a time. With those, what
-// PendingMessages and MessageBurst allow by default stays below a relay's burst.
+// maxRequests is how many requests may be open at a time.
 const maxRequests = 12
 
 // request asks the relay, and returns its answer, which is the caller's. body is

@@ -57,6 +57,7 @@ type sendOptions struct {
 	noWait    bool
 	until     Status
 	retain    bool
+	idPrefix  []byte // the rest of the ID is random
 	sealer    sealer // of a publication; nil: none
 }
 
@@ -176,6 +177,7 @@ func (c *Client) prepare(ctx context.Context, to crypto.PublicKey, content Conte
 		return nil, fmt.Errorf("client: recipient: %w", err)
 	}
 	f := frame.Brep{Type: o.frameType, Flags: frame.FlagReceipt, ID: randomID(), Sender: c.cfg.Identity.Public()}
+	copy(f.ID[:], o.idPrefix)
 	if o.ephemeral {
 		f.Flags |= frame.FlagEphemeral
 	}
