@@ -27,8 +27,7 @@ func (p *program) chatCommand() *cli.Command {
 			"Lines that begin with a slash are commands: /who prints the number of members at the\n" +
 			"time you joined, /quit leaves, and //text sends /text.\n\n" +
 			"Messages are not stored for members who are offline. A line that begins with 'gap'\n" +
-			"marks where the connection was lost. An identity can have only one session at a relay,\n" +
-			"so this command ends a running recv --follow that uses the same identity.",
+			"marks where the connection was lost. Your direct messages are left for recv.",
 		Flags: append(p.clientFlags(),
 			p.stringFlag("key", "", "seal messages with the room key in `FILE`"),
 			p.stringFlag("new-key", "", "like --key, but first generate the key and write it to `FILE`"),

@@ -45,7 +45,7 @@ func TestSendAndReceive(t *testing.T) {
 
 	second := send("", "--json", to, "-m", "\x1b[2Jevil\u202e", file, file)
 	require.Zero(t, second.code, second.errOut)
-	assert.Empty(t, second.errOut, "the relay is known")
+	assert.Regexp(t, `^sotto: .*a restart loses it.*\n$`, second.errOut, "once, and the relay is known")
 	var receipts []struct{ To, ID, Status, Type, Name string }
 	for line := range strings.Lines(second.out) {
 		receipts = append(receipts, struct{ To, ID, Status, Type, Name string }{})
@@ -130,7 +130,7 @@ func TestSendFails(t *testing.T) {
 		require.NoError(t, os.Chmod(path, mode))
 		return path
 	}
-	huge, full, colon := write("huge", maxContent+1, 0o600), write("full", maxContent, 0o600), write("a:b", 1, 0o600)
+	huge, full := write("huge", maxContent+1, 0o600), write("full", maxContent, 0o600)
 	openIdentity, _ := person(t)
 	require.NoError(t, os.Chmod(openIdentity, 0o644))
 	known := filepath.Join(dir, "known")
@@ -155,14 +155,12 @@ func TestSendFails(t *testing.T) {
 		{"no UTF-8", "a\xff", "", "not UTF-8: send it as a file"},
 		{"endless text", strings.Repeat("x", maxContent+2), "", "standard input is too large"},
 		{"no file", "", filepath.Join(dir, "none"), "cannot send: .*no such file"},
-		{"a directory", "", dir, "is a directory"},
 		{"a device", "", os.DevNull, "no regular file"},
-		{"a large file to somebody who is away", "", "--timeout 1s " + huge, "huge makes no progress: the recipient has to be there"},
-		{"one that is too large when sealed", "", "--timeout 1s " + full, "full makes no progress"},
+		{"a large file to somebody who is away", "", "--until read --timeout 1s " + huge, "huge makes no progress: the recipient has to be there"},
+		{"one that is too large when sealed", "", "--until read --timeout 1s " + full, "full makes no progress"},
 		{"a large file that is signed only", "", "--signed " + huge, "huge is too large"},
 		{"one that is too large when signed", "", "--signed " + full, "full is too large"},
-		{"a name that is refused", "", colon, "rename it"},
-		{"one of two files", "", colon + " " + full, "rename it"},
+		{"one of two files", "", full + " " + os.DevNull, "no regular file"},
 		{"no identity", "x", "--identity " + filepath.Join(dir, "me"), "make one with sotto id --identity"},
 		{"an open identity", "x", "--identity " + openIdentity, "chmod 600"},
 		{"an identity that is a directory", "x", "--identity " + dir, "identity file"},
@@ -220,7 +218,7 @@ func TestReceiveFails(t *testing.T) {
 	t.Run("replaced", func(t *testing.T) {
 		old := start(t, "recv", "--follow", "--relay", r.url, "--identity", me)
 		require.Eventually(t, func() bool {
-			return strings.Contains(sotto(t, "send", "--relay", r.url, "-m", "here?", to).out, "handed")
+			return strings.Contains(sotto(t, "send", "--relay", r.url, "--until", "handed", "-m", "here?", to).out, "handed")
 		}, wait, tick)
 		got := sottoIn(t, "", env, "recv", idle)
 		assert.Zero(t, got.code, got.errOut)

@@ -1,13 +1,13 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
-	"sync/atomic"
+	"sync"
 	"time"
 
 	"github.com/urfave/cli/v3"
@@ -16,7 +16,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/relay/client"
-	"github.com/sotto-relay/sotto/relay/dialect/brep"
+	"github.com/sotto-relay/sotto/transport"
 )
 
 const defaultRelay = "ws://127.0.0.1:8080"
@@ -55,10 +55,18 @@ type account struct {
 	known    string // likewise
 	keep     bool   // make a state if there is none
 
-	files *client.FilePolicy // nil: large files are left to recv
+	receiver *receiver // nil for a secondary session, which leaves the inbox to recv
 
-	state    string      // a directory, or empty; since connect
-	patience *time.Timer // ends what is done briefly
+	state    string // a directory, or empty; since connect
+	link     link
+	watchdog watchdog // runs only within briefly
+}
+
+// A receiver configures the session that consumes the inbox.
+type receiver struct {
+	files             *client.FilePolicy
+	unreadable        func(from crypto.PublicKey, why error)
+	discardUnreadable bool
 }
 
 // parseAccount reads the flags of an account at a relay, whose URL what names.
@@ -110,9 +118,9 @@ func (e *goneError) Error() string { return e.err.Error() }
 
 // connect logs in, for which it has until ctx ends, or returns at once if offline and
 // there is a state. Whenever the relay is not reached, or lost, then or later, the client tries
-// again if persist says so, which is asked whether there has been a login; if not,
+// again if persist says so, which is given the reason; if not,
 // cancel is called with a goneError. What is returned is closed with hangUp.
-func (a *account) connect(ctx context.Context, cancel context.CancelCauseFunc, persist func(loggedIn bool) bool, offline bool) (_ *client.Client, hangUp func(), err error) {
+func (a *account) connect(ctx context.Context, cancel context.CancelCauseFunc, persist func(error) bool, offline bool) (_ *client.Client, hangUp func(), err error) {
 	id, err := a.p.loadIdentity(a.identity)
 	if err != nil {
 		return nil, nil, err
@@ -124,13 +132,16 @@ func (a *account) connect(ctx context.Context, cancel context.CancelCauseFunc, p
 	if err != nil {
 		return nil, nil, err
 	}
+	if a.p.dial != nil {
+		dial = a.p.dial
+	}
 	store, closeStore, err := a.openState()
 	if err != nil {
 		return nil, nil, err
 	}
-	c, err := client.New(ctx, &client.Config{
+	config := &client.Config{
 		Identity:     id,
-		Dial:         dial,
+		Dial:         a.link.observe(dial),
 		Address:      a.address,
 		Relay:        a.relayKey,
 		Trust:        handshake.NewFileTrust(a.known),
@@ -138,10 +149,17 @@ func (a *account) connect(ctx context.Context, cancel context.CancelCauseFunc, p
 		StartOffline: offline && a.state != "",
 		PingInterval: a.pingInterval(),
 		Store:        store,
-		Files:        cmp.Or(a.files, &client.FilePolicy{Accept: leaveToRecv}),
+		Secondary:    a.receiver == nil,
 		Logger:       slog.New(slog.DiscardHandler), // what follows tells the user
 		Trace:        a.trace(cancel, persist),
-	})
+	}
+	if r := a.receiver; r != nil {
+		config.Files, config.DiscardUnreadable = r.files, r.discardUnreadable
+	}
+	if timeout := a.watchdog.timeout; timeout > 0 { // leave time for several attempts
+		config.BackoffMax = min(max(timeout/6, time.Second), 30*time.Second)
+	}
+	c, err := client.New(ctx, config)
 	if err != nil {
 		closeStore()
 		return nil, nil, a.explain(ctx, err)
@@ -152,47 +170,63 @@ func (a *account) connect(ctx context.Context, cancel context.CancelCauseFunc, p
 	}, nil
 }
 
-// leaveToRecv answers no offer, so that it comes again.
-func leaveToRecv(ctx context.Context, _ client.FileOffer) (string, error) {
-	<-ctx.Done()
-	return "", ctx.Err()
+// askRelay waits for a login and one round trip. The limits are zero if the relay refuses to
+// report them.
+func askRelay(ctx context.Context, c *client.Client) (frame.CapabilitiesLimits, error) {
+	said, err := c.Capabilities(ctx)
+	switch {
+	case err == nil:
+		return said.Limits, nil
+	case errors.As(err, new(*client.RefusedError)):
+		err = nil
+	}
+	return frame.CapabilitiesLimits{}, err
 }
 
 // trace tells the user what a client does.
-func (a *account) trace(cancel context.CancelCauseFunc, persist func(loggedIn bool) bool) *client.Trace {
-	var loggedIn atomic.Bool
+func (a *account) trace(cancel context.CancelCauseFunc, persist func(error) bool) *client.Trace {
 	return &client.Trace{
-		Connected: func(handshake.Relay) {
-			if loggedIn.Swap(true) {
+		Connected: func(r handshake.Relay) {
+			a.link.connected(r)
+			if a.link.status().logins > 1 {
 				a.p.complain("connected again")
 			}
 		},
 		Disconnected: func(err error, _ time.Duration) {
-			if persist(loggedIn.Load()) {
+			a.link.disconnected(err)
+			switch {
+			case !persist(err):
+				cancel(&goneError{err})
+			case errors.Is(err, transport.ErrRejected):
+				a.p.complain("no connection to %s, which is tried again: %v; %s", a.address, err, rejectedRemedy)
+			default:
 				a.p.complain("no connection to %s, which is tried again: %v", a.address, err)
-				return
 			}
-			cancel(&goneError{err})
 		},
+		ClockSkew: func(err *client.ClockError) { a.p.complain("%v", err) },
 		FirstContact: func(key crypto.PublicKey) {
 			a.p.complain("first contact with %s; its key, remembered from now on, is %v (%s)", a.address, key, key.Fingerprint())
 		},
 		Unencrypted: a.warnUnencrypted,
 		Dropped: func(from crypto.PublicKey, why error) {
-			a.p.complain("a message was dropped, by its own account from %.8v: %v", from, why)
+			if a.receiver != nil && errors.Is(why, client.ErrUnreadable) {
+				a.receiver.unreadable(from, why)
+				return
+			}
+			a.p.complain("a message was dropped, by its own account from %v: %v", from, why)
 		},
 		Card: func(contact crypto.PublicKey, why error) {
 			a.p.complain("what the relay says of the card of %.8v is doubtful, and the one from before is used: %v", contact, why)
 		},
 		Settled: func(to crypto.PublicKey, r client.Receipt, err error) {
 			if err != nil {
-				a.p.complain("a message from before, to %.8v, has failed: %v", to, err)
+				a.p.complain("a message from before, to %.8v, has failed (id %x): %v", to, r.ID, explainDelivery(err))
 				return
 			}
 			a.p.complain("a message from before, to %.8v, is %v now", to, r.Status)
 		},
 		Revoked: func(to crypto.PublicKey, r client.Receipt, err error) {
-			a.p.complain("a message to %.8v that was %v has failed after all: %v", to, r.Status, err)
+			a.p.complain("a message to %.8v that was %v has failed after all (id %x): %v", to, r.Status, r.ID, explainDelivery(err))
 		},
 		StoreFailed: func(err error) {
 			a.p.complain("the state in %s has failed: %v", a.state, err)
@@ -200,19 +234,41 @@ func (a *account) trace(cancel context.CancelCauseFunc, persist func(loggedIn bo
 	}
 }
 
-// briefly calls do with a client, for which there is so much time. If offline and
+// briefly calls do with a client, until there is no progress for timeout. If offline and
 // there is a state, there need be no relay before that has passed.
 func (a *account) briefly(ctx context.Context, timeout time.Duration, offline bool, do func(context.Context, *client.Client) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
+	a.watchdog.link, a.watchdog.timeout = &a.link, timeout
+	var watching sync.WaitGroup
+	watching.Go(func() { a.watchdog.run(ctx, cancel) })
+	defer watching.Wait()
 	defer cancel(nil)
-	a.patience = time.AfterFunc(timeout, func() { cancel(context.DeadlineExceeded) })
-	defer a.patience.Stop()
-	c, hangUp, err := a.connect(ctx, cancel, func(loggedIn bool) bool { return loggedIn || offline && a.state != "" }, offline)
+	c, hangUp, err := a.connect(ctx, cancel, func(err error) bool {
+		switch {
+		case a.link.status().logins > 0:
+			return true
+		case errors.Is(err, transport.ErrRejected):
+			return false
+		}
+		return offline && a.state != "" || !isNoRelay(err)
+	}, offline)
 	if err != nil {
 		return err
 	}
 	defer hangUp()
+	a.watchdog.watch(c)
+	a.watchdog.reset()
 	return do(ctx, c)
+}
+
+// isNoRelay reports whether a failed login suggests that no relay is at the address, as opposed to
+// a slow or busy one.
+func isNoRelay(err error) bool {
+	if network, ok := errors.AsType[*net.OpError](err); ok {
+		return !network.Timeout()
+	}
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
+		errors.Is(err, transport.ErrMalformed) || errors.Is(err, frame.ErrMalformed)
 }
 
 // patiently calls do with a client that is connected again whenever the relay is
@@ -220,7 +276,7 @@ func (a *account) briefly(ctx context.Context, timeout time.Duration, offline bo
 func (a *account) patiently(interrupt context.Context, do func(context.Context, *client.Client) error) error {
 	ctx, cancel := context.WithCancelCause(interrupt)
 	defer cancel(nil)
-	c, hangUp, err := a.connect(ctx, cancel, func(bool) bool { return true }, false)
+	c, hangUp, err := a.connect(ctx, cancel, func(error) bool { return true }, false)
 	if err == nil {
 		defer hangUp()
 		err = do(ctx, c)
@@ -246,47 +302,4 @@ func knownRelays(file string) (string, error) {
 // warnUnencrypted is called at most once.
 func (a *account) warnUnencrypted(net.Addr) {
 	a.p.complain("the way to %s is not encrypted: who writes to whom can be seen on it, and what is sent --clear or --signed; use wss:// or tls:// if the relay has it", a.address)
-}
-
-// explain says what err means for the user, and what to do.
-func (a *account) explain(ctx context.Context, err error) error {
-	var (
-		mismatch *handshake.KeyMismatchError
-		refused  *client.RefusedError
-		relayErr *brep.RelayError
-		card     *client.CardError
-		gone     *goneError
-		network  *net.OpError
-	)
-	switch cause := context.Cause(ctx); {
-	case errors.As(cause, &gone):
-		err = gone.err
-	case errors.Is(cause, context.DeadlineExceeded) && errors.Is(err, context.Canceled):
-		err = cause
-	}
-	switch {
-	case errors.As(err, &mismatch) && a.relayKey != nil:
-		return fmt.Errorf("the relay at %s has the key %v, not that of --relay-key: it is another relay, or somebody is in between", a.address, mismatch.Got)
-	case errors.As(err, &mismatch):
-		return fmt.Errorf("the relay at %s has the key %v, and had %v before: somebody may be in between. If its operator confirms the new one, delete its line in %s", a.address, mismatch.Got, mismatch.Want, a.known)
-	case errors.Is(err, handshake.ErrLegacyRelay):
-		return fmt.Errorf("%s speaks the old handshake only, or somebody in between wants it to look so; use another relay, or have it updated", a.address)
-	case errors.As(err, &card):
-		return fmt.Errorf("nothing was sent to %.8v: the relay at %s gives no good card of it, and may lie so that it is sealed with less: %w. If the recipient confirms it, give --forget-card, and the address alone", card.Contact, a.address, card.Err)
-	case errors.As(err, &refused):
-		return fmt.Errorf("the relay at %s has refused it: %w", a.address, refused)
-	case errors.As(err, &relayErr) && relayErr.Code == frame.CodeReplaced:
-		return errors.New("another program has logged in with this identity; each needs its own")
-	case errors.As(err, &relayErr):
-		return fmt.Errorf("the relay at %s ended the connection: %w", a.address, relayErr)
-	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Errorf("no answer from %s within --timeout; what was sent may have arrived or not", a.address)
-	case errors.Is(err, context.Canceled):
-		return errInterrupted
-	case errors.As(err, &network):
-		return fmt.Errorf("cannot reach the relay at %s: %w; is it running, and is --relay right?", a.address, network.Err)
-	case gone != nil:
-		return fmt.Errorf("cannot reach the relay at %s: %w; is it running, and is --relay right?", a.address, err)
-	}
-	return err
 }

@@ -24,7 +24,7 @@ func (p *program) idCommand() *cli.Command {
 			"contains your address, the relay's URL and key, and the serial number of your card\n" +
 			"(your published encryption keys), so senders notice if the card is withheld.\n\n" +
 			"With --state, any command that connects creates a state directory next to the identity\n" +
-			"file. From then on all commands use it, one at a time. Messages without a receipt are\n" +
+			"file. From then on all commands use it. Messages without a receipt are\n" +
 			"resent by the next command, messages are not shown twice, the cards of contacts are\n" +
 			"remembered, and old decryption keys are erased. Keep the directory with the identity:\n" +
 			"without it, messages sealed to its keys cannot be read.",

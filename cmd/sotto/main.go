@@ -4,8 +4,9 @@
 //	sotto serve              relays on ws://127.0.0.1:8080, from memory
 //	sotto inbox VERB DIR     looks after the store of a relay that is stopped
 //	sotto id                 shows your address, which it makes first if need be
-//	sotto send TO [FILE…]    sends text (-m, or standard input) or files
+//	sotto send TO [FILE…]    sends text (-m, or standard input) or files and folders
 //	sotto recv               shows what has come
+//	sotto block KEY          refuses a sender, until sotto unblock KEY
 //	sotto pub TOPIC [TEXT]   publishes text to a topic
 //	sotto sub FILTER…        shows what is published
 //	sotto chat ROOM          talks in a room
@@ -36,6 +37,8 @@ import (
 	"syscall"
 
 	"github.com/urfave/cli/v3"
+
+	"github.com/sotto-relay/sotto/transport"
 )
 
 func main() {
@@ -66,6 +69,9 @@ type program struct {
 	terminal       bool        // stderr is one
 	bar            atomic.Bool // there is a progress bar on it
 	settings       settings    // of serve
+
+	outFile *os.File         // stdout, if it is a regular file
+	dial    transport.Dialer // if not nil, replaces the network in tests
 }
 
 // run runs the command that args, with the program's name first, stand for, and
@@ -74,8 +80,12 @@ type program struct {
 func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer, env func(string) (string, bool)) int {
 	p := &program{
 		stdin: stdin, stdout: &syncWriter{w: stdout}, stderr: &syncWriter{w: stderr},
-		env: env, terminal: isTerminal(stderr),
+		env: env, terminal: isTerminal(stderr), outFile: regularFile(stdout),
 	}
+	return p.run(ctx, args)
+}
+
+func (p *program) run(ctx context.Context, args []string) int {
 	err := p.command().Run(ctx, args)
 	var failed *runError
 	switch {
@@ -102,7 +112,7 @@ func (p *program) command() *cli.Command {
 		ExitErrHandler:  func(context.Context, *cli.Command, error) {}, // run decides
 		OnUsageError:    usage,
 		Action: func(_ context.Context, cmd *cli.Command) error {
-			const commands = "the commands are serve, inbox, id, send, recv, pub, sub, chat, mesh, doctor and bench; see sotto --help"
+			const commands = "the commands are serve, inbox, id, send, recv, block, unblock, pub, sub, chat, mesh, doctor and bench; see sotto --help"
 			if name := cmd.Args().First(); name != "" {
 				return fmt.Errorf("there is no command %q: %s", name, commands)
 			}
@@ -110,7 +120,8 @@ func (p *program) command() *cli.Command {
 		},
 		Commands: []*cli.Command{
 			p.serveCommand(), p.inboxCommand(), p.idCommand(),
-			p.sendCommand(), p.recvCommand(), p.pubCommand(), p.subCommand(), p.chatCommand(),
+			p.sendCommand(), p.recvCommand(), p.blockCommand(), p.unblockCommand(),
+			p.pubCommand(), p.subCommand(), p.chatCommand(),
 			p.meshCommand(), p.doctorCommand(), p.benchCommand(),
 		},
 	}
@@ -169,6 +180,16 @@ func isTerminal(w io.Writer) bool {
 	}
 	info, err := f.Stat()
 	return err == nil && info.Mode()&os.ModeCharDevice != 0
+}
+
+// regularFile returns w if it is a regular file, and otherwise nil.
+func regularFile(w io.Writer) *os.File {
+	if f, ok := w.(*os.File); ok {
+		if info, err := f.Stat(); err == nil && info.Mode().IsRegular() {
+			return f
+		}
+	}
+	return nil
 }
 
 // fromEnv is the environment's value for a flag.

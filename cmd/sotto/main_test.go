@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -67,9 +66,6 @@ func sottoIn(t *testing.T, stdin string, env environment, args ...string) result
 	defer cancel()
 	var out, errOut bytes.Buffer
 	code := run(ctx, append([]string{"sotto"}, args...), strings.NewReader(stdin), &out, &errOut, env.lookup)
-	if slices.Contains(args, "recv") {
-		time.Sleep(readAcks)
-	}
 	return result{code, out.String(), errOut.String()}
 }
 
@@ -290,6 +286,11 @@ func TestWrongUsage(t *testing.T) {
 		{"bench --duration 1h --local", "above 0 and up to 10m"},
 		{"bench --count -1 --local", "less than nothing"},
 		{"bench --relay-key ab ws://h", "--relay-key"},
+		{"send --name a " + to, "exactly one FILE"},
+		{"send --name a/b " + to + " -", "without a directory"},
+		{"send " + to + " - -", "only once"},
+		{"block", "requires one argument"},
+		{"unblock " + to[:8], "64 hexadecimal digits"},
 		{"recv extra", "takes no argument"},
 		{"pub", "TOPIC is missing"},
 		{"pub a/+", "a topic is UTF-8 without"},

@@ -14,6 +14,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
+	"github.com/sotto-relay/sotto/relay/dialect/brep"
 )
 
 // meshCommand asks a relay what it tells clients of the mesh.
@@ -112,7 +113,8 @@ func (q *inquiry) logIn(ctx context.Context, ask func(context.Context, *patient)
 	if err != nil {
 		return err
 	}
-	p, err := login(ctx, dial, id, expect)
+	// An older relay delivers mail to every session, and it must not be acknowledged.
+	p, err := loginWith(ctx, dial, &brep.ClientOptions{Identity: id, Expect: expect, Secondary: true, ManualAck: true})
 	if err != nil {
 		return err
 	}

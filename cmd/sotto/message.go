@@ -93,5 +93,5 @@ func (p *program) lines(ctx context.Context) <-chan line {
 }
 
 func tooLarge(what string) error {
-	return fmt.Errorf("%s is too large: a message has 4 MiB at most, sealed and padded; files of any size can be sent, unless signed only", what)
+	return fmt.Errorf("%s is too large: a message has 4 MiB at most, sealed and padded; files of any size can be sent (standard input with sotto send TO -), unless signed only", what)
 }

@@ -187,19 +187,3 @@ func TestTooManyFiles(t *testing.T) {
 	assert.Contains(t, errOut.String(), `"a\x1b", of 2 B was refused: too many are on their way`)
 	assert.Zero(t, r.large.failed)
 }
-
-// TestPatience holds that recv waits for longer in the middle of a file.
-func TestPatience(t *testing.T) {
-	var out bytes.Buffer
-	r := &collection{account: &account{p: &program{stdout: &out}}, idle: time.Second, timeout: time.Minute}
-	r.large.shown = progress{p: r.p}
-	steps := 0
-	r.large.onStep(func() { steps++ })
-	assert.Equal(t, time.Second, r.patienceNow())
-	r.part(client.FileEvent{FileOffer: client.FileOffer{Size: 2}, Done: 1})
-	assert.Equal(t, time.Minute, r.patienceNow())
-	r.part(client.FileEvent{FileOffer: client.FileOffer{Size: 2}, Done: 2, Path: "dir/\x1b"})
-	assert.Equal(t, time.Second, r.patienceNow())
-	assert.Equal(t, 2, steps)
-	assert.Contains(t, out.String(), `file of 2 bytes, saved as dir/\x1b`)
-}

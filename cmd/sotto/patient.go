@@ -26,15 +26,19 @@ type patient struct {
 }
 
 func login(ctx context.Context, dial transport.Dialer, id *crypto.Identity, expect *crypto.PublicKey) (*patient, error) {
+	return loginWith(ctx, dial, &brep.ClientOptions{Identity: id, Expect: expect})
+}
+
+func loginWith(ctx context.Context, dial transport.Dialer, o *brep.ClientOptions) (*patient, error) {
 	conn, err := dial(ctx)
 	if err != nil {
 		return nil, err
 	}
-	c, err := brep.Connect(ctx, conn, &brep.ClientOptions{Identity: id, Expect: expect})
+	c, err := brep.Connect(ctx, conn, o)
 	if err != nil {
 		return nil, err
 	}
-	p := &patient{id: id, client: c, frames: make(chan frame.Brep, 64)}
+	p := &patient{id: o.Identity, client: c, frames: make(chan frame.Brep, 64)}
 	go p.read()
 	return p, nil
 }

@@ -28,7 +28,7 @@ func (p *program) pubCommand() *cli.Command {
 			p.messageFlag(),
 			p.boolFlag("retain", "make the message the topic's retained value; an empty message clears it"),
 			p.boolFlag("clear-retained", "clear the topic's retained value"),
-			p.durationFlag("timeout", 30*time.Second, "`TIME` to wait for a connection and the receipt"),
+			p.durationFlag("timeout", 30*time.Second, "give up after this `TIME` without progress"),
 		),
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			n, err := p.parsePub(cmd)

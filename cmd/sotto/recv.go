@@ -1,40 +1,44 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"strings"
+	"sync/atomic"
 	"time"
 	"unicode/utf8"
 
 	"github.com/urfave/cli/v3"
 
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/relay/client"
-	"github.com/sotto-relay/sotto/relay/dialect/brep"
 )
 
 func (p *program) recvCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "recv",
 		Usage: "receive messages and files",
-		Description: "Prints your waiting messages, and exits once none has arrived for the --idle time. The\n" +
-			"relay keeps each message until it has been printed or saved. Writing to a pipe counts\n" +
-			"as printing, even if the other program never reads it.\n\n" +
+		Description: "Prints your waiting messages, and exits once none has arrived for the --idle time and\n" +
+			"none is on its way. The relay keeps each message until it has been printed or saved.\n" +
+			"Writing to a pipe counts as printing, even if the other program never reads it.\n\n" +
 			"Each message begins with the sender's shortened address and fingerprint and, unless it\n" +
 			"was sealed, how it was protected. Control characters are escaped and continuation\n" +
 			"lines are indented.\n\n" +
 			"Files are saved in --dir and never overwrite existing ones. Their size is checked\n" +
-			"against --max-file before anything is written. The next recv resumes incomplete files.",
+			"against --max-file before anything is written. The next recv resumes incomplete files.\n\n" +
+			"Mail that cannot be saved or read stays at the relay without holding up the rest, and\n" +
+			"the exit code is 1 unless --follow is given. --discard deletes such mail instead.",
 		Flags: append(p.clientFlags(),
-			p.boolFlag("follow", "keep receiving and reconnecting until interrupted, or until this identity logs in elsewhere"),
+			p.boolFlag("follow", "keep receiving and reconnecting until interrupted, or until another recv takes over"),
+			p.boolFlag("discard", "delete mail that cannot be saved or read, and abandoned transfers, from the relay"),
 			p.stringFlag("dir", "", "save files in `DIR`, created when needed (default: sotto/files in the user's configuration directory)"),
 			p.stringFlag("max-file", "1G", "maximum `SIZE` of a file, in bytes or with the suffix K, M or G; 0 refuses files"),
 			p.stringFlag("max-dir", "8G", "refuse files if --dir would exceed this `SIZE`"),
 			p.durationFlag("idle", 2*time.Second, "exit after this `TIME` without a message; ignored with --follow"),
-			p.durationFlag("timeout", 30*time.Second, "`TIME` to wait for the login (except with --follow) or for the next part of a file"),
+			p.durationFlag("timeout", 30*time.Second, "give up after this `TIME` without progress; ignored with --follow"),
 		),
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			r, err := p.parseRecv(cmd)
@@ -49,15 +53,17 @@ func (p *program) recvCommand() *cli.Command {
 // A collection is what recv was asked for.
 type collection struct {
 	*account
-	follow        bool
-	dir           string // or empty
-	maxFile       int64
-	maxDir        int64
-	idle, timeout time.Duration
-	json          bool
+	follow, discard bool
+	dir             string // or empty
+	maxFile         int64
+	maxDir          int64
+	idle, timeout   time.Duration
+	json            bool
 
-	large   arrivals
-	unsaved int // files that could not be saved
+	large      arrivals
+	left       leftovers
+	handled    atomic.Uint64             // letters
+	introduced map[crypto.PublicKey]bool // senders whose full address was shown
 }
 
 func (p *program) parseRecv(cmd *cli.Command) (*collection, error) {
@@ -71,6 +77,7 @@ func (p *program) parseRecv(cmd *cli.Command) (*collection, error) {
 	r := &collection{
 		account: a,
 		follow:  cmd.Bool("follow"),
+		discard: cmd.Bool("discard"),
 		dir:     cmd.String("dir"),
 		idle:    cmd.Duration("idle"),
 		timeout: cmd.Duration("timeout"),
@@ -88,88 +95,109 @@ func (p *program) parseRecv(cmd *cli.Command) (*collection, error) {
 	return r, nil
 }
 
-func (r *collection) run(interrupt context.Context) error {
-	ctx, cancel := context.WithCancelCause(interrupt)
-	defer cancel(nil)
-	login := ctx
-	if !r.follow {
-		var stop context.CancelFunc
-		login, stop = context.WithTimeout(ctx, r.timeout)
-		defer stop()
-	}
+func (r *collection) run(ctx context.Context) error {
 	if err := r.findDir(); err != nil {
 		return err
 	}
 	r.large.shown = progress{p: r.p, json: r.json}
-	r.files = r.filePolicy()
-	c, hangUp, err := r.connect(login, cancel, func(bool) bool { return r.follow }, false)
-	switch {
-	case err != nil && r.follow && interrupt.Err() != nil:
-		return nil // as it ends
-	case err != nil:
-		return err
+	r.receiver = &receiver{
+		files:      &client.FilePolicy{Accept: r.accept, Event: r.part},
+		unreadable: r.reportUnreadable, discardUnreadable: r.discard,
 	}
-	err = r.read(ctx, c)
-	ended := c.Err()
-	if ended == nil && interrupt.Err() == nil {
-		ended = ctx.Err() // because the relay was lost
+	if r.follow {
+		err := r.patiently(ctx, r.each)
+		if unfinished := r.unfinished(); unfinished != nil {
+			r.p.complain("%v", unfinished)
+		}
+		return cmp.Or(err, r.large.written)
 	}
-	hangUp()
-	if err = errors.Join(err, r.end()); err != nil {
-		return err
-	}
-	var relayErr *brep.RelayError
-	switch {
-	case errors.As(ended, &relayErr) && relayErr.Code == frame.CodeReplaced:
-		return errors.New("another program has logged in with this identity, as sotto send and sotto recv do, and is brought what comes from now on; each needs its own")
-	case ended != nil:
-		return r.explain(ctx, ended)
-	case r.unsaved > 0:
-		return fmt.Errorf("%d of the files could not be saved; the relay keeps them for the next sotto recv", r.unsaved)
-	case r.large.failed > 0:
-		return fmt.Errorf("%d of the files have failed, and have to be sent again", r.large.failed)
-	}
-	return nil
+	err := r.briefly(ctx, r.timeout, false, r.drain)
+	return cmp.Or(err, r.large.written, r.unfinished())
 }
 
-// read shows letters until ctx or the client ends, or nothing comes any more.
-func (r *collection) read(ctx context.Context, c *client.Client) error {
-	if r.follow {
-		return r.each(ctx, c, func() {})
+// unfinished describes the mail that was not received, if any. The client must be closed.
+func (r *collection) unfinished() error {
+	var problems []string
+	if left := r.left.summary(); left != "" {
+		problems = append(problems, left+"; the relay keeps them for the next sotto recv, unless that has --discard")
 	}
+	if n := len(r.large.open); n > 0 {
+		problems = append(problems, fmt.Sprintf("files that are not whole: %d; the next sotto recv goes on with them, or with --discard gives them up", n))
+	}
+	if n := r.large.failed; n > 0 {
+		problems = append(problems, fmt.Sprintf("%d of the files have failed, and have to be sent again", n))
+	}
+	if len(problems) == 0 {
+		return nil
+	}
+	return errors.New(strings.Join(problems, "; "))
+}
+
+// drain shows letters until no more are coming.
+func (r *collection) drain(ctx context.Context, c *client.Client) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	quiet := time.AfterFunc(r.idle, stop)
-	defer quiet.Stop()
-	shown := func() { quiet.Reset(r.patienceNow()) }
-	r.large.onStep(shown)
-	return r.each(ctx, c, shown)
+	ended := make(chan error, 1)
+	go func() {
+		ended <- r.each(ctx, c)
+		stop()
+	}()
+	err := r.awaitIdle(ctx, c)
+	if err == nil && r.discard && r.large.cancelAbandoned(c) {
+		err = r.awaitIdle(ctx, c)
+	}
+	stop()
+	if handling := <-ended; !errors.Is(handling, errInterrupted) {
+		return handling
+	}
+	return r.explain(ctx, err)
 }
 
-// each shows letters until the client or ctx ends. The error is one of showing.
-func (r *collection) each(ctx context.Context, c *client.Client, shown func()) (failed error) {
-	_ = c.Handle(ctx, func(_ context.Context, l *client.Letter) error {
-		defer shown()
-		err := r.show(l)
-		if !errors.Is(err, client.ErrLater) {
-			failed = err
-		}
-		return err
-	})
-	return failed
+// each shows letters until that fails or the client or ctx ends, and returns why.
+func (r *collection) each(ctx context.Context, c *client.Client) error {
+	return r.explain(ctx, c.Handle(ctx, func(_ context.Context, l *client.Letter) error {
+		defer r.handled.Add(1)
+		r.watchdog.reset()
+		return r.take(l)
+	}))
 }
 
-// show prints a letter, and saves it if it is a file.
-func (r *collection) show(l *client.Letter) error {
+// take saves and prints a letter. If it returns nil, the relay may delete its copy.
+func (r *collection) take(l *client.Letter) (err error) {
 	path := ""
 	if l.Type == crypto.File {
-		var err error
-		if path, err = r.save(l); err != nil {
-			r.unsaved++
-			r.p.complain("a file from %v, %q, cannot be saved, and stays at the relay: %v", l.From, l.Name, err)
-			return client.ErrLater
-		}
+		path, err = r.save(l)
 	}
+	switch {
+	case err != nil && r.discard:
+		r.p.complain("a file from %v, %q, was discarded: %v", l.From, l.Name, err)
+		return client.ErrDiscarded
+	case err != nil:
+		r.reportSkipped(l.From, l.Name, err)
+		return client.ErrLater
+	}
+	r.introduce(l.From)
+	if err := r.show(l, path); err != nil || r.p.outFile == nil {
+		return err
+	}
+	return syncFile(r.p.outFile)
+}
+
+// introduce shows a sender's full address once on a terminal, for replying or blocking.
+func (r *collection) introduce(from crypto.PublicKey) {
+	const remembered = 1024
+	if !r.p.terminal || r.json || r.introduced[from] {
+		return
+	}
+	if r.introduced == nil || len(r.introduced) == remembered {
+		r.introduced = make(map[crypto.PublicKey]bool)
+	}
+	r.introduced[from] = true
+	r.p.complain("%.8v is %v", from, from)
+}
+
+// show prints a letter. A file has been saved at path.
+func (r *collection) show(l *client.Letter, path string) error {
 	r.p.clear()
 	if r.json {
 		return writeJSON(r.p.stdout, newRecord(l, path))

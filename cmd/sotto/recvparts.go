@@ -5,7 +5,10 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -15,10 +18,11 @@ import (
 // arrivals are the large files that come in, in parts. Letters are shown meanwhile,
 // by another goroutine.
 type arrivals struct {
+	events atomic.Uint64
+
 	mu      sync.Mutex
-	began   map[transfer]time.Time // those that are neither whole nor given up
+	open    map[transfer]*download // accepted, and neither whole nor given up
 	shown   progress
-	step    func() // called for each part; may be nil
 	failed  int
 	written error // of standard output
 }
@@ -28,46 +32,89 @@ type transfer struct {
 	id   [16]byte
 }
 
-// filePolicy is what the user has said of files.
-func (r *collection) filePolicy() *client.FilePolicy {
-	accept := func(context.Context, client.FileOffer) (string, error) { return "", client.ErrFileLimit }
-	if r.maxFile > 0 && r.maxDir > 0 {
-		accept = client.SaveTo(r.dir, client.SaveLimits{Size: r.maxFile, Total: r.maxDir})
+// A download is the state of an accepted transfer.
+type download struct {
+	start   time.Time
+	resumed bool // an earlier recv has seen its offer, which the relay has stored
+	events  int
+}
+
+// isAbandoned reports whether nothing but the old offer has arrived.
+func (d *download) isAbandoned() bool { return d.resumed && d.events == 1 }
+
+// A declinedError is the reason why an offer was not accepted.
+type declinedError struct{ error }
+
+// accept implements client.FilePolicy.Accept.
+func (r *collection) accept(ctx context.Context, o client.FileOffer) (string, error) {
+	switch err := r.checkRoom(ctx, o); {
+	case err != nil && o.Stored && !r.discard:
+		return "", errors.Join(client.ErrLater, declinedError{err})
+	case err != nil:
+		return "", declinedError{err}
 	}
-	return &client.FilePolicy{Accept: accept, Event: r.part}
+	d := &download{start: time.Now(), resumed: o.Stored && hasPartial(r.dir, o.Transfer)}
+	a := &r.large
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if err := ctx.Err(); err != nil { // the final event may have been reported
+		return "", err
+	}
+	if a.open == nil {
+		a.open = make(map[transfer]*download)
+	}
+	a.open[transfer{o.From, o.Transfer}] = d
+	a.events.Add(1)
+	return r.dir, nil
+}
+
+// hasPartial reports whether dir has the hidden file in which the client collects a transfer.
+func hasPartial(dir string, id [16]byte) bool {
+	found, _ := fs.Glob(os.DirFS(dir), fmt.Sprintf(".*%x*", id))
+	return len(found) > 0
 }
 
 // part takes note of a step of a file.
 func (r *collection) part(e client.FileEvent) {
+	r.watchdog.reset()
 	a := &r.large
 	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.events.Add(1)
 	if err := a.take(r, e); a.written == nil {
 		a.written = err
-	}
-	step := a.step
-	a.mu.Unlock()
-	if step != nil {
-		step()
 	}
 }
 
 func (a *arrivals) take(r *collection, e client.FileEvent) error {
 	k := transfer{e.From, e.Transfer}
-	start, known := a.began[k]
-	switch {
-	case e.Err != nil || e.Path != "":
-		delete(a.began, k)
-		r.p.clear()
-	case !known:
-		if a.began == nil {
-			a.began = make(map[transfer]time.Time)
-		}
-		start = time.Now()
-		a.began[k] = start
+	if e.Err == nil && e.Path == "" {
+		d := a.open[k]
+		d.events++
+		return a.shown.at(e.Name, e.From.String(), e.Done, e.Size, d.start)
 	}
-	switch {
-	case errors.Is(e.Err, client.ErrFileLimit):
-		r.p.complain("a file from %v, %q, of %s was refused: it is larger than --max-file, or %s would be larger than --max-dir", e.From, e.Name, inUnits(e.Size), r.dir)
+	delete(a.open, k)
+	r.p.clear()
+	declined, isDeclined := errors.AsType[declinedError](e.Err)
+	switch later := errors.Is(e.Err, client.ErrLater); {
+	case isDeclined && later:
+		r.left.add(r.link.status().logins, 1, 0)
+		r.p.complain("a file from %v, %q, of %s was refused: %v. It stays at the relay unless its sender withdraws it; %s", e.From, e.Name, inUnits(e.Size), declined, discardRemedy)
+		return nil
+	case later:
+		r.reportSkipped(e.From, e.Name, e.Err)
+		return nil
+	case isDeclined && e.Stored:
+		r.p.complain("a file from %v, %q, was discarded: %v", e.From, e.Name, declined)
+		return nil
+	case isDeclined && !errors.As(declined.error, new(*fs.PathError)):
+		r.p.complain("a file from %v, %q, of %s was refused: %v", e.From, e.Name, inUnits(e.Size), declined)
+		return nil
+	case errors.Is(e.Err, client.ErrFileRefused):
+		r.p.complain("an incomplete file from %v, %q, was discarded", e.From, e.Name)
+		return nil
+	case errors.Is(e.Err, client.ErrFileCancelled):
+		r.p.complain("a file from %v, %q, was withdrawn by its sender", e.From, e.Name)
 		return nil
 	case errors.Is(e.Err, client.ErrFileRoom):
 		r.p.complain("a file from %v, %q, of %s was refused: too many are on their way", e.From, e.Name, inUnits(e.Size))
@@ -76,8 +123,6 @@ func (a *arrivals) take(r *collection, e client.FileEvent) error {
 		a.failed++
 		r.p.complain("a file from %v, %q, has failed: %v", e.From, e.Name, e.Err)
 		return nil
-	case e.Path == "":
-		return a.shown.at(e.Name, e.From.String(), e.Done, e.Size, start)
 	case r.json:
 		return writeJSON(r.p.stdout, &record{
 			From: e.From.String(), ID: hex.EncodeToString(e.Transfer[:]), Type: "file",
@@ -88,31 +133,27 @@ func (a *arrivals) take(r *collection, e client.FileEvent) error {
 	return err
 }
 
-// onStep has f called for each part.
-func (a *arrivals) onStep(f func()) {
+// expectsParts reports whether a transfer is worth waiting for.
+func (a *arrivals) expectsParts() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.step = f
-}
-
-// patienceNow is for how long recv waits for what comes next.
-func (r *collection) patienceNow() time.Duration {
-	r.large.mu.Lock()
-	defer r.large.mu.Unlock()
-	if len(r.large.began) > 0 {
-		return max(r.idle, r.timeout)
+	for _, d := range a.open {
+		if !d.isAbandoned() {
+			return true
+		}
 	}
-	return r.idle
+	return false
 }
 
-// end tells of files that are not whole, when no more parts come.
-func (r *collection) end() error {
-	a := &r.large
+// cancelAbandoned cancels the abandoned transfers, and reports whether there were any.
+func (a *arrivals) cancelAbandoned(c *client.Client) (found bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	r.p.clear()
-	if n := len(a.began); n > 0 {
-		r.p.complain("files that are not whole: %d; the next sotto recv goes on with them", n)
+	for k, d := range a.open {
+		if d.isAbandoned() {
+			c.CancelFile(k.from, k.id)
+			found = true
+		}
 	}
-	return a.written
+	return found
 }

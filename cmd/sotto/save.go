@@ -1,12 +1,15 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
+	"syscall"
 
 	"github.com/sotto-relay/sotto/internal/filename"
 	"github.com/sotto-relay/sotto/relay/client"
@@ -25,41 +28,108 @@ func (r *collection) findDir() error {
 	return nil
 }
 
-// save writes a file that came in, if the policy accepts it, and returns where.
+// checkRoom returns nil if a file is within the limits and the directory is ready for it.
+func (r *collection) checkRoom(ctx context.Context, o client.FileOffer) error {
+	err := client.ErrFileLimit
+	if r.maxFile > 0 && r.maxDir > 0 && o.Size <= r.maxFile {
+		if err := makeDir(r.dir); err != nil {
+			return err
+		}
+		_, err = client.SaveTo(r.dir, client.SaveLimits{Size: r.maxFile, Total: r.maxDir})(ctx, o)
+	}
+	if errors.Is(err, client.ErrFileLimit) {
+		return fmt.Errorf("it is larger than --max-file, or %s would be larger than --max-dir", r.dir)
+	}
+	return err
+}
+
+// save writes a file that came in, if it is within the limits, and returns where.
 func (r *collection) save(l *client.Letter) (string, error) {
 	offer := client.FileOffer{From: l.From, Name: l.Name, Size: int64(len(l.Data))}
-	if _, err := r.files.Accept(context.Background(), offer); errors.Is(err, client.ErrFileLimit) {
-		return "", fmt.Errorf("it is larger than --max-file, or %s would be larger than --max-dir", r.dir)
-	} else if err != nil {
+	if err := r.checkRoom(context.Background(), offer); err != nil {
 		return "", err
 	}
 	name, err := saveNew(r.dir, l.Name, l.Data)
 	return filepath.Join(r.dir, name), err
 }
 
-// saveNew writes a new file into dir, and nothing outside of it, under name or
-// the like that is not taken.
+// saveNew durably writes a new file into dir, and nothing outside of it, under name or a numbered
+// variant. The file gets that name only when it is complete.
 func saveNew(dir, name string, data []byte) (string, error) {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return "", err
 	}
 	defer root.Close()
+	f, err := os.CreateTemp(dir, ".sotto-*.part")
+	if err != nil {
+		return "", err
+	}
+	_, err = f.Write(data)
+	if err = cmp.Or(err, syncFile(f), f.Close()); err == nil {
+		name, err = linkUnused(root, filepath.Base(f.Name()), name)
+	}
+	_ = os.Remove(f.Name())
+	if err != nil {
+		return "", err
+	}
+	return name, syncDir(dir)
+}
+
+// linkUnused gives the file temp the first variant of name that is not taken.
+func linkUnused(root *os.Root, temp, name string) (string, error) {
 	const tries = 10_000
 	for n := range tries {
 		unused := filename.Numbered(name, n+1)
-		f, err := root.OpenFile(unused, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-		if errors.Is(err, fs.ErrExist) {
-			continue
+		err := root.Link(temp, unused)
+		if err != nil && !errors.Is(err, fs.ErrExist) {
+			err = renameExclusive(root, temp, unused)
 		}
-		if err != nil {
-			return "", err
+		if !errors.Is(err, fs.ErrExist) {
+			return unused, err
 		}
-		_, err = f.Write(data)
-		if err = errors.Join(err, f.Close()); err != nil {
-			return "", errors.Join(err, root.Remove(unused))
-		}
-		return unused, nil
 	}
-	return "", fmt.Errorf("there are %d files of that name: tidy up %s", tries, dir)
+	return "", fmt.Errorf("there are %d files of that name: tidy up %s", tries, root.Name())
+}
+
+// renameExclusive renames without overwriting on file systems that lack hard links, such as FAT.
+func renameExclusive(root *os.Root, from, to string) error {
+	f, err := root.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	if err = cmp.Or(f.Close(), root.Rename(from, to)); err != nil {
+		_ = root.Remove(to)
+	}
+	return err
+}
+
+// makeDir durably creates dir and its parents, unless they exist.
+func makeDir(dir string) error {
+	parent := filepath.Dir(filepath.Clean(dir))
+	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) || parent == dir {
+		return err
+	}
+	return cmp.Or(makeDir(parent), os.MkdirAll(dir, 0o700), syncDir(parent))
+}
+
+func syncDir(dir string) error {
+	if runtime.GOOS == "windows" { // directories cannot be synced there
+		return nil
+	}
+	d, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	defer d.Close()
+	return syncFile(d)
+}
+
+// syncFile flushes f to the disk, if its file system supports that.
+func syncFile(f *os.File) error {
+	err := f.Sync()
+	if errors.Is(err, errors.ErrUnsupported) || errors.Is(err, syscall.EINVAL) {
+		return nil
+	}
+	return err
 }

@@ -5,11 +5,9 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
+	"slices"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/urfave/cli/v3"
 
@@ -20,25 +18,26 @@ import (
 func (p *program) sendCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "send",
-		Usage:     "send text or files",
+		Usage:     "send text, files or folders",
 		ArgsUsage: "TO [FILE…]",
 		Description: "Sends files, or text from -m or standard input, sealed so that only the recipient can\n" +
-			"read them. TO is an address or a pairing string (see sotto id --pairing).\n\n" +
-			"It prints the receipt: 'handed' to the recipient's connection or 'stored' for the\n" +
-			"recipient, both as reported by the relay, or 'read', which the recipient has signed.\n\n" +
-			"A file too large for one message (4 MiB) is sent in parts, and the recipient must be\n" +
-			"online to accept it. Repeat the command to resume an interrupted transfer. With\n" +
-			"--state, messages that get no receipt in time are kept, and resent by the next command\n" +
-			"that uses this identity and relay.\n\n" +
-			"Your incoming messages are left for recv. An identity can have only one session at a\n" +
-			"relay, so this command ends a running recv --follow that uses the same identity.",
+			"read them. TO is an address or a pairing string (see sotto id --pairing). A folder is\n" +
+			"sent as one tar archive, and the FILE - is standard input, of any size and content.\n\n" +
+			"It waits until each message is 'stored' for the recipient, as reported by the relay, or\n" +
+			"'read', which the recipient has signed. It warns if the relay stores only in memory.\n\n" +
+			"A file too large for one message (4 MiB) is sent in parts. If it exceeds the relay's\n" +
+			"quota, the recipient must be online. Repeat the command to resume an interrupted\n" +
+			"transfer. With --state, a message that gets no receipt in time is kept, and resent by\n" +
+			"the next command that uses this identity.\n\n" +
+			"Your incoming messages are left for recv, which may run at the same time.",
 		Flags: append(p.clientFlags(),
 			p.messageFlag(),
-			p.stringFlag("until", "", "wait for this `RECEIPT`: handed, stored or read (default: whichever comes first)"),
+			p.stringFlag("until", "", "wait for this `RECEIPT`: handed, stored or read (default: stored)"),
+			p.stringFlag("name", "", "send the only FILE under this `NAME` (default: its own name, or stdin for -)"),
 			p.boolFlag("forget-card", "forget the remembered card of TO and treat it as a new contact"),
 			p.boolFlag("signed", "sign without encrypting, so relays can read the message"),
 			p.boolFlag("clear", "neither seal nor sign; not for files"),
-			p.durationFlag("timeout", 30*time.Second, "`TIME` to wait for a connection and the receipts, or for a file part to be accepted"),
+			p.durationFlag("timeout", 30*time.Second, "give up after this `TIME` without progress"),
 		),
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			s, err := p.parseSend(cmd)
@@ -53,21 +52,25 @@ func (p *program) sendCommand() *cli.Command {
 // A shipment is what send was asked for.
 type shipment struct {
 	*account
-	to      crypto.PublicKey
-	pairing *crypto.Pairing // nil: TO was an address
-	forget  bool
-	until   client.Status // 0: the first receipt
-	text    *string       // nil: none; see stdin
-	stdin   bool          // text comes from there
-	files   []string
-	options []client.SendOption
-	signed  bool
-	json    bool
-	timeout time.Duration
+	to       crypto.PublicKey
+	pairing  *crypto.Pairing // nil: TO was an address
+	forget   bool
+	until    client.Status // 0: the default, see awaited
+	text     *string       // nil: none; see stdin
+	stdin    bool          // text comes from there
+	files    []string
+	options  []client.SendOption
+	name     string // replaces the name of the only file
+	unsealed bool
+	json     bool
+	timeout  time.Duration
+
+	quota  int64 // bytes that the relay stores per sender and recipient; 0 if unknown
+	warned bool  // that a message is not stored durably
 }
 
 func (p *program) parseSend(cmd *cli.Command) (*shipment, error) {
-	s := &shipment{forget: cmd.Bool("forget-card"), json: cmd.Bool("json")}
+	s := &shipment{name: cmd.String("name"), forget: cmd.Bool("forget-card"), json: cmd.Bool("json")}
 	if !cmd.Args().Present() {
 		return nil, errors.New("TO is missing: the address to send to")
 	}
@@ -80,9 +83,16 @@ func (p *program) parseSend(cmd *cli.Command) (*shipment, error) {
 				return nil, fmt.Errorf("--until is handed, stored or read, not %q", until)
 			}
 		}
-		s.options = append(s.options, client.Until(s.until))
 	}
 	s.files = cmd.Args().Tail()
+	switch i := slices.Index(s.files, "-"); {
+	case i >= 0 && slices.Contains(s.files[i+1:], "-"):
+		return nil, errors.New("standard input (-) can be sent only once")
+	case s.name != "" && len(s.files) != 1:
+		return nil, errors.New("--name requires exactly one FILE, or - for standard input")
+	case strings.Contains(s.name, "/") || s.name == "." || s.name == "..":
+		return nil, fmt.Errorf("--name must be a file name without a directory, not %q", s.name)
+	}
 	s.text = message(cmd)
 	s.stdin = s.text == nil && len(s.files) == 0
 	switch isClear, isSigned := cmd.Bool("clear"), cmd.Bool("signed"); {
@@ -93,9 +103,9 @@ func (p *program) parseSend(cmd *cli.Command) (*shipment, error) {
 	case isClear:
 		s.options = append(s.options, client.Clear())
 	case isSigned:
-		s.signed = true
 		s.options = append(s.options, client.Signed())
 	}
+	s.unsealed = len(s.options) > 0
 	var err error
 	s.timeout, err = timeout(cmd)
 	return s, err
@@ -133,30 +143,51 @@ func (s *shipment) parseTo(p *program, cmd *cli.Command, to string) (err error) 
 	return nil
 }
 
-// An item is one message to send.
-type item struct {
-	kind, name string // kind is text or file
-	content    client.Content
-	path       string // of a file
-	large      bool   // it is not in content, and is sent in parts
-}
-
-func (s *shipment) run(ctx context.Context) error {
-	items, err := s.load(ctx) // all, before anything is sent
+func (s *shipment) run(interrupt context.Context) error {
+	items, err := s.load(interrupt) // all, before anything is sent
+	defer removeSpools(items...)
 	if err != nil {
 		return err
 	}
-	return s.briefly(ctx, s.timeout, true, func(ctx context.Context, c *client.Client) error {
+	return s.briefly(interrupt, s.timeout, true, func(ctx context.Context, c *client.Client) error {
 		if err := s.prepare(ctx, c); err != nil {
 			return s.explain(ctx, err)
 		}
+		limits, err := askRelay(ctx, c) // only the relay has the recipient's current card
+		switch {
+		case err != nil && timedOut(ctx) && s.state != "":
+			return s.queue(interrupt, c, items)
+		case err != nil:
+			return s.explain(ctx, err)
+		}
+		s.quota = limits.InboxSenderBytes
 		for i, it := range items {
+			s.watchdog.reset()
 			if err := s.send(ctx, c, it); err != nil {
 				return fmt.Errorf("%w%s", err, rest(items[i+1:]))
 			}
 		}
 		return nil
 	})
+}
+
+// queue leaves the first item in the state because the relay is unreachable, and returns the
+// error that says so.
+func (s *shipment) queue(ctx context.Context, c *client.Client, items []item) error {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second) // Send blocks if it needs a card or room
+	defer cancel()
+	content, err := items[0].content()
+	if err == nil {
+		_, err = c.Send(ctx, s.to, content, append(s.options, client.NoWait(), client.Until(client.Stored))...)
+	}
+	unreachable := fmt.Sprintf("cannot reach the relay at %s within --timeout", s.address)
+	switch {
+	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, client.ErrTooLarge):
+		return fmt.Errorf("%s, and %s cannot be queued offline; nothing was sent, so try again later", unreachable, items[0].name)
+	case err != nil:
+		return s.explain(ctx, err)
+	}
+	return fmt.Errorf("%s, so %s was queued offline; %w%s", unreachable, items[0].name, &keptError{s.state}, rest(items[1:]))
 }
 
 // rest says what was not sent, if anything.
@@ -180,84 +211,56 @@ func (s *shipment) prepare(ctx context.Context, c *client.Client) error {
 	return c.Pair(ctx, *s.pairing)
 }
 
+// awaited returns the receipt that counts as success.
+func (s *shipment) awaited() client.Status {
+	switch {
+	case s.until != 0:
+		return s.until
+	case s.unsealed && !s.link.status().durable: // such a relay may never report more
+		return client.Handed
+	}
+	return client.Stored
+}
+
 // send sends an item, and prints its receipt.
 func (s *shipment) send(ctx context.Context, c *client.Client, it item) error {
-	if it.large {
-		return s.sendParts(ctx, c, it)
-	}
 	receipt, err := s.keepOr(ctx, c, func(ctx context.Context) (client.Receipt, error) {
-		return c.Send(ctx, s.to, it.content, s.options...)
+		content, err := it.content()
+		if err != nil {
+			return client.Receipt{}, err
+		}
+		return c.Send(ctx, s.to, content, append(s.options, client.Until(s.awaited()))...)
 	})
 	switch {
-	case errors.Is(err, client.ErrTooLarge) && it.path != "" && !s.signed:
+	case err == nil:
+		return s.print(it, receipt)
+	case errors.Is(err, client.ErrTooLarge) && it.kind == "file" && !s.unsealed:
 		return s.sendParts(ctx, c, it)
 	case errors.Is(err, client.ErrTooLarge):
 		return tooLarge(it.name)
-	case s.until > client.Handed && errors.Is(context.Cause(ctx), context.DeadlineExceeded):
+	case errors.As(err, new(*keptError)):
+		return err
+	case s.until > client.Handed && timedOut(ctx):
 		return fmt.Errorf("%s was not %v within --timeout; it may have arrived or not", it.name, s.until)
-	case err != nil:
-		return s.explain(ctx, err)
 	}
-	return s.print(it, receipt)
+	return fmt.Errorf("%s: %w", it.name, s.explain(ctx, explainDelivery(err)))
 }
 
-// load reads everything that is to be sent.
-func (s *shipment) load(ctx context.Context) ([]item, error) {
-	var items []item
-	if s.stdin {
-		text, err := s.p.readStdin(ctx)
-		if err != nil {
-			return nil, err
-		}
-		s.text = &text
-	}
-	if s.text != nil {
-		switch {
-		case *s.text == "":
-			return nil, errors.New("the text is empty, and nothing was sent")
-		case !utf8.ValidString(*s.text):
-			return nil, errors.New("the text is not UTF-8: send it as a file")
-		}
-		items = append(items, item{kind: "text", name: "the text", content: client.Text(*s.text)})
-	}
-	for _, file := range s.files {
-		it, err := s.loadFile(file)
-		if err != nil {
-			return nil, err
-		}
-		items = append(items, it)
-	}
-	return items, nil
-}
-
-// loadFile reads a file, unless it is large.
-func (s *shipment) loadFile(path string) (item, error) {
-	it := item{kind: "file", name: filepath.Base(path), path: path}
-	info, err := os.Stat(path)
+// warnIfUnsafe says, once, that a message with this status can still be lost.
+func (s *shipment) warnIfUnsafe(status client.Status) {
 	switch {
-	case err != nil:
-		return it, fmt.Errorf("cannot send: %w", err)
-	case info.IsDir():
-		return it, fmt.Errorf("%s is a directory: pack it into a file", path)
-	case !info.Mode().IsRegular():
-		return it, fmt.Errorf("%s is no regular file", path)
-	case !crypto.SafeFileName(it.name):
-		return it, fmt.Errorf("%s has a name that recipients refuse: rename it", path)
-	case info.Size() > maxContent && s.signed:
-		return it, tooLarge(path)
-	case info.Size() > maxContent:
-		it.large = true
-		return it, nil
+	case s.warned || status == client.Read || s.until == client.Handed:
+	case !s.link.status().durable:
+		s.warned = true
+		s.p.complain("the relay holds mail only in memory (it runs without --data), so a restart loses it; --until read waits for the recipient")
+	case status < client.Stored:
+		s.warned = true
+		s.p.complain("the relay passed the message on without storing it, and the recipient has not confirmed it")
 	}
-	data, err := os.ReadFile(path)
-	if err != nil {
-		return it, fmt.Errorf("cannot send: %w", err)
-	}
-	it.content = client.File(it.name, data)
-	return it, nil
 }
 
 func (s *shipment) print(it item, r client.Receipt) error {
+	s.warnIfUnsafe(r.Status)
 	if s.json {
 		out := struct {
 			To     string `json:"to"`

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
@@ -13,14 +14,16 @@ import (
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
-// Files that fit into a message are sent as one, which waits for recipients who are
-// away, and which all that speak brep understand; larger ones in parts, for which the
-// recipient has to be there and to accept.
+// storeDelay is how long SendOrStoreFile waits for the recipient before it stores a file.
+const storeDelay = 3 * time.Second
 
-// sendParts sends a large file, and prints that the recipient has it. --timeout
-// begins anew with each step. When ctx ends so does the client, so that the recipient
-// keeps what it has, for when the same file is sent again.
+// sendParts sends a file that does not fit into one message, and prints its receipt.
 func (s *shipment) sendParts(ctx context.Context, c *client.Client, it item) error {
+	if it.spool != nil { // it cannot be resumed, so the end of ctx cancels the transfer
+		var id [16]byte
+		_, _ = rand.Read(id[:]) // never fails
+		return s.explainParts(ctx, it, s.transmit(ctx, c, it, it.spool, id))
+	}
 	f, err := os.Open(it.path)
 	if err != nil {
 		return fmt.Errorf("cannot send: %w", err)
@@ -30,44 +33,79 @@ func (s *shipment) sendParts(ctx context.Context, c *client.Client, it item) err
 	if err != nil {
 		return fmt.Errorf("cannot send: %w", err)
 	}
-	transfer, err := s.transfer(it.path, info)
+	it.size = info.Size()
+	id, err := s.transfer(it.path, info)
 	if err != nil {
 		return err
 	}
-	shown, start := &progress{p: s.p, json: s.json}, time.Now()
-	defer s.p.clear()
+	// Closing the client instead of cancelling the transfer makes the recipient keep its parts.
 	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
-	alive := func() { s.patience.Reset(s.timeout) }
-	err = c.SendFile(context.WithoutCancel(ctx), s.to, client.FileSource{
-		Name: it.name, Size: info.Size(), Content: &watchedFile{f, alive}, Transfer: transfer,
+	err = s.transmit(context.WithoutCancel(ctx), c, it, f, id)
+	if errors.Is(err, client.ErrClosed) {
+		return fmt.Errorf("%w; the same command goes on where this one was", s.explainParts(ctx, it, ctx.Err()))
+	}
+	return s.explainParts(ctx, it, err)
+}
+
+// transmit runs a transfer, and prints its progress and receipt.
+func (s *shipment) transmit(ctx context.Context, c *client.Client, it item, f *os.File, id [16]byte) (err error) {
+	offerTime := s.timeout
+	if sealed := it.size + it.size/25; s.quota > 0 && sealed > s.quota {
+		s.p.complain("%s (%s, plus padding) exceeds the relay's quota of %s per sender, so the recipient must be online (sotto recv --follow)",
+			it.name, inUnits(it.size), inUnits(s.quota))
+	} else if s.until != client.Read {
+		offerTime += storeDelay
+	}
+	shown, start := &progress{p: s.p, json: s.json}, time.Now()
+	var furthest int64
+	source := client.FileSource{
+		Name: it.name, Size: it.size, Transfer: id,
+		Content: &watchedFile{f, func(offset int64) {
+			if offset > furthest { // reading a part again is no progress
+				furthest = offset
+				s.watchdog.allow(offerTime)
+			}
+		}},
 		Progress: func(done int64) {
-			alive()
-			_ = shown.at(it.name, s.to.String(), done, info.Size(), start)
+			s.watchdog.allow(partTimeouts * s.timeout)
+			_ = shown.at(it.name, s.to.String(), done, it.size, start)
 		},
-	})
+	}
+	status := client.Read
+	if s.until == client.Read {
+		err = c.SendFile(ctx, s.to, source)
+	} else {
+		status, err = c.SendOrStoreFile(ctx, s.to, source)
+	}
 	s.p.clear()
+	if err != nil {
+		return err
+	}
+	return s.print(it, client.Receipt{ID: id, Status: status})
+}
+
+// explainParts says why a transfer has failed, if it has.
+func (s *shipment) explainParts(ctx context.Context, it item, err error) error {
 	switch {
 	case err == nil:
-		return s.print(it, client.Receipt{ID: transfer, Status: client.Read})
+		return nil
 	case errors.Is(err, client.ErrFileRefused), errors.Is(err, client.ErrFileCancelled):
 		return fmt.Errorf("%s was not accepted by %.8v", it.name, s.to)
-	case errors.Is(err, client.ErrClosed) && errors.Is(context.Cause(ctx), context.DeadlineExceeded):
-		return fmt.Errorf("%s makes no progress: the recipient has to be there (sotto recv --follow); the same command goes on where this one was", it.name)
-	case errors.Is(err, client.ErrClosed):
-		return fmt.Errorf("%w; the same command goes on where this one was", s.explain(ctx, ctx.Err()))
+	case timedOut(ctx) && s.link.status().lost == nil:
+		return fmt.Errorf("%s makes no progress: the recipient has to be there (sotto recv --follow) for a file that the relay does not store, or with --until read", it.name)
 	}
-	return s.explain(ctx, err)
+	return fmt.Errorf("%s: %w", it.name, s.explain(ctx, explainDelivery(err)))
 }
 
 // A watchedFile tells that it is read: a large one is, for its sum, before anything
 // is sent.
 type watchedFile struct {
 	*os.File
-	read func()
+	read func(offset int64)
 }
 
 func (w *watchedFile) ReadAt(b []byte, off int64) (int, error) {
-	w.read()
+	w.read(off)
 	return w.File.ReadAt(b, off)
 }
 

@@ -24,9 +24,7 @@ func (p *program) subCommand() *cli.Command {
 			"Each publication begins with the publisher's shortened address and fingerprint, and\n" +
 			"the topic. Control characters are escaped and continuation lines are indented.\n" +
 			"Publications are not stored for offline or slow subscribers; a line that begins with\n" +
-			"'gap' marks where some may be missing.\n\n" +
-			"An identity can have only one session at a relay, so this command ends a running recv\n" +
-			"--follow that uses the same identity.",
+			"'gap' marks where some may be missing.",
 		Flags: append(p.clientFlags(),
 			p.intFlag("count", 0, "exit after this `NUMBER` of publications (default: no limit)"),
 		),

@@ -7,9 +7,10 @@ import (
 	"math"
 	"strconv"
 	"strings"
-	"unicode"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"github.com/sotto-relay/sotto/internal/terminal"
 )
 
 // printable returns s with everything escaped that a terminal could take for a
@@ -22,7 +23,7 @@ func printable(s string) string {
 		switch {
 		case r == utf8.RuneError && n == 1:
 			fmt.Fprintf(&b, `\x%02x`, s[0])
-		case unicode.IsPrint(r) || r == '\t':
+		case terminal.Safe(r) || r == '\t':
 			b.WriteRune(r)
 		default:
 			b.WriteString(strings.Trim(strconv.QuoteRune(r), "'"))
@@ -51,7 +52,7 @@ func writeJSON(w io.Writer, v any) error {
 	}
 	line := make([]byte, 0, len(text)+1)
 	for _, r := range string(text) {
-		if unicode.IsPrint(r) {
+		if terminal.Safe(r) {
 			line = utf8.AppendRune(line, r)
 			continue
 		}

@@ -5,11 +5,12 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
-	"unicode"
 	"unicode/utf8"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/internal/terminal"
 )
 
 var hostile = []string{
@@ -29,13 +30,25 @@ func TestPrintable(t *testing.T) {
 	assert.Equal(t, "a\n    b\\x1b\n    ", indented("a\r\nb\x1b\n"))
 }
 
+func TestPrintableKeepsScriptsAndEmoji(t *testing.T) {
+	for _, text := range []string{
+		"می\u200cخواهم\u200f", "👩\u200d👩\u200d👧", "❤\ufe0f", "1\u00a0000\u202f€\u3000",
+		"🏴\U000e0067\U000e0062\U000e0073\U000e0063\U000e0074\U000e007f", "\U0001faff",
+	} {
+		assert.Equal(t, text, printable(text))
+	}
+	for _, r := range "\x00\x7f\u0085\u2028\u2029\u202a\u202d\u2066\u2069" {
+		assert.NotContains(t, printable(string(r)), string(r))
+	}
+}
+
 func FuzzPrintable(f *testing.F) {
 	for _, s := range hostile {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
 		for _, r := range printable(s) {
-			require.True(t, unicode.IsPrint(r) || r == '\t', "%q", r)
+			require.True(t, terminal.Safe(r) || r == '\t', "%q", r)
 		}
 		for i, line := range strings.Split(indented(s), "\n") {
 			require.True(t, i == 0 || strings.HasPrefix(line, "    "))

@@ -10,10 +10,10 @@ import (
 	"strings"
 	"sync"
 	"time"
-	"unicode"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/handshake"
+	"github.com/sotto-relay/sotto/internal/terminal"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/transport/ws"
 )
@@ -191,7 +191,7 @@ func (r *room) say(format string, args ...any) {
 // printable replaces what could command a terminal, or fake a line of ours.
 func printable(s string) string {
 	return strings.Map(func(c rune) rune {
-		if unicode.IsPrint(c) {
+		if terminal.Safe(c) {
 			return c
 		}
 		return '\uFFFD'

@@ -1,0 +1,99 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/handshake"
+	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/dialect/brep"
+	"github.com/sotto-relay/sotto/transport"
+)
+
+const rejectedRemedy = "check the scheme, path and access_token in --relay, and any proxy or --ca; sotto doctor URL tells more"
+
+// explain says what err means for the user, and what to do.
+func (a *account) explain(ctx context.Context, err error) error {
+	var (
+		mismatch *handshake.KeyMismatchError
+		refused  *client.RefusedError
+		relayErr *brep.RelayError
+		card     *client.CardError
+		clock    *client.ClockError
+		gone     *goneError
+		network  *net.OpError
+	)
+	switch cause := context.Cause(ctx); {
+	case errors.As(cause, &gone):
+		err = gone.err
+	case errors.Is(cause, context.DeadlineExceeded) && errors.Is(err, context.Canceled):
+		err = cause
+	}
+	switch lost := a.link.status().lost; {
+	case errors.As(err, &mismatch) && a.relayKey != nil:
+		return fmt.Errorf("the relay at %s has the key %v, not that of --relay-key: it is another relay, or somebody is in between", a.address, mismatch.Got)
+	case errors.As(err, &mismatch):
+		return fmt.Errorf("the relay at %s has the key %v, and had %v before: somebody may be in between. If its operator confirms the new one, delete its line in %s", a.address, mismatch.Got, mismatch.Want, a.known)
+	case errors.Is(err, handshake.ErrLegacyRelay):
+		return fmt.Errorf("%s speaks the old handshake only, or somebody in between wants it to look so; use another relay, or have it updated", a.address)
+	case errors.Is(err, transport.ErrRejected):
+		return fmt.Errorf("cannot reach the relay at %s: %w; %s", a.address, err, rejectedRemedy)
+	case errors.Is(err, transport.ErrInvalidAddress):
+		return fmt.Errorf("%w; correct --relay", err)
+	case errors.As(err, &clock):
+		return fmt.Errorf("a card (published encryption keys) is outside its validity period: %w", clock)
+	case errors.Is(err, client.ErrCardTime):
+		return errors.New("nothing was sent: the recipient's card is outside its validity period; check the system clock here and at the recipient, who renews the card by running sotto recv")
+	case errors.As(err, &card):
+		return fmt.Errorf("nothing was sent to %.8v: the relay at %s gives no good card of it, and may lie so that it is sealed with less: %w. If the recipient confirms it, give --forget-card, and the address alone", card.Contact, a.address, card.Err)
+	case errors.As(err, &refused):
+		return fmt.Errorf("the relay at %s has refused it: %w", a.address, refused)
+	case errors.As(err, &relayErr) && relayErr.Code == frame.CodeReplaced:
+		return errors.New("another program has logged in with this identity and receives its mail from now on; run only one sotto recv at a time (at an older relay, only one command)")
+	case errors.As(err, &relayErr):
+		return fmt.Errorf("the relay at %s ended the connection: %w", a.address, relayErr)
+	case errors.Is(err, context.DeadlineExceeded) && a.receiver != nil:
+		return fmt.Errorf("no answer from %s within --timeout; mail may still be waiting, so run sotto recv again", a.address)
+	case errors.Is(err, context.DeadlineExceeded) && lost != nil:
+		return fmt.Errorf("no connection to %s within --timeout: %w; what was sent may have arrived or not", a.address, lost)
+	case errors.Is(err, context.DeadlineExceeded):
+		return fmt.Errorf("no answer from %s within --timeout; what was sent may have arrived or not", a.address)
+	case errors.Is(err, context.Canceled):
+		return errInterrupted
+	case errors.As(err, &network):
+		return fmt.Errorf("cannot reach the relay at %s: %w; is it running, and is --relay right?", a.address, network.Err)
+	case gone != nil:
+		return fmt.Errorf("cannot reach the relay at %s: %w; is it running, and is --relay right?", a.address, err)
+	}
+	return err
+}
+
+// explainDelivery says why a direct message has failed. Other errors are returned unchanged.
+func explainDelivery(err error) error {
+	var code frame.Code
+	var reason string
+	if refused, ok := errors.AsType[*client.RefusedError](err); ok {
+		code, reason = refused.Code, refused.Code.String()
+		if refused.Reason != "" && refused.Reason != reason {
+			reason += fmt.Sprintf(": %q", refused.Reason)
+		}
+	}
+	switch {
+	case errors.Is(err, client.ErrUnreadable):
+		return errors.New("it could not be read, because the recipient lacks the key; send it again")
+	case errors.Is(err, client.ErrDiscarded):
+		return errors.New("it was discarded unread by the recipient; send it again if it is still wanted")
+	case code == frame.CodeQuota:
+		return fmt.Errorf("the relay stores no more from you for this recipient (%s); send it again when the recipient has run sotto recv or is online", reason)
+	case code == frame.CodeInboxFull:
+		return fmt.Errorf("the recipient's inbox is full (%s); send it again when the recipient has run sotto recv", reason)
+	case code == frame.CodeStorageFull:
+		return fmt.Errorf("the relay has no storage left (%s); send it again when the recipient is online, or tell the relay's operator", reason)
+	case code == frame.CodeDenied:
+		return fmt.Errorf("the relay has refused it (%s): the recipient has blocked you, or the relay's policy forbids the message", reason)
+	}
+	return err
+}

@@ -1,0 +1,99 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"unicode/utf8"
+
+	"github.com/sotto-relay/sotto/relay/client"
+)
+
+// An item is a text or a file to send.
+type item struct {
+	kind, name string // kind is text or file
+	text       string
+	path       string   // of a regular file
+	spool      *os.File // the content of a stream or folder
+	size       int64    // of a file
+}
+
+// content returns the item as one message, or client.ErrTooLarge.
+func (it item) content() (_ client.Content, err error) {
+	var data []byte
+	switch {
+	case it.kind == "text":
+		return client.Text(it.text), nil
+	case it.size > maxContent:
+		return client.Content{}, client.ErrTooLarge
+	case it.spool != nil:
+		data, err = io.ReadAll(io.NewSectionReader(it.spool, 0, it.size))
+	default:
+		data, err = os.ReadFile(it.path)
+	}
+	return client.File(it.name, data), err
+}
+
+// load checks everything that is to be sent. The caller removes the spools of the items, even
+// after an error.
+func (s *shipment) load(ctx context.Context) (items []item, _ error) {
+	if s.stdin {
+		text, err := s.p.readStdin(ctx)
+		if err != nil {
+			return nil, err
+		}
+		s.text = &text
+	}
+	if s.text != nil {
+		switch {
+		case *s.text == "":
+			return nil, errors.New("the text is empty, and nothing was sent")
+		case !utf8.ValidString(*s.text):
+			return nil, errors.New("the text is not UTF-8: send it as a file, with sotto send TO -")
+		}
+		items = append(items, item{kind: "text", name: "the text", text: *s.text})
+	}
+	for _, path := range s.files {
+		it, err := s.loadFile(ctx, path)
+		if err != nil {
+			return items, fmt.Errorf("cannot send: %w", err)
+		}
+		it.kind, it.name = "file", cmp.Or(s.name, it.name)
+		items = append(items, it)
+		if it.size > maxContent && s.unsealed {
+			return items, tooLarge(it.name)
+		}
+	}
+	return items, nil
+}
+
+func (s *shipment) loadFile(ctx context.Context, path string) (item, error) {
+	if path == "-" {
+		return spool(ctx, "stdin", func(w io.Writer) error {
+			_, err := io.Copy(w, s.p.stdin)
+			return err
+		})
+	}
+	info, err := os.Stat(path)
+	switch {
+	case err != nil:
+		return item{}, err
+	case info.IsDir():
+		name := folderName(path)
+		return spool(ctx, name+".tar", func(w io.Writer) error { return s.p.writeTar(w, path, name) })
+	case info.Mode()&fs.ModeNamedPipe != 0:
+		return spool(ctx, filepath.Base(path), func(w io.Writer) error { return copyFile(w, path) })
+	case !info.Mode().IsRegular():
+		return item{}, fmt.Errorf("%s is no regular file, folder or pipe", path)
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return item{}, err
+	}
+	return item{name: filepath.Base(path), path: path, size: info.Size()}, f.Close()
+}
