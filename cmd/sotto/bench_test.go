@@ -42,7 +42,7 @@ func TestBench(t *testing.T) {
 	relay := serve(t)
 	r = benchJSON(t, relay.url, "--pairs", "1", "--count", "5", "--size", "16")
 	assert.EqualValues(t, 5, r.Received)
-	assert.Equal(t, 100., r.Rate, "half of what the relay takes")
+	assert.Equal(t, 5000., r.Rate, "half of what the relay takes")
 	_, other := person(t)
 	got := sotto(t, "bench", relay.url, "--relay-key", other)
 	assert.Equal(t, exitFailed, got.code)

@@ -14,15 +14,16 @@ import (
 func TestSkipAndDiscard(t *testing.T) {
 	simulate(t, func(t *testing.T, ann, bob *user) {
 		photo, _ := large(t, 3_000_000)
-		film, data := large(t, 9<<20)
-		ann.succeeds("send", bob.address, film, photo, photo, photo)
+		film, data := large(t, maxContent+1)
+		ann.succeeds("send", bob.address, film, "--name", "large")
+		ann.succeeds("send", bob.address, photo, photo, photo)
 		ann.succeeds("send", bob.address, "-m", "behind them")
 		got := bob.fails("recv", "--max-file=1M")
 		assert.Contains(t, got.out, "behind them")
 		assert.Regexp(t, ann.address+".*--discard", got.errOut)
 		assert.Contains(t, got.errOut, "4 of the files could not be saved")
 		bob.succeeds("recv")
-		bob.has("film.mp4", data)
+		bob.has("large", data)
 
 		ann.succeeds("send", bob.address, film, photo)
 		bob.succeeds("recv", "--max-file=1M", "--discard")
