@@ -21,7 +21,8 @@ func (st *seat) addSecondary(p *Port, c *Claim) error {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	if len(st.secondaries) >= maxSecondaries {
-		return &Refusal{Code: CodeQuota, Reason: "too many sessions with this key"}
+		p.Limited("SecondarySessions")
+		return &Refusal{Code: CodeQuota, Reason: "too many sessions with this key; close some of them"}
 	}
 	if len(c.Greeting) > 0 && p.out.pushFrame(control, frame{c.Kind, c.Greeting}) == first {
 		p.flushLater(p)

@@ -50,7 +50,8 @@ type Server struct {
 	// OnLimit, if not nil, is called each time a limit refuses, drops or delays something. limit
 	// is the name of a field of DialectLimits, Limits or the dialect, such as "MessageRate", or
 	// a comma-separated list of the possible causes. "Inbox" stands for the capacity of the
-	// store, and "Load" for overload. dialect may be empty if the limit is server-wide.
+	// store, "Load" for overload, and "SecondarySessions" for the fixed limit on those of one
+	// address. dialect may be empty if the limit is server-wide.
 	//
 	// It may be called concurrently and under locks, so it must return quickly and must not call
 	// the Server.

@@ -59,3 +59,20 @@ func TestSecondarySendsFile(t *testing.T) {
 		require.Zero(t, r.inboxLen(alice), "no controls are left behind")
 	})
 }
+
+func TestTooManySecondarySessions(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		limit, alice := r.lastLimit(), identity(t, 1)
+		var last *Client
+		for range 64 {
+			last = r.client(alice, secondary)
+		}
+		extra := r.client(alice, func(c *Config) { c.Secondary, c.StartOffline = true, true })
+		time.Sleep(time.Second)
+		require.False(t, extra.isOnline())
+		require.Equal(t, "SecondarySessions", limit.Load())
+		require.NoError(t, last.Close())
+		time.Sleep(time.Minute)
+		require.True(t, extra.isOnline())
+	})
+}

@@ -20,6 +20,13 @@ func (r *rig) limit(l relay.DialectLimits) {
 	r.start()
 }
 
+// lastLimit records the latest limit that the relay reports. Call it before the first login.
+func (r *rig) lastLimit() *atomic.Value {
+	last := new(atomic.Value)
+	r.server.OnLimit = func(_, limit string) { last.Store(limit) }
+	return last
+}
+
 // handleWith answers the letters "x" with verdict, consumes the others, and counts both.
 func handleWith(t *testing.T, c *Client, verdict error) (refused, consumed *atomic.Int64) {
 	refused, consumed = new(atomic.Int64), new(atomic.Int64)
@@ -66,6 +73,7 @@ func TestSkippedLettersBlockNothing(t *testing.T) {
 func TestSkippingKeepsTheQuota(t *testing.T) {
 	bubble(t, func(t *testing.T, r *rig) {
 		r.limit(relay.DialectLimits{InboxPerSender: 2})
+		limit := r.lastLimit()
 		revoked, trace := revocations()
 		a, bob := r.client(identity(t, 1), trace), identity(t, 2)
 		handleWith(t, r.client(bob, nil), ErrLater)
@@ -78,6 +86,7 @@ func TestSkippingKeepsTheQuota(t *testing.T) {
 		}
 		require.Equal(t, 2, r.inboxLen(bob))
 		require.Len(t, revoked, 1)
+		require.Contains(t, limit.Load(), "InboxPerSender")
 		require.True(t, isRefused(<-revoked, frame.CodeQuota))
 		require.Equal(t, Read, send(t, a, bob, "needs no room", Until(Stored)).Status)
 	})
