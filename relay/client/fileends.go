@@ -28,6 +28,7 @@ type transferEnd struct {
 	offer  [16]byte // id of the message with part 0, if not
 
 	postponed *postponed // if its parts stay at the relay
+	stored    bool       // the sender may have left the file at the relay
 	reported  bool       // the sender has been sent a notice
 }
 

@@ -77,7 +77,7 @@ func (fs *files) stray(k transferKey, a *arrival) {
 	if !known { // once is enough
 		fs.say(from, k, crypto.TransferAccept)
 	}
-	if a.isStored() && !end.reported {
+	if (a.isStored() || end.stored) && !end.reported {
 		end.reported = true
 		fs.c.notices.discarded(from, k.id)
 	}
@@ -107,6 +107,9 @@ func (fs *files) offered(k transferKey, a *arrival, p *crypto.TransferPart) {
 		fs.say(t.sender, k, crypto.TransferCancel)
 		return
 	case fs.isCrowded(k.peer):
+		if t.stored != nil {
+			fs.crowded = a.session
+		}
 		fs.postpone(t, ErrFileRoom)
 		return
 	}
@@ -194,8 +197,11 @@ func (fs *files) offeredAgain(t *incoming, a *arrival, p *crypto.TransferPart) {
 func (fs *files) answered(v verdict) {
 	t := v.t
 	switch {
-	case fs.in[t.key] != t: // ended meanwhile
+	case fs.in[t.key] == nil: // ended meanwhile
 		v.file.remove()
+		return
+	case fs.in[t.key] != t: // and was offered again, so the hidden file may be in use
+		v.file.close()
 		return
 	case v.err != nil && v.later:
 		fs.postpone(t, v.err)
@@ -269,11 +275,15 @@ func (fs *files) progress(t *incoming) {
 	fs.c.awaitSent(fs.sayHave(t.sender, t.key, last)) // before the program hears of it, and maybe ends
 	e.Path = path
 	fs.policy.Event(e)
+	if fs.crowded != nil && len(fs.in) == 0 {
+		fs.refetch(fs.crowded)
+		fs.crowded = nil
+	}
 }
 
 // fail ends a transfer from our side.
 func (fs *files) fail(t *incoming, why error) {
-	end := transferEnd{reported: t.stored != nil && t.stored.unattended}
+	end := transferEnd{reported: t.maySeemSent(), stored: t.stored != nil}
 	if end.reported {
 		fs.c.notices.discarded(t.sender, t.key.id)
 	}
@@ -324,6 +334,9 @@ func (fs *files) drop(t *incoming, end transferEnd) {
 	if t.stored != nil {
 		for _, early := range t.stored.takeEarly() {
 			fs.release(t.key, early.arrival)
+		}
+		if end.postponed == nil {
+			t.stored.ahead.discard()
 		}
 	}
 }

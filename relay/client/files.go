@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/relay/dialect/brep"
 )
 
 // maxFlying is how many parts, of all files, have no receipt from the relay: letters
@@ -41,6 +42,7 @@ type files struct {
 	// Owned by the goroutine that receives.
 	in       map[transferKey]*incoming
 	finished ends
+	crowded  *brep.Client // the session in which a stored file was postponed with ErrFileRoom; or nil
 }
 
 func newFiles(c *Client, policy *FilePolicy) *files {

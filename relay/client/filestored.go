@@ -23,9 +23,12 @@ const (
 
 // A storedFile is the additional state of an incoming file that its sender may leave at the relay.
 type storedFile struct {
-	early      []earlyPart  // parts that came before the policy's answer
-	skippedIn  *brep.Client // the session in which parts were skipped instead; or nil
-	unattended bool         // the sender has stopped waiting for our controls
+	early     []earlyPart  // parts that came before the policy's answer
+	skippedIn *brep.Client // the session in which parts were skipped instead; or nil
+	begun     bool         // a part after the first has come
+
+	ahead  postponed // parts that were skipped because an earlier one was missing
+	gapEnd int64     // index of the first of them after the latest gap
 }
 
 type earlyPart struct {
@@ -66,12 +69,22 @@ func (t *incoming) holdOffer(a *arrival, repeat bool) {
 // storedPart takes a part after the first.
 func (fs *files) storedPart(t *incoming, a *arrival, p *crypto.TransferPart) {
 	s := t.stored
-	s.unattended = s.unattended || a.isStored()
+	s.begun = true
 	switch {
 	case a.session == s.skippedIn:
 		a.skip()
+	case t.file != nil && int64(p.Index) > t.next && t.fits(p):
+		// The missing parts may come later, or be in another directory.
+		if t.lost != t.next {
+			t.lost, t.missed, s.gapEnd = t.next, true, int64(p.Index)
+		}
+		s.ahead.skip(a)
 	case t.file != nil:
 		fs.follow(t, a, p)
+		if t.next == s.gapEnd {
+			s.gapEnd = 0
+			fs.refetch(a.session)
+		}
 	default:
 		if len(s.early) == 0 {
 			time.AfterFunc(holdEarly, func() { fs.post(0, s.skipEarly) })
@@ -91,8 +104,17 @@ func (fs *files) catchUp(t *incoming) {
 		fs.part(e.arrival, e.part)
 	}
 	if s := t.stored.skippedIn; s != nil && fs.in[t.key] == t {
-		fs.running.Go(func() { _ = s.Close() }) // the next login brings them again
+		fs.refetch(s)
 	}
+}
+
+// refetch ends a session, so that the next login brings the parts that it has skipped.
+func (fs *files) refetch(s *brep.Client) { fs.running.Go(func() { _ = s.Close() }) }
+
+// maySeemSent reports whether the sender may have stored all of the file and left. If it is false,
+// stray finds that out from the parts that follow.
+func (t *incoming) maySeemSent() bool {
+	return t.stored != nil && (t.stored.begun || t.file != nil || t.layout.parts() == 1)
 }
 
 // A postponed file stays at the relay. Its parts are remembered in case the sender cancels it.

@@ -117,7 +117,7 @@ func decodePending(it inbox.Item, sender crypto.PublicKey) (*pending, error) {
 	}
 	switch {
 	case p.number == 0, p.until < Handed, p.until > Read:
-	case f.Sender != sender, f.ID == [16]byte{}, !isLetter(f.Type), f.Flags != frame.FlagReceipt, len(f.Payload) > maxPayload:
+	case f.Sender != sender, f.ID == [16]byte{}, !isLetter(f.Type), f.Flags&^frame.FlagStore != frame.FlagReceipt, len(f.Payload) > maxPayload:
 	default:
 		return p, nil
 	}

@@ -97,19 +97,25 @@ func (ns *notices) run(ctx context.Context) {
 }
 
 // unreadable tells a sender that we lack the key for a message. It first makes sure that the
-// relay has a card for which we have the keys.
-func (ns *notices) unreadable(to peer, id [16]byte) {
-	c := ns.c
+// relay has a card for which we have the keys. With DiscardUnreadable, it then deletes the message.
+func (ns *notices) unreadable(a *arrival) {
+	c, to := ns.c, senderOf(&a.frame)
 	ns.warned.Do(func() {
 		c.cfg.Logger.Warn("client: a message was sealed to a key that this Client does not have; "+unreadableRemedy, "from", to.key)
 	})
+	if !c.cfg.DiscardUnreadable {
+		a.skip()
+	}
 	ns.post(func(ctx context.Context) {
 		if !ns.published {
 			_ = c.PublishCard(ctx) // the notice carries the card too
 			ns.published = true
 		}
 		if card, _ := c.keys.current(); card != nil {
-			ns.send(to, notice{id, card})
+			ns.send(to, notice{a.frame.ID, card})
+		}
+		if c.cfg.DiscardUnreadable && c.Err() == nil {
+			ackUnread(a.session, &a.frame)
 		}
 	})
 }
@@ -142,15 +148,32 @@ func (ns *notices) receive(a *arrival) {
 			return
 		}
 		switch known := ns.handle(ctx, from, n); {
-		case ctx.Err() != nil:
-		case c.cfg.Secondary && !known:
+		case !a.kept, c.cfg.Secondary && !known:
 			a.skip()
-		case a.kept:
-			c.in.settle(a)
+		case c.out.unconfirmed(n.id) == nil:
+			ns.consume(a, n)
+		case !ns.post(func(context.Context) { ns.consume(a, n) }): // after the other notices are handled
+			a.skip()
 		}
 	})
 	if !queued {
 		a.skip()
+	}
+}
+
+// consume acknowledges a notice that has been handled. It first waits until the relay has the
+// resealed message, if any, so that the next Client gets the notice if this one ends before that.
+func (ns *notices) consume(a *arrival, n notice) {
+	c := ns.c
+	for changed := c.out.unconfirmed(n.id); changed != nil; changed = c.out.unconfirmed(n.id) {
+		<-changed
+	}
+	switch {
+	case c.Err() != nil:
+	case n.card == nil:
+		a.acknowledge() // not remembered: a file can be sent and refused again under the same ID
+	default:
+		c.in.settle(a)
 	}
 }
 
@@ -163,6 +186,9 @@ func (ns *notices) handle(ctx context.Context, from crypto.PublicKey, n notice) 
 		card := c.book.refresh(ctx, from, n.card)
 		switch o := c.out.originalOf(from, n.id); {
 		case o == nil:
+			if card != nil && c.out.isResealedTo(n.id, card) {
+				return true // by an earlier Client with this Store
+			}
 		case card != nil && card.Serial() > o.serial:
 			if c.reseal(ctx, o, card) == nil {
 				return true

@@ -151,10 +151,7 @@ func (o *outbox) add(p *pending) (full <-chan struct{}, err error) {
 		case o.byID[p.frame.ID] != nil:
 			err = errPending
 		case !o.pending.takes(p, o.maxPending) || !o.keeps(p):
-			if o.room == nil {
-				o.room = make(chan struct{})
-			}
-			full = o.room
+			full = o.changed()
 		default:
 			o.admit(p)
 		}
@@ -409,6 +406,14 @@ func (o *outbox) land(p *pending) {
 	o.pending.remove(p)
 	o.wake()
 	signal(o.work)
+}
+
+// changed returns a channel that the next call of wake closes.
+func (o *outbox) changed() <-chan struct{} {
+	if o.room == nil {
+		o.room = make(chan struct{})
+	}
+	return o.room
 }
 
 // wake makes those who wait for room look again.

@@ -55,15 +55,17 @@ func (c *Client) receive(s *brep.Client, f *frame.Brep) {
 
 // receiveUnreadable leaves a message to whoever has its key, and tells the user and the sender.
 func (c *Client) receiveUnreadable(s *brep.Client, f *frame.Brep, why error) {
-	if c.cfg.DiscardUnreadable {
+	switch {
+	case errors.Is(why, crypto.ErrUnknownKey):
+		a := &arrival{session: s, frame: *f}
+		a.frame.Payload = nil
+		c.notices.unreadable(a)
+	case c.cfg.DiscardUnreadable:
 		ackUnread(s, f)
-	} else {
+	default:
 		s.Skip(f)
 	}
 	c.drop(f.Sender, why)
-	if errors.Is(why, crypto.ErrUnknownKey) {
-		c.notices.unreadable(senderOf(f), f.ID)
-	}
 }
 
 // isRepeat says whether a frame is for nothing, since its letter has come before, and

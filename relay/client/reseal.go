@@ -59,20 +59,47 @@ func (s *originals) remove(id [16]byte) bool {
 func (c *Client) reseal(ctx context.Context, o *original, card *crypto.Card) (err error) {
 	again := *o
 	again.serial, again.resealed = card.Serial(), true
-	f := frame.Brep{Type: frame.TypeSealed, Flags: frame.FlagReceipt, ID: o.id, Sender: c.cfg.Identity.Public()}
+	f := frame.Brep{Type: frame.TypeSealed, Flags: frame.FlagReceipt | frame.FlagStore, ID: o.id, Sender: c.cfg.Identity.Public()}
 	f.Payload, f.Signature, err = crypto.Seal(c.cfg.Identity, card.SealKey(crypto.SuiteXWing), o.id, o.content)
 	if err != nil {
 		return err
 	}
-	p := &pending{
-		to: o.to, frame: f, made: o.made, original: &again, storeFirst: true,
-		piece: o.content.Type == crypto.FilePart,
-	}
+	p := &pending{to: o.to, frame: f, made: o.made, original: &again, piece: o.content.Type == crypto.FilePart}
 	if c.out.supersede(p) && p.number != 0 {
 		if err := c.record(ctx, p); err != nil {
 			c.cfg.Trace.StoreFailed(err) // it is sent all the same
 		}
 		c.out.recorded(p, nil)
+	}
+	return nil
+}
+
+// isResealed reports whether p replaces an unreadable copy. Only then is FlagStore part of its
+// frame, so that the journal records it.
+func (p *pending) isResealed() bool { return p.frame.Flags&frame.FlagStore != 0 }
+
+// isResealedTo reports whether a pending message has been sealed again to a card.
+func (o *outbox) isResealedTo(id [16]byte, card *crypto.Card) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	e := o.byID[id]
+	if e == nil {
+		return false
+	}
+	p := e.Value.(*pending)
+	sealed, err := frame.DecodeSealed(p.frame.Payload)
+	return p.isResealed() && err == nil && sealed.KeyID == card.KeyID()
+}
+
+// unconfirmed returns nil unless a resealed message has no receipt yet. The channel is closed when
+// that may have changed.
+func (o *outbox) unconfirmed(id [16]byte) <-chan struct{} {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if e := o.byID[id]; e != nil {
+		if p := e.Value.(*pending); p.isResealed() && p.stage != kept {
+			return o.changed()
+		}
 	}
 	return nil
 }

@@ -22,7 +22,7 @@ func (o *outbox) isFinal(p *pending) bool {
 		return true
 	case p.isFleeting():
 		return p.best >= Handed
-	case p.until == Read, p.original != nil && p.original.resealed:
+	case p.until == Read, p.isResealed():
 		// After resealing, Stored may still be about the unreadable copy.
 		return p.best == Read
 	}
