@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/inbox"
 	relayclient "github.com/sotto-relay/sotto/relay/client"
 )
 
@@ -139,6 +140,50 @@ func TestMailReachesWrongClock(t *testing.T) {
 			bob := b.user(id, func(c *relayclient.Config) { c.Now = func() time.Time { return time.Now().Add(skew) } })
 			require.Equal(t, "x", letter(t, bob))
 			require.Less(t, time.Since(start), 5*time.Second)
+		})
+	}
+}
+
+func TestResealAcrossRelays(t *testing.T) {
+	for name, o := range map[string]struct{ secondary, away bool }{
+		"primary": {}, "secondary": {secondary: true}, "recipient away": {away: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, w *world) {
+				a, b := w.start("a", "b"), w.start("b", "")
+				settle()
+				id, keys := identity(t, 2), inbox.NewMemoryState(nil)
+				bob := a.user(id, func(c *relayclient.Config) { c.Store = inbox.NewMemoryState(nil) })
+				settle()
+				require.NoError(t, bob.Close())
+				ann := a.user(identity(t, 1), func(c *relayclient.Config) {
+					c.Secondary = o.secondary
+					c.MessageRate, c.MessageBurst = 0.2, 1 // bob can leave before she has resealed
+				})
+				unreadable := make(chan error, 10)
+				newKeys := func(c *relayclient.Config) {
+					c.Store = keys
+					c.Trace = &relayclient.Trace{Dropped: func(_ crypto.PublicKey, err error) { unreadable <- err }}
+				}
+				time.Sleep(time.Minute)
+				_, err := ann.Send(t.Context(), id.Public(), relayclient.Text("x"))
+				require.NoError(t, err)
+				bob = b.user(id, newKeys)
+				if o.away {
+					time.Sleep(3 * time.Second)
+					require.NotEmpty(t, unreadable)
+					require.NoError(t, bob.Close())
+					time.Sleep(time.Minute)
+					bob = b.user(id, newKeys)
+				}
+				require.Equal(t, "x", letter(t, bob))
+				require.NotEmpty(t, unreadable)
+				settle()
+				if !o.secondary { // or the notice waits there for ann's primary session
+					require.Zero(t, b.stored(), "the unreadable copy was replaced")
+				}
+				w.balanced()
+			})
 		})
 	}
 }
