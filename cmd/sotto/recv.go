@@ -100,8 +100,9 @@ func (r *collection) run(ctx context.Context) error {
 		return err
 	}
 	r.large.shown = progress{p: r.p, json: r.json}
+	// Parallel sends interleave their parts, so allow more transfers than a default inbox holds.
 	r.receiver = &receiver{
-		files:      &client.FilePolicy{Accept: r.accept, Event: r.part},
+		files:      &client.FilePolicy{Accept: r.accept, Event: r.part, PerSender: 16, Transfers: 64},
 		unreadable: r.reportUnreadable, discardUnreadable: r.discard,
 	}
 	if r.follow {

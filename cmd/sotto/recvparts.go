@@ -101,6 +101,9 @@ func (a *arrivals) take(r *collection, e client.FileEvent) error {
 		r.left.add(r.link.status().logins, 1, 0)
 		r.p.complain("a file from %v, %q, of %s was refused: %v. It stays at the relay unless its sender withdraws it; %s", e.From, e.Name, inUnits(e.Size), declined, discardRemedy)
 		return nil
+	case later && errors.Is(e.Err, client.ErrFileRoom):
+		r.reportSkipped(e.From, e.Name, errors.New("too many are on their way, so run sotto recv again"))
+		return nil
 	case later:
 		r.reportSkipped(e.From, e.Name, e.Err)
 		return nil
