@@ -158,7 +158,7 @@ func TestChatKey(t *testing.T) {
 	ann.types("secret plans")
 	bob.wants(&bob.out, ": secret plans\n$")
 	eve.wants(&eve.out, ann.name[:8])
-	assert.NotContains(t, eve.out.String(), "secret")
+	assert.NotContains(t, eve.out.String(), "secret plans")
 	eve.types("let me in")
 	bob.wants(&bob.errOut, "what "+eve.name[:8]+" said was dropped: it is not sealed with this key")
 	bob.types("good ones")

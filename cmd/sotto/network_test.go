@@ -19,6 +19,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/race"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/dialect/brep"
 	"github.com/sotto-relay/sotto/relay/relaytest"
@@ -125,6 +126,9 @@ func TestIdle(t *testing.T) {
 func TestSlowLinks(t *testing.T) {
 	for buffer, size := range map[int]int{0: 400_000, 8 << 20: 3_000_000} {
 		t.Run(fmt.Sprint("buffer of ", buffer), func(t *testing.T) {
+			if race.Enabled {
+				size = 400_000 // still longer than --timeout
+			}
 			simulate(t, func(t *testing.T, ann, bob *user) {
 				ann.throttle(buffer)
 				bob.throttle(buffer)
@@ -141,6 +145,9 @@ func TestSlowLinks(t *testing.T) {
 }
 
 func TestSlowPeer(t *testing.T) {
+	if race.Enabled {
+		t.Skip("too slow with the race detector")
+	}
 	for _, c := range []struct {
 		slow, until string
 		size        int

@@ -9,9 +9,14 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/internal/race"
 )
 
 func TestSkipAndDiscard(t *testing.T) {
+	if race.Enabled {
+		t.Skip("too slow with the race detector")
+	}
 	simulate(t, func(t *testing.T, ann, bob *user) {
 		photo, _ := large(t, 3_000_000)
 		film, data := large(t, maxContent+1)
