@@ -19,6 +19,7 @@ var (
 	errBound         = &relay.Refusal{Code: relay.CodeDenied, Reason: "alias bound to a different key"}
 	errNeedsKey      = &relay.Refusal{Code: relay.CodeDenied, Reason: "address needs its public key"}
 	errProof         = &relay.Refusal{Code: relay.CodeBadSignature, Reason: "proof failed"}
+	errProofTimeout  = &relay.Refusal{Code: relay.CodeBadSignature, Reason: "proof failed", Close: transport.CloseTryLater}
 	errProofEnds     = &relay.Refusal{Code: relay.CodeBadSignature, Reason: "proof failed", Close: transport.ClosePolicy}
 	errNotInRoom     = &relay.Refusal{Code: relay.CodeNotInRoom, Reason: "not in room"}
 	errInvalidRoom   = &relay.Refusal{Code: relay.CodeMalformed, Reason: "invalid room"}

@@ -43,7 +43,7 @@ func (s *session) challenge(w *work, r *registration) error {
 	r.secret, s.pending = secret, r
 	s.late = s.port.After(proofTime, func() {
 		s.pending = nil
-		s.port.End(errProofEnds)
+		s.port.End(errProofTimeout)
 	})
 	w.out = frame.AppendChallenge(w.out[:0], relay, once.Public(), nonce, box)
 	s.reply(w.out)

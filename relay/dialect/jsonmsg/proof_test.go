@@ -129,7 +129,11 @@ func TestProofFails(t *testing.T) {
 					failed = `{"t":"error","msg":"proof failed","id":"m1"}`
 				}
 				require.Equal(t, failed, p.hear())
-				require.EqualValues(t, 1008, p.closed())
+				code := 1008
+				if name == "too late" || name == "late by a message" {
+					code = 1013
+				}
+				require.EqualValues(t, code, p.closed())
 				// It has not become a proven key.
 				q := r.peer("b")
 				q.say(`{"t":"register","pubkey":"` + pub + `"}`)
