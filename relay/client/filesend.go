@@ -303,12 +303,16 @@ func (s *sending) send(ctx context.Context) error {
 	}
 	s.next++
 	s.flying++
+	free := sync.OnceFunc(func() { <-s.c.files.slots })
+	if index == 0 && s.deposit != nil {
+		free() // if no relay says Stored, its receipt comes only after all other parts
+	}
 	s.parts.Go(func() {
 		r, err := s.c.await(ctx, p)
 		if err == nil && r.Status < p.until {
 			err = ErrFileStalled
 		}
-		<-s.c.files.slots
+		free()
 		select {
 		case s.ended <- partResult{index, err}:
 		case <-ctx.Done():

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -130,6 +131,30 @@ func TestAwkwardFileNames(t *testing.T) {
 			parsed, err := crypto.ParseContent(append([]byte{byte(crypto.File), byte(len(name))}, name...))
 			require.NoError(t, err)
 			require.Equal(t, File(name, nil).Name, parsed.Name)
+		}
+	})
+}
+
+// Without an inbox, an offer gets no better receipt than Handed until its file is complete.
+func TestUnstoredOffersDoNotBlockParts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.store = nil
+		b := r.start().receiver(identity(t, 2), func(b *receiver) {
+			b.policy.PerSender = maxFlying
+			b.policy.Known = func(crypto.PublicKey) bool { time.Sleep(time.Millisecond); return true }
+		})
+		a, errs := r.client(identity(t, 1), nil), make(chan error, maxFlying)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		for range maxFlying {
+			go func() {
+				_, err := a.SendOrStoreFile(ctx, b.id.Public(), source("f", content(2*firstPart)))
+				errs <- err
+			}()
+		}
+		for range maxFlying {
+			require.NoError(t, <-errs)
 		}
 	})
 }

@@ -67,8 +67,9 @@ func TestLargeFramesAreAnnounced(t *testing.T) {
 		a.data(b.id, "small")
 		a.data(b.id, string(make([]byte, 64<<10)))
 		require.Equal(t, "small", b.text())
-		announcement, large := b.next(), b.next()
+		announcement := b.next()
 		require.Equal(t, frame.TypeIncoming, announcement.Type)
+		large := b.next()
 		require.EqualValues(t, large.Size(), binary.BigEndian.Uint32(announcement.Payload))
 	})
 }
