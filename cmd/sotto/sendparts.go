@@ -92,7 +92,7 @@ func (s *shipment) explainParts(ctx context.Context, it item, err error) error {
 	case errors.Is(err, client.ErrFileRefused), errors.Is(err, client.ErrFileCancelled):
 		return fmt.Errorf("%s was not accepted by %.8v", it.name, s.to)
 	case timedOut(ctx) && s.link.status().lost == nil:
-		return fmt.Errorf("%s makes no progress: the recipient has to be there (sotto recv --follow) for a file that the relay does not store, or with --until read", it.name)
+		return fmt.Errorf("%s makes no progress: the recipient has to be there (sotto recv --follow) for a file that the relay does not store, if it or the relay runs an older version, or with --until read", it.name)
 	}
 	return fmt.Errorf("%s: %w", it.name, s.explain(ctx, explainDelivery(err)))
 }

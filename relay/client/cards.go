@@ -175,7 +175,7 @@ func (c *Client) getCard(ctx context.Context, who crypto.PublicKey) ([]byte, err
 
 // putCard has the relay keep our card.
 func (c *Client) putCard(ctx context.Context, card *crypto.Card) error {
-	_, err := c.request(ctx, withText(`{"t":"put_card","card":`, base64.StdEncoding.EncodeToString(card.Bytes())))
+	_, err := c.request(ctx, withText(`{"t":"put_card","stored_files":true,"card":`, base64.StdEncoding.EncodeToString(card.Bytes())))
 	return err
 }
 

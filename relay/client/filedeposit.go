@@ -2,9 +2,11 @@ package client
 
 import (
 	"context"
+	"encoding/json"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
 )
 
 // How long a receiver may be silent before its file is left at the relay (spec native.md, "Files
@@ -21,7 +23,8 @@ const (
 // Other failures are reported for single parts, whose IDs share its first four bytes.
 //
 // A file that is larger than the relay's quota for one sender (InboxSenderBytes in
-// [Client.Capabilities]) is sent as by SendFile, and so is any file at an older relay.
+// [Client.Capabilities]) is sent as by SendFile, and so is any file at an older relay or for
+// a receiver whose card was published by an older client.
 func (c *Client) SendOrStoreFile(ctx context.Context, to crypto.PublicKey, f FileSource) (Status, error) {
 	said, err := c.Capabilities(ctx)
 	if err != nil {
@@ -30,7 +33,7 @@ func (c *Client) SendOrStoreFile(ctx context.Context, to crypto.PublicKey, f Fil
 	var d *deposit
 	quota := said.Limits.InboxSenderBytes
 	sealedSize := f.Size + f.Size/25 // padding and headers add less than 4 %
-	if throttles(said) && (quota == 0 || sealedSize <= quota) {
+	if throttles(said) && (quota == 0 || sealedSize <= quota) && c.takesStoredFiles(ctx, to) {
 		d = new(deposit)
 	}
 	switch err := c.sendFile(ctx, to, f, d); {
@@ -40,6 +43,19 @@ func (c *Client) SendOrStoreFile(ctx context.Context, to crypto.PublicKey, f Fil
 		return Stored, nil
 	}
 	return Read, nil
+}
+
+// takesStoredFiles reports whether a receiver can assemble a file that was left at the relay. One
+// that has never logged in there is assumed to.
+func (c *Client) takesStoredFiles(ctx context.Context, to crypto.PublicKey) bool {
+	r, err := c.request(ctx, body("get_card", "key", to.String()))
+	if err != nil {
+		return isRefused(err, frame.CodeNotFound)
+	}
+	var answer struct {
+		StoredFiles bool `json:"stored_files"`
+	}
+	return json.Unmarshal(r.Payload, &answer) == nil && answer.StoredFiles
 }
 
 // A deposit is the state of a transfer that may leave its file at the relay. Its methods can be

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"encoding/base64"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -156,5 +157,22 @@ func TestUnstoredOffersDoNotBlockParts(t *testing.T) {
 		for range maxFlying {
 			require.NoError(t, <-errs)
 		}
+	})
+}
+
+func TestNoStoredFileForOlderClient(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		bob := identity(t, 2)
+		r.visit(bob, nil)
+		r.storeFile(bob, content(part))
+
+		older := r.client(bob, secondary)
+		card := base64.StdEncoding.EncodeToString(older.keys.currentDerived().Bytes())
+		_, err := older.request(t.Context(), body("put_card", "card", card))
+		require.NoError(t, err)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		_, err = r.client(identity(t, 1), nil).SendOrStoreFile(ctx, bob.Public(), source("g", content(part)))
+		require.ErrorIs(t, err, context.DeadlineExceeded, "it waits for the receiver")
 	})
 }

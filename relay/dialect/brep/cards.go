@@ -44,6 +44,10 @@ func (s *session) putCard(ctx context.Context, q *request) error {
 	}
 	defer s.common.lock(s.key)()
 	state, key := s.port.State(), string(s.key[:])
+	storedFiles, _ := q.in.Get("stored_files").Bool()
+	if err := markStoredFiles(ctx, state, card, storedFiles); err != nil {
+		return s.kept(err)
+	}
 	value, known, err := state.Get(ctx, cardsBucket, key)
 	if err != nil {
 		return s.kept(err)
@@ -111,7 +115,15 @@ func (s *session) getCard(ctx context.Context, q *request) error {
 	if card == nil || ends.Before(time.Now()) {
 		return errNoCard
 	}
-	s.respond(q, frame.AppendCard(nil, base64.StdEncoding.EncodeToString(card)))
+	_, storedFiles, err := s.port.State().Get(ctx, storedFilesBucket, string(key[:]))
+	if err != nil {
+		return s.kept(err)
+	}
+	answer := frame.AppendCard(nil, base64.StdEncoding.EncodeToString(card))
+	if storedFiles {
+		answer = append(answer[:len(answer)-1], `,"stored_files":true}`...)
+	}
+	s.respond(q, answer)
 	return nil
 }
 

@@ -12,6 +12,7 @@ func (s *session) erase(ctx context.Context, q *request) error {
 	s.port.EraseRetained()
 	for _, e := range []error{
 		state.Delete(ctx, cardsBucket, string(s.key[:])),
+		state.Delete(ctx, storedFilesBucket, string(s.key[:])),
 		s.common.blocks.clear(ctx, state, s.key),
 	} {
 		if err == nil {
