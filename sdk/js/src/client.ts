@@ -118,7 +118,10 @@ export class Client extends Emitter<ClientEvents> {
       onFailure: (failure) => this.emit('refused', failure),
     });
     const send: SendPart = (to, content, o = {}, how = {}) => this.sender.send(to, content, o, { ...how, keep: false });
-    this.filesOut = new FileSender(send, async () => ({ room: await this.relay.fileRoom(), secondary: this.secondary }));
+    this.filesOut = new FileSender(send, async (to, signal) => {
+      const room = await this.relay.fileRoom();
+      return { room: room > 0 && (await this.contacts.takesStoredFiles(to, signal)) ? room : 0, secondary: this.secondary };
+    });
     this.filesIn = new FileReceiver(send, options.acceptFile ?? (() => 'later'), (p) => this.emit('file', p), {
       room: () => this.relay.fileRoom(),
       refetch: () => this.connection.reconnect(),

@@ -90,6 +90,12 @@ export class Contacts {
     return this.inTurn(who, async (k) => k.card !== undefined || k.floor > 0n);
   }
 
+  /** Asks whether a contact can assemble a file that was left at the relay. One without a card is assumed to. */
+  takesStoredFiles(who: Key, signal: AbortSignal): Promise<boolean> {
+    return this.options.requests.ask('get_card', { key: who }, signal)
+      .then((answer) => answer.stored_files === true, (err: unknown) => asError(err).code === 'not-found');
+  }
+
   /** Notes that a contact has a card with at least that serial, as a pairing string says. */
   promise(who: Key, serial: bigint): Promise<void> {
     return this.inTurn(who, async (k) => {

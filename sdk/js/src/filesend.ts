@@ -29,7 +29,7 @@ export class FileSender {
 
   constructor(
     private readonly send: SendPart,
-    private readonly route: () => Promise<Route> = async () => ({ room: 0, secondary: false }),
+    private readonly route: (to: Key, signal: AbortSignal) => Promise<Route> = async () => ({ room: 0, secondary: false }),
   ) {}
 
   /** Sends a file, and returns when the receiver has it whole. */
@@ -40,7 +40,7 @@ export class FileSender {
     const stop = new AbortController(); // ends what is on its way
     const signal = o.signal ? AbortSignal.any([o.signal, stop.signal]) : stop.signal;
     const header = { name, size: file.size, sha256: await sha256Of(file, signal) };
-    const sending = new Sending(to, transfer, file, header, this.send, await untilAborted(this.route(), signal));
+    const sending = new Sending(to, transfer, file, header, this.send, await untilAborted(this.route(to, signal), signal));
     const key = to + hex(transfer);
     this.running.set(key, sending);
     try {

@@ -124,7 +124,7 @@ export class Keyring {
   }
 
   private async put(card: Card): Promise<void> {
-    await this.requests.ask('put_card', { card: base64(card.encoded) });
+    await this.requests.ask('put_card', { card: base64(card.encoded), stored_files: true });
   }
 
   /** Returns this identity's card at the relay, verified, or undefined if there is none. */

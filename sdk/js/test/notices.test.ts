@@ -12,7 +12,7 @@ import { derivedSealKey, seal } from '../src/crypto/seal.js';
 import { Identity } from '../src/index.js';
 import { Flag, type Frame, newFrame, Type } from '../src/wire/frame.js';
 import { frameToSign } from '../src/wire/payload.js';
-import { collect, withFakeRelay } from './helpers.js';
+import { collect, requestIn, withFakeRelay } from './helpers.js';
 import { until } from './relay.js';
 
 const cardOf = (of: Identity, serial: bigint) => newCard(of, serial, Date.now(), Date.now() + 3_600_000, newCardSecret());
@@ -84,4 +84,23 @@ test('a secondary client that the relay has not confirmed leaves letters alone',
   client.send(bob.key, 'x', { until: 'stored' }).catch(() => {});
   assert.equal((await conn.frame(Type.sealed)).flags, Flag.receipt | Flag.storeFirst);
   assert.deepEqual(letters, []);
+});
+
+test('the card is published with stored_files', async (t) => {
+  const { relay, client } = await withFakeRelay(t);
+  await client.connect();
+  assert.equal(requestIn(await (await relay.conn()).request('put_card')).stored_files, true);
+});
+
+test('no file is stored for a recipient whose card lacks stored_files', async (t) => {
+  const { relay, client } = await withFakeRelay(t);
+  const [older, unknown] = [await Identity.generate(), await Identity.generate()];
+  relay.cards.set(older.key, (await cardOf(older, 1n)).encoded);
+  await client.connect();
+  const conn = await relay.conn();
+  conn.respond(await conn.request('capabilities'), { time: Date.now() });
+  for (const [n, to] of [older, unknown].entries()) {
+    client.sendFile(to.key, new Blob(['x']), { name: 'x' }).catch(() => {});
+    assert.equal((await conn.frame(Type.sealed, n)).flags & Flag.storeFirst, to === older ? 0 : Flag.storeFirst);
+  }
 });
