@@ -174,7 +174,9 @@ func (p *Port) Arrive(m *Message) Outcome {
 func (p *Port) Keep(m *Message) Outcome {
 	m.received = p.s.now()
 	if p.s.screens(m) {
-		return p.s.refuse(CodeDenied)
+		o := p.s.refuse(CodeDenied)
+		o.Screened = true
+		return o
 	}
 	if r := p.askArrived(m); r != nil {
 		return p.s.refuse(r.Code)

@@ -79,6 +79,8 @@ type Outcome struct {
 	Status Status
 	Code   Code   // why it was refused
 	Reason string // the Refusal.Reason of this server's Policy, if that refused and gave one
+
+	Screened bool // Port.Keep refused it because of the recipient's [Screener]
 }
 
 // A Receipt tells a session what became of a message whose outcome was Pending.

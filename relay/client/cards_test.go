@@ -386,6 +386,7 @@ func TestContactLostKeys(t *testing.T) {
 		a := r.client(identity(t, 1), withTap(p))
 		send(t, a, bob, "seen")
 		require.Equal(t, "seen", next(t, b).Text())
+		synctest.Wait() // until the relay has the acknowledgement
 		require.NoError(t, b.Close())
 		b = r.client(bob, set)
 		time.Sleep(checkAgain)

@@ -49,6 +49,18 @@ var (
 // otherwise Send, Trace.Settled or Trace.Revoked reports the error.
 var ErrUnreadable = errors.New("client: the recipient could not open the message")
 
+// An UnreadableError is what Trace.Dropped gets for such a message. It wraps [ErrUnreadable]. If the
+// sender seals the message again, it arrives under the same ID.
+type UnreadableError struct {
+	ID  [16]byte
+	err error
+}
+
+func (e *UnreadableError) Error() string { return e.err.Error() }
+
+// Unwrap returns the cause.
+func (e *UnreadableError) Unwrap() error { return e.err }
+
 // ErrDiscarded can be returned by the function passed to [Client.Handle] to delete a letter at the
 // relay without confirming that it was read. The sender of a sealed letter gets the same error.
 var ErrDiscarded = errors.New("client: the recipient discarded the message")

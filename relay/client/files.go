@@ -212,16 +212,6 @@ func (fs *files) again(to peer, ctl crypto.TransferControl, tries int) {
 	fs.try(to, ctl, tries)
 }
 
-// preparePiece prepares what files are made of. Its ID begins like that of the transfer, which
-// is the start of the content, so that a failure reported later can be traced to the file.
-func (c *Client) preparePiece(ctx context.Context, to crypto.PublicKey, content crypto.Content) (*pending, error) {
-	p, err := c.prepare(ctx, to, Content{Content: content}, sendOptions{idPrefix: content.Data[:min(4, len(content.Data))]})
-	if err == nil {
-		p.piece = true
-	}
-	return p, err
-}
-
 // run receives until the Client ends.
 func (fs *files) run(ctx context.Context) {
 	ticker := time.NewTicker(max(fs.policy.Idle/4, time.Second))

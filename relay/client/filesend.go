@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 	"time"
 
@@ -43,6 +44,11 @@ type FileSource struct {
 	// is used. Reusing an ID resumes an interrupted transfer, even after a restart of either
 	// program.
 	Transfer [16]byte
+
+	// ReuseParts lets the relay recognise the parts that an interrupted SendOrStoreFile has left
+	// there, so that they do not count against the quota twice. If it is set, Transfer may be used
+	// again only after the Client has ended or crashed during the call, not after any other result.
+	ReuseParts bool
 
 	// Progress, if not nil, is called on SendFile's goroutine with the total number of bytes
 	// that the receiver has written or, with SendOrStoreFile, the relay has stored, whenever that grows.
@@ -136,12 +142,13 @@ type sending struct {
 	status  *outgoing
 	deposit *deposit // nil if the file is not to be left at the relay
 
-	next   int64 // index of the part that is sent next
-	ended  chan partResult
-	flying int   // parts without a result
-	shown  int64 // parts reported to Progress
-	parts  sync.WaitGroup
-	pauses int
+	next    int64 // index of the part that is sent next
+	ended   chan partResult
+	highest int64 // index of the last part with a repeatable ID
+	flying  int   // parts without a result
+	shown   int64 // parts reported to Progress
+	parts   sync.WaitGroup
+	pauses  int
 
 	reminders int
 	unsure    bool          // a reply may have been lost
@@ -354,7 +361,23 @@ func (s *sending) piece(ctx context.Context, index int64) (*pending, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s.c.preparePiece(ctx, s.to, content)
+	p, err := s.c.prepare(ctx, s.to, Content{Content: content}, sendOptions{idPrefix: s.idPrefix(index)})
+	if err == nil {
+		p.piece = true
+	}
+	return p, err
+}
+
+// idPrefix returns how the ID of a part begins: like the transfer's, so that a later failure can
+// be traced to the file. With ReuseParts, a part's first copy has the same ID in every attempt.
+func (s *sending) idPrefix(index int64) []byte {
+	prefix := s.source.Transfer[:4]
+	if !s.source.ReuseParts || s.deposit == nil || index <= s.highest {
+		return prefix
+	}
+	s.highest = index
+	sum := sha256.Sum256(fmt.Appendf(nil, "%x %x %d", s.source.Transfer, s.sum, index))
+	return slices.Concat(prefix, sum[:12])
 }
 
 // part reads a part.

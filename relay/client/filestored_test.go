@@ -176,3 +176,24 @@ func TestNoStoredFileForOlderClient(t *testing.T) {
 		require.ErrorIs(t, err, context.DeadlineExceeded, "it waits for the receiver")
 	})
 }
+
+func TestInterruptedStoredFileNeedsItsRoomOnce(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		r.limit(relay.DialectLimits{InboxSenderBytes: 6 * part})
+		a, bob, data := r.client(identity(t, 1), secondary), identity(t, 2), content(5*part)
+		f := source("f", data)
+		f.Transfer, f.ReuseParts = [16]byte{1}, true
+		f.Progress = func(done int64) {
+			if done > 3*part {
+				_ = a.Close()
+			}
+		}
+		_, err := a.SendOrStoreFile(t.Context(), bob.Public(), f)
+		require.ErrorIs(t, err, ErrClosed)
+		_, err = r.client(identity(t, 1), secondary).SendOrStoreFile(t.Context(), bob.Public(), f)
+		require.NoError(t, err)
+		b := r.receiver(bob, nil)
+		require.Zero(t, r.inboxLen(bob))
+		b.has("f", data)
+	})
+}

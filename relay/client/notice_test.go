@@ -57,6 +57,7 @@ func TestResealAfterLostKeys(t *testing.T) {
 				a := r.client(identity(t, 1), func(c *Config) { withTap(wire)(c); trace(c); c.Secondary = o.secondary })
 				send(t, a, bob, "first")
 				next(t, b)
+				synctest.Wait() // until the relay has the acknowledgement
 				require.NoError(t, b.Close())
 
 				restart := emptyStore
@@ -113,6 +114,7 @@ func TestUnreadableWaitsForItsKey(t *testing.T) {
 		send(t, a, bob, "new")
 		b := r.client(bob, nil)
 		require.Equal(t, "new", next(t, b).Text())
+		synctest.Wait()
 		require.NoError(t, b.Close())
 		send(t, a, bob, "newer")
 		b = r.client(bob, atHome)

@@ -65,7 +65,7 @@ func (c *Client) receiveUnreadable(s *brep.Client, f *frame.Brep, why error) {
 	default:
 		s.Skip(f)
 	}
-	c.drop(f.Sender, why)
+	c.drop(f.Sender, &UnreadableError{f.ID, why})
 }
 
 // isRepeat says whether a frame is for nothing, since its letter has come before, and
