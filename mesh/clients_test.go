@@ -187,3 +187,19 @@ func TestResealAcrossRelays(t *testing.T) {
 		})
 	}
 }
+
+func TestBlockedSenderHoldsUpNoMail(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		a, b := w.start("a", "b"), w.start("b", "")
+		settle()
+		bob, stranger := identity(t, 2), identity(t, 3)
+		require.NoError(t, b.user(bob, func(c *relayclient.Config) { c.Secondary = true }).Block(t.Context(), stranger.Public()))
+		_, err := a.user(stranger).Send(t.Context(), bob.Public(), relayclient.Raw(make([]byte, lentBytes)))
+		require.NoError(t, err)
+		_, err = a.user(identity(t, 1)).Send(t.Context(), bob.Public(), relayclient.Text("from a friend"))
+		require.NoError(t, err)
+		start := time.Now()
+		require.Equal(t, "from a friend", letter(t, b.user(bob)))
+		require.Less(t, time.Since(start), 5*time.Second)
+	})
+}

@@ -154,6 +154,10 @@ func (l *link) kept(number uint64, key delivery, o relay.Outcome) {
 		if known && a.receipt.Status == 0 {
 			m.in.remove(key) // it may be tried again, or come another way
 		}
+		if o.Screened { // its holder would offer it again, ahead of the mail of other senders
+			l.answer(key.message, frame.Receipt{Status: frame.ReceiptRefused, Code: frame.CodeDenied})
+			m.send(l, frame.TypeDone, frame.AppendEntryNumbers(nil, number))
+		}
 		return
 	}
 	if known && a.receipt.Status != frame.ReceiptAcknowledged {
