@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/urfave/cli/v3"
@@ -65,7 +66,7 @@ type account struct {
 // A receiver configures the session that consumes the inbox.
 type receiver struct {
 	files             *client.FilePolicy
-	unreadable        func(from crypto.PublicKey, why error)
+	unreadable        func(from crypto.PublicKey, why *client.UnreadableError)
 	discardUnreadable bool
 }
 
@@ -185,6 +186,7 @@ func askRelay(ctx context.Context, c *client.Client) (frame.CapabilitiesLimits, 
 
 // trace tells the user what a client does.
 func (a *account) trace(cancel context.CancelCauseFunc, persist func(error) bool) *client.Trace {
+	var lastRevoked atomic.Value
 	return &client.Trace{
 		Connected: func(r handshake.Relay) {
 			a.link.connected(r)
@@ -209,8 +211,8 @@ func (a *account) trace(cancel context.CancelCauseFunc, persist func(error) bool
 		},
 		Unencrypted: a.warnUnencrypted,
 		Dropped: func(from crypto.PublicKey, why error) {
-			if a.receiver != nil && errors.Is(why, client.ErrUnreadable) {
-				a.receiver.unreadable(from, why)
+			if unreadable, ok := errors.AsType[*client.UnreadableError](why); ok && a.receiver != nil {
+				a.receiver.unreadable(from, unreadable)
 				return
 			}
 			a.p.complain("a message was dropped, by its own account from %v: %v", from, why)
@@ -226,6 +228,9 @@ func (a *account) trace(cancel context.CancelCauseFunc, persist func(error) bool
 			a.p.complain("a message from before, to %.8v, is %v now", to, r.Status)
 		},
 		Revoked: func(to crypto.PublicKey, r client.Receipt, err error) {
+			if key := keyOfMail(to, r.ID); lastRevoked.Swap(key) == key {
+				return
+			}
 			a.p.complain("a message to %.8v that was %v has failed after all (id %x): %v", to, r.Status, r.ID, explainDelivery(err))
 		},
 		StoreFailed: func(err error) {

@@ -63,6 +63,8 @@ func (a *account) explain(ctx context.Context, err error) error {
 		return fmt.Errorf("no answer from %s within --timeout; what was sent may have arrived or not", a.address)
 	case errors.Is(err, context.Canceled):
 		return errInterrupted
+	case errors.As(err, &network) && a.usesProxy():
+		return fmt.Errorf("cannot reach the relay at %s: %w", a.address, err) // which names the proxy
 	case errors.As(err, &network):
 		return fmt.Errorf("cannot reach the relay at %s: %w; is it running, and is --relay right?", a.address, network.Err)
 	case gone != nil:

@@ -159,6 +159,7 @@ func (r *collection) each(ctx context.Context, c *client.Client) error {
 	return r.explain(ctx, c.Handle(ctx, func(_ context.Context, l *client.Letter) error {
 		defer r.handled.Add(1)
 		r.watchdog.reset()
+		r.left.opened(keyOfMail(l.From, l.ID))
 		return r.take(l)
 	}))
 }

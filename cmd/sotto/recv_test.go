@@ -81,3 +81,13 @@ func TestUnreadableMail(t *testing.T) {
 	assert.Contains(t, do(0, "recv", short, "--discard", "--identity", copied).errOut, "was discarded")
 	assert.Equal(t, result{}, do(0, "recv", short, "--identity", copied))
 }
+
+func TestLeftoversCountFilesOnceAndForgetResealedMail(t *testing.T) {
+	var left leftovers
+	var from [32]byte
+	for _, id := range [][16]byte{{0: 1, 15: 1}, {0: 1, 15: 2}, {0: 2}} {
+		left.addUnreadable(1, keyOfMail(from, id))
+	}
+	left.opened(keyOfMail(from, [16]byte{0: 2}))
+	assert.Equal(t, "1 of the messages could not be read", left.summary())
+}

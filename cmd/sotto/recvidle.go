@@ -25,6 +25,9 @@ func (r *collection) activity(c *client.Client) activity {
 func (r *collection) awaitIdle(ctx context.Context, c *client.Client) error {
 	// New mail and the notices about unreadable mail both depend on the card. A relay that
 	// refuses it still delivers.
+	sayWaiting := sync.OnceFunc(func() {
+		r.p.complain("waiting up to %v for each further part of a file; its sender may be slow or gone", partTimeouts*r.timeout)
+	})
 	publishCard := sync.OnceFunc(func() { _ = c.PublishCard(ctx) })
 	last, quiet := r.activity(c), time.Duration(0)
 	for nextPoll(ctx) {
@@ -33,7 +36,13 @@ func (r *collection) awaitIdle(ctx context.Context, c *client.Client) error {
 		if now := r.activity(c); now != last || now.handled < now.stats.Letters {
 			last, quiet = now, 0
 		}
-		if quiet < r.idle || r.large.expectsParts() && quiet/partTimeouts < r.timeout {
+		if quiet < r.idle {
+			continue
+		}
+		if r.large.expectsParts() && quiet/partTimeouts < r.timeout {
+			if quiet >= 2*storeDelay {
+				sayWaiting()
+			}
 			continue
 		}
 		publishCard()

@@ -77,6 +77,7 @@ func hasPartial(dir string, id [16]byte) bool {
 // part takes note of a step of a file.
 func (r *collection) part(e client.FileEvent) {
 	r.watchdog.reset()
+	r.left.opened(keyOfMail(e.From, e.Transfer))
 	a := &r.large
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -98,7 +99,7 @@ func (a *arrivals) take(r *collection, e client.FileEvent) error {
 	declined, isDeclined := errors.AsType[declinedError](e.Err)
 	switch later := errors.Is(e.Err, client.ErrLater); {
 	case isDeclined && later:
-		r.left.add(r.link.status().logins, 1, 0)
+		r.left.addUnsaved(r.link.status().logins)
 		r.p.complain("a file from %v, %q, of %s was refused: %v. It stays at the relay unless its sender withdraws it; %s", e.From, e.Name, inUnits(e.Size), declined, discardRemedy)
 		return nil
 	case later && errors.Is(e.Err, client.ErrFileRoom):

@@ -9,28 +9,58 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/relay/client"
 )
 
 const discardRemedy = "sotto recv --discard deletes such mail, and sotto block KEY stops a sender"
 
+// A mailKey identifies a message, or all parts of a file, whose IDs begin alike.
+type mailKey struct {
+	peer crypto.PublicKey
+	id   [4]byte
+}
+
+func keyOfMail(peer crypto.PublicKey, id [16]byte) mailKey { return mailKey{peer, [4]byte(id[:])} }
+
 // leftovers counts the mail that recv could not take. It is safe for concurrent use.
 type leftovers struct {
-	mu                  sync.Mutex
-	login               int // the counts restart at each login, which delivers the same mail again
-	unsaved, unreadable int
+	mu         sync.Mutex
+	login      int // the counts restart at each login, which delivers the same mail again
+	unsaved    int
+	unreadable map[mailKey]bool
 
 	named []crypto.PublicKey // senders of unreadable mail that were reported recently
 	since time.Time          // when named was emptied
 }
 
-func (l *leftovers) add(login, unsaved, unreadable int) {
+// restartAt clears the counts of an earlier login. The caller holds mu.
+func (l *leftovers) restartAt(login int) {
+	if login != l.login || l.unreadable == nil {
+		l.login, l.unsaved, l.unreadable = login, 0, make(map[mailKey]bool)
+	}
+}
+
+func (l *leftovers) addUnsaved(login int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if login != l.login {
-		l.login, l.unsaved, l.unreadable = login, 0, 0
+	l.restartAt(login)
+	l.unsaved++
+}
+
+func (l *leftovers) addUnreadable(login int, key mailKey) {
+	const maxCounted = 1 << 16
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.restartAt(login); len(l.unreadable) < maxCounted {
+		l.unreadable[key] = true
 	}
-	l.unsaved += unsaved
-	l.unreadable += unreadable
+}
+
+// opened stops counting mail that its sender has sealed again.
+func (l *leftovers) opened(key mailKey) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.unreadable, key)
 }
 
 // shouldName limits complaints to one per sender and three in all, each minute.
@@ -55,16 +85,16 @@ func (l *leftovers) summary() string {
 	if l.unsaved > 0 {
 		parts = append(parts, fmt.Sprintf("%d of the files could not be saved", l.unsaved))
 	}
-	if l.unreadable > 0 {
-		parts = append(parts, fmt.Sprintf("%d of the messages could not be read", l.unreadable))
+	if len(l.unreadable) > 0 {
+		parts = append(parts, fmt.Sprintf("%d of the messages could not be read", len(l.unreadable)))
 	}
 	return strings.Join(parts, " and ")
 }
 
 // reportUnreadable reports an authentic message that cannot be opened here.
-func (r *collection) reportUnreadable(from crypto.PublicKey, why error) {
+func (r *collection) reportUnreadable(from crypto.PublicKey, why *client.UnreadableError) {
 	if !r.discard {
-		r.left.add(r.link.status().logins, 0, 1)
+		r.left.addUnreadable(r.link.status().logins, keyOfMail(from, why.ID))
 	}
 	switch {
 	case !r.left.shouldName(from):
@@ -81,6 +111,6 @@ func (r *collection) reportUnreadable(from crypto.PublicKey, why error) {
 
 // reportSkipped reports a file that stays at the relay.
 func (r *collection) reportSkipped(from crypto.PublicKey, name string, why error) {
-	r.left.add(r.link.status().logins, 1, 0)
+	r.left.addUnsaved(r.link.status().logins)
 	r.p.complain("a file from %v, %q, cannot be saved, and stays at the relay: %v; %s", from, name, why, discardRemedy)
 }

@@ -46,6 +46,11 @@ func (r *remote) isWeb() bool { return r.url.Scheme == "ws" || r.url.Scheme == "
 
 func (r *remote) isTLS() bool { return r.url.Scheme == "wss" || r.url.Scheme == "tls" }
 
+func (r *remote) usesProxy() bool {
+	proxy, _ := ws.Proxy(r.url)
+	return r.isWeb() && proxy != nil
+}
+
 // hostPort returns where the relay listens.
 func (r *remote) hostPort() string {
 	port := r.url.Port()

@@ -14,6 +14,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/sotto-relay/sotto/internal/filename"
+
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
@@ -94,4 +96,14 @@ func TestExplainNamesTheClock(t *testing.T) {
 		assert.ErrorContains(t, err, "system clock")
 		assert.NotContains(t, err.Error(), "may lie")
 	}
+}
+
+func TestSendLargeFileTwice(t *testing.T) {
+	simulate(t, func(t *testing.T, ann, bob *user) {
+		path, data := large(t, maxContent+1)
+		ann.succeeds("send", bob.address, path)
+		ann.succeeds("send", bob.address, path)
+		bob.succeeds("recv")
+		bob.has(filename.Numbered(filepath.Base(path), 2), data)
+	})
 }

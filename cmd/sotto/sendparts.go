@@ -3,12 +3,9 @@ package main
 import (
 	"context"
 	"crypto/rand"
-	"crypto/sha256"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/sotto-relay/sotto/relay/client"
@@ -34,16 +31,14 @@ func (s *shipment) sendParts(ctx context.Context, c *client.Client, it item) err
 		return fmt.Errorf("cannot send: %w", err)
 	}
 	it.size = info.Size()
-	id, err := s.transfer(it.path, info)
-	if err != nil {
-		return err
-	}
+	id, finished := s.transferID(it.path, info)
 	// Closing the client instead of cancelling the transfer makes the recipient keep its parts.
 	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
 	err = s.transmit(context.WithoutCancel(ctx), c, it, f, id)
 	if errors.Is(err, client.ErrClosed) {
 		return fmt.Errorf("%w; the same command goes on where this one was", s.explainParts(ctx, it, ctx.Err()))
 	}
+	finished()
 	return s.explainParts(ctx, it, err)
 }
 
@@ -59,7 +54,7 @@ func (s *shipment) transmit(ctx context.Context, c *client.Client, it item, f *o
 	shown, start := &progress{p: s.p, json: s.json}, time.Now()
 	var furthest int64
 	source := client.FileSource{
-		Name: it.name, Size: it.size, Transfer: id,
+		Name: it.name, Size: it.size, Transfer: id, ReuseParts: true,
 		Content: &watchedFile{f, func(offset int64) {
 			if offset > furthest { // reading a part again is no progress
 				furthest = offset
@@ -107,18 +102,4 @@ type watchedFile struct {
 func (w *watchedFile) ReadAt(b []byte, off int64) (int, error) {
 	w.read(off)
 	return w.File.ReadAt(b, off)
-}
-
-// transfer names the sending of a file, so that it goes on where it was interrupted
-// if the file is still the same.
-func (s *shipment) transfer(path string, info os.FileInfo) (id [16]byte, err error) {
-	if path, err = filepath.Abs(path); err != nil {
-		return id, err
-	}
-	h := sha256.New()
-	h.Write(s.to[:])
-	h.Write(binary.BigEndian.AppendUint64(nil, uint64(info.Size())))
-	h.Write(binary.BigEndian.AppendUint64(nil, uint64(info.ModTime().UnixNano())))
-	h.Write([]byte(path))
-	return [16]byte(h.Sum(nil)), nil
 }

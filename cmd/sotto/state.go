@@ -46,7 +46,7 @@ func (a *account) openState() (_ inbox.State, closeIt func(), err error) {
 type keptError struct{ dir string }
 
 func (e *keptError) Error() string {
-	return fmt.Sprintf("the receipt has not come yet: the message is kept in %s, and sent again by the next command with this identity, to the relay of that", e.dir)
+	return fmt.Sprintf("the receipt has not come yet: the message is kept in %s, and sent again by the next command with this identity, to that command's relay", e.dir)
 }
 
 // keepOr calls send with a context that ends with ctx; if there is a state, it ends
