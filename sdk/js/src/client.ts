@@ -446,6 +446,7 @@ export class Client extends Emitter<ClientEvents> {
     this.requests.connect(session, [this.relay.request(), ...this.publications.rejoin(), ...this.matches.again()]);
     this.outbox.removeOld();
     this.outbox.rewind();
+    this.filesIn.rewind();
     this.sender.write(session, signal).catch((err: unknown) => {
       if (!signal.aborted) this.emit('error', asError(err));
     });

@@ -68,6 +68,9 @@ interface Transfer {
   id: Bytes;
   reply: boolean; // the sender is a secondary session
   held: HeldParts;
+  accepted?: boolean;
+  missed?: number; // the lowest index that was skipped in this session without being written
+  crowdedOut?: boolean; // it was postponed in this session for lack of room
   last?: number; // the index of the last part, once the file is whole
 }
 
@@ -75,7 +78,6 @@ interface Incoming {
   transfer: Transfer;
   storable: boolean; // the sender may leave the file at the relay
   deciding?: Promise<unknown>; // resolves at the decision, or after holdTime
-  missed: boolean; // parts were skipped without being written
   offer: FileOffer;
   header: FileHeader;
   layout: Layout;
@@ -109,9 +111,10 @@ export class FileReceiver {
     const t = this.incoming.get(key);
     const known = t?.transfer ?? this.ends.get(key);
     const isNewOffer = t === undefined && known?.last === undefined && p.header !== undefined;
-    const transfer = known === undefined || isNewOffer ? this.newTransfer(from, p.transfer) : known;
+    const transfer = known === undefined || (isNewOffer && known.held.released) ? this.newTransfer(from, p.transfer) : known;
     const repeated = delivery !== undefined && transfer.held.has(delivery);
     if (!repeated) transfer.reply = delivery !== undefined && wantsReply(delivery.frame);
+    if (left && t === undefined && p.header === undefined) miss(transfer, p);
     if (isNewOffer) {
       await this.offered(key, transfer, p, left);
     } else if (t !== undefined) {
@@ -127,7 +130,31 @@ export class FileReceiver {
     if (delivery === undefined || !(left || t?.storable)) return;
     // Keeping every part of a file that exceeds the sender's quota would stall the transfer.
     const needed = left ? 0 : t!.offer.size;
-    if (needed < ((await this.stored?.room()) ?? 0)) await transfer.held.add(delivery);
+    // A sender that got no further than its offer does not consider the file stored.
+    const onlyOffered = p.header !== undefined && !p.last && !transfer.accepted;
+    if (needed < ((await this.stored?.room()) ?? 0)) await transfer.held.add(delivery, left && !onlyOffered);
+  }
+
+  /** Begins a new session, in which the relay delivers all skipped parts again. */
+  rewind(): void {
+    for (const transfer of [...this.ends.values(), ...[...this.incoming.values()].map((t) => t.transfer)]) {
+      delete transfer.missed;
+      delete transfer.crowdedOut;
+    }
+  }
+
+  private refetch(): void {
+    this.rewind();
+    this.stored?.refetch();
+  }
+
+  private hasRoom(from: Key): boolean {
+    return this.incoming.size < mostOfAll && [...this.incoming.values()].filter((t) => t.offer.from === from).length < mostOfOne;
+  }
+
+  /** Fetches the files that were waiting for room. A postponed file frees none: it would come again first. */
+  private useRoom(): void {
+    if ([...this.ends.values()].some((t) => t.crowdedOut && !t.held.released && this.hasRoom(t.from))) this.refetch();
   }
 
   private newTransfer(from: Key, id: Bytes): Transfer {
@@ -142,15 +169,15 @@ export class FileReceiver {
       if (Date.now() - t.touched >= idleTime) this.end(other, t, new SottoError('timeout', 'the transfer makes no progress'), 'postpone');
     }
     const layout = new Layout(header.size, p.data.length);
-    const ofOne = [...this.incoming.values()].filter((t) => t.offer.from === from).length;
-    if (ofOne >= mostOfOne || this.incoming.size >= mostOfAll || !layout.fits(p)) {
+    transfer.crowdedOut = storable && !this.hasRoom(from);
+    if (!this.hasRoom(from) || !layout.fits(p)) {
       if (!layout.fits(p)) void transfer.held.release('discard');
       this.remember(key, transfer);
       return void this.say(transfer, 'cancel');
     }
     const offer = { from, transfer: hex(p.transfer), name: localName(header.name), size: header.size };
     const t: Incoming = {
-      transfer, storable, missed: false,
+      transfer, storable,
       offer, header, layout, next: 0, touched: Date.now(), lost: -1, told: -1, due: false, telling: false, cancelled: false,
     };
     this.incoming.set(key, t);
@@ -158,7 +185,6 @@ export class FileReceiver {
     let timer: ReturnType<typeof setTimeout> | undefined;
     t.deciding = Promise.race([decided, new Promise((resolve) => (timer = setTimeout(resolve, holdTime)))]);
     await decided.finally(() => clearTimeout(timer));
-    if (t.missed && !t.cancelled) this.stored?.refetch();
   }
 
   /** Asks the application about a file and, if it accepts, writes the first part. */
@@ -176,6 +202,7 @@ export class FileReceiver {
     }
     if (!decision) return this.end(key, t, new SottoError('cancelled', 'the file was refused'));
     if (decision === 'later') return this.end(key, t, new SottoError('cancelled', 'the file was refused for now'), 'postpone');
+    t.transfer.accepted = true;
     if (decision === true) t.pieces = [];
     else t.writer = decision.getWriter();
     void this.say(t.transfer, 'accept');
@@ -196,13 +223,15 @@ export class FileReceiver {
     if (!t.layout.fits(p)) return this.end(key, t, damaged());
     if (t.storable) await t.deciding;
     if (t.began === undefined) {
-      t.missed ||= t.storable;
+      if (t.storable) miss(t.transfer, p);
       return;
     }
     await t.began;
     if (t.cancelled) return;
     if (p.index === t.next) return this.write(key, t, p.data);
-    if (p.index < t.next || t.lost === t.next || (left && t.missed)) return;
+    if (p.index < t.next) return;
+    if (left) miss(t.transfer, p);
+    if (t.lost === t.next) return;
     // Something is missing. A sender that is told the same again goes back there.
     t.lost = t.next;
     if (t.told !== t.next - 1) void this.say(t.transfer, t.next - 1);
@@ -224,6 +253,9 @@ export class FileReceiver {
     if (t.next === t.layout.parts) return this.finish(key, t);
     this.onProgress({ ...t.offer, done: t.layout.offset(t.next), whole: false });
     this.tell(key, t);
+    if (t.next !== t.transfer.missed) return;
+    t.lost = t.next; // the relay has that part, so the sender is not asked for it
+    this.refetch();
   }
 
   private async finish(key: string, t: Incoming): Promise<void> {
@@ -240,6 +272,7 @@ export class FileReceiver {
     this.onProgress({ ...t.offer, done: t.offer.size, whole: true, ...(blob && { blob }) });
     void this.say(t.transfer, t.transfer.last);
     await t.transfer.held.release('take');
+    this.useRoom();
   }
 
   /** Takes a sender's word that a transfer is over. */
@@ -248,6 +281,7 @@ export class FileReceiver {
     const t = this.incoming.get(key);
     if (t !== undefined) this.stop(key, t, new SottoError('cancelled', 'ended by the other side'));
     void this.ends.get(key)?.held.cancel();
+    if (t !== undefined) this.useRoom();
   }
 
   /** Ends all, as the page ends. */
@@ -259,7 +293,7 @@ export class FileReceiver {
   private end(key: string, t: Incoming, error: SottoError, parts: 'discard' | 'postpone' = 'discard'): void {
     this.stop(key, t, error);
     void this.say(t.transfer, 'cancel');
-    if (parts === 'discard') void t.transfer.held.release('discard');
+    if (parts === 'discard') void t.transfer.held.release('discard').then(() => this.useRoom());
   }
 
   private stop(key: string, t: Incoming, error: SottoError): void {
@@ -295,6 +329,10 @@ export class FileReceiver {
     this.ends.set(key, transfer);
     if (this.ends.size > rememberEnds) this.ends.delete(this.ends.keys().next().value!);
   }
+}
+
+function miss(transfer: Transfer, p: FilePart): void {
+  transfer.missed = Math.min(transfer.missed ?? Infinity, p.index);
 }
 
 const damaged = () => new SottoError('malformed', 'the file is not what was announced');

@@ -1,5 +1,4 @@
 import type { Delivery, Outcome } from './inbox.js';
-import { isStoredFirst } from './wire/frame.js';
 
 /** More parts than a relay stores for one sender by default. Further parts are settled when they come again. */
 const maxHeld = 1024;
@@ -10,20 +9,24 @@ const maxHeld = 1024;
  * absent recipient").
  */
 export class HeldParts {
-  private readonly parts = new Map<string, Delivery>();
+  private readonly parts = new Map<string, { part: Delivery; report: boolean }>();
   private outcome: Outcome = 'skip';
 
-  /** onDropped is called once, if parts are discarded that their sender had left at the relay. */
+  /** onDropped is called once, if parts are discarded that were added with `report`. */
   constructor(private onDropped: (() => void) | undefined) {}
+
+  get released(): boolean {
+    return this.outcome !== 'skip';
+  }
 
   has(part: Delivery): boolean {
     return this.parts.has(part.key);
   }
 
   /** Leaves a part at the relay or, if the transfer has ended, treats it like the others. */
-  async add(part: Delivery): Promise<void> {
-    if (this.outcome === 'skip' && this.parts.size < maxHeld) this.parts.set(part.key, part);
-    if (this.outcome === 'discard' && isStoredFirst(part.frame)) {
+  async add(part: Delivery, report: boolean): Promise<void> {
+    if (this.outcome === 'skip' && this.parts.size < maxHeld) this.parts.set(part.key, { part, report });
+    if (this.outcome === 'discard' && report) {
       this.onDropped?.();
       this.onDropped = undefined;
     }
@@ -38,10 +41,10 @@ export class HeldParts {
 
   /** Ends the transfer. */
   async release(outcome: 'take' | 'discard'): Promise<void> {
-    if (this.outcome !== 'skip') return;
+    if (this.released) return;
     this.outcome = outcome;
     const parts = [...this.parts.values()];
     this.parts.clear();
-    await Promise.all(parts.map((part) => this.add(part)));
+    await Promise.all(parts.map(({ part, report }) => this.add(part, report)));
   }
 }

@@ -4,6 +4,7 @@
 import type { Acks } from './acks.js';
 import { hex, isZero, sha256 } from './bytes.js';
 import { ContentType } from './crypto/content.js';
+import { decodeNotice } from './crypto/notice.js';
 import { asError, SottoError } from './errors.js';
 import type { Opened } from './letter.js';
 import type { Session } from './session.js';
@@ -97,8 +98,8 @@ export class Inbox {
       if (err instanceof SottoError) return acks.add(unsigned(frame), session);
     }
     if (opened === undefined) return acks.skip(frame, session);
-    const a = this.arrival(key, frame, session);
-    if (key !== '') this.unread.set(key, a);
+    const a = this.arrival(isRepeatable(opened) ? '' : key, frame, session);
+    if (a.key !== '') this.unread.set(key, a);
     const { length } = opened.content.data;
     this.waiting++;
     this.waitingBytes += length;
@@ -124,6 +125,8 @@ export class Inbox {
       outcome = 'skip';
       this.options.onError(asError(err));
     }
+    // Closing ends a notice's wait for a receipt, so the next client needs the notice again.
+    if (this.closed && opened.content.type === ContentType.notice) return;
     if (a.outcome === undefined) await a.settle(outcome);
   }
 
@@ -188,6 +191,11 @@ async function keyOf(f: Frame): Promise<string> {
   return isZero(f.id) ? '' : hex(f.sender) + hex(f.id);
 }
 
+/** A notice of discarding is never a duplicate, because a transfer id can be reused. */
+function isRepeatable({ content }: Opened): boolean {
+  return content.type === ContentType.notice && decodeNotice(content.data).reason === 'discarded';
+}
+
 /** Says whether a relay that has written a frame to an extended session keeps it until it is acknowledged. */
 export function isKept(f: Frame): boolean {
   return !isZero(f.id) && (f.flags & Flag.ephemeral) === 0;
@@ -205,7 +213,7 @@ function laneOf(f: Frame, { content }: Opened): string {
     case ContentType.fileControl:
       return 'files';
     case ContentType.notice:
-      return 'notices';
+      return `notice ${hex(f.sender)}${hex(f.id)}`; // each may wait for a receipt
     case ContentType.groupKey:
       return 'groups';
   }

@@ -8,6 +8,7 @@ import { asError, SottoError } from './errors.js';
 import type { Keyring } from './keyring.js';
 import type { Outbox, Pending } from './outbox.js';
 import { type Receipt, receiptOf, type Sender } from './sender.js';
+import { Turns } from './turns.js';
 
 /** As many as an inbox holds. Messages beyond that get their notice after the next login. */
 const maxWaiting = 10_000;
@@ -23,6 +24,7 @@ export interface NoticesOptions {
 
 export class Notices {
   private waiting = 0;
+  private readonly turns = new Turns(); // by peer, so that messages are resealed in order
 
   constructor(private readonly options: NoticesOptions) {}
 
@@ -45,8 +47,15 @@ export class Notices {
     ]);
   }
 
-  /** Reseals the message that an authenticated notice is about, or reports its failure. */
+  /** Acts on a notice, and resolves when it may be acknowledged: after resealing, at the new frame's receipt. */
   async receive(from: Key, notice: Notice): Promise<void> {
+    await this.turns.run(from, () => this.resealOrFail(from, notice));
+    const waiting = this.options.outbox.find(notice.id)?.awaitingReceipt;
+    if (waiting !== undefined) await new Promise<void>((resolve) => waiting.push(resolve));
+  }
+
+  /** Reseals the message that an authenticated notice is about, or reports its failure. */
+  private async resealOrFail(from: Key, notice: Notice): Promise<void> {
     const { contacts, outbox, sender, onFailure } = this.options;
     const p = outbox.find(notice.id);
     if (p !== undefined && receiptOf(p).to !== from) return;

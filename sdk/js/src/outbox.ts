@@ -41,11 +41,13 @@ export interface Pending {
   reported: boolean; // sent by the application, which gets events for it
   watchers: Set<() => void>; // called when status or error is another
   sealing?: Sealing;
+  /** Set while a resealed frame has no receipt. These are called when it gets one, or fails. */
+  awaitingReceipt?: (() => void)[];
   /** Whether a relay without a disk may be trusted with it, so that it takes no room here for days. */
   expendable?: boolean;
 }
 
-/** What it takes to seal a message again. It is never stored. */
+/** What it takes to seal a message again. The content is never stored. */
 export interface Sealing {
   content?: Content; // dropped when memory is short
   serial: bigint; // of the card that was used; 0 for none
@@ -89,8 +91,12 @@ export class Outbox {
     for (const [name, value] of await this.storage.list(this.prefix)) {
       this.next = Math.max(this.next, parseInt(name.slice(this.prefix.length), 10) + 1 || 0);
       try {
-        const { frame, made, reported } = value as { frame: Bytes; made: number; reported: boolean };
+        const { frame, made, reported, resealedTo } = value as { frame: Bytes; made: number; reported: boolean; resealedTo?: string };
         const p: Pending = { frame: decodeFrame(frame), made, status: 'queued', name, reported, watchers: new Set() };
+        if (resealedTo !== undefined) {
+          p.sealing = { serial: BigInt(resealedTo), resealed: true };
+          p.awaitingReceipt = [];
+        }
         if (this.find(p.frame.id) === undefined) this.put(p);
       } catch (err) {
         this.onError(asError(err)); // it is damaged; the others go out
@@ -129,6 +135,7 @@ export class Outbox {
     this.unsent = this.unsent.filter((other) => other !== p);
     p.frame = frame;
     p.sealing = sealing;
+    p.awaitingReceipt ??= [];
     this.enqueue(p);
     if (p.name !== undefined) await this.save(p);
   }
@@ -137,7 +144,10 @@ export class Outbox {
     // Another page may be taking over, and count as we do.
     const name = (p.name = `${this.prefix}${String(this.next++).padStart(12, '0')}-${hex(p.frame.id.subarray(0, 4))}`);
     try {
-      await this.storage.set(name, { frame: encodeFrame(p.frame), made: p.made, reported: p.reported });
+      await this.storage.set(name, {
+        frame: encodeFrame(p.frame), made: p.made, reported: p.reported,
+        ...(p.sealing?.resealed && { resealedTo: String(p.sealing.serial) }),
+      });
     } catch (err) {
       this.fail(p, asError(err)); // a storage that is full, say
       throw err;
@@ -185,6 +195,7 @@ export class Outbox {
 
   /** Notes how far a message has come. It is sent again until it is settled. */
   advance(p: Pending, status: Status): void {
+    endReceiptWait(p);
     if (order.indexOf(status) <= order.indexOf(p.status)) return;
     p.status = status;
     if (status === 'read') this.forget(p);
@@ -219,6 +230,7 @@ export class Outbox {
   fail(p: Pending, err: SottoError): void {
     if (!this.remove(p) && !this.forget(p)) return;
     p.error = err;
+    endReceiptWait(p);
     for (const watch of [...p.watchers]) watch();
   }
 
@@ -246,6 +258,11 @@ export class Outbox {
     }
     for (const wake of this.room.splice(0)) wake();
   }
+}
+
+function endReceiptWait(p: Pending): void {
+  for (const wake of p.awaitingReceipt ?? []) wake();
+  delete p.awaitingReceipt;
 }
 
 /** Waits for p, or until the signal is aborted, and then throws its reason. */

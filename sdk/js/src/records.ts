@@ -38,7 +38,7 @@ const formats: Record<string, Format> = {
     }),
   },
   json: { check: bytes(32), unpin: 'forget' },
-  outbox: { check: object({ frame: bytes(), made: isNumber, reported: optional(isBoolean) }) },
+  outbox: { check: object({ frame: bytes(), made: isNumber, reported: optional(isBoolean), resealedTo: optional(isString) }) },
   relay: { check: (v) => typeof v === 'string' && /^[0-9a-f]{64}$/.test(v), unpin: 'forgetRelay' },
   seen: { check: isNumber, dispensable: true },
   servers: {

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setTimeout as wait } from 'node:timers/promises';
 import { type Bytes, concat, utf8 } from '../src/bytes.js';
 import { type Card, newCard, newCardSecret } from '../src/crypto/card.js';
 import type { Content } from '../src/crypto/content.js';
@@ -12,7 +13,7 @@ import { derivedSealKey, seal } from '../src/crypto/seal.js';
 import { Identity } from '../src/index.js';
 import { Flag, type Frame, newFrame, Type } from '../src/wire/frame.js';
 import { frameToSign } from '../src/wire/payload.js';
-import { collect, requestIn, withFakeRelay } from './helpers.js';
+import { collect, Disk, requestIn, withFakeRelay } from './helpers.js';
 import { until } from './relay.js';
 
 const cardOf = (of: Identity, serial: bigint) => newCard(of, serial, Date.now(), Date.now() + 3_600_000, newCardSecret());
@@ -64,6 +65,7 @@ test('a message is resealed only on its recipient\'s notice, to a newer card, on
   await tell(bob, second, await cardOf(eve, 9n));
   await tell(bob, third, await cardOf(bob, 4n));
   const newer = await cardOf(bob, 6n);
+  void conn.frame(Type.sealed, 3).then((resealed) => conn.receipt(resealed.id, 2));
   await tell(bob, first, newer);
   await tell(bob, first, newer);
   await tell(bob, { ...first, id: newID() }, newer);
@@ -103,4 +105,45 @@ test('no file is stored for a recipient whose card lacks stored_files', async (t
     client.sendFile(to.key, new Blob(['x']), { name: 'x' }).catch(() => {});
     assert.equal((await conn.frame(Type.sealed, n)).flags & Flag.storeFirst, to === older ? 0 : Flag.storeFirst);
   }
+});
+
+test('a notice is acknowledged only after the receipt for the resealed message, even across a restart', async (t) => {
+  const [owner, bob] = [{ identity: await Identity.generate(), storage: new Disk() }, await Identity.generate()];
+  const { relay, client } = await withFakeRelay(t, {}, owner);
+  await client.connect();
+  const first = await relay.conn();
+  await client.send(bob.key, 'x', { until: 'queued' });
+  const { id } = await first.frame(Type.sealed);
+  first.receipt(id, 2);
+  const notice = await sealed(bob, client.key, unreadable(id, await cardOf(bob, 1n)));
+  first.send(Type.sealed, notice);
+  await first.frame(Type.sealed, 1);
+  await wait(50);
+  await client.close();
+
+  const restarted = await relay.client(owner);
+  t.after(() => restarted.close());
+  const failures = collect(restarted, 'refused');
+  await restarted.connect();
+  const second = await relay.conn(1);
+  second.send(Type.sealed, notice);
+  assert.equal((await second.frame(Type.sealed)).flags, Flag.receipt | Flag.storeFirst);
+  await wait(50);
+  assert.ok(![...first.got, ...second.got].some((f) => f.type === Type.ack));
+  second.receipt(id, 2);
+  await second.frame(Type.ack);
+  assert.deepEqual(failures, []);
+});
+
+test('a repeated notice of discarding is reported again', async (t) => {
+  const { relay, client } = await withFakeRelay(t);
+  const failures = collect(client, 'refused');
+  await client.connect();
+  const conn = await relay.conn();
+  const notice = await sealed(await Identity.generate(), client.key, encodeNotice({ reason: 'discarded', id: newID() }));
+  for (let n = 0; n < 2; n++) {
+    conn.send(Type.sealed, notice);
+    await conn.frame(Type.ack, n);
+  }
+  assert.equal(failures.length, 2);
 });
