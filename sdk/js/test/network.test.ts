@@ -73,6 +73,7 @@ for (const way of ['upload', 'download']) {
     const ends = collect(client, 'disconnected');
     await client.connect();
     const conn = await relay.conn();
+    await conn.request('put_card'); // a late answer to it would break the silence
     const payload = new Uint8Array((4 << 20) - 32);
     if (way === 'upload') await client.send(client.key, payload, { protection: 'clear', until: 'queued' });
     else conn.send(Type.incoming, { payload: u32(payload.length) });
