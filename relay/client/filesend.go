@@ -361,7 +361,7 @@ func (s *sending) piece(ctx context.Context, index int64) (*pending, error) {
 	if err != nil {
 		return nil, err
 	}
-	p, err := s.c.prepare(ctx, s.to, Content{Content: content}, sendOptions{idPrefix: s.idPrefix(index)})
+	p, err := s.c.prepare(ctx, s.to, Content{Content: content}, sendOptions{idPrefix: string(s.idPrefix(index))})
 	if err == nil {
 		p.piece = true
 	}

@@ -57,7 +57,7 @@ type sendOptions struct {
 	noWait    bool
 	until     Status
 	retain    bool
-	idPrefix  []byte // the rest of the ID is random
+	idPrefix  string // the rest of the ID is random
 	sealer    sealer // of a publication; nil: none
 }
 
