@@ -245,7 +245,8 @@ func (a *account) briefly(ctx context.Context, timeout time.Duration, offline bo
 	ctx, cancel := context.WithCancelCause(ctx)
 	a.watchdog.link, a.watchdog.timeout = &a.link, timeout
 	var watching sync.WaitGroup
-	watching.Go(func() { a.watchdog.run(ctx, cancel) })
+	// Opening the state may wait for other processes, which does not count against the timeout.
+	a.link.onDial = sync.OnceFunc(func() { watching.Go(func() { a.watchdog.run(ctx, cancel) }) })
 	defer watching.Wait()
 	defer cancel(nil)
 	c, hangUp, err := a.connect(ctx, cancel, func(err error) bool {

@@ -11,6 +11,8 @@ import (
 
 // A link observes a client's successive connections. It is safe for concurrent use.
 type link struct {
+	onDial func() // if set before the first dial, it is called before each
+
 	mu   sync.Mutex
 	conn transport.Conn // nil between connections
 	past linkStatus     // without the bytes of conn
@@ -28,6 +30,9 @@ func (s linkStatus) moved() int64 { return s.read + s.written }
 // observe returns a dialer whose connections are counted.
 func (l *link) observe(dial transport.Dialer) transport.Dialer {
 	return func(ctx context.Context) (transport.Conn, error) {
+		if l.onDial != nil {
+			l.onDial()
+		}
 		conn, err := dial(ctx)
 		if err != nil {
 			return nil, err
