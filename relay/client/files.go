@@ -132,7 +132,11 @@ func (fs *files) takeControl(a *arrival) error {
 		if fs.isFull() {
 			return errNoRoom
 		}
-		fs.post(0, func() { fs.cancelled(k) }) // after the parts before it
+		fs.post(0, func() { // after the parts before it
+			fs.cancelled(k)
+			a.acknowledge() // only now, or an exit could leave those parts at the relay
+		})
+		return nil
 	}
 	a.acknowledge()
 	return nil

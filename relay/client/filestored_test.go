@@ -197,3 +197,20 @@ func TestInterruptedStoredFileNeedsItsRoomOnce(t *testing.T) {
 		b.has("f", data)
 	})
 }
+
+func TestWithdrawalSurvivesReceiverExit(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		bob := identity(t, 2)
+		b := r.receiver(bob, func(b *receiver) {
+			answering(ErrLater)(b)
+			b.policy.Event = func(FileEvent) { time.Sleep(time.Second) }
+		})
+		_, err := r.client(identity(t, 1), nil).SendOrStoreFile(t.Context(), bob.Public(), source("f", content(part)))
+		require.ErrorIs(t, err, ErrFileRefused)
+		synctest.Wait()
+		require.NoError(t, b.Close())
+		b.start()
+		time.Sleep(time.Minute)
+		require.Zero(t, r.inboxLen(bob))
+	})
+}
