@@ -158,6 +158,7 @@ func TestForgedPublications(t *testing.T) {
 		})
 		require.NoError(t, err)
 		sub := subscribe(t, c, "+")
+		synctest.Wait() // the last two gaps merge only while both are unread
 		var got []*Publication
 		for p, err := range sub.Messages(t.Context()) {
 			require.NoError(t, err)

@@ -133,9 +133,7 @@ func TestRequestLasts(t *testing.T) {
 				assert.NoError(t, err)
 				assert.Equal(t, "block", a.Type)
 			})
-			for len(c.ask.openNumbers()) == 0 { // the first one first
-				time.Sleep(time.Nanosecond)
-			}
+			synctest.Wait() // the first one first
 		}
 		asking.Wait()
 		require.Equal(t, []string{"0a", "1a", "1b"}, heard[:3])
