@@ -188,6 +188,9 @@ func (m *Mesh) remove(ctx context.Context, to relay.Address, seqs []uint64) erro
 		return nil
 	}
 	_, err := m.srv.Remove(ctx, to, seqs...)
+	if err != nil { // they would stay hidden until their leases end
+		m.check(m.srv.Inbox.Release(ctx, to, seqs...))
+	}
 	return err
 }
 

@@ -95,3 +95,20 @@ func TestLeaseHome(t *testing.T) {
 		w.balanced()
 	})
 }
+
+// Leases are long, so one must not outlive a failed removal: the store may serve another relay next.
+func TestFailedRemovalEndsTheLease(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		a, bob := w.start("a", ""), identity(t, 2)
+		a.login(identity(t, 1)).text(bob, "x")
+		settle()
+		a.stop()
+		to := addressOf(bob.Public())
+		for range 2 {
+			leased, err := a.store.Lease(t.Context(), to, time.Now().Add(time.Hour), 1)
+			require.NoError(t, err)
+			require.Len(t, leased, 1)
+			require.Error(t, a.mesh.remove(t.Context(), to, leased))
+		}
+	})
+}
