@@ -8,9 +8,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
 	"syscall"
 
+	"github.com/sotto-relay/sotto/internal/atomicfile"
 	"github.com/sotto-relay/sotto/internal/filename"
 	"github.com/sotto-relay/sotto/relay/client"
 )
@@ -73,7 +73,7 @@ func saveNew(dir, name string, data []byte) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return name, syncDir(dir)
+	return name, atomicfile.SyncDir(dir)
 }
 
 // linkUnused gives the file temp the first variant of name that is not taken.
@@ -110,19 +110,7 @@ func makeDir(dir string) error {
 	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) || parent == dir {
 		return err
 	}
-	return cmp.Or(makeDir(parent), os.MkdirAll(dir, 0o700), syncDir(parent))
-}
-
-func syncDir(dir string) error {
-	if runtime.GOOS == "windows" { // directories cannot be synced there
-		return nil
-	}
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	defer d.Close()
-	return syncFile(d)
+	return cmp.Or(makeDir(parent), os.MkdirAll(dir, 0o700), atomicfile.SyncDir(parent))
 }
 
 // syncFile flushes f to the disk, if its file system supports that.
