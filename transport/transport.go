@@ -139,6 +139,10 @@ type Key string
 // WebSocket it is the bearer token of the HTTP request.
 const TokenKey Key = "token"
 
+// ContextKey returns a [context.Context] with the values that the host attached to the connection.
+// For a WebSocket these are the values of the HTTP request's context. Its cancellation means nothing.
+const ContextKey Key = "context"
+
 // KindsKey returns true on media that distinguish Text from Binary.
 const KindsKey Key = "kinds"
 

@@ -15,6 +15,9 @@ import (
 // store is the [inbox.Store] of a DB.
 type store struct{ *DB }
 
+// Durable implements [inbox.DurabilityReporter].
+func (store) Durable() bool { return true }
+
 var (
 	_ inbox.Store  = store{}
 	_ inbox.Lister = store{}
