@@ -7,6 +7,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/retry"
 )
 
 const (
@@ -20,7 +21,8 @@ const (
 // as for a mesh that has not started yet. skewed receives a value when the local clock has been
 // found to be wrong.
 func (c *Client) keepAttached(ctx context.Context, relay crypto.PublicKey, skewed <-chan struct{}) {
-	again := attachAgain
+	backoff := retry.Backoff{Min: attachAgain, Max: attachFor / 2, Jitter: retry.NoJitter}
+	refusals := 0
 	for {
 		// The relay's time may shorten the statement, but not lengthen it: a relay could otherwise
 		// obtain one with which it fetches our mail long after we have left.
@@ -33,9 +35,10 @@ func (c *Client) keepAttached(ctx context.Context, relay crypto.PublicKey, skewe
 			return
 		case err != nil:
 			c.cfg.Logger.Warn("client: the relay refused our attachment, so mail from other relays may be delayed", "err", c.skew.explain(err))
-			wait, again = again, min(2*again, attachFor/2)
+			wait = backoff.Delay(refusals)
+			refusals++
 		default:
-			again = attachAgain
+			refusals = 0
 		}
 		select {
 		case <-time.After(wait):

@@ -12,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -291,6 +292,8 @@ func (c Config) withDefaults() Config {
 	c.Trace = c.Trace.withDefaults()
 	return c
 }
+
+func (c *Config) backoff() retry.Backoff { return retry.Backoff{Min: c.BackoffMin, Max: c.BackoffMax} }
 
 func orDefault[T int | int64 | float64 | time.Duration](v *T, d T) {
 	if *v <= 0 {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net"
 	"net/netip"
 	"strings"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/relay/dialect/brep"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -39,7 +39,8 @@ func (c *Client) run() {
 		close(c.done)
 	}()
 	var redirect *destination
-	for attempt := 0; ; attempt++ {
+	backoff := c.cfg.backoff()
+	for {
 		c.out.tend()
 		session, err := c.connect(redirect)
 		permanent := c.relays.hopeless()
@@ -47,8 +48,7 @@ func (c *Client) run() {
 			start := time.Now()
 			err = c.serve(session)
 			permanent = isPermanent(err) && !c.isExpired(err)
-			if time.Since(start) >= c.cfg.BackoffMax {
-				attempt = 0
+			if backoff.ResetIfStable(start) {
 				c.relays.forgetFailures()
 			}
 		}
@@ -59,15 +59,16 @@ func (c *Client) run() {
 			c.end(err)
 			return
 		}
-		if !c.pause(attempt, err) {
+		if !c.pause(backoff.Next(), err) {
 			return
 		}
 		redirect = c.redirect(err)
 	}
 }
 
-// pause waits before the next attempt. False: the Client has ended.
-func (c *Client) pause(attempt int, err error) bool {
+// pause reports a failure and waits for d, or longer if the relay has asked for that. It returns
+// false if the Client has ended.
+func (c *Client) pause(d time.Duration, err error) bool {
 	c.mu.Lock()
 	before := c.last
 	c.last = err
@@ -76,31 +77,13 @@ func (c *Client) pause(attempt int, err error) bool {
 	if errors.Is(err, transport.ErrRejected) && !errors.Is(before, transport.ErrRejected) {
 		c.cfg.Logger.Warn("client: the server rejected the connection; check the URL and the credentials", "err", err)
 	}
-	d := backoff(attempt, c.cfg.BackoffMin, c.cfg.BackoffMax)
 	var re *brep.RelayError
 	if errors.As(err, &re) { // a relay that goes away spreads its clients' return
 		d = max(d, min(re.RetryAfter, c.cfg.BackoffMax))
 	}
 	c.cfg.Logger.Debug("client: not connected", "err", err, "retry_in", d)
 	c.cfg.Trace.Disconnected(err, d)
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-c.life.Done():
-		return false
-	}
-}
-
-// backoff returns a random time of at most low·2^attempt and high, so that
-// clients that lost their relay at the same time don't come back at the same time.
-func backoff(attempt int, low, high time.Duration) time.Duration {
-	limit := high
-	if attempt < 32 && low < high>>attempt {
-		limit = low << attempt
-	}
-	return rand.N(limit + 1)
+	return retry.Sleep(c.life, d)
 }
 
 // redirect returns the relay to which a connection that ended with err was redirected, or nil.

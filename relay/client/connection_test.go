@@ -291,7 +291,7 @@ func TestBackoff(t *testing.T) {
 	for attempt := range 100 {
 		seen := time.Duration(0)
 		for range 1000 {
-			d := backoff(attempt, time.Second, time.Minute)
+			d := (&Config{BackoffMin: time.Second, BackoffMax: time.Minute}).backoff().Delay(attempt)
 			require.GreaterOrEqual(t, d, time.Duration(0))
 			seen = max(seen, d)
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/relay/dialect/brep"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -30,11 +31,7 @@ func (c *Client) withToken(ctx context.Context) (context.Context, error) {
 // it is tried again: until the old one has expired the session goes on.
 func (c *Client) renew(ctx context.Context, at time.Time) {
 	for attempt := 0; !at.IsZero(); {
-		t := time.NewTimer(max(time.Until(at), c.cfg.BackoffMin))
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			t.Stop()
+		if !retry.Sleep(ctx, max(time.Until(at), c.cfg.BackoffMin)) {
 			return
 		}
 		token, next, err := c.cfg.Credential(ctx)
@@ -46,7 +43,7 @@ func (c *Client) renew(ctx context.Context, at time.Time) {
 			return
 		case err != nil:
 			c.cfg.Logger.Warn("client: cannot renew the credential; trying again", "err", err)
-			at = time.Now().Add(backoff(attempt, c.cfg.BackoffMin, c.cfg.BackoffMax))
+			at = time.Now().Add(c.cfg.backoff().Delay(attempt))
 			attempt++
 		default:
 			at, attempt = next, 0

@@ -199,7 +199,7 @@ func (fs *files) try(to peer, ctl crypto.TransferControl, tries int) *pending {
 			return
 		}
 		select {
-		case <-time.After(backoffOf(tries)):
+		case <-time.After(refusalBackoff.Delay(tries)):
 			fs.post(0, func() { fs.again(to, ctl, tries+1) })
 		case <-life.Done():
 		}

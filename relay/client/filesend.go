@@ -12,6 +12,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/retry"
 )
 
 const (
@@ -420,7 +421,7 @@ func (s *sending) settled(r partResult) error {
 		s.next = min(s.next, r.index)
 	}
 	if s.pause == nil {
-		s.pause = time.After(backoffOf(s.pauses))
+		s.pause = time.After(refusalBackoff.Delay(s.pauses))
 		s.pauses++
 	}
 	return nil
@@ -439,6 +440,5 @@ func isPassing(err error) bool {
 	return false
 }
 
-// backoffOf is how long the relay is left alone after it refused for the n-th
-// time, from 0.
-func backoffOf(n int) time.Duration { return min(time.Second<<min(n, 10), time.Minute) }
+// refusalBackoff is how long a transfer waits after the relay has refused one of its messages.
+var refusalBackoff = retry.Backoff{Min: time.Second, Max: time.Minute, Jitter: retry.NoJitter}

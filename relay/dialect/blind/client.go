@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"math/rand/v2"
 	"net"
 	"os"
 	"slices"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/deadline"
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -65,7 +65,7 @@ type Client struct {
 	cancel context.CancelFunc
 
 	// Owned by the goroutine in Receive.
-	attempt int       // to connect, since the last connection that held
+	backoff retry.Backoff
 	since   time.Time // when the connection began
 
 	// out is the lock for writing to the connection and for keys and rotations. It is a channel
@@ -134,6 +134,7 @@ func NewClient(c ClientConfig) *Client {
 	return &Client{
 		config: c, life: life, cancel: cancel, out: make(chan struct{}, 1), up: make(chan struct{}),
 		keys: make(map[string]struct{}), rotations: make(map[string]*rotation),
+		backoff: retry.Backoff{Min: shortestWait, Max: longestWait, Stable: longEnough},
 	}
 }
 
@@ -182,9 +183,7 @@ func (c *Client) Receive(ctx context.Context) (Event, error) {
 			if closedFor(err, closeFrameSize) {
 				return Event{Err: fmt.Errorf("blind: the relay refused a frame; send smaller ones: %w", err)}, nil
 			}
-			if time.Since(c.since) >= longEnough {
-				c.attempt = 0
-			}
+			c.backoff.ResetIfStable(c.since)
 			if err := c.rest(ctx, err); err != nil {
 				return Event{}, err
 			}
@@ -266,12 +265,7 @@ func (c *Client) closeReason(ctx context.Context, conn transport.Conn) (err erro
 
 // rest waits before the next try to connect.
 func (c *Client) rest(ctx context.Context, why error) error {
-	most := longestWait
-	if c.attempt < 10 {
-		most = min(most, shortestWait<<c.attempt)
-	}
-	c.attempt++
-	d := rand.N(most)
+	d := c.backoff.Next()
 	c.config.Lost(why, d)
 	timer := time.NewTimer(d)
 	defer timer.Stop()

@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/sotto-relay/sotto/internal/deadline"
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -21,11 +21,12 @@ func (c *Client) run() {
 		close(c.done)
 	}()
 	var established, wasRejected bool
-	for attempt := 0; ; attempt++ {
+	backoff := retry.Backoff{Min: c.o.BackoffMin, Max: c.o.BackoffMax}
+	for {
 		begin := time.Now()
 		registered, err := c.connect()
-		if registered && time.Since(begin) >= c.o.BackoffMax {
-			attempt = 0
+		if registered {
+			backoff.ResetIfStable(begin)
 		}
 		if c.life.Err() != nil {
 			return
@@ -44,28 +45,12 @@ func (c *Client) run() {
 			c.in.add(&Disconnected{err})
 		}
 		wasRejected = rejected
-		if !c.pause(attempt, err) {
+		c.mu.Lock()
+		c.last = err
+		c.mu.Unlock()
+		if !retry.Sleep(c.life, backoff.Next()) {
 			return
 		}
-	}
-}
-
-// pause waits before the next attempt. False: the Client has ended.
-func (c *Client) pause(attempt int, err error) bool {
-	c.mu.Lock()
-	c.last = err
-	c.mu.Unlock()
-	limit := c.o.BackoffMax
-	if attempt < 32 && c.o.BackoffMin < limit>>attempt {
-		limit = c.o.BackoffMin << attempt
-	}
-	t := time.NewTimer(rand.N(limit + 1)) // so that those who lost their relay together don't return together
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-c.life.Done():
-		return false
 	}
 }
 

@@ -8,13 +8,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	mathrand "math/rand/v2"
 	"net/http"
 	"net/url"
 	"strconv"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/internal/stream"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -65,13 +65,14 @@ type call struct {
 // that may pass.
 func (c *Client) do(ctx context.Context, call call) error {
 	adjusted := false
-	for n := 0; ; n++ {
+	backoff := c.backoff()
+	for {
 		err := c.attempt(ctx, &call)
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
 		var refused *StatusError
-		wait := c.backoff(n)
+		wait := backoff.Next()
 		switch errors.As(err, &refused); {
 		case refused == nil && (call.once || errors.Is(err, transport.ErrRejected)) || errors.Is(err, errTooLarge):
 			return err
@@ -83,7 +84,7 @@ func (c *Client) do(ctx context.Context, call call) error {
 		default:
 			wait = max(wait, refused.RetryAfter)
 		}
-		if !pause(ctx, wait) {
+		if !retry.Sleep(ctx, wait) {
 			return errors.Join(ctx.Err(), err)
 		}
 		if !call.retryUntil.IsZero() && time.Now().After(call.retryUntil) {
@@ -258,22 +259,6 @@ func (c *Client) adjust(clock time.Time) bool {
 	return true
 }
 
-func (c *Client) backoff(n int) time.Duration {
-	most := c.options.BackoffMin << min(n, 16)
-	if most <= 0 || most > c.options.BackoffMax {
-		most = c.options.BackoffMax
-	}
-	return mathrand.N(most)
-}
-
-// pause waits, and says whether ctx lasted.
-func pause(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
+func (c *Client) backoff() retry.Backoff {
+	return retry.Backoff{Min: c.options.BackoffMin, Max: c.options.BackoffMax}
 }

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -44,7 +45,7 @@ func (c *Client) Receive(ctx context.Context, handle func(context.Context, *Lett
 		case err == nil:
 		case in.failed != nil || !in.intercepted(err):
 			return err
-		case !pause(ctx, c.options.BackoffMax):
+		case !retry.Sleep(ctx, c.options.BackoffMax):
 			return errors.Join(ctx.Err(), err)
 		}
 	}
@@ -66,7 +67,7 @@ func (c *Client) pollOnce(ctx context.Context, in *inbound) error {
 	if err := in.ack(ctx); err != nil {
 		return err
 	}
-	if len(letters) == 0 && time.Since(asked) < pollPause && !pause(ctx, pollPause) {
+	if len(letters) == 0 && time.Since(asked) < pollPause && !retry.Sleep(ctx, pollPause) {
 		return ctx.Err()
 	}
 	return nil
@@ -76,7 +77,8 @@ func (c *Client) pollOnce(ctx context.Context, in *inbound) error {
 // request, and reconnects if that breaks. Crow's relay does not support it.
 func (c *Client) Stream(ctx context.Context, handle func(context.Context, *Letter) error) error {
 	in := &inbound{c: c, handle: handle, done: make(map[string]struct{})}
-	for n := 0; ; n++ {
+	backoff := c.backoff()
+	for {
 		began := time.Now()
 		err := c.streamOnce(ctx, in)
 		var refused *StatusError
@@ -89,14 +91,14 @@ func (c *Client) Stream(ctx context.Context, handle func(context.Context, *Lette
 			// Try again with the relay's time.
 		case errors.Is(err, transport.ErrRejected) && !in.intercepted(err), errors.Is(err, errTooLarge):
 			return err
-		case time.Since(began) > c.options.BackoffMax:
-			n = 0
+		default:
+			backoff.ResetIfStable(began)
 		}
-		wait := c.backoff(n)
+		wait := backoff.Next()
 		if refused != nil {
 			wait = max(wait, refused.RetryAfter)
 		}
-		if !pause(ctx, wait) {
+		if !retry.Sleep(ctx, wait) {
 			return ctx.Err()
 		}
 	}
