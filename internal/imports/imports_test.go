@@ -40,7 +40,9 @@ var allowed = []struct {
 	{[]string{"relay/dialect/blind"}, []string{"relay", "frame", "transport", "inbox", "relay/dialect/blind/audit"}},
 	{[]string{"relay/dialect/brep", "relay/dialect/jsonmsg", "relay/dialect/mailbox", "relay/policy", "mesh"},
 		[]string{"relay", "frame", "transport", "inbox", "crypto", "handshake"}},
-	{[]string{"relay/client"}, []string{"relay", "frame", "transport", "inbox", "pubsub", "crypto", "handshake", "relay/dialect/brep"}},
+	{[]string{"relay/client/brepconn"}, []string{"frame", "transport", "crypto", "handshake"}},
+	{[]string{"relay/dialect/brep"}, []string{"relay/client/brepconn"}},
+	{[]string{"relay/client"}, []string{"frame", "transport", "inbox", "pubsub", "crypto", "handshake", "relay/client/brepconn"}},
 	{[]string{"internal/cardstore", "internal/entryid"}, []string{"crypto", "frame", "inbox"}},
 	{[]string{"relay/metrics"}, []string{"relay"}},
 	{[]string{"relay/relaytest"}, []string{"relay", "transport", "transport/pipe", "inbox", "crypto", "relay/dialect/brep", "relay/client"}},
@@ -87,6 +89,7 @@ var linked = map[string][]string{
 }
 
 func init() {
+	linked["relay/client/brepconn"] = linked["crypto"]
 	linked["internal/cardstore"], linked["internal/entryid"] = linked["crypto"], linked["crypto"]
 	linked["internal/sharedstate"] = append([]string{"github.com/gofrs/flock"}, linked["inbox/disk"]...)
 }
@@ -203,6 +206,13 @@ func TestBlind(t *testing.T) {
 			assert.False(t, isCrypto(dep), "%s reaches %s", name, dep)
 		}
 	}
+}
+
+func TestClientDoesNotLinkTheServer(t *testing.T) {
+	deps := list(t, "./relay/client")[module+"relay/client"].Deps
+	require.Contains(t, deps, module+"relay/client/brepconn")
+	assert.NotContains(t, deps, module+"relay")
+	assert.NotContains(t, deps, module+"relay/dialect/brep")
 }
 
 func isCrypto(path string) bool {

@@ -245,7 +245,7 @@ func (c *Client) Close() error {
 // ErrClosed after Close, and wraps transport.ErrInvalidAddress if Dial can never succeed.
 // If the Client rejected the relay, it is or wraps a *handshake.Error,
 // a *handshake.KeyMismatchError or an error of Config.Trust. If the relay rejected the Client,
-// it is a *brep.RelayError whose Final method returns true, for example with
+// it is a *brepconn.RelayError whose Final method returns true, for example with
 // frame.CodeReplaced after a newer login with the same key.
 func (c *Client) Err() error {
 	c.mu.Lock()

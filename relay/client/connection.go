@@ -13,7 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/internal/retry"
-	"github.com/sotto-relay/sotto/relay/dialect/brep"
+	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -77,7 +77,7 @@ func (c *Client) pause(d time.Duration, err error) bool {
 	if errors.Is(err, transport.ErrRejected) && !errors.Is(before, transport.ErrRejected) {
 		c.cfg.Logger.Warn("client: the server rejected the connection; check the URL and the credentials", "err", err)
 	}
-	var re *brep.RelayError
+	var re *brepconn.RelayError
 	if errors.As(err, &re) { // a relay that goes away spreads its clients' return
 		d = max(d, min(re.RetryAfter, c.cfg.BackoffMax))
 	}
@@ -88,7 +88,7 @@ func (c *Client) pause(d time.Duration, err error) bool {
 
 // redirect returns the relay to which a connection that ended with err was redirected, or nil.
 func (c *Client) redirect(err error) *destination {
-	var re *brep.RelayError
+	var re *brepconn.RelayError
 	if errors.As(err, &re) {
 		if o, ok := c.cfg.Others[re.Other]; ok {
 			return &destination{Relay: Relay{re.Other, o.Dial, o.Relay}}
@@ -99,7 +99,7 @@ func (c *Client) redirect(err error) *destination {
 
 // connect logs in at the given relay or, if that is nil, at the best one. Errors after a redirect
 // are never permanent, because it was only a hint.
-func (c *Client) connect(redirect *destination) (*brep.Client, error) {
+func (c *Client) connect(redirect *destination) (*brepconn.Client, error) {
 	ctx, err := c.withToken(c.life)
 	if err != nil {
 		return nil, err
@@ -124,7 +124,7 @@ func (c *Client) connect(redirect *destination) (*brep.Client, error) {
 	return session, err
 }
 
-func (c *Client) login(ctx context.Context, to Relay) (*brep.Client, error) {
+func (c *Client) login(ctx context.Context, to Relay) (*brepconn.Client, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	expect, err := handshake.Expect(to.Key, c.cfg.Trust, to.Address)
@@ -140,7 +140,7 @@ func (c *Client) login(ctx context.Context, to Relay) (*brep.Client, error) {
 	c.conn = conn
 	c.mu.Unlock()
 	c.warn(conn)
-	session, err := brep.Connect(ctx, conn, &brep.ClientOptions{
+	session, err := brepconn.Connect(ctx, conn, &brepconn.ClientOptions{
 		Identity: c.cfg.Identity, Expect: expect, AllowLegacy: c.cfg.AllowLegacy,
 		PingInterval: c.cfg.PingInterval, ManualAck: true, Secondary: c.cfg.Secondary,
 		SmallFrames: !c.cfg.LargeLetters,

@@ -8,7 +8,7 @@ import (
 
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/retry"
-	"github.com/sotto-relay/sotto/relay/dialect/brep"
+	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -54,6 +54,6 @@ func (c *Client) renew(ctx context.Context, at time.Time) {
 // isExpired says whether a session has ended since its token has, so that another
 // one may do.
 func (c *Client) isExpired(err error) bool {
-	var re *brep.RelayError
+	var re *brepconn.RelayError
 	return c.cfg.Credential != nil && errors.As(err, &re) && re.Code == frame.CodeNotAuthenticated
 }

@@ -7,7 +7,7 @@
 //	for letter, err := range c.Messages(ctx) { … }
 //
 // A Client outlives its connections, each of which is a
-// [github.com/sotto-relay/sotto/relay/dialect/brep.Client]. The package links no transport;
+// [github.com/sotto-relay/sotto/relay/client/brepconn.Client]. The package links no transport;
 // the program passes in a [transport.Dialer].
 //
 // # Sealing

@@ -6,7 +6,7 @@ import (
 
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
-	"github.com/sotto-relay/sotto/relay/dialect/brep"
+	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -98,7 +98,7 @@ func (e *trustError) Unwrap() error { return e.err }
 // harm (spec native.md, "Codes").
 func isPermanent(err error) bool {
 	var (
-		byRelay *brep.RelayError
+		byRelay *brepconn.RelayError
 		byUs    *handshake.Error
 		trust   *trustError
 	)

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/relay/dialect/brep"
+	"github.com/sotto-relay/sotto/relay/client/brepconn"
 )
 
 // maxFlying is how many parts, of all files, have no receipt from the relay: letters
@@ -42,7 +42,7 @@ type files struct {
 	// Owned by the goroutine that receives.
 	in       map[transferKey]*incoming
 	finished ends
-	crowded  *brep.Client // the session in which a stored file was postponed with ErrFileRoom; or nil
+	crowded  *brepconn.Client // the session in which a stored file was postponed with ErrFileRoom; or nil
 }
 
 func newFiles(c *Client, policy *FilePolicy) *files {

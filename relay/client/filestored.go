@@ -7,7 +7,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
-	"github.com/sotto-relay/sotto/relay/dialect/brep"
+	"github.com/sotto-relay/sotto/relay/client/brepconn"
 )
 
 // This file has the receiver's side of spec native.md, "Files for an absent recipient". The sender
@@ -23,9 +23,9 @@ const (
 
 // A storedFile is the additional state of an incoming file that its sender may leave at the relay.
 type storedFile struct {
-	early     []earlyPart  // parts that came before the policy's answer
-	skippedIn *brep.Client // the session in which parts were skipped instead; or nil
-	begun     bool         // a part after the first has come
+	early     []earlyPart      // parts that came before the policy's answer
+	skippedIn *brepconn.Client // the session in which parts were skipped instead; or nil
+	begun     bool             // a part after the first has come
 
 	ahead  postponed // parts that were skipped because an earlier one was missing
 	gapEnd int64     // index of the first of them after the latest gap
@@ -109,7 +109,7 @@ func (fs *files) catchUp(t *incoming) {
 }
 
 // refetch ends a session, so that the next login brings the parts that it has skipped.
-func (fs *files) refetch(s *brep.Client) { fs.running.Go(func() { _ = s.Close() }) }
+func (fs *files) refetch(s *brepconn.Client) { fs.running.Go(func() { _ = s.Close() }) }
 
 // maySeemSent reports whether the sender may have stored all of the file and left. If it is false,
 // stray finds that out from the parts that follow.

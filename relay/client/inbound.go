@@ -8,7 +8,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
-	"github.com/sotto-relay/sotto/relay/dialect/brep"
+	"github.com/sotto-relay/sotto/relay/client/brepconn"
 )
 
 // The most that a relay hands out before it is acknowledged (spec native.md,
@@ -25,8 +25,8 @@ type arrival struct {
 	keyed  bool // key is valid
 	kept   bool // the relay has it until it is acknowledged
 
-	session *brep.Client // where it came, the last time
-	frame   frame.Brep   // that it came in, without the payload
+	session *brepconn.Client // where it came, the last time
+	frame   frame.Brep       // that it came in, without the payload
 }
 
 // An inbound queue holds the letters that the application has not taken, and
@@ -75,7 +75,7 @@ const (
 
 // repeats says whether a letter has come before. ENCRYPTED_DATA has not been seen under
 // an id: who repeats it under another one is not to have our signature for that.
-func (q *inbound) repeats(k letterKey, f *frame.Brep, s *brep.Client) repeat {
+func (q *inbound) repeats(k letterKey, f *frame.Brep, s *brepconn.Client) repeat {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if f.Type == frame.TypeEncryptedData {
@@ -223,7 +223,7 @@ func (q *inbound) putBack(a *arrival) {
 }
 
 // leave forgets a letter, so that it may come again, and returns the session that brought it last.
-func (q *inbound) leave(a *arrival) *brep.Client {
+func (q *inbound) leave(a *arrival) *brepconn.Client {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if a.keyed {

@@ -5,12 +5,12 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
-	"github.com/sotto-relay/sotto/relay/dialect/brep"
+	"github.com/sotto-relay/sotto/relay/client/brepconn"
 )
 
 // receive opens a frame and passes the letter on. A forged or malformed frame is acknowledged, or
 // it would come again for ever, but without the signature that says it was read.
-func (c *Client) receive(s *brep.Client, f *frame.Brep) {
+func (c *Client) receive(s *brepconn.Client, f *frame.Brep) {
 	k, ok := keyOf(f)
 	if ok && c.isRepeat(s, f, k) {
 		return
@@ -54,7 +54,7 @@ func (c *Client) receive(s *brep.Client, f *frame.Brep) {
 }
 
 // receiveUnreadable leaves a message to whoever has its key, and tells the user and the sender.
-func (c *Client) receiveUnreadable(s *brep.Client, f *frame.Brep, why error) {
+func (c *Client) receiveUnreadable(s *brepconn.Client, f *frame.Brep, why error) {
 	switch {
 	case errors.Is(why, crypto.ErrUnknownKey):
 		a := &arrival{session: s, frame: *f}
@@ -70,7 +70,7 @@ func (c *Client) receiveUnreadable(s *brep.Client, f *frame.Brep, why error) {
 
 // isRepeat says whether a frame is for nothing, since its letter has come before, and
 // acknowledges it where that is due.
-func (c *Client) isRepeat(s *brep.Client, f *frame.Brep, k letterKey) bool {
+func (c *Client) isRepeat(s *brepconn.Client, f *frame.Brep, k letterKey) bool {
 	r := c.in.repeats(k, f, s)
 	if r == isNew {
 		return false
@@ -86,7 +86,7 @@ func (c *Client) isRepeat(s *brep.Client, f *frame.Brep, k letterKey) bool {
 }
 
 // ackUnread acknowledges a frame and does not sign that it was read.
-func ackUnread(s *brep.Client, f *frame.Brep) {
+func ackUnread(s *brepconn.Client, f *frame.Brep) {
 	unsigned := *f
 	unsigned.Flags &^= frame.FlagReceipt
 	s.Ack(&unsigned)

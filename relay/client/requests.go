@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"github.com/sotto-relay/sotto/frame"
-	"github.com/sotto-relay/sotto/relay/dialect/brep"
+	"github.com/sotto-relay/sotto/relay/client/brepconn"
 )
 
 // maxRequests is how many requests may be open at a time.
@@ -247,7 +247,7 @@ func (q *calls) close(err error) {
 }
 
 // writeRequests asks what is to be asked, at the pace that relays allow.
-func (c *Client) writeRequests(ctx context.Context, s *brep.Client) {
+func (c *Client) writeRequests(ctx context.Context, s *brepconn.Client) {
 	for {
 		k, err := c.ask.next(ctx)
 		if err != nil {

@@ -10,12 +10,12 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
-	"github.com/sotto-relay/sotto/relay/dialect/brep"
+	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/transport"
 )
 
 // serve uses a connection until it, or the Client, ends, and returns why.
-func (c *Client) serve(s *brep.Client) error {
+func (c *Client) serve(s *brepconn.Client) error {
 	ctx, cancel := context.WithCancel(c.life)
 	c.out.rewind(s.Relay().Features&handshake.FeatureDurable != 0)
 	c.cfg.Logger.Debug("client: connected", "relay", s.Relay().Key, "handshake", s.Relay().Version)
@@ -57,7 +57,7 @@ func (c *Client) serve(s *brep.Client) error {
 	cancel()
 	wg.Wait()
 	c.stand.sever()
-	if re, ok := errors.AsType[*brep.RelayError](err); ok && re.Code == frame.CodeTooLarge {
+	if re, ok := errors.AsType[*brepconn.RelayError](err); ok && re.Code == frame.CodeTooLarge {
 		c.askLimit = true
 	}
 	return err
@@ -105,7 +105,7 @@ func (c *Client) payloadLimit(ctx context.Context) int {
 }
 
 // write sends what is pending, at the pace that relays allow.
-func (c *Client) write(ctx context.Context, s *brep.Client) {
+func (c *Client) write(ctx context.Context, s *brepconn.Client) {
 	legacy, limit := s.Relay().Version == 1, c.payloadLimit(ctx)
 	for {
 		p, err := c.out.next(ctx)
@@ -152,7 +152,7 @@ func (p *pending) sessionFlags(features uint32) (flags uint8) {
 }
 
 // read takes what comes until the connection ends, and returns why.
-func (c *Client) read(ctx context.Context, s *brep.Client) error {
+func (c *Client) read(ctx context.Context, s *brepconn.Client) error {
 	for {
 		if err := c.awaitRoom(ctx); err != nil {
 			return err
@@ -220,7 +220,7 @@ func (c *Client) acknowledged(r *frame.Receipt) {
 	switch {
 	case !ok:
 		c.out.forgetOriginal(r.Recipient, r.ID)
-	case brep.VerifyAck(r, c.cfg.Identity.Public(), to) != nil:
+	case brepconn.VerifyAck(r, c.cfg.Identity.Public(), to) != nil:
 		if !c.forged { // once, or a relay could fill the log
 			c.forged = true
 			c.cfg.Logger.Warn("client: ignoring a read receipt without the recipient's signature", "to", to)

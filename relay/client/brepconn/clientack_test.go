@@ -1,4 +1,4 @@
-package brep
+package brepconn
 
 import (
 	"bytes"
@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/race"
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/sotto-relay/sotto/transport/pipe"
 )
@@ -223,7 +224,9 @@ func TestAcksBounded(t *testing.T) {
 
 // TestAckAllocations: none in steady state.
 func TestAckAllocations(t *testing.T) {
-	skipUnderRace(t)
+	if race.Enabled {
+		t.Skip("the race detector allocates")
+	}
 	for _, flags := range []uint8{0, frame.FlagReceipt} {
 		c, r := fakeSession(t, formExtended, ClientOptions{}, pipe.Options{Messages: 1000})
 		encoded := [][]byte{message(1, flags).Append(nil)}

@@ -1,4 +1,4 @@
-package brep
+package brepconn
 
 import (
 	"github.com/sotto-relay/sotto/crypto"

@@ -1,4 +1,4 @@
-package brep
+package brepconn
 
 import (
 	"bytes"

@@ -1,0 +1,364 @@
+package brepconn
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/handshake"
+	"github.com/sotto-relay/sotto/internal/ackproof"
+	"github.com/sotto-relay/sotto/internal/deadline"
+	"github.com/sotto-relay/sotto/transport"
+)
+
+// ClientOptions configures [Connect]. It must not be modified during the call.
+type ClientOptions struct {
+	Identity *crypto.Identity // required
+
+	// Expect is the key that the relay must have, because it is pinned or was seen before (see
+	// handshake.Expect). Setting it rules out handshake v1. If nil, any key is accepted, and
+	// Client.Relay reports FirstContact.
+	Expect *crypto.PublicKey
+
+	// AllowLegacy permits a relay that speaks only v1. Such a relay is not authenticated, and
+	// gets our signature over 32 bytes of its choice.
+	AllowLegacy bool
+
+	// HandshakeTimeout limits the duration of the handshake. The default is 10 s.
+	HandshakeTimeout time.Duration
+
+	// PingInterval is the time between PINGs, for transports that do not detect a dead peer
+	// themselves. Use 30 s for TCP (spec brep.md, "Errors seen by a peer"). Receive fails
+	// after 2.5 intervals without a byte. Zero disables PINGs, and legacy sessions have none.
+	PingInterval time.Duration
+
+	// ManualAck makes the caller responsible for acknowledging messages with Ack. Otherwise
+	// each call of Receive acknowledges the previous message.
+	ManualAck bool
+
+	// Secondary asks for a session that leaves the inbox to another one (spec native.md,
+	// "Secondary sessions"). If the relay grants it, Client.Relay has handshake.FeatureSecondary.
+	Secondary bool
+
+	// SmallFrames asks the relay to keep messages with more than 4 MiB of payload in the inbox. A
+	// message over the connection's read limit cannot be acknowledged, and would hold up others.
+	SmallFrames bool
+}
+
+const (
+	handshakeTimeout = 10 * time.Second // spec brep.md, "Handshake v1"
+	pingSize         = 8                // payload of PING and PONG
+)
+
+// ErrExtendedOnly is returned by Send for a frame of a type from 0x10 up in a
+// legacy session. Nothing was sent, and the session goes on.
+var ErrExtendedOnly = errors.New("brep: this frame type needs an extended session, and the relay speaks v1")
+
+var (
+	errSilent         = errors.New("brep: the relay has stopped responding")
+	errText           = errors.New("brep: the relay sent a text message")
+	errHandshakeAgain = errors.New("brep: the relay sent a handshake message after the handshake")
+	errNotLegacy      = errors.New("brep: the relay sent a frame of an extended session in a legacy one")
+)
+
+// A Client is the client side of one authenticated connection. It does not reconnect. Send,
+// Ack, Relay and Close are safe for concurrent use. Receive may be called by one goroutine at
+// a time, and must be called continually, because it answers PINGs.
+//
+// In an extended session, the relay keeps each delivered message until it is acknowledged,
+// within a window of 256 messages and 8 MiB. Messages that are unacknowledged when the session
+// ends are delivered first in the next one, in order (spec native.md, "Delivery").
+type Client struct {
+	conn      transport.Conn
+	identity  *crypto.Identity
+	key       crypto.PublicKey
+	relay     handshake.Relay
+	manualAck bool
+	isBatcher bool // conn says when it is dry, and acknowledgements can wait for that
+	out       sendQueue
+
+	// Owned by the goroutine in Receive.
+	returned frame.Brep    // the latest message, without its payload, if Receive is to acknowledge it
+	last     *RelayError   // what the latest frame said, if that was an ERROR about no frame in particular
+	interval time.Duration // of PINGs; zero: none, and what follows is not used
+	heard    time.Time     // when the latest frame came, or reading began
+	nextPing time.Time
+	readBy   time.Time // the read deadline that is set
+}
+
+// Connect performs the handshake over conn. It takes ownership of conn, which is closed if
+// Connect fails or when the Client is closed. ctx applies only to the handshake. Connect does
+// not change the read limit, which should allow frames of 4 MiB plus 120 bytes.
+//
+// If the client rejects the relay, the error is a *handshake.Error, which may wrap
+// handshake.ErrLegacyRelay or a *handshake.KeyMismatchError. If the relay rejects the client,
+// it is a [*RelayError]. After a timeout or cancellation, it wraps the context's error.
+func Connect(ctx context.Context, conn transport.Conn, o *ClientOptions) (*Client, error) {
+	timeout := o.HandshakeTimeout
+	if timeout <= 0 {
+		timeout = handshakeTimeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	stop := context.AfterFunc(ctx, func() { _ = conn.Close(transport.CloseNormal, "") })
+	c := &Client{conn: conn, identity: o.Identity, key: o.Identity.Public(), manualAck: o.ManualAck}
+	c.out.init(conn, c.key)
+	if b, ok := conn.(transport.Batcher); ok {
+		c.isBatcher = true
+		b.SetDry(c.out.flushAcks)
+	}
+	relay, err := shakeHands(conn, o)
+	if !stop() {
+		return nil, fmt.Errorf("brep: handshake: %w", ctx.Err())
+	}
+	if err != nil {
+		_ = conn.Close(closeCode(err), "")
+		return nil, err
+	}
+	c.relay = relay
+	if o.PingInterval > 0 && !c.legacy() {
+		c.interval, c.heard = o.PingInterval, time.Now()
+		c.nextPing = c.heard.Add(c.interval)
+	}
+	return c, nil
+}
+
+// shakeHands brings the client's half of the handshake to its end.
+func shakeHands(conn transport.Conn, o *ClientOptions) (handshake.Relay, error) {
+	h := handshake.NewClient(&handshake.ClientConfig{
+		Identity: o.Identity, Expect: o.Expect, AllowLegacy: o.AllowLegacy, Secondary: o.Secondary,
+	})
+	for {
+		kind, msg, err := conn.Read()
+		switch {
+		case err != nil:
+			return handshake.Relay{}, lastWords(nil, err)
+		case kind != transport.Binary:
+			return handshake.Relay{}, errText
+		}
+		f, err := frame.DecodeBrep(msg)
+		if err != nil {
+			return handshake.Relay{}, err
+		}
+		if e := sessionError(&f); e != nil {
+			return handshake.Relay{}, e
+		}
+		reply, err := h.Receive(&f)
+		if err != nil {
+			return handshake.Relay{}, err
+		}
+		if reply != nil {
+			if isV2 := f.Sender != [32]byte{}; isV2 && o.SmallFrames {
+				reply.Flags |= frame.FlagLoginSmallFrames
+			}
+			if err := writeAll(conn, [][]byte{reply.Append(nil)}); err != nil {
+				return handshake.Relay{}, err
+			}
+		}
+		if relay, done := h.Relay(); done {
+			return relay, nil
+		}
+	}
+}
+
+// Relay returns the result of the handshake: the relay's authenticated key, the handshake
+// version, the announced features, and whether this was the first contact. Version 1 means a
+// legacy session.
+func (c *Client) Relay() handshake.Relay { return c.relay }
+
+func (c *Client) legacy() bool { return c.relay.Version == 1 }
+
+// isLegacyType reports whether version 1 of the protocol has the frame type.
+func isLegacyType(t frame.Type) bool { return t >= frame.TypeHandshake && t <= frame.TypeEncryptedData }
+
+// Send queues either all of the frames, in order, or none. Frames of concurrent calls are
+// written in batches. If the frames would grow a non-empty queue beyond 1 MiB, Send blocks
+// until there is room or ctx is done. A nil error does not mean that the relay has received
+// them; only a receipt does.
+//
+// Send neither retains nor modifies the frames. On the wire, the sender is always the Client's
+// key. In a legacy session, flags and ID are sent as zero, and types unknown to version 1
+// yield ErrExtendedOnly. After the connection has ended, Send returns the reason, as Receive
+// does; after Close that is net.ErrClosed.
+func (c *Client) Send(ctx context.Context, frames ...*frame.Brep) error {
+	size := 0
+	for _, f := range frames {
+		if c.legacy() && !isLegacyType(f.Type) {
+			return ErrExtendedOnly
+		}
+		size += f.Size()
+	}
+	if size == 0 {
+		return nil
+	}
+	return c.out.push(ctx, size, func(add func(*frame.Brep)) {
+		for _, f := range frames {
+			g := *f
+			g.Sender = c.key
+			if c.legacy() {
+				g.Flags, g.ID = 0, [16]byte{}
+			}
+			add(&g)
+		}
+	})
+}
+
+// Receive waits for the next frame other than PING, which it answers, and PONG. The payload is
+// valid until the next call. Only the frame's layout is checked, not its sender or signature.
+//
+// Unless ManualAck is set, each call acknowledges the message that the previous call returned,
+// possibly in a batch with others. So the last message returned is delivered again in the next
+// session.
+//
+// transport.ErrTooLarge reports a frame that exceeded the read limit and was skipped; the
+// session continues. After any other error, the connection is closed. The error is a
+// [*RelayError] if the relay gave a reason: a close code, or a final GOAWAY or ERROR frame
+// without a message ID, which Receive has also returned. After Close it is net.ErrClosed.
+func (c *Client) Receive() (frame.Brep, error) {
+	c.ack(&c.returned, !c.isBatcher)
+	c.returned = frame.Brep{}
+	for {
+		f, err := c.next()
+		switch {
+		case errors.Is(err, transport.ErrTooLarge):
+			return frame.Brep{}, err
+		case err != nil:
+			err = c.out.end(err)
+			_ = c.conn.Close(closeCode(err), "")
+			return frame.Brep{}, err
+		}
+		switch f.Type {
+		case frame.TypePing:
+			c.out.offer(&frame.Brep{Type: frame.TypePong, Sender: c.key, Payload: f.Payload})
+		case frame.TypePong:
+		default:
+			if !c.manualAck {
+				c.returned = f
+				c.returned.Payload = nil
+			}
+			return f, nil
+		}
+	}
+}
+
+// Ack acknowledges a message returned by Receive, so that the relay deletes it. Use it with
+// ManualAck, after handling the message. Only the header of m is used. Ack ignores frames that
+// need no acknowledgement: control frames, publications, ephemeral messages, messages without
+// an ID, and everything in a legacy session.
+//
+// Ack never blocks or fails. If the connection has ended, the message is delivered again in
+// the next session. Acknowledgements are written in batches.
+func (c *Client) Ack(m *frame.Brep) { c.ack(m, true) }
+
+// Skip is like Ack, but the relay keeps the message for the next session and only frees its
+// place in the window. Use it with ManualAck.
+func (c *Client) Skip(m *frame.Brep) {
+	if !c.legacy() && isKept(m) {
+		c.out.skip(m)
+	}
+}
+
+// ack is Ack. If now is false the acknowledgement may wait for others.
+func (c *Client) ack(m *frame.Brep, now bool) {
+	if c.legacy() || !isKept(m) {
+		return
+	}
+	a := frame.Ack{Sender: m.Sender, ID: m.ID}
+	if m.Flags&frame.FlagReceipt != 0 {
+		a.Signature = c.identity.Sign(ackproof.Message(a.Sender, a.ID))
+	}
+	c.out.ack(&a, now)
+}
+
+// isKept says whether a relay that has written a frame to an extended session
+// keeps it until it is acknowledged.
+func isKept(f *frame.Brep) bool {
+	switch f.Type {
+	case frame.TypeData, frame.TypeSignedData, frame.TypeEncryptedData, frame.TypeSealed:
+		return f.ID != [16]byte{} && f.Flags&frame.FlagEphemeral == 0
+	}
+	return false
+}
+
+// next returns the next frame, if it is one that belongs into the session.
+func (c *Client) next() (frame.Brep, error) {
+	kind, msg, err := c.read()
+	switch {
+	case errors.Is(err, transport.ErrTooLarge):
+		return frame.Brep{}, err
+	case err != nil:
+		return frame.Brep{}, lastWords(c.last, err)
+	case kind != transport.Binary:
+		return frame.Brep{}, errText
+	}
+	f, err := frame.DecodeBrep(msg)
+	switch {
+	case err != nil:
+		return frame.Brep{}, err
+	case f.Type == frame.TypeHandshake:
+		return frame.Brep{}, errHandshakeAgain
+	case c.legacy() && !isLegacyType(f.Type):
+		return frame.Brep{}, errNotLegacy
+	case f.Type == frame.TypePing && len(f.Payload) != pingSize:
+		return frame.Brep{}, fmt.Errorf("brep: PING of %d bytes: %w", len(f.Payload), frame.ErrMalformed)
+	}
+	c.last = sessionError(&f)
+	return f, nil
+}
+
+// read is conn.Read, with a PING whenever one is due, until the relay has been
+// silent for too long.
+func (c *Client) read() (transport.Kind, []byte, error) {
+	if c.interval == 0 {
+		return c.conn.Read()
+	}
+	now := time.Now()
+	c.heard = now // what came since the last call has not been looked at
+	received, _ := deadline.Progress(c.conn)
+	for {
+		if !now.Before(c.nextPing) {
+			c.out.offer(&frame.Brep{Type: frame.TypePing, Sender: c.key, Payload: make([]byte, pingSize)})
+			c.nextPing = now.Add(c.interval)
+		}
+		silent := c.heard.Add(c.interval * 5 / 2)
+		if !now.Before(silent) {
+			return 0, nil, errSilent
+		}
+		by := c.nextPing
+		if silent.Before(by) {
+			by = silent
+		}
+		if !by.Equal(c.readBy) {
+			if err := c.conn.SetReadDeadline(by); err != nil {
+				return 0, nil, err
+			}
+			c.readBy = by
+		}
+		kind, msg, err := c.conn.Read()
+		now = time.Now()
+		if !errors.Is(err, os.ErrDeadlineExceeded) {
+			c.heard = now
+			return kind, msg, err
+		}
+		// A deadline that fires very late means that this process was suspended.
+		if n, _ := deadline.Progress(c.conn); n > received || now.Sub(by) > c.interval {
+			c.heard, received = now, n
+		}
+	}
+}
+
+// Close waits up to a second for queued frames and acknowledgements to be written, and closes
+// the connection. If acknowledgements may still be on their way over a WebSocket or TCP, it
+// waits until the relay has closed its side too, for 5 to 15 s depending on the data ahead of
+// them, so that the program can exit without losing them.
+//
+// Close does not acknowledge the last message returned by Receive. It may be called more than
+// once, and always returns nil.
+func (c *Client) Close() error {
+	c.out.close()
+	return nil
+}
