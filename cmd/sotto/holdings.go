@@ -10,17 +10,15 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/inbox/disk"
 	"github.com/sotto-relay/sotto/internal/memlimit"
-	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/dialect/blind/audit"
 	"github.com/sotto-relay/sotto/relay/dialect/mailbox"
+	"github.com/sotto-relay/sotto/relay/node"
 	"github.com/sotto-relay/sotto/relay/policy"
 )
 
 // Holdings are the files that a relay has open beside its listeners.
 type holdings struct {
-	inbox    inbox.Store
-	store    *disk.DB         // what inbox and state are in; nil: memory
-	state    relay.State      // nil: in memory
+	store    node.Store
 	contacts mailbox.Contacts // nil: there is no mailbox
 	audit    *audit.Log       // nil: none is kept
 	relays   *policy.KeyFile  // that may link; nil: those named alone, or all
@@ -65,9 +63,15 @@ func (s *service) hold(ctx context.Context) (_ *holdings, err error) {
 	return h, nil
 }
 
+// A memoryStore is the store without --data.
+type memoryStore struct{ inbox inbox.Store }
+
+func (s memoryStore) Inbox() inbox.Store { return s.inbox }
+func (memoryStore) State() inbox.State   { return nil }
+
 func (s *service) holdStore(h *holdings) error {
 	if s.data == "" {
-		h.inbox = inbox.NewMemory(&inbox.MemoryOptions{MaxBytes: s.limits.storeBytes})
+		h.store = memoryStore{inbox.NewMemory(&inbox.MemoryOptions{MaxBytes: s.limits.storeBytes})}
 		if memory := memlimit.Limit(); s.limits.storeBytes > memory/2 {
 			s.log.Warn("--limit store-bytes exceeds half of the memory, so a full store may prevent logins: lower it, or use --data", "memory", memory)
 		}
@@ -84,7 +88,7 @@ func (s *service) holdStore(h *holdings) error {
 	if err != nil {
 		return fmt.Errorf("--data: %w", err)
 	}
-	h.store, h.inbox, h.state = db, db.Inbox(), db.State()
+	h.store = db
 	h.close = append(h.close, db.Close)
 	return nil
 }
@@ -107,7 +111,6 @@ func (s *service) holdContacts(ctx context.Context, h *holdings) error {
 	}()
 	s.log.Info("the mailbox is restricted to the keys in --contacts", "file", s.contacts)
 	h.contacts = file
-	h.reload = append(h.reload, func() error { _, err := file.Reload(); return err })
 	h.close = append(h.close, func() error { cancel(); <-ended; return nil })
 	return nil
 }

@@ -21,7 +21,7 @@ func storeWith(t *testing.T, data string, settings ...string) (fill func(from st
 	s := &service{data: data, limits: l, log: slog.New(slog.DiscardHandler)}
 	h, err := s.hold(t.Context())
 	require.NoError(t, err)
-	srv := &relay.Server{Inbox: h.inbox, Limits: l.relay}
+	srv := &relay.Server{Inbox: h.store.Inbox(), Limits: l.relay}
 	t.Cleanup(func() { _, _ = srv.Close(), h.end() })
 	return func(from string) (int, relay.Code) {
 		m := &relay.Message{From: relay.Address{Name: from}, To: relay.Address{Name: "away"}, Data: make([]byte, 3e6)}

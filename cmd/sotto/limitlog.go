@@ -89,7 +89,7 @@ func (k limitKey) describe() (name, remedy string) {
 // limitName returns the name of the --limit that sets a field for a dialect, or "".
 func limitName(dialect, field string) string {
 	if strings.HasPrefix(dialect, "mesh") && strings.HasPrefix(field, "Inbox") {
-		dialect = "brep" // see inboxOf
+		dialect = "brep" // whose inbox limits apply to links too
 	}
 	switch (limitKey{dialect, field}) {
 	case limitKey{"brep", "MessageBytes"}, limitKey{"mesh", "MessageBytes"}:

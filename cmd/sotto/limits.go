@@ -86,7 +86,6 @@ func parseLimits(all string, settings []string) (*limits, error) {
 	if l.blindFrame > 0 {
 		l.dialects["blind"].MessageBytes = l.blindFrame + blindChannel
 	}
-	l.datagram.MaxDatagram = l.json.DatagramBytes
 	l.relay.Dialects = make(map[string]relay.DialectLimits)
 	for name, of := range l.dialects {
 		l.relay.Dialects[name] = *of

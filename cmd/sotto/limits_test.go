@@ -64,7 +64,6 @@ func TestParseLimits(t *testing.T) {
 	l, err = parseLimits("on", []string{"blind-frame-bytes=1000", "json-datagram-bytes=500"})
 	require.NoError(t, err)
 	assert.Equal(t, 1001, l.relay.Dialects["blind"].MessageBytes)
-	assert.Equal(t, 500, l.datagram.MaxDatagram)
 	assert.Equal(t, 500, l.json.DatagramBytes)
 
 	l, err = parseLimits("off", []string{"brep-rate=7"})

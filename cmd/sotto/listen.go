@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -12,17 +11,13 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/sotto-relay/sotto/demo"
-	"github.com/sotto-relay/sotto/internal/acceptor"
 	"github.com/sotto-relay/sotto/internal/input"
+	"github.com/sotto-relay/sotto/relay/node"
 	"github.com/sotto-relay/sotto/transport/certs"
-	"github.com/sotto-relay/sotto/transport/proxyproto"
-	"github.com/sotto-relay/sotto/transport/udp"
 )
 
 // An endpoint is a value of --listen.
@@ -166,173 +161,66 @@ func parseNetwork(flag, raw string) (netip.Prefix, error) {
 	return p, nil
 }
 
-// A listener is an endpoint that is open.
-type listener struct {
-	net.Listener                  // has read PROXY headers; nil: there are sockets
-	sockets      []net.PacketConn // of UDP, that share a port
-	*endpoint
-	tls    *tls.Config    // nil: none
-	shared bool           // see sharePort
-	page   *page          // nil: none
-	reload []func() error // for SIGHUP
-}
-
-// open opens all listeners, or none.
-func (s *service) open() (listeners []*listener, err error) {
-	for _, e := range s.listen {
-		l, err := s.openOne(e, listeners)
-		if err != nil {
-			closeAll(listeners)
-			return nil, err
+// loadListener loads the files of an endpoint, and adds them to those that SIGHUP reloads.
+func (s *service) loadListener(e *endpoint, h *holdings) (l node.Listener, err error) {
+	l = node.Listener{URL: (&url.URL{Scheme: e.scheme, Host: e.host}).String(), Dialect: e.dialect, SharePort: e.samePort}
+	site := pages{demo: s.demo}
+	if e.page != "" {
+		if site.page, err = loadPage(e.page); err != nil {
+			return l, err
 		}
-		listeners = append(listeners, l)
+		h.reload = append(h.reload, site.page.reload)
 	}
-	return listeners, nil
+	if e.isWeb() {
+		l.Middleware = site.before
+	}
+	l.TLS, err = s.loadTLS(e, h)
+	return l, err
 }
 
-func closeAll(listeners []*listener) {
-	for _, l := range listeners {
-		_ = l.Close()
-	}
-}
-
-// Close closes what the listener has open.
-func (l *listener) Close() error {
-	if l.Listener != nil {
-		return l.Listener.Close()
-	}
-	for _, s := range l.sockets {
-		_ = s.Close()
-	}
-	return nil
-}
-
-// Addr returns what the listener is bound to.
-func (l *listener) Addr() net.Addr {
-	if l.Listener != nil {
-		return l.Listener.Addr()
-	}
-	return l.sockets[0].LocalAddr()
-}
-
-func (s *service) openOne(e *endpoint, earlier []*listener) (*listener, error) {
-	l := &listener{endpoint: e}
-	if err := l.load(s); err != nil {
-		return nil, fmt.Errorf("cannot listen on %s: %w", e, err)
-	}
-	if e.scheme == "udp" {
-		address := e.host
-		if e.samePort {
-			address = earlier[0].Addr().String()
-		}
-		sockets, err := udp.Listen(context.Background(), address, runtime.GOMAXPROCS(0))
-		if err != nil && e.samePort { // with port 0, any other will do
-			sockets, err = udp.Listen(context.Background(), e.host, runtime.GOMAXPROCS(0))
-		}
-		if err != nil {
-			return nil, fmt.Errorf("cannot listen on %s: %w; choose another --listen or --port, or stop the program that uses the port", e, err)
-		}
-		l.sockets = sockets
-		return l, nil
-	}
-	if slices.ContainsFunc(earlier, l.sharePort) {
-		return l, nil
-	}
-	nl, err := net.Listen("tcp", e.host)
-	if err != nil {
-		return nil, fmt.Errorf("cannot listen on %s: %w; choose another --listen or --port, or stop the program that uses the port", e, err)
-	}
-	if !e.isTLS() && !isLoopback(nl.Addr()) && len(s.proxies) == 0 {
-		s.log.Warn("other machines reach this listener without TLS: put a proxy with TLS in front, or listen on wss:// or tls://", "listener", e)
-	}
-	if s.proxyProtocol {
-		nl = proxyproto.Listen(nl, &proxyproto.Options{Trusted: s.proxies, Refused: s.refused})
-	}
-	l.Listener = nl
-	return l, nil
-}
-
-// sharePort lets a WebSocket listener and a json stream with the same address use one socket, and
-// reports whether l and open are such a pair. The length of a json message begins with a zero byte,
-// which an HTTP request cannot.
-func (l *listener) sharePort(open *listener) bool {
-	web, stream := open, l
-	if l.isWeb() {
-		web, stream = l, open
-	}
-	sameAddress := l.host == open.host && (l.samePort || !strings.HasSuffix(l.host, ":0"))
-	if !sameAddress || open.shared || web.scheme != "ws" || stream.scheme != "tcp" || stream.dialect != "json" {
-		return false
-	}
-	stream.Listener, web.Listener = acceptor.Split(open.Listener, time.Minute, func(first byte) bool { return first == 0 })
-	l.shared, open.shared = true, true
-	return true
-}
-
-// refused logs what happened to connections before they were any.
-func (s *service) refused(_ net.Addr, err error) {
-	s.log.Debug("connection refused", "err", err)
-}
-
-// load loads the files of the endpoint.
-func (l *listener) load(s *service) error {
-	if l.endpoint.page != "" {
-		page, err := loadPage(l.endpoint.page)
-		if err != nil {
-			return err
-		}
-		l.page, l.reload = page, append(l.reload, page.reload)
-	}
+// loadTLS returns nil for an endpoint without TLS.
+func (s *service) loadTLS(e *endpoint, h *holdings) (*tls.Config, error) {
 	switch {
-	case l.cert != "":
-		files, err := certs.LoadFiles(l.cert, l.key, &certs.FilesOptions{Failed: func(err error) {
+	case e.cert != "":
+		files, err := certs.LoadFiles(e.cert, e.key, &certs.FilesOptions{Failed: func(err error) {
 			s.log.Error("cannot load the new certificate; the previous one stays in use until the files are corrected", "err", err)
 		}})
 		if err != nil {
-			return err
+			return nil, err
 		}
-		l.tls, l.reload = files.Config(), append(l.reload, files.Reload)
-	case len(l.acme) > 0:
-		dir := l.cache
+		h.reload = append(h.reload, files.Reload)
+		return files.Config(), nil
+	case len(e.acme) > 0:
+		dir := e.cache
 		if dir == "" {
 			cache, err := os.UserCacheDir()
 			if err != nil {
-				return fmt.Errorf("%w; give ?cache= a directory", err)
+				return nil, fmt.Errorf("%w; give ?cache= a directory", err)
 			}
 			dir = filepath.Join(cache, "sotto", "acme")
 		}
-		acme, err := certs.NewACME(certs.ACMEOptions{Hosts: l.acme, CacheDir: dir})
+		acme, err := certs.NewACME(certs.ACMEOptions{Hosts: e.acme, CacheDir: dir})
 		if err != nil {
-			return err
+			return nil, err
 		}
-		l.tls = acme.Config()
-		if _, port, _ := net.SplitHostPort(l.host); port != "443" {
-			s.log.Warn("the certificate authority connects to port 443; forward that port to this listener", "listener", l.endpoint)
+		if _, port, _ := net.SplitHostPort(e.host); port != "443" {
+			s.log.Warn("the certificate authority connects to port 443; forward that port to this listener", "listener", e)
 		}
+		return acme.Config(), nil
 	}
-	return nil
+	return nil, nil
 }
 
-// url returns where the listener is reached.
-func (l *listener) url() string {
-	bound := l.Addr().String()
-	host, _, errHost := net.SplitHostPort(l.host)
-	_, port, err := net.SplitHostPort(bound)
-	if host == "" || err != nil || errHost != nil {
-		return l.scheme + "://" + bound
-	}
-	return l.scheme + "://" + net.JoinHostPort(host, port)
-}
-
-// demoURL returns an address of the demo page that a browser can open.
-func (l *listener) demoURL() string {
-	host, _, _ := net.SplitHostPort(l.host)
-	_, port, _ := net.SplitHostPort(l.Addr().String())
+// demoURL returns an address of the demo page that a browser can open, given the URL that the
+// endpoint is bound to.
+func (e *endpoint) demoURL(bound string) string {
+	host, _, _ := net.SplitHostPort(e.host)
+	port := bound[strings.LastIndexByte(bound, ':')+1:]
 	switch {
-	case len(l.acme) > 0:
-		return "https://" + l.acme[0] + demo.Path
+	case len(e.acme) > 0:
+		return "https://" + e.acme[0] + demo.Path
 	case host == "" || net.ParseIP(host).IsUnspecified():
 		host = "localhost"
 	}
-	return strings.Replace(l.scheme, "ws", "http", 1) + "://" + net.JoinHostPort(host, port) + demo.Path
+	return strings.Replace(e.scheme, "ws", "http", 1) + "://" + net.JoinHostPort(host, port) + demo.Path
 }

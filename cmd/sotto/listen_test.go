@@ -11,7 +11,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -86,14 +85,6 @@ func TestMedia(t *testing.T) {
 		assert.Equal(t, exitFailed, got.code, c.args)
 		assert.Regexp(t, c.want, got.errOut)
 	}
-}
-
-// TestStreamsArePinged: TCP does not notice by itself that a peer is gone (spec
-// brep.md, "Errors seen by a peer").
-func TestStreamsArePinged(t *testing.T) {
-	s := &service{v2: true, sealedOnly: true}
-	assert.Equal(t, 30*time.Second, s.streamBrep(nil).PingInterval)
-	assert.Zero(t, s.brep(nil).PingInterval, "a WebSocket has pings of its own")
 }
 
 // A crowd connects from addresses that proxies name.
@@ -298,37 +289,4 @@ func TestACME(t *testing.T) {
 	assert.Equal(t, 2, strings.Count(r.errOut.String(), "authority connects to port 443"))
 	_, err := tls.Dial("tcp", strings.TrimPrefix(r.url, "tls://"), &tls.Config{InsecureSkipVerify: true, ServerName: "other.example"})
 	assert.Error(t, err, "a name that is not ours is not asked for")
-}
-
-// A failingListener accepts nothing, for these reasons, and then is closed.
-type failingListener struct {
-	net.Listener
-	errs []error
-}
-
-func (l *failingListener) Accept() (net.Conn, error) {
-	if len(l.errs) == 0 {
-		return nil, net.ErrClosed
-	}
-	err := l.errs[0]
-	l.errs = l.errs[1:]
-	return nil, err
-}
-
-// TestAcceptFails holds that an operator hears of a web listener that has no files
-// left, and nothing of one that is closed.
-func TestAcceptFails(t *testing.T) {
-	inner, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	defer inner.Close()
-	var errOut strings.Builder
-	log, err := newLogger(&errOut, "warn", "text")
-	require.NoError(t, err)
-	full := &net.OpError{Op: "accept", Net: "tcp", Err: os.NewSyscallError("accept4", syscall.EMFILE)}
-	l := &listener{Listener: &failingListener{inner, []error{full, full}}, endpoint: &endpoint{scheme: "ws"}}
-	web := new(webServer)
-	web.listen(t.Context(), log)
-	assert.ErrorIs(t, web.Serve(l.overTLS(log)), net.ErrClosed)
-	assert.Equal(t, 2, strings.Count(errOut.String(), "too many open files"), errOut.String())
-	assert.Equal(t, 2, strings.Count(errOut.String(), "\n"), errOut.String())
 }

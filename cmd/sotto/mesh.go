@@ -12,11 +12,8 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/input"
 	"github.com/sotto-relay/sotto/mesh"
-	"github.com/sotto-relay/sotto/relay"
-	"github.com/sotto-relay/sotto/relay/dialect/brep"
 	"github.com/sotto-relay/sotto/relay/policy"
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/sotto-relay/sotto/transport/ws"
@@ -131,23 +128,23 @@ func (a allowed) Admit(key crypto.PublicKey) bool {
 	return ok
 }
 
-// newMesh returns the relay's part of the mesh; nil if there is none.
-func (s *service) newMesh(id *crypto.Identity, h *holdings) *mesh.Mesh {
+// meshConfig returns the mesh's options, or nil if there is no mesh.
+func (s *service) meshConfig(h *holdings) *mesh.Config {
 	if !s.meshing.on {
 		return nil
 	}
-	cfg := &mesh.Config{
-		Identity: id, Peers: s.meshing.peers, Admission: mesh.Closed{}, Advertise: s.meshing.advertise,
-		PrivateAddresses: s.meshing.private || len(s.meshing.connect) > 0, SealedOnly: s.sealedOnly, Durable: s.data != "", State: h.state, Logger: s.log,
-		Dial: s.meshing.dial,
+	if slices.ContainsFunc(s.meshing.peers, func(p mesh.Peer) bool { return p.Key == nil }) {
+		s.log.Info("a peer without a key is trusted on first use; write URL#KEY to pin its key")
 	}
+	cfg := &mesh.Config{Peers: s.meshing.peers, PrivateAddresses: s.meshing.private || len(s.meshing.connect) > 0, Dial: s.meshing.dial}
 	switch {
 	case s.meshing.open:
 		cfg.Admission = mesh.Open{}
+		s.log.Info("any relay may link with this one; restrict that with --mesh closed or --mesh-allow FILE")
 	case h.relays != nil:
 		cfg.Admission = allowed{h.relays}
 	}
-	return mesh.New(cfg)
+	return cfg
 }
 
 // holdRelays opens the file of relays that may link.
@@ -162,34 +159,4 @@ func (s *service) holdRelays(h *holdings) error {
 	h.relays = file
 	h.reload = append(h.reload, func() error { _, err := file.Reload(); return err })
 	return nil
-}
-
-// inboxOf has what comes from other relays kept as what comes from clients is.
-func inboxOf(l relay.DialectLimits) relay.DialectLimits {
-	return relay.DialectLimits{
-		InboxMessages: l.InboxMessages, InboxBytes: l.InboxBytes, InboxPerSender: l.InboxPerSender,
-		InboxSenderBytes: l.InboxSenderBytes, SenderTotal: l.SenderTotal, InboxTTL: l.InboxTTL, DropOldest: l.DropOldest,
-	}
-}
-
-// join sets up the mesh and has it run with the server.
-func (o *operation) join(id *crypto.Identity) {
-	m := o.newMesh(id, o.holdings)
-	if m == nil {
-		return
-	}
-	o.mesh, o.srv.Mesh = m, m
-	clients := o.srv.Limits.Dialects["brep"]
-	links := inboxOf(clients)
-	if clients.MessageBytes > (brep.Dialect{}).Limits().MessageBytes {
-		links.MessageBytes = frame.EntryOverhead + clients.MessageBytes
-	}
-	o.srv.Limits.Dialects["mesh"] = links
-	if o.meshing.open {
-		o.log.Info("any relay may link with this one; restrict that with --mesh closed or --mesh-allow FILE")
-	}
-	if len(o.meshing.peers) > 0 && slices.ContainsFunc(o.meshing.peers, func(p mesh.Peer) bool { return p.Key == nil }) {
-		o.log.Info("a peer without a key is trusted on first use; write URL#KEY to pin its key")
-	}
-	o.serve(func() error { return m.Run(context.Background(), o.srv) })
 }

@@ -74,7 +74,7 @@ func (r *remote) pingInterval() time.Duration {
 	if r.isWeb() {
 		return 0
 	}
-	return streamPing
+	return 30 * time.Second
 }
 
 // dialer returns the way to the relay.

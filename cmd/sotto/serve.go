@@ -18,9 +18,9 @@ import (
 
 	"github.com/urfave/cli/v3"
 
+	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/demo"
 	"github.com/sotto-relay/sotto/internal/input"
-	"github.com/sotto-relay/sotto/mesh"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/dialect/blind"
 )
@@ -40,6 +40,7 @@ func (p *program) serveCommand() *cli.Command {
 		p.stringFlag("identity", "", "the relay's identity `FILE`, created if missing (default: DIR/identity with --data, otherwise a new identity at each start)"),
 		p.stringFlag("contacts", "", "enable the mailbox for the keys in `FILE`, one per line, or for everyone with 'open'"),
 		p.boolFlag("contacts-strict", "require mailbox recipients to be in --contacts as well"),
+		p.stringFlag("brep-in-use", "takeover", "`POLICY` when a brep key that is connected logs in again: takeover, reject or share"),
 		p.stringFlag("json-in-use", "takeover", "`POLICY` when a json address is already in use: takeover, reject or share"),
 		p.boolFlag("json-require-proof", "require json clients to prove possession of the keys they register"),
 		p.stringFlag("blind-rotate", "open", "`POLICY` for who may rotate a key in the blind dialect: open or subscriber"),
@@ -49,6 +50,7 @@ func (p *program) serveCommand() *cli.Command {
 		p.stringFlag("audit-log-path", "", "the same as --audit `FILE`"),
 		p.stringFlag("ready", "", "`FILE` to write the relay's key and URLs to, as JSON, when it accepts connections"),
 		p.boolFlag("require-v2", "refuse clients that support only handshake v1"),
+		p.stringsFlag("forget-v2", nil, "let the client with this `KEY` use handshake v1 again, until its next login with v2; may be repeated"),
 		p.boolFlag("presence-queries", "let any brep client ask whether another is connected here (linked relays always may)"),
 		cleartext,
 		p.stringsFlag("origin", nil, "allow browser connections only from pages at this `HOST` or https://HOST:PORT; may be repeated (default: any)"),
@@ -110,9 +112,11 @@ type service struct {
 	listen        []*endpoint
 	data          string // a directory, or empty
 	quarantine    bool
-	contacts      string // a file, "open", or empty
-	strict        bool   // contacts
-	inUse         relay.InUse
+	contacts      string      // a file, "open", or empty
+	strict        bool        // contacts
+	inUse         relay.InUse // of json
+	brepInUse     relay.InUse
+	forgetV2      []crypto.PublicKey
 	proof         bool
 	rotate        blind.RotatePolicy
 	demo          http.Handler // nil without --demo
@@ -131,7 +135,6 @@ type service struct {
 	drain         time.Duration
 	log           *slog.Logger
 	meshing       meshing
-	mesh          *mesh.Mesh       // nil: there is none
 	onReady       func(*readiness) // nil: nobody wants to know
 }
 
@@ -155,7 +158,7 @@ func (p *program) parseServe(cmd *cli.Command) (*service, error) {
 		proxyProtocol: cmd.Bool("proxy-protocol"),
 		drain:         cmd.Duration("drain"),
 	}
-	for _, part := range []func(*cli.Command) error{s.parseLog, s.parsePreset, s.parseDialects, s.parseDemo, s.parseFiles, s.parseListeners, s.parseAdmission} {
+	for _, part := range []func(*cli.Command) error{s.parseLog, s.parsePreset, s.parseDialects, s.parseForgetV2, s.parseDemo, s.parseFiles, s.parseListeners, s.parseAdmission} {
 		if err := part(cmd); err != nil {
 			return nil, err
 		}
@@ -177,9 +180,11 @@ func (s *service) parseDialects(cmd *cli.Command) (err error) {
 	if s.limits, err = parseLimits(all, slices.Concat(s.preset.limits(all), cmd.StringSlice("limit"))); err != nil {
 		return err
 	}
-	if s.inUse, err = choice("json-in-use", cmd.String("json-in-use"), map[string]relay.InUse{
-		"takeover": relay.TakeOver, "reject": relay.Reject, "share": relay.Share,
-	}); err != nil {
+	inUse := map[string]relay.InUse{"takeover": relay.TakeOver, "reject": relay.Reject, "share": relay.Share}
+	if s.inUse, err = choice("json-in-use", cmd.String("json-in-use"), inUse); err != nil {
+		return err
+	}
+	if s.brepInUse, err = choice("brep-in-use", cmd.String("brep-in-use"), inUse); err != nil {
 		return err
 	}
 	if s.rotate, err = choice("blind-rotate", cmd.String("blind-rotate"), map[string]blind.RotatePolicy{
@@ -193,6 +198,20 @@ func (s *service) parseDialects(cmd *cli.Command) (err error) {
 		s.presence = cmd.Bool("presence-queries")
 	}
 	return err
+}
+
+func (s *service) parseForgetV2(cmd *cli.Command) error {
+	for _, raw := range cmd.StringSlice("forget-v2") {
+		key, err := parseKey(raw)
+		if err != nil {
+			return fmt.Errorf("--forget-v2: %w", err)
+		}
+		s.forgetV2 = append(s.forgetV2, key)
+	}
+	if s.v2 && len(s.forgetV2) > 0 {
+		return errors.New("--forget-v2 cannot be combined with --require-v2; remove one of them")
+	}
+	return nil
 }
 
 func (s *service) parseDemo(cmd *cli.Command) (err error) {

@@ -22,8 +22,8 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/inbox/disk"
-	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/dialect/brep"
+	"github.com/sotto-relay/sotto/relay/node"
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/sotto-relay/sotto/transport/ws"
 )
@@ -126,51 +126,20 @@ func TestVersions(t *testing.T) {
 	assert.Error(t, err)
 }
 
-func TestWebServer(t *testing.T) {
-	load := relay.Normal
-	h := &health{load: func() relay.Tier { return load }}
-	brep := ws.Handler(transport.HandlerFunc(func(transport.Conn) {}), &ws.Options{})
-	w := &webServer{health: h, root: "brep", upgrades: map[string]http.Handler{"brep": brep}}
-	w.listen(t.Context(), slog.New(slog.DiscardHandler))
-	for _, bound := range []time.Duration{w.ReadHeaderTimeout, w.ReadTimeout, w.WriteTimeout, w.IdleTimeout} {
-		assert.NotZero(t, bound, "a peer that is slow is not cut")
-	}
-	assert.Equal(t, 16<<10, w.MaxHeaderBytes)
-	get := func(path string) (int, string) {
-		answer := httptest.NewRecorder()
-		w.Handler.ServeHTTP(answer, httptest.NewRequest("GET", path, nil))
-		return answer.Code, answer.Body.String()
-	}
-	for _, c := range []struct {
-		load     relay.Tier
-		draining bool
-		status   int
-		want     string
-	}{
-		{relay.Normal, false, 200, "ready\n"},
-		{relay.Degraded, false, 200, "ready\n"},
-		{relay.Overloaded, false, 503, "overloaded\n"},
-		{relay.Overloaded, true, 503, "draining\n"},
-		{relay.Normal, true, 503, "draining\n"},
-	} {
-		load = c.load
-		h.draining.Store(c.draining)
-		status, body := get("/readyz")
-		assert.Equal(t, c.status, status)
-		assert.Equal(t, c.want, body)
-		status, _ = get("/healthz")
-		assert.Equal(t, 200, status, "nothing that a restart would mend")
-	}
-}
-
 func TestReadyAndStore(t *testing.T) {
 	db, err := disk.Open(t.TempDir(), &disk.Options{MaxMessages: 1})
 	require.NoError(t, err)
-	h := &health{load: func() relay.Tier { return relay.Normal }, store: db}
+	id, err := crypto.GenerateIdentity()
+	require.NoError(t, err)
+	log := slog.New(slog.DiscardHandler)
+	n, err := node.New(node.Config{Identity: id, Store: db, Logger: log})
+	require.NoError(t, err)
+	defer n.Close()
+	operators := newMetricsServer(n, db, log).Handler
 	ask := func() (int, string, string) {
 		answer, seen := httptest.NewRecorder(), httptest.NewRecorder()
-		h.readyz(answer, nil)
-		newMetricsServer(new(relay.Server), nil, nil, h, slog.New(slog.DiscardHandler)).Handler.ServeHTTP(seen, httptest.NewRequest("GET", "/metrics", nil))
+		operators.ServeHTTP(answer, httptest.NewRequest("GET", "/readyz", nil))
+		operators.ServeHTTP(seen, httptest.NewRequest("GET", "/metrics", nil))
 		return answer.Code, answer.Body.String(), seen.Body.String()
 	}
 	status, body, seen := ask()

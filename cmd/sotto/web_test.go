@@ -2,7 +2,6 @@ package main
 
 import (
 	"io"
-	"log/slog"
 	"net/http"
 	"testing"
 	"testing/synctest"
@@ -18,8 +17,8 @@ func TestAssetsOnSlowLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, l := relaytest.NewNetwork(t, 1), relaytest.NewListener()
 		n.Set(relaytest.Faults{}, relaytest.Faults{Bandwidth: 8000, Buffer: 1 << 20})
-		s := &webServer{demo: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(make([]byte, 2<<20)) })}
-		s.listen(t.Context(), slog.New(slog.DiscardHandler))
+		site := pages{demo: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(make([]byte, 2<<20)) })}
+		s := &http.Server{Handler: site.before(nil), WriteTimeout: responseTimeout}
 		go func() { _ = s.Serve(l) }()
 		defer s.Close()
 		web := http.Client{Transport: &http.Transport{DialContext: n.Dial(l.Dial)}}

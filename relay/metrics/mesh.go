@@ -1,4 +1,4 @@
-package main
+package metrics
 
 import (
 	"github.com/prometheus/client_golang/prometheus"
@@ -6,9 +6,12 @@ import (
 	"github.com/sotto-relay/sotto/mesh"
 )
 
-// meshMetrics are those of the mesh, which the relay does not know as such.
-func meshMetrics(m *mesh.Mesh) []prometheus.Collector {
-	var all []prometheus.Collector
+// NewMesh returns the collector of the sotto_mesh_* metrics. If m is nil, it collects nothing.
+func NewMesh(m *mesh.Mesh) prometheus.Collector {
+	var all group
+	if m == nil {
+		return all
+	}
 	gauge := func(name, help string, value func(*mesh.Stats) int) {
 		all = append(all, prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "sotto_mesh_" + name, Help: help},
 			func() float64 { s := m.Stats(); return float64(value(&s)) }))

@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"bytes"
@@ -15,23 +15,27 @@ import (
 // challenge. In the other dialects the client speaks first.
 const silentFor = 2 * time.Second
 
+// hintInterval is the minimum time between two identical hints.
+const hintInterval = time.Minute
+
 // A hintLog tells the operator about clients that the relay is not configured for. It repeats a
-// hint at most once in limitLogInterval. The texts contain no client input, so there are few.
+// hint at most once in hintInterval. The texts contain no client input, so there are few.
 type hintLog struct {
-	log *slog.Logger
+	log    *slog.Logger
+	remedy func(scheme, dialect string) string
 
 	mu     sync.Mutex
 	logged map[[2]string]time.Time
 }
 
-func newHintLog(log *slog.Logger) *hintLog {
-	return &hintLog{log: log, logged: make(map[[2]string]time.Time)}
+func newHintLog(log *slog.Logger, remedy func(scheme, dialect string) string) *hintLog {
+	return &hintLog{log: log, remedy: remedy, logged: make(map[[2]string]time.Time)}
 }
 
 func (h *hintLog) warn(problem, remedy string) {
 	key := [2]string{problem, remedy}
 	h.mu.Lock()
-	due := time.Since(h.logged[key]) >= limitLogInterval
+	due := time.Since(h.logged[key]) >= hintInterval
 	if due {
 		h.logged[key] = time.Now()
 	}
@@ -43,8 +47,9 @@ func (h *hintLog) warn(problem, remedy string) {
 
 // A dialectCheck logs the clients that speak another dialect than their listener.
 type dialectCheck struct {
-	hints *hintLog
-	at    *endpoint
+	hints           *hintLog
+	name            string // of the listener, for the log
+	scheme, dialect string
 }
 
 // watch examines the first message of a new connection.
@@ -57,12 +62,14 @@ func (d dialectCheck) watch(c transport.Conn) {
 	conn.OnFirstRead(func(data []byte, err error) {
 		timer.Stop()
 		switch speaks := guessDialect(data); {
-		case speaks == d.at.dialect:
+		case speaks == d.dialect:
+		case speaks == "http":
+			d.report("speaks HTTP or WebSocket", speaks)
 		case speaks != "":
 			d.report("speaks "+speaks, speaks)
-		case !d.at.isWeb(): // health checks connect and leave
+		case d.scheme == "tcp" || d.scheme == "tls": // health checks connect and leave
 		case errors.Is(err, transport.ErrTooLarge):
-			if d.at.dialect != "blind" {
+			if d.dialect != "blind" {
 				d.report("began with a large message, so it may speak blind", "blind")
 			}
 		case err != nil:
@@ -72,23 +79,26 @@ func (d dialectCheck) watch(c transport.Conn) {
 }
 
 func (d dialectCheck) silent() {
-	if d.at.dialect != "brep" {
+	if d.dialect != "brep" {
 		d.report("sent nothing, so it may be idle or waiting for the challenge of brep", "brep")
 	}
 }
 
 func (d dialectCheck) report(observed, dialect string) {
-	remedy := "add a --listen ws://HOST:PORT for it"
-	for name, p := range presets {
-		switch {
-		case p.dialect != dialect:
-		case d.at.isWeb():
-			remedy = fmt.Sprintf("start with --preset %s, add ?root=%s to --listen, or point the client at /%[2]s", name, dialect)
-		case dialect != "blind":
-			remedy = fmt.Sprintf("start with --preset %s, or add ?dialect=%s to --listen", name, dialect)
-		}
+	d.hints.warn(fmt.Sprintf("%s expects the %s dialect, but a client %s", d.name, d.dialect, observed), d.hints.remedy(d.scheme, dialect))
+}
+
+// defaultRemedy is the default of Config.Remedy.
+func defaultRemedy(scheme, dialect string) string {
+	switch {
+	case dialect == "mailbox":
+		return "set Config.Contacts to enable it"
+	case dialect != "http" && (scheme == "ws" || scheme == "wss"):
+		return "add /" + dialect + " to the client's URL"
+	case dialect == "brep" || dialect == "json":
+		return "add a Listener whose Dialect is " + dialect
 	}
-	d.hints.warn(fmt.Sprintf("%s expects the %s dialect, but a client %s", d.at, d.at.dialect, observed), remedy)
+	return "point the client at a ws:// or wss:// URL"
 }
 
 // guessDialect returns the protocol that a message or a stream begins like, or "".
@@ -102,7 +112,7 @@ func guessDialect(b []byte) string {
 	case bytes.HasPrefix(bytes.TrimSpace(b), []byte("{")), begins("\x00"): // on a stream, a length comes first
 		return "json"
 	case begins("GET "), begins("POST"):
-		return "HTTP or WebSocket"
+		return "http"
 	}
 	return ""
 }

@@ -1,4 +1,4 @@
-package main
+package metrics
 
 import (
 	"github.com/prometheus/client_golang/prometheus"
@@ -6,9 +6,13 @@ import (
 	"github.com/sotto-relay/sotto/transport/udp"
 )
 
-// udpMetrics exports the summed counters of listeners. They include the datagrams that are
-// dropped before the relay sees them.
-func udpMetrics(listeners []*udp.Listener) []prometheus.Collector {
+// NewUDP returns the collector of the sotto_udp_* metrics, which are sums over listeners. They
+// include datagrams that are dropped before the relay sees them. Without listeners, it collects
+// nothing.
+func NewUDP(listeners ...*udp.Listener) prometheus.Collector {
+	if len(listeners) == 0 {
+		return group{}
+	}
 	counter := func(name, help string, labels prometheus.Labels, value func(udp.Stats) int64) prometheus.Collector {
 		opts := prometheus.CounterOpts{Name: "sotto_udp_" + name, Help: help, ConstLabels: labels}
 		return prometheus.NewCounterFunc(opts, func() (sum float64) {
@@ -21,7 +25,7 @@ func udpMetrics(listeners []*udp.Listener) []prometheus.Collector {
 	dropped := func(reason string, value func(udp.Stats) int64) prometheus.Collector {
 		return counter("dropped_total", "Datagrams dropped, by reason.", prometheus.Labels{"reason": reason}, value)
 	}
-	return []prometheus.Collector{
+	return group{
 		counter("received_total", "Datagrams received, including dropped ones.", nil, func(s udp.Stats) int64 { return s.Received }),
 		counter("sent_total", "Datagrams sent.", nil, func(s udp.Stats) int64 { return s.Sent }),
 		dropped("rate-limited", func(s udp.Stats) int64 { return s.Limited }),

@@ -1,0 +1,61 @@
+package main
+
+import (
+	"fmt"
+	"runtime/debug"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/relay/dialect/brep"
+	"github.com/sotto-relay/sotto/relay/dialect/mailbox"
+	"github.com/sotto-relay/sotto/relay/node"
+)
+
+// nodeConfig translates the flags, and loads the files of the listeners.
+func (s *service) nodeConfig(id *crypto.Identity, h *holdings) (node.Config, error) {
+	c := node.Config{
+		Identity: id, Store: h.store, Contacts: h.contacts, Version: version(),
+		SealedOnly: s.sealedOnly, Advertise: s.meshing.advertise, ForgetV2: s.forgetV2, Mesh: s.meshConfig(h),
+		Origins: s.origins, TrustedProxies: s.proxies, ProxyProtocol: s.proxyProtocol,
+		Brep: brep.Dialect{RequireV2: s.v2, PresenceQueries: s.presence, InUse: s.brepInUse},
+		JSON: s.limits.json, Blind: s.limits.blind, Mailbox: mailbox.Options{Strict: s.strict}, UDP: s.limits.datagram,
+		Limits: s.limits.relay, Logger: s.log, Remedy: dialectRemedy,
+		DrainTimeout: max(s.drain, 1), // zero would mean the default
+	}
+	c.JSON.RequireProof, c.JSON.InUse = s.proof, s.inUse
+	c.Blind.Rotate, c.Blind.Audit = s.rotate, h.audit
+	c.UDP.Trusted = s.udpTrusted
+	for _, e := range s.listen {
+		l, err := s.loadListener(e, h)
+		if err != nil {
+			return c, fmt.Errorf("cannot listen on %s: %w", e, err)
+		}
+		c.Listeners = append(c.Listeners, l)
+	}
+	c.Reloaders = h.reload
+	return c, nil
+}
+
+// dialectRemedy implements node.Config.Remedy.
+func dialectRemedy(scheme, dialect string) string {
+	if dialect == "mailbox" {
+		return "start the relay with --preset crow, --contacts FILE or --contacts open"
+	}
+	for name, p := range presets {
+		switch {
+		case p.dialect != dialect:
+		case scheme == "ws" || scheme == "wss":
+			return fmt.Sprintf("start with --preset %s, add ?root=%s to --listen, or point the client at /%[2]s", name, dialect)
+		case dialect != "blind":
+			return fmt.Sprintf("start with --preset %s, or add ?dialect=%s to --listen", name, dialect)
+		}
+	}
+	return "add a --listen ws://HOST:PORT for it"
+}
+
+// version is that of the module that was built.
+func version() string {
+	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version != "" {
+		return info.Main.Version
+	}
+	return "(devel)"
+}

@@ -1,0 +1,229 @@
+package node
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"net/url"
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/mesh"
+	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/dialect/blind"
+	"github.com/sotto-relay/sotto/relay/dialect/brep"
+	"github.com/sotto-relay/sotto/relay/dialect/jsonmsg"
+	"github.com/sotto-relay/sotto/relay/dialect/mailbox"
+	"github.com/sotto-relay/sotto/transport/udp"
+)
+
+// A Store holds the messages and the state of a relay. *disk.DB implements it.
+//
+// The readiness check also uses the methods Err() error and Full() bool, if the Store has them.
+type Store interface {
+	Inbox() inbox.Store // must not be nil
+	State() inbox.State // if nil, state is kept in memory
+}
+
+// A Config configures a [Node]. Only Identity is required. [New] makes a shallow copy, so the
+// values that it refers to must not be modified afterwards.
+type Config struct {
+	// Identity is the relay's identity. Clients remember its key, so keep it across restarts.
+	Identity *crypto.Identity
+
+	// Store holds messages for offline recipients, and the relay's state. If nil, both are kept
+	// in memory and lost at a restart. The caller closes it after the Node has shut down.
+	Store Store
+
+	// Durable declares that the Store's inbox survives a crash. It is needed only for an inbox
+	// that is no [inbox.DurabilityReporter], and is an error if the inbox reports otherwise.
+	Durable bool
+
+	// Contacts enables the mailbox dialect for these keys; mailbox.Open{} admits every key. If
+	// nil, the mailbox is off.
+	Contacts mailbox.Contacts
+
+	// SealedOnly refuses unencrypted brep messages, from clients and from other relays.
+	SealedOnly bool
+
+	// Advertise is the ws or wss URL at which clients and other relays reach this relay's brep
+	// dialect, including any path prefix. If empty, no address is announced.
+	Advertise string
+
+	// Version is reported to clients that ask for the relay's capabilities.
+	Version string
+
+	// ForgetV2 lists clients that may use handshake v1 again, although they have used v2 here. New
+	// deletes the record of that, and the client's next v2 login restores it.
+	ForgetV2 []crypto.PublicKey
+
+	// Origins lists the pages from which browsers may open a WebSocket, such as
+	// "https://example.org". If empty, any page may.
+	Origins []string
+
+	// TrustedProxies lists the proxies that may report a client's address, in X-Forwarded-For or,
+	// with ProxyProtocol, in a PROXY protocol header on each of the Listeners.
+	TrustedProxies []netip.Prefix
+	ProxyProtocol  bool
+
+	// Listeners are the addresses on which the Node itself listens. A Node that is only mounted
+	// with [Node.Handler] needs none.
+	Listeners []Listener
+
+	// Mesh, if not nil, links the relay with others. If its Dial is nil, WebSocket is used.
+	//
+	// Here and in the next five fields, New fills in what the parts must agree on: identity, state,
+	// durability, SealedOnly, Advertise, version, proxies and logger. Setting those is an error.
+	Mesh *mesh.Config
+
+	// Options of the dialects, and of udp listeners.
+	Brep    brep.Dialect
+	JSON    jsonmsg.Dialect
+	Blind   blind.Dialect
+	Mailbox mailbox.Options
+	UDP     udp.Options
+
+	// These are the fields of the same names in [relay.Server]. Messages from other relays are
+	// stored under the inbox limits of brep.
+	Limits  relay.Limits
+	Policy  relay.Policy
+	Trace   *relay.Trace
+	OnLimit func(dialect, limit string)
+	Logger  *slog.Logger
+
+	// Reloaders are called by [Node.Reload]. Each reads something again, such as a certificate,
+	// and keeps the previous version if it fails.
+	Reloaders []func() error
+
+	// DrainTimeout limits the shutdown that [Node.Run] performs. The default is 30 seconds.
+	DrainTimeout time.Duration
+
+	// Remedy, if not nil, replaces the advice that is logged when a client wants a dialect that is
+	// not spoken where it connected. It lets a program name its own settings instead of these.
+	// scheme is the listener's, and dialect is brep, json, blind, mailbox, or http for an HTTP
+	// request to a stream listener. The advice for mailbox is also sent to the client.
+	Remedy func(scheme, dialect string) string
+}
+
+// memoryStore is the default Store.
+type memoryStore struct{ inbox inbox.Store }
+
+func (s memoryStore) Inbox() inbox.Store { return s.inbox }
+func (memoryStore) State() inbox.State   { return nil }
+
+func (c Config) withDefaults() Config {
+	if c.Store == nil {
+		c.Store = memoryStore{inbox.NewMemory(nil)}
+	}
+	if c.Remedy == nil {
+		c.Remedy = defaultRemedy
+	}
+	c.Logger = cmp.Or(c.Logger, slog.Default())
+	c.DrainTimeout = cmp.Or(c.DrainTimeout, 30*time.Second)
+	return c
+}
+
+// check reports the first mistake in c, which has its defaults.
+func (c *Config) check() error {
+	return cmp.Or(c.checkFields(), c.checkDerived(), c.checkOrigins(), c.checkMesh(), c.checkLimits())
+}
+
+func (c *Config) checkFields() error {
+	switch store := c.Store.Inbox(); {
+	case c.Identity == nil:
+		return errors.New("Config.Identity is required; see crypto.LoadOrCreateIdentity")
+	case store == nil:
+		return errors.New("Config.Store has no inbox")
+	case c.Durable && !inbox.IsDurable(store, true):
+		return errors.New("Config.Durable is set, but the inbox does not survive a crash; use a Store such as that of package inbox/disk")
+	case c.Mailbox.Strict && c.Contacts == nil:
+		return errors.New("Config.Mailbox.Strict requires Config.Contacts")
+	case c.Brep.RequireV2 && len(c.ForgetV2) > 0:
+		return errors.New("Config.ForgetV2 cannot be combined with Config.Brep.RequireV2")
+	case c.ProxyProtocol && (len(c.TrustedProxies) == 0 || len(c.Listeners) == 0):
+		return errors.New("Config.ProxyProtocol requires Config.TrustedProxies and Config.Listeners")
+	case c.DrainTimeout < 0:
+		return errors.New("Config.DrainTimeout must not be negative")
+	}
+	if c.Advertise != "" {
+		if err := mesh.CheckAddress(c.Advertise, true); err != nil {
+			return fmt.Errorf("invalid Config.Advertise: %w", err)
+		}
+	}
+	return nil
+}
+
+// checkDerived refuses a second value for a setting that New passes to several parts.
+func (c *Config) checkDerived() error {
+	m := cmp.Or(c.Mesh, new(mesh.Config))
+	for _, f := range []struct {
+		isSet        bool
+		name, source string
+	}{
+		{c.Brep.Identity != nil, "Brep.Identity", "Identity"},
+		{c.Brep.SealedOnly, "Brep.SealedOnly", "SealedOnly"},
+		{c.Brep.Durable, "Brep.Durable", "Store"},
+		{c.Brep.Advertise != "", "Brep.Advertise", "Advertise"},
+		{c.Brep.Version != "", "Brep.Version", "Version"},
+		{c.Brep.Mesh != nil, "Brep.Mesh", "Mesh"},
+		{c.JSON.Identity != nil, "JSON.Identity", "Identity"},
+		{c.JSON.Version != "", "JSON.Version", "Version"},
+		{c.Mailbox.Relay != nil, "Mailbox.Relay", "Identity"},
+		{c.Mailbox.TrustedProxies != nil, "Mailbox.TrustedProxies", "TrustedProxies"},
+		{c.UDP.MaxDatagram != 0, "UDP.MaxDatagram", "JSON.DatagramBytes"},
+		{c.UDP.Demux != nil, "UDP.Demux", "JSON"},
+		{c.UDP.Answer != nil, "UDP.Answer", "JSON"},
+		{m.Identity != nil, "Mesh.Identity", "Identity"},
+		{m.SealedOnly, "Mesh.SealedOnly", "SealedOnly"},
+		{m.Durable, "Mesh.Durable", "Store"},
+		{m.State != nil, "Mesh.State", "Store"},
+		{m.Advertise != "", "Mesh.Advertise", "Advertise"},
+		{m.Logger != nil, "Mesh.Logger", "Logger"},
+		{inboxLimits(c.Limits.Dialects["mesh"], relay.DialectLimits{}) != relay.DialectLimits{},
+			`Limits.Dialects["mesh"].Inbox*`, `Limits.Dialects["brep"]`},
+	} {
+		if f.isSet {
+			return fmt.Errorf("Config.%s must not be set; it follows from Config.%s", f.name, f.source)
+		}
+	}
+	return nil
+}
+
+// checkOrigins refuses origins that would match no page.
+func (c *Config) checkOrigins() error {
+	for i, origin := range c.Origins {
+		u, err := url.Parse(origin)
+		if err != nil || u.Scheme == "" || u.Hostname() == "" || u.Host[0] == '*' || *u != (url.URL{Scheme: u.Scheme, Host: u.Host}) {
+			return fmt.Errorf("Config.Origins[%d] must be a scheme and a host, such as https://example.org", i)
+		}
+	}
+	return nil
+}
+
+// checkMesh refuses peers that would never be dialled.
+func (c *Config) checkMesh() error {
+	if c.Mesh == nil {
+		return nil
+	}
+	for i, p := range c.Mesh.Peers {
+		if err := mesh.CheckAddress(p.Address, true); err != nil {
+			return fmt.Errorf("invalid Config.Mesh.Peers[%d]: %w", i, err)
+		}
+		if mesh.CheckAddress(p.Address, c.Mesh.PrivateAddresses) != nil {
+			return fmt.Errorf("Config.Mesh.Peers[%d] has a private or loopback address; set Config.Mesh.PrivateAddresses", i)
+		}
+	}
+	return nil
+}
+
+// checkLimits refuses a burst that the largest json message would never pass. The other dialects
+// delay such a message instead.
+func (c *Config) checkLimits() error {
+	if l := c.Limits.WithDefaults().ForDialect(c.JSON); l.ByteRate > 0 && l.MessageBytes > l.ByteBurst {
+		return fmt.Errorf(`Config.Limits.Dialects["json"].ByteBurst is %d, but must be at least %d for the largest message to pass`, l.ByteBurst, l.MessageBytes)
+	}
+	return nil
+}

@@ -1,0 +1,58 @@
+package node
+
+import (
+	"net/http"
+	"path"
+	"strings"
+)
+
+// A router picks the handler of a request by the end of its path, so it need not know its prefix.
+type router struct {
+	dialects map[string]http.Handler // WebSocket handlers, by name
+	root     string                  // the dialect of all other paths
+	atRoot   http.Handler
+	mailbox  http.Handler
+	health   http.Handler
+}
+
+const mailboxPath = "/relay/"
+
+func (t *router) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	p := "/" + strings.TrimPrefix(r.URL.Path, "/") // StripPrefix may have taken the slash
+	if isMountPoint(r) {
+		p = "/" // even if the prefix ends like one of the routes
+	}
+	last, mailboxAt := path.Base(p), strings.LastIndex(p, mailboxPath)
+	isRead := r.Method == http.MethodGet || r.Method == http.MethodHead
+	switch {
+	case t.dialects[last] != nil:
+		t.dialects[last].ServeHTTP(w, r)
+	case strings.EqualFold(r.Header.Get("Upgrade"), "websocket"):
+		t.atRoot.ServeHTTP(w, r)
+	case isRead && (last == "healthz" || last == "readyz"):
+		t.health.ServeHTTP(w, r)
+	case mailboxAt >= 0:
+		t.mailbox.ServeHTTP(w, withPath(r, p[mailboxAt:]))
+	case isRead && p == "/":
+		answer(w, http.StatusOK, "This is a sotto relay: connect with a WebSocket client that speaks "+t.root+".")
+	default:
+		t.atRoot.ServeHTTP(w, r) // which refuses a request that is no upgrade
+	}
+}
+
+// isMountPoint reports whether r asks for exactly the prefix by which a ServeMux has routed it. It
+// counts segments because the pattern may have wildcards.
+func isMountPoint(r *http.Request) bool {
+	target, _, _ := strings.Cut(r.RequestURI, "?")
+	return strings.HasSuffix(r.Pattern, "/") && strings.HasSuffix(target, "/") &&
+		strings.Count(r.Pattern, "/") == strings.Count(target, "/")
+}
+
+// withPath returns a copy of r with another path. RequestURI stays as the client sent it, because
+// the mailbox's signatures cover it.
+func withPath(r *http.Request, path string) *http.Request {
+	request, url := *r, *r.URL
+	url.Path, url.RawPath = path, ""
+	request.URL = &url
+	return &request
+}

@@ -1,0 +1,112 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/cardstore"
+	"github.com/sotto-relay/sotto/mesh"
+	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/transport"
+	"github.com/sotto-relay/sotto/transport/ws"
+)
+
+// derive copies the settings that the parts must agree on into their options.
+func (c *Config) derive(listeners []*listener) {
+	durable, key := inbox.IsDurable(c.Store.Inbox(), c.Durable), c.Identity.Public()
+
+	c.Brep.Identity, c.Brep.Version, c.Brep.Durable = c.Identity, c.Version, durable
+	c.Brep.SealedOnly, c.Brep.Advertise = c.SealedOnly, c.Advertise
+	c.JSON.Identity, c.JSON.Version = c.Identity, c.Version
+	c.Mailbox.Relay, c.Mailbox.TrustedProxies = &key, c.TrustedProxies
+	c.UDP.MaxDatagram = c.JSON.DatagramBytes
+	if c.Brep.Transports == nil {
+		c.Brep.Transports = transports(listeners, "brep")
+	}
+	if c.JSON.Transports == nil {
+		c.JSON.Transports = transports(listeners, "json")
+	}
+	if c.Mesh == nil {
+		return
+	}
+
+	m := *c.Mesh
+	m.Identity, m.State, m.Durable = c.Identity, c.Store.State(), durable
+	m.SealedOnly, m.Advertise, m.Logger = c.SealedOnly, c.Advertise, c.Logger
+	if m.Dial == nil {
+		m.Dial = dialRelay
+	}
+	c.Mesh, c.Limits = &m, withLinkLimits(c.Limits, c.Brep.Limits().MessageBytes)
+}
+
+// transports returns the schemes at which a dialect is spoken.
+func transports(listeners []*listener, dialect string) (schemes []string) {
+	if len(listeners) == 0 {
+		return []string{"ws"} // through Node.Handler
+	}
+	for _, l := range listeners {
+		if !slices.Contains(schemes, l.scheme) && (l.isWeb() || l.Dialect == dialect) {
+			schemes = append(schemes, l.scheme)
+		}
+	}
+	return schemes
+}
+
+func dialRelay(ctx context.Context, address string, d *net.Dialer) (transport.Conn, error) {
+	return ws.Dialer(address, &ws.DialOptions{Dial: d.DialContext})(ctx)
+}
+
+// withLinkLimits returns limits under which links carry and store what brep clients may send.
+func withLinkLimits(l relay.Limits, defaultMessageBytes int) relay.Limits {
+	clients := l.Dialects["brep"]
+	links := inboxLimits(clients, l.Dialects["mesh"])
+	if clients.MessageBytes > defaultMessageBytes {
+		links.MessageBytes = max(links.MessageBytes, frame.EntryOverhead+clients.MessageBytes)
+	}
+	dialects := map[string]relay.DialectLimits{}
+	maps.Copy(dialects, l.Dialects)
+	dialects["mesh"] = links
+	l.Dialects = dialects
+	return l
+}
+
+// inboxLimits returns base with the inbox limits of from.
+func inboxLimits(from, base relay.DialectLimits) relay.DialectLimits {
+	base.InboxMessages, base.InboxBytes, base.InboxTTL = from.InboxMessages, from.InboxBytes, from.InboxTTL
+	base.InboxPerSender, base.InboxSenderBytes = from.InboxPerSender, from.InboxSenderBytes
+	base.SenderTotal, base.DropOldest = from.SenderTotal, from.DropOldest
+	return base
+}
+
+// newServer returns the server of a derived Config, and its mesh or nil.
+func newServer(c *Config) (*relay.Server, *mesh.Mesh) {
+	srv := &relay.Server{
+		Inbox: c.Store.Inbox(), State: c.Store.State(),
+		Limits: c.Limits, Policy: c.Policy, Trace: c.Trace, OnLimit: c.OnLimit, Logger: c.Logger,
+	}
+	if c.Mesh == nil {
+		return srv, nil
+	}
+	m := mesh.New(c.Mesh)
+	srv.Mesh, c.Brep.Mesh = m, m
+	return srv, m
+}
+
+// forgetV2 implements Config.ForgetV2.
+func forgetV2(c *Config) error {
+	state := c.Store.State()
+	if state == nil {
+		return nil
+	}
+	for _, key := range c.ForgetV2 {
+		if err := state.Delete(context.Background(), cardstore.ExtendedBucket, string(key[:])); err != nil {
+			return fmt.Errorf("node: cannot apply Config.ForgetV2: %w", err)
+		}
+	}
+	return nil
+}
