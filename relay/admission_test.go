@@ -1,14 +1,12 @@
 package relay
 
 import (
-	"math/rand/v2"
 	"net"
 	"net/netip"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/sotto-relay/sotto/internal/memlimit"
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/sotto-relay/sotto/transport/pipe"
 	"github.com/stretchr/testify/assert"
@@ -37,54 +35,6 @@ type textAddr string
 
 func (textAddr) Network() string  { return "text" }
 func (a textAddr) String() string { return string(a) }
-
-// A flooder leaves the others their share of new connections.
-func TestGateIsFair(t *testing.T) {
-	g := newGate(&DialectLimits{ConnectRate: 30, SourceConnections: 1 << 20})
-	flooder := netip.MustParsePrefix("192.0.2.1/32")
-	now := time.Unix(1, 0)
-	var tried, admitted, flooded int
-	for range 20_000 { // 20 s, a flood of 1,000 a second, and 5 others that connect once a second each
-		now = now.Add(time.Millisecond)
-		if g.enter(flooder, now) == nil {
-			flooded++
-		}
-		if rand.IntN(200) == 0 {
-			tried++
-			src := netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 0, 0, byte(rand.IntN(5))}), 32)
-			if g.enter(src, now) == nil {
-				admitted++
-			}
-		}
-	}
-	t.Logf("others: %d of %d; flooder: %d", admitted, tried, flooded)
-	assert.GreaterOrEqual(t, float64(admitted), 0.95*float64(tried))
-	assert.Less(t, flooded, 30*22)
-	assert.LessOrEqual(t, len(g.recent), recentMost+1)
-}
-
-func TestGateSource(t *testing.T) {
-	g := newGate(&DialectLimits{SourceConnections: 2, ConnectRate: unlimited})
-	a, b := netip.MustParsePrefix("192.0.2.1/32"), netip.MustParsePrefix("192.0.2.2/32")
-	now := time.Now()
-	assert.Nil(t, g.enter(a, now))
-	assert.Nil(t, g.enter(a, now))
-	r := g.enter(a, now)
-	require.NotNil(t, r)
-	assert.Equal(t, CodeOverloaded, r.Code)
-	assert.NotZero(t, r.RetryAfter)
-	assert.NotNil(t, g.peek(a, now))
-	assert.Nil(t, g.enter(b, now))
-	g.leave(a)
-	assert.Nil(t, g.enter(a, now), "a slot that is freed can be used at once")
-	g.leave(a)
-	g.leave(a)
-	g.leave(b)
-	assert.Empty(t, g.open)
-	for range 10 {
-		assert.Nil(t, g.enter(netip.Prefix{}, now), "no source, no limit of one")
-	}
-}
 
 // from is a Conn with an address.
 type from struct {
@@ -154,40 +104,11 @@ func TestUnready(t *testing.T) {
 	})
 }
 
-func TestTiers(t *testing.T) {
-	for _, c := range []struct {
-		now    Tier
-		memory float64
-		delay  time.Duration
-		want   Tier
-	}{
-		{Normal, 0.5, 0, Normal},
-		{Normal, 0.74, 0, Normal},
-		{Normal, 0.75, 0, Degraded},
-		{Degraded, 0.72, 0, Degraded},
-		{Degraded, 0.69, 0, Normal},
-		{Degraded, 0.90, 0, Overloaded},
-		{Normal, 0.95, 0, Overloaded},
-		{Overloaded, 0.86, 0, Overloaded},
-		{Overloaded, 0.84, 0, Degraded},
-		{Overloaded, 0.1, 0, Normal},
-		{Normal, 0.1, 100 * time.Millisecond, Degraded},
-		{Degraded, 0.1, 60 * time.Millisecond, Degraded},
-		{Degraded, 0.1, 40 * time.Millisecond, Normal},
-		{Normal, 0.1, time.Second, Overloaded},
-		{Overloaded, 0.1, 600 * time.Millisecond, Overloaded},
-	} {
-		assert.Equal(t, c.want, nextTier(c.now, c.memory, c.delay), "%+v", c)
-	}
-	assert.Positive(t, memlimit.Used())
-	assert.Less(t, int64(memlimit.Used()), memlimit.Limit())
-}
-
 func TestOverloaded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, &Server{}, words{})
 		alice := b.as("alice")
-		b.setTier(Overloaded, 0.95, 0)
+		b.load.Update(0.95, 0)
 		bob := b.dial(0)
 		bob.say("claim bob")
 		said, code := bob.rest()

@@ -95,10 +95,10 @@ func sinks(tb testing.TB, s *Server, n int, to string) (sender *Port, first *sin
 // sinkTo connects a sink to s.
 func sinkTo(tb testing.TB, s *Server, d Dialect) (*Port, *sink) {
 	c := &sink{closed: make(chan struct{})}
-	p, err := s.open(c, s.speaker(d))
+	p, err := s.open(c, s.bind(d))
 	require.NoError(tb, err)
-	require.NoError(tb, p.begin())
-	go func() { p.finish(p.readMessages()) }()
+	require.NoError(tb, p.startSession())
+	go p.reader.readAll()
 	return p, c
 }
 
@@ -106,12 +106,11 @@ func sinkTo(tb testing.TB, s *Server, d Dialect) (*Port, *sink) {
 const perBatch = 32
 
 func receive(p *Port, msg []byte, n int) {
-	p.batching, p.now = true, time.Now()
-	p.openBatch()
+	p.reader.beginBatch()
 	for range n {
 		_ = p.session.Receive(p.ctx, transport.Binary, msg)
 	}
-	p.endBatch()
+	p.reader.endBatch()
 }
 
 func TestNoAllocations(t *testing.T) {

@@ -121,15 +121,8 @@ func testNothingLost(t *testing.T, r *rand.Rand) {
 		for i := range senders {
 			assert.Equal(t, each, next[fmt.Sprint("s", i)])
 		}
-		assert.Zero(t, leftSeats(b.Server), "seats are given back")
+		assert.Zero(t, b.router.Len()+b.groups.Len(), "seats are given back")
 	})
-}
-
-func leftSeats(s *Server) (n int) {
-	for i := range s.router.seats {
-		n += len(s.router.seats[i].m) + len(s.router.groups[i].m)
-	}
-	return n
 }
 
 // Groups against a naive model.
@@ -169,7 +162,7 @@ func TestGroupsModel(t *testing.T) {
 			_ = p.Close(transport.CloseNormal, "")
 		}
 		synctest.Wait()
-		assert.Zero(t, leftSeats(b.Server))
+		assert.Zero(t, b.router.Len()+b.groups.Len())
 	})
 }
 

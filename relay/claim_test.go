@@ -385,9 +385,7 @@ func TestMatch(t *testing.T) {
 		alice.say("play chess")
 		alice.expect("chess with carol")
 		carol.expect("chess with alice")
-		b.games.mu.Lock()
-		defer b.games.mu.Unlock()
-		assert.Empty(t, b.games.queues)
+		assert.Zero(t, b.games.Len())
 	})
 }
 
@@ -402,7 +400,7 @@ func TestLevel(t *testing.T) {
 		}
 		require.NoError(t, alice.Close(0, ""))
 		synctest.Wait()
-		assert.Len(t, b.levels.of, 1)
+		assert.Equal(t, 1, b.rates.Len())
 
 		time.Sleep(2 * time.Second)
 		bob := b.as("bob")
@@ -426,7 +424,7 @@ func TestLevel(t *testing.T) {
 		carol := b.as("carol")
 		require.NoError(t, carol.Close(0, ""))
 		synctest.Wait()
-		assert.Len(t, b.levels.of, 1, "swept, but for carol's")
+		assert.Equal(t, 1, b.rates.Len(), "swept, but for carol's")
 	})
 }
 
@@ -463,7 +461,7 @@ func TestDeliver(t *testing.T) {
 		cancel()
 		require.NoError(t, bob.Close(0, ""))
 		synctest.Wait()
-		assert.Nil(t, b.router.find(to), "nobody holds the seat")
+		assert.Zero(t, b.router.Len(), "nobody holds the seat")
 		assert.Zero(t, b.balance().Held)
 		require.NoError(t, b.Close())
 		_, err = b.Deliver(t.Context(), b.d, &Message{To: to, From: from})

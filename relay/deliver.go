@@ -2,19 +2,11 @@ package relay
 
 import (
 	"context"
-	"slices"
+	"time"
+
+	"github.com/sotto-relay/sotto/relay/internal/delivery"
+	"github.com/sotto-relay/sotto/relay/internal/sendq"
 )
-
-// An outsider sends one message that comes from no connection.
-type outsider struct {
-	batcher
-	dialect string
-	lim     DialectLimits
-	done    chan Receipt // with room for one
-}
-
-func (o *outsider) limits() *DialectLimits { return &o.lim }
-func (o *outsider) settled(r Receipt)      { o.done <- r }
 
 // Deliver sends a message on behalf of the embedding program, as if a session of d had sent
 // it. m.Data must be in d's wire format. m.From is used as given, and the Policy is not
@@ -24,39 +16,45 @@ func (o *outsider) settled(r Receipt)      { o.done <- r }
 // not an error. If ctx is done first, it returns ctx.Err(), and the message may still be
 // delivered or stored. On a closed server it returns [ErrServerClosed].
 func (s *Server) Deliver(ctx context.Context, d Dialect, m *Message) (Outcome, error) {
-	if err := s.add(); err != nil {
+	if err := s.begin(); err != nil {
 		return Outcome{Code: CodeGoingAway}, err
 	}
-	defer s.wg.Done()
-	by := &outsider{dialect: d.Name(), lim: s.limits.ForDialect(d), done: make(chan Receipt, 1)}
-	m.received = 0
-	o := s.route(m, by)
+	defer s.tasks.End()
+	limits := s.limits.ForDialect(d)
+	sender := &waitingSender{server: s, dialect: d.Name(), quota: quotaOf(&limits), settled: make(chan Receipt, 1)}
+	o := s.router.Send(m, delivery.Origin{Sender: sender, Flusher: &sender.flusher, Quota: &sender.quota}, time.Time{})
 	if o.Status != Pending {
 		return o, nil
 	}
 	select {
-	case r := <-by.done:
+	case r := <-sender.settled:
 		return r.Outcome, nil
 	case <-ctx.Done():
 		return o, ctx.Err()
 	}
 }
 
+// A waitingSender is the delivery.Sender of one message that comes from no connection.
+type waitingSender struct {
+	server  *Server
+	dialect string
+	quota   delivery.Quota
+	flusher sendq.Flusher
+	settled chan Receipt // with a capacity of one
+}
+
+func (w *waitingSender) Settled(r Receipt)    { w.settled <- r }
+func (w *waitingSender) Limited(limit string) { w.server.limited(w.dialect, limit) }
+
 // Remove deletes inbox entries, given by sequence number, that were delivered outside a
 // session, and counts them as delivered. It returns the number of entries that existed. The
 // error is [ErrServerClosed] or comes from the inbox.
 func (s *Server) Remove(ctx context.Context, to Address, seqs ...uint64) (int, error) {
-	if err := s.add(); err != nil {
+	if err := s.begin(); err != nil {
 		return 0, err
 	}
-	defer s.wg.Done()
-	if s.Inbox == nil {
-		return 0, nil
-	}
-	n, err := s.Inbox.Delete(ctx, to, seqs...)
-	s.count.stored.Add(-int64(n))
-	s.count.delivered.Add(int64(n))
-	return n, err
+	defer s.tasks.End()
+	return s.router.Remove(ctx, to, seqs...)
 }
 
 // Watch returns a channel that receives a value after a message has been stored for a.
@@ -64,20 +62,36 @@ func (s *Server) Remove(ctx context.Context, to Address, seqs ...uint64) (int, e
 // to stop watching; the channel is never closed.
 func (s *Server) Watch(a Address) (stored <-chan struct{}, cancel func()) {
 	s.init()
-	c := make(chan struct{}, 1)
-	st := s.router.acquire(a)
-	st.mu.Lock()
-	st.watchers = append(st.watchers, c)
-	st.mu.Unlock()
-	return c, func() {
-		st.mu.Lock()
-		i := slices.Index(st.watchers, c)
-		if i >= 0 {
-			st.watchers = slices.Delete(st.watchers, i, i+1)
-		}
-		st.mu.Unlock()
-		if i >= 0 {
-			s.router.release(st)
-		}
-	}
+	return s.router.Watch(a)
+}
+
+// Waiting reports whether messages for a are in the inbox or being written to it. It returns
+// true if the inbox fails.
+func (s *Server) Waiting(a Address) bool {
+	s.init()
+	return s.router.Waiting(a)
+}
+
+// Online reports whether a session has the address a. A Forwarder may call Online and
+// Waiting at any time.
+func (s *Server) Online(a Address) bool {
+	s.init()
+	return s.router.Online(a)
+}
+
+// Flush starts a new pass over the inbox of a, to deliver entries whose lease has ended. It
+// does not wait, and does nothing if a has no session.
+func (s *Server) Flush(a Address) {
+	s.init()
+	s.router.Rescan(a)
+}
+
+// Tell passes a notice about a message sent by a to the sessions of a, or to the [Follower]
+// implementations if there are none. It does not retain n.
+func (s *Server) Tell(a Address, n Notice) {
+	s.init()
+	var f sendq.Flusher
+	f.Hold()
+	defer f.Release()
+	s.router.Notify(a, n, &f)
 }

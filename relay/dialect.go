@@ -78,36 +78,13 @@ type Notified interface {
 	Notify(Notice)
 }
 
-// A Notice is an event reported to a session. The memory it refers to is valid only during
-// the call.
-type Notice struct {
-	Kind NoticeKind
-	Name Address // the game, or the topic filter
-	Peer Address // the matched player, or the recipient of the message
-
-	Asked bool // the notice answers the session's own call of Match, which is still running
-
-	// These fields are set in notices about a message that the session sent.
-	ID    ID
-	Flags uint8
-	Proof []byte // as passed to Port.Acknowledge by the recipient
-	Code  Code   // the reason, for NoticeDropped
+// Observer is an optional interface for secondary sessions (see Claim.Secondary). Observes
+// reports whether the session wants a copy of a message for its address, and may change the
+// copy's Flags. Copies are neither stored nor acknowledged, and are dropped if the session is
+// slow. Observes is called from any goroutine, under locks, and must not use the Port.
+type Observer interface {
+	Observes(m *Message) bool
 }
-
-// NoticeKind says what a Notice is about.
-type NoticeKind uint8
-
-const (
-	NoticeWaiting NoticeKind = iota // the session is queued for a game
-	NoticeMatched                   // the session was matched with Peer
-	NoticeGap                       // publications were dropped
-
-	// The remaining kinds concern a message whose Outcome was Delivered or Stored.
-	NoticeAcknowledged // the recipient acknowledged it
-	NoticeStored       // it was stored, because the recipient left or did not acknowledge in time
-	NoticeExpired      // it expired unread
-	NoticeDropped      // it was evicted from a full inbox, or did not fit into one
-)
 
 // ErrUnfit is returned by Render for a message that a form cannot carry.
 var ErrUnfit = errors.New("relay: message does not fit this session")

@@ -95,7 +95,7 @@ func TestForward(t *testing.T) {
 		mesh.no = true
 		alice.say("send bob 4")
 		alice.expect("stored")
-		assert.Nil(t, b.router.find(Address{Realm: 1, Name: "bob"}), "no seat is left over")
+		assert.Equal(t, len(b.conns.list()), b.router.Len(), "only sessions hold a recipient")
 		assert.Equal(t, []string{"came alice", "kept bob"}, mesh.heard())
 	})
 }

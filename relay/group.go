@@ -1,41 +1,21 @@
 package relay
 
 import (
-	"errors"
-	"sync"
+	"time"
 
-	"github.com/sotto-relay/sotto/transport"
+	"github.com/sotto-relay/sotto/relay/internal/fanout"
 )
-
-// A group is a set of sessions that a publication goes to. It exists while it
-// has members.
-type group struct {
-	mu      sync.RWMutex
-	addr    Address
-	members []*Port
-	index   map[*Port]int // of members
-	into    *group        // where its members have moved; nil: they are here
-}
-
-type groupShard struct {
-	mu      sync.RWMutex
-	m       map[Address]*group
-	aliases map[Address]*alias // nil: there were none yet
-}
-
-// A rendered is a publication as one dialect and form has it; nil data does not
-// fit.
-type rendered struct {
-	speaker *speaker
-	form    uint8
-	kind    transport.Kind
-	data    *shared
-}
 
 // Errors of [Port.Join], wrapped in a [Refusal] with CodeQuota.
 var (
-	ErrTooManyGroups = errors.New("relay: too many groups") // see DialectLimits.Groups
-	ErrGroupFull     = errors.New("relay: group is full")
+	ErrTooManyGroups = fanout.ErrTooManyGroups // see DialectLimits.Groups
+	ErrGroupFull     = fanout.ErrGroupFull
+)
+
+// Errors of [Port.Move], wrapped in a [Refusal] with CodeDenied and CodeQuota respectively.
+var (
+	ErrMoveConflict   = fanout.ErrMoveConflict
+	ErrTooManyAliases = fanout.ErrTooManyAliases
 )
 
 // Join adds the session to a group, so that it receives the group's publications. Joining
@@ -45,106 +25,17 @@ var (
 //
 // The error is a [*Refusal], from the policy or with CodeQuota.
 func (p *Port) Join(a Address, confirm func(members int)) error {
-	if err := p.askJoin(a); err != nil {
-		return err
+	if r := p.askToJoin(p.server.Policy.Join, a); r != nil {
+		return r
 	}
-	p.s.router.moves.RLock()
-	defer p.s.router.moves.RUnlock()
-	a, _ = p.s.router.findGroup(a)
-	sh := &p.s.router.groups[p.s.router.shard(a)]
-	sh.mu.Lock()
-	defer sh.mu.Unlock()
-	g := sh.m[a]
-	_, in := p.groups[g]
-	l := p.limits()
-	switch {
-	case in:
-	case l.Groups > 0 && len(p.groups) >= l.Groups:
-		p.Limited("Groups")
-		return &Refusal{Code: CodeQuota, Err: ErrTooManyGroups}
-	case g == nil:
-		a.Name = string([]byte(a.Name)) // it may be borrowed
-		g = &group{addr: a, index: make(map[*Port]int)}
-		sh.m[a] = g
-	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if !in {
-		if l.GroupMembers > 0 && len(g.members) >= l.GroupMembers {
-			p.Limited("GroupMembers")
-			return &Refusal{Code: CodeQuota, Err: ErrGroupFull}
-		}
-		g.add(p)
-	}
-	if confirm != nil {
-		confirm(len(g.members))
-	}
-	return nil
-}
-
-// add adds p, which is none, to the members. The caller holds g.mu.
-func (g *group) add(p *Port) {
-	if p.groups == nil {
-		p.groups = make(map[*group]struct{})
-	}
-	p.groups[g] = struct{}{}
-	g.index[p] = len(g.members)
-	g.members = append(g.members, p)
+	return p.server.groups.Join(&p.member, a, confirm)
 }
 
 // Member reports whether the session is in the group a.
-func (p *Port) Member(a Address) bool {
-	p.s.router.moves.RLock()
-	defer p.s.router.moves.RUnlock()
-	_, g := p.s.router.findGroup(a)
-	_, in := p.groups[g]
-	return in
-}
+func (p *Port) Member(a Address) bool { return p.server.groups.Has(&p.member, a) }
 
 // Leave removes the session from the group a, if it is a member.
-func (p *Port) Leave(a Address) {
-	p.s.router.moves.RLock()
-	defer p.s.router.moves.RUnlock()
-	a, _ = p.s.router.findGroup(a)
-	sh := &p.s.router.groups[p.s.router.shard(a)]
-	sh.mu.Lock()
-	defer sh.mu.Unlock()
-	if g := sh.m[a]; g != nil {
-		if _, in := p.groups[g]; in {
-			p.leaveGroup(sh, g)
-		}
-	}
-}
-
-func (p *Port) leaveGroups() {
-	p.s.router.moves.RLock()
-	defer p.s.router.moves.RUnlock()
-	for g := range p.groups {
-		sh := &p.s.router.groups[p.s.router.shard(g.addr)]
-		sh.mu.Lock()
-		p.leaveGroup(sh, g)
-		sh.mu.Unlock()
-	}
-}
-
-// leaveGroup takes p out of g. The caller holds sh.mu.
-func (p *Port) leaveGroup(sh *groupShard, g *group) {
-	delete(p.groups, g)
-	if len(p.groups) == 0 {
-		p.groups = nil // an emptied map keeps its memory
-	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	i, n := g.index[p], len(g.members)-1
-	last := g.members[n]
-	g.members[i], g.index[last] = last, i
-	g.members[n] = nil
-	g.members = g.members[:n]
-	delete(g.index, p)
-	if n == 0 {
-		delete(sh.m, g.addr)
-	}
-}
+func (p *Port) Leave(a Address) { p.server.groups.Leave(&p.member, a) }
 
 // PublishOptions are the options of [Port.Publish].
 type PublishOptions struct {
@@ -158,8 +49,6 @@ type PublishOptions struct {
 	// Each, if not nil, is called with the session of each member for which the message was
 	// queued. It runs under locks and must not block.
 	Each func(Session)
-
-	filter Address // that a subscriber gets it by
 }
 
 // Publish sends m to the other members of the group m.To and returns the number of
@@ -171,96 +60,55 @@ type PublishOptions struct {
 // policy.
 func (p *Port) Publish(m *Message, o PublishOptions) (n int, err error) {
 	m.From = p.Address()
-	if hook := p.s.Policy.Publish; hook != nil {
-		if r := p.askSend(hook, m); r != nil {
-			p.s.refuse(r.Code)
-			return 0, r
-		}
+	if r := p.askToPublish(m); r != nil {
+		p.server.ledger.Refuse(r.Code)
+		return 0, r
 	}
-	_, g := p.s.router.findGroup(m.To)
-	if g == nil {
-		return 0, nil
+	options := fanout.Options{Lossless: o.Whole}
+	if !o.Echo {
+		options.Except = &p.member
 	}
-	if p.openBatch() { // so that nothing is written under the group's lock
-		defer p.closeBatch()
+	if each := o.Each; each != nil {
+		options.Each = func(m *fanout.Member) { each(m.Conn.(*portEvents).session) }
 	}
-	lost := 0
-	g = g.rlock()
-	m.To = g.addr
-	for _, q := range g.members {
-		if q != p || o.Echo {
-			queued, l := p.publishTo(q, m, &o)
-			n += queued
-			lost += l
-		}
-	}
-	g.mu.RUnlock()
-
-	p.published(n, lost)
-	return n, nil
+	return p.server.groups.Publish(&p.publisher, m, options), nil
 }
 
-// published ends a publication of which n copies were taken and lost lost.
-func (p *Port) published(n, lost int) {
-	c := &p.s.count
-	c.accepted.Add(int64(n))
-	c.queued.Add(int64(n - lost))
-	c.dropped[dropSlow].Add(int64(lost))
-	for i := range p.renders {
-		if r := &p.renders[i]; r.data != nil {
-			r.data.release()
+// Lead resolves a group name through any aliases (see [Port.Move]). It returns a itself if
+// that is not an alias. It may be called from any goroutine.
+func (p *Port) Lead(a Address) Address { return p.server.groups.Resolve(a) }
+
+// Move merges the group from into the group to, which need not exist. For the duration
+// grace, from is an alias: joining, leaving and publishing under it apply to the new name.
+// Afterwards it is an ordinary name again. No publication under either name is lost or
+// duplicated by the move. Policy.Join is consulted for both names.
+//
+// If from already resolves to the destination, Move does nothing. If to is an alias that
+// resolves to from, that alias is removed and the group moves back.
+//
+// The error is a [*Refusal]. It wraps [ErrMoveConflict] if either name is any other alias,
+// or if a chain would exceed AliasChain, and [ErrTooManyAliases] if a limit is reached.
+// It has CodeMalformed if the names are equal or in different realms. lead is the name that
+// a conflicting alias resolves to, and otherwise equals to.
+func (p *Port) Move(from, to Address, grace time.Duration) (lead Address, err error) {
+	if from == to || from.Realm != to.Realm {
+		return to, &Refusal{Code: CodeMalformed}
+	}
+	for _, a := range [...]Address{from, to} {
+		if r := p.askToJoin(p.server.Policy.Join, a); r != nil {
+			return to, r
 		}
 	}
-	clear(p.renders)
-	p.renders = p.renders[:0]
+	return p.server.groups.Move(&p.member, from, to, grace)
 }
 
-// publishTo queues m for q. It returns how many copies were taken, and how many
-// were lost for want of room, this one or older ones.
-func (p *Port) publishTo(q *Port, m *Message, o *PublishOptions) (taken, lost int) {
-	r := p.render(q.speaker, q.form, m)
-	if r.data == nil {
-		return 0, 0
-	}
-	v, lost := q.out.pushPublication(r.kind, r.data, o.Whole, o.filter)
-	if lost > 0 || v == full {
-		q.Limited("OutboxMessages,OutboxBytes")
-		q.tellGaps(p)
-	}
-	switch v {
-	case first:
-		p.flushLater(q)
-	case full, held:
-		if o.Whole {
-			q.fail(&Refusal{Code: CodeOverloaded, Reason: "too slow"})
-		}
-		return 1, lost + 1
-	case stopped:
-		return 0, lost
-	}
-	if o.Each != nil {
-		o.Each(q.session)
-	}
-	return 1, lost
-}
+// Match pairs the session with the longest-waiting session for game that has a different
+// address, or else adds it to the game's queue. Results arrive in order through [Notified]:
+// NoticeWaiting if the session is queued or already was, and NoticeMatched for both sessions
+// of a pair.
+//
+// If the session is in too many queues, the error is a [*Refusal] with CodeQuota.
+func (p *Port) Match(game Address) error { return p.server.games.Match(&p.member, game) }
 
-// render returns m as sp has it in a form, made once a publication.
-func (p *Port) render(sp *speaker, form uint8, m *Message) *rendered {
-	for i := range p.renders {
-		if r := &p.renders[i]; r.speaker == sp && r.form == form {
-			return r
-		}
-	}
-	sh := sharedPool.Get().(*shared)
-	sh.refs.Store(1)
-	k, data, err := sp.dialect.Render(sh.data[:0], form, m)
-	if err != nil {
-		sh.release()
-		sh = nil
-	} else {
-		sh.data = data
-		sh.charge(p.s.transit)
-	}
-	p.renders = append(p.renders, rendered{sp, form, k, sh})
-	return &p.renders[len(p.renders)-1]
-}
+// CancelMatch removes the session from the queue for game, if it is in it.
+func (p *Port) CancelMatch(game Address) { p.server.games.Cancel(&p.member, game) }

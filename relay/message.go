@@ -1,10 +1,8 @@
 package relay
 
 import (
-	"time"
-
 	"github.com/sotto-relay/sotto/inbox"
-	"github.com/sotto-relay/sotto/transport"
+	"github.com/sotto-relay/sotto/relay/msg"
 )
 
 // Realm, Address and ID are aliases of the types in package inbox.
@@ -24,76 +22,31 @@ const (
 	RealmNative  Realm = 5 // groups, topics and games of sessions whose addresses are of RealmBrep
 )
 
-// A Message is a message in a dialect's wire format, together with the metadata needed to
-// route it.
-//
-// A Message and the memory it refers to are valid only during the call they are passed to.
-// Both the server and dialects must copy anything they retain.
-type Message struct {
-	To   Address
-	From Address // overwritten when a session sends or publishes, so it cannot be spoofed
-	ID   ID      // zero if the message has no id
-
-	// Form and Flags are defined by the dialect and stored with the message. Form tells
-	// Render how Data is encoded.
-	Form  uint8
-	Flags uint8
-	Data  []byte
-
-	Ephemeral bool          // never stored: delivered now or refused
-	TTL       time.Duration // maximum time in the inbox; DialectLimits.InboxTTL is the default and the cap
-
-	// StoreFirst passes the message through the inbox even if its recipient is online, so that
-	// the outcome is Stored. It has no effect without an inbox, or on an ephemeral message. See
-	// also [Replacer].
-	StoreFirst bool
-
-	// SecondaryOnly offers the message only to the recipient's secondary sessions (see
-	// [Observer]). It is never stored.
-	SecondaryOnly bool
-
-	// Note is opaque data of the dialect. If the Outcome is Pending, it is returned in the
-	// Receipt.
-	Note []byte
-
-	Retained bool // set for Render when a topic's retained value is replayed
-
-	received int64  // nanoseconds since the server's start; zero: now
-	copied   bool   // another session of the recipient has taken it
-	seq      uint64 // of the inbox entry that this was read from; zero: none
-}
-
-// A Status says what became of a message.
-type Status uint8
-
-// Statuses. Only Pending is followed by another one.
-const (
-	Refused   Status = iota // not accepted; Outcome.Code has the reason
-	Delivered               // entered the queue of a live session
-	Stored                  // committed to the inbox; durable if the store is
-	Pending                 // being stored or forwarded; a Settler gets the final status
+// Aliases of the types in package [msg].
+type (
+	Message    = msg.Message    // a message in a dialect's wire format, with its routing metadata
+	Status     = msg.Status     // what became of a message
+	Outcome    = msg.Outcome    // the result of sending a message
+	Receipt    = msg.Receipt    // the final outcome of a message that was Pending
+	Notice     = msg.Notice     // an event reported to a session
+	NoticeKind = msg.NoticeKind // what a Notice is about
 )
 
-// An Outcome is the result of sending a message.
-type Outcome struct {
-	Status Status
-	Code   Code   // why it was refused
-	Reason string // the Refusal.Reason of this server's Policy, if that refused and gave one
+// Statuses; see [msg.Status].
+const (
+	Refused   = msg.Refused
+	Delivered = msg.Delivered
+	Stored    = msg.Stored
+	Pending   = msg.Pending
+)
 
-	Screened bool // Port.Keep refused it because of the recipient's [Screener]
-}
-
-// A Receipt tells a session what became of a message whose outcome was Pending.
-type Receipt struct {
-	To      Address
-	ID      ID
-	Flags   uint8 // as in the Message
-	Note    []byte
-	Outcome Outcome
-}
-
-// frame is a message in wire form, as it stands in an outbox.
-type frame struct {
-	kind transport.Kind
-	data []byte
-}
+// Kinds of notices; see [msg.NoticeKind].
+const (
+	NoticeWaiting      = msg.NoticeWaiting
+	NoticeMatched      = msg.NoticeMatched
+	NoticeGap          = msg.NoticeGap
+	NoticeAcknowledged = msg.NoticeAcknowledged
+	NoticeStored       = msg.NoticeStored
+	NoticeExpired      = msg.NoticeExpired
+	NoticeDropped      = msg.NoticeDropped
+)

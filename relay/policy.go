@@ -2,12 +2,8 @@ package relay
 
 import (
 	"context"
-	"fmt"
 	"net"
-	"runtime/debug"
 	"time"
-
-	"github.com/sotto-relay/sotto/transport"
 )
 
 // A Policy authorizes the actions of sessions. A nil function allows the action, and an
@@ -76,125 +72,4 @@ type JoinInfo struct {
 	Conn  ConnInfo
 	From  Address
 	Group Address // for Subscribe: the filter
-}
-
-// Info describes the connection.
-func (p *Port) Info() ConnInfo {
-	return ConnInfo{
-		ID: p.id, Dialect: p.began.dialect.Name(), Remote: p.conn.RemoteAddr(),
-		Opened: p.opened, Value: p.conn.Value,
-	}
-}
-
-// ask is consult, and ends the session if the answer says so.
-func (p *Port) ask(hook func(context.Context) error) error {
-	err := p.consult(hook)
-	if r := AsRefusal(err); err != nil && r.Close != 0 {
-		p.fail(r)
-	}
-	return err
-}
-
-// consult runs a policy function and recovers its panics. It stops waiting after
-// HookTimeout, or when the connection ends.
-func (p *Port) consult(hook func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(p.ctx, p.s.limits.HookTimeout)
-	defer cancel()
-	done := make(chan error, 1)
-	go func() {
-		defer func() {
-			if v := recover(); v != nil {
-				p.s.log.Error("policy panicked", "panic", v, "stack", string(debug.Stack()))
-				done <- &Refusal{Code: CodeInternal, Close: transport.CloseInternal, Err: fmt.Errorf("policy panicked: %v", v)}
-			}
-		}()
-		done <- hook(ctx)
-	}()
-	select {
-	case err := <-done:
-		return err
-	case <-ctx.Done():
-		if p.ctx.Err() != nil {
-			return errPeerGone
-		}
-		p.Limited("HookTimeout")
-		return &Refusal{Code: CodeOverloaded, Reason: "the policy took too long", Err: ctx.Err()}
-	}
-}
-
-// askClaim asks whether the session may have, or keep, an address.
-func (p *Port) askClaim(a Address) (g Grant, err error) {
-	if p.s.Policy.Claim == nil {
-		return Grant{}, nil
-	}
-	var granted Grant
-	info := ClaimInfo{Conn: p.Info(), Address: a, Weak: p.weak, Token: p.token}
-	err = p.ask(func(ctx context.Context) (err error) {
-		granted, err = p.s.Policy.Claim(ctx, info) // not read when ask has given up
-		return err
-	})
-	if err != nil {
-		return Grant{}, AsRefusal(err)
-	}
-	return granted, nil
-}
-
-// hold replaces the session's expiry timer with that of g.
-func (p *Port) hold(g Grant) {
-	if p.expiry != nil {
-		p.expiry()
-		p.expiry = nil
-	}
-	if !g.Expires.IsZero() {
-		p.expiry = p.After(time.Until(g.Expires), func() {
-			p.fail(&Refusal{Code: CodeNotAuthenticated, Close: transport.CloseTryLater, Reason: "the authorization has expired"})
-		})
-	}
-}
-
-// Renew passes a new token to Policy.Claim and replaces the session's grant. If the policy
-// refuses, the error is a [*Refusal] and the old token and grant remain. If the session has
-// no address yet, the token is only saved for Claim.
-func (p *Port) Renew(token string) error {
-	old := p.token
-	p.token = token
-	if p.seat == nil {
-		return nil // Claim will ask
-	}
-	grant, err := p.askClaim(p.seat.addr)
-	if err != nil {
-		p.token = old
-		return err
-	}
-	p.hold(grant)
-	return nil
-}
-
-// askSend asks a function of the policy about m. A refusal that ends the session
-// does so here.
-func (p *Port) askSend(hook func(context.Context, SendInfo) error, m *Message) *Refusal {
-	return p.askAbout(m, hook, p.ask)
-}
-
-// askArrived asks the policy about a message that another relay has brought.
-func (p *Port) askArrived(m *Message) *Refusal {
-	if p.s.Policy.Send == nil {
-		return nil
-	}
-	return p.askAbout(m, p.s.Policy.Send, p.consult)
-}
-
-func (p *Port) askAbout(m *Message, hook func(context.Context, SendInfo) error, ask func(func(context.Context) error) error) *Refusal {
-	info := SendInfo{Conn: p.Info(), From: m.From, To: m.To, Size: len(m.Data)}
-	err := ask(func(ctx context.Context) error { return hook(ctx, info) })
-	if err == nil {
-		return nil
-	}
-	return AsRefusal(err)
-}
-
-// presented returns the token that came with the connection.
-func presented(c transport.Conn) string {
-	token, _ := c.Value(transport.TokenKey).(string)
-	return token
 }

@@ -139,8 +139,8 @@ func TestLatePolicy(t *testing.T) {
 		synctest.Wait()
 		close(answer)
 		synctest.Wait()
-		assert.False(t, b.online(Address{Realm: 1, Name: "alice"}))
-		assert.Zero(t, leftSeats(b.Server))
+		assert.False(t, b.Online(Address{Realm: 1, Name: "alice"}))
+		assert.Zero(t, b.router.Len()+b.groups.Len())
 	})
 }
 

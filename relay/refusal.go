@@ -2,68 +2,56 @@ package relay
 
 import (
 	"errors"
-	"fmt"
-	"time"
+	"io"
+	"net"
 
+	"github.com/sotto-relay/sotto/relay/msg"
 	"github.com/sotto-relay/sotto/transport"
 )
 
+// A Refusal is an error that can be reported to an untrusted peer, as a code and a fixed
+// sentence. See [msg.Refusal] for its fields.
+type Refusal = msg.Refusal
+
 // A Code is the reason for a refusal. Numbers and names are defined in docs/spec/native.md.
 // Each dialect maps them to its own wire format.
-type Code uint16
+type Code = msg.Code
 
 // Codes.
 const (
-	CodeNone Code = iota
-	CodeMalformed
-	CodeUnsupportedVersion
-	CodeNotAuthenticated
-	CodeBadSignature
-	CodeSpoofedSender
-	CodeTooLarge
-	CodeRateLimited
-	CodeOverloaded
-	CodeQuota
-	CodeInboxFull
-	CodeStorageFull
-	CodeNotHere
-	CodeNotInRoom
-	CodeInvalidTopic
-	CodeInvalidFilter
-	CodeRetainedFull
-	CodeDenied
-	CodeReplaced
-	CodeGoingAway
-	CodeHopLimit
-	CodeNotFound
-	CodeUnknownVerb
-	CodeExpired
-	CodeInternal
+	CodeNone               = msg.CodeNone
+	CodeMalformed          = msg.CodeMalformed
+	CodeUnsupportedVersion = msg.CodeUnsupportedVersion
+	CodeNotAuthenticated   = msg.CodeNotAuthenticated
+	CodeBadSignature       = msg.CodeBadSignature
+	CodeSpoofedSender      = msg.CodeSpoofedSender
+	CodeTooLarge           = msg.CodeTooLarge
+	CodeRateLimited        = msg.CodeRateLimited
+	CodeOverloaded         = msg.CodeOverloaded
+	CodeQuota              = msg.CodeQuota
+	CodeInboxFull          = msg.CodeInboxFull
+	CodeStorageFull        = msg.CodeStorageFull
+	CodeNotHere            = msg.CodeNotHere
+	CodeNotInRoom          = msg.CodeNotInRoom
+	CodeInvalidTopic       = msg.CodeInvalidTopic
+	CodeInvalidFilter      = msg.CodeInvalidFilter
+	CodeRetainedFull       = msg.CodeRetainedFull
+	CodeDenied             = msg.CodeDenied
+	CodeReplaced           = msg.CodeReplaced
+	CodeGoingAway          = msg.CodeGoingAway
+	CodeHopLimit           = msg.CodeHopLimit
+	CodeNotFound           = msg.CodeNotFound
+	CodeUnknownVerb        = msg.CodeUnknownVerb
+	CodeExpired            = msg.CodeExpired
+	CodeInternal           = msg.CodeInternal
 )
 
-var codeNames = [...]string{
-	CodeNone: "none", CodeMalformed: "malformed", CodeUnsupportedVersion: "unsupported-version",
-	CodeNotAuthenticated: "not-authenticated", CodeBadSignature: "bad-signature",
-	CodeSpoofedSender: "spoofed-sender", CodeTooLarge: "too-large", CodeRateLimited: "rate-limited",
-	CodeOverloaded: "overloaded", CodeQuota: "quota", CodeInboxFull: "inbox-full",
-	CodeStorageFull: "storage-full", CodeNotHere: "not-here", CodeNotInRoom: "not-in-room",
-	CodeInvalidTopic: "invalid-topic", CodeInvalidFilter: "invalid-filter",
-	CodeRetainedFull: "retained-full", CodeDenied: "denied", CodeReplaced: "replaced",
-	CodeGoingAway: "going-away", CodeHopLimit: "hop-limit", CodeNotFound: "not-found",
-	CodeUnknownVerb: "unknown-verb", CodeExpired: "expired", CodeInternal: "internal",
-}
-
-// String returns the name of the code, such as "rate-limited".
-func (c Code) String() string {
-	if int(c) < len(codeNames) {
-		return codeNames[c]
+// closeCode returns the WebSocket close code for a connection that is ended with r.
+func closeCode(r *Refusal) uint16 {
+	if r.Close != 0 {
+		return r.Close
 	}
-	return fmt.Sprintf("code-%d", uint16(c))
-}
-
-// closeCode is the WebSocket close code for a connection ended with c.
-func (c Code) closeCode() uint16 {
-	switch c {
+	switch r.Code {
 	case CodeNone:
 		return transport.CloseNormal
 	case CodeMalformed, CodeUnsupportedVersion:
@@ -78,41 +66,6 @@ func (c Code) closeCode() uint16 {
 		return transport.CloseGoingAway
 	}
 	return transport.CloseInternal
-}
-
-// A Refusal is an error that can be reported to an untrusted peer, as a code and a fixed
-// sentence. Details belong in Err, which is logged but never sent.
-type Refusal struct {
-	Code       Code
-	Reason     string        // a fixed sentence of at most 123 bytes; defaults to the name of Code
-	Close      uint16        // WebSocket close code; if zero, it is derived from Code
-	RetryAfter time.Duration // suggested delay before a retry; zero if unspecified
-	Err        error         // the underlying error, if any
-}
-
-func (r *Refusal) Error() string {
-	if r.Err != nil {
-		return fmt.Sprintf("%s: %v", r.Sentence(), r.Err)
-	}
-	return r.Sentence()
-}
-
-// Unwrap returns Err.
-func (r *Refusal) Unwrap() error { return r.Err }
-
-// Sentence returns the text for the peer: Reason or, if that is empty, the name of Code.
-func (r *Refusal) Sentence() string {
-	if r.Reason != "" {
-		return r.Reason
-	}
-	return r.Code.String()
-}
-
-func (r *Refusal) closeCode() uint16 {
-	if r.Close != 0 {
-		return r.Close
-	}
-	return r.Code.closeCode()
 }
 
 // AsRefusal returns the Refusal in err's chain. If there is none, it wraps err in one: with
@@ -134,3 +87,11 @@ func AsRefusal(err error) *Refusal {
 
 // errPeerGone marks the end of a connection that was no decision of ours.
 var errPeerGone = errors.New("peer gone")
+
+// peerGone marks an error of a connection as an ordinary disconnect.
+func peerGone(err error) error {
+	if errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) {
+		return errPeerGone
+	}
+	return errors.Join(errPeerGone, err)
+}

@@ -447,7 +447,7 @@ func TestNoSession(t *testing.T) {
 		assert.Empty(t, said)
 		assert.Equal(t, uint16(transport.CloseInternal), code)
 		synctest.Wait()
-		assert.Zero(t, leftSeats(b.Server))
+		assert.Zero(t, b.router.Len()+b.groups.Len())
 		assert.Zero(t, b.Stats().Sessions)
 	})
 }

@@ -147,9 +147,8 @@ func TestReplayIsPaced(t *testing.T) {
 			}
 			if next%10 == 0 {
 				synctest.Wait()
-				p.out.mu.Lock()
-				bytes, slots := p.out.bytes, p.out.slots
-				p.out.mu.Unlock()
+				status := p.queue.Status()
+				bytes, slots := status.Bytes, status.Messages
 				require.LessOrEqual(t, slots, 100+n/500) // and the notices
 				require.Less(t, bytes, flush+100+100*20)
 			}
@@ -166,7 +165,7 @@ func TestReplayIsPaced(t *testing.T) {
 		st := b.balance()
 		assert.NotZero(t, st.DroppedBy["slow"])
 		assert.Equal(t, st.Delivered, uint64(n+live))
-		assert.False(t, p.isReplaying())
+		assert.False(t, p.member.Replaying())
 	})
 }
 
@@ -185,17 +184,10 @@ func (p peer) drain(t *testing.T) (msgs []string) {
 
 // port returns the session of a name.
 func (b *bench) port(name string) *Port {
-	st := b.router.find(Address{Realm: 1, Name: name})
-	require.NotNil(b.t, st)
-	st.mu.Lock()
-	defer st.mu.Unlock()
-	return st.port
-}
-
-func (p *Port) isReplaying() bool {
-	p.topics.replays.mu.Lock()
-	defer p.topics.replays.mu.Unlock()
-	return p.topics.replays.running
+	ports := b.conns.list()
+	i := slices.IndexFunc(ports, func(p *Port) bool { return p.Address().Name == name })
+	require.NotEqual(b.t, -1, i)
+	return ports[i]
 }
 
 // The end of a subscription is the end of its replay, and so is that of the
@@ -224,7 +216,7 @@ func TestReplayEnds(t *testing.T) {
 			assert.Less(t, msg, "10")
 		}
 		p.silent()
-		assert.False(t, b.port("slow").isReplaying())
+		assert.False(t, b.port("slow").member.Replaying())
 		assert.Zero(t, b.balance().Held)
 		_ = p.Close(transport.CloseNormal, "")
 		synctest.Wait()
@@ -250,7 +242,7 @@ func TestReplayEnds(t *testing.T) {
 
 		p = start()
 		q := b.port("slow")
-		assert.True(t, q.isReplaying())
+		assert.True(t, q.member.Replaying())
 		_ = p.Close(transport.CloseNormal, "")
 		synctest.Wait()
 		select {
@@ -258,7 +250,6 @@ func TestReplayEnds(t *testing.T) {
 		default:
 			t.Fatal("not ended")
 		}
-		b.pumps.Wait()
 		assert.Zero(t, b.balance().Held)
 
 		p = start()
@@ -311,8 +302,8 @@ func TestTopicNamesAreBorrowed(t *testing.T) {
 		synctest.Wait()
 		borrowed := func(session, name string, f func(*Port, Address)) {
 			p, buf := b.port(session), []byte(name)
-			p.loop.Lock()
-			defer p.loop.Unlock()
+			p.calls.enter()
+			defer p.calls.exit()
 			f(p, Address{Realm: 1, Name: unsafe.String(&buf[0], len(buf))})
 			clear(buf)
 		}

@@ -17,13 +17,18 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// The bucket of retained values, and the pause after a failed write.
+const (
+	retainedBucket = "retained"
+	stateRetry     = 5 * time.Second
+)
+
 // kept returns what is in a State: realm, topic, publisher and text.
 func kept(t *testing.T, s State) (values []string) {
 	for it, err := range s.Range(t.Context(), retainedBucket, "") {
 		require.NoError(t, err)
-		v, ok := decodeRetained(it.Value)
-		require.True(t, ok)
-		values = append(values, fmt.Sprintf("%d %s %s %s", it.Key[0], it.Key[1:], v.from.Name, v.data))
+		publisher := it.Value[3:][:it.Value[2]]
+		values = append(values, fmt.Sprintf("%d %s %s %s", it.Key[0], it.Key[1:], publisher, it.Value[3+len(publisher)+18:]))
 	}
 	return values
 }
@@ -81,7 +86,7 @@ func TestRetainedIsWritten(t *testing.T) {
 		alice.say("drop c")
 		synctest.Wait()
 		assert.Equal(t, []string{"1 a alice 1"}, kept(t, state))
-		b.pumps.Wait()
+		synctest.Wait()
 		alice.say("drop a")
 		synctest.Wait()
 		assert.Empty(t, kept(t, state))
@@ -139,8 +144,10 @@ func TestRetainedCaps(t *testing.T) {
 			ps[0].say("drop %s", topic)
 		}
 		synctest.Wait()
-		assert.Zero(t, b.topics.retained.sum)
-		assert.Empty(t, b.topics.retained.of)
+		watcher.drain(t)
+		for i := range 10 { // all the room is free again
+			keep(i/2, fmt.Sprint("new", i), "x", "")
+		}
 	})
 }
 
@@ -168,7 +175,6 @@ func TestEraseRetained(t *testing.T) {
 		alice.expect("shared bob y (kept)")
 		synctest.Wait()
 		assert.Len(t, kept(t, state), 301)
-		assert.Len(t, b.topics.retained.of, 1)
 	})
 }
 
@@ -292,7 +298,7 @@ func TestRetainedStateIsSlow(t *testing.T) {
 func TestRetainedStateDamaged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		state := inbox.NewMemoryState(nil)
-		whole := (&retained{from: Address{Realm: 1, Name: "alice"}, data: []byte("x")}).encode()
+		whole := []byte("\x01\x01\x05alice" + strings.Repeat("\x00", 18) + "x")
 		for key, value := range map[string][]byte{
 			"\x01a": whole, "\x01b": whole[:10], "\x01c": nil, "": whole, "\x01d": append([]byte{9}, whole[1:]...), "\x01e": whole,
 		} {
@@ -320,41 +326,4 @@ func TestRetainedStateClosed(t *testing.T) {
 		require.NoError(t, b.Close())
 		assert.Contains(t, log.String(), "cannot read retained values")
 	})
-}
-
-func FuzzDecodeRetained(f *testing.F) {
-	for _, v := range []*retained{
-		{},
-		{from: Address{Realm: 1, Name: "alice"}, data: []byte("text")},
-		{from: Address{Realm: 255, Name: strings.Repeat("x", 200)}, id: ID{1, 15: 2}, form: 3, flags: 4, data: make([]byte, 100)},
-	} {
-		f.Add(v.encode())
-	}
-	f.Fuzz(func(t *testing.T, b []byte) {
-		v, ok := decodeRetained(b)
-		if !ok {
-			return
-		}
-		again, ok := decodeRetained(v.encode())
-		require.True(t, ok)
-		require.Equal(t, v.from, again.from)
-		require.Equal(t, v.id, again.id)
-		require.Equal(t, [2]uint8{v.form, v.flags}, [2]uint8{again.form, again.flags})
-		require.True(t, bytes.Equal(v.data, again.data))
-		require.LessOrEqual(t, len(v.data)+len(v.from.Name)+21, len(b))
-	})
-}
-
-func TestRetainedEncoding(t *testing.T) {
-	v := &retained{from: Address{Realm: RealmNative, Name: "bob"}, id: ID{7: 9}, form: 2, flags: 6, data: []byte("text")}
-	assert.Equal(t, "\x01\x05\x03bob"+string(v.id[:])+"\x02\x06text", string(v.encode()))
-	got, ok := decodeRetained(v.encode())
-	require.True(t, ok)
-	assert.Equal(t, v, got)
-	for n := range v.encode() {
-		if n < len(v.encode())-len(v.data) {
-			_, ok := decodeRetained(v.encode()[:n])
-			assert.False(t, ok, n)
-		}
-	}
 }

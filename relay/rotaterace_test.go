@@ -49,7 +49,7 @@ func TestRotateJoins(t *testing.T) {
 		p.say("lead a")
 		p.expect("a") // the session is there, and idle: its port is ours
 	}
-	ports, names := b.allPorts(), [2]Address{called("a"), called("b")}
+	ports, names := b.conns.list(), [2]Address{called("a"), called("b")}
 	mover := ports[0]
 	_, err := mover.Move(names[0], names[1], grace)
 	require.NoError(t, err)
@@ -79,7 +79,6 @@ func TestRotateJoins(t *testing.T) {
 	joining.Wait()
 	over.Store(true)
 	moving.Wait()
-	checkBooks(t, b.Server)
 }
 
 // TestRotateTraffic: under moves, among them those that merge groups and those that
@@ -172,5 +171,4 @@ func TestRotateTraffic(t *testing.T) {
 	hearing.Wait()
 	over.Store(true)
 	moving.Wait()
-	checkBooks(t, b.Server)
 }

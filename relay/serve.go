@@ -4,111 +4,80 @@ import (
 	"context"
 	"errors"
 	"net"
+	"net/netip"
 	"time"
 
+	"github.com/sotto-relay/sotto/relay/internal/admit"
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/sotto-relay/sotto/transport/pipe"
 )
-
-// How connections come to a Server: from listeners, handlers and the program itself,
-// up to the session that its dialect begins.
 
 // Serve accepts connections from l and serves them with the dialect d. It retries temporary
 // errors of Accept. It always closes l and returns an error: [ErrServerClosed] after Drain,
 // Shutdown or Close, and otherwise the listener's.
 func (s *Server) Serve(l transport.Listener, d Dialect) error {
-	if err := s.add(); err != nil {
+	if err := s.begin(); err != nil {
 		_ = l.Close()
 		return err
 	}
-	defer s.wg.Done()
-	s.mu.Lock()
-	if s.closing || s.draining {
-		s.mu.Unlock()
-		_ = l.Close()
+	defer s.tasks.End()
+	defer l.Close()
+	if !s.conns.addListener(l) {
 		return ErrServerClosed
 	}
-	s.listeners[l] = struct{}{}
-	s.mu.Unlock()
-	defer func() {
-		_ = l.Close()
-		s.mu.Lock()
-		delete(s.listeners, l)
-		s.mu.Unlock()
-	}()
+	defer s.conns.removeListener(l)
 	h := s.Speak(d)
 	var pause time.Duration
 	for {
 		c, err := l.Accept()
-		if err == nil {
+		switch {
+		case err == nil:
 			pause = 0
 			h.HandleConn(c)
 			continue
-		}
-		s.mu.Lock()
-		over := s.closing || s.draining
-		s.mu.Unlock()
-		if over {
+		case s.conns.isDraining():
 			return ErrServerClosed
-		}
-		var ne net.Error
-		if !errors.As(err, &ne) || !ne.Timeout() && !isTemporary(err) {
+		case !isTemporary(err):
 			return err
 		}
 		pause = min(max(2*pause, 5*time.Millisecond), time.Second)
 		s.log.Warn("accept failed; trying again", "err", err, "in", pause)
 		select {
 		case <-time.After(pause):
-		case <-s.closed:
+		case <-s.tasks.Closed():
 		}
 	}
 }
 
-// isTemporary knows errors such as "too many open files", which pass.
+// isTemporary recognizes network errors that pass, such as "too many open files".
 func isTemporary(err error) bool {
+	var network net.Error
 	var t interface{ Temporary() bool }
-	return errors.As(err, &t) && t.Temporary()
+	return errors.As(err, &network) && (network.Timeout() || errors.As(err, &t) && t.Temporary())
 }
 
 // Speak returns a handler that serves connections with the dialect d. Its HandleConn returns
 // immediately, and it implements [transport.Admitter]. After Drain, Shutdown or Close, it
 // closes new connections with code 1001.
-func (s *Server) Speak(d Dialect) transport.Handler {
-	return &handler{s, s.speaker(d)}
-}
-
-func (s *Server) speaker(d Dialect) *speaker {
-	s.init()
-	l := s.limits.ForDialect(d)
-	sp := &speaker{
-		dialect: d, limits: l,
-		outbox: outboxLimits{messages: l.OutboxMessages, bytes: l.OutboxBytes, control: l.ControlBytes},
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	sp.gate, sp.datagrams = s.gate(d.Name(), &sp.limits), s.gate(d.Name()+" in datagrams", &sp.limits)
-	return sp
-}
-
-// gate returns the gate with a name. The caller holds s.mu.
-func (s *Server) gate(name string, l *DialectLimits) *gate {
-	g := s.gates[name]
-	if g == nil {
-		g = newGate(l)
-		s.gates[name] = g
-	}
-	return g
-}
+func (s *Server) Speak(d Dialect) transport.Handler { return &handler{s, s.bind(d)} }
 
 type handler struct {
-	s       *Server
-	speaker *speaker
+	server  *Server
+	binding *binding
 }
 
 func (h *handler) HandleConn(c transport.Conn) {
-	if p, err := h.s.open(c, h.speaker); err == nil {
-		go p.read()
+	if p, err := h.server.open(c, h.binding); err == nil {
+		go p.reader.run()
 	}
+}
+
+// Admit implements [transport.Admitter].
+func (h *handler) Admit(remote net.Addr) error {
+	if r := h.server.admit(h.binding, Source(remote), h.binding.gate.Check); r != nil {
+		return r
+	}
+	return nil
 }
 
 // ServeConn serves c with the dialect d until the connection ends, and closes it when ctx is
@@ -116,12 +85,12 @@ func (h *handler) HandleConn(c transport.Conn) {
 // draining or closed, a [*Refusal] if the connection was not admitted, and otherwise the
 // error that ended the session.
 func (s *Server) ServeConn(ctx context.Context, c transport.Conn, d Dialect) error {
-	p, err := s.open(c, s.speaker(d))
+	p, err := s.open(c, s.bind(d))
 	if err != nil {
 		return err
 	}
-	defer context.AfterFunc(ctx, func() { p.end(&Refusal{Code: CodeGoingAway, Err: ctx.Err()}) })()
-	go p.read()
+	defer context.AfterFunc(ctx, func() { p.close(&Refusal{Code: CodeGoingAway, Err: ctx.Err()}) })()
+	go p.reader.run()
 	<-p.ended
 	if errors.Is(p.err, errPeerGone) {
 		return nil
@@ -136,91 +105,65 @@ func (s *Server) Dial(d Dialect) transport.Conn {
 	return client
 }
 
-// open sets up a port for a connection, unless it is turned away.
-func (s *Server) open(c transport.Conn, sp *speaker) (*Port, error) {
-	p := &Port{
-		s: s, conn: c, began: sp, speaker: sp, id: s.lastID.Add(1), opened: time.Now(),
-		source: Source(c.RemoteAddr()), token: presented(c), ended: make(chan struct{}),
+// open returns the Port for a new connection, whose reader the caller must run, or rejects it.
+func (s *Server) open(c transport.Conn, b *binding) (*Port, error) {
+	id := &identity{id: s.conns.sequence.Add(1), dialect: b.dialect.Name(), opened: time.Now(), conn: c}
+	source, gate := Source(c.RemoteAddr()), b.gate
+	if c.Value(transport.DatagramKey) != nil {
+		gate = b.datagramGate
 	}
-	if p.gate = sp.gate; c.Value(transport.DatagramKey) != nil {
-		p.gate = sp.datagrams
+	if r := s.admit(b, source, gate.Enter); r != nil {
+		return nil, s.reject(c, id, r)
 	}
-	if r := s.turn(sp, p.source, p.gate.enter); r != nil {
-		return nil, s.turned(p, r)
+	if s.begin() != nil {
+		gate.Leave(source)
+		return nil, s.reject(c, id, &Refusal{Code: CodeGoingAway})
 	}
-	if s.add() != nil {
-		p.gate.leave(p.source)
-		return nil, s.turned(p, &Refusal{Code: CodeGoingAway})
-	}
-	p.out.most = &sp.outbox
-	p.out.change.L = &p.out.mu
-	p.ctx, p.cancel = context.WithCancel(s.ctx)
-	l := &sp.limits
-	p.meter()
-	p.useBudget()
-	if b, ok := c.(transport.Batcher); ok {
-		b.SetDry(p.endBatch)
-	}
-	c.SetReadLimit(l.UnreadyBytes)
-	p.late = time.AfterFunc(l.ReadyTimeout, func() {
-		p.Limited("ReadyTimeout")
-		// 1013, not 1008: it may be the network that was slow, and then trying again
-		// is right.
-		p.end(&Refusal{Code: CodeNotAuthenticated, Close: transport.CloseTryLater, Reason: "not ready in time"})
-	})
-	s.mu.Lock()
-	s.ports[p] = struct{}{}
-	s.unready++
-	closing := s.closing || s.draining
-	s.mu.Unlock()
-	s.watch(func(t *Trace) {
+	p := newPort(s, c, b, id, source, gate)
+	draining := s.conns.add(p)
+	s.trace(func(t *Trace) {
 		if t.Opened != nil {
 			t.Opened(p.Info())
 		}
 	})
-	if closing {
-		p.fail(&Refusal{Code: CodeGoingAway})
+	if draining {
+		p.End(&Refusal{Code: CodeGoingAway})
 	}
 	return p, nil
 }
 
-// turned turns a connection away, and returns the error for that.
-func (s *Server) turned(p *Port, r *Refusal) error {
-	s.count.turned.add(r.Code)
-	_ = p.conn.Close(r.closeCode(), r.Sentence())
-	s.watch(func(t *Trace) {
+// admit returns the reason to reject a new connection, or nil. It calls gate last.
+func (s *Server) admit(b *binding, source netip.Prefix, gate func(netip.Prefix, time.Time) *admit.Rejection) *Refusal {
+	if s.conns.isDraining() {
+		return &Refusal{Code: CodeGoingAway}
+	}
+	now := time.Now()
+	r := s.admission.Check(source, now)
+	if r == nil {
+		r = gate(source, now)
+	}
+	switch {
+	case r == nil:
+		return nil
+	case r.Global:
+		s.limited("", r.Limit)
+	default:
+		s.limited(b.dialect.Name(), r.Limit)
+	}
+	return &r.Refusal
+}
+
+// reject closes a connection that was not admitted, and returns the error for its caller.
+func (s *Server) reject(c transport.Conn, id *identity, r *Refusal) error {
+	s.counters.rejected.add(r.Code)
+	_ = c.Close(closeCode(r), r.Sentence())
+	s.trace(func(t *Trace) {
 		if t.Turned != nil {
-			t.Turned(p.Info(), r)
+			t.Turned(id.info(), r)
 		}
 	})
 	if r.Code == CodeGoingAway {
 		return ErrServerClosed
 	}
 	return r
-}
-
-func (s *Server) unreadyDone() {
-	s.mu.Lock()
-	s.unready--
-	s.mu.Unlock()
-}
-
-// begin asks the policy, then lets the dialect begin.
-func (p *Port) begin() error {
-	if hook := p.s.Policy.Connect; hook != nil {
-		if err := p.ask(func(ctx context.Context) error { return hook(ctx, p.Info()) }); err != nil {
-			return err
-		}
-	}
-	p.loop.Lock()
-	defer p.loop.Unlock()
-	if p.closed {
-		return errPeerGone
-	}
-	session, err := p.speaker.dialect.NewSession(p)
-	if err != nil {
-		return err
-	}
-	p.session = session
-	return nil
 }

@@ -5,13 +5,16 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/budget"
 	"github.com/sotto-relay/sotto/internal/memlimit"
-	"github.com/sotto-relay/sotto/transport"
+	"github.com/sotto-relay/sotto/relay/internal/admit"
+	"github.com/sotto-relay/sotto/relay/internal/delivery"
+	"github.com/sotto-relay/sotto/relay/internal/fanout"
+	"github.com/sotto-relay/sotto/relay/internal/ledger"
+	"github.com/sotto-relay/sotto/relay/internal/tasks"
 )
 
 // State is a key-value store for data other than messages that must survive a restart.
@@ -62,94 +65,79 @@ type Server struct {
 	// [slog.Default] is used.
 	Logger *slog.Logger
 
-	once   sync.Once
-	log    *slog.Logger
-	limits Limits // with defaults
-	start  time.Time
-	ctx    context.Context // ends with Close
-	cancel context.CancelFunc
-	router router
-	games  games
-	topics topics
-	shared sync.Map // of dialects: key to value
-	levels levels
-	count  counters
-	lastID atomic.Uint64 // of a connection
-	tier   atomic.Int32  // a Tier
-	memory int64         // that the process may use, in bytes
-	pumps  sync.WaitGroup
+	initOnce, startOnce sync.Once
 
+	// Set by init and constant afterwards.
+	log     *slog.Logger
+	limits  Limits          // with defaults
+	ctx     context.Context // for calls of the stores; ends after Shutdown
+	cancel  context.CancelFunc
 	transit *budget.Budget // see Limits.TransitBytes
-	stalls  stallWatch     // owned by the load monitor
+	tasks   *tasks.Group   // what Shutdown waits for
 
-	collected time.Time // when the load monitor, which owns it, last forced a garbage collection
-
-	mu        sync.Mutex
-	closing   bool
-	draining  bool
-	closed    chan struct{}
-	listeners map[transport.Listener]struct{}
-	ports     map[*Port]struct{}
-	unready   int              // ports that are not ready yet
-	gates     map[string]*gate // by dialect
-	blocked   blocklist
-	wg        sync.WaitGroup // ports, Serves, timers; added to under mu while not closing
-	purge     *time.Timer
-	monitor   *time.Timer
-	delay     time.Duration // of the monitor, when it came last
+	// The parts. Each has its own locks.
+	conns     registry
+	admission *admit.Controller
+	rates     admit.RateCache
+	load      admit.LoadMonitor
+	stalls    admit.StallWatch[*Port]
+	router    *delivery.Router
+	groups    *fanout.Groups
+	topics    *fanout.Topics
+	games     fanout.Games
+	ledger    ledger.Ledger
+	counters  counters
+	shared    sync.Map // see Port.Shared
 }
 
-// init sets up what the zero value lacks. It starts nothing.
-func (s *Server) init() {
-	s.once.Do(func() {
-		s.log = s.Logger
-		if s.log == nil {
-			s.log = slog.Default()
-		}
-		s.limits = s.Limits.fitMemory().WithDefaults()
-		s.transit = budget.New(s.limits.TransitBytes, func() { s.limited("", "TransitBytes") })
-		kept := s.State
-		if kept == nil {
-			s.State = defaultState{inbox.NewMemoryState(&inbox.MemoryOptions{MaxBytes: s.limits.StateBytes}), s}
-		}
-		s.start = time.Now()
-		s.memory = memlimit.Limit()
-		s.ctx, s.cancel = context.WithCancel(context.Background())
-		s.router.init()
-		s.closed = make(chan struct{})
-		s.listeners = make(map[transport.Listener]struct{})
-		s.ports = make(map[*Port]struct{})
-		s.gates = make(map[string]*gate)
-		s.blocked = make(blocklist)
-		if s.Inbox != nil {
-			if n, _, err := s.Inbox.Totals(s.ctx); err == nil {
-				s.count.found.Store(int64(n))
-				s.count.stored.Store(int64(n))
-			}
-		}
-		s.topics.init(s, kept)
+// init builds the parts. It starts nothing.
+func (s *Server) init() { s.initOnce.Do(s.build) }
+
+func (s *Server) build() {
+	if s.log = s.Logger; s.log == nil {
+		s.log = slog.Default()
+	}
+	limited := func(limit string) { s.limited("", limit) }
+	s.limits = s.Limits.fitMemory().WithDefaults()
+	s.ctx, s.cancel = context.WithCancel(context.Background())
+	s.transit = budget.New(s.limits.TransitBytes, func() { limited("TransitBytes") })
+	s.tasks = tasks.NewGroup()
+	s.admission = admit.NewController(s.limits.Unready)
+	s.load.MemoryLimit, s.load.Changed = memlimit.Limit(), s.tierChanged
+	s.groups = fanout.NewGroups(fanout.GroupsConfig{Tasks: s.tasks, Aliases: s.limits.Aliases, Limited: limited})
+	s.topics = fanout.NewTopics(fanout.TopicsConfig{
+		Context: s.ctx, State: s.State, Tasks: s.tasks, Log: s.log, Limited: limited, Failed: s.counters.ignore,
+		RetainedValues: s.limits.RetainedValues, RetainedBytes: s.limits.RetainedBytes, FlushBytes: s.limits.FlushBytes,
 	})
+	if s.State == nil { // after the topics, which need no second copy in memory
+		s.State = defaultState{inbox.NewMemoryState(&inbox.MemoryOptions{MaxBytes: s.limits.StateBytes}), limited}
+	}
+	s.router = delivery.New(delivery.Config{
+		Context: s.ctx, Inbox: s.Inbox, State: s.State, Remotes: remotesOf(s), Extension: s.extension,
+		Ledger: &s.ledger, Budget: s.transit, Tasks: s.tasks, Log: s.log,
+		FlushBytes: s.limits.FlushBytes, AckTimeout: s.limits.AckTimeout,
+		TakeoverBurst: s.limits.TakeoverBurst, TakeoverInterval: s.limits.TakeoverInterval,
+	})
+	if s.Inbox != nil {
+		if n, _, err := s.Inbox.Totals(s.ctx); err == nil {
+			s.ledger.Move(ledger.Found, ledger.Stored, n)
+		}
+	}
 }
 
-// now is the time since the start of the server, in nanoseconds: wall time at the
-// start plus the monotonic clock, so a clock that jumps does no harm.
-func (s *Server) now() int64 { return time.Since(s.start).Nanoseconds() }
-
-// add counts something that Shutdown and Close wait for.
-func (s *Server) add() error {
+// begin registers a task that Shutdown waits for, and which must call s.tasks.End. The first one
+// starts the periodic work.
+func (s *Server) begin() error {
 	s.init()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.closing {
+	if !s.tasks.Begin() {
 		return ErrServerClosed
 	}
-	s.wg.Add(1)
-	if s.purge == nil && s.Inbox != nil {
-		s.purge = time.AfterFunc(s.limits.PurgeInterval, s.purgeInbox)
-	}
-	if s.monitor == nil {
-		s.watchLoad()
-	}
+	s.startOnce.Do(func() {
+		s.tasks.Repeat(loadInterval, s.checkLoad)
+		if s.Inbox != nil {
+			s.tasks.Repeat(s.limits.PurgeInterval, func(time.Duration) { s.router.Purge() })
+		}
+	})
 	return nil
 }
 
@@ -159,17 +147,12 @@ func (s *Server) add() error {
 // called more than once, and on a server without listeners.
 func (s *Server) Drain(ctx context.Context) error {
 	s.init()
-	s.mu.Lock()
-	s.draining = true
-	for l := range s.listeners {
-		_ = l.Close()
-	}
-	s.mu.Unlock()
-	ports := s.allPorts()
+	s.conns.drain()
+	ports := s.conns.list()
 	for _, p := range ports {
 		go func() {
 			p.awaitAcks(ctx)
-			p.endWithin(ctx, &Refusal{Code: CodeGoingAway, Reason: "the relay is going away"})
+			p.closeWithin(ctx, &Refusal{Code: CodeGoingAway, Reason: "the relay is going away"})
 		}()
 	}
 	for _, p := range ports {
@@ -182,23 +165,12 @@ func (s *Server) Drain(ctx context.Context) error {
 // end. It returns the error of Drain.
 func (s *Server) Shutdown(ctx context.Context) error {
 	err := s.Drain(ctx)
-	s.mu.Lock()
-	if !s.closing {
-		s.closing = true
-		close(s.closed)
-	}
-	for _, t := range []*time.Timer{s.purge, s.monitor} {
-		if t != nil {
-			t.Stop()
-		}
-	}
-	s.mu.Unlock()
+	s.tasks.Close()
 	if s.Mesh != nil {
 		s.Mesh.Stop()
 	}
-	s.router.moves.stop()
-	s.wg.Wait()
-	s.pumps.Wait()
+	s.groups.Stop()
+	s.tasks.Wait()
 	s.cancel()
 	return err
 }
@@ -212,41 +184,23 @@ func (s *Server) Close() error {
 	return nil
 }
 
-// purgeInbox removes what has expired, in batches, then sets the timer again.
-func (s *Server) purgeInbox() {
-	const batch = 1000
-	if s.add() != nil {
-		return
-	}
-	defer s.wg.Done()
-	for s.ctx.Err() == nil {
-		var gone []*inbox.Entry
-		n, err := s.Inbox.Purge(s.ctx, batch, func(e *inbox.Entry) { gone = append(gone, e) })
-		s.tellSenders(gone, NoticeExpired)
-		s.count.expired.Add(int64(n))
-		s.count.stored.Add(-int64(n))
-		if err != nil {
-			s.log.Error("cannot purge expired messages from the inbox", "err", err)
-		}
-		if n < batch {
-			break
-		}
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !s.closing {
-		s.purge = time.AfterFunc(s.limits.PurgeInterval, s.purgeInbox)
+// limited reports to OnLimit, unless limit is empty.
+func (s *Server) limited(dialect, limit string) {
+	if s.OnLimit != nil && limit != "" {
+		s.OnLimit(dialect, limit)
 	}
 }
 
-// logEnd logs the end of a connection, at a level that a stranger cannot flood.
-func (s *Server) logEnd(p *Port, r *Refusal) {
-	s.count.ended.add(r.Code)
-	s.watch(func(t *Trace) {
-		if t.Closed != nil {
-			t.Closed(p.Info(), r)
-		}
-	})
-	s.log.Debug("connection ended", "dialect", p.speaker.dialect.Name(),
-		"remote", p.conn.RemoteAddr(), "code", r.Code, "err", r)
+// defaultState is the State of a server that was given none. It reports when it is full.
+type defaultState struct {
+	State
+	limited func(limit string)
+}
+
+func (d defaultState) Put(ctx context.Context, bucket, key string, value []byte) error {
+	err := d.State.Put(ctx, bucket, key, value)
+	if errors.Is(err, inbox.ErrStorageFull) {
+		d.limited("StateBytes")
+	}
+	return err
 }

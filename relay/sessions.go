@@ -18,27 +18,12 @@ type SessionInfo struct {
 // the loop body runs.
 func (s *Server) Sessions() iter.Seq[SessionInfo] {
 	return func(yield func(SessionInfo) bool) {
-		for _, p := range s.allPorts() {
-			i := SessionInfo{ConnInfo: p.Info(), Waiting: p.out.load()}
-			if a := p.address.Load(); a != nil {
-				i.Address = *a
-			}
-			if !yield(i) {
+		for _, p := range s.conns.list() {
+			if !yield(SessionInfo{ConnInfo: p.Info(), Address: p.Address(), Waiting: p.queue.Status().Bytes}) {
 				return
 			}
 		}
 	}
-}
-
-func (s *Server) allPorts() []*Port {
-	s.init()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	ports := make([]*Port, 0, len(s.ports))
-	for p := range s.ports {
-		ports = append(ports, p)
-	}
-	return ports
 }
 
 // A Match selects the sessions that match all of its non-zero fields. The zero Match selects
@@ -53,13 +38,11 @@ func (m Match) fits(p *Port) bool {
 	if m == (Match{}) {
 		return false
 	}
-	if m.Address != (Address{}) {
-		if a := p.address.Load(); a == nil || *a != m.Address {
-			return false
-		}
+	if m.Address != (Address{}) && m.Address != p.Address() {
+		return false
 	}
 	src := p.source
-	return (m.Conn == 0 || m.Conn == p.id) && (!m.Source.IsValid() || src.IsValid() && m.Source.Overlaps(src))
+	return (m.Conn == 0 || m.Conn == p.identity.id) && (!m.Source.IsValid() || src.IsValid() && m.Source.Overlaps(src))
 }
 
 // kickGrace is how long a session that is kicked may take for its last words.
@@ -76,10 +59,10 @@ func (s *Server) Kick(who Match, why *Refusal) int {
 	var kicked []*Port
 	ctx, cancel := context.WithTimeout(context.Background(), kickGrace)
 	defer cancel()
-	for _, p := range s.allPorts() {
+	for _, p := range s.conns.list() {
 		if who.fits(p) {
 			kicked = append(kicked, p)
-			go p.endWithin(ctx, why)
+			go p.closeWithin(ctx, why)
 		}
 	}
 	for _, p := range kicked {

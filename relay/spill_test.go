@@ -47,8 +47,7 @@ func TestSpillAndCatchUp(t *testing.T) {
 			return
 		}
 		bob.expect("alice 0")
-		st := b.router.find(e.To)
-		for end := time.Now().Add(200 * time.Millisecond); !st.isCaughtUp() && time.Now().Before(end); {
+		for end := time.Now().Add(200 * time.Millisecond); !b.router.Live(e.To) && time.Now().Before(end); {
 			time.Sleep(time.Millisecond)
 		}
 		first := make(chan struct{})
@@ -67,7 +66,7 @@ func TestSpillAndCatchUp(t *testing.T) {
 	}
 	meanwhile.Wait()
 	require.NoError(t, bob.Close(1000, ""))
-	require.Eventually(t, func() bool { return len(b.allPorts()) == 0 }, 10*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return len(b.conns.list()) == 0 }, 10*time.Second, time.Millisecond)
 
 	bob = login()
 	next := map[string]string{"alice": "0", "carol": "1"}

@@ -3,6 +3,8 @@ package relay
 import (
 	"sync"
 	"sync/atomic"
+
+	"github.com/sotto-relay/sotto/relay/internal/ledger"
 )
 
 // Stats holds the counters of a server. A message counts once per recipient. Whenever the
@@ -32,47 +34,19 @@ type Stats struct {
 	Messages uint64 // received from connections, whatever became of them
 }
 
-// reason says why an accepted message was dropped.
-type reason int
-
-const (
-	dropSlow    reason = iota // a publication made room for a newer one
-	dropGone                  // the connection ended, and nothing stores it
-	dropEvicted               // the oldest of a full inbox
-	dropRepeat                // the inbox had it already
-	dropRefused               // it was on its way back to the inbox, which refused
-	dropErased                // its recipient had its inbox erased
-	reasons
-)
-
-var reasonNames = [reasons]string{"slow", "gone", "evicted", "repeat", "refused", "erased"}
-
-// counters are updated where things happen. Those of the hot path stand apart
-// so that two cores don't share their cache lines.
-type counters struct {
-	accepted  padded
-	delivered padded
-	queued    padded // live messages in outboxes
-	messages  padded
-	storing   atomic.Int64 // accepted messages on the way to the inbox
-	stored    atomic.Int64
-	found     atomic.Int64
-	expired   atomic.Int64
-	refused   atomic.Int64
-	ended     codeCounters
-	turned    codeCounters
-	dropped   [reasons]atomic.Int64
-	ignored   sync.Map // string to *atomic.Int64
+// dropReasons holds the keys of Stats.DroppedBy.
+var dropReasons = map[ledger.State]string{
+	ledger.DroppedSlow: "slow", ledger.DroppedGone: "gone", ledger.DroppedEvicted: "evicted",
+	ledger.DroppedDuplicate: "repeat", ledger.DroppedRefused: "refused", ledger.DroppedErased: "erased",
 }
 
-// codeCounters count by Code. One that is not in the table counts as internal.
-type codeCounters [len(codeNames)]atomic.Int64
+// counters counts the events that are not transitions in the ledger.
+type counters struct {
+	messages atomic.Int64
+	_        [56]byte // keeps the busy counter above on a cache line of its own
 
-func (c *codeCounters) add(code Code) {
-	if int(code) >= len(c) {
-		code = CodeInternal
-	}
-	c[code].Add(1)
+	ended, rejected codeCounters
+	ignored         sync.Map // from string to *atomic.Int64
 }
 
 func (c *counters) ignore(what string) {
@@ -83,42 +57,42 @@ func (c *counters) ignore(what string) {
 	n.(*atomic.Int64).Add(1)
 }
 
-type padded struct {
-	atomic.Int64
-	_ [56]byte
+// codeCounters has a counter for each Code. Unknown codes count as CodeInternal.
+type codeCounters [CodeInternal + 1]atomic.Int64
+
+func (c *codeCounters) add(code Code) { c[min(code, CodeInternal)].Add(1) }
+
+func (c *codeCounters) byName() map[string]uint64 {
+	counts := make(map[string]uint64, len(c))
+	for code := range c {
+		counts[Code(code).String()] = uint64(c[code].Load())
+	}
+	return counts
 }
 
 // Stats returns the counters. It may be called at any time.
 func (s *Server) Stats() Stats {
-	c := &s.count
+	count := s.ledger.Count
 	st := Stats{
-		Accepted:  uint64(c.accepted.Load()),
-		Found:     uint64(c.found.Load()),
-		Delivered: uint64(c.delivered.Load()),
-		Expired:   uint64(c.expired.Load()),
-		Held:      c.queued.Load() + c.storing.Load() + c.stored.Load(),
-		Refused:   uint64(c.refused.Load()),
-		Messages:  uint64(c.messages.Load()),
-		Ended:     make(map[string]uint64),
-		Turned:    make(map[string]uint64),
+		Accepted:  uint64(count(ledger.New)),
+		Found:     uint64(count(ledger.Found)),
+		Delivered: uint64(count(ledger.Delivered)),
+		Expired:   uint64(count(ledger.Expired)),
+		Held:      count(ledger.Queued) + count(ledger.Storing) + count(ledger.Stored),
+		Refused:   uint64(s.ledger.Refused()),
+		Sessions:  s.conns.len(),
+		Messages:  uint64(s.counters.messages.Load()),
+		Ended:     s.counters.ended.byName(),
+		Turned:    s.counters.rejected.byName(),
 		DroppedBy: make(map[string]uint64),
 		Ignored:   make(map[string]uint64),
 	}
-	c.ignored.Range(func(what, n any) bool {
+	for what, n := range s.counters.ignored.Range {
 		st.Ignored[what.(string)] = uint64(n.(*atomic.Int64).Load())
-		return true
-	})
-	for i := range c.dropped {
-		n := uint64(c.dropped[i].Load())
-		st.DroppedBy[reasonNames[i]] = n
-		st.Dropped += n
 	}
-	for code, name := range codeNames {
-		st.Ended[name] = uint64(c.ended[code].Load())
-		st.Turned[name] = uint64(c.turned[code].Load())
+	for state, reason := range dropReasons {
+		st.DroppedBy[reason] = uint64(count(state))
+		st.Dropped += st.DroppedBy[reason]
 	}
-	s.mu.Lock()
-	st.Sessions = len(s.ports)
-	s.mu.Unlock()
 	return st
 }

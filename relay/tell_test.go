@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/sotto-relay/sotto/relay/internal/ledger"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -33,9 +34,9 @@ func TestNotices(t *testing.T) {
 		bob.expect("alice three")
 		time.Sleep(999 * time.Millisecond)
 		synctest.Wait()
-		assert.EqualValues(t, 2, b.count.queued.Load())
+		assert.EqualValues(t, 2, b.ledger.Count(ledger.Queued))
 		alice.expect("bob: two stored")
-		assert.EqualValues(t, 1, b.count.queued.Load())
+		assert.EqualValues(t, 1, b.ledger.Count(ledger.Queued))
 		alice.expect("bob: three stored")
 		bob.silent()
 		bob.say("ack alice two")

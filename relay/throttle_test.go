@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/sotto-relay/sotto/relay/internal/admit"
 	"github.com/stretchr/testify/assert"
 )
 
@@ -14,11 +15,11 @@ func (costlySession) Costly([]byte) bool { return true }
 
 func TestPauseDoesNotAllocate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := &Port{s: new(Server), ctx: t.Context(), began: &speaker{dialect: words{}}, session: costlySession{}}
-		p.rates.publications = newBucket(1, 1)
-		p.beginBatch()
+		p := &Port{server: new(Server), ctx: t.Context(), identity: new(identity), session: costlySession{}}
+		r := &reader{port: p, rates: admit.Rates{Publications: admit.NewBucket(1, 1)}}
+		r.beginBatch()
 		start := time.Now()
-		assert.Zero(t, testing.AllocsPerRun(100, func() { p.charge(nil) }))
+		assert.Zero(t, testing.AllocsPerRun(100, func() { r.charge(nil) }))
 		assert.Equal(t, 100*time.Second, time.Since(start))
 	})
 }

@@ -101,12 +101,11 @@ func (p peer) subscribe(filters ...string) {
 }
 
 func (b *bench) topic(name string) (values int, subscribers int) {
-	sp := b.topics.space(1)
-	if _, ok := sp.values.Get(name); ok {
+	retained, subscribers := b.topics.Lookup(Address{Realm: 1, Name: name})
+	if retained {
 		values++
 	}
-	hits, _ := sp.tree.Match(nil, name)
-	return values, len(hits)
+	return values, subscribers
 }
 
 func TestTopics(t *testing.T) {

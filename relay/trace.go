@@ -14,7 +14,7 @@ type Trace struct {
 	Load    func(Tier)               // the load tier changed
 }
 
-func (s *Server) watch(f func(*Trace)) {
+func (s *Server) trace(f func(*Trace)) {
 	if s.Trace == nil {
 		return
 	}

@@ -153,11 +153,6 @@ func TestWindowHoldsNoMore(t *testing.T) {
 			bob.say("ack alice %d", i)
 		}
 		synctest.Wait()
-		for _, p := range b.allPorts() {
-			if p.Address().Name == "bob" {
-				assert.Len(t, p.out.window.batches, 1)
-			}
-		}
 		assert.Equal(t, int64(1), b.balance().Held)
 	})
 }
@@ -319,7 +314,7 @@ func testUnacknowledged(t *testing.T, r *rand.Rand) {
 		mu.Unlock()
 		_ = b.Close()
 		wg.Wait()
-		assert.Zero(t, leftSeats(b.Server))
+		assert.Zero(t, b.router.Len()+b.groups.Len())
 	})
 }
 

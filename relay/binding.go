@@ -1,0 +1,61 @@
+package relay
+
+import (
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/pubsub"
+	"github.com/sotto-relay/sotto/relay/internal/admit"
+	"github.com/sotto-relay/sotto/relay/internal/delivery"
+	"github.com/sotto-relay/sotto/relay/internal/fanout"
+	"github.com/sotto-relay/sotto/relay/internal/sendq"
+)
+
+// A binding is a dialect with its effective limits, in the form that each part of the server needs.
+// It is shared by many connections and never changes.
+type binding struct {
+	dialect Dialect
+	limits  DialectLimits
+	queue   sendq.Config
+	quota   delivery.Quota
+	fanout  fanout.Limits
+	topics  pubsub.Limits
+
+	// Datagram peers have a gate of their own. Their source addresses can be spoofed, so they must
+	// not use up the quota of real connections.
+	gate, datagramGate *admit.Gate
+}
+
+func (s *Server) bind(d Dialect) *binding {
+	s.init()
+	l := s.limits.ForDialect(d)
+	return &binding{
+		dialect: d, limits: l, quota: quotaOf(&l),
+		queue: sendq.Config{
+			Encoder: d, Ledger: &s.ledger, Budget: s.transit, WriteTimeout: s.limits.WriteTimeout,
+			Messages: l.OutboxMessages, Bytes: l.OutboxBytes, ControlBytes: l.ControlBytes,
+			WindowMessages: s.limits.WindowMessages, WindowBytes: s.limits.WindowBytes,
+		},
+		fanout: fanout.Limits{
+			Groups: l.Groups, GroupMembers: l.GroupMembers, Aliases: l.Aliases, AliasChain: l.AliasChain,
+			Subscriptions: l.Subscriptions, Matches: l.Matches,
+		},
+		topics:       pubsub.Limits{Bytes: l.TopicBytes, Levels: l.TopicLevels},
+		gate:         s.admission.Gate(d.Name(), l.SourceConnections, l.ConnectRate),
+		datagramGate: s.admission.Gate(d.Name()+" in datagrams", l.SourceConnections, l.ConnectRate),
+	}
+}
+
+func quotaOf(l *DialectLimits) delivery.Quota {
+	return delivery.Quota{TTL: l.InboxTTL, Quota: inbox.Quota{
+		Messages: l.InboxMessages, Bytes: l.InboxBytes, SenderBytes: l.InboxSenderBytes,
+		PerSender: l.InboxPerSender, SenderTotal: l.SenderTotal, DropOldest: l.DropOldest,
+	}}
+}
+
+func (b *binding) newRates() admit.Rates {
+	l := &b.limits
+	return admit.Rates{
+		Messages:     admit.NewBucket(l.MessageRate, l.MessageBurst),
+		Publications: admit.NewBucket(l.PublicationRate, l.PublicationBurst),
+		Bytes:        admit.NewBucket(l.ByteRate, l.ByteBurst),
+	}
+}

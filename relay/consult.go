@@ -1,0 +1,93 @@
+package relay
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"runtime/debug"
+	"time"
+
+	"github.com/sotto-relay/sotto/transport"
+)
+
+// An identity is what the Policy is told about a connection.
+type identity struct {
+	id      uint64
+	dialect string // the initial one
+	opened  time.Time
+	conn    interface {
+		RemoteAddr() net.Addr
+		Value(key any) any
+	}
+}
+
+func (i *identity) info() ConnInfo {
+	return ConnInfo{ID: i.id, Dialect: i.dialect, Remote: i.conn.RemoteAddr(), Opened: i.opened, Value: i.conn.Value}
+}
+
+func (i *identity) sendInfo(m *Message) SendInfo {
+	return SendInfo{Conn: i.info(), From: m.From, To: m.To, Size: len(m.Data)}
+}
+
+// consult calls a function of the Policy, which may be nil, and returns its refusal or nil. It
+// recovers panics, and stops waiting after Limits.HookTimeout or when ctx is done.
+func consult[Info any](ctx context.Context, s *Server, dialect string, hook func(context.Context, Info) error, info Info) *Refusal {
+	if hook == nil {
+		return nil
+	}
+	hookCtx, cancel := context.WithTimeout(ctx, s.limits.HookTimeout)
+	defer cancel()
+	done := make(chan error, 1)
+	go func(info Info) {
+		defer func() {
+			if v := recover(); v != nil {
+				s.log.Error("policy panicked", "panic", v, "stack", string(debug.Stack()))
+				done <- &Refusal{Code: CodeInternal, Close: transport.CloseInternal, Err: fmt.Errorf("policy panicked: %v", v)}
+			}
+		}()
+		done <- hook(hookCtx, info)
+	}(info)
+	select {
+	case err := <-done:
+		if err == nil {
+			return nil
+		}
+		return AsRefusal(err)
+	case <-hookCtx.Done():
+		if ctx.Err() != nil {
+			return AsRefusal(errPeerGone)
+		}
+		s.limited(dialect, "HookTimeout")
+		return &Refusal{Code: CodeOverloaded, Reason: "the policy took too long", Err: hookCtx.Err()}
+	}
+}
+
+// ask is consult on behalf of a session, which ends if the refusal says so.
+func ask[Info any](p *Port, hook func(context.Context, Info) error, info Info) *Refusal {
+	r := consult(p.ctx, p.server, p.identity.dialect, hook, info)
+	if r != nil && r.Close != 0 {
+		p.End(r)
+	}
+	return r
+}
+
+func (p *Port) askToJoin(hook func(context.Context, JoinInfo) error, name Address) *Refusal {
+	if hook == nil {
+		return nil
+	}
+	return ask(p, hook, JoinInfo{Conn: p.Info(), From: p.Address(), Group: name})
+}
+
+func (p *Port) askToPublish(m *Message) *Refusal {
+	if hook := p.server.Policy.Publish; hook != nil {
+		return ask(p, hook, p.identity.sendInfo(m))
+	}
+	return nil
+}
+
+// refuse counts a message that the Policy has refused, and returns the outcome for its sender.
+func (s *Server) refuse(r *Refusal) Outcome {
+	o := s.ledger.Refuse(r.Code)
+	o.Reason = r.Reason
+	return o
+}

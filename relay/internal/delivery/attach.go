@@ -1,0 +1,237 @@
+package delivery
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/sotto-relay/sotto/relay/internal/sendq"
+	"github.com/sotto-relay/sotto/relay/msg"
+	"github.com/sotto-relay/sotto/transport"
+	"golang.org/x/time/rate"
+)
+
+// maxSecondaries limits the secondary sessions of one address.
+const maxSecondaries = 64
+
+// Errors that are wrapped in the refusal of a claim.
+var (
+	ErrInUse     = errors.New("address in use")
+	ErrOutranked = errors.New("relay: the address is held with stronger credentials")
+)
+
+// Replaced returns the reason for closing a session that has lost its address to another.
+func Replaced() *msg.Refusal {
+	return &msg.Refusal{Code: msg.CodeReplaced, Reason: "replaced by a newer login"}
+}
+
+// A Claim is a session's request for an address. See relay.Claim for the fields.
+type Claim struct {
+	Address  msg.Address
+	Greeting []byte
+	Kind     transport.Kind
+	Confirm  func(queued int)
+
+	// Rank orders claims in time. A claim cannot replace one with a higher rank, unless it is Latest.
+	Rank     uint64
+	Latest   bool
+	Weak     bool
+	Strength uint8
+
+	Reject, Share, Secondary, Unproven bool
+
+	counted bool // against the limit on takeovers
+}
+
+// standing is what a session's claim is worth against later ones.
+type standing struct {
+	rank     uint64
+	weak     bool
+	strength uint8
+}
+
+// contest returns the reason why s cannot have the address, or nil. The caller holds mu.
+func (rc *recipient) contest(s *Session, c *Claim) *msg.Refusal {
+	holder := rc.consumer
+	switch {
+	case holder == nil || c.Secondary:
+		return nil
+	case !c.Latest && c.Rank < holder.standing.rank:
+		// The network or the policy delayed this login, and its client has connected again since.
+		return Replaced()
+	case c.Weak && !holder.standing.weak:
+		return &msg.Refusal{Code: msg.CodeDenied, Reason: "a weaker login cannot take over"}
+	case c.Strength < holder.standing.strength:
+		return &msg.Refusal{Code: msg.CodeDenied, Reason: ErrInUse.Error(), Err: ErrOutranked}
+	case c.Reject && !holder.queue.Status().Unproven:
+		return &msg.Refusal{Code: msg.CodeDenied, Reason: ErrInUse.Error(), Err: ErrInUse}
+	case c.Share || c.counted:
+		return nil
+	}
+	config := &rc.router.config
+	if rc.takeovers == nil {
+		rc.takeovers = rate.NewLimiter(rate.Every(config.TakeoverInterval), config.TakeoverBurst)
+	}
+	if !rc.takeovers.Allow() {
+		s.conn.Limited("TakeoverBurst")
+		return &msg.Refusal{Code: msg.CodeOverloaded, Reason: "sessions keep replacing one another", RetryAfter: config.TakeoverInterval}
+	}
+	return nil
+}
+
+// attach adds s to the recipient. If s replaces a session, that one's queue is halted, its messages
+// return to the inbox, and it is returned.
+func (rc *recipient) attach(s *Session, c *Claim) (replaced *Session, err error) {
+	if c.Secondary {
+		return nil, rc.attachSecondary(s, c)
+	}
+	router := rc.router
+	confirm := confirmation{call: c.Confirm}
+	if c.Unproven && rc.hasInbox() {
+		if confirm.queued, _, err = router.config.Inbox.Count(router.config.Context, rc.addr); err != nil {
+			return nil, err
+		}
+	}
+	rc.order.Lock()
+	defer rc.order.Unlock()
+	for _, remote := range router.config.Remotes() {
+		if !rc.online() {
+			remote.Comes(rc.addr) // before the inbox is read
+		}
+	}
+
+	rc.mu.Lock()
+	if refusal := rc.contest(s, c); refusal != nil {
+		rc.mu.Unlock()
+		return nil, refusal
+	}
+	s.standing = standing{rank: c.Rank, weak: c.Weak, strength: c.Strength}
+	flush := s.greet(c)
+	shares := rc.consumer != nil && c.Share
+	confirm.claimed = router.start.Add(time.Since(router.start))
+	if shares || c.Unproven || !rc.hasInbox() {
+		confirm.send()
+	}
+	handover := false
+	if shares {
+		rc.sharers = append(rc.sharers, s)
+	} else {
+		replaced = rc.consumer
+		handover = rc.setConsumer(s, confirm)
+	}
+	rc.mu.Unlock()
+
+	if flush {
+		s.flusher.Schedule(s.queue)
+	}
+	if replaced != nil {
+		rc.returnToInbox(replaced, replaced.queue.Halt())
+	}
+	rc.endHandover(handover)
+	return replaced, nil
+}
+
+func (rc *recipient) attachSecondary(s *Session, c *Claim) error {
+	rc.mu.Lock()
+	defer rc.mu.Unlock()
+	if len(rc.secondaries) >= maxSecondaries {
+		s.conn.Limited("SecondarySessions")
+		return &msg.Refusal{Code: msg.CodeQuota, Reason: "too many sessions with this key; close some of them"}
+	}
+	if s.greet(c) {
+		s.flusher.Schedule(s.queue)
+	}
+	rc.secondaries = append(rc.secondaries, s)
+	return nil
+}
+
+// setConsumer makes s, which may be nil, the consuming session. If it returns true, a handover has
+// begun: s gets nothing live until the caller has stored what the previous consumer left, and has
+// called endHandover. The caller holds order and mu.
+func (rc *recipient) setConsumer(s *Session, confirm confirmation) (handover bool) {
+	rc.consumer = s
+	rc.flow.newGeneration(rc.hasInbox())
+	if s == nil || !rc.hasInbox() {
+		return false
+	}
+	rc.flow.inFlight++
+	rc.startReader(confirm)
+	return true
+}
+
+func (rc *recipient) endHandover(begun bool) {
+	if begun {
+		rc.endPut(0, true)
+	}
+}
+
+// remove removes s, if it is still attached. The first sharer succeeds a consumer. The result and
+// the locks are those of setConsumer.
+func (rc *recipient) remove(s *Session) (handover bool) {
+	isS := func(other *Session) bool { return other == s }
+	rc.sharers = slices.DeleteFunc(rc.sharers, isS)
+	rc.secondaries = slices.DeleteFunc(rc.secondaries, isS)
+	if rc.consumer != s {
+		return false
+	}
+	var successor *Session
+	if len(rc.sharers) > 0 {
+		successor = rc.sharers[0]
+		rc.sharers = slices.Delete(rc.sharers, 0, 1)
+	}
+	return rc.setConsumer(successor, confirmation{})
+}
+
+// detach removes a session that is closing, and stores what is left in its queue.
+func (rc *recipient) detach(s *Session) {
+	rc.order.Lock()
+	defer rc.order.Unlock()
+	rc.mu.Lock()
+	handover := rc.remove(s)
+	rc.mu.Unlock()
+	rc.returnToInbox(s, s.queue.Halt())
+	rc.endHandover(handover)
+}
+
+// vacate removes a session that moves to another address. Messages that are being written to it are
+// finished before it gets the backlog of that address.
+func (rc *recipient) vacate(s *Session) {
+	rc.order.Lock()
+	defer rc.order.Unlock()
+	rc.mu.Lock()
+	var left []sendq.Leftover
+	if rc.consumer == s && rc.hasInbox() {
+		left = s.queue.Vacate()
+		rc.ensureReader()
+		s.formerReader.Store(rc.reader)
+	}
+	handover := rc.remove(s)
+	rc.mu.Unlock()
+	rc.returnToInbox(s, left)
+	rc.endHandover(handover)
+}
+
+// evictWeaker records the strength of the claim of s, and closes the sessions with weaker ones.
+func (rc *recipient) evictWeaker(s *Session, strength uint8) {
+	if strength == 0 {
+		return
+	}
+	rc.order.Lock()
+	defer rc.order.Unlock()
+	rc.mu.Lock()
+	s.standing.strength = strength
+	// The consumer comes last, so that no weaker session succeeds it.
+	weaker := slices.DeleteFunc(append(slices.Clone(rc.sharers), rc.consumer), func(other *Session) bool {
+		return other == nil || other.standing.strength >= strength
+	})
+	handover := false
+	for _, other := range weaker {
+		handover = rc.remove(other)
+	}
+	rc.mu.Unlock()
+	for _, other := range weaker {
+		rc.returnToInbox(other, other.queue.Halt())
+		other.conn.End(Replaced())
+	}
+	rc.endHandover(handover)
+}

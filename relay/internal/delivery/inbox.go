@@ -1,0 +1,142 @@
+package delivery
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/relay/internal/ledger"
+	"github.com/sotto-relay/sotto/relay/internal/sendq"
+	"github.com/sotto-relay/sotto/relay/msg"
+)
+
+// This file holds the operations on messages that are already in the inbox.
+
+// deleteBatch is how many entries are deleted with one call of the inbox.
+const deleteBatch = 1000
+
+// Waiting reports whether messages for a are in the inbox or on their way there, or the inbox fails.
+func (r *Router) Waiting(a msg.Address) bool {
+	if r.config.Inbox == nil {
+		return false
+	}
+	if rc := r.recipients.find(a); rc != nil {
+		rc.mu.Lock()
+		storing := rc.flow.inFlight > rc.flow.forwarded
+		rc.mu.Unlock()
+		if storing {
+			return true
+		}
+	}
+	n, _, err := r.config.Inbox.Count(r.config.Context, a)
+	return n > 0 || err != nil
+}
+
+// Rescan starts a new pass over the inbox of a, if a is online.
+func (r *Router) Rescan(a msg.Address) {
+	rc := r.recipients.find(a)
+	if rc == nil || !rc.hasInbox() {
+		return
+	}
+	rc.mu.Lock()
+	defer rc.mu.Unlock()
+	if rc.consumer == nil {
+		return
+	}
+	rc.flow.rescan = true
+	if rc.reader == nil {
+		rc.flow.divert()
+		rc.startReader(confirmation{})
+	}
+	signal(rc.wake)
+}
+
+// Watch returns a channel that is signaled whenever a message has been stored for a.
+func (r *Router) Watch(a msg.Address) (stored <-chan struct{}, cancel func()) {
+	c := make(chan struct{}, 1)
+	rc := r.recipients.acquire(a)
+	rc.mu.Lock()
+	defer rc.mu.Unlock()
+	rc.watchers = append(rc.watchers, c)
+	return c, sync.OnceFunc(func() {
+		defer rc.release()
+		rc.mu.Lock()
+		defer rc.mu.Unlock()
+		rc.watchers = slices.DeleteFunc(rc.watchers, func(w chan struct{}) bool { return w == c })
+	})
+}
+
+// Remove deletes entries, and counts those that still existed as delivered.
+func (r *Router) Remove(ctx context.Context, a msg.Address, seqs ...uint64) (int, error) {
+	if r.config.Inbox == nil {
+		return 0, nil
+	}
+	n, err := r.config.Inbox.Delete(ctx, a, seqs...)
+	r.config.Ledger.Move(ledger.Stored, ledger.Delivered, n)
+	return n, err
+}
+
+// deleteDelivered is Remove for entries that must go even if the server is closing.
+func (r *Router) deleteDelivered(a msg.Address, seqs ...uint64) {
+	if _, err := r.Remove(context.WithoutCancel(r.config.Context), a, seqs...); err != nil {
+		r.config.Log.Error("cannot delete delivered messages from the inbox; they may be delivered again", "err", err)
+	}
+}
+
+// Erase deletes all entries for a, and returns their number.
+func (r *Router) Erase(ctx context.Context, a msg.Address) (n int, err error) {
+	for more := r.config.Inbox != nil; more; {
+		var seqs []uint64
+		for e, err := range r.config.Inbox.Entries(ctx, a, 0) {
+			if err != nil {
+				return n, err
+			}
+			if seqs = append(seqs, e.Seq); len(seqs) == deleteBatch {
+				break
+			}
+		}
+		deleted, err := r.config.Inbox.Delete(ctx, a, seqs...)
+		r.config.Ledger.Move(ledger.Stored, ledger.DroppedErased, deleted)
+		n += deleted
+		if err != nil {
+			return n, err
+		}
+		more = len(seqs) == deleteBatch
+	}
+	return n, nil
+}
+
+// Purge deletes the expired entries and notifies their senders.
+func (r *Router) Purge() {
+	for more := r.config.Inbox != nil; more && r.config.Context.Err() == nil; {
+		var expired []*inbox.Entry
+		n, err := r.config.Inbox.Purge(r.config.Context, deleteBatch, func(e *inbox.Entry) { expired = append(expired, e) })
+		r.config.Ledger.Move(ledger.Stored, ledger.Expired, n)
+		r.notifySenders(expired, msg.NoticeExpired, msg.CodeNone)
+		if err != nil {
+			r.config.Log.Error("cannot purge expired messages from the inbox", "err", err)
+		}
+		more = n >= deleteBatch
+	}
+}
+
+// countDisplaced accounts for the entries that a put has removed, and notifies their senders.
+func (r *Router) countDisplaced(result inbox.Result) {
+	r.config.Ledger.Move(ledger.Stored, ledger.DroppedEvicted, len(result.Dropped))
+	r.config.Ledger.Move(ledger.Stored, ledger.Expired, len(result.Expired))
+	r.notifySenders(result.Dropped, msg.NoticeDropped, msg.CodeInboxFull)
+	r.notifySenders(result.Expired, msg.NoticeExpired, msg.CodeNone)
+}
+
+func (r *Router) notifySenders(entries []*inbox.Entry, kind msg.NoticeKind, code msg.Code) {
+	if len(entries) == 0 {
+		return
+	}
+	var f sendq.Flusher
+	f.Hold()
+	defer f.Release()
+	for _, e := range entries {
+		r.Notify(e.From, msg.Notice{Kind: kind, Code: code, Peer: e.To, ID: e.ID, Flags: e.Flags}, &f)
+	}
+}

@@ -1,0 +1,132 @@
+package delivery
+
+import (
+	"bytes"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/relay/internal/ledger"
+	"github.com/sotto-relay/sotto/relay/msg"
+)
+
+// store puts a new message into the inbox. reason is why no session took it.
+func (r *Router) store(e *envelope, reason offerResult) msg.Outcome {
+	if r.config.Inbox == nil || e.Ephemeral {
+		if reason == overflow {
+			return r.config.Ledger.Refuse(msg.CodeOverloaded)
+		}
+		return r.config.Ledger.Refuse(msg.CodeNotHere)
+	}
+	rc := r.recipients.acquire(e.To)
+	if reason == unavailable { // the recipient may have logged in or caught up since
+		if reason = rc.offer(e); reason == accepted {
+			rc.release()
+			return delivered
+		}
+	}
+	p := &put{
+		recipient: rc, sender: e.origin.Sender,
+		ordered: reason != unfit, // an unfit message waits for another session, and later ones pass it
+		receipt: msg.Receipt{To: rc.addr, ID: e.ID, Flags: e.Flags, Note: bytes.Clone(e.Note)},
+	}
+	rc.beginPut(p.ordered)
+	quota := e.origin.Quota
+	entry, done := rc.newEntry(e.Message, e.meta.Received, quota.TTL), p.done
+	if e.StoreFirst {
+		done = replaceDuplicate(rc, entry, quota.Quota, done)
+	}
+	rc.order.RLock()
+	r.config.Inbox.Put(r.config.Context, entry, quota.Quota, done)
+	rc.order.RUnlock()
+	if p.oneFinished.Swap(true) {
+		return p.receipt.Outcome
+	}
+	return pending
+}
+
+// A put is a new message on its way into the inbox.
+type put struct {
+	recipient *recipient
+	sender    Sender
+	ordered   bool
+	receipt   msg.Receipt
+
+	// store and done finish in either order, and the second one reports the outcome.
+	oneFinished atomic.Bool
+}
+
+func (p *put) done(result inbox.Result) {
+	rc := p.recipient
+	defer rc.release()
+	rc.router.countDisplaced(result)
+	p.sender.Limited(exceededLimit(result))
+	p.receipt.Outcome = msg.Outcome{Status: msg.Stored}
+	switch counts := rc.router.config.Ledger; {
+	case result.Err != nil:
+		p.receipt.Outcome = counts.Refuse(refusalCode(result.Err))
+	case result.Repeat:
+		counts.Move(ledger.New, ledger.DroppedDuplicate, 1)
+	default:
+		counts.Move(ledger.New, ledger.Stored, 1)
+	}
+	rc.endPut(result.Seq, p.ordered)
+	if p.oneFinished.Swap(true) {
+		p.sender.Settled(p.receipt)
+	}
+}
+
+// An idMapper stores some messages under another ID than their own, so that a forgery does not make
+// the inbox take the real message for a duplicate.
+type idMapper interface {
+	EntryID(*inbox.Entry) msg.ID
+	MessageID(*inbox.Entry) msg.ID // the inverse of EntryID
+}
+
+// newEntry returns the inbox entry for m, which shares its memory.
+func (rc *recipient) newEntry(m *msg.Message, received, ttl time.Duration) *inbox.Entry {
+	e := &inbox.Entry{
+		To: rc.addr, From: m.From, ID: m.ID, Form: m.Form, Flags: m.Flags, Data: m.Data,
+		Stored: rc.router.start.Add(received),
+	}
+	if ids, ok := rc.router.config.Extension(rc.addr.Realm).(idMapper); ok {
+		e.ID = ids.EntryID(e)
+	}
+	if m.TTL > 0 && (ttl == 0 || m.TTL < ttl) {
+		ttl = m.TTL
+	}
+	if ttl > 0 {
+		e.Expires = e.Stored.Add(ttl)
+	}
+	return e
+}
+
+// exceededLimit names the limits that may have made the inbox refuse or evict a message, if it did.
+func exceededLimit(result inbox.Result) string {
+	switch {
+	case errors.Is(result.Err, inbox.ErrStorageFull):
+		return "Inbox"
+	case errors.Is(result.Err, inbox.ErrSenderQuota):
+		return "InboxSenderBytes,InboxPerSender,SenderTotal"
+	case errors.Is(result.Err, inbox.ErrInboxFull), len(result.Dropped) > 0:
+		return "InboxBytes,InboxMessages"
+	}
+	return ""
+}
+
+func refusalCode(err error) msg.Code {
+	switch {
+	case errors.Is(err, inbox.ErrInboxFull):
+		return msg.CodeInboxFull
+	case errors.Is(err, inbox.ErrSenderQuota):
+		return msg.CodeQuota
+	case errors.Is(err, inbox.ErrStorageFull):
+		return msg.CodeStorageFull
+	case errors.Is(err, inbox.ErrExpired):
+		return msg.CodeExpired
+	case errors.Is(err, inbox.ErrClosed):
+		return msg.CodeGoingAway
+	}
+	return msg.CodeInternal
+}

@@ -1,0 +1,111 @@
+package delivery
+
+import (
+	"bytes"
+	"strings"
+
+	"github.com/sotto-relay/sotto/relay/internal/ledger"
+	"github.com/sotto-relay/sotto/relay/internal/sendq"
+	"github.com/sotto-relay/sotto/relay/msg"
+)
+
+// A Remote reaches recipients on other servers. See relay.Forwarder for the contract.
+type Remote interface {
+	// Forward offers a message. Its memory belongs to the Remote, which must end the ticket if it
+	// returns true.
+	Forward(m msg.Message, t Ticket) bool
+
+	// ForwardToSecondaries reports whether it sent m to a secondary session. It must not retain m.
+	ForwardToSecondaries(m *msg.Message) bool
+
+	// Notify offers a notice for a sender, which may also be online here.
+	Notify(sender msg.Address, n msg.Notice, online bool)
+
+	Comes(msg.Address)
+	Came(msg.Address)
+	Went(msg.Address)
+	Kept(msg.Address)
+}
+
+// A Ticket holds the place of a forwarded message in its recipient's order, until Settle or Return
+// is called.
+type Ticket struct {
+	recipient *recipient
+	origin    Origin
+	meta      sendq.Meta
+	size      int
+}
+
+// forward offers e to the remotes if the recipient is offline, or if earlier forwarded messages
+// could still come before e.
+func (r *Router) forward(e *envelope) bool {
+	if len(r.config.Remotes()) == 0 {
+		return false
+	}
+	rc := r.recipients.acquire(e.To)
+	rc.mu.Lock()
+	if rc.consumer != nil && rc.flow.forwarded == 0 {
+		rc.mu.Unlock()
+		rc.release()
+		return false
+	}
+	rc.flow.forwarded++
+	rc.flow.inFlight++
+	rc.mu.Unlock()
+
+	m := *e.Message
+	m.To, m.From.Name = rc.addr, strings.Clone(m.From.Name)
+	m.Data, m.Note = bytes.Clone(m.Data), bytes.Clone(m.Note)
+	t := Ticket{recipient: rc, origin: e.origin, meta: e.meta, size: len(m.Data)}
+	r.config.Budget.AddOutbound(t.size)
+	for _, remote := range r.config.Remotes() {
+		if remote.Forward(m, t) {
+			return true
+		}
+	}
+	t.end(e.Message, pending)
+	return false
+}
+
+// Settle reports the final outcome of m on another server to its sender.
+func (t *Ticket) Settle(m *msg.Message, o msg.Outcome) {
+	if counts := t.recipient.router.config.Ledger; o.Status == msg.Refused {
+		counts.Refuse(o.Code)
+	} else {
+		counts.Move(ledger.New, ledger.Delivered, 1)
+	}
+	t.end(m, o)
+}
+
+// Return delivers, stores or refuses m locally.
+func (t *Ticket) Return(m *msg.Message) {
+	e, outcome := envelope{m, t.meta, t.origin}, delivered
+	if result := t.recipient.offer(&e); result != accepted {
+		outcome = t.recipient.router.store(&e, result)
+	}
+	t.end(m, outcome)
+}
+
+// end releases the ticket, and tells the sender the outcome unless that is pending.
+func (t *Ticket) end(m *msg.Message, o msg.Outcome) {
+	rc := t.recipient
+	rc.router.config.Budget.AddOutbound(-t.size)
+	rc.mu.Lock()
+	rc.flow.forwarded--
+	rc.mu.Unlock()
+	rc.endPut(0, true)
+	rc.release()
+	if o.Status != msg.Pending {
+		t.origin.Sender.Settled(msg.Receipt{To: m.To, ID: m.ID, Flags: m.Flags, Note: m.Note, Outcome: o})
+	}
+}
+
+// sessionLeft informs the remotes if rc is now offline, and releases the session's reference to it.
+func (r *Router) sessionLeft(rc *recipient) {
+	for _, remote := range r.config.Remotes() {
+		if !rc.online() {
+			remote.Went(rc.addr)
+		}
+	}
+	rc.release()
+}

@@ -1,0 +1,195 @@
+// Package delivery routes direct messages. It tries, in this order, the recipient's local session,
+// each [Remote], and the inbox.
+//
+// A recipient has at most one session that consumes its inbox, and any number that only get copies.
+// Each sender's order is preserved by one rule: nothing is delivered live while a stored message
+// for the same recipient, or one that is being stored or forwarded, could still come before it
+// (spec inbox.md, "Flush").
+//
+// The locks are taken in this order: recipient.order, recipient.mu, then either a shard of the
+// table or Session.mu.
+package delivery
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/budget"
+	"github.com/sotto-relay/sotto/relay/internal/ledger"
+	"github.com/sotto-relay/sotto/relay/internal/sendq"
+	"github.com/sotto-relay/sotto/relay/internal/tasks"
+	"github.com/sotto-relay/sotto/relay/msg"
+)
+
+// Config holds what a Router depends on.
+type Config struct {
+	Context context.Context // for calls of the stores
+	Inbox   inbox.Store     // may be nil
+	State   inbox.State     // passed to replacers
+	Remotes func() []Remote
+	Ledger  *ledger.Ledger
+	Budget  *budget.Budget
+	Tasks   *tasks.Group
+	Log     *slog.Logger
+
+	// Extension returns the value that a dialect has registered for a realm, or nil. It may
+	// implement follower, replacer and idMapper.
+	Extension func(msg.Realm) any
+
+	// See relay.Limits.
+	FlushBytes       int
+	AckTimeout       time.Duration
+	TakeoverBurst    int
+	TakeoverInterval time.Duration
+}
+
+// A Router is safe for concurrent use.
+type Router struct {
+	config     Config
+	start      time.Time // message times are relative to this, so that they are monotonic
+	recipients table
+}
+
+// New returns a router without sessions.
+func New(config Config) *Router {
+	r := &Router{config: config, start: time.Now()}
+	r.recipients.init(r)
+	return r
+}
+
+// A Quota limits what is stored for a recipient.
+type Quota struct {
+	inbox.Quota
+	TTL time.Duration // zero means unlimited
+}
+
+// An Origin is where a message comes from.
+type Origin struct {
+	Sender  Sender
+	Flusher *sendq.Flusher // flushes the queues that the message is pushed to
+	Quota   *Quota
+}
+
+// A Sender learns what became of its messages. Its methods are called from any goroutine.
+type Sender interface {
+	Settled(msg.Receipt)  // the final outcome of a pending message
+	Limited(limit string) // see relay.Server.OnLimit
+}
+
+// An envelope is a message that is being routed.
+type envelope struct {
+	*msg.Message
+	meta   sendq.Meta
+	origin Origin
+}
+
+var (
+	delivered = msg.Outcome{Status: msg.Delivered}
+	pending   = msg.Outcome{Status: msg.Pending}
+)
+
+// Send routes a message that was received at the given time, or now if that is zero.
+func (r *Router) Send(m *msg.Message, origin Origin, received time.Time) msg.Outcome {
+	e := envelope{Message: m, origin: origin}
+	if received.IsZero() {
+		e.meta.Received = time.Since(r.start)
+	} else {
+		e.meta.Received = received.Sub(r.start)
+	}
+	if m.SecondaryOnly {
+		return r.sendToSecondaries(&e, r.config.Remotes())
+	}
+	result := unavailable
+	if rc := r.recipients.find(m.To); rc != nil {
+		if result = rc.offerToAll(&e); result == accepted {
+			return delivered
+		}
+	}
+	if result == unavailable && r.forward(&e) {
+		return pending
+	}
+	return r.store(&e, result)
+}
+
+// SendLocal routes a message from another relay. It is refused unless the recipient has a session.
+func (r *Router) SendLocal(m *msg.Message, origin Origin) msg.Outcome {
+	e := envelope{m, sendq.Meta{Received: time.Since(r.start)}, origin}
+	if m.SecondaryOnly {
+		return r.sendToSecondaries(&e, nil)
+	}
+	if rc := r.recipients.find(m.To); rc != nil {
+		result := rc.offerToAll(&e)
+		if result == accepted {
+			return delivered
+		}
+		if rc.online() || e.meta.Shared {
+			return r.store(&e, result)
+		}
+	}
+	return r.config.Ledger.Refuse(msg.CodeNotHere)
+}
+
+// Store puts a message into the inbox, even if its recipient is online.
+func (r *Router) Store(m *msg.Message, origin Origin) msg.Outcome {
+	return r.store(&envelope{m, sendq.Meta{Received: time.Since(r.start)}, origin}, storeFirst)
+}
+
+func (r *Router) sendToSecondaries(e *envelope, remotes []Remote) msg.Outcome {
+	rc := r.recipients.find(e.To)
+	sent := rc != nil && rc.copyToOthers(e)
+	for _, remote := range remotes {
+		sent = remote.ForwardToSecondaries(e.Message) || sent
+	}
+	if !sent {
+		return r.config.Ledger.Refuse(msg.CodeNotHere)
+	}
+	return delivered
+}
+
+// Online reports whether a session consumes the messages for a.
+func (r *Router) Online(a msg.Address) bool {
+	rc := r.recipients.find(a)
+	return rc != nil && rc.online()
+}
+
+// Live reports whether new messages for a go straight to a session.
+func (r *Router) Live(a msg.Address) bool {
+	rc := r.recipients.find(a)
+	if rc == nil {
+		return false
+	}
+	rc.mu.Lock()
+	defer rc.mu.Unlock()
+	return rc.isLive()
+}
+
+// Len returns the number of addresses that have a session, a watcher or work in progress.
+func (r *Router) Len() int { return r.recipients.len() }
+
+// follower is relay.Follower.
+type follower interface {
+	Follow(sender msg.Address, n msg.Notice)
+}
+
+// Notify passes a notice to the remotes and to the sessions of a or, if there are none, to the
+// realm's follower. The sessions' replies are flushed by f.
+func (r *Router) Notify(a msg.Address, n msg.Notice, f *sendq.Flusher) {
+	var consumer *Session
+	var others []*Session
+	if rc := r.recipients.find(a); rc != nil {
+		consumer, others = rc.sessions()
+	}
+	for _, remote := range r.config.Remotes() {
+		remote.Notify(a, n, consumer != nil)
+	}
+	if consumer != nil {
+		consumer.conn.Notify(n, f)
+	} else if follower, ok := r.config.Extension(a.Realm).(follower); ok && len(others) == 0 {
+		follower.Follow(a, n)
+	}
+	for _, s := range others {
+		s.conn.Notify(n, f)
+	}
+}

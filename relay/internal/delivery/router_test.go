@@ -1,0 +1,158 @@
+package delivery
+
+import (
+	"log/slog"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/budget"
+	"github.com/sotto-relay/sotto/relay/internal/ledger"
+	"github.com/sotto-relay/sotto/relay/internal/sendq"
+	"github.com/sotto-relay/sotto/relay/internal/tasks"
+	"github.com/sotto-relay/sotto/relay/msg"
+	"github.com/sotto-relay/sotto/transport"
+	"github.com/sotto-relay/sotto/transport/pipe"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+var bob = msg.Address{Realm: 1, Name: "bob"}
+
+func newRouter(t *testing.T, remotes ...Remote) *Router {
+	return New(Config{
+		Context: t.Context(), Inbox: inbox.NewMemory(nil), Ledger: new(ledger.Ledger), Tasks: tasks.NewGroup(),
+		Budget: budget.New(1<<20, func() {}), Log: slog.Default(),
+		Remotes: func() []Remote { return remotes }, Extension: func(msg.Realm) any { return nil },
+		FlushBytes: 1 << 10, AckTimeout: time.Hour, TakeoverBurst: 10, TakeoverInterval: time.Second,
+	})
+}
+
+// A client is a session of bob, and the far end of its connection.
+type client struct {
+	session Session
+	peer    transport.Conn
+	ended   chan struct{}
+}
+
+func login(t *testing.T, r *Router, acks bool) *client {
+	peer, conn := pipe.New()
+	c, queue := &client{peer: peer, ended: make(chan struct{})}, new(sendq.Queue)
+	queue.Init(conn, &sendq.Config{
+		Encoder: c, Ledger: r.config.Ledger, Budget: r.config.Budget, WriteTimeout: time.Hour,
+		Messages: 100, Bytes: 1 << 20, WindowMessages: 100, WindowBytes: 1 << 20,
+	}, c)
+	queue.SetOptions(sendq.Options{Acks: acks})
+	c.session.Init(r, c, queue, new(sendq.Flusher))
+	c.session.Quota = new(Quota)
+	require.NoError(t, c.session.Attach(&Claim{Address: bob}, func() {}))
+	t.Cleanup(c.session.Close)
+	return c
+}
+
+func (c *client) Limited(string)                    {}
+func (c *client) Settled(msg.Receipt)               {}
+func (c *client) Notify(msg.Notice, *sendq.Flusher) {}
+func (c *client) Observes(*msg.Message) bool        { return false }
+func (c *client) End(error)                         { close(c.ended) }
+func (c *client) Ended() <-chan struct{}            { return c.ended }
+func (c *client) WriteFailed(error, bool)           {}
+func (c *client) AwaitingAcks()                     {}
+
+func (c *client) Render(buf []byte, _ uint8, m *msg.Message) (transport.Kind, []byte, error) {
+	return transport.Binary, append(buf, m.Data...), nil
+}
+
+func (c *client) received() (texts string) {
+	_ = c.peer.SetReadDeadline(time.Now().Add(time.Second))
+	for {
+		_, data, err := c.peer.Read()
+		if err != nil {
+			return texts
+		}
+		texts += string(data)
+	}
+}
+
+func send(r *Router, letter byte) msg.Status {
+	origin := Origin{Sender: new(client), Flusher: new(sendq.Flusher), Quota: new(Quota)}
+	return r.Send(&msg.Message{To: bob, ID: msg.ID{letter}, Data: []byte{letter}}, origin, time.Time{}).Status
+}
+
+func TestBacklogPrecedesLiveMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRouter(t)
+		assert.Equal(t, msg.Stored, send(r, 'a'))
+		c := login(t, r, false)
+		send(r, 'b')
+		assert.Equal(t, "ab", c.received())
+		assert.Equal(t, msg.Delivered, send(r, 'c'))
+		assert.Equal(t, "c", c.received())
+		assert.False(t, r.Waiting(bob))
+		assert.EqualValues(t, 3, r.config.Ledger.Count(ledger.Delivered))
+	})
+}
+
+func TestTakeoverInheritsUnackedMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRouter(t)
+		old := login(t, r, true)
+		synctest.Wait()
+		send(r, 'a')
+		send(r, 'b')
+		assert.Equal(t, "ab", old.received())
+		old.session.Acknowledge(msg.Address{}, msg.ID{'a'}, nil)
+		successor := login(t, r, false)
+		<-old.ended
+		send(r, 'c')
+		assert.Equal(t, "bc", successor.received())
+	})
+}
+
+// A holder is a Remote that keeps what it is offered, if it is open.
+type holder struct {
+	Remote
+	open    bool
+	returns []func()
+}
+
+func (h *holder) Comes(msg.Address) {}
+func (h *holder) Came(msg.Address)  {}
+func (h *holder) Went(msg.Address)  {}
+
+func (h *holder) Forward(m msg.Message, t Ticket) bool {
+	if h.open {
+		h.returns = append(h.returns, func() { t.Return(&m) })
+	}
+	return h.open
+}
+
+func TestForwardedMessagesKeepTheirPlace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		first, second, third := &holder{}, &holder{open: true}, &holder{open: true}
+		r := newRouter(t, first, second, third)
+		assert.Equal(t, msg.Pending, send(r, 'a'))
+		c := login(t, r, false)
+		assert.Equal(t, msg.Pending, send(r, 'b'))
+		assert.Empty(t, c.received())
+		assert.Empty(t, third.returns)
+		for _, giveBack := range second.returns {
+			giveBack()
+		}
+		assert.Equal(t, "ab", c.received())
+		assert.True(t, r.Live(bob))
+	})
+}
+
+func TestRefusedPutsEndATentativeBacklog(t *testing.T) {
+	refused, stored := flow{phase: tentative, inFlight: 1}, flow{phase: tentative, inFlight: 1}
+	refused.landed(0)
+	stored.landed(5)
+	assert.Equal(t, live, refused.phase)
+	assert.False(t, stored.catchUp(5), "entry 5 is unread")
+	assert.True(t, stored.catchUp(6))
+}

@@ -1,0 +1,214 @@
+package delivery
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/sotto-relay/sotto/relay/internal/ledger"
+	"github.com/sotto-relay/sotto/relay/internal/sendq"
+	"github.com/sotto-relay/sotto/relay/msg"
+)
+
+// A Conn is the connection behind a Session. Its methods are called from any goroutine, possibly
+// under locks, and must not block.
+type Conn interface {
+	Limited(limit string)
+	Notify(n msg.Notice, f *sendq.Flusher)
+	Observes(*msg.Message) bool // see relay.Observer
+	End(error)
+	Ended() <-chan struct{}
+}
+
+// A Session receives the messages for one address. Address and WatchAcks may be called from any
+// goroutine, the other methods only from one at a time.
+type Session struct {
+	// Quota applies to messages that return from the queue to the inbox. It must be set before
+	// Attach.
+	Quota *Quota
+
+	router  *Router
+	conn    Conn
+	queue   *sendq.Queue
+	flusher *sendq.Flusher
+
+	recipient    atomic.Pointer[recipient]
+	formerReader atomic.Pointer[backlogReader] // of the address that the session has left
+	standing     standing                      // guarded by the recipient's lock
+
+	mu       sync.Mutex
+	ackTimer *time.Timer // runs storeUnacked
+	closing  bool
+}
+
+// Init prepares a session without an address.
+func (s *Session) Init(r *Router, conn Conn, queue *sendq.Queue, flusher *sendq.Flusher) {
+	s.router, s.conn, s.queue, s.flusher = r, conn, queue, flusher
+}
+
+// Address returns the session's address, if it has or had one.
+func (s *Session) Address() (a msg.Address, ok bool) {
+	if rc := s.recipient.Load(); rc != nil {
+		return rc.addr, true
+	}
+	return a, false
+}
+
+// Vacate gives up the session's address in order to claim another, unless c would be refused now.
+// Attach may still refuse it.
+func (s *Session) Vacate(c *Claim) error {
+	if next := s.router.recipients.find(c.Address); next != nil {
+		next.mu.Lock()
+		refusal := next.contest(s, c)
+		next.mu.Unlock()
+		if refusal != nil {
+			return refusal
+		}
+	}
+	c.counted = true
+	rc := s.recipient.Load()
+	rc.vacate(s)
+	s.router.sessionLeft(rc)
+	s.recipient.Store(nil)
+	return nil
+}
+
+// Attach gives an address to a session that has none. On success it calls attached, then informs
+// the remotes and closes the session that was replaced. The caller holds the session's flusher.
+func (s *Session) Attach(c *Claim, attached func()) error {
+	rc := s.router.recipients.acquire(c.Address)
+	replaced, err := rc.attach(s, c)
+	if err != nil {
+		rc.release()
+		return err
+	}
+	rc.evictWeaker(s, c.Strength)
+	s.recipient.Store(rc)
+	attached()
+	if !c.Secondary {
+		for _, remote := range s.router.config.Remotes() {
+			remote.Came(rc.addr)
+		}
+	}
+	if replaced != nil {
+		replaced.conn.End(Replaced())
+	}
+	return nil
+}
+
+// Strengthen sets the strength of an attached session, and closes the weaker ones at its address.
+func (s *Session) Strengthen(strength uint8) { s.recipient.Load().evictWeaker(s, strength) }
+
+// Close halts the queue, stores the messages left in it, and releases the address.
+func (s *Session) Close() {
+	s.mu.Lock()
+	s.closing = true
+	if s.ackTimer != nil {
+		s.ackTimer.Stop()
+	}
+	s.mu.Unlock()
+	rc := s.recipient.Load()
+	if rc == nil {
+		s.queue.Halt()
+		return
+	}
+	rc.detach(s)
+	s.router.sessionLeft(rc)
+}
+
+// Acknowledge records that the peer has received a message. If proof is not empty, the sender is
+// notified.
+func (s *Session) Acknowledge(from msg.Address, id msg.ID, proof []byte) {
+	rc := s.recipient.Load()
+	if rc == nil {
+		return
+	}
+	found, flush := s.queue.Acknowledge(from, id)
+	if !found {
+		var seq uint64
+		if seq, found = s.queue.Entries().Unskip(from, id); seq != 0 {
+			s.router.deleteDelivered(rc.addr, seq)
+		}
+	}
+	if found && len(proof) > 0 {
+		s.router.Notify(from, msg.Notice{Kind: msg.NoticeAcknowledged, Peer: rc.addr, ID: id, Proof: proof}, s.flusher)
+	}
+	if flush {
+		s.flusher.Schedule(s.queue)
+	}
+}
+
+// Skip leaves an unacknowledged message in the inbox for another session.
+func (s *Session) Skip(from msg.Address, id msg.ID) {
+	rc := s.recipient.Load()
+	if rc == nil {
+		return
+	}
+	if s.flusher.Hold() {
+		defer s.flusher.Release()
+	}
+	var flush bool
+	rc.storeCopies(s, func() (unstored []sendq.Leftover) {
+		unstored, flush = s.queue.Skip(from, id)
+		return unstored
+	})
+	if flush {
+		s.flusher.Schedule(s.queue)
+	}
+}
+
+// WatchAcks starts the timer after which copies of unacknowledged messages are stored.
+func (s *Session) WatchAcks() {
+	if s.router.config.Inbox != nil {
+		s.setAckTimer(s.router.config.AckTimeout)
+	}
+}
+
+func (s *Session) setAckTimer(d time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case s.closing:
+	case s.ackTimer == nil:
+		s.ackTimer = time.AfterFunc(d, s.storeUnacked)
+	default:
+		s.ackTimer.Reset(d)
+	}
+}
+
+func (s *Session) storeUnacked() {
+	config := &s.router.config
+	if !config.Tasks.Begin() {
+		return
+	}
+	defer config.Tasks.End()
+	next := time.Now()
+	if rc := s.recipient.Load(); rc != nil { // otherwise Attach is still running
+		rc.storeCopies(s, func() (overdue []sendq.Leftover) {
+			if rc.flow.phase == live { // otherwise the copies would follow newer, unread entries
+				overdue, next = s.queue.CopyUnacked(time.Now().Add(-config.AckTimeout))
+			}
+			return overdue
+		})
+	}
+	if !next.IsZero() {
+		s.setAckTimer(time.Until(next.Add(config.AckTimeout)))
+	}
+}
+
+// greet queues the claim's greeting, and reports whether the queue must be flushed.
+func (s *Session) greet(c *Claim) (flush bool) {
+	return len(c.Greeting) > 0 && s.queue.PushControl(c.Kind, c.Greeting) == sendq.NeedsFlush
+}
+
+// pushCopy queues a copy of e, and reports whether there was room for it.
+func (s *Session) pushCopy(e *envelope) bool {
+	result := s.queue.PushCopy(e.Message)
+	switch result {
+	case sendq.NeedsFlush:
+		e.origin.Flusher.Schedule(s.queue)
+	case sendq.Full:
+		s.router.config.Ledger.Move(ledger.New, ledger.DroppedSlow, 1)
+	}
+	return result.OK()
+}

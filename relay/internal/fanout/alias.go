@@ -1,0 +1,123 @@
+package fanout
+
+import (
+	"container/heap"
+	"time"
+
+	"github.com/sotto-relay/sotto/relay/msg"
+)
+
+// An alias is the former name of a group that has moved.
+type alias struct {
+	from, to   msg.Address // to may have become an alias as well
+	expires    time.Time
+	ownerCount *int // see Member.aliases
+
+	// Owned by the aliasSet.
+	hops  int // length of the longest chain of aliases that ends with this one
+	index int // in byExpiry
+}
+
+func (a *alias) expired(now time.Time) bool { return !now.Before(a.expires) }
+
+// An aliasSet tracks when the directory's aliases expire, and how long their chains are. It is
+// guarded by Groups.moving.
+type aliasSet struct {
+	names    *directory
+	byExpiry aliasHeap
+	incoming map[msg.Address]map[int]int // by target and hops, the number of aliases
+}
+
+func (s *aliasSet) add(a *alias) {
+	*a.ownerCount++
+	heap.Push(&s.byExpiry, a)
+	a.hops = s.longestChain(a.from) + 1
+	s.countIncoming(a, 1)
+	s.updateHops(a.to)
+}
+
+func (s *aliasSet) remove(a *alias) {
+	*a.ownerCount--
+	heap.Remove(&s.byExpiry, a.index)
+	s.countIncoming(a, -1)
+	s.updateHops(a.to)
+}
+
+// expire removes the expired aliases, from the directory too.
+func (s *aliasSet) expire(now time.Time) {
+	for len(s.byExpiry) > 0 && s.byExpiry[0].expired(now) {
+		a := s.byExpiry[0]
+		s.remove(a)
+		s.names.deleteAlias(a.from)
+	}
+}
+
+// resolve returns the name at the end of the chain that begins at name.
+func (s *aliasSet) resolve(name msg.Address) msg.Address {
+	for a := s.names.alias(name); a != nil; a = s.names.alias(name) {
+		name = a.to
+	}
+	return name
+}
+
+// longestChain returns the length of the longest chain that leads to name.
+func (s *aliasSet) longestChain(name msg.Address) (n int) {
+	for hops := range s.incoming[name] {
+		n = max(n, hops)
+	}
+	return n
+}
+
+func (s *aliasSet) countIncoming(a *alias, delta int) {
+	counts := s.incoming[a.to]
+	if counts == nil {
+		if s.incoming == nil {
+			s.incoming = make(map[msg.Address]map[int]int)
+		}
+		counts = make(map[int]int)
+		s.incoming[a.to] = counts
+	}
+	if counts[a.hops] += delta; counts[a.hops] == 0 {
+		delete(counts, a.hops)
+	}
+	if len(counts) == 0 {
+		delete(s.incoming, a.to)
+	}
+}
+
+// updateHops corrects the hops along the chain that begins at name.
+func (s *aliasSet) updateHops(name msg.Address) {
+	for a := s.names.alias(name); a != nil; a = s.names.alias(a.to) {
+		hops := s.longestChain(a.from) + 1
+		if hops == a.hops {
+			return
+		}
+		s.countIncoming(a, -1)
+		a.hops = hops
+		s.countIncoming(a, 1)
+	}
+}
+
+// An aliasHeap implements heap.Interface. The alias that expires first is at the top.
+type aliasHeap []*alias
+
+func (h aliasHeap) Len() int           { return len(h) }
+func (h aliasHeap) Less(i, j int) bool { return h[i].expires.Before(h[j].expires) }
+
+func (h aliasHeap) Swap(i, j int) {
+	h[i], h[j] = h[j], h[i]
+	h[i].index, h[j].index = i, j
+}
+
+func (h *aliasHeap) Push(a any) {
+	a.(*alias).index = len(*h)
+	*h = append(*h, a.(*alias))
+}
+
+func (h *aliasHeap) Pop() any {
+	last := len(*h) - 1
+	a := (*h)[last]
+	(*h)[last] = nil
+	*h = (*h)[:last]
+	return a
+}

@@ -1,0 +1,63 @@
+package fanout
+
+import (
+	"github.com/sotto-relay/sotto/relay/internal/ledger"
+	"github.com/sotto-relay/sotto/relay/internal/sendq"
+	"github.com/sotto-relay/sotto/relay/msg"
+)
+
+// A Publisher copies one publication at a time to members' queues. It needs no session.
+type Publisher struct {
+	Ledger  *ledger.Ledger
+	Flusher *sendq.Flusher
+
+	publication       sendq.Publication
+	accepted, dropped int
+}
+
+// Options are the options of [Groups.Publish]. See relay.PublishOptions.
+type Options struct {
+	Except   *Member // does not get the publication; may be nil
+	Lossless bool
+	Each     func(*Member)
+}
+
+func (p *Publisher) begin(m *msg.Message) { p.publication.Message = m }
+
+// push queues the publication for a member. filter is the one that matched, or zero in a group.
+func (p *Publisher) push(to *Member, filter msg.Address, o *Options) {
+	result, dropped := to.Queue.PushPublication(&p.publication, filter, o.Lossless)
+	p.dropped += dropped
+	if dropped > 0 || result == sendq.Full {
+		to.Conn.Limited("OutboxMessages,OutboxBytes")
+		for _, filter := range to.Queue.NewGaps() {
+			to.Conn.Notify(msg.Notice{Kind: msg.NoticeGap, Name: filter}, p.Flusher)
+		}
+	}
+	switch result {
+	case sendq.NeedsFlush:
+		p.Flusher.Schedule(to.Queue)
+		fallthrough
+	case sendq.Pushed:
+		p.accepted++
+		if o.Each != nil {
+			o.Each(to)
+		}
+	case sendq.Full, sendq.NoCredit:
+		p.accepted++
+		p.dropped++
+		if o.Lossless {
+			to.Conn.End(&msg.Refusal{Code: msg.CodeOverloaded, Reason: "too slow"})
+		}
+	}
+}
+
+// end accounts for the publication, and returns the number of its recipients.
+func (p *Publisher) end() int {
+	n := p.accepted
+	p.Ledger.Move(ledger.New, ledger.Queued, n)
+	p.Ledger.Move(ledger.Queued, ledger.DroppedSlow, p.dropped)
+	p.accepted, p.dropped = 0, 0
+	p.publication.Reset()
+	return n
+}

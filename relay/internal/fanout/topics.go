@@ -1,0 +1,158 @@
+package fanout
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"sync"
+
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/pubsub"
+	"github.com/sotto-relay/sotto/relay/internal/tasks"
+	"github.com/sotto-relay/sotto/relay/msg"
+)
+
+// TopicsConfig holds what Topics depends on.
+type TopicsConfig struct {
+	Context context.Context // for calls of State
+	State   inbox.State     // persists retained values; may be nil
+	Tasks   *tasks.Group
+	Log     *slog.Logger
+	Limited func(limit string) // reports a server-wide limit
+	Failed  func(what string)  // counts a failure of State
+
+	// See relay.Limits.
+	RetainedValues int
+	RetainedBytes  int64
+	FlushBytes     int
+}
+
+// Topics holds the subscriptions and retained values of a server. It is safe for concurrent use.
+//
+// A new subscriber gets each value exactly once, either retained or live. A publication records in
+// its topic's retained value the version of the subscription tree that it was matched against, and a
+// replay skips the values whose version includes its own subscription. Both hold the topic's lock,
+// which also makes all subscribers see the same order, ending with the retained value. Topics
+// without a retained value are not locked.
+//
+// The locks are taken in this order: a topic's lock, then one of the tree, retainedValues.mu and
+// replayQueue.mu.
+type Topics struct {
+	config   TopicsConfig
+	spaces   spaces
+	retained retainedValues
+	hits     sync.Pool // of *[]pubsub.Hit[*Member]
+}
+
+// NewTopics returns topics with the retained values that config.State holds.
+func NewTopics(config TopicsConfig) *Topics {
+	t := &Topics{config: config}
+	t.hits.New = func() any { return new([]pubsub.Hit[*Member]) }
+	t.retained.config = &t.config
+	if config.State != nil {
+		t.retained.store = &valueStore{config: &t.config, spaces: &t.spaces}
+		t.retained.store.load(t.retained.restore)
+	}
+	return t
+}
+
+// Subscribe adds a subscription with a valid filter, and starts replaying the retained values that
+// match it. confirm, if not nil, is called under the tree's lock.
+func (t *Topics) Subscribe(m *Member, filter msg.Address, confirm func()) error {
+	sp := t.spaces.get(filter.Realm)
+	subscriptions := 0
+	for _, sp := range m.spaces {
+		subscriptions += sp.tree.Count(m)
+	}
+	if reached(subscriptions, m.Limits.Subscriptions) && !sp.tree.Has(m, filter.Name) {
+		return m.exceeded("Subscriptions", nil)
+	}
+	if m.Flusher.Hold() {
+		defer m.Flusher.Release()
+	}
+	if !slices.Contains(m.spaces, sp) {
+		m.spaces = append(m.spaces, sp)
+	}
+	version := sp.tree.Subscribe(m, filter.Name, confirm)
+	if found, next := sp.values.Topics(nil, filter.Name, "", scanBatch); len(found) == 0 && next == "" {
+		return nil
+	}
+	if m.replays.add(sp, filter, version) {
+		t.config.Tasks.Go(replayer{m, &t.config}.run)
+	}
+	return nil
+}
+
+// Unsubscribe removes a subscription, if m has it.
+func (t *Topics) Unsubscribe(m *Member, filter msg.Address) {
+	t.spaces.get(filter.Realm).tree.Unsubscribe(m, filter.Name)
+	m.replays.cancel(filter)
+}
+
+// UnsubscribeAll removes the subscriptions of a member whose connection is ending.
+func (t *Topics) UnsubscribeAll(m *Member) {
+	for _, sp := range m.spaces {
+		sp.tree.UnsubscribeAll(m)
+	}
+}
+
+// Retain selects how a publication affects the retained value of its topic. See relay.Retain.
+type Retain uint8
+
+const (
+	RetainNo Retain = iota
+	RetainValue
+	RetainClear
+)
+
+// Publish sends m to the subscribers of the valid topic m.To, and returns their number.
+func (t *Topics) Publish(p *Publisher, m *msg.Message, retain Retain) (int, *msg.Refusal) {
+	if p.Flusher.Hold() {
+		defer p.Flusher.Release()
+	}
+	sp, topic := t.spaces.get(m.To.Realm), m.To.Name
+	lock := sp.topicLock(topic)
+	if retain != RetainNo {
+		lock.Lock()
+		defer lock.Unlock()
+		if refusal := t.retained.change(sp, m, retain); refusal != nil {
+			return 0, refusal
+		}
+	}
+	buffer := t.hits.Get().(*[]pubsub.Hit[*Member])
+	hits, version := sp.tree.Match((*buffer)[:0], topic)
+	v, isRetained := sp.values.Get(topic)
+	if isRetained && retain == RetainNo {
+		lock.Lock()
+		defer lock.Unlock()
+		hits, version = sp.tree.Match(hits[:0], topic) // again, now that the order is fixed
+		v, isRetained = sp.values.Get(topic)
+	}
+	if isRetained {
+		v.liveVersion = version
+	}
+	p.begin(m)
+	for _, hit := range hits {
+		p.push(hit.Subscriber, msg.Address{Realm: sp.realm, Name: hit.Filter}, &Options{})
+	}
+	clear(hits)
+	*buffer = hits
+	t.hits.Put(buffer)
+	return p.end(), nil
+}
+
+// Erase clears the retained values of a publisher, and returns their number.
+func (t *Topics) Erase(publisher msg.Address) (n int) {
+	for _, sp := range t.spaces.byRealm.Range {
+		n += t.retained.erase(sp.(*space), publisher)
+	}
+	return n
+}
+
+// Lookup reports whether a topic has a retained value, and how many subscribers it has.
+func (t *Topics) Lookup(topic msg.Address) (retained bool, subscribers int) {
+	sp := t.spaces.get(topic.Realm)
+	_, retained = sp.values.Get(topic.Name)
+	hits, _ := sp.tree.Match(nil, topic.Name)
+	return retained, len(hits)
+}

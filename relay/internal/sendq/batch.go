@@ -1,0 +1,186 @@
+package sendq
+
+import (
+	"sync"
+	"time"
+
+	"github.com/sotto-relay/sotto/relay/msg"
+	"github.com/sotto-relay/sotto/transport"
+)
+
+// A class determines what happens to a slot that finds no room or is never written.
+type class uint8
+
+const (
+	control     class = iota // a reply: never dropped, but lost with the connection
+	direct                   // goes to the inbox
+	publication              // the oldest are dropped
+	retained                 // a retained value: never dropped, but lost with the connection
+	unacked                  // a direct message that has been written and awaits acknowledgement
+	finished                 // written, acknowledged, dropped or moved
+)
+
+// A slot describes one message in a queue, with all that is needed to store it.
+type slot struct {
+	shared   *sharedBuffer // if nil, the bytes are in the batch's buffer
+	copy     *inboxCopy
+	from     msg.Address // for a publication, the filter that it matched
+	received time.Duration
+	ttl      time.Duration
+	seq      uint64
+	id       msg.ID
+	size     int32
+	class    class
+	kind     transport.Kind
+	flags    uint8
+	form     uint8
+
+	ephemeral  bool
+	alsoShared bool // see Meta.Shared
+	acked      bool // acknowledged before the write had returned
+	large      bool // see minLargeBytes
+	skipped    bool // see Queue.Skip
+}
+
+func (s *slot) isDirect() bool    { return s.class == direct || s.class == unacked }
+func (s *slot) isPublished() bool { return s.class == publication || s.class == retained }
+
+// isStored reports whether the message is in the inbox or on its way there.
+func (s *slot) isStored() bool { return s.seq != 0 || s.copy != nil && !s.copy.refused() }
+
+// isOnlyCopy reports whether losing the slot would lose an undelivered direct message.
+func (s *slot) isOnlyCopy() bool { return s.isDirect() && !s.acked && !s.isStored() }
+
+// A batch is a sequence of slots with their bytes.
+type batch struct {
+	slots []slot
+	buf   []byte
+	data  [][]byte // the bytes of each slot; see index
+
+	// While the batch is pending.
+	removed, removedBytes int // that compact can reclaim
+	firstPublication      int // no earlier slot is a publication
+
+	// Once writing has begun.
+	writtenAt    time.Time
+	unacked      int // number of slots of that class
+	firstUnacked int // no earlier slot is of that class
+}
+
+var batchPool = sync.Pool{New: func() any { return new(batch) }}
+
+func newBatch() *batch { return batchPool.Get().(*batch) }
+
+func (b *batch) free() {
+	const maxPooledBytes, maxPooledSlots = 1 << 20, 4 << 10
+	if cap(b.buf) > maxPooledBytes || cap(b.slots) > maxPooledSlots {
+		return
+	}
+	clear(b.slots)
+	clear(b.data)
+	*b = batch{slots: b.slots[:0], buf: b.buf[:0], data: b.data[:0]}
+	batchPool.Put(b)
+}
+
+// bufferFor returns the buffer to which the bytes of a new slot are appended.
+func (b *batch) bufferFor(large bool) []byte {
+	if large {
+		return nil
+	}
+	return b.buf
+}
+
+func (b *batch) newSlot(c class, kind transport.Kind) *slot {
+	b.slots = append(b.slots, slot{})
+	s := &b.slots[len(b.slots)-1]
+	s.class, s.kind = c, kind
+	return s
+}
+
+// remove marks a slot for compact. The caller has released or taken over its shared buffer.
+func (b *batch) remove(s *slot) {
+	if s.shared != nil {
+		s.shared, s.size = nil, 0
+	}
+	s.class = finished
+	b.removed++
+	b.removedBytes += int(s.size)
+}
+
+// compact deletes the removed slots and their bytes.
+func (b *batch) compact() {
+	from, to, kept := 0, 0, 0
+	for _, s := range b.slots {
+		n := int(s.size)
+		if s.shared != nil {
+			n = 0
+		}
+		if s.class != finished {
+			copy(b.buf[to:], b.buf[from:from+n])
+			to += n
+			b.slots[kept] = s
+			kept++
+		}
+		from += n
+	}
+	clear(b.slots[kept:])
+	b.slots, b.buf = b.slots[:kept], b.buf[:to]
+	b.firstPublication, b.removed, b.removedBytes = 0, 0, 0
+}
+
+func (b *batch) oldestPublication() *slot {
+	for ; b.firstPublication < len(b.slots); b.firstPublication++ {
+		if s := &b.slots[b.firstPublication]; s.class == publication {
+			return s
+		}
+	}
+	return nil
+}
+
+// index fills b.data.
+func (b *batch) index() {
+	start := 0
+	b.data = b.data[:0]
+	for i := range b.slots {
+		s := &b.slots[i]
+		if s.shared != nil {
+			b.data = append(b.data, s.shared.data)
+			continue
+		}
+		end := start + int(s.size)
+		b.data = append(b.data, b.buf[start:end:end])
+		start = end
+	}
+}
+
+// bytesOf returns the bytes of a slot of an indexed batch.
+func (b *batch) bytesOf(s *slot) []byte {
+	i := 0
+	for &b.slots[i] != s {
+		i++
+	}
+	return b.data[i]
+}
+
+// findUnacked searches the slots before end. With unstored, it ignores messages in the inbox.
+func (b *batch) findUnacked(key messageKey, unstored bool, end int) *slot {
+	for b.firstUnacked < end && b.slots[b.firstUnacked].class == finished {
+		b.firstUnacked++
+	}
+	for i := b.firstUnacked; i < end; i++ {
+		if s := &b.slots[i]; s.class == unacked && s.matches(key, unstored) {
+			return s
+		}
+	}
+	return nil
+}
+
+// A messageKey identifies a direct message among those for one recipient.
+type messageKey struct {
+	from msg.Address
+	id   msg.ID
+}
+
+func (s *slot) matches(key messageKey, unstored bool) bool {
+	return s.id == key.id && s.from == key.from && !(unstored && s.isStored())
+}

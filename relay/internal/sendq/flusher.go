@@ -1,0 +1,65 @@
+package sendq
+
+import "sync"
+
+// A Flusher postpones the flushing of queues, so that a burst of messages costs one write per
+// queue, and so that nothing is written under a lock:
+//
+//	if f.Hold() {
+//		defer f.Release()
+//	}
+//
+// It is safe for concurrent use. The zero value flushes immediately.
+type Flusher struct {
+	mu      sync.Mutex
+	holding bool
+	queues  []*Queue
+	spare   []*Queue // reused for queues
+}
+
+// Hold starts postponing flushes. It returns false if somebody else already has; otherwise the
+// caller must call Release or HandOver.
+func (f *Flusher) Hold() (started bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	started, f.holding = !f.holding, true
+	return started
+}
+
+// Schedule flushes q at the next Release, or immediately if flushes are not being postponed.
+func (f *Flusher) Schedule(q *Queue) {
+	f.mu.Lock()
+	if f.holding {
+		f.queues = append(f.queues, q)
+		f.mu.Unlock()
+		return
+	}
+	f.mu.Unlock()
+	q.Flush()
+}
+
+// Release stops postponing flushes and carries out the scheduled ones.
+func (f *Flusher) Release() {
+	f.mu.Lock()
+	queues := f.queues
+	f.holding, f.queues, f.spare = false, f.spare, nil
+	f.mu.Unlock()
+	for _, q := range queues {
+		q.Flush()
+	}
+	clear(queues)
+	f.mu.Lock()
+	f.spare = queues[:0]
+	f.mu.Unlock()
+}
+
+// HandOver is like Release, but leaves the scheduled flushes to another Flusher.
+func (f *Flusher) HandOver(to *Flusher) {
+	f.mu.Lock()
+	queues := f.queues
+	f.holding, f.queues = false, nil
+	f.mu.Unlock()
+	for _, q := range queues {
+		to.Schedule(q)
+	}
+}

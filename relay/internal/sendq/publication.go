@@ -1,0 +1,120 @@
+package sendq
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/sotto-relay/sotto/internal/budget"
+	"github.com/sotto-relay/sotto/relay/msg"
+	"github.com/sotto-relay/sotto/transport"
+)
+
+// minSharedBytes is the size from which queues refer to one buffer instead of copying a
+// publication.
+const minSharedBytes = 1 << 10
+
+// A Publication is a message for many queues. It is encoded once for each dialect and form. It is
+// not safe for concurrent use.
+type Publication struct {
+	Message   *msg.Message
+	encodings []encoding
+}
+
+type encoding struct {
+	config *Config
+	form   uint8
+	kind   transport.Kind
+	buffer *sharedBuffer // nil if the form cannot represent the message
+}
+
+// Reset releases the encodings, after which p can be used for another message.
+func (p *Publication) Reset() {
+	for _, e := range p.encodings {
+		if e.buffer != nil {
+			e.buffer.release()
+		}
+	}
+	clear(p.encodings)
+	p.Message, p.encodings = nil, p.encodings[:0]
+}
+
+func (p *Publication) encodeFor(q *Queue) *encoding {
+	for i := range p.encodings {
+		if e := &p.encodings[i]; e.config == q.config && e.form == q.form {
+			return e
+		}
+	}
+	buffer := sharedPool.Get().(*sharedBuffer)
+	buffer.refs.Store(1)
+	kind, data, err := q.config.Encoder.Render(buffer.data[:0], q.form, p.Message)
+	if err != nil {
+		buffer.release()
+		buffer = nil
+	} else {
+		buffer.data = data
+		buffer.charge(q.config.Budget)
+	}
+	p.encodings = append(p.encodings, encoding{q.config, q.form, kind, buffer})
+	return &p.encodings[len(p.encodings)-1]
+}
+
+// A sharedBuffer is an encoded message with a reference count.
+type sharedBuffer struct {
+	refs   atomic.Int32
+	data   []byte
+	budget *budget.Budget // that data is charged to; may be nil
+}
+
+var sharedPool = sync.Pool{New: func() any { return new(sharedBuffer) }}
+
+// ownBuffer returns a buffer with one reference.
+func ownBuffer(data []byte) *sharedBuffer {
+	s := &sharedBuffer{data: data}
+	s.refs.Store(1)
+	return s
+}
+
+// charge charges s to b until its last release, unless queues copy it.
+func (s *sharedBuffer) charge(b *budget.Budget) {
+	if len(s.data) >= minSharedBytes {
+		s.budget = b
+		b.Add(len(s.data))
+	}
+}
+
+func (s *sharedBuffer) release() {
+	if s.refs.Add(-1) > 0 {
+		return
+	}
+	if s.budget != nil {
+		s.budget.Add(-len(s.data))
+		s.budget = nil
+	}
+	if cap(s.data) > 64<<10 {
+		s.data = nil
+	}
+	sharedPool.Put(s)
+}
+
+// gaps lists the filters that have lost publications since the queue was last empty.
+type gaps struct {
+	filters  []msg.Address
+	reported int
+}
+
+func (g *gaps) add(filter msg.Address) {
+	if filter != (msg.Address{}) && !slices.Contains(g.filters, filter) {
+		g.filters = append(g.filters, filter)
+	}
+}
+
+// NewGaps returns the filters that have lost publications. Each is returned only once until the
+// queue has been empty.
+func (q *Queue) NewGaps() []msg.Address {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	filters := q.gaps.filters[q.gaps.reported:]
+	q.gaps.reported = len(q.gaps.filters)
+	return filters
+}

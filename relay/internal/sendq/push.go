@@ -1,0 +1,209 @@
+package sendq
+
+import (
+	"time"
+
+	"github.com/sotto-relay/sotto/relay/internal/ledger"
+	"github.com/sotto-relay/sotto/relay/msg"
+	"github.com/sotto-relay/sotto/transport"
+)
+
+// A Result is the answer to a push.
+type Result uint8
+
+const (
+	Pushed     Result = iota
+	NeedsFlush        // pushed, and the caller must have the queue flushed
+	Full              // there is no room
+	NoCredit          // the peer is unproven
+	Unfit             // the peer cannot read this message
+	Stopped           // the connection is closing
+)
+
+// OK reports whether the push succeeded.
+func (r Result) OK() bool { return r <= NeedsFlush }
+
+// Meta is what the relay knows about a direct message besides its content.
+type Meta struct {
+	Received time.Duration // since the start of the server
+	Seq      uint64        // the inbox entry that it was read from, or zero
+	Shared   bool          // another session of the recipient has a copy
+}
+
+// PushControl queues a reply, which is never dropped or stored.
+func (q *Queue) PushControl(kind transport.Kind, data []byte) Result {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if r := q.reserve(control, len(data)); r != Pushed {
+		return r
+	}
+	large := q.isLarge(control, len(data))
+	return q.added(q.appendSlot(control, kind, large, append(q.pending.bufferFor(large), data...)))
+}
+
+// PushDirect queues a direct message.
+func (q *Queue) PushDirect(m *msg.Message, meta Meta) Result { return q.push(direct, m, meta) }
+
+// PushCopy queues a copy of a message that may be dropped like a publication.
+func (q *Queue) PushCopy(m *msg.Message) Result { return q.push(publication, m, Meta{}) }
+
+// PushRetained queues a retained value, which is never dropped or stored.
+func (q *Queue) PushRetained(m *msg.Message) Result { return q.push(retained, m, Meta{}) }
+
+func (q *Queue) push(c class, m *msg.Message, meta Meta) Result {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.unproven && meta.Seq != 0 && !q.stopped {
+		return NoCredit
+	}
+	if c == direct && q.maxMessage > 0 && len(m.Data) > q.maxMessage {
+		return Unfit
+	}
+	if r := q.reserve(c, len(m.Data)); r != Pushed {
+		return r
+	}
+	large := q.isLarge(c, len(m.Data))
+	kind, buf, err := q.config.Encoder.Render(q.pending.bufferFor(large), q.form, m)
+	if err != nil {
+		if len(q.pending.slots) == 0 {
+			q.compact()
+		}
+		return Unfit
+	}
+	s := q.appendSlot(c, kind, large, buf)
+	if c == direct {
+		s.from, s.id, s.form, s.flags, s.ttl, s.ephemeral = m.From, m.ID, q.form, m.Flags, m.TTL, m.Ephemeral
+		s.received, s.seq, s.alsoShared = meta.Received, meta.Seq, meta.Shared
+	}
+	if meta.Seq != 0 {
+		q.entries.queued++
+	} else {
+		q.config.Ledger.Move(ledger.New, ledger.Queued, 1)
+	}
+	return q.added(s)
+}
+
+// PushPublication queues a publication that matched filter, which is zero for a group. It makes
+// room by dropping older publications, and returns their number. With lossless, a full queue
+// instead accepts nothing but replies from then on. The caller updates the ledger, so that it can
+// do so once for all recipients.
+func (q *Queue) PushPublication(p *Publication, filter msg.Address, lossless bool) (r Result, dropped int) {
+	e := p.encodeFor(q)
+	if e.buffer == nil {
+		return Unfit, 0
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	n := len(e.buffer.data)
+	for r = q.reserve(publication, n); r == Full; r = q.reserve(publication, n) {
+		if lossless {
+			q.controlOnly = true
+			return Full, 0
+		}
+		if !q.dropOldestPublication() {
+			q.gaps.add(filter)
+			return Full, dropped
+		}
+		dropped++
+	}
+	if r != Pushed {
+		return r, dropped
+	}
+	s := q.pending.newSlot(publication, e.kind)
+	s.size, s.from = int32(n), filter
+	if n >= minSharedBytes {
+		e.buffer.refs.Add(1)
+		s.shared = e.buffer
+	} else {
+		q.pending.buf = append(q.pending.buf, e.buffer.data...)
+	}
+	return q.added(s), dropped
+}
+
+// reserve checks that n more bytes fit, and if so, ensures that there is a pending batch.
+func (q *Queue) reserve(c class, n int) Result {
+	u := &q.usage
+	switch {
+	case q.stopped || q.controlOnly && c != control:
+		return Stopped
+	case q.unproven && n > q.credit:
+		return NoCredit
+	case q.isLarge(c, n):
+		if int64(u.large) > q.charge.budget.Limit() {
+			return Full
+		}
+	case c == control:
+		if u.control > 0 && u.control+n > q.config.ControlBytes {
+			return Full
+		}
+	case u.slots > 0 && (u.slots >= q.config.Messages || u.bytes-u.large+n > q.charge.queueLimit(q.config.Bytes, n)):
+		return Full
+	}
+	if q.pending == nil {
+		q.pending = newBatch()
+	}
+	return Pushed
+}
+
+// appendSlot adds a pending slot whose bytes have been appended to the result of bufferFor.
+func (q *Queue) appendSlot(c class, kind transport.Kind, large bool, buf []byte) *slot {
+	b := q.pending
+	s := b.newSlot(c, kind)
+	if large {
+		s.large, s.size, s.shared = true, int32(len(buf)), ownBuffer(buf)
+		s.shared.charge(q.charge.budget)
+	} else {
+		s.size, b.buf = int32(len(buf)-len(b.buf)), buf
+	}
+	return s
+}
+
+// added accounts for a new slot and decides who flushes.
+func (q *Queue) added(s *slot) Result {
+	q.usage.add(s, 1)
+	if q.unproven {
+		q.credit -= int(s.size)
+	}
+	q.chargeBuffers()
+	if q.state != idle || q.window.blocked && s.class == direct {
+		return Pushed
+	}
+	q.state = scheduled
+	return NeedsFlush
+}
+
+// dropOldestPublication drops a pending publication, and reports whether there was one.
+func (q *Queue) dropOldestPublication() bool {
+	b := q.pending
+	if b == nil {
+		return false
+	}
+	s := b.oldestPublication()
+	if s == nil {
+		return false
+	}
+	q.gaps.add(s.from)
+	q.drop(s)
+	if b.removed > len(b.slots)/2 || b.removedBytes > len(b.buf)/2 {
+		q.compact()
+	}
+	return true
+}
+
+// drop removes a pending slot.
+func (q *Queue) drop(s *slot) {
+	q.usage.add(s, -1)
+	if s.shared != nil {
+		s.shared.release()
+	}
+	q.pending.remove(s)
+}
+
+// compact reclaims the space of the slots that were removed from the pending batch.
+func (q *Queue) compact() {
+	if q.pending.compact(); len(q.pending.slots) == 0 {
+		q.pending.free()
+		q.pending = nil
+	}
+	q.chargeBuffers()
+}

@@ -1,0 +1,248 @@
+// Package sendq implements the send queue of a connection, which the relay's limits call its
+// outbox.
+//
+// Pushing never blocks. Whoever pushes to an idle queue gets [NeedsFlush] and must have it flushed,
+// usually through a [Flusher]. An idle queue has neither a goroutine nor a buffer.
+//
+// A queue keeps each direct message until it has been written or, if the peer acknowledges
+// messages, acknowledged. Until then the message can be taken back as a [Leftover] and stored. The
+// package never uses the inbox itself; [Entries] tells the caller what to delete there.
+//
+// Each queue has one lock. Only the [Encoder], the budget and the announce function are called
+// while it is held.
+package sendq
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/sotto-relay/sotto/internal/budget"
+	"github.com/sotto-relay/sotto/relay/internal/ledger"
+	"github.com/sotto-relay/sotto/relay/msg"
+	"github.com/sotto-relay/sotto/transport"
+)
+
+// An Encoder converts messages to a wire format. See relay.Dialect.
+type Encoder interface {
+	Render(buf []byte, form uint8, m *msg.Message) (transport.Kind, []byte, error)
+}
+
+// A Config is shared by the queues of one dialect, and must not change.
+type Config struct {
+	Encoder Encoder
+	Ledger  *ledger.Ledger
+	Budget  *budget.Budget
+
+	Messages, Bytes int // limits on all that is queued
+	ControlBytes    int // limit on queued replies
+
+	WindowMessages, WindowBytes int // limits on unacknowledged messages
+
+	WriteTimeout time.Duration
+}
+
+// A Queue holds what waits to be written to one connection. After Init, it is safe for concurrent
+// use.
+type Queue struct {
+	writer writer
+
+	// These change only before other connections can reach the queue.
+	config *Config
+	form   uint8
+
+	mu          sync.Mutex
+	state       writeState
+	stopped     bool // nothing more is accepted, and the writer gives up
+	controlOnly bool // only replies are accepted
+	unproven    bool // see SetCredit
+	credit      int
+	maxMessage  int // see Options
+	announce    func(int) []byte
+
+	// A slot moves from pending to writing, and from there into the window if it has to be
+	// acknowledged. The writer reads writing and written without the lock; others may change
+	// only the class, copy, acked and skipped fields of those slots.
+	pending *batch // nil if empty
+	writing *batch // nil if empty
+	written int    // number of slots of writing that have been written
+	window  window
+
+	usage   usage // of pending and the unwritten part of writing
+	charge  charge
+	entries Entries
+	gaps    gaps
+
+	changed sync.Cond        // the queue has become idle, empty or fully acknowledged
+	waiters [2]chan struct{} // by Waiter; see Progress
+}
+
+// Init prepares a queue that writes to conn.
+func (q *Queue) Init(conn transport.Conn, config *Config, owner Owner) {
+	q.writer = writer{queue: q, conn: conn, owner: owner, timeout: config.WriteTimeout}
+	q.config, q.charge.budget = config, config.Budget
+	q.changed.L = &q.mu
+	q.entries.queue = q
+}
+
+// SetConfig switches the queue to another dialect of the same server.
+func (q *Queue) SetConfig(config *Config) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.config = config
+}
+
+// SetForm sets the form that is passed to the Encoder.
+func (q *Queue) SetForm(form uint8) { q.form = form }
+
+// Options describe how a peer receives direct messages. See the same fields of relay.Claim.
+type Options struct {
+	Acks         bool
+	MessageBytes int
+	Announce     func(bytes int) []byte
+}
+
+// SetOptions applies o to the messages that follow.
+func (q *Queue) SetOptions(o Options) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.window.enabled = o.Acks
+	q.window.maxMessages, q.window.maxBytes = q.config.WindowMessages, q.config.WindowBytes
+	q.maxMessage, q.announce = o.MessageBytes, o.Announce
+}
+
+// SetCredit sets whether the peer's network address is unproven. An unproven peer is sent no inbox
+// entries, and at most credit bytes of anything else.
+func (q *Queue) SetCredit(unproven bool, credit int) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.unproven, q.credit = unproven, credit
+	q.wakeWaiters()
+}
+
+// AddCredit allows n more bytes for an unproven peer.
+func (q *Queue) AddCredit(n int) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.credit += n
+	q.wakeWaiters()
+}
+
+// A Status is a snapshot of a queue.
+type Status struct {
+	Messages, Bytes int  // that have not been written yet
+	HeldBytes       int  // that the peer must read or acknowledge to free the memory budget
+	HalfFull        bool // by the number of messages
+	Acks, Unproven  bool
+	Stopped         bool
+}
+
+// Status returns a snapshot of the queue.
+func (q *Queue) Status() Status {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return Status{
+		Messages: q.usage.slots, Bytes: q.usage.bytes, HeldBytes: q.usage.bytes + q.window.excess(),
+		HalfFull: 2*q.usage.slots >= q.config.Messages,
+		Acks:     q.window.enabled, Unproven: q.unproven, Stopped: q.stopped,
+	}
+}
+
+// Entries returns the record of the queue's messages that are also in the inbox.
+func (q *Queue) Entries() *Entries { return &q.entries }
+
+// A Waiter is one of the goroutines that feed a queue as fast as its peer reads.
+type Waiter int
+
+const (
+	BacklogWaiter Waiter = iota
+	ReplayWaiter
+)
+
+// Progress returns the channel on which w is signaled, from now on, whenever something has been
+// written or acknowledged, or a push might succeed for another reason.
+func (q *Queue) Progress(w Waiter) <-chan struct{} {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.waiters[w] == nil {
+		q.waiters[w] = make(chan struct{}, 1)
+	}
+	return q.waiters[w]
+}
+
+func (q *Queue) wakeWaiters() {
+	for _, c := range q.waiters {
+		select {
+		case c <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// Flush starts writing after a push has returned NeedsFlush. It does not block.
+func (q *Queue) Flush() { q.writer.flush() }
+
+// WaitWritten waits until nothing is left to write, writing has failed, or ctx is done.
+func (q *Queue) WaitWritten(ctx context.Context) {
+	q.waitWhile(ctx, func() bool {
+		return q.state == active || q.state == scheduled && !q.stopped && q.usage.slots > 0
+	})
+}
+
+// WaitAcknowledged waits until the window is empty, the queue is stopped, or ctx is done.
+func (q *Queue) WaitAcknowledged(ctx context.Context) {
+	q.waitWhile(ctx, func() bool { return q.window.messages > 0 && !q.stopped })
+}
+
+func (q *Queue) waitWhile(ctx context.Context, condition func() bool) {
+	defer context.AfterFunc(ctx, func() {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		q.changed.Broadcast()
+	})()
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for condition() && ctx.Err() == nil {
+		q.changed.Wait()
+	}
+}
+
+// Stop makes the queue refuse all pushes. It does not interrupt a write in progress.
+func (q *Queue) Stop() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.stopped = true
+	if q.state != active {
+		q.setIdle()
+	}
+}
+
+func (q *Queue) setIdle() {
+	q.state = idle
+	q.changed.Broadcast()
+	q.wakeWaiters()
+}
+
+// finish ends a slot that has been written and, if required, acknowledged. It returns 1 if the
+// slot was the only place where the relay held a message, and otherwise 0.
+func (q *Queue) finish(s *slot) (delivered int) {
+	switch {
+	case s.skipped: // the inbox has it
+	case s.isDirect() && s.seq != 0:
+		q.entries.queued--
+		q.entries.delivered = append(q.entries.delivered, s.seq)
+	case s.isDirect() && s.copy != nil:
+		if s.copy.refused() {
+			delivered = 1
+		}
+		q.entries.slotEnded(s.copy, Written)
+	case s.isDirect() || s.isPublished():
+		delivered = 1
+	}
+	if s.shared != nil {
+		s.shared.release()
+		s.shared = nil
+	}
+	s.class = finished
+	return delivered
+}

@@ -1,0 +1,161 @@
+package sendq
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/sotto-relay/sotto/internal/budget"
+	"github.com/sotto-relay/sotto/relay/internal/ledger"
+	"github.com/sotto-relay/sotto/relay/msg"
+	"github.com/sotto-relay/sotto/transport"
+	"github.com/sotto-relay/sotto/transport/pipe"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// A fixture is a queue of four messages with a window of two, and the far end of its connection.
+type fixture struct {
+	Queue
+	peer     transport.Conn
+	counts   ledger.Ledger
+	timedOut chan bool
+}
+
+func newFixture(o Options) *fixture {
+	client, server := pipe.Options{Messages: 4}.New()
+	f := &fixture{peer: client, timedOut: make(chan bool, 1)}
+	f.Init(server, &Config{
+		Encoder: f, Ledger: &f.counts, Budget: budget.New(1<<20, func() {}), WriteTimeout: time.Minute,
+		Messages: 4, Bytes: 1 << 10, ControlBytes: 10, WindowMessages: 2, WindowBytes: 1 << 10,
+	}, f)
+	f.SetOptions(o)
+	return f
+}
+
+func (f *fixture) WriteFailed(_ error, timedOut bool) { f.timedOut <- timedOut }
+func (f *fixture) AwaitingAcks()                      {}
+
+func (f *fixture) Render(buf []byte, _ uint8, m *msg.Message) (transport.Kind, []byte, error) {
+	return transport.Binary, append(buf, m.Data...), nil
+}
+
+func idOf(text string) (id msg.ID) {
+	copy(id[:], text)
+	return id
+}
+
+func (f *fixture) send(text string) Result {
+	return f.PushDirect(&msg.Message{ID: idOf(text), Data: []byte(text)}, Meta{})
+}
+
+// received flushes the queue and returns what the peer can read.
+func (f *fixture) received() (texts []string) {
+	f.Flush()
+	_ = f.peer.SetReadDeadline(time.Now().Add(time.Second))
+	for {
+		_, data, err := f.peer.Read()
+		if err != nil {
+			return texts
+		}
+		texts = append(texts, string(data))
+	}
+}
+
+func textsOf(left []Leftover) (texts []string) {
+	for _, l := range left {
+		texts = append(texts, string(l.Data))
+	}
+	return texts
+}
+
+func TestOnlyTheFirstPushFlushes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(Options{})
+		assert.Equal(t, []Result{NeedsFlush, Pushed, Pushed, Pushed, Full},
+			[]Result{f.send("1"), f.send("2"), f.send("3"), f.send("4"), f.send("5")})
+		assert.Equal(t, []string{"1", "2", "3", "4"}, f.received())
+		assert.EqualValues(t, 4, f.counts.Count(ledger.Delivered))
+		assert.Nil(t, f.pending, "an idle queue has no buffer")
+	})
+}
+
+func TestRepliesPassAFullWindow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(Options{Acks: true})
+		for _, text := range []string{"1", "2", "3"} {
+			f.send(text)
+		}
+		f.PushControl(transport.Binary, []byte("reply"))
+		assert.Equal(t, []string{"1", "2", "reply"}, f.received())
+		found, flush := f.Acknowledge(msg.Address{}, idOf("1"))
+		assert.True(t, found && flush)
+		assert.Equal(t, []string{"3"}, f.received())
+		f.send("4")
+		assert.Equal(t, []string{"2", "3", "4"}, textsOf(f.Halt()))
+		assert.Equal(t, Stopped, f.send("5"))
+	})
+}
+
+func TestOneUnackedMessageHoldsOneBatch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(Options{Acks: true})
+		f.send("never")
+		f.received()
+		for i := range 100 {
+			f.send(fmt.Sprint(i))
+			require.Equal(t, []string{fmt.Sprint(i)}, f.received())
+			f.Acknowledge(msg.Address{}, idOf(fmt.Sprint(i)))
+		}
+		assert.Len(t, f.window.batches, 1)
+	})
+}
+
+// A message that is acknowledged while its copy is being stored is deleted from the inbox afterwards.
+func TestSpillCopiesWhatWasWritten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(Options{Acks: true})
+		f.send("written")
+		f.received()
+		f.send("pending")
+		left := f.Spill()
+		require.Equal(t, []string{"written", "pending"}, textsOf(left))
+		assert.Empty(t, f.received())
+		f.Acknowledge(msg.Address{}, idOf("written"))
+		assert.Equal(t, Written, f.Entries().Stored(&left[0], 7))
+		assert.Equal(t, TakenBack, f.Entries().Stored(&left[1], 8))
+		assert.Equal(t, []uint64{7}, f.Entries().TakeDelivered())
+		assert.False(t, f.Entries().Outstanding())
+	})
+}
+
+func TestOldestPublicationsAreDropped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, filter := newFixture(Options{}), msg.Address{Name: "#"}
+		f.send("direct")
+		for i := range 5 {
+			p := Publication{Message: &msg.Message{Data: fmt.Append(nil, i)}}
+			f.PushPublication(&p, filter, false)
+			p.Reset()
+		}
+		assert.Equal(t, []msg.Address{filter}, f.NewGaps())
+		assert.Empty(t, f.NewGaps())
+		assert.Equal(t, []string{"direct", "2", "3", "4"}, f.received())
+	})
+}
+
+func TestFrozenPeerTimesOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(Options{})
+		for i := range 5 {
+			f.send(fmt.Sprint(i))
+			f.Flush()
+		}
+		assert.True(t, <-f.timedOut)
+		assert.Equal(t, []string{"4"}, textsOf(f.Halt()))
+	})
+}

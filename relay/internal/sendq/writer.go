@@ -1,0 +1,214 @@
+package sendq
+
+import (
+	"errors"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/sotto-relay/sotto/internal/deadline"
+	"github.com/sotto-relay/sotto/relay/internal/ledger"
+	"github.com/sotto-relay/sotto/transport"
+)
+
+// An Owner is told what happens while its queue is written. No lock of the queue is held.
+type Owner interface {
+	// WriteFailed reports an error of the connection, unless the queue had been stopped. timedOut
+	// means that the peer accepted nothing for Config.WriteTimeout.
+	WriteFailed(err error, timedOut bool)
+
+	// AwaitingAcks reports that the window holds messages. It is not called again until
+	// [Queue.CopyUnacked] has found the window empty.
+	AwaitingAcks()
+}
+
+type writeState uint8
+
+const (
+	idle      writeState = iota
+	scheduled            // somebody has been told to flush
+	active               // a goroutine is writing
+)
+
+// minAnnouncedBytes is the size of the smallest message for which Options.Announce is called.
+const minAnnouncedBytes = 64 << 10
+
+// A writer moves a queue's slots to its connection. It runs on one goroutine at a time.
+type writer struct {
+	queue   *Queue
+	conn    transport.Conn
+	owner   Owner
+	timeout time.Duration
+}
+
+// flush writes what the connection accepts without blocking, and leaves the rest to a goroutine.
+func (w *writer) flush() {
+	if !w.activate() {
+		return
+	}
+	conn, canTry := w.conn.(transport.TryWriter)
+	const maxRounds = 4 // others may keep pushing, and the caller has its own work
+	for round := 0; ; round++ {
+		if !w.nextBatch() {
+			return
+		}
+		if !canTry || round == maxRounds {
+			break
+		}
+		complete, err := w.writeBatch(conn.TryWrite)
+		if err != nil {
+			w.abort(err, false)
+			return
+		}
+		if !complete {
+			break
+		}
+	}
+	go w.drain()
+}
+
+// drain writes until the queue is empty.
+func (w *writer) drain() {
+	for {
+		_ = w.conn.SetWriteDeadline(deadline.ForWrite(w.conn, w.timeout))
+		if w.queue.Status().Stopped { // checked second, since Halt sets the deadline after stopping
+			w.abort(nil, false)
+			return
+		}
+		complete, err := w.writeBatch(w.conn.Write)
+		if err != nil {
+			w.abort(err, errors.Is(err, os.ErrDeadlineExceeded))
+			return
+		}
+		if complete && !w.nextBatch() {
+			return
+		}
+	}
+}
+
+// activate makes the caller the writing goroutine, if one is needed.
+func (w *writer) activate() bool {
+	q := w.queue
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.state != scheduled {
+		return false
+	}
+	q.state = active
+	return true
+}
+
+// abort stops writing although work is left.
+func (w *writer) abort(err error, timedOut bool) {
+	q := w.queue
+	q.mu.Lock()
+	q.setIdle()
+	stopped := q.stopped
+	q.mu.Unlock()
+	if !stopped {
+		w.owner.WriteFailed(err, timedOut)
+	}
+}
+
+// nextBatch takes as many pending slots as the window allows. If there are none, or the queue is
+// stopped, it makes the queue idle and returns false.
+func (w *writer) nextBatch() bool {
+	q := w.queue
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.pending != nil && q.pending.removed > 0 {
+		q.compact()
+	}
+	switch {
+	case q.stopped || q.writing == nil && q.pending == nil:
+		q.gaps = gaps{}
+		q.setIdle()
+		return false
+	case q.writing != nil: // an earlier write was aborted
+		return true
+	case q.window.hasRoomFor(q.pending):
+		q.writing, q.pending = q.pending, nil
+	default:
+		if q.writing = q.window.takeFitting(q.pending); q.writing == nil {
+			q.setIdle()
+			return false
+		}
+		q.compact()
+	}
+	if q.announce != nil {
+		w.announceLarge()
+	}
+	q.written = 0
+	q.writing.index()
+	q.chargeBuffers()
+	return true
+}
+
+// announceLarge inserts an announcement before the first large message of the batch that is about
+// to be written. What precedes that message, such as the confirmation of the login, stays ahead
+// of it. The caller holds the lock.
+func (w *writer) announceLarge() {
+	q, b := w.queue, w.queue.writing
+	i := slices.IndexFunc(b.slots, func(s slot) bool { return s.size >= minAnnouncedBytes })
+	if i < 0 {
+		return
+	}
+	size := 0
+	for j := i; j < len(b.slots); j++ {
+		size += int(b.slots[j].size)
+	}
+	data := q.announce(size)
+	b.slots = slices.Insert(b.slots, i, slot{class: control, kind: transport.Binary, shared: ownBuffer(data), size: int32(len(data))})
+	q.added(&b.slots[i])
+}
+
+// writeBatch calls write for each run of messages of one kind, until a write is short.
+func (w *writer) writeBatch(write func(transport.Kind, [][]byte) (int, error)) (complete bool, err error) {
+	for q := w.queue; q.writing != nil; {
+		slots, start := q.writing.slots, q.written
+		kind, end := slots[start].kind, start+1
+		for end < len(slots) && slots[end].kind == kind {
+			end++
+		}
+		n, err := write(kind, q.writing.data[start:end])
+		if w.advance(n) {
+			w.owner.AwaitingAcks()
+		}
+		if err != nil || n < end-start {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// advance accounts for n written messages. It reports whether Owner.AwaitingAcks is due.
+func (w *writer) advance(n int) (awaitingAcks bool) {
+	q := w.queue
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	b, delivered := q.writing, 0
+	for i := q.written; i < q.written+n; i++ {
+		s := &b.slots[i]
+		q.usage.add(s, -1)
+		if q.window.requiresAck(s) && !s.acked {
+			q.window.add(b, s)
+			continue
+		}
+		b.data[i] = nil // a shared buffer must not stay in memory until the batch ends
+		delivered += q.finish(s)
+	}
+	q.config.Ledger.Move(ledger.Queued, ledger.Delivered, delivered)
+	q.window.unblock() // messages that were acknowledged during the write took no room
+	if q.written += n; q.written == len(b.slots) {
+		q.window.keep(b)
+		q.writing = nil
+		if q.pending == nil {
+			q.changed.Broadcast()
+		}
+	}
+	q.chargeBuffers()
+	q.wakeWaiters()
+	awaitingAcks = q.window.messages > 0 && !q.window.watched
+	q.window.watched = q.window.watched || awaitingAcks
+	return awaitingAcks
+}

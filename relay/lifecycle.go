@@ -1,0 +1,103 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/sotto-relay/sotto/relay/internal/sendq"
+)
+
+// startSession consults the policy and creates the dialect's session.
+func (p *Port) startSession() error {
+	if r := ask(p, p.server.Policy.Connect, p.Info()); r != nil {
+		return r
+	}
+	if !p.calls.enter() {
+		return errPeerGone
+	}
+	defer p.calls.exit()
+	session, err := p.binding.dialect.NewSession(p)
+	if err == nil {
+		p.session = session
+	}
+	return err
+}
+
+// End starts closing the connection and returns immediately. The session's Close receives
+// err, and the peer receives the close code and sentence of AsRefusal(err).
+func (p *Port) End(err error) {
+	if !p.ending.Load() {
+		go p.close(err)
+	}
+}
+
+// close ends the connection. Only the first call has an effect.
+func (p *Port) close(err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), sendq.CloseTimeout)
+	defer cancel()
+	if errors.Is(err, errPeerGone) {
+		cancel()
+	}
+	p.closeWithin(ctx, err)
+}
+
+// closeWithin is like close, but writes queued messages until ctx is done.
+func (p *Port) closeWithin(ctx context.Context, err error) {
+	if !p.ending.CompareAndSwap(false, true) {
+		return
+	}
+	s, r := p.server, AsRefusal(err)
+	p.err = err
+	p.cancel()
+	p.calls.close(p.closeSession)
+
+	p.queue.Flush() // this may be the goroutine that had promised to
+	p.queue.WaitWritten(ctx)
+
+	s.counters.ended.add(r.Code)
+	s.trace(func(t *Trace) {
+		if t.Closed != nil {
+			t.Closed(p.Info(), r)
+		}
+	})
+	s.log.Debug("connection ended", "dialect", p.binding.dialect.Name(), "remote", p.conn.RemoteAddr(), "code", r.Code, "err", r)
+
+	p.recipient.Close()
+	p.queue.ReleaseBudget()
+	if c, ok := p.conn.(lingerer); ok && (r.Code == CodeTooLarge || r.Code == CodeQuota) {
+		c.Linger(sendq.CloseTimeout) // the peer is probably still sending, and a reset would hide the reason
+	}
+	_ = p.conn.Close(closeCode(r), r.Sentence())
+	p.gate.Leave(p.source)
+	s.conns.remove(p)
+	close(p.ended)
+}
+
+// A lingerer is a connection that can discard input for a while after Close.
+type lingerer interface {
+	Linger(time.Duration) <-chan struct{}
+}
+
+// closeSession is the last of the serialized calls.
+func (p *Port) closeSession() {
+	s := p.server
+	if p.session != nil {
+		p.session.Close(p.err) // may reply
+	}
+	s.groups.LeaveAll(&p.member)
+	s.games.CancelAll(&p.member)
+	s.topics.UnsubscribeAll(&p.member)
+	if a, ok := p.recipient.Address(); ok {
+		s.rates.Save(p.source, a, p.reader.rates)
+	}
+	p.reader.stopAwaitingReady()
+}
+
+// awaitAcks lets the session acknowledge what it has been sent. It waits only briefly, since a
+// frozen peer would use up all of ctx.
+func (p *Port) awaitAcks(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, sendq.CloseTimeout)
+	defer cancel()
+	p.queue.WaitAcknowledged(ctx)
+}

@@ -1,0 +1,154 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/sotto-relay/sotto/relay/internal/delivery"
+	"github.com/sotto-relay/sotto/relay/internal/sendq"
+	"github.com/sotto-relay/sotto/transport"
+)
+
+// A login holds the terms on which a session has its address.
+type login struct {
+	weak, acks   bool // see Claim
+	token        string
+	cancelExpiry func() // nil if the grant does not expire
+}
+
+// Claim binds the session to an address, marks it as ready, and starts delivering the
+// address's inbox. By default, an older session with that address is closed with
+// CodeReplaced, and its unwritten messages go to this one.
+//
+// A session that already has an address moves to the new one. It leaves all matchmaking
+// queues, but keeps its groups and subscriptions. Claiming the same address again only
+// renews the token, if one is given, and calls Confirm with the number of messages in the
+// inbox. Sessions that use Acks can claim only once.
+//
+// The error is a [*Refusal] or an error from the inbox or Recheck. After an error the session
+// keeps its previous address, unless that was already released, in which case the session ends.
+func (p *Port) Claim(c Claim) error {
+	current, claimed := p.recipient.Address()
+	switch {
+	case claimed && (c.Acks || p.login.acks):
+		return &Refusal{Code: CodeInternal, Err: errors.New("relay: the session has an address already")}
+	case claimed && current == c.Address:
+		return p.claimAgain(&c)
+	case p.server.Load() == Overloaded:
+		p.Limited("Load")
+		return &Refusal{Code: CodeOverloaded, Reason: "relay overloaded, retry later"}
+	}
+	if c.Token == "" {
+		c.Token = p.login.token
+	}
+	grant, err := p.askToClaim(c.Address, c.Weak, c.Token)
+	if err == nil && c.Recheck != nil {
+		err = c.Recheck()
+	}
+	if err != nil {
+		return err
+	}
+	return p.attach(&c, claimed, grant)
+}
+
+// attach carries out a claim that the policy has granted. With moves, the session has another
+// address.
+func (p *Port) attach(c *Claim, moves bool, grant Grant) error {
+	if p.flusher.Hold() {
+		defer p.flusher.Release()
+	}
+	s := p.server
+	p.queue.SetOptions(sendq.Options{Acks: c.Acks, MessageBytes: c.MessageBytes, Announce: c.Announce})
+	if c.Unproven {
+		p.Unproven(0)
+	}
+	claim := &delivery.Claim{
+		Address: c.Address, Greeting: c.Greeting, Kind: c.Kind, Confirm: c.Confirm,
+		Rank: p.identity.id, Latest: c.Latest || moves, Weak: c.Weak, Strength: c.Strength,
+		Reject: c.InUse == Reject, Share: c.InUse == Share, Secondary: c.Secondary, Unproven: c.Unproven,
+	}
+	if claim.Latest {
+		claim.Rank = s.conns.sequence.Add(1)
+	}
+	if moves {
+		if err := p.recipient.Vacate(claim); err != nil {
+			return err
+		}
+		s.games.CancelAll(&p.member)
+	}
+	err := p.recipient.Attach(claim, func() {
+		p.login.weak, p.login.acks, p.login.token = c.Weak, c.Acks, c.Token
+		p.applyGrant(grant)
+		p.Ready()
+		s.rates.Restore(p.source, p.Address(), &p.reader.rates)
+		s.trace(func(t *Trace) {
+			if t.Claimed != nil {
+				t.Claimed(p.Info(), p.Address())
+			}
+		})
+	})
+	if err != nil && moves { // the address was contested just now, and the old one is gone
+		p.End(err)
+	}
+	return err
+}
+
+// claimAgain is Claim for the address that the session has.
+func (p *Port) claimAgain(c *Claim) error {
+	if c.Token != "" {
+		if err := p.Renew(c.Token); err != nil {
+			return err
+		}
+	}
+	p.recipient.Strengthen(c.Strength)
+	if c.Confirm != nil {
+		c.Confirm(p.Queued(c.Address))
+	}
+	return nil
+}
+
+// Renew passes a new token to Policy.Claim and replaces the session's grant. If the policy
+// refuses, the error is a [*Refusal] and the old token and grant remain. If the session has
+// no address yet, the token is only saved for Claim.
+func (p *Port) Renew(token string) error {
+	if a, ok := p.recipient.Address(); ok {
+		grant, err := p.askToClaim(a, p.login.weak, token)
+		if err != nil {
+			return err
+		}
+		p.applyGrant(grant)
+	}
+	p.login.token = token
+	return nil
+}
+
+// askToClaim asks the policy whether the session may have, or keep, an address.
+func (p *Port) askToClaim(a Address, weak bool, token string) (Grant, error) {
+	hook := p.server.Policy.Claim
+	if hook == nil {
+		return Grant{}, nil
+	}
+	var grant Grant // not read after a timeout, when the hook may still write it
+	r := ask(p, func(ctx context.Context, info ClaimInfo) (err error) {
+		grant, err = hook(ctx, info)
+		return err
+	}, ClaimInfo{Conn: p.Info(), Address: a, Weak: weak, Token: token})
+	if r != nil {
+		return Grant{}, r
+	}
+	return grant, nil
+}
+
+// applyGrant replaces the session's grant.
+func (p *Port) applyGrant(g Grant) {
+	if p.login.cancelExpiry != nil {
+		p.login.cancelExpiry()
+		p.login.cancelExpiry = nil
+	}
+	if !g.Expires.IsZero() {
+		p.login.cancelExpiry = p.After(time.Until(g.Expires), func() {
+			p.End(&Refusal{Code: CodeNotAuthenticated, Close: transport.CloseTryLater, Reason: "the authorization has expired"})
+		})
+	}
+}

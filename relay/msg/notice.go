@@ -1,0 +1,32 @@
+package msg
+
+// A Notice is an event reported to a session. The memory it refers to is valid only during
+// the call.
+type Notice struct {
+	Kind NoticeKind
+	Name Address // the game, or the topic filter
+	Peer Address // the matched player, or the recipient of the message
+
+	Asked bool // the notice answers the session's own call of Match, which is still running
+
+	// These fields are set in notices about a message that the session sent.
+	ID    ID
+	Flags uint8
+	Proof []byte // as passed to Port.Acknowledge by the recipient
+	Code  Code   // the reason, for NoticeDropped
+}
+
+// NoticeKind says what a Notice is about.
+type NoticeKind uint8
+
+const (
+	NoticeWaiting NoticeKind = iota // the session is queued for a game
+	NoticeMatched                   // the session was matched with Peer
+	NoticeGap                       // publications were dropped
+
+	// The remaining kinds concern a message whose Outcome was Delivered or Stored.
+	NoticeAcknowledged // the recipient acknowledged it
+	NoticeStored       // it was stored, because the recipient left or did not acknowledge in time
+	NoticeExpired      // it expired unread
+	NoticeDropped      // it was evicted from a full inbox, or did not fit into one
+)

@@ -1,0 +1,250 @@
+package relay
+
+import (
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/sotto-relay/sotto/internal/budget"
+	"github.com/sotto-relay/sotto/relay/internal/admit"
+	"github.com/sotto-relay/sotto/transport"
+	"golang.org/x/time/rate"
+)
+
+// A batch of incoming messages ends after batchBytes, so that a peer that never pauses cannot delay
+// its own messages indefinitely. Each message counts batchOverhead more than its size.
+const (
+	batchBytes    = 64 << 10
+	batchOverhead = 256
+)
+
+// A reader is the read loop of a connection. It applies the limits on size and rate, and passes
+// messages to the session. The queues that a batch of messages is pushed to are flushed at its end.
+type reader struct {
+	port   *Port
+	budget *budget.Reader // accounts for the incoming message
+
+	// Changed only by the serialized calls.
+	ready      bool
+	readyTimer *time.Timer
+	rates      admit.Rates
+	receiving  bool // Session.Receive is running
+
+	// Owned by the reading goroutine.
+	inBatch bool
+	batched int       // bytes in the batch
+	now     time.Time // when the batch began
+	resume  *time.Timer
+
+	throttled atomic.Bool // reading has been paused at some time
+	paused    atomic.Bool // reading is paused now
+}
+
+func (r *reader) init(p *Port) {
+	r.port, r.rates, r.budget = p, p.binding.newRates(), p.server.transit.Reader(p.source)
+	if c, ok := p.conn.(interface{ SetBudget(*budget.Reader) }); ok {
+		c.SetBudget(r.budget)
+	}
+	if c, ok := p.conn.(transport.Batcher); ok {
+		c.SetDry(r.endBatch)
+	}
+	p.conn.SetReadLimit(p.binding.limits.UnreadyBytes)
+	p.server.admission.AddUnready(1)
+	p.calls.enter() // the timer may fire before it has been assigned
+	defer p.calls.exit()
+	r.readyTimer = time.AfterFunc(p.binding.limits.ReadyTimeout, func() {
+		p.Limited("ReadyTimeout")
+		// The network may have been slow, so the client should try again.
+		p.close(&Refusal{Code: CodeNotAuthenticated, Close: transport.CloseTryLater, Reason: "not ready in time"})
+	})
+}
+
+func (r *reader) setReady() {
+	if !r.ready {
+		r.stopAwaitingReady()
+		r.ready = true
+		r.port.conn.SetReadLimit(r.port.binding.limits.MessageBytes)
+	}
+}
+
+func (r *reader) stopAwaitingReady() {
+	if r.readyTimer != nil {
+		r.readyTimer.Stop()
+		r.readyTimer = nil
+		r.port.server.admission.AddUnready(-1)
+	}
+}
+
+// receivedAt returns when the message that the session is handling arrived, or the zero time.
+func (r *reader) receivedAt() time.Time {
+	if r.receiving {
+		return r.now
+	}
+	return time.Time{}
+}
+
+// run serves the connection until it ends. It continues on a new goroutine once the session is
+// ready, since handshakes need a large stack and an idle connection should not keep that.
+func (r *reader) run() {
+	err := r.port.startSession()
+	for err == nil && !r.ready {
+		err = r.readOne()
+	}
+	if err != nil {
+		r.finish(err)
+		return
+	}
+	r.endBatch() // writing needs a large stack too
+	go r.readAll()
+}
+
+func (r *reader) readAll() {
+	for {
+		if err := r.readOne(); err != nil {
+			r.finish(err)
+			return
+		}
+	}
+}
+
+func (r *reader) finish(err error) {
+	r.endBatch()
+	r.port.close(err)
+	<-r.port.ended
+	r.port.server.tasks.End()
+}
+
+// readOne keeps its frame small: it decides whether an idle connection's stack has 2 KiB or 4.
+func (r *reader) readOne() error {
+	kind, data, err := r.port.conn.Read()
+	if err != nil {
+		return r.readFailed(err)
+	}
+	return r.receive(kind, data)
+}
+
+//go:noinline
+func (r *reader) readFailed(err error) error {
+	switch {
+	case errors.Is(err, transport.ErrMalformed):
+		return &Refusal{Code: CodeMalformed, Err: err}
+	case !errors.Is(err, transport.ErrTooLarge):
+		return peerGone(err)
+	case !r.ready:
+		r.port.Limited("UnreadyBytes")
+	case r.port.conn.Value(transport.DatagramKey) != nil:
+		r.port.Limited("DatagramBytes,MessageBytes")
+	default:
+		r.port.Limited("MessageBytes")
+	}
+	return r.excess(&Refusal{Code: CodeTooLarge}, nil)
+}
+
+//go:noinline
+func (r *reader) receive(kind transport.Kind, data []byte) error {
+	p := r.port
+	p.server.counters.messages.Add(1)
+	r.beginBatch()
+	if !r.charge(data) {
+		if p.ending.Load() {
+			return errPeerGone
+		}
+		return r.excess(&Refusal{Code: CodeRateLimited}, data)
+	}
+	if !p.calls.enter() {
+		return errPeerGone
+	}
+	defer p.calls.exit()
+	r.receiving = true
+	err := p.session.Receive(p.ctx, kind, data)
+	r.receiving = false
+	r.batched += len(data) + batchOverhead
+	if _, ok := p.conn.(transport.Batcher); !ok || r.batched > batchBytes {
+		r.endBatch()
+	}
+	return err
+}
+
+// excess handles a message that exceeds a limit. An error ends the connection.
+func (r *reader) excess(refusal *Refusal, data []byte) error {
+	session, ok := r.port.session.(Metered)
+	if !ok {
+		return refusal
+	}
+	if !r.port.calls.enter() {
+		return errPeerGone
+	}
+	defer r.port.calls.exit()
+	return session.Excess(refusal, data)
+}
+
+func (r *reader) beginBatch() {
+	if !r.inBatch {
+		r.inBatch, r.batched, r.now = true, 0, time.Now()
+		r.port.flusher.Hold()
+	}
+}
+
+func (r *reader) endBatch() {
+	if r.inBatch {
+		r.inBatch = false
+		r.port.flusher.Release()
+	}
+}
+
+// charge counts a message against the connection's rates and reports whether it may be processed.
+// For a Throttled session it waits, and fails only if the connection ends meanwhile.
+func (r *reader) charge(data []byte) bool {
+	if (r.rates.Messages != nil || r.rates.Publications != nil) && !r.isFreeAnswer(data) {
+		if !r.takeTokens(r.rates.Messages, 1, "MessageRate") {
+			return false
+		}
+		t, ok := r.port.session.(Throttled)
+		if ok && t.Costly(data) && !r.takeTokens(r.rates.Publications, 1, "PublicationRate") {
+			return false
+		}
+	}
+	return r.takeTokens(r.rates.Bytes, len(data), "ByteRate")
+}
+
+func (r *reader) isFreeAnswer(data []byte) bool {
+	session, ok := r.port.session.(Answering)
+	return ok && session.Answers(data) && r.port.queue.UseAckCredit()
+}
+
+func (r *reader) takeTokens(bucket *rate.Limiter, n int, limit string) bool {
+	if bucket == nil || bucket.AllowN(r.now, n) {
+		return true
+	}
+	if _, ok := r.port.session.(Throttled); !ok {
+		r.port.Limited(limit)
+		return false
+	}
+	r.now = time.Now()
+	delay := admit.Overdraw(bucket, r.now, n)
+	if delay == 0 {
+		return true
+	}
+	r.port.Limited(limit)
+	return r.pause(delay)
+}
+
+// pause waits for d. It returns false if the connection ends first.
+func (r *reader) pause(d time.Duration) bool {
+	if r.resume == nil {
+		r.throttled.Store(true)
+		r.resume = time.NewTimer(d)
+	} else {
+		r.resume.Reset(d)
+	}
+	r.endBatch() // messages that have been read must not wait as well
+	r.paused.Store(true)
+	defer r.paused.Store(false)
+	select {
+	case <-r.resume.C:
+		r.beginBatch()
+		return true
+	case <-r.port.ctx.Done():
+		return false
+	}
+}

@@ -1,0 +1,98 @@
+package relay
+
+import (
+	"context"
+
+	"github.com/sotto-relay/sotto/relay/internal/delivery"
+)
+
+// Send sets m.From to the session's address and routes m to the recipient's session, another
+// relay or the inbox. It waits only for Policy.Send. If the status is Pending, the final
+// outcome is reported through [Settler]. Send does not retain m, so a session can reuse one
+// Message to avoid allocations.
+func (p *Port) Send(m *Message) Outcome {
+	m.From = p.Address()
+	if hook := p.server.Policy.Send; hook != nil {
+		if r := ask(p, hook, p.identity.sendInfo(m)); r != nil {
+			return p.server.refuse(r)
+		}
+	}
+	return p.server.router.Send(m, p.origin(&p.binding.quota), p.reader.receivedAt())
+}
+
+// Arrive delivers a message forwarded by another relay. If the recipient has no local
+// session, it is refused with CodeNotHere. m.From is used as given. The realm's [Screener]
+// and Policy.Send are consulted, and the Outcome is as for [Port.Send].
+func (p *Port) Arrive(m *Message) Outcome {
+	if p.server.screens(m.To, m.From) {
+		return p.server.ledger.Refuse(CodeDenied)
+	}
+	if r := p.askAboutArrival(m); r != nil {
+		return p.server.ledger.Refuse(r.Code)
+	}
+	return p.server.router.SendLocal(m, p.origin(&p.binding.quota))
+}
+
+// Keep stores a message transferred from another relay's inbox, with the same checks as
+// [Port.Arrive]. It does so even if the recipient is online, so the outcome is never
+// Delivered. Stored means that the inbox has committed the message.
+func (p *Port) Keep(m *Message) Outcome {
+	if p.server.screens(m.To, m.From) {
+		o := p.server.ledger.Refuse(CodeDenied)
+		o.Screened = true
+		return o
+	}
+	if r := p.askAboutArrival(m); r != nil {
+		return p.server.ledger.Refuse(r.Code)
+	}
+	return p.server.router.Store(m, p.origin(&p.binding.quota))
+}
+
+// askAboutArrival consults Policy.Send about a message from another relay. A refusal never ends the
+// link.
+func (p *Port) askAboutArrival(m *Message) *Refusal {
+	if hook := p.server.Policy.Send; hook != nil {
+		return consult(p.ctx, p.server, p.identity.dialect, hook, p.identity.sendInfo(m))
+	}
+	return nil
+}
+
+func (p *Port) origin(quota *delivery.Quota) delivery.Origin {
+	return delivery.Origin{Sender: p.events(), Flusher: &p.flusher, Quota: quota}
+}
+
+// Acknowledge records that the peer has received the message with the given sender and id.
+// It is ignored if no such message awaits acknowledgement or was skipped. If proof is not
+// empty, the sender gets it in a NoticeAcknowledged.
+func (p *Port) Acknowledge(from Address, id ID, proof []byte) {
+	p.recipient.Acknowledge(from, id, proof)
+}
+
+// Skip takes a message out of the session's window without acknowledging it. The message stays
+// in the inbox for the next session, or is put there. If there is no room for it, it is dropped
+// and its sender gets a NoticeDropped. Skip is ignored if no such message awaits acknowledgement.
+func (p *Port) Skip(from Address, id ID) { p.recipient.Skip(from, id) }
+
+// Queued returns the number of messages in the inbox of a. Errors are logged.
+func (p *Port) Queued(a Address) int {
+	s := p.server
+	if s.Inbox == nil {
+		return 0
+	}
+	n, _, err := s.Inbox.Count(s.ctx, a)
+	if err != nil {
+		s.log.Error("cannot count the messages in an inbox", "err", err)
+	}
+	return n
+}
+
+// EraseInbox deletes the stored messages for the session's address and returns the number
+// deleted, even if the inbox then returns an error. Messages already queued for the peer may
+// still be delivered.
+func (p *Port) EraseInbox(ctx context.Context) (n int, err error) {
+	a, ok := p.recipient.Address()
+	if !ok {
+		return 0, nil
+	}
+	return p.server.router.Erase(ctx, a)
+}
