@@ -35,7 +35,10 @@ var allowed = []struct {
 		"transport/proxyproto", "transport/certs"}, []string{"transport"}},
 	{[]string{"inbox/disk", "inbox/nats", "inbox/inboxtest"}, []string{"inbox"}},
 	// transport/pipe is for Server.Dial: it imports the standard library alone.
-	{[]string{"relay"}, []string{"transport", "transport/pipe", "inbox", "pubsub"}},
+	{[]string{"relay"}, []string{"transport", "transport/pipe", "inbox", "pubsub", "relay/msg", "relay/internal/"}},
+	{[]string{"relay/msg"}, []string{"inbox"}},
+	{[]string{"relay/internal/"}, []string{"transport", "inbox", "pubsub", "relay/msg", "relay/internal/ledger", "relay/internal/tasks"}},
+	{[]string{"relay/internal/delivery", "relay/internal/fanout"}, []string{"relay/internal/sendq"}},
 	{[]string{"relay/dialect/blind/audit"}, []string{"frame"}},
 	{[]string{"relay/dialect/blind"}, []string{"relay", "frame", "transport", "inbox", "relay/dialect/blind/audit"}},
 	{[]string{"relay/dialect/brep", "relay/dialect/jsonmsg", "relay/dialect/mailbox", "relay/policy", "mesh"},
@@ -96,6 +99,7 @@ var linked = map[string][]string{
 }
 
 func init() {
+	linked["relay/internal/admit"], linked["relay/internal/delivery"] = linked["relay"], linked["relay"]
 	linked["relay/client/brepconn"] = linked["crypto"]
 	linked["internal/cardstore"], linked["internal/entryid"] = linked["crypto"], linked["crypto"]
 	linked["internal/sharedstate"] = append([]string{"github.com/gofrs/flock"}, linked["inbox/disk"]...)
