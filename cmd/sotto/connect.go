@@ -141,35 +141,26 @@ func (a *account) connect(ctx context.Context, cancel context.CancelCauseFunc, p
 	if a.known, err = knownRelays(a.known); err != nil {
 		return nil, nil, err
 	}
-	dial, err := a.dialer()
+	config, err := a.clientConfig(id)
 	if err != nil {
 		return nil, nil, err
 	}
 	if a.p.dial != nil {
-		dial = a.p.dial
+		config.Dial = a.p.dial
 	}
 	store, closeStore, err := a.openState()
 	if err != nil {
 		return nil, nil, err
 	}
-	config := &client.Config{
-		Identity:     id,
-		Dial:         a.link.observe(dial),
-		Address:      a.address,
-		Relay:        a.relayKey,
-		Trust:        handshake.NewFileTrust(a.known),
-		Encrypted:    isEncrypted,
-		StartOffline: offline && a.state != "",
-		PingInterval: a.pingInterval(),
-		Store:        store,
-		Secondary:    a.receiver == nil,
-		LargeLetters: a.receiver != nil,
-		Logger:       slog.New(slog.DiscardHandler), // what follows tells the user
-		Trace:        a.trace(cancel, persist),
-		Contacts: func(to crypto.PublicKey) (crypto.X25519Key, bool) {
-			key, ok := a.contacts[to]
-			return key, ok
-		},
+	config.Dial, config.Store = a.link.observe(config.Dial), store
+	config.Relay, config.Trust = a.relayKey, handshake.NewFileTrust(a.known)
+	config.StartOffline = offline && a.state != ""
+	config.Secondary, config.LargeLetters = a.receiver == nil, a.receiver != nil
+	config.Logger = slog.New(slog.DiscardHandler) // the trace tells the user
+	config.Trace = a.trace(cancel, persist)
+	config.Contacts = func(to crypto.PublicKey) (crypto.X25519Key, bool) {
+		key, ok := a.contacts[to]
+		return key, ok
 	}
 	if r := a.receiver; r != nil {
 		config.Files, config.DiscardUnreadable = r.files, r.discardUnreadable

@@ -7,12 +7,12 @@ import (
 	"fmt"
 	"net"
 	"net/url"
-	"time"
 
+	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/input"
-	"github.com/sotto-relay/sotto/relay/dialect/brep"
+	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/dial"
 	"github.com/sotto-relay/sotto/transport"
-	"github.com/sotto-relay/sotto/transport/tcp"
 	"github.com/sotto-relay/sotto/transport/ws"
 )
 
@@ -69,28 +69,26 @@ func (r *remote) hostPort() string {
 	return net.JoinHostPort(r.url.Hostname(), port)
 }
 
-// pingInterval is for client.Config: a WebSocket has pings of its own.
-func (r *remote) pingInterval() time.Duration {
-	if r.isWeb() {
-		return 0
-	}
-	return 30 * time.Second
-}
-
-// dialer returns the way to the relay.
-func (r *remote) dialer() (transport.Dialer, error) {
+// clientConfig returns the configuration of a client with this identity at the relay.
+func (r *remote) clientConfig(id *crypto.Identity) (*client.Config, error) {
 	roots, err := r.roots()
 	if err != nil {
 		return nil, err
 	}
-	config := &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
-	switch r.url.Scheme {
-	case "ws", "wss":
-		return ws.Dialer(r.url.String(), &ws.DialOptions{TLS: config}), nil
-	case "tcp":
-		config = nil
+	var o dial.Options
+	if roots != nil {
+		o.TLS = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
 	}
-	return tcp.Dialer(r.hostPort(), brep.Framing{}, &tcp.DialOptions{TLS: config}), nil
+	return dial.Config(r.url.String(), id, &o)
+}
+
+// dialer returns the way to the relay.
+func (r *remote) dialer() (transport.Dialer, error) {
+	config, err := r.clientConfig(nil)
+	if err != nil {
+		return nil, err
+	}
+	return config.Dial, nil
 }
 
 // roots returns the authorities to believe; nil stands for those of the system.
@@ -107,9 +105,4 @@ func (r *remote) roots() (*x509.CertPool, error) {
 		return nil, errors.New("--ca " + r.ca + " has no certificate in PEM")
 	}
 	return roots, nil
-}
-
-// isEncrypted says whether a connection is over TLS.
-func isEncrypted(c transport.Conn) bool {
-	return c.Value(ws.TLSKey) != nil || c.Value(tcp.TLSKey) != nil
 }

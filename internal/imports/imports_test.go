@@ -47,6 +47,7 @@ var allowed = []struct {
 	{[]string{"relay/dialect/brep"}, []string{"relay/client/brepconn"}},
 	{[]string{"relay/client"}, []string{"frame", "transport", "inbox", "pubsub", "crypto", "handshake", "relay/client/brepconn"}},
 	{[]string{"internal/cardstore", "internal/entryid"}, []string{"crypto", "frame", "inbox"}},
+	{[]string{"relay/client/dial"}, []string{"relay/client", "relay/client/brepconn", "crypto", "handshake", "transport", "transport/ws", "transport/tcp"}},
 	{[]string{"relay/metrics"}, []string{"relay", "mesh", "transport/udp"}},
 	{[]string{"relay/node"}, []string{"relay", "relay/dialect/", "mesh", "crypto", "frame", "inbox",
 		"transport", "transport/ws", "transport/tcp", "transport/udp", "transport/proxyproto"}},
@@ -100,6 +101,7 @@ var linked = map[string][]string{
 
 func init() {
 	linked["relay/internal/admit"], linked["relay/internal/delivery"] = linked["relay"], linked["relay"]
+	linked["relay/client/dial"] = slices.Concat(linked["relay/client"], linked["transport/ws"])
 	linked["relay/client/brepconn"] = linked["crypto"]
 	linked["internal/cardstore"], linked["internal/entryid"] = linked["crypto"], linked["crypto"]
 	linked["internal/sharedstate"] = append([]string{"github.com/gofrs/flock"}, linked["inbox/disk"]...)

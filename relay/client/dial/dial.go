@@ -1,0 +1,127 @@
+// Package dial connects a [client.Client] to the relay that a URL or a pairing string names.
+//
+// A target is one of:
+//
+//	wss://HOST/PATH, ws://HOST/PATH   WebSocket; https and http mean the same
+//	tls://HOST:PORT, tcp://HOST:PORT  a stream
+//	URL#KEY                           any of these, with the relay's key in hex
+//	sotto://KEY@HOST/PATH?...         a contact's [crypto.Pairing], or the demo's link to one
+//
+// The scheme may be left out for port 443 (wss) and for loopback hosts (ws). If the target has the
+// relay's key, no other key is accepted. Otherwise the Client trusts the first key that it sees, for
+// as long as it runs; set [client.Config.Trust] to remember it for longer.
+package dial
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net/http"
+	"sync/atomic"
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/handshake"
+	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/brepconn"
+	"github.com/sotto-relay/sotto/transport"
+	"github.com/sotto-relay/sotto/transport/tcp"
+	"github.com/sotto-relay/sotto/transport/ws"
+)
+
+// Options configures the transport. A nil *Options selects the defaults.
+type Options struct {
+	// TLS replaces the defaults of crypto/tls, for example to trust a private authority. It is an
+	// error for a target without TLS.
+	TLS *tls.Config
+
+	// Header is sent with each WebSocket request. It is an error for tcp and tls targets.
+	Header http.Header
+}
+
+// Connect logs in as id at the relay that target names. It returns the error of the first attempt
+// instead of retrying; once connected, the Client reconnects by itself. For a pairing string it
+// also calls [client.Client.Pair]. ctx has no effect after Connect has returned.
+//
+// To wait for a relay that is not up yet, or to set other options, use [Config].
+func Connect(ctx context.Context, target string, id *crypto.Identity, o *Options) (*client.Client, error) {
+	t, err := parse(target)
+	if err != nil {
+		return nil, fmt.Errorf("dial: %w", err)
+	}
+	config, err := t.config(id, o)
+	if err != nil {
+		return nil, err
+	}
+	c, err := loginOnce(ctx, config)
+	if err != nil {
+		return nil, fmt.Errorf("dial: cannot log in at %s://%s: %w", t.url.Scheme, t.url.Host, err)
+	}
+	if t.pairing != nil {
+		if err := c.Pair(ctx, *t.pairing); err != nil {
+			_ = c.Close()
+			return nil, err
+		}
+	}
+	return c, nil
+}
+
+// loginOnce is client.New without retries.
+func loginOnce(parent context.Context, config *client.Config) (*client.Client, error) {
+	ctx, cancel := context.WithCancelCause(parent)
+	defer cancel(nil)
+	var connected atomic.Bool
+	config.Trace = &client.Trace{
+		Connected: func(handshake.Relay) { connected.Store(true) },
+		Disconnected: func(err error, _ time.Duration) {
+			if !connected.Load() {
+				cancel(err)
+			}
+		},
+	}
+	c, err := client.New(ctx, config)
+	if err != nil && ctx.Err() != nil && parent.Err() == nil {
+		return nil, context.Cause(ctx)
+	}
+	return c, err
+}
+
+// Config returns the configuration that [Connect] would use, to be adjusted and passed to
+// [client.New]. It does not use the network. Of a pairing string it uses only the relay; pass the
+// rest to [client.Client.Pair].
+func Config(target string, id *crypto.Identity, o *Options) (*client.Config, error) {
+	t, err := parse(target)
+	if err != nil {
+		return nil, fmt.Errorf("dial: %w", err)
+	}
+	return t.config(id, o)
+}
+
+func (t *target) config(id *crypto.Identity, o *Options) (*client.Config, error) {
+	if o == nil {
+		o = &Options{}
+	}
+	switch {
+	case o.TLS != nil && !t.isTLS():
+		return nil, errors.New("dial: Options.TLS is set, but the target is not encrypted; use wss:// or tls://")
+	case len(o.Header) > 0 && !t.isWeb():
+		return nil, errors.New("dial: Options.Header requires a ws:// or wss:// target")
+	}
+	c := &client.Config{Identity: id, Address: t.address(), Relay: t.relay, Encrypted: isEncrypted}
+	if t.isWeb() {
+		c.Dial = ws.Dialer(t.url.String(), &ws.DialOptions{TLS: o.TLS, Header: o.Header})
+		return c, nil
+	}
+	options := &tcp.DialOptions{TLS: o.TLS}
+	if t.isTLS() && o.TLS == nil {
+		options.TLS = &tls.Config{MinVersion: tls.VersionTLS12}
+	}
+	c.Dial = tcp.Dialer(t.url.Host, brepconn.Framing{}, options)
+	c.PingInterval = 30 * time.Second // unlike WebSocket, a stream does not detect a dead peer
+	return c, nil
+}
+
+func isEncrypted(c transport.Conn) bool {
+	return c.Value(ws.TLSKey) != nil || c.Value(tcp.TLSKey) != nil
+}
