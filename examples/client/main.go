@@ -11,22 +11,18 @@ import (
 	"io"
 	"log"
 	"log/slog"
-	"net"
-	"net/http"
 	"os"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/inbox"
-	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client"
-	"github.com/sotto-relay/sotto/relay/dialect/brep"
-	"github.com/sotto-relay/sotto/transport/ws"
+	"github.com/sotto-relay/sotto/relay/client/dial"
+	"github.com/sotto-relay/sotto/relay/node"
 )
 
 // greet says hello to somebody and returns the answer.
 func greet(ctx context.Context, id *crypto.Identity, url string, to crypto.PublicKey) (string, error) {
-	c, err := client.New(ctx, &client.Config{Identity: id, Dial: ws.Dialer(url, nil)})
+	c, err := dial.Connect(ctx, url, id, nil)
 	if err != nil {
 		return "", err
 	}
@@ -47,7 +43,7 @@ func greet(ctx context.Context, id *crypto.Identity, url string, to crypto.Publi
 
 // answer answers whoever writes, until ctx ends.
 func answer(ctx context.Context, id *crypto.Identity, url string) error {
-	c, err := client.New(ctx, &client.Config{Identity: id, Dial: ws.Dialer(url, nil)})
+	c, err := dial.Connect(ctx, url, id, nil)
 	if err != nil {
 		return err
 	}
@@ -78,19 +74,12 @@ func run(ctx context.Context, out io.Writer) error {
 	}
 	ann, bob, relayID := ids[0], ids[1], ids[2]
 
-	srv := &relay.Server{Inbox: inbox.NewMemory(nil), Logger: slog.New(slog.DiscardHandler)}
-	defer srv.Close()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	relay, err := node.New(node.Config{Identity: relayID, Listeners: []node.Listener{{URL: "ws://127.0.0.1:0"}}})
 	if err != nil {
 		return err
 	}
-	hs := &http.Server{
-		Handler:           ws.Handler(srv.Speak(brep.Dialect{Identity: relayID}), nil),
-		ReadHeaderTimeout: 5 * time.Second,
-	}
-	defer hs.Close()
-	go func() { _ = hs.Serve(l) }() // until Close
-	url := "ws://" + l.Addr().String()
+	defer relay.Close()
+	url := relay.URLs()[0]
 
 	ctx, cancel := context.WithCancel(ctx)
 	answered := make(chan error, 1)

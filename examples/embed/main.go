@@ -18,11 +18,9 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/inbox"
-	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client"
-	"github.com/sotto-relay/sotto/relay/dialect/brep"
-	"github.com/sotto-relay/sotto/transport/ws"
+	"github.com/sotto-relay/sotto/relay/client/dial"
+	"github.com/sotto-relay/sotto/relay/node"
 )
 
 func main() {
@@ -35,19 +33,22 @@ func main() {
 }
 
 func run(ctx context.Context, out io.Writer) error {
-	// The relay: an identity, where messages wait, and a place in the mux.
+	// The relay: an identity, and a place in the mux.
 	id, err := crypto.GenerateIdentity() // a service keeps one: LoadOrCreateIdentity
 	if err != nil {
 		return err
 	}
-	srv := &relay.Server{Inbox: inbox.NewMemory(nil), Logger: slog.New(slog.DiscardHandler)}
-	defer srv.Close()
+	n, err := node.New(node.Config{Identity: id}) // a durable one also has a Store: disk.Open
+	if err != nil {
+		return err
+	}
+	defer n.Close()
 	mux := http.NewServeMux()
-	mux.Handle("/relay", ws.Handler(srv.Speak(brep.Dialect{Identity: id}), nil))
+	mux.Handle("/sotto/", n.Handler())
 
 	// The service.
 	mux.HandleFunc("/hello", func(w http.ResponseWriter, _ *http.Request) {
-		fmt.Fprintf(w, "hello, %d are connected to the relay", srv.Stats().Sessions)
+		fmt.Fprintf(w, "hello, %d are connected to the relay", n.Server().Stats().Sessions)
 	})
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -59,8 +60,8 @@ func run(ctx context.Context, out io.Writer) error {
 
 	err = errors.Join(
 		visit(ctx, out, l.Addr().String(), id.Public()),
-		service.Shutdown(ctx), // what is not a relay's
-		srv.Shutdown(ctx),     // and what is
+		n.Shutdown(ctx), // first, so that no long poll holds up the service
+		service.Shutdown(ctx),
 	)
 	if e := <-served; e != http.ErrServerClosed {
 		err = errors.Join(err, e)
@@ -71,11 +72,7 @@ func run(ctx context.Context, out io.Writer) error {
 // visit does what people would do with the service.
 func visit(ctx context.Context, out io.Writer, host string, relayKey crypto.PublicKey) error {
 	login := func(id *crypto.Identity) (*client.Client, error) {
-		return client.New(ctx, &client.Config{
-			Identity: id,
-			Dial:     ws.Dialer("ws://"+host+"/relay", nil),
-			Relay:    &relayKey,
-		})
+		return dial.Connect(ctx, "ws://"+host+"/sotto/#"+relayKey.String(), id, nil)
 	}
 	annID, errAnn := crypto.GenerateIdentity()
 	bobID, errBob := crypto.GenerateIdentity()

@@ -13,19 +13,15 @@ import (
 	"io"
 	"log"
 	"log/slog"
-	"net"
-	"net/http"
 	"os"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/inbox/disk"
 	"github.com/sotto-relay/sotto/mesh"
-	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client"
-	"github.com/sotto-relay/sotto/relay/dialect/brep"
-	"github.com/sotto-relay/sotto/transport"
-	"github.com/sotto-relay/sotto/transport/ws"
+	"github.com/sotto-relay/sotto/relay/client/dial"
+	"github.com/sotto-relay/sotto/relay/node"
 )
 
 func main() {
@@ -37,81 +33,52 @@ func main() {
 	}
 }
 
-// An operator runs one relay.
+// An operator runs one durable relay.
 type operator struct {
-	name  string
 	id    *crypto.Identity
-	host  string // HOST:PORT
-	peers []mesh.Peer
-	store inbox.Store
-
-	srv  *relay.Server
-	web  *http.Server
-	stop context.CancelFunc
-	done chan error // from what start began, one each
+	db    *disk.DB
+	url   string
+	mesh  mesh.Config
+	relay *node.Node
 }
 
-func (o *operator) url() string { return "ws://" + o.host + "/" }
+func (o *operator) start() (err error) {
+	o.relay, err = node.New(node.Config{Identity: o.id, Store: o.db, Mesh: &o.mesh, Listeners: []node.Listener{{URL: o.url}}})
+	return err
+}
 
-// start runs the relay.
-func (o *operator) start() error {
-	m := mesh.New(&mesh.Config{
-		Identity: o.id, Peers: o.peers, Advertise: o.url(),
-		PrivateAddresses: true, // all of them are on this machine
-		Dial: func(ctx context.Context, address string, d *net.Dialer) (transport.Conn, error) {
-			return ws.Dialer(address, &ws.DialOptions{Dial: d.DialContext})(ctx)
-		},
-	})
-	l, err := net.Listen("tcp", o.host)
-	if err != nil {
-		return err
+// link starts a relay for each operator. Each admits all of them, and dials the earlier ones.
+func link(dir string, operators ...*operator) (err error) {
+	var keys mesh.Closed
+	for i, o := range operators {
+		if o.id, err = crypto.LoadOrCreateIdentity(fmt.Sprint(dir, "/identity", i)); err != nil {
+			return err
+		}
+		keys = append(keys, o.id.Public())
 	}
-	o.host = l.Addr().String()
-	o.srv = &relay.Server{Inbox: o.store, Mesh: m, Logger: slog.New(slog.DiscardHandler)}
-	o.web = &http.Server{
-		Handler:           ws.Handler(o.srv.Speak(brep.Dialect{Identity: o.id, Mesh: m, Advertise: o.url()}), nil),
-		ReadHeaderTimeout: 5 * time.Second,
+	var peers []mesh.Peer
+	for i, o := range operators {
+		o.url, o.mesh = "ws://127.0.0.1:0", mesh.Config{Peers: peers, Admission: keys, PrivateAddresses: true}
+		if o.db, err = disk.Open(fmt.Sprint(dir, "/store", i), nil); err != nil {
+			return err
+		}
+		if err := o.start(); err != nil {
+			return err
+		}
+		o.url = o.relay.URLs()[0]
+		peers = append(peers, mesh.Peer{Address: o.url, Key: &keys[i]})
 	}
-	ctx, stop := context.WithCancel(context.Background())
-	o.stop, o.done = stop, make(chan error, 2)
-	go func() { o.done <- m.Run(ctx, o.srv) }()
-	go func() { o.done <- o.web.Serve(l) }()
 	return nil
 }
 
-// end stops it. What waits in its inbox is there when it starts again.
+// end closes what link has opened.
 func (o *operator) end() {
-	if o.done == nil {
-		return
+	if o.relay != nil {
+		_ = o.relay.Close()
 	}
-	_ = o.web.Close()
-	_ = o.srv.Close()
-	o.stop()
-	<-o.done
-	<-o.done
-	o.done = nil
-}
-
-// found has three operators agree to link: each knows the others' addresses and keys.
-func found() (all []*operator, err error) {
-	for _, name := range []string{"oak", "elm", "fir"} {
-		id, errID := crypto.GenerateIdentity()
-		l, errListen := net.Listen("tcp", "127.0.0.1:0") // to know a free port
-		if err := errors.Join(errID, errListen); err != nil {
-			return nil, err
-		}
-		all = append(all, &operator{name: name, id: id, host: l.Addr().String(), store: inbox.NewMemory(nil)})
-		_ = l.Close()
+	if o.db != nil {
+		_ = o.db.Close()
 	}
-	for _, o := range all {
-		for _, other := range all {
-			if other != o {
-				key := other.id.Public()
-				o.peers = append(o.peers, mesh.Peer{Address: other.url(), Key: &key})
-			}
-		}
-	}
-	return all, nil
 }
 
 // A person uses a client, at one relay at a time.
@@ -121,12 +88,8 @@ type person struct {
 	*client.Client
 }
 
-func (p *person) login(ctx context.Context, o *operator) error {
-	key := o.id.Public()
-	c, err := client.New(ctx, &client.Config{
-		Identity: p.id, Dial: ws.Dialer(o.url(), nil), Relay: &key, Logger: slog.New(slog.DiscardHandler),
-	})
-	p.Client = c
+func (p *person) login(ctx context.Context, o *operator) (err error) {
+	p.Client, err = dial.Connect(ctx, o.url+"#"+o.id.String(), p.id, nil)
 	return err
 }
 
@@ -148,18 +111,17 @@ func (p *person) read(ctx context.Context, out io.Writer) error {
 }
 
 func run(ctx context.Context, out io.Writer) error {
-	all, err := found()
+	dir, err := os.MkdirTemp("", "federation")
 	if err != nil {
 		return err
 	}
-	for _, o := range all {
-		if err := o.start(); err != nil {
-			return err
-		}
-		defer func() { o.end() }()
-		fmt.Fprintf(out, "%s is up\n", o.name)
+	defer os.RemoveAll(dir)
+	oak, elm, fir := new(operator), new(operator), new(operator)
+	defer func() { oak.end(); elm.end(); fir.end() }()
+	if err := link(dir, oak, elm, fir); err != nil {
+		return err
 	}
-	oak, elm, fir := all[0], all[1], all[2]
+	fmt.Fprintln(out, "oak, elm and fir are up")
 	annID, errAnn := crypto.GenerateIdentity()
 	bobID, errBob := crypto.GenerateIdentity()
 	if err := errors.Join(errAnn, errBob); err != nil {
@@ -183,7 +145,7 @@ func talk(ctx context.Context, out io.Writer, ann, bob *person, elm, fir *operat
 	}
 
 	_ = bob.Close()
-	elm.end()
+	_ = elm.relay.Close()
 	fmt.Fprintln(out, "elm is down")
 	status, err := ann.write(ctx, bob, "are you there?")
 	if err != nil {

@@ -18,9 +18,7 @@ func TestRun(t *testing.T) {
 	defer cancel()
 	var out bytes.Buffer
 	require.NoError(t, run(ctx, &out))
-	assert.Equal(t, `oak is up
-elm is up
-fir is up
+	assert.Equal(t, `oak, elm and fir are up
 ann, at oak, writes to bob, at elm: handed
 bob reads: "hello from oak" (sealed)
 elm is down

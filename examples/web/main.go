@@ -23,10 +23,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/demo"
-	"github.com/sotto-relay/sotto/inbox"
-	"github.com/sotto-relay/sotto/relay"
-	"github.com/sotto-relay/sotto/relay/dialect/brep"
-	"github.com/sotto-relay/sotto/transport/ws"
+	"github.com/sotto-relay/sotto/relay/node"
 )
 
 func main() {
@@ -47,13 +44,16 @@ func run(ctx context.Context, out io.Writer, listen, identity string) error {
 	if err != nil {
 		return err
 	}
+	relay, err := node.New(node.Config{Identity: id}) // without a Store, messages wait in memory
+	if err != nil {
+		return err
+	}
+	defer relay.Close()
 	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", listen)
 	if err != nil {
 		return err
 	}
-	rl := &relay.Server{Inbox: inbox.NewMemory(nil)} // for who is away, until the end of the process
-	defer rl.Close()
-	web := &http.Server{Handler: routes(rl, id), ReadHeaderTimeout: 5 * time.Second, IdleTimeout: 30 * time.Second}
+	web := &http.Server{Handler: routes(relay), ReadHeaderTimeout: 5 * time.Second, IdleTimeout: 30 * time.Second}
 	stop := context.AfterFunc(ctx, func() { _ = web.Close() })
 	defer stop()
 	fmt.Fprintf(out, "open http://%v\n", l.Addr())
@@ -63,10 +63,10 @@ func run(ctx context.Context, out io.Writer, listen, identity string) error {
 	return nil
 }
 
-// routes has the relay where the demo expects it.
-func routes(rl *relay.Server, id *crypto.Identity) http.Handler {
+// routes serves the demo, which expects the relay at /brep.
+func routes(relay *node.Node) http.Handler {
 	mux := http.NewServeMux()
-	mux.Handle("/brep", ws.Handler(rl.Speak(brep.Dialect{Identity: id}), &ws.Options{}))
+	mux.Handle("/", relay.Handler())
 	mux.Handle(demo.Path, demo.Handler())
 	mux.Handle("/{$}", http.RedirectHandler(demo.Path, http.StatusFound))
 	return mux

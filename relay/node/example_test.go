@@ -1,0 +1,174 @@
+package node_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/signal"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/inbox/disk"
+	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/dial"
+	"github.com/sotto-relay/sotto/relay/dialect/brep"
+	"github.com/sotto-relay/sotto/relay/dialect/mailbox"
+	"github.com/sotto-relay/sotto/relay/metrics"
+	"github.com/sotto-relay/sotto/relay/node"
+	"github.com/sotto-relay/sotto/transport"
+	"github.com/sotto-relay/sotto/transport/certs"
+	"github.com/sotto-relay/sotto/transport/ws"
+)
+
+func check(err error) {
+	if err != nil {
+		log.Fatal(err)
+	}
+}
+
+// A durable relay with all four dialects, in the mux of an existing server.
+func Example() {
+	dir, err := os.MkdirTemp("", "sotto")
+	check(err)
+	defer os.RemoveAll(dir)
+	mux := http.NewServeMux()
+
+	id, err := crypto.LoadOrCreateIdentity(dir + "/identity")
+	check(err)
+	db, err := disk.Open(dir+"/store", nil)
+	check(err)
+	defer db.Close()
+	n, err := node.New(node.Config{Identity: id, Store: db, Contacts: mailbox.Open{}})
+	check(err)
+	defer n.Close()
+	mux.Handle("/sotto/", n.Handler())
+
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(metrics.New(n.Server()), metrics.NewStore(db),
+		metrics.NewMesh(n.Mesh()), metrics.NewUDP(n.UDPListeners()...))
+	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
+
+	host := httptest.NewServer(mux)
+	defer host.Close()
+	ctx := context.Background()
+	me, err := crypto.GenerateIdentity()
+	check(err)
+	c, err := dial.Connect(ctx, host.URL+"/sotto/", me, nil)
+	check(err)
+	defer c.Close()
+	receipt, err := c.Send(ctx, id.Public(), client.Text("for later"))
+	check(err)
+	fmt.Println(receipt.Status)
+	// Output: stored
+}
+
+// A relay with listeners of its own, until it is interrupted.
+func ExampleNode_Run() {
+	id, err := crypto.LoadOrCreateIdentity("relay.key")
+	check(err)
+
+	cert, err := certs.LoadFiles("relay.crt", "relay.pem", nil)
+	check(err)
+	n, err := node.New(node.Config{
+		Identity: id,
+		Listeners: []node.Listener{
+			{URL: "wss://:443", TLS: cert.Config()},
+			{URL: "tls://:7443", TLS: cert.Config()},
+		},
+		Reloaders: []func() error{cert.Reload},
+	})
+	check(err)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	defer stop()
+	check(n.Run(ctx))
+}
+
+func ExampleNode_Shutdown() {
+	id, err := crypto.LoadOrCreateIdentity("relay.key")
+	check(err)
+	db, err := disk.Open("relay-data", nil)
+	check(err)
+	n, err := node.New(node.Config{Identity: id, Store: db})
+	check(err)
+	host := &http.Server{Handler: n.Handler(), ReadHeaderTimeout: 15 * time.Second}
+
+	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	defer cancel()
+	check(errors.Join(n.Shutdown(ctx), host.Shutdown(ctx), db.Close()))
+}
+
+func ExampleConfig_policy() {
+	id, err := crypto.GenerateIdentity()
+	check(err)
+
+	n, err := node.New(node.Config{
+		Identity: id,
+		Policy: relay.Policy{Connect: func(_ context.Context, c relay.ConnInfo) error {
+			if c.Dialect != "brep" {
+				return &relay.Refusal{Code: relay.CodeDenied, Reason: "only brep is allowed"}
+			}
+			return nil
+		}},
+		Limits: relay.Limits{Dialects: map[string]relay.DialectLimits{
+			"brep": {InboxMessages: 100, InboxTTL: 24 * time.Hour},
+		}},
+	})
+	check(err)
+	defer n.Close()
+
+	host := httptest.NewServer(n.Handler())
+	defer host.Close()
+	conn, err := ws.Dialer("ws://"+host.Listener.Addr().String()+"/blind", nil)(context.Background())
+	check(err)
+	defer conn.Close(transport.CloseNormal, "")
+	_, _, err = conn.Read()
+	closed, _ := errors.AsType[*transport.CloseError](err)
+	fmt.Println(closed.Code == transport.ClosePolicy)
+	// Output: true
+}
+
+// One dialect on the core, without a Node.
+func Example_core() {
+	id, err := crypto.GenerateIdentity()
+	check(err)
+	mux := http.NewServeMux()
+
+	srv := &relay.Server{Inbox: inbox.NewMemory(nil)}
+	defer srv.Close()
+	mux.Handle("/relay", ws.Handler(srv.Speak(brep.Dialect{Identity: id}), nil))
+}
+
+// TestInMemory is the test that docs/embedding.md shows.
+func TestInMemory(t *testing.T) {
+	defer slog.SetLogLoggerLevel(slog.SetLogLoggerLevel(slog.LevelWarn))
+	id, err := crypto.GenerateIdentity()
+	check(err)
+	me, err := crypto.GenerateIdentity()
+	check(err)
+
+	synctest.Test(t, func(t *testing.T) {
+		n, err := node.New(node.Config{Identity: id})
+		check(err)
+		defer n.Close()
+		c, err := client.New(t.Context(), &client.Config{Identity: me, Dial: func(context.Context) (transport.Conn, error) {
+			return n.Server().Dial(brep.Dialect{Identity: id}), nil
+		}})
+		check(err)
+		defer c.Close()
+		if receipt, err := c.Send(t.Context(), id.Public(), client.Text("hello")); receipt.Status != client.Stored {
+			t.Error(receipt.Status, err)
+		}
+	})
+}
