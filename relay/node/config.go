@@ -186,7 +186,7 @@ func (c *Config) checkDerived() error {
 			`Limits.Dialects["mesh"].Inbox*`, `Limits.Dialects["brep"]`},
 	} {
 		if f.isSet {
-			return fmt.Errorf("Config.%s must not be set; it follows from Config.%s", f.name, f.source)
+			return fmt.Errorf("do not set Config.%s; it follows from Config.%s", f.name, f.source)
 		}
 	}
 	return nil
