@@ -1,7 +1,6 @@
 package relay
 
 import (
-	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/pubsub"
 	"github.com/sotto-relay/sotto/relay/internal/admit"
 	"github.com/sotto-relay/sotto/relay/internal/delivery"
@@ -42,13 +41,6 @@ func (s *Server) bind(d Dialect) *binding {
 		gate:         s.admission.Gate(d.Name(), l.SourceConnections, l.ConnectRate),
 		datagramGate: s.admission.Gate(d.Name()+" in datagrams", l.SourceConnections, l.ConnectRate),
 	}
-}
-
-func quotaOf(l *DialectLimits) delivery.Quota {
-	return delivery.Quota{TTL: l.InboxTTL, Quota: inbox.Quota{
-		Messages: l.InboxMessages, Bytes: l.InboxBytes, SenderBytes: l.InboxSenderBytes,
-		PerSender: l.InboxPerSender, SenderTotal: l.SenderTotal, DropOldest: l.DropOldest,
-	}}
 }
 
 func (b *binding) newRates() admit.Rates {

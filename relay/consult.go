@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net"
 	"runtime/debug"
+	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/sotto-relay/sotto/transport"
@@ -19,14 +21,31 @@ type identity struct {
 		RemoteAddr() net.Addr
 		Value(key any) any
 	}
+	principal atomic.Pointer[any]
 }
 
 func (i *identity) info() ConnInfo {
-	return ConnInfo{ID: i.id, Dialect: i.dialect, Remote: i.conn.RemoteAddr(), Opened: i.opened, Value: i.conn.Value}
+	info := ConnInfo{ID: i.id, Dialect: i.dialect, Remote: i.conn.RemoteAddr(), Opened: i.opened, Value: i.conn.Value}
+	if p := i.principal.Load(); p != nil {
+		info.Principal = *p
+	}
+	return info
 }
 
 func (i *identity) sendInfo(m *Message) SendInfo {
-	return SendInfo{Conn: i.info(), From: m.From, To: m.To, Size: len(m.Data)}
+	return SendInfo{Conn: i.info(), From: owned(m.From), To: owned(m.To), Size: len(m.Data)}
+}
+
+// owned returns a copy of a that a policy may keep. Dialects pass names that point into their read
+// buffers.
+func owned(a Address) Address { return Address{Realm: a.Realm, Name: strings.Clone(a.Name)} }
+
+// hostContext returns a context with the values that the host has attached to c. It is never done.
+func hostContext(c transport.Conn) context.Context {
+	if ctx, ok := c.Value(transport.ContextKey).(context.Context); ok {
+		return context.WithoutCancel(ctx)
+	}
+	return context.Background()
 }
 
 // consult calls a function of the Policy, which may be nil, and returns its refusal or nil. It
@@ -75,7 +94,7 @@ func (p *Port) askToJoin(hook func(context.Context, JoinInfo) error, name Addres
 	if hook == nil {
 		return nil
 	}
-	return ask(p, hook, JoinInfo{Conn: p.Info(), From: p.Address(), Group: name})
+	return ask(p, hook, JoinInfo{Conn: p.Info(), From: p.Address(), Group: owned(name)})
 }
 
 func (p *Port) askToPublish(m *Message) *Refusal {

@@ -107,8 +107,14 @@ func (p *Port) Move(from, to Address, grace time.Duration) (lead Address, err er
 // NoticeWaiting if the session is queued or already was, and NoticeMatched for both sessions
 // of a pair.
 //
-// If the session is in too many queues, the error is a [*Refusal] with CodeQuota.
-func (p *Port) Match(game Address) error { return p.server.games.Match(&p.member, game) }
+// The error is a [*Refusal], from the policy or, if the session is in too many queues, with
+// CodeQuota.
+func (p *Port) Match(game Address) error {
+	if r := p.askToJoin(p.server.Policy.Match, game); r != nil {
+		return r
+	}
+	return p.server.games.Match(&p.member, game)
+}
 
 // CancelMatch removes the session from the queue for game, if it is in it.
 func (p *Port) CancelMatch(game Address) { p.server.games.Cancel(&p.member, game) }

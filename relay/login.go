@@ -3,6 +3,7 @@ package relay
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/sotto-relay/sotto/relay/internal/delivery"
@@ -81,6 +82,7 @@ func (p *Port) attach(c *Claim, moves bool, grant Grant) error {
 		p.login.weak, p.login.acks, p.login.token = c.Weak, c.Acks, c.Token
 		p.applyGrant(grant)
 		p.Ready()
+		s.quotas.register(c.Address.Realm, p.binding)
 		s.rates.Restore(p.source, p.Address(), &p.reader.rates)
 		s.trace(func(t *Trace) {
 			if t.Claimed != nil {
@@ -133,7 +135,7 @@ func (p *Port) askToClaim(a Address, weak bool, token string) (Grant, error) {
 	r := ask(p, func(ctx context.Context, info ClaimInfo) (err error) {
 		grant, err = hook(ctx, info)
 		return err
-	}, ClaimInfo{Conn: p.Info(), Address: a, Weak: weak, Token: token})
+	}, ClaimInfo{Conn: p.Info(), Address: owned(a), Weak: weak, Token: strings.Clone(token)})
 	if r != nil {
 		return Grant{}, r
 	}
@@ -142,6 +144,11 @@ func (p *Port) askToClaim(a Address, weak bool, token string) (Grant, error) {
 
 // applyGrant replaces the session's grant.
 func (p *Port) applyGrant(g Grant) {
+	if g.Principal == nil {
+		p.identity.principal.Store(nil)
+	} else {
+		p.identity.principal.Store(new(g.Principal))
+	}
 	if p.login.cancelExpiry != nil {
 		p.login.cancelExpiry()
 		p.login.cancelExpiry = nil

@@ -12,9 +12,12 @@ import (
 //
 // Each call runs on its own goroutine, possibly concurrently with others, and blocks only
 // the session concerned. A call that exceeds Limits.HookTimeout counts as a refusal with
-// CodeOverloaded, and its result is ignored. A panic ends the session.
+// CodeOverloaded, and its result is ignored. A panic ends the session. The functions may keep
+// their arguments. If the connection began as an HTTP request, the context has the values of that
+// request's context, such as the user that middleware has authenticated.
 type Policy struct {
-	// Connect is called for each new connection, before anything is read from it.
+	// Connect is called for each new connection, before anything is read from it, and for
+	// each [Request] of a dialect without sessions, such as the mailbox.
 	Connect func(context.Context, ConnInfo) error
 
 	// Claim is called when a session claims an address, after the dialect's own
@@ -22,8 +25,9 @@ type Policy struct {
 	Claim func(context.Context, ClaimInfo) (Grant, error)
 
 	// Send is called for each direct message, Publish for each message to a group or topic,
-	// Join for each group joined, and Subscribe for each topic filter. They must copy any
-	// part of their arguments that they retain.
+	// Join for each group joined, and Subscribe for each topic filter.
+	//
+	// Send is also called, with a Size of zero, when a session starts watching whether To is online.
 	//
 	// Send is also called for messages from other relays. Conn then describes the link,
 	// which is blocked during the call, and From is only the other relay's claim. A refusal
@@ -32,6 +36,9 @@ type Policy struct {
 	Publish   func(context.Context, SendInfo) error
 	Join      func(context.Context, JoinInfo) error
 	Subscribe func(context.Context, JoinInfo) error
+
+	// Match is called when a session looks for an opponent. JoinInfo.Group is the game.
+	Match func(context.Context, JoinInfo) error
 }
 
 // A ConnInfo describes a connection.
@@ -43,6 +50,9 @@ type ConnInfo struct {
 
 	// Value returns transport-specific information; see [transport.Conn].
 	Value func(key any) any
+
+	// Principal is that of the session's current [Grant], or nil.
+	Principal any
 }
 
 // A ClaimInfo describes a session's request for an address.
@@ -58,6 +68,11 @@ type Grant struct {
 	// Expires is the time at which the session is closed with CodeNotAuthenticated, unless
 	// it renews the grant first. The zero time means no expiry.
 	Expires time.Time
+
+	// Principal says who the session acts for, such as a user or a tenant. Later calls of the
+	// Policy and Trace, and [Server.Sessions], have it as ConnInfo.Principal. It is shared between
+	// goroutines, so it should not be modified.
+	Principal any
 }
 
 // A SendInfo describes a message that is being sent or published.

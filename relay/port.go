@@ -54,7 +54,7 @@ type Port struct {
 
 func newPort(s *Server, c transport.Conn, b *binding, id *identity, source netip.Prefix, gate *admit.Gate) *Port {
 	p := &Port{server: s, conn: c, identity: id, source: source, gate: gate, binding: b, ended: make(chan struct{})}
-	p.ctx, p.cancel = context.WithCancel(s.ctx)
+	p.ctx, p.cancel = context.WithCancel(hostContext(c))
 	p.login.token, _ = c.Value(transport.TokenKey).(string)
 	p.queue.Init(c, &b.queue, p.events())
 	p.recipient.Init(s.router, p.events(), &p.queue, &p.flusher)

@@ -3,6 +3,7 @@ package relay
 import (
 	"context"
 
+	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/relay/internal/delivery"
 )
 
@@ -22,7 +23,8 @@ func (p *Port) Send(m *Message) Outcome {
 
 // Arrive delivers a message forwarded by another relay. If the recipient has no local
 // session, it is refused with CodeNotHere. m.From is used as given. The realm's [Screener]
-// and Policy.Send are consulted, and the Outcome is as for [Port.Send].
+// and Policy.Send are consulted, and the Outcome is as for [Port.Send]. The inbox limits are
+// those of the recipient's dialect, except where Limits.Dialects sets them for this one.
 func (p *Port) Arrive(m *Message) Outcome {
 	if p.server.screens(m.To, m.From) {
 		return p.server.ledger.Refuse(CodeDenied)
@@ -30,7 +32,7 @@ func (p *Port) Arrive(m *Message) Outcome {
 	if r := p.askAboutArrival(m); r != nil {
 		return p.server.ledger.Refuse(r.Code)
 	}
-	return p.server.router.SendLocal(m, p.origin(&p.binding.quota))
+	return p.server.router.SendLocal(m, p.origin(p.arrivalQuota(m.To.Realm)))
 }
 
 // Keep stores a message transferred from another relay's inbox, with the same checks as
@@ -45,7 +47,7 @@ func (p *Port) Keep(m *Message) Outcome {
 	if r := p.askAboutArrival(m); r != nil {
 		return p.server.ledger.Refuse(r.Code)
 	}
-	return p.server.router.Store(m, p.origin(&p.binding.quota))
+	return p.server.router.Store(m, p.origin(p.arrivalQuota(m.To.Realm)))
 }
 
 // askAboutArrival consults Policy.Send about a message from another relay. A refusal never ends the
@@ -72,6 +74,19 @@ func (p *Port) Acknowledge(from Address, id ID, proof []byte) {
 // in the inbox for the next session, or is put there. If there is no room for it, it is dropped
 // and its sender gets a NoticeDropped. Skip is ignored if no such message awaits acknowledgement.
 func (p *Port) Skip(from Address, id ID) { p.recipient.Skip(from, id) }
+
+// Durable reports whether the server's inbox survives a crash. declared is the answer for a store
+// that does not know; see [inbox.IsDurable].
+func (p *Port) Durable(declared bool) bool {
+	s := p.server
+	durable := inbox.IsDurable(s.Inbox, declared)
+	if declared && !durable {
+		s.warnNotDurable.Do(func() {
+			s.log.Warn("Durable is set, but the inbox does not survive a crash, so the setting is ignored", "dialect", p.identity.dialect)
+		})
+	}
+	return durable
+}
 
 // Queued returns the number of messages in the inbox of a. Errors are logged.
 func (p *Port) Queued(a Address) int {

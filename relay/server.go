@@ -65,7 +65,7 @@ type Server struct {
 	// [slog.Default] is used.
 	Logger *slog.Logger
 
-	initOnce, startOnce sync.Once
+	initOnce, startOnce, warnNotDurable sync.Once
 
 	// Set by init and constant afterwards.
 	log     *slog.Logger
@@ -87,6 +87,7 @@ type Server struct {
 	games     fanout.Games
 	ledger    ledger.Ledger
 	counters  counters
+	quotas    realmQuotas
 	shared    sync.Map // see Port.Shared
 }
 

@@ -151,7 +151,7 @@ func TestDoctorAndOthers(t *testing.T) {
 		defer web.Close()
 		return doctor(t, "ws://"+web.Listener.Addr().String(), "--timeout", "5s")
 	}
-	code, found := examine(&relay.Server{Inbox: inbox.NewMemory(nil)})
+	code, found := examine(&relay.Server{Inbox: struct{ inbox.Store }{inbox.NewMemory(nil)}})
 	assert.Equal(t, exitFailed, code)
 	assert.Equal(t, statusFail, found["ready"].Status)
 	assert.NotContains(t, found["inbox"].Text, "memory", "it says that it is durable")

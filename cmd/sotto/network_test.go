@@ -42,7 +42,7 @@ func simulate(t *testing.T, test func(t *testing.T, ann, bob *user)) {
 	synctest.Test(t, func(t *testing.T) {
 		id, err := crypto.GenerateIdentity()
 		require.NoError(t, err)
-		srv := &relay.Server{Inbox: inbox.NewMemory(nil), Logger: slog.New(slog.DiscardHandler)}
+		srv := &relay.Server{Inbox: struct{ inbox.Store }{inbox.NewMemory(nil)}, Logger: slog.New(slog.DiscardHandler)}
 		t.Cleanup(func() {
 			_ = srv.Close()
 			time.Sleep(time.Minute) // for connections that linger

@@ -114,7 +114,7 @@ func newIdentity(t *testing.T) *crypto.Identity {
 }
 
 func defaultRelay(t *testing.T) (srv *relay.Server, overWS, overTCP *relaytest.Listener) {
-	srv = &relay.Server{Inbox: inbox.NewMemory(nil), Logger: slog.New(slog.DiscardHandler)}
+	srv = &relay.Server{Inbox: struct{ inbox.Store }{inbox.NewMemory(nil)}, Logger: slog.New(slog.DiscardHandler)}
 	overWS, overTCP = relaytest.NewListener(), relaytest.NewListener()
 	dialect := brep.Dialect{Identity: newIdentity(t), Durable: true} // this relay never dies
 	web := &http.Server{Handler: ws.Handler(srv.Speak(dialect), nil)}

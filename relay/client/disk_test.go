@@ -21,7 +21,7 @@ import (
 
 // TestDisk: a sender and a recipient with stores on disk, started again and again.
 func TestDisk(t *testing.T) {
-	server, dialect := &relay.Server{Inbox: inbox.NewMemory(nil)}, brep.Dialect{Identity: newIdentity(), Durable: true}
+	server, dialect := &relay.Server{Inbox: struct{ inbox.Store }{inbox.NewMemory(nil)}}, brep.Dialect{Identity: newIdentity(), Durable: true}
 	dial := func(context.Context) (transport.Conn, error) { return server.Dial(dialect), nil }
 	me, friend := newIdentity(), newIdentity()
 	dir := t.TempDir()

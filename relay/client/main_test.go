@@ -83,6 +83,9 @@ func newRig(t testing.TB) *rig {
 
 func (r *rig) start() *rig {
 	s := &relay.Server{Inbox: r.store, State: r.state, Limits: r.limits, Policy: r.policy, Logger: slog.New(slog.DiscardHandler)}
+	if m, ok := r.store.(*inbox.Memory); ok {
+		s.Inbox = struct{ inbox.Store }{m} // so that dialect.Durable decides
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.server = s

@@ -13,7 +13,8 @@ func Open() relay.Policy { return relay.Policy{} }
 // All returns the policy that allows what every one of policies allows. They are
 // asked in their order, up to the first that refuses, whose error it is; a nil
 // function is passed over. A session may stay until the earliest time at which a
-// grant expires. All of none is [Open].
+// grant expires. The last Principal that is not nil counts, and each Claim function
+// sees the one before it in ClaimInfo.Conn. All of none is [Open].
 //
 // The policies share relay.Limits.HookTimeout.
 func All(policies ...relay.Policy) relay.Policy {
@@ -24,6 +25,7 @@ func All(policies ...relay.Policy) relay.Policy {
 		Publish:   each(policies, func(p relay.Policy) hook[relay.SendInfo] { return p.Publish }),
 		Join:      each(policies, func(p relay.Policy) hook[relay.JoinInfo] { return p.Join }),
 		Subscribe: each(policies, func(p relay.Policy) hook[relay.JoinInfo] { return p.Subscribe }),
+		Match:     each(policies, func(p relay.Policy) hook[relay.JoinInfo] { return p.Match }),
 	}
 }
 
@@ -71,6 +73,9 @@ func eachClaim(policies []relay.Policy) func(context.Context, relay.ClaimInfo) (
 			}
 			if all.Expires.IsZero() || !g.Expires.IsZero() && g.Expires.Before(all.Expires) {
 				all.Expires = g.Expires
+			}
+			if g.Principal != nil {
+				all.Principal, info.Conn.Principal = g.Principal, g.Principal
 			}
 		}
 		return all, nil

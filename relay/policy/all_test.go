@@ -111,3 +111,22 @@ func TestAllFields(t *testing.T) {
 		})
 	}
 }
+
+func TestAllPassesOnThePrincipal(t *testing.T) {
+	var seen any
+	all := All(
+		Tokens(StaticTokens(map[string]Authorization{"secret": {Principal: "ann"}})),
+		relay.Policy{
+			Claim: func(_ context.Context, c relay.ClaimInfo) (relay.Grant, error) {
+				seen = c.Conn.Principal
+				return relay.Grant{}, nil
+			},
+			Match: func(context.Context, relay.JoinInfo) error { return ErrInvalidToken },
+		},
+	)
+	grant, err := all.Claim(t.Context(), relay.ClaimInfo{Token: "secret"})
+	require.NoError(t, err)
+	assert.Equal(t, "ann", grant.Principal)
+	assert.Equal(t, "ann", seen)
+	assert.ErrorIs(t, all.Match(t.Context(), relay.JoinInfo{}), ErrInvalidToken)
+}

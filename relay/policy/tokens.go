@@ -17,6 +17,9 @@ type Authorization struct {
 
 	// Expires is when the token, and with it the session, ends. Zero: never.
 	Expires time.Time
+
+	// Principal becomes that of the session's [relay.Grant].
+	Principal any
 }
 
 // A Verifier returns what a token stands for, under the rules of a
@@ -58,7 +61,7 @@ func Tokens(verify Verifier) relay.Policy {
 			case !auth.Expires.IsZero() && !time.Now().Before(auth.Expires):
 				return relay.Grant{}, notAuthenticated("the token has expired", nil)
 			}
-			return relay.Grant{Expires: auth.Expires}, nil
+			return relay.Grant{Expires: auth.Expires, Principal: auth.Principal}, nil
 		},
 	}
 }

@@ -1,6 +1,7 @@
 package ws
 
 import (
+	"context"
 	"errors"
 	"math"
 	"math/rand/v2"
@@ -10,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/httpconn"
 	"github.com/sotto-relay/sotto/internal/stream"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -19,7 +21,8 @@ type conn struct {
 	stream.Conn
 	options *ConnOptions
 	request *http.Request
-	remote  net.Addr // nil: that of the network connection
+	values  context.Context // of the request
+	remote  net.Addr        // nil: that of the network connection
 	proto   string
 	start   time.Time
 	in      reader // of the reading goroutine
@@ -154,11 +157,13 @@ func (c *conn) Value(key any) any {
 		if c.request != nil {
 			return c.request
 		}
+	case transport.ContextKey:
+		return c.values
 	case transport.KindsKey:
 		return true
 	case transport.TokenKey:
 		if c.request != nil {
-			if token := bearer(c.request); token != "" {
+			if token := httpconn.Token(c.request); token != "" {
 				return token
 			}
 		}

@@ -1,18 +1,22 @@
 package ws
 
-import "time"
+import (
+	"time"
+
+	"github.com/sotto-relay/sotto/internal/httpconn"
+)
 
 // A Key is what Value of a connection is asked with.
-type Key uint8
+type Key = httpconn.Key
 
 const (
 	// RequestKey gives a server's connection the *http.Request that it began
 	// with, without body, context and TLS state. It must not be changed.
-	RequestKey Key = iota
+	RequestKey = httpconn.RequestKey
 	// TLSKey gives a connection over TLS its *tls.ConnectionState.
-	TLSKey
+	TLSKey = httpconn.TLSKey
 	// SubprotocolKey gives the subprotocol that was agreed on, a string, or nil.
-	SubprotocolKey
+	SubprotocolKey = httpconn.SubprotocolKey
 )
 
 // ConnOptions are what connections of both sides have in common. Zero fields

@@ -1,7 +1,10 @@
 package ws
 
 import (
-	"bufio"
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/netip"
@@ -11,6 +14,7 @@ import (
 
 	"github.com/gorilla/websocket"
 
+	"github.com/sotto-relay/sotto/internal/httpconn"
 	"github.com/sotto-relay/sotto/internal/netaddr"
 	"github.com/sotto-relay/sotto/internal/stream"
 	"github.com/sotto-relay/sotto/transport"
@@ -27,8 +31,8 @@ type Options struct {
 	// programs send it, is let in: it is not a browser's.
 	Origins []string
 
-	// Subprotocols are offered to the client: the first that it asked for is
-	// agreed on, or else none is.
+	// Subprotocols lists the server's subprotocols in order of preference. The first
+	// one that the client also offers is selected; if there is none, none is.
 	Subprotocols []string
 
 	// TrustedProxies are believed what they say of their clients, in
@@ -36,6 +40,9 @@ type Options struct {
 	// is not of a trusted proxy, with port 0 if none is named. From all others
 	// the header means nothing. No other header of the kind is looked at.
 	TrustedProxies []netip.Prefix
+
+	// Logger is told if HTTP middleware prevents upgrades. If nil, [slog.Default] is used.
+	Logger *slog.Logger
 }
 
 // Handler returns a handler that upgrades requests and gives the connections to
@@ -50,7 +57,11 @@ type Options struct {
 // A handler that is a [transport.Admitter] is asked before the upgrade, and what
 // it would turn away is answered 503 with Retry-After. The token that a request
 // presents (Authorization: Bearer, or access_token in the query) is the Conn's
-// value for [transport.TokenKey].
+// value for [transport.TokenKey], and the values of its context are those of
+// [transport.ContextKey].
+//
+// Middleware that wraps the ResponseWriter must have an Unwrap or Hijack method, or
+// embed the http.ResponseWriter.
 //
 // The Conn is a [transport.TryWriter] and a [transport.Batcher]. The goroutine
 // and the buffers of net/http are let go before h is called; so a panic in h is
@@ -59,7 +70,7 @@ func Handler(h transport.Handler, o *Options) http.Handler {
 	if o == nil {
 		o = &Options{}
 	}
-	s := &server{handler: h, options: o.ConnOptions.withDefaults(), trusted: o.TrustedProxies}
+	s := &server{handler: h, options: o.ConnOptions.withDefaults(), trusted: o.TrustedProxies, log: o.Logger}
 	s.upgrader = websocket.Upgrader{
 		ReadBufferSize:  1,              // gorilla only shakes hands: nothing is read through it,
 		WriteBufferPool: new(sync.Pool), // nor written
@@ -84,6 +95,9 @@ type server struct {
 	origins  map[string]bool // nil: any
 	trusted  []netip.Prefix
 	pools    stream.Pools
+
+	log       *slog.Logger // may be nil
+	logHidden sync.Once
 }
 
 func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -106,25 +120,24 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	g, err := s.upgrader.Upgrade(hijacker{w}, r, nil)
+	if hijackable := httpconn.Hijackable(w); hijackable != nil {
+		w = hijackable
+	} else if websocket.IsWebSocketUpgrade(r) {
+		s.logHidden.Do(func() {
+			cmp.Or(s.log, slog.Default()).Error("ws: cannot accept WebSockets, because HTTP middleware hides the connection",
+				"writer", fmt.Sprintf("%T", w), "remedy", httpconn.Remedy)
+		})
+		http.Error(w, "HTTP middleware on the server prevents WebSockets; see its log", http.StatusInternalServerError)
+		return
+	}
+	g, err := s.upgrader.Upgrade(w, r, nil)
 	if err != nil {
 		return // the client was answered
 	}
 	c := newConn(g.NetConn(), false, &s.options, &s.pools, nil)
 	c.proto = g.Subprotocol()
 	c.remote = netaddr.Forwarded(g.NetConn().RemoteAddr(), r.Header["X-Forwarded-For"], s.trusted)
-	// Without what holds on to the buffers of net/http.
-	c.request = &http.Request{
-		Method:     r.Method,
-		URL:        r.URL,
-		Proto:      r.Proto,
-		ProtoMajor: r.ProtoMajor,
-		ProtoMinor: r.ProtoMinor,
-		Header:     r.Header,
-		Host:       r.Host,
-		RemoteAddr: r.RemoteAddr,
-		RequestURI: r.RequestURI,
-	}
+	c.request, c.values = httpconn.Summary(r), context.WithoutCancel(r.Context())
 	go s.handler.HandleConn(c)
 }
 
@@ -136,29 +149,6 @@ func peerAddr(r *http.Request) net.Addr {
 		return nil
 	}
 	return net.TCPAddrFromAddrPort(a)
-}
-
-// bearer returns the token that a request presents (RFC 6750, sections 2.1 and
-// 2.3; browsers can set no header): empty for none, or for more than one.
-func bearer(r *http.Request) string {
-	tokens := r.URL.Query()["access_token"]
-	for _, v := range r.Header["Authorization"] {
-		if scheme, token, ok := strings.Cut(v, " "); ok && strings.EqualFold(scheme, "Bearer") {
-			tokens = append(tokens, strings.TrimSpace(token))
-		}
-	}
-	if len(tokens) != 1 {
-		return ""
-	}
-	return tokens[0]
-}
-
-// A hijacker finds the connection below what middleware puts around a
-// ResponseWriter.
-type hijacker struct{ http.ResponseWriter }
-
-func (h hijacker) Hijack() (net.Conn, *bufio.ReadWriter, error) {
-	return http.NewResponseController(h.ResponseWriter).Hijack()
 }
 
 func (s *server) checkOrigin(values []string) (status int) {

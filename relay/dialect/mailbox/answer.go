@@ -2,6 +2,7 @@ package mailbox
 
 import (
 	"encoding/hex"
+	"fmt"
 	"net/http"
 	"strconv"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/deadline"
 	"github.com/sotto-relay/sotto/internal/ecma"
+	"github.com/sotto-relay/sotto/internal/httpconn"
 )
 
 // An answer is the body of a response that is written while it is made: so its
@@ -20,7 +22,7 @@ import (
 // that is what leases are for.
 type answer struct {
 	w       http.ResponseWriter
-	rc      *http.ResponseController
+	flusher func() error  // nil if middleware prevents flushing
 	timeout time.Duration // for each chunk
 	until   time.Time     // of the whole answer; zero: as long as chunks are taken
 	written int64         // bytes; they extend timeout and until
@@ -38,7 +40,19 @@ const answerChunk = 32 << 10
 
 func (h *handler) newAnswer(w http.ResponseWriter, contentType string) *answer {
 	w.Header().Set("Content-Type", contentType)
-	return &answer{w: w, rc: http.NewResponseController(w), timeout: h.writeTimeout}
+	return &answer{w: w, flusher: httpconn.Flusher(w), timeout: h.writeTimeout}
+}
+
+// checkFlushable refuses a request whose response must be flushed, if that is impossible.
+func (h *handler) checkFlushable(w http.ResponseWriter) error {
+	if httpconn.Flusher(w) != nil {
+		return nil
+	}
+	h.logUnflushable.Do(func() {
+		h.log.Error("mailbox: cannot serve streams or fetches without a lease, because HTTP middleware prevents flushing",
+			"writer", fmt.Sprintf("%T", w), "remedy", httpconn.Remedy)
+	})
+	return refuse(http.StatusInternalServerError, "HTTP middleware on the relay prevents this request; fetch with a lease")
 }
 
 // blob appends a blob as JSON, writing as it grows. id is empty without a lease.
@@ -76,7 +90,7 @@ func (a *answer) write() {
 	if end := a.until.Add(extraTime(a.written)); !a.until.IsZero() && end.Before(by) {
 		by = end
 	}
-	_ = a.rc.SetWriteDeadline(by) // what cannot have any has another way to end
+	httpconn.SetWriteDeadline(a.w, by) // what cannot have any has another way to end
 	a.written += int64(len(a.buf))
 	_, a.err = a.w.Write(a.buf)
 	a.buf, a.begun = a.buf[:0], true
@@ -85,8 +99,8 @@ func (a *answer) write() {
 // flush writes what there is through to the connection.
 func (a *answer) flush() error {
 	a.write()
-	if a.err == nil {
-		a.err = a.rc.Flush()
+	if a.err == nil && a.flusher != nil {
+		a.err = a.flusher()
 	}
 	return a.err
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/httpconn"
 	"github.com/sotto-relay/sotto/relay"
 )
 
@@ -40,9 +41,8 @@ func (h *handler) readBody(w http.ResponseWriter, r *http.Request, limit int64) 
 		w.Header().Set("Connection", "close") // what is left of it is not read
 		return body{}, errBodySize
 	}
-	rc := http.NewResponseController(w)
 	timed := newTimedBody(r.Body, h.limits.ReadyTimeout, func(d time.Duration) {
-		_ = rc.SetReadDeadline(time.Now().Add(d)) // or else the http.Server's holds
+		httpconn.SetReadDeadline(w, time.Now().Add(d)) // or else the http.Server's holds
 	})
 
 	src := relay.Source(h.remote(r))
@@ -65,7 +65,7 @@ func (h *handler) readBody(w http.ResponseWriter, r *http.Request, limit int64) 
 		return body{}, err
 	}
 	// After an error the deadline stays, because net/http reads the rest of the body.
-	_ = rc.SetReadDeadline(time.Time{})
+	httpconn.SetReadDeadline(w, time.Time{})
 	return body{data, free}, nil
 }
 

@@ -52,6 +52,11 @@ func (h *handler) fetch(w http.ResponseWriter, r *http.Request) error {
 	case !okLease || q.Has("lease") && lease == 0 || lease > h.MaxLease:
 		return malformed("lease is not a number of seconds that this relay gives")
 	}
+	if lease == 0 { // the blobs are deleted once the response has been flushed
+		if err := h.checkFlushable(w); err != nil {
+			return err
+		}
+	}
 	ctx := r.Context()
 	if err := h.check(ctx, p); err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/netip"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -68,8 +69,10 @@ func orDefault[T int | int64 | time.Duration](v *T, d T) {
 // there. Long polls and streams end with the request's context; to shut down quickly,
 // cancel the server's BaseContext.
 //
-// Middleware that wraps the ResponseWriter must support [http.ResponseController] with an
-// Unwrap method. If a response cannot be flushed, its blobs stay in the mailbox.
+// Each request is passed to the server's Policy.Connect, and each blob to Policy.Send.
+//
+// Middleware that wraps the ResponseWriter should have an Unwrap or Flush method, or embed the
+// http.ResponseWriter. Otherwise streams, and fetches without a lease, fail with status 500.
 func Handler(srv *relay.Server, contacts Contacts, o *Options) http.Handler {
 	if srv.Inbox == nil {
 		panic("mailbox: the relay.Server has no Inbox")
@@ -125,6 +128,8 @@ type handler struct {
 	removed *ledger // blobs
 	leasing keyed   // mailboxes whose leases are being changed
 	resume  *resumeTokens
+
+	logUnflushable sync.Once
 }
 
 type route struct {
@@ -167,7 +172,12 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request) error {
 		header.Set("Allow", route.method+", OPTIONS")
 		return refuse(http.StatusMethodNotAllowed, "the method here is "+route.method+"; a GET has no body")
 	}
-	if err := h.admit(h.remote(r)); err != nil {
+	remote := h.remote(r)
+	if err := h.admit(remote); err != nil {
+		return err
+	}
+	r, err := h.connect(r, remote)
+	if err != nil {
 		return err
 	}
 	return route.serve(w, r)

@@ -55,7 +55,8 @@ type rig struct {
 	contacts Contacts
 	Options
 	log  lockedBuffer
-	base context.Context // of all requests; nil: the background
+	base context.Context                               // of all requests; nil: the background
+	wrap func(http.ResponseWriter) http.ResponseWriter // middleware; may be nil
 
 	mailbox  *handler
 	listener *memoryListener
@@ -105,7 +106,12 @@ func (r *rig) start() {
 	mux := http.NewServeMux()
 	h := Handler(r.server, r.contacts, &r.Options)
 	r.mailbox = h.(*handler)
-	mux.Handle("/relay/", h)
+	mux.HandleFunc("/relay/", func(w http.ResponseWriter, req *http.Request) {
+		if r.wrap != nil {
+			w = r.wrap(w)
+		}
+		h.ServeHTTP(w, req)
+	})
 	// Timeouts as a program sets them, which a long poll has to survive.
 	r.web = &http.Server{
 		Handler: mux, ReadTimeout: 10 * time.Second, WriteTimeout: 10 * time.Second,

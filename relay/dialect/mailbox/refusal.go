@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/httpconn"
 	"github.com/sotto-relay/sotto/relay"
 )
 
@@ -68,7 +69,7 @@ type message struct {
 func (h *handler) respond(w http.ResponseWriter, status int, m message) {
 	b, _ := json.Marshal(m) // of strings there is no error
 	// An http.Server's own deadline counts from the beginning of the request.
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(h.writeTimeout))
+	httpconn.SetWriteDeadline(w, time.Now().Add(h.writeTimeout))
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Content-Length", strconv.Itoa(len(b)))
 	w.WriteHeader(status)

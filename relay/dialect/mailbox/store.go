@@ -81,12 +81,12 @@ func (h *handler) store(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (h *handler) deliver(r *http.Request, l *letter, id relay.ID) error {
-	o, err := h.srv.Deliver(r.Context(), Dialect{}, &relay.Message{
+	o, err := r.Context().Value(requestKey{}).(*relay.Request).Send(r.Context(), &relay.Message{
 		To: address(l.to), From: address(l.from), ID: id, Data: l.blob,
 	})
 	switch {
 	case o.Status == relay.Refused:
-		return refusalOf(o.Code)
+		return policyRefusal(o.Code, o.Reason, nil)
 	case err != nil:
 		return failed(err)
 	}

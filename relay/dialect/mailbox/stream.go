@@ -30,6 +30,9 @@ func (h *handler) stream(w http.ResponseWriter, r *http.Request) error {
 	if !ok || lease == 0 || lease > h.MaxLease {
 		return malformed("lease is not a number of seconds that this relay gives")
 	}
+	if err := h.checkFlushable(w); err != nil {
+		return err
+	}
 	token, err := h.authorizeStream(r, p)
 	if err != nil {
 		return err

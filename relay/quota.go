@@ -1,0 +1,43 @@
+package relay
+
+import (
+	"cmp"
+	"sync"
+
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/relay/internal/delivery"
+)
+
+func quotaOf(l *DialectLimits) delivery.Quota {
+	return delivery.Quota{TTL: l.InboxTTL, Quota: inbox.Quota{
+		Messages: l.InboxMessages, Bytes: l.InboxBytes, SenderBytes: l.InboxSenderBytes,
+		PerSender: l.InboxPerSender, SenderTotal: l.SenderTotal, DropOldest: l.DropOldest,
+	}}
+}
+
+// realmQuotas remembers the inbox quota of the dialect whose sessions have addresses in each realm.
+// It is safe for concurrent use.
+type realmQuotas struct{ byRealm sync.Map }
+
+func (q *realmQuotas) register(realm Realm, b *binding) { q.byRealm.LoadOrStore(realm, &b.quota) }
+
+// arrivalQuota returns the quota for a message that another relay has sent over p.
+func (p *Port) arrivalQuota(realm Realm) *delivery.Quota {
+	registered, ok := p.server.quotas.byRealm.Load(realm)
+	if !ok {
+		return &p.binding.quota
+	}
+	q := registered.(*delivery.Quota)
+	own := p.server.limits.Dialects[p.binding.dialect.Name()]
+	set := quotaOf(&own)
+	if set == (delivery.Quota{}) {
+		return q
+	}
+	return &delivery.Quota{TTL: positiveOr(set.TTL, q.TTL), Quota: inbox.Quota{
+		Messages: positiveOr(set.Messages, q.Messages), Bytes: positiveOr(set.Bytes, q.Bytes),
+		PerSender: positiveOr(set.PerSender, q.PerSender), SenderBytes: positiveOr(set.SenderBytes, q.SenderBytes),
+		SenderTotal: positiveOr(set.SenderTotal, q.SenderTotal), DropOldest: set.DropOldest || q.DropOldest,
+	}}
+}
+
+func positiveOr[T ~int | ~int64](v, fallback T) T { return cmp.Or(max(v, 0), fallback) }

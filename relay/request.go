@@ -1,0 +1,52 @@
+package relay
+
+import (
+	"context"
+	"net"
+	"time"
+)
+
+// A Request is one call of a peer in a dialect without sessions, such as the HTTP mailbox. It is
+// subject to the same Policy as a session, except for Policy.Claim.
+type Request struct {
+	server   *Server
+	dialect  Dialect
+	identity identity
+}
+
+// BeginRequest asks Policy.Connect about a request from remote. value supplies [ConnInfo.Value], and
+// the policy gets the values of ctx. The error is a [*Refusal]. A Request need not be ended.
+func (s *Server) BeginRequest(ctx context.Context, d Dialect, remote net.Addr, value func(key any) any) (*Request, error) {
+	s.init()
+	r := &Request{server: s, dialect: d, identity: identity{
+		id: s.conns.sequence.Add(1), dialect: d.Name(), opened: time.Now(), conn: requestPeer{remote, value},
+	}}
+	if refusal := consult(ctx, s, d.Name(), s.Policy.Connect, r.identity.info()); refusal != nil {
+		return nil, refusal
+	}
+	return r, nil
+}
+
+// Send is like [Server.Deliver], but asks Policy.Send first. The dialect must have authenticated
+// m.From.
+func (r *Request) Send(ctx context.Context, m *Message) (Outcome, error) {
+	s := r.server
+	if hook := s.Policy.Send; hook != nil {
+		refusal := consult(ctx, s, r.identity.dialect, hook, r.identity.sendInfo(m))
+		if err := ctx.Err(); err != nil {
+			return Outcome{Status: Pending}, err
+		}
+		if refusal != nil {
+			return s.refuse(refusal), nil
+		}
+	}
+	return s.Deliver(ctx, r.dialect, m)
+}
+
+type requestPeer struct {
+	remote net.Addr
+	value  func(key any) any
+}
+
+func (p requestPeer) RemoteAddr() net.Addr { return p.remote }
+func (p requestPeer) Value(key any) any    { return p.value(key) }

@@ -1,0 +1,60 @@
+package ws
+
+import (
+	"bytes"
+	"context"
+	"log/slog"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/transport"
+)
+
+type statusRecorder struct {
+	http.ResponseWriter
+	status int
+}
+
+func (s *statusRecorder) WriteHeader(status int) {
+	s.status = status
+	s.ResponseWriter.WriteHeader(status)
+}
+
+func TestBehindMiddlewareWithoutUnwrap(t *testing.T) {
+	type userKey struct{}
+	accepted := make(chan transport.Conn, 1)
+	h := Handler(transport.HandlerFunc(func(c transport.Conn) { accepted <- c }), nil)
+	url := serve(t, false, nil, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w = struct{ *statusRecorder }{&statusRecorder{ResponseWriter: w}}
+		h.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), userKey{}, "ann")))
+	}))
+	client, err := Dialer(url, nil)(t.Context())
+	require.NoError(t, err)
+	defer client.Close(transport.CloseNormal, "")
+	server := <-accepted
+	defer server.Close(transport.CloseNormal, "")
+	assert.Equal(t, "ann", server.Value(transport.ContextKey).(context.Context).Value(userKey{}))
+	assert.Nil(t, client.Value(transport.ContextKey))
+}
+
+func TestHiddenConnectionIsLoggedOnce(t *testing.T) {
+	var log bytes.Buffer
+	h := Handler(closeAtOnce, &Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	url := serve(t, false, nil, http.TimeoutHandler(h, time.Minute, ""))
+	for range 2 {
+		_, err := Dialer(url, nil)(t.Context())
+		require.ErrorContains(t, err, "500")
+	}
+	assert.Equal(t, 1, strings.Count(log.String(), "*http.timeoutWriter"))
+	assert.Contains(t, log.String(), "Unwrap")
+}
+
+func TestServerPreferenceSelectsSubprotocol(t *testing.T) {
+	client, _ := connect(t, false, nil, &Options{Subprotocols: []string{"a", "b"}}, &DialOptions{Subprotocols: []string{"b", "a"}})
+	assert.Equal(t, "a", client.Value(SubprotocolKey))
+}
