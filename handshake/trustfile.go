@@ -3,15 +3,13 @@ package handshake
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"strings"
-	"sync"
 	"unicode"
 	"unicode/utf8"
 
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/internal/atomicfile"
 	"github.com/sotto-relay/sotto/internal/input"
+	"github.com/sotto-relay/sotto/internal/pinfile"
 )
 
 // A FileTrust is a TrustStore in a file of one line per relay: address, space,
@@ -24,21 +22,17 @@ import (
 // that names the file, and nothing of the file is used: skipping the line would trust
 // whoever is at that address next. If lines have different keys for one relay, under
 // any spelling of its URL, calls for that relay fail.
-type FileTrust struct {
-	path string
-
-	// replace is held from reading the file to replacing it, or what another
-	// caller remembered meanwhile would be lost. Lookups do not take it.
-	replace sync.Mutex
-}
+type FileTrust struct{ file pinfile.File }
 
 // NewFileTrust returns a FileTrust at path, in a directory that exists. One
 // process at a time may remember keys in one file, through one FileTrust.
-func NewFileTrust(path string) *FileTrust { return &FileTrust{path: path} }
+func NewFileTrust(path string) *FileTrust {
+	return &FileTrust{pinfile.File{Path: path, MaxBytes: maxTrustFile, Label: "handshake: reading known relays"}}
+}
 
 // Lookup implements TrustStore.
 func (t *FileTrust) Lookup(address string) (crypto.PublicKey, bool, error) {
-	text, err := t.read()
+	text, err := t.file.Read()
 	if err != nil {
 		return crypto.PublicKey{}, false, err
 	}
@@ -50,30 +44,18 @@ func (t *FileTrust) Remember(address string, key crypto.PublicKey) error {
 	if err := checkAddress(address); err != nil {
 		return err
 	}
-	t.replace.Lock()
-	defer t.replace.Unlock()
-	text, err := t.read()
-	if err != nil {
-		return err
-	}
-	switch old, ok, err := t.find(text, address); {
-	case err != nil:
-		return err
-	case ok:
-		return sameKey(old, key)
-	}
-	return atomicfile.Write(t.path, fmt.Appendf(nil, "%s%s %v\n", text, address, key))
+	return t.file.Update(func(text string) (string, error) {
+		switch old, ok, err := t.find(text, address); {
+		case err != nil:
+			return "", err
+		case ok:
+			return text, sameKey(old, key)
+		}
+		return fmt.Sprintf("%s%s %v\n", text, address, key), nil
+	})
 }
 
 const maxTrustFile = 64 << 20 // bytes
-
-func (t *FileTrust) read() (string, error) {
-	text, err := input.ReadFile(t.path, maxTrustFile)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return "", fmt.Errorf("handshake: reading known relays: %w", err)
-	}
-	return text, nil
-}
 
 // find checks every line of text and returns the key for address.
 func (t *FileTrust) find(text, address string) (found crypto.PublicKey, ok bool, _ error) {
@@ -89,10 +71,10 @@ func (t *FileTrust) find(text, address string) (found crypto.PublicKey, ok bool,
 		name, key, err := parseTrustLine(line)
 		switch {
 		case err != nil:
-			return crypto.PublicKey{}, false, fmt.Errorf("handshake: %s:%d: %w; each line must have a relay's URL, a space and its key", t.path, i+1, err)
+			return crypto.PublicKey{}, false, fmt.Errorf("handshake: %s:%d: %w; each line must have a relay's URL, a space and its key", t.file.Path, i+1, err)
 		case !exact && input.CanonicalURL(name) != canonical:
 		case ok && key != found:
-			return crypto.PublicKey{}, false, fmt.Errorf("handshake: %s: lines %d and %d have different keys for the same relay; ask its operator which key is right, and remove the other line", t.path, foundAt, i+1)
+			return crypto.PublicKey{}, false, fmt.Errorf("handshake: %s: lines %d and %d have different keys for the same relay; ask its operator which key is right, and remove the other line", t.file.Path, foundAt, i+1)
 		default:
 			found, foundAt, ok = key, i+1, true
 		}

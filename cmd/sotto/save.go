@@ -11,7 +11,6 @@ import (
 	"syscall"
 
 	"github.com/sotto-relay/sotto/internal/atomicfile"
-	"github.com/sotto-relay/sotto/internal/filename"
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
@@ -67,41 +66,13 @@ func saveNew(dir, name string, data []byte) (string, error) {
 	}
 	_, err = f.Write(data)
 	if err = cmp.Or(err, syncFile(f), f.Close()); err == nil {
-		name, err = linkUnused(root, filepath.Base(f.Name()), name)
+		name, err = atomicfile.RenameUnused(root, filepath.Base(f.Name()), name)
 	}
-	_ = os.Remove(f.Name())
 	if err != nil {
+		_ = os.Remove(f.Name())
 		return "", err
 	}
 	return name, atomicfile.SyncDir(dir)
-}
-
-// linkUnused gives the file temp the first variant of name that is not taken.
-func linkUnused(root *os.Root, temp, name string) (string, error) {
-	const tries = 10_000
-	for n := range tries {
-		unused := filename.Numbered(name, n+1)
-		err := root.Link(temp, unused)
-		if err != nil && !errors.Is(err, fs.ErrExist) {
-			err = renameExclusive(root, temp, unused)
-		}
-		if !errors.Is(err, fs.ErrExist) {
-			return unused, err
-		}
-	}
-	return "", fmt.Errorf("there are already %d files with that name; move some out of %s", tries, root.Name())
-}
-
-// renameExclusive renames without overwriting on file systems that lack hard links, such as FAT.
-func renameExclusive(root *os.Root, from, to string) error {
-	f, err := root.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
-		return err
-	}
-	if err = cmp.Or(f.Close(), root.Rename(from, to)); err != nil {
-		_ = root.Remove(to)
-	}
-	return err
 }
 
 // makeDir durably creates dir and its parents, unless they exist.

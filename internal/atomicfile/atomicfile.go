@@ -1,4 +1,4 @@
-// Package atomicfile replaces files as a whole.
+// Package atomicfile replaces files as a whole, and renames them without overwriting.
 package atomicfile
 
 import (

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/internal/filename"
+	"github.com/sotto-relay/sotto/internal/atomicfile"
 )
 
 // ErrFileLimit is the error with which [SaveTo] refuses an offer that exceeds its limits.
@@ -168,48 +168,16 @@ func (p *partial) finish(name string, sum [32]byte) (string, error) {
 	if !bytes.Equal(p.hash.Sum(nil), sum[:]) {
 		return "", ErrFileDamaged
 	}
-	info, err := p.file.Stat()
-	if err = errors.Join(err, p.file.Sync(), p.file.Close()); err != nil {
+	if err := errors.Join(p.file.Sync(), p.file.Close()); err != nil {
 		return "", err
 	}
-	const tries = 10_000
-	for n := range tries {
-		unused := filename.Numbered(name, n+1)
-		switch err := p.rename(unused, info); {
-		case err == nil:
-			p.syncDir()
-			_ = p.root.Close()
-			return filepath.Join(p.root.Name(), unused), nil
-		case !errors.Is(err, fs.ErrExist):
-			return "", err
-		}
-	}
-	return "", fmt.Errorf("client: there are %d files of that name in %s", tries, p.root.Name())
-}
-
-// rename gives the file its name, unless there is one. Where a file cannot have
-// two names, on FAT, an empty file takes it first.
-func (p *partial) rename(name string, self fs.FileInfo) error {
-	switch err := p.root.Link(p.name, name); {
-	case err == nil:
-		if err := p.root.Remove(p.name); err != nil {
-			return errors.Join(err, p.root.Remove(name))
-		}
-		return nil
-	case errors.Is(err, fs.ErrExist):
-		if other, err := p.root.Lstat(name); err == nil && os.SameFile(other, self) {
-			return p.root.Remove(p.name) // a crash came between the two steps above
-		}
-		return err
-	}
-	f, err := p.root.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	name, err := atomicfile.RenameUnused(p.root, p.name, name)
 	if err != nil {
-		return err
+		return "", err
 	}
-	if err := errors.Join(f.Close(), p.root.Rename(p.name, name)); err != nil {
-		return errors.Join(err, p.root.Remove(name))
-	}
-	return nil
+	p.syncDir()
+	_ = p.root.Close()
+	return filepath.Join(p.root.Name(), name), nil
 }
 
 // syncDir makes names last through a power cut, where that can be asked for.

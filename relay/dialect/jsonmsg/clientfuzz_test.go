@@ -139,20 +139,17 @@ func TestReasons(t *testing.T) {
 
 // TestRecentBoxes: the latest boxes are remembered, and no more.
 func TestRecentBoxes(t *testing.T) {
-	var r recentBoxes
-	name := func(i int) (b boxName) {
-		b.nonce[0], b.nonce[1] = byte(i), byte(i>>8)
-		return b
-	}
+	var p clientPeers
+	isRepeat := func(i int) bool { return p.isRepeat(crypto.X25519Key{}, [24]byte{byte(i), byte(i >> 8)}) }
 	for i := range 3 * mostBoxes / 2 {
-		require.False(t, r.note(name(i)))
-		require.True(t, r.note(name(i)))
+		require.False(t, isRepeat(i))
+		require.True(t, isRepeat(i))
 	}
-	assert.Len(t, r.names, mostBoxes)
+	assert.Equal(t, mostBoxes, p.boxes.Len())
 	for i := range mostBoxes {
-		require.True(t, r.note(name(mostBoxes/2+i)))
+		require.True(t, isRepeat(mostBoxes/2+i))
 	}
-	assert.False(t, r.note(name(0)), "forgotten")
+	assert.False(t, isRepeat(0), "forgotten")
 }
 
 // BenchmarkClientSealAndOpen is all that two clients do for one message but the

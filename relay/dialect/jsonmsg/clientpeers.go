@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/ttlcache"
 )
 
 // clientPeers knows the keys of others, and seals and opens. All methods may be
@@ -18,10 +19,10 @@ type clientPeers struct {
 	xchacha bool
 
 	mu      sync.Mutex
-	changed chan struct{}        // closed, and replaced, when a key has been pinned
-	asked   map[string]bool      // whom we have told our key to be told his
-	told    map[string]time.Time // when we have told somebody ours because he told his
-	boxes   recentBoxes
+	changed chan struct{}                      // closed, and replaced, when a key has been pinned
+	asked   map[string]bool                    // whom we have told our key to be told his
+	told    map[string]time.Time               // when we have told somebody ours because he told his
+	boxes   *ttlcache.Cache[boxName, struct{}] // the latest ones; nil until the first
 }
 
 func newClientPeers(self string, key *crypto.X25519PrivateKey, o *ClientOptions) *clientPeers {
@@ -177,7 +178,15 @@ func (p *clientPeers) open(key crypto.X25519Key, nonce, ct string) (data []byte,
 func (p *clientPeers) isRepeat(key crypto.X25519Key, nonce [24]byte) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.boxes.note(boxName{key, nonce})
+	if p.boxes == nil {
+		p.boxes = ttlcache.New[boxName, struct{}](mostBoxes)
+	}
+	name := boxName{key, nonce}
+	if p.boxes.Has(name, time.Time{}) {
+		return true
+	}
+	p.boxes.Put(name, struct{}{}, time.Time{})
+	return false
 }
 
 // decode reads standard base64 of which no bit is left over: two texts never stand
@@ -198,29 +207,3 @@ type boxName struct {
 
 // mostBoxes is how many boxes are remembered.
 const mostBoxes = 4096
-
-// recentBoxes remembers the latest boxes. The zero value is empty.
-type recentBoxes struct {
-	names map[boxName]struct{}
-	order []boxName // a ring, once it is full
-	next  int
-}
-
-// note remembers a box, and says whether it was there.
-func (r *recentBoxes) note(b boxName) bool {
-	if _, there := r.names[b]; there {
-		return true
-	}
-	if r.names == nil {
-		r.names = make(map[boxName]struct{})
-	}
-	r.names[b] = struct{}{}
-	if len(r.order) < mostBoxes {
-		r.order = append(r.order, b)
-		return false
-	}
-	delete(r.names, r.order[r.next])
-	r.order[r.next] = b
-	r.next = (r.next + 1) % mostBoxes
-	return false
-}

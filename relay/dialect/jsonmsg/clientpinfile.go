@@ -3,16 +3,14 @@ package jsonmsg
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 	"strings"
-	"sync"
 	"unicode/utf8"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
-	"github.com/sotto-relay/sotto/internal/atomicfile"
 	"github.com/sotto-relay/sotto/internal/input"
+	"github.com/sotto-relay/sotto/internal/pinfile"
 )
 
 // FilePins is a PinStore in a text file, for up to 10,000 peers. Each line consists of a key in
@@ -23,27 +21,27 @@ import (
 //
 // A malformed line or a duplicate address makes every call fail with an error that names the
 // file and line. Skipping the line would mean trusting the next key seen for that address.
-type FilePins struct {
-	path string
-
-	// replace is held from reading the file to replacing it, or what another caller
-	// remembered meanwhile would be lost. Lookups do not take it.
-	replace sync.Mutex
-}
+type FilePins struct{ file pinfile.File }
 
 // NewFilePins returns a FilePins for path, whose directory must exist. Only one FilePins, in
 // one process, may write to a file at a time.
-func NewFilePins(path string) *FilePins { return &FilePins{path: path} }
+func NewFilePins(path string) *FilePins {
+	return &FilePins{pinfile.File{Path: path, MaxBytes: maxPinFile, Label: "json: reading pinned keys"}}
+}
 
 // Lookup implements PinStore.
 func (p *FilePins) Lookup(address string) (crypto.X25519Key, bool, error) {
-	pins, err := p.read()
+	text, err := p.file.Read()
+	if err != nil {
+		return crypto.X25519Key{}, false, err
+	}
+	pins, err := p.parse(text)
 	if err != nil {
 		return crypto.X25519Key{}, false, err
 	}
 	key, ok := pins.keys[address]
 	if number := pins.ambiguous[address]; !ok && number > 0 {
-		return key, false, fmt.Errorf("json: %s:%d: the address %q has extra spaces or a comment; remove them, or end the line with a tab if they are part of the address", p.path, number, address)
+		return key, false, fmt.Errorf("json: %s:%d: the address %q has extra spaces or a comment; remove them, or end the line with a tab if they are part of the address", p.file.Path, number, address)
 	}
 	return key, ok, nil
 }
@@ -53,39 +51,39 @@ func (p *FilePins) Remember(address string, key crypto.X25519Key) error {
 	if err := isPinnable(address); err != nil {
 		return err
 	}
-	p.replace.Lock()
-	defer p.replace.Unlock()
-	pins, err := p.read()
-	if err != nil {
-		return err
-	}
-	if old, ok := pins.keys[address]; ok {
-		return samePin(address, old, key)
-	}
-	if len(pins.keys) >= mostPins {
-		return errPinsFull
-	}
-	return atomicfile.Write(p.path, []byte(strings.Join(append(pins.lines, pinLine(address, key)), "")))
+	return p.file.Update(func(text string) (string, error) {
+		pins, err := p.parse(text)
+		if err != nil {
+			return "", err
+		}
+		if old, ok := pins.keys[address]; ok {
+			return text, samePin(address, old, key)
+		}
+		if len(pins.keys) >= mostPins {
+			return "", errPinsFull
+		}
+		return text + pinLine(address, key), nil
+	})
 }
 
 // Forget removes the pin of address, if any, so that the next key seen is trusted.
 func (p *FilePins) Forget(address string) error {
-	p.replace.Lock()
-	defer p.replace.Unlock()
-	pins, err := p.read()
-	if err != nil {
-		return err
-	}
-	number, ok := pins.numbers[address]
-	if !ok {
-		return nil
-	}
-	return atomicfile.Write(p.path, []byte(strings.Join(slices.Delete(pins.lines, number-1, number), "")))
+	return p.file.Update(func(text string) (string, error) {
+		pins, err := p.parse(text)
+		if err != nil {
+			return "", err
+		}
+		number, ok := pins.numbers[address]
+		if !ok {
+			return text, nil
+		}
+		lines := slices.Collect(strings.Lines(text))
+		return strings.Join(slices.Delete(lines, number-1, number), ""), nil
+	})
 }
 
-// pinFile is what is in a file.
+// A pinFile is the parsed content of a file.
 type pinFile struct {
-	lines   []string // newlines included
 	keys    map[string]crypto.X25519Key
 	numbers map[string]int // of the line of each address
 
@@ -96,13 +94,9 @@ type pinFile struct {
 
 const maxPinFile = 16 << 20 // bytes
 
-func (p *FilePins) read() (*pinFile, error) {
-	text, err := input.ReadFile(p.path, maxPinFile)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("json: reading pinned keys: %w", err)
-	}
+func (p *FilePins) parse(text string) (*pinFile, error) {
 	pins := &pinFile{
-		lines: slices.Collect(strings.Lines(text)), keys: make(map[string]crypto.X25519Key),
+		keys:    make(map[string]crypto.X25519Key),
 		numbers: make(map[string]int), ambiguous: make(map[string]int),
 	}
 	for line := range input.Lines(text) {
@@ -111,7 +105,7 @@ func (p *FilePins) read() (*pinFile, error) {
 			err = fmt.Errorf("the address is already on line %d; remove one of the lines", first)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("json: %s:%d: %w", p.path, line.Number, err)
+			return nil, fmt.Errorf("json: %s:%d: %w", p.file.Path, line.Number, err)
 		}
 		pins.keys[address], pins.numbers[address] = key, line.Number
 		if plain := plainAddress(address); plain != address && !strings.HasSuffix(line.Raw, "\t") {
