@@ -86,12 +86,9 @@ type Config struct {
 	// token too.
 	Credential func(ctx context.Context) (token string, renew time.Time, err error)
 
-	// Encrypted reports whether a connection's transport is encrypted, for example:
-	//
-	//	func(c transport.Conn) bool { return c.Value(ws.TLSKey) != nil }
-	//
-	// The Client warns about an unencrypted connection to another machine. If nil, all
-	// connections count as unencrypted.
+	// Encrypted reports whether a connection's transport is encrypted. The Client warns about an
+	// unencrypted connection to another machine. If nil, connections of packages ws and tcp count
+	// as encrypted if they use TLS. Set it for a tunnel, or if Dial wraps its connections.
 	Encrypted func(transport.Conn) bool
 
 	// Secondary makes this an additional session of the Identity. It sends messages and files,
@@ -274,7 +271,7 @@ func (c Config) withDefaults() Config {
 		c.Contacts = func(crypto.PublicKey) (crypto.X25519Key, bool) { return crypto.X25519Key{}, false }
 	}
 	if c.Encrypted == nil {
-		c.Encrypted = func(transport.Conn) bool { return false }
+		c.Encrypted = usesTLS
 	}
 	if c.Now == nil {
 		c.Now = time.Now

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -181,6 +182,13 @@ func (c *Client) warn(conn transport.Conn) {
 	c.warned = true
 	c.cfg.Logger.Warn("client: the connection to the relay is not encrypted", "remote", conn.RemoteAddr())
 	c.cfg.Trace.Unencrypted(conn.RemoteAddr())
+}
+
+// usesTLS is the default for Config.Encrypted. It looks for the method that the connections of
+// packages ws and tcp have, because this package links no transport.
+func usesTLS(conn transport.Conn) bool {
+	c, ok := conn.(interface{ TLS() *tls.ConnectionState })
+	return ok && c.TLS() != nil
 }
 
 // isLocal says whether an address is on this machine: loopback, a Unix socket or
