@@ -45,7 +45,9 @@ var allowed = []struct {
 		[]string{"relay", "frame", "transport", "inbox", "crypto", "handshake"}},
 	{[]string{"relay/client/brepconn"}, []string{"frame", "transport", "crypto", "handshake"}},
 	{[]string{"relay/dialect/brep"}, []string{"relay/client/brepconn"}},
-	{[]string{"relay/client"}, []string{"frame", "transport", "inbox", "pubsub", "crypto", "handshake", "relay/client/brepconn"}},
+	{[]string{"relay/client"}, []string{"frame", "transport", "inbox", "pubsub", "crypto", "handshake", "relay/client/brepconn", "relay/client/internal/"}},
+	{[]string{"relay/client/internal/store"}, []string{"frame", "crypto", "inbox"}},
+	{[]string{"relay/client/internal/e2ee"}, []string{"frame", "crypto", "relay/client/internal/store"}},
 	{[]string{"internal/cardstore", "internal/entryid"}, []string{"crypto", "frame", "inbox"}},
 	{[]string{"relay/client/dial"}, []string{"relay/client", "relay/client/brepconn", "crypto", "handshake", "transport", "transport/ws", "transport/tcp"}},
 	{[]string{"relay/metrics"}, []string{"relay", "mesh", "transport/udp"}},
@@ -102,7 +104,9 @@ var linked = map[string][]string{
 func init() {
 	linked["relay/internal/admit"], linked["relay/internal/delivery"] = linked["relay"], linked["relay"]
 	linked["relay/client/dial"] = slices.Concat(linked["relay/client"], linked["transport/ws"])
-	linked["relay/client/brepconn"] = linked["crypto"]
+	for _, part := range []string{"brepconn", "internal/store", "internal/e2ee"} {
+		linked["relay/client/"+part] = linked["crypto"]
+	}
 	linked["internal/cardstore"], linked["internal/entryid"] = linked["crypto"], linked["crypto"]
 	linked["internal/sharedstate"] = append([]string{"github.com/gofrs/flock"}, linked["inbox/disk"]...)
 }

@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"encoding/base64"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,7 +10,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
-	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 )
 
 // Pairing returns the Client's public key and the serial of its current card. A contact who
@@ -19,7 +18,7 @@ import (
 // that describe the relay, and calls [Client.PublishCard] before handing the result out.
 func (c *Client) Pairing() crypto.Pairing {
 	p := crypto.Pairing{Key: c.cfg.Identity.Public()}
-	if card, _ := c.keys.current(); card != nil {
+	if card, _ := c.keys.Current(); card != nil {
 		p.Card = card.Serial()
 	}
 	return p
@@ -32,39 +31,40 @@ func (c *Client) Pairing() crypto.Pairing {
 func (c *Client) PublishCard(ctx context.Context) error {
 	const attempts = 3 // another session may be publishing too
 	for range attempts {
-		card, _ := c.keys.current()
+		card, _ := c.keys.Current()
 		if card == nil {
 			return nil // Pairing promises none
 		}
 		switch err := c.putCard(ctx, card); {
 		case err == nil:
-			c.keys.keep(card)
+			c.keys.Published(card)
 			return nil
 		case isRefused(err, frame.CodeExpired):
 			return c.skew.explain(err)
 		case !isRefused(err, frame.CodeDenied):
 			return err
 		}
-		encoded, err := c.getCard(ctx, card.Identity())
+		encoded, err := cardDirectory{c}.GetCard(ctx, card.Identity())
 		if err != nil {
 			return err
 		}
 		theirs, err := crypto.ParseCard(encoded)
 		if err != nil || theirs.Identity() != card.Identity() {
-			return errOutdone
+			return e2ee.ErrSuperseded
 		}
-		if err := c.keys.outdo(ctx, theirs); err != nil {
+		if err := c.keys.Supersede(ctx, theirs); err != nil {
 			return err
 		}
 	}
-	return errOutdone
+	return e2ee.ErrSuperseded
 }
 
 // offerCard publishes a card for a secondary session if the relay has none. It is the derived
 // card, which the primary session can open wherever it runs.
 func (c *Client) offerCard(ctx context.Context) {
-	card := c.keys.currentDerived()
-	if _, err := c.getCard(ctx, c.cfg.Identity.Public()); card != nil && errors.Is(err, errNoCard) {
+	card := c.keys.CurrentDerived()
+	_, err := cardDirectory{c}.GetCard(ctx, c.cfg.Identity.Public())
+	if card != nil && errors.Is(err, e2ee.ErrNoCard) {
 		_ = c.putCard(ctx, card) // without it, contacts use suite 2
 	}
 }
@@ -76,7 +76,7 @@ func (c *Client) Pair(ctx context.Context, p crypto.Pairing) error {
 	if err := p.Key.Check(); err != nil {
 		return fmt.Errorf("client: contact: %w", err)
 	}
-	return c.book.promise(ctx, p.Key, p.Card)
+	return c.sealer.Contacts.Require(ctx, p.Key, p.Card)
 }
 
 // Forget discards what is known about a contact's cards, so that the next message is sealed as
@@ -84,7 +84,7 @@ func (c *Client) Pair(ctx context.Context, p crypto.Pairing) error {
 // explanation, for example if the contact has lost its card keys or switched to a program
 // without cards.
 func (c *Client) Forget(ctx context.Context, contact crypto.PublicKey) error {
-	return c.book.forget(ctx, contact)
+	return c.sealer.Contacts.Forget(ctx, contact)
 }
 
 // IsLegacy reports whether a contact is known to use only handshake v1, as users of MERK-BREP do.
@@ -103,65 +103,11 @@ func (c *Client) IsLegacy(ctx context.Context, contact crypto.PublicKey) (bool, 
 	return json.Unmarshal(r.Payload, &answer) == nil && answer.Legacy, nil
 }
 
-// openKeys makes the Client's keyring and cardbook. Without a store both last as long
-// as the Client.
-func (c *Client) openKeys(ctx context.Context) error {
-	id, store := c.cfg.Identity, c.cfg.Store
-	var own *safe
-	if store == nil {
-		store = inbox.NewMemoryState(nil)
-	} else {
-		var err error
-		if own, err = newSafe(&c.cfg, cardsBucket, store); err != nil {
-			return err
-		}
-	}
-	contacts, err := newSafe(&c.cfg, contactsBucket, store)
-	if err != nil {
-		return err
-	}
-	if c.keys, err = newKeyring(ctx, id, own, c.cfg.Logger, c.cfg.Now); err != nil {
-		return err
-	}
-	shared, err := newSafe(&c.cfg, groupsBucket, store)
-	if err != nil {
-		return err
-	}
-	if c.groups, err = openGroups(ctx, shared, c.stand.rename); err != nil {
-		return err
-	}
-	c.open = &opener{id, c.keys}
-	c.book = &cardbook{
-		safe: contacts, relay: c, alarm: c.cfg.Trace.Card, now: c.cfg.Now, skew: &c.skew,
-		contacts: make(map[crypto.PublicKey]*contact),
-	}
-	return nil
-}
-
-// isOnline implements cardSource.
+// isOnline reports whether the Client is logged in.
 func (c *Client) isOnline() bool {
 	c.ask.mu.Lock()
 	defer c.ask.mu.Unlock()
 	return c.ask.up
-}
-
-// untilStalled implements cardSource. On a slow link, a request or its answer can wait for
-// minutes behind large messages.
-func (c *Client) untilStalled(ctx context.Context) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithTimeout(ctx, maxPatience)
-	go func() {
-		defer cancel()
-		for busy := true; busy; {
-			before, sending := c.traffic(), c.out.isSending()
-			select {
-			case <-time.After(patience):
-			case <-ctx.Done():
-				return
-			}
-			busy = c.isOnline() && (sending || c.traffic() != before)
-		}
-	}()
-	return ctx, cancel
 }
 
 // awaitFirstLogin gives a Client that was started offline the time to log in, so that its first
@@ -172,22 +118,6 @@ func (c *Client) awaitFirstLogin(ctx context.Context) {
 	case <-ctx.Done():
 	case <-c.life.Done():
 	}
-}
-
-// getCard implements cardSource.
-func (c *Client) getCard(ctx context.Context, who crypto.PublicKey) ([]byte, error) {
-	answer, err := c.request(ctx, withText(`{"t":"get_card","key":`, hex.EncodeToString(who[:])))
-	switch {
-	case errors.Is(err, ErrLegacySession), isRefused(err, frame.CodeNotFound), isRefused(err, frame.CodeUnknownVerb):
-		return nil, errNoCard
-	case err != nil:
-		return nil, err
-	}
-	card, err := base64.StdEncoding.DecodeString(answer.Text("card"))
-	if err != nil {
-		return nil, nil // which is no card
-	}
-	return card, nil
 }
 
 // putCard has the relay keep our card.
@@ -206,15 +136,18 @@ func isRefused(err error, code frame.Code) bool {
 	return errors.As(err, &r) && r.Code == code
 }
 
+// republishDelay is the time between attempts to publish a card that the relay has refused.
+const republishDelay = 10 * time.Minute
+
 // keepCard publishes our card, and each renewal of it, until the connection ends.
 func (c *Client) keepCard(ctx context.Context) {
 	for {
-		_, renewed := c.keys.current()
+		_, renewed := c.keys.Current()
 		err := c.PublishCard(ctx)
 		if ctx.Err() != nil {
 			return
 		}
-		again := time.NewTimer(askAgain)
+		again := time.NewTimer(republishDelay)
 		if err == nil || isRefused(err, frame.CodeUnknownVerb) {
 			again.Stop()
 		} else {

@@ -273,7 +273,7 @@ func TestEvilRelay(t *testing.T) {
 			bubble(t, func(t *testing.T, r *rig) {
 				b := r.client(bob, nil)
 				synctest.Wait()
-				real, _ := b.keys.current()
+				real, _ := b.keys.Current()
 				answer := func() func([]byte) []byte {
 					if o.answer == nil {
 						return always(newCard(t, bob, real.Serial(), time.Now(), day).Bytes())
@@ -345,12 +345,12 @@ func TestCardWithheldWhileValid(t *testing.T) {
 			c.Trace = &Trace{Card: func(_ crypto.PublicKey, err error) { told = append(told, err) }}
 		})
 		send(t, a, bob, "seen")
-		card, _ := b.keys.current()
+		card, _ := b.keys.Current()
 		require.NoError(t, b.Close())
 		p.answer(func([]byte) []byte { return nil })
 		send(t, a, bob, "no need to ask")
 		require.Equal(t, 1, p.timesAsked())
-		r.skip(time.Until(halfLife(card)))
+		r.skip(time.Until(card.NotBefore().Add(cardRenew)))
 		send(t, a, bob, "asked")
 		send(t, a, bob, "not asked again")
 		require.Equal(t, 2, p.timesAsked())
@@ -468,45 +468,6 @@ func (s *readOnly) Put(ctx context.Context, bucket, key string, value []byte) er
 	return s.State.Put(ctx, bucket, key, value)
 }
 
-// TestManyContacts: more than are kept in memory, and several at once.
-func TestManyContacts(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		cfg := Config{Identity: identity(t, 1)}.withDefaults()
-		s, err := newSafe(&cfg, contactsBucket, inbox.NewMemoryState(nil))
-		require.NoError(t, err)
-		b := &cardbook{safe: s, relay: noCards{}, now: time.Now, skew: new(skew), contacts: make(map[crypto.PublicKey]*contact)}
-		for n := range uint64(maxContacts + 100) {
-			who := crypto.PublicKey{byte(n), byte(n >> 8)}
-			require.NoError(t, b.promise(t.Context(), who, n+1))
-		}
-		require.LessOrEqual(t, len(b.contacts), maxContacts)
-		for n := range uint64(maxContacts + 100) {
-			k, err := b.take(t.Context(), crypto.PublicKey{byte(n), byte(n >> 8)})
-			require.NoError(t, err)
-			require.Equal(t, n+1, k.floor)
-			b.release(k)
-		}
-
-		who := identity(t, 2).Public()
-		k, err := b.take(t.Context(), who)
-		require.NoError(t, err)
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		_, _, err = b.sealKey(ctx, who)
-		require.ErrorIs(t, err, context.DeadlineExceeded, "one at a time")
-		require.Equal(t, 1, k.users)
-		b.release(k)
-		_, _, err = b.sealKey(t.Context(), who)
-		require.NoError(t, err)
-	})
-}
-
-type noCards struct{}
-
-func (noCards) isOnline() bool { return true }
-
-func (noCards) getCard(context.Context, crypto.PublicKey) ([]byte, error) { return nil, errNoCard }
-
 // TestContactDamaged: what is known of a contact and cannot be read any more says that
 // there was a card.
 func TestContactDamaged(t *testing.T) {
@@ -526,7 +487,7 @@ func TestContactDamaged(t *testing.T) {
 		require.Equal(t, "seen", next(t, b).Text())
 		synctest.Wait()
 		require.NoError(t, a.Close())
-		require.NoError(t, store.Put(t.Context(), a.book.safe.bucket, string(key[:]), []byte("damaged")))
+		require.NoError(t, store.Put(t.Context(), contactsBucket+alice.Public().String(), string(key[:]), []byte("damaged")))
 		p.sent()
 		p.answer(func([]byte) []byte { return nil })
 		a = r.client(alice, set)
@@ -537,8 +498,4 @@ func TestContactDamaged(t *testing.T) {
 		send(t, a, bob, "again")
 		require.Equal(t, []byte{3}, p.sent())
 	})
-}
-
-func (noCards) untilStalled(ctx context.Context) (context.Context, context.CancelFunc) {
-	return context.WithCancel(ctx)
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -26,8 +27,8 @@ type Client struct {
 	pacer *pacer
 	skew  skew
 
-	keys    *keyring
-	book    *cardbook
+	keys    *e2ee.Keyring
+	sealer  *e2ee.Sealer
 	groups  *groups
 	notices *notices
 
@@ -47,7 +48,6 @@ type Client struct {
 
 	// Owned by run, and what it calls.
 	relays    *relayList
-	open      *opener
 	warned    bool      // about an unencrypted connection
 	forged    bool      // a forged receipt has been logged
 	askLimit  bool      // a relay has closed a connection with CodeTooLarge

@@ -27,7 +27,7 @@ const maxIncoming = 128 << 20
 // run connects and reconnects until the Client ends.
 func (c *Client) run() {
 	var beside sync.WaitGroup
-	beside.Go(func() { c.keys.run(c.life) })
+	beside.Go(func() { c.keys.Run(c.life) })
 	beside.Go(func() { c.files.run(c.life) })
 	beside.Go(func() { c.notices.run(c.life) })
 	beside.Go(c.clearOld)
@@ -36,7 +36,9 @@ func (c *Client) run() {
 		c.in.close(c.Err()) // after all that was read is in it
 		beside.Wait()
 		c.files.running.Wait()
-		c.out.awaitErased()
+		if c.out.journal != nil {
+			c.out.journal.Close()
+		}
 		close(c.done)
 	}()
 	var redirect *destination

@@ -28,15 +28,11 @@ func randomID() (id [16]byte) {
 // sendControl queues a file control or a notice. It is sealed to the key derived from the
 // recipient's identity, because the session that needs it may have no card keys.
 func (c *Client) sendControl(ctx context.Context, to peer, id [16]byte, content crypto.Content) (*pending, error) {
-	key, err := to.key.SealKey()
-	if err != nil {
-		return nil, err
-	}
-	f := frame.Brep{Type: frame.TypeSealed, Flags: frame.FlagReceipt, ID: id, Sender: c.cfg.Identity.Public()}
+	f := frame.Brep{Flags: frame.FlagReceipt, ID: id, Sender: c.cfg.Identity.Public()}
 	if to.secondary {
 		f.Flags |= frame.FlagsReply
 	}
-	if f.Payload, f.Signature, err = crypto.Seal(c.cfg.Identity, key, id, content); err != nil {
+	if err := c.sealer.SealToIdentity(&f, to.key, content); err != nil {
 		return nil, err
 	}
 	p := &pending{

@@ -7,6 +7,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
+	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -47,7 +48,7 @@ var (
 // message stays at the relay for a Client that has the keys. The recipient sees the error in
 // Trace.Dropped. The sender's Client seals the message again if it still has the content;
 // otherwise Send, Trace.Settled or Trace.Revoked reports the error.
-var ErrUnreadable = errors.New("client: the recipient could not open the message")
+var ErrUnreadable = e2ee.ErrUnreadable
 
 // An UnreadableError is what Trace.Dropped gets for such a message. It wraps [ErrUnreadable]. If the
 // sender seals the message again, it arrives under the same ID.

@@ -1,23 +1,12 @@
 package client
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
-	"slices"
-	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/inbox"
-)
-
-// The bucket of whole files in Config.Store: the key is the sender's 32 ‖ transfer 16;
-// the value when it was whole, u64 ms ‖ index of the last part u32 ‖ headerSum 32.
-const (
-	filesBucket  = "client/files/"
-	fileEndSize  = 8 + 4 + 32
-	transferSize = 32 + 16
+	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
 // A transferEnd says how a transfer has ended. Zero: how it began is not known.
@@ -43,39 +32,16 @@ func headerSum(h *crypto.TransferHeader) [32]byte {
 // are also persisted, so that the next Client does not accept the same file again.
 type ends struct {
 	whole, others someEnds
-	shelf         *shelf // nil: none
+	stored        *store.Files // nil: none
 }
 
 // open begins with what is in a store.
-func (e *ends) open(ctx context.Context, s *shelf) error {
-	type stored struct {
-		transferEnd
-		key transferKey
-		at  uint64
+func (e *ends) open(ctx context.Context, s *store.Store) error {
+	stored, files, err := s.OpenFiles(ctx)
+	for _, f := range files {
+		e.whole.set(transferKey{f.From, f.Transfer}, transferEnd{whole: true, last: f.LastPart, header: f.HeaderSum})
 	}
-	var all []stored
-	old := uint64(time.Now().Add(-rememberTime).UnixMilli())
-	var stale []string
-	err := s.load(ctx, func(it inbox.Item) error {
-		if len(it.Key) != transferSize || len(it.Value) != fileEndSize {
-			return errStored
-		}
-		v := stored{at: binary.BigEndian.Uint64(it.Value)}
-		if v.at < old {
-			stale = append(stale, it.Key)
-			return nil
-		}
-		v.key = transferKey{crypto.PublicKey([]byte(it.Key)), [16]byte([]byte(it.Key[32:]))}
-		v.transferEnd = transferEnd{whole: true, last: binary.BigEndian.Uint32(it.Value[8:]), header: [32]byte(it.Value[12:])}
-		all = append(all, v)
-		return nil
-	})
-	s.delete(stale)
-	slices.SortFunc(all, func(a, b stored) int { return cmp.Compare(a.at, b.at) })
-	for _, v := range all {
-		e.whole.set(v.key, v.transferEnd)
-	}
-	e.shelf = s
+	e.stored = stored
 	return err
 }
 
@@ -92,18 +58,14 @@ func (e *ends) set(k transferKey, end transferEnd) {
 		return
 	}
 	forgotten, full := e.whole.set(k, end)
-	if e.shelf == nil {
+	if e.stored == nil {
 		return
 	}
-	b := binary.BigEndian.AppendUint64(nil, uint64(time.Now().UnixMilli()))
-	b = append(binary.BigEndian.AppendUint32(b, end.last), end.header[:]...)
-	e.shelf.put(k.stored(), b)
+	e.stored.Put(store.File{From: k.peer, Transfer: k.id, LastPart: end.last, HeaderSum: end.header})
 	if full {
-		e.shelf.delete([]string{forgotten.stored()})
+		e.stored.Delete(forgotten.peer, forgotten.id)
 	}
 }
-
-func (k transferKey) stored() string { return string(k.peer[:]) + string(k.id[:]) }
 
 type someEnds struct {
 	of    map[transferKey]transferEnd

@@ -16,6 +16,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
 // A putCounter counts what is stored of messages.
@@ -98,14 +99,14 @@ func TestFileTransferAgain(t *testing.T) {
 func TestFileEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := Config{Identity: identity(t, 1), Store: inbox.NewMemoryState(nil), Logger: slog.New(slog.DiscardHandler)}.withDefaults()
-		shelf := newShelf(&cfg, filesBucket)
+		bucket := store.FilesBucket + cfg.Identity.Public().String()
 		open := func() *ends {
 			e := new(ends)
-			require.NoError(t, e.open(t.Context(), shelf))
+			require.NoError(t, e.open(t.Context(), newStore(&cfg, cfg.Store)))
 			return e
 		}
 		kept := func() (n int) {
-			for _, err := range cfg.Store.Range(t.Context(), shelf.bucket, "") {
+			for _, err := range cfg.Store.Range(t.Context(), bucket, "") {
 				require.NoError(t, err)
 				n++
 			}
@@ -134,7 +135,7 @@ func TestFileEnds(t *testing.T) {
 		_, known := e.get(key(9))
 		require.False(t, known)
 
-		require.NoError(t, cfg.Store.Put(t.Context(), shelf.bucket, "?", []byte("damaged")))
+		require.NoError(t, cfg.Store.Put(t.Context(), bucket, "?", []byte("damaged")))
 		time.Sleep(rememberTime - 5*time.Minute)
 		require.Less(t, len(open().whole.of), maxEnds/2)
 		require.Less(t, kept(), maxEnds/2)

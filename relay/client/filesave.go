@@ -15,6 +15,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/atomicfile"
+	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
 // ErrFileLimit is the error with which [SaveTo] refuses an offer that exceeds its limits.
@@ -138,7 +139,7 @@ func removeOld(root *os.Root, but string) {
 		if e.Name() == but || !strings.HasPrefix(e.Name(), partialPrefix) || !strings.HasSuffix(e.Name(), partialSuffix) {
 			continue
 		}
-		if info, err := e.Info(); err == nil && info.Mode().IsRegular() && time.Since(info.ModTime()) > rememberTime {
+		if info, err := e.Info(); err == nil && info.Mode().IsRegular() && time.Since(info.ModTime()) > store.Retention {
 			_ = root.Remove(e.Name())
 		}
 	}

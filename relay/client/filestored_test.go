@@ -167,7 +167,7 @@ func TestNoStoredFileForOlderClient(t *testing.T) {
 		r.storeFile(bob, content(part))
 
 		older := r.client(bob, secondary)
-		card := base64.StdEncoding.EncodeToString(older.keys.currentDerived().Bytes())
+		card := base64.StdEncoding.EncodeToString(older.keys.CurrentDerived().Bytes())
 		_, err := older.request(t.Context(), body("put_card", "card", card))
 		require.NoError(t, err)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"slices"
 	"sync"
@@ -10,27 +9,19 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
+	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
 // Old keys of a group open what was published before the latest, and retained since.
 const (
-	groupKeys    = 8       // of a group, with the latest
-	groupKeyTime = keyTime // after there was another
+	groupKeys    = 8                 // of a group, with the latest
+	groupKeyTime = e2ee.KeyRetention // after there was another
 )
 
 // maxSharing is to how many members a key is sent at a time. Who sends to one whose card
 // has to be waited for holds up nobody else.
 const maxSharing = 64
-
-// The bucket of groups in Config.Store: the key is the owner's 32 ‖ id 16; the value,
-// encrypted, how many keys u8 ‖ the keys, the oldest first: when it was replaced, u64 ms,
-// or zero ‖ what is sent of it, 52 ‖ how many members the owner knows, u32 ‖ the
-// members, 32 each ‖ what was retained under blinded names, the oldest first: the epoch,
-// u32 ‖ the name as relays have it, u16 length ‖ bytes.
-const (
-	groupsBucket  = "client/groups/"
-	groupKeyEntry = 8 + 52
-)
 
 // Errors of group operations.
 var (
@@ -61,91 +52,30 @@ type groupName struct {
 	id    crypto.GroupID
 }
 
-func (n groupName) key() string { return string(n.owner[:]) + string(n.id[:]) }
+// A groupState is what is known of a group. It is never modified once it is in groups.all.
+type groupState store.Group
 
-// A groupState is what is known of a group.
-type groupState struct {
-	keys     []groupKey // the oldest first
-	members  []crypto.PublicKey
-	retained []retainedName // by this Client, the oldest first
-}
-
-type groupKey struct {
-	*crypto.GroupKey
-	replaced time.Time // zero: it is the latest
-}
-
-func (s *groupState) latest() *crypto.GroupKey { return s.keys[len(s.keys)-1].GroupKey }
+func (s *groupState) latest() *crypto.GroupKey { return s.Keys[len(s.Keys)-1].GroupKey }
 
 // with returns a state with a newer key, and without those that are too old or many.
 func (s *groupState) with(k *crypto.GroupKey, now time.Time) *groupState {
-	next := &groupState{members: s.members, retained: s.retained}
-	for _, old := range append(slices.Clone(s.keys), groupKey{GroupKey: k}) {
-		if old.replaced.IsZero() {
-			old.replaced = now
+	next := &groupState{Members: s.Members, Retained: s.Retained}
+	for _, old := range append(slices.Clone(s.Keys), store.GroupKey{GroupKey: k}) {
+		if old.Replaced.IsZero() {
+			old.Replaced = now
 		}
-		if now.Sub(old.replaced) < groupKeyTime {
-			next.keys = append(next.keys, old)
+		if now.Sub(old.Replaced) < groupKeyTime {
+			next.Keys = append(next.Keys, old)
 		}
 	}
-	next.keys = next.keys[max(0, len(next.keys)-groupKeys):]
-	next.keys[len(next.keys)-1].replaced = time.Time{}
+	next.Keys = next.Keys[max(0, len(next.Keys)-groupKeys):]
+	next.Keys[len(next.Keys)-1].Replaced = time.Time{}
 	return next
-}
-
-func (s *groupState) encode() []byte {
-	b := []byte{byte(len(s.keys))}
-	for _, k := range s.keys {
-		var ms uint64
-		if !k.replaced.IsZero() {
-			ms = uint64(k.replaced.UnixMilli())
-		}
-		b = append(binary.BigEndian.AppendUint64(b, ms), k.Content().Data...)
-	}
-	b = binary.BigEndian.AppendUint32(b, uint32(len(s.members)))
-	for _, m := range s.members {
-		b = append(b, m[:]...)
-	}
-	for _, r := range s.retained {
-		b = r.append(b)
-	}
-	return b
-}
-
-func decodeGroup(b []byte) (*groupState, error) {
-	if len(b) < 1 || b[0] == 0 || len(b) < 1+int(b[0])*groupKeyEntry+4 {
-		return nil, errStored
-	}
-	s := new(groupState)
-	n, b := int(b[0]), b[1:]
-	for range n {
-		k, err := crypto.ParseGroupKey(b[8:groupKeyEntry])
-		if err != nil {
-			return nil, errStored
-		}
-		key := groupKey{GroupKey: k}
-		if ms := binary.BigEndian.Uint64(b); ms > 0 {
-			key.replaced = time.UnixMilli(int64(ms))
-		}
-		s.keys = append(s.keys, key)
-		b = b[groupKeyEntry:]
-	}
-	members, b := binary.BigEndian.Uint32(b), b[4:]
-	if uint64(len(b)) < 32*uint64(members) {
-		return nil, errStored
-	}
-	for range members {
-		s.members = append(s.members, crypto.PublicKey(b))
-		b = b[32:]
-	}
-	var err error
-	s.retained, err = decodeRetained(b)
-	return s, err
 }
 
 // groups are those that the Client has keys of.
 type groups struct {
-	safe    *safe
+	stored  *store.Groups
 	turn    chan struct{} // with room for one: taken by who changes them, and waits for no relay
 	naming  chan struct{} // with room for one: see hold
 	rekeyed func()        // called when a group has another latest key; blinded names are others
@@ -155,23 +85,15 @@ type groups struct {
 	changed chan struct{}             // closed when one is
 }
 
-func openGroups(ctx context.Context, s *safe, rekeyed func()) (*groups, error) {
+func openGroups(ctx context.Context, stored *store.Groups, rekeyed func()) (*groups, error) {
 	g := &groups{
-		safe: s, turn: make(chan struct{}, 1), naming: make(chan struct{}, 1), rekeyed: rekeyed,
+		stored: stored, turn: make(chan struct{}, 1), naming: make(chan struct{}, 1), rekeyed: rekeyed,
 		all: make(map[groupName]*groupState), changed: make(chan struct{}),
 	}
-	for item, err := range s.all(ctx) {
-		if err != nil {
-			return nil, err
-		}
-		state, err := decodeGroup(item.Value)
-		if err != nil || len(item.Key) != 48 {
-			s.failed(errStored)
-			continue
-		}
-		g.all[groupName{crypto.PublicKey([]byte(item.Key)), crypto.GroupID([]byte(item.Key[32:]))}] = state
-	}
-	return g, nil
+	err := stored.Load(ctx, func(owner crypto.PublicKey, id crypto.GroupID, s *store.Group) {
+		g.all[groupName{owner, id}] = (*groupState)(s)
+	})
+	return g, err
 }
 
 // get returns a group, nil if there is none, and what is closed when one changes.
@@ -195,7 +117,7 @@ func (g *groups) change(ctx context.Context, n groupName, f func(*groupState) (*
 	if err != nil || after == nil {
 		return err
 	}
-	if err := g.safe.put(ctx, n.key(), after.encode()); err != nil {
+	if err := g.stored.Put(ctx, n.owner, n.id, (*store.Group)(after)); err != nil {
 		return err
 	}
 	g.set(n, after)
@@ -284,7 +206,7 @@ func (g *Group) Members() []crypto.PublicKey {
 	if s == nil {
 		return nil
 	}
-	return slices.Clone(s.members)
+	return slices.Clone(s.Members)
 }
 
 // Add adds members and sends them the current key, which does not open publications of earlier
@@ -298,10 +220,10 @@ func (g *Group) Add(ctx context.Context, members ...crypto.PublicKey) error {
 		}
 	}
 	err := g.edit(ctx, func(s *groupState) (*groupState, error) {
-		next := &groupState{keys: s.keys, members: slices.Clone(s.members), retained: s.retained}
+		next := &groupState{Keys: s.Keys, Members: slices.Clone(s.Members), Retained: s.Retained}
 		for _, m := range members {
-			if m != g.name.owner && !slices.Contains(next.members, m) {
-				next.members = append(next.members, m)
+			if m != g.name.owner && !slices.Contains(next.Members, m) {
+				next.Members = append(next.Members, m)
 			}
 		}
 		return next, nil
@@ -352,7 +274,7 @@ func (g *Group) share(ctx context.Context, members []crypto.PublicKey) error {
 	places := make(chan struct{}, maxSharing)
 	failed := make([]error, len(members))
 	for i, m := range members {
-		if m == g.name.owner || !slices.Contains(s.members, m) {
+		if m == g.name.owner || !slices.Contains(s.Members, m) {
 			continue
 		}
 		places <- struct{}{}
@@ -374,7 +296,7 @@ func (c *Client) takeGroupKey(l *Letter) error {
 	if err != nil || l.Protection != ProtectionSealed {
 		return errGroupKey
 	}
-	ctx, cancel := context.WithTimeout(c.life, storeTime)
+	ctx, cancel := context.WithTimeout(c.life, store.Timeout)
 	defer cancel()
 	name := groupName{l.From, key.ID()}
 	return c.groups.change(ctx, name, func(s *groupState) (*groupState, error) {
@@ -386,7 +308,7 @@ func (c *Client) takeGroupKey(l *Letter) error {
 		case s == nil:
 			s = new(groupState)
 		}
-		if len(s.keys) > 0 {
+		if len(s.Keys) > 0 {
 			switch latest := s.latest(); {
 			case key.Equal(latest):
 				return nil, nil
@@ -465,8 +387,8 @@ func (s *groupSealer) open(p *Publication) error {
 		return ErrNoGroupKey
 	}
 	now := time.Now()
-	for _, k := range state.keys {
-		if k.Epoch() != epoch || !k.replaced.IsZero() && now.Sub(k.replaced) >= groupKeyTime {
+	for _, k := range state.Keys {
+		if k.Epoch() != epoch || !k.Replaced.IsZero() && now.Sub(k.Replaced) >= groupKeyTime {
 			continue
 		}
 		c, err := k.Open(p.Topic, p.Data)

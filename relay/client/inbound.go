@@ -2,13 +2,15 @@ package client
 
 import (
 	"context"
+	"crypto/sha256"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/entryid"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
+	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
 // The most that a relay hands out before it is acknowledged (spec native.md,
@@ -21,7 +23,7 @@ const (
 // An arrival is a letter on its way to the application.
 type arrival struct {
 	letter *Letter
-	key    letterKey
+	key    store.LetterKey
 	keyed  bool // key is valid
 	kept   bool // the relay has it until it is acknowledged
 
@@ -38,16 +40,15 @@ type arrival struct {
 // dropped. Only for a relay without a window, in a legacy session, the client
 // stops reading, which holds up no receipt as there are none.
 type inbound struct {
-	taken   chan struct{} // with room for one: isFull may answer otherwise
-	records *records      // of what is seen; nil: none
+	taken chan struct{} // with room for one: isFull may answer otherwise
+	seen  *store.Seen   // the consumed letters
 
 	mu     sync.Mutex
 	queue  []*arrival
 	bytes  int
-	unread map[letterKey]*arrival // in the queue, or in the application's hands
-	seen   *seen                  // what the application has taken
-	closed error                  // nothing more comes
-	more   chan struct{}          // closed when take may have something; nil: nobody waits
+	unread map[store.LetterKey]*arrival // in the queue, or in the application's hands
+	closed error                        // nothing more comes
+	more   chan struct{}                // closed when take may have something; nil: nobody waits
 }
 
 // A crew is some goroutines that take letters, those of one sender one after the
@@ -59,7 +60,7 @@ type crew struct {
 func newInbound(remembered int) *inbound {
 	return &inbound{
 		taken:  make(chan struct{}, 1),
-		unread: make(map[letterKey]*arrival), seen: newSeen(remembered),
+		unread: make(map[store.LetterKey]*arrival), seen: store.NewSeen(remembered),
 	}
 }
 
@@ -75,14 +76,14 @@ const (
 
 // repeats says whether a letter has come before. ENCRYPTED_DATA has not been seen under
 // an id: who repeats it under another one is not to have our signature for that.
-func (q *inbound) repeats(k letterKey, f *frame.Brep, s *brepconn.Client) repeat {
+func (q *inbound) repeats(k store.LetterKey, f *frame.Brep, s *brepconn.Client) repeat {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if f.Type == frame.TypeEncryptedData {
-		if q.seen.has(k) {
+		if q.seen.Has(k) {
 			return isSpare
 		}
-	} else if q.seen.has(k) || q.seen.has(letterKey{f.Sender, f.ID}) { // older Stores have only ids
+	} else if q.seen.Has(k) || q.seen.Has(store.LetterKey{Sender: f.Sender, ID: f.ID}) { // older Stores have only ids
 		return isTaken
 	}
 	a := q.unread[k]
@@ -195,18 +196,10 @@ func (q *inbound) wake() {
 // acknowledges it. If the present session has not brought it again yet, that is for
 // when it does.
 func (q *inbound) settle(a *arrival) {
-	var in *record
-	if a.keyed && q.records != nil {
-		in = q.records.add(a.key)
-	}
-	q.mu.Lock()
 	if a.keyed {
-		delete(q.unread, a.key)
-		q.seen.note(a.key, time.Now(), in)
+		q.seen.Add(a.key) // before it leaves unread, so that repeats finds it in one of the two
 	}
-	s := a.session
-	q.mu.Unlock()
-	s.Ack(&a.frame)
+	q.leave(a).Ack(&a.frame)
 }
 
 // putBack returns a letter that the application has not taken to the front of
@@ -239,4 +232,22 @@ func (q *inbound) close(err error) {
 	q.queue = slices.DeleteFunc(q.queue, func(a *arrival) bool { return a.kept })
 	q.closed = err
 	q.wake()
+}
+
+// keyOf returns the key of a letter in a frame. ok is false if it has none.
+//
+// The signature of ENCRYPTED_DATA does not cover the id, which may be missing
+// too; but its ciphertext has a random nonce, so that it never is the same again.
+// Any relay can forge DATA or SIGNED_DATA under the id of another message, so their content counts
+// too.
+func keyOf(f *frame.Brep) (k store.LetterKey, ok bool) {
+	k.Sender, k.ID = f.Sender, f.ID
+	switch {
+	case f.Type == frame.TypeEncryptedData:
+		sum := sha256.Sum256(f.Payload)
+		copy(k.ID[:], sum[:])
+	case f.Type != frame.TypeSealed && f.ID != [16]byte{}:
+		k.ID = entryid.Derive(f, f.ID)
+	}
+	return k, k.ID != [16]byte{}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 )
 
 // sealed returns a SEALED frame as a client sends it.
@@ -92,7 +93,7 @@ func TestDropped(t *testing.T) {
 		"encrypted, changed":        {edit(encrypted(t, alice, self, text), flip), crypto.ErrSignature},
 		"encrypted, short":          {edit(encrypted(t, alice, self, text), short), crypto.ErrMalformed},
 		"clear, short":              {edit(inClear(alice, self, nil), short), crypto.ErrMalformed},
-		"clear, for another":        {inClear(alice, eve, []byte("x")), errRecipient},
+		"clear, for another":        {inClear(alice, eve, []byte("x")), e2ee.ErrRecipient},
 		"signed, wrong UTF-8":       {signedRaw(alice, self, []byte("\x01\xff")), crypto.ErrMalformed},
 		"signed, a path for a name": {signedRaw(alice, self, []byte("\x03\x04../x")), crypto.ErrMalformed},
 	}
@@ -119,9 +120,9 @@ func TestDropped(t *testing.T) {
 		require.Len(t, drops, len(frames)+1)
 		require.Equal(t, 1, r.dialled())
 	})
-	o := testOpener(t, self)
+	o := testKeyring(t, self)
 	for name, f := range frames {
-		_, err := o.open(f.f)
+		_, err := openLetter(o, f.f)
 		require.ErrorIs(t, err, f.want, name)
 	}
 }
@@ -191,43 +192,17 @@ func TestRepeats(t *testing.T) {
 // overwrites.
 func TestLetterIsCopied(t *testing.T) {
 	self, alice := identity(t, 1), identity(t, 2)
-	o := testOpener(t, self)
+	o := testKeyring(t, self)
 	text := crypto.Content{Type: crypto.Text, Data: []byte("hello")}
 	for _, f := range []*frame.Brep{
 		sealed(t, alice, self, 1, text), signed(t, alice, self, text),
 		encrypted(t, alice, self, text), inClear(alice, self, text.Data),
 	} {
-		l, err := o.open(f)
+		l, err := openLetter(o, f)
 		require.NoError(t, err)
 		clear(f.Payload)
 		require.Equal(t, "hello", l.Text())
 	}
-}
-
-// TestSeen against the obvious: never more than max, the oldest go first.
-func TestSeen(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const max = 10
-		s := newSeen(max)
-		key := func(n int) letterKey { return letterKey{id: [16]byte{byte(n), byte(n >> 8)}} }
-		for n := range 300 {
-			require.False(t, s.has(key(n)))
-			s.note(key(n), time.Now(), nil)
-			for m := range n + 1 {
-				require.Equal(t, m > n-max, s.has(key(m)))
-			}
-			require.LessOrEqual(t, len(s.keys), max)
-			require.LessOrEqual(t, cap(s.order), 3*max)
-		}
-		time.Sleep(rememberTime)
-		require.False(t, s.has(key(299)))
-		s.note(key(299), time.Now(), nil) // again
-		require.True(t, s.has(key(299)))
-		for n := range 5 {
-			s.note(key(2000+n), time.Now(), nil)
-		}
-		require.True(t, s.has(key(299)), "what it was before is forgotten, what it is now is not")
-	})
 }
 
 // TestVectors: SEALED frames that others made open if they are sealed to the
@@ -245,10 +220,10 @@ func TestVectors(t *testing.T) {
 	for _, v := range vectors {
 		self, err := crypto.IdentityFromSeed(unhex(t, v.Seed))
 		require.NoError(t, err)
-		o := testOpener(t, self)
+		o := testKeyring(t, self)
 		f, err := frame.DecodeBrep(unhex(t, v.Frame))
 		require.NoError(t, err)
-		l, err := o.open(&f)
+		l, err := openLetter(o, &f)
 		if v.KeyID != "0000000000000000" {
 			require.ErrorIs(t, err, crypto.ErrUnknownKey)
 			continue
@@ -278,7 +253,7 @@ func FuzzOpen(f *testing.F) {
 	for _, v := range vectors {
 		f.Add(unhex(f, v.Frame))
 	}
-	o := testOpener(f, self)
+	o := testKeyring(f, self)
 	strongest := map[frame.Type]Protection{
 		frame.TypeData: ProtectionClear, frame.TypeSignedData: ProtectionSigned,
 		frame.TypeEncryptedData: ProtectionEncrypted, frame.TypeSealed: ProtectionSealed,
@@ -290,14 +265,14 @@ func FuzzOpen(f *testing.F) {
 		}
 		keyOf(&fr)
 		before := bytes.Clone(b)
-		l, err := o.open(&fr)
+		l, err := openLetter(o, &fr)
 		require.Equal(t, before, b)
 		if err != nil {
 			require.Nil(t, l)
 			known := false
 			for _, e := range []error{
 				crypto.ErrMalformed, crypto.ErrOpen, crypto.ErrSignature, crypto.ErrUnknownKey,
-				crypto.ErrWeakKey, errRecipient, errContentType,
+				crypto.ErrWeakKey, e2ee.ErrRecipient, errContentType,
 			} {
 				known = known || errors.Is(err, e)
 			}

@@ -24,6 +24,7 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/race"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 	"github.com/sotto-relay/sotto/relay/dialect/brep"
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/sotto-relay/sotto/transport/pipe"
@@ -177,12 +178,12 @@ func (r *rig) client(id *crypto.Identity, set func(*Config)) *Client {
 	return c
 }
 
-// opener returns what opens for somebody without a relay.
-func testOpener(t testing.TB, id *crypto.Identity) *opener {
+// testKeyring returns the keys of an identity without a Store.
+func testKeyring(t testing.TB, id *crypto.Identity) *e2ee.Keyring {
 	t.Helper()
-	keys, err := newKeyring(t.Context(), id, nil, slog.New(slog.DiscardHandler), time.Now)
+	keys, err := e2ee.NewKeyring(t.Context(), id, nil, slog.New(slog.DiscardHandler), time.Now)
 	require.NoError(t, err)
-	return &opener{id, keys}
+	return keys
 }
 
 // next returns the next letter.

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 )
 
 // A notice tells the sender of a message that it was not read (spec native.md, "Unreadable
@@ -23,8 +24,6 @@ const (
 
 	reasonUnreadable = 1
 	reasonDiscarded  = 2
-
-	unreadableRemedy = "receive it with the Store that has its key, or have it sent again"
 )
 
 func (n notice) encode() []byte {
@@ -101,7 +100,7 @@ func (ns *notices) run(ctx context.Context) {
 func (ns *notices) unreadable(a *arrival) {
 	c, to := ns.c, senderOf(&a.frame)
 	ns.warned.Do(func() {
-		c.cfg.Logger.Warn("client: a message was sealed to a key that this Client does not have; "+unreadableRemedy, "from", to.key)
+		c.cfg.Logger.Warn("client: a message was sealed to a key that this Client does not have; "+e2ee.UnreadableRemedy, "from", to.key)
 	})
 	if !c.cfg.DiscardUnreadable {
 		a.skip()
@@ -111,7 +110,7 @@ func (ns *notices) unreadable(a *arrival) {
 			_ = c.PublishCard(ctx) // the notice carries the card too
 			ns.published = true
 		}
-		if card, _ := c.keys.current(); card != nil {
+		if card, _ := c.keys.Current(); card != nil {
 			ns.send(to, notice{a.frame.ID, card})
 		}
 		if c.cfg.DiscardUnreadable && c.Err() == nil {
@@ -183,7 +182,7 @@ func (ns *notices) handle(ctx context.Context, from crypto.PublicKey, n notice) 
 	c, why := ns.c, ErrDiscarded
 	if n.card != nil {
 		why = ErrUnreadable
-		card := c.book.refresh(ctx, from, n.card)
+		card := c.sealer.Contacts.Refresh(ctx, from, n.card)
 		switch o := c.out.originalOf(from, n.id); {
 		case o == nil:
 			if card != nil && c.out.isResealedTo(n.id, card) {

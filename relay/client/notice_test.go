@@ -12,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -102,7 +103,7 @@ func TestUnreadableWaitsForItsKey(t *testing.T) {
 		var told error
 		r.visit(bob, func(c *Config) { c.Trace = &Trace{Dropped: func(_ crypto.PublicKey, err error) { told = err }} })
 		require.ErrorIs(t, told, ErrUnreadable)
-		require.ErrorContains(t, told, unreadableRemedy)
+		require.ErrorContains(t, told, e2ee.UnreadableRemedy)
 		r.visit(bob, nil)
 
 		revoked, trace := revocations()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
 // A pending message is one that the relay does not have for good, as far as we
@@ -73,7 +74,7 @@ func (l *load) takes(p *pending, most load) bool {
 type outbox struct {
 	maxPending, maxKept load
 
-	journal *journal // nil: none
+	journal *store.Journal // nil: none
 	trace   *Trace
 
 	work chan struct{} // with room for one: next may have something
@@ -112,12 +113,15 @@ func newOutbox(maxPending, maxKept load, t *Trace) *outbox {
 }
 
 // restore begins with what is in a journal.
-func (o *outbox) restore(j *journal, left []*pending) {
+func (o *outbox) restore(j *store.Journal, entries []store.Entry) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.journal = j
-	for _, p := range left {
-		o.append(p)
+	for _, e := range entries {
+		o.append(&pending{
+			to: e.To, frame: e.Frame, made: e.Made, until: Status(e.Until),
+			settled: make(chan struct{}), number: e.Number, ready: true,
+		})
 	}
 }
 
@@ -164,7 +168,7 @@ var errPending = errors.New("client: a message with this ID is already pending")
 // admit appends a new message, with a number if it belongs in the journal. The caller holds mu.
 func (o *outbox) admit(p *pending) {
 	if o.journal != nil && !p.isFleeting() && !p.piece {
-		p.number = o.journal.next()
+		p.number = o.journal.Next()
 	} else {
 		p.ready = true
 	}
@@ -332,17 +336,6 @@ func (o *outbox) close(err error) {
 	})
 }
 
-// awaitErased waits, after close, until the journal has no more than it should, or
-// its store has taken too long.
-func (o *outbox) awaitErased() {
-	if o.journal != nil {
-		t := time.AfterFunc(storeTime, o.journal.giveUp)
-		o.journal.eraser.Wait()
-		t.Stop()
-		o.journal.giveUp()
-	}
-}
-
 // list returns what is here, oldest first.
 func (o *outbox) list() []Pending {
 	o.mu.Lock()
@@ -395,7 +388,7 @@ func (o *outbox) remove(e *list.Element) {
 		o.kept.remove(p)
 	}
 	if p.number != 0 {
-		o.journal.erase(p.number)
+		o.journal.Erase(p.number)
 	}
 	o.wake()
 }

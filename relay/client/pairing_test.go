@@ -72,7 +72,7 @@ func TestPairingRenewed(t *testing.T) {
 		synctest.Wait()
 		send(t, a, bob, "seen")
 		before := b.Pairing().Card
-		require.NoError(t, b.keys.renew(t.Context(), 0))
+		renewCard(t, b)
 		synctest.Wait()
 		require.Greater(t, b.Pairing().Card, before)
 		require.NoError(t, a.Pair(t.Context(), b.Pairing()))

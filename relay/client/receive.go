@@ -6,6 +6,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
+	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
 // receive opens a frame and passes the letter on. A forged or malformed frame is acknowledged, or
@@ -15,7 +16,7 @@ func (c *Client) receive(s *brepconn.Client, f *frame.Brep) {
 	if ok && c.isRepeat(s, f, k) {
 		return
 	}
-	l, err := c.open.open(f)
+	l, err := openLetter(c.keys, f)
 	switch {
 	case c.cfg.Secondary && (err != nil || !isControl(l.Type)):
 		s.Skip(f) // it is for the primary session
@@ -70,7 +71,7 @@ func (c *Client) receiveUnreadable(s *brepconn.Client, f *frame.Brep, why error)
 
 // isRepeat says whether a frame is for nothing, since its letter has come before, and
 // acknowledges it where that is due.
-func (c *Client) isRepeat(s *brepconn.Client, f *frame.Brep, k letterKey) bool {
+func (c *Client) isRepeat(s *brepconn.Client, f *frame.Brep, k store.LetterKey) bool {
 	r := c.in.repeats(k, f, s)
 	if r == isNew {
 		return false

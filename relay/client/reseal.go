@@ -56,12 +56,11 @@ func (s *originals) remove(id [16]byte) bool {
 }
 
 // reseal sends a message again under its id, sealed to a newer card.
-func (c *Client) reseal(ctx context.Context, o *original, card *crypto.Card) (err error) {
+func (c *Client) reseal(ctx context.Context, o *original, card *crypto.Card) error {
 	again := *o
 	again.serial, again.resealed = card.Serial(), true
-	f := frame.Brep{Type: frame.TypeSealed, Flags: frame.FlagReceipt | frame.FlagStore, ID: o.id, Sender: c.cfg.Identity.Public()}
-	f.Payload, f.Signature, err = crypto.Seal(c.cfg.Identity, card.SealKey(crypto.SuiteXWing), o.id, o.content)
-	if err != nil {
+	f := frame.Brep{Flags: frame.FlagReceipt | frame.FlagStore, ID: o.id, Sender: c.cfg.Identity.Public()}
+	if err := c.sealer.SealToCard(&f, card, o.content); err != nil {
 		return err
 	}
 	p := &pending{to: o.to, frame: f, made: o.made, original: &again, piece: o.content.Type == crypto.FilePart}

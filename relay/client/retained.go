@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
 // retainedNames is how many names of a group are remembered. The oldest go when there
@@ -19,36 +19,12 @@ const retainedNames = 1024
 // A retainedName is a blinded name, as relays have it, under which this Client has had
 // something retained. It is cleared when there is another epoch (spec native.md,
 // "Blinded topics"), also if that something has been ended or replaced meanwhile.
-type retainedName struct {
-	epoch uint32 // whose key has made it
-	name  string
-}
-
-func (r retainedName) append(b []byte) []byte {
-	b = binary.BigEndian.AppendUint32(b, r.epoch)
-	b = binary.BigEndian.AppendUint16(b, uint16(len(r.name)))
-	return append(b, r.name...)
-}
-
-func decodeRetained(b []byte) (all []retainedName, err error) {
-	for len(b) > 0 {
-		if len(b) < 6 {
-			return nil, errStored
-		}
-		epoch, n := binary.BigEndian.Uint32(b), int(binary.BigEndian.Uint16(b[4:]))
-		if b = b[6:]; len(b) < n {
-			return nil, errStored
-		}
-		all = append(all, retainedName{epoch, string(b[:n])})
-		b = b[n:]
-	}
-	return all, nil
-}
+type retainedName = store.RetainedName
 
 // forget returns a state without some names.
 func (s *groupState) forget(cleared []retainedName) *groupState {
 	next := *s
-	next.retained = slices.DeleteFunc(slices.Clone(s.retained), func(r retainedName) bool {
+	next.Retained = slices.DeleteFunc(slices.Clone(s.Retained), func(r retainedName) bool {
 		return slices.Contains(cleared, r)
 	})
 	return &next
@@ -72,14 +48,14 @@ func (g *groups) retained(n groupName) []retainedName {
 	if s == nil {
 		return nil
 	}
-	return s.retained
+	return s.Retained
 }
 
 // old returns the names that are remembered of epochs that are over.
 func (g *groups) old(n groupName) []retainedName {
 	s, _ := g.get(n)
-	return slices.DeleteFunc(slices.Clone(s.retained), func(r retainedName) bool {
-		return r.epoch == s.latest().Epoch()
+	return slices.DeleteFunc(slices.Clone(s.Retained), func(r retainedName) bool {
+		return r.Epoch == s.latest().Epoch()
 	})
 }
 
@@ -102,14 +78,14 @@ func (s *groupSealer) retains(ctx context.Context, name string, data []byte) err
 	if err != nil {
 		return err
 	}
-	r := retainedName{epoch, name}
+	r := retainedName{Epoch: epoch, Name: name}
 	return s.group.c.groups.change(ctx, s.group.name, func(state *groupState) (*groupState, error) {
-		if slices.Contains(state.retained, r) {
+		if slices.Contains(state.Retained, r) {
 			return nil, nil
 		}
 		next := *state
-		next.retained = append(slices.Clone(state.retained), r)
-		next.retained = next.retained[max(0, len(next.retained)-retainedNames):]
+		next.Retained = append(slices.Clone(state.Retained), r)
+		next.Retained = next.Retained[max(0, len(next.Retained)-retainedNames):]
 		return &next, nil
 	})
 }
@@ -135,7 +111,7 @@ func (g *Group) rekey(ctx context.Context, without []crypto.PublicKey) (refused,
 			return nil, err
 		}
 		next := s.with(key, time.Now()).forget(cleared)
-		next.members = slices.DeleteFunc(slices.Clone(s.members), func(m crypto.PublicKey) bool {
+		next.Members = slices.DeleteFunc(slices.Clone(s.Members), func(m crypto.PublicKey) bool {
 			return slices.Contains(without, m)
 		})
 		return next, nil
@@ -147,7 +123,7 @@ func (g *Group) rekey(ctx context.Context, without []crypto.PublicKey) (refused,
 func (c *Client) clearRetained(ctx context.Context, names []retainedName) (cleared []retainedName, refused, err error) {
 	sent := make([]*pending, 0, len(names))
 	for _, r := range names {
-		p, failed := c.enqueuePublication(ctx, feedKey{frame.TypePublish, r.name}, nil, sendOptions{retain: true})
+		p, failed := c.enqueuePublication(ctx, feedKey{frame.TypePublish, r.Name}, nil, sendOptions{retain: true})
 		if failed != nil {
 			err = failed
 			break
@@ -176,7 +152,7 @@ func (c *Client) clearOld() {
 		groups, changed := c.groups.names()
 		for _, n := range groups {
 			if err := c.clearOldOf(n); err != nil && c.life.Err() == nil {
-				c.groups.safe.failed(err)
+				c.groups.stored.Report(err)
 			}
 		}
 		select {
@@ -201,7 +177,7 @@ func (c *Client) clearOldOf(n groupName) error {
 	if len(cleared) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(c.life, storeTime)
+	ctx, cancel := context.WithTimeout(c.life, store.Timeout)
 	defer cancel()
 	return c.groups.change(ctx, n, func(s *groupState) (*groupState, error) {
 		return s.forget(cleared), nil

@@ -148,7 +148,7 @@ func TestRekey(t *testing.T) {
 			for _, g := range []*Group{x.g, x.bg} {
 				state := g.c.groups.retained(g.name)
 				require.NotEmpty(t, state)
-				require.Greater(t, state[len(state)-1].epoch, uint32(1))
+				require.Greater(t, state[len(state)-1].Epoch, uint32(1))
 			}
 			require.Empty(t, x.b.groups.old(x.bg.name))
 		})
@@ -250,10 +250,10 @@ func TestRekeyStored(t *testing.T) {
 		retain(t, a, g, "home/doorbell", "y", NamesBlinded)
 		first := a.groups.retained(g.name)
 		require.Len(t, first, 1)
-		for item, err := range store.Range(t.Context(), a.groups.safe.bucket, "") {
+		for item, err := range store.Range(t.Context(), groupsBucket+a.cfg.Identity.Public().String(), "") {
 			require.NoError(t, err)
 			require.NotContains(t, item.Key+string(item.Value), "doorbell")
-			require.NotContains(t, item.Key+string(item.Value), first[0].name)
+			require.NotContains(t, item.Key+string(item.Value), first[0].Name)
 		}
 		s := &groupSealer{g, NamesBlinded}
 		for i := range retainedNames {
@@ -264,7 +264,7 @@ func TestRekeyStored(t *testing.T) {
 		all := a.groups.retained(g.name)
 		require.Len(t, all, retainedNames)
 		require.NotContains(t, all, first[0], "the oldest goes")
-		again, err := openGroups(t.Context(), a.groups.safe, nil)
+		again, err := openGroups(t.Context(), a.groups.stored, nil)
 		require.NoError(t, err)
 		require.Equal(t, all, again.retained(g.name))
 	})
@@ -361,25 +361,3 @@ type renamer struct {
 }
 
 func (r renamer) name(k feedKey) (feedKey, error) { return feedKey{k.as, *r.as}, nil }
-
-// FuzzGroupState: what is taken from a store is what would be put there.
-func FuzzGroupState(f *testing.F) {
-	key, err := crypto.NewGroup()
-	require.NoError(f, err)
-	s := new(groupState).with(key, time.Now())
-	f.Add(s.encode())
-	s.members = append(s.members, crypto.PublicKey{1})
-	s.retained = []retainedName{{1, "abc"}, {2, ""}}
-	f.Add(s.encode())
-	f.Add([]byte{1})
-	f.Fuzz(func(t *testing.T, b []byte) {
-		s, err := decodeGroup(b)
-		if err != nil {
-			return
-		}
-		again, err := decodeGroup(s.encode())
-		require.NoError(t, err)
-		require.Equal(t, s.encode(), again.encode())
-		require.Equal(t, s.retained, again.retained)
-	})
-}

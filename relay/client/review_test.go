@@ -14,6 +14,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/relay/client/internal/store"
 	"github.com/sotto-relay/sotto/relay/dialect/brep"
 )
 
@@ -113,19 +114,19 @@ func (s *hungState) Delete(ctx context.Context, bucket, key string) error {
 	return s.State.Delete(ctx, bucket, key)
 }
 
-// TestCloseWithHungStore: storeTime bounds the end, however much is to be deleted.
+// TestCloseWithHungStore: store.Timeout bounds the end, however much is to be deleted.
 func TestCloseWithHungStore(t *testing.T) {
 	bubble(t, func(t *testing.T, r *rig) {
 		s := &hungState{State: inbox.NewMemoryState(nil)}
 		r.dialect.Durable = true
 		a := r.client(identity(t, 1), func(c *Config) { c.Store = s })
 		s.hung.Store(true)
-		for i := range 10 * writtenTogether {
+		for i := range 640 {
 			send(t, a, identity(t, 2), strconv.Itoa(i))
 		}
 		start := time.Now()
 		require.NoError(t, a.Close())
-		require.LessOrEqual(t, time.Since(start), storeTime+time.Second)
+		require.LessOrEqual(t, time.Since(start), store.Timeout+time.Second)
 	})
 }
 

@@ -3,12 +3,12 @@ package client
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
 // A Receipt reports the delivery status of a message. Read is signed by the recipient; Handed
@@ -101,7 +101,7 @@ func NoWait() SendOption { return func(o *sendOptions) { o.noWait = true } }
 func Until(s Status) SendOption { return func(o *sendOptions) { o.until = s } }
 
 // maxPayload is what relays accept by default (spec brep.md, "Frame").
-const maxPayload = 4 << 20
+const maxPayload = store.MaxPayload
 
 // Send sends a message and waits for the first receipt (Handed, Stored or Read), or for the
 // one requested with [Until]. If the relay refuses the message, the error is a
@@ -194,50 +194,20 @@ func (c *Client) prepare(ctx context.Context, to crypto.PublicKey, content Conte
 	return p, nil
 }
 
-var errClearFile = errors.New("Clear cannot carry a file name; send the File sealed or with Signed")
-
-// protect fills in the payload, the signature, and a type that is left open.
-func (c *Client) protect(ctx context.Context, p *pending, content crypto.Content) (err error) {
-	id, f, to := c.cfg.Identity, &p.frame, p.to
-	switch f.Type {
-	case frame.TypeData:
-		if content.Type == crypto.File {
-			return badContent(errClearFile)
-		}
-		f.Payload = append(to[:], content.Data...)
-		return nil
-	case frame.TypeSignedData:
-		f.Payload, f.Signature, err = crypto.SignContent(id, to, content)
-		return badContent(err)
-	}
-	if key, ok := c.cfg.Contacts(to); ok {
-		if err := c.book.mayDoWithout(ctx, to); err != nil {
-			return err
-		}
-		f.Type = frame.TypeEncryptedData
-		f.Payload, f.Signature, err = crypto.SealEncrypted(id, to, key, content)
-		return badContent(err)
-	}
-	key, serial, err := c.book.sealKey(ctx, to)
+// protect fills in the frame's payload and signature, and its type if that was left open. It
+// keeps the content of a sealed message, in case it has to be sealed again.
+func (c *Client) protect(ctx context.Context, p *pending, content crypto.Content) error {
+	serial, err := c.sealer.Protect(ctx, &p.frame, p.to, content)
 	if err != nil {
-		return err
+		return c.cardError(p.to, err)
 	}
-	f.Type = frame.TypeSealed
-	if !p.isFleeting() {
-		p.original = &original{to: to, id: f.ID, made: p.made, content: content, serial: serial}
+	if p.frame.Type == frame.TypeSealed && !p.isFleeting() {
 		if content.Type != crypto.FilePart { // the caller may change it
-			p.original.content.Data = bytes.Clone(content.Data)
+			content.Data = bytes.Clone(content.Data)
 		}
+		p.original = &original{to: p.to, id: p.frame.ID, made: p.made, content: content, serial: serial}
 	}
-	f.Payload, f.Signature, err = crypto.Seal(id, key, f.ID, content)
-	return badContent(err)
-}
-
-func badContent(err error) error {
-	if err != nil {
-		err = fmt.Errorf("client: content: %w", err)
-	}
-	return err
+	return nil
 }
 
 // enqueue waits for room, and until the message is in the Store if there is one.
@@ -267,12 +237,12 @@ func (c *Client) record(ctx context.Context, p *pending) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	stop := context.AfterFunc(c.life, func() {
-		t := time.AfterFunc(storeTime, func() { cancel(c.Err()) })
+		t := time.AfterFunc(store.Timeout, func() { cancel(c.Err()) })
 		<-ctx.Done()
 		t.Stop()
 	})
 	defer stop()
-	err := c.out.journal.put(ctx, p)
+	err := c.out.journal.Put(ctx, &store.Entry{Number: p.number, To: p.to, Made: p.made, Until: uint8(p.until), Frame: p.frame})
 	if err != nil && c.life.Err() != nil && context.Cause(ctx) == c.Err() {
 		return c.Err()
 	}

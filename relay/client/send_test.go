@@ -14,6 +14,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -98,7 +99,7 @@ func TestSendRefuses(t *testing.T) {
 			{"weak recipient in the clear", t.Context(), weak, Text("x"), []SendOption{Clear()}, crypto.ErrWeakKey},
 			{"not UTF-8", t.Context(), bob, Text("\xff"), nil, crypto.ErrMalformed},
 			{"file name", t.Context(), bob, File("../x", nil), nil, crypto.ErrMalformed},
-			{"file in the clear", t.Context(), bob, File("x", nil), []SendOption{Clear()}, errClearFile},
+			{"file in the clear", t.Context(), bob, File("x", nil), []SendOption{Clear()}, e2ee.ErrClearFile},
 			{"signed raw that looks typed", t.Context(), bob, Raw([]byte{1}), []SendOption{Signed()}, crypto.ErrMalformed},
 			{"not JSON", t.Context(), bob, JSON(math.NaN()), nil, nil},
 			{"too large", t.Context(), bob, Raw(make([]byte, maxPayload+1)), nil, ErrTooLarge},

@@ -2,100 +2,65 @@ package client
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"slices"
-	"sync"
-	"time"
 
+	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
+	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
-// Names of the buckets in Config.Store begin so; the identity's key follows.
-const (
-	outboxBucket = "client/outbox/"
-	seenBucket   = "client/seen/"
-)
-
-// storeTime bounds what the Client does with the Store of its own accord, and with
-// that its end.
-const storeTime = 10 * time.Second
-
-// writtenTogether is how many changes are made at once, so that a store can make
-// them durable with one write.
-const writtenTogether = 64
-
-var errStored = errors.New("client: a stored record is damaged or was written by a newer version; it is kept but not used")
-
-// A shelf is a bucket of Config.Store.
-type shelf struct {
-	state  inbox.State
-	bucket string
-	failed func(error)
-}
-
-func newShelf(cfg *Config, bucket string) *shelf {
-	return &shelf{cfg.Store, bucket + cfg.Identity.Public().String(), func(err error) {
+// newStore returns the identity's part of state, which reports its failures to the Config.
+func newStore(cfg *Config, state inbox.State) *store.Store {
+	return &store.Store{State: state, Identity: cfg.Identity, Failed: func(bucket string, err error) {
 		cfg.Logger.Error("client: store", "bucket", bucket, "err", err)
 		cfg.Trace.StoreFailed(err)
 	}}
 }
 
-// load calls take for all items, and reports those that it refuses. They stay in the store.
-func (s *shelf) load(ctx context.Context, take func(inbox.Item) error) error {
-	for it, err := range s.state.Range(ctx, s.bucket, "") {
-		if err != nil {
-			return fmt.Errorf("client: store: %w", err)
-		}
-		if err := take(it); err != nil {
-			s.failed(err)
-		}
-	}
-	return nil
-}
-
-// put writes an item, and says whether it has.
-func (s *shelf) put(key string, value []byte) bool {
-	ctx, cancel := context.WithTimeout(context.Background(), storeTime)
-	defer cancel()
-	err := s.state.Put(ctx, s.bucket, key, value)
-	if err != nil {
-		s.failed(err)
-	}
-	return err == nil
-}
-
-// delete deletes items, as many at once as may share a write.
-func (s *shelf) delete(keys []string) { s.deleteIn(context.Background(), keys) }
-
-func (s *shelf) deleteIn(ctx context.Context, keys []string) {
-	ctx, cancel := context.WithTimeout(ctx, storeTime)
-	defer cancel()
-	for some := range slices.Chunk(keys, writtenTogether) {
-		var deleting sync.WaitGroup
-		for _, k := range some {
-			deleting.Go(func() {
-				if err := s.state.Delete(ctx, s.bucket, k); err != nil {
-					s.failed(err)
-				}
-			})
-		}
-		deleting.Wait()
-	}
-}
-
-// openStore takes over what was left in Config.Store.
+// openStore restores the pending messages, consumed letters and received files in Config.Store.
 func (c *Client) openStore(ctx context.Context) error {
 	if c.cfg.Store == nil {
 		return nil
 	}
-	j, left, err := openJournal(ctx, newShelf(&c.cfg, outboxBucket), c.cfg.Identity.Public())
+	s := newStore(&c.cfg, c.cfg.Store)
+	journal, entries, err := s.OpenJournal(ctx)
 	if err != nil {
 		return err
 	}
-	c.out.restore(j, left)
-	if c.in.records, err = openRecords(ctx, newShelf(&c.cfg, seenBucket), c.in.seen); err != nil {
+	c.out.restore(journal, entries)
+	if c.in.seen, err = s.OpenSeen(ctx, c.cfg.Remembered); err != nil {
 		return err
 	}
-	return c.files.finished.open(ctx, newShelf(&c.cfg, filesBucket))
+	return c.files.finished.open(ctx, s)
+}
+
+// openKeys sets up the Client's own cards, its contacts and its groups. Without Config.Store,
+// the cards are derived from the identity, and the rest is kept in memory.
+func (c *Client) openKeys(ctx context.Context) (err error) {
+	cfg := &c.cfg
+	s := newStore(cfg, cfg.Store)
+	var cards *store.Cards
+	if cfg.Store == nil {
+		s.State = inbox.NewMemoryState(nil)
+	} else if cards, err = s.Cards(); err != nil {
+		return err
+	}
+	if c.keys, err = e2ee.NewKeyring(ctx, cfg.Identity, cards, cfg.Logger, cfg.Now); err != nil {
+		return err
+	}
+	contacts, err := s.Contacts()
+	if err != nil {
+		return err
+	}
+	withheld := func(who crypto.PublicKey) { cfg.Trace.Card(who, &CardError{who, ErrCardWithheld}) }
+	c.sealer = &e2ee.Sealer{
+		Identity: cfg.Identity, ManualKey: cfg.Contacts,
+		Contacts: e2ee.NewContacts(contacts, cardDirectory{c}, cfg.Now, withheld),
+	}
+	groups, err := s.Groups()
+	if err != nil {
+		return err
+	}
+	c.groups, err = openGroups(ctx, groups, c.stand.rename)
+	return err
 }

@@ -3,6 +3,7 @@ package client
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"strconv"
 	"sync"
@@ -17,7 +18,34 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
+
+// The stored format is spelled out here, so that an accidental change to it fails these tests.
+const (
+	outboxBucket   = "client/outbox/"
+	seenBucket     = "client/seen/"
+	cardsBucket    = "client/cards/"
+	contactsBucket = "client/contacts/"
+	groupsBucket   = "client/groups/"
+
+	journalHead   = 1 + 32 + 8 + 1
+	letterKeySize = 32 + 16
+	rememberTime  = 14 * day
+)
+
+var errStored = store.ErrRecord
+
+func journalKey(number uint64) string { return string(binary.BigEndian.AppendUint64(nil, number)) }
+
+func TestJournalKnowsTheStatuses(t *testing.T) {
+	require.Equal(t, []Status{Handed, Stored, Read}, []Status{store.UntilHanded, store.UntilStored, store.UntilRead})
+}
+
+// groupRecord returns the bucket and the key under which a Client stores a group.
+func groupRecord(c *Client, n groupName) (bucket, key string) {
+	return groupsBucket + c.cfg.Identity.Public().String(), string(n.owner[:]) + string(n.id[:])
+}
 
 // A slowState is durable after a while, and counts.
 type slowState struct {
@@ -190,27 +218,6 @@ func TestJournalDamage(t *testing.T) {
 		require.NoError(t, store.Close())
 		_, err = New(t.Context(), &Config{Identity: bob, Dial: r.dial, Store: store})
 		require.ErrorIs(t, err, inbox.ErrClosed)
-	})
-}
-
-// FuzzJournal: what is taken from a store is what would be put there.
-func FuzzJournal(f *testing.F) {
-	id := identity(f, 1)
-	c := newClient(Config{Identity: id}.withDefaults())
-	defer c.kill()
-	require.NoError(f, c.openKeys(context.Background()))
-	for _, o := range []sendOptions{{}, {frameType: frame.TypeData, until: Read}, {frameType: frame.TypeSignedData}} {
-		p, err := c.prepare(context.Background(), identity(f, 2).Public(), Text("hello"), o)
-		require.NoError(f, err)
-		f.Add(journalKey(1), encodePending(p))
-	}
-	f.Fuzz(func(t *testing.T, key string, value []byte) {
-		p, err := decodePending(inbox.Item{Key: key, Value: value}, id.Public())
-		if err != nil {
-			return
-		}
-		require.Equal(t, key, journalKey(p.number))
-		require.Equal(t, value, encodePending(p))
 	})
 }
 

@@ -1,4 +1,4 @@
-package client
+package e2ee
 
 import (
 	"encoding/binary"
@@ -45,7 +45,7 @@ func (p period) card(serial uint64) (ownCard, error) {
 
 // derive sets the derived cards for a time: the current one, and the two before it, to which
 // messages may still be sealed.
-func (r *keyring) derive(now time.Time) error {
+func (r *Keyring) derive(now time.Time) error {
 	current := periodAt(r.identity, now)
 	if n := len(r.derived); n > 0 && r.derived[n-1].card.NotBefore().Equal(current.start()) {
 		return nil
@@ -58,12 +58,12 @@ func (r *keyring) derive(now time.Time) error {
 		}
 		cards = append(cards, own)
 	}
-	r.change(func() { r.derived, r.reissued = cards, nil })
+	r.update(func() { r.derived, r.reissued = cards, nil })
 	return nil
 }
 
-// currentDerived returns the newest derived card, or nil.
-func (r *keyring) currentDerived() *crypto.Card {
+// CurrentDerived returns the newest derived card, or nil.
+func (r *Keyring) CurrentDerived() *crypto.Card {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.derived) == 0 {
@@ -72,9 +72,9 @@ func (r *keyring) currentDerived() *crypto.Card {
 	return r.derived[len(r.derived)-1].card
 }
 
-// reissue is outdo without a store. It adopts theirs if that has derived keys, and otherwise
+// reissue is Supersede without a store. It adopts theirs if that has derived keys, and otherwise
 // issues the current derived card under a higher serial.
-func (r *keyring) reissue(theirs *crypto.Card) error {
+func (r *Keyring) reissue(theirs *crypto.Card) error {
 	now := r.now()
 	own, err := periodAt(r.identity, theirs.NotBefore()).card(theirs.Serial())
 	if err != nil || own.card.KeyID() != theirs.KeyID() || now.After(halfLife(theirs)) {
@@ -84,13 +84,13 @@ func (r *keyring) reissue(theirs *crypto.Card) error {
 		}
 		r.logger.Warn("client: replacing a card whose keys are in a Store; new mail has no forward secrecy until a Client with a Store logs in")
 	}
-	r.change(func() { r.reissued = &own })
+	r.update(func() { r.reissued = &own })
 	return nil
 }
 
 // derivedAs yields the derived keys of a suite under an unknown key id, which may be that of a
 // reissued card. It includes the next period's key, in case our clock is slow.
-func (r *keyring) derivedAs(suite crypto.Suite, id crypto.KeyID) iter.Seq[*crypto.OpenKey] {
+func (r *Keyring) derivedAs(suite crypto.Suite, id crypto.KeyID) iter.Seq[*crypto.OpenKey] {
 	return func(yield func(*crypto.OpenKey) bool) {
 		current := periodAt(r.identity, r.now())
 		for _, offset := range []int64{0, -1, -2, 1} {

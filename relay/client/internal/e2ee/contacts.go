@@ -1,0 +1,315 @@
+package e2ee
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/relay/client/internal/store"
+)
+
+// Reasons for refusing to send to a contact. Package client documents and exports them.
+var (
+	ErrCardForged     = errors.New("the signature is invalid")
+	ErrCardSwapped    = errors.New("it belongs to another identity")
+	ErrCardTime       = errors.New("it has expired or is not valid yet; check the system clock")
+	ErrCardRolledBack = errors.New("it is older than a card seen before")
+	ErrCardWithheld   = errors.New("the relay has no card for this contact, who is known to have one")
+	ErrCardUnused     = errors.New("the contact has a card, so its X25519 key would be a downgrade; remove that key")
+)
+
+// IsCardError reports whether err is one of the ErrCard errors.
+func IsCardError(err error) bool {
+	switch err {
+	case ErrCardForged, ErrCardSwapped, ErrCardTime, ErrCardRolledBack, ErrCardWithheld, ErrCardUnused:
+		return true
+	}
+	return false
+}
+
+// ErrNoCard is returned by a Directory that has no card for a contact, or supports none.
+var ErrNoCard = errors.New("client: the relay has no card")
+
+const (
+	// shortCacheTime is how long a lookup is cached if the contact has no card, or one that is
+	// due for renewal.
+	shortCacheTime = 10 * time.Minute
+
+	// longCacheTime is how long other lookups are cached. A contact that loses its keys publishes
+	// a new card early, and cannot open what is sealed to the old one.
+	longCacheTime = 24 * time.Hour
+
+	// maxContacts is how many contacts are cached in memory.
+	maxContacts = 4096
+)
+
+// A Directory is an untrusted source of cards.
+type Directory interface {
+	// GetCard returns a contact's encoded card, or ErrNoCard. It waits for a connection.
+	GetCard(context.Context, crypto.PublicKey) ([]byte, error)
+
+	// Online reports whether there is a connection.
+	Online() bool
+
+	// UntilStalled returns a context that ends when an answer is no longer to be expected.
+	UntilStalled(context.Context) (context.Context, context.CancelFunc)
+}
+
+// Contacts verifies, caches and stores the cards of contacts.
+type Contacts struct {
+	stored    *store.Contacts
+	directory Directory
+	now       func() time.Time
+	withheld  func(crypto.PublicKey)
+
+	mu    sync.Mutex // not held while waiting for a contact's lock
+	cache map[crypto.PublicKey]*contact
+}
+
+type contact struct {
+	users int // callers that hold or wait for lock; guarded by Contacts.mu
+
+	lock chan struct{} // guards the rest, and is held during lookups
+	store.Contact
+	loaded  bool
+	checked time.Time // when the directory was last asked
+}
+
+// NewContacts returns the contacts in a store. withheld is called when the directory denies
+// having a card for a contact whose known card is still valid, and therefore stays in use.
+func NewContacts(stored *store.Contacts, d Directory, now func() time.Time, withheld func(crypto.PublicKey)) *Contacts {
+	return &Contacts{stored: stored, directory: d, now: now, withheld: withheld, cache: make(map[crypto.PublicKey]*contact)}
+}
+
+// Require records that a contact has a card with at least the given serial.
+func (cs *Contacts) Require(ctx context.Context, who crypto.PublicKey, serial uint64) error {
+	c, err := cs.acquire(ctx, who)
+	if err != nil {
+		return err
+	}
+	defer cs.release(c)
+	if serial <= c.MinSerial {
+		return nil
+	}
+	c.checked = time.Time{}
+	return cs.save(ctx, who, c, store.Contact{MinSerial: serial, Card: c.Card})
+}
+
+// Forget discards what is known about a contact.
+func (cs *Contacts) Forget(ctx context.Context, who crypto.PublicKey) error {
+	c, err := cs.acquire(ctx, who)
+	if err != nil {
+		return err
+	}
+	defer cs.release(c)
+	if err := cs.stored.Delete(ctx, who); err != nil {
+		return err
+	}
+	c.Contact, c.checked = store.Contact{}, time.Time{}
+	return nil
+}
+
+// Refresh records a card that a contact has sent us, if it is acceptable, and returns the card to
+// seal to, or nil. Strangers' cards are ignored, so that they cannot fill the store.
+func (cs *Contacts) Refresh(ctx context.Context, who crypto.PublicKey, card *crypto.Card) *crypto.Card {
+	c, err := cs.acquire(ctx, who)
+	if err != nil {
+		return nil
+	}
+	defer cs.release(c)
+	if c.Card == nil {
+		return nil
+	}
+	now := cs.now()
+	if cs.accept(ctx, who, c, card, now) != nil {
+		c.checked = time.Time{} // the directory may have a better one
+	}
+	if !c.hasUsableCard(now) {
+		return nil
+	}
+	return c.Card
+}
+
+// checkNoCard returns ErrCardUnused if a contact is known to have a card.
+func (cs *Contacts) checkNoCard(ctx context.Context, who crypto.PublicKey) error {
+	c, err := cs.acquire(ctx, who)
+	if err != nil {
+		return err
+	}
+	defer cs.release(c)
+	if c.needsCard() {
+		return ErrCardUnused
+	}
+	return nil
+}
+
+// cardFor returns the card to seal to (spec native.md, "Choice"), or nil if the contact has never
+// had one.
+//
+// At first contact, the lookup is skipped while offline and has a short timeout, since a
+// withheld card could not be detected anyway. The same applies to refreshing a valid card,
+// which stays in use if there is no answer. If a card is required and no known one is usable,
+// cardFor waits for the directory.
+func (cs *Contacts) cardFor(ctx context.Context, who crypto.PublicKey) (*crypto.Card, error) {
+	c, err := cs.acquire(ctx, who)
+	if err != nil {
+		return nil, err
+	}
+	defer cs.release(c)
+	now := cs.now()
+	required, usable := c.needsCard(), c.hasUsableCard(now)
+	lookup := ctx
+	if !required || usable {
+		if c.isRecent(now) || !cs.directory.Online() {
+			return c.Card, nil
+		}
+		var cancel context.CancelFunc
+		lookup, cancel = cs.directory.UntilStalled(ctx)
+		defer cancel()
+	}
+	switch err := cs.fetch(lookup, who, c, now); {
+	case err == nil:
+	case ctx.Err() != nil:
+		return nil, ctx.Err()
+	case errors.Is(err, ErrNoCard) && required:
+		if !usable {
+			return nil, ErrCardWithheld
+		}
+		cs.withheld(who)
+	case required && !usable:
+		return nil, err
+	case errors.Is(err, ErrNoCard), lookup.Err() != nil, usable && !IsCardError(err):
+		// Fall back on what is known.
+	default:
+		return nil, err
+	}
+	c.checked = now
+	return c.Card, nil
+}
+
+// fetch gets a contact's card from the directory, and records it if it is acceptable.
+func (cs *Contacts) fetch(ctx context.Context, who crypto.PublicKey, c *contact, now time.Time) error {
+	encoded, err := cs.directory.GetCard(ctx, who)
+	if err != nil {
+		return err
+	}
+	card, err := crypto.ParseCard(encoded)
+	if err != nil {
+		return ErrCardForged
+	}
+	return cs.accept(ctx, who, c, card, now)
+}
+
+// accept checks a card against what is known about a contact, and records it.
+func (cs *Contacts) accept(ctx context.Context, who crypto.PublicKey, c *contact, card *crypto.Card, now time.Time) error {
+	switch {
+	case card.Identity() != who:
+		return ErrCardSwapped
+	case card.Serial() < c.MinSerial, c.Card != nil && card.Serial() == c.Card.Serial() && card.KeyID() != c.Card.KeyID():
+		return ErrCardRolledBack
+	case !isValid(card, now):
+		return ErrCardTime
+	}
+	if c.Card == nil || card.KeyID() != c.Card.KeyID() {
+		if err := cs.save(ctx, who, c, store.Contact{MinSerial: card.Serial(), Card: card}); err != nil {
+			return err
+		}
+	}
+	c.checked = now
+	return nil
+}
+
+// save changes a contact only after the change is stored, so that a restart cannot undo it.
+func (cs *Contacts) save(ctx context.Context, who crypto.PublicKey, c *contact, next store.Contact) error {
+	if err := cs.stored.Put(ctx, who, next); err != nil {
+		return err
+	}
+	c.Contact = next
+	return nil
+}
+
+// acquire loads and locks a contact. The caller must release it.
+func (cs *Contacts) acquire(ctx context.Context, who crypto.PublicKey) (*contact, error) {
+	c := cs.pin(who)
+	select {
+	case c.lock <- struct{}{}:
+	case <-ctx.Done():
+		cs.unpin(c)
+		return nil, ctx.Err()
+	}
+	if !c.loaded {
+		known, err := cs.stored.Get(ctx, who)
+		if err != nil {
+			cs.release(c)
+			return nil, err
+		}
+		c.Contact, c.loaded = known, true
+	}
+	return c, nil
+}
+
+func (cs *Contacts) release(c *contact) {
+	<-c.lock
+	cs.unpin(c)
+}
+
+// pin returns a contact's cache entry, and protects it from eviction until unpin is called.
+func (cs *Contacts) pin(who crypto.PublicKey) *contact {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	c := cs.cache[who]
+	if c == nil {
+		if len(cs.cache) >= maxContacts {
+			cs.evictOne()
+		}
+		c = &contact{lock: make(chan struct{}, 1)}
+		cs.cache[who] = c
+	}
+	c.users++
+	return c
+}
+
+func (cs *Contacts) unpin(c *contact) {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	c.users--
+}
+
+// evictOne removes any unused contact from the cache. The caller holds mu.
+func (cs *Contacts) evictOne() {
+	for who, c := range cs.cache {
+		if c.users == 0 {
+			delete(cs.cache, who)
+			return
+		}
+	}
+}
+
+// needsCard reports whether sending without a card would be a downgrade.
+func (c *contact) needsCard() bool { return c.Card != nil || c.MinSerial > 0 }
+
+func (c *contact) hasUsableCard(now time.Time) bool {
+	return c.Card != nil && isValid(c.Card, now) && c.Card.Serial() >= c.MinSerial
+}
+
+// isRecent reports whether the latest lookup still applies.
+func (c *contact) isRecent(now time.Time) bool {
+	cacheTime := shortCacheTime
+	if c.Card != nil && now.Before(halfLife(c.Card)) {
+		cacheTime = longCacheTime
+	}
+	return !c.checked.IsZero() && now.Sub(c.checked) < cacheTime
+}
+
+// isValid allows for clock skew only at the start of a card's validity. After its end, the
+// contact may have erased the keys.
+func isValid(card *crypto.Card, now time.Time) bool {
+	return !now.After(card.NotAfter()) && !now.Add(clockSkew).Before(card.NotBefore())
+}
+
+// halfLife returns the time at which a card is due for renewal.
+func halfLife(card *crypto.Card) time.Time {
+	return card.NotBefore().Add(card.NotAfter().Sub(card.NotBefore()) / 2)
+}

@@ -1,0 +1,323 @@
+package e2ee
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/relay/client/internal/store"
+)
+
+const (
+	// cardLife is how long our cards are valid. They are renewed after cardRenew, so an identity
+	// that has been away for less than that still has a valid card.
+	cardLife  = crypto.MaxCardLife
+	cardRenew = cardLife / 2
+
+	// clockSkew is how far clocks may differ without harm to cards.
+	clockSkew = 24 * time.Hour
+
+	// KeyRetention is how long a key is kept after it has gone out of use, for messages that are
+	// still being retried or wait in an inbox.
+	KeyRetention = store.Retention + clockSkew
+
+	// maxCards bounds the cards that are issued because another client has published a newer one.
+	maxCards = 1024
+)
+
+// ErrSuperseded means that our card cannot replace the one at the relay.
+var ErrSuperseded = errors.New("client: the relay has a newer card of this identity, which could not be replaced")
+
+// An ownCard is one of our cards, with the keys that open what is sealed to it.
+type ownCard struct {
+	card *crypto.Card
+	open []*crypto.OpenKey
+}
+
+func newOwnCard(card *crypto.Card, keys *crypto.CardKeys) (ownCard, error) {
+	open, err := keys.OpenKeys(card)
+	return ownCard{card, open}, err
+}
+
+// isObsolete reports whether no message sealed to the card can arrive any more.
+func (o ownCard) isObsolete(now time.Time) bool {
+	return now.After(o.card.NotAfter().Add(KeyRetention))
+}
+
+// A Keyring issues and renews the identity's cards, and opens what is sealed to them.
+//
+// With a store, card keys are random and are eventually erased, which gives forward secrecy.
+// Without one, random keys would be lost with the process, and so would the messages in the
+// inbox. The keys are then derived from the identity and the time, so that every client with the
+// identity has the same ones.
+type Keyring struct {
+	identity    *crypto.Identity
+	identityKey *crypto.OpenKey // for senders who know no card
+	logger      *slog.Logger
+	now         func() time.Time
+	wake        chan struct{} // tells Run that a card was published
+
+	// changing is held while cards are changed, which includes I/O on the store. It is taken
+	// before mu. Its holder may read random and derived without mu.
+	changing chan struct{}
+	stored   *store.Cards // nil without a store
+	reloaded time.Time
+
+	mu        sync.Mutex
+	random    []ownCard // ordered by serial
+	derived   []ownCard // ordered by serial
+	reissued  *ownCard  // a derived card with a higher serial (see reissue), or nil
+	open      []*crypto.OpenKey
+	renewed   chan struct{} // closed when the current card changes
+	published *crypto.Card  // the latest card that the relay has accepted, or nil
+}
+
+// NewKeyring returns a Keyring with the stored cards, and issues one if necessary. stored may
+// be nil.
+func NewKeyring(ctx context.Context, id *crypto.Identity, stored *store.Cards, logger *slog.Logger, now func() time.Time) (*Keyring, error) {
+	identityKey, err := id.OpenKey()
+	if err != nil {
+		return nil, err
+	}
+	r := &Keyring{
+		identity: id, identityKey: identityKey, stored: stored, logger: logger, now: now,
+		wake: make(chan struct{}, 1), changing: make(chan struct{}, 1),
+		open: []*crypto.OpenKey{identityKey}, renewed: make(chan struct{}),
+	}
+	if err := r.load(ctx); err != nil {
+		return nil, err
+	}
+	if err := r.maintain(ctx); err != nil {
+		r.logFailure(err)
+	}
+	return r, nil
+}
+
+// Current returns the card that contacts should use, or nil if none could be issued. The channel
+// is closed when there is another one.
+func (r *Keyring) Current() (*crypto.Card, <-chan struct{}) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.newest(), r.renewed
+}
+
+// Published records that the relay has accepted a card, which allows old keys to be erased.
+func (r *Keyring) Published(card *crypto.Card) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.published = card
+	select {
+	case r.wake <- struct{}{}:
+	default:
+	}
+}
+
+// Supersede makes sure that the current card is either theirs, which the relay holds, or a newer
+// one. Since theirs is signed by our identity, a lying relay can cause at most one new card.
+func (r *Keyring) Supersede(ctx context.Context, theirs *crypto.Card) error {
+	defer r.lock()()
+	if err := r.load(ctx); err != nil {
+		return err
+	}
+	switch ours, _ := r.Current(); {
+	case ours != nil && (ours.KeyID() == theirs.KeyID() || ours.Serial() > theirs.Serial()):
+		return nil
+	case r.stored == nil:
+		return r.reissue(theirs)
+	case len(r.random) >= maxCards:
+		return ErrSuperseded
+	}
+	return r.renew(ctx, theirs.Serial())
+}
+
+// Run renews cards and erases old keys until ctx is done.
+func (r *Keyring) Run(ctx context.Context) {
+	t := time.NewTicker(time.Hour) // a longer timer would be late after the machine has slept
+	defer t.Stop()
+	for {
+		select {
+		case <-t.C:
+		case <-r.wake:
+		case <-ctx.Done():
+			return
+		}
+		if err := r.maintain(ctx); err != nil && ctx.Err() == nil {
+			r.logFailure(err)
+		}
+	}
+}
+
+func (r *Keyring) logFailure(err error) {
+	r.logger.Warn("client: the card of this identity was not renewed", "err", err)
+}
+
+// lock takes r.changing.
+func (r *Keyring) lock() (unlock func()) {
+	r.changing <- struct{}{}
+	return func() { <-r.changing }
+}
+
+// load adds the stored cards that are not known yet.
+func (r *Keyring) load(ctx context.Context) error {
+	if r.stored == nil {
+		return nil
+	}
+	return r.stored.LoadNew(ctx, func(card *crypto.Card, keys *crypto.CardKeys) error {
+		own, err := newOwnCard(card, keys)
+		if err == nil {
+			r.add(own)
+		}
+		return err
+	})
+}
+
+// reload looks for cards that another process has added to the store, at most once a second, and
+// reports whether there were any.
+func (r *Keyring) reload() bool {
+	defer r.lock()()
+	if r.stored == nil || time.Since(r.reloaded) < time.Second {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), store.Timeout)
+	defer cancel()
+	before := len(r.random)
+	if err := r.load(ctx); err != nil {
+		r.stored.Report(err)
+	}
+	r.reloaded = time.Now()
+	return len(r.random) > before
+}
+
+// maintain renews the card when it is due, and erases obsolete keys.
+//
+// A clock that is wrong just once must not destroy keys that contacts still use. So keys are
+// erased only after the relay has accepted the newest card, which it refuses if that card starts
+// in the future.
+func (r *Keyring) maintain(ctx context.Context) error {
+	defer r.lock()()
+	now := r.now()
+	if err := r.derive(now); err != nil || r.stored == nil {
+		return err
+	}
+	if !r.isFresh(now) {
+		if err := r.renew(ctx, 0); err != nil {
+			return err
+		}
+	}
+	if !r.isPublished() {
+		return nil
+	}
+	for _, old := range r.random {
+		if !old.isObsolete(now) {
+			continue
+		}
+		if err := r.stored.Delete(ctx, old.card.Serial()); err != nil {
+			return err
+		}
+		r.update(func() {
+			r.random = slices.DeleteFunc(slices.Clone(r.random), func(o ownCard) bool { return o.card == old.card })
+		})
+	}
+	return nil
+}
+
+// isFresh reports whether the newest stored card is valid and not yet due for renewal.
+func (r *Keyring) isFresh(now time.Time) bool {
+	n := len(r.random)
+	if n == 0 {
+		return false
+	}
+	from := r.random[n-1].card.NotBefore()
+	return !now.Before(from) && now.Before(from.Add(cardRenew))
+}
+
+// isPublished reports whether the relay has accepted the newest card.
+func (r *Keyring) isPublished() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.published != nil && r.published == r.newest()
+}
+
+// renew issues and stores a card with random keys and a serial greater than above. Serials are
+// based on the time, so that they increase even if the store is lost.
+func (r *Keyring) renew(ctx context.Context, above uint64) error {
+	now := r.now()
+	serial := max(uint64(now.UnixMilli()), above+1)
+	if n := len(r.random); n > 0 { // the clock may have been set back
+		serial = max(serial, r.random[n-1].card.Serial()+1)
+	}
+	keys, err := crypto.GenerateCardKeys()
+	if err != nil {
+		return err
+	}
+	from := now.Add(-clockSkew) // in case our clock is ahead of the relay's or a contact's
+	card, err := crypto.NewCard(r.identity, r.stored.UnusedSerial(serial), from, from.Add(cardLife), keys)
+	if err != nil {
+		return err
+	}
+	own, err := newOwnCard(card, keys)
+	if err != nil {
+		return err
+	}
+	if err := r.stored.Put(ctx, card, keys); err != nil {
+		return err
+	}
+	r.add(own)
+	return nil
+}
+
+func (r *Keyring) add(own ownCard) {
+	r.update(func() {
+		r.random = append(slices.Clone(r.random), own)
+		slices.SortFunc(r.random, func(a, b ownCard) int { return cmp.Compare(a.card.Serial(), b.card.Serial()) })
+	})
+}
+
+// update calls change with mu held, then rebuilds the list of keys and announces a new card.
+func (r *Keyring) update(change func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	before := r.newest()
+	change()
+	open := []*crypto.OpenKey{r.identityKey}
+	for _, cards := range [][]ownCard{r.random, r.derived} {
+		for _, own := range slices.Backward(cards) {
+			open = append(open, own.open...)
+		}
+	}
+	if r.reissued != nil {
+		open = append(open, r.reissued.open...)
+	}
+	r.open = open
+	if r.newest() != before {
+		close(r.renewed)
+		r.renewed = make(chan struct{})
+	}
+}
+
+// newest returns the current card, or nil. The caller holds mu.
+func (r *Keyring) newest() *crypto.Card {
+	if r.reissued != nil {
+		return r.reissued.card
+	}
+	cards := r.derived
+	if r.stored != nil {
+		cards = r.random
+	}
+	if len(cards) == 0 {
+		return nil
+	}
+	return cards[len(cards)-1].card
+}
+
+// openKeys returns all keys to which a message may be sealed. The slice is never modified.
+func (r *Keyring) openKeys() []*crypto.OpenKey {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.open
+}

@@ -1,0 +1,153 @@
+package store
+
+import (
+	"context"
+	"encoding/binary"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/ttlcache"
+)
+
+// A record of consumed letters has the key time u64 ns, and the value n × (sender 32 ‖ id 16).
+// Letters that are consumed at the same time share a record, and thus a write.
+const letterKeySize = 32 + 16
+
+// A LetterKey identifies a letter and its duplicates.
+type LetterKey struct {
+	Sender [32]byte
+	ID     [16]byte
+}
+
+// Seen remembers the most recently consumed letters, for at most Retention.
+type Seen struct {
+	bucket  *bucket       // nil if nothing is persisted
+	writing chan struct{} // lock held during a write; taken before mu
+
+	mu      sync.Mutex
+	letters *ttlcache.Cache[LetterKey, *seenRecord] // the record is nil if it was not written
+	next    *seenBatch                              // the letters that wait to be written, or nil
+	last    int64                                   // time in the key of the latest record
+	stale   []string                                // keys to delete with the next write
+}
+
+// A seenRecord is deleted when all of its letters have been forgotten.
+type seenRecord struct {
+	key     string
+	letters int
+}
+
+type seenBatch struct {
+	value  []byte
+	done   chan struct{} // closed after the write
+	record *seenRecord   // set before done is closed; nil if the write failed
+}
+
+// NewSeen returns a Seen that keeps up to capacity letters in memory only.
+func NewSeen(capacity int) *Seen {
+	s := &Seen{letters: ttlcache.New[LetterKey, *seenRecord](capacity), writing: make(chan struct{}, 1)}
+	s.letters.OnRemove = func(_ LetterKey, r *seenRecord) {
+		if r == nil {
+			return
+		}
+		if r.letters--; r.letters == 0 {
+			s.stale = append(s.stale, r.key)
+		}
+	}
+	return s
+}
+
+// OpenSeen returns a persistent Seen for up to capacity letters, and deletes outdated records.
+func (s *Store) OpenSeen(ctx context.Context, capacity int) (*Seen, error) {
+	seen := NewSeen(capacity)
+	seen.bucket = s.bucket(SeenBucket)
+	now := time.Now()
+	err := seen.bucket.load(ctx, func(item inbox.Item) error { return seen.restore(item, now) })
+	seen.bucket.tryDelete(context.Background(), seen.stale...)
+	seen.stale = nil
+	return seen, err
+}
+
+func (s *Seen) restore(item inbox.Item, now time.Time) error {
+	n := len(item.Value) / letterKeySize
+	if len(item.Key) != 8 || n == 0 || len(item.Value)%letterKeySize != 0 {
+		return ErrRecord
+	}
+	s.last = int64(binary.BigEndian.Uint64([]byte(item.Key)))
+	expires := notFuture(time.Unix(0, s.last), now).Add(Retention)
+	if !now.Before(expires) {
+		s.stale = append(s.stale, item.Key)
+		return nil
+	}
+	record := &seenRecord{item.Key, n}
+	for b := range slices.Chunk(item.Value, letterKeySize) {
+		s.letters.Put(LetterKey{[32]byte(b), [16]byte(b[32:])}, record, expires)
+	}
+	return nil
+}
+
+// Has reports whether a letter is remembered. It does not wait for writes.
+func (s *Seen) Has(k LetterKey) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now := time.Now()
+	s.letters.Sweep(now)
+	return s.letters.Has(k, now)
+}
+
+// Add remembers a letter, after waiting until it is written. If that fails, the error is
+// reported and the letter is remembered in memory.
+func (s *Seen) Add(k LetterKey) {
+	var record *seenRecord
+	if s.bucket != nil {
+		record = s.persist(k)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.letters.Put(k, record, time.Now().Add(Retention))
+}
+
+// persist adds a letter to the next batch and waits for its write, which one of the waiting
+// callers performs for all.
+func (s *Seen) persist(k LetterKey) *seenRecord {
+	s.mu.Lock()
+	if s.next == nil {
+		s.next = &seenBatch{done: make(chan struct{})}
+	}
+	batch := s.next
+	batch.value = append(append(batch.value, k.Sender[:]...), k.ID[:]...)
+	s.mu.Unlock()
+
+	select {
+	case <-batch.done:
+	case s.writing <- struct{}{}:
+		s.write(batch)
+		<-s.writing
+	}
+	return batch.record
+}
+
+// write writes a batch, unless another caller has. The caller holds s.writing.
+func (s *Seen) write(batch *seenBatch) {
+	s.mu.Lock()
+	if s.next != batch {
+		s.mu.Unlock()
+		return
+	}
+	s.next = nil
+	s.last = max(s.last+1, time.Now().UnixNano())
+	key, stale := numberKey(uint64(s.last)), takeBatch(&s.stale)
+	s.mu.Unlock()
+
+	var deleting sync.WaitGroup
+	if len(stale) > 0 {
+		deleting.Go(func() { s.bucket.tryDelete(context.Background(), stale...) })
+	}
+	if s.bucket.tryPut(key, batch.value) {
+		batch.record = &seenRecord{key, len(batch.value) / letterKeySize}
+	}
+	deleting.Wait()
+	close(batch.done)
+}
