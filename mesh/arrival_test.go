@@ -11,6 +11,8 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/mesh/internal/handoff"
+	"github.com/sotto-relay/sotto/mesh/internal/peering"
 )
 
 // dataFrame returns a message with the id "id" that asks for receipts.
@@ -136,7 +138,7 @@ func TestReceiptWithoutLink(t *testing.T) {
 		synctest.Wait()
 		alice.text(bob.id, "one")
 		f := bob.next()
-		require.Equal(t, []string{"one:1"}, alice.hears(tick+tick/10)) // between two attempts to reconnect
+		require.Equal(t, []string{"one:1"}, alice.hears(peering.Tick+peering.Tick/10)) // between two attempts to reconnect
 		w.cut(func(_, _ string) bool { return true })
 		synctest.Wait()
 		bob.conn.Ack(&f)
@@ -170,7 +172,7 @@ func TestForgeryDoesNotShadow(t *testing.T) {
 					session.mute.Store(true)
 					send(evil, c.forged)
 					send(honest, c.genuine)
-					time.Sleep(2 * crossedFor)
+					time.Sleep(2 * handoff.RecentTTL)
 					send(honest, c.genuine) // a real duplicate
 					session.close()
 					require.Equal(t, 2, a.stored())

@@ -14,6 +14,8 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/race"
+	"github.com/sotto-relay/sotto/mesh/internal/handoff"
+	"github.com/sotto-relay/sotto/mesh/internal/peering"
 	"github.com/sotto-relay/sotto/relay"
 )
 
@@ -187,16 +189,16 @@ func TestMailForgotten(t *testing.T) {
 		}
 		alice.close()
 		time.Sleep(time.Minute)
-		a.mesh.mu.Lock()
-		assert.Len(t, a.mesh.mail, 20)
-		a.mesh.mu.Unlock()
+		a.mesh.exec.Lock()
+		assert.Equal(t, 20, a.parts().locate.Holdings.Len())
+		a.mesh.exec.Unlock()
 		time.Sleep(2 * time.Hour)
 		synctest.Wait()
 		n := a.stored()
-		a.mesh.mu.Lock()
-		t.Log("stored", n, "holdings", len(a.mesh.mail))
-		assert.Empty(t, a.mesh.mail)
-		a.mesh.mu.Unlock()
+		a.mesh.exec.Lock()
+		t.Log("stored", n, "holdings", a.parts().locate.Holdings.Len())
+		assert.Zero(t, a.parts().locate.Holdings.Len())
+		a.mesh.exec.Unlock()
 	})
 }
 
@@ -248,7 +250,7 @@ func TestListFlood(t *testing.T) {
 		settle()
 		r := a.rogue(identity(t, 152))
 		list := frame.NodeInfo{Subtype: frame.NodeInfoResponseServers}
-		for i := range listMost {
+		for i := range peering.MaxListed {
 			key := crypto.PublicKey{byte(i), 1} // checking them is what costs
 			list.Servers = append(list.Servers, frame.ServerInfo{Key: key, Address: fmt.Sprintf("ws://r%d.example", i)})
 		}
@@ -259,7 +261,7 @@ func TestListFlood(t *testing.T) {
 			r.say(frame.TypeNodeInfo, payload)
 		}
 		synctest.Wait()
-		assert.EqualValues(t, 100-gossipBurst/listMost, a.srv.Stats().Ignored["mesh: too many relays suggested"]-before)
+		assert.EqualValues(t, 100-peering.GossipBurst/peering.MaxListed, a.srv.Stats().Ignored["mesh: too many relays suggested"]-before)
 	})
 }
 
@@ -278,7 +280,7 @@ func TestAdmittedNoMore(t *testing.T) {
 		r := a.rogue(identity(t, 152))
 		synctest.Wait()
 		list.none.Store(true)
-		time.Sleep(2 * tick)
+		time.Sleep(2 * peering.Tick)
 		assert.True(t, r.isGone())
 		assert.Equal(t, "b", a.linkedWith(), "named by the operator")
 	})
@@ -303,7 +305,7 @@ func TestReceiptFlood(t *testing.T) {
 			synctest.Wait()
 		}
 		assert.Equal(t, []string{"one:1", "one:2", "one:3"}, alice.hears(time.Second))
-		for range controlBurst + scoreMost {
+		for range peering.ControlBurst + peering.MaxPenalty {
 			r.receipt(&f, frame.ReceiptExpired, 0)
 		}
 		assert.True(t, r.isGone())
@@ -329,22 +331,24 @@ func TestTooManyLinks(t *testing.T) {
 		}
 		links := func() int {
 			synctest.Wait()
-			a.mesh.mu.Lock()
-			defer a.mesh.mu.Unlock()
-			return len(a.mesh.all)
+			a.mesh.exec.Lock()
+			defer a.mesh.exec.Unlock()
+			return len(a.allLinks())
 		}
-		for i := range (acceptMost + 3) / 100 { // not more at a time than the server lets in
+		for i := range (peering.MaxLinks + 3) / 100 { // not more at a time than the server lets in
 			crowd(100, i)
 			time.Sleep(time.Second)
 		}
 		crowd(15, 100)
-		assert.Equal(t, acceptMost, links())
-		a.mesh.doing.Lock() // so that those that are to go are there still
+		assert.Equal(t, peering.MaxLinks, links())
+		resume := make(chan struct{})
+		a.mesh.exec.Lock()
+		a.mesh.exec.Later(func() { <-resume }) // so that the links that are to be closed stay open
+		a.mesh.exec.Unlock()
 		crowd(20, 101)
-		a.mesh.doing.Unlock()
-		a.mesh.do()
-		assert.Equal(t, acceptMost, links())
-		assert.NotNil(t, a.mesh.links[b.id.Public()], "named by the operator")
+		close(resume)
+		assert.Equal(t, peering.MaxLinks, links())
+		assert.NotNil(t, a.parts().net.Link(b.id.Public()), "named by the operator")
 	})
 }
 
@@ -367,17 +371,17 @@ func TestManyHolders(t *testing.T) {
 		holder.say(frame.TypeMail, bob[:])
 		holder.gets(frame.TypeFetch)
 		made(50, 400)
-		a.mesh.mu.Lock()
-		fetches := a.mesh.here[bob].fetches
-		assert.Len(t, fetches, fetchesMost)
+		a.mesh.exec.Lock()
+		fetches := a.parts().handoff.Fetcher.Holders(bob)
+		assert.Len(t, fetches, handoff.MaxFetches)
 		assert.Contains(t, fetches, holder.id.Public())
-		a.mesh.here[bob].notAfter = time.Now()
-		a.mesh.voters.changed()
-		a.mesh.mu.Unlock()
-		time.Sleep(2 * tick)
-		a.mesh.mu.Lock()
-		defer a.mesh.mu.Unlock()
-		assert.Empty(t, a.mesh.here, "it does not say any more that it is here")
-		assert.Empty(t, a.mesh.fetching)
+		a.parts().locate.Presence.Get(bob).NotAfter = time.Now()
+		a.parts().net.Members.Refresh()
+		a.mesh.exec.Unlock()
+		time.Sleep(2 * peering.Tick)
+		a.mesh.exec.Lock()
+		defer a.mesh.exec.Unlock()
+		assert.Zero(t, a.parts().locate.Presence.Len(), "it does not say any more that it is here")
+		assert.Empty(t, a.parts().handoff.Fetcher.Holders(bob))
 	})
 }

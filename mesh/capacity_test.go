@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/mesh/internal/peering"
 	"github.com/sotto-relay/sotto/relay"
 )
 
@@ -15,13 +16,13 @@ func TestMessagesAboveDefaultSize(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		a, b, small := w.start("a", ""), w.start("b", ""), w.start("c", "")
 		for _, n := range []*node{a, b} {
-			large := relay.DialectLimits{MessageBytes: 2 * windowBytes}
+			large := relay.DialectLimits{MessageBytes: 2 * peering.WindowBytes}
 			n.stop()
 			n.limits.Dialects = map[string]relay.DialectLimits{"brep": large, "mesh": large}
 			n.run("abc")
 		}
 		settle()
-		alice, file := a.legacy(identity(t, 1)), strings.Repeat("x", windowBytes*2/3)
+		alice, file := a.legacy(identity(t, 1)), strings.Repeat("x", peering.WindowBytes*2/3)
 		bob, carol, dave := b.legacy(identity(t, 2)), b.legacy(identity(t, 3)), small.legacy(identity(t, 4))
 		for _, to := range []*client{bob, carol, dave} {
 			alice.text(to.id, file)
@@ -41,7 +42,7 @@ func TestWindowFilledByAnotherRecipient(t *testing.T) {
 		a := w.start("a", "")
 		r, alice, busy, legacy := a.rogue(identity(t, 151)), a.legacy(identity(t, 1)), identity(t, 2), identity(t, 3)
 		r.here(busy)
-		for range windowMessages {
+		for range peering.WindowMessages {
 			alice.text(busy, "filler")
 		}
 		first := r.gets(frame.TypeData)

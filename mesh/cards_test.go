@@ -14,6 +14,8 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/mesh/internal/locate"
+	"github.com/sotto-relay/sotto/mesh/internal/peering"
 	relayclient "github.com/sotto-relay/sotto/relay/client"
 )
 
@@ -136,7 +138,7 @@ func TestBadCardAnswers(t *testing.T) {
 		}
 		assert.Zero(t, time.Since(start))
 		assert.Contains(t, ann.getCard(bob), "not-found", "nobody answers")
-		assert.LessOrEqual(t, time.Since(start), askFor+tick)
+		assert.LessOrEqual(t, time.Since(start), locate.AskTimeout+peering.Tick)
 	})
 }
 

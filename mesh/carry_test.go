@@ -13,6 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/race"
+	"github.com/sotto-relay/sotto/mesh/internal/peering"
 	"github.com/sotto-relay/sotto/relay"
 )
 
@@ -124,7 +125,7 @@ func TestOneSearch(t *testing.T) {
 			want = append(want, text)
 		}
 		assert.Equal(t, want, bob.hears(time.Second))
-		assert.Empty(t, a.mesh.searches)
+		assert.Zero(t, a.parts().handoff.Router.Stats().Searching)
 		// Nobody has carol: she is asked for once, and her messages are stored.
 		carol := identity(t, 3)
 		for i := range 10 {
@@ -132,7 +133,7 @@ func TestOneSearch(t *testing.T) {
 		}
 		got := alice.hears(time.Second)
 		assert.Contains(t, got, "j:2")
-		assert.Zero(t, a.mesh.waiting)
+		assert.Zero(t, a.parts().handoff.Router.Stats().Waiting)
 		w.balanced()
 	})
 }
@@ -277,7 +278,7 @@ func TestSlowLink(t *testing.T) {
 		r.here(bob)
 		s.here(carol)
 		const more = 100
-		for i := range windowMessages + more {
+		for i := range peering.WindowMessages + more {
 			alice.text(bob, fmt.Sprint(i))
 			time.Sleep(5 * time.Millisecond)
 		}
@@ -286,9 +287,10 @@ func TestSlowLink(t *testing.T) {
 		assert.Equal(t, "hello", string(f.Payload[32:]))
 		synctest.Wait()
 		assert.Zero(t, a.stored()) // it may have to go behind what comes back
-		a.mesh.mu.Lock()
-		assert.Len(t, a.mesh.links[r.id.Public()].window, windowMessages)
-		a.mesh.mu.Unlock()
+		a.mesh.exec.Lock()
+		inFlight, _ := a.parts().handoff.Router.Outbound(a.parts().net.Link(r.id.Public())).InFlight()
+		assert.Equal(t, peering.WindowMessages, inFlight)
+		a.mesh.exec.Unlock()
 		s.receipt(&f, frame.ReceiptHandedOver, 0)
 		settle()                          // r has not answered for 10 s
 		assert.Equal(t, 1000, a.stored()) // of one sender

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/mesh/internal/peering"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -31,7 +32,7 @@ type latentFrame struct {
 
 func newLatentConn(conn transport.Conn, latency time.Duration) latentConn {
 	c := latentConn{conn, make(chan latentFrame, 4096)}
-	conn.SetReadLimit(messageMost)
+	conn.SetReadLimit(peering.MaxMessage)
 	go func() {
 		defer close(c.queue)
 		for {

@@ -11,6 +11,8 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/mesh/internal/handoff"
+	"github.com/sotto-relay/sotto/mesh/internal/locate"
 	relayclient "github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -60,10 +62,10 @@ func TestClients(t *testing.T) {
 			require.Equal(t, relayclient.Read, r.Status)
 			require.Equal(t, "hello", <-got)
 		}
-		a.mesh.mu.Lock()
-		p, known := a.mesh.places.get(identity(t, 2).Public(), time.Now())
-		a.mesh.mu.Unlock()
-		require.True(t, known && p.attached && p.relay == b.id.Public(), "%+v", p)
+		a.mesh.exec.Lock()
+		p, known := a.parts().locate.Cache.Get(identity(t, 2).Public(), time.Now())
+		a.mesh.exec.Unlock()
+		require.True(t, known && p.Attached && p.Relay == b.id.Public(), "%+v", p)
 		w.balanced()
 	})
 }
@@ -195,7 +197,7 @@ func TestBlockedSenderHoldsUpNoMail(t *testing.T) {
 		settle()
 		bob, stranger := identity(t, 2), identity(t, 3)
 		require.NoError(t, b.user(bob, func(c *relayclient.Config) { c.Secondary = true }).Block(t.Context(), stranger.Public()))
-		_, err := a.user(stranger).Send(t.Context(), bob.Public(), relayclient.Raw(make([]byte, lentBytes)))
+		_, err := a.user(stranger).Send(t.Context(), bob.Public(), relayclient.Raw(make([]byte, handoff.MaxLeasedBytes)))
 		require.NoError(t, err)
 		_, err = a.user(identity(t, 1)).Send(t.Context(), bob.Public(), relayclient.Text("from a friend"))
 		require.NoError(t, err)
@@ -227,7 +229,7 @@ func TestClientDiscoversRelays(t *testing.T) {
 				_, err := b.user(identity(t, 1)).Send(t.Context(), id.Public(), relayclient.Text("hello"))
 				require.NoError(t, err)
 				require.Equal(t, "hello", letter(t, bob))
-				require.True(t, c.srv.Online(addressOf(id.Public())))
+				require.True(t, c.srv.Online(locate.AddressOf(id.Public())))
 			})
 		})
 	}

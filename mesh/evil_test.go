@@ -11,6 +11,8 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/mesh/internal/locate"
+	"github.com/sotto-relay/sotto/mesh/internal/peering"
 )
 
 // queryResponse says that a client is at a relay, or nowhere.
@@ -174,9 +176,9 @@ func TestLoop(t *testing.T) {
 		alice := a.login(identity(t, 1))
 		until := time.Now().Add(time.Hour)
 		for _, x := range [][2]*node{{a, b}, {b, a}} { // each believes the other has him
-			x[0].mesh.mu.Lock()
-			x[0].mesh.places.put(bob.Public(), place{relay: x[1].id.Public()}, until)
-			x[0].mesh.mu.Unlock()
+			x[0].mesh.exec.Lock()
+			x[0].parts().locate.Cache.Put(bob.Public(), locate.Location{Relay: x[1].id.Public()}, until)
+			x[0].mesh.exec.Unlock()
 		}
 		alice.text(bob, "one")
 		assert.Equal(t, []string{"one:2"}, alice.hears(time.Minute))
@@ -249,7 +251,7 @@ func TestMalformed(t *testing.T) {
 			time.Sleep(2 * time.Second)
 			assert.True(t, r.isGone(), "%#x", typ)
 			assert.False(t, a.mesh.Admits(r.id.Public()))
-			time.Sleep(banFor)
+			time.Sleep(peering.BanTime)
 			assert.True(t, a.mesh.Admits(r.id.Public()))
 		})
 	}
@@ -273,7 +275,7 @@ func TestFlood(t *testing.T) {
 		r := a.rogue(identity(t, 152))
 		key := identity(t, 2).Public()
 		go func() {
-			for range controlBurst + 100 {
+			for range peering.ControlBurst + 100 {
 				r.say(frame.TypeWhere, key[:])
 			}
 		}()
@@ -319,10 +321,10 @@ func TestHere(t *testing.T) {
 		assert.Zero(t, places())
 		time.Sleep(time.Minute)
 		synctest.Wait()
-		a.mesh.mu.Lock()
-		assert.Empty(t, a.mesh.owned)
-		assert.Zero(t, a.mesh.ownings)
-		a.mesh.mu.Unlock()
+		a.mesh.exec.Lock()
+		assert.Zero(t, a.parts().locate.Registry.Len())
+		assert.Zero(t, a.parts().locate.Registry.Records())
+		a.mesh.exec.Unlock()
 	})
 }
 
@@ -340,7 +342,7 @@ func TestAttach(t *testing.T) {
 			{crypto.Attach(identity(t, 3), k, now.Add(time.Hour)), "denied"},
 			{crypto.Attach(bob.id, identity(t, 3).Public(), now.Add(time.Hour)), "denied"},
 			{crypto.Attach(bob.id, k, now), "expired"},
-			{crypto.Attach(bob.id, k, now.Add(attachMost+clockSkew+time.Second)), "expired"},
+			{crypto.Attach(bob.id, k, now.Add(locate.MaxAttachment+locate.ClockSkew+time.Second)), "expired"},
 			{forged(bob.id, identity(t, 3), now), "bad-signature"},
 			{[crypto.AttachmentSize]byte(bytes.Repeat([]byte{255}, crypto.AttachmentSize)), "malformed"},
 		} {
@@ -351,17 +353,17 @@ func TestAttach(t *testing.T) {
 			bob.send(frame.TypeRequest, [16]byte{}, 0, []byte(`{"t":"attach","req":3,`+stmt+`}`))
 			assert.Contains(t, bob.response(), `"malformed"`)
 		}
-		assert.Empty(t, a.mesh.here)
-		bob.say(crypto.Attach(bob.id, k, now.Add(attachMost+9*time.Minute))) // its clock is ahead
+		assert.Zero(t, a.parts().locate.Presence.Len())
+		bob.say(crypto.Attach(bob.id, k, now.Add(locate.MaxAttachment+9*time.Minute))) // its clock is ahead
 		assert.Contains(t, bob.response(), `"ok":true`)
 		bob.say(crypto.Attach(bob.id, k, now.Add(time.Minute))) // the one that ends last counts
 		assert.Contains(t, bob.response(), `"ok":true`)
-		assert.Equal(t, now.Add(attachMost+9*time.Minute).UnixMilli(), a.mesh.here[bob.id.Public()].notAfter.UnixMilli())
+		assert.Equal(t, now.Add(locate.MaxAttachment+9*time.Minute).UnixMilli(), a.parts().locate.Presence.Get(bob.id.Public()).NotAfter.UnixMilli())
 		bob.close()
 		synctest.Wait()
-		a.mesh.mu.Lock()
-		assert.Empty(t, a.mesh.here)
-		a.mesh.mu.Unlock()
+		a.mesh.exec.Lock()
+		assert.Zero(t, a.parts().locate.Presence.Len())
+		a.mesh.exec.Unlock()
 	})
 }
 
@@ -435,9 +437,9 @@ func TestAsks(t *testing.T) {
 		a := w.start("a", "")
 		settle()
 		r := a.rogue(identity(t, 151))
-		a.mesh.mu.Lock()
-		a.mesh.asks = 2
-		a.mesh.mu.Unlock()
+		a.mesh.exec.Lock()
+		a.setLookupBudget(2)
+		a.mesh.exec.Unlock()
 		alice := a.attach(identity(t, 1))
 		for i := range 5 {
 			alice.text(identity(t, byte(10+i)), string(rune('a'+i)))

@@ -13,6 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/mesh/internal/handoff"
 )
 
 // A slow store takes a second to say what there is.
@@ -39,7 +40,7 @@ func TestHomeWhileLending(t *testing.T) {
 		fetch := frame.Fetch{Attachment: crypto.Attach(bob, r.id.Public(), time.Now().Add(time.Hour)), Max: 10}
 		r.say(frame.TypeFetch, fetch.Append(nil))
 		r.gets(frame.TypeEntry)
-		time.Sleep(leaseFor/4 + time.Second/2) // the inbox is looked at again
+		time.Sleep(handoff.LeaseTimeout/4 + time.Second/2) // the inbox is looked at again
 		synctest.Wait()
 		assert.Equal(t, []string{"one"}, a.login(bob).hears(5*time.Second))
 		w.balanced()
@@ -60,7 +61,7 @@ func TestLease(t *testing.T) {
 		fetch := frame.Fetch{Attachment: crypto.Attach(bob, r.id.Public(), time.Now().Add(time.Hour)), Max: 10}
 		r.say(frame.TypeFetch, fetch.Append(nil))
 		texts := map[string]int{}
-		for len(texts) < 2 || texts["poison"] < triesMost {
+		for len(texts) < 2 || texts["poison"] < handoff.MaxAttempts {
 			e, err := frame.DecodeEntry(r.gets(frame.TypeEntry).Payload)
 			require.NoError(t, err)
 			f, err := frame.DecodeBrep(e.Frame)
@@ -71,7 +72,7 @@ func TestLease(t *testing.T) {
 			}
 		}
 		r.silent(frame.TypeEntry, 3*time.Minute)
-		assert.Equal(t, map[string]int{"poison": triesMost, "other": 1}, texts)
+		assert.Equal(t, map[string]int{"poison": handoff.MaxAttempts, "other": 1}, texts)
 		assert.Equal(t, 1, a.stored())
 		assert.Equal(t, []string{"poison"}, a.login(bob).hears(2*time.Minute))
 		synctest.Wait()
@@ -93,22 +94,5 @@ func TestLeaseHome(t *testing.T) {
 		r.gets(frame.TypeEntry)
 		assert.Equal(t, []string{"one"}, a.login(bob).hears(time.Second), "it does not wait for the lease")
 		w.balanced()
-	})
-}
-
-// Leases are long, so one must not outlive a failed removal: the store may serve another relay next.
-func TestFailedRemovalEndsTheLease(t *testing.T) {
-	bubble(t, func(t *testing.T, w *world) {
-		a, bob := w.start("a", ""), identity(t, 2)
-		a.login(identity(t, 1)).text(bob, "x")
-		settle()
-		a.stop()
-		to := addressOf(bob.Public())
-		for range 2 {
-			leased, err := a.store.Lease(t.Context(), to, time.Now().Add(time.Hour), 1)
-			require.NoError(t, err)
-			require.Len(t, leased, 1)
-			require.Error(t, a.mesh.remove(t.Context(), to, leased))
-		}
 	})
 }

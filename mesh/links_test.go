@@ -16,6 +16,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/race"
+	"github.com/sotto-relay/sotto/mesh/internal/peering"
 	"github.com/sotto-relay/sotto/relay/dialect/brep"
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/sotto-relay/sotto/transport/pipe"
@@ -39,7 +40,7 @@ func TestNotAdmitted(t *testing.T) {
 		settle()
 		a.stop()
 		assert.Contains(t, log.String(), "cannot link with a relay")
-		assert.Contains(t, log.String(), errEnded.Error())
+		assert.Contains(t, log.String(), peering.ErrRefused.Error())
 	})
 }
 
@@ -63,12 +64,12 @@ func TestDiscovery(t *testing.T) {
 		synctest.Wait()
 		for _, n := range nodes {
 			assert.Equal(t, strings.ReplaceAll("abcde", n.name, ""), n.linkedWith())
-			n.mesh.mu.Lock()
-			assert.Len(t, n.mesh.all, 4, "one link with each")
-			n.mesh.mu.Unlock()
+			n.mesh.exec.Lock()
+			assert.Len(t, n.allLinks(), 4, "one link with each")
+			n.mesh.exec.Unlock()
 		}
 		for _, n := range nodes {
-			assert.Len(t, n.mesh.dir.relays, 4)
+			assert.Equal(t, 4, n.parts().directory.Len())
 		}
 	})
 }
@@ -78,41 +79,41 @@ func TestTwoLinks(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		a, b := w.start("a", "b"), w.start("b", "a")
 		settle()
-		a.mesh.mu.Lock()
-		require.Len(t, a.mesh.all, 1)
-		l := a.mesh.links[b.id.Public()]
-		a.mesh.mu.Unlock()
-		b.mesh.mu.Lock()
-		assert.Equal(t, less(a.id.Public(), b.id.Public()), l.dialled)
-		assert.NotEqual(t, l.dialled, b.mesh.links[a.id.Public()].dialled)
-		b.mesh.mu.Unlock()
+		a.mesh.exec.Lock()
+		require.Len(t, a.allLinks(), 1)
+		l := a.parts().net.Link(b.id.Public())
+		a.mesh.exec.Unlock()
+		b.mesh.exec.Lock()
+		assert.Equal(t, less(a.id.Public(), b.id.Public()), l.Dialled)
+		assert.NotEqual(t, l.Dialled, b.parts().net.Link(a.id.Public()).Dialled)
+		b.mesh.exec.Unlock()
 
 		// Both dial at once.
 		w.part("a")
 		settle()
 		w.part("")
 		for _, x := range [][2]*node{{a, b}, {b, a}} {
-			x[0].mesh.mu.Lock()
-			x[0].mesh.peer(x[1].id.Public()).notBefore = time.Time{}
-			require.True(t, x[0].mesh.reach(x[1].id.Public(), false, time.Now()))
-			x[0].mesh.mu.Unlock()
+			x[0].mesh.exec.Lock()
+			x[0].parts().net.Dialer.HoldOff(x[1].id.Public(), time.Time{})
+			require.True(t, x[0].parts().net.Dialer.Dial(x[1].id.Public(), false, time.Now()))
+			x[0].mesh.exec.Unlock()
 		}
 		synctest.Wait()
-		a.mesh.mu.Lock()
-		assert.Len(t, a.mesh.all, 2)
-		a.mesh.mu.Unlock()
+		a.mesh.exec.Lock()
+		assert.Len(t, a.allLinks(), 2)
+		a.mesh.exec.Unlock()
 		settle()
 		for _, x := range []*node{a, b} {
-			x.mesh.mu.Lock()
-			assert.Len(t, x.mesh.all, 1)
-			for l := range x.mesh.all {
+			x.mesh.exec.Lock()
+			assert.Len(t, x.allLinks(), 1)
+			for _, l := range x.allLinks() {
 				dialler := a
 				if less(b.id.Public(), a.id.Public()) {
 					dialler = b
 				}
-				assert.Equal(t, dialler.id.Public(), l.dialler())
+				assert.Equal(t, dialler.id.Public(), l.Dialler())
 			}
-			x.mesh.mu.Unlock()
+			x.mesh.exec.Unlock()
 		}
 
 		// A link that is cut comes again, and after a longer absence too.
@@ -123,7 +124,7 @@ func TestTwoLinks(t *testing.T) {
 		time.Sleep(time.Hour)
 		assert.Empty(t, a.linkedWith())
 		b.run("a")
-		time.Sleep(backoffMost + 5*time.Second)
+		time.Sleep(peering.MaxBackoff + 5*time.Second)
 		synctest.Wait()
 		assert.Equal(t, "b", a.linkedWith())
 	})
@@ -177,7 +178,7 @@ func TestFirstUse(t *testing.T) {
 		b.stop()
 		b.id = relayID(t, "b")
 		b.run("")
-		time.Sleep(backoffMost + 5*time.Second)
+		time.Sleep(peering.MaxBackoff + 5*time.Second)
 		synctest.Wait()
 		assert.Equal(t, "b", a.linkedWith())
 	})
@@ -233,9 +234,9 @@ func TestGossipedAddresses(t *testing.T) {
 		assert.NotEmpty(t, gossiped)
 		assert.LessOrEqual(t, len(gossiped), 9, "backoff")
 		time.Sleep(time.Hour)
-		a.mesh.mu.Lock()
-		assert.Len(t, a.mesh.dir.relays, 1, "it was forgotten, the one that was named not")
-		a.mesh.mu.Unlock()
+		a.mesh.exec.Lock()
+		assert.Equal(t, 1, a.parts().directory.Len(), "it was forgotten, the one that was named not")
+		a.mesh.exec.Unlock()
 	})
 }
 
@@ -287,7 +288,7 @@ func TestServersToClients(t *testing.T) {
 		require.NoError(t, err)
 		assert.Equal(t, frame.NodeInfo{Subtype: frame.NodeInfoAddServer, Address: addressFor("c")}, n)
 		alice.close()
-		assert.Empty(t, a.mesh.watches)
+		assert.Empty(t, a.mesh.watchers)
 	})
 }
 
@@ -297,28 +298,28 @@ func TestOnDemand(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		a, b := w.start("a", ""), w.start("b", "")
 		synctest.Wait()
-		a.mesh.mu.Lock()
-		a.mesh.learn(b.id.Public(), addressFor("b"), linked, b.id.Public(), time.Now())
-		a.mesh.mu.Unlock()
-		a.mesh.mu.Lock()
-		assert.True(t, a.mesh.ask(b.id.Public(), frame.TypePing, make([]byte, 8), time.Now()))
-		a.mesh.mu.Unlock()
+		a.mesh.exec.Lock()
+		a.parts().net.Learn(b.id.Public(), addressFor("b"), peering.Verified, b.id.Public(), time.Now())
+		a.mesh.exec.Unlock()
+		a.mesh.exec.Lock()
+		assert.True(t, a.ping(b.id.Public()))
+		a.mesh.exec.Unlock()
 		time.Sleep(time.Second)
 		assert.Equal(t, "b", a.linkedWith())
-		link := func() *link {
-			a.mesh.mu.Lock()
-			defer a.mesh.mu.Unlock()
-			return a.mesh.links[b.id.Public()]
+		link := func() *peering.Link {
+			a.mesh.exec.Lock()
+			defer a.mesh.exec.Unlock()
+			return a.parts().net.Link(b.id.Public())
 		}
 		first := link()
-		assert.True(t, first.onDemand)
-		time.Sleep(idleMost - 5*time.Second)
+		assert.True(t, first.OnDemand)
+		time.Sleep(peering.IdleTimeout - 5*time.Second)
 		assert.Same(t, first, link())
 		settle()
 		kept := link() // whoever of them dialled
 		require.NotNil(t, kept)
 		assert.NotSame(t, first, kept)
-		assert.False(t, kept.onDemand)
+		assert.False(t, kept.OnDemand)
 		time.Sleep(time.Hour)
 		assert.Same(t, kept, link())
 	})
@@ -399,17 +400,17 @@ func TestLinksMost(t *testing.T) {
 		var dials recorder
 		a := w.start("a", "", func(c *Config) { c.Dial = dials.dial })
 		synctest.Wait()
-		a.mesh.mu.Lock()
+		a.mesh.exec.Lock()
 		for i := range 1000 {
 			id, err := crypto.GenerateIdentity()
 			require.NoError(t, err)
-			a.mesh.dir.add(id.Public(), fmt.Sprintf("ws://r%d.example", i), suggested, key(i), time.Now())
+			a.parts().net.Learn(id.Public(), fmt.Sprintf("ws://r%d.example", i), peering.Suggested, key(i), time.Now())
 		}
-		a.mesh.mu.Unlock()
+		a.mesh.exec.Unlock()
 		time.Sleep(time.Minute)
 		synctest.Wait()
-		assert.LessOrEqual(t, len(dials.all()), int(dialBurst+60*dialRate))
-		assert.Greater(t, len(dials.all()), int(30*dialRate))
+		assert.LessOrEqual(t, len(dials.all()), int(peering.DiscoveryBurst+60*peering.DiscoveryRate))
+		assert.Greater(t, len(dials.all()), int(30*peering.DiscoveryRate))
 	})
 }
 
@@ -427,15 +428,15 @@ func TestMakeRoom(t *testing.T) {
 		young := a.rogue(identity(t, 152))
 		for _, r := range []*rogue{old, young} {
 			assert.False(t, r.isGone())
-			a.mesh.mu.Lock()
-			a.mesh.makeRoom()
-			a.mesh.mu.Unlock()
+			a.mesh.exec.Lock()
+			a.parts().net.Table.MakeRoom()
+			a.mesh.exec.Unlock()
 			time.Sleep(2 * time.Second)
 			assert.True(t, r.isGone())
 		}
-		a.mesh.mu.Lock()
-		a.mesh.makeRoom()
-		a.mesh.mu.Unlock()
+		a.mesh.exec.Lock()
+		a.parts().net.Table.MakeRoom()
+		a.mesh.exec.Unlock()
 		time.Sleep(2 * time.Second)
 		assert.Equal(t, "b", a.linkedWith())
 	})
@@ -467,18 +468,18 @@ func TestMadeUpOwners(t *testing.T) {
 			_ = r.conn.Close(0, "")
 		}
 		settle()
-		a.mesh.mu.Lock()
-		assert.Greater(t, len(a.mesh.dir.relays), 100)
-		a.mesh.mu.Unlock()
+		a.mesh.exec.Lock()
+		assert.Greater(t, a.parts().directory.Len(), 100)
+		a.mesh.exec.Unlock()
 		alice, bob := a.attach(identity(t, 1)), b.attach(identity(t, 2))
 		time.Sleep(10 * time.Minute)
 		alice.text(bob.id, "one")
 		assert.Contains(t, bob.hears(10*time.Second), "one")
 		time.Sleep(2 * time.Hour)
 		synctest.Wait()
-		a.mesh.mu.Lock()
-		assert.Len(t, a.mesh.dir.relays, 2, "and then they are forgotten")
-		a.mesh.mu.Unlock()
+		a.mesh.exec.Lock()
+		assert.Equal(t, 2, a.parts().directory.Len(), "and then they are forgotten")
+		a.mesh.exec.Unlock()
 	})
 }
 

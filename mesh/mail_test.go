@@ -3,7 +3,6 @@ package mesh
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -16,6 +15,9 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/race"
+	"github.com/sotto-relay/sotto/mesh/internal/handoff"
+	"github.com/sotto-relay/sotto/mesh/internal/locate"
+	"github.com/sotto-relay/sotto/mesh/internal/peering"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -46,7 +48,7 @@ func TestMailMoves(t *testing.T) {
 		assert.Zero(t, a.stored())
 		assert.Zero(t, c.stored())
 		assert.Len(t, alice.hears(time.Second), 300) // read
-		assert.Empty(t, a.mesh.mail)
+		assert.Zero(t, a.parts().locate.Holdings.Len())
 		alice.text(id, "live")
 		assert.Equal(t, []string{"live"}, bob.hears(time.Second))
 		w.balanced()
@@ -66,9 +68,9 @@ func TestMailFarOwners(t *testing.T) {
 			var id *crypto.Identity
 			for n := byte(1); ; n++ {
 				id = identity(t, n)
-				a.mesh.mu.Lock()
-				owners := a.mesh.ownersOf(id.Public())
-				a.mesh.mu.Unlock()
+				a.mesh.exec.Lock()
+				owners := a.ownersOf(id.Public())
+				a.mesh.exec.Unlock()
 				if !slices.Contains(owners, a.id.Public()) && !slices.Contains(owners, c.id.Public()) {
 					break
 				}
@@ -283,7 +285,7 @@ func TestMailUnasked(t *testing.T) {
 		r.say(frame.TypeMail, key[:])
 		fetch, err := frame.DecodeFetch(r.gets(frame.TypeFetch).Payload)
 		require.NoError(t, err)
-		assert.EqualValues(t, fetchMost, fetch.Max)
+		assert.EqualValues(t, handoff.FetchBatch, fetch.Max)
 		r.say(frame.TypeEntry, entry.Append(nil))
 		assert.Equal(t, []string{"x"}, bob.hears(time.Second))
 		assert.Equal(t, frame.AppendEntryNumbers(nil, 7), r.gets(frame.TypeDone).Payload)
@@ -344,9 +346,9 @@ func TestMailOfStopped(t *testing.T) {
 		alice, bob := a.attach(identity(t, 1)), identity(t, 2)
 		alice.text(bob, "searched for")
 		synctest.Wait()
-		a.mesh.mu.Lock()
-		assert.Len(t, a.mesh.searches, 1)
-		a.mesh.mu.Unlock()
+		a.mesh.exec.Lock()
+		assert.Equal(t, 1, a.parts().handoff.Router.Stats().Searching)
+		a.mesh.exec.Unlock()
 		a.stop()
 		assert.Equal(t, 1, a.stored())
 		assert.True(t, r.isGone())
@@ -388,7 +390,7 @@ func TestMadeUpHolders(t *testing.T) {
 		settle()
 		bob := identity(t, 2)
 		key := bob.Public()
-		for i := range holdersEach {
+		for i := range locate.MaxHolders {
 			r := b.rogue(identity(t, byte(140+i)))
 			r.say(frame.TypeMail, key[:])
 			synctest.Wait()
@@ -399,11 +401,11 @@ func TestMadeUpHolders(t *testing.T) {
 		alice := a.attach(identity(t, 1))
 		alice.text(bob, "mail")
 		alice.hears(20 * time.Second)
-		b.mesh.mu.Lock()
-		assert.Len(t, b.mesh.owned[key].holders, holdersEach)
-		assert.Contains(t, b.mesh.owned[key].holders, a.id.Public())
-		assert.Equal(t, holdersEach+1, b.mesh.ownings, "and where alice is")
-		b.mesh.mu.Unlock()
+		b.mesh.exec.Lock()
+		assert.Len(t, b.parts().locate.Registry.Holders(key, time.Now()), locate.MaxHolders)
+		assert.Contains(t, b.parts().locate.Registry.Holders(key, time.Now()), a.id.Public())
+		assert.Equal(t, locate.MaxHolders+1, b.parts().locate.Registry.Records(), "and where alice is")
+		b.mesh.exec.Unlock()
 		assert.Equal(t, []string{"mail"}, b.attach(bob).hears(2*time.Minute))
 	})
 }
@@ -419,14 +421,14 @@ func TestMailPassedOnByOthers(t *testing.T) {
 		mail := func(holder crypto.PublicKey) int {
 			r.write(&frame.Brep{Type: frame.TypeMail, Sender: holder, Payload: bob[:]})
 			synctest.Wait()
-			a.mesh.mu.Lock()
-			defer a.mesh.mu.Unlock()
-			return len(a.mesh.here[bob].fetches)
+			a.mesh.exec.Lock()
+			defer a.mesh.exec.Unlock()
+			return len(a.parts().handoff.Fetcher.Holders(bob))
 		}
 		assert.Equal(t, 1, mail(identity(t, 10).Public()))
-		a.mesh.mu.Lock()
-		delete(a.mesh.here[bob].told, r.id.Public())
-		a.mesh.mu.Unlock()
+		a.mesh.exec.Lock()
+		a.parts().locate.Announcer.Forget(r.id.Public())
+		a.mesh.exec.Unlock()
 		assert.Equal(t, 1, mail(identity(t, 11).Public()), "not told, so no owner")
 		assert.Equal(t, 2, mail(r.id.Public()), "the holder itself")
 	})
@@ -452,10 +454,10 @@ func TestReminded(t *testing.T) {
 		_ = r.conn.Close(transport.CloseNormal, "") // not used any more, as it seems
 		synctest.Wait()
 		r = a.rogue(r.id)
-		time.Sleep((remindEvery + 2) * tick)
+		time.Sleep((locate.RemindTicks + 2) * peering.Tick)
 		told()
 		assert.Equal(t, bob[:], r.gets(frame.TypeMail).Payload)
-		r.silent(frame.TypeHere, 2*remindEvery*tick)
+		r.silent(frame.TypeHere, 2*locate.RemindTicks*peering.Tick)
 	})
 }
 
@@ -471,16 +473,16 @@ func TestMailHiddenByOwners(t *testing.T) {
 		alice.text(bob, "one")
 		time.Sleep(time.Minute)
 		assert.Equal(t, 1, a.stored())
-		a.mesh.mu.Lock()
-		told := maps.Clone(a.mesh.mail[bob.Public()].told)
-		a.mesh.mu.Unlock()
-		there := crowd[slices.IndexFunc(crowd, func(r *rogue) bool { _, ok := told[r.id.Public()]; return !ok })]
+		a.mesh.exec.Lock()
+		told := a.ownersOf(bob.Public())
+		a.mesh.exec.Unlock()
+		there := crowd[slices.IndexFunc(crowd, func(r *rogue) bool { return !slices.Contains(told, r.id.Public()) })]
 		there.silent(frame.TypeMail, 0)
 		alice.text(bob, "two")
 		synctest.Wait()
 		p := frame.Place{Attachment: crypto.Attach(bob, there.id.Public(), time.Now().Add(time.Hour))}
 		for _, r := range crowd {
-			if _, ok := told[r.id.Public()]; ok {
+			if slices.Contains(told, r.id.Public()) {
 				r.say(frame.TypeAt, (&frame.At{Client: bob.Public(), Places: []frame.Place{p}}).Append(nil))
 			}
 		}

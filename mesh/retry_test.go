@@ -13,6 +13,9 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/mesh/internal/handoff"
+	"github.com/sotto-relay/sotto/mesh/internal/locate"
+	"github.com/sotto-relay/sotto/mesh/internal/peering"
 	relayclient "github.com/sotto-relay/sotto/relay/client"
 )
 
@@ -47,7 +50,7 @@ func TestLegacyClientLeavesFrozenRelay(t *testing.T) {
 		bob := c.legacy(id)
 		alice.text(id, "two")
 		alice.text(id, "three")
-		assert.Equal(t, []string{"two", "three"}, bob.hears(2*receiptTime))
+		assert.Equal(t, []string{"two", "three"}, bob.hears(2*peering.ReceiptTimeout))
 		w.balanced()
 	})
 }
@@ -93,7 +96,7 @@ func TestBurstDuringSlowLookup(t *testing.T) {
 		a.rogue(identity(t, 151)) // an owner that does not answer
 		alice, bob := a.legacy(identity(t, 1)), b.legacy(identity(t, 2))
 		for range 3 {
-			alice.text(bob.id, strings.Repeat("x", searchBytes))
+			alice.text(bob.id, strings.Repeat("x", handoff.MaxMovableBytes))
 		}
 		assert.Equal(t, 3, len(bob.hears(time.Minute)))
 	})
@@ -127,9 +130,9 @@ func TestRelaysWithoutCommonOwners(t *testing.T) {
 		settle()
 		alice := a.user(identity(t, 1))
 		asksHub := func(n *node, id *crypto.Identity) bool {
-			n.mesh.mu.Lock()
-			defer n.mesh.mu.Unlock()
-			owners := n.mesh.ownersOf(id.Public())
+			n.mesh.exec.Lock()
+			defer n.mesh.exec.Unlock()
+			owners := n.ownersOf(id.Public())
 			return slices.Contains(owners, a.id.Public()) || slices.Contains(owners, b.id.Public())
 		}
 		id := identity(t, 2)
@@ -146,7 +149,7 @@ func TestRelaysWithoutCommonOwners(t *testing.T) {
 		send("online")
 		require.Equal(t, "offline", letter(t, bob))
 		require.Equal(t, "online", letter(t, bob))
-		time.Sleep(foundFor)
+		time.Sleep(locate.FoundTTL)
 		found := a.mesh.Stats().Found
 		send("later")
 		require.Equal(t, "later", letter(t, bob))
@@ -160,12 +163,12 @@ func TestLookupsInBothDirections(t *testing.T) {
 		a, b := w.start("a", "b"), w.start("b", "")
 		settle()
 		for _, n := range []*node{a, b} { // as after some minutes of this
-			n.mesh.mu.Lock()
-			for _, l := range n.mesh.links {
-				l.control.SetBurst(2 * controlRate)
+			n.mesh.exec.Lock()
+			for _, l := range n.allLinks() {
+				l.Control.SetBurst(2 * peering.ControlRate)
 			}
-			n.mesh.asks = asksBurst / 2
-			n.mesh.mu.Unlock()
+			n.setLookupBudget(peering.LookupBurst / 2)
+			n.mesh.exec.Unlock()
 		}
 		senders := []*client{a.legacy(identity(t, 1)), b.legacy(identity(t, 2))}
 		var absent []*crypto.Identity
@@ -177,7 +180,7 @@ func TestLookupsInBothDirections(t *testing.T) {
 				senders[0].text(id, "away")
 				senders[1].text(id, "away")
 			}
-			time.Sleep(retryPause)
+			time.Sleep(handoff.RetryPause)
 		}
 		assert.Equal(t, "b", a.linkedWith())
 	})
@@ -193,7 +196,7 @@ func TestQueryOnBusyLink(t *testing.T) {
 		large := r.gets(frame.TypeData)
 		alice.text(identity(t, 3), "behind")
 		asked := r.asked()
-		time.Sleep(3 * queryFor)
+		time.Sleep(3 * locate.QueryTimeout)
 		r.receipt(&large, frame.ReceiptHandedOver, 0)
 		r.queryResponse(asked, true, r.id.Public())
 		require.Zero(t, a.stored())

@@ -11,6 +11,9 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/mesh/internal/handoff"
+	"github.com/sotto-relay/sotto/mesh/internal/locate"
+	"github.com/sotto-relay/sotto/mesh/internal/peering"
 )
 
 // A stream of messages for an absent client causes a bounded number of queries.
@@ -18,7 +21,7 @@ func TestQueriesArePaced(t *testing.T) {
 	for name, c := range map[string]struct {
 		send  func(*client, *crypto.Identity, string)
 		pause time.Duration
-	}{"clear": {(*client).text, retryPause}, "sealed": {(*client).sealed, nowhereFor}} {
+	}{"clear": {(*client).text, handoff.RetryPause}, "sealed": {(*client).sealed, locate.MissingTTL}} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, w *world) {
 				a, _ := w.start("a", "b"), w.start("b", "")
@@ -28,7 +31,7 @@ func TestQueriesArePaced(t *testing.T) {
 					c.send(alice, bob, strconv.Itoa(i))
 					time.Sleep(20 * time.Millisecond)
 				}
-				assert.Len(t, alice.hears(retryPause), 500)
+				assert.Len(t, alice.hears(handoff.RetryPause), 500)
 				assert.Equal(t, 500, a.stored())
 				assert.InDelta(t, int(10*time.Second/c.pause), a.mesh.Stats().Queries, 2)
 			})
@@ -44,7 +47,7 @@ func TestAwait(t *testing.T) {
 		r := a.rogue(identity(t, 151)) // an owner, who says nothing
 		alice, bob := a.attach(identity(t, 1)), identity(t, 2)
 		a.attach(bob).close() // so that his mail can follow him
-		big := strings.Repeat("x", searchBytes*2/3)
+		big := strings.Repeat("x", handoff.MaxMovableBytes*2/3)
 		alice.text(bob, "1"+big)
 		time.Sleep(time.Second)
 		assert.Zero(t, a.stored())
@@ -58,10 +61,10 @@ func TestAwait(t *testing.T) {
 		r.queryResponse(bob.Public(), true, r.id.Public())
 		time.Sleep(10 * time.Second)
 		assert.Equal(t, 3, a.stored())
-		a.mesh.mu.Lock()
-		assert.Zero(t, a.mesh.waiting)
-		assert.Empty(t, a.mesh.searches)
-		a.mesh.mu.Unlock()
+		a.mesh.exec.Lock()
+		assert.Zero(t, a.parts().handoff.Router.Stats().Waiting)
+		assert.Zero(t, a.parts().handoff.Router.Stats().Searching)
+		a.mesh.exec.Unlock()
 		var first string
 		for _, text := range a.login(bob).hears(time.Second) {
 			first += text[:1]
@@ -92,7 +95,7 @@ func TestOwnersDiffer(t *testing.T) {
 				at(r, 10*time.Minute)
 				if silent {
 					assert.Equal(t, []byte("one"), r.gets(frame.TypeData).Payload[32:])
-					assert.LessOrEqual(t, time.Since(began), othersFor+tick)
+					assert.LessOrEqual(t, time.Since(began), locate.OthersTimeout+peering.Tick)
 					return
 				}
 				at(s, time.Hour)
@@ -103,26 +106,6 @@ func TestOwnersDiffer(t *testing.T) {
 	}
 }
 
-// Of places that are remembered the one that was not asked for longest makes room, and
-// none lasts longer for being asked for.
-func TestLeastUsed(t *testing.T) {
-	now := time.Now()
-	l := newLasting[int, string](2)
-	l.put(1, "one", now.Add(time.Minute))
-	l.put(2, "two", now.Add(time.Minute))
-	v, ok := l.use(1, now)
-	assert.True(t, ok)
-	assert.Equal(t, "one", v)
-	l.put(3, "three", now.Add(time.Hour))
-	_, ok = l.use(2, now)
-	assert.False(t, ok)
-	_, ok = l.use(1, now.Add(time.Minute-1))
-	assert.True(t, ok)
-	_, ok = l.use(1, now.Add(time.Minute))
-	assert.False(t, ok)
-	assert.Equal(t, 1, l.order.Len())
-}
-
 // An operator hears where a client is, as far as relays know, and nothing is dialled for
 // that beside owners.
 func TestFind(t *testing.T) {
@@ -130,9 +113,9 @@ func TestFind(t *testing.T) {
 		a, b := w.start("a", "b"), w.start("b", "")
 		settle()
 		bob, legacy := b.attach(identity(t, 2)), b.login(identity(t, 3))
-		a.mesh.mu.Lock()
-		a.mesh.places.remove(bob.id.Public())
-		a.mesh.mu.Unlock()
+		a.mesh.exec.Lock()
+		a.parts().locate.Cache.Remove(bob.id.Public())
+		a.mesh.exec.Unlock()
 		find := func(id *crypto.Identity) string {
 			told := make(chan string, 2)
 			a.mesh.Find(id.Public(), func(at *crypto.PublicKey) {
@@ -150,7 +133,7 @@ func TestFind(t *testing.T) {
 			assert.Equal(t, "nowhere", find(identity(t, 4)))
 		}
 		assert.Equal(t, a.id.Public().String(), find(a.login(identity(t, 60)).id), "it is here")
-		assert.Empty(t, a.mesh.searches)
+		assert.Zero(t, a.parts().handoff.Router.Stats().Searching)
 
 		// It comes here while it is looked for.
 		a.rogue(identity(t, 152)) // asked, and silent

@@ -14,6 +14,9 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/race"
+	"github.com/sotto-relay/sotto/mesh/internal/handoff"
+	"github.com/sotto-relay/sotto/mesh/internal/locate"
+	"github.com/sotto-relay/sotto/mesh/internal/peering"
 )
 
 // shapes are whom each relay names.
@@ -236,12 +239,13 @@ func TestSlowLinkBytes(t *testing.T) {
 			}
 		}
 		assert.Equal(t, []string{"meanwhile 49", "meanwhile 99", "meanwhile 149"}, bob.hears(time.Second))
-		a.mesh.mu.Lock()
-		for l := range a.mesh.all {
-			assert.LessOrEqual(t, l.bytes, windowBytes)
+		a.mesh.exec.Lock()
+		for _, l := range a.allLinks() {
+			_, inFlight := a.parts().handoff.Router.Outbound(l).InFlight()
+			assert.LessOrEqual(t, inFlight, peering.WindowBytes)
 		}
-		assert.LessOrEqual(t, a.mesh.waiting, searchBytes+size)
-		a.mesh.mu.Unlock()
+		assert.LessOrEqual(t, a.parts().handoff.Router.Stats().Waiting, handoff.MaxMovableBytes+size)
+		a.mesh.exec.Unlock()
 		time.Sleep(2 * time.Minute) // the first message could take 98 s to arrive
 		assert.True(t, slow.isGone())
 		assert.Equal(t, many, a.stored())
@@ -284,18 +288,18 @@ func TestManyPlaces(t *testing.T) {
 		a := w.start("a", "")
 		synctest.Wait()
 		id := identity(t, 2)
-		for i := range placesEach + 4 {
+		for i := range locate.MaxAttachments + 4 {
 			r := a.rogue(identity(t, byte(100+i)))
 			h := frame.Here{Attachment: crypto.Attach(id, r.id.Public(), time.Now().Add(time.Duration(10+i)*time.Minute))}
 			r.say(frame.TypeHere, h.Append(nil))
 			synctest.Wait()
 		}
-		a.mesh.mu.Lock()
-		defer a.mesh.mu.Unlock()
-		assert.Len(t, a.mesh.owned[id.Public()].places, placesEach)
-		assert.Equal(t, placesEach, a.mesh.ownings)
-		p, _, ok := a.mesh.placeOwned(id.Public(), time.Now())
-		assert.True(t, ok)
-		assert.Equal(t, identity(t, byte(100+placesEach+3)).Public(), p.relay)
+		a.mesh.exec.Lock()
+		defer a.mesh.exec.Unlock()
+		assert.Len(t, a.parts().locate.Registry.Attachments(id.Public(), time.Now()), locate.MaxAttachments)
+		assert.Equal(t, locate.MaxAttachments, a.parts().locate.Registry.Records())
+		p := a.parts().locate.Registry.Latest(id.Public(), a.id.Public(), time.Now())
+		require.NotNil(t, p)
+		assert.Equal(t, identity(t, byte(100+locate.MaxAttachments+3)).Public(), p.Relay)
 	})
 }

@@ -26,11 +26,19 @@ type Stats struct {
 
 // Stats returns the current statistics.
 func (m *Mesh) Stats() Stats {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	s := m.count
-	s.Links, s.Relays = len(m.links), len(m.dir.relays)
-	s.Attached, s.Owned, s.MailFor = len(m.here), len(m.owned), len(m.mail)
-	s.Searching, s.Waiting, s.Cached = len(m.searches), m.waiting, m.places.order.Len()
-	return s
+	m.exec.Lock()
+	defer m.exec.Unlock()
+	if m.parts == nil {
+		return Stats{}
+	}
+	loc := m.parts.locate
+	routed, lookups := m.parts.handoff.Router.Stats(), loc.Finder.Stats
+	return Stats{
+		Links: m.parts.net.Table.Len(), Relays: m.parts.directory.Len(),
+		Attached: loc.Presence.Len(), Owned: loc.Registry.Len(), MailFor: loc.Holdings.Len(),
+		Searching: routed.Searching, Waiting: routed.Waiting, Cached: loc.Cache.Len(),
+		CacheHits: routed.CacheHits, CacheMisses: routed.CacheMisses,
+		Lookups: lookups.Lookups, Queries: lookups.Queries, Found: lookups.Found, Missing: lookups.Missing,
+		Carried: routed.Carried, NotHere: routed.NotHere,
+	}
 }

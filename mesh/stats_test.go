@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/mesh/internal/handoff"
 )
 
 // What a Mesh counts is what it does.
@@ -34,7 +36,7 @@ func TestStats(t *testing.T) {
 		alice.text(nobody, "for nobody")
 		require.Equal(t, []string{"for nobody:2"}, alice.hears(10*time.Millisecond))
 		alice.text(nobody, "for nobody, and it is known")
-		alice.hears(retryPause)
+		alice.hears(handoff.RetryPause)
 		s.MailFor, s.Owned, s.Cached = 1, 3, 3
 		s.Lookups, s.Queries, s.Missing, s.CacheMisses, s.CacheHits = 4, 3, 2, 3, 2
 		require.Equal(t, s, a.mesh.Stats())

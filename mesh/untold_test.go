@@ -7,18 +7,21 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/mesh/internal/locate"
+	"github.com/sotto-relay/sotto/mesh/internal/peering"
 	"github.com/sotto-relay/sotto/relay"
 )
 
 // ownedBy returns a client whose owners, as n sees it, are as wished.
 func (n *node) ownedBy(as func(owners []crypto.PublicKey) bool) *crypto.Identity {
-	n.mesh.mu.Lock()
-	defer n.mesh.mu.Unlock()
+	n.mesh.exec.Lock()
+	defer n.mesh.exec.Unlock()
 	for i := byte(1); ; i++ {
-		if id := identity(n.w.t, i); as(n.mesh.ownersOf(id.Public())) {
+		if id := identity(n.w.t, i); as(n.ownersOf(id.Public())) {
 			return id
 		}
 	}
@@ -39,11 +42,10 @@ func TestFetchAgain(t *testing.T) {
 			w.part("a")
 			at := c.attach(bob)
 			key := bob.Public()
-			c.mesh.mu.Lock()
-			c.mesh.peer(a.id.Public()).notBefore = time.Now().Add(wait)
-			told := c.mesh.here[key].told
-			owner := crowd[slices.IndexFunc(crowd, func(r *rogue) bool { _, ok := told[r.id.Public()]; return ok })]
-			c.mesh.mu.Unlock()
+			c.mesh.exec.Lock()
+			c.parts().net.Dialer.HoldOff(a.id.Public(), time.Now().Add(wait))
+			owner := crowd[slices.IndexFunc(crowd, func(r *rogue) bool { return c.parts().locate.Presence.Told(key, r.id.Public()) })]
+			c.mesh.exec.Unlock()
 			owner.write(&frame.Brep{Type: frame.TypeMail, Sender: a.id.Public(), Payload: key[:]})
 			assert.Empty(t, at.hears(time.Second))
 			w.part("")
@@ -63,24 +65,24 @@ func TestMailPassedOn(t *testing.T) {
 		holder := identity(t, 152)
 		toOwner, toPlace := o.rogue(holder), c.rogue(holder)
 		synctest.Wait()
-		o.mesh.mu.Lock()
-		o.mesh.end(o.mesh.links[c.id.Public()], &relay.Refusal{Code: relay.CodeNone})
-		o.mesh.mu.Unlock()
+		o.mesh.exec.Lock()
+		o.parts().net.Link(c.id.Public()).End(relay.CodeNone, "")
+		o.mesh.exec.Unlock()
 		synctest.Wait()
 		assert.NotContains(t, o.linkedWith(), "c")
 		key := bob.id.Public()
 		toOwner.say(frame.TypeMail, key[:])
 		f, err := frame.DecodeFetch(toPlace.gets(frame.TypeFetch).Payload)
 		assert.NoError(t, err)
-		a, err := attachment(&f.Attachment, time.Now())
-		assert.NoError(t, err)
+		a, err := locate.Verify(&f.Attachment, time.Now())
+		require.NoError(t, err)
 		assert.Equal(t, key, a.Client)
 	})
 }
 
 // crowd gives a relay all the links that it keeps, so that it dials on demand only.
 func (n *node) crowd() (others []*rogue) {
-	for i := range linksMost {
+	for i := range peering.TargetLinks {
 		others = append(others, n.rogue(identity(n.w.t, byte(200+i))))
 	}
 	synctest.Wait()
@@ -89,15 +91,15 @@ func (n *node) crowd() (others []*rogue) {
 
 // knows has a relay know of another one.
 func (n *node) knows(other *node) {
-	n.mesh.mu.Lock()
-	defer n.mesh.mu.Unlock()
-	n.mesh.learn(other.id.Public(), addressFor(other.name), suggested, n.id.Public(), time.Now())
+	n.mesh.exec.Lock()
+	defer n.mesh.exec.Unlock()
+	n.parts().net.Learn(other.id.Public(), addressFor(other.name), peering.Suggested, n.id.Public(), time.Now())
 }
 
 func (n *node) owns(id *crypto.Identity) bool {
-	n.mesh.mu.Lock()
-	defer n.mesh.mu.Unlock()
-	return n.mesh.owned[id.Public()] != nil
+	n.mesh.exec.Lock()
+	defer n.mesh.exec.Unlock()
+	return len(n.parts().locate.Registry.Attachments(id.Public(), time.Now())) > 0
 }
 
 // An owner that cannot be asked now is told later.
@@ -108,9 +110,9 @@ func TestToldLater(t *testing.T) {
 		a.crowd()
 		a.knows(o)
 		bob := a.login(a.ownedBy(func(owners []crypto.PublicKey) bool { return slices.Contains(owners, o.id.Public()) }))
-		a.mesh.mu.Lock()
-		a.mesh.peer(o.id.Public()).notBefore = time.Now().Add(20 * time.Second)
-		a.mesh.mu.Unlock()
+		a.mesh.exec.Lock()
+		a.parts().net.Dialer.HoldOff(o.id.Public(), time.Now().Add(20*time.Second))
+		a.mesh.exec.Unlock()
 		bob.say(crypto.Attach(bob.id, a.id.Public(), time.Now().Add(time.Hour)))
 		assert.Contains(t, bob.response(), `"ok":true`)
 		time.Sleep(15 * time.Second)
@@ -124,11 +126,11 @@ func TestToldLater(t *testing.T) {
 // that has all the links it wants, and keeps no more than it wants.
 func TestFailuresLapse(t *testing.T) {
 	for name, c := range map[string]struct {
-		trust      trust
+		trust      peering.Trust
 		away, soon time.Duration
 	}{
-		"one attempt":   {suggested, 20 * time.Second, backoffMost},
-		"many attempts": {linked, 10 * time.Minute, failedFor + time.Minute},
+		"one attempt":   {peering.Suggested, 20 * time.Second, peering.MaxBackoff},
+		"many attempts": {peering.Verified, 10 * time.Minute, peering.FailureMemory + time.Minute},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, w *world) {
@@ -136,14 +138,14 @@ func TestFailuresLapse(t *testing.T) {
 				synctest.Wait()
 				a.crowd()
 				w.part("a")
-				a.mesh.mu.Lock()
-				a.mesh.learn(o.id.Public(), addressFor("o"), c.trust, a.id.Public(), time.Now())
-				assert.True(t, a.mesh.ask(o.id.Public(), frame.TypePing, make([]byte, 8), time.Now()))
-				a.mesh.mu.Unlock()
+				a.mesh.exec.Lock()
+				a.parts().net.Learn(o.id.Public(), addressFor("o"), c.trust, a.id.Public(), time.Now())
+				assert.True(t, a.ping(o.id.Public()))
+				a.mesh.exec.Unlock()
 				fails := func() bool {
-					a.mesh.mu.Lock()
-					defer a.mesh.mu.Unlock()
-					return a.mesh.fails(o.id.Public())
+					a.mesh.exec.Lock()
+					defer a.mesh.exec.Unlock()
+					return a.parts().net.Members.Failing(o.id.Public())
 				}
 				time.Sleep(c.away)
 				assert.True(t, fails())
@@ -153,10 +155,10 @@ func TestFailuresLapse(t *testing.T) {
 				}
 				assert.False(t, fails())
 				a.ownedBy(func(owners []crypto.PublicKey) bool { return slices.Contains(owners, o.id.Public()) })
-				a.mesh.mu.Lock()
-				defer a.mesh.mu.Unlock()
-				if l := a.mesh.links[o.id.Public()]; l != nil && l.dialled {
-					assert.True(t, l.onDemand)
+				a.mesh.exec.Lock()
+				defer a.mesh.exec.Unlock()
+				if l := a.parts().net.Link(o.id.Public()); l != nil && l.Dialled {
+					assert.True(t, l.OnDemand)
 				}
 			})
 		})

@@ -19,6 +19,8 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/mesh/internal/locate"
+	"github.com/sotto-relay/sotto/mesh/internal/peering"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/dialect/brep"
 	"github.com/sotto-relay/sotto/transport"
@@ -111,7 +113,7 @@ func (n *node) run(peers string, set ...func(*Config)) {
 	}
 	n.net = pipe.Listen()
 	n.mesh = New(cfg)
-	n.srv = &relay.Server{Inbox: n.store, State: n.state, Limits: n.limits, Mesh: n.mesh, Logger: cfg.Logger}
+	n.srv = &relay.Server{Inbox: withDurability(n.store, cfg.Durable), State: n.state, Limits: n.limits, Mesh: n.mesh, Logger: cfg.Logger}
 	ctx, cancel := context.WithCancel(context.Background())
 	n.cancel = cancel
 	n.wg.Go(func() { _ = n.mesh.Run(ctx, n.srv) })
@@ -229,7 +231,7 @@ func (n *node) connect(id *crypto.Identity, legacy bool) *client {
 	n.w.t.Helper()
 	conn, err := n.net.Dial(context.Background())
 	require.NoError(n.w.t, err)
-	conn.SetReadLimit(2 * windowBytes)
+	conn.SetReadLimit(2 * peering.WindowBytes)
 	if legacy {
 		conn = &keyless{Conn: conn}
 	}
@@ -366,10 +368,10 @@ func settle() {
 
 // linkedWith returns the names of the relays that n has links with.
 func (n *node) linkedWith() (names string) {
-	n.mesh.mu.Lock()
-	defer n.mesh.mu.Unlock()
+	n.mesh.exec.Lock()
+	defer n.mesh.exec.Unlock()
 	for c := byte('a'); c <= 'z'; c++ {
-		if n.mesh.links[relayID(n.w.t, string(c)).Public()] != nil {
+		if n.parts().net.Link(relayID(n.w.t, string(c)).Public()) != nil {
 			names += string(c)
 		}
 	}
@@ -413,3 +415,43 @@ func (r *recorder) all() []string {
 	defer r.mu.Unlock()
 	return slices.Clone(r.dialled)
 }
+
+// withDurability makes a memory inbox report the given durability.
+func withDurability(s inbox.Store, durable bool) inbox.Store {
+	if lister, ok := s.(inbox.Lister); ok {
+		return struct {
+			pretender
+			inbox.Lister
+		}{pretender{s, durable}, lister}
+	}
+	return pretender{s, durable}
+}
+
+type pretender struct {
+	inbox.Store
+	durable bool
+}
+
+func (p pretender) Durable() bool { return p.durable }
+
+// parts returns the parts of a running mesh. They require its lock, and so do the methods below.
+func (n *node) parts() *parts { return n.mesh.parts }
+
+func (n *node) allLinks() []*peering.Link { return slices.Collect(n.parts().net.Table.All()) }
+
+func (n *node) ownersOf(client crypto.PublicKey) []crypto.PublicKey {
+	return locate.Owners(client, n.parts().net.Members.Keys())
+}
+
+// ping sends a PING to a relay, dialling it on demand.
+func (n *node) ping(to crypto.PublicKey) bool {
+	return n.parts().net.Send(to, frame.Brep{Type: frame.TypePing, Sender: n.id.Public(), Payload: make([]byte, 8)}, time.Now())
+}
+
+// setLookupBudget uses up all but the given number of lookups.
+func (n *node) setLookupBudget(left int) {
+	budget := n.parts().locate.Budget
+	budget.AllowN(time.Now(), int(budget.Tokens())-left)
+}
+
+func less(a, b crypto.PublicKey) bool { return bytes.Compare(a[:], b[:]) < 0 }

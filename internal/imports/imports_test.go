@@ -43,6 +43,11 @@ var allowed = []struct {
 	{[]string{"relay/dialect/blind"}, []string{"relay", "frame", "transport", "inbox", "relay/dialect/blind/audit"}},
 	{[]string{"relay/dialect/brep", "relay/dialect/jsonmsg", "relay/dialect/mailbox", "relay/policy", "mesh"},
 		[]string{"relay", "frame", "transport", "inbox", "crypto", "handshake"}},
+	{[]string{"mesh"}, []string{"mesh/internal/"}},
+	{[]string{"mesh/internal/serial"}, nil},
+	{[]string{"mesh/internal/peering", "mesh/internal/locate", "mesh/internal/handoff", "mesh/internal/cards", "mesh/internal/meshtest"},
+		[]string{"relay", "frame", "transport", "inbox", "crypto", "handshake", "mesh/internal/serial", "mesh/internal/peering"}},
+	{[]string{"mesh/internal/handoff", "mesh/internal/cards"}, []string{"mesh/internal/locate"}},
 	{[]string{"relay/client/brepconn"}, []string{"frame", "transport", "crypto", "handshake"}},
 	{[]string{"relay/dialect/brep"}, []string{"relay/client/brepconn"}},
 	{[]string{"relay/client"}, []string{"frame", "transport", "inbox", "pubsub", "crypto", "handshake", "relay/client/brepconn", "relay/client/internal/"}},
@@ -102,6 +107,9 @@ var linked = map[string][]string{
 }
 
 func init() {
+	for _, part := range []string{"peering", "locate", "handoff", "cards"} {
+		linked["mesh/internal/"+part] = linked["mesh"]
+	}
 	linked["relay/internal/admit"], linked["relay/internal/delivery"] = linked["relay"], linked["relay"]
 	linked["relay/client/dial"] = slices.Concat(linked["relay/client"], linked["transport/ws"])
 	for _, part := range []string{"brepconn", "internal/store", "internal/e2ee"} {

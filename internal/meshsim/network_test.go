@@ -110,6 +110,11 @@ type node struct {
 	wg     sync.WaitGroup
 }
 
+// A durableMemory is an inbox that survives the simulated crashes of its relay.
+type durableMemory struct{ *inbox.Memory }
+
+func (durableMemory) Durable() bool { return true }
+
 // A directoryState counts the relays that a mesh has put into its directory.
 type directoryState struct {
 	inbox.State
@@ -132,7 +137,7 @@ func (s *directoryState) Delete(ctx context.Context, bucket, key string) error {
 
 // add makes a relay, which is not up.
 func (w *world) add() *node {
-	n := &node{w: w, store: inbox.NewMemory(nil), state: &directoryState{State: inbox.NewMemoryState(nil)}}
+	n := &node{w: w, store: durableMemory{inbox.NewMemory(nil)}, state: &directoryState{State: inbox.NewMemoryState(nil)}}
 	n.cfg = mesh.Config{
 		Identity: w.identity(), Admission: mesh.Open{}, Dial: n.dial, Durable: true, State: n.state,
 		Advertise: "ws://r" + strconv.Itoa(len(w.nodes)) + ".example", Logger: slog.New(slog.DiscardHandler),

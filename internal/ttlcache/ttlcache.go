@@ -75,6 +75,14 @@ func (c *Cache[K, V]) Use(key K, now time.Time) (value V, ok bool) {
 	return e.value, true
 }
 
+// Oldest returns the key that would be evicted next. ok is false if the cache is empty.
+func (c *Cache[K, V]) Oldest() (key K, ok bool) {
+	if c.oldest == nil {
+		return key, false
+	}
+	return c.oldest.key, true
+}
+
 // Remove removes the entry for a key, if there is one.
 func (c *Cache[K, V]) Remove(key K) {
 	if e := c.index[key]; e != nil {

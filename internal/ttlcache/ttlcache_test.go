@@ -98,6 +98,9 @@ func TestAgainstSlice(t *testing.T) {
 		}
 		require.Equal(t, want, got)
 		require.Equal(t, len(model), c.Len())
+		if oldest, ok := c.Oldest(); ok || len(model) > 0 {
+			require.Equal(t, model[0].key, oldest)
+		}
 		want, got = nil, nil
 	}
 }

@@ -1,0 +1,224 @@
+package handoff
+
+import (
+	"context"
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/deadline"
+	"github.com/sotto-relay/sotto/internal/entryid"
+	"github.com/sotto-relay/sotto/mesh/internal/locate"
+	"github.com/sotto-relay/sotto/mesh/internal/peering"
+	"github.com/sotto-relay/sotto/mesh/internal/serial"
+)
+
+const (
+	// LeaseTimeout is how long the other relay has to answer an entry.
+	LeaseTimeout = 60 * time.Second
+
+	// MaxAttempts is how often a transfer sends an entry. Then it stays here, and others pass it.
+	MaxAttempts = 3
+
+	// MaxLeasedBytes and maxLeases limit the unanswered entries of one client.
+	MaxLeasedBytes = 2 << 20
+	maxLeases      = 64
+
+	maxLeasedOnLink = 8 << 20 // bytes
+)
+
+// A transfer moves a client's mail to the relay where the client is. Each entry is leased, sent,
+// and deleted when the other relay has stored it, so it is always on at least one relay. A
+// goroutine does the work, and exits whenever there is none.
+type transfer struct {
+	cfg    *Config
+	lender *Lender
+	leases *Leases
+	client crypto.PublicKey
+	wake   chan struct{}
+
+	credit     int       // entries that may still be sent
+	until      time.Time // when the attachment ends
+	running    bool      // there is a goroutine
+	stopped    bool
+	unanswered map[*lease]struct{}
+	bytes      int      // of unanswered
+	done       []uint64 // entries to delete from the inbox
+
+	attempts map[uint64]int // by entry; owned by the goroutine
+}
+
+func newTransfer(ld *Lender, ls *Leases, client crypto.PublicKey) *transfer {
+	return &transfer{
+		cfg: ld.cfg, lender: ld, leases: ls, client: client, wake: make(chan struct{}, 1),
+		unanswered: make(map[*lease]struct{}), attempts: make(map[uint64]int),
+	}
+}
+
+// resume makes the transfer look for work. t may be nil.
+func (t *transfer) resume() {
+	switch {
+	case t == nil || t.stopped:
+	case t.running:
+		serial.Signal(t.wake)
+	default:
+		t.running = true
+		t.cfg.Exec.Go(t.run)
+	}
+}
+
+// stop makes the transfer release its leases and end. t may be nil.
+func (t *transfer) stop() {
+	if t != nil {
+		t.stopped = true
+		serial.Signal(t.wake)
+	}
+}
+
+func (t *transfer) over(now time.Time) bool { return t.stopped || !now.Before(t.until) }
+
+// takeLeases removes the leases for which match holds, and returns their entries.
+func (t *transfer) takeLeases(match func(*lease) bool) (seqs []uint64) {
+	for x := range t.unanswered {
+		if match(x) {
+			t.leases.remove(x)
+			seqs = append(seqs, x.seq)
+		}
+	}
+	return seqs
+}
+
+// The methods from here on are called without the lock. Only release may also be called with it.
+
+func (t *transfer) run() {
+	exec := t.cfg.Exec
+	for {
+		exec.Lock()
+		now := time.Now()
+		over := t.over(now) || !exec.Running()
+		done := t.done
+		t.done = nil
+		late := t.takeLeases(func(x *lease) bool { return over || t.leases.link.Traffic.Late(x.arrives, LeaseTimeout, now) })
+		count := min(t.credit, maxLeases-len(t.unanswered))
+		bytes := min(MaxLeasedBytes-t.bytes, maxLeasedOnLink-t.leases.bytes)
+		wait := LeaseTimeout / 4
+		if t.leases.bytes >= maxLeasedOnLink { // other transfers free it, and do not wake this one
+			wait = peering.Tick
+		}
+		exec.Unlock()
+
+		t.check(t.delete(done))
+		t.release(late)
+		more := false
+		if !over {
+			var err error
+			more, err = t.sendBatch(count, bytes, now)
+			t.check(err)
+		}
+		if !more && t.tryExit() {
+			return
+		}
+		if !over {
+			select {
+			case <-t.wake:
+			case <-time.After(wait):
+			case <-exec.Context().Done():
+			}
+		}
+	}
+}
+
+// tryExit reports whether the goroutine may exit, which it may unless an entry awaits DONE or
+// deletion.
+func (t *transfer) tryExit() bool {
+	t.cfg.Exec.Lock()
+	defer t.cfg.Exec.Unlock()
+	if len(t.unanswered)+len(t.done) > 0 {
+		return false
+	}
+	t.running = false
+	t.lender.idle(t)
+	return true
+}
+
+// sendBatch sends entries, up to about the given count and size. more reports whether there are
+// others, or may be soon.
+func (t *transfer) sendBatch(count, bytes int, now time.Time) (more bool, err error) {
+	for e, err := range t.cfg.Inbox.Entries(t.context(), locate.AddressOf(t.client), 1) {
+		if err != nil {
+			return false, err
+		}
+		if t.attempts[e.Seq] >= MaxAttempts || atHopLimit(e.Flags) || len(e.Data) < frame.BrepHeaderSize || len(e.Data) > peering.MaxMessage {
+			continue
+		}
+		if count <= 0 || bytes <= 0 {
+			return true, nil
+		}
+		switch sent, err := t.send(e, now); {
+		case err != nil:
+			return false, err
+		case sent:
+			count--
+			bytes -= len(e.Data)
+			more = true
+		}
+	}
+	return more, nil
+}
+
+// send leases and sends an entry. It returns false if the entry is leased already or gone.
+func (t *transfer) send(e *inbox.Entry, now time.Time) (sent bool, err error) {
+	t.cfg.Exec.Lock()
+	defer t.cfg.Exec.Unlock()
+	if t.stopped {
+		return true, nil // the next round ends the transfer
+	}
+	// run releases the entry earlier, as soon as DONE is late.
+	leased, err := t.cfg.Inbox.Lease(t.context(), locate.AddressOf(t.client), now.Add(LeaseTimeout+2*deadline.MaxTransit), e.Seq)
+	if err != nil || len(leased) == 0 {
+		return false, err
+	}
+	t.attempts[e.Seq]++
+	t.credit--
+	l, flags, id := t.leases.link, e.Flags, entryid.Original(e)
+	if e.Form == frame.FormLegacy {
+		flags = 0
+	}
+	if from, ok := locate.ClientOf(e.From); ok {
+		key := deliveryKey{messageKey{from, id}, t.client}
+		if flags&frame.FlagReceipt != 0 { // it may be read before DONE is here
+			t.lender.departures.add(key, l, frame.ReceiptStored, now)
+		}
+		t.lender.arrivals.leased(key, now)
+	}
+	entry := frame.Entry{Number: t.leases.add(t, e, now).number, Expires: e.Expires, Frame: withHeader(e.Data, flags+oneHop, id)}
+	l.Touch(now)
+	l.Send(frame.TypeEntry, entry.Append(nil))
+	return true, nil
+}
+
+// delete removes entries from the inbox.
+func (t *transfer) delete(seqs []uint64) error {
+	if len(seqs) == 0 {
+		return nil
+	}
+	_, err := t.cfg.Server.Remove(t.context(), locate.AddressOf(t.client), seqs...)
+	if err != nil { // they would stay hidden until their leases end
+		t.release(seqs)
+	}
+	return err
+}
+
+func (t *transfer) release(seqs []uint64) {
+	t.check(t.cfg.Inbox.Release(t.context(), locate.AddressOf(t.client), seqs...))
+}
+
+// context outlasts the mesh, so that leases can be released while it stops.
+func (t *transfer) context() context.Context { return context.WithoutCancel(t.cfg.Exec.Context()) }
+
+func (t *transfer) check(err error) {
+	if err != nil {
+		t.cfg.Log.Error("mesh: cannot access the inbox", "err", err)
+	}
+}
