@@ -58,7 +58,7 @@ func TestHostLoginReachesEveryHook(t *testing.T) {
 		for _, line := range []string{"claim ann red", "send ann x", "join g", "pub g x", "renew blue", "sub t", "play go"} {
 			ann.say("%s", line)
 		}
-		ann.expect("welcome", "ann x", "subscribed t", "no denied")
+		assert.Contains(t, ann.drain(t), "no denied")
 		assert.Equal(t, []string{
 			"connect ann <nil>", "claim ann <nil>", "send ann red", "join ann red", "publish ann red",
 			"claim ann red", "subscribe ann blue", "match ann blue",

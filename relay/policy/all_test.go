@@ -114,19 +114,19 @@ func TestAllFields(t *testing.T) {
 
 func TestAllPassesOnThePrincipal(t *testing.T) {
 	var seen any
-	all := All(
-		Tokens(StaticTokens(map[string]Authorization{"secret": {Principal: "ann"}})),
+	all := policy.All(
+		policy.Tokens(policy.StaticTokens(map[string]policy.Authorization{"secret": {Principal: "ann"}})),
 		relay.Policy{
 			Claim: func(_ context.Context, c relay.ClaimInfo) (relay.Grant, error) {
 				seen = c.Conn.Principal
 				return relay.Grant{}, nil
 			},
-			Match: func(context.Context, relay.JoinInfo) error { return ErrInvalidToken },
+			Match: func(context.Context, relay.JoinInfo) error { return policy.ErrInvalidToken },
 		},
 	)
 	grant, err := all.Claim(t.Context(), relay.ClaimInfo{Token: "secret"})
 	require.NoError(t, err)
 	assert.Equal(t, "ann", grant.Principal)
 	assert.Equal(t, "ann", seen)
-	assert.ErrorIs(t, all.Match(t.Context(), relay.JoinInfo{}), ErrInvalidToken)
+	assert.ErrorIs(t, all.Match(t.Context(), relay.JoinInfo{}), policy.ErrInvalidToken)
 }

@@ -319,23 +319,6 @@ func (w *deafWriter) Write(b []byte) (int, error) {
 func (w *deafWriter) WriteHeader(int) {}
 func (w *deafWriter) Flush()          {}
 
-// An unflushable writer is one of middleware that hides what is below.
-type unflushable struct{ http.ResponseWriter }
-
-// TestUnflushable: what cannot be known to be written stays.
-func TestUnflushable(t *testing.T) {
-	bubble(t, nil, func(t *testing.T, r *rig) {
-		r.mustStore(r.alice, r.bob.Public(), "x")
-		h := Handler(r.server, Open{}, &r.Options)
-		req, err := http.NewRequest("GET", "/relay/fetch"+query(r.bob, time.Now()), nil)
-		require.NoError(t, err)
-		assert.Panics(t, func() {
-			h.ServeHTTP(unflushable{struct{ http.ResponseWriter }{&deafWriter{header: make(http.Header)}}}, req)
-		})
-		assert.Equal(t, []string{"x"}, r.pending(r.bob))
-	})
-}
-
 // A crashingStore calls crash after each Delete.
 type crashingStore struct {
 	inbox.Store

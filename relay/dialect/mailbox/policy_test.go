@@ -35,11 +35,11 @@ func TestConnectPolicyCoversEveryRoute(t *testing.T) {
 			got.requireRefused(t, http.StatusUnauthorized, path)
 			assert.Contains(t, got.body, "members only")
 		}
-		body := storeBody(r.alice, r.bob.Public(), "x")
+		body := storeBody(r.alice, r.bob.Public(), quote("x"))
 		r.do("POST", "/relay/store", body).requireRefused(t, http.StatusUnauthorized)
 		assert.Empty(t, r.pending(r.bob))
-		assert.Equal(t, http.StatusOK, r.do("POST", "/relay/store?access_token=secret", body).status)
-		r.do("GET", "/relay/fetch?"+query(r.bob, time.Now()), "").requireRefused(t, http.StatusUnauthorized)
+		assert.Equal(t, http.StatusOK, r.do("POST", "/relay/store", body, "Authorization", "Bearer secret").status)
+		r.do("GET", "/relay/fetch"+query(r.bob, time.Now()), "").requireRefused(t, http.StatusUnauthorized)
 		assert.Equal(t, []string{"x"}, blobs(r.fetch(r.bob, "&access_token=secret")))
 	})
 }
@@ -84,7 +84,7 @@ func TestBehindMiddlewareWithoutUnwrap(t *testing.T) {
 	hide := func(w http.ResponseWriter) http.ResponseWriter { return opaqueWriter{w} }
 	bubble(t, func(r *rig) { r.wrap = hide }, func(t *testing.T, r *rig) {
 		r.mustStore(r.alice, r.bob.Public(), "x")
-		for _, path := range []string{"/relay/fetch?", "/relay/stream?"} {
+		for _, path := range []string{"/relay/fetch", "/relay/stream"} {
 			r.do("GET", path+query(r.bob, time.Now()), "").requireRefused(t, http.StatusInternalServerError)
 		}
 		assert.Equal(t, 1, strings.Count(r.log.String(), "mailbox.opaqueWriter"), r.log.String())
