@@ -12,6 +12,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
+	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -23,7 +24,7 @@ type Client struct {
 	out   *outbox
 	ask   *calls
 	stand *standing
-	files *files
+	files *transfer.Manager
 	pacer *pacer
 	skew  skew
 
@@ -101,9 +102,9 @@ func newClient(cfg Config) *Client {
 	c.relays = newRelayList(&c.cfg)
 	c.ask = newCalls()
 	c.stand = newStanding(c.ask)
-	c.files = newFiles(c, cfg.Files)
 	c.notices = newNotices(c)
 	c.life, c.kill = context.WithCancel(context.Background())
+	c.files = transfer.New(c.life, fileLink{c}, cfg.Files.toTransfer(), cfg.Logger)
 	return c
 }
 

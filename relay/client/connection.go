@@ -28,14 +28,13 @@ const maxIncoming = 128 << 20
 func (c *Client) run() {
 	var beside sync.WaitGroup
 	beside.Go(func() { c.keys.Run(c.life) })
-	beside.Go(func() { c.files.run(c.life) })
+	beside.Go(c.files.Run)
 	beside.Go(func() { c.notices.run(c.life) })
 	beside.Go(c.clearOld)
 	defer func() {
 		c.kill()            // it is, unless run panics
 		c.in.close(c.Err()) // after all that was read is in it
 		beside.Wait()
-		c.files.running.Wait()
 		if c.out.journal != nil {
 			c.out.journal.Close()
 		}

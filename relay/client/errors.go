@@ -8,6 +8,7 @@ import (
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
+	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -70,7 +71,7 @@ var ErrDiscarded = errors.New("client: the recipient discarded the message")
 // acknowledging it. The relay keeps it in the inbox, where it counts against the quota but holds
 // up nothing, and delivers it again after the next login. A skipped letter that the relay does
 // not keep (see the package comment) is lost. [FilePolicy].Accept can return ErrLater too.
-var ErrLater = errors.New("client: left for later")
+var ErrLater = transfer.ErrLater
 
 // A RefusedError reports that the relay refused one message or request. The Client remains
 // usable and does not retry; the caller can decide that from Code.

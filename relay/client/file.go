@@ -6,23 +6,24 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
 )
 
 // Errors that end a file transfer. I/O errors, context errors and the errors of [Client.Send]
 // can end one too.
 var (
 	// ErrFileRefused means that the recipient declined the file. Only the first part was sent.
-	ErrFileRefused = errors.New("client: the file was refused")
+	ErrFileRefused = transfer.ErrRefused
 
 	// ErrFileCancelled means that the other side has ended the transfer.
-	ErrFileCancelled = errors.New("client: the transfer was cancelled by the other side")
+	ErrFileCancelled = transfer.ErrCancelled
 
 	// ErrFileStalled means that the transfer has made no progress for too long.
-	ErrFileStalled = errors.New("client: the transfer has stalled")
+	ErrFileStalled = transfer.ErrStalled
 
 	// ErrFileDamaged means that the parts received are inconsistent, or do not match the
 	// announced size or hash.
-	ErrFileDamaged = errors.New("client: the file does not match its announced size or checksum")
+	ErrFileDamaged = transfer.ErrDamaged
 
 	// ErrFileContact means that the recipient is in Config.Contacts, and so does not support
 	// file transfers. Send a [File] instead.
@@ -33,10 +34,10 @@ var (
 
 	// ErrFileRoom means that a file was refused without calling Accept, because the
 	// FilePolicy's limit on concurrent transfers was reached.
-	ErrFileRoom = errors.New("client: too many file transfers are in progress; try again later")
+	ErrFileRoom = transfer.ErrTooMany
 
 	// ErrFileTransfer means that a transfer with the same ID and recipient is in progress.
-	ErrFileTransfer = errors.New("client: a transfer with this id is under way")
+	ErrFileTransfer = transfer.ErrDuplicate
 )
 
 // A FilePolicy decides which file transfers a Client accepts. Until Accept agrees, an offer
@@ -103,65 +104,35 @@ type FileEvent struct {
 	Err  error  // why the transfer failed; may be the error of Accept, and wraps ErrLater if it stays at the relay
 }
 
-func (p *FilePolicy) withDefaults() *FilePolicy {
-	var full FilePolicy
+// toTransfer converts a policy, which may be nil, and fills in the defaults.
+func (p *FilePolicy) toTransfer() transfer.Policy {
+	var own FilePolicy
 	if p != nil {
-		full = *p
+		own = *p
 	}
-	if full.Accept == nil {
-		full.Accept = func(context.Context, FileOffer) (string, error) { return "", ErrFileRefused }
+	t := transfer.Policy{
+		Transfers: own.Transfers, PerSender: own.PerSender, Known: own.Known, Idle: own.Idle,
+		Accept: func(ctx context.Context, o transfer.Offer) (string, error) {
+			if own.Accept == nil {
+				return "", ErrFileRefused
+			}
+			return own.Accept(ctx, FileOffer(o))
+		},
+		Event: func(e transfer.Event) {
+			if own.Event != nil {
+				own.Event(FileEvent{FileOffer(e.Offer), e.Done, e.Path, e.Err})
+			}
+		},
 	}
-	if full.Event == nil {
-		full.Event = func(FileEvent) {}
-	}
-	orDefault(&full.Transfers, 16)
-	orDefault(&full.PerSender, 4)
-	orDefault(&full.Idle, 24*time.Hour)
-	return &full
+	orDefault(&t.Transfers, 16)
+	orDefault(&t.PerSender, 4)
+	orDefault(&t.Idle, 24*time.Hour)
+	return t
 }
 
-// A transferKey names a transfer: only the other side of it can say anything about
-// it.
-type transferKey struct {
-	peer crypto.PublicKey
-	id   [16]byte
+// CancelFile cancels an incoming transfer or offer, asynchronously. Its final event has
+// ErrFileRefused, and the sender's SendFile fails. It does nothing if the transfer has already
+// ended.
+func (c *Client) CancelFile(from crypto.PublicKey, transfer [16]byte) {
+	c.files.Cancel(from, transfer)
 }
-
-// The layout of a file. It follows from the header and the first part: all between
-// the first and the last are full. So a part has one right length, and the length
-// of a file that is not whole tells which parts are in it.
-type layout struct {
-	size  int64
-	first int64 // bytes in part 0
-}
-
-// parts is how many there are.
-func (l layout) parts() int64 {
-	return 1 + (l.size-l.first+crypto.MaxPartSize-1)/crypto.MaxPartSize
-}
-
-// offset is where a part begins, or would.
-func (l layout) offset(index int64) int64 {
-	if index == 0 {
-		return 0
-	}
-	return min(l.first+(index-1)*crypto.MaxPartSize, l.size)
-}
-
-// length is that of a part; zero beyond the last.
-func (l layout) length(index int64) int { return int(l.offset(index+1) - l.offset(index)) }
-
-// whole is how many parts there are in a file of n bytes.
-func (l layout) whole(n int64) int64 {
-	switch {
-	case n < l.first || n > l.size:
-		return 0
-	case n == l.size:
-		return l.parts()
-	}
-	return 1 + (n-l.first)/crypto.MaxPartSize
-}
-
-// fileWindow is how many parts are sent beyond those that the receiver has (spec
-// native.md, "Content types").
-const fileWindow = 16

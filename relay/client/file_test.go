@@ -3,6 +3,7 @@ package client
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -23,9 +24,14 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/race"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
+	"github.com/sotto-relay/sotto/transport"
 )
 
-const part = crypto.MaxPartSize
+const (
+	part      = crypto.MaxPartSize
+	firstPart = transfer.FirstPartSize
+)
 
 // content returns n bytes that are nowhere alike.
 func content(n int) []byte {
@@ -169,8 +175,6 @@ func TestSendFile(t *testing.T) {
 		none(t, b.Client)
 		none(t, a)
 		require.Zero(t, a.Stats().Dropped+b.Stats().Dropped)
-		require.Empty(t, a.files.out)
-		require.Empty(t, b.files.in)
 	})
 }
 
@@ -284,7 +288,7 @@ func TestSlowReceiver(t *testing.T) {
 		}
 		require.NoError(t, wait())
 		b.has("a", data)
-		require.LessOrEqual(t, ahead.Load(), int64(2*fileWindow*part), "what is told once for several parts, and the window")
+		require.LessOrEqual(t, ahead.Load(), int64(2*transfer.Window*part), "what is told once for several parts, and the window")
 		require.Greater(t, ahead.Load(), int64(8*part))
 	})
 }
@@ -416,7 +420,7 @@ func TestFileCancelled(t *testing.T) {
 					}
 					synctest.Wait()
 					require.Empty(t, b.saved())
-					require.Empty(t, b.files.in)
+					require.False(t, a.files.IsSending(bob.Public(), f.Transfer))
 				})
 			})
 		}
@@ -445,5 +449,85 @@ func TestFilesBesideUnread(t *testing.T) {
 			b.has(fmt.Sprint(i), content(few(20)*part))
 		}
 		require.Equal(t, "unread", next(t, b.Client).Text())
+	})
+}
+
+// TestFilePieces: what is no sealed and kept piece of a file is dropped, and
+// acknowledged, so that it does not come again.
+func TestFilePieces(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		bob := identity(t, 2)
+		b := r.receiver(bob, nil)
+		a := r.client(identity(t, 1), nil)
+		good, err := parts("a", nil)[0].Content()
+		require.NoError(t, err)
+		synctest.Wait() // until the relay has found that nothing waits for Bob
+		try := func(want error, c crypto.Content, o ...SendOption) {
+			t.Helper()
+			var got error
+			b.cfg.Trace.Dropped = func(_ crypto.PublicKey, why error) { got = why }
+			_, err := a.Send(t.Context(), bob.Public(), Content{Content: c}, o...)
+			require.NoError(t, err)
+			synctest.Wait()
+			require.ErrorIs(t, got, want)
+		}
+		try(errUnkept, good, Ephemeral())
+		try(crypto.ErrMalformed, crypto.Content{Type: crypto.FilePart, Data: good.Data[:20]})
+		try(crypto.ErrMalformed, crypto.Content{Type: crypto.FileControl, Data: good.Data[:17]})
+		try(errContentType, crypto.Content{Type: 200})
+		require.Empty(t, b.saved())
+		require.NoError(t, b.Close())
+		none(t, r.client(bob, nil))
+	})
+}
+
+// parts returns a file in parts.
+func parts(name string, data []byte) []crypto.TransferPart {
+	first := min(len(data), firstPart)
+	all := []crypto.TransferPart{{
+		Header: &crypto.TransferHeader{Name: name, Size: int64(len(data)), SHA256: sha256.Sum256(data)}, Data: data[:first],
+	}}
+	for chunk := range slices.Chunk(data[first:], part) {
+		all = append(all, crypto.TransferPart{Index: uint32(len(all)), Data: chunk})
+	}
+	all[len(all)-1].Last = true
+	return all
+}
+
+// TestFileControlRefused checks that a receiver repeats a reply for which the relay had no room.
+func TestFileControlRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.limits.Dialects = map[string]relay.DialectLimits{"brep": {InboxMessages: 1}}
+		r.start()
+		alice, bob := identity(t, 1), identity(t, 2)
+		b := r.receiver(bob, func(b *receiver) {
+			b.policy.Accept = func(context.Context, FileOffer) (string, error) {
+				time.Sleep(time.Minute)
+				return "", ErrFileRefused
+			}
+		})
+		var offline atomic.Bool
+		a := r.client(alice, func(c *Config) {
+			c.Dial = func(ctx context.Context) (transport.Conn, error) {
+				if offline.Load() {
+					return nil, errDown
+				}
+				return r.dial(ctx)
+			}
+		})
+		conn := r.conns[1]
+		wait := background(t.Context(), a, bob.Public(), source("a", nil))
+		synctest.Wait()
+		offline.Store(true)
+		require.NoError(t, conn.Close(transport.CloseNormal, ""))
+		synctest.Wait() // until the relay knows
+		send(t, b.Client, alice, "in the way")
+		time.Sleep(time.Minute + 10*time.Second)
+		offline.Store(false)
+		require.Equal(t, "in the way", next(t, a).Text())
+		require.Equal(t, ErrFileRefused, wait())
+		_, events := b.last()
+		require.Equal(t, 1, events, "the file was not offered again")
 	})
 }

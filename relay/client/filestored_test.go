@@ -12,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/filename"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
 )
 
 // storeFile leaves a file for an absent recipient, from a Client that then exits.
@@ -46,7 +47,7 @@ func TestStoredFile(t *testing.T) {
 				}
 			})
 			next(t, b.Client)
-			require.LessOrEqual(t, time.Since(start), holdEarly)
+			require.LessOrEqual(t, time.Since(start), 5*time.Second, "parts that wait for the policy hold up letters only briefly")
 			time.Sleep(2 * time.Minute)
 			b.has("f", data)
 			require.Zero(t, r.inboxLen(bob))
@@ -142,19 +143,19 @@ func TestUnstoredOffersDoNotBlockParts(t *testing.T) {
 		r := newRig(t)
 		r.store = nil
 		b := r.start().receiver(identity(t, 2), func(b *receiver) {
-			b.policy.PerSender = maxFlying
+			b.policy.PerSender = transfer.MaxInFlight
 			b.policy.Known = func(crypto.PublicKey) bool { time.Sleep(time.Millisecond); return true }
 		})
-		a, errs := r.client(identity(t, 1), nil), make(chan error, maxFlying)
+		a, errs := r.client(identity(t, 1), nil), make(chan error, transfer.MaxInFlight)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		for range maxFlying {
+		for range transfer.MaxInFlight {
 			go func() {
 				_, err := a.SendOrStoreFile(ctx, b.id.Public(), source("f", content(2*firstPart)))
 				errs <- err
 			}()
 		}
-		for range maxFlying {
+		for range transfer.MaxInFlight {
 			require.NoError(t, <-errs)
 		}
 	})

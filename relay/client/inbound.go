@@ -31,6 +31,12 @@ type arrival struct {
 	frame   frame.Brep       // that it came in, without the payload
 }
 
+// acknowledge tells the relay that a letter has been taken.
+func (a *arrival) acknowledge() { a.session.Ack(&a.frame) }
+
+// skip leaves a letter at the relay until the next login.
+func (a *arrival) skip() { a.session.Skip(&a.frame) }
+
 // An inbound queue holds the letters that the application has not taken, and
 // knows which it has. One goroutine adds; all else may be called by any.
 //

@@ -13,6 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -155,13 +156,13 @@ func TestStoredFileSurvivesAVisitFromElsewhere(t *testing.T) {
 func TestStoredPartsOutOfOrder(t *testing.T) {
 	bubble(t, func(t *testing.T, r *rig) {
 		a, bob, data := r.client(identity(t, 1), secondary), identity(t, 2), content(3*part)
-		s := &sending{c: a, to: bob.Public(), source: source("f", data), layout: layout{3 * part, firstPart}}
-		require.NoError(t, s.hash(t.Context()))
-		for _, index := range []int64{0, 2, 3, 1} {
-			p, err := s.piece(t.Context(), index)
+		all := parts("f", data)
+		for _, index := range []int{0, 2, 3, 1} {
+			content, err := all[index].Content()
 			require.NoError(t, err)
-			p.storeFirst = true
-			_, err = a.post(t.Context(), p)
+			sent, err := fileLink{a}.SendPart(t.Context(), bob.Public(), content, transfer.PartOptions{StoreFirst: true})
+			require.NoError(t, err)
+			_, err = sent.Wait(t.Context())
 			require.NoError(t, err)
 		}
 		b := r.receiver(bob, nil)

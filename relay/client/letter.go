@@ -107,3 +107,6 @@ func openLetter(keys *e2ee.Keyring, f *frame.Brep) (*Letter, error) {
 	}
 	return l, nil
 }
+
+// isFile reports whether a letter belongs to a file transfer, and is not for the application.
+func isFile(l *Letter) bool { return l.Type == crypto.FilePart || l.Type == crypto.FileControl }

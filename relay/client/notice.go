@@ -196,7 +196,7 @@ func (ns *notices) handle(ctx context.Context, from crypto.PublicKey, n notice) 
 			return true // it is about an earlier attempt
 		}
 	}
-	if ctx.Err() != nil || c.files.isSending(transferKey{from, n.id}) ||
+	if ctx.Err() != nil || c.files.IsSending(from, n.id) ||
 		c.out.failIf(n.id, func(p *pending) bool { return p.to == from }, why) {
 		return true
 	}

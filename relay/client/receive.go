@@ -7,6 +7,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
+	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
 )
 
 // receive opens a frame and passes the letter on. A forged or malformed frame is acknowledged, or
@@ -110,12 +111,12 @@ func (c *Client) receiveGroupKey(a *arrival) {
 func (c *Client) receiveFile(a *arrival) {
 	err := errUnkept
 	if a.kept || c.cfg.Secondary {
-		err = c.files.take(a)
+		err = c.files.Take(&transfer.Message{Session: a.session, Header: a.frame}, crypto.Content{Type: a.letter.Type, Data: a.letter.Data})
 	}
 	if err != nil {
 		c.drop(a.letter.From, err)
 	}
-	if err != nil && !errors.Is(err, errNoRoom) {
+	if err != nil && !errors.Is(err, transfer.ErrBusy) {
 		a.frame.Flags &^= frame.FlagReceipt
 		a.acknowledge()
 	}

@@ -46,7 +46,7 @@ func (c *Client) serve(s *brepconn.Client) error {
 	})
 	if s.Relay().Version > 1 {
 		if c.cfg.Secondary {
-			c.files.reconnected()
+			c.files.Reconnected()
 			wg.Go(func() { c.offerCard(ctx) })
 		} else {
 			wg.Go(func() { c.keepCard(ctx) })

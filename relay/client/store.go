@@ -31,7 +31,7 @@ func (c *Client) openStore(ctx context.Context) error {
 	if c.in.seen, err = s.OpenSeen(ctx, c.cfg.Remembered); err != nil {
 		return err
 	}
-	return c.files.finished.open(ctx, s)
+	return c.files.Restore(ctx, s)
 }
 
 // openKeys sets up the Client's own cards, its contacts and its groups. Without Config.Store,

@@ -1,0 +1,178 @@
+package transfer
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"hash"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/atomicfile"
+	"github.com/sotto-relay/sotto/relay/client/internal/store"
+)
+
+const (
+	partialPrefix = ".sotto-"
+	partialSuffix = ".part"
+)
+
+// PartialName returns the name of the hidden file in which a transfer is assembled. A later client
+// looks for it under the same name.
+func PartialName(from crypto.PublicKey, transfer [16]byte) string {
+	return fmt.Sprintf("%s%x-%x%s", partialPrefix, from[:], transfer, partialSuffix)
+}
+
+// A partial is the hidden file of a download. Its methods close and remove can be called on nil.
+type partial struct {
+	root *os.Root
+	name string
+	file *os.File
+	hash hash.Hash // of the content so far
+
+	size         int64
+	resumedParts int64 // complete parts that it had when it was opened
+	dirSynced    bool  // its directory entry is on the disk
+}
+
+// openPartial opens or creates the hidden file of a transfer in dir.
+func openPartial(ctx context.Context, dir string, k key, l layout) (*partial, error) {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return nil, err
+	}
+	p := &partial{root: root, name: PartialName(k.peer, k.id), hash: sha256.New()}
+	removeAbandoned(root, p.name)
+	if info, err := root.Lstat(p.name); err == nil && !info.Mode().IsRegular() {
+		p.close()
+		return nil, fmt.Errorf("client: %s is not a regular file", filepath.Join(dir, p.name))
+	}
+	p.file, err = root.OpenFile(p.name, os.O_RDWR|os.O_CREATE, 0o600)
+	if err == nil {
+		err = p.resume(ctx, l)
+	}
+	if err != nil {
+		p.close()
+		return nil, err
+	}
+	return p, nil
+}
+
+// resume truncates the file to its complete parts, and hashes them.
+func (p *partial) resume(ctx context.Context, l layout) error {
+	info, err := p.file.Stat()
+	if err != nil {
+		return err
+	}
+	p.resumedParts = l.whole(info.Size())
+	p.size = l.offset(p.resumedParts)
+	if err := p.file.Truncate(p.size); err != nil {
+		return err
+	}
+	return copyBytes(ctx, p.hash, p.file, p.size)
+}
+
+// removeAbandoned removes the hidden files that are too old to be resumed, except for one.
+func removeAbandoned(root *os.Root, except string) {
+	entries, err := fs.ReadDir(root.FS(), ".")
+	if err != nil {
+		return
+	}
+	for _, e := range entries {
+		if e.Name() == except || !strings.HasPrefix(e.Name(), partialPrefix) || !strings.HasSuffix(e.Name(), partialSuffix) {
+			continue
+		}
+		if info, err := e.Info(); err == nil && info.Mode().IsRegular() && time.Since(info.ModTime()) > store.Retention {
+			_ = root.Remove(e.Name())
+		}
+	}
+}
+
+func (p *partial) write(data []byte) error {
+	if _, err := p.file.Write(data); err != nil {
+		return err
+	}
+	p.hash.Write(data)
+	p.size += int64(len(data))
+	return nil
+}
+
+// sync makes what has been written survive a power cut.
+func (p *partial) sync() error {
+	if !p.dirSynced {
+		p.syncDir()
+		p.dirSynced = true
+	}
+	return p.file.Sync()
+}
+
+// finish verifies the file, and durably renames it to name or an unused variant of it. It returns
+// the new path.
+func (p *partial) finish(name string, sum [32]byte) (string, error) {
+	if !bytes.Equal(p.hash.Sum(nil), sum[:]) {
+		return "", ErrDamaged
+	}
+	if err := errors.Join(p.file.Sync(), p.file.Close()); err != nil {
+		return "", err
+	}
+	name, err := atomicfile.RenameUnused(p.root, p.name, name)
+	if err != nil {
+		return "", err
+	}
+	p.syncDir()
+	_ = p.root.Close()
+	return filepath.Join(p.root.Name(), name), nil
+}
+
+// syncDir makes the directory's entries durable, where the file system supports that.
+func (p *partial) syncDir() {
+	if d, err := p.root.Open("."); err == nil {
+		_ = d.Sync()
+		_ = d.Close()
+	}
+}
+
+// remove closes and deletes the file.
+func (p *partial) remove() {
+	if p == nil {
+		return
+	}
+	_ = p.file.Close()
+	_ = p.root.Remove(p.name)
+	_ = p.root.Close()
+}
+
+// close closes the file and keeps it for a later attempt.
+func (p *partial) close() {
+	if p == nil {
+		return
+	}
+	if p.file != nil {
+		_ = p.file.Close()
+	}
+	_ = p.root.Close()
+}
+
+// copyBytes copies n bytes, unless ctx is done first.
+func copyBytes(ctx context.Context, w io.Writer, r io.Reader, n int64) error {
+	for n > 0 {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		m, err := io.CopyN(w, r, min(n, 1<<20))
+		n -= m
+		if errors.Is(err, io.EOF) {
+			return io.ErrUnexpectedEOF
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}

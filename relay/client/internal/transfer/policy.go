@@ -1,0 +1,50 @@
+package transfer
+
+import (
+	"context"
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+)
+
+// A Policy decides which files are accepted. See client.FilePolicy.
+type Policy struct {
+	Accept               func(context.Context, Offer) (dir string, err error)
+	Event                func(Event)
+	Transfers, PerSender int
+	Known                func(crypto.PublicKey) bool // nil if all senders count as known
+	Idle                 time.Duration
+}
+
+// An Offer describes a file that a peer wants to send. It has the fields of client.FileOffer.
+type Offer struct {
+	From     crypto.PublicKey
+	Transfer [16]byte
+	Name     string
+	Size     int64
+	Stored   bool
+	Underway int64
+}
+
+// An Event reports the progress of an incoming file. See client.FileEvent.
+type Event struct {
+	Offer
+	Done int64
+	Path string
+	Err  error
+}
+
+// hasRoom reports whether the limits allow another download from a sender.
+func (p *Policy) hasRoom(active map[key]*download, from crypto.PublicKey) bool {
+	isStranger := func(k crypto.PublicKey) bool { return p.Known != nil && !p.Known(k) }
+	own, strangers := 0, 0
+	for k := range active {
+		if k.peer == from {
+			own++
+		}
+		if isStranger(k.peer) {
+			strangers++
+		}
+	}
+	return own < p.PerSender && len(active) < p.Transfers && (!isStranger(from) || strangers < p.Transfers/2)
+}

@@ -1,0 +1,83 @@
+package transfer
+
+import (
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/retry"
+)
+
+// A control message that the relay refuses is retried for about an hour and a half. The number of
+// waiting retries is limited, because a peer could provoke many and keep its inbox full.
+const (
+	maxReplyRetries   = 100
+	maxWaitingReplies = 256
+)
+
+// A reply is a control message from the receiver to a sender.
+type reply struct {
+	to      Peer
+	control crypto.TransferControl
+	retries int
+}
+
+// sendOp sends an accept or a cancel.
+func (r *receiver) sendOp(to Peer, k key, op crypto.TransferOp) {
+	r.sendReply(reply{to: to, control: crypto.TransferControl{Transfer: k.id, Op: op}})
+}
+
+// sendHave tells a sender the index of the latest part that was written.
+func (r *receiver) sendHave(to Peer, k key, index uint32) Sent {
+	return r.sendReply(reply{to: to, control: crypto.TransferControl{Transfer: k.id, Op: crypto.TransferHave, Have: index}})
+}
+
+// sendReply sends a reply, and retries it in the background after a temporary refusal. It returns
+// this attempt, or nil if it could not be queued.
+func (r *receiver) sendReply(re reply) Sent {
+	sent, err := r.link.SendControl(r.life, re.to, re.control.Content())
+	if err != nil {
+		r.logger.Debug("client: a file transfer's control was not sent", "to", re.to.Key, "err", err)
+		return nil
+	}
+	r.background.Go(func() {
+		if refusal, _ := sent.Wait(r.life); !isTemporary(refusal) || re.retries == maxReplyRetries {
+			return
+		}
+		select {
+		case r.waitingReplies <- struct{}{}:
+			defer func() { <-r.waitingReplies }()
+		default:
+			return
+		}
+		if retry.Sleep(r.life, refusalBackoff.Delay(re.retries)) {
+			r.jobs.post(0, func() { r.retryReply(re) })
+		}
+	})
+	return sent
+}
+
+// retryReply sends a refused reply again, unless it reports an outdated position.
+func (r *receiver) retryReply(re reply) {
+	d := r.active[key{re.to.Key, re.control.Transfer}]
+	if re.control.Op == crypto.TransferHave && d != nil && d.next != int64(re.control.Have)+1 {
+		return
+	}
+	re.retries++
+	r.sendReply(re)
+}
+
+// sendPositions tells the senders how far their files have got, once for all parts handled since
+// the last call. Repeating a position makes the sender resend what follows it.
+func (r *receiver) sendPositions() {
+	for _, d := range r.active {
+		if d.file == nil {
+			continue
+		}
+		have := uint32(d.next - 1)
+		if d.reportDue {
+			r.sendHave(d.sender, d.key, have)
+		}
+		if d.rewindDue {
+			r.sendHave(d.sender, d.key, have)
+		}
+		d.reportDue, d.rewindDue = false, false
+	}
+}

@@ -1,0 +1,275 @@
+package transfer
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/retry"
+)
+
+const (
+	// FirstPartSize is how many bytes of a file are sent with its offer. It is small because they
+	// arrive unrequested, and may stay in the relay's window until the file is complete.
+	FirstPartSize = 16 << 10
+
+	// Window is how many parts are sent beyond those that the receiver has confirmed.
+	Window = 16
+
+	// stallTimeout ends an upload that makes no progress.
+	stallTimeout = 7 * 24 * time.Hour
+
+	// reminderAfterReconnect replaces reminderBackoff when a reply may have been lost.
+	reminderAfterReconnect = 5 * time.Second
+)
+
+// reminderBackoff is how long a receiver may be silent before the offer is sent again. Its
+// answer can get lost if it is killed.
+var reminderBackoff = retry.Backoff{Min: 5 * time.Minute, Max: 80 * time.Minute, Jitter: retry.NoJitter}
+
+// An upload is an outgoing transfer. It belongs to the goroutine that called Manager.Send.
+type upload struct {
+	life     context.Context
+	link     Link
+	slots    chan struct{} // shared with the other uploads
+	to       crypto.PublicKey
+	source   Source
+	sum      [32]byte
+	layout   layout
+	feedback *feedback
+	deposit  *deposit // nil if the file is not to be left at the relay
+
+	next       int64 // index of the part to send next
+	repeatable int64 // index of the last part that was sent with a repeatable ID
+	shown      int64 // parts reported to Source.Progress
+	inFlight   int   // parts without a result
+	results    chan partResult
+	waiters    sync.WaitGroup // goroutines that wait for receipts
+
+	pause  <-chan time.Time // not nil while waiting after a refusal
+	pauses int
+
+	reminders int
+	unsure    bool          // a reply may have been lost
+	reminding bool          // the receiver has not read the latest reminder
+	reminded  chan struct{} // receives when it has
+}
+
+type partResult struct {
+	index   int64
+	refusal frame.Code
+	err     error
+}
+
+// hash computes the SHA-256 of the source.
+func (u *upload) hash(ctx context.Context) error {
+	h := sha256.New()
+	if err := copyBytes(ctx, h, io.NewSectionReader(u.source.Content, 0, u.source.Size), u.source.Size); err != nil {
+		return err
+	}
+	h.Sum(u.sum[:0])
+	return nil
+}
+
+// run sends parts until the receiver has them all, or the relay has stored them all.
+func (u *upload) run(ctx context.Context) error {
+	stalled, silent := time.NewTimer(stallTimeout), time.NewTimer(stallTimeout)
+	defer stalled.Stop()
+	defer silent.Stop()
+	last, furthest := u.layout.parts()-1, int64(-1)
+	for {
+		at, err := u.feedback.poll(last)
+		if err != nil {
+			return err
+		}
+		if at.rewind || u.next <= at.have {
+			u.next = at.have + 1
+		}
+		if at.have > furthest {
+			furthest, u.pauses, u.reminders = at.have, 0, 0
+			stalled.Reset(stallTimeout)
+			u.showProgress(at.have + 1)
+		}
+		if at.have == last {
+			return nil
+		}
+		if u.deposit.isActive() {
+			if at.limit = u.depositLimit(); u.deposit.complete {
+				return nil
+			}
+		}
+		var slot chan<- struct{} // nil if there is nothing to send
+		if u.pause == nil && u.next <= at.limit {
+			slot = u.slots
+		}
+		silent.Reset(reminderBackoff.Delay(u.reminders))
+		if u.unsure && slot == nil && u.inFlight == 0 {
+			silent.Reset(reminderAfterReconnect)
+		}
+		select {
+		case <-u.feedback.changed:
+			u.deposit.startAfter(depositAfterSilence)
+		case <-u.deposit.due():
+			u.deposit.active = true
+		case <-u.feedback.reconnected:
+			u.unsure = u.next > 0
+		case <-silent.C:
+			u.unsure = false
+			err = u.remind(ctx)
+		case <-u.reminded:
+			u.reminding = false
+		case slot <- struct{}{}:
+			err = u.sendNext(ctx)
+		case r := <-u.results:
+			u.inFlight--
+			err = u.handleResult(r)
+		case <-u.pause:
+			u.pause = nil
+			if u.deposit == nil {
+				u.next = at.have + 1
+			}
+		case <-stalled.C:
+			err = ErrStalled
+		case <-ctx.Done():
+			err = ctx.Err()
+		case <-u.life.Done():
+			err = ErrStopped
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// showProgress reports that a number of parts have arrived.
+func (u *upload) showProgress(parts int64) {
+	if parts > u.shown && u.source.Progress != nil {
+		u.shown = parts
+		u.source.Progress(u.layout.offset(parts))
+	}
+}
+
+// sendNext sends the next part. It takes over the slot that the caller has acquired.
+func (u *upload) sendNext(ctx context.Context) error {
+	index, free := u.next, sync.OnceFunc(func() { <-u.slots })
+	var o PartOptions
+	if u.deposit != nil {
+		o.Until, o.StoreFirst = Stored, index == 0 || u.deposit.active
+	}
+	sent, err := u.sendPart(ctx, index, o)
+	if err != nil {
+		free()
+		return err
+	}
+	u.next++
+	u.inFlight++
+	if index == 0 && u.deposit != nil {
+		free() // if no relay says Stored, its receipt comes only after all other parts
+	}
+	u.waiters.Go(func() {
+		refusal, err := sent.Wait(ctx)
+		free()
+		select {
+		case u.results <- partResult{index, refusal, err}:
+		case <-ctx.Done():
+		}
+	})
+	return nil
+}
+
+// handleResult returns an error if the result of a part ends the transfer. After a temporary
+// refusal it starts a pause.
+func (u *upload) handleResult(r partResult) error {
+	switch d := u.deposit; {
+	case r.err == nil:
+		if r.index == 0 && d.due() == nil {
+			d.startAfter(depositAfterOffer)
+		}
+		return nil
+	case !isTemporary(r.refusal), d.isActive() && !u.feedback.isAccepted() && isFull(r.refusal):
+		return r.err
+	case d != nil && r.index == 0:
+		u.deposit = nil // there is no room, but the receiver may be online
+	case d != nil:
+		u.next = min(u.next, r.index)
+	}
+	if u.pause == nil {
+		u.pause = time.After(refusalBackoff.Delay(u.pauses))
+		u.pauses++
+	}
+	return nil
+}
+
+// remind sends the offer again, unless the previous reminder is still unread. An absent receiver
+// thus gets only one.
+func (u *upload) remind(ctx context.Context) error {
+	if u.reminding {
+		return nil
+	}
+	sent, err := u.sendPart(ctx, 0, PartOptions{Until: Read})
+	if err != nil {
+		return err
+	}
+	u.reminders++
+	u.reminding = true
+	u.feedback.expectRewind()
+	u.waiters.Go(func() {
+		_, _ = sent.Wait(ctx) // the transfer does not depend on it
+		select {
+		case u.reminded <- struct{}{}:
+		case <-ctx.Done():
+		}
+	})
+	return nil
+}
+
+func (u *upload) sendPart(ctx context.Context, index int64, o PartOptions) (Sent, error) {
+	content, err := u.readPart(index)
+	if err != nil {
+		return nil, err
+	}
+	o.IDPrefix = u.idPrefix(index)
+	return u.link.SendPart(ctx, u.to, content, o)
+}
+
+// idPrefix returns how the ID of a part begins: like the transfer's, so that a later failure can
+// be traced to the file. With ReuseParts, a part's first copy has the same ID in every attempt.
+func (u *upload) idPrefix(index int64) []byte {
+	prefix := u.source.Transfer[:4]
+	if !u.source.ReuseParts || u.deposit == nil || index <= u.repeatable {
+		return prefix
+	}
+	u.repeatable = index
+	sum := sha256.Sum256(fmt.Appendf(nil, "%x %x %d", u.source.Transfer, u.sum, index))
+	return slices.Concat(prefix, sum[:12])
+}
+
+func (u *upload) readPart(index int64) (crypto.Content, error) {
+	p := crypto.TransferPart{
+		Transfer: u.source.Transfer, Index: uint32(index), Last: index == u.layout.parts()-1,
+		Data: make([]byte, u.layout.length(index)),
+	}
+	n, err := u.source.Content.ReadAt(p.Data, u.layout.offset(index))
+	switch {
+	case n == len(p.Data): // EOF may come with the last bytes
+	case errors.Is(err, io.EOF):
+		return crypto.Content{}, fmt.Errorf("client: reading the file: %w", io.ErrUnexpectedEOF)
+	default:
+		return crypto.Content{}, fmt.Errorf("client: reading the file: %w", err)
+	}
+	if index == 0 {
+		p.Header = &crypto.TransferHeader{Name: u.source.Name, Size: u.source.Size, SHA256: u.sum}
+	}
+	content, err := p.Content()
+	if err != nil {
+		return crypto.Content{}, fmt.Errorf("client: content: %w", err)
+	}
+	return content, nil
+}
