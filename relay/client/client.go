@@ -8,12 +8,10 @@ import (
 	"iter"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
-	"github.com/sotto-relay/sotto/transport"
 )
 
 // A Client keeps one identity logged in at a relay, reconnecting as needed. Its methods are
@@ -43,16 +41,13 @@ type Client struct {
 	kill context.CancelFunc
 
 	mu   sync.Mutex
-	err  error          // why it ended
-	last error          // why there is no connection
-	conn transport.Conn // the latest one
+	err  error // why it ended
+	last error // why there is no connection
 
 	// Owned by run, and what it calls.
-	relays    *relayList
-	warned    bool      // about an unencrypted connection
-	forged    bool      // a forged receipt has been logged
-	askLimit  bool      // a relay has closed a connection with CodeTooLarge
-	renewAt   time.Time // when to renew this connection's token; zero means never
+	connector *connector
+	forged    bool // a forged receipt has been logged
+	askLimit  bool // a relay has closed a connection with CodeTooLarge
 	connected sync.Once
 	attempted sync.Once
 }
@@ -99,7 +94,7 @@ func newClient(cfg Config) *Client {
 		pacer:  newPacer(&cfg),
 	}
 	c.out = newOutbox(load{cfg.PendingMessages, cfg.PendingBytes}, load{cfg.KeptMessages, cfg.KeptBytes}, cfg.Trace)
-	c.relays = newRelayList(&c.cfg)
+	c.connector = &connector{cfg: &c.cfg, relays: newRelayList(&c.cfg)}
 	c.ask = newCalls()
 	c.stand = newStanding(c.ask)
 	c.notices = newNotices(c)

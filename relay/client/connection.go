@@ -1,28 +1,14 @@
 package client
 
 import (
-	"context"
-	"crypto/tls"
 	"errors"
-	"fmt"
-	"net"
-	"net/netip"
-	"strings"
 	"sync"
 	"time"
 
-	"github.com/sotto-relay/sotto/frame"
-	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/transport"
 )
-
-// dialTimeout bounds dialling and logging in.
-const dialTimeout = 30 * time.Second
-
-// maxIncoming is the read limit with Config.LargeLetters.
-const maxIncoming = 128 << 20
 
 // run connects and reconnects until the Client ends.
 func (c *Client) run() {
@@ -44,14 +30,14 @@ func (c *Client) run() {
 	backoff := c.cfg.backoff()
 	for {
 		c.out.tend()
-		session, err := c.connect(redirect)
-		permanent := c.relays.hopeless()
+		session, err := c.connector.connect(c.life, redirect)
+		permanent := c.connector.relays.hopeless()
 		if err == nil {
 			start := time.Now()
 			err = c.serve(session)
 			permanent = isPermanent(err) && !c.isExpired(err)
 			if backoff.ResetIfStable(start) {
-				c.relays.forgetFailures()
+				c.connector.relays.forgetFailures()
 			}
 		}
 		switch {
@@ -64,7 +50,7 @@ func (c *Client) run() {
 		if !c.pause(backoff.Next(), err) {
 			return
 		}
-		redirect = c.redirect(err)
+		redirect = c.connector.redirect(err)
 	}
 }
 
@@ -86,118 +72,4 @@ func (c *Client) pause(d time.Duration, err error) bool {
 	c.cfg.Logger.Debug("client: not connected", "err", err, "retry_in", d)
 	c.cfg.Trace.Disconnected(err, d)
 	return retry.Sleep(c.life, d)
-}
-
-// redirect returns the relay to which a connection that ended with err was redirected, or nil.
-func (c *Client) redirect(err error) *destination {
-	var re *brepconn.RelayError
-	if errors.As(err, &re) {
-		if o, ok := c.cfg.Others[re.Other]; ok {
-			return &destination{Relay: Relay{re.Other, o.Dial, o.Relay}}
-		}
-	}
-	return nil
-}
-
-// connect logs in at the given relay or, if that is nil, at the best one. Errors after a redirect
-// are never permanent, because it was only a hint.
-func (c *Client) connect(redirect *destination) (*brepconn.Client, error) {
-	ctx, err := c.withToken(c.life)
-	if err != nil {
-		return nil, err
-	}
-	if redirect != nil {
-		session, err := c.login(ctx, redirect.Relay)
-		if err != nil {
-			return nil, fmt.Errorf("client: the other relay %q: %v", redirect.Address, err)
-		}
-		return session, nil
-	}
-	to, err := c.relays.fastest(ctx)
-	if err != nil {
-		return nil, err
-	}
-	to.failures++ // until the session has lasted
-	session, err := c.login(ctx, to.Relay)
-	warned := to.hopeless
-	if to.hopeless = isPermanent(err); to.hopeless && !warned && !c.relays.hopeless() {
-		c.cfg.Logger.Warn("client: cannot log in at a relay; trying the others", "relay", to.Address, "err", err)
-	}
-	return session, err
-}
-
-func (c *Client) login(ctx context.Context, to Relay) (*brepconn.Client, error) {
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
-	defer cancel()
-	expect, err := handshake.Expect(to.Key, c.cfg.Trust, to.Address)
-	if err != nil {
-		return nil, &trustError{err}
-	}
-	conn, err := to.Dial(ctx)
-	if err != nil {
-		return nil, err
-	}
-	conn.SetReadLimit(frame.BrepHeaderSize + maxPayload)
-	c.mu.Lock()
-	c.conn = conn
-	c.mu.Unlock()
-	c.warn(conn)
-	session, err := brepconn.Connect(ctx, conn, &brepconn.ClientOptions{
-		Identity: c.cfg.Identity, Expect: expect, AllowLegacy: c.cfg.AllowLegacy,
-		PingInterval: c.cfg.PingInterval, ManualAck: true, Secondary: c.cfg.Secondary,
-		SmallFrames: !c.cfg.LargeLetters,
-	})
-	if err != nil {
-		return nil, err
-	}
-	if c.cfg.LargeLetters {
-		conn.SetReadLimit(maxIncoming)
-	}
-	if r := session.Relay(); r.FirstContact {
-		if err := c.cfg.Trust.Remember(to.Address, r.Key); err != nil {
-			_ = session.Close()
-			return nil, &trustError{err}
-		}
-		c.cfg.Logger.Info("client: first contact with the relay", "key", r.Key)
-		c.cfg.Trace.FirstContact(r.Key)
-	}
-	return session, nil
-}
-
-// traffic returns the number of bytes moved on the latest connection, if its transport counts them.
-func (c *Client) traffic() int64 {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if p, ok := c.conn.(transport.Progresser); ok {
-		read, written := p.Progress()
-		return read + written
-	}
-	return 0
-}
-
-// warn reports, once, that a connection to another machine is not encrypted.
-func (c *Client) warn(conn transport.Conn) {
-	if c.warned || c.cfg.Encrypted(conn) || isLocal(conn.RemoteAddr()) {
-		return
-	}
-	c.warned = true
-	c.cfg.Logger.Warn("client: the connection to the relay is not encrypted", "remote", conn.RemoteAddr())
-	c.cfg.Trace.Unencrypted(conn.RemoteAddr())
-}
-
-// usesTLS is the default for Config.Encrypted. It looks for the method that the connections of
-// packages ws and tcp have, because this package links no transport.
-func usesTLS(conn transport.Conn) bool {
-	c, ok := conn.(interface{ TLS() *tls.ConnectionState })
-	return ok && c.TLS() != nil
-}
-
-// isLocal says whether an address is on this machine: loopback, a Unix socket or
-// a pipe.
-func isLocal(a net.Addr) bool {
-	if a.Network() == "pipe" || strings.HasPrefix(a.Network(), "unix") {
-		return true
-	}
-	ap, err := netip.ParseAddrPort(a.String())
-	return err == nil && ap.Addr().Unmap().IsLoopback()
 }

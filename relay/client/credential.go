@@ -3,29 +3,12 @@ package client
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
-	"github.com/sotto-relay/sotto/transport"
 )
-
-// withToken returns the context to dial with, and notes when a new token is due.
-func (c *Client) withToken(ctx context.Context) (context.Context, error) {
-	if c.cfg.Credential == nil {
-		return ctx, nil
-	}
-	asking, cancel := context.WithTimeout(ctx, dialTimeout)
-	defer cancel()
-	token, renew, err := c.cfg.Credential(asking)
-	if err != nil {
-		return nil, fmt.Errorf("client: credential: %w", err)
-	}
-	c.renewAt = renew
-	return transport.WithToken(ctx, token), nil
-}
 
 // renew brings the relay new tokens as long as a connection lasts. When that fails
 // it is tried again: until the old one has expired the session goes on.

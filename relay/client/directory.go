@@ -32,13 +32,13 @@ func (d cardDirectory) UntilStalled(ctx context.Context) (context.Context, conte
 	go func() {
 		defer cancel()
 		for busy := true; busy; {
-			before, sending := d.c.traffic(), d.c.out.isSending()
+			before, sending := d.c.connector.traffic(), d.c.out.isSending()
 			select {
 			case <-time.After(patience):
 			case <-ctx.Done():
 				return
 			}
-			busy = d.c.isOnline() && (sending || d.c.traffic() != before)
+			busy = d.c.isOnline() && (sending || d.c.connector.traffic() != before)
 		}
 	}()
 	return ctx, cancel

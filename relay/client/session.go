@@ -32,10 +32,10 @@ func (c *Client) serve(s *brepconn.Client) error {
 		_ = s.Close()
 	})
 	if c.cfg.Credential != nil && s.Relay().Version > 1 {
-		renewAt := c.renewAt
+		renewAt := c.connector.renewAt
 		wg.Go(func() { c.renew(ctx, renewAt) })
 	}
-	c.relays.askForRelays(ctx, s)
+	c.connector.relays.askForRelays(ctx, s)
 	wg.Go(func() { c.writeRequests(ctx, s) })
 	wg.Go(func() {
 		select {
@@ -174,7 +174,7 @@ func (c *Client) read(ctx context.Context, s *brepconn.Client) error {
 		case f.Type == frame.TypeMessage, f.Type == frame.TypeRoomMessage:
 			c.stand.deliver(&f)
 		case f.Type == frame.TypeNodeInfo:
-			c.relays.learn(s, f.Payload)
+			c.connector.relays.learn(s, f.Payload)
 		case f.Type == frame.TypeError:
 			if e, err := frame.DecodeError(f.Flags, f.Payload); err == nil {
 				refused := &RefusedError{e.Code, e.Sentence}

@@ -1,0 +1,165 @@
+package client
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/handshake"
+	"github.com/sotto-relay/sotto/relay/client/brepconn"
+	"github.com/sotto-relay/sotto/transport"
+)
+
+// dialTimeout bounds dialling and logging in.
+const dialTimeout = 30 * time.Second
+
+// maxIncoming is the read limit with Config.LargeLetters.
+const maxIncoming = 128 << 20
+
+// A connector chooses a relay, dials it and logs in. It belongs to the goroutine of Client.run,
+// except that any goroutine may call traffic.
+type connector struct {
+	cfg     *Config
+	relays  *relayList
+	warned  bool      // about an unencrypted connection
+	renewAt time.Time // when to renew the latest token; zero means never
+
+	mu   sync.Mutex
+	conn transport.Conn // the latest one
+}
+
+// redirect returns the relay to which a connection that ended with err was redirected, or nil.
+func (c *connector) redirect(err error) *destination {
+	var re *brepconn.RelayError
+	if errors.As(err, &re) {
+		if o, ok := c.cfg.Others[re.Other]; ok {
+			return &destination{Relay: Relay{re.Other, o.Dial, o.Relay}}
+		}
+	}
+	return nil
+}
+
+// connect logs in at the given relay or, if that is nil, at the best one. Errors after a redirect
+// are never permanent, because it was only a hint.
+func (c *connector) connect(ctx context.Context, redirect *destination) (*brepconn.Client, error) {
+	ctx, err := c.withToken(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if redirect != nil {
+		session, err := c.login(ctx, redirect.Relay)
+		if err != nil {
+			return nil, fmt.Errorf("client: the other relay %q: %v", redirect.Address, err)
+		}
+		return session, nil
+	}
+	to, err := c.relays.fastest(ctx)
+	if err != nil {
+		return nil, err
+	}
+	to.failures++ // until the session has lasted
+	session, err := c.login(ctx, to.Relay)
+	warned := to.hopeless
+	if to.hopeless = isPermanent(err); to.hopeless && !warned && !c.relays.hopeless() {
+		c.cfg.Logger.Warn("client: cannot log in at a relay; trying the others", "relay", to.Address, "err", err)
+	}
+	return session, err
+}
+
+func (c *connector) login(ctx context.Context, to Relay) (*brepconn.Client, error) {
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	expect, err := handshake.Expect(to.Key, c.cfg.Trust, to.Address)
+	if err != nil {
+		return nil, &trustError{err}
+	}
+	conn, err := to.Dial(ctx)
+	if err != nil {
+		return nil, err
+	}
+	conn.SetReadLimit(frame.BrepHeaderSize + maxPayload)
+	c.mu.Lock()
+	c.conn = conn
+	c.mu.Unlock()
+	c.warn(conn)
+	session, err := brepconn.Connect(ctx, conn, &brepconn.ClientOptions{
+		Identity: c.cfg.Identity, Expect: expect, AllowLegacy: c.cfg.AllowLegacy,
+		PingInterval: c.cfg.PingInterval, ManualAck: true, Secondary: c.cfg.Secondary,
+		SmallFrames: !c.cfg.LargeLetters,
+	})
+	if err != nil {
+		return nil, err
+	}
+	if c.cfg.LargeLetters {
+		conn.SetReadLimit(maxIncoming)
+	}
+	if r := session.Relay(); r.FirstContact {
+		if err := c.cfg.Trust.Remember(to.Address, r.Key); err != nil {
+			_ = session.Close()
+			return nil, &trustError{err}
+		}
+		c.cfg.Logger.Info("client: first contact with the relay", "key", r.Key)
+		c.cfg.Trace.FirstContact(r.Key)
+	}
+	return session, nil
+}
+
+// withToken returns the context to dial with, and notes when a new token is due.
+func (c *connector) withToken(ctx context.Context) (context.Context, error) {
+	if c.cfg.Credential == nil {
+		return ctx, nil
+	}
+	asking, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	token, renew, err := c.cfg.Credential(asking)
+	if err != nil {
+		return nil, fmt.Errorf("client: credential: %w", err)
+	}
+	c.renewAt = renew
+	return transport.WithToken(ctx, token), nil
+}
+
+// traffic returns the number of bytes moved on the latest connection, if its transport counts them.
+func (c *connector) traffic() int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if p, ok := c.conn.(transport.Progresser); ok {
+		read, written := p.Progress()
+		return read + written
+	}
+	return 0
+}
+
+// warn reports, once, that a connection to another machine is not encrypted.
+func (c *connector) warn(conn transport.Conn) {
+	if c.warned || c.cfg.Encrypted(conn) || isLocal(conn.RemoteAddr()) {
+		return
+	}
+	c.warned = true
+	c.cfg.Logger.Warn("client: the connection to the relay is not encrypted", "remote", conn.RemoteAddr())
+	c.cfg.Trace.Unencrypted(conn.RemoteAddr())
+}
+
+// usesTLS is the default for Config.Encrypted. It looks for the method that the connections of
+// packages ws and tcp have, because this package links no transport.
+func usesTLS(conn transport.Conn) bool {
+	c, ok := conn.(interface{ TLS() *tls.ConnectionState })
+	return ok && c.TLS() != nil
+}
+
+// isLocal reports whether an address is on this machine: loopback, a Unix socket or
+// a pipe.
+func isLocal(a net.Addr) bool {
+	if a.Network() == "pipe" || strings.HasPrefix(a.Network(), "unix") {
+		return true
+	}
+	ap, err := netip.ParseAddrPort(a.String())
+	return err == nil && ap.Addr().Unmap().IsLoopback()
+}
