@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/internal/deadline"
+	"github.com/sotto-relay/sotto/internal/ratelimit"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -43,7 +44,7 @@ type conn struct {
 	peer     *net.UDPAddr
 	seen     time.Duration // when something came in last
 	idle     *time.Timer
-	pace     bucket
+	pace     ratelimit.Bucket
 
 	proven         bool
 	received, sent int  // bytes at this source while it is unproven
@@ -202,12 +203,11 @@ func (c *conn) send(msgs [][]byte) (n int, again time.Duration) {
 	if unproven {
 		msgs = msgs[:1]
 	}
-	now, rate := c.l.now(), c.l.options.PaceRate
-	depth := max(paceDepth, time.Second/time.Duration(rate))
-	msgs = msgs[:c.pace.take(len(msgs), now, rate, depth)]
+	now, rate := c.l.now(), paceRate(c.l.options.PaceRate)
+	msgs = msgs[:c.pace.Take(len(msgs), rate, now)]
 	switch {
 	case len(msgs) == 0:
-		return 0, c.pace.wait(now, rate, depth)
+		return 0, c.pace.Wait(rate, now)
 	case unproven && !c.greeting && c.sent+len(msgs[0]) > credit*c.received:
 		c.l.count.unproven.Add(1)
 		return 1, 0
@@ -216,7 +216,7 @@ func (c *conn) send(msgs [][]byte) (n int, again time.Duration) {
 	c.mu.Unlock()
 	n = c.l.send(s, msgs, to)
 	c.mu.Lock()
-	c.pace.giveBack(len(msgs)-n, rate)
+	c.pace.Return(len(msgs)-n, rate)
 	switch {
 	case n == 0:
 		return 0, fullPause

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/ratelimit"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -24,7 +25,7 @@ type Listener struct {
 	start   sync.Once
 	backlog chan *conn
 	count   counters
-	rates   *sources
+	rates   *ratelimit.Limiter[uint64]
 	queues  sync.Pool // of *queue
 	seed    maphash.Seed
 
@@ -56,7 +57,7 @@ func NewListener(sockets []net.PacketConn, o *Options) *Listener {
 		closed:   make(chan struct{}),
 	}
 	l.backlog = make(chan *conn, l.options.Backlog)
-	l.rates = newSources(l.options.SourceRate)
+	l.rates = newSourceLimiter(l.options.SourceRate)
 	l.queues.New = func() any { return new(queue) }
 	for _, s := range sockets {
 		l.sockets = append(l.sockets, newSocket(s))
@@ -164,7 +165,7 @@ func (l *Listener) fail(err error) {
 
 // receive brings a datagram to its session.
 func (l *Listener) receive(s socket, from netip.AddrPort, datagram []byte, now time.Duration) {
-	if !l.rates.allow(from.Addr(), now) {
+	if !l.rates.Allow(sourceKey(from.Addr()), now) {
 		l.count.limited.Add(1)
 		return
 	}

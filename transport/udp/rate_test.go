@@ -79,73 +79,24 @@ func TestGuessing(t *testing.T) {
 	})
 }
 
-// TestBucket compares with the obvious: tokens that are added one by one.
-func TestBucket(t *testing.T) {
-	for _, rate := range []int{1, 3, 50, 1000, 1_000_000} {
-		r := rand.New(rand.NewPCG(uint64(rate), 0))
-		var b bucket
-		each := time.Second / time.Duration(rate)
-		tokens, added, now := rate, time.Duration(0), time.Duration(0)
-		for range 2000 {
-			now += time.Duration(r.Int64N(int64(4 * each)))
-			for ; added+each <= now; added += each {
-				tokens++
-			}
-			if tokens >= rate {
-				tokens, added = rate, now
-			}
-			n := r.IntN(4)
-			if got := b.take(n, now, rate, time.Second); !assert.Equal(t, min(n, tokens), got) {
-				return
-			}
-			tokens -= min(n, tokens)
-			if back := min(n, 1); back > 0 && n <= tokens && r.IntN(10) == 0 {
-				b.giveBack(back, rate)
-				tokens += back
-			}
-			if wait := b.wait(now, rate, time.Second); tokens == 0 {
-				assert.Zero(t, b.take(1, now+wait-1, rate, time.Second))
-				after := b
-				assert.Equal(t, 1, after.take(1, now+wait, rate, time.Second))
-			}
-		}
-	}
-}
-
-// TestSources compares the two tables with buckets that are never forgotten.
-func TestSources(t *testing.T) {
-	r := rand.New(rand.NewPCG(1, 1))
-	s := newSources(5)
-	all := make(map[netip.Addr]*bucket)
-	now := time.Duration(0)
-	for range 100_000 {
-		now += time.Duration(r.Int64N(int64(10 * time.Millisecond)))
-		if r.IntN(1000) == 0 {
-			now += time.Duration(r.Int64N(int64(3 * time.Second)))
-		}
-		a := netip.AddrFrom4([4]byte{10, 0, 0, byte(r.IntN(20))})
-		if all[a] == nil {
-			all[a] = new(bucket)
-		}
-		require.Equal(t, all[a].take(1, now, 5, time.Second) == 1, s.allow(a, now))
-	}
-}
-
 // TestManySources: the tables are bounded, and when they are full those who are in
 // them are metered, and others are not turned away.
 func TestManySources(t *testing.T) {
-	s := newSources(50)
+	s := newSourceLimiter(50)
 	known := netip.MustParseAddr("192.0.2.1")
 	for range 50 {
-		require.True(t, s.allow(known, 0))
+		require.True(t, s.Allow(sourceKey(known), 0))
 	}
-	for i := range 3 * mostSources {
-		require.True(t, s.allow(netip.AddrFrom4([4]byte{10, byte(i >> 16), byte(i >> 8), byte(i)}), 0))
+	for i := range 3 * maxSources {
+		require.True(t, s.Allow(sourceKey(netip.AddrFrom4([4]byte{10, byte(i >> 16), byte(i >> 8), byte(i)})), 0))
 	}
-	assert.Len(t, s.now, mostSources)
-	assert.False(t, s.allow(known, 0))
-	assert.True(t, s.allow(known, time.Second))
-	assert.Len(t, s.now, 1)
+	late := netip.MustParseAddr("192.0.2.2")
+	for range 100 {
+		require.True(t, s.Allow(sourceKey(late), 0))
+	}
+	assert.False(t, s.Allow(sourceKey(known), 0))
+	assert.True(t, s.Allow(sourceKey(known), time.Second))
+	assert.Zero(t, testing.AllocsPerRun(100, func() { s.Allow(sourceKey(known), time.Second) }))
 }
 
 func TestSourceKey(t *testing.T) {

@@ -7,10 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/time/rate"
-
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/netaddr"
+	"github.com/sotto-relay/sotto/internal/ratelimit"
 	"github.com/sotto-relay/sotto/relay"
 )
 
@@ -51,37 +50,21 @@ func (h *handler) limited(limit string) {
 	}
 }
 
-// sources meter requests by their source. One that has made none for long enough
-// to have its whole burst again is forgotten.
+// sources limits requests by their source. The zero value has no limit.
 type sources struct {
-	rate  float64 // zero: not metered
-	burst int
-	most  int // sources that are remembered; beyond, some are forgotten early
-
-	mu          sync.Mutex
-	recent, old map[netip.Prefix]*rate.Limiter
-	turned      time.Time // when recent became old
+	limiter *ratelimit.Limiter[netip.Prefix]
+	start   time.Time
 }
 
-func (s *sources) allow(src netip.Prefix) bool {
-	if s.rate <= 0 || !src.IsValid() {
-		return true
+func newSources(perSecond float64, burst int) sources {
+	if perSecond <= 0 {
+		return sources{}
 	}
-	now := time.Now()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	full := time.Duration(float64(s.burst) / s.rate * float64(time.Second))
-	if now.Sub(s.turned) > full || len(s.recent) >= s.most {
-		s.old, s.recent, s.turned = s.recent, make(map[netip.Prefix]*rate.Limiter), now
-	}
-	l := s.recent[src]
-	if l == nil {
-		if l = s.old[src]; l == nil {
-			l = rate.NewLimiter(rate.Limit(s.rate), s.burst)
-		}
-		s.recent[src] = l
-	}
-	return l.AllowN(now, 1)
+	return sources{ratelimit.New[netip.Prefix](ratelimit.PerSecond(perSecond, burst), 1<<16, ratelimit.ForgetOld), time.Now()}
+}
+
+func (s sources) allow(src netip.Prefix) bool {
+	return s.limiter == nil || !src.IsValid() || s.limiter.Allow(src, time.Since(s.start))
 }
 
 // A share is an amount of something that users take parts of, each of them no more

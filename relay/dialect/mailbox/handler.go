@@ -92,7 +92,7 @@ func Handler(srv *relay.Server, contacts Contacts, o *Options) http.Handler {
 	if h.log == nil {
 		h.log = slog.Default()
 	}
-	h.sources.rate, h.sources.burst, h.sources.most = h.limits.MessageRate, h.limits.MessageBurst, 1<<16
+	h.sources = newSources(h.limits.MessageRate, h.limits.MessageBurst)
 	h.bodies.all, h.bodies.each = h.BodyBytes, h.BodyBytes/4
 	h.waiting.all, h.waiting.each = int64(h.Waiting), int64(h.WaitingKey)
 	h.used = newLedger(srv.State, "mailbox.used", h.log)

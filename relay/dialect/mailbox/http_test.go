@@ -83,36 +83,6 @@ func TestRate(t *testing.T) {
 	})
 }
 
-func TestSourcesForget(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := &sources{rate: 10, burst: 20, most: 100}
-		at := func(i int) netip.Prefix {
-			return netip.PrefixFrom(netip.AddrFrom4([4]byte{10, byte(i >> 16), byte(i >> 8), byte(i)}), 32)
-		}
-		const n = 350
-		for i := range n {
-			require.True(t, s.allow(at(i)))
-			require.LessOrEqual(t, len(s.recent)+len(s.old), 200)
-		}
-		for range 19 {
-			require.True(t, s.allow(at(n-1)))
-		}
-		require.False(t, s.allow(at(n-1)))
-		time.Sleep(2*time.Second + 1)
-		s.allow(at(0))
-		assert.Len(t, s.recent, 1)
-		for range 20 {
-			require.True(t, s.allow(at(n-1)))
-		}
-		require.False(t, s.allow(at(n-1)), "its bucket is the same one")
-		time.Sleep(2*time.Second + 1)
-		s.allow(at(0))
-		time.Sleep(2*time.Second + 1)
-		s.allow(at(0))
-		assert.NotContains(t, s.old, at(n-1))
-	})
-}
-
 func TestBlockedAndClosed(t *testing.T) {
 	bubble(t, nil, func(t *testing.T, r *rig) {
 		r.server.Block(netip.MustParsePrefix("192.0.2.0/24"), time.Minute)
