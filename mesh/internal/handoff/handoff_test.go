@@ -1,0 +1,197 @@
+package handoff
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/mesh/internal/locate"
+	"github.com/sotto-relay/sotto/mesh/internal/meshtest"
+	"github.com/sotto-relay/sotto/mesh/internal/peering"
+	"github.com/sotto-relay/sotto/relay"
+)
+
+// A rig is the parts of one relay with one link. It stands in for the server, which has no
+// sessions, and for the port of the link.
+type rig struct {
+	*Parts
+	*meshtest.Network
+	Server // its other methods are not expected to be called
+
+	t       *testing.T
+	located *locate.Parts
+	inbox   inbox.Store
+	link    *peering.Link
+	in      *Inbound
+	bob     *crypto.Identity
+
+	outcome   relay.Outcome // of Arrive and Keep
+	arrived   []byte        // the first bytes of the IDs that were given to the server
+	removeErr error
+}
+
+func run(t *testing.T, f func(t *testing.T, r *rig)) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &rig{Network: meshtest.NewNetwork(t), t: t, inbox: inbox.NewMemory(nil), bob: meshtest.Identity(t, 1)}
+		cfg := &Config{Self: r.Self, Exec: r.Exec, Network: r.Network, Server: r, Inbox: r.inbox, Log: slog.New(slog.DiscardHandler)}
+		fetcher := NewFetcher(cfg)
+		r.located = locate.New(&locate.Config{
+			Self: r.Self, Exec: r.Exec, Network: r.Network, Members: r.Network, Server: r, Fetcher: fetcher, Attested: locate.NewAttested(10),
+		})
+		r.Parts = New(cfg, r.located, fetcher)
+		r.link = r.AddLink(meshtest.Identity(t, 2).Public())
+		r.in = r.NewInbound(r.link, r)
+		f(t, r)
+	})
+}
+
+func (*rig) Online(relay.Address) bool { return false }
+
+func (r *rig) Waiting(a relay.Address) bool {
+	n, _, err := r.inbox.Count(context.Background(), a)
+	return err == nil && n > 0
+}
+
+func (r *rig) Remove(ctx context.Context, to relay.Address, seqs ...uint64) (int, error) {
+	if r.removeErr != nil {
+		return 0, r.removeErr
+	}
+	return r.inbox.Delete(ctx, to, seqs...)
+}
+
+func (r *rig) Arrive(m *relay.Message) relay.Outcome {
+	r.arrived = append(r.arrived, m.ID[0])
+	return r.outcome
+}
+
+func (r *rig) Keep(m *relay.Message) relay.Outcome { return r.Arrive(m) }
+
+// message returns a message for bob.
+func (r *rig) message(id byte) *frame.Brep {
+	to := r.bob.Public()
+	return &frame.Brep{Type: frame.TypeData, Flags: frame.FlagReceipt, ID: relay.ID{id}, Sender: meshtest.Key(1), Payload: to[:]}
+}
+
+// receive passes a message over the link, and returns the frames that are sent in answer.
+func (r *rig) receive(id byte) []frame.Brep {
+	f := r.message(id)
+	require.NoError(r.t, r.in.HandleMessage(f, f.Append(nil), time.Now()))
+	return r.Sent(r.link.Key)
+}
+
+func (r *rig) receipt(sent []frame.Brep) frame.LinkReceipt {
+	require.NotEmpty(r.t, sent)
+	receipt, err := frame.DecodeLinkReceipt(sent[0].Payload)
+	require.NoError(r.t, err)
+	return receipt
+}
+
+func TestDuplicateGetsTheLatestReceipt(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		r.outcome = relay.Outcome{Status: relay.Stored}
+		for range 2 {
+			assert.Equal(t, frame.ReceiptStored, r.receipt(r.receive(1)).Status)
+		}
+		read, ok := ReceiptOf(locate.AddressOf(meshtest.Key(1)), relay.Notice{
+			Kind: relay.NoticeAcknowledged, Peer: locate.AddressOf(r.bob.Public()), ID: relay.ID{1}, Proof: make([]byte, 64),
+		})
+		require.True(t, ok)
+		r.Do(func() { r.Receipts.Send(read, time.Now()) })
+		assert.Equal(t, frame.ReceiptAcknowledged, r.receipt(r.Sent(r.link.Key)).Status, "it goes back the way the message came")
+		assert.Equal(t, frame.ReceiptAcknowledged, r.receipt(r.receive(1)).Status)
+		assert.Equal(t, []byte{1}, r.arrived)
+		assert.Zero(t, r.link.Traffic.Owed)
+	})
+}
+
+func TestNothingOvertakesARejectedMessage(t *testing.T) {
+	for _, resent := range []bool{false, true} {
+		run(t, func(t *testing.T, r *rig) {
+			r.outcome = relay.Outcome{Code: relay.CodeNotHere}
+			sent := r.receive(1)
+			require.Len(t, sent, 2)
+			require.Equal(t, frame.TypePing, sent[1].Type)
+			r.outcome = relay.Outcome{Status: relay.Delivered}
+			assert.Equal(t, frame.CodeNotHere, r.receipt(r.receive(2)).Code)
+			if resent {
+				assert.Equal(t, frame.ReceiptHandedOver, r.receipt(r.receive(1)).Status)
+			} else {
+				r.in.HandlePong(sent[1].Payload)
+			}
+			assert.Equal(t, frame.ReceiptHandedOver, r.receipt(r.receive(2)).Status)
+		})
+	}
+}
+
+func TestEntriesNeedAFetch(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		r.outcome = relay.Outcome{Status: relay.Stored}
+		entry := func(id byte) []frame.Type {
+			e := frame.Entry{Number: uint64(id), Frame: r.message(id).Append(nil)}
+			require.NoError(t, r.in.HandleEntry(e.Append(nil), time.Now()))
+			return r.SentTypes(r.link.Key)
+		}
+		assert.Empty(t, entry(1))
+		signed := frame.Attachment(crypto.Attach(r.bob, r.Self, time.Now().Add(time.Hour)))
+		a, err := locate.Verify(&signed, time.Now())
+		require.NoError(t, err)
+		r.Do(func() { r.Fetcher.Fetch(a, r.link.Key, time.Now()) })
+		assert.Equal(t, []frame.Type{frame.TypeFetch, frame.TypeDone}, entry(2))
+		r.Do(func() { r.Fetcher.Cancel(a.Client) })
+		assert.Empty(t, entry(3))
+		assert.Equal(t, []byte{2}, r.arrived)
+	})
+}
+
+// An entry stays in the inbox until DONE, and its lease ends however the transfer does.
+func TestTransfer(t *testing.T) {
+	done := func(r *rig, ls *Leases) {
+		require.NoError(r.t, ls.HandleDone(frame.AppendEntryNumbers(nil, 1), time.Now()))
+	}
+	for name, c := range map[string]struct {
+		end   func(*rig, *Leases)
+		stays bool
+	}{
+		"stored there": {done, false},
+		"link closed":  {func(r *rig, ls *Leases) { r.Do(ls.Close) }, true},
+		"removal fails": {func(r *rig, ls *Leases) {
+			r.removeErr = io.ErrClosedPipe
+			done(r, ls)
+		}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(t *testing.T, r *rig) {
+				to := locate.AddressOf(r.bob.Public())
+				e := &inbox.Entry{To: to, Form: frame.FormExtended, Data: r.message(1).Append(nil)}
+				r.inbox.Put(t.Context(), e, inbox.Quota{}, func(inbox.Result) {})
+				synctest.Wait()
+				r.Do(func() { r.Lender.Stored(r.bob.Public(), time.Now()) })
+				ls := r.Lender.NewLeases(r.link)
+				fetch := frame.Fetch{Attachment: crypto.Attach(r.bob, r.link.Key, time.Now().Add(time.Hour)), Max: 1}
+				require.NoError(t, ls.HandleFetch(fetch.Append(nil), time.Now()))
+				synctest.Wait()
+				require.Equal(t, []frame.Type{frame.TypeMail, frame.TypeEntry}, r.SentTypes(r.link.Key))
+				require.True(t, r.Waiting(to))
+
+				c.end(r, ls)
+				synctest.Wait()
+				leased, err := r.inbox.Lease(t.Context(), to, time.Now().Add(time.Hour), 1)
+				require.NoError(t, err)
+				assert.Equal(t, c.stays, len(leased) == 1)
+				r.Do(func() {
+					assert.Equal(t, c.stays, r.located.Holdings.Has(r.bob.Public()))
+					assert.Zero(t, r.link.Traffic.Unanswered)
+				})
+			})
+		})
+	}
+}
