@@ -5,8 +5,8 @@ import { test } from 'node:test';
 const sdk = new URL('../../', import.meta.url);
 const read = (name: string) => readFileSync(new URL(name, sdk), 'utf8');
 
-test('the lock file names no registry but the public one', () => {
-  assert.ok(!/"resolved": "(?!https:\/\/registry\.npmjs\.org\/)/.test(read('package-lock.json')));
+test('the lock files name no registry', () => {
+  for (const name of ['package-lock.json', '../../demo/package-lock.json']) assert.doesNotMatch(read(name), /"resolved"/, name);
 });
 
 test('what is exported is built from a source that is there', () => {
