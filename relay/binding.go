@@ -35,7 +35,7 @@ func (s *Server) bind(d Dialect) *binding {
 		},
 		fanout: fanout.Limits{
 			Groups: l.Groups, GroupMembers: l.GroupMembers, Aliases: l.Aliases, AliasChain: l.AliasChain,
-			Subscriptions: l.Subscriptions, Matches: l.Matches,
+			Subscriptions: l.Subscriptions, Matches: l.Matches, Watches: l.Watches,
 		},
 		topics:       pubsub.Limits{Bytes: l.TopicBytes, Levels: l.TopicLevels},
 		gate:         s.admission.Gate(d.Name(), l.SourceConnections, l.ConnectRate),

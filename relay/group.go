@@ -24,11 +24,13 @@ var (
 // nothing but [Port.Reply].
 //
 // The error is a [*Refusal], from the policy or with CodeQuota.
-func (p *Port) Join(a Address, confirm func(members int)) error {
+func (p *Port) Join(a Address, confirm func(members int)) error { return p.join(a, false, confirm) }
+
+func (p *Port) join(a Address, watch bool, confirm func(members int)) error {
 	if r := p.askToJoin(p.server.Policy.Join, a); r != nil {
 		return r
 	}
-	return p.server.groups.Join(&p.member, a, confirm)
+	return p.server.groups.Join(&p.member, a, watch, confirm)
 }
 
 // Member reports whether the session is in the group a.

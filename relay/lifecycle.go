@@ -87,6 +87,7 @@ func (p *Port) closeSession() {
 	}
 	s.groups.LeaveAll(&p.member)
 	s.games.CancelAll(&p.member)
+	s.watches.Remove(&p.member)
 	s.topics.UnsubscribeAll(&p.member)
 	if a, ok := p.recipient.Address(); ok {
 		s.rates.Save(p.source, a, p.reader.rates)

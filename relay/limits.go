@@ -113,6 +113,7 @@ type DialectLimits struct {
 	Subscriptions int
 	Matches       int
 	GroupMembers  int
+	Watches       int // addresses that one connection watches (Port.Watch); default 1,000
 	Aliases       int // unexpired aliases per connection (Port.Move); default 64
 	AliasChain    int // unexpired aliases that may lead one to the next; default 8
 
@@ -240,6 +241,8 @@ func (l Limits) ForDialect(d Dialect) DialectLimits {
 	def(&r.Subscriptions, 100)
 	def(&r.Matches, base.Matches)
 	def(&r.Matches, 10)
+	def(&r.Watches, base.Watches)
+	def(&r.Watches, 1000)
 	def(&r.GroupMembers, base.GroupMembers)
 	def(&r.TopicBytes, base.TopicBytes)
 	def(&r.TopicBytes, pubsub.MaxBytes)

@@ -23,7 +23,8 @@ type login struct {
 // CodeReplaced, and its unwritten messages go to this one.
 //
 // A session that already has an address moves to the new one. It leaves all matchmaking
-// queues, but keeps its groups and subscriptions. Claiming the same address again only
+// queues, ends its watches and becomes invisible, but keeps its groups and subscriptions.
+// Claiming the same address again only
 // renews the token, if one is given, and calls Confirm with the number of messages in the
 // inbox. Sessions that use Acks can claim only once.
 //
@@ -77,6 +78,8 @@ func (p *Port) attach(c *Claim, moves bool, grant Grant) error {
 			return err
 		}
 		s.games.CancelAll(&p.member)
+		s.watches.Remove(&p.member)
+		s.groups.VisibilityChanged(&p.member)
 	}
 	err := p.recipient.Attach(claim, func() {
 		p.login.weak, p.login.acks, p.login.token = c.Weak, c.Acks, c.Token

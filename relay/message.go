@@ -49,4 +49,7 @@ const (
 	NoticeStored       = msg.NoticeStored
 	NoticeExpired      = msg.NoticeExpired
 	NoticeDropped      = msg.NoticeDropped
+	NoticeOnline       = msg.NoticeOnline
+	NoticeOffline      = msg.NoticeOffline
+	NoticeRoster       = msg.NoticeRoster
 )

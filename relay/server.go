@@ -85,6 +85,7 @@ type Server struct {
 	groups    *fanout.Groups
 	topics    *fanout.Topics
 	games     fanout.Games
+	watches   fanout.Watches
 	ledger    ledger.Ledger
 	counters  counters
 	quotas    realmQuotas
@@ -105,6 +106,7 @@ func (s *Server) build() {
 	s.tasks = tasks.NewGroup()
 	s.admission = admit.NewController(s.limits.Unready)
 	s.load.MemoryLimit, s.load.Changed = memlimit.Limit(), s.tierChanged
+	s.watches.Hides = s.screens
 	s.groups = fanout.NewGroups(fanout.GroupsConfig{Tasks: s.tasks, Aliases: s.limits.Aliases, Limited: limited})
 	s.topics = fanout.NewTopics(fanout.TopicsConfig{
 		Context: s.ctx, State: s.State, Tasks: s.tasks, Log: s.log, Limited: limited, Failed: s.counters.ignore,

@@ -4,8 +4,8 @@ package msg
 // the call.
 type Notice struct {
 	Kind NoticeKind
-	Name Address // the game, or the topic filter
-	Peer Address // the matched player, or the recipient of the message
+	Name Address // the game, the topic filter or the group
+	Peer Address // the matched player, the recipient of the message, or the watched address
 
 	Asked bool // the notice answers the session's own call of Match, which is still running
 
@@ -14,6 +14,15 @@ type Notice struct {
 	Flags uint8
 	Proof []byte // as passed to Port.Acknowledge by the recipient
 	Code  Code   // the reason, for NoticeDropped
+
+	Roster *Roster // for NoticeRoster
+}
+
+// A Roster describes the members of a group, or a change to them.
+type Roster struct {
+	Members      int       // sessions in the group, visible or not
+	Joined, Left []Address // visible addresses; at most 1,000 are listed at a time
+	Whole        bool      // Joined replaces all addresses that were reported before
 }
 
 // NoticeKind says what a Notice is about.
@@ -24,9 +33,13 @@ const (
 	NoticeMatched                   // the session was matched with Peer
 	NoticeGap                       // publications were dropped
 
-	// The remaining kinds concern a message whose Outcome was Delivered or Stored.
+	// These kinds concern a message whose Outcome was Delivered or Stored.
 	NoticeAcknowledged // the recipient acknowledged it
 	NoticeStored       // it was stored, because the recipient left or did not acknowledge in time
 	NoticeExpired      // it expired unread
 	NoticeDropped      // it was evicted from a full inbox, or did not fit into one
+
+	NoticeOnline  // the watched address Peer has become visible
+	NoticeOffline // it is no longer visible
+	NoticeRoster  // the members of the group Name have changed
 )

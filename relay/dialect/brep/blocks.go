@@ -161,5 +161,6 @@ func (s *session) setBlock(q *request, set func(block) error) error {
 	if err := set(block{by: s.key, sender: sender}); err != nil {
 		return s.kept(err)
 	}
+	s.blocksChanged()
 	return s.done(q)
 }

@@ -23,6 +23,7 @@ func (s *session) erase(ctx context.Context, q *request) error {
 			err = e
 		}
 	}
+	s.blocksChanged()
 	if err != nil {
 		return s.kept(err)
 	}

@@ -132,6 +132,8 @@ func (s *session) Notify(n relay.Notice) {
 		s.match(&n)
 	case relay.NoticeGap:
 		s.gap(&n)
+	case relay.NoticeOnline, relay.NoticeOffline, relay.NoticeRoster:
+		s.presence(&n)
 	default:
 		if o, flags, ok := outcomeLater(&n); ok {
 			s.report(n.ID, flags, o, true)

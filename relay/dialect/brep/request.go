@@ -122,6 +122,12 @@ func verbs(verb string) func(*session, context.Context, *request) error {
 		return (*session).block
 	case "unblock":
 		return (*session).unblock
+	case "set_visible":
+		return (*session).setVisible
+	case "watch":
+		return (*session).watch
+	case "unwatch":
+		return (*session).unwatchKey
 	case "attach":
 		return (*session).attach
 	case "erase":
@@ -214,7 +220,7 @@ func (s *session) capabilities(_ context.Context, q *request) error {
 	l := s.port.Limits()
 	c := frame.Capabilities{
 		Version: s.dialect.Version, Dialect: s.dialect.Name(), Transports: s.dialect.Transports,
-		Features: []string{"receipts", "matchmaking", "rooms", "topics", "retained", "cards", "blocks", "throttle"},
+		Features: []string{"receipts", "matchmaking", "rooms", "topics", "retained", "cards", "blocks", "throttle", "presence"},
 		Limits: frame.CapabilitiesLimits{
 			MessageBytes:      l.MessageBytes - frame.BrepHeaderSize,
 			MessagesPerSecond: max(0, l.MessageRate),

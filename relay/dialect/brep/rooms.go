@@ -16,7 +16,11 @@ func (s *session) joinRoom(_ context.Context, q *request) error {
 	if err != nil {
 		return err
 	}
-	err = s.port.Join(name(room), func(members int) {
+	join := s.port.Join
+	if roster, _ := q.in.Get("roster").Bool(); roster {
+		join = s.port.JoinWatching
+	}
+	err = join(name(room), func(members int) {
 		s.respond(q, frame.AppendJoinedRoom(nil, room, members))
 	})
 	switch {

@@ -29,6 +29,7 @@ type session struct {
 	msg      relay.Message // the one that is being sent, so that none is allocated
 	asked    *request      // the find_match that is being answered
 	peers    *peerSet      // nil unless this is a secondary session
+	visible  bool          // see set_visible
 	life     life
 	unwatch  func() // ends what servers began; nil: nothing
 }

@@ -13,6 +13,7 @@ type group struct {
 	members    []*Member
 	index      map[*Member]int // into members
 	mergedInto *group          // where the members are now, if they have moved
+	roster     *roster         // nil unless a member watches
 }
 
 // add adds a new member. The caller holds mu.
@@ -38,6 +39,8 @@ func (g *group) remove(m *Member) (empty bool) {
 	g.members[n] = nil
 	g.members = g.members[:n]
 	delete(g.index, m)
+	g.unwatch(m)
+	g.changed(m.Flusher)
 	return n == 0
 }
 
@@ -69,6 +72,13 @@ func merge(a, b *group) *group {
 		if _, in := m.groups[a]; !in {
 			a.add(m)
 		}
+		if b.isWatchedBy(m) {
+			b.unwatch(m)
+			a.watch(m)
+		}
+	}
+	if a.roster != nil {
+		a.roster.updateAfter(0) // once the group has its new name
 	}
 	b.members, b.index, b.mergedInto = nil, nil, a
 	return a

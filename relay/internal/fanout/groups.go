@@ -48,9 +48,12 @@ func NewGroups(config GroupsConfig) *Groups {
 	return gs
 }
 
-// Join adds m to a group. confirm, if not nil, is called under the group's lock with the number of
-// members.
-func (gs *Groups) Join(m *Member, name msg.Address, confirm func(members int)) error {
+// Join adds m to a group, and with watch also to the watchers of its roster. confirm, if not nil, is
+// called under the group's lock with the number of members.
+func (gs *Groups) Join(m *Member, name msg.Address, watch bool, confirm func(members int)) error {
+	if m.Flusher.Hold() {
+		defer m.Flusher.Release()
+	}
 	gs.moving.RLock()
 	defer gs.moving.RUnlock()
 	name, _ = gs.names.find(name)
@@ -75,6 +78,10 @@ func (gs *Groups) Join(m *Member, name msg.Address, confirm func(members int)) e
 		}
 		g.add(m)
 	}
+	if watch {
+		g.watch(m)
+	}
+	g.changed(m.Flusher)
 	if confirm != nil {
 		confirm(len(g.members))
 	}
@@ -92,6 +99,9 @@ func (gs *Groups) Has(m *Member, name msg.Address) bool {
 
 // Leave removes m from a group, if it is a member.
 func (gs *Groups) Leave(m *Member, name msg.Address) {
+	if m.Flusher.Hold() {
+		defer m.Flusher.Release()
+	}
 	gs.moving.RLock()
 	defer gs.moving.RUnlock()
 	_, g := gs.names.find(name)
@@ -102,10 +112,27 @@ func (gs *Groups) Leave(m *Member, name msg.Address) {
 
 // LeaveAll removes m from all its groups.
 func (gs *Groups) LeaveAll(m *Member) {
+	if m.Flusher.Hold() {
+		defer m.Flusher.Release()
+	}
 	gs.moving.RLock()
 	defer gs.moving.RUnlock()
 	for g := range m.groups {
 		gs.leave(m, g)
+	}
+}
+
+// VisibilityChanged updates the rosters of the groups of m.
+func (gs *Groups) VisibilityChanged(m *Member) {
+	if m.Flusher.Hold() {
+		defer m.Flusher.Release()
+	}
+	gs.moving.RLock()
+	defer gs.moving.RUnlock()
+	for g := range m.groups {
+		g.mu.Lock()
+		g.changed(m.Flusher)
+		g.mu.Unlock()
 	}
 }
 

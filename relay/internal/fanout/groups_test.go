@@ -92,7 +92,7 @@ func TestRandomMovesKeepInvariants(t *testing.T) {
 			m := &peers[random.IntN(len(peers))].member
 			switch from, to := anyName(), anyName(); random.IntN(8) {
 			case 0, 1:
-				require.NoError(t, gs.Join(m, from, nil))
+				require.NoError(t, gs.Join(m, from, random.IntN(2) == 0, nil))
 			case 2:
 				gs.Leave(m, from)
 			case 3:
@@ -103,6 +103,9 @@ func TestRandomMovesKeepInvariants(t *testing.T) {
 				}
 			}
 			checkInvariants(t, gs, peers...)
+			for _, p := range peers {
+				p.unread()
+			}
 		}
 		for _, p := range peers {
 			gs.LeaveAll(&p.member)
@@ -122,7 +125,7 @@ func TestAliasExpiresWithoutItsTimer(t *testing.T) {
 		move(t, gs, ann, "a", "b")
 		time.Sleep(grace)
 		assert.Equal(t, name("a"), gs.Resolve(name("a")))
-		require.NoError(t, gs.Join(&ann.member, name("a"), nil))
+		require.NoError(t, gs.Join(&ann.member, name("a"), false, nil))
 		assert.Equal(t, 1, gs.Publish(newPublisher(), &msg.Message{To: name("a"), Data: []byte("1")}, Options{}))
 		assert.Equal(t, "1", ann.read())
 		move(t, gs, ann, "a", "c")
@@ -140,9 +143,9 @@ func TestStopStopsTheTimer(t *testing.T) {
 // A publication that found its group before a merge reaches the members where they are now.
 func TestPublicationFollowsMerge(t *testing.T) {
 	gs, ann := newGroups(t), newPeer(t, "ann")
-	require.NoError(t, gs.Join(&ann.member, name("a"), nil))
-	require.NoError(t, gs.Join(&newPeer(t, "bob").member, name("b"), nil))
-	require.NoError(t, gs.Join(&newPeer(t, "cat").member, name("b"), nil))
+	require.NoError(t, gs.Join(&ann.member, name("a"), false, nil))
+	require.NoError(t, gs.Join(&newPeer(t, "bob").member, name("b"), false, nil))
+	require.NoError(t, gs.Join(&newPeer(t, "cat").member, name("b"), false, nil))
 	_, g := gs.names.find(name("a"))
 	move(t, gs, ann, "a", "b")
 	move(t, gs, ann, "b", "c")

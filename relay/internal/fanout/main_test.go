@@ -61,3 +61,11 @@ func (p *peer) read() string {
 	require.NoError(p.t, err)
 	return string(data)
 }
+
+// unread returns the notices that have not been taken yet.
+func (p *peer) unread() (notices []msg.Notice) {
+	for len(p.notices) > 0 {
+		notices = append(notices, <-p.notices)
+	}
+	return notices
+}

@@ -1,5 +1,5 @@
-// Package fanout implements what sessions do together: [Groups], [Topics] and matchmaking
-// ([Games]). The three are independent, and none of them stores messages for absent sessions.
+// Package fanout implements what sessions do together: [Groups], [Topics], matchmaking ([Games])
+// and presence ([Watches]). The four are independent, and none of them stores messages for absent sessions.
 //
 // The answer to a request is queued under the lock that makes its effect visible, so a confirmation
 // precedes everything that it announces.
@@ -8,6 +8,9 @@ package fanout
 import (
 	"container/list"
 	"context"
+	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
 	"github.com/sotto-relay/sotto/relay/msg"
@@ -31,7 +34,7 @@ type Limits struct {
 	Groups, GroupMembers int
 	Aliases, AliasChain  int
 	Subscriptions        int
-	Matches              int
+	Matches, Watches     int
 }
 
 // A Member is a session's part in groups, topics and games. It may be passed to only one call at a
@@ -47,6 +50,28 @@ type Member struct {
 	games   map[msg.Address]*list.Element // guarded by Games.mu
 	spaces  []*space                      // in which it has had subscriptions
 	replays replayQueue
+
+	visibleAs atomic.Pointer[msg.Address] // nil if the member is invisible
+	watching  map[msg.Address]*subject
+	pacing    sync.Mutex // see notifyPaced
+}
+
+// Visible reports whether m has made its address visible.
+func (m *Member) Visible() bool { return m.visibleAs.Load() != nil }
+
+// pacingDelay is the time after which a notice that found no room is tried again.
+const pacingDelay = 250 * time.Millisecond
+
+// notifyPaced passes on a notice and returns true, unless many replies are unread. This keeps others
+// from overflowing the member's queue, which would end its connection.
+func (m *Member) notifyPaced(n msg.Notice, f *sendq.Flusher) bool {
+	m.pacing.Lock()
+	defer m.pacing.Unlock()
+	if m.Queue.Status().RepliesBacklogged {
+		return false
+	}
+	m.Conn.Notify(n, f)
+	return true
 }
 
 // exceeded reports a limit, and returns the refusal for it.

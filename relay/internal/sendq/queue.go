@@ -130,11 +130,12 @@ func (q *Queue) AddCredit(n int) {
 
 // A Status is a snapshot of a queue.
 type Status struct {
-	Messages, Bytes int  // that have not been written yet
-	HeldBytes       int  // that the peer must read or acknowledge to free the memory budget
-	HalfFull        bool // by the number of messages
-	Acks, Unproven  bool
-	Stopped         bool
+	Messages, Bytes   int  // that have not been written yet
+	HeldBytes         int  // that the peer must read or acknowledge to free the memory budget
+	HalfFull          bool // by the number of messages
+	RepliesBacklogged bool // they use over a quarter of their limit
+	Acks, Unproven    bool
+	Stopped           bool
 }
 
 // Status returns a snapshot of the queue.
@@ -143,8 +144,8 @@ func (q *Queue) Status() Status {
 	defer q.mu.Unlock()
 	return Status{
 		Messages: q.usage.slots, Bytes: q.usage.bytes, HeldBytes: q.usage.bytes + q.window.excess(),
-		HalfFull: 2*q.usage.slots >= q.config.Messages,
-		Acks:     q.window.enabled, Unproven: q.unproven, Stopped: q.stopped,
+		HalfFull: 2*q.usage.slots >= q.config.Messages, RepliesBacklogged: 4*q.usage.control > q.config.ControlBytes,
+		Acks: q.window.enabled, Unproven: q.unproven, Stopped: q.stopped,
 	}
 }
 

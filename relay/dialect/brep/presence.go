@@ -1,0 +1,63 @@
+package brep
+
+import (
+	"context"
+	"encoding/hex"
+
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/relay"
+)
+
+// This file implements spec native.md, "Presence".
+
+var errWatches = &relay.Refusal{Code: relay.CodeQuota, Reason: "too many watched keys"}
+
+func (s *session) setVisible(_ context.Context, q *request) error {
+	visible, ok := q.in.Get("visible").Bool()
+	if !ok {
+		return &relay.Refusal{Code: relay.CodeMalformed, Reason: "invalid field: visible"}
+	}
+	s.visible = visible
+	s.port.SetVisible(visible)
+	return s.done(q)
+}
+
+// blocksChanged shows the key to the watchers that it has unblocked, and hides it from the blocked.
+func (s *session) blocksChanged() { s.port.SetVisible(s.visible) }
+
+func (s *session) watch(_ context.Context, q *request) error {
+	key, err := q.key()
+	if err != nil {
+		return err
+	}
+	return instead(s.port.Watch(relay.Address{Realm: relay.RealmBrep, Name: string(key[:])}, func(online bool) {
+		s.respond(q, frame.AppendPresence(nil, key.String(), online))
+	}), errWatches)
+}
+
+func (s *session) unwatchKey(_ context.Context, q *request) error {
+	key, err := q.key()
+	if err != nil {
+		return err
+	}
+	s.port.Unwatch(relay.Address{Realm: relay.RealmBrep, Name: string(key[:])})
+	return s.done(q)
+}
+
+// presence passes on a NoticeOnline, NoticeOffline or NoticeRoster.
+func (s *session) presence(n *relay.Notice) {
+	if n.Kind != relay.NoticeRoster {
+		s.reply(frame.TypeResponse, 0, frame.AppendPresence(nil, keyText(n.Peer), n.Kind == relay.NoticeOnline))
+		return
+	}
+	roster := frame.Roster{Room: n.Name.Name, Members: n.Roster.Members, Whole: n.Roster.Whole}
+	for _, a := range n.Roster.Joined {
+		roster.Joined = append(roster.Joined, keyText(a))
+	}
+	for _, a := range n.Roster.Left {
+		roster.Left = append(roster.Left, keyText(a))
+	}
+	s.reply(frame.TypeResponse, 0, roster.Append(nil))
+}
+
+func keyText(a relay.Address) string { return hex.EncodeToString([]byte(a.Name)) }
