@@ -85,6 +85,12 @@ func (r *Response) Int(name string) int {
 	return n
 }
 
+// Bool reports whether a member is true.
+func (r *Response) Bool(name string) bool {
+	b, _ := r.fields.Get(name).Bool()
+	return b
+}
+
 // The answers that only extended sessions get.
 
 // AppendDone appends {"t":…}: the answer to a verb that has nothing to say.

@@ -76,6 +76,7 @@ func brepLimits() []limit {
 		column{"room-members", "sessions per room", func(l *relay.DialectLimits) any { return &l.GroupMembers }},
 		column{"subscriptions", "topic filters per session", func(l *relay.DialectLimits) any { return &l.Subscriptions }},
 		column{"games", "games that one session may be waiting for", func(l *relay.DialectLimits) any { return &l.Matches }},
+		column{"watches", "keys whose presence one session may watch", func(l *relay.DialectLimits) any { return &l.Watches }},
 		column{"control-bytes", "bytes of replies waiting for one connection before it is closed", func(l *relay.DialectLimits) any { return &l.ControlBytes }},
 		column{"unready-bytes", "size of a message before the login", func(l *relay.DialectLimits) any { return &l.UnreadyBytes }},
 	)...)

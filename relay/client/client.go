@@ -97,6 +97,7 @@ func newClient(cfg Config) *Client {
 	c.connector = &connector{cfg: &c.cfg, relays: newRelayList(&c.cfg)}
 	c.ask = newCalls()
 	c.stand = newStanding(c.ask)
+	c.stand.visible.Store(cfg.Visible)
 	c.notices = newNotices(c)
 	c.life, c.kill = context.WithCancel(context.Background())
 	c.files = transfer.New(c.life, fileLink{c}, cfg.Files.toTransfer(), cfg.Logger)

@@ -97,6 +97,10 @@ type Config struct {
 	// for this, it takes over like any other login, and leaves all letters there.
 	Secondary bool
 
+	// Visible lets others see that this Identity is online, and in which of their rooms it is. See
+	// [Client.SetVisible].
+	Visible bool
+
 	// LargeLetters accepts letters of up to 128 MiB, such as the files of MERK-BREP users. The relay
 	// can then make the Client hold that much in memory. Otherwise letters over 4 MiB stay there.
 	LargeLetters bool

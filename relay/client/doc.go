@@ -106,6 +106,12 @@
 // lost, the application was too slow, or the relay dropped publications to a topic. A slow
 // subscriber does not delay letters, receipts or other subscribers.
 //
+// # Presence
+//
+// [Room.Members] counts a room's members. [Room.Present] and [Room.Presence] name those who have
+// opted in with Config.Visible or [Client.SetVisible], and [Client.Watch] follows whether such a key
+// is online. Presence is limited to one relay, and is that relay's unsigned word.
+//
 // # Other relays
 //
 // If the relay is part of a mesh (package mesh), contacts may be connected to other relays. To

@@ -50,7 +50,8 @@ const (
 	feedOverhead = 256 // counted for each publication
 )
 
-// A feed is the stream of publications of one Subscription or Room. The goroutine
+// A feed is the stream of publications of one Subscription or Room; that of a Watch
+// stays empty. The goroutine
 // that reads adds to it and never waits: what there is no room for pushes the
 // oldest out, which makes a gap.
 type feed struct {
@@ -59,6 +60,8 @@ type feed struct {
 	most   int
 	sealer sealer // may be nil
 	count  *counters
+
+	present presenceSet // of a Room or Watch
 
 	// Under standing's mu.
 	asking *call // its own initial request, which leave can withdraw; may be nil
@@ -73,20 +76,24 @@ type feed struct {
 	bytes   int
 	live    bool // what comes now is for it
 	answers int
-	members int   // of a room, when it was joined
+	members int   // of a room
 	err     error // why it has ended
 }
 
 // A feedKey says what the relay is asked for.
 type feedKey struct {
-	as   frame.Type // that publishers send: PUBLISH or ROOM_SEND
-	name string     // a filter, or a room
+	as   frame.Type // that publishers send: PUBLISH or ROOM_SEND; or watchFeed
+	name string     // a filter, a room, or a key in hex
 }
+
+// watchFeed marks the feed of a Watch.
+const watchFeed = frame.TypeRequest
 
 func newFeed(key feedKey, o subscribeOptions, count *counters) *feed {
 	return &feed{
 		asked: key, key: key, most: o.buffer, sealer: o.sealer, count: count,
 		more: make(chan struct{}, 1), settled: make(chan struct{}), done: make(chan struct{}),
+		present: presenceSet{changed: make(chan struct{}, 1)},
 	}
 }
 
@@ -112,6 +119,14 @@ func (f *feed) start(members int) {
 		f.add(frame.Brep{})
 	}
 	f.live, f.members = true, members
+}
+
+// applyRoster applies the relay's notice about a room.
+func (f *feed) applyRoster(r *frame.Roster) {
+	f.mu.Lock()
+	f.members = r.Members
+	f.mu.Unlock()
+	f.present.applyRoster(r)
 }
 
 // stop interrupts the stream: the session has ended.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 
+	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 )
 
@@ -29,12 +30,27 @@ func (c *Client) JoinRoom(ctx context.Context, name string, options ...Subscribe
 // Name returns the name of the room.
 func (r *Room) Name() string { return r.name }
 
-// Members returns the number of members, including the Client, that the relay reported when
-// the Client last joined.
+// Members returns the current number of members, visible or not, including the Client. A relay
+// without presence reports it only when the Client joins.
 func (r *Room) Members() int {
 	r.feed.mu.Lock()
 	defer r.feed.mu.Unlock()
 	return r.feed.members
+}
+
+// Present returns the members that have made themselves visible (see [Client.SetVisible]), in
+// ascending order and at most 1,000. While there is no connection, they are the last known ones.
+func (r *Room) Present() []crypto.PublicKey { return r.feed.present.keys() }
+
+// Presence returns an iterator over the visible members that join or leave, starting with those that
+// were already there. A later call continues where the last one stopped. If several loops run at once,
+// each change goes to one of them.
+//
+// The changes always add up to [Room.Present]. A short visit may go unreported if the room is large,
+// the connection is slow or down, or hundreds of changes are unread. The final pair has an error, as
+// with [Subscription.Messages].
+func (r *Room) Presence(ctx context.Context) iter.Seq2[Presence, error] {
+	return presences(ctx, r.feed)
 }
 
 // Send signs data and sends it to all other members. It returns as [Client.Publish] does. The

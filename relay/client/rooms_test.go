@@ -31,7 +31,8 @@ func TestRooms(t *testing.T) {
 	bubble(t, func(t *testing.T, r *rig) {
 		alice, bob := r.client(identity(t, 1), nil), r.client(identity(t, 2), nil)
 		a, b := join(t, alice, "r"), join(t, bob, "r")
-		require.Equal(t, 1, a.Members())
+		synctest.Wait()
+		require.Equal(t, 2, a.Members())
 		require.Equal(t, 2, b.Members())
 		subscribe(t, bob, "#")
 		other := join(t, bob, "other")

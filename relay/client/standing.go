@@ -1,6 +1,7 @@
 package client
 
 import (
+	"encoding/json"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -10,10 +11,13 @@ import (
 )
 
 // A standing holds what a relay forgets with a session, and is asked for again in
-// the next: subscriptions, rooms, and searches for somebody to play with. All
-// methods may be called by any goroutine.
+// the next: subscriptions, rooms, watches, visibility, and searches for somebody to play with.
+// All methods may be called by any goroutine.
 type standing struct {
 	ask *calls
+
+	visible            atomic.Bool
+	changingVisibility chan struct{} // a lock for Client.SetVisible
 
 	mu       sync.Mutex // and calls are added under it, so that the relay is asked in the order of changes
 	feeds    map[feedKey][]*feed
@@ -23,7 +27,10 @@ type standing struct {
 }
 
 func newStanding(ask *calls) *standing {
-	return &standing{ask: ask, feeds: make(map[feedKey][]*feed), leaving: make(map[feedKey][]*feed), searches: make(map[string]*search)}
+	return &standing{
+		ask: ask, changingVisibility: make(chan struct{}, 1),
+		feeds: make(map[feedKey][]*feed), leaving: make(map[feedKey][]*feed), searches: make(map[string]*search),
+	}
 }
 
 // body returns a request.
@@ -35,16 +42,22 @@ func body(verb, field, value string) []byte {
 
 // enter returns the request for publications.
 func (k feedKey) enter() []byte {
-	if k.as == frame.TypeRoomSend {
-		return body("join_room", "room", k.name)
+	switch k.as {
+	case frame.TypeRoomSend:
+		return append(frame.AppendText([]byte(`{"t":"join_room","roster":true,"room":`), k.name), '}')
+	case watchFeed:
+		return body("watch", "key", k.name)
 	}
 	return body("subscribe", "topic", k.name)
 }
 
 // leave returns the request that unsubscribes or leaves the room.
 func (k feedKey) leave() []byte {
-	if k.as == frame.TypeRoomSend {
+	switch k.as {
+	case frame.TypeRoomSend:
 		return body("leave_room", "room", k.name)
+	case watchFeed:
+		return body("unwatch", "key", k.name)
 	}
 	return body("unsubscribe", "topic", k.name)
 }
@@ -74,11 +87,21 @@ func (s *standing) begin() <-chan struct{} {
 			count()
 		}
 	}
+	if s.visible.Load() {
+		again(visibilityRequest(true), func(*frame.Response, error) {}) // an older relay refuses it
+	}
 	for k, feeds := range s.feeds {
-		again(k.enter(), s.entered(slices.Clone(feeds)...))
+		if k.as != watchFeed {
+			again(k.enter(), s.entered(slices.Clone(feeds)...))
+		}
 	}
 	for _, q := range s.searches {
 		again(q.body(), s.searched(q))
+	}
+	for k, feeds := range s.feeds {
+		if k.as == watchFeed { // there may be many, and no message has to wait for them
+			_, _ = s.ask.add(k.enter(), false, s.entered(slices.Clone(feeds)...))
+		}
 	}
 	count()
 	return answered
@@ -125,9 +148,12 @@ func (s *standing) entered(feeds ...*feed) func(*frame.Response, error) {
 			if err != nil {
 				s.remove(f)
 				f.end(err, false)
-			} else {
-				f.start(r.Int("members"))
+				continue
 			}
+			if f.asked.as == watchFeed {
+				f.present.applyPresence(f.asked.name, r)
+			}
+			f.start(r.Int("members"))
 		}
 	}
 }
@@ -244,6 +270,17 @@ func (s *standing) notice(r *frame.Response) {
 	case "gap":
 		for _, f := range s.feeds[feedKey{frame.TypePublish, r.Text("topic")}] {
 			f.gap()
+		}
+	case "presence":
+		for _, f := range s.feeds[feedKey{watchFeed, r.Text("key")}] {
+			f.present.applyPresence(f.asked.name, r)
+		}
+	case "roster":
+		var roster frame.Roster
+		if json.Unmarshal(r.Payload, &roster) == nil {
+			for _, f := range s.feeds[feedKey{frame.TypeRoomSend, roster.Room}] {
+				f.applyRoster(&roster)
+			}
 		}
 	case "matched":
 		if q := s.searches[r.Text("game")]; q != nil && q.waits {

@@ -1,0 +1,187 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/relay"
+)
+
+func visible(c *Config) { c.Visible = true }
+
+// changes returns what a presence iterator yields within a minute.
+func changes(t *testing.T, of func(context.Context) iter.Seq2[Presence, error]) (got []Presence) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	for p, err := range of(ctx) {
+		if err != nil {
+			require.ErrorIs(t, err, context.DeadlineExceeded)
+			break
+		}
+		got = append(got, p)
+	}
+	return got
+}
+
+func TestRoomPresence(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		aliceKey, bobKey := identity(t, 1).Public(), identity(t, 2).Public()
+		alice, bob := r.client(identity(t, 1), visible), r.client(identity(t, 2), nil)
+		a, b := join(t, alice, "r"), join(t, bob, "r")
+		assert.Equal(t, []crypto.PublicKey{aliceKey}, b.Present(), "known when JoinRoom returns")
+		assert.Equal(t, []Presence{{aliceKey, true}}, changes(t, a.Presence), "bob has not opted in")
+		assert.Equal(t, 2, a.Members())
+
+		require.NoError(t, bob.SetVisible(t.Context(), true))
+		b.Leave()
+		assert.Equal(t, []Presence{{bobKey, true}, {bobKey, false}}, changes(t, a.Presence))
+		assert.Equal(t, 1, a.Members())
+		for _, err := range b.Presence(t.Context()) {
+			assert.ErrorIs(t, err, ErrClosed)
+		}
+
+		join(t, bob, "r")
+		assert.Equal(t, []Presence{{bobKey, true}}, changes(t, a.Presence))
+		reconnect := make(chan struct{})
+		r.mu.Lock()
+		r.wake = reconnect
+		_ = r.conns[0].Close(0, "")
+		r.mu.Unlock()
+		require.NoError(t, bob.Close())
+		time.Sleep(time.Second)
+		assert.Len(t, a.Present(), 2, "the last known state stays")
+		close(reconnect)
+		assert.Equal(t, []Presence{{bobKey, false}}, changes(t, a.Presence), "only the difference")
+		assert.Equal(t, []crypto.PublicKey{aliceKey}, a.Present())
+	})
+}
+
+func TestWatch(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		aliceKey, bobKey := identity(t, 1).Public(), identity(t, 2).Public()
+		online, offline := Presence{bobKey, true}, Presence{bobKey, false}
+		alice, bob := r.client(identity(t, 1), nil), r.client(identity(t, 2), nil)
+		w, err := alice.Watch(t.Context(), bobKey)
+		require.NoError(t, err)
+		assert.Equal(t, []Presence{offline}, changes(t, w.Changes), "connected, but invisible")
+
+		require.NoError(t, bob.SetVisible(t.Context(), true))
+		require.NoError(t, bob.Block(t.Context(), aliceKey))
+		assert.Equal(t, []Presence{online, offline}, changes(t, w.Changes))
+		require.NoError(t, bob.Unblock(t.Context(), aliceKey))
+		assert.Equal(t, []Presence{online}, changes(t, w.Changes))
+
+		r.stop()
+		r.start()
+		changes(t, w.Changes) // depends on who reconnects first
+		assert.True(t, w.Online(), "both sides are restored")
+
+		second := r.client(identity(t, 2), func(c *Config) { c.Visible, c.Secondary = true, true })
+		synctest.Wait()
+		require.NoError(t, bob.Close())
+		assert.Empty(t, changes(t, w.Changes), "another session is still visible")
+		require.NoError(t, second.SetVisible(t.Context(), false))
+		assert.Equal(t, []Presence{offline}, changes(t, w.Changes))
+		assert.False(t, w.Online())
+	})
+}
+
+func refusalCode(err error) frame.Code {
+	if refused, ok := errors.AsType[*RefusedError](err); ok {
+		return refused.Code
+	}
+	return 0
+}
+
+func TestWatchRefusals(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, hidden := newRig(t), identity(t, 9).Public()
+		r.limits.Dialects = map[string]relay.DialectLimits{"brep": {Watches: 1}}
+		r.policy.Send = func(_ context.Context, i relay.SendInfo) error {
+			if i.To.Name == string(hidden[:]) {
+				return &relay.Refusal{Code: relay.CodeDenied}
+			}
+			return nil
+		}
+		c := r.start().client(identity(t, 1), nil)
+		_, err := c.Watch(t.Context(), hidden)
+		assert.Equal(t, frame.CodeDenied, refusalCode(err))
+		w, err := c.Watch(t.Context(), identity(t, 2).Public())
+		require.NoError(t, err)
+		_, err = c.Watch(t.Context(), identity(t, 3).Public())
+		assert.Equal(t, frame.CodeQuota, refusalCode(err))
+		w.Close()
+		_, err = c.Watch(t.Context(), identity(t, 3).Public())
+		require.NoError(t, err)
+	})
+}
+
+func TestPresenceAtAnOlderRelay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		old := &fakeRelay{t: t, seed: relaySeed, script: func(c *fakeConn) {
+			for {
+				_, data, err := c.Read()
+				if err != nil {
+					return
+				}
+				if f, _ := frame.DecodeBrep(data); f.Type == frame.TypeRequest {
+					request, _ := frame.DecodeResponse(append(f.Payload[:len(f.Payload)-1:len(f.Payload)-1], `,"ok":true}`...))
+					answer := frame.AppendRefusal(nil, request.Req, frame.CodeUnknownVerb, "")
+					if request.Type == "join_room" {
+						answer = frame.AppendResponse(nil, request.Req, frame.AppendJoinedRoom(nil, "r", 3))
+					}
+					_, _ = c.Write(0, [][]byte{(&frame.Brep{Type: frame.TypeResponse, Payload: answer}).Append(nil)})
+				}
+			}
+		}}
+		defer old.running.Wait()
+		c, err := New(t.Context(), &Config{Identity: identity(t, 1), Dial: old.dial, Visible: true})
+		require.NoError(t, err)
+		defer c.Close()
+		assert.Equal(t, 3, join(t, c, "r").Members())
+		_, err = c.Watch(t.Context(), identity(t, 2).Public())
+		assert.ErrorIs(t, err, ErrNoPresence)
+		assert.ErrorIs(t, c.SetVisible(t.Context(), true), ErrNoPresence)
+	})
+}
+
+// Whatever a relay sends, the set is bounded, and its changes add up to its keys.
+func FuzzRoster(f *testing.F) {
+	f.Add([]byte{1, 2, 3, 130, 0, 255})
+	f.Add([]byte("a long sequence of joins, leaves and whole rosters \xff\xfe\x80\x81"))
+	f.Fuzz(func(t *testing.T, steps []byte) {
+		var s presenceSet
+		for round := range 20 {
+			for _, step := range steps[:min(len(steps), 64)] {
+				keys := []string{"no key", crypto.PublicKey{step % 32, byte(round % 2)}.String()}
+				if step&64 == 0 {
+					s.applyRoster(&frame.Roster{Joined: keys, Whole: step >= 128})
+				} else {
+					s.applyRoster(&frame.Roster{Left: keys})
+				}
+			}
+		}
+		require.LessOrEqual(t, len(s.unread), maxExactChanges+64)
+		seen := make(map[crypto.PublicKey]bool)
+		for p, ok := s.next(); ok; p, ok = s.next() {
+			require.NotEqual(t, seen[p.Key], p.Online, "joins and leaves alternate")
+			if seen[p.Key] = true; !p.Online {
+				delete(seen, p.Key)
+			}
+		}
+		require.Len(t, s.keys(), len(seen))
+		for _, key := range s.keys() {
+			require.True(t, seen[key])
+		}
+	})
+}
