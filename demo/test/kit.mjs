@@ -14,6 +14,7 @@ import decodeQR from 'qr/decode.js';
 
 /** Where Debian's package has it. */
 export const browser = process.env.CHROMIUM ?? '/usr/bin/chromium';
+if (process.env.SOTTO_REQUIRE_TOOLS) assert.ok(existsSync(browser), `${browser} is required; install Chromium, or set CHROMIUM`);
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 

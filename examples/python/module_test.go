@@ -25,10 +25,7 @@ import (
 func TestModule(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	name, err := python(ctx)
-	if err != nil {
-		t.Skip("SKIPPED:", err)
-	}
+	name := needPython(ctx, t)
 	web := httptest.NewTLSServer(nil) // for its certificate
 	web.Close()
 	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: web.Certificate().Raw})

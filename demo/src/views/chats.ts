@@ -7,8 +7,9 @@ import type { App } from '../app.js';
 import type { Contact } from '../book.js';
 import { announce, coalesced, h } from '../dom.js';
 import { sameRelay } from '../relays.js';
-import { cutName, hue, messageOf, shortKey, time } from '../text.js';
+import { cutName, messageOf, shortKey, time } from '../text.js';
 import { blockedCard } from './blocked.js';
+import { avatar, nameOf } from './contact.js';
 import { TalkView } from './talk.js';
 
 export class ChatsView {
@@ -129,14 +130,3 @@ export class ChatsView {
     return h('li', {}, a);
   }
 }
-
-export function nameOf(c: Contact): string {
-  return (c.name || shortKey(c.key)) + (c.known ? '' : ' (stranger)');
-}
-
-export function avatar(c: { key: Key; name: string }): HTMLElement {
-  const e = h('span', { class: 'avatar', 'aria-hidden': 'true' }, [...(c.name || c.key)][0]!.toUpperCase());
-  e.style.setProperty('--hue', String(hue(c.key) * 30));
-  return e;
-}
-

@@ -4,19 +4,10 @@ import type { App } from '../app.js';
 import { announce, button, h } from '../dom.js';
 import type { Game, Table } from '../games/table.js';
 import { messageOf, shortKey } from '../text.js';
+import type { PlayGame } from './playing.js';
 import { playPong } from './pong.js';
 import { playRPS } from './rps.js';
 import { playTicTacToe } from './tictactoe.js';
-
-/** What a game shows, and how it ends. */
-export interface Playing {
-  element: HTMLElement;
-  /** Is called once: the other has left, or we leave. */
-  stop(): void;
-}
-
-/** Begins a game: say tells how it stands, over how it has ended. */
-export type PlayGame = (table: Table, say: (text: string) => void, over: (text: string) => void) => Playing;
 
 const games: { name: Game; title: string; about: string; play: PlayGame }[] = [
   { name: 'tic-tac-toe', title: 'Tic-tac-toe', about: 'Get three in a row. The game ends if a player is offline for 15 seconds.', play: playTicTacToe },

@@ -1,6 +1,6 @@
 import { h } from '../dom.js';
 import { advance, clampPaddle, field, newState, type Side, type State, step, toState, winner } from '../games/pong.js';
-import type { PlayGame } from './games.js';
+import type { PlayGame } from './playing.js';
 
 const tick = 1000 / 60; // ms
 const mostTicks = 15; // at once, after a pause: the game waits for a page that was asleep

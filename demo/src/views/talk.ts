@@ -6,7 +6,7 @@ import type { Entry } from '../book.js';
 import { announce, button, coalesced, copyButton, h } from '../dom.js';
 import { icon } from '../icons.js';
 import { messageOf, shortKey, size, time } from '../text.js';
-import { avatar, nameOf } from './chats.js';
+import { avatar, nameOf } from './contact.js';
 
 const words: Record<Entry['progress'], string> = {
   sending: 'preparing…', queued: 'waiting for the relay…', written: 'sent', stored: '✓ stored by the relay', handed: '✓ delivered',

@@ -1,6 +1,6 @@
 import { button, h } from '../dom.js';
 import { type Board, emptyBoard, isOver, type Mark, move, turn, winner } from '../games/tictactoe.js';
-import type { PlayGame } from './games.js';
+import type { PlayGame } from './playing.js';
 
 /** The board, whose squares are buttons. */
 export const playTicTacToe: PlayGame = (table, say, over) => {

@@ -1,4 +1,5 @@
-// Lints the SDK and the demo, except for generated files and those in lint-exempt.txt.
+// Lints the SDK and the demo with their tests, except for generated files and those in
+// lint-exempt.txt. No file is exempt from the check for import cycles.
 
 import { spawnSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
@@ -12,9 +13,15 @@ function sources(dir) {
   return readdirSync(dir, { withFileTypes: true }).flatMap((entry) => {
     const path = `${dir}/${entry.name}`;
     if (entry.isDirectory()) return ['node_modules', 'dist', 'build'].includes(entry.name) ? [] : sources(path);
-    return /\.[cm]?[jt]sx?$/.test(path) && !exempt.has(path) ? [path] : [];
+    return /\.[cm]?[jt]sx?$/.test(path) ? [path] : [];
   });
 }
 
-const args = ['--config', 'sdk/js/.oxlintrc.json', '--deny-warnings', ...sources('sdk/js'), ...sources('demo')];
-process.exitCode = spawnSync(process.execPath, ['sdk/js/node_modules/oxlint/bin/oxlint', ...args], { stdio: 'inherit' }).status ?? 1;
+function passes(config, paths) {
+  const args = ['sdk/js/node_modules/oxlint/bin/oxlint', '--config', `sdk/js/${config}`, '--deny-warnings', ...paths];
+  return spawnSync(process.execPath, args, { stdio: 'inherit' }).status === 0;
+}
+
+const all = [...sources('sdk/js'), ...sources('demo')];
+const results = [passes('.oxlintrc.json', all.filter((path) => !exempt.has(path))), passes('.oxlintrc.cycles.json', all)];
+process.exitCode = results.includes(false) ? 1 : 0;

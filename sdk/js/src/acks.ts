@@ -1,8 +1,7 @@
 // Acknowledgements, several in a frame.
 
-import { type Bytes, concat } from './bytes.js';
+import { type Bytes, concat, isZero } from './bytes.js';
 import type { Identity } from './crypto/identity.js';
-import { isKept } from './inbox.js';
 import type { Session } from './session.js';
 import { Flag, type Frame, newFrame, Type } from './wire/frame.js';
 import { ackToSign, encodeAck } from './wire/payload.js';
@@ -41,4 +40,9 @@ export class Acks {
     if (this.waiting.length > 0) this.session!.send(newFrame(Type.ack, { payload: concat(...this.waiting) }));
     this.waiting = [];
   }
+}
+
+/** Says whether a relay that has written a frame to an extended session keeps it until it is acknowledged. */
+export function isKept(f: Frame): boolean {
+  return !isZero(f.id) && (f.flags & Flag.ephemeral) === 0;
 }

@@ -35,3 +35,12 @@ export class Emitter<Events extends { error: Error }> {
     }
   }
 }
+
+/** Calls f at events of a browser, which Node has not, until the returned function is called. */
+export function onEvents(types: string[], f: () => void): () => void {
+  if (typeof globalThis.addEventListener !== 'function') return () => undefined;
+  for (const type of types) globalThis.addEventListener(type, f);
+  return () => {
+    for (const type of types) globalThis.removeEventListener(type, f);
+  };
+}

@@ -6,20 +6,7 @@ import type { Key } from './crypto/identity.js';
 import { asError, type SottoError } from './errors.js';
 import { wireName } from './filename.js';
 import { untilAborted } from './outbox.js';
-import { read, type Route, Sending, type SendPart } from './sending.js';
-
-export interface SendFileOptions {
-  /** The file name, without a directory. Default: the name of the File. Required for other Blobs. */
-  name?: string;
-  /** Called with the number of bytes that the recipient has confirmed, and the total. */
-  onProgress?(done: number, size: number): void;
-  /** Called when the whole file has been left at the relay, because the recipient did not answer. */
-  onStored?(): void;
-  /** With `stored`, `sendFile` also resolves at that point. Default: `read`, when the recipient has the file. */
-  until?: 'stored' | 'read';
-  /** An abort cancels the transfer. */
-  signal?: AbortSignal;
-}
+import { read, type Route, type SendFileOptions, Sending, type SendPart } from './sending.js';
 
 const rememberEnds = 1024;
 

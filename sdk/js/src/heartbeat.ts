@@ -1,5 +1,5 @@
 import { SottoError } from './errors.js';
-import { onEvents } from './retry.js';
+import { onEvents } from './events.js';
 
 const askTime = 30_000;
 const silenceTime = 75_000;

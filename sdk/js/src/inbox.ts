@@ -201,11 +201,6 @@ function isRepeatable({ content }: Opened): boolean {
   return content.type === ContentType.notice && decodeNotice(content.data).reason === 'discarded';
 }
 
-/** Says whether a relay that has written a frame to an extended session keeps it until it is acknowledged. */
-export function isKept(f: Frame): boolean {
-  return !isZero(f.id) && (f.flags & Flag.ephemeral) === 0;
-}
-
 /**
  * Returns the delivery queue of a message. Queues are separate because a file offer may wait for
  * the user, and a listener for a file.

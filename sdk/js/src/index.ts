@@ -6,7 +6,7 @@ export { formatPairing, type Pairing, parsePairing } from './pairing.js';
 export { type OwnCode, type RelayCode, SottoError } from './errors.js';
 export type { Off } from './events.js';
 export type { AcceptFile, FileOffer, FileProgress } from './filereceive.js';
-export type { SendFileOptions } from './filesend.js';
+export type { SendFileOptions } from './sending.js';
 export type { Group } from './groups.js';
 export type { Names } from './crypto/group.js';
 export type { RelayInfo } from './handshake.js';

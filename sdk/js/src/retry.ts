@@ -1,3 +1,4 @@
+import { onEvents } from './events.js';
 import { sleep } from './pacer.js';
 
 /** The pauses between attempts to connect. */
@@ -24,13 +25,4 @@ export class Retry {
   hurry(): void {
     this.over?.abort();
   }
-}
-
-/** Calls f at events of a browser, which Node has not, until the returned function is called. */
-export function onEvents(types: string[], f: () => void): () => void {
-  if (typeof globalThis.addEventListener !== 'function') return () => undefined;
-  for (const type of types) globalThis.addEventListener(type, f);
-  return () => {
-    for (const type of types) globalThis.removeEventListener(type, f);
-  };
 }

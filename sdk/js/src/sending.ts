@@ -5,10 +5,22 @@ import type { Content } from './crypto/content.js';
 import { encodePart, type FileControl, Layout } from './crypto/filepart.js';
 import type { Key } from './crypto/identity.js';
 import { asError, SottoError } from './errors.js';
-import type { SendFileOptions } from './filesend.js';
 import { type Pending, reaches } from './outbox.js';
 import { sleep } from './pacer.js';
 import type { Handling, SendOptions } from './sender.js';
+
+export interface SendFileOptions {
+  /** The file name, without a directory. Default: the name of the File. Required for other Blobs. */
+  name?: string;
+  /** Called with the number of bytes that the recipient has confirmed, and the total. */
+  onProgress?(done: number, size: number): void;
+  /** Called when the whole file has been left at the relay, because the recipient did not answer. */
+  onStored?(): void;
+  /** With `stored`, `sendFile` also resolves at that point. Default: `read`, when the recipient has the file. */
+  until?: 'stored' | 'read';
+  /** An abort cancels the transfer. */
+  signal?: AbortSignal;
+}
 
 /** How many bytes go with an offer: few, as they come unasked. */
 const firstPart = 16 << 10;

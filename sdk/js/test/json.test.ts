@@ -173,7 +173,8 @@ const python = ['/usr/bin/python3', 'python3'].find((name) => {
   }
 });
 
-test('libsodium reads what we send, and we read what it sends', { skip: python === undefined && 'there is no PyNaCl' }, async () => {
+test('libsodium reads what we send, and we read what it sends', { skip: !python && !process.env.SOTTO_REQUIRE_TOOLS && 'there is no PyNaCl' }, async () => {
+  assert.ok(python, 'PyNaCl is required; install python3-nacl');
   const alice = await newClient({ address: 'js' });
   const client = fileURLToPath(new URL('examples/python/client.py', root));
   const args = ['-u', client, '--relay', new URL(tcp).host, '--address', 'py', '--to', 'js', '--text', 'from Python', '--wait', '60'];
