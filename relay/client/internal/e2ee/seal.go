@@ -10,7 +10,7 @@ import (
 )
 
 // ErrClearFile is returned for a file in a DATA frame, which has no room for its name.
-var ErrClearFile = errors.New("Clear cannot carry a file name; send the File sealed or with Signed")
+var ErrClearFile = errors.New("the option Clear cannot carry a file name; send the File sealed or with Signed")
 
 // A Sealer fills in the payload and signature of outgoing frames. Their ID must be set before.
 type Sealer struct {
