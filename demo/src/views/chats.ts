@@ -7,7 +7,7 @@ import type { App } from '../app.js';
 import type { Contact } from '../book.js';
 import { announce, coalesced, h } from '../dom.js';
 import { sameRelay } from '../relays.js';
-import { cutName, messageOf, shortKey, time } from '../text.js';
+import { cutName, messageOf, time } from '../text.js';
 import { blockedCard } from './blocked.js';
 import { avatar, nameOf } from './contact.js';
 import { TalkView } from './talk.js';
