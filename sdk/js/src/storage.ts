@@ -101,11 +101,14 @@ export class WebStorage implements Storage {
 }
 
 /** JSON, in which bytes are {"$bytes": base64}. */
-function toText(value: unknown): string {
-  return JSON.stringify(value, (_, v) => (v instanceof Uint8Array ? { $bytes: base64(v) } : v));
+export function toText(value: unknown): string {
+  return JSON.stringify(value, function (this: Record<string, unknown>, name, v) {
+    const original = this[name]; // v is the result of toJSON, which a Buffer has
+    return original instanceof Uint8Array ? { $bytes: base64(original) } : v;
+  });
 }
 
-function fromText(text: string): unknown {
+export function fromText(text: string): unknown {
   return JSON.parse(text, (_, v) => (typeof v?.$bytes === 'string' ? fromBase64(v.$bytes) : v));
 }
 
