@@ -14,7 +14,6 @@ import (
 	"github.com/sotto-relay/sotto/transport"
 )
 
-
 // endedConn records why it was ended.
 type endedConn struct {
 	Conn
