@@ -9,7 +9,7 @@ import (
 )
 
 // Deliver sends a message on behalf of the embedding program, as if a session of d had sent
-// it. m.Data must be in d's wire format. m.From is used as given, and the Policy is not
+// it. m.Data must be in d's wire format. m.From is not checked, and the Policy is not
 // consulted.
 //
 // Deliver waits until the message is delivered, stored or refused; a refusal is an Outcome,
@@ -20,6 +20,7 @@ func (s *Server) Deliver(ctx context.Context, d Dialect, m *Message) (Outcome, e
 		return Outcome{Code: CodeGoingAway}, err
 	}
 	defer s.tasks.End()
+	m.To, m.From = canonical(m.To), canonical(m.From)
 	limits := s.limits.ForDialect(d)
 	sender := &waitingSender{server: s, dialect: d.Name(), quota: quotaOf(&limits), settled: make(chan Receipt, 1)}
 	o := s.router.Send(m, delivery.Origin{Sender: sender, Flusher: &sender.flusher, Quota: &sender.quota}, time.Time{})
@@ -54,7 +55,7 @@ func (s *Server) Remove(ctx context.Context, to Address, seqs ...uint64) (int, e
 		return 0, err
 	}
 	defer s.tasks.End()
-	return s.router.Remove(ctx, to, seqs...)
+	return s.router.Remove(ctx, canonical(to), seqs...)
 }
 
 // Watch returns a channel that receives a value after a message has been stored for a.
@@ -62,28 +63,28 @@ func (s *Server) Remove(ctx context.Context, to Address, seqs ...uint64) (int, e
 // to stop watching; the channel is never closed.
 func (s *Server) Watch(a Address) (stored <-chan struct{}, cancel func()) {
 	s.init()
-	return s.router.Watch(a)
+	return s.router.Watch(canonical(a))
 }
 
 // Waiting reports whether messages for a are in the inbox or being written to it. It returns
 // true if the inbox fails.
 func (s *Server) Waiting(a Address) bool {
 	s.init()
-	return s.router.Waiting(a)
+	return s.router.Waiting(canonical(a))
 }
 
 // Online reports whether a session has the address a. A Forwarder may call Online and
 // Waiting at any time.
 func (s *Server) Online(a Address) bool {
 	s.init()
-	return s.router.Online(a)
+	return s.router.Online(canonical(a))
 }
 
 // Flush starts a new pass over the inbox of a, to deliver entries whose lease has ended. It
 // does not wait, and does nothing if a has no session.
 func (s *Server) Flush(a Address) {
 	s.init()
-	s.router.Rescan(a)
+	s.router.Rescan(canonical(a))
 }
 
 // Tell passes a notice about a message sent by a to the sessions of a, or to the [Follower]
@@ -93,5 +94,5 @@ func (s *Server) Tell(a Address, n Notice) {
 	var f sendq.Flusher
 	f.Hold()
 	defer f.Release()
-	s.router.Notify(a, n, &f)
+	s.router.Notify(canonical(a), n, &f)
 }

@@ -27,7 +27,8 @@ var ErrServerClosed = errors.New("relay: server closed")
 // A Server relays messages between the connections it is given. The zero value
 // works: it relays between live connections and stores nothing. Fields are set
 // before the first use and not changed afterwards. All methods may be called
-// concurrently.
+// concurrently. Where they take the address of a key, its name may also be in hex; see
+// also [KeyAddress].
 type Server struct {
 	// Inbox stores messages for offline recipients. If nil, such messages are refused. The
 	// server does not close it.

@@ -55,7 +55,7 @@ func (s *Server) Kick(who Match, why *Refusal) int {
 	if why == nil {
 		why = &Refusal{Code: CodeDenied}
 	}
-	who.Source = unmapped(who.Source)
+	who.Address, who.Source = canonical(who.Address), unmapped(who.Source)
 	var kicked []*Port
 	ctx, cancel := context.WithTimeout(context.Background(), kickGrace)
 	defer cancel()

@@ -46,8 +46,8 @@ func TestEveryLimitHasAName(t *testing.T) {
 	}
 	unnamed(l.relay, "Unmetered", "Dialects")
 	unnamed(*l.dialects["brep"], "MessageBytes", "Aliases", "AliasChain", "TopicBytes", "TopicLevels", "SenderTotal", "OutboxMessages", "OutboxBytes")
-	unnamed(*l.dialects["json"], "PublicationRate", "PublicationBurst", "UnreadyBytes", "Aliases", "AliasChain", "SenderTotal", "OutboxMessages", "OutboxBytes", "ControlBytes")
-	unnamed(*l.dialects["blind"], "PublicationRate", "PublicationBurst", "InboxSenderBytes",
+	unnamed(*l.dialects["json"], "Watches", "PublicationRate", "PublicationBurst", "UnreadyBytes", "Aliases", "AliasChain", "SenderTotal", "OutboxMessages", "OutboxBytes", "ControlBytes")
+	unnamed(*l.dialects["blind"], "Watches", "PublicationRate", "PublicationBurst", "InboxSenderBytes",
 		"MessageBytes", "UnreadyBytes", "ReadyTimeout", "GroupMembers", "Subscriptions", "Matches", "TopicBytes", "TopicLevels",
 		"InboxMessages", "InboxBytes", "InboxPerSender", "SenderTotal", "InboxTTL", "DropOldest", "ControlBytes")
 }

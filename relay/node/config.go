@@ -182,8 +182,6 @@ func (c *Config) checkDerived() error {
 		{m.State != nil, "Mesh.State", "Store"},
 		{m.Advertise != "", "Mesh.Advertise", "Advertise"},
 		{m.Logger != nil, "Mesh.Logger", "Logger"},
-		{inboxLimits(c.Limits.Dialects["mesh"], relay.DialectLimits{}) != relay.DialectLimits{},
-			`Limits.Dialects["mesh"].Inbox*`, `Limits.Dialects["brep"]`},
 	} {
 		if f.isSet {
 			return fmt.Errorf("do not set Config.%s; it follows from Config.%s", f.name, f.source)

@@ -41,7 +41,6 @@ func TestBadConfig(t *testing.T) {
 		"follows from Config.SealedOnly":        {Mesh: &mesh.Config{SealedOnly: true}},
 		"do not set Config.JSON.Identity":       {JSON: jsonmsg.Dialect{Identity: id}},
 		"follows from Config.JSON.Datagram":     {UDP: udp.Options{MaxDatagram: 1}},
-		`from Config.Limits.Dialects["brep"]`:   {Limits: limits("mesh", relay.DialectLimits{InboxMessages: 1})},
 		"ByteBurst is 1":                        {Limits: limits("json", relay.DialectLimits{ByteRate: 1, ByteBurst: 1})},
 		"invalid Config.Mesh.Peers[0]":          {Mesh: &mesh.Config{Peers: []mesh.Peer{{Address: "127.0.0.1"}}}},
 		"set Config.Mesh.PrivateAddresses":      {Mesh: &mesh.Config{Peers: []mesh.Peer{{Address: "ws://127.0.0.1:1"}}}},
@@ -95,7 +94,7 @@ func TestSettingsReachEveryPart(t *testing.T) {
 	assert.True(t, c.Brep.SealedOnly && c.Mesh.SealedOnly)
 	assert.True(t, c.Brep.Identity == id && c.JSON.Identity == id && c.Mesh.Identity == id && *c.Mailbox.Relay == id.Public())
 	assert.Equal(t, []string{c.Advertise, c.Advertise}, []string{c.Brep.Advertise, c.Mesh.Advertise})
-	assert.Equal(t, relay.DialectLimits{InboxMessages: 2, InboxTTL: time.Hour, MessageBytes: 9<<20 + frame.EntryOverhead}, c.Limits.Dialects["mesh"])
+	assert.Equal(t, relay.DialectLimits{MessageBytes: 9<<20 + frame.EntryOverhead}, c.Limits.Dialects["mesh"])
 	assert.Equal(t, 500, c.UDP.MaxDatagram)
 	assert.Zero(t, c.Brep.PingInterval, "a WebSocket has pings of its own")
 	assert.Equal(t, 30*time.Second, withPings(c.Brep).PingInterval)

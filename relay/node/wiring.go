@@ -61,26 +61,16 @@ func dialRelay(ctx context.Context, address string, d *net.Dialer) (transport.Co
 	return ws.Dialer(address, &ws.DialOptions{Dial: d.DialContext})(ctx)
 }
 
-// withLinkLimits returns limits under which links carry and store what brep clients may send.
+// withLinkLimits returns limits under which links carry the largest message that brep clients may
+// send.
 func withLinkLimits(l relay.Limits, defaultMessageBytes int) relay.Limits {
-	clients := l.Dialects["brep"]
-	links := inboxLimits(clients, l.Dialects["mesh"])
-	if clients.MessageBytes > defaultMessageBytes {
-		links.MessageBytes = max(links.MessageBytes, frame.EntryOverhead+clients.MessageBytes)
+	if largest := l.Dialects["brep"].MessageBytes; largest > defaultMessageBytes {
+		links := l.Dialects["mesh"]
+		links.MessageBytes = max(links.MessageBytes, frame.EntryOverhead+largest)
+		l.Dialects = maps.Clone(l.Dialects)
+		l.Dialects["mesh"] = links
 	}
-	dialects := map[string]relay.DialectLimits{}
-	maps.Copy(dialects, l.Dialects)
-	dialects["mesh"] = links
-	l.Dialects = dialects
 	return l
-}
-
-// inboxLimits returns base with the inbox limits of from.
-func inboxLimits(from, base relay.DialectLimits) relay.DialectLimits {
-	base.InboxMessages, base.InboxBytes, base.InboxTTL = from.InboxMessages, from.InboxBytes, from.InboxTTL
-	base.InboxPerSender, base.InboxSenderBytes = from.InboxPerSender, from.InboxSenderBytes
-	base.SenderTotal, base.DropOldest = from.SenderTotal, from.DropOldest
-	return base
 }
 
 // newServer returns the server of a derived Config, and its mesh or nil.

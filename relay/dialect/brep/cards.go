@@ -131,7 +131,7 @@ func (s *session) getCard(ctx context.Context, q *request) error {
 	mesh, ok := s.dialect.Mesh.(cardMesh)
 	// A client that is connected here keeps its card here up to date.
 	current := key != s.key && (local.Card != nil || local.Legacy) &&
-		s.port.Online(relay.Address{Realm: relay.RealmBrep, Name: string(key[:])})
+		s.port.Online(relay.KeyAddress(key))
 	if !ok || current {
 		s.answerCard(q, local, reportLegacy)
 		return nil

@@ -41,7 +41,7 @@ func (s *session) servers() frame.NodeInfo {
 // for this relay alone. Who logs in with the relay's own key is its operator, and hears
 // what the mesh knows.
 func (s *session) whereIs(client [32]byte) error {
-	here := s.port.Online(relay.Address{Realm: relay.RealmBrep, Name: string(client[:])})
+	here := s.port.Online(relay.KeyAddress(client))
 	self := s.dialect.Identity.Public()
 	operator := s.key == self
 	switch {

@@ -30,7 +30,7 @@ func (s *session) watch(_ context.Context, q *request) error {
 	if err != nil {
 		return err
 	}
-	return instead(s.port.Watch(relay.Address{Realm: relay.RealmBrep, Name: string(key[:])}, func(online bool) {
+	return instead(s.port.Watch(relay.KeyAddress(key), func(online bool) {
 		s.respond(q, frame.AppendPresence(nil, key.String(), online))
 	}), errWatches)
 }
@@ -40,7 +40,7 @@ func (s *session) unwatchKey(_ context.Context, q *request) error {
 	if err != nil {
 		return err
 	}
-	s.port.Unwatch(relay.Address{Realm: relay.RealmBrep, Name: string(key[:])})
+	s.port.Unwatch(relay.KeyAddress(key))
 	return s.done(q)
 }
 

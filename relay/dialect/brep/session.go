@@ -164,7 +164,7 @@ func (s *session) authenticate(ctx context.Context, f frame.Brep) error {
 	}
 	s.port.SetForm(s.form)
 	claim := relay.Claim{
-		Address:  relay.Address{Realm: relay.RealmBrep, Name: string(s.key[:])},
+		Address:  relay.KeyAddress(s.key),
 		Greeting: answer.Append(nil),
 		Kind:     transport.Binary,
 		Weak:     peer.Version == 1,
