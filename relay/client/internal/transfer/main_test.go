@@ -20,6 +20,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/race"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
@@ -256,4 +257,18 @@ func (n *node) has(name string, want []byte) {
 	require.NoError(n.t, err)
 	require.True(n.t, bytes.Equal(want, got), "%s: %d bytes, want %d", name, len(got), len(want))
 	require.NotContains(n.t, n.saved(), "hidden")
+}
+
+// downloads returns the number of active incoming transfers, as seen by the receiver's goroutine.
+func (n *node) downloads() int {
+	count := make(chan int)
+	n.in.jobs.post(0, func() { count <- len(n.in.active) })
+	return <-count
+}
+
+// skipInRace skips a test that is slow with the race detector and adds no concurrency.
+func skipInRace(t *testing.T) {
+	if race.Enabled {
+		t.Skip("too slow with the race detector")
+	}
 }

@@ -32,6 +32,7 @@ func parts(name string, data []byte) []crypto.TransferPart {
 // TestFileLies: parts that are not what was announced make no file and leave
 // nothing behind, and the receiver says so at once.
 func TestFileLies(t *testing.T) {
+	skipInRace(t)
 	data := content(3 * part)
 	edit := func(change func(p []crypto.TransferPart)) []crypto.TransferPart {
 		p := parts("a", data)
@@ -65,7 +66,7 @@ func TestFileLies(t *testing.T) {
 				}
 				require.True(t, h.cancelled)
 				require.Empty(t, b.saved())
-				require.Empty(t, b.in.active)
+				require.Zero(t, b.downloads())
 				if e, n := b.last(); n > 0 {
 					require.Equal(t, ErrDamaged, e.Err)
 				}
@@ -151,7 +152,7 @@ func TestFileLimits(t *testing.T) {
 			for n := range 3 {
 				h = &hand{node: h.node, t: t, to: h.to, id: [16]byte{byte(n)}}
 				h.begin()
-				room := n < 2 && len(b.in.active) < 5
+				room := n < 2 && b.downloads() < 5
 				h.part(parts("a", data)[0])
 				require.Equal(t, room, h.accepted, "%d %d", from, n)
 				require.Equal(t, !room, h.cancelled)
@@ -162,17 +163,17 @@ func TestFileLimits(t *testing.T) {
 				hands = append(hands, h)
 			}
 		}
-		require.Len(t, b.in.active, 5)
+		require.Equal(t, 5, b.downloads())
 		time.Sleep(20 * time.Hour)
 		hands[0].part(parts("a", data)[1])
 		time.Sleep(9 * time.Hour) // it is looked at four times a day
 		synctest.Wait()
-		require.Len(t, b.in.active, 1, "the one with progress")
+		require.Equal(t, 1, b.downloads(), "the one with progress")
 		require.Equal(t, []string{"hidden"}, b.saved())
 		require.True(t, hands[1].cancelled)
 		time.Sleep(24 * time.Hour)
 		synctest.Wait()
-		require.Empty(t, b.in.active)
+		require.Zero(t, b.downloads())
 		require.Empty(t, b.saved())
 	})
 }
@@ -200,7 +201,7 @@ func TestFileStrangers(t *testing.T) {
 		for n := range byte(4) {
 			require.Equal(t, n < 3, offer(known, n), n)
 		}
-		require.Len(t, b.in.active, 5)
+		require.Equal(t, 5, b.downloads())
 	})
 }
 
@@ -223,6 +224,7 @@ func TestFileCancelFlood(t *testing.T) {
 // TestFileStrays: who sends parts of nothing does not have it forgotten which files
 // came.
 func TestFileStrays(t *testing.T) {
+	skipInRace(t)
 	run(t, func(t *testing.T, r *network) {
 		bob := identity(t, 2)
 		b := r.receiver(bob, nil)

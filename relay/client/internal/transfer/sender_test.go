@@ -15,6 +15,7 @@ import (
 // TestFileSender: a sender goes back when it is told to, but not for ever, and is
 // not led astray by nonsense.
 func TestFileSender(t *testing.T) {
+	skipInRace(t)
 	run(t, func(t *testing.T, r *network) {
 		bob := identity(t, 2)
 		a := r.receiver(identity(t, 1), nil)
@@ -66,6 +67,7 @@ func TestFileSender(t *testing.T) {
 // TestFileReminder: a receiver that says no more, as one that was killed before what
 // it said was sent, gets the offer again; one that is away, once.
 func TestFileReminder(t *testing.T) {
+	skipInRace(t)
 	run(t, func(t *testing.T, r *network) {
 		bob := identity(t, 2)
 		a := r.receiver(identity(t, 1), nil)
