@@ -261,6 +261,7 @@ test('rooms are for all who enter', { skip }, async () => {
   await ben.page.getByLabel('Nickname').fill(wide('Ben'));
   await ben.page.getByRole('button', { name: 'Enter' }).click();
   await ben.page.getByText('1 other is here.').waitFor();
+  await both((p) => p.page.getByText('2 members').waitFor());
   await ben.page.getByLabel('Message the room').fill('anybody?');
   await ben.page.keyboard.press('Enter');
   await ann.sees('anybody?', 'Ben');
@@ -268,7 +269,9 @@ test('rooms are for all who enter', { skip }, async () => {
   await ann.page.keyboard.press('Enter');
   await ben.sees('me!', 'Ann');
   await audit('a room');
-  await both((p) => p.page.getByRole('button', { name: 'Leave' }).click());
+  await ben.page.getByRole('button', { name: 'Leave' }).click();
+  await ann.page.getByText('1 member', { exact: true }).waitFor();
+  await ann.page.getByRole('button', { name: 'Leave' }).click();
 });
 
 /** Has both play a game, and returns them in the order of who begins. */

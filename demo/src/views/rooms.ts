@@ -1,7 +1,7 @@
 // Rooms: site chat, for whoever comes. It is signed, so that nobody speaks for another,
 // and not sealed, since anybody may listen.
 
-import type { Key, Room } from '../../../sdk/js/src/index.js';
+import type { JoinedRoom, Key, Room } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
 import { announce, button, h } from '../dom.js';
 import { cutName, hue, messageOf, shortKey, time } from '../text.js';
@@ -78,6 +78,7 @@ export class RoomsView {
 class RoomTalk {
   readonly element: HTMLElement;
   private readonly title = h('h2', { class: 'grow clip' });
+  private readonly count = h('span', { class: 'muted small', role: 'status' });
   private readonly list = h('ol');
   private readonly scroll = h('div', { class: 'messages', role: 'log', 'aria-label': 'Room messages', tabindex: 0 }, this.list);
   private readonly text: HTMLInputElement;
@@ -87,16 +88,17 @@ class RoomTalk {
   constructor(private readonly app: App, private readonly nick: string, leave: () => void) {
     this.text = h('input', { id: 'room-say', 'aria-label': 'Message the room', placeholder: 'Message the room', autocomplete: 'off', maxlength: 2000 });
     this.element = h('section', { class: 'talk card', 'aria-label': 'Room' },
-      h('div', { class: 'talk-head' }, this.title, button('Leave', leave, { class: 'quiet' })),
+      h('div', { class: 'talk-head' }, this.title, this.count, button('Leave', leave, { class: 'quiet' })),
       this.scroll,
       h('form', { class: 'composer', submit: (e: Event) => this.say(e) }, this.problem,
         h('div', { class: 'composer-row' }, this.text, h('button', { class: 'primary' }, 'Send'))),
     );
   }
 
-  entered(room: Room): void {
+  entered(room: JoinedRoom): void {
     this.room = room;
     this.title.textContent = room.name;
+    room.on('members', (n) => (this.count.textContent = `${n} ${n === 1 ? 'member' : 'members'}`));
     const others = room.members - 1;
     this.note(others === 0 ? 'You are the first here.' : `${others} ${others === 1 ? 'other is' : 'others are'} here.`);
     this.text.focus();

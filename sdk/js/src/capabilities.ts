@@ -23,6 +23,10 @@ export function knowsSkipping(answer: Answer): boolean {
   return typeof answer.time === 'number';
 }
 
+export function knowsPresence({ features }: Answer): boolean {
+  return Array.isArray(features) && features.includes('presence');
+}
+
 /** The latest answer to `capabilities`. */
 export class Capabilities {
   /** How far the local clock is ahead of the relay's at least, in ms. */

@@ -1,6 +1,7 @@
 import { Acks } from './acks.js';
 import { keepAttached } from './attach.js';
-import { Capabilities, knowsSkipping } from './capabilities.js';
+import { Capabilities, knowsPresence, knowsSkipping } from './capabilities.js';
+import { aBoolean, aSignal, check, optional } from './check.js';
 import { Connection } from './connection.js';
 import { Contacts } from './contacts.js';
 import type { Key } from './crypto/identity.js';
@@ -18,7 +19,8 @@ import { Notices } from './notices.js';
 import type { ClientEvents, ClientOptions } from './options.js';
 import { Outbox, untilAborted } from './outbox.js';
 import { Pacer } from './pacer.js';
-import { type GroupOption, type Publication, Publications, type Room } from './publications.js';
+import { Visibility, type Watch, Watches } from './presence.js';
+import { type GroupOption, type JoinedRoom, type Publication, Publications } from './publications.js';
 import { Receiver } from './receiver.js';
 import { Records } from './records.js';
 import { type Answer, Requests } from './requests.js';
@@ -52,6 +54,8 @@ export class Client extends Emitter<ClientEvents> {
   private readonly sender: Sender;
   private readonly publications: Publications;
   private readonly matches: Matches;
+  private readonly visibility: Visibility;
+  private readonly watches: Watches;
   private readonly acks: Acks;
   private readonly receiver: Receiver;
   private readonly role: Role;
@@ -114,6 +118,8 @@ export class Client extends Emitter<ClientEvents> {
       onGap: (gap) => this.emit('gap', gap),
     });
     this.matches = new Matches(this.requests);
+    this.visibility = new Visibility(options.visible ?? false, this.requests, onError);
+    this.watches = new Watches(this.requests, onError);
     const notices = new Notices({
       keyring: this.keyring, contacts: this.contacts, outbox: this.outbox, sender: this.sender,
       onFailure: (failure) => this.emit('refused', failure),
@@ -329,8 +335,28 @@ export class Client extends Emitter<ClientEvents> {
    * Joins a room and calls f for each message from the others. After a reconnect the client
    * rejoins and emits `gap`.
    */
-  join(room: string, f: (p: Publication) => void, options: GroupOption & { signal?: AbortSignal }): Promise<Room> {
+  join(room: string, f: (p: Publication) => void, options: GroupOption & { signal?: AbortSignal }): Promise<JoinedRoom> {
     return this.publications.join(room, f, options, options.signal);
+  }
+
+  /**
+   * Sets whether others at the same relay can see this identity: in `present` of its rooms, and
+   * with `watch` unless they are blocked. The choice is restored after every reconnect. An older
+   * relay refuses with `unknown-verb`. After an error, the client is invisible from its next login on.
+   */
+  async setVisible(visible: boolean): Promise<void> {
+    check('visible', visible, aBoolean);
+    return this.visibility.set(visible);
+  }
+
+  /**
+   * Starts watching a key, and resolves with the relay's first answer. The key is online while it
+   * is connected to the same relay, is visible, and has not blocked this identity. An older relay
+   * refuses with `unknown-verb`. By default a relay allows 1,000 keys, and refuses more with `quota`.
+   */
+  async watch(key: Key, signal?: AbortSignal): Promise<Watch> {
+    check('the signal', signal, optional(aSignal));
+    return this.watches.watch(readKey(key), signal);
   }
 
   /**
@@ -461,7 +487,10 @@ export class Client extends Emitter<ClientEvents> {
       this.warned = true;
       this.emit('insecure', { url });
     }
-    this.requests.connect(session, [this.relay.request(), ...this.publications.rejoin(), ...this.matches.again()]);
+    this.requests.connect(session, [
+      ...this.visibility.restore(), this.relay.request(), ...this.publications.rejoin(), ...this.watches.restore(), ...this.matches.again(),
+    ]);
+    if (session.legacy) this.forgetPresence();
     this.outbox.removeOld();
     this.outbox.rewind();
     this.filesIn.rewind();
@@ -503,12 +532,21 @@ export class Client extends Emitter<ClientEvents> {
 
   private notice(notice: Answer): void {
     if (notice.t === 'gap') this.publications.gap(notice.topic);
+    else if (notice.t === 'roster') this.publications.roster(notice);
+    else if (notice.t === 'presence') this.watches.apply(notice);
     else this.matches.take(notice);
+  }
+
+  /** Drops what an earlier relay said about presence, when the current one has none. */
+  private forgetPresence(): void {
+    this.publications.forgetPresent();
+    this.watches.forget();
   }
 
   /** Takes the relay's answer to `capabilities`. */
   private adopt(answer: Answer): void {
     this.pacer.adopt(answer);
+    if (!knowsPresence(answer)) this.forgetPresence();
     if (knowsSkipping(answer)) this.session?.download.announce(0);
     const clock = this.relay.wrongClock;
     if (clock !== undefined) this.warn('clock', clock, new Error(clock.message));

@@ -36,6 +36,8 @@ export interface ClientOptions {
    * another browser tab uses the same identity and relay. With false it takes over.
    */
   secondary?: boolean;
+  /** Lets others at the relay see that this identity is online, and in which of their rooms. Default: false. */
+  visible?: boolean;
   /** The WebSocket class. Default: the global one, which Node has from version 22 on. */
   WebSocket?: WebSocketClass;
   /**

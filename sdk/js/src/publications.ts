@@ -6,9 +6,11 @@ import type { Names } from './crypto/group.js';
 import type { Key } from './crypto/identity.js';
 import { verify } from './crypto/verify.js';
 import { asError, malformed, SottoError } from './errors.js';
+import type { Off } from './events.js';
 import { matches } from './filters.js';
 import type { Group } from './groups.js';
 import type { Answer, Ask, Requests } from './requests.js';
+import { type RoomEvents, Roster } from './roster.js';
 import type { Sender } from './sender.js';
 import { Flag, type Frame, Type } from './wire/frame.js';
 import { decodePublication, frameToSign } from './wire/payload.js';
@@ -61,11 +63,19 @@ interface Subscription {
 /** A room that was joined. */
 export interface Room {
   readonly name: string;
-  /** The number of members, including this client, that the relay reported at the latest join. */
+  /** The number of members, including this client and invisible ones. An older relay reports it only at each join. */
   readonly members: number;
   /** Sends to all others who are in the room, and waits for the relay's receipt. */
   send(body: string | Uint8Array): Promise<void>;
   leave(): Promise<void>;
+}
+
+/** A room with its presence. It keeps the last known state while there is no connection. */
+export interface JoinedRoom extends Room {
+  /** The keys of the visible members in ascending order, at most 1,000. Empty with an older relay. */
+  readonly present: Key[];
+  /** Adds a listener for the current state and later changes, until `leave`, and returns a function that removes it. */
+  on<K extends keyof RoomEvents>(name: K, f: (value: RoomEvents[K]) => unknown): Off;
 }
 
 /** Whom a publication is for. */
@@ -78,7 +88,8 @@ interface Target {
 interface Joined {
   f: Listener;
   how: GroupOption;
-  members: number;
+  roster: Roster;
+  confirmed: boolean; // by this relay or an earlier one
 }
 
 export interface PublicationsOptions {
@@ -168,16 +179,15 @@ export class Publications {
   }
 
   /** Joins a room, once the relay has agreed. */
-  async join(name: string, f: Listener, how: GroupOption, signal?: AbortSignal): Promise<Room> {
+  async join(name: string, f: Listener, how: GroupOption, signal?: AbortSignal): Promise<JoinedRoom> {
     checkHow(how);
     if (this.rooms.has(name)) throw malformed('already in that room; leave it before joining again');
-    const joined: Joined = { f, how, members: 0 };
+    const roster = new Roster(this.options.onError);
+    const joined: Joined = { f, how, roster, confirmed: false };
     this.rooms.set(name, joined);
     try {
-      const answer = await this.options.requests.ask('join_room', { room: name }, signal);
-      const members = membersOf(answer);
-      if (members === undefined) throw malformed('the answer of the relay has no member count');
-      joined.members = members;
+      await this.options.requests.ask('join_room', { room: name, roster: true }, signal, (answer) => (joined.confirmed = roster.count(answer)));
+      if (!joined.confirmed) throw malformed('the answer of the relay has no member count');
     } catch (err) {
       this.rooms.delete(name);
       if (signal?.aborted) this.options.requests.ask('leave_room', { room: name }).catch(() => undefined); // it may have been asked
@@ -186,8 +196,12 @@ export class Publications {
     return {
       name,
       get members() {
-        return joined.members;
+        return roster.members;
       },
+      get present() {
+        return roster.present;
+      },
+      on: (event, listener) => roster.on(event, listener),
       send: async (body) => {
         if (this.rooms.get(name) !== joined) throw new SottoError('not-in-room', name);
         const content = contentOf(body);
@@ -196,6 +210,7 @@ export class Publications {
       leave: async () => {
         if (this.rooms.get(name) !== joined) return;
         this.rooms.delete(name);
+        roster.close();
         await this.options.requests.ask('leave_room', { room: name });
       },
     };
@@ -210,14 +225,28 @@ export class Publications {
       asks.push({ verb: 'subscribe', fields: { topic }, settle: (_, err) => err && this.options.onError(err) });
     }
     for (const [room, joined] of this.rooms) {
-      if (joined.members === 0) continue;
+      if (!joined.confirmed) continue;
       this.options.onGap({ room });
       asks.push({
-        verb: 'join_room', fields: { room },
-        settle: (answer, err) => (err ? this.options.onError(err) : (joined.members = membersOf(answer!) ?? joined.members)),
+        verb: 'join_room', fields: { room, roster: true },
+        settle: (answer, err) => {
+          if (err === undefined) return void joined.roster.count(answer!);
+          joined.roster.forgetKeys();
+          this.options.onError(err);
+        },
       });
     }
     return asks;
+  }
+
+  /** Takes a notice about the members of a room. */
+  roster(notice: Answer): void {
+    this.rooms.get(notice.room as string)?.roster.apply(notice);
+  }
+
+  /** Empties the lists of visible members, because the current relay sends none. */
+  forgetPresent(): void {
+    for (const { roster } of this.rooms.values()) roster.forgetKeys();
   }
 
   /** Takes a notice that publications were dropped. */
@@ -264,12 +293,6 @@ function checkHow(how: GroupOption): void {
 /** Returns the bytes, which whoever has given them may change from now on. */
 function contentOf(body: string | Uint8Array): Bytes {
   return typeof body === 'string' ? utf8(body) : new Uint8Array(body);
-}
-
-/** Returns how many are in a room, with us; nothing if the relay says something else. */
-function membersOf(answer: Answer): number | undefined {
-  const n = answer.members;
-  return Number.isSafeInteger(n) && (n as number) > 0 ? (n as number) : undefined;
 }
 
 /** Returns a topic or filter as relays see it. */

@@ -32,30 +32,46 @@ interface OpenRequest {
 export class Requests {
   private readonly open = new Map<number, OpenRequest>();
   private last = 0;
+  private asking = 0; // calls of ask that wait
   private session: Session | undefined;
   private error: SottoError | undefined;
 
   /** What the relay says unasked goes to onNotice. */
   constructor(private readonly onNotice: (notice: Answer) => void) {}
 
-  /** Sends a request, and waits for its answer, and for a connection before if there is none. */
-  async ask(verb: string, fields: Answer = {}, signal?: AbortSignal): Promise<Answer> {
+  /**
+   * Sends a request, and waits for its answer, and for a connection before if there is none.
+   * onAnswer gets the answer before any later notice is handled.
+   */
+  async ask(verb: string, fields: Answer = {}, signal?: AbortSignal, onAnswer?: (answer: Answer) => void): Promise<Answer> {
     signal?.throwIfAborted();
     if (this.error !== undefined) throw this.error;
     if (this.session?.legacy) throw new SottoError('legacy-session', 'the relay supports only handshake v1, which has no requests; use a sotto relay');
-    if (this.open.size >= maxOpen) throw new SottoError('quota', 'too many open requests; wait for some to finish');
+    if (this.asking >= maxOpen) throw new SottoError('quota', 'too many open requests; wait for some to finish');
     const number = ++this.last;
     const body = { t: verb, ...fields, req: number };
     if (utf8(JSON.stringify(body)).length > maxRequest) throw new SottoError('too-large', 'the request exceeds 64 KiB; shorten its arguments');
     const answer = new Promise<Answer>((resolve, reject) => {
-      this.open.set(number, { body, standing: false, settle: (a, err) => (a === undefined ? reject(err!) : resolve(a)) });
+      const settle: Ask['settle'] = (a, err) => {
+        if (a === undefined) return reject(err!);
+        onAnswer?.(a);
+        resolve(a);
+      };
+      this.open.set(number, { body, standing: false, settle });
     });
     if (this.session !== undefined) send(this.session, body);
+    this.asking++;
     try {
       return await untilAborted(answer, signal);
     } finally {
+      this.asking--;
       this.open.delete(number);
     }
+  }
+
+  /** Sends a request that concerns only the current session, if there is one, and ignores the answer. */
+  tell(verb: string, fields: Answer): void {
+    if (this.session?.legacy === false) send(this.session, { t: verb, ...fields, req: ++this.last });
   }
 
   /** Uses a session from now on: first for what opens it, then for what waits. */
