@@ -26,9 +26,9 @@ type Dialect struct {
 	// are counted; a legacy session is not notified. Publications are not affected.
 	SealedOnly bool
 
-	// Durable declares that the server's inbox survives a crash. It sets feature bit 0 of the
-	// handshake, which lets clients discard a message at the receipt "stored"
-	// (spec native.md, "Delivery").
+	// Durable declares that the server's inbox survives a crash, which lets clients discard a
+	// message at the receipt "stored" (spec native.md, "Delivery"). It is needed only for a store
+	// that is no inbox.DurabilityReporter, and is ignored for those of this module.
 	Durable bool
 
 	// Version and Transports are reported in response to a capabilities request.
@@ -118,7 +118,7 @@ func (d Dialect) NewSession(p *relay.Port) (relay.Session, error) {
 
 		AllowSecondary: true,
 	}
-	if d.Durable {
+	if p.Durable(d.Durable) {
 		cfg.Features |= handshake.FeatureDurable
 	}
 	if d.Mesh != nil {

@@ -138,7 +138,7 @@ func TestNoAnswer(t *testing.T) {
 
 func TestConfirmation(t *testing.T) {
 	for _, durable := range []bool{false, true} {
-		bubble(t, func(r *rig) { r.Durable = durable }, func(t *testing.T, r *rig) {
+		bubble(t, func(r *rig) { r.server.Inbox, r.Durable = silentStore{inbox.NewMemory(nil)}, durable }, func(t *testing.T, r *rig) {
 			got := r.login(identity(t, 1), formExtended).Relay()
 			want := handshake.Relay{Key: r.Identity.Public(), Version: 2, FirstContact: true}
 			if durable {

@@ -249,7 +249,7 @@ func (s *session) capabilities(_ context.Context, q *request) error {
 	if s.dialect.Mesh != nil {
 		c.Features = append(c.Features, "mesh")
 	}
-	if s.dialect.Durable {
+	if s.port.Durable(s.dialect.Durable) {
 		c.Features = append(c.Features, "durable")
 	}
 	s.respond(q, c.Append(nil))

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/relay"
 )
 
@@ -104,6 +105,7 @@ func TestAuth(t *testing.T) {
 func TestCapabilities(t *testing.T) {
 	bubble(t, func(r *rig) {
 		r.Version, r.Transports, r.Durable = "1.2", []string{"ws", "tcp"}, true
+		r.server.Inbox = silentStore{inbox.NewMemory(nil)}
 	}, func(t *testing.T, r *rig) {
 		p := r.login(identity(t, 1), formExtended)
 		var got struct {
