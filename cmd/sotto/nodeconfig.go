@@ -52,8 +52,14 @@ func dialectRemedy(scheme, dialect string) string {
 	return "add a --listen ws://HOST:PORT for it"
 }
 
-// version is that of the module that was built.
+// release is set by tools/release.
+var release string
+
+// version is that of the release, or else of the module that was built.
 func version() string {
+	if release != "" {
+		return release
+	}
 	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version != "" {
 		return info.Main.Version
 	}

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -48,7 +47,7 @@ const (
 
 // scarce says whether an error may pass by itself.
 func scarce(err error) bool {
-	for _, e := range []error{syscall.ENOSPC, syscall.EDQUOT, syscall.EMFILE, syscall.ENFILE} {
+	for _, e := range scarcityErrors {
 		if errors.Is(err, e) {
 			return true
 		}

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
+	"slices"
 )
 
 // ClientTLS shakes hands with the server at address, over nc, which it closes if
@@ -17,6 +18,8 @@ func ClientTLS(ctx context.Context, nc net.Conn, config *tls.Config, address str
 	if config.ServerName == "" {
 		config.ServerName, _, _ = net.SplitHostPort(address)
 	}
+	// net/http adds h2 to a config that is shared with it, but none of our transports speaks HTTP/2.
+	config.NextProtos = slices.DeleteFunc(slices.Clone(config.NextProtos), func(p string) bool { return p == "h2" })
 	t := tls.Client(nc, config)
 	if err := t.HandshakeContext(ctx); err != nil {
 		nc.Close()

@@ -77,7 +77,10 @@ func TestWriterResumes(t *testing.T) {
 	for seed := range uint64(60) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		out, pools := &fickle{random: random}, new(stream.Pools)
-		w := writer{masked: seed%2 == 0, secret: seed}
+		w := writer{masked: seed%2 == 0}
+		if w.masked {
+			w.keys = newMaskKeys()
+		}
 		var msgs [][]byte
 		for range random.IntN(20) {
 			msg := make([]byte, []int{random.IntN(10), random.IntN(1000), random.IntN(100_000)}[random.IntN(3)])
@@ -131,13 +134,15 @@ func TestWriterResumes(t *testing.T) {
 
 // TestMaskKeys expects the keys of a connection to differ, and those of two.
 func TestMaskKeys(t *testing.T) {
-	a, b := writer{masked: true, secret: 1}, writer{masked: true, secret: 2}
+	a, b := newMaskKeys(), newMaskKeys()
 	seen := map[[4]byte]bool{}
 	for i := range uint64(1000) {
 		seen[a.key(i)] = true
 		seen[b.key(i)] = true
 	}
-	assert.Len(t, seen, 2000)
+	assert.Greater(t, len(seen), 1995) // random keys may collide
+	first := a.key(7)
+	assert.Equal(t, first, a.key(7))
 }
 
 func TestMask(t *testing.T) {

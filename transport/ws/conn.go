@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"math"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"os"
@@ -48,7 +47,7 @@ func newConn(nc net.Conn, client bool, o *ConnOptions, p *stream.Pools, first []
 	c.in = reader{masked: !client, limit: o.Limit, pools: p, fill: c.fill, control: c.handleControl, since: c.start}
 	c.w = writer{masked: client}
 	if client {
-		c.w.secret = rand.Uint64()
+		c.w.keys = newMaskKeys()
 	}
 	c.Init(nc, stream.Config{
 		Pools:          p,

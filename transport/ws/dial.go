@@ -47,6 +47,9 @@ type DialOptions struct {
 // [transport.ErrInvalidAddress] or [transport.ErrRejected].
 //
 // The Conn is a [transport.TryWriter], a [transport.Batcher] and a [transport.Progresser].
+//
+// Under GOOS=js it uses the host's WebSocket, and is none of these. TLS and Header must then be
+// empty, a token goes into the query, and the Conn cannot detect a dead peer.
 func Dialer(rawURL string, o *DialOptions) transport.Dialer {
 	if o == nil {
 		o = &DialOptions{}
@@ -58,7 +61,12 @@ func Dialer(rawURL string, o *DialOptions) transport.Dialer {
 		if err != nil {
 			return nil, fmt.Errorf("ws: %w: %w", transport.ErrInvalidAddress, err)
 		}
-		c, err := dial(ctx, rawURL, o, &options, shared)
+		var c transport.Conn
+		if dialBrowser != nil && o.Dial == nil {
+			c, err = dialBrowser(ctx, u, o)
+		} else {
+			c, err = dial(ctx, rawURL, o, &options, shared)
+		}
 		if err != nil {
 			return nil, fmt.Errorf("ws: connecting to %s: %w", u.Host, err)
 		}

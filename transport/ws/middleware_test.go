@@ -3,8 +3,10 @@ package ws
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"log/slog"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -57,4 +59,23 @@ func TestHiddenConnectionIsLoggedOnce(t *testing.T) {
 func TestServerPreferenceSelectsSubprotocol(t *testing.T) {
 	client, _ := connect(t, false, nil, &Options{Subprotocols: []string{"a", "b"}}, &DialOptions{Subprotocols: []string{"b", "a"}})
 	assert.Equal(t, "a", client.Value(SubprotocolKey))
+}
+
+// net/http adds "h2" to the tls.Config that it is given.
+func TestTLSConfigSharedWithHTTP2(t *testing.T) {
+	server := httptest.NewUnstartedServer(Handler(closeAtOnce, nil))
+	server.EnableHTTP2 = true
+	server.TLS = &tls.Config{NextProtos: []string{"h2", "http/1.1"}}
+	server.StartTLS()
+	defer server.Close()
+	response, err := server.Client().Get(server.URL)
+	require.NoError(t, err)
+	require.NoError(t, response.Body.Close())
+	require.Equal(t, 2, response.ProtoMajor)
+
+	shared := server.Client().Transport.(*http.Transport).TLSClientConfig
+	c, err := Dialer("wss://"+server.Listener.Addr().String(), &DialOptions{TLS: shared})(t.Context())
+	require.NoError(t, err)
+	require.NoError(t, c.Close(transport.CloseNormal, ""))
+	assert.Contains(t, shared.NextProtos, "h2", "the caller's config is unchanged")
 }

@@ -1,8 +1,6 @@
 package ws
 
 import (
-	"encoding/binary"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 
@@ -15,10 +13,8 @@ import (
 type writer struct {
 	masked bool // we are the client
 
-	// Mask keys must not be known to whoever chooses the payload (RFC 6455,
-	// section 10.3), and the key of a message must be the same when the rest of
-	// it is written: so they follow from a secret and the message's number.
-	secret, number uint64
+	keys   *maskKeys // nil unless masked
+	number uint64    // of the next message
 
 	sent    int    // bytes of message number's frame that are out
 	control []byte // what is left of control frames that have begun to go out
@@ -43,7 +39,7 @@ func (w *writer) Frame(b []byte, kind uint8, msgs [][]byte) []byte {
 		if len(b)+maxHead >= full {
 			break
 		}
-		key := w.key(w.number + uint64(i))
+		key := w.keys.key(w.number + uint64(i))
 		payload := from - headSize(len(msg), w.masked)
 		if payload < 0 {
 			start := len(b)
@@ -124,17 +120,6 @@ func (w *writer) writeClose(out stream.Outlet, payload []byte) error {
 // midway says whether a frame is half out.
 func (w *writer) midway() bool { return w.sent > 0 || len(w.control) > 0 }
 
-// key is the mask key of a message: the splitmix64 generator at that number.
-func (w *writer) key(number uint64) (key [4]byte) {
-	if w.masked {
-		x := w.secret + number*0x9e3779b97f4a7c15
-		x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
-		x = (x ^ x>>27) * 0x94d049bb133111eb
-		binary.LittleEndian.PutUint32(key[:], uint32(x^x>>31))
-	}
-	return key
-}
-
 // A controlQueue holds the control frames that wait for a place between two
 // messages: the answer to the latest ping and a ping of ours. Any goroutine may
 // add to it.
@@ -180,11 +165,4 @@ func (q *controlQueue) take(b []byte, masked bool) []byte {
 	q.pong, q.ping = nil, nil
 	q.due.Store(false)
 	return b
-}
-
-func randomKey(masked bool) (key [4]byte) {
-	if masked {
-		binary.LittleEndian.PutUint32(key[:], rand.Uint32())
-	}
-	return key
 }

@@ -18,6 +18,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"runtime"
 	"sync/atomic"
 	"time"
 
@@ -98,6 +99,8 @@ func Config(target string, id *crypto.Identity, o *Options) (*client.Config, err
 	return t.config(id, o)
 }
 
+const pingInterval = 30 * time.Second
+
 func (t *target) config(id *crypto.Identity, o *Options) (*client.Config, error) {
 	if o == nil {
 		o = &Options{}
@@ -111,6 +114,9 @@ func (t *target) config(id *crypto.Identity, o *Options) (*client.Config, error)
 	c := &client.Config{Identity: id, Address: t.address(), Relay: t.relay, Encrypted: isEncrypted}
 	if t.isWeb() {
 		c.Dial = ws.Dialer(t.url.String(), &ws.DialOptions{TLS: o.TLS, Header: o.Header})
+		if runtime.GOOS == "js" { // browsers neither send pings nor report them
+			c.PingInterval = pingInterval
+		}
 		return c, nil
 	}
 	options := &tcp.DialOptions{TLS: o.TLS}
@@ -118,7 +124,7 @@ func (t *target) config(id *crypto.Identity, o *Options) (*client.Config, error)
 		options.TLS = &tls.Config{MinVersion: tls.VersionTLS12}
 	}
 	c.Dial = tcp.Dialer(t.url.Host, brepconn.Framing{}, options)
-	c.PingInterval = 30 * time.Second // unlike WebSocket, a stream does not detect a dead peer
+	c.PingInterval = pingInterval // unlike WebSocket, a stream does not detect a dead peer
 	return c, nil
 }
 

@@ -35,7 +35,7 @@ func TestDurableComesFromTheStore(t *testing.T) {
 			r.server.Inbox, r.server.Logger, r.Durable = c.store, slog.New(slog.NewTextHandler(&log, nil)), c.declared
 		}, func(t *testing.T, r *rig) {
 			for n := range byte(2) {
-				features := r.login(identity(t, n), formExtended).Relay().Features
+				features := r.login(identity(t, n+1), formExtended).Relay().Features
 				assert.Equal(t, c.want, features&handshake.FeatureDurable != 0, "%+v", c)
 			}
 		})
