@@ -16,6 +16,25 @@ import (
 
 // This file has the methods that the brep dialect calls.
 
+// CheckDialect logs an error, once, if the given settings of a brep.Dialect contradict the Config.
+// The dialect calls it for each connection.
+func (m *Mesh) CheckDialect(identity crypto.PublicKey, advertise string, sealedOnly bool) {
+	var setting string
+	switch {
+	case identity != m.self:
+		setting = "Identity"
+	case sealedOnly != m.cfg.SealedOnly:
+		setting = "SealedOnly"
+	case advertise != "" && m.cfg.Advertise != "" && advertise != m.cfg.Advertise:
+		setting = "Advertise"
+	default:
+		return
+	}
+	m.logMismatch.Do(func() {
+		m.cfg.Logger.Error("mesh: brep.Dialect and mesh.Config disagree; give both the same value, or use package relay/node", "setting", setting)
+	})
+}
+
 // Admits reports whether a link with the given relay would be accepted now: the Mesh is
 // running, and the key is admitted, not banned, and not the relay's own.
 func (m *Mesh) Admits(key crypto.PublicKey) (admitted bool) {

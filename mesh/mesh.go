@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -22,6 +23,8 @@ type Mesh struct {
 	exec     *serial.Executor // its lock guards the fields below, and all parts
 	parts    *parts           // nil until Run has started
 	watchers peering.Watchers
+
+	logMismatch sync.Once // see CheckDialect
 }
 
 // New returns a Mesh. It is inactive until [Mesh.Run] is called. If a server uses it for five

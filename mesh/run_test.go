@@ -167,3 +167,28 @@ func TestDurableIsDerived(t *testing.T) {
 		})
 	}
 }
+
+func TestDisagreeingDialectIsLogged(t *testing.T) {
+	for name, change := range map[string]func(*brep.Dialect){
+		"Identity":   func(d *brep.Dialect) { d.Identity = identity(t, 9) },
+		"SealedOnly": func(d *brep.Dialect) { d.SealedOnly = true },
+		"Advertise":  func(d *brep.Dialect) { d.Advertise = "wss://other.example" },
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, w *world) {
+				log := newErrorLog()
+				a := w.unstarted(log, nil)
+				a.mesh.cfg.Advertise = "wss://a.example"
+				dialect := brep.Dialect{Identity: a.id, Mesh: a.mesh, Advertise: a.mesh.cfg.Advertise}
+				a.srv.Dial(dialect)
+				assert.Empty(t, log.afterAnHour())
+				change(&dialect)
+				a.srv.Dial(dialect)
+				a.srv.Dial(dialect)
+				messages := log.afterAnHour()
+				require.Len(t, messages, 1)
+				assert.Contains(t, messages[0], "disagree")
+			})
+		})
+	}
+}

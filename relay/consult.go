@@ -74,7 +74,7 @@ func consult[Info any](ctx context.Context, s *Server, dialect string, hook func
 		return AsRefusal(err)
 	case <-hookCtx.Done():
 		if ctx.Err() != nil {
-			return AsRefusal(errPeerGone)
+			return &Refusal{Code: CodeGoingAway, Err: ctx.Err()}
 		}
 		s.limited(dialect, "HookTimeout")
 		return &Refusal{Code: CodeOverloaded, Reason: "the policy took too long", Err: hookCtx.Err()}
@@ -83,9 +83,20 @@ func consult[Info any](ctx context.Context, s *Server, dialect string, hook func
 
 // ask is consult on behalf of a session, which ends if the refusal says so.
 func ask[Info any](p *Port, hook func(context.Context, Info) error, info Info) *Refusal {
-	r := consult(p.ctx, p.server, p.identity.dialect, hook, info)
+	r := consultFor(p, hook, info)
 	if r != nil && r.Close != 0 {
 		p.End(r)
+	}
+	return r
+}
+
+// consultFor is consult on behalf of a connection. If that ends meanwhile, the policy has not decided,
+// so the peer must not be told of a refusal: it would give up what it should send again.
+func consultFor[Info any](p *Port, hook func(context.Context, Info) error, info Info) *Refusal {
+	r := consult(p.ctx, p.server, p.identity.dialect, hook, info)
+	if r != nil && p.ctx.Err() != nil {
+		p.muted.Store(true)
+		return &Refusal{Code: CodeGoingAway, Err: errPeerGone}
 	}
 	return r
 }

@@ -82,6 +82,7 @@ type lingerer interface {
 // closeSession is the last of the serialized calls.
 func (p *Port) closeSession() {
 	s := p.server
+	p.muted.Store(false)
 	if p.session != nil {
 		p.session.Close(p.err) // may reply
 	}

@@ -48,6 +48,7 @@ type Port struct {
 	publisher fanout.Publisher
 
 	ending atomic.Bool
+	muted  atomic.Bool   // replies are dropped until the session is closed; see consultFor
 	ended  chan struct{} // closed when the connection has ended
 	err    error         // why it did; set before ended is closed
 }
@@ -107,6 +108,9 @@ func (p *Port) Prove() { p.queue.SetCredit(false, 0) }
 // Reply queues a copy of msg for the peer, without blocking. If queued replies exceed
 // ControlBytes, the connection is closed. Replies made while it is closing may be lost.
 func (p *Port) Reply(k transport.Kind, msg []byte) {
+	if p.muted.Load() {
+		return
+	}
 	switch p.queue.PushControl(k, msg) {
 	case sendq.NeedsFlush:
 		p.flusher.Schedule(&p.queue)

@@ -131,3 +131,18 @@ func TestArrivalsHaveTheRecipientsQuota(t *testing.T) {
 		})
 	}
 }
+
+func TestInterruptedPolicyIsNoRefusal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBench(t, &Server{Policy: Policy{Send: func(ctx context.Context, _ SendInfo) error {
+			<-ctx.Done()
+			return ctx.Err()
+		}}}, words{})
+		ann := b.as("ann")
+		ann.say("send bob x")
+		synctest.Wait()
+		require.NoError(t, b.Drain(t.Context()))
+		said, _ := ann.rest()
+		assert.Equal(t, []string{"bye going-away"}, said)
+	})
+}

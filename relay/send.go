@@ -54,7 +54,7 @@ func (p *Port) Keep(m *Message) Outcome {
 // link.
 func (p *Port) askAboutArrival(m *Message) *Refusal {
 	if hook := p.server.Policy.Send; hook != nil {
-		return consult(p.ctx, p.server, p.identity.dialect, hook, p.identity.sendInfo(m))
+		return consultFor(p, hook, p.identity.sendInfo(m))
 	}
 	return nil
 }

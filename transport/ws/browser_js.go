@@ -1,6 +1,7 @@
 package ws
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -264,18 +265,31 @@ func (c *browserConn) Close(code uint16, _ string) error {
 	return nil
 }
 
-func (c *browserConn) RemoteAddr() net.Addr { return hostAddr(c.url.Host) }
+func (c *browserConn) RemoteAddr() net.Addr {
+	if c.url.Hostname() == "localhost" { // so that clients recognize it as loopback
+		return hostAddr("127.0.0.1:" + cmp.Or(c.url.Port(), "80"))
+	}
+	return hostAddr(c.url.Host)
+}
 
 func (c *browserConn) Value(key any) any {
 	switch protocol := c.socket.Get("protocol").String(); {
 	case key == transport.KindsKey:
 		return true
-	case key == TLSKey && c.url.Scheme == "wss":
-		return &tls.ConnectionState{HandshakeComplete: true, ServerName: c.url.Hostname()}
+	case key == TLSKey && c.TLS() != nil:
+		return c.TLS()
 	case key == SubprotocolKey && protocol != "":
 		return protocol
 	}
 	return nil
+}
+
+// TLS returns what little a browser reveals of a wss connection, and otherwise nil.
+func (c *browserConn) TLS() *tls.ConnectionState {
+	if c.url.Scheme != "wss" {
+		return nil
+	}
+	return &tls.ConnectionState{HandshakeComplete: true, ServerName: c.url.Hostname()}
 }
 
 // A hostAddr is the host of a URL. A browser does not reveal the address behind it.

@@ -18,7 +18,6 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/node"
-	"github.com/sotto-relay/sotto/transport"
 )
 
 var testJS = flag.Bool("js", false, "build a client for GOOS=js and run it in Node")
@@ -47,8 +46,7 @@ func TestJS(t *testing.T) {
 		},
 		Send: func(ctx context.Context, i relay.SendInfo) error {
 			if i.Size > 1<<20 && sends.Add(1) == 1 {
-				closeWith := &relay.Refusal{Code: relay.CodeGoingAway, Close: transport.CloseGoingAway}
-				go func() { server.Load().Kick(relay.Match{Conn: i.Conn.ID}, closeWith) }()
+				go server.Load().Kick(relay.Match{Conn: i.Conn.ID}, &relay.Refusal{Code: relay.CodeOverloaded})
 				<-ctx.Done()
 			}
 			return nil

@@ -124,6 +124,9 @@ func (d Dialect) NewSession(p *relay.Port) (relay.Session, error) {
 	if d.Mesh != nil {
 		cfg.AdmitRelay = d.Mesh.Admits
 	}
+	if m, ok := d.Mesh.(checkingMesh); ok {
+		m.CheckDialect(d.Identity.Public(), d.Advertise, d.SealedOnly)
+	}
 	if _, ok := d.Mesh.(cardMesh); ok {
 		cfg.Features |= handshake.FeatureMeshCards
 	}

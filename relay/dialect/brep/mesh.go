@@ -45,6 +45,11 @@ type cardMesh interface {
 	ShareCard(client crypto.PublicKey, local cardstore.Record, done func(cardstore.Record))
 }
 
+// A checkingMesh is a Mesh that compares the dialect's settings with its own.
+type checkingMesh interface {
+	CheckDialect(identity crypto.PublicKey, advertise string, sealedOnly bool)
+}
+
 // authenticateRelay goes on with the handshake of a relay that dialled (spec brep.md,
 // "Relay to relay"): it has made itself known, or proved its key, or both of us are
 // done.

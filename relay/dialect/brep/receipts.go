@@ -44,6 +44,11 @@ func (s *session) answer(id relay.ID, flags uint8, o relay.Outcome) {
 		return
 	}
 	s.report(id, flags, outcomeOf(o), false)
+	if x := s.sent; x != nil && o.Status == relay.Refused && o.Code == relay.CodeGoingAway {
+		x.mu.Lock()
+		defer x.mu.Unlock()
+		delete(x.index, id) // that was no decision about the message, so a resend counts as new
+	}
 }
 
 // report tells the peer an outcome, if that is news: with a receipt if it wants
