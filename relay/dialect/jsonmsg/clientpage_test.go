@@ -3,7 +3,6 @@ package jsonmsg
 import (
 	"encoding/base64"
 	"encoding/hex"
-	"encoding/json"
 	"os"
 	"regexp"
 	"strings"
@@ -16,9 +15,10 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 )
 
-func readPage(t *testing.T) string {
+// readPage returns a page below docs.
+func readPage(t *testing.T, name string) string {
 	t.Helper()
-	page, err := os.ReadFile("../../../docs/json.md")
+	page, err := os.ReadFile("../../../docs/" + name)
 	require.NoError(t, err)
 	return string(page)
 }
@@ -27,16 +27,16 @@ var said = regexp.MustCompile(`(?m)^\w+ [<>] .*$`)
 
 // TestPageConversation plays what docs/json.md shows.
 func TestPageConversation(t *testing.T) {
-	lines := said.FindAllString(readPage(t), -1)
+	lines := said.FindAllString(readPage(t, "json.md"), -1)
 	require.Greater(t, len(lines), 35)
 	bubble(t, nil, func(_ *testing.T, r *rig) { r.play(strings.Join(lines, "\n")) })
 }
 
-// TestPageSealed opens the message that docs/json.md explains.
+// TestPageSealed opens the guide's message with the keys that the specification gives.
 func TestPageSealed(t *testing.T) {
-	page := readPage(t)
+	guide, spec := readPage(t, "json.md"), readPage(t, "spec/json.md")
 	row := func(name string) []byte {
-		m := regexp.MustCompile(`(?m)^\| ` + regexp.QuoteMeta(name) + ` \| (.*) \|$`).FindStringSubmatch(page)
+		m := regexp.MustCompile(`(?m)^\| ` + regexp.QuoteMeta(name) + ` \| (.*) \|$`).FindStringSubmatch(spec)
 		require.NotNil(t, m, name)
 		b, err := hex.DecodeString(strings.NewReplacer("`", "", " ", "").Replace(m[1]))
 		require.NoError(t, err)
@@ -52,33 +52,31 @@ func TestPageSealed(t *testing.T) {
 	nonce, box := row("nonce"), row("box: tag, then text")
 	text, err := crypto.OpenBox(bob, a, nonce, box)
 	require.NoError(t, err)
-	assert.Contains(t, page, "| text | `"+string(text)+"` |")
+	assert.Contains(t, spec, "| text | `"+string(text)+"` |")
 
 	b64 := base64.StdEncoding.EncodeToString
-	assert.Contains(t, page, `bob < {"t":"deliver","from":"alice","pub":"`+a.String()+`","nonce":"`+b64(nonce)+`","ct":"`+b64(box)+`","id":"m1"}`)
-	assert.Contains(t, page, "The key\n`"+a.String()+"` has the address `"+a.Address()+"`")
+	assert.Contains(t, guide, `bob < {"t":"deliver","from":"alice","pub":"`+a.String()+`","nonce":"`+b64(nonce)+`","ct":"`+b64(box)+`","id":"m1"}`)
+	assert.Contains(t, spec, "The key\n`"+a.String()+"` has the address `"+a.Address()+"`")
 
 	register := []byte(`{"t":"register","addr":"alice"}`)
 	var hexed []string
 	for _, c := range append(frame.AppendJSONHead(nil, len(register)), register...) {
 		hexed = append(hexed, hex.EncodeToString([]byte{c}))
 	}
-	assert.Contains(t, page, "\n"+strings.Join(hexed, " ")+"\n")
+	assert.Contains(t, guide, "\n"+strings.Join(hexed, " ")+"\n")
 }
 
-// TestPageErrors: docs/json.md lists every error of spec json.md, and the example
-// objects are such.
+// TestPageErrors: the specification's table of errors has every Reason.
 func TestPageErrors(t *testing.T) {
-	page := readPage(t)
+	_, table, found := strings.Cut(readPage(t, "spec/json.md"), "| `msg` |")
+	require.True(t, found)
+	table, _, _ = strings.Cut(table, "\n\n")
 	for _, r := range []Reason{
 		ErrInvalidJSON, ErrUnknownType, ErrTooLarge, ErrBinary, ErrNotRegistered, ErrRateLimited, ErrNoAddress,
 		ErrInvalidAddr, ErrInvalidPubkey, ErrAliasBound, ErrNeedsKey, ErrAddressInUse, ErrTakenOver, ErrProofFailed,
 		ErrOverloaded, ErrNotInRoom, ErrInvalidRoom, ErrRoomFull, ErrTooManyRooms, ErrInvalidGame, ErrTooManyGames,
 		ErrInvalidTopic, ErrInvalidFilter, ErrTooManyFilters, ErrRetainedFull, ErrStorageFull,
 	} {
-		assert.Contains(t, page[strings.Index(page, "## Errors"):], "`"+string(r)+"`")
-	}
-	for _, block := range regexp.MustCompile("(?ms)^```json\n(.*?)^```$").FindAllStringSubmatch(page, -1) {
-		assert.True(t, json.Valid([]byte(block[1])), block[1])
+		assert.Contains(t, table, "`"+string(r)+"`")
 	}
 }

@@ -5,12 +5,15 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/relay"
 )
 
 // TestDocs runs the commands of docs/mailbox.md, but for the first block, which
@@ -53,4 +56,25 @@ func TestDocs(t *testing.T) {
 	}
 	assert.Equal(t, want, got)
 	assert.Zero(t, r.server.Stats().Held)
+}
+
+// TestDocsPolicyStatuses compares the table in spec mailbox.md, "Policy", with the code.
+func TestDocsPolicyStatuses(t *testing.T) {
+	spec, err := os.ReadFile("../../../docs/spec/mailbox.md")
+	require.NoError(t, err)
+	for name, code := range map[string]relay.Code{
+		"CodeNotAuthenticated": relay.CodeNotAuthenticated,
+		"CodeBadSignature":     relay.CodeBadSignature,
+		"CodeDenied":           relay.CodeDenied,
+		"CodeTooLarge":         relay.CodeTooLarge,
+		"CodeRateLimited":      relay.CodeRateLimited,
+		"CodeQuota":            relay.CodeQuota,
+		"CodeInboxFull":        relay.CodeInboxFull,
+		"CodeOverloaded":       relay.CodeOverloaded,
+		"CodeInternal":         relay.CodeInternal,
+	} {
+		row := regexp.MustCompile("`" + name + "`.* (\\d+) \\|\n").FindSubmatch(spec)
+		require.NotNil(t, row, name)
+		assert.Equal(t, strconv.Itoa(policyRefusal(code, "", nil).status), string(row[1]), name)
+	}
 }
