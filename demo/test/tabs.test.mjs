@@ -56,6 +56,18 @@ describe('in Chromium', { skip: !existsSync(browser) }, () => {
     await relay?.stop();
   });
 
+  test('on plain http the SDK says that it needs https', async () => {
+    const page = await chromium.newPage();
+    await page.goto(`${relay.url.replace('127.0.0.1', 'far.test')}demo/licenses.txt`);
+    await page.evaluate(sdk);
+    const errors = await page.evaluate(() => Promise.all([
+      sotto.Identity.generate(), sotto.Identity.import('text'), sotto.loadOrCreateIdentity(new sotto.IndexedDBStorage()),
+      sotto.loadIdentity(new sotto.WebStorage()), sotto.fingerprint('0'.repeat(64)), sotto.addressOfKey(new Uint8Array(32)),
+    ].map((call) => call.then(() => 'no error', String))));
+    for (const error of errors) assert.match(error, /^SottoError: malformed: WebCrypto .* over https or from localhost/);
+    await page.close();
+  });
+
   test('a second tab is secondary until the first one closes', async () => {
     const context = await chromium.newContext();
     const first = await openTab(context);

@@ -26,6 +26,11 @@ export function optional(rule: Rule): Rule {
   return { ...rule, test: (value) => isAbsent(value) || rule.test(value) };
 }
 
+/** For options that are left out with `condition && value`. */
+export function orFalsy(rule: Rule): Rule {
+  return { ...rule, test: (value) => !value || rule.test(value) };
+}
+
 export const aString: Rule = { wanted: 'a string', test: (value) => typeof value === 'string' };
 export const aFunction: Rule = { wanted: 'a function', test: (value) => typeof value === 'function' };
 export const aBoolean: Rule = { wanted: 'true or false', test: (value) => typeof value === 'boolean' };
@@ -44,6 +49,10 @@ export function check(name: string, value: unknown, rule: Rule): void {
   throw malformed(`${name} must be ${rule.wanted}${value instanceof Promise ? ', not a promise; await it first' : ''}`);
 }
 
+export function checkSignal(signal: unknown): void {
+  check('the signal', signal, optional(aSignal));
+}
+
 /** Checks an object of options, and each option that is set and has a rule. */
 export function checkOptions(options: unknown, rules: Record<string, Rule>, parent?: string): void {
   check(parent === undefined ? 'the options' : `the option ${parent}`, options, anObject);
@@ -58,6 +67,8 @@ export function checkClientOptions(options: { identity: unknown; backoff?: unkno
   check('the option identity', options.identity, anIdentity);
   checkOptions(options.backoff || {}, { min: anAmount, max: anAmount }, 'backoff');
 }
+
+export const aRawKey: Rule = { wanted: '32 bytes in a Uint8Array', test: (value) => holdsBytes(value) && new Uint8Array(value as Bytes).length === 32 };
 
 const isByte = (value: unknown): boolean => Number.isInteger(value) && (value as number) >= -128 && (value as number) <= 255;
 

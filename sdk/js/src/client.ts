@@ -1,7 +1,8 @@
 import { Acks } from './acks.js';
+import { aSerial, checkConfiguration, checkGroupOption, checkSend, checkSendFile } from './arguments.js';
 import { keepAttached } from './attach.js';
 import { Capabilities, knowsPresence, knowsSkipping } from './capabilities.js';
-import { aBoolean, aSignal, check, optional } from './check.js';
+import { aBoolean, aFunction, aGroup, aString, check, checkSignal, optional } from './check.js';
 import { Connection } from './connection.js';
 import { Contacts } from './contacts.js';
 import type { Key } from './crypto/identity.js';
@@ -74,6 +75,7 @@ export class Client extends Emitter<ClientEvents> {
 
   constructor(options: ClientOptions) {
     super();
+    checkConfiguration(options);
     this.#options = options;
     const { identity } = options;
     const WebSocket = options.WebSocket ?? (globalThis.WebSocket as WebSocketClass | undefined);
@@ -152,7 +154,7 @@ export class Client extends Emitter<ClientEvents> {
     this.connection = new Connection({
       identity, storage, WebSocket, servers: this.known, role: this.role,
       allowLegacy: options.allowLegacy ?? false,
-      ...(options.token !== undefined && { token: options.token }),
+      ...(options.token !== undefined && options.token !== null && { token: options.token }),
       retry: new Retry(options.backoff?.min, options.backoff?.max),
       onFrame: (f, session) => this.receive(f, session),
       onUp: (session, signal) => this.up(session, signal),
@@ -181,6 +183,7 @@ export class Client extends Emitter<ClientEvents> {
    * ends the wait but does not stop the client.
    */
   async connect(signal?: AbortSignal): Promise<void> {
+    checkSignal(signal);
     if (this.connected) return;
     this.connection.resume();
     const up = new Promise<void>((resolve) => this.once('connected', () => resolve()));
@@ -253,6 +256,7 @@ export class Client extends Emitter<ClientEvents> {
    * it.
    */
   async send(to: Key, body: Body, options: SendOptions = {}): Promise<Receipt> {
+    checkSend(options);
     return this.sender.send(readKey(to), contentOf(body), options);
   }
 
@@ -279,6 +283,7 @@ export class Client extends Emitter<ClientEvents> {
    * It rejects with `cancelled` if the recipient refuses or cancels.
    */
   async sendFile(to: Key, file: Blob, options: SendFileOptions = {}): Promise<void> {
+    checkSendFile(file, options);
     return this.filesOut.sendFile(readKey(to), file, options);
   }
 
@@ -297,6 +302,7 @@ export class Client extends Emitter<ClientEvents> {
    * client is the owner.
    */
   async invite(group: Group, member: Key): Promise<void> {
+    check('the group', group, aGroup);
     return this.groupKeys.invite(group, readKey(member));
   }
 
@@ -309,6 +315,7 @@ export class Client extends Emitter<ClientEvents> {
    * event. Values retained by other members are not cleared.
    */
   async expel(group: Group, member: Key): Promise<void> {
+    check('the group', group, aGroup);
     return this.groupKeys.remove(group, readKey(member));
   }
 
@@ -317,9 +324,12 @@ export class Client extends Emitter<ClientEvents> {
    * any number of levels. Resolves to a function that unsubscribes. After a reconnect the client
    * resubscribes and emits `gap`.
    */
-  subscribe(
+  async subscribe(
     filter: string, f: (p: Publication) => void, options: GroupOption & { signal?: AbortSignal },
   ): Promise<() => Promise<void>> {
+    check('the filter', filter, aString);
+    check('the listener', f, aFunction);
+    checkGroupOption(options);
     return this.publications.subscribe(filter, f, options, options.signal);
   }
 
@@ -327,7 +337,9 @@ export class Client extends Emitter<ClientEvents> {
    * Publishes to a topic, in the order of the calls, and resolves on the relay's receipt. With
    * `retain` the relay keeps the value for later subscribers, and an empty body clears it.
    */
-  publish(topic: string, body: string | Uint8Array, options: GroupOption & { retain?: boolean }): Promise<void> {
+  async publish(topic: string, body: string | Uint8Array, options: GroupOption & { retain?: boolean }): Promise<void> {
+    check('the topic', topic, aString);
+    checkGroupOption(options);
     return this.publications.publish(topic, body, options);
   }
 
@@ -335,7 +347,10 @@ export class Client extends Emitter<ClientEvents> {
    * Joins a room and calls f for each message from the others. After a reconnect the client
    * rejoins and emits `gap`.
    */
-  join(room: string, f: (p: Publication) => void, options: GroupOption & { signal?: AbortSignal }): Promise<JoinedRoom> {
+  async join(room: string, f: (p: Publication) => void, options: GroupOption & { signal?: AbortSignal }): Promise<JoinedRoom> {
+    check('the room', room, aString);
+    check('the listener', f, optional(aFunction));
+    checkGroupOption(options);
     return this.publications.join(room, f, options, options.signal);
   }
 
@@ -355,7 +370,7 @@ export class Client extends Emitter<ClientEvents> {
    * refuses with `unknown-verb`. By default a relay allows 1,000 keys, and refuses more with `quota`.
    */
   async watch(key: Key, signal?: AbortSignal): Promise<Watch> {
-    check('the signal', signal, optional(aSignal));
+    checkSignal(signal);
     return this.watches.watch(readKey(key), signal);
   }
 
@@ -363,7 +378,9 @@ export class Client extends Emitter<ClientEvents> {
    * Waits for another client that asks for the same game, and resolves to its key. One search
    * per game may run at a time.
    */
-  findMatch(game: string, signal?: AbortSignal): Promise<Key> {
+  async findMatch(game: string, signal?: AbortSignal): Promise<Key> {
+    check('the game', game, aString);
+    checkSignal(signal);
     return this.matches.find(game, signal);
   }
 
@@ -391,6 +408,7 @@ export class Client extends Emitter<ClientEvents> {
 
   /** Renews the authorization of the connection with a token. */
   async authorize(token: string): Promise<void> {
+    check('the token', token, aString);
     await this.requests.ask('auth', { token });
   }
 
@@ -407,7 +425,8 @@ export class Client extends Emitter<ClientEvents> {
    * Sending to the contact then fails with `card` rather than use an older card or none.
    */
   async promiseCard(contact: Key, serial: bigint): Promise<void> {
-    return this.contacts.promise(readKey(contact), serial);
+    check('the serial', serial, aSerial);
+    return this.contacts.promise(readKey(contact), BigInt(serial));
   }
 
   /**
@@ -470,6 +489,7 @@ export class Client extends Emitter<ClientEvents> {
    * necessary. There is no answer: if the link comes up, the other relay appears in `servers`.
    */
   async suggestServer(url: string, signal?: AbortSignal): Promise<void> {
+    checkSignal(signal);
     const payload = encodeAddServer(readURL(url));
     await this.connect(signal);
     this.session?.send(newFrame(Type.nodeInfo, { payload }));

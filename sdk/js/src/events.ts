@@ -1,3 +1,5 @@
+import { aFunction, check } from './check.js';
+
 /** Removes the listener for which it was returned. */
 export type Off = () => void;
 
@@ -7,6 +9,7 @@ export class Emitter<Events extends { error: Error }> {
 
   /** Adds a listener, and returns a function that removes it. */
   on<K extends keyof Events>(name: K, f: (value: Events[K]) => unknown): Off {
+    check('the listener', f, aFunction);
     const set = (this.listeners[name] ??= new Set());
     set.add(f);
     return () => void set.delete(f);
@@ -14,6 +17,7 @@ export class Emitter<Events extends { error: Error }> {
 
   /** Like `on`, but removes the listener at its first event. */
   once<K extends keyof Events>(name: K, f: (value: Events[K]) => unknown): Off {
+    check('the listener', f, aFunction);
     const off = this.on(name, (value) => {
       off();
       return f(value);

@@ -218,7 +218,8 @@ export class Groups {
   private async addKey(from: Key, key: GroupKey): Promise<void> {
     let group = this.all.get(`${from}/${key.id}`);
     if (group === undefined) {
-      if (!this.options.accept(from, key.id)) throw new SottoError('denied', `refused an invitation from ${from}; set the option acceptGroup to accept it`);
+      // A promise must not count as consent.
+      if (!(await this.options.accept(from, key.id))) throw new SottoError('denied', `refused an invitation from ${from}; set the option acceptGroup to accept it`);
       group = new Group(from, key.id);
     } else if (key.epoch <= group.epoch) {
       if (equal(key.encode(), group.latest.encode())) return this.save(group); // it could not be kept the first time, maybe

@@ -1,6 +1,7 @@
 // Saving and loading identities.
 
 import { hex, random } from './bytes.js';
+import { aFlag, anIdentity, aStorage, check, checkOptions, checkWebCrypto } from './check.js';
 import { Identity, type IdentityKeys } from './crypto/identity.js';
 import { unwrap, wrap, type WrappedKey } from './crypto/wrap.js';
 import { generateX25519 } from './crypto/x25519.js';
@@ -19,11 +20,15 @@ interface WrappedIdentity extends Omit<IdentityKeys, 'derived' | 'separate'> {
  * extractable unless `storage.holdsKeys` is true.
  */
 export async function saveIdentity(storage: Storage, identity: Identity, name = 'identity'): Promise<boolean> {
+  check('the storage', storage, aStorage);
+  check('the identity', identity, anIdentity);
   return storage.add(name, await toRecord(storage, identity));
 }
 
 /** Returns the identity kept under a name, or undefined if there is none. An unreadable one is an `identity` error. */
 export async function loadIdentity(storage: Storage, name = 'identity'): Promise<Identity | undefined> {
+  checkWebCrypto(); // or a stored identity would seem damaged
+  check('the storage', storage, aStorage);
   const kept = await storage.get(name);
   if (kept === undefined) return undefined;
   if (typeof kept === 'string') return Identity.import(kept, { extractable: true });
@@ -38,6 +43,7 @@ export async function loadIdentity(storage: Storage, name = 'identity'): Promise
 export async function loadOrCreateIdentity(
   storage: Storage, options: { name?: string; extractable?: boolean } = {},
 ): Promise<Identity> {
+  checkOptions(options, { extractable: aFlag });
   const there = await loadIdentity(storage, options.name);
   if (there !== undefined) return there;
   const made = await Identity.generate({ extractable: options.extractable === true || !storage.holdsKeys });

@@ -1,6 +1,7 @@
 // What clients tell one another: content on its way out, and letters that came in.
 
 import { type Bytes, equal, fromUTF8, hex, utf8 } from './bytes.js';
+import { aString, check, copyBytes } from './check.js';
 import { type Content, ContentType, isWellFormed } from './crypto/content.js';
 import { decrypt } from './crypto/encrypted.js';
 import type { Identity, Key } from './crypto/identity.js';
@@ -30,12 +31,24 @@ export function contentOf(body: Body): Content {
     return { type: ContentType.text, data: utf8(body) };
   }
   if (body instanceof Uint8Array) return { type: ContentType.raw, data: new Uint8Array(body) };
-  if ('json' in body) {
-    const text = JSON.stringify(body.json) as string | undefined;
-    if (text === undefined) throw malformed('the value cannot be encoded as JSON');
-    return { type: ContentType.json, data: utf8(text) };
+  check('the body', body, {
+    wanted: 'a string, a Uint8Array, { json: value } or a file as { name, bytes }',
+    test: () => typeof body === 'object' && body !== null && ('json' in body || 'bytes' in body),
+  });
+  if ('json' in body) return { type: ContentType.json, data: utf8(jsonOf(body.json)) };
+  check('the name of the file', body.name, aString);
+  return { type: ContentType.file, name: wireName(body.name), data: copyBytes('the bytes of the file', body.bytes) };
+}
+
+function jsonOf(value: unknown): string {
+  let text: string | undefined;
+  try {
+    text = JSON.stringify(value);
+  } catch (err) {
+    if (!(err instanceof TypeError)) throw err;
   }
-  return { type: ContentType.file, name: wireName(body.name), data: new Uint8Array(body.bytes) };
+  if (text === undefined) throw malformed('the value cannot be encoded as JSON; it must not be undefined, circular or contain a bigint');
+  return text;
 }
 
 /**

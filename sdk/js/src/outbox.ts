@@ -24,11 +24,11 @@ const rememberDone = 10_000;
  */
 export type Status = 'queued' | 'written' | 'handed' | 'stored' | 'read';
 
-const order: Status[] = ['queued', 'written', 'handed', 'stored', 'read'];
+export const statuses: Status[] = ['queued', 'written', 'handed', 'stored', 'read'];
 
 /** Says whether a status is as good as another one. A legacy session has nothing better than `written`. */
 export function reaches(status: Status, wanted: Status): boolean {
-  return status === 'written' || order.indexOf(status) >= order.indexOf(wanted);
+  return status === 'written' || statuses.indexOf(status) >= statuses.indexOf(wanted);
 }
 
 /** A message on its way. */
@@ -196,7 +196,7 @@ export class Outbox {
   /** Notes how far a message has come. It is sent again until it is settled. */
   advance(p: Pending, status: Status): void {
     endReceiptWait(p);
-    if (order.indexOf(status) <= order.indexOf(p.status)) return;
+    if (statuses.indexOf(status) <= statuses.indexOf(p.status)) return;
     p.status = status;
     if (status === 'read') this.forget(p);
     for (const watch of [...p.watchers]) watch();
@@ -267,7 +267,7 @@ function endReceiptWait(p: Pending): void {
 
 /** Waits for p, or until the signal is aborted, and then throws its reason. */
 export async function untilAborted<T>(p: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
-  if (signal === undefined) return p;
+  if (!signal) return p;
   let stop!: () => void;
   const aborted = new Promise<never>((_, reject) => {
     stop = () => reject(signal.reason);

@@ -6,6 +6,7 @@
 // one way to write each.
 
 import { base64url, fromBase64url, hex } from './bytes.js';
+import { anObject, check } from './check.js';
 import { checkedKeyBytes, type Key } from './crypto/identity.js';
 import { malformed } from './errors.js';
 import { readKey, readURL, unwrap } from './input.js';
@@ -29,6 +30,7 @@ const maxSerial = 2n ** 64n - 1n;
 
 /** Returns the sotto:// string for a pairing. Throws `malformed` or `weak-key` if a field is invalid. */
 export function formatPairing(p: Pairing): string {
+  check('the pairing', p, anObject);
   const url = /^(wss?):\/\/([^/?#]*)(\/[^?#]*)?$/.exec(readURL(p.url));
   if (url === null) throw malformed('the URL in a pairing string must not have a query; remove it');
   const parameters = [

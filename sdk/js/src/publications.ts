@@ -1,7 +1,8 @@
 // Topics and rooms: what is published, and who listens. Both are joined again after
 // each login, and what was missed meanwhile is told as a gap.
 
-import { type Bytes, fromUTF8, hex, utf8 } from './bytes.js';
+import { type Bytes, fromUTF8, hex } from './bytes.js';
+import { bytesOf } from './check.js';
 import type { Names } from './crypto/group.js';
 import type { Key } from './crypto/identity.js';
 import { verify } from './crypto/verify.js';
@@ -109,7 +110,6 @@ export class Publications {
 
   /** Calls f for what is published to the topics of a filter, once the relay has agreed. */
   async subscribe(shown: string, f: Listener, how: GroupOption, signal?: AbortSignal): Promise<() => Promise<void>> {
-    checkHow(how);
     const epoch = how.group?.epoch;
     const subscriber = { f, how, asked: shown, filter: await wireName(shown, how, true) };
     if (how.group?.epoch !== epoch) return this.subscribe(shown, f, how, signal);
@@ -168,8 +168,7 @@ export class Publications {
 
   /** Publishes, and waits for the relay's receipt. An empty content with retain clears what was retained. */
   async publish(topic: string, body: string | Uint8Array, how: GroupOption & { retain?: boolean }): Promise<void> {
-    checkHow(how);
-    const content = contentOf(body);
+    const content = bytesOf(how.retain ? body ?? null : body);
     await this.options.publish(Type.publish, how.retain ? Flag.retain : 0, async () => {
       const name = await wireName(topic, how, false);
       if (content.length === 0) return [name, content];
@@ -180,7 +179,6 @@ export class Publications {
 
   /** Joins a room, once the relay has agreed. */
   async join(name: string, f: Listener, how: GroupOption, signal?: AbortSignal): Promise<JoinedRoom> {
-    checkHow(how);
     if (this.rooms.has(name)) throw malformed('already in that room; leave it before joining again');
     const roster = new Roster(this.options.onError);
     const joined: Joined = { f, how, roster, confirmed: false };
@@ -204,7 +202,7 @@ export class Publications {
       on: (event, listener) => roster.on(event, listener),
       send: async (body) => {
         if (this.rooms.get(name) !== joined) throw new SottoError('not-in-room', name);
-        const content = contentOf(body);
+        const content = bytesOf(body);
         await this.options.publish(Type.roomSend, 0, async () => [name, await sealed(name, content, how)]);
       },
       leave: async () => {
@@ -282,17 +280,8 @@ export class Publications {
     const bytes = to.how.group && !clears ? await to.how.group.open(name, content) : content;
     const text = fromUTF8(bytes) ?? new TextDecoder().decode(bytes);
     const publication = { name: to.shown ?? name, from: hex(f.sender), id: hex(f.id), bytes, text, retained };
-    void (async () => to.f(publication))().catch((err: unknown) => this.options.onError(asError(err)));
+    void (async () => to.f?.(publication))().catch((err: unknown) => this.options.onError(asError(err)));
   }
-}
-
-function checkHow(how: GroupOption): void {
-  if (how.group === undefined && !how.clear) throw malformed('pass { group } to encrypt, or { clear: true } not to');
-}
-
-/** Returns the bytes, which whoever has given them may change from now on. */
-function contentOf(body: string | Uint8Array): Bytes {
-  return typeof body === 'string' ? utf8(body) : new Uint8Array(body);
 }
 
 /** Returns a topic or filter as relays see it. */

@@ -1,6 +1,7 @@
 // Where a client keeps what has to survive it.
 
 import { base64, fromBase64 } from './bytes.js';
+import { malformed } from './errors.js';
 
 /**
  * A key-value store for the state of a client. Values are strings, numbers, booleans,
@@ -62,7 +63,7 @@ export class WebStorage implements Storage {
   readonly persistent = true;
 
   /** The prefix is prepended to every name in the area. */
-  constructor(private readonly area: WebStorageArea = localStorage, private readonly prefix = 'sotto:') {
+  constructor(private readonly area: WebStorageArea = globalThis.localStorage ?? unavailable('localStorage'), private readonly prefix = 'sotto:') {
     requestPersistence();
   }
 
@@ -112,6 +113,10 @@ export function fromText(text: string): unknown {
   return JSON.parse(text, (_, v) => (typeof v?.$bytes === 'string' ? fromBase64(v.$bytes) : v));
 }
 
+function unavailable(api: string): never {
+  throw malformed(`${api} is not available; in Node, use FileStorage from @sotto-relay/client/node`);
+}
+
 /** Asks the browser not to evict this origin's data. It may ask the user, so nothing waits for the answer. */
 function requestPersistence(): void {
   globalThis.navigator?.storage?.persist?.().catch(() => undefined);
@@ -123,7 +128,7 @@ export class IndexedDBStorage implements Storage {
   readonly persistent = true;
   private opened: Promise<IDBDatabase> | undefined;
 
-  constructor(private readonly name = 'sotto', private readonly factory: IDBFactory = indexedDB) {}
+  constructor(private readonly name = 'sotto', private readonly factory: IDBFactory = globalThis.indexedDB ?? unavailable('IndexedDB')) {}
 
   get(name: string): Promise<unknown> {
     return this.use('readonly', (store) => store.get(name));

@@ -1,4 +1,5 @@
 import { concat, sha256, utf8, view } from '../bytes.js';
+import { checkWebCrypto } from '../check.js';
 import { readKey } from '../input.js';
 import { type Key, keyBytes } from './identity.js';
 
@@ -8,6 +9,7 @@ import { type Key, keyBytes } from './identity.js';
  * identifier.
  */
 export async function fingerprint(key: Key): Promise<string> {
+  checkWebCrypto();
   const words = (await import('./words.js')).words.split(' ');
   const sum = view(await sha256(concat(utf8('sotto words v1\x00'), keyBytes(readKey(key)))));
   const word = (i: number) => {

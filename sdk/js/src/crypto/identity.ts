@@ -1,4 +1,5 @@
 import { type Bytes, concat, fromHex, hex, isZero, random, u64, utf8 } from '../bytes.js';
+import { aFlag, aRawKey, aString, check, checkOptions, checkWebCrypto } from '../check.js';
 import { SottoError } from '../errors.js';
 import { toMontgomery } from './curve.js';
 import { checkKey } from './verify.js';
@@ -68,6 +69,9 @@ export class Identity {
 
   /** Derives an identity from a 32-byte Ed25519 seed (RFC 8032). */
   static async fromSeed(seed: Bytes, options: { extractable?: boolean } = {}): Promise<Identity> {
+    checkWebCrypto();
+    check('the seed', seed, aRawKey);
+    checkOptions(options, { extractable: aFlag });
     const extractable = options.extractable ?? false;
     const signing = await importPair('Ed25519', seed, extractable);
     // As libsodium has it: the scalar that RFC 8032 derives from the seed serves as
@@ -96,6 +100,7 @@ export class Identity {
 
   /** Returns a copy with a separate 32-byte X25519 private key, as MERK-BREP users have. */
   async withX25519(secret: Bytes): Promise<Identity> {
+    check('the X25519 key', secret, aRawKey);
     return new Identity({ ...this.#keys, separate: await importWrappable(secret, this.extractable) });
   }
 
@@ -147,6 +152,8 @@ export class Identity {
    * writes. A byte order mark, line endings and white space around the lines do not matter.
    */
   static async import(text: string, options: { extractable?: boolean } = {}): Promise<Identity> {
+    checkWebCrypto();
+    check('the identity file', text, aString);
     text = text.split(/[\r\n]/).map((line) => line.trim()).filter(Boolean).join('\n') + '\n';
     const fields = new Map(text.split('\n').map((line) => line.split(' ', 2) as [string, string | undefined]));
     const seed = fromHex(fields.get('ed25519-seed') ?? '', 32);

@@ -1,4 +1,7 @@
 import { base64, type Bytes, fromUTF8, hex, random, utf8 } from '../bytes.js';
+import {
+  aFlag, aFunction, aSignal, aString, bytesOf, check, checkClientOptions, checkOptions, checkSignal, oneOf, optional, orFalsy,
+} from '../check.js';
 import type { Identity, Key } from '../crypto/identity.js';
 import type { BoxCipher } from '../crypto/naclbox.js';
 import { asError, malformed, SottoError } from '../errors.js';
@@ -113,9 +116,12 @@ export class JsonClient extends Emitter<JsonClientEvents> {
 
   constructor(private readonly options: JsonClientOptions) {
     super();
+    checkClientOptions(options);
+    checkOptions(options, { address: aString, prove: aFlag, token: orFalsy(aString), cipher: oneOf('xsalsa20', 'xchacha20') });
     const WebSocket = options.WebSocket ?? (globalThis.WebSocket as WebSocketClass | undefined);
     if (WebSocket === undefined) throw malformed('WebSocket is not available; set the option WebSocket, for example from the package ws');
     this.WebSocket = WebSocket;
+    if (options.url === undefined) throw malformed('the option url is required');
     this.url = resolveURL(options.url);
     if (options.relay !== undefined) readKey(options.relay);
     this.storage = new Records(options.storage ?? new MemoryStorage(), (err) => this.emit('error', err));
@@ -135,6 +141,7 @@ export class JsonClient extends Emitter<JsonClientEvents> {
    * client.
    */
   async connect(signal?: AbortSignal): Promise<void> {
+    checkSignal(signal);
     if (this.link !== undefined) return;
     const up = new Promise<void>((resolve) => this.once('connected', () => resolve()));
     this.running ??= this.run();
@@ -244,7 +251,9 @@ export class JsonClient extends Emitter<JsonClientEvents> {
    * it. It rejects with `too-large` above 65,536 bytes of JSON.
    */
   async send(to: string, body: string | Uint8Array, o: { id?: string; acked?: boolean; signal?: AbortSignal } = {}): Promise<void> {
-    const data = typeof body === 'string' ? utf8(body) : new Uint8Array(body); // and not what becomes of it while we wait
+    check('the address', to, aString);
+    checkOptions(o, { id: aString, acked: aFlag, signal: aSignal });
+    const data = bytesOf(body); // and not what becomes of it while we wait
     const id = o.id ?? (o.acked ? hex(random(16)) : undefined);
     let arrived: Promise<void> | undefined;
     const written = this.turns.run(to, async () => {
@@ -260,17 +269,22 @@ export class JsonClient extends Emitter<JsonClientEvents> {
 
   /** Sends this client's public key to an address. A JsonClient answers with its own. */
   async announce(to: string, signal?: AbortSignal): Promise<void> {
+    check('the address', to, aString);
+    checkSignal(signal);
     this.peers.asks(to);
     await this.post(this.announcement(to), signal);
   }
 
   /** Forgets the pinned key of an address. Use it once you have verified that the peer has a new key. */
-  forget(address: string): Promise<void> {
+  async forget(address: string): Promise<void> {
+    check('the address', address, aString);
     return this.peers.forget(address);
   }
 
   /** Subscribes to the topics that match a filter, and resolves to a function that unsubscribes. */
   async subscribe(filter: string, f: Listener): Promise<() => Promise<void>> {
+    check('the filter', filter, aString);
+    check('the listener', f, aFunction);
     const there = this.topics.get(filter) ?? new Set<Listener>();
     this.topics.set(filter, there);
     there.add(f);
@@ -290,12 +304,17 @@ export class JsonClient extends Emitter<JsonClientEvents> {
    * Publishes ct unchanged, so relays can read it unless you encrypt it. With `retain`, an empty
    * ct clears the retained value.
    */
-  publish(topic: string, ct: string, o: { retain?: boolean } = {}): Promise<void> {
+  async publish(topic: string, ct: string, o: { retain?: boolean } = {}): Promise<void> {
+    check('the topic', topic, aString);
+    check('ct', ct, optional(aString));
+    checkOptions(o, { retain: aFlag });
     return this.post({ t: 'publish', topic, ct, ...(o.retain && { retain: true }) });
   }
 
   /** Joins a room, calls f for each message from the others, and resolves to the number of members. */
   async join(room: string, f: Listener): Promise<number> {
+    check('the room', room, aString);
+    check('the listener', f, optional(aFunction));
     if (this.rooms.has(room)) throw malformed('already in that room; leave it before joining again');
     this.rooms.set(room, f);
     try {
@@ -308,17 +327,22 @@ export class JsonClient extends Emitter<JsonClientEvents> {
   }
 
   /** Sends ct unchanged to the other members of a room. */
-  sendRoom(room: string, ct: string): Promise<void> {
+  async sendRoom(room: string, ct: string): Promise<void> {
+    check('the room', room, aString);
+    check('ct', ct, optional(aString));
     return this.post({ t: 'room_send', room, ct });
   }
 
   async leave(room: string): Promise<void> {
+    check('the room', room, aString);
     this.rooms.delete(room);
     await this.call({ t: 'leave_room', room }, (m) => m.t === 'left_room' && m.room === room);
   }
 
   /** Waits for another client that asks for the same game, and resolves to its address. */
   async findMatch(game: string, signal?: AbortSignal): Promise<string> {
+    check('the game', game, aString);
+    checkSignal(signal);
     if (this.games.has(game)) throw malformed('already searching for that game; abort that search first');
     const search = { found: (_: string): void => undefined, waits: false };
     const matched = new Promise<string>((resolve) => (search.found = resolve));

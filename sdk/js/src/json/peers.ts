@@ -2,6 +2,7 @@
 // that an address is seen with is pinned; another one never replaces it silently.
 
 import { base64, type Bytes, equal, fromBase64, sha256 } from '../bytes.js';
+import { aRawKey, check, checkWebCrypto } from '../check.js';
 import type { BoxCipher } from '../crypto/naclbox.js';
 import type { X25519Pair } from '../crypto/x25519.js';
 import { malformed, SottoError } from '../errors.js';
@@ -15,6 +16,8 @@ const mostBoxes = 4096;
 
 /** Returns the self-certifying address of a 32-byte X25519 key: 16 base32 characters of its SHA-256. */
 export async function addressOfKey(key: Bytes): Promise<string> {
+  checkWebCrypto();
+  check('the key', key, aRawKey);
   const alphabet = 'ABCDEFGHIJKLMNOPQRSTUVWXYZ234567';
   let bits = 0n;
   for (const b of (await sha256(key)).subarray(0, 10)) bits = (bits << 8n) | BigInt(b);

@@ -1,0 +1,63 @@
+// The checks for the arguments of a Client's methods.
+
+import {
+  aFlag, aFunction, aGroup, anAmount, aSignal, aString, check, checkClientOptions, checkOptions, oneOf, orFalsy, type Rule,
+} from './check.js';
+import { malformed } from './errors.js';
+import type { ClientOptions } from './options.js';
+import { statuses } from './outbox.js';
+import type { GroupOption } from './publications.js';
+import type { SendOptions } from './sender.js';
+import type { SendFileOptions } from './sending.js';
+
+const aStatus = oneOf(...statuses);
+
+const aProtection: Rule = {
+  wanted: oneOf('sealed', 'signed', 'clear').wanted,
+  test: oneOf('sealed', 'signed', 'clear', 'encrypted').test, // a reply may copy the last from a Letter
+};
+
+const aServerList: Rule = {
+  wanted: 'a string, or a list of { url, key }',
+  test: (value) => typeof value === 'string' || (Array.isArray(value) && value.every((server) => server?.url !== undefined)),
+};
+
+const aToken: Rule = { wanted: 'a string, or a function that returns one', test: (value) => typeof value !== 'object' };
+
+const aBlob: Rule = {
+  wanted: 'a File or Blob; wrap bytes in new Blob([bytes])',
+  test: (value) => typeof (value as Blob | undefined)?.size === 'number' && typeof (value as Blob).slice === 'function',
+};
+
+export const aSerial: Rule = {
+  wanted: 'the bigint from cardSerial or parsePairing',
+  test: (value) => /^\d{1,20}$/.test(String(value)) && BigInt(String(value)) < 2n ** 64n,
+};
+
+export function checkConfiguration(options: ClientOptions): void {
+  checkClientOptions(options);
+  check('the option url', options.url, aServerList);
+  checkOptions(options, {
+    secondary: aFlag, visible: aFlag, allowLegacy: aFlag, token: aToken,
+    x25519: aFunction, acceptFile: orFalsy(aFunction), acceptGroup: orFalsy(aFunction),
+  });
+  checkOptions(options.pending || {}, { messages: anAmount, bytes: anAmount }, 'pending');
+}
+
+export function checkSend(options: SendOptions): void {
+  checkOptions(options, { protection: orFalsy(aProtection), until: aStatus, ephemeral: aFlag, signal: aSignal });
+}
+
+export function checkSendFile(file: Blob, options: SendFileOptions): void {
+  check('the file', file, aBlob);
+  // A transfer passes the other statuses of a message on its way to `read`.
+  const until = { ...aStatus, wanted: oneOf('stored', 'read').wanted };
+  checkOptions(options, { until, onProgress: aFunction, onStored: aFunction, signal: aSignal });
+  check('the option name', options.name ?? (file as File).name, { ...aString, wanted: 'a string, unless the file is a File' });
+}
+
+export function checkGroupOption(how: GroupOption): void {
+  if (how?.group === undefined && !how?.clear) throw malformed('pass { group } to encrypt, or { clear: true } not to');
+  if (how.group !== undefined) check('the option group', how.group, aGroup);
+  checkOptions(how, { names: oneOf('clear', 'blinded', 'flat'), clear: aFlag, retain: aFlag, signal: aSignal });
+}
