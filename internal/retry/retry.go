@@ -1,8 +1,9 @@
-// Package retry computes the delays between attempts at something that keeps failing, such as
-// connecting to a relay. Callers decide which errors are worth another attempt.
+// Package retry has the reconnect loop of all clients, and the exponential backoff that it and
+// other retries use. Callers decide which errors are worth another attempt.
 package retry
 
 import (
+	"cmp"
 	"context"
 	"math/rand/v2"
 	"time"
@@ -55,14 +56,13 @@ func (b *Backoff) Next() time.Duration {
 	return b.Delay(b.attempt - 1)
 }
 
-// ResetIfStable starts over at Min if a connection that began at the given time has lasted
-// long enough, and reports whether it has.
+// IsStable reports whether a connection that began at the given time has lasted long enough to
+// reset the backoff.
+func (b Backoff) IsStable(began time.Time) bool { return time.Since(began) >= cmp.Or(b.Stable, b.Max) }
+
+// ResetIfStable starts over at Min if IsStable holds, and reports whether it does.
 func (b *Backoff) ResetIfStable(began time.Time) bool {
-	stable := b.Stable
-	if stable == 0 {
-		stable = b.Max
-	}
-	if time.Since(began) < stable {
+	if !b.IsStable(began) {
 		return false
 	}
 	b.attempt = 0

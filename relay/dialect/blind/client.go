@@ -65,8 +65,8 @@ type Client struct {
 	cancel context.CancelFunc
 
 	// Owned by the goroutine in Receive.
-	backoff retry.Backoff
-	since   time.Time // when the connection began
+	reconnect retry.Loop
+	since     time.Time // when the connection began
 
 	// out is the lock for writing to the connection and for keys and rotations. It is a channel
 	// so that a context can cancel the wait for it.
@@ -127,14 +127,11 @@ const (
 
 // NewClient returns a client. It connects when Receive is called.
 func NewClient(c ClientConfig) *Client {
-	if c.Lost == nil {
-		c.Lost = func(error, time.Duration) {}
-	}
 	life, cancel := context.WithCancel(context.Background())
 	return &Client{
 		config: c, life: life, cancel: cancel, out: make(chan struct{}, 1), up: make(chan struct{}),
 		keys: make(map[string]struct{}), rotations: make(map[string]*rotation),
-		backoff: retry.Backoff{Min: shortestWait, Max: longestWait, Stable: longEnough},
+		reconnect: retry.Loop{Backoff: retry.Backoff{Min: shortestWait, Max: longestWait, Stable: longEnough}, OnRetry: c.Lost},
 	}
 }
 
@@ -163,7 +160,9 @@ func (c *Client) Receive(ctx context.Context) (Event, error) {
 	for {
 		conn := c.current()
 		if conn == nil {
-			err := c.connect(ctx)
+			err := c.untilClosed(ctx, func(waiting context.Context) error {
+				return c.reconnect.Run(waiting, func() retry.Result { return c.connect(ctx) })
+			})
 			return Event{Connected: err == nil}, err
 		}
 		msg, err := c.read(ctx, conn)
@@ -183,8 +182,8 @@ func (c *Client) Receive(ctx context.Context) (Event, error) {
 			if closedFor(err, closeFrameSize) {
 				return Event{Err: fmt.Errorf("blind: the relay refused a frame; send smaller ones: %w", err)}, nil
 			}
-			c.backoff.ResetIfStable(c.since)
-			if err := c.rest(ctx, err); err != nil {
+			lost := retry.Result{Err: err, Connected: c.since}
+			if err := c.untilClosed(ctx, func(waiting context.Context) error { return c.reconnect.Wait(waiting, lost) }); err != nil {
 				return Event{}, err
 			}
 		case len(msg) > 0 && msg[0] == channelFrame:
@@ -222,35 +221,30 @@ func (c *Client) open(b []byte) Event {
 	return Event{Header: f.Header, Data: data}
 }
 
-// connect dials until there is a connection that has all subscriptions.
-func (c *Client) connect(ctx context.Context) error {
-	for {
-		if c.life.Err() != nil {
-			return net.ErrClosed
-		}
-		dialling, cancel := context.WithTimeout(ctx, dialTimeout)
-		stop := context.AfterFunc(c.life, cancel)
-		conn, err := c.config.Dial(dialling)
-		stop()
-		cancel()
-		if c.since.IsZero() && (errors.Is(err, transport.ErrInvalidAddress) || errors.Is(err, transport.ErrRejected)) {
-			return err
-		}
-		if err == nil {
-			if err = c.resume(ctx, conn); err == nil {
-				c.since = time.Now()
-				return nil
-			}
-			refused := keysRefused(c.closeReason(ctx, conn))
-			_ = conn.Close(transport.CloseNormal, "")
-			if refused != nil {
-				return refused
-			}
-		}
-		if err := c.rest(ctx, err); err != nil {
-			return err
-		}
+// connect makes one attempt to dial and restore the subscriptions.
+func (c *Client) connect(ctx context.Context) retry.Result {
+	if c.life.Err() != nil {
+		return retry.Stop(net.ErrClosed)
 	}
+	dialling, cancel := context.WithTimeout(ctx, dialTimeout)
+	stop := context.AfterFunc(c.life, cancel)
+	conn, err := c.config.Dial(dialling)
+	stop()
+	cancel()
+	if err != nil {
+		rejected := errors.Is(err, transport.ErrInvalidAddress) || errors.Is(err, transport.ErrRejected)
+		return retry.Result{Err: err, Final: rejected && c.since.IsZero()}
+	}
+	if err = c.resume(ctx, conn); err == nil {
+		c.since = time.Now()
+		return retry.Stop(nil)
+	}
+	refused := keysRefused(c.closeReason(ctx, conn))
+	_ = conn.Close(transport.CloseNormal, "")
+	if refused != nil {
+		return retry.Stop(refused)
+	}
+	return retry.Result{Err: err}
 }
 
 // closeReason returns the error of reading from a connection after a write has failed.
@@ -263,20 +257,16 @@ func (c *Client) closeReason(ctx context.Context, conn transport.Conn) (err erro
 	return err
 }
 
-// rest waits before the next try to connect.
-func (c *Client) rest(ctx context.Context, why error) error {
-	d := c.backoff.Next()
-	c.config.Lost(why, d)
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-c.life.Done():
+// untilClosed calls f with a context that Close cancels too, which yields net.ErrClosed.
+func (c *Client) untilClosed(ctx context.Context, f func(context.Context) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(c.life, cancel)()
+	err := f(ctx)
+	if errors.Is(err, context.Canceled) && c.life.Err() != nil {
 		return net.ErrClosed
 	}
+	return err
 }
 
 // resume tells the relay on a new connection what it has to know, and then lets

@@ -14,32 +14,25 @@ import (
 	"github.com/sotto-relay/sotto/transport"
 )
 
-// run has one connection after the other, until the end.
+// run connects and reconnects until the Client ends.
 func (c *Client) run() {
 	defer func() {
 		c.in.close(c.Err())
 		close(c.done)
 	}()
 	var established, wasRejected bool
-	backoff := retry.Backoff{Min: c.o.BackoffMin, Max: c.o.BackoffMax}
-	for {
-		begin := time.Now()
+	loop := retry.Loop{Backoff: retry.Backoff{Min: c.o.BackoffMin, Max: c.o.BackoffMax}}
+	err := loop.Run(c.life, func() retry.Result {
+		began := time.Now()
 		registered, err := c.connect()
-		if registered {
-			backoff.ResetIfStable(begin)
-		}
-		if c.life.Err() != nil {
-			return
-		}
 		select {
 		case <-c.online:
 			established = true
 		default:
 		}
 		rejected := errors.Is(err, transport.ErrRejected) || errors.Is(err, transport.ErrInvalidAddress)
-		if !c.o.Reconnect || isFinal(err) || rejected && !established {
-			c.end(err)
-			return
+		if c.life.Err() != nil || !c.o.Reconnect || isFinal(err) || rejected && !established {
+			return retry.Stop(err)
 		}
 		if registered || rejected && !wasRejected {
 			c.in.add(&Disconnected{err})
@@ -48,9 +41,13 @@ func (c *Client) run() {
 		c.mu.Lock()
 		c.last = err
 		c.mu.Unlock()
-		if !retry.Sleep(c.life, backoff.Next()) {
-			return
+		if !registered {
+			return retry.Result{Err: err}
 		}
+		return retry.Result{Err: err, Connected: began}
+	})
+	if c.life.Err() == nil {
+		c.end(err)
 	}
 }
 

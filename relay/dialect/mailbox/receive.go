@@ -77,31 +77,25 @@ func (c *Client) pollOnce(ctx context.Context, in *inbound) error {
 // request, and reconnects if that breaks. Crow's relay does not support it.
 func (c *Client) Stream(ctx context.Context, handle func(context.Context, *Letter) error) error {
 	in := &inbound{c: c, handle: handle, done: make(map[string]struct{})}
-	backoff := c.backoff()
-	for {
+	loop := retry.Loop{Backoff: c.backoff()}
+	return loop.Run(ctx, func() retry.Result {
 		began := time.Now()
 		err := c.streamOnce(ctx, in)
 		var refused *StatusError
 		switch errors.As(err, &refused); {
 		case ctx.Err() != nil:
-			return ctx.Err()
+			return retry.Stop(ctx.Err())
 		case in.failed != nil:
-			return in.failed
+			return retry.Stop(in.failed)
 		case refused != nil && refused.Status == http.StatusUnauthorized && c.adjust(refused.clock):
-			// Try again with the relay's time.
+			return retry.Result{Err: err, RetryAfter: refused.RetryAfter} // with the relay's time
 		case errors.Is(err, transport.ErrRejected) && !in.intercepted(err), errors.Is(err, errTooLarge):
-			return err
-		default:
-			backoff.ResetIfStable(began)
+			return retry.Stop(err)
+		case refused != nil:
+			return retry.Result{Err: err, Connected: began, RetryAfter: refused.RetryAfter}
 		}
-		wait := backoff.Next()
-		if refused != nil {
-			wait = max(wait, refused.RetryAfter)
-		}
-		if !retry.Sleep(ctx, wait) {
-			return ctx.Err()
-		}
-	}
+		return retry.Result{Err: err, Connected: began}
+	})
 }
 
 // streamOnce reads one stream to its end, which is an error. Letters that came with
