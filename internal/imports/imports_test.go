@@ -52,7 +52,9 @@ var allowed = []struct {
 	{[]string{"relay/dialect/brep"}, []string{"relay/client/brepconn"}},
 	{[]string{"relay/client"}, []string{"frame", "transport", "inbox", "pubsub", "crypto", "handshake", "relay/client/brepconn", "relay/client/internal/"}},
 	{[]string{"relay/client/internal/store"}, []string{"frame", "crypto", "inbox"}},
-	{[]string{"relay/client/internal/e2ee", "relay/client/internal/transfer"}, []string{"frame", "crypto", "relay/client/internal/store"}},
+	{[]string{"relay/client/internal/e2ee", "relay/client/internal/transfer", "relay/client/internal/outbox"}, []string{"frame", "crypto", "relay/client/internal/store"}},
+	{[]string{"relay/client/internal/request"}, []string{"frame"}},
+	{[]string{"relay/client/internal/subscription"}, []string{"frame", "crypto", "pubsub", "relay/client/internal/request"}},
 	{[]string{"internal/cardstore", "internal/entryid"}, []string{"crypto", "frame", "inbox"}},
 	{[]string{"relay/client/dial"}, []string{"relay/client", "relay/client/brepconn", "crypto", "handshake", "transport", "transport/ws", "transport/tcp"}},
 	{[]string{"relay/metrics"}, []string{"relay", "mesh", "transport/udp"}},
@@ -112,7 +114,7 @@ func init() {
 	}
 	linked["relay/internal/admit"], linked["relay/internal/delivery"] = linked["relay"], linked["relay"]
 	linked["relay/client/dial"] = slices.Concat(linked["relay/client"], linked["transport/ws"])
-	for _, part := range []string{"brepconn", "internal/store", "internal/e2ee", "internal/transfer"} {
+	for _, part := range []string{"brepconn", "internal/store", "internal/e2ee", "internal/transfer", "internal/outbox", "internal/subscription"} {
 		linked["relay/client/"+part] = linked["crypto"]
 	}
 	linked["internal/cardstore"], linked["internal/entryid"] = linked["crypto"], linked["crypto"]

@@ -8,6 +8,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/retry"
+	"github.com/sotto-relay/sotto/relay/client/internal/request"
 )
 
 const (
@@ -18,23 +19,22 @@ const (
 // keepAttached sends the relay a signed statement that we are connected to it, so that the
 // mesh routes our messages there. It renews the statement at half its lifetime until the
 // connection ends. It stops if the relay has no mesh, and retries after other refusals, such
-// as for a mesh that has not started yet. skewed receives a value when the local clock has been
-// found to be wrong.
-func (c *Client) keepAttached(ctx context.Context, relay crypto.PublicKey, skewed <-chan struct{}) {
+// as for a mesh that has not started yet.
+func (s *session) keepAttached(ctx context.Context) {
 	backoff := retry.Backoff{Min: attachAgain, Max: attachFor / 2, Jitter: retry.NoJitter}
 	refusals := 0
 	for {
 		// The relay's time may shorten the statement, but not lengthen it: a relay could otherwise
 		// obtain one with which it fetches our mail long after we have left.
-		ahead := c.skew.ahead()
-		statement := crypto.Attach(c.cfg.Identity, relay, c.cfg.Now().Add(attachFor-max(ahead, 0)))
-		_, err := c.request(ctx, withText(`{"t":"attach","stmt":`, base64.StdEncoding.EncodeToString(statement[:])))
+		ahead := s.skew.ahead()
+		statement := crypto.Attach(s.cfg.Identity, s.conn.Relay().Key, s.cfg.Now().Add(attachFor-max(ahead, 0)))
+		_, err := s.requests.Do(ctx, request.Body("attach", "stmt", base64.StdEncoding.EncodeToString(statement[:])))
 		wait := max((attachFor+min(ahead, 0))/2, attachAgain)
 		switch {
 		case ctx.Err() != nil || isRefused(err, frame.CodeUnknownVerb):
 			return
 		case err != nil:
-			c.cfg.Logger.Warn("client: the relay refused our attachment, so mail from other relays may be delayed", "err", c.skew.explain(err))
+			s.cfg.Logger.Warn("client: the relay refused our attachment, so mail from other relays may be delayed", "err", s.skew.explain(err))
 			wait = backoff.Delay(refusals)
 			refusals++
 		default:
@@ -42,7 +42,7 @@ func (c *Client) keepAttached(ctx context.Context, relay crypto.PublicKey, skewe
 		}
 		select {
 		case <-time.After(wait):
-		case <-skewed:
+		case <-s.skewed:
 		case <-ctx.Done():
 			return
 		}

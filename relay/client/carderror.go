@@ -50,10 +50,10 @@ var (
 
 // cardError turns the reason for which a contact's card was rejected into a *CardError. It returns
 // other errors unchanged.
-func (c *Client) cardError(contact crypto.PublicKey, err error) error {
+func cardError(contact crypto.PublicKey, err error, clock *skew) error {
 	switch {
 	case errors.Is(err, ErrCardTime):
-		return &CardError{contact, c.skew.explain(err)}
+		return &CardError{contact, clock.explain(err)}
 	case e2ee.IsCardError(err):
 		return &CardError{contact, err}
 	}

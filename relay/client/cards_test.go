@@ -273,7 +273,7 @@ func TestEvilRelay(t *testing.T) {
 			bubble(t, func(t *testing.T, r *rig) {
 				b := r.client(bob, nil)
 				synctest.Wait()
-				real, _ := b.keys.Current()
+				real, _ := b.cards.keys.Current()
 				answer := func() func([]byte) []byte {
 					if o.answer == nil {
 						return always(newCard(t, bob, real.Serial(), time.Now(), day).Bytes())
@@ -345,7 +345,7 @@ func TestCardWithheldWhileValid(t *testing.T) {
 			c.Trace = &Trace{Card: func(_ crypto.PublicKey, err error) { told = append(told, err) }}
 		})
 		send(t, a, bob, "seen")
-		card, _ := b.keys.Current()
+		card, _ := b.cards.keys.Current()
 		require.NoError(t, b.Close())
 		p.answer(func([]byte) []byte { return nil })
 		send(t, a, bob, "no need to ask")

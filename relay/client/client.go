@@ -1,16 +1,14 @@
 package client
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"fmt"
-	"iter"
 	"sync"
 	"sync/atomic"
 
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
+	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
+	"github.com/sotto-relay/sotto/relay/client/internal/request"
+	"github.com/sotto-relay/sotto/relay/client/internal/subscription"
 	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
 )
 
@@ -18,38 +16,22 @@ import (
 // safe for concurrent use.
 type Client struct {
 	cfg   Config
-	in    *inbound
-	out   *outbox
-	ask   *calls
-	stand *standing
-	files *transfer.Manager
-	pacer *pacer
-	skew  skew
+	life  *lifetime
+	done  chan struct{} // closed when all goroutines have ended
+	count *counters
 
-	keys    *e2ee.Keyring
-	sealer  *e2ee.Sealer
-	groups  *groups
-	notices *notices
+	out      *outbox.Outbox
+	requests *request.Table
+	subs     *subscription.Set
+	files    *transfer.Manager
 
-	tried  chan struct{} // closed when the first attempt to log in has succeeded or failed
-	online chan struct{} // closed at the first login
-	done   chan struct{} // closed when all goroutines have ended
-
-	count counters
-
-	life context.Context // until the end
-	kill context.CancelFunc
-
-	mu   sync.Mutex
-	err  error // why it ended
-	last error // why there is no connection
-
-	// Owned by run, and what it calls.
-	connector *connector
-	forged    bool // a forged receipt has been logged
-	askLimit  bool // a relay has closed a connection with CodeTooLarge
-	connected sync.Once
-	attempted sync.Once
+	link      *reconnector
+	cards     *cardPublisher
+	sender    *sender
+	publisher *publisher
+	receiver  *receiver
+	consumer  *consumer
+	groups    *groupManager
 }
 
 // New returns a Client after its first login, or immediately with Config.StartOffline. It
@@ -63,9 +45,8 @@ func New(ctx context.Context, config *Config) (*Client, error) {
 	if err := config.check(); err != nil {
 		return nil, err
 	}
-	c := newClient(config.withDefaults())
-	if err := cmp.Or(c.openStore(ctx), c.openKeys(ctx)); err != nil {
-		c.end(err)
+	c, err := newClient(ctx, config.withDefaults())
+	if err != nil {
 		return nil, err
 	}
 	go c.run()
@@ -73,152 +54,97 @@ func New(ctx context.Context, config *Config) (*Client, error) {
 		return c, nil
 	}
 	select {
-	case <-c.online:
+	case <-c.link.online:
 		return c, nil
 	case <-c.life.Done():
 		<-c.done
 		return nil, c.Err()
 	case <-ctx.Done():
 		_ = c.Close()
-		return nil, c.noLogin(ctx.Err())
+		return nil, c.link.loginError(ctx.Err())
 	}
 }
 
-func newClient(cfg Config) *Client {
-	c := &Client{
-		cfg:    cfg,
-		in:     newInbound(cfg.Remembered),
-		online: make(chan struct{}),
-		done:   make(chan struct{}),
-		tried:  make(chan struct{}),
-		pacer:  newPacer(&cfg),
-	}
-	c.out = newOutbox(load{cfg.PendingMessages, cfg.PendingBytes}, load{cfg.KeptMessages, cfg.KeptBytes}, cfg.Trace)
-	c.connector = &connector{cfg: &c.cfg, relays: newRelayList(&c.cfg)}
-	c.ask = newCalls()
-	c.stand = newStanding(c.ask)
-	c.stand.visible.Store(cfg.Visible)
-	c.notices = newNotices(c)
-	c.life, c.kill = context.WithCancel(context.Background())
-	c.files = transfer.New(c.life, fileLink{c}, cfg.Files.toTransfer(), cfg.Logger)
-	return c
-}
-
-func (c *Client) noLogin(err error) error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.last == nil {
-		return fmt.Errorf("client: could not log in: %w", err)
-	}
-	return fmt.Errorf("client: could not log in: %w: %w", err, c.last)
-}
-
-// Messages returns an iterator over incoming letters, in order. A later call continues with
-// the next letter. If several loops run at once, each letter goes to one of them.
-//
-// A letter is consumed, and acknowledged to the relay, when the loop body finishes with it.
-// That includes break and return, but not a panic. Use [Client.Handle] if processing can fail.
-// The package comment describes what happens to unconsumed letters.
-//
-// The final pair has a nil letter and either ctx.Err() or the error of [Client.Err].
-func (c *Client) Messages(ctx context.Context) iter.Seq2[*Letter, error] {
-	return func(yield func(*Letter, error) bool) {
-		for more := true; more; {
-			err := c.hand(ctx, nil, func(l *Letter) error {
-				more = yield(l, nil)
-				return nil
-			})
-			if err != nil {
-				yield(nil, err)
-				return
-			}
-		}
-	}
-}
-
-// Handle calls f for each incoming letter, one at a time unless [Concurrently] is given. It
-// runs until f returns an error, ctx is done or the Client ends, and returns the corresponding
-// error. f may call any method of the Client, and may wait in Send for a receipt.
-//
-// If f returns nil, the letter is consumed and acknowledged to the relay. If f fails or
-// panics, the letter is the next one that Handle or Messages delivers, on this Client or the
-// next with this identity. The exceptions are [ErrLater] and [ErrDiscarded], after which Handle
-// continues with the following letter.
-func (c *Client) Handle(ctx context.Context, f func(context.Context, *Letter) error, options ...HandleOption) error {
-	o := handleOptions{atOnce: 1}
-	for _, set := range options {
-		set(&o)
-	}
-	if o.atOnce <= 1 {
-		return c.handle(ctx, nil, func(l *Letter) error { return f(ctx, l) })
-	}
-	together := &crew{busy: make(map[crypto.PublicKey]bool)}
-	taking, stop := context.WithCancel(ctx)
-	defer stop()
-	ends := make(chan error, 2*o.atOnce)
-	var handling sync.WaitGroup
-	for range o.atOnce {
-		handling.Go(func() {
-			ends <- c.handle(taking, together, func(l *Letter) error {
-				err := f(ctx, l)
-				if err != nil && !errors.Is(err, ErrLater) && !errors.Is(err, ErrDiscarded) {
-					ends <- err
-					stop() // before the letter is there again
-				}
-				return err
-			})
-		})
-	}
-	handling.Wait()
-	return <-ends
-}
-
-// A HandleOption changes how letters are handled.
-type HandleOption func(*handleOptions)
-
-type handleOptions struct{ atOnce int }
-
-// Concurrently makes Handle call its function for up to n letters at once. Letters from the
-// same sender are still handled one at a time, in order. After an error, Handle starts no more
-// calls, and returns the error when the running ones have finished. A panic in the function
-// terminates the program.
-func Concurrently(n int) HandleOption { return func(o *handleOptions) { o.atOnce = n } }
-
-// handle gives f letters until it fails.
-func (c *Client) handle(ctx context.Context, together *crew, f func(*Letter) error) error {
-	for {
-		if err := c.hand(ctx, together, f); err != nil {
-			return err
-		}
-	}
-}
-
-// hand calls f with the next letter, and acknowledges, skips or requeues it depending on the
-// result.
-func (c *Client) hand(ctx context.Context, together *crew, f func(*Letter) error) error {
-	a, err := c.in.take(ctx, together)
-	if err != nil {
-		return err
-	}
-	then := c.in.putBack
+// newClient builds a Client from its parts and restores its state. It does not connect.
+func newClient(ctx context.Context, config Config) (_ *Client, err error) {
+	c := &Client{cfg: config, life: newLifetime(), done: make(chan struct{}), requests: request.NewTable()}
+	cfg := &c.cfg
+	c.count = &counters{trace: cfg.Trace}
+	c.out = newOutbox(cfg)
+	c.subs = subscription.NewSet(c.requests, cfg.Visible)
+	c.link = newReconnector(cfg, c.out)
 	defer func() {
-		then(a)
-		c.in.release(together, a)
-	}()
-	switch err := f(a.letter); {
-	case err == nil:
-		then = c.in.settle
-	case errors.Is(err, ErrLater):
-		then = func(a *arrival) { c.in.leave(a).Skip(&a.frame) }
-	case errors.Is(err, ErrDiscarded):
-		if a.letter.Protection == ProtectionSealed {
-			c.awaitSent(c.notices.discarded(senderOf(&a.frame), a.frame.ID))
+		if err != nil {
+			c.end(err)
 		}
-		then = func(a *arrival) { ackUnread(c.in.leave(a), &a.frame) }
-	default:
-		return err
+	}()
+
+	in := newInbound(cfg.Remembered, c.count)
+	s := newStore(cfg)
+	if cfg.Store != nil {
+		if err := c.out.Restore(ctx, s); err != nil {
+			return nil, err
+		}
+		if in.seen, err = s.OpenSeen(ctx, cfg.Remembered); err != nil {
+			return nil, err
+		}
 	}
-	return nil
+	directory := &cardDirectory{requests: c.requests, out: c.out, traffic: c.link.connector.traffic}
+	keys, sealer, err := openKeys(ctx, cfg, s, directory)
+	if err != nil {
+		return nil, err
+	}
+	storedGroups, err := s.Groups()
+	if err != nil {
+		return nil, err
+	}
+	groups, err := openGroups(ctx, storedGroups, c.subs.Rename)
+	if err != nil {
+		return nil, err
+	}
+
+	c.cards = &cardPublisher{cfg: cfg, keys: keys, requests: c.requests, directory: directory, skew: &c.link.skew}
+	c.sender = &sender{
+		cfg: cfg, life: c.life, out: c.out, sealer: sealer, skew: &c.link.skew,
+		online: c.requests.Online, attempted: c.link.attempted,
+	}
+	c.publisher = &publisher{identity: cfg.Identity, out: c.out, groups: groups}
+	c.groups = &groupManager{cfg: cfg, life: c.life, table: groups, sender: c.sender, publisher: c.publisher}
+	c.files = transfer.New(c.life, fileLink{c.sender}, cfg.Files.toTransfer(), cfg.Logger)
+	c.consumer = &consumer{in: in, sender: c.sender}
+	c.receiver = &receiver{
+		cfg: cfg, keys: keys, in: in, count: c.count, groups: c.groups, files: c.files,
+		notices: &noticeWorker{
+			cfg: cfg, life: c.life, in: in, out: c.out, sender: c.sender, cards: c.cards, files: c.files,
+			work: make(chan struct{}, 1),
+		},
+	}
+	if cfg.Store != nil {
+		if err := c.files.Restore(ctx, s); err != nil {
+			return nil, err
+		}
+	}
+	return c, nil
+}
+
+// run runs the Client's goroutines until it ends.
+func (c *Client) run() {
+	var background sync.WaitGroup
+	background.Go(func() { c.cards.keys.Run(c.life) })
+	background.Go(c.files.Run)
+	background.Go(c.receiver.notices.run)
+	background.Go(c.groups.clearOld)
+	defer func() {
+		c.life.cancel()              // already done, unless run panics
+		c.receiver.in.close(c.Err()) // after everything that was read is in it
+		background.Wait()
+		c.out.CloseJournal()
+		close(c.done)
+	}()
+	c.end(c.link.run(c.life, session{
+		out: c.out, requests: c.requests, subs: c.subs, files: c.files, cards: c.cards, receiver: c.receiver,
+		receipts: &receiptHandler{cfg: &c.cfg, out: c.out},
+	}))
 }
 
 // Close ends the Client and unblocks all calls that wait for a receipt or a letter. Messages
@@ -244,26 +170,40 @@ func (c *Client) Close() error {
 // a *handshake.KeyMismatchError or an error of Config.Trust. If the relay rejected the Client,
 // it is a *brepconn.RelayError whose Final method returns true, for example with
 // frame.CodeReplaced after a newer login with the same key.
-func (c *Client) Err() error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.err
-}
+func (c *Client) Err() error { return c.life.reason() }
 
 // end ends the Client. Only the first call counts.
 func (c *Client) end(err error) {
-	c.mu.Lock()
-	first := c.err == nil
-	if first {
-		c.err = err
+	if c.life.setReason(err) {
+		c.out.Close(err)
+		c.subs.Close(err)
+		c.requests.Close(err)
+		c.life.cancel()
 	}
-	c.mu.Unlock()
-	if first {
-		c.out.close(err)
-		c.stand.close(err)
-		c.ask.close(err)
-		c.kill()
+}
+
+// A lifetime is a context that lasts as long as a Client. Its reason is set before the queues are
+// closed, and it is cancelled afterwards, so that what wakes up then can queue nothing more.
+type lifetime struct {
+	context.Context
+	cancel context.CancelFunc
+	ended  atomic.Pointer[error]
+}
+
+func newLifetime() *lifetime {
+	ctx, cancel := context.WithCancel(context.Background())
+	return &lifetime{Context: ctx, cancel: cancel}
+}
+
+// setReason reports whether err is the first reason.
+func (l *lifetime) setReason(err error) bool { return l.ended.CompareAndSwap(nil, &err) }
+
+// reason returns why the Client has ended, or nil.
+func (l *lifetime) reason() error {
+	if err := l.ended.Load(); err != nil {
+		return *err
 	}
+	return nil
 }
 
 // Stats holds counters of incoming traffic since New.
@@ -276,16 +216,26 @@ type Stats struct {
 	Missed       uint64 // those of Publications that were discarded from a full buffer
 }
 
-type counters struct{ letters, repeats, dropped, publications, missed atomic.Uint64 }
+type counters struct {
+	letters, repeats, dropped atomic.Uint64
+	trace                     *Trace
+}
+
+// drop counts and reports a message or publication that is discarded.
+func (c *counters) drop(from crypto.PublicKey, why error) {
+	c.dropped.Add(1)
+	c.trace.Dropped(from, why)
+}
 
 // Stats returns the counters.
 func (c *Client) Stats() Stats {
+	publications, missed := c.subs.Stats()
 	return Stats{
 		Letters: c.count.letters.Load(),
 		Repeats: c.count.repeats.Load(),
 		Dropped: c.count.dropped.Load(),
 
-		Publications: c.count.publications.Load(),
-		Missed:       c.count.missed.Load(),
+		Publications: publications,
+		Missed:       missed,
 	}
 }

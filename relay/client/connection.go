@@ -1,75 +1,110 @@
 package client
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
+	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 	"github.com/sotto-relay/sotto/transport"
 )
 
-// run connects and reconnects until the Client ends.
-func (c *Client) run() {
-	var beside sync.WaitGroup
-	beside.Go(func() { c.keys.Run(c.life) })
-	beside.Go(c.files.Run)
-	beside.Go(func() { c.notices.run(c.life) })
-	beside.Go(c.clearOld)
-	defer func() {
-		c.kill()            // it is, unless run panics
-		c.in.close(c.Err()) // after all that was read is in it
-		beside.Wait()
-		if c.out.journal != nil {
-			c.out.journal.Close()
-		}
-		close(c.done)
-	}()
-	var redirect *destination
-	backoff := c.cfg.backoff()
-	for {
-		c.out.tend()
-		session, err := c.connector.connect(c.life, redirect)
-		permanent := c.connector.relays.hopeless()
-		if err == nil {
-			start := time.Now()
-			err = c.serve(session)
-			permanent = isPermanent(err) && !c.isExpired(err)
-			if backoff.ResetIfStable(start) {
-				c.connector.relays.forgetFailures()
-			}
-		}
-		switch {
-		case c.life.Err() != nil:
-			return
-		case permanent:
-			c.end(err)
-			return
-		}
-		if !c.pause(backoff.Next(), err) {
-			return
-		}
-		redirect = c.connector.redirect(err)
-	}
+// A reconnector keeps the Client logged in, by running one session after another. It holds what is
+// learned about the relay and outlasts a session.
+type reconnector struct {
+	cfg       *Config
+	connector *connector
+	out       *outbox.Outbox
+	pacer     *pacer
+	skew      skew
+
+	attempted chan struct{}         // closed when the first login has succeeded or failed
+	online    chan struct{}         // closed at the first login
+	last      atomic.Pointer[error] // why the latest attempt or session ended
+
+	// Owned by run.
+	markAttempted, markOnline func() // close the channels once
+	askLimit                  bool   // a relay has closed a connection with CodeTooLarge
 }
 
-// pause reports a failure and waits for d, or longer if the relay has asked for that. It returns
-// false if the Client has ended.
-func (c *Client) pause(d time.Duration, err error) bool {
-	c.mu.Lock()
-	before := c.last
-	c.last = err
-	c.mu.Unlock()
-	c.attempted.Do(func() { close(c.tried) })
-	if errors.Is(err, transport.ErrRejected) && !errors.Is(before, transport.ErrRejected) {
-		c.cfg.Logger.Warn("client: the server rejected the connection; check the URL and the credentials", "err", err)
+func newReconnector(cfg *Config, out *outbox.Outbox) *reconnector {
+	r := &reconnector{
+		cfg: cfg, connector: &connector{cfg: cfg, relays: newRelayList(cfg)}, out: out, pacer: newPacer(cfg),
+		attempted: make(chan struct{}), online: make(chan struct{}),
 	}
-	var re *brepconn.RelayError
-	if errors.As(err, &re) { // a relay that goes away spreads its clients' return
-		d = max(d, min(re.RetryAfter, c.cfg.BackoffMax))
+	r.markAttempted = sync.OnceFunc(func() { close(r.attempted) })
+	r.markOnline = sync.OnceFunc(func() { close(r.online) })
+	return r
+}
+
+// run connects and reconnects until ctx is done or an error is permanent, and returns the reason.
+// Each session starts as a copy of template.
+func (r *reconnector) run(ctx context.Context, template session) error {
+	relays := r.connector.relays
+	loop := retry.Loop{Backoff: r.cfg.backoff(), OnRetry: r.reportFailure}
+	var redirect *destination
+	return loop.Run(ctx, func() (result retry.Result) {
+		r.out.Expire()
+		conn, err := r.connector.connect(ctx, redirect)
+		permanent := relays.hopeless()
+		if err == nil {
+			result.Connected = time.Now()
+			err = r.serve(ctx, conn, template)
+			tokenExpired := r.cfg.Credential != nil && closedWith(err, frame.CodeNotAuthenticated)
+			permanent = isPermanent(err) && !tokenExpired
+			if loop.Backoff.IsStable(result.Connected) {
+				relays.forgetFailures()
+			}
+		}
+		if re, ok := errors.AsType[*brepconn.RelayError](err); ok {
+			// A relay that shuts down spreads the return of its clients.
+			result.RetryAfter = min(re.RetryAfter, r.cfg.BackoffMax)
+		}
+		redirect = r.connector.redirect(err)
+		result.Err, result.Final = err, permanent || ctx.Err() != nil
+		return result
+	})
+}
+
+// serve runs a session on conn, and returns why it ended.
+func (r *reconnector) serve(ctx context.Context, conn *brepconn.Client, s session) error {
+	s.cfg, s.pacer, s.skew, s.relays = r.cfg, r.pacer, &r.skew, r.connector.relays
+	s.conn, s.renewAt, s.askLimit, s.skewed = conn, r.connector.renewAt, r.askLimit, make(chan struct{}, 1)
+	err := s.run(ctx, func() {
+		r.markOnline()
+		r.markAttempted()
+	})
+	r.askLimit = r.askLimit || closedWith(err, frame.CodeTooLarge)
+	return err
+}
+
+// closedWith reports whether the relay ended a session with the given code.
+func closedWith(err error, code frame.Code) bool {
+	re, ok := errors.AsType[*brepconn.RelayError](err)
+	return ok && re.Code == code
+}
+
+// reportFailure records and reports an error that will be followed by another attempt.
+func (r *reconnector) reportFailure(err error, delay time.Duration) {
+	before := r.last.Swap(&err)
+	r.markAttempted()
+	if errors.Is(err, transport.ErrRejected) && (before == nil || !errors.Is(*before, transport.ErrRejected)) {
+		r.cfg.Logger.Warn("client: the server rejected the connection; check the URL and the credentials", "err", err)
 	}
-	c.cfg.Logger.Debug("client: not connected", "err", err, "retry_in", d)
-	c.cfg.Trace.Disconnected(err, d)
-	return retry.Sleep(c.life, d)
+	r.cfg.Logger.Debug("client: not connected", "err", err, "retry_in", delay)
+	r.cfg.Trace.Disconnected(err, delay)
+}
+
+// loginError returns the error of New when its context has ended with err.
+func (r *reconnector) loginError(err error) error {
+	if last := r.last.Load(); last != nil {
+		return fmt.Errorf("client: could not log in: %w: %w", err, *last)
+	}
+	return fmt.Errorf("client: could not log in: %w", err)
 }

@@ -23,7 +23,7 @@ const dialTimeout = 30 * time.Second
 // maxIncoming is the read limit with Config.LargeLetters.
 const maxIncoming = 128 << 20
 
-// A connector chooses a relay, dials it and logs in. It belongs to the goroutine of Client.run,
+// A connector chooses a relay, dials it and logs in. It belongs to the goroutine of reconnector.run,
 // except that any goroutine may call traffic.
 type connector struct {
 	cfg     *Config

@@ -3,13 +3,15 @@ package client
 import (
 	"context"
 	"encoding/base64"
-	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
+	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
+	"github.com/sotto-relay/sotto/relay/client/internal/request"
 )
 
 // patience is how long a card lookup waits on an idle connection if there is a key to fall back
@@ -20,33 +22,37 @@ const (
 )
 
 // A cardDirectory looks up cards at the relay.
-type cardDirectory struct{ c *Client }
+type cardDirectory struct {
+	requests *request.Table
+	out      *outbox.Outbox
+	traffic  func() int64 // bytes moved on the current connection
+}
 
 // Online implements e2ee.Directory.
-func (d cardDirectory) Online() bool { return d.c.isOnline() }
+func (d *cardDirectory) Online() bool { return d.requests.Online() }
 
 // UntilStalled implements e2ee.Directory. On a slow link, a request or its answer can wait for
 // minutes behind large messages.
-func (d cardDirectory) UntilStalled(ctx context.Context) (context.Context, context.CancelFunc) {
+func (d *cardDirectory) UntilStalled(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithTimeout(ctx, maxPatience)
 	go func() {
 		defer cancel()
 		for busy := true; busy; {
-			before, sending := d.c.connector.traffic(), d.c.out.isSending()
+			before, sending := d.traffic(), d.out.IsSending()
 			select {
 			case <-time.After(patience):
 			case <-ctx.Done():
 				return
 			}
-			busy = d.c.isOnline() && (sending || d.c.connector.traffic() != before)
+			busy = d.requests.Online() && (sending || d.traffic() != before)
 		}
 	}()
 	return ctx, cancel
 }
 
 // GetCard implements e2ee.Directory.
-func (d cardDirectory) GetCard(ctx context.Context, who crypto.PublicKey) ([]byte, error) {
-	answer, err := d.c.request(ctx, withText(`{"t":"get_card","key":`, hex.EncodeToString(who[:])))
+func (d *cardDirectory) GetCard(ctx context.Context, who crypto.PublicKey) ([]byte, error) {
+	answer, err := d.requests.Do(ctx, request.Body("get_card", "key", who.String()))
 	switch {
 	case errors.Is(err, ErrLegacySession), isRefused(err, frame.CodeNotFound), isRefused(err, frame.CodeUnknownVerb):
 		return nil, e2ee.ErrNoCard
@@ -58,4 +64,30 @@ func (d cardDirectory) GetCard(ctx context.Context, who crypto.PublicKey) ([]byt
 		return nil, nil // the caller rejects it as malformed
 	}
 	return card, nil
+}
+
+// takesStoredFiles reports whether a receiver can assemble a file that was left at the relay. One
+// that has never logged in there is assumed to.
+func (d *cardDirectory) takesStoredFiles(ctx context.Context, to crypto.PublicKey) bool {
+	r, err := d.requests.Do(ctx, request.Body("get_card", "key", to.String()))
+	if err != nil {
+		return isRefused(err, frame.CodeNotFound)
+	}
+	var answer struct {
+		StoredFiles bool `json:"stored_files"`
+	}
+	return json.Unmarshal(r.Payload, &answer) == nil && answer.StoredFiles
+}
+
+// isLegacy implements Client.IsLegacy.
+func (d *cardDirectory) isLegacy(ctx context.Context, contact crypto.PublicKey) (bool, error) {
+	r, err := d.requests.Do(ctx, withText(`{"t":"get_card","legacy":true,"key":`, contact.String()))
+	switch {
+	case errors.Is(err, ErrLegacySession), isRefused(err, frame.CodeNotFound), isRefused(err, frame.CodeUnknownVerb):
+		return false, nil
+	case err != nil:
+		return false, err
+	}
+	var answer struct{ Legacy bool }
+	return json.Unmarshal(r.Payload, &answer) == nil && answer.Legacy, nil
 }

@@ -8,6 +8,8 @@ import (
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
+	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
+	"github.com/sotto-relay/sotto/relay/client/internal/request"
 	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -22,7 +24,7 @@ var (
 	// ErrTooLarge means that the payload exceeds 4 MiB after padding and sealing, or that a
 	// name is too long. Nothing was sent. If a relay has a lower limit, exceeding it yields a
 	// *RefusedError with frame.CodeTooLarge.
-	ErrTooLarge = errors.New("client: message too large")
+	ErrTooLarge = request.ErrTooLarge
 
 	// ErrLegacySession means that the relay speaks only handshake v1, and so supports no
 	// sealed or ephemeral messages, publications or requests. Nothing was sent.
@@ -30,14 +32,14 @@ var (
 
 	// ErrExpired means that the message was still pending after 7 days. It may have arrived,
 	// and is not sent again.
-	ErrExpired = errors.New("client: no receipt for 7 days")
+	ErrExpired = outbox.ErrExpired
 
 	// ErrUnread means that the message expired in the recipient's inbox at the relay.
 	ErrUnread = errors.New("client: the message has expired unread")
 
 	// ErrCancelled means that the message was withdrawn with Client.Cancel. It may have
 	// arrived.
-	ErrCancelled = errors.New("client: message cancelled")
+	ErrCancelled = outbox.ErrCancelled
 
 	// ErrEphemeral means that Ephemeral was combined with Until(Stored) or Until(Read), which
 	// an ephemeral message never reaches. Nothing was sent.
@@ -85,6 +87,11 @@ func (e *RefusedError) Error() string {
 		return "client: refused: " + e.Code.String()
 	}
 	return fmt.Sprintf("client: refused: %v: %q", e.Code, e.Reason)
+}
+
+func isRefused(err error, code frame.Code) bool {
+	var r *RefusedError
+	return errors.As(err, &r) && r.Code == code
 }
 
 // A trustError means that the relay's key cannot be looked up or recorded.

@@ -23,7 +23,7 @@ const (
 	headStart = 3 * time.Second
 )
 
-// A relayList chooses the relay for each connection. It belongs to the goroutine of Client.run.
+// A relayList chooses the relay for each connection. It belongs to the goroutine of reconnector.run.
 type relayList struct {
 	cfg        *Config
 	configured []*destination

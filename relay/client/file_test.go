@@ -45,8 +45,8 @@ func source(name string, data []byte) FileSource {
 	return FileSource{Name: name, Size: int64(len(data)), Content: bytes.NewReader(data)}
 }
 
-// A receiver is a Client that saves files, and can be started again.
-type receiver struct {
+// A fileReceiver is a Client that saves files, and can be started again.
+type fileReceiver struct {
 	*Client
 	r      *rig
 	id     *crypto.Identity
@@ -59,8 +59,8 @@ type receiver struct {
 }
 
 // receiver returns a Client that takes files as set says, by default all.
-func (r *rig) receiver(id *crypto.Identity, set func(*receiver)) *receiver {
-	b := &receiver{r: r, id: id, dir: filepath.Join(r.t.(*testing.T).TempDir(), "files")}
+func (r *rig) receiver(id *crypto.Identity, set func(*fileReceiver)) *fileReceiver {
+	b := &fileReceiver{r: r, id: id, dir: filepath.Join(r.t.(*testing.T).TempDir(), "files")}
 	b.policy.Accept = SaveTo(b.dir, SaveLimits{})
 	b.policy.Event = func(e FileEvent) {
 		b.mu.Lock()
@@ -74,12 +74,12 @@ func (r *rig) receiver(id *crypto.Identity, set func(*receiver)) *receiver {
 	return b
 }
 
-func (b *receiver) start() {
+func (b *fileReceiver) start() {
 	b.Client = b.r.client(b.id, func(c *Config) { c.Files, c.Store = &b.policy, b.store })
 }
 
 // last returns the latest event, and how many there were.
-func (b *receiver) last() (FileEvent, int) {
+func (b *fileReceiver) last() (FileEvent, int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if len(b.events) == 0 {
@@ -89,7 +89,7 @@ func (b *receiver) last() (FileEvent, int) {
 }
 
 // files returns the names in the directory; hidden ones are listed as "hidden".
-func (b *receiver) saved() []string {
+func (b *fileReceiver) saved() []string {
 	entries, err := os.ReadDir(b.dir)
 	if !os.IsNotExist(err) {
 		require.NoError(b.r.t, err)
@@ -106,7 +106,7 @@ func (b *receiver) saved() []string {
 }
 
 // has makes sure that the directory has these bytes as a file, and nothing hidden.
-func (b *receiver) has(name string, want []byte) {
+func (b *fileReceiver) has(name string, want []byte) {
 	b.r.t.Helper()
 	got, err := os.ReadFile(filepath.Join(b.dir, name))
 	require.NoError(b.r.t, err)
@@ -225,7 +225,7 @@ func TestSendFileCut(t *testing.T) {
 		a := r.client(identity(t, 1), func(c *Config) {
 			c.Dial, c.BackoffMax = cutting(r.dial, random, 60, isOver), time.Second
 		})
-		b := r.receiver(bob, func(b *receiver) { b.policy.PerSender = files })
+		b := r.receiver(bob, func(b *fileReceiver) { b.policy.PerSender = files })
 		require.NoError(t, b.Close())
 		b.Client = r.client(bob, func(c *Config) {
 			c.Files = &b.policy
@@ -274,7 +274,7 @@ func TestSlowReceiver(t *testing.T) {
 		data := content(60 * part)
 		p := &probe{ReaderAt: bytes.NewReader(data)}
 		var ahead atomic.Int64
-		b := r.receiver(bob, func(b *receiver) {
+		b := r.receiver(bob, func(b *fileReceiver) {
 			b.policy.Event = func(e FileEvent) {
 				time.Sleep(time.Minute)
 				ahead.Store(max(ahead.Load(), p.latest()-e.Done))
@@ -300,7 +300,7 @@ func TestFileRefused(t *testing.T) {
 		bob, carol := identity(t, 2), identity(t, 3)
 		a := r.client(identity(t, 1), nil)
 		verdict := make(chan error)
-		b := r.receiver(bob, func(b *receiver) {
+		b := r.receiver(bob, func(b *fileReceiver) {
 			save := b.policy.Accept
 			b.policy.Accept = func(ctx context.Context, o FileOffer) (string, error) {
 				if err := <-verdict; err != nil {
@@ -358,7 +358,7 @@ func TestFileCancelled(t *testing.T) {
 					asked, going := make(chan struct{}), make(chan struct{})
 					ctx, cancel := context.WithCancel(t.Context())
 					defer cancel()
-					b := r.receiver(bob, func(b *receiver) {
+					b := r.receiver(bob, func(b *fileReceiver) {
 						save, note := b.policy.Accept, b.policy.Event
 						b.policy.Accept = func(ctx context.Context, o FileOffer) (string, error) {
 							close(asked)
@@ -501,7 +501,7 @@ func TestFileControlRefused(t *testing.T) {
 		r.limits.Dialects = map[string]relay.DialectLimits{"brep": {InboxMessages: 1}}
 		r.start()
 		alice, bob := identity(t, 1), identity(t, 2)
-		b := r.receiver(bob, func(b *receiver) {
+		b := r.receiver(bob, func(b *fileReceiver) {
 			b.policy.Accept = func(context.Context, FileOffer) (string, error) {
 				time.Sleep(time.Minute)
 				return "", ErrFileRefused

@@ -29,7 +29,7 @@ func TestReceiverRestart(t *testing.T) {
 				bob := identity(t, 2)
 				enough := make(chan struct{})
 				a := r.client(identity(t, 1), nil)
-				b := r.receiver(bob, func(b *receiver) {
+				b := r.receiver(bob, func(b *fileReceiver) {
 					note := b.policy.Event
 					b.policy.Event = func(e FileEvent) {
 						note(e)
@@ -110,7 +110,7 @@ func TestReceiverEndsWithFile(t *testing.T) {
 		bob := identity(t, 2)
 		over := make(chan FileEvent, 1)
 		a := r.client(identity(t, 1), nil)
-		b := r.receiver(bob, func(b *receiver) {
+		b := r.receiver(bob, func(b *fileReceiver) {
 			b.policy.Event = func(e FileEvent) {
 				if e.Path != "" {
 					over <- e
@@ -135,7 +135,7 @@ func TestReceiverEndsUnheard(t *testing.T) {
 		nearly, over := make(chan struct{}), make(chan struct{})
 		data := content(3 * part)
 		a := r.client(identity(t, 1), nil)
-		b := r.receiver(bob, func(b *receiver) {
+		b := r.receiver(bob, func(b *fileReceiver) {
 			b.store = inbox.NewMemoryState(nil)
 			b.policy.Event = func(e FileEvent) {
 				switch {

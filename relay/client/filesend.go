@@ -2,12 +2,10 @@ package client
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
 )
 
@@ -66,7 +64,7 @@ func (c *Client) SendOrStoreFile(ctx context.Context, to crypto.PublicKey, f Fil
 	}
 	quota := said.Limits.InboxSenderBytes
 	sealedSize := f.Size + f.Size/25 // padding and headers add less than 4 %
-	mayStore := throttles(said) && (quota == 0 || sealedSize <= quota) && c.takesStoredFiles(ctx, to)
+	mayStore := throttles(said) && (quota == 0 || sealedSize <= quota) && c.cards.directory.takesStoredFiles(ctx, to)
 	switch stored, err := c.sendFile(ctx, to, f, mayStore); {
 	case err != nil:
 		return Queued, err
@@ -74,19 +72,6 @@ func (c *Client) SendOrStoreFile(ctx context.Context, to crypto.PublicKey, f Fil
 		return Stored, nil
 	}
 	return Read, nil
-}
-
-// takesStoredFiles reports whether a receiver can assemble a file that was left at the relay. One
-// that has never logged in there is assumed to.
-func (c *Client) takesStoredFiles(ctx context.Context, to crypto.PublicKey) bool {
-	r, err := c.request(ctx, body("get_card", "key", to.String()))
-	if err != nil {
-		return isRefused(err, frame.CodeNotFound)
-	}
-	var answer struct {
-		StoredFiles bool `json:"stored_files"`
-	}
-	return json.Unmarshal(r.Payload, &answer) == nil && answer.StoredFiles
 }
 
 // sendFile checks the arguments and sends a file. If mayStore is set, it may leave the file at

@@ -12,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/filename"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/client/internal/request"
 	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
 )
 
@@ -27,8 +28,8 @@ func (r *rig) storeFile(to *crypto.Identity, data []byte) {
 	require.NoError(r.t, a.Close())
 }
 
-func answering(err error) func(*receiver) {
-	return func(b *receiver) {
+func answering(err error) func(*fileReceiver) {
+	return func(b *fileReceiver) {
 		b.policy.Accept = func(context.Context, FileOffer) (string, error) { return "", err }
 	}
 }
@@ -39,7 +40,7 @@ func TestStoredFile(t *testing.T) {
 			bob, data := identity(t, 2), content(few(36)*part)
 			r.storeFile(bob, data)
 			start := time.Now()
-			b := r.receiver(bob, func(b *receiver) {
+			b := r.receiver(bob, func(b *fileReceiver) {
 				save := b.policy.Accept
 				b.policy.Accept = func(ctx context.Context, o FileOffer) (string, error) {
 					time.Sleep(deciding)
@@ -64,7 +65,7 @@ func TestStoredFileSurvivesPostponingAndRestart(t *testing.T) {
 		time.Sleep(time.Minute)
 		require.NoError(t, b.Close())
 
-		b = r.receiver(bob, func(b *receiver) { b.policy.Event = func(FileEvent) { time.Sleep(time.Second) } })
+		b = r.receiver(bob, func(b *fileReceiver) { b.policy.Event = func(FileEvent) { time.Sleep(time.Second) } })
 		time.Sleep(2500 * time.Millisecond)
 		require.NoError(t, b.Close())
 		require.Less(t, r.inboxLen(bob), 7, "some parts were acknowledged")
@@ -142,7 +143,7 @@ func TestUnstoredOffersDoNotBlockParts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
 		r.store = nil
-		b := r.start().receiver(identity(t, 2), func(b *receiver) {
+		b := r.start().receiver(identity(t, 2), func(b *fileReceiver) {
 			b.policy.PerSender = transfer.MaxInFlight
 			b.policy.Known = func(crypto.PublicKey) bool { time.Sleep(time.Millisecond); return true }
 		})
@@ -168,8 +169,8 @@ func TestNoStoredFileForOlderClient(t *testing.T) {
 		r.storeFile(bob, content(part))
 
 		older := r.client(bob, secondary)
-		card := base64.StdEncoding.EncodeToString(older.keys.CurrentDerived().Bytes())
-		_, err := older.request(t.Context(), body("put_card", "card", card))
+		card := base64.StdEncoding.EncodeToString(older.cards.keys.CurrentDerived().Bytes())
+		_, err := older.requests.Do(t.Context(), request.Body("put_card", "card", card))
 		require.NoError(t, err)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
@@ -202,7 +203,7 @@ func TestInterruptedStoredFileNeedsItsRoomOnce(t *testing.T) {
 func TestWithdrawalSurvivesReceiverExit(t *testing.T) {
 	bubble(t, func(t *testing.T, r *rig) {
 		bob := identity(t, 2)
-		b := r.receiver(bob, func(b *receiver) {
+		b := r.receiver(bob, func(b *fileReceiver) {
 			answering(ErrLater)(b)
 			b.policy.Event = func(FileEvent) { time.Sleep(time.Second) }
 		})

@@ -398,20 +398,20 @@ func TestAllocs(t *testing.T) {
 	s, err := brep.Connect(t.Context(), conn, &brep.ClientOptions{Identity: self, ManualAck: true})
 	require.NoError(t, err)
 	require.NoError(t, s.Close()) // so that nothing is written, which is brep's to count
-	c := newClient(Config{Identity: self}.withDefaults())
-	require.NoError(t, c.openKeys(t.Context()))
-	defer c.kill()
+	c, err := newClient(t.Context(), Config{Identity: self}.withDefaults())
+	require.NoError(t, err)
+	defer c.life.cancel()
 	f := inClear(identity(t, 2), self, []byte("hello"))
 	n := uint64(0)
 	got := testing.AllocsPerRun(1000, func() {
 		n++
 		f.ID = [16]byte{byte(n), byte(n >> 8)}
-		c.receive(s, f)
-		require.NoError(t, c.hand(t.Context(), nil, func(*Letter) error { return nil }))
+		c.receiver.receive(s, f)
+		require.NoError(t, c.consumer.next(t.Context(), nil, func(*Letter) error { return nil }))
 	})
 	require.LessOrEqual(t, got, 5.0, "the letter, its data, its arrival, the queue, what is remembered")
 	f.ID = [16]byte{1}
-	require.Zero(t, testing.AllocsPerRun(1000, func() { c.receive(s, f) }), "a repeat")
+	require.Zero(t, testing.AllocsPerRun(1000, func() { c.receiver.receive(s, f) }), "a repeat")
 }
 
 // BenchmarkRoundTrip is one sealed message from one client to another, through a

@@ -12,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/relay/client/internal/subscription"
 )
 
 func takeFrom(owner *crypto.Identity) func(*Config) {
@@ -101,7 +102,7 @@ func TestGroup(t *testing.T) {
 		require.ErrorIs(t, of(b).Share(t.Context()), ErrNotOwner)
 		_, err = e.Publish(t.Context(), "home/door", []byte("x"), of(e).Writing(NamesClear))
 		require.ErrorIs(t, err, ErrNoGroupKey)
-		forged := b.groups.all[groupName{alice.Public(), g.ID()}].latest()
+		forged := b.groups.table.all[groupName{alice.Public(), g.ID()}].latest()
 		next, err := forged.Next(time.Now())
 		require.NoError(t, err)
 		for _, to := range []*crypto.Identity{alice, eve} {
@@ -127,10 +128,10 @@ func TestGroupKeysTaken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		owner, other := identity(t, 1).Public(), identity(t, 2).Public()
 		store := inbox.NewMemoryState(nil)
-		c := newClient(Config{Identity: identity(t, 3), Store: store,
+		c, err := newClient(t.Context(), Config{Identity: identity(t, 3), Store: store,
 			Groups: func(k crypto.PublicKey, _ crypto.GroupID) bool { return k == owner }}.withDefaults())
-		defer c.kill()
-		require.NoError(t, c.openKeys(t.Context()))
+		require.NoError(t, err)
+		defer c.life.cancel()
 		first, err := crypto.NewGroup()
 		require.NoError(t, err)
 		second, err := first.Next(time.Now())
@@ -138,7 +139,7 @@ func TestGroupKeysTaken(t *testing.T) {
 		another, err := first.Next(time.Now())
 		require.NoError(t, err)
 		take := func(from crypto.PublicKey, k *crypto.GroupKey, as Protection) error {
-			return c.takeGroupKey(&Letter{From: from, Type: crypto.GroupKeys, Data: k.Content().Data, Protection: as})
+			return c.groups.acceptKey(&Letter{From: from, Type: crypto.GroupKeys, Data: k.Content().Data, Protection: as})
 		}
 		name := groupName{owner, first.ID()}
 		require.NoError(t, take(owner, first, ProtectionSealed))
@@ -149,15 +150,15 @@ func TestGroupKeysTaken(t *testing.T) {
 		require.NoError(t, take(owner, second, ProtectionSealed))
 		require.ErrorIs(t, take(owner, another, ProtectionSealed), errGroupKey, "for the same epoch")
 		require.ErrorIs(t, take(owner, first, ProtectionSealed), errGroupKey, "an old one")
-		require.ErrorIs(t, c.takeGroupKey(&Letter{From: owner, Protection: ProtectionSealed, Data: []byte("x")}), errGroupKey)
+		require.ErrorIs(t, c.groups.acceptKey(&Letter{From: owner, Protection: ProtectionSealed, Data: []byte("x")}), errGroupKey)
 
-		s := &groupSealer{c.Group(owner, first.ID()), NamesClear}
+		s := c.Group(owner, first.ID()).sealer(NamesClear)
 		old, err := first.Seal("t", crypto.Content{Data: []byte("old")})
 		require.NoError(t, err)
-		require.NoError(t, s.open(&Publication{Topic: "t", Data: old}))
-		require.ErrorIs(t, s.open(&Publication{Topic: "u", Data: old}), crypto.ErrOpen)
+		require.NoError(t, s.Open(&subscription.Publication{Topic: "t", Data: old}))
+		require.ErrorIs(t, s.Open(&subscription.Publication{Topic: "u", Data: old}), crypto.ErrOpen)
 		time.Sleep(groupKeyTime)
-		require.ErrorIs(t, s.open(&Publication{Topic: "t", Data: old}), ErrNoGroupKey)
+		require.ErrorIs(t, s.Open(&subscription.Publication{Topic: "t", Data: old}), ErrNoGroupKey)
 
 		key := second
 		for range 2 * groupKeys {
@@ -165,9 +166,9 @@ func TestGroupKeysTaken(t *testing.T) {
 			require.NoError(t, err)
 			require.NoError(t, take(owner, key, ProtectionSealed))
 		}
-		state, _ := c.groups.get(name)
+		state, _ := c.groups.table.get(name)
 		require.Len(t, state.Keys, groupKeys)
-		again, err := openGroups(t.Context(), c.groups.stored, nil)
+		again, err := openGroups(t.Context(), c.groups.table.stored, nil)
 		require.NoError(t, err)
 		kept, _ := again.get(name)
 		require.Len(t, kept.Keys, groupKeys)
@@ -177,7 +178,7 @@ func TestGroupKeysTaken(t *testing.T) {
 		}
 		bucket, record := groupRecord(c, name)
 		require.NoError(t, store.Put(t.Context(), bucket, record, []byte("damaged")))
-		again, err = openGroups(t.Context(), c.groups.stored, nil)
+		again, err = openGroups(t.Context(), c.groups.table.stored, nil)
 		require.NoError(t, err)
 		require.Empty(t, again.all)
 	})
@@ -204,7 +205,7 @@ func TestGroupStoreRolledBack(t *testing.T) {
 		a = r.client(alice, set)
 		require.NoError(t, a.Group(alice.Public(), g.ID()).Remove(t.Context(), carol.Public()))
 		synctest.Wait()
-		require.True(t, b.groups.all[g.name].latest().Equal(a.groups.all[g.name].latest()))
+		require.True(t, b.groups.table.all[g.name].latest().Equal(a.groups.table.all[g.name].latest()))
 	})
 }
 
@@ -310,11 +311,11 @@ func TestSealedSizes(t *testing.T) {
 				{Content: crypto.Content{Type: crypto.FilePart, Data: make([]byte, 21+n)}},
 				{Content: crypto.Content{Type: crypto.GroupKeys, Data: make([]byte, n)}},
 			} {
-				p, err := a.prepare(t.Context(), bob.Public(), c, sendOptions{})
+				p, err := a.sender.prepare(t.Context(), bob.Public(), c, sendOptions{})
 				require.NoError(t, err)
-				require.Equal(t, frame.TypeSealed, p.frame.Type)
-				require.Equal(t, byte(3), p.frame.Payload[32])
-				sizes[len(p.frame.Payload)-(32+1+8)-1120-16]++
+				require.Equal(t, frame.TypeSealed, p.Frame.Type)
+				require.Equal(t, byte(3), p.Frame.Payload[32])
+				sizes[len(p.Frame.Payload)-(32+1+8)-1120-16]++
 			}
 		}
 		for size := range sizes {
@@ -350,18 +351,18 @@ func TestGroupRoomEmpty(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		_, err = room.feed.next(ctx, a.drop)
+		_, err = room.feed.Next(ctx, a.count.drop)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		require.Len(t, dropped, 2)
-		require.Equal(t, errUnsealed, dropped[0])
+		require.Equal(t, subscription.ErrUnsealed, dropped[0])
 
 		_, err = room.Send(t.Context(), nil)
 		require.NoError(t, err)
-		sealed, err := stranger.feed.next(t.Context(), e.drop)
+		sealed, err := stranger.feed.Next(t.Context(), e.count.drop)
 		require.NoError(t, err)
 		require.NotEmpty(t, sealed.Data)
-		p := &Publication{Topic: "r", Data: sealed.Data}
-		require.NoError(t, room.feed.sealer.open(p))
+		p := &subscription.Publication{Topic: "r", Data: sealed.Data}
+		require.NoError(t, room.sealer.Open(p))
 		require.Empty(t, p.Data)
 	})
 }
@@ -375,10 +376,10 @@ func TestWritingInRoom(t *testing.T) {
 		stranger := join(t, e, "r")
 		_, err = join(t, a, "r").Send(t.Context(), []byte("secret"), g.Writing(NamesClear))
 		require.NoError(t, err)
-		p, err := stranger.feed.next(t.Context(), e.drop)
+		p, err := stranger.feed.Next(t.Context(), e.count.drop)
 		require.NoError(t, err)
 		require.NotContains(t, string(p.Data), "secret")
-		require.NoError(t, (&groupSealer{g, NamesClear}).open(p))
+		require.NoError(t, g.sealer(NamesClear).Open(p))
 		require.Equal(t, "secret", string(p.Data))
 	})
 }

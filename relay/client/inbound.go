@@ -13,8 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
-// The most that a relay hands out before it is acknowledged (spec native.md,
-// "Delivery").
+// A relay delivers at most this much without an acknowledgement (spec native.md, "Delivery").
 const (
 	windowLetters = 256
 	windowBytes   = 8 << 20
@@ -27,8 +26,8 @@ type arrival struct {
 	keyed  bool // key is valid
 	kept   bool // the relay has it until it is acknowledged
 
-	session *brepconn.Client // where it came, the last time
-	frame   frame.Brep       // that it came in, without the payload
+	session *brepconn.Client // that delivered it most recently
+	frame   frame.Brep       // without the payload
 }
 
 // acknowledge tells the relay that a letter has been taken.
@@ -37,52 +36,68 @@ func (a *arrival) acknowledge() { a.session.Ack(&a.frame) }
 // skip leaves a letter at the relay until the next login.
 func (a *arrival) skip() { a.session.Skip(&a.frame) }
 
-// An inbound queue holds the letters that the application has not taken, and
-// knows which it has. One goroutine adds; all else may be called by any.
+// An inbound queue holds the letters that the application has not consumed, and remembers those
+// that it has. One goroutine adds to it; any may call the other methods.
 //
-// A relay's window bounds what is in it, so that reading goes on and receipts
-// come, however slow the application is. Letters that the relay does not keep are
-// outside of that window: those that come when there are as many as it has are
-// dropped. Only for a relay without a window, in a legacy session, the client
-// stops reading, which holds up no receipt as there are none.
+// The relay's window bounds the queue, so reading continues and receipts arrive however slow the
+// application is. Letters that the relay does not keep are outside that window, and are dropped
+// while a window's worth is queued. A legacy session has no window, so there the client stops
+// reading; it has no receipts to delay.
 type inbound struct {
-	taken chan struct{} // with room for one: isFull may answer otherwise
+	taken chan struct{} // with a capacity of one; signaled when isFull may have changed
 	seen  *store.Seen   // the consumed letters
+	count *counters
 
 	mu     sync.Mutex
 	queue  []*arrival
 	bytes  int
-	unread map[store.LetterKey]*arrival // in the queue, or in the application's hands
-	closed error                        // nothing more comes
-	more   chan struct{}                // closed when take may have something; nil: nobody waits
+	unread map[store.LetterKey]*arrival // queued, or being handled
+	closed error
+	more   chan struct{} // closed when take may have something; nil if nobody waits
 }
 
-// A crew is some goroutines that take letters, those of one sender one after the
-// other: busy are the senders of those that are taken and not done.
-type crew struct {
-	busy map[crypto.PublicKey]bool // under the queue's mu
+// A workerPool is a set of goroutines that take letters, at most one per sender at a time.
+type workerPool struct {
+	busy map[crypto.PublicKey]bool // senders whose letter is being handled; guarded by inbound.mu
 }
 
-func newInbound(remembered int) *inbound {
+func newInbound(remembered int, count *counters) *inbound {
 	return &inbound{
-		taken:  make(chan struct{}, 1),
+		taken: make(chan struct{}, 1), count: count,
 		unread: make(map[store.LetterKey]*arrival), seen: store.NewSeen(remembered),
 	}
 }
 
-// A repeat says what is to be done with a frame whose letter may have come before.
-type repeat uint8
+// A duplicate says what to do with a frame whose letter may have arrived before.
+type duplicate uint8
 
 const (
-	isNew   repeat = iota
-	isTaken        // the application has taken it, under this id: acknowledge it again
-	isSpare        // acknowledge it without a signature: nothing was consumed under its id
-	isHeld         // a redelivery of an unconsumed letter: acknowledged when that is consumed
+	isNew      duplicate = iota
+	isConsumed           // under this ID: acknowledge it again
+	isSpare              // nothing was consumed under its ID: acknowledge it without a signature
+	isHeld               // a redelivery of an unconsumed letter: acknowledged when that is consumed
 )
 
-// repeats says whether a letter has come before. ENCRYPTED_DATA has not been seen under
-// an id: who repeats it under another one is not to have our signature for that.
-func (q *inbound) repeats(k store.LetterKey, f *frame.Brep, s *brepconn.Client) repeat {
+// dropDuplicate reports whether a frame's letter has arrived before, and acknowledges the frame if
+// that is due.
+func (q *inbound) dropDuplicate(s *brepconn.Client, f *frame.Brep, k store.LetterKey) bool {
+	d := q.classify(k, f, s)
+	if d == isNew {
+		return false
+	}
+	q.count.repeats.Add(1)
+	switch d {
+	case isConsumed:
+		s.Ack(f)
+	case isSpare:
+		ackUnread(s, f)
+	}
+	return true
+}
+
+// classify looks up a letter. ENCRYPTED_DATA is remembered by its content, so whoever repeats it
+// under another ID must not get our signature for that ID.
+func (q *inbound) classify(k store.LetterKey, f *frame.Brep, s *brepconn.Client) duplicate {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if f.Type == frame.TypeEncryptedData {
@@ -90,7 +105,7 @@ func (q *inbound) repeats(k store.LetterKey, f *frame.Brep, s *brepconn.Client) 
 			return isSpare
 		}
 	} else if q.seen.Has(k) || q.seen.Has(store.LetterKey{Sender: f.Sender, ID: f.ID}) { // older Stores have only ids
-		return isTaken
+		return isConsumed
 	}
 	a := q.unread[k]
 	switch {
@@ -103,8 +118,7 @@ func (q *inbound) repeats(k store.LetterKey, f *frame.Brep, s *brepconn.Client) 
 	return isHeld
 }
 
-// add queues a letter. False: there is no room for one that the relay does not
-// keep.
+// add queues a letter. If mayDrop is set and a window is queued, it returns false instead.
 func (q *inbound) add(a *arrival, mayDrop bool) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -120,20 +134,32 @@ func (q *inbound) add(a *arrival, mayDrop bool) bool {
 	return true
 }
 
-// isFull says whether more is unread than a relay with a window causes: what it
-// has in it, and as much that it does not keep, one letter being large.
+// isFull reports whether more is queued than a relay with a window can cause: one window of kept
+// letters, one of others, and a large letter.
 func (q *inbound) isFull() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return len(q.queue) > 2*windowLetters || len(q.queue) > 1 && q.bytes > 3*windowBytes
 }
 
-// take waits for the oldest letter, of those that are for c if that is not nil. It
-// remains unread until it is given to settle, putBack or leave, and c's until it is
-// given to release. What is in the queue comes before the error of close.
-func (q *inbound) take(ctx context.Context, c *crew) (*arrival, error) {
+// awaitRoom waits until isFull is false.
+func (q *inbound) awaitRoom(ctx context.Context) error {
+	for q.isFull() {
+		select {
+		case <-q.taken:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+// take waits for the oldest letter whose sender is not busy in pool, which may be nil. The caller
+// passes it to settle, putBack or forget, and then to release. After close, take fails once the
+// queue is empty.
+func (q *inbound) take(ctx context.Context, pool *workerPool) (*arrival, error) {
 	for {
-		a, more, err := q.pop(ctx, c)
+		a, more, err := q.pop(ctx, pool)
 		if a != nil || err != nil {
 			return a, err
 		}
@@ -145,14 +171,14 @@ func (q *inbound) take(ctx context.Context, c *crew) (*arrival, error) {
 	}
 }
 
-func (q *inbound) pop(ctx context.Context, c *crew) (a *arrival, more <-chan struct{}, err error) {
+func (q *inbound) pop(ctx context.Context, pool *workerPool) (a *arrival, more <-chan struct{}, err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if err := ctx.Err(); err != nil { // here, as one of a crew ends it before it puts back
+	if err := ctx.Err(); err != nil { // under mu, because a failing worker cancels ctx before putBack
 		return nil, nil, err
 	}
 	i := 0
-	for c != nil && i < len(q.queue) && c.busy[q.queue[i].letter.From] {
+	for pool != nil && i < len(q.queue) && pool.busy[q.queue[i].letter.From] {
 		i++
 	}
 	if i == len(q.queue) {
@@ -172,21 +198,21 @@ func (q *inbound) pop(ctx context.Context, c *crew) (a *arrival, more <-chan str
 		q.queue = slices.Delete(q.queue, i, i+1)
 	}
 	q.bytes -= len(a.letter.Data)
-	if c != nil {
-		c.busy[a.letter.From] = true
+	if pool != nil {
+		pool.busy[a.letter.From] = true
 	}
 	signal(q.taken)
 	return a, nil, nil
 }
 
-// release says that one of a crew is done with a letter.
-func (q *inbound) release(c *crew, a *arrival) {
-	if c == nil {
+// release lets the pool take the next letter from the same sender.
+func (q *inbound) release(pool *workerPool, a *arrival) {
+	if pool == nil {
 		return
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	delete(c.busy, a.letter.From)
+	delete(pool.busy, a.letter.From)
 	q.wake()
 }
 
@@ -203,9 +229,9 @@ func (q *inbound) wake() {
 // when it does.
 func (q *inbound) settle(a *arrival) {
 	if a.keyed {
-		q.seen.Add(a.key) // before it leaves unread, so that repeats finds it in one of the two
+		q.seen.Add(a.key) // before it leaves unread, so that classify finds it in one of the two
 	}
-	q.leave(a).Ack(&a.frame)
+	q.forget(a).Ack(&a.frame)
 }
 
 // putBack returns a letter that the application has not taken to the front of
@@ -221,8 +247,8 @@ func (q *inbound) putBack(a *arrival) {
 	q.wake()
 }
 
-// leave forgets a letter, so that it may come again, and returns the session that brought it last.
-func (q *inbound) leave(a *arrival) *brepconn.Client {
+// forget drops a letter, so that it may come again, and returns the session that brought it last.
+func (q *inbound) forget(a *arrival) *brepconn.Client {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if a.keyed {
@@ -231,7 +257,7 @@ func (q *inbound) leave(a *arrival) *brepconn.Client {
 	return a.session
 }
 
-// close adds an end to the queue, once, and leaves what the relay keeps to it.
+// close ends the queue, and drops the letters that the relay will deliver again.
 func (q *inbound) close(err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -127,7 +127,7 @@ func TestStoredFileCancelledAndSentAgain(t *testing.T) {
 		mustStore(t, a, bob, source("h", content(1)))
 
 		// The offers of g and h give both attempts the time to open the same hidden file.
-		b := r.receiver(bob, func(b *receiver) {
+		b := r.receiver(bob, func(b *fileReceiver) {
 			b.policy.Known = func(crypto.PublicKey) bool { time.Sleep(time.Millisecond); return true }
 		})
 		time.Sleep(time.Minute)
@@ -139,7 +139,7 @@ func TestStoredFileSurvivesAVisitFromElsewhere(t *testing.T) {
 	bubble(t, func(t *testing.T, r *rig) {
 		bob, data := identity(t, 2), content(6*part)
 		r.storeFile(bob, data)
-		b := r.receiver(bob, func(b *receiver) { b.policy.Event = func(FileEvent) { time.Sleep(time.Second) } })
+		b := r.receiver(bob, func(b *fileReceiver) { b.policy.Event = func(FileEvent) { time.Sleep(time.Second) } })
 		time.Sleep(2500 * time.Millisecond)
 		require.NoError(t, b.Close())
 
@@ -160,7 +160,7 @@ func TestStoredPartsOutOfOrder(t *testing.T) {
 		for _, index := range []int{0, 2, 3, 1} {
 			content, err := all[index].Content()
 			require.NoError(t, err)
-			sent, err := fileLink{a}.SendPart(t.Context(), bob.Public(), content, transfer.PartOptions{StoreFirst: true})
+			sent, err := fileLink{a.sender}.SendPart(t.Context(), bob.Public(), content, transfer.PartOptions{StoreFirst: true})
 			require.NoError(t, err)
 			_, err = sent.Wait(t.Context())
 			require.NoError(t, err)
@@ -178,7 +178,7 @@ func TestMoreStoredFilesThanTransfers(t *testing.T) {
 		for i := range 10 {
 			mustStore(t, a, bob, source(fmt.Sprint(i), content(2*firstPart)))
 		}
-		b := r.receiver(bob, func(b *receiver) {
+		b := r.receiver(bob, func(b *fileReceiver) {
 			b.policy.Known = func(crypto.PublicKey) bool { time.Sleep(time.Millisecond); return true }
 		})
 		time.Sleep(time.Minute)

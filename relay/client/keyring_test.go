@@ -27,8 +27,8 @@ const (
 // renewCard makes a Client with a Store issue a new card.
 func renewCard(t *testing.T, c *Client) {
 	t.Helper()
-	current, _ := c.keys.Current()
-	require.NoError(t, c.keys.Supersede(t.Context(), newCard(t, c.cfg.Identity, current.Serial()+1, time.Now(), cardLife)))
+	current, _ := c.cards.keys.Current()
+	require.NoError(t, c.cards.keys.Supersede(t.Context(), newCard(t, c.cfg.Identity, current.Serial()+1, time.Now(), cardLife)))
 }
 
 // sealTo returns what somebody seals to a card.
@@ -121,7 +121,7 @@ func TestKeysErased(t *testing.T) {
 			c.Trace = &Trace{Dropped: func(_ crypto.PublicKey, err error) { why = err }}
 		}
 		b := r.client(bob, set)
-		card, _ := b.keys.Current()
+		card, _ := b.cards.keys.Current()
 		send(t, r.client(identity(t, 1), nil), bob, "fine")
 		require.Equal(t, "fine", next(t, b).Text())
 		synctest.Wait()
@@ -167,10 +167,10 @@ func TestOutdone(t *testing.T) {
 
 		b = r.client(bob, nil)
 		synctest.Wait()
-		card, _ := b.keys.Current()
-		_, renewed := b.keys.Current()
+		card, _ := b.cards.keys.Current()
+		_, renewed := b.cards.keys.Current()
 		time.Sleep(3 * askAgain)
-		again, still := b.keys.Current()
+		again, still := b.cards.keys.Current()
 		require.Equal(t, card, again, "the card is reissued only once")
 		require.Equal(t, renewed, still)
 	})

@@ -12,6 +12,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/relay/client/internal/subscription"
 )
 
 // A searching is a FindMatch that runs.
@@ -52,7 +53,7 @@ func TestMatch(t *testing.T) {
 		first := find(t, a, "pong")
 		chess := find(t, a, "chess")
 		_, err := a.FindMatch(t.Context(), "pong")
-		require.ErrorIs(t, err, errSearching)
+		require.ErrorIs(t, err, subscription.ErrSearching)
 		requireMatched(t, first, find(t, b, "pong"), alice, bob)
 
 		// Who has given up is not found, and may begin again.
@@ -76,7 +77,7 @@ func TestMatch(t *testing.T) {
 		require.ErrorIs(t, err, ErrClosed)
 		_, err = a.FindMatch(t.Context(), "pong")
 		require.ErrorIs(t, err, ErrClosed)
-		require.Empty(t, b.stand.searches)
+		require.Zero(t, b.subs.Size().Searches)
 	})
 }
 
@@ -166,15 +167,13 @@ func TestMatchGivenUp(t *testing.T) {
 			require.ErrorIs(t, err, context.DeadlineExceeded)
 			cancel()
 		}
-		a.ask.mu.Lock()
-		queued, open := len(a.ask.queue), len(a.ask.open)
-		a.ask.mu.Unlock()
+		open, queued := a.requests.Len()
 		require.Less(t, queued, 5)
 		require.Less(t, open, 10)
 		time.Sleep(time.Minute) // what was sent is answered
 		synctest.Wait()
-		require.Empty(t, a.ask.open)
-		require.Empty(t, a.stand.searches)
+		require.Zero(t, openRequests(a))
+		require.Zero(t, a.subs.Size().Searches)
 		bobs := find(t, b, "pong")
 		requireMatched(t, find(t, a, "pong"), bobs, alice, bob)
 
@@ -190,7 +189,7 @@ func TestMatchGivenUp(t *testing.T) {
 		}
 		require.EqualValues(t, 1, a.Stats().Publications)
 		// Who gives up last takes back what the others were given.
-		for a.pacer.messages.Allow() {
+		for a.link.pacer.messages.Allow() {
 		}
 		chess := find(t, a, "chess") // comes first
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)

@@ -2,12 +2,13 @@ package client
 
 import (
 	"context"
-	"crypto/sha256"
 	"slices"
 	"sync"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
+	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
+	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
 )
 
 // A notice tells the sender of a message that it was not read (spec native.md, "Unreadable
@@ -49,12 +50,19 @@ func parseNotice(b []byte) (n notice, err error) {
 // an inbox. What does not fit comes up again at the next login.
 const maxNotices = 1 << 14
 
-// notices sends and handles the notices of a Client. Both can wait for the relay, so they run on
-// a goroutine of their own, in order.
-type notices struct {
-	c      *Client
+// A noticeWorker reports unreadable messages and handles incoming notices. Both can wait for the
+// relay, so they run on a goroutine of their own, in order.
+type noticeWorker struct {
+	cfg    *Config
+	life   *lifetime
+	in     *inbound
+	out    *outbox.Outbox
+	sender *sender
+	cards  *cardPublisher
+	files  *transfer.Manager
+
 	warned sync.Once
-	work   chan struct{} // with room for one
+	work   chan struct{} // with a capacity of one; signaled when the queue has jobs
 
 	mu    sync.Mutex
 	queue []func(context.Context)
@@ -62,31 +70,30 @@ type notices struct {
 	published bool // the card was published for the jobs being run; owned by run
 }
 
-func newNotices(c *Client) *notices { return &notices{c: c, work: make(chan struct{}, 1)} }
-
-func (ns *notices) post(job func(context.Context)) bool {
-	ns.mu.Lock()
-	defer ns.mu.Unlock()
-	if len(ns.queue) == maxNotices {
+func (w *noticeWorker) post(job func(context.Context)) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(w.queue) == maxNotices {
 		return false
 	}
-	ns.queue = append(ns.queue, job)
-	signal(ns.work)
+	w.queue = append(w.queue, job)
+	signal(w.work)
 	return true
 }
 
-func (ns *notices) run(ctx context.Context) {
+func (w *noticeWorker) run() {
+	ctx := w.life
 	for {
 		select {
-		case <-ns.work:
+		case <-w.work:
 		case <-ctx.Done():
 			return
 		}
-		ns.mu.Lock()
-		jobs := ns.queue
-		ns.queue = nil
-		ns.mu.Unlock()
-		ns.published = false
+		w.mu.Lock()
+		jobs := w.queue
+		w.queue = nil
+		w.mu.Unlock()
+		w.published = false
 		for _, job := range jobs {
 			if ctx.Err() == nil {
 				job(ctx)
@@ -97,61 +104,47 @@ func (ns *notices) run(ctx context.Context) {
 
 // unreadable tells a sender that we lack the key for a message. It first makes sure that the
 // relay has a card for which we have the keys. With DiscardUnreadable, it then deletes the message.
-func (ns *notices) unreadable(a *arrival) {
-	c, to := ns.c, senderOf(&a.frame)
-	ns.warned.Do(func() {
-		c.cfg.Logger.Warn("client: a message was sealed to a key that this Client does not have; "+e2ee.UnreadableRemedy, "from", to.key)
+func (w *noticeWorker) unreadable(a *arrival) {
+	to := senderOf(&a.frame)
+	w.warned.Do(func() {
+		w.cfg.Logger.Warn("client: a message was sealed to a key that this Client does not have; "+e2ee.UnreadableRemedy, "from", to.Key)
 	})
-	if !c.cfg.DiscardUnreadable {
+	if !w.cfg.DiscardUnreadable {
 		a.skip()
 	}
-	ns.post(func(ctx context.Context) {
-		if !ns.published {
-			_ = c.PublishCard(ctx) // the notice carries the card too
-			ns.published = true
+	w.post(func(ctx context.Context) {
+		if !w.published {
+			_ = w.cards.publish(ctx) // the notice carries the card too
+			w.published = true
 		}
-		if card, _ := c.keys.Current(); card != nil {
-			ns.send(to, notice{a.frame.ID, card})
+		if card, _ := w.cards.keys.Current(); card != nil {
+			w.sender.sendNotice(to, notice{a.frame.ID, card})
 		}
-		if c.cfg.DiscardUnreadable && c.Err() == nil {
+		if w.cfg.DiscardUnreadable && w.life.reason() == nil {
 			ackUnread(a.session, &a.frame)
 		}
 	})
 }
 
-// discarded tells a sender that a message or file was deleted unread.
-func (ns *notices) discarded(to peer, id [16]byte) *pending { return ns.send(to, notice{id: id}) }
-
-// send queues a notice. It returns nil if the same one is pending or the Client has ended.
-func (ns *notices) send(to peer, n notice) *pending {
-	c, content := ns.c, crypto.Content{Type: noticeType, Data: n.encode()}
-	if to.secondary {
-		_, _ = c.sendControl(c.life, to, randomID(), content)
-	}
-	sum := sha256.Sum256(slices.Concat([]byte(noticeLabel), to.key[:], content.Data))
-	p, _ := c.sendControl(c.life, peer{key: to.key}, [16]byte(sum[:]), content)
-	return p
-}
-
-// receive takes a notice from the goroutine that reads.
-func (ns *notices) receive(a *arrival) {
-	c, from := ns.c, a.letter.From
+// receive queues an incoming notice.
+func (w *noticeWorker) receive(a *arrival) {
+	from := a.letter.From
 	n, err := parseNotice(a.letter.Data)
 	if err != nil {
-		c.drop(from, err)
+		w.in.count.drop(from, err)
 		ackUnread(a.session, &a.frame)
 		return
 	}
-	queued := ns.post(func(ctx context.Context) {
-		if a.keyed && c.isRepeat(a.session, &a.frame, a.key) { // of one that was queued before it
+	queued := w.post(func(ctx context.Context) {
+		if a.keyed && w.in.dropDuplicate(a.session, &a.frame, a.key) { // of one that was queued before it
 			return
 		}
-		switch known := ns.handle(ctx, from, n); {
-		case !a.kept, c.cfg.Secondary && !known:
+		switch known := w.handle(ctx, from, n); {
+		case !a.kept, w.cfg.Secondary && !known:
 			a.skip()
-		case c.out.unconfirmed(n.id) == nil:
-			ns.consume(a, n)
-		case !ns.post(func(context.Context) { ns.consume(a, n) }): // after the other notices are handled
+		case w.out.Unconfirmed(n.id) == nil:
+			w.consume(a, n)
+		case !w.post(func(context.Context) { w.consume(a, n) }): // after the other notices are handled
 			a.skip()
 		}
 	})
@@ -162,48 +155,46 @@ func (ns *notices) receive(a *arrival) {
 
 // consume acknowledges a notice that has been handled. It first waits until the relay has the
 // resealed message, if any, so that the next Client gets the notice if this one ends before that.
-func (ns *notices) consume(a *arrival, n notice) {
-	c := ns.c
-	for changed := c.out.unconfirmed(n.id); changed != nil; changed = c.out.unconfirmed(n.id) {
+func (w *noticeWorker) consume(a *arrival, n notice) {
+	for changed := w.out.Unconfirmed(n.id); changed != nil; changed = w.out.Unconfirmed(n.id) {
 		<-changed
 	}
 	switch {
-	case c.Err() != nil:
+	case w.life.reason() != nil:
 	case n.card == nil:
 		a.acknowledge() // not remembered: a file can be sent and refused again under the same ID
 	default:
-		c.in.settle(a)
+		w.in.settle(a)
 	}
 }
 
 // handle seals the message of a notice again or reports its failure. It reports whether the
 // message is one of this Client's.
-func (ns *notices) handle(ctx context.Context, from crypto.PublicKey, n notice) (known bool) {
-	c, why := ns.c, ErrDiscarded
+func (w *noticeWorker) handle(ctx context.Context, from crypto.PublicKey, n notice) (known bool) {
+	why := ErrDiscarded
 	if n.card != nil {
 		why = ErrUnreadable
-		card := c.sealer.Contacts.Refresh(ctx, from, n.card)
-		switch o := c.out.originalOf(from, n.id); {
+		card := w.sender.sealer.Contacts.Refresh(ctx, from, n.card)
+		switch o := w.out.OriginalOf(from, n.id); {
 		case o == nil:
-			if card != nil && c.out.isResealedTo(n.id, card) {
+			if card != nil && w.out.IsResealedTo(n.id, card) {
 				return true // by an earlier Client with this Store
 			}
-		case card != nil && card.Serial() > o.serial:
-			if c.reseal(ctx, o, card) == nil {
+		case card != nil && card.Serial() > o.Serial:
+			if w.sender.reseal(ctx, o, card) == nil {
 				return true
 			}
-		case o.resealed && n.card.Serial() <= o.serial:
+		case o.Resealed && n.card.Serial() <= o.Serial:
 			return true // it is about an earlier attempt
 		}
 	}
-	if ctx.Err() != nil || c.files.IsSending(from, n.id) ||
-		c.out.failIf(n.id, func(p *pending) bool { return p.to == from }, why) {
+	if ctx.Err() != nil || w.files.IsSending(from, n.id) || w.out.FailTo(from, n.id, why) {
 		return true
 	}
-	known = c.out.forgetOriginal(from, n.id)
-	if known || !c.cfg.Secondary {
-		c.cfg.Logger.Debug("client: a stored message was not read", "to", from, "err", why)
-		c.cfg.Trace.Revoked(from, Receipt{n.id, Stored}, why)
+	known = w.out.ForgetOriginal(from, n.id)
+	if known || !w.cfg.Secondary {
+		w.cfg.Logger.Debug("client: a stored message was not read", "to", from, "err", why)
+		w.cfg.Trace.Revoked(from, Receipt{n.id, Stored}, why)
 	}
 	return known
 }

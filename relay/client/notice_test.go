@@ -13,6 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
+	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -153,7 +154,7 @@ func TestNoResealOnFalseNotice(t *testing.T) {
 				a := r.client(alice, withTap(wire))
 				id := send(t, a, bob, "x").ID
 				card := newCard(t, identity(t, o.cardOf), o.serial, time.Now(), cardLife)
-				r.client(identity(t, o.from), secondary).notices.send(peer{key: alice.Public()}, notice{id, card})
+				r.client(identity(t, o.from), secondary).sender.sendNotice(transfer.Peer{Key: alice.Public()}, notice{id, card})
 				time.Sleep(time.Minute)
 				require.Equal(t, []byte{3}, wire.sent())
 				require.Equal(t, o.from == 3, len(a.Pending()) == 1, "only the recipient can fail it")

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 )
 
 // A Pending describes a message that will be resent after a reconnect, because it has no final
@@ -18,11 +19,15 @@ type Pending struct {
 
 // Pending returns the pending messages in sending order, whether or not their Send has
 // returned.
-func (c *Client) Pending() []Pending { return c.out.list() }
+func (c *Client) Pending() []Pending {
+	all := []Pending{}
+	c.out.Each(func(m *outbox.Message, s outbox.Status) {
+		all = append(all, Pending{m.Frame.ID, m.To, m.Made, m.Frame.Size(), Status(s)})
+	})
+	return all
+}
 
 // Cancel withdraws a pending message, and reports whether there was one with this ID. The
 // message is not sent again, but may have arrived or be in transit. Its Send or Trace.Settled
 // reports ErrCancelled, unless it has already reported a receipt.
-func (c *Client) Cancel(id [16]byte) bool {
-	return c.out.failIf(id, func(p *pending) bool { return p.ready }, ErrCancelled)
-}
+func (c *Client) Cancel(id [16]byte) bool { return c.out.Cancel(id) }

@@ -3,11 +3,11 @@ package client
 import (
 	"context"
 	"errors"
-	"fmt"
 	"iter"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/relay/client/internal/subscription"
 )
 
 // ErrNoPresence means that the relay is too old to support presence.
@@ -27,23 +27,7 @@ type Presence struct {
 // The errors are [ErrNoPresence] and those of [Client.Subscribe]. After an error, the Client is
 // invisible from its next connection on.
 func (c *Client) SetVisible(ctx context.Context, visible bool) error {
-	select {
-	case c.stand.changingVisibility <- struct{}{}: // so that the relay sees the calls in the same order
-		defer func() { <-c.stand.changingVisibility }()
-	case <-ctx.Done():
-		c.stand.visible.Store(false)
-		return ctx.Err()
-	}
-	c.stand.visible.Store(visible)
-	_, err := c.request(ctx, visibilityRequest(visible))
-	if err != nil {
-		c.stand.visible.Store(false)
-	}
-	return presenceError(err)
-}
-
-func visibilityRequest(visible bool) []byte {
-	return fmt.Appendf(nil, `{"t":"set_visible","visible":%t}`, visible)
+	return presenceError(c.subs.SetVisible(ctx, visible))
 }
 
 func presenceError(err error) error {
@@ -56,8 +40,7 @@ func presenceError(err error) error {
 // A Watch follows whether a key is online. It is restored after every reconnect, and keeps the last
 // known state while there is no connection. Its methods are safe for concurrent use.
 type Watch struct {
-	c    *Client
-	feed *feed
+	stream
 }
 
 // Watch starts watching a key, and waits for the relay's first answer. The key counts as online only
@@ -66,47 +49,21 @@ type Watch struct {
 //
 // The errors are [ErrNoPresence] and those of [Client.Subscribe].
 func (c *Client) Watch(ctx context.Context, key crypto.PublicKey) (*Watch, error) {
-	f, err := c.enter(ctx, feedKey{watchFeed, key.String()}, subscribeOptionsOf(nil))
+	s, err := c.subscribe(ctx, subscription.Key{Kind: subscription.Watch, Name: key.String()}, nil)
 	if err != nil {
 		return nil, presenceError(err)
 	}
-	return &Watch{c, f}, nil
+	return &Watch{s}, nil
 }
 
 // Online reports whether the key is online.
-func (w *Watch) Online() bool { return len(w.feed.present.keys()) > 0 }
+func (w *Watch) Online() bool { return len(w.feed.Present()) > 0 }
 
 // Changes returns an iterator over the key's first state and each later change. It works like
 // [Room.Presence].
 func (w *Watch) Changes(ctx context.Context) iter.Seq2[Presence, error] {
-	return presences(ctx, w.feed)
+	return w.presences(ctx)
 }
 
 // Close ends the Watch, and its iterators with ErrClosed. It may be called more than once.
-func (w *Watch) Close() { w.c.stand.leave(w.feed) }
-
-func presences(ctx context.Context, f *feed) iter.Seq2[Presence, error] {
-	return func(yield func(Presence, error) bool) {
-		for {
-			if err := ctx.Err(); err != nil {
-				yield(Presence{}, err)
-				return
-			}
-			if err := f.reason(); err != nil {
-				yield(Presence{}, presenceError(err))
-				return
-			}
-			if p, ok := f.present.next(); ok {
-				if !yield(p, nil) {
-					return
-				}
-				continue
-			}
-			select {
-			case <-f.present.changed:
-			case <-f.done:
-			case <-ctx.Done():
-			}
-		}
-	}
-}
+func (w *Watch) Close() { w.close() }

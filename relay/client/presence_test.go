@@ -154,34 +154,3 @@ func TestPresenceAtAnOlderRelay(t *testing.T) {
 		assert.ErrorIs(t, c.SetVisible(t.Context(), true), ErrNoPresence)
 	})
 }
-
-// Whatever a relay sends, the set is bounded, and its changes add up to its keys.
-func FuzzRoster(f *testing.F) {
-	f.Add([]byte{1, 2, 3, 130, 0, 255})
-	f.Add([]byte("a long sequence of joins, leaves and whole rosters \xff\xfe\x80\x81"))
-	f.Fuzz(func(t *testing.T, steps []byte) {
-		var s presenceSet
-		for round := range 20 {
-			for _, step := range steps[:min(len(steps), 64)] {
-				keys := []string{"no key", crypto.PublicKey{step % 32, byte(round % 2)}.String()}
-				if step&64 == 0 {
-					s.applyRoster(&frame.Roster{Joined: keys, Whole: step >= 128})
-				} else {
-					s.applyRoster(&frame.Roster{Left: keys})
-				}
-			}
-		}
-		require.LessOrEqual(t, len(s.unread), maxExactChanges+64)
-		seen := make(map[crypto.PublicKey]bool)
-		for p, ok := s.next(); ok; p, ok = s.next() {
-			require.NotEqual(t, seen[p.Key], p.Online, "joins and leaves alternate")
-			if seen[p.Key] = true; !p.Online {
-				delete(seen, p.Key)
-			}
-		}
-		require.Len(t, s.keys(), len(seen))
-		for _, key := range s.keys() {
-			require.True(t, seen[key])
-		}
-	})
-}

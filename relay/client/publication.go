@@ -1,12 +1,15 @@
 package client
 
 import (
-	"bytes"
 	"context"
-	"sync"
+	"iter"
+	"math"
+	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
+	"github.com/sotto-relay/sotto/relay/client/internal/subscription"
 )
 
 // A Publication is a message to a topic or room whose signature has been verified, or a marker
@@ -24,286 +27,117 @@ type Publication struct {
 	Retained bool // a stored value rather than a live publication; see Subscribe
 }
 
-// A sealer hides from relays what publications say, and maybe their names (spec
-// native.md, "Sealing", on groups and blinded topics). Its methods may be called
-// concurrently.
+// A sealer hides the content of publications from relays, and possibly their names (spec native.md,
+// "Sealing"). It must be safe for concurrent use.
 type sealer interface {
-	// name returns what a relay is asked for in the place of a filter or a room, or
-	// told in the place of a topic whose retained value is to go.
-	name(feedKey) (feedKey, error)
+	subscription.Opener
 
-	// seal returns what is published, and to which topic or room, in the place of data.
-	seal(to feedKey, data []byte) (feedKey, []byte, error)
+	// seal returns the destination and data to publish in place of the given ones.
+	seal(to subscription.Key, data []byte) (subscription.Key, []byte, error)
 
-	// retains is told of what seal has made, before it is published to be retained.
-	retains(ctx context.Context, name string, data []byte) error
-
-	// open changes a publication, which was verified as it came, to what it says. An
-	// error drops it. One without data was not sealed: a retained value goes.
-	open(*Publication) error
+	// recordRetained is called with the result of seal before it is published with Retain.
+	recordRetained(ctx context.Context, name string, data []byte) error
 }
 
-// What waits for a loop, unless Buffer says less: enough for what a relay has
-// retained of many topics, which comes faster than it is verified.
-const (
-	feedBytes    = 16 << 20
-	feedOverhead = 256 // counted for each publication
-)
-
-// A feed is the stream of publications of one Subscription or Room; that of a Watch
-// stays empty. The goroutine
-// that reads adds to it and never waits: what there is no room for pushes the
-// oldest out, which makes a gap.
-type feed struct {
-	asked  feedKey // by the application
-	key    feedKey // of the relay; the name is under standing's mu, as it may change
-	most   int
-	sealer sealer // may be nil
-	count  *counters
-
-	present presenceSet // of a Room or Watch
-
-	// Under standing's mu.
-	asking *call // its own initial request, which leave can withdraw; may be nil
-	alone  bool  // no other feed had the same key when that request was made
-
-	more    chan struct{} // with room for one: take may have something
-	settled chan struct{} // closed at the first answer of the relay, or the end
-	done    chan struct{} // closed at the end
-
-	mu      sync.Mutex
-	queue   []frame.Brep // with payloads of their own; without a type: a gap
-	bytes   int
-	live    bool // what comes now is for it
-	answers int
-	members int   // of a room
-	err     error // why it has ended
+func topicKey(name string) subscription.Key {
+	return subscription.Key{Kind: subscription.Topic, Name: name}
+}
+func roomKey(name string) subscription.Key {
+	return subscription.Key{Kind: subscription.Room, Name: name}
 }
 
-// A feedKey says what the relay is asked for.
-type feedKey struct {
-	as   frame.Type // that publishers send: PUBLISH or ROOM_SEND; or watchFeed
-	name string     // a filter, a room, or a key in hex
+// A stream is what Subscription, Room and Watch have in common.
+type stream struct {
+	subs  *subscription.Set
+	feed  *subscription.Feed
+	count *counters
 }
 
-// watchFeed marks the feed of a Watch.
-const watchFeed = frame.TypeRequest
-
-func newFeed(key feedKey, o subscribeOptions, count *counters) *feed {
-	return &feed{
-		asked: key, key: key, most: o.buffer, sealer: o.sealer, count: count,
-		more: make(chan struct{}, 1), settled: make(chan struct{}), done: make(chan struct{}),
-		present: presenceSet{changed: make(chan struct{}, 1)},
-	}
+func (c *Client) subscribe(ctx context.Context, key subscription.Key, options []SubscribeOption) (stream, error) {
+	o := subscribeOptionsOf(options)
+	feed, err := c.subs.Subscribe(ctx, key, o.buffer, o.sealer)
+	return stream{c.subs, feed, c.count}, err
 }
 
-// wire returns what the relay is to be asked for at present.
-func (f *feed) wire() (feedKey, error) {
-	if f.sealer == nil {
-		return f.asked, nil
-	}
-	return f.sealer.name(f.asked)
-}
-
-// start begins the stream with the relay's answer, or goes on with it in another
-// session.
-func (f *feed) start(members int) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.err != nil || f.live {
-		return
-	}
-	if f.answers++; f.answers == 1 {
-		close(f.settled)
-	} else {
-		f.add(frame.Brep{})
-	}
-	f.live, f.members = true, members
-}
-
-// applyRoster applies the relay's notice about a room.
-func (f *feed) applyRoster(r *frame.Roster) {
-	f.mu.Lock()
-	f.members = r.Members
-	f.mu.Unlock()
-	f.present.applyRoster(r)
-}
-
-// stop interrupts the stream: the session has ended.
-func (f *feed) stop() {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.live = false
-}
-
-// push adds a publication.
-func (f *feed) push(b *frame.Brep) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if !f.live {
-		return
-	}
-	f.count.publications.Add(1)
-	own := *b
-	own.Payload = bytes.Clone(b.Payload)
-	f.add(own)
-}
-
-// gap tells of one.
-func (f *feed) gap() {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.live {
-		f.add(frame.Brep{})
-	}
-}
-
-// add adds a publication or a gap. The caller holds mu.
-func (f *feed) add(b frame.Brep) {
-	last := len(f.queue) - 1
-	if b.Type == 0 && last >= 0 && f.queue[last].Type == 0 {
-		return // one tells as much as two
-	}
-	f.queue = append(f.queue, b)
-	f.bytes += feedSize(&b)
-	for len(f.queue) > f.most || f.bytes > feedBytes {
-		f.pushOut()
-	}
-	signal(f.more)
-}
-
-func feedSize(b *frame.Brep) int {
-	if b.Type == 0 {
-		return 0
-	}
-	return len(b.Payload) + feedOverhead
-}
-
-// pushOut makes a gap of the oldest publication. The caller holds mu.
-func (f *feed) pushOut() {
-	if f.queue[0].Type == 0 {
-		f.queue = f.queue[1:]
-	}
-	f.bytes -= feedSize(&f.queue[0])
-	f.queue[0] = frame.Brep{}
-	f.count.missed.Add(1)
-	if len(f.queue) > 1 && f.queue[1].Type == 0 {
-		f.queue = f.queue[1:]
-	}
-}
-
-// take waits for the oldest publication or gap. What is in the queue comes before
-// the error of the end.
-func (f *feed) take(ctx context.Context) (frame.Brep, error) {
-	if err := ctx.Err(); err != nil {
-		return frame.Brep{}, err
-	}
-	for {
-		b, ok, err := f.pop()
-		if ok || err != nil {
-			return b, err
-		}
-		select {
-		case <-f.more:
-		case <-f.done:
-		case <-ctx.Done():
-			return frame.Brep{}, ctx.Err()
+func (s *stream) publications(ctx context.Context) iter.Seq2[*Publication, error] {
+	return func(yield func(*Publication, error) bool) {
+		for {
+			p, err := s.feed.Next(ctx, s.count.drop)
+			if !yield((*Publication)(p), err) || err != nil {
+				return
+			}
 		}
 	}
 }
 
-func (f *feed) pop() (b frame.Brep, ok bool, err error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if len(f.queue) == 0 {
-		return frame.Brep{}, false, f.err
-	}
-	b = f.queue[0]
-	f.bytes -= feedSize(&b)
-	f.queue[0] = frame.Brep{}
-	f.queue = f.queue[1:]
-	if len(f.queue) > 0 {
-		signal(f.more) // for another goroutine that takes
-	}
-	return b, true, nil
-}
-
-// next waits for the next publication that is a good one.
-func (f *feed) next(ctx context.Context, dropped func(from crypto.PublicKey, why error)) (*Publication, error) {
-	for {
-		b, err := f.take(ctx)
-		switch {
-		case err != nil:
-			return nil, err
-		case b.Type == 0:
-			return &Publication{Gap: true}, nil
+func (s *stream) presences(ctx context.Context) iter.Seq2[Presence, error] {
+	return func(yield func(Presence, error) bool) {
+		for {
+			p, err := s.feed.NextPresence(ctx)
+			if !yield(Presence(p), presenceError(err)) || err != nil {
+				return
+			}
 		}
-		p, err := f.read(&b)
-		if err == nil {
-			return p, nil
-		}
-		dropped(b.Sender, err)
 	}
 }
 
-// read verifies a publication. That is for the loop that takes it, so that many
-// of them do not hold up letters.
-func (f *feed) read(b *frame.Brep) (*Publication, error) {
-	from := crypto.PublicKey(b.Sender)
-	if err := crypto.VerifyFrame(from, uint8(f.key.as), b.ID, b.Payload, &b.Signature); err != nil {
-		return nil, err
-	}
-	d, err := frame.DecodePublication(b.Payload)
+func (s *stream) close() { s.subs.Unsubscribe(s.feed, ErrClosed) }
+
+// A publisher signs publications and puts them into the outbox. It is safe for concurrent use.
+type publisher struct {
+	identity *crypto.Identity
+	out      *outbox.Outbox
+	groups   *groupTable // for lockNames
+}
+
+// publish publishes to a topic or a room.
+func (p *publisher) publish(ctx context.Context, to subscription.Key, data []byte, o sendOptions) (Receipt, error) {
+	m, err := p.enqueue(ctx, to, data, o)
 	if err != nil {
+		return Receipt{}, err
+	}
+	return awaitReceipt(ctx, p.out, m)
+}
+
+func (p *publisher) enqueue(ctx context.Context, to subscription.Key, data []byte, o sendOptions) (*outbox.Message, error) {
+	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	p := &Publication{
-		Topic: string(d.Name), From: from, ID: b.ID, Data: d.Content,
-		Retained: b.Flags&frame.FlagRetain != 0,
-	}
-	if f.sealer != nil {
-		if len(p.Data) == 0 && f.key.as != frame.TypePublish {
-			return nil, errUnsealed // there is nothing retained in a room
+	if o.retain && o.sealer != nil {
+		unlock, err := p.groups.lockNames(ctx)
+		if err != nil {
+			return nil, err
 		}
-		if err := f.sealer.open(p); err != nil {
+		defer unlock()
+	}
+	var err error
+	switch {
+	case o.sealer == nil:
+	case o.retain && len(data) == 0: // the relay clears a value only if it sees no data
+		to, err = o.sealer.Name(to)
+	default:
+		to, data, err = o.sealer.seal(to, data)
+	}
+	switch {
+	case err != nil:
+		return nil, err
+	case o.frameType != 0 || o.ephemeral || o.until > Handed || o.retain && to.Kind != subscription.Topic:
+		return nil, errPublishOption
+	case len(to.Name) > math.MaxUint16 || len(data) > maxPayload-2-len(to.Name):
+		return nil, ErrTooLarge
+	}
+	if o.retain && o.sealer != nil && len(data) > 0 {
+		if err := o.sealer.recordRetained(ctx, to.Name, data); err != nil {
 			return nil, err
 		}
 	}
-	return p, nil
-}
-
-// end ends the stream. If left, by the application, who wants nothing more of it.
-// Only the first call counts.
-func (f *feed) end(err error, left bool) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.err != nil {
-		return
+	f := frame.Brep{Type: to.FrameType(), Flags: frame.FlagReceipt, ID: randomID(), Sender: p.identity.Public()}
+	if o.retain {
+		f.Flags |= frame.FlagRetain
 	}
-	f.err, f.live = err, false
-	if left {
-		f.queue, f.bytes = nil, 0
-	}
-	if f.answers == 0 {
-		close(f.settled)
-	}
-	close(f.done)
-}
-
-// refused returns why the relay has not agreed to a feed that is settled, nil if it
-// has.
-func (f *feed) refused() error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.answers > 0 {
-		return nil
-	}
-	return f.err
-}
-
-// reason returns why the stream has ended, nil if it has not.
-func (f *feed) reason() error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.err
+	content := frame.Publication{Name: []byte(to.Name), Content: data}
+	f.Payload = content.Append(nil)
+	f.Signature = crypto.SignFrame(p.identity, uint8(f.Type), f.ID, f.Payload)
+	m := &outbox.Message{Frame: f, Made: time.Now(), Until: outbox.Handed, Awaited: !o.noWait}
+	return m, p.out.Enqueue(ctx, m)
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"slices"
 	"strconv"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/client/internal/subscription"
 )
 
 // TestSlowSubscriber: who does not take publications loses the oldest, is told so,
@@ -45,66 +45,6 @@ func TestSlowSubscriber(t *testing.T) {
 		require.Equal(t, uint64(messages-9), bob.Stats().Missed)
 		require.Equal(t, uint64(2*messages), bob.Stats().Publications)
 	})
-}
-
-// TestFeed: what is pushed out leaves one gap where it was, whatever came with it.
-func TestFeed(t *testing.T) {
-	for _, c := range []struct {
-		most    int
-		in, out string // m: a publication of 1 MiB in all, g: a gap
-		missed  uint64
-	}{
-		{3, "mmm", "mmm", 0},
-		{3, "mmmm", "gmm", 2},
-		{3, "gmmm", "gmm", 1},
-		{3, "ggmgg", "gmg", 0},
-		{3, "mgmm", "gmm", 1},
-		{3, "mgmg", "gmg", 1},
-		{2, "mgmgmgm", "gm", 3},
-		{2, "gggg", "g", 0},
-		{99, strings.Repeat("m", 16), strings.Repeat("m", 16), 0},
-		{99, strings.Repeat("m", 20), "g" + strings.Repeat("m", 16), 4},
-		{99, "m" + strings.Repeat("g", 3) + strings.Repeat("m", 17), "g" + strings.Repeat("m", 16), 2},
-	} {
-		var n counters
-		f := newFeed(feedKey{}, subscribeOptions{buffer: c.most}, &n)
-		f.start(0)
-		for _, what := range c.in {
-			if what == 'g' {
-				f.gap()
-			} else {
-				f.push(&frame.Brep{Type: frame.TypeMessage, Payload: make([]byte, 1<<20-feedOverhead)})
-			}
-		}
-		out := ""
-		for {
-			b, ok, err := f.pop()
-			require.NoError(t, err)
-			if !ok {
-				break
-			}
-			out += map[bool]string{true: "g", false: "m"}[b.Type == 0]
-		}
-		require.Equal(t, c.out, out, c.in)
-		require.Equal(t, c.missed, n.missed.Load(), c.in)
-		require.Zero(t, f.bytes)
-	}
-}
-
-// TestRetainedMany: more retained values than are verified while they come.
-func TestRetainedMany(t *testing.T) {
-	var n counters
-	f := newFeed(feedKey{}, subscribeOptionsOf(nil), &n)
-	f.start(0)
-	for range 40_000 {
-		f.push(&frame.Brep{Type: frame.TypeMessage, Payload: make([]byte, 100)})
-	}
-	require.Zero(t, n.missed.Load())
-	for range 40_000 {
-		f.push(&frame.Brep{Type: frame.TypeMessage})
-	}
-	require.Greater(t, n.missed.Load(), uint64(20_000))
-	require.LessOrEqual(t, f.bytes, feedBytes)
 }
 
 // TestForgedPublications do not reach the application, and are counted.
@@ -192,21 +132,21 @@ func backwards(b []byte) []byte {
 	return b
 }
 
-func (cipher) name(k feedKey) (feedKey, error) {
-	if k.name == "" {
-		return feedKey{}, errCipher
+func (cipher) Name(k subscription.Key) (subscription.Key, error) {
+	if k.Name == "" {
+		return subscription.Key{}, errCipher
 	}
-	return feedKey{k.as, string(backwards([]byte(k.name)))}, nil
+	return subscription.Key{Kind: k.Kind, Name: string(backwards([]byte(k.Name)))}, nil
 }
 
-func (c cipher) seal(to feedKey, data []byte) (feedKey, []byte, error) {
-	k, err := c.name(to)
+func (c cipher) seal(to subscription.Key, data []byte) (subscription.Key, []byte, error) {
+	k, err := c.Name(to)
 	return k, append([]byte("!"), backwards(data)...), err
 }
 
-func (cipher) retains(context.Context, string, []byte) error { return nil }
+func (cipher) recordRetained(context.Context, string, []byte) error { return nil }
 
-func (cipher) open(p *Publication) error {
+func (cipher) Open(p *subscription.Publication) error {
 	if len(p.Data) == 0 {
 		p.Topic = string(backwards([]byte(p.Topic)))
 		return nil
@@ -233,11 +173,11 @@ func TestSealer(t *testing.T) {
 		publish(t, alice, "cipot", "atad")
 		requireHeard(t, plain.feed, "cipot: !atad", "cipot: atad", "nothing")
 		requireHeard(t, sub.feed, "topic: data")
-		_, err := sub.feed.next(func() context.Context {
+		_, err := sub.feed.Next(func() context.Context {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			t.Cleanup(cancel)
 			return ctx
-		}(), bob.drop)
+		}(), bob.count.drop)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		require.Equal(t, []error{errCipher}, why)
 

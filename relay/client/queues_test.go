@@ -11,38 +11,13 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/transport/pipe"
 )
-
-// TestOutboxBounds: what is settled makes room.
-func TestOutboxBounds(t *testing.T) {
-	message := func(id byte, size int) *pending {
-		return &pending{
-			frame:   frame.Brep{ID: [16]byte{id}, Payload: make([]byte, size)},
-			awaited: true, settled: make(chan struct{}),
-		}
-	}
-	o := newOutbox(load{3, 1000}, load{3, 1000}, nil)
-	for id := range byte(20) {
-		for _, p := range []*pending{message(id, 300), message(id+100, 300)} { // 840 bytes
-			full, err := o.add(p)
-			require.NoError(t, err)
-			require.Nil(t, full)
-		}
-		full, err := o.add(message(200, 300))
-		require.NoError(t, err)
-		require.NotNil(t, full)
-		o.receive([16]byte{id}, Read)
-		<-full
-		o.receive([16]byte{id + 100}, Read)
-	}
-}
 
 // TestInboundBounds: letters and their bytes count, and what is taken does not.
 func TestInboundBounds(t *testing.T) {
 	for _, size := range []int{1, 1 << 20, 4 << 20} {
-		q := newInbound(10)
+		q := newInbound(10, nil)
 		data := make([]byte, size)
 		fill := func(mayDrop bool, until func() bool) (n int) {
 			for ; !until(); n++ {
@@ -69,7 +44,7 @@ func TestInboundBounds(t *testing.T) {
 // and none after the end of the context.
 func TestTake(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := newInbound(10)
+		q := newInbound(10, nil)
 		for range 1000 {
 			var taking sync.WaitGroup
 			for range 3 {

@@ -14,6 +14,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 )
 
 // TestUntil: Send returns at the receipt that was asked for, and keeps the message
@@ -199,7 +200,7 @@ func TestExpiry(t *testing.T) {
 			last := <-ends
 			require.Equal(t, Receipt{receipt.ID, Handed}, last.r)
 			require.ErrorIs(t, last.err, ErrExpired)
-			require.WithinDuration(t, start.Add(retryTime), last.at, time.Minute)
+			require.WithinDuration(t, start.Add(outbox.RetryTime), last.at, time.Minute)
 			require.Empty(t, c.Pending())
 			if quiet {
 				require.EqualValues(t, 1, sent.Load())
@@ -273,7 +274,7 @@ func TestKeptBounds(t *testing.T) {
 				require.Zero(t, time.Since(start), "three were stored")
 			}
 		}
-		require.InDelta(t, quietTime, time.Since(start), float64(2*time.Second))
+		require.InDelta(t, outbox.QuietTime, time.Since(start), float64(2*time.Second))
 		require.Equal(t, ids[13:], pending())
 	})
 }

@@ -6,27 +6,40 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
-	"github.com/sotto-relay/sotto/relay/client/internal/store"
+	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
 )
 
+// A receiver opens incoming messages, and routes them to the application's queue, the groups, the
+// file transfers or the notice worker. It belongs to the goroutine that reads from the connection.
+type receiver struct {
+	cfg   *Config
+	keys  *e2ee.Keyring
+	count *counters
+
+	in      *inbound
+	groups  *groupManager
+	files   *transfer.Manager
+	notices *noticeWorker
+}
+
 // receive opens a frame and passes the letter on. A forged or malformed frame is acknowledged, or
 // it would come again for ever, but without the signature that says it was read.
-func (c *Client) receive(s *brepconn.Client, f *frame.Brep) {
+func (r *receiver) receive(s *brepconn.Client, f *frame.Brep) {
 	k, ok := keyOf(f)
-	if ok && c.isRepeat(s, f, k) {
+	if ok && r.in.dropDuplicate(s, f, k) {
 		return
 	}
-	l, err := openLetter(c.keys, f)
+	l, err := openLetter(r.keys, f)
 	switch {
-	case c.cfg.Secondary && (err != nil || !isControl(l.Type)):
+	case r.cfg.Secondary && (err != nil || !isControl(l.Type)):
 		s.Skip(f) // it is for the primary session
 		return
 	case errors.Is(err, ErrUnreadable):
-		c.receiveUnreadable(s, f, err)
+		r.receiveUnreadable(s, f, err)
 		return
 	case err != nil:
-		c.drop(f.Sender, err)
+		r.count.drop(f.Sender, err)
 		ackUnread(s, f)
 		return
 	}
@@ -37,67 +50,50 @@ func (c *Client) receive(s *brepconn.Client, f *frame.Brep) {
 	}
 	a.frame.Payload = nil
 	if l.Type == noticeType {
-		c.notices.receive(a)
+		r.notices.receive(a)
 		return
 	}
 	if isGroupKey(l) {
-		c.receiveGroupKey(a)
+		r.receiveGroupKey(a)
 		return
 	}
 	if isFile(l) {
-		c.receiveFile(a)
+		r.receiveFile(a)
 		return
 	}
-	if !c.in.add(a, extended && !a.kept) {
-		c.drop(f.Sender, errNoRoom)
+	if !r.in.add(a, extended && !a.kept) {
+		r.count.drop(f.Sender, errNoRoom)
 		return
 	}
-	c.count.letters.Add(1)
+	r.count.letters.Add(1)
 }
 
 // receiveUnreadable leaves a message to whoever has its key, and tells the user and the sender.
-func (c *Client) receiveUnreadable(s *brepconn.Client, f *frame.Brep, why error) {
+func (r *receiver) receiveUnreadable(s *brepconn.Client, f *frame.Brep, why error) {
 	switch {
 	case errors.Is(why, crypto.ErrUnknownKey):
 		a := &arrival{session: s, frame: *f}
 		a.frame.Payload = nil
-		c.notices.unreadable(a)
-	case c.cfg.DiscardUnreadable:
+		r.notices.unreadable(a)
+	case r.cfg.DiscardUnreadable:
 		ackUnread(s, f)
 	default:
 		s.Skip(f)
 	}
-	c.drop(f.Sender, &UnreadableError{f.ID, why})
+	r.count.drop(f.Sender, &UnreadableError{f.ID, why})
 }
 
-// isRepeat says whether a frame is for nothing, since its letter has come before, and
-// acknowledges it where that is due.
-func (c *Client) isRepeat(s *brepconn.Client, f *frame.Brep, k store.LetterKey) bool {
-	r := c.in.repeats(k, f, s)
-	if r == isNew {
-		return false
-	}
-	c.count.repeats.Add(1)
-	switch r {
-	case isTaken:
-		s.Ack(f)
-	case isSpare:
-		ackUnread(s, f)
-	}
-	return true
-}
-
-// ackUnread acknowledges a frame and does not sign that it was read.
+// ackUnread acknowledges a frame without signing that it was read.
 func ackUnread(s *brepconn.Client, f *frame.Brep) {
 	unsigned := *f
 	unsigned.Flags &^= frame.FlagReceipt
 	s.Ack(&unsigned)
 }
 
-// receiveGroupKey takes a key of a group's. Repeats do no harm.
-func (c *Client) receiveGroupKey(a *arrival) {
-	if err := c.takeGroupKey(a.letter); err != nil {
-		c.drop(a.letter.From, err)
+// receiveGroupKey handles a group key. Duplicates do no harm.
+func (r *receiver) receiveGroupKey(a *arrival) {
+	if err := r.groups.acceptKey(a.letter); err != nil {
+		r.count.drop(a.letter.From, err)
 		if !errors.Is(err, errGroupKey) && !errors.Is(err, errGroupUnasked) {
 			a.skip() // not stored: the relay delivers it again after the next login
 			return
@@ -107,22 +103,17 @@ func (c *Client) receiveGroupKey(a *arrival) {
 	a.acknowledge()
 }
 
-// receiveFile takes what files are made of. It knows repeats by itself.
-func (c *Client) receiveFile(a *arrival) {
+// receiveFile passes a file part or control to the transfers, which detect duplicates themselves.
+func (r *receiver) receiveFile(a *arrival) {
 	err := errUnkept
-	if a.kept || c.cfg.Secondary {
-		err = c.files.Take(&transfer.Message{Session: a.session, Header: a.frame}, crypto.Content{Type: a.letter.Type, Data: a.letter.Data})
+	if a.kept || r.cfg.Secondary {
+		err = r.files.Take(&transfer.Message{Session: a.session, Header: a.frame}, crypto.Content{Type: a.letter.Type, Data: a.letter.Data})
 	}
 	if err != nil {
-		c.drop(a.letter.From, err)
+		r.count.drop(a.letter.From, err)
 	}
 	if err != nil && !errors.Is(err, transfer.ErrBusy) {
 		a.frame.Flags &^= frame.FlagReceipt
 		a.acknowledge()
 	}
-}
-
-func (c *Client) drop(from crypto.PublicKey, why error) {
-	c.count.dropped.Add(1)
-	c.cfg.Trace.Dropped(from, why)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/relay/client/internal/request"
 )
 
 // asked reads the next REQUEST. ok is false at the end of the connection.
@@ -42,27 +43,27 @@ func (c *fakeConn) respond(payload []byte) {
 func TestRequest(t *testing.T) {
 	bubble(t, func(t *testing.T, r *rig) {
 		c := r.client(identity(t, 1), nil)
-		answer, err := c.request(t.Context(), []byte(`{"t":"subscribe","topic":"a/#"}`))
+		answer, err := c.requests.Do(t.Context(), []byte(`{"t":"subscribe","topic":"a/#"}`))
 		require.NoError(t, err)
 		require.Equal(t, "subscribed", answer.Type)
 		require.Equal(t, "a/#", answer.Text("topic"))
 
-		_, err = c.request(t.Context(), []byte(`{"t":"subscribe","topic":"a#"}`))
+		_, err = c.requests.Do(t.Context(), []byte(`{"t":"subscribe","topic":"a#"}`))
 		var refused *RefusedError
 		require.ErrorAs(t, err, &refused)
 		require.Equal(t, frame.CodeInvalidFilter, refused.Code)
-		_, err = c.request(t.Context(), []byte(`{"t":"dance"}`))
+		_, err = c.requests.Do(t.Context(), []byte(`{"t":"dance"}`))
 		require.ErrorAs(t, err, &refused)
 		require.Equal(t, frame.CodeUnknownVerb, refused.Code)
 
-		_, err = c.request(t.Context(), []byte(`{"t":"`+strings.Repeat("x", frame.MaxRequest-20)+`"}`))
+		_, err = c.requests.Do(t.Context(), []byte(`{"t":"`+strings.Repeat("x", frame.MaxRequest-20)+`"}`))
 		require.ErrorIs(t, err, ErrTooLarge)
 		ended, cancel := context.WithCancel(t.Context())
 		cancel()
-		_, err = c.request(ended, []byte(`{"t":"erase"}`))
+		_, err = c.requests.Do(ended, []byte(`{"t":"erase"}`))
 		require.ErrorIs(t, err, context.Canceled)
 		require.NoError(t, c.Close())
-		_, err = c.request(t.Context(), []byte(`{"t":"erase"}`))
+		_, err = c.requests.Do(t.Context(), []byte(`{"t":"erase"}`))
 		require.ErrorIs(t, err, ErrClosed)
 	})
 }
@@ -74,7 +75,7 @@ func TestRequestsAtOnce(t *testing.T) {
 		r := &fakeRelay{t: t, seed: relaySeed, script: func(c *fakeConn) {
 			for range 5 {
 				var all []*frame.Response
-				for range maxRequests {
+				for range request.MaxOpen {
 					q, _, _ := c.asked()
 					all = append(all, q)
 				}
@@ -91,10 +92,10 @@ func TestRequestsAtOnce(t *testing.T) {
 		c, err := r.client(nil)
 		require.NoError(t, err)
 		var asking sync.WaitGroup
-		for i := range 5 * maxRequests {
+		for i := range 5 * request.MaxOpen {
 			asking.Go(func() {
 				room := fmt.Sprint(i)
-				a, err := c.request(t.Context(), []byte(`{"t":"leave_room","room":"`+room+`"}`))
+				a, err := c.requests.Do(t.Context(), []byte(`{"t":"leave_room","room":"`+room+`"}`))
 				assert.NoError(t, err)
 				assert.Equal(t, room, a.Text("room"))
 			})
@@ -129,7 +130,7 @@ func TestRequestLasts(t *testing.T) {
 		var asking sync.WaitGroup
 		for _, key := range []string{"a", "b"} {
 			asking.Go(func() {
-				a, err := c.request(t.Context(), []byte(`{"t":"block","key":"`+key+`"}`))
+				a, err := c.requests.Do(t.Context(), []byte(`{"t":"block","key":"`+key+`"}`))
 				assert.NoError(t, err)
 				assert.Equal(t, "block", a.Type)
 			})
@@ -141,14 +142,10 @@ func TestRequestLasts(t *testing.T) {
 	})
 }
 
-// openNumbers returns the numbers of the calls without an answer.
-func (q *calls) openNumbers() (numbers []int64) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	for n := range q.open {
-		numbers = append(numbers, n)
-	}
-	return numbers
+// openRequests returns the number of requests without an answer.
+func openRequests(c *Client) int {
+	open, _ := c.requests.Len()
+	return open
 }
 
 // TestRequestGivenUp: whose context ends gets its error, and is not asked again;
@@ -178,10 +175,10 @@ func TestRequestGivenUp(t *testing.T) {
 		require.NoError(t, err)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Nanosecond)
 		defer cancel()
-		_, err = c.request(ctx, []byte(`{"t":"block"}`))
+		_, err = c.requests.Do(ctx, []byte(`{"t":"block"}`))
 		require.ErrorIs(t, err, context.DeadlineExceeded)
-		require.Empty(t, c.ask.openNumbers())
-		_, err = c.request(t.Context(), []byte(`{"t":"unblock"}`))
+		require.Zero(t, openRequests(c))
+		_, err = c.requests.Do(t.Context(), []byte(`{"t":"unblock"}`))
 		var refused *RefusedError
 		require.ErrorAs(t, err, &refused)
 		require.Equal(t, &RefusedError{frame.CodeOverloaded, "no"}, refused)
@@ -197,9 +194,9 @@ func TestRequestClosed(t *testing.T) {
 		c, err := r.client(nil)
 		require.NoError(t, err)
 		var asking sync.WaitGroup
-		for range 2 * maxRequests {
+		for range 2 * request.MaxOpen {
 			asking.Go(func() {
-				_, err := c.request(t.Context(), []byte(`{"t":"erase"}`))
+				_, err := c.requests.Do(t.Context(), []byte(`{"t":"erase"}`))
 				assert.ErrorIs(t, err, ErrClosed)
 			})
 		}
@@ -215,7 +212,7 @@ func TestRequestLegacy(t *testing.T) {
 		r := &fakeRelay{t: t, seed: relaySeed, legacy: true, script: (*fakeConn).hold}
 		c, err := r.client(nil)
 		require.NoError(t, err)
-		_, err = c.request(t.Context(), []byte(`{"t":"erase"}`))
+		_, err = c.requests.Do(t.Context(), []byte(`{"t":"erase"}`))
 		require.ErrorIs(t, err, ErrLegacySession)
 		require.NoError(t, c.Close())
 	})

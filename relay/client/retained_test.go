@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -13,7 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/relay"
 )
@@ -142,15 +140,15 @@ func TestRekey(t *testing.T) {
 			}
 			require.Len(t, told(t, es), 2)
 			for _, c := range []*Client{x.a, x.b} { // the old names are left
-				require.Len(t, c.stand.feeds, 1)
-				require.Empty(t, c.stand.leaving)
+				require.Equal(t, 1, c.subs.Size().Keys)
+				require.Zero(t, c.subs.Size().Leaving)
 			}
 			for _, g := range []*Group{x.g, x.bg} {
-				state := g.c.groups.retained(g.name)
+				state := g.manager.table.retained(g.name)
 				require.NotEmpty(t, state)
 				require.Greater(t, state[len(state)-1].Epoch, uint32(1))
 			}
-			require.Empty(t, x.b.groups.old(x.bg.name))
+			require.Empty(t, x.b.groups.table.old(x.bg.name))
 		})
 	}
 }
@@ -174,7 +172,7 @@ func TestRekeyOffline(t *testing.T) {
 		epoch, _ := x.g.Epoch()
 		require.Equal(t, uint32(1), epoch)
 		require.Len(t, x.g.Members(), 2)
-		require.Len(t, x.a.groups.retained(x.g.name), 1)
+		require.Len(t, x.a.groups.table.retained(x.g.name), 1)
 
 		r.start()
 		time.Sleep(time.Minute)
@@ -183,11 +181,11 @@ func TestRekeyOffline(t *testing.T) {
 		time.Sleep(time.Second)
 		key, err := x.g.latest(t).Next(time.Now()) // as it comes to Bob, who loses the connection with that
 		require.NoError(t, err)
-		require.NoError(t, x.b.takeGroupKey(&Letter{From: x.alice.Public(), Type: crypto.GroupKeys, Data: key.Content().Data, Protection: ProtectionSealed}))
-		require.Len(t, x.b.groups.old(x.bg.name), 1)
+		require.NoError(t, x.b.groups.acceptKey(&Letter{From: x.alice.Public(), Type: crypto.GroupKeys, Data: key.Content().Data, Protection: ProtectionSealed}))
+		require.Len(t, x.b.groups.table.old(x.bg.name), 1)
 		r.start()
 		time.Sleep(time.Minute)
-		require.Empty(t, x.b.groups.old(x.bg.name))
+		require.Empty(t, x.b.groups.table.old(x.bg.name))
 		require.Len(t, told(t, listen(t, x.eve, "#")), 1)
 		retain(t, x.b, x.bg, "b", "z", NamesBlinded)
 		said := words(told(t, bs))
@@ -197,7 +195,7 @@ func TestRekeyOffline(t *testing.T) {
 
 func (g *Group) latest(t *testing.T) *crypto.GroupKey {
 	t.Helper()
-	s, _ := g.c.groups.get(g.name)
+	s, _ := g.manager.table.get(g.name)
 	require.NotNil(t, s)
 	return s.latest()
 }
@@ -227,14 +225,14 @@ func TestRekeyRefused(t *testing.T) {
 			require.Greater(t, epoch, uint32(1))
 		}
 		require.Equal(t, []crypto.PublicKey{x.bob.Public()}, x.g.Members())
-		require.Len(t, x.a.groups.old(x.g.name), 1)
+		require.Len(t, x.a.groups.table.old(x.g.name), 1)
 
 		refuses.Store(false)
 		require.NoError(t, x.a.Close())
 		require.Len(t, told(t, listen(t, x.eve, "#")), 1)
 		x.start(r)
 		synctest.Wait()
-		require.Empty(t, x.a.groups.retained(x.g.name))
+		require.Empty(t, x.a.groups.table.retained(x.g.name))
 		require.Empty(t, told(t, listen(t, x.eve, "#")))
 	})
 }
@@ -248,23 +246,23 @@ func TestRekeyStored(t *testing.T) {
 		require.NoError(t, err)
 		retain(t, a, g, "home/doorbell", "x", NamesBlinded)
 		retain(t, a, g, "home/doorbell", "y", NamesBlinded)
-		first := a.groups.retained(g.name)
+		first := a.groups.table.retained(g.name)
 		require.Len(t, first, 1)
 		for item, err := range store.Range(t.Context(), groupsBucket+a.cfg.Identity.Public().String(), "") {
 			require.NoError(t, err)
 			require.NotContains(t, item.Key+string(item.Value), "doorbell")
 			require.NotContains(t, item.Key+string(item.Value), first[0].Name)
 		}
-		s := &groupSealer{g, NamesBlinded}
-		for i := range retainedNames {
-			to, data, err := s.seal(feedKey{frame.TypePublish, fmt.Sprint(i)}, []byte("x"))
+		s := g.sealer(NamesBlinded)
+		for i := range maxRetainedNames {
+			to, data, err := s.seal(topicKey(fmt.Sprint(i)), []byte("x"))
 			require.NoError(t, err)
-			require.NoError(t, s.retains(t.Context(), to.name, data))
+			require.NoError(t, s.recordRetained(t.Context(), to.Name, data))
 		}
-		all := a.groups.retained(g.name)
-		require.Len(t, all, retainedNames)
+		all := a.groups.table.retained(g.name)
+		require.Len(t, all, maxRetainedNames)
 		require.NotContains(t, all, first[0], "the oldest goes")
-		again, err := openGroups(t.Context(), a.groups.stored, nil)
+		again, err := openGroups(t.Context(), a.groups.table.stored, nil)
 		require.NoError(t, err)
 		require.Equal(t, all, again.retained(g.name))
 	})
@@ -304,60 +302,3 @@ func TestRekeyOnTheWay(t *testing.T) {
 		require.Empty(t, left, "under old names")
 	})
 }
-
-// TestRekeyMove: a feed takes what comes under its old name until the relay has agreed to
-// the new one, then a gap, and nothing more from there.
-func TestRekeyMove(t *testing.T) {
-	name := "old"
-	ask := newCalls()
-	ask.begin()
-	s := newStanding(ask)
-	f := newFeed(feedKey{frame.TypePublish, "asked"}, subscribeOptionsOf([]SubscribeOption{func(o *subscribeOptions) { o.sealer = renamer{as: &name} }}), new(counters))
-	require.NoError(t, s.enter(f))
-	asked := func() (bodies []string) {
-		for k := ask.pop(); k != nil; k = ask.pop() {
-			bodies = append(bodies, strings.TrimPrefix(string(k.body), `{"t":`))
-		}
-		return bodies
-	}
-	require.Equal(t, []string{`"subscribe","topic":"old"}`}, asked())
-	agree := func(n int64) { ask.settle(n, new(frame.Response), nil) }
-	agree(1)
-	publish := func(topic string) {
-		p := frame.Publication{Name: []byte(topic)}
-		s.deliver(&frame.Brep{Type: frame.TypePublish, Payload: p.Append(nil)})
-	}
-	s.rename()
-	require.Empty(t, asked(), "nothing has changed")
-	name = "new"
-	s.rename()
-	require.Equal(t, []string{`"unsubscribe","topic":"old"}`, `"subscribe","topic":"new"}`}, asked())
-	publish("old")
-	agree(2)
-	agree(3)
-	publish("old")
-	publish("new")
-	require.Len(t, f.queue, 3)
-	require.Equal(t, []frame.Type{frame.TypePublish, 0, frame.TypePublish}, []frame.Type{f.queue[0].Type, f.queue[1].Type, f.queue[2].Type})
-	require.Empty(t, s.leaving)
-
-	// A connection that ends meanwhile leaves nothing of the old name.
-	name = "newer"
-	s.rename()
-	s.sever()
-	asked()
-	s.begin()
-	require.Equal(t, []string{`"subscribe","topic":"newer"}`}, asked())
-	require.Empty(t, s.leaving)
-	s.leave(f)
-	require.Equal(t, []string{`"unsubscribe","topic":"newer"}`}, asked())
-	require.Empty(t, s.feeds)
-}
-
-// A renamer is a sealer that calls everything by one name.
-type renamer struct {
-	cipher
-	as *string
-}
-
-func (r renamer) name(k feedKey) (feedKey, error) { return feedKey{k.as, *r.as}, nil }

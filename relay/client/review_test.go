@@ -160,8 +160,8 @@ func TestSendWithHungStore(t *testing.T) {
 // even for one that was about to take.
 func TestCrewAfterError(t *testing.T) {
 	for range 1000 {
-		c := &Client{in: newInbound(1)}
-		c.in.queue = []*arrival{{letter: new(Letter)}}
+		c := &Client{consumer: &consumer{in: newInbound(1, nil)}}
+		c.consumer.in.queue = []*arrival{{letter: new(Letter)}}
 		var calls atomic.Int64
 		err := c.Handle(t.Context(), func(context.Context, *Letter) error {
 			calls.Add(1)

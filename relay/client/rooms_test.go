@@ -128,7 +128,7 @@ func TestJoinGivenUp(t *testing.T) {
 		defer cancel()
 		_, err := bob.JoinRoom(ctx, "r")
 		require.ErrorIs(t, err, context.DeadlineExceeded)
-		require.Empty(t, bob.ask.openNumbers())
+		require.Zero(t, openRequests(bob))
 		line.up()
 		require.Equal(t, 1, join(t, r.client(identity(t, 1), nil), "r").Members())
 	})

@@ -42,7 +42,7 @@ func TestSecondarySendsFile(t *testing.T) {
 	bubble(t, func(t *testing.T, r *rig) {
 		alice, data := identity(t, 1), content(20*part)
 		r.visit(alice, emptyStore) // the secondary session lacks the keys of this card
-		b := r.receiver(identity(t, 2), func(b *receiver) {
+		b := r.receiver(identity(t, 2), func(b *fileReceiver) {
 			save := b.policy.Accept
 			b.policy.Accept = func(ctx context.Context, o FileOffer) (string, error) {
 				time.Sleep(time.Second)
@@ -69,10 +69,10 @@ func TestTooManySecondarySessions(t *testing.T) {
 		}
 		extra := r.client(alice, func(c *Config) { c.Secondary, c.StartOffline = true, true })
 		time.Sleep(time.Second)
-		require.False(t, extra.isOnline())
+		require.False(t, extra.requests.Online())
 		require.Equal(t, "SecondarySessions", limit.Load())
 		require.NoError(t, last.Close())
 		time.Sleep(time.Minute)
-		require.True(t, extra.isOnline())
+		require.True(t, extra.requests.Online())
 	})
 }

@@ -1,10 +1,7 @@
 package client
 
 import (
-	"bytes"
 	"context"
-	"fmt"
-	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
@@ -58,7 +55,7 @@ type sendOptions struct {
 	until     Status
 	retain    bool
 	idPrefix  string // the rest of the ID is random
-	sealer    sealer // of a publication; nil: none
+	sealer    sealer // of a publication; may be nil
 }
 
 func sendOptionsOf(options []SendOption) (o sendOptions) {
@@ -115,150 +112,5 @@ const maxPayload = store.MaxPayload
 //
 // Messages to one recipient are sent in the order in which Send queued them.
 func (c *Client) Send(ctx context.Context, to crypto.PublicKey, content Content, options ...SendOption) (Receipt, error) {
-	if err := ctx.Err(); err != nil {
-		return Receipt{}, err
-	}
-	o := sendOptionsOf(options)
-	if o.ephemeral && o.until > Handed {
-		return Receipt{}, ErrEphemeral
-	}
-	if o.frameType == 0 {
-		c.awaitFirstLogin(ctx)
-	}
-	p, err := c.prepare(ctx, to, content, o)
-	if err != nil {
-		return Receipt{}, err
-	}
-	if p.until != Stored || !p.awaited {
-		return c.post(ctx, p)
-	}
-	first := *p
-	first.storeFirst, first.settled = true, make(chan struct{})
-	r, err := c.post(ctx, &first)
-	if isFull(err) { // but the recipient may be online to read it
-		return c.post(ctx, p)
-	}
-	return r, err
-}
-
-// isFull reports whether the relay had no room to store a message.
-func isFull(err error) bool {
-	return isRefused(err, frame.CodeQuota) || isRefused(err, frame.CodeInboxFull) || isRefused(err, frame.CodeStorageFull)
-}
-
-// post puts a message into the outbox and returns when its sender wants to.
-func (c *Client) post(ctx context.Context, p *pending) (Receipt, error) {
-	if err := c.enqueue(ctx, p); err != nil {
-		return Receipt{}, err
-	}
-	return c.answer(ctx, p)
-}
-
-// answer returns what the sender of a message in the outbox wants to know.
-func (c *Client) answer(ctx context.Context, p *pending) (Receipt, error) {
-	if !p.awaited {
-		return Receipt{ID: p.frame.ID, Status: Queued}, nil
-	}
-	return c.await(ctx, p)
-}
-
-// prepare makes the frame, once for all times that it is sent.
-func (c *Client) prepare(ctx context.Context, to crypto.PublicKey, content Content, o sendOptions) (*pending, error) {
-	if content.err != nil {
-		return nil, content.err
-	}
-	if o.retain {
-		return nil, errRetainLetter
-	}
-	if len(content.Data) > maxPayload {
-		return nil, ErrTooLarge
-	}
-	if err := to.Check(); err != nil {
-		return nil, fmt.Errorf("client: recipient: %w", err)
-	}
-	f := frame.Brep{Type: o.frameType, Flags: frame.FlagReceipt, ID: randomID(), Sender: c.cfg.Identity.Public()}
-	copy(f.ID[:], o.idPrefix)
-	if o.ephemeral {
-		f.Flags |= frame.FlagEphemeral
-	}
-	p := &pending{
-		to: to, frame: f, made: time.Now(), until: min(max(o.until, Handed), Read),
-		awaited: !o.noWait, settled: make(chan struct{}),
-	}
-	if err := c.protect(ctx, p, content.Content); err != nil {
-		return nil, err
-	}
-	if len(p.frame.Payload) > maxPayload {
-		return nil, ErrTooLarge
-	}
-	return p, nil
-}
-
-// protect fills in the frame's payload and signature, and its type if that was left open. It
-// keeps the content of a sealed message, in case it has to be sealed again.
-func (c *Client) protect(ctx context.Context, p *pending, content crypto.Content) error {
-	serial, err := c.sealer.Protect(ctx, &p.frame, p.to, content)
-	if err != nil {
-		return c.cardError(p.to, err)
-	}
-	if p.frame.Type == frame.TypeSealed && !p.isFleeting() {
-		if content.Type != crypto.FilePart { // the caller may change it
-			content.Data = bytes.Clone(content.Data)
-		}
-		p.original = &original{to: p.to, id: p.frame.ID, made: p.made, content: content, serial: serial}
-	}
-	return nil
-}
-
-// enqueue waits for room, and until the message is in the Store if there is one.
-func (c *Client) enqueue(ctx context.Context, p *pending) error {
-	for {
-		full, err := c.out.add(p)
-		switch {
-		case err != nil:
-			return err
-		case full == nil && p.number == 0:
-			return nil
-		case full == nil:
-			err := c.record(ctx, p)
-			c.out.recorded(p, err)
-			return err
-		}
-		select {
-		case <-full:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-}
-
-// record waits until a message is in the Store, but not for long after the end.
-func (c *Client) record(ctx context.Context, p *pending) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	stop := context.AfterFunc(c.life, func() {
-		t := time.AfterFunc(store.Timeout, func() { cancel(c.Err()) })
-		<-ctx.Done()
-		t.Stop()
-	})
-	defer stop()
-	err := c.out.journal.Put(ctx, &store.Entry{Number: p.number, To: p.to, Made: p.made, Until: uint8(p.until), Frame: p.frame})
-	if err != nil && c.life.Err() != nil && context.Cause(ctx) == c.Err() {
-		return c.Err()
-	}
-	return err
-}
-
-// await waits for the answer to a message.
-func (c *Client) await(ctx context.Context, p *pending) (Receipt, error) {
-	select {
-	case <-p.settled:
-	case <-ctx.Done():
-		c.out.failIf(p.frame.ID, func(p *pending) bool { return !p.told }, ctx.Err())
-		<-p.settled
-	}
-	if p.err != nil {
-		return Receipt{}, p.err
-	}
-	return p.receipt, nil
+	return c.sender.send(ctx, to, content, sendOptionsOf(options))
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
+	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -295,7 +296,7 @@ func TestOffline(t *testing.T) {
 			}()
 			time.Sleep(time.Hour)
 		}
-		time.Sleep(retryTime - 150*time.Minute)
+		time.Sleep(outbox.RetryTime - 150*time.Minute)
 		require.ErrorIs(t, <-results, ErrExpired)
 		r.start()
 		require.NoError(t, <-results)

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -11,223 +12,238 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
+	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
+	"github.com/sotto-relay/sotto/relay/client/internal/request"
+	"github.com/sotto-relay/sotto/relay/client/internal/subscription"
+	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
 	"github.com/sotto-relay/sotto/transport"
 )
 
-// serve uses a connection until it, or the Client, ends, and returns why.
-func (c *Client) serve(s *brepconn.Client) error {
-	ctx, cancel := context.WithCancel(c.life)
-	c.out.rewind(s.Relay().Features&handshake.FeatureDurable != 0)
-	c.cfg.Logger.Debug("client: connected", "relay", s.Relay().Key, "handshake", s.Relay().Version)
-	c.cfg.Trace.Connected(s.Relay())
-	answered := c.stand.begin() // before New returns, or a Send finds nobody to ask for a card
-	skewed := make(chan struct{}, 1)
-	c.askCapabilities(skewed)
-	c.connected.Do(func() { close(c.online) })
-	c.attempted.Do(func() { close(c.tried) })
+// A session runs one connection. It writes what the outbox and the request table have, and passes
+// each incoming frame to the part that handles it.
+type session struct {
+	// These parts outlast the session.
+	cfg      *Config
+	out      *outbox.Outbox
+	requests *request.Table
+	subs     *subscription.Set
+	files    *transfer.Manager
+	cards    *cardPublisher
+	receiver *receiver
+	receipts *receiptHandler
+	pacer    *pacer
+	skew     *skew
+	relays   *relayList
+
+	conn     *brepconn.Client
+	renewAt  time.Time     // when to renew the token of the login; zero means never
+	askLimit bool          // see payloadLimit
+	skewed   chan struct{} // signaled when the local clock is found to be wrong
+}
+
+// run uses the connection until it ends or ctx is done, and returns why. It calls started as soon
+// as requests can be made.
+func (s *session) run(ctx context.Context, started func()) error {
+	ctx, cancel := context.WithCancel(ctx)
+	relay := s.conn.Relay()
+	s.out.Rewind(relay.Features&handshake.FeatureDurable != 0)
+	s.cfg.Logger.Debug("client: connected", "relay", relay.Key, "handshake", relay.Version)
+	s.cfg.Trace.Connected(relay)
+	restored := s.subs.Connect() // before New returns, or a Send could not look up a card
+	s.askCapabilities()
+	started()
 
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		<-ctx.Done()
-		_ = s.Close()
+		_ = s.conn.Close()
 	})
-	if c.cfg.Credential != nil && s.Relay().Version > 1 {
-		renewAt := c.connector.renewAt
-		wg.Go(func() { c.renew(ctx, renewAt) })
+	if s.cfg.Credential != nil && !s.isLegacy() {
+		wg.Go(func() { s.renewToken(ctx) })
 	}
-	c.connector.relays.askForRelays(ctx, s)
-	wg.Go(func() { c.writeRequests(ctx, s) })
+	s.relays.askForRelays(ctx, s.conn)
+	wg.Go(func() { s.writeRequests(ctx) })
 	wg.Go(func() {
 		select {
-		case <-answered: // a room takes nothing from who is not in it yet
-			c.write(ctx, s)
+		case <-restored: // a room accepts messages only from its members
+			s.writeMessages(ctx)
 		case <-ctx.Done():
 		}
 	})
-	if s.Relay().Version > 1 {
-		if c.cfg.Secondary {
-			c.files.Reconnected()
-			wg.Go(func() { c.offerCard(ctx) })
-		} else {
-			wg.Go(func() { c.keepCard(ctx) })
-			wg.Go(func() { c.keepAttached(ctx, s.Relay().Key, skewed) })
-		}
+	switch {
+	case s.isLegacy():
+	case s.cfg.Secondary:
+		s.files.Reconnected()
+		wg.Go(func() { s.cards.offer(ctx) })
+	default:
+		wg.Go(func() { s.cards.keepPublished(ctx) })
+		wg.Go(func() { s.keepAttached(ctx) })
 	}
-	err := c.read(ctx, s)
+	err := s.read(ctx)
 	cancel()
 	wg.Wait()
-	c.stand.sever()
-	if re, ok := errors.AsType[*brepconn.RelayError](err); ok && re.Code == frame.CodeTooLarge {
-		c.askLimit = true
-	}
+	s.subs.Disconnect()
 	return err
 }
 
+func (s *session) isLegacy() bool { return s.conn.Relay().Version == 1 }
+
 // askCapabilities queues the first request of a connection. The answer is handled by the goroutine
 // that reads, so a wrong clock is known before it makes a later request fail.
-func (c *Client) askCapabilities(skewed chan<- struct{}) {
-	asked := c.cfg.Now()
-	_, _ = c.ask.add([]byte(capabilitiesRequest), false, func(r *frame.Response, err error) {
-		if said, err := parseCapabilities(r, err); err == nil {
-			c.adopt(said, asked, skewed)
+func (s *session) askCapabilities() {
+	asked := s.cfg.Now()
+	_, _ = s.requests.Post([]byte(capabilitiesRequest), func(r *frame.Response, err error) {
+		if caps, err := parseCapabilities(r, err); err == nil {
+			s.pacer.adopt(caps)
+			s.compareClocks(asked, caps.Time)
 		}
 	})
 }
 
-// adopt takes over the relay's rates and compares clocks with it. It signals skewed if the
-// difference has changed by more than a minute.
-func (c *Client) adopt(said *frame.Capabilities, asked time.Time, skewed chan<- struct{}) {
-	c.pacer.adopt(said)
-	if said.Time <= 0 {
+// compareClocks measures the skew from the relay's time, if it reported one. It signals skewed if
+// the difference has changed by more than a minute.
+func (s *session) compareClocks(asked time.Time, relayMillis int64) {
+	if relayMillis <= 0 {
 		return
 	}
-	before := c.skew.ahead()
-	c.skew.measure(asked, time.UnixMilli(said.Time), c.cfg.Now())
-	if (c.skew.ahead() - before).Abs() > time.Minute {
-		signal(skewed)
+	before := s.skew.ahead()
+	s.skew.measure(asked, time.UnixMilli(relayMillis), s.cfg.Now())
+	if (s.skew.ahead() - before).Abs() > time.Minute {
+		signal(s.skewed)
 	}
-	if clock := c.skew.report(); clock != nil && before.Abs() <= reportSkew {
-		c.cfg.Logger.Warn("client: " + clock.Error())
-		c.cfg.Trace.ClockSkew(clock)
+	if clock := s.skew.report(); clock != nil && before.Abs() <= reportSkew {
+		s.cfg.Logger.Warn("client: " + clock.Error())
+		s.cfg.Trace.ClockSkew(clock)
 	}
 }
 
 // payloadLimit returns the size of the largest payload that may be sent on this connection.
 // A relay answers a larger one by closing the connection, so resending it would block all
 // later messages. Few relays lower the limit, so they are asked only after that has happened.
-func (c *Client) payloadLimit(ctx context.Context) int {
-	if c.askLimit {
-		if said, err := c.Capabilities(ctx); err == nil && said.Limits.MessageBytes > 0 {
-			return said.Limits.MessageBytes
+func (s *session) payloadLimit(ctx context.Context) int {
+	if s.askLimit {
+		if caps, err := getCapabilities(ctx, s.requests); err == nil && caps.Limits.MessageBytes > 0 {
+			return caps.Limits.MessageBytes
 		}
 	}
 	return maxPayload
 }
 
-// write sends what is pending, at the pace that relays allow.
-func (c *Client) write(ctx context.Context, s *brepconn.Client) {
-	legacy, limit := s.Relay().Version == 1, c.payloadLimit(ctx)
+// writeRequests sends requests at the pace that the relay allows.
+func (s *session) writeRequests(ctx context.Context) {
 	for {
-		p, err := c.out.next(ctx)
+		call, err := s.requests.Next(ctx)
 		if err != nil {
 			return
 		}
-		id := p.frame.ID
-		if legacy && (p.frame.Type >= frame.TypeRequest || p.frame.Flags&frame.FlagEphemeral != 0) {
-			c.out.fail(id, ErrLegacySession)
+		if s.isLegacy() {
+			s.requests.Settle(call.Number, nil, ErrLegacySession)
 			continue
 		}
-		if len(p.frame.Payload) > limit {
-			c.out.fail(id, &RefusedError{frame.CodeTooLarge, fmt.Sprintf("the relay accepts payloads of up to %d bytes", limit)})
-			continue
-		}
-		if c.pacer.wait(ctx, &p.frame) != nil {
+		f := frame.Brep{Type: frame.TypeRequest, ID: call.ID, Payload: frame.AppendRequest(nil, call.Number, call.Body)}
+		if s.pacer.wait(ctx, &f) != nil || s.conn.Send(ctx, &f) != nil {
 			return
 		}
-		if !c.out.has(p) { // any more
+	}
+}
+
+// writeMessages sends the outbox at the pace that the relay allows.
+func (s *session) writeMessages(ctx context.Context) {
+	legacy, limit := s.isLegacy(), s.payloadLimit(ctx)
+	for {
+		m, err := s.out.Next(ctx)
+		if err != nil {
+			return
+		}
+		f := m.Frame
+		if legacy && (f.Type >= frame.TypeRequest || f.Flags&frame.FlagEphemeral != 0) {
+			s.out.Fail(f.ID, ErrLegacySession)
 			continue
 		}
-		f := p.frame
-		f.Flags |= p.sessionFlags(s.Relay().Features)
-		if s.Send(ctx, &f) != nil {
+		if len(f.Payload) > limit {
+			s.out.Fail(f.ID, &RefusedError{frame.CodeTooLarge, fmt.Sprintf("the relay accepts payloads of up to %d bytes", limit)})
+			continue
+		}
+		if s.pacer.wait(ctx, &f) != nil {
+			return
+		}
+		if _, ok := s.out.Recipient(f.ID); !ok { // it has ended during the wait
+			continue
+		}
+		f.Flags |= sessionFlags(m, s.conn.Relay().Features)
+		if s.conn.Send(ctx, &f) != nil {
 			return
 		}
 		if legacy {
-			c.out.receive(id, Written)
+			s.out.Confirm(f.ID, outbox.Written)
 		}
 	}
 }
 
 // sessionFlags returns the flags of a message that depend on the features of the session.
-func (p *pending) sessionFlags(features uint32) (flags uint8) {
+func sessionFlags(m *outbox.Message, features uint32) (flags uint8) {
 	// What a relay stores only in memory is resent until it is read. The recipient of an unsealed
 	// message may be a legacy client, which would never say so and would see every copy.
-	if p.storeFirst && (p.frame.Type == frame.TypeSealed || features&handshake.FeatureDurable != 0) {
+	if m.StoreFirst && (m.Frame.Type == frame.TypeSealed || features&handshake.FeatureDurable != 0) {
 		flags |= frame.FlagStore
 	}
-	if features&handshake.FeatureSecondary != 0 && !p.isFleeting() {
+	if features&handshake.FeatureSecondary != 0 && !m.IsEphemeral() {
 		flags |= frame.FlagSecondary
 	}
 	return flags
 }
 
-// read takes what comes until the connection ends, and returns why.
-func (c *Client) read(ctx context.Context, s *brepconn.Client) error {
+// read dispatches incoming frames until the connection ends, and returns why.
+func (s *session) read(ctx context.Context) error {
 	for {
-		if err := c.awaitRoom(ctx); err != nil {
+		if err := s.receiver.in.awaitRoom(ctx); err != nil {
 			return err
 		}
-		f, err := s.Receive()
+		f, err := s.conn.Receive()
 		switch {
 		case errors.Is(err, transport.ErrTooLarge):
-			c.drop(crypto.PublicKey{}, err)
+			s.receiver.count.drop(crypto.PublicKey{}, err)
 		case err != nil:
 			return err
 		case isLetter(f.Type):
-			c.receive(s, &f)
+			s.receiver.receive(s.conn, &f)
 		case f.Type == frame.TypeReceipt:
 			if r, err := frame.DecodeReceipt(f.Payload); err == nil {
-				c.receipt(&r)
+				s.receipts.handle(&r)
 			}
 		case f.Type == frame.TypeResponse:
-			c.answered(f.Payload)
+			s.handleResponse(f.Payload)
 		case f.Type == frame.TypeMessage, f.Type == frame.TypeRoomMessage:
-			c.stand.deliver(&f)
+			s.subs.Deliver(&f)
 		case f.Type == frame.TypeNodeInfo:
-			c.connector.relays.learn(s, f.Payload)
+			s.relays.learn(s.conn, f.Payload)
 		case f.Type == frame.TypeError:
 			if e, err := frame.DecodeError(f.Flags, f.Payload); err == nil {
 				refused := &RefusedError{e.Code, e.Sentence}
-				c.out.fail(e.ID, refused)
-				c.ask.refuse(e.ID, refused)
+				s.out.Fail(e.ID, refused)
+				s.requests.Fail(e.ID, refused)
 			}
 		}
 	}
 }
 
-// awaitRoom waits until the application has taken letters, if there are more than
-// a relay with a window has handed out.
-func (c *Client) awaitRoom(ctx context.Context) error {
-	for c.in.isFull() {
-		select {
-		case <-c.in.taken:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-	return nil
-}
-
-// receipt takes the relay's word, or that of the recipient if it has signed.
-func (c *Client) receipt(r *frame.Receipt) {
-	switch r.Status {
-	case frame.ReceiptHandedOver:
-		c.out.receive(r.ID, Handed)
-	case frame.ReceiptStored:
-		c.out.receive(r.ID, Stored)
-	case frame.ReceiptAcknowledged:
-		c.acknowledged(r)
-	case frame.ReceiptExpired:
-		c.out.fail(r.ID, ErrUnread)
-	default:
-		c.out.fail(r.ID, &RefusedError{r.Code, r.Reason})
-	}
-}
-
-// acknowledged takes a receipt that the recipient has signed.
-func (c *Client) acknowledged(r *frame.Receipt) {
-	to, ok := c.out.recipient(r.ID)
+func (s *session) handleResponse(payload []byte) {
+	r, err := frame.DecodeResponse(bytes.Clone(payload))
 	switch {
-	case !ok:
-		c.out.forgetOriginal(r.Recipient, r.ID)
-	case brepconn.VerifyAck(r, c.cfg.Identity.Public(), to) != nil:
-		if !c.forged { // once, or a relay could fill the log
-			c.forged = true
-			c.cfg.Logger.Warn("client: ignoring a read receipt without the recipient's signature", "to", to)
-		}
-		c.cfg.Trace.BadReceipt(to, r.ID)
-		c.out.receive(r.ID, Handed) // or a recipient could hold up what goes to others
+	case err != nil: // it may be from a newer protocol
+	case r.Req == 0:
+		s.subs.Notify(r)
+	case r.Refused:
+		s.requests.Settle(r.Req, nil, &RefusedError{r.Code, r.Reason})
 	default:
-		c.out.receive(r.ID, Read)
+		s.requests.Settle(r.Req, r, nil)
+	}
+}
+
+// signal wakes the reader of a channel with a capacity of one, without blocking.
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
 	}
 }

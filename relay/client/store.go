@@ -9,58 +9,38 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
-// newStore returns the identity's part of state, which reports its failures to the Config.
-func newStore(cfg *Config, state inbox.State) *store.Store {
+// newStore returns the identity's part of Config.Store, or a store in memory if there is none.
+func newStore(cfg *Config) *store.Store {
+	state := cfg.Store
+	if state == nil {
+		state = inbox.NewMemoryState(nil)
+	}
 	return &store.Store{State: state, Identity: cfg.Identity, Failed: func(bucket string, err error) {
 		cfg.Logger.Error("client: store", "bucket", bucket, "err", err)
 		cfg.Trace.StoreFailed(err)
 	}}
 }
 
-// openStore restores the pending messages, consumed letters and received files in Config.Store.
-func (c *Client) openStore(ctx context.Context) error {
-	if c.cfg.Store == nil {
-		return nil
-	}
-	s := newStore(&c.cfg, c.cfg.Store)
-	journal, entries, err := s.OpenJournal(ctx)
-	if err != nil {
-		return err
-	}
-	c.out.restore(journal, entries)
-	if c.in.seen, err = s.OpenSeen(ctx, c.cfg.Remembered); err != nil {
-		return err
-	}
-	return c.files.Restore(ctx, s)
-}
-
-// openKeys sets up the Client's own cards, its contacts and its groups. Without Config.Store,
-// the cards are derived from the identity, and the rest is kept in memory.
-func (c *Client) openKeys(ctx context.Context) (err error) {
-	cfg := &c.cfg
-	s := newStore(cfg, cfg.Store)
+// openKeys loads the Client's own cards and those of its contacts. Without Config.Store, its own
+// are derived from the identity.
+func openKeys(ctx context.Context, cfg *Config, s *store.Store, directory e2ee.Directory) (_ *e2ee.Keyring, _ *e2ee.Sealer, err error) {
 	var cards *store.Cards
-	if cfg.Store == nil {
-		s.State = inbox.NewMemoryState(nil)
-	} else if cards, err = s.Cards(); err != nil {
-		return err
+	if cfg.Store != nil {
+		if cards, err = s.Cards(); err != nil {
+			return nil, nil, err
+		}
 	}
-	if c.keys, err = e2ee.NewKeyring(ctx, cfg.Identity, cards, cfg.Logger, cfg.Now); err != nil {
-		return err
+	keys, err := e2ee.NewKeyring(ctx, cfg.Identity, cards, cfg.Logger, cfg.Now)
+	if err != nil {
+		return nil, nil, err
 	}
 	contacts, err := s.Contacts()
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
 	withheld := func(who crypto.PublicKey) { cfg.Trace.Card(who, &CardError{who, ErrCardWithheld}) }
-	c.sealer = &e2ee.Sealer{
+	return keys, &e2ee.Sealer{
 		Identity: cfg.Identity, ManualKey: cfg.Contacts,
-		Contacts: e2ee.NewContacts(contacts, cardDirectory{c}, cfg.Now, withheld),
-	}
-	groups, err := s.Groups()
-	if err != nil {
-		return err
-	}
-	c.groups, err = openGroups(ctx, groups, c.stand.rename)
-	return err
+		Contacts: e2ee.NewContacts(contacts, directory, cfg.Now, withheld),
+	}, nil
 }

@@ -2,21 +2,15 @@ package client
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"iter"
 	"math"
-	"time"
-
-	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/frame"
 )
 
 // A Subscription receives the publications to topics that match a filter. It is restored after
 // every reconnect. Its methods are safe for concurrent use.
 type Subscription struct {
-	c    *Client
-	feed *feed
+	stream
 }
 
 // A SubscribeOption configures a Subscription or Room.
@@ -24,7 +18,7 @@ type SubscribeOption func(*subscribeOptions)
 
 type subscribeOptions struct {
 	buffer int
-	sealer sealer // nil: none
+	sealer sealer // may be nil
 }
 
 // Buffer limits the number of publications buffered for the application; the minimum is 2.
@@ -53,34 +47,11 @@ func subscribeOptionsOf(options []SubscribeOption) subscribeOptions {
 // The error is a [*RefusedError], for example for an invalid filter or too many subscriptions,
 // [ErrLegacySession], ctx.Err(), or the error of [Client.Err].
 func (c *Client) Subscribe(ctx context.Context, filter string, options ...SubscribeOption) (*Subscription, error) {
-	f, err := c.enter(ctx, feedKey{frame.TypePublish, filter}, subscribeOptionsOf(options))
+	s, err := c.subscribe(ctx, topicKey(filter), options)
 	if err != nil {
 		return nil, err
 	}
-	return &Subscription{c, f}, nil
-}
-
-// enter returns a feed to which the relay has agreed.
-func (c *Client) enter(ctx context.Context, key feedKey, o subscribeOptions) (*feed, error) {
-	f := newFeed(key, o, &c.count)
-	if _, err := f.wire(); err != nil {
-		return nil, err
-	}
-	free, err := c.slot(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer free()
-	if err := c.stand.enter(f); err != nil {
-		return nil, err
-	}
-	select {
-	case <-f.settled:
-		return f, f.refused()
-	case <-ctx.Done():
-		c.stand.leave(f)
-		return nil, ctx.Err()
-	}
+	return &Subscription{s}, nil
 }
 
 // Messages returns an iterator over publications and gaps, in the order in which the relay
@@ -95,23 +66,12 @@ func (c *Client) enter(ctx context.Context, key feedKey, o subscribeOptions) (*f
 // error of [Client.Err], or a [*RefusedError] if the relay refused to restore the
 // subscription.
 func (s *Subscription) Messages(ctx context.Context) iter.Seq2[*Publication, error] {
-	return s.c.publications(ctx, s.feed)
-}
-
-func (c *Client) publications(ctx context.Context, f *feed) iter.Seq2[*Publication, error] {
-	return func(yield func(*Publication, error) bool) {
-		for {
-			p, err := f.next(ctx, c.drop)
-			if !yield(p, err) || err != nil {
-				return
-			}
-		}
-	}
+	return s.publications(ctx)
 }
 
 // Close unsubscribes and ends the Subscription's iterators with ErrClosed. It may be called
 // more than once.
-func (s *Subscription) Close() { s.c.stand.leave(s.feed) }
+func (s *Subscription) Close() { s.close() }
 
 // Retain makes the relay store the publication for later subscribers, replacing the topic's
 // previous retained value. Empty data clears the value. It is valid only for Publish.
@@ -134,64 +94,5 @@ var (
 // them, but are never written to Config.Store. The relay drops duplicates. If it has
 // restarted, or the resend comes more than 10 minutes later, a publication may arrive twice.
 func (c *Client) Publish(ctx context.Context, topic string, data []byte, options ...SendOption) (Receipt, error) {
-	return c.publish(ctx, feedKey{frame.TypePublish, topic}, data, sendOptionsOf(options))
-}
-
-// publish publishes to a topic or a room.
-func (c *Client) publish(ctx context.Context, to feedKey, data []byte, o sendOptions) (Receipt, error) {
-	p, err := c.enqueuePublication(ctx, to, data, o)
-	if err != nil {
-		return Receipt{}, err
-	}
-	return c.answer(ctx, p)
-}
-
-// enqueuePublication puts a publication into the outbox.
-func (c *Client) enqueuePublication(ctx context.Context, to feedKey, data []byte, o sendOptions) (*pending, error) {
-	if err := ctx.Err(); err != nil {
-		return nil, err
-	}
-	if o.retain && o.sealer != nil {
-		free, err := c.groups.hold(ctx)
-		if err != nil {
-			return nil, err
-		}
-		defer free()
-	}
-	var err error
-	switch {
-	case o.sealer == nil:
-	case o.retain && len(data) == 0: // only what is empty for the relay clears
-		to, err = o.sealer.name(to)
-	default:
-		to, data, err = o.sealer.seal(to, data)
-	}
-	switch {
-	case err != nil:
-		return nil, err
-	case o.frameType != 0 || o.ephemeral || o.until > Handed || o.retain && to.as != frame.TypePublish:
-		return nil, errPublishOption
-	case len(to.name) > math.MaxUint16 || len(data) > maxPayload-2-len(to.name):
-		return nil, ErrTooLarge
-	}
-	if o.retain && o.sealer != nil && len(data) > 0 {
-		if err := o.sealer.retains(ctx, to.name, data); err != nil {
-			return nil, err
-		}
-	}
-	f := frame.Brep{Type: to.as, Flags: frame.FlagReceipt, Sender: c.cfg.Identity.Public()}
-	if o.retain {
-		f.Flags |= frame.FlagRetain
-	}
-	if _, err := rand.Read(f.ID[:]); err != nil {
-		return nil, err
-	}
-	content := frame.Publication{Name: []byte(to.name), Content: data}
-	f.Payload = content.Append(nil)
-	f.Signature = crypto.SignFrame(c.cfg.Identity, uint8(f.Type), f.ID, f.Payload)
-	p := &pending{
-		frame: f, made: time.Now(), until: Handed,
-		awaited: !o.noWait, settled: make(chan struct{}),
-	}
-	return p, c.enqueue(ctx, p)
+	return c.publisher.publish(ctx, topicKey(topic), data, sendOptionsOf(options))
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/client/internal/subscription"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -77,18 +78,18 @@ func publish(t testing.TB, c *Client, topic, data string, o ...SendOption) {
 
 // heard returns what comes next, as "topic: data", with " retained", or "gap", or "nothing"
 // within a minute.
-func heard(t testing.TB, f *feed) string {
+func heard(t testing.TB, f *subscription.Feed) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	p, err := f.next(ctx, func(crypto.PublicKey, error) {})
+	p, err := f.Next(ctx, func(crypto.PublicKey, error) {})
 	switch {
 	case ctx.Err() != nil:
 		return "nothing"
 	case err != nil:
 		return err.Error()
 	case p.Gap:
-		require.Equal(t, &Publication{Gap: true}, p)
+		require.Equal(t, &subscription.Publication{Gap: true}, p)
 		return "gap"
 	case p.Retained:
 		return p.Topic + ": " + string(p.Data) + " retained"
@@ -96,7 +97,7 @@ func heard(t testing.TB, f *feed) string {
 	return p.Topic + ": " + string(p.Data)
 }
 
-func requireHeard(t testing.TB, f *feed, want ...string) {
+func requireHeard(t testing.TB, f *subscription.Feed, want ...string) {
 	t.Helper()
 	for _, w := range want {
 		require.Equal(t, w, heard(t, f))
@@ -167,8 +168,8 @@ func TestSameFilter(t *testing.T) {
 		requireHeard(t, third.feed, "a: 3", "nothing")
 		third.Close()
 		synctest.Wait()
-		require.Empty(t, c.stand.feeds)
-		require.Empty(t, c.ask.openNumbers())
+		require.Zero(t, c.subs.Size().Keys)
+		require.Zero(t, openRequests(c))
 	})
 }
 
@@ -212,7 +213,7 @@ func TestResubscription(t *testing.T) {
 		making.Wait()
 		requireHeard(t, sub.feed, "client: closed")
 		synctest.Wait()
-		require.Empty(t, bob.stand.feeds)
+		require.Zero(t, bob.subs.Size().Keys)
 	})
 }
 
@@ -334,7 +335,7 @@ func TestTopicErrors(t *testing.T) {
 		}
 		_, err = c.Subscribe(t.Context(), "x")
 		refused(err, frame.CodeQuota)
-		require.Len(t, c.stand.feeds, 100)
+		require.Equal(t, 100, c.subs.Size().Keys)
 	})
 }
 

@@ -95,9 +95,9 @@ func TestAtOnce(t *testing.T) {
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		for _, c := range clients {
-			require.Empty(t, c.stand.feeds)
-			require.Empty(t, c.stand.searches)
-			require.Empty(t, c.ask.openNumbers())
+			require.Zero(t, c.subs.Size().Keys)
+			require.Zero(t, c.subs.Size().Searches)
+			require.Zero(t, openRequests(c))
 			require.NoError(t, c.Close())
 		}
 	})

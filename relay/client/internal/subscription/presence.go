@@ -1,7 +1,9 @@
-package client
+package subscription
 
 import (
 	"bytes"
+	"cmp"
+	"context"
 	"maps"
 	"slices"
 	"sync"
@@ -17,6 +19,32 @@ const (
 	// bounds the queue, since all other changes concern a key that is present or was reported to be.
 	maxExactChanges = 256
 )
+
+// A Presence is client.Presence.
+type Presence struct {
+	Key    crypto.PublicKey
+	Online bool
+}
+
+// Present returns the visible members of a room, or a watched key if it is online, in ascending order.
+func (f *Feed) Present() []crypto.PublicKey { return f.present.keys() }
+
+// NextPresence waits for the next change to Present. Unlike Next, it fails as soon as the Feed ends.
+func (f *Feed) NextPresence(ctx context.Context) (Presence, error) {
+	for {
+		if err := cmp.Or(ctx.Err(), f.Err()); err != nil {
+			return Presence{}, err
+		}
+		if p, ok := f.present.next(); ok {
+			return p, nil
+		}
+		select {
+		case <-f.present.changed:
+		case <-f.done:
+		case <-ctx.Done():
+		}
+	}
+}
 
 // A presenceSet holds the keys that are in a room or online, and the changes that the application
 // has not read. It is safe for concurrent use.

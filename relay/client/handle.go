@@ -1,0 +1,130 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"sync"
+
+	"github.com/sotto-relay/sotto/crypto"
+)
+
+// Messages returns an iterator over incoming letters, in order. A later call continues with
+// the next letter. If several loops run at once, each letter goes to one of them.
+//
+// A letter is consumed, and acknowledged to the relay, when the loop body finishes with it.
+// That includes break and return, but not a panic. Use [Client.Handle] if processing can fail.
+// The package comment describes what happens to unconsumed letters.
+//
+// The final pair has a nil letter and either ctx.Err() or the error of [Client.Err].
+func (c *Client) Messages(ctx context.Context) iter.Seq2[*Letter, error] {
+	return func(yield func(*Letter, error) bool) {
+		for more := true; more; {
+			err := c.consumer.next(ctx, nil, func(l *Letter) error {
+				more = yield(l, nil)
+				return nil
+			})
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+		}
+	}
+}
+
+// Handle calls f for each incoming letter, one at a time unless [Concurrently] is given. It
+// runs until f returns an error, ctx is done or the Client ends, and returns the corresponding
+// error. f may call any method of the Client, and may wait in Send for a receipt.
+//
+// If f returns nil, the letter is consumed and acknowledged to the relay. If f fails or
+// panics, the letter is the next one that Handle or Messages delivers, on this Client or the
+// next with this identity. The exceptions are [ErrLater] and [ErrDiscarded], after which Handle
+// continues with the following letter.
+func (c *Client) Handle(ctx context.Context, f func(context.Context, *Letter) error, options ...HandleOption) error {
+	o := handleOptions{workers: 1}
+	for _, set := range options {
+		set(&o)
+	}
+	handle := func(l *Letter) error { return f(ctx, l) }
+	if o.workers <= 1 {
+		return c.consumer.loop(ctx, nil, handle)
+	}
+	return c.consumer.runPool(ctx, o.workers, handle)
+}
+
+// A HandleOption changes how letters are handled.
+type HandleOption func(*handleOptions)
+
+type handleOptions struct{ workers int }
+
+// Concurrently makes Handle call its function for up to n letters at once. Letters from the
+// same sender are still handled one at a time, in order. After an error, Handle starts no more
+// calls, and returns the error when the running ones have finished. A panic in the function
+// terminates the program.
+func Concurrently(n int) HandleOption { return func(o *handleOptions) { o.workers = n } }
+
+// A consumer passes queued letters to the application, and acts on the results.
+type consumer struct {
+	in     *inbound
+	sender *sender // for notices about discarded letters
+}
+
+// runPool calls f from several goroutines until one of them fails.
+func (c *consumer) runPool(ctx context.Context, workers int, f func(*Letter) error) error {
+	pool := &workerPool{busy: make(map[crypto.PublicKey]bool)}
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	errs := make(chan error, 2*workers)
+	var running sync.WaitGroup
+	for range workers {
+		running.Go(func() {
+			errs <- c.loop(ctx, pool, func(l *Letter) error {
+				err := f(l)
+				if err != nil && !errors.Is(err, ErrLater) && !errors.Is(err, ErrDiscarded) {
+					errs <- err
+					stop() // before the letter is requeued
+				}
+				return err
+			})
+		})
+	}
+	running.Wait()
+	return <-errs
+}
+
+// loop calls next until it fails.
+func (c *consumer) loop(ctx context.Context, pool *workerPool, f func(*Letter) error) error {
+	for {
+		if err := c.next(ctx, pool, f); err != nil {
+			return err
+		}
+	}
+}
+
+// next calls f with the next letter, and acknowledges, skips or requeues it depending on the
+// result. pool may be nil.
+func (c *consumer) next(ctx context.Context, pool *workerPool, f func(*Letter) error) error {
+	a, err := c.in.take(ctx, pool)
+	if err != nil {
+		return err
+	}
+	finish := c.in.putBack
+	defer func() {
+		finish(a)
+		c.in.release(pool, a)
+	}()
+	switch err := f(a.letter); {
+	case err == nil:
+		finish = c.in.settle
+	case errors.Is(err, ErrLater):
+		finish = func(a *arrival) { c.in.forget(a).Skip(&a.frame) }
+	case errors.Is(err, ErrDiscarded):
+		if a.letter.Protection == ProtectionSealed {
+			c.sender.flush(c.sender.sendNotice(senderOf(&a.frame), notice{id: a.frame.ID}))
+		}
+		finish = func(a *arrival) { ackUnread(c.in.forget(a), &a.frame) }
+	default:
+		return err
+	}
+	return nil
+}

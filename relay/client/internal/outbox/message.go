@@ -1,0 +1,102 @@
+package outbox
+
+import (
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
+)
+
+// A Status is a stage of delivery.
+type Status uint8
+
+// The values are those of client.Status. The journal stores them.
+const (
+	Queued Status = iota
+	Written
+	Handed
+	Stored
+	Read
+)
+
+// A Receipt is the status of a message.
+type Receipt struct {
+	ID     [16]byte
+	Status Status
+}
+
+// A Message is a frame and the state of its delivery. The caller sets the exported fields before
+// Enqueue, and must not change them afterwards.
+type Message struct {
+	To      crypto.PublicKey
+	Frame   frame.Brep
+	Made    time.Time
+	Until   Status // the receipt to wait for
+	Awaited bool   // the result goes to Await instead of Config.Settled
+
+	Transient  bool      // not for the journal, because its sender does not outlive the client
+	StoreFirst bool      // sent with frame.FlagStore
+	Original   *Original // nil if it cannot be sealed again
+
+	first   *Message      // if it was sealed again: the message that gets the result
+	settled chan struct{} // closed once receipt and err are set
+	receipt Receipt
+	err     error
+
+	// Guarded by Outbox.mu.
+	number   uint64 // in the journal, or zero
+	ready    bool   // the journal has it, or does not need it
+	reported bool   // there is a result
+	best     Status // the highest receipt
+	safe     bool   // it is stored by a durable relay, or read
+	stage    stage
+	quietAt  time.Time // when to stop expecting more than Handed; zero means never
+}
+
+// A stage is the progress of a message on the current connection.
+type stage uint8
+
+const (
+	queued   stage = iota // waiting to be sent
+	inFlight              // passed to the connection
+	kept                  // it has a receipt, and a better one is expected
+)
+
+// Settled returns a channel that is closed when an enqueued message has a result.
+func (m *Message) Settled() <-chan struct{} { return m.settled }
+
+// IsEphemeral reports whether the message is only for recipients that are online. Publications are.
+func (m *Message) IsEphemeral() bool {
+	return m.Frame.Flags&frame.FlagEphemeral != 0 || m.Frame.Type == frame.TypePublish || m.Frame.Type == frame.TypeRoomSend
+}
+
+// isResealed reports whether m replaces an unreadable copy. Only then is FlagStore part of its
+// frame, so that the journal records it.
+func (m *Message) isResealed() bool { return m.Frame.Flags&frame.FlagStore != 0 }
+
+// isFinal reports whether there is no better receipt to wait for.
+func (m *Message) isFinal() bool {
+	switch {
+	case m.best == Written:
+		return true
+	case m.IsEphemeral():
+		return m.best >= Handed
+	case m.Until == Read, m.isResealed():
+		// After resealing, Stored may still be about the unreadable copy.
+		return m.best == Read
+	}
+	return m.safe
+}
+
+func (m *Message) isQuiet(now time.Time) bool { return !m.quietAt.IsZero() && !m.quietAt.After(now) }
+
+// A Load is a number of messages and their size, or a limit on both.
+type Load struct{ Messages, Bytes int }
+
+func (l *Load) add(m *Message)    { l.Messages, l.Bytes = l.Messages+1, l.Bytes+m.Frame.Size() }
+func (l *Load) remove(m *Message) { l.Messages, l.Bytes = l.Messages-1, l.Bytes-m.Frame.Size() }
+
+// fits reports whether m can be added within a limit. A single message may have any size.
+func (l *Load) fits(m *Message, limit Load) bool {
+	return l.Messages == 0 || l.Messages < limit.Messages && l.Bytes+m.Frame.Size() <= limit.Bytes
+}

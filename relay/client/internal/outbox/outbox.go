@@ -1,0 +1,398 @@
+// Package outbox keeps a client's outgoing messages, in order, until the relay or the recipient
+// has them for good. It does no network I/O and no cryptography: a session takes messages with
+// Outbox.Next and reports their receipts.
+package outbox
+
+import (
+	"cmp"
+	"container/list"
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/relay/client/internal/store"
+)
+
+// Errors that package client exports and documents.
+var (
+	ErrExpired   = errors.New("client: no receipt for 7 days")
+	ErrCancelled = errors.New("client: message cancelled")
+)
+
+var errDuplicate = errors.New("client: a message with this ID is already pending")
+
+// A Config holds the limits and hooks of an Outbox.
+type Config struct {
+	// MaxPending limits the messages without a receipt, and MaxKept those with one. At MaxKept,
+	// the oldest that are Stored or have been Handed for QuietTime are released.
+	MaxPending, MaxKept Load
+
+	// Settled gets the result of a message that is not Awaited, and Revoked a failure that follows
+	// a success. They are called without the lock.
+	Settled, Revoked func(to crypto.PublicKey, r Receipt, err error)
+}
+
+// An Outbox is safe for concurrent use. Unexported methods that do not lock mu require it.
+type Outbox struct {
+	cfg     Config
+	journal *store.Journal // may be nil
+	work    chan struct{}  // with a capacity of one; signaled when Next may have something
+
+	life context.Context // cancelled by Close, with its error as the cause
+	end  context.CancelCauseFunc
+
+	mu       sync.Mutex
+	durable  bool      // the relay's inbox survives a restart
+	all      list.List // of *Message, oldest first
+	byID     map[[16]byte]*list.Element
+	unsent   *list.Element // the oldest queued message, or nil
+	pending  Load          // queued and in flight
+	inFlight Load
+	kept     Load
+	unread   originals
+	room     chan struct{} // see changed; nil if nobody waits
+	timer    *time.Timer   // runs Expire
+	due      time.Time     // when the timer fires, or zero
+	results  []result      // to be reported after unlocking
+}
+
+// A result is the outcome of a message. Any but the first revokes a success.
+type result struct {
+	m       *Message
+	first   bool
+	receipt Receipt
+	err     error
+}
+
+// New returns an empty Outbox without a journal.
+func New(cfg Config) *Outbox {
+	o := &Outbox{cfg: cfg, work: make(chan struct{}, 1), byID: make(map[[16]byte]*list.Element)}
+	o.life, o.end = context.WithCancelCause(context.Background())
+	return o
+}
+
+// update calls f with mu held, and then reports the results that it produced.
+func (o *Outbox) update(f func()) {
+	o.mu.Lock()
+	f()
+	results := o.results
+	o.results = nil
+	o.mu.Unlock()
+	for _, r := range results {
+		if !r.first {
+			o.cfg.Revoked(r.m.To, r.receipt, r.err)
+			continue
+		}
+		close(r.m.settled)
+		if !r.m.Awaited {
+			o.cfg.Settled(r.m.To, r.receipt, r.err)
+		}
+	}
+}
+
+// Enqueue waits for room, adds a message, and waits until it is in the journal if it belongs there.
+func (o *Outbox) Enqueue(ctx context.Context, m *Message) error {
+	m.settled = make(chan struct{})
+	for {
+		full, err := o.tryAdd(m)
+		switch {
+		case err != nil:
+			return err
+		case full == nil && m.number == 0:
+			return nil
+		case full == nil:
+			err := o.record(ctx, m)
+			o.recorded(m, err)
+			return err
+		}
+		select {
+		case <-full:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// tryAdd adds a message, or returns a channel that is closed when there may be room for it.
+func (o *Outbox) tryAdd(m *Message) (full <-chan struct{}, err error) {
+	o.update(func() {
+		switch {
+		case o.life.Err() != nil:
+			err = context.Cause(o.life)
+		case o.byID[m.Frame.ID] != nil:
+			err = errDuplicate
+		case !o.pending.fits(m, o.cfg.MaxPending) || !o.makeRoomToKeep(m):
+			full = o.changed()
+		default:
+			o.admit(m)
+		}
+	})
+	return full, err
+}
+
+// admit appends a new message. If that belongs in the journal, it gets a number and is held back
+// until it is recorded.
+func (o *Outbox) admit(m *Message) {
+	if o.journal != nil && !m.IsEphemeral() && !m.Transient {
+		m.number = o.journal.Next()
+	} else {
+		m.ready = true
+	}
+	o.append(m)
+}
+
+func (o *Outbox) append(m *Message) {
+	e := o.all.PushBack(m)
+	o.byID[m.Frame.ID] = e
+	o.pending.add(m)
+	if o.unsent == nil {
+		o.unsent = e
+	}
+	o.expireAt(m.Made.Add(RetryTime))
+	o.signal()
+}
+
+// Await waits for the result of an enqueued message. If ctx is done first, it withdraws the message.
+func (o *Outbox) Await(ctx context.Context, m *Message) (Receipt, error) {
+	select {
+	case <-m.settled:
+	case <-ctx.Done():
+		o.failIf(m.Frame.ID, func(m *Message) bool { return !m.reported }, ctx.Err())
+		<-m.settled
+	}
+	if m.err != nil {
+		return Receipt{}, m.err
+	}
+	return m.receipt, nil
+}
+
+// Next waits for the next message to send on the current connection.
+func (o *Outbox) Next(ctx context.Context) (*Message, error) {
+	for {
+		if m := o.pop(); m != nil {
+			return m, nil
+		}
+		select {
+		case <-o.work:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+func (o *Outbox) pop() *Message {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	e := o.unsent
+	if e == nil {
+		return nil
+	}
+	m := e.Value.(*Message)
+	if !m.ready || !o.inFlight.fits(m, o.cfg.MaxPending) {
+		return nil
+	}
+	m.stage = inFlight
+	o.inFlight.add(m)
+	o.unsent = e.Next()
+	return m
+}
+
+// Rewind queues all messages for a new connection. durable says whether its relay is.
+func (o *Outbox) Rewind(durable bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.durable = durable
+	for e := o.all.Front(); e != nil; e = e.Next() {
+		m := e.Value.(*Message)
+		if m.stage == kept {
+			o.kept.remove(m)
+			o.pending.add(m)
+		}
+		m.stage, m.quietAt = queued, time.Time{}
+	}
+	o.inFlight = Load{}
+	o.unsent = o.all.Front()
+	o.signal()
+}
+
+// Recipient returns the recipient of a message, and whether the message is still in the Outbox.
+func (o *Outbox) Recipient(id [16]byte) (to crypto.PublicKey, ok bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	e := o.byID[id]
+	if e == nil {
+		return crypto.PublicKey{}, false
+	}
+	return e.Value.(*Message).To, true
+}
+
+// Confirm records a receipt.
+func (o *Outbox) Confirm(id [16]byte, s Status) {
+	o.update(func() {
+		e := o.byID[id]
+		if e == nil {
+			return
+		}
+		m := e.Value.(*Message)
+		m.best = max(m.best, s)
+		m.safe = m.safe || s == Read || s == Stored && o.durable
+		if m.stage == inFlight {
+			o.endFlight(m)
+			m.stage = kept
+			o.kept.add(m)
+		}
+		switch {
+		case m.isFinal():
+			o.release(e)
+			return
+		case m.best >= m.Until:
+			o.report(m, nil)
+		}
+		m.quietAt = time.Time{}
+		if m.stage == kept && s == Handed {
+			m.quietAt = time.Now().Add(QuietTime)
+			o.expireAt(m.quietAt)
+		}
+	})
+}
+
+// Fail ends a message with err, if it is in the Outbox.
+func (o *Outbox) Fail(id [16]byte, err error) {
+	o.failIf(id, func(*Message) bool { return true }, err)
+}
+
+// FailTo is like Fail for a message to the given recipient, and reports whether there was one.
+func (o *Outbox) FailTo(to crypto.PublicKey, id [16]byte, err error) bool {
+	return o.failIf(id, func(m *Message) bool { return m.To == to }, err)
+}
+
+// Cancel ends a message with ErrCancelled, and reports whether there was one.
+func (o *Outbox) Cancel(id [16]byte) bool {
+	return o.failIf(id, func(m *Message) bool { return m.ready }, ErrCancelled)
+}
+
+func (o *Outbox) failIf(id [16]byte, match func(*Message) bool, err error) (failed bool) {
+	o.update(func() {
+		e := o.byID[id]
+		if e == nil || !match(e.Value.(*Message)) {
+			return
+		}
+		o.report(e.Value.(*Message), err)
+		o.remove(e)
+		failed = true
+	})
+	return failed
+}
+
+// Close fails all current and later messages with err. Those in the journal stay there, and get a
+// result only if they are Awaited.
+func (o *Outbox) Close(err error) {
+	o.update(func() {
+		o.end(err)
+		if o.timer != nil {
+			o.timer.Stop()
+		}
+		for e := o.all.Front(); e != nil; e = e.Next() {
+			if m := e.Value.(*Message); !m.reported && (m.Awaited || m.number == 0) {
+				o.report(m, err)
+			}
+		}
+		o.all.Init()
+		clear(o.byID)
+		o.unsent = nil
+		o.wake()
+	})
+}
+
+// Each calls f with each message and its highest receipt, oldest first. f must not use the Outbox.
+func (o *Outbox) Each(f func(*Message, Status)) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for e := o.all.Front(); e != nil; e = e.Next() {
+		if m := e.Value.(*Message); m.ready {
+			f(m, m.best)
+		}
+	}
+}
+
+// IsSending reports whether messages were passed to the connection and have no receipt yet.
+func (o *Outbox) IsSending() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.inFlight.Messages > 0
+}
+
+// release ends a message with the receipt that it has.
+func (o *Outbox) release(e *list.Element) {
+	m := e.Value.(*Message)
+	if m.Original != nil && m.best != Read {
+		o.unread.add(m.Original, o.cfg.MaxKept)
+	}
+	o.report(m, nil)
+	o.remove(e)
+}
+
+// report gives a message its result. After the first, only failures are reported.
+func (o *Outbox) report(m *Message, err error) {
+	if m.reported && (err == nil || err == ErrCancelled) {
+		return
+	}
+	r := result{m: cmp.Or(m.first, m), first: !m.reported, receipt: Receipt{m.Frame.ID, m.best}, err: err}
+	if r.first {
+		m.reported, r.m.receipt, r.m.err = true, r.receipt, err
+	}
+	o.results = append(o.results, r)
+}
+
+func (o *Outbox) remove(e *list.Element) {
+	if o.unsent == e {
+		o.unsent = e.Next()
+	}
+	m := o.all.Remove(e).(*Message)
+	delete(o.byID, m.Frame.ID)
+	switch m.stage {
+	case queued:
+		o.pending.remove(m)
+	case inFlight:
+		o.endFlight(m)
+	case kept:
+		o.kept.remove(m)
+	}
+	if m.number != 0 {
+		o.journal.Erase(m.number)
+	}
+	o.wake()
+}
+
+// endFlight removes m from the counts of messages that have no receipt.
+func (o *Outbox) endFlight(m *Message) {
+	o.inFlight.remove(m)
+	o.pending.remove(m)
+	o.wake()
+	o.signal()
+}
+
+// changed returns a channel that the next call of wake closes.
+func (o *Outbox) changed() <-chan struct{} {
+	if o.room == nil {
+		o.room = make(chan struct{})
+	}
+	return o.room
+}
+
+func (o *Outbox) wake() {
+	if o.room != nil {
+		close(o.room)
+		o.room = nil
+	}
+}
+
+// signal wakes Next.
+func (o *Outbox) signal() {
+	select {
+	case o.work <- struct{}{}:
+	default:
+	}
+}

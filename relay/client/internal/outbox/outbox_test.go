@@ -1,0 +1,69 @@
+package outbox
+
+import (
+	"io"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
+)
+
+func message(id byte, size int) *Message {
+	return &Message{
+		Frame: frame.Brep{Type: frame.TypeSealed, ID: [16]byte{id}, Payload: make([]byte, size)},
+		Made:  time.Now(), Until: Handed, Awaited: true, settled: make(chan struct{}),
+	}
+}
+
+var small = Config{MaxPending: Load{3, 1000}, MaxKept: Load{3, 1000}}
+
+// TestOutboxBounds checks that settled messages make room.
+func TestOutboxBounds(t *testing.T) {
+	o := New(small)
+	defer o.Close(io.EOF)
+	for id := range byte(20) {
+		for _, p := range []*Message{message(id, 300), message(id+100, 300)} { // 840 bytes
+			full, err := o.tryAdd(p)
+			require.NoError(t, err)
+			require.Nil(t, full)
+		}
+		full, err := o.tryAdd(message(200, 300))
+		require.NoError(t, err)
+		require.NotNil(t, full)
+		o.Confirm([16]byte{id}, Read)
+		<-full
+		o.Confirm([16]byte{id + 100}, Read)
+	}
+}
+
+func TestResentUntilSafe(t *testing.T) {
+	o, m := New(small), message(1, 0)
+	defer o.Close(io.EOF)
+	require.NoError(t, o.Enqueue(t.Context(), m))
+	for _, durable := range []bool{false, false, true} {
+		o.Rewind(durable)
+		require.Same(t, m, o.pop())
+		o.Confirm(m.Frame.ID, Stored)
+	}
+	o.Rewind(true)
+	require.Nil(t, o.pop())
+}
+
+func TestExpiryRevokesSuccess(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg, revoked := small, make(chan error)
+		cfg.Revoked = func(_ crypto.PublicKey, _ Receipt, err error) { revoked <- err }
+		o, m := New(cfg), message(1, 0)
+		require.NoError(t, o.Enqueue(t.Context(), m))
+		o.Confirm(o.pop().Frame.ID, Handed)
+		r, err := o.Await(t.Context(), m)
+		require.NoError(t, err)
+		require.Equal(t, Handed, r.Status)
+		require.Equal(t, ErrExpired, <-revoked)
+		require.Equal(t, RetryTime, time.Since(m.Made))
+	})
+}

@@ -1,0 +1,135 @@
+package outbox
+
+import (
+	"cmp"
+	"container/list"
+	"context"
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
+)
+
+// An Original holds what is needed to seal a message again if its recipient has lost the key. It is
+// immutable. It is never written to the Store, where the identity alone would open it.
+type Original struct {
+	To       crypto.PublicKey
+	ID       [16]byte
+	Made     time.Time
+	Content  crypto.Content
+	Serial   uint64 // of the card that it was last sealed to; zero for the derived key
+	Resealed bool
+}
+
+// originals holds those of the latest messages that have left the outbox unread.
+type originals struct {
+	order list.List // of *Original, oldest first
+	byID  map[[16]byte]*list.Element
+	bytes int
+}
+
+func (s *originals) add(o *Original, limit Load) {
+	if s.byID == nil {
+		s.byID = make(map[[16]byte]*list.Element)
+	}
+	s.byID[o.ID] = s.order.PushBack(o)
+	s.bytes += len(o.Content.Data)
+	for s.order.Len() > limit.Messages || s.bytes > limit.Bytes {
+		s.remove(s.order.Front().Value.(*Original).ID)
+	}
+}
+
+func (s *originals) get(id [16]byte) *Original {
+	if e := s.byID[id]; e != nil {
+		return e.Value.(*Original)
+	}
+	return nil
+}
+
+func (s *originals) remove(id [16]byte) bool {
+	e := s.byID[id]
+	if e != nil {
+		delete(s.byID, id)
+		s.bytes -= len(s.order.Remove(e).(*Original).Content.Data)
+	}
+	return e != nil
+}
+
+// IsResealedTo reports whether a pending message has been sealed again to a card.
+func (o *Outbox) IsResealedTo(id [16]byte, card *crypto.Card) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	e := o.byID[id]
+	if e == nil {
+		return false
+	}
+	m := e.Value.(*Message)
+	sealed, err := frame.DecodeSealed(m.Frame.Payload)
+	return m.isResealed() && err == nil && sealed.KeyID == card.KeyID()
+}
+
+// Unconfirmed returns nil unless a resealed message has no receipt yet. The channel is closed when
+// that may have changed.
+func (o *Outbox) Unconfirmed(id [16]byte) <-chan struct{} {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if e := o.byID[id]; e != nil {
+		if m := e.Value.(*Message); m.isResealed() && m.stage != kept {
+			return o.changed()
+		}
+	}
+	return nil
+}
+
+// OriginalOf returns the original of a message to a recipient, or nil.
+func (o *Outbox) OriginalOf(to crypto.PublicKey, id [16]byte) *Original {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	found := o.unread.get(id)
+	if e := o.byID[id]; e != nil {
+		found = e.Value.(*Message).Original
+	}
+	if found == nil || found.To != to {
+		return nil
+	}
+	return found
+}
+
+// ForgetOriginal drops the original of a message that has left the outbox, and reports whether
+// there was one.
+func (o *Outbox) ForgetOriginal(to crypto.PublicKey, id [16]byte) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	found := o.unread.get(id)
+	return found != nil && found.To == to && o.unread.remove(id)
+}
+
+// Replace queues m in place of the message with its ID, unless that has ended meanwhile. It does
+// not wait for room, since the message was already counted against a limit. If writing to the
+// journal fails, Replace returns the error, but m is still sent.
+func (o *Outbox) Replace(ctx context.Context, m *Message) (err error) {
+	if o.swap(m) && m.number != 0 {
+		err = o.record(ctx, m)
+		o.recorded(m, nil)
+	}
+	return err
+}
+
+func (o *Outbox) swap(m *Message) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	switch e := o.byID[m.Frame.ID]; {
+	case o.life.Err() != nil:
+		return false
+	case e != nil:
+		old := e.Value.(*Message)
+		m.first, m.Until, m.Awaited, m.reported, m.best = cmp.Or(old.first, old), old.Until, old.Awaited, old.reported, old.best
+		o.remove(e)
+	case o.unread.remove(m.Frame.ID):
+		m.Until, m.reported, m.best = Stored, true, Stored
+	default:
+		return false
+	}
+	o.admit(m)
+	return true
+}

@@ -1,0 +1,334 @@
+// Package subscription holds the state that a relay forgets when a session ends, and restores it in
+// the next: subscriptions, rooms, watched keys, visibility and searches for a match. It buffers what
+// arrives for them, and reaches the relay only through a request.Table.
+package subscription
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/pubsub"
+	"github.com/sotto-relay/sotto/relay/client/internal/request"
+)
+
+// A Set is the subscription state of one client. It is safe for concurrent use.
+type Set struct {
+	requests *request.Table
+	count    counters
+
+	visible            atomic.Bool
+	changingVisibility chan struct{} // a lock for SetVisible
+
+	mu       sync.Mutex // requests are posted under it, so that the relay sees changes in order
+	feeds    map[Key][]*Feed
+	leaving  map[Key][]*Feed    // renamed feeds by their old key, until the relay confirms the new one
+	searches map[string]*search // by game
+	closed   error
+}
+
+type counters struct{ queued, missed atomic.Uint64 }
+
+// NewSet returns an empty Set.
+func NewSet(requests *request.Table, visible bool) *Set {
+	s := &Set{
+		requests: requests, changingVisibility: make(chan struct{}, 1),
+		feeds: make(map[Key][]*Feed), leaving: make(map[Key][]*Feed), searches: make(map[string]*search),
+	}
+	s.visible.Store(visible)
+	return s
+}
+
+// Stats returns how many publications were buffered, and how many of them were lost to overflow.
+func (s *Set) Stats() (queued, missed uint64) { return s.count.queued.Load(), s.count.missed.Load() }
+
+// A Size counts the keys and searches in a Set.
+type Size struct{ Keys, Leaving, Searches int }
+
+// Size returns the current counts.
+func (s *Set) Size() Size {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return Size{len(s.feeds), len(s.leaving), len(s.searches)}
+}
+
+// Connect connects the request table, and requests the whole state again. The channel is closed
+// when the relay has answered for everything but watches.
+func (s *Set) Connect() <-chan struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.requests.Connect()
+	clear(s.leaving)
+	restored := make(chan struct{})
+	remaining := new(atomic.Int64)
+	remaining.Store(1)
+	countDown := func() {
+		if remaining.Add(-1) == 0 {
+			close(restored)
+		}
+	}
+	restore := func(body []byte, done request.Callback) {
+		remaining.Add(1)
+		_, err := s.requests.Post(body, func(r *frame.Response, err error) {
+			done(r, err)
+			countDown()
+		})
+		if err != nil { // the client has ended
+			countDown()
+		}
+	}
+	if s.visible.Load() {
+		restore(visibilityRequest(true), func(*frame.Response, error) {}) // an older relay refuses it
+	}
+	for k, feeds := range s.feeds {
+		if k.Kind != Watch {
+			restore(k.subscribeRequest(), s.onSubscribed(slices.Clone(feeds)...))
+		}
+	}
+	for _, q := range s.searches {
+		restore(q.request(), s.onSearched(q))
+	}
+	for k, feeds := range s.feeds {
+		if k.Kind == Watch { // there may be many, and no message has to wait for them
+			_, _ = s.requests.Post(k.subscribeRequest(), s.onSubscribed(slices.Clone(feeds)...))
+		}
+	}
+	countDown()
+	return restored
+}
+
+// Disconnect disconnects the request table, and pauses all feeds and searches.
+func (s *Set) Disconnect() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.requests.Disconnect()
+	for _, feeds := range s.feeds {
+		for _, f := range feeds {
+			f.pause()
+		}
+	}
+	for _, q := range s.searches {
+		q.waiting = false
+	}
+}
+
+// SetVisible changes the visibility and waits for the relay. After an error, the client is
+// invisible from its next connection on.
+func (s *Set) SetVisible(ctx context.Context, visible bool) error {
+	select {
+	case s.changingVisibility <- struct{}{}: // so that the relay sees the calls in the same order
+		defer func() { <-s.changingVisibility }()
+	case <-ctx.Done():
+		s.visible.Store(false)
+		return ctx.Err()
+	}
+	s.visible.Store(visible)
+	_, err := s.requests.Do(ctx, visibilityRequest(visible))
+	if err != nil {
+		s.visible.Store(false)
+	}
+	return err
+}
+
+func visibilityRequest(visible bool) []byte {
+	return fmt.Appendf(nil, `{"t":"set_visible","visible":%t}`, visible)
+}
+
+// Subscribe returns a Feed once the relay has confirmed it. The Feed buffers up to maxQueued
+// publications. opener may be nil.
+func (s *Set) Subscribe(ctx context.Context, key Key, maxQueued int, opener Opener) (*Feed, error) {
+	f := newFeed(key, maxQueued, opener, &s.count)
+	if _, err := f.currentKey(); err != nil {
+		return nil, err
+	}
+	release, err := s.requests.Reserve(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	if err := s.add(f); err != nil {
+		return nil, err
+	}
+	select {
+	case <-f.settled:
+		return f, f.refusal()
+	case <-ctx.Done():
+		s.Unsubscribe(f, ctx.Err())
+		return nil, ctx.Err()
+	}
+}
+
+func (s *Set) add(f *Feed) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed != nil {
+		return s.closed
+	}
+	var err error
+	if f.key, err = f.currentKey(); err != nil { // under mu, so that Rename sees the feed or the feed sees the new name
+		return err
+	}
+	if f.call, err = s.requests.Post(f.key.subscribeRequest(), s.onSubscribed(f)); err != nil {
+		return err
+	}
+	f.alone = s.feeds[f.key] == nil
+	s.feeds[f.key] = append(s.feeds[f.key], f)
+	return nil
+}
+
+// onSubscribed returns the callback that starts feeds, or ends them if the relay refuses.
+func (s *Set) onSubscribed(feeds ...*Feed) request.Callback {
+	return func(r *frame.Response, err error) {
+		for _, f := range feeds {
+			if err != nil {
+				s.mu.Lock()
+				remove(s.feeds, f.key, f)
+				s.mu.Unlock()
+				f.end(err, false)
+				continue
+			}
+			if f.requested.Kind == Watch {
+				f.present.applyPresence(f.requested.Name, r)
+			}
+			f.start(r.Int("members"))
+		}
+	}
+}
+
+// Rename moves the feeds whose Opener now gives them another name.
+func (s *Set) Rename() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	moves := make(map[*Feed]Key)
+	for k, feeds := range s.feeds {
+		for _, f := range feeds {
+			if to, err := f.currentKey(); err == nil && to != k {
+				moves[f] = to
+			}
+		}
+	}
+	for f, to := range moves {
+		s.move(f, to)
+	}
+}
+
+// move continues a feed under another key, after a gap. It unsubscribes first, in case the relay
+// allows no more subscriptions. Publications that are in transit under the old key still arrive.
+// The caller holds mu.
+func (s *Set) move(f *Feed, to Key) {
+	from := f.key
+	remove(s.feeds, from, f)
+	if s.feeds[from] == nil {
+		_, _ = s.requests.Post(from.unsubscribeRequest(), nil)
+	}
+	f.key, f.call = to, nil
+	s.feeds[to] = append(s.feeds[to], f)
+	s.leaving[from] = append(s.leaving[from], f)
+	_, _ = s.requests.Post(to.subscribeRequest(), func(r *frame.Response, err error) {
+		s.mu.Lock()
+		remove(s.leaving, from, f)
+		s.mu.Unlock()
+		f.pause()
+		s.onSubscribed(f)(r, err)
+	})
+}
+
+// Unsubscribe ends a Feed with err and discards its buffer. If its request is still queued, it is
+// withdrawn instead of being followed by an unsubscription, so that requests do not pile up.
+func (s *Set) Unsubscribe(f *Feed, err error) {
+	f.end(err, true)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if remove(s.feeds, f.key, f) && !(s.requests.Withdraw(f.call) && f.alone) && s.feeds[f.key] == nil {
+		_, _ = s.requests.Post(f.key.unsubscribeRequest(), nil)
+	}
+}
+
+// remove removes f from feeds[k], and reports whether it was there.
+func remove(feeds map[Key][]*Feed, k Key, f *Feed) bool {
+	i := slices.Index(feeds[k], f)
+	if i < 0 {
+		return false
+	}
+	if rest := slices.Delete(feeds[k], i, i+1); len(rest) > 0 {
+		feeds[k] = rest
+	} else {
+		delete(feeds, k)
+	}
+	return true
+}
+
+// Deliver passes a publication to the feeds that match it.
+func (s *Set) Deliver(b *frame.Brep) {
+	p, err := frame.DecodePublication(b.Payload)
+	if err != nil {
+		return
+	}
+	name := string(p.Name)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if b.Type == frame.TypeRoomMessage {
+		for _, f := range s.feeds[Key{Room, name}] {
+			f.push(b)
+		}
+		return
+	}
+	for _, all := range []map[Key][]*Feed{s.feeds, s.leaving} {
+		for k, feeds := range all {
+			if k.Kind != Topic || !pubsub.Match(k.Name, name) {
+				continue
+			}
+			for _, f := range feeds {
+				f.push(b)
+			}
+		}
+	}
+}
+
+// Notify handles a RESPONSE that answers no request.
+func (s *Set) Notify(r *frame.Response) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch r.Type {
+	case "gap":
+		for _, f := range s.feeds[Key{Topic, r.Text("topic")}] {
+			f.gap()
+		}
+	case "presence":
+		for _, f := range s.feeds[Key{Watch, r.Text("key")}] {
+			f.present.applyPresence(f.requested.Name, r)
+		}
+	case "roster":
+		var roster frame.Roster
+		if json.Unmarshal(r.Payload, &roster) == nil {
+			for _, f := range s.feeds[Key{Room, roster.Room}] {
+				f.applyRoster(&roster)
+			}
+		}
+	case "matched":
+		if q := s.searches[r.Text("game")]; q != nil && q.waiting {
+			s.found(q, r)
+		}
+	}
+}
+
+// Close ends all current and later feeds and searches with err.
+func (s *Set) Close(err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.closed = err
+	for _, feeds := range s.feeds {
+		for _, f := range feeds {
+			f.end(err, false)
+		}
+	}
+	for _, q := range s.searches {
+		s.finish(q, err)
+	}
+	clear(s.feeds)
+	clear(s.leaving)
+}

@@ -1,0 +1,72 @@
+package client
+
+import (
+	"context"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/relay/client/brepconn"
+	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
+)
+
+// newOutbox returns an outbox with the limits and hooks of cfg.
+func newOutbox(cfg *Config) *outbox.Outbox {
+	return outbox.New(outbox.Config{
+		MaxPending: outbox.Load{Messages: cfg.PendingMessages, Bytes: cfg.PendingBytes},
+		MaxKept:    outbox.Load{Messages: cfg.KeptMessages, Bytes: cfg.KeptBytes},
+		Settled:    func(to crypto.PublicKey, r outbox.Receipt, err error) { cfg.Trace.Settled(to, receiptOf(r), err) },
+		Revoked:    func(to crypto.PublicKey, r outbox.Receipt, err error) { cfg.Trace.Revoked(to, receiptOf(r), err) },
+	})
+}
+
+func receiptOf(r outbox.Receipt) Receipt { return Receipt{r.ID, Status(r.Status)} }
+
+// awaitReceipt returns the result of an enqueued message, or Queued if it was sent with NoWait.
+func awaitReceipt(ctx context.Context, out *outbox.Outbox, m *outbox.Message) (Receipt, error) {
+	if !m.Awaited {
+		return Receipt{ID: m.Frame.ID, Status: Queued}, nil
+	}
+	r, err := out.Await(ctx, m)
+	return receiptOf(r), err
+}
+
+// A receiptHandler verifies incoming receipts and passes them to the outbox. It belongs to the
+// goroutine that reads from the connection.
+type receiptHandler struct {
+	cfg    *Config
+	out    *outbox.Outbox
+	warned bool // about a forged receipt; only once, or a relay could fill the log
+}
+
+func (h *receiptHandler) handle(r *frame.Receipt) {
+	switch r.Status {
+	case frame.ReceiptHandedOver:
+		h.out.Confirm(r.ID, outbox.Handed)
+	case frame.ReceiptStored:
+		h.out.Confirm(r.ID, outbox.Stored)
+	case frame.ReceiptAcknowledged:
+		h.handleRead(r)
+	case frame.ReceiptExpired:
+		h.out.Fail(r.ID, ErrUnread)
+	default:
+		h.out.Fail(r.ID, &RefusedError{r.Code, r.Reason})
+	}
+}
+
+// handleRead handles a receipt that the recipient must have signed.
+func (h *receiptHandler) handleRead(r *frame.Receipt) {
+	to, ok := h.out.Recipient(r.ID)
+	switch {
+	case !ok:
+		h.out.ForgetOriginal(r.Recipient, r.ID)
+	case brepconn.VerifyAck(r, h.cfg.Identity.Public(), to) != nil:
+		if !h.warned {
+			h.warned = true
+			h.cfg.Logger.Warn("client: ignoring a read receipt without the recipient's signature", "to", to)
+		}
+		h.cfg.Trace.BadReceipt(to, r.ID)
+		h.out.Confirm(r.ID, outbox.Handed) // or one recipient could hold up messages to others
+	default:
+		h.out.Confirm(r.ID, outbox.Read)
+	}
+}

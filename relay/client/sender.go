@@ -1,0 +1,191 @@
+package client
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
+	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
+	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
+)
+
+// A sender seals messages and puts them into the outbox. It is safe for concurrent use.
+type sender struct {
+	cfg    *Config
+	life   context.Context
+	out    *outbox.Outbox
+	sealer *e2ee.Sealer
+	skew   *skew
+
+	online    func() bool
+	attempted <-chan struct{} // closed when the first login has succeeded or failed
+}
+
+// send implements Client.Send.
+func (s *sender) send(ctx context.Context, to crypto.PublicKey, content Content, o sendOptions) (Receipt, error) {
+	if err := ctx.Err(); err != nil {
+		return Receipt{}, err
+	}
+	if o.ephemeral && o.until > Handed {
+		return Receipt{}, ErrEphemeral
+	}
+	m, err := s.prepare(ctx, to, content, o)
+	if err != nil {
+		return Receipt{}, err
+	}
+	if m.Until != outbox.Stored || !m.Awaited {
+		return s.post(ctx, m)
+	}
+	first := *m
+	first.StoreFirst = true
+	r, err := s.post(ctx, &first)
+	if isFull(err) { // but the recipient may be online to read it
+		return s.post(ctx, m)
+	}
+	return r, err
+}
+
+// isFull reports whether the relay had no room to store a message.
+func isFull(err error) bool {
+	return isRefused(err, frame.CodeQuota) || isRefused(err, frame.CodeInboxFull) || isRefused(err, frame.CodeStorageFull)
+}
+
+func (s *sender) post(ctx context.Context, m *outbox.Message) (Receipt, error) {
+	if err := s.out.Enqueue(ctx, m); err != nil {
+		return Receipt{}, err
+	}
+	return awaitReceipt(ctx, s.out, m)
+}
+
+// prepare checks a message and builds its frame, which is reused for every resend.
+func (s *sender) prepare(ctx context.Context, to crypto.PublicKey, content Content, o sendOptions) (*outbox.Message, error) {
+	if o.frameType == 0 {
+		s.awaitFirstLogin(ctx)
+	}
+	if content.err != nil {
+		return nil, content.err
+	}
+	if o.retain {
+		return nil, errRetainLetter
+	}
+	if len(content.Data) > maxPayload {
+		return nil, ErrTooLarge
+	}
+	if err := to.Check(); err != nil {
+		return nil, fmt.Errorf("client: recipient: %w", err)
+	}
+	f := frame.Brep{Type: o.frameType, Flags: frame.FlagReceipt, ID: randomID(), Sender: s.cfg.Identity.Public()}
+	copy(f.ID[:], o.idPrefix)
+	if o.ephemeral {
+		f.Flags |= frame.FlagEphemeral
+	}
+	m := &outbox.Message{To: to, Frame: f, Made: time.Now(), Until: outbox.Status(min(max(o.until, Handed), Read)), Awaited: !o.noWait}
+	if err := s.protect(ctx, m, content.Content); err != nil {
+		return nil, err
+	}
+	if len(m.Frame.Payload) > maxPayload {
+		return nil, ErrTooLarge
+	}
+	return m, nil
+}
+
+// awaitFirstLogin gives a Client that was started offline the time to log in, so that its first
+// messages are sealed to their recipients' current cards.
+func (s *sender) awaitFirstLogin(ctx context.Context) {
+	select {
+	case <-s.attempted:
+	case <-ctx.Done():
+	case <-s.life.Done():
+	}
+}
+
+// protect fills in the frame's payload and signature, and its type if that was left open. It
+// keeps the content of a sealed message, in case it has to be sealed again.
+func (s *sender) protect(ctx context.Context, m *outbox.Message, content crypto.Content) error {
+	serial, err := s.sealer.Protect(ctx, &m.Frame, m.To, content)
+	if err != nil {
+		return cardError(m.To, err, s.skew)
+	}
+	if m.Frame.Type == frame.TypeSealed && !m.IsEphemeral() {
+		if content.Type != crypto.FilePart { // the caller may change it
+			content.Data = bytes.Clone(content.Data)
+		}
+		m.Original = &outbox.Original{To: m.To, ID: m.Frame.ID, Made: m.Made, Content: content, Serial: serial}
+	}
+	return nil
+}
+
+// reseal sends a message again under its ID, sealed to a newer card.
+func (s *sender) reseal(ctx context.Context, o *outbox.Original, card *crypto.Card) error {
+	again := *o
+	again.Serial, again.Resealed = card.Serial(), true
+	f := frame.Brep{Flags: frame.FlagReceipt | frame.FlagStore, ID: o.ID, Sender: s.cfg.Identity.Public()}
+	if err := s.sealer.SealToCard(&f, card, o.Content); err != nil {
+		return err
+	}
+	m := &outbox.Message{To: o.To, Frame: f, Made: o.Made, Original: &again, Transient: o.Content.Type == crypto.FilePart}
+	if err := s.out.Replace(ctx, m); err != nil {
+		s.cfg.Trace.StoreFailed(err)
+	}
+	return nil
+}
+
+// isControl reports whether a content type is one in which a Client answers another's messages.
+func isControl(t crypto.ContentType) bool { return t == crypto.FileControl || t == noticeType }
+
+func senderOf(f *frame.Brep) transfer.Peer {
+	return transfer.Peer{Key: f.Sender, Secondary: f.FromSecondary()}
+}
+
+func randomID() (id [16]byte) {
+	_, _ = rand.Read(id[:]) // never fails
+	return id
+}
+
+// sendControl queues a file control or a notice. It is sealed to the key derived from the
+// recipient's identity, because the session that needs it may have no card keys.
+func (s *sender) sendControl(ctx context.Context, to transfer.Peer, id [16]byte, content crypto.Content) (*outbox.Message, error) {
+	f := frame.Brep{Flags: frame.FlagReceipt, ID: id, Sender: s.cfg.Identity.Public()}
+	if to.Secondary {
+		f.Flags |= frame.FlagsReply
+	}
+	if err := s.sealer.SealToIdentity(&f, to.Key, content); err != nil {
+		return nil, err
+	}
+	m := &outbox.Message{To: to.Key, Frame: f, Made: time.Now(), Until: outbox.Handed, Awaited: true, Transient: true}
+	if err := s.out.Enqueue(ctx, m); err != nil {
+		return nil, err
+	}
+	return m, nil
+}
+
+// sendNotice queues a notice. It returns nil if the same one is pending or the Client has ended.
+func (s *sender) sendNotice(to transfer.Peer, n notice) *outbox.Message {
+	content := crypto.Content{Type: noticeType, Data: n.encode()}
+	if to.Secondary {
+		_, _ = s.sendControl(s.life, to, randomID(), content)
+	}
+	sum := sha256.Sum256(slices.Concat([]byte(noticeLabel), to.Key[:], content.Data))
+	m, _ := s.sendControl(s.life, transfer.Peer{Key: to.Key}, [16]byte(sum[:]), content)
+	return m
+}
+
+// flush waits up to a second for the relay to have a control, since the program may exit next.
+// m may be nil.
+func (s *sender) flush(m *outbox.Message) {
+	if m == nil || !s.online() {
+		return
+	}
+	select {
+	case <-m.Settled():
+	case <-time.After(time.Second):
+	case <-s.life.Done():
+	}
+}
