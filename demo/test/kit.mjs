@@ -25,8 +25,9 @@ export function scratch() {
   return dir;
 }
 
-/** Builds the program, and returns where it is. */
+/** Builds the program, unless SOTTO_PROGRAM names one, and returns where it is. */
 export function buildSotto() {
+  if (process.env.SOTTO_PROGRAM) return process.env.SOTTO_PROGRAM;
   const program = join(scratch(), 'sotto');
   execFileSync('go', ['build', '-o', program, './cmd/sotto'], { cwd: root, stdio: 'inherit' });
   return program;
