@@ -23,7 +23,7 @@ func (s *Server) Deliver(ctx context.Context, d Dialect, m *Message) (Outcome, e
 	m.To, m.From = canonical(m.To), canonical(m.From)
 	limits := s.limits.ForDialect(d)
 	sender := &waitingSender{server: s, dialect: d.Name(), quota: quotaOf(&limits), settled: make(chan Receipt, 1)}
-	o := s.router.Send(m, delivery.Origin{Sender: sender, Flusher: &sender.flusher, Quota: &sender.quota}, time.Time{})
+	o := s.router.Send(m, &delivery.Origin{Sender: sender, Flusher: &sender.flusher, Quota: &sender.quota}, time.Time{})
 	if o.Status != Pending {
 		return o, nil
 	}

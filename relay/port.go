@@ -37,6 +37,7 @@ type Port struct {
 	binding *binding
 	session Session
 	login   login
+	origin  delivery.Origin // of the messages that the session sends
 
 	// The parts. Each has its own locks.
 	calls     serializer
@@ -60,6 +61,7 @@ func newPort(s *Server, c transport.Conn, b *binding, id *identity, source netip
 	p.queue.Init(c, &b.queue, p.events())
 	p.recipient.Init(s.router, p.events(), &p.queue, &p.flusher)
 	p.recipient.Quota = &b.quota
+	p.origin = delivery.Origin{Sender: p.events(), Flusher: &p.flusher, Quota: &b.quota}
 	p.member = fanout.Member{Conn: p.events(), Queue: &p.queue, Flusher: &p.flusher, Limits: &b.fanout}
 	p.publisher = fanout.Publisher{Ledger: &s.ledger, Flusher: &p.flusher}
 	p.reader.init(p)
@@ -78,7 +80,7 @@ func (p *Port) Become(d Dialect, session Session) {
 	b := p.server.bind(d)
 	p.binding, p.session = b, session
 	p.queue.SetConfig(&b.queue)
-	p.recipient.Quota, p.member.Limits = &b.quota, &b.fanout
+	p.recipient.Quota, p.origin.Quota, p.member.Limits = &b.quota, &b.quota, &b.fanout
 	p.reader.rates = b.newRates()
 	p.reader.budget.MarkLink()
 	p.Ready()

@@ -18,7 +18,7 @@ func (p *Port) Send(m *Message) Outcome {
 			return p.server.refuse(r)
 		}
 	}
-	return p.server.router.Send(m, p.origin(&p.binding.quota), p.reader.receivedAt())
+	return p.server.router.Send(m, &p.origin, p.reader.receivedAt())
 }
 
 // Arrive delivers a message forwarded by another relay. If the recipient has no local
@@ -32,7 +32,7 @@ func (p *Port) Arrive(m *Message) Outcome {
 	if r := p.askAboutArrival(m); r != nil {
 		return p.server.ledger.Refuse(r.Code)
 	}
-	return p.server.router.SendLocal(m, p.origin(p.arrivalQuota(m.To.Realm)))
+	return p.server.router.SendLocal(m, p.arrivalOrigin(m.To.Realm))
 }
 
 // Keep stores a message transferred from another relay's inbox, with the same checks as
@@ -47,7 +47,7 @@ func (p *Port) Keep(m *Message) Outcome {
 	if r := p.askAboutArrival(m); r != nil {
 		return p.server.ledger.Refuse(r.Code)
 	}
-	return p.server.router.Store(m, p.origin(p.arrivalQuota(m.To.Realm)))
+	return p.server.router.Store(m, p.arrivalOrigin(m.To.Realm))
 }
 
 // askAboutArrival consults Policy.Send about a message from another relay. A refusal never ends the
@@ -59,8 +59,11 @@ func (p *Port) askAboutArrival(m *Message) *Refusal {
 	return nil
 }
 
-func (p *Port) origin(quota *delivery.Quota) delivery.Origin {
-	return delivery.Origin{Sender: p.events(), Flusher: &p.flusher, Quota: quota}
+// arrivalOrigin returns the origin of a message from another relay.
+func (p *Port) arrivalOrigin(realm Realm) *delivery.Origin {
+	origin := p.origin
+	origin.Quota = p.arrivalQuota(realm)
+	return &origin
 }
 
 // Acknowledge records that the peer has received the message with the given sender and id.

@@ -62,24 +62,16 @@ const (
 	storeFirst              // the message must pass through the inbox
 )
 
-// offerToAll copies e to the other sessions, and offers it to the consuming one.
-func (rc *recipient) offerToAll(e *envelope) offerResult {
+// offer queues e for the consuming session, if the order of messages allows it. The first offer of a
+// message also copies it to the other sessions.
+func (rc *recipient) offer(e *envelope) offerResult {
 	rc.mu.Lock()
-	if len(rc.sharers) > 0 || len(rc.secondaries) > 0 {
+	if !e.offered && len(rc.sharers)+len(rc.secondaries) > 0 {
 		rc.mu.Unlock()
 		rc.copyToOthers(e)
 		rc.mu.Lock()
 	}
-	return rc.offerAndUnlock(e)
-}
-
-// offer queues e for the consuming session, if the order of messages allows it.
-func (rc *recipient) offer(e *envelope) offerResult {
-	rc.mu.Lock()
-	return rc.offerAndUnlock(e)
-}
-
-func (rc *recipient) offerAndUnlock(e *envelope) offerResult {
+	e.offered = true
 	if !rc.isLive() {
 		rc.mu.Unlock()
 		return unavailable

@@ -31,7 +31,7 @@ type Remote interface {
 // is called.
 type Ticket struct {
 	recipient *recipient
-	origin    Origin
+	origin    *Origin
 	meta      sendq.Meta
 	size      int
 }
@@ -79,7 +79,7 @@ func (t *Ticket) Settle(m *msg.Message, o msg.Outcome) {
 
 // Return delivers, stores or refuses m locally.
 func (t *Ticket) Return(m *msg.Message) {
-	e, outcome := envelope{m, t.meta, t.origin}, delivered
+	e, outcome := envelope{Message: m, meta: t.meta, origin: t.origin, offered: true}, delivered
 	if result := t.recipient.offer(&e); result != accepted {
 		outcome = t.recipient.router.store(&e, result)
 	}

@@ -65,7 +65,7 @@ type Quota struct {
 	TTL time.Duration // zero means unlimited
 }
 
-// An Origin is where a message comes from.
+// An Origin is where messages come from. It must not change while any of them is pending.
 type Origin struct {
 	Sender  Sender
 	Flusher *sendq.Flusher // flushes the queues that the message is pushed to
@@ -81,8 +81,9 @@ type Sender interface {
 // An envelope is a message that is being routed.
 type envelope struct {
 	*msg.Message
-	meta   sendq.Meta
-	origin Origin
+	meta    sendq.Meta
+	origin  *Origin
+	offered bool // see recipient.offer
 }
 
 var (
@@ -91,7 +92,7 @@ var (
 )
 
 // Send routes a message that was received at the given time, or now if that is zero.
-func (r *Router) Send(m *msg.Message, origin Origin, received time.Time) msg.Outcome {
+func (r *Router) Send(m *msg.Message, origin *Origin, received time.Time) msg.Outcome {
 	e := envelope{Message: m, origin: origin}
 	if received.IsZero() {
 		e.meta.Received = time.Since(r.start)
@@ -103,7 +104,7 @@ func (r *Router) Send(m *msg.Message, origin Origin, received time.Time) msg.Out
 	}
 	result := unavailable
 	if rc := r.recipients.find(m.To); rc != nil {
-		if result = rc.offerToAll(&e); result == accepted {
+		if result = rc.offer(&e); result == accepted {
 			return delivered
 		}
 	}
@@ -114,13 +115,13 @@ func (r *Router) Send(m *msg.Message, origin Origin, received time.Time) msg.Out
 }
 
 // SendLocal routes a message from another relay. It is refused unless the recipient has a session.
-func (r *Router) SendLocal(m *msg.Message, origin Origin) msg.Outcome {
-	e := envelope{m, sendq.Meta{Received: time.Since(r.start)}, origin}
+func (r *Router) SendLocal(m *msg.Message, origin *Origin) msg.Outcome {
+	e := envelope{Message: m, meta: sendq.Meta{Received: time.Since(r.start)}, origin: origin}
 	if m.SecondaryOnly {
 		return r.sendToSecondaries(&e, nil)
 	}
 	if rc := r.recipients.find(m.To); rc != nil {
-		result := rc.offerToAll(&e)
+		result := rc.offer(&e)
 		if result == accepted {
 			return delivered
 		}
@@ -132,8 +133,8 @@ func (r *Router) SendLocal(m *msg.Message, origin Origin) msg.Outcome {
 }
 
 // Store puts a message into the inbox, even if its recipient is online.
-func (r *Router) Store(m *msg.Message, origin Origin) msg.Outcome {
-	return r.store(&envelope{m, sendq.Meta{Received: time.Since(r.start)}, origin}, storeFirst)
+func (r *Router) Store(m *msg.Message, origin *Origin) msg.Outcome {
+	return r.store(&envelope{Message: m, meta: sendq.Meta{Received: time.Since(r.start)}, origin: origin}, storeFirst)
 }
 
 func (r *Router) sendToSecondaries(e *envelope, remotes []Remote) msg.Outcome {

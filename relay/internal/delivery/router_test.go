@@ -79,7 +79,7 @@ func (c *client) received() (texts string) {
 }
 
 func send(r *Router, letter byte) msg.Status {
-	origin := Origin{Sender: new(client), Flusher: new(sendq.Flusher), Quota: new(Quota)}
+	origin := &Origin{Sender: new(client), Flusher: new(sendq.Flusher), Quota: new(Quota)}
 	return r.Send(&msg.Message{To: bob, ID: msg.ID{letter}, Data: []byte{letter}}, origin, time.Time{}).Status
 }
 

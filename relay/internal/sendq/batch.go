@@ -1,6 +1,7 @@
 package sendq
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -91,8 +92,9 @@ func (b *batch) bufferFor(large bool) []byte {
 }
 
 func (b *batch) newSlot(c class, kind transport.Kind) *slot {
-	b.slots = append(b.slots, slot{})
-	s := &b.slots[len(b.slots)-1]
+	n := len(b.slots)
+	b.slots = slices.Grow(b.slots, 1)[:n+1] // slots beyond the length are always zero
+	s := &b.slots[n]
 	s.class, s.kind = c, kind
 	return s
 }

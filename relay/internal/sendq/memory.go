@@ -66,7 +66,9 @@ func (q *Queue) chargeBuffers() {
 	if q.writing != nil {
 		n += len(q.writing.buf)
 	}
-	q.charge.set(max(n, 0))
+	if n > 0 || q.charge.bytes > 0 {
+		q.charge.set(max(n, 0))
+	}
 }
 
 // ReleaseBudget returns what is charged for a queue that has been halted.

@@ -194,7 +194,9 @@ func (w *writer) advance(n int) (awaitingAcks bool) {
 			q.window.add(b, s)
 			continue
 		}
-		b.data[i] = nil // a shared buffer must not stay in memory until the batch ends
+		if s.shared != nil {
+			b.data[i] = nil // it must not stay in memory until the batch ends
+		}
 		delivered += q.finish(s)
 	}
 	q.config.Ledger.Move(ledger.Queued, ledger.Delivered, delivered)
