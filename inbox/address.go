@@ -2,6 +2,8 @@ package inbox
 
 import (
 	"encoding/hex"
+	"encoding/json"
+	"fmt"
 	"log/slog"
 	"strconv"
 	"unicode/utf8"
@@ -28,3 +30,36 @@ func (a Address) String() string {
 
 // LogValue makes package slog use String.
 func (a Address) LogValue() slog.Value { return slog.StringValue(a.String()) }
+
+// addressJSON is the JSON form of an Address. A name that is not UTF-8 would not survive as a JSON
+// string, so it is in Hex instead.
+type addressJSON struct {
+	Realm Realm
+	Name  string
+	Hex   string `json:",omitempty"`
+}
+
+// MarshalJSON returns {"Realm":…,"Name":…}. A binary name, such as a key, is in a field "Hex".
+func (a Address) MarshalJSON() ([]byte, error) {
+	if !utf8.ValidString(a.Name) {
+		return json.Marshal(addressJSON{Realm: a.Realm, Hex: hex.EncodeToString([]byte(a.Name))})
+	}
+	return json.Marshal(addressJSON{Realm: a.Realm, Name: a.Name})
+}
+
+// UnmarshalJSON reads what MarshalJSON writes.
+func (a *Address) UnmarshalJSON(data []byte) error {
+	v := addressJSON{Realm: a.Realm, Name: a.Name}
+	if err := json.Unmarshal(data, &v); err != nil {
+		return err
+	}
+	if v.Hex != "" {
+		name, err := hex.DecodeString(v.Hex)
+		if err != nil {
+			return fmt.Errorf("inbox: invalid Hex in an address: %w", err)
+		}
+		v.Name = string(name)
+	}
+	*a = Address{Realm: v.Realm, Name: v.Name}
+	return nil
+}

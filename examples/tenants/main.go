@@ -16,6 +16,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/dial"
+	"github.com/sotto-relay/sotto/relay/dialect/mailbox"
 	"github.com/sotto-relay/sotto/relay/node"
 )
 
@@ -34,7 +35,8 @@ func run(ctx context.Context, out io.Writer) error {
 		return err
 	}
 	// With a login by cookie, Origins keeps the pages of other sites from using it.
-	n, err := node.New(node.Config{Identity: id, Policy: tenantPolicy(), Origins: []string{"https://app.example"}})
+	users := new(directory)
+	n, err := node.New(node.Config{Identity: id, Policy: tenantPolicy(users), Contacts: users, Origins: []string{"https://app.example"}})
 	if err != nil {
 		return err
 	}
@@ -43,15 +45,14 @@ func run(ctx context.Context, out io.Writer) error {
 	defer service.Close()
 	defer n.Close()
 
-	clients, keys := make(map[string]*client.Client), make(map[string]crypto.PublicKey)
+	devices := make(map[string]*device)
 	for cookie, u := range sessions {
-		c, key, err := connect(ctx, service.URL, cookie)
-		if err != nil {
+		if devices[u.name], err = connect(ctx, service.URL, cookie); err != nil {
 			return err
 		}
-		defer c.Close()
-		clients[u.name], keys[u.name] = c, key
+		defer devices[u.name].Close()
 	}
+	bob := devices["bob"].key
 
 	report := func(action string, err error) {
 		if err != nil {
@@ -61,21 +62,23 @@ func run(ctx context.Context, out io.Writer) error {
 		}
 	}
 	for _, name := range []string{"ann", "eve"} {
-		c := clients[name]
-		_, err = c.Send(ctx, keys["bob"], client.Text("hello"))
+		c := devices[name]
+		_, err = c.Send(ctx, bob, client.Text("hello"))
 		report(name+" writes to bob", err)
-		_, err = c.Watch(ctx, keys["bob"])
+		_, err = c.mailbox.Store(ctx, bob, "hello")
+		report(name+" writes to bob's mailbox", err)
+		_, err = c.Watch(ctx, bob)
 		report(name+" watches bob", err)
 		_, err = c.JoinRoom(ctx, "acme/lobby")
 		report(name+" joins acme/lobby", err)
 		_, err = c.Subscribe(ctx, "acme/#")
 		report(name+" subscribes to acme/#", err)
 	}
-	_, err = clients["eve"].Subscribe(ctx, "#")
+	_, err = devices["eve"].Subscribe(ctx, "#")
 	report("eve subscribes to #", err)
-	_, err = clients["eve"].FindMatch(ctx, "acme/chess")
+	_, err = devices["eve"].FindMatch(ctx, "acme/chess")
 	report("eve plays acme/chess", err)
-	if c, _, err := connect(ctx, service.URL, "none"); err != nil {
+	if c, err := connect(ctx, service.URL, "none"); err != nil {
 		fmt.Fprintln(out, "a stranger cannot connect")
 	} else {
 		_ = c.Close()
@@ -83,12 +86,33 @@ func run(ctx context.Context, out io.Writer) error {
 	return nil
 }
 
+// A device is a user's client.
+type device struct {
+	*client.Client
+	mailbox *mailbox.Client
+	key     crypto.PublicKey
+}
+
 // connect logs in with a new identity and the service's cookie.
-func connect(ctx context.Context, url, cookie string) (*client.Client, crypto.PublicKey, error) {
+func connect(ctx context.Context, url, cookie string) (*device, error) {
 	id, err := crypto.GenerateIdentity()
 	if err != nil {
-		return nil, crypto.PublicKey{}, err
+		return nil, err
 	}
-	c, err := dial.Connect(ctx, url, id, &dial.Options{Header: http.Header{"Cookie": {"session=" + cookie}}})
-	return c, id.Public(), err
+	d, header := &device{key: id.Public()}, "session="+cookie
+	d.mailbox, err = mailbox.NewClient(&mailbox.ClientOptions{URL: url, Identity: id, HTTP: &http.Client{Transport: withCookie(header)}})
+	if err != nil {
+		return nil, err
+	}
+	d.Client, err = dial.Connect(ctx, url, id, &dial.Options{Header: http.Header{"Cookie": {header}}})
+	return d, err
+}
+
+// withCookie is an http.RoundTripper that adds a cookie to each request.
+type withCookie string
+
+func (c withCookie) RoundTrip(r *http.Request) (*http.Response, error) {
+	r = r.Clone(r.Context())
+	r.Header.Set("Cookie", string(c))
+	return http.DefaultTransport.RoundTrip(r)
 }

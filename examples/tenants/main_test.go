@@ -16,10 +16,12 @@ func TestRun(t *testing.T) {
 	var out strings.Builder
 	require.NoError(t, run(ctx, &out))
 	assert.Equal(t, `ann writes to bob: allowed
+ann writes to bob's mailbox: allowed
 ann watches bob: allowed
 ann joins acme/lobby: allowed
 ann subscribes to acme/#: allowed
 eve writes to bob: client: refused: denied: "not of your tenant"
+eve writes to bob's mailbox: mailbox: the relay answered 403: "not of your tenant"
 eve watches bob: client: refused: denied: "not of your tenant"
 eve joins acme/lobby: client: refused: denied: "not of your tenant"
 eve subscribes to acme/#: client: refused: denied: "not of your tenant"

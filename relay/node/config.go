@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"net/url"
+	"slices"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -224,4 +225,14 @@ func (c *Config) checkLimits() error {
 		return fmt.Errorf(`Config.Limits.Dialects["json"].ByteBurst is %d, but must be at least %d for the largest message to pass`, l.ByteBurst, l.MessageBytes)
 	}
 	return nil
+}
+
+// warnOfUnknownDialects logs limits that are probably misspelled. They are no error, because they may
+// be for a dialect that the program serves itself.
+func (c *Config) warnOfUnknownDialects() {
+	for name := range c.Limits.Dialects {
+		if !slices.Contains([]string{"brep", "json", "blind", "mailbox", "mesh"}, name) {
+			c.Logger.Warn("node: Config.Limits.Dialects names a dialect other than brep, json, blind, mailbox and mesh", "name", name)
+		}
+	}
 }

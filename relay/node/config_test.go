@@ -2,6 +2,8 @@ package node
 
 import (
 	"crypto/tls"
+	"log/slog"
+	"strings"
 	"testing"
 	"time"
 
@@ -101,4 +103,16 @@ func TestSettingsReachEveryPart(t *testing.T) {
 
 	assert.Zero(t, *options, "the caller's values are not modified")
 	assert.Len(t, limits, 1)
+}
+
+func TestMisspelledDialectIsLogged(t *testing.T) {
+	var log strings.Builder
+	n, err := New(Config{
+		Identity: identity(t), Logger: slog.New(slog.NewTextHandler(&log, nil)),
+		Limits: relay.Limits{Dialects: map[string]relay.DialectLimits{"berp": {}, "brep": {}}},
+	})
+	require.NoError(t, err)
+	require.NoError(t, n.Close())
+	assert.Contains(t, log.String(), "name=berp")
+	assert.NotContains(t, log.String(), "name=brep")
 }

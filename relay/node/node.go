@@ -53,6 +53,7 @@ func New(c Config) (*Node, error) {
 		return nil, err
 	}
 	c.derive(listeners)
+	c.warnOfUnknownDialects()
 
 	n := &Node{listeners: listeners, reloaders: reloaders(&c), drainTimeout: c.DrainTimeout, log: c.Logger}
 	n.alive, n.end = context.WithCancelCause(context.Background())

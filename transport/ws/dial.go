@@ -99,6 +99,19 @@ func statusError(err error, status int) error {
 	return rejected(err)
 }
 
+// statusHint returns advice to append to the error for a response, or "". It quotes no URL.
+func statusHint(resp *http.Response, rawURL string) string {
+	if resp.StatusCode/100 != 3 {
+		return ""
+	}
+	from, err := url.Parse(rawURL)
+	to, err2 := url.Parse(resp.Header.Get("Location"))
+	if err == nil && err2 == nil && to.Path == from.Path+"/" {
+		return "; add a slash to the end of the URL's path"
+	}
+	return "; redirects are not followed, so check the URL's scheme and path"
+}
+
 type openFunc func(ctx context.Context, network, address string) (net.Conn, error)
 
 func dial(ctx context.Context, rawURL string, o *DialOptions, options *ConnOptions, shared *stream.Pools) (*conn, error) {
@@ -126,7 +139,7 @@ func dial(ctx context.Context, rawURL string, o *DialOptions, options *ConnOptio
 	case err == nil:
 		err = checkAnswer(resp, o)
 	case resp != nil:
-		err = statusError(err, resp.StatusCode)
+		err = fmt.Errorf("%w%s", statusError(err, resp.StatusCode), statusHint(resp, rawURL))
 	case stream.TLSRejected(err):
 		err = rejected(err)
 	case nc != nil && nc.left < maxAnswer && !nc.broken: // the answer is not HTTP

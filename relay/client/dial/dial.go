@@ -18,7 +18,9 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"path"
 	"runtime"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -50,6 +52,10 @@ func Connect(ctx context.Context, target string, id *crypto.Identity, o *Options
 	t, err := parse(target)
 	if err != nil {
 		return nil, fmt.Errorf("dial: %w", err)
+	}
+	if last := path.Base(t.url.Path); !strings.HasSuffix(t.url.Path, "/") && (last == "json" || last == "blind") {
+		// The server would wait for us to speak first, and we for it.
+		return nil, fmt.Errorf("dial: a path that ends in /%s speaks another dialect; use /brep instead", last)
 	}
 	config, err := t.config(id, o)
 	if err != nil {

@@ -47,7 +47,7 @@ func parse(s string) (*target, error) {
 func parsePairing(text string) (*target, error) {
 	p, err := crypto.ParsePairing(text)
 	if err != nil {
-		return nil, fmt.Errorf("invalid pairing string; it must be complete, up to tls=0 or tls=1: %w", err)
+		return nil, fmt.Errorf("invalid pairing string; it needs a key and a host, and must end in tls=0 or tls=1: %w", err)
 	}
 	u, err := input.URL(p.URL())
 	if err != nil {

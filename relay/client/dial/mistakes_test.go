@@ -1,0 +1,36 @@
+package dial_test
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/relay/client/dial"
+	"github.com/sotto-relay/sotto/relay/node"
+)
+
+func TestWrongPathNamesTheRemedy(t *testing.T) {
+	id, err := crypto.GenerateIdentity()
+	require.NoError(t, err)
+	n, err := node.New(node.Config{Identity: id})
+	require.NoError(t, err)
+	defer n.Close()
+	mux := http.NewServeMux()
+	mux.Handle("/sotto/", n.Handler())
+	mux.Handle("/old", http.RedirectHandler("/sotto/", http.StatusFound))
+	host := httptest.NewServer(mux)
+	defer host.Close()
+	for path, want := range map[string]string{
+		"/sotto?access_token=secret": "add a slash",
+		"/old":                       "redirects are not followed",
+		"/sotto/json":                "use /brep",
+	} {
+		_, err := dial.Connect(t.Context(), host.URL+path, id, nil)
+		require.ErrorContains(t, err, want)
+		assert.NotContains(t, err.Error(), "secret")
+	}
+}
