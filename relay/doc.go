@@ -2,6 +2,8 @@
 // addresses, stores them for offline recipients and fans them out to groups, without
 // inspecting their content.
 //
+// Most programs should start with package relay/node, which builds a complete relay on this core.
+//
 // A [Server] is assembled from parts: a [Dialect] implements a wire protocol, a
 // [transport.Listener] or an http.Handler supplies connections, and an [inbox.Store] holds
 // messages that cannot be delivered yet. The zero Server relays between live connections
