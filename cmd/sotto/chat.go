@@ -154,7 +154,7 @@ func (v *visit) take(ctx context.Context, room *client.Room, l line) error {
 		v.p.complain("that line is not UTF-8 and was not sent; check the terminal's encoding")
 		return nil
 	case isChatCommand(l.text, "/who"):
-		v.p.complain("%s when you joined", others(room))
+		v.p.complain("in the room with %s", others(room))
 		return nil
 	case !isCommand:
 		return v.say(ctx, room, l.text)

@@ -65,7 +65,7 @@ func TestChat(t *testing.T) {
 	ann.types("a\xff")
 	ann.wants(&ann.errOut, "that line is not UTF-8 and was not sent")
 	bob.types("/who")
-	bob.wants(&bob.errOut, "1 other when you joined")
+	bob.wants(&bob.errOut, "in the room with 2 others")
 	bob.types("/wave")
 	bob.wants(&bob.errOut, "no command /wave: the commands are /who and /quit, and //text sends /text")
 	ann.types("bye")
