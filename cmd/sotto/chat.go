@@ -26,8 +26,8 @@ func (p *program) chatCommand() *cli.Command {
 			"identity, and prints their messages until the input ends. A room exists as long as it\n" +
 			"has members. The relay can read the messages unless everyone uses the same --key file:\n" +
 			"create it with --new-key and share it over a secure channel.\n\n" +
-			"Lines that begin with a slash are commands: /who prints the number of members at the\n" +
-			"time you joined, /quit leaves, and //text sends /text. On a terminal, the arrow keys\n" +
+			"Lines that begin with a slash are commands: /who prints the current number of\n" +
+			"members, /quit leaves, and //text sends /text. On a terminal, the arrow keys\n" +
 			"edit the line and recall earlier ones, and Ctrl-C or Ctrl-D leaves.\n\n" +
 			"Messages are not stored for members who are offline. A line that begins with 'gap'\n" +
 			"marks where the connection was lost. Your direct messages are left for recv.",
@@ -130,7 +130,7 @@ func isChatCommand(line, command string) bool {
 	return strings.EqualFold(strings.TrimRightFunc(line, input.IsSpace), command)
 }
 
-// others returns how many others there were when we joined, in words.
+// others returns the number of other members, in words.
 func others(room *client.Room) string {
 	switch n := room.Members() - 1; n {
 	case 0:
