@@ -10,9 +10,9 @@ type Follower interface {
 }
 
 // A Screener filters messages from other relays. If Screens returns true, the message is
-// refused with CodeDenied, and to appears offline to from (see [Port.Watch]).
-// A dialect registers one with [Port.Shared], using the recipient's
-// [Realm] as the key. Screens is called concurrently and must not block.
+// refused with CodeDenied, and the recipient also appears offline to that sender (see
+// [Port.Watch]). A dialect registers one with [Port.Shared], using the recipient's [Realm] as
+// the key. Screens is called concurrently, possibly under locks, and must not block.
 type Screener interface {
 	Screens(to, from Address) bool
 }

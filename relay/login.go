@@ -24,9 +24,8 @@ type login struct {
 //
 // A session that already has an address moves to the new one. It leaves all matchmaking
 // queues, ends its watches and becomes invisible, but keeps its groups and subscriptions.
-// Claiming the same address again only
-// renews the token, if one is given, and calls Confirm with the number of messages in the
-// inbox. Sessions that use Acks can claim only once.
+// Claiming the same address again only renews the token, if one is given, and calls Confirm
+// with the number of messages in the inbox. Sessions that use Acks can claim only once.
 //
 // The error is a [*Refusal] or an error from the inbox or Recheck. After an error the session
 // keeps its previous address, unless that was already released, in which case the session ends.

@@ -128,6 +128,7 @@ func TestRekeyMove(t *testing.T) {
 // Whatever a relay sends, the set is bounded, and its changes add up to its keys.
 func FuzzRoster(f *testing.F) {
 	f.Add([]byte{1, 2, 3, 130, 0, 255})
+	f.Add([]byte(strings.Repeat("\x01\x41", 32))) // one key keeps joining and leaving
 	f.Add([]byte("a long sequence of joins, leaves and whole rosters \xff\xfe\x80\x81"))
 	f.Fuzz(func(t *testing.T, steps []byte) {
 		var s presenceSet
