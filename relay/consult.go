@@ -54,7 +54,8 @@ func consult[Info any](ctx context.Context, s *Server, dialect string, hook func
 	if hook == nil {
 		return nil
 	}
-	hookCtx, cancel := context.WithTimeout(ctx, s.limits.HookTimeout)
+	deadline := time.Now().Add(s.limits.HookTimeout)
+	hookCtx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	done := make(chan error, 1)
 	go func(info Info) {
@@ -66,19 +67,22 @@ func consult[Info any](ctx context.Context, s *Server, dialect string, hook func
 		}()
 		done <- hook(hookCtx, info)
 	}(info)
+	var answer error
 	select {
-	case err := <-done:
-		if err == nil {
-			return nil
-		}
-		return AsRefusal(err)
+	case answer = <-done:
 	case <-hookCtx.Done():
-		if ctx.Err() != nil {
-			return &Refusal{Code: CodeGoingAway, Err: ctx.Err()}
-		}
-		s.limited(dialect, "HookTimeout")
-		return &Refusal{Code: CodeOverloaded, Reason: "the policy took too long", Err: hookCtx.Err()}
 	}
+	// A hook that returns because it was interrupted has not decided, even if its answer came first.
+	switch {
+	case ctx.Err() != nil:
+		return &Refusal{Code: CodeGoingAway, Err: ctx.Err()}
+	case hookCtx.Err() != nil || !time.Now().Before(deadline):
+		s.limited(dialect, "HookTimeout")
+		return &Refusal{Code: CodeOverloaded, Reason: "the policy took too long", Err: context.DeadlineExceeded}
+	case answer != nil:
+		return AsRefusal(answer)
+	}
+	return nil
 }
 
 // ask is consult on behalf of a session, which ends if the refusal says so.
