@@ -66,5 +66,6 @@ export function dialError(event: { message?: unknown } | undefined): SottoError 
   let suspect = 'the network, the URL and the token';
   if (status === '401' || status === '403') suspect = 'the token';
   if (status === '404') suspect = 'the path of the URL';
+  if (status?.startsWith('3')) suspect = 'whether the URL lacks a final slash or wss'; // WebSockets follow no redirect
   return new SottoError('disconnected', `cannot connect to the relay${cause && ` (${cause})`}; check ${suspect}`);
 }

@@ -54,7 +54,12 @@ test('a malformed URL fails at once, and an HTTP refusal is reported with its re
     for (const url of ['', 'relay.example:80', 'ws://', 'ws://a b', 'ws://relay.example/#x']) {
       assert.throws(() => new Kind({ ...options, url }), { code: 'malformed' }, url);
     }
-    for (const [status, remedy] of [[401, /401\); check the token$/], [404, /404\); check the path of the URL$/]] as const) {
+    const remedies = [
+      [401, /401\); check the token$/],
+      [404, /404\); check the path of the URL$/],
+      [307, /307\); check whether the URL lacks a final slash or wss$/],
+    ] as const;
+    for (const [status, remedy] of remedies) {
       const client = new Kind({ ...options, url: `ws://127.0.0.1:${(server.address() as AddressInfo).port}/${status}` }) as Client;
       const ends = collect(client, 'disconnected');
       client.connect().catch(() => {});
