@@ -198,9 +198,29 @@ func TestQueryOnBusyLink(t *testing.T) {
 		asked := r.asked()
 		time.Sleep(3 * locate.QueryTimeout)
 		r.receipt(&large, frame.ReceiptHandedOver, 0)
+		time.Sleep(locate.QueryTimeout / 2) // the answer need not come with the receipt
 		r.queryResponse(asked, true, r.id.Public())
+		synctest.Wait()
 		require.Zero(t, a.stored())
 		assert.Equal(t, "behind", string(r.gets(frame.TypeData).Payload[32:]))
+	})
+}
+
+func TestUnansweredQueryEndsAfterTheData(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		a := w.start("a", "")
+		r, alice, busy := a.rogue(identity(t, 151)), a.legacy(identity(t, 1)), identity(t, 2)
+		r.here(busy)
+		alice.text(busy, strings.Repeat("x", 1<<20))
+		large := r.gets(frame.TypeData)
+		alice.text(identity(t, 3), "behind")
+		r.asked()
+		time.Sleep(locate.QueryTimeout / 2)
+		r.receipt(&large, frame.ReceiptHandedOver, 0)
+		time.Sleep(locate.QueryTimeout * 3 / 4)
+		assert.Zero(t, a.stored())
+		time.Sleep(locate.QueryTimeout / 2)
+		assert.Equal(t, 1, a.stored())
 	})
 }
 

@@ -66,6 +66,7 @@ type lookup struct {
 	phase     phase
 	asked     relaySet    // relays whose answers are outstanding
 	deadline  time.Time   // of the phase
+	delayedAt time.Time   // when our own data was last seen ahead of the query
 	best      *Attachment // that the owners have shown so far
 }
 
@@ -283,22 +284,23 @@ func (f *Finder) Unreachable(relayKey crypto.PublicKey, now time.Time) {
 // Expire ends the phases whose time is up.
 func (f *Finder) Expire(now time.Time) {
 	for _, k := range f.lookups {
-		if k.phase != watching && !now.Before(k.deadline) && !f.delayed(k, now) {
+		if k.phase != watching && !f.delayed(k, now) && !now.Before(k.deadline) {
 			f.endPhase(k, now)
 		}
 	}
 }
 
-// delayed reports whether a query deserves more time because data is ahead of it on a link. Only
-// our own data counts, so that a relay cannot prolong queries by sending.
+// delayed notes whether data is ahead of a query on a link, and reports whether that was so within
+// the last QueryTimeout. Only our own data counts, so that a relay cannot prolong queries by sending.
 func (f *Finder) delayed(k *lookup, now time.Time) bool {
 	if k.phase != querying || !k.requester.Patient() || now.Sub(k.deadline) >= deadline.MaxTransit {
 		return false
 	}
 	for key := range k.asked {
 		if l := f.cfg.Network.Link(key); l != nil && l.Traffic.Sending(now) {
-			return !f.cfg.Server.Online(AddressOf(k.client))
+			k.delayedAt = now
+			break
 		}
 	}
-	return false
+	return now.Sub(k.delayedAt) < QueryTimeout && !f.cfg.Server.Online(AddressOf(k.client))
 }
