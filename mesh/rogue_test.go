@@ -103,6 +103,7 @@ func (r *rogue) data(from, to *crypto.Identity, text string) {
 // gets waits for a frame of a type, and drops others.
 func (r *rogue) gets(t frame.Type) frame.Brep {
 	r.t.Helper()
+	synctest.Wait() // otherwise the answer could overtake what clients have sent before
 	late := time.After(10 * time.Minute)
 	for {
 		select {
