@@ -187,6 +187,7 @@ func TestMailForgotten(t *testing.T) {
 		for i := range 20 {
 			alice.text(identity(t, byte(100+i)), fmt.Sprint(i))
 		}
+		synctest.Wait() // a relay that cannot write a receipt reads no further
 		alice.close()
 		time.Sleep(time.Minute)
 		a.mesh.exec.Lock()
