@@ -30,7 +30,7 @@ func (s *Server) bind(d Dialect) *binding {
 		dialect: d, limits: l, quota: quotaOf(&l),
 		queue: sendq.Config{
 			Encoder: d, Ledger: &s.ledger, Budget: s.transit, WriteTimeout: s.limits.WriteTimeout,
-			Messages: l.OutboxMessages, Bytes: l.OutboxBytes, ControlBytes: l.ControlBytes,
+			Messages: l.OutboxMessages, Bytes: l.OutboxBytes, ControlBytes: l.ControlBytes, FairBytes: s.limits.EndpointBytes,
 			WindowMessages: s.limits.WindowMessages, WindowBytes: s.limits.WindowBytes,
 		},
 		fanout: fanout.Limits{

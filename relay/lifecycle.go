@@ -86,6 +86,7 @@ func (p *Port) closeSession() {
 	if p.session != nil {
 		p.session.Close(p.err) // may reply
 	}
+	s.endpoints.UnbindAll(p)
 	s.groups.LeaveAll(&p.member)
 	s.games.CancelAll(&p.member)
 	s.watches.Remove(&p.member)

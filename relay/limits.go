@@ -34,6 +34,12 @@ type Limits struct {
 	// connection is closed. Default 64 KiB.
 	ControlBytes int
 
+	// Endpoints limits the endpoints that one session binds (Port.Bind). EndpointBytes limits the
+	// memory of the messages for endpoints that wait for one connection; beyond it they are
+	// dropped. Defaults 256 and 8 MiB.
+	Endpoints     int
+	EndpointBytes int
+
 	// FlushBytes is how much of a backlog is in memory at a time while it is
 	// written to its recipient. Default 256 KiB.
 	FlushBytes int
@@ -160,6 +166,8 @@ func (l Limits) WithDefaults() Limits {
 	def(&l.WindowMessages, 256)
 	def(&l.WindowBytes, 8<<20)
 	def(&l.AckTimeout, 10*time.Second)
+	def(&l.Endpoints, 256)
+	def(&l.EndpointBytes, 8<<20)
 	def(&l.FlushBytes, 256<<10)
 	def(&l.TransitBytes, 256<<20)
 	def(&l.RetainedValues, 100_000)

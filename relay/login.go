@@ -23,7 +23,7 @@ type login struct {
 // CodeReplaced, and its unwritten messages go to this one.
 //
 // A session that already has an address moves to the new one. It leaves all matchmaking
-// queues, ends its watches and becomes invisible, but keeps its groups and subscriptions.
+// queues, ends its watches and bindings, and becomes invisible, but keeps its groups and subscriptions.
 // Claiming the same address again only renews the token, if one is given, and calls Confirm
 // with the number of messages in the inbox. Sessions that use Acks can claim only once.
 //
@@ -76,6 +76,7 @@ func (p *Port) attach(c *Claim, moves bool, grant Grant) error {
 		if err := p.recipient.Vacate(claim); err != nil {
 			return err
 		}
+		s.endpoints.UnbindAll(p)
 		s.games.CancelAll(&p.member)
 		s.watches.Remove(&p.member)
 		s.groups.VisibilityChanged(&p.member)

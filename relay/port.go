@@ -18,7 +18,7 @@ import (
 
 // A Port is the server's side of one connection, through which a [Session] uses the relay.
 //
-// Reply, End, Ignored, Info, Lead, Limits, Load, Log, Online, Queued, RemoteAddr, Shared,
+// Reply, End, Ignored, Info, Lead, Limits, Load, Log, Offer, Online, Queued, RemoteAddr, Shared,
 // Source, State, Unproven, Credit and Prove may be called from any goroutine. Claim, Ready
 // and SetForm may be called only from NewSession and Receive. All other methods may be
 // called only from the calls that the server serializes: NewSession, Receive, Close and

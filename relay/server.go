@@ -12,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/memlimit"
 	"github.com/sotto-relay/sotto/relay/internal/admit"
 	"github.com/sotto-relay/sotto/relay/internal/delivery"
+	"github.com/sotto-relay/sotto/relay/internal/endpoint"
 	"github.com/sotto-relay/sotto/relay/internal/fanout"
 	"github.com/sotto-relay/sotto/relay/internal/ledger"
 	"github.com/sotto-relay/sotto/relay/internal/tasks"
@@ -83,6 +84,7 @@ type Server struct {
 	load      admit.LoadMonitor
 	stalls    admit.StallWatch[*Port]
 	router    *delivery.Router
+	endpoints endpoint.Table[*Port]
 	groups    *fanout.Groups
 	topics    *fanout.Topics
 	games     fanout.Games

@@ -148,6 +148,8 @@ func commonLimits() []limit {
 		{"window-bytes", "the same in bytes", func(l *limits) any { return &l.relay.WindowBytes }},
 		{"ack-timeout", "time without an acknowledgement before such a message is also stored", func(l *limits) any { return &l.relay.AckTimeout }},
 		{"control-bytes", "bytes of replies waiting for one connection before it is closed", func(l *limits) any { return &l.relay.ControlBytes }},
+		{"endpoints", "channel endpoints that one session may bind", func(l *limits) any { return &l.relay.Endpoints }},
+		{"endpoint-bytes", "memory for channel frames waiting for one connection before some are dropped", func(l *limits) any { return &l.relay.EndpointBytes }},
 		{"flush-bytes", "bytes of a stored backlog in memory at a time, per connection", func(l *limits) any { return &l.relay.FlushBytes }},
 		{"transit-bytes", "memory for messages that are being received or wait to be sent, in total; by default at most an eighth of the memory", func(l *limits) any { return &l.relay.TransitBytes }},
 		{"store-bytes", "bytes of stored messages in total; 0 is a third of the memory up to 1 GiB, or 64 GiB with --data", func(l *limits) any { return &l.storeBytes }},

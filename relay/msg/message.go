@@ -16,6 +16,9 @@ type (
 	ID      = inbox.ID
 )
 
+// An Endpoint names one session among those of an address. See relay.Port.Bind.
+type Endpoint [16]byte
+
 // A Message is a message in a dialect's wire format, together with the metadata needed to
 // route it.
 //

@@ -58,6 +58,9 @@ func (s *session) forward(f *frame.Brep, msg []byte) error {
 
 // forwardSealed is forward for SEALED.
 func (s *session) forwardSealed(f *frame.Brep, msg []byte) error {
+	if f.IsChannel() {
+		return s.forwardChannel(f, msg)
+	}
 	if _, err := frame.DecodeSealed(f.Payload); err != nil {
 		return &relay.Refusal{Code: relay.CodeMalformed, Err: err}
 	}

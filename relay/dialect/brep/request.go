@@ -128,6 +128,10 @@ func verbs(verb string) func(*session, context.Context, *request) error {
 		return (*session).watch
 	case "unwatch":
 		return (*session).unwatchKey
+	case "bind":
+		return (*session).bind
+	case "unbind":
+		return (*session).unbind
 	case "attach":
 		return (*session).attach
 	case "erase":
@@ -220,7 +224,7 @@ func (s *session) capabilities(_ context.Context, q *request) error {
 	l := s.port.Limits()
 	c := frame.Capabilities{
 		Version: s.dialect.Version, Dialect: s.dialect.Name(), Transports: s.dialect.Transports,
-		Features: []string{"receipts", "matchmaking", "rooms", "topics", "retained", "cards", "blocks", "throttle", "presence"},
+		Features: []string{"receipts", "matchmaking", "rooms", "topics", "retained", "cards", "blocks", "throttle", "presence", "channels"},
 		Limits: frame.CapabilitiesLimits{
 			MessageBytes:      l.MessageBytes - frame.BrepHeaderSize,
 			MessagesPerSecond: max(0, l.MessageRate),

@@ -41,6 +41,7 @@ type slot struct {
 	acked      bool // acknowledged before the write had returned
 	large      bool // see minLargeBytes
 	skipped    bool // see Queue.Skip
+	announces  bool // see Options.Announce
 }
 
 func (s *slot) isDirect() bool    { return s.class == direct || s.class == unacked }

@@ -59,7 +59,7 @@ func (q *Queue) isLarge(c class, n int) bool {
 
 // chargeBuffers updates the charge after the queue's buffers have changed.
 func (q *Queue) chargeBuffers() {
-	n := q.window.excess() - budget.Exempt
+	n := q.window.excess() + q.fair.held() - budget.Exempt
 	if q.pending != nil {
 		n += len(q.pending.buf)
 	}

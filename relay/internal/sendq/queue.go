@@ -8,6 +8,9 @@
 // messages, acknowledged. Until then the message can be taken back as a [Leftover] and stored. The
 // package never uses the inbox itself; [Entries] tells the caller what to delete there.
 //
+// Messages for endpoints wait apart from all others, in a fair queue; see [Queue.PushFair]. The two
+// take turns on the connection.
+//
 // Each queue has one lock. Only the [Encoder], the budget and the announce function are called
 // while it is held.
 package sendq
@@ -36,6 +39,7 @@ type Config struct {
 
 	Messages, Bytes int // limits on all that is queued
 	ControlBytes    int // limit on queued replies
+	FairBytes       int // limit on the memory of the fair queue
 
 	WindowMessages, WindowBytes int // limits on unacknowledged messages
 
@@ -56,6 +60,8 @@ type Queue struct {
 	stopped     bool // nothing more is accepted, and the writer gives up
 	controlOnly bool // only replies are accepted
 	unproven    bool // see SetCredit
+	shortTurns  bool // see ExpectFair
+	fairIsNext  bool // the slots have had the last turn
 	credit      int
 	maxMessage  int // see Options
 	announce    func(int) []byte
@@ -66,7 +72,10 @@ type Queue struct {
 	pending *batch // nil if empty
 	writing *batch // nil if empty
 	written int    // number of slots of writing that have been written
+	turnEnd int    // the slot of writing before which the current turn ends
 	window  window
+
+	fair *fairQueue // nil if empty
 
 	usage   usage // of pending and the unwritten part of writing
 	charge  charge
@@ -143,7 +152,7 @@ func (q *Queue) Status() Status {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return Status{
-		Messages: q.usage.slots, Bytes: q.usage.bytes, HeldBytes: q.usage.bytes + q.window.excess(),
+		Messages: q.usage.slots, Bytes: q.usage.bytes, HeldBytes: q.usage.bytes + q.window.excess() + q.fair.held(),
 		HalfFull: 2*q.usage.slots >= q.config.Messages, RepliesBacklogged: 4*q.usage.control > q.config.ControlBytes,
 		Acks: q.window.enabled, Unproven: q.unproven, Stopped: q.stopped,
 	}

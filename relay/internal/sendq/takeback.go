@@ -48,8 +48,9 @@ func (q *Queue) Halt() []Leftover {
 func (q *Queue) takeAll() (left []Leftover) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.controlOnly = q.writing == nil
+	q.controlOnly = q.writing == nil && !q.fair.writing()
 	q.stopped = !q.controlOnly
+	q.dropFair()
 	for _, b := range q.window.batches {
 		left = q.takeBatch(left, b)
 	}

@@ -48,14 +48,9 @@ func (w *writer) flush() {
 	}
 	conn, canTry := w.conn.(transport.TryWriter)
 	const maxRounds = 4 // others may keep pushing, and the caller has its own work
-	for round := 0; ; round++ {
-		if !w.nextBatch() {
-			return
-		}
-		if !canTry || round == maxRounds {
-			break
-		}
-		complete, err := w.writeBatch(conn.TryWrite)
+	fair, ok := w.nextTurn()
+	for round := 0; ok && canTry && round < maxRounds; round++ {
+		complete, err := w.writeTurn(fair, conn.TryWrite)
 		if err != nil {
 			w.abort(err, false)
 			return
@@ -63,25 +58,28 @@ func (w *writer) flush() {
 		if !complete {
 			break
 		}
+		fair, ok = w.nextTurn()
 	}
-	go w.drain()
+	if ok {
+		go w.drain(fair)
+	}
 }
 
-// drain writes until the queue is empty.
-func (w *writer) drain() {
-	for {
+// drain completes the current turn, and writes until the queue is empty.
+func (w *writer) drain(fair *fairQueue) {
+	for more := true; more; {
 		_ = w.conn.SetWriteDeadline(deadline.ForWrite(w.conn, w.timeout))
 		if w.queue.Status().Stopped { // checked second, since Halt sets the deadline after stopping
 			w.abort(nil, false)
 			return
 		}
-		complete, err := w.writeBatch(w.conn.Write)
+		complete, err := w.writeTurn(fair, w.conn.Write)
 		if err != nil {
 			w.abort(err, errors.Is(err, os.ErrDeadlineExceeded))
 			return
 		}
-		if complete && !w.nextBatch() {
-			return
+		if complete {
+			fair, more = w.nextTurn()
 		}
 	}
 }
@@ -110,27 +108,65 @@ func (w *writer) abort(err error, timedOut bool) {
 	}
 }
 
-// nextBatch takes as many pending slots as the window allows. If there are none, or the queue is
-// stopped, it makes the queue idle and returns false.
-func (w *writer) nextBatch() bool {
+// nextTurn selects what to write next: the turn of the returned fair queue or, if that is nil, slots.
+// If there is nothing, or the queue is stopped, it makes the queue idle and returns false.
+func (w *writer) nextTurn() (fair *fairQueue, ok bool) {
 	q := w.queue
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	switch {
+	case q.stopped:
+		q.gaps = gaps{}
+	case q.fair.writing(): // an earlier write was aborted
+		return q.fair, true
+	case q.writing != nil && q.written < q.turnEnd: // likewise
+		return nil, true
+	case (q.fair == nil || !q.fairIsNext) && w.beginSlotTurn():
+		q.fairIsNext = true
+		return nil, true
+	case q.fair != nil:
+		q.fairIsNext = false
+		q.fair.beginTurn()
+		return q.fair, true
+	}
+	q.setIdle()
+	return nil, false
+}
+
+// beginSlotTurn selects the slots to write next, and reports whether there are any. The caller holds
+// the lock.
+func (w *writer) beginSlotTurn() bool {
+	q := w.queue
+	if q.writing == nil && !w.nextBatch() {
+		return false
+	}
+	room := soleTurnBytes
+	if q.shortTurns {
+		room = turnBytes
+	}
+	slots, end := q.writing.slots, q.written
+	for ; end < len(slots) && (room > 0 || slots[end-1].announces); end++ {
+		room -= int(slots[end].size)
+	}
+	q.turnEnd = end
+	return true
+}
+
+// nextBatch takes as many pending slots as the window allows, and reports whether there are any. The
+// caller holds the lock.
+func (w *writer) nextBatch() bool {
+	q := w.queue
 	if q.pending != nil && q.pending.removed > 0 {
 		q.compact()
 	}
 	switch {
-	case q.stopped || q.writing == nil && q.pending == nil:
+	case q.pending == nil:
 		q.gaps = gaps{}
-		q.setIdle()
 		return false
-	case q.writing != nil: // an earlier write was aborted
-		return true
 	case q.window.hasRoomFor(q.pending):
 		q.writing, q.pending = q.pending, nil
 	default:
 		if q.writing = q.window.takeFitting(q.pending); q.writing == nil {
-			q.setIdle()
 			return false
 		}
 		q.compact()
@@ -146,28 +182,44 @@ func (w *writer) nextBatch() bool {
 
 // announceLarge inserts an announcement before the first large message of the batch that is about
 // to be written. What precedes that message, such as the confirmation of the login, stays ahead
-// of it. The caller holds the lock.
+// of it. If the fair queue may come between them, each large message is announced by itself. The
+// caller holds the lock.
 func (w *writer) announceLarge() {
 	q, b := w.queue, w.queue.writing
-	i := slices.IndexFunc(b.slots, func(s slot) bool { return s.size >= minAnnouncedBytes })
-	if i < 0 {
-		return
+	for i := 0; i < len(b.slots); i++ {
+		if b.slots[i].size < minAnnouncedBytes {
+			continue
+		}
+		end, size := len(b.slots), 0
+		if q.shortTurns {
+			end = i + 1
+		}
+		for j := i; j < end; j++ {
+			size += int(b.slots[j].size)
+		}
+		data := q.announce(size)
+		b.slots = slices.Insert(b.slots, i, slot{
+			class: control, kind: transport.Binary, shared: ownBuffer(data), size: int32(len(data)), announces: true,
+		})
+		q.added(&b.slots[i])
+		i = end // the last slot that was announced
 	}
-	size := 0
-	for j := i; j < len(b.slots); j++ {
-		size += int(b.slots[j].size)
-	}
-	data := q.announce(size)
-	b.slots = slices.Insert(b.slots, i, slot{class: control, kind: transport.Binary, shared: ownBuffer(data), size: int32(len(data))})
-	q.added(&b.slots[i])
 }
 
-// writeBatch calls write for each run of messages of one kind, until a write is short.
-func (w *writer) writeBatch(write func(transport.Kind, [][]byte) (int, error)) (complete bool, err error) {
-	for q := w.queue; q.writing != nil; {
+// writeTurn writes what nextTurn has selected. It calls write for each run of messages of one kind,
+// until a write is short.
+func (w *writer) writeTurn(fair *fairQueue, write func(transport.Kind, [][]byte) (int, error)) (complete bool, err error) {
+	q := w.queue
+	if fair != nil {
+		kind, data := fair.unwritten()
+		n, err := write(kind, data)
+		q.advanceFair(n)
+		return err == nil && n == len(data), err
+	}
+	for q.written < q.turnEnd {
 		slots, start := q.writing.slots, q.written
 		kind, end := slots[start].kind, start+1
-		for end < len(slots) && slots[end].kind == kind {
+		for end < q.turnEnd && slots[end].kind == kind {
 			end++
 		}
 		n, err := write(kind, q.writing.data[start:end])
