@@ -4,6 +4,8 @@ import (
 	"crypto/hpke"
 	"encoding/binary"
 	"math"
+
+	"github.com/sotto-relay/sotto/internal/padme"
 )
 
 // A SEALED payload (native.md "Sealing") is the recipient's Ed25519 key (32), the
@@ -95,7 +97,7 @@ func pad(c Content) ([]byte, error) {
 	if n > math.MaxInt32/2 { // so that nothing below overflows, in 32 bits either
 		return nil, ErrMalformed
 	}
-	b := make([]byte, lengthSize, padme(lengthSize+n))
+	b := make([]byte, lengthSize, padme.Up(lengthSize+n))
 	binary.BigEndian.PutUint32(b, uint32(n))
 	b, err := c.AppendBinary(b)
 	if err != nil {
@@ -105,7 +107,7 @@ func pad(c Content) ([]byte, error) {
 }
 
 func unpad(b []byte) (Content, error) {
-	if len(b) < lengthSize || len(b) != padme(len(b)) {
+	if len(b) < lengthSize || len(b) != padme.Up(len(b)) {
 		return Content{}, ErrMalformed
 	}
 	n := binary.BigEndian.Uint32(b)

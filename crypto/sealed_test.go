@@ -3,12 +3,12 @@ package crypto
 import (
 	"bytes"
 	"crypto/hpke"
-	"math"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/sotto-relay/sotto/internal/padme"
 	"github.com/sotto-relay/sotto/internal/race"
 	"github.com/sotto-relay/sotto/internal/vectors"
 )
@@ -305,7 +305,7 @@ func TestSealedSizes(t *testing.T) {
 	for n := range 3000 {
 		b, err := pad(Content{Data: make([]byte, n)})
 		require.NoError(t, err)
-		require.Equal(t, padme(len(b)), len(b), n)
+		require.Equal(t, padme.Up(len(b)), len(b), n)
 		sizes[len(b)] = true
 		if n%500 == 0 {
 			payload, _, err := Seal(from, seal, [16]byte{}, Content{Data: make([]byte, n)})
@@ -314,22 +314,6 @@ func TestSealedSizes(t *testing.T) {
 		}
 	}
 	assert.Less(t, len(sizes), 120)
-}
-
-func TestPadme(t *testing.T) {
-	for n, want := range map[int]int{
-		0: 0, 1: 1, 2: 2, 3: 3, 5: 5, 8: 8, 9: 10, 14: 14, 17: 18, 100: 104, 1000: 1024, 5005: 5120,
-		65535: 65536, 65537: 67584, 1 << 20: 1 << 20, 1<<20 + 1: 1081344,
-	} {
-		assert.Equal(t, want, padme(n), n)
-	}
-	for n := 2; n < 1<<20; n += 1 + n/97 {
-		p := padme(n)
-		require.GreaterOrEqual(t, p, n)
-		require.LessOrEqual(t, float64(p), math.Ceil(1.12*float64(n)), n)
-		require.Equal(t, p, padme(p))
-		require.GreaterOrEqual(t, p, padme(n-1))
-	}
 }
 
 func TestSignFrame(t *testing.T) {

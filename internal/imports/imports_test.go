@@ -55,6 +55,9 @@ var allowed = []struct {
 	{[]string{"relay/client/internal/e2ee", "relay/client/internal/transfer", "relay/client/internal/outbox"}, []string{"frame", "crypto", "relay/client/internal/store"}},
 	{[]string{"relay/client/internal/request"}, []string{"frame"}},
 	{[]string{"relay/client/internal/subscription"}, []string{"frame", "crypto", "pubsub", "relay/client/internal/request"}},
+	{[]string{"relay/client/internal/endpoint"}, []string{"frame", "crypto", "relay/client/internal/request"}},
+	{[]string{"relay/client/channel"}, []string{"frame", "crypto", "relay/client", "relay/client/internal/endpoint", "relay/client/channel/internal/protocol"}},
+	{[]string{"relay/client/channel/internal/protocol"}, []string{"frame", "crypto"}},
 	{[]string{"internal/cardstore", "internal/entryid"}, []string{"crypto", "frame", "inbox"}},
 	{[]string{"relay/client/dial"}, []string{"relay/client", "relay/client/brepconn", "crypto", "handshake", "transport", "transport/ws", "transport/tcp"}},
 	{[]string{"relay/metrics"}, []string{"relay", "mesh", "transport/udp"}},
@@ -113,8 +116,9 @@ func init() {
 		linked["mesh/internal/"+part] = linked["mesh"]
 	}
 	linked["relay/internal/admit"], linked["relay/internal/delivery"] = linked["relay"], linked["relay"]
+	linked["relay/client/channel"] = linked["relay/client"]
 	linked["relay/client/dial"] = slices.Concat(linked["relay/client"], linked["transport/ws"])
-	for _, part := range []string{"brepconn", "internal/store", "internal/e2ee", "internal/transfer", "internal/outbox", "internal/subscription"} {
+	for _, part := range []string{"brepconn", "internal/store", "internal/e2ee", "internal/transfer", "internal/outbox", "internal/subscription", "internal/endpoint", "channel/internal/protocol"} {
 		linked["relay/client/"+part] = linked["crypto"]
 	}
 	linked["internal/cardstore"], linked["internal/entryid"] = linked["crypto"], linked["crypto"]

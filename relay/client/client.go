@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/relay/client/internal/endpoint"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 	"github.com/sotto-relay/sotto/relay/client/internal/request"
 	"github.com/sotto-relay/sotto/relay/client/internal/subscription"
@@ -23,6 +24,7 @@ type Client struct {
 	out      *outbox.Outbox
 	requests *request.Table
 	subs     *subscription.Set
+	channels *endpoint.Table
 	files    *transfer.Manager
 
 	link      *reconnector
@@ -33,6 +35,8 @@ type Client struct {
 	consumer  *consumer
 	groups    *groupManager
 }
+
+func init() { endpoint.Of = func(c any) *endpoint.Table { return c.(*Client).channels } }
 
 // New returns a Client after its first login, or immediately with Config.StartOffline. It
 // retries until ctx is done or a permanent error occurs (see [Client.Err]), so the relay need
@@ -72,6 +76,7 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 	c.count = &counters{trace: cfg.Trace}
 	c.out = newOutbox(cfg)
 	c.subs = subscription.NewSet(c.requests, cfg.Visible)
+	c.channels = endpoint.NewTable(c.requests, cfg.Identity)
 	c.link = newReconnector(cfg, c.out)
 	defer func() {
 		if err != nil {
@@ -142,8 +147,8 @@ func (c *Client) run() {
 		close(c.done)
 	}()
 	c.end(c.link.run(c.life, session{
-		out: c.out, requests: c.requests, subs: c.subs, files: c.files, cards: c.cards, receiver: c.receiver,
-		receipts: &receiptHandler{cfg: &c.cfg, out: c.out},
+		out: c.out, requests: c.requests, subs: c.subs, channels: c.channels, files: c.files, cards: c.cards,
+		receiver: c.receiver, receipts: &receiptHandler{cfg: &c.cfg, out: c.out},
 	}))
 }
 
@@ -177,6 +182,7 @@ func (c *Client) end(err error) {
 	if c.life.setReason(err) {
 		c.out.Close(err)
 		c.subs.Close(err)
+		c.channels.Close(err)
 		c.requests.Close(err)
 		c.life.cancel()
 	}

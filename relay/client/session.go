@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
+	"github.com/sotto-relay/sotto/relay/client/internal/endpoint"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 	"github.com/sotto-relay/sotto/relay/client/internal/request"
 	"github.com/sotto-relay/sotto/relay/client/internal/subscription"
@@ -27,6 +29,7 @@ type session struct {
 	out      *outbox.Outbox
 	requests *request.Table
 	subs     *subscription.Set
+	channels *endpoint.Table
 	files    *transfer.Manager
 	cards    *cardPublisher
 	receiver *receiver
@@ -50,7 +53,7 @@ func (s *session) run(ctx context.Context, started func()) error {
 	s.cfg.Logger.Debug("client: connected", "relay", relay.Key, "handshake", relay.Version)
 	s.cfg.Trace.Connected(relay)
 	restored := s.subs.Connect() // before New returns, or a Send could not look up a card
-	s.askCapabilities()
+	s.askCapabilities(ctx)
 	started()
 
 	var wg sync.WaitGroup
@@ -83,6 +86,7 @@ func (s *session) run(ctx context.Context, started func()) error {
 	cancel()
 	wg.Wait()
 	s.subs.Disconnect()
+	s.channels.Disconnect()
 	return err
 }
 
@@ -90,14 +94,27 @@ func (s *session) isLegacy() bool { return s.conn.Relay().Version == 1 }
 
 // askCapabilities queues the first request of a connection. The answer is handled by the goroutine
 // that reads, so a wrong clock is known before it makes a later request fail.
-func (s *session) askCapabilities() {
+func (s *session) askCapabilities(ctx context.Context) {
 	asked := s.cfg.Now()
 	_, _ = s.requests.Post([]byte(capabilitiesRequest), func(r *frame.Response, err error) {
+		link := &endpoint.Link{Context: ctx, Send: s.sendChannelFrame}
 		if caps, err := parseCapabilities(r, err); err == nil {
 			s.pacer.adopt(caps)
 			s.compareClocks(asked, caps.Time)
+			link.Supported, link.MaxPayload = slices.Contains(caps.Features, "channels"), caps.Limits.MessageBytes
 		}
+		s.channels.Connect(link)
 	})
+}
+
+// sendChannelFrame waits for the pacer after sending, not before, so that the next record collects
+// the messages that are written in the meantime.
+func (s *session) sendChannelFrame(ctx context.Context, payload []byte) error {
+	f := frame.Brep{Type: frame.TypeSealed, Flags: frame.FlagEphemeral, Payload: payload}
+	if err := s.conn.Send(ctx, &f); err != nil {
+		return err
+	}
+	return s.pacer.wait(ctx, &f)
 }
 
 // compareClocks measures the skew from the relay's time, if it reported one. It signals skewed if
@@ -205,6 +222,9 @@ func (s *session) read(ctx context.Context) error {
 			s.receiver.count.drop(crypto.PublicKey{}, err)
 		case err != nil:
 			return err
+		case f.IsChannel():
+			s.channels.Deliver(&f)
+			ackUnread(s.conn, &f) // in case an older relay has stored it
 		case isLetter(f.Type):
 			s.receiver.receive(s.conn, &f)
 		case f.Type == frame.TypeReceipt:

@@ -1,0 +1,141 @@
+package channel
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/channel/internal/protocol"
+)
+
+// The intervals at which OPEN is sent again.
+const (
+	firstOpenInterval = time.Second
+	maxOpenInterval   = 8 * time.Second
+)
+
+// Dial opens a channel to the holder of key, which must be listening for service. It takes one round
+// trip, and waits while the client is reconnecting. ctx has no effect after Dial has returned.
+//
+// It fails at once with [ErrNotHere], [ErrRefused], [ErrBusy], [ErrUnsupported] or a
+// *client.RefusedError, and with [ErrTimeout] if there is no answer at all.
+func (m *Mux) Dial(ctx context.Context, key crypto.PublicKey, service string) (*Channel, error) {
+	if err := checkService(service); err != nil {
+		return nil, err
+	}
+	attempt, cancel := context.WithTimeout(ctx, m.options.Timeout)
+	defer cancel()
+	defer context.AfterFunc(m.life, cancel)()
+	c, err := dial(attempt, m.dialed, key, service)
+	switch {
+	case err == nil:
+		return c, nil
+	case m.life.Err() != nil:
+		return nil, context.Cause(m.life)
+	case errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil:
+		return nil, ErrTimeout
+	}
+	return nil, err
+}
+
+// A dialing is the entry for a handshake that we have started.
+type dialing struct {
+	answers chan []byte   // payloads; what does not fit is dropped
+	resend  chan struct{} // with a capacity of one
+}
+
+func (d *dialing) receive(_ frame.Channel, payload []byte) {
+	select {
+	case d.answers <- bytes.Clone(payload):
+	default:
+	}
+}
+
+func (d *dialing) reconnected() {
+	select {
+	case d.resend <- struct{}{}:
+	default:
+	}
+}
+
+// fail has nothing to do, since Dial watches the Mux itself.
+func (d *dialing) fail(error) {}
+
+func dial(ctx context.Context, t *table, key crypto.PublicKey, service string) (*Channel, error) {
+	if err := t.bind(ctx, t.receive); err != nil {
+		return nil, err
+	}
+	handshake, err := protocol.NewDialer(t.endpoints.Identity, t.endpoint, key, service)
+	if err != nil {
+		return nil, err
+	}
+	id := channelID{key, handshake.ID()}
+	d := &dialing{answers: make(chan []byte, 4), resend: make(chan struct{}, 1)}
+	if err := t.put(id, d); err != nil {
+		return nil, err
+	}
+	stream, err := d.run(ctx, t, handshake)
+	if err != nil {
+		t.remove(id, nil)
+		return nil, err
+	}
+	return openChannel(t, id, service, stream)
+}
+
+// run sends OPEN until it has been answered.
+func (d *dialing) run(ctx context.Context, t *table, handshake *protocol.Dialer) (*protocol.Stream, error) {
+	t.writer.post(handshake.Open())
+	interval := firstOpenInterval
+	timer := time.NewTimer(interval)
+	defer timer.Stop()
+	for {
+		select {
+		case payload := <-d.answers:
+			stream, err := readAnswer(handshake, payload, t.options.Timeout)
+			if !errors.Is(err, protocol.ErrInvalid) {
+				return stream, err
+			}
+			continue
+		case <-timer.C:
+			interval = min(2*interval, maxOpenInterval)
+		case <-d.resend:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+		if err := t.endpoints.Check(ctx); err != nil { // copies must not pile up while there is no connection
+			return nil, err
+		}
+		t.writer.post(handshake.Open())
+		timer.Reset(interval)
+	}
+}
+
+// readAnswer returns protocol.ErrInvalid unless payload ends the handshake.
+func readAnswer(handshake *protocol.Dialer, payload []byte, timeout time.Duration) (*protocol.Stream, error) {
+	f, err := frame.DecodeChannel(payload)
+	if err != nil {
+		return nil, protocol.ErrInvalid
+	}
+	switch f.Kind {
+	case frame.ChannelAccept:
+		return handshake.Accept(time.Now(), payload, timeout)
+	case frame.ChannelReject:
+		if reason, ok := handshake.Rejected(payload); ok && reason == protocol.RejectBusy {
+			return nil, ErrBusy
+		} else if ok {
+			return nil, ErrRefused
+		}
+	case frame.ChannelBounce:
+		code, _ := f.Bounced()
+		if code == frame.CodeNotHere {
+			return nil, ErrNotHere
+		}
+		return nil, fmt.Errorf("channel: the relay did not pass on the request: %w", &client.RefusedError{Code: code})
+	}
+	return nil, protocol.ErrInvalid
+}

@@ -1,0 +1,109 @@
+package channel
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/channel/internal/protocol"
+	"github.com/sotto-relay/sotto/relay/client/internal/endpoint"
+)
+
+// Options configures a [Mux]. A field that is not positive has its default.
+type Options struct {
+	// Timeout is how long a channel, or an attempt to dial, lasts without an answer from the peer.
+	// The default is 2 minutes.
+	Timeout time.Duration
+
+	// MaxChannels and MaxChannelsPerPeer limit the channels that we have dialed. The same limits apply,
+	// separately, to those that others have dialed, and to their unfinished handshakes. Each channel
+	// buffers up to 2 MiB in each direction. The defaults are 512 and 128.
+	MaxChannels, MaxChannelsPerPeer int
+}
+
+func (o *Options) withDefaults() Options {
+	all := Options{Timeout: 2 * time.Minute, MaxChannels: 512, MaxChannelsPerPeer: 128}
+	if o == nil {
+		return all
+	}
+	if o.Timeout > 0 {
+		all.Timeout = o.Timeout
+	}
+	if o.MaxChannels > 0 {
+		all.MaxChannels = o.MaxChannels
+	}
+	if o.MaxChannelsPerPeer > 0 {
+		all.MaxChannelsPerPeer = o.MaxChannelsPerPeer
+	}
+	return all
+}
+
+// A Mux carries channels over the connection of a client. It is safe for concurrent use, and ends
+// with the client or when it is closed.
+type Mux struct {
+	options   Options
+	endpoints *endpoint.Table
+	life      context.Context // its cause says why the Mux has ended
+	end       context.CancelCauseFunc
+	done      chan struct{} // closed when run has returned
+
+	writer   *writer
+	dialed   *table
+	accepted *table
+	acceptor *acceptor
+	caller   *caller
+}
+
+// New returns a Mux for the channels of c. o may be nil. One Mux is enough for any number of peers
+// and services.
+func New(c *client.Client, o *Options) *Mux {
+	m := &Mux{options: o.withDefaults(), endpoints: endpoint.Of(c), writer: newWriter(), done: make(chan struct{})}
+	m.life, m.end = context.WithCancelCause(m.endpoints.Context)
+	m.dialed = newTable(m.endpoints, m.writer, m.options)
+	m.accepted = newTable(m.endpoints, m.writer, m.options)
+	m.acceptor = newAcceptor(m.accepted)
+	m.caller = newCaller(m.Dial)
+	go m.run()
+	return m
+}
+
+// farewellTimeout bounds the time that closing a Mux spends on telling its peers.
+const farewellTimeout = time.Second
+
+func (m *Mux) run() {
+	defer close(m.done)
+	writing, stop := context.WithCancel(m.endpoints.Context)
+	defer stop()
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		m.writer.run(writing, m.endpoints, func() {
+			m.dialed.reconnected()
+			m.accepted.reconnected()
+		})
+	})
+
+	<-m.life.Done()
+	m.dialed.close(context.Cause(m.life))
+	m.accepted.close(context.Cause(m.life))
+	m.writer.finish()
+	defer time.AfterFunc(farewellTimeout, stop).Stop()
+	wg.Wait()
+}
+
+// Close closes all listeners and aborts all channels. To have the last messages of a channel
+// delivered, close that first. Close leaves the client open, and always returns nil.
+func (m *Mux) Close() error {
+	m.end(net.ErrClosed)
+	<-m.done
+	return nil
+}
+
+func checkService(service string) error {
+	if service == "" || len(service) > protocol.MaxService {
+		return fmt.Errorf("channel: a service name must have 1 to %d bytes, not %d", protocol.MaxService, len(service))
+	}
+	return nil
+}

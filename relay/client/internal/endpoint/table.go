@@ -1,0 +1,174 @@
+// Package endpoint connects package channel to a client. It keeps the client's endpoints bound at the
+// relay across reconnects (spec channel.md, "Endpoints"), and passes channel frames in and out.
+package endpoint
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"sync"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/relay/client/internal/request"
+)
+
+// Of returns the Table of a *client.Client. Package client sets it, so that it need not export a
+// method for package channel alone.
+var Of func(client any) *Table
+
+var (
+	// ErrUnsupported is channel.ErrUnsupported.
+	ErrUnsupported = errors.New("channel: the relay does not support channels; it needs a newer version of sotto")
+
+	// ErrInUse means that the client has already bound the endpoint.
+	ErrInUse = errors.New("this client is already listening for it")
+)
+
+// A Receiver handles a frame for an endpoint, on the goroutine that reads from the connection. It
+// must not block. It may overwrite payload, of which f is the decoded form, but not retain it.
+type Receiver func(sender crypto.PublicKey, f frame.Channel, payload []byte)
+
+// A Link is one connection to a relay.
+type Link struct {
+	Context    context.Context // done when the connection ends
+	Supported  bool            // the relay carries channels
+	MaxPayload int             // the relay's limit; zero if it has none
+
+	// Send sends a channel frame at the relay's pace. It does not retain payload.
+	Send func(ctx context.Context, payload []byte) error
+}
+
+// A Table holds the endpoints of a client. It is safe for concurrent use.
+type Table struct {
+	Identity *crypto.Identity
+	Context  context.Context // ends with the client; its cause is the reason
+
+	requests *request.Table
+	cancel   context.CancelCauseFunc
+
+	mu        sync.Mutex
+	receivers map[[16]byte]Receiver
+	link      *Link         // nil until the endpoints are bound on the current connection
+	changed   chan struct{} // closed and replaced when link is set
+}
+
+// NewTable returns an empty Table without a connection.
+func NewTable(requests *request.Table, identity *crypto.Identity) *Table {
+	t := &Table{Identity: identity, requests: requests, receivers: make(map[[16]byte]Receiver), changed: make(chan struct{})}
+	t.Context, t.cancel = context.WithCancelCause(context.Background())
+	return t
+}
+
+func body(verb string, endpoint [16]byte) []byte {
+	return request.Body(verb, "endpoint", hex.EncodeToString(endpoint[:]))
+}
+
+// Bind has the frames for an endpoint passed to r. It waits until the relay has confirmed that.
+func (t *Table) Bind(ctx context.Context, endpoint [16]byte, r Receiver) error {
+	if err := t.Check(ctx); err != nil {
+		return err
+	}
+	t.mu.Lock()
+	if t.receivers[endpoint] != nil {
+		t.mu.Unlock()
+		return ErrInUse
+	}
+	t.receivers[endpoint] = r
+	t.mu.Unlock()
+
+	_, err := t.requests.Do(ctx, body("bind", endpoint))
+	if err != nil {
+		t.Unbind(endpoint)
+	}
+	return err
+}
+
+// Unbind undoes Bind. It does not wait for the relay.
+func (t *Table) Unbind(endpoint [16]byte) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.receivers[endpoint] != nil {
+		delete(t.receivers, endpoint)
+		_, _ = t.requests.Post(body("unbind", endpoint), nil) // fails only if the client has ended
+	}
+}
+
+// Check waits for a connection, and returns ErrUnsupported if its relay cannot carry channels.
+func (t *Table) Check(ctx context.Context) error {
+	link, err := t.Link(ctx)
+	if err == nil && !link.Supported {
+		return ErrUnsupported
+	}
+	return err
+}
+
+// Link waits for a connection on which the endpoints have been bound.
+func (t *Table) Link(ctx context.Context) (*Link, error) {
+	for ctx.Err() == nil && t.Context.Err() == nil {
+		t.mu.Lock()
+		link, changed := t.link, t.changed
+		t.mu.Unlock()
+		if link != nil && link.Context.Err() == nil {
+			return link, nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		case <-t.Context.Done():
+		}
+	}
+	if t.Context.Err() != nil {
+		return nil, context.Cause(t.Context)
+	}
+	return nil, ctx.Err()
+}
+
+// Connect binds all endpoints on a new connection, and makes it available when the relay has answered.
+func (t *Table) Connect(link *Link) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	remaining := len(t.receivers)
+	if remaining == 0 || !link.Supported {
+		t.setLink(link)
+		return
+	}
+	for endpoint := range t.receivers {
+		_, _ = t.requests.Post(body("bind", endpoint), func(*frame.Response, error) {
+			t.mu.Lock()
+			defer t.mu.Unlock()
+			if remaining--; remaining == 0 {
+				t.setLink(link)
+			}
+		})
+	}
+}
+
+func (t *Table) setLink(link *Link) {
+	close(t.changed)
+	t.link, t.changed = link, make(chan struct{})
+}
+
+// Disconnect forgets the connection.
+func (t *Table) Disconnect() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.link = nil
+}
+
+// Deliver passes a channel frame to the receiver of its endpoint, if there is one.
+func (t *Table) Deliver(b *frame.Brep) {
+	f, err := frame.DecodeChannel(b.Payload)
+	if err != nil {
+		return
+	}
+	t.mu.Lock()
+	r := t.receivers[f.To]
+	t.mu.Unlock()
+	if r != nil {
+		r(b.Sender, f, b.Payload)
+	}
+}
+
+// Close ends the Table's context with err.
+func (t *Table) Close(err error) { t.cancel(err) }
