@@ -3,6 +3,8 @@ package mesh
 import (
 	"time"
 
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/mesh/internal/channels"
 	"github.com/sotto-relay/sotto/mesh/internal/handoff"
 	"github.com/sotto-relay/sotto/mesh/internal/locate"
 	"github.com/sotto-relay/sotto/relay"
@@ -26,6 +28,25 @@ func (m *Mesh) Forward(f *relay.Forwarded) (taken bool) {
 func (m *Mesh) ForwardReply(reply *relay.Message) (sent bool) {
 	m.ifStarted(func(p *parts, now time.Time) { sent = p.handoff.Replies.Forward(reply, now) })
 	return sent
+}
+
+// ForwardToEndpoint sends a channel frame to the relay that has its endpoint, and returns CodeNone or
+// a refusal. If the endpoint has to be looked up and is not found, sender gets a BOUNCE. The server
+// calls it.
+func (m *Mesh) ForwardToEndpoint(sender *relay.Port, e relay.Endpoint, msg *relay.Message) (refusal relay.Code) {
+	if msg.To.Realm != relay.RealmBrep || len(msg.Data) < frame.BrepHeaderSize {
+		return relay.CodeNotHere
+	}
+	c, err := frame.DecodeChannel(msg.Data[frame.BrepHeaderSize:])
+	if err != nil || c.To != e {
+		return relay.CodeNotHere
+	}
+	var link channels.Port
+	running := m.ifRunning(func(p *parts, now time.Time) { link, refusal = p.channels.Route(sender, &c, msg, now) })
+	if !running || link != nil && !link.Offer(msg, sender) {
+		return relay.CodeNotHere
+	}
+	return refusal
 }
 
 // Follow sends n as a receipt to the relays that the message came from, dialling them if

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/mesh/internal/channels"
 )
 
 // Whatever another relay says, the relay goes on, and its counters agree. The input is
@@ -32,12 +33,16 @@ func FuzzLink(f *testing.F) {
 	add(frame.Brep{Type: frame.TypeNodeInfo, Payload: []byte{2}}, frame.Brep{Type: frame.TypeNodeInfo, Payload: append([]byte{5}, key[:]...)})
 	inner := frame.Brep{Type: frame.TypeData, Payload: key[:]}
 	add(frame.Brep{Type: frame.TypeEntry, Payload: (&frame.Entry{Number: 1, Frame: inner.Append(nil)}).Append(nil)})
+	query := append(append(make([]byte, 8), key[:]...), make([]byte, 17)...)
+	record := frame.Channel{Recipient: key, Kind: frame.ChannelRecord, Body: make([]byte, 8)}
+	add(frame.Brep{Type: channels.TypeQuery, Payload: query}, frame.Brep{Type: channels.TypeAnswer, Payload: query},
+		frame.Brep{Type: frame.TypeSealed, Payload: record.Append(nil)})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		bubble(t, func(t *testing.T, w *world) {
 			a := w.start("a", "")
 			settle()
 			c, alice := a.attach(bob), a.attach(identity(t, 1))
-			r := a.rogue(rogue)
+			r := a.channelPeer(rogue)
 			alice.text(identity(t, 3), "a search")
 			for n := byte(0); len(b) >= 2; n++ {
 				payload := b[2:]

@@ -7,6 +7,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/mesh/internal/cards"
+	"github.com/sotto-relay/sotto/mesh/internal/channels"
 	"github.com/sotto-relay/sotto/mesh/internal/handoff"
 	"github.com/sotto-relay/sotto/mesh/internal/locate"
 	"github.com/sotto-relay/sotto/mesh/internal/peering"
@@ -24,6 +25,7 @@ type parts struct {
 	locate    *locate.Parts
 	handoff   *handoff.Parts
 	cards     *cards.Exchange
+	channels  *channels.Router
 }
 
 func newParts(cfg *Config, exec *serial.Executor, srv *relay.Server, saved *savedState, watchers peering.Watchers) *parts {
@@ -51,6 +53,9 @@ func newParts(cfg *Config, exec *serial.Executor, srv *relay.Server, saved *save
 	})
 	p.handoff = handoff.New(handoffConfig, p.locate, fetcher)
 	p.cards = cards.New(self, exec, p.net, p.net.Members)
+	p.channels = channels.New(&channels.Config{
+		Self: self, Exec: exec, Network: p.net, Budget: p.locate.Budget, Bound: srv.Bound, Locate: p.handoff.Router.Find,
+	})
 	return p
 }
 
@@ -63,6 +68,7 @@ func (p *parts) tick(tick uint64, now time.Time) {
 	p.locate.Tick(tick, now)
 	p.net.Maintain(tick, now)
 	p.handoff.Tick(tick, now)
+	p.channels.Sweep(now)
 }
 
 // stop ends all pending work, after the executor has been stopped.
@@ -70,6 +76,7 @@ func (p *parts) stop(now time.Time) {
 	for l := range p.net.Table.All() {
 		l.End(relay.CodeGoingAway, "the relay is going away")
 	}
+	p.channels.Stop(now)
 	p.handoff.Router.Stop(now)
 	p.cards.Expire(now)
 }
@@ -77,10 +84,11 @@ func (p *parts) stop(now time.Time) {
 func (p *parts) NewSession(l *peering.Link, port *relay.Port) peering.Session {
 	return &session{
 		parts: p, link: l,
-		out:    p.handoff.Router.Outbound(l),
-		in:     p.handoff.NewInbound(l, port),
-		leases: p.handoff.Lender.NewLeases(l),
-		cards:  p.cards.NewReceiver(l, port.State()),
+		out:      p.handoff.Router.Outbound(l),
+		in:       p.handoff.NewInbound(l, port),
+		leases:   p.handoff.Lender.NewLeases(l),
+		cards:    p.cards.NewReceiver(l, port.State()),
+		channels: p.channels.NewReceiver(l, port),
 	}
 }
 
@@ -92,6 +100,7 @@ func (p *parts) linkUp(l *peering.Link, now time.Time) {
 	}
 	p.handoff.Fetcher.LinkUp(l, now)
 	p.handoff.Router.LinkUp(l, now)
+	p.channels.LinkUp(l, now)
 }
 
 func (p *parts) Unreachable(key crypto.PublicKey, now time.Time) {
@@ -102,6 +111,7 @@ func (p *parts) Unreachable(key crypto.PublicKey, now time.Time) {
 // stopWaiting gives up on the answers of a relay.
 func (p *parts) stopWaiting(key crypto.PublicKey, now time.Time) {
 	p.cards.Skip(key, now)
+	p.channels.Unreachable(key, now)
 	p.handoff.Router.Unreachable(key, now) // first, since the finder can start waits for a link
 	p.locate.Finder.Unreachable(key, now)
 }

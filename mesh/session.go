@@ -7,6 +7,7 @@ import (
 
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/mesh/internal/cards"
+	"github.com/sotto-relay/sotto/mesh/internal/channels"
 	"github.com/sotto-relay/sotto/mesh/internal/handoff"
 	"github.com/sotto-relay/sotto/mesh/internal/peering"
 	"github.com/sotto-relay/sotto/relay"
@@ -16,12 +17,13 @@ import (
 // A session passes each frame of one link to the part that handles it. It implements
 // peering.Session.
 type session struct {
-	parts  *parts
-	link   *peering.Link
-	out    *handoff.Outbound
-	in     *handoff.Inbound
-	leases *handoff.Leases
-	cards  *cards.Receiver
+	parts    *parts
+	link     *peering.Link
+	out      *handoff.Outbound
+	in       *handoff.Inbound
+	leases   *handoff.Leases
+	cards    *cards.Receiver
+	channels *channels.Receiver
 }
 
 func (s *session) Receive(ctx context.Context, k transport.Kind, msg []byte) error {
@@ -34,6 +36,20 @@ func (s *session) Receive(ctx context.Context, k transport.Kind, msg []byte) err
 	}
 	now := time.Now()
 	s.link.Heard(now)
+	if f.IsChannel() && s.link.HasChannels {
+		err = s.channels.HandleFrame(&f, msg, now)
+	} else {
+		err = s.receiveOther(ctx, f, msg, now)
+	}
+	if errors.Is(err, frame.ErrMalformed) {
+		s.link.Reject(4, "malformed frame")
+		return nil
+	}
+	return err
+}
+
+// receiveOther takes f by value, because it escapes here and channel frames must not allocate.
+func (s *session) receiveOther(ctx context.Context, f frame.Brep, msg []byte, now time.Time) (err error) {
 	switch {
 	case handoff.IsMessage(f.Type):
 		err = s.in.HandleMessage(&f, msg, now)
@@ -49,10 +65,6 @@ func (s *session) Receive(ctx context.Context, k transport.Kind, msg []byte) err
 		err = s.receiveControl(&f, now)
 	default:
 		s.link.Reject(1, "flood")
-	}
-	if errors.Is(err, frame.ErrMalformed) {
-		s.link.Reject(4, "malformed frame")
-		return nil
 	}
 	return err
 }
@@ -73,6 +85,10 @@ func (s *session) receiveControl(f *frame.Brep, now time.Time) error {
 		return loc.Finder.HandleAt(s.link, f.Payload, now)
 	case frame.TypeFetch:
 		return s.leases.HandleFetch(f.Payload, now)
+	case channels.TypeQuery:
+		return s.channels.HandleQuery(f.Payload)
+	case channels.TypeAnswer:
+		return s.channels.HandleAnswer(f.Payload, now)
 	case frame.TypeLinkLimit:
 		return s.link.HandleLimit(f.Payload)
 	case frame.TypePing:
@@ -132,6 +148,7 @@ func (s *session) Close(err error) {
 	current := p.net.Table.Remove(s.link)
 	s.out.Close(now)
 	s.leases.Close()
+	s.channels.Close()
 	p.locate.Finder.LinkClosed(s.link)
 	if !current {
 		return

@@ -229,15 +229,20 @@ func (c *keyless) Read() (transport.Kind, []byte, error) {
 
 func (n *node) connect(id *crypto.Identity, legacy bool) *client {
 	n.w.t.Helper()
+	return n.connectWith(&brep.ClientOptions{Identity: id, ManualAck: true, AllowLegacy: legacy})
+}
+
+func (n *node) connectWith(o *brep.ClientOptions) *client {
+	n.w.t.Helper()
 	conn, err := n.net.Dial(context.Background())
 	require.NoError(n.w.t, err)
 	conn.SetReadLimit(2 * peering.WindowBytes)
-	if legacy {
+	if o.AllowLegacy {
 		conn = &keyless{Conn: conn}
 	}
-	b, err := brep.Connect(context.Background(), conn, &brep.ClientOptions{Identity: id, ManualAck: true, AllowLegacy: legacy})
+	b, err := brep.Connect(context.Background(), conn, o)
 	require.NoError(n.w.t, err)
-	c := &client{t: n.w.t, id: id, at: n, conn: b, in: make(chan frame.Brep, 10_000), gone: make(chan struct{})}
+	c := &client{t: n.w.t, id: o.Identity, at: n, conn: b, in: make(chan frame.Brep, 10_000), gone: make(chan struct{})}
 	go func() {
 		defer close(c.gone)
 		for {

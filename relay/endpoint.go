@@ -11,10 +11,10 @@ import (
 type Endpoint = msg.Endpoint
 
 // An endpointForwarder is a Forwarder that can reach endpoints at other relays. ForwardToEndpoint
-// reports whether it has taken m, which it does not retain. It is called without locks, by the
-// session of sender, and answers that with [Port.Offer] if m turns out to be undeliverable.
+// returns CodeNone if it has taken a copy of m, and otherwise a refusal. It is called without locks,
+// by the session of sender, and answers that with [Port.Offer] if m proves undeliverable later.
 type endpointForwarder interface {
-	ForwardToEndpoint(sender *Port, e Endpoint, m *Message) bool
+	ForwardToEndpoint(sender *Port, e Endpoint, m *Message) Code
 }
 
 // Bind directs the messages for an endpoint of the session's address to this session, until it
@@ -58,10 +58,14 @@ func (p *Port) SendToEndpoint(e Endpoint, m *Message) Outcome {
 	if p.offerToHolder(e, m) {
 		return Outcome{Status: Delivered}
 	}
-	if f, ok := s.Mesh.(endpointForwarder); ok && f.ForwardToEndpoint(p, e, m) {
-		return Outcome{Status: Delivered}
+	refusal := CodeNotHere
+	if f, ok := s.Mesh.(endpointForwarder); ok {
+		refusal = f.ForwardToEndpoint(p, e, m)
 	}
-	return s.ledger.Refuse(CodeNotHere)
+	if refusal != CodeNone {
+		return s.ledger.Refuse(refusal)
+	}
+	return Outcome{Status: Delivered}
 }
 
 // ArriveAtEndpoint is like [Port.Arrive] for the endpoint e of m.To. The Outcome is as for
@@ -94,7 +98,7 @@ func (p *Port) offerToHolder(e Endpoint, m *Message) bool {
 // The write happens when the connection via has handled its current batch of messages. If via is
 // nil, it happens on a new goroutine, and the caller may hold locks.
 func (p *Port) Offer(m *Message, via *Port) bool {
-	if p.muted.Load() && m.From == (Address{}) {
+	if m.From == (Address{}) && p.muted.Load() { // see consultFor
 		return false
 	}
 	result, dropped := p.queue.PushFair(m)

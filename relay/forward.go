@@ -6,8 +6,8 @@ import "github.com/sotto-relay/sotto/relay/internal/delivery"
 // implements it.
 //
 // Except for Stop, its methods may be called from any goroutine and under the server's
-// locks. They must not block, and may call back only [Server.Online], [Server.Waiting] and
-// the Release method of the inbox.
+// locks. They must not block, and may call back only [Server.Online], [Server.Waiting],
+// [Server.Bound], [Port.Offer] and the Release method of the inbox.
 type Forwarder interface {
 	Follower
 

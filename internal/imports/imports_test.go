@@ -45,7 +45,7 @@ var allowed = []struct {
 		[]string{"relay", "frame", "transport", "inbox", "crypto", "handshake"}},
 	{[]string{"mesh"}, []string{"mesh/internal/"}},
 	{[]string{"mesh/internal/serial"}, nil},
-	{[]string{"mesh/internal/peering", "mesh/internal/locate", "mesh/internal/handoff", "mesh/internal/cards", "mesh/internal/meshtest"},
+	{[]string{"mesh/internal/peering", "mesh/internal/locate", "mesh/internal/handoff", "mesh/internal/cards", "mesh/internal/channels", "mesh/internal/meshtest"},
 		[]string{"relay", "frame", "transport", "inbox", "crypto", "handshake", "mesh/internal/serial", "mesh/internal/peering"}},
 	{[]string{"mesh/internal/handoff", "mesh/internal/cards"}, []string{"mesh/internal/locate"}},
 	{[]string{"relay/client/brepconn"}, []string{"frame", "transport", "crypto", "handshake"}},
@@ -112,7 +112,7 @@ var linked = map[string][]string{
 }
 
 func init() {
-	for _, part := range []string{"peering", "locate", "handoff", "cards"} {
+	for _, part := range []string{"peering", "locate", "handoff", "cards", "channels"} {
 		linked["mesh/internal/"+part] = linked["mesh"]
 	}
 	linked["relay/internal/admit"], linked["relay/internal/delivery"] = linked["relay"], linked["relay"]

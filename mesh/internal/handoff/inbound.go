@@ -42,6 +42,10 @@ func (in *Inbound) HandleMessage(f *frame.Brep, msg []byte, now time.Time) error
 		}
 	}
 	key, m := deliveryOf(f), messageOf(f, msg)
+	if f.IsChannel() { // from a relay that does not know channels, and takes it for a letter
+		in.reject(key, frame.CodeDenied)
+		return nil
+	}
 	if f.IsReply() { // it gets no receipt and is not passed on
 		in.port.Arrive(&relay.Message{To: m.To, From: m.From, ID: m.ID, Form: m.Form, Flags: f.Flags, Data: msg, SecondaryOnly: true})
 		return nil
@@ -181,6 +185,8 @@ func (in *Inbound) HandleEntry(payload []byte, now time.Time) error {
 	switch wanted, stored := in.registerEntry(&f, key, now); {
 	case !wanted:
 		in.link.Reject(0.2, "mail that nobody asked for") // or no longer
+	case f.IsChannel(): // it must not be stored, nor hold up other mail
+		in.entrySettled(e.Number, key, relay.Outcome{Code: relay.CodeDenied, Screened: true})
 	case stored:
 		in.entrySettled(e.Number, key, relay.Outcome{Status: relay.Stored})
 	case !e.Expires.IsZero() && m.TTL <= 0:

@@ -35,6 +35,10 @@ const (
 	ControlBurst = 20_000
 )
 
+// FeatureChannels is a feature bit of the handshake: the relay carries channel frames (spec mesh.md,
+// "Channels").
+const FeatureChannels uint32 = 1 << 3
+
 // A Conn is the connection under a link. *relay.Port implements it.
 type Conn interface {
 	Reply(k transport.Kind, msg []byte)
@@ -45,11 +49,12 @@ type Conn interface {
 
 // LinkInfo describes a link. It does not change.
 type LinkInfo struct {
-	Self, Key crypto.PublicKey // of this relay and the other one
-	Since     time.Time
-	Dialled   bool // by this relay
-	OnDemand  bool // it is closed when it is no longer used
-	HasCards  bool // the other relay answers CARD_QUERY
+	Self, Key   crypto.PublicKey // of this relay and the other one
+	Since       time.Time
+	Dialled     bool // by this relay
+	OnDemand    bool // it is closed when it is no longer used
+	HasCards    bool // the other relay answers CARD_QUERY
+	HasChannels bool // see FeatureChannels
 
 	// AsDurable is set unless this relay's inbox survives a crash and the other's does not. Only
 	// then may stored messages move there, and may their senders be told "stored".
@@ -222,7 +227,14 @@ func (Dialect) Limits() relay.DialectLimits {
 // NewSession fails: a connection becomes a link only through a handshake.
 func (Dialect) NewSession(*relay.Port) (relay.Session, error) { return nil, errNoHandshake }
 
-// Render fails: no recipient is attached to a link.
-func (Dialect) Render(buf []byte, _ uint8, _ *relay.Message) (transport.Kind, []byte, error) {
-	return transport.Binary, buf, relay.ErrUnfit
+// Render appends a frame that was passed to Port.Offer, with the flags and ID of m.
+func (Dialect) Render(buf []byte, _ uint8, m *relay.Message) (transport.Kind, []byte, error) {
+	if len(m.Data) < frame.BrepHeaderSize {
+		return transport.Binary, buf, relay.ErrUnfit
+	}
+	buf = append(buf, m.Data...)
+	header := buf[len(buf)-len(m.Data):]
+	header[frame.BrepFlagsOffset] = m.Flags
+	copy(header[frame.BrepIDOffset:], m.ID[:])
+	return transport.Binary, buf, nil
 }

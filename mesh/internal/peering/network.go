@@ -206,8 +206,9 @@ func (n *Network) establish(p *relay.Port, key crypto.PublicKey, features uint32
 	}
 	l := NewLink(n.exec, p, LinkInfo{
 		Self: n.self, Key: key, Since: now, Dialled: o != nil, OnDemand: o != nil && o.onDemand,
-		HasCards:  features&handshake.FeatureMeshCards != 0,
-		AsDurable: features&handshake.FeatureDurable != 0 || !n.cfg.Durable,
+		HasCards:    features&handshake.FeatureMeshCards != 0,
+		HasChannels: features&FeatureChannels != 0,
+		AsDurable:   features&handshake.FeatureDurable != 0 || !n.cfg.Durable,
 	}, n.penalize)
 	l.session = n.cfg.Handler.NewSession(l, p)
 	p.Become(Dialect{}, l.session)

@@ -130,6 +130,9 @@ func (d Dialect) NewSession(p *relay.Port) (relay.Session, error) {
 	if _, ok := d.Mesh.(cardMesh); ok {
 		cfg.Features |= handshake.FeatureMeshCards
 	}
+	if _, ok := d.Mesh.(channelMesh); ok {
+		cfg.Features |= featureMeshChannels
+	}
 	a, err := handshake.NewAcceptor(cfg)
 	if err != nil {
 		return nil, err

@@ -185,5 +185,5 @@ func (q *Queue) dropFair() {
 		counted += f.free(f.waiting.pop())
 	}
 	q.config.Ledger.Move(ledger.Queued, ledger.DroppedGone, counted)
-	q.fair = nil
+	q.fair, q.fairIsNext = nil, false
 }

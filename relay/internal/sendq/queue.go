@@ -61,7 +61,7 @@ type Queue struct {
 	controlOnly bool // only replies are accepted
 	unproven    bool // see SetCredit
 	shortTurns  bool // see ExpectFair
-	fairIsNext  bool // the slots have had the last turn
+	fairIsNext  bool // the fair queue has waited for a turn of the slots
 	credit      int
 	maxMessage  int // see Options
 	announce    func(int) []byte

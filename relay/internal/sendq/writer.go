@@ -121,8 +121,8 @@ func (w *writer) nextTurn() (fair *fairQueue, ok bool) {
 		return q.fair, true
 	case q.writing != nil && q.written < q.turnEnd: // likewise
 		return nil, true
-	case (q.fair == nil || !q.fairIsNext) && w.beginSlotTurn():
-		q.fairIsNext = true
+	case !q.fairIsNext && w.beginSlotTurn():
+		q.fairIsNext = q.fair != nil // so a new fair queue never overtakes the reply that ends a handshake
 		return nil, true
 	case q.fair != nil:
 		q.fairIsNext = false
