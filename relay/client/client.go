@@ -74,9 +74,9 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 	c := &Client{cfg: config, life: newLifetime(), done: make(chan struct{}), requests: request.NewTable()}
 	cfg := &c.cfg
 	c.count = &counters{trace: cfg.Trace}
-	c.out = newOutbox(cfg)
-	c.subs = subscription.NewSet(c.requests, cfg.Visible)
 	c.channels = endpoint.NewTable(c.requests, cfg.Identity)
+	c.out = newOutbox(cfg, c.channels.InUse)
+	c.subs = subscription.NewSet(c.requests, cfg.Visible)
 	c.link = newReconnector(cfg, c.out)
 	defer func() {
 		if err != nil {

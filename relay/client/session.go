@@ -2,6 +2,7 @@ package client
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -97,11 +98,12 @@ func (s *session) isLegacy() bool { return s.conn.Relay().Version == 1 }
 func (s *session) askCapabilities(ctx context.Context) {
 	asked := s.cfg.Now()
 	_, _ = s.requests.Post([]byte(capabilitiesRequest), func(r *frame.Response, err error) {
-		link := &endpoint.Link{Context: ctx, Send: s.sendChannelFrame}
+		link := &endpoint.Link{Context: ctx, Send: s.sendChannelFrame, LetterBytes: s.out.BytesInFlight}
 		if caps, err := parseCapabilities(r, err); err == nil {
 			s.pacer.adopt(caps)
 			s.compareClocks(asked, caps.Time)
-			link.Supported, link.MaxPayload = slices.Contains(caps.Features, "channels"), caps.Limits.MessageBytes
+			link.Supported = slices.Contains(caps.Features, "channels")
+			link.MaxPayload = cmp.Or(caps.Limits.MessageBytes, maxPayload)
 		}
 		s.channels.Connect(link)
 	})

@@ -37,6 +37,7 @@ type sendQueue struct {
 	conn transport.Conn
 	key  crypto.PublicKey // the sender of ACK frames
 	run  func()           // write
+	turn chan struct{}    // a fair lock around push, so that small frames cannot starve a large one
 
 	mu      sync.Mutex
 	batch   sendBatch     // what waits
@@ -57,7 +58,7 @@ type sendQueue struct {
 
 // init has to be called first.
 func (q *sendQueue) init(conn transport.Conn, key crypto.PublicKey) {
-	q.conn, q.key, q.run = conn, key, q.write
+	q.conn, q.key, q.run, q.turn = conn, key, q.write, make(chan struct{}, 1)
 }
 
 // A sendBatch is a run of encoded frames.
@@ -90,6 +91,16 @@ func (b *sendBatch) vecs(dst [][]byte) [][]byte {
 
 // push waits for room and has fill add frames of size bytes in all.
 func (q *sendQueue) push(ctx context.Context, size int, fill func(add func(*frame.Brep))) error {
+	select {
+	case q.turn <- struct{}{}:
+	default:
+		select {
+		case q.turn <- struct{}{}:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	defer func() { <-q.turn }()
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for q.ended() == nil && q.bytes > 0 && q.bytes+size > sendQueueBytes {

@@ -65,11 +65,12 @@ func (a *acceptor) accept(l *Listener, w waitingOpen, open *protocol.Open) {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.handshakes.Has(w.id, time.Now()) || a.table.knows(w.id) {
+	now := time.Now()
+	if a.handshakes.Has(w.id, now) || a.table.knows(w.id) {
 		return // the peer has used the id for another service in the meantime
 	}
 	h := &handshake{listener: l, open: w.payload, accept: accept, stream: stream, expiry: time.AfterFunc(timeout, a.sweep)}
-	a.handshakes.Put(w.id, h, time.Now().Add(timeout-time.Millisecond))
+	a.handshakes.Put(w.id, h, now.Add(timeout))
 	a.perPeer.add(w.id.peer, 1)
 	a.table.writer.post(accept)
 }

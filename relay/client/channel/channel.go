@@ -12,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/relay/client/channel/internal/protocol"
+	"github.com/sotto-relay/sotto/relay/client/internal/endpoint"
 )
 
 // MaxMessage is the size of the largest message on a channel, 1 MiB.
@@ -30,6 +31,7 @@ type Channel struct {
 	table   *table
 	id      channelID
 	service string
+	done    chan struct{} // closed when err is set
 
 	mu       sync.Mutex
 	readable sync.Cond
@@ -47,7 +49,7 @@ type Channel struct {
 
 // openChannel adds the channel of a finished handshake to t.
 func openChannel(t *table, id channelID, service string, stream *protocol.Stream) (*Channel, error) {
-	c := &Channel{table: t, id: id, service: service, stream: stream, recordLimit: frame.MaxChannelPayload}
+	c := &Channel{table: t, id: id, service: service, done: make(chan struct{}), stream: stream, recordLimit: frame.MaxChannelPayload}
 	c.readable.L, c.writable.L = &c.mu, &c.mu
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -55,6 +57,10 @@ func openChannel(t *table, id channelID, service string, stream *protocol.Stream
 	err := t.put(id, c)
 	if err != nil {
 		stream.Abort(protocol.Busy)
+	}
+	// The first record carries no data, so it measures the round trip of a path without queues.
+	if first := stream.Next(time.Now(), nil, minRecordLimit); first != nil {
+		t.writer.post(first)
 	}
 	c.update()
 	if err != nil {
@@ -65,6 +71,18 @@ func openChannel(t *table, id channelID, service string, stream *protocol.Stream
 
 // Peer returns the authenticated key of the other side.
 func (c *Channel) Peer() crypto.PublicKey { return c.id.peer }
+
+// Done returns a Go channel that is closed when c has ended in both directions. Messages that have
+// arrived can still be received.
+func (c *Channel) Done() <-chan struct{} { return c.done }
+
+// Err returns nil until [Channel.Done] is closed, and then the reason: net.ErrClosed if we closed or
+// aborted the channel, [ErrPeerClosed] if the peer closed it, or else why it failed.
+func (c *Channel) Err() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.err
+}
 
 // reachable reports whether the channel is open, and nothing suggests that the peer has gone.
 func (c *Channel) reachable() bool {
@@ -189,11 +207,13 @@ func (c *Channel) Shutdown(ctx context.Context) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.closed = true
-	c.stream.Close(time.Now())
+	c.stream.Close()
 	c.changed()
 	for c.err == nil && ctx.Err() == nil {
 		wait(ctx, &c.writable)
 	}
+	c.stream.Abandon(time.Now())
+	c.update()
 	if c.stream.Delivered() {
 		return nil
 	}
@@ -224,6 +244,7 @@ func (c *Channel) abort(reason protocol.Reason, err error) {
 
 func (c *Channel) finish(err error) {
 	c.err = err
+	close(c.done)
 	c.timer.Stop()
 	c.table.remove(c.id, c.stream.End().Abort)
 }
@@ -240,7 +261,11 @@ func (c *Channel) changed() {
 // update does what the stream needs after a change: a turn to send, a timer, or its end.
 func (c *Channel) update() {
 	if end := c.stream.End(); end != nil {
-		if c.err == nil {
+		switch {
+		case c.err != nil:
+		case c.closed && end.Reason == protocol.Closed && c.stream.Delivered():
+			c.finish(net.ErrClosed)
+		default:
 			c.finish(reasonError(end.Reason))
 		}
 		return
@@ -267,10 +292,12 @@ func (c *Channel) tick() {
 	c.changed()
 }
 
-func (c *Channel) next(buf []byte, limit int) []byte {
+func (c *Channel) next(buf []byte, link *endpoint.Link) []byte {
+	competing := link.LetterBytes()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	payload := c.stream.Next(time.Now(), buf, max(min(limit, c.recordLimit), minRecordLimit))
+	c.stream.SetCompeting(competing)
+	payload := c.stream.Next(time.Now(), buf, max(min(link.MaxPayload, c.recordLimit), minRecordLimit))
 	c.scheduled = false
 	c.update()
 	return payload

@@ -13,15 +13,15 @@ const maxPosted = 2048
 
 // A source has frames to send.
 type source interface {
-	// next returns a payload of at most limit bytes, for which it may use buf, or nil. A source that
-	// has more schedules itself again.
-	next(buf []byte, limit int) []byte
+	// next returns a payload to send on link, for which it may use buf, or nil. A source that has more
+	// schedules itself again.
+	next(buf []byte, link *endpoint.Link) []byte
 }
 
 // A posted frame is a source of itself.
 type posted []byte
 
-func (p posted) next([]byte, int) []byte { return p }
+func (p posted) next([]byte, *endpoint.Link) []byte { return p }
 
 // A writer sends the frames of a Mux, one from each source in turn. A record is sealed only when its
 // turn has come, so it takes along everything that was written while it waited.
@@ -86,14 +86,16 @@ func (w *writer) pop() (s source, finished bool) {
 }
 
 // run sends frames on one connection after another, until ctx is done or it has finished. It calls
-// connected at the start of each.
-func (w *writer) run(ctx context.Context, endpoints *endpoint.Table, connected func()) {
-	for {
+// reconnected at the start of each but the first.
+func (w *writer) run(ctx context.Context, endpoints *endpoint.Table, reconnected func()) {
+	for first := true; ; first = false {
 		link, err := endpoints.Link(ctx)
 		if err != nil {
 			return
 		}
-		connected()
+		if !first {
+			reconnected()
+		}
 		if w.serve(ctx, link) {
 			return
 		}
@@ -105,10 +107,6 @@ func (w *writer) serve(ctx context.Context, link *endpoint.Link) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(link.Context, cancel)()
-	limit := frame.MaxChannelPayload
-	if link.MaxPayload > 0 {
-		limit = min(limit, link.MaxPayload)
-	}
 	var buf []byte
 	for ctx.Err() == nil {
 		s, finished := w.pop()
@@ -127,8 +125,8 @@ func (w *writer) serve(ctx context.Context, link *endpoint.Link) bool {
 		}
 		// An older relay would take the frame for a letter, and any relay ends a session for one that
 		// is too large.
-		payload := s.next(buf, limit)
-		if payload != nil && link.Supported && len(payload) <= limit && link.Send(ctx, payload) != nil {
+		payload := s.next(buf, link)
+		if payload != nil && link.Supported && len(payload) <= link.MaxPayload && link.Send(ctx, payload) != nil {
 			<-ctx.Done() // the connection is ending
 		}
 	}

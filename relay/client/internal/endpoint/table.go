@@ -33,7 +33,10 @@ type Receiver func(sender crypto.PublicKey, f frame.Channel, payload []byte)
 type Link struct {
 	Context    context.Context // done when the connection ends
 	Supported  bool            // the relay carries channels
-	MaxPayload int             // the relay's limit; zero if it has none
+	MaxPayload int             // the relay's limit
+
+	// LetterBytes returns the size of the letters that were sent and have no receipt yet.
+	LetterBytes func() int
 
 	// Send sends a channel frame at the relay's pace. It does not retain payload.
 	Send func(ctx context.Context, payload []byte) error
@@ -92,6 +95,13 @@ func (t *Table) Unbind(endpoint [16]byte) {
 		delete(t.receivers, endpoint)
 		_, _ = t.requests.Post(body("unbind", endpoint), nil) // fails only if the client has ended
 	}
+}
+
+// InUse reports whether any endpoint is bound.
+func (t *Table) InUse() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return len(t.receivers) > 0
 }
 
 // Check waits for a connection, and returns ErrUnsupported if its relay cannot carry channels.

@@ -50,6 +50,7 @@ type Message struct {
 	best     Status // the highest receipt
 	safe     bool   // it is stored by a durable relay, or read
 	stage    stage
+	sentAt   time.Time // when it was last passed to a connection
 	quietAt  time.Time // when to stop expecting more than Handed; zero means never
 }
 

@@ -29,6 +29,9 @@ type Config struct {
 	// the oldest that are Stored or have been Handed for QuietTime are released.
 	MaxPending, MaxKept Load
 
+	// Shared, if not nil, reports whether channels use the connection too. It is called with the lock.
+	Shared func() bool
+
 	// Settled gets the result of a message that is not Awaited, and Revoked a failure that follows
 	// a success. They are called without the lock.
 	Settled, Revoked func(to crypto.PublicKey, r Receipt, err error)
@@ -50,6 +53,7 @@ type Outbox struct {
 	unsent   *list.Element // the oldest queued message, or nil
 	pending  Load          // queued and in flight
 	inFlight Load
+	share    share
 	kept     Load
 	unread   originals
 	room     chan struct{} // see changed; nil if nobody waits
@@ -190,10 +194,14 @@ func (o *Outbox) pop() *Message {
 		return nil
 	}
 	m := e.Value.(*Message)
-	if !m.ready || !o.inFlight.fits(m, o.cfg.MaxPending) {
+	limit := o.cfg.MaxPending
+	if o.cfg.Shared != nil && o.cfg.Shared() {
+		limit.Bytes = min(limit.Bytes, o.share.bytes())
+	}
+	if !m.ready || !o.inFlight.fits(m, limit) {
 		return nil
 	}
-	m.stage = inFlight
+	m.stage, m.sentAt = inFlight, time.Now()
 	o.inFlight.add(m)
 	o.unsent = e.Next()
 	return m
@@ -212,7 +220,7 @@ func (o *Outbox) Rewind(durable bool) {
 		}
 		m.stage, m.quietAt = queued, time.Time{}
 	}
-	o.inFlight = Load{}
+	o.inFlight, o.share = Load{}, share{}
 	o.unsent = o.all.Front()
 	o.signal()
 }
@@ -239,6 +247,7 @@ func (o *Outbox) Confirm(id [16]byte, s Status) {
 		m.best = max(m.best, s)
 		m.safe = m.safe || s == Read || s == Stored && o.durable
 		if m.stage == inFlight {
+			o.share.confirmed(m.Frame.Size(), o.inFlight.Bytes, time.Since(m.sentAt))
 			o.endFlight(m)
 			m.stage = kept
 			o.kept.add(m)
@@ -318,10 +327,13 @@ func (o *Outbox) Each(f func(*Message, Status)) {
 }
 
 // IsSending reports whether messages were passed to the connection and have no receipt yet.
-func (o *Outbox) IsSending() bool {
+func (o *Outbox) IsSending() bool { return o.BytesInFlight() > 0 }
+
+// BytesInFlight returns the size of those messages.
+func (o *Outbox) BytesInFlight() int {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.inFlight.Messages > 0
+	return o.inFlight.Bytes
 }
 
 // release ends a message with the receipt that it has.

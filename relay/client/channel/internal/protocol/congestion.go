@@ -21,6 +21,10 @@ type congestion struct {
 	window int
 	lossy  bool // data has been lost, so the window grows slowly
 
+	// competing is the size of the letters in flight on the same connection. A link serves bytes in
+	// order, so a smaller window would get less than an equal share of it.
+	competing int
+
 	measured                     bool
 	latestRTT, smoothRTT, minRTT time.Duration
 }
@@ -36,7 +40,7 @@ func (c *congestion) measure(rtt time.Duration) {
 // acknowledged adjusts the window after n of the bytes in flight have arrived.
 func (c *congestion) acknowledged(n, inFlight int) {
 	switch {
-	case c.latestRTT > 2*c.minRTT+maxQueueDelay:
+	case c.latestRTT > 2*c.minRTT+maxQueueDelay && c.window > c.competing:
 		c.window -= n / 2
 	case inFlight < c.window/2: // this shows nothing about a larger window
 	case c.lossy:

@@ -52,9 +52,10 @@ type Stream struct {
 	answeredAt time.Time // when that last rose
 	waitFrom   time.Time // when the wait for the next answer began
 	probes     int       // PINGs sent since the last progress
-	giveUpAt   time.Time // zero until Close; then, when to stop waiting for a peer that does not read
 
-	end *End
+	closing  bool
+	giveUpAt time.Time // zero until Abandon; then, when to stop waiting for a peer that does not read
+	end      *End
 }
 
 func newStream(now time.Time, header frame.Channel, ours, theirs []byte, timeout time.Duration) *Stream {
@@ -65,7 +66,7 @@ func newStream(now time.Time, header frame.Channel, ours, theirs []byte, timeout
 		opener:  opener{epoch: newEpoch(0, theirs)},
 		out:     outgoing{credit: bufferSize, congestion: congestion{window: initialWindow}},
 		in:      incoming{granted: bufferSize},
-		ping:    true, // it finishes the handshake, and measures the round trip of an empty path
+		ping:    true, // the first record goes at once, and finishes the handshake
 
 		answeredAt: now, waitFrom: now,
 	}
@@ -85,12 +86,13 @@ func (s *Stream) WriteClosed() bool { return s.out.closed }
 func (s *Stream) Delivered() bool { return s.out.buf.len() == 0 }
 
 // Close discards incoming messages from now on, and ends the stream once the peer has the outgoing ones.
-func (s *Stream) Close(now time.Time) {
-	if s.giveUpAt.IsZero() {
-		s.out.closed, s.giveUpAt = true, now.Add(s.timeout)
-		s.continueClosing()
-	}
+func (s *Stream) Close() {
+	s.out.closed, s.closing = true, true
+	s.continueClosing()
 }
+
+// Abandon makes a closed stream fail if the peer reads nothing for the timeout, even if it still answers.
+func (s *Stream) Abandon(now time.Time) { s.giveUpAt = now.Add(s.timeout) }
 
 func (s *Stream) continueClosing() {
 	s.in.discard()
@@ -188,7 +190,7 @@ func (s *Stream) receiveAnswer(now time.Time, r *record) {
 	if progress {
 		s.probes = 0
 		if !s.giveUpAt.IsZero() {
-			s.giveUpAt = now.Add(s.timeout)
+			s.Abandon(now)
 		}
 	}
 }
@@ -203,13 +205,16 @@ func (s *Stream) receiveData(now time.Time, r *record) {
 	} else if len(r.data) > 0 && s.answerBy.IsZero() {
 		s.answerBy = now.Add(ackDelay)
 	}
-	if !s.giveUpAt.IsZero() {
+	if s.closing {
 		s.continueClosing()
 	}
 }
 
 // Probe makes the next record ask for an answer, which shows what was lost. Call it after a reconnect.
 func (s *Stream) Probe() { s.ping, s.probes = true, 0 }
+
+// SetCompeting tells the stream how many bytes of letters are in flight on its connection.
+func (s *Stream) SetCompeting(bytes int) { s.out.congestion.competing = bytes }
 
 // Ready reports whether Next has a record.
 func (s *Stream) Ready() bool {
