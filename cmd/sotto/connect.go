@@ -57,6 +57,8 @@ type account struct {
 	known    string // likewise
 	keep     bool   // make a state if there is none
 
+	backoffMax time.Duration // zero for the client's default
+
 	contacts map[crypto.PublicKey]crypto.X25519Key // from --x25519
 	receiver *receiver                             // nil for a secondary session, which leaves the inbox to recv
 
@@ -83,6 +85,29 @@ func (p *program) parseAccount(cmd *cli.Command, what, url string) (*account, er
 		return nil, err
 	}
 	return a, nil
+}
+
+// parseAccountFor reads the flags of an account that is to reach a contact. The relay is that of the
+// contact's pairing, unless that is nil or --relay is given. viaMesh reports that the two differ.
+func (p *program) parseAccountFor(cmd *cli.Command, pairing *crypto.Pairing) (a *account, viaMesh bool, err error) {
+	relay := cmd.String("relay")
+	if pairing != nil && !cmd.IsSet("relay") {
+		relay = pairing.URL()
+	}
+	if a, err = p.parseAccount(cmd, "--relay", relay); err != nil {
+		return nil, false, err
+	}
+	switch {
+	case pairing == nil:
+	case input.CanonicalURL(a.address) != input.CanonicalURL(pairing.URL()):
+		viaMesh = true // the pairing's relay key is not that of --relay
+	case pairing.Relay == (crypto.PublicKey{}):
+	case a.relayKey != nil && *a.relayKey != pairing.Relay:
+		return nil, false, fmt.Errorf("the pairing string has the relay key %v, which differs from --relay-key; check which is right, or leave out --relay-key", pairing.Relay)
+	default:
+		a.relayKey = &pairing.Relay
+	}
+	return a, viaMesh, nil
 }
 
 // parseRelayKey reads the value of --relay-key; nil if there is none.
@@ -165,9 +190,7 @@ func (a *account) connect(ctx context.Context, cancel context.CancelCauseFunc, p
 	if r := a.receiver; r != nil {
 		config.Files, config.DiscardUnreadable = r.files, r.discardUnreadable
 	}
-	if timeout := a.watchdog.timeout; timeout > 0 { // leave time for several attempts
-		config.BackoffMax = min(max(timeout/6, time.Second), 30*time.Second)
-	}
+	config.BackoffMax = a.backoffMax
 	c, err := client.New(ctx, config)
 	if err != nil {
 		closeStore()
@@ -252,20 +275,13 @@ func (a *account) trace(cancel context.CancelCauseFunc, persist func(error) bool
 func (a *account) briefly(ctx context.Context, timeout time.Duration, offline bool, do func(context.Context, *client.Client) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	a.watchdog.link, a.watchdog.timeout = &a.link, timeout
+	a.backoffMax = min(max(timeout/6, time.Second), 30*time.Second) // leave time for several attempts
 	var watching sync.WaitGroup
 	// Opening the state may wait for other processes, which does not count against the timeout.
 	a.link.onDial = sync.OnceFunc(func() { watching.Go(func() { a.watchdog.run(ctx, cancel) }) })
 	defer watching.Wait()
 	defer cancel(nil)
-	c, hangUp, err := a.connect(ctx, cancel, func(err error) bool {
-		switch {
-		case a.link.status().logins > 0:
-			return true
-		case errors.Is(err, transport.ErrRejected):
-			return false
-		}
-		return offline && a.state != "" || !isNoRelay(err)
-	}, offline)
+	c, hangUp, err := a.connect(ctx, cancel, func(err error) bool { return a.worthRetrying(err, offline) }, offline)
 	if err != nil {
 		return err
 	}
@@ -273,6 +289,17 @@ func (a *account) briefly(ctx context.Context, timeout time.Duration, offline bo
 	a.watchdog.watch(c)
 	a.watchdog.reset()
 	return do(ctx, c)
+}
+
+// worthRetrying reports whether a command that should not wait for a missing relay tries again after err.
+func (a *account) worthRetrying(err error, offline bool) bool {
+	switch {
+	case a.link.status().logins > 0:
+		return true
+	case errors.Is(err, transport.ErrRejected):
+		return false
+	}
+	return offline && a.state != "" || !isNoRelay(err)
 }
 
 // isNoRelay reports whether a failed login suggests that no relay is at the address, as opposed to

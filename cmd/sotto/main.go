@@ -10,6 +10,8 @@
 //	sotto pub TOPIC [TEXT]   publishes text to a topic
 //	sotto sub FILTER…        shows what is published
 //	sotto chat ROOM          talks in a room
+//	sotto expose NAME ADDR   lets chosen keys reach a TCP port
+//	sotto connect KEY NAME   connects to such a port
 //	sotto mesh VERB          asks a relay about other relays
 //	sotto doctor URL         checks a relay from outside
 //	sotto bench URL          measures a relay, or one of its own with --local
@@ -23,7 +25,8 @@
 // The exit code is 0, 2 for wrong usage and 1 for what failed at run time, with
 // one line on standard error that says what, and what to do. Standard output is
 // for people, and has one JSON value a line with --json. What strangers sent is
-// never written to it raw: control characters are escaped.
+// never written to it raw: control characters are escaped. The exception is the
+// stream of connect.
 package main
 
 import (
@@ -73,7 +76,7 @@ type program struct {
 	settings       settings    // of serve
 	warnings       []string    // about flags, until the command starts
 
-	screen  io.Writer        // stdout without its lock, for the line editor
+	screen  io.Writer        // stdout without its lock, for the line editor and connect
 	outFile *os.File         // stdout, if it is a regular file
 	dial    transport.Dialer // if not nil, replaces the network in tests
 }
@@ -121,6 +124,7 @@ func (p *program) command() *cli.Command {
 			p.serveCommand(), p.inboxCommand(), p.idCommand(),
 			p.sendCommand(), p.recvCommand(), p.blockCommand(), p.unblockCommand(),
 			p.pubCommand(), p.subCommand(), p.chatCommand(),
+			p.exposeCommand(), p.connectCommand(),
 			p.meshCommand(), p.doctorCommand(), p.benchCommand(),
 		},
 	}

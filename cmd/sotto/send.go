@@ -142,24 +142,8 @@ func (s *shipment) parseTo(p *program, cmd *cli.Command, to string) (err error) 
 	if s.to, s.pairing, err = parseContact(to); err != nil {
 		return fmt.Errorf("TO: %w", err)
 	}
-	pairing, relay := s.pairing, cmd.String("relay")
-	if pairing != nil && !cmd.IsSet("relay") {
-		relay = pairing.URL()
-	}
-	if s.account, err = p.parseAccount(cmd, "--relay", relay); err != nil {
-		return err
-	}
-	switch {
-	case pairing == nil:
-	case input.CanonicalURL(s.address) != input.CanonicalURL(pairing.URL()):
-		s.viaMesh = true // the pairing's relay key is not that of --relay
-	case pairing.Relay == (crypto.PublicKey{}):
-	case s.relayKey != nil && *s.relayKey != pairing.Relay:
-		return fmt.Errorf("the pairing string has the relay key %v, which differs from --relay-key; check which is right, or leave out --relay-key", pairing.Relay)
-	default:
-		s.relayKey = &pairing.Relay
-	}
-	return nil
+	s.account, s.viaMesh, err = p.parseAccountFor(cmd, s.pairing)
+	return err
 }
 
 func (s *shipment) run(interrupt context.Context) error {

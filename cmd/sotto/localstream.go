@@ -1,0 +1,124 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"syscall"
+	"time"
+
+	"github.com/sotto-relay/sotto/internal/terminal"
+	"github.com/sotto-relay/sotto/relay/client/channel"
+)
+
+// A tcpStream is a TCP connection as a localStream. Unless splice succeeds, it ends with a reset, even
+// if this process is killed.
+type tcpStream struct {
+	conn    *net.TCPConn
+	writing chan struct{} // a lock, held during Write
+	failure error         // of a Write; guarded by writing
+}
+
+func newTCPStream(conn *net.TCPConn) *tcpStream {
+	_ = conn.SetLinger(0) // fails only if the connection has ended
+	return &tcpStream{conn: conn, writing: make(chan struct{}, 1)}
+}
+
+// splice joins the connection to ch, and closes both.
+func (s *tcpStream) splice(ctx context.Context, ch *channel.Channel) error {
+	defer s.conn.Close()
+	err := splice(ctx, ch, s)
+	if err == nil {
+		_ = s.conn.SetLinger(-1)
+	}
+	return err
+}
+
+// failedWriteDelay is how long a Write that has failed may take to record that.
+const failedWriteDelay = time.Second
+
+// Read does not mistake a reset for the end of the stream. The kernel reports a reset only once, so if
+// a concurrent Write got it, a read returns EOF.
+func (s *tcpStream) Read(p []byte) (int, error) {
+	n, err := s.conn.Read(p)
+	if err != io.EOF {
+		return n, err
+	}
+	select {
+	case s.writing <- struct{}{}:
+		defer func() { <-s.writing }()
+		if s.failure != nil {
+			return n, s.failure
+		}
+	case <-time.After(failedWriteDelay): // the Write is blocked, so the connection is alive
+	}
+	return n, io.EOF
+}
+
+func (s *tcpStream) Write(p []byte) (int, error) {
+	s.writing <- struct{}{}
+	defer func() { <-s.writing }()
+	n, err := s.conn.Write(p)
+	if errors.Is(err, syscall.EPIPE) { // the reset came after a FIN, or Read has reported it
+		return n, errLocalClosed
+	}
+	s.failure = err
+	return n, err
+}
+
+// CloseWrite fails only if the connection has ended, and Read tells how.
+func (s *tcpStream) CloseWrite() error {
+	_ = s.conn.CloseWrite()
+	return nil
+}
+
+// stdio is standard input and output as a localStream.
+type stdio struct {
+	in       io.Reader
+	out      io.Writer
+	endInput func() error // nil unless the input is a terminal
+}
+
+// newStdio ends the input of a terminal together with the output, since nobody would know that
+// the program is waiting for Ctrl-D.
+func newStdio(in io.Reader, out io.Writer) *stdio {
+	if !terminal.Is(in) {
+		return &stdio{in: in, out: out}
+	}
+	r, w := io.Pipe()
+	go func() { // a read of standard input cannot be interrupted, so this may last until the program exits
+		_, err := io.Copy(w, in)
+		w.CloseWithError(err)
+	}()
+	return &stdio{in: r, out: out, endInput: w.Close}
+}
+
+func (s *stdio) Read(p []byte) (int, error) {
+	n, err := s.in.Read(p)
+	if err != nil && err != io.EOF {
+		err = fmt.Errorf("cannot read standard input: %w", err)
+	}
+	return n, err
+}
+
+func (s *stdio) Write(p []byte) (int, error) {
+	n, err := s.out.Write(p)
+	if err != nil {
+		err = fmt.Errorf("cannot write to standard output: %w", err)
+	}
+	return n, err
+}
+
+func (s *stdio) CloseWrite() error {
+	if s.endInput != nil {
+		_ = s.endInput() // never fails
+	}
+	if out, ok := s.out.(io.Closer); ok {
+		if err := out.Close(); err != nil {
+			return fmt.Errorf("cannot close standard output: %w", err)
+		}
+	}
+	return nil
+}
