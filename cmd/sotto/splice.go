@@ -6,7 +6,6 @@ import (
 	"io"
 	"net"
 	"sync/atomic"
-	"time"
 
 	"github.com/sotto-relay/sotto/relay/client/channel"
 )
@@ -35,8 +34,6 @@ var errAbortedAtOnce = errors.New("the peer aborted the connection before it sen
 // separately. It returns nil if the peer has acknowledged everything. Otherwise it aborts ch. It does
 // not wait for calls of local that are blocked; the caller closes local to end them.
 func splice(ctx context.Context, ch *channel.Channel, local localStream) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
 	s := &splicer{channel: ch, remote: ch.NetConn(), local: local}
 	err := s.copy(ctx)
 	if err == nil {
@@ -60,7 +57,7 @@ type splicer struct {
 
 // copy returns when there is nothing more to copy, or at the first failure.
 func (s *splicer) copy(ctx context.Context) error {
-	sent, received, ended := make(chan error, 1), make(chan error, 1), make(chan error, 1)
+	sent, received := make(chan error, 1), make(chan error, 1)
 	go func() {
 		err := s.send()
 		sent <- err
@@ -74,31 +71,28 @@ func (s *splicer) copy(ctx context.Context) error {
 		if errors.Is(err, errLocalClosed) {
 			_, _ = io.Copy(io.Discard, s.remote) // likewise
 		}
-		ended <- awaitEnd(ctx, s.remote)
 	}()
 
-	var unsent error // reported once the peer's last data has been passed on
+	var unsent error          // reported once the peer's last data has been passed on
+	var ended <-chan struct{} // watched once no read of the channel would show its failure
 	for sent != nil || received != nil {
-		var onlySending <-chan error
-		if received == nil {
-			onlySending = ended
-		}
 		select {
 		case unsent = <-sent:
-			if sent = nil; unsent != nil && !errors.Is(unsent, channel.ErrPeerClosed) {
+			if unsent != nil && !errors.Is(unsent, channel.ErrPeerClosed) {
 				return unsent
 			}
+			sent = nil
 		case err := <-received:
-			if received = nil; err != nil && !errors.Is(err, errLocalClosed) {
+			if err != nil && !errors.Is(err, errLocalClosed) {
 				return err
 			}
-		case err := <-onlySending:
-			if errors.Is(err, channel.ErrPeerClosed) {
-				return nil
-			}
-			if err != nil {
+			received, ended = nil, s.channel.Done()
+		case <-ended:
+			// As in TCP, it is a failure that the peer has closed only if there is more to send.
+			if err := s.channel.Err(); !errors.Is(err, channel.ErrPeerClosed) {
 				return err
 			}
+			ended = nil
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -143,25 +137,6 @@ func (s *splicer) receive() error {
 		}
 		if _, err := s.local.Write(buf[:n]); err != nil {
 			return localError{err}
-		}
-	}
-}
-
-// awaitEnd returns why a channel has ended, or nil if we have closed it or ctx is done. After the peer
-// has closed its side, only a write shows that.
-func awaitEnd(ctx context.Context, remote net.Conn) error {
-	ticker := time.NewTicker(500 * time.Millisecond)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return nil
-		}
-		if _, err := remote.Write(nil); errors.Is(err, net.ErrClosed) {
-			return nil
-		} else if err != nil {
-			return err
 		}
 	}
 }
