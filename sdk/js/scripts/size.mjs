@@ -4,10 +4,10 @@
 import { gzipSync } from 'node:zlib';
 import { build } from 'esbuild';
 
-const bounds = { client: 60, json: 60 }; // KiB, of what is loaded at once
+const bounds = { client: 60, channel: 30, json: 60 }; // KiB, of what is loaded at once
 let ok = true;
 
-for (const [name, entry] of Object.entries({ client: 'src/index.ts', json: 'src/json/index.ts' })) {
+for (const [name, entry] of Object.entries({ client: 'src/index.ts', channel: 'src/channel/index.ts', json: 'src/json/index.ts' })) {
   const { metafile, outputFiles } = await build({
     entryPoints: { [name]: entry },
     bundle: true, minify: true, format: 'esm', target: 'es2022', splitting: true, metafile: true,

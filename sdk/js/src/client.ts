@@ -2,6 +2,7 @@ import { Acks } from './acks.js';
 import { aSerial, checkConfiguration, checkGroupOption, checkSend, checkSendFile } from './arguments.js';
 import { keepAttached } from './attach.js';
 import { Capabilities, knowsPresence, knowsSkipping } from './capabilities.js';
+import { ChannelPort, isChannelFrame } from './channelport.js';
 import { aBoolean, aFunction, aGroup, aString, check, checkSignal, optional } from './check.js';
 import { Connection } from './connection.js';
 import { Contacts } from './contacts.js';
@@ -45,6 +46,8 @@ import { decodeServers, encodeAddServer, requestServers } from './wire/nodeinfo.
  * wait for a connection.
  */
 export class Client extends Emitter<ClientEvents> {
+  /** @internal */
+  readonly channelPort: ChannelPort;
   private readonly storage: Storage;
   private readonly connection: Connection;
   private readonly requests: Requests;
@@ -69,6 +72,7 @@ export class Client extends Emitter<ClientEvents> {
   private readonly listening: (() => void)[] = []; // wait for a listener of messages
   private running: Promise<SottoError> | undefined;
   private session: Session | undefined;
+  private sessionSignal: AbortSignal | undefined;
   private warned = false;
 
   readonly #options: ClientOptions; // with a token, shown by no inspection
@@ -89,6 +93,7 @@ export class Client extends Emitter<ClientEvents> {
     this.known = new Servers(servers, storage, () => this.emit('serversChanged', this.servers));
     this.role = new Role(`sotto/${of('primary')}${addressOf(this.known.selected.url)}`, options.secondary);
     this.requests = new Requests((notice) => this.notice(notice));
+    this.channelPort = new ChannelPort(identity, this.requests, this.pacer, onError);
     this.keyring = new Keyring(identity, storage, of('card'), this.requests, onError, this.role);
     this.contacts = new Contacts({
       storage, prefix: of('contact'), requests: this.requests, onError,
@@ -207,6 +212,7 @@ export class Client extends Emitter<ClientEvents> {
     } catch (err) {
       why = asError(err); // of the storage
     }
+    void this.channelPort.shutDown(why);
     this.requests.close(why);
     this.matches.close(why);
     this.outbox.close(why);
@@ -231,11 +237,12 @@ export class Client extends Emitter<ClientEvents> {
 
   /**
    * Stops the client permanently. Pending calls reject with `closed`. Pending messages stay in
-   * the storage for the next client.
+   * the storage for the next client. Open channels are aborted.
    */
   async close(): Promise<void> {
     this.acks.flush();
     const closed = new SottoError('closed', 'closed');
+    if (this.channelPort.user !== undefined) await this.channelPort.shutDown(closed);
     this.connection.close(closed);
     this.running ??= this.run();
     await this.running;
@@ -498,6 +505,7 @@ export class Client extends Emitter<ClientEvents> {
   /** A session begins. */
   private up(session: Session, signal: AbortSignal): void {
     this.session = session;
+    this.sessionSignal = signal;
     signal.addEventListener('abort', () => {
       this.session = undefined;
       this.requests.disconnect();
@@ -510,7 +518,10 @@ export class Client extends Emitter<ClientEvents> {
     this.requests.connect(session, [
       ...this.visibility.restore(), this.relay.request(), ...this.publications.rejoin(), ...this.watches.restore(), ...this.matches.again(),
     ]);
-    if (session.legacy) this.forgetPresence();
+    if (session.legacy) {
+      this.forgetPresence();
+      this.channelPort.loggedIn({ session, signal, capabilities: {} });
+    }
     this.outbox.removeOld();
     this.outbox.rewind();
     this.filesIn.rewind();
@@ -531,6 +542,7 @@ export class Client extends Emitter<ClientEvents> {
   /** Takes a frame. One that is malformed is passed over and told: it may be somebody else's. */
   private async receive(f: Frame, session: Session): Promise<void> {
     try {
+      if (isChannelFrame(f)) return await this.channelPort.user?.receive(f);
       if (isLetter(f.type)) return await this.inbox.receive(f, session);
       switch (f.type) {
         case Type.receipt:
@@ -566,6 +578,7 @@ export class Client extends Emitter<ClientEvents> {
   /** Takes the relay's answer to `capabilities`. */
   private adopt(answer: Answer): void {
     this.pacer.adopt(answer);
+    if (this.session !== undefined) this.channelPort.loggedIn({ session: this.session, signal: this.sessionSignal!, capabilities: answer });
     if (!knowsPresence(answer)) this.forgetPresence();
     if (knowsSkipping(answer)) this.session?.download.announce(0);
     const clock = this.relay.wrongClock;

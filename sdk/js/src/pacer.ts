@@ -48,9 +48,14 @@ export class Pacer {
 
   /** Waits until a frame of size bytes may be sent. */
   async wait(size: number, signal: AbortSignal, publication = false): Promise<void> {
-    const pings = size < 1024 ? 0 : Math.min(1, size / askBytes); // the heartbeat adds these to an upload
-    const ms = Math.max(this.messages.take(1 + pings), this.bytes.take(size), publication ? this.publications.take(1) : 0);
+    const ms = Math.max(this.reserve(1, size), publication ? this.publications.take(1) : 0);
     if (ms > 0) await sleep(ms, signal);
+  }
+
+  /** Reserves a number of frames and of bytes, and returns after how many ms they may be sent. */
+  reserve(frames: number, size: number): number {
+    const pings = size < 1024 ? 0 : Math.min(1, size / askBytes); // the heartbeat adds these to an upload
+    return Math.max(this.messages.take(frames + pings), this.bytes.take(size));
   }
 }
 

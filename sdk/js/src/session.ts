@@ -51,6 +51,8 @@ export class Session {
   readonly ended: Promise<SessionEnd>;
 
   readonly download: Download;
+  /** Bytes that were given to the socket so far. */
+  written = 0;
 
   private readonly socket: WebSocketLike;
   private readonly unread = new Set<Bytes | string>(); // the oldest first: a list would be moved for each that is taken
@@ -143,6 +145,7 @@ export class Session {
     if (this.buffered > maxUnsent) return this.fail(new SottoError('overloaded', 'the relay sends requests but does not read the answers'));
     try {
       this.socket.send(encodeFrame(f));
+      this.written += headerSize + f.payload.length;
       this.heartbeat?.sent(headerSize + f.payload.length);
     } catch (err) {
       this.fail(asError(err));

@@ -4,7 +4,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { after, before, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { WebSocket } from 'ws';
-import { type Relay, scratch, startRelay } from './relay.js';
+import { newClient, type Relay, scratch, startRelay } from './relay.js';
 
 const sdk = new URL('../../', import.meta.url);
 let relay: Relay;
@@ -39,4 +39,18 @@ test('the quick start has less than 30 lines, and does what it says', async () =
     console.log = log;
     rmSync(dir, { recursive: true });
   }
+});
+
+test('the example of channels does what it says', async (t) => {
+  const code = /## Channels\n[^]*?```js\n([^]*?)```/.exec(readFileSync(new URL('README.md', sdk), 'utf8'))![1]!;
+  const [imports, ...body] = code.replace("'@sotto-relay/client/channel'", "'../src/channel/index.js'").split('\n');
+  const dir = mkdtempSync(fileURLToPath(new URL('build/channels-', sdk)));
+  const client = await newClient(relay);
+  t.after(() => client.close());
+  t.after(() => rmSync(dir, { recursive: true }));
+  writeFileSync(`${dir}/main.mjs`, `${imports}\nexport default async (client, friend, console) => {${body.join('\n')}};`);
+  const said: string[] = [];
+  const note = (text: string) => said.push(text);
+  await (await import(`${dir}/main.mjs`)).default(client, client.key, { log: note, error: note });
+  assert.deepEqual(said, ['HELLO', 'e2e4']);
 });

@@ -1,4 +1,4 @@
-// HPKE (RFC 9180) in base mode, for one message, with HKDF-SHA256 and AES-256-GCM.
+// HPKE (RFC 9180) in base mode, for one message, with HKDF-SHA256 and AES-256-GCM, or for exports only.
 // What is kept out: other suites, other modes, and contexts of several messages.
 
 import { type Bytes, concat, own, u16, utf8 } from '../bytes.js';
@@ -10,7 +10,8 @@ export const kemX25519 = 0x0020;
 export const kemXWing = 0x647a;
 
 const kdf = 0x0001;
-const aead = 0x0002;
+const aeadGCM = 0x0002;
+const aeadExportOnly = 0xffff;
 const keySize = 32;
 const nonceSize = 12;
 const none = new Uint8Array(0);
@@ -30,7 +31,8 @@ class LabeledKDF {
   }
 }
 
-async function hmac(key: Bytes, data: Bytes): Promise<Bytes> {
+/** Returns the HMAC-SHA256 of data. */
+export async function hmac(key: Bytes, data: Bytes): Promise<Bytes> {
   // HMAC pads keys with zeros, and WebCrypto takes no empty ones.
   const padded = key.length === 0 ? new Uint8Array(32) : key;
   const imported = await crypto.subtle.importKey('raw', padded, { name: 'HMAC', hash: 'SHA-256' }, false, ['sign']);
@@ -57,15 +59,30 @@ export async function decapsulateX25519(self: X25519Pair, enc: Bytes): Promise<B
   return dhkemSecret(await exchange(self.private, enc), enc, self.public);
 }
 
-/** Returns the key and nonce of the first message (RFC 9180, section 5.1). */
-async function schedule(kem: number, secret: Bytes, info: Bytes): Promise<{ key: CryptoKey; nonce: Bytes }> {
+/** Runs the key schedule (RFC 9180, section 5.1) up to the secret from which all else is expanded. */
+async function extractSecret(kem: number, aead: number, secret: Bytes, info: Bytes): Promise<{ labeled: LabeledKDF; prk: Bytes; context: Bytes }> {
   const labeled = new LabeledKDF(concat(utf8('HPKE'), u16(kem), u16(kdf), u16(aead)));
   const context = concat(
     Uint8Array.of(0),
     await labeled.extract(none, 'psk_id_hash', none),
     await labeled.extract(none, 'info_hash', info),
   );
-  const prk = await labeled.extract(secret, 'secret', none);
+  return { labeled, context, prk: await labeled.extract(secret, 'secret', none) };
+}
+
+/** Returns a 32-byte export (RFC 9180, section 5.3) for each name, from a context with the export-only AEAD. */
+export async function exportWith(kem: number, secret: Uint8Array, info: Bytes, names: string[]): Promise<Bytes[]> {
+  const { labeled, prk, context } = await extractSecret(kem, aeadExportOnly, own(secret), info);
+  const exporter = await labeled.expand(prk, 'exp', context, keySize);
+  const exports = await Promise.all(names.map((name) => labeled.expand(exporter, 'sec', utf8(name), keySize)));
+  prk.fill(0);
+  exporter.fill(0);
+  return exports;
+}
+
+/** Returns the key and nonce of the first message. */
+async function schedule(kem: number, secret: Bytes, info: Bytes): Promise<{ key: CryptoKey; nonce: Bytes }> {
+  const { labeled, prk, context } = await extractSecret(kem, aeadGCM, secret, info);
   const raw = await labeled.expand(prk, 'key', context, keySize);
   return {
     key: await crypto.subtle.importKey('raw', raw, 'AES-GCM', false, ['encrypt', 'decrypt']),

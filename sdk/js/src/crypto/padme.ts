@@ -5,9 +5,19 @@
  * Metadata Leakage from Encrypted Files and Communication with PURBs", 2019.)
  */
 export function padme(n: number): number {
-  if (n < 2) return n;
+  const mask = lowBits(n);
+  return n + mask - ((n + mask) & mask);
+}
+
+/** Returns the largest Padmé length that is n or less. */
+export function padmeFloor(n: number): number {
+  return n - (n & lowBits(n));
+}
+
+/** Returns the mask of the bits that are zero in Padmé lengths of n's magnitude. */
+function lowBits(n: number): number {
+  if (n < 2) return 0;
   const exponent = 31 - Math.clz32(n);
   const kept = 32 - Math.clz32(exponent);
-  const mask = 2 ** Math.max(exponent - kept, 0) - 1;
-  return n + mask - ((n + mask) & mask);
+  return 2 ** Math.max(exponent - kept, 0) - 1;
 }

@@ -1,0 +1,155 @@
+// The handshake of a channel (docs/spec/channel.md, "Handshake"), without I/O or timers. A message
+// that fails a check yields undefined or false, and changes no state.
+
+import { type Bytes, concat, equal, random, sha256, utf8 } from '../bytes.js';
+import { channelSuite } from '../channelport.js';
+import { exportWith, kemXWing } from '../crypto/hpke.js';
+import type { Identity } from '../crypto/identity.js';
+import { isSigned } from '../crypto/verify.js';
+import { type ChannelFrame, encodePayload, headerSize, Kind, replyRoute, type Route, signatureSize } from './wire.js';
+
+const publicKeySize = 1216;
+const encapsulationSize = 1120;
+
+/** The size of the payload of OPEN, the largest message of the handshake. */
+export const openSize = headerSize + publicKeySize + signatureSize;
+
+const loadXWing = () => import('../crypto/xwing.js');
+const label = (name: string) => utf8(`sotto channel ${name} v1\x00`);
+
+/** What one party knows after the key exchange. */
+export interface Agreement {
+  /** The route of its records. */
+  route: Route;
+  sendSecret: Bytes;
+  receiveSecret: Bytes;
+  /** The dialer's signature, which its first records carry. */
+  confirmation?: Bytes;
+}
+
+/** Returns the endpoint at which a key listens for a service. */
+export async function serviceEndpoint(listener: Bytes, service: Bytes): Promise<Bytes> {
+  return (await sha256(concat(label('service'), listener, service))).slice(0, 16);
+}
+
+/** The dialer's side. Calls of `receive` must not overlap. */
+export class DialerHandshake {
+  #seed: Bytes | undefined; // the X-Wing private key, until the handshake ends
+
+  private constructor(
+    private readonly identity: Identity, private readonly route: Route, private readonly context: Bytes,
+    /** The payload of OPEN, to be sent unchanged until there is an answer. */
+    readonly open: Bytes, seed: Bytes,
+  ) {
+    this.#seed = seed;
+  }
+
+  /** Starts a handshake. `route.to` is the service endpoint. */
+  static async start(identity: Identity, route: Route, service: Bytes, seed: Bytes = random(32)): Promise<DialerHandshake> {
+    const context = contextOf(identity.public, route.recipient, service, route.id);
+    const unsigned = encodePayload(route, Kind.open, (await loadXWing()).publicKey(seed));
+    return new DialerHandshake(identity, route, context, await sign(identity, concat(label('open'), context), unsigned), seed);
+  }
+
+  /** Takes an ACCEPT or a REJECT. At most one call has a result. */
+  async receive(f: ChannelFrame): Promise<Agreement | { rejected: number } | undefined> {
+    const accepted = f.kind === Kind.accept;
+    if (this.#seed === undefined || (!accepted && f.kind !== Kind.reject)) return undefined;
+    if (f.body.length !== (accepted ? encapsulationSize : 1) + signatureSize) return undefined;
+    const openHash = await sha256(this.open);
+    const prefix = concat(label(accepted ? 'accept' : 'reject'), this.context, openHash);
+    if (!(await verify(this.route.recipient, prefix, f.payload))) return undefined;
+    if (!accepted) {
+      this.erase();
+      return { rejected: f.body[0]! };
+    }
+    const shared = await this.decapsulate(f.body.subarray(0, encapsulationSize));
+    if (shared === undefined) return undefined;
+    this.erase();
+    const { dialer, listener } = await exportSecrets(shared, openHash);
+    const confirmation = await this.identity.sign(concat(label('confirm'), this.context, openHash, await sha256(f.payload)));
+    return { route: { ...this.route, to: f.from.slice() }, sendSecret: dialer, receiveSecret: listener, confirmation };
+  }
+
+  /** Erases the private key, which ends the handshake. */
+  erase(): void {
+    this.#seed?.fill(0);
+    this.#seed = undefined;
+  }
+
+  private async decapsulate(encapsulation: Bytes): Promise<Uint8Array | undefined> {
+    const xwing = await loadXWing();
+    try {
+      return this.#seed && xwing.decapsulate(this.#seed, encapsulation);
+    } catch {
+      return undefined;
+    }
+  }
+}
+
+/** The listener's side, for an OPEN whose signature is valid. */
+export class ListenerHandshake {
+  private toConfirm: Bytes | undefined; // what the dialer must sign, once there is an ACCEPT
+
+  private constructor(
+    private readonly identity: Identity, private readonly route: Route, private readonly context: Bytes,
+    readonly open: Bytes, private readonly openHash: Bytes,
+  ) {}
+
+  /** Verifies an OPEN for a service. Answers will come from the given random endpoint. */
+  static async start(identity: Identity, f: ChannelFrame, service: Bytes, endpoint: Bytes): Promise<ListenerHandshake | undefined> {
+    if (f.kind !== Kind.open || f.payload.length !== openSize || !equal(f.recipient, identity.public)) return undefined;
+    const context = contextOf(f.sender, identity.public, service, f.id);
+    if (!(await verify(f.sender, concat(label('open'), context), f.payload))) return undefined;
+    return new ListenerHandshake(identity, replyRoute(f, endpoint), context, f.payload.slice(), await sha256(f.payload));
+  }
+
+  /** Returns the payload of a REJECT. */
+  reject(reason: number): Promise<Bytes> {
+    return this.answer('reject', Uint8Array.of(reason));
+  }
+
+  /** Encapsulates, and returns the payload of ACCEPT. It returns undefined if the dialer's X-Wing key is invalid. */
+  async accept(): Promise<{ payload: Bytes; agreement: Agreement } | undefined> {
+    const xwing = await loadXWing();
+    let encapsulated;
+    try {
+      encapsulated = xwing.encapsulate(this.open.subarray(headerSize, headerSize + publicKeySize));
+    } catch {
+      return undefined;
+    }
+    const payload = await this.answer('accept', encapsulated.enc);
+    const { dialer, listener } = await exportSecrets(encapsulated.secret, this.openHash);
+    this.toConfirm = concat(label('confirm'), this.context, this.openHash, await sha256(payload));
+    return { payload, agreement: { route: this.route, sendSecret: listener, receiveSecret: dialer } };
+  }
+
+  /** Reports whether a confirmation is the dialer's signature of this OPEN and ACCEPT. */
+  async isConfirmedBy(confirmation: Bytes): Promise<boolean> {
+    return this.toConfirm !== undefined && isSigned(this.route.recipient, this.toConfirm, confirmation);
+  }
+
+  private answer(kind: 'accept' | 'reject', body: Bytes): Promise<Bytes> {
+    return sign(this.identity, concat(label(kind), this.context, this.openHash), encodePayload(this.route, Kind[kind], body));
+  }
+}
+
+function contextOf(dialer: Bytes, listener: Bytes, service: Bytes, id: Bytes): Bytes {
+  return concat(Uint8Array.of(channelSuite), dialer, listener, Uint8Array.of(service.length), service, id);
+}
+
+/** Appends the signature of prefix ‖ unsigned to unsigned. */
+async function sign(identity: Identity, prefix: Bytes, unsigned: Bytes): Promise<Bytes> {
+  return concat(unsigned, await identity.sign(concat(prefix, unsigned)));
+}
+
+function verify(signer: Bytes, prefix: Bytes, payload: Bytes): Promise<boolean> {
+  return isSigned(signer, concat(prefix, payload.subarray(0, -signatureSize)), payload.subarray(-signatureSize));
+}
+
+/** Returns the secrets of both directions, and erases the shared one. */
+async function exportSecrets(shared: Uint8Array, openHash: Bytes): Promise<{ dialer: Bytes; listener: Bytes }> {
+  const [dialer, listener] = await exportWith(kemXWing, shared, concat(utf8('sotto channel v1\x00'), openHash), ['dialer', 'listener']);
+  shared.fill(0);
+  return { dialer: dialer!, listener: listener! };
+}
