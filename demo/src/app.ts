@@ -1,5 +1,6 @@
 // The application without its pages: one client, and what belongs to it.
 
+import { Channels } from '../../sdk/js/src/channel/index.js';
 import { Client, IndexedDBStorage, type Key, loadOrCreateIdentity, type Identity, type RelayInfo } from '../../sdk/js/src/index.js';
 import { Blocks } from './blocks.js';
 import { Book } from './book.js';
@@ -23,6 +24,7 @@ export interface Watcher {
 
 export class App {
   client!: Client;
+  channels!: Channels;
   link: Link = 'connecting';
   /** Why there is no connection. */
   why: Error | undefined;
@@ -113,6 +115,7 @@ export class App {
       url, identity, storage, backoff: { min: 300, max: 5000 }, acceptFile: (o) => this.chat.offered(o),
       secondary: false, // the page itself runs in one tab at a time
     }));
+    this.channels = new Channels(client);
     this.setLink('connecting');
     client.on('connected', (relay) => {
       this.relay = relay;

@@ -333,6 +333,7 @@ test('who leaves a game tells the other one', { skip }, async () => {
 // These wait more than they work, so they go on beside each other.
 describe('side by side', { concurrency: true }, () => {
   test('pong is played to its end, and both see the same', { skip }, async () => {
+    ann.sent = [];
     const [left, right] = await sitDown('Pong');
     await both((p) => p.page.keyboard.down('ArrowDown')); // away from most balls
     const end = /^(\d) to (\d)\. You have (won|lost)\.$/;
@@ -345,8 +346,28 @@ describe('side by side', { concurrency: true }, () => {
     const [[, a, b, how], [, c, d, other]] = results;
     assert.deepEqual([a, b], [d, c]);
     assert.notEqual(how, other);
+    const sealed = ann.sent.filter((f) => f[2] === 0x1c);
+    const overChannel = sealed.filter((f) => f[120 + 32] === 0x10).length;
+    assert.ok(overChannel > 20 && overChannel > sealed.length / 2, `${overChannel} of ${sealed.length} frames used the channel`);
     await audit('pong');
     await getUp();
+  });
+
+  test('pong says that a relay without channels is too old', { skip }, async () => {
+    const old = new Relay(relay.program);
+    await old.start();
+    const hideFeature = (context) => context.routeWebSocket(/brep/, (page) => {
+      page.connectToServer().onMessage((m) => page.send(Buffer.from(m.toString('latin1').replace('"channels"', '"whatever"'), 'latin1')));
+    });
+    const players = await Promise.all([0, 1].map(() => Person.come(chromium, old, {}, hideFeature)));
+    await Promise.all(players.map(async (p) => {
+      await p.go('games');
+      await p.page.getByRole('button', { name: 'Play Pong' }).click();
+      await says(p, 'This relay is too old for this game');
+    }));
+    assert.deepEqual(players.flatMap((p) => p.faults), []);
+    await Promise.all(players.map((p) => p.context.close()));
+    await old.stop();
   });
 
   test('who closes the page has left, and loses what was not shown', { skip }, async () => {

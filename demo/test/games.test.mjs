@@ -12,6 +12,8 @@ const games = fileURLToPath(new URL('../src/games', import.meta.url));
 await build({ entryPoints: ['tictactoe', 'rps', 'pong', 'table'].map((n) => join(games, `${n}.ts`)), outdir: dir, outExtension: { '.js': '.mjs' }, format: 'esm' });
 const load = (name) => import(join(dir, `${name}.mjs`));
 const [ttt, rps, pong, { Tables, isPlay }] = await Promise.all(['tictactoe', 'rps', 'pong', 'table'].map(load));
+await build({ entryPoints: [join(games, 'live.ts')], outfile: join(dir, 'live.mjs'), format: 'esm', bundle: true });
+const { explainFailure, openChannel } = await load('live');
 
 mock.timers.enable({ apis: ['setTimeout', 'setInterval'] });
 
@@ -271,4 +273,17 @@ test('tables: what is no message of a game is left for the talk', () => {
     null, 1, 'x', [], {}, { play: 1, from: '', to: '' }, { play: 'Hamlet', from: '7 pm', to: '10 pm' }, { ...move, play: 'chess' }, { ...move, from: 'x' },
     { ...move, to: 'x' }, { ...hello, data: 1 }, { ...hello, left: true }, { ...move, left: 1 }, { ...move, ask: 'x' }, { ...move, note: 'read me' },
   ]) assert.equal(isPlay(v), false, JSON.stringify(v));
+});
+
+test('a channel for a game is dialed until the opponent listens, and failures are explained', async () => {
+  const table = { game: 'pong', id: 'id', first: false, peer: 'ben' };
+  const codes = ['not-here', 'not-here', 'refused'];
+  const dial = async (peer, service) => {
+    assert.deepEqual([peer, service], ['ben', 'sotto-demo/pong/id']);
+    setImmediate(() => mock.timers.tick(250));
+    throw Object.assign(new Error(codes[0]), { code: codes.shift() });
+  };
+  const failure = await openChannel({ dial }, table, new AbortController().signal).catch(explainFailure);
+  assert.equal(failure, 'The connection to your opponent has failed (refused).');
+  assert.match(explainFailure(new DOMException('', 'TimeoutError')), /Their page or their relay may be too old/);
 });

@@ -103,11 +103,13 @@ export class Person {
   /** What goes over the wire from here, once it is set. */
   sent;
 
-  static async come(chromium, relay, options = {}) {
+  /** `prepare` may set up the browser context before the page is opened. */
+  static async come(chromium, relay, options = {}, prepare = undefined) {
     const p = new Person();
     p.relay = relay;
     p.context = await chromium.newContext({ viewport: { width: 1280, height: 800 }, acceptDownloads: true, ...options });
     p.context.setDefaultTimeout(90_000);
+    await prepare?.(p.context);
     await p.open();
     p.key = await p.keyOf();
     return p;

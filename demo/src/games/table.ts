@@ -89,8 +89,8 @@ export class Table {
     for (const d of this.waiting.splice(0)) data(d);
   }
 
-  send(data: unknown, fleeting = false): Promise<Sent> {
-    return this.post({ data }, fleeting);
+  send(data: unknown): Promise<Sent> {
+    return this.post({ data }, false);
   }
 
   /** The game is over: it is of no interest any more whether the other one is there. */

@@ -12,7 +12,7 @@ import { playTicTacToe } from './tictactoe.js';
 const games: { name: Game; title: string; about: string; play: PlayGame }[] = [
   { name: 'tic-tac-toe', title: 'Tic-tac-toe', about: 'Get three in a row. The game ends if a player is offline for 15 seconds.', play: playTicTacToe },
   { name: 'rock-paper-scissors', title: 'Rock, paper, scissors', about: 'First to win two rounds. Both players commit before revealing, so nobody can cheat. Failing to reveal within 20 seconds forfeits the game.', play: playRPS },
-  { name: 'pong', title: 'Pong', about: 'First to three points. Move with the arrow keys, mouse or touch. Runs on 30 encrypted messages per second, none of them stored.', play: playPong },
+  { name: 'pong', title: 'Pong', about: 'First to three points. Move with the arrow keys, mouse or touch. Runs over an encrypted channel, of which the relay stores nothing.', play: playPong },
 ];
 
 export class GamesView {
@@ -76,7 +76,7 @@ export class GamesView {
     };
     this.end = leave;
     this.app.log.add(`${g.title} with ${shortKey(table.peer)}`);
-    const playing = g.play(table, (text) => running && (state.textContent = text), (text) => setTimeout(() => over(text)));
+    const playing = g.play(table, (text) => running && (state.textContent = text), (text) => setTimeout(() => over(text)), this.app.channels);
     this.element.replaceChildren(
       h('h1', {}, g.title),
       h('section', { class: 'card stack wide game' },

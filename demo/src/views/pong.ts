@@ -1,4 +1,6 @@
+import type { Channel } from '../../../sdk/js/src/channel/index.js';
 import { h } from '../dom.js';
+import { explainFailure, openChannel } from '../games/live.js';
 import { advance, clampPaddle, field, newState, type Side, type State, step, toState, winner } from '../games/pong.js';
 import type { PlayGame } from './playing.js';
 
@@ -7,17 +9,20 @@ const mostTicks = 15; // at once, after a pause: the game waits for a page that 
 const sendEvery = 2; // turns
 const paddleSpeed = 110; // units a second, by keyboard
 const silence = 3000; // ms, after which the game waits for the other one
+const maxBacklog = 8192; // unacknowledged bytes, above which updates are skipped
+const opponentLeft = 'Your opponent has left.';
 
 /**
- * The field. The player with the ball sends all of the state, time and again, the other
- * one the paddle: so a message that is lost is made good by the next. Only the end is
- * sent as something to be kept.
+ * The field. Over a channel, the player with the ball keeps sending the whole state, and the
+ * other one the paddle. So an update that is skipped on a stalled channel is made good by the next.
  */
-export const playPong: PlayGame = (table, say, over) => {
+export const playPong: PlayGame = (table, say, over, channels) => {
   const side: Side = table.first ? 0 : 1;
   const state = newState();
   const keys = new Set<string>();
-  let heard = Date.now();
+  const stopped = new AbortController();
+  let channel: Channel | undefined;
+  let heard = -Infinity;
   let last = performance.now();
   let turns = 0;
   let told = '';
@@ -53,8 +58,10 @@ export const playPong: PlayGame = (table, say, over) => {
     if (ticks === 0) return;
     last = ticks < mostTicks ? last + ticks * tick : performance.now();
     for (let n = 0; n < ticks; n++) pass();
-    if (turns++ % sendEvery === 0) table.send(side === 0 ? { state } : { paddle: state.paddles[1] }, true);
-    if (side === 0 && winner(state) !== undefined) table.send({ state }); // this one has to arrive
+    const due = turns++ % sendEvery === 0 && channel !== undefined && channel.buffered < maxBacklog;
+    if (due || winner(state) !== undefined) { // the final state must not be skipped
+      channel?.send(JSON.stringify(side === 0 ? { state } : { paddle: state.paddles[1] })).catch(() => undefined); // play reports failures
+    }
     tell();
     draw(canvas, state, side);
   };
@@ -65,7 +72,7 @@ export const playPong: PlayGame = (table, say, over) => {
   };
   const timer = setInterval(run, tick);
 
-  table.listen((data) => {
+  const receive = (data: unknown): void => {
     heard = Date.now();
     const d = data as { paddle?: unknown; state?: unknown } | null;
     if (side === 0) {
@@ -77,9 +84,23 @@ export const playPong: PlayGame = (table, say, over) => {
     const own = state.paddles[1];
     Object.assign(state, s, { paddles: [s.paddles[0], own] });
     tell();
-  }, () => over('Your opponent has left.'));
+  };
+  const play = async (): Promise<void> => {
+    channel = await openChannel(channels, table, stopped.signal);
+    if (stopped.signal.aborted) return channel.close();
+    for await (const message of channel) receive(JSON.parse(new TextDecoder().decode(message)));
+    over(opponentLeft);
+  };
+  const stop = (): void => {
+    clearInterval(timer);
+    stopped.abort();
+    void channel?.close();
+  };
+
+  play().catch((err: unknown) => stopped.signal.aborted || over(explainFailure(err)));
+  table.listen(() => undefined, () => over(opponentLeft)); // it notices a closed page sooner than the channel does
   draw(canvas, state, side);
-  return { element, stop: () => clearInterval(timer) };
+  return { element, stop };
 };
 
 function draw(canvas: HTMLCanvasElement, s: State, side: Side): void {
