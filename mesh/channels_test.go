@@ -115,6 +115,7 @@ func TestChannelsBetweenSecondarySessions(t *testing.T) {
 					converse(listener, dialer)
 					converse(dialer, listener)
 				}
+				synctest.Wait()
 				for _, n := range nodes {
 					require.Zero(t, n.stored())
 					require.Zero(t, n.srv.Stats().Held)

@@ -35,6 +35,7 @@ func (f *fixture) offer(text string, size int) Result {
 }
 
 func (f *fixture) words() string {
+	defer synctest.Wait()
 	return strings.Join(strings.Fields(strings.Join(f.received(), " ")), " ")
 }
 
