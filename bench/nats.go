@@ -1,0 +1,103 @@
+package main
+
+import (
+	"crypto/aes"
+	"crypto/cipher"
+	"crypto/rand"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/nats-io/nats.go"
+)
+
+const subject = "bench"
+
+type natsPair struct {
+	t                *trial
+	sender, receiver *nats.Conn
+	aead             cipher.AEAD
+}
+
+func openNATS(t *trial) (pair, error) {
+	config := filepath.Join(t.dir, "nats.conf")
+	text := fmt.Sprintf("listen: \"127.0.0.1:-1\"\nwebsocket { listen: %q, no_tls: true }\n", t.address)
+	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
+		return nil, err
+	}
+	if err := t.serve("nats-server", "--config", config); err != nil {
+		return nil, err
+	}
+	key := make([]byte, 32)
+	_, _ = rand.Read(key) // never fails
+	block, err := aes.NewCipher(key)
+	if err != nil {
+		return nil, err
+	}
+	p := &natsPair{t: t}
+	if p.aead, err = cipher.NewGCMWithRandomNonce(block); err != nil {
+		return nil, err
+	}
+	for _, conn := range []**nats.Conn{&p.sender, &p.receiver} {
+		if *conn, err = nats.Connect("ws://"+t.address, nats.NoReconnect()); err != nil {
+			return nil, err
+		}
+		t.cleanup((*conn).Close)
+	}
+	return p, nil
+}
+
+// sealer returns a function that encrypts into a buffer, which the next call reuses.
+func (p *natsPair) sealer() func([]byte) []byte {
+	var buf []byte
+	return func(plaintext []byte) []byte {
+		buf = p.aead.Seal(buf[:0], nil, plaintext, nil)
+		return buf
+	}
+}
+
+func (p *natsPair) open(m *nats.Msg) ([]byte, error) {
+	return p.aead.Open(m.Data[:0], nil, m.Data, nil)
+}
+
+func (p *natsPair) subscribe(handle func(m *nats.Msg, plaintext []byte) error) error {
+	_, err := p.receiver.Subscribe(subject, func(m *nats.Msg) {
+		plaintext, err := p.open(m)
+		if err == nil {
+			err = handle(m, plaintext)
+		}
+		if err != nil {
+			p.t.fail(err)
+		}
+	})
+	if err != nil {
+		return err
+	}
+	return p.receiver.Flush()
+}
+
+func (p *natsPair) messages(received func([]byte)) (func([]byte) error, error) {
+	seal := p.sealer()
+	send := func(b []byte) error { return p.sender.Publish(subject, seal(b)) }
+	return send, p.subscribe(func(_ *nats.Msg, plaintext []byte) error {
+		received(plaintext)
+		return nil
+	})
+}
+
+func (p *natsPair) stream(received func([]byte)) (func([]byte) error, error) {
+	return p.messages(received)
+}
+
+func (p *natsPair) calls() (func([]byte) ([]byte, error), error) {
+	sealRequest, sealResponse := p.sealer(), p.sealer()
+	call := func(request []byte) ([]byte, error) {
+		m, err := p.sender.Request(subject, sealRequest(request), 10*time.Second)
+		if err != nil {
+			return nil, err
+		}
+		return p.open(m)
+	}
+	return call, p.subscribe(func(m *nats.Msg, request []byte) error { return m.Respond(sealResponse(request)) })
+}
