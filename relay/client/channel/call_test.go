@@ -186,11 +186,12 @@ func TestCallRunsOnce(t *testing.T) {
 }
 
 func TestCallsAfterTheServerWasKilled(t *testing.T) {
-	inRig(t, func(t *testing.T, r *rig) {
+	withTap(t, func(t *testing.T, r *rig, p *tap) {
 		serve(t, r.bob, echo)
 		_, err := r.call(t.Context(), "")
 		require.NoError(t, err)
-		time.Sleep(time.Second) // until the channel is quiet
+		time.Sleep(time.Second)             // until the channel is quiet
+		p.dropFirst(1, frame.ChannelRecord) // its ABORT
 		require.NoError(t, r.Bob.Close())
 		serve(t, newMux(t, r.Peer(t, r.Bob.Identity), nil), echo)
 

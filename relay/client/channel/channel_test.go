@@ -164,12 +164,17 @@ func TestStalledReaderHoldsUpOnlyItsChannel(t *testing.T) {
 }
 
 func TestOnlyCloseYieldsEOF(t *testing.T) {
-	for want, end := range map[error]func(*rig, *channel.Channel){
-		io.EOF:             func(_ *rig, c *channel.Channel) { c.Close() },
-		channel.ErrAborted: func(r *rig, _ *channel.Channel) { r.alice.Close() },
-		channel.ErrTimeout: func(r *rig, _ *channel.Channel) { r.Alice.Close() },
+	for _, c := range []struct {
+		want error
+		end  func(*rig, *channel.Channel)
+	}{
+		{io.EOF, func(_ *rig, c *channel.Channel) { c.Close() }},
+		{channel.ErrAborted, func(_ *rig, c *channel.Channel) { c.Abort() }},
+		{channel.ErrAborted, func(r *rig, _ *channel.Channel) { r.alice.Close() }},
+		{channel.ErrAborted, func(r *rig, _ *channel.Channel) { r.Alice.Close() }},
 	} {
 		inRig(t, func(t *testing.T, r *rig) {
+			want, end := c.want, c.end
 			a, b := r.connect(t)
 			send(t, a, "the last")
 			synctest.Wait()

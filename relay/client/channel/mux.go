@@ -61,28 +61,40 @@ type Mux struct {
 // and services.
 func New(c *client.Client, o *Options) *Mux {
 	m := &Mux{options: o.withDefaults(), endpoints: endpoint.Of(c), writer: newWriter(), done: make(chan struct{})}
-	m.life, m.end = context.WithCancelCause(m.endpoints.Context)
+	parent, release := m.endpoints.Hold()
+	m.life, m.end = context.WithCancelCause(parent)
 	m.dialed = newTable(m.endpoints, m.writer, m.options)
 	m.accepted = newTable(m.endpoints, m.writer, m.options)
 	m.acceptor = newAcceptor(m.accepted)
 	m.caller = newCaller(m.Dial)
-	go m.run()
+	go func() {
+		defer release()
+		m.run()
+	}()
 	return m
 }
 
 // farewellTimeout bounds the time that closing a Mux spends on telling its peers.
 const farewellTimeout = time.Second
 
+// run writes on one connection after another until the Mux ends, and then aborts the channels.
 func (m *Mux) run() {
 	defer close(m.done)
-	writing, stop := context.WithCancel(m.endpoints.Context)
+	writing, stop := context.WithCancel(context.Background())
 	defer stop()
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		m.writer.run(writing, m.endpoints, func() {
-			m.dialed.reconnected()
-			m.accepted.reconnected()
-		})
+		for first := true; ; first = false {
+			link, err := m.endpoints.Link(m.life)
+			if err != nil {
+				return
+			}
+			if !first {
+				m.dialed.reconnected()
+				m.accepted.reconnected()
+			}
+			m.writer.serve(writing, link)
+		}
 	})
 
 	<-m.life.Done()

@@ -55,7 +55,7 @@ func (w *writer) post(payload []byte) {
 	}
 }
 
-// finish makes run return once it has sent what is queued.
+// finish makes serve return once it has sent what is queued.
 func (w *writer) finish() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -85,25 +85,8 @@ func (w *writer) pop() (s source, finished bool) {
 	return s, false
 }
 
-// run sends frames on one connection after another, until ctx is done or it has finished. It calls
-// reconnected at the start of each but the first.
-func (w *writer) run(ctx context.Context, endpoints *endpoint.Table, reconnected func()) {
-	for first := true; ; first = false {
-		link, err := endpoints.Link(ctx)
-		if err != nil {
-			return
-		}
-		if !first {
-			reconnected()
-		}
-		if w.serve(ctx, link) {
-			return
-		}
-	}
-}
-
-// serve uses link until it ends or ctx is done. It reports whether the writer has finished instead.
-func (w *writer) serve(ctx context.Context, link *endpoint.Link) bool {
+// serve uses link until it ends, ctx is done or the writer has finished.
+func (w *writer) serve(ctx context.Context, link *endpoint.Link) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(link.Context, cancel)()
@@ -111,7 +94,7 @@ func (w *writer) serve(ctx context.Context, link *endpoint.Link) bool {
 	for ctx.Err() == nil {
 		s, finished := w.pop()
 		if finished {
-			return true
+			return
 		}
 		if s == nil {
 			select {
@@ -130,5 +113,4 @@ func (w *writer) serve(ctx context.Context, link *endpoint.Link) bool {
 			<-ctx.Done() // the connection is ending
 		}
 	}
-	return false
 }

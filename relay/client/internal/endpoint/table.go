@@ -50,6 +50,10 @@ type Table struct {
 	requests *request.Table
 	cancel   context.CancelCauseFunc
 
+	closing      context.Context // see Hold
+	startClosing context.CancelCauseFunc
+	holders      sync.WaitGroup
+
 	mu        sync.Mutex
 	receivers map[[16]byte]Receiver
 	link      *Link         // nil until the endpoints are bound on the current connection
@@ -60,6 +64,7 @@ type Table struct {
 func NewTable(requests *request.Table, identity *crypto.Identity) *Table {
 	t := &Table{Identity: identity, requests: requests, receivers: make(map[[16]byte]Receiver), changed: make(chan struct{})}
 	t.Context, t.cancel = context.WithCancelCause(context.Background())
+	t.closing, t.startClosing = context.WithCancelCause(t.Context)
 	return t
 }
 
@@ -178,6 +183,26 @@ func (t *Table) Deliver(b *frame.Brep) {
 	if r != nil {
 		r(b.Sender, f, b.Payload)
 	}
+}
+
+// Hold delays Shutdown until release is called. It returns a context that ends with the Table's, or
+// earlier when Shutdown is called.
+func (t *Table) Hold() (ctx context.Context, release func()) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.closing.Err() != nil {
+		return t.closing, func() {}
+	}
+	t.holders.Add(1)
+	return t.closing, t.holders.Done
+}
+
+// Shutdown ends the contexts of Hold with err, and waits while their users say goodbye to their peers.
+func (t *Table) Shutdown(err error) {
+	t.mu.Lock()
+	t.startClosing(err)
+	t.mu.Unlock()
+	t.holders.Wait()
 }
 
 // Close ends the Table's context with err.

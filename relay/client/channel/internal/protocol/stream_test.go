@@ -113,6 +113,7 @@ func TestCredit(t *testing.T) {
 	require.Equal(t, 2*bufferSize/(64<<10), written)
 	require.Equal(t, bufferSize, b.in.buf.len())
 
+	n.run(func() bool { return a.answeredAt.Equal(n.now) })
 	b.Read(make([]byte, bufferSize))
 	require.NotNil(t, next(b, n.now), "this record with the new credit is lost")
 	n.idle(maxProbeDelay + time.Second)
