@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/race"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/channel"
@@ -369,7 +370,11 @@ func TestChannelOutlastsLargeLettersOnASlowLink(t *testing.T) {
 }
 
 func TestBulkLettersAndChannelsShareALink(t *testing.T) {
-	for _, bandwidth := range []int{500 << 10, 2 << 20} {
+	bandwidths := []int{500 << 10, 2 << 20}
+	if race.Enabled {
+		bandwidths = bandwidths[:1]
+	}
+	for _, bandwidth := range bandwidths {
 		synctest.Test(t, func(t *testing.T) {
 			network := relaytest.NewNetwork(t, 1)
 			r := newRig(t, &relaytest.PairOptions{Network: network}, nil)
@@ -409,7 +414,11 @@ func TestDefaultLimitsPaceButDoNotDisconnect(t *testing.T) {
 		var disconnects atomic.Int32
 		r := newRig(t, &relaytest.PairOptions{Client: countDisconnects(&disconnects)}, nil)
 		a, b := r.connect(t)
-		const size = 64 << 20 // a burst of 16 MiB, then 16 MiB/s
+		const burst, rate = 16 << 20, 16 << 20
+		size := 64 << 20
+		if race.Enabled {
+			size = 20 << 20
+		}
 		start := time.Now()
 		go func() {
 			conn, chunk := a.NetConn(), make([]byte, 4096)
@@ -420,9 +429,9 @@ func TestDefaultLimitsPaceButDoNotDisconnect(t *testing.T) {
 				}
 			}
 		}()
-		_, err := io.CopyN(io.Discard, b.NetConn(), size)
+		_, err := io.CopyN(io.Discard, b.NetConn(), int64(size))
 		require.NoError(t, err)
-		require.InDelta(t, 3, time.Since(start).Seconds(), 0.3)
+		require.InDelta(t, float64(size-burst)/rate, time.Since(start).Seconds(), 0.3)
 		require.Zero(t, disconnects.Load())
 	})
 }
