@@ -65,6 +65,9 @@ const (
 	TypeCardQuery  Type = 0x27
 	TypeCardAnswer Type = 0x28
 	TypeLinkLimit  Type = 0x29
+
+	TypeEndpointQuery  Type = 0x2A
+	TypeEndpointAnswer Type = 0x2B
 )
 
 // Forms of a brep message that a relay holds: whether flags and id are those of an

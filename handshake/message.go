@@ -54,6 +54,10 @@ const FeatureSecondary uint32 = 1 << 1
 // relays (spec mesh.md, "Cards").
 const FeatureMeshCards uint32 = 1 << 2
 
+// FeatureMeshChannels is a feature bit of the confirmation: the relay carries channel frames to and
+// from other relays (spec mesh.md, "Channels").
+const FeatureMeshChannels uint32 = 1 << 3
+
 // A challenge is the 32 random bytes that start an exchange. It is public once
 // it has been sent.
 type challenge [challengeSize]byte

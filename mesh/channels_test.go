@@ -45,7 +45,7 @@ func (n *node) secondary(id *crypto.Identity) *client {
 // channelPeer links with a fake relay that claims to carry channels.
 func (n *node) channelPeer(id *crypto.Identity) *rogue {
 	defer synctest.Wait()
-	return n.rogueWith(id, handshake.FeatureDurable|peering.FeatureChannels)
+	return n.rogueWith(id, handshake.FeatureDurable|handshake.FeatureMeshChannels)
 }
 
 // channelFrame returns a frame whose body begins with n.
@@ -232,9 +232,9 @@ func TestChannelToAnUnlinkedRelay(t *testing.T) {
 
 // claim answers the next ENDPOINT_QUERY with yes.
 func (r *rogue) claim() {
-	answer := r.gets(channels.TypeQuery).Payload
+	answer := r.gets(frame.TypeEndpointQuery).Payload
 	answer[len(answer)-1] |= 2
-	r.say(channels.TypeAnswer, answer)
+	r.say(frame.TypeEndpointAnswer, answer)
 	synctest.Wait()
 }
 
@@ -293,7 +293,7 @@ func TestRelayWithoutChannels(t *testing.T) {
 		old, ann := a.rogue(identity(t, 151)), a.attach(identity(t, 1)).bind(1)
 		old.here(bob)
 		ann.gets(bounceOf(ann.open(bob), frame.CodeNotHere))
-		old.silent(channels.TypeQuery, 0)
+		old.silent(frame.TypeEndpointQuery, 0)
 
 		f := channelFrame(frame.ChannelRecord, bob, 2, ann.id, 1, 0, 8)
 		f.ID, f.Flags = textID("letter"), frame.FlagStore

@@ -8,7 +8,6 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
-	"github.com/sotto-relay/sotto/mesh/internal/channels"
 )
 
 // Whatever another relay says, the relay goes on, and its counters agree. The input is
@@ -35,7 +34,7 @@ func FuzzLink(f *testing.F) {
 	add(frame.Brep{Type: frame.TypeEntry, Payload: (&frame.Entry{Number: 1, Frame: inner.Append(nil)}).Append(nil)})
 	query := append(append(make([]byte, 8), key[:]...), make([]byte, 17)...)
 	record := frame.Channel{Recipient: key, Kind: frame.ChannelRecord, Body: make([]byte, 8)}
-	add(frame.Brep{Type: channels.TypeQuery, Payload: query}, frame.Brep{Type: channels.TypeAnswer, Payload: query},
+	add(frame.Brep{Type: frame.TypeEndpointQuery, Payload: query}, frame.Brep{Type: frame.TypeEndpointAnswer, Payload: query},
 		frame.Brep{Type: frame.TypeSealed, Payload: record.Append(nil)})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		bubble(t, func(t *testing.T, w *world) {

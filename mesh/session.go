@@ -85,9 +85,9 @@ func (s *session) receiveControl(f *frame.Brep, now time.Time) error {
 		return loc.Finder.HandleAt(s.link, f.Payload, now)
 	case frame.TypeFetch:
 		return s.leases.HandleFetch(f.Payload, now)
-	case channels.TypeQuery:
+	case frame.TypeEndpointQuery:
 		return s.channels.HandleQuery(f.Payload)
-	case channels.TypeAnswer:
+	case frame.TypeEndpointAnswer:
 		return s.channels.HandleAnswer(f.Payload, now)
 	case frame.TypeLinkLimit:
 		return s.link.HandleLimit(f.Payload)

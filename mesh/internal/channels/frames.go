@@ -9,12 +9,6 @@ import (
 	"github.com/sotto-relay/sotto/relay"
 )
 
-// The types of ENDPOINT_QUERY and ENDPOINT_ANSWER.
-const (
-	TypeQuery  frame.Type = 0x2A
-	TypeAnswer frame.Type = 0x2B
-)
-
 const (
 	querySize = 8 + 32 + 16 + 1
 

@@ -91,7 +91,7 @@ func (k *lookup) finishAfter(d time.Duration) {
 func (k *lookup) ask(l *peering.Link) {
 	q := query{k.number, k.key}
 	port := k.router.ports[l]
-	k.unanswered[l.Key] = port != nil && port.Offer(linkMessage(TypeQuery, l.Self, q.append(nil)), nil)
+	k.unanswered[l.Key] = port != nil && port.Offer(linkMessage(frame.TypeEndpointQuery, l.Self, q.append(nil)), nil)
 }
 
 // located asks the relay of the client's primary session too, dialling it if necessary.

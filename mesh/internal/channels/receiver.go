@@ -79,7 +79,7 @@ func (in *Receiver) HandleQuery(payload []byte) error {
 	if in.router.cfg.Bound(relay.KeyAddress(q.client), q.endpoint) {
 		answer[querySize-1] |= flagHolds
 	}
-	in.port.Offer(linkMessage(TypeAnswer, in.link.Self, answer), nil)
+	in.port.Offer(linkMessage(frame.TypeEndpointAnswer, in.link.Self, answer), nil)
 	return nil
 }
 

@@ -35,10 +35,6 @@ const (
 	ControlBurst = 20_000
 )
 
-// FeatureChannels is a feature bit of the handshake: the relay carries channel frames (spec mesh.md,
-// "Channels").
-const FeatureChannels uint32 = 1 << 3
-
 // A Conn is the connection under a link. *relay.Port implements it.
 type Conn interface {
 	Reply(k transport.Kind, msg []byte)
@@ -54,7 +50,7 @@ type LinkInfo struct {
 	Dialled     bool // by this relay
 	OnDemand    bool // it is closed when it is no longer used
 	HasCards    bool // the other relay answers CARD_QUERY
-	HasChannels bool // see FeatureChannels
+	HasChannels bool // see handshake.FeatureMeshChannels
 
 	// AsDurable is set unless this relay's inbox survives a crash and the other's does not. Only
 	// then may stored messages move there, and may their senders be told "stored".

@@ -25,7 +25,7 @@ type outgoing struct {
 
 // NewSession sends our challenge.
 func (o *outgoing) NewSession(p *relay.Port) (relay.Session, error) {
-	cfg := &handshake.DiallerConfig{Identity: o.dialer.cfg.Identity, Expect: o.expect, Features: handshake.FeatureMeshCards | FeatureChannels}
+	cfg := &handshake.DiallerConfig{Identity: o.dialer.cfg.Identity, Expect: o.expect, Features: handshake.FeatureMeshCards | handshake.FeatureMeshChannels}
 	if o.dialer.cfg.Durable {
 		cfg.Features |= handshake.FeatureDurable
 	}

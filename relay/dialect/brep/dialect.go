@@ -131,7 +131,7 @@ func (d Dialect) NewSession(p *relay.Port) (relay.Session, error) {
 		cfg.Features |= handshake.FeatureMeshCards
 	}
 	if _, ok := d.Mesh.(channelMesh); ok {
-		cfg.Features |= featureMeshChannels
+		cfg.Features |= handshake.FeatureMeshChannels
 	}
 	a, err := handshake.NewAcceptor(cfg)
 	if err != nil {

@@ -50,9 +50,6 @@ type channelMesh interface {
 	ForwardToEndpoint(sender *relay.Port, e relay.Endpoint, m *relay.Message) relay.Code
 }
 
-// featureMeshChannels is the feature bit of a channelMesh (spec mesh.md, "Channels").
-const featureMeshChannels uint32 = 1 << 3
-
 // A checkingMesh is a Mesh that compares the dialect's settings with its own.
 type checkingMesh interface {
 	CheckDialect(identity crypto.PublicKey, advertise string, sealedOnly bool)
