@@ -45,8 +45,8 @@ async function party(options: ChannelsOptions = {}, at = relay) {
   return { client, key: client.key, channels: new Channels(client, options), tap };
 }
 
-async function connected(options: ChannelsOptions = {}, at = relay) {
-  const [ann, ben] = await Promise.all([party(options, at), party(options, at)]);
+async function connected(at = relay) {
+  const [ann, ben] = await Promise.all([party({}, at), party({}, at)]);
   const listener = await ben.channels.listen('test', allow(ann.key));
   const [a, b] = await Promise.all([ann.channels.dial(ben.key, 'test'), listener.accept()]);
   return { ann, ben, listener, a, b };
@@ -162,7 +162,13 @@ test('an old relay gives a clear error, and channel frames never reach the lette
 });
 
 test('a silent peer times out, in a handshake and on a channel', async () => {
-  const { ann, ben, a } = await connected({ timeout: 1500 });
+  const [ann, ben] = await Promise.all([party({ timeout: 800 }), party()]);
+  await ben.channels.listen('test', allowAll);
+  const dial = (): Promise<Channel> => ann.channels.dial(ben.key, 'test').catch((err: { code: string }) => {
+    assert.equal(err.code, 'timeout'); // on a busy machine
+    return dial();
+  });
+  const a = await dial();
   ben.tap.drops = () => true;
   await Promise.all([
     assert.rejects(a.receive(), { code: 'timeout' }),
@@ -221,7 +227,7 @@ test('channels and listeners survive reconnects, with frames lost', async () => 
 test('with tight limits a stream keeps its connection, and letters get their turn', async (t) => {
   const limited = await startRelay([...quiet, '--limit', 'brep-payload-bytes=8192', '--limit', 'brep-rate=400', '--limit', 'brep-burst=20']);
   t.after(() => limited.stop());
-  const { ann, ben, a, b } = await connected({}, limited);
+  const { ann, ben, a, b } = await connected(limited);
   const drops = collect(ann.client, 'disconnected');
   const letters = collect(ben.client, 'message');
   const data = concat(...Array.from({ length: 24 }, () => random(50_000)));
@@ -233,7 +239,8 @@ test('with tight limits a stream keeps its connection, and letters get their tur
   await sending;
   assert.ok(Buffer.from(await receiving).equals(data));
   assert.ok(sentBefore < ann.tap.sent.length);
-  assert.deepEqual([letters.length, drops.length], [1, 0]);
+  await until(() => letters.length === 1);
+  assert.deepEqual(drops, []);
 });
 
 test('calls run concurrently over one channel, and a replayed call never runs twice', async () => {

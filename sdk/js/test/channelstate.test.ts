@@ -14,6 +14,7 @@ import {
 import { padme } from '../src/crypto/padme.js';
 import { Identity } from '../src/index.js';
 
+const [ann, ben, eve] = await Promise.all([Identity.generate(), Identity.generate(), Identity.generate()]);
 const timeout = 120_000;
 const none = new Uint8Array(0);
 
@@ -114,7 +115,7 @@ test('messages arrive once and in order despite loss, duplication, reordering an
         }
         records.outgoing.finished = round === 4;
       }
-      await sim.run(round < 4 ? round * 50_000 : Infinity);
+      await sim.run(round < 4 ? round * 50_000 : 600_000);
     }
     for (const [i, p] of sim.parties.entries()) {
       assert.deepEqual(p.got.map(hex), sent[1 - i]!.map(hex), `seed ${seed}`);
@@ -146,7 +147,7 @@ test('a stalled reader stops the sender at its credit, and a lost grant is probe
   const [a, b] = sim.parties;
   b.reads = false;
   for (let n = 0; n < 3; n++) a.records.outgoing.write(new Uint8Array(maxMessage));
-  await sim.run(2 * timeout);
+  await sim.run(2 * timeout + 5000); // between two keep-alives
   assert.equal(a.dataSent, creditWindow);
   assert.equal(a.records.ending, undefined);
   b.reads = true;
@@ -168,7 +169,7 @@ test('a closed channel does not wait for ever for a peer that does not read', as
   assert.deepEqual(b.records.ending, { reason: AbortReason.timeout, byPeer: true });
 });
 
-test('replays do not keep a channel alive, and keys are not updated without an answer', async () => {
+test('replays do not keep a channel alive', async () => {
   const replays = Array.from({ length: 30 }, (_, n) => 5 + n * 10_000);
   const sim = await Simulation.start((_, __, now) => (now < 100 ? replays : []));
   const [a] = sim.parties;
@@ -176,7 +177,14 @@ test('replays do not keep a channel alive, and keys are not updated without an a
   assert.equal(a.records.ending, undefined);
   await sim.run(timeout + 100);
   assert.deepEqual(a.records.ending, { reason: AbortReason.timeout, byPeer: false });
-  assert.equal(a.nonces.at(-1)!.epoch, 1, 'epoch 0 was acknowledged, epoch 1 was not');
+});
+
+test('keys are updated after a minute or 2^22 records, once the peer has seen the current ones', async () => {
+  const sealer = await Sealer.create(anyRoute(), random(32), 0);
+  const steps = [[1, 0, 0], [2, 0, 60_000], [3, 1, 60_000], [4, 2, 120_000], [5, 3, 120_000], [6, 5, 179_000], [5 + 2 ** 22, 5, 179_000]] as const;
+  const epochs = [];
+  for (const [number, peerSeen, now] of steps) epochs.push(decodeRecordHeader(frameOf(await sealer.seal(number, none, peerSeen, now)))!.epoch);
+  assert.deepEqual(epochs, [0, 0, 1, 1, 2, 2, 3]);
 });
 
 test('a receiver accepts only its epoch and the next, and moves on only for an authentic record', async () => {
@@ -273,7 +281,6 @@ test('the decoders and the record layer survive random input', () => {
   for (const count of Object.values(decoded)) assert.ok(count > 500 && count < 5000, JSON.stringify(decoded));
 });
 
-const [ann, ben, eve] = await Promise.all([Identity.generate(), Identity.generate(), Identity.generate()]);
 const service = utf8('service');
 
 async function dial(from: Identity, to: Identity, id = random(16)): Promise<DialerHandshake> {
