@@ -316,6 +316,24 @@ func TestTunnelPassesOnFailures(t *testing.T) {
 	assert.Contains(t, stderr, "the peer aborted")
 }
 
+func TestResetSeenByWriteIsNoEOF(t *testing.T) {
+	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	require.NoError(t, err)
+	defer l.Close()
+	near, err := net.DialTCP("tcp", nil, l.Addr().(*net.TCPAddr))
+	require.NoError(t, err)
+	defer near.Close()
+	far, err := l.AcceptTCP()
+	require.NoError(t, err)
+	reset(t, far)
+	stream := newTCPStream(near)
+	for err == nil {
+		_, err = stream.Write([]byte("x"))
+	}
+	_, err = stream.Read(make([]byte, 1))
+	assert.ErrorIs(t, err, syscall.ECONNRESET)
+}
+
 func TestConnectSignals(t *testing.T) {
 	r := newTunnelRig(t)
 	connected := func() (*proxyCommand, *net.TCPConn) {
