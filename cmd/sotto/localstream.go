@@ -74,6 +74,10 @@ func (s *tcpStream) CloseWrite() error {
 	return nil
 }
 
+// errOutputClosed ends the program without a message, as SIGPIPE would. Its reader, such as ssh or
+// head, has left on purpose.
+var errOutputClosed = errors.New("standard output is closed")
+
 // stdio is standard input and output as a localStream.
 type stdio struct {
 	in       io.Reader
@@ -105,6 +109,9 @@ func (s *stdio) Read(p []byte) (int, error) {
 
 func (s *stdio) Write(p []byte) (int, error) {
 	n, err := s.out.Write(p)
+	if errors.Is(err, syscall.EPIPE) {
+		return n, errOutputClosed
+	}
 	if err != nil {
 		err = fmt.Errorf("cannot write to standard output: %w", err)
 	}

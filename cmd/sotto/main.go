@@ -98,6 +98,8 @@ func (p *program) run(ctx context.Context, args []string) int {
 	switch {
 	case err == nil:
 		return 0
+	case errors.Is(err, errOutputClosed):
+		return exitFailed
 	case errors.As(err, &failed):
 		p.complain("%v", failed.err)
 		return exitFailed

@@ -124,7 +124,8 @@ func (r *tunnelRig) proxyCommand(flags ...string) *proxyCommand {
 		return cmd.ProcessState.ExitCode(), cmd.Stderr.(*bytes.Buffer).String()
 	})}
 	t.Cleanup(func() {
-		p.Close()
+		in.Close()
+		out.Close()
 		p.exit()
 	})
 	return p
@@ -134,10 +135,8 @@ func (p *proxyCommand) Read(b []byte) (int, error)  { return p.out.Read(b) }
 func (p *proxyCommand) Write(b []byte) (int, error) { return p.in.Write(b) }
 func (p *proxyCommand) RemoteAddr() net.Addr        { return &net.TCPAddr{} }
 
-func (p *proxyCommand) Close() error {
-	p.in.Close()
-	return p.out.Close()
-}
+// Close leaves the output open, since an SSH server may still be sending when its client has finished.
+func (p *proxyCommand) Close() error { return p.in.Close() }
 
 // passes checks that text gets from one end of a connection to the other.
 func passes(t *testing.T, from io.Writer, to io.Reader, text string) {
@@ -361,7 +360,7 @@ func TestConnectSignals(t *testing.T) {
 	isReset(t, target)
 	code, stderr = proxy.exit()
 	assert.Equal(t, exitFailed, code)
-	assert.Contains(t, stderr, "cannot write to standard output")
+	assert.NotContains(t, stderr, "broken pipe")
 
 	// A killed process can tell only the kernel.
 	killed := process(t, t.TempDir(), nil, "connect", r.bobKey, "test", "--listen", "0", "--relay", r.url, "--identity", r.ann["SOTTO_IDENTITY"])
