@@ -2,6 +2,7 @@
 
 import type { Identity } from './crypto/identity.js';
 import type { SottoError } from './errors.js';
+import { LetterShare } from './lettershare.js';
 import type { Pacer } from './pacer.js';
 import type { Answer, Requests } from './requests.js';
 import type { Session } from './session.js';
@@ -34,6 +35,7 @@ export interface PortUser {
 
 /** The parts of a client that channels use. Without a user, channel frames are dropped. */
 export class ChannelPort {
+  readonly letters = new LetterShare();
   user: PortUser | undefined;
   /** The latest login, which may have ended. */
   login: Login | undefined;

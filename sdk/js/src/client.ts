@@ -108,7 +108,7 @@ export class Client extends Emitter<ClientEvents> {
       },
     );
     this.sender = new Sender({
-      identity, contacts: this.contacts, outbox: this.outbox, requests: this.requests, pacer: this.pacer,
+      identity, contacts: this.contacts, outbox: this.outbox, requests: this.requests, pacer: this.pacer, channels: this.channelPort,
       x25519: (contact) => options.x25519?.(contact),
     });
     this.acks = new Acks(identity);

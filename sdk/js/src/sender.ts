@@ -1,6 +1,7 @@
 // What we send, from content to receipt.
 
 import { type Bytes, concat, equal, hex } from './bytes.js';
+import type { ChannelPort } from './channelport.js';
 import type { Contacts } from './contacts.js';
 import { type Card, sealKeyOf } from './crypto/card.js';
 import { type Content, ContentType, isControl } from './crypto/content.js';
@@ -67,6 +68,7 @@ export interface SenderOptions {
   outbox: Outbox;
   requests: Requests;
   pacer: Pacer;
+  channels: Pick<ChannelPort, 'user' | 'letters'>;
   /** Returns the X25519 key of a contact that was given by hand, as by a user of MERK-BREP. */
   x25519(contact: Key): Bytes | undefined;
 }
@@ -171,7 +173,8 @@ export class Sender {
 
   /** Sends what is pending, at the pace that relays allow, until the signal is aborted. */
   async write(session: Session, signal: AbortSignal): Promise<void> {
-    const { outbox } = this.options;
+    const { outbox, channels } = this.options;
+    channels.letters.reset();
     void session.ended.then(({ reason }) => (this.askLimit ||= reason.code === 'too-large'));
     const limit = await this.payloadLimit(signal);
     for (;;) {
@@ -186,12 +189,15 @@ export class Sender {
       }
       await this.options.pacer.wait(p.frame.payload.length, signal, !isLetter(p.frame.type));
       while (session.buffered > maxBuffered) await sleep(20, signal);
+      if (channels.user !== undefined) await channels.letters.room(p.frame.payload.length, signal);
       if (!outbox.has(p)) continue; // any more
       const marked = session.confirmedSecondary && isLasting(p.frame);
       session.send(marked ? { ...p.frame, flags: p.frame.flags | Flag.secondary } : p.frame);
       if (session.legacy || (p.frame.flags & Flag.receipt) === 0) {
         outbox.advance(p, 'written');
         outbox.settle(p);
+      } else if (channels.user !== undefined) {
+        channels.letters.sent(p, performance.now());
       }
     }
   }
@@ -214,6 +220,7 @@ export class Sender {
     const r = decodeReceipt(f.payload);
     const p = outbox.find(r.id);
     if (p === undefined) return;
+    this.options.channels.letters.confirmed(p, performance.now());
     const once = !isLasting(p.frame); // such a message is handed over or not at all
     switch (r.status) {
       case ReceiptStatus.handed:

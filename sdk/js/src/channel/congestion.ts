@@ -9,6 +9,8 @@ const assumedRoundTrip = 300; // until one has been measured
 export class Congestion {
   /** How many bytes may be in flight. */
   window = 32 << 10;
+  /** The size of the letters in flight on the same connection. A smaller window would get less than an equal share. */
+  competing = 0;
   private hadLoss = false;
   private smoothed: number | undefined;
   private shortest = Infinity;
@@ -27,7 +29,8 @@ export class Congestion {
 
   /** Notes that `bytes` of the `inFlight` bytes have been acknowledged. */
   acknowledged(bytes: number, inFlight: number): void {
-    if (this.latest > 2 * this.shortest + toleratedDelay) this.resize(this.window - bytes / 2);
+    const delayed = this.latest > 2 * this.shortest + toleratedDelay;
+    if (delayed && this.window > this.competing) this.resize(this.window - bytes / 2);
     else if (inFlight >= this.window / 2) this.resize(this.window + (this.hadLoss ? (growthAfterLoss * bytes) / this.window : bytes));
   }
 

@@ -172,8 +172,9 @@ export class Connection implements Source {
     this.update();
   }
 
-  async take(limit: number): Promise<Bytes | undefined> {
+  async take(limit: number, letterBytes: number): Promise<Bytes | undefined> {
     const { records, keys } = this;
+    records.outgoing.congestion.competing = letterBytes;
     const now = performance.now();
     const record = keys && records.poll(limit, now);
     if (keys === undefined || record === undefined) return undefined;

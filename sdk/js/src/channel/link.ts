@@ -41,7 +41,7 @@ export class Link implements PortUser {
   private ready: { login: Login; error: SottoError | undefined } | undefined; // the latest login whose bindings are answered
 
   private constructor(readonly port: ChannelPort) {
-    this.writer = new Writer(port.pacer, (err) => port.onError(asError(err)));
+    this.writer = new Writer(port, (err) => port.onError(asError(err)));
   }
 
   /** Returns the one link of a client. */

@@ -1,16 +1,18 @@
 // Writes the frames of all channels of a client: in turn, at the relay's rates, and beside its letters.
 
 import type { Bytes } from '../bytes.js';
-import type { Login } from '../channelport.js';
-import type { Pacer } from '../pacer.js';
+import type { ChannelPort, Login } from '../channelport.js';
 import type { Session } from '../session.js';
 import { Flag, newFrame, Type } from '../wire/frame.js';
 import { Condition } from './waiting.js';
 
 /** Something that has a frame to send. */
 export interface Source {
-  /** Returns a payload of at most `limit` bytes. It is called when the frame can be written, and calls never overlap. */
-  take(limit: number): Promise<Bytes | undefined> | Bytes | undefined;
+  /**
+   * Returns a payload of at most `limit` bytes, which competes with `letterBytes` in flight. It is called
+   * when the frame can be written, and calls never overlap.
+   */
+  take(limit: number, letterBytes: number): Promise<Bytes | undefined> | Bytes | undefined;
 }
 
 // Letters may fill the socket's buffer up to 1 MiB. Channels count only their own bytes in it, and
@@ -28,7 +30,7 @@ export class Writer {
   private posted = 0;
   private running: Promise<void> = Promise.resolve();
 
-  constructor(private readonly pacer: Pacer, private readonly onError: (err: unknown) => void) {}
+  constructor(private readonly port: Pick<ChannelPort, 'pacer' | 'letters'>, private readonly onError: (err: unknown) => void) {}
 
   /** Gives a source one turn, unless it is waiting for one. */
   schedule(source: Source): void {
@@ -81,13 +83,13 @@ export class Writer {
       this.busy = true;
       while (unsent.bytes > maxBuffered) await this.traffic.wait(signal, bufferPollTime);
       // The frame is reserved before its contents are chosen, so that a wait makes the batch larger.
-      await this.pause(this.pacer.reserve(1, 0), signal);
+      await this.pause(this.port.pacer.reserve(1, 0), signal);
       const [source] = this.sources;
       if (source === undefined) continue;
       this.sources.delete(source);
-      const payload = await source.take(limit);
+      const payload = await source.take(limit, this.port.letters.bytes);
       if (payload === undefined) continue;
-      await this.pause(this.pacer.reserve(0, payload.length), signal);
+      await this.pause(this.port.pacer.reserve(0, payload.length), signal);
       session.send(newFrame(Type.sealed, { flags: Flag.ephemeral, payload }));
       unsent.add(payload.length);
     }
