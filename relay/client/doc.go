@@ -8,7 +8,8 @@
 //
 // A Client outlives its connections, each of which is a
 // [github.com/sotto-relay/sotto/relay/client/brepconn.Client]. The package links no transport;
-// the program passes in a [transport.Dialer].
+// the program passes in a [transport.Dialer]. For live connections and calls between keys, see
+// [github.com/sotto-relay/sotto/relay/client/channel].
 //
 // # Sealing
 //

@@ -70,11 +70,23 @@ type sendBatch struct {
 // trim lets a large buffer go. The batch is empty.
 func (b *sendBatch) trim() {
 	if cap(b.buf) > keptBuffer {
+		buf := b.buf
 		*b = sendBatch{}
+		if cap(buf) <= 2*sendQueueBytes {
+			largeBuffers.Put(&buf)
+		}
 	}
 }
 
+// largeBuffers holds empty buffers, so that a bulk transfer need not grow one after each pause.
+var largeBuffers sync.Pool
+
 func (b *sendBatch) add(f *frame.Brep) {
+	if cap(b.buf) <= keptBuffer && len(b.buf)+f.Size() > keptBuffer {
+		if large, ok := largeBuffers.Get().(*[]byte); ok {
+			b.buf = append(*large, b.buf...)
+		}
+	}
 	b.buf = f.Append(b.buf)
 	b.ends = append(b.ends, len(b.buf))
 }
