@@ -63,7 +63,6 @@ func parseHostPort(s, defaultHost string) (host string, port uint16, ok bool) {
 	return host, uint16(n), err == nil && !strings.ContainsAny(host, "/@ ")
 }
 
-// newMux returns the Mux for c. Closing it tells the peers, so it must be closed before c.
 func (t *tunnel) newMux(c *client.Client) *channel.Mux {
 	return channel.New(c, &channel.Options{Timeout: t.timeout})
 }
