@@ -66,10 +66,13 @@ type forwarder struct {
 
 func (p *program) parseConnect(cmd *cli.Command) (*forwarder, error) {
 	if cmd.NArg() != 2 {
-		return nil, errors.New("connect requires two arguments, KEY and SERVICE")
+		return nil, errors.New("connect requires two arguments, KEY and SERVICE; for a local port, use --listen PORT")
 	}
 	peer, pairing, err := parseContact(cmd.Args().First())
 	if err != nil {
+		if _, _, second := parseContact(cmd.Args().Get(1)); second == nil {
+			return nil, errors.New("KEY must come before SERVICE, as in sotto connect KEY ssh")
+		}
 		return nil, fmt.Errorf("KEY: %w", err)
 	}
 	f := &forwarder{peer: peer}
@@ -193,7 +196,7 @@ func (f *forwarder) explainConnect(ctx context.Context, c *client.Client, err er
 	case errors.Is(err, channel.ErrRefused):
 		return fmt.Errorf("%.8v does not allow you to use %q; its sotto expose needs --allow %v", f.peer, f.service, c.Pairing().Key)
 	case errors.Is(err, errAbortedAtOnce):
-		return fmt.Errorf("%w; perhaps it cannot reach the target of %q, as the output of its sotto expose would show", err, f.service)
+		return fmt.Errorf("%w; its sotto expose was stopped, or cannot reach the target of %q, as its output would show", err, f.service)
 	}
 	return f.explainChannel(ctx, err)
 }

@@ -71,7 +71,7 @@ func TestDemo(t *testing.T) {
 		{"--demo", "/", "<title>sotto</title>"}, // by a redirect
 		{"--demo", "/demo/", "<title>sotto</title>"},
 		{"--demo", "/demo", "<title>sotto</title>"},
-		{"--demo", "/demo/app.js", "import("},
+		{"--demo", "/demo/app.js", "./chunk-"},
 		{"--demo", "/demo/none", "404 page not found"},
 		{"--demo", "/demonstration", "Bad Request"},
 		{"--demo", "/healthz", "ok"},

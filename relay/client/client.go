@@ -155,7 +155,8 @@ func (c *Client) run() {
 // Close ends the Client and unblocks all calls that wait for a receipt or a letter. Messages
 // without a receipt fail with ErrClosed; if there is a Store, they remain in it (see
 // [Client.Send]). Close waits up to a second to flush frames and acknowledgements that were
-// already passed to the connection. Open channels are aborted first, which may take another second.
+// already passed to the connection. Before that it closes each channel.Mux, which may take
+// up to six seconds.
 //
 // Unconsumed letters stay at the relay. A letter that is being handled is delivered again even
 // if its handler succeeds after Close, unless it is recorded in the Store before the next

@@ -191,8 +191,9 @@ func TestCallsAfterTheServerWasKilled(t *testing.T) {
 		_, err := r.call(t.Context(), "")
 		require.NoError(t, err)
 		time.Sleep(time.Second)             // until the channel is quiet
-		p.dropFirst(1, frame.ChannelRecord) // its ABORT
+		p.setFilter(func(frame.Channel) bool { return false })
 		require.NoError(t, r.Bob.Close())
+		p.setFilter(nil)
 		serve(t, newMux(t, r.Peer(t, r.Bob.Identity), nil), echo)
 
 		first := make(chan error)

@@ -35,7 +35,7 @@ type Channel struct {
 
 	mu       sync.Mutex
 	readable sync.Cond
-	writable sync.Cond // also signaled when the channel ends
+	writable sync.Cond // also signaled for those who wait for the end
 	stream   *protocol.Stream
 	closed   bool  // by our application
 	bounced  bool  // a frame was not delivered, and the peer has not been heard since
@@ -192,11 +192,12 @@ func (c *Channel) CloseWrite() error {
 	return c.err
 }
 
-// Close is [Channel.Shutdown] with a limit of 5 seconds.
+// Close is [Channel.Shutdown] with a limit of 5 seconds. It does not wait for a peer that has received
+// all messages and is reported to be gone.
 func (c *Channel) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
-	return c.Shutdown(ctx)
+	return c.close(ctx, c.nothingToWaitFor)
 }
 
 // Shutdown closes both directions, and waits until the peer has acknowledged that or ctx is done. The
@@ -204,12 +205,20 @@ func (c *Channel) Close() error {
 // the peer's process. If ctx is done first, delivery continues in the background for as long as it
 // makes progress and the Mux is open.
 func (c *Channel) Shutdown(ctx context.Context) error {
+	return c.close(ctx, func() bool { return c.err != nil })
+}
+
+// closeInBackground closes the channel without waiting.
+func (c *Channel) closeInBackground() { _ = c.close(context.Background(), func() bool { return true }) }
+
+// close closes the channel, and waits until ctx is done or finished, called with the lock, returns true.
+func (c *Channel) close(ctx context.Context, finished func() bool) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.closed = true
 	c.stream.Close()
 	c.changed()
-	for c.err == nil && ctx.Err() == nil {
+	for !finished() && ctx.Err() == nil {
 		wait(ctx, &c.writable)
 	}
 	c.stream.Abandon(time.Now())
@@ -220,16 +229,26 @@ func (c *Channel) Shutdown(ctx context.Context) error {
 	return fmt.Errorf("channel: some messages have not been acknowledged: %w", cmp.Or(c.err, ctx.Err()))
 }
 
+func (c *Channel) nothingToWaitFor() bool { return c.err != nil || c.bounced && c.stream.Delivered() }
+
 // Abort ends the channel at once, and drops the messages that are still queued. The peer gets
 // [ErrAborted].
 func (c *Channel) Abort() {
 	c.mu.Lock()
 	c.closed = true
 	c.mu.Unlock()
-	c.fail(net.ErrClosed)
+	c.abort(protocol.Aborted, net.ErrClosed)
 }
 
-func (c *Channel) fail(err error) { c.abort(protocol.Aborted, err) }
+// stop aborts the channel. One that is being closed may first go on with that until ctx is done.
+func (c *Channel) stop(ctx context.Context, err error) {
+	c.mu.Lock()
+	for c.closed && !c.nothingToWaitFor() && ctx.Err() == nil {
+		wait(ctx, &c.writable)
+	}
+	c.mu.Unlock()
+	c.abort(protocol.Aborted, err)
+}
 
 // abort ends the channel, with reason for the peer and err for our application.
 func (c *Channel) abort(reason protocol.Reason, err error) {
@@ -314,6 +333,7 @@ func (c *Channel) receive(f frame.Channel, payload []byte) {
 		}
 	case frame.ChannelBounce:
 		c.bounced = true
+		c.writable.Broadcast()
 		if code, _ := f.Bounced(); code == frame.CodeTooLarge {
 			c.recordLimit /= 2
 		}

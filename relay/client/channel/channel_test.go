@@ -193,6 +193,38 @@ func TestOnlyCloseYieldsEOF(t *testing.T) {
 	}
 }
 
+func TestClosingTheClientFinishesClosedChannels(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := relaytest.NewNetwork(t, 1)
+		r := newRig(t, &relaytest.PairOptions{Network: network}, nil)
+		a, b := r.connect(t)
+		network.Set(relaytest.Faults{Delay: 100 * time.Millisecond}, relaytest.Faults{})
+		conn, start := a.NetConn(), time.Now()
+		_, err := conn.Write(make([]byte, 200_000))
+		require.NoError(t, err)
+		require.NoError(t, conn.Close())
+		require.Zero(t, time.Since(start), "net/http closes a connection to enforce a timeout")
+		require.NoError(t, r.Alice.Close())
+		all, err := io.ReadAll(b.NetConn())
+		require.NoError(t, err)
+		require.Len(t, all, 200_000)
+	})
+}
+
+func TestCloseDoesNotWaitForAPeerThatIsGone(t *testing.T) {
+	withTap(t, func(t *testing.T, r *rig, p *tap) {
+		a, _ := r.connect(t)
+		synctest.Wait()
+		p.dropFirst(1, frame.ChannelRecord) // Bob's ABORT
+		require.NoError(t, r.Bob.Close())
+		synctest.Wait()
+		start := time.Now()
+		require.NoError(t, a.Close())
+		require.NoError(t, r.alice.Close())
+		require.Zero(t, time.Since(start))
+	})
+}
+
 func TestMuxEndsWithItsClient(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		_, b := r.connect(t)

@@ -63,8 +63,8 @@ func (d *dialing) reconnected() {
 	}
 }
 
-// fail has nothing to do, since Dial watches the Mux itself.
-func (d *dialing) fail(error) {}
+// stop has nothing to do, since Dial watches the Mux itself.
+func (d *dialing) stop(context.Context, error) {}
 
 func dial(ctx context.Context, t *table, key crypto.PublicKey, service string) (*Channel, error) {
 	if err := t.bind(ctx, t.receive); err != nil {

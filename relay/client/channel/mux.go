@@ -77,36 +77,46 @@ func New(c *client.Client, o *Options) *Mux {
 // farewellTimeout bounds the time that closing a Mux spends on telling its peers.
 const farewellTimeout = time.Second
 
-// run writes on one connection after another until the Mux ends, and then aborts the channels.
+// run sends frames until the Mux ends, and then stops the channels.
 func (m *Mux) run() {
 	defer close(m.done)
-	writing, stop := context.WithCancel(context.Background())
-	defer stop()
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		for first := true; ; first = false {
-			link, err := m.endpoints.Link(m.life)
-			if err != nil {
-				return
-			}
-			if !first {
-				m.dialed.reconnected()
-				m.accepted.reconnected()
-			}
-			m.writer.serve(writing, link)
-		}
+	writing, stopWriting := context.WithCancel(context.Background())
+	var writer sync.WaitGroup
+	writer.Go(func() {
+		defer stopWriting()
+		m.write(writing)
 	})
 
 	<-m.life.Done()
-	m.dialed.close(context.Cause(m.life))
-	m.accepted.close(context.Cause(m.life))
+	closing, cancel := context.WithTimeout(writing, closeTimeout)
+	defer cancel()
+	var tables sync.WaitGroup
+	for _, t := range []*table{m.dialed, m.accepted} {
+		tables.Go(func() { t.close(closing, context.Cause(m.life)) })
+	}
+	tables.Wait()
 	m.writer.finish()
-	defer time.AfterFunc(farewellTimeout, stop).Stop()
-	wg.Wait()
+	defer time.AfterFunc(farewellTimeout, stopWriting).Stop()
+	writer.Wait()
 }
 
-// Close closes all listeners and aborts all channels. To have the last messages of a channel
-// delivered, close that first. Close leaves the client open, and always returns nil.
+// write runs the writer on one connection after another. It takes no new one once the Mux has ended.
+func (m *Mux) write(ctx context.Context) {
+	for first := true; ; first = false {
+		link, err := m.endpoints.Link(m.life)
+		if err != nil {
+			return
+		}
+		if !first {
+			m.dialed.reconnected()
+			m.accepted.reconnected()
+		}
+		m.writer.serve(ctx, link)
+	}
+}
+
+// Close closes all listeners and aborts all open channels. Channels that have been closed get up to
+// 5 seconds to deliver their last messages. Close leaves the client open, and always returns nil.
 func (m *Mux) Close() error {
 	m.end(net.ErrClosed)
 	<-m.done

@@ -32,6 +32,9 @@ func (a Addr) String() string { return a.Key.String() }
 // NetConn returns the channel as a byte stream. Its addresses are of type [Addr], and it also has the
 // method CloseWrite. Unlike with TLS, it remains usable after a deadline has passed. Call NetConn once,
 // and do not use Send or Receive afterwards.
+//
+// As with TCP, its Close returns at once and delivery continues. So close the Mux or the client before
+// the program exits, or use [Channel.Shutdown].
 func (c *Channel) NetConn() net.Conn { return &netConn{c: c} }
 
 type netConn struct {
@@ -109,9 +112,8 @@ func (n *netConn) wrap(op string, err error) error {
 func (n *netConn) CloseWrite() error { return n.wrap("close", n.c.CloseWrite()) }
 
 func (n *netConn) Close() error {
-	err := n.c.Close()
-	_ = n.SetDeadline(time.Time{}) // stops the timers
-	return n.wrap("close", err)
+	n.c.closeInBackground()
+	return n.SetDeadline(time.Time{}) // stops the timers
 }
 
 func (n *netConn) LocalAddr() net.Addr {

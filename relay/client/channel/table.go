@@ -21,11 +21,11 @@ type channelID struct {
 	id   [16]byte
 }
 
-// An entry is a channel, or an attempt to dial one. Its methods do not block.
+// An entry is a channel, or an attempt to dial one. Only stop may block.
 type entry interface {
 	receive(f frame.Channel, payload []byte)
 	reconnected()
-	fail(err error)
+	stop(ctx context.Context, err error)
 }
 
 // A tombstone repeats the ABORT of a channel to a peer that has missed it.
@@ -183,13 +183,15 @@ func (t *table) reconnected() {
 	}
 }
 
-// close fails all entries with err, and refuses new ones.
-func (t *table) close(err error) {
+// close stops all entries with err, and refuses new ones.
+func (t *table) close(ctx context.Context, err error) {
 	t.mu.Lock()
 	t.closed = err
 	t.mu.Unlock()
+	var wg sync.WaitGroup
 	for _, e := range t.all() {
-		e.fail(err)
+		wg.Go(func() { e.stop(ctx, err) })
 	}
+	wg.Wait()
 	t.endpoints.Unbind(t.endpoint)
 }
