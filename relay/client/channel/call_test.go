@@ -190,7 +190,7 @@ func TestCallsAfterTheServerWasKilled(t *testing.T) {
 		serve(t, r.bob, echo)
 		_, err := r.call(t.Context(), "")
 		require.NoError(t, err)
-		time.Sleep(time.Second)             // until the channel is quiet
+		time.Sleep(time.Second) // until the channel is quiet
 		p.setFilter(func(frame.Channel) bool { return false })
 		require.NoError(t, r.Bob.Close())
 		p.setFilter(nil)
