@@ -74,7 +74,7 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 	c := &Client{cfg: config, life: newLifetime(), done: make(chan struct{}), requests: request.NewTable()}
 	cfg := &c.cfg
 	c.count = &counters{trace: cfg.Trace}
-	c.channels = endpoint.NewTable(c.requests, cfg.Identity)
+	c.channels = endpoint.NewTable(c.requests, cfg.Identity, cfg.Logger)
 	c.out = newOutbox(cfg, c.channels.InUse)
 	c.subs = subscription.NewSet(c.requests, cfg.Visible)
 	c.link = newReconnector(cfg, c.out)
@@ -165,7 +165,8 @@ func (c *Client) run() {
 // Close may be called more than once. It returns nil after the Client's goroutines have
 // exited.
 func (c *Client) Close() error {
-	c.channels.Shutdown(ErrClosed)
+	c.channels.Close(ErrClosed)
+	c.channels.Wait() // channels need the connection to tell their peers
 	c.end(ErrClosed)
 	<-c.done
 	return nil

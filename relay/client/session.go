@@ -87,7 +87,6 @@ func (s *session) run(ctx context.Context, started func()) error {
 	cancel()
 	wg.Wait()
 	s.subs.Disconnect()
-	s.channels.Disconnect()
 	return err
 }
 

@@ -284,6 +284,27 @@ func TestSmallPayloadLimit(t *testing.T) {
 	})
 }
 
+func TestTooLargeShrinksRecords(t *testing.T) {
+	withTap(t, func(t *testing.T, r *rig, p *tap) {
+		a, b := r.connect(t)
+		first, bob := p.recorded(frame.ChannelRecord)[0], p.recorded(frame.ChannelAccept)[0].conn
+		header, _ := frame.DecodeBrep(first.message)
+		record, _ := frame.DecodeChannel(header.Payload)
+		bounce := record.Bounce(r.Alice.Key(), frame.CodeTooLarge)
+		answer := frame.Brep{Type: frame.TypeSealed, Flags: frame.FlagEphemeral, Sender: r.Bob.Key(), Payload: bounce.Append(nil)}
+		for range 20 {
+			replay(t, []tapped{{conn: bob, message: answer.Append(nil)}})
+		}
+
+		text := string(make([]byte, 20_000))
+		send(t, a, text)
+		expect(t, b, text)
+		for _, f := range p.recorded(frame.ChannelRecord) {
+			require.LessOrEqual(t, len(f.message), frame.BrepHeaderSize+1024)
+		}
+	})
+}
+
 func countDisconnects(n *atomic.Int32) func(*client.Config) {
 	return func(c *client.Config) {
 		c.Trace = &client.Trace{Disconnected: func(error, time.Duration) { n.Add(1) }}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/hex"
 	"errors"
+	"log/slog"
 	"sync"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -45,26 +46,26 @@ type Link struct {
 // A Table holds the endpoints of a client. It is safe for concurrent use.
 type Table struct {
 	Identity *crypto.Identity
-	Context  context.Context // ends with the client; its cause is the reason
 
 	requests *request.Table
-	cancel   context.CancelCauseFunc
-
-	closing      context.Context // see Hold
-	startClosing context.CancelCauseFunc
-	holders      sync.WaitGroup
+	logger   *slog.Logger
+	life     context.Context // see Hold
+	end      context.CancelCauseFunc
+	holders  sync.WaitGroup
 
 	mu        sync.Mutex
 	receivers map[[16]byte]Receiver
-	link      *Link         // nil until the endpoints are bound on the current connection
+	link      *Link         // the latest connection on which the endpoints were bound, or nil
 	changed   chan struct{} // closed and replaced when link is set
 }
 
 // NewTable returns an empty Table without a connection.
-func NewTable(requests *request.Table, identity *crypto.Identity) *Table {
-	t := &Table{Identity: identity, requests: requests, receivers: make(map[[16]byte]Receiver), changed: make(chan struct{})}
-	t.Context, t.cancel = context.WithCancelCause(context.Background())
-	t.closing, t.startClosing = context.WithCancelCause(t.Context)
+func NewTable(requests *request.Table, identity *crypto.Identity, logger *slog.Logger) *Table {
+	t := &Table{
+		Identity: identity, requests: requests, logger: logger,
+		receivers: make(map[[16]byte]Receiver), changed: make(chan struct{}),
+	}
+	t.life, t.end = context.WithCancelCause(context.Background())
 	return t
 }
 
@@ -120,7 +121,7 @@ func (t *Table) Check(ctx context.Context) error {
 
 // Link waits for a connection on which the endpoints have been bound.
 func (t *Table) Link(ctx context.Context) (*Link, error) {
-	for ctx.Err() == nil && t.Context.Err() == nil {
+	for ctx.Err() == nil {
 		t.mu.Lock()
 		link, changed := t.link, t.changed
 		t.mu.Unlock()
@@ -130,11 +131,7 @@ func (t *Table) Link(ctx context.Context) (*Link, error) {
 		select {
 		case <-changed:
 		case <-ctx.Done():
-		case <-t.Context.Done():
 		}
-	}
-	if t.Context.Err() != nil {
-		return nil, context.Cause(t.Context)
 	}
 	return nil, ctx.Err()
 }
@@ -144,12 +141,18 @@ func (t *Table) Connect(link *Link) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	remaining := len(t.receivers)
+	if remaining > 0 && !link.Supported {
+		t.logger.Warn("client: this relay does not support channels, so listeners cannot be reached and open channels will fail")
+	}
 	if remaining == 0 || !link.Supported {
 		t.setLink(link)
 		return
 	}
 	for endpoint := range t.receivers {
-		_, _ = t.requests.Post(body("bind", endpoint), func(*frame.Response, error) {
+		_, _ = t.requests.Post(body("bind", endpoint), func(_ *frame.Response, err error) {
+			if err != nil && t.life.Err() == nil {
+				t.logger.Warn("client: the relay refused a channel endpoint, so a listener or channel cannot be reached until the next login", "err", err)
+			}
 			t.mu.Lock()
 			defer t.mu.Unlock()
 			if remaining--; remaining == 0 {
@@ -162,13 +165,6 @@ func (t *Table) Connect(link *Link) {
 func (t *Table) setLink(link *Link) {
 	close(t.changed)
 	t.link, t.changed = link, make(chan struct{})
-}
-
-// Disconnect forgets the connection.
-func (t *Table) Disconnect() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.link = nil
 }
 
 // Deliver passes a channel frame to the receiver of its endpoint, if there is one.
@@ -185,25 +181,23 @@ func (t *Table) Deliver(b *frame.Brep) {
 	}
 }
 
-// Hold delays Shutdown until release is called. It returns a context that ends with the Table's, or
-// earlier when Shutdown is called.
+// Hold returns a context that ends with the client, and makes Wait block until release is called.
 func (t *Table) Hold() (ctx context.Context, release func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.closing.Err() != nil {
-		return t.closing, func() {}
+	if t.life.Err() != nil {
+		return t.life, func() {}
 	}
 	t.holders.Add(1)
-	return t.closing, t.holders.Done
+	return t.life, t.holders.Done
 }
 
-// Shutdown ends the contexts of Hold with err, and waits while their users say goodbye to their peers.
-func (t *Table) Shutdown(err error) {
+// Close ends the context of Hold with err as its cause. Frames can still be sent afterwards.
+func (t *Table) Close(err error) {
 	t.mu.Lock()
-	t.startClosing(err)
-	t.mu.Unlock()
-	t.holders.Wait()
+	defer t.mu.Unlock()
+	t.end(err)
 }
 
-// Close ends the Table's context with err.
-func (t *Table) Close(err error) { t.cancel(err) }
+// Wait returns when all callers of Hold have released the Table. It must follow Close.
+func (t *Table) Wait() { t.holders.Wait() }
