@@ -33,7 +33,7 @@ var allowed = []struct {
 	{[]string{"handshake"}, []string{"crypto", "frame"}},
 	{[]string{"transport/ws", "transport/tcp", "transport/udp", "transport/pipe", "transport/transporttest",
 		"transport/proxyproto", "transport/certs"}, []string{"transport"}},
-	{[]string{"inbox/disk", "inbox/nats", "inbox/inboxtest"}, []string{"inbox"}},
+	{[]string{"inbox/disk", "cluster", "inbox/inboxtest"}, []string{"inbox"}},
 	// transport/pipe is for Server.Dial: it imports the standard library alone.
 	{[]string{"relay"}, []string{"transport", "transport/pipe", "inbox", "pubsub", "relay/msg", "relay/internal/"}},
 	{[]string{"relay/msg"}, []string{"inbox"}},
@@ -64,7 +64,8 @@ var allowed = []struct {
 	{[]string{"relay/node"}, []string{"relay", "relay/dialect/", "mesh", "crypto", "frame", "inbox",
 		"transport", "transport/ws", "transport/tcp", "transport/udp", "transport/proxyproto"}},
 	{[]string{"relay/relaytest"}, []string{"relay", "transport", "transport/pipe", "inbox", "crypto", "relay/dialect/brep", "relay/client"}},
-	{[]string{"cluster"}, []string{"relay", "inbox", "pubsub"}},
+	{[]string{"cluster/postgres", "cluster/clustertest", "cluster/nats"}, []string{"cluster", "inbox"}},
+	{[]string{"relay", "relay/internal/", "relay/node"}, []string{"cluster"}},
 	{[]string{"examples/", "cmd/"}, []string{""}},
 }
 
@@ -135,7 +136,8 @@ var owners = map[string]string{
 	"golang.org/x/net/proxy":           "transport/ws",
 	"golang.org/x/net/ipv4":            "transport/udp",
 	"golang.org/x/sys":                 "transport/udp",
-	"github.com/nats-io/nats.go":       "/nats",
+	"github.com/nats-io/nats.go":       "cluster/nats",
+	"github.com/jackc/pgx/v5":          "cluster/postgres",
 	"github.com/pires/go-proxyproto":   "transport/proxyproto",
 	"golang.org/x/term":                "internal/terminal",
 	"github.com/gofrs/flock":           "internal/sharedstate",
