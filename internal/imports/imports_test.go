@@ -104,6 +104,10 @@ var linked = map[string][]string{
 		"filippo.io/edwards25519", "github.com/gorilla/websocket", "github.com/pires/go-proxyproto",
 		"golang.org/x/crypto", "golang.org/x/net", "golang.org/x/sys", "golang.org/x/time",
 	},
+	"cluster/postgres": {
+		"github.com/jackc/pgpassfile", "github.com/jackc/pgservicefile", "github.com/jackc/pgx/v5",
+		"github.com/jackc/puddle/v2", "golang.org/x/sync", "golang.org/x/text",
+	},
 	"internal/terminal":    {"golang.org/x/sys", "golang.org/x/term"},
 	"transport/certs":      {"golang.org/x/crypto", "golang.org/x/net", "golang.org/x/text"},
 	"transport/proxyproto": {"github.com/pires/go-proxyproto"},

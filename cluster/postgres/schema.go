@@ -1,0 +1,87 @@
+package postgres
+
+import (
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+)
+
+// schemaVersion is the version of schema.sql. A change to a released table or function needs a new
+// version, and an upgrade in checkOrCreate.
+const schemaVersion = 1
+
+//go:embed schema.sql
+var schemaSQL string
+
+const codeInsufficientPrivilege = "42501"
+
+// prepareSchema creates the tables if there are none, and otherwise checks that they can be used.
+func (db *DB) prepareSchema(ctx context.Context, s *session) error {
+	conn, err := s.connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = conn.Close(ctx) }()
+	err = pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error { return db.checkOrCreate(ctx, tx) })
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == codeInsufficientPrivilege {
+		return fmt.Errorf("role %q lacks a privilege for schema %q: %s; make it the owner of the schema, or grant it CREATE on the database",
+			conn.Config().User, db.o.Schema, e.Message)
+	}
+	return err
+}
+
+func (db *DB) checkOrCreate(ctx context.Context, tx pgx.Tx) error {
+	schema := pgx.Identifier{db.o.Schema}.Sanitize()
+	if _, err := tx.Exec(ctx, `SELECT pg_advisory_xact_lock($1)`, db.lockID("schema", nil)); err != nil {
+		return err
+	}
+	var exists, hasMeta, hasTables bool
+	err := tx.QueryRow(ctx, `
+		SELECT count(*) > 0, count(*) FILTER (WHERE c.relname = 'meta') > 0, count(c.oid) > 0
+		FROM pg_namespace n LEFT JOIN pg_class c ON c.relnamespace = n.oid
+		WHERE n.nspname = $1`, db.o.Schema).Scan(&exists, &hasMeta, &hasTables)
+	switch {
+	case err != nil:
+		return err
+	case hasMeta:
+		return db.checkSchema(ctx, tx, schema)
+	case hasTables:
+		return fmt.Errorf("schema %q contains tables of another program; choose another schema", db.o.Schema)
+	case !exists:
+		if _, err := tx.Exec(ctx, "CREATE SCHEMA "+schema); err != nil {
+			return err
+		}
+	}
+	// Without USAGE, the server would skip the schema in search_path and give a misleading error.
+	if _, err := tx.Exec(ctx, `SELECT to_regclass($1)`, schema+".meta"); err != nil {
+		return err
+	}
+	_, err = tx.Exec(ctx, fmt.Sprintf("%s\nINSERT INTO meta (version) VALUES (%d)", schemaSQL, schemaVersion))
+	return err
+}
+
+func (db *DB) checkSchema(ctx context.Context, tx pgx.Tx, schema string) error {
+	var version int
+	if err := tx.QueryRow(ctx, "SELECT version FROM "+schema+".meta").Scan(&version); err != nil {
+		return fmt.Errorf("cannot read the version of schema %q: %w", db.o.Schema, err)
+	}
+	if version != schemaVersion {
+		return fmt.Errorf("schema %q has version %d, but this program supports only version %d; use a newer release of sotto",
+			db.o.Schema, version, schemaVersion)
+	}
+	var missing string
+	err := tx.QueryRow(ctx, `
+		SELECT coalesce(string_agg(privilege || ' on ' || relname, ', ' ORDER BY relname, privilege), '')
+		FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace,
+			unnest(ARRAY['SELECT', 'INSERT', 'UPDATE', 'DELETE']) privilege
+		WHERE nspname = $1 AND CASE WHEN relkind = 'r' THEN NOT has_table_privilege(c.oid, privilege) END`,
+		db.o.Schema).Scan(&missing)
+	if err == nil && missing != "" {
+		return fmt.Errorf("role %q lacks privileges in schema %q: %s", tx.Conn().Config().User, db.o.Schema, missing)
+	}
+	return err
+}
