@@ -89,3 +89,16 @@ func TestMemberThatDoesNotReceiveIsEvicted(t *testing.T) {
 	}
 	t.Fatal("the queue is not bounded")
 }
+
+func TestConformance(t *testing.T) {
+	clustertest.Run(t, func(*testing.T) clustertest.Backend {
+		db := clustertest.New()
+		return clustertest.Backend{
+			Node: func() cluster.Cluster { return db.Node() },
+			Break: func(c cluster.Cluster, _ cluster.NodeID) {
+				c.(*clustertest.Node).Disconnect()
+				c.(*clustertest.Node).Reconnect()
+			},
+		}
+	})
+}
