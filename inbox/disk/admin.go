@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -17,21 +16,10 @@ import (
 // what messages hold. Expired entries that have not been purged are included.
 
 // A Recipient summarizes one inbox, including expired messages that have not been purged.
-type Recipient struct {
-	Address  inbox.Address
-	Messages int
-	Bytes    int64 // of data
-	Oldest   time.Time
-}
+type Recipient = inbox.Recipient
 
 // A Message is the metadata of a stored message.
-type Message struct {
-	Seq     uint64
-	From    inbox.Address
-	Bytes   int // of data
-	Stored  time.Time
-	Expires time.Time // zero: never
-}
+type Message = inbox.Message
 
 // Recipients lists all recipients, in order of their addresses.
 func (db *DB) Recipients(ctx context.Context) ([]Recipient, error) {

@@ -1,0 +1,68 @@
+package disk
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+
+	"github.com/sotto-relay/sotto/inbox"
+)
+
+// Export reads the whole store without changing it, for a move to another one. It calls entry for
+// each entry in the order of the puts, including expired and leased ones, and then item for each
+// item of the state. counted tells whether the entry counts towards inbox.Quota.SenderTotal.
+//
+// Export stops at the first error, which includes any damage. The store must not be in use meanwhile.
+func (db *DB) Export(ctx context.Context, entry func(e *inbox.Entry, counted bool) error, item func(bucket string, it inbox.Item) error) error {
+	if err := db.check(ctx); err != nil {
+		return err
+	}
+	bad := func(_ []byte, err error) error {
+		return fmt.Errorf("the store cannot be read completely: %s; restore a backup, or open it once with --quarantine", blame(err))
+	}
+	err := db.scan([]byte{entrySpace}, visitor{bad: bad, use: func(key, body []byte) error {
+		e, isCounted, err := db.exportEntry(key, body)
+		if err != nil {
+			return err
+		}
+		if err := entry(e, isCounted); err != nil {
+			return err
+		}
+		return ctx.Err()
+	}})
+	if err != nil {
+		return err
+	}
+	return db.scan([]byte{stateSpace}, visitor{bad: bad, use: func(key, body []byte) error {
+		if len(key) < 3 {
+			return errDamaged
+		}
+		n, names := int(binary.BigEndian.Uint16(key[1:])), key[3:]
+		if n > len(names) {
+			return errDamaged
+		}
+		if err := item(string(names[:n]), inbox.Item{Key: string(names[n:]), Value: append([]byte{}, body...)}); err != nil {
+			return err
+		}
+		return ctx.Err()
+	}})
+}
+
+func (db *DB) exportEntry(key, body []byte) (e *inbox.Entry, isCounted bool, err error) {
+	h, data, err := parseEntry(body)
+	if err != nil || len(key) != seqKeySize {
+		return nil, false, errDamaged
+	}
+	db.mu.Lock()
+	rec := db.index.Find(h.to, binary.BigEndian.Uint64(key[1:]))
+	db.mu.Unlock()
+	if rec == nil {
+		return nil, false, errDamaged
+	}
+	if h.kind&external == 0 {
+		data = append([]byte{}, data...)
+	} else if data, err = (store{db}).data(rec); err != nil {
+		return nil, false, err
+	}
+	return entry(rec, data), h.kind&counted != 0, nil
+}
