@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"os"
 	"strings"
 	"sync"
@@ -24,6 +25,9 @@ import (
 type Options struct {
 	// Schema is the PostgreSQL schema that holds the tables. The default is "sotto".
 	Schema string
+
+	// Existing makes Open fail instead of creating the tables, for tools that inspect a schema.
+	Existing bool
 
 	// NodeName names this node in logs and in the cluster's status. The default is the host name.
 	NodeName string
@@ -73,6 +77,21 @@ type DB struct {
 
 	current atomic.Pointer[session]
 
+	// loneHolder identifies this DB's leases outside a cluster. It is negative, unlike a node's id.
+	loneHolder int64
+
+	// Each queue uses one connection at a time.
+	puts    [putLanes]queue[*put]
+	edits   queue[[]*edit]
+	writes  queue[*stateWrite]
+	pages   queue[*page]
+	lookups queue[query]
+	scans   queue[query] // reads that may take long
+
+	inboxUsage, stateUsage usage
+	stopMonitor            chan struct{}
+	monitoring             sync.WaitGroup
+
 	mu     sync.Mutex // orders install and Close
 	closed atomic.Bool
 }
@@ -96,6 +115,7 @@ func open(ctx context.Context, url string, o *Options) (_ *DB, err error) {
 	if db.config, err = parseURL(url, db.o.Schema); err != nil {
 		return nil, err
 	}
+	db.initStores()
 	s, err := db.newSession(0)
 	if err != nil {
 		return nil, err
@@ -105,8 +125,76 @@ func open(ctx context.Context, url string, o *Options) (_ *DB, err error) {
 		return nil, err
 	}
 	db.current.Store(s)
+	db.stopMonitor = make(chan struct{})
+	db.monitoring.Go(func() { db.monitor(db.stopMonitor) })
 	return db, nil
 }
+
+// maxLockingBatch limits the batches that take an advisory lock for each operation. By default the
+// server's lock table has room for 64 locks per possible connection.
+const maxLockingBatch = 128
+
+func (db *DB) initStores() {
+	db.loneHolder = -1 - rand.Int64()
+	db.inboxUsage.limit, db.stateUsage.limit = db.o.MaxBytes, db.o.MaxBytes/4
+	for i := range db.puts {
+		db.puts[i] = queue[*put]{maxBatch: maxLockingBatch, run: db.runPuts}
+	}
+	db.edits = queue[[]*edit]{maxBatch: maxLockingBatch, run: db.runEdits}
+	db.writes = queue[*stateWrite]{maxBatch: 256, run: runStateWrites}
+	db.pages = queue[*page]{maxBatch: 512, run: db.runPages}
+	db.lookups = queue[query]{maxBatch: 128, run: runQueries}
+	db.scans = queue[query]{maxBatch: 1, run: runQueries}
+}
+
+// Inbox returns the store of messages. It is also an [inbox.Lister] and an [inbox.DurabilityReporter].
+// Expiry and leases follow this machine's clock, so the clocks of all nodes should be synchronized.
+func (db *DB) Inbox() inbox.Store { return store{db} }
+
+// State returns the store of the relay's other data.
+func (db *DB) State() inbox.State { return state{db} }
+
+// store is the [inbox.Store] of a DB.
+type store struct{ db *DB }
+
+// Durable implements [inbox.DurabilityReporter].
+func (store) Durable() bool { return true }
+
+// Close implements [inbox.Store]. It closes the DB.
+func (st store) Close() error { return st.db.Close() }
+
+// Full reports whether puts are refused because of Options.MaxBytes.
+func (db *DB) Full() bool { return db.inboxUsage.room() <= 0 }
+
+// Err returns why the DB cannot be used at present, or nil. In a cluster, an error lasts until the
+// next Join. Outside one, it lasts until the database answers again.
+func (db *DB) Err() error {
+	s := db.session()
+	if err := db.check(context.Background(), s); err != nil {
+		return err
+	}
+	if err := s.outage.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
+// Damaged returns 0, for relay/metrics. PostgreSQL reports damage as an error, and skips nothing.
+func (db *DB) Damaged() int64 { return 0 }
+
+// check returns the error with which a call that belongs to s must stop, or nil.
+func (db *DB) check(ctx context.Context, s *session) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	if db.closed.Load() {
+		return inbox.ErrClosed
+	}
+	return s.err()
+}
+
+// holder returns the value of entries.leased_by for leases that are taken through s.
+func (db *DB) holder(s *session) int64 { return cmp.Or(int64(s.node), db.loneHolder) }
 
 // session returns the session to which a call that starts now belongs.
 func (db *DB) session() *session { return db.current.Load() }
@@ -133,9 +221,21 @@ func (db *DB) Close() error {
 		return nil
 	}
 	s := db.session()
+	giveUp := time.AfterFunc(s.timeout, func() { s.fail(inbox.ErrClosed) })
+	defer giveUp.Stop()
+	for i := range db.puts {
+		db.puts[i].close()
+	}
+	db.edits.close()
+	db.writes.close()
+	db.pages.close()
+	db.lookups.close()
+	db.scans.close()
 	if s.leave != nil {
 		s.leave()
 	}
+	close(db.stopMonitor)
 	s.close(inbox.ErrClosed)
+	db.monitoring.Wait()
 	return nil
 }

@@ -45,6 +45,10 @@ func (db *DB) setLock(set cluster.Set) int64 {
 	return db.lockID("set", append([]byte{byte(set.Kind)}, addressKey(set.Name)...))
 }
 
+func (db *DB) inboxLock(to inbox.Address) int64 {
+	return db.setLock(cluster.Set{Kind: cluster.Sessions, Name: to})
+}
+
 // queueLocks adds a statement that takes advisory locks until the end of the transaction. It sorts
 // ids. A transaction that takes all its locks in one such statement, before it writes, cannot
 // deadlock on them.

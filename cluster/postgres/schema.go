@@ -31,7 +31,10 @@ func (db *DB) prepareSchema(ctx context.Context, s *session) error {
 		return fmt.Errorf("role %q lacks a privilege for schema %q: %s; make it the owner of the schema, or grant it CREATE on the database",
 			conn.Config().User, db.o.Schema, e.Message)
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return db.recount(ctx, conn)
 }
 
 func (db *DB) checkOrCreate(ctx context.Context, tx pgx.Tx) error {
@@ -49,6 +52,8 @@ func (db *DB) checkOrCreate(ctx context.Context, tx pgx.Tx) error {
 		return err
 	case hasMeta:
 		return db.checkSchema(ctx, tx, schema)
+	case db.o.Existing:
+		return fmt.Errorf("there is no store in schema %q; check the names of the database and the schema", db.o.Schema)
 	case hasTables:
 		return fmt.Errorf("schema %q contains tables of another program; choose another schema", db.o.Schema)
 	case !exists:

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -13,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/sotto-relay/sotto/cluster"
+	"github.com/sotto-relay/sotto/inbox"
 )
 
 // poolSize is the number of connections that a session opens at most for transactions.
@@ -30,6 +32,9 @@ type session struct {
 
 	ctx    context.Context // ends when the session fails; the cause wraps cluster.ErrUnavailable
 	cancel context.CancelCauseFunc
+
+	// outage is why the last operation outside a cluster has failed, or nil.
+	outage atomic.Pointer[error]
 
 	// leave, if set before the session is installed, is called by DB.Close after the last write.
 	leave func()
@@ -117,13 +122,16 @@ func (s *session) close(cause error) {
 
 // use calls f with a connection of the pool, and passes its error through check. The context is
 // not the caller's, because ending it breaks the connection.
-func (s *session) use(f func(context.Context, *pgx.Conn) error) error {
+func (s *session) use(f func(context.Context, *pgx.Conn) error) error { return s.check(s.try(f)) }
+
+// try is like use, but an error has no consequences.
+func (s *session) try(f func(context.Context, *pgx.Conn) error) error {
 	if err := s.err(); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(context.WithValue(s.ctx, mayDial{}, true), s.timeout)
 	defer cancel()
-	return s.check(s.pool.AcquireFunc(ctx, func(c *pgxpool.Conn) error { return f(ctx, c.Conn()) }))
+	return s.pool.AcquireFunc(ctx, func(c *pgxpool.Conn) error { return f(ctx, c.Conn()) })
 }
 
 // newWrite returns a batch for a write transaction. In a cluster it starts with the fence.
@@ -145,6 +153,7 @@ func (s *session) send(b *pgx.Batch) error {
 // unless the server has rolled the transaction back for a reason that joining again would not cure.
 func (s *session) check(err error) error {
 	if err == nil {
+		s.outage.Store(nil)
 		return nil
 	}
 	if s.node != 0 && !isRefusal(err) {
@@ -153,10 +162,15 @@ func (s *session) check(err error) error {
 	if failure := s.err(); failure != nil {
 		return failure
 	}
-	if s.node == 0 && !isRefusal(err) {
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == codeDiskFull {
+		return fmt.Errorf("postgres: %w: %w", inbox.ErrStorageFull, err)
+	}
+	wrapped := fmt.Errorf("postgres: %w", err)
+	if !isRefusal(err) {
+		s.outage.Store(&wrapped)
 		s.pool.Reset() // the other connections are probably broken too
 	}
-	return fmt.Errorf("postgres: %w", err)
+	return wrapped
 }
 
 // isRefusal reports whether the server has refused a statement for its data or for lack of disk space.

@@ -1,0 +1,202 @@
+package postgres
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/sotto-relay/sotto/inbox"
+)
+
+// An edit is a queued change to existing entries of one recipient.
+type edit struct {
+	inbox []byte
+	lock  int64
+	seqs  []int64
+	kind  editKind
+	until int64 // of a lease
+
+	changed []uint64 // the entries that were deleted or leased
+}
+
+type editKind int
+
+const (
+	editDelete editKind = iota
+	editLease
+	editRelease
+)
+
+func (db *DB) newEdit(kind editKind, to inbox.Address, seqs []uint64) *edit {
+	// Numbers beyond a bigint become negative, and so match no entry.
+	return &edit{kind: kind, inbox: addressKey(to), lock: db.inboxLock(to), seqs: column(seqs, func(n uint64) int64 { return int64(n) })}
+}
+
+func (db *DB) edit(ctx context.Context, e *edit) (changed []uint64, err error) {
+	if err := db.edits.do(ctx, db.session(), []*edit{e}, e.size()); err != nil {
+		return nil, err
+	}
+	return e.changed, nil
+}
+
+func (e *edit) size() int { return len(e.seqs) * (8 + len(e.inbox)) }
+
+// Delete implements [inbox.Store].
+func (st store) Delete(ctx context.Context, to inbox.Address, seqs ...uint64) (int, error) {
+	deleted, err := st.db.edit(ctx, st.db.newEdit(editDelete, to, seqs))
+	return len(deleted), err
+}
+
+// Lease implements [inbox.Store].
+func (st store) Lease(ctx context.Context, to inbox.Address, until time.Time, seqs ...uint64) ([]uint64, error) {
+	e := st.db.newEdit(editLease, to, seqs)
+	e.until = nanos(until)
+	leased, err := st.db.edit(ctx, e)
+	slices.Sort(leased)
+	return leased, err
+}
+
+// Release implements [inbox.Store].
+func (st store) Release(ctx context.Context, to inbox.Address, seqs ...uint64) error {
+	_, err := st.db.edit(ctx, st.db.newEdit(editRelease, to, seqs))
+	return err
+}
+
+// purgeBatch is how many entries Purge removes in one transaction.
+const purgeBatch = 64
+
+// Purge implements [inbox.Store]. If several nodes purge at once, one of them reports each entry.
+func (st store) Purge(ctx context.Context, limit int, expired func(*inbox.Entry)) (purged int, err error) {
+	db, s := st.db, st.db.session()
+	if err := db.check(ctx, s); err != nil {
+		return 0, err
+	}
+	for purged < limit {
+		want := min(limit-purged, purgeBatch)
+		due, err := collect(ctx, s, &db.lookups, scanEntry,
+			`SELECT inbox, seq, header FROM entries WHERE due <= $1 AND due < 9223372036854775807 ORDER BY due LIMIT $2`,
+			nanos(db.o.now()), want)
+		if err != nil || len(due) == 0 {
+			return purged, err
+		}
+		edits := column(due, func(e *inbox.Entry) *edit { return db.newEdit(editDelete, e.To, []uint64{e.Seq}) })
+		// Each takes a lock, so leave little room for others in the batch.
+		if err := db.edits.do(ctx, s, edits, maxBatchBytes); err != nil {
+			return purged, err
+		}
+		for i, e := range due {
+			if len(edits[i].changed) > 0 {
+				purged++
+				if expired != nil {
+					expired(e)
+				}
+			}
+		}
+		if len(due) < want {
+			break
+		}
+	}
+	return purged, nil
+}
+
+// scanEntry converts the columns inbox, seq and header.
+func scanEntry(row pgx.CollectableRow) (*inbox.Entry, error) {
+	var key, header []byte
+	var seq int64
+	if err := row.Scan(&key, &seq, &header); err != nil {
+		return nil, err
+	}
+	return parseEntry(key, seq, header)
+}
+
+// The statements look up each entry by its primary key and then change it by its location, which
+// is stable under the inbox's lock. A join or "seq = ANY" could be planned as a scan of the inbox.
+const (
+	deleteEntries = `
+		WITH gone AS (
+			DELETE FROM entries WHERE ctid = ANY (ARRAY (
+				SELECT (SELECT ctid FROM entries WHERE inbox = k.inbox AND seq = k.seq)
+				FROM unnest($1::bytea[], $2::bigint[]) k (inbox, seq)))
+			RETURNING inbox, seq, size
+		)
+		SELECT inbox, array_agg(seq), sum(size), shrink_inbox(inbox, count(*), sum(size)) FROM gone GROUP BY inbox`
+
+	leaseEntries = `
+		UPDATE entries SET leased_until = $5, leased_by = $2
+		WHERE ctid = ANY (ARRAY (
+			SELECT (SELECT ctid FROM entries WHERE inbox = $3 AND seq = k.seq AND due > $1 AND ` + notLeased + `)
+			FROM unnest($4::bigint[]) k (seq)))
+		RETURNING seq`
+
+	releaseEntries = `
+		UPDATE entries SET leased_until = NULL, leased_by = NULL
+		WHERE ctid = ANY (ARRAY (
+			SELECT (SELECT ctid FROM entries WHERE inbox = $1 AND seq = k.seq AND leased_until IS NOT NULL)
+			FROM unnest($2::bigint[]) k (seq)))`
+)
+
+// runEdits commits a batch of edits in one round trip.
+func (db *DB) runEdits(s *session, groups [][]*edit) error {
+	edits := slices.Concat(groups...)
+	b := s.newWrite()
+	queueLocks(b, column(edits, func(e *edit) int64 { return e.lock }))
+	var deletes []*edit
+	for _, e := range edits {
+		switch e.kind {
+		case editDelete:
+			deletes = append(deletes, e)
+		case editLease:
+			b.Queue(leaseEntries, nanos(db.o.now()), db.holder(s), e.inbox, e.seqs, e.until).Query(func(rows pgx.Rows) (err error) {
+				e.changed, err = pgx.AppendRows(e.changed, rows, pgx.RowTo[uint64])
+				return err
+			})
+		case editRelease:
+			b.Queue(releaseEntries, e.inbox, e.seqs)
+		}
+	}
+	var freed int64
+	if len(deletes) > 0 {
+		queueDeletes(b, deletes, &freed)
+	}
+	if err := s.send(b); err != nil {
+		return err
+	}
+	db.inboxUsage.add(-freed)
+	return nil
+}
+
+// queueDeletes adds one statement for all deletes. An entry is credited to the first that names it.
+func queueDeletes(b *pgx.Batch, deletes []*edit, freed *int64) {
+	type entryKey struct {
+		inbox string
+		seq   int64
+	}
+	var keys [][]byte
+	var seqs []int64
+	owners := make(map[entryKey]*edit)
+	for _, e := range deletes {
+		key := string(e.inbox)
+		for _, seq := range e.seqs {
+			if k := (entryKey{key, seq}); owners[k] == nil {
+				owners[k] = e
+				keys, seqs = append(keys, e.inbox), append(seqs, seq)
+			}
+		}
+	}
+	b.Queue(deleteEntries, keys, seqs).Query(func(rows pgx.Rows) error {
+		var key []byte
+		var gone []int64
+		var size int64
+		_, err := pgx.ForEachRow(rows, []any{&key, &gone, &size, nil}, func() error {
+			*freed += size + int64(len(gone))*rowOverhead
+			for _, seq := range gone {
+				e := owners[entryKey{string(key), seq}]
+				e.changed = append(e.changed, uint64(seq))
+			}
+			return nil
+		})
+		return err
+	})
+}

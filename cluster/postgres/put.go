@@ -1,0 +1,220 @@
+package postgres
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/sotto-relay/sotto/cluster"
+	"github.com/sotto-relay/sotto/inbox"
+)
+
+// putLanes is the number of batches of puts that can be in progress, so that one is executed while
+// another waits for the disk. A recipient always uses the same lane.
+const putLanes = 2
+
+// A put is a queued call of Put or Post.
+type put struct {
+	entryRow
+	lock              int64
+	absent, connected inbox.Quota
+	wantsRows         bool
+
+	result inbox.Result
+	rows   []cluster.Row
+}
+
+// Put implements [inbox.Store].
+func (st store) Put(ctx context.Context, e *inbox.Entry, q inbox.Quota, done func(inbox.Result)) {
+	if err := ctx.Err(); err != nil {
+		done(inbox.Result{Err: err})
+		return
+	}
+	st.db.queuePut(st.db.session(), e, &put{absent: q, connected: q}, func(r inbox.Result, _ []cluster.Row) { done(r) })
+}
+
+// post implements [cluster.Member.Post] for the member that owns s.
+func (db *DB) post(s *session, e *inbox.Entry, absent, connected inbox.Quota, done func(inbox.Result, []cluster.Row)) {
+	db.queuePut(s, e, &put{absent: absent, connected: connected, wantsRows: true}, func(r inbox.Result, rows []cluster.Row) {
+		if errors.Is(r.Err, inbox.ErrClosed) && !errors.Is(r.Err, cluster.ErrUnavailable) {
+			r.Err = fmt.Errorf("%w: %w", cluster.ErrUnavailable, r.Err)
+		}
+		done(r, rows)
+	})
+}
+
+func (db *DB) queuePut(s *session, e *inbox.Entry, p *put, done func(inbox.Result, []cluster.Row)) {
+	p.entryRow, p.lock = newEntryRow(e), db.inboxLock(e.To)
+	finish := func(err error) {
+		if err != nil {
+			p.result, p.rows = inbox.Result{Err: err}, nil
+		}
+		done(p.result, p.rows)
+	}
+	if err := db.puts[uint64(p.lock)%putLanes].push(s, p, len(p.header)+len(p.data), finish); err != nil {
+		finish(err)
+	}
+}
+
+// runPuts commits a batch of puts in one round trip.
+func (db *DB) runPuts(s *session, puts []*put) error {
+	slices.SortStableFunc(puts, func(a, b *put) int { return bytes.Compare(a.inbox, b.inbox) })
+	var locks []int64
+	for _, p := range puts {
+		locks = append(locks, p.lock)
+		if p.absent.SenderTotal > 0 || p.connected.SenderTotal > 0 {
+			locks = append(locks, db.lockID("sender", p.sender))
+		}
+	}
+	b := s.newWrite()
+	queueLocks(b, locks)
+	var growth int64
+	b.Queue(`SELECT * FROM put_entries($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13)`,
+		putArguments(nanos(db.o.now()), db.inboxUsage.room(), puts)...,
+	).Query(func(rows pgx.Rows) (err error) {
+		growth, err = scanOutcomes(rows, puts)
+		return err
+	})
+	queueSessionRows(b, puts)
+	if err := s.send(b); err != nil {
+		return err
+	}
+	db.inboxUsage.add(growth)
+	return nil
+}
+
+// putArguments returns the arguments of the SQL function put_entries.
+func putArguments(now, room int64, puts []*put) []any {
+	var quotas []int64
+	offsets := make(map[inbox.Quota]int32)
+	offset := func(q inbox.Quota) int32 {
+		at, ok := offsets[q]
+		if !ok {
+			at = int32(len(quotas))
+			offsets[q] = at
+			limit := func(n int64) int64 { return cmp.Or(max(n, 0), never) }
+			quotas = append(quotas, limit(int64(q.Messages)), limit(q.Bytes), limit(int64(q.PerSender)),
+				limit(q.SenderBytes), limit(int64(q.SenderTotal)), 0)
+			if q.DropOldest {
+				quotas[at+5] = 1
+			}
+		}
+		return at
+	}
+	slots := make(map[[16]byte]int32, len(puts))
+	slot := func(p *put) int32 {
+		pair := [16]byte(p.pair)
+		if slots[pair] == 0 {
+			slots[pair] = int32(len(slots) + 1)
+		}
+		return slots[pair]
+	}
+	absent := column(puts, func(p *put) int32 { return offset(p.absent) })
+	connected := column(puts, func(p *put) int32 { return offset(p.connected) })
+	return []any{
+		now, room, quotas, absent, connected, column(puts, slot),
+		column(puts, func(p *put) []byte { return p.inbox }),
+		column(puts, func(p *put) []byte { return p.pair }),
+		column(puts, func(p *put) []byte { return p.id }),
+		column(puts, func(p *put) []byte { return p.sender }),
+		column(puts, func(p *put) int64 { return p.due }),
+		column(puts, func(p *put) []byte { return p.header }),
+		column(puts, func(p *put) []byte { return p.data }),
+	}
+}
+
+// column returns one value for each row, as an array parameter.
+func column[R, V any](rows []R, value func(R) V) []V {
+	values := make([]V, len(rows))
+	for i, r := range rows {
+		values[i] = value(r)
+	}
+	return values
+}
+
+// refusals maps the outcomes of put_entries to errors.
+var refusals = map[string]error{
+	"too late":     inbox.ErrExpired,
+	"inbox full":   inbox.ErrInboxFull,
+	"sender quota": inbox.ErrSenderQuota,
+	"storage full": inbox.ErrStorageFull,
+}
+
+// scanOutcomes sets the results of puts, and returns by how much the store has grown.
+func scanOutcomes(rows pgx.Rows, puts []*put) (growth int64, err error) {
+	var (
+		i         int
+		outcome   string
+		seq, size pgtype.Int8
+		header    []byte
+	)
+	_, err = pgx.ForEachRow(rows, []any{&i, &outcome, &seq, &size, &header}, func() error {
+		p := puts[i-1]
+		r := &p.result
+		switch outcome {
+		case "stored":
+			r.Seq = uint64(seq.Int64)
+			growth += int64(len(p.data)) + rowOverhead
+		case "repeat":
+			r.Seq, r.Repeat = uint64(seq.Int64), true
+		case "expired", "dropped":
+			e, err := parseEntry(p.inbox, seq.Int64, header)
+			if err != nil {
+				return err
+			}
+			if outcome == "expired" {
+				r.Expired = append(r.Expired, e)
+			} else {
+				r.Dropped = append(r.Dropped, e)
+			}
+			growth -= size.Int64 + rowOverhead
+		default:
+			if r.Err = refusals[outcome]; r.Err == nil {
+				return fmt.Errorf("unknown outcome %q of a put", outcome)
+			}
+		}
+		return nil
+	})
+	return growth, err
+}
+
+// queueSessionRows adds a statement that reads the Sessions sets for the puts that want them.
+func queueSessionRows(b *pgx.Batch, puts []*put) {
+	var keys [][]byte
+	var groups [][]*put // by key
+	for _, p := range puts {
+		if !p.wantsRows {
+			continue
+		}
+		if len(keys) == 0 || !bytes.Equal(keys[len(keys)-1], p.inbox) {
+			keys, groups = append(keys, p.inbox), append(groups, nil)
+		}
+		groups[len(groups)-1] = append(groups[len(groups)-1], p)
+	}
+	if len(keys) == 0 {
+		return
+	}
+	b.Queue(`
+		SELECT k.i, r.node, r.id, r.passive, r.value
+		FROM unnest($1::bytea[]) WITH ORDINALITY k (name, i),
+			LATERAL (SELECT * FROM set_rows WHERE kind = 0 AND name = k.name OFFSET 0) r
+		ORDER BY r.position`, keys,
+	).Query(func(rows pgx.Rows) error {
+		var i, node, id int64
+		var passive bool
+		var value []byte
+		_, err := pgx.ForEachRow(rows, []any{&i, &node, &id, &passive, &value}, func() error {
+			for _, p := range groups[i-1] {
+				p.rows = append(p.rows, cluster.Row{Node: cluster.NodeID(node), ID: uint64(id), Passive: passive, Value: bytes.Clone(value)})
+			}
+			return nil
+		})
+		return err
+	})
+}
