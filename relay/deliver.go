@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/sotto-relay/sotto/relay/internal/clustered"
 	"github.com/sotto-relay/sotto/relay/internal/delivery"
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
 )
@@ -14,7 +15,8 @@ import (
 //
 // Deliver waits until the message is delivered, stored or refused; a refusal is an Outcome,
 // not an error. If ctx is done first, it returns ctx.Err(), and the message may still be
-// delivered or stored. On a closed server it returns [ErrServerClosed].
+// delivered or stored. On a closed server it returns [ErrServerClosed]. A server that is out of its
+// cluster refuses with CodeGoingAway, and may have stored the message nevertheless.
 func (s *Server) Deliver(ctx context.Context, d Dialect, m *Message) (Outcome, error) {
 	if err := s.begin(); err != nil {
 		return Outcome{Code: CodeGoingAway}, err
@@ -23,7 +25,19 @@ func (s *Server) Deliver(ctx context.Context, d Dialect, m *Message) (Outcome, e
 	m.To, m.From = canonical(m.To), canonical(m.From)
 	limits := s.limits.ForDialect(d)
 	sender := &waitingSender{server: s, dialect: d.Name(), quota: quotaOf(&limits), settled: make(chan Receipt, 1)}
-	o := s.router.Send(m, &delivery.Origin{Sender: sender, Flusher: &sender.flusher, Quota: &sender.quota}, time.Time{})
+	origin := &delivery.Origin{Sender: sender, Flusher: &sender.flusher, Quota: &sender.quota}
+	var o Outcome
+	switch parts, err := s.clusterParts(); {
+	case err != nil:
+		o = s.ledger.Refuse(CodeGoingAway)
+	case parts != nil:
+		o = parts.Mail.Send(&clustered.Sender{Waiter: parts.Membership.Within(ctx)}, m, origin, time.Time{})
+		if o.Code == CodeGoingAway && ctx.Err() != nil {
+			return o, ctx.Err()
+		}
+	default:
+		o = s.router.Send(m, origin, time.Time{})
+	}
 	if o.Status != Pending {
 		return o, nil
 	}
@@ -77,14 +91,26 @@ func (s *Server) Waiting(a Address) bool {
 // Waiting at any time.
 func (s *Server) Online(a Address) bool {
 	s.init()
-	return s.router.Online(canonical(a))
+	return s.online(canonical(a))
+}
+
+func (s *Server) online(a Address) bool {
+	if s.router.Online(a) {
+		return true
+	}
+	parts, _ := s.clusterParts()
+	return parts != nil && parts.Locations.Online(a)
 }
 
 // Flush starts a new pass over the inbox of a, to deliver entries whose lease has ended. It
 // does not wait, and does nothing if a has no session.
 func (s *Server) Flush(a Address) {
 	s.init()
-	s.router.Rescan(canonical(a))
+	a = canonical(a)
+	s.router.Rescan(a)
+	if parts, _ := s.clusterParts(); parts != nil {
+		parts.Mail.Rescan(a)
+	}
 }
 
 // Tell passes a notice about a message sent by a to the sessions of a, or to the [Follower]

@@ -30,13 +30,22 @@ func (p *Port) Bind(e Endpoint) error {
 		p.Limited("Endpoints")
 		return &Refusal{Code: CodeQuota, Reason: "too many endpoints"}
 	}
+	if c := p.clustered; c != nil {
+		return c.Claims.SetBound(c, e, true)
+	}
 	return nil
 }
 
 // Unbind undoes Bind. It does nothing if the session has not bound e.
-func (p *Port) Unbind(e Endpoint) { p.server.endpoints.Unbind(p, p.Address(), e) }
+func (p *Port) Unbind(e Endpoint) {
+	p.server.endpoints.Unbind(p, p.Address(), e)
+	if c := p.clustered; c != nil {
+		_ = c.Claims.SetBound(c, e, false) // if this fails, the connection ends
+	}
+}
 
-// Bound reports whether a session holds the endpoint e of a. A Forwarder may call it at any time.
+// Bound reports whether a session of this server holds the endpoint e of a. A Forwarder may call it at
+// any time.
 func (s *Server) Bound(a Address, e Endpoint) bool {
 	_, ok := s.endpoints.Holder(canonical(a), e)
 	return ok
@@ -54,6 +63,9 @@ func (p *Port) SendToEndpoint(e Endpoint, m *Message) Outcome {
 		if r := ask(p, hook, p.identity.sendInfo(m)); r != nil {
 			return s.refuse(r)
 		}
+	}
+	if c := p.clustered; c != nil {
+		return c.Live.SendToEndpoint(c.Waiter, e, m, &p.flusher)
 	}
 	if p.offerToHolder(e, m) {
 		return Outcome{Status: Delivered}
@@ -98,6 +110,13 @@ func (p *Port) offerToHolder(e Endpoint, m *Message) bool {
 // The write happens when the connection via has handled its current batch of messages. If via is
 // nil, it happens on a new goroutine, and the caller may hold locks.
 func (p *Port) Offer(m *Message, via *Port) bool {
+	if via == nil {
+		return p.offer(m, nil)
+	}
+	return p.offer(m, &via.flusher)
+}
+
+func (p *Port) offer(m *Message, f *sendq.Flusher) bool {
 	if m.From == (Address{}) && p.muted.Load() { // see consultFor
 		return false
 	}
@@ -107,8 +126,8 @@ func (p *Port) Offer(m *Message, via *Port) bool {
 	}
 	switch {
 	case result != sendq.NeedsFlush:
-	case via != nil:
-		via.flusher.Schedule(&p.queue)
+	case f != nil:
+		f.Schedule(&p.queue)
 	default:
 		go p.queue.Flush()
 	}

@@ -32,7 +32,7 @@ func (e *portEvents) Notify(n Notice, f *sendq.Flusher) {
 
 // Settled flushes the session's replies only after it has returned and released its own locks.
 func (e *portEvents) Settled(r Receipt) {
-	if s, ok := e.session.(Settler); ok {
+	if s, ok := e.session.(Settler); ok && e.port().clusterLost() == nil {
 		if e.flusher.Hold() {
 			defer e.flusher.Release()
 		}

@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"bytes"
 	"time"
 
 	"github.com/sotto-relay/sotto/relay/internal/fanout"
@@ -30,6 +31,10 @@ func (p *Port) join(a Address, watch bool, confirm func(members int)) error {
 	if r := p.askToJoin(p.server.Policy.Join, a); r != nil {
 		return r
 	}
+	// A blind peer subscribes to thousands of keys at once, and is told no sizes.
+	if c := p.clustered; c != nil && a.Realm != RealmBlind {
+		return c.Groups.Join(c, a, watch, confirm)
+	}
 	return p.server.groups.Join(&p.member, a, watch, confirm)
 }
 
@@ -37,7 +42,19 @@ func (p *Port) join(a Address, watch bool, confirm func(members int)) error {
 func (p *Port) Member(a Address) bool { return p.server.groups.Has(&p.member, a) }
 
 // Leave removes the session from the group a, if it is a member.
-func (p *Port) Leave(a Address) { p.server.groups.Leave(&p.member, a) }
+func (p *Port) Leave(a Address) {
+	p.server.groups.Leave(&p.member, a)
+	if c := p.clustered; c != nil {
+		c.Groups.Changed(p.Lead(a))
+	}
+}
+
+func (p *Port) leaveGroups() {
+	if c := p.clustered; c != nil {
+		defer c.Groups.Changed(p.server.groups.Names(&p.member)...)
+	}
+	p.server.groups.LeaveAll(&p.member)
+}
 
 // PublishOptions are the options of [Port.Publish].
 type PublishOptions struct {
@@ -60,6 +77,9 @@ type PublishOptions struct {
 // Publish sets m.From. If the group has members, it also sets m.To to the group's current
 // name (see [Port.Move]), which the caller may retain. The error is a [*Refusal] from the
 // policy.
+//
+// In a cluster, all nodes deliver publications in the same order, after Publish has returned. The
+// number and Each cover only this node, and with Each, Publish waits for the delivery.
 func (p *Port) Publish(m *Message, o PublishOptions) (n int, err error) {
 	m.From = p.Address()
 	if r := p.askToPublish(m); r != nil {
@@ -73,7 +93,23 @@ func (p *Port) Publish(m *Message, o PublishOptions) (n int, err error) {
 	if each := o.Each; each != nil {
 		options.Each = func(m *fanout.Member) { each(m.Conn.(*portEvents).session) }
 	}
+	if c := p.clustered; c != nil {
+		return c.Groups.Publish(c, m, options)
+	}
 	return p.server.groups.Publish(&p.publisher, m, options), nil
+}
+
+// Published returns the outcome of m, which [Port.Publish] or [Port.PublishTopic] has just accepted,
+// for a session that confirms publications to its peer. That is Delivered or, in a cluster, Pending:
+// the session's [Settler] then learns when all nodes are certain to get m.
+func (p *Port) Published(m *Message) Outcome {
+	delivered := Outcome{Status: Delivered}
+	if p.clustered == nil {
+		return delivered
+	}
+	receipt := Receipt{To: owned(m.To), ID: m.ID, Flags: m.Flags, Note: bytes.Clone(m.Note), Outcome: delivered}
+	p.clustered.Membership.Bus.Then(func() { p.events().Settled(receipt) })
+	return Outcome{Status: Pending}
 }
 
 // Lead resolves a group name through any aliases (see [Port.Move]). It returns a itself if
@@ -101,6 +137,9 @@ func (p *Port) Move(from, to Address, grace time.Duration) (lead Address, err er
 			return to, r
 		}
 	}
+	if c := p.clustered; c != nil {
+		return c.Aliases.Move(c, from, to, grace)
+	}
 	return p.server.groups.Move(&p.member, from, to, grace)
 }
 
@@ -115,8 +154,25 @@ func (p *Port) Match(game Address) error {
 	if r := p.askToJoin(p.server.Policy.Match, game); r != nil {
 		return r
 	}
+	if c := p.clustered; c != nil {
+		return c.Games.Match(c, game)
+	}
 	return p.server.games.Match(&p.member, game)
 }
 
 // CancelMatch removes the session from the queue for game, if it is in it.
-func (p *Port) CancelMatch(game Address) { p.server.games.Cancel(&p.member, game) }
+func (p *Port) CancelMatch(game Address) {
+	if c := p.clustered; c != nil {
+		c.Games.Cancel(c, game)
+	} else {
+		p.server.games.Cancel(&p.member, game)
+	}
+}
+
+func (p *Port) cancelMatches() {
+	if c := p.clustered; c != nil {
+		c.Games.CancelAll(c)
+	} else {
+		p.server.games.CancelAll(&p.member)
+	}
+}

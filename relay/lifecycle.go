@@ -47,6 +47,12 @@ func (p *Port) closeWithin(ctx context.Context, err error) {
 	if !p.ending.CompareAndSwap(false, true) {
 		return
 	}
+	if c := p.clustered; c != nil {
+		_ = c.Membership.Check(err) // the backlog reader may be the first to notice
+		if cause := p.clusterLost(); cause != nil {
+			err = unavailable(cause) // any other reason may be a result of that, and look final
+		}
+	}
 	s, r := p.server, AsRefusal(err)
 	p.err = err
 	p.cancel()
@@ -65,6 +71,9 @@ func (p *Port) closeWithin(ctx context.Context, err error) {
 
 	p.recipient.Close()
 	p.queue.ReleaseBudget()
+	if c := p.clustered; c != nil {
+		c.Claims.Release(c)
+	}
 	if c, ok := p.conn.(lingerer); ok && (r.Code == CodeTooLarge || r.Code == CodeQuota) {
 		c.Linger(sendq.CloseTimeout) // the peer is probably still sending, and a reset would hide the reason
 	}
@@ -87,9 +96,9 @@ func (p *Port) closeSession() {
 		p.session.Close(p.err) // may reply
 	}
 	s.endpoints.UnbindAll(p)
-	s.groups.LeaveAll(&p.member)
-	s.games.CancelAll(&p.member)
-	s.watches.Remove(&p.member)
+	p.leaveGroups()
+	p.cancelMatches()
+	p.endPresence()
 	s.topics.UnsubscribeAll(&p.member)
 	if a, ok := p.recipient.Address(); ok {
 		s.rates.Save(p.source, a, p.reader.rates)

@@ -55,11 +55,7 @@ func (p *Port) Claim(c Claim) error {
 
 // attach carries out a claim that the policy has granted. With moves, the session has another
 // address.
-func (p *Port) attach(c *Claim, moves bool, grant Grant) error {
-	if p.flusher.Hold() {
-		defer p.flusher.Release()
-	}
-	s := p.server
+func (p *Port) attach(c *Claim, moves bool, grant Grant) (err error) {
 	p.queue.SetOptions(sendq.Options{Acks: c.Acks, MessageBytes: c.MessageBytes, Announce: c.Announce})
 	if c.Unproven {
 		p.Unproven(0)
@@ -70,33 +66,56 @@ func (p *Port) attach(c *Claim, moves bool, grant Grant) error {
 		Reject: c.InUse == Reject, Share: c.InUse == Share, Secondary: c.Secondary, Unproven: c.Unproven,
 	}
 	if claim.Latest {
-		claim.Rank = s.conns.sequence.Add(1)
+		claim.Rank = p.server.conns.sequence.Add(1)
 	}
-	if moves {
-		if err := p.recipient.Vacate(claim); err != nil {
-			return err
+	attach := func() error {
+		if p.flusher.Hold() {
+			defer p.flusher.Release()
 		}
-		s.endpoints.UnbindAll(p)
-		s.games.CancelAll(&p.member)
-		s.watches.Remove(&p.member)
-		s.groups.VisibilityChanged(&p.member)
+		return p.recipient.Attach(claim, func() { p.attached(c, grant) })
 	}
-	err := p.recipient.Attach(claim, func() {
-		p.login.weak, p.login.acks, p.login.token = c.Weak, c.Acks, c.Token
-		p.applyGrant(grant)
-		p.Ready()
-		s.quotas.register(c.Address.Realm, p.binding)
-		s.rates.Restore(p.source, p.Address(), &p.reader.rates)
-		s.trace(func(t *Trace) {
-			if t.Claimed != nil {
-				t.Claimed(p.Info(), p.Address())
-			}
-		})
-	})
-	if err != nil && moves { // the address was contested just now, and the old one is gone
+	switch {
+	case p.clustered != nil:
+		err = p.clustered.Claims.Claim(p.clustered, claim, p.vacate, attach)
+	case moves:
+		if err = p.recipient.MayMove(claim); err == nil {
+			p.vacate()
+			err = attach()
+		}
+	default:
+		err = attach()
+	}
+	if _, has := p.recipient.Address(); moves && !has { // the address was contested just now, and the old one is gone
 		p.End(err)
 	}
 	return err
+}
+
+// vacate gives up the session's address, and what depends on it.
+func (p *Port) vacate() {
+	if p.flusher.Hold() {
+		defer p.flusher.Release()
+	}
+	p.recipient.Vacate()
+	p.server.endpoints.UnbindAll(p)
+	p.cancelMatches()
+	p.endPresence()
+	p.updateRosters()
+}
+
+// attached is called when the session has got the address that c asks for.
+func (p *Port) attached(c *Claim, grant Grant) {
+	s := p.server
+	p.login.weak, p.login.acks, p.login.token = c.Weak, c.Acks, c.Token
+	p.applyGrant(grant)
+	p.Ready()
+	s.quotas.register(c.Address.Realm, p.binding)
+	s.rates.Restore(p.source, p.Address(), &p.reader.rates)
+	s.trace(func(t *Trace) {
+		if t.Claimed != nil {
+			t.Claimed(p.Info(), p.Address())
+		}
+	})
 }
 
 // claimAgain is Claim for the address that the session has.
@@ -106,7 +125,11 @@ func (p *Port) claimAgain(c *Claim) error {
 			return err
 		}
 	}
-	p.recipient.Strengthen(c.Strength)
+	if cs := p.clustered; cs == nil {
+		p.recipient.Strengthen(c.Strength)
+	} else if err := cs.Claims.Strengthen(cs, c.Strength); err != nil {
+		return err
+	}
 	if c.Confirm != nil {
 		c.Confirm(p.Queued(c.Address))
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/sotto-relay/sotto/internal/deadline"
 	"github.com/sotto-relay/sotto/relay/internal/admit"
+	"github.com/sotto-relay/sotto/relay/internal/clustered"
 	"github.com/sotto-relay/sotto/relay/internal/delivery"
 	"github.com/sotto-relay/sotto/relay/internal/fanout"
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
@@ -47,6 +48,7 @@ type Port struct {
 	recipient delivery.Session
 	member    fanout.Member
 	publisher fanout.Publisher
+	clustered *clustered.Session // nil without a Cluster
 
 	ending atomic.Bool
 	muted  atomic.Bool   // replies are dropped until the session is closed; see consultFor
@@ -54,7 +56,7 @@ type Port struct {
 	err    error         // why it did; set before ended is closed
 }
 
-func newPort(s *Server, c transport.Conn, b *binding, id *identity, source netip.Prefix, gate *admit.Gate) *Port {
+func newPort(s *Server, c transport.Conn, b *binding, id *identity, source netip.Prefix, gate *admit.Gate, parts *clustered.Parts) *Port {
 	p := &Port{server: s, conn: c, identity: id, source: source, gate: gate, binding: b, ended: make(chan struct{})}
 	p.ctx, p.cancel = context.WithCancel(hostContext(c))
 	p.login.token, _ = c.Value(transport.TokenKey).(string)
@@ -64,6 +66,10 @@ func newPort(s *Server, c transport.Conn, b *binding, id *identity, source netip
 	p.origin = delivery.Origin{Sender: p.events(), Flusher: &p.flusher, Quota: &b.quota}
 	p.member = fanout.Member{Conn: p.events(), Queue: &p.queue, Flusher: &p.flusher, Limits: &b.fanout}
 	p.publisher = fanout.Publisher{Ledger: &s.ledger, Flusher: &p.flusher}
+	if parts != nil {
+		p.clustered = &clustered.Session{Parts: parts, Opened: id.opened, Recipient: &p.recipient, Member: &p.member}
+		p.clustered.Waiter = p.events()
+	}
 	p.reader.init(p)
 	return p
 }
@@ -99,13 +105,20 @@ func (p *Port) SetForm(form uint8) { p.queue.SetForm(form) }
 // Unproven marks the peer's network address as unvalidated, to prevent traffic
 // amplification. Until Prove is called, the peer is sent nothing from the inbox, and at most
 // credit bytes of other data. Anything more is stored if possible, and otherwise dropped.
-func (p *Port) Unproven(credit int) { p.queue.SetCredit(true, credit) }
+func (p *Port) Unproven(credit int) { p.setCredit(true, credit) }
 
 // Credit allows n more bytes to be sent to an unproven peer.
 func (p *Port) Credit(n int) { p.queue.AddCredit(n) }
 
 // Prove lifts the restrictions of [Port.Unproven].
-func (p *Port) Prove() { p.queue.SetCredit(false, 0) }
+func (p *Port) Prove() { p.setCredit(false, 0) }
+
+func (p *Port) setCredit(unproven bool, credit int) {
+	p.queue.SetCredit(unproven, credit)
+	if c := p.clustered; c != nil {
+		c.Claims.SetUnproven(c, unproven)
+	}
+}
 
 // Reply queues a copy of msg for the peer, without blocking. If queued replies exceed
 // ControlBytes, the connection is closed. Replies made while it is closing may be lost.
@@ -140,8 +153,8 @@ func (p *Port) Limited(limit string) { p.server.limited(p.identity.dialect, limi
 // Info describes the connection.
 func (p *Port) Info() ConnInfo { return p.identity.info() }
 
-// Online reports whether any session has the address a.
-func (p *Port) Online(a Address) bool { return p.server.router.Online(a) }
+// Online reports whether any session has the address a. In a cluster it may wait for the database.
+func (p *Port) Online(a Address) bool { return p.server.online(a) }
 
 // RemoteAddr is the peer's address.
 func (p *Port) RemoteAddr() net.Addr { return p.conn.RemoteAddr() }
@@ -154,7 +167,8 @@ func (p *Port) Source() netip.Prefix { return p.source }
 
 // Shared returns the value that all sessions of the server share under key, calling create
 // if there is none. Concurrent callers may each call create, but all get the same value. The
-// key must be comparable. See also [Follower] and [Screener].
+// key must be comparable. See also [Follower] and [Screener]. A server that loses its cluster
+// discards the values, after all sessions have ended.
 func (p *Port) Shared(key any, create func() any) any {
 	v, ok := p.server.shared.Load(key)
 	if !ok {

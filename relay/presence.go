@@ -11,9 +11,29 @@ func (p *Port) SetVisible(visible bool) {
 		return
 	}
 	was := p.member.Visible()
-	if p.server.watches.SetVisible(&p.member, visible); was != visible {
-		p.server.groups.VisibilityChanged(&p.member)
+	p.server.watches.SetVisible(&p.member, visible)
+	if c := p.clustered; c != nil {
+		c.Presence.Changed(p.Address())
 	}
+	if was != visible {
+		p.updateRosters()
+	}
+}
+
+// updateRosters follows a change of the session's visibility.
+func (p *Port) updateRosters() {
+	p.server.groups.VisibilityChanged(&p.member)
+	if c := p.clustered; c != nil {
+		c.Groups.Changed(p.server.groups.Names(&p.member)...)
+	}
+}
+
+// endPresence ends the session's watches and its visibility.
+func (p *Port) endPresence() {
+	if a, visible := p.member.VisibleAs(); visible && p.clustered != nil {
+		defer p.clustered.Presence.Changed(a)
+	}
+	p.server.watches.Remove(&p.member)
 }
 
 // JoinWatching is like [Port.Join], but the session also gets a NoticeRoster with the group's whole
@@ -24,7 +44,7 @@ func (p *Port) JoinWatching(a Address, confirm func(members int)) error {
 }
 
 // Watch asks for a NoticeOnline or NoticeOffline whenever a gets its first visible session at this
-// server, or loses its last. confirm is called with the current state before any notice. It runs
+// server or in its cluster, or loses its last. confirm is called with the current state before any notice. It runs
 // under a lock and must call nothing but [Port.Reply].
 //
 // The error is a [*Refusal], with CodeQuota or from Policy.Send.
@@ -33,6 +53,9 @@ func (p *Port) Watch(a Address, confirm func(online bool)) error {
 		if r := ask(p, hook, p.identity.sendInfo(&Message{From: p.Address(), To: a})); r != nil {
 			return r
 		}
+	}
+	if c := p.clustered; c != nil {
+		return c.Presence.Watch(c, a, confirm)
 	}
 	return p.server.watches.Watch(&p.member, a, confirm)
 }

@@ -9,10 +9,23 @@ import (
 )
 
 func quotaOf(l *DialectLimits) delivery.Quota {
-	return delivery.Quota{TTL: l.InboxTTL, Quota: inbox.Quota{
+	q := inbox.Quota{
 		Messages: l.InboxMessages, Bytes: l.InboxBytes, SenderBytes: l.InboxSenderBytes,
 		PerSender: l.InboxPerSender, SenderTotal: l.SenderTotal, DropOldest: l.DropOldest,
+	}
+	messages, bytes := l.OutboxMessages, int64(l.OutboxBytes)
+	return delivery.Quota{TTL: l.InboxTTL, Quota: q, Connected: inbox.Quota{
+		Messages: raise(q.Messages, messages), Bytes: raise(q.Bytes, bytes), SenderBytes: raise(q.SenderBytes, bytes),
+		PerSender: raise(q.PerSender, messages), SenderTotal: raise(q.SenderTotal, messages), DropOldest: q.DropOldest,
 	}}
+}
+
+// raise adds n to a limit, unless that is absent or would overflow.
+func raise[T int | int64](limit, n T) T {
+	if limit <= 0 {
+		return limit
+	}
+	return max(limit, limit+n)
 }
 
 // realmQuotas remembers the inbox quota of the dialect whose sessions have addresses in each realm.
@@ -33,11 +46,12 @@ func (p *Port) arrivalQuota(realm Realm) *delivery.Quota {
 	if set == (delivery.Quota{}) {
 		return q
 	}
-	return &delivery.Quota{TTL: positiveOr(set.TTL, q.TTL), Quota: inbox.Quota{
+	merged := inbox.Quota{
 		Messages: positiveOr(set.Messages, q.Messages), Bytes: positiveOr(set.Bytes, q.Bytes),
 		PerSender: positiveOr(set.PerSender, q.PerSender), SenderBytes: positiveOr(set.SenderBytes, q.SenderBytes),
 		SenderTotal: positiveOr(set.SenderTotal, q.SenderTotal), DropOldest: set.DropOldest || q.DropOldest,
-	}}
+	}
+	return &delivery.Quota{TTL: positiveOr(set.TTL, q.TTL), Quota: merged, Connected: merged}
 }
 
 func positiveOr[T ~int | ~int64](v, fallback T) T { return cmp.Or(max(v, 0), fallback) }

@@ -229,6 +229,29 @@ func (r *reader) takeTokens(bucket *rate.Limiter, n int, limit string) bool {
 	return r.pause(delay)
 }
 
+// waitFor waits until ready can be received from, within a serialized call. It returns false if the
+// connection ends first.
+func (r *reader) waitFor(ready <-chan struct{}) bool {
+	select {
+	case <-ready:
+		return true
+	default:
+	}
+	if r.receiving { // on the reading goroutine; see pause
+		r.throttled.Store(true)
+		r.endBatch()
+		defer r.beginBatch()
+		r.paused.Store(true)
+		defer r.paused.Store(false)
+	}
+	select {
+	case <-ready:
+		return true
+	case <-r.port.ctx.Done():
+		return false
+	}
+}
+
 // pause waits for d. It returns false if the connection ends first.
 func (r *reader) pause(d time.Duration) bool {
 	if r.resume == nil {

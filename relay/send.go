@@ -2,6 +2,7 @@ package relay
 
 import (
 	"context"
+	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/relay/internal/delivery"
@@ -11,12 +12,18 @@ import (
 // relay or the inbox. It waits only for Policy.Send. If the status is Pending, the final
 // outcome is reported through [Settler]. Send does not retain m, so a session can reuse one
 // Message to avoid allocations.
+//
+// In a cluster, every message that can be stored is, and Send also waits while too many are pending.
+// The final outcome for a connected recipient is Delivered, followed by a NoticeStored.
 func (p *Port) Send(m *Message) Outcome {
 	m.From = p.Address()
 	if hook := p.server.Policy.Send; hook != nil {
 		if r := ask(p, hook, p.identity.sendInfo(m)); r != nil {
 			return p.server.refuse(r)
 		}
+	}
+	if c := p.clustered; c != nil {
+		return c.Mail.Send(&c.Sender, m, &p.origin, p.reader.receivedAt())
 	}
 	return p.server.router.Send(m, &p.origin, p.reader.receivedAt())
 }
@@ -32,6 +39,12 @@ func (p *Port) Arrive(m *Message) Outcome {
 	if r := p.askAboutArrival(m); r != nil {
 		return p.server.ledger.Refuse(r.Code)
 	}
+	if c := p.clustered; c != nil {
+		if !m.SecondaryOnly && !p.Online(m.To) {
+			return p.server.ledger.Refuse(CodeNotHere)
+		}
+		return c.Mail.Send(&c.Sender, m, p.arrivalOrigin(m.To.Realm), time.Time{})
+	}
 	return p.server.router.SendLocal(m, p.arrivalOrigin(m.To.Realm))
 }
 
@@ -46,6 +59,11 @@ func (p *Port) Keep(m *Message) Outcome {
 	}
 	if r := p.askAboutArrival(m); r != nil {
 		return p.server.ledger.Refuse(r.Code)
+	}
+	if c := p.clustered; c != nil {
+		stored := *m
+		stored.StoreFirst = true
+		return c.Mail.Send(&c.Sender, &stored, p.arrivalOrigin(m.To.Realm), time.Time{})
 	}
 	return p.server.router.Store(m, p.arrivalOrigin(m.To.Realm))
 }

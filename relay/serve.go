@@ -74,6 +74,9 @@ func (h *handler) HandleConn(c transport.Conn) {
 
 // Admit implements [transport.Admitter].
 func (h *handler) Admit(remote net.Addr) error {
+	if _, err := h.server.clusterParts(); err != nil {
+		return unavailable(err)
+	}
 	if r := h.server.admit(h.binding, Source(remote), h.binding.gate.Check); r != nil {
 		return r
 	}
@@ -115,11 +118,16 @@ func (s *Server) open(c transport.Conn, b *binding) (*Port, error) {
 	if r := s.admit(b, source, gate.Enter); r != nil {
 		return nil, s.reject(c, id, r)
 	}
+	parts, err := s.clusterParts()
+	if err != nil {
+		gate.Leave(source)
+		return nil, s.reject(c, id, unavailable(err))
+	}
 	if s.begin() != nil {
 		gate.Leave(source)
 		return nil, s.reject(c, id, &Refusal{Code: CodeGoingAway})
 	}
-	p := newPort(s, c, b, id, source, gate)
+	p := newPort(s, c, b, id, source, gate, parts)
 	draining := s.conns.add(p)
 	s.trace(func(t *Trace) {
 		if t.Opened != nil {
@@ -128,6 +136,8 @@ func (s *Server) open(c transport.Conn, b *binding) (*Port, error) {
 	})
 	if draining {
 		p.End(&Refusal{Code: CodeGoingAway})
+	} else if err := p.clusterLost(); err != nil { // just now, before p was in the registry
+		p.loseCluster(err)
 	}
 	return p, nil
 }

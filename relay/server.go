@@ -7,10 +7,12 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sotto-relay/sotto/cluster"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/budget"
 	"github.com/sotto-relay/sotto/internal/memlimit"
 	"github.com/sotto-relay/sotto/relay/internal/admit"
+	"github.com/sotto-relay/sotto/relay/internal/clustered"
 	"github.com/sotto-relay/sotto/relay/internal/delivery"
 	"github.com/sotto-relay/sotto/relay/internal/endpoint"
 	"github.com/sotto-relay/sotto/relay/internal/fanout"
@@ -46,6 +48,11 @@ type Server struct {
 	// Mesh forwards messages to recipients at other relays. If nil, all recipients without a
 	// local session count as offline.
 	Mesh Forwarder
+
+	// Cluster, if not nil, makes the server one of several nodes that act as one relay. Inbox and
+	// State are then replaced with those of the Cluster, and Mesh must be nil. The server does not
+	// close it. See [Server.Ready], and docs/cluster.md for what remains per node.
+	Cluster cluster.Cluster
 
 	// Policy decides what sessions may do. The zero value allows everything.
 	Policy Policy
@@ -92,10 +99,11 @@ type Server struct {
 	ledger    ledger.Ledger
 	counters  counters
 	quotas    realmQuotas
-	shared    sync.Map // see Port.Shared
+	shared    sync.Map        // see Port.Shared
+	node      *clustered.Node // nil without a Cluster
 }
 
-// init builds the parts. It starts nothing.
+// init builds the parts. It starts nothing, except that it joins the Cluster.
 func (s *Server) init() { s.initOnce.Do(s.build) }
 
 func (s *Server) build() {
@@ -111,20 +119,29 @@ func (s *Server) build() {
 	s.load.MemoryLimit, s.load.Changed = memlimit.Limit(), s.tierChanged
 	s.watches.Hides = s.screens
 	s.groups = fanout.NewGroups(fanout.GroupsConfig{Tasks: s.tasks, Aliases: s.limits.Aliases, Limited: limited})
-	s.topics = fanout.NewTopics(fanout.TopicsConfig{
+	topics := fanout.TopicsConfig{
 		Context: s.ctx, State: s.State, Tasks: s.tasks, Log: s.log, Limited: limited, Failed: s.counters.ignore,
 		RetainedValues: s.limits.RetainedValues, RetainedBytes: s.limits.RetainedBytes, FlushBytes: s.limits.FlushBytes,
-	})
-	if s.State == nil { // after the topics, which need no second copy in memory
+	}
+	var broadcast func(Address, Notice)
+	switch {
+	case s.Cluster != nil:
+		s.node, broadcast = new(clustered.Node), (*clusterEvents)(s).broadcast
+		s.Inbox, s.State = s.Cluster.Inbox(), s.node.State()
+		topics.State, topics.Shared = nil, true
+	case s.State == nil: // the topics do without, since they need no second copy in memory
 		s.State = defaultState{inbox.NewMemoryState(&inbox.MemoryOptions{MaxBytes: s.limits.StateBytes}), limited}
 	}
+	s.topics = fanout.NewTopics(topics)
 	s.router = delivery.New(delivery.Config{
 		Context: s.ctx, Inbox: s.Inbox, State: s.State, Remotes: remotesOf(s), Extension: s.extension,
-		Ledger: &s.ledger, Budget: s.transit, Tasks: s.tasks, Log: s.log,
+		Ledger: &s.ledger, Budget: s.transit, Tasks: s.tasks, Log: s.log, Broadcast: broadcast,
 		FlushBytes: s.limits.FlushBytes, AckTimeout: s.limits.AckTimeout,
 		TakeoverBurst: s.limits.TakeoverBurst, TakeoverInterval: s.limits.TakeoverInterval,
 	})
-	if s.Inbox != nil {
+	if s.node != nil {
+		s.joinCluster()
+	} else if s.Inbox != nil {
 		if n, _, err := s.Inbox.Totals(s.ctx); err == nil {
 			s.ledger.Move(ledger.Found, ledger.Stored, n)
 		}
@@ -167,8 +184,8 @@ func (s *Server) Drain(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// Shutdown calls Drain, stops the Forwarder, and waits for all goroutines of the server to
-// end. It returns the error of Drain.
+// Shutdown calls Drain, stops the Forwarder, leaves the Cluster, and waits for all goroutines of
+// the server to end. It returns the error of Drain.
 func (s *Server) Shutdown(ctx context.Context) error {
 	err := s.Drain(ctx)
 	s.tasks.Close()
@@ -177,6 +194,9 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	}
 	s.groups.Stop()
 	s.tasks.Wait()
+	if s.node != nil {
+		s.node.Stop()
+	}
 	s.cancel()
 	return err
 }

@@ -5,6 +5,8 @@ import (
 	"iter"
 	"net/netip"
 	"time"
+
+	"github.com/sotto-relay/sotto/relay/internal/clustered"
 )
 
 // A SessionInfo is a snapshot of a session.
@@ -51,11 +53,24 @@ const kickGrace = 50 * time.Millisecond
 // Kick ends the selected sessions, for example to revoke access. It waits until their
 // addresses are released and their connections closed, and returns their number. If why is
 // nil, CodeDenied is used.
+//
+// In a cluster, the other nodes end their matching sessions shortly afterwards, unless who.Conn is
+// set. Those are not counted.
 func (s *Server) Kick(who Match, why *Refusal) int {
 	if why == nil {
 		why = &Refusal{Code: CodeDenied}
 	}
 	who.Address, who.Source = canonical(who.Address), unmapped(who.Source)
+	if s.Cluster != nil && who.Conn == 0 {
+		s.init()
+		if parts, err := s.clusterParts(); err == nil {
+			_ = parts.Kicks.Broadcast(&clustered.Kick{Address: who.Address, Source: who.Source, Why: *why})
+		}
+	}
+	return s.kickHere(who, why)
+}
+
+func (s *Server) kickHere(who Match, why *Refusal) int {
 	var kicked []*Port
 	ctx, cancel := context.WithTimeout(context.Background(), kickGrace)
 	defer cancel()

@@ -13,6 +13,9 @@ import (
 //	Accepted + Found = Delivered + Expired + Dropped + Held
 //
 // Messages that were never accepted count as Refused, outside this equation.
+//
+// In a cluster, a message may be accepted by one node and delivered by another. The equation then
+// does not hold for a node: Found is zero, and Held leaves out the shared inbox.
 type Stats struct {
 	Accepted  uint64
 	Found     uint64 // in the inbox at the start
@@ -78,7 +81,7 @@ func (s *Server) Stats() Stats {
 		Found:     uint64(count(ledger.Found)),
 		Delivered: uint64(count(ledger.Delivered)),
 		Expired:   uint64(count(ledger.Expired)),
-		Held:      count(ledger.Queued) + count(ledger.Storing) + count(ledger.Stored),
+		Held:      count(ledger.Queued) + count(ledger.Storing),
 		Refused:   uint64(s.ledger.Refused()),
 		Sessions:  s.conns.len(),
 		Messages:  uint64(s.counters.messages.Load()),
@@ -86,6 +89,9 @@ func (s *Server) Stats() Stats {
 		Turned:    s.counters.rejected.byName(),
 		DroppedBy: make(map[string]uint64),
 		Ignored:   make(map[string]uint64),
+	}
+	if s.Cluster == nil {
+		st.Held += count(ledger.Stored)
 	}
 	for what, n := range s.counters.ignored.Range {
 		st.Ignored[what.(string)] = uint64(n.(*atomic.Int64).Load())

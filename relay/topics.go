@@ -44,7 +44,7 @@ func (p *Port) Unsubscribe(filter Address) { p.server.topics.Unsubscribe(&p.memb
 // this session, and returns their number. Nothing is stored for offline clients. A
 // subscriber whose outbox is full loses its oldest publications, which are counted in
 // [Stats], and gets a NoticeGap for each affected filter. Changes to the retained value,
-// selected by r, are written to Server.State asynchronously.
+// selected by r, are written to Server.State asynchronously. For a cluster, see [Port.Publish].
 //
 // The error is a [*Refusal], with CodeInvalidTopic, CodeRetainedFull or CodeOverloaded (too
 // many pending writes to the State), or from the policy. After an error, nothing has been
@@ -56,7 +56,11 @@ func (p *Port) PublishTopic(m *Message, r Retain) (n int, err error) {
 		p.Limited(topicLimit(m.To.Name, &p.binding.limits))
 		refusal = &Refusal{Code: CodeInvalidTopic}
 	} else if refusal = p.askToPublish(m); refusal == nil {
-		n, refusal = p.server.topics.Publish(&p.publisher, m, fanout.Retain(r))
+		if c := p.clustered; c != nil {
+			n, refusal = c.Topics.Publish(c, m, fanout.Retain(r))
+		} else {
+			n, refusal = p.server.topics.Publish(&p.publisher, m, fanout.Retain(r))
+		}
 	}
 	if refusal != nil {
 		p.server.ledger.Refuse(refusal.Code)
@@ -67,7 +71,12 @@ func (p *Port) PublishTopic(m *Message, r Retain) (n int, err error) {
 
 // EraseRetained clears the retained values published by the session's address and returns
 // their number. Subscribers are not notified.
-func (p *Port) EraseRetained() (n int) { return p.server.topics.Erase(p.Address()) }
+func (p *Port) EraseRetained() (n int) {
+	if c := p.clustered; c != nil {
+		return c.Topics.Erase(p.Address())
+	}
+	return p.server.topics.Erase(p.Address())
+}
 
 // topicLimit returns the name of the limit that a topic or filter exceeds, or "".
 func topicLimit(topic string, l *DialectLimits) string {

@@ -38,7 +38,8 @@ var allowed = []struct {
 	{[]string{"relay"}, []string{"transport", "transport/pipe", "inbox", "pubsub", "relay/msg", "relay/internal/"}},
 	{[]string{"relay/msg"}, []string{"inbox"}},
 	{[]string{"relay/internal/"}, []string{"transport", "inbox", "pubsub", "relay/msg", "relay/internal/ledger", "relay/internal/tasks"}},
-	{[]string{"relay/internal/delivery", "relay/internal/fanout"}, []string{"relay/internal/sendq"}},
+	{[]string{"relay/internal/delivery", "relay/internal/fanout", "relay/internal/membership"}, []string{"relay/internal/sendq"}},
+	{[]string{"relay/internal/clustered"}, []string{"relay/internal/sendq", "relay/internal/delivery", "relay/internal/fanout", "relay/internal/membership"}},
 	{[]string{"relay/dialect/blind/audit"}, []string{"frame"}},
 	{[]string{"relay/dialect/blind"}, []string{"relay", "frame", "transport", "inbox", "relay/dialect/blind/audit"}},
 	{[]string{"relay/dialect/brep", "relay/dialect/jsonmsg", "relay/dialect/mailbox", "relay/policy", "mesh"},
@@ -121,6 +122,7 @@ func init() {
 		linked["mesh/internal/"+part] = linked["mesh"]
 	}
 	linked["relay/internal/admit"], linked["relay/internal/delivery"] = linked["relay"], linked["relay"]
+	linked["relay/internal/clustered"] = linked["relay"]
 	linked["relay/client/channel"] = linked["relay/client"]
 	linked["relay/client/dial"] = slices.Concat(linked["relay/client"], linked["transport/ws"])
 	for _, part := range []string{"brepconn", "internal/store", "internal/e2ee", "internal/transfer", "internal/outbox", "internal/subscription", "internal/endpoint", "channel/internal/protocol"} {

@@ -60,16 +60,18 @@ func (s *session) publication(f *frame.Brep, msg []byte, publish func(m *relay.M
 	if on, err := s.admit(f); !on {
 		return err
 	}
+	var o relay.Outcome
 	p, err := frame.DecodePublication(f.Payload)
 	if err == nil {
 		m := &s.msg
 		*m = relay.Message{To: name(borrow(p.Name)), ID: f.ID, Form: s.form, Flags: f.Flags, Data: msg}
-		err = publish(m, p.Content)
+		if err = publish(m, p.Content); err == nil {
+			o = s.port.Published(m)
+		}
 		*m = relay.Message{} // it borrows from msg
 	} else {
 		err = &relay.Refusal{Code: relay.CodeMalformed, Err: err}
 	}
-	o := relay.Outcome{Status: relay.Delivered}
 	if err != nil {
 		r := relay.AsRefusal(err)
 		o = relay.Outcome{Code: r.Code, Reason: r.Reason}

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// maxSecondaries limits the secondary sessions of one address.
-const maxSecondaries = 64
+// MaxSecondaries limits the secondary sessions of one address.
+const MaxSecondaries = 64
 
 // Errors that are wrapped in the refusal of a claim.
 var (
@@ -23,6 +23,16 @@ var (
 // Replaced returns the reason for closing a session that has lost its address to another.
 func Replaced() *msg.Refusal {
 	return &msg.Refusal{Code: msg.CodeReplaced, Reason: "replaced by a newer login"}
+}
+
+// TooManySecondaries returns the refusal of a claim beyond MaxSecondaries.
+func TooManySecondaries() *msg.Refusal {
+	return &msg.Refusal{Code: msg.CodeQuota, Reason: "too many sessions with this key; close some of them"}
+}
+
+// TooManyTakeovers returns the refusal of a claim beyond the limit on takeovers.
+func TooManyTakeovers(interval time.Duration) *msg.Refusal {
+	return &msg.Refusal{Code: msg.CodeOverloaded, Reason: "sessions keep replacing one another", RetryAfter: interval}
 }
 
 // A Claim is a session's request for an address. See relay.Claim for the fields.
@@ -40,6 +50,10 @@ type Claim struct {
 
 	Reject, Share, Secondary, Unproven bool
 
+	// Granted means that the servers which share the inbox have decided the claim. It replaces
+	// nobody, and the session only gets copies until it is promoted, unless Consumes is set.
+	Granted, Consumes bool
+
 	counted bool // against the limit on takeovers
 }
 
@@ -50,23 +64,38 @@ type standing struct {
 	strength uint8
 }
 
+// A Standing describes the session that consumes an inbox, on whichever server it is.
+type Standing struct {
+	Weak, Unproven bool
+	Strength       uint8
+}
+
+// Refuses returns the reason why c can neither replace the session nor share its address, or nil.
+func (s Standing) Refuses(c *Claim) *msg.Refusal {
+	switch {
+	case c.Weak && !s.Weak:
+		return &msg.Refusal{Code: msg.CodeDenied, Reason: "a weaker login cannot take over"}
+	case c.Strength < s.Strength:
+		return &msg.Refusal{Code: msg.CodeDenied, Reason: ErrInUse.Error(), Err: ErrOutranked}
+	case c.Reject && !s.Unproven:
+		return &msg.Refusal{Code: msg.CodeDenied, Reason: ErrInUse.Error(), Err: ErrInUse}
+	}
+	return nil
+}
+
 // contest returns the reason why s cannot have the address, or nil. The caller holds mu.
 func (rc *recipient) contest(s *Session, c *Claim) *msg.Refusal {
 	holder := rc.consumer
 	switch {
-	case holder == nil || c.Secondary:
+	case holder == nil || c.Secondary || c.Granted:
 		return nil
 	case !c.Latest && c.Rank < holder.standing.rank:
 		// The network or the policy delayed this login, and its client has connected again since.
 		return Replaced()
-	case c.Weak && !holder.standing.weak:
-		return &msg.Refusal{Code: msg.CodeDenied, Reason: "a weaker login cannot take over"}
-	case c.Strength < holder.standing.strength:
-		return &msg.Refusal{Code: msg.CodeDenied, Reason: ErrInUse.Error(), Err: ErrOutranked}
-	case c.Reject && !holder.queue.Status().Unproven:
-		return &msg.Refusal{Code: msg.CodeDenied, Reason: ErrInUse.Error(), Err: ErrInUse}
-	case c.Share || c.counted:
-		return nil
+	}
+	held := Standing{Weak: holder.standing.weak, Strength: holder.standing.strength, Unproven: holder.queue.Status().Unproven}
+	if refusal := held.Refuses(c); refusal != nil || c.Share || c.counted {
+		return refusal
 	}
 	config := &rc.router.config
 	if rc.takeovers == nil {
@@ -74,7 +103,7 @@ func (rc *recipient) contest(s *Session, c *Claim) *msg.Refusal {
 	}
 	if !rc.takeovers.Allow() {
 		s.conn.Limited("TakeoverBurst")
-		return &msg.Refusal{Code: msg.CodeOverloaded, Reason: "sessions keep replacing one another", RetryAfter: config.TakeoverInterval}
+		return TooManyTakeovers(config.TakeoverInterval)
 	}
 	return nil
 }
@@ -108,6 +137,9 @@ func (rc *recipient) attach(s *Session, c *Claim) (replaced *Session, err error)
 	s.standing = standing{rank: c.Rank, weak: c.Weak, strength: c.Strength}
 	flush := s.greet(c)
 	shares := rc.consumer != nil && c.Share
+	if c.Granted {
+		shares = !c.Consumes
+	}
 	confirm.claimed = router.start.Add(time.Since(router.start))
 	if shares || c.Unproven || !rc.hasInbox() {
 		confirm.send()
@@ -134,9 +166,9 @@ func (rc *recipient) attach(s *Session, c *Claim) (replaced *Session, err error)
 func (rc *recipient) attachSecondary(s *Session, c *Claim) error {
 	rc.mu.Lock()
 	defer rc.mu.Unlock()
-	if len(rc.secondaries) >= maxSecondaries {
+	if len(rc.secondaries) >= MaxSecondaries {
 		s.conn.Limited("SecondarySessions")
-		return &msg.Refusal{Code: msg.CodeQuota, Reason: "too many sessions with this key; close some of them"}
+		return TooManySecondaries()
 	}
 	if s.greet(c) {
 		s.flusher.Schedule(s.queue)
@@ -165,8 +197,8 @@ func (rc *recipient) endHandover(begun bool) {
 	}
 }
 
-// remove removes s, if it is still attached. The first sharer succeeds a consumer. The result and
-// the locks are those of setConsumer.
+// remove removes s, if it is still attached. The first sharer succeeds a consumer, unless other
+// servers have a say in that. The result and the locks are those of setConsumer.
 func (rc *recipient) remove(s *Session) (handover bool) {
 	isS := func(other *Session) bool { return other == s }
 	rc.sharers = slices.DeleteFunc(rc.sharers, isS)
@@ -175,7 +207,7 @@ func (rc *recipient) remove(s *Session) (handover bool) {
 		return false
 	}
 	var successor *Session
-	if len(rc.sharers) > 0 {
+	if len(rc.sharers) > 0 && !rc.router.isShared() {
 		successor = rc.sharers[0]
 		rc.sharers = slices.Delete(rc.sharers, 0, 1)
 	}

@@ -50,9 +50,12 @@ func (rc *recipient) startReader(confirm confirmation) {
 	earlier := [...]*backlogReader{rc.reader, s.formerReader.Swap(nil)}
 	b := &backlogReader{
 		recipient: rc, session: s, entries: s.queue.Entries(), progress: s.queue.Progress(sendq.BacklogWaiter),
-		generation: rc.flow.generation, confirm: confirm, done: make(chan struct{}),
+		generation: rc.flow.generation, confirm: confirm, next: rc.flow.cursor, done: make(chan struct{}),
 	}
 	rc.reader = b
+	if rc.router.isShared() {
+		s.readerDone.Store(&b.done)
+	}
 	if rc.wake == nil {
 		rc.wake = make(chan struct{}, 1)
 	}
@@ -70,7 +73,7 @@ func (rc *recipient) startReader(confirm confirmation) {
 }
 
 func (b *backlogReader) run() {
-	b.next = b.entries.ResumePoint(1)
+	b.next = max(b.next, b.entries.ResumePoint(1))
 	for {
 		b.readNew()
 		finished, readAgain := b.advance()
@@ -91,6 +94,9 @@ func (b *backlogReader) readNew() {
 	rc := b.recipient
 	rc.mu.Lock()
 	flow := rc.flow
+	if flow.generation == b.generation {
+		rc.flow.unread = false
+	}
 	// Copies of queued messages must not be read. No new ones are made during the backlog phase,
 	// and only this goroutine ends that.
 	lastCopy, storingCopies := b.entries.LastCopy()
@@ -103,12 +109,29 @@ func (b *backlogReader) readNew() {
 	b.next = max(b.next, lastCopy+1)
 	if err := b.queueEntries(); err != nil {
 		b.session.conn.End(err)
-		<-b.session.conn.Ended()
+		b.awaitDetach()
 	}
 	if flow.inFlight == 0 {
 		b.next = max(b.next, flow.lastSeq+1) // any entries not seen are expired, leased or deleted
 	}
 	b.deleteDelivered()
+}
+
+// awaitDetach waits until the session, which is ending, no longer consumes the inbox.
+func (b *backlogReader) awaitDetach() {
+	for rc := b.recipient; ; {
+		rc.mu.Lock()
+		current := rc.flow.generation == b.generation
+		rc.mu.Unlock()
+		if !current {
+			return
+		}
+		select {
+		case <-b.progress:
+		case <-b.session.conn.Ended():
+			return
+		}
+	}
 }
 
 // advance updates the flow after a pass over the inbox, and decides what the reader does next.
@@ -136,6 +159,9 @@ func (b *backlogReader) advance() (finished, readAgain bool) {
 		return false, flow.inFlight == 0
 	}
 	b.entries.ResumePoint(b.next)
+	if current && rc.router.isShared() {
+		flow.cursor = b.next
+	}
 	if rc.reader == b {
 		rc.reader = nil
 	}

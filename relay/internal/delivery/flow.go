@@ -20,6 +20,8 @@ const (
 type flow struct {
 	phase      phase
 	rescan     bool   // the inbox must be read from its start again
+	unread     bool   // an entry may have been stored since the inbox was last read; see Router.Wake
+	cursor     uint64 // where the next reader of a shared inbox continues
 	generation uint64 // increases whenever the consuming session changes
 	inFlight   int    // puts and forwarded messages that have not ended
 	forwarded  int    // the part of inFlight that a Remote has
@@ -37,6 +39,7 @@ func (f *flow) divert() {
 // starts with a backlog.
 func (f *flow) newGeneration(hasInbox bool) {
 	f.generation++
+	f.cursor = 0
 	if hasInbox {
 		f.phase = backlog
 	}
@@ -58,7 +61,7 @@ func (f *flow) landed(seq uint64) {
 // catchUp returns to live delivery if nothing but the entries before next can precede new messages.
 // It reports whether that is so.
 func (f *flow) catchUp(next uint64) bool {
-	if f.inFlight > 0 || f.lastSeq >= next {
+	if f.inFlight > 0 || f.unread || f.lastSeq >= next {
 		return false
 	}
 	f.phase = live

@@ -2,9 +2,11 @@ package delivery
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 
+	"github.com/sotto-relay/sotto/cluster"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/relay/internal/ledger"
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
@@ -79,10 +81,14 @@ func (r *Router) Remove(ctx context.Context, a msg.Address, seqs ...uint64) (int
 
 // deleteDelivered is Remove for entries that must go even if the server is closing.
 func (r *Router) deleteDelivered(a msg.Address, seqs ...uint64) {
-	if _, err := r.Remove(context.WithoutCancel(r.config.Context), a, seqs...); err != nil {
+	if _, err := r.Remove(context.WithoutCancel(r.config.Context), a, seqs...); isUnexpected(err) {
 		r.config.Log.Error("cannot delete delivered messages from the inbox; they may be delivered again", "err", err)
 	}
 }
+
+// isUnexpected reports whether an error of the inbox is worth logging. The loss of a cluster is
+// logged once, elsewhere.
+func isUnexpected(err error) bool { return err != nil && !errors.Is(err, cluster.ErrUnavailable) }
 
 // Erase deletes all entries for a, and returns their number.
 func (r *Router) Erase(ctx context.Context, a msg.Address) (n int, err error) {
@@ -114,7 +120,7 @@ func (r *Router) Purge() {
 		n, err := r.config.Inbox.Purge(r.config.Context, deleteBatch, func(e *inbox.Entry) { expired = append(expired, e) })
 		r.config.Ledger.Move(ledger.Stored, ledger.Expired, n)
 		r.notifySenders(expired, msg.NoticeExpired, msg.CodeNone)
-		if err != nil {
+		if isUnexpected(err) {
 			r.config.Log.Error("cannot purge expired messages from the inbox", "err", err)
 		}
 		more = n >= deleteBatch

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/sotto-relay/sotto/cluster"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/relay/internal/ledger"
 	"github.com/sotto-relay/sotto/relay/msg"
@@ -60,21 +61,26 @@ type put struct {
 func (p *put) done(result inbox.Result) {
 	rc := p.recipient
 	defer rc.release()
-	rc.router.countDisplaced(result)
-	p.sender.Limited(exceededLimit(result))
-	p.receipt.Outcome = msg.Outcome{Status: msg.Stored}
-	switch counts := rc.router.config.Ledger; {
+	p.receipt.Outcome = rc.router.countPut(result, p.sender)
+	rc.endPut(result.Seq, p.ordered)
+	if p.oneFinished.Swap(true) {
+		p.sender.Settled(p.receipt)
+	}
+}
+
+// countPut accounts for the put of a new message, and returns its outcome.
+func (r *Router) countPut(result inbox.Result, sender Sender) msg.Outcome {
+	r.countDisplaced(result)
+	sender.Limited(exceededLimit(result))
+	switch counts := r.config.Ledger; {
 	case result.Err != nil:
-		p.receipt.Outcome = counts.Refuse(refusalCode(result.Err))
+		return counts.Refuse(refusalCode(result.Err))
 	case result.Repeat:
 		counts.Move(ledger.New, ledger.DroppedDuplicate, 1)
 	default:
 		counts.Move(ledger.New, ledger.Stored, 1)
 	}
-	rc.endPut(result.Seq, p.ordered)
-	if p.oneFinished.Swap(true) {
-		p.sender.Settled(p.receipt)
-	}
+	return msg.Outcome{Status: msg.Stored}
 }
 
 // An idMapper stores some messages under another ID than their own, so that a forgery does not make
@@ -125,7 +131,7 @@ func refusalCode(err error) msg.Code {
 		return msg.CodeStorageFull
 	case errors.Is(err, inbox.ErrExpired):
 		return msg.CodeExpired
-	case errors.Is(err, inbox.ErrClosed):
+	case errors.Is(err, inbox.ErrClosed), errors.Is(err, cluster.ErrUnavailable):
 		return msg.CodeGoingAway
 	}
 	return msg.CodeInternal

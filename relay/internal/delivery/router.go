@@ -38,6 +38,10 @@ type Config struct {
 	// implement follower, replacer and idMapper.
 	Extension func(msg.Realm) any
 
+	// Broadcast is set if the inbox is shared with other servers; see shared.go. It passes a notice
+	// to them, and must not block.
+	Broadcast func(msg.Address, msg.Notice)
+
 	// See relay.Limits.
 	FlushBytes       int
 	AckTimeout       time.Duration
@@ -63,6 +67,10 @@ func New(config Config) *Router {
 type Quota struct {
 	inbox.Quota
 	TTL time.Duration // zero means unlimited
+
+	// Connected applies instead of Quota if the inbox is shared and the recipient has a session, since
+	// the inbox then also holds what would be in that session's queue.
+	Connected inbox.Quota
 }
 
 // An Origin is where messages come from. It must not change while any of them is pending.
@@ -93,12 +101,7 @@ var (
 
 // Send routes a message that was received at the given time, or now if that is zero.
 func (r *Router) Send(m *msg.Message, origin *Origin, received time.Time) msg.Outcome {
-	e := envelope{Message: m, origin: origin}
-	if received.IsZero() {
-		e.meta.Received = time.Since(r.start)
-	} else {
-		e.meta.Received = received.Sub(r.start)
-	}
+	e := envelope{Message: m, meta: sendq.Meta{Received: r.sinceStart(received)}, origin: origin}
 	if m.SecondaryOnly {
 		return r.sendToSecondaries(&e, r.config.Remotes())
 	}
@@ -112,6 +115,13 @@ func (r *Router) Send(m *msg.Message, origin *Origin, received time.Time) msg.Ou
 		return pending
 	}
 	return r.store(&e, result)
+}
+
+func (r *Router) sinceStart(t time.Time) time.Duration {
+	if t.IsZero() {
+		return time.Since(r.start)
+	}
+	return t.Sub(r.start)
 }
 
 // SendLocal routes a message from another relay. It is refused unless the recipient has a session.
@@ -174,9 +184,17 @@ type follower interface {
 	Follow(sender msg.Address, n msg.Notice)
 }
 
-// Notify passes a notice to the remotes and to the sessions of a or, if there are none, to the
-// realm's follower. The sessions' replies are flushed by f.
+// Notify passes a notice to the servers that share the inbox, and calls NotifyHere.
 func (r *Router) Notify(a msg.Address, n msg.Notice, f *sendq.Flusher) {
+	if r.isShared() {
+		r.config.Broadcast(a, n)
+	}
+	r.NotifyHere(a, n, f)
+}
+
+// NotifyHere passes a notice to the remotes and to the sessions of a or, if there are none, to the
+// realm's follower. The sessions' replies are flushed by f.
+func (r *Router) NotifyHere(a msg.Address, n msg.Notice, f *sendq.Flusher) {
 	var consumer *Session
 	var others []*Session
 	if rc := r.recipients.find(a); rc != nil {

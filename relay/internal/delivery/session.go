@@ -34,6 +34,7 @@ type Session struct {
 
 	recipient    atomic.Pointer[recipient]
 	formerReader atomic.Pointer[backlogReader] // of the address that the session has left
+	readerDone   atomic.Pointer[chan struct{}] // of its newest reader, if the inbox is shared
 	standing     standing                      // guarded by the recipient's lock
 
 	mu       sync.Mutex
@@ -54,9 +55,9 @@ func (s *Session) Address() (a msg.Address, ok bool) {
 	return a, false
 }
 
-// Vacate gives up the session's address in order to claim another, unless c would be refused now.
+// MayMove returns the refusal that c would get now, before the session gives up its address for it.
 // Attach may still refuse it.
-func (s *Session) Vacate(c *Claim) error {
+func (s *Session) MayMove(c *Claim) error {
 	if next := s.router.recipients.find(c.Address); next != nil {
 		next.mu.Lock()
 		refusal := next.contest(s, c)
@@ -66,11 +67,15 @@ func (s *Session) Vacate(c *Claim) error {
 		}
 	}
 	c.counted = true
+	return nil
+}
+
+// Vacate gives up the session's address, in order to claim another.
+func (s *Session) Vacate() {
 	rc := s.recipient.Load()
 	rc.vacate(s)
 	s.router.sessionLeft(rc)
 	s.recipient.Store(nil)
-	return nil
 }
 
 // Attach gives an address to a session that has none. On success it calls attached, then informs

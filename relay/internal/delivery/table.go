@@ -2,6 +2,8 @@ package delivery
 
 import (
 	"hash/maphash"
+	"maps"
+	"slices"
 	"strings"
 	"sync"
 
@@ -64,6 +66,17 @@ func (t *table) release(rc *recipient) {
 	if rc.refs--; rc.refs == 0 {
 		delete(sh.recipients, rc.addr)
 	}
+}
+
+// list returns the recipients that are in the table.
+func (t *table) list() (all []*recipient) {
+	for i := range t.shards {
+		sh := &t.shards[i]
+		sh.mu.RLock()
+		all = slices.AppendSeq(all, maps.Values(sh.recipients))
+		sh.mu.RUnlock()
+	}
+	return all
 }
 
 func (t *table) len() (n int) {

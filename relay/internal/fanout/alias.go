@@ -46,10 +46,14 @@ func (s *aliasSet) remove(a *alias) {
 // expire removes the expired aliases, from the directory too.
 func (s *aliasSet) expire(now time.Time) {
 	for len(s.byExpiry) > 0 && s.byExpiry[0].expired(now) {
-		a := s.byExpiry[0]
-		s.remove(a)
-		s.names.deleteAlias(a.from)
+		s.delete(s.byExpiry[0])
 	}
+}
+
+// delete is like remove, but also takes a out of the directory.
+func (s *aliasSet) delete(a *alias) {
+	s.remove(a)
+	s.names.deleteAlias(a.from)
 }
 
 // resolve returns the name at the end of the chain that begins at name.

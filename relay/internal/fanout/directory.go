@@ -24,6 +24,7 @@ func (d *directory) init() {
 	d.seed = maphash.MakeSeed()
 	for i := range d.shards {
 		d.shards[i].groups = make(map[msg.Address]*group)
+		d.shards[i].aliases = make(map[msg.Address]*alias)
 	}
 }
 
@@ -73,10 +74,14 @@ func (d *directory) rename(a *alias) {
 		to.groups[a.to] = g
 	}
 	delete(to.aliases, a.to)
-	if from.aliases == nil {
-		from.aliases = make(map[msg.Address]*alias)
-	}
 	from.aliases[a.from] = a
+}
+
+func (d *directory) addAlias(a *alias) {
+	sh := d.shard(a.from)
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	sh.aliases[a.from] = a
 }
 
 func (d *directory) deleteAlias(name msg.Address) {

@@ -14,7 +14,11 @@ type group struct {
 	index      map[*Member]int // into members
 	mergedInto *group          // where the members are now, if they have moved
 	roster     *roster         // nil unless a member watches
+	elsewhere  Summary         // the members on other servers
 }
+
+// size returns the number of members on all servers. The caller holds mu.
+func (g *group) size() int { return len(g.members) + g.elsewhere.Members }
 
 // add adds a new member. The caller holds mu.
 func (g *group) add(m *Member) {

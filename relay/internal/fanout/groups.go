@@ -51,6 +51,11 @@ func NewGroups(config GroupsConfig) *Groups {
 // Join adds m to a group, and with watch also to the watchers of its roster. confirm, if not nil, is
 // called under the group's lock with the number of members.
 func (gs *Groups) Join(m *Member, name msg.Address, watch bool, confirm func(members int)) error {
+	return gs.JoinWith(m, name, Summary{}, watch, confirm)
+}
+
+// JoinWith is Join for a group that has members on other servers.
+func (gs *Groups) JoinWith(m *Member, name msg.Address, elsewhere Summary, watch bool, confirm func(members int)) error {
 	if m.Flusher.Hold() {
 		defer m.Flusher.Release()
 	}
@@ -61,9 +66,8 @@ func (gs *Groups) Join(m *Member, name msg.Address, watch bool, confirm func(mem
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	g := sh.groups[name]
-	_, in := m.groups[g]
-	if !in && reached(len(m.groups), m.Limits.Groups) {
-		return m.exceeded("Groups", ErrTooManyGroups)
+	if err := m.checkJoin(g, elsewhere.Members); err != nil {
+		return err
 	}
 	if g == nil {
 		name.Name = strings.Clone(name.Name) // it may point into a read buffer
@@ -72,18 +76,32 @@ func (gs *Groups) Join(m *Member, name msg.Address, watch bool, confirm func(mem
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if !in {
-		if reached(len(g.members), m.Limits.GroupMembers) {
-			return m.exceeded("GroupMembers", ErrGroupFull)
-		}
+	if _, in := m.groups[g]; !in {
 		g.add(m)
 	}
+	g.elsewhere = elsewhere
 	if watch {
 		g.watch(m)
 	}
 	g.changed(m.Flusher)
 	if confirm != nil {
-		confirm(len(g.members))
+		confirm(g.size())
+	}
+	return nil
+}
+
+// checkJoin returns the refusal if m cannot join g, which may be nil and has a number of members on
+// other servers. The caller holds Groups.moving and the group's shard.
+func (m *Member) checkJoin(g *group, members int) error {
+	if g != nil {
+		members += len(g.members)
+	}
+	switch _, in := m.groups[g]; {
+	case in:
+	case reached(len(m.groups), m.Limits.Groups):
+		return m.exceeded("Groups", ErrTooManyGroups)
+	case reached(members, m.Limits.GroupMembers):
+		return m.exceeded("GroupMembers", ErrGroupFull)
 	}
 	return nil
 }
@@ -171,89 +189,6 @@ func (gs *Groups) Publish(p *Publisher, m *msg.Message, o Options) int {
 func (gs *Groups) Resolve(name msg.Address) msg.Address {
 	name, _ = gs.names.find(name)
 	return name
-}
-
-// Move merges one group into another, and makes its name an alias for the duration grace. See
-// relay.Port.Move for the rules.
-func (gs *Groups) Move(m *Member, from, to msg.Address, grace time.Duration) (resolved msg.Address, err error) {
-	gs.moving.Lock()
-	defer gs.moving.Unlock()
-	now := time.Now()
-	gs.aliases.expire(now)
-	if resolved = gs.aliases.resolve(from); resolved == to {
-		return to, nil
-	}
-	if resolved == from {
-		resolved = gs.aliases.resolve(to)
-	}
-	if resolved != from && resolved != to {
-		return resolved, &msg.Refusal{Code: msg.CodeDenied, Err: ErrMoveConflict}
-	}
-	back := gs.names.alias(to) // if there is one, it leads to from, and this move replaces it
-	if back != nil {
-		gs.aliases.remove(back)
-	}
-	if err := gs.checkAliasLimits(m, from); err != nil {
-		if back != nil {
-			gs.aliases.add(back)
-		}
-		return to, err
-	}
-	from.Name, to.Name = strings.Clone(from.Name), strings.Clone(to.Name)
-	a := &alias{from: from, to: to, expires: now.Add(grace), ownerCount: m.aliases}
-	gs.names.rename(a)
-	gs.aliases.add(a)
-	gs.scheduleExpiry()
-	return to, nil
-}
-
-func (gs *Groups) checkAliasLimits(m *Member, from msg.Address) error {
-	if m.aliases == nil {
-		m.aliases = new(int)
-	}
-	switch {
-	case gs.aliases.longestChain(from) >= m.Limits.AliasChain:
-		m.Conn.Limited("AliasChain")
-		return &msg.Refusal{Code: msg.CodeDenied, Err: ErrMoveConflict}
-	case len(gs.aliases.byExpiry) >= gs.config.Aliases:
-		gs.config.Limited("Aliases")
-		return &msg.Refusal{Code: msg.CodeQuota, Err: ErrTooManyAliases}
-	case reached(*m.aliases, m.Limits.Aliases):
-		return m.exceeded("Aliases", ErrTooManyAliases)
-	}
-	return nil
-}
-
-// scheduleExpiry sets the timer for the next alias. The caller holds moving.
-func (gs *Groups) scheduleExpiry() {
-	if gs.stopped || len(gs.aliases.byExpiry) == 0 {
-		return
-	}
-	d := time.Until(gs.aliases.byExpiry[0].expires)
-	if gs.expiry != nil {
-		gs.expiry.Reset(d)
-		return
-	}
-	gs.expiry = time.AfterFunc(d, func() {
-		if !gs.config.Tasks.Begin() {
-			return
-		}
-		defer gs.config.Tasks.End()
-		gs.moving.Lock()
-		defer gs.moving.Unlock()
-		gs.aliases.expire(time.Now())
-		gs.scheduleExpiry()
-	})
-}
-
-// Stop stops the timer that frees expired aliases.
-func (gs *Groups) Stop() {
-	gs.moving.Lock()
-	defer gs.moving.Unlock()
-	gs.stopped = true
-	if gs.expiry != nil {
-		gs.expiry.Stop()
-	}
 }
 
 // Len returns the number of groups.

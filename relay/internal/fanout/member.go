@@ -59,6 +59,14 @@ type Member struct {
 // Visible reports whether m has made its address visible.
 func (m *Member) Visible() bool { return m.visibleAs.Load() != nil }
 
+// VisibleAs returns the address that m has made visible, which it may have given up since.
+func (m *Member) VisibleAs() (a msg.Address, visible bool) {
+	if p := m.visibleAs.Load(); p != nil {
+		return *p, true
+	}
+	return a, false
+}
+
 // pacingDelay is the time after which a notice that found no room is tried again.
 const pacingDelay = 250 * time.Millisecond
 

@@ -36,6 +36,11 @@ type usage struct {
 	bytes  int64
 }
 
+// plus returns u with v added if sign is 1, and subtracted if sign is -1.
+func (u usage) plus(topic string, v *value, sign int) usage {
+	return usage{u.values + sign, u.bytes + int64(sign*(len(topic)+len(v.data)))}
+}
+
 func (u usage) exceeds(values int, bytes int64) bool {
 	return u.values > max(values, 1) || u.bytes > bytes
 }
@@ -51,12 +56,22 @@ func (r *retainedValues) change(sp *space, m *msg.Message, retain Retain) *msg.R
 		r.clear(sp, m.To.Name)
 		return nil
 	}
-	if !r.set(sp, m.To.Name, &value{from: m.From, id: m.ID, form: m.Form, flags: m.Flags, data: bytes.Clone(m.Data)}) {
-		r.config.Limited("RetainedValues,RetainedBytes")
-		return &msg.Refusal{Code: msg.CodeRetainedFull}
+	v := valueOf(m)
+	if v.data = bytes.Clone(v.data); !r.set(sp, m.To.Name, v) {
+		return r.full()
 	}
 	r.persist(m.To)
 	return nil
+}
+
+// valueOf returns a value that refers to m.Data.
+func valueOf(m *msg.Message) *value {
+	return &value{from: m.From, id: m.ID, form: m.Form, flags: m.Flags, data: m.Data}
+}
+
+func (r *retainedValues) full() *msg.Refusal {
+	r.config.Limited("RetainedValues,RetainedBytes")
+	return &msg.Refusal{Code: msg.CodeRetainedFull}
 }
 
 // restore sets a value that was read from the store, and reports whether there was room for it.
@@ -66,21 +81,19 @@ func (r *retainedValues) restore(sp *space, topic string, v *value) bool {
 	return r.set(sp, topic, v)
 }
 
-// erase clears the values of a publisher, and returns their number.
-func (r *retainedValues) erase(sp *space, publisher msg.Address) (n int) {
+// each calls f, under mu, for the topics whose value is from a publisher.
+func (r *retainedValues) each(sp *space, publisher msg.Address, f func(topic string)) {
 	var topics []string
 	for more, next := r.hasAny(publisher), ""; more; more = next != "" && r.hasAny(publisher) {
 		topics, next = sp.scan(topics[:0], "#", next)
 		r.mu.Lock()
 		for _, topic := range topics {
 			if v, ok := sp.values.Get(topic); ok && v.from == publisher {
-				r.clear(sp, topic)
-				n++
+				f(topic)
 			}
 		}
 		r.mu.Unlock()
 	}
-	return n
 }
 
 func (r *retainedValues) hasAny(publisher msg.Address) bool {
@@ -93,21 +106,27 @@ func (r *retainedValues) hasAny(publisher msg.Address) bool {
 
 // set sets the value of a topic, and reports whether there was room for it.
 func (r *retainedValues) set(sp *space, topic string, v *value) bool {
-	old, replaces := sp.values.Get(topic)
-	if replaces {
+	if !r.config.Shared && !r.fits(sp, topic, v) {
+		return false
+	}
+	if old, replaces := sp.values.Get(topic); replaces {
 		r.account(topic, old, -1)
 	}
 	r.account(topic, v, 1)
-	values, bytes := r.config.RetainedValues, r.config.RetainedBytes
-	if r.total.exceeds(values, bytes) || r.byPublisher[v.from].exceeds(values/4, bytes/4) {
-		r.account(topic, v, -1)
-		if replaces {
-			r.account(topic, old, 1)
-		}
-		return false
-	}
 	sp.values.Set(topic, v)
 	return true
+}
+
+// fits reports whether the limits allow v to become the value of a topic.
+func (r *retainedValues) fits(sp *space, topic string, v *value) bool {
+	total, own := r.total.plus(topic, v, 1), r.byPublisher[v.from].plus(topic, v, 1)
+	if old, replaces := sp.values.Get(topic); replaces {
+		if total = total.plus(topic, old, -1); old.from == v.from {
+			own = own.plus(topic, old, -1)
+		}
+	}
+	values, bytes := r.config.RetainedValues, r.config.RetainedBytes
+	return !total.exceeds(values, bytes) && !own.exceeds(values/4, bytes/4)
 }
 
 func (r *retainedValues) clear(sp *space, topic string) {
@@ -124,12 +143,11 @@ func (r *retainedValues) persist(topic msg.Address) {
 	}
 }
 
-// account adds v to the usage if sign is 1, and subtracts it if sign is -1.
+// account adds v to the usage, or subtracts it; see usage.plus.
 func (r *retainedValues) account(topic string, v *value, sign int) {
-	size := int64(sign) * int64(len(topic)+len(v.data))
-	r.total = usage{r.total.values + sign, r.total.bytes + size}
-	own := r.byPublisher[v.from]
-	if own = (usage{own.values + sign, own.bytes + size}); own.values == 0 {
+	r.total = r.total.plus(topic, v, sign)
+	own := r.byPublisher[v.from].plus(topic, v, sign)
+	if own.values == 0 {
 		delete(r.byPublisher, v.from)
 		return
 	}

@@ -63,10 +63,10 @@ func (g *group) unwatch(m *Member) {
 func (g *group) changed(f *sendq.Flusher) {
 	switch {
 	case g.roster == nil:
-	case len(g.members) <= maxImmediate:
+	case g.size() <= maxImmediate:
 		g.roster.update(f)
 	default:
-		g.roster.updateAfter(time.Duration(len(g.members)) * coalescePerMember)
+		g.roster.updateAfter(time.Duration(g.size()) * coalescePerMember)
 	}
 }
 
@@ -110,12 +110,15 @@ func (r *roster) update(f *sendq.Flusher) {
 
 // refresh reads the group's members, and returns what has changed, or nil.
 func (r *roster) refresh() *msg.Roster {
-	change := msg.Roster{Members: len(r.group.members)}
+	change := msg.Roster{Members: r.group.size()}
 	visible := make(map[msg.Address]struct{}, len(r.listed)+1)
 	for _, m := range r.group.members {
 		if a := m.visibleAs.Load(); a != nil {
 			visible[*a] = struct{}{}
 		}
+	}
+	for _, a := range r.group.elsewhere.Visible {
+		visible[a] = struct{}{}
 	}
 	for a := range r.listed {
 		if _, ok := visible[a]; !ok {

@@ -21,6 +21,10 @@ type TopicsConfig struct {
 	Limited func(limit string) // reports a server-wide limit
 	Failed  func(what string)  // counts a failure of State
 
+	// Shared means that several servers make the same changes to retained values, which therefore
+	// cannot be refused any more. State must be nil. See replica.go.
+	Shared bool
+
 	// See relay.Limits.
 	RetainedValues int
 	RetainedBytes  int64
@@ -51,7 +55,10 @@ func NewTopics(config TopicsConfig) *Topics {
 	t.retained.config = &t.config
 	if config.State != nil {
 		t.retained.store = &valueStore{config: &t.config, spaces: &t.spaces}
-		t.retained.store.load(t.retained.restore)
+		if err := t.load(config.State); err != nil {
+			config.Log.Error("cannot read retained values from the state store", "err", err)
+			config.Failed("state: retained values not read")
+		}
 	}
 	return t
 }
@@ -144,7 +151,11 @@ func (t *Topics) Publish(p *Publisher, m *msg.Message, retain Retain) (int, *msg
 // Erase clears the retained values of a publisher, and returns their number.
 func (t *Topics) Erase(publisher msg.Address) (n int) {
 	for _, sp := range t.spaces.byRealm.Range {
-		n += t.retained.erase(sp.(*space), publisher)
+		sp := sp.(*space)
+		t.retained.each(sp, publisher, func(topic string) {
+			t.retained.clear(sp, topic)
+			n++
+		})
 	}
 	return n
 }

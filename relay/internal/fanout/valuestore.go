@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/relay/msg"
 )
 
@@ -51,6 +52,29 @@ func decodeValue(b []byte) (v *value, ok bool) {
 	return v, true
 }
 
+func valueKey(topic msg.Address) string { return string([]byte{byte(topic.Realm)}) + topic.Name }
+
+// load sets the retained values that a State holds, as far as there is room.
+func (t *Topics) load(state inbox.State) error {
+	damaged, tooMany := 0, 0
+	defer func() {
+		if damaged > 0 || tooMany > 0 {
+			t.config.Log.Error("retained values: some were left out", "damaged", damaged, "over_the_limits", tooMany)
+		}
+	}()
+	for item, err := range state.Range(t.config.Context, valueBucket, "") {
+		if err != nil {
+			return err
+		}
+		if v, ok := decodeValue(item.Value); !ok || item.Key == "" {
+			damaged++
+		} else if !t.retained.restore(t.spaces.get(msg.Realm(item.Key[0])), item.Key[1:], v) {
+			tooMany++
+		}
+	}
+	return nil
+}
+
 // A valueStore writes retained values to the State in the background, so that no publisher waits for
 // it. Changes to one topic are coalesced. It is safe for concurrent use.
 type valueStore struct {
@@ -60,26 +84,6 @@ type valueStore struct {
 	mu      sync.Mutex
 	dirty   map[msg.Address]struct{}
 	writing bool // the goroutine is running
-}
-
-// load passes each stored value to restore, which reports whether there was room for it.
-func (s *valueStore) load(restore func(sp *space, topic string, v *value) bool) {
-	damaged, tooMany := 0, 0
-	for item, err := range s.config.State.Range(s.config.Context, valueBucket, "") {
-		if err != nil {
-			s.config.Log.Error("cannot read retained values from the state store", "err", err)
-			s.config.Failed("state: retained values not read")
-			break
-		}
-		if v, ok := decodeValue(item.Value); !ok || item.Key == "" {
-			damaged++
-		} else if !restore(s.spaces.get(msg.Realm(item.Key[0])), item.Key[1:], v) {
-			tooMany++
-		}
-	}
-	if damaged > 0 || tooMany > 0 {
-		s.config.Log.Error("retained values: some were left out", "damaged", damaged, "over_the_limits", tooMany)
-	}
 }
 
 // hasRoomFor reports whether a change to the topic can be remembered. It cannot if the State has
@@ -160,7 +164,7 @@ func (s *valueStore) writeAll(topics map[msg.Address]struct{}) (failed []msg.Add
 }
 
 func (s *valueStore) write(topic msg.Address) error {
-	key := string([]byte{byte(topic.Realm)}) + topic.Name
+	key := valueKey(topic)
 	v, ok := s.spaces.get(topic.Realm).values.Get(topic.Name)
 	if !ok {
 		return s.config.State.Delete(s.config.Context, valueBucket, key)

@@ -22,10 +22,11 @@ type Watches struct {
 
 // A subject is an address that is visible or watched.
 type subject struct {
-	address  msg.Address
-	visible  int              // sessions
-	watchers map[*Member]bool // whether the watcher was last told "online"
-	retry    *time.Timer      // for watchers that had no room; nil if none is due
+	address   msg.Address
+	elsewhere bool             // it is visible on another server
+	visible   int              // sessions
+	watchers  map[*Member]bool // whether the watcher was last told "online"
+	retry     *time.Timer      // for watchers that had no room; nil if none is due
 }
 
 // SetVisible sets whether m makes its address visible; see also [Groups.VisibilityChanged]. It
@@ -55,6 +56,11 @@ func (w *Watches) SetVisible(m *Member, visible bool) {
 
 // Watch makes m watch an address. confirm is called under the lock, with its current state.
 func (w *Watches) Watch(m *Member, address msg.Address, confirm func(online bool)) error {
+	return w.WatchWith(m, address, false, confirm)
+}
+
+// WatchWith is Watch for an address that may be visible on another server.
+func (w *Watches) WatchWith(m *Member, address msg.Address, elsewhere bool, confirm func(online bool)) error {
 	if m.Flusher.Hold() {
 		defer m.Flusher.Release()
 	}
@@ -64,6 +70,10 @@ func (w *Watches) Watch(m *Member, address msg.Address, confirm func(online bool
 		return m.exceeded("Watches", nil)
 	}
 	s := w.subject(address)
+	if s.elsewhere != elsewhere {
+		s.elsewhere = elsewhere
+		w.update(s, m.Flusher)
+	}
 	if m.watching == nil {
 		m.watching = make(map[msg.Address]*subject)
 	}
@@ -74,6 +84,40 @@ func (w *Watches) Watch(m *Member, address msg.Address, confirm func(online bool
 	s.watchers[m] = w.isOnline(s, m)
 	confirm(s.watchers[m])
 	return nil
+}
+
+// SetElsewhere records whether a watched address is visible on another server. Like SetVisible, it
+// applies any change in the results of Hides.
+func (w *Watches) SetElsewhere(address msg.Address, elsewhere bool) {
+	var f sendq.Flusher
+	f.Hold()
+	defer f.Release()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if s := w.subjects[address]; s != nil {
+		s.elsewhere = elsewhere
+		w.update(s, &f)
+	}
+}
+
+// Lookup reports whether an address is visible on this server, and whether it is watched here.
+func (w *Watches) Lookup(address msg.Address) (visible, watched bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	s := w.subjects[address]
+	return s != nil && s.visible > 0, s != nil && len(s.watchers) > 0
+}
+
+// Watched returns the addresses that are watched on this server.
+func (w *Watches) Watched() (addresses []msg.Address) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for address, s := range w.subjects {
+		if len(s.watchers) > 0 {
+			addresses = append(addresses, address)
+		}
+	}
+	return addresses
 }
 
 // Unwatch ends a watch, if m has it.
@@ -124,7 +168,7 @@ func (w *Watches) prune(s *subject) {
 }
 
 func (w *Watches) isOnline(s *subject, watcher *Member) bool {
-	return s.visible > 0 && !w.Hides(s.address, watcher.Conn.Address())
+	return (s.visible > 0 || s.elsewhere) && !w.Hides(s.address, watcher.Conn.Address())
 }
 
 // update notifies the watchers for which the state of s has changed.

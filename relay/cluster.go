@@ -1,0 +1,129 @@
+package relay
+
+import (
+	"cmp"
+	"errors"
+
+	"github.com/sotto-relay/sotto/relay/internal/clustered"
+	"github.com/sotto-relay/sotto/relay/internal/sendq"
+)
+
+// This file connects a Server and its Ports to package clustered.
+
+var errMeshInCluster = errors.New("relay: Server.Mesh cannot be used with Server.Cluster, because other relays keep one link per key")
+
+// Ready returns nil unless the server has a Cluster and is not a member of it. The first use of a
+// Server, which may be this call, waits for one attempt to join. After that, the server joins again
+// by itself whenever necessary, and rejects connections in the meantime.
+func (s *Server) Ready() error {
+	s.init()
+	_, err := s.clusterParts()
+	return err
+}
+
+// clusterParts returns the parts of the current membership. Without a Cluster, both results are nil.
+func (s *Server) clusterParts() (*clustered.Parts, error) {
+	switch {
+	case s.node == nil:
+		return nil, nil
+	case s.Mesh != nil:
+		return nil, errMeshInCluster
+	}
+	return s.node.Parts()
+}
+
+// unavailable returns the reason for closing a connection while the server is out of its cluster.
+func unavailable(cause error) *Refusal {
+	return &Refusal{Code: CodeOverloaded, Reason: "the relay is unavailable, retry later", Err: cause}
+}
+
+// ClusterStats holds the counters of a server's part in its Cluster.
+type ClusterStats struct {
+	Joined      bool
+	Losses      uint64 // times the server has lost its membership
+	PendingPuts int    // messages that wait for their commit
+
+	PublishedBytes uint64 // to all nodes
+	SentBytes      uint64 // to single nodes: ephemeral messages, channel frames and copies
+	ReceivedBytes  uint64 // of both kinds
+	Dropped        uint64 // notices and copies for other nodes that found no room
+}
+
+// ClusterStats returns the counters of the Cluster. They are zero if there is none.
+func (s *Server) ClusterStats() ClusterStats {
+	if s.init(); s.node == nil {
+		return ClusterStats{}
+	}
+	t := &s.node.Traffic
+	stats := ClusterStats{
+		Losses: s.node.Losses.Load(), Dropped: t.DroppedRecords.Load(),
+		PublishedBytes: t.PublishedBytes.Load(), SentBytes: t.SentBytes.Load(), ReceivedBytes: t.ReceivedBytes.Load(),
+	}
+	if parts, err := s.clusterParts(); err == nil {
+		stats.Joined, stats.PendingPuts = true, parts.Mail.Pending()
+	}
+	return stats
+}
+
+func (s *Server) joinCluster() {
+	s.node.Start(clustered.Config{
+		Cluster: s.Cluster, Server: (*clusterEvents)(s), Log: s.log, Ledger: &s.ledger, Budget: s.transit,
+		Router: s.router, Groups: s.groups, Topics: s.topics, Watches: &s.watches,
+		TakeoverBurst: s.limits.TakeoverBurst, TakeoverInterval: s.limits.TakeoverInterval,
+	})
+}
+
+// clusterEvents is a Server as package clustered sees it.
+type clusterEvents Server
+
+func (e *clusterEvents) EndSessions(cause error) {
+	for _, p := range e.conns.list() {
+		p.loseCluster(cause)
+	}
+}
+
+func (e *clusterEvents) Reset() {
+	for _, p := range e.conns.list() {
+		<-p.ended
+	}
+	e.shared.Clear()
+}
+
+func (e *clusterEvents) OfferToEndpoint(endpoint Endpoint, m *Message, f *sendq.Flusher) bool {
+	holder, ok := e.endpoints.Holder(m.To, endpoint)
+	return ok && holder.offer(m, f)
+}
+
+func (e *clusterEvents) Kick(k *clustered.Kick) {
+	(*Server)(e).kickHere(Match{Address: k.Address, Source: k.Source}, &k.Why)
+}
+
+func (e *clusterEvents) broadcast(a Address, n Notice) {
+	if parts, err := e.node.Parts(); err == nil {
+		parts.Mail.Broadcast(a, n)
+	}
+}
+
+// loseCluster ends the connection without another reply. Whatever is pending may or may not have
+// succeeded, and the client must try it again elsewhere.
+func (p *Port) loseCluster(cause error) {
+	p.muted.Store(true)
+	p.End(unavailable(cause))
+}
+
+// clusterLost returns the reason if the membership in which the connection began has ended.
+func (p *Port) clusterLost() error {
+	if p.clustered == nil {
+		return nil
+	}
+	return p.clustered.Membership.Err()
+}
+
+// Wait implements membership.Waiter. The connection is not read in the meantime.
+func (e *portEvents) Wait(ready <-chan struct{}) error {
+	if e.reader.waitFor(ready) {
+		return nil
+	}
+	e.muted.Store(true) // see consultFor
+	return &Refusal{Code: CodeGoingAway, Err: cmp.Or(e.port().clusterLost(), errPeerGone)}
+}

@@ -1,0 +1,214 @@
+package clustered
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/sotto-relay/sotto/cluster"
+	"github.com/sotto-relay/sotto/relay/internal/fanout"
+	"github.com/sotto-relay/sotto/relay/internal/membership"
+	"github.com/sotto-relay/sotto/relay/msg"
+)
+
+// Groups extends fanout.Groups across nodes. Publications go to all nodes. For sizes and rosters, a
+// group has a set with the summary of each node's members.
+type Groups struct {
+	*env
+
+	mu      sync.Mutex
+	written map[msg.Address][]byte // this node's rows; each is changed only under its set's lock
+}
+
+func newGroups(e *env) *Groups {
+	gs := &Groups{env: e, written: make(map[msg.Address][]byte)}
+	e.bus.Handle(membership.KindGroup, gs.deliver)
+	e.sets.OnChange(membership.SetGroup, gs.refreshLater)
+	e.bus.OnGone(func() {
+		names := e.sets.Locked(membership.SetGroup)
+		gs.mu.Lock()
+		names = slices.AppendSeq(names, maps.Keys(gs.written))
+		gs.mu.Unlock()
+		for _, name := range names {
+			gs.refreshLater(name)
+		}
+	})
+	return gs
+}
+
+func groupSet(name msg.Address) cluster.Set {
+	return cluster.Set{Kind: membership.SetGroup, Name: name}
+}
+
+// Join is fanout.Groups.Join for a group whose members on all nodes are counted.
+func (gs *Groups) Join(s *Session, name msg.Address, watch bool, confirm func(members int)) error {
+	local := gs.Groups
+	set := groupSet(owned(local.Resolve(name)))
+	unlock, err := gs.sets.Lock(context.Background(), set)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+
+	var elsewhere fanout.Summary
+	var refusal error
+	err = gs.sets.Update(set, func(rows []cluster.Row, _ time.Time) cluster.Change {
+		var own fanout.Summary
+		elsewhere = gs.sumOthers(rows)
+		if own, refusal = local.SummaryAfterJoin(s.Member, set.Name, elsewhere); refusal != nil {
+			return cluster.Change{}
+		}
+		return gs.write(set, own)
+	})
+	if err = cmp.Or(err, refusal); err != nil {
+		return err
+	}
+	err = local.JoinWith(s.Member, name, elsewhere, watch, confirm)
+	if err != nil || local.Resolve(name) != set.Name { // a move has intervened
+		gs.refreshLater(set.Name)
+		gs.sets.Later(groupSet(owned(local.Resolve(name))), gs.refresh)
+	}
+	return err
+}
+
+// Changed tells the other nodes that members have left these groups, or changed their visibility.
+func (gs *Groups) Changed(names ...msg.Address) {
+	for _, name := range names {
+		if gs.row(name) != nil {
+			gs.refresh(owned(name))
+		}
+	}
+}
+
+// moved updates the rows of a group that has a new name.
+func (gs *Groups) moved(from, to msg.Address) {
+	if gs.row(from) != nil {
+		gs.sets.Later(groupSet(from), gs.refresh)
+		gs.sets.Later(groupSet(to), gs.refresh)
+	}
+}
+
+func (gs *Groups) refreshLater(name msg.Address) {
+	if gs.sets.IsLocked(groupSet(name)) || gs.row(name) != nil {
+		gs.sets.Later(groupSet(name), gs.refresh)
+	}
+}
+
+// refresh writes this node's summary of a group if it has changed, and reads those of the others if
+// a member watches the roster.
+func (gs *Groups) refresh(name msg.Address) {
+	set := groupSet(name)
+	unlock, err := gs.sets.Lock(context.Background(), set)
+	if err != nil {
+		return
+	}
+	defer unlock()
+
+	var rows []cluster.Row
+	own, watched := gs.Groups.Summary(name)
+	switch {
+	case !bytes.Equal(encodeSummary(own), gs.row(name)):
+		err = gs.sets.Update(set, func(current []cluster.Row, _ time.Time) cluster.Change {
+			rows = current
+			return gs.write(set, own)
+		})
+	case watched:
+		rows, err = gs.sets.Rows(set)
+	}
+	if err == nil && watched {
+		gs.Groups.SetElsewhere(name, gs.sumOthers(rows))
+	}
+}
+
+func (gs *Groups) row(name msg.Address) []byte {
+	gs.mu.Lock()
+	defer gs.mu.Unlock()
+	return gs.written[name]
+}
+
+// write returns the change that sets this node's row, and remembers it.
+func (gs *Groups) write(set cluster.Set, own fanout.Summary) cluster.Change {
+	rows := []cluster.Row{{Node: gs.self, Value: encodeSummary(own)}}
+	gs.mu.Lock()
+	defer gs.mu.Unlock()
+	if own.Members == 0 {
+		delete(gs.written, set.Name)
+		return cluster.Change{Delete: rows, Event: membership.Changed(set)}
+	}
+	gs.written[set.Name] = rows[0].Value
+	return cluster.Change{Put: rows, Event: membership.Changed(set)}
+}
+
+// encodeSummary returns the value of a row, or nil if there are no members.
+func encodeSummary(s fanout.Summary) []byte {
+	if s.Members == 0 {
+		return nil
+	}
+	b := membership.Body{}.Uint(uint64(s.Members)).Uint(uint64(len(s.Visible)))
+	for _, a := range s.Visible {
+		b = b.Address(a)
+	}
+	return b
+}
+
+func (gs *Groups) sumOthers(rows []cluster.Row) (sum fanout.Summary) {
+	for _, row := range rows {
+		if row.Node == gs.self {
+			continue
+		}
+		d := membership.NewDecoder(row.Value)
+		sum.Members += int(d.Uint())
+		for n := d.Uint(); n > 0 && d.OK(); n-- {
+			sum.Visible = append(sum.Visible, d.Address())
+		}
+	}
+	return sum
+}
+
+// A groupPublication is what only the publisher's node knows about a publication.
+type groupPublication struct {
+	options fanout.Options
+	name    msg.Address // under which it was delivered
+	reached int
+}
+
+// Publish is fanout.Groups.Publish for all nodes. It returns the number of local recipients. Only
+// with o.Each does it wait for the delivery.
+func (gs *Groups) Publish(s *Session, m *msg.Message, o fanout.Options) (int, error) {
+	if err := gs.bus.WaitForRoom(s.Waiter); err != nil {
+		return 0, err
+	}
+	own, members := &groupPublication{options: o}, []*fanout.Member(nil)
+	if o.Each != nil { // which must not be called after Publish has returned, even with an error
+		own.options.Each = func(member *fanout.Member) { members = append(members, member) }
+	}
+	gs.bus.Publish(membership.Record{Kind: membership.KindGroup, Body: encodeMessage(m).Bool(o.Lossless), Local: own})
+	if o.Each == nil {
+		return gs.Groups.Recipients(m, o.Except), nil
+	}
+	if err := gs.bus.Sync(); err != nil {
+		return 0, err
+	}
+	for _, member := range members {
+		o.Each(member)
+	}
+	m.To = own.name
+	return own.reached, nil
+}
+
+func (gs *Groups) deliver(in *membership.Incoming) {
+	m, lossless := decodeMessage(&in.Decoder), in.Bool()
+	if !in.OK() {
+		return
+	}
+	own, ok := in.Local.(*groupPublication)
+	if !ok {
+		own = &groupPublication{options: fanout.Options{Lossless: lossless}}
+	}
+	own.reached = gs.Groups.Publish(&fanout.Publisher{Ledger: gs.Ledger, Flusher: in.Flusher}, m, own.options)
+	own.name = m.To
+}

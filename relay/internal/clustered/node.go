@@ -1,0 +1,172 @@
+// Package clustered makes several servers act as one. Each of its parts extends a part of the local
+// server: [Claims] and [Mail] extend package delivery, [Live] the endpoints and ephemeral messages,
+// and [Groups], [Topics], [Presence] and [Games] package fanout. See spec cluster.md.
+//
+// The parts and their sessions last for one membership. A [Node] that loses its membership has all
+// sessions closed, and joins again with new parts.
+package clustered
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/sotto-relay/sotto/cluster"
+	"github.com/sotto-relay/sotto/internal/budget"
+	"github.com/sotto-relay/sotto/internal/retry"
+	"github.com/sotto-relay/sotto/relay/internal/delivery"
+	"github.com/sotto-relay/sotto/relay/internal/fanout"
+	"github.com/sotto-relay/sotto/relay/internal/ledger"
+	"github.com/sotto-relay/sotto/relay/internal/membership"
+	"github.com/sotto-relay/sotto/relay/internal/sendq"
+	"github.com/sotto-relay/sotto/relay/msg"
+)
+
+// joinTimeout limits one attempt to join.
+const joinTimeout = 30 * time.Second
+
+// Config holds what a Node depends on.
+type Config struct {
+	Cluster cluster.Cluster
+	Server  Server
+	Log     *slog.Logger
+	Ledger  *ledger.Ledger
+	Budget  *budget.Budget
+
+	// The local parts.
+	Router  *delivery.Router
+	Groups  *fanout.Groups
+	Topics  *fanout.Topics
+	Watches *fanout.Watches
+
+	// See relay.Limits.
+	TakeoverBurst    int
+	TakeoverInterval time.Duration
+}
+
+// A Server is what a Node needs from the local server.
+type Server interface {
+	// EndSessions stops all replies and begins to close all connections. It must not block.
+	EndSessions(cause error)
+
+	// Reset waits until those connections have ended, and discards what the dialects have cached.
+	Reset()
+
+	// OfferToEndpoint queues m for the local session that holds an endpoint, if there is one.
+	OfferToEndpoint(e msg.Endpoint, m *msg.Message, f *sendq.Flusher) bool
+
+	// Kick ends the selected local sessions.
+	Kick(*Kick)
+}
+
+// A Node keeps a server in its cluster. It is safe for concurrent use.
+type Node struct {
+	Traffic membership.Traffic
+	Losses  atomic.Uint64 // memberships that have ended against the node's will
+
+	config  Config
+	parts   atomic.Pointer[Parts] // of the latest membership; nil before the first
+	joinErr atomic.Pointer[error] // of the latest attempt that has failed
+	ctx     context.Context       // ends with Stop
+	cancel  context.CancelFunc
+	stopped chan struct{}
+
+	failures int // attempts to join since the last that succeeded
+}
+
+// Start tries once to join the cluster, and goes on in the background until Stop is called.
+func (n *Node) Start(config Config) {
+	n.config, n.stopped = config, make(chan struct{})
+	n.ctx, n.cancel = context.WithCancel(context.Background())
+	go n.run(n.join())
+}
+
+// Parts returns the parts of the current membership. The error wraps cluster.ErrUnavailable.
+func (n *Node) Parts() (*Parts, error) {
+	p := n.parts.Load()
+	if p == nil {
+		return nil, *n.joinErr.Load()
+	}
+	if err := p.Membership.Err(); err != nil {
+		return nil, err
+	}
+	return p, nil
+}
+
+// Stop completes the pending writes and leaves the cluster. All sessions must have ended. It may be
+// called more than once.
+func (n *Node) Stop() {
+	if p, err := n.Parts(); err == nil {
+		p.Mail.flush()
+	}
+	n.cancel()
+	<-n.stopped
+}
+
+func (n *Node) run(p *Parts) {
+	defer close(n.stopped)
+	backoff := retry.Backoff{Min: 50 * time.Millisecond, Max: 2 * time.Second}
+	for {
+		if p != nil {
+			began := time.Now()
+			n.serve(p.Membership)
+			backoff.ResetIfStable(began)
+		}
+		if !retry.Sleep(n.ctx, backoff.Next()) {
+			return
+		}
+		if p = n.join(); p != nil {
+			n.config.Router.WakeAll() // the callers of Watch have missed their events
+		}
+	}
+}
+
+// serve returns when the membership and everything that belongs to it have ended.
+func (n *Node) serve(m *membership.Membership) {
+	stop := context.AfterFunc(n.ctx, m.Leave)
+	m.Run()
+	if stop() {
+		n.Losses.Add(1)
+		n.config.Log.Error("lost the cluster; closing all sessions and joining again", "node", m.ID(), "err", m.Err())
+		n.config.Server.Reset()
+	}
+}
+
+// join returns the parts of a new membership, or nil.
+func (n *Node) join() *Parts {
+	ctx, cancel := context.WithTimeout(n.ctx, joinTimeout)
+	defer cancel()
+	member, err := n.config.Cluster.Join(ctx)
+	if err != nil {
+		n.joinFailed(err)
+		return nil
+	}
+	p := newParts(&n.config, member, &n.Traffic)
+	// Events wait in the meantime, so the changes that these reads miss are applied afterwards.
+	if err = p.Topics.load(); err == nil {
+		err = p.Aliases.load(n.ctx)
+	}
+	if err != nil {
+		member.Leave()
+		n.joinFailed(err)
+		return nil
+	}
+	n.failures = 0
+	n.parts.Store(p)
+	n.config.Log.Info("joined the cluster", "node", member.ID())
+	return p
+}
+
+// joinFailed records err. It logs the first failure of a series, and then about one a minute.
+func (n *Node) joinFailed(err error) {
+	if n.failures++; n.failures%30 == 1 && n.ctx.Err() == nil {
+		n.config.Log.Error("cannot join the cluster", "err", err)
+	}
+	if !errors.Is(err, cluster.ErrUnavailable) {
+		err = fmt.Errorf("%w: %w", cluster.ErrUnavailable, err)
+	}
+	n.joinErr.Store(&err)
+}

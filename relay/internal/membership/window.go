@@ -1,0 +1,61 @@
+package membership
+
+import "sync"
+
+// A Window counts work in progress, so that its producers can wait while there is too much. It is
+// safe for concurrent use. The zero value is empty.
+type Window struct {
+	mu       sync.Mutex
+	used     int
+	released chan struct{} // closed by the next Release; nil if nobody waits
+}
+
+// Acquire adds n, regardless of any limit.
+func (w *Window) Acquire(n int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.used += n
+}
+
+// Release subtracts n.
+func (w *Window) Release(n int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.used -= n
+	if w.released != nil {
+		close(w.released)
+		w.released = nil
+	}
+}
+
+// Used returns the current amount.
+func (w *Window) Used() int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.used
+}
+
+// WaitBelow waits until the amount is less than limit.
+func (w *Window) WaitBelow(waiter Waiter, limit int) error {
+	for {
+		released := w.releasedIfAtLeast(limit)
+		if released == nil {
+			return nil
+		}
+		if err := waiter.Wait(released); err != nil {
+			return err
+		}
+	}
+}
+
+func (w *Window) releasedIfAtLeast(limit int) <-chan struct{} {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.used < limit {
+		return nil
+	}
+	if w.released == nil {
+		w.released = make(chan struct{})
+	}
+	return w.released
+}
