@@ -86,17 +86,18 @@ func (p *Port) Publish(m *Message, o PublishOptions) (n int, err error) {
 		p.server.ledger.Refuse(r.Code)
 		return 0, r
 	}
-	options := fanout.Options{Lossless: o.Whole}
+	var except *fanout.Member
 	if !o.Echo {
-		options.Except = &p.member
+		except = &p.member
 	}
-	if each := o.Each; each != nil {
-		options.Each = func(m *fanout.Member) { each(m.Conn.(*portEvents).session) }
+	var each func(*fanout.Member)
+	if o.Each != nil {
+		each = func(m *fanout.Member) { o.Each(m.Conn.(*portEvents).session) }
 	}
 	if c := p.clustered; c != nil {
-		return c.Groups.Publish(c, m, options)
+		return c.Groups.Publish(c, m, fanout.Options{Except: except, Lossless: o.Whole}, each)
 	}
-	return p.server.groups.Publish(&p.publisher, m, options), nil
+	return p.server.groups.Publish(&p.publisher, m, fanout.Options{Except: except, Lossless: o.Whole, Each: each}), nil
 }
 
 // Published returns the outcome of m, which [Port.Publish] or [Port.PublishTopic] has just accepted,

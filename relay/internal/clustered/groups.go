@@ -176,25 +176,25 @@ type groupPublication struct {
 	reached int
 }
 
-// Publish is fanout.Groups.Publish for all nodes. It returns the number of local recipients. Only
-// with o.Each does it wait for the delivery.
-func (gs *Groups) Publish(s *Session, m *msg.Message, o fanout.Options) (int, error) {
+// Publish is fanout.Groups.Publish for all nodes. It returns the number of local recipients. If each,
+// which stands for o.Each, is not nil, it waits for the delivery and then calls each for them.
+func (gs *Groups) Publish(s *Session, m *msg.Message, o fanout.Options, each func(*fanout.Member)) (int, error) {
 	if err := gs.bus.WaitForRoom(s.Waiter); err != nil {
 		return 0, err
 	}
 	own, members := &groupPublication{options: o}, []*fanout.Member(nil)
-	if o.Each != nil { // which must not be called after Publish has returned, even with an error
+	if each != nil {
 		own.options.Each = func(member *fanout.Member) { members = append(members, member) }
 	}
 	gs.bus.Publish(membership.Record{Kind: membership.KindGroup, Body: encodeMessage(m).Bool(o.Lossless), Local: own})
-	if o.Each == nil {
+	if each == nil {
 		return gs.Groups.Recipients(m, o.Except), nil
 	}
 	if err := gs.bus.Sync(); err != nil {
 		return 0, err
 	}
 	for _, member := range members {
-		o.Each(member)
+		each(member)
 	}
 	m.To = own.name
 	return own.reached, nil
