@@ -66,6 +66,7 @@ var allowed = []struct {
 		"transport", "transport/ws", "transport/tcp", "transport/udp", "transport/proxyproto"}},
 	{[]string{"relay/relaytest"}, []string{"relay", "transport", "transport/pipe", "inbox", "crypto", "relay/dialect/brep", "relay/client"}},
 	{[]string{"cluster/postgres", "cluster/clustertest", "cluster/nats"}, []string{"cluster", "inbox"}},
+	{[]string{"cluster/nats"}, []string{"crypto"}},
 	{[]string{"relay", "relay/internal/", "relay/node"}, []string{"cluster"}},
 	{[]string{"examples/", "cmd/"}, []string{""}},
 }
@@ -104,6 +105,10 @@ var linked = map[string][]string{
 	"relay/node": {
 		"filippo.io/edwards25519", "github.com/gorilla/websocket", "github.com/pires/go-proxyproto",
 		"golang.org/x/crypto", "golang.org/x/net", "golang.org/x/sys", "golang.org/x/time",
+	},
+	"cluster/nats": {
+		"filippo.io/edwards25519", "github.com/klauspost/compress", "github.com/nats-io/nats.go",
+		"github.com/nats-io/nkeys", "github.com/nats-io/nuid", "golang.org/x/crypto", "golang.org/x/sys",
 	},
 	"cluster/postgres": {
 		"github.com/jackc/pgpassfile", "github.com/jackc/pgservicefile", "github.com/jackc/pgx/v5",

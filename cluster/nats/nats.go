@@ -1,0 +1,177 @@
+// Package nats carries a cluster's live traffic over core NATS instead of its database. It wraps a
+// [cluster.Cluster] and changes only the path of Member.Send. Membership, the ordered bus and the
+// stores stay where they are; see docs/cluster.md.
+//
+// Two nodes use NATS while they hear each other's heartbeats there, and the bus otherwise. So NATS
+// may fail at any time, and nodes that do not use it can belong to the same cluster.
+package nats
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/url"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/sotto-relay/sotto/cluster"
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/inbox"
+)
+
+// Options configures [Wrap]. A nil *Options is equivalent to the zero value.
+type Options struct {
+	// Logger receives changes of the connection, and errors that the server reports. If nil,
+	// nothing is logged.
+	Logger *slog.Logger
+}
+
+// A Cluster is a [cluster.Cluster] with a connection to NATS. It is safe for concurrent use.
+type Cluster struct {
+	inner cluster.Cluster
+	vault *crypto.Vault
+	conn  *nats.Conn
+
+	connected                            atomic.Bool // conn's own state is behind a lock that it holds during I/O
+	sentNATS, sentBus, received, dropped atomic.Uint64
+	rejected                             atomic.Uint64
+}
+
+var _ cluster.Cluster = (*Cluster)(nil)
+
+// Wrap connects to NATS, and keeps reconnecting until Close. urls is a comma-separated list of URLs
+// of the form nats://USER:PASSWORD@HOST:PORT, or tls://. The user must be allowed to publish and
+// subscribe to "sotto.*". id is the identity that all nodes share. Errors never contain credentials.
+func Wrap(c cluster.Cluster, urls string, id *crypto.Identity, o *Options) (*Cluster, error) {
+	if c == nil || id == nil {
+		return nil, errors.New("nats: a cluster and an identity are required")
+	}
+	hosts, err := checkURLs(urls)
+	if err != nil {
+		return nil, err
+	}
+	w := &Cluster{inner: c}
+	if w.vault, err = id.Vault(); err != nil {
+		return nil, err
+	}
+	log := cmp.Or(cmp.Or(o, new(Options)).Logger, slog.New(slog.DiscardHandler))
+	w.connected.Store(true)
+	w.conn, err = nats.Connect(urls,
+		nats.Name("sotto"),
+		nats.MaxReconnects(-1),
+		nats.ReconnectWait(500*time.Millisecond),
+		nats.IgnoreAuthErrorAbort(),
+		nats.ReconnectBufSize(-1), // fail at once, so that the bus is used
+		nats.FlusherTimeout(time.Second),
+		nats.ReconnectOnFlusherError(),
+		nats.PingInterval(2*time.Second),
+		nats.NoCallbacksAfterClientClose(),
+		nats.DisconnectErrHandler(func(_ *nats.Conn, err error) {
+			w.connected.Store(false)
+			log.Warn("disconnected from NATS; live traffic uses the database", "error", err)
+		}),
+		nats.ReconnectHandler(func(*nats.Conn) {
+			w.connected.Store(true)
+			log.Info("reconnected to NATS")
+		}),
+		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { log.Warn("NATS reports an error", "error", err) }),
+	)
+	if err != nil {
+		return nil, fmt.Errorf("cannot connect to NATS at %s: %w", hosts, err)
+	}
+	if err := checkPermissions(w.conn); err != nil {
+		w.conn.Close()
+		return nil, fmt.Errorf("cannot use NATS at %s; the user must be allowed to publish and subscribe to %s*: %w", hosts, subjectPrefix, err)
+	}
+	return w, nil
+}
+
+// checkURLs returns the hosts of the URLs. Its errors quote nothing, because in a malformed URL any
+// part may be a password or a token.
+func checkURLs(urls string) (hosts string, err error) {
+	var all []string
+	for text := range strings.SplitSeq(urls, ",") {
+		u, err := url.Parse(strings.TrimSpace(text))
+		if err != nil || !slices.Contains([]string{"nats", "tls"}, u.Scheme) || u.Hostname() == "" ||
+			strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != "" {
+			return "", errors.New("the NATS URL must have the form nats://USER:PASSWORD@HOST:PORT or tls://USER:PASSWORD@HOST:PORT, " +
+				"with special characters in the password percent-encoded")
+		}
+		all = append(all, u.Host)
+	}
+	return strings.Join(all, ", "), nil
+}
+
+// checkPermissions uses a subject once. The server reports a refusal before it answers the flush.
+func checkPermissions(conn *nats.Conn) error {
+	sub, err := conn.SubscribeSync(subjectPrefix + rand.Text())
+	if err != nil {
+		return err
+	}
+	defer func() { _ = sub.Unsubscribe() }()
+	if err := conn.Publish(sub.Subject, nil); err != nil {
+		return err
+	}
+	if err := conn.FlushTimeout(5 * time.Second); err != nil {
+		return err
+	}
+	return conn.LastError()
+}
+
+// Inbox returns the store of the wrapped cluster itself, with all its optional methods.
+func (c *Cluster) Inbox() inbox.Store { return c.inner.Inbox() }
+
+// State returns the State of the wrapped cluster itself.
+func (c *Cluster) State() inbox.State { return c.inner.State() }
+
+// Join implements [cluster.Cluster]. It succeeds while NATS is down, too.
+func (c *Cluster) Join(ctx context.Context) (cluster.Member, error) {
+	inner, err := c.inner.Join(ctx)
+	if err != nil {
+		return nil, err
+	}
+	m, err := newMember(c, inner)
+	if err != nil {
+		inner.Leave()
+		return nil, err
+	}
+	return m, nil
+}
+
+// Close closes the connection to NATS, but not the wrapped cluster. A membership continues on the
+// bus. Close may be called more than once.
+func (c *Cluster) Close() error {
+	c.conn.Close()
+	c.connected.Store(false)
+	return nil
+}
+
+// Stats counts the payloads of Member.Send since Wrap.
+type Stats struct {
+	Connected bool // to a NATS server
+
+	SentNATS uint64
+	SentBus  uint64
+	Received uint64 // over NATS
+	Dropped  uint64 // arrived over NATS faster than the node could receive them
+	Rejected uint64 // messages that were malformed, forged or replayed
+}
+
+// Stats returns the state of the connection and the counters.
+func (c *Cluster) Stats() Stats {
+	return Stats{
+		Connected: c.connected.Load(),
+		SentNATS:  c.sentNATS.Load(),
+		SentBus:   c.sentBus.Load(),
+		Received:  c.received.Load(),
+		Dropped:   c.dropped.Load(),
+		Rejected:  c.rejected.Load(),
+	}
+}
