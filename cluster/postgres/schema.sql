@@ -6,11 +6,24 @@ CREATE TABLE meta (
 
 -- Membership.
 
+-- bus has one row. The names of the notification channels start with prefix, so that roles that
+-- cannot read this table can neither listen nor notify.
+CREATE TABLE bus (
+	prefix    text NOT NULL DEFAULT 'sotto_' || replace(gen_random_uuid()::text, '-', ''),
+	last_node bigint NOT NULL DEFAULT 0
+);
+INSERT INTO bus DEFAULT VALUES;
+
 CREATE TABLE nodes (
-	id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY
+	id      bigint PRIMARY KEY,
+	name    text NOT NULL DEFAULT '',
+	joined  timestamptz NOT NULL DEFAULT clock_timestamp(),
+	expires timestamptz NOT NULL DEFAULT clock_timestamp()
 );
 
-CREATE TABLE set_rows (
+-- A crash ends every membership, so the rows need not survive one. There is no index on node,
+-- because only an eviction would use it.
+CREATE UNLOGGED TABLE set_rows (
 	kind     smallint NOT NULL,
 	name     bytea NOT NULL, -- see addressKey
 	node     bigint NOT NULL REFERENCES nodes ON DELETE CASCADE,
@@ -28,6 +41,20 @@ BEGIN
 	IF NOT FOUND THEN
 		RAISE 'node % has been evicted', node USING ERRCODE = 'ST001';
 	END IF;
+END $$;
+
+-- evict removes a node with its rows, and announces that. It first waits for the node's
+-- transactions, and then for all updates of sets, which share the advisory lock sets_lock.
+CREATE FUNCTION evict(node bigint, sets_lock bigint, gone text) RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+	PERFORM FROM nodes WHERE id = node FOR UPDATE;
+	IF NOT FOUND THEN
+		RETURN false;
+	END IF;
+	PERFORM pg_advisory_xact_lock(sets_lock);
+	DELETE FROM nodes WHERE id = node;
+	PERFORM pg_notify(prefix, gone) FROM bus;
+	RETURN true;
 END $$;
 
 -- Stores.

@@ -1,0 +1,110 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/sotto-relay/sotto/cluster"
+	"github.com/sotto-relay/sotto/inbox"
+)
+
+var _ cluster.Cluster = (*DB)(nil)
+
+// Join implements [cluster.Cluster]. A member keeps two connections in addition to those for
+// transactions, and opens a third to evict a node. Join fails behind a transaction pooler.
+func (db *DB) Join(ctx context.Context) (cluster.Member, error) {
+	previous := db.session()
+	switch {
+	case db.closed.Load():
+		return nil, fmt.Errorf("postgres: %w: %w", cluster.ErrUnavailable, inbox.ErrClosed)
+	case previous.node != 0 && previous.err() == nil:
+		return nil, errors.New("postgres: the node is already a member")
+	}
+	ctx, cancel := context.WithTimeout(ctx, previous.timeout)
+	defer cancel()
+	m, err := db.join(ctx, previous.node)
+	if err != nil {
+		return nil, fmt.Errorf("postgres: %w: %w", cluster.ErrUnavailable, err)
+	}
+	db.o.Logger.Info("joined the cluster", "node", m.s.node, "name", db.o.NodeName)
+	return m, nil
+}
+
+func (db *DB) join(ctx context.Context, previous cluster.NodeID) (*member, error) {
+	id, prefix, err := db.nextNode(ctx, previous)
+	if err != nil {
+		return nil, err
+	}
+	s, err := db.newSession(id)
+	if err != nil {
+		return nil, err
+	}
+	m := &member{db: db, s: s, prefix: prefix}
+	leaseConn, err := m.register(ctx)
+	if err != nil {
+		s.close(err) // if the node's row exists, its lock is now free and others remove it
+		return nil, err
+	}
+	m.start(leaseConn)
+	s.leave = m.Leave
+	if err := db.install(s); err != nil {
+		m.Leave()
+		return nil, err
+	}
+	return m, nil
+}
+
+// nextNode removes the previous membership, if any, and returns a new id and the channels' prefix.
+func (db *DB) nextNode(ctx context.Context, previous cluster.NodeID) (id cluster.NodeID, prefix string, err error) {
+	s, err := db.newSession(0)
+	if err != nil {
+		return 0, "", err
+	}
+	defer s.close(inbox.ErrClosed)
+	if previous != 0 {
+		if err := db.remove(ctx, s, previous); err != nil {
+			return 0, "", err
+		}
+	}
+	conn, err := s.connect(ctx)
+	if err != nil {
+		return 0, "", err
+	}
+	defer func() { _ = conn.Close(ctx) }()
+	// A prepared statement could fail behind a pooler before the probe has explained why.
+	err = conn.QueryRow(ctx, `UPDATE bus SET last_node = last_node + 1 RETURNING last_node, prefix`,
+		pgx.QueryExecModeSimpleProtocol).Scan(&id, &prefix)
+	return id, prefix, err
+}
+
+// register starts to listen and creates the node's row. It returns the connection for renewals.
+func (m *member) register(ctx context.Context) (leaseConn *pgx.Conn, err error) {
+	db, s := m.db, m.s
+	if leaseConn, err = s.connect(ctx); err != nil {
+		return nil, err
+	}
+	if m.listener, err = newListener(ctx, s, db.o.Lease); err != nil {
+		return nil, err
+	}
+	if err := m.listener.probe(ctx, leaseConn, m.channel(s.node)); err != nil {
+		return nil, err
+	}
+	// The lock comes first, because a row whose lock is free belongs to a dead node.
+	var locked bool
+	if err := m.listener.conn.QueryRow(ctx, `SELECT pg_try_advisory_lock($1)`, db.nodeLock(s.node)).Scan(&locked); err != nil {
+		return nil, err
+	}
+	if !locked {
+		return nil, fmt.Errorf("another connection holds the advisory lock of node %d", s.node)
+	}
+	name := strings.ToValidUTF8(strings.ReplaceAll(db.o.NodeName, "\x00", ""), "?")
+	_, err = leaseConn.Exec(ctx, `INSERT INTO nodes (id, name, expires) VALUES ($1, $2, clock_timestamp() + $3)`, s.node, name, db.o.Lease)
+	if err != nil {
+		return nil, err
+	}
+	return leaseConn, m.listener.listen(ctx, m.prefix)
+}

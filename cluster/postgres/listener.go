@@ -1,0 +1,157 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/sotto-relay/sotto/cluster"
+)
+
+// The listener stops reading while this many events or bytes wait to be received. The rest waits in
+// the server's queue.
+const (
+	maxBufferedEvents = 4096
+	maxBufferedBytes  = 32 << 20
+)
+
+// A listener is the connection on which a member receives events.
+type listener struct {
+	s     *session
+	lease time.Duration
+	conn  *pgx.Conn
+
+	// Owned by the goroutine that reads conn.
+	assembler assembler
+	heard     bool        // a notification has arrived since this was last cleared
+	watchdog  *time.Timer // fails the session if conn stays silent; nil before run
+
+	events chan cluster.Event
+	taken  chan struct{} // signals that buffered has decreased
+
+	mu       sync.Mutex
+	buffered int // bytes in events
+}
+
+func newListener(ctx context.Context, s *session, lease time.Duration) (l *listener, err error) {
+	l = &listener{s: s, lease: lease, events: make(chan cluster.Event, maxBufferedEvents), taken: make(chan struct{}, 1)}
+	config := s.pool.Config().ConnConfig
+	config.OnNotification = l.onNotification // pgx's own buffer is not bounded
+	l.conn, err = pgx.ConnectConfig(context.WithValue(ctx, mayDial{}, true), config)
+	return l, err
+}
+
+func (l *listener) listen(ctx context.Context, channel string) error {
+	return l.conn.PgConn().Exec(ctx, "LISTEN "+pgx.Identifier{channel}.Sanitize()).Close()
+}
+
+// probe checks that a notification sent on another connection arrives. A transaction pooler accepts
+// LISTEN, but then gives the server connection to someone else.
+func (l *listener) probe(ctx context.Context, other *pgx.Conn, channel string) error {
+	if err := l.listen(ctx, channel); err != nil {
+		return err
+	}
+	if err := other.PgConn().Exec(ctx, "NOTIFY "+pgx.Identifier{channel}.Sanitize()).Close(); err != nil {
+		return err
+	}
+	wait, cancel := context.WithTimeout(ctx, min(l.lease, 3*time.Second))
+	defer cancel()
+	err := l.conn.PgConn().WaitForNotification(wait)
+	if err != nil && wait.Err() != nil && ctx.Err() == nil {
+		return errPooler
+	}
+	return err
+}
+
+var errPooler = errors.New("notifications do not arrive, probably because the URL leads to a transaction pooler " +
+	"such as PgBouncer; connect to PostgreSQL directly, or use session pooling")
+
+// run reads notifications until the session fails. Any notification proves that the connection
+// works, so the listener needs to ping only when it is idle, and no reply has to overtake a flood.
+func (l *listener) run() error {
+	l.watchdog = time.AfterFunc(l.patience(), func() { l.s.fail(errors.New("the listening connection does not answer")) })
+	defer l.watchdog.Stop()
+	conn := l.conn.PgConn()
+	for {
+		l.heard = false
+		ctx, cancel := context.WithTimeout(l.s.ctx, l.lease/renewalsPerLease)
+		var err error
+		for err == nil {
+			err = conn.WaitForNotification(ctx)
+		}
+		cancel()
+		if pgconn.Timeout(err) {
+			if err = nil; !l.heard {
+				err = conn.Ping(l.s.ctx)
+			}
+		}
+		if err != nil {
+			return fmt.Errorf("listening connection: %w", err)
+		}
+		if !l.heard {
+			l.watchdog.Reset(l.patience())
+		}
+	}
+}
+
+// patience allows for the two intervals that can pass before a ping, and half a lease for the reply.
+func (l *listener) patience() time.Duration { return 2*l.lease/renewalsPerLease + l.lease/2 }
+
+func (l *listener) onNotification(_ *pgconn.PgConn, n *pgconn.Notification) {
+	l.heard = true
+	if l.watchdog != nil {
+		l.watchdog.Stop()
+		defer l.watchdog.Reset(l.patience())
+	}
+	if e, ok := l.assembler.add(n.Payload); ok {
+		l.push(e)
+	}
+}
+
+// push waits for room in the buffer. A member that receives nothing at all must not stay, because
+// it keeps the server from cleaning its queue, and NOTIFY fails for everyone when that is full.
+func (l *listener) push(e cluster.Event) {
+	for !l.reserve(len(e.Payload)) {
+		select {
+		case <-l.taken:
+		case <-l.s.ctx.Done():
+			return
+		case <-time.After(3 * l.lease):
+			l.s.fail(errors.New("the node has stopped receiving events"))
+		}
+	}
+	l.events <- e
+}
+
+func (l *listener) reserve(size int) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.buffered >= maxBufferedBytes || len(l.events) == cap(l.events) {
+		return false
+	}
+	l.buffered += size
+	return true
+}
+
+func (l *listener) receive() (cluster.Event, error) {
+	select {
+	case e := <-l.events:
+		l.mu.Lock()
+		l.buffered -= len(e.Payload)
+		l.mu.Unlock()
+		select {
+		case l.taken <- struct{}{}:
+		default:
+		}
+		if l.s.err() == nil {
+			return e, nil
+		}
+	case <-l.s.ctx.Done():
+	}
+	return cluster.Event{}, l.s.err()
+}
