@@ -30,6 +30,7 @@ var allowed = []struct {
 }{
 	{[]string{"frame", "crypto", "transport", "inbox", "pubsub", "demo", "internal/"}, nil},
 	{[]string{"internal/sharedstate"}, []string{"inbox", "inbox/disk"}},
+	{[]string{"internal/statelock", "internal/clusterkey"}, []string{"inbox"}},
 	{[]string{"handshake"}, []string{"crypto", "frame"}},
 	{[]string{"transport/ws", "transport/tcp", "transport/udp", "transport/pipe", "transport/transporttest",
 		"transport/proxyproto", "transport/certs"}, []string{"transport"}},
