@@ -29,6 +29,14 @@ type block struct{ by, sender crypto.PublicKey }
 
 func (b *block) stateKey() string { return string(b.by[:]) + string(b.sender[:]) }
 
+func parseBlock(stateKey string) (x block, ok bool) {
+	if len(stateKey) != len(x.by)+len(x.sender) {
+		return x, false
+	}
+	copy(x.sender[:], stateKey[copy(x.by[:], stateKey):])
+	return x, true
+}
+
 // blocks are those of a server. The methods may be called concurrently; changes of
 // those of one key one at a time.
 type blocks struct {
@@ -44,21 +52,29 @@ type blocks struct {
 
 // load reads what is in the store, unless that has been done.
 func (b *blocks) load(ctx context.Context, state relay.State) error {
+	return b.loadOnce(func() error {
+		for it, err := range state.Range(ctx, blocksBucket, "") {
+			if err != nil {
+				return err
+			}
+			if x, ok := parseBlock(it.Key); ok {
+				_ = b.note(x)
+			}
+		}
+		return nil
+	})
+}
+
+// loadOnce calls load unless an earlier call has succeeded. Concurrent callers wait.
+func (b *blocks) loadOnce(load func() error) error {
 	b.loading.Lock()
 	defer b.loading.Unlock()
 	if b.loaded {
 		return nil
 	}
-	for it, err := range state.Range(ctx, blocksBucket, "") {
-		if err != nil {
-			return err
-		}
-		if len(it.Key) == 64 {
-			_ = b.note(block{crypto.PublicKey([]byte(it.Key[:32])), crypto.PublicKey([]byte(it.Key[32:]))})
-		}
-	}
-	b.loaded = true
-	return nil
+	err := load()
+	b.loaded = err == nil
+	return err
 }
 
 // has says whether what a sender sends to a key is blocked.
@@ -76,6 +92,15 @@ func (b *blocks) has(by, sender crypto.PublicKey) bool {
 func (b *blocks) note(x block) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	err := b.checkRoom(x)
+	if err == nil {
+		b.insert(x)
+	}
+	return err
+}
+
+// checkRoom refuses a new block that would exceed a limit. The caller holds b.mu.
+func (b *blocks) checkRoom(x block) error {
 	_, known := b.all[x]
 	switch {
 	case known:
@@ -84,13 +109,29 @@ func (b *blocks) note(x block) error {
 		return errBlocks
 	case len(b.all) >= maxAllBlocks:
 		return &relay.Refusal{Code: relay.CodeStorageFull}
-	case b.all == nil:
+	}
+	return nil
+}
+
+// insert adds a block in memory. The caller holds b.mu.
+func (b *blocks) insert(x block) {
+	if _, known := b.all[x]; known {
+		return
+	}
+	if b.all == nil {
 		b.all, b.per = make(map[block]struct{}), make(map[crypto.PublicKey]int)
 	}
 	b.all[x] = struct{}{}
 	b.per[x.by]++
 	b.count.Add(1)
-	return nil
+}
+
+// reset removes all blocks from memory.
+func (b *blocks) reset() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.all, b.per = nil, nil
+	b.count.Store(0)
 }
 
 func (b *blocks) forget(x block) {
@@ -145,22 +186,23 @@ func (b *blocks) clear(ctx context.Context, state relay.State, by crypto.PublicK
 }
 
 func (s *session) block(ctx context.Context, q *request) error {
-	return s.setBlock(q, func(x block) error { return s.common.blocks.add(ctx, s.port.State(), x) })
+	return s.setBlock(ctx, q, s.common.blockSync.add)
 }
 
 func (s *session) unblock(ctx context.Context, q *request) error {
-	return s.setBlock(q, func(x block) error { return s.common.blocks.remove(ctx, s.port.State(), x) })
+	return s.setBlock(ctx, q, func(ctx context.Context, x block) error { return s.common.blocks.remove(ctx, s.port.State(), x) })
 }
 
-func (s *session) setBlock(q *request, set func(block) error) error {
+func (s *session) setBlock(ctx context.Context, q *request, set func(context.Context, block) error) error {
 	sender, err := q.key()
 	if err != nil {
 		return err
 	}
-	defer s.common.lock(s.key)()
-	if err := set(block{by: s.key, sender: sender}); err != nil {
-		return s.kept(err)
-	}
-	s.blocksChanged()
-	return s.done(q)
+	return s.locked(ctx, func(ctx context.Context) error {
+		if err := set(ctx, block{by: s.key, sender: sender}); err != nil {
+			return s.kept(err)
+		}
+		s.blocksChanged()
+		return s.done(q)
+	})
 }

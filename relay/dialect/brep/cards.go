@@ -40,7 +40,11 @@ func (s *session) putCard(ctx context.Context, q *request) error {
 	case !cardstore.Current(card, time.Now()):
 		return errCardTime
 	}
-	defer s.common.lock(s.key)()
+	return s.locked(ctx, func(ctx context.Context) error { return s.storeCard(ctx, q, card) })
+}
+
+// storeCard is the part of putCard that needs the key's lock.
+func (s *session) storeCard(ctx context.Context, q *request, card *crypto.Card) error {
 	state, key := s.port.State(), string(s.key[:])
 	storedFiles, _ := q.in.Get("stored_files").Bool()
 	if err := markStoredFiles(ctx, state, card, storedFiles); err != nil {
@@ -130,7 +134,7 @@ func (s *session) getCard(ctx context.Context, q *request) error {
 	reportLegacy, _ := q.in.Get("legacy").Bool()
 	mesh, ok := s.dialect.Mesh.(cardMesh)
 	// A client that is connected here keeps its card here up to date.
-	current := key != s.key && (local.Card != nil || local.Legacy) &&
+	current := ok && key != s.key && (local.Card != nil || local.Legacy) &&
 		s.port.Online(relay.KeyAddress(key))
 	if !ok || current {
 		s.answerCard(q, local, reportLegacy)

@@ -1,20 +1,21 @@
 package brep
 
 import (
+	"context"
 	"errors"
 
-	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
-	"github.com/sotto-relay/sotto/internal/striped"
+	"github.com/sotto-relay/sotto/internal/statelock"
 	"github.com/sotto-relay/sotto/relay"
 )
 
 // A common is what the sessions of a server have in common. It is shared under
 // their realm, and so is told of messages whose sender is away.
 type common struct {
-	memory *memory
-	blocks blocks
-	locks  striped.Mutexes // by key
+	memory    *memory
+	blocks    blocks
+	blockSync blockSync
+	locks     statelock.Locks // by key
 }
 
 var (
@@ -22,11 +23,25 @@ var (
 	_ relay.Replacer = (*common)(nil)
 )
 
-func newCommon() any { return &common{memory: newMemory()} }
+// newCommon is the argument of Port.Shared.
+func (s *session) newCommon() any {
+	c := &common{memory: newMemory()}
+	c.blockSync = newBlockSync(&c.blocks, s.port.State())
+	return c
+}
 
-// lock has one session at a time change what the state store keeps for a key.
-func (c *common) lock(key crypto.PublicKey) (unlock func()) {
-	return c.locks.Lock(string(key[:]))
+// locked calls change while no other session, on any node, changes what the state store keeps for
+// the key of s.
+func (s *session) locked(ctx context.Context, change func(context.Context) error) error {
+	var result error
+	err := s.common.locks.Do(ctx, s.port.State(), "brep", string(s.key[:]), func(ctx context.Context) error {
+		result = change(ctx)
+		return nil
+	})
+	if err != nil {
+		return s.kept(err)
+	}
+	return result
 }
 
 // kept converts a storage error into a refusal that may be shown to the peer, and counts

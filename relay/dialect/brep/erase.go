@@ -10,7 +10,10 @@ import (
 // inbox, its card, the values that it has published to be retained, and the keys
 // that it has blocked. What fails does not keep the rest.
 func (s *session) erase(ctx context.Context, q *request) error {
-	defer s.common.lock(s.key)()
+	return s.locked(ctx, func(ctx context.Context) error { return s.eraseLocked(ctx, q) })
+}
+
+func (s *session) eraseLocked(ctx context.Context, q *request) error {
 	state := s.port.State()
 	_, err := s.port.EraseInbox(ctx)
 	s.port.EraseRetained()

@@ -65,7 +65,7 @@ func (s *session) authenticateRelay(answer *frame.Brep, peer handshake.Peer) err
 	if !s.acceptor.Done() {
 		return nil
 	}
-	s.common = s.port.Shared(relay.RealmBrep, newCommon).(*common) // asked about what comes from there
+	s.common = s.port.Shared(relay.RealmBrep, s.newCommon).(*common) // asked about what comes from there
 	return s.dialect.Mesh.Accept(s.port, peer)
 }
 

@@ -154,9 +154,9 @@ func (s *session) authenticate(ctx context.Context, f frame.Brep) error {
 	}
 	s.acceptor = nil
 	s.key = peer.Key
-	s.common = s.port.Shared(relay.RealmBrep, newCommon).(*common)
-	if err := s.common.blocks.load(ctx, s.port.State()); err != nil {
-		s.stateFailed(err) // the next login tries again
+	s.common = s.port.Shared(relay.RealmBrep, s.newCommon).(*common)
+	if err := s.common.blockSync.prepare(ctx, s); err != nil {
+		return err
 	}
 	if peer.Version == 2 {
 		s.form = formExtended
