@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
-	"github.com/sotto-relay/sotto/internal/striped"
+	"github.com/sotto-relay/sotto/internal/statelock"
 	"github.com/sotto-relay/sotto/relay"
 )
 
@@ -23,7 +23,7 @@ import (
 // holds. Its methods may be called concurrently.
 type ledger struct {
 	bucket string
-	names  striped.Mutexes // held while a name's page is changed
+	names  statelock.Locks // held while a name's page is changed
 
 	counting sync.Mutex // held while the bucket is counted
 	counted  bool
@@ -99,7 +99,15 @@ func (l *ledger) record(ctx context.Context, r *rules, name string, key [32]byte
 	if err := l.sweep(ctx, r); err != nil {
 		return false, err
 	}
-	defer l.names.Lock(name)()
+	err = l.names.Do(ctx, r.state, l.bucket, name, func(ctx context.Context) (err error) {
+		fresh, err = l.bind(ctx, r, name, key, source)
+		return err
+	})
+	return fresh, err
+}
+
+// bind is the part of record that needs the name's lock.
+func (l *ledger) bind(ctx context.Context, r *rules, name string, key [32]byte, source string) (fresh bool, err error) {
 	p, ok, err := l.find(ctx, r, name)
 	switch {
 	case err != nil:
@@ -139,12 +147,13 @@ func (l *ledger) reserve(r *rules, source string) bool {
 
 // touch notes that a key still uses a name, if it has it.
 func (l *ledger) touch(ctx context.Context, r *rules, name string, key [32]byte) error {
-	defer l.names.Lock(name)()
-	b, ok, err := r.state.Get(ctx, l.bucket, name)
-	if p := decodePage(b); err == nil && ok && p.key == key {
-		err = l.use(ctx, r, name, p)
-	}
-	return err
+	return l.names.Do(ctx, r.state, l.bucket, name, func(ctx context.Context) error {
+		b, ok, err := r.state.Get(ctx, l.bucket, name)
+		if p := decodePage(b); err == nil && ok && p.key == key {
+			err = l.use(ctx, r, name, p)
+		}
+		return err
+	})
 }
 
 // use notes the use of a name now. The caller holds its lock.
@@ -166,8 +175,7 @@ func (l *ledger) remove(ctx context.Context, r *rules, name string) error {
 	if err := l.count(ctx, r); err != nil { // or it would be counted off first
 		return err
 	}
-	defer l.names.Lock(name)()
-	return l.drop(ctx, r, name)
+	return l.names.Do(ctx, r.state, l.bucket, name, func(ctx context.Context) error { return l.drop(ctx, r, name) })
 }
 
 // drop is remove for a caller that holds the lock of the name.
@@ -211,17 +219,26 @@ func (l *ledger) count(ctx context.Context, r *rules) error {
 	if l.counted {
 		return nil
 	}
-	var sources []string
+	err := l.recount(ctx, r)
+	l.counted = err == nil
+	return err
+}
+
+// recount replaces the counts with those of the store.
+func (l *ledger) recount(ctx context.Context, r *rules) error {
+	counts, total := make(map[string]int), 0
 	for it, err := range r.state.Range(ctx, l.bucket, "") {
 		if err != nil {
 			return err
 		}
-		sources = append(sources, decodePage(it.Value).source)
+		total++
+		if source := decodePage(it.Value).source; source != "" {
+			counts[source]++
+		}
 	}
-	for _, source := range sources {
-		l.add(source, 1)
-	}
-	l.counted = true
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.counts, l.total = counts, total
 	return nil
 }
 
@@ -254,9 +271,10 @@ func (l *ledger) sweep(ctx context.Context, r *rules) error {
 
 // dropOld drops a name, if it is out of date still.
 func (l *ledger) dropOld(ctx context.Context, r *rules, name string) error {
-	defer l.names.Lock(name)()
-	if _, holds, err := l.find(ctx, r, name); err != nil || holds {
-		return err
-	}
-	return l.drop(ctx, r, name)
+	return l.names.Do(ctx, r.state, l.bucket, name, func(ctx context.Context) error {
+		if _, holds, err := l.find(ctx, r, name); err != nil || holds {
+			return err
+		}
+		return l.drop(ctx, r, name)
+	})
 }

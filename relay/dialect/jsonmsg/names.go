@@ -4,20 +4,37 @@ import (
 	"context"
 	"errors"
 
+	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/relay"
 )
 
 // books are what the sessions of a server know of names and keys.
 type books struct {
-	aliases ledger // whose key has which name
-	proven  ledger // keys that have been proven once, and are taken without proof no more
+	aliases book // whose key has which name
+	proven  book // keys that have been proven once, and are taken without proof no more
+}
+
+// A book is a *ledger or, in a cluster, a *sharedLedger.
+type book interface {
+	find(ctx context.Context, r *rules, name string) (p page, ok bool, err error)
+	record(ctx context.Context, r *rules, name string, key [32]byte, source string) (fresh bool, err error)
+	touch(ctx context.Context, r *rules, name string, key [32]byte) error
+	remove(ctx context.Context, r *rules, name string) error
+}
+
+func newBook(state relay.State, bucket string) book {
+	if _, shared := state.(inbox.SharedState); shared {
+		return &sharedLedger{ledger: ledger{bucket: bucket}}
+	}
+	return &ledger{bucket: bucket}
 }
 
 type booksKey struct{}
 
 func (s *session) books() *books {
 	return s.port.Shared(booksKey{}, func() any {
-		return &books{aliases: ledger{bucket: "json-alias"}, proven: ledger{bucket: "json-proven"}}
+		state := s.port.State()
+		return &books{aliases: newBook(state, "json-alias"), proven: newBook(state, "json-proven")}
 	}).(*books)
 }
 
