@@ -55,9 +55,9 @@ func (h *handler) check(ctx context.Context, p *proof) error {
 }
 
 // stale reports whether p has a timestamp outside the window.
-func (h *handler) stale(p *proof) bool {
+func (o *Options) stale(p *proof) bool {
 	age := time.Since(p.stamp)
-	return !p.stamp.IsZero() && (age < -h.Window || age > h.Window+min(p.upload, p.maxUpload))
+	return !p.stamp.IsZero() && (age < -o.Window || age > o.Window+min(p.upload, p.maxUpload))
 }
 
 func (h *handler) checkContact(ctx context.Context, key crypto.PublicKey, unknown *refusal) error {
@@ -85,18 +85,14 @@ func (p *proof) id() relay.ID {
 }
 
 // begin locks an unused proof until end is called; identical requests wait. It consumes a
-// nonce immediately. A timestamp is consumed when the caller calls use.
+// nonce immediately. A timestamp is consumed when the caller calls h.proofs.commit.
 func (h *handler) begin(ctx context.Context, p *proof) (end func(), err error) {
 	id := p.id()
 	if err := h.turn(ctx, p.key, id); err != nil {
 		return nil, err
 	}
 	end = func() { h.busy.unlock(id) }
-	err = h.checkUnused(ctx, p)
-	if err == nil && p.nonce != nil {
-		err = h.use(ctx, p)
-	}
-	if err != nil {
+	if err := h.proofs.begin(ctx, p); err != nil {
 		end()
 		return nil, err
 	}
@@ -115,14 +111,6 @@ func (h *handler) turn(ctx context.Context, key crypto.PublicKey, id relay.ID) e
 	}
 	defer leave()
 	if err := h.busy.lock(ctx, id); err != nil {
-		return failed(err)
-	}
-	return nil
-}
-
-// use records p as used.
-func (h *handler) use(ctx context.Context, p *proof) error {
-	if err := h.used.add(ctx, p.key, h.expiry(p), p.id()); err != nil {
 		return failed(err)
 	}
 	return nil

@@ -23,6 +23,9 @@
 // none is lost, but a blob is delivered again if its lease expires or the relay restarts.
 // Concurrent fetches never receive the same blob.
 //
+// In a cluster, these guarantees hold across nodes, and any node accepts an acknowledgement. A
+// node that has lost its cluster answers 503.
+//
 // Blobs are opaque text. The relay verifies the signatures of senders and readers, and
 // decrypts nothing.
 package mailbox

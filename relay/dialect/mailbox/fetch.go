@@ -71,6 +71,9 @@ func (h *handler) fetch(w http.ResponseWriter, r *http.Request) error {
 	f.unframed = lease == 0 && r.ProtoMajor == 1
 	if err := f.run(ctx, min(wait, h.MaxWait)); err != nil {
 		h.release(f.to, f.held)
+		if p.nonce == nil {
+			h.proofs.abort(context.WithoutCancel(ctx), p)
+		}
 		if !f.begun {
 			return err
 		}
@@ -80,10 +83,10 @@ func (h *handler) fetch(w http.ResponseWriter, r *http.Request) error {
 	// From here on the client may be gone, and what it has been given is to go.
 	ctx = context.WithoutCancel(ctx)
 	if p.nonce == nil {
-		err = h.use(ctx, p)
+		err = h.proofs.commit(ctx, p)
 	}
 	if lease == 0 {
-		err = errors.Join(err, h.remove(ctx, p.key, f.held))
+		err = errors.Join(err, h.blobs.remove(ctx, p.key, f.held))
 	}
 	if err != nil {
 		h.log.Error("mailbox: cannot record a fetch, so its blobs may be delivered twice; check the store", "err", err)
@@ -175,7 +178,7 @@ func (f *fetching) blobs(ctx context.Context) error {
 			f.more = true
 			return nil
 		}
-		leased, err := f.h.lease(ctx, f.to, until, e.Seq)
+		leased, err := f.h.blobs.lease(ctx, f.to, until, e.Seq)
 		if err != nil {
 			return failed(err)
 		}
@@ -190,22 +193,13 @@ func (f *fetching) blobs(ctx context.Context) error {
 		}
 		id := ""
 		if f.lease > 0 {
-			id = f.h.blobID(b)
+			id = f.h.blobID(f.to, b)
 		}
 		if f.blob(e, id); f.err != nil {
 			return f.err
 		}
 	}
 	return nil
-}
-
-// lease leases a blob, but not during the moment for which existing releases it.
-func (h *handler) lease(ctx context.Context, to crypto.PublicKey, until time.Time, seq uint64) ([]uint64, error) {
-	if err := h.leasing.lock(ctx, relay.ID(to[:])); err != nil {
-		return nil, err
-	}
-	defer h.leasing.unlock(relay.ID(to[:]))
-	return h.srv.Inbox.Lease(ctx, address(to), until, seq)
 }
 
 // release ends leases, but for those that have run out, which may be others' by now.

@@ -159,7 +159,7 @@ func TestPerKey(t *testing.T) {
 		assert.LessOrEqual(t, items(), 302, "old ones are deleted")
 		time.Sleep(6 * time.Minute)
 		for i := range 999 {
-			require.NoError(t, r.mailbox.used.add(t.Context(), r.bob.Public(), time.Now().Add(5*time.Minute), relay.ID{byte(i), byte(i >> 8)}))
+			require.NoError(t, r.used().add(t.Context(), r.bob.Public(), time.Now().Add(5*time.Minute), relay.ID{byte(i), byte(i >> 8)}))
 		}
 		r.fetch(r.bob, "")
 		time.Sleep(time.Second)

@@ -1,7 +1,7 @@
 package mailbox
 
 import (
-	"crypto/rand"
+	"context"
 	"log/slog"
 	"net/http"
 	"net/netip"
@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -61,8 +62,8 @@ func orDefault[T int | int64 | time.Duration](v *T, d T) {
 }
 
 // Handler returns the handler that serves the mailboxes of srv to contacts. If contacts is
-// nil, every key is refused. o may be nil. Handler panics if srv has no Inbox. Create only
-// one handler per server, and mount it at "/relay/" of any number of muxes.
+// nil, every key is refused. o may be nil. Handler panics if srv has neither an Inbox nor a Cluster.
+// Create only one handler per server, and mount it at "/relay/" of any number of muxes.
 //
 // The handler sets its own read and write deadlines, so the timeouts of the http.Server do
 // not interrupt long polls. Still set ReadTimeout, ReadHeaderTimeout and MaxHeaderBytes
@@ -74,7 +75,7 @@ func orDefault[T int | int64 | time.Duration](v *T, d T) {
 // Middleware that wraps the ResponseWriter should have an Unwrap or Flush method, or embed the
 // http.ResponseWriter. Otherwise streams, and fetches without a lease, fail with status 500.
 func Handler(srv *relay.Server, contacts Contacts, o *Options) http.Handler {
-	if srv.Inbox == nil {
+	if srv.Inbox == nil && srv.Cluster == nil {
 		panic("mailbox: the relay.Server has no Inbox")
 	}
 	if o == nil {
@@ -95,10 +96,14 @@ func Handler(srv *relay.Server, contacts Contacts, o *Options) http.Handler {
 	h.sources = newSources(h.limits.MessageRate, h.limits.MessageBurst)
 	h.bodies.all, h.bodies.each = h.BodyBytes, h.BodyBytes/4
 	h.waiting.all, h.waiting.each = int64(h.Waiting), int64(h.WaitingKey)
-	h.used = newLedger(srv.State, "mailbox.used", h.log)
-	h.removed = newLedger(srv.State, "mailbox.removed", h.log)
 	h.resume = &resumeTokens{state: srv.State, log: h.log}
-	_, _ = rand.Read(h.epoch[:]) // which never fails
+	if state, ok := srv.State.(inbox.SharedState); ok {
+		h.useCluster(state)
+	} else {
+		h.ready = func(context.Context) error { return nil }
+		h.proofs = localGuard{&h.Options, newLedger(srv.State, usedBucket, h.log)}
+		h.blobs = newLocalBlobs(srv, h.Repeats, h.log)
+	}
 	h.routes = map[string]route{
 		"/relay/store":  {http.MethodPost, h.store},
 		"/relay/fetch":  {http.MethodGet, h.fetch},
@@ -118,16 +123,17 @@ type handler struct {
 	limits       relay.DialectLimits
 	writeTimeout time.Duration
 	routes       map[string]route
-	epoch        [8]byte // of this process, in the ids of blobs
 
 	sources sources
 	bodies  share[netip.Prefix]
 	waiting share[crypto.PublicKey]
-	busy    keyed   // requests and blobs that something is being done with
-	used    *ledger // timestamps and nonces
-	removed *ledger // blobs
-	leasing keyed   // mailboxes whose leases are being changed
+	busy    keyed // proofs whose request is being answered
 	resume  *resumeTokens
+
+	// These differ between a single relay and a node of a cluster.
+	ready  func(context.Context) error // refuses a request that cannot be served now
+	proofs replayGuard
+	blobs  blobTracker
 
 	logUnflushable sync.Once
 }
@@ -174,6 +180,9 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request) error {
 	}
 	remote := h.remote(r)
 	if err := h.admit(remote); err != nil {
+		return err
+	}
+	if err := h.ready(r.Context()); err != nil {
 		return err
 	}
 	r, err := h.connect(r, remote)

@@ -133,6 +133,9 @@ func (r *rig) stop() {
 	_ = r.server.Close()
 }
 
+// used returns the ledger of the proofs of a single relay.
+func (r *rig) used() *ledger { return r.mailbox.proofs.(localGuard).used }
+
 // restart has a new server and handler on what the old ones stored.
 func (r *rig) restart() {
 	r.stop()

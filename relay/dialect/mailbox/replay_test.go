@@ -34,7 +34,7 @@ func TestBusyKeyIsServedWithoutReplays(t *testing.T) {
 			for _, replay := range replays {
 				replay().requireRefused(t, http.StatusUnauthorized)
 			}
-			_, count, err := r.mailbox.used.has(t.Context(), r.bob.Public(), relay.ID{})
+			_, count, err := r.used().has(t.Context(), r.bob.Public(), relay.ID{})
 			require.NoError(t, err)
 			assert.Less(t, count, 1000)
 			r.restart()
@@ -46,10 +46,10 @@ func TestBusyKeyIsServedWithoutReplays(t *testing.T) {
 
 func TestBusyKeysLeaveRoomForOthers(t *testing.T) {
 	bubble(t, nil, func(t *testing.T, r *rig) {
-		r.mailbox.used.most = 2002
+		r.used().most = 2002
 		fill := func(key crypto.PublicKey, n int) {
 			for i := range n {
-				require.NoError(t, r.mailbox.used.add(t.Context(), key, time.Now().Add(time.Hour), relay.ID{1, byte(i), byte(i >> 8)}))
+				require.NoError(t, r.used().add(t.Context(), key, time.Now().Add(time.Hour), relay.ID{1, byte(i), byte(i >> 8)}))
 			}
 		}
 		fill(r.bob.Public(), 1500)
@@ -72,7 +72,7 @@ func TestOnlyRealRemovalsAreRecorded(t *testing.T) {
 		for range 2 {
 			require.Equal(t, http.StatusOK, r.ack(r.bob, ids...).status)
 		}
-		_, count, err := r.mailbox.removed.has(t.Context(), r.bob.Public(), relay.ID{})
+		_, count, err := r.mailbox.blobs.(*localBlobs).removed.has(t.Context(), r.bob.Public(), relay.ID{})
 		require.NoError(t, err)
 		assert.Equal(t, 1, count)
 		r.mustStore(r.alice, r.bob.Public(), "x")

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/statelock"
 	"github.com/sotto-relay/sotto/relay"
 )
 
@@ -26,7 +27,7 @@ const (
 	reconnectTime = 3 * time.Second
 
 	resumeBucket = "mailbox.resume"
-	resumeItem   = "secret-v1" // its value is the key of the tokens' HMAC
+	resumeItem   = "secret-v1" // its value is the HMAC key of the tokens and, in a cluster, of blob ids
 )
 
 // resumeTokens makes the tokens. It is safe for concurrent use.
@@ -74,6 +75,35 @@ func (t *resumeTokens) loadSecret(ctx context.Context) ([]byte, error) {
 	}
 	t.secret = secret
 	return secret, nil
+}
+
+// loadShared reads the secret of a cluster, or creates it. Unlike loadSecret it never makes do
+// with a secret that is not stored, because other nodes would refuse what that has signed.
+func (t *resumeTokens) loadShared(ctx context.Context) error {
+	if t.loaded() != nil {
+		return nil
+	}
+	return new(statelock.Locks).Do(ctx, t.state, resumeBucket, resumeItem, func(ctx context.Context) error {
+		secret, _, err := t.state.Get(ctx, resumeBucket, resumeItem)
+		if err == nil && len(secret) != sha256.Size {
+			secret = make([]byte, sha256.Size)
+			_, _ = rand.Read(secret) // never fails
+			err = t.state.Put(ctx, resumeBucket, resumeItem, secret)
+		}
+		if err == nil {
+			t.mu.Lock()
+			defer t.mu.Unlock()
+			t.secret = secret
+		}
+		return err
+	})
+}
+
+// loaded returns the secret, or nil if it has not been loaded.
+func (t *resumeTokens) loaded() []byte {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.secret
 }
 
 func lastEventID(r *http.Request) string { return r.Header.Get("Last-Event-ID") }

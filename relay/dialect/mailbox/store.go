@@ -59,19 +59,8 @@ func (h *handler) store(w http.ResponseWriter, r *http.Request) error {
 		defer end()
 	}
 	id := l.id()
-	// While this blob is being stored it is not being removed: or else a repeat
-	// could find it neither pending nor removed.
-	if err := h.busy.lock(ctx, id); err != nil {
-		return failed(err)
-	}
-	defer h.busy.unlock(id)
-	switch repeat, _, err := h.removed.has(ctx, l.to, id); {
-	case err != nil:
-		return failed(err)
-	case !repeat:
-		if err := h.deliver(r, l, id); err != nil {
-			return err
-		}
+	if err := h.blobs.storeOnce(ctx, l.to, id, func() error { return h.deliver(r, l, id) }); err != nil {
+		return err
 	}
 	h.respond(w, http.StatusOK, message{
 		Status:  "stored",

@@ -65,7 +65,7 @@ func (h *handler) beginStream(ctx context.Context, p *proof) error {
 	if p.nonce != nil {
 		return nil
 	}
-	return h.use(ctx, p)
+	return h.proofs.commit(ctx, p)
 }
 
 // A streaming is an answer without an end.
@@ -119,7 +119,7 @@ func (s *streaming) events(ctx context.Context) error {
 		}
 		now = time.Now()
 		until := now.Add(s.lease)
-		leased, err := s.h.lease(ctx, s.to, until, e.Seq)
+		leased, err := s.h.blobs.lease(ctx, s.to, until, e.Seq)
 		if err != nil {
 			return err
 		}
@@ -134,7 +134,7 @@ func (s *streaming) events(ctx context.Context) error {
 		s.held = append(s.held, b)
 		s.buf = append(s.buf, s.idLine...)
 		s.buf = append(s.buf, "data: "...)
-		s.blob(e, s.h.blobID(b))
+		s.blob(e, s.h.blobID(s.to, b))
 		s.buf = append(s.buf, "\n\n"...)
 		if s.err != nil {
 			return s.err
