@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/sotto-relay/sotto/cluster"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/mesh"
@@ -38,6 +39,12 @@ type Config struct {
 	// Store holds messages for offline recipients, and the relay's state. If nil, both are kept
 	// in memory and lost at a restart. The caller closes it after the Node has shut down.
 	Store Store
+
+	// Cluster, if not nil, makes the relay one of several nodes that share a database; see
+	// docs/cluster.md. It takes the place of Store, and excludes Mesh. All nodes must have the same
+	// Identity: the first one records its public key, and New refuses any other. The caller closes
+	// the Cluster after the Node has shut down.
+	Cluster cluster.Cluster
 
 	// Durable declares that the Store's inbox survives a crash. It is needed only for an inbox
 	// that is no [inbox.DurabilityReporter], and is an error if the inbox reports otherwise.
@@ -116,7 +123,11 @@ func (s memoryStore) Inbox() inbox.Store { return s.inbox }
 func (memoryStore) State() inbox.State   { return nil }
 
 func (c Config) withDefaults() Config {
-	if c.Store == nil {
+	switch {
+	case c.Store != nil:
+	case c.Cluster != nil:
+		c.Store = c.Cluster
+	default:
 		c.Store = memoryStore{inbox.NewMemory(nil)}
 	}
 	if c.Remedy == nil {
@@ -125,6 +136,18 @@ func (c Config) withDefaults() Config {
 	c.Logger = cmp.Or(c.Logger, slog.Default())
 	c.DrainTimeout = cmp.Or(c.DrainTimeout, 30*time.Second)
 	return c
+}
+
+// checkCluster refuses what cannot be combined with a cluster. c does not have its defaults yet.
+func (c *Config) checkCluster() error {
+	switch {
+	case c.Cluster == nil:
+	case c.Store != nil:
+		return errors.New("Config.Cluster cannot be combined with Config.Store; the cluster's database is the store")
+	case c.Mesh != nil:
+		return errors.New("Config.Cluster cannot be combined with Config.Mesh, because other relays keep only one link per key")
+	}
+	return nil
 }
 
 // check reports the first mistake in c, which has its defaults.

@@ -11,8 +11,9 @@ import (
 
 // health answers the liveness and readiness checks.
 type health struct {
-	load  func() relay.Tier
-	store Store
+	load   func() relay.Tier
+	joined func() error // fails while the node is out of its cluster
+	store  Store
 
 	draining atomic.Bool
 	failed   atomic.Bool // a listener or the mesh has stopped
@@ -36,6 +37,8 @@ func (h *health) readiness() (status int, text string) {
 		return http.StatusServiceUnavailable, "draining"
 	case h.failed.Load():
 		return http.StatusServiceUnavailable, "a listener or the mesh has failed"
+	case h.joined() != nil:
+		return http.StatusServiceUnavailable, "not connected to the cluster"
 	case h.load() == relay.Overloaded:
 		return http.StatusServiceUnavailable, "overloaded"
 	}

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,27 +39,29 @@ type Node struct {
 }
 
 // New checks c and starts a relay: when it returns, the listeners accept connections and the mesh
-// is dialling its peers. The caller must end the Node with Run, Shutdown or Close.
+// is dialling its peers. It fails if the relay cannot join Config.Cluster. The caller must end the
+// Node with Run, Shutdown or Close.
 func New(c Config) (*Node, error) {
+	conflict := c.checkCluster()
 	c = c.withDefaults()
-	if err := c.check(); err != nil {
+	if err := cmp.Or(conflict, c.check()); err != nil {
 		return nil, fmt.Errorf("node: %w", err)
 	}
 	listeners, err := openListeners(&c)
 	if err != nil {
 		return nil, err
 	}
-	if err := forgetV2(&c); err != nil {
-		closeListeners(listeners)
-		return nil, err
-	}
 	c.derive(listeners)
 	c.warnOfUnknownDialects()
 
 	n := &Node{listeners: listeners, reloaders: reloaders(&c), drainTimeout: c.DrainTimeout, log: c.Logger}
-	n.alive, n.end = context.WithCancelCause(context.Background())
 	n.srv, n.mesh = newServer(&c)
-	n.health = &health{load: n.srv.Load, store: c.Store}
+	if err := prepareState(&c, n.srv); err != nil {
+		closeListeners(listeners)
+		return nil, err
+	}
+	n.alive, n.end = context.WithCancelCause(context.Background())
+	n.health = &health{load: n.srv.Load, joined: n.srv.Ready, store: c.Store}
 	e := newEntrances(&c, n.srv, n.health)
 	n.mailbox, n.handler = e.mailbox, e.router("the relay's handler", "ws", "brep")
 	if n.mesh != nil {
@@ -93,7 +96,8 @@ func (n *Node) Handler() http.Handler { return n.handler }
 
 // Health returns a handler with only the health checks, for a separate port. A path that ends in
 // /healthz succeeds while the process works. One that ends in /readyz gets status 503 while the
-// relay is shutting down or overloaded, or once its store, mesh or a listener has failed.
+// relay is shutting down, overloaded or out of its cluster, or once its store, mesh or a listener has
+// failed.
 func (n *Node) Health() http.Handler { return n.health }
 
 // Server returns the core of the relay. Its fields must not be modified.

@@ -142,7 +142,7 @@ func TestHealth(t *testing.T) {
 		{relay.Overloaded, true, 503, "draining\n"},
 		{relay.Normal, true, 503, "draining\n"},
 	} {
-		h := &health{load: func() relay.Tier { return c.load }}
+		h := &health{joined: func() error { return nil }, load: func() relay.Tier { return c.load }}
 		h.draining.Store(c.draining)
 		status, body := probe(h, "/readyz")
 		assert.Equal(t, c.status, status)

@@ -6,10 +6,12 @@ import (
 	"maps"
 	"net"
 	"slices"
+	"time"
 
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/cardstore"
+	"github.com/sotto-relay/sotto/internal/clusterkey"
 	"github.com/sotto-relay/sotto/mesh"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/transport"
@@ -76,8 +78,11 @@ func withLinkLimits(l relay.Limits, defaultMessageBytes int) relay.Limits {
 // newServer returns the server of a derived Config, and its mesh or nil.
 func newServer(c *Config) (*relay.Server, *mesh.Mesh) {
 	srv := &relay.Server{
-		Inbox: c.Store.Inbox(), State: c.Store.State(),
-		Limits: c.Limits, Policy: c.Policy, Trace: c.Trace, OnLimit: c.OnLimit, Logger: c.Logger,
+		Cluster: c.Cluster,
+		Limits:  c.Limits, Policy: c.Policy, Trace: c.Trace, OnLimit: c.OnLimit, Logger: c.Logger,
+	}
+	if c.Cluster == nil {
+		srv.Inbox, srv.State = c.Store.Inbox(), c.Store.State()
 	}
 	if c.Mesh == nil {
 		return srv, nil
@@ -87,9 +92,33 @@ func newServer(c *Config) (*relay.Server, *mesh.Mesh) {
 	return srv, m
 }
 
+// prepareState joins the cluster, if there is one, and makes the changes to the state that precede
+// the first connection. After an error, the server need not be closed.
+func prepareState(c *Config, srv *relay.Server) (err error) {
+	if c.Cluster == nil {
+		return forgetV2(c, srv.State)
+	}
+	defer func() {
+		if err != nil {
+			_ = srv.Close()
+		}
+	}()
+	ctx, cancel := context.WithTimeout(context.Background(), joinTime)
+	defer cancel()
+	if err = srv.Ready(); err == nil {
+		err = clusterkey.Claim(ctx, srv.State, c.Identity.Public())
+	}
+	if err != nil {
+		return fmt.Errorf("node: cannot join the cluster: %w", err)
+	}
+	return forgetV2(c, srv.State)
+}
+
+// joinTime limits the wait for other nodes that are starting.
+const joinTime = time.Minute
+
 // forgetV2 implements Config.ForgetV2.
-func forgetV2(c *Config) error {
-	state := c.Store.State()
+func forgetV2(c *Config, state inbox.State) error {
 	if state == nil {
 		return nil
 	}
