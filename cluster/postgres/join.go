@@ -65,6 +65,9 @@ func (db *DB) nextNode(ctx context.Context, previous cluster.NodeID) (id cluster
 		return 0, "", err
 	}
 	defer s.close(inbox.ErrClosed)
+	if err := checkSessions(ctx, s); err != nil {
+		return 0, "", err
+	}
 	if previous != 0 {
 		if err := db.remove(ctx, s, previous); err != nil {
 			return 0, "", err
@@ -75,9 +78,7 @@ func (db *DB) nextNode(ctx context.Context, previous cluster.NodeID) (id cluster
 		return 0, "", err
 	}
 	defer func() { _ = conn.Close(ctx) }()
-	// A prepared statement could fail behind a pooler before the probe has explained why.
-	err = conn.QueryRow(ctx, `UPDATE bus SET last_node = last_node + 1 RETURNING last_node, prefix`,
-		pgx.QueryExecModeSimpleProtocol).Scan(&id, &prefix)
+	err = conn.QueryRow(ctx, `UPDATE bus SET last_node = last_node + 1 RETURNING last_node, prefix`).Scan(&id, &prefix)
 	return id, prefix, err
 }
 
@@ -90,7 +91,7 @@ func (m *member) register(ctx context.Context) (leaseConn *pgx.Conn, err error) 
 	if m.listener, err = newListener(ctx, s, db.o.Lease); err != nil {
 		return nil, err
 	}
-	if err := m.listener.probe(ctx, leaseConn, m.channel(s.node)); err != nil {
+	if err := m.listener.listen(ctx, m.channel(s.node)); err != nil {
 		return nil, err
 	}
 	// The lock comes first, because a row whose lock is free belongs to a dead node.

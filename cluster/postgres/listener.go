@@ -50,27 +50,6 @@ func (l *listener) listen(ctx context.Context, channel string) error {
 	return l.conn.PgConn().Exec(ctx, "LISTEN "+pgx.Identifier{channel}.Sanitize()).Close()
 }
 
-// probe checks that a notification sent on another connection arrives. A transaction pooler accepts
-// LISTEN, but then gives the server connection to someone else.
-func (l *listener) probe(ctx context.Context, other *pgx.Conn, channel string) error {
-	if err := l.listen(ctx, channel); err != nil {
-		return err
-	}
-	if err := other.PgConn().Exec(ctx, "NOTIFY "+pgx.Identifier{channel}.Sanitize()).Close(); err != nil {
-		return err
-	}
-	wait, cancel := context.WithTimeout(ctx, min(l.lease, 3*time.Second))
-	defer cancel()
-	err := l.conn.PgConn().WaitForNotification(wait)
-	if err != nil && wait.Err() != nil && ctx.Err() == nil {
-		return errPooler
-	}
-	return err
-}
-
-var errPooler = errors.New("notifications do not arrive, probably because the URL leads to a transaction pooler " +
-	"such as PgBouncer; connect to PostgreSQL directly, or use session pooling")
-
 // run reads notifications until the session fails. Any notification proves that the connection
 // works, so the listener needs to ping only when it is idle, and no reply has to overtake a flood.
 func (l *listener) run() error {

@@ -335,11 +335,14 @@ func TestForeignNotificationsAreIgnored(t *testing.T) {
 	assert.True(t, hasCode(err, codeInsufficientPrivilege), err)
 }
 
-func TestJoinDetectsPooler(t *testing.T) {
+func TestPoolerIsDetected(t *testing.T) {
 	c := newTestCluster(t)
 	proxy := newFaultyProxy(t, c.server)
+	db := openURL(t, proxy.url, Options{Schema: c.schema})
 	proxy.dropNotifications.Store(true)
-	_, err := openURL(t, proxy.url, Options{Schema: c.schema, Lease: shortLease}).Join(t.Context())
+	_, err := Open(t.Context(), proxy.url, &Options{Schema: c.schema})
+	require.ErrorContains(t, err, "transaction pooler")
+	_, err = db.Join(t.Context())
 	require.ErrorContains(t, err, "transaction pooler")
 	assert.Equal(t, "0", c.sql(`SELECT count(*) FROM nodes`))
 }

@@ -21,6 +21,9 @@ const codeInsufficientPrivilege = "42501"
 
 // prepareSchema creates the tables if there are none, and otherwise checks that they can be used.
 func (db *DB) prepareSchema(ctx context.Context, s *session) error {
+	if err := checkSessions(ctx, s); err != nil {
+		return err
+	}
 	conn, err := s.connect(ctx)
 	if err != nil {
 		return err
