@@ -6,6 +6,9 @@ import (
 	"fmt"
 	"os"
 
+	"github.com/sotto-relay/sotto/cluster"
+	"github.com/sotto-relay/sotto/cluster/nats"
+	"github.com/sotto-relay/sotto/cluster/postgres"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/inbox/disk"
@@ -18,7 +21,10 @@ import (
 
 // Holdings are the files that a relay has open beside its listeners.
 type holdings struct {
-	store    node.Store
+	store    node.Store      // nil in a cluster
+	cluster  cluster.Cluster // the carrier if there is one, otherwise the database; nil without --cluster
+	database *postgres.DB
+	carrier  *nats.Cluster
 	contacts mailbox.Contacts // nil: there is no mailbox
 	audit    *audit.Log       // nil: none is kept
 	relays   *policy.KeyFile  // that may link; nil: those named alone, or all
@@ -70,6 +76,9 @@ func (s memoryStore) Inbox() inbox.Store { return s.inbox }
 func (memoryStore) State() inbox.State   { return nil }
 
 func (s *service) holdStore(h *holdings) error {
+	if s.cluster.url != "" {
+		return nil // holdCluster needs the identity
+	}
 	if s.data == "" {
 		h.store = memoryStore{inbox.NewMemory(&inbox.MemoryOptions{MaxBytes: s.limits.storeBytes})}
 		if memory := memlimit.Limit(); s.limits.storeBytes > memory/2 {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -20,69 +21,128 @@ import (
 	"github.com/sotto-relay/sotto/relay"
 )
 
-// inboxCommand looks after the store of a relay that is stopped. What messages
-// hold is never shown.
+// inboxCommand looks after the store of a stopped relay, or of a cluster. The contents of messages
+// are never shown.
 func (p *program) inboxCommand() *cli.Command {
-	asJSON := func() cli.Flag { return p.boolFlag("json", "print JSON") }
-	verb := func(name, what, args string, least, most int, f func(*storeAdmin, context.Context) error) *cli.Command {
-		return &cli.Command{
-			Name: name, Usage: what, ArgsUsage: args, Flags: []cli.Flag{asJSON()},
-			Action: func(ctx context.Context, cmd *cli.Command) error {
-				given := cmd.Args().Slice()
-				if len(given) < least || len(given) > most {
-					return usage(ctx, cmd, fmt.Errorf("inbox %s requires %s", name, args), true)
-				}
-				s := &storeAdmin{program: p, asJSON: cmd.Bool("json")}
-				if len(given) > 1 {
-					to, err := parseAddress(given[1])
-					if err != nil {
-						return usage(ctx, cmd, fmt.Errorf("TO: %w", err), true)
-					}
-					s.to = &to
-				}
-				return failed(s.withStore(argumentPath(given[0]), func() error { return f(s, ctx) }))
-			},
-		}
+	verbs := []inboxVerb{
+		{name: "ls", usage: "list the recipients", run: (*storeAdmin).list},
+		{name: "show", usage: "list the messages of a recipient", to: "TO", run: (*storeAdmin).show},
+		{name: "purge", usage: "delete the messages of a recipient, or without TO all expired messages", to: "[TO]", run: (*storeAdmin).purge},
+		{name: "compact", usage: "reclaim the disk space of deleted messages", diskOnly: true, run: (*storeAdmin).compact},
+		{name: "check", usage: "read everything and verify checksums", diskOnly: true, run: (*storeAdmin).check},
 	}
-	return &cli.Command{
+	group := &cli.Command{
 		Name:  "inbox",
-		Usage: "inspect and maintain the store of a stopped relay",
+		Usage: "inspect and maintain the store of a stopped relay, or of a cluster",
 		Description: "DIR is the directory given to serve --data; no relay may be running on it. TO is a\n" +
 			"recipient as ls prints it: brep:KEY, json:ADDRESS or mailbox:KEY. The contents of\n" +
-			"messages are never shown.",
-		Commands: []*cli.Command{
-			verb("ls", "list the recipients", "DIR", 1, 1, (*storeAdmin).list),
-			verb("show", "list the messages of a recipient", "DIR TO", 2, 2, (*storeAdmin).show),
-			verb("purge", "delete the messages of a recipient, or without TO all expired messages", "DIR [TO]", 1, 2, (*storeAdmin).purge),
-			verb("compact", "reclaim the disk space of deleted messages", "DIR", 1, 1, (*storeAdmin).compact),
-			verb("check", "read everything and verify checksums", "DIR", 1, 1, (*storeAdmin).check),
-		},
+			"messages are never shown.\n\n" +
+			"ls, show and purge take --cluster URL in place of DIR, also while its nodes run.",
 		Action: runGroup,
 	}
+	for _, v := range verbs {
+		group.Commands = append(group.Commands, v.command(p))
+	}
+	return group
+}
+
+// An inboxVerb is a subcommand of inbox.
+type inboxVerb struct {
+	name, usage string
+	to          string // the argument after DIR: "", "TO" or "[TO]"
+	diskOnly    bool
+	run         func(*storeAdmin, context.Context) error
+}
+
+func (v inboxVerb) command(p *program) *cli.Command {
+	flags := []cli.Flag{p.boolFlag("json", "print JSON")}
+	if !v.diskOnly {
+		flags = append(flags, p.databaseFlags()...)
+	}
+	return &cli.Command{
+		Name: v.name, Usage: v.usage, ArgsUsage: v.arguments(), Flags: flags,
+		Action: func(ctx context.Context, cmd *cli.Command) error {
+			s := &storeAdmin{program: p, asJSON: cmd.Bool("json"), cluster: parseDatabase(cmd)}
+			if err := v.parse(s, cmd.Args().Slice()); err != nil {
+				return usage(ctx, cmd, err, true)
+			}
+			if err := s.open(ctx); err != nil {
+				return failed(err)
+			}
+			return failed(errors.Join(v.run(s, ctx), s.db.Close()))
+		},
+	}
+}
+
+func (v inboxVerb) arguments() string { return strings.TrimSpace("DIR " + v.to) }
+
+// parse reads the arguments into s.
+func (v inboxVerb) parse(s *storeAdmin, args []string) error {
+	wrong := fmt.Errorf("inbox %s requires %s", v.name, v.arguments())
+	switch {
+	case s.cluster.url != "":
+		wrong = fmt.Errorf("with --cluster or SOTTO_CLUSTER, inbox %s takes %s", v.name, cmp.Or(v.to, "no arguments"))
+	case len(args) == 0:
+		return wrong
+	default:
+		s.data, args = argumentPath(args[0]), args[1:]
+	}
+	switch {
+	case len(args) > 1, len(args) == 1 && v.to == "", len(args) == 0 && v.to == "TO":
+		return wrong
+	case len(args) == 1:
+		to, err := parseAddress(args[0])
+		if err != nil {
+			return fmt.Errorf("TO: %w", err)
+		}
+		s.to = &to
+	}
+	return nil
 }
 
 // A storeAdmin answers an operator.
 type storeAdmin struct {
 	*program
-	to     *inbox.Address // nil: none was named
-	asJSON bool
-	db     *disk.DB
+	data    string // the directory, unless there is a cluster
+	cluster clustering
+	to      *inbox.Address // nil: none was named
+	asJSON  bool
+
+	db   adminStore
+	disk *disk.DB // db, unless there is a cluster
+}
+
+// An adminStore is a *disk.DB or a *postgres.DB.
+type adminStore interface {
+	Inbox() inbox.Store
+	Recipients(context.Context) ([]disk.Recipient, error)
+	Messages(context.Context, inbox.Address) ([]disk.Message, error)
+	Remove(context.Context, inbox.Address) (int, error)
+	Close() error
+}
+
+// open sets s.db, which the caller must close unless there is an error.
+func (s *storeAdmin) open(ctx context.Context) (err error) {
+	if s.cluster.url != "" {
+		s.cluster.options.Existing = true
+		s.db, err = s.cluster.open(ctx)
+		return err
+	}
+	s.disk, err = openStore(s.data)
+	s.db = s.disk
+	return err
 }
 
 // storeDir is where the store is in the directory of --data.
 func storeDir(data string) string { return filepath.Join(data, "store") }
 
-// withStore calls f with the store open.
-func (s *storeAdmin) withStore(data string, f func() error) (err error) {
+// openStore opens the existing store in a directory of --data.
+func openStore(data string) (*disk.DB, error) {
 	dir := storeDir(data)
 	if _, err := os.Stat(dir); err != nil {
-		return fmt.Errorf("there is no store in %s: %w; give the directory that serve uses as --data", data, err)
+		return nil, fmt.Errorf("there is no store in %s: %w; give the directory that serve uses as --data", data, err)
 	}
-	if s.db, err = disk.Open(dir, &disk.Options{Existing: true}); err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, s.db.Close()) }()
-	return f()
+	return disk.Open(dir, &disk.Options{Existing: true})
 }
 
 // print writes v as JSON, or in words.
@@ -175,10 +235,10 @@ func (s *storeAdmin) remove(ctx context.Context) (deleted int, err error) {
 	return deleted, nil
 }
 
-func (s *storeAdmin) compact(ctx context.Context) error { return s.db.Compact(ctx) }
+func (s *storeAdmin) compact(ctx context.Context) error { return s.disk.Compact(ctx) }
 
 func (s *storeAdmin) check(ctx context.Context) error {
-	c, err := s.db.Check(ctx)
+	c, err := s.disk.Check(ctx)
 	if err != nil {
 		return err
 	}

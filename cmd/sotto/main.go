@@ -3,6 +3,7 @@
 //
 //	sotto serve              relays on ws://127.0.0.1:8080, from memory
 //	sotto inbox VERB DIR     looks after the store of a relay that is stopped
+//	sotto cluster VERB       inspects a cluster, or moves a relay into one
 //	sotto id                 shows your address, which it makes first if need be
 //	sotto send TO [FILE…]    sends text (-m, or standard input) or files and folders
 //	sotto recv               shows what has come
@@ -101,10 +102,10 @@ func (p *program) run(ctx context.Context, args []string) int {
 	case errors.Is(err, errOutputClosed):
 		return exitFailed
 	case errors.As(err, &failed):
-		p.complain("%v", failed.err)
+		p.complain("%s", redact(failed.err.Error(), args))
 		return exitFailed
 	}
-	p.complain("%v", err)
+	p.complain("%s", redact(err.Error(), args))
 	return exitUsage
 }
 
@@ -123,7 +124,7 @@ func (p *program) command() *cli.Command {
 		OnUsageError:    usage,
 		Action:          runGroup,
 		Commands: []*cli.Command{
-			p.serveCommand(), p.inboxCommand(), p.idCommand(),
+			p.serveCommand(), p.inboxCommand(), p.clusterCommand(), p.idCommand(),
 			p.sendCommand(), p.recvCommand(), p.blockCommand(), p.unblockCommand(),
 			p.pubCommand(), p.subCommand(), p.chatCommand(),
 			p.exposeCommand(), p.connectCommand(),

@@ -19,6 +19,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/pgtest"
 )
 
 // TestMain is the program itself in processes that tests start.
@@ -26,7 +27,7 @@ func TestMain(m *testing.M) {
 	if os.Getenv(beProgram) != "" {
 		main()
 	}
-	goleak.VerifyTestMain(m)
+	goleak.VerifyTestMain(pgtest.Main(m))
 }
 
 const beProgram = "TEST_AS_PROGRAM"
@@ -166,6 +167,8 @@ func TestWrongUsage(t *testing.T) {
 	other, err := crypto.LoadIdentity(file)
 	require.NoError(t, err)
 	key := other.Public()
+	const database = "postgres://u:secret@127.0.0.1:1/db" // never dialled
+	node := "serve --cluster " + database + " --identity " + file
 	pairing := crypto.Pairing{Key: key, Host: "relay.example", Path: "/brep", TLS: true, Relay: key}
 	for _, c := range []struct{ args, want string }{
 		{"", "a command is missing"},
@@ -237,6 +240,28 @@ func TestWrongUsage(t *testing.T) {
 		{"serve --origin https://*.example.org", "neither a host nor an origin"},
 		{"serve --log-level loud", "debug, info, warn or error"},
 		{"serve --log-format xml", "text or json"},
+		{"serve --cluster-schema x", "--cluster-schema requires --cluster URL"},
+		{"serve --cluster-nats nats://u:secret@127.0.0.1:1", "--cluster-nats requires --cluster URL"},
+		{"serve " + database, `unexpected argument "postgres://xxxxx@127.0.0.1:1/db"`},
+		{`serve postgres:/u:"secret@127.0.0.1:1`, "unexpected argument"},
+		{"serve --cluster-lease=" + database, "--cluster-lease"},
+		{"serve --cluster " + database, "requires --identity FILE; create one with sotto id --identity FILE"},
+		{"serve --cluster " + database + " --identity " + file + ".missing", "requires an existing --identity file.*sotto id"},
+		{node + " --data " + t.TempDir(), "cannot be combined with --data"},
+		{node + " --mesh open", "cannot be combined with --mesh,"},
+		{node + " --connect ws://127.0.0.1:1", "cannot be combined with --connect"},
+		{node + " --cluster-lease 999ms", "at least 1s"},
+		{node + " --cluster-max-bytes 0", "greater than 0"},
+		{node + " --limit store-bytes=1M", "use --cluster-max-bytes"},
+		{"cluster " + database, "there is no command"},
+		{"cluster status", "--cluster URL is required"},
+		{"cluster status " + database, "takes no arguments"},
+		{"cluster import --cluster " + database, "requires DIR"},
+		{"cluster import dir", "--cluster URL is required"},
+		{"inbox ls dir --cluster " + database, "inbox ls takes no arguments"},
+		{"inbox show --cluster " + database, "inbox show takes TO"},
+		{"inbox purge dir --cluster " + database, `invalid recipient "dir"`},
+		{"inbox check --cluster " + database, "not defined: -cluster"},
 		{"id extra", "takes no argument"},
 		{"id --pairing", "--pairing requires --relay"},
 		{"id --pairing --relay tcp://h:1", "do not support tcp://"},

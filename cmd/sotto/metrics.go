@@ -6,7 +6,9 @@ import (
 	"net"
 	"net/http"
 	"net/http/pprof"
+	"os"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -51,19 +53,25 @@ func (s *service) openMetrics() (net.Listener, error) {
 
 // newMetricsServer returns the server of the operator's listener. Unlike those of
 // the relay it answers until the end of a drain.
-func newMetricsServer(n *node.Node, store node.Store, log *slog.Logger) *http.Server {
+func newMetricsServer(n *node.Node, h *holdings, log *slog.Logger) *http.Server {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(metrics.New(n.Server()), metrics.NewMesh(n.Mesh()), metrics.NewUDP(n.UDPListeners()...),
-		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	if db, ok := store.(metrics.Store); ok {
+		metrics.NewCluster(n.Server()), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	if db, ok := h.store.(metrics.Store); ok {
 		registry.MustRegister(metrics.NewStore(db))
+	}
+	if h.database != nil {
+		registry.MustRegister(metrics.NewStore(h.database))
+	}
+	if h.carrier != nil {
+		registry.MustRegister(metrics.NewNATS(func() metrics.NATSStats { return metrics.NATSStats(h.carrier.Stats()) }))
 	}
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
 	mux.Handle("GET /healthz", n.Health())
 	mux.Handle("GET /readyz", n.Health())
 	mux.HandleFunc("GET /debug/pprof/", pprof.Index)
-	mux.HandleFunc("GET /debug/pprof/cmdline", pprof.Cmdline)
+	mux.HandleFunc("GET /debug/pprof/cmdline", serveCommandLine)
 	mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
 	mux.HandleFunc("GET /debug/pprof/symbol", pprof.Symbol)
 	mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
@@ -76,6 +84,13 @@ func newMetricsServer(n *node.Node, store node.Store, log *slog.Logger) *http.Se
 		MaxHeaderBytes:    16 << 10,
 		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 	}
+}
+
+// serveCommandLine is like pprof.Cmdline, without the passwords in URLs.
+func serveCommandLine(w http.ResponseWriter, _ *http.Request) {
+	w.Header().Set("X-Content-Type-Options", "nosniff")
+	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	fmt.Fprint(w, redact(strings.Join(os.Args, "\x00"), os.Args))
 }
 
 func isLoopback(a net.Addr) bool {

@@ -13,7 +13,7 @@ import (
 // nodeConfig translates the flags, and loads the files of the listeners.
 func (s *service) nodeConfig(id *crypto.Identity, h *holdings) (node.Config, error) {
 	c := node.Config{
-		Identity: id, Store: h.store, Contacts: h.contacts, Version: version(),
+		Identity: id, Store: h.store, Cluster: h.cluster, Contacts: h.contacts, Version: version(),
 		SealedOnly: s.sealedOnly, Advertise: s.meshing.advertise, ForgetV2: s.forgetV2, Mesh: s.meshConfig(h),
 		Origins: s.origins, TrustedProxies: s.proxies, ProxyProtocol: s.proxyProtocol,
 		Brep: brep.Dialect{RequireV2: s.v2, PresenceQueries: s.presence, InUse: s.brepInUse},

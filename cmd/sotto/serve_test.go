@@ -135,7 +135,7 @@ func TestReadyAndStore(t *testing.T) {
 	n, err := node.New(node.Config{Identity: id, Store: db, Logger: log})
 	require.NoError(t, err)
 	defer n.Close()
-	operators := newMetricsServer(n, db, log).Handler
+	operators := newMetricsServer(n, &holdings{store: db}, log).Handler
 	ask := func() (int, string, string) {
 		answer, seen := httptest.NewRecorder(), httptest.NewRecorder()
 		operators.ServeHTTP(answer, httptest.NewRequest("GET", "/readyz", nil))

@@ -41,6 +41,9 @@ func (s *service) run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	if err := s.holdCluster(ctx, held, id); err != nil {
+		return err
+	}
 	config, err := s.nodeConfig(id, held)
 	if err != nil {
 		return err
@@ -55,7 +58,7 @@ func (s *service) run(ctx context.Context) (err error) {
 		defer operators.Close()
 	}
 	n, err := node.New(config)
-	if errors.As(err, new(*net.OpError)) {
+	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "listen" {
 		return fmt.Errorf("%w; choose another --listen or --port, or stop the program that uses the port", err)
 	} else if err != nil {
 		return err
@@ -64,7 +67,7 @@ func (s *service) run(ctx context.Context) (err error) {
 	o := &operation{service: s, node: n, limitLog: limitLog, stopped: make(chan error, 2)}
 	o.tasks.Go(func() { o.stopped <- n.Run(context.Background()) })
 	if operators != nil {
-		o.operators = newMetricsServer(n, held.store, s.log)
+		o.operators = newMetricsServer(n, held, s.log)
 		o.tasks.Go(func() { o.stopped <- o.operators.Serve(operators) })
 	}
 	if err = o.announce(id, operators); err == nil {
@@ -160,7 +163,7 @@ func (o *operation) end(ctx context.Context) {
 		_ = o.operators.Close()
 	}
 	o.tasks.Wait()
-	if n := srv.Stats().Held; n > 0 && o.data == "" {
+	if n := srv.Stats().Held; n > 0 && o.data == "" && o.cluster.url == "" {
 		o.log.Warn("stored messages are lost; use --data DIR to keep them across restarts", "count", n)
 	}
 	o.log.Info("ended")

@@ -37,8 +37,8 @@ func NewCluster(s *relay.Server) prometheus.Collector {
 // NATSStats has the fields of nats.Stats, which converts to it. This package does not import
 // cluster/nats, so that programs without NATS do not link its client.
 type NATSStats struct {
-	Connected                             bool
-	SentNATS, SentBus, Received, Rejected uint64
+	Connected                                      bool
+	SentNATS, SentBus, Received, Dropped, Rejected uint64
 }
 
 // NewNATS returns the collector of the sotto_cluster_nats_* metrics.
@@ -53,6 +53,7 @@ func NewNATS(stats func() NATSStats) prometheus.Collector {
 		counter("sent_total", "Batches of live traffic sent over NATS.", func(s NATSStats) uint64 { return s.SentNATS }),
 		counter("fallbacks_total", "Batches of live traffic sent through the database instead.", func(s NATSStats) uint64 { return s.SentBus }),
 		counter("received_total", "Batches of live traffic received over NATS.", func(s NATSStats) uint64 { return s.Received }),
-		counter("rejected_total", "NATS messages that were rejected, for example as not authentic.", func(s NATSStats) uint64 { return s.Rejected }),
+		counter("dropped_total", "Batches that arrived over NATS faster than the node could receive them.", func(s NATSStats) uint64 { return s.Dropped }),
+		counter("rejected_total", "NATS messages that were malformed, forged or replayed.", func(s NATSStats) uint64 { return s.Rejected }),
 	}
 }

@@ -42,9 +42,11 @@ func TestClusterMetrics(t *testing.T) {
 }
 
 func TestNATSMetrics(t *testing.T) {
-	c := NewNATS(func() NATSStats { return NATSStats{Connected: true, SentNATS: 2, SentBus: 3, Received: 4, Rejected: 5} })
+	c := NewNATS(func() NATSStats {
+		return NATSStats{Connected: true, SentNATS: 2, SentBus: 3, Received: 4, Rejected: 5, Dropped: 6}
+	})
 	assert.Equal(t, map[string]float64{
 		"sotto_cluster_nats_connected": 1, "sotto_cluster_nats_sent_total": 2, "sotto_cluster_nats_fallbacks_total": 3,
-		"sotto_cluster_nats_received_total": 4, "sotto_cluster_nats_rejected_total": 5,
+		"sotto_cluster_nats_received_total": 4, "sotto_cluster_nats_rejected_total": 5, "sotto_cluster_nats_dropped_total": 6,
 	}, valuesOf(t, c))
 }
