@@ -30,6 +30,8 @@ type put struct {
 	rows   []cluster.Row
 }
 
+func (p *put) hasSenderTotal() bool { return p.absent.SenderTotal > 0 || p.connected.SenderTotal > 0 }
+
 // Put implements [inbox.Store].
 func (st store) Put(ctx context.Context, e *inbox.Entry, q inbox.Quota, done func(inbox.Result)) {
 	if err := ctx.Err(); err != nil {
@@ -68,14 +70,14 @@ func (db *DB) runPuts(s *session, puts []*put) error {
 	var locks []int64
 	for _, p := range puts {
 		locks = append(locks, p.lock)
-		if p.absent.SenderTotal > 0 || p.connected.SenderTotal > 0 {
+		if p.hasSenderTotal() {
 			locks = append(locks, db.lockID("sender", p.sender))
 		}
 	}
 	b := s.newWrite()
 	queueLocks(b, locks)
 	var growth int64
-	b.Queue(`SELECT * FROM put_entries($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13)`,
+	b.Queue(`SELECT * FROM put_entries($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16)`,
 		putArguments(nanos(db.o.now()), db.inboxUsage.room(), puts)...,
 	).Query(func(rows pgx.Rows) (err error) {
 		growth, err = scanOutcomes(rows, puts)
@@ -98,7 +100,6 @@ func putArguments(now, room int64, puts []*put) []any {
 		if !ok {
 			at = int32(len(quotas))
 			offsets[q] = at
-			limit := func(n int64) int64 { return cmp.Or(max(n, 0), never) }
 			quotas = append(quotas, limit(int64(q.Messages)), limit(q.Bytes), limit(int64(q.PerSender)),
 				limit(q.SenderBytes), limit(int64(q.SenderTotal)), 0)
 			if q.DropOldest {
@@ -117,8 +118,9 @@ func putArguments(now, room int64, puts []*put) []any {
 	}
 	absent := column(puts, func(p *put) int32 { return offset(p.absent) })
 	connected := column(puts, func(p *put) int32 { return offset(p.connected) })
+	simple, safeMessages, safeBytes := findSimple(now, room, puts)
 	return []any{
-		now, room, quotas, absent, connected, column(puts, slot),
+		now, room, quotas, safeMessages, safeBytes, simple, absent, connected, column(puts, slot),
 		column(puts, func(p *put) []byte { return p.inbox }),
 		column(puts, func(p *put) []byte { return p.pair }),
 		column(puts, func(p *put) []byte { return p.id }),
@@ -127,6 +129,43 @@ func putArguments(now, room int64, puts []*put) []any {
 		column(puts, func(p *put) []byte { return p.header }),
 		column(puts, func(p *put) []byte { return p.data }),
 	}
+}
+
+// limit converts a field of a Quota, in which zero means no limit.
+func limit(n int64) int64 { return cmp.Or(max(n, 0), never) }
+
+// minSimpleBatch is the size from which a batch is stored faster as a whole than one by one.
+const minSimpleBatch = 4
+
+// findSimple marks the puts that will be stored unless they repeat a stored entry or their inbox
+// grows beyond the returned size. It returns nil if it is not worth treating them separately.
+func findSimple(now, room int64, puts []*put) (simple []bool, safeMessages, safeBytes int64) {
+	for _, p := range puts {
+		room -= int64(len(p.data))
+	}
+	if len(puts) < minSimpleBatch || room <= 0 {
+		return nil, 0, 0
+	}
+	safeMessages, safeBytes = never, never
+	ids := make(map[[2][16]byte]bool, len(puts))
+	simple = column(puts, func(p *put) bool {
+		if p.id != nil {
+			id := [2][16]byte{[16]byte(p.pair), [16]byte(p.id)}
+			if ids[id] {
+				return false
+			}
+			ids[id] = true
+		}
+		if p.due <= now || p.hasSenderTotal() {
+			return false
+		}
+		for _, q := range [...]*inbox.Quota{&p.absent, &p.connected} {
+			safeMessages = min(safeMessages, limit(int64(q.Messages)), limit(int64(q.PerSender)))
+			safeBytes = min(safeBytes, limit(q.Bytes), limit(q.SenderBytes))
+		}
+		return true
+	})
+	return simple, safeMessages, safeBytes
 }
 
 // column returns one value for each row, as an array parameter.

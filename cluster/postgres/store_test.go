@@ -222,23 +222,34 @@ func TestBatchedPutsMatchMemory(t *testing.T) {
 		repeat  bool
 		dropped int
 	}
-	const n = 1500
+	const n = 3000
 	got, want := make([]outcome, n), make([]outcome, n)
+	seqs, put := make([]uint64, n), make([]*inbox.Entry, n)
 	var pending sync.WaitGroup
 	for i := range n {
 		e := &inbox.Entry{To: numbered(i/300*2 + rnd.IntN(2)), From: numbered(rnd.IntN(4)), ID: inbox.ID{byte(rnd.IntN(30))}, Data: make([]byte, rnd.IntN(10))}
 		q := inbox.Quota{Messages: rnd.IntN(30), Bytes: rnd.Int64N(150), PerSender: rnd.IntN(8), SenderBytes: rnd.Int64N(40), DropOldest: rnd.IntN(4) == 0}
+		if i >= n/2 { // many inboxes that slowly reach one quota, so that batches are stored partly as a whole
+			e.To, q = numbered(100+rnd.IntN(150)), inbox.Quota{Messages: 9, Bytes: 45, PerSender: 6, SenderBytes: 30}
+		}
 		r := putOne(memory, e, q)
 		want[i] = outcome{r.Err, r.Repeat, len(r.Dropped)}
+		put[i] = e
 		pending.Add(1)
 		db.Inbox().Put(t.Context(), e, q, func(r inbox.Result) {
-			got[i] = outcome{r.Err, r.Repeat, len(r.Dropped)}
+			got[i], seqs[i] = outcome{r.Err, r.Repeat, len(r.Dropped)}, r.Seq
 			pending.Done()
 		})
 	}
 	pending.Wait()
 	for i := range n {
 		require.Equal(t, want[i], got[i], "put %d", i)
+	}
+	for i := n - 200; i < n; i++ {
+		if got[i] == (outcome{}) {
+			put[i].Seq = seqs[i]
+			require.Contains(t, entriesOf(t, db.Inbox(), put[i].To), put[i])
+		}
 	}
 }
 
@@ -456,6 +467,13 @@ func TestPlansDoNotScan(t *testing.T) {
 				(SELECT sum(idx_tup_read) FROM pg_stat_user_indexes WHERE schemaname = $1)`, db.o.Schema)
 		}
 		useEverything := func() {
+			batch := make([]*put, minSimpleBatch)
+			for i := range batch {
+				e := &inbox.Entry{To: ann, From: ann}
+				binary.BigEndian.PutUint64(e.ID[:], rand.Uint64())
+				batch[i] = &put{entryRow: newEntryRow(e), lock: db.inboxLock(ann)}
+			}
+			require.NoError(t, db.runPuts(db.session(), batch))
 			e := &inbox.Entry{To: ann, From: ben, ID: inbox.ID{15: 1}, Expires: time.Now().Add(time.Hour)}
 			r := putOne(s, e, inbox.Quota{PerSender: 1, SenderTotal: 5})
 			require.NoError(t, r.Err)
