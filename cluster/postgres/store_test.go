@@ -73,7 +73,9 @@ func execSQL(t testing.TB, db *DB, sql string, args ...any) {
 
 // installNode makes db act as a node, without the bus and the lease of a real member.
 func installNode(t testing.TB, db *DB) cluster.NodeID {
-	s, err := db.newSession(cluster.NodeID(selectInt(t, db, `INSERT INTO nodes DEFAULT VALUES RETURNING id`)))
+	s, err := db.newSession(cluster.NodeID(selectInt(t, db, `
+		WITH next AS (UPDATE bus SET last_node = last_node + 1 RETURNING last_node)
+		INSERT INTO nodes (id) TABLE next RETURNING id`)))
 	require.NoError(t, err)
 	require.NoError(t, db.install(s))
 	return s.node
@@ -276,7 +278,7 @@ func TestLeasesAreSharedAndEndWithTheirNode(t *testing.T) {
 	assert.Len(t, entriesOf(t, other.Inbox(), ann), 1)
 }
 
-func TestEvictedNodeCannotWrite(t *testing.T) {
+func TestStoresAreFenced(t *testing.T) {
 	admin := openDB(t, Options{})
 	ctx := t.Context()
 	seq := mustPut(t, admin.Inbox(), &inbox.Entry{To: ann})
