@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"errors"
 	"iter"
 	"math"
 
@@ -24,7 +25,7 @@ const (
 // A page is a queued read of one recipient's entries.
 type page struct {
 	inbox []byte
-	from  int64
+	from  int64 // advanced past the entries that were read
 	limit int64 // of rows
 
 	entries []*inbox.Entry
@@ -48,12 +49,11 @@ func (st store) Entries(ctx context.Context, to inbox.Address, from uint64) iter
 					yield(nil, err)
 					return
 				}
-				next = int64(e.Seq) + 1
 				if (e.Expires.IsZero() || e.Expires.After(db.o.now())) && !yield(e, nil) {
 					return
 				}
 			}
-			if more = p.more; len(p.entries) > 0 {
+			if next, more = p.from, p.more; len(p.entries) > 0 {
 				limit = min(2*limit, maxPageRows)
 			}
 		}
@@ -65,10 +65,12 @@ func (st store) Entries(ctx context.Context, to inbox.Address, from uint64) iter
 const notLeased = `(leased_until IS NULL OR leased_until <= $1 OR
 	leased_by <> $2 AND NOT EXISTS (SELECT FROM nodes WHERE nodes.id = leased_by))`
 
-// Large values of data are stored out of line, and are fetched only for the rows that are returned.
+// readPages returns the pages one after the other, since a lateral join is a nested loop; sorting
+// them again would copy all data. Large values of data are stored out of line, and are fetched only
+// for the rows that are returned.
 const readPages = `
 	SELECT i, seq, header, data FROM (
-		SELECT p.i, e.*, sum(size) OVER (ORDER BY p.i, seq ROWS UNBOUNDED PRECEDING) - size AS batch_offset
+		SELECT p.i, e.*, sum(size) OVER (ROWS UNBOUNDED PRECEDING) - size AS batch_offset
 		FROM unnest($3::bytea[], $4::bigint[], $5::bigint[]) WITH ORDINALITY p (inbox, first, max_rows, i),
 			LATERAL (
 				SELECT seq, size, header, data, sum(size) OVER (ORDER BY seq ROWS UNBOUNDED PRECEDING) - size AS page_offset
@@ -76,10 +78,13 @@ const readPages = `
 				ORDER BY seq LIMIT p.max_rows
 			) e
 		WHERE page_offset < p.max_rows * $6
-	) pages WHERE batch_offset < $7 ORDER BY i, seq`
+	) pages WHERE batch_offset < $7`
 
 // runPages reads a batch of pages with one statement.
 func (db *DB) runPages(s *session, pages []*page) error {
+	for _, p := range pages { // the server should not read much more than it may return
+		p.limit = min(p.limit, max(1, maxReadBytes/pageBytesPerRow/int64(len(pages))))
+	}
 	var total int64
 	last := 0
 	b := new(pgx.Batch)
@@ -93,8 +98,11 @@ func (db *DB) runPages(s *session, pages []*page) error {
 		var header pgtype.DriverBytes
 		var data []byte
 		_, err := pgx.ForEachRow(rows, []any{&i, &seq, &header, &data}, func() error {
-			last = int(i - 1)
-			p := pages[last]
+			p := pages[i-1]
+			if int(i-1) < last || seq < p.from {
+				return errors.New("the server has returned entries out of order")
+			}
+			last, p.from = int(i-1), seq+1
 			e, err := parseEntry(p.inbox, seq, header)
 			if err != nil {
 				return err
