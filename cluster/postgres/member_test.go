@@ -347,6 +347,30 @@ func TestPoolerIsDetected(t *testing.T) {
 	assert.Equal(t, "0", c.sql(`SELECT count(*) FROM nodes`))
 }
 
+// The delete starts while the put of the same key has yet to commit.
+func TestStateFollowsTheLastEvent(t *testing.T) {
+	c := newTestCluster(t)
+	m := c.join()
+	require.NoError(t, m.db.State().Put(t.Context(), "b", "z", nil))
+	tx := c.begin(`SELECT FROM state FOR UPDATE`)
+	var wg sync.WaitGroup
+	for i, event := range []string{"put", "delete"} {
+		writes := []cluster.Write{{Bucket: "b", Key: "a", Delete: event == "delete"}, {Bucket: "b", Key: "z"}}
+		wg.Go(func() { assert.NoError(t, m.Publish([]byte(event), writes)) })
+		c.eventually(func() bool {
+			return fmt.Sprint(i+1) == c.sql(`SELECT count(*) FROM pg_stat_activity WHERE application_name = '%s' AND wait_event_type = 'Lock'`,
+				m.db.applicationName(m.ID()))
+		})
+	}
+	require.NoError(t, tx.Rollback(t.Context()))
+	wg.Wait()
+	c.expect(m, cluster.Event{From: m.ID(), Payload: []byte("put")})
+	c.expect(m, cluster.Event{From: m.ID(), Payload: []byte("delete")})
+	_, found, err := m.db.State().Get(t.Context(), "b", "a")
+	require.NoError(t, err)
+	assert.False(t, found)
+}
+
 func TestUpdatesShareTransactions(t *testing.T) {
 	c := newTestCluster(t)
 	m := c.join()
