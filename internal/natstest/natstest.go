@@ -18,6 +18,9 @@ import (
 	"github.com/sotto-relay/sotto/internal/freeport"
 )
 
+// environ is read before any test changes HOME, which would hide the go command's caches.
+var environ = os.Environ()
+
 var program = sync.OnceValues(func() (string, error) {
 	if path, err := exec.LookPath("nats-server"); err == nil {
 		return path, nil
@@ -35,7 +38,7 @@ var program = sync.OnceValues(func() (string, error) {
 func goCommand(dir string, args ...string) (string, error) {
 	var stderr strings.Builder
 	cmd := exec.Command("go", args...)
-	cmd.Dir, cmd.Stderr = dir, &stderr
+	cmd.Dir, cmd.Env, cmd.Stderr = dir, environ, &stderr
 	out, err := cmd.Output()
 	if err != nil {
 		return "", fmt.Errorf("nats-server is not on PATH and cannot be built: %w\n%s", err, &stderr)
@@ -88,6 +91,7 @@ func (s *Server) Restart() {
 	s.t.Helper()
 	s.Stop()
 	cmd := exec.Command(s.program, "-c", s.config)
+	endWithParent(cmd)
 	log, err := cmd.StderrPipe()
 	if err == nil {
 		err = cmd.Start()
