@@ -188,7 +188,8 @@ func TestVersion1OpensWhole(t *testing.T) {
 	for _, bucket := range []string{"b", v1Long.Name} {
 		assert.Equal(t, v1Items, itemsOf(t, db.State(), bucket, ""))
 		_, ok, err := db.State().Get(ctx, bucket, v1Long.Name)
-		assert.True(t, ok, err)
+		require.NoError(t, err)
+		assert.True(t, ok)
 	}
 	messages, bytes, err := s.Totals(ctx)
 	require.NoError(t, err)

@@ -130,6 +130,8 @@ func TestLastQuotaSlotHasOneWinner(t *testing.T) {
 				}
 				if r := putOne(dbs[i].Inbox(), e, q); r.Err == nil && !r.Repeat {
 					stored.Add(1)
+				} else {
+					assert.Contains(t, []error{nil, inbox.ErrInboxFull, inbox.ErrSenderQuota}, r.Err)
 				}
 			})
 			require.EqualValues(t, 1, stored.Load(), "%+v", q)

@@ -1,0 +1,44 @@
+package pgtest
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestServerEndsWithKilledProcess(t *testing.T) {
+	Require(t)
+	if os.Getenv("PGTEST_CHILD") != "" {
+		s := New(t, nil)
+		fmt.Printf("%q %q\n", s.Addr(), s.dir)
+		_, _ = io.Copy(io.Discard, os.Stdin)
+		return
+	}
+	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$")
+	child.Env = append(os.Environ(), "PGTEST_CHILD=1")
+	_, err := child.StdinPipe()
+	require.NoError(t, err)
+	out, err := child.StdoutPipe()
+	require.NoError(t, err)
+	require.NoError(t, child.Start())
+	var addr, dir string
+	_, err = fmt.Fscanf(bufio.NewReader(out), "%q %q\n", &addr, &dir)
+	require.NoError(t, err)
+	conn, err := net.Dial("tcp", addr)
+	require.NoError(t, err)
+	defer conn.Close()
+
+	require.NoError(t, child.Process.Kill())
+	require.Error(t, child.Wait())
+	require.NoError(t, conn.SetReadDeadline(time.Now().Add(30*time.Second)))
+	_, err = io.Copy(io.Discard, conn)
+	require.NotErrorIs(t, err, os.ErrDeadlineExceeded)
+	require.Eventually(t, func() bool { _, err := os.Stat(dir); return os.IsNotExist(err) }, 30*time.Second, 10*time.Millisecond)
+}
