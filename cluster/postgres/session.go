@@ -20,9 +20,6 @@ import (
 // poolSize is the number of connections that a session opens at most for transactions.
 const poolSize = 6
 
-// codeEvicted is the SQLSTATE that the SQL function fence raises.
-const codeEvicted = "ST001"
-
 // A session is the set of connections of one membership, or of a DB that has not joined a cluster.
 // Once it has failed, it stays so.
 type session struct {
