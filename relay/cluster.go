@@ -69,6 +69,7 @@ func (s *Server) joinCluster() {
 	s.node.Start(clustered.Config{
 		Cluster: s.Cluster, Server: (*clusterEvents)(s), Log: s.log, Ledger: &s.ledger, Budget: s.transit,
 		Router: s.router, Groups: s.groups, Topics: s.topics, Watches: &s.watches,
+		Uncounted:     RealmBlind, // its peers subscribe to thousands of keys at once, and are told no sizes
 		TakeoverBurst: s.limits.TakeoverBurst, TakeoverInterval: s.limits.TakeoverInterval,
 	})
 }

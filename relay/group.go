@@ -31,8 +31,7 @@ func (p *Port) join(a Address, watch bool, confirm func(members int)) error {
 	if r := p.askToJoin(p.server.Policy.Join, a); r != nil {
 		return r
 	}
-	// A blind peer subscribes to thousands of keys at once, and is told no sizes.
-	if c := p.clustered; c != nil && a.Realm != RealmBlind {
+	if c := p.clustered; c != nil {
 		return c.Groups.Join(c, a, watch, confirm)
 	}
 	return p.server.groups.Join(&p.member, a, watch, confirm)

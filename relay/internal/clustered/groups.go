@@ -44,9 +44,12 @@ func groupSet(name msg.Address) cluster.Set {
 	return cluster.Set{Kind: membership.SetGroup, Name: name}
 }
 
-// Join is fanout.Groups.Join for a group whose members on all nodes are counted.
+// Join is fanout.Groups.Join, but counts the members on all nodes.
 func (gs *Groups) Join(s *Session, name msg.Address, watch bool, confirm func(members int)) error {
 	local := gs.Groups
+	if name.Realm == gs.Uncounted {
+		return local.Join(s.Member, name, watch, confirm)
+	}
 	set := groupSet(owned(local.Resolve(name)))
 	unlock, err := gs.sets.Lock(context.Background(), set)
 	if err != nil {
@@ -86,7 +89,7 @@ func (gs *Groups) Changed(names ...msg.Address) {
 
 // moved updates the rows of a group that has a new name.
 func (gs *Groups) moved(from, to msg.Address) {
-	if gs.row(from) != nil {
+	if from.Realm != gs.Uncounted {
 		gs.sets.Later(groupSet(from), gs.refresh)
 		gs.sets.Later(groupSet(to), gs.refresh)
 	}

@@ -42,6 +42,10 @@ type Config struct {
 	Topics  *fanout.Topics
 	Watches *fanout.Watches
 
+	// Uncounted is the realm in which the size and roster of a group cover only the local members, so
+	// that joining needs no database.
+	Uncounted msg.Realm
+
 	// See relay.Limits.
 	TakeoverBurst    int
 	TakeoverInterval time.Duration
