@@ -1,0 +1,242 @@
+//go:build unix
+
+package clusterchaos
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/json"
+	"flag"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/freeport"
+	"github.com/sotto-relay/sotto/internal/natstest"
+	"github.com/sotto-relay/sotto/internal/pgtest"
+	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/channel"
+	"github.com/sotto-relay/sotto/relay/dialect/blind"
+	"github.com/sotto-relay/sotto/relay/dialect/jsonmsg"
+	"github.com/sotto-relay/sotto/relay/dialect/mailbox"
+	"github.com/sotto-relay/sotto/transport"
+	"github.com/sotto-relay/sotto/transport/ws"
+)
+
+var testRelease = flag.Bool("release", false, "build the released program from the Git history and test its clients")
+
+// A pair holds the host and port at which each of two clients connects.
+type pair [2]string
+
+func (p pair) dialer(i int, dialect string) transport.Dialer {
+	return ws.Dialer("ws://"+p[i]+"/"+dialect, nil)
+}
+
+// tryDialects has two clients of each dialect talk to each other.
+func tryDialects(t *testing.T, at pair) {
+	for name, try := range map[string]func(context.Context, *testing.T, pair){
+		"brep": tryNative, "channel": tryChannel, "json": tryJSON, "blind": tryBlind, "mailbox": tryMailbox,
+	} {
+		t.Run(name, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			defer cancel()
+			try(ctx, t, at)
+		})
+	}
+}
+
+func tryNative(ctx context.Context, t *testing.T, at pair) {
+	alice, bob := connect(t, newIdentity(t), at.dialer(0, "brep")), connect(t, newIdentity(t), at.dialer(1, "brep"))
+	letters := make(chan string, 1)
+	go bob.Handle(ctx, func(_ context.Context, l *client.Letter) error { letters <- string(l.Data); return nil })
+	large := strings.Repeat("x", 1<<20)
+	_, err := alice.Send(ctx, bob.key, client.Text(large), client.Until(client.Read))
+	require.NoError(t, err)
+	require.True(t, large == <-letters)
+	_, err = alice.Send(ctx, bob.key, client.Text("typing"), client.Ephemeral())
+	require.NoError(t, err)
+	require.Equal(t, "typing", <-letters)
+}
+
+func tryChannel(ctx context.Context, t *testing.T, at pair) {
+	alice, bob := connect(t, newIdentity(t), at.dialer(0, "brep")), connect(t, newIdentity(t), at.dialer(1, "brep"))
+	caller, server := channel.New(alice.Client, nil), channel.New(bob.Client, nil)
+	defer caller.Close()
+	defer server.Close()
+	l, err := server.Listen(ctx, "upper", channel.Allow(alice.key))
+	require.NoError(t, err)
+	go l.Serve(func(_ context.Context, _ crypto.PublicKey, request []byte) ([]byte, error) {
+		return bytes.ToUpper(request), nil
+	})
+	response, err := caller.Call(ctx, bob.key, "upper", bytes.Repeat([]byte("x"), 500_000))
+	require.NoError(t, err)
+	require.True(t, bytes.Equal(bytes.Repeat([]byte("X"), 500_000), response))
+}
+
+func tryJSON(ctx context.Context, t *testing.T, at pair) {
+	var clients [2]*jsonmsg.Client
+	for i := range clients {
+		c, err := jsonmsg.Connect(ctx, at.dialer(i, "json"), &jsonmsg.ClientOptions{Address: newIdentity(t).Public().String()[:16]})
+		require.NoError(t, err)
+		defer c.Close()
+		clients[i] = c
+	}
+	require.NoError(t, clients[0].Send(ctx, clients[1].Address(), "1", []byte("hello")))
+	for event, err := range clients[1].Events(ctx) {
+		require.NoError(t, err)
+		if m, ok := event.(*jsonmsg.Message); ok {
+			require.Equal(t, "hello", string(m.Data))
+			return
+		}
+	}
+}
+
+// plainSealer leaves frames in the clear.
+type plainSealer struct{}
+
+func (plainSealer) Nonce() string { return "AAAA" }
+
+func (plainSealer) Seal(_ *frame.BlindHeader, _, data []byte) (signature, ciphertext []byte, err error) {
+	return []byte("signature"), data, nil
+}
+
+func (plainSealer) Open(f *frame.BlindFrame) ([]byte, error) {
+	return f.Ciphertext, nil
+}
+
+func tryBlind(ctx context.Context, t *testing.T, at pair) {
+	key := newIdentity(t).Public().String()
+	var clients [2]*blind.Client
+	for i := range clients {
+		clients[i] = blind.NewClient(blind.ClientConfig{Dial: at.dialer(i, "blind"), Sealer: plainSealer{}, Sender: strconv.Itoa(i)})
+		defer clients[i].Close()
+		event, err := clients[i].Receive(ctx)
+		require.NoError(t, err)
+		require.True(t, event.Connected)
+	}
+	clients[1].Subscribe(key)
+	require.NoError(t, clients[1].Rotate(ctx, key, key+"2"))
+	require.NoError(t, clients[0].Send(ctx, blind.Message{Kind: frame.BlindUpdate, EntityID: key, Data: []byte("hello")}))
+	event, err := clients[1].Receive(ctx)
+	require.NoError(t, err)
+	require.Equal(t, "hello", string(event.Data))
+}
+
+func tryMailbox(ctx context.Context, t *testing.T, at pair) {
+	open := func(i int, id *crypto.Identity) *mailbox.Client {
+		c, err := mailbox.NewClient(&mailbox.ClientOptions{URL: "http://" + at[i], Identity: id, HTTP: web})
+		require.NoError(t, err)
+		return c
+	}
+	bob := newIdentity(t)
+	_, err := open(0, newIdentity(t)).Store(ctx, bob.Public(), "aGVsbG8=")
+	require.NoError(t, err)
+	letters, _, err := open(1, bob).Fetch(ctx, mailbox.FetchOptions{Lease: time.Minute})
+	require.NoError(t, err)
+	require.Len(t, letters, 1)
+	require.Equal(t, "aGVsbG8=", letters[0].Blob)
+	require.NoError(t, open(0, bob).Ack(ctx, letters[0].ID))
+}
+
+func TestDialectsOnDifferentNodes(t *testing.T) {
+	t.Parallel()
+	nodes := startCluster(t, thrice(pgtest.Shared(t).URL())[:2], "--contacts", "open")
+	tryDialects(t, pair{nodes[0].addr, nodes[1].addr})
+}
+
+func TestLiveTrafficWithAndWithoutNATS(t *testing.T) {
+	t.Parallel()
+	nats := natstest.Start(t)
+	nodes := startCluster(t, thrice(pgtest.Shared(t).URL())[:2], "--cluster-nats", nats.URL)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	at := pair{nodes[0].addr, nodes[1].addr}
+	tryChannel(ctx, t, at)
+	nats.Stop()
+	tryChannel(ctx, t, at)
+}
+
+// TestBehindNginx runs the configuration that docs/cluster.md recommends, at default settings.
+func TestBehindNginx(t *testing.T) {
+	t.Parallel()
+	nodes := startCluster(t, thrice(pgtest.Shared(t).URL()), "--contacts", "open", "--trusted-proxy", "127.0.0.1/32")
+	addr := startNginx(t, nodes)
+	traffic := startTraffic(t, func(int) transport.Dialer { return ws.Dialer("ws://"+addr, nil) })
+	nodes[0].kill()
+	traffic.awaitProgress()
+	tryDialects(t, pair{addr, addr})
+}
+
+func startNginx(t *testing.T, nodes []*process) (addr string) {
+	path, err := exec.LookPath("nginx")
+	if err != nil {
+		require.Empty(t, os.Getenv("SOTTO_REQUIRE_TOOLS"), err)
+		t.Skip("nginx is not installed")
+	}
+	config, err := os.ReadFile("../../deploy/cluster/nginx.conf")
+	require.NoError(t, err)
+	dir, addr := t.TempDir(), freeport.Address(t)
+	temporary := "http {\n"
+	for _, kind := range []string{"client_body", "proxy", "fastcgi", "uwsgi", "scgi"} {
+		temporary += kind + "_temp_path " + dir + ";\n"
+	}
+	file := filepath.Join(dir, "nginx.conf")
+	require.NoError(t, os.WriteFile(file, []byte(strings.NewReplacer(
+		"node1:8080", nodes[0].addr, "node2:8080", nodes[1].addr, "node3:8080", nodes[2].addr,
+		"listen 8080", "listen "+addr, "http {\n", temporary,
+	).Replace(string(config))), 0o600))
+
+	nginx := &process{t: t, addr: addr}
+	nginx.cmd = exec.Command(path, "-e", "stderr", "-c", file, "-g", "daemon off; master_process off; pid "+dir+"/pid;")
+	require.NoError(t, nginx.cmd.Start())
+	t.Cleanup(nginx.kill)
+	nginx.awaitReady()
+	return addr
+}
+
+func TestReleasedClients(t *testing.T) {
+	if !*testRelease {
+		t.Skip("needs -release")
+	}
+	dir := t.TempDir()
+	out, err := exec.Command("sh", "-c", `git -C ../.. archive 6ba59dc | tar -x -C "$0" && go build -C "$0" -buildvcs=false ./cmd/sotto`, dir).CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	nodes := startCluster(t, thrice(pgtest.Shared(t).URL()))
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	released := func(home string, args ...string) *exec.Cmd {
+		cmd := exec.CommandContext(ctx, filepath.Join(dir, "sotto"), args...)
+		cmd.Env, cmd.Stderr = []string{"HOME=" + filepath.Join(dir, home)}, t.Output()
+		return cmd
+	}
+	out, err = released("bob", "id", "--json").Output()
+	require.NoError(t, err)
+	var bob struct{ Address string }
+	require.NoError(t, json.Unmarshal(out, &bob))
+
+	recv := released("bob", "recv", "--follow", "--relay", nodes[0].url())
+	stdout, err := recv.StdoutPipe()
+	require.NoError(t, err)
+	require.NoError(t, recv.Start())
+	defer func() { _ = recv.Process.Kill(); _ = recv.Wait() }()
+	printed := bufio.NewScanner(stdout)
+	for i, node := range nodes[1:] {
+		text := "letter " + strconv.Itoa(i)
+		eventually(t, "bob has published his card", func() bool {
+			return released("alice", "send", "--relay", node.url(), "-m", text, bob.Address).Run() == nil
+		})
+		require.True(t, printed.Scan())
+		require.True(t, strings.HasSuffix(printed.Text(), text), printed.Text())
+		nodes[0].kill()
+		nodes[0].start()
+	}
+}

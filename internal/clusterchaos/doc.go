@@ -1,0 +1,3 @@
+// Package clusterchaos tests the built program as a cluster: three processes on a real PostgreSQL,
+// with faults, and behind nginx. It has only tests and benchmarks.
+package clusterchaos
