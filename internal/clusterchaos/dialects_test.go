@@ -123,12 +123,15 @@ func tryBlind(ctx context.Context, t *testing.T, at pair) {
 		require.NoError(t, err)
 		require.True(t, event.Connected)
 	}
+	received := make(chan string, 1)
+	go func() { // this also reads the answer to Rotate
+		event, _ := clients[1].Receive(ctx)
+		received <- string(event.Data)
+	}()
 	clients[1].Subscribe(key)
 	require.NoError(t, clients[1].Rotate(ctx, key, key+"2"))
 	require.NoError(t, clients[0].Send(ctx, blind.Message{Kind: frame.BlindUpdate, EntityID: key, Data: []byte("hello")}))
-	event, err := clients[1].Receive(ctx)
-	require.NoError(t, err)
-	require.Equal(t, "hello", string(event.Data))
+	require.Equal(t, "hello", <-received)
 }
 
 func tryMailbox(ctx context.Context, t *testing.T, at pair) {

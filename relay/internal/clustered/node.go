@@ -160,7 +160,6 @@ func (n *Node) join() *Parts {
 	}
 	n.failures = 0
 	n.parts.Store(p)
-	n.config.Log.Info("joined the cluster", "node", member.ID())
 	return p
 }
 

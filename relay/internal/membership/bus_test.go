@@ -22,7 +22,7 @@ func join(t *testing.T, node *clustertest.Node) *Membership {
 	member, err := node.Join(t.Context())
 	require.NoError(t, err)
 	m := New(Config{Member: member, State: node.State(), Traffic: new(Traffic), Log: slog.New(slog.DiscardHandler), Ended: func() {}})
-	t.Cleanup(m.Leave)
+	t.Cleanup(member.Leave)
 	return m
 }
 

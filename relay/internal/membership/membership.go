@@ -58,20 +58,24 @@ func (m *Membership) ID() cluster.NodeID { return m.config.Member.ID() }
 // Run passes events to their handlers until the membership ends. It then waits for the background
 // work and the holders of locks, so that none of them can act in the next membership.
 func (m *Membership) Run() {
+	var leaving sync.WaitGroup
+	leaving.Go(func() {
+		<-m.tasks.Closed()
+		m.config.Member.Leave() // which also interrupts Receive
+	})
 	for m.Err() == nil {
-		if event, err := m.config.Member.Receive(); m.Check(err) == nil {
+		if event, err := m.config.Member.Receive(); err != nil {
+			m.end(err)
+		} else {
 			m.Bus.dispatch(event)
 		}
 	}
-	m.config.Member.Leave()
+	leaving.Wait()
 	m.tasks.Wait()
 }
 
-// Leave ends the membership.
-func (m *Membership) Leave() {
-	m.end(fmt.Errorf("%w: it has left", cluster.ErrUnavailable))
-	m.config.Member.Leave()
-}
+// Leave ends the membership. Run then removes the node from the cluster.
+func (m *Membership) Leave() { m.end(fmt.Errorf("%w: it has left", cluster.ErrUnavailable)) }
 
 // Check ends the membership if err says that the cluster is unavailable, and returns err.
 func (m *Membership) Check(err error) error {
