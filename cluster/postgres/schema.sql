@@ -22,13 +22,14 @@ CREATE TABLE nodes (
 );
 
 -- A crash ends every membership, so the rows need not survive one. There is no index on node,
--- because only an eviction would use it.
+-- because only an eviction would use it. position has no sequence, which would be unlogged too:
+-- PostgreSQL 15 cannot read such a one on a standby that has been promoted.
 CREATE UNLOGGED TABLE set_rows (
 	kind     smallint NOT NULL,
 	name     bytea NOT NULL, -- see addressKey
 	node     bigint NOT NULL REFERENCES nodes ON DELETE CASCADE,
 	id       bigint NOT NULL,
-	position bigint GENERATED ALWAYS AS IDENTITY,
+	position bigint NOT NULL, -- within its set
 	passive  boolean NOT NULL,
 	value    bytea NOT NULL,
 	PRIMARY KEY (kind, name, node, id)

@@ -188,7 +188,8 @@ func (d *draft) queueChanges(b *pgx.Batch, set cluster.Set) {
 	for _, r := range d.rows {
 		switch {
 		case r.appended:
-			b.Queue(`INSERT INTO set_rows (kind, name, node, id, passive, value) VALUES ($1, $2, $3, $4, $5, $6)`,
+			b.Queue(`INSERT INTO set_rows (kind, name, node, id, passive, value, position)
+				SELECT $1, $2, $3, $4, $5, $6, coalesce(max(position), 0) + 1 FROM set_rows WHERE kind = $1 AND name = $2`,
 				kind, name, int64(r.Node), int64(r.ID), r.Passive, r.Value)
 		case r.replaced:
 			b.Queue(`UPDATE set_rows SET passive = $5, value = $6 WHERE kind = $1 AND name = $2 AND node = $3 AND id = $4`,

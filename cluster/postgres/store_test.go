@@ -313,7 +313,7 @@ func TestPostChoosesQuota(t *testing.T) {
 		return r, rows
 	}
 	addRow := func(id int, passive bool) {
-		execSQL(t, db, `INSERT INTO set_rows (kind, name, node, id, passive, value) VALUES (0, $1, $2, $3, $4, 'v')`, addressKey(ann), int64(node), id, passive)
+		execSQL(t, db, `INSERT INTO set_rows (kind, name, node, id, position, passive, value) VALUES (0, $1, $2, $3, (SELECT count(*) FROM set_rows), $4, 'v')`, addressKey(ann), int64(node), id, passive)
 	}
 	r, rows := post()
 	assert.NoError(t, r.Err)

@@ -182,6 +182,9 @@ func TestBehindNginx(t *testing.T) {
 func startNginx(t *testing.T, nodes []*process) (addr string) {
 	path, err := exec.LookPath("nginx")
 	if err != nil {
+		path, err = exec.LookPath("/usr/sbin/nginx")
+	}
+	if err != nil {
 		require.Empty(t, os.Getenv("SOTTO_REQUIRE_TOOLS"), err)
 		t.Skip("nginx is not installed")
 	}

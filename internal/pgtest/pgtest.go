@@ -137,6 +137,7 @@ func (s *Server) Standby(t testing.TB, synchronous bool) *Server {
 	check(t, err)
 	t.Cleanup(standby.remove)
 	if synchronous {
+		s.SQL(t, "CHECKPOINT") // a standby counts as synchronous only after it has flushed something
 		s.SQL(t, "ALTER SYSTEM SET synchronous_standby_names = '*'")
 		s.SQL(t, `SELECT pg_reload_conf();
 			SET statement_timeout = '30s';

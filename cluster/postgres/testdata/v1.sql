@@ -289,15 +289,6 @@ CREATE UNLOGGED TABLE sotto_v1.set_rows (
     value bytea NOT NULL
 );
 
-ALTER TABLE sotto_v1.set_rows ALTER COLUMN "position" ADD GENERATED ALWAYS AS IDENTITY (
-    SEQUENCE NAME sotto_v1.set_rows_position_seq
-    START WITH 1
-    INCREMENT BY 1
-    NO MINVALUE
-    NO MAXVALUE
-    CACHE 1
-);
-
 CREATE TABLE sotto_v1.state (
     bucket bytea NOT NULL,
     head bytea NOT NULL,
@@ -341,8 +332,6 @@ COPY sotto_v1.state (bucket, head, digest, tail, value) FROM stdin;
 \.
 
 SELECT pg_catalog.setval('sotto_v1.entries_seq_seq', 3, true);
-
-SELECT pg_catalog.setval('sotto_v1.set_rows_position_seq', 1, false);
 
 ALTER TABLE ONLY sotto_v1.entries
     ADD CONSTRAINT entries_pkey PRIMARY KEY (inbox, seq);
