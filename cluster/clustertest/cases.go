@@ -14,6 +14,7 @@ import (
 
 	"github.com/sotto-relay/sotto/cluster"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/race"
 )
 
 var cases = []struct {
@@ -185,6 +186,9 @@ func (r *rig) payloads() {
 }
 
 func (r *rig) largestPayload() {
+	if race.Enabled {
+		r.Skip("too slow with the race detector")
+	}
 	a := r.join()
 	payload := bytes.Repeat(noise(1<<20), maxPayload>>20)
 	r.check(a.Publish(payload, nil))
