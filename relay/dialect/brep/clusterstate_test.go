@@ -2,6 +2,7 @@ package brep
 
 import (
 	"context"
+	"errors"
 	"iter"
 	"sync/atomic"
 	"testing"
@@ -10,7 +11,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/sotto-relay/sotto/cluster"
 	"github.com/sotto-relay/sotto/cluster/clustertest"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
@@ -41,9 +41,12 @@ func (s spyState) Get(ctx context.Context, bucket, key string) ([]byte, bool, er
 }
 
 func (s spyState) Range(ctx context.Context, bucket, from string) iter.Seq2[inbox.Item, error] {
+	if bucket != blocksBucket { // a login trims other buckets at random
+		return s.State.Range(ctx, bucket, from)
+	}
 	s.node.reads.Add(1)
-	if bucket == blocksBucket && s.node.failRanges.Load() {
-		return func(yield func(inbox.Item, error) bool) { yield(inbox.Item{}, cluster.ErrUnavailable) }
+	if s.node.failRanges.Load() {
+		return func(yield func(inbox.Item, error) bool) { yield(inbox.Item{}, errors.New("test")) }
 	}
 	return s.State.Range(ctx, bucket, from)
 }
@@ -99,9 +102,8 @@ func TestClusterLoginNeedsTheBlocks(t *testing.T) {
 		r, node := spiedRig(t, clustertest.New())
 		node.failRanges.Store(true)
 		_, err := r.tryLogin(identity(t, 1), formExtended)
-		require.Error(t, err)
+		require.ErrorContains(t, err, "overloaded")
 		node.failRanges.Store(false)
-		time.Sleep(time.Minute)
 		r.login(identity(t, 1), formExtended)
 
 		node.reads.Store(0)

@@ -65,8 +65,8 @@ func (r *rig) nonceFetch(nonce byte) func(*rig) reply {
 }
 
 // stampFetch is like nonceFetch, with a signature of version 1.
-func (r *rig) stampFetch(params string) func(*rig) reply {
-	target := "/relay/fetch" + query(r.bob, time.Now()) + params
+func (r *rig) stampFetch() func(*rig) reply {
+	target := "/relay/fetch" + query(r.bob, time.Now())
 	return func(r *rig) reply { return r.do("GET", target, "") }
 }
 
@@ -81,7 +81,7 @@ func (r *rig) records(bucket string) (n int) {
 func TestProofCountsOnceAcrossNodes(t *testing.T) {
 	inCluster(t, nil, func(t *testing.T, join func() *rig) {
 		nodes := []*rig{join(), join(), join()}
-		for _, request := range []func(*rig) reply{nodes[0].nonceFetch(1), nodes[0].stampFetch("")} {
+		for _, request := range []func(*rig) reply{nodes[0].nonceFetch(1), nodes[0].stampFetch()} {
 			var wg sync.WaitGroup
 			statuses := make([]int, len(nodes))
 			for i, r := range nodes {
@@ -105,7 +105,12 @@ func TestAbandonedPollMayBeRepeatedElsewhere(t *testing.T) {
 		synctest.Wait()
 
 		start := time.Now()
-		time.AfterFunc(time.Second, func() { a.store(a.alice, a.bob.Public(), "hello") })
+		var storing sync.WaitGroup
+		defer storing.Wait()
+		storing.Go(func() {
+			time.Sleep(time.Second)
+			a.store(a.alice, a.bob.Public(), "hello")
+		})
 		items, _ := b.do("GET", target, "").list(t)
 		assert.Equal(t, []string{"hello"}, blobs(items))
 		assert.Less(t, time.Since(start), 2*time.Second, "the poll was woken from the other node")
@@ -120,9 +125,8 @@ func TestLeasesAcrossNodes(t *testing.T) {
 		var wg sync.WaitGroup
 		var got [2][]item
 		for i, r := range []*rig{a, b} {
-			request := r.stampFetch("&lease=60")
-			time.Sleep(time.Millisecond)
-			wg.Go(func() { got[i], _ = request(r).list(t) })
+			target := "/relay/fetch" + query(r.bob, time.Now().Add(time.Duration(i)*time.Second)) + "&lease=60"
+			wg.Go(func() { got[i], _ = r.do("GET", target, "").list(t) })
 		}
 		wg.Wait()
 		items := append(got[0], got[1]...)
@@ -181,7 +185,7 @@ func TestClusterErrorsRefuseRequests(t *testing.T) {
 
 		r.node().failWrites.Store(true)
 		r.nonceFetch(1)(r).requireRefused(t, http.StatusServiceUnavailable)
-		r.stampFetch("")(r).requireRefused(t, http.StatusServiceUnavailable)
+		r.stampFetch()(r).requireRefused(t, http.StatusServiceUnavailable)
 		r.ack(r.bob, id).requireRefused(t, http.StatusServiceUnavailable)
 		r.node().failWrites.Store(false)
 
