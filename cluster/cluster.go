@@ -43,7 +43,7 @@ type NodeID int64
 // The membership ends with Leave, when other nodes evict this one, when the database stops
 // answering, or when the outcome of a write is unknown. Any error of a method means that it has
 // ended, and wraps [ErrUnavailable]. The methods take no context, because each returns or fails
-// within about one lease.
+// within a bounded time.
 type Member interface {
 	ID() NodeID
 
@@ -104,7 +104,8 @@ type Set struct {
 	Name inbox.Address // of any length
 }
 
-// A Kind is a namespace for sets. The relay defines others besides Sessions.
+// A Kind is a namespace for sets. The relay defines others besides Sessions, and leaves those from
+// 128 on to wrappers such as package cluster/nats.
 type Kind uint8
 
 // Sessions is the kind of the sets that have a row for each session of an address.
