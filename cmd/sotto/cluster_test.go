@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"io"
 	"net/http"
@@ -9,11 +10,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/pgtest"
+	"github.com/sotto-relay/sotto/relay/dialect/mailbox"
 )
 
 // A testSchema is an unused schema of the shared PostgreSQL server.
@@ -136,4 +140,36 @@ func TestCommandLineProfileHasNoPassword(t *testing.T) {
 	serveCommandLine(answer, nil)
 	assert.Equal(t, []string{"sotto", "--cluster=postgres://xxxxx@h/db", "nats://xxxxx@h", "postgres://h/db?password=xxxxx", "ws://h:1"},
 		strings.Split(answer.Body.String(), "\x00"))
+}
+
+func TestMailboxOnTwoNodes(t *testing.T) {
+	s := newTestSchema(t)
+	identity := filepath.Join(t.TempDir(), "relay.key")
+	s.output("id", "--identity", identity)
+	relay, err := crypto.LoadIdentity(identity)
+	require.NoError(t, err)
+	relayKey := relay.Public()
+	bob, err := crypto.GenerateIdentity()
+	require.NoError(t, err)
+	var nodes [2]*running
+	var clients [2]*mailbox.Client
+	for i := range nodes {
+		nodes[i] = s.serve(identity, "--contacts", "open")
+		url := "http" + strings.TrimPrefix(nodes[i].url, "ws")
+		clients[i], err = mailbox.NewClient(&mailbox.ClientOptions{URL: url, Relay: &relayKey, Identity: bob})
+		require.NoError(t, err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), wait)
+	defer cancel()
+
+	_, err = clients[0].Store(ctx, bob.Public(), "hello")
+	require.NoError(t, err)
+	letters, _, err := clients[1].Fetch(ctx, mailbox.FetchOptions{Lease: time.Minute})
+	require.NoError(t, err)
+	require.Len(t, letters, 1)
+	require.Zero(t, nodes[1].end())
+	require.NoError(t, clients[0].Ack(ctx, letters[0].ID))
+	_, err = clients[0].Store(ctx, bob.Public(), "hello") // a repeat
+	require.NoError(t, err)
+	assert.Empty(t, s.output("inbox", "ls", "--json"))
 }

@@ -26,11 +26,13 @@ func (p *program) databaseFlags() []cli.Flag {
 
 // memberFlags returns the flags that only a node needs.
 func (p *program) memberFlags() []cli.Flag {
+	maxBytes := newOption(p, "cluster-max-bytes", 16<<30, "approximate `SIZE` of all stored messages at which the cluster refuses more", parseText(input.Size))
+	maxBytes.DefaultText = "16GiB"
 	return []cli.Flag{
 		p.stringFlag("cluster-nats", "", "`URL` of a NATS server that carries live traffic between the nodes (default: the database carries it)"),
 		p.stringFlag("cluster-node", "", "`NAME` of this node in logs and in sotto cluster status (default: the host name)"),
 		p.durationFlag("cluster-lease", 10*time.Second, "`TIME` after which the other nodes evict a silent one; at least 1s"),
-		newOption(p, "cluster-max-bytes", 16<<30, "approximate `SIZE` of all stored messages at which the cluster refuses more", parseText(input.Size)),
+		maxBytes,
 	}
 }
 
