@@ -16,7 +16,7 @@ func TestDocsNameFlags(t *testing.T) {
 	known := map[string]bool{
 		"--help": true, "--version": true,
 		// of Docker, and of COPY in its file
-		"--stop-timeout": true, "--from": true, "--chown": true,
+		"--stop-timeout": true, "--from": true, "--chown": true, "--build": true,
 		// of the client in Python
 		"--address": true, "--to": true, "--text": true, "--wait": true, "--tls": true,
 	}
@@ -28,7 +28,7 @@ func TestDocsNameFlags(t *testing.T) {
 		}
 	}
 	var files []string
-	for _, pattern := range []string{"*.md", "docs/*.md", "deploy/*"} {
+	for _, pattern := range []string{"*.md", "docs/*.md", "deploy/Dockerfile", "deploy/*.*", "deploy/cluster/*"} {
 		found, err := filepath.Glob(filepath.Join("../..", pattern))
 		require.NoError(t, err)
 		require.NotEmpty(t, found, pattern)
