@@ -2,8 +2,12 @@ package relay
 
 import (
 	"cmp"
+	"context"
 	"errors"
+	"sync"
+	"time"
 
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/relay/internal/clustered"
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
 )
@@ -74,6 +78,29 @@ func (s *Server) joinCluster() {
 	})
 }
 
+// leaveGrace is how long connections may go on releasing their addresses, groups and so on one by one
+// after the context of Shutdown is done.
+const leaveGrace = time.Second
+
+// drainCluster is Drain for a server that is about to leave its cluster. If that takes too long, it
+// leaves early, which releases everything at once.
+func (s *Server) drainCluster(ctx context.Context) error {
+	var hurry sync.WaitGroup
+	defer hurry.Wait()
+	drained, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	hurry.Go(func() {
+		select {
+		case <-ctx.Done():
+			if retry.Sleep(drained, leaveGrace) {
+				s.node.Stop()
+			}
+		case <-drained.Done():
+		}
+	})
+	return s.Drain(ctx)
+}
+
 // clusterEvents is a Server as package clustered sees it.
 type clusterEvents Server
 
@@ -118,6 +145,15 @@ func (p *Port) clusterLost() error {
 		return nil
 	}
 	return p.clustered.Membership.Err()
+}
+
+// checkCluster returns err, an error of the inbox. If it means that the cluster is lost, all sessions
+// have been silenced by then.
+func (p *Port) checkCluster(err error) error {
+	if p.clustered == nil {
+		return err
+	}
+	return p.clustered.Membership.Check(err)
 }
 
 // Wait implements membership.Waiter. The connection is not read in the meantime.

@@ -47,11 +47,9 @@ func (p *Port) closeWithin(ctx context.Context, err error) {
 	if !p.ending.CompareAndSwap(false, true) {
 		return
 	}
-	if c := p.clustered; c != nil {
-		_ = c.Membership.Check(err) // the backlog reader may be the first to notice
-		if cause := p.clusterLost(); cause != nil {
-			err = unavailable(cause) // any other reason may be a result of that, and look final
-		}
+	_ = p.checkCluster(err) // the backlog reader may be the first to notice
+	if cause := p.clusterLost(); cause != nil {
+		err = unavailable(cause) // any other reason may be a result of that, and look final
 	}
 	s, r := p.server, AsRefusal(err)
 	p.err = err

@@ -72,7 +72,7 @@ func (p *Port) attach(c *Claim, moves bool, grant Grant) (err error) {
 		if p.flusher.Hold() {
 			defer p.flusher.Release()
 		}
-		return p.recipient.Attach(claim, func() { p.attached(c, grant) })
+		return p.checkCluster(p.recipient.Attach(claim, func() { p.attached(c, grant) }))
 	}
 	switch {
 	case p.clustered != nil:

@@ -155,6 +155,9 @@ func (r *reader) receive(kind transport.Kind, data []byte) error {
 		return errPeerGone
 	}
 	defer p.calls.exit()
+	if p.muted.Load() { // an earlier message has been abandoned, and this one must not overtake its resend
+		return errPeerGone
+	}
 	r.receiving = true
 	err := p.session.Receive(p.ctx, kind, data)
 	r.receiving = false

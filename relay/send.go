@@ -116,7 +116,7 @@ func (p *Port) Queued(a Address) int {
 		return 0
 	}
 	n, _, err := s.Inbox.Count(s.ctx, a)
-	if err != nil {
+	if p.checkCluster(err) != nil && p.clusterLost() == nil {
 		s.log.Error("cannot count the messages in an inbox", "err", err)
 	}
 	return n
@@ -130,5 +130,6 @@ func (p *Port) EraseInbox(ctx context.Context) (n int, err error) {
 	if !ok {
 		return 0, nil
 	}
-	return p.server.router.Erase(ctx, a)
+	n, err = p.server.router.Erase(ctx, a)
+	return n, p.checkCluster(err)
 }

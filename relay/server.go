@@ -187,7 +187,11 @@ func (s *Server) Drain(ctx context.Context) error {
 // Shutdown calls Drain, stops the Forwarder, leaves the Cluster, and waits for all goroutines of
 // the server to end. It returns the error of Drain.
 func (s *Server) Shutdown(ctx context.Context) error {
-	err := s.Drain(ctx)
+	drain := s.Drain
+	if s.init(); s.node != nil {
+		drain = s.drainCluster
+	}
+	err := drain(ctx)
 	s.tasks.Close()
 	if s.Mesh != nil {
 		s.Mesh.Stop()

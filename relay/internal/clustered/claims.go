@@ -77,14 +77,31 @@ func (cs *Claims) add(cl *claim, c *delivery.Claim) error {
 	cs.claims[cl.address] = append(cs.claims[cl.address], cl) // first, so that no event is missed
 	cs.mu.Unlock()
 
-	own := &login{node: cs.self, id: cl.id, secondary: c.Secondary}
-	own.Standing = delivery.Standing{Weak: c.Weak, Strength: c.Strength, Unproven: cl.session.unproven.Load()}
 	opened := cl.session.Opened
 	if c.Latest {
 		opened = time.Now()
 	}
+	var err error = errOrderUnknown
+	for attempt := 0; err == errOrderUnknown && attempt < maxAttempts; attempt++ {
+		err = cs.tryToAdd(cl, c, opened)
+	}
+	if err != nil {
+		cs.forget(cl)
+	}
+	return err
+}
+
+// errOrderUnknown refuses a claim that may be older than the session that it would replace. Unlike
+// CodeReplaced it is not final, so a client that is still there tries again.
+var errOrderUnknown = &msg.Refusal{Code: msg.CodeOverloaded, Reason: "another login for this address is in progress"}
+
+const maxAttempts = 3
+
+func (cs *Claims) tryToAdd(cl *claim, c *delivery.Claim, opened time.Time) error {
+	own := &login{node: cs.self, id: cl.id, secondary: c.Secondary}
+	own.Standing = delivery.Standing{Weak: c.Weak, Strength: c.Strength, Unproven: cl.session.unproven.Load()}
 	// Nodes do not compare their clocks. They subtract the connection's age from the database's time,
-	// which was read at some moment between these two measurements.
+	// which was read at some moment between two measurements of that age.
 	ageBefore := time.Since(opened)
 	var refusal *msg.Refusal
 	err := cs.update(cl.address, func(all logins, now time.Time) (changed logins) {
@@ -95,10 +112,7 @@ func (cs *Claims) add(cl *claim, c *delivery.Claim) error {
 		return append(changed, own)
 	})
 	if err == nil && refusal != nil {
-		err = refusal
-	}
-	if err != nil {
-		cs.forget(cl)
+		return refusal
 	}
 	return err
 }
@@ -113,7 +127,7 @@ func (cs *Claims) contest(s *Session, c *delivery.Claim, own *login, all logins,
 		return nil, delivery.TooManySecondaries()
 	case c.Secondary || holder == nil:
 		return nil, nil
-	case !c.Latest && openedBy.UnixNano() < holder.opened:
+	case !c.Share && openedBy.UnixNano() < holder.opened:
 		return nil, delivery.Replaced()
 	}
 	if refusal := holder.Refuses(c); refusal != nil {
@@ -121,6 +135,9 @@ func (cs *Claims) contest(s *Session, c *delivery.Claim, own *login, all logins,
 	}
 	if c.Share {
 		return all.replaceWeaker(c.Strength), nil
+	}
+	if own.opened < holder.opened {
+		return nil, errOrderUnknown
 	}
 	if !own.countTakeover(holder, now, cs.TakeoverBurst, cs.TakeoverInterval) {
 		s.Member.Conn.Limited("TakeoverBurst")

@@ -1,7 +1,6 @@
 package clustered_test
 
 import (
-	"context"
 	"fmt"
 	"net"
 	"net/netip"
@@ -10,8 +9,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/sotto-relay/sotto/cluster"
-	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/sotto-relay/sotto/transport/pipe"
@@ -53,10 +50,29 @@ func TestRulesOfTakeover(t *testing.T) {
 	})
 }
 
+// The client gives up on a slow node and logs in at another, before the first has decided.
+func TestDelayedLoginReplacesNobody(t *testing.T) {
+	for _, latest := range []bool{false, true} {
+		inMemory(t, func(r *rig) {
+			slow, b := r.slowNode("Update"), r.node()
+			refused := make(chan error)
+			go func() { refused <- slow.dial().claim("bob", relay.Claim{Latest: latest}) }()
+			time.Sleep(delay / 2)
+			bob := b.loginWith("bob", relay.Claim{Latest: latest})
+			require.Error(r, <-refused)
+			b.login("alice").send("bob", "still here")
+			bob.expect("still here")
+		})
+	}
+}
+
 func TestUnprovenSessionCanBeReplaced(t *testing.T) {
 	inMemory(t, func(r *rig) {
 		a, b, _ := r.nodes()
 		a.loginWith("spoofed", relay.Claim{Unproven: true})
+		alice := b.login("alice")
+		alice.send("spoofed", "held back")
+		alice.expect("held back: queued")
 		b.loginWith("spoofed", relay.Claim{InUse: relay.Reject})
 
 		a.loginWith("real", relay.Claim{Unproven: true}).do((*relay.Port).Prove)
@@ -100,37 +116,38 @@ func TestSimultaneousClaimsHaveOneWinner(t *testing.T) {
 	})
 }
 
-// A client moves while its old node has not committed its messages.
+// A client moves while its old node has not committed what it has done.
 func TestMovingClientKeepsItsOrder(t *testing.T) {
-	inMemory(t, func(r *rig) {
-		slow := &slowPosts{Cluster: r.open(), delay: 5 * time.Second}
-		open := r.open
-		r.open = func() cluster.Cluster { return slow }
-		a := r.node()
-		r.open = open
-		b := r.node()
-
-		bob := b.login("bob")
-		a.login("alice").send("bob", "1")
-		b.login("alice").send("bob", "2")
-		bob.expect("1", "2")
+	t.Run("messages", func(t *testing.T) {
+		inMemory(t, func(r *rig) {
+			a, b := r.slowNode("Post"), r.node()
+			bob := b.login("bob")
+			a.login("alice").send("bob", "1")
+			b.login("alice").send("bob", "2")
+			bob.expect("1", "2")
+		})
 	})
-}
-
-// slowPosts is a Cluster whose Post takes long to commit.
-type slowPosts struct {
-	cluster.Cluster
-	cluster.Member
-	delay time.Duration
-}
-
-func (s *slowPosts) Join(ctx context.Context) (_ cluster.Member, err error) {
-	s.Member, err = s.Cluster.Join(ctx)
-	return s, err
-}
-
-func (s *slowPosts) Post(e *inbox.Entry, absent, connected inbox.Quota, done func(inbox.Result, []cluster.Row)) {
-	time.AfterFunc(s.delay, func() { s.Member.Post(e, absent, connected, done) })
+	t.Run("publications", func(t *testing.T) {
+		inMemory(t, func(r *rig) {
+			a, b := r.slowNode("Publish"), r.node()
+			bob := b.login("bob").subscribe("topic")
+			for i, n := range []*node{a, b} {
+				n.login("alice").do(func(p *relay.Port) { _, _ = p.PublishTopic(message("topic", fmt.Sprint(i)), relay.RetainNo) })
+			}
+			bob.expect("0", "1")
+		})
+	})
+	t.Run("acknowledgements", func(t *testing.T) {
+		inMemory(t, func(r *rig) {
+			a, b := r.slowNode("Delete"), r.node()
+			alice, bob := b.login("alice"), a.loginWith("bob", relay.Claim{Acks: true})
+			alice.send("bob", "1")
+			alice.send("bob", "2")
+			bob.expect("1", "2")
+			bob.do(func(p *relay.Port) { p.Acknowledge(address("alice"), id("1"), nil) })
+			b.login("bob").expect("2")
+		})
+	})
 }
 
 func TestClaimWaitsForFrozenNode(t *testing.T) {
@@ -175,6 +192,10 @@ func TestStrengthClosesWeakerSessions(t *testing.T) {
 		first, second := a.loginWith("bob", share), b.loginWith("bob", share)
 		require.NoError(r, second.claim("bob", relay.Claim{Strength: 1}))
 		first.expectClose(transport.ClosePolicy)
+		b.loginWith("bob", relay.Claim{InUse: relay.Share, Strength: 1})
+		a.login("carol").send("bob", "equals stay")
+		second.expect("equals stay")
+		r.eventually("the inbox is empty", func() bool { return a.stored("bob") == 0 })
 		third := c.loginWith("bob", relay.Claim{InUse: relay.Share, Strength: 2})
 		second.expectClose(transport.ClosePolicy)
 		a.login("alice").send("bob", "hello")

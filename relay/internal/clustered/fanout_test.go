@@ -323,6 +323,16 @@ func TestRotationHasOneWinner(t *testing.T) {
 	})
 }
 
+func TestRotationSeesEarlierOnes(t *testing.T) {
+	inMemory(t, func(r *rig) {
+		a, late := r.node(), r.slowNode("Receive")
+		require.NoError(r, a.dial().move("old", "first", time.Hour))
+		p := late.dial()
+		p.do((*relay.Port).Ready)
+		require.ErrorIs(r, p.move("old", "second", time.Hour), relay.ErrMoveConflict)
+	})
+}
+
 func TestExpiredAliasesAreDeleted(t *testing.T) {
 	inMemory(t, func(r *rig) {
 		a := r.node()

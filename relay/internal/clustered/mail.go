@@ -70,7 +70,7 @@ func (ml *Mail) waitForRoom(s *Sender) error {
 	if err := s.puts.WaitBelow(s.Waiter, senderPutBytes); err != nil {
 		return err
 	}
-	if err := ml.bus.WaitForRoom(s.Waiter); err != nil {
+	if err := ml.bus.WaitIfFlooded(s.Waiter); err != nil {
 		return err
 	}
 	return ml.puts.WaitBelow(s.Waiter, nodePutBytes)
@@ -160,7 +160,8 @@ func (p *post) done(outcome msg.Outcome) {
 	if stored {
 		ml.bus.PublishOnce(membership.Record{Kind: membership.KindStored, Body: membership.Body{}.Address(m.To)})
 	}
-	handedOver := stored && !m.StoreFirst && p.logins.consumer() != nil
+	consumer := p.logins.consumer()
+	handedOver := stored && !m.StoreFirst && consumer != nil && !consumer.Unproven
 	if handedOver {
 		outcome.Status = msg.Delivered
 	}

@@ -2,12 +2,15 @@ package clustered_test
 
 import (
 	"fmt"
+	"runtime"
 	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/sotto-relay/sotto/cluster"
+	"github.com/sotto-relay/sotto/cluster/clustertest"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/transport"
@@ -282,6 +285,33 @@ func TestLostNodeRefusesNothing(t *testing.T) {
 	})
 }
 
+// However many connections must be silenced, no session hears of the loss before it has been.
+func TestNoErrorPrecedesTheSilence(t *testing.T) {
+	db := clustertest.New()
+	r := &rig{T: t, limits: relay.MaxLimits(), open: func() cluster.Cluster { return db.Node() }}
+	a := r.node()
+	for range 2000 {
+		a.Dial(script{})
+	}
+	var peers []*peer
+	for range 4 {
+		p, running := a.dial(), make(chan struct{})
+		peers = append(peers, p)
+		p.start(func(port *relay.Port) {
+			close(running)
+			for a.Ready() == nil {
+				runtime.Gosched()
+			}
+			port.Reply(transport.Text, []byte("refused"))
+		})
+		<-running
+	}
+	a.memory().Disconnect()
+	for _, p := range peers {
+		p.expectClose(transport.CloseTryLater)
+	}
+}
+
 func TestSlowDatabasePausesSenders(t *testing.T) {
 	inMemory(t, func(r *rig) {
 		const count = 100
@@ -326,6 +356,38 @@ func TestShutdownCommitsPendingMessages(t *testing.T) {
 		b.login("bob").expect("last words")
 		require.False(r, b.Online(address("alice")))
 		require.Zero(r, a.ClusterStats().Losses)
+	})
+}
+
+func TestCloseDoesNotWaitForEachSession(t *testing.T) {
+	inMemory(t, func(r *rig) {
+		a, b := r.slowNode("Update"), r.node()
+		a.login("alice")
+		start := time.Now()
+		require.NoError(r, a.Close())
+		require.Less(r, time.Since(start), delay)
+		require.False(r, b.Online(address("alice")))
+	})
+}
+
+// A send is abandoned because its connection ends while it waits. The client will send it again.
+func TestNothingOvertakesAnAbandonedMessage(t *testing.T) {
+	inMemory(t, func(r *rig) {
+		a := r.node()
+		alice := a.login("alice")
+		a.memory().Pause()
+		alice.send("bob", strings.Repeat("x", 1<<20))
+		alice.start(func(p *relay.Port) {
+			time.AfterFunc(time.Second, func() { p.End(nil) })
+			p.Send(message("bob", "abandoned"))
+			a.memory().Resume()
+		})
+		synctest.Wait()
+		overtook := false
+		alice.start(func(*relay.Port) { overtook = true })
+		for _, err := alice.read(); err == nil; _, err = alice.read() {
+		}
+		require.False(r, overtook)
 	})
 }
 

@@ -100,7 +100,7 @@ func (n *Node) Parts() (*Parts, error) {
 	return p, nil
 }
 
-// Stop completes the pending writes and leaves the cluster. All sessions must have ended. It may be
+// Stop completes the pending writes and leaves the cluster. The sessions must be closing. It may be
 // called more than once.
 func (n *Node) Stop() {
 	if p, err := n.Parts(); err == nil {

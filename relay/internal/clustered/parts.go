@@ -43,8 +43,7 @@ type Parts struct {
 func newParts(config *Config, member cluster.Member, traffic *membership.Traffic) *Parts {
 	p := new(Parts)
 	p.Membership = membership.New(membership.Config{
-		Member: member, State: config.Cluster.State(), Traffic: traffic, Log: config.Log,
-		Ended: func() { config.Server.EndSessions(p.Membership.Err()) },
+		Member: member, State: config.Cluster.State(), Traffic: traffic, Log: config.Log, Ended: config.Server.EndSessions,
 	})
 	e := &env{Config: config, membership: p.Membership, bus: p.Membership.Bus, sets: p.Membership.Sets, self: member.ID()}
 	p.Locations = newLocations(e)

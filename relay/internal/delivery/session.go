@@ -87,7 +87,9 @@ func (s *Session) Attach(c *Claim, attached func()) error {
 		rc.release()
 		return err
 	}
-	rc.evictWeaker(s, c.Strength)
+	if !c.Granted {
+		rc.evictWeaker(s, c.Strength)
+	}
 	s.recipient.Store(rc)
 	attached()
 	if !c.Secondary {

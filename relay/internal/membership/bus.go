@@ -70,6 +70,9 @@ func (b *Bus) OnGone(handler func()) { b.onGone = append(b.onGone, handler) }
 // cannot publish faster than it delivers.
 func (b *Bus) WaitForRoom(w Waiter) error { return b.ordered.window.WaitBelow(w, pauseBytes) }
 
+// WaitIfFlooded is WaitForRoom for senders of small records, which publishers should not hold up.
+func (b *Bus) WaitIfFlooded(w Waiter) error { return b.ordered.window.WaitBelow(w, dropBytes) }
+
 // Publish queues a record for all nodes, including this one. All of them receive the records in the
 // same order. It does not wait, and retains only r.Writes and r.Local.
 func (b *Bus) Publish(r Record) { b.ordered.push(&r, false) }

@@ -21,7 +21,7 @@ func text(s string) Record { return Record{Kind: kindText, Body: Body{}.Text(s)}
 func join(t *testing.T, node *clustertest.Node) *Membership {
 	member, err := node.Join(t.Context())
 	require.NoError(t, err)
-	m := New(Config{Member: member, State: node.State(), Traffic: new(Traffic), Log: slog.New(slog.DiscardHandler), Ended: func() {}})
+	m := New(Config{Member: member, State: node.State(), Traffic: new(Traffic), Log: slog.New(slog.DiscardHandler), Ended: func(error) {}})
 	t.Cleanup(member.Leave)
 	return m
 }

@@ -25,8 +25,8 @@ type Config struct {
 	Log     *slog.Logger
 
 	// Ended is called once when the membership ends, before any caller is given an error that
-	// results from that. It must not block.
-	Ended func()
+	// results from that. It must not block or call Err.
+	Ended func(cause error)
 }
 
 // A Membership is safe for concurrent use.
@@ -88,7 +88,7 @@ func (m *Membership) Check(err error) error {
 func (m *Membership) end(cause error) {
 	m.endOnce.Do(func() {
 		m.cause.Store(&cause)
-		m.config.Ended()
+		m.config.Ended(cause)
 		m.tasks.Close()
 	})
 }
@@ -96,6 +96,7 @@ func (m *Membership) end(cause error) {
 // Err returns nil until the membership has ended, and then the reason.
 func (m *Membership) Err() error {
 	if cause := m.cause.Load(); cause != nil {
+		<-m.tasks.Closed() // until Ended has returned
 		return *cause
 	}
 	return nil
