@@ -194,13 +194,18 @@ func BenchmarkIdleMemory(b *testing.B) {
 	const connections = 900
 	cluster, single := clusterTarget(b, "cluster", durableDatabase(b)), singleTarget(b)
 	perConnection := func(f figures, t *target) float64 {
-		before := t.memory(b)
+		inUseBefore, liveBefore := t.memory(b)
 		crowd(b, t.nodes, connections, func(_ *brepconn.Client, f *frame.Brep) { unexpected(b, f) })
 		time.Sleep(*sampleTime / 3) // until the sessions have looked into their inboxes
-		f[t.name+"-B/conn"] = (t.memory(b) - before) / connections
+		inUse, live := t.memory(b)
+		f[t.name+"-B/conn"] = (inUse - inUseBefore) / connections
+		f[t.name+"-live-B/conn"] = (live - liveBefore) / connections
 		return f[t.name+"-B/conn"]
 	}
-	reportMedians(b, func(f figures) { f["cluster/single"] = perConnection(f, cluster) / perConnection(f, single) })
+	reportMedians(b, func(f figures) {
+		f["cluster/single"] = perConnection(f, cluster) / perConnection(f, single)
+		f["live-cluster/single"] = f["cluster-live-B/conn"] / f["single-live-B/conn"]
+	})
 }
 
 // BenchmarkFailover measures the time from the failure of a node until one of its clients has

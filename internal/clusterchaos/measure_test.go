@@ -149,14 +149,16 @@ func (t *target) metric(b *testing.B, name string) (sum float64) {
 	return sum
 }
 
-// memory returns the bytes of heap and stacks that all nodes use after garbage collection.
-func (t *target) memory(b *testing.B) float64 {
+// memory returns the bytes of heap and stacks that all nodes use after garbage collection. live
+// omits the free space in the heap's spans.
+func (t *target) memory(b *testing.B) (inUse, live float64) {
 	for _, node := range t.nodes {
 		for range 3 { // pools are emptied and stacks shrink in steps
 			node.scrape("/debug/pprof/heap?gc=1")
 		}
 	}
-	return t.metric(b, "go_memstats_heap_inuse_bytes") + t.metric(b, "go_memstats_stack_inuse_bytes")
+	stacks := t.metric(b, "go_memstats_stack_inuse_bytes")
+	return stacks + t.metric(b, "go_memstats_heap_inuse_bytes"), stacks + t.metric(b, "go_memstats_heap_alloc_bytes")
 }
 
 func (p *process) scrape(path string) string {
