@@ -131,6 +131,12 @@ func (c *Cluster) Inbox() inbox.Store { return c.inner.Inbox() }
 // State returns the State of the wrapped cluster itself.
 func (c *Cluster) State() inbox.State { return c.inner.State() }
 
+// Full reports whether the wrapped cluster has a method Full that returns true, for relay/node.
+func (c *Cluster) Full() bool {
+	store, ok := c.inner.(interface{ Full() bool })
+	return ok && store.Full()
+}
+
 // Join implements [cluster.Cluster]. It succeeds while NATS is down, too.
 func (c *Cluster) Join(ctx context.Context) (cluster.Member, error) {
 	inner, err := c.inner.Join(ctx)

@@ -163,7 +163,10 @@ func TestLiveTrafficWithAndWithoutNATS(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	at := pair{nodes[0].addr, nodes[1].addr}
-	tryChannel(ctx, t, at)
+	eventually(t, "NATS has carried a channel", func() bool {
+		tryChannel(ctx, t, at)
+		return !strings.Contains(nodes[1].scrape("/metrics"), "\nsotto_cluster_nats_received_total 0\n")
+	})
 	nats.Stop()
 	tryChannel(ctx, t, at)
 }

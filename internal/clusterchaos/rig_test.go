@@ -73,17 +73,13 @@ type process struct {
 	cmd  *exec.Cmd // nil unless it runs
 	log  bytes.Buffer
 
-	metrics string // the address of --metrics, with -measure
+	metrics string // the address of --metrics
 }
 
 // serve starts the program, and kills it at the end of the test.
 func serve(t testing.TB, args ...string) *process {
-	p := &process{t: t, addr: freeport.Address(t)}
-	p.args = append([]string{"serve", "--listen", p.url()}, args...)
-	if *measure {
-		p.metrics = freeport.Address(t)
-		p.args = append(p.args, "--metrics", p.metrics)
-	}
+	p := &process{t: t, addr: freeport.Address(t), metrics: freeport.Address(t)}
+	p.args = append([]string{"serve", "--listen", p.url(), "--metrics", p.metrics}, args...)
 	t.Cleanup(func() {
 		p.kill()
 		assert.NotContains(t, p.log.String(), pgtest.Password)

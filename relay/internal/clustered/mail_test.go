@@ -212,17 +212,33 @@ func TestWatchAndFlush(t *testing.T) {
 		for entry, err = range c.Inbox.Entries(r.Context(), address("bob"), 0) {
 			require.NoError(r, err)
 		}
-		lease := func() {
-			leased, err := c.Inbox.Lease(r.Context(), entry.To, time.Now().Add(time.Hour), entry.Seq)
-			require.NoError(r, err)
-			require.Len(r, leased, 1)
-		}
-		lease()
+		leased, err := c.Inbox.Lease(r.Context(), entry.To, time.Now().Add(time.Hour), entry.Seq)
+		require.NoError(r, err)
+		require.Len(r, leased, 1)
 		bob := b.login("bob")
 		a.login("alice").send("bob", "later")
 		bob.expect("later")
 		require.NoError(r, c.Inbox.Release(r.Context(), entry.To, entry.Seq))
 		c.Flush(address("bob"))
+		bob.expect("leased")
+	})
+}
+
+func TestLeaseEndsWithItsNode(t *testing.T) {
+	inMemory(t, func(r *rig) {
+		a, b := r.node(), r.node()
+		alice := b.login("alice")
+		alice.send("bob", "leased")
+		alice.expect("leased: queued")
+		for entry := range a.Inbox.Entries(r.Context(), address("bob"), 0) {
+			_, err := a.Inbox.Lease(r.Context(), entry.To, time.Now().Add(time.Hour), entry.Seq)
+			require.NoError(r, err)
+		}
+		bob := b.login("bob")
+		alice.send("bob", "later")
+		bob.expect("later")
+		synctest.Wait()
+		a.fail()
 		bob.expect("leased")
 	})
 }

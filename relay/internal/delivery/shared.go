@@ -37,30 +37,35 @@ func (r *Router) Post(m *msg.Message, origin *Origin, received time.Time, put Pu
 // Wake tells the consumer and the watchers of a that a message has been stored.
 func (r *Router) Wake(a msg.Address) {
 	if rc := r.recipients.find(a); rc != nil {
-		rc.wakeUp()
+		rc.wakeUp(false)
 	}
 }
 
 // WakeAll is Wake and Rescan for every address.
 func (r *Router) WakeAll() {
 	for _, rc := range r.recipients.list() {
-		rc.wakeUp()
-		r.Rescan(rc.addr)
+		rc.wakeUp(true)
 	}
 }
 
-func (rc *recipient) wakeUp() {
+func (rc *recipient) wakeUp(rescan bool) {
 	rc.mu.Lock()
 	defer rc.mu.Unlock()
 	for _, w := range rc.watchers {
 		signal(w)
 	}
-	if rc.consumer != nil {
-		rc.flow.unread = true
-		rc.flow.divert()
-		rc.ensureReader()
-		signal(rc.wake)
+	switch {
+	case rc.consumer == nil:
+		return
+	case rescan && rc.reader == nil:
+		rc.flow.cursor = 0 // nothing is outstanding, so one pass does both
+	case rescan:
+		rc.flow.rescan = true
 	}
+	rc.flow.unread = true
+	rc.flow.divert()
+	rc.ensureReader()
+	signal(rc.wake)
 }
 
 // Copy queues copies of m for the local sessions of its recipient that do not consume the inbox. It
