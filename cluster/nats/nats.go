@@ -13,6 +13,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/url"
 	"slices"
 	"strings"
@@ -49,6 +50,9 @@ var _ cluster.Cluster = (*Cluster)(nil)
 // Wrap connects to NATS, and keeps reconnecting until Close. urls is a comma-separated list of URLs
 // of the form nats://USER:PASSWORD@HOST:PORT, or tls://. The user must be allowed to publish and
 // subscribe to "sotto.*". id is the identity that all nodes share. Errors never contain credentials.
+//
+// A malformed URL or a refusal by the server is an error. A server that cannot be reached is only
+// logged, so that nodes can start while NATS is down.
 func Wrap(c cluster.Cluster, urls string, id *crypto.Identity, o *Options) (*Cluster, error) {
 	if c == nil || id == nil {
 		return nil, errors.New("nats: a cluster and an identity are required")
@@ -62,27 +66,37 @@ func Wrap(c cluster.Cluster, urls string, id *crypto.Identity, o *Options) (*Clu
 		return nil, err
 	}
 	log := cmp.Or(cmp.Or(o, new(Options)).Logger, slog.New(slog.DiscardHandler))
+	onConnect := func(*nats.Conn) {
+		w.connected.Store(true)
+		log.Info("connected to NATS")
+	}
 	w.connected.Store(true)
-	w.conn, err = nats.Connect(urls,
+	options := []nats.Option{
 		nats.Name("sotto"),
 		nats.MaxReconnects(-1),
-		nats.ReconnectWait(500*time.Millisecond),
+		nats.ReconnectWait(500 * time.Millisecond),
 		nats.IgnoreAuthErrorAbort(),
 		nats.ReconnectBufSize(-1), // fail at once, so that the bus is used
 		nats.FlusherTimeout(time.Second),
 		nats.ReconnectOnFlusherError(),
-		nats.PingInterval(2*time.Second),
+		nats.PingInterval(2 * time.Second),
 		nats.NoCallbacksAfterClientClose(),
 		nats.DisconnectErrHandler(func(_ *nats.Conn, err error) {
 			w.connected.Store(false)
 			log.Warn("disconnected from NATS; live traffic uses the database", "error", err)
 		}),
-		nats.ReconnectHandler(func(*nats.Conn) {
-			w.connected.Store(true)
-			log.Info("reconnected to NATS")
-		}),
+		nats.ReconnectHandler(onConnect),
 		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { log.Warn("NATS reports an error", "error", err) }),
-	)
+	}
+	w.conn, err = nats.Connect(urls, options...)
+	if op, ok := errors.AsType[*net.OpError](err); errors.Is(err, nats.ErrNoServers) || ok && op.Op == "dial" {
+		log.Warn("cannot reach NATS; live traffic uses the database until it answers", "hosts", hosts, "error", err)
+		w.connected.Store(false)
+		w.conn, err = nats.Connect(urls, append(options, nats.RetryOnFailedConnect(true), nats.ConnectHandler(onConnect))...)
+		if err == nil {
+			return w, nil
+		}
+	}
 	if err != nil {
 		return nil, fmt.Errorf("cannot connect to NATS at %s: %w", hosts, err)
 	}

@@ -16,7 +16,6 @@ import (
 	"github.com/sotto-relay/sotto/cluster/clustertest"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
-	"github.com/sotto-relay/sotto/internal/freeport"
 	"github.com/sotto-relay/sotto/internal/natstest"
 )
 
@@ -163,6 +162,18 @@ func TestOutage(t *testing.T) {
 	transferNATS(t, a, b, []byte("by NATS again"))
 }
 
+func TestStartDuringOutage(t *testing.T) {
+	t.Parallel()
+	server, db := natstest.Start(t), clustertest.New()
+	server.Stop()
+	a, b := join(t, wrap(t, db, server.URL)), join(t, wrap(t, db, server.URL))
+	assert.False(t, a.c.Stats().Connected)
+	assert.False(t, transfer(t, a, b, []byte("by bus")))
+	server.Restart()
+	transferNATS(t, a, b, []byte("by NATS"))
+	eventually(t, func() bool { return a.c.Stats().Connected })
+}
+
 func TestOutageOfRecipientOnly(t *testing.T) {
 	t.Parallel()
 	server := natstest.Start(t)
@@ -260,7 +271,6 @@ func TestErrorsAtStart(t *testing.T) {
 		"nats://relay:1,s3cret@" + server.Addr:       "percent-encoded",
 		"nats://relay:s3cret@" + server.Addr:         "Authorization Violation",
 		"nats://s3cret@" + server.Addr:               "Authorization Violation",
-		"nats://relay:s3cret@" + freeport.Address(t): "cannot connect to NATS at 127.0.0.1:",
 		"tls://relay:right-s3cret@" + server.Addr:    "secure connection not available",
 		"nats://limited:right-s3cret@" + server.Addr: "must be allowed to publish",
 	} {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -82,4 +83,25 @@ func validateServer(_ context.Context, conn *pgconn.PgConn) error {
 		return errors.New("the database is read-only (default_transaction_read_only is on)")
 	}
 	return nil
+}
+
+// A connectError puts the attempts of a pgconn.ConnectError on one line, without the noise.
+type connectError struct{ *pgconn.ConnectError }
+
+// tidy returns err, in a more readable form if it is a failure to connect.
+func tidy(err error) error {
+	if e, ok := errors.AsType[*pgconn.ConnectError](err); ok {
+		return connectError{e}
+	}
+	return err
+}
+
+func (e connectError) Error() string {
+	attempts := slices.Compact(strings.Split(e.Unwrap().Error(), "\n"))
+	// By default each host is tried with TLS first, and then without.
+	others := slices.DeleteFunc(slices.Clone(attempts), func(s string) bool { return strings.Contains(s, "server refused TLS") })
+	if len(others) > 0 {
+		attempts = others
+	}
+	return fmt.Sprintf("failed to connect to database %q as %q: %s", e.Config.Database, e.Config.User, strings.Join(attempts, "; "))
 }

@@ -102,7 +102,7 @@ type DB struct {
 func Open(ctx context.Context, url string, o *Options) (*DB, error) {
 	db, err := open(ctx, url, o)
 	if err != nil {
-		return nil, fmt.Errorf("postgres: %w", err)
+		return nil, fmt.Errorf("postgres: %w", tidy(err))
 	}
 	return db, nil
 }

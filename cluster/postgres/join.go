@@ -28,7 +28,7 @@ func (db *DB) Join(ctx context.Context) (cluster.Member, error) {
 	defer cancel()
 	m, err := db.join(ctx, previous.node)
 	if err != nil {
-		return nil, fmt.Errorf("postgres: %w: %w", cluster.ErrUnavailable, err)
+		return nil, fmt.Errorf("postgres: %w: %w", cluster.ErrUnavailable, tidy(err))
 	}
 	db.o.Logger.Info("joined the cluster", "node", m.s.node, "name", db.o.NodeName)
 	return m, nil

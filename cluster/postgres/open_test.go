@@ -84,6 +84,14 @@ func TestOpenRefusesWrongServer(t *testing.T) {
 	assertOpenFails(t, pgtest.URL(old), Options{}, "PostgreSQL 14.9 (Debian), but version 15 or later")
 }
 
+func TestConnectErrorNamesOnlyTheCause(t *testing.T) {
+	url := fmt.Sprintf("postgres://nobody:secret@%s/postgres", pgtest.Shared(t).Addr())
+	_, err := Open(t.Context(), url, nil)
+	require.ErrorContains(t, err, "password authentication failed")
+	assert.NotRegexp(t, `\n|TLS`, err.Error())
+	assertOpenFails(t, url+"?sslmode=require", Options{}, "server refused TLS")
+}
+
 func TestOpenChecksRoleAndSchema(t *testing.T) {
 	server, role := pgtest.Shared(t), pgtest.Schema()
 	server.SQL(t, fmt.Sprintf("CREATE ROLE %s LOGIN PASSWORD 'secret'", role))

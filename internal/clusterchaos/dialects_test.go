@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -180,6 +181,16 @@ func TestBehindNginx(t *testing.T) {
 	nodes[0].kill()
 	traffic.awaitProgress()
 	tryDialects(t, pair{addr, addr})
+
+	// New clients are kept away from a node that accepts connections but does not answer.
+	nodes[1].signal(syscall.SIGSTOP)
+	for range len(nodes) {
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		conn, err := ws.Dialer("ws://"+addr, nil)(ctx)
+		cancel()
+		require.NoError(t, err)
+		_ = conn.Close(transport.CloseNormal, "")
+	}
 }
 
 func startNginx(t *testing.T, nodes []*process) (addr string) {

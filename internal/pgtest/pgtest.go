@@ -19,6 +19,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 )
 
 // Password is the password in [Server.URL], so that tests can check that it is never printed. The
@@ -137,15 +138,13 @@ func (s *Server) Standby(t testing.TB, synchronous bool) *Server {
 	check(t, err)
 	t.Cleanup(standby.remove)
 	if synchronous {
-		s.SQL(t, "CHECKPOINT") // a standby counts as synchronous only after it has flushed something
-		s.SQL(t, "ALTER SYSTEM SET synchronous_standby_names = '*'")
-		s.SQL(t, `SELECT pg_reload_conf();
-			SET statement_timeout = '30s';
-			DO $$ BEGIN
-				WHILE NOT EXISTS (SELECT FROM pg_stat_replication WHERE sync_state = 'sync') LOOP
-					PERFORM pg_sleep(0.01), pg_stat_clear_snapshot();
-				END LOOP;
-			END $$`)
+		s.SQL(t, "ALTER SYSTEM SET synchronous_standby_names = '*'; SELECT pg_reload_conf()")
+		// Each look needs a new statement, because a running one does not see the new setting.
+		for start := time.Now(); s.SQL(t, "SELECT sync_state FROM pg_stat_replication") != "sync"; time.Sleep(10 * time.Millisecond) {
+			if time.Since(start) > time.Minute {
+				t.Fatal("pgtest: the standby does not become synchronous")
+			}
+		}
 	}
 	return standby
 }

@@ -179,10 +179,10 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request) error {
 		return refuse(http.StatusMethodNotAllowed, "the method here is "+route.method+"; a GET has no body")
 	}
 	remote := h.remote(r)
-	if err := h.admit(remote); err != nil {
+	if err := h.ready(r.Context()); err != nil {
 		return err
 	}
-	if err := h.ready(r.Context()); err != nil {
+	if err := h.admit(remote); err != nil {
 		return err
 	}
 	r, err := h.connect(r, remote)
