@@ -13,7 +13,7 @@ import (
 
 // FuzzOtherNode checks that a node survives any event and any row of another.
 func FuzzOtherNode(f *testing.F) {
-	message := membership.Body{}.Address(address("bob")).Address(address("alice")).ID(id("id")).Uint(0).Uint(0).Text("data").Uint(2)
+	message := membership.Body{}.Address(address("bob")).Address(address("alice")).ID(id("id")).Uint(0).Uint(0).Uint(2)
 	for kind := range membership.KindKick + 1 {
 		f.Add(uint8(kind), []byte(message))
 	}
@@ -33,7 +33,7 @@ func FuzzOtherNode(f *testing.F) {
 				_ = p.JoinWatching(address("set"), nil)
 				_ = p.Match(address("set"))
 			})
-			require.NoError(r, other.Publish(membership.Record{Kind: membership.Kind(kind), Body: body}.Payload(), nil))
+			require.NoError(r, other.Publish(membership.Record{Kind: membership.Kind(kind), Body: body, Data: body}.Payload(), nil))
 			require.NoError(r, other.Publish(append([]byte{1, 1}, body...), nil))
 			synctest.Wait()
 

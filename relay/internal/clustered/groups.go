@@ -189,7 +189,9 @@ func (gs *Groups) Publish(s *Session, m *msg.Message, o fanout.Options, each fun
 	if each != nil {
 		own.options.Each = func(member *fanout.Member) { members = append(members, member) }
 	}
-	gs.bus.Publish(membership.Record{Kind: membership.KindGroup, Body: encodeMessage(m).Bool(o.Lossless), Local: own})
+	r := messageRecord(membership.KindGroup, m)
+	r.Body, r.Local = r.Body.Bool(o.Lossless), own
+	gs.bus.Publish(r)
 	if each == nil {
 		return gs.Groups.Recipients(m, o.Except), nil
 	}
@@ -204,7 +206,7 @@ func (gs *Groups) Publish(s *Session, m *msg.Message, o fanout.Options, each fun
 }
 
 func (gs *Groups) deliver(in *membership.Incoming) {
-	m, lossless := decodeMessage(&in.Decoder), in.Bool()
+	m, lossless := decodeMessage(in), in.Bool()
 	if !in.OK() {
 		return
 	}

@@ -27,7 +27,7 @@ func newLive(e *env, locations *Locations) *Live {
 	l := &Live{e, locations}
 	e.bus.Handle(membership.KindLive, l.receive)
 	e.bus.Handle(membership.KindEndpoint, func(in *membership.Incoming) {
-		if m, e := decodeMessage(&in.Decoder), in.ID(); in.OK() {
+		if m, e := decodeMessage(in), in.ID(); in.OK() {
 			m.Ephemeral = true
 			l.Server.OfferToEndpoint(e, m, in.Flusher)
 		}
@@ -36,7 +36,9 @@ func newLive(e *env, locations *Locations) *Live {
 }
 
 func liveRecord(m *msg.Message, u use) membership.Record {
-	return membership.Record{Kind: membership.KindLive, Body: encodeMessage(m).Uint(uint64(u))}
+	r := messageRecord(membership.KindLive, m)
+	r.Body = r.Body.Uint(uint64(u))
+	return r
 }
 
 // outcome counts a refusal, unless code is CodeNone.
@@ -102,7 +104,9 @@ func (l *Live) SendToEndpoint(w membership.Waiter, e msg.Endpoint, m *msg.Messag
 	case err != nil:
 		return l.outcome(msg.CodeGoingAway)
 	case holder != nil && holder.node != l.self:
-		return l.forward(w, holder.node, membership.Record{Kind: membership.KindEndpoint, Body: encodeMessage(m).ID(e)})
+		r := messageRecord(membership.KindEndpoint, m)
+		r.Body = r.Body.ID(e)
+		return l.forward(w, holder.node, r)
 	case holder != nil && l.Server.OfferToEndpoint(e, m, f):
 		return l.outcome(msg.CodeNone)
 	}
@@ -117,7 +121,7 @@ func (l *Live) forward(w membership.Waiter, node cluster.NodeID, r membership.Re
 }
 
 func (l *Live) receive(in *membership.Incoming) {
-	m, u := decodeMessage(&in.Decoder), use(in.Uint())
+	m, u := decodeMessage(in), use(in.Uint())
 	m.Ephemeral, m.SecondaryOnly = true, u == useSecondaries
 	switch {
 	case !in.OK():

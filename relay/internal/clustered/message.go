@@ -7,15 +7,16 @@ import (
 	"github.com/sotto-relay/sotto/relay/msg"
 )
 
-// encodeMessage returns a record body that begins with m, and has room for a few more fields.
-func encodeMessage(m *msg.Message) membership.Body {
-	b := make(membership.Body, 0, len(m.To.Name)+len(m.From.Name)+len(m.Data)+64)
-	return b.Address(m.To).Address(m.From).ID(m.ID).Uint(uint64(m.Form)).Uint(uint64(m.Flags)).Bytes(m.Data)
+// messageRecord returns a record that refers to m.Data. More fields can be appended to its Body.
+func messageRecord(kind membership.Kind, m *msg.Message) membership.Record {
+	b := make(membership.Body, 0, len(m.To.Name)+len(m.From.Name)+48)
+	b = b.Address(m.To).Address(m.From).ID(m.ID).Uint(uint64(m.Form)).Uint(uint64(m.Flags))
+	return membership.Record{Kind: kind, Body: b, Data: m.Data}
 }
 
 // decodeMessage returns a message whose Data refers to the record.
-func decodeMessage(d *membership.Decoder) *msg.Message {
-	return &msg.Message{To: d.Address(), From: d.Address(), ID: d.ID(), Form: uint8(d.Uint()), Flags: uint8(d.Uint()), Data: d.Bytes()}
+func decodeMessage(in *membership.Incoming) *msg.Message {
+	return &msg.Message{To: in.Address(), From: in.Address(), ID: in.ID(), Form: uint8(in.Uint()), Flags: uint8(in.Uint()), Data: in.Data}
 }
 
 // owned returns a copy of a that does not point into a read buffer.

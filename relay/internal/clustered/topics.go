@@ -13,7 +13,7 @@ type Topics struct{ *env }
 
 func newTopics(e *env) *Topics {
 	e.bus.Handle(membership.KindTopic, func(in *membership.Incoming) {
-		if m, retain := decodeMessage(&in.Decoder), fanout.Retain(in.Uint()); in.OK() {
+		if m, retain := decodeMessage(in), fanout.Retain(in.Uint()); in.OK() {
 			e.Topics.Publish(&fanout.Publisher{Ledger: e.Ledger, Flusher: in.Flusher}, m, retain)
 		}
 	})
@@ -37,7 +37,9 @@ func (ts *Topics) Publish(s *Session, m *msg.Message, retain fanout.Retain) (int
 	if refusal != nil {
 		return 0, refusal
 	}
-	ts.bus.Publish(membership.Record{Kind: membership.KindTopic, Body: encodeMessage(m).Uint(uint64(retain)), Writes: writes})
+	r := messageRecord(membership.KindTopic, m)
+	r.Body, r.Writes = r.Body.Uint(uint64(retain)), writes
+	ts.bus.Publish(r)
 	_, subscribers := ts.Topics.Lookup(m.To)
 	return subscribers, nil
 }

@@ -15,8 +15,6 @@ const (
 	pauseBytes = 2 << 20
 	dropBytes  = 32 << 20
 
-	batchBytes = 256 << 10
-
 	// The handlers' output is flushed after this much input, as in a connection's read loop.
 	flushBytes = 64 << 10
 )
@@ -28,7 +26,8 @@ type Traffic struct {
 
 // An Incoming is a record that has been received. It is valid only during the call of its handler.
 type Incoming struct {
-	Decoder
+	Decoder // of its Body
+	Data    []byte
 	Own     bool           // this node sent it
 	Local   any            // Record.Local, if Own is set
 	Flusher *sendq.Flusher // is being held
@@ -51,7 +50,7 @@ type Bus struct {
 
 func newBus(m *Membership) *Bus {
 	b := &Bus{membership: m, handlers: make(map[Kind]func(*Incoming)), direct: make(map[cluster.NodeID]*outbox)}
-	b.ordered = outbox{membership: m, ordered: true, batchBytes: batchBytes, send: b.publishBatch}
+	b.ordered = outbox{membership: m, ordered: true, send: b.publishBatch}
 	b.Handle(kindMark, func(in *Incoming) {
 		if f, ok := in.Local.(func()); ok {
 			f()
@@ -133,7 +132,7 @@ func (b *Bus) outboxFor(node cluster.NodeID) *outbox {
 	o := b.direct[node]
 	if o == nil {
 		config := &b.membership.config
-		o = &outbox{membership: b.membership, batchBytes: batchBytes}
+		o = &outbox{membership: b.membership}
 		o.send = func(sent *batch) error {
 			defer o.window.Release(sent.cost)
 			config.Traffic.SentBytes.Add(uint64(len(sent.payload)))
@@ -190,15 +189,15 @@ func (b *Bus) handleRecords(records *Decoder, own bool, locals []any) {
 	defer b.flusher.Release()
 	var in Incoming
 	for i, unflushed := 0, 0; len(records.rest) > 0; i++ {
-		kind, body := Kind(records.byte()), records.Bytes()
-		in = Incoming{Decoder: Decoder{rest: body}, Own: own, Flusher: &b.flusher}
+		kind, body, data := Kind(records.byte()), records.Bytes(), records.Bytes()
+		in = Incoming{Decoder: Decoder{rest: body}, Data: data, Own: own, Flusher: &b.flusher}
 		if i < len(locals) {
 			in.Local = locals[i]
 		}
 		if handler := b.handlers[kind]; handler != nil && records.OK() {
 			handler(&in)
 		}
-		if unflushed += len(body) + recordOverhead; unflushed > flushBytes {
+		if unflushed += len(body) + len(data) + recordOverhead; unflushed > flushBytes {
 			unflushed = 0
 			b.flusher.Release()
 			b.flusher.Hold()

@@ -58,7 +58,7 @@ func TestRecordsAreCombinedWhileTheDatabaseIsBusy(t *testing.T) {
 		_, _ = observer.Receive()
 		second, err := observer.Receive()
 		require.NoError(t, err)
-		require.Equal(t, "\x01\x01\xc8\x02\x01a\xc8\x02\x01b\xc8\x02\x01b", string(second.Payload), "this format is shared by versions")
+		require.Equal(t, "\x01\x01\xc8\x02\x01a\x00\xc8\x02\x01b\x00\xc8\x02\x01b\x00", string(second.Payload), "this format is shared by versions")
 	})
 }
 

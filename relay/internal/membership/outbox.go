@@ -6,8 +6,14 @@ import (
 	"github.com/sotto-relay/sotto/cluster"
 )
 
-// recordOverhead is what a record counts in addition to its body.
+// recordOverhead is what a record counts in addition to its bytes.
 const recordOverhead = 32
+
+// An outbox starts a new batch after batchBytes.
+const batchBytes = 256 << 10
+
+// payloads holds buffers that have been sent, as *[]byte.
+var payloads = sync.Pool{New: func() any { return new([]byte) }}
 
 // A batch holds the records that are sent as one event.
 type batch struct {
@@ -22,8 +28,7 @@ type batch struct {
 // is safe for concurrent use.
 type outbox struct {
 	membership *Membership
-	ordered    bool // the value of the header's field queued
-	batchBytes int
+	ordered    bool               // the value of the header's field queued
 	send       func(*batch) error // must see to it that the batch's cost is released
 	window     Window
 
@@ -48,7 +53,7 @@ func (o *outbox) push(r *Record, once bool) {
 		return
 	}
 	b.writes, b.locals = append(b.writes, r.Writes...), append(b.locals, r.Local)
-	cost := len(r.Body) + recordOverhead
+	cost := len(r.Body) + len(r.Data) + recordOverhead
 	b.cost += cost
 	o.window.Acquire(cost)
 	if !o.sending {
@@ -69,10 +74,10 @@ func (b *batch) isDuplicate(record []byte) bool {
 }
 
 func (o *outbox) openBatch() *batch {
-	if n := len(o.batches); n > 0 && o.batches[n-1].cost < o.batchBytes {
+	if n := len(o.batches); n > 0 && o.batches[n-1].cost < batchBytes {
 		return o.batches[n-1]
 	}
-	b := &batch{payload: Body{version}.Bool(o.ordered)}
+	b := &batch{payload: append(Body(*payloads.Get().(*[]byte)), version).Bool(o.ordered)}
 	o.batches = append(o.batches, b)
 	return b
 }
@@ -82,6 +87,9 @@ func (o *outbox) run() {
 		if err := o.send(b); err != nil {
 			o.membership.end(err)
 			return
+		}
+		if cap(b.payload) <= 2*batchBytes {
+			payloads.Put(new(b.payload[:0]))
 		}
 	}
 }

@@ -9,7 +9,7 @@ import (
 
 // The payload of an event is a header followed by records:
 //
-//	version u8 | queued u8 | { kind u8 | uvarint n | body n }...
+//	version u8 | queued u8 | { kind u8 | uvarint n | body n | uvarint m | data m }...
 //
 // queued is 1 if the payload came from the sender's ordered queue. Receivers ignore unknown kinds,
 // and bytes at the end of a body, so a later version can add both during a rolling upgrade.
@@ -44,6 +44,7 @@ const (
 type Record struct {
 	Kind Kind
 	Body Body
+	Data []byte // a message's content; apart from Body, so that it is copied only once
 
 	// These apply only to Bus.Publish.
 	Writes []cluster.Write // committed together with the record
@@ -51,7 +52,7 @@ type Record struct {
 }
 
 func (r *Record) appendTo(payload []byte) []byte {
-	return Body(append(payload, byte(r.Kind))).Bytes(r.Body)
+	return Body(append(payload, byte(r.Kind))).Bytes(r.Body).Bytes(r.Data)
 }
 
 // Payload returns the payload of an event with only this record, for a cluster.Change.
