@@ -3,7 +3,7 @@ module github.com/sotto-relay/sotto/bench
 go 1.26.0
 
 require (
-	github.com/nats-io/nats.go v1.55.0
+	github.com/nats-io/nats.go v1.56.0
 	github.com/sotto-relay/sotto v0.0.0
 )
 
