@@ -17,6 +17,7 @@ func TestDocsNameFlags(t *testing.T) {
 		"--help": true, "--version": true,
 		// of Docker, and of COPY in its file
 		"--stop-timeout": true, "--from": true, "--chown": true, "--build": true,
+		"--schema": true, // of pg_dump
 		// of the client in Python
 		"--address": true, "--to": true, "--text": true, "--wait": true, "--tls": true,
 	}

@@ -1,6 +1,6 @@
-// Package natstest runs temporary NATS servers on loopback for tests. It uses nats-server from
-// PATH, or else builds the version that bench/go.mod pins, which keeps the server out of the main
-// module. Without either a test is skipped, or fails if SOTTO_REQUIRE_TOOLS is set.
+// Package natstest runs temporary NATS servers on loopback for tests. It uses the installed
+// nats-server, which keeps that out of the module. Without one a test is skipped, or fails if
+// SOTTO_REQUIRE_TOOLS is set.
 package natstest
 
 import (
@@ -18,32 +18,13 @@ import (
 	"github.com/sotto-relay/sotto/internal/freeport"
 )
 
-// environ is read before any test changes HOME, which would hide the go command's caches.
-var environ = os.Environ()
-
-var program = sync.OnceValues(func() (string, error) {
-	if path, err := exec.LookPath("nats-server"); err == nil {
-		return path, nil
+func program() (string, error) {
+	for _, name := range []string{"nats-server", "/usr/sbin/nats-server"} {
+		if path, err := exec.LookPath(name); err == nil {
+			return path, nil
+		}
 	}
-	if testing.Short() && os.Getenv("SOTTO_REQUIRE_TOOLS") == "" {
-		return "", errors.New("nats-server is not on PATH, and is not built with -short")
-	}
-	root, err := goCommand("", "list", "-m", "-f", "{{.Dir}}", "github.com/sotto-relay/sotto")
-	if err != nil {
-		return "", err
-	}
-	return goCommand(filepath.Join(root, "bench"), "tool", "-n", "nats-server")
-})
-
-func goCommand(dir string, args ...string) (string, error) {
-	var stderr strings.Builder
-	cmd := exec.Command("go", args...)
-	cmd.Dir, cmd.Env, cmd.Stderr = dir, environ, &stderr
-	out, err := cmd.Output()
-	if err != nil {
-		return "", fmt.Errorf("nats-server is not on PATH and cannot be built: %w\n%s", err, &stderr)
-	}
-	return strings.TrimSpace(string(out)), nil
+	return "", errors.New("nats-server is not installed")
 }
 
 // A Server is a NATS server that is stopped at the end of its test.
