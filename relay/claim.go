@@ -55,6 +55,10 @@ type Claim struct {
 	// initially the one presented with the connection.
 	Token string
 
+	// X25519Key, if not zero, is a key that the peer has proven to hold. It is passed to
+	// Server.Authenticate.
+	X25519Key [32]byte
+
 	// Recheck, if not nil, is called after Policy.Claim has granted a new address, to repeat
 	// checks that may have become outdated while the policy decided. An error refuses the claim.
 	Recheck func() error

@@ -69,15 +69,24 @@ func (s *Server) Remove(ctx context.Context, to Address, seqs ...uint64) (int, e
 		return 0, err
 	}
 	defer s.tasks.End()
-	return s.router.Remove(ctx, canonical(to), seqs...)
+	to = canonical(to)
+	s.waker.Arrived(to) // possibly at another relay of the mesh
+	return s.router.Remove(ctx, to, seqs...)
 }
 
 // Watch returns a channel that receives a value after a message has been stored for a.
-// Notifications that have not been received yet are coalesced. The caller must call cancel
+// Notifications that have not been received yet are coalesced, and may be spurious. The caller must call cancel
 // to stop watching; the channel is never closed.
 func (s *Server) Watch(a Address) (stored <-chan struct{}, cancel func()) {
 	s.init()
-	return s.router.Watch(canonical(a))
+	a, began := canonical(a), time.Now()
+	stored, stop := s.router.Watch(a)
+	return stored, func() {
+		stop()
+		if a.Realm == RealmMailbox { // a stream is what that dialect has for a session
+			s.waker.Left(a, began)
+		}
+	}
 }
 
 // Waiting reports whether messages for a are in the inbox or being written to it. It returns

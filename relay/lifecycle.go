@@ -67,11 +67,14 @@ func (p *Port) closeWithin(ctx context.Context, err error) {
 	})
 	s.log.Debug("connection ended", "dialect", p.binding.dialect.Name(), "remote", p.conn.RemoteAddr(), "code", r.Code, "err", r)
 
+	address := p.Address()
 	p.recipient.Close()
 	p.queue.ReleaseBudget()
 	if c := p.clustered; c != nil {
 		c.Claims.Release(c)
 	}
+	p.reportDeparture(address)
+	p.auth.close()
 	if c, ok := p.conn.(lingerer); ok && (r.Code == CodeTooLarge || r.Code == CodeQuota) {
 		c.Linger(sendq.CloseTimeout) // the peer is probably still sending, and a reset would hide the reason
 	}

@@ -8,14 +8,14 @@ import (
 
 	"github.com/sotto-relay/sotto/relay/internal/delivery"
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
-	"github.com/sotto-relay/sotto/transport"
 )
 
 // A login holds the terms on which a session has its address.
 type login struct {
-	weak, acks   bool // see Claim
-	token        string
-	cancelExpiry func() // nil if the grant does not expire
+	weak, acks, secondary bool  // see Claim
+	refused               error // why Ready has failed
+	token                 string
+	cancelExpiry          func() // nil if the grant does not expire
 }
 
 // Claim binds the session to an address, marks it as ready, and starts delivering the
@@ -43,6 +43,13 @@ func (p *Port) Claim(c Claim) error {
 	if c.Token == "" {
 		c.Token = p.login.token
 	}
+	credentials := Credentials{Address: c.Address, X25519Key: c.X25519Key, Token: c.Token}
+	if r := p.server.bans.check(credentials); r != nil {
+		return r
+	}
+	if err := p.auth.present(credentials); err != nil {
+		return err
+	}
 	grant, err := p.askToClaim(c.Address, c.Weak, c.Token)
 	if err == nil && c.Recheck != nil {
 		err = c.Recheck()
@@ -50,7 +57,13 @@ func (p *Port) Claim(c Claim) error {
 	if err != nil {
 		return err
 	}
-	return p.attach(&c, claimed, grant)
+	if err := p.attach(&c, claimed, grant); err != nil {
+		return err
+	}
+	if r := p.server.bans.check(credentials); r != nil { // the ban could not find the session yet
+		p.End(r)
+	}
+	return nil
 }
 
 // attach carries out a claim that the policy has granted. With moves, the session has another
@@ -96,6 +109,7 @@ func (p *Port) vacate() {
 	if p.flusher.Hold() {
 		defer p.flusher.Release()
 	}
+	defer p.reportDeparture(p.Address())
 	p.recipient.Vacate()
 	p.server.endpoints.UnbindAll(p)
 	p.cancelMatches()
@@ -103,10 +117,20 @@ func (p *Port) vacate() {
 	p.updateRosters()
 }
 
+// reportDeparture is called when the session has given up the address a, which may be zero.
+func (p *Port) reportDeparture(a Address) {
+	if s := p.server; s.waker != nil && a != (Address{}) && !p.login.secondary && !s.conns.isDraining() {
+		s.waker.Left(a, p.identity.opened)
+	}
+}
+
 // attached is called when the session has got the address that c asks for.
 func (p *Port) attached(c *Claim, grant Grant) {
 	s := p.server
 	p.login.weak, p.login.acks, p.login.token = c.Weak, c.Acks, c.Token
+	if p.login.secondary = c.Secondary; !c.Secondary {
+		s.waker.Arrived(c.Address)
+	}
 	p.applyGrant(grant)
 	p.Ready()
 	s.quotas.register(c.Address.Realm, p.binding)
@@ -136,10 +160,13 @@ func (p *Port) claimAgain(c *Claim) error {
 	return nil
 }
 
-// Renew passes a new token to Policy.Claim and replaces the session's grant. If the policy
-// refuses, the error is a [*Refusal] and the old token and grant remain. If the session has
+// Renew passes a new token to Server.Authenticate and Policy.Claim, and replaces the session's grant. If
+// either refuses, the error is a [*Refusal] and the old token and grant remain. If the session has
 // no address yet, the token is only saved for Claim.
 func (p *Port) Renew(token string) error {
+	if err := p.auth.renew(token); err != nil {
+		return err
+	}
 	if a, ok := p.recipient.Address(); ok {
 		grant, err := p.askToClaim(a, p.login.weak, token)
 		if err != nil {
@@ -180,8 +207,6 @@ func (p *Port) applyGrant(g Grant) {
 		p.login.cancelExpiry = nil
 	}
 	if !g.Expires.IsZero() {
-		p.login.cancelExpiry = p.After(time.Until(g.Expires), func() {
-			p.End(&Refusal{Code: CodeNotAuthenticated, Close: transport.CloseTryLater, Reason: "the authorization has expired"})
-		})
+		p.login.cancelExpiry = p.After(time.Until(g.Expires), func() { p.End(errExpired) })
 	}
 }

@@ -49,6 +49,7 @@ type Port struct {
 	member    fanout.Member
 	publisher fanout.Publisher
 	clustered *clustered.Session // nil without a Cluster
+	auth      *authentication    // nil without Server.Authenticate
 
 	ending atomic.Bool
 	muted  atomic.Bool   // replies are dropped until the session is closed; see consultFor
@@ -70,6 +71,9 @@ func newPort(s *Server, c transport.Conn, b *binding, id *identity, source netip
 		p.clustered = &clustered.Session{Parts: parts, Opened: id.opened, Recipient: &p.recipient, Member: &p.member}
 		p.clustered.Waiter = p.events()
 	}
+	if s.Authenticate != nil {
+		p.auth = &authentication{port: p}
+	}
 	p.reader.init(p)
 	return p
 }
@@ -77,11 +81,25 @@ func newPort(s *Server, c transport.Conn, b *binding, id *identity, source netip
 // Ready marks the dialect's handshake as complete. It cancels the ReadyTimeout and raises
 // the read limit from UnreadyBytes to MessageBytes (see [DialectLimits]). Claim calls it
 // implicitly.
-func (p *Port) Ready() { p.reader.setReady() }
+//
+// On a private relay, a session without an address is authenticated now, by the token of its connection
+// or of [Port.Renew]. If that fails, the connection ends, and the session receives nothing more.
+func (p *Port) Ready() {
+	if p.auth != nil && !p.reader.ready && p.auth.permit.Load() == nil {
+		if err := p.auth.present(Credentials{Token: p.login.token}); err != nil {
+			p.muted.Store(true)
+			p.login.refused = err
+			p.End(err)
+			return
+		}
+	}
+	p.reader.setReady()
+}
 
 // Become switches the connection to another dialect, with that dialect's limits and the
 // given session, and marks it as ready. The previous session's Close is not called. Only the
-// session itself may call Become, once, and in place of Ready and Claim.
+// session itself may call Become, once, and in place of Ready and Claim. It is meant for links with other
+// relays, and does not call Server.Authenticate.
 func (p *Port) Become(d Dialect, session Session) {
 	b := p.server.bind(d)
 	p.binding, p.session = b, session
@@ -89,7 +107,7 @@ func (p *Port) Become(d Dialect, session Session) {
 	p.recipient.Quota, p.origin.Quota, p.member.Limits = &b.quota, &b.quota, &b.fanout
 	p.reader.rates = b.newRates()
 	p.reader.budget.MarkLink()
-	p.Ready()
+	p.reader.setReady()
 }
 
 // Address returns the claimed address; zero if there is none.

@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"errors"
 	"sync/atomic"
 	"time"
@@ -87,10 +88,10 @@ func (r *reader) receivedAt() time.Time {
 // ready, since handshakes need a large stack and an idle connection should not keep that.
 func (r *reader) run() {
 	err := r.port.startSession()
-	for err == nil && !r.ready {
+	for err == nil && !r.ready && r.port.login.refused == nil {
 		err = r.readOne()
 	}
-	if err != nil {
+	if err = cmp.Or(r.port.login.refused, err); err != nil {
 		r.finish(err)
 		return
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"net"
 	"time"
+
+	"github.com/sotto-relay/sotto/transport"
 )
 
 // A Request is one call of a peer in a dialect without sessions, such as the HTTP mailbox. It is
@@ -12,6 +14,7 @@ type Request struct {
 	server   *Server
 	dialect  Dialect
 	identity identity
+	arrived  bool
 }
 
 // BeginRequest asks Policy.Connect about a request from remote. value supplies [ConnInfo.Value], and
@@ -25,6 +28,30 @@ func (s *Server) BeginRequest(ctx context.Context, d Dialect, remote net.Addr, v
 		return nil, refusal
 	}
 	return r, nil
+}
+
+// Authenticate checks the request's token, and the address that the dialect has verified, against
+// [Server.Authenticate] and the bans. The address is zero for an anonymous request. A request that waits
+// should call it again whenever it wakes up. The error is a [*Refusal].
+func (r *Request) Authenticate(ctx context.Context, a Address) error {
+	s, c := r.server, Credentials{Conn: r.identity.info(), Address: a}
+	if refusal := s.bans.check(c); refusal != nil {
+		return refusal
+	}
+	if s.Authenticate != nil {
+		c.Token, _ = r.identity.conn.Value(transport.TokenKey).(string)
+		_, refusal := s.authenticate(c, func(hook func(context.Context, Credentials) error, c Credentials) *Refusal {
+			return consult(ctx, s, r.identity.dialect, hook, c)
+		})
+		if refusal != nil {
+			return refusal
+		}
+	}
+	if !r.arrived && a != (Address{}) {
+		r.arrived = true
+		s.waker.Arrived(a)
+	}
+	return nil
 }
 
 // Send is like [Server.Deliver], but asks Policy.Send first. The dialect must have authenticated

@@ -18,6 +18,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/internal/fanout"
 	"github.com/sotto-relay/sotto/relay/internal/ledger"
 	"github.com/sotto-relay/sotto/relay/internal/tasks"
+	"github.com/sotto-relay/sotto/relay/internal/wake"
 )
 
 // State is a key-value store for data other than messages that must survive a restart.
@@ -54,8 +55,20 @@ type Server struct {
 	// close it. See [Server.Ready], and docs/cluster.md for what remains per node.
 	Cluster cluster.Cluster
 
+	// Authenticate, if not nil, makes the relay private. It is called before Policy.Claim, when a token is
+	// renewed, when a session becomes ready without an address, and for each [Request]. It is not called
+	// for links with other relays, which the Mesh admits. It is called like the functions of the Policy,
+	// and repeatedly with the same credentials; see [Server.Reauthenticate].
+	Authenticate func(context.Context, Credentials) (Permit, error)
+
 	// Policy decides what sessions may do. The zero value allows everything.
 	Policy Policy
+
+	// Wake, if not nil, is called shortly after mail has been stored for a recipient who is not connected,
+	// for example to send a push notification. Once it has succeeded, it is not called again for that
+	// address before its next login. After an error, the next message causes another call. Up to 32 calls
+	// run concurrently, and delivery never waits for them. Wake must return when its context is done.
+	Wake func(context.Context, Address) error
 
 	// Trace, if not nil, receives connection and load events.
 	Trace *Trace
@@ -101,6 +114,8 @@ type Server struct {
 	quotas    realmQuotas
 	shared    sync.Map        // see Port.Shared
 	node      *clustered.Node // nil without a Cluster
+	waker     *wake.Waker     // nil without Wake
+	bans      bans
 }
 
 // init builds the parts. It starts nothing, except that it joins the Cluster.
@@ -133,9 +148,10 @@ func (s *Server) build() {
 		s.State = defaultState{inbox.NewMemoryState(&inbox.MemoryOptions{MaxBytes: s.limits.StateBytes}), limited}
 	}
 	s.topics = fanout.NewTopics(topics)
+	s.waker = s.newWaker()
 	s.router = delivery.New(delivery.Config{
 		Context: s.ctx, Inbox: s.Inbox, State: s.State, Remotes: remotesOf(s), Extension: s.extension,
-		Ledger: &s.ledger, Budget: s.transit, Tasks: s.tasks, Log: s.log, Broadcast: broadcast,
+		Ledger: &s.ledger, Budget: s.transit, Tasks: s.tasks, Log: s.log, Broadcast: broadcast, Unattended: s.waker.Stored,
 		FlushBytes: s.limits.FlushBytes, AckTimeout: s.limits.AckTimeout,
 		TakeoverBurst: s.limits.TakeoverBurst, TakeoverInterval: s.limits.TakeoverInterval,
 	})
@@ -146,6 +162,7 @@ func (s *Server) build() {
 			s.ledger.Move(ledger.Found, ledger.Stored, n)
 		}
 	}
+	s.bans.start(s)
 }
 
 // begin registers a task that Shutdown waits for, and which must call s.tasks.End. The first one
@@ -198,6 +215,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	}
 	s.groups.Stop()
 	s.tasks.Wait()
+	s.waker.Stop(ctx)
 	if s.node != nil {
 		s.node.Stop()
 	}

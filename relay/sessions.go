@@ -14,6 +14,7 @@ type SessionInfo struct {
 	ConnInfo
 	Address Address // zero until the session has claimed one
 	Waiting int     // bytes in its outbox
+	Subject string  // of its Permit
 }
 
 // Sessions iterates over the current sessions in unspecified order. No lock is held while
@@ -21,7 +22,7 @@ type SessionInfo struct {
 func (s *Server) Sessions() iter.Seq[SessionInfo] {
 	return func(yield func(SessionInfo) bool) {
 		for _, p := range s.conns.list() {
-			if !yield(SessionInfo{ConnInfo: p.Info(), Address: p.Address(), Waiting: p.queue.Status().Bytes}) {
+			if !yield(SessionInfo{ConnInfo: p.Info(), Address: p.Address(), Waiting: p.queue.Status().Bytes, Subject: p.auth.current().Subject}) {
 				return
 			}
 		}

@@ -30,6 +30,9 @@ func (p *Port) Subscribe(filter Address, confirm func()) error {
 		p.Limited(topicLimit(filter.Name, &p.binding.limits))
 		return &Refusal{Code: CodeInvalidFilter}
 	}
+	if !p.auth.current().Topics.maySubscribe(filter.Name) {
+		return errTopicDenied
+	}
 	if r := p.askToJoin(p.server.Policy.Subscribe, filter); r != nil {
 		return r
 	}
@@ -55,6 +58,8 @@ func (p *Port) PublishTopic(m *Message, r Retain) (n int, err error) {
 	if !p.binding.topics.ValidTopic(m.To.Name) {
 		p.Limited(topicLimit(m.To.Name, &p.binding.limits))
 		refusal = &Refusal{Code: CodeInvalidTopic}
+	} else if !p.auth.current().Topics.mayPublish(m.To.Name) {
+		refusal = errTopicDenied
 	} else if refusal = p.askToPublish(m); refusal == nil {
 		if c := p.clustered; c != nil {
 			n, refusal = c.Topics.Publish(c, m, fanout.Retain(r))

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"os"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/sotto-relay/sotto/cluster"
 	"github.com/sotto-relay/sotto/cluster/nats"
 	"github.com/sotto-relay/sotto/cluster/postgres"
@@ -28,6 +30,8 @@ type holdings struct {
 	contacts mailbox.Contacts // nil: there is no mailbox
 	audit    *audit.Log       // nil: none is kept
 	relays   *policy.KeyFile  // that may link; nil: those named alone, or all
+
+	collectors []prometheus.Collector // for --metrics
 
 	reload []func() error // for SIGHUP
 	close  []func() error // in reverse

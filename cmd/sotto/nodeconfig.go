@@ -31,6 +31,7 @@ func (s *service) nodeConfig(id *crypto.Identity, h *holdings) (node.Config, err
 		}
 		c.Listeners = append(c.Listeners, l)
 	}
+	s.admin.configure(&c)
 	c.Reloaders = h.reload
 	return c, nil
 }

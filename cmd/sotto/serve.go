@@ -64,7 +64,7 @@ func (p *program) serveCommand() *cli.Command {
 		p.durationFlag("drain", 30*time.Second, "maximum `TIME` for draining at shutdown"),
 		p.stringFlag("log-level", "info", "`LEVEL` of the log on standard error: debug, info, warn or error"),
 		p.stringFlag("log-format", "text", "`FORMAT` of the log: text or json"),
-	}, p.meshFlags(), p.databaseFlags(), p.memberFlags())
+	}, p.adminFlags(), p.meshFlags(), p.databaseFlags(), p.memberFlags())
 	return &cli.Command{
 		Name:  "serve",
 		Usage: "run a relay",
@@ -135,6 +135,7 @@ type service struct {
 	drain         time.Duration
 	log           *slog.Logger
 	meshing       meshing
+	admin         adminOptions
 	cluster       clustering
 	onReady       func(*readiness) // nil: nobody wants to know
 }
@@ -159,7 +160,7 @@ func (p *program) parseServe(cmd *cli.Command) (*service, error) {
 		proxyProtocol: cmd.Bool("proxy-protocol"),
 		drain:         cmd.Duration("drain"),
 	}
-	for _, part := range []func(*cli.Command) error{s.parseLog, s.parsePreset, s.parseDialects, s.parseCluster, s.parseForgetV2, s.parseDemo, s.parseFiles, s.parseListeners, s.parseAdmission} {
+	for _, part := range []func(*cli.Command) error{s.parseLog, s.parsePreset, s.parseDialects, s.parseCluster, s.parseForgetV2, s.parseDemo, s.parseFiles, s.parseListeners, s.parseAdmission, s.admin.parse} {
 		if err := part(cmd); err != nil {
 			return nil, err
 		}

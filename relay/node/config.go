@@ -2,6 +2,7 @@ package node
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -98,9 +99,14 @@ type Config struct {
 	// stored under the inbox limits of brep.
 	Limits  relay.Limits
 	Policy  relay.Policy
+	Wake    func(context.Context, relay.Address) error
 	Trace   *relay.Trace
 	OnLimit func(dialect, limit string)
 	Logger  *slog.Logger
+
+	// AdminSocket, if not empty, is the path of a Unix socket for sotto admin. Only the user that runs
+	// the relay can open it. See docs/admin.md.
+	AdminSocket string
 
 	// Reloaders are called by [Node.Reload]. Each reads something again, such as a certificate,
 	// and keeps the previous version if it fails.

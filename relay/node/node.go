@@ -7,11 +7,9 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
-	"slices"
 	"sync"
 	"time"
 
-	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/mesh"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/transport/udp"
@@ -54,8 +52,9 @@ func New(c Config) (*Node, error) {
 	c.derive(listeners)
 	c.warnOfUnknownDialects()
 
-	n := &Node{listeners: listeners, reloaders: reloaders(&c), drainTimeout: c.DrainTimeout, log: c.Logger}
+	n := &Node{listeners: listeners, drainTimeout: c.DrainTimeout, log: c.Logger}
 	n.srv, n.mesh = newServer(&c)
+	n.reloaders = reloaders(&c, n.srv)
 	if err := prepareState(&c, n.srv); err != nil {
 		closeListeners(listeners)
 		return nil, err
@@ -124,8 +123,9 @@ func (n *Node) UDPListeners() (all []*udp.Listener) {
 	return all
 }
 
-// Reload reads Config.Contacts again if it is a *policy.KeyFile, and calls Config.Reloaders. It
-// continues after a failure, and returns the errors joined by [errors.Join].
+// Reload calls Config.Reloaders, reads the files of Config.Contacts and Config.Access again, and ends the
+// sessions that are no longer admitted. It continues after a failure, and returns the errors joined by
+// [errors.Join].
 func (n *Node) Reload() error {
 	n.reloadMu.Lock()
 	defer n.reloadMu.Unlock()
@@ -134,16 +134,6 @@ func (n *Node) Reload() error {
 		errs = append(errs, reload())
 	}
 	return errors.Join(errs...)
-}
-
-func reloaders(c *Config) []func() error {
-	file, ok := c.Contacts.(interface {
-		Reload() ([]crypto.PublicKey, error)
-	})
-	if !ok {
-		return c.Reloaders
-	}
-	return append(slices.Clone(c.Reloaders), func() error { _, err := file.Reload(); return err })
 }
 
 // Run waits until ctx is done, a listener or the mesh fails, or the Node has been shut down. It

@@ -79,7 +79,7 @@ func withLinkLimits(l relay.Limits, defaultMessageBytes int) relay.Limits {
 func newServer(c *Config) (*relay.Server, *mesh.Mesh) {
 	srv := &relay.Server{
 		Cluster: c.Cluster,
-		Limits:  c.Limits, Policy: c.Policy, Trace: c.Trace, OnLimit: c.OnLimit, Logger: c.Logger,
+		Limits:  c.Limits, Policy: c.Policy, Wake: c.Wake, Trace: c.Trace, OnLimit: c.OnLimit, Logger: c.Logger,
 	}
 	if c.Cluster == nil {
 		srv.Inbox, srv.State = c.Store.Inbox(), c.Store.State()

@@ -172,5 +172,8 @@ func (p *post) done(outcome msg.Outcome) {
 	if stored {
 		ml.Router.Wake(m.To)
 	}
+	if stored && consumer == nil {
+		ml.Router.Unattended(m.To)
+	}
 	ml.live.copy(m, p.logins, &f)
 }

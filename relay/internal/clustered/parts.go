@@ -9,6 +9,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/internal/delivery"
 	"github.com/sotto-relay/sotto/relay/internal/fanout"
 	"github.com/sotto-relay/sotto/relay/internal/membership"
+	"github.com/sotto-relay/sotto/relay/internal/wake"
 	"github.com/sotto-relay/sotto/relay/msg"
 )
 
@@ -38,6 +39,7 @@ type Parts struct {
 	Presence   *Presence
 	Games      *Games
 	Kicks      *Kicks
+	wakeMarks  *wake.LocalMarks
 }
 
 func newParts(config *Config, member cluster.Member, traffic *membership.Traffic) *Parts {
@@ -56,6 +58,7 @@ func newParts(config *Config, member cluster.Member, traffic *membership.Traffic
 	p.Presence = newPresence(e)
 	p.Games = newGames(e)
 	p.Kicks = newKicks(e)
+	p.wakeMarks = newWakeMarks(e)
 	return p
 }
 

@@ -69,6 +69,24 @@ func (r *Router) Watch(a msg.Address) (stored <-chan struct{}, cancel func()) {
 	})
 }
 
+// SignalWatchers signals all channels of Watch, although nothing has been stored.
+func (r *Router) SignalWatchers() {
+	for _, rc := range r.recipients.list() {
+		rc.mu.Lock()
+		for _, w := range rc.watchers {
+			signal(w)
+		}
+		rc.mu.Unlock()
+	}
+}
+
+// Unattended calls Config.Unattended.
+func (r *Router) Unattended(a msg.Address) {
+	if r.config.Unattended != nil {
+		r.config.Unattended(a)
+	}
+}
+
 // Remove deletes entries, and counts those that still existed as delivered.
 func (r *Router) Remove(ctx context.Context, a msg.Address, seqs ...uint64) (int, error) {
 	if r.config.Inbox == nil {

@@ -169,6 +169,7 @@ func (rc *recipient) endPut(seq uint64, ordered bool) {
 	}
 	rc.mu.Unlock()
 	if seq != 0 && !online {
+		rc.router.Unattended(rc.addr)
 		for _, remote := range rc.router.config.Remotes() {
 			remote.Kept(rc.addr)
 		}

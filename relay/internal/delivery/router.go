@@ -42,6 +42,10 @@ type Config struct {
 	// to them, and must not block.
 	Broadcast func(msg.Address, msg.Notice)
 
+	// Unattended, if not nil, is called when mail has been stored for an address that has no consumer. It
+	// must not block.
+	Unattended func(msg.Address)
+
 	// See relay.Limits.
 	FlushBytes       int
 	AckTimeout       time.Duration

@@ -38,6 +38,7 @@ const (
 	KindMove     Kind = 11 // a group has a new name
 	KindMatched  Kind = 12 // a waiting session has been matched
 	KindKick     Kind = 13 // sessions must be ended
+	KindWakeMark Kind = 14 // a recipient has been woken, or has logged in since
 )
 
 // A Record is one message on the bus.

@@ -1,0 +1,258 @@
+package relay
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/sotto-relay/sotto/pubsub"
+	"github.com/sotto-relay/sotto/transport"
+)
+
+// Credentials are what a peer presents to [Server.Authenticate].
+type Credentials struct {
+	Conn ConnInfo
+
+	// Address is the one that the peer asks for. In RealmBrep and RealmMailbox it is a key that the peer
+	// has proven to hold. It is zero in a dialect without addresses, such as blind.
+	Address Address
+
+	// X25519Key is a key that a json client has proven to hold, or zero.
+	X25519Key [32]byte
+
+	Token string // may be empty
+}
+
+// A Permit holds the terms on which [Server.Authenticate] admits a peer.
+type Permit struct {
+	Subject string    // names the user to operators; see SessionInfo
+	Expires time.Time // as in Grant
+
+	// Topics, if not nil, restricts the peer to these topics.
+	Topics *TopicPermissions
+}
+
+// TopicPermissions lists topic filters. An empty list allows nothing.
+type TopicPermissions struct {
+	Publish   []string // a topic must match one of these
+	Subscribe []string // one of these must match every topic that a new filter matches
+}
+
+func (t *TopicPermissions) mayPublish(topic string) bool {
+	return t == nil || slices.ContainsFunc(t.Publish, func(f string) bool { return pubsub.Match(f, topic) })
+}
+
+func (t *TopicPermissions) maySubscribe(filter string) bool {
+	return t == nil || slices.ContainsFunc(t.Subscribe, func(f string) bool { return covers(f, filter) })
+}
+
+// keepsSubscriptions reports whether t allows every subscription that old does.
+func (t *TopicPermissions) keepsSubscriptions(old *TopicPermissions) bool {
+	if old == nil {
+		return t.maySubscribe("#")
+	}
+	return !slices.ContainsFunc(old.Subscribe, func(f string) bool { return !t.maySubscribe(f) })
+}
+
+// covers reports whether the filter wide matches every topic that the filter narrow does.
+func covers(wide, narrow string) bool {
+	if narrow == "#" {
+		narrow = "+/#" // the same, since every topic has a level
+	}
+	for {
+		w, wideRest, wideGoesOn := strings.Cut(wide, "/")
+		n, narrowRest, narrowGoesOn := strings.Cut(narrow, "/")
+		switch {
+		case w == "#":
+			return true
+		case n == "#", w != "+" && w != n:
+			return false
+		case !narrowGoesOn:
+			return !wideGoesOn || wideRest == "#"
+		case !wideGoesOn:
+			return false
+		}
+		wide, narrow = wideRest, narrowRest
+	}
+}
+
+var (
+	errTopicDenied = &Refusal{Code: CodeDenied, Reason: "the token does not allow this topic"}
+	errExpired     = &Refusal{Code: CodeNotAuthenticated, Close: transport.CloseTryLater, Reason: "the authorization has expired"}
+	errNarrowed    = &Refusal{Code: CodeNotAuthenticated, Close: transport.CloseTryLater, Reason: "the topic permissions have changed"}
+)
+
+// authenticate calls Server.Authenticate, which must be set, through a variant of consult.
+func (s *Server) authenticate(c Credentials, call func(func(context.Context, Credentials) error, Credentials) *Refusal) (*Permit, *Refusal) {
+	c.Address, c.Token = owned(c.Address), strings.Clone(c.Token)
+	permit := new(Permit) // not read after a timeout, when the hook may still write it
+	r := call(func(ctx context.Context, c Credentials) (err error) {
+		*permit, err = s.Authenticate(ctx, c)
+		return err
+	}, c)
+	switch {
+	case r != nil:
+		return nil, r
+	case !permit.Expires.IsZero() && !time.Now().Before(permit.Expires):
+		return nil, &Refusal{Code: CodeNotAuthenticated, Reason: errExpired.Reason}
+	}
+	return permit, nil
+}
+
+// Reauthenticate passes the credentials of every session to Authenticate again, for example after a
+// token has been revoked. It ends the sessions that are refused with CodeNotAuthenticated or CodeDenied,
+// waits for them as [Server.Kick] does, and returns their number. The mailbox's streams and long polls
+// check their credentials too. In a cluster, it affects only this node.
+func (s *Server) Reauthenticate() (ended int) {
+	s.init()
+	s.router.SignalWatchers()
+	var closing sync.WaitGroup
+	for _, p := range s.conns.list() {
+		if r := p.auth.recheck(); r != nil {
+			ended++
+			closing.Go(func() {
+				ctx, cancel := context.WithTimeout(context.Background(), kickGrace)
+				defer cancel()
+				p.closeWithin(ctx, r)
+				<-p.ended
+			})
+		}
+	}
+	closing.Wait()
+	return ended
+}
+
+// CheckCredentials returns the refusal that [Server.Authenticate] would give c, and changes nothing.
+// Claim makes the same check. A dialect calls this earlier if it would otherwise work for a stranger, or
+// tell one something. It need not set c.Conn, or c.Token if that came with the connection.
+func (p *Port) CheckCredentials(c Credentials) error {
+	if p.auth == nil {
+		return nil
+	}
+	if c.Token == "" {
+		c.Token = p.login.token
+	}
+	if _, r := p.auth.ask(c); r != nil {
+		return p.auth.final(r)
+	}
+	return nil
+}
+
+// An authentication holds the credentials and permit of a session. It is safe for concurrent use. It is
+// nil, and allows everything, on a server without Authenticate.
+type authentication struct {
+	port   *Port
+	permit atomic.Pointer[Permit] // nil until the session has been admitted
+
+	// mu is held during calls of the hook, so that a revocation cannot miss a login that is under way.
+	mu          sync.Mutex
+	credentials Credentials
+	expiry      *time.Timer
+}
+
+func (a *authentication) ask(c Credentials) (*Permit, *Refusal) {
+	c.Conn = a.port.Info()
+	return a.port.server.authenticate(c, func(hook func(context.Context, Credentials) error, c Credentials) *Refusal {
+		return consultFor(a.port, hook, c)
+	})
+}
+
+// final makes a refusal end the connection of a stranger, who thus gets one guess per connection.
+func (a *authentication) final(r *Refusal) *Refusal {
+	if a.permit.Load() != nil || r.Close != 0 {
+		return r
+	}
+	ending := *r
+	ending.Close = closeCode(r)
+	return &ending
+}
+
+// present replaces the session's credentials, unless they are refused.
+func (a *authentication) present(c Credentials) error {
+	if a == nil {
+		return nil
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	permit, r := a.ask(c)
+	if r != nil {
+		return a.final(r)
+	}
+	a.credentials = Credentials{Address: owned(c.Address), X25519Key: c.X25519Key, Token: strings.Clone(c.Token)}
+	if r := a.apply(permit); r != nil {
+		a.port.End(r)
+	}
+	return nil
+}
+
+// renew presents the current credentials with another token.
+func (a *authentication) renew(token string) error {
+	if a == nil || a.permit.Load() == nil {
+		return nil
+	}
+	c := a.credentials // only the session's own calls change them
+	c.Token = token
+	return a.present(c)
+}
+
+// recheck asks about the current credentials again, and returns the reason to end the session, if any.
+func (a *authentication) recheck() *Refusal {
+	if a == nil {
+		return nil
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.permit.Load() == nil {
+		return nil
+	}
+	permit, r := a.ask(a.credentials)
+	switch {
+	case r == nil:
+		return a.apply(permit)
+	case r.Code == CodeNotAuthenticated, r.Code == CodeDenied:
+		return r
+	}
+	return nil // the hook could not decide
+}
+
+// apply replaces the permit. If the session may have subscriptions that are no longer allowed, it must
+// be ended with the result; its client then subscribes again. The caller holds mu.
+func (a *authentication) apply(permit *Permit) *Refusal {
+	a.stopTimer()
+	if !permit.Expires.IsZero() && a.port.ctx.Err() == nil {
+		a.expiry = time.AfterFunc(time.Until(permit.Expires), func() { a.port.End(errExpired) })
+	}
+	if old := a.permit.Swap(permit); old != nil && !permit.Topics.keepsSubscriptions(old.Topics) {
+		return errNarrowed
+	}
+	return nil
+}
+
+func (a *authentication) stopTimer() {
+	if a.expiry != nil {
+		a.expiry.Stop()
+		a.expiry = nil
+	}
+}
+
+// close is called after the connection's context has been cancelled.
+func (a *authentication) close() {
+	if a != nil {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		a.stopTimer()
+	}
+}
+
+// current returns the session's permit, which is zero if there is none.
+func (a *authentication) current() Permit {
+	if a != nil {
+		if permit := a.permit.Load(); permit != nil {
+			return *permit
+		}
+	}
+	return Permit{}
+}

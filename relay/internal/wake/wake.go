@@ -1,0 +1,211 @@
+// Package wake tells the embedding program when mail waits for a recipient who is not connected.
+//
+// Delivery only adds the address to a queue. A moment later, a worker checks whether the mail is still
+// there and the recipient still absent, and calls the hook. The address is then marked, and is not
+// reported again before its next login.
+package wake
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/relay/msg"
+)
+
+const (
+	// Delay is the time that a client has to reconnect, or to fetch its mail, without being woken.
+	Delay = 250 * time.Millisecond
+
+	maxWaiting = 100_000 // addresses in the queue
+	maxWorkers = 32
+	callTime   = 2 * time.Minute // for one call of the hook
+	stopTime   = 2 * time.Second // for the queue, at a shutdown
+)
+
+// Config holds what a Waker depends on.
+type Config struct {
+	Hook   func(context.Context, msg.Address) error
+	Inbox  inbox.Store
+	Online func(msg.Address) bool
+	Marks  Marks
+	Log    *slog.Logger
+}
+
+// A Waker is safe for concurrent use. Its methods do not block, except for Stop, and do nothing if it is
+// nil.
+type Waker struct {
+	Reported, Failed, Dropped atomic.Uint64
+
+	config   Config
+	ctx      context.Context // of the workers; ends with Stop
+	cancel   context.CancelFunc
+	stopping chan struct{}
+	running  sync.WaitGroup
+	warnings rate.Sometimes
+
+	mu      sync.Mutex
+	queue   []*check // in the order in which they are due
+	waiting map[msg.Address]*check
+	workers int
+	stopped bool
+}
+
+// A check looks for mail that was accepted at the time since or later.
+type check struct {
+	address    msg.Address
+	since, due time.Time
+}
+
+// New returns a Waker, which runs goroutines only while it has work.
+func New(config Config) *Waker {
+	w := &Waker{config: config, stopping: make(chan struct{}), waiting: make(map[msg.Address]*check)}
+	w.ctx, w.cancel = context.WithCancel(context.Background())
+	w.warnings.Interval = time.Minute
+	return w
+}
+
+// Stored reports that mail has been stored for a, which had no session to take it.
+func (w *Waker) Stored(a msg.Address) { w.enqueue(a, time.Time{}) }
+
+// Arrived reports that a has logged in, or has collected mail in another way.
+func (w *Waker) Arrived(a msg.Address) {
+	if w != nil {
+		w.config.Marks.Clear(a)
+	}
+}
+
+// Left reports the end of a session of a that began at the given time. Mail that arrived during it may
+// have gone unread. Older mail does not count, or a client that leaves some would be woken for ever.
+func (w *Waker) Left(a msg.Address, began time.Time) {
+	if w == nil {
+		return
+	}
+	if w.config.Marks.Has(a) { // the login has overtaken a check
+		w.config.Marks.Clear(a)
+	}
+	w.enqueue(a, began)
+}
+
+func (w *Waker) enqueue(a msg.Address, since time.Time) {
+	if w == nil {
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	switch c := w.waiting[a]; {
+	case c != nil:
+		if since.Before(c.since) {
+			c.since = since
+		}
+	case w.stopped || len(w.queue) == maxWaiting:
+		w.Dropped.Add(1)
+	default:
+		c = &check{address: owned(a), since: since, due: time.Now().Add(Delay)}
+		w.queue, w.waiting[c.address] = append(w.queue, c), c
+		if w.workers < maxWorkers {
+			w.workers++
+			w.running.Go(w.work)
+		}
+	}
+}
+
+func owned(a msg.Address) msg.Address {
+	return msg.Address{Realm: a.Realm, Name: strings.Clone(a.Name)}
+}
+
+func (w *Waker) work() {
+	for c := w.next(); c != nil; c = w.next() {
+		select {
+		case <-time.After(time.Until(c.due)):
+		case <-w.stopping:
+		}
+		w.mu.Lock()
+		delete(w.waiting, c.address) // mail that is stored from now on needs another check
+		w.mu.Unlock()
+		if w.ctx.Err() != nil {
+			w.Dropped.Add(1)
+		} else {
+			w.run(c)
+		}
+	}
+}
+
+// next returns the oldest check. If there is none, the worker must end.
+func (w *Waker) next() *check {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(w.queue) == 0 {
+		w.workers--
+		w.queue = nil
+		return nil
+	}
+	c := w.queue[0]
+	w.queue[0], w.queue = nil, w.queue[1:]
+	return c
+}
+
+func (w *Waker) run(c *check) {
+	marks, a := w.config.Marks, c.address
+	if marks.Has(a) || !w.hasMail(c) || w.config.Online(a) || !marks.Set(a) {
+		return
+	}
+	err := w.callHook(a)
+	if err == nil {
+		w.Reported.Add(1)
+		return
+	}
+	marks.Clear(a) // so that the next message tries again
+	failed := w.Failed.Add(1)
+	w.warnings.Do(func() {
+		w.config.Log.Warn("cannot wake a recipient; the mail stays in the inbox", "err", err, "failures", failed)
+	})
+}
+
+func (w *Waker) hasMail(c *check) bool {
+	for e, err := range w.config.Inbox.Entries(w.ctx, c.address, 0) {
+		if err != nil {
+			return c.since.IsZero() // it was there a moment ago
+		}
+		if !e.Stored.Before(c.since) {
+			return true
+		}
+	}
+	return false
+}
+
+func (w *Waker) callHook(a msg.Address) (err error) {
+	defer func() {
+		if v := recover(); v != nil {
+			err = fmt.Errorf("the hook panicked: %v", v)
+		}
+	}()
+	ctx, cancel := context.WithTimeout(w.ctx, callTime)
+	defer cancel()
+	return w.config.Hook(ctx, a)
+}
+
+// Stop works off the queue for a short time, or until ctx is done, and waits for the workers. It may be
+// called more than once.
+func (w *Waker) Stop(ctx context.Context) {
+	if w == nil {
+		return
+	}
+	w.mu.Lock()
+	if !w.stopped {
+		w.stopped = true
+		close(w.stopping)
+	}
+	w.mu.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, stopTime)
+	defer cancel()
+	context.AfterFunc(ctx, w.cancel)
+	w.running.Wait()
+}
