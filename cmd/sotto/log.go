@@ -6,13 +6,15 @@ import (
 	"log/slog"
 	"regexp"
 	"strings"
+
+	"github.com/sotto-relay/sotto/internal/escape"
 )
 
 // relayKeyAttr names the one attribute in which a key is shown whole: clients pin
 // it.
 const relayKeyAttr = "relay_key"
 
-// newLogger returns a logger that shortens keys and addresses.
+// newLogger returns a logger that shortens keys and addresses, and escapes control characters.
 func newLogger(w io.Writer, level, format string) (*slog.Logger, error) {
 	o := &slog.HandlerOptions{ReplaceAttr: shortenKeys(regexp.MustCompile(`[0-9a-fA-F]{64}`))}
 	switch level {
@@ -27,6 +29,7 @@ func newLogger(w io.Writer, level, format string) (*slog.Logger, error) {
 	default:
 		return nil, fmt.Errorf("--log-level must be debug, info, warn or error, not %q", level)
 	}
+	w = escape.JSONWriter(w) // the text format quotes with the same escapes
 	switch format {
 	case "text":
 		return slog.New(slog.NewTextHandler(w, o)), nil

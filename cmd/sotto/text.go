@@ -6,10 +6,9 @@ import (
 	"io"
 	"strconv"
 	"strings"
-	"unicode/utf16"
 	"unicode/utf8"
 
-	"github.com/sotto-relay/sotto/internal/terminal"
+	"github.com/sotto-relay/sotto/internal/escape"
 )
 
 // printable returns s with everything escaped that a terminal could take for a
@@ -22,7 +21,7 @@ func printable(s string) string {
 		switch {
 		case r == utf8.RuneError && n == 1:
 			fmt.Fprintf(&b, `\x%02x`, s[0])
-		case terminal.Safe(r) || r == '\t':
+		case escape.Safe(r) || r == '\t':
 			b.WriteRune(r)
 		default:
 			b.WriteString(strings.Trim(strconv.QuoteRune(r), "'"))
@@ -44,24 +43,7 @@ func indented(s string) string {
 
 // writeJSON writes v on a line of its own. What printable escapes is escaped in
 // JSON's way.
-func writeJSON(w io.Writer, v any) error {
-	text, err := json.Marshal(v)
-	if err != nil {
-		return err
-	}
-	line := make([]byte, 0, len(text)+1)
-	for _, r := range string(text) {
-		if terminal.Safe(r) {
-			line = utf8.AppendRune(line, r)
-			continue
-		}
-		for _, unit := range utf16.Encode([]rune{r}) {
-			line = fmt.Appendf(line, `\u%04x`, unit)
-		}
-	}
-	_, err = w.Write(append(line, '\n'))
-	return err
-}
+func writeJSON(w io.Writer, v any) error { return json.NewEncoder(escape.JSONWriter(w)).Encode(v) }
 
 // nearest returns the word that has the fewest edits to s.
 func nearest(s string, words []string) string {

@@ -37,6 +37,10 @@ func TestLine(t *testing.T) {
 		require.NoError(t, json.Unmarshal(l.Append(nil), &read))
 		assert.Equal(t, entity, read.EntityID)
 	}
+
+	l = Line{From: "\u0085", To: "\u200f", Entity: "é\u009b2J\u202e", Kind: "\u2066\x7f"}
+	assert.Equal(t, `before {"ts":0,"fromConnId":"\u0085","toConnId":"\u200f","entityId":"é\u009b2J\u202e","kind":"\u2066\u007f","bytes":0}`,
+		string(l.Append([]byte("before "))))
 }
 
 // A lossy is a sink that takes some lines.

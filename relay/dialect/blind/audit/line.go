@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/escape"
 )
 
 // A Line records that one frame entered the queue of one recipient. If Lost is not zero, it
@@ -26,6 +27,8 @@ type Line struct {
 //
 //	{"ts":1700000000000,"fromConnId":"a","toConnId":"b","entityId":"e","kind":"update","bytes":512}
 //	{"ts":1700000000000,"lost":17}
+//
+// Control characters, including those that change the direction of text, are escaped.
 func (l *Line) Append(dst []byte) []byte {
 	dst = strconv.AppendInt(append(dst, `{"ts":`...), l.TS, 10)
 	if l.Lost != 0 {
@@ -34,7 +37,9 @@ func (l *Line) Append(dst []byte) []byte {
 	}
 	for _, f := range l.texts() {
 		dst = append(append(append(dst, `,"`...), f.key...), `":`...)
-		dst = frame.AppendText(dst, []byte(f.text))
+		start := len(dst)
+		dst = frame.AppendText(dst, f.text)
+		dst = append(dst[:start], escape.JSON(dst[start:])...)
 	}
 	dst = strconv.AppendInt(append(dst, `,"bytes":`...), int64(l.Bytes), 10)
 	return append(dst, '}')
