@@ -65,9 +65,9 @@ type Options struct {
 // closed; o must name the trusted proxies. Headers have been read when a
 // connection comes out of Accept; none holds up another.
 //
-// RemoteAddr and LocalAddr are those of the header, unless it says that the
-// connection is the proxy's own (LOCAL, UNKNOWN), as for a health check. At most
-// 107 bytes of version 1 and 4 KiB of version 2 are read.
+// RemoteAddr and LocalAddr are those of the header if it names TCP addresses. Otherwise they are
+// the connection's own: for LOCAL, which health checks send, and for UNKNOWN, UNSPEC, UDP and Unix
+// sockets. At most 107 bytes of version 1 and 4 KiB of version 2 are read.
 func Listen(l net.Listener, o *Options) net.Listener {
 	c := acceptor.Config{
 		Begin: func(nc net.Conn) (net.Conn, error) {
@@ -98,6 +98,9 @@ func begin(nc net.Conn) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
+	if isUnspecified(b) {
+		return nc, nil
+	}
 	r := bufio.NewReaderSize(bytes.NewReader(b), longest2)
 	h, err := pires.Read(r)
 	switch {
@@ -108,9 +111,17 @@ func begin(nc net.Conn) (net.Conn, error) {
 	}
 	remote, ok := h.SourceAddr.(*net.TCPAddr)
 	if !ok {
-		return nil, errMalformed // of datagrams, or of Unix sockets
+		return nc, nil // the protocol lets a receiver treat other families as UNSPEC
 	}
 	return &proxied{Conn: nc, remote: remote, local: h.DestinationAddr}, nil
+}
+
+// isUnspecified reports whether a header is of version 2, with a valid command and the address
+// family UNSPEC. Such a header has no addresses, and go-proxyproto rejects it unless it is LOCAL.
+func isUnspecified(header []byte) bool {
+	const local, proxy, datagram = 0x20, 0x21, 0x02
+	rest, ok := bytes.CutPrefix(header, []byte(signature2))
+	return ok && (rest[0] == local || rest[0] == proxy) && rest[1] <= datagram
 }
 
 // readHeader reads the bytes of a header, and none of those behind it.

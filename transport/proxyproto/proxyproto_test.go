@@ -73,6 +73,13 @@ func TestTrusted(t *testing.T) {
 		{"v2, with more", v2(1, 0x11, addr4+"\x04\x01\x00"+strings.Repeat("x", 256)), "192.0.2.1:4660", nil},
 		{"v2, local", v2(0, 0, ""), own, nil},
 		{"v2, local with addresses", v2(0, 0x11, addr4), own, nil},
+		{"v2, local without its addresses", v2(0, 0x11, ""), own, nil},
+		{"v2, unspecified", v2(1, 0, ""), own, nil},
+		{"v2, unspecified with addresses", v2(1, 0, addr4), own, nil},
+		{"v2, unspecified stream", v2(1, 0x01, ""), own, nil},
+		{"v2, datagrams", v2(1, 0x12, addr4), own, nil},
+		{"v2, Unix stream", v2(1, 0x31, strings.Repeat("\x00", 216)), own, nil},
+		{"v2, Unix datagrams", v2(1, 0x32, strings.Repeat("\x00", 216)), own, nil},
 
 		{"none", "GET / HTTP/1.1\r\nHost: a\r\n", "", errNoHeader},
 		{"TLS", "\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03abcdefghij", "", errNoHeader},
@@ -86,9 +93,8 @@ func TestTrusted(t *testing.T) {
 		{"v2, version 3", strings.Replace(v2(1, 0x11, addr4), "\x21\x11", "\x31\x11", 1), "", errMalformed},
 		{"v2, command 2", v2(2, 0x11, addr4), "", errMalformed},
 		{"v2, short", v2(1, 0x11, addr4[:11]), "", errMalformed},
-		{"v2, datagrams", v2(1, 0x12, addr4), "", errMalformed},
-		{"v2, Unix sockets", v2(1, 0x31, strings.Repeat("\x00", 216)), "", errMalformed},
-		{"v2, unspecified", v2(1, 0, ""), "", errMalformed},
+		{"v2, undefined family", v2(1, 0x41, addr4), "", errMalformed},
+		{"v2, undefined protocol", v2(1, 0x13, addr4), "", errMalformed},
 		{"v2, length 65535", signature2 + "\x21\x11\xff\xff", "", errMalformed},
 	} {
 		t.Run(test.name, func(t *testing.T) {
