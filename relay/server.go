@@ -66,8 +66,9 @@ type Server struct {
 
 	// Wake, if not nil, is called shortly after mail has been stored for a recipient who is not connected,
 	// for example to send a push notification. Once it has succeeded, it is not called again for that
-	// address before its next login. After an error, the next message causes another call. Up to 32 calls
-	// run concurrently, and delivery never waits for them. Wake must return when its context is done.
+	// address before its next login. After an error, mail that arrives a minute later causes another call.
+	// Up to 32 calls run concurrently, and delivery never waits for them. Wake must return when its context
+	// is done. See docs/wake.md.
 	Wake func(context.Context, Address) error
 
 	// Trace, if not nil, receives connection and load events.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"runtime/debug"
 
@@ -8,9 +9,10 @@ import (
 	"github.com/sotto-relay/sotto/relay/dialect/brep"
 	"github.com/sotto-relay/sotto/relay/dialect/mailbox"
 	"github.com/sotto-relay/sotto/relay/node"
+	"github.com/sotto-relay/sotto/relay/webhook"
 )
 
-// nodeConfig translates the flags, and loads the files of the listeners.
+// nodeConfig translates the flags, and loads the files of the listeners and of a private relay.
 func (s *service) nodeConfig(id *crypto.Identity, h *holdings) (node.Config, error) {
 	c := node.Config{
 		Identity: id, Store: h.store, Cluster: h.cluster, Contacts: h.contacts, Version: version(),
@@ -31,9 +33,17 @@ func (s *service) nodeConfig(id *crypto.Identity, h *holdings) (node.Config, err
 		}
 		c.Listeners = append(c.Listeners, l)
 	}
+	if s.wakeURL != "" {
+		sender, err := webhook.New(s.wakeURL, id)
+		if err != nil {
+			return c, fmt.Errorf("--wake-url: %w", errors.Unwrap(err))
+		}
+		c.Wake = sender.Wake
+	}
 	s.admin.configure(&c)
 	c.Reloaders = h.reload
-	return c, nil
+	err := s.configureAccess(&c)
+	return c, err
 }
 
 // dialectRemedy implements node.Config.Remedy.

@@ -22,6 +22,7 @@ import (
 	"github.com/sotto-relay/sotto/demo"
 	"github.com/sotto-relay/sotto/internal/input"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/access"
 	"github.com/sotto-relay/sotto/relay/dialect/blind"
 )
 
@@ -64,7 +65,8 @@ func (p *program) serveCommand() *cli.Command {
 		p.durationFlag("drain", 30*time.Second, "maximum `TIME` for draining at shutdown"),
 		p.stringFlag("log-level", "info", "`LEVEL` of the log on standard error: debug, info, warn or error"),
 		p.stringFlag("log-format", "text", "`FORMAT` of the log: text or json"),
-	}, p.adminFlags(), p.meshFlags(), p.databaseFlags(), p.memberFlags())
+		p.stringFlag("wake-url", "", "post to `URL` when mail waits for a recipient who is not connected"),
+	}, p.accessFlags(), p.adminFlags(), p.meshFlags(), p.databaseFlags(), p.memberFlags())
 	return &cli.Command{
 		Name:  "serve",
 		Usage: "run a relay",
@@ -78,7 +80,8 @@ func (p *program) serveCommand() *cli.Command {
 			"  udp://HOST:PORT   the json dialect\n\n" +
 			"SIGTERM and SIGINT drain the relay: it refuses new connections, notifies its clients\n" +
 			"and sends them what is queued. A second signal exits immediately. SIGHUP reloads\n" +
-			"certificates, pages, contacts and the keys of --mesh-allow, and reopens the audit log.",
+			"certificates, pages and the files of keys and tokens, ends the sessions that those no\n" +
+			"longer admit, and reopens the audit log.",
 		Flags: p.settings.flags,
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			err := p.settings.load()
@@ -135,6 +138,8 @@ type service struct {
 	drain         time.Duration
 	log           *slog.Logger
 	meshing       meshing
+	access        *access.Config // nil for a public relay
+	wakeURL       string         // may be empty, and may contain a secret
 	admin         adminOptions
 	cluster       clustering
 	onReady       func(*readiness) // nil: nobody wants to know
@@ -154,13 +159,14 @@ func (p *program) parseServe(cmd *cli.Command) (*service, error) {
 		audit:         cmp.Or(cmd.String("audit"), cmd.String("audit-log-path")),
 		identity:      cmd.String("identity"),
 		ready:         cmd.String("ready"),
+		wakeURL:       cmd.String("wake-url"),
 		metrics:       input.Token(cmd.String("metrics")),
 		v2:            cmd.Bool("require-v2"),
 		sealedOnly:    !cmd.Bool("allow-cleartext"),
 		proxyProtocol: cmd.Bool("proxy-protocol"),
 		drain:         cmd.Duration("drain"),
 	}
-	for _, part := range []func(*cli.Command) error{s.parseLog, s.parsePreset, s.parseDialects, s.parseCluster, s.parseForgetV2, s.parseDemo, s.parseFiles, s.parseListeners, s.parseAdmission, s.admin.parse} {
+	for _, part := range []func(*cli.Command) error{s.parseLog, s.parsePreset, s.parseAccess, s.parseDialects, s.parseCluster, s.parseForgetV2, s.parseDemo, s.parseFiles, s.parseListeners, s.parseAdmission, s.admin.parse} {
 		if err := part(cmd); err != nil {
 			return nil, err
 		}
@@ -194,7 +200,10 @@ func (s *service) parseDialects(cmd *cli.Command) (err error) {
 	}); err != nil {
 		return err
 	}
-	s.meshing, err = parseMesh(cmd, s.preset.openMesh)
+	s.meshing, err = parseMesh(cmd, s.preset.openMesh && s.access == nil)
+	if err == nil && s.meshing.open && s.access != nil {
+		return errors.New("a private relay cannot have --mesh open, because any stranger's relay could link with it; name the relays with --peer or --mesh-allow")
+	}
 	s.presence = s.preset.openMesh && s.meshing.open
 	if cmd.IsSet("presence-queries") {
 		s.presence = cmd.Bool("presence-queries")

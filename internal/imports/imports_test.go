@@ -40,7 +40,9 @@ var allowed = []struct {
 	{[]string{"relay/msg"}, []string{"inbox"}},
 	{[]string{"relay/internal/"}, []string{"transport", "inbox", "pubsub", "relay/msg", "relay/internal/ledger", "relay/internal/tasks"}},
 	{[]string{"relay/internal/delivery", "relay/internal/fanout", "relay/internal/membership"}, []string{"relay/internal/sendq"}},
-	{[]string{"relay/internal/clustered"}, []string{"relay/internal/sendq", "relay/internal/delivery", "relay/internal/fanout", "relay/internal/membership"}},
+	{[]string{"relay/internal/clustered"}, []string{"relay/internal/sendq", "relay/internal/delivery", "relay/internal/fanout", "relay/internal/membership", "relay/internal/wake"}},
+	{[]string{"relay/access"}, []string{"relay", "relay/policy", "crypto", "pubsub"}},
+	{[]string{"relay/webhook"}, []string{"relay", "crypto"}},
 	{[]string{"relay/dialect/blind/audit"}, []string{"frame"}},
 	{[]string{"relay/dialect/blind"}, []string{"relay", "frame", "transport", "inbox", "relay/dialect/blind/audit"}},
 	{[]string{"relay/dialect/brep", "relay/dialect/jsonmsg", "relay/dialect/mailbox", "relay/policy", "mesh"},
@@ -128,7 +130,9 @@ func init() {
 		linked["mesh/internal/"+part] = linked["mesh"]
 	}
 	linked["relay/internal/admit"], linked["relay/internal/delivery"] = linked["relay"], linked["relay"]
-	linked["relay/internal/clustered"] = linked["relay"]
+	linked["relay/internal/clustered"], linked["relay/internal/wake"] = linked["relay"], linked["relay"]
+	linked["relay/webhook"] = linked["relay/policy"]
+	linked["relay/access"] = append([]string{"github.com/go-jose/go-jose/v4"}, linked["relay/policy"]...)
 	linked["relay/client/channel"] = linked["relay/client"]
 	linked["relay/client/dial"] = slices.Concat(linked["relay/client"], linked["transport/ws"])
 	for _, part := range []string{"brepconn", "internal/store", "internal/e2ee", "internal/transfer", "internal/outbox", "internal/subscription", "internal/endpoint", "channel/internal/protocol"} {
@@ -150,6 +154,7 @@ var owners = map[string]string{
 	"golang.org/x/sys":                 "transport/udp",
 	"github.com/nats-io/nats.go":       "cluster/nats",
 	"github.com/jackc/pgx/v5":          "cluster/postgres",
+	"github.com/go-jose/go-jose/v4":    "relay/access",
 	"github.com/pires/go-proxyproto":   "transport/proxyproto",
 	"golang.org/x/term":                "internal/terminal",
 	"github.com/gofrs/flock":           "internal/sharedstate",

@@ -62,7 +62,11 @@ func ReadPEM(path string) ([]byte, error) {
 	if errors.Is(err, ErrEncoding) {
 		return nil, fmt.Errorf("%s: not a PEM file; convert DER or PKCS #12 files with openssl", path)
 	}
-	var pem []byte
+	return PEM(text), err
+}
+
+// PEM is like [ReadPEM], for the text of a file.
+func PEM(text string) (pem []byte) {
 	for line := range Lines(text) {
 		// Concatenating files that lack a final newline joins their boundary lines.
 		if end, begin, ok := strings.Cut(line.Text, "-----BEGIN "); ok && end != "" {
@@ -70,7 +74,7 @@ func ReadPEM(path string) ([]byte, error) {
 		}
 		pem = append(pem, line.Text+"\n"...)
 	}
-	return pem, err
+	return pem
 }
 
 func read(f *os.File, limit int64) (string, error) {

@@ -31,6 +31,14 @@ type Store interface {
 	State() inbox.State // if nil, state is kept in memory
 }
 
+// An Access decides who may use a private relay. *access.Authenticator implements it. See
+// relay.Server.Authenticate for the rules.
+//
+// [Node.Reload] also uses the method Reload() error, if the Access has it.
+type Access interface {
+	Authenticate(context.Context, relay.Credentials) (relay.Permit, error)
+}
+
 // A Config configures a [Node]. Only Identity is required. [New] makes a shallow copy, so the
 // values that it refers to must not be modified afterwards.
 type Config struct {
@@ -50,6 +58,10 @@ type Config struct {
 	// Durable declares that the Store's inbox survives a crash. It is needed only for an inbox
 	// that is no [inbox.DurabilityReporter], and is an error if the inbox reports otherwise.
 	Durable bool
+
+	// Access, if not nil, makes the relay private: it is asked about every session and every mailbox
+	// request, in addition to Contacts and Policy. The Mesh must then not be open to all relays.
+	Access Access
 
 	// Contacts enables the mailbox dialect for these keys; mailbox.Open{} admits every key. If
 	// nil, the mailbox is off.
@@ -231,10 +243,16 @@ func (c *Config) checkOrigins() error {
 	return nil
 }
 
-// checkMesh refuses peers that would never be dialled.
+// checkMesh refuses peers that would never be dialled, and a way into a private relay.
 func (c *Config) checkMesh() error {
 	if c.Mesh == nil {
 		return nil
+	}
+	switch c.Mesh.Admission.(type) {
+	case mesh.Open, *mesh.Open:
+		if c.Access != nil {
+			return errors.New("Config.Access cannot be combined with an open mesh, which any stranger's relay could join; list the relays in Config.Mesh")
+		}
 	}
 	for i, p := range c.Mesh.Peers {
 		if err := mesh.CheckAddress(p.Address, true); err != nil {

@@ -81,6 +81,9 @@ func newServer(c *Config) (*relay.Server, *mesh.Mesh) {
 		Cluster: c.Cluster,
 		Limits:  c.Limits, Policy: c.Policy, Wake: c.Wake, Trace: c.Trace, OnLimit: c.OnLimit, Logger: c.Logger,
 	}
+	if c.Access != nil {
+		srv.Authenticate = c.Access.Authenticate
+	}
 	if c.Cluster == nil {
 		srv.Inbox, srv.State = c.Store.Inbox(), c.Store.State()
 	}

@@ -69,5 +69,8 @@ func (s *session) proof(ctx context.Context, w *work) error {
 	if subtle.ConstantTimeCompare([]byte(text), []byte(want)) != 1 {
 		return errProofEnds
 	}
+	if err := s.port.CheckCredentials(r.credentials()); err != nil {
+		return err
+	}
 	return s.complete(ctx, r)
 }

@@ -1,6 +1,7 @@
 package jsonmsg
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -40,6 +41,16 @@ func (r *registration) strength() uint8 {
 	return 0
 }
 
+// credentials returns what r presents. Its key counts from the challenge on, since nothing is done with r
+// until that has been answered.
+func (r *registration) credentials() relay.Credentials {
+	c := relay.Credentials{Address: address(r.addr), Token: r.token}
+	if r.secret != nil {
+		c.X25519Key = r.key
+	}
+	return c
+}
+
 // register takes a registration. One that is refused changes nothing.
 func (s *session) register(ctx context.Context, w *work) error {
 	r, err := w.registration(s.dialect.NameBytes)
@@ -53,15 +64,20 @@ func (s *session) register(ctx context.Context, w *work) error {
 	if err != nil {
 		return err
 	}
+	// A stranger to a private relay is told nothing about names, and changes nothing. It may still become a
+	// member by proving its key.
+	stranger := s.port.CheckCredentials(r.credentials())
 	if err := s.mayHave(ctx, r); err != nil {
-		return err
+		return cmp.Or(stranger, err)
 	}
 	required, err := s.needsProof(ctx, r)
 	switch {
 	case err != nil:
-		return err
+		return cmp.Or(stranger, err)
 	case r.keyed && (required || prove) && s.dialect.Identity != nil && s.datagram == nil:
 		return s.challenge(w, r)
+	case stranger != nil:
+		return stranger
 	case required:
 		return errProof // there are no proofs here
 	}
@@ -141,7 +157,7 @@ func (s *session) complete(ctx context.Context, r *registration) error {
 // connection began.
 func (s *session) claim(ctx context.Context, r *registration) relay.Claim {
 	return relay.Claim{
-		Address: address(r.addr), Kind: transport.Text, Token: r.token,
+		Address: address(r.addr), Kind: transport.Text, Token: r.token, X25519Key: r.credentials().X25519Key,
 		InUse: s.dialect.InUse, Latest: true, Strength: r.strength(),
 		Recheck: func() error { return s.recheck(ctx, *r) },
 	}

@@ -143,13 +143,14 @@ func (s *session) Excess(r *relay.Refusal, msg []byte) error {
 func (s *session) Close(err error) {
 	r := relay.AsRefusal(err)
 	var id frame.Value
-	if s.ending != nil && s.ending.why == r { // else something else came first
+	answered := s.ending != nil && s.ending.why == r // else something else came first
+	if answered {
 		id = s.ending.id
 	}
 	switch {
 	case r.Code == relay.CodeNone, r.Code == relay.CodeGoingAway:
 		return
-	case r.Code == relay.CodeNotAuthenticated && s.own == nil:
+	case r.Code == relay.CodeNotAuthenticated && s.own == nil && !answered:
 		r = errNotRegistered // in time
 	}
 	s.reply(frame.AppendError(nil, textOfRefusal(r), id))

@@ -51,7 +51,7 @@ func (h *handler) check(ctx context.Context, p *proof) error {
 	if crypto.Verify(p.key, p.signed, &p.sig) != nil {
 		return errSignature
 	}
-	return h.checkContact(ctx, p.key, errContact)
+	return h.authorize(ctx, p.key)
 }
 
 // stale reports whether p has a timestamp outside the window.
@@ -125,6 +125,10 @@ func signedHere(r *http.Request) bool {
 // fromHeader returns the proof in the header of a request. Its target is what the
 // client has sent, whatever the mux has made of the path.
 func (h *handler) fromHeader(r *http.Request, body []byte) (*proof, error) {
+	return parseHeader(r, body, h.Relay)
+}
+
+func parseHeader(r *http.Request, body []byte, relayKey *crypto.PublicKey) (*proof, error) {
 	fields := make(map[string]string, 4)
 	for field := range strings.SplitSeq(r.Header.Get("Authorization")[len(scheme):], ",") {
 		name, value, _ := strings.Cut(strings.TrimSpace(field), "=")
@@ -139,11 +143,11 @@ func (h *handler) fromHeader(r *http.Request, body []byte) (*proof, error) {
 		!parseHex(p.key[:], fields["key"]) || !parseHex(p.sig[:], fields["sig"]) || !parseHex(p.nonce, fields["nonce"]) {
 		return nil, malformed("the Authorization header has to be Sotto key=,ts=,nonce=,sig=")
 	}
-	if h.Relay == nil {
+	if relayKey == nil {
 		return nil, errNoKey
 	}
 	p.stamp = stamp
-	p.signed = headerText(*h.Relay, r.Method, r.RequestURI, body, fields["ts"], p.nonce)
+	p.signed = headerText(*relayKey, r.Method, r.RequestURI, body, fields["ts"], p.nonce)
 	return p, nil
 }
 

@@ -154,7 +154,7 @@ func (f *fetching) await(ctx context.Context, wait time.Duration) error {
 		case <-ctx.Done(): // nobody is there, or the relay goes
 			return refusalOf(relay.CodeGoingAway)
 		}
-		if err := f.h.checkContact(ctx, f.to, errContact); err != nil {
+		if err := f.h.authorize(ctx, f.to); err != nil {
 			return err
 		}
 	}

@@ -70,7 +70,7 @@ func orDefault[T int | int64 | time.Duration](v *T, d T) {
 // there. Long polls and streams end with the request's context; to shut down quickly,
 // cancel the server's BaseContext.
 //
-// Each request is passed to the server's Policy.Connect, and each blob to Policy.Send.
+// Each request is passed to the server's Policy.Connect and Authenticate, and each blob to Policy.Send.
 //
 // Middleware that wraps the ResponseWriter should have an Unwrap or Flush method, or embed the
 // http.ResponseWriter. Otherwise streams, and fetches without a lease, fail with status 500.
@@ -193,7 +193,10 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request) error {
 }
 
 // key answers with the relay's key.
-func (h *handler) key(w http.ResponseWriter, _ *http.Request) error {
+func (h *handler) key(w http.ResponseWriter, r *http.Request) error {
+	if err := h.authorizeKeyRequest(r); err != nil {
+		return err
+	}
 	if h.Relay == nil {
 		return refuse(http.StatusNotFound, "this relay has no key")
 	}

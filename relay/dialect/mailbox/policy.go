@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/httpconn"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/transport"
@@ -22,13 +23,46 @@ func (h *handler) connect(r *http.Request, remote net.Addr) (*http.Request, erro
 	}
 	request, err := h.srv.BeginRequest(r.Context(), Dialect{}, remote, func(key any) any { return requestValue(r, key) })
 	if err != nil {
-		if ctxErr := r.Context().Err(); ctxErr != nil {
-			return nil, failed(ctxErr)
-		}
-		refusal := relay.AsRefusal(err)
-		return nil, policyRefusal(refusal.Code, refusal.Reason, refusal.Err)
+		return nil, hookRefusal(r.Context(), err)
 	}
 	return r.WithContext(context.WithValue(r.Context(), requestKey{}, request)), nil
+}
+
+func requestOf(ctx context.Context) *relay.Request { return ctx.Value(requestKey{}).(*relay.Request) }
+
+// authorize checks that the key that has signed a request may use the mailbox now.
+func (h *handler) authorize(ctx context.Context, key crypto.PublicKey) error {
+	if err := requestOf(ctx).Authenticate(ctx, address(key)); err != nil {
+		return hookRefusal(ctx, err)
+	}
+	return h.checkContact(ctx, key, errContact)
+}
+
+// authorizeKeyRequest checks a request for the relay's key. A private relay wants a token, or a signature.
+// That covers zeros in place of the key that the client does not know yet, so it is good for nothing else.
+func (h *handler) authorizeKeyRequest(r *http.Request) error {
+	ctx := r.Context()
+	err := requestOf(ctx).Authenticate(ctx, relay.Address{})
+	switch {
+	case err == nil:
+		return nil
+	case !signedHere(r):
+		return hookRefusal(ctx, err)
+	}
+	p, err := parseHeader(r, nil, new(crypto.PublicKey))
+	if err != nil {
+		return err
+	}
+	return h.check(ctx, p)
+}
+
+// hookRefusal returns the response for an error of a relay.Request.
+func hookRefusal(ctx context.Context, err error) error {
+	if ctx.Err() != nil {
+		return failed(ctx.Err())
+	}
+	refusal := relay.AsRefusal(err)
+	return policyRefusal(refusal.Code, refusal.Reason, refusal.Err)
 }
 
 // requestValue answers the same keys as a WebSocket connection, so that one policy serves both.

@@ -122,7 +122,7 @@ func (h *handler) authorizeStream(r *http.Request, p *proof) (token string, err 
 			return "", failed(err)
 		}
 		if hmac.Equal([]byte(lastEventID(r)), []byte(token)) && time.Since(p.stamp) < resumeTime {
-			return token, h.checkContact(ctx, p.key, errContact)
+			return token, h.authorize(ctx, p.key)
 		}
 	}
 	if err := h.check(ctx, p); err != nil {

@@ -70,7 +70,7 @@ func (h *handler) store(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (h *handler) deliver(r *http.Request, l *letter, id relay.ID) error {
-	o, err := r.Context().Value(requestKey{}).(*relay.Request).Send(r.Context(), &relay.Message{
+	o, err := requestOf(r.Context()).Send(r.Context(), &relay.Message{
 		To: address(l.to), From: address(l.from), ID: id, Data: l.blob,
 	})
 	switch {

@@ -15,7 +15,7 @@ import (
 const defaultLease = time.Minute
 
 // stream answers GET /relay/stream: Server-Sent Events until the client goes, the
-// context of the request ends, a write fails, or the key is no longer a contact. Blobs
+// context of the request ends, a write fails, or the key is no longer admitted. Blobs
 // that were not acknowledged by then are visible again at once.
 func (h *handler) stream(w http.ResponseWriter, r *http.Request) error {
 	q, err := queryOf(r, "pubkey", "signature", "timestamp", "lease")
@@ -99,7 +99,7 @@ func (s *streaming) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if s.h.checkContact(ctx, s.to, errContact) != nil {
+		if s.h.authorize(ctx, s.to) != nil {
 			return
 		}
 	}

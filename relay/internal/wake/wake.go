@@ -17,6 +17,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/ttlcache"
 	"github.com/sotto-relay/sotto/relay/msg"
 )
 
@@ -27,6 +28,7 @@ const (
 	maxWaiting = 100_000 // addresses in the queue
 	maxWorkers = 32
 	callTime   = 2 * time.Minute // for one call of the hook
+	restTime   = time.Minute     // after a failure, until the same address is tried again
 	stopTime   = 2 * time.Second // for the queue, at a shutdown
 )
 
@@ -54,6 +56,7 @@ type Waker struct {
 	mu      sync.Mutex
 	queue   []*check // in the order in which they are due
 	waiting map[msg.Address]*check
+	resting *ttlcache.Cache[msg.Address, struct{}] // for which the hook has failed
 	workers int
 	stopped bool
 }
@@ -68,6 +71,7 @@ type check struct {
 func New(config Config) *Waker {
 	w := &Waker{config: config, stopping: make(chan struct{}), waiting: make(map[msg.Address]*check)}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
+	w.resting = ttlcache.New[msg.Address, struct{}](maxWaiting)
 	w.warnings.Interval = time.Minute
 	return w
 }
@@ -77,9 +81,13 @@ func (w *Waker) Stored(a msg.Address) { w.enqueue(a, time.Time{}) }
 
 // Arrived reports that a has logged in, or has collected mail in another way.
 func (w *Waker) Arrived(a msg.Address) {
-	if w != nil {
-		w.config.Marks.Clear(a)
+	if w == nil {
+		return
 	}
+	w.mu.Lock()
+	w.resting.Remove(a)
+	w.mu.Unlock()
+	w.config.Marks.Clear(a)
 }
 
 // Left reports the end of a session of a that began at the given time. Mail that arrived during it may
@@ -105,6 +113,7 @@ func (w *Waker) enqueue(a msg.Address, since time.Time) {
 		if since.Before(c.since) {
 			c.since = since
 		}
+	case w.resting.Has(a, time.Now()):
 	case w.stopped || len(w.queue) == maxWaiting:
 		w.Dropped.Add(1)
 	default:
@@ -162,7 +171,10 @@ func (w *Waker) run(c *check) {
 		w.Reported.Add(1)
 		return
 	}
-	marks.Clear(a) // so that the next message tries again
+	w.mu.Lock()
+	w.resting.Put(a, struct{}{}, time.Now().Add(restTime))
+	w.mu.Unlock()
+	marks.Clear(a) // so that a later message tries again
 	failed := w.Failed.Add(1)
 	w.warnings.Do(func() {
 		w.config.Log.Warn("cannot wake a recipient; the mail stays in the inbox", "err", err, "failures", failed)

@@ -1,0 +1,139 @@
+package access
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/go-jose/go-jose/v4"
+
+	"github.com/sotto-relay/sotto/internal/outbound"
+)
+
+const (
+	jwksMaxAge   = 5 * time.Minute  // after which the next login causes a fetch
+	jwksInterval = 10 * time.Second // between fetches, since anybody can present a token of an unknown key
+	jwksTimeout  = 10 * time.Second
+)
+
+// remoteKeys caches a JWK Set. It keeps the last keys for as long as their server fails.
+type remoteKeys struct {
+	endpoint *outbound.Endpoint
+	log      *slog.Logger
+
+	mu       sync.Mutex
+	keys     []jose.JSONWebKey
+	err      error         // of the last fetch
+	fetched  time.Time     // when that ended
+	fetching chan struct{} // closed at the end of the current fetch; nil if there is none
+}
+
+// A jwksOutage is a failure that may pass without a change of the configuration.
+type jwksOutage struct{ error }
+
+func openRemoteKeys(url string, log *slog.Logger) (*remoteKeys, error) {
+	endpoint, err := outbound.New(url, jwksTimeout)
+	if err != nil {
+		return nil, fmt.Errorf("invalid JWKS URL: %w", err)
+	}
+	if endpoint.IsExposed() {
+		log.Warn("the JWKS is fetched without TLS, so whoever controls the network can admit anybody; use an https:// URL")
+	}
+	r := &remoteKeys{endpoint: endpoint, log: log}
+	if err := r.reload(); err != nil {
+		if _, ok := errors.AsType[jwksOutage](err); !ok {
+			return nil, err
+		}
+		log.Warn("clients with JWTs must wait until the JWKS can be fetched", "err", err)
+	}
+	return r, nil
+}
+
+// verify returns the payload if a key of the set has signed it. It fails if that cannot be determined.
+func (r *remoteKeys) verify(ctx context.Context, signed *jose.JSONWebSignature) (payload []byte, ok bool, err error) {
+	r.refresh(jwksMaxAge) // in the background
+	keys, _ := r.current()
+	if payload, ok := verifyWith(keys, signed); ok {
+		return payload, true, nil
+	}
+	if done := r.refresh(jwksInterval); done != nil { // the key may be new
+		select {
+		case <-done:
+		case <-ctx.Done():
+			return nil, false, ctx.Err()
+		}
+	}
+	keys, err = r.current()
+	if payload, ok := verifyWith(keys, signed); ok {
+		return payload, true, nil
+	}
+	return nil, false, err
+}
+
+func (r *remoteKeys) current() ([]jose.JSONWebKey, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.keys, r.err
+}
+
+// refresh starts a fetch if the last one is older than maxAge. It returns a channel for the end of the
+// fetch that is under way, or nil.
+func (r *remoteKeys) refresh(maxAge time.Duration) <-chan struct{} {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.fetching == nil && time.Since(r.fetched) >= maxAge {
+		r.fetching = make(chan struct{})
+		go r.update(maxAge > 0)
+	}
+	return r.fetching
+}
+
+func (r *remoteKeys) update(warn bool) {
+	keys, err := r.fetch()
+	if err != nil {
+		err = fmt.Errorf("cannot fetch the JWKS from %s: %w", r.endpoint.Host(), err)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if err == nil {
+		r.keys = keys
+	} else if warn && r.err == nil {
+		r.log.Warn("the previous JWT keys stay in use", "err", err)
+	}
+	r.err, r.fetched = err, time.Now()
+	close(r.fetching)
+	r.fetching = nil
+}
+
+func (r *remoteKeys) reload() error {
+	r.mu.Lock()
+	earlier := r.fetching
+	r.mu.Unlock()
+	if earlier != nil { // its answer may be out of date
+		<-earlier
+	}
+	<-r.refresh(0)
+	_, err := r.current()
+	return err
+}
+
+func (r *remoteKeys) fetch() ([]jose.JSONWebKey, error) {
+	response, err := r.endpoint.Do(context.Background(), http.MethodGet, nil, nil)
+	if err != nil {
+		if status, ok := errors.AsType[*outbound.StatusError](err); ok && !status.IsTemporary() {
+			return nil, err
+		}
+		return nil, jwksOutage{err}
+	}
+	defer response.Close()
+	data, err := io.ReadAll(io.LimitReader(response, maxKeyBytes))
+	if err != nil {
+		return nil, jwksOutage{err}
+	}
+	return parseJWKS(data)
+}
