@@ -10,7 +10,7 @@ type Type uint8
 // only (spec native.md). Integers are big-endian.
 //
 //	type                 from  payload
-//	0x01 HANDSHAKE       both  by step of the handshake: challenge 32; answer 32 (v1) or 97 (v2); confirmation 1 (v1) or 5 (v2)
+//	0x01 HANDSHAKE       both  by step of the handshake: challenge 32; answer 32 (v1) or 97 (v2); token request 33; token 50 or more; confirmation 1 (v1) or 5 (v2)
 //	0x02 DATA            both  recipient 32 ‖ content
 //	0x03 NODE_INFO       both  subtype u8 ‖ by subtype, see NodeInfo
 //	0x04 SIGNED_DATA     both  recipient 32 ‖ signature 64 ‖ content (or recipient 32 ‖ content)
@@ -98,6 +98,7 @@ const (
 	FlagLoginSecondary   = 1 << 0
 	FlagLoginIncoming    = 1 << 1
 	FlagLoginSmallFrames = 1 << 2
+	FlagLoginToken       = 1 << 3
 )
 
 // MaxReply is the size of the largest direct message that a secondary session receives, header

@@ -17,6 +17,8 @@ type AcceptorConfig struct {
 
 	// AllowSecondary grants a secondary session to v2 clients that ask for one.
 	AllowSecondary bool
+	// RequestToken asks v2 clients that offer an access token for it. See [Acceptor.Token].
+	RequestToken bool
 	// RequireV2 refuses v1 clients.
 	RequireV2 bool
 	// AllowV1 says whether a key may log in with v1: not if it ever did with v2.
@@ -50,6 +52,8 @@ type Acceptor struct {
 	link      *exchange // our answer to the challenge of a relay; nil for a client
 	peer      *Peer     // set when the peer's answer has been verified
 	done      bool
+	request   *tokenRequest // set while the client's token is awaited
+	token     string
 }
 
 // NewAcceptor returns an Acceptor for one connection. It fails when randomness
@@ -74,6 +78,13 @@ func (a *Acceptor) Peer() (p Peer, ok bool) {
 	return *a.peer, true
 }
 
+// AwaitsToken reports whether the frame that Receive has returned is a token request. The reply to
+// it may have up to MaxTokenFrame bytes.
+func (a *Acceptor) AwaitsToken() bool { return a.request != nil }
+
+// Token returns the access token that the Peer has presented in the handshake, or "".
+func (a *Acceptor) Token() string { return a.token }
+
 // Done reports whether no message is owed by the peer any more. With a client
 // that is as soon as there is a Peer.
 func (a *Acceptor) Done() bool { return a.done }
@@ -87,6 +98,8 @@ func (a *Acceptor) Receive(f *frame.Brep) (reply *frame.Brep, err error) {
 	switch {
 	case a.peer != nil:
 		return nil, a.receiveConfirm(f)
+	case a.request != nil:
+		return a.receiveToken(f)
 	case a.link != nil:
 		return a.receiveDialler(f)
 	case isChallenge(f):
@@ -104,14 +117,37 @@ func (a *Acceptor) receiveClient(f *frame.Brep) (*frame.Brep, error) {
 	if err != nil {
 		return nil, err
 	}
+	if !a.cfg.RequestToken || f.Flags&frame.FlagLoginToken == 0 {
+		return a.admitClient(x, f.Flags), nil
+	}
+	if a.request, err = newTokenRequest(x, f.Flags, a.cfg.Rand); err != nil {
+		return nil, err
+	}
+	return a.request.frame(a.cfg.Identity), nil
+}
+
+// receiveToken takes a client's reply to our token request.
+func (a *Acceptor) receiveToken(f *frame.Brep) (*frame.Brep, error) {
+	r := a.request
+	token, err := r.open(f)
+	if err != nil {
+		return nil, err
+	}
+	a.request, a.token = nil, token
+	return a.admitClient(r.exchange, r.flags), nil
+}
+
+// admitClient ends the handshake with a v2 client whose answer had the given flags, and returns the
+// confirmation.
+func (a *Acceptor) admitClient(x *exchange, flags uint8) *frame.Brep {
 	a.peer = &Peer{Key: x.client, Role: RoleClient, Version: 2}
 	a.done = true
 	features := a.cfg.Features
-	if a.cfg.AllowSecondary && f.Flags&frame.FlagLoginSecondary != 0 {
+	if a.cfg.AllowSecondary && flags&frame.FlagLoginSecondary != 0 {
 		a.peer.Secondary = true
 		features |= FeatureSecondary
 	}
-	return x.confirm(a.cfg.Identity, features), nil
+	return x.confirm(a.cfg.Identity, features)
 }
 
 // receiveV1 takes the v1 answer of a client.

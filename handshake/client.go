@@ -22,6 +22,9 @@ type ClientConfig struct {
 	AllowLegacy bool
 	// Secondary asks for a secondary session. A relay that grants it sets FeatureSecondary.
 	Secondary bool
+	// Token is an access token of at most MaxToken bytes. It is sent, encrypted, only to a relay
+	// that asks for it and has proved its key.
+	Token string
 }
 
 // A Relay is whom a Client or a Dialler has reached.
@@ -41,6 +44,7 @@ type Client struct {
 	cfg      *ClientConfig
 	exchange *exchange // our v2 answer
 	v1       bool      // we gave a v1 answer
+	hasToken bool      // we offered a token and have not sent it
 	relay    *Relay    // set at the end
 }
 
@@ -64,6 +68,10 @@ func (c *Client) Receive(f *frame.Brep) (reply *frame.Brep, err error) {
 	switch {
 	case c.v1:
 		return nil, c.receiveConfirmV1(f)
+	case c.hasToken && isTokenRequest(f):
+		reply, err = c.exchange.sealToken(f, c.cfg.Token)
+		c.hasToken = err != nil
+		return reply, err
 	case c.exchange != nil:
 		return nil, c.receiveConfirm(f)
 	default:
@@ -100,6 +108,9 @@ func (c *Client) receiveChallenge(f *frame.Brep) (*frame.Brep, error) {
 	answer := x.answer(c.cfg.Identity)
 	if c.cfg.Secondary {
 		answer.Flags = frame.FlagLoginSecondary
+	}
+	if c.hasToken = c.cfg.Token != ""; c.hasToken {
+		answer.Flags |= frame.FlagLoginToken
 	}
 	return answer, nil
 }

@@ -37,7 +37,8 @@ type Error struct {
 	// CodeNotAuthenticated for one that proves nothing here (out of turn, or
 	// made for another challenge, relay or role), CodeBadSignature, CodeDenied
 	// for a peer that is refused whatever it proves and for anything after the
-	// end of the handshake, and CodeInternal when randomness failed.
+	// end of the handshake, CodeTooLarge for a token over MaxToken, and CodeInternal
+	// when randomness failed.
 	Code frame.Code
 	Err  error
 }

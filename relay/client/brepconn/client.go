@@ -28,6 +28,11 @@ type ClientOptions struct {
 	// gets our signature over 32 bytes of its choice.
 	AllowLegacy bool
 
+	// Token is an access token for a private relay. It is sent in the handshake, encrypted, if the
+	// relay asks for it (spec brep.md, "Presenting a token"). Older relays take a token only with
+	// the connection; see transport.WithToken.
+	Token string
+
 	// HandshakeTimeout limits the duration of the handshake. The default is 10 s.
 	HandshakeTimeout time.Duration
 
@@ -130,9 +135,9 @@ func Connect(ctx context.Context, conn transport.Conn, o *ClientOptions) (*Clien
 // shakeHands brings the client's half of the handshake to its end.
 func shakeHands(conn transport.Conn, o *ClientOptions) (handshake.Relay, error) {
 	h := handshake.NewClient(&handshake.ClientConfig{
-		Identity: o.Identity, Expect: o.Expect, AllowLegacy: o.AllowLegacy, Secondary: o.Secondary,
+		Identity: o.Identity, Expect: o.Expect, AllowLegacy: o.AllowLegacy, Secondary: o.Secondary, Token: o.Token,
 	})
-	for {
+	for first := true; ; first = false {
 		kind, msg, err := conn.Read()
 		switch {
 		case err != nil:
@@ -152,7 +157,7 @@ func shakeHands(conn transport.Conn, o *ClientOptions) (handshake.Relay, error) 
 			return handshake.Relay{}, err
 		}
 		if reply != nil {
-			if isV2 := f.Sender != [32]byte{}; isV2 && o.SmallFrames {
+			if isV2 := f.Sender != [32]byte{}; first && isV2 && o.SmallFrames {
 				reply.Flags |= frame.FlagLoginSmallFrames
 			}
 			if err := writeAll(conn, [][]byte{reply.Append(nil)}); err != nil {

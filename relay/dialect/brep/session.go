@@ -23,6 +23,7 @@ type session struct {
 	acceptor *handshake.Acceptor // nil once the peer is authenticated
 	key      crypto.PublicKey
 	form     uint8
+	options  uint8 // the flags of the client's answer in the handshake
 	common   *common
 	sent     *sent         // by the peer, before; nil in a legacy session
 	number   uint32        // in the memory; zero in a legacy session
@@ -144,14 +145,23 @@ func (s *session) Answers(msg []byte) bool {
 
 // authenticate takes a frame before the peer is known.
 func (s *session) authenticate(ctx context.Context, f frame.Brep) error {
+	if !s.acceptor.AwaitsToken() {
+		s.options = f.Flags
+	}
 	answer, err := s.acceptor.Receive(&f)
 	if err != nil {
 		return refusal(err)
+	}
+	if s.acceptor.AwaitsToken() {
+		s.port.RaiseUnreadyLimit(handshake.MaxTokenFrame)
+		s.port.Reply(transport.Binary, answer.Append(nil))
+		return nil
 	}
 	peer, known := s.acceptor.Peer()
 	if !known || peer.Role == handshake.RoleDialler {
 		return s.authenticateRelay(answer, peer)
 	}
+	token := s.acceptor.Token()
 	s.acceptor = nil
 	s.key = peer.Key
 	s.common = s.port.Shared(relay.RealmBrep, s.newCommon).(*common)
@@ -168,16 +178,17 @@ func (s *session) authenticate(ctx context.Context, f frame.Brep) error {
 		Greeting: answer.Append(nil),
 		Kind:     transport.Binary,
 		Weak:     peer.Version == 1,
+		Token:    token,
 	}
 	if peer.Secondary {
 		claim.Secondary, s.peers = true, new(peerSet)
 	} else {
 		claim.Acks, claim.InUse = peer.Version == 2, s.dialect.InUse
 	}
-	if peer.Version == 2 && f.Flags&frame.FlagLoginIncoming != 0 {
+	if peer.Version == 2 && s.options&frame.FlagLoginIncoming != 0 {
 		claim.Announce = s.announce
 	}
-	if peer.Version == 2 && f.Flags&frame.FlagLoginSmallFrames != 0 {
+	if peer.Version == 2 && s.options&frame.FlagLoginSmallFrames != 0 {
 		claim.MessageBytes = s.dialect.Limits().MessageBytes // the default, whatever this relay accepts
 	}
 	if err := s.port.Claim(claim); err != nil {
