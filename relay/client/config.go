@@ -71,13 +71,18 @@ type Config struct {
 	// are already in the Store.
 	Groups func(owner crypto.PublicKey, id crypto.GroupID) bool
 
+	// Token is a fixed access token for the relay of Dial. No other relay gets it. If the relay
+	// refuses it, or a proxy answers 401 or 403, that is permanent. For tokens that expire, or
+	// that all of Relays need, set Credential instead.
+	Token string
+
 	// Credential, if not nil, returns a token for relays that require one (see policy.Tokens),
 	// and the time at which to renew it. That time should be well before the token expires;
 	// zero means never.
 	//
-	// It is called before each connection, which presents the token if its transport can (see
-	// transport.WithToken), and at the renewal time, when the new token is sent on the open
-	// connection. Calls do not overlap and must respect ctx. If it fails, or the relay refuses
+	// It is called before each connection, which presents the token with the transport's request (see
+	// transport.WithToken) or in the login, and at the renewal time, when the new token is sent on the
+	// open connection. Calls do not overlap and must respect ctx. If it fails, or the relay refuses
 	// a renewal, it is retried with the reconnect backoff. If the relay ends a session as not
 	// authenticated, the Client reconnects with a new token. If it refuses a login for that
 	// reason, the Client ends.
@@ -249,6 +254,10 @@ func (c *Config) check() error {
 		return errors.New("client: Config.Dial or Config.Relays is required")
 	case c.Dial == nil && c.Relay != nil:
 		return errors.New("client: Config.Relay pins only the relay of Config.Dial; set Key in each of Config.Relays")
+	case c.Token != "" && c.Credential != nil:
+		return errors.New("client: set either Config.Token or Config.Credential, not both")
+	case c.Token != "" && c.Dial == nil:
+		return errors.New("client: Config.Token is only for the relay of Config.Dial; set Config.Credential for Config.Relays")
 	case c.Dial != nil && c.Trust != nil && c.Address == "":
 		return errors.New("client: Config.Trust requires Config.Address")
 	}

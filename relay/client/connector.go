@@ -65,9 +65,9 @@ func (c *connector) connect(ctx context.Context, redirect *destination) (*brepco
 		return nil, err
 	}
 	to.failures++ // until the session has lasted
-	session, err := c.login(ctx, to.Relay)
+	session, err := c.login(to.withToken(ctx), to.Relay)
 	warned := to.hopeless
-	if to.hopeless = isPermanent(err); to.hopeless && !warned && !c.relays.hopeless() {
+	if to.hopeless = to.refuses(err); to.hopeless && !warned && !c.relays.hopeless() {
 		c.cfg.Logger.Warn("client: cannot log in at a relay; trying the others", "relay", to.Address, "err", err)
 	}
 	return session, err
@@ -92,7 +92,7 @@ func (c *connector) login(ctx context.Context, to Relay) (*brepconn.Client, erro
 	session, err := brepconn.Connect(ctx, conn, &brepconn.ClientOptions{
 		Identity: c.cfg.Identity, Expect: expect, AllowLegacy: c.cfg.AllowLegacy,
 		PingInterval: c.cfg.PingInterval, ManualAck: true, Secondary: c.cfg.Secondary,
-		SmallFrames: !c.cfg.LargeLetters,
+		SmallFrames: !c.cfg.LargeLetters, Token: transport.TokenOf(ctx),
 	})
 	if err != nil {
 		return nil, err

@@ -33,6 +33,7 @@ type relayList struct {
 // A destination is a relay to connect to.
 type destination struct {
 	Relay
+	token      string // Config.Token, if this is the relay of Config.Dial
 	discovered bool
 	failures   int  // failed or short sessions since the last lasting one at any relay
 	hopeless   bool // the last attempt ended in a permanent error
@@ -46,10 +47,23 @@ func (d *destination) rank() int {
 	return 2 * d.failures
 }
 
+// withToken returns the context with which to dial d.
+func (d *destination) withToken(ctx context.Context) context.Context {
+	if d.token == "" {
+		return ctx
+	}
+	return transport.WithToken(ctx, d.token)
+}
+
+// refuses reports whether another attempt to log in at d would fail like the one that ended with err.
+func (d *destination) refuses(err error) bool {
+	return isPermanent(err) || d.token != "" && errors.Is(err, transport.ErrUnauthorized)
+}
+
 func newRelayList(cfg *Config) *relayList {
 	l := &relayList{cfg: cfg}
 	if cfg.Dial != nil {
-		l.configured = append(l.configured, &destination{Relay: Relay{cfg.Address, cfg.Dial, cfg.Relay}})
+		l.configured = append(l.configured, &destination{Relay: Relay{cfg.Address, cfg.Dial, cfg.Relay}, token: cfg.Token})
 	}
 	for _, r := range cfg.Relays {
 		l.configured = append(l.configured, &destination{Relay: r})
@@ -93,7 +107,7 @@ func (l *relayList) fastest(ctx context.Context) (*destination, error) {
 		for rank := waiting[0].rank(); len(waiting) > 0 && waiting[0].rank() == rank; waiting = waiting[1:] {
 			d := waiting[0]
 			running++
-			probes.Go(func() { results <- result{d, probeRelay(ctx, d.Dial)} })
+			probes.Go(func() { results <- result{d, probeRelay(d.withToken(ctx), d.Dial)} })
 		}
 	}
 	var failures []error
@@ -111,7 +125,7 @@ func (l *relayList) fastest(ctx context.Context) (*destination, error) {
 				return r.relay, nil
 			}
 			running--
-			r.relay.hopeless = isPermanent(r.err)
+			r.relay.hopeless = r.relay.refuses(r.err)
 			failures = append(failures, fmt.Errorf("client: relay %q: %w", r.relay.Address, r.err))
 		}
 	}

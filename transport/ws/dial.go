@@ -44,7 +44,7 @@ type DialOptions struct {
 // Dialer returns a function that connects to a ws or wss URL; o may be nil.
 // Unless o.Dial is set, it connects through the [Proxy] of the environment. Redirects
 // are not followed. Errors name the host, not the rest of the URL, and may wrap
-// [transport.ErrInvalidAddress] or [transport.ErrRejected].
+// [transport.ErrInvalidAddress], [transport.ErrRejected] and [transport.ErrUnauthorized].
 //
 // The Conn is a [transport.TryWriter], a [transport.Batcher] and a [transport.Progresser].
 //
@@ -139,6 +139,9 @@ func dial(ctx context.Context, rawURL string, o *DialOptions, options *ConnOptio
 	case err == nil:
 		err = checkAnswer(resp, o)
 	case resp != nil:
+		if resp.StatusCode == http.StatusUnauthorized || resp.StatusCode == http.StatusForbidden {
+			err = fmt.Errorf("%w: %w", transport.ErrUnauthorized, err)
+		}
 		err = fmt.Errorf("%w%s", statusError(err, resp.StatusCode), statusHint(resp, rawURL))
 	case stream.TLSRejected(err):
 		err = rejected(err)

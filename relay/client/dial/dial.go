@@ -26,6 +26,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/handshake"
+	"github.com/sotto-relay/sotto/internal/credential"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/transport"
@@ -39,7 +40,12 @@ type Options struct {
 	// error for a target without TLS.
 	TLS *tls.Config
 
-	// Header is sent with each WebSocket request. It is an error for tcp and tls targets.
+	// Token is the access token for a private relay; see [client.Config.Token]. It goes to the
+	// relay that the target names, so do not combine it with a stranger's pairing string.
+	Token string
+
+	// Header is sent with each WebSocket request. It is an error for tcp and tls targets. If it has
+	// an Authorization, for a proxy, the token is presented in the login instead of replacing it.
 	Header http.Header
 }
 
@@ -111,15 +117,27 @@ func (t *target) config(id *crypto.Identity, o *Options) (*client.Config, error)
 	if o == nil {
 		o = &Options{}
 	}
+	token, err := credential.ParseToken(o.Token)
 	switch {
+	case err != nil:
+		return nil, fmt.Errorf("dial: Options.Token: %w", err)
+	case token != "" && t.url.Query().Has("access_token"):
+		return nil, errors.New("dial: both Options.Token and the target's access_token are set; remove one")
 	case o.TLS != nil && !t.isTLS():
 		return nil, errors.New("dial: Options.TLS is set, but the target is not encrypted; use wss:// or tls://")
 	case len(o.Header) > 0 && !t.isWeb():
 		return nil, errors.New("dial: Options.Header requires a ws:// or wss:// target")
 	}
-	c := &client.Config{Identity: id, Address: t.address(), Relay: t.relay, Encrypted: isEncrypted}
+	c := &client.Config{Identity: id, Address: t.address(), Relay: t.relay, Token: token, Encrypted: isEncrypted}
 	if t.isWeb() {
-		c.Dial = ws.Dialer(t.url.String(), &ws.DialOptions{TLS: o.TLS, Header: o.Header})
+		header, err := credential.Header(o.Header)
+		if err != nil {
+			return nil, fmt.Errorf("dial: Options.Header: %w", err)
+		}
+		c.Dial = ws.Dialer(t.url.String(), &ws.DialOptions{TLS: o.TLS, Header: header})
+		if token != "" && header.Get("Authorization") != "" {
+			c.Dial = withoutToken(c.Dial)
+		}
 		if runtime.GOOS == "js" { // browsers neither send pings nor report them
 			c.PingInterval = pingInterval
 		}
@@ -132,6 +150,10 @@ func (t *target) config(id *crypto.Identity, o *Options) (*client.Config, error)
 	c.Dial = tcp.Dialer(t.url.Host, brepconn.Framing{}, options)
 	c.PingInterval = pingInterval // unlike WebSocket, a stream does not detect a dead peer
 	return c, nil
+}
+
+func withoutToken(dial transport.Dialer) transport.Dialer {
+	return func(ctx context.Context) (transport.Conn, error) { return dial(transport.WithToken(ctx, "")) }
 }
 
 func isEncrypted(c transport.Conn) bool {

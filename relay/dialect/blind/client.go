@@ -40,6 +40,13 @@ type ClientConfig struct {
 	Sealer Sealer           // required
 	Sender string           // the sender field of every header; required
 
+	// Token is the access token for a private relay, which Dial presents (see
+	// transport.WithToken). For tokens that expire, set TokenSource instead, which takes
+	// precedence and is asked before each connection.
+	// Extra headers are options of Dial; see ws.DialOptions.
+	Token       string
+	TokenSource transport.TokenSource
+
 	// FrameBytes is the size of the largest frame to send and receive, for relays that allow more
 	// than the default. If it is zero, Send accepts 1 MiB and the read limit is that of Dial.
 	FrameBytes int
@@ -156,6 +163,9 @@ func (c *Client) Close() error {
 //
 // If the relay closes the connection because the keys are too many or too long, the error wraps
 // the [*transport.CloseError]. Unsubscribe from some before calling Receive again.
+//
+// If a private relay refuses the client, the error wraps [transport.ErrUnauthorized]. The relay does
+// so by closing the connection, so an Event with Connected set may come first.
 func (c *Client) Receive(ctx context.Context) (Event, error) {
 	for {
 		conn := c.current()
@@ -176,7 +186,7 @@ func (c *Client) Receive(ctx context.Context) (Event, error) {
 			if c.life.Err() != nil {
 				return Event{}, net.ErrClosed
 			}
-			if refused := keysRefused(err); refused != nil {
+			if refused := refusedForGood(err); refused != nil {
 				return Event{}, refused
 			}
 			if closedFor(err, closeFrameSize) {
@@ -228,7 +238,7 @@ func (c *Client) connect(ctx context.Context) retry.Result {
 	}
 	dialling, cancel := context.WithTimeout(ctx, dialTimeout)
 	stop := context.AfterFunc(c.life, cancel)
-	conn, err := c.config.Dial(dialling)
+	conn, err := c.config.dial(dialling)
 	stop()
 	cancel()
 	if err != nil {
@@ -239,7 +249,7 @@ func (c *Client) connect(ctx context.Context) retry.Result {
 		c.since = time.Now()
 		return retry.Stop(nil)
 	}
-	refused := keysRefused(c.closeReason(ctx, conn))
+	refused := refusedForGood(c.closeReason(ctx, conn))
 	_ = conn.Close(transport.CloseNormal, "")
 	if refused != nil {
 		return retry.Stop(refused)

@@ -95,8 +95,10 @@ type ClientOptions struct {
 	// will reject it.
 	Key *crypto.X25519PrivateKey
 
-	// Token is the credential for a relay whose policy requires one.
-	Token string
+	// Token is the access token for a private relay. For tokens that expire, set TokenSource
+	// instead, which takes precedence and is asked before each connection, and set Reconnect.
+	Token       string
+	TokenSource transport.TokenSource
 
 	// Prove requests a proof of possession of Key. Afterwards, nobody can register the public
 	// key without the private key. A relay without an identity, or over datagrams, ignores the

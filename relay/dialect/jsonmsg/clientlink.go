@@ -55,11 +55,18 @@ func (c *Client) run() {
 func (c *Client) connect() (registered bool, err error) {
 	ctx, cancel := context.WithTimeout(c.life, c.o.RegisterTimeout)
 	defer cancel()
+	token := c.o.Token
+	if c.o.TokenSource != nil {
+		if token, err = c.o.TokenSource.Token(ctx); err != nil {
+			return false, fmt.Errorf("json: cannot get a token: %w", err)
+		}
+	}
 	conn, err := c.dial(ctx)
 	if err != nil {
 		return false, err
 	}
 	l := newClientLink(c, conn)
+	l.token = token
 	return l.run(ctx)
 }
 
@@ -68,6 +75,7 @@ type clientLink struct {
 	c         *Client
 	conn      transport.Conn
 	datagrams bool
+	token     string          // the access token to register with
 	ctx       context.Context // until the connection ends
 	end       context.CancelCauseFunc
 	inTime    func() bool // ends the time limit of registering
@@ -186,7 +194,7 @@ func (l *clientLink) broke(err error) {
 
 // register asks for the address.
 func (l *clientLink) register() error {
-	msg := l.c.registration()
+	msg := l.c.registration(l.token)
 	if l.datagrams {
 		l.session.begin(msg)
 		l.running.Go(l.keep)
@@ -194,7 +202,7 @@ func (l *clientLink) register() error {
 	return l.write(msg)
 }
 
-func (c *Client) registration() []byte {
+func (c *Client) registration(token string) []byte {
 	var fields []string
 	if c.o.Address != "" {
 		fields = append(fields, "addr", c.o.Address)
@@ -202,8 +210,8 @@ func (c *Client) registration() []byte {
 	if c.o.Key != nil {
 		fields = append(fields, "pubkey", c.Key().String())
 	}
-	if c.o.Token != "" {
-		fields = append(fields, "auth", c.o.Token)
+	if token != "" {
+		fields = append(fields, "auth", token)
 	}
 	msg := encode("register", fields...)
 	if c.o.Prove {

@@ -36,6 +36,16 @@ type ClientOptions struct {
 	// name the relay, so anyone who sees them can replay them at another relay for 5 minutes.
 	Legacy bool
 
+	// Token is the access token for a private relay. For tokens that expire, set TokenSource
+	// instead, which takes precedence and is asked before each request. Unless Legacy is set, the
+	// Authorization header holds the signature, so the token is in the query, which proxies may log.
+	Token       string
+	TokenSource transport.TokenSource
+
+	// Header, if not nil, is added to each request. It must not have an Authorization, unless
+	// Legacy is set.
+	Header *http.Header
+
 	// HTTP sends the requests. Redirects are never followed, because a signature covers the
 	// path. If it is nil, http.DefaultTransport is used, which honours HTTP_PROXY,
 	// HTTPS_PROXY and NO_PROXY.
@@ -57,10 +67,11 @@ type ClientOptions struct {
 // context is done. Other refusals are returned as a [*StatusError]. They and untrusted
 // certificates match [transport.ErrRejected]. Each attempt may take one minute, plus the wait
 // of a long poll and a second for every KiB transferred.
-// Errors never contain a URL or a blob.
+// Errors never contain a URL, a token or a blob.
 type Client struct {
 	options ClientOptions
 	http    http.Client
+	header  http.Header
 
 	mu    sync.Mutex
 	relay *crypto.PublicKey // nil: not asked yet
@@ -80,7 +91,7 @@ type Letter struct {
 	ID     string    // for Ack; empty without a lease
 }
 
-// NewClient returns a client, or an error if the URL is invalid or Identity is nil. It
+// NewClient returns a client, or an error if an option is invalid or Identity is nil. It
 // does not contact the relay.
 func NewClient(o *ClientOptions) (*Client, error) {
 	c := &Client{options: *o, relay: o.Relay}
@@ -91,6 +102,9 @@ func NewClient(o *ClientOptions) (*Client, error) {
 		return nil, fmt.Errorf("mailbox: %w: ClientOptions.URL must be http://HOST or https://HOST", transport.ErrInvalidAddress)
 	case o.Identity == nil:
 		return nil, errors.New("mailbox: ClientOptions requires an Identity")
+	}
+	if err := c.setCredentials(o); err != nil {
+		return nil, fmt.Errorf("mailbox: ClientOptions: %w", err)
 	}
 	c.options.URL = strings.TrimSuffix(u.String(), "/")
 	if o.HTTP != nil {

@@ -1,9 +1,7 @@
 package mailbox
 
 import (
-	"bytes"
 	"context"
-	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -32,8 +30,14 @@ func (e *StatusError) Error() string {
 	return fmt.Sprintf("mailbox: the relay answered %d: %q", e.Status, e.Sentence)
 }
 
-// Is reports whether target is [transport.ErrRejected] and the status is not a temporary one.
-func (e *StatusError) Is(target error) bool { return target == transport.ErrRejected && e.lasting() }
+// Is reports whether target is [transport.ErrRejected] and the status is not a temporary one, or
+// [transport.ErrUnauthorized] and the status is 401 or 403.
+func (e *StatusError) Is(target error) bool {
+	if target == transport.ErrUnauthorized {
+		return e.Status == http.StatusUnauthorized || e.Status == http.StatusForbidden
+	}
+	return target == transport.ErrRejected && e.lasting()
+}
 
 // lasting says whether the same request would be refused again.
 func (e *StatusError) lasting() bool {
@@ -179,25 +183,10 @@ func (c *Client) request(ctx context.Context, method, path string, q url.Values,
 		}
 		q = signed
 	}
-	if len(q) > 0 {
-		path += "?" + q.Encode()
+	if c.options.Legacy {
+		return c.newRequest(ctx, method, path, q, body, nil)
 	}
-	r, err := http.NewRequestWithContext(ctx, method, c.options.URL+path, bytes.NewReader(body))
-	if err != nil {
-		return nil, withoutURL(err)
-	}
-	if body == nil {
-		r.Body, r.GetBody, r.ContentLength = nil, nil, 0
-	} else {
-		r.Header.Set("Content-Type", "application/json")
-	}
-	if !c.options.Legacy {
-		stamp, nonce := c.stamp(), make([]byte, nonceSize)
-		_, _ = rand.Read(nonce) // which never fails
-		sig := id.Sign(headerText(*c.relayKey(), method, r.URL.RequestURI(), body, stamp, nonce))
-		r.Header.Set("Authorization", fmt.Sprintf("%skey=%s,ts=%s,nonce=%x,sig=%x", scheme, id, stamp, nonce, sig))
-	}
-	return r, nil
+	return c.newRequest(ctx, method, path, q, body, c.relayKey())
 }
 
 func (c *Client) relayKey() *crypto.PublicKey {
@@ -213,9 +202,18 @@ func (c *Client) learnRelay(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, attemptTime)
 	defer cancel()
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, c.options.URL+"/relay/key", nil)
+	err := c.askForKey(ctx, nil)
+	if errors.Is(err, transport.ErrUnauthorized) {
+		// A private relay also tells a key that it allows. Zeros stand in for the relay's key.
+		err = c.askForKey(ctx, new(crypto.PublicKey))
+	}
+	return err
+}
+
+func (c *Client) askForKey(ctx context.Context, signFor *crypto.PublicKey) error {
+	r, err := c.newRequest(ctx, http.MethodGet, "/relay/key", nil, nil, signFor)
 	if err != nil {
-		return withoutURL(err)
+		return err
 	}
 	return c.roundTrip(r, func(resp *http.Response) error {
 		var answer struct{ Key string }
