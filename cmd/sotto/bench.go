@@ -23,6 +23,8 @@ func (p *program) benchCommand() *cli.Command {
 			p.boolFlag("local", "start a relay in this process and measure that"),
 			p.relayKeyFlag(),
 			p.caFlag(),
+			p.tokenFlag(),
+			p.headerFlag(),
 			p.intFlag("pairs", 4, "`NUMBER` of senders, each with a recipient"),
 			p.intFlag("size", 128, "`SIZE` of the content in each message"),
 			p.durationFlag("duration", 5*time.Second, "`TIME` to send for"),
@@ -71,7 +73,7 @@ func (p *program) parseBench(cmd *cli.Command) (*bench, error) {
 	case isLocal && (cmd.String("ca") != "" || cmd.String("relay-key") != ""):
 		return nil, errors.New("--local cannot be used with --ca or --relay-key")
 	case !isLocal:
-		r, err := parseRemote("URL", cmd.Args().First(), cmd.String("ca"))
+		r, err := p.parsePrivateRemote(cmd, "URL", cmd.Args().First(), false)
 		if err != nil {
 			return nil, err
 		}

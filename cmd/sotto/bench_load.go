@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -118,7 +119,7 @@ func (b *bench) connectAll(ctx context.Context, dial transport.Dialer) (pairs []
 		case err != nil && ctx.Err() != nil:
 			return pairs, errInterrupted
 		case err != nil:
-			return pairs, fmt.Errorf("pair %d of %d: %w", len(pairs)+1, b.pairs, err)
+			return pairs, cmp.Or(b.explainRefusal(err, temporaryKeyRemedy), fmt.Errorf("pair %d of %d: %w", len(pairs)+1, b.pairs, err))
 		}
 		pairs = append(pairs, p)
 	}
@@ -152,7 +153,7 @@ func (b *bench) client(ctx context.Context, dial transport.Dialer) (*brep.Client
 	if err != nil {
 		return nil, crypto.PublicKey{}, err
 	}
-	c, err := brep.Connect(ctx, conn, &brep.ClientOptions{Identity: id, Expect: b.relayKey})
+	c, err := brep.Connect(ctx, conn, &brep.ClientOptions{Identity: id, Expect: b.relayKey, Token: b.token})
 	return c, id.Public(), err
 }
 

@@ -29,6 +29,8 @@ func (p *program) clientFlags() []cli.Flag {
 		p.stringFlag("relay", defaultRelay, "`URL` of the relay: ws://, wss://, tcp:// or tls://"),
 		p.relayKeyFlag(),
 		p.caFlag(),
+		p.tokenFlag(),
+		p.headerFlag(),
 		p.identityFlag(),
 		p.knownRelaysFlag(),
 		p.boolFlag("state", "keep persistent state in a directory next to the identity file; see sotto id --help"),
@@ -62,7 +64,8 @@ type account struct {
 	contacts map[crypto.PublicKey]crypto.X25519Key // from --x25519
 	receiver *receiver                             // nil for a secondary session, which leaves the inbox to recv
 
-	state    string // a directory, or empty; since connect
+	key      crypto.PublicKey // of the identity; since connect
+	state    string           // a directory, or empty; since connect
 	link     link
 	watchdog watchdog // runs only within briefly
 }
@@ -76,7 +79,12 @@ type receiver struct {
 
 // parseAccount reads the flags of an account at a relay, whose URL what names.
 func (p *program) parseAccount(cmd *cli.Command, what, url string) (*account, error) {
-	r, err := parseRemote(what, url, cmd.String("ca"))
+	return p.parseAccountAt(cmd, what, url, false)
+}
+
+// parseAccountAt is parseAccount for a URL that may come from a pairing string.
+func (p *program) parseAccountAt(cmd *cli.Command, what, url string, fromLink bool) (*account, error) {
+	r, err := p.parsePrivateRemote(cmd, what, url, fromLink)
 	if err != nil {
 		return nil, err
 	}
@@ -91,10 +99,11 @@ func (p *program) parseAccount(cmd *cli.Command, what, url string) (*account, er
 // contact's pairing, unless that is nil or --relay is given. viaMesh reports that the two differ.
 func (p *program) parseAccountFor(cmd *cli.Command, pairing *crypto.Pairing) (a *account, viaMesh bool, err error) {
 	relay := cmd.String("relay")
-	if pairing != nil && !cmd.IsSet("relay") {
+	fromLink := pairing != nil && !cmd.IsSet("relay")
+	if fromLink {
 		relay = pairing.URL()
 	}
-	if a, err = p.parseAccount(cmd, "--relay", relay); err != nil {
+	if a, err = p.parseAccountAt(cmd, "--relay", relay, fromLink); err != nil {
 		return nil, false, err
 	}
 	switch {
@@ -163,6 +172,7 @@ func (a *account) connect(ctx context.Context, cancel context.CancelCauseFunc, p
 	if err != nil {
 		return nil, nil, err
 	}
+	a.key = id.Public()
 	if a.known, err = knownRelays(a.known); err != nil {
 		return nil, nil, err
 	}
@@ -228,7 +238,7 @@ func (a *account) trace(cancel context.CancelCauseFunc, persist func(error) bool
 		Disconnected: func(err error, _ time.Duration) {
 			a.link.disconnected(err)
 			switch {
-			case !persist(err):
+			case !persist(err), a.isShutOut(err):
 				cancel(&goneError{err})
 			case errors.Is(err, transport.ErrRejected):
 				a.p.complain("no connection to %s, retrying: %v; %s", a.address, err, rejectedRemedy)
@@ -268,6 +278,12 @@ func (a *account) trace(cancel context.CancelCauseFunc, persist func(error) bool
 			a.p.complain("cannot save state in %s: %v; check the free space and permissions", a.state, err)
 		},
 	}
+}
+
+// isShutOut reports whether an HTTP status 401 or 403 is final. It is not for a client that has got
+// in without credentials before, since it may then come from a captive portal.
+func (a *account) isShutOut(err error) bool {
+	return errors.Is(err, transport.ErrUnauthorized) && (a.link.status().logins == 0 || a.hasToken() || len(a.header) > 0)
 }
 
 // briefly calls do with a client, until there is no progress for timeout. If offline and
@@ -342,5 +358,8 @@ func knownRelays(file string) (string, error) {
 
 // warnUnencrypted is called at most once.
 func (a *account) warnUnencrypted(net.Addr) {
+	if a.hasToken() && a.isWeb() || len(a.header) > 0 {
+		a.p.complain("the token and headers are sent to %s unencrypted; use wss:// to keep them secret", a.address)
+	}
 	a.p.complain("the connection to %s is not encrypted: others on the network can see who writes to whom, and read --clear and --signed messages; use wss:// or tls:// if the relay supports it", a.address)
 }

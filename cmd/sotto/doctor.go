@@ -19,10 +19,13 @@ func (p *program) doctorCommand() *cli.Command {
 		ArgsUsage: "URL",
 		Description: "Checks step by step whether clients can use a relay, using two temporary identities.\n" +
 			"Each result is ok, warn or FAIL, with advice if something is wrong. It leaves nothing\n" +
-			"behind, and does not remember the key of a relay that it sees for the first time.",
+			"behind, and does not remember the key of a relay that it sees for the first time.\n" +
+			"A private relay admits these identities only with a token.",
 		Flags: []cli.Flag{
 			p.relayKeyFlag(),
 			p.caFlag(),
+			p.tokenFlag(),
+			p.headerFlag(),
 			p.knownRelaysFlag(),
 			p.durationFlag("timeout", 10*time.Second, "`TIME` that each check may take"),
 			p.boolFlag("json", "print JSON, one value per line"),
@@ -58,7 +61,7 @@ func (p *program) parseDoctor(cmd *cli.Command) (*examination, error) {
 	if cmd.NArg() != 1 {
 		return nil, errors.New("doctor requires one argument, the URL of a relay")
 	}
-	r, err := parseRemote("URL", cmd.Args().First(), cmd.String("ca"))
+	r, err := p.parsePrivateRemote(cmd, "URL", cmd.Args().First(), false)
 	if err != nil {
 		return nil, err
 	}
@@ -81,6 +84,7 @@ type finding struct {
 }
 
 func (e *examination) report(f finding) {
+	f.Text = maskTokens(f.Text, e.secrets()) // a proxy may repeat the request in its answer
 	e.findings++
 	if f.Status == statusFail {
 		e.failures++

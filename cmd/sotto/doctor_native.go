@@ -111,6 +111,9 @@ func (e *examination) checkCard(ctx context.Context) (status, text, advice strin
 // checkTopic has Ben subscribe to a topic, and Ann publish to it.
 func (e *examination) checkTopic(ctx context.Context) (status, text, advice string) {
 	fail := func(what string, err error) (string, string, string) {
+		if refused, ok := errors.AsType[*client.RefusedError](err); ok && refused.Code == frame.CodeDenied && e.hasToken() {
+			return statusWarn, "the token does not permit topics under doctor/", "no harm if it is limited to other topics"
+		}
 		return unanswered(what, "sotto pub and sub do not work", err)
 	}
 	if err := e.second(ctx); err != nil {

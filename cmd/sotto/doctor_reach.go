@@ -1,12 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/url"
@@ -153,7 +155,11 @@ func (e *examination) request(ctx context.Context, u url.URL, header http.Header
 	if err != nil {
 		return nil, err
 	}
-	r.Header = header
+	maps.Copy(header, e.header)
+	if e.token != "" && header.Get("Authorization") == "" {
+		header.Set("Authorization", "Bearer "+e.token)
+	}
+	r.Header, r.Host = header, cmp.Or(header.Get("Host"), r.Host)
 	web := &http.Client{
 		Transport: &http.Transport{
 			DialContext: func(_ context.Context, _, address string) (net.Conn, error) {

@@ -25,7 +25,7 @@ func (e *examination) logIn(ctx context.Context, id *crypto.Identity) (*patient,
 	if err != nil {
 		return nil, err
 	}
-	return login(ctx, dial, id, expect)
+	return login(transport.WithToken(ctx, e.token), dial, id, expect)
 }
 
 func (e *examination) checkLogin(ctx context.Context) (status, text, advice string) {
@@ -36,7 +36,9 @@ func (e *examination) checkLogin(ctx context.Context) (status, text, advice stri
 	start := time.Now()
 	e.ann, err = e.logIn(ctx, id)
 	var mismatch *handshake.KeyMismatchError
-	switch {
+	switch problem, remedy := e.refusal(err, temporaryKeyRemedy); {
+	case problem != "":
+		return statusFail, "the relay " + problem, remedy
 	case err == nil:
 		return statusOK, fmt.Sprintf("handshake v2 with a fresh key, in %v", since(start)), ""
 	case errors.As(err, &mismatch) && e.relayKey != nil:

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 
+	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/relay/client"
@@ -13,7 +14,7 @@ import (
 	"github.com/sotto-relay/sotto/transport"
 )
 
-const rejectedRemedy = "check the scheme, path and access_token in --relay, and any proxy or --ca; run sotto doctor URL for details"
+const rejectedRemedy = "check the scheme and path in --relay, and any proxy, --token, --header or --ca; run sotto doctor URL for details"
 
 // explain says what err means for the user, and what to do.
 func (a *account) explain(ctx context.Context, err error) error {
@@ -31,6 +32,9 @@ func (a *account) explain(ctx context.Context, err error) error {
 		err = gone.err
 	case errors.Is(cause, context.DeadlineExceeded) && errors.Is(err, context.Canceled):
 		err = cause
+	}
+	if refusal := a.explainRefusal(err, a.keyRemedy()); refusal != nil {
+		return refusal
 	}
 	switch lost := a.link.status().lost; {
 	case errors.As(err, &mismatch) && a.relayKey != nil:
@@ -73,6 +77,14 @@ func (a *account) explain(ctx context.Context, err error) error {
 		return fmt.Errorf("cannot reach the relay at %s: %w; is it running, and is --relay right?", a.address, err)
 	}
 	return err
+}
+
+// keyRemedy says how to get in at a relay that admits only listed keys.
+func (a *account) keyRemedy() string {
+	if a.key == (crypto.PublicKey{}) {
+		return "give --identity the file of a key that the relay allows"
+	}
+	return fmt.Sprintf("ask the relay's operator to allow your key, %v", a.key)
 }
 
 // explainDelivery says why a direct message has failed. Other errors are returned unchanged.

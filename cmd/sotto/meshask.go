@@ -26,6 +26,8 @@ func (p *program) meshCommand() *cli.Command {
 				p.stringFlag("relay", defaultRelay, "`URL` of the relay: ws://, wss://, tcp:// or tls://"),
 				p.relayKeyFlag(),
 				p.caFlag(),
+				p.tokenFlag(),
+				p.headerFlag(),
 				p.knownRelaysFlag(),
 				p.durationFlag("timeout", 20*time.Second, "`TIME` to wait for the relay"),
 				p.boolFlag("json", "print JSON, one value per line"),
@@ -43,6 +45,8 @@ func (p *program) meshCommand() *cli.Command {
 			},
 		}
 	}
+	member := p.stringFlag("identity", "", "`FILE` of the identity to ask with, at a relay that admits only listed keys")
+	member.Sources = cli.ValueSourceChain{} // at an older relay, this login would end a running recv
 	return &cli.Command{
 		Name:  "mesh",
 		Usage: "ask a relay about other relays",
@@ -52,7 +56,7 @@ func (p *program) meshCommand() *cli.Command {
 			verb("peers", "list the relays that a relay is linked with", "",
 				"Lists the key and address of each relay that is currently linked, and of the relay\n"+
 					"itself if it runs with --advertise. Relays that advertise no address are omitted.",
-				(*inquiry).parsePeers),
+				(*inquiry).parsePeers, member),
 			verb("find", "ask where a client is connected", "KEY",
 				"KEY is the client's address, as sotto id prints it. With the relay's own identity\n"+
 					"(serve --identity, or DIR/identity under --data), the relay also searches the other\n"+
@@ -103,6 +107,9 @@ func (q *inquiry) logIn(ctx context.Context, ask func(context.Context, *patient)
 	if err != nil {
 		return err
 	}
+	if q.identity != "" {
+		q.key = id.Public()
+	}
 	dial, err := q.dialer()
 	if err != nil {
 		return err
@@ -112,7 +119,7 @@ func (q *inquiry) logIn(ctx context.Context, ask func(context.Context, *patient)
 		return err
 	}
 	// An older relay delivers mail to every session, and it must not be acknowledged.
-	p, err := loginWith(ctx, dial, &brep.ClientOptions{Identity: id, Expect: expect, Secondary: true, ManualAck: true})
+	p, err := loginWith(ctx, dial, &brep.ClientOptions{Identity: id, Expect: expect, Token: q.token, Secondary: true, ManualAck: true})
 	if err != nil {
 		return err
 	}

@@ -25,8 +25,9 @@ type patient struct {
 	asked  int64 // requests
 }
 
+// login presents the token of ctx, if it has one.
 func login(ctx context.Context, dial transport.Dialer, id *crypto.Identity, expect *crypto.PublicKey) (*patient, error) {
-	return loginWith(ctx, dial, &brep.ClientOptions{Identity: id, Expect: expect})
+	return loginWith(ctx, dial, &brep.ClientOptions{Identity: id, Expect: expect, Token: transport.TokenOf(ctx)})
 }
 
 func loginWith(ctx context.Context, dial transport.Dialer, o *brep.ClientOptions) (*patient, error) {
@@ -129,7 +130,7 @@ func refusal(f *frame.Brep, id [16]byte) error {
 	case frame.TypeReceipt:
 		r, err := frame.DecodeReceipt(f.Payload)
 		if err == nil && r.ID == id && r.Status == frame.ReceiptRefused {
-			err = fmt.Errorf("the relay refused it: %s", r.Reason)
+			err = &client.RefusedError{Code: r.Code, Reason: r.Reason}
 		}
 		return err
 	}

@@ -1,12 +1,14 @@
 package main
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
 	"net/url"
+	"strings"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/input"
@@ -21,6 +23,7 @@ type remote struct {
 	url     *url.URL
 	address string // without what only the relay cares for: its name in trust
 	ca      string // a file with the authorities to believe, or empty
+	pass
 }
 
 // parseRemote reads the URL of a relay, which what names for the user.
@@ -31,6 +34,8 @@ func parseRemote(what, raw, ca string) (*remote, error) {
 		return nil, fmt.Errorf("%s: %w", what, err)
 	case u.Scheme == "udp":
 		return nil, fmt.Errorf("%s: this command cannot use udp://; use ws://, wss://, tcp:// or tls://", what)
+	case strings.Contains(u.Path, "access_token"), u.Query().Has("access_token") && u.Scheme != "ws" && u.Scheme != "wss":
+		return nil, fmt.Errorf("%s has an access_token in the wrong place; give the token with --token or SOTTO_TOKEN", what)
 	case u.Fragment != "":
 		return nil, fmt.Errorf("%s must not contain a #; give the relay's key with --relay-key, and a pairing link as the TO of sotto send", what)
 	}
@@ -75,20 +80,22 @@ func (r *remote) clientConfig(id *crypto.Identity) (*client.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	var o dial.Options
+	o := dial.Options{Token: r.token, Header: r.header}
 	if roots != nil {
 		o.TLS = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
 	}
 	return dial.Config(r.url.String(), id, &o)
 }
 
-// dialer returns the way to the relay.
+// dialer returns the way to the relay. The login must present r.token too.
 func (r *remote) dialer() (transport.Dialer, error) {
 	config, err := r.clientConfig(nil)
 	if err != nil {
 		return nil, err
 	}
-	return config.Dial, nil
+	return func(ctx context.Context) (transport.Conn, error) {
+		return config.Dial(transport.WithToken(ctx, r.token))
+	}, nil
 }
 
 // roots returns the authorities to believe; nil stands for those of the system.
