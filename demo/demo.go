@@ -16,12 +16,13 @@ import (
 	"fmt"
 	"io/fs"
 	"net/http"
+	"path"
 	"slices"
 	"strings"
 	"time"
 )
 
-// Path is where a Handler expects to be.
+// Path is where a Handler expects to be, below any prefix.
 const Path = "/demo/"
 
 //go:embed dist
@@ -32,8 +33,8 @@ var dist embed.FS
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src %s; img-src 'self' data: blob:; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
 
-// Handler serves the page at Path, and is for any number of goroutines. Paths that are
-// not below it are not found.
+// Handler serves the page at Path below any prefix, and is for any number of goroutines. Other
+// paths are not found. All links and redirects are relative, so a proxy may strip the prefix.
 func Handler() http.Handler {
 	h, _ := NewHandler() // only a relay's URL can be invalid
 	return h
@@ -60,9 +61,9 @@ func NewHandler(relays ...string) (http.Handler, error) {
 		policy: fmt.Sprintf(policy, strings.Join(sources, " ")),
 		files:  map[string]file{"relays.json": newFile(list)},
 	}
-	_ = fs.WalkDir(dist, "dist", func(path string, d fs.DirEntry, _ error) error { // what is embedded can be read
-		if content, err := dist.ReadFile(path); err == nil {
-			h.files[strings.TrimPrefix(path, "dist/")] = newFile(content)
+	_ = fs.WalkDir(dist, "dist", func(name string, d fs.DirEntry, _ error) error { // what is embedded can be read
+		if content, err := dist.ReadFile(name); err == nil {
+			h.files[strings.TrimPrefix(name, "dist/")] = newFile(content)
 		}
 		return nil
 	})
@@ -90,16 +91,18 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "method not allowed; use GET or HEAD", http.StatusMethodNotAllowed)
 		return
 	}
-	if r.URL.Path+"/" == Path {
-		http.Redirect(w, r, Path, http.StatusFound)
+	dir, name := path.Split(r.URL.Path)
+	if "/"+name+"/" == Path {
+		w.Header().Set("Content-Type", "text/html; charset=utf-8")
+		w.Header().Set("Location", "."+Path) // http.Redirect would make it absolute
+		w.WriteHeader(http.StatusFound)
 		return
 	}
-	name, below := strings.CutPrefix(r.URL.Path, Path)
 	if name == "" {
 		name = "index.html"
 	}
 	f, ok := h.files[name]
-	if !below || !ok {
+	if !ok || !strings.HasSuffix(dir, Path) {
 		http.NotFound(w, r)
 		return
 	}

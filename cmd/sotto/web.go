@@ -2,12 +2,14 @@ package main
 
 import (
 	"net/http"
+	"path"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/sotto-relay/sotto/demo"
 	"github.com/sotto-relay/sotto/internal/deadline"
+	"github.com/sotto-relay/sotto/internal/httpconn"
 )
 
 // pages are what browsers see on a WebSocket listener.
@@ -16,22 +18,31 @@ type pages struct {
 	demo http.Handler // may be nil
 }
 
-// before returns a handler that serves the pages, and passes all other requests to relay.
+// before returns a handler that serves the pages, and passes all other requests to relay. Like
+// the relay's routes, the pages are found below any prefix.
 func (p pages) before(relay http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		dir, _ := path.Split(r.URL.Path)
 		switch {
-		case r.Header.Get("Upgrade") != "" || r.Method != http.MethodGet && r.Method != http.MethodHead:
+		case httpconn.WantsWebSocket(r) || r.Method != http.MethodGet && r.Method != http.MethodHead:
 			relay.ServeHTTP(w, r)
-		case p.demo != nil && strings.HasPrefix(r.URL.Path+"/", demo.Path):
+		case p.demo != nil && (strings.HasSuffix(dir, demo.Path) || strings.HasSuffix(r.URL.Path+"/", demo.Path)):
 			p.demo.ServeHTTP(&progressWriter{ResponseWriter: w}, r)
-		case r.URL.Path == "/" && p.page != nil:
+		case p.page != nil && isRoot(r.URL.Path):
 			p.page.ServeHTTP(&progressWriter{ResponseWriter: w}, r)
-		case r.URL.Path == "/" && p.demo != nil:
-			http.Redirect(w, r, demo.Path, http.StatusFound)
+		case p.demo != nil && isRoot(r.URL.Path):
+			w.Header().Set("Location", "."+demo.Path) // http.Redirect would make it absolute
+			w.WriteHeader(http.StatusFound)
 		default:
 			relay.ServeHTTP(w, r)
 		}
 	})
+}
+
+// isRoot reports whether a path may be the relay's root below some prefix.
+func isRoot(p string) bool {
+	routes := append(spoken("ws"), "healthz", "readyz")
+	return strings.HasSuffix(p, "/") && !slices.Contains(routes, path.Base(p))
 }
 
 // responseTimeout is how long a response may make no progress.

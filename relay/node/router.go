@@ -4,6 +4,8 @@ import (
 	"net/http"
 	"path"
 	"strings"
+
+	"github.com/sotto-relay/sotto/internal/httpconn"
 )
 
 // A router picks the handler of a request by the end of its path, so it need not know its prefix.
@@ -27,13 +29,13 @@ func (t *router) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case t.dialects[last] != nil:
 		t.dialects[last].ServeHTTP(w, r)
-	case strings.EqualFold(r.Header.Get("Upgrade"), "websocket"):
+	case httpconn.WantsWebSocket(r):
 		t.atRoot.ServeHTTP(w, r)
 	case isRead && (last == "healthz" || last == "readyz"):
 		t.health.ServeHTTP(w, r)
 	case mailboxAt >= 0:
-		t.mailbox.ServeHTTP(w, withPath(r, p[mailboxAt:]))
-	case isRead && p == "/":
+		t.mailbox.ServeHTTP(w, forMailbox(r, p[mailboxAt:]))
+	case isRead && (p == "/" || p == forwardedPrefix(r)+"/"):
 		answer(w, http.StatusOK, "This is a sotto relay: connect with a WebSocket client that speaks "+t.root+".")
 	default:
 		t.atRoot.ServeHTTP(w, r) // which refuses a request that is no upgrade
@@ -48,11 +50,30 @@ func isMountPoint(r *http.Request) bool {
 		strings.Count(r.Pattern, "/") == strings.Count(target, "/")
 }
 
-// withPath returns a copy of r with another path. RequestURI stays as the client sent it, because
-// the mailbox's signatures cover it.
-func withPath(r *http.Request, path string) *http.Request {
+// forMailbox returns a copy of r with the path that the mailbox expects, and with the RequestURI
+// that the client sent and signed.
+func forMailbox(r *http.Request, path string) *http.Request {
 	request, url := *r, *r.URL
 	url.Path, url.RawPath = path, ""
 	request.URL = &url
+	request.RequestURI = strippedPrefix(r) + r.RequestURI
 	return &request
+}
+
+// forwardedPrefix returns the path below which a proxy says that it serves the relay, or "".
+func forwardedPrefix(r *http.Request) string {
+	return strings.TrimSuffix(r.Header.Get("X-Forwarded-Prefix"), "/")
+}
+
+// strippedPrefix returns the forwarded prefix of a request for the mailbox, unless the path still
+// begins with it. The header needs no trust: with a wrong prefix, the signature does not verify.
+func strippedPrefix(r *http.Request) string {
+	prefix := forwardedPrefix(r)
+	target, _, _ := strings.Cut(r.RequestURI, "?")
+	rest, begins := strings.CutPrefix(target, prefix)
+	isPresent := begins && strings.HasPrefix(rest, "/") && strings.Contains(rest, mailboxPath)
+	if isPresent || strings.Contains(prefix, "?") { // part of a signed query must not become the path
+		return ""
+	}
+	return prefix
 }

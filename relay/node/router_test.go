@@ -61,6 +61,22 @@ func TestAnyPrefix(t *testing.T) {
 	}
 }
 
+func TestStrippedPrefix(t *testing.T) {
+	for _, c := range []struct{ header, target, want string }{
+		{"", "/relay/key", ""},
+		{"/sotto", "/relay/key", "/sotto"},
+		{"/sotto/", "/relay/key?a=/sotto/relay/", "/sotto"},
+		{"/sotto", "/sotto/relay/key", ""},
+		{"/api", "/apiary/relay/key", "/api"},
+		{"/relay", "/relay/key", "/relay"},
+		{"/relay", "/relay/relay/key", ""},
+		{"/relay/fetch?a=", "/relay/stream", ""},
+	} {
+		r := &http.Request{RequestURI: c.target, Header: http.Header{"X-Forwarded-Prefix": {c.header}}}
+		assert.Equal(t, c.want, strippedPrefix(r), "%+v", c)
+	}
+}
+
 func TestMailboxOff(t *testing.T) {
 	var log logBuffer
 	base := mount(t, "/sotto/", start(t, Config{Logger: log.logger()}).Handler())
