@@ -13,9 +13,11 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/sotto-relay/sotto/demo"
 	"github.com/sotto-relay/sotto/internal/input"
+	"github.com/sotto-relay/sotto/relay/metrics"
 	"github.com/sotto-relay/sotto/relay/node"
 	"github.com/sotto-relay/sotto/transport/certs"
 )
@@ -28,6 +30,7 @@ type endpoint struct {
 	cert, key    string   // likewise
 	acme         []string // domains
 	cache        string   // for ACME, or empty
+	directory    string   // the URL of an ACME authority; empty means Let's Encrypt
 	samePort     bool     // port 0 stands for the port that the first listener got
 }
 
@@ -44,11 +47,11 @@ func parameters(scheme string) []string {
 	case "ws":
 		return []string{"root", "page"}
 	case "wss":
-		return []string{"root", "page", "cert", "key", "acme", "cache"}
+		return []string{"root", "page", "cert", "key", "acme", "cache", "directory"}
 	case "tcp":
 		return []string{"dialect"}
 	case "tls":
-		return []string{"dialect", "cert", "key", "acme", "cache"}
+		return []string{"dialect", "cert", "key", "acme", "cache", "directory"}
 	case "udp":
 		return []string{}
 	}
@@ -108,6 +111,7 @@ func parseListen(raw, preferred string) (*endpoint, error) {
 		scheme: u.Scheme, host: u.Host, page: query.Get("page"),
 		dialect: input.Word(cmp.Or(query.Get("root"), query.Get("dialect"), preferred)),
 		cert:    query.Get("cert"), key: query.Get("key"), acme: query["acme"], cache: query.Get("cache"),
+		directory: query.Get("directory"),
 	}
 	for _, path := range []*string{&e.page, &e.cert, &e.key, &e.cache} {
 		if holdsState("listen", *path) { // such as an ACME cache in a directory named ~
@@ -132,6 +136,10 @@ func (e *endpoint) checkTLS() error {
 		return errors.New("a certificate needs both ?cert=FILE and &key=FILE; in a shell, put the URL in quotes")
 	case e.cache != "" && !hasACME:
 		return errors.New("?cache= requires ?acme=")
+	case e.directory != "" && e.cache == "":
+		return errors.New("?directory= requires ?acme= and a ?cache= of its own, so that the certificates of different authorities stay apart")
+	case e.directory != "" && !isDirectoryURL(e.directory):
+		return errors.New("?directory= must be the https:// URL of an ACME directory")
 	case e.isTLS() && !hasFiles && !hasACME:
 		return errors.New("TLS needs ?cert=FILE&key=FILE, or ?acme=DOMAIN")
 	}
@@ -141,6 +149,12 @@ func (e *endpoint) checkTLS() error {
 		}
 	}
 	return nil
+}
+
+// isDirectoryURL reports whether raw is an HTTPS URL, or an HTTP URL of a loopback address.
+func isDirectoryURL(raw string) bool {
+	u, err := url.Parse(raw)
+	return err == nil && u.Hostname() != "" && (u.Scheme == "https" || u.Scheme == "http" && net.ParseIP(u.Hostname()).IsLoopback())
 }
 
 // parseNetwork reads a trusted network: a prefix, or one address.
@@ -189,6 +203,7 @@ func (s *service) loadTLS(e *endpoint, h *holdings) (*tls.Config, error) {
 			return nil, err
 		}
 		h.reload = append(h.reload, files.Reload)
+		h.collectors = append(h.collectors, metrics.NewCertificate(e.cert, files.NotAfter))
 		return files.Config(), nil
 	case len(e.acme) > 0:
 		dir := e.cache
@@ -199,9 +214,12 @@ func (s *service) loadTLS(e *endpoint, h *holdings) (*tls.Config, error) {
 			}
 			dir = filepath.Join(cache, "sotto", "acme")
 		}
-		acme, err := certs.NewACME(certs.ACMEOptions{Hosts: e.acme, CacheDir: dir})
+		acme, err := certs.NewACME(certs.ACMEOptions{Hosts: e.acme, CacheDir: dir, DirectoryURL: e.directory, Logger: s.log})
 		if err != nil {
 			return nil, err
+		}
+		for _, host := range e.acme {
+			h.collectors = append(h.collectors, metrics.NewCertificate(host, func() time.Time { return acme.NotAfter(host) }))
 		}
 		if _, port, _ := net.SplitHostPort(e.host); port != "443" {
 			s.log.Warn("the certificate authority connects to port 443; forward that port to this listener", "listener", e)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -9,6 +10,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -51,12 +53,37 @@ func (s *service) openMetrics() (net.Listener, error) {
 	return l, nil
 }
 
+// countLimits adds a metric to c.OnLimit. It names the limits as --limit and the log do.
+func (h *holdings) countLimits(c *node.Config) {
+	collector, hit := metrics.NewLimits()
+	h.collectors = append(h.collectors, collector)
+	var names sync.Map // from limitKey to string; finding a name is too slow for every hit
+	next := c.OnLimit
+	c.OnLimit = func(dialect, limit string) {
+		key := limitKey{dialect, limit}
+		name, ok := names.Load(key)
+		if !ok {
+			name, _ = key.describe()
+			names.Store(key, name)
+		}
+		hit(dialect, name.(string))
+		next(dialect, limit)
+	}
+}
+
 // newMetricsServer returns the server of the operator's listener. Unlike those of
 // the relay it answers until the end of a drain.
 func newMetricsServer(n *node.Node, h *holdings, log *slog.Logger) *http.Server {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(metrics.New(n.Server()), metrics.NewMesh(n.Mesh()), metrics.NewUDP(n.UDPListeners()...),
 		metrics.NewCluster(n.Server()), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	registry.MustRegister(metrics.NewBuild(version()))
+	for _, c := range h.collectors {
+		// Listeners may share a certificate.
+		if err := registry.Register(c); err != nil && !errors.As(err, new(prometheus.AlreadyRegisteredError)) {
+			log.Error("cannot export a metric; please report this as a bug", "err", err)
+		}
+	}
 	if db, ok := h.store.(metrics.Store); ok {
 		registry.MustRegister(metrics.NewStore(db))
 	}

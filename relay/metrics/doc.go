@@ -1,6 +1,6 @@
-// Package metrics shows the counters of a relay.Server, and of its mesh, cluster, store
-// and UDP listeners, to Prometheus. It is the only package that uses the Prometheus
-// client.
+// Package metrics shows the counters of a relay.Server, and of its mesh, cluster, store,
+// UDP listeners, limits, certificates and build, to Prometheus. It is the only package
+// that uses the Prometheus client.
 //
 // The program owns the registry and serves it; a [Collector] starts nothing and
 // is read when the registry is. Two servers in one process go into one registry

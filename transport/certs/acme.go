@@ -1,22 +1,33 @@
 package certs
 
 import (
+	"cmp"
+	"context"
 	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"os"
 	"runtime"
+	"slices"
+	"time"
 
 	"golang.org/x/crypto/acme"
 	"golang.org/x/crypto/acme/autocert"
+	"golang.org/x/net/idna"
 )
 
 // ACME gets certificates from an authority that speaks ACME (RFC 8555), and
 // renews them. It proves that a host is ours with TLS-ALPN-01 (RFC 8737): within
 // a TLS handshake with the listener that the certificate is for, which must be
 // reachable at port 443 of the host. All methods may be called concurrently.
-type ACME struct{ manager *autocert.Manager }
+type ACME struct {
+	manager  *autocert.Manager
+	failures *failureLog
+}
 
 // ACMEOptions are for NewACME.
 type ACMEOptions struct {
@@ -37,6 +48,11 @@ type ACMEOptions struct {
 
 	// HTTPClient is used to talk to it; nil means http.DefaultClient.
 	HTTPClient *http.Client
+
+	// Logger is told at level Error why a certificate cannot be obtained or renewed, at most once
+	// in ten minutes for each kind of cause. Handshakes for other hosts are not logged. If nil,
+	// [slog.Default] is used.
+	Logger *slog.Logger
 }
 
 // NewACME returns an ACME that asks for certificates when they are first wanted.
@@ -55,12 +71,15 @@ func NewACME(o ACMEOptions) (*ACME, error) {
 	if mode := info.Mode().Perm(); mode&0o077 != 0 && runtime.GOOS != "windows" {
 		return nil, fmt.Errorf("certs: %s holds private keys but is accessible to others (mode %#o); set it to 0700", o.CacheDir, mode)
 	}
-	return &ACME{&autocert.Manager{
+	failures := &failureLog{log: cmp.Or(o.Logger, slog.Default()).With("hosts", o.Hosts), logged: make(map[string]time.Time)}
+	client := *cmp.Or(o.HTTPClient, http.DefaultClient)
+	client.Transport = observedTransport{cmp.Or(client.Transport, http.DefaultTransport), failures}
+	return &ACME{failures: failures, manager: &autocert.Manager{
 		Prompt:     autocert.AcceptTOS,
-		Cache:      autocert.DirCache(o.CacheDir),
+		Cache:      observedCache{autocert.DirCache(o.CacheDir), failures},
 		HostPolicy: autocert.HostWhitelist(o.Hosts...),
 		Email:      o.Email,
-		Client:     &acme.Client{DirectoryURL: o.DirectoryURL, HTTPClient: o.HTTPClient, UserAgent: "sotto"},
+		Client:     &acme.Client{DirectoryURL: o.DirectoryURL, HTTPClient: &client, UserAgent: "sotto"},
 	}}, nil
 }
 
@@ -68,7 +87,52 @@ func NewACME(o ACMEOptions) (*ACME, error) {
 // answers the authority's challenges. The first handshake for a host takes as
 // long as the authority does, a few seconds or more.
 func (a *ACME) Config() *tls.Config {
-	c := config(a.manager.GetCertificate)
+	c := config(a.getCertificate)
 	c.NextProtos = append(c.NextProtos, acme.ALPNProto)
 	return c
+}
+
+func (a *ACME) getCertificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+	c, err := a.manager.GetCertificate(hello)
+	host, isOurs := a.ownHost(hello.ServerName)
+	switch {
+	case !isOurs || slices.Equal(hello.SupportedProtos, []string{acme.ALPNProto}):
+		// Anybody can ask for another host, or for the answer to a challenge that does not exist.
+	case err != nil:
+		a.failures.reportEffect(fmt.Errorf("no certificate for %s: %w", host, err))
+	case isOverdue(c.Leaf):
+		a.failures.reportEffect(fmt.Errorf("the certificate for %s expires at %s and has not been renewed yet",
+			host, c.Leaf.NotAfter.Format(time.RFC3339)))
+	}
+	return c, err
+}
+
+// ownHost returns a name as autocert spells it, and whether it is one of the hosts.
+func (a *ACME) ownHost(name string) (host string, ok bool) {
+	host, err := idna.Lookup.ToASCII(name)
+	return host, err == nil && a.manager.HostPolicy(context.Background(), host) == nil
+}
+
+// isOverdue reports whether half of the time for a renewal has passed. Autocert begins when a third
+// of the certificate's life or 30 days remain, whichever is less.
+func isOverdue(leaf *x509.Certificate) bool {
+	return time.Until(leaf.NotAfter) < min(leaf.NotAfter.Sub(leaf.NotBefore)/3, 30*24*time.Hour)/2
+}
+
+// NotAfter returns when the certificate for host in the cache directory expires, or the zero time
+// if there is none. It does not contact the authority.
+func (a *ACME) NotAfter(host string) time.Time {
+	host, ok := a.ownHost(host)
+	if !ok {
+		return time.Time{}
+	}
+	for _, name := range []string{host, host + "+rsa"} { // the second is only for clients without ECDSA
+		data, _ := a.manager.Cache.Get(context.Background(), name)
+		for block, rest := pem.Decode(data); block != nil; block, rest = pem.Decode(rest) {
+			if leaf, err := x509.ParseCertificate(block.Bytes); err == nil {
+				return leaf.NotAfter
+			}
+		}
+	}
+	return time.Time{}
 }

@@ -31,7 +31,7 @@ type FilesOptions struct {
 
 	// Failed, if not nil, is told when files that have changed cannot be used,
 	// once for every change. The certificate before stays in use. It is called
-	// from within a handshake.
+	// from within a handshake or NotAfter.
 	Failed func(error)
 }
 
@@ -61,8 +61,12 @@ func (f *Files) GetCertificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	return f.current.Load(), nil
 }
 
-// NotAfter returns when the certificate in use expires.
-func (f *Files) NotAfter() time.Time { return f.current.Load().Leaf.NotAfter }
+// NotAfter returns when the certificate in use expires. Like a handshake, it first looks for
+// changed files if that is due.
+func (f *Files) NotAfter() time.Time {
+	c, _ := f.GetCertificate(nil)
+	return c.Leaf.NotAfter
+}
 
 // Reload loads the files now, changed or not. If it fails the certificate before
 // stays in use.

@@ -1,0 +1,43 @@
+package main
+
+import (
+	"crypto/tls"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func TestAuthorityRefuses(t *testing.T) {
+	authority := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusForbidden)
+		fmt.Fprint(w, `{"type": "urn:ietf:params:acme:error:caa", "detail": "issuance is forbidden"}`)
+	}))
+	defer authority.Close()
+	listen := "wss://127.0.0.1:0?acme=relay.example&directory=" + authority.URL + "&cache=" + filepath.Join(t.TempDir(), "acme")
+	r := serve(t, "--metrics", "127.0.0.1:0", "--listen", listen)
+	for _, name := range []string{"other.example", "relay.example", "relay.example"} {
+		_, err := tls.Dial("tcp", strings.TrimPrefix(r.url, "wss://"), &tls.Config{ServerName: name})
+		require.Error(t, err)
+	}
+	assert.Regexp(t, "level=ERROR.*relay.example.*issuance is forbidden.*remedy=.*CAA record", r.errOut.String())
+	assert.Equal(t, 1, strings.Count(r.errOut.String(), "level=ERROR"))
+	_, body := request(t, "GET", r.ready.Metrics)
+	assert.Contains(t, body, `sotto_certificate_expiry_timestamp_seconds{certificate="relay.example"} 0`)
+}
+
+func TestInvalidDirectory(t *testing.T) {
+	for query, want := range map[string]string{
+		"directory=https://ca.example/":        "a ?cache= of its own",
+		"cache=c&directory=http://ca.example/": "must be the https:// URL",
+		"cache=c&directory=staging":            "must be the https:// URL",
+	} {
+		_, err := parseListen("wss://:443?acme=relay.example&"+query, "")
+		assert.ErrorContains(t, err, want)
+	}
+}
