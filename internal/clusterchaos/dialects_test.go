@@ -8,7 +8,6 @@ import (
 	"context"
 	"encoding/json"
 	"flag"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
@@ -35,11 +34,18 @@ import (
 
 var testRelease = flag.Bool("release", false, "build the released program from the Git history and test its clients")
 
-// A pair holds the host and port at which each of two clients connects.
+// A pair holds the address at which each of two clients connects: a host and port, or an https URL.
 type pair [2]string
 
+func (p pair) url(i int) string {
+	if strings.HasPrefix(p[i], "https://") {
+		return p[i]
+	}
+	return "http://" + p[i]
+}
+
 func (p pair) dialer(i int, dialect string) transport.Dialer {
-	return ws.Dialer("ws://"+p[i]+"/"+dialect, nil)
+	return ws.Dialer("ws"+strings.TrimPrefix(p.url(i), "http")+"/"+dialect, &ws.DialOptions{TLS: anyCertificate})
 }
 
 // tryDialects has two clients of each dialect talk to each other.
@@ -137,7 +143,7 @@ func tryBlind(ctx context.Context, t *testing.T, at pair) {
 
 func tryMailbox(ctx context.Context, t *testing.T, at pair) {
 	open := func(i int, id *crypto.Identity) *mailbox.Client {
-		c, err := mailbox.NewClient(&mailbox.ClientOptions{URL: "http://" + at[i], Identity: id, HTTP: web})
+		c, err := mailbox.NewClient(&mailbox.ClientOptions{URL: at.url(i), Identity: id, HTTP: web})
 		require.NoError(t, err)
 		return c
 	}
@@ -176,7 +182,9 @@ func TestLiveTrafficWithAndWithoutNATS(t *testing.T) {
 func TestBehindNginx(t *testing.T) {
 	t.Parallel()
 	nodes := startCluster(t, thrice(pgtest.Shared(t).URL()), "--contacts", "open", "--trusted-proxy", "127.0.0.1/32")
-	addr := startNginx(t, nodes)
+	addr := freeport.Address(t)
+	nginx := startNginx(t, deployed(t, "cluster/nginx.conf", "listen 8080", "listen "+addr,
+		"node1:8080", nodes[0].addr, "node2:8080", nodes[1].addr, "node3:8080", nodes[2].addr), "http://"+addr)
 	traffic := startTraffic(t, func(int) transport.Dialer { return ws.Dialer("ws://"+addr, nil) })
 	nodes[0].kill()
 	traffic.awaitProgress()
@@ -186,41 +194,12 @@ func TestBehindNginx(t *testing.T) {
 	nodes[1].signal(syscall.SIGSTOP)
 	for range len(nodes) {
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-		conn, err := ws.Dialer("ws://"+addr, nil)(ctx)
+		conn, err := ws.Dialer("ws://"+addr+"/?access_token="+secretToken, nil)(ctx)
 		cancel()
 		require.NoError(t, err)
 		_ = conn.Close(transport.CloseNormal, "")
 	}
-}
-
-func startNginx(t *testing.T, nodes []*process) (addr string) {
-	path, err := exec.LookPath("nginx")
-	if err != nil {
-		path, err = exec.LookPath("/usr/sbin/nginx")
-	}
-	if err != nil {
-		require.Empty(t, os.Getenv("SOTTO_REQUIRE_TOOLS"), err)
-		t.Skip("nginx is not installed")
-	}
-	config, err := os.ReadFile("../../deploy/cluster/nginx.conf")
-	require.NoError(t, err)
-	dir, addr := t.TempDir(), freeport.Address(t)
-	temporary := "http {\n"
-	for _, kind := range []string{"client_body", "proxy", "fastcgi", "uwsgi", "scgi"} {
-		temporary += kind + "_temp_path " + dir + ";\n"
-	}
-	file := filepath.Join(dir, "nginx.conf")
-	require.NoError(t, os.WriteFile(file, []byte(strings.NewReplacer(
-		"node1:8080", nodes[0].addr, "node2:8080", nodes[1].addr, "node3:8080", nodes[2].addr,
-		"listen 8080", "listen "+addr, "http {\n", temporary,
-	).Replace(string(config))), 0o600))
-
-	nginx := &process{t: t, addr: addr}
-	nginx.cmd = exec.Command(path, "-e", "stderr", "-c", file, "-g", "daemon off; master_process off; pid "+dir+"/pid;")
-	require.NoError(t, nginx.cmd.Start())
-	t.Cleanup(nginx.kill)
-	nginx.awaitReady()
-	return addr
+	require.NotContains(t, nginx.stop(), secretToken)
 }
 
 func TestReleasedClients(t *testing.T) {

@@ -5,6 +5,7 @@ package clusterchaos
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -105,11 +106,15 @@ func (p *process) awaitReady() {
 	eventually(p.t, p.addr+" is ready", func() bool { return p.status("/readyz") == http.StatusOK })
 }
 
-var web = &http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true}}
+var anyCertificate = &tls.Config{InsecureSkipVerify: true}
+
+var web = &http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: anyCertificate}}
 
 // status returns the status of a GET, or zero.
-func (p *process) status(path string) int {
-	response, err := web.Get("http://" + p.addr + path)
+func (p *process) status(path string) int { return status("http://" + p.addr + path) }
+
+func status(url string) int {
+	response, err := web.Get(url)
 	if err != nil {
 		return 0
 	}
