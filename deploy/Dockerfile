@@ -9,8 +9,11 @@ FROM golang:1.26 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
+# .dockerignore admits only sources. Without .git, the version has to be given:
+# docker build --build-arg VERSION=v1.2.3
 COPY . .
-RUN CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags="-s -w" -o /sotto ./cmd/sotto
+ARG VERSION
+RUN CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags="-s -w -X main.release=$VERSION" -o /sotto ./cmd/sotto
 RUN mkdir -p /data/cache
 
 FROM gcr.io/distroless/static-debian12:nonroot

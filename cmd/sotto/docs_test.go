@@ -16,7 +16,8 @@ func TestDocsNameFlags(t *testing.T) {
 	known := map[string]bool{
 		"--help": true, "--version": true,
 		// of Docker, and of COPY in its file
-		"--stop-timeout": true, "--from": true, "--chown": true, "--build": true,
+		"--stop-timeout": true, "--from": true, "--chown": true, "--build": true, "--build-arg": true,
+		"--http2":  true, // of curl
 		"--schema": true, // of pg_dump
 		// of the client in Python
 		"--address": true, "--to": true, "--text": true, "--wait": true, "--tls": true,
