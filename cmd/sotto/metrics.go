@@ -77,7 +77,7 @@ func newMetricsServer(n *node.Node, h *holdings, log *slog.Logger) *http.Server 
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(metrics.New(n.Server()), metrics.NewMesh(n.Mesh()), metrics.NewUDP(n.UDPListeners()...),
 		metrics.NewCluster(n.Server()), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	registry.MustRegister(metrics.NewBuild(version()))
+	registry.MustRegister(metrics.NewBuild(version()), metrics.NewWake(n.Server()))
 	for _, c := range h.collectors {
 		// Listeners may share a certificate.
 		if err := registry.Register(c); err != nil && !errors.As(err, new(prometheus.AlreadyRegisteredError)) {

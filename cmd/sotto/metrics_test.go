@@ -1,13 +1,16 @@
 package main
 
 import (
+	"bytes"
 	"crypto/tls"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -40,4 +43,26 @@ func TestInvalidDirectory(t *testing.T) {
 		_, err := parseListen("wss://:443?acme=relay.example&"+query, "")
 		assert.ErrorContains(t, err, want)
 	}
+}
+
+func TestCertificateExpiryFollowsReload(t *testing.T) {
+	dir := t.TempDir()
+	ready, cert := filepath.Join(dir, "ready"), newCert(t, dir, "relay", time.Hour)
+	relay := process(t, dir, nil, "serve", "--ready", ready, "--metrics", "127.0.0.1:0",
+		"--listen", "wss://127.0.0.1:0"+cert.params(), "--listen", "tls://127.0.0.1:0"+cert.params())
+	require.NoError(t, relay.Start())
+	url := awaitReady(t, ready).Metrics
+	isExported := func() bool {
+		pair, err := tls.LoadX509KeyPair(cert.cert, cert.key)
+		require.NoError(t, err)
+		_, body := request(t, "GET", url)
+		return strings.Contains(body, fmt.Sprintf("_expiry_timestamp_seconds{certificate=%q} %g\n", cert.cert, float64(pair.Leaf.NotAfter.Unix())))
+	}
+	assert.True(t, isExported())
+	newCert(t, dir, "relay", 48*time.Hour)
+	require.NoError(t, relay.Process.Signal(syscall.SIGHUP))
+	assert.Eventually(t, isExported, wait, 10*time.Millisecond)
+	require.NoError(t, relay.Process.Signal(syscall.SIGTERM))
+	require.NoError(t, relay.Wait())
+	assert.NotContains(t, relay.Stderr.(*bytes.Buffer).String(), "level=ERROR")
 }

@@ -1,5 +1,5 @@
 // Package metrics shows the counters of a relay.Server, and of its mesh, cluster, store,
-// UDP listeners, limits, certificates and build, to Prometheus. It is the only package
+// UDP listeners, limits, wake-ups, certificates and build, to Prometheus. It is the only package
 // that uses the Prometheus client.
 //
 // The program owns the registry and serves it; a [Collector] starts nothing and
