@@ -127,6 +127,7 @@ func (p *Port) reportDeparture(a Address) {
 // attached is called when the session has got the address that c asks for.
 func (p *Port) attached(c *Claim, grant Grant) {
 	s := p.server
+	p.x25519Key.Store(provenKey(c))
 	p.login.weak, p.login.acks, p.login.token = c.Weak, c.Acks, c.Token
 	if p.login.secondary = c.Secondary; !c.Secondary {
 		s.waker.Arrived(c.Address)
@@ -142,8 +143,22 @@ func (p *Port) attached(c *Claim, grant Grant) {
 	})
 }
 
+func provenKey(c *Claim) *[32]byte {
+	if c.X25519Key == [32]byte{} {
+		return nil
+	}
+	return new(c.X25519Key)
+}
+
 // claimAgain is Claim for the address that the session has.
 func (p *Port) claimAgain(c *Claim) error {
+	if key := provenKey(c); key != nil {
+		p.x25519Key.Store(key)
+		if r := p.server.bans.check(Credentials{X25519Key: *key}); r != nil {
+			p.End(r)
+			return r
+		}
+	}
 	if c.Token != "" {
 		if err := p.Renew(c.Token); err != nil {
 			return err

@@ -51,6 +51,8 @@ type Port struct {
 	clustered *clustered.Session // nil without a Cluster
 	auth      *authentication    // nil without Server.Authenticate
 
+	x25519Key atomic.Pointer[[32]byte] // that the session has proven, or nil
+
 	ending atomic.Bool
 	muted  atomic.Bool   // replies are dropped until the session is closed; see consultFor
 	ended  chan struct{} // closed when the connection has ended

@@ -138,6 +138,8 @@ func (s *Server) open(c transport.Conn, b *binding) (*Port, error) {
 		p.End(&Refusal{Code: CodeGoingAway})
 	} else if err := p.clusterLost(); err != nil { // just now, before p was in the registry
 		p.loseCluster(err)
+	} else if r := s.bans.check(Credentials{Conn: p.Info()}); r != nil { // likewise
+		p.End(r)
 	}
 	return p, nil
 }

@@ -50,6 +50,7 @@ func (s *service) run(ctx context.Context) (err error) {
 	}
 	limitLog := newLimitLog(s.log)
 	config.OnLimit = limitLog.hit
+	held.countLimits(&config)
 	operators, err := s.openMetrics()
 	if err != nil {
 		return err

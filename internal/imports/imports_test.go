@@ -42,6 +42,8 @@ var allowed = []struct {
 	{[]string{"relay/internal/delivery", "relay/internal/fanout", "relay/internal/membership"}, []string{"relay/internal/sendq"}},
 	{[]string{"relay/internal/clustered"}, []string{"relay/internal/sendq", "relay/internal/delivery", "relay/internal/fanout", "relay/internal/membership", "relay/internal/wake"}},
 	{[]string{"relay/access"}, []string{"relay", "relay/policy", "crypto", "pubsub"}},
+	{[]string{"relay/admin"}, []string{"relay", "inbox", "cluster", "crypto"}},
+	{[]string{"relay/node"}, []string{"relay/admin"}},
 	{[]string{"relay/webhook"}, []string{"relay", "crypto"}},
 	{[]string{"relay/dialect/blind/audit"}, []string{"frame"}},
 	{[]string{"relay/dialect/blind"}, []string{"relay", "frame", "transport", "inbox", "relay/dialect/blind/audit"}},
@@ -131,7 +133,7 @@ func init() {
 	}
 	linked["relay/internal/admit"], linked["relay/internal/delivery"] = linked["relay"], linked["relay"]
 	linked["relay/internal/clustered"], linked["relay/internal/wake"] = linked["relay"], linked["relay"]
-	linked["relay/webhook"] = linked["relay/policy"]
+	linked["relay/webhook"], linked["relay/admin"] = linked["relay/policy"], linked["relay/policy"]
 	linked["relay/access"] = append([]string{"github.com/go-jose/go-jose/v4"}, linked["relay/policy"]...)
 	linked["relay/client/channel"] = linked["relay/client"]
 	linked["relay/client/dial"] = slices.Concat(linked["relay/client"], linked["transport/ws"])

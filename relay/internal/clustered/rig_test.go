@@ -35,6 +35,7 @@ type rig struct {
 	open    func() cluster.Cluster
 	limits  relay.Limits
 	dialect script
+	wake    func(context.Context, relay.Address) error
 }
 
 // everywhere runs a scenario in memory and on PostgreSQL.
@@ -96,7 +97,7 @@ func (c nodeCluster) Join(ctx context.Context) (m cluster.Member, err error) {
 
 func (r *rig) node() *node {
 	n := &node{rig: r, backend: r.open()}
-	n.Server = &relay.Server{Cluster: nodeCluster{n.backend, n}, Limits: r.limits, Logger: quiet}
+	n.Server = &relay.Server{Cluster: nodeCluster{n.backend, n}, Limits: r.limits, Wake: r.wake, Logger: quiet}
 	r.Cleanup(func() { _ = n.Close() })
 	require.NoError(r, n.Ready())
 	return n
