@@ -15,6 +15,7 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/mesh"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/access"
 	"github.com/sotto-relay/sotto/relay/dialect/brep"
 	"github.com/sotto-relay/sotto/relay/dialect/jsonmsg"
 	"github.com/sotto-relay/sotto/relay/dialect/mailbox"
@@ -46,6 +47,7 @@ func TestBadConfig(t *testing.T) {
 		"ByteBurst is 1":                        {Limits: limits("json", relay.DialectLimits{ByteRate: 1, ByteBurst: 1})},
 		"invalid Config.Mesh.Peers[0]":          {Mesh: &mesh.Config{Peers: []mesh.Peer{{Address: "127.0.0.1"}}}},
 		"set Config.Mesh.PrivateAddresses":      {Mesh: &mesh.Config{Peers: []mesh.Peer{{Address: "ws://127.0.0.1:1"}}}},
+		"cannot be combined with an open mesh":  {Access: new(access.Authenticator), Mesh: &mesh.Config{Admission: mesh.Open{}}},
 		"Listeners[0]: the URL must have":       {Listeners: []Listener{{URL: "ws://127.0.0.1:0/path"}}},
 		"Listeners[1]: the URL must have":       {Listeners: []Listener{{URL: "ws://127.0.0.1:0"}, {URL: "127.0.0.1:0"}}},
 		`tcp:// speaks brep, json, not "blind"`: {Listeners: []Listener{{URL: "tcp://127.0.0.1:0", Dialect: "blind"}}},

@@ -4,9 +4,8 @@
 //
 // They decide who may claim an address, which is where a session of a dialect
 // with names logs in. A dialect without names claims none, so these policies let
-// everybody use it: a program that serves one beside them sets Policy.Connect
-// too. What sessions send, publish and join is left to functions of the
-// program's own, put together with these by All.
+// everybody use it; package access closes those entrances too. What sessions send,
+// publish and join is left to functions of the program's own, put together with these by All.
 //
 // It is no store of accounts and issues no tokens; it ends no sessions either: a
 // program that revokes something calls relay.Server.Kick.
