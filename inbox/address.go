@@ -1,6 +1,7 @@
 package inbox
 
 import (
+	"cmp"
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
@@ -16,6 +17,11 @@ func (a Address) Key() (key [32]byte, ok bool) {
 		return key, false
 	}
 	return [32]byte([]byte(a.Name)), true
+}
+
+// Compare orders addresses by realm and then by name, as [cmp.Compare] does.
+func (a Address) Compare(b Address) int {
+	return cmp.Or(cmp.Compare(a.Realm, b.Realm), cmp.Compare(a.Name, b.Name))
 }
 
 // String returns the realm's number and the name, as in 2:"alice". A binary name, such as a key, is

@@ -86,8 +86,9 @@ func entry(rec *Record[kept], data []byte) *Entry {
 }
 
 var (
-	_ Store  = (*Memory)(nil)
-	_ Lister = (*Memory)(nil)
+	_ Store     = (*Memory)(nil)
+	_ Lister    = (*Memory)(nil)
+	_ Inspector = (*Memory)(nil)
 )
 
 // NewMemory returns an empty store. o may be nil. Closing it is optional.

@@ -1,6 +1,10 @@
 package inbox
 
-import "time"
+import (
+	"context"
+	"slices"
+	"time"
+)
 
 // A Recipient summarizes one inbox for an operator, including expired messages that have not been purged.
 type Recipient struct {
@@ -17,4 +21,60 @@ type Message struct {
 	Bytes   int // of data
 	Stored  time.Time
 	Expires time.Time // zero: never
+}
+
+// An Inspector is a Store that can describe its contents to an operator. Both methods include leased
+// entries, and expired ones that have not been purged.
+type Inspector interface {
+	// Recipients lists all recipients, in order of their addresses.
+	Recipients(ctx context.Context) ([]Recipient, error)
+
+	// Messages lists a recipient's messages, oldest first.
+	Messages(ctx context.Context, to Address) ([]Message, error)
+}
+
+// Recipients implements [Inspector].
+func (m *Memory) Recipients(ctx context.Context) ([]Recipient, error) {
+	addresses, err := m.Addressees(ctx)
+	if err != nil {
+		return nil, err
+	}
+	slices.SortFunc(addresses, Address.Compare)
+	list := make([]Recipient, 0, len(addresses))
+	for _, to := range addresses {
+		s, err := m.lock(ctx, to)
+		if err != nil {
+			return nil, err
+		}
+		if r := s.Summarize(to, func(k kept) time.Time { return k.stored }); r.Messages > 0 {
+			list = append(list, r)
+		}
+		s.mu.Unlock()
+	}
+	return list, nil
+}
+
+// Messages implements [Inspector].
+func (m *Memory) Messages(ctx context.Context, to Address) (list []Message, err error) {
+	s, err := m.lock(ctx, to)
+	if err != nil {
+		return nil, err
+	}
+	defer s.mu.Unlock()
+	for rec := range s.Of(to) {
+		list = append(list, Message{Seq: rec.Seq, From: rec.From(), Bytes: rec.Size, Stored: rec.Value.stored, Expires: rec.Value.expires})
+	}
+	return list, nil
+}
+
+// Summarize describes the inbox of a recipient. stored returns the time at which a record was stored.
+func (x *Index[V]) Summarize(to Address, stored func(V) time.Time) Recipient {
+	r := Recipient{Address: to}
+	for rec := range x.Of(to) {
+		if r.Messages++; r.Messages == 1 {
+			r.Oldest = stored(rec.Value)
+		}
+		r.Bytes += int64(rec.Size)
+	}
+	return r
 }

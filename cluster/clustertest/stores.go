@@ -101,6 +101,22 @@ func fenced[T any](ctx context.Context, n *Node, closed *bool, seq iter.Seq2[T, 
 	}
 }
 
+func (s *store) Recipients(ctx context.Context) (list []inbox.Recipient, err error) {
+	err = s.node.do(ctx, &s.closed, func() error {
+		list, err = s.node.db.inbox.Recipients(ctx)
+		return err
+	})
+	return list, err
+}
+
+func (s *store) Messages(ctx context.Context, to inbox.Address) (list []inbox.Message, err error) {
+	err = s.node.do(ctx, &s.closed, func() error {
+		list, err = s.node.db.inbox.Messages(ctx, to)
+		return err
+	})
+	return list, err
+}
+
 func (s *store) Delete(ctx context.Context, to inbox.Address, seqs ...uint64) (n int, err error) {
 	err = s.node.do(ctx, &s.closed, func() error {
 		if n, err = s.node.db.inbox.Delete(ctx, to, seqs...); err == nil {

@@ -1,7 +1,6 @@
 package postgres
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -40,10 +39,18 @@ func (db *DB) Recipients(ctx context.Context) ([]inbox.Recipient, error) {
 			break
 		}
 	}
-	slices.SortFunc(all, func(a, b inbox.Recipient) int { // the keys of long names are in no order
-		return cmp.Or(cmp.Compare(a.Address.Realm, b.Address.Realm), cmp.Compare(a.Address.Name, b.Address.Name))
-	})
+	slices.SortFunc(all, func(a, b inbox.Recipient) int { return a.Address.Compare(b.Address) }) // the keys of long names are in no order
 	return all, nil
+}
+
+// Recipients implements [inbox.Inspector].
+func (st store) Recipients(ctx context.Context) ([]inbox.Recipient, error) {
+	return st.db.Recipients(ctx)
+}
+
+// Messages implements [inbox.Inspector].
+func (st store) Messages(ctx context.Context, to inbox.Address) ([]inbox.Message, error) {
+	return st.db.Messages(ctx, to)
 }
 
 // Addressees implements [inbox.Lister].

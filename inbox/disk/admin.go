@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -27,19 +28,18 @@ func (db *DB) Recipients(ctx context.Context) ([]Recipient, error) {
 		return nil, err
 	}
 	db.mu.Lock()
-	defer db.mu.Unlock()
+	addresses := db.index.Addressees()
+	db.mu.Unlock()
+	slices.SortFunc(addresses, inbox.Address.Compare)
 	var list []Recipient
-	for rec := range db.index.All() {
-		if n := len(list); n == 0 || list[n-1].Address != rec.To() {
-			list = append(list, Recipient{Address: rec.To(), Oldest: rec.Value.stored.time()})
+	for _, to := range addresses {
+		db.mu.Lock() // for one inbox at a time, because a relay may be using the store
+		r := db.index.Summarize(to, func(k kept) time.Time { return k.stored.time() })
+		db.mu.Unlock()
+		if r.Messages > 0 {
+			list = append(list, r)
 		}
-		r := &list[len(list)-1]
-		r.Messages++
-		r.Bytes += int64(rec.Size)
 	}
-	slices.SortFunc(list, func(a, b Recipient) int {
-		return cmp.Or(cmp.Compare(a.Address.Realm, b.Address.Realm), cmp.Compare(a.Address.Name, b.Address.Name))
-	})
 	return list, nil
 }
 

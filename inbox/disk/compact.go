@@ -74,14 +74,8 @@ func (db *DB) Compact(ctx context.Context) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(db.ctx, cancel)()
-	flushed, err := db.pebble.AsyncFlush() // or the tables would not tell what was deleted
-	if err != nil {
+	if err := db.flush(ctx); err != nil { // or the tables would not tell what was deleted
 		return err
-	}
-	select {
-	case <-flushed:
-	case <-ctx.Done():
-		return ctx.Err()
 	}
 	cuts, err := db.cuts()
 	for i := 0; err == nil && i+1 < len(cuts); i++ {
@@ -94,6 +88,20 @@ func (db *DB) Compact(ctx context.Context) (err error) {
 		}
 	}
 	return err
+}
+
+// flush waits until all changes so far are in tables.
+func (db *DB) flush(ctx context.Context) error {
+	flushed, err := db.pebble.AsyncFlush()
+	if err != nil {
+		return err
+	}
+	select {
+	case <-flushed:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 // cleaned waits until little is left of the tables that were rewritten. Pebble removes

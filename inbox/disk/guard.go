@@ -29,8 +29,9 @@ type guard struct {
 	vfs.FS
 	fail    func(error) // is told of failures; must not block
 	dark    atomic.Bool
-	end     chan struct{} // closed when it goes dark
-	patient atomic.Bool   // waits for room, else fails at once
+	end     chan struct{}                // closed when it goes dark
+	patient atomic.Bool                  // waits for room, else fails at once
+	backup  atomic.Pointer[backupTarget] // is not guarded; nil unless a backup is running
 
 	mu      sync.Mutex
 	keep    bool          // defer removals until letGo
@@ -60,6 +61,9 @@ func isTable(name string) bool { return strings.HasSuffix(name, ".sst") }
 // try calls f, which changes the file of a name, until that has an outcome that
 // Pebble may see. When the guard is dark it calls nothing.
 func (g *guard) try(name string, f func() error) error {
+	if g.backup.Load().contains(name) {
+		return f()
+	}
 	waits := false
 	defer func() {
 		if waits {
@@ -155,6 +159,12 @@ func (g *guard) waits() (waits bool, stuck <-chan struct{}) {
 
 // file wraps what open returns.
 func (g *guard) file(name string, open func() (vfs.File, error)) (f vfs.File, err error) {
+	if t := g.backup.Load(); t.contains(name) {
+		if err := t.ctx.Err(); err != nil {
+			return nil, err
+		}
+		return open()
+	}
 	err = g.try(name, func() (err error) {
 		f, err = open()
 		return err
@@ -171,8 +181,8 @@ func (g *guard) file(name string, open func() (vfs.File, error)) (f vfs.File, er
 // Create, and all that follows, are those of vfs.FS.
 func (g *guard) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	f, err := g.file(name, func() (vfs.File, error) { return g.FS.Create(name, c) })
-	if err == nil {
-		f.(*guardedFile).nameless = true
+	if f, ok := f.(*guardedFile); ok {
+		f.nameless = true
 	}
 	return f, err
 }

@@ -19,6 +19,9 @@ const (
 	holderName = "HOLDER"
 )
 
+// ErrInUse matches the error of [Open] for a store that is already open.
+var ErrInUse = errors.New("inbox store is in use")
+
 // A lock keeps other processes, and other DBs of this one, away from a directory.
 // The system lets go of it when the process ends, however it ends; who holds it
 // stands in a file beside it.
@@ -55,7 +58,7 @@ func lockError(fsys vfs.FS, dir string, err error) error {
 			advice: "use a local disk", err: err}
 	}
 	return &openError{path: dir, what: "is in use by " + readHolder(fsys, dir),
-		advice: "end that process first, or use another directory"}
+		advice: "end that process first, or use another directory", inUse: true}
 }
 
 func readHolder(fsys vfs.FS, dir string) string {

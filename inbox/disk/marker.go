@@ -22,7 +22,7 @@ import (
 //	sotto store
 //	version 1
 //	id <32 hex digits, also in db>
-//	state new | ready | rescue <name>
+//	state new | ready | rescue <name> | backup
 //
 // The marker is written before db is made, with new, so that a crash between the
 // two is no damage; a directory with one of the two alone is.
@@ -37,6 +37,7 @@ const (
 	stateNew    = "new"     // what is in db may be thrown away
 	stateReady  = "ready"   // nothing may
 	stateRescue = "rescue " // and a name: as new, and what is there is to be brought over
+	stateBackup = "backup"  // db is an incomplete copy of another store
 )
 
 type marker struct {
@@ -82,6 +83,9 @@ func readMarker(fsys vfs.FS, dir string) (m marker, err error) {
 	if raw, err := hex.DecodeString(m.id); err != nil || len(raw) != 16 {
 		return m, damaged
 	}
+	if m.state == stateBackup {
+		return m, &openError{path: dir, what: "is a backup that was not completed", advice: "use another backup"}
+	}
 	if m.state != stateNew && m.state != stateReady && !strings.HasPrefix(m.state, stateRescue) {
 		return m, damaged
 	}
@@ -93,6 +97,7 @@ func readMarker(fsys vfs.FS, dir string) (m marker, err error) {
 type openError struct {
 	path, what, advice string
 	damaged            bool // Quarantine helps
+	inUse              bool
 	err                error
 }
 
@@ -109,6 +114,8 @@ func (e *openError) Error() string {
 }
 
 func (e *openError) Unwrap() error { return e.err }
+
+func (e *openError) Is(target error) bool { return e.inUse && target == ErrInUse }
 
 func unwritable(path string, err error) error {
 	e := &openError{path: path, what: "cannot be written", advice: "give this user write permission", err: err}

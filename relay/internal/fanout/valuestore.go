@@ -1,6 +1,7 @@
 package fanout
 
 import (
+	"context"
 	"encoding/binary"
 	"strings"
 	"sync"
@@ -83,7 +84,45 @@ type valueStore struct {
 
 	mu      sync.Mutex
 	dirty   map[msg.Address]struct{}
-	writing bool // the goroutine is running
+	writing bool        // the goroutine is running
+	next    *writeRound // for those who wait for the topics that are dirty now; nil if nobody does
+}
+
+// A writeRound is one attempt to write all dirty topics.
+type writeRound struct {
+	done chan struct{}
+	err  error // set before done is closed
+}
+
+// finish reports the result of r, which may be nil.
+func (r *writeRound) finish(err error) {
+	if r != nil {
+		r.err = err
+		close(r.done)
+	}
+}
+
+// Sync waits until the State has every change to a retained value that was made before the call.
+func (t *Topics) Sync(ctx context.Context) error {
+	s := t.retained.store
+	if s == nil {
+		return nil
+	}
+	s.mu.Lock()
+	if s.writing && s.next == nil {
+		s.next = &writeRound{done: make(chan struct{})}
+	}
+	round := s.next
+	s.mu.Unlock()
+	if round == nil {
+		return nil
+	}
+	select {
+	case <-round.done:
+		return round.err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 // hasRoomFor reports whether a change to the topic can be remembered. It cannot if the State has
@@ -112,19 +151,25 @@ func (s *valueStore) markDirty(topic msg.Address) {
 	}
 }
 
-func (s *valueStore) takeDirty() map[msg.Address]struct{} {
+func (s *valueStore) takeDirty() (map[msg.Address]struct{}, *writeRound) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	topics := s.dirty
-	s.dirty, s.writing = nil, len(topics) > 0
-	return topics
+	topics, round := s.dirty, s.next
+	s.dirty, s.next, s.writing = nil, nil, len(topics) > 0
+	return topics, round
 }
 
 // run writes until nothing is dirty. Failed writes are retried, but only once during shutdown.
 func (s *valueStore) run() {
-	for topics := s.takeDirty(); len(topics) > 0; topics = s.takeDirty() {
+	for {
+		topics, round := s.takeDirty()
+		if len(topics) == 0 {
+			round.finish(nil)
+			return
+		}
 		lastAttempt := s.config.Tasks.IsClosed()
 		failed, err := s.writeAll(topics)
+		round.finish(err)
 		if err == nil {
 			continue
 		}
