@@ -1,11 +1,211 @@
 package relay
 
-// bans holds the addresses and networks that may not use a server. Its zero value is empty.
-type bans struct{}
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/statelock"
+	"github.com/sotto-relay/sotto/relay/internal/admit"
+	"github.com/sotto-relay/sotto/relay/internal/membership"
+)
+
+const (
+	maxBans     = 10_000
+	maxBanName  = 4096 // bytes
+	bansToSweep = 16   // expired bans that each new one deletes
+)
+
+// A Ban keeps an address or a network out of a relay. It has either Address or Source.
+type Ban struct {
+	// Address may not log in. A key in RealmBrep or RealmMailbox is banned from both.
+	Address Address `json:",omitzero"`
+
+	// Source may not connect. An IPv6 prefix is widened to at least /64; see [Source].
+	Source netip.Prefix `json:",omitzero"`
+
+	// Alias and X25519Key, if not zero, are banned with Address. They are for the address and the key
+	// that the same user has in the json dialect.
+	Alias     Address  `json:",omitzero"`
+	X25519Key [32]byte `json:",omitzero"`
+
+	Since time.Time // set by Server.Ban
+	Until time.Time `json:",omitzero"` // zero means until it is lifted
+}
+
+// record returns b in the form in which it is stored.
+func (b Ban) record() (*admit.Ban, error) {
+	b.Address, b.Source = bannedAs(canonical(b.Address)), unmapped(b.Source).Masked()
+	if b.Source.Bits() > 64 {
+		b.Source, _ = b.Source.Addr().Prefix(64)
+	}
+	switch {
+	case b.Source.IsValid() == (b.Address.Name != ""):
+		return nil, errors.New("relay: a ban needs either an address or a source")
+	case len(b.Address.Name) > maxBanName || len(b.Alias.Name) > maxBanName:
+		return nil, fmt.Errorf("relay: the name in a ban must not exceed %d bytes", maxBanName)
+	}
+	return (*admit.Ban)(&b), nil
+}
+
+// bannedAs returns the address under which a is banned.
+func bannedAs(a Address) Address {
+	if a.Realm == RealmMailbox {
+		a.Realm = RealmBrep
+	}
+	return a
+}
+
+// Ban records b in the State, in place of any earlier ban of the same address or source, and returns it
+// as recorded. New connections, logins and mailbox requests are then refused with CodeDenied, in a
+// cluster on every node. Existing sessions are not ended; package admin does both. A server holds up
+// to 10,000 bans.
+func (s *Server) Ban(ctx context.Context, b Ban) (Ban, error) {
+	b.Since = time.Now()
+	record, err := b.record()
+	if err != nil {
+		return Ban{}, err
+	}
+	err = s.changeBans(ctx, func(ctx context.Context, table *admit.Bans) error {
+		expired := slices.DeleteFunc(table.All(), func(old *admit.Ban) bool { return old.Active(b.Since) })
+		for _, old := range expired[:min(len(expired), bansToSweep)] {
+			if err := s.writeBan(ctx, old.Key(), nil); err != nil {
+				return err
+			}
+		}
+		if table.Get(record.Key()) == nil && table.Len() >= maxBans {
+			return fmt.Errorf("relay: there are already %d bans; lift some, or ban a whole network instead", maxBans)
+		}
+		return s.writeBan(ctx, record.Key(), record.Record())
+	})
+	return Ban(*record), err
+}
+
+// Unban lifts the ban of exactly b.Address or b.Source, and reports whether there was one.
+func (s *Server) Unban(ctx context.Context, b Ban) (lifted bool, err error) {
+	record, err := b.record()
+	if err != nil {
+		return false, err
+	}
+	err = s.changeBans(ctx, func(ctx context.Context, table *admit.Bans) error {
+		old := table.Get(record.Key())
+		if old == nil {
+			return nil
+		}
+		lifted = old.Active(time.Now())
+		return s.writeBan(ctx, record.Key(), nil)
+	})
+	return lifted && err == nil, err
+}
+
+// Bans returns the bans that are in force, oldest first.
+func (s *Server) Bans() (all []Ban, err error) {
+	if err := s.Ready(); err != nil {
+		return nil, err
+	}
+	for _, b := range s.admission.Bans().All() {
+		if b.Active(time.Now()) {
+			all = append(all, Ban(*b))
+		}
+	}
+	slices.SortFunc(all, func(a, b Ban) int {
+		return cmp.Or(a.Since.Compare(b.Since), a.Address.Compare(b.Address), a.Source.Compare(b.Source))
+	})
+	return all, nil
+}
+
+// changeBans calls change with the current bans, while no other node or goroutine changes them.
+func (s *Server) changeBans(ctx context.Context, change func(context.Context, *admit.Bans) error) error {
+	if err := s.begin(); err != nil {
+		return err
+	}
+	defer s.tasks.End()
+	return s.bans.changing.Do(ctx, s.State, admit.BanBucket, "", func(ctx context.Context) error {
+		parts, err := s.clusterParts()
+		if parts != nil {
+			err = parts.Membership.Bus.Sync() // for the change of the lock's previous holder
+		}
+		if err != nil {
+			return err
+		}
+		return change(context.WithoutCancel(ctx), s.admission.Bans()) // or the State and its copy could differ
+	})
+}
+
+// writeBan changes the State and the server's copy of it. A nil record deletes the ban.
+func (s *Server) writeBan(ctx context.Context, key string, record []byte) (err error) {
+	if record == nil {
+		err = s.State.Delete(ctx, admit.BanBucket, key)
+	} else {
+		err = s.State.Put(ctx, admit.BanBucket, key, record)
+	}
+	if err != nil {
+		return fmt.Errorf("relay: cannot save the bans: %w", err)
+	}
+	if s.node == nil { // otherwise the watch does this
+		s.applyBan(s.admission.Bans(), inbox.Item{Key: key, Value: record}, record == nil)
+		s.router.SignalWatchers()
+	}
+	return nil
+}
+
+// bans keeps the admission's copy of the bans equal to the State, and checks peers against it.
+type bans struct {
+	server   *Server
+	changing statelock.Locks
+}
 
 // start is called once the server's other parts have been built.
-func (b *bans) start(*Server) {}
+func (b *bans) start(s *Server) {
+	if b.server = s; s.node != nil {
+		return // see WatchBans
+	}
+	for item, err := range s.State.Range(s.ctx, admit.BanBucket, "") {
+		if err != nil {
+			s.log.Error("cannot read the bans from the state store; some may not be in force until a restart", "err", err)
+			return
+		}
+		s.applyBan(s.admission.Bans(), item, false)
+	}
+}
+
+// WatchBans loads the bans for a new membership, and follows their changes.
+func (e *clusterEvents) WatchBans(ctx context.Context, m *membership.Membership) error {
+	s, table := (*Server)(e), new(admit.Bans)
+	var loaded atomic.Bool
+	err := m.Watches.Watch(ctx, admit.BanBucket, func(item inbox.Item, deleted bool) {
+		if s.applyBan(table, item, deleted); loaded.Load() && !deleted {
+			m.Go(s.router.SignalWatchers) // so that the mailbox's streams check again
+		}
+	})
+	if err == nil {
+		loaded.Store(true)
+		s.admission.SetBans(table)
+	}
+	return err
+}
+
+func (s *Server) applyBan(table *admit.Bans, item inbox.Item, deleted bool) {
+	if err := table.Apply(item, deleted); err != nil {
+		s.log.Error("ignoring a stored ban", "err", err)
+	}
+}
 
 // check returns the refusal for a peer with these credentials, or nil. It is called for each claim,
 // before and after the session gets its address, and for each mailbox request, also while that waits.
-func (b *bans) check(Credentials) *Refusal { return nil }
+func (b *bans) check(c Credentials) *Refusal {
+	table := b.server.admission.Bans()
+	if table.Len() == 0 {
+		return nil
+	}
+	if table.HasAddress(bannedAs(c.Address)) || table.HasX25519Key(c.X25519Key) || table.HasSource(Source(c.Conn.Remote)) {
+		return admit.Banned()
+	}
+	return nil
+}

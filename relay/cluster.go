@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sotto-relay/sotto/cluster"
 	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/relay/internal/clustered"
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
@@ -44,8 +45,9 @@ func unavailable(cause error) *Refusal {
 // ClusterStats holds the counters of a server's part in its Cluster.
 type ClusterStats struct {
 	Joined      bool
-	Losses      uint64 // times the server has lost its membership
-	PendingPuts int    // messages that wait for their commit
+	Node        cluster.NodeID // zero unless Joined
+	Losses      uint64         // times the server has lost its membership
+	PendingPuts int            // messages that wait for their commit
 
 	PublishedBytes uint64 // to all nodes
 	SentBytes      uint64 // to single nodes: ephemeral messages, channel frames and copies
@@ -64,7 +66,7 @@ func (s *Server) ClusterStats() ClusterStats {
 		PublishedBytes: t.PublishedBytes.Load(), SentBytes: t.SentBytes.Load(), ReceivedBytes: t.ReceivedBytes.Load(),
 	}
 	if parts, err := s.clusterParts(); err == nil {
-		stats.Joined, stats.PendingPuts = true, parts.Mail.Pending()
+		stats.Joined, stats.Node, stats.PendingPuts = true, parts.Membership.ID(), parts.Mail.Pending()
 	}
 	return stats
 }
@@ -123,7 +125,7 @@ func (e *clusterEvents) OfferToEndpoint(endpoint Endpoint, m *Message, f *sendq.
 }
 
 func (e *clusterEvents) Kick(k *clustered.Kick) {
-	(*Server)(e).kickHere(Match{Address: k.Address, Source: k.Source}, &k.Why)
+	(*Server)(e).kickHere(Match{Address: k.Address, Source: k.Source}.fits, &k.Why)
 }
 
 func (e *clusterEvents) broadcast(a Address, n Notice) {

@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"net/netip"
@@ -15,6 +16,8 @@ type SessionInfo struct {
 	Address Address // zero until the session has claimed one
 	Waiting int     // bytes in its outbox
 	Subject string  // of its Permit
+
+	X25519Key [32]byte // as in Credentials
 }
 
 // Sessions iterates over the current sessions in unspecified order. No lock is held while
@@ -22,11 +25,15 @@ type SessionInfo struct {
 func (s *Server) Sessions() iter.Seq[SessionInfo] {
 	return func(yield func(SessionInfo) bool) {
 		for _, p := range s.conns.list() {
-			if !yield(SessionInfo{ConnInfo: p.Info(), Address: p.Address(), Waiting: p.queue.Status().Bytes, Subject: p.auth.current().Subject}) {
+			if !yield(p.sessionInfo()) {
 				return
 			}
 		}
 	}
+}
+
+func (p *Port) sessionInfo() SessionInfo {
+	return SessionInfo{ConnInfo: p.Info(), Address: p.Address(), Waiting: p.queue.Status().Bytes, Subject: p.auth.current().Subject}
 }
 
 // A Match selects the sessions that match all of its non-zero fields. The zero Match selects
@@ -58,9 +65,7 @@ const kickGrace = 50 * time.Millisecond
 // In a cluster, the other nodes end their matching sessions shortly afterwards, unless who.Conn is
 // set. Those are not counted.
 func (s *Server) Kick(who Match, why *Refusal) int {
-	if why == nil {
-		why = &Refusal{Code: CodeDenied}
-	}
+	why = cmp.Or(why, &Refusal{Code: CodeDenied})
 	who.Address, who.Source = canonical(who.Address), unmapped(who.Source)
 	if s.Cluster != nil && who.Conn == 0 {
 		s.init()
@@ -68,15 +73,21 @@ func (s *Server) Kick(who Match, why *Refusal) int {
 			_ = parts.Kicks.Broadcast(&clustered.Kick{Address: who.Address, Source: who.Source, Why: *why})
 		}
 	}
-	return s.kickHere(who, why)
+	return s.kickHere(who.fits, why)
 }
 
-func (s *Server) kickHere(who Match, why *Refusal) int {
+// KickFunc is like [Server.Kick] for the sessions for which selected returns true. In a cluster, it
+// affects only this node.
+func (s *Server) KickFunc(selected func(SessionInfo) bool, why *Refusal) int {
+	return s.kickHere(func(p *Port) bool { return selected(p.sessionInfo()) }, cmp.Or(why, &Refusal{Code: CodeDenied}))
+}
+
+func (s *Server) kickHere(selected func(*Port) bool, why *Refusal) int {
 	var kicked []*Port
 	ctx, cancel := context.WithTimeout(context.Background(), kickGrace)
 	defer cancel()
 	for _, p := range s.conns.list() {
-		if who.fits(p) {
+		if selected(p) {
 			kicked = append(kicked, p)
 			go p.closeWithin(ctx, why)
 		}

@@ -3,22 +3,16 @@ package main
 import (
 	"cmp"
 	"context"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
-	"text/tabwriter"
-	"time"
 
 	"github.com/urfave/cli/v3"
 
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/inbox/disk"
-	"github.com/sotto-relay/sotto/internal/input"
-	"github.com/sotto-relay/sotto/relay"
 )
 
 // inboxCommand looks after the store of a stopped relay, or of a cluster. The contents of messages
@@ -34,9 +28,9 @@ func (p *program) inboxCommand() *cli.Command {
 	group := &cli.Command{
 		Name:  "inbox",
 		Usage: "inspect and maintain the store of a stopped relay, or of a cluster",
-		Description: "DIR is the directory given to serve --data; no relay may be running on it. TO is a\n" +
-			"recipient as ls prints it: brep:KEY, json:ADDRESS or mailbox:KEY. The contents of\n" +
-			"messages are never shown.\n\n" +
+		Description: "DIR is the directory given to serve --data; while a relay runs on it, use sotto admin\n" +
+			"inbox. TO is a recipient as ls prints it: brep:KEY, json:ADDRESS or mailbox:KEY. The\n" +
+			"contents of messages are never shown.\n\n" +
 			"ls, show and purge take --cluster URL in place of DIR, also while its nodes run.",
 		Action: runGroup,
 	}
@@ -62,7 +56,7 @@ func (v inboxVerb) command(p *program) *cli.Command {
 	return &cli.Command{
 		Name: v.name, Usage: v.usage, ArgsUsage: v.arguments(), Flags: flags,
 		Action: func(ctx context.Context, cmd *cli.Command) error {
-			s := &storeAdmin{program: p, asJSON: cmd.Bool("json"), cluster: parseDatabase(cmd)}
+			s := &storeAdmin{report: report{p.stdout, cmd.Bool("json")}, cluster: parseDatabase(cmd)}
 			if err := v.parse(s, cmd.Args().Slice()); err != nil {
 				return usage(ctx, cmd, err, true)
 			}
@@ -102,11 +96,10 @@ func (v inboxVerb) parse(s *storeAdmin, args []string) error {
 
 // A storeAdmin answers an operator.
 type storeAdmin struct {
-	*program
+	report
 	data    string // the directory, unless there is a cluster
 	cluster clustering
 	to      *inbox.Address // nil: none was named
-	asJSON  bool
 
 	db   adminStore
 	disk *disk.DB // db, unless there is a cluster
@@ -114,9 +107,8 @@ type storeAdmin struct {
 
 // An adminStore is a *disk.DB or a *postgres.DB.
 type adminStore interface {
+	inbox.Inspector
 	Inbox() inbox.Store
-	Recipients(context.Context) ([]disk.Recipient, error)
-	Messages(context.Context, inbox.Address) ([]disk.Message, error)
 	Remove(context.Context, inbox.Address) (int, error)
 	Close() error
 }
@@ -129,6 +121,9 @@ func (s *storeAdmin) open(ctx context.Context) (err error) {
 		return err
 	}
 	s.disk, err = openStore(s.data)
+	if errors.Is(err, disk.ErrInUse) {
+		return fmt.Errorf("%w; while the relay runs, use sotto admin inbox", err)
+	}
 	s.db = s.disk
 	return err
 }
@@ -145,47 +140,12 @@ func openStore(data string) (*disk.DB, error) {
 	return disk.Open(dir, &disk.Options{Existing: true})
 }
 
-// print writes v as JSON, or in words.
-func (s *storeAdmin) print(v any, words string) error {
-	if s.asJSON {
-		return writeJSON(s.stdout, v)
-	}
-	_, err := fmt.Fprintln(s.stdout, words)
-	return err
-}
-
-// table writes rows for people, or each of them as JSON.
-func table[T any](s *storeAdmin, head string, rows []T, row func(T) (asJSON any, asText string)) error {
-	w := tabwriter.NewWriter(s.stdout, 0, 0, 2, ' ', 0)
-	if !s.asJSON {
-		fmt.Fprintln(w, head)
-	}
-	for _, r := range rows {
-		asJSON, asText := row(r)
-		if !s.asJSON {
-			fmt.Fprintln(w, asText)
-		} else if err := writeJSON(s.stdout, asJSON); err != nil {
-			return err
-		}
-	}
-	return w.Flush()
-}
-
 func (s *storeAdmin) list(ctx context.Context) error {
 	all, err := s.db.Recipients(ctx)
 	if err != nil {
 		return err
 	}
-	type row struct {
-		To       string    `json:"to"`
-		Messages int       `json:"messages"`
-		Bytes    int64     `json:"bytes"`
-		Oldest   time.Time `json:"oldest"`
-	}
-	return table(s, "TO\tMESSAGES\tBYTES\tOLDEST", all, func(r disk.Recipient) (any, string) {
-		to := showAddress(r.Address)
-		return row{to, r.Messages, r.Bytes, r.Oldest.UTC()}, fmt.Sprintf("%s\t%d\t%d\t%s", printable(to), r.Messages, r.Bytes, stamp(r.Oldest))
-	})
+	return s.recipients(all)
 }
 
 func (s *storeAdmin) show(ctx context.Context) error {
@@ -193,22 +153,7 @@ func (s *storeAdmin) show(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	type row struct {
-		Number  uint64     `json:"number"`
-		From    string     `json:"from"`
-		Bytes   int        `json:"bytes"`
-		Stored  time.Time  `json:"stored"`
-		Expires *time.Time `json:"expires,omitempty"`
-	}
-	return table(s, "NUMBER\tFROM\tBYTES\tSTORED\tEXPIRES", all, func(m disk.Message) (any, string) {
-		r := row{Number: m.Seq, From: showAddress(m.From), Bytes: m.Bytes, Stored: m.Stored.UTC()}
-		expires := "never"
-		if !m.Expires.IsZero() {
-			utc := m.Expires.UTC()
-			r.Expires, expires = &utc, stamp(utc)
-		}
-		return r, fmt.Sprintf("%d\t%s\t%d\t%s\t%s", m.Seq, printable(r.From), m.Bytes, stamp(m.Stored), expires)
-	})
+	return s.messages(all)
 }
 
 func (s *storeAdmin) purge(ctx context.Context) error {
@@ -216,9 +161,7 @@ func (s *storeAdmin) purge(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return s.print(struct {
-		Deleted int `json:"deleted"`
-	}{deleted}, fmt.Sprintf("%d messages deleted", deleted))
+	return s.deleted(deleted)
 }
 
 // remove deletes the messages of the recipient, or without TO all expired messages.
@@ -254,46 +197,3 @@ func (s *storeAdmin) check(ctx context.Context) error {
 	}
 	return err
 }
-
-// A namedRealm has inboxes.
-type namedRealm struct {
-	realm relay.Realm
-	name  string
-	isKey bool // shown in hex
-}
-
-var realms = [...]namedRealm{
-	{relay.RealmBrep, "brep", true},
-	{relay.RealmJSON, "json", false},
-	{relay.RealmMailbox, "mailbox", true},
-}
-
-func showAddress(a inbox.Address) string {
-	for _, r := range realms {
-		if r.realm == a.Realm && r.isKey {
-			return r.name + ":" + hex.EncodeToString([]byte(a.Name))
-		} else if r.realm == a.Realm {
-			return r.name + ":" + a.Name
-		}
-	}
-	return fmt.Sprintf("%d:%x", a.Realm, a.Name)
-}
-
-func parseAddress(text string) (inbox.Address, error) {
-	realm, name, _ := strings.Cut(text, ":")
-	i := slices.IndexFunc(realms[:], func(r namedRealm) bool { return r.name == input.Word(realm) })
-	if i < 0 || name == "" {
-		return inbox.Address{}, fmt.Errorf("invalid recipient %q: expected brep:KEY, json:ADDRESS or mailbox:KEY", text)
-	}
-	a := inbox.Address{Realm: realms[i].realm, Name: name}
-	if realms[i].isKey {
-		key, err := input.Key(name)
-		if err != nil {
-			return a, fmt.Errorf("invalid %s key: %w", realm, err)
-		}
-		a.Name = string(key[:])
-	}
-	return a, nil
-}
-
-func stamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }

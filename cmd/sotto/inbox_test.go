@@ -53,9 +53,10 @@ func TestInbox(t *testing.T) {
 		{"check " + empty, "is not a store; check that", exitFailed},
 		{"check " + empty, "is not a store; check that", exitFailed}, // still
 		{"ls DIR", hexKey + `  2         12     `, 0},
-		{"ls DIR", `json:b\x1bob `, 0},
+		{"ls DIR", `json:"b\x1bob" `, 0},
 		{"ls DIR --json", `{"to":"` + hexKey + `","messages":2,"bytes":12,"oldest":"`, 0},
 		{"show DIR json:b\x1bob", "json:alice  11     ", 0},
+		{`show DIR json:"b\x1bob"`, "json:alice  11     ", 0},
 		{"show DIR " + hexKey + " --json", `{"number":2,"from":"` + hexKey + `","bytes":6,"stored":"`, 0},
 		{"purge", "inbox purge requires DIR [TO]", exitUsage},
 		{"purge DIR json:a json:b", "inbox purge requires DIR [TO]", exitUsage},
@@ -92,6 +93,7 @@ func TestInboxInUse(t *testing.T) {
 	got := sotto(t, "inbox", "ls", data)
 	assert.Equal(t, exitFailed, got.code)
 	assert.Contains(t, got.errOut, data)
+	assert.Contains(t, got.errOut, "use sotto admin inbox")
 	assert.Zero(t, r.end())
 	assert.Zero(t, sotto(t, "inbox", "ls", data).code)
 }

@@ -2,6 +2,7 @@
 // and a client of one.
 //
 //	sotto serve              relays on ws://127.0.0.1:8080, from memory
+//	sotto admin VERB         inspects, manages and backs up a relay that is running
 //	sotto inbox VERB DIR     looks after the store of a relay that is stopped
 //	sotto cluster VERB       inspects a cluster, or moves a relay into one
 //	sotto id                 shows your address, which it makes first if need be
@@ -124,21 +125,25 @@ func (p *program) command() *cli.Command {
 		OnUsageError:    usage,
 		Action:          runGroup,
 		Commands: []*cli.Command{
-			p.serveCommand(), p.inboxCommand(), p.clusterCommand(), p.idCommand(),
+			p.serveCommand(), p.adminCommand(), p.inboxCommand(), p.clusterCommand(), p.idCommand(),
 			p.sendCommand(), p.recvCommand(), p.blockCommand(), p.unblockCommand(),
 			p.pubCommand(), p.subCommand(), p.chatCommand(),
 			p.exposeCommand(), p.connectCommand(),
 			p.meshCommand(), p.doctorCommand(), p.benchCommand(),
 		},
 	}
-	for _, cmd := range root.Commands {
-		for _, c := range append([]*cli.Command{cmd}, cmd.Commands...) {
-			c.OnUsageError = usage
-			c.Before = p.printWarnings
-			c.CommandNotFound = helpAnyway
-		}
-	}
+	p.prepare(root.Commands)
 	return root
+}
+
+// prepare sets what all commands have in common, at any depth.
+func (p *program) prepare(commands []*cli.Command) {
+	for _, cmd := range commands {
+		cmd.OnUsageError = usage
+		cmd.Before = p.printWarnings
+		cmd.CommandNotFound = helpAnyway
+		p.prepare(cmd.Commands)
+	}
 }
 
 // helpAnyway shows the help of a command that --help was given to behind an

@@ -12,6 +12,7 @@ import (
 
 	"github.com/sotto-relay/sotto/mesh"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/admin"
 	"github.com/sotto-relay/sotto/transport/udp"
 )
 
@@ -26,6 +27,8 @@ type Node struct {
 	mailbox      *mailboxRoute
 	handler      http.Handler
 	listeners    []*listener
+	admin        *admin.Admin
+	adminSocket  *admin.Socket // nil if there is none
 	reloaders    []func() error
 	drainTimeout time.Duration
 	log          *slog.Logger
@@ -45,18 +48,25 @@ func New(c Config) (*Node, error) {
 	if err := cmp.Or(conflict, c.check()); err != nil {
 		return nil, fmt.Errorf("node: %w", err)
 	}
+	adminSocket, err := openAdminSocket(&c)
+	if err != nil {
+		return nil, err
+	}
 	listeners, err := openListeners(&c)
 	if err != nil {
+		adminSocket.Close()
 		return nil, err
 	}
 	c.derive(listeners)
 	c.warnOfUnknownDialects()
 
-	n := &Node{listeners: listeners, drainTimeout: c.DrainTimeout, log: c.Logger}
+	n := &Node{listeners: listeners, adminSocket: adminSocket, drainTimeout: c.DrainTimeout, log: c.Logger}
+	limitHits := countLimitHits(&c)
 	n.srv, n.mesh = newServer(&c)
 	n.reloaders = reloaders(&c, n.srv)
 	if err := prepareState(&c, n.srv); err != nil {
 		closeListeners(listeners)
+		adminSocket.Close()
 		return nil, err
 	}
 	n.alive, n.end = context.WithCancelCause(context.Background())
@@ -69,6 +79,7 @@ func New(c Config) (*Node, error) {
 	for _, l := range listeners {
 		n.start("the listener "+l.String(), e.prepare(l))
 	}
+	n.startAdmin(&c, limitHits)
 	return n, nil
 }
 
@@ -164,6 +175,7 @@ func (n *Node) Shutdown(ctx context.Context) error {
 	closeListeners(n.listeners)
 	n.endRequests(ctx)
 	err := n.srv.Shutdown(ctx)
+	n.adminSocket.Close() // last, so that the operator can watch the drain
 	n.tasks.Wait()
 	n.end(nil)
 	return err

@@ -7,6 +7,7 @@ package admit
 import (
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/sotto-relay/sotto/relay/msg"
@@ -30,6 +31,7 @@ func Blocked() *msg.Refusal { return &msg.Refusal{Code: msg.CodeDenied, Reason: 
 // for concurrent use.
 type Controller struct {
 	maxUnready int
+	bans       atomic.Pointer[Bans]
 
 	mu      sync.Mutex
 	unready int
@@ -39,8 +41,16 @@ type Controller struct {
 
 // NewController returns a Controller that allows maxUnready connections that have not logged in.
 func NewController(maxUnready int) *Controller {
-	return &Controller{maxUnready: maxUnready, blocked: make(map[netip.Prefix]time.Time), gates: make(map[string]*Gate)}
+	c := &Controller{maxUnready: maxUnready, blocked: make(map[netip.Prefix]time.Time), gates: make(map[string]*Gate)}
+	c.SetBans(new(Bans))
+	return c
 }
+
+// Bans returns the bans that Check applies.
+func (c *Controller) Bans() *Bans { return c.bans.Load() }
+
+// SetBans replaces them.
+func (c *Controller) SetBans(bans *Bans) { c.bans.Store(bans) }
 
 // Gate returns the gate with the given name. The limits of the first call apply.
 func (c *Controller) Gate(name string, perSource int, perSecond float64) *Gate {
@@ -54,6 +64,9 @@ func (c *Controller) Gate(name string, perSource int, perSecond float64) *Gate {
 
 // Check returns the reason for rejecting a connection from source, or nil.
 func (c *Controller) Check(source netip.Prefix, now time.Time) *Rejection {
+	if c.Bans().HasSource(source) {
+		return &Rejection{Refusal: *Banned()}
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for prefix, until := range c.blocked {

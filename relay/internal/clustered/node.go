@@ -64,12 +64,16 @@ type Server interface {
 
 	// Kick ends the selected local sessions.
 	Kick(*Kick)
+
+	// WatchBans loads the bans, and follows their changes until the membership ends.
+	WatchBans(context.Context, *membership.Membership) error
 }
 
 // A Node keeps a server in its cluster. It is safe for concurrent use.
 type Node struct {
 	Traffic membership.Traffic
-	Losses  atomic.Uint64 // memberships that have ended against the node's will
+	Losses  atomic.Uint64                       // memberships that have ended against the node's will
+	Answer  atomic.Pointer[func([]byte) []byte] // see membership.Config
 
 	config  Config
 	parts   atomic.Pointer[Parts] // of the latest membership; nil before the first
@@ -148,12 +152,9 @@ func (n *Node) join() *Parts {
 		n.joinFailed(err)
 		return nil
 	}
-	p := newParts(&n.config, member, &n.Traffic)
+	p := newParts(&n.config, member, &n.Traffic, n.answer)
 	// Events wait in the meantime, so the changes that these reads miss are applied afterwards.
-	if err = p.Topics.load(); err == nil {
-		err = p.Aliases.load(n.ctx)
-	}
-	if err != nil {
+	if err := n.load(p); err != nil {
 		member.Leave()
 		n.joinFailed(err)
 		return nil
@@ -161,6 +162,27 @@ func (n *Node) join() *Parts {
 	n.failures = 0
 	n.parts.Store(p)
 	return p
+}
+
+// load reads what the parts need before the first session.
+func (n *Node) load(p *Parts) error {
+	if err := p.Topics.load(); err != nil {
+		return err
+	}
+	if err := p.Aliases.load(n.ctx); err != nil {
+		return err
+	}
+	if err := p.Membership.Surveys.Enroll(); err != nil {
+		return err
+	}
+	return n.config.Server.WatchBans(n.ctx, p.Membership)
+}
+
+func (n *Node) answer(question []byte) []byte {
+	if answer := n.Answer.Load(); answer != nil {
+		return (*answer)(question)
+	}
+	return nil
 }
 
 // joinFailed records err. It logs the first failure of a series, and then about one a minute.

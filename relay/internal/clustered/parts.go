@@ -42,10 +42,11 @@ type Parts struct {
 	wakeMarks  *wake.LocalMarks
 }
 
-func newParts(config *Config, member cluster.Member, traffic *membership.Traffic) *Parts {
+func newParts(config *Config, member cluster.Member, traffic *membership.Traffic, answer func([]byte) []byte) *Parts {
 	p := new(Parts)
 	p.Membership = membership.New(membership.Config{
 		Member: member, State: config.Cluster.State(), Traffic: traffic, Log: config.Log, Ended: config.Server.EndSessions,
+		Answer: answer,
 	})
 	e := &env{Config: config, membership: p.Membership, bus: p.Membership.Bus, sets: p.Membership.Sets, self: member.ID()}
 	p.Locations = newLocations(e)

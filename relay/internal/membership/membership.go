@@ -1,6 +1,6 @@
 // Package membership builds the relay's tools for coordination on one cluster.Member: a batching
-// [Bus], [Sets] that are refreshed when they change, [Locks], and [Watches] of State buckets. It
-// knows nothing about sessions. All of it lasts for one membership, so a node that joins again has
+// [Bus], [Sets] that are refreshed when they change, [Locks], [Watches] of State buckets, and [Surveys].
+// It knows nothing about sessions. All of it lasts for one membership, so a node that joins again has
 // nothing to forget.
 package membership
 
@@ -27,6 +27,9 @@ type Config struct {
 	// Ended is called once when the membership ends, before any caller is given an error that
 	// results from that. It must not block or call Err.
 	Ended func(cause error)
+
+	// Answer, if not nil, answers the questions of Surveys.
+	Answer func(question []byte) []byte
 }
 
 // A Membership is safe for concurrent use.
@@ -35,6 +38,7 @@ type Membership struct {
 	Sets    *Sets
 	Locks   *Locks
 	Watches *Watches
+	Surveys *Surveys
 
 	config  Config
 	tasks   *tasks.Group // closed when the membership has ended
@@ -49,6 +53,7 @@ func New(config Config) *Membership {
 	m.Sets = newSets(m)
 	m.Locks = newLocks(m)
 	m.Watches = newWatches(m)
+	m.Surveys = newSurveys(m)
 	return m
 }
 

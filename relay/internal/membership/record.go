@@ -39,6 +39,9 @@ const (
 	KindMatched  Kind = 12 // a waiting session has been matched
 	KindKick     Kind = 13 // sessions must be ended
 	KindWakeMark Kind = 14 // a recipient has been woken, or has logged in since
+
+	kindQuestion Kind = 15 // see Surveys
+	kindAnswer   Kind = 16
 )
 
 // A Record is one message on the bus.

@@ -15,6 +15,7 @@ const (
 	SetGroup   cluster.Kind = 2 // a row for each node with members
 	SetVisible cluster.Kind = 3 // a row for each node on which the address is visible
 	SetGame    cluster.Kind = 4 // a row for each waiting session
+	setNodes   cluster.Kind = 5 // a row for each node
 )
 
 // maxRefreshers limits the goroutines of Sets.Later. The database answers their reads in batches.

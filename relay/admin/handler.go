@@ -1,0 +1,73 @@
+package admin
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+	"path/filepath"
+	"time"
+
+	"github.com/sotto-relay/sotto/relay"
+)
+
+// Each operation is a POST to /v1/NAME with its argument in JSON. The response is the result in JSON with
+// status 200, or the text of an error with status 422.
+const (
+	pathPrefix      = "/v1/"
+	maxRequestBytes = 64 << 10
+)
+
+type banRequest struct {
+	Target   Target
+	Duration time.Duration
+}
+
+// handler serves the operations to a [Client]. It authenticates nobody.
+func (a *Admin) handler() http.Handler {
+	mux := http.NewServeMux()
+	route(mux, "sessions", a.Sessions)
+	route(mux, "kick", a.Kick)
+	route(mux, "ban", func(ctx context.Context, r banRequest) (Banned, error) { return a.Ban(ctx, r.Target, r.Duration) })
+	route(mux, "unban", a.Unban)
+	route(mux, "bans", func(ctx context.Context, _ struct{}) ([]relay.Ban, error) { return a.Bans(ctx) })
+	route(mux, "inboxes", a.Inboxes)
+	route(mux, "messages", a.Messages)
+	route(mux, "purge", a.Purge)
+	route(mux, "sample", func(ctx context.Context, _ struct{}) (Sample, error) { return a.Sample(ctx) })
+	route(mux, "backup", func(ctx context.Context, dir []byte) (struct{}, error) { // a path need not be UTF-8
+		if !filepath.IsAbs(string(dir)) {
+			return struct{}{}, errors.New("the backup directory must be an absolute path")
+		}
+		return struct{}{}, a.Backup(ctx, string(dir))
+	})
+	return mux
+}
+
+func route[In, Out any](mux *http.ServeMux, name string, operation func(context.Context, In) (Out, error)) {
+	mux.HandleFunc("POST "+pathPrefix+name, func(w http.ResponseWriter, r *http.Request) {
+		var in In
+		body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxRequestBytes))
+		if err == nil {
+			decoder := json.NewDecoder(bytes.NewReader(body))
+			decoder.DisallowUnknownFields() // ignoring a newer client's condition could select too much
+			err = decoder.Decode(&in)
+		}
+		if err != nil {
+			http.Error(w, "invalid request: "+err.Error(), http.StatusBadRequest)
+			return
+		}
+		out, err := operation(r.Context(), in)
+		if err == nil {
+			body, err = json.Marshal(out)
+		}
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusUnprocessableEntity)
+			return
+		}
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = w.Write(body)
+	})
+}

@@ -1,0 +1,14 @@
+//go:build !unix
+
+package admin
+
+import (
+	"errors"
+	"net"
+)
+
+const maxSocketPath = 107
+
+func listenPrivately(string) (net.Listener, error) {
+	return nil, errors.New("this system cannot restrict a socket to its owner; run the relay without one")
+}

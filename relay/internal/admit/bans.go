@@ -1,0 +1,196 @@
+package admit
+
+import (
+	"encoding/binary"
+	"errors"
+	"maps"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/relay/msg"
+)
+
+// A Ban has the fields of relay.Ban.
+type Ban struct {
+	Address   msg.Address
+	Source    netip.Prefix
+	Alias     msg.Address
+	X25519Key [32]byte
+	Since     time.Time
+	Until     time.Time
+}
+
+// Active reports whether the ban has not expired.
+func (b *Ban) Active(now time.Time) bool { return b.Until.IsZero() || now.Before(b.Until) }
+
+// In the State, a ban has one of these keys, and a record with times in Unix milliseconds. An until of
+// zero means never, and an empty name that there is no alias.
+//
+//	'a' | realm u8 | name
+//	's' | prefix in CIDR notation
+//
+//	version 1 | since i64 | until i64 | X25519 key 32 | alias realm u8 | alias name
+const (
+	BanBucket = "bans"
+
+	banVersion    = 1
+	banHeaderSize = 50
+)
+
+var errBanRecord = errors.New("the record of a ban is damaged, or from a later version")
+
+// Key returns the key of the ban in the State.
+func (b *Ban) Key() string {
+	if b.Source.IsValid() {
+		return "s" + b.Source.String()
+	}
+	return string([]byte{'a', byte(b.Address.Realm)}) + b.Address.Name
+}
+
+// Record returns the value of the ban in the State.
+func (b *Ban) Record() []byte {
+	var until int64
+	if !b.Until.IsZero() {
+		until = b.Until.UnixMilli()
+	}
+	record := binary.BigEndian.AppendUint64([]byte{banVersion}, uint64(b.Since.UnixMilli()))
+	record = binary.BigEndian.AppendUint64(record, uint64(until))
+	record = append(record, b.X25519Key[:]...)
+	return append(append(record, byte(b.Alias.Realm)), b.Alias.Name...)
+}
+
+func decodeBan(key string, record []byte) (*Ban, error) {
+	if len(key) < 3 || len(record) < banHeaderSize || record[0] != banVersion {
+		return nil, errBanRecord
+	}
+	b := &Ban{
+		Since:     time.UnixMilli(int64(binary.BigEndian.Uint64(record[1:]))).UTC(),
+		Alias:     msg.Address{Realm: msg.Realm(record[49]), Name: string(record[banHeaderSize:])},
+		X25519Key: [32]byte(record[17:]),
+	}
+	if until := int64(binary.BigEndian.Uint64(record[9:])); until != 0 {
+		b.Until = time.UnixMilli(until).UTC()
+	}
+	if key[0] == 'a' {
+		b.Address = msg.Address{Realm: msg.Realm(key[1]), Name: key[2:]}
+	} else if source, err := netip.ParsePrefix(key[1:]); err == nil {
+		b.Source = source.Masked()
+	}
+	if b.Key() != key {
+		return nil, errBanRecord
+	}
+	return b, nil
+}
+
+// A target is one thing that a ban keeps out. Only one field is set.
+type target struct {
+	address msg.Address
+	source  netip.Prefix
+	x25519  [32]byte
+}
+
+func (b *Ban) targets() []target {
+	all := []target{{address: b.Address}, {source: b.Source}, {address: b.Alias}, {x25519: b.X25519Key}}
+	return slices.DeleteFunc(all, func(t target) bool { return t == target{} })
+}
+
+// Banned returns the refusal for a peer that is banned.
+func Banned() *msg.Refusal {
+	return &msg.Refusal{Code: msg.CodeDenied, Reason: "banned by the operator"}
+}
+
+// Bans is a copy of the bans in a State, indexed for the checks of connections and logins. It is safe
+// for concurrent use, and its zero value is empty.
+type Bans struct {
+	mu       sync.RWMutex
+	byKey    map[string]*Ban
+	byTarget map[target][]*Ban // an alias can have a ban of its own, so there may be several
+}
+
+// Apply records a change to BanBucket. After an error, nothing has changed.
+func (t *Bans) Apply(item inbox.Item, deleted bool) (err error) {
+	var b *Ban
+	if !deleted {
+		if b, err = decodeBan(item.Key, item.Value); err != nil {
+			return err
+		}
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if old := t.byKey[item.Key]; old != nil {
+		t.remove(old)
+	}
+	if b != nil {
+		t.add(b)
+	}
+	return nil
+}
+
+func (t *Bans) add(b *Ban) {
+	if t.byKey == nil {
+		t.byKey, t.byTarget = make(map[string]*Ban), make(map[target][]*Ban)
+	}
+	t.byKey[b.Key()] = b
+	for _, who := range b.targets() {
+		t.byTarget[who] = append(t.byTarget[who], b)
+	}
+}
+
+func (t *Bans) remove(b *Ban) {
+	delete(t.byKey, b.Key())
+	for _, who := range b.targets() {
+		t.byTarget[who] = slices.DeleteFunc(t.byTarget[who], func(other *Ban) bool { return other == b })
+		if len(t.byTarget[who]) == 0 {
+			delete(t.byTarget, who)
+		}
+	}
+}
+
+// Len returns the number of bans, including expired ones.
+func (t *Bans) Len() int {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return len(t.byKey)
+}
+
+// Get returns the ban with a key, or nil. It may have expired, and must not be modified.
+func (t *Bans) Get(key string) *Ban {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return t.byKey[key]
+}
+
+// All returns the bans in no order, including expired ones. They must not be modified.
+func (t *Bans) All() []*Ban {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return slices.Collect(maps.Values(t.byKey))
+}
+
+// HasAddress reports whether an address is banned.
+func (t *Bans) HasAddress(a msg.Address) bool { return t.has(target{address: a}) }
+
+// HasX25519Key reports whether a json client's key is banned.
+func (t *Bans) HasX25519Key(key [32]byte) bool { return t.has(target{x25519: key}) }
+
+// HasSource reports whether a source lies within a banned prefix.
+func (t *Bans) HasSource(source netip.Prefix) bool {
+	if t.Len() == 0 {
+		return false
+	}
+	for bits := range source.Bits() + 1 {
+		if prefix, _ := source.Addr().Prefix(bits); t.has(target{source: prefix}) {
+			return true
+		}
+	}
+	return false
+}
+
+func (t *Bans) has(who target) bool {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return slices.ContainsFunc(t.byTarget[who], func(b *Ban) bool { return b.Active(time.Now()) })
+}
