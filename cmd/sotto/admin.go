@@ -24,11 +24,11 @@ const targetHelp = "WHO is a key or pairing string, json:NAME, an IP address or 
 
 // adminCommand manages a running relay through its admin socket.
 func (p *program) adminCommand() *cli.Command {
-	common := []cli.Flag{ // shared, so that they may stand before or after the verb
-		p.stringFlag("admin", "", "the socket `FILE` that the relay was given as serve --admin"),
-		p.boolFlag("json", "print JSON, one object per line"),
-		p.durationFlag("timeout", 30*time.Second, "give up if the relay has not answered after this `TIME`; a backup may take longer"),
-	}
+	socket := p.stringFlag("admin", "", "the socket `FILE` that the relay was given as serve --admin")
+	asJSON := p.boolFlag("json", "print JSON, one object per line")
+	limit := p.durationFlag("timeout", 30*time.Second, "give up if the relay has not answered after this `TIME`; a backup may take longer")
+	socket.Local, asJSON.Local, limit.Local = true, true, true // or the help would list them at each level
+	common := []cli.Flag{socket, asJSON, limit}                // shared, so that they may stand before or after the verb
 	verb := func(cmd *cli.Command, run func(*adminRun, context.Context) error) *cli.Command {
 		cmd.Flags = slices.Concat(cmd.Flags, common)
 		cmd.Action = func(ctx context.Context, cmd *cli.Command) error { return p.runAdmin(ctx, cmd, run) }

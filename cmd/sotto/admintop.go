@@ -14,6 +14,7 @@ import (
 	"github.com/sotto-relay/sotto/cluster"
 	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/internal/terminal"
+	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/admin"
 )
 
@@ -84,6 +85,10 @@ func newTopReport(before, now admin.Sample) *topReport {
 		Time: now.Time.UTC(), Nodes: len(now.Nodes), Silent: now.Silent, Stored: now.Stored, StoredBytes: now.StoredBytes,
 		Messages: make(map[string]admin.Rate), Limits: make(map[string]admin.Rate),
 		Dropped: rates.Dropped, Ended: rates.Ended, Rejected: rates.Rejected,
+	}
+	if rate, ok := r.Ended[relay.CodeNone.String()]; ok {
+		delete(r.Ended, relay.CodeNone.String())
+		r.Ended["normal"] = rate
 	}
 	for _, node := range now.Nodes {
 		r.Sessions += node.Stats.Sessions

@@ -103,10 +103,10 @@ func (p *program) run(ctx context.Context, args []string) int {
 	case errors.Is(err, errOutputClosed):
 		return exitFailed
 	case errors.As(err, &failed):
-		p.complain("%s", redact(failed.err.Error(), args))
+		p.complain("%s", p.redact(failed.err.Error(), args))
 		return exitFailed
 	}
-	p.complain("%s", redact(err.Error(), args))
+	p.complain("%s", p.redact(err.Error(), args))
 	return exitUsage
 }
 

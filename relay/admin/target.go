@@ -1,8 +1,8 @@
 package admin
 
 import (
-	"log/slog"
 	"errors"
+	"log/slog"
 	"net/netip"
 
 	"github.com/sotto-relay/sotto/cluster"
