@@ -222,7 +222,7 @@ func TestBackupUnderTraffic(t *testing.T) {
 	}
 	subscription, err := bob.Subscribe(ctx, "status")
 	require.NoError(t, err)
-	for publication, err := range subscription.Publications(ctx) {
+	for publication, err := range subscription.Messages(ctx) {
 		require.NoError(t, err)
 		assert.Equal(t, "retained", string(publication.Data))
 		break

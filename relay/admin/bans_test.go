@@ -63,7 +63,8 @@ func TestBannedNetworkExpires(t *testing.T) {
 		require.NoError(t, err)
 		require.Len(t, bans, 1)
 		assert.Equal(t, "2001:db8::/64", bans[0].Source.String())
-		assert.ErrorContains(t, b.registerName("eve", "2001:db8::3"), "banned")
+		assert.Error(t, b.registerName("eve", "2001:db8::3"))
+		assert.EqualValues(t, 1, b.srv.Stats().Turned[relay.CodeDenied.String()])
 		assert.NoError(t, b.registerName("ann", "2001:db8:0:1::3"))
 
 		time.Sleep(time.Minute)
