@@ -33,7 +33,11 @@ func (s *Server) Sessions() iter.Seq[SessionInfo] {
 }
 
 func (p *Port) sessionInfo() SessionInfo {
-	return SessionInfo{ConnInfo: p.Info(), Address: p.Address(), Waiting: p.queue.Status().Bytes, Subject: p.auth.current().Subject}
+	info := SessionInfo{ConnInfo: p.Info(), Address: p.Address(), Waiting: p.queue.Status().Bytes, Subject: p.auth.current().Subject}
+	if key := p.x25519Key.Load(); key != nil {
+		info.X25519Key = *key
+	}
+	return info
 }
 
 // A Match selects the sessions that match all of its non-zero fields. The zero Match selects

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -24,13 +23,7 @@ const targetHelp = "WHO is a key or pairing string, json:NAME, an IP address or 
 
 // adminCommand manages a running relay through its admin socket.
 func (p *program) adminCommand() *cli.Command {
-	socket := p.stringFlag("admin", "", "the socket `FILE` that the relay was given as serve --admin")
-	asJSON := p.boolFlag("json", "print JSON, one object per line")
-	limit := p.durationFlag("timeout", 30*time.Second, "give up if the relay has not answered after this `TIME`; a backup may take longer")
-	socket.Local, asJSON.Local, limit.Local = true, true, true // or the help would list them at each level
-	common := []cli.Flag{socket, asJSON, limit}                // shared, so that they may stand before or after the verb
 	verb := func(cmd *cli.Command, run func(*adminRun, context.Context) error) *cli.Command {
-		cmd.Flags = slices.Concat(cmd.Flags, common)
 		cmd.Action = func(ctx context.Context, cmd *cli.Command) error { return p.runAdmin(ctx, cmd, run) }
 		return cmd
 	}
@@ -40,7 +33,11 @@ func (p *program) adminCommand() *cli.Command {
 		Usage: "inspect, manage and back up a running relay",
 		Description: "Talks to a relay that was started with --admin FILE, and must run as the same user. In a\n" +
 			"cluster, any node answers for all of them. The contents of messages are never shown.",
-		Flags:  common,
+		Flags: []cli.Flag{ // the verbs inherit these
+			p.stringFlag("admin", "", "the socket `FILE` that the relay was given as serve --admin"),
+			p.boolFlag("json", "print JSON, one object per line"),
+			p.durationFlag("timeout", 30*time.Second, "give up if the relay has not answered after this `TIME`; a backup may take longer"),
+		},
 		Action: runGroup,
 		Commands: []*cli.Command{
 			verb(&cli.Command{
@@ -61,7 +58,7 @@ func (p *program) adminCommand() *cli.Command {
 			verb(&cli.Command{Name: "unban", Usage: "lift a ban", ArgsUsage: "WHO", Description: targetHelp}, (*adminRun).unban),
 			verb(&cli.Command{Name: "bans", Usage: "list the bans"}, (*adminRun).bans),
 			{
-				Name: "inbox", Usage: "list or delete stored messages", Flags: common, Action: runGroup,
+				Name: "inbox", Usage: "list or delete stored messages", Action: runGroup,
 				Description: "TO is a recipient as list prints it: brep:KEY, json:ADDRESS or mailbox:KEY.",
 				Commands: []*cli.Command{
 					verb(&cli.Command{

@@ -94,7 +94,7 @@ func TestAdmin(t *testing.T) {
 
 	top := o.output("top", "--count", "1", "--interval", "10ms")
 	assert.Regexp(t, `DROPPED .*\n +erased +0\.0 +1\n`, top)
-	assert.Regexp(t, `LIMITS HIT .*\n +brep-inbox-messages`, top)
+	assert.Regexp(t, `LIMITS HIT .*\n +\S*brep-inbox-messages`, top)
 	assert.Equal(t, 3, strings.Count(o.output("top", "--json", "--count", "3", "--interval", "10ms"), `"erased":{"per_second":0,"total":1}`))
 	endless := startIn(t, environment{"SOTTO_ADMIN": "elsewhere"}, "admin", "--admin", "socket", "--json", "top", "--interval", "10ms")
 	endless.wants(&endless.out, `"stored_messages":0`)

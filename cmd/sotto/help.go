@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v3"
@@ -58,7 +59,7 @@ func unknownCommand(parent *cli.Command, name string) error {
 func usage(_ context.Context, cmd *cli.Command, err error, _ bool) error {
 	if name, ok := strings.CutPrefix(err.Error(), "flag provided but not defined: -"); ok {
 		var names []string
-		for _, f := range cmd.Flags {
+		for _, f := range slices.Concat(cmd.Flags, cmd.VisiblePersistentFlags()) {
 			names = append(names, f.Names()[0])
 		}
 		err = fmt.Errorf("%w; the closest match is --%s", err, nearest(input.Word(name), names))

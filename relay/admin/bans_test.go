@@ -133,6 +133,8 @@ func TestBansAreStoredAndBounded(t *testing.T) {
 		require.NoError(t, state.Close())
 		_, err = r.Ban(t.Context(), name("ann"), 0)
 		assert.ErrorContains(t, err, "cannot save the bans")
-		assert.NoError(t, r.registerName("ann", "192.0.2.7"))
+		bans, err := r.Bans(t.Context())
+		require.NoError(t, err)
+		assert.Len(t, bans, 2)
 	})
 }
