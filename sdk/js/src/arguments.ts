@@ -22,8 +22,6 @@ const aServerList: Rule = {
   test: (value) => typeof value === 'string' || (Array.isArray(value) && value.every((server) => server?.url !== undefined)),
 };
 
-const aToken: Rule = { wanted: 'a string, or a function that returns one', test: (value) => typeof value !== 'object' };
-
 const aBlob: Rule = {
   wanted: 'a File or Blob; wrap bytes in new Blob([bytes])',
   test: (value) => typeof (value as Blob | undefined)?.size === 'number' && typeof (value as Blob).slice === 'function',
@@ -38,7 +36,7 @@ export function checkConfiguration(options: ClientOptions): void {
   checkClientOptions(options);
   check('the option url', options.url, aServerList);
   checkOptions(options, {
-    secondary: aFlag, visible: aFlag, allowLegacy: aFlag, token: aToken,
+    secondary: aFlag, visible: aFlag, allowLegacy: aFlag,
     x25519: aFunction, acceptFile: orFalsy(aFunction), acceptGroup: orFalsy(aFunction),
   });
   checkOptions(options.pending || {}, { messages: anAmount, bytes: anAmount }, 'pending');

@@ -5,6 +5,7 @@ import { Capabilities, knowsPresence, knowsSkipping } from './capabilities.js';
 import { ChannelPort, isChannelFrame } from './channelport.js';
 import { aBoolean, aFunction, aGroup, aString, check, checkSignal, optional } from './check.js';
 import { Connection } from './connection.js';
+import { Credentials } from './credentials.js';
 import { Contacts } from './contacts.js';
 import type { Key } from './crypto/identity.js';
 import { asError, malformed, SottoError } from './errors.js';
@@ -84,6 +85,7 @@ export class Client extends Emitter<ClientEvents> {
     const { identity } = options;
     const WebSocket = options.WebSocket ?? (globalThis.WebSocket as WebSocketClass | undefined);
     if (WebSocket === undefined) throw malformed('WebSocket is not available; set the option WebSocket, for example from the package ws');
+    const credentials = new Credentials(WebSocket, options);
     const of = (what: string) => `${what}/${identity.key}/`;
     const onError = (err: Error) => this.emit('error', err);
     const storage = (this.storage = new Records(options.storage ?? new MemoryStorage(), onError));
@@ -157,9 +159,8 @@ export class Client extends Emitter<ClientEvents> {
       onUnreadable: (message) => this.warn('unreadable', message, message.error),
     });
     this.connection = new Connection({
-      identity, storage, WebSocket, servers: this.known, role: this.role,
+      identity, storage, credentials, servers: this.known, role: this.role,
       allowLegacy: options.allowLegacy ?? false,
-      ...(options.token !== undefined && options.token !== null && { token: options.token }),
       retry: new Retry(options.backoff?.min, options.backoff?.max),
       onFrame: (f, session) => this.receive(f, session),
       onUp: (session, signal) => this.up(session, signal),

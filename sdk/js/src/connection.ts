@@ -1,13 +1,14 @@
 // One session after the other, until the end.
 
 import { rememberKey, expectedKey } from './trust.js';
+import type { Credentials } from './credentials.js';
 import type { Identity } from './crypto/identity.js';
 import { Download } from './download.js';
 import { asError, SottoError } from './errors.js';
 import { untilAborted } from './outbox.js';
 import type { Retry } from './retry.js';
 import type { Role } from './role.js';
-import type { Servers } from './servers.js';
+import type { Server, Servers } from './servers.js';
 import { Session, type WebSocketClass } from './session.js';
 import { isFinal, SessionEnd } from './sessionend.js';
 import type { Storage } from './storage.js';
@@ -17,10 +18,8 @@ export interface ConnectionOptions {
   identity: Identity;
   servers: Servers;
   storage: Storage;
-  WebSocket: WebSocketClass;
+  credentials: Credentials;
   allowLegacy: boolean;
-  /** Returns what a policy of the relay may want to see; asked for every connection. */
-  token?: string | (() => string | Promise<string>);
   retry: Retry;
   role: Role;
   onFrame(f: Frame, session: Session): Promise<void>;
@@ -81,7 +80,7 @@ export class Connection {
         await untilAborted(Promise.resolve(role.promotion), this.life.signal);
         continue;
       }
-      if (await this.mustStop(end.reason)) return end.reason;
+      if (await this.mustStop(end.reason, up)) return withRemedy(end.reason);
       await this.follow(end.elsewhere);
       if (end === reconnecting) {
         attempt = -1;
@@ -95,7 +94,9 @@ export class Connection {
     return asError(this.life.signal.reason);
   }
 
-  private async mustStop(reason: SottoError): Promise<boolean> {
+  private async mustStop(reason: SottoError, wasUp: boolean): Promise<boolean> {
+    // The token has expired, or its permissions have changed. The next login decides.
+    if (wasUp && reason.code === 'not-authenticated' && this.options.credentials.hasToken) return false;
     if (reason.code === 'replaced') return !(await this.options.role.hasNewTab());
     // A relay that rejects second logins may not have noticed yet that our last session is dead.
     if (this.loggedIn !== undefined && reason.message.endsWith('address in use')) return false;
@@ -138,7 +139,8 @@ export class Connection {
       const expect = await expectedKey(options.storage, server.url, server.discovered ? undefined : server.key);
       const session = new Session({
         ...options,
-        url: await untilAborted(this.withToken(server.url), ended.signal),
+        url: server.url,
+        WebSocket: await untilAborted(this.socketClassFor(server), ended.signal),
         ...(expect && { expect }),
         secondary: options.role.secondary,
         download: this.download,
@@ -163,12 +165,11 @@ export class Connection {
     }
   }
 
-  private async withToken(url: string): Promise<string> {
-    const { token } = this.options;
-    if (token === undefined) return url;
-    const u = new URL(url);
-    u.searchParams.set('access_token', typeof token === 'string' ? token : await token());
-    return u.href;
+  /** Anybody may get a relay announced, so a discovered one gets only what a token function chooses to give it. */
+  private async socketClassFor({ url, discovered }: Server): Promise<WebSocketClass> {
+    const { credentials, servers } = this.options;
+    const token = discovered && !credentials.isPerRelay ? undefined : await credentials.token(url);
+    return credentials.socketClass(token, servers.hasFixedOrigin(url));
   }
 
   /** A relay that goes away may name another one: a hint, for those who have it configured. */
@@ -176,6 +177,11 @@ export class Connection {
     const there = address === '' ? undefined : this.options.servers.configured(address);
     if (there !== undefined) await this.options.servers.select(there.url);
   }
+}
+
+function withRemedy(err: SottoError): SottoError {
+  if (err.code === 'not-authenticated' && err.byRelay) err.message += '; set the option token to a valid token from the relay\'s operator';
+  return err;
 }
 
 const reconnecting = new SessionEnd(new SottoError('disconnected', 'reconnecting'));

@@ -43,6 +43,13 @@ export class SottoError extends Error {
   }
 }
 
+/** The platform cannot send the headers, so another attempt is of no use. */
+export class HeadersUnsupported extends SottoError {
+  constructor() {
+    super('malformed', 'the option headers needs a WebSocket that can send headers: that of Node 22, Bun, Deno or the package ws. In a browser, use the option token or a cookie');
+  }
+}
+
 /** Returns the name of a number on the wire. */
 export function relayCode(n: number): RelayCode {
   return (n > 0 && relayCodes[n] as RelayCode | undefined) || `code-${n}`;

@@ -22,3 +22,4 @@ export { IndexedDBStorage, MemoryStorage, type Storage, WebStorage } from './sto
 export { loadIdentity, loadOrCreateIdentity, saveIdentity } from './identitystore.js';
 export type { ClockSkew } from './capabilities.js';
 export type { Unreadable } from './receiver.js';
+export type { ExtraHeaders, Token } from './credentials.js';

@@ -2,6 +2,7 @@
 
 import type { Bytes } from './bytes.js';
 import type { ClockSkew } from './capabilities.js';
+import type { ExtraHeaders, Token } from './credentials.js';
 import type { Identity, Key } from './crypto/identity.js';
 import type { SottoError } from './errors.js';
 import type { AcceptFile, FileProgress } from './filereceive.js';
@@ -46,10 +47,13 @@ export interface ClientOptions {
    */
   allowLegacy?: boolean;
   /**
-   * An access token for the relay's policy, sent in the URL's query. A function is called for
-   * every connection.
+   * The access token for a private relay. It is sent in the Authorization header where the
+   * platform allows, and otherwise in the URL's query. A string is not sent to discovered relays.
+   * A function is called with the relay's URL for every connection, and again after a token has expired.
    */
-  token?: string | (() => string | Promise<string>);
+  token?: Token;
+  /** Extra HTTP headers for a proxy in front of the relays in `url`. In a browser, the constructor throws. */
+  headers?: ExtraHeaders;
   /**
    * Returns a contact's separate X25519 key (32 bytes), as MERK-BREP users exchange by hand.
    * Messages to that contact are then `encrypted` instead of `sealed`. Return undefined for all

@@ -96,6 +96,11 @@ export class Servers {
     return this.all.filter((other) => other !== s);
   }
 
+  /** Whether a URL has the scheme, host and port of a relay from the options. */
+  hasFixedOrigin(url: string): boolean {
+    return this.all.slice(0, this.fixed).some((s) => new URL(s.url).origin === new URL(url).origin);
+  }
+
   /** Returns the configured relay at an address, if it is one. */
   configured(address: string): Server | undefined {
     const s = this.find(address);

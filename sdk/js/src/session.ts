@@ -54,7 +54,7 @@ export class Session {
   /** Bytes that were given to the socket so far. */
   written = 0;
 
-  private readonly socket: WebSocketLike;
+  readonly #socket: WebSocketLike; // its URL or request may have a token, which no inspection is to show
   private readonly unread = new Set<Bytes | string>(); // the oldest first: a list would be moved for each that is taken
   private largest = 0; // of the frames so far; one MERK-BREP file may exceed maxUnread by itself
   private unreadBytes = 0;
@@ -79,8 +79,8 @@ export class Session {
       void this.ended.then(reject);
     });
     this.ready.catch(() => undefined); // whoever waits for it hears of it
-    this.socket = new options.WebSocket(options.url);
-    this.socket.binaryType = 'arraybuffer';
+    this.#socket = new options.WebSocket(options.url);
+    this.#socket.binaryType = 'arraybuffer';
     const opening = setTimeout(() => this.fail(new SottoError('timeout', 'the connection timed out; check the URL and the network')), openTime);
     let greeting: ReturnType<typeof setTimeout> | undefined;
     this.stopTimers = () => {
@@ -88,19 +88,19 @@ export class Session {
       clearTimeout(greeting);
       this.heartbeat?.stop();
     };
-    this.socket.addEventListener('open', () => {
+    this.#socket.addEventListener('open', () => {
       clearTimeout(opening);
       greeting = setTimeout(() => {
         if (this.relay === undefined) this.fail(new SottoError('timeout', 'the handshake timed out; check that the URL serves the brep dialect'));
       }, handshakeTime);
     });
-    this.socket.addEventListener('message', ({ data }) => {
+    this.#socket.addEventListener('message', ({ data }) => {
       this.take(typeof data === 'string' ? data : new Uint8Array(data as ArrayBuffer));
     });
-    this.socket.addEventListener('error', (event) => {
+    this.#socket.addEventListener('error', (event) => {
       if (greeting === undefined) this.fail(dialError(event)); // otherwise the close that follows says more
     });
-    this.socket.addEventListener('close', ({ code, reason }) => this.finish(code, reason));
+    this.#socket.addEventListener('close', ({ code, reason }) => this.finish(code, reason));
     options.signal.addEventListener('abort', () => this.close(), { once: true });
     if (options.signal.aborted) this.close();
   }
@@ -121,7 +121,7 @@ export class Session {
 
   /** Bytes that were sent and have not left. */
   get buffered(): number {
-    return this.socket.bufferedAmount;
+    return this.#socket.bufferedAmount;
   }
 
   /** Whether frames can be sent. */
@@ -144,7 +144,7 @@ export class Session {
   private write(f: Frame): void {
     if (this.buffered > maxUnsent) return this.fail(new SottoError('overloaded', 'the relay sends requests but does not read the answers'));
     try {
-      this.socket.send(encodeFrame(f));
+      this.#socket.send(encodeFrame(f));
       this.written += headerSize + f.payload.length;
       this.heartbeat?.sent(headerSize + f.payload.length);
     } catch (err) {
@@ -156,7 +156,7 @@ export class Session {
   private fail(reason: SottoError): void {
     if (this.end !== undefined || this.closed !== undefined) return;
     this.end = new SessionEnd(reason);
-    this.socket.close(1000, '');
+    this.#socket.close(1000, '');
     // A browser waits long for a peer that does not answer.
     this.closing = setTimeout(() => this.finish(1006, ''), reason.code === 'closed' ? 1000 : 0);
   }

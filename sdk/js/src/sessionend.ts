@@ -1,6 +1,6 @@
 // Why a connection ended, and whether to try again.
 
-import { relayCodeNamed, type RelayCode, SottoError } from './errors.js';
+import { HeadersUnsupported, relayCodeNamed, type RelayCode, SottoError } from './errors.js';
 import { type Frame, Type } from './wire/frame.js';
 import { decodeError, decodeGoAway } from './wire/payload.js';
 
@@ -55,7 +55,7 @@ export function isFinal(err: SottoError): boolean {
     case 'key-mismatch': case 'legacy-relay': case 'weak-key':
       return true;
   }
-  return false;
+  return err instanceof HeadersUnsupported;
 }
 
 /** Describes the error event of a WebSocket that did not open. Browsers hide the cause, but Node shows it. */

@@ -1,10 +1,11 @@
 import { base64, type Bytes, fromUTF8, hex, random, utf8 } from '../bytes.js';
 import {
-  aFlag, aFunction, aSignal, aString, bytesOf, check, checkClientOptions, checkOptions, checkSignal, oneOf, optional, orFalsy,
+  aFlag, aFunction, aSignal, aString, bytesOf, check, checkClientOptions, checkOptions, checkSignal, oneOf, optional,
 } from '../check.js';
+import { Credentials, type ExtraHeaders, type Token } from '../credentials.js';
 import type { Identity, Key } from '../crypto/identity.js';
 import type { BoxCipher } from '../crypto/naclbox.js';
-import { asError, malformed, SottoError } from '../errors.js';
+import { asError, HeadersUnsupported, malformed, SottoError } from '../errors.js';
 import { Emitter } from '../events.js';
 import { matches } from '../filters.js';
 import { untilAborted } from '../outbox.js';
@@ -31,8 +32,10 @@ export interface JsonClientOptions {
   prove?: boolean;
   /** Pins the key of a relay that asks for a proof. Default: trust on first use. */
   relay?: Key;
-  /** An access token for the relay's policy. */
-  token?: string;
+  /** The access token for a private relay, sent in the registration. A function is called for every connection. */
+  token?: Token;
+  /** Extra HTTP headers for a proxy in front of the relay. In a browser, the constructor throws. */
+  headers?: ExtraHeaders;
   /** Stores the pinned keys of peers and of the relay. Default: in memory. */
   storage?: Storage;
   WebSocket?: WebSocketClass;
@@ -102,7 +105,7 @@ export class JsonClient extends Emitter<JsonClientEvents> {
   private readonly turns = new Turns(); // by recipient
   private readonly retry: Retry;
   private readonly life = new AbortController();
-  private readonly WebSocket: WebSocketClass;
+  private readonly credentials: Credentials;
   private readonly storage: Storage;
   private readonly calls = new Set<Call>();
   private readonly topics = new Map<string, Set<Listener>>();
@@ -114,13 +117,16 @@ export class JsonClient extends Emitter<JsonClientEvents> {
   private sending: Promise<unknown> = Promise.resolve(); // in turn
   private running: Promise<SottoError> | undefined;
 
-  constructor(private readonly options: JsonClientOptions) {
+  readonly #options: JsonClientOptions; // with a token, shown by no inspection
+
+  constructor(options: JsonClientOptions) {
     super();
+    this.#options = options;
     checkClientOptions(options);
-    checkOptions(options, { address: aString, prove: aFlag, token: orFalsy(aString), cipher: oneOf('xsalsa20', 'xchacha20') });
+    checkOptions(options, { address: aString, prove: aFlag, cipher: oneOf('xsalsa20', 'xchacha20') });
     const WebSocket = options.WebSocket ?? (globalThis.WebSocket as WebSocketClass | undefined);
     if (WebSocket === undefined) throw malformed('WebSocket is not available; set the option WebSocket, for example from the package ws');
-    this.WebSocket = WebSocket;
+    this.credentials = new Credentials(WebSocket, options);
     if (options.url === undefined) throw malformed('the option url is required');
     this.url = resolveURL(options.url);
     if (options.relay !== undefined) readKey(options.relay);
@@ -132,7 +138,7 @@ export class JsonClient extends Emitter<JsonClientEvents> {
 
   /** Our X25519 key, in base64. */
   get key(): string {
-    return base64(this.options.identity.x25519.public);
+    return base64(this.#options.identity.x25519.public);
   }
 
   /**
@@ -182,7 +188,7 @@ export class JsonClient extends Emitter<JsonClientEvents> {
    * address over, this one waits until that tab's connection has ended.
    */
   private async sessionAmongTabs(): Promise<SottoError | FinalError> {
-    const lock = `sotto/json/${this.options.address ?? this.key}/${this.options.url.split('?')[0]}`;
+    const lock = `sotto/json/${this.#options.address ?? this.key}/${this.#options.url.split('?')[0]}`;
     const connected = new AbortController();
     void hold(lock, { mode: 'shared' }, connected.signal);
     const end = await this.session();
@@ -197,13 +203,15 @@ export class JsonClient extends Emitter<JsonClientEvents> {
 
   /** Has one connection, and returns why it ended. */
   private async session(): Promise<SottoError | FinalError> {
-    const { identity, address, relay, token } = this.options;
+    const { identity, address, relay } = this.#options;
     if (this.life.signal.aborted) return asError(this.life.signal.reason);
     try {
+      const token = await untilAborted(this.credentials.token(this.url), this.life.signal);
       const link = new Link({
-        url: this.url, WebSocket: this.WebSocket, key: identity.x25519, storage: this.storage, signal: this.life.signal,
-        prove: this.options.prove ?? false, again: this.address !== undefined,
-        ...(address !== undefined && { address }), ...(relay && { relay }), ...(token && { token }),
+        url: this.url, WebSocket: this.credentials.socketClass(undefined),
+        key: identity.x25519, storage: this.storage, signal: this.life.signal,
+        prove: this.#options.prove ?? false, again: this.address !== undefined,
+        ...(address !== undefined && { address }), ...(relay && { relay }), token: () => token,
         onMessage: (m) => this.receive(m),
       });
       const registered = await link.registered;
@@ -212,6 +220,7 @@ export class JsonClient extends Emitter<JsonClientEvents> {
       this.link = undefined;
       return end;
     } catch (err) {
+      if (err instanceof HeadersUnsupported) return new FinalError(err);
       return err instanceof FinalError ? err : asError(err);
     }
   }
@@ -258,7 +267,7 @@ export class JsonClient extends Emitter<JsonClientEvents> {
     let arrived: Promise<void> | undefined;
     const written = this.turns.run(to, async () => {
       o.signal?.throwIfAborted();
-      const key = to === this.address ? this.options.identity.x25519.public : await this.keyOf(to, o.signal);
+      const key = to === this.address ? this.#options.identity.x25519.public : await this.keyOf(to, o.signal);
       arrived = o.acked ? this.acked(to, id!, o.signal) : undefined;
       arrived?.catch(() => undefined); // it may not be sent at all
       await this.post({ t: 'send', to, pub: this.key, ...(await this.peers.seal(key, data)), ...(id !== undefined && { id }) }, o.signal);

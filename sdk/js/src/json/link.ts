@@ -22,7 +22,8 @@ export interface LinkOptions {
   /** Whether the client has been registered before. */
   again: boolean;
   relay?: Key;
-  token?: string;
+  /** Returns the access token. It is a function so that no inspection shows it. */
+  token(): string | undefined;
   storage: Storage;
   signal: AbortSignal;
   /** Called for each message but those of the registration, one at a time, in order. */
@@ -49,7 +50,7 @@ export class Link {
   /** Resolves when it is over. */
   readonly ended: Promise<SottoError | FinalError>;
 
-  private readonly socket: WebSocketLike;
+  readonly #socket: WebSocketLike; // its URL or request may have a token, which no inspection is to show
   private turn: Promise<void> = Promise.resolve();
   private isRegistered = false;
   private proven = false;
@@ -65,7 +66,7 @@ export class Link {
   private readonly stop = () => this.fail(new SottoError('closed', 'closed'));
 
   constructor(private readonly options: LinkOptions) {
-    const socket = (this.socket = new options.WebSocket(options.url));
+    const socket = (this.#socket = new options.WebSocket(options.url));
     this.awaitRegistration();
     this.ended = new Promise((resolve) => (this.setEnded = resolve));
     this.registered = new Promise((resolve, reject) => {
@@ -96,7 +97,7 @@ export class Link {
   send(m: JsonObject): void {
     try {
       const text = JSON.stringify(m);
-      this.socket.send(text);
+      this.#socket.send(text);
       this.heartbeat?.sent(utf8(text).length);
     } catch (err) {
       this.fail(asError(err));
@@ -123,7 +124,8 @@ export class Link {
 
   private register(): void {
     this.opened = true;
-    const { address, key, prove, token } = this.options;
+    const { address, key, prove } = this.options;
+    const token = this.options.token();
     this.send({
       t: 'register', pubkey: base64(key.public),
       ...(address !== undefined && { addr: address }),
@@ -193,7 +195,7 @@ export class Link {
   private fail(err: SottoError | FinalError): void {
     if (this.end !== undefined || this.closed) return;
     this.end = err;
-    this.socket.close(1000, '');
+    this.#socket.close(1000, '');
     // A browser waits long for a peer that does not answer.
     this.closing = setTimeout(() => this.finish(), err instanceof SottoError && err.code === 'closed' ? 1000 : 0);
   }
