@@ -9,6 +9,7 @@ import { isPlay, type Play, type Sent, Tables } from './games/table.js';
 import { Log } from './log.js';
 import { AllowedRelays, sameRelay } from './relays.js';
 import { messageOf, shortKey } from './text.js';
+import { Tokens } from './tokens.js';
 
 export type Link = 'connecting' | 'connected' | 'offline' | 'disconnected' | 'ended';
 
@@ -34,12 +35,14 @@ export class App {
   readonly blocks: Blocks;
   readonly chat: Chat;
   readonly tables: Tables;
+  readonly tokens: Tokens;
   private readonly watchers = new Set<Partial<Watcher>>();
 
   private constructor(
     readonly allowed: AllowedRelays, private readonly storage: IndexedDBStorage, readonly identity: Identity,
   ) {
     const { key } = identity;
+    this.tokens = new Tokens(storage);
     this.book = new Book(storage, key, (who) => this.tell('talk', who));
     this.chat = new Chat(this.book, () => this.client, (text) => this.tell('alert', 'file', text));
     this.blocks = new Blocks(storage, () => this.client, () => this.tell('blocks'));
@@ -89,6 +92,12 @@ export class App {
     this.setLink('disconnected');
   }
 
+  /** Connects to the selected relay with an access token, which is remembered for it. */
+  async useToken(token: string): Promise<void> {
+    await this.tokens.set(this.url, token);
+    this.connect();
+  }
+
   /** Adds a relay to the list if it is new, and connects to it. */
   async useRelay(url: string): Promise<void> {
     const objection = this.allowed.objection(url);
@@ -113,6 +122,7 @@ export class App {
     const url = this.allowed.urls.map((address) => ({ url: address }));
     const client = (this.client = new Client({
       url, identity, storage, backoff: { min: 300, max: 5000 }, acceptFile: (o) => this.chat.offered(o),
+      token: (relay) => this.tokens.get(relay),
       secondary: false, // the page itself runs in one tab at a time
     }));
     this.channels = new Channels(client);

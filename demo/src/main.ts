@@ -4,6 +4,7 @@ import { App } from './app.js';
 import { announce, button, byID, h } from './dom.js';
 import { type Icon, icon } from './icons.js';
 import { messageOf } from './text.js';
+import { AccessForm } from './views/access.js';
 import { showAlert } from './views/alerts.js';
 import { ChatsView } from './views/chats.js';
 import { GamesView } from './views/games.js';
@@ -102,6 +103,7 @@ function show(app: App): void {
   addEventListener('hashchange', route);
   route();
 
+  byID('alerts').after(new AccessForm(app).element);
   const link = byID('link');
   const showLink = (): void => {
     link.dataset.link = app.link;
