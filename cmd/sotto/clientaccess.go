@@ -162,7 +162,7 @@ func (r *remote) refusal(err error, keyRemedy string) (problem, remedy string) {
 		problem = fmt.Sprintf("does not accept the token (%q)", closed.Reason)
 		remedy = "check that --token or SOTTO_TOKEN has the whole token, or ask the relay's operator for a new one"
 	case closed.Code == frame.CodeNotAuthenticated:
-		problem = fmt.Sprintf("is private (%q)", closed.Reason)
+		problem = fmt.Sprintf("requires credentials (%q)", closed.Reason)
 		remedy = "give a token with --token or SOTTO_TOKEN, or " + keyRemedy
 	case closed.Code == frame.CodeDenied:
 		return fmt.Sprintf("has denied access (%q)", closed.Reason), keyRemedy

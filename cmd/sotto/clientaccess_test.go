@@ -10,7 +10,9 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -120,16 +122,39 @@ func TestRefusedCommandsSayWhatToDo(t *testing.T) {
 		"mesh peers", "mesh find " + to, "doctor URL", "bench URL", "send " + to + " -m hello --state",
 	} {
 		for want, args := range map[string][]string{
-			"is private .*give a token with --token":  withRelay(command, members.ws),
-			"does not accept the token .*--token":     withRelay(command, members.tcp, "--token", "s3cret-but-wrong"),
-			"has denied access .*allow":               withRelay(command, keysOnly.ws),
-			"a proxy in front of it .*403.* --header": withRelay(command, members.ws+"/behind-a-proxy"),
+			"requires credentials .*give a token with --token": withRelay(command, members.ws),
+			"does not accept the token .*--token":              withRelay(command, members.tcp, "--token", "s3cret-but-wrong"),
+			"has denied access .*allow":                        withRelay(command, keysOnly.ws),
+			"a proxy in front of it .*403.* --header":          withRelay(command, members.ws+"/behind-a-proxy"),
 		} {
 			got := sotto(t, args...)
 			assert.Equal(t, exitFailed, got.code, args)
 			assert.Regexp(t, want, got.out+got.errOut, args)
 			assert.NotRegexp(t, "s3cret|retrying", got.out+got.errOut, args)
 		}
+	}
+}
+
+func TestRunningCommandsEndWithTheirToken(t *testing.T) {
+	home(t)
+	var revoked atomic.Bool
+	g := startGuarded(t, policy.Tokens(func(context.Context, string) (policy.Authorization, error) {
+		if revoked.Load() {
+			return policy.Authorization{}, policy.ErrInvalidToken
+		}
+		return policy.Authorization{Expires: time.Now().Add(500 * time.Millisecond)}, nil
+	}))
+	file, to := person(t)
+	var runs []*running
+	for _, command := range []string{"expose web 127.0.0.1:1 --allow " + to, "connect " + to + " web --listen 0"} {
+		r := start(t, withRelay(command, g.tcp, "--token", "token", "--identity", file)...)
+		r.wants(&r.out, "exposing|forwarding")
+		runs = append(runs, r)
+	}
+	revoked.Store(true)
+	for _, r := range runs {
+		r.wants(&r.errOut, "does not accept the token")
+		assert.Equal(t, exitFailed, r.end())
 	}
 }
 

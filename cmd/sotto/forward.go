@@ -147,7 +147,7 @@ func (f *forwarder) runListener(interrupt context.Context) error {
 	})
 }
 
-// serve accepts connections until ctx is done, or one of them finds that the client has ended.
+// serve accepts connections until ctx is done, or the client has ended.
 func (f *forwarder) serve(interrupt context.Context, c *client.Client, l *net.TCPListener) error {
 	mux := f.newMux(c)
 	defer mux.Close()
@@ -155,6 +155,13 @@ func (f *forwarder) serve(interrupt context.Context, c *client.Client, l *net.TC
 	defer cancel()
 	context.AfterFunc(ctx, func() { _ = l.Close() })
 	var connections sync.WaitGroup
+	connections.Go(func() {
+		select {
+		case <-c.Done():
+			cancel()
+		case <-ctx.Done():
+		}
+	})
 	slots := make(chan struct{}, maxLocalConnections)
 	for ctx.Err() == nil {
 		conn, err := l.AcceptTCP()
@@ -174,10 +181,7 @@ func (f *forwarder) serve(interrupt context.Context, c *client.Client, l *net.TC
 			if err == nil {
 				err = local.splice(ctx, ch)
 			}
-			if c.Err() != nil {
-				cancel()
-			}
-			if err != nil && ctx.Err() == nil {
+			if err != nil && ctx.Err() == nil && c.Err() == nil {
 				f.p.complain("connection from %v: %v", conn.RemoteAddr(), f.explainConnect(ctx, c, err))
 			}
 		})

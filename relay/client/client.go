@@ -180,6 +180,9 @@ func (c *Client) Close() error {
 // frame.CodeReplaced after a newer login with the same key.
 func (c *Client) Err() error { return c.life.reason() }
 
+// Done returns a channel that is closed when the Client has ended. Err then has the reason.
+func (c *Client) Done() <-chan struct{} { return c.life.Done() }
+
 // end ends the Client. Only the first call counts.
 func (c *Client) end(err error) {
 	if c.life.setReason(err) {

@@ -72,8 +72,8 @@ type Config struct {
 	Groups func(owner crypto.PublicKey, id crypto.GroupID) bool
 
 	// Token is a fixed access token for the relay of Dial. No other relay gets it. If the relay
-	// refuses it, or a proxy answers 401 or 403, that is permanent. For tokens that expire, or
-	// that all of Relays need, set Credential instead.
+	// refuses a login with it, or a proxy answers 401 or 403, that is permanent. For tokens that
+	// expire, or that all of Relays need, set Credential instead.
 	Token string
 
 	// Credential, if not nil, returns a token for relays that require one (see policy.Tokens),

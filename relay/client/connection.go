@@ -56,8 +56,9 @@ func (r *reconnector) run(ctx context.Context, template session) error {
 		if err == nil {
 			result.Connected = time.Now()
 			err = r.serve(ctx, conn, template)
-			tokenExpired := r.cfg.Credential != nil && closedWith(err, frame.CodeNotAuthenticated)
-			permanent = isPermanent(err) && !tokenExpired
+			// The token has expired, or its permissions have changed. The next login decides.
+			hasToken := r.cfg.Credential != nil || r.cfg.Token != ""
+			permanent = isPermanent(err) && !(hasToken && closedWith(err, frame.CodeNotAuthenticated))
 			if loop.Backoff.IsStable(result.Connected) {
 				relays.forgetFailures()
 			}

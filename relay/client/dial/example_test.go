@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log"
+	"os"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/handshake"
@@ -42,6 +43,19 @@ func ExampleConfig() {
 	}
 	config.Trust = handshake.NewFileTrust("known_relays")
 	c, err := client.New(ctx, config)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer c.Close()
+}
+
+func ExampleOptions() {
+	ctx := context.Background()
+	me, err := crypto.LoadOrCreateIdentity("me.key")
+	if err != nil {
+		log.Fatal(err)
+	}
+	c, err := dial.Connect(ctx, "wss://relay.example", me, &dial.Options{Token: os.Getenv("SOTTO_TOKEN")})
 	if err != nil {
 		log.Fatal(err)
 	}
