@@ -1,6 +1,7 @@
 package main
 
 import (
+	"regexp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -113,11 +114,15 @@ func newMetricsServer(n *node.Node, h *holdings, log *slog.Logger) *http.Server 
 	}
 }
 
-// serveCommandLine is like pprof.Cmdline, without the passwords in URLs.
+var httpTarget = regexp.MustCompile(`(?i)(https?://[^/?\x00]*)[/?][^\x00]+`)
+
+// serveCommandLine is like pprof.Cmdline, without the passwords in URLs, and without the paths and
+// queries of HTTP URLs, which are secret in many webhooks.
 func serveCommandLine(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-	fmt.Fprint(w, redact(strings.Join(os.Args, "\x00"), os.Args))
+	line := redact(strings.Join(os.Args, "\x00"), os.Args)
+	fmt.Fprint(w, httpTarget.ReplaceAllString(line, "$1/xxxxx"))
 }
 
 func isLoopback(a net.Addr) bool {

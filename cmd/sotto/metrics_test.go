@@ -1,6 +1,7 @@
 package main
 
 import (
+	"os"
 	"bytes"
 	"crypto/tls"
 	"fmt"
@@ -65,4 +66,13 @@ func TestCertificateExpiryFollowsReload(t *testing.T) {
 	require.NoError(t, relay.Process.Signal(syscall.SIGTERM))
 	require.NoError(t, relay.Wait())
 	assert.NotContains(t, relay.Stderr.(*bytes.Buffer).String(), "level=ERROR")
+}
+
+func TestCommandLineProfileHasNoWebhookSecret(t *testing.T) {
+	args := os.Args
+	t.Cleanup(func() { os.Args = args })
+	os.Args = []string{"sotto", "--wake-url", "https://push.example/hooks/secret", "--jwks=https://id.example?key=secret", "--demo"}
+	answer := httptest.NewRecorder()
+	serveCommandLine(answer, nil)
+	assert.Equal(t, "sotto --wake-url https://push.example/xxxxx --jwks=https://id.example/xxxxx --demo", strings.ReplaceAll(answer.Body.String(), "\x00", " "))
 }

@@ -98,6 +98,8 @@ func (a *authority) RoundTrip(r *http.Request) (*http.Response, error) {
 func (a *authority) answer(r *http.Request) (status int, body string) {
 	problem := `{"type": "urn:ietf:params:acme:error:` + a.fault + `", "detail": "the detail"}`
 	switch path := r.URL.Path; {
+	case a.fault == "garbage" && path == "/order":
+		return http.StatusCreated, "<html>"
 	case a.fault == "garbage":
 		return http.StatusOK, "<html>"
 	case path == "/directory":
