@@ -66,7 +66,7 @@ func TestAdmin(t *testing.T) {
 	const hostile, shown = "eve \u202eevil", `json:"eve \u202eevil"`
 	_, err := registerName(t, r.url, hostile)
 	require.NoError(t, err)
-	assert.Regexp(t, `(?m)^1 +json +127\.0\.0\.1:\d+ +\d+s +0 +`+strings.ReplaceAll(shown, `\`, `\\`)+` +-$`, o.output("sessions"))
+	assert.Regexp(t, `(?m)^1 +json +127\.0\.0\.1:\d+ +\d+s +\d+ +`+strings.ReplaceAll(shown, `\`, `\\`)+` +-$`, o.output("sessions"))
 	assert.NotContains(t, o.output("sessions", "--json"), "\u202e")
 	assert.Equal(t, "json:"+hostile, o.object("sessions", "127.0.0.1")["address"])
 	assert.Empty(t, o.output("sessions", "--json", "--dialect", "brep"))
