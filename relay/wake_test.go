@@ -98,10 +98,30 @@ func TestWakeAfterDeadConnection(t *testing.T) {
 		bob.hangUp()
 		r.expectWoken() // or a client that leaves mail would be woken for ever
 
-		bob = r.as("bob")
-		ann.say("send bob more") // stored behind the backlog, while bob is connected
+		bob = r.dial(0)
+		bob.say("form 9")
+		bob.say("claim bob")
+		bob.expect("welcome", "ann hello")
+		ann.say("send bob !") // stored at once, because it does not fit that form
 		r.expectWoken()
 		bob.hangUp()
+		r.expectWoken("bob")
+	})
+}
+
+func TestWakeAfterDeadMailboxStream(t *testing.T) {
+	waking(t, words{}, func(r *wakeRig) {
+		ctx, bob := r.t.Context(), Address{Realm: RealmMailbox, Name: "bob"}
+		_, endStream := r.Watch(bob)
+		_, err := r.Deliver(ctx, r.d, &Message{To: bob, Data: []byte("mail")})
+		require.NoError(r.t, err)
+		for e := range r.Inbox.Entries(ctx, bob, 0) {
+			_, err = r.Inbox.Lease(ctx, bob, time.Now().Add(time.Minute), e.Seq)
+			require.NoError(r.t, err)
+			r.expectWoken()
+			require.NoError(r.t, r.Inbox.Release(ctx, bob, e.Seq))
+		}
+		endStream()
 		r.expectWoken("bob")
 	})
 }
