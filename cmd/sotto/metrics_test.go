@@ -1,12 +1,12 @@
 package main
 
 import (
-	"os"
 	"bytes"
 	"crypto/tls"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"path/filepath"
 	"strings"
 	"syscall"

@@ -50,8 +50,10 @@ func alertQueries(t *testing.T) (queries []query) {
 
 func dashboardQueries(t *testing.T) (queries []query) {
 	var dashboard struct {
-		Templating struct{ List []struct{ Type, Query string } }
-		Panels     []struct {
+		Templating struct {
+			List []struct{ Type, Query string }
+		}
+		Panels []struct {
 			Targets []struct{ Expr, LegendFormat string }
 		}
 	}
