@@ -122,8 +122,8 @@ func TestBlindClientAtPrivateRelay(t *testing.T) {
 	stranger := blind.NewClient(blind.ClientConfig{Dial: d.ws("/blind"), Token: "wrong"})
 	defer stranger.Close()
 	stranger.Subscribe("key")
-	_, err := stranger.Receive(ctx)
-	if err == nil { // the connection opens before it is refused
+	var err error
+	for i := 0; i < 3 && err == nil; i++ { // each of two connections opens before it is refused
 		_, err = stranger.Receive(ctx)
 	}
 	require.ErrorIs(t, err, transport.ErrUnauthorized)

@@ -72,8 +72,9 @@ type Client struct {
 	cancel context.CancelFunc
 
 	// Owned by the goroutine in Receive.
-	reconnect retry.Loop
-	since     time.Time // when the connection began
+	reconnect  retry.Loop
+	since      time.Time // when the connection began
+	turnedAway bool      // the last connection was closed with 1008 soon after it began, and nothing has come since
 
 	// out is the lock for writing to the connection and for keys and rotations. It is a channel
 	// so that a context can cancel the wait for it.
@@ -165,7 +166,7 @@ func (c *Client) Close() error {
 // the [*transport.CloseError]. Unsubscribe from some before calling Receive again.
 //
 // If a private relay refuses the client, the error wraps [transport.ErrUnauthorized]. The relay does
-// so by closing the connection, so an Event with Connected set may come first.
+// so by closing the connection, and the client tries twice, so Events with Connected set may come first.
 func (c *Client) Receive(ctx context.Context) (Event, error) {
 	for {
 		conn := c.current()
@@ -176,6 +177,7 @@ func (c *Client) Receive(ctx context.Context) (Event, error) {
 			return Event{Connected: err == nil}, err
 		}
 		msg, err := c.read(ctx, conn)
+		c.turnedAway = c.turnedAway && err != nil
 		switch {
 		case errors.Is(err, transport.ErrTooLarge):
 			return Event{Err: err}, nil
@@ -186,7 +188,7 @@ func (c *Client) Receive(ctx context.Context) (Event, error) {
 			if c.life.Err() != nil {
 				return Event{}, net.ErrClosed
 			}
-			if refused := refusedForGood(err); refused != nil {
+			if refused := c.refusedForGood(err, c.since); refused != nil {
 				return Event{}, refused
 			}
 			if closedFor(err, closeFrameSize) {
@@ -249,7 +251,7 @@ func (c *Client) connect(ctx context.Context) retry.Result {
 		c.since = time.Now()
 		return retry.Stop(nil)
 	}
-	refused := refusedForGood(c.closeReason(ctx, conn))
+	refused := c.refusedForGood(c.closeReason(ctx, conn), time.Now())
 	_ = conn.Close(transport.CloseNormal, "")
 	if refused != nil {
 		return retry.Stop(refused)

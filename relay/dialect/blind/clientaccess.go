@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -29,14 +30,23 @@ var temporaryReasons = []string{
 	"over the rate for too long", "too many control frames", "too many fragments",
 }
 
-// refusedForGood returns the error for Receive if err says that the relay would close the next
-// connection too, and otherwise nil.
-func refusedForGood(err error) error {
+// admissionTime is how long after connecting a close may still be the relay's verdict on the token.
+const admissionTime = 30 * time.Second
+
+// refusedForGood returns the error for Receive if the connection that began at the given time ended
+// with err, and the relay would close the next one too. Otherwise it returns nil.
+//
+// A refusal has the same close code as a kick, after which a client may return. So only the second
+// new connection in a row that is closed in this way counts as refused.
+func (c *Client) refusedForGood(err error, began time.Time) error {
 	if refused := keysRefused(err); refused != nil {
 		return refused
 	}
 	closed, ok := errors.AsType[*transport.CloseError](err)
-	if !ok || closed.Code != transport.ClosePolicy || slices.Contains(temporaryReasons, closed.Reason) {
+	again := c.turnedAway
+	c.turnedAway = ok && closed.Code == transport.ClosePolicy && !slices.Contains(temporaryReasons, closed.Reason) &&
+		time.Since(began) < admissionTime
+	if !again || !c.turnedAway {
 		return nil
 	}
 	return fmt.Errorf("blind: %w: %w: %w; check ClientConfig.Token", transport.ErrRejected, transport.ErrUnauthorized, err)
