@@ -212,6 +212,7 @@ func TestCredentialsAreNeverShown(t *testing.T) {
 		"recv|--token|s3cret one":                                            "--token: .*a space",
 		"recv|--token|Bearer|s3cret1":                                        "remove",
 		"recv|--token s3cret1":                                               "not defined",
+		"recv|s3cret-env":                                                    "remove",
 		"recv|--tokn=s3cret1":                                                "closest match is --token",
 		"recv|--header|s3cret1":                                              "'Name: value'",
 		"recv|--header|X-Key:|s3cret1":                                       "remove",

@@ -138,7 +138,8 @@ func (e *examination) checkExpiry(ctx context.Context) (status, text, advice str
 
 // get asks the relay for a path over HTTP.
 func (e *examination) get(ctx context.Context, path string) (*http.Response, error) {
-	return e.request(ctx, url.URL{Path: path}, http.Header{})
+	prefix := strings.TrimSuffix(strings.TrimSuffix(e.url.Path, "/"), "/brep") // of a proxy
+	return e.request(ctx, url.URL{Path: prefix + path}, http.Header{})
 }
 
 // request sends a GET for the path and query of u, and returns the start of the response.
