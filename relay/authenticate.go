@@ -132,7 +132,7 @@ func (p *Port) CheckCredentials(c Credentials) error {
 	if p.auth == nil {
 		return nil
 	}
-	if c.Token == "" {
+	if c.Token == "" && p.conn.Value(transport.DatagramKey) == nil { // another peer may have that port by now
 		c.Token = p.login.token
 	}
 	if _, r := p.auth.ask(c); r != nil {
@@ -186,6 +186,22 @@ func (a *authentication) present(c Credentials) error {
 		a.port.End(r)
 	}
 	return nil
+}
+
+// save returns a function that restores the credentials of a session that has been admitted, or ends it.
+func (a *authentication) save() (restore func()) {
+	if a == nil {
+		return func() {}
+	}
+	c := a.credentials
+	return func() {
+		if a.credentials.Address == c.Address {
+			return
+		}
+		if err := a.present(c); err != nil {
+			a.port.End(err)
+		}
+	}
 }
 
 // renew presents the current credentials with another token.

@@ -134,6 +134,18 @@ func TestReauthenticate(t *testing.T) {
 	})
 }
 
+func TestRefusedMoveKeepsCredentials(t *testing.T) {
+	privateRelay(t, words{inUse: Reject}, func(b *bench, p *permits) {
+		p.byToken.Store("revoked", Permit{})
+		b.as("bob good")
+		ann := b.as("ann revoked")
+		ann.say("at bob good")
+		require.Contains(t, ann.hear(), "no ")
+		p.byToken.Delete("revoked")
+		assert.Equal(t, 1, b.Reauthenticate())
+	})
+}
+
 func TestRevocationDuringLogin(t *testing.T) {
 	privateRelay(t, words{}, func(b *bench, p *permits) {
 		p.gate = make(chan struct{})

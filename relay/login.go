@@ -29,7 +29,7 @@ type login struct {
 //
 // The error is a [*Refusal] or an error from the inbox or Recheck. After an error the session
 // keeps its previous address, unless that was already released, in which case the session ends.
-func (p *Port) Claim(c Claim) error {
+func (p *Port) Claim(c Claim) (err error) {
 	current, claimed := p.recipient.Address()
 	switch {
 	case claimed && (c.Acks || p.login.acks):
@@ -46,6 +46,14 @@ func (p *Port) Claim(c Claim) error {
 	credentials := Credentials{Address: c.Address, X25519Key: c.X25519Key, Token: c.Token}
 	if r := p.server.bans.check(credentials); r != nil {
 		return r
+	}
+	if claimed {
+		restore := p.auth.save()
+		defer func() {
+			if err != nil { // the session keeps its address
+				restore()
+			}
+		}()
 	}
 	if err := p.auth.present(credentials); err != nil {
 		return err

@@ -98,6 +98,13 @@ func TestWakeAfterDeadConnection(t *testing.T) {
 		bob.hangUp()
 		r.expectWoken() // or a client that leaves mail would be woken for ever
 
+		ann.say("send cat hello")
+		synctest.Wait()
+		cat := r.as("cat") // before the check
+		r.expectWoken()
+		cat.hangUp()
+		r.expectWoken("cat")
+
 		bob = r.dial(0)
 		bob.say("form 9")
 		bob.say("claim bob")
@@ -119,9 +126,10 @@ func TestWakeAfterDeadMailboxStream(t *testing.T) {
 			_, err = r.Inbox.Lease(ctx, bob, time.Now().Add(time.Minute), e.Seq)
 			require.NoError(r.t, err)
 			r.expectWoken()
-			require.NoError(r.t, r.Inbox.Release(ctx, bob, e.Seq))
 		}
 		endStream()
+		r.expectWoken()
+		time.Sleep(2 * time.Minute) // the lease ends
 		r.expectWoken("bob")
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -100,7 +101,7 @@ func entrances(t *testing.T, ready readiness) map[string]entrance {
 			return c.Close()
 		}}
 	}
-	json := func(d transport.Dialer, prove bool) entrance {
+	register := func(d transport.Dialer, prove bool) entrance {
 		return entrance{prove, func(ctx context.Context, v visitor) error {
 			key := v.X25519()
 			if !prove { // another key, since one that has been proven once is always asked to
@@ -115,8 +116,8 @@ func entrances(t *testing.T, ready readiness) map[string]entrance {
 	}
 	all := map[string]entrance{
 		"brep over ws": brep(url(0)), "brep at another path": brep(url(0) + "/other"), "brep over tcp": brep(url(1)),
-		"json over ws": json(ws.Dialer(url(0)+"/json", nil), false), "json with a proof": json(ws.Dialer(url(0)+"/json", nil), true),
-		"json over tcp": json(tcp.Dialer(host(2), jsonmsg.Framing{}, nil), false), "json over udp": json(udp.Dialer(host(3), nil), false),
+		"json over ws": register(ws.Dialer(url(0)+"/json", nil), false), "json with a proof": register(ws.Dialer(url(0)+"/json", nil), true),
+		"json over tcp": register(tcp.Dialer(host(2), jsonmsg.Framing{}, nil), false), "json over udp": register(udp.Dialer(host(3), nil), false),
 		"blind": {false, func(_ context.Context, v visitor) error { _, err := v.blind(t, url(0)); return err }},
 	}
 	for version, o := range map[string]mailbox.ClientOptions{"v1": {Legacy: true}, "v2": {Relay: &relayKey}, "v2 with /relay/key": {}} {
@@ -169,6 +170,41 @@ func TestEveryEntranceIsPrivate(t *testing.T) {
 			assert.NotRegexp(t, "hush|eyJ|"+jwtSecret, r.errOut.String()+r.out.String())
 		})
 	}
+}
+
+func TestJSONGivesStrangersNothing(t *testing.T) {
+	ann := newVisitor(t, "ann-0123456789abcdef")
+	socket := filepath.Join(t.TempDir(), "s")
+	r := serve(t, "--allow", fileWith(t, ann.String()), "--tokens", fileWith(t, ann.token), "--admin", socket, "--listen", "udp://127.0.0.1:0")
+	web := r.ready.Listeners[0].URL + "/json"
+	register := func(c talker, fields string) string {
+		c.say(transport.Text, `{"t":"register",`+fields+`}`)
+		return c.hear()
+	}
+
+	port := talk(t, udp.Dialer(strings.TrimPrefix(r.url, "udp://"), nil))
+	require.Contains(t, register(port, `"addr":"bob","auth":"`+ann.token+`"`), "registered")
+	assert.Contains(t, register(port, `"addr":"eve"`), "relay is private", "the port may have a new owner")
+
+	key := ann.X25519().Public()
+	require.Contains(t, register(talk(t, ws.Dialer(web, nil)), `"addr":"ann","pubkey":"`+key.String()+`","auth":"`+ann.token+`"`), "registered")
+	for _, name := range []string{"ann", "free"} {
+		fields := `"addr":"` + name + `","pubkey":"` + newVisitor(t, "").X25519().Public().String() + `","prove":true`
+		assert.Contains(t, register(talk(t, ws.Dialer(web, nil)), fields), `"challenge"`, name)
+	}
+
+	require.Zero(t, sotto(t, "admin", "ban", "--admin", socket, ann.String()).code)
+	key[31] |= 0x80 // another spelling of the same key
+	c := talk(t, ws.Dialer(web, nil))
+	var challenge struct {
+		Key        crypto.X25519Key `json:"epk"`
+		Nonce, Box []byte
+	}
+	require.NoError(t, json.Unmarshal([]byte(register(c, `"addr":"other","pubkey":"`+key.String()+`","prove":true`)), &challenge))
+	opened, err := crypto.OpenBox(ann.X25519(), challenge.Key, challenge.Nonce, challenge.Box)
+	require.NoError(t, err)
+	c.say(transport.Text, `{"t":"proof","proof":"`+base64.StdEncoding.EncodeToString(opened[len(opened)-32:])+`"}`)
+	assert.Contains(t, c.hear(), "banned")
 }
 
 func TestPrivateRelayLinksOnlyWithNamedRelays(t *testing.T) {

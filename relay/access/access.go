@@ -115,7 +115,7 @@ func (a *Authenticator) decide(ctx context.Context, c *relay.Credentials) (relay
 		}
 	}
 	if a.jwts != nil {
-		return a.jwts.verify(ctx, c.Token)
+		return a.jwts.verify(ctx, c.Token, c.Conn.Opened)
 	}
 	return relay.Permit{}, errInvalidToken
 }

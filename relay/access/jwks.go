@@ -13,11 +13,13 @@ import (
 	"github.com/go-jose/go-jose/v4"
 
 	"github.com/sotto-relay/sotto/internal/outbound"
+	"github.com/sotto-relay/sotto/internal/retry"
 )
 
 const (
-	jwksMaxAge   = 5 * time.Minute  // after which the next login causes a fetch
-	jwksInterval = 10 * time.Second // between fetches, since anybody can present a token of an unknown key
+	jwksMaxAge   = 5 * time.Minute // after which the next login causes a fetch
+	jwksInterval = 3 * time.Second // between fetches, since anybody can present a token of an unknown key
+	jwksPatience = 2 * time.Second // of a login, before it makes do with an old copy
 	jwksTimeout  = 10 * time.Second
 )
 
@@ -55,30 +57,49 @@ func openRemoteKeys(url string, log *slog.Logger) (*remoteKeys, error) {
 }
 
 // verify returns the payload if a key of the set has signed it. It fails if that cannot be determined.
-func (r *remoteKeys) verify(ctx context.Context, signed *jose.JSONWebSignature) (payload []byte, ok bool, err error) {
-	r.refresh(jwksMaxAge) // in the background
-	keys, _ := r.current()
+// opened is when the token's connection began.
+func (r *remoteKeys) verify(ctx context.Context, signed *jose.JSONWebSignature, opened time.Time) (payload []byte, ok bool, err error) {
+	keys, fetched, _ := r.current()
+	if time.Since(fetched) >= jwksMaxAge {
+		briefly, cancel := context.WithTimeout(ctx, jwksPatience)
+		defer cancel()
+		_ = await(briefly, r.refresh(jwksMaxAge))
+		keys, fetched, _ = r.current()
+	}
 	if payload, ok := verifyWith(keys, signed); ok {
 		return payload, true, nil
 	}
-	if done := r.refresh(jwksInterval); done != nil { // the key may be new
-		select {
-		case <-done:
-		case <-ctx.Done():
-			return nil, false, ctx.Err()
-		}
+	// The key may be new. A refusal is final, so it must not rest on a copy from before the connection.
+	if fetched.Before(opened) && !retry.Sleep(ctx, time.Until(fetched.Add(jwksInterval))) {
+		return nil, false, ctx.Err()
 	}
-	keys, err = r.current()
+	if err := await(ctx, r.refresh(jwksInterval)); err != nil {
+		return nil, false, err
+	}
+	keys, _, err = r.current()
 	if payload, ok := verifyWith(keys, signed); ok {
 		return payload, true, nil
 	}
 	return nil, false, err
 }
 
-func (r *remoteKeys) current() ([]jose.JSONWebKey, error) {
+// await waits until done is closed, unless it is nil.
+func await(ctx context.Context, done <-chan struct{}) error {
+	if done == nil {
+		return nil
+	}
+	select {
+	case <-done:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (r *remoteKeys) current() (keys []jose.JSONWebKey, fetched time.Time, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.keys, r.err
+	return r.keys, r.fetched, r.err
 }
 
 // refresh starts a fetch if the last one is older than maxAge. It returns a channel for the end of the
@@ -118,7 +139,7 @@ func (r *remoteKeys) reload() error {
 		<-earlier
 	}
 	<-r.refresh(0)
-	_, err := r.current()
+	_, _, err := r.current()
 	return err
 }
 

@@ -46,8 +46,9 @@ type jwtVerifier struct {
 	log    *slog.Logger
 	remote *remoteKeys // nil without a JWKSURL
 
-	reloading sync.Mutex
-	local     atomic.Pointer[[]jose.JSONWebKey]
+	reloading           sync.Mutex
+	publicKeys, secrets []jose.JSONWebKey                 // guarded by reloading
+	local               atomic.Pointer[[]jose.JSONWebKey] // both together
 }
 
 func newJWTVerifier(c JWTConfig, log *slog.Logger) (v *jwtVerifier, err error) {
@@ -69,24 +70,24 @@ func (v *jwtVerifier) reload() error {
 	return err
 }
 
-func (v *jwtVerifier) readFiles() (err error) {
+func (v *jwtVerifier) readFiles() error {
 	v.reloading.Lock()
 	defer v.reloading.Unlock()
-	var keys []jose.JSONWebKey
-	if v.config.KeyFile != "" {
-		if keys, err = readPublicKeys(v.config.KeyFile); err != nil {
-			return err
+	var errs []error
+	if path := v.config.KeyFile; path != "" {
+		keys, err := readPublicKeys(path)
+		if errs = append(errs, err); err == nil {
+			v.publicKeys = keys
 		}
 	}
-	if v.config.SecretFile != "" {
-		secret, err := readSharedSecret(v.config.SecretFile, v.log)
-		if err != nil {
-			return err
+	if path := v.config.SecretFile; path != "" {
+		secret, err := readSharedSecret(path, v.log)
+		if errs = append(errs, err); err == nil {
+			v.secrets = []jose.JSONWebKey{secret}
 		}
-		keys = append(keys, secret)
 	}
-	v.local.Store(&keys)
-	return nil
+	v.local.Store(new(slices.Concat(v.publicKeys, v.secrets)))
+	return errors.Join(errs...)
 }
 
 // claims are those that the relay reads.
@@ -95,14 +96,15 @@ type claims struct {
 	Topics json.RawMessage `json:"sotto"`
 }
 
-func (v *jwtVerifier) verify(ctx context.Context, token string) (relay.Permit, error) {
+// verify checks the token of a connection that was opened at the given time.
+func (v *jwtVerifier) verify(ctx context.Context, token string, opened time.Time) (relay.Permit, error) {
 	signed, err := jose.ParseSignedCompact(token, algorithms)
 	if err != nil {
 		return relay.Permit{}, errInvalidToken
 	}
 	payload, ok := verifyWith(*v.local.Load(), signed)
 	if !ok && v.remote != nil {
-		if payload, ok, err = v.remote.verify(ctx, signed); err != nil {
+		if payload, ok, err = v.remote.verify(ctx, signed, opened); err != nil {
 			return relay.Permit{}, &relay.Refusal{Code: relay.CodeOverloaded, Reason: "the relay cannot check tokens now, retry later", Err: err}
 		}
 	}

@@ -93,7 +93,7 @@ func checkPublicKey(key any) error {
 }
 
 // parseJWKS reads a JWK Set or one JWK. It skips the keys that are of no use, as RFC 7517 asks, but fails
-// if none is left.
+// if that leaves none. An empty set is valid: it revokes every key.
 func parseJWKS(data []byte) (keys []jose.JSONWebKey, err error) {
 	var set struct{ Keys []json.RawMessage }
 	if json.Unmarshal(data, &set) != nil {
@@ -112,7 +112,7 @@ func parseJWKS(data []byte) (keys []jose.JSONWebKey, err error) {
 			keys = append(keys, key)
 		}
 	}
-	if len(keys) == 0 {
+	if len(keys) == 0 && len(set.Keys) > 0 {
 		return nil, err
 	}
 	return keys, nil

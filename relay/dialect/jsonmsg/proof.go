@@ -69,8 +69,13 @@ func (s *session) proof(ctx context.Context, w *work) error {
 	if subtle.ConstantTimeCompare([]byte(text), []byte(want)) != 1 {
 		return errProofEnds
 	}
-	if err := s.port.CheckCredentials(r.credentials()); err != nil {
-		return err
+	if r.stranger {
+		if err := s.port.CheckCredentials(r.credentials()); err != nil {
+			return err
+		}
+		if err := s.mayHave(ctx, r); err != nil {
+			return err
+		}
 	}
 	return s.complete(ctx, r)
 }

@@ -1,7 +1,6 @@
 package jsonmsg
 
 import (
-	"cmp"
 	"context"
 	"errors"
 
@@ -21,6 +20,7 @@ type registration struct {
 
 	complete bool // it has taken effect, including any binding
 	owner    bool // the address is known to be bound to key
+	stranger bool // only its proof can admit it, and its name has not been checked
 	doubtful bool // it may be spoofed, and so must not bind the name
 
 	// secret is the expected answer to the challenge, or nil if no proof was requested.
@@ -47,6 +47,7 @@ func (r *registration) credentials() relay.Credentials {
 	c := relay.Credentials{Address: address(r.addr), Token: r.token}
 	if r.secret != nil {
 		c.X25519Key = r.key
+		c.X25519Key[31] &= 0x7f // X25519 ignores this bit, so setting it must not evade a ban
 	}
 	return c
 }
@@ -64,20 +65,24 @@ func (s *session) register(ctx context.Context, w *work) error {
 	if err != nil {
 		return err
 	}
+	mayProve := r.keyed && s.dialect.Identity != nil && s.datagram == nil
 	// A stranger to a private relay is told nothing about names, and changes nothing. It may still become a
 	// member by proving its key.
-	stranger := s.port.CheckCredentials(r.credentials())
+	if err := s.port.CheckCredentials(r.credentials()); err != nil {
+		if r.stranger = mayProve && (prove || s.dialect.RequireProof); r.stranger {
+			return s.challenge(w, r)
+		}
+		return err
+	}
 	if err := s.mayHave(ctx, r); err != nil {
-		return cmp.Or(stranger, err)
+		return err
 	}
 	required, err := s.needsProof(ctx, r)
 	switch {
 	case err != nil:
-		return cmp.Or(stranger, err)
-	case r.keyed && (required || prove) && s.dialect.Identity != nil && s.datagram == nil:
+		return err
+	case mayProve && (required || prove):
 		return s.challenge(w, r)
-	case stranger != nil:
-		return stranger
 	case required:
 		return errProof // there are no proofs here
 	}

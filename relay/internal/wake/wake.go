@@ -27,9 +27,10 @@ const (
 
 	maxWaiting = 100_000 // addresses in the queue
 	maxWorkers = 32
-	callTime   = 2 * time.Minute // for one call of the hook
-	restTime   = time.Minute     // after a failure, until the same address is tried again
-	stopTime   = 2 * time.Second // for the queue, at a shutdown
+	callTime   = 2 * time.Minute  // for one call of the hook
+	leaseTime  = 15 * time.Second // between checks of mail that is leased
+	restTime   = time.Minute      // after a failure, until the same address is tried again
+	stopTime   = 2 * time.Second  // for the queue, at a shutdown
 )
 
 // Config holds what a Waker depends on.
@@ -57,6 +58,7 @@ type Waker struct {
 	queue   []*check // in the order in which they are due
 	waiting map[msg.Address]*check
 	resting *ttlcache.Cache[msg.Address, struct{}] // for which the hook has failed
+	leased  map[msg.Address]*time.Timer            // that queue the next check
 	workers int
 	stopped bool
 }
@@ -71,6 +73,7 @@ type check struct {
 func New(config Config) *Waker {
 	w := &Waker{config: config, stopping: make(chan struct{}), waiting: make(map[msg.Address]*check)}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
+	w.leased = make(map[msg.Address]*time.Timer)
 	w.resting = ttlcache.New[msg.Address, struct{}](maxWaiting)
 	w.warnings.Interval = time.Minute
 	return w
@@ -99,7 +102,7 @@ func (w *Waker) Left(a msg.Address, began time.Time) {
 	if w.config.Marks.Has(a) { // the login has overtaken a check
 		w.config.Marks.Clear(a)
 	}
-	w.enqueue(a, began)
+	w.enqueue(a, began.Add(-Delay)) // the login has kept that mail from being reported
 }
 
 func (w *Waker) enqueue(a msg.Address, since time.Time) {
@@ -181,16 +184,39 @@ func (w *Waker) run(c *check) {
 	})
 }
 
+// hasMail reports whether the inbox has mail for c. Leased mail does not count until its lease ends.
 func (w *Waker) hasMail(c *check) bool {
+	count, _, err := w.config.Inbox.Count(w.ctx, c.address)
+	if err != nil || count == 0 {
+		return err != nil && c.since.IsZero() // it was there a moment ago
+	}
 	for e, err := range w.config.Inbox.Entries(w.ctx, c.address, 0) {
 		if err != nil {
-			return c.since.IsZero() // it was there a moment ago
+			return c.since.IsZero()
 		}
-		if !e.Stored.Before(c.since) {
+		if count--; !e.Stored.Before(c.since) {
 			return true
 		}
 	}
+	if count > 0 {
+		w.checkLater(c)
+	}
 	return false
+}
+
+// checkLater repeats a check, unless an earlier one for its address is already to be repeated.
+func (w *Waker) checkLater(c *check) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.stopped || w.leased[c.address] != nil || len(w.leased) == maxWaiting {
+		return
+	}
+	w.leased[c.address] = time.AfterFunc(leaseTime, func() {
+		w.mu.Lock()
+		delete(w.leased, c.address)
+		w.mu.Unlock()
+		w.enqueue(c.address, c.since)
+	})
 }
 
 func (w *Waker) callHook(a msg.Address) (err error) {
@@ -214,6 +240,9 @@ func (w *Waker) Stop(ctx context.Context) {
 	if !w.stopped {
 		w.stopped = true
 		close(w.stopping)
+		for _, timer := range w.leased {
+			timer.Stop()
+		}
 	}
 	w.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, stopTime)
