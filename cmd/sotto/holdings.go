@@ -55,7 +55,9 @@ func (s *service) hold(ctx context.Context) (_ *holdings, err error) {
 	case "":
 	case "open":
 		h.contacts = mailbox.Open{}
-		s.log.Info("the mailbox is open to anyone who has a key; restrict it with --contacts FILE")
+		if s.access == nil {
+			s.log.Info("the mailbox is open to anyone who has a key; restrict it with --contacts FILE")
+		}
 	default:
 		if err := s.holdContacts(ctx, h); err != nil {
 			return nil, err

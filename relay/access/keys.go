@@ -2,7 +2,6 @@ package access
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"filippo.io/edwards25519/field"
@@ -30,7 +29,7 @@ func keyFileError(err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("cannot read the allowed keys: %w", errors.Unwrap(err))
+	return fmt.Errorf("cannot read the allowed keys: %w", err)
 }
 
 func (l *keyList) admits(ctx context.Context, c *relay.Credentials) bool {

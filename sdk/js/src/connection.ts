@@ -165,11 +165,9 @@ export class Connection {
     }
   }
 
-  /** Anybody may get a relay announced, so a discovered one gets only what a token function chooses to give it. */
-  private async socketClassFor({ url, discovered }: Server): Promise<WebSocketClass> {
+  private async socketClassFor({ url }: Server): Promise<WebSocketClass> {
     const { credentials, servers } = this.options;
-    const token = discovered && !credentials.isPerRelay ? undefined : await credentials.token(url);
-    return credentials.socketClass(token, servers.hasFixedOrigin(url));
+    return credentials.socketClass(await credentials.token(url), servers.hasFixedOrigin(url));
   }
 
   /** A relay that goes away may name another one: a hint, for those who have it configured. */

@@ -51,11 +51,6 @@ export class Credentials {
     return this.#token !== undefined;
   }
 
-  /** Whether the token comes from a function, which chooses one for each relay. */
-  get isPerRelay(): boolean {
-    return typeof this.#token === 'function';
-  }
-
   /** Returns the token for a relay, without the space, quotes or "Bearer" that it was pasted with. */
   async token(url: string): Promise<string | undefined> {
     const token = typeof this.#token === 'function' ? await this.#token(url) : this.#token;
@@ -71,18 +66,11 @@ export class Credentials {
   }
 }
 
-/** Puts the token in the Authorization header where that is possible, because proxies log the query. */
 function openSocket(WebSocket: WebSocketClass, url: string, token: string | undefined, headers: Record<string, string>): WebSocketLike {
-  const hasHeaders = Object.keys(headers).length > 0;
-  const inQuery = token === undefined ? url : withToken(url, token);
-  const asBearer = token !== undefined && /^[!-~]+$/.test(token) && !('authorization' in headers) && (hasHeaders || takesHeaders(WebSocket));
-  let socket: WebSocketLike | undefined;
-  if (asBearer) socket = openWithHeaders(WebSocket, withToken(url, undefined), { ...headers, authorization: `Bearer ${token}` });
-  else if (hasHeaders) socket = openWithHeaders(WebSocket, inQuery, headers);
-  if (socket !== undefined) return socket;
-  if (hasHeaders) throw new HeadersUnsupported();
+  const target = token === undefined ? url : withToken(url, token);
+  if (Object.keys(headers).length > 0) return openWithHeaders(WebSocket, target, headers);
   try {
-    return new WebSocket(inQuery);
+    return new WebSocket(target);
   } catch (err) {
     if (token === undefined) throw err;
     // The message may quote the URL.
@@ -90,15 +78,14 @@ function openSocket(WebSocket: WebSocketClass, url: string, token: string | unde
   }
 }
 
-function withToken(url: string, token: string | undefined): string {
+function withToken(url: string, token: string): string {
   const u = new URL(url);
-  if (token !== undefined) u.searchParams.set('access_token', token);
-  else if (u.searchParams.has('access_token')) u.searchParams.delete('access_token');
+  u.searchParams.set('access_token', token);
   return u.href;
 }
 
-/** Returns undefined if the class rejects the headers, or does not look at them. */
-function openWithHeaders(WebSocket: WebSocketClass, url: string, headers: Record<string, string>): WebSocketLike | undefined {
+/** Throws if the class rejects the headers, or does not look at them. */
+function openWithHeaders(WebSocket: WebSocketClass, url: string, headers: Record<string, string>): WebSocketLike {
   let seen = false;
   const options = {
     get headers() {
@@ -114,12 +101,7 @@ function openWithHeaders(WebSocket: WebSocketClass, url: string, headers: Record
   } catch {
     // A standard WebSocket takes the second argument for an invalid subprotocol.
   }
-  return undefined;
-}
-
-/** Recognizes the classes of server runtimes and of the package ws. A subclass may drop the second argument. */
-function takesHeaders(WebSocket: WebSocketClass): boolean {
-  return WebSocket === globalThis.WebSocket ? isServerRuntime() : Object.hasOwn(WebSocket.prototype ?? {}, 'terminate');
+  throw new HeadersUnsupported();
 }
 
 function isServerRuntime(): boolean {

@@ -47,8 +47,8 @@ export interface ClientOptions {
    */
   allowLegacy?: boolean;
   /**
-   * The access token for a private relay. It is sent in the Authorization header where the
-   * platform allows, and otherwise in the URL's query. A string is not sent to discovered relays.
+   * The access token for a private relay. It is sent in the URL's query. A string goes to every
+   * relay that the client uses, including discovered ones.
    * A function is called with the relay's URL for every connection, and again after a token has expired.
    */
   token?: Token;

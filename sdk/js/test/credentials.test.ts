@@ -94,11 +94,11 @@ test('a client gets a new token when its own has expired', async (t) => {
   }));
 });
 
-test('the token is in the Authorization header if that is possible and free', async (t) => {
+test('the token is in the query, and leaves the Authorization header to a proxy', async (t) => {
   const server = await recorder(t);
   const basic = { Authorization: 'Basic cHJveHk=' };
   for (const [options, authorization, url] of [
-    [{}, `Bearer ${token}`, '/'],
+    [{}, undefined, `/?access_token=${token}`],
     [{ headers: basic }, basic.Authorization, `/?access_token=${token}`],
     [{ WebSocket: URLOnly as unknown as WebSocketClass }, undefined, `/?access_token=${token}`],
   ] as const) {
@@ -121,10 +121,10 @@ test('headers are sent, or there is an error', async (t) => {
   }
 });
 
-test('a discovered relay gets neither the token nor the headers', async (t) => {
+test('a discovered relay gets no headers, and a token function can refuse it the token', async (t) => {
   const server = await recorder(t);
   const storage = new MemoryStorage();
   await storage.set('servers', { others: [{ url: server.url, discovered: true }], selected: server.url });
-  const request = await server.firstOf(await open(t, Client, relay.url, { storage, token, headers: { 'X-Key': 's3cret' } }));
+  const request = await server.firstOf(await open(t, Client, relay.url, { storage, token: (url) => (url === server.url ? undefined : token), headers: { 'X-Key': 's3cret' } }));
   assert.doesNotMatch(`${request.url} ${request.rawHeaders.join()}`, /s3cret/);
 });
