@@ -354,8 +354,13 @@ func TestRecord(t *testing.T) {
 
 func TestUnencrypted(t *testing.T) {
 	var errOut strings.Builder
-	a := &account{p: &program{stderr: &errOut}, remote: &remote{address: "ws://relay.example"}}
+	r, err := parseRemote("--relay", "ws://relay.example", "")
+	require.NoError(t, err)
+	a := &account{p: &program{stderr: &errOut}, remote: r}
 	a.warnUnencrypted(nil)
 	assert.Contains(t, errOut.String(), "the connection to ws://relay.example is not encrypted")
 	assert.Equal(t, 1, strings.Count(errOut.String(), "\n"))
+	r.token = "secret"
+	a.warnUnencrypted(nil)
+	assert.Contains(t, errOut.String(), "the token and headers are sent to ws://relay.example unencrypted")
 }

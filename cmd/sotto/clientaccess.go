@@ -158,12 +158,19 @@ func (r *remote) refusal(err error, keyRemedy string) (problem, remedy string) {
 		remedy = "check --token, any --header that the proxy requires, and the URL in --relay"
 	case closed == nil:
 		return "", ""
+	case closed.Code == frame.CodeNotAuthenticated && strings.HasSuffix(closed.Reason, "has expired"):
+		return fmt.Sprintf("does not accept the token any longer (%q)", closed.Reason), "get a new one"
+	case closed.Code == frame.CodeDenied && strings.HasSuffix(closed.Reason, "by the operator"): // sotto admin
+		return fmt.Sprintf("has ended the connection (%q)", closed.Reason), "ask its operator why"
 	case closed.Code == frame.CodeNotAuthenticated && r.hasToken():
 		problem = fmt.Sprintf("does not accept the token (%q)", closed.Reason)
 		remedy = "check that --token or SOTTO_TOKEN has the whole token, or ask the relay's operator for a new one"
 	case closed.Code == frame.CodeNotAuthenticated:
 		problem = fmt.Sprintf("requires credentials (%q)", closed.Reason)
-		remedy = "give a token with --token or SOTTO_TOKEN, or " + keyRemedy
+		remedy = "give a token with --token or SOTTO_TOKEN"
+		if !strings.HasSuffix(closed.Reason, "; a token is required") { // which says that the relay lists no keys
+			remedy += ", or " + keyRemedy
+		}
 	case closed.Code == frame.CodeDenied:
 		return fmt.Sprintf("has denied access (%q)", closed.Reason), keyRemedy
 	default:

@@ -1,9 +1,11 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"time"
 
@@ -48,6 +50,8 @@ func (e *examination) checkLogin(ctx context.Context) (status, text, advice stri
 			"ask its operator; if the new one is right, delete its line in " + e.known
 	case errors.Is(err, handshake.ErrLegacyRelay):
 		return statusFail, "the relay speaks the old handshake only", "update it: with that one it proves nothing to its clients"
+	case serverError.MatchString(err.Error()):
+		return statusFail, err.Error(), "with 502 or 504, a proxy cannot reach the relay; with 503, the relay is overloaded or shutting down, or has banned or limited this address"
 	case e.isWeb() && e.dropsUpgrade(ctx):
 		return statusFail, "the WebSocket request reached the relay as plain HTTP", upgradeAdvice
 	}
@@ -130,7 +134,8 @@ func (e *examination) checkClose(ctx context.Context) (status, text, advice stri
 	}
 	defer c.Close(transport.CloseNormal, "")
 	defer context.AfterFunc(ctx, func() { _ = c.Close(transport.CloseNormal, "") })()
-	if _, err := c.Write(transport.Binary, [][]byte{make([]byte, frame.BrepHeaderSize)}); err != nil {
+	malformed := bytes.Repeat([]byte{0xff}, frame.BrepHeaderSize) // the relay would take zeros for json, and warn
+	if _, err := c.Write(transport.Binary, [][]byte{malformed}); err != nil {
 		return statusWarn, err.Error(), advise
 	}
 	for err == nil {
@@ -145,3 +150,6 @@ func (e *examination) checkClose(ctx context.Context) (status, text, advice stri
 	}
 	return statusOK, "malformed data ends the connection", ""
 }
+
+// serverError matches the error of a WebSocket request that got one of these statuses.
+var serverError = regexp.MustCompile(`: status 50[234]\b`)

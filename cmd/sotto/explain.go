@@ -61,6 +61,8 @@ func (a *account) explain(ctx context.Context, err error) error {
 		return errors.New("another program has logged in with this identity and receives its mail from now on; run only one sotto recv at a time (at an older relay, only one command)")
 	case errors.As(err, &relayErr):
 		return fmt.Errorf("the relay at %s ended the connection: %w", a.address, relayErr)
+	case errors.Is(err, context.DeadlineExceeded) && a.receiver != nil && lost != nil:
+		return fmt.Errorf("no connection to %s within --timeout: %w; mail may still be waiting, so run sotto recv again", a.address, lost)
 	case errors.Is(err, context.DeadlineExceeded) && a.receiver != nil:
 		return fmt.Errorf("no answer from %s within --timeout; mail may still be waiting, so run sotto recv again", a.address)
 	case errors.Is(err, context.DeadlineExceeded) && lost != nil:

@@ -305,3 +305,22 @@ func TestTopicsOfAJWT(t *testing.T) {
 		assert.Contains(t, result.errOut, "the token does not allow this topic")
 	}
 }
+
+func TestAdviceFitsTheRefusal(t *testing.T) {
+	home(t)
+	socket, token := filepath.Join(t.TempDir(), "s"), hs256(`{"exp":4102444800}`)
+	r := serve(t, "--jwt-secret", fileWith(t, jwtSecret), "--admin", socket)
+	file, key := person(t)
+	recv := func(token string) string {
+		return sotto(t, "recv", "--relay", r.url, "--identity", file, "--token", token).errOut
+	}
+	assert.Regexp(t, `give a token with --token or SOTTO_TOKEN\n$`, recv(""))
+	assert.Contains(t, recv(hs256(`{"exp":1}`)), "get a new one")
+	require.Zero(t, sotto(t, "admin", "ban", "--admin", socket, key).code)
+	assert.Contains(t, recv(token), `("banned by the operator"); ask its operator why`)
+
+	assert.Zero(t, sotto(t, "doctor", "--token", token, r.url).code)
+	assert.NotContains(t, r.errOut.String(), "a client speaks")
+	require.Zero(t, sotto(t, "admin", "ban", "--admin", socket, "127.0.0.1").code)
+	assert.Contains(t, sotto(t, "doctor", "--token", token, r.url).out, "has banned or limited this address")
+}

@@ -26,13 +26,14 @@ func (a *Admin) Ban(ctx context.Context, t Target, d time.Duration) (result Bann
 		return result, err
 	}
 	ban := t.expand()
+	duration := "permanent"
 	if d > 0 {
-		ban.Until = time.Now().Add(d)
+		ban.Until, duration = time.Now().Add(d), d.String()
 	}
 	if result.Ban, err = a.srv.Ban(ctx, ban); err != nil {
 		return Banned{}, err
 	}
-	a.log.Info("admin: added a ban", "target", t, "duration", d)
+	a.log.Info("admin: added a ban", "target", t, "duration", duration)
 	// The sessions must go even if the caller has stopped waiting.
 	if result.Kicked, err = a.kick(context.WithoutCancel(ctx), kickOrder{t, "banned by the operator"}); err != nil {
 		return result, fmt.Errorf("the ban is in force, but its sessions may still be open; repeat it: %w", err)

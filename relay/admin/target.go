@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"encoding/hex"
 	"errors"
 	"log/slog"
 	"net/netip"
@@ -35,6 +36,10 @@ func (t Target) LogValue() slog.Value {
 		return slog.StringValue(t.Network.String())
 	case t.Session != SessionID{}:
 		return slog.GroupValue(slog.Any("node", t.Session.Node), slog.Uint64("conn", t.Session.Conn))
+	case t.hasKeyRealm():
+		return slog.StringValue(hex.EncodeToString([]byte(t.Address.Name)))
+	case t.Address.Realm == relay.RealmJSON:
+		return slog.StringValue("json:" + t.Address.Name)
 	}
 	return t.Address.LogValue()
 }
