@@ -99,7 +99,7 @@ func TestWakeAfterDeadConnection(t *testing.T) {
 		r.expectWoken() // or a client that leaves mail would be woken for ever
 
 		ann.say("send cat hello")
-		synctest.Wait()
+		time.Sleep(100 * time.Millisecond)
 		cat := r.as("cat") // before the check
 		r.expectWoken()
 		cat.hangUp()
