@@ -65,6 +65,7 @@ func TestAuthenticateAtClaim(t *testing.T) {
 		assert.Zero(t, b.Reauthenticate(), "the old token remains")
 		ann.say("send ann hello")
 		ann.expect("ann hello")
+		synctest.Wait() // until the strangers are gone
 		for s := range b.Sessions() {
 			assert.Equal(t, "ann", s.Subject)
 		}
