@@ -25,6 +25,9 @@ const (
 	attempts       = 5
 	attemptTimeout = 10 * time.Second
 
+	// The pauses double, and have no jitter, so that the attempts always outlast a restart of the server.
+	firstPause = 2 * time.Second
+
 	// idPrefix begins all that this package signs, and nothing else that a relay does.
 	idPrefix = "sotto-wake-v1-"
 )
@@ -77,14 +80,14 @@ func (s *Sender) Wake(ctx context.Context, recipient relay.Address) error {
 	if err != nil {
 		return err
 	}
-	id, backoff := idPrefix+rand.Text(), retry.Backoff{Min: time.Second, Max: 8 * time.Second}
+	id := idPrefix + rand.Text()
 	for attempt := 1; ; attempt++ {
 		err := s.post(ctx, id, body)
 		if err == nil {
 			return nil
 		}
 		status, answered := errors.AsType[*outbound.StatusError](err)
-		if answered && !status.IsTemporary() || attempt == attempts || !retry.Sleep(ctx, backoff.Next()) {
+		if answered && !status.IsTemporary() || attempt == attempts || !retry.Sleep(ctx, firstPause<<(attempt-1)) {
 			return fmt.Errorf("webhook at %s, attempt %d: %w", s.endpoint.Host(), attempt, err)
 		}
 	}

@@ -98,7 +98,11 @@ func TestRetries(t *testing.T) {
 			s, server := newSender(t, c.answers...)
 			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute) // as the server does
 			defer cancel()
+			start := time.Now()
 			err := s.Wake(ctx, relay.Address{})
+			if c.requests == attempts {
+				assert.GreaterOrEqual(t, time.Since(start), 30*time.Second)
+			}
 			require.Len(t, server.requests, c.requests, c.answers)
 			assert.Equal(t, server.requests[0].Header["Webhook-Id"], server.requests[c.requests-1].Header["Webhook-Id"])
 			if c.err == "" {
