@@ -20,7 +20,7 @@ func (s *service) nodeConfig(id *crypto.Identity, h *holdings) (node.Config, err
 		Origins: s.origins, TrustedProxies: s.proxies, ProxyProtocol: s.proxyProtocol,
 		Brep: brep.Dialect{RequireV2: s.v2, PresenceQueries: s.presence, InUse: s.brepInUse},
 		JSON: s.limits.json, Blind: s.limits.blind, Mailbox: mailbox.Options{Strict: s.strict}, UDP: s.limits.datagram,
-		Limits: s.limits.relay, Logger: s.log, Remedy: dialectRemedy,
+		Limits: s.limits.relay, Logger: s.log, Remedy: dialectRemedy, AdminSocket: s.adminSocket,
 		DrainTimeout: max(s.drain, 1), // zero would mean the default
 	}
 	c.JSON.RequireProof, c.JSON.InUse = s.proof, s.inUse
@@ -40,7 +40,6 @@ func (s *service) nodeConfig(id *crypto.Identity, h *holdings) (node.Config, err
 		}
 		c.Wake = sender.Wake
 	}
-	s.admin.configure(&c)
 	c.Reloaders = h.reload
 	err := s.configureAccess(&c)
 	return c, err

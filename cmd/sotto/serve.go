@@ -66,7 +66,8 @@ func (p *program) serveCommand() *cli.Command {
 		p.stringFlag("log-level", "info", "`LEVEL` of the log on standard error: debug, info, warn or error"),
 		p.stringFlag("log-format", "text", "`FORMAT` of the log: text or json"),
 		p.stringFlag("wake-url", "", "post to `URL` when mail waits for a recipient who is not connected"),
-	}, p.accessFlags(), p.adminFlags(), p.meshFlags(), p.databaseFlags(), p.memberFlags())
+		p.stringFlag("admin", "", "create a Unix socket for sotto admin as this `FILE`; only this user can open it"),
+	}, p.accessFlags(), p.meshFlags(), p.databaseFlags(), p.memberFlags())
 	return &cli.Command{
 		Name:  "serve",
 		Usage: "run a relay",
@@ -140,7 +141,7 @@ type service struct {
 	meshing       meshing
 	access        *access.Config // nil for a public relay
 	wakeURL       string         // may be empty, and may contain a secret
-	admin         adminOptions
+	adminSocket   string         // a path, or empty
 	cluster       clustering
 	onReady       func(*readiness) // nil: nobody wants to know
 }
@@ -159,6 +160,7 @@ func (p *program) parseServe(cmd *cli.Command) (*service, error) {
 		audit:         cmp.Or(cmd.String("audit"), cmd.String("audit-log-path")),
 		identity:      cmd.String("identity"),
 		ready:         cmd.String("ready"),
+		adminSocket:   cmd.String("admin"),
 		wakeURL:       cmd.String("wake-url"),
 		metrics:       input.Token(cmd.String("metrics")),
 		v2:            cmd.Bool("require-v2"),
@@ -166,7 +168,7 @@ func (p *program) parseServe(cmd *cli.Command) (*service, error) {
 		proxyProtocol: cmd.Bool("proxy-protocol"),
 		drain:         cmd.Duration("drain"),
 	}
-	for _, part := range []func(*cli.Command) error{s.parseLog, s.parsePreset, s.parseAccess, s.parseDialects, s.parseCluster, s.parseForgetV2, s.parseDemo, s.parseFiles, s.parseListeners, s.parseAdmission, s.admin.parse} {
+	for _, part := range []func(*cli.Command) error{s.parseLog, s.parsePreset, s.parseAccess, s.parseDialects, s.parseCluster, s.parseForgetV2, s.parseDemo, s.parseFiles, s.parseListeners, s.parseAdmission} {
 		if err := part(cmd); err != nil {
 			return nil, err
 		}

@@ -5,7 +5,6 @@ import (
 	"strconv"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -39,20 +38,21 @@ func TestWakeOnceAcrossNodes(t *testing.T) {
 		expectCalls := func(want int32) {
 			r.Helper()
 			r.eventually("bob is woken", func() bool { return calls.Load() >= want })
-			time.Sleep(20 * time.Millisecond)
 			require.Equal(r, want, calls.Load())
 		}
 		sendEverywhere()
 		sendEverywhere()
 		expectCalls(1)
 
-		nodes = append(nodes, r.node()) // which has not heard of the mark, but must clear it
-		bob := nodes[3].login("bob")
+		newcomer := r.node() // which has not heard of the mark, but must clear it
+		newcomer.login("bob")
 		r.eventually("bob has his mail", func() bool { return nodes[0].stored("bob") == 0 })
-		bob.close()
+		require.NoError(r, newcomer.Shutdown(r.Context())) // so that the next call cannot be its own
 		r.eventually("bob has left", func() bool { return !nodes[0].Online(address("bob")) })
-		nodes = nodes[:3]
 		sendEverywhere()
+		for _, n := range nodes {
+			require.NoError(r, n.Shutdown(r.Context())) // which waits for the calls that are due
+		}
 		expectCalls(2)
 	})
 }

@@ -22,8 +22,8 @@ import (
 )
 
 const (
-	// Delay is the time that a client has to reconnect, or to fetch its mail, without being woken.
-	Delay = 250 * time.Millisecond
+	// delay is the time that a client has to reconnect, or to fetch its mail, without being woken.
+	delay = 250 * time.Millisecond
 
 	maxWaiting = 100_000 // addresses in the queue
 	maxWorkers = 32
@@ -57,8 +57,8 @@ type Waker struct {
 	mu      sync.Mutex
 	queue   []*check // in the order in which they are due
 	waiting map[msg.Address]*check
-	resting *ttlcache.Cache[msg.Address, struct{}] // for which the hook has failed
-	leased  map[msg.Address]*time.Timer            // that queue the next check
+	resting *ttlcache.Cache[msg.Address, struct{}] // addresses for which the hook has recently failed
+	leased  map[msg.Address]*time.Timer            // addresses whose mail is leased; each timer queues another check
 	workers int
 	stopped bool
 }
@@ -93,16 +93,17 @@ func (w *Waker) Arrived(a msg.Address) {
 	w.config.Marks.Clear(a)
 }
 
-// Left reports the end of a session of a that began at the given time. Mail that arrived during it may
+// Left reports that a session of a, which began at the given time, has ended. Mail that arrived during it may
 // have gone unread. Older mail does not count, or a client that leaves some would be woken for ever.
 func (w *Waker) Left(a msg.Address, began time.Time) {
 	if w == nil {
 		return
 	}
-	if w.config.Marks.Has(a) { // the login has overtaken a check
+	if w.config.Marks.Has(a) { // a check that ran during the login may have set the mark after Arrived
 		w.config.Marks.Clear(a)
 	}
-	w.enqueue(a, began.Add(-Delay)) // the login has kept that mail from being reported
+	// Mail from just before the login counts too, because its check found the recipient connected.
+	w.enqueue(a, began.Add(-delay))
 }
 
 func (w *Waker) enqueue(a msg.Address, since time.Time) {
@@ -120,7 +121,7 @@ func (w *Waker) enqueue(a msg.Address, since time.Time) {
 	case w.stopped || len(w.queue) == maxWaiting:
 		w.Dropped.Add(1)
 	default:
-		c = &check{address: owned(a), since: since, due: time.Now().Add(Delay)}
+		c = &check{address: owned(a), since: since, due: time.Now().Add(delay)}
 		w.queue, w.waiting[c.address] = append(w.queue, c), c
 		if w.workers < maxWorkers {
 			w.workers++
