@@ -29,32 +29,59 @@ func (b *Buffer) Grow(p *Pools) {
 		return
 	}
 	to := p.Large()
-	size := max(2*(b.W-b.R), readSize)
+	size := max(2*(b.W-b.R), waitSize)
 	if cap(*to) < size {
 		*to = make([]byte, size)
 	}
 	*to = (*to)[:cap(*to)]
-	w := copy(*to, b.B[b.R:b.W])
-	b.release(p)
-	b.B, b.W, b.large = *to, w, to
+	b.moveTo(*to, p)
+	b.large = to
 }
 
 // Room makes room behind what is in the buffer, unless that fills it.
 func (b *Buffer) Room() {
-	if b.R == b.W {
-		b.R, b.W = 0, 0
-	} else if b.W == len(b.B) {
+	if b.W-b.R <= b.R || b.W == len(b.B) {
 		b.R, b.W = 0, copy(b.B, b.B[b.R:b.W])
 	}
 }
 
+// space returns where to read a socket into, which is never empty.
+func (b *Buffer) space(p *Pools) []byte {
+	if b.B == nil || b.large == nil && len(b.B) == waitSize {
+		b.moveTo(p.readBuffer(), p)
+	}
+	b.Room()
+	return b.B[b.W:]
+}
+
+// shrink moves the beginning of a message to a smaller buffer, so that slow peers hold little memory
+// while they are waited for.
+func (b *Buffer) shrink(p *Pools) {
+	if b.large == nil && len(b.B) == readSize && b.W-b.R < waitSize {
+		b.moveTo(p.waitBuffer(), p)
+	}
+}
+
+// moveTo replaces the memory, and keeps what has not been consumed.
+func (b *Buffer) moveTo(to []byte, p *Pools) {
+	w := copy(to, b.B[b.R:b.W])
+	b.recycle(p)
+	b.B, b.R, b.W, b.large = to, 0, w, nil
+}
+
 // release gives the memory back.
 func (b *Buffer) release(p *Pools) {
+	b.recycle(p)
+	*b = Buffer{Units: b.Units}
+}
+
+func (b *Buffer) recycle(p *Pools) {
 	switch {
 	case b.large != nil:
 		p.ReleaseLarge(b.large)
 	case len(b.B) == readSize:
 		p.read.Put((*[readSize]byte)(b.B))
+	case len(b.B) == waitSize:
+		p.wait.Put((*[waitSize]byte)(b.B))
 	}
-	*b = Buffer{Units: b.Units}
 }

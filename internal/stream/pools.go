@@ -6,7 +6,8 @@ import (
 )
 
 const (
-	readSize  = 16 << 10 // of a buffer that a socket is read into
+	readSize  = 64 << 10 // of a buffer that a socket is read into
+	waitSize  = 16 << 10 // of one that holds the beginning of a message until the rest arrives
 	idleSize  = 4 << 10  // of one that is kept where there is no waiting without one
 	WriteSize = 64 << 10 // of a buffer that frames are put together in, in bytes
 	maxPooled = 8 << 20  // of the largest buffer that is used again
@@ -17,8 +18,8 @@ const (
 // that those that are idle hold none. The zero value is ready; all methods may
 // be called concurrently.
 type Pools struct {
-	read, write, large sync.Pool
-	slowBytes          atomic.Int64 // see messageTimer
+	read, wait, write, large sync.Pool
+	slowBytes                atomic.Int64 // see messageTimer
 }
 
 func (p *Pools) readBuffer() []byte {
@@ -26,6 +27,13 @@ func (p *Pools) readBuffer() []byte {
 		return b[:]
 	}
 	return new([readSize]byte)[:]
+}
+
+func (p *Pools) waitBuffer() []byte {
+	if b, ok := p.wait.Get().(*[waitSize]byte); ok {
+		return b[:]
+	}
+	return new([waitSize]byte)[:]
 }
 
 func (p *Pools) writeBuffer() *[WriteSize]byte {

@@ -2,6 +2,7 @@ package ws
 
 import (
 	"encoding/binary"
+	"math/bits"
 	"strings"
 	"unicode/utf8"
 
@@ -141,8 +142,7 @@ func appendControl(b []byte, opcode byte, payload []byte, masked bool, key [4]by
 // mask XORs b with key, where b begins at offset pos of the payload. It is its
 // own inverse.
 func mask(b []byte, key [4]byte, pos int) {
-	k := [4]byte{key[pos&3], key[(pos+1)&3], key[(pos+2)&3], key[(pos+3)&3]}
-	k4 := binary.LittleEndian.Uint32(k[:])
+	k4 := bits.RotateLeft32(binary.LittleEndian.Uint32(key[:]), -8*(pos&3))
 	k8 := uint64(k4)<<32 | uint64(k4)
 	for len(b) >= 32 {
 		c := b[:32:32]
@@ -152,8 +152,11 @@ func mask(b []byte, key [4]byte, pos int) {
 		binary.LittleEndian.PutUint64(c[24:], binary.LittleEndian.Uint64(c[24:])^k8)
 		b = b[32:]
 	}
+	for ; len(b) >= 8; b = b[8:] {
+		binary.LittleEndian.PutUint64(b, binary.LittleEndian.Uint64(b)^k8)
+	}
 	for i := range b {
-		b[i] ^= k[i&3]
+		b[i] ^= byte(k8 >> (8 * i))
 	}
 }
 

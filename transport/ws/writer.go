@@ -44,7 +44,9 @@ func (w *writer) Frame(b []byte, kind uint8, msgs [][]byte) []byte {
 		if payload < 0 {
 			start := len(b)
 			b = appendHead(b, opcode, len(msg), w.masked, key)
-			b = append(b[:start], b[start+from:]...)
+			if from > 0 {
+				b = append(b[:start], b[start+from:]...)
+			}
 			payload = 0
 		}
 		part := msg[payload:]
