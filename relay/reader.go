@@ -12,13 +12,6 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// A batch of incoming messages ends after batchBytes, so that a peer that never pauses cannot delay
-// its own messages indefinitely. Each message counts batchOverhead more than its size.
-const (
-	batchBytes    = 64 << 10
-	batchOverhead = 256
-)
-
 // A reader is the read loop of a connection. It applies the limits on size and rate, and passes
 // messages to the session. The queues that a batch of messages is pushed to are flushed at its end.
 type reader struct {
@@ -32,10 +25,11 @@ type reader struct {
 	receiving  bool // Session.Receive is running
 
 	// Owned by the reading goroutine.
-	inBatch bool
-	batched int       // bytes in the batch
-	now     time.Time // when the batch began
-	resume  *time.Timer
+	inBatch             bool
+	batched             batchSize
+	now                 time.Time // when the batch began
+	messageTab, byteTab admit.Tab // what the batch has taken from the rates
+	resume              *time.Timer
 
 	throttled atomic.Bool // reading has been paused at some time
 	paused    atomic.Bool // reading is paused now
@@ -144,8 +138,9 @@ func (r *reader) readFailed(err error) error {
 //go:noinline
 func (r *reader) receive(kind transport.Kind, data []byte) error {
 	p := r.port
-	p.server.counters.messages.Add(1)
 	r.beginBatch()
+	r.batched.messages++
+	r.batched.bytes += len(data)
 	if !r.charge(data) {
 		if p.ending.Load() {
 			return errPeerGone
@@ -162,8 +157,7 @@ func (r *reader) receive(kind transport.Kind, data []byte) error {
 	r.receiving = true
 	err := p.session.Receive(p.ctx, kind, data)
 	r.receiving = false
-	r.batched += len(data) + batchOverhead
-	if _, ok := p.conn.(transport.Batcher); !ok || r.batched > batchBytes {
+	if _, ok := p.conn.(transport.Batcher); !ok || r.batched.reaches(p.binding.batch) {
 		r.endBatch()
 	}
 	return err
@@ -184,14 +178,19 @@ func (r *reader) excess(refusal *Refusal, data []byte) error {
 
 func (r *reader) beginBatch() {
 	if !r.inBatch {
-		r.inBatch, r.batched, r.now = true, 0, time.Now()
+		r.inBatch, r.now = true, time.Now()
 		r.port.flusher.Hold()
 	}
 }
 
+// endBatch does what would be too costly to do for each message. The counters come first, so that
+// they include a message when its effects can be seen.
 func (r *reader) endBatch() {
 	if r.inBatch {
-		r.inBatch = false
+		r.port.server.counters.messages.Add(int64(r.batched.messages))
+		r.messageTab.Settle(r.now)
+		r.byteTab.Settle(r.now)
+		r.inBatch, r.batched = false, batchSize{}
 		r.port.flusher.Release()
 	}
 }
@@ -200,7 +199,7 @@ func (r *reader) endBatch() {
 // For a Throttled session it waits, and fails only if the connection ends meanwhile.
 func (r *reader) charge(data []byte) bool {
 	if (r.rates.Messages != nil || r.rates.Publications != nil) && !r.isFreeAnswer(data) {
-		if !r.takeTokens(r.rates.Messages, 1, "MessageRate") {
+		if !r.messageTab.Take(r.rates.Messages, r.now, 1) && !r.takeTokens(r.rates.Messages, 1, "MessageRate") {
 			return false
 		}
 		t, ok := r.port.session.(Throttled)
@@ -208,7 +207,7 @@ func (r *reader) charge(data []byte) bool {
 			return false
 		}
 	}
-	return r.takeTokens(r.rates.Bytes, len(data), "ByteRate")
+	return r.byteTab.Take(r.rates.Bytes, r.now, len(data)) || r.takeTokens(r.rates.Bytes, len(data), "ByteRate")
 }
 
 func (r *reader) isFreeAnswer(data []byte) bool {
