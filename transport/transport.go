@@ -91,6 +91,22 @@ type Batcher interface {
 	SetDry(dry func())
 }
 
+// A Parker is a Conn that can wait for input without a goroutine, which saves the memory of a stack
+// for each idle connection. Its methods may be called only by the goroutine that reads.
+type Parker interface {
+	// EnableParking reports whether this connection can be parked. If so, Read from then on returns
+	// ErrIdle instead of waiting for a message to begin. While messages keep coming it still waits,
+	// for less than a second after each. It also waits while a read deadline is set. Further calls
+	// may shorten the current wait.
+	EnableParking() bool
+
+	// Park must be called after Read has returned ErrIdle, and before the next Read. It returns
+	// immediately. resume is then called exactly once, on a new goroutine, and should go on reading.
+	// That happens when input arrives, the connection ends or a read deadline is set, and sometimes
+	// without a reason. A parked Conn can be written to, and behaves as if Read were waiting.
+	Park(resume func())
+}
+
 // A Progresser is a Conn that counts the bytes it has moved, including framing, control frames
 // and parts of messages. Written bytes have been accepted by the medium, and may still be in its
 // buffers. Any goroutine may call Progress at any time.
@@ -187,6 +203,9 @@ const MaxHead = 16
 
 // ErrTooLarge is returned by [Conn.Read] for a message that exceeded the read limit.
 var ErrTooLarge = errors.New("transport: message too large")
+
+// ErrIdle is returned by the Read method of a [Parker] when the connection should be parked.
+var ErrIdle = errors.New("transport: connection is idle")
 
 // ErrEmpty is returned by [Framing.Next] for an empty message.
 var ErrEmpty = errors.New("transport: empty message")

@@ -13,6 +13,7 @@ import (
 
 	"github.com/sotto-relay/sotto/internal/budget"
 	"github.com/sotto-relay/sotto/internal/deadline"
+	"github.com/sotto-relay/sotto/internal/park"
 )
 
 // past is a deadline that has passed.
@@ -41,7 +42,8 @@ type Conn struct {
 	dry     func()
 	isDry   bool // dry was called since Read was
 	timer   messageTimer
-	reading chan struct{} // one token: the right to read nc
+	idle    idleness
+	reading sync.Mutex // the right to read nc
 
 	firstRead func([]byte, error) // of the reading goroutine; see OnFirstRead
 
@@ -51,12 +53,15 @@ type Conn struct {
 
 	read, written atomic.Int64 // bytes
 
+	hasEnded atomic.Bool // set after err
+
 	mu        sync.Mutex
 	err       error         // what Read returns from the end on
 	ended     chan struct{} // closed when err is set
 	lingering *lingering    // set by Linger
 	readBy    time.Time     // the user's deadline
-	messageBy time.Time     // zero between messages; written by the reading goroutine
+	ownBy     time.Time     // for a message or for idleness; written by the reading goroutine
+	ticket    park.Ticket   // from the last time that the connection was parked
 }
 
 // A Config is what Init needs of a medium.
@@ -86,13 +91,12 @@ func (c *Conn) Init(nc net.Conn, o Config) {
 		slowBytes: &o.Pools.slowBytes,
 		slowLimit: max(o.SlowBytes, 0),
 	}
-	c.reading, c.turn, c.ended = make(chan struct{}, 1), make(chan struct{}, 1), make(chan struct{})
+	c.turn, c.ended = make(chan struct{}, 1), make(chan struct{})
 	if c.sock = newSocket(nc); c.sock != nil {
 		c.out = c.sock
 		c.sock.before, c.sock.after = c.readSpace, c.releaseSpace
 	} else {
 		c.out = newBuffered(nc, c.pools)
-		c.in.B = make([]byte, idleSize)
 	}
 	c.out = counted{c.out, &c.written}
 	if len(o.First) > 0 {
@@ -113,27 +117,23 @@ func (c *Conn) BeginRead() error {
 
 // Fill reads more than nothing into the Buffer behind In.W, or fails: with
 // os.ErrDeadlineExceeded, after which it can be called again, with ErrSlow,
-// ErrSlowMemory or ErrMemory, with
+// ErrSlowMemory or ErrMemory, with ErrIdle, with
 // io.EOF, with io.ErrUnexpectedEOF when Partial, or with an error of the network.
 func (c *Conn) Fill() error {
 	if !c.isDry {
 		c.isDry = true
 		c.dry()
 	}
-	select {
-	case c.reading <- struct{}{}:
-	case <-c.ended:
+	c.reading.Lock()
+	defer c.reading.Unlock()
+	if c.HasEnded() {
 		return c.err
 	}
-	defer func() { <-c.reading }()
 	if c.partial() {
 		return c.fillMessage()
 	}
 	c.timer.stop()
-	if err := c.setMessageDeadline(time.Time{}); err != nil {
-		return err
-	}
-	n, err := c.readSome()
+	n, err := c.fillBetween()
 	c.timer.record(n, 0)
 	return err
 }
@@ -150,7 +150,7 @@ func (c *Conn) fillMessage() error {
 			return ErrMemory
 		}
 		start := time.Now()
-		if err := c.setMessageDeadline(start.Add(wait)); err != nil {
+		if err := c.setOwnDeadline(start.Add(wait)); err != nil {
 			return err
 		}
 		n, err := c.readSome()
@@ -173,7 +173,6 @@ func (c *Conn) readSome() (n int, err error) {
 	} else {
 		if c.in.large != nil && !c.partial() {
 			c.in.release(c.pools)
-			c.in.B = make([]byte, idleSize)
 		}
 		n, err = c.nc.Read(c.readSpace())
 	}
@@ -192,8 +191,10 @@ func (c *Conn) readSome() (n int, err error) {
 
 // readSpace returns where to read to, which is never empty.
 func (c *Conn) readSpace() []byte {
-	if c.in.B == nil {
+	if c.in.B == nil && c.sock != nil {
 		c.in.B = c.pools.readBuffer()
+	} else if c.in.B == nil {
+		c.in.B = make([]byte, idleSize)
 	}
 	c.in.Room()
 	return c.in.B[c.in.W:]
@@ -206,10 +207,10 @@ func (c *Conn) releaseSpace() {
 	}
 }
 
-// setMessageDeadline sets or lifts the deadline within a message. It costs nothing
-// where messages come in as a whole.
-func (c *Conn) setMessageDeadline(t time.Time) error {
-	if t.IsZero() && c.messageBy.IsZero() && !c.HasEnded() {
+// setOwnDeadline sets or lifts the read deadline that applies besides the user's. It costs nothing
+// if that stays the same.
+func (c *Conn) setOwnDeadline(t time.Time) error {
+	if t == c.ownBy && !c.HasEnded() {
 		return nil
 	}
 	c.mu.Lock()
@@ -217,15 +218,15 @@ func (c *Conn) setMessageDeadline(t time.Time) error {
 	if c.err != nil {
 		return c.err
 	}
-	c.messageBy = t
+	c.ownBy = t
 	return c.setReadDeadline()
 }
 
 // setReadDeadline is called with mu held.
 func (c *Conn) setReadDeadline() error {
 	by := c.readBy
-	if by.IsZero() || !c.messageBy.IsZero() && c.messageBy.Before(by) {
-		by = c.messageBy
+	if by.IsZero() || !c.ownBy.IsZero() && c.ownBy.Before(by) {
+		by = c.ownBy
 	}
 	return c.nc.SetReadDeadline(by)
 }
@@ -236,12 +237,9 @@ func (c *Conn) Progress() (read, written int64) { return c.read.Load(), c.writte
 // SetBudget charges every incoming message to r, in place of the default limit on slow messages.
 // It must be called before the first Read.
 func (c *Conn) SetBudget(r *budget.Reader) {
-	select {
-	case c.reading <- struct{}{}:
-		c.timer.memory = r
-		<-c.reading
-	case <-c.ended:
-	}
+	c.reading.Lock()
+	defer c.reading.Unlock()
+	c.timer.memory = r
 }
 
 // OnFirstRead has f called with the result of the first Read, before which it must be called. If
@@ -250,6 +248,7 @@ func (c *Conn) OnFirstRead(f func(data []byte, err error)) { c.firstRead = f }
 
 // EndRead is called with the result of every Read.
 func (c *Conn) EndRead(data []byte, err error) {
+	c.idle.active = err == nil
 	if f := c.firstRead; f != nil {
 		c.firstRead = nil
 		f(data, err)
@@ -266,7 +265,9 @@ func (c *Conn) SetReadDeadline(t time.Time) error {
 	if c.err != nil {
 		return net.ErrClosed
 	}
-	c.readBy = t
+	if c.readBy = t; !t.IsZero() {
+		c.wake()
+	}
 	return c.setReadDeadline()
 }
 
@@ -294,14 +295,7 @@ func (c *Conn) TLS() *tls.ConnectionState {
 }
 
 // HasEnded says whether End was called.
-func (c *Conn) HasEnded() bool {
-	select {
-	case <-c.ended:
-		return true
-	default:
-		return false
-	}
-}
+func (c *Conn) HasEnded() bool { return c.hasEnded.Load() }
 
 // End ends the connection, and does not wait; the first call counts. Read and
 // Write return from then on, Read with the error of the first call, which is
@@ -317,7 +311,9 @@ func (c *Conn) End(err error, lastWords func(Outlet) error) error {
 		return c.err
 	}
 	c.err = err
+	c.hasEnded.Store(true)
 	close(c.ended)
+	c.wake()
 	c.nc.SetReadDeadline(past)
 	c.out.SetDeadline(past)
 	go c.linger(lastWords)
@@ -360,8 +356,9 @@ func (c *Conn) linger(lastWords func(Outlet) error) {
 	defer hard.Stop()
 	defer c.nc.Close()
 	// Whoever writes or reads has been interrupted. From here on nobody does.
-	c.reading <- struct{}{}
+	c.reading.Lock()
 	c.timer.stop()
+	c.reading.Unlock()
 	if lastWords == nil {
 		return
 	}

@@ -31,25 +31,13 @@ type socket struct {
 	onPut   func(fd uintptr)
 }
 
-// newSocket returns nil for a connection that must be used as a net.Conn. It
-// looks for the types themselves, since one that wraps them may have its own
-// idea of reading and writing, unless it says that it has none.
+// newSocket returns nil for a connection that must be used as a net.Conn.
 func newSocket(c net.Conn) *socket {
-	c = Bare(c)
-	var raw syscall.RawConn
-	var err error
-	switch c := c.(type) {
-	case *net.TCPConn:
-		raw, err = c.SyscallConn()
-	case *net.UnixConn:
-		raw, err = c.SyscallConn()
-	default:
+	raw := rawConn(c)
+	if raw == nil {
 		return nil
 	}
-	if err != nil {
-		return nil
-	}
-	s := &socket{conn: c, raw: raw}
+	s := &socket{conn: Bare(c), raw: raw}
 	s.onRead, s.onWrite = s.tryRead, s.tryWrite // made once, as each is an allocation
 	s.onPut = func(fd uintptr) { s.tryWrite(fd) }
 	return s

@@ -23,6 +23,7 @@ var (
 	_ transport.TryWriter  = (*conn)(nil)
 	_ transport.Progresser = (*conn)(nil)
 	_ transport.Batcher    = (*conn)(nil)
+	_ transport.Parker     = (*conn)(nil)
 )
 
 func newConn(nc net.Conn, f transport.Framing, o *ConnOptions, p *stream.Pools) *conn {
@@ -48,6 +49,9 @@ func (c *conn) Read() (transport.Kind, []byte, error) {
 	if err == nil {
 		c.EndRead(b, nil)
 		return transport.Binary, b, nil
+	}
+	if err == stream.ErrIdle {
+		return 0, nil, transport.ErrIdle
 	}
 	c.EndRead(c.in.B[c.in.R:c.in.W], err)
 	switch {

@@ -11,8 +11,8 @@ import (
 )
 
 // NewListener returns a listener for the connections of l, which it closes when
-// it is closed; o may be nil. The Conns are [transport.TryWriter]s and
-// [transport.Batcher]s.
+// it is closed; o may be nil. The Conns are [transport.TryWriter]s,
+// [transport.Batcher]s and [transport.Parker]s.
 //
 // Errors of l are returned by Accept as they are.
 func NewListener(l net.Listener, f transport.Framing, o *Options) transport.Listener {

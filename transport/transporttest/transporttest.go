@@ -55,6 +55,10 @@ func Run(t *testing.T, traits Traits, dial func(t *testing.T) (a, b transport.Co
 		{"CloseUnblocks", testCloseUnblocks, stream},
 		{"CloseConcurrently", testCloseConcurrently, !stream},
 		{"CloseDuringTraffic", testCloseDuringTraffic, stream},
+		{"Park", testPark, !stream},
+		{"ParkDeadline", testParkDeadline, !stream},
+		{"ParkClose", testParkClose, !stream},
+		{"ParkPeerClose", testParkPeerClose, stream},
 	}
 	for _, test := range tests {
 		if test.stream && traits.Datagrams {

@@ -37,6 +37,7 @@ var (
 	_ transport.TryWriter  = (*conn)(nil)
 	_ transport.Progresser = (*conn)(nil)
 	_ transport.Batcher    = (*conn)(nil)
+	_ transport.Parker     = (*conn)(nil)
 )
 
 // newConn starts a connection. first is what has been read already.
@@ -68,6 +69,9 @@ func (c *conn) Read() (transport.Kind, []byte, error) {
 		return 0, nil, err
 	}
 	k, b, err := c.in.next()
+	if err == stream.ErrIdle {
+		return 0, nil, transport.ErrIdle
+	}
 	c.EndRead(b, err)
 	if err == nil || err == transport.ErrTooLarge {
 		return k, b, err

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/internal/deadline"
+	"github.com/sotto-relay/sotto/internal/stream"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -28,9 +29,15 @@ type heartbeat struct {
 // fill is Fill, and measures the peer's silence.
 func (c *conn) fill() error {
 	h := &c.heartbeat
-	since := time.Since(c.start) - h.silence
-	h.silentSince.Store(int64(since))
+	since := time.Duration(h.silentSince.Load())
+	if since == notWaiting {
+		since = time.Since(c.start) - h.silence
+		h.silentSince.Store(int64(since))
+	}
 	err := c.Fill()
+	if err == stream.ErrIdle {
+		return err // the wait goes on while the connection is parked
+	}
 	h.silentSince.Store(notWaiting)
 	if h.silence = 0; err != nil {
 		h.silence = time.Since(c.start) - since

@@ -63,7 +63,7 @@ type Options struct {
 // Middleware that wraps the ResponseWriter must have an Unwrap or Hijack method, or
 // embed the http.ResponseWriter.
 //
-// The Conn is a [transport.TryWriter] and a [transport.Batcher]. The goroutine
+// The Conn is a [transport.TryWriter], a [transport.Batcher] and a [transport.Parker]. The goroutine
 // and the buffers of net/http are let go before h is called; so a panic in h is
 // not recovered.
 func Handler(h transport.Handler, o *Options) http.Handler {
