@@ -120,7 +120,7 @@ func (k *GroupKey) Equal(other *GroupKey) bool {
 // goes over the wire. The error is that of [Content.AppendBinary]. One key is good
 // for 2^32 messages of all members together.
 func (k *GroupKey) Seal(name string, c Content) ([]byte, error) {
-	plaintext, err := pad(c)
+	plaintext, err := pad(c, 0, 0)
 	if err != nil {
 		return nil, err
 	}

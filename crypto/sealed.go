@@ -26,21 +26,20 @@ const (
 // [Content.AppendBinary] refuses and content of 1 GiB or more are [ErrMalformed],
 // a low-order key is [ErrWeakKey].
 func Seal(from *Identity, to *SealKey, id [16]byte, c Content) (payload []byte, sig [64]byte, err error) {
-	plaintext, err := pad(c)
+	// One buffer holds all that is signed, and the content is encrypted where it stands.
+	const start = framePrefixSize + sealedHead
+	b, err := pad(c, start+to.suite.encapsulatedSize(), tagSize)
 	if err != nil {
 		return nil, sig, err
 	}
-	info := sealInfo(to.suite, from.public, to.owner, id)
-	sealed, err := hpke.Seal(to.key, hpke.HKDFSHA256(), hpke.AES256GCM(), info, plaintext)
-	if err != nil { // only the exchange with a low-order key can fail
-		return nil, sig, ErrWeakKey
+	head := appendFramePrefix(b[:0], typeSealed, id)
+	head = append(head, to.owner[:]...)
+	head = append(head, byte(to.suite))
+	copy(b[len(head):], to.id[:])
+	if to.sealInPlace(b[start:], sealInfo(to.suite, from.public, to.owner, id)) != nil {
+		return nil, sig, ErrWeakKey // only the exchange with a low-order key can fail
 	}
-	payload = make([]byte, 0, sealedHead+len(sealed))
-	payload = append(payload, to.owner[:]...)
-	payload = append(payload, byte(to.suite))
-	payload = append(payload, to.id[:]...)
-	payload = append(payload, sealed...)
-	return payload, SignFrame(from, typeSealed, id, payload), nil
+	return b[framePrefixSize:], from.Sign(b), nil
 }
 
 // OpenSealed opens the payload of a SEALED frame from sender with that message
@@ -92,13 +91,14 @@ func sealInfo(s Suite, sender, recipient PublicKey, id [16]byte) []byte {
 	return append(b, id[:]...)
 }
 
-func pad(c Content) ([]byte, error) {
+// pad returns the plaintext for c, with that many bytes of room before and after it.
+func pad(c Content, before, after int) ([]byte, error) {
 	n := c.encodedLen()
 	if n > math.MaxInt32/2 { // so that nothing below overflows, in 32 bits either
 		return nil, ErrMalformed
 	}
-	b := make([]byte, lengthSize, padme.Up(lengthSize+n))
-	binary.BigEndian.PutUint32(b, uint32(n))
+	b := make([]byte, before, before+padme.Up(lengthSize+n)+after)
+	b = binary.BigEndian.AppendUint32(b, uint32(n))
 	b, err := c.AppendBinary(b)
 	if err != nil {
 		return nil, err

@@ -63,7 +63,7 @@ func TestSealedVectors(t *testing.T) {
 		require.NoError(t, err)
 		assert.Equal(t, f.payload[:sealedHead], payload[:sealedHead])
 		assert.Len(t, payload, len(f.payload))
-		padded, err := pad(want)
+		padded, err := pad(want, 0, 0)
 		require.NoError(t, err)
 		assert.Len(t, padded, c.PlaintextLength)
 		got, err = OpenSealed(f.sender, f.id, &sig, payload, open)
@@ -303,7 +303,7 @@ func TestSealedSizes(t *testing.T) {
 	seal, _ := sealPair(t, generate(t).Public(), SuiteX25519, KeyID{1})
 	sizes := map[int]bool{}
 	for n := range 3000 {
-		b, err := pad(Content{Data: make([]byte, n)})
+		b, err := pad(Content{Data: make([]byte, n)}, 0, 0)
 		require.NoError(t, err)
 		require.Equal(t, padme.Up(len(b)), len(b), n)
 		sizes[len(b)] = true
@@ -358,7 +358,7 @@ func FuzzUnpad(f *testing.F) {
 		if err != nil {
 			return
 		}
-		again, err := pad(c)
+		again, err := pad(c, 0, 0)
 		require.NoError(t, err)
 		require.LessOrEqual(t, len(again), len(b))
 		require.Equal(t, string(again), string(b[:len(again)]))

@@ -1,6 +1,11 @@
 package crypto
 
-import "crypto/hpke"
+import (
+	"crypto/ecdh"
+	"crypto/fips140"
+	"crypto/hpke"
+	"crypto/mlkem"
+)
 
 // A Suite says with which key encapsulation a message is sealed. Both suites go
 // on with HKDF-SHA256 and AES-256-GCM, in the base mode of HPKE (RFC 9180).
@@ -10,24 +15,6 @@ const (
 	SuiteX25519 Suite = 2 // DHKEM(X25519, HKDF-SHA256)
 	SuiteXWing  Suite = 3 // X-Wing: ML-KEM-768 with X25519
 )
-
-func (s Suite) publicKey(b []byte) (hpke.PublicKey, error) {
-	switch {
-	case s == SuiteX25519 && len(b) == 32:
-		pub, err := X25519Key(b).public()
-		if err != nil {
-			return nil, err
-		}
-		return hpke.NewDHKEMPublicKey(pub)
-	case s == SuiteXWing:
-		key, err := hpke.MLKEM768X25519().NewPublicKey(b)
-		if err != nil {
-			return nil, ErrMalformed
-		}
-		return key, nil
-	}
-	return nil, ErrMalformed
-}
 
 func (s Suite) privateKey(b []byte) (hpke.PrivateKey, error) {
 	switch s {
@@ -66,6 +53,10 @@ type keyName struct {
 type SealKey struct {
 	keyName
 	key hpke.PublicKey
+
+	// The parts of key.
+	x25519 [32]byte
+	mlkem  *mlkem.EncapsulationKey768 // nil with SuiteX25519
 }
 
 // NewSealKey returns the public key of that suite in a card of owner: 32 bytes
@@ -94,11 +85,43 @@ func newSealKey(name keyName, public []byte) (*SealKey, error) {
 	if err := name.owner.Check(); err != nil {
 		return nil, err
 	}
-	key, err := name.suite.publicKey(public)
+	k := &SealKey{keyName: name}
+	err := ErrMalformed
+	switch {
+	case name.suite == SuiteX25519 && len(public) == 32:
+		err = k.setX25519(X25519Key(public))
+	case name.suite == SuiteXWing && len(public) == mlkem.EncapsulationKeySize768+32:
+		err = k.setXWing(public[:mlkem.EncapsulationKeySize768], public[mlkem.EncapsulationKeySize768:])
+	}
 	if err != nil {
 		return nil, err
 	}
-	return &SealKey{name, key}, nil
+	return k, nil
+}
+
+func (k *SealKey) setX25519(key X25519Key) error {
+	x, err := key.public()
+	if err != nil {
+		return err
+	}
+	k.x25519 = [32]byte(x.Bytes())
+	k.key, err = hpke.NewDHKEMPublicKey(x)
+	return err
+}
+
+func (k *SealKey) setXWing(mlkemKey, x25519Key []byte) (err error) {
+	if k.mlkem, err = mlkem.NewEncapsulationKey768(mlkemKey); err != nil {
+		return ErrMalformed
+	}
+	var x *ecdh.PublicKey
+	// Like crypto/hpke, allow X25519 in FIPS 140-only mode as a part of this hybrid.
+	fips140.WithoutEnforcement(func() { x, err = ecdh.X25519().NewPublicKey(x25519Key) })
+	if err != nil {
+		return ErrMalformed
+	}
+	k.x25519 = [32]byte(x25519Key)
+	k.key, err = hpke.NewHybridPublicKey(k.mlkem, x)
+	return err
 }
 
 // An OpenKey is the private half of a [SealKey]. Printing one shows no secret.

@@ -1,10 +1,11 @@
 package crypto
 
 import (
-	"crypto/ed25519"
 	"encoding/hex"
 
 	"filippo.io/edwards25519"
+
+	"github.com/sotto-relay/sotto/crypto/internal/curve"
 )
 
 // A PublicKey is an Ed25519 public key (RFC 8032), which is also the name of
@@ -40,47 +41,19 @@ func (k PublicKey) String() string { return hex.EncodeToString(k[:]) }
 // or is no point of the curve. Nobody can be shown to hold such a key, since
 // anybody can make signatures that a verifier following RFC 8032 accepts for it.
 func (k PublicKey) Check() error {
-	_, err := k.point()
-	return err
+	if !curve.IsValid((*[32]byte)(&k)) {
+		return ErrWeakKey
+	}
+	return nil
 }
 
 // point decodes k, unless Check refuses it.
 func (k *PublicKey) point() (*edwards25519.Point, error) {
 	p := new(edwards25519.Point)
-	if !setPoint(p, (*[32]byte)(k)) {
+	if !curve.SetPoint(p, (*[32]byte)(k)) {
 		return nil, ErrWeakKey
 	}
 	return p, nil
-}
-
-// setPoint decodes b into p and reports whether b is the canonical encoding of a
-// point that does not have a small order.
-//
-// Of the encodings that decode, those with y >= p are not canonical, and neither
-// are those of x = 0 with the sign bit set; the latter are points of small order.
-func setPoint(p *edwards25519.Point, b *[32]byte) bool {
-	if !isReduced(b) {
-		return false
-	}
-	if _, err := p.SetBytes(b[:]); err != nil {
-		return false
-	}
-	var q edwards25519.Point
-	return q.MultByCofactor(p).Equal(edwards25519.NewIdentityPoint()) == 0
-}
-
-// isReduced reports whether the little-endian number in the low 255 bits of b is
-// below the prime 2^255-19. It is for public values only.
-func isReduced(b *[32]byte) bool {
-	if b[31]&0x7f != 0x7f || b[0] < 0xed {
-		return true
-	}
-	for _, c := range b[1:31] {
-		if c != 0xff {
-			return true
-		}
-	}
-	return false
 }
 
 // Verify returns nil if sig is the Ed25519 signature by pub over msg. A pub that
@@ -90,12 +63,16 @@ func isReduced(b *[32]byte) bool {
 // It is stricter than crypto/ed25519, which accepts such keys (brep.md "Keys").
 // As there, the equation is the one without the cofactor.
 func Verify(pub PublicKey, msg []byte, sig *[64]byte) error {
-	var p edwards25519.Point
-	if !setPoint(&p, (*[32]byte)(&pub)) {
+	return verify(pub, nil, msg, sig)
+}
+
+// verify is Verify for the concatenation of prefix and msg.
+func verify(pub PublicKey, prefix, msg []byte, sig *[64]byte) error {
+	switch curve.Verify((*[32]byte)(&pub), prefix, msg, sig) {
+	case nil:
+		return nil
+	case curve.ErrKey:
 		return ErrWeakKey
 	}
-	if !setPoint(&p, (*[32]byte)(sig[:32])) || !ed25519.Verify(pub[:], msg, sig[:]) {
-		return ErrSignature
-	}
-	return nil
+	return ErrSignature
 }

@@ -5,6 +5,8 @@ import (
 	"crypto/rand"
 	"encoding/base64"
 	"fmt"
+
+	"github.com/sotto-relay/sotto/crypto/internal/curve"
 )
 
 // An X25519Key is an X25519 public key (RFC 7748). It is a type of its own so
@@ -31,7 +33,7 @@ func (k X25519Key) String() string { return base64.StdEncoding.EncodeToString(k[
 // encoding of each key, once those of u >= p are refused; low-order points are
 // left to the exchange itself.
 func (k X25519Key) public() (*ecdh.PublicKey, error) {
-	if !isReduced((*[32]byte)(&k)) {
+	if !curve.IsReduced((*[32]byte)(&k)) {
 		return nil, ErrWeakKey
 	}
 	k[31] &= 0x7f

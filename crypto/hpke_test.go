@@ -1,0 +1,55 @@
+package crypto
+
+import (
+	"bytes"
+	"crypto/fips140"
+	"os"
+	"os/exec"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// frequent is enough uses for a key to take over a slot in package curve, and to get a table.
+const frequent = 140
+
+// OpenSealed uses crypto/hpke, so this checks our own encapsulation and key schedule against it.
+func TestSealToFrequentRecipient(t *testing.T) {
+	from, to := generate(t), generate(t)
+	for _, suite := range []Suite{SuiteX25519, SuiteXWing} {
+		seal, open := sealPair(t, to.Public(), suite, KeyID{1})
+		ephemeral := map[string]bool{}
+		for i := range frequent {
+			id, want := [16]byte{byte(i)}, Content{Data: bytes.Repeat([]byte{byte(i)}, i)}
+			payload, sig, err := Seal(from, seal, id, want)
+			require.NoError(t, err)
+			got, err := OpenSealed(from.Public(), id, &sig, payload, open)
+			require.NoError(t, err)
+			requireContent(t, want, got)
+			ephemeral[string(payload[sealedHead+suite.encapsulatedSize()-32:][:32])] = true
+		}
+		assert.Len(t, ephemeral, frequent)
+		_, _, ok := seal.encapsulate()
+		assert.Equal(t, !fips140.Enabled(), ok, "whether the last ones were sealed with a table")
+	}
+}
+
+func TestSealInFIPSMode(t *testing.T) {
+	self, err := os.Executable()
+	require.NoError(t, err)
+	cmd := exec.Command(self, "-test.run=^(TestSealToFrequentRecipient|TestVerifyEdges|TestSealedVectors)$")
+	cmd.Env = append(os.Environ(), "GODEBUG=fips140=on")
+	out, err := cmd.CombinedOutput()
+	assert.NoError(t, err, "%s", out)
+}
+
+func TestSealToFrequentLowOrderKey(t *testing.T) {
+	from := generate(t)
+	key, err := NewSealKey(from.Public(), SuiteX25519, KeyID{1}, (&[32]byte{1})[:])
+	require.NoError(t, err)
+	for range frequent {
+		_, _, err := Seal(from, key, [16]byte{1}, Content{})
+		require.ErrorIs(t, err, ErrWeakKey)
+	}
+}
