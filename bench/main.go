@@ -1,72 +1,113 @@
-// Bench compares sotto's channels with nats.go, whose messages it encrypts with AES-256-GCM under a
-// fixed key. It builds both servers, runs each as a child process, and connects two clients in this
-// process to it over WebSocket on loopback. Run it in its own directory:
+// Bench compares sotto with NATS. It builds both servers, runs each as a child process, and connects
+// to it over loopback. Run it in its own directory:
 //
-//	go run . [-run REGEXP] [-rounds 5] [-time 1s] [-cpuprofile FILE]
+//	go run . [-run REGEXP] [-rounds 5] [-time 600ms] [-write]
 //
-// Within a round the contenders take turns, so that a change in the machine's speed affects all of them.
+// docs/benchmarks.md describes the method of each row, and comparisons.go lists the rows. The files
+// named raw* measure the servers with minimal clients, and those named client* measure the client
+// libraries.
 package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"log"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"regexp"
 	"runtime/pprof"
-	"slices"
+	"syscall"
 	"time"
 )
 
-var (
-	filter     = flag.String("run", "", "run only what matches this `regexp`, such as calls/channel")
-	rounds     = flag.Int("rounds", 5, "how often to measure each contender")
-	duration   = flag.Duration("time", time.Second, "the length of one measurement")
-	cpuprofile = flag.String("cpuprofile", "", "write a CPU profile of the clients to this `file`")
-)
+// maxDuration keeps a trial shorter than the time after which a server disconnects a client that
+// ignores its pings, as the raw clients do.
+const maxDuration = 30 * time.Second
 
-// A contender starts its server and connects two clients to it.
-type contender struct {
-	name string
-	open func(*trial) (pair, error)
-}
+// settings are what the flags select, and the sizes that only tests change.
+type settings struct {
+	filter      *regexp.Regexp
+	rounds      int
+	duration    time.Duration // of one measurement of a rate
+	connections int           // for logins and idle memory
+	dir         string        // in which the temporary directory is created
+	write       bool
+	cpuprofile  string
 
-// The first contender is the baseline.
-var contenders = []contender{
-	{"nats", openNATS},
-	{"channel", func(t *trial) (pair, error) { return openChannels(t, "--limits", "off") }},
-	{"channel, default limits", func(t *trial) (pair, error) { return openChannels(t) }},
+	warmUp   time.Duration // before a rate is measured
+	settle   time.Duration // how long connections are idle before their memory is measured
+	fileSize int
 }
 
 func main() {
 	log.SetFlags(0)
-	flag.Parse()
-	if err := run(); err != nil {
-		log.Fatal("bench: ", err)
+	log.SetPrefix("bench: ")
+	s, err := parseFlags(os.Args[1:])
+	if err != nil {
+		log.Fatal(err)
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+	defer stop()
+	if err := run(ctx, s, filepath.Join("..", "docs"), os.Stdout); ctx.Err() != nil {
+		log.Fatal("interrupted")
+	} else if err != nil {
+		log.Fatal(err)
 	}
 }
 
-func run() error {
-	wanted, err := regexp.Compile(*filter)
+func parseFlags(args []string) (*settings, error) {
+	s := &settings{warmUp: 300 * time.Millisecond, settle: 1500 * time.Millisecond, fileSize: 48 << 20}
+	flags := flag.NewFlagSet("bench", flag.ExitOnError)
+	filter := flags.String("run", "", "measure only the rows whose names match this `regexp`, such as fan-out")
+	flags.IntVar(&s.rounds, "rounds", 5, "how often to measure each row")
+	flags.DurationVar(&s.duration, "time", 600*time.Millisecond, "the length of one measurement of a rate")
+	flags.IntVar(&s.connections, "connections", 5000, "the number of connections for logins and idle memory")
+	flags.StringVar(&s.dir, "dir", ".", "keep temporary files in this `directory`, whose disk the durable rows measure")
+	flags.BoolVar(&s.write, "write", false, "replace the tables and the chart of docs/benchmarks.md")
+	flags.StringVar(&s.cpuprofile, "cpuprofile", "", "write a CPU profile of the clients to this `file`")
+	err := flags.Parse(args)
+	switch {
+	case err != nil:
+		return nil, err
+	case flags.NArg() > 0:
+		return nil, fmt.Errorf("unexpected argument %q; select rows with -run", flags.Arg(0))
+	case s.rounds < 1:
+		return nil, errors.New("-rounds must be at least 1")
+	case s.duration <= 0 || s.duration > maxDuration:
+		return nil, fmt.Errorf("-time must be positive and at most %v", maxDuration)
+	case s.connections < 1 || s.connections > 20_000:
+		return nil, errors.New("-connections must be between 1 and 20000")
+	case s.write && *filter != "":
+		return nil, errors.New("-write cannot be combined with -run, because the page shows one complete run")
+	}
+	if s.filter, err = regexp.Compile(*filter); err != nil {
+		return nil, fmt.Errorf("-run: %w", err)
+	}
+	return s, nil
+}
+
+// run measures the selected rows, prints their tables to out and, with -write, updates the page in docs.
+func run(ctx context.Context, s *settings, docs string, out io.Writer) error {
+	selected, err := selectRows(s.filter, hasProc())
 	if err != nil {
 		return err
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
-	defer stop()
-	dir, err := os.MkdirTemp("", "sotto-bench-")
-	if err != nil {
-		return err
+	if !hasProc() {
+		log.Print("this system has no /proc, so the CPU columns and the table of idle memory are left out")
 	}
-	defer os.RemoveAll(dir)
-	if err := buildServers(ctx, dir); err != nil {
-		return err
-	}
-	if *cpuprofile != "" {
-		f, err := os.Create(*cpuprofile)
-		if err != nil {
+	if s.write { // find out before the run whether its results have a place
+		if _, err := updatedPage(docs, new(report)); err != nil {
 			return err
+		}
+	}
+	if s.cpuprofile != "" {
+		f, err := os.Create(s.cpuprofile)
+		if err != nil {
+			return fmt.Errorf("-cpuprofile: %w", err)
 		}
 		defer f.Close()
 		if err := pprof.StartCPUProfile(f); err != nil {
@@ -74,43 +115,12 @@ func run() error {
 		}
 		defer pprof.StopCPUProfile()
 	}
-
-	fmt.Println("| workload | contender | median | range | against nats |\n|---|---|--:|--:|--:|")
-	for _, w := range workloads {
-		rates := make([][]float64, len(contenders))
-		for range *rounds {
-			for i, c := range contenders {
-				if !wanted.MatchString(w.name + "/" + c.name) {
-					continue
-				}
-				rate, err := measure(ctx, dir, w, c)
-				if err != nil {
-					return fmt.Errorf("%s/%s: %w", w.name, c.name, err)
-				}
-				rates[i] = append(rates[i], rate)
-			}
-		}
-		report(w, rates)
+	r, err := measureAll(ctx, s, selected)
+	if r != nil && len(r.results) > 0 { // after a failure, these are the rows that were complete
+		fmt.Fprint(out, r.markdown())
 	}
-	return nil
-}
-
-// report prints a row for each contender that was measured.
-func report(w workload, rates [][]float64) {
-	for i, r := range rates {
-		if len(r) == 0 {
-			continue
-		}
-		ratio := ""
-		if i > 0 && len(rates[0]) > 0 {
-			ratio = fmt.Sprintf("%.3g", median(r)/median(rates[0]))
-		}
-		fmt.Printf("| %s | %s | %.0f %s | %.0f to %.0f | %s |\n",
-			w.name, contenders[i].name, median(r), w.unit, slices.Min(r), slices.Max(r), ratio)
+	if err != nil || !s.write {
+		return err
 	}
-}
-
-func median(values []float64) float64 {
-	sorted := slices.Sorted(slices.Values(values))
-	return (sorted[len(sorted)/2] + sorted[(len(sorted)-1)/2]) / 2
+	return writeDocs(docs, r)
 }

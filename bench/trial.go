@@ -3,99 +3,119 @@ package main
 import (
 	"context"
 	"errors"
-	"net"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 )
 
-// warmUp precedes each measurement. It is long enough to use up the bursts of the default limits.
-const warmUp = 500 * time.Millisecond
+// trialTimeout bounds what a trial takes in addition to the measured time.
+const trialTimeout = time.Minute
 
-func buildServers(ctx context.Context, dir string) error {
-	for _, args := range [][]string{
-		{"build", "-C", "..", "-o", filepath.Join(dir, "sotto"), "./cmd/sotto"},
-		{"build", "-o", filepath.Join(dir, "nats-server"), "github.com/nats-io/nats-server/v2"},
-	} {
-		cmd := exec.CommandContext(ctx, "go", args...)
-		cmd.Stderr = os.Stderr
-		if err := cmd.Run(); err != nil {
-			return errors.New("cannot build the servers; run this program in the directory bench")
-		}
-	}
-	return nil
-}
+var errTimeout = errors.New("the trial did not finish in time; a message was lost or the server is stuck")
 
-// A trial is one measurement, with its own server.
+// A trial is one measurement, with its own server and directory.
 type trial struct {
-	ctx      context.Context
-	fail     context.CancelCauseFunc
-	dir      string       // has the servers' programs and files
-	address  string       // where the server is to listen
-	progress atomic.Int64 // units of work that are complete
+	*rig
+	ctx    context.Context         // ends with the first failure, which is its cause
+	fail   context.CancelCauseFunc // may be called from any goroutine
+	dir    string
+	server *server
+
+	throttled bool         // the server's rate limits are the bound, once their bursts are used up
+	progress  atomic.Int64 // messages, or other units of work, that have arrived
+	stopping  atomic.Bool  // senders are to stop and wait for what is under way
+	senders   sync.WaitGroup
+
 	cleanups []func()
 }
 
-// measure returns the rate at which c performs w.
-func measure(ctx context.Context, dir string, w workload, c contender) (float64, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+func (g *rig) runTrial(ctx context.Context, measure measurement) (sample, error) {
+	dir, err := os.MkdirTemp(g.programs, "trial-")
 	if err != nil {
-		return 0, err
+		return sample{}, err
 	}
-	t := &trial{dir: dir, address: l.Addr().String()}
-	l.Close()
-	ctx, cancel := context.WithTimeout(ctx, *duration+30*time.Second)
+	defer os.RemoveAll(dir)
+	ctx, cancel := context.WithTimeoutCause(ctx, g.duration+trialTimeout, errTimeout)
 	defer cancel()
+	t := &trial{rig: g, dir: dir}
 	t.ctx, t.fail = context.WithCancelCause(ctx)
-	defer func() {
-		t.fail(nil)
-		for _, f := range slices.Backward(t.cleanups) {
-			f()
-		}
-	}()
-
-	p, err := c.open(t)
-	if err != nil {
-		return 0, err
+	s, err := measure(t)
+	if cause := context.Cause(t.ctx); cause != nil {
+		err = cause // other errors are its consequences
 	}
-	step, err := w.prepare(t, p)
-	if err != nil {
-		return 0, err
+	t.fail(nil)
+	t.senders.Wait()
+	for _, f := range slices.Backward(t.cleanups) {
+		f()
 	}
-	go func() {
-		for t.ctx.Err() == nil {
-			if err := step(); err != nil {
-				t.fail(err)
-			}
-		}
-	}()
-	time.Sleep(warmUp)
-	before, start := t.progress.Load(), time.Now()
-	time.Sleep(*duration)
-	return float64(t.progress.Load()-before) / time.Since(start).Seconds() / w.divisor, context.Cause(t.ctx)
+	if err != nil && t.server != nil {
+		err = t.server.withLog(err)
+	}
+	return s, err
 }
 
+// cleanup registers f to run at the end of the trial. Only the trial's own goroutine may call it.
 func (t *trial) cleanup(f func()) { t.cleanups = append(t.cleanups, f) }
 
-// serve starts a server, and waits until it accepts connections.
-func (t *trial) serve(program string, args ...string) error {
-	cmd := exec.Command(filepath.Join(t.dir, program), args...)
-	cmd.Env = append(os.Environ(), "XDG_CONFIG_HOME="+t.dir, "HOME="+t.dir)
-	if err := cmd.Start(); err != nil {
-		return err
+// check fails the trial if err is not nil.
+func (t *trial) check(err error) {
+	if err != nil {
+		t.fail(err)
 	}
-	t.cleanup(func() {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait()
-	})
-	for t.ctx.Err() == nil {
-		if conn, err := net.Dial("tcp", t.address); err == nil {
-			return conn.Close()
+}
+
+// running reports whether senders are to continue.
+func (t *trial) running() bool { return !t.stopping.Load() && t.ctx.Err() == nil }
+
+func (t *trial) sleep(d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-t.ctx.Done():
+	}
+}
+
+// observe runs work, which returns how many units it has completed, and returns their rate and cost.
+func (t *trial) observe(work func() (units float64)) sample {
+	server, clients, start := cpuTime(t.server.pid), cpuTime(os.Getpid()), time.Now()
+	units := work()
+	return sample{
+		value:     units / time.Since(start).Seconds(),
+		serverCPU: float64((cpuTime(t.server.pid) - server).Microseconds()) / units,
+		clientCPU: float64((cpuTime(os.Getpid()) - clients).Microseconds()) / units,
+	}
+}
+
+// steadyRate measures the progress of the running senders, in multiples of unit. It then stops
+// them, and returns when all that they have sent has arrived.
+func (t *trial) steadyRate(unit float64) sample {
+	t.sleep(t.warmUp)
+	if t.throttled {
+		t.sleep(3 * t.warmUp)
+	}
+	s := t.observe(func() float64 {
+		before := t.progress.Load()
+		for t.progress.Load() == before && t.ctx.Err() == nil { // a very short time may see no progress
+			t.sleep(t.duration)
 		}
-		time.Sleep(10 * time.Millisecond)
+		return float64(t.progress.Load()-before) / unit
+	})
+	t.stopping.Store(true)
+	t.senders.Wait()
+	return s
+}
+
+// inParallel calls do for the numbers below n, 32 at a time, until the trial fails.
+func (t *trial) inParallel(n int, do func(i int) error) {
+	var next atomic.Int64
+	var workers sync.WaitGroup
+	for range 32 {
+		workers.Go(func() {
+			for i := int(next.Add(1)) - 1; i < n && t.ctx.Err() == nil; i = int(next.Add(1)) - 1 {
+				t.check(do(i))
+			}
+		})
 	}
-	return errors.New(program + " has not started")
+	workers.Wait()
 }

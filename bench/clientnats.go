@@ -1,12 +1,15 @@
 package main
 
 import (
+	"context"
 	"crypto/aes"
 	"crypto/cipher"
 	"crypto/rand"
-	"fmt"
+	"errors"
 	"os"
 	"path/filepath"
+	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -14,6 +17,7 @@ import (
 
 const subject = "bench"
 
+// A natsPair uses nats.go, and encrypts with AES-256-GCM under a key that both clients know.
 type natsPair struct {
 	t                *trial
 	sender, receiver *nats.Conn
@@ -21,12 +25,7 @@ type natsPair struct {
 }
 
 func openNATS(t *trial) (pair, error) {
-	config := filepath.Join(t.dir, "nats.conf")
-	text := fmt.Sprintf("listen: \"127.0.0.1:-1\"\nwebsocket { listen: %q, no_tls: true }\n", t.address)
-	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
-		return nil, err
-	}
-	if err := t.serve("nats-server", "--config", config); err != nil {
+	if err := startNATS(t, "ws", ""); err != nil {
 		return nil, err
 	}
 	key := make([]byte, 32)
@@ -40,7 +39,7 @@ func openNATS(t *trial) (pair, error) {
 		return nil, err
 	}
 	for _, conn := range []**nats.Conn{&p.sender, &p.receiver} {
-		if *conn, err = nats.Connect("ws://"+t.address, nats.NoReconnect()); err != nil {
+		if *conn, err = nats.Connect(t.server.url(), nats.NoReconnect()); err != nil {
 			return nil, err
 		}
 		t.cleanup((*conn).Close)
@@ -67,9 +66,7 @@ func (p *natsPair) subscribe(handle func(m *nats.Msg, plaintext []byte) error) e
 		if err == nil {
 			err = handle(m, plaintext)
 		}
-		if err != nil {
-			p.t.fail(err)
-		}
+		p.t.check(err)
 	})
 	if err != nil {
 		return err
@@ -100,4 +97,33 @@ func (p *natsPair) calls() (func([]byte) ([]byte, error), error) {
 		return p.open(m)
 	}
 	return call, p.subscribe(func(m *nats.Msg, request []byte) error { return m.Respond(sealResponse(request)) })
+}
+
+// files sends a file in blocks. Both clients know its name and size without a message.
+func (p *natsPair) files() (func(string, []byte) error, error) {
+	if err := os.Mkdir(p.t.downloads(), 0o700); err != nil {
+		return nil, err
+	}
+	var file atomic.Pointer[os.File]
+	var sent int64
+	f := newFlow(p.t, blocksPending)
+	send, err := p.messages(func(block []byte) {
+		_, err := file.Load().Write(block)
+		p.t.check(err)
+		f.arrive(1)
+	})
+	return func(name string, content []byte) error {
+		out, err := os.Create(filepath.Join(p.t.downloads(), name))
+		if err != nil {
+			return err
+		}
+		file.Store(out)
+		for block := range slices.Chunk(content, blockSize) {
+			if sent++; f.await(sent - blocksPending) {
+				p.t.check(send(block))
+			}
+		}
+		f.await(sent)
+		return errors.Join(context.Cause(p.t.ctx), out.Sync(), out.Close())
+	}, err
 }

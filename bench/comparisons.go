@@ -1,0 +1,133 @@
+package main
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// A table groups the rows that have the same columns.
+type table struct {
+	marker string // names its place in docs/benchmarks.md
+	title  string
+	cpu    string // whose CPU time it shows; empty for none
+}
+
+var (
+	clientTable  = &table{"clients", "What a client gets", "clients"}
+	routingTable = &table{"routing", "What the relay routes", "server"}
+	memoryTable  = &table{"memory", "Memory of an idle connection", ""}
+
+	tables = []*table{clientTable, routingTable, memoryTable}
+)
+
+// A measurement starts a server, puts load on it and returns what it has observed.
+type measurement func(*trial) (sample, error)
+
+// A sample is the result of one measurement.
+type sample struct {
+	value float64 // in the unit of its comparison
+
+	// CPU time in microseconds for each message, or whatever else value counts.
+	serverCPU, clientCPU float64
+}
+
+// A comparison is a measurement of NATS, and the measurements of sotto that are compared with it.
+type comparison struct {
+	table *table
+	unit  string
+	nats  measurement
+	rows  []row
+}
+
+type row struct {
+	name  string
+	sotto measurement
+}
+
+// highLimits switches the rate limiters on, with rates that nothing reaches.
+var highLimits = []string{
+	"--limit", "brep-rate=1000000000", "--limit", "brep-burst=1000000000",
+	"--limit", "brep-byte-rate=1000GB", "--limit", "brep-byte-burst=1GB",
+}
+
+var comparisons = []comparison{
+	{clientTable, "messages/s", messages(openNATS), []row{
+		{"letters", messages(sottoClients{}.openLetters)},
+		{"letters, disk Store", messages(sottoClients{diskStore: true}.openLetters)},
+		{"channel messages", messages(sottoClients{}.open)},
+		{"channel messages, default limits", messages(sottoClients{defaultLimits: true}.open)},
+	}},
+	{clientTable, "calls/s", calls(openNATS), []row{
+		{"channel calls", calls(sottoClients{}.open)},
+	}},
+	{clientTable, "MB/s", stream(openNATS), []row{
+		{"channel stream", stream(sottoClients{}.open)},
+		{"channel stream, default limits", stream(sottoClients{defaultLimits: true}.open)},
+	}},
+	{clientTable, "MB/s", file(openNATS), []row{
+		{"file", file(sottoClients{}.open)},
+		{"file, default limits", file(sottoClients{defaultLimits: true}.open)},
+	}},
+
+	{routingTable, "messages/s", oneToOne(rawNATS{}, "tcp", 128), []row{
+		{"1:1, 128 B, TCP", oneToOne(rawBrep{}, "tcp", 128)},
+		{"1:1, 128 B, TCP, rate limiters on", oneToOne(rawBrep{flags: highLimits}, "tcp", 128)},
+		{"1:1, 128 B, TCP, json", oneToOne(rawJSON{}, "tcp", 128)},
+	}},
+	{routingTable, "messages/s", oneToOne(rawNATS{}, "ws", 128), []row{
+		{"1:1, 128 B, WebSocket", oneToOne(rawBrep{}, "ws", 128)},
+		{"1:1, 128 B, WebSocket, acknowledged", oneToOne(rawBrep{ids: true}, "ws", 128)},
+	}},
+	{routingTable, "messages/s", oneToOne(rawNATS{}, "tcp", 4096), []row{
+		{"1:1, 4 KiB, TCP", oneToOne(rawBrep{}, "tcp", 4096)},
+	}},
+	{routingTable, "messages/s", oneToOne(rawNATS{}, "ws", 4096), []row{
+		{"1:1, 4 KiB, WebSocket", oneToOne(rawBrep{}, "ws", 4096)},
+	}},
+	{routingTable, "deliveries/s", fanOut(rawNATS{}, "tcp"), []row{
+		{"fan-out to 500, TCP", fanOut(rawBrep{}, "tcp")},
+	}},
+	{routingTable, "deliveries/s", fanOut(rawNATS{}, "ws"), []row{
+		{"fan-out to 500, WebSocket", fanOut(rawBrep{}, "ws")},
+	}},
+	{routingTable, "messages/s", enqueue(rawNATS{durable: true}), []row{
+		{"durable enqueue", enqueue(rawBrep{ids: true, durable: true})},
+	}},
+	{routingTable, "logins/s", logins(rawNATS{}), []row{
+		{"WebSocket logins", logins(rawBrep{})},
+	}},
+
+	{memoryTable, "KiB", idle(rawNATS{}, "ws", 0), []row{
+		{"idle WebSocket, fresh", idle(rawBrep{}, "ws", 0)},
+	}},
+	{memoryTable, "KiB", idle(rawNATS{}, "ws", 100), []row{
+		{"idle WebSocket, after 100 messages", idle(rawBrep{ids: true}, "ws", 100)},
+	}},
+	{memoryTable, "KiB", idle(rawNATS{}, "wss", 0), []row{
+		{"idle WebSocket, TLS", idle(rawBrep{}, "wss", 0)},
+	}},
+}
+
+// selectRows returns the comparisons with only the rows that match filter and that can be measured.
+func selectRows(filter *regexp.Regexp, withMemory bool) ([]comparison, error) {
+	var selected []comparison
+	var names []string
+	for _, c := range comparisons {
+		if c.table == memoryTable && !withMemory {
+			continue
+		}
+		for _, r := range c.rows {
+			names = append(names, r.name)
+		}
+		c.rows = slices.DeleteFunc(slices.Clone(c.rows), func(r row) bool { return !filter.MatchString(r.name) })
+		if len(c.rows) > 0 {
+			selected = append(selected, c)
+		}
+	}
+	if len(selected) == 0 {
+		return nil, fmt.Errorf("-run %q matches none of the rows that this system can measure:\n  %s", filter, strings.Join(names, "\n  "))
+	}
+	return selected, nil
+}
