@@ -78,8 +78,8 @@ func (r *reader) receivedAt() time.Time {
 	return time.Time{}
 }
 
-// run serves the connection until it ends. It continues on a new goroutine once the session is
-// ready, since handshakes need a large stack and an idle connection should not keep that.
+// run serves the connection until it ends. Handshakes need a large stack, which an idle connection
+// should not keep. So once the session is ready, it is parked or continues on a new goroutine.
 func (r *reader) run() {
 	err := r.port.startSession()
 	for err == nil && !r.ready && r.port.login.refused == nil {
@@ -89,17 +89,26 @@ func (r *reader) run() {
 		r.finish(err)
 		return
 	}
+	if c, ok := r.port.conn.(transport.Parker); ok && c.EnableParking() {
+		r.readAll()
+		return
+	}
 	r.endBatch() // writing needs a large stack too
 	go r.readAll()
 }
 
+// readAll reads until the connection ends or is parked. In the latter case it is called again.
 func (r *reader) readAll() {
-	for {
-		if err := r.readOne(); err != nil {
-			r.finish(err)
-			return
-		}
+	var err error
+	for err == nil {
+		err = r.readOne()
 	}
+	if c, ok := r.port.conn.(transport.Parker); ok && err == transport.ErrIdle {
+		r.endBatch()
+		c.Park(r.readAll)
+		return
+	}
+	r.finish(err)
 }
 
 func (r *reader) finish(err error) {
@@ -121,6 +130,8 @@ func (r *reader) readOne() error {
 //go:noinline
 func (r *reader) readFailed(err error) error {
 	switch {
+	case err == transport.ErrIdle:
+		return err
 	case errors.Is(err, transport.ErrMalformed):
 		return &Refusal{Code: CodeMalformed, Err: err}
 	case !errors.Is(err, transport.ErrTooLarge):

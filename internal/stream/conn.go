@@ -13,6 +13,7 @@ import (
 
 	"github.com/sotto-relay/sotto/internal/budget"
 	"github.com/sotto-relay/sotto/internal/deadline"
+	"github.com/sotto-relay/sotto/internal/latch"
 	"github.com/sotto-relay/sotto/internal/park"
 )
 
@@ -48,20 +49,19 @@ type Conn struct {
 	firstRead func([]byte, error) // of the reading goroutine; see OnFirstRead
 
 	// Of whoever has the turn.
-	turn   chan struct{} // one token: the right to use framer and out
+	turn   sync.Mutex // the right to use framer and out
 	framer Framer
 
 	read, written atomic.Int64 // bytes
 
-	hasEnded atomic.Bool // set after err
+	ended latch.Latch // set after err
 
 	mu        sync.Mutex
-	err       error         // what Read returns from the end on
-	ended     chan struct{} // closed when err is set
-	lingering *lingering    // set by Linger
-	readBy    time.Time     // the user's deadline
-	ownBy     time.Time     // for a message or for idleness; written by the reading goroutine
-	ticket    park.Ticket   // from the last time that the connection was parked
+	err       error       // what Read returns from the end on
+	lingering *lingering  // set by Linger
+	readBy    time.Time   // the user's deadline
+	ownBy     time.Time   // for a message or for idleness; written by the reading goroutine
+	ticket    park.Ticket // from the last time that the connection was parked
 }
 
 // A Config is what Init needs of a medium.
@@ -91,14 +91,11 @@ func (c *Conn) Init(nc net.Conn, o Config) {
 		slowBytes: &o.Pools.slowBytes,
 		slowLimit: max(o.SlowBytes, 0),
 	}
-	c.turn, c.ended = make(chan struct{}, 1), make(chan struct{})
-	if c.sock = newSocket(nc); c.sock != nil {
+	if c.sock = newSocket(c); c.sock != nil {
 		c.out = c.sock
-		c.sock.before, c.sock.after = c.readSpace, c.releaseSpace
 	} else {
-		c.out = newBuffered(nc, c.pools)
+		c.out = newBuffered(nc, c.pools, &c.written)
 	}
-	c.out = counted{c.out, &c.written}
 	if len(o.First) > 0 {
 		c.in.W = copy(c.readSpace(), o.First)
 		c.read.Store(int64(c.in.W))
@@ -145,7 +142,8 @@ func (c *Conn) fillMessage() error {
 		if err != nil {
 			return err
 		}
-		if m := c.timer.memory; m != nil && !c.in.Discarding && !m.Grow(c.timer.received-budget.Exempt, c.ended) {
+		m, charge := c.timer.memory, c.timer.received-budget.Exempt
+		if m != nil && charge > 0 && !c.in.Discarding && !m.Grow(charge, c.ended.Done()) {
 			c.Linger(lingerTime) // the peer is still sending
 			return ErrMemory
 		}
@@ -189,20 +187,27 @@ func (c *Conn) readSome() (n int, err error) {
 	return 0, err
 }
 
-// readSpace returns where to read to, which is never empty.
+// readSpace returns where to read to, which is never empty. Only a socket can wait without a buffer.
+// Another connection gets a small one, unless it will give it back by being parked.
 func (c *Conn) readSpace() []byte {
-	if c.in.B == nil && c.sock != nil {
-		c.in.B = c.pools.readBuffer()
-	} else if c.in.B == nil {
+	switch {
+	case c.sock != nil:
+		return c.in.space(c.pools)
+	case c.in.B != nil:
+	case c.idle.enabled:
+		c.in.B = c.pools.waitBuffer()
+	default:
 		c.in.B = make([]byte, idleSize)
 	}
 	c.in.Room()
 	return c.in.B[c.in.W:]
 }
 
-// releaseSpace gives the buffer back if waiting for more needs none.
+// releaseSpace gives back the memory that waiting for more does not need.
 func (c *Conn) releaseSpace() {
-	if !c.partial() {
+	if c.partial() {
+		c.in.shrink(c.pools)
+	} else {
 		c.in.release(c.pools)
 	}
 }
@@ -295,7 +300,7 @@ func (c *Conn) TLS() *tls.ConnectionState {
 }
 
 // HasEnded says whether End was called.
-func (c *Conn) HasEnded() bool { return c.hasEnded.Load() }
+func (c *Conn) HasEnded() bool { return c.ended.IsSet() }
 
 // End ends the connection, and does not wait; the first call counts. Read and
 // Write return from then on, Read with the error of the first call, which is
@@ -311,8 +316,7 @@ func (c *Conn) End(err error, lastWords func(Outlet) error) error {
 		return c.err
 	}
 	c.err = err
-	c.hasEnded.Store(true)
-	close(c.ended)
+	c.ended.Set()
 	c.wake()
 	c.nc.SetReadDeadline(past)
 	c.out.SetDeadline(past)
@@ -362,8 +366,9 @@ func (c *Conn) linger(lastWords func(Outlet) error) {
 	if lastWords == nil {
 		return
 	}
-	c.turn <- struct{}{}
+	c.turn.Lock()
 	c.out.SetDeadline(time.Time{})
+	c.turn.Unlock() // later writers see the end, and must not wait for the last words
 	c.nc.SetReadDeadline(time.Time{})
 	if lastWords(c.out) != nil || c.out.Flushed() != nil {
 		return

@@ -23,11 +23,10 @@ const (
 	parkRetry = time.Minute
 )
 
-var parked park.Set
-
 // An idleness decides when a connection is idle. It belongs to the reading goroutine.
 type idleness struct {
-	by      time.Time // the end of the current period; zero if Fill may wait indefinitely
+	by      time.Time // the end of the current period
+	enabled bool      // by EnableParking
 	active  bool      // Read has returned a message during the period
 	resumed bool      // nothing has been read since the connection was parked
 }
@@ -37,7 +36,7 @@ func (c *Conn) EnableParking() bool {
 	if !park.Supported || c.descriptor() == nil {
 		return false
 	}
-	c.idle = idleness{by: past}
+	c.idle = idleness{enabled: true, by: past}
 	return true
 }
 
@@ -75,7 +74,7 @@ func (c *Conn) fillBetween() (int, error) {
 		if idle.resumed && n > 0 {
 			idle.by, idle.resumed = past, false // if this is just a pong, do not wait for more
 		}
-		if err != os.ErrDeadlineExceeded || idle.by.IsZero() {
+		if err != os.ErrDeadlineExceeded || !idle.enabled {
 			return n, err
 		}
 		c.mu.Lock()
@@ -93,15 +92,15 @@ func (c *Conn) fillBetween() (int, error) {
 // Park implements transport.Parker.
 func (c *Conn) Park(resume func()) {
 	c.releaseSpace()
-	c.idle = idleness{resumed: true}
+	c.idle = idleness{enabled: true, resumed: true}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.err == nil && c.readBy.IsZero() {
 		var err error
-		if c.ticket, err = parked.Add(c.descriptor(), resume); err == nil {
+		if c.ticket, err = c.pools.parked.Add(c.descriptor(), resume); err == nil {
 			return
 		}
-		c.idle = idleness{by: time.Now().Add(parkRetry)}
+		c.idle.by, c.idle.resumed = time.Now().Add(parkRetry), false
 	}
 	go resume()
 }
@@ -109,7 +108,7 @@ func (c *Conn) Park(resume func()) {
 // wake resumes the connection if it is parked. The caller holds mu.
 func (c *Conn) wake() {
 	if c.ticket != 0 {
-		parked.Wake(c.ticket)
+		c.pools.parked.Wake(c.ticket)
 		c.ticket = 0
 	}
 }

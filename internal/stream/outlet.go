@@ -24,18 +24,6 @@ type Outlet interface {
 	SetDeadline(t time.Time) error
 }
 
-// A counted outlet adds up the bytes that it takes.
-type counted struct {
-	Outlet
-	total *atomic.Int64
-}
-
-func (o counted) Put(b []byte, wait bool) (int, error) {
-	n, err := o.Outlet.Put(b, wait)
-	o.total.Add(int64(n))
-	return n, err
-}
-
 // A buffered outlet is for connections that cannot be written without waiting,
 // or that do not survive a write that timed out, as TLS: what it takes is
 // copied, and a goroutine that lives no longer than there is something to do
@@ -43,6 +31,7 @@ func (o counted) Put(b []byte, wait bool) (int, error) {
 type buffered struct {
 	conn  net.Conn
 	pools *Pools
+	taken *atomic.Int64 // bytes
 
 	mu       sync.Mutex
 	changed  sync.Cond
@@ -51,8 +40,8 @@ type buffered struct {
 	deadline deadline.Deadline
 }
 
-func newBuffered(c net.Conn, p *Pools) *buffered {
-	o := &buffered{conn: c, pools: p}
+func newBuffered(c net.Conn, p *Pools, taken *atomic.Int64) *buffered {
+	o := &buffered{conn: c, pools: p, taken: taken}
 	o.changed.L = &o.mu
 	return o
 }
@@ -70,6 +59,7 @@ func (o *buffered) Put(b []byte, wait bool) (int, error) {
 		case !o.busy:
 			buf := o.pools.writeBuffer()
 			o.busy = true
+			o.taken.Add(int64(len(b)))
 			go o.flush(buf, copy(buf[:], b))
 			return len(b), nil
 		case !wait:

@@ -3,6 +3,8 @@ package stream
 import (
 	"sync"
 	"sync/atomic"
+
+	"github.com/sotto-relay/sotto/internal/park"
 )
 
 const (
@@ -14,12 +16,13 @@ const (
 	MaxFirst  = idleSize // the most that a Config's First may hold, in bytes
 )
 
-// Pools are the buffers that the connections of one listener or dialer share, so
-// that those that are idle hold none. The zero value is ready; all methods may
+// Pools are what the connections of one listener or dialer share, so that those
+// that are idle hold no buffer and no goroutine. The zero value is ready; all methods may
 // be called concurrently.
 type Pools struct {
 	read, wait, write, large sync.Pool
 	slowBytes                atomic.Int64 // see messageTimer
+	parked                   park.Set
 }
 
 func (p *Pools) readBuffer() []byte {

@@ -8,12 +8,9 @@ import (
 )
 
 // A socket needs system calls that do not wait.
-type socket struct {
-	before func() []byte
-	after  func()
-}
+type socket struct{}
 
-func newSocket(net.Conn) *socket { return nil }
+func newSocket(*Conn) *socket { return nil }
 
 func (*socket) read() (int, error)            { return 0, net.ErrClosed }
 func (*socket) Put([]byte, bool) (int, error) { return 0, net.ErrClosed }

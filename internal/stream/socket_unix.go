@@ -12,39 +12,36 @@ import (
 // A socket is a TCP or Unix connection used without net.Conn's loops: it is
 // written without waiting, and waited for without holding a buffer.
 type socket struct {
-	conn net.Conn
-	raw  syscall.RawConn
+	owner *Conn
+	raw   syscall.RawConn
 
 	// Of a read.
 	rn     int
 	rerr   error
-	before func() []byte // returns where to read to
-	after  func()        // nothing is there to read
 	onRead func(fd uintptr) bool
 
 	// Of a write.
 	wbuf    []byte
 	wn      int
 	werr    error
-	wait    bool
-	onWrite func(fd uintptr) bool
+	onWrite func(fd uintptr) bool // nil until a write waits
 	onPut   func(fd uintptr)
 }
 
 // newSocket returns nil for a connection that must be used as a net.Conn.
-func newSocket(c net.Conn) *socket {
-	raw := rawConn(c)
+func newSocket(c *Conn) *socket {
+	raw := rawConn(c.nc)
 	if raw == nil {
 		return nil
 	}
-	s := &socket{conn: Bare(c), raw: raw}
-	s.onRead, s.onWrite = s.tryRead, s.tryWrite // made once, as each is an allocation
+	s := &socket{owner: c, raw: raw}
+	s.onRead = s.tryRead // made once, as each is an allocation
 	s.onPut = func(fd uintptr) { s.tryWrite(fd) }
 	return s
 }
 
-// read waits until there is something to read and reads it to where before
-// says. While it waits it has called after. Only a goroutine at a time.
+// read waits, without a buffer, until there is something to read, and reads it into the
+// owner's Buffer. Only a goroutine at a time.
 func (s *socket) read() (int, error) {
 	if err := s.raw.Read(s.onRead); err != nil {
 		return 0, err
@@ -59,14 +56,14 @@ func (s *socket) read() (int, error) {
 }
 
 func (s *socket) tryRead(fd uintptr) bool {
-	b := s.before()
+	b := s.owner.readSpace()
 	for {
 		s.rn, s.rerr = syscall.Read(int(fd), b)
 		switch s.rerr {
 		case syscall.EINTR:
 			continue
 		case syscall.EAGAIN:
-			s.after()
+			s.owner.releaseSpace()
 			return false
 		}
 		return true
@@ -76,9 +73,12 @@ func (s *socket) tryRead(fd uintptr) bool {
 // Put is the outlet's. A deadline is for who waits: that of an earlier write, which has
 // passed, must not keep a PONG back.
 func (s *socket) Put(b []byte, wait bool) (int, error) {
-	s.wbuf, s.wait = b, wait
+	s.wbuf = b
 	var err error
 	if wait {
+		if s.onWrite == nil {
+			s.onWrite = s.tryWrite
+		}
 		err = s.raw.Write(s.onWrite)
 	} else {
 		err = s.raw.Control(s.onPut)
@@ -90,6 +90,7 @@ func (s *socket) Put(b []byte, wait bool) (int, error) {
 	case s.werr != nil:
 		return 0, &net.OpError{Op: "write", Net: "tcp", Err: s.werr}
 	}
+	s.owner.written.Add(int64(s.wn))
 	return s.wn, nil
 }
 
@@ -101,12 +102,12 @@ func (s *socket) tryWrite(fd uintptr) bool {
 			continue
 		case syscall.EAGAIN:
 			s.wn, s.werr = 0, nil
-			return !s.wait
+			return false
 		}
 		return true
 	}
 }
 
-func (s *socket) SetDeadline(t time.Time) error { return s.conn.SetWriteDeadline(t) }
+func (s *socket) SetDeadline(t time.Time) error { return s.owner.nc.SetWriteDeadline(t) }
 
 func (s *socket) Flushed() error { return nil }

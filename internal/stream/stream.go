@@ -8,7 +8,8 @@
 // number. A plain TCP or Unix connection is used through its file descriptor and
 // holds no buffer while it is idle. Any other (TLS, a net.Conn of one's own)
 // holds 4 KiB to wait with, and is written by a goroutine that lives while there
-// is something to write; up to 64 KiB are taken before the network has.
+// is something to write; up to 64 KiB are taken before the network has. On Linux an idle
+// socket, with or without TLS, can be parked, and then holds neither a buffer nor a goroutine.
 package stream
 
 import "net"

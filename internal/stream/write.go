@@ -45,19 +45,13 @@ func Send(out Outlet, p *Pools, f Framer, kind uint8, msgs [][]byte, wait bool) 
 
 // Write is transport.Conn's, with the kind as the Framer knows it.
 func (c *Conn) Write(kind uint8, msgs [][]byte) (int, error) {
-	select {
-	case c.turn <- struct{}{}:
-	case <-c.ended:
-		return 0, net.ErrClosed
-	}
+	c.turn.Lock()
 	return c.send(kind, msgs, true)
 }
 
 // TryWrite is transport.TryWriter's, with the kind as the Framer knows it.
 func (c *Conn) TryWrite(kind uint8, msgs [][]byte) (int, error) {
-	select {
-	case c.turn <- struct{}{}:
-	default:
+	if !c.turn.TryLock() {
 		if c.HasEnded() {
 			return 0, net.ErrClosed
 		}
@@ -72,7 +66,7 @@ func (c *Conn) TryWrite(kind uint8, msgs [][]byte) (int, error) {
 
 // send is called with the turn and gives it back.
 func (c *Conn) send(kind uint8, msgs [][]byte, wait bool) (n int, err error) {
-	defer c.giveTurn()
+	defer c.turn.Unlock()
 	if c.HasEnded() {
 		return 0, net.ErrClosed
 	}
@@ -83,17 +77,13 @@ func (c *Conn) send(kind uint8, msgs [][]byte, wait bool) (n int, err error) {
 	return n, err
 }
 
-func (c *Conn) giveTurn() { <-c.turn }
-
 // Between calls f with the right to write if nobody has it, and says whether
 // nobody had. After the end there is none.
 func (c *Conn) Between(f func(Outlet)) bool {
-	select {
-	case c.turn <- struct{}{}:
-	default:
+	if !c.turn.TryLock() {
 		return false
 	}
-	defer c.giveTurn()
+	defer c.turn.Unlock()
 	if c.HasEnded() {
 		return false
 	}

@@ -176,9 +176,11 @@ func (w *writer) Frame(b []byte, _ uint8, msgs [][]byte) []byte {
 		}
 		start := len(b)
 		b = w.framing.Head(b, len(msg))
-		out := min(from, len(b)-start) // of the head
-		b = append(b[:start], b[start+out:]...)
-		from -= out
+		if from > 0 {
+			out := min(from, len(b)-start) // of the head
+			b = append(b[:start], b[start+out:]...)
+			from -= out
+		}
 		rest := msg[from:]
 		part := rest[:min(len(rest), cap(b)-len(b))]
 		b = append(b, part...)
