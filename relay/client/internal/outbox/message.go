@@ -89,6 +89,12 @@ func (m *Message) isFinal() bool {
 	return m.safe
 }
 
+// mayRepeat reports whether it does no harm if m is sent again after a crash: it has arrived for
+// good, and its recipient drops duplicates.
+func (m *Message) mayRepeat() bool {
+	return m.best == Read || m.isFinal() && m.safe && m.Frame.Type == frame.TypeSealed
+}
+
 func (m *Message) isQuiet(now time.Time) bool { return !m.quietAt.IsZero() && !m.quietAt.After(now) }
 
 // A Load is a number of messages and their size, or a limit on both.

@@ -372,7 +372,11 @@ func (o *Outbox) remove(e *list.Element) {
 	case kept:
 		o.kept.remove(m)
 	}
-	if m.number != 0 {
+	switch {
+	case m.number == 0:
+	case m.mayRepeat():
+		o.journal.EraseSoon(m.number)
+	default:
 		o.journal.Erase(m.number)
 	}
 	o.wake()

@@ -29,6 +29,9 @@ const (
 // MaxPayload is the largest payload of an Entry.
 const MaxPayload = 4 << 20
 
+// eraseDelay is how long EraseSoon waits for more entries.
+const eraseDelay = 100 * time.Millisecond
+
 // An Entry is an outgoing message that has no final receipt yet.
 type Entry struct {
 	Number uint64 // from Journal.Next
@@ -46,9 +49,11 @@ type Journal struct {
 	cancel context.CancelFunc
 	eraser sync.WaitGroup
 
-	mu      sync.Mutex
-	stale   []string // keys to delete
-	erasing bool     // the eraser is running
+	mu       sync.Mutex
+	stale    []string    // keys to delete
+	erasing  bool        // the eraser is running
+	deferred []string    // keys that wait for others before they become stale
+	timer    *time.Timer // ends that wait
 }
 
 // OpenJournal returns the journal and its entries, oldest first.
@@ -86,7 +91,36 @@ func (j *Journal) Erase(number uint64) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.stale = append(j.stale, numberKey(number))
-	if !j.erasing {
+	j.startErasing()
+}
+
+// EraseSoon is like Erase, but first collects a batch of entries for up to eraseDelay. A Put has to
+// wait for the disk write of a deletion that is under way, so there should be few of those.
+func (j *Journal) EraseSoon(number uint64) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.deferred = append(j.deferred, numberKey(number))
+	switch len(j.deferred) {
+	case 1:
+		j.timer = time.AfterFunc(eraseDelay, j.eraseDeferred)
+	case batchSize:
+		j.startErasing()
+	}
+}
+
+func (j *Journal) eraseDeferred() {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.startErasing()
+}
+
+// startErasing has all stale and deferred keys deleted. The caller holds mu.
+func (j *Journal) startErasing() {
+	if len(j.deferred) > 0 {
+		j.timer.Stop()
+		j.stale, j.deferred = append(j.stale, j.deferred...), j.deferred[:0]
+	}
+	if !j.erasing && len(j.stale) > 0 {
 		j.erasing = true
 		j.eraser.Go(j.eraseStale)
 	}
@@ -105,9 +139,10 @@ func (j *Journal) eraseStale() {
 	}
 }
 
-// Close waits for background deletions, and cancels them after Timeout. Erase must not be
-// called afterwards.
+// Close waits for background deletions, and cancels them after Timeout. Erase and EraseSoon must
+// not be called afterwards.
 func (j *Journal) Close() {
+	j.eraseDeferred()
 	t := time.AfterFunc(Timeout, j.cancel)
 	j.eraser.Wait()
 	t.Stop()
