@@ -113,7 +113,7 @@ func newExchange(id *crypto.Identity, random io.Reader, relay crypto.PublicKey, 
 }
 
 func (x *exchange) signedAnswer() []byte {
-	b := []byte(answerLabel)
+	b := append(make([]byte, 0, len(answerLabel)+answerSize+len(x.client)), answerLabel...)
 	b = append(b, x.relay[:]...)
 	b = append(b, x.challenge[:]...)
 	b = append(b, x.nonce[:]...)
@@ -122,7 +122,7 @@ func (x *exchange) signedAnswer() []byte {
 }
 
 func (x *exchange) signedConfirm(features uint32) []byte {
-	b := []byte(confirmLabel)
+	b := append(make([]byte, 0, len(confirmLabel)+answerSize+len(x.client)+4), confirmLabel...)
 	b = append(b, x.challenge[:]...)
 	b = append(b, x.nonce[:]...)
 	b = append(b, x.client[:]...)

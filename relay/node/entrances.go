@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/httpconn"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/dialect/brep"
 	"github.com/sotto-relay/sotto/relay/dialect/jsonmsg"
@@ -98,7 +99,7 @@ func withPings(d brep.Dialect) brep.Dialect {
 // requests are slow or long.
 func newWebServer(handler http.Handler, log *slog.Logger) *http.Server {
 	return &http.Server{
-		Handler:           handler,
+		Handler:           httpconn.Outermost(handler),
 		ReadHeaderTimeout: 15 * time.Second,
 		ReadTimeout:       30 * time.Second,
 		WriteTimeout:      30 * time.Second,

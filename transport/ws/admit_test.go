@@ -62,7 +62,9 @@ func TestToken(t *testing.T) {
 		{"", []string{"Bearer a", "Bearer b"}, nil},
 	} {
 		r := &http.Request{URL: &url.URL{RawQuery: c.query}, Header: http.Header{"Authorization": c.header}}
-		assert.Equal(t, c.want, (&conn{request: r}).Value(transport.TokenKey), "%+v", c)
+		server := new(conn)
+		server.request.Keep(r)
+		assert.Equal(t, c.want, server.Value(transport.TokenKey), "%+v", c)
 	}
 	assert.Nil(t, (&conn{}).Value(transport.TokenKey))
 }

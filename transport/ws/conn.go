@@ -5,7 +5,6 @@ import (
 	"errors"
 	"math"
 	"net"
-	"net/http"
 	"os"
 	"sync/atomic"
 	"time"
@@ -19,9 +18,9 @@ import (
 type conn struct {
 	stream.Conn
 	options *ConnOptions
-	request *http.Request
-	values  context.Context // of the request
-	remote  net.Addr        // nil: that of the network connection
+	request httpconn.Request // of a server
+	values  context.Context  // of the request
+	remote  net.Addr         // nil: that of the network connection
 	proto   string
 	start   time.Time
 	in      reader // of the reading goroutine
@@ -157,18 +156,16 @@ func (c *conn) RemoteAddr() net.Addr {
 func (c *conn) Value(key any) any {
 	switch key {
 	case RequestKey:
-		if c.request != nil {
-			return c.request
+		if r := c.request.Summary(); r != nil {
+			return r
 		}
 	case transport.ContextKey:
 		return c.values
 	case transport.KindsKey:
 		return true
 	case transport.TokenKey:
-		if c.request != nil {
-			if token := httpconn.Token(c.request); token != "" {
-				return token
-			}
+		if token := c.request.Token(); token != "" {
+			return token
 		}
 	case TLSKey:
 		if state := c.TLS(); state != nil {

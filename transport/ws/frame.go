@@ -42,8 +42,8 @@ type head struct {
 	fin    bool
 	masked bool
 	opcode byte
-	length uint64
 	key    [4]byte
+	length uint64
 }
 
 func (h *head) control() bool { return h.opcode >= opClose }

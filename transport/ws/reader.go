@@ -22,25 +22,25 @@ const (
 // A reader puts messages together from what fill reads. All its state is in its
 // fields, so that after an error of fill (a deadline) reading can go on.
 type reader struct {
-	masked  bool // frames must be masked: we are the server
 	limit   int
 	fill    func() error                            // reads more than nothing into B[W:], or fails
 	control func(opcode byte, payload []byte) error // handles a ping, pong or close
+	masked  bool                                    // frames must be masked: we are the server
 
 	stream.Buffer
 
 	// The frame that is being read.
-	inFrame bool
 	frame   head
 	left    int // bytes of it to come
 	pos     int // bytes of it consumed
+	inFrame bool
 
 	// The message that is being read, if it is fragmented or longer than B.
 	inMessage bool
 	kind      transport.Kind
-	fragments int
-	size      int  // announced so far
 	lost      bool // over four times the limit
+	fragments int
+	size      int // announced so far
 	msg       *[]byte
 	pools     *stream.Pools
 

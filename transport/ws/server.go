@@ -2,7 +2,6 @@ package ws
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"log/slog"
 	"net"
@@ -137,7 +136,8 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c := newConn(g.NetConn(), false, &s.options, &s.pools, nil)
 	c.proto = g.Subprotocol()
 	c.remote = netaddr.Forwarded(g.NetConn().RemoteAddr(), r.Header["X-Forwarded-For"], s.trusted)
-	c.request, c.values = httpconn.Summary(r), context.WithoutCancel(r.Context())
+	c.request.Keep(r)
+	c.values = httpconn.Values(r.Context())
 	go s.handler.HandleConn(c)
 }
 

@@ -17,9 +17,10 @@ const silentHalves = 5
 // life notes whether the peer is there (spec brep.md, "Errors seen by a peer").
 // Any received byte counts. What is sent to the peer does not, but may delay its PONG.
 type life struct {
-	heard  bool // a frame, since the last look
-	halves int  // looks at intervals of half a PingInterval
-	silent int  // of those, since it was heard
+	session *session
+
+	halves int // looks at intervals of half a PingInterval
+	silent int // of those, since it was heard
 
 	read, written int64 // Port.Progress at the last look
 	sent          deadline.Transit
@@ -32,41 +33,44 @@ const (
 	uploadBytes    = 4 << 10
 )
 
+// watchLife starts the timer that the connection needs, if any.
 func (s *session) watchLife() {
 	if half := s.dialect.PingInterval / 2; half > 0 {
-		s.port.After(half, s.lookForLife)
+		s.port.After(half, (&life{session: s}).look)
 	} else if read, _ := s.port.Progress(); read > 0 && s.port.Info().Value(transport.KindsKey) == nil {
-		s.port.After(uploadInterval, s.confirmUpload)
+		s.port.After(uploadInterval, (&life{session: s}).confirmUpload)
 	}
 }
 
 // confirmUpload sends a sign of life to a client whose PING may be queued behind its own data.
 // It is needed on byte streams where the relay sends no pings.
-func (s *session) confirmUpload() {
+func (l *life) confirmUpload() {
+	s := l.session
 	read, _ := s.port.Progress()
-	if read-s.life.read >= uploadBytes || s.port.Paused() {
+	if read-l.read >= uploadBytes || s.port.Paused() {
 		s.reply(frame.TypePong, 0, make([]byte, pingSize))
 	}
-	s.life.read = read
-	s.port.After(uploadInterval, s.confirmUpload)
+	l.read = read
+	s.port.After(uploadInterval, l.confirmUpload)
 }
 
-func (s *session) lookForLife() {
-	l, now := &s.life, time.Now()
+func (l *life) look() {
+	s, now := l.session, time.Now()
+	half := s.dialect.PingInterval / 2
 	read, written := s.port.Progress()
 	l.silent++
 	// The bytes before the first look include the handshake.
-	if l.heard || l.halves > 0 && read > l.read || s.port.Paused() {
-		l.heard, l.silent, l.backlog = false, 0, 0
+	if s.heard || l.halves > 0 && read > l.read || s.port.Paused() {
+		s.heard, l.silent, l.backlog = false, 0, 0
 	}
 	l.sent.Add(now, written-l.written)
 	l.read, l.written, l.backlog = read, written, max(l.backlog, l.sent.Bytes(now))
-	if half := s.dialect.PingInterval / 2; time.Duration(l.silent)*half >= deadline.Stretch(silentHalves*half, l.backlog) {
+	if time.Duration(l.silent)*half >= deadline.Stretch(silentHalves*half, l.backlog) {
 		s.port.End(&relay.Refusal{Code: relay.CodeGoingAway, Reason: "nothing heard for too long"})
 		return
 	}
 	if l.halves++; l.halves%2 == 0 {
 		s.reply(frame.TypePing, 0, make([]byte, pingSize))
 	}
-	s.watchLife()
+	s.port.After(half, l.look)
 }

@@ -18,21 +18,21 @@ import (
 // port, key, form, common, sent and number do not change, and Settled and Notify read no
 // more than those, but for the answer to a find_match.
 type session struct {
-	dialect  Dialect
+	dialect  *Dialect // shared with other sessions
 	port     *relay.Port
 	acceptor *handshake.Acceptor // nil once the peer is authenticated
 	key      crypto.PublicKey
 	form     uint8
-	options  uint8 // the flags of the client's answer in the handshake
+	options  uint8  // the flags of the client's answer in the handshake
+	visible  bool   // see set_visible
+	heard    bool   // a frame has arrived; see life
+	number   uint32 // in the memory; zero in a legacy session
 	common   *common
 	sent     *sent         // by the peer, before; nil in a legacy session
-	number   uint32        // in the memory; zero in a legacy session
 	msg      relay.Message // the one that is being sent, so that none is allocated
 	asked    *request      // the find_match that is being answered
 	peers    *peerSet      // nil unless this is a secondary session
-	visible  bool          // see set_visible
-	life     life
-	unwatch  func() // ends what servers began; nil: nothing
+	unwatch  func()        // ends what servers began; nil: nothing
 }
 
 var (
@@ -59,7 +59,7 @@ func (s *session) Receive(ctx context.Context, k transport.Kind, msg []byte) err
 	case s.acceptor != nil:
 		return s.authenticate(ctx, f)
 	}
-	s.life.heard = true
+	s.heard = true
 	switch {
 	case f.Type == frame.TypeHandshake:
 		return &relay.Refusal{Code: relay.CodeDenied, Reason: "the handshake is over"}
