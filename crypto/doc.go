@@ -7,7 +7,10 @@
 // no network I/O and knows no frames: it takes and returns payloads, keys and
 // signatures. The part of a relay that forwards messages must not import it.
 //
-// Every Ed25519 signature of the project is verified by [Verify], every X25519
+// Keys that are used often get tables of precomputed multiples, which take up to
+// 4 MiB per process and make verifying and sealing faster. FIPS 140 mode uses none.
+//
+// Every Ed25519 signature of the project is verified as by [Verify], every X25519
 // exchange refuses low-order points, and no exported function takes a nonce to
 // encrypt with. Randomness comes from crypto/rand, which ends the process when the
 // system has none to give: there is no fallback and no error to forget.

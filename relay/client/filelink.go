@@ -17,6 +17,9 @@ var partStatus = [...]Status{transfer.Handed: Handed, transfer.Stored: Stored, t
 
 func (l fileLink) SendPart(ctx context.Context, to crypto.PublicKey, part crypto.Content, o transfer.PartOptions) (transfer.Sent, error) {
 	m, err := l.s.prepare(ctx, to, Content{Content: part}, sendOptions{idPrefix: string(o.IDPrefix), until: partStatus[o.Until]})
+	if o.After != nil {
+		<-o.After // the call before this one returns when ctx is done
+	}
 	if err != nil {
 		return nil, err
 	}

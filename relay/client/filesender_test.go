@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
 )
 
 // TestFileChanged: a file that changes while it is sent, or cannot be read, ends the
@@ -98,5 +99,24 @@ func TestFileRelayFull(t *testing.T) {
 		b.start()
 		require.NoError(t, wait())
 		b.has("a", data)
+	})
+}
+
+func TestSealedPartWaitsForItsTurn(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		a, bob := r.client(identity(t, 1), nil), identity(t, 2)
+		offer, err := parts("f", content(10))[0].Content()
+		require.NoError(t, err)
+		turn, result := make(chan struct{}), make(chan error)
+		go func() {
+			_, err := fileLink{a.sender}.SendPart(t.Context(), bob.Public(), offer, transfer.PartOptions{After: turn})
+			result <- err
+		}()
+		time.Sleep(time.Second)
+		require.Zero(t, r.inboxLen(bob))
+		close(turn)
+		require.NoError(t, <-result)
+		time.Sleep(time.Second)
+		require.EqualValues(t, 1, r.inboxLen(bob))
 	})
 }

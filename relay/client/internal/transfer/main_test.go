@@ -92,6 +92,9 @@ func (n *node) sendFile(ctx context.Context, to crypto.PublicKey, f Source) erro
 }
 
 func (n *node) SendPart(_ context.Context, to crypto.PublicKey, c crypto.Content, o PartOptions) (Sent, error) {
+	if o.After != nil {
+		<-o.After
+	}
 	n.sent.Add(1)
 	d := &delivery{settled: make(chan struct{})}
 	if o.Until != Read {

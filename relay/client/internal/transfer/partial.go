@@ -22,6 +22,10 @@ import (
 const (
 	partialPrefix = ".sotto-"
 	partialSuffix = ".part"
+
+	// syncEvery is how many bytes are written between background syncs. Without them, the disk
+	// would be idle during the transfer and everybody would wait for it at the end.
+	syncEvery = 4 << 20
 )
 
 // PartialName returns the name of the hidden file in which a transfer is assembled. A later client
@@ -40,6 +44,9 @@ type partial struct {
 	size         int64
 	resumedParts int64 // complete parts that it had when it was opened
 	dirSynced    bool  // its directory entry is on the disk
+
+	unsynced int        // bytes written since the last sync began
+	syncing  chan error // has room for the result of the background sync; nil if there is none
 }
 
 // openPartial opens or creates the hidden file of a transfer in dir.
@@ -101,7 +108,28 @@ func (p *partial) write(data []byte) error {
 	}
 	p.hash.Write(data)
 	p.size += int64(len(data))
+	p.unsynced += len(data)
+	if p.unsynced < syncEvery || p.syncing != nil && len(p.syncing) == 0 {
+		return nil
+	}
+	if err := p.awaitSync(); err != nil {
+		return err
+	}
+	result := make(chan error, 1)
+	p.unsynced, p.syncing = 0, result
+	go func() { result <- p.file.Sync() }()
 	return nil
+}
+
+// awaitSync returns the result of the background sync, if there is one. It must not be ignored,
+// because a later sync may succeed although data was lost.
+func (p *partial) awaitSync() error {
+	if p.syncing == nil {
+		return nil
+	}
+	err := <-p.syncing
+	p.syncing = nil
+	return err
 }
 
 // sync makes what has been written survive a power cut.
@@ -110,7 +138,8 @@ func (p *partial) sync() error {
 		p.syncDir()
 		p.dirSynced = true
 	}
-	return p.file.Sync()
+	p.unsynced = 0
+	return errors.Join(p.awaitSync(), p.file.Sync())
 }
 
 // finish verifies the file, and durably renames it to name or an unused variant of it. It returns
@@ -119,7 +148,7 @@ func (p *partial) finish(name string, sum [32]byte) (string, error) {
 	if !bytes.Equal(p.hash.Sum(nil), sum[:]) {
 		return "", ErrDamaged
 	}
-	if err := errors.Join(p.file.Sync(), p.file.Close()); err != nil {
+	if err := errors.Join(p.awaitSync(), p.file.Sync(), p.file.Close()); err != nil {
 		return "", err
 	}
 	name, err := atomicfile.RenameUnused(p.root, p.name, name)
@@ -144,6 +173,7 @@ func (p *partial) remove() {
 	if p == nil {
 		return
 	}
+	_ = p.awaitSync()
 	_ = p.file.Close()
 	_ = p.root.Remove(p.name)
 	_ = p.root.Close()
@@ -155,6 +185,7 @@ func (p *partial) close() {
 		return
 	}
 	if p.file != nil {
+		_ = p.awaitSync()
 		_ = p.file.Close()
 	}
 	_ = p.root.Close()

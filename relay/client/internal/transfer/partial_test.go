@@ -2,6 +2,7 @@ package transfer
 
 import (
 	"crypto/sha256"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -85,5 +86,27 @@ func TestLayout(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+// The operating system reports a failed write to only one sync.
+func TestFailedBackgroundSyncFailsTheFile(t *testing.T) {
+	data := make([]byte, syncEvery)
+	for name, next := range map[string]func(*partial) error{
+		"write": func(p *partial) error { return p.write(data) },
+		"sync":  (*partial).sync,
+		"finish": func(p *partial) error {
+			_, err := p.finish("a", [32]byte(p.hash.Sum(nil)))
+			return err
+		},
+	} {
+		p, err := openPartial(t.Context(), t.TempDir(), key{}, layout{})
+		require.NoError(t, err)
+		require.NoError(t, p.write(data))
+		require.NotNil(t, p.syncing)
+		require.NoError(t, <-p.syncing)
+		p.syncing <- io.ErrShortWrite
+		require.ErrorIs(t, next(p), io.ErrShortWrite, name)
+		p.close()
 	}
 }

@@ -27,7 +27,8 @@ type receiver struct {
 	// Owned by the goroutine in run.
 	active    map[key]*download
 	history   *history
-	crowdedIn Session // the session in which a stored file was postponed with ErrTooMany, or nil
+	crowdedIn Session          // the session in which a stored file was postponed with ErrTooMany, or nil
+	reportAll <-chan time.Time // fires when delayed positions are due; nil if there are none
 }
 
 // A download is an incoming offer or transfer.
@@ -49,7 +50,8 @@ type download struct {
 	file       *partial // nil until the policy has accepted
 	next       int64    // index of the part to write next
 	missing    int64    // the value of next when a gap was last noticed
-	reportDue  bool     // the sender is to be told the position
+	reported   int64    // the value of next when the sender was last told the position
+	reportDue  bool     // the sender is to be told the position at once
 	rewindDue  bool     // and to be told it again, so that it goes back there
 	progressed time.Time
 }
@@ -89,6 +91,9 @@ func (r *receiver) run() {
 			}
 		case v := <-r.decisions:
 			r.handleDecision(v)
+		case <-r.reportAll:
+			r.reportAll = nil
+			r.sendPositions(true)
 		case <-ticker.C:
 			r.expire()
 		case <-r.life.Done():
@@ -97,7 +102,7 @@ func (r *receiver) run() {
 			}
 			return
 		}
-		r.sendPositions()
+		r.sendPositions(false)
 	}
 }
 
@@ -276,7 +281,7 @@ func (r *receiver) write(d *download, data []byte) {
 		return
 	}
 	d.next++
-	d.reportDue, d.progressed = true, time.Now()
+	d.progressed = time.Now()
 	r.progress(d)
 }
 

@@ -94,6 +94,8 @@ func TestFileOrder(t *testing.T) {
 			alice.part(p[i])
 			eve.part(q[i])
 		}
+		time.Sleep(reportDelay)
+		synctest.Wait()
 		require.EqualValues(t, 2, alice.have)
 		require.False(t, alice.rewind, "copies are no reason to go back")
 		alice.part(p[0])
@@ -284,5 +286,30 @@ func TestFileDisk(t *testing.T) {
 		require.True(t, h.cancelled)
 		e, _ = b.last()
 		require.ErrorContains(t, e.Err, "not a regular file")
+	})
+}
+
+func TestPositionIsReportedForSeveralParts(t *testing.T) {
+	run(t, func(t *testing.T, r *network) {
+		bob := identity(t, 2)
+		r.receiver(bob, nil)
+		alice, p := r.hand(t, identity(t, 1), bob.Public()), parts("a", content(12*part))
+		at := func() position {
+			synctest.Wait()
+			at, err := alice.poll(12)
+			require.NoError(t, err)
+			at.limit = 0
+			return at
+		}
+		for i := range int64(7) {
+			alice.part(p[i])
+			require.Equal(t, position{have: i - i%partsPerReport}, at())
+		}
+		time.Sleep(reportDelay)
+		require.Equal(t, position{have: 6}, at())
+
+		alice.part(p[7])
+		alice.part(p[9])
+		require.Equal(t, position{have: 7, rewind: true}, at(), "a gap is reported at once")
 	})
 }

@@ -1,6 +1,8 @@
 package transfer
 
 import (
+	"time"
+
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/retry"
 )
@@ -10,6 +12,13 @@ import (
 const (
 	maxReplyRetries   = 100
 	maxWaitingReplies = 256
+)
+
+// While parts arrive quickly, one position is reported for several of them, since a report costs
+// both sides as much as a letter. A quarter of the window leaves the sender enough to go on.
+const (
+	partsPerReport = Window / 4
+	reportDelay    = 20 * time.Millisecond
 )
 
 // A reply is a control message from the receiver to a sender.
@@ -65,15 +74,20 @@ func (r *receiver) retryReply(re reply) {
 }
 
 // sendPositions tells the senders how far their files have got, once for all parts handled since
-// the last call. Repeating a position makes the sender resend what follows it.
-func (r *receiver) sendPositions() {
+// the last call. Repeating a position makes the sender resend what follows it. Unless all is set,
+// a small advance may be left for later.
+func (r *receiver) sendPositions(all bool) {
 	for _, d := range r.active {
 		if d.file == nil {
 			continue
 		}
 		have := uint32(d.next - 1)
-		if d.reportDue {
+		switch unreported := d.next - d.reported; {
+		case d.reportDue, unreported >= partsPerReport, unreported > 0 && (all || d.rewindDue):
 			r.sendHave(d.sender, d.key, have)
+			d.reported = d.next
+		case unreported > 0 && r.reportAll == nil:
+			r.reportAll = time.After(reportDelay)
 		}
 		if d.rewindDue {
 			r.sendHave(d.sender, d.key, have)

@@ -3,6 +3,7 @@ package transfer
 import (
 	"bytes"
 	"context"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -112,5 +113,40 @@ func TestFinishedTransfersLeaveNothingBehind(t *testing.T) {
 		require.Empty(t, a.out.active)
 		require.Empty(t, a.out.slots)
 		require.Empty(t, b.in.active)
+	})
+}
+
+// A slowLink takes a varying time to seal each part.
+type slowLink struct {
+	*node
+	mu            sync.Mutex
+	calls         int
+	sealing, most int
+}
+
+func (l *slowLink) SendPart(ctx context.Context, to crypto.PublicKey, c crypto.Content, o PartOptions) (Sent, error) {
+	l.mu.Lock()
+	l.calls++
+	l.sealing++
+	l.most = max(l.most, l.sealing)
+	duration := time.Duration(5-l.calls%5) * time.Millisecond
+	l.mu.Unlock()
+	time.Sleep(duration)
+	l.mu.Lock()
+	l.sealing--
+	l.mu.Unlock()
+	return l.node.SendPart(ctx, to, c, o)
+}
+
+func TestPartsAreSealedConcurrentlyAndSentInOrder(t *testing.T) {
+	run(t, func(t *testing.T, r *network) {
+		a, b := r.receiver(identity(t, 1), nil), r.receiver(identity(t, 2), nil)
+		link := &slowLink{node: a}
+		a.out.link = link
+		data := content(FirstPartSize + 20*part)
+		require.NoError(t, a.sendFile(t.Context(), b.key, source("a", data)))
+		b.has("a", data)
+		require.Equal(t, MaxInFlight, link.most)
+		require.Equal(t, 21, link.calls, "a part out of order would have been sent again")
 	})
 }

@@ -54,6 +54,10 @@ type PartOptions struct {
 	IDPrefix   []byte // the start of the message's ID; the rest is random
 	Until      Receipt
 	StoreFirst bool // have the relay store it even if the recipient is online
+
+	// After, if not nil, is closed when it is this part's turn. SendPart seals the part at once,
+	// but neither queues it nor returns before then.
+	After <-chan struct{}
 }
 
 // A Receipt is a stage of delivery that a sender can wait for.

@@ -51,7 +51,8 @@ type upload struct {
 	shown      int64 // parts reported to Source.Progress
 	inFlight   int   // parts without a result
 	results    chan partResult
-	waiters    sync.WaitGroup // goroutines that wait for receipts
+	waiters    sync.WaitGroup  // goroutines that seal parts and wait for their receipts
+	queued     <-chan struct{} // closed when the latest part has been queued or has failed
 
 	pause  <-chan time.Time // not nil while waiting after a refusal
 	pauses int
@@ -156,28 +157,36 @@ func (u *upload) showProgress(parts int64) {
 	}
 }
 
-// sendNext sends the next part. It takes over the slot that the caller has acquired.
+// sendNext reads the next part and sends it in the background, so that several parts can be sealed
+// at once. It takes over the slot that the caller has acquired.
 func (u *upload) sendNext(ctx context.Context) error {
 	index, free := u.next, sync.OnceFunc(func() { <-u.slots })
-	var o PartOptions
-	if u.deposit != nil {
-		o.Until, o.StoreFirst = Stored, index == 0 || u.deposit.active
-	}
-	sent, err := u.sendPart(ctx, index, o)
+	content, err := u.readPart(index)
 	if err != nil {
 		free()
 		return err
 	}
+	o := PartOptions{IDPrefix: u.idPrefix(index), After: u.queued}
+	if u.deposit != nil {
+		o.Until, o.StoreFirst = Stored, index == 0 || u.deposit.active
+	}
+	queued := make(chan struct{})
+	u.queued = queued
 	u.next++
 	u.inFlight++
-	if index == 0 && u.deposit != nil {
-		free() // if no relay says Stored, its receipt comes only after all other parts
-	}
 	u.waiters.Go(func() {
-		refusal, err := sent.Wait(ctx)
+		r := partResult{index: index}
+		sent, err := u.link.SendPart(ctx, u.to, content, o)
+		close(queued)
+		if index == 0 && o.Until == Stored {
+			free() // if no relay says Stored, its receipt comes only after all other parts
+		}
+		if r.err = err; err == nil {
+			r.refusal, r.err = sent.Wait(ctx)
+		}
 		free()
 		select {
-		case u.results <- partResult{index, refusal, err}:
+		case u.results <- r:
 		case <-ctx.Done():
 		}
 	})
@@ -213,7 +222,11 @@ func (u *upload) remind(ctx context.Context) error {
 	if u.reminding {
 		return nil
 	}
-	sent, err := u.sendPart(ctx, 0, PartOptions{Until: Read})
+	offer, err := u.readPart(0)
+	if err != nil {
+		return err
+	}
+	sent, err := u.link.SendPart(ctx, u.to, offer, PartOptions{IDPrefix: u.idPrefix(0), Until: Read, After: u.queued})
 	if err != nil {
 		return err
 	}
@@ -230,15 +243,6 @@ func (u *upload) remind(ctx context.Context) error {
 	return nil
 }
 
-func (u *upload) sendPart(ctx context.Context, index int64, o PartOptions) (Sent, error) {
-	content, err := u.readPart(index)
-	if err != nil {
-		return nil, err
-	}
-	o.IDPrefix = u.idPrefix(index)
-	return u.link.SendPart(ctx, u.to, content, o)
-}
-
 // idPrefix returns how the ID of a part begins: like the transfer's, so that a later failure can
 // be traced to the file. With ReuseParts, a part's first copy has the same ID in every attempt.
 func (u *upload) idPrefix(index int64) []byte {
@@ -251,19 +255,9 @@ func (u *upload) idPrefix(index int64) []byte {
 	return slices.Concat(prefix, sum[:12])
 }
 
+// readPart returns the content of a part. Its data is read directly behind its encoded head.
 func (u *upload) readPart(index int64) (crypto.Content, error) {
-	p := crypto.TransferPart{
-		Transfer: u.source.Transfer, Index: uint32(index), Last: index == u.layout.parts()-1,
-		Data: make([]byte, u.layout.length(index)),
-	}
-	n, err := u.source.Content.ReadAt(p.Data, u.layout.offset(index))
-	switch {
-	case n == len(p.Data): // EOF may come with the last bytes
-	case errors.Is(err, io.EOF):
-		return crypto.Content{}, fmt.Errorf("client: reading the file: %w", io.ErrUnexpectedEOF)
-	default:
-		return crypto.Content{}, fmt.Errorf("client: reading the file: %w", err)
-	}
+	p := crypto.TransferPart{Transfer: u.source.Transfer, Index: uint32(index), Last: index == u.layout.parts()-1}
 	if index == 0 {
 		p.Header = &crypto.TransferHeader{Name: u.source.Name, Size: u.source.Size, SHA256: u.sum}
 	}
@@ -271,5 +265,14 @@ func (u *upload) readPart(index int64) (crypto.Content, error) {
 	if err != nil {
 		return crypto.Content{}, fmt.Errorf("client: content: %w", err)
 	}
-	return content, nil
+	head, length := len(content.Data), u.layout.length(index)
+	content.Data = append(content.Data, make([]byte, length)...)
+	switch n, err := u.source.Content.ReadAt(content.Data[head:], u.layout.offset(index)); {
+	case n == length: // EOF may come with the last bytes
+		return content, nil
+	case errors.Is(err, io.EOF):
+		return crypto.Content{}, fmt.Errorf("client: reading the file: %w", io.ErrUnexpectedEOF)
+	default:
+		return crypto.Content{}, fmt.Errorf("client: reading the file: %w", err)
+	}
 }
