@@ -80,7 +80,8 @@ func TestRepeatBeforeItsFirst(t *testing.T) {
 	require.Eventually(t, func() bool {
 		x.mu.Lock()
 		defer x.mu.Unlock()
-		return x.find(withID(&frame.Brep{}, 1, 0).ID) != nil
+		_, found := x.find(withID(&frame.Brep{}, 1, 0).ID)
+		return found
 	}, time.Minute, time.Millisecond)
 	again := r.login(alice, formExtended)
 	send(again, 1)

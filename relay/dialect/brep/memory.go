@@ -3,132 +3,77 @@ package brep
 import (
 	"container/list"
 	"hash/maphash"
+	"math/bits"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/frame"
-	"github.com/sotto-relay/sotto/relay"
 )
 
-// The relay remembers the outcomes of each sender's recent messages. A duplicate is answered
-// with the original outcome and is not delivered again (spec native.md, "Delivery"). A message
-// that was refused on arrival may be retried, but only in a session that was told of the
-// refusal. A sender that was disconnected before learning of it has sent later messages, so
-// accepting its resend would break the order.
 const (
-	rememberFor = 10 * time.Minute
-	rememberMax = 4096 // of one sender
+	// A message is remembered for rememberFor, and forgotten by the sweep that follows.
+	rememberFor   = 10 * time.Minute
+	sweepInterval = time.Minute
 
-	// rememberAll limits the entries of all senders together, to about 60 MB plus 50 MB for
-	// proofs. At the limit, disconnected senders are evicted first. A connected sender always
-	// gets rememberMin entries.
-	rememberAll = 1 << 19
+	// These are numbers of places, each of which holds one message. A place takes 18 bytes, or 154 with
+	// the recipient's signature, so rememberAll is at most 81 MB. It is exceeded only to give each
+	// connected sender rememberMin.
 	rememberMin = 64
+	rememberMax = 4096
+	rememberAll = 1 << 19
 )
 
-// A memory has what the sessions of a server remember. Its methods may be called
-// concurrently.
+// A memory divides a server's places for recent messages among the senders, and takes them back when
+// the messages are old. When places run out, disconnected senders lose theirs first, and then those
+// with the most give up half. It is safe for concurrent use.
 type memory struct {
-	start time.Time
-	seed  maphash.Seed
-	all   int // rememberAll, except in tests
+	seed maphash.Seed
+	all  int           // rememberAll, except in tests
+	tick atomic.Uint32 // the number of sweeps so far, which is cheaper to read than the clock
 
-	mu      sync.Mutex
-	number  uint32 // of the last session
-	senders map[crypto.PublicKey]*sent
-	gone    list.List // of *sent that have no session, since the longest time first
-	places  int       // of all senders
+	mu       sync.Mutex // taken after sent.mu
+	number   uint32     // of the last session
+	senders  map[crypto.PublicKey]*sent
+	places   int  // of all senders
+	sweeping bool // a sweep is due, as it is whenever places are in use
+
+	// Each sender with places is in one of these lists of *sent.
+	gone      list.List     // in the order in which they disconnected
+	connected [16]list.List // by the logarithm of their places
 }
 
-// A sent is what is remembered of one sender.
-type sent struct {
-	memory *memory
-	sender crypto.PublicKey
-
-	// Under memory.mu.
-	sessions int
-	left     time.Duration // when the last session went
-	gone     *list.Element // in memory.gone
-	places   int           // reserved
-
-	// turn is held from where a message is found to be new until it is with its
-	// recipient or in the inbox. For a moment a sender may have two sessions, and the
-	// newer one repeats what the older one has not done with: what it sends after that
-	// must not come first.
-	turn sync.Mutex
-
-	mu    sync.Mutex
-	ring  []fate              // as long as a power of two
-	first uint32              // the oldest is ring[first%len]
-	next  uint32              // and the next one will be ring[next%len]
-	index map[relay.ID]uint32 // to where it is in the ring; of two with one id, the newer
-}
-
-// A fate is what became of one message.
-type fate struct {
-	outcome
-	id        relay.ID
-	signature uint64        // a hash of it
-	came      time.Duration // since memory.start
-	asks      *session      // where the message came again before there was an outcome
-	told      uint32        // the number of the session that knows that it was refused at the door
-	owner     uint32        // the number of the secondary session that sent it last; zero for a primary one
-}
-
-// An outcome is what a receipt says of a message. The zero value stands for a
-// message that is still on its way.
-type outcome struct {
-	status frame.ReceiptStatus
-	code   relay.Code
-	reason string // if empty, the name of the code is sent
-	proof  *proof // of ReceiptAcknowledged
-}
-
-// A proof is a recipient's signature, which nobody has verified.
-type proof struct {
-	recipient [32]byte
-	signature [64]byte
+// An account is a sender's standing in the memory, and guarded by its lock.
+type account struct {
+	sessions, places int
+	list             *list.List
+	element          *list.Element
 }
 
 func newMemory() *memory {
-	return &memory{
-		start: time.Now(), seed: maphash.MakeSeed(), all: rememberAll,
-		senders: make(map[crypto.PublicKey]*sent),
-	}
+	return &memory{seed: maphash.MakeSeed(), all: rememberAll, senders: make(map[crypto.PublicKey]*sent)}
 }
 
-func (m *memory) now() time.Duration { return time.Since(m.start) }
-
-// enter returns what is remembered of a sender, for one more session of it. It
-// stays until as long after the last one has left as messages are remembered.
+// enter returns what is remembered of a sender, for one more session of it.
 func (m *memory) enter(sender crypto.PublicKey) *sent {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.forget()
 	x := m.senders[sender]
 	if x == nil {
 		x = &sent{memory: m, sender: sender}
 		m.senders[sender] = x
 	}
-	if x.gone != nil {
-		m.gone.Remove(x.gone)
-		x.gone = nil
-	}
 	x.sessions++
+	m.relist(x)
 	return x
 }
 
+// leave ends a session. Its messages stay in the memory.
 func (m *memory) leave(x *sent) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	switch x.sessions--; {
-	case x.sessions > 0:
-	case x.places == 0:
-		delete(m.senders, x.sender)
-	default:
-		x.left, x.gone = m.now(), m.gone.PushBack(x)
-	}
+	x.sessions--
+	m.relist(x)
 }
 
 // find returns what is remembered of a sender, or nil.
@@ -136,35 +81,6 @@ func (m *memory) find(sender crypto.PublicKey) *sent {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.senders[sender]
-}
-
-// forget drops those of whom all is out of date. The caller holds mu.
-func (m *memory) forget() {
-	for now := m.now(); m.gone.Len() > 0 && now-m.gone.Front().Value.(*sent).left >= rememberFor; {
-		m.dropOldest()
-	}
-}
-
-func (m *memory) dropOldest() {
-	x := m.gone.Remove(m.gone.Front()).(*sent)
-	delete(m.senders, x.sender)
-	m.places -= x.places
-}
-
-// reserve gives a sender n more places, if there are any.
-func (m *memory) reserve(x *sent, n int) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.forget()
-	for m.places+n > m.all && m.gone.Len() > 0 {
-		m.dropOldest()
-	}
-	if m.places+n > m.all && x.places >= rememberMin {
-		return false
-	}
-	m.places += n
-	x.places += n
-	return true
 }
 
 // numbered returns the number of a new session, which is not zero.
@@ -175,86 +91,106 @@ func (m *memory) numbered() uint32 {
 	return m.number
 }
 
-// recall returns the fate of a message that has come before, else nil, and
-// remembers it from now on. by is the number of the session where it has come. The
-// caller holds mu, as for all that follows.
-func (x *sent) recall(m *frame.Brep, by uint32) *fate {
-	signature := m.Signature[:]
-	if m.Signature == [64]byte{} {
-		signature = m.Payload // what it would be of
-	}
-	now, hash := x.memory.now(), maphash.Bytes(x.memory.seed, signature)
-	if f := x.find(m.ID); f != nil && f.signature == hash && now-f.came < rememberFor && (f.told == 0 || f.told != by) {
-		return f
-	}
-	for x.first != x.next && now-x.at(x.first).came >= rememberFor {
-		x.drop()
-	}
-	if int(x.next-x.first) == len(x.ring) && !x.grow() {
-		x.drop()
-	}
-	*x.at(x.next) = fate{id: m.ID, signature: hash, came: now}
-	x.index[m.ID] = x.next
-	x.next++
-	return nil
-}
-
-// learn records the outcome of a message. news is false if a higher status is already known.
-// asks is the session that resent the message while its outcome was open, and should get the
-// answer. If it is nil, the session numbered by gets it.
-func (x *sent) learn(id relay.ID, o outcome, by uint32) (asks *session, news bool) {
-	f := x.find(id)
-	switch {
-	case f == nil, f.told != 0:
-		return nil, true
-	case o.status < f.status && f.status <= frame.ReceiptAcknowledged:
-		return nil, false
-	}
-	asks, f.asks = f.asks, nil
-	if f.status == 0 && o.status == frame.ReceiptRefused {
-		f.told = by
-		if asks != nil {
-			f.told = asks.number
+// reserve raises a sender's places to n, and reports whether it could. The caller holds x.mu.
+func (m *memory) reserve(x *sent, n int) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for m.places-x.places+n > m.all {
+		if e := m.gone.Front(); e != nil {
+			m.setPlaces(e.Value.(*sent), 0)
+		} else if !m.halveLargest(2 * max(n, rememberMin)) {
+			break
 		}
 	}
-	f.outcome = o
-	return asks, true
-}
-
-func (x *sent) at(i uint32) *fate { return &x.ring[int(i)&(len(x.ring)-1)] }
-
-func (x *sent) find(id relay.ID) *fate {
-	i, ok := x.index[id]
-	if !ok {
-		return nil
-	}
-	return x.at(i)
-}
-
-// drop forgets the oldest message.
-func (x *sent) drop() {
-	f := x.at(x.first)
-	if x.index[f.id] == x.first {
-		delete(x.index, f.id)
-	}
-	*f = fate{}
-	x.first++
-}
-
-// grow makes room for more, unless there may be no more.
-func (x *sent) grow() bool {
-	n := len(x.ring)
-	more := max(n, 8)
-	if n == rememberMax || !x.memory.reserve(x, more) {
+	if m.places-x.places+n > m.all && n > rememberMin {
 		return false
 	}
-	old := x.ring
-	x.ring = make([]fate, n+more)
-	if x.index == nil {
-		x.index = make(map[relay.ID]uint32)
-	}
-	for i := x.first; i != x.next; i++ {
-		*x.at(i) = old[int(i)&(n-1)]
-	}
+	m.setPlaces(x, n)
 	return true
+}
+
+// halveLargest takes half of the places of the connected sender that has the most, if it has at least
+// the given number. It reports whether it did. The caller holds mu.
+func (m *memory) halveLargest(atLeast int) bool {
+	for i := len(m.connected) - 1; 1<<i >= atLeast; i-- {
+		for e := m.connected[i].Front(); e != nil; e = e.Next() {
+			if x := e.Value.(*sent); x.mu.TryLock() { // waiting would be against the lock order
+				x.history.resize(x.places / 2)
+				m.setPlaces(x, x.places/2)
+				x.mu.Unlock()
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// release lowers a sender's places to n. The caller holds x.mu.
+func (m *memory) release(x *sent, n int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if n < x.places { // otherwise it has lost them all meanwhile
+		m.setPlaces(x, n)
+	}
+}
+
+// setPlaces is called with mu held.
+func (m *memory) setPlaces(x *sent, n int) {
+	m.places += n - x.places
+	x.places = n
+	m.relist(x)
+	m.scheduleSweep()
+}
+
+// relist moves a sender to the list that it now belongs in, or drops it. The caller holds mu.
+func (m *memory) relist(x *sent) {
+	var to *list.List
+	switch {
+	case x.places > 0 && x.sessions > 0:
+		to = &m.connected[bits.Len(uint(x.places))-1]
+	case x.places > 0:
+		to = &m.gone
+	case x.sessions == 0:
+		delete(m.senders, x.sender)
+	}
+	if to == x.list {
+		return
+	}
+	if x.list != nil {
+		x.list.Remove(x.element)
+	}
+	if x.list, x.element = to, nil; to != nil {
+		x.element = to.PushBack(x)
+	}
+}
+
+// scheduleSweep is called with mu held.
+func (m *memory) scheduleSweep() {
+	if m.places > 0 && !m.sweeping {
+		m.sweeping = true
+		time.AfterFunc(sweepInterval, m.sweep)
+	}
+}
+
+// sweep has every sender forget its old messages.
+func (m *memory) sweep() {
+	now := uint8(m.tick.Add(1))
+	for _, x := range m.withPlaces() {
+		x.expire(now)
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.sweeping = false
+	m.scheduleSweep()
+}
+
+func (m *memory) withPlaces() (senders []*sent) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, x := range m.senders {
+		if x.places > 0 {
+			senders = append(senders, x)
+		}
+	}
+	return senders
 }

@@ -29,14 +29,15 @@ func numbered(n int) *frame.Brep {
 func (x *sent) remembers(f *frame.Brep) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	return x.recall(f, 1) != nil
+	_, duplicate := x.recall(f, &session{number: 1})
+	return duplicate
 }
 
 // TestMemoryAgainstAList: at random, it knows what a list of all that came does.
 func TestMemoryAgainstAList(t *testing.T) {
 	type came struct {
 		f       frame.Brep
-		when    time.Time
+		when    time.Duration // the last sweep before it
 		outcome outcome
 		known   bool // it was not refused, and is not too old
 	}
@@ -48,10 +49,20 @@ func TestMemoryAgainstAList(t *testing.T) {
 		var list []*came               // in order
 		newest := map[relay.ID]*came{} // with each id
 		repeats := 0
+		var now time.Duration
 		for range 30_000 {
+			for len(list) > rememberMax || len(list) > 0 && now-list[0].when > rememberFor {
+				list[0].known = false
+				list = list[1:]
+			}
+			require.Equal(t, len(list), x.history.len())
 			switch random.IntN(10) {
 			case 0:
-				time.Sleep(time.Duration(random.Int64N(int64(5 * time.Second))))
+				if random.IntN(60) == 0 {
+					time.Sleep(sweepInterval)
+					synctest.Wait()
+					now += sweepInterval
+				}
 			case 1, 2:
 				f := numbered(random.IntN(6000))
 				o := outcome{status: frame.ReceiptStatus(1 + random.IntN(5))}
@@ -72,112 +83,104 @@ func TestMemoryAgainstAList(t *testing.T) {
 				f := numbered(random.IntN(6000))
 				f.Signature[1] = byte(random.IntN(2))
 				c := newest[f.ID]
-				repeat := c != nil && c.known && c.f.Signature == f.Signature && time.Since(c.when) < rememberFor
+				repeat := c != nil && c.known && c.f.Signature == f.Signature
 				x.mu.Lock()
-				got := x.recall(f, 1)
-				if repeat {
-					require.NotNil(t, got)
-					require.Equal(t, c.outcome, got.outcome)
-					repeats++
-				} else {
-					require.Nil(t, got)
-				}
+				got, duplicate := x.recall(f, &session{number: 1})
 				x.mu.Unlock()
+				require.Equal(t, repeat, duplicate)
 				if repeat {
+					require.Equal(t, c.outcome, got)
+					repeats++
 					continue
 				}
-				c = &came{f: *f, when: time.Now(), known: true}
+				c = &came{f: *f, when: now, known: true}
 				newest[f.ID], list = c, append(list, c)
-				for len(list) > rememberMax || time.Since(list[0].when) >= rememberFor {
-					list[0].known = false
-					list = list[1:]
-				}
 			}
-			require.LessOrEqual(t, len(x.index), len(list))
 		}
 		require.Greater(t, repeats, 1000)
 	})
 }
 
-// TestMemoryIsBounded: of one sender, and of all; whoever is here is remembered a
-// little of whatever others do, and who has gone makes room first.
-func TestMemoryIsBounded(t *testing.T) {
+// sendMany has a sender send n new messages, and returns how many of them are remembered.
+func sendMany(t *testing.T, x *sent, n int) int {
+	t.Helper()
+	first := int(x.history.next)
+	for i := range n {
+		require.False(t, x.remembers(numbered(first+i)))
+	}
+	require.True(t, x.remembers(numbered(first+n-1)))
+	return x.history.len()
+}
+
+// Senders that come late get a share of the places, at the expense of those with the most.
+func TestMemoryIsShared(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMemory()
-		m.all = 3 * 1024
-		first := m.enter(senderKey(1))
-		for i := range 10_000 {
-			require.False(t, first.remembers(numbered(i)))
-		}
-		require.Equal(t, 2048, len(first.ring), "the next size is too much")
-		require.Equal(t, 2048, m.places)
-		require.True(t, first.remembers(numbered(10_000-2048)))
-		require.False(t, first.remembers(numbered(10_000-2049)))
-
-		second := m.enter(senderKey(2))
-		for i := range 10_000 {
-			require.False(t, second.remembers(numbered(i)))
-		}
-		require.Equal(t, 1024, len(second.ring))
-		for n := range 10 {
-			x := m.enter(senderKey(3 + n))
-			for i := range 1000 {
-				x.remembers(numbered(i))
+		m.all = 2 * rememberMax
+		var senders []*sent
+		for n := range 16 {
+			senders = append(senders, m.enter(senderKey(n)))
+			sendMany(t, senders[n], rememberMax+10)
+			require.LessOrEqual(t, m.places, m.all)
+			if n < 2 {
+				require.Equal(t, rememberMax, senders[n].history.len())
 			}
-			require.Equal(t, rememberMin, len(x.ring))
-			require.True(t, x.remembers(numbered(999)))
 		}
-		require.Equal(t, 3*1024+10*rememberMin, m.places)
+		for _, x := range senders {
+			require.Equal(t, m.all/len(senders), x.history.len())
+			require.True(t, x.remembers(numbered(rememberMax+9)), "the newest messages stay")
+		}
 
-		m.leave(first)
-		x := m.enter(senderKey(100))
-		for i := range 1000 {
-			x.remembers(numbered(i))
-		}
-		require.Equal(t, 1024, len(x.ring), "in the place of the first")
-		require.Nil(t, m.find(senderKey(1)))
-		require.False(t, m.enter(senderKey(1)).remembers(numbered(9999)), "who has been forgotten")
+		m.leave(senders[0])
+		require.Equal(t, 512, sendMany(t, m.enter(senderKey(100)), 1000))
+		require.Nil(t, m.find(senderKey(0)), "a disconnected sender makes room first")
+		require.Equal(t, 512, senders[1].history.len())
 	})
 }
 
-// TestMemoryOfTheGone lasts as long as messages are remembered, from when the last
-// session went.
-func TestMemoryOfTheGone(t *testing.T) {
+func TestEverySenderIsRememberedALittle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMemory()
-		idle := m.enter(senderKey(1))
-		m.leave(idle)
+		m.all = 2 * rememberMin
+		for n := range 5 {
+			require.GreaterOrEqual(t, sendMany(t, m.enter(senderKey(n)), 1000), rememberMin)
+		}
+		require.Equal(t, 5*rememberMin, m.places)
+	})
+}
+
+// The memory of old messages is returned without any further activity, whether or not their sender is
+// still connected.
+func TestMemoryIsReturned(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMemory()
+		m.leave(m.enter(senderKey(0)))
 		require.Empty(t, m.senders, "nothing to remember")
 
-		x, again := m.enter(senderKey(2)), m.enter(senderKey(2))
-		require.Same(t, x, again)
-		x.remembers(numbered(1))
-		m.leave(x)
-		time.Sleep(time.Hour)
-		m.leave(m.enter(senderKey(3)))
-		require.Same(t, x, m.find(senderKey(2)), "it has a session yet")
-		x.remembers(numbered(2))
-		m.leave(x)
-		time.Sleep(rememberFor - 1)
-		require.Same(t, x, m.enter(senderKey(2)))
-		require.True(t, x.remembers(numbered(2)))
-		m.leave(x)
+		stays, leaves := m.enter(senderKey(1)), m.enter(senderKey(2))
+		sendMany(t, stays, 1)
+		time.Sleep(sweepInterval - 1) // the worst moment
+		sendMany(t, stays, 1000)
+		sendMany(t, leaves, 1000)
+		m.leave(leaves)
 		time.Sleep(rememberFor)
-		m.leave(m.enter(senderKey(3)))
-		require.Empty(t, m.senders)
-		require.Zero(t, m.places)
-		require.Zero(t, m.gone.Len())
-	})
-}
+		require.Same(t, leaves, m.find(senderKey(2)))
+		require.True(t, leaves.remembers(numbered(0)))
+		sendMany(t, stays, 3)
 
-// TestNumbersWrap: the numbers of places go round.
-func TestNumbersWrap(t *testing.T) {
-	x := newMemory().enter(senderKey(1))
-	x.first, x.next = 1<<32-5, 1<<32-5
-	for i := range 100 {
-		require.False(t, x.remembers(numbered(i)))
-		require.True(t, x.remembers(numbered(max(0, i-7))))
-	}
+		time.Sleep(sweepInterval)
+		synctest.Wait()
+		require.Nil(t, m.find(senderKey(2)))
+		require.Equal(t, 3, stays.history.len())
+		require.Equal(t, 8, m.places)
+
+		time.Sleep(rememberFor)
+		synctest.Wait()
+		require.Zero(t, stays.history.capacity())
+		require.Zero(t, m.places)
+		require.False(t, m.sweeping)
+		require.Equal(t, 1, sendMany(t, stays, 1))
+	})
 }
 
 // TestSessionsLeaveTheMemory: nothing is remembered for ever of who has gone.

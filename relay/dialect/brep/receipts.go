@@ -17,21 +17,13 @@ func (s *session) isRepeat(f *frame.Brep) bool {
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	first := x.recall(f, s.number)
-	if first == nil {
-		x.at(x.next - 1).owner = s.owner()
+	first, repeat := x.recall(f, s)
+	if !repeat {
 		return false
 	}
-	first.owner = s.owner()
 	s.port.Ignored("repeat")
-	if first.told != 0 {
-		first.told = s.number
-	}
-	switch {
-	case first.status == 0:
-		first.asks = s
-	case f.Flags&frame.FlagReceipt != 0:
-		s.receipt(f.ID, first.outcome)
+	if first.status != 0 && f.Flags&frame.FlagReceipt != 0 {
+		s.receipt(f.ID, first)
 	}
 	return true
 }
@@ -47,7 +39,7 @@ func (s *session) answer(id relay.ID, flags uint8, o relay.Outcome) {
 	if x := s.sent; x != nil && o.Status == relay.Refused && o.Code == relay.CodeGoingAway {
 		x.mu.Lock()
 		defer x.mu.Unlock()
-		delete(x.index, id) // that was no decision about the message, so a resend counts as new
+		x.forget(id) // that was no decision about the message, so a resend counts as new
 	}
 }
 
@@ -67,7 +59,7 @@ func (s *session) report(id relay.ID, flags uint8, o outcome, later bool) {
 		case asks != nil:
 			to = asks
 		case later:
-			if f := x.find(id); f != nil && f.owner != s.owner() {
+			if n, ok := x.find(id); ok && x.history.detail(n).owner != s.owner() {
 				return // another session of this key sent it
 			}
 		}

@@ -364,7 +364,7 @@ func TestNoRepeats(t *testing.T) {
 		time.Sleep(rememberFor - 1)
 		p.alice.send(sealed(3, "three"))
 		b.nothing()
-		time.Sleep(time.Nanosecond)
+		time.Sleep(sweepInterval + time.Second)
 		delivered(sealed(3, "three"))
 
 		delivered(sealed(4, "four"))

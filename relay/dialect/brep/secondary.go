@@ -41,7 +41,7 @@ func (s *session) Observes(m *relay.Message) bool {
 		typeOf(m.Data) == frame.TypeSealed && s.peers.has(m.From.Name)
 }
 
-// owner returns the value of fate.owner for the messages of this session.
+// owner returns the value of detail.owner for the messages of this session.
 func (s *session) owner() uint32 {
 	if s.peers == nil {
 		return 0

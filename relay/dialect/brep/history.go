@@ -1,0 +1,97 @@
+package brep
+
+import "github.com/sotto-relay/sotto/frame"
+
+// A history lists the recent messages of one sender in a ring, and finds them by the hash of their
+// id. Messages are numbered in their order, and the numbers wrap around. The zero value has no room.
+//
+// The index is a hash table whose chains run from newer to older messages. A search stops where a chain
+// leaves the ring, so forgetting a message does not touch the index.
+type history struct {
+	entries     []entry  // the length is a power of two, at most 1<<15
+	details     []detail // of the same length, or nil while all of them would be zero
+	chains      []uint16 // by hash: the number of the newest message
+	first, next uint16   // the numbers of the oldest message and of the next one
+}
+
+// An entry is the part of a message's record that every message needs.
+type entry struct {
+	id      uint64 // a keyed hash
+	content uint32 // a keyed hash that tells apart messages with the same id
+	earlier uint16 // the number of the next message in the chain
+	tick    uint8  // when it arrived; see memory.tick
+	status  frame.ReceiptStatus
+}
+
+func (h *history) len() int      { return int(h.next - h.first) }
+func (h *history) capacity() int { return len(h.entries) }
+
+func (h *history) entry(n uint16) *entry { return &h.entries[int(n)&(len(h.entries)-1)] }
+
+func (h *history) chain(id uint64) *uint16 { return &h.chains[id&uint64(len(h.chains)-1)] }
+
+// find returns the number of the newest message with an id.
+func (h *history) find(id uint64) (n uint16, ok bool) {
+	if h.first == h.next {
+		return 0, false
+	}
+	// A number that is out of date may point into the ring again after wrapping around. That only
+	// adds candidates, and the search ends because it never moves to a newer message.
+	n = *h.chain(id)
+	for end := h.next; n-h.first < end-h.first; end, n = n, h.entry(n).earlier {
+		if h.entry(n).id == id {
+			return n, true
+		}
+	}
+	return 0, false
+}
+
+// add appends a message, in place of the oldest one if the ring is full, and returns its number.
+func (h *history) add(e entry) uint16 {
+	if h.len() == h.capacity() {
+		h.dropOldest()
+	}
+	n, chain := h.next, h.chain(e.id)
+	e.earlier, *chain = *chain, n
+	*h.entry(n) = e
+	h.next++
+	return n
+}
+
+func (h *history) dropOldest() {
+	if h.details != nil {
+		h.setDetail(h.first, detail{})
+	}
+	h.first++
+}
+
+func (h *history) detail(n uint16) detail {
+	if h.details == nil {
+		return detail{}
+	}
+	return h.details[int(n)&(len(h.details)-1)]
+}
+
+func (h *history) setDetail(n uint16, d detail) {
+	if h.details == nil {
+		if d == (detail{}) {
+			return
+		}
+		h.details = make([]detail, len(h.entries))
+	}
+	h.details[int(n)&(len(h.details)-1)] = d
+}
+
+// resize changes the capacity to zero or a power of two. It keeps the newest messages and their numbers.
+func (h *history) resize(capacity int) {
+	old := *h
+	first := old.next - uint16(min(old.len(), capacity))
+	*h = history{first: first, next: first}
+	if capacity == 0 {
+		return
+	}
+	h.entries, h.chains = make([]entry, capacity), make([]uint16, capacity)
+	for n := first; n != old.next; n++ {
+		h.setDetail(h.add(*old.entry(n)), old.detail(n))
+	}
+}

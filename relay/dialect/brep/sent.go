@@ -1,0 +1,162 @@
+package brep
+
+import (
+	"hash/maphash"
+	"sync"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/relay"
+)
+
+// A sent holds the outcomes of one sender's recent messages. A duplicate is answered
+// with the original outcome and is not delivered again (spec native.md, "Delivery"). A message
+// that was refused on arrival may be retried, but only in a session that was told of the
+// refusal. A sender that was disconnected before learning of it has sent later messages, so
+// accepting its resend would break the order.
+type sent struct {
+	memory *memory
+	sender crypto.PublicKey
+	account
+
+	// turn is held from where a message is found to be new until it is with its
+	// recipient or in the inbox. For a moment a sender may have two sessions, and the
+	// newer one repeats what the older one has not done with: what it sends after that
+	// must not come first.
+	turn sync.Mutex
+
+	mu      sync.Mutex // held by the callers of all methods but expire
+	history history
+}
+
+// An outcome is what a receipt says of a message. The zero value stands for a
+// message that is still on its way.
+type outcome struct {
+	status frame.ReceiptStatus
+	code   relay.Code
+	reason string // if empty, the name of the code is sent
+	proof  *proof // of ReceiptAcknowledged
+}
+
+// A proof is a recipient's signature, which nobody has verified.
+type proof struct {
+	recipient [32]byte
+	signature [64]byte
+}
+
+// A detail is the part of a message's record that is zero if it has simply been delivered or stored.
+type detail struct {
+	reason string // see outcome, also for proof and code
+	proof  *proof
+	asks   *session // where the message came again before there was an outcome
+	told   uint32   // the number of the session that knows that it was refused at the door
+	owner  uint32   // the number of the secondary session that sent it last; zero for a primary one
+	code   relay.Code
+}
+
+// forgotten is the status of an entry that no longer counts.
+const forgotten frame.ReceiptStatus = 0xff
+
+// recall reports whether a message that has arrived in the session s is a duplicate, and if so, returns the
+// outcome of the original. Otherwise it remembers the message from now on.
+func (x *sent) recall(m *frame.Brep, s *session) (original outcome, duplicate bool) {
+	h, id, content := &x.history, x.hashID(m.ID), x.hashContent(m)
+	if n, ok := x.findHash(id); ok && h.entry(n).content == content {
+		if status, d := h.entry(n).status, h.detail(n); d.told == 0 || d.told != s.number {
+			d.owner = s.owner()
+			if d.told != 0 {
+				d.told = s.number
+			}
+			if status == 0 {
+				d.asks = s
+			}
+			h.setDetail(n, d)
+			return outcome{status: status, code: d.code, reason: d.reason, proof: d.proof}, true
+		}
+	}
+	if h.len() == h.capacity() {
+		x.grow()
+	}
+	n := h.add(entry{id: id, content: content, tick: uint8(x.memory.tick.Load())})
+	if owner := s.owner(); owner != 0 {
+		h.setDetail(n, detail{owner: owner})
+	}
+	return outcome{}, false
+}
+
+// learn records the outcome of a message. news is false if a higher status is already known.
+// asks is the session that resent the message while its outcome was open, and should get the
+// answer. If it is nil, the session numbered by gets it.
+func (x *sent) learn(id relay.ID, o outcome, by uint32) (asks *session, news bool) {
+	n, ok := x.find(id)
+	if !ok {
+		return nil, true
+	}
+	e, d := x.history.entry(n), x.history.detail(n)
+	switch {
+	case d.told != 0:
+		return nil, true
+	case o.status < e.status && e.status <= frame.ReceiptAcknowledged:
+		return nil, false
+	}
+	asks, d.asks = d.asks, nil
+	if e.status == 0 && o.status == frame.ReceiptRefused {
+		d.told = by
+		if asks != nil {
+			d.told = asks.number
+		}
+	}
+	e.status, d.code, d.reason, d.proof = o.status, o.code, o.reason, o.proof
+	x.history.setDetail(n, d)
+	return asks, true
+}
+
+// forget makes a resend of a message count as new.
+func (x *sent) forget(id relay.ID) {
+	if n, ok := x.find(id); ok {
+		x.history.entry(n).status = forgotten
+	}
+}
+
+// find returns the number in the history of the newest message with an id.
+func (x *sent) find(id relay.ID) (n uint16, ok bool) { return x.findHash(x.hashID(id)) }
+
+func (x *sent) findHash(id uint64) (n uint16, ok bool) {
+	n, ok = x.history.find(id)
+	return n, ok && x.history.entry(n).status != forgotten
+}
+
+func (x *sent) hashID(id relay.ID) uint64 { return maphash.Bytes(x.memory.seed, id[:]) }
+
+func (x *sent) hashContent(m *frame.Brep) uint32 {
+	if m.Signature == [64]byte{} {
+		return uint32(maphash.Bytes(x.memory.seed, m.Payload))
+	}
+	return uint32(maphash.Bytes(x.memory.seed, m.Signature[:]))
+}
+
+// grow doubles the history, if the memory has room.
+func (x *sent) grow() {
+	if n := max(2*x.history.capacity(), 8); n <= rememberMax && x.memory.reserve(x, n) {
+		x.history.resize(n)
+	}
+}
+
+// expire forgets the messages that are old at the given tick, and returns the places that the others
+// do not need.
+func (x *sent) expire(now uint8) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	h := &x.history
+	for h.len() > 0 && now-h.entry(h.first).tick > uint8(rememberFor/sweepInterval) {
+		h.dropOldest()
+	}
+	n := h.capacity()
+	for n > 0 && h.len() <= n/4 {
+		n /= 2
+	}
+	if n < h.capacity() {
+		h.resize(n)
+		x.memory.release(x, n)
+	}
+}
