@@ -3,6 +3,7 @@ package delivery
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
 	"github.com/sotto-relay/sotto/relay/msg"
@@ -12,9 +13,10 @@ import (
 // A recipient is where all messages for one address meet. It exists while the address has a
 // session, a watcher or a message in flight.
 type recipient struct {
-	router *Router
-	addr   msg.Address
-	refs   int // guarded by the table
+	router  *Router
+	addr    msg.Address
+	refs    int32       // guarded by the table
+	removed atomic.Bool // from the table, to which it never returns
 
 	// order is held for reading while a new message is put into the inbox, and for writing while
 	// older ones return there from a queue.

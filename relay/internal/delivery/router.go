@@ -77,11 +77,14 @@ type Quota struct {
 	Connected inbox.Quota
 }
 
-// An Origin is where messages come from. It must not change while any of them is pending.
+// An Origin is where messages come from. It must not change while any of them is pending, and may be
+// passed to only one call of [Router.Send] at a time.
 type Origin struct {
 	Sender  Sender
 	Flusher *sendq.Flusher // flushes the queues that the message is pushed to
 	Quota   *Quota
+
+	last *recipient // of the previous message, since the next one often has the same
 }
 
 // A Sender learns what became of its messages. Its methods are called from any goroutine.
@@ -109,8 +112,13 @@ func (r *Router) Send(m *msg.Message, origin *Origin, received time.Time) msg.Ou
 	if m.SecondaryOnly {
 		return r.sendToSecondaries(&e, r.config.Remotes())
 	}
+	rc := origin.last
+	if rc == nil || rc.addr != m.To || rc.removed.Load() {
+		rc = r.recipients.find(m.To)
+		origin.last = rc
+	}
 	result := unavailable
-	if rc := r.recipients.find(m.To); rc != nil {
+	if rc != nil {
 		if result = rc.offer(&e); result == accepted {
 			return delivered
 		}

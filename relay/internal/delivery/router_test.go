@@ -156,3 +156,24 @@ func TestRefusedPutsEndATentativeBacklog(t *testing.T) {
 	assert.False(t, stored.catchUp(5), "entry 5 is unread")
 	assert.True(t, stored.catchUp(6))
 }
+
+// An origin remembers its last recipient, which must not outlive that recipient's sessions.
+func TestOriginFindsARecipientThatCameBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRouter(t)
+		r.config.Inbox = nil // which would look the recipient up again
+		origin := &Origin{Sender: new(client), Flusher: new(sendq.Flusher), Quota: new(Quota)}
+		send := func(to msg.Address, text string) msg.Status {
+			return r.Send(&msg.Message{To: to, Data: []byte(text)}, origin, time.Time{}).Status
+		}
+		first := login(t, r, false)
+		assert.Equal(t, msg.Delivered, send(bob, "a"))
+		assert.Equal(t, msg.Refused, send(msg.Address{Realm: 2, Name: bob.Name}, "b"))
+		assert.Equal(t, msg.Delivered, send(bob, "c"))
+		assert.Equal(t, "ac", first.received())
+		first.session.Vacate()
+		second := login(t, r, false)
+		assert.Equal(t, msg.Delivered, send(bob, "d"))
+		assert.Equal(t, "d", second.received())
+	})
+}

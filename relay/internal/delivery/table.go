@@ -65,6 +65,7 @@ func (t *table) release(rc *recipient) {
 	defer sh.mu.Unlock()
 	if rc.refs--; rc.refs == 0 {
 		delete(sh.recipients, rc.addr)
+		rc.removed.Store(true)
 	}
 }
 

@@ -91,6 +91,7 @@ func (p replayer) run() {
 func (p replayer) send(r *replay, topics []string) bool {
 	queue, ctx := p.member.Queue, p.member.Conn.Context()
 	progress := queue.Progress(sendq.ReplayWaiter)
+	defer queue.EndProgress(sendq.ReplayWaiter)
 	mustFlush := false
 	for len(topics) > 0 && ctx.Err() == nil {
 		switch result := p.push(r, topics[0]); {

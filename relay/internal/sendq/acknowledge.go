@@ -1,7 +1,6 @@
 package sendq
 
 import (
-	"github.com/sotto-relay/sotto/relay/internal/ledger"
 	"github.com/sotto-relay/sotto/relay/msg"
 )
 
@@ -98,7 +97,10 @@ func (q *Queue) leaveWindow(b *batch, s *slot) (flush bool) {
 	}
 	q.window.count(b, s, -1)
 	q.chargeBuffers()
-	q.config.Ledger.Move(ledger.Queued, ledger.Delivered, q.finish(s))
+	if q.finish(s) > 0 {
+		q.tally.delivered++
+		flush = q.tally.delivered == 1
+	}
 	q.window.prune(b)
 	if q.window.messages == 0 {
 		q.changed.Broadcast()

@@ -3,7 +3,6 @@ package sendq
 import (
 	"time"
 
-	"github.com/sotto-relay/sotto/relay/internal/ledger"
 	"github.com/sotto-relay/sotto/relay/msg"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -75,12 +74,13 @@ func (q *Queue) push(c class, m *msg.Message, meta Meta) Result {
 		s.from, s.id, s.form, s.flags, s.ttl, s.ephemeral = m.From, m.ID, q.form, m.Flags, m.TTL, m.Ephemeral
 		s.received, s.seq, s.alsoShared = meta.Received, meta.Seq, meta.Shared
 	}
+	result := q.added(s)
 	if meta.Seq != 0 {
 		q.entries.queued++
-	} else {
-		q.config.Ledger.Move(ledger.New, ledger.Queued, 1)
+	} else if q.tally.queued++; q.state != scheduled {
+		q.tally.post(q.config.Ledger)
 	}
-	return q.added(s)
+	return result
 }
 
 // PushPublication queues a publication that matched filter, which is zero for a group. It makes

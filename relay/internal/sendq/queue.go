@@ -81,9 +81,11 @@ type Queue struct {
 	charge  charge
 	entries Entries
 	gaps    gaps
+	tally   tally
 
 	changed sync.Cond        // the queue has become idle, empty or fully acknowledged
 	waiters [2]chan struct{} // by Waiter; see Progress
+	waiting [2]int32         // the calls of Progress that EndProgress has not matched
 }
 
 // Init prepares a queue that writes to conn.
@@ -169,27 +171,39 @@ const (
 	ReplayWaiter
 )
 
-// Progress returns the channel on which w is signaled, from now on, whenever something has been
+// Progress returns the channel on which w is signaled, until EndProgress, whenever something has been
 // written or acknowledged, or a push might succeed for another reason.
 func (q *Queue) Progress(w Waiter) <-chan struct{} {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.waiters[w] == nil {
+	if q.waiting[w]++; q.waiters[w] == nil {
 		q.waiters[w] = make(chan struct{}, 1)
 	}
 	return q.waiters[w]
 }
 
+// EndProgress matches one call of Progress. After the last, the channel is freed.
+func (q *Queue) EndProgress(w Waiter) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.waiting[w]--; q.waiting[w] == 0 {
+		q.waiters[w] = nil
+	}
+}
+
 func (q *Queue) wakeWaiters() {
-	for _, c := range q.waiters {
-		select {
-		case c <- struct{}{}:
-		default:
+	for _, c := range &q.waiters {
+		if c != nil {
+			select {
+			case c <- struct{}{}:
+			default:
+			}
 		}
 	}
 }
 
-// Flush starts writing after a push has returned NeedsFlush. It does not block.
+// Flush starts writing after a push has returned NeedsFlush, and brings the ledger up to date. It does
+// not block.
 func (q *Queue) Flush() { q.writer.flush() }
 
 // WaitWritten waits until nothing is left to write, writing has failed, or ctx is done.
@@ -222,6 +236,7 @@ func (q *Queue) Stop() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.stopped = true
+	q.tally.post(q.config.Ledger)
 	if q.state != active {
 		q.setIdle()
 	}

@@ -159,3 +159,31 @@ func TestFrozenPeerTimesOut(t *testing.T) {
 		assert.Equal(t, []string{"4"}, textsOf(f.Halt()))
 	})
 }
+
+// The ledger may lag behind only while a flush is due.
+func TestLedgerIsCurrentWithoutAPendingFlush(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(Options{Acks: true})
+		for _, text := range []string{"1", "2", "3"} {
+			f.send(text)
+		}
+		assert.Equal(t, []string{"1", "2"}, f.received())
+		assert.Equal(t, Pushed, f.send("4"), "it waits for the window")
+		assert.EqualValues(t, 4, f.counts.Count(ledger.Queued))
+
+		for _, pair := range [][]string{{"1", "2"}, {"3", "4"}} {
+			_, flush := f.Acknowledge(msg.Address{}, idOf(pair[0]))
+			assert.True(t, flush)
+			f.Acknowledge(msg.Address{}, idOf(pair[1]))
+			f.received()
+		}
+		assert.EqualValues(t, 4, f.counts.Count(ledger.Delivered))
+
+		f.send("5")
+		assert.Len(t, f.Spill(), 1)
+		assert.EqualValues(t, 1, f.counts.Count(ledger.Queued))
+		f.send("6")
+		assert.Len(t, f.Halt(), 1)
+		assert.EqualValues(t, 2, f.counts.Count(ledger.Queued))
+	})
+}

@@ -89,6 +89,7 @@ func (w *writer) activate() bool {
 	q := w.queue
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	q.tally.post(q.config.Ledger)
 	if q.state != scheduled {
 		return false
 	}
