@@ -47,12 +47,18 @@ func exchangeTable(key *[32]byte) *table {
 }
 
 // exchange computes X25519 of private with the base point and with the key of t, in constant time.
-// The secret is never zero, because no clamped scalar is a multiple of the group order.
+// Neither product is the identity, because no clamped scalar is a multiple of the group order.
 func exchange(private *[32]byte, t *table) (public, shared []byte) {
 	var s edwards25519.Scalar
 	_, _ = s.SetBytesWithClamping(private[:]) // fails only for another length
 	v := emptySum()
 	t.addSecret(&v, &s)
-	var p, q edwards25519.Point
-	return p.ScalarBaseMult(&s).BytesMontgomery(), v.store(&q).BytesMontgomery()
+	_, y, z, _ := new(edwards25519.Point).ScalarBaseMult(&s).ExtendedCoordinates()
+
+	// Each result is u = (Z+Y)/(Z-Y). The two divisions share an inversion.
+	var u1, u2, d1, d2, inverse field.Element
+	inverse.Invert(inverse.Multiply(d1.Subtract(z, y), d2.Subtract(&v.z, &v.y)))
+	u1.Multiply(u1.Add(z, y), d2.Multiply(&d2, &inverse))
+	u2.Multiply(u2.Add(&v.z, &v.y), d1.Multiply(&d1, &inverse))
+	return u1.Bytes(), u2.Bytes()
 }

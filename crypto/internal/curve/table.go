@@ -18,6 +18,8 @@ const (
 	publicWidth = 6
 	// secretWidth is smaller because a secret digit has to read its whole row. A table takes 60 KiB.
 	secretWidth = 4
+
+	maxRows = 256 / secretWidth
 )
 
 func newTable(p *edwards25519.Point, width int) *table {
@@ -45,7 +47,7 @@ func newTable(p *edwards25519.Point, width int) *table {
 
 // digits returns the digits of s, lowest first, in constant time. There is one for each row, and
 // none is further from zero than the length of a row.
-func (t *table) digits(s *edwards25519.Scalar) (digits [256 / secretWidth]int8) {
+func (t *table) digits(s *edwards25519.Scalar) (digits [maxRows]int8) {
 	var b [33]byte
 	copy(b[:], s.Bytes())
 	carry := 0
@@ -61,14 +63,20 @@ func (t *table) digits(s *edwards25519.Scalar) (digits [256 / secretWidth]int8) 
 
 // addPublic adds s*P to v. The time that it takes depends on s.
 func (t *table) addPublic(v *sum, s *edwards25519.Scalar) {
+	// The entries are copied first, so that the processor can wait for several cache misses at once.
+	var terms [maxRows]addend
 	digits := t.digits(s)
 	for i, row := range t.rows {
-		if d := digits[i]; d > 0 {
-			v.add(&row[d-1])
-		} else if d < 0 {
-			term := row[-d-1]
-			term.negateIf(1)
-			v.add(&term)
+		if d := digits[i]; d != 0 {
+			terms[i] = row[max(d, -d)-1]
+		}
+	}
+	for i, d := range digits[:len(t.rows)] {
+		if d < 0 {
+			terms[i].negateIf(1)
+		}
+		if d != 0 {
+			v.add(&terms[i])
 		}
 	}
 }
