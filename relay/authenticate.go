@@ -117,7 +117,7 @@ func (s *Server) Reauthenticate() (ended int) {
 				ctx, cancel := context.WithTimeout(context.Background(), kickGrace)
 				defer cancel()
 				p.closeWithin(ctx, r)
-				<-p.ended
+				<-p.ended.Done()
 			})
 		}
 	}

@@ -114,7 +114,7 @@ func (e *clusterEvents) EndSessions(cause error) {
 
 func (e *clusterEvents) Reset() {
 	for _, p := range e.conns.list() {
-		<-p.ended
+		<-p.ended.Done()
 	}
 	e.shared.Clear()
 }

@@ -17,7 +17,7 @@ func (e *portEvents) Address() Address         { return e.port().Address() }
 func (e *portEvents) Context() context.Context { return e.ctx }
 func (e *portEvents) Limited(limit string)     { e.port().Limited(limit) }
 func (e *portEvents) End(err error)            { e.port().End(err) }
-func (e *portEvents) Ended() <-chan struct{}   { return e.ended }
+func (e *portEvents) Ended() <-chan struct{}   { return e.ended.Done() }
 func (e *portEvents) AwaitingAcks()            { e.recipient.WatchAcks() }
 
 // Notify leaves the flushing of the session's replies to f, since the caller may hold locks.

@@ -81,7 +81,7 @@ func (p *Port) closeWithin(ctx context.Context, err error) {
 	_ = p.conn.Close(closeCode(r), r.Sentence())
 	p.gate.Leave(p.source)
 	s.conns.remove(p)
-	close(p.ended)
+	p.ended.Set()
 }
 
 // A lingerer is a connection that can discard input for a while after Close.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/internal/deadline"
+	"github.com/sotto-relay/sotto/internal/latch"
 	"github.com/sotto-relay/sotto/relay/internal/admit"
 	"github.com/sotto-relay/sotto/relay/internal/clustered"
 	"github.com/sotto-relay/sotto/relay/internal/delivery"
@@ -54,13 +55,13 @@ type Port struct {
 	x25519Key atomic.Pointer[[32]byte] // that the session has proven, or nil
 
 	ending atomic.Bool
-	muted  atomic.Bool   // replies are dropped until the session is closed; see consultFor
-	ended  chan struct{} // closed when the connection has ended
-	err    error         // why it did; set before ended is closed
+	muted  atomic.Bool // replies are dropped until the session is closed; see consultFor
+	ended  latch.Latch // set when the connection has ended
+	err    error       // why it did; written before ended is set
 }
 
 func newPort(s *Server, c transport.Conn, b *binding, id *identity, source netip.Prefix, gate *admit.Gate, parts *clustered.Parts) *Port {
-	p := &Port{server: s, conn: c, identity: id, source: source, gate: gate, binding: b, ended: make(chan struct{})}
+	p := &Port{server: s, conn: c, identity: id, source: source, gate: gate, binding: b}
 	p.ctx, p.cancel = context.WithCancel(hostContext(c))
 	p.login.token, _ = c.Value(transport.TokenKey).(string)
 	p.queue.Init(c, &b.queue, p.events())

@@ -114,7 +114,7 @@ func (r *reader) readAll() {
 func (r *reader) finish(err error) {
 	r.endBatch()
 	r.port.close(err)
-	<-r.port.ended
+	<-r.port.ended.Done()
 	r.port.server.tasks.End()
 }
 

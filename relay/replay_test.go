@@ -246,7 +246,7 @@ func TestReplayEnds(t *testing.T) {
 		_ = p.Close(transport.CloseNormal, "")
 		synctest.Wait()
 		select {
-		case <-q.ended:
+		case <-q.ended.Done():
 		default:
 			t.Fatal("not ended")
 		}

@@ -94,7 +94,7 @@ func (s *Server) ServeConn(ctx context.Context, c transport.Conn, d Dialect) err
 	}
 	defer context.AfterFunc(ctx, func() { p.close(&Refusal{Code: CodeGoingAway, Err: ctx.Err()}) })()
 	go p.reader.run()
-	<-p.ended
+	<-p.ended.Done()
 	if errors.Is(p.err, errPeerGone) {
 		return nil
 	}

@@ -197,7 +197,7 @@ func (s *Server) Drain(ctx context.Context) error {
 		}()
 	}
 	for _, p := range ports {
-		<-p.ended
+		<-p.ended.Done()
 	}
 	return ctx.Err()
 }

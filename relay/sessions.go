@@ -97,7 +97,7 @@ func (s *Server) kickHere(selected func(*Port) bool, why *Refusal) int {
 		}
 	}
 	for _, p := range kicked {
-		<-p.ended
+		<-p.ended.Done()
 	}
 	return len(kicked)
 }

@@ -28,7 +28,8 @@ var allowed = []struct {
 	packages []string
 	imports  []string
 }{
-	{[]string{"frame", "crypto", "transport", "inbox", "pubsub", "demo", "internal/"}, nil},
+	{[]string{"frame", "crypto/internal/curve", "transport", "inbox", "pubsub", "demo", "internal/"}, nil},
+	{[]string{"crypto"}, []string{"crypto/internal/curve"}},
 	{[]string{"internal/sharedstate"}, []string{"inbox", "inbox/disk"}},
 	{[]string{"internal/statelock", "internal/clusterkey"}, []string{"inbox"}},
 	{[]string{"handshake"}, []string{"crypto", "frame"}},
@@ -119,12 +120,13 @@ var linked = map[string][]string{
 		"github.com/jackc/pgpassfile", "github.com/jackc/pgservicefile", "github.com/jackc/pgx/v5",
 		"github.com/jackc/puddle/v2", "golang.org/x/sync", "golang.org/x/text",
 	},
-	"internal/terminal":    {"golang.org/x/sys", "golang.org/x/term"},
-	"transport/certs":      {"golang.org/x/crypto", "golang.org/x/net", "golang.org/x/text"},
-	"transport/proxyproto": {"github.com/pires/go-proxyproto"},
-	"transport/ws":         {"github.com/gorilla/websocket", "golang.org/x/net"},
-	"handshake":            {"filippo.io/edwards25519", "golang.org/x/crypto"},
-	"crypto":               {"filippo.io/edwards25519", "golang.org/x/crypto"},
+	"internal/terminal":     {"golang.org/x/sys", "golang.org/x/term"},
+	"transport/certs":       {"golang.org/x/crypto", "golang.org/x/net", "golang.org/x/text"},
+	"transport/proxyproto":  {"github.com/pires/go-proxyproto"},
+	"transport/ws":          {"github.com/gorilla/websocket", "golang.org/x/net"},
+	"handshake":             {"filippo.io/edwards25519", "golang.org/x/crypto"},
+	"crypto/internal/curve": {"filippo.io/edwards25519"},
+	"crypto":                {"filippo.io/edwards25519", "golang.org/x/crypto"},
 }
 
 func init() {

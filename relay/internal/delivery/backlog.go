@@ -163,7 +163,7 @@ func (b *backlogReader) advance() (finished, readAgain bool) {
 		flow.cursor = b.next
 	}
 	if rc.reader == b {
-		rc.reader = nil
+		rc.reader, rc.wake = nil, nil // the earlier readers have ended too
 	}
 	return true, false
 }
