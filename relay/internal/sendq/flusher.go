@@ -1,6 +1,10 @@
 package sendq
 
-import "sync"
+import (
+	"runtime"
+	"slices"
+	"sync"
+)
 
 // A Flusher postpones the flushing of queues, so that a burst of messages costs one write per
 // queue, and so that nothing is written under a lock:
@@ -44,13 +48,38 @@ func (f *Flusher) Release() {
 	queues := f.queues
 	f.holding, f.queues, f.spare = false, f.spare, nil
 	f.mu.Unlock()
-	for _, q := range queues {
-		q.Flush()
-	}
+	flushAll(queues)
 	clear(queues)
 	f.mu.Lock()
 	f.spare = queues[:0]
 	f.mu.Unlock()
+}
+
+// minQueuesPerGoroutine is the number of writes that is worth starting a goroutine for.
+const minQueuesPerGoroutine = 32
+
+// flushAll spreads many queues over the cores. It waits for all of them, so that a publisher cannot
+// fill the queues faster than they are written.
+func flushAll(queues []*Queue) {
+	goroutines := len(queues) / minQueuesPerGoroutine
+	if goroutines > 1 {
+		goroutines = min(goroutines, runtime.GOMAXPROCS(0))
+	}
+	if goroutines <= 1 {
+		flushEach(queues)
+		return
+	}
+	var wg sync.WaitGroup
+	for part := range slices.Chunk(queues, (len(queues)+goroutines-1)/goroutines) {
+		wg.Go(func() { flushEach(part) })
+	}
+	wg.Wait()
+}
+
+func flushEach(queues []*Queue) {
+	for _, q := range queues {
+		q.Flush()
+	}
 }
 
 // HandOver is like Release, but leaves the scheduled flushes to another Flusher.
