@@ -17,6 +17,7 @@ import (
 type Object struct {
 	members []member
 	scratch []byte // what had escapes, without them
+	simple  bool   // the message is one for which isSimple holds
 }
 
 type member struct {
@@ -76,8 +77,9 @@ var errJSON = malformed("not one JSON object")
 // and the Object empty. Values may be nested 64 deep.
 func (o *Object) Parse(b []byte) error {
 	o.Reset()
+	o.simple = isSimple(b)
 	i := space(b, 0)
-	if i < len(b) && b[i] == '{' && utf8.Valid(b) {
+	if i < len(b) && b[i] == '{' && (o.simple || utf8.Valid(b)) {
 		if i = o.object(b, i, 1); i != bad && space(b, i) == len(b) {
 			return nil
 		}
@@ -89,7 +91,7 @@ func (o *Object) Parse(b []byte) error {
 // Reset empties the Object: it does not refer to what was parsed any more.
 func (o *Object) Reset() {
 	clear(o.members)
-	o.members, o.scratch = o.members[:0], o.scratch[:0]
+	o.members, o.scratch, o.simple = o.members[:0], o.scratch[:0], false
 	if cap(o.members) > keepMembers {
 		o.members = nil
 	}
@@ -106,6 +108,18 @@ func (o *Object) Get(name string) Value {
 		}
 	}
 	return nil
+}
+
+// Members yields the name and value of each member, in no particular order. For several members
+// it is cheaper than calling Get for each.
+func (o *Object) Members() iter.Seq2[[]byte, Value] {
+	return func(yield func([]byte, Value) bool) {
+		for i := range o.members {
+			if m := &o.members[i]; !yield(m.name, m.value) {
+				return
+			}
+		}
+	}
 }
 
 // Text returns what the string v says, nil if v is none. It is valid until the
@@ -126,11 +140,14 @@ func (o *Object) object(b []byte, i, depth int) int {
 		return i + 1
 	}
 	for {
-		end := text(b, i)
+		end := o.text(b, i)
 		if end == bad {
 			return bad
 		}
-		name := o.unescape(b[i:end])
+		name := b[i+1 : end-1]
+		if !o.simple {
+			name = o.unescape(b[i:end])
+		}
 		if !o.isNew(first, name) {
 			return bad
 		}
@@ -139,12 +156,10 @@ func (o *Object) object(b []byte, i, depth int) int {
 			return bad
 		}
 		i = space(b, i+1)
-		at := len(o.members)
-		o.members = append(o.members, member{name: name})
 		if end = o.value(b, i, depth); end == bad {
 			return bad
 		}
-		o.members[at].value = b[i:end:end]
+		o.members = append(o.members, member{name, b[i:end:end]})
 		i = space(b, end)
 		if i == len(b) || b[i] != ',' && b[i] != '}' {
 			return bad
@@ -201,7 +216,7 @@ func (o *Object) value(b []byte, i, depth int) int {
 	}
 	switch b[i] {
 	case '"':
-		return text(b, i)
+		return o.text(b, i)
 	case '{', '[':
 		switch {
 		case depth == maxDepth:

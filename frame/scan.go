@@ -11,9 +11,36 @@ import (
 // The grammar of JSON, for [Object]: most functions read what begins at b[i] and
 // return where it ends, or bad.
 
+// ones and highs have the lowest and the highest bit of each byte set.
+const (
+	ones  = 0x0101010101010101
+	highs = 0x80 * ones
+)
+
+// isSimple reports whether b is ASCII without backslashes and without bytes below the space, as most
+// messages are. It is then valid UTF-8, and each of its strings ends at the next quote.
+func isSimple(b []byte) bool {
+	if len(b) < 8 || bytes.IndexByte(b, '\\') >= 0 {
+		return false
+	}
+	// The high bit of a byte is set if it is not ASCII, or if subtracting a space from it borrows.
+	unusual := func(word []byte) uint64 {
+		x := binary.LittleEndian.Uint64(word)
+		return x | (x - ' '*ones)
+	}
+	found := unusual(b[len(b)-8:])
+	for ; len(b) > 32; b = b[32:] {
+		found |= unusual(b) | unusual(b[8:]) | unusual(b[16:]) | unusual(b[24:])
+	}
+	for ; len(b) > 8; b = b[8:] {
+		found |= unusual(b)
+	}
+	return found&highs == 0
+}
+
 // space returns where the space that begins at b[i] ends.
 func space(b []byte, i int) int {
-	for i < len(b) && (b[i] == ' ' || b[i] == '\n' || b[i] == '\r' || b[i] == '\t') {
+	for i < len(b) && b[i] <= ' ' && (b[i] == ' ' || b[i] == '\n' || b[i] == '\r' || b[i] == '\t') {
 		i++
 	}
 	return i
@@ -64,8 +91,20 @@ func number(b []byte, i int) int {
 }
 
 // text reads the string that begins at b[i], quotes included.
-func text(b []byte, i int) int {
+func (o *Object) text(b []byte, i int) int {
 	if i == len(b) || b[i] != '"' {
+		return bad
+	}
+	if o.simple {
+		rest := b[i+1:]
+		if len(rest) >= 8 { // names end within one word, and testing it is cheaper than a search
+			if found := ((binary.LittleEndian.Uint64(rest) ^ '"'*ones) - ones) & highs; found != 0 {
+				return i + bits.TrailingZeros64(found)/8 + 2
+			}
+		}
+		if n := bytes.IndexByte(rest, '"'); n >= 0 {
+			return i + n + 2
+		}
 		return bad
 	}
 	for i++; ; {
@@ -87,10 +126,6 @@ func text(b []byte, i int) int {
 // plain returns where the part of a string that begins at b[i] has its first
 // quote, backslash or control character.
 func plain(b []byte, i int) int {
-	const (
-		ones  = 0x0101010101010101
-		highs = 0x80 * ones
-	)
 	for ; len(b)-i >= 8; i += 8 {
 		x := binary.LittleEndian.Uint64(b[i:])
 		quote, slash := x^'"'*ones, x^'\\'*ones

@@ -145,6 +145,23 @@ func TestPlain(t *testing.T) {
 	require.Equal(t, 2, plain([]byte("!#\"#]\\!!"), 0))
 }
 
+// TestIsSimple tries every byte at every place, around the bounds of the words and blocks that it reads.
+func TestIsSimple(t *testing.T) {
+	for _, n := range []int{8, 9, 16, 31, 32, 33, 40, 41, 64, 65, 75} {
+		for _, filler := range []string{" ", "\x7f"} {
+			for at := range n {
+				b := []byte(strings.Repeat(filler, n))
+				for c := range 256 {
+					b[at] = byte(c)
+					if want := c >= ' ' && c < 0x80 && c != '\\'; isSimple(b) != want {
+						t.Fatalf("isSimple(%q) is not %v", b, want)
+					}
+				}
+			}
+		}
+	}
+}
+
 // FuzzObject: an Object accepts what jsontext does, and reads the same in it.
 func FuzzObject(f *testing.F) {
 	for _, s := range []string{
@@ -210,7 +227,11 @@ func checkObject(t *testing.T, o *Object, v jsontext.Value) {
 			require.Len(t, want, i)
 		}
 	}
-	require.Len(t, o.members, n)
+	for name, value := range o.Members() {
+		require.Equal(t, o.Get(string(name)), value)
+		n--
+	}
+	require.Zero(t, n)
 }
 
 // A message with all of its names in escapes costs no more memory than another.

@@ -27,6 +27,7 @@ type hot struct {
 func hots(ct string) []hot {
 	return []hot{
 		{"send", nil, `{"t":"send","to":"bob","pub":"` + key1 + `","nonce":"/ITIsaskB+yE0WUlKJjG5qY9UZgbK85a","ct":"` + ct + `","id":"m1"}`},
+		{"minimal", nil, `{"t":"send","to":"bob","ct":"` + ct + `"}`},
 		{"ack", nil, `{"t":"ack","to":"bob","id":"m1"}`},
 		{"room_send", []string{`{"t":"join_room","room":"r"}`}, `{"t":"room_send","room":"r","ct":"` + ct + `"}`},
 		{"publish", []string{`{"t":"subscribe","topic":"home/+/temp"}`}, `{"t":"publish","topic":"home/kitchen/temp","ct":"` + ct + `"}`},

@@ -44,6 +44,7 @@ type ending struct {
 // session, since most sessions are idle.
 type work struct {
 	in   frame.Object
+	verb frame.Value // its member "t"
 	id   frame.Value // of the message, if it has one that is a string
 	size int         // of the message in bytes
 	out  []byte
@@ -60,7 +61,7 @@ func newWork() *work { return works.Get().(*work) }
 // free lets go of the message.
 func (w *work) free() {
 	w.in.Reset()
-	w.id, w.msg, w.out = nil, relay.Message{}, w.out[:0]
+	w.verb, w.id, w.msg, w.out = nil, nil, relay.Message{}, w.out[:0]
 	if cap(w.out) > keepOut {
 		w.out = nil
 	}
@@ -73,8 +74,13 @@ func (w *work) read(msg []byte) error {
 	if w.in.Parse(msg) != nil {
 		return errInvalidJSON
 	}
-	if id := w.in.Get("id"); id.IsString() {
-		w.id = id
+	for name, v := range w.in.Members() {
+		switch {
+		case string(name) == "t":
+			w.verb = v
+		case string(name) == "id" && v.IsString():
+			w.id = v
+		}
 	}
 	return nil
 }
@@ -102,7 +108,7 @@ func (s *session) Receive(ctx context.Context, k transport.Kind, msg []byte) err
 }
 
 func (s *session) handle(ctx context.Context, w *work) error {
-	verb := w.in.Text(w.in.Get("t"))
+	verb := w.in.Text(w.verb)
 	if s.datagram != nil {
 		if on, err := s.heard(ctx, w, string(verb) == "register"); !on {
 			return err
@@ -174,13 +180,18 @@ func (w *work) text(name string) (string, error) {
 // send it.
 func (w *work) opaque(name string) (frame.Value, error) {
 	v := w.in.Get(name)
-	switch {
-	case v == nil, v.IsNull():
-		return nil, nil
-	case !v.IsString():
+	if !checkOpaque(&v) {
 		return nil, fieldError(name)
 	}
 	return v, nil
+}
+
+// checkOpaque reports whether v is a string or missing. It replaces null with nil.
+func checkOpaque(v *frame.Value) bool {
+	if v.IsNull() {
+		*v = nil
+	}
+	return *v == nil || v.IsString()
 }
 
 // flag returns a field that may be missing, and else has to be true or false.

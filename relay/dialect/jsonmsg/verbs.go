@@ -45,13 +45,30 @@ func (s *session) send(w *work) error {
 	if err != nil {
 		return err
 	}
-	var opaque [4]frame.Value
-	for i, name := range [...]string{"pub", "nonce", "ct", "id"} {
-		if opaque[i], err = w.opaque(name); err != nil {
-			return err
+	var pub, nonce, ct, id frame.Value
+	for name, v := range w.in.Members() {
+		switch string(name) {
+		case "pub":
+			pub = v
+		case "nonce":
+			nonce = v
+		case "ct":
+			ct = v
+		case "id":
+			id = v
 		}
 	}
-	w.out = frame.AppendDeliver(w.out[:0], s.own.addr, opaque[0], opaque[1], opaque[2], opaque[3])
+	switch {
+	case !checkOpaque(&pub):
+		return fieldError("pub")
+	case !checkOpaque(&nonce):
+		return fieldError("nonce")
+	case !checkOpaque(&ct):
+		return fieldError("ct")
+	case !checkOpaque(&id):
+		return fieldError("id")
+	}
+	w.out = frame.AppendDeliver(w.out[:0], s.own.addr, pub, nonce, ct, id)
 	w.msg = relay.Message{To: address(to), Data: w.out, Note: w.id}
 	return s.told(to, 0, w.id, s.port.Send(&w.msg), w)
 }

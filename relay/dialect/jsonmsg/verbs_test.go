@@ -55,6 +55,8 @@ func TestSend(t *testing.T) {
 			alice < {"t":"error","msg":"invalid field: ct"}
 			alice > {"t":"send","to":"bob","id":7}
 			alice < {"t":"error","msg":"invalid field: id"}
+			alice > {"t":"send","id":1,"ct":1,"nonce":1,"to":"bob"}
+			alice < {"t":"error","msg":"invalid field: nonce"}
 			alice > {"t":"send","to":"","id":"m"}
 			alice < {"t":"error","msg":"invalid addr","id":"m"}
 			alice > {"t":"send","to":"b\u0000b"}
