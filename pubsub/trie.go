@@ -22,11 +22,16 @@ type node struct {
 }
 
 // is says whether the label begins with a level.
-func (n *node) is(level string) bool { return firstLevel(n.label) == level }
+func (n *node) is(level string) bool {
+	rest, ok := strings.CutPrefix(n.label, level)
+	return ok && (rest == "" || rest[0] == '/')
+}
 
 func firstLevel(path string) string {
-	level, _, _ := strings.Cut(path, "/")
-	return level
+	if i := strings.IndexByte(path, '/'); i >= 0 {
+		return path[:i]
+	}
+	return path
 }
 
 // match appends the filters below n that match what is left of a topic: nothing
@@ -46,8 +51,13 @@ func (t *trie) match(dst []*filter, n *node, topic string, more bool) []*filter 
 			dst = t.match(dst, n.plus, below, more)
 		}
 	}
-	if c := t.kid(n, firstLevel(topic)); c != nil {
-		if below, more, ok := consume(c.label, topic); ok {
+	if n.kids == nil {
+		return dst
+	}
+	level := firstLevel(topic)
+	if c := t.kid(n, level); c != nil {
+		// The lookup has compared the first level.
+		if below, more, ok := consume(c.label[len(level):], topic[len(level):]); ok {
 			dst = t.match(dst, c, below, more)
 		}
 	}
