@@ -81,6 +81,7 @@ func (r *reader) receivedAt() time.Time {
 // run serves the connection until it ends. Handshakes need a large stack, which an idle connection
 // should not keep. So once the session is ready, it is parked or continues on a new goroutine.
 func (r *reader) run() {
+	growStack(0)
 	err := r.port.startSession()
 	for err == nil && !r.ready && r.port.login.refused == nil {
 		err = r.readOne()
@@ -95,6 +96,15 @@ func (r *reader) run() {
 	}
 	r.endBatch() // writing needs a large stack too
 	go r.readAll()
+}
+
+// growStack enlarges the stack to what a handshake needs. Doing that in one step, while there are few
+// frames to copy, is much cheaper than the several steps that would happen deep in the calls.
+//
+//go:noinline
+func growStack(i int) byte {
+	var frame [10 << 10]byte
+	return frame[i]
 }
 
 // readAll reads until the connection ends or is parked. In the latter case it is called again.
