@@ -7,8 +7,8 @@
 // no network I/O and knows no frames: it takes and returns payloads, keys and
 // signatures. The part of a relay that forwards messages must not import it.
 //
-// Keys that are used often get tables of precomputed multiples, which take up to
-// 4 MiB per process and make verifying and sealing faster. FIPS 140 mode uses none.
+// Keys that sign often get tables of precomputed multiples, which take up to
+// 4 MiB per process and make verifying faster. FIPS 140 mode uses none.
 //
 // Every Ed25519 signature of the project is verified as by [Verify], every X25519
 // exchange refuses low-order points, and no exported function takes a nonce to

@@ -9,13 +9,11 @@ import (
 	"crypto/sha3"
 	"encoding/binary"
 	"slices"
-
-	"github.com/sotto-relay/sotto/crypto/internal/curve"
 )
 
-// This file has the sender's half of HPKE's base mode (RFC 9180) for recipients that package curve
-// has a table for, since crypto/hpke cannot be given another implementation of the exchange.
-// Everything else is sealed by crypto/hpke, and it opens all messages.
+// This file has the sender's half of HPKE's base mode (RFC 9180) with the exchange of package
+// curve, which cannot be plugged into crypto/hpke. That seals to the keys that package curve declines,
+// and opens all messages.
 
 const (
 	tagSize    = 16
@@ -34,8 +32,7 @@ func (s Suite) encapsulatedSize() int {
 // the plaintext, and room for the tag.
 func (k *SealKey) sealInPlace(b, info []byte) error {
 	plaintext := b[k.suite.encapsulatedSize() : len(b)-tagSize]
-	secret, encapsulated, ok := k.encapsulate()
-	if !ok {
+	if k.peer == nil {
 		encapsulated, sender, err := hpke.NewSender(k.key, hpke.HKDFSHA256(), hpke.AES256GCM(), info)
 		if err != nil {
 			return err
@@ -44,6 +41,7 @@ func (k *SealKey) sealInPlace(b, info []byte) error {
 		copy(b[copy(b, encapsulated):], ciphertext)
 		return err
 	}
+	secret, encapsulated := k.encapsulate()
 	copy(b, encapsulated)
 
 	// The key schedule of section 5.1, without a pre-shared key.
@@ -62,20 +60,17 @@ func (k *SealKey) sealInPlace(b, info []byte) error {
 	return nil
 }
 
-// encapsulate is Encap of DHKEM (section 4.1) or of X-Wing. ok is that of curve.Exchange.
-func (k *SealKey) encapsulate() (secret, encapsulated []byte, ok bool) {
-	ephemeral, shared, ok := curve.Exchange(&k.x25519)
-	if !ok {
-		return nil, nil, false
-	}
+// encapsulate is Encap of DHKEM (section 4.1) or of X-Wing.
+func (k *SealKey) encapsulate() (secret, encapsulated []byte) {
+	ephemeral, shared := k.peer.Exchange()
 	if k.suite == SuiteXWing {
 		secret, encapsulated = k.mlkem.Encapsulate()
 		sum := sha3.Sum256(slices.Concat(secret, shared, ephemeral, k.x25519[:], []byte(xwingLabel)))
-		return sum[:], append(encapsulated, ephemeral...), true
+		return sum[:], append(encapsulated, ephemeral...)
 	}
 	kem := suiteID("KEM", k.key.KEM().ID())
 	secret = kem.expand(kem.extract(nil, "eae_prk", shared), "shared_secret", slices.Concat(ephemeral, k.x25519[:]), 32)
-	return secret, ephemeral, true
+	return secret, ephemeral
 }
 
 // A labeledKDF is HKDF-SHA256 with the labels of section 4. Its value is their common prefix.

@@ -11,16 +11,14 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// frequent is enough uses for a key to take over a slot in package curve, and to get a table.
-const frequent = 140
-
 // OpenSealed uses crypto/hpke, so this checks our own encapsulation and key schedule against it.
-func TestSealToFrequentRecipient(t *testing.T) {
+func TestSealAgreesWithHPKE(t *testing.T) {
+	const letters = 20
 	from, to := generate(t), generate(t)
 	for _, suite := range []Suite{SuiteX25519, SuiteXWing} {
 		seal, open := sealPair(t, to.Public(), suite, KeyID{1})
 		ephemeral := map[string]bool{}
-		for i := range frequent {
+		for i := range letters {
 			id, want := [16]byte{byte(i)}, Content{Data: bytes.Repeat([]byte{byte(i)}, i)}
 			payload, sig, err := Seal(from, seal, id, want)
 			require.NoError(t, err)
@@ -29,27 +27,24 @@ func TestSealToFrequentRecipient(t *testing.T) {
 			requireContent(t, want, got)
 			ephemeral[string(payload[sealedHead+suite.encapsulatedSize()-32:][:32])] = true
 		}
-		assert.Len(t, ephemeral, frequent)
-		_, _, ok := seal.encapsulate()
-		assert.Equal(t, !fips140.Enabled(), ok, "whether the last ones were sealed with a table")
+		assert.Len(t, ephemeral, letters)
+		assert.Equal(t, fips140.Enabled(), seal.peer == nil, "whether crypto/hpke has sealed them")
 	}
 }
 
 func TestSealInFIPSMode(t *testing.T) {
 	self, err := os.Executable()
 	require.NoError(t, err)
-	cmd := exec.Command(self, "-test.run=^(TestSealToFrequentRecipient|TestVerifyEdges|TestSealedVectors)$")
+	cmd := exec.Command(self, "-test.run=^(TestSealAgreesWithHPKE|TestVerifyEdges|TestSealedVectors)$")
 	cmd.Env = append(os.Environ(), "GODEBUG=fips140=on")
 	out, err := cmd.CombinedOutput()
 	assert.NoError(t, err, "%s", out)
 }
 
-func TestSealToFrequentLowOrderKey(t *testing.T) {
+func TestSealToLowOrderKey(t *testing.T) {
 	from := generate(t)
 	key, err := NewSealKey(from.Public(), SuiteX25519, KeyID{1}, (&[32]byte{1})[:])
 	require.NoError(t, err)
-	for range frequent {
-		_, _, err := Seal(from, key, [16]byte{1}, Content{})
-		require.ErrorIs(t, err, ErrWeakKey)
-	}
+	_, _, err = Seal(from, key, [16]byte{1}, Content{})
+	require.ErrorIs(t, err, ErrWeakKey)
 }

@@ -5,6 +5,8 @@ import (
 	"crypto/fips140"
 	"crypto/hpke"
 	"crypto/mlkem"
+
+	"github.com/sotto-relay/sotto/crypto/internal/curve"
 )
 
 // A Suite says with which key encapsulation a message is sealed. Both suites go
@@ -56,6 +58,7 @@ type SealKey struct {
 
 	// The parts of key.
 	x25519 [32]byte
+	peer   *curve.Peer                // x25519 again, or nil
 	mlkem  *mlkem.EncapsulationKey768 // nil with SuiteX25519
 }
 
@@ -96,6 +99,7 @@ func newSealKey(name keyName, public []byte) (*SealKey, error) {
 	if err != nil {
 		return nil, err
 	}
+	k.peer = curve.NewPeer(&k.x25519)
 	return k, nil
 }
 

@@ -70,15 +70,11 @@ func TestTableMultiplies(t *testing.T) {
 	for _, low := range torsion(t)[:3] {
 		p := new(edwards25519.Point).ScalarBaseMult(r.scalar())
 		p.Add(p, low)
-		for _, table := range []*table{newTable(p, publicWidth), newTable(p, secretWidth)} {
-			for _, s := range scalars {
-				want := new(edwards25519.Point).ScalarMult(s, p).Bytes()
-				for _, add := range []func(*sum, *edwards25519.Scalar){table.addPublic, table.addSecret} {
-					v := emptySum()
-					add(&v, s)
-					require.Equal(t, want, v.store(new(edwards25519.Point)).Bytes(), "width %d, scalar %x", table.width, s.Bytes())
-				}
-			}
+		table := newTable(p)
+		for _, s := range scalars {
+			got := edwards25519.NewIdentityPoint()
+			table.addProduct(got, s)
+			require.Equal(t, new(edwards25519.Point).ScalarMult(s, p).Bytes(), got.Bytes(), "scalar %x", s.Bytes())
 		}
 	}
 }
@@ -169,7 +165,7 @@ func TestExchangeAgreesWithECDH(t *testing.T) {
 	for _, low := range torsion(t) {
 		p := new(edwards25519.Point).ScalarBaseMult(r.scalar())
 		onCurve = append(onCurve, p.Add(p, low).BytesMontgomery())
-		assert.Nil(t, exchangeTable((*[32]byte)(low.BytesMontgomery())))
+		assert.Nil(t, NewPeer((*[32]byte)(low.BytesMontgomery())))
 	}
 	for low := 0xeb; low <= 0xff; low++ { // from p-2 upwards, with the ignored bit set
 		others = append(others, append([]byte{byte(low)}, bytes.Repeat([]byte{0xff}, 31)...))
@@ -179,8 +175,8 @@ func TestExchangeAgreesWithECDH(t *testing.T) {
 	}
 	declined := 0
 	for i, key := range slices.Concat(onCurve, others) {
-		table := exchangeTable((*[32]byte)(key))
-		if table == nil {
+		prepared := NewPeer((*[32]byte)(key))
+		if prepared == nil {
 			require.GreaterOrEqual(t, i, len(onCurve))
 			declined++
 			continue
@@ -192,7 +188,7 @@ func TestExchangeAgreesWithECDH(t *testing.T) {
 			require.NoError(t, err)
 			want, err := own.ECDH(peer)
 			require.NoError(t, err, "key %x", key)
-			public, shared := exchange((*[32]byte)(private), table)
+			public, shared := prepared.exchange((*[32]byte)(private))
 			require.Equal(t, own.PublicKey().Bytes(), public)
 			require.Equal(t, want, shared, "key %x", key)
 		}
@@ -217,7 +213,8 @@ func TestOnlyValidSignaturesCount(t *testing.T) {
 
 func TestCacheBoundsBuilding(t *testing.T) {
 	built := 0
-	c := newCache(func(*[32]byte) *table { built++; return new(table) })
+	empty := new(table)
+	c := newCache(func(*[32]byte) *table { built++; return empty })
 	r := newSource()
 	frequent := (*[32]byte)(r.bytes(32))
 	const rounds = 100 * usesPerTable

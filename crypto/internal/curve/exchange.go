@@ -8,57 +8,51 @@ import (
 	"filippo.io/edwards25519/field"
 )
 
-// recipients has the tables of X25519 keys.
-var recipients = newCache(exchangeTable)
-
-// Exchange generates an X25519 key for one exchange with peer, and returns its public half and
-// the shared secret. If peer has no table, ok is false and the caller must use crypto/ecdh.
-// Keys of small order and keys on the twist never have one.
-func Exchange(peer *[32]byte) (public, shared []byte, ok bool) {
-	if fips140.Enabled() {
-		return nil, nil, false
-	}
-	recipients.count(peer)
-	t := recipients.get(peer)
-	if t == nil {
-		return nil, nil, false
-	}
-	var private [32]byte
-	_, _ = rand.Read(private[:]) // never fails
-	public, shared = exchange(&private, t)
-	return public, shared, true
+// A Peer is an X25519 public key that is prepared for exchanges with ephemeral keys. Those are faster
+// than with crypto/ecdh, which uses no precomputation to derive the ephemeral public key.
+type Peer struct {
+	times8 edwards25519.Point // the key on the Edwards curve, multiplied by the cofactor
 }
 
-// exchangeTable returns the table of the Edwards point that corresponds to an X25519 key (RFC 7748,
-// section 4.1), without its component of small order. X25519 removes that component by using a
-// multiple of 8 as the scalar, which a scalar that is reduced modulo the group order no longer is.
-func exchangeTable(key *[32]byte) *table {
+// NewPeer returns nil if the caller must use crypto/ecdh: for keys of small order, for keys on the twist,
+// and in FIPS 140 mode.
+func NewPeer(key *[32]byte) *Peer {
+	if fips140.Enabled() {
+		return nil
+	}
+	// y = (u-1)/(u+1), by RFC 7748, section 4.1. Either sign of x gives the same secrets.
 	var u, y field.Element
+	one := new(field.Element).One()
 	_, _ = u.SetBytes(key[:]) // fails only for another length
-	y.Invert(y.Add(&u, &one))
-	y.Multiply(&y, u.Subtract(&u, &one))
-	p, err := new(edwards25519.Point).SetBytes(y.Bytes()) // either sign gives the same secrets
+	y.Invert(y.Add(&u, one))
+	y.Multiply(&y, u.Subtract(&u, one))
+	p, err := new(edwards25519.Point).SetBytes(y.Bytes())
 	if err != nil || hasSmallOrder(p) {
 		return nil
 	}
-	eighth, _ := edwards25519.NewScalar().SetCanonicalBytes((&[32]byte{8})[:])
-	eighth.Invert(eighth)
-	return newTable(p.ScalarMult(eighth, p.MultByCofactor(p)), secretWidth)
+	return &Peer{*p.MultByCofactor(p)}
 }
 
-// exchange computes X25519 of private with the base point and with the key of t, in constant time.
-// Neither product is the identity, because no clamped scalar is a multiple of the group order.
-func exchange(private *[32]byte, t *table) (public, shared []byte) {
-	var s edwards25519.Scalar
-	_, _ = s.SetBytesWithClamping(private[:]) // fails only for another length
-	v := emptySum()
-	t.addSecret(&v, &s)
-	_, y, z, _ := new(edwards25519.Point).ScalarBaseMult(&s).ExtendedCoordinates()
+// Exchange generates an X25519 key for one exchange, and returns its public half and the shared secret.
+func (p *Peer) Exchange() (public, shared []byte) {
+	var private [32]byte
+	_, _ = rand.Read(private[:]) // never fails
+	return p.exchange(&private)
+}
 
-	// Each result is u = (Z+Y)/(Z-Y). The two divisions share an inversion.
-	var u1, u2, d1, d2, inverse field.Element
-	inverse.Invert(inverse.Multiply(d1.Subtract(z, y), d2.Subtract(&v.z, &v.y)))
-	u1.Multiply(u1.Add(z, y), d2.Multiply(&d2, &inverse))
-	u2.Multiply(u2.Add(&v.z, &v.y), d1.Multiply(&d1, &inverse))
-	return u1.Bytes(), u2.Bytes()
+// eighth is the inverse of the cofactor modulo the group order.
+var eighth = func() *edwards25519.Scalar {
+	s, _ := edwards25519.NewScalar().SetCanonicalBytes((&[32]byte{8})[:])
+	return s.Invert(s)
+}()
+
+// exchange computes X25519 of private with the base point and with the peer's key, in constant time.
+// X25519 cancels any component of small order in the key, because its scalars are multiples of 8. A
+// Scalar is reduced and no longer is, so the factor 8 is moved to the point.
+func (p *Peer) exchange(private *[32]byte) (public, shared []byte) {
+	var s edwards25519.Scalar
+	var product edwards25519.Point
+	_, _ = s.SetBytesWithClamping(private[:]) // fails only for another length
+	public = product.ScalarBaseMult(&s).BytesMontgomery()
+	return public, product.ScalarMult(s.Multiply(&s, eighth), &p.times8).BytesMontgomery()
 }

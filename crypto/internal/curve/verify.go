@@ -24,10 +24,10 @@ var signers = newCache(func(key *[32]byte) *table {
 	if !SetPoint(&p, key) {
 		return nil
 	}
-	return newTable(p.Negate(&p), publicWidth)
+	return newTable(p.Negate(&p))
 })
 
-var baseTable = sync.OnceValue(func() *table { return newTable(edwards25519.NewGeneratorPoint(), publicWidth) })
+var baseTable = sync.OnceValue(func() *table { return newTable(edwards25519.NewGeneratorPoint()) })
 
 // Verify checks an Ed25519 signature over the concatenation of prefix and msg. It accepts what
 // crypto/ed25519 accepts, provided that SetPoint accepts both the key and the signature's R.
@@ -60,10 +60,9 @@ func Verify(key *[32]byte, prefix, msg []byte, sig *[64]byte) error {
 	if minusA == nil {
 		r.VarTimeDoubleScalarBaseMult(&k, a.Negate(&a), &s)
 	} else {
-		v := emptySum()
-		baseTable().addPublic(&v, &s)
-		minusA.addPublic(&v, &k)
-		v.store(&r)
+		r.Set(edwards25519.NewIdentityPoint())
+		baseTable().addProduct(&r, &s)
+		minusA.addProduct(&r, &k)
 	}
 	if !bytes.Equal(r.Bytes(), sig[:32]) || hasSmallOrder(&r) {
 		return ErrSignature
