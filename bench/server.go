@@ -31,8 +31,8 @@ func programPath(dir, name string) string {
 
 func buildServers(ctx context.Context, dir string) error {
 	for _, args := range [][]string{
-		{"build", "-C", "..", "-o", programPath(dir, "sotto"), "./cmd/sotto"},
-		{"build", "-o", programPath(dir, "nats-server"), "github.com/nats-io/nats-server/v2"},
+		{"build", "-C", "..", "-buildvcs=false", "-o", programPath(dir, "sotto"), "./cmd/sotto"},
+		{"build", "-buildvcs=false", "-o", programPath(dir, "nats-server"), "github.com/nats-io/nats-server/v2"},
 	} {
 		cmd := exec.CommandContext(ctx, "go", args...)
 		cmd.Env = append(os.Environ(), "GOTMPDIR="+dir) // an interrupted build leaves its files behind
