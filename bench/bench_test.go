@@ -46,7 +46,7 @@ func TestEveryRow(t *testing.T) {
 	chart, err := os.ReadFile(filepath.Join(docs, chartFile))
 	require.NoError(t, err)
 	require.NoError(t, xml.Unmarshal(chart, new(struct{})))
-	selected, err := selectRows(s.filter, hasProc())
+	selected, err := selectRows(s.filter)
 	require.NoError(t, err)
 	for _, c := range selected {
 		for _, r := range c.rows {

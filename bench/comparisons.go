@@ -110,14 +110,11 @@ var comparisons = []comparison{
 	}},
 }
 
-// selectRows returns the comparisons with only the rows that match filter and that can be measured.
-func selectRows(filter *regexp.Regexp, withMemory bool) ([]comparison, error) {
+// selectRows returns the comparisons with only the rows that match filter.
+func selectRows(filter *regexp.Regexp) ([]comparison, error) {
 	var selected []comparison
 	var names []string
 	for _, c := range comparisons {
-		if c.table == memoryTable && !withMemory {
-			continue
-		}
 		for _, r := range c.rows {
 			names = append(names, r.name)
 		}
@@ -127,7 +124,7 @@ func selectRows(filter *regexp.Regexp, withMemory bool) ([]comparison, error) {
 		}
 	}
 	if len(selected) == 0 {
-		return nil, fmt.Errorf("-run %q matches none of the rows that this system can measure:\n  %s", filter, strings.Join(names, "\n  "))
+		return nil, fmt.Errorf("-run %q matches none of the rows:\n  %s", filter, strings.Join(names, "\n  "))
 	}
 	return selected, nil
 }

@@ -92,12 +92,12 @@ func parseFlags(args []string) (*settings, error) {
 
 // run measures the selected rows, prints their tables to out and, with -write, updates the page in docs.
 func run(ctx context.Context, s *settings, docs string, out io.Writer) error {
-	selected, err := selectRows(s.filter, hasProc())
+	selected, err := selectRows(s.filter)
 	if err != nil {
 		return err
 	}
 	if !hasProc() {
-		log.Print("this system has no /proc, so the CPU columns and the table of idle memory are left out")
+		log.Print("this system has no /proc, so the columns of CPU time are left out")
 	}
 	if s.write { // find out before the run whether its results have a place
 		if _, err := updatedPage(docs, new(report)); err != nil {

@@ -263,7 +263,7 @@ func idle(p protocol, scheme string, messages int64) measurement {
 		if err != nil {
 			return sample{}, err
 		}
-		if open := openFiles(t.server.pid); open < t.connections {
+		if open := openFiles(t.server.pid); hasProc() && open < t.connections {
 			return sample{}, fmt.Errorf("the server has kept at most %d of %d connections open", open, t.connections)
 		}
 		return sample{value: (after - before) / 1024 / float64(t.connections)}, nil

@@ -16,10 +16,10 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// hasProc reports whether the system has Linux's /proc, from which CPU time and memory are read.
+// hasProc reports whether the system has Linux's /proc, from which CPU time is read.
 func hasProc() bool {
-	status, _ := os.ReadFile("/proc/self/status")
-	return field(status, "RssAnon", ":") != ""
+	_, err := os.Stat("/proc/self/stat")
+	return err == nil
 }
 
 // field returns the value in the first line of text that has the form: name, separator, value.
@@ -45,8 +45,9 @@ func cpuTime(pid int) time.Duration {
 	return time.Duration(user+system) * tick
 }
 
-// memory returns the bytes that the server needs: its resident anonymous memory after garbage
-// collection, less the free heap that the Go runtime has yet to return to the system.
+// memory returns the bytes that the server needs: all that its Go runtime has obtained from the system,
+// less the heap that is free after garbage collection. Resident memory would depend on how much of
+// the free heap has been touched, and how much the runtime has returned so far.
 func (s *server) memory(ctx context.Context) (float64, error) {
 	var stats []byte
 	for range 3 { // two collections empty sync.Pools, and the third frees what their cleanups release
@@ -55,14 +56,12 @@ func (s *server) memory(ctx context.Context) (float64, error) {
 			return 0, err
 		}
 	}
-	status, statusErr := os.ReadFile(fmt.Sprintf("/proc/%d/status", s.pid))
-	resident, residentErr := strconv.ParseFloat(strings.TrimSuffix(field(status, "RssAnon", ":"), " kB"), 64)
+	total, totalErr := strconv.ParseFloat(field(stats, "# Sys", "="), 64)
 	free, freeErr := strconv.ParseFloat(field(stats, "# HeapIdle", "="), 64)
-	returned, returnedErr := strconv.ParseFloat(field(stats, "# HeapReleased", "="), 64)
-	if err := errors.Join(statusErr, residentErr, freeErr, returnedErr); err != nil {
+	if err := errors.Join(totalErr, freeErr); err != nil {
 		return 0, fmt.Errorf("cannot read the server's memory: %w", err)
 	}
-	return resident*1024 - (free - returned), nil
+	return total - free, nil
 }
 
 func fetch(ctx context.Context, url string) ([]byte, error) {
