@@ -80,7 +80,8 @@ func splitNATS(b []byte) (int, error) {
 	case b[0] != 'M':
 		return n, nil
 	}
-	size, err := strconv.ParseUint(string(b[bytes.LastIndexByte(b[:n], ' ')+1:n-2]), 10, 24)
+	line := b[:n-2]
+	size, err := strconv.ParseUint(string(line[bytes.LastIndexByte(line, ' ')+1:]), 10, 24)
 	if n += int(size) + 2; n > len(b) {
 		return 0, err
 	}
