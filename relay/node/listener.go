@@ -97,7 +97,7 @@ func openListeners(c *Config) ([]*listener, error) {
 		}
 	}
 	for i, l := range listeners {
-		if err := l.open(c, listeners[:i], listeners[i+1:]); err != nil {
+		if err := l.open(c, listeners[:i]); err != nil {
 			closeListeners(listeners[:i])
 			return nil, fmt.Errorf("cannot listen on %s: %w", l, err)
 		}
@@ -116,20 +116,14 @@ func closeListeners(listeners []*listener) {
 	}
 }
 
-func (l *listener) open(c *Config, earlier, later []*listener) (err error) {
+func (l *listener) open(c *Config, earlier []*listener) (err error) {
 	if l.scheme == "udp" {
 		return l.openUDP(earlier)
 	}
 	if slices.ContainsFunc(earlier, l.shareSocket) {
 		return nil
 	}
-	// TCP keep-alive costs four system calls per connection. WebSockets have pings instead, and HTTP
-	// has timeouts, but the socket may turn out to be shared with a stream.
-	var lc net.ListenConfig
-	if l.isWeb() && !slices.ContainsFunc(later, func(o *listener) bool { return o.scheme == "tcp" && o.address == l.address }) {
-		lc.KeepAlive = -1
-	}
-	if l.stream, err = lc.Listen(context.Background(), "tcp", l.address); err != nil {
+	if l.stream, err = net.Listen("tcp", l.address); err != nil {
 		return err
 	}
 	if l.TLS == nil && !l.stream.Addr().(*net.TCPAddr).IP.IsLoopback() && len(c.TrustedProxies) == 0 {

@@ -2,8 +2,6 @@ package brep
 
 import (
 	"errors"
-	"reflect"
-	"sync/atomic"
 	"time"
 	"unicode/utf8"
 
@@ -112,7 +110,7 @@ func (d Dialect) NewSession(p *relay.Port) (relay.Session, error) {
 	case len(d.Advertise) > 255 || !utf8.ValidString(d.Advertise):
 		return nil, errAdvertise
 	}
-	s := &session{dialect: d.shared(p), port: p}
+	s := &session{dialect: d, port: p}
 	cfg := &handshake.AcceptorConfig{
 		Identity:  d.Identity,
 		RequireV2: d.RequireV2,
@@ -143,31 +141,6 @@ func (d Dialect) NewSession(p *relay.Port) (relay.Session, error) {
 	s.acceptor = a
 	p.Reply(transport.Binary, a.Challenge().Append(nil))
 	return s, nil
-}
-
-// A lastDialect is a key for Port.Shared. The listeners of a relay differ in their PingInterval.
-type lastDialect struct{ pings bool }
-
-// shared returns a copy of d. It is the previous session's copy if that is equal, so that sessions do
-// not each hold one.
-func (d Dialect) shared(p *relay.Port) *Dialect {
-	create := func() any { return new(atomic.Pointer[Dialect]) }
-	last := p.Shared(lastDialect{d.PingInterval > 0}, create).(*atomic.Pointer[Dialect])
-	if l := last.Load(); l != nil && l.equal(d) {
-		return l
-	}
-	own := new(d)
-	last.Store(own)
-	return own
-}
-
-// equal compares the Identity and the Mesh by identity, and the other fields by value.
-func (d Dialect) equal(e Dialect) bool {
-	if d.Identity != e.Identity || d.Mesh != nil && !reflect.ValueOf(d.Mesh).Comparable() || d.Mesh != e.Mesh {
-		return false
-	}
-	d.Mesh, e.Mesh = nil, nil
-	return reflect.DeepEqual(d, e)
 }
 
 // Render appends m to buf, encoded for a legacy or an extended session

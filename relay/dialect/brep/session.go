@@ -18,7 +18,7 @@ import (
 // port, key, form, common, sent and number do not change, and Settled and Notify read no
 // more than those, but for the answer to a find_match.
 type session struct {
-	dialect  *Dialect // shared with other sessions
+	dialect  Dialect
 	port     *relay.Port
 	acceptor *handshake.Acceptor // nil once the peer is authenticated
 	key      crypto.PublicKey

@@ -63,6 +63,7 @@ func (rc *recipient) startReader(confirm confirmation) {
 	rc.router.config.Tasks.Go(func() {
 		defer rc.release()
 		defer close(b.done)
+		defer s.queue.EndProgress(sendq.BacklogWaiter)
 		for _, other := range earlier {
 			if other != nil {
 				<-other.done
