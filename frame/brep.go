@@ -52,7 +52,7 @@ type Brep struct {
 
 // DecodeBrep decodes b, which must be exactly one frame. Payload aliases b.
 // The error is ErrMalformed or ErrVersion, wrapped. Nothing is allocated.
-func DecodeBrep(b []byte) (Brep, error) {
+func DecodeBrep(b []byte) (f Brep, err error) {
 	if err := checkBrepStart(b); err != nil {
 		return Brep{}, err
 	}
@@ -62,14 +62,12 @@ func DecodeBrep(b []byte) (Brep, error) {
 	if uint64(binary.BigEndian.Uint32(b[brepLengthOffset:])) != uint64(len(b)-BrepHeaderSize) {
 		return Brep{}, errBrepLength
 	}
-	return Brep{
-		Type:      Type(b[BrepTypeOffset]),
-		Flags:     b[BrepFlagsOffset],
-		ID:        [16]byte(b[BrepIDOffset:brepSenderOffset]),
-		Sender:    [32]byte(b[brepSenderOffset:brepSignatureOffset]),
-		Signature: [64]byte(b[brepSignatureOffset:BrepHeaderSize]),
-		Payload:   b[BrepHeaderSize:len(b):len(b)],
-	}, nil
+	f.Type, f.Flags = Type(b[BrepTypeOffset]), b[BrepFlagsOffset]
+	f.ID = [16]byte(b[BrepIDOffset:brepSenderOffset])
+	f.Sender = [32]byte(b[brepSenderOffset:brepSignatureOffset])
+	f.Signature = [64]byte(b[brepSignatureOffset:BrepHeaderSize])
+	f.Payload = b[BrepHeaderSize:len(b):len(b)]
+	return f, nil
 }
 
 // checkBrepStart checks the magic and version of a frame, as far as they are

@@ -30,13 +30,9 @@ func (s *session) forward(f *frame.Brep, msg []byte) error {
 	if on, err := s.admit(f); !on {
 		return err
 	}
-	m := &s.msg
-	*m = relay.Message{
-		To:   relay.Address{Realm: relay.RealmBrep, Name: borrow(f.Payload[:recipientSize])},
-		ID:   f.ID,
-		Form: s.form,
-		Data: msg,
-	}
+	m := &s.msg // it is zero between messages
+	m.To = relay.Address{Realm: relay.RealmBrep, Name: borrow(f.Payload[:recipientSize])}
+	m.ID, m.Form, m.Data = f.ID, s.form, msg
 	if s.form == formExtended {
 		m.Flags = f.Flags
 		m.Ephemeral = f.Flags&frame.FlagEphemeral != 0
@@ -51,8 +47,10 @@ func (s *session) forward(f *frame.Brep, msg []byte) error {
 	} else {
 		s.port.Ignored("blocked")
 	}
-	*m = relay.Message{} // it borrows from msg
-	s.answer(f.ID, f.Flags, o)
+	*m = relay.Message{}                                   // it borrows from msg
+	if f.ID != (relay.ID{}) || o.Status == relay.Refused { // otherwise there is nothing to record or report
+		s.answer(f.ID, f.Flags, o)
+	}
 	return nil
 }
 

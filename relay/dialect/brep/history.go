@@ -10,9 +10,18 @@ import "github.com/sotto-relay/sotto/frame"
 type history struct {
 	entries     []entry  // the length is a power of two, at most 1<<15
 	details     []detail // of the same length, or nil while all of them would be zero
-	chains      []uint16 // by hash: the number of the newest message
+	chains      []chain  // by hash
 	first, next uint16   // the numbers of the oldest message and of the next one
 }
+
+// A chain is the head of a list of messages. Its filter answers most searches for a new id without
+// reading any entry, which is rarely in the processor's cache.
+type chain struct {
+	newest uint16 // the number of a message
+	filter uint16 // has the filterBits of all messages in the list
+}
+
+func filterBits(id uint64) uint16 { return 1<<(id>>60) | 1<<(id>>56&15) }
 
 // An entry is the part of a message's record that every message needs.
 type entry struct {
@@ -28,16 +37,16 @@ func (h *history) capacity() int { return len(h.entries) }
 
 func (h *history) entry(n uint16) *entry { return &h.entries[int(n)&(len(h.entries)-1)] }
 
-func (h *history) chain(id uint64) *uint16 { return &h.chains[id&uint64(len(h.chains)-1)] }
+func (h *history) chain(id uint64) *chain { return &h.chains[id&uint64(len(h.chains)-1)] }
 
 // find returns the number of the newest message with an id.
 func (h *history) find(id uint64) (n uint16, ok bool) {
-	if h.first == h.next {
+	if h.first == h.next || filterBits(id)&^h.chain(id).filter != 0 {
 		return 0, false
 	}
 	// A number that is out of date may point into the ring again after wrapping around. That only
 	// adds candidates, and the search ends because it never moves to a newer message.
-	n = *h.chain(id)
+	n = h.chain(id).newest
 	for end := h.next; n-h.first < end-h.first; end, n = n, h.entry(n).earlier {
 		if h.entry(n).id == id {
 			return n, true
@@ -51,8 +60,12 @@ func (h *history) add(e entry) uint16 {
 	if h.len() == h.capacity() {
 		h.dropOldest()
 	}
-	n, chain := h.next, h.chain(e.id)
-	e.earlier, *chain = *chain, n
+	n, c := h.next, h.chain(e.id)
+	if int(c.newest-h.first) >= h.len() { // all of its messages have been forgotten
+		c.filter = 0
+	}
+	e.earlier, c.newest = c.newest, n
+	c.filter |= filterBits(e.id)
 	*h.entry(n) = e
 	h.next++
 	return n
@@ -90,7 +103,7 @@ func (h *history) resize(capacity int) {
 	if capacity == 0 {
 		return
 	}
-	h.entries, h.chains = make([]entry, capacity), make([]uint16, capacity)
+	h.entries, h.chains = make([]entry, capacity), make([]chain, capacity)
 	for n := first; n != old.next; n++ {
 		h.setDetail(h.add(*old.entry(n)), old.detail(n))
 	}

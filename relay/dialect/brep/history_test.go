@@ -17,8 +17,7 @@ func TestHistoryAgainstAList(t *testing.T) {
 	var ids []uint64 // oldest first
 	found := 0
 	for range 300_000 {
-		// The multiplier leaves some chains unused for long, so that their numbers go out of date.
-		id := uint64(random.IntN(100)) << random.IntN(4)
+		id := uint64(random.IntN(200)) * 0x9e3779b97f4a7c15 // which also varies the bits of the filter
 		n, ok := h.find(id)
 		if ok != slices.Contains(ids, id) {
 			t.Fatalf("find(%d) = %v in %v", id, ok, ids)

@@ -16,8 +16,8 @@ const (
 	rememberFor   = 10 * time.Minute
 	sweepInterval = time.Minute
 
-	// These are numbers of places, each of which holds one message. A place takes 18 bytes, or 154 with
-	// the recipient's signature, so rememberAll is at most 81 MB. It is exceeded only to give each
+	// These are numbers of places, each of which holds one message. A place takes 20 bytes, or 164 with
+	// the recipient's signature, so rememberAll is at most 86 MB. It is exceeded only to give each
 	// connected sender rememberMin.
 	rememberMin = 64
 	rememberMax = 4096

@@ -92,7 +92,12 @@ func (x *sent) learn(id relay.ID, o outcome, by uint32) (asks *session, news boo
 	if !ok {
 		return nil, true
 	}
-	e, d := x.history.entry(n), x.history.detail(n)
+	e := x.history.entry(n)
+	if x.history.details == nil && e.status == 0 && o.status < frame.ReceiptAcknowledged { // the usual case
+		e.status = o.status
+		return nil, true
+	}
+	d := x.history.detail(n)
 	switch {
 	case d.told != 0:
 		return nil, true

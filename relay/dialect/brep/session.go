@@ -52,12 +52,12 @@ func (s *session) Receive(ctx context.Context, k transport.Kind, msg []byte) err
 	}
 	f, err := frame.DecodeBrep(msg)
 	switch {
-	case errors.Is(err, frame.ErrVersion):
+	case err != nil && errors.Is(err, frame.ErrVersion):
 		return &relay.Refusal{Code: relay.CodeUnsupportedVersion, Err: err}
 	case err != nil:
 		return &relay.Refusal{Code: relay.CodeMalformed, Err: err}
 	case s.acceptor != nil:
-		return s.authenticate(ctx, f)
+		return s.authenticate(ctx, &f)
 	}
 	s.heard = true
 	switch {
@@ -144,11 +144,11 @@ func (s *session) Answers(msg []byte) bool {
 }
 
 // authenticate takes a frame before the peer is known.
-func (s *session) authenticate(ctx context.Context, f frame.Brep) error {
+func (s *session) authenticate(ctx context.Context, f *frame.Brep) error {
 	if !s.acceptor.AwaitsToken() {
 		s.options = f.Flags
 	}
-	answer, err := s.acceptor.Receive(&f)
+	answer, err := s.acceptor.Receive(f)
 	if err != nil {
 		return refusal(err)
 	}
