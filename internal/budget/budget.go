@@ -92,6 +92,9 @@ type Reader struct {
 // Reader returns an account for a connection. Those of one source share half of the budget.
 func (b *Budget) Reader(source netip.Prefix) *Reader { return &Reader{budget: b, source: source} }
 
+// Contended is [Budget.Contended].
+func (r *Reader) Contended() bool { return r.budget.Contended() }
+
 // MarkLink declares that the connection leads to another relay.
 func (r *Reader) MarkLink() { r.isLink.Store(true) }
 

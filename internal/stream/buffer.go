@@ -6,6 +6,7 @@ type Buffer struct {
 	B     []byte // nil while nothing is held
 	R, W  int
 	large *[]byte // what B is of, if it has grown
+	busy  bool    // the last read was large enough to be worth a bulk buffer
 
 	// Units counts what has been consumed as a whole: messages, or whatever else
 	// its peer may take the message timeout for.
@@ -14,6 +15,9 @@ type Buffer struct {
 	// Padding counts bytes consumed since the last Fill that did not advance the message, such
 	// as control frames between its fragments. They earn the peer no time.
 	Padding int
+
+	// Collected is the number of bytes of the incoming message that have been moved out of B.
+	Collected int
 
 	// Discarding is set while the incoming message is skipped, and so needs no memory.
 	Discarding bool
@@ -29,7 +33,7 @@ func (b *Buffer) Grow(p *Pools) {
 		return
 	}
 	to := p.Large()
-	size := max(2*(b.W-b.R), waitSize)
+	size := max(2*(b.W-b.R), readSize)
 	if cap(*to) < size {
 		*to = make([]byte, size)
 	}
@@ -45,10 +49,20 @@ func (b *Buffer) Room() {
 	}
 }
 
-// space returns where to read a socket into, which is never empty.
+// space returns where to read a socket into, which is never empty. A small buffer is replaced once a
+// read has filled it.
 func (b *Buffer) space(p *Pools) []byte {
-	if b.B == nil || b.large == nil && len(b.B) == waitSize {
-		b.moveTo(p.readBuffer(), p)
+	if b.B == nil && !b.busy {
+		b.B = p.readBuffer()
+	} else if b.W == len(b.B) && len(b.B) < bulkSize {
+		switch to := bulk.get(); {
+		case to != nil:
+			b.moveTo(to[:], p)
+		case b.B == nil:
+			b.B = p.readBuffer()
+		default:
+			b.Grow(p) // the caller may be waiting for a message that fitted before shrink
+		}
 	}
 	b.Room()
 	return b.B[b.W:]
@@ -57,8 +71,8 @@ func (b *Buffer) space(p *Pools) []byte {
 // shrink moves the beginning of a message to a smaller buffer, so that slow peers hold little memory
 // while they are waited for.
 func (b *Buffer) shrink(p *Pools) {
-	if b.large == nil && len(b.B) == readSize && b.W-b.R < waitSize {
-		b.moveTo(p.waitBuffer(), p)
+	if b.large == nil && len(b.B) == bulkSize && b.W-b.R < readSize {
+		b.moveTo(p.readBuffer(), p)
 	}
 }
 
@@ -72,7 +86,7 @@ func (b *Buffer) moveTo(to []byte, p *Pools) {
 // release gives the memory back.
 func (b *Buffer) release(p *Pools) {
 	b.recycle(p)
-	*b = Buffer{Units: b.Units}
+	*b = Buffer{Units: b.Units, busy: b.busy}
 }
 
 func (b *Buffer) recycle(p *Pools) {
@@ -81,7 +95,7 @@ func (b *Buffer) recycle(p *Pools) {
 		p.ReleaseLarge(b.large)
 	case len(b.B) == readSize:
 		p.read.Put((*[readSize]byte)(b.B))
-	case len(b.B) == waitSize:
-		p.wait.Put((*[waitSize]byte)(b.B))
+	case len(b.B) == bulkSize:
+		bulk.put((*[bulkSize]byte)(b.B))
 	}
 }

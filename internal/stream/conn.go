@@ -177,6 +177,7 @@ func (c *Conn) readSome() (n int, err error) {
 	switch {
 	case n > 0:
 		c.read.Add(int64(n))
+		c.in.busy = n >= readSize/2
 		c.in.W += n // an error that lasts is seen by the next call
 		return n, nil
 	case errors.Is(err, os.ErrDeadlineExceeded):
@@ -192,10 +193,14 @@ func (c *Conn) readSome() (n int, err error) {
 func (c *Conn) readSpace() []byte {
 	switch {
 	case c.sock != nil:
-		return c.in.space(c.pools)
+		space := c.in.space(c.pools)
+		if m := c.timer.memory; m != nil && m.Contended() { // bytes are charged only after they have been read
+			return space[:min(len(space), readSize)]
+		}
+		return space
 	case c.in.B != nil:
 	case c.idle.enabled:
-		c.in.B = c.pools.waitBuffer()
+		c.in.B = c.pools.readBuffer()
 	default:
 		c.in.B = make([]byte, idleSize)
 	}

@@ -13,7 +13,7 @@ import (
 // An Outlet takes bytes for the peer. Only SetDeadline may be called
 // concurrently with another of its methods.
 type Outlet interface {
-	// Put takes at most WriteSize bytes and retains nothing. With wait it waits
+	// Put takes at most WriteSize bytes (a socket: any number) and retains nothing. With wait it waits
 	// until it can take at least one, or the deadline has passed
 	// (os.ErrDeadlineExceeded); without, it takes 0 if it cannot.
 	Put(b []byte, wait bool) (int, error)

@@ -8,8 +8,7 @@ import (
 )
 
 const (
-	readSize  = 64 << 10 // of a buffer that a socket is read into
-	waitSize  = 16 << 10 // of one that holds the beginning of a message until the rest arrives
+	readSize  = 16 << 10 // of a buffer that a connection is read into, unless it has a bulk buffer
 	idleSize  = 4 << 10  // of one that is kept where there is no waiting without one
 	WriteSize = 64 << 10 // of a buffer that frames are put together in, in bytes
 	maxPooled = 8 << 20  // of the largest buffer that is used again
@@ -20,9 +19,9 @@ const (
 // that are idle hold no buffer and no goroutine. The zero value is ready; all methods may
 // be called concurrently.
 type Pools struct {
-	read, wait, write, large sync.Pool
-	slowBytes                atomic.Int64 // see messageTimer
-	parked                   park.Set
+	read, write, large sync.Pool
+	slowBytes          atomic.Int64 // see messageTimer
+	parked             park.Set
 }
 
 func (p *Pools) readBuffer() []byte {
@@ -30,13 +29,6 @@ func (p *Pools) readBuffer() []byte {
 		return b[:]
 	}
 	return new([readSize]byte)[:]
-}
-
-func (p *Pools) waitBuffer() []byte {
-	if b, ok := p.wait.Get().(*[waitSize]byte); ok {
-		return b[:]
-	}
-	return new([waitSize]byte)[:]
 }
 
 func (p *Pools) writeBuffer() *[WriteSize]byte {

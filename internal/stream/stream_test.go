@@ -2,7 +2,6 @@ package stream
 
 import (
 	"bytes"
-	"crypto/rand"
 	"net"
 	"testing"
 
@@ -73,20 +72,4 @@ func TestBuffer(t *testing.T) {
 	b.Units = 5
 	b.release(p)
 	assert.Equal(t, Buffer{Units: 5}, b)
-}
-
-func TestPartialMessageWaitsInSmallBuffer(t *testing.T) {
-	p := new(Pools)
-	for _, unread := range []int{1, waitSize - 1, waitSize, readSize - 100} {
-		want := make([]byte, unread)
-		rand.Read(want)
-		b := Buffer{B: p.readBuffer(), R: 100, W: 100 + unread}
-		copy(b.B[b.R:], want)
-
-		b.shrink(p)
-		assert.Equal(t, unread < waitSize, len(b.B) == waitSize, "with %d bytes", unread)
-		assert.NotEmpty(t, b.space(p))
-		assert.Len(t, b.B, readSize)
-		assert.True(t, bytes.Equal(want, b.B[b.R:b.W]), "with %d bytes", unread)
-	}
 }

@@ -43,7 +43,8 @@ var defaultSlowLimit = sync.OnceValue(func() int64 { return min(256<<20, debug.S
 func (t *messageTimer) next(in *Buffer) (time.Duration, error) {
 	if !t.running || t.unit != in.Units {
 		t.stop()
-		t.running, t.unit, t.waited, t.received = true, in.Units, 0, 0
+		t.running, t.unit, t.waited = true, in.Units, 0
+		t.received = int64(max(in.Collected+in.W-in.R-readSize, 0)) // only a small first read is free
 		t.budget.Begin()
 	} else {
 		t.budget.Record(-in.Padding, 0)

@@ -24,8 +24,18 @@ type Framer interface {
 // in one call: small messages cost a copy instead of a system call, and a large
 // one still less than a second call or a second TLS record would.
 func Send(out Outlet, p *Pools, f Framer, kind uint8, msgs [][]byte, wait bool) (n int, err error) {
+	if _, ok := out.(*socket); ok && !wait {
+		if buf := bulk.get(); buf != nil {
+			defer bulk.put(buf)
+			return sendThrough(buf[:], out, f, kind, msgs, wait)
+		}
+	}
 	buf := p.writeBuffer()
 	defer p.releaseWrite(buf)
+	return sendThrough(buf[:], out, f, kind, msgs, wait)
+}
+
+func sendThrough(buf []byte, out Outlet, f Framer, kind uint8, msgs [][]byte, wait bool) (n int, err error) {
 	for {
 		b := f.Frame(buf[:0], kind, msgs[n:])
 		if len(b) == 0 {

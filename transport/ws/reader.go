@@ -203,6 +203,7 @@ func (d *reader) collect() {
 			*d.msg = append(make([]byte, 0, size), *d.msg...)
 		}
 		*d.msg = append(*d.msg, b...)
+		d.Collected = len(*d.msg)
 	}
 	d.pos += len(b)
 }
@@ -217,7 +218,7 @@ func (d *reader) message() []byte {
 func (d *reader) releaseMessage() {
 	if d.msg != nil {
 		d.pools.ReleaseLarge(d.msg)
-		d.msg = nil
+		d.msg, d.Collected = nil, 0
 	}
 }
 

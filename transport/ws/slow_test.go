@@ -3,6 +3,7 @@ package ws
 import (
 	"io"
 	"net"
+	"net/netip"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"github.com/sotto-relay/sotto/internal/budget"
 	"github.com/sotto-relay/sotto/internal/stream"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -77,5 +79,26 @@ func TestPauseBetweenReads(t *testing.T) {
 		assert.EqualValues(t, len(say), read)
 		assert.Positive(t, written)
 		server.Close(transport.CloseNormal, "")
+	})
+}
+
+// A large read takes in more of a message than is exempt from the budget, before it can be charged.
+func TestLargeReadsAreCharged(t *testing.T) {
+	const sent = 2 * budget.Exempt
+	synctest.Test(t, func(t *testing.T) {
+		client, nc := net.Pipe()
+		o := ConnOptions{}.withDefaults()
+		server := newConn(nc, false, &o, new(stream.Pools), nil)
+		memory := budget.New(1<<20, func() {})
+		server.SetBudget(memory.Reader(netip.Prefix{}))
+		server.in.B = make([]byte, 2*sent) // as large as a socket's
+		go io.Copy(io.Discard, client)
+		go server.Read()
+		client.Write(append(appendHead(nil, opBinary, 1<<20, true, [4]byte{}), make([]byte, sent)...))
+		synctest.Wait()
+		assert.Greater(t, memory.Used(), int64(budget.Exempt/2))
+		server.Close(transport.CloseNormal, "")
+		time.Sleep(3 * time.Second)
+		assert.Zero(t, memory.Used())
 	})
 }
