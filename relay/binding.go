@@ -17,7 +17,6 @@ type binding struct {
 	quota   delivery.Quota
 	fanout  fanout.Limits
 	topics  pubsub.Limits
-	batch   batchSize // at which a batch of incoming messages ends
 
 	// Datagram peers have a gate of their own. Their source addresses can be spoofed, so they must
 	// not use up the quota of real connections.
@@ -39,7 +38,6 @@ func (s *Server) bind(d Dialect) *binding {
 			Subscriptions: l.Subscriptions, Matches: l.Matches, Watches: l.Watches,
 		},
 		topics:       pubsub.Limits{Bytes: l.TopicBytes, Levels: l.TopicLevels},
-		batch:        maxBatch(&l),
 		gate:         s.admission.Gate(d.Name(), l.SourceConnections, l.ConnectRate),
 		datagramGate: s.admission.Gate(d.Name()+" in datagrams", l.SourceConnections, l.ConnectRate),
 	}
@@ -52,17 +50,4 @@ func (b *binding) newRates() admit.Rates {
 		Publications: admit.NewBucket(l.PublicationRate, l.PublicationBurst),
 		Bytes:        admit.NewBucket(l.ByteRate, l.ByteBurst),
 	}
-}
-
-// A batchSize measures the incoming messages that are handled between two flushes.
-type batchSize struct{ messages, bytes int }
-
-func (b batchSize) reaches(limit batchSize) bool {
-	return b.messages >= limit.messages || b.bytes >= limit.bytes
-}
-
-// maxBatch keeps a peer that never pauses from delaying its own messages indefinitely, and from
-// filling a recipient's outbox before anybody has tried to write it.
-func maxBatch(l *DialectLimits) batchSize {
-	return batchSize{messages: min(256, l.OutboxMessages/2), bytes: min(64<<10, l.OutboxBytes/2)}
 }

@@ -12,6 +12,13 @@ import (
 	"golang.org/x/time/rate"
 )
 
+// A batch of incoming messages ends at these sizes, so that a peer that never pauses cannot delay its own
+// messages indefinitely.
+const (
+	batchMessages = 256
+	batchBytes    = 256 << 10
+)
+
 // A reader is the read loop of a connection. It applies the limits on size and rate, and passes
 // messages to the session. The queues that a batch of messages is pushed to are flushed at its end.
 type reader struct {
@@ -19,14 +26,14 @@ type reader struct {
 	budget *budget.Reader // accounts for the incoming message
 
 	// Changed only by the serialized calls.
-	ready      bool
 	readyTimer *time.Timer
 	rates      admit.Rates
+	ready      bool
 	receiving  bool // Session.Receive is running
 
 	// Owned by the reading goroutine.
 	inBatch             bool
-	batched             batchSize
+	messages, bytes     int32     // in the batch
 	now                 time.Time // when the batch began
 	messageTab, byteTab admit.Tab // what the batch has taken from the rates
 	resume              *time.Timer
@@ -160,8 +167,8 @@ func (r *reader) readFailed(err error) error {
 func (r *reader) receive(kind transport.Kind, data []byte) error {
 	p := r.port
 	r.beginBatch()
-	r.batched.messages++
-	r.batched.bytes += len(data)
+	r.messages++
+	r.bytes += int32(min(len(data), batchBytes))
 	if !r.charge(data) {
 		if p.ending.Load() {
 			return errPeerGone
@@ -178,7 +185,7 @@ func (r *reader) receive(kind transport.Kind, data []byte) error {
 	r.receiving = true
 	err := p.session.Receive(p.ctx, kind, data)
 	r.receiving = false
-	if _, ok := p.conn.(transport.Batcher); !ok || r.batched.reaches(p.binding.batch) {
+	if _, ok := p.conn.(transport.Batcher); !ok || r.messages >= batchMessages || r.bytes >= batchBytes || p.flusher.Urgent() {
 		r.endBatch()
 	}
 	return err
@@ -208,10 +215,10 @@ func (r *reader) beginBatch() {
 // they include a message when its effects can be seen.
 func (r *reader) endBatch() {
 	if r.inBatch {
-		r.port.server.counters.messages.Add(int64(r.batched.messages))
+		r.port.server.counters.messages.Add(int64(r.messages))
 		r.messageTab.Settle(r.now)
 		r.byteTab.Settle(r.now)
-		r.inBatch, r.batched = false, batchSize{}
+		r.inBatch, r.messages, r.bytes = false, 0, 0
 		r.port.flusher.Release()
 	}
 }

@@ -156,6 +156,21 @@ func (b *batch) index() {
 	}
 }
 
+// shrunk frees a batch that has been written, and returns a copy without spare capacity.
+func (b *batch) shrunk() *batch {
+	c := *b
+	c.slots, c.data, c.buf = slices.Clone(b.slots), slices.Clone(b.data), make([]byte, 0, len(b.buf))
+	for i := range c.slots {
+		if c.slots[i].shared == nil {
+			start := len(c.buf)
+			c.buf = append(c.buf, b.data[i]...)
+			c.data[i] = c.buf[start:]
+		}
+	}
+	b.free()
+	return &c
+}
+
 // bytesOf returns the bytes of a slot of an indexed batch.
 func (b *batch) bytesOf(s *slot) []byte {
 	i := 0

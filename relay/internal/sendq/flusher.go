@@ -4,6 +4,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 )
 
 // A Flusher postpones the flushing of queues, so that a burst of messages costs one write per
@@ -17,8 +18,8 @@ import (
 type Flusher struct {
 	mu      sync.Mutex
 	holding bool
+	urgent  atomic.Bool
 	queues  []*Queue
-	spare   []*Queue // reused for queues
 }
 
 // Hold starts postponing flushes. It returns false if somebody else already has; otherwise the
@@ -35,6 +36,9 @@ func (f *Flusher) Schedule(q *Queue) {
 	f.mu.Lock()
 	if f.holding {
 		f.queues = append(f.queues, q)
+		if q.crowded.Load() {
+			f.urgent.Store(true)
+		}
 		f.mu.Unlock()
 		return
 	}
@@ -42,16 +46,23 @@ func (f *Flusher) Schedule(q *Queue) {
 	q.Flush()
 }
 
+// Urgent reports whether a scheduled queue is half full. The holder should then call Release, so that the
+// queue does not overflow before anybody has tried to write it.
+func (f *Flusher) Urgent() bool { return f.urgent.Load() }
+
 // Release stops postponing flushes and carries out the scheduled ones.
 func (f *Flusher) Release() {
 	f.mu.Lock()
 	queues := f.queues
-	f.holding, f.queues, f.spare = false, f.spare, nil
+	f.holding, f.queues = false, nil
+	f.urgent.Store(false)
 	f.mu.Unlock()
 	flushAll(queues)
 	clear(queues)
 	f.mu.Lock()
-	f.spare = queues[:0]
+	if f.queues == nil {
+		f.queues = queues[:0] // for reuse
+	}
 	f.mu.Unlock()
 }
 
@@ -87,6 +98,7 @@ func (f *Flusher) HandOver(to *Flusher) {
 	f.mu.Lock()
 	queues := f.queues
 	f.holding, f.queues = false, nil
+	f.urgent.Store(false)
 	f.mu.Unlock()
 	for _, q := range queues {
 		to.Schedule(q)

@@ -12,7 +12,7 @@ import (
 
 // minSharedBytes is the size from which queues refer to one buffer instead of copying a
 // publication.
-const minSharedBytes = 1 << 10
+const minSharedBytes = 256
 
 // A Publication is a message for many queues. It is encoded once for each dialect and form. It is
 // not safe for concurrent use.
@@ -103,9 +103,15 @@ type gaps struct {
 	reported int
 }
 
-func (g *gaps) add(filter msg.Address) {
-	if filter != (msg.Address{}) && !slices.Contains(g.filters, filter) {
-		g.filters = append(g.filters, filter)
+func (q *Queue) addGap(filter msg.Address) {
+	if filter == (msg.Address{}) {
+		return
+	}
+	if q.gaps == nil {
+		q.gaps = new(gaps)
+	}
+	if !slices.Contains(q.gaps.filters, filter) {
+		q.gaps.filters = append(q.gaps.filters, filter)
 	}
 }
 
@@ -114,6 +120,9 @@ func (g *gaps) add(filter msg.Address) {
 func (q *Queue) NewGaps() []msg.Address {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	if q.gaps == nil {
+		return nil
+	}
 	filters := q.gaps.filters[q.gaps.reported:]
 	q.gaps.reported = len(q.gaps.filters)
 	return filters

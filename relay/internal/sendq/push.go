@@ -101,7 +101,7 @@ func (q *Queue) PushPublication(p *Publication, filter msg.Address, lossless boo
 			return Full, 0
 		}
 		if !q.dropOldestPublication() {
-			q.gaps.add(filter)
+			q.addGap(filter)
 			return Full, dropped
 		}
 		dropped++
@@ -165,6 +165,9 @@ func (q *Queue) added(s *slot) Result {
 		q.credit -= int(s.size)
 	}
 	q.chargeBuffers()
+	if q.state == scheduled && (2*q.usage.slots >= q.config.Messages || 2*q.usage.bytes >= q.config.Bytes) && !q.crowded.Swap(true) {
+		return NeedsFlush
+	}
 	if q.state != idle || q.window.blocked && s.class == direct {
 		return Pushed
 	}
@@ -182,7 +185,7 @@ func (q *Queue) dropOldestPublication() bool {
 	if s == nil {
 		return false
 	}
-	q.gaps.add(s.from)
+	q.addGap(s.from)
 	q.drop(s)
 	if b.removed > len(b.slots)/2 || b.removedBytes > len(b.buf)/2 {
 		q.compact()

@@ -2,7 +2,8 @@
 // outbox.
 //
 // Pushing never blocks. Whoever pushes to an idle queue gets [NeedsFlush] and must have it flushed,
-// usually through a [Flusher]. An idle queue has neither a goroutine nor a buffer.
+// usually through a [Flusher]. So does whoever makes it half full before that has happened.
+// An idle queue has neither a goroutine nor a buffer.
 //
 // A queue keeps each direct message until it has been written or, if the peer acknowledges
 // messages, acknowledged. Until then the message can be taken back as a [Leftover] and stored. The
@@ -18,6 +19,7 @@ package sendq
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/sotto-relay/sotto/internal/budget"
@@ -55,6 +57,8 @@ type Queue struct {
 	config *Config
 	form   uint8
 
+	crowded atomic.Bool // it has become half full while waiting for its flush; changed under mu
+
 	mu          sync.Mutex
 	state       writeState
 	stopped     bool // nothing more is accepted, and the writer gives up
@@ -80,7 +84,7 @@ type Queue struct {
 	usage   usage // of pending and the unwritten part of writing
 	charge  charge
 	entries Entries
-	gaps    gaps
+	gaps    *gaps // nil if there are none
 	tally   tally
 
 	changed sync.Cond        // the queue has become idle, empty or fully acknowledged

@@ -73,10 +73,10 @@ func textsOf(left []Leftover) (texts []string) {
 	return texts
 }
 
-func TestOnlyTheFirstPushFlushes(t *testing.T) {
+func TestPushesThatFlush(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(Options{})
-		assert.Equal(t, []Result{NeedsFlush, Pushed, Pushed, Pushed, Full},
+		assert.Equal(t, []Result{NeedsFlush, NeedsFlush /* half full */, Pushed, Pushed, Full},
 			[]Result{f.send("1"), f.send("2"), f.send("3"), f.send("4"), f.send("5")})
 		assert.Equal(t, []string{"1", "2", "3", "4"}, f.received())
 		assert.EqualValues(t, 4, f.counts.Count(ledger.Delivered))
@@ -185,5 +185,29 @@ func TestLedgerIsCurrentWithoutAPendingFlush(t *testing.T) {
 		f.send("6")
 		assert.Len(t, f.Halt(), 1)
 		assert.EqualValues(t, 2, f.counts.Count(ledger.Queued))
+	})
+}
+
+func TestUnackedMessagesDoNotHoldLargeBuffers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(Options{Acks: true})
+		f.window.maxMessages = 100
+		const size = 64 << 10
+		var want []string
+		for i := range 20 {
+			f.pending = &batch{buf: make([]byte, 0, size)} // as from the pool, after a burst
+			want = append(want, fmt.Sprint("a", i), fmt.Sprint("b", i))
+			f.send(want[2*i])
+			f.send(want[2*i+1])
+			require.Equal(t, want[2*i:], f.received())
+		}
+		held := 0
+		for _, b := range f.window.batches {
+			held += cap(b.buf)
+		}
+		assert.Less(t, held, (maxRoomyBatches+1)*size)
+		found, _ := f.Acknowledge(msg.Address{}, idOf(want[39]))
+		assert.True(t, found)
+		assert.Equal(t, want[:39], textsOf(f.Halt()))
 	})
 }

@@ -23,6 +23,10 @@ type window struct {
 	freeAcks int // see UseAckCredit
 }
 
+// maxRoomyBatches is how many batches of a window may keep buffers that an earlier use has made much too
+// large. Otherwise a peer that is slow to acknowledge would hold such a buffer for every small message.
+const maxRoomyBatches = 8
+
 func (w *window) requiresAck(s *slot) bool {
 	return w.enabled && s.class == direct && s.id != msg.ID{} && !s.ephemeral
 }
@@ -87,6 +91,9 @@ func (w *window) keep(b *batch) {
 	if b.unacked == 0 {
 		b.free()
 		return
+	}
+	if len(w.batches) >= maxRoomyBatches && cap(b.buf) > 4*len(b.buf) {
+		b = b.shrunk()
 	}
 	b.writtenAt = time.Now()
 	w.batches = append(w.batches, b)

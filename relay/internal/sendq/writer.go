@@ -94,6 +94,7 @@ func (w *writer) activate() bool {
 		return false
 	}
 	q.state = active
+	q.crowded.Store(false)
 	return true
 }
 
@@ -117,7 +118,7 @@ func (w *writer) nextTurn() (fair *fairQueue, ok bool) {
 	defer q.mu.Unlock()
 	switch {
 	case q.stopped:
-		q.gaps = gaps{}
+		q.gaps = nil
 	case q.fair.writing(): // an earlier write was aborted
 		return q.fair, true
 	case q.writing != nil && q.written < q.turnEnd: // likewise
@@ -162,7 +163,7 @@ func (w *writer) nextBatch() bool {
 	}
 	switch {
 	case q.pending == nil:
-		q.gaps = gaps{}
+		q.gaps = nil
 		return false
 	case q.window.hasRoomFor(q.pending):
 		q.writing, q.pending = q.pending, nil
