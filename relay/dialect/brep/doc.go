@@ -12,8 +12,8 @@
 //
 // Extended sessions support the rooms, topics and matchmaking of the json dialect. Those are
 // implemented by relay.Port; this package decodes requests and encodes responses. It adds
-// cards, block lists and the erasure of an identity's data. Message IDs are remembered for ten
-// minutes, so that a duplicate is answered but not delivered again.
+// cards, block lists and the erasure of an identity's data. Message IDs are remembered for at
+// least ten minutes, so that a duplicate is answered but not delivered again.
 //
 // To route a frame, the relay uses only the header and the start of the payload: the
 // recipient's 32-byte key, or the name of a topic or room. It forwards payloads byte for byte,
