@@ -23,3 +23,14 @@ func TestPauseDoesNotAllocate(t *testing.T) {
 		assert.Equal(t, 100*time.Second, time.Since(start))
 	})
 }
+
+func TestBatchIsChargedAtItsEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := &Port{server: new(Server), session: costlySession{}}
+		r := &reader{port: p, rates: admit.Rates{Messages: admit.NewBucket(1, 10), Bytes: admit.NewBucket(1, 100)}}
+		r.beginBatch()
+		assert.True(t, r.charge(make([]byte, 30)) && r.charge(make([]byte, 40)))
+		r.endBatch()
+		assert.Equal(t, []float64{8, 30}, []float64{r.rates.Messages.Tokens(), r.rates.Bytes.Tokens()})
+	})
+}

@@ -6,11 +6,12 @@
 // that reads PROXY headers. There are neither kinds of messages nor close codes:
 // all is Binary, and a Close, whatever its code, is io.EOF for the peer.
 //
-// A connection that is idle holds no buffer, if it is a plain TCP or Unix
-// connection. Any other (TLS, a net.Conn of one's own) holds 4 KiB to wait with,
-// and is written by a goroutine that lives while there is something to write, so
-// that TryWrite does not wait there either; up to 64 KiB are taken before the
-// network has. TCP keep-alive is on. Nothing else looks for peers that are gone.
+// A connection that is idle holds no buffer, if it is a plain TCP or Unix connection.
+// Any other (TLS, a net.Conn of one's own) holds up to 16 KiB to wait with unless it
+// is parked (see [transport.Parker]), and is written by a goroutine that lives while
+// there is something to write, so that TryWrite does not wait there either; up to 64
+// KiB are taken before the network has. TCP keep-alive is on. Nothing else looks for
+// peers that are gone.
 //
 // What a peer does wrong ends the connection at once, and Read says why: an error
 // of the Framing (wrapped), or a *transport.CloseError with 1009 for a message

@@ -7,11 +7,11 @@
 // without waiting and resuming at the right byte) is not to be had from it, and
 // since many small messages then go out in one system call.
 //
-// A connection that is idle holds no buffer, if it is a plain TCP or Unix
-// connection. Any other (TLS, a net.Conn of one's own) holds 4 KiB to wait with,
-// and is written by a goroutine that lives while there is something to write, so
-// that TryWrite does not wait there either; up to 64 KiB are taken before the
-// network has.
+// A connection that is idle holds no buffer, if it is a plain TCP or Unix connection.
+// Any other (TLS, a net.Conn of one's own) holds up to 16 KiB to wait with unless it
+// is parked (see [transport.Parker]), and is written by a goroutine that lives while
+// there is something to write, so that TryWrite does not wait there either; up to 64
+// KiB are taken before the network has.
 //
 // What a peer does wrong ends the connection with a close code: 1002 for
 // malformed frames, 1007 for text that is not UTF-8, 1009 for a message over
