@@ -139,9 +139,14 @@ func (r *reader) finish(err error) {
 func (r *reader) readOne() error {
 	kind, data, err := r.port.conn.Read()
 	if err != nil {
-		return r.readFailed(err)
+		err = r.readFailed(err)
+	} else {
+		err = r.receive(kind, data)
 	}
-	return r.receive(kind, data)
+	if _, ok := r.port.conn.(transport.Batcher); !ok || r.messages >= batchMessages || r.bytes >= batchBytes || r.port.flusher.Urgent() {
+		r.endBatch()
+	}
+	return err
 }
 
 //go:noinline
@@ -185,9 +190,6 @@ func (r *reader) receive(kind transport.Kind, data []byte) error {
 	r.receiving = true
 	err := p.session.Receive(p.ctx, kind, data)
 	r.receiving = false
-	if _, ok := p.conn.(transport.Batcher); !ok || r.messages >= batchMessages || r.bytes >= batchBytes || p.flusher.Urgent() {
-		r.endBatch()
-	}
 	return err
 }
 

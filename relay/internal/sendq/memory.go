@@ -31,6 +31,11 @@ func (u *usage) add(s *slot, sign int) {
 	}
 }
 
+// isCrowded reports whether u has reached half of any limit.
+func (u *usage) isCrowded(c *Config) bool {
+	return 2*u.slots >= c.Messages || 2*u.bytes >= c.Bytes || 2*u.control >= c.ControlBytes
+}
+
 // A charge is a queue's account with the server's memory budget.
 type charge struct {
 	budget *budget.Budget // nil once the connection has ended

@@ -52,6 +52,9 @@ func (p *Publication) encodeFor(q *Queue) *encoding {
 		buffer.release()
 		buffer = nil
 	} else {
+		if len(data) >= minSharedBytes && cap(data) > 4*len(data) { // only the length is charged
+			data = slices.Clone(data)
+		}
 		buffer.data = data
 		buffer.charge(q.config.Budget)
 	}

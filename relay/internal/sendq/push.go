@@ -165,14 +165,14 @@ func (q *Queue) added(s *slot) Result {
 		q.credit -= int(s.size)
 	}
 	q.chargeBuffers()
-	if q.state == scheduled && (2*q.usage.slots >= q.config.Messages || 2*q.usage.bytes >= q.config.Bytes) && !q.crowded.Swap(true) {
-		return NeedsFlush
+	result := Pushed
+	if q.state == idle && !(q.window.blocked && s.class == direct) {
+		q.state, result = scheduled, NeedsFlush
 	}
-	if q.state != idle || q.window.blocked && s.class == direct {
-		return Pushed
+	if q.state == scheduled && q.usage.isCrowded(q.config) && !q.crowded.Swap(true) {
+		result = NeedsFlush
 	}
-	q.state = scheduled
-	return NeedsFlush
+	return result
 }
 
 // dropOldestPublication drops a pending publication, and reports whether there was one.

@@ -211,3 +211,14 @@ func TestUnackedMessagesDoNotHoldLargeBuffers(t *testing.T) {
 		assert.Equal(t, want[:39], textsOf(f.Halt()))
 	})
 }
+
+func TestSmallPublicationDoesNotHoldLargeBuffer(t *testing.T) {
+	f := newFixture(Options{})
+	for range 100 { // the pool may lose a buffer
+		large := Publication{Message: &msg.Message{Data: make([]byte, 60_000)}}
+		large.encodeFor(&f.Queue)
+		large.Reset()
+		small := Publication{Message: &msg.Message{Data: make([]byte, minSharedBytes)}}
+		require.LessOrEqual(t, cap(small.encodeFor(&f.Queue).buffer.data), 4*minSharedBytes)
+	}
+}
