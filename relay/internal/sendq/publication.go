@@ -12,7 +12,7 @@ import (
 
 // minSharedBytes is the size from which queues refer to one buffer instead of copying a
 // publication.
-const minSharedBytes = 256
+const minSharedBytes = 128
 
 // A Publication is a message for many queues. It is encoded once for each dialect and form. It is
 // not safe for concurrent use.
