@@ -1,9 +1,6 @@
 package curve
 
-import (
-	"hash/maphash"
-	"sync"
-)
+import "sync"
 
 const (
 	cacheSlots = 16
@@ -13,55 +10,75 @@ const (
 	usesPerTable = 64
 )
 
-// A cache holds the tables of the keys that are used most. Each key belongs to one slot, and
-// takes it over only by being used more than the slot's other keys together.
+// A cache holds the tables of the keys that are used most. It finds them as the algorithm of Misra and
+// Gries does: a key without a slot takes a free one, or else lowers the counts of all that have one.
 type cache struct {
-	seed  maphash.Seed
 	build func(key *[32]byte) *table // returns nil if the key cannot have a table
+
+	mu    sync.Mutex
 	slots [cacheSlots]slot
 }
 
 type slot struct {
-	mu    sync.Mutex
 	key   [32]byte
-	lead  int  // uses of key minus uses of other keys, at most usesPerTable
-	built bool // table is the result of build
+	count int  // at most usesPerTable; zero in a free slot
+	built bool // build has been called
 	table *table
 }
 
-func newCache(build func(key *[32]byte) *table) *cache {
-	return &cache{seed: maphash.MakeSeed(), build: build}
-}
-
-func (c *cache) slot(key *[32]byte) *slot {
-	return &c.slots[maphash.Bytes(c.seed, key[:])%cacheSlots]
-}
+func newCache(build func(key *[32]byte) *table) *cache { return &cache{build: build} }
 
 // get returns the table of key, or nil.
 func (c *cache) get(key *[32]byte) *table {
-	s := c.slot(key)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.key != *key {
-		return nil
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if s := c.find(key); s != nil {
+		return s.table
 	}
-	return s.table
+	return nil
 }
 
 // count records a use of key, and builds its table when that is due.
 func (c *cache) count(key *[32]byte) {
-	s := c.slot(key)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	switch {
-	case s.key == *key:
-		s.lead = min(s.lead+1, usesPerTable)
-	case s.lead > 0:
-		s.lead--
-	default:
-		s.key, s.lead, s.built, s.table = *key, 1, false, nil
+	if !c.record(key) {
+		return
 	}
-	if s.lead == usesPerTable && !s.built {
-		s.table, s.built = c.build(&s.key), true
+	t := c.build(new(*key)) // without the lock, since it takes long
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if s := c.find(key); s != nil {
+		s.table = t
 	}
+}
+
+// record counts a use, and reports whether the caller must build the key's table.
+func (c *cache) record(key *[32]byte) (due bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if s := c.find(key); s != nil {
+		s.count = min(s.count+1, usesPerTable)
+		due = s.count == usesPerTable && !s.built
+		s.built = s.built || due
+		return due
+	}
+	for i := range c.slots {
+		if c.slots[i].count == 0 {
+			c.slots[i] = slot{key: *key, count: 1}
+			return false
+		}
+	}
+	for i := range c.slots {
+		c.slots[i].count--
+	}
+	return false
+}
+
+// find is called with mu held.
+func (c *cache) find(key *[32]byte) *slot {
+	for i := range c.slots {
+		if c.slots[i].key == *key {
+			return &c.slots[i]
+		}
+	}
+	return nil
 }

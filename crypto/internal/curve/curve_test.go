@@ -236,3 +236,16 @@ func TestCacheBoundsBuilding(t *testing.T) {
 	assert.Equal(t, 1000, built)
 	assert.Nil(t, c.get(frequent))
 }
+
+func TestPeersDoNotDisplaceEachOther(t *testing.T) {
+	empty := new(table)
+	c := newCache(func(*[32]byte) *table { return empty })
+	for range usesPerTable {
+		for i := range cacheSlots {
+			c.count(&[32]byte{byte(i + 1)})
+		}
+	}
+	for i := range cacheSlots {
+		assert.NotNil(t, c.get(&[32]byte{byte(i + 1)}), "key %d", i)
+	}
+}
