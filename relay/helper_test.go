@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
@@ -277,9 +278,11 @@ func (b *bench) as(name string) peer {
 	return p
 }
 
-// balance checks that every copy is accounted for.
+// balance checks that every copy is accounted for, once the server is idle. Until then, Stats may miss
+// a message that is changing its state.
 func (b *bench) balance() Stats {
 	b.t.Helper()
+	synctest.Wait()
 	st := b.Stats()
 	require.Equal(b.t, int64(st.Accepted+st.Found), int64(st.Delivered+st.Expired+st.Dropped)+st.Held, "%+v", st)
 	return st
