@@ -40,10 +40,10 @@ func replaceDuplicate(rc *recipient, e *inbox.Entry, quota inbox.Quota, done fun
 		}
 		rc.router.countDisplaced(result)
 		err := rc.duplicates.run(config.Tasks, len(newer.Data)+duplicateOverhead, func() {
-			switch removed, err := removeReplaced(config, judge, &newer, result.Seq); {
+			switch gone, err := removeReplaced(config, judge, &newer, result.Seq); {
 			case err != nil:
 				done(inbox.Result{Err: err})
-			case removed:
+			case gone:
 				config.Inbox.Put(config.Context, &newer, quota, done)
 			default:
 				done(inbox.Result{Seq: result.Seq, Repeat: true})
@@ -55,17 +55,21 @@ func replaceDuplicate(rc *recipient, e *inbox.Entry, quota inbox.Quota, done fun
 	}
 }
 
-// removeReplaced deletes the entry numbered seq if newer replaces it.
-func removeReplaced(c *Config, judge replacer, newer *inbox.Entry, seq uint64) (bool, error) {
+// removeReplaced deletes the entry numbered seq if newer replaces it, and reports whether the entry is
+// gone. Its recipient may also have discarded it meanwhile, and newer is then no longer a duplicate.
+func removeReplaced(c *Config, judge replacer, newer *inbox.Entry, seq uint64) (gone bool, err error) {
 	for stored, err := range c.Inbox.Entries(c.Context, newer.To, seq) {
-		if err != nil || stored.Seq != seq || !judge.Replaces(c.Context, c.State, newer.Data, stored.Data) {
+		if err == nil && stored.Seq != seq {
+			break
+		}
+		if err != nil || !judge.Replaces(c.Context, c.State, newer.Data, stored.Data) {
 			return false, err
 		}
 		n, err := c.Inbox.Delete(c.Context, newer.To, seq)
 		c.Ledger.Move(ledger.Stored, ledger.DroppedDuplicate, n)
 		return true, err
 	}
-	return false, nil
+	return true, nil
 }
 
 // A duplicateQueue orders the duplicates that wait for the replacer. It is safe for concurrent use.
