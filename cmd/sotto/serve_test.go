@@ -319,8 +319,13 @@ func TestDrainIsSeen(t *testing.T) {
 		status, body := request(t, "GET", probe)
 		return status == http.StatusServiceUnavailable && body == "draining\n"
 	}, wait, tick)
-	_, err = dial(t.Context())
-	assert.Error(t, err)
+	require.Eventually(t, func() bool { // the listeners are closed right after the probe has changed
+		conn, err := dial(t.Context())
+		if err == nil {
+			_ = conn.Close(0, "")
+		}
+		return err != nil
+	}, wait, tick)
 	assert.Zero(t, r.end())
 	assert.Contains(t, r.errOut.String(), "were not sent in time")
 }

@@ -56,13 +56,9 @@ func (f *floor) serve(c transport.Conn) {
 		p.dirty = p.dirty[:0]
 	})
 	defer c.Close(0, "")
-	key, err := f.login(c)
-	if err != nil {
+	if f.login(p) != nil {
 		return
 	}
-	f.mu.Lock()
-	f.peers[key] = p
-	f.mu.Unlock()
 	for {
 		_, msg, err := c.Read()
 		if err != nil || len(msg) < frame.BrepHeaderSize+32 {
@@ -80,34 +76,34 @@ func (f *floor) serve(c transport.Conn) {
 	}
 }
 
-// login shakes hands, so that the clients are those of the relay.
-func (f *floor) login(c transport.Conn) (key [32]byte, err error) {
+// login shakes hands, so that the clients are those of the relay. It registers p before the confirmation,
+// after which others may write to it.
+func (f *floor) login(p *floorPeer) error {
 	a, err := handshake.NewAcceptor(&handshake.AcceptorConfig{Identity: f.id})
 	if err != nil {
-		return key, err
+		return err
 	}
-	for reply := a.Challenge(); !a.Done(); {
-		if _, err := c.Write(transport.Binary, [][]byte{reply.Append(nil)}); err != nil {
-			return key, err
+	for reply := a.Challenge(); ; {
+		if _, err := p.conn.Write(transport.Binary, [][]byte{reply.Append(nil)}); err != nil || a.Done() {
+			return err
 		}
-		_, msg, err := c.Read()
+		_, msg, err := p.conn.Read()
 		if err != nil {
-			return key, err
+			return err
 		}
 		answer, err := frame.DecodeBrep(msg)
 		if err != nil {
-			return key, err
+			return err
 		}
 		if reply, err = a.Receive(&answer); err != nil {
-			return key, err
+			return err
 		}
 		if peer, ok := a.Peer(); ok {
-			key = peer.Key
-			_, err = c.Write(transport.Binary, [][]byte{reply.Append(nil)})
-			return key, err
+			f.mu.Lock()
+			f.peers[peer.Key] = p
+			f.mu.Unlock()
 		}
 	}
-	return key, nil
 }
 
 // push says whether the caller has to flush.
