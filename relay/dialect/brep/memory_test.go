@@ -33,6 +33,19 @@ func (x *sent) remembers(f *frame.Brep) bool {
 	return duplicate
 }
 
+// snapshot returns a copy of the history's counters, which a sweep may change at any time.
+func (x *sent) snapshot() *history {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return new(x.history)
+}
+
+func (m *memory) used() int {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.places
+}
+
 // TestMemoryAgainstAList: at random, it knows what a list of all that came does.
 func TestMemoryAgainstAList(t *testing.T) {
 	type came struct {
@@ -55,7 +68,7 @@ func TestMemoryAgainstAList(t *testing.T) {
 				list[0].known = false
 				list = list[1:]
 			}
-			require.Equal(t, len(list), x.history.len())
+			require.Equal(t, len(list), x.snapshot().len())
 			switch random.IntN(10) {
 			case 0:
 				if random.IntN(60) == 0 {
@@ -104,12 +117,12 @@ func TestMemoryAgainstAList(t *testing.T) {
 // sendMany has a sender send n new messages, and returns how many of them are remembered.
 func sendMany(t *testing.T, x *sent, n int) int {
 	t.Helper()
-	first := int(x.history.next)
+	first := int(x.snapshot().next)
 	for i := range n {
 		require.False(t, x.remembers(numbered(first+i)))
 	}
 	require.True(t, x.remembers(numbered(first+n-1)))
-	return x.history.len()
+	return x.snapshot().len()
 }
 
 // Senders that come late get a share of the places, at the expense of those with the most.
@@ -121,20 +134,20 @@ func TestMemoryIsShared(t *testing.T) {
 		for n := range 16 {
 			senders = append(senders, m.enter(senderKey(n)))
 			sendMany(t, senders[n], rememberMax+10)
-			require.LessOrEqual(t, m.places, m.all)
+			require.LessOrEqual(t, m.used(), m.all)
 			if n < 2 {
-				require.Equal(t, rememberMax, senders[n].history.len())
+				require.Equal(t, rememberMax, senders[n].snapshot().len())
 			}
 		}
 		for _, x := range senders {
-			require.Equal(t, m.all/len(senders), x.history.len())
+			require.Equal(t, m.all/len(senders), x.snapshot().len())
 			require.True(t, x.remembers(numbered(rememberMax+9)), "the newest messages stay")
 		}
 
 		m.leave(senders[0])
 		require.Equal(t, 512, sendMany(t, m.enter(senderKey(100)), 1000))
 		require.Nil(t, m.find(senderKey(0)), "a disconnected sender makes room first")
-		require.Equal(t, 512, senders[1].history.len())
+		require.Equal(t, 512, senders[1].snapshot().len())
 	})
 }
 
@@ -145,7 +158,7 @@ func TestEverySenderIsRememberedALittle(t *testing.T) {
 		for n := range 5 {
 			require.GreaterOrEqual(t, sendMany(t, m.enter(senderKey(n)), 1000), rememberMin)
 		}
-		require.Equal(t, 5*rememberMin, m.places)
+		require.Equal(t, 5*rememberMin, m.used())
 	})
 }
 
@@ -171,13 +184,13 @@ func TestMemoryIsReturned(t *testing.T) {
 		time.Sleep(sweepInterval)
 		synctest.Wait()
 		require.Nil(t, m.find(senderKey(2)))
-		require.Equal(t, 3, stays.history.len())
-		require.Equal(t, 8, m.places)
+		require.Equal(t, 3, stays.snapshot().len())
+		require.Equal(t, 8, m.used())
 
 		time.Sleep(rememberFor)
 		synctest.Wait()
-		require.Zero(t, stays.history.capacity())
-		require.Zero(t, m.places)
+		require.Zero(t, stays.snapshot().capacity())
+		require.Zero(t, m.used())
 		require.False(t, m.sweeping)
 		require.Equal(t, 1, sendMany(t, stays, 1))
 	})
