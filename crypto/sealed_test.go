@@ -350,7 +350,7 @@ func FuzzOpenSealed(f *testing.F) {
 }
 
 func FuzzUnpad(f *testing.F) {
-	for _, s := range []string{"", "\x00\x00\x00\x01\x00", "\x00\x00\x00\x03\x01hi\x00", "\xff\xff\xff\xff\x00"} {
+	for _, s := range []string{"", "\x00\x00\x00\x01\x00", "\x00\x00\x00\x03\x01hi\x00", "\xff\xff\xff\xff\x00", "\x00\x00\x00\x03\x03\x01 "} {
 		f.Add([]byte(s))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -360,6 +360,14 @@ func FuzzUnpad(f *testing.F) {
 		}
 		again, err := pad(c, 0, 0)
 		require.NoError(t, err)
+		if c.Type == File && c.Name != string(b[6:6+int(b[5])]) {
+			// A name that its sender did not escape is escaped when it is read, and then stays as it is.
+			require.False(t, SafeFileName(string(b[6:6+int(b[5])])))
+			same, err := unpad(again)
+			require.NoError(t, err)
+			require.Equal(t, c, same)
+			return
+		}
 		require.LessOrEqual(t, len(again), len(b))
 		require.Equal(t, string(again), string(b[:len(again)]))
 	})

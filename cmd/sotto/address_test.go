@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"net/netip"
 	"strings"
 	"testing"
@@ -15,13 +16,15 @@ import (
 )
 
 func TestParseTarget(t *testing.T) {
-	id, err := crypto.GenerateIdentity()
+	id, err := crypto.IdentityFromSeed(bytes.Repeat([]byte{24}, 32)) // its key begins with 53470962
 	require.NoError(t, err)
 	key, x25519 := id.String(), id.X25519().Public()
+	decimal := strings.Repeat("12345678", 7) + "00000005" // a whole key is never taken for a session id
 	pairing := crypto.Pairing{Key: id.Public(), Host: "relay.example", Path: "/brep", Relay: id.Public()}
 	for text, want := range map[string]string{
 		key: "brep:" + key, "0x" + strings.ToUpper(key): "brep:" + key, pairing.String(): "brep:" + key, "Mailbox:" + key: "mailbox:" + key,
 		x25519.String(): "json:" + x25519.Address(), "bob": "json:bob", "json:17": "json:17", "json:a b": `json:"a b"`,
+		decimal: "brep:" + decimal, key[:8]: "53470962",
 		"17": "17", "3-17": "3-17", "192.0.2.7": "192.0.2.7/32", "192.0.2.7:443": "192.0.2.7/32", "::ffff:192.0.2.7": "192.0.2.7/32",
 		"[2001:db8::1]:443": "2001:db8::1/128", "fe80::1%eth0": "fe80::1/128", "10.0.0.0/8": "10.0.0.0/8",
 	} {
@@ -30,7 +33,7 @@ func TestParseTarget(t *testing.T) {
 			assert.Equal(t, want, showTarget(who, showAddress))
 		}
 	}
-	for _, text := range []string{"", "0", key[:8], key[:63], "g" + key[1:], "brep:bob", "json:", "192.0.2", "192.0.2.256", "192.0.2.*", "10.0.0.1/8", "10.0.0.0/33", "2001:db8:::1"} {
+	for _, text := range []string{"", "0", "5347096a", key[:63], decimal[:63], "g" + key[1:], "brep:bob", "json:", "192.0.2", "192.0.2.256", "192.0.2.*", "10.0.0.1/8", "10.0.0.0/33", "2001:db8:::1"} {
 		_, err := parseTarget(text)
 		assert.Error(t, err, text)
 	}
