@@ -115,7 +115,7 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 	}
 	c.publisher = &publisher{identity: cfg.Identity, out: c.out, groups: groups}
 	c.groups = &groupManager{cfg: cfg, life: c.life, table: groups, sender: c.sender, publisher: c.publisher}
-	c.files = transfer.New(c.life, fileLink{c.sender}, cfg.Files.toTransfer(), cfg.Logger)
+	c.files = transfer.New(c.life, fileLink{c.sender, &c.link.promotion}, cfg.Files.toTransfer(), cfg.Logger)
 	c.consumer = &consumer{in: in, sender: c.sender}
 	c.receiver = &receiver{
 		cfg: cfg, keys: keys, in: in, count: c.count, groups: c.groups, files: c.files,

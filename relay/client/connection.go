@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
@@ -23,6 +24,7 @@ type reconnector struct {
 	out       *outbox.Outbox
 	pacer     *pacer
 	skew      skew
+	promotion promotion
 
 	attempted chan struct{}         // closed when the first login has succeeded or failed
 	online    chan struct{}         // closed at the first login
@@ -51,11 +53,15 @@ func (r *reconnector) run(ctx context.Context, template session) error {
 	var redirect *destination
 	return loop.Run(ctx, func() (result retry.Result) {
 		r.out.Expire()
+		r.connector.promote = false
 		conn, err := r.connector.connect(ctx, redirect)
 		permanent := relays.hopeless()
 		if err == nil {
 			result.Connected = time.Now()
 			err = r.serve(ctx, conn, template)
+			if transfer := r.promotion.take(); transfer != nil && ctx.Err() == nil {
+				err = r.servePromoted(ctx, transfer, redirect, template)
+			}
 			// The token has expired, or its permissions have changed. The next login decides.
 			hasToken := r.cfg.Credential != nil || r.cfg.Token != ""
 			permanent = isPermanent(err) && !(hasToken && closedWith(err, frame.CodeNotAuthenticated))
@@ -77,11 +83,40 @@ func (r *reconnector) run(ctx context.Context, template session) error {
 func (r *reconnector) serve(ctx context.Context, conn *brepconn.Client, s session) error {
 	s.cfg, s.pacer, s.skew, s.relays = r.cfg, r.pacer, &r.skew, r.connector.relays
 	s.conn, s.renewAt, s.askLimit, s.skewed = conn, r.connector.renewAt, r.askLimit, make(chan struct{}, 1)
+	ctx, end := context.WithCancelCause(ctx)
+	var attaching sync.WaitGroup
 	err := s.run(ctx, func() {
+		switch {
+		case conn.Relay().Features&handshake.FeatureSecondary != 0:
+			r.promotion.watch(end)
+		case r.cfg.Secondary && !s.isLegacy(): // it was promoted, or the relay has no secondary sessions
+			attaching.Go(func() { s.keepAttached(ctx) })
+		}
 		r.markOnline()
 		r.markAttempted()
 	})
+	r.promotion.watch(nil)
+	end(nil)
+	attaching.Wait()
 	r.askLimit = r.askLimit || closedWith(err, frame.CodeTooLarge)
+	return err
+}
+
+// servePromoted runs a primary session until shortly after a transfer has ended, or until another
+// program takes over.
+func (r *reconnector) servePromoted(ctx, transfer context.Context, redirect *destination, template session) error {
+	r.cfg.Trace.Disconnected(errPromoted, 0)
+	r.connector.promote = true
+	conn, err := r.connector.connect(ctx, redirect)
+	if err != nil {
+		return fmt.Errorf("%w: %v", errDemoted, err) // the next login decides whether it is permanent
+	}
+	ctx, end := context.WithCancel(ctx)
+	defer end()
+	defer context.AfterFunc(transfer, func() { time.AfterFunc(promotionGrace, end) })()
+	if err = r.serve(ctx, conn, template); ctx.Err() != nil || closedWith(err, frame.CodeReplaced) {
+		return errDemoted
+	}
 	return err
 }
 

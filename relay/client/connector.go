@@ -30,6 +30,7 @@ type connector struct {
 	relays  *relayList
 	warned  bool      // about an unencrypted connection
 	renewAt time.Time // when to renew the latest token; zero means never
+	promote bool      // log in as the primary session despite Config.Secondary
 
 	mu   sync.Mutex
 	conn transport.Conn // the latest one
@@ -91,7 +92,7 @@ func (c *connector) login(ctx context.Context, to Relay) (*brepconn.Client, erro
 	c.warn(conn)
 	session, err := brepconn.Connect(ctx, conn, &brepconn.ClientOptions{
 		Identity: c.cfg.Identity, Expect: expect, AllowLegacy: c.cfg.AllowLegacy,
-		PingInterval: c.cfg.PingInterval, ManualAck: true, Secondary: c.cfg.Secondary,
+		PingInterval: c.cfg.PingInterval, ManualAck: true, Secondary: c.cfg.Secondary && !c.promote,
 		SmallFrames: !c.cfg.LargeLetters, Token: transport.TokenOf(ctx),
 	})
 	if err != nil {

@@ -11,7 +11,10 @@ import (
 )
 
 // A fileLink implements transfer.Link with a sender.
-type fileLink struct{ s *sender }
+type fileLink struct {
+	s         *sender
+	promotion *promotion
+}
 
 var partStatus = [...]Status{transfer.Handed: Handed, transfer.Stored: Stored, transfer.Read: Read}
 
@@ -34,6 +37,14 @@ func (l fileLink) SendControl(ctx context.Context, to transfer.Peer, control cry
 
 func (l fileLink) SendDiscarded(to transfer.Peer, id [16]byte) {
 	l.s.sendNotice(to, notice{id: id})
+}
+
+func (l fileLink) IsSecondary() bool { return l.s.cfg.Secondary }
+
+func (l fileLink) Promote(ctx context.Context) {
+	if l.promotion.isPossible() && l.s.lacksPrimary(ctx) {
+		l.promotion.request(ctx)
+	}
 }
 
 // A sentMessage implements transfer.Sent.

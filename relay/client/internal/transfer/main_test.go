@@ -115,6 +115,9 @@ func (n *node) SendControl(ctx context.Context, to Peer, c crypto.Content) (Sent
 
 func (n *node) SendDiscarded(Peer, [16]byte) { n.t.Error("a notice was sent, but no file was stored") }
 
+func (n *node) IsSecondary() bool       { return false }
+func (n *node) Promote(context.Context) {}
+
 // A delivery is one message: a Sent for its sender, and a Session for its recipient.
 type delivery struct {
 	settled chan struct{}

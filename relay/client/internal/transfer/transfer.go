@@ -47,6 +47,12 @@ type Link interface {
 
 	// SendDiscarded tells a sender, who may have left, that its file was deleted unread.
 	SendDiscarded(to Peer, transfer [16]byte)
+
+	// IsSecondary reports whether this is a secondary session, which older peers cannot answer.
+	IsSecondary() bool
+
+	// Promote makes it the primary session until ctx is done, if it can. That is a reconnect.
+	Promote(ctx context.Context)
 }
 
 // PartOptions say how a part is sent.

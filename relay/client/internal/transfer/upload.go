@@ -28,6 +28,9 @@ const (
 
 	// reminderAfterReconnect replaces reminderBackoff when a reply may have been lost.
 	reminderAfterReconnect = 5 * time.Second
+
+	// answerDelay is how long after its read receipt the answer to an offer counts as lost.
+	answerDelay = 2 * time.Second
 )
 
 // reminderBackoff is how long a receiver may be silent before the offer is sent again. Its
@@ -61,6 +64,9 @@ type upload struct {
 	unsure    bool          // a reply may have been lost
 	reminding bool          // the receiver has not read the latest reminder
 	reminded  chan struct{} // receives when it has
+
+	answered   bool             // the receiver has said something since the latest offer
+	unanswered <-chan time.Time // fires answerDelay after the receiver has read that offer
 }
 
 type partResult struct {
@@ -116,6 +122,7 @@ func (u *upload) run(ctx context.Context) error {
 		}
 		select {
 		case <-u.feedback.changed:
+			u.answered = true
 			u.deposit.startAfter(depositAfterSilence)
 		case <-u.deposit.due():
 			u.deposit.active = true
@@ -125,7 +132,11 @@ func (u *upload) run(ctx context.Context) error {
 			u.unsure = false
 			err = u.remind(ctx)
 		case <-u.reminded:
-			u.reminding = false
+			u.reminding, u.unanswered = false, time.After(answerDelay)
+		case <-u.unanswered:
+			if !u.answered && u.link.IsSecondary() {
+				u.waiters.Go(func() { u.link.Promote(ctx) })
+			}
 		case slot <- struct{}{}:
 			err = u.sendNext(ctx)
 		case r := <-u.results:
@@ -169,6 +180,8 @@ func (u *upload) sendNext(ctx context.Context) error {
 	o := PartOptions{IDPrefix: u.idPrefix(index), After: u.queued}
 	if u.deposit != nil {
 		o.Until, o.StoreFirst = Stored, index == 0 || u.deposit.active
+	} else if index == 0 && u.link.IsSecondary() {
+		o.Until, u.answered = Read, false
 	}
 	queued := make(chan struct{})
 	u.queued = queued
@@ -178,8 +191,8 @@ func (u *upload) sendNext(ctx context.Context) error {
 		r := partResult{index: index}
 		sent, err := u.link.SendPart(ctx, u.to, content, o)
 		close(queued)
-		if index == 0 && o.Until == Stored {
-			free() // if no relay says Stored, its receipt comes only after all other parts
+		if index == 0 && o.Until != Handed {
+			free() // its receipt may come only after all other parts
 		}
 		if r.err = err; err == nil {
 			r.refusal, r.err = sent.Wait(ctx)
@@ -198,6 +211,9 @@ func (u *upload) sendNext(ctx context.Context) error {
 func (u *upload) handleResult(r partResult) error {
 	switch d := u.deposit; {
 	case r.err == nil:
+		if r.index == 0 && d == nil {
+			u.unanswered = time.After(answerDelay)
+		}
 		if r.index == 0 && d.due() == nil {
 			d.startAfter(depositAfterOffer)
 		}
@@ -231,7 +247,7 @@ func (u *upload) remind(ctx context.Context) error {
 		return err
 	}
 	u.reminders++
-	u.reminding = true
+	u.reminding, u.answered = true, false
 	u.feedback.expectRewind()
 	u.waiters.Go(func() {
 		_, _ = sent.Wait(ctx) // the transfer does not depend on it
