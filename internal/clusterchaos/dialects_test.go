@@ -3,13 +3,8 @@
 package clusterchaos
 
 import (
-	"bufio"
 	"bytes"
 	"context"
-	"encoding/json"
-	"flag"
-	"os/exec"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"syscall"
@@ -31,8 +26,6 @@ import (
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/sotto-relay/sotto/transport/ws"
 )
-
-var testRelease = flag.Bool("release", false, "build the released program from the Git history and test its clients")
 
 // A pair holds the address at which each of two clients connects: a host and port, or an https URL.
 type pair [2]string
@@ -200,42 +193,4 @@ func TestBehindNginx(t *testing.T) {
 		_ = conn.Close(transport.CloseNormal, "")
 	}
 	require.NotContains(t, nginx.stop(), secretToken)
-}
-
-func TestReleasedClients(t *testing.T) {
-	if !*testRelease {
-		t.Skip("needs -release")
-	}
-	dir := t.TempDir()
-	out, err := exec.Command("sh", "-c", `git -C ../.. archive 6ba59dc | tar -x -C "$0" && go build -C "$0" -buildvcs=false ./cmd/sotto`, dir).CombinedOutput()
-	require.NoError(t, err, "%s", out)
-	nodes := startCluster(t, thrice(pgtest.Shared(t).URL()))
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	released := func(home string, args ...string) *exec.Cmd {
-		cmd := exec.CommandContext(ctx, filepath.Join(dir, "sotto"), args...)
-		cmd.Env, cmd.Stderr = []string{"HOME=" + filepath.Join(dir, home)}, t.Output()
-		return cmd
-	}
-	out, err = released("bob", "id", "--json").Output()
-	require.NoError(t, err)
-	var bob struct{ Address string }
-	require.NoError(t, json.Unmarshal(out, &bob))
-
-	recv := released("bob", "recv", "--follow", "--relay", nodes[0].url())
-	stdout, err := recv.StdoutPipe()
-	require.NoError(t, err)
-	require.NoError(t, recv.Start())
-	defer func() { _ = recv.Process.Kill(); _ = recv.Wait() }()
-	printed := bufio.NewScanner(stdout)
-	for i, node := range nodes[1:] {
-		text := "letter " + strconv.Itoa(i)
-		eventually(t, "bob has published his card", func() bool {
-			return released("alice", "send", "--relay", node.url(), "-m", text, bob.Address).Run() == nil
-		})
-		require.True(t, printed.Scan())
-		require.True(t, strings.HasSuffix(printed.Text(), text), printed.Text())
-		nodes[0].kill()
-		nodes[0].start()
-	}
 }

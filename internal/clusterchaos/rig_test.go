@@ -69,6 +69,7 @@ func eventually(t testing.TB, what string, condition func() bool) {
 // A process is one `sotto serve`.
 type process struct {
 	t    testing.TB
+	path string // of the program
 	addr string
 	args []string
 	cmd  *exec.Cmd // nil unless it runs
@@ -78,8 +79,11 @@ type process struct {
 }
 
 // serve starts the program, and kills it at the end of the test.
-func serve(t testing.TB, args ...string) *process {
-	p := &process{t: t, addr: freeport.Address(t), metrics: freeport.Address(t)}
+func serve(t testing.TB, args ...string) *process { return serveWith(t, program(t), args...) }
+
+// serveWith is like serve for any version of the program.
+func serveWith(t testing.TB, path string, args ...string) *process {
+	p := &process{t: t, path: path, addr: freeport.Address(t), metrics: freeport.Address(t)}
 	p.args = append([]string{"serve", "--listen", p.url(), "--metrics", p.metrics}, args...)
 	t.Cleanup(func() {
 		p.kill()
@@ -95,7 +99,7 @@ func serve(t testing.TB, args ...string) *process {
 func (p *process) url() string { return "ws://" + p.addr }
 
 func (p *process) start() {
-	p.cmd = exec.Command(program(p.t), p.args...)
+	p.cmd = exec.Command(p.path, p.args...)
 	p.cmd.Env, p.cmd.Stderr = []string{}, &p.log
 	require.NoError(p.t, p.cmd.Start())
 	p.awaitReady()

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"io"
 	"log/slog"
 	"os"
 	"testing"
@@ -25,16 +26,36 @@ import (
 	"github.com/sotto-relay/sotto/relay/dialect/mailbox"
 )
 
-// unpack changes to a directory with a copy of what testdata/write_test.go wrote.
-func unpack(t *testing.T) {
-	archive := must(zip.OpenReader("testdata/release.zip"))
+// unpack changes to a directory with a copy of what testdata/write_test.go wrote in a release.
+func unpack(t *testing.T, commit string) {
+	archive := must(zip.OpenReader("testdata/" + commit + ".zip"))
 	defer archive.Close()
 	t.Chdir(t.TempDir())
 	require.NoError(t, os.CopyFS(".", archive))
 }
 
-func TestKeyFiles(t *testing.T) {
-	unpack(t)
+func TestReleasedData(t *testing.T) {
+	for _, commit := range Commits {
+		t.Run(commit, func(t *testing.T) {
+			unpack(t, commit)
+			checkKeyFiles(t)
+			checkStores(t, "relay", commit)
+		})
+	}
+}
+
+func TestReleasedBackups(t *testing.T) {
+	for _, commit := range Commits[1:] {
+		t.Run(commit, func(t *testing.T) {
+			unpack(t, commit)
+			require.NoError(t, os.Chmod("backup/identity", 0o600))
+			assert.Equal(t, relayID.Public(), must(crypto.LoadIdentity("backup/identity")).Public())
+			checkStores(t, "backup/store", commit)
+		})
+	}
+}
+
+func checkKeyFiles(t *testing.T) {
 	require.NoError(t, os.Chmod("identity", 0o600))
 	assert.Equal(t, alice.Public(), must(crypto.LoadIdentity("identity")).Public())
 	key, _, err := handshake.NewFileTrust("known_relays").Lookup("wss://relay.example")
@@ -43,17 +64,22 @@ func TestKeyFiles(t *testing.T) {
 	assert.Equal(t, crypto.X25519Key{9}, must(pin, err))
 }
 
-func TestStores(t *testing.T) {
-	unpack(t)
+func checkStores(t *testing.T, dir, commit string) {
 	// The fake clock keeps the fixtures from expiring.
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(written) + time.Hour)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		r := newRig(t, "relay", mesh.Config{Identity: relayID, Admission: mesh.Open{}})
+		r := newRig(t, dir, mesh.Config{Identity: relayID, Admission: mesh.Open{}})
 		synctest.Wait()
 		assert.Equal(t, 1, r.mesh.Stats().Relays)
-		assert.EqualValues(t, 5, r.server.Stats().Found)
+		if commit == First {
+			assert.EqualValues(t, 5, r.server.Stats().Found)
+		} else {
+			assert.EqualValues(t, 7, r.server.Stats().Found)
+			checkBans(t, r)
+			checkStoredFile(t, r)
+		}
 		assert.Contains(t, r.json(registerAlias("C")), "alias bound to a different key")
 		assert.Contains(t, r.json(`{"t":"register","addr":"ben"}`), "for ben")
 		blobs, _, err := r.mailbox(bob).Fetch(ctx, mailbox.FetchOptions{})
@@ -61,6 +87,23 @@ func TestStores(t *testing.T) {
 		assert.Equal(t, "bmV3", blobs[0].Blob)
 		checkClients(ctx, t, r)
 	})
+}
+
+func checkBans(t *testing.T, r *rig) {
+	bans := must(r.server.Bans())
+	for i := range bans {
+		assert.WithinDuration(t, written, bans[i].Since, time.Hour)
+		bans[i].Since = time.Time{}
+	}
+	assert.ElementsMatch(t, []relay.Ban{
+		{Address: relay.KeyAddress(identity(7).Public())}, {Source: bannedNetwork, Until: written.AddDate(1, 0, 0)},
+	}, bans)
+}
+
+func checkStoredFile(t *testing.T, r *rig) {
+	r.client(client.Config{Identity: identity(9), Files: &client.FilePolicy{Accept: client.SaveTo("files", client.SaveLimits{})}})
+	time.Sleep(time.Second)
+	assert.Equal(t, must(io.ReadAll(largeFile().Content.(io.Reader))), must(os.ReadFile("files/large.txt")))
 }
 
 func checkClients(ctx context.Context, t *testing.T, r *rig) {
@@ -88,7 +131,7 @@ func checkClients(ctx context.Context, t *testing.T, r *rig) {
 }
 
 func TestNewerStoreIsKept(t *testing.T) {
-	unpack(t)
+	unpack(t, First)
 	newer := bytes.Replace(must(os.ReadFile("relay/STORE")), []byte("version 1"), []byte("version 99"), 1)
 	require.NoError(t, os.WriteFile("relay/STORE", newer, 0o600))
 	_, err := disk.Open("relay", &disk.Options{Quarantine: true})

@@ -1,3 +1,3 @@
-// Package compat tests that data written by the last release can still be read. It has no
-// code of its own. tools/baseline regenerates its fixtures.
+// Package compat tests that the data of each release can still be read; tools/baseline writes its
+// fixtures. It also gives other tests the released programs, which it builds from the Git history.
 package compat

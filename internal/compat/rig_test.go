@@ -1,12 +1,13 @@
 package compat
 
-// This file is also compiled against the release, so it may use only the released API.
+// This file is also compiled against the releases, so it may use only the API of the first.
 
 import (
 	"bytes"
 	"context"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
@@ -47,6 +48,14 @@ func transfer() client.FileSource {
 	return client.FileSource{Name: "a.txt", Size: 4, Content: strings.NewReader("file"), Transfer: [16]byte{1}}
 }
 
+// largeFile has two parts.
+func largeFile() client.FileSource {
+	content := strings.NewReader(strings.Repeat(longText, 8))
+	return client.FileSource{Name: "large.txt", Size: content.Size(), Content: content}
+}
+
+var bannedNetwork = netip.MustParsePrefix("192.0.2.0/24")
+
 func openStore(t *testing.T, dir string) *disk.DB {
 	db := must(disk.Open(dir, nil))
 	t.Cleanup(func() { require.NoError(t, db.Close()) })
@@ -56,6 +65,7 @@ func openStore(t *testing.T, dir string) *disk.DB {
 // A rig is a relay with all dialects that store something.
 type rig struct {
 	t      *testing.T
+	db     *disk.DB
 	server *relay.Server
 	mesh   *mesh.Mesh
 	brep   brep.Dialect
@@ -74,7 +84,7 @@ func newRig(t *testing.T, dir string, cfg mesh.Config) *rig {
 		require.NoError(t, <-ended)
 	})
 	key := cfg.Identity.Public()
-	return &rig{t, s, m, brep.Dialect{Identity: cfg.Identity, Durable: true, Mesh: m}, mailbox.Handler(s, mailbox.Open{}, &mailbox.Options{Relay: &key})}
+	return &rig{t, db, s, m, brep.Dialect{Identity: cfg.Identity, Durable: true, Mesh: m}, mailbox.Handler(s, mailbox.Open{}, &mailbox.Options{Relay: &key})}
 }
 
 func (r *rig) client(cfg client.Config) *client.Client {

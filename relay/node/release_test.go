@@ -4,10 +4,8 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
-	"flag"
 	"log/slog"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -16,23 +14,13 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/compat"
 	"github.com/sotto-relay/sotto/internal/freeport"
 	"github.com/sotto-relay/sotto/mesh"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/transport/ws"
 )
-
-var testRelease = flag.Bool("release", false, "build the released program from the Git history and test against it")
-
-// buildRelease builds the released program, and returns its directory.
-func buildRelease(t *testing.T) string {
-	dir := t.TempDir()
-	build := exec.CommandContext(t.Context(), "sh", "-c", `git -C ../.. archive 6ba59dc | tar -x -C "$0" && go build -C "$0" -buildvcs=false ./cmd/sotto`, dir)
-	out, err := build.CombinedOutput()
-	require.NoError(t, err, "%s", out)
-	return dir
-}
 
 func startUntilTheEnd(t *testing.T, cmd *exec.Cmd) {
 	require.NoError(t, cmd.Start())
@@ -41,14 +29,15 @@ func startUntilTheEnd(t *testing.T, cmd *exec.Cmd) {
 
 // A released client behind a released relay gets its letters, whatever channel frames are sent to it.
 func TestReleaseSurvivesChannelFrames(t *testing.T) {
-	if !*testRelease {
-		t.Skip("needs -release")
-	}
-	dir, quiet := buildRelease(t), slog.New(slog.DiscardHandler)
+	compat.Each(t, []string{compat.First}, survivesChannelFrames) // later ones know channels
+}
+
+func survivesChannelFrames(t *testing.T, program string) {
+	dir, quiet := t.TempDir(), slog.New(slog.DiscardHandler)
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
 	sotto := func(args ...string) *exec.Cmd {
-		cmd := exec.CommandContext(ctx, filepath.Join(dir, "sotto"), args...)
+		cmd := exec.CommandContext(ctx, program, args...)
 		cmd.Env = []string{"HOME=" + dir}
 		return cmd
 	}

@@ -34,7 +34,7 @@ func main() {
 		log.Fatal(err)
 	}
 	if changes := incompatibleChanges(released, current); len(changes) > 0 {
-		log.Fatalf("incompatible with the released API:\n%s", strings.Join(changes, "\n"))
+		log.Fatalf("incompatible with the API in %s:\n%s", os.Args[1], strings.Join(changes, "\n"))
 	}
 }
 

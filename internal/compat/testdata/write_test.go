@@ -22,6 +22,9 @@ import (
 	"github.com/sotto-relay/sotto/transport"
 )
 
+// writeLater is replaced by later_test.go, in the releases that can compile it.
+var writeLater = func(*testing.T, *rig) {}
+
 // TestWrite writes release.zip. tools/baseline runs it in a checkout of the release.
 func TestWrite(t *testing.T) {
 	out := must(os.Create("release.zip"))
@@ -45,6 +48,7 @@ func TestWrite(t *testing.T) {
 		_, _, err := r.mailbox(bob).Fetch(t.Context(), mailbox.FetchOptions{})
 		require.NoError(t, err)
 		must(r.mailbox(alice).Store(t.Context(), bob.Public(), "bmV3"))
+		writeLater(t, r)
 	})
 	w := zip.NewWriter(out)
 	require.NoError(t, w.AddFS(os.DirFS(".")))

@@ -1,0 +1,50 @@
+package compat
+
+import (
+	"flag"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+)
+
+// First is the commit of the first release.
+const First = "6ba59dc"
+
+// Commits lists the releases, oldest first.
+var Commits = []string{First, "fc6eaa5"}
+
+var enabled = flag.Bool("release", false, "build the released programs from the Git history and test against them")
+
+// Each runs test as a subtest for each of the commits, with the path of that release's program.
+// It skips the test unless the flag -release is set.
+func Each(t *testing.T, commits []string, test func(t *testing.T, program string)) {
+	if !*enabled {
+		t.Skip("needs -release")
+	}
+	for _, commit := range commits {
+		t.Run(commit, func(t *testing.T) { test(t, build(t, commit)) })
+	}
+}
+
+// build returns the program of a commit. Since a commit never changes, the program is kept in the
+// user's cache directory, where other test processes may be building it too.
+func build(t *testing.T, commit string) string {
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		t.Fatal(err)
+	}
+	program := filepath.Join(cache, "sotto-releases", commit)
+	if _, err := os.Stat(program); err == nil {
+		return program
+	}
+	if out, err := exec.Command("git", "cat-file", "-t", commit).CombinedOutput(); err != nil {
+		t.Fatalf("commit %s is missing; use a Git clone with its history (git fetch --unshallow): %v: %s", commit, err, out)
+	}
+	const script = `git -C "$(git rev-parse --show-toplevel)" archive "$1" | tar -x -C "$2" &&
+		go build -C "$2" -buildvcs=false -ldflags=-w -o "$3.$$" ./cmd/sotto && mv "$3.$$" "$3"`
+	if out, err := exec.CommandContext(t.Context(), "sh", "-c", script, "sh", commit, t.TempDir(), program).CombinedOutput(); err != nil {
+		t.Fatalf("building %s: %v: %s", commit, err, out)
+	}
+	return program
+}

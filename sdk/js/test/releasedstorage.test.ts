@@ -1,0 +1,35 @@
+import assert from 'node:assert/strict';
+import { chmodSync, cpSync } from 'node:fs';
+import { mock, test } from 'node:test';
+import { hex } from '../src/bytes.js';
+import { loadOrCreateIdentity } from '../src/index.js';
+import { FileStorage } from '../src/node/index.js';
+import { Records } from '../src/records.js';
+import { expectedKey } from '../src/trust.js';
+import { Type } from '../src/wire/frame.js';
+import { FakeRelay } from './fakerelay.js';
+import { collect } from './helpers.js';
+import { scratch } from './relay.js';
+
+test('a client continues in the FileStorage that commit fc6eaa5 wrote', async (t) => {
+  mock.timers.enable({ apis: ['Date'], now: 1798294046454 });
+  t.after(() => mock.timers.reset());
+  const dir = scratch();
+  cpSync(new URL('../../test/released/storage-fc6eaa5', import.meta.url), dir, { recursive: true });
+  chmodSync(dir, 0o700);
+  const storage = await FileStorage.open(dir);
+  const pinned = await expectedKey(new Records(storage, assert.fail), 'wss://relay.example/');
+  assert.equal(hex(pinned!), '289d69aacd2ec31abea5ed18f676269c90148a1cb6d6bb0120f4bf8742715247');
+
+  const relay = await FakeRelay.start();
+  const client = await relay.client({ storage, identity: await loadOrCreateIdentity(storage), url: 'wss://relay.example/', relay: relay.identity.key });
+  t.after(() => client.close().then(() => storage.close()));
+  const errors = collect(client, 'error');
+  await client.connect();
+  assert.equal(client.key, '29410766ee76df1650bd9fc9b7f7fa95e6a28de12bab30b94f98442ce05f298a');
+  assert.equal(await client.cardSerial(), 1798294045396n);
+  assert.deepEqual(client.groups.map((g) => g.members), [['6953f2ec5e6d5143742597c963a390d6a41a307208e235ce15701fe6e912ec8b']]);
+  assert.equal(client.servers[1]!.url, 'wss://other.example/');
+  assert.match(Buffer.from((await (await relay.conn()).frame(Type.signedData)).payload).toString(), /pending$/);
+  assert.deepEqual(errors, []);
+});
