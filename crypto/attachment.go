@@ -4,13 +4,14 @@ import (
 	"encoding/binary"
 	"math"
 	"time"
+
+	"github.com/sotto-relay/sotto/internal/label"
 )
 
 // An attachment (mesh.md "Attachment") is a relay's key (32), a client's key (32),
 // not-after (8, big-endian, milliseconds since 1970), and the client's signature
 // (64) over a label and all of that.
 const (
-	attachLabel  = "sotto attach v1\x00"
 	attachSigned = 32 + 32 + 8
 
 	// AttachmentSize is the length of an attachment in bytes.
@@ -29,7 +30,7 @@ func Attach(client *Identity, relay PublicKey, notAfter time.Time) [AttachmentSi
 	b = append(b, relay[:]...)
 	b = append(b, client.public[:]...)
 	b = binary.BigEndian.AppendUint64(b, uint64(notAfter.UnixMilli()))
-	sig := client.Sign(append([]byte(attachLabel), b...))
+	sig := client.Sign(append([]byte(label.Attachment), b...))
 	return [AttachmentSize]byte(append(b, sig[:]...))
 }
 
@@ -46,7 +47,7 @@ func ParseAttachment(b []byte) (Attachment, error) {
 		return Attachment{}, ErrMalformed
 	}
 	a := Attachment{PublicKey(b), PublicKey(b[32:]), time.UnixMilli(int64(ms))}
-	toSign := append([]byte(attachLabel), b[:attachSigned]...)
+	toSign := append([]byte(label.Attachment), b[:attachSigned]...)
 	if err := Verify(a.Client, toSign, (*[64]byte)(b[attachSigned:])); err != nil {
 		return Attachment{}, err
 	}

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"math"
 	"time"
+
+	"github.com/sotto-relay/sotto/internal/label"
 )
 
 // A card (native.md "Sealing") is the version (1, 01), the identity's Ed25519 key
@@ -15,7 +17,6 @@ import (
 // a label and all of that. Integers are big-endian.
 const (
 	cardVersion = 1
-	cardLabel   = "sotto card v1\x00"
 	cardSigned  = 1 + 32 + 3*8 + 32 + xwingSize
 	xwingSize   = 1216
 
@@ -74,7 +75,7 @@ func ParseCard(b []byte) (*Card, error) {
 }
 
 func cardToSign(card []byte) []byte {
-	return append([]byte(cardLabel), card[:cardSigned]...)
+	return append([]byte(label.Card), card[:cardSigned]...)
 }
 
 // Identity returns whose card it is.

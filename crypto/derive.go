@@ -6,16 +6,12 @@ import (
 	"crypto/hkdf"
 	"crypto/sha256"
 	"encoding/binary"
+
+	"github.com/sotto-relay/sotto/internal/label"
 )
 
-// Labels of what is derived with HKDF-SHA256 (RFC 5869), without a salt. Who holds
-// the secret holds everything derived from it.
-const (
-	vaultLabel    = "sotto vault v1\x00"
-	cardKeysLabel = "sotto card keys v1\x00"
-)
-
-// derive returns n bytes for a label, and for what distinguishes those that have
+// derive uses HKDF-SHA256 (RFC 5869) without a salt, so whoever holds the secret holds everything
+// derived from it. It returns n bytes for a label, and for what distinguishes those that have
 // the same.
 func derive(secret []byte, label string, rest []byte, n int) []byte {
 	b, err := hkdf.Key(sha256.New, secret, nil, label+string(rest), n)
@@ -43,7 +39,7 @@ type Vault struct {
 
 // Vault returns the vault of the identity, which is the same every time.
 func (id *Identity) Vault() (*Vault, error) {
-	aead, err := newAEAD(derive(id.key().Seed(), vaultLabel, nil, 32))
+	aead, err := newAEAD(derive(id.key().Seed(), label.Vault, nil, 32))
 	if err != nil {
 		return nil, err
 	}
@@ -70,6 +66,6 @@ func (v *Vault) Open(place string, sealed []byte) ([]byte, error) {
 // those of [GenerateCardKeys] they cannot be erased: whoever gets hold of the
 // identity opens everything that was ever sealed to them.
 func (id *Identity) CardKeys(number uint64) (*CardKeys, error) {
-	secret := derive(id.key().Seed(), cardKeysLabel, binary.BigEndian.AppendUint64(nil, number), 64)
+	secret := derive(id.key().Seed(), label.CardKeys, binary.BigEndian.AppendUint64(nil, number), 64)
 	return NewCardKeys((*[64]byte)(secret))
 }

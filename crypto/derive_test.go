@@ -10,6 +10,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/internal/label"
 )
 
 // TestDerive compares with RFC 5869 written out: extract with a salt of zeros, then
@@ -89,7 +91,7 @@ func TestVaultIsHidden(t *testing.T) {
 	id := generate(t)
 	v, err := id.Vault()
 	require.NoError(t, err)
-	key := derive(id.key().Seed(), vaultLabel, nil, 32)
+	key := derive(id.key().Seed(), label.Vault, nil, 32)
 	for _, verb := range []string{"%v", "%+v", "%#v", "%s", "%x", "%d"} {
 		assert.NotContains(t, fmt.Sprintf(verb, v), hex.EncodeToString(key)[:16])
 		assert.NotContains(t, fmt.Sprintf(verb, v), fmt.Sprintf("%d %d %d", key[0], key[1], key[2]))

@@ -4,6 +4,8 @@ import (
 	"crypto/aes"
 	"crypto/cipher"
 	"crypto/sha256"
+
+	"github.com/sotto-relay/sotto/internal/label"
 )
 
 // An ENCRYPTED_DATA payload (brep.md) is the recipient's Ed25519 key (32), an
@@ -28,6 +30,9 @@ func SealEncrypted(from *Identity, to PublicKey, toX25519 X25519Key, c Content) 
 	plaintext, err := c.AppendBinary(make([]byte, 0, c.encodedLen()))
 	if err != nil {
 		return nil, sig, err
+	}
+	if label.IsReserved(to[:]) { // the signed bytes begin with it
+		return nil, sig, errReservedRecipient
 	}
 	ephemeral, err := GenerateX25519()
 	if err != nil {

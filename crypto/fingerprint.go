@@ -5,6 +5,8 @@ import (
 	_ "embed"
 	"encoding/binary"
 	"strings"
+
+	"github.com/sotto-relay/sotto/internal/label"
 )
 
 // wordList is the English list of BIP-39, byte for byte: 2,048 words, one a line.
@@ -16,7 +18,7 @@ var wordList string
 // by (native.md "Sealing"). They hold 66 bits: enough against a key that was made
 // to have the same words as another, not a name for the key.
 func (k PublicKey) Fingerprint() string {
-	h := sha256.Sum256(append([]byte("sotto words v1\x00"), k[:]...))
+	h := sha256.Sum256(append([]byte(label.Fingerprint), k[:]...))
 	words := strings.Fields(wordList)
 	picked := make([]string, 6)
 	for i := range picked {

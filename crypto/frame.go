@@ -1,9 +1,8 @@
 package crypto
 
-const (
-	frameLabel      = "sotto frame v1\x00"
-	framePrefixSize = len(frameLabel) + 1 + 16
-)
+import "github.com/sotto-relay/sotto/internal/label"
+
+const framePrefixSize = len(label.Frame) + 1 + 16
 
 // SignFrame returns the signature for the header of a frame that is passed on to
 // others (native.md "Header fields": PUBLISH, ROOM_SEND, SEALED): over a label,
@@ -22,7 +21,7 @@ func VerifyFrame(sender PublicKey, frameType uint8, id [16]byte, payload []byte,
 
 // appendFramePrefix appends what a frame's signature covers before the payload.
 func appendFramePrefix(b []byte, frameType uint8, id [16]byte) []byte {
-	b = append(b, frameLabel...)
+	b = append(b, label.Frame...)
 	b = append(b, frameType)
 	return append(b, id[:]...)
 }

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"math"
 	"time"
+
+	"github.com/sotto-relay/sotto/internal/label"
 )
 
 // What a group says in a topic or a room (native.md "Groups") is the group's id
@@ -17,9 +19,8 @@ import (
 //
 // A key goes to a member as a content of type [GroupKeys]: id ‖ epoch ‖ key (32).
 const (
-	groupHead     = 16 + 4
-	groupKeySize  = groupHead + 32
-	topicKeyLabel = "sotto topic key v1\x00"
+	groupHead    = 16 + 4
+	groupKeySize = groupHead + 32
 
 	// GroupKeys is the type of a content with a group's key, in SEALED only.
 	GroupKeys ContentType = 6
@@ -80,7 +81,7 @@ func newGroupKey(id GroupID, epoch uint32, secret [32]byte) (*GroupKey, error) {
 		return nil, err
 	}
 	head := binary.BigEndian.AppendUint32(id[:], epoch)
-	topics := [32]byte(derive(secret[:], topicKeyLabel, head, 32))
+	topics := [32]byte(derive(secret[:], label.TopicKey, head, 32))
 	return &GroupKey{id, epoch, hide(secret), hide(aead), hide(topics)}, nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"math"
 
+	"github.com/sotto-relay/sotto/internal/label"
 	"github.com/sotto-relay/sotto/internal/padme"
 )
 
@@ -15,7 +16,6 @@ import (
 // a Padmé length.
 const (
 	typeSealed = 0x1c
-	sealLabel  = "sotto seal v1\x00"
 	sealedHead = targetSize + 1 + 8
 	lengthSize = 4
 )
@@ -83,8 +83,8 @@ func keyFor(payload []byte, keys []*OpenKey) *OpenKey {
 }
 
 func sealInfo(s Suite, sender, recipient PublicKey, id [16]byte) []byte {
-	b := make([]byte, 0, len(sealLabel)+1+32+32+16)
-	b = append(b, sealLabel...)
+	b := make([]byte, 0, len(label.Seal)+1+32+32+16)
+	b = append(b, label.Seal...)
 	b = append(b, byte(s))
 	b = append(b, sender[:]...)
 	b = append(b, recipient[:]...)

@@ -1,6 +1,11 @@
 package crypto
 
-import "slices"
+import (
+	"fmt"
+	"slices"
+
+	"github.com/sotto-relay/sotto/internal/label"
+)
 
 // Trust says what the signatures of a SIGNED_DATA frame prove.
 type Trust uint8
@@ -21,15 +26,28 @@ const (
 	embeddedSize  = targetSize + signatureSize // where content begins after an embedded signature
 )
 
+var (
+	errReservedContent   = fmt.Errorf("%w: the content has the form of one of sotto's own signed statements, so its signature could be misused; send it sealed, or as a file", ErrMalformed)
+	errReservedRecipient = fmt.Errorf("%w: the recipient's key begins like one of sotto's own signed statements, so nobody can own it; check the key", ErrMalformed)
+)
+
 // SignContent makes the payload of a SIGNED_DATA frame (brep.md), readable to all
 // and signed twice, and the signature for the frame's header. A Type above
 // [File], Raw data that begins with 1, 2 or 3 (the recipient would take that for
-// a type), and what [Content.AppendBinary] refuses are [ErrMalformed].
+// a type), and what [Content.AppendBinary] refuses are [ErrMalformed]. So are Raw
+// data and recipients that begin like a card, a login or another of our signed
+// statements, because the signature would be valid for that too.
 func SignContent(from *Identity, to PublicKey, c Content) (payload []byte, sig [64]byte, err error) {
 	payload = make([]byte, embeddedSize, embeddedSize+c.encodedLen())
 	copy(payload, to[:])
 	if payload, err = appendSignedContent(payload, c); err != nil {
 		return nil, sig, err
+	}
+	switch {
+	case label.IsReserved(payload[:targetSize]):
+		return nil, sig, errReservedRecipient
+	case label.IsReserved(payload[embeddedSize:]):
+		return nil, sig, errReservedContent
 	}
 	embedded := from.Sign(payload[embeddedSize:])
 	copy(payload[targetSize:], embedded[:])
@@ -81,6 +99,8 @@ func verifySigned(sender PublicKey, sig *[64]byte, payload []byte) (content []by
 		return nil, Unsigned, embeddedErr
 	case len(content) == 32:
 		return content, Unsigned, nil
+	case label.IsReserved(content): // a card, for example, presented as a message
+		return nil, Unsigned, ErrSignature
 	}
 	return content, Legacy, nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/label"
 )
 
 // The messages of the handshake are payloads of HANDSHAKE frames (spec brep.md).
@@ -16,10 +17,10 @@ import (
 //	challenge        random 32; sender K_r, or zero from a legacy relay; signature zero
 //	answer, v1       challenge 32; sender client key; signature over the payload
 //	answer, v2       challenge 32 ‖ nonce 32 ‖ K_r 32 ‖ role u8; sender client key; signature over
-//	                 answerLabel ‖ K_r ‖ challenge ‖ nonce ‖ client key ‖ role
+//	                 label.HandshakeClient ‖ K_r ‖ challenge ‖ nonce ‖ client key ‖ role
 //	confirmation, v1 01; signature zero
 //	confirmation, v2 02 ‖ features u32; sender K_r; signature over
-//	                 confirmLabel ‖ challenge ‖ nonce ‖ client key ‖ K_r ‖ role ‖ features
+//	                 label.HandshakeRelay ‖ challenge ‖ nonce ‖ client key ‖ K_r ‖ role ‖ features
 //
 // K_r is the key of the side that made the challenge, "client" the side that
 // answers it: on a link between relays each is both, once.
@@ -28,9 +29,6 @@ const (
 	nonceSize     = 32
 	answerSize    = challengeSize + nonceSize + 32 + 1
 	confirmSize   = 1 + 4
-
-	answerLabel  = "sotto handshake v2 client\x00"
-	confirmLabel = "sotto handshake v2 relay\x00"
 )
 
 // A Role says what the side that answers a challenge is. It is signed.
@@ -113,7 +111,7 @@ func newExchange(id *crypto.Identity, random io.Reader, relay crypto.PublicKey, 
 }
 
 func (x *exchange) signedAnswer() []byte {
-	b := append(make([]byte, 0, len(answerLabel)+answerSize+len(x.client)), answerLabel...)
+	b := append(make([]byte, 0, len(label.HandshakeClient)+answerSize+len(x.client)), label.HandshakeClient...)
 	b = append(b, x.relay[:]...)
 	b = append(b, x.challenge[:]...)
 	b = append(b, x.nonce[:]...)
@@ -122,7 +120,7 @@ func (x *exchange) signedAnswer() []byte {
 }
 
 func (x *exchange) signedConfirm(features uint32) []byte {
-	b := append(make([]byte, 0, len(confirmLabel)+answerSize+len(x.client)+4), confirmLabel...)
+	b := append(make([]byte, 0, len(label.HandshakeRelay)+answerSize+len(x.client)+4), label.HandshakeRelay...)
 	b = append(b, x.challenge[:]...)
 	b = append(b, x.nonce[:]...)
 	b = append(b, x.client[:]...)

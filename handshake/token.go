@@ -9,6 +9,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/label"
 )
 
 // A client that has an access token says so with a flag of its answer. A relay that wants the token
@@ -16,10 +17,8 @@ import (
 //
 //	token request  03 ‖ E 32, a new X25519 key; sender K_r; signature over the context
 //	token          04 ‖ enc 32 ‖ ciphertext; HPKE to E with the context as info; signature zero
-//	context        tokenLabel ‖ challenge ‖ nonce ‖ client key ‖ K_r ‖ E
+//	context        label.HandshakeToken ‖ challenge ‖ nonce ‖ client key ‖ K_r ‖ E
 const (
-	tokenLabel = "sotto handshake v2 token\x00"
-
 	kindTokenRequest = 3
 	kindToken        = 4
 
@@ -36,7 +35,7 @@ const MaxTokenFrame = frame.BrepHeaderSize + tokenOverhead + MaxToken
 func tokenKEM() hpke.KEM { return hpke.DHKEM(ecdh.X25519()) }
 
 func (x *exchange) tokenContext(key []byte) []byte {
-	return slices.Concat([]byte(tokenLabel), x.challenge[:], x.nonce[:], x.client[:], x.relay[:], key)
+	return slices.Concat([]byte(label.HandshakeToken), x.challenge[:], x.nonce[:], x.client[:], x.relay[:], key)
 }
 
 // A tokenRequest is the relay's state while it waits for a client's token.

@@ -11,6 +11,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/label"
 )
 
 // Choose returns the ID under which to store e, whose ID field is that of the message.
@@ -28,7 +29,7 @@ func Choose(e *inbox.Entry) inbox.ID {
 // Derive returns an ID that only messages with the same ID, type, signature and payload share.
 func Derive(f *frame.Brep, id inbox.ID) inbox.ID {
 	h := sha256.New()
-	for _, part := range [][]byte{[]byte("sotto entry id v1\x00"), id[:], {byte(f.Type)}, f.Signature[:], f.Payload} {
+	for _, part := range [][]byte{[]byte(label.EntryID), id[:], {byte(f.Type)}, f.Signature[:], f.Payload} {
 		h.Write(part)
 	}
 	var sum [sha256.Size]byte

@@ -19,9 +19,8 @@ type notice struct {
 }
 
 const (
-	noticeType  crypto.ContentType = 7
-	noticeLabel                    = "sotto notice v1\x00"
-	noticeHead                     = 1 + 16
+	noticeType crypto.ContentType = 7
+	noticeHead                    = 1 + 16
 
 	reasonUnreadable = 1
 	reasonDiscarded  = 2

@@ -11,9 +11,8 @@ import (
 // A Receipt reports the delivery status of a message. Read is signed by the recipient; Handed
 // and Stored are unverified claims of the relay.
 //
-// The recipient's signature covers the sender and the ID, but not the content. A malicious
-// relay can obtain it by substituting its own message under the same ID, if the receiving
-// application consumes that. A substitute always has a Protection below ProtectionSealed.
+// The recipient's signature covers the sender and the ID, but not the content. For a message that
+// is not sealed, a malicious relay can obtain it by substituting its own message under the same ID.
 type Receipt struct {
 	ID     [16]byte // the message's ID, which the recipient sees as Letter.ID
 	Status Status
@@ -66,7 +65,7 @@ func sendOptionsOf(options []SendOption) (o sendOptions) {
 }
 
 // Signed sends the message signed but not encrypted (SIGNED_DATA). Relays can read it, and
-// legacy clients can receive it.
+// legacy clients can receive it. Raw content is refused as [crypto.SignContent] describes.
 func Signed() SendOption {
 	return func(o *sendOptions) { o.frameType = frame.TypeSignedData }
 }

@@ -11,6 +11,8 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/ackproof"
+	"github.com/sotto-relay/sotto/internal/label"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
@@ -81,7 +83,7 @@ func (s *sender) prepare(ctx context.Context, to crypto.PublicKey, content Conte
 	if err := to.Check(); err != nil {
 		return nil, fmt.Errorf("client: recipient: %w", err)
 	}
-	f := frame.Brep{Type: o.frameType, Flags: frame.FlagReceipt, ID: randomID(), Sender: s.cfg.Identity.Public()}
+	f := frame.Brep{Type: o.frameType, Flags: frame.FlagReceipt, ID: ackproof.Mark(randomID()), Sender: s.cfg.Identity.Public()}
 	copy(f.ID[:], o.idPrefix)
 	if o.ephemeral {
 		f.Flags |= frame.FlagEphemeral
@@ -113,7 +115,9 @@ func (s *sender) protect(ctx context.Context, m *outbox.Message, content crypto.
 	if err != nil {
 		return cardError(m.To, err, s.skew)
 	}
-	if m.Frame.Type == frame.TypeSealed && !m.IsEphemeral() {
+	if m.Frame.Type != frame.TypeSealed {
+		m.Frame.ID = ackproof.Unmark(m.Frame.ID) // which no signature of these types covers
+	} else if !m.IsEphemeral() {
 		if content.Type != crypto.FilePart { // the caller may change it
 			content.Data = bytes.Clone(content.Data)
 		}
@@ -152,7 +156,7 @@ func randomID() (id [16]byte) {
 // sendControl queues a file control or a notice. It is sealed to the key derived from the
 // recipient's identity, because the session that needs it may have no card keys.
 func (s *sender) sendControl(ctx context.Context, to transfer.Peer, id [16]byte, content crypto.Content) (*outbox.Message, error) {
-	f := frame.Brep{Flags: frame.FlagReceipt, ID: id, Sender: s.cfg.Identity.Public()}
+	f := frame.Brep{Flags: frame.FlagReceipt, ID: ackproof.Mark(id), Sender: s.cfg.Identity.Public()}
 	if to.Secondary {
 		f.Flags |= frame.FlagsReply
 	}
@@ -172,7 +176,7 @@ func (s *sender) sendNotice(to transfer.Peer, n notice) *outbox.Message {
 	if to.Secondary {
 		_, _ = s.sendControl(s.life, to, randomID(), content)
 	}
-	sum := sha256.Sum256(slices.Concat([]byte(noticeLabel), to.Key[:], content.Data))
+	sum := sha256.Sum256(slices.Concat([]byte(label.Notice), to.Key[:], content.Data))
 	m, _ := s.sendControl(s.life, transfer.Peer{Key: to.Key}, [16]byte(sum[:]), content)
 	return m
 }

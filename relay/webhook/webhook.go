@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/label"
 	"github.com/sotto-relay/sotto/internal/outbound"
 	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/relay"
@@ -27,9 +28,6 @@ const (
 
 	// The pauses double, and have no jitter, so that the attempts always outlast a restart of the server.
 	firstPause = 2 * time.Second
-
-	// idPrefix begins all that this package signs, and nothing else that a relay does.
-	idPrefix = "sotto-wake-v1-"
 )
 
 // A Sender posts to one URL. It is safe for concurrent use.
@@ -80,7 +78,7 @@ func (s *Sender) Wake(ctx context.Context, recipient relay.Address) error {
 	if err != nil {
 		return err
 	}
-	id := idPrefix + rand.Text()
+	id := label.Webhook + rand.Text()
 	for attempt := 1; ; attempt++ {
 		err := s.post(ctx, id, body)
 		if err == nil {

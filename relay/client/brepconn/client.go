@@ -244,6 +244,9 @@ func (c *Client) Receive() (frame.Brep, error) {
 			if !c.manualAck {
 				c.returned = f
 				c.returned.Payload = nil
+				if isForged(&f) {
+					c.returned.Flags &^= frame.FlagReceipt
+				}
 			}
 			return f, nil
 		}
@@ -273,10 +276,17 @@ func (c *Client) ack(m *frame.Brep, now bool) {
 		return
 	}
 	a := frame.Ack{Sender: m.Sender, ID: m.ID}
-	if m.Flags&frame.FlagReceipt != 0 {
+	// A relay can forge an unsealed message under the id of a sealed one that it withholds.
+	if m.Flags&frame.FlagReceipt != 0 && (m.Type == frame.TypeSealed || !ackproof.IsMarked(m.ID)) {
 		a.Signature = c.identity.Sign(ackproof.Message(a.Sender, a.ID))
 	}
 	c.out.ack(&a, now)
+}
+
+// isForged reports whether f asks for a receipt for a sealed message that its sender has not signed.
+func isForged(f *frame.Brep) bool {
+	return f.Type == frame.TypeSealed && f.Flags&frame.FlagReceipt != 0 && ackproof.IsMarked(f.ID) &&
+		crypto.VerifyFrame(f.Sender, uint8(f.Type), f.ID, f.Payload, &f.Signature) != nil
 }
 
 // isKept says whether a relay that has written a frame to an extended session

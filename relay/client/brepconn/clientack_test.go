@@ -11,7 +11,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/ackproof"
 	"github.com/sotto-relay/sotto/internal/race"
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/sotto-relay/sotto/transport/pipe"
@@ -285,4 +287,25 @@ func BenchmarkAck(b *testing.B) {
 			}
 		})
 	}
+}
+
+func TestNoReceiptForForgedSealedMessage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, r := fakeSession(t, formExtended, ClientOptions{}, pipe.Options{})
+		forged := message(1, frame.FlagReceipt)
+		forged.Type, forged.ID, forged.Sender = frame.TypeSealed, ackproof.Mark(forged.ID), identity(t, 2).Public()
+		genuine := *forged
+		genuine.Signature = crypto.SignFrame(identity(t, 2), uint8(frame.TypeSealed), genuine.ID, genuine.Payload)
+		r.write(forged)
+		r.write(&genuine)
+		go func() {
+			for range 3 {
+				_, _ = c.Receive()
+			}
+		}()
+		acks, _ := r.acks()
+		require.Len(t, acks, 2)
+		require.Zero(t, acks[0].Signature)
+		require.NotZero(t, acks[1].Signature)
+	})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
+	"github.com/sotto-relay/sotto/internal/label"
 )
 
 // An incoming message.
@@ -143,7 +144,7 @@ func (c *Client) challenged(m *incoming) (secret string, err error) {
 		return "", &handshake.KeyMismatchError{Want: *expect, Got: key}
 	}
 	plain, err := crypto.OpenBox(c.key, epk, nonce, box)
-	begin := append([]byte(proofLabel), relay...)
+	begin := append([]byte(label.JSONProof), relay...)
 	if err != nil || len(plain) != len(begin)+proofSecretSize ||
 		subtle.ConstantTimeCompare(plain[:len(begin)], begin) != 1 {
 		return "", errChallenge

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/crypto/nacl/secretbox"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/label"
 )
 
 // A SharedKey encrypts messages for rooms and topics whose members share a 32-byte secret,
@@ -30,7 +31,7 @@ func NewSharedKey(secret []byte) (*SharedKey, error) {
 	own := [32]byte(secret)
 	return &SharedKey{func(name string) *[32]byte {
 		h := hmac.New(sha256.New, own[:])
-		h.Write([]byte("sotto shared key v1\x00" + name))
+		h.Write([]byte(label.SharedKey + name))
 		return (*[32]byte)(h.Sum(nil))
 	}}, nil
 }

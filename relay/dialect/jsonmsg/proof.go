@@ -9,6 +9,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/label"
 )
 
 // Proof of possession (spec json.md, "register"): the relay seals a secret to the
@@ -16,8 +17,6 @@ import (
 // peer opens none for somebody else. The plaintext has 84 bytes.
 //
 //	label 20 ‖ the relay's key 32 ‖ secret 32
-const proofLabel = "sotto json proof v1\x00"
-
 const proofSecretSize = 32
 
 // proofTime is how long a peer has to answer a challenge.
@@ -30,7 +29,7 @@ func (s *session) challenge(w *work, r *registration) error {
 		return err
 	}
 	relay := s.dialect.Identity.Public()
-	plain := append(append([]byte(proofLabel), relay[:]...), secret...)
+	plain := append(append([]byte(label.JSONProof), relay[:]...), secret...)
 	once, err := crypto.GenerateX25519()
 	if err != nil {
 		return err

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/label"
 	"github.com/sotto-relay/sotto/relay"
 )
 
@@ -30,9 +31,8 @@ type proof struct {
 }
 
 const (
-	scheme      = "Sotto "
-	headerLabel = "sotto mailbox v2\x00"
-	nonceSize   = 16
+	scheme    = "Sotto "
+	nonceSize = 16
 )
 
 var (
@@ -154,7 +154,7 @@ func parseHeader(r *http.Request, body []byte, relayKey *crypto.PublicKey) (*pro
 // headerText is what the signature in a header covers.
 func headerText(relayKey crypto.PublicKey, method, target string, body []byte, stamp string, nonce []byte) []byte {
 	sum := sha256.Sum256(body)
-	b := []byte(headerLabel)
+	b := []byte(label.Mailbox)
 	for _, part := range [][]byte{relayKey[:], []byte(method), []byte(target), sum[:], []byte(stamp), nonce} {
 		b = binary.BigEndian.AppendUint32(b, uint32(len(part)))
 		b = append(b, part...)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/label"
 	"github.com/sotto-relay/sotto/internal/statelock"
 	"github.com/sotto-relay/sotto/relay"
 )
@@ -85,7 +86,7 @@ type sharedBlobs struct {
 // gives a number again, so an id stays valid after a restart.
 func (t *sharedBlobs) tag(to crypto.PublicKey, b held) [8]byte {
 	mac := hmac.New(sha256.New, t.secret())
-	for _, part := range [][]byte{[]byte("sotto blob id v1\x00"), to[:], binary.BigEndian.AppendUint64(nil, b.seq), b.id[:]} {
+	for _, part := range [][]byte{[]byte(label.BlobID), to[:], binary.BigEndian.AppendUint64(nil, b.seq), b.id[:]} {
 		mac.Write(part)
 	}
 	return [8]byte(mac.Sum(nil))

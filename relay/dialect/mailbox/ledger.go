@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/label"
 	"github.com/sotto-relay/sotto/relay"
 )
 
@@ -69,7 +70,7 @@ func (a *account) count() int {
 }
 
 // floorID is reserved for raiseFloor. The ids of proofs are hashes, so none equals it.
-var floorID = relay.ID([]byte("sotto floor v1\x00\x00"))
+var floorID = relay.ID([]byte(label.MailboxFloor + "\x00"))
 
 const (
 	ledgerMost  = 1 << 20 // at about 200 bytes each

@@ -1,6 +1,6 @@
 // Acknowledgements, several in a frame.
 
-import { type Bytes, concat, isZero } from './bytes.js';
+import { type Bytes, concat, equal, isZero, utf8 } from './bytes.js';
 import type { Identity } from './crypto/identity.js';
 import type { Session } from './session.js';
 import { Flag, type Frame, newFrame, Type } from './wire/frame.js';
@@ -8,6 +8,13 @@ import { ackToSign, encodeAck } from './wire/payload.js';
 
 const together = 64;
 const patience = 5; // ms in which others may come
+
+const sealedMarker = utf8('seal');
+
+/** Returns id with the marker of a sealed message, or without it (spec native.md, "Delivery"). */
+export function markID(id: Bytes, sealed: boolean): Bytes {
+  return concat(id.subarray(0, 12), sealed ? sealedMarker : new Uint8Array(4));
+}
 
 export class Acks {
   private waiting: Bytes[] = [];
@@ -19,7 +26,8 @@ export class Acks {
   /** Acknowledges a frame that a session brought, if the relay keeps it until then. */
   async add(f: Frame, session: Session): Promise<void> {
     if (session.legacy || !isKept(f)) return;
-    const wanted = (f.flags & Flag.receipt) !== 0;
+    // A relay can forge an unsealed message under the id of a sealed one that it withholds.
+    const wanted = (f.flags & Flag.receipt) !== 0 && (f.type === Type.sealed || !equal(f.id.subarray(12), sealedMarker));
     const signature = wanted ? await this.identity.sign(ackToSign(f.sender, f.id)) : new Uint8Array(64);
     if (session !== this.session) this.flush();
     this.session = session;

@@ -8,6 +8,7 @@ import { malformed, SottoError } from '../errors.js';
 import { type Content, ContentType, decodeContent, encodeContent } from './content.js';
 import { openGCM } from './hpke.js';
 import type { Identity } from './identity.js';
+import { checkRecipient } from './signed.js';
 import { isSigned, verify } from './verify.js';
 import { exchange, generateX25519 } from './x25519.js';
 
@@ -18,6 +19,7 @@ export async function encrypt(
   from: Identity, to: Bytes, toX25519: Bytes, c: Content,
 ): Promise<{ payload: Bytes; signature: Bytes }> {
   if (c.type > ContentType.file) throw malformed('content of this type must be sealed');
+  checkRecipient(to);
   const ephemeral = await generateX25519();
   const key = await gcmKey(await exchange(ephemeral.private, toX25519));
   const nonce = random(12);

@@ -20,6 +20,10 @@ export async function signContent(
   from: Identity, to: Bytes, c: Content,
 ): Promise<{ payload: Bytes; signature: Bytes }> {
   const content = encodeSigned(c);
+  checkRecipient(to);
+  if (isReserved(content)) {
+    throw malformed("the content has the form of one of sotto's own signed statements, so its signature could be misused; send it sealed, or as a file");
+  }
   const payload = concat(to, await from.sign(content), content);
   return { payload, signature: await from.sign(payload) };
 }
@@ -35,8 +39,21 @@ export async function openSigned(
   const content = payload.subarray(head);
   const embedded = payload.length >= head && (await isSigned(sender, content, payload.subarray(32, head)));
   if (inHeader) return { content: decodeSigned(embedded ? content : payload.subarray(32)), trust: 'signed' };
-  if (!embedded) throw new SottoError('bad-signature', 'the message has no valid signature');
+  // A card, for example, has a valid signature too.
+  if (!embedded || (content.length !== 32 && isReserved(content))) throw new SottoError('bad-signature', 'the message has no valid signature');
   return { content: decodeSigned(content), trust: content.length === 32 ? 'unsigned' : 'legacy' };
+}
+
+/** Refuses a recipient for a signed payload that begins with its key. */
+export function checkRecipient(to: Bytes): void {
+  if (isReserved(to)) throw malformed("the recipient's key begins like one of sotto's own signed statements, so nobody can own it; check the key");
+}
+
+/** Reports whether a signature over b could have a meaning in one of our protocols (spec brep.md, "SIGNED_DATA"). */
+function isReserved(b: Bytes): boolean {
+  const start = String.fromCharCode(...b.subarray(0, 128));
+  // oxlint-disable-next-line no-control-regex -- a label ends with a zero byte
+  return /^(?:sotto [a-z0-9 ]*v\d+[a-z ]*\0|sotto-wake-v1-|[0-9a-fA-F]{64}:\d{13}|\{"recipient":"[0-9a-fA-F]{64}","blob":)/.test(start);
 }
 
 /** Raw content has no type byte here, so it must not begin as if it had one. */

@@ -1,0 +1,48 @@
+// Package label lists the prefixes that keep our signatures, hashes and derived keys apart, so that
+// none that was made for one purpose is valid for another. A test checks that the Go and TypeScript
+// sources use no others.
+package label
+
+import "regexp"
+
+// Labels of signatures.
+const (
+	Ack             = "sotto ack v1\x00"
+	Attachment      = "sotto attach v1\x00"
+	Card            = "sotto card v1\x00"
+	ChannelAccept   = "sotto channel accept v1\x00"
+	ChannelConfirm  = "sotto channel confirm v1\x00"
+	ChannelOpen     = "sotto channel open v1\x00"
+	ChannelReject   = "sotto channel reject v1\x00"
+	Frame           = "sotto frame v1\x00"
+	HandshakeClient = "sotto handshake v2 client\x00"
+	HandshakeRelay  = "sotto handshake v2 relay\x00"
+	HandshakeToken  = "sotto handshake v2 token\x00"
+	Mailbox         = "sotto mailbox v2\x00"
+	Webhook         = "sotto-wake-v1-" // begins a Webhook-Id header, so it cannot end in a zero byte
+)
+
+// Labels of hashes, derived keys and plaintexts.
+const (
+	BlobID         = "sotto blob id v1\x00"
+	CardKeys       = "sotto card keys v1\x00"
+	ChannelKeys    = "sotto channel v1\x00"
+	ChannelService = "sotto channel service v1\x00"
+	EntryID        = "sotto entry id v1\x00"
+	Fingerprint    = "sotto words v1\x00"
+	JSONProof      = "sotto json proof v1\x00"
+	MailboxFloor   = "sotto floor v1\x00"
+	Notice         = "sotto notice v1\x00"
+	Seal           = "sotto seal v1\x00"
+	SharedKey      = "sotto shared key v1\x00"
+	TopicKey       = "sotto topic key v1\x00"
+	Vault          = "sotto vault v1\x00"
+)
+
+// reserved matches the form of a label rather than the list, so that it covers those of later
+// releases. The mailbox's older proofs have no label (spec mailbox.md).
+var reserved = regexp.MustCompile(`^(?:sotto [a-z0-9 ]*v[0-9]+[a-z ]*\x00|` + Webhook +
+	`|[0-9a-fA-F]{64}:[0-9]{13}|\{"recipient":"[0-9a-fA-F]{64}","blob":)`)
+
+// IsReserved reports whether a signature over b could have a meaning in one of our protocols.
+func IsReserved(b []byte) bool { return reserved.Match(b[:min(len(b), 128)]) }
