@@ -67,7 +67,9 @@ type account struct {
 	key      crypto.PublicKey // of the identity; since connect
 	state    string           // a directory, or empty; since connect
 	link     link
-	watchdog watchdog // runs only within briefly
+	watchdog watchdog                         // runs only within briefly
+	suite    atomic.Uint32                    // of the latest message that was sealed; zero if there was none
+	cardless atomic.Pointer[crypto.PublicKey] // a recipient whose message is not post-quantum
 }
 
 // A receiver configures the session that consumes the inbox.
@@ -261,6 +263,12 @@ func (a *account) trace(cancel context.CancelCauseFunc, persist func(error) bool
 		Card: func(contact crypto.PublicKey, why error) {
 			a.p.complain("the relay returned no valid card (published encryption keys) for %.8v, so the remembered one is used: %v", contact, why)
 		},
+		Sealed: func(to crypto.PublicKey, _ [16]byte, suite crypto.Suite) {
+			a.suite.Store(uint32(suite))
+			if suite != crypto.SuiteXWing {
+				a.cardless.Store(&to)
+			}
+		},
 		Settled: func(to crypto.PublicKey, r client.Receipt, err error) {
 			if err != nil {
 				a.p.complain("an earlier message to %.8v has failed (id %x): %v", to, r.ID, explainDelivery(err))
@@ -304,7 +312,11 @@ func (a *account) briefly(ctx context.Context, timeout time.Duration, offline bo
 	defer hangUp()
 	a.watchdog.watch(c)
 	a.watchdog.reset()
-	return do(ctx, c)
+	err = do(ctx, c)
+	if to := a.cardless.Load(); to != nil && err == nil {
+		a.p.complain("sealed without post-quantum protection, because no card (published encryption keys) was found for %.8v; its client publishes one when it first connects", *to)
+	}
+	return err
 }
 
 // worthRetrying reports whether a command that should not wait for a missing relay tries again after err.

@@ -4,10 +4,12 @@ import (
 	"context"
 	"encoding/base64"
 	"errors"
+	"sync"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 	"github.com/sotto-relay/sotto/relay/client/internal/request"
 )
@@ -19,6 +21,39 @@ type cardPublisher struct {
 	requests  *request.Table
 	directory *cardDirectory
 	skew      *skew
+
+	tried     <-chan struct{} // closed when the first attempt to publish has ended, or none can be made
+	markTried func()
+}
+
+func newCardPublisher(cfg *Config, keys *e2ee.Keyring, directory *cardDirectory, skew *skew) *cardPublisher {
+	tried := make(chan struct{})
+	p := &cardPublisher{
+		cfg: cfg, keys: keys, requests: directory.requests, directory: directory, skew: skew,
+		tried: tried, markTried: sync.OnceFunc(func() { close(tried) }),
+	}
+	connected := cfg.Trace.Connected
+	cfg.Trace.Connected = func(r handshake.Relay) {
+		if r.Version == 1 { // a legacy session has no cards
+			p.markTried()
+		}
+		connected(r)
+	}
+	return p
+}
+
+// cardPatience is how long New waits for the relay's answer about our card.
+const cardPatience = 5 * time.Second
+
+// awaitFirst waits for the first attempt to publish. Until then, messages to us would not be
+// post-quantum.
+func (p *cardPublisher) awaitFirst(ctx, life context.Context) {
+	select {
+	case <-p.tried:
+	case <-time.After(cardPatience):
+	case <-ctx.Done():
+	case <-life.Done():
+	}
 }
 
 // publish implements Client.PublishCard.
@@ -56,6 +91,7 @@ func (p *cardPublisher) publish(ctx context.Context) error {
 // offer publishes a card for a secondary session if the relay has none. It is the derived
 // card, which the primary session can open wherever it runs.
 func (p *cardPublisher) offer(ctx context.Context) {
+	defer p.markTried()
 	card := p.keys.CurrentDerived()
 	_, err := p.directory.GetCard(ctx, p.cfg.Identity.Public())
 	if card != nil && errors.Is(err, e2ee.ErrNoCard) {
@@ -74,6 +110,7 @@ func (p *cardPublisher) keepPublished(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
+		p.markTried()
 		again := time.NewTimer(republishDelay)
 		if err == nil || isRefused(err, frame.CodeUnknownVerb) {
 			again.Stop()

@@ -44,6 +44,9 @@ func init() { endpoint.Of = func(c any) *endpoint.Table { return c.(*Client).cha
 // last attempt. A malformed address fails at once. A rejection such as HTTP 401 or 404 may be
 // temporary, so it is retried, but logged as a warning at once (see also Trace.Disconnected).
 //
+// After the login, New waits up to 5 s for the relay to accept or refuse the Client's card, so
+// that messages sent to it from then on are post-quantum.
+//
 // ctx has no effect after New has returned. Call Close to end the Client.
 func New(ctx context.Context, config *Config) (*Client, error) {
 	if err := config.check(); err != nil {
@@ -59,6 +62,7 @@ func New(ctx context.Context, config *Config) (*Client, error) {
 	}
 	select {
 	case <-c.link.online:
+		c.cards.awaitFirst(ctx, c.life)
 		return c, nil
 	case <-c.life.Done():
 		<-c.done
@@ -108,7 +112,7 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 		return nil, err
 	}
 
-	c.cards = &cardPublisher{cfg: cfg, keys: keys, requests: c.requests, directory: directory, skew: &c.link.skew}
+	c.cards = newCardPublisher(cfg, keys, directory, &c.link.skew)
 	c.sender = &sender{
 		cfg: cfg, life: c.life, out: c.out, sealer: sealer, skew: &c.link.skew,
 		online: c.requests.Online, attempted: c.link.attempted,

@@ -225,6 +225,11 @@ type Trace struct {
 	// still valid. The message is sealed to the known card.
 	Card func(contact crypto.PublicKey, why error)
 
+	// Sealed reports the suite of each outgoing sealed message, including the parts of files,
+	// before it is queued. Only crypto.SuiteXWing is post-quantum; crypto.SuiteX25519 means that
+	// no card of the recipient was found. A message that is sealed again is reported again.
+	Sealed func(to crypto.PublicKey, id [16]byte, suite crypto.Suite)
+
 	// Settled reports the result of a message that no Send is waiting for, because it was sent
 	// with NoWait or restored from the Store. It is called once, with the requested receipt,
 	// or with an error and the status reached so far. For a publication, to is zero.
@@ -337,6 +342,9 @@ func (t *Trace) withDefaults() *Trace {
 	}
 	if full.Card == nil {
 		full.Card = func(crypto.PublicKey, error) {}
+	}
+	if full.Sealed == nil {
+		full.Sealed = func(crypto.PublicKey, [16]byte, crypto.Suite) {}
 	}
 	if full.Settled == nil {
 		full.Settled = func(crypto.PublicKey, Receipt, error) {}

@@ -22,7 +22,8 @@
 //
 // A card is a signed set of public encryption keys that a client publishes at its relay. If
 // our relay finds the recipient's card, messages are sealed with suite 3, which is post-quantum.
-// Otherwise they are sealed with suite 2, to a key derived from the recipient's identity.
+// Otherwise they are sealed with suite 2, to a key derived from the recipient's identity, and
+// the relay is asked again after about a second. Letter.Suite and Trace.Sealed show the suite.
 //
 // Once a contact's card has been seen, there is no fallback to suite 2. If the relay forges
 // the card, rolls it back, or has none after the known one has expired, Send fails with a

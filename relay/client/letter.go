@@ -22,6 +22,7 @@ type Letter struct {
 	Data []byte
 
 	Protection Protection
+	Suite      crypto.Suite // zero unless sealed; only crypto.SuiteXWing is post-quantum
 }
 
 // Text returns Data as a string. It is UTF-8 if Type is crypto.Text.
@@ -102,6 +103,10 @@ func openLetter(keys *e2ee.Keyring, f *frame.Brep) (*Letter, error) {
 		return nil, errContentType
 	}
 	l := &Letter{From: f.Sender, ID: f.ID, Type: c.Type, Data: c.Data, Protection: Protection(protection)}
+	if f.Type == frame.TypeSealed {
+		head, _ := frame.DecodeSealed(f.Payload) // Open has checked it
+		l.Suite = crypto.Suite(head.Suite)
+	}
 	if c.Type == crypto.File {
 		l.Name = filename.Local(c.Name)
 	}

@@ -57,6 +57,9 @@ func TestProtections(t *testing.T) {
 			require.NoError(t, err, o.name)
 			require.Equal(t, Handed, receipt.Status, o.name)
 			o.want.From, o.want.ID = alice.Public(), receipt.ID
+			if o.want.Protection == ProtectionSealed {
+				o.want.Suite = crypto.SuiteXWing
+			}
 			require.Equal(t, &o.want, next(t, o.to), o.name)
 		}
 		var v struct{ N int }

@@ -40,7 +40,7 @@ func openKeys(ctx context.Context, cfg *Config, s *store.Store, directory e2ee.D
 	}
 	withheld := func(who crypto.PublicKey) { cfg.Trace.Card(who, &CardError{who, ErrCardWithheld}) }
 	return keys, &e2ee.Sealer{
-		Identity: cfg.Identity, ManualKey: cfg.Contacts,
+		Identity: cfg.Identity, ManualKey: cfg.Contacts, Sealed: cfg.Trace.Sealed,
 		Contacts: e2ee.NewContacts(contacts, directory, cfg.Now, withheld),
 	}, nil
 }

@@ -74,6 +74,7 @@ export class Client extends Emitter<ClientEvents> {
   private running: Promise<SottoError> | undefined;
   private session: Session | undefined;
   private sessionSignal: AbortSignal | undefined;
+  private login: Promise<void> | undefined; // pending until the session's card is published
   private warned = false;
 
   readonly #options: ClientOptions; // with a token, shown by no inspection
@@ -175,7 +176,7 @@ export class Client extends Emitter<ClientEvents> {
 
   /** Whether the client is logged in at the moment. */
   get connected(): boolean {
-    return this.session !== undefined;
+    return this.session !== undefined && this.login === undefined;
   }
 
   /** Whether the client is secondary at the moment. A promotion is followed by a `connected` event. */
@@ -184,9 +185,9 @@ export class Client extends Emitter<ClientEvents> {
   }
 
   /**
-   * Starts the client and resolves once it is logged in. Failed attempts are retried, so it
-   * rejects only on a permanent error, such as `denied` or `key-mismatch`. Aborting the signal
-   * ends the wait but does not stop the client.
+   * Starts the client and resolves once it is logged in and has published its card, for which it
+   * gives the relay 5 s. Failed attempts are retried, so it rejects only on a permanent error, such
+   * as `denied` or `key-mismatch`. Aborting the signal ends the wait but does not stop the client.
    */
   async connect(signal?: AbortSignal): Promise<void> {
     checkSignal(signal);
@@ -531,13 +532,17 @@ export class Client extends Emitter<ClientEvents> {
     });
     session.send(newFrame(Type.nodeInfo, { payload: requestServers }));
     if (session.legacy) this.relay.giveUp();
-    else void this.keyring.announce();
     if (session.relay.key !== undefined && !session.secondary) {
       void keepAttached(
         this.#options.identity, session.relay.key, this.requests, (err) => this.emit('error', err), signal, this.relay,
       );
     }
-    this.emit('connected', { ...session.relay, url });
+    // Until the relay has the card, messages to this client would not be post-quantum.
+    this.login = (session.legacy ? Promise.resolve() : this.keyring.announce(signal)).then(() => {
+      if (signal.aborted) return;
+      this.login = undefined;
+      this.emit('connected', { ...session.relay, url });
+    });
   }
 
   /** Takes a frame. One that is malformed is passed over and told: it may be somebody else's. */
@@ -593,6 +598,7 @@ export class Client extends Emitter<ClientEvents> {
   }
 
   private async deliver(letter: Letter): Promise<void> {
+    await this.login; // no message precedes the event `connected`
     while (this.listenersOf('message').length === 0) await new Promise<void>((resolve) => this.listening.push(resolve));
     await Promise.all(this.listenersOf('message').map(async (f) => f(letter)));
   }

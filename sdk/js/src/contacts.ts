@@ -15,13 +15,21 @@ import { Turns } from './turns.js';
 /** How far a contact's clock may be ahead of ours, and ours of a contact's. */
 export const clockSkew = 24 * 3600 * 1000;
 
-/** How long the answer holds about a contact whose card is to be renewed or who has none. */
+/** How long the answer holds about a contact whose card is to be renewed. */
 const askAgain = 10 * 60 * 1000;
+
+/**
+ * How long the answer holds that a contact has no card, since it may publish one at any moment.
+ * The time that the lookup took is added, up to a limit, so that a burst is not spent on slow lookups.
+ */
+const missTime = 1000;
+const maxMissTime = 10_000;
 
 interface Contact {
   floor: bigint; // the highest serial that was seen or promised; 0 for none
   card?: Card; // the one with the highest serial that was seen
   asked: number; // when the relay has answered, ms since 1970
+  took?: number; // how long it took to answer that there is no card, in ms
 }
 
 export interface ContactsOptions {
@@ -52,7 +60,7 @@ export class Contacts {
       const usable = usableCard(k);
       const young = usable !== undefined && now < halfLife(usable);
       const first = k.card === undefined && k.floor === 0n;
-      const recent = Math.abs(now - k.asked) < askAgain; // the clock may be put back
+      const recent = Math.abs(now - k.asked) < (first ? Math.min(missTime + (k.took ?? 0), maxMissTime) : askAgain); // the clock may be put back
       if (usable !== undefined && (recent || (young && k.asked !== 0))) return usable;
       if (first && recent) return undefined;
       try {
@@ -61,7 +69,10 @@ export class Contacts {
       } catch (err) {
         const e = asError(err);
         const none = e.code === 'not-found' || e.code === 'unknown-verb' || e.code === 'legacy-session';
-        if (none && e.code !== 'legacy-session') k.asked = now;
+        if (none && e.code !== 'legacy-session') {
+          k.asked = Date.now();
+          k.took = k.asked - now;
+        }
         if (first && none) return undefined;
         const withheld = none ? cardError(who, 'the relay has none, although one is known to exist; ask the contact to log in, or call forgetCard') : e;
         if (usable === undefined || (e.code === 'card' && !young)) throw withheld;

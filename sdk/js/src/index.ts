@@ -9,6 +9,7 @@ export type { AcceptFile, FileOffer, FileProgress } from './filereceive.js';
 export type { SendFileOptions } from './sending.js';
 export type { Group } from './groups.js';
 export type { Names } from './crypto/group.js';
+export type { Suite } from './crypto/seal.js';
 export type { RelayInfo } from './handshake.js';
 export { type Body, type FileBody, type JSONBody, Letter, type Protection } from './letter.js';
 export type { Status } from './outbox.js';

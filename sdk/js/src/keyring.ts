@@ -14,6 +14,7 @@ import type { Identity } from './crypto/identity.js';
 import { derivedOpenKey, type OpenKey } from './crypto/seal.js';
 import { clockSkew, isValid } from './contacts.js';
 import { asError, type SottoError } from './errors.js';
+import { sleep } from './pacer.js';
 import { type Requests, textField } from './requests.js';
 import type { Storage } from './storage.js';
 
@@ -31,6 +32,9 @@ const earlyUse = 10 * 60 * 1000;
 
 /** How often is looked whether a card has to be renewed: a timer sleeps as long as the machine does. */
 const tendTime = 3600 * 1000;
+
+/** How long a login waits for the relay's answer about the card. */
+const answerTime = 5000;
 
 interface OwnCard {
   card: Card;
@@ -74,11 +78,20 @@ export class Keyring {
     return (published ?? this.current).serial;
   }
 
-  /** Sees to it that the relay has a card whose keys we hold, after each login. */
-  async announce(): Promise<void> {
+  /**
+   * Sees to it that the relay has a card whose keys we hold, after each login. It resolves when the
+   * relay has accepted or refused the card, has taken too long, or the signal is aborted.
+   */
+  async announce(signal?: AbortSignal): Promise<void> {
     this.timer ??= setInterval(() => void this.tendAndPut(), tendTime);
-    await (this.answered = this.tendAndPut());
-    this.setAnswered();
+    const answered = new AbortController();
+    this.answered = this.tendAndPut();
+    void this.answered.then(() => {
+      this.setAnswered();
+      answered.abort();
+    });
+    await this.working?.catch(() => undefined); // making the card does not count against the relay
+    await sleep(answerTime, AbortSignal.any(signal ? [answered.signal, signal] : [answered.signal])).catch(() => undefined);
   }
 
   /** Returns the current card, once the relay has answered about it. */

@@ -5,11 +5,12 @@ import { aString, check, copyBytes } from './check.js';
 import { type Content, ContentType, isWellFormed } from './crypto/content.js';
 import { decrypt } from './crypto/encrypted.js';
 import type { Identity, Key } from './crypto/identity.js';
-import { openSealed, type OpenKey } from './crypto/seal.js';
+import { openSealed, type OpenKey, type Suite } from './crypto/seal.js';
 import { openSigned } from './crypto/signed.js';
 import { malformed, SottoError } from './errors.js';
 import { localName, wireName } from './filename.js';
 import { type Frame, Type } from './wire/frame.js';
+import { decodeSealed } from './wire/payload.js';
 
 /** The content of an outgoing message: text, raw bytes, a JSON value or a small file. */
 export type Body = string | Uint8Array | JSONBody | FileBody;
@@ -71,6 +72,8 @@ export class Letter {
     readonly id: string,
     readonly protection: Protection,
     private readonly content: Content,
+    /** The suite of a `sealed` message. Only 3 is post-quantum. */
+    readonly suite?: Suite,
   ) {}
 
   /** The type of the content. */
@@ -103,6 +106,7 @@ export class Letter {
 export interface Opened {
   content: Content;
   protection: Protection;
+  suite?: Suite;
 }
 
 /** Opens and verifies a frame for which isLetter holds. The result shares nothing with it. */
@@ -112,6 +116,7 @@ export async function openFrame(self: Identity, keys: OpenKey[], frame: Frame): 
     case Type.sealed:
       return {
         content: await openSealed(self.public, f.sender, f.id, f.signature, f.payload, keys), protection: 'sealed',
+        suite: decodeSealed(f.payload).suite as Suite,
       };
     case Type.encryptedData:
       return { content: await decrypt(self, f.sender, f.signature, f.payload), protection: 'encrypted' };
@@ -127,5 +132,5 @@ export async function openFrame(self: Identity, keys: OpenKey[], frame: Frame): 
 
 /** Returns the letter in what a frame said. */
 export function letterOf(f: Frame, opened: Opened): Letter {
-  return new Letter(hex(f.sender), hex(f.id), opened.protection, opened.content);
+  return new Letter(hex(f.sender), hex(f.id), opened.protection, opened.content, opened.suite);
 }

@@ -75,7 +75,7 @@ export interface ClientOptions {
 
 /** The events of a Client, and the values passed to their listeners. */
 export interface ClientEvents {
-  /** The client has logged in, for the first time or after a reconnect. */
+  /** The client has logged in and published its card, for the first time or after a reconnect. */
   connected: RelayInfo & { url: string };
   /**
    * A connection ended or an attempt failed. The next attempt follows in `retryIn` ms. If that

@@ -7,7 +7,7 @@ import { type Card, sealKeyOf } from './crypto/card.js';
 import { type Content, ContentType, isControl } from './crypto/content.js';
 import { encrypt } from './crypto/encrypted.js';
 import { checkedKeyBytes, type Identity, type Key, newID } from './crypto/identity.js';
-import { derivedSealKey, seal } from './crypto/seal.js';
+import { derivedSealKey, seal, type Suite } from './crypto/seal.js';
 import { signContent } from './crypto/signed.js';
 import { isSigned } from './crypto/verify.js';
 import { malformed, SottoError } from './errors.js';
@@ -48,6 +48,8 @@ export interface Receipt {
   id: string; // hex
   to: Key;
   status: Status;
+  /** The suite of a sealed message. Only 3 is post-quantum; 2 means that the relay had no card of the recipient. */
+  suite?: Suite;
 }
 
 /** The options for messages that the client sends on its own behalf. */
@@ -260,8 +262,14 @@ function flagsOf(o: SendOptions, how: Handling): number {
 
 const givenUp = () => new SottoError('aborted', 'sending was aborted');
 
+/** The suites of messages whose payload the outbox may have cut down to the recipient. */
+const suites = new WeakMap<Pending, Suite>();
+
 export function receiptOf(p: Pending): Receipt {
-  return { id: hex(p.frame.id), to: hex(p.frame.payload.subarray(0, 32)), status: p.status };
+  const { type, id, payload } = p.frame;
+  if (type === Type.sealed && payload.length > 32) suites.set(p, payload[32] as Suite);
+  const suite = suites.get(p);
+  return { id: hex(id), to: hex(payload.subarray(0, 32)), status: p.status, ...(suite && { suite }) };
 }
 
 /** Says whether a relay keeps such a message until somebody has acknowledged it. */

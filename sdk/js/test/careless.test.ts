@@ -16,6 +16,7 @@ import { Outbox } from '../src/outbox.js';
 import { Pacer } from '../src/pacer.js';
 import { type Frame, newFrame, Type } from '../src/wire/frame.js';
 import { type Behaviour, type FakeConn, FakeRelay } from './fakerelay.js';
+import { requestIn } from './helpers.js';
 import { next, until } from './relay.js';
 
 const clients: { close(): Promise<void> }[] = [];
@@ -63,7 +64,7 @@ test('who has given up before it began is told so, and nothing is left behind', 
 });
 
 test('who gives up entering is not left inside', async () => {
-  const { relay, client } = await start({ onFrame: () => true });
+  const { relay, client } = await start({ onFrame: (f) => requestIn(f).t !== 'put_card' });
   await client.connect();
   const conn = await relay.conn();
   const stop = new AbortController();

@@ -33,8 +33,13 @@ func IsCardError(err error) bool {
 var ErrNoCard = errors.New("client: the relay has no card")
 
 const (
-	// shortCacheTime is how long a lookup is cached if the contact has no card, or one that is
-	// due for renewal.
+	// missCacheTime is how long it is cached that a contact has no card, since it may publish one
+	// at any moment. The duration of the lookup is added, up to maxMissCacheTime, so that a burst
+	// of messages is not spent on slow lookups.
+	missCacheTime    = time.Second
+	maxMissCacheTime = 10 * time.Second
+
+	// shortCacheTime is how long a lookup is cached if the contact's card is due for renewal.
 	shortCacheTime = 10 * time.Minute
 
 	// longCacheTime is how long other lookups are cached. A contact that loses its keys publishes
@@ -74,7 +79,8 @@ type contact struct {
 	lock chan struct{} // guards the rest, and is held during lookups
 	store.Contact
 	loaded  bool
-	checked time.Time // when the directory was last asked
+	checked time.Time     // when the directory was last asked
+	took    time.Duration // by the latest lookup
 }
 
 // NewContacts returns the contacts in a store. withheld is called when the directory denies
@@ -185,7 +191,8 @@ func (cs *Contacts) cardFor(ctx context.Context, who crypto.PublicKey) (*crypto.
 	default:
 		return nil, err
 	}
-	c.checked = now
+	c.checked = cs.now()
+	c.took = c.checked.Sub(now)
 	return c.Card, nil
 }
 
@@ -297,10 +304,13 @@ func (c *contact) hasUsableCard(now time.Time) bool {
 // isRecent reports whether the latest lookup still applies.
 func (c *contact) isRecent(now time.Time) bool {
 	cacheTime := shortCacheTime
-	if c.Card != nil && now.Before(halfLife(c.Card)) {
+	switch {
+	case c.Card == nil:
+		cacheTime = min(missCacheTime+c.took, maxMissCacheTime)
+	case now.Before(halfLife(c.Card)):
 		cacheTime = longCacheTime
 	}
-	return !c.checked.IsZero() && now.Sub(c.checked) < cacheTime
+	return !c.checked.IsZero() && now.Sub(c.checked).Abs() < cacheTime
 }
 
 // isValid allows for clock skew only at the start of a card's validity. After its end, the

@@ -19,6 +19,9 @@ type Sealer struct {
 
 	// ManualKey returns the X25519 key of a contact who gets ENCRYPTED_DATA instead of SEALED.
 	ManualKey func(crypto.PublicKey) (crypto.X25519Key, bool)
+
+	// Sealed, if set, is told the suite of each message that Protect or SealToCard has sealed.
+	Sealed func(to crypto.PublicKey, id [16]byte, suite crypto.Suite)
 }
 
 // Protect puts content into a frame of type DATA or SIGNED_DATA. For any other type, it chooses
@@ -48,7 +51,7 @@ func (s *Sealer) Protect(ctx context.Context, f *frame.Brep, to crypto.PublicKey
 	case err != nil:
 		return 0, err
 	case card == nil:
-		return 0, s.SealToIdentity(f, to, content)
+		return 0, s.report(f, to, crypto.SuiteX25519, s.SealToIdentity(f, to, content))
 	default:
 		return card.Serial(), s.SealToCard(f, card, content)
 	}
@@ -56,7 +59,15 @@ func (s *Sealer) Protect(ctx context.Context, f *frame.Brep, to crypto.PublicKey
 
 // SealToCard makes f a SEALED frame for the keys of a card (suite 3).
 func (s *Sealer) SealToCard(f *frame.Brep, card *crypto.Card, content crypto.Content) error {
-	return s.seal(f, card.SealKey(crypto.SuiteXWing), content)
+	return s.report(f, card.Identity(), crypto.SuiteXWing, s.seal(f, card.SealKey(crypto.SuiteXWing), content))
+}
+
+// report calls Sealed unless sealing has failed with err, which it returns.
+func (s *Sealer) report(f *frame.Brep, to crypto.PublicKey, suite crypto.Suite, err error) error {
+	if err == nil && s.Sealed != nil {
+		s.Sealed(to, f.ID, suite)
+	}
+	return err
 }
 
 // SealToIdentity makes f a SEALED frame for the key derived from the recipient's identity

@@ -12,7 +12,7 @@ import { padme } from './padme.js';
 import { verify } from './verify.js';
 import type { X25519Pair } from './x25519.js';
 
-/** With which key encapsulation a message is sealed: 2 is X25519, 3 is X-Wing. */
+/** The key encapsulation of a sealed message: 2 is X25519, and 3 is X-Wing, which is post-quantum. */
 export type Suite = 2 | 3;
 
 /** A public key to seal to. Whoever makes one has verified the card that it is from. */
