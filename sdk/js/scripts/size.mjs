@@ -1,40 +1,28 @@
-// Measures what a page loads: each entry minified and gzipped, and the parts that are
-// loaded on demand. Fails above the bound that the README names.
+// Measures what a page loads for each import, minified and gzipped, and fails if that is more
+// than the README says.
 
+import { readFileSync } from 'node:fs';
 import { gzipSync } from 'node:zlib';
 import { build } from 'esbuild';
 
-const bounds = { client: 60, channel: 30, json: 60 }; // KiB, of what is loaded at once
-let ok = true;
+const client = "export { Client, IndexedDBStorage, loadOrCreateIdentity } from './src/index.ts';";
+const imports = {
+  '`Client`, with a storage and an identity': client,
+  'the same with `Channels`': `${client} export * from './src/channel/index.ts';`,
+  'the same with `fingerprint`': `${client} export { fingerprint } from './src/index.ts';`,
+  '`JsonClient`': "export * from './src/json/index.ts';",
+};
+const rows = readFileSync('README.md', 'utf8').split('\n');
 
-for (const [name, entry] of Object.entries({ client: 'src/index.ts', channel: 'src/channel/index.ts', json: 'src/json/index.ts' })) {
-  const { metafile, outputFiles } = await build({
-    entryPoints: { [name]: entry },
-    bundle: true, minify: true, format: 'esm', target: 'es2022', splitting: true, metafile: true,
-    write: false, outdir: 'out', chunkNames: 'chunk-[hash]', legalComments: 'none',
+for (const [name, contents] of Object.entries(imports)) {
+  const { outputFiles } = await build({
+    stdin: { contents, resolveDir: '.' }, bundle: true, minify: true, format: 'esm', target: 'es2022', write: false, legalComments: 'none',
   });
-  const files = new Map(outputFiles.map((f) => [f.path.slice(f.path.indexOf('/out/') + 1), f.contents]));
-  const size = (path) => gzipSync(files.get(path), { level: 9 }).length;
-  const kib = (n) => (n / 1024).toFixed(1).padStart(6) + ' KiB';
-  const outputs = metafile.outputs;
-  const reach = (path, kind, seen = new Set()) => {
-    if (seen.has(path)) return seen;
-    seen.add(path);
-    for (const i of outputs[path].imports) if (i.kind === kind || i.kind === 'import-statement') reach(i.path, 'import-statement', seen);
-    return seen;
-  };
-  const atOnce = reach(`out/${name}.js`, 'import-statement');
-  const total = [...atOnce].reduce((n, path) => n + size(path), 0);
-  console.log(`${name}: ${kib(total)} at once`);
-  const onDemand = [...atOnce].flatMap((p) => outputs[p].imports).filter((i) => i.kind === 'dynamic-import');
-  for (const path of new Set(onDemand.map((i) => i.path))) {
-    const parts = [...reach(path, 'import-statement')].filter((p) => !atOnce.has(p));
-    const what = outputs[path].entryPoint ?? path;
-    console.log(`  on demand: ${kib(parts.reduce((n, p) => n + size(p), 0))} ${what}`);
+  const kib = gzipSync(outputFiles[0].contents, { level: 9 }).length / 1024;
+  const stated = Number(rows.find((row) => row.startsWith(`| ${name} |`))?.split('|')[2]);
+  console.log(`${kib.toFixed(1).padStart(5)} KiB  ${name}`);
+  if (!(kib <= stated * 1.05)) {
+    console.error(`the README says ${stated} KiB; make it smaller, or correct the README`);
+    process.exitCode = 1;
   }
-  if (total > bounds[name] * 1024) ok = false;
-}
-if (!ok) {
-  console.error('larger than the README says');
-  process.exit(1);
 }

@@ -11,6 +11,7 @@ import type { Identity } from './identity.js';
 import type { OpenKey, SealKey, Suite } from './seal.js';
 import { verify } from './verify.js';
 import { importPair } from './x25519.js';
+import { publicKey } from './xwing.js';
 
 const signedSize = 1 + 32 + 3 * 8 + 32 + 1216;
 const cardSize = signedSize + 64;
@@ -77,7 +78,7 @@ export async function newCard(
   self: Identity, serial: bigint, notBefore: number, notAfter: number, secret: CardSecret,
 ): Promise<Card> {
   const x25519 = await importPair('X25519', secret.slice(0, 32), false);
-  const xwing = (await import('./xwing.js')).publicKey(secret.slice(32));
+  const xwing = publicKey(secret.slice(32));
   const signed = concat(
     Uint8Array.of(1), self.public, u64(serial), u64(BigInt(notBefore)), u64(BigInt(notAfter)), x25519.public, xwing,
   );

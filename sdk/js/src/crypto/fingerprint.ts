@@ -2,6 +2,7 @@ import { concat, sha256, utf8, view } from '../bytes.js';
 import { checkWebCrypto } from '../check.js';
 import { readKey } from '../input.js';
 import { type Key, keyBytes } from './identity.js';
+import { words } from './words.js';
 
 /**
  * Returns six words, separated by spaces, by which people can compare a key. They encode 66 bits
@@ -10,12 +11,12 @@ import { type Key, keyBytes } from './identity.js';
  */
 export async function fingerprint(key: Key): Promise<string> {
   checkWebCrypto();
-  const words = (await import('./words.js')).words.split(' ');
+  const list = words.split(' ');
   const sum = view(await sha256(concat(utf8('sotto words v1\x00'), keyBytes(readKey(key)))));
   const word = (i: number) => {
     // 11 bits from bit 11·i on lie within the 4 bytes around them.
     const bit = 11 * i;
-    return words[(sum.getUint32(bit >> 3) >>> (21 - (bit % 8))) & 0x7ff];
+    return list[(sum.getUint32(bit >> 3) >>> (21 - (bit % 8))) & 0x7ff];
   };
   return Array.from({ length: 6 }, (_, i) => word(i)).join(' ');
 }

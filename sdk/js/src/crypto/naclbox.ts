@@ -1,5 +1,5 @@
 // NaCl boxes, for the json dialect: X25519, XSalsa20 or XChaCha20, and Poly1305. It is
-// not in WebCrypto. This module is loaded when the first box is sealed or opened.
+// not in WebCrypto.
 
 import { poly1305 } from '@noble/ciphers/_poly1305.js';
 import { hchacha, xchacha20 } from '@noble/ciphers/chacha.js';

@@ -11,6 +11,7 @@ import type { Identity } from './identity.js';
 import { padme } from './padme.js';
 import { verify } from './verify.js';
 import type { X25519Pair } from './x25519.js';
+import * as xwing from './xwing.js';
 
 /** The key encapsulation of a sealed message: 2 is X25519, and 3 is X-Wing, which is post-quantum. */
 export type Suite = 2 | 3;
@@ -83,11 +84,11 @@ const kemOf = (suite: Suite) => (suite === 3 ? kemXWing : kemX25519);
 
 async function encapsulate(to: SealKey): Promise<{ secret: Uint8Array; enc: Bytes }> {
   if (to.suite === 2) return encapsulateX25519(to.public);
-  return (await import('./xwing.js')).encapsulate(to.public);
+  return xwing.encapsulate(to.public);
 }
 
 async function decapsulate(key: OpenKey, enc: Bytes): Promise<Uint8Array> {
-  if (key.suite === 3) return (await import('./xwing.js')).decapsulate(key.seed!, enc);
+  if (key.suite === 3) return xwing.decapsulate(key.seed!, enc);
   try {
     return await decapsulateX25519(key.pair!, enc);
   } catch {

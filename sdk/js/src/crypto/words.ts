@@ -1,4 +1,4 @@
-// The English list of BIP-39: 2,048 words. It is loaded with the first fingerprint.
+// The English list of BIP-39: 2,048 words.
 
 export const words =
   'abandon ability able about above absent absorb abstract absurd abuse access accident account accuse ' +

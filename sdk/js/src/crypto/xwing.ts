@@ -1,5 +1,5 @@
 // X-Wing: ML-KEM-768 with X25519 (draft-connolly-cfrg-xwing-kem). It is not in
-// WebCrypto. This module is loaded when the first message or card needs it.
+// WebCrypto.
 
 import { ml_kem768_x25519 as xwing } from '@noble/post-quantum/hybrid.js';
 import { type Bytes, own } from '../bytes.js';

@@ -2,6 +2,7 @@
 
 import { base64, type Bytes, concat, equal, fromBase64, hex, utf8 } from '../bytes.js';
 import type { Key } from '../crypto/identity.js';
+import { openBox } from '../crypto/naclbox.js';
 import type { X25519Pair } from '../crypto/x25519.js';
 import { asError, malformed, SottoError } from '../errors.js';
 import { Heartbeat } from '../heartbeat.js';
@@ -181,7 +182,6 @@ export class Link {
     if (relay.length !== 32 || (expect !== undefined && !equal(expect, relay))) {
       throw new FinalError(new SottoError('key-mismatch', `the relay's key is ${hex(relay)}, not the pinned one; if its operator confirms the change, set the option relay to the new key`));
     }
-    const { openBox } = await import('../crypto/naclbox.js');
     const plain = await openBox(key.private, field('epk'), field('nonce'), field('box')).catch(() => new Uint8Array(0));
     const begin = concat(utf8('sotto json proof v1\x00'), relay);
     if (plain.length !== 84 || !equal(plain.subarray(0, begin.length), begin)) {

@@ -3,7 +3,7 @@
 
 import { base64, type Bytes, equal, fromBase64, sha256 } from '../bytes.js';
 import { aRawKey, check, checkWebCrypto } from '../check.js';
-import type { BoxCipher } from '../crypto/naclbox.js';
+import { type BoxCipher, openBox, sealBox } from '../crypto/naclbox.js';
 import type { X25519Pair } from '../crypto/x25519.js';
 import { malformed, SottoError } from '../errors.js';
 import type { Storage } from '../storage.js';
@@ -99,7 +99,6 @@ export class Peers {
 
   /** Seals for a key. */
   async seal(to: Bytes, data: Bytes): Promise<{ nonce: string; ct: string }> {
-    const { sealBox } = await import('../crypto/naclbox.js');
     const { nonce, box } = await sealBox(this.key.private, to, data, this.cipher);
     // Both ends have the same key for boxes. Who sends us our own back has made none.
     if (!equal(to, this.key.public)) this.isRepeat(to, base64(nonce));
@@ -110,7 +109,6 @@ export class Peers {
   async open(from: Bytes, nonce: string, ct: string): Promise<Bytes | undefined> {
     const [n, box] = [fromBase64(nonce), fromBase64(ct)];
     if (n === undefined || box === undefined) throw malformed('the nonce or ciphertext is not valid base64');
-    const { openBox } = await import('../crypto/naclbox.js');
     const data = await openBox(this.key.private, from, n, box, 'xsalsa20').catch((err: SottoError) => {
       if (err.code !== 'unopened') throw err;
       return openBox(this.key.private, from, n, box, 'xchacha20');
