@@ -117,7 +117,7 @@ export class Client extends Emitter<ClientEvents> {
     this.acks = new Acks(identity);
     this.inbox = new Inbox({
       storage, prefix: of('seen'), onError,
-      acks: this.acks,
+      acks: this.acks, role: this.role,
       open: (f, secondary) => this.receiver.open(f, secondary),
       deliver: (delivery, opened) => this.receiver.deliver(delivery, opened),
     });
@@ -179,7 +179,7 @@ export class Client extends Emitter<ClientEvents> {
     return this.session !== undefined && this.login === undefined;
   }
 
-  /** Whether the client is secondary at the moment. A promotion is followed by a `connected` event. */
+  /** Whether the client is secondary at the moment. A change is followed by a `connected` event. */
   get secondary(): boolean {
     return this.role.secondary;
   }

@@ -1,12 +1,13 @@
 // Letters that came in: each goes to the application once, and is acknowledged when
 // the application has taken it (spec native.md, "Delivery").
 
-import type { Acks } from './acks.js';
+import { type Acks, isKept } from './acks.js';
 import { concat, hex, isZero, sha256, utf8 } from './bytes.js';
 import { ContentType } from './crypto/content.js';
 import { decodeNotice } from './crypto/notice.js';
 import { asError, SottoError } from './errors.js';
 import type { Opened } from './letter.js';
+import type { Role } from './role.js';
 import type { Session } from './session.js';
 import type { Storage } from './storage.js';
 import { Flag, type Frame, newFrame, Type } from './wire/frame.js';
@@ -44,6 +45,7 @@ export interface InboxOptions {
   storage: Storage;
   prefix: string; // of names in the storage
   acks: Acks;
+  role: Role;
   /** Returns undefined for a letter that is to stay with the relay. */
   open(f: Frame, secondary: boolean): Promise<Opened | undefined>;
   /** Hands a letter over. Unless it settles the letter, that is taken, or skipped if it throws. */
@@ -74,12 +76,8 @@ export class Inbox {
   async receive(frame: Frame, session: Session): Promise<void> {
     const key = await keyOf(frame);
     const { acks } = this.options;
-    if (this.seen.has(key + discarded)) return acks.add(unsigned(frame), session);
-    // Older storage has only the ids of unsealed letters.
-    if (this.seen.has(key) || (frame.type !== Type.encryptedData && this.seen.has(hex(frame.sender) + hex(frame.id)))) {
-      // ENCRYPTED_DATA comes again under any id: the signature is not to be had for another.
-      return acks.add(frame.type === Type.encryptedData ? unsigned(frame) : frame, session);
-    }
+    const repeat = this.ackOfRepeat(key, frame);
+    if (repeat !== undefined) return acks.add(repeat, session);
     const before = this.unread.get(key);
     if (before !== undefined) {
       // The relay holds it twice, and one hold is left to each.
@@ -104,11 +102,41 @@ export class Inbox {
     const { length } = opened.content.data;
     this.waiting++;
     this.waitingBytes += length;
-    this.queue(laneOf(frame, opened), async () => {
-      await this.hand(a, opened);
+    const { role } = this.options;
+    const lane = laneOf(frame, opened);
+    const contested = role.contested && !session.secondary && a.key !== '' && isKept(frame);
+    const handle = async () => {
+      if (!contested) await this.hand(a, opened);
+      else if (!(await role.alone(key, () => this.handUnlessTaken(a, opened)))) {
+        // A frozen tab is in the middle of it. Later letters go ahead.
+        return void role.untilFree(key).then(() => this.queue(lane, handle));
+      }
       this.waiting--;
       this.waitingBytes -= length;
-    });
+    };
+    this.queue(lane, handle);
+  }
+
+  /** Returns the frame to acknowledge if a letter has been taken or discarded before. */
+  private ackOfRepeat(key: string, frame: Frame): Frame | undefined {
+    if (this.seen.has(key + discarded)) return unsigned(frame);
+    // ENCRYPTED_DATA comes again under any id: the signature is not to be had for another.
+    if (frame.type === Type.encryptedData) return this.seen.has(key) ? unsigned(frame) : undefined;
+    // Older storage has only the ids of unsealed letters.
+    return this.seen.has(key) || this.seen.has(hex(frame.sender) + hex(frame.id)) ? frame : undefined;
+  }
+
+  /** Hands a letter over, unless another tab has become primary or has handled it already. */
+  private async handUnlessTaken(a: Arrival, opened: Opened): Promise<void> {
+    const { storage, prefix, role, acks } = this.options;
+    const [primary] = await Promise.all([role.isPrimary(), ...[a.key, a.key + discarded].map(async (key) => {
+      const at = await storage.get(prefix + key).catch(() => undefined); // a failing storage must not stop the mail
+      if (typeof at === 'number') this.seen.set(key, at);
+    })]);
+    const repeat = this.ackOfRepeat(a.key, a.frame);
+    if (repeat === undefined) return primary && !role.secondary ? this.hand(a, opened) : a.settle('skip');
+    this.unread.delete(a.key);
+    await acks.add(repeat, a.session);
   }
 
   /** Copies the header, so that a skipped letter does not keep its payload in memory. */

@@ -34,7 +34,7 @@ export interface ClientOptions {
   /**
    * A secondary client sends, publishes and subscribes, but receives no direct messages and does
    * not replace the identity's primary session. By default a client is secondary only while
-   * another browser tab uses the same identity and relay. With false it takes over.
+   * another running browser tab uses the same identity and relay. With false it takes over.
    */
   secondary?: boolean;
   /** Lets others at the relay see that this identity is online, and in which of their rooms. Default: false. */

@@ -8,6 +8,9 @@ import { exclusively } from './tabs.js';
 import { addressOf, spellingOf } from './trust.js';
 import type { ServerInfo } from './wire/nodeinfo.js';
 
+/** How long a change waits for another tab, in ms. Every login makes one, and messages wait behind it. */
+const lockPatience = 5000;
+
 /** A relay. */
 export interface Server {
   url: string;
@@ -138,7 +141,7 @@ export class Servers {
       const selected = this.current === current ? stored ?? current.url : this.current.url;
       await this.storage.set('servers', { others: this.all.slice(this.fixed), selected });
       if (JSON.stringify([this.all, this.current]) !== before) this.onChange();
-    });
+    }, lockPatience);
   }
 }
 

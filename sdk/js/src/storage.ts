@@ -174,6 +174,7 @@ export class IndexedDBStorage implements Storage {
       const request = ask(tx.objectStore('values'));
       tx.oncomplete = () => resolve(request.result);
       tx.onabort = () => reject(tx.error ?? request.error);
+      tx.commit?.(); // or a tab that is frozen now would block the others
     });
   }
 

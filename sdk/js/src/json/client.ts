@@ -16,7 +16,7 @@ import { Retry } from '../retry.js';
 import { readKey, readURL } from '../input.js';
 import type { WebSocketClass } from '../session.js';
 import { MemoryStorage, type Storage } from '../storage.js';
-import { hold, tabsAt } from '../tabs.js';
+import { hold, onFreeze, tabsAt } from '../tabs.js';
 import { Turns } from '../turns.js';
 import { FinalError, type JsonObject, Link, maxMessage, refused, takenOver } from './link.js';
 import { askAgain, Peers } from './peers.js';
@@ -185,14 +185,16 @@ export class JsonClient extends Emitter<JsonClientEvents> {
 
   /**
    * Has one connection. The dialect has no secondary sessions, so if another tab takes the
-   * address over, this one waits until that tab's connection has ended.
+   * address over, this one waits until that tab's connection has ended, or that tab is frozen.
    */
   private async sessionAmongTabs(): Promise<SottoError | FinalError> {
     const lock = `sotto/json/${this.#options.address ?? this.key}/${this.#options.url.split('?')[0]}`;
     const connected = new AbortController();
     void hold(lock, { mode: 'shared' }, connected.signal);
+    onFreeze(() => connected.abort(), () => undefined, connected.signal);
     const end = await this.session();
-    const byTab = end instanceof FinalError && end.message.endsWith(takenOver) && (await tabsAt(lock, 'held')).length > 1;
+    const own = connected.signal.aborted ? 0 : 1;
+    const byTab = end instanceof FinalError && end.message.endsWith(takenOver) && (await tabsAt(lock, 'held')).length > own;
     connected.abort();
     if (!byTab) return end;
     this.emit('disconnected', { error: end.reason, retryIn: Infinity });
