@@ -48,7 +48,10 @@ type pass struct {
 // parsePrivateRemote reads the URL of a relay and the flags that say how to connect to it. fromLink
 // says that the URL comes from a pairing string, and so was not chosen by the user.
 func (p *program) parsePrivateRemote(cmd *cli.Command, what, url string, fromLink bool) (*remote, error) {
-	r, err := parseRemote(what, url, cmd.String("ca"))
+	r, err := parseRemote(what, url, "")
+	if err == nil && (r.isTLS() || p.given["ca"]) { // SOTTO_CA may be meant for another relay
+		r, err = parseRemote(what, url, cmd.String("ca"))
+	}
 	if err != nil {
 		return nil, err
 	}

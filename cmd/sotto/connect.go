@@ -64,6 +64,8 @@ type account struct {
 	contacts map[crypto.PublicKey]crypto.X25519Key // from --x25519
 	receiver *receiver                             // nil for a secondary session, which leaves the inbox to recv
 
+	onPublished func(client.Receipt, error) // gets the results of publications with NoWait; may be nil
+
 	key      crypto.PublicKey // of the identity; since connect
 	state    string           // a directory, or empty; since connect
 	link     link
@@ -175,8 +177,10 @@ func (a *account) connect(ctx context.Context, cancel context.CancelCauseFunc, p
 		return nil, nil, err
 	}
 	a.key = id.Public()
-	if a.known, err = knownRelays(a.known); err != nil {
-		return nil, nil, err
+	if a.known == "" && a.relayKey == nil {
+		if a.known, err = placeKnownRelays(a.address, a.identity); err != nil {
+			return nil, nil, err
+		}
 	}
 	config, err := a.clientConfig(id)
 	if err != nil {
@@ -270,6 +274,10 @@ func (a *account) trace(cancel context.CancelCauseFunc, persist func(error) bool
 			}
 		},
 		Settled: func(to crypto.PublicKey, r client.Receipt, err error) {
+			if to == (crypto.PublicKey{}) && a.onPublished != nil {
+				a.onPublished(r, err)
+				return
+			}
 			if err != nil {
 				a.p.complain("an earlier message to %.8v has failed (id %x): %v", to, r.ID, explainDelivery(err))
 				return
@@ -354,18 +362,6 @@ func (a *account) patiently(interrupt context.Context, do func(context.Context, 
 		return nil
 	}
 	return err
-}
-
-// knownRelays returns file, or the default one.
-func knownRelays(file string) (string, error) {
-	if file != "" {
-		return file, nil
-	}
-	file, err := configFile("known_relays")
-	if err != nil {
-		return "", fmt.Errorf("%w; choose a file with --known-relays", err)
-	}
-	return file, nil
 }
 
 // warnUnencrypted is called at most once.

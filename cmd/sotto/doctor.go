@@ -140,12 +140,12 @@ func (e *examination) checks() []check {
 	}
 }
 
-func (e *examination) run(ctx context.Context) error {
-	known, err := knownRelays(e.known)
-	if err != nil {
-		return err
+func (e *examination) run(ctx context.Context) (err error) {
+	if e.known == "" && e.relayKey == nil {
+		if e.known, err = findKnownRelays(e.address, ""); err != nil {
+			return err
+		}
 	}
-	e.known = known
 	defer e.discharge()
 	for _, c := range e.checks() {
 		if c.skip != nil && c.skip(e) {

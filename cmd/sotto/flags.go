@@ -14,8 +14,8 @@ import (
 // Flags that the environment can set too, and the file of --config.
 
 func (p *program) sources(name string) cli.ValueSourceChain {
-	key := "SOTTO_" + strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
-	return cli.NewValueSourceChain(&fromEnv{key, p.env}, &fromSettings{&p.settings, name})
+	lookup := func() (string, bool) { return p.lookupVariable(name) }
+	return cli.NewValueSourceChain(&fromEnv{variable(name), lookup}, &fromSettings{&p.settings, name})
 }
 
 // stringFlag returns a flag whose value is read according to the `PLACEHOLDER` in usage: as a path,

@@ -89,20 +89,22 @@ func identityPath(file string) (string, error) {
 		return file, nil
 	}
 	file, err := configFile("identity")
+	if err == nil {
+		err = os.MkdirAll(filepath.Dir(file), 0o700)
+	}
 	if err != nil {
 		return "", fmt.Errorf("%w; choose a file with --identity", err)
 	}
 	return file, nil
 }
 
-// configFile returns the path of a file of ours, in a directory that exists.
+// configFile returns the path of a file of ours. Its directory may not exist yet.
 func configFile(name string) (string, error) {
 	dir, err := os.UserConfigDir()
 	if err != nil {
 		return "", err
 	}
-	dir = filepath.Join(dir, "sotto")
-	return filepath.Join(dir, name), os.MkdirAll(dir, 0o700)
+	return filepath.Join(dir, "sotto", name), nil
 }
 
 // loadIdentity loads the identity of a client. Only at the default place is one

@@ -73,10 +73,12 @@ type program struct {
 	stdin          io.Reader
 	stdout, stderr io.Writer
 	env            func(string) (string, bool)
-	terminal       bool        // stderr is one
-	bar            atomic.Bool // there is a progress bar on it
-	settings       settings    // of serve
-	warnings       []string    // about flags, until the command starts
+	terminal       bool            // stderr is one
+	bar            atomic.Bool     // there is a progress bar on it
+	settings       settings        // of serve
+	warnings       []string        // about flags, until the command starts
+	running        string          // the first argument, which names the command
+	given          map[string]bool // the flags on the command line
 
 	screen  io.Writer        // stdout without its lock, for the line editor and connect
 	outFile *os.File         // stdout, if it is a regular file
@@ -95,6 +97,9 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 }
 
 func (p *program) run(ctx context.Context, args []string) int {
+	if len(args) > 1 {
+		p.running = args[1]
+	}
 	err := p.command().Run(ctx, args)
 	var failed *runError
 	switch {
@@ -193,10 +198,10 @@ func regularFile(w io.Writer) *os.File {
 // fromEnv is the environment's value for a flag.
 type fromEnv struct {
 	key    string
-	lookup func(string) (string, bool)
+	lookup func() (string, bool)
 }
 
-func (e *fromEnv) Lookup() (string, bool) { return e.lookup(e.key) }
+func (e *fromEnv) Lookup() (string, bool) { return e.lookup() }
 
 func (e *fromEnv) String() string { return "environment variable " + e.key }
 

@@ -87,12 +87,12 @@ func (p *program) parseInquiry(cmd *cli.Command) (*inquiry, error) {
 }
 
 // run has a relay asked.
-func (q *inquiry) run(ctx context.Context, ask func(context.Context, *patient) error) error {
-	known, err := knownRelays(q.known)
-	if err != nil {
-		return err
+func (q *inquiry) run(ctx context.Context, ask func(context.Context, *patient) error) (err error) {
+	if q.known == "" && q.relayKey == nil {
+		if q.known, err = findKnownRelays(q.address, q.identity); err != nil {
+			return err
+		}
 	}
-	q.known = known
 	ctx, cancel := context.WithTimeout(ctx, q.timeout)
 	defer cancel()
 	err = q.logIn(ctx, ask)

@@ -32,7 +32,7 @@ func message(cmd *cli.Command) *string {
 	return &text
 }
 
-// readStdin reads the text. A read cannot be interrupted: if ctx ends first, it
+// readStdin reads the text, without its final LF or CRLF. A read cannot be interrupted: if ctx ends first, it
 // goes on until the program has ended.
 func (p *program) readStdin(ctx context.Context) (string, error) {
 	type result struct {
@@ -51,7 +51,11 @@ func (p *program) readStdin(ctx context.Context) (string, error) {
 		if len(r.text) > maxContent {
 			return "", tooLarge("standard input")
 		}
-		return strings.TrimSuffix(string(r.text), "\n"), r.err
+		text, ended := strings.CutSuffix(string(r.text), "\n")
+		if ended {
+			text = strings.TrimSuffix(text, "\r")
+		}
+		return text, r.err
 	}
 }
 

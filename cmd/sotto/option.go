@@ -12,16 +12,23 @@ import (
 type option[T any] struct {
 	cli.FlagBase[T, cli.NoConfig, optionValue[T]]
 	parse func(setting) (T, error)
+	p     *program
 }
 
 func newOption[T any](p *program, name string, value T, usage string, parse func(setting) (T, error)) *option[T] {
-	o := &option[T]{parse: parse}
+	o := &option[T]{parse: parse, p: p}
 	o.Name, o.Value, o.Usage, o.Sources, o.Destination = name, value, usage, p.sources(name), new(T)
 	return o
 }
 
 // Set applies a value from the command line.
-func (o *option[T]) Set(_, text string) error { return o.apply(setting{literal: text}) }
+func (o *option[T]) Set(_, text string) error {
+	if o.p.given == nil {
+		o.p.given = make(map[string]bool)
+	}
+	o.p.given[o.Name] = true
+	return o.apply(setting{literal: text})
+}
 
 // PostParse applies the first source that has a value, unless the command line had one.
 func (o *option[T]) PostParse() error {

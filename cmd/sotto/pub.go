@@ -23,9 +23,13 @@ func (p *program) pubCommand() *cli.Command {
 		Description: "Publishes a message to the current subscribers of TOPIC and waits for the relay's\n" +
 			"receipt. The message is TEXT, the value of -m, or standard input without its final\n" +
 			"newline. It is signed with your identity but not encrypted, so relays can read it.\n" +
-			"With --retain it replaces the topic's retained value, which later subscribers receive.",
+			"With --retain it replaces the topic's retained value, which later subscribers receive.\n\n" +
+			"With --lines, each line of standard input is published as it arrives, in order and at\n" +
+			"the pace that the relay allows. Empty lines are skipped. A line that is refused or\n" +
+			"longer than 4 MiB ends the command. Waiting for input does not count against --timeout.",
 		Flags: append(p.clientFlags(),
 			p.messageFlag(),
+			p.boolFlag("lines", "publish each line of standard input as a message of its own"),
 			p.boolFlag("retain", "make the message the topic's retained value; an empty message clears it"),
 			p.boolFlag("clear-retained", "clear the topic's retained value"),
 			p.durationFlag("timeout", 30*time.Second, "give up after this `TIME` without progress"),
@@ -45,6 +49,7 @@ type notice struct {
 	*account
 	topic   string
 	text    *string // nil: from standard input
+	lines   bool
 	retain  bool
 	json    bool
 	timeout time.Duration
@@ -57,7 +62,7 @@ func (p *program) parsePub(cmd *cli.Command) (*notice, error) {
 	}
 	n := &notice{
 		account: a, topic: cmd.Args().First(), text: message(cmd), retain: cmd.Bool("retain"),
-		json: cmd.Bool("json"),
+		lines: cmd.Bool("lines"), json: cmd.Bool("json"),
 	}
 	switch {
 	case !cmd.Args().Present():
@@ -78,6 +83,12 @@ func (p *program) parsePub(cmd *cli.Command) (*notice, error) {
 		}
 		n.text, n.retain = new(string), true
 	}
+	if n.lines && n.text != nil {
+		if p.given["lines"] {
+			return nil, errors.New("--lines reads standard input, and cannot be used with TEXT, -m or --clear-retained")
+		}
+		n.lines = false // the command line overrides SOTTO_LINES
+	}
 	n.timeout, err = timeout(cmd)
 	return n, err
 }
@@ -89,6 +100,9 @@ var anyLength = pubsub.Limits{Bytes: math.MaxUint16, Levels: math.MaxUint16}
 func isName(s string) bool { return s != "" && utf8.ValidString(s) }
 
 func (n *notice) run(ctx context.Context) error {
+	if n.lines {
+		return n.runLines(ctx)
+	}
 	if n.text == nil {
 		text, err := n.p.readStdin(ctx)
 		if err != nil {
@@ -111,14 +125,14 @@ func (n *notice) run(ctx context.Context) error {
 		if err != nil {
 			return n.explain(ctx, err)
 		}
-		return n.print(receipt)
+		return n.print(receipt, len(*n.text))
 	})
 }
 
-func (n *notice) print(r client.Receipt) error {
+func (n *notice) print(r client.Receipt, size int) error {
 	did := "published"
 	switch {
-	case n.retain && *n.text == "":
+	case n.retain && size == 0:
 		did = "cleared"
 	case n.retain:
 		did = "published and retained"
@@ -130,7 +144,7 @@ func (n *notice) print(r client.Receipt) error {
 			Status   string `json:"status"`
 			Retained bool   `json:"retained"`
 			Bytes    int    `json:"bytes"`
-		}{n.topic, hex.EncodeToString(r.ID[:]), r.Status.String(), n.retain, len(*n.text)})
+		}{n.topic, hex.EncodeToString(r.ID[:]), r.Status.String(), n.retain, size})
 	}
 	_, err := fmt.Fprintf(n.p.stdout, "%s: %s\n", printable(n.topic), did)
 	return err
