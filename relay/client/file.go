@@ -10,7 +10,8 @@ import (
 )
 
 // Errors that end a file transfer. I/O errors, context errors and the errors of [Client.Send]
-// can end one too.
+// can end one too. ErrFileRefused and ErrFileCancelled come together with another of them if the
+// other side has said why, so test for them with errors.Is.
 var (
 	// ErrFileRefused means that the recipient declined the file. Only the first part was sent.
 	ErrFileRefused = transfer.ErrRefused
@@ -24,6 +25,15 @@ var (
 	// ErrFileDamaged means that the parts received are inconsistent, or do not match the
 	// announced size or hash.
 	ErrFileDamaged = transfer.ErrDamaged
+
+	// ErrFileChanged means that the sender's file changed during the transfer. The recipient also
+	// gets it if the sender could no longer read the file.
+	ErrFileChanged = transfer.ErrChanged
+
+	// ErrFileDiskFull and ErrFileUnwritable tell the sender why the recipient could not save the
+	// file. The recipient gets the I/O error, or ErrFileDiskFull if it has found out in advance.
+	ErrFileDiskFull   = transfer.ErrDiskFull
+	ErrFileUnwritable = transfer.ErrUnwritable
 
 	// ErrFileContact means that the recipient is in Config.Contacts, and so does not support
 	// file transfers. Send a [File] instead.
@@ -44,13 +54,15 @@ var (
 // takes only the memory for its first part. The policy does not apply to a [File], which
 // arrives as a Letter.
 type FilePolicy struct {
-	// Accept returns the directory in which to save a file, or an error to refuse it. The
-	// sender does not see the error. Each call runs on its own goroutine and may block, for
-	// example to ask the user. ctx is cancelled when the offer or the Client ends, and
-	// Client.Close waits for the call. If Accept is nil, all files are refused. See SaveTo.
+	// Accept returns the directory in which to save a file, or an error to refuse it. Of that
+	// error, the sender learns only whether it is about a limit, a full disk or other I/O. Each call
+	// runs on its own goroutine and may block, for example to ask the user. ctx is cancelled when the
+	// offer or the Client ends, and Client.Close waits for the call. If Accept is nil, all files are
+	// refused. See SaveTo.
 	//
 	// ErrLater refuses the file too, but if its sender has left it at the relay (see
 	// [Client.SendOrStoreFile]), it stays there and is offered again after the next login.
+	// So does a file that cannot be written; one that waits for disk space is fetched when there is some.
 	//
 	// The data is written to a hidden file in the directory. If size and SHA-256 match the
 	// offer, that file gets the offered name, or a numbered variant if the name is taken. No
@@ -77,6 +89,9 @@ type FilePolicy struct {
 	// Idle is how long a transfer may go without progress before it fails and its hidden file
 	// is removed. The default is 24 hours.
 	Idle time.Duration
+
+	// DiscardUnsaved deletes a file that cannot be written from the relay, instead of leaving it there.
+	DiscardUnsaved bool
 }
 
 // A FileOffer describes a file that a peer wants to send. From is authenticated; Transfer,
@@ -96,7 +111,8 @@ type FileOffer struct {
 }
 
 // A FileEvent reports the progress of an incoming file. The final event of a transfer has
-// either Path or Err set.
+// either Path or Err set. If a file stays at the relay and its sender withdraws it later, one more
+// event follows, with ErrFileCancelled.
 type FileEvent struct {
 	FileOffer
 	Done int64  // bytes written so far
@@ -111,7 +127,7 @@ func (p *FilePolicy) toTransfer() transfer.Policy {
 		own = *p
 	}
 	t := transfer.Policy{
-		Transfers: own.Transfers, PerSender: own.PerSender, Known: own.Known, Idle: own.Idle,
+		Transfers: own.Transfers, PerSender: own.PerSender, Known: own.Known, Idle: own.Idle, DiscardUnsaved: own.DiscardUnsaved,
 		Accept: func(ctx context.Context, o transfer.Offer) (string, error) {
 			if own.Accept == nil {
 				return "", ErrFileRefused

@@ -2,15 +2,15 @@ package client
 
 import (
 	"context"
-	"errors"
 	"os"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
 )
 
-// ErrFileLimit is the error with which [SaveTo] refuses an offer that exceeds its limits.
-var ErrFileLimit = errors.New("client: the file exceeds the size limits for saving")
+// ErrFileLimit is the error with which [SaveTo] refuses an offer that exceeds its limits. The
+// sender gets it too.
+var ErrFileLimit = transfer.ErrLimit
 
 // SaveLimits restricts what [SaveTo] accepts. Zero fields select the defaults. Subdirectories
 // are not counted.

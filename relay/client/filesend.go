@@ -9,8 +9,8 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
 )
 
-// A FileSource describes a file to send. If the content changes during the transfer, the
-// receiver rejects it.
+// A FileSource describes a file to send. If the content changes during the transfer, that fails
+// with ErrFileChanged. Bytes that are appended beyond Size do no harm.
 type FileSource struct {
 	Name    string      // a base name, without a directory
 	Size    int64       // in bytes, exactly
@@ -93,7 +93,9 @@ func (c *Client) sendFile(ctx context.Context, to crypto.PublicKey, f FileSource
 		f.Transfer = randomID()
 	}
 	stored, err = c.files.Send(ctx, to, transfer.Source(f), mayStore)
-	if err == transfer.ErrStopped {
+	if waited, ok := err.(*transfer.WaitError); ok && waited.Err == transfer.ErrStopped {
+		waited.Err = c.Err()
+	} else if err == transfer.ErrStopped {
 		err = c.Err()
 	}
 	return stored, err

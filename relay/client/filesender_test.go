@@ -3,6 +3,7 @@ package client
 import (
 	"bytes"
 	"errors"
+	"io"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -20,6 +21,7 @@ func TestFileChanged(t *testing.T) {
 	broken := errors.New("broken disk")
 	for name, at := range map[string]func(n int, b []byte) (int, error){
 		"changed": func(_ int, b []byte) (int, error) { b[0]++; return len(b), nil },
+		"shrunk":  func(int, []byte) (int, error) { return 0, io.EOF },
 		"broken":  func(int, []byte) (int, error) { return 0, broken },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -32,13 +34,13 @@ func TestFileChanged(t *testing.T) {
 				})
 				synctest.Wait()
 				e, _ := b.last()
-				if name == "changed" {
-					require.Equal(t, ErrFileCancelled, err)
-					require.Equal(t, ErrFileDamaged, e.Err)
-				} else {
+				if name == "broken" {
 					require.ErrorIs(t, err, broken)
-					require.Equal(t, ErrFileCancelled, e.Err)
+				} else {
+					require.ErrorIs(t, err, ErrFileChanged)
 				}
+				require.ErrorIs(t, e.Err, ErrFileCancelled)
+				require.ErrorIs(t, e.Err, ErrFileChanged)
 				require.Empty(t, b.saved())
 			})
 		})

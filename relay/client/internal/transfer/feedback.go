@@ -18,10 +18,11 @@ type feedback struct {
 	mu        sync.Mutex
 	accepted  bool
 	cancelled bool
-	have      int64 // index of the latest part that the receiver has, or -1
-	highest   int64 // the highest value of have so far
-	rewind    bool  // the parts after have must be sent again
-	rewinds   int   // since the last progress
+	reason    reason // for the cancel
+	have      int64  // index of the latest part that the receiver has, or -1
+	highest   int64  // the highest value of have so far
+	rewind    bool   // the parts after have must be sent again
+	rewinds   int    // since the last progress
 }
 
 func newFeedback() *feedback {
@@ -68,9 +69,9 @@ func (f *feedback) poll(last int64) (position, error) {
 	defer f.mu.Unlock()
 	switch {
 	case f.cancelled && !f.accepted:
-		return position{}, ErrRefused
+		return position{}, f.reason.explain(ErrRefused)
 	case f.cancelled:
-		return position{}, ErrCancelled
+		return position{}, f.reason.explain(ErrCancelled)
 	case f.rewinds > maxRewinds:
 		return position{}, ErrStalled
 	}
@@ -81,6 +82,12 @@ func (f *feedback) poll(last int64) (position, error) {
 	}
 	f.rewind = false
 	return p, nil
+}
+
+func (f *feedback) setReason(why reason) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.reason = why
 }
 
 func (f *feedback) isAccepted() bool {

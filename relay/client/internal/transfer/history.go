@@ -22,7 +22,7 @@ type outcome struct {
 	headerSum [32]byte // if complete
 	offer     [16]byte // ID of the message with part 0, if not complete
 
-	postponed *skippedParts // not nil if the parts stay at the relay
+	postponed *postponement // not nil if the parts stay at the relay
 	stored    bool          // the sender may have left the file at the relay
 	reported  bool          // the sender needs no further notice
 }

@@ -103,7 +103,7 @@ func removeAbandoned(root *os.Root, except string) {
 }
 
 func (p *partial) write(data []byte) error {
-	if _, err := p.file.Write(data); err != nil {
+	if _, err := WriteFile(p.file, data); err != nil {
 		return err
 	}
 	p.hash.Write(data)
@@ -189,6 +189,30 @@ func (p *partial) close() {
 		_ = p.file.Close()
 	}
 	_ = p.root.Close()
+}
+
+// keep is like close, but removes a file that has no complete part. It returns the path, or "".
+func (p *partial) keep() (path string) {
+	if p.size == 0 {
+		p.remove()
+		return ""
+	}
+	p.close()
+	return filepath.Join(p.root.Name(), p.name)
+}
+
+// Tests replace FreeSpace and WriteFile to simulate a full disk.
+var (
+	FreeSpace = systemFreeSpace
+	WriteFile = (*os.File).Write
+)
+
+// checkSpace returns ErrDiskFull if dir is known to lack room for so many bytes.
+func checkSpace(dir string, bytes int64) error {
+	if free, known := FreeSpace(dir); known && free < bytes {
+		return fmt.Errorf("%w: %s has %d bytes free, and the file needs %d", ErrDiskFull, dir, free, bytes)
+	}
+	return nil
 }
 
 // copyBytes copies n bytes, unless ctx is done first.

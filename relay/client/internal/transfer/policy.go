@@ -14,6 +14,7 @@ type Policy struct {
 	Transfers, PerSender int
 	Known                func(crypto.PublicKey) bool // nil if all senders count as known
 	Idle                 time.Duration
+	DiscardUnsaved       bool
 }
 
 // An Offer describes a file that a peer wants to send. It has the fields of client.FileOffer.

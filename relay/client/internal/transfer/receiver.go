@@ -27,8 +27,11 @@ type receiver struct {
 	// Owned by the goroutine in run.
 	active    map[key]*download
 	history   *history
-	crowdedIn Session          // the session in which a stored file was postponed with ErrTooMany, or nil
-	reportAll <-chan time.Time // fires when delayed positions are due; nil if there are none
+	crowdedIn Session                // the session in which a stored file was postponed with ErrTooMany, or nil
+	reportAll <-chan time.Time       // fires when delayed positions are due; nil if there are none
+	undecided map[*postponement]bool // those that have not been reported
+	shortages map[key]shortage
+	pollSpace <-chan time.Time // nil if there are no shortages
 }
 
 // A download is an incoming offer or transfer.
@@ -54,6 +57,7 @@ type download struct {
 	reportDue  bool     // the sender is to be told the position at once
 	rewindDue  bool     // and to be told it again, so that it goes back there
 	progressed time.Time
+	reason     reason // that the sender has given for a cancel to come
 }
 
 func (d *download) describe() Offer {
@@ -76,6 +80,8 @@ func newReceiver(life context.Context, link Link, policy Policy, logger *slog.Lo
 		waitingReplies: make(chan struct{}, maxWaitingReplies),
 		active:         make(map[key]*download),
 		history:        newHistory(),
+		undecided:      make(map[*postponement]bool),
+		shortages:      make(map[key]shortage),
 	}
 }
 
@@ -94,11 +100,16 @@ func (r *receiver) run() {
 		case <-r.reportAll:
 			r.reportAll = nil
 			r.sendPositions(true)
+		case <-r.pollSpace:
+			r.checkShortages()
 		case <-ticker.C:
 			r.expire()
 		case <-r.life.Done():
 			for _, d := range r.active {
 				d.file.close() // the next client can resume it
+			}
+			for p := range r.undecided {
+				r.reportStaying(p)
 			}
 			return
 		}
@@ -110,7 +121,7 @@ func (r *receiver) handlePart(m *Message, p *crypto.TransferPart) {
 	k := key{m.Header.Sender, p.Transfer}
 	switch d := r.active[k]; {
 	case d == nil && p.Header == nil:
-		r.handleStray(k, m)
+		r.handleStray(k, m, p.Last)
 	case d == nil:
 		r.handleOffer(k, m, p)
 	case p.Header != nil:
@@ -125,10 +136,10 @@ func (r *receiver) handlePart(m *Message, p *crypto.TransferPart) {
 }
 
 // handleStray answers a part of a transfer that is not active.
-func (r *receiver) handleStray(k key, m *Message) {
+func (r *receiver) handleStray(k key, m *Message, last bool) {
 	o, known := r.history.get(k)
 	if o.postponed != nil {
-		o.postponed.skip(m)
+		r.skipPostponed(o.postponed, m, last && m.isStored())
 		return
 	}
 	defer m.ack()
@@ -155,7 +166,9 @@ func (r *receiver) handleOffer(k key, m *Message, p *crypto.TransferPart) {
 	if m.isStored() {
 		d.stored = new(storedFile)
 	}
-	switch o, _ := r.history.get(k); {
+	o, _ := r.history.get(k)
+	r.reportStaying(o.postponed) // the events of two attempts must not mix
+	switch {
 	case o.complete && o.headerSum == headerSum(&d.header): // we have this very file
 		m.ack()
 		r.sendHave(d.sender, k, o.lastPart)
@@ -164,6 +177,7 @@ func (r *receiver) handleOffer(k key, m *Message, p *crypto.TransferPart) {
 	case !d.layout.fits(p):
 		m.ack()
 		r.history.set(k, outcome{offer: m.Header.ID})
+		r.sendReason(d, ErrDamaged)
 		r.sendOp(d.sender, k, crypto.TransferCancel)
 	case !r.policy.hasRoom(r.active, k.peer):
 		if d.stored != nil {
@@ -243,10 +257,14 @@ func (r *receiver) handleDecision(v decision) {
 // accept starts writing a file, or resumes it.
 func (r *receiver) accept(d *download, file *partial) {
 	d.file, d.next, d.reportDue, d.progressed = file, file.resumedParts, true, time.Now()
-	r.sendOp(d.sender, d.key, crypto.TransferAccept)
-	if d.next == 0 {
+	switch err := checkSpace(file.root.Name(), d.layout.size-file.size); {
+	case err != nil:
+		r.postpone(d, err)
+	case d.next == 0:
+		r.sendOp(d.sender, d.key, crypto.TransferAccept)
 		r.write(d, d.firstPart)
-	} else {
+	default:
+		r.sendOp(d.sender, d.key, crypto.TransferAccept)
 		r.progress(d)
 	}
 	d.firstPart = nil
@@ -317,10 +335,9 @@ func (r *receiver) progress(d *download) {
 // handleCancel ends a transfer that its sender has cancelled.
 func (r *receiver) handleCancel(k key) {
 	if d := r.active[k]; d != nil {
-		r.abandon(d, ErrCancelled, outcome{reported: true})
+		r.abandon(d, d.reason.explain(ErrCancelled), outcome{reported: true})
 	} else if o, _ := r.history.get(k); o.postponed != nil {
-		o.postponed.discard()
-		r.history.set(k, outcome{reported: true})
+		r.withdraw(k, o.postponed)
 	}
 }
 
@@ -335,6 +352,7 @@ func (r *receiver) expire() {
 
 // fail ends a transfer for good, and tells its sender.
 func (r *receiver) fail(d *download, why error) {
+	r.sendReason(d, why)
 	o := outcome{reported: d.maySeemSent(), stored: d.stored != nil}
 	if o.reported {
 		r.link.SendDiscarded(d.sender, d.key.id)

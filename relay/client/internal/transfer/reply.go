@@ -28,6 +28,13 @@ type reply struct {
 	retries int
 }
 
+// sendReason tells a sender why its transfer is about to be cancelled, if that is its concern.
+func (r *receiver) sendReason(d *download, why error) {
+	if reason := reasonOf(why); reason != 0 {
+		r.sendReply(reply{to: d.sender, control: reason.control(d.key.id)})
+	}
+}
+
 // sendOp sends an accept or a cancel.
 func (r *receiver) sendOp(to Peer, k key, op crypto.TransferOp) {
 	r.sendReply(reply{to: to, control: crypto.TransferControl{Transfer: k.id, Op: op}})

@@ -3,7 +3,6 @@ package transfer
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"sync"
 	"time"
@@ -50,7 +49,7 @@ func (s *sender) send(ctx context.Context, to crypto.PublicKey, f Source, maySto
 		u.deposit = new(deposit)
 	}
 	if err := u.hash(ctx); err != nil {
-		return false, fmt.Errorf("client: reading the file: %w", err)
+		return false, err
 	}
 	k := key{to, f.Transfer}
 	if !s.register(k, u.feedback) {
@@ -68,16 +67,19 @@ func (s *sender) send(ctx context.Context, to crypto.PublicKey, f Source, maySto
 	// A receiver that has postponed a stored file keeps its parts until it is told otherwise.
 	receiverKnows := !mayStore && (errors.Is(err, ErrRefused) || errors.Is(err, ErrCancelled))
 	if s.life.Err() == nil && !receiverKnows {
-		s.sendCancel(k)
+		s.sendCancel(k, u.unreadable)
 	}
 	return false, err
 }
 
 // sendCancel tells the receiver that a transfer is over. It waits up to a second for the relay
 // to get the message, since the program may exit next.
-func (s *sender) sendCancel(k key) {
+func (s *sender) sendCancel(k key, unreadable bool) {
 	ctx, stop := context.WithTimeout(s.life, time.Second)
 	defer stop()
+	if unreadable {
+		_, _ = s.link.SendControl(ctx, Peer{Key: k.peer}, reasonChanged.control(k.id).Content())
+	}
 	control := crypto.TransferControl{Transfer: k.id, Op: crypto.TransferCancel}
 	sent, err := s.link.SendControl(ctx, Peer{Key: k.peer}, control.Content())
 	if err != nil {

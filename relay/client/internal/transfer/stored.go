@@ -1,8 +1,6 @@
 package transfer
 
 import (
-	"errors"
-	"fmt"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -26,6 +24,7 @@ type storedFile struct {
 	early     []earlyPart // parts that came before the policy's decision
 	skippedIn Session     // the session in which such parts were skipped instead, or nil
 	begun     bool        // a part after the first has come
+	whole     bool        // the last part has come, and was stored
 
 	ahead  skippedParts // parts that were skipped because an earlier one was missing
 	gapEnd int64        // index of the first of them after the latest gap
@@ -89,7 +88,7 @@ func (d *download) maySeemSent() bool {
 // handleStoredPart handles a part after the first.
 func (r *receiver) handleStoredPart(d *download, m *Message, p *crypto.TransferPart) {
 	s := d.stored
-	s.begun = true
+	s.begun, s.whole = true, s.whole || p.Last && m.isStored()
 	switch {
 	case m.Session == s.skippedIn:
 		m.skip()
@@ -130,22 +129,6 @@ func (r *receiver) catchUp(d *download) {
 
 // refetch ends a session, so that the next login brings the parts that it has skipped.
 func (r *receiver) refetch(s Session) { r.background.Go(func() { _ = s.Close() }) }
-
-// postpone ends a transfer for a temporary reason. If the file may have been left at the relay, it
-// stays there, and what has been written of it is kept.
-func (r *receiver) postpone(d *download, why error) {
-	if d.stored == nil {
-		r.fail(d, why)
-		return
-	}
-	d.file.close()
-	r.deactivate(d, outcome{postponed: new(skippedParts)})
-	r.sendOp(d.sender, d.key, crypto.TransferCancel)
-	if !errors.Is(why, ErrLater) {
-		why = fmt.Errorf("%w: %w", ErrLater, why)
-	}
-	r.policy.Event(Event{Offer: d.describe(), Err: why})
-}
 
 // release acknowledges a part that has been dealt with, or skips it if its file was postponed.
 func (r *receiver) release(k key, m *Message) {

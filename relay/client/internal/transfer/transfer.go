@@ -27,6 +27,11 @@ var (
 	ErrTooMany   = errors.New("client: too many file transfers are in progress; try again later")
 	ErrDuplicate = errors.New("client: a transfer with this id is under way")
 	ErrLater     = errors.New("client: left for later")
+
+	ErrDiskFull   = errors.New("client: the recipient's disk is full")
+	ErrUnwritable = errors.New("client: the recipient cannot write to its directory for files")
+	ErrLimit      = errors.New("client: the file exceeds the size limits for saving")
+	ErrChanged    = errors.New("client: the file was changed or became unreadable while it was being sent")
 )
 
 var (
@@ -166,6 +171,8 @@ func (m *Manager) Take(msg *Message, content crypto.Content) error {
 	k := key{msg.Header.Sender, control.Transfer}
 	if f := m.out.lookup(k); f != nil {
 		f.update(&control)
+	} else if control.Op == crypto.TransferHave {
+		m.takeReason(key{k.peer, inverted(k.id)}, reason(control.Have))
 	}
 	if control.Op != crypto.TransferCancel {
 		msg.ack()
@@ -175,6 +182,19 @@ func (m *Manager) Take(msg *Message, content crypto.Content) error {
 		m.in.handleCancel(k)
 		msg.ack() // only now, or an exit could leave those parts at the relay
 	})
+}
+
+// takeReason notes why the peer is about to cancel a transfer, if there is one with this key.
+func (m *Manager) takeReason(k key, why reason) {
+	if f := m.out.lookup(k); f != nil {
+		f.setReason(why)
+	} else if why == reasonChanged {
+		_ = m.in.jobs.tryPost(0, func() { // the cancel works without it
+			if d := m.in.active[k]; d != nil {
+				d.reason = why
+			}
+		})
+	}
 }
 
 // Cancel refuses an incoming transfer or offer, asynchronously.

@@ -1,10 +1,12 @@
 package transfer
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"slices"
 	"sync"
@@ -49,6 +51,10 @@ type upload struct {
 	feedback *feedback
 	deposit  *deposit // nil if the file is not to be left at the relay
 
+	// The receiver would notice a change only at the end, when the sender may have left.
+	checksums  []uint32 // of the parts, from when sum was computed
+	unreadable bool     // the upload has failed because of its source
+
 	next       int64 // index of the part to send next
 	repeatable int64 // index of the last part that was sent with a repeatable ID
 	shown      int64 // parts reported to Source.Progress
@@ -57,8 +63,9 @@ type upload struct {
 	waiters    sync.WaitGroup  // goroutines that seal parts and wait for their receipts
 	queued     <-chan struct{} // closed when the latest part has been queued or has failed
 
-	pause  <-chan time.Time // not nil while waiting after a refusal
-	pauses int
+	pause   <-chan time.Time // not nil while waiting after a refusal
+	pauses  int
+	refusal error // the latest result, if that was a temporary refusal
 
 	reminders int
 	unsure    bool          // a reply may have been lost
@@ -75,14 +82,31 @@ type partResult struct {
 	err     error
 }
 
-// hash computes the SHA-256 of the source.
+// hash computes the SHA-256 of the source, and the checksums of its parts.
 func (u *upload) hash(ctx context.Context) error {
-	h := sha256.New()
-	if err := copyBytes(ctx, h, io.NewSectionReader(u.source.Content, 0, u.source.Size), u.source.Size); err != nil {
-		return err
+	h, buf := sha256.New(), make([]byte, min(u.source.Size, crypto.MaxPartSize))
+	for index := range u.layout.parts() {
+		data := buf[:u.layout.length(index)]
+		if err := cmp.Or(ctx.Err(), u.read(data, index)); err != nil {
+			return err
+		}
+		h.Write(data)
+		u.checksums = append(u.checksums, crc32.ChecksumIEEE(data))
 	}
 	h.Sum(u.sum[:0])
 	return nil
+}
+
+// read fills data with a part of the source.
+func (u *upload) read(data []byte, index int64) error {
+	switch n, err := u.source.Content.ReadAt(data, u.layout.offset(index)); {
+	case n == len(data): // EOF may come with the last bytes
+		return nil
+	case errors.Is(err, io.EOF):
+		return fmt.Errorf("%w: it is shorter than %d bytes: %w", ErrChanged, u.source.Size, io.ErrUnexpectedEOF)
+	default:
+		return fmt.Errorf("client: reading the file: %w", err)
+	}
 }
 
 // run sends parts until the receiver has them all, or the relay has stored them all.
@@ -148,17 +172,33 @@ func (u *upload) run(ctx context.Context) error {
 				u.next = at.have + 1
 			}
 		case <-stalled.C:
-			err = ErrStalled
+			err = u.withRefusal(ErrStalled)
 		case <-ctx.Done():
-			err = ctx.Err()
+			err = u.withRefusal(ctx.Err())
 		case <-u.life.Done():
-			err = ErrStopped
+			err = u.withRefusal(ErrStopped)
 		}
 		if err != nil {
 			return err
 		}
 	}
 }
+
+// withRefusal adds to err what the upload was waiting for, if that was the relay.
+func (u *upload) withRefusal(err error) error {
+	if u.refusal == nil {
+		return err
+	}
+	return &WaitError{err, u.refusal}
+}
+
+// A WaitError means that an upload has ended while it was waiting to retry a part that the relay refused.
+type WaitError struct{ Err, Refusal error }
+
+func (e *WaitError) Error() string {
+	return fmt.Sprintf("%v; the transfer was held up by: %v", e.Err, e.Refusal)
+}
+func (e *WaitError) Unwrap() []error { return []error{e.Err, e.Refusal} }
 
 // showProgress reports that a number of parts have arrived.
 func (u *upload) showProgress(parts int64) {
@@ -209,6 +249,9 @@ func (u *upload) sendNext(ctx context.Context) error {
 // handleResult returns an error if the result of a part ends the transfer. After a temporary
 // refusal it starts a pause.
 func (u *upload) handleResult(r partResult) error {
+	if u.refusal = nil; isTemporary(r.refusal) {
+		u.refusal = r.err
+	}
 	switch d := u.deposit; {
 	case r.err == nil:
 		if r.index == 0 && d == nil {
@@ -283,12 +326,10 @@ func (u *upload) readPart(index int64) (crypto.Content, error) {
 	}
 	head, length := len(content.Data), u.layout.length(index)
 	content.Data = append(content.Data, make([]byte, length)...)
-	switch n, err := u.source.Content.ReadAt(content.Data[head:], u.layout.offset(index)); {
-	case n == length: // EOF may come with the last bytes
-		return content, nil
-	case errors.Is(err, io.EOF):
-		return crypto.Content{}, fmt.Errorf("client: reading the file: %w", io.ErrUnexpectedEOF)
-	default:
-		return crypto.Content{}, fmt.Errorf("client: reading the file: %w", err)
+	err = u.read(content.Data[head:], index)
+	if err == nil && crc32.ChecksumIEEE(content.Data[head:]) != u.checksums[index] {
+		err = ErrChanged
 	}
+	u.unreadable = err != nil
+	return content, err
 }
