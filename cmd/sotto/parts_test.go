@@ -112,12 +112,13 @@ func TestReceiveRefuses(t *testing.T) {
 	bob, to := person(t)
 	path, data := large(t, 5<<20)
 	for _, limit := range []string{"--max-file=4M", "--max-file=0", "--max-dir=4M"} {
+		flag, _, _ := strings.Cut(limit, "=")
 		dir := filepath.Join(t.TempDir(), "none")
 		recv := start(t, "recv", "--follow", "--relay", r.url, "--identity", bob, "--dir", dir, limit)
 		got := sotto(t, "send", "--relay", r.url, to, path)
 		assert.Equal(t, exitFailed, got.code)
-		assert.Contains(t, got.errOut, "film.mp4 was not accepted by "+to[:8])
-		recv.wants(&recv.errOut, `"film.mp4", of 5.0 MiB was refused: it is larger than --max-file, or `+dir)
+		assert.Contains(t, got.errOut, "film.mp4 was not accepted by "+to[:8]+": it exceeds the recipient's --max-file or --max-dir")
+		recv.wants(&recv.errOut, `"film.mp4", of 5.0 MiB was refused: .* larger than `+flag)
 		assert.Zero(t, recv.end())
 		assert.NoDirExists(t, filepath.Join(dir, "film.mp4"))
 		found, err := filepath.Glob(filepath.Join(dir, ".*"))
@@ -131,7 +132,7 @@ func TestReceiveRefuses(t *testing.T) {
 	for _, limit := range []string{"--max-file=1K", "--max-dir=1K"} {
 		got := sotto(t, "recv", "--relay", r.url, "--identity", bob, "--dir", t.TempDir(), limit, idle)
 		assert.Equal(t, exitFailed, got.code)
-		assert.Contains(t, got.errOut, `"small", cannot be saved, and stays at the relay: it is larger than --max-file, or `)
+		assert.Regexp(t, `"small", cannot be saved, and stays at the relay: .* larger than `+strings.TrimSuffix(limit, "=1K"), got.errOut)
 	}
 	got := sotto(t, "recv", "--relay", r.url, "--identity", bob, "--dir", t.TempDir(), "--max-file=2K", idle)
 	assert.Zero(t, got.code, got.errOut)

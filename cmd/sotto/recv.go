@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 	"unicode/utf8"
@@ -34,7 +35,7 @@ func (p *program) recvCommand() *cli.Command {
 			"the exit code is 1 unless --follow is given. --discard deletes such mail instead.",
 		Flags: append(p.clientFlags(),
 			p.boolFlag("follow", "keep receiving and reconnecting until interrupted, or until another recv takes over"),
-			p.boolFlag("discard", "delete mail that cannot be saved or read, and abandoned transfers, from the relay"),
+			p.boolFlag("discard", "delete mail that cannot be saved or read from the relay, and incomplete files from --dir"),
 			p.stringFlag("dir", "", "save files in `DIR`, created when needed (default: sotto/files in the user's configuration directory)"),
 			p.stringFlag("max-file", "1G", "maximum `SIZE` of a file, such as 500K or 20MB; 0 refuses files"),
 			p.stringFlag("max-dir", "8G", "refuse files if --dir would exceed this `SIZE`"),
@@ -51,6 +52,9 @@ func (p *program) recvCommand() *cli.Command {
 	}
 }
 
+// Parallel sends interleave their parts, so recv allows more transfers than a default inbox holds.
+const maxTransfers, maxTransfersPerSender = 64, 16
+
 // A collection is what recv was asked for.
 type collection struct {
 	*account
@@ -61,10 +65,12 @@ type collection struct {
 	idle, timeout   time.Duration
 	json            bool
 
-	large      arrivals
-	left       leftovers
-	handled    atomic.Uint64             // letters
-	introduced map[crypto.PublicKey]bool // senders whose full address was shown
+	large   arrivals
+	left    leftovers
+	handled atomic.Uint64 // letters
+
+	introducing sync.Mutex                // letters and large files are shown by different goroutines
+	introduced  map[crypto.PublicKey]bool // senders whose full address was shown
 }
 
 func (p *program) parseRecv(cmd *cli.Command) (*collection, error) {
@@ -101,19 +107,24 @@ func (r *collection) run(ctx context.Context) error {
 		return err
 	}
 	r.large.shown = progress{p: r.p, json: r.json}
-	// Parallel sends interleave their parts, so allow more transfers than a default inbox holds.
 	r.receiver = &receiver{
-		files:      &client.FilePolicy{Accept: r.accept, Event: r.part, PerSender: 16, Transfers: 64},
+		files:      &client.FilePolicy{Accept: r.accept, Event: r.part, PerSender: maxTransfersPerSender, Transfers: maxTransfers, DiscardUnsaved: r.discard},
 		unreadable: r.reportUnreadable, discardUnreadable: r.discard,
 	}
 	if r.follow {
 		err := r.patiently(ctx, r.each)
+		if r.link.status().logins > 0 {
+			r.settlePartials()
+		}
 		if unfinished := r.unfinished(); unfinished != nil {
 			r.p.complain("%v", unfinished)
 		}
 		return cmp.Or(err, r.large.written)
 	}
 	err := r.briefly(ctx, r.timeout, false, r.drain)
+	if err == nil {
+		r.settlePartials()
+	}
 	return cmp.Or(err, r.large.written, r.unfinished())
 }
 
@@ -145,7 +156,7 @@ func (r *collection) drain(ctx context.Context, c *client.Client) error {
 		stop()
 	}()
 	err := r.awaitIdle(ctx, c)
-	if err == nil && r.discard && r.large.cancelAbandoned(c) {
+	if err == nil && r.discard && r.large.cancelOpen(c) { // their senders have fallen silent
 		err = r.awaitIdle(ctx, c)
 	}
 	stop()
@@ -173,23 +184,28 @@ func (r *collection) take(l *client.Letter) (err error) {
 	}
 	switch {
 	case err != nil && r.discard:
-		r.p.complain("a file from %v, %q, was discarded: %v", l.From, l.Name, err)
+		cause, _ := r.whyUnsaved(err)
+		r.p.complain("a file from %v, %q, was discarded: %s", l.From, l.Name, cause)
 		return client.ErrDiscarded
 	case err != nil:
-		r.reportSkipped(l.From, l.Name, err)
+		r.reportSkipped(keyOfMail(l.From, l.ID), l.Name, err)
 		return client.ErrLater
 	}
-	r.introduce(l.From)
+	if r.p.terminal && !r.json {
+		r.introduce(l.From)
+	}
 	if err := r.show(l, path); err != nil || r.p.outFile == nil {
 		return err
 	}
 	return syncFile(r.p.outFile)
 }
 
-// introduce shows a sender's full address once on a terminal, for replying or blocking.
+// introduce shows a sender's full address once, for replying or blocking.
 func (r *collection) introduce(from crypto.PublicKey) {
 	const remembered = 1024
-	if !r.p.terminal || r.json || r.introduced[from] {
+	r.introducing.Lock()
+	defer r.introducing.Unlock()
+	if r.introduced[from] {
 		return
 	}
 	if r.introduced == nil || len(r.introduced) == remembered {

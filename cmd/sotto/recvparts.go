@@ -5,8 +5,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -32,6 +30,9 @@ type transfer struct {
 	id   [16]byte
 }
 
+// pattern matches the name of the hidden file in which the client collects the transfer.
+func (t transfer) pattern() string { return fmt.Sprintf(".sotto-%v-%x.part", t.from, t.id) }
+
 // A download is the state of an accepted transfer.
 type download struct {
 	start   time.Time
@@ -42,18 +43,15 @@ type download struct {
 // isAbandoned reports whether nothing but the old offer has arrived.
 func (d *download) isAbandoned() bool { return d.resumed && d.events == 1 }
 
-// A declinedError is the reason why an offer was not accepted.
-type declinedError struct{ error }
-
 // accept implements client.FilePolicy.Accept.
 func (r *collection) accept(ctx context.Context, o client.FileOffer) (string, error) {
 	switch err := r.checkRoom(ctx, o); {
 	case err != nil && o.Stored && !r.discard:
-		return "", errors.Join(client.ErrLater, declinedError{err})
+		return "", errors.Join(client.ErrLater, err)
 	case err != nil:
-		return "", declinedError{err}
+		return "", err
 	}
-	d := &download{start: time.Now(), resumed: o.Stored && hasPartial(r.dir, o.Transfer)}
+	d := &download{start: time.Now(), resumed: o.Stored && len(r.partials(transfer{o.From, o.Transfer}.pattern())) > 0}
 	a := &r.large
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -66,12 +64,6 @@ func (r *collection) accept(ctx context.Context, o client.FileOffer) (string, er
 	a.open[transfer{o.From, o.Transfer}] = d
 	a.events.Add(1)
 	return r.dir, nil
-}
-
-// hasPartial reports whether dir has the hidden file in which the client collects a transfer.
-func hasPartial(dir string, id [16]byte) bool {
-	found, _ := fs.Glob(os.DirFS(dir), fmt.Sprintf(".*%x*", id))
-	return len(found) > 0
 }
 
 // part takes note of a step of a file.
@@ -96,45 +88,45 @@ func (a *arrivals) take(r *collection, e client.FileEvent) error {
 	}
 	delete(a.open, k)
 	r.p.clear()
-	declined, isDeclined := errors.AsType[declinedError](e.Err)
-	switch later := errors.Is(e.Err, client.ErrLater); {
-	case isDeclined && later:
-		r.left.addUnsaved(r.link.status().logins)
-		r.p.complain("a file from %v, %q, of %s was refused: %v. It stays at the relay unless its sender withdraws it; %s", e.From, e.Name, inUnits(e.Size), declined, discardRemedy)
+	if e.Err != nil {
+		a.reportFailure(r, e)
 		return nil
-	case later && errors.Is(e.Err, client.ErrFileRoom):
-		r.reportSkipped(e.From, e.Name, errors.New("too many transfers are in progress, so run sotto recv again"))
-		return nil
-	case later:
-		r.reportSkipped(e.From, e.Name, e.Err)
-		return nil
-	case isDeclined && e.Stored:
-		r.p.complain("a file from %v, %q, was discarded: %v", e.From, e.Name, declined)
-		return nil
-	case isDeclined && !errors.As(declined.error, new(*fs.PathError)):
-		r.p.complain("a file from %v, %q, of %s was refused: %v", e.From, e.Name, inUnits(e.Size), declined)
-		return nil
-	case errors.Is(e.Err, client.ErrFileRefused):
-		r.p.complain("an incomplete file from %v, %q, was discarded", e.From, e.Name)
-		return nil
-	case errors.Is(e.Err, client.ErrFileCancelled):
-		r.p.complain("a file from %v, %q, was withdrawn by its sender", e.From, e.Name)
-		return nil
-	case errors.Is(e.Err, client.ErrFileRoom):
-		r.p.complain("a file from %v, %q, of %s was refused: too many transfers are in progress; ask the sender to try again later", e.From, e.Name, inUnits(e.Size))
-		return nil
-	case e.Err != nil:
-		a.failed++
-		r.p.complain("a file from %v, %q, has failed: %v", e.From, e.Name, e.Err)
-		return nil
-	case r.json:
+	}
+	if r.json {
 		return writeJSON(r.p.stdout, &record{
 			From: e.From.String(), ID: hex.EncodeToString(e.Transfer[:]), Type: "file",
 			Protection: client.ProtectionSealed.String(), Name: e.Name, Path: e.Path, Bytes: int(e.Size),
 		})
 	}
+	r.introduce(e.From)
 	_, err := fmt.Fprintf(r.p.stdout, "%.8v (%s): file of %d bytes, saved as %s\n", e.From, e.From.Fingerprint(), e.Size, printable(e.Path))
 	return err
+}
+
+// reportFailure says why a transfer has ended without a file, and what has become of it.
+func (a *arrivals) reportFailure(r *collection, e client.FileEvent) {
+	if errors.Is(e.Err, client.ErrLater) {
+		r.reportSkipped(keyOfMail(e.From, e.Transfer), e.Name, e.Err)
+		return
+	}
+	r.removePartials(r.partials(transfer{e.From, e.Transfer}.pattern())) // of an earlier run
+	file := fmt.Sprintf("a file from %v, %q,", e.From, e.Name)
+	cause, isOurs := r.whyUnsaved(e.Err)
+	switch cancelled := errors.Is(e.Err, client.ErrFileCancelled); {
+	case isOurs && e.Stored && !cancelled && r.discard:
+		r.p.complain("%s was discarded: %s", file, cause)
+	case errors.Is(e.Err, client.ErrFileLimit), errors.Is(e.Err, client.ErrFileRoom):
+		r.p.complain("%s of %s was refused: %s, and ask the sender to send it again", file, inUnits(e.Size), cause)
+	case errors.Is(e.Err, client.ErrFileRefused):
+		r.p.complain("an incomplete file from %v, %q, was discarded", e.From, e.Name)
+	case errors.Is(e.Err, client.ErrFileChanged):
+		r.p.complain("%s was withdrawn by its sender, where it changed or became unreadable during the transfer", file)
+	case cancelled && !isOurs:
+		r.p.complain("%s was withdrawn by its sender", file)
+	default:
+		a.failed++
+		r.p.complain("%s of %s has failed, and nothing of it is kept: %s", file, inUnits(e.Size), cause)
+	}
 }
 
 // expectsParts reports whether a transfer is worth waiting for.
@@ -149,15 +141,12 @@ func (a *arrivals) expectsParts() bool {
 	return false
 }
 
-// cancelAbandoned cancels the abandoned transfers, and reports whether there were any.
-func (a *arrivals) cancelAbandoned(c *client.Client) (found bool) {
+// cancelOpen cancels the transfers that are under way, and reports whether there were any.
+func (a *arrivals) cancelOpen(c *client.Client) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for k, d := range a.open {
-		if d.isAbandoned() {
-			c.CancelFile(k.from, k.id)
-			found = true
-		}
+	for k := range a.open {
+		c.CancelFile(k.from, k.id)
 	}
-	return found
+	return len(a.open) > 0
 }

@@ -22,11 +22,14 @@ type mailKey struct {
 
 func keyOfMail(peer crypto.PublicKey, id [16]byte) mailKey { return mailKey{peer, [4]byte(id[:])} }
 
+// maxCounted limits each of the counts of leftovers.
+const maxCounted = 1 << 16
+
 // leftovers counts the mail that recv could not take. It is safe for concurrent use.
 type leftovers struct {
 	mu         sync.Mutex
 	login      int // the counts restart at each login, which delivers the same mail again
-	unsaved    int
+	unsaved    map[mailKey]bool
 	unreadable map[mailKey]bool
 
 	named []crypto.PublicKey // senders of unreadable mail that were reported recently
@@ -36,19 +39,19 @@ type leftovers struct {
 // restartAt clears the counts of an earlier login. The caller holds mu.
 func (l *leftovers) restartAt(login int) {
 	if login != l.login || l.unreadable == nil {
-		l.login, l.unsaved, l.unreadable = login, 0, make(map[mailKey]bool)
+		l.login, l.unsaved, l.unreadable = login, make(map[mailKey]bool), make(map[mailKey]bool)
 	}
 }
 
-func (l *leftovers) addUnsaved(login int) {
+func (l *leftovers) addUnsaved(login int, key mailKey) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.restartAt(login)
-	l.unsaved++
+	if l.restartAt(login); len(l.unsaved) < maxCounted {
+		l.unsaved[key] = true
+	}
 }
 
 func (l *leftovers) addUnreadable(login int, key mailKey) {
-	const maxCounted = 1 << 16
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.restartAt(login); len(l.unreadable) < maxCounted {
@@ -56,11 +59,12 @@ func (l *leftovers) addUnreadable(login int, key mailKey) {
 	}
 }
 
-// opened stops counting mail that its sender has sealed again.
+// opened stops counting mail that has come again, or that its sender has withdrawn.
 func (l *leftovers) opened(key mailKey) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.unreadable, key)
+	delete(l.unsaved, key)
 }
 
 // shouldName limits complaints to one per sender and three in all, each minute.
@@ -82,8 +86,8 @@ func (l *leftovers) summary() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var parts []string
-	if l.unsaved > 0 {
-		parts = append(parts, fmt.Sprintf("%d of the files could not be saved", l.unsaved))
+	if len(l.unsaved) > 0 {
+		parts = append(parts, fmt.Sprintf("%d of the files could not be saved", len(l.unsaved)))
 	}
 	if len(l.unreadable) > 0 {
 		parts = append(parts, fmt.Sprintf("%d of the messages could not be read", len(l.unreadable)))
@@ -110,7 +114,8 @@ func (r *collection) reportUnreadable(from crypto.PublicKey, why *client.Unreada
 }
 
 // reportSkipped reports a file that stays at the relay.
-func (r *collection) reportSkipped(from crypto.PublicKey, name string, why error) {
-	r.left.addUnsaved(r.link.status().logins)
-	r.p.complain("a file from %v, %q, cannot be saved, and stays at the relay: %v; %s", from, name, why, discardRemedy)
+func (r *collection) reportSkipped(key mailKey, name string, why error) {
+	r.left.addUnsaved(r.link.status().logins, key)
+	cause, _ := r.whyUnsaved(why)
+	r.p.complain("a file from %v, %q, cannot be saved, and stays at the relay: %s, and run sotto recv again; %s", key.peer, name, cause, discardRemedy)
 }

@@ -27,19 +27,58 @@ func (r *collection) findDir() error {
 	return nil
 }
 
+// maxDirFiles is how many files --dir may hold.
+const maxDirFiles = 10_000
+
+// A limitError names the limit that a file exceeds, and the remedy.
+type limitError string
+
+func (e limitError) Error() string { return string(e) }
+func (limitError) Unwrap() error   { return client.ErrFileLimit }
+
 // checkRoom returns nil if a file is within the limits and the directory is ready for it.
 func (r *collection) checkRoom(ctx context.Context, o client.FileOffer) error {
-	err := client.ErrFileLimit
-	if r.maxFile > 0 && r.maxDir > 0 && o.Size <= r.maxFile {
-		if err := makeDir(r.dir); err != nil {
-			return err
-		}
-		_, err = client.SaveTo(r.dir, client.SaveLimits{Size: r.maxFile, Total: r.maxDir})(ctx, o)
+	overMaxDir := limitError(fmt.Sprintf("%s would be larger than --max-dir (%s); move files away or raise that limit", r.dir, inUnits(r.maxDir)))
+	switch {
+	case r.maxFile == 0 || o.Size > r.maxFile:
+		return limitError(fmt.Sprintf("it is larger than --max-file (%s); raise that limit", inUnits(r.maxFile)))
+	case r.maxDir == 0:
+		return overMaxDir
 	}
-	if errors.Is(err, client.ErrFileLimit) {
-		return fmt.Errorf("it is larger than --max-file, or %s would be larger than --max-dir; raise the limit to receive it", r.dir)
+	if err := makeDir(r.dir); err != nil {
+		return err
 	}
-	return err
+	_, err := client.SaveTo(r.dir, client.SaveLimits{Size: r.maxFile, Total: r.maxDir, Files: maxDirFiles})(ctx, o)
+	if !errors.Is(err, client.ErrFileLimit) {
+		return err
+	}
+	if entries, _ := os.ReadDir(r.dir); len(entries) >= maxDirFiles {
+		return limitError(fmt.Sprintf("%s has reached the limit of %d files; move some away or choose another --dir", r.dir, maxDirFiles))
+	}
+	return overMaxDir
+}
+
+// whyUnsaved returns the cause of err with its remedy, and whether it lies on this side.
+func (r *collection) whyUnsaved(err error) (cause string, isOurs bool) {
+	var (
+		limit limitError
+		path  *fs.PathError
+		link  *os.LinkError
+	)
+	const unwritable = "cannot write to %s: %v; correct that or choose another --dir"
+	switch {
+	case errors.As(err, &limit):
+		return limit.Error(), true
+	case errors.Is(err, client.ErrFileDiskFull), atomicfile.IsDiskFull(err):
+		return fmt.Sprintf("no space left on the disk of %s; free some space there", r.dir), true
+	case errors.As(err, &path):
+		return fmt.Sprintf(unwritable, r.dir, path.Err), true
+	case errors.As(err, &link):
+		return fmt.Sprintf(unwritable, r.dir, link.Err), true
+	case errors.Is(err, client.ErrFileRoom):
+		return fmt.Sprintf("too many transfers are in progress (at most %d, and %d of one sender); wait for them to end", maxTransfers, maxTransfersPerSender), true
+	}
+	return err.Error(), false
 }
 
 // save writes a file that came in, if it is within the limits, and returns where.
@@ -60,7 +99,7 @@ func saveNew(dir, name string, data []byte) (string, error) {
 		return "", err
 	}
 	defer root.Close()
-	f, err := os.CreateTemp(dir, ".sotto-*.part")
+	f, err := os.CreateTemp(dir, anyPartial)
 	if err != nil {
 		return "", err
 	}

@@ -61,7 +61,7 @@ func (s *shipment) load(ctx context.Context) (items []item, _ error) {
 	for _, path := range s.files {
 		it, err := s.loadFile(ctx, argumentPath(path))
 		if err != nil {
-			return items, fmt.Errorf("cannot send: %w; arguments after TO are files, and text goes after -m", err)
+			return items, fmt.Errorf("cannot send: %w", err)
 		}
 		it.kind, it.name = "file", cmp.Or(s.name, it.name)
 		items = append(items, it)
@@ -82,7 +82,7 @@ func (s *shipment) loadFile(ctx context.Context, path string) (item, error) {
 	info, err := os.Stat(path)
 	switch {
 	case err != nil:
-		return item{}, err
+		return item{}, fmt.Errorf("%w; arguments after TO are files, and text goes after -m", err)
 	case info.IsDir():
 		name := folderName(path)
 		return spool(ctx, name+".tar", func(w io.Writer) error { return s.p.writeTar(w, path, name) })

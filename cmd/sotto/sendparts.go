@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"time"
 
@@ -36,7 +37,10 @@ func (s *shipment) sendParts(ctx context.Context, c *client.Client, it item) err
 	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
 	err = s.transmit(context.WithoutCancel(ctx), c, it, f, id)
 	if errors.Is(err, client.ErrClosed) {
-		return fmt.Errorf("%w; repeat the command to resume the transfer", s.explainParts(ctx, it, ctx.Err()))
+		if !errors.As(err, new(*client.RefusedError)) { // which says what it was waiting for
+			err = ctx.Err()
+		}
+		return fmt.Errorf("%w; repeat the command to resume the transfer", s.explainParts(ctx, it, err))
 	}
 	finished()
 	return s.explainParts(ctx, it, err)
@@ -46,7 +50,7 @@ func (s *shipment) sendParts(ctx context.Context, c *client.Client, it item) err
 func (s *shipment) transmit(ctx context.Context, c *client.Client, it item, f *os.File, id [16]byte) (err error) {
 	offerTime := s.timeout
 	if sealed := it.size + it.size/25; s.quota > 0 && sealed > s.quota {
-		s.p.complain("%s (%s, plus padding) exceeds the relay's quota of %s per sender, so the recipient must be online (sotto recv --follow)",
+		s.p.complain("%s (%s, plus padding) exceeds the relay's quota of %s per sender (its limit brep-inbox-sender-bytes), so the recipient must be online (sotto recv --follow)",
 			it.name, inUnits(it.size), inUnits(s.quota))
 	} else if s.until != client.Read {
 		offerTime += storeDelay
@@ -85,11 +89,36 @@ func (s *shipment) explainParts(ctx context.Context, it item, err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, client.ErrFileRefused), errors.Is(err, client.ErrFileCancelled):
-		return fmt.Errorf("%s was not accepted by %.8v; ask the recipient to check --max-file and --max-dir", it.name, s.to)
+		return fmt.Errorf("%s was not accepted by %.8v: %s", it.name, s.to, whyRefused(err))
+	case errors.Is(err, client.ErrFileChanged):
+		return fmt.Errorf("%s changed while it was being sent, so the transfer was cancelled; send it again when nothing writes to it, or send a copy", it.name)
+	case errors.As(err, new(*fs.PathError)):
+		return fmt.Errorf("the transfer of %s was cancelled: %w; send it again when it can be read", it.name, err)
+	case errors.As(err, new(*client.RefusedError)):
+		return fmt.Errorf("%s: %w", it.name, s.explain(ctx, explainDelivery(err)))
 	case timedOut(ctx) && s.link.status().lost == nil:
 		return fmt.Errorf("%s makes no progress: the recipient must be online (sotto recv --follow) if the relay cannot store the file, if either runs an older version, or with --until read", it.name)
 	}
 	return fmt.Errorf("%s: %w", it.name, s.explain(ctx, explainDelivery(err)))
+}
+
+// whyRefused returns the reason that a recipient has given for ending a transfer, with its remedy.
+func whyRefused(err error) string {
+	switch {
+	case errors.Is(err, client.ErrFileDiskFull):
+		return "the recipient's disk is full; send it again when they have freed some space"
+	case errors.Is(err, client.ErrFileUnwritable):
+		return "the recipient cannot write to their directory; send it again when they have corrected that or chosen another --dir"
+	case errors.Is(err, client.ErrFileLimit):
+		return "it exceeds the recipient's --max-file or --max-dir; send it again when they have raised the limit"
+	case errors.Is(err, client.ErrFileRoom):
+		return "the recipient has too many transfers in progress; send it again later"
+	case errors.Is(err, client.ErrFileDamaged):
+		return "what arrived does not match the file's checksum; send it again"
+	case errors.Is(err, client.ErrFileStalled):
+		return "the recipient has given up waiting for the rest; send it again"
+	}
+	return "the recipient has declined it, or runs an older version that gives no reason; ask them what their program reports"
 }
 
 // A watchedFile tells that it is read: a large one is, for its sum, before anything

@@ -3,12 +3,15 @@ package main
 import (
 	"archive/tar"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
+
+	"github.com/sotto-relay/sotto/internal/atomicfile"
 )
 
 // spool collects what write produces in a temporary file, because a transfer begins with the size
@@ -16,12 +19,12 @@ import (
 func spool(ctx context.Context, name string, write func(io.Writer) error) (item, error) {
 	f, err := os.CreateTemp("", "sotto-send-")
 	if err != nil {
-		return item{}, fmt.Errorf("%w; set TMPDIR to a writable directory", err)
+		return item{}, spoolError(name, err)
 	}
 	_ = os.Remove(f.Name()) // where open files can be removed, a crash then leaves no plaintext behind
 	it := item{name: name, spool: f}
 	done := make(chan error, 1)
-	go func() { done <- write(f) }()
+	go func() { done <- write(spoolWriter{f, name}) }()
 	select {
 	case err = <-done:
 	case <-ctx.Done():
@@ -32,9 +35,31 @@ func spool(ctx context.Context, name string, write func(io.Writer) error) (item,
 	}
 	if err != nil {
 		removeSpools(it)
-		return item{}, fmt.Errorf("collecting %s in the temporary directory (TMPDIR): %w", name, err)
+		return item{}, err
 	}
 	return it, nil
+}
+
+// A spoolWriter explains the errors of the temporary file, so that they differ from those of the source.
+type spoolWriter struct {
+	file *os.File
+	name string
+}
+
+func (w spoolWriter) Write(b []byte) (int, error) {
+	n, err := w.file.Write(b)
+	if err != nil {
+		err = spoolError(w.name, err)
+	}
+	return n, err
+}
+
+func spoolError(name string, err error) error {
+	remedy := "set TMPDIR to a writable directory"
+	if atomicfile.IsDiskFull(err) {
+		remedy = "free some space there, or set TMPDIR to a directory on a larger disk"
+	}
+	return fmt.Errorf("%s is first collected in the temporary directory, which failed: %w; %s", name, err, remedy)
 }
 
 func removeSpools(items ...item) {
@@ -73,18 +98,15 @@ func (p *program) writeTar(w io.Writer, dir, top string) error {
 	}
 	archive := tar.NewWriter(w)
 	err = filepath.Walk(dir, func(file string, info fs.FileInfo, err error) error {
-		if err != nil {
-			return err
+		if err == nil {
+			rel, _ := filepath.Rel(dir, file) // file is within dir
+			err = p.addToTar(archive, file, path.Join(top, filepath.ToSlash(rel)), info)
 		}
-		if info.Mode().Type()&^(fs.ModeDir|fs.ModeSymlink) != 0 {
-			p.complain("%s is left out: it is not a file, folder or link", file)
+		if errors.Is(err, fs.ErrNotExist) && file != dir {
+			p.complain("%s is left out: it was removed while the folder was being read", file)
 			return nil
 		}
-		rel, err := filepath.Rel(dir, file)
-		if err != nil {
-			return err
-		}
-		return addToTar(archive, file, path.Join(top, filepath.ToSlash(rel)), info)
+		return err
 	})
 	if err != nil {
 		return err
@@ -92,21 +114,49 @@ func (p *program) writeTar(w io.Writer, dir, top string) error {
 	return archive.Close()
 }
 
-func addToTar(archive *tar.Writer, file, name string, info fs.FileInfo) (err error) {
+// addToTar writes nothing if the file does not exist.
+func (p *program) addToTar(archive *tar.Writer, file, name string, info fs.FileInfo) (err error) {
 	h := &tar.Header{Name: name, Mode: int64(info.Mode().Perm()), ModTime: info.ModTime()}
-	switch {
-	case info.IsDir():
+	switch info.Mode().Type() {
+	case 0:
+		return p.addRegular(archive, file, h)
+	case fs.ModeDir:
 		h.Typeflag, h.Name = tar.TypeDir, name+"/"
-	case info.Mode().IsRegular():
-		h.Typeflag, h.Size = tar.TypeReg, info.Size()
-	default:
+	case fs.ModeSymlink:
 		h.Typeflag = tar.TypeSymlink
 		if h.Linkname, err = os.Readlink(file); err != nil {
 			return err
 		}
+	default:
+		p.complain("%s is left out: it is not a file, folder or link", file)
+		return nil
 	}
-	if err := archive.WriteHeader(h); err != nil || h.Typeflag != tar.TypeReg {
+	return archive.WriteHeader(h)
+}
+
+// addRegular archives as much of a file as it has when it is opened, since the size comes first.
+func (p *program) addRegular(archive *tar.Writer, file string, h *tar.Header) error {
+	f, err := os.Open(file)
+	if err != nil {
 		return err
 	}
-	return copyFile(archive, file)
+	defer f.Close()
+	before, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	h.Typeflag, h.Size = tar.TypeReg, before.Size()
+	if err := archive.WriteHeader(h); err != nil {
+		return err
+	}
+	switch _, err := io.CopyN(archive, f, h.Size); {
+	case errors.Is(err, io.EOF):
+		return fmt.Errorf("%s shrank while it was being read; send the folder again", file)
+	case err != nil:
+		return err
+	}
+	if after, err := f.Stat(); err == nil && (after.Size() != h.Size || !after.ModTime().Equal(before.ModTime())) {
+		p.complain("%s changed while it was being read; the archive has its first %d bytes", file, h.Size)
+	}
+	return nil
 }

@@ -53,8 +53,8 @@ func (p *person) run(args ...string) []byte {
 }
 
 // follow receives until the test ends. It returns a function that reads the next line of output.
-func (p *person) follow(at *process) (next func() string) {
-	recv := p.command("recv", "--follow", "--dir", "files", "--relay", at.url())
+func (p *person) follow(at *process, flags ...string) (next func() string) {
+	recv := p.command(append([]string{"recv", "--follow", "--dir", "files", "--relay", at.url()}, flags...)...)
 	stdout, err := recv.StdoutPipe()
 	require.NoError(p.t, err)
 	require.NoError(p.t, recv.Start())
@@ -157,4 +157,19 @@ func (v versions) sendFiles(t *testing.T) {
 		require.NoError(t, err)
 		require.True(t, bytes.Equal(content, saved))
 	}
+}
+
+// The reason for a refusal does not disturb a released sender.
+func TestReleasedSenderIsRefused(t *testing.T) {
+	compat.Each(t, compat.Commits, func(t *testing.T, released string) {
+		relay, alice, bob := serve(t), newPerson(t, released), newPerson(t, program(t))
+		bob.follow(relay, "--max-file=1K")
+		alice.run("send", "--relay", relay.url(), "--until", "read", "-m", "hello", bob.address)
+		require.NoError(t, os.WriteFile(filepath.Join(alice.home, "large"), make([]byte, 4_300_000), 0o600))
+		send := alice.command("send", "--relay", relay.url(), bob.address, "large")
+		send.Stderr = nil
+		out, err := send.CombinedOutput()
+		require.Error(t, err)
+		require.Regexp(t, `^sotto: large was not accepted .*\n$`, string(out))
+	})
 }

@@ -1,0 +1,79 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/internal/race"
+	"github.com/sotto-relay/sotto/relay/relaytest"
+)
+
+// smallDisk returns a directory on a file system of 6 MiB.
+func smallDisk(t *testing.T) string {
+	if race.Enabled {
+		t.Skip("too slow with the race detector")
+	}
+	dir := t.TempDir()
+	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=6m"); err != nil {
+		t.Skipf("needs the right to mount a tmpfs: %v", err)
+	}
+	t.Cleanup(func() { assert.NoError(t, syscall.Unmount(dir, syscall.MNT_DETACH)) })
+	return dir
+}
+
+func TestDiskFillsDuringTransfer(t *testing.T) {
+	dir := smallDisk(t)
+	simulate(t, func(t *testing.T, ann, bob *user) {
+		bob.dir = dir
+		bob.net.Set(relaytest.Faults{Bandwidth: 1 << 20}, relaytest.Faults{Bandwidth: 1 << 20})
+		path, data := large(t, 5<<20)
+		other := filepath.Join(dir, "other")
+		fill := func() {
+			time.Sleep(time.Second)
+			require.NoError(t, os.WriteFile(other, data[:3<<20], 0o600))
+		}
+
+		recv, send := bob.start("", "recv", "--idle=10s"), ann.start("", "send", bob.address, path)
+		fill()
+		assert.Contains(t, send.exits(exitFailed).errOut, "the recipient's disk is full")
+		got := recv.exits(exitFailed).errOut
+		assert.Contains(t, got, "no space left on the disk of "+dir)
+		assert.NotContains(t, got, "relay")
+		assert.Equal(t, []string{"other"}, bob.files())
+
+		for _, discard := range []bool{true, false} { // now the sender has left
+			require.NoError(t, os.Remove(other))
+			ann.succeeds("send", bob.address, path)
+			recv = bob.start("", "recv")
+			fill()
+			assert.Contains(t, recv.exits(exitFailed).errOut, "stays at the relay: no space left")
+			if discard {
+				bob.succeeds("recv", "--discard")
+				assert.Equal(t, []string{"other"}, bob.files())
+				assert.Equal(t, result{}, bob.succeeds("recv"))
+			}
+		}
+		bob.start("", "recv", "--follow")
+		time.Sleep(20 * time.Second)
+		require.NoError(t, os.Remove(other))
+		time.Sleep(20 * time.Second)
+		assert.Equal(t, []string{"film.mp4"}, bob.files())
+		bob.has("film.mp4", data)
+	})
+}
+
+func TestFullTemporaryDirectory(t *testing.T) {
+	home(t)
+	path, _ := large(t, 7<<20)
+	_, to := person(t)
+	t.Setenv("TMPDIR", smallDisk(t))
+	got := sotto(t, "send", to, filepath.Dir(path))
+	assert.Equal(t, exitFailed, got.code)
+	assert.Regexp(t, "no space left on device; free some space there, or set TMPDIR to a directory on a larger disk\n$", got.errOut)
+}
