@@ -1,11 +1,13 @@
 // Files of any size that come in. Nothing is asked for, and nothing written, before the
 // application has accepted the name and the size.
 
+import { sha256 } from '@noble/hashes/sha2.js';
 import { type Bytes, hex } from './bytes.js';
 import { encodeControl, type FileControl, type FileHeader, type FilePart, Layout } from './crypto/filepart.js';
 import type { Key } from './crypto/identity.js';
 import { asError, SottoError } from './errors.js';
 import { localName } from './filename.js';
+import { inverted, Reason, reasonControl, reasonOfWriteError, withReason } from './filereason.js';
 import { HeldParts } from './heldparts.js';
 import type { Delivery } from './inbox.js';
 import type { SendPart } from './sending.js';
@@ -92,6 +94,7 @@ interface Incoming {
   due: boolean; // the sender is to be told what has come
   telling: boolean;
   cancelled: boolean;
+  reason?: number; // that the sender has given for a cancel to come
 }
 
 export class FileReceiver {
@@ -166,14 +169,14 @@ export class FileReceiver {
     const { from } = transfer;
     const header = p.header!;
     for (const [other, t] of this.incoming) {
-      if (Date.now() - t.touched >= idleTime) this.end(other, t, new SottoError('timeout', 'the transfer has stalled; send the file again while both sides are online'), 'postpone');
+      if (Date.now() - t.touched >= idleTime) this.end(other, t, new SottoError('timeout', 'the transfer has stalled; send the file again while both sides are online'), 'postpone', Reason.stalled);
     }
     const layout = new Layout(header.size, p.data.length);
     transfer.crowdedOut = storable && !this.hasRoom(from);
     if (!this.hasRoom(from) || !layout.fits(p)) {
       if (!layout.fits(p)) void transfer.held.release('discard');
       this.remember(key, transfer);
-      return void this.say(transfer, 'cancel');
+      return this.cancel(transfer, layout.fits(p) ? Reason.tooMany : Reason.damaged);
     }
     const offer = { from, transfer: hex(p.transfer), name: localName(header.name), size: header.size };
     const t: Incoming = {
@@ -192,9 +195,11 @@ export class FileReceiver {
     let decision: Decision;
     try {
       decision = await this.accept(t.offer);
-      t.hash = (await import('@noble/hashes/sha2.js')).sha256.create();
-    } catch {
-      decision = 'later'; // a failure is no reason to destroy the file
+      t.hash = sha256.create();
+    } catch (err) {
+      if (t.cancelled) return;
+      const error = new SottoError('cancelled', `the file was refused for now, because acceptFile failed: ${asError(err).message}`);
+      return this.end(key, t, error, 'postpone', reasonOfWriteError(err)); // a failure is no reason to destroy the file
     }
     if (t.cancelled) {
       if (decision && typeof decision === 'object') await decision.abort(new SottoError('cancelled', 'the transfer has ended')).catch(() => undefined);
@@ -212,7 +217,7 @@ export class FileReceiver {
   /** The sender of a part 0 that is known wants to know how far the file has come. */
   private offeredAgain(key: string, t: Incoming, p: FilePart): void {
     if (JSON.stringify(p.header) !== JSON.stringify(t.header) || p.data.length !== t.layout.first) {
-      return this.end(key, t, damaged());
+      return this.end(key, t, damaged(), 'discard', Reason.damaged);
     }
     if (t.began === undefined) return; // whoever decides has not yet
     void this.say(t.transfer, 'accept');
@@ -220,7 +225,7 @@ export class FileReceiver {
   }
 
   private async follow(key: string, t: Incoming, p: FilePart, left: boolean): Promise<void> {
-    if (!t.layout.fits(p)) return this.end(key, t, damaged());
+    if (!t.layout.fits(p)) return this.end(key, t, damaged(), 'discard', Reason.damaged);
     if (t.storable) await t.deciding;
     if (t.began === undefined) {
       if (t.storable) miss(t.transfer, p);
@@ -245,7 +250,7 @@ export class FileReceiver {
       t.pieces?.push(data.slice());
       await t.writer?.write(data);
     } catch (err) {
-      return this.end(key, t, asError(err), 'postpone');
+      return this.end(key, t, asError(err), 'postpone', reasonOfWriteError(err));
     }
     if (t.cancelled) return;
     t.next++;
@@ -259,11 +264,11 @@ export class FileReceiver {
   }
 
   private async finish(key: string, t: Incoming): Promise<void> {
-    if (hex(t.hash!.digest()) !== t.header.sha256) return this.end(key, t, damaged());
+    if (hex(t.hash!.digest()) !== t.header.sha256) return this.end(key, t, damaged(), 'discard', Reason.damaged);
     try {
       await t.writer?.close();
     } catch (err) {
-      return this.end(key, t, asError(err), 'postpone');
+      return this.end(key, t, asError(err), 'postpone', reasonOfWriteError(err));
     }
     this.incoming.delete(key);
     t.transfer.last = t.layout.parts - 1;
@@ -275,11 +280,17 @@ export class FileReceiver {
     this.useRoom();
   }
 
+  /** Takes a position, which may be the reason why its sender is about to cancel a transfer. */
+  hearReason(from: Key, id: Bytes, reason: number): void {
+    const t = this.incoming.get(from + hex(inverted(id)));
+    if (t !== undefined && reason === Reason.changed) t.reason = reason;
+  }
+
   /** Takes a sender's word that a transfer is over. */
   cancelled(from: Key, transfer: Bytes): void {
     const key = from + hex(transfer);
     const t = this.incoming.get(key);
-    if (t !== undefined) this.stop(key, t, new SottoError('cancelled', 'the transfer was ended by the other side'));
+    if (t !== undefined) this.stop(key, t, new SottoError('cancelled', withReason('the transfer was ended by the other side', t.reason)));
     void this.ends.get(key)?.held.cancel();
     if (t !== undefined) this.useRoom();
   }
@@ -290,10 +301,17 @@ export class FileReceiver {
   }
 
   /** Fails a transfer and tells the sender. The parts of a postponed one stay at the relay. */
-  private end(key: string, t: Incoming, error: SottoError, parts: 'discard' | 'postpone' = 'discard'): void {
+  private end(key: string, t: Incoming, error: SottoError, parts: 'discard' | 'postpone' = 'discard', reason?: number): void {
     this.stop(key, t, error);
-    void this.say(t.transfer, 'cancel');
+    this.cancel(t.transfer, reason);
     if (parts === 'discard') void t.transfer.held.release('discard').then(() => this.useRoom());
+  }
+
+  private cancel(transfer: Transfer, reason: number | undefined): void {
+    if (reason !== undefined) {
+      this.send(transfer.from, encodeControl(reasonControl(transfer.id, reason)), {}, { reply: transfer.reply }).catch(() => undefined);
+    }
+    void this.say(transfer, 'cancel');
   }
 
   private stop(key: string, t: Incoming, error: SottoError): void {

@@ -1,12 +1,14 @@
 // Files of any size, on their way out (spec native.md, "Files").
 
+import { sha256 } from '@noble/hashes/sha2.js';
 import { type Bytes, hex, random } from './bytes.js';
 import { encodeControl, type FileControl } from './crypto/filepart.js';
 import type { Key } from './crypto/identity.js';
 import { asError, type SottoError } from './errors.js';
 import { wireName } from './filename.js';
+import { inverted, Reason, reasonControl } from './filereason.js';
 import { untilAborted } from './outbox.js';
-import { read, type Route, type SendFileOptions, Sending, type SendPart } from './sending.js';
+import { read, type Route, type SendFileOptions, Sending, type SendPart, UnreadableFile } from './sending.js';
 
 const rememberEnds = 1024;
 
@@ -37,6 +39,7 @@ export class FileSender {
       const e = asError(err);
       stop.abort(e);
       this.ended.set(key, 'failed');
+      if (e instanceof UnreadableFile) this.send(to, encodeControl(reasonControl(transfer, Reason.changed))).catch(() => undefined);
       // A receiver that has postponed the file must learn that the rest will not come.
       if (e.code === 'cancelled' ? sending.partlyStored : e.code !== 'closed') {
         this.send(to, encodeControl({ transfer, op: 'cancel' })).catch(() => undefined); // its patience will end
@@ -51,10 +54,12 @@ export class FileSender {
   /** Takes what a receiver says. */
   hear(from: Key, c: FileControl): void {
     this.running.get(from + hex(c.transfer))?.hear(c);
+    const explained = this.running.get(from + hex(inverted(c.transfer)));
+    if (explained !== undefined && c.op === 'have') explained.reason = c.have;
   }
 
   hasSent(to: Key, transfer: Bytes): boolean {
-    return this.running.has(to + hex(transfer)) || this.ended.has(to + hex(transfer));
+    return [transfer, inverted(transfer)].some((id) => this.running.has(to + hex(id))) || this.ended.has(to + hex(transfer));
   }
 
   /** Takes a receiver's notice that it has dropped a file, and returns whether the failure is reported already. */
@@ -74,7 +79,6 @@ export class FileSender {
 
 /** Computes the SHA-256 of a file piece by piece, which WebCrypto does not. */
 async function sha256Of(file: Blob, signal: AbortSignal): Promise<string> {
-  const { sha256 } = await import('@noble/hashes/sha2.js');
   const hash = sha256.create();
   for (let at = 0; at < file.size; at += 1 << 20) {
     signal.throwIfAborted();

@@ -5,6 +5,7 @@ import type { Content } from './crypto/content.js';
 import { encodePart, type FileControl, Layout } from './crypto/filepart.js';
 import type { Key } from './crypto/identity.js';
 import { asError, SottoError } from './errors.js';
+import { withReason } from './filereason.js';
 import { type Pending, reaches } from './outbox.js';
 import { sleep } from './pacer.js';
 import type { Handling, SendOptions } from './sender.js';
@@ -49,12 +50,26 @@ export interface Route {
   secondary: boolean;
 }
 
+/** The file that is being sent cannot be read. Platforms also report a change in this way. */
+export class UnreadableFile extends SottoError {
+  constructor(cause: unknown) {
+    const detail = cause instanceof Error ? cause.message : String(cause);
+    super('malformed', `the file was changed, moved or deleted since it was opened, or cannot be read (${detail}); open it again and send that`);
+  }
+}
+
 export async function read(file: Blob, from: number, to: number): Promise<Bytes> {
-  return new Uint8Array(await file.slice(from, to).arrayBuffer());
+  try {
+    return new Uint8Array(await file.slice(from, to).arrayBuffer());
+  } catch (err) {
+    throw new UnreadableFile(err);
+  }
 }
 
 /** One file on its way. */
 export class Sending {
+  /** Why the receiver is about to cancel the transfer. */
+  reason: number | undefined;
   private readonly layout: Layout;
   private accepted = false;
   private have = -1; // the latest part that the receiver has
@@ -96,7 +111,8 @@ export class Sending {
    */
   hear(c: FileControl): void {
     if (c.op === 'cancel') {
-      return this.end(new SottoError('cancelled', this.accepted ? 'the transfer was ended by the other side' : 'the file was refused'));
+      const what = this.accepted ? 'the transfer was ended by the other side' : 'the file was refused';
+      return this.end(new SottoError('cancelled', withReason(what, this.reason)));
     }
     if (c.op === 'accept') {
       const restarted = this.accepted && !this.probing;

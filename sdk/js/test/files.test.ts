@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import { createHash, randomBytes } from 'node:crypto';
+import { openAsBlob, truncateSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { after, before, mock, test } from 'node:test';
 import { setTimeout as wait } from 'node:timers/promises';
 import { hex, random, utf8 } from '../src/bytes.js';
@@ -7,7 +9,7 @@ import { decodeControl, decodePart, encodeControl, encodePart, type FilePart, La
 import { FileReceiver } from '../src/filereceive.js';
 import { FileSender } from '../src/filesend.js';
 import { type FileProgress, Identity } from '../src/index.js';
-import { closeClients, freePort, idleClient, newClient, type Relay, scratch, startRelay } from './relay.js';
+import { closeClients, freePort, GoClient, idleClient, newClient, type Relay, scratch, startRelay } from './relay.js';
 import { bytes } from './vectors.js';
 
 let relay: Relay;
@@ -70,7 +72,10 @@ function wire(accept: () => boolean | WritableStream<Uint8Array>, lose: (index: 
   );
   let turn = Promise.resolve();
   const sender: FileSender = new FileSender(async (_, c) => {
-    if (c.type === 5) return receiver.cancelled(alice, decodeControl(c.data).transfer);
+    if (c.type === 5) {
+      const control = decodeControl(c.data);
+      return control.op === 'have' ? receiver.hearReason(alice, control.transfer, control.have) : receiver.cancelled(alice, control.transfer);
+    }
     const p = decodePart(c.data);
     if (!lose(p.index)) queue.push((turn = turn.then(() => receiver.part(alice, p))));
   });
@@ -117,7 +122,7 @@ test('a stream gets the file in pieces, and is aborted when it is not as announc
   const receiver = new FileReceiver(async (_, c) => said.push(decodeControl(c.data).op), stream, () => undefined);
   await receiver.part(alice, { transfer, index: 0, last: true, header: { name: 'x', size: 1, sha256: '00'.repeat(32) }, data: utf8('x') });
   assert.equal(end, 'aborted');
-  assert.deepEqual(said, ['accept', 'cancel']);
+  assert.deepEqual(said, ['accept', 'have', 'cancel']); // the reason looks like a position
 });
 
 test('lies about a file end it', async () => {
@@ -150,10 +155,10 @@ test('offers are refused without being asked for, and beyond a number', async ()
   for (let i = 0; i < 6; i++) void receiver.part(alice, { transfer: random(16), index: 0, last: true, header, data: utf8('x') });
   await wait(50);
   assert.equal(asked, 4);
-  assert.deepEqual(said, ['cancel', 'cancel']);
+  assert.deepEqual(said, ['have', 'cancel', 'have', 'cancel']);
   void receiver.part('b'.repeat(64), { transfer: random(16), index: 0, last: true, header, data: utf8('') });
   await wait(20);
-  assert.deepEqual(said, ['cancel', 'cancel', 'cancel']); // its first part does not fit
+  assert.deepEqual(said, ['have', 'cancel', 'have', 'cancel', 'have', 'cancel']); // its first part does not fit
 });
 
 test('a transfer without progress for a day makes room', async () => {
@@ -238,4 +243,36 @@ test('a stream is aborted if the sender has cancelled while it was being chosen'
   }, () => undefined);
   await receiver.part(alice, { transfer, index: 0, last: true, header: { name: 'x', size: 1, sha256: '00'.repeat(32) }, data: utf8('x') });
   assert.ok(aborted);
+});
+
+const failing = (error: unknown) => () => new WritableStream<Uint8Array>({ write: () => Promise.reject(error) });
+const diskFull = new DOMException('no room', 'QuotaExceededError');
+
+test('a sender learns the kind of error with which the recipient failed to save', async () => {
+  for (const [acceptFile, message] of [
+    [failing(diskFull), /disk is full/], [failing(new Error('secret')), /cannot save it; [\w ]+$/], [() => Promise.reject(diskFull), /disk is full/],
+  ] as const) {
+    const [bob, sender] = [await newClient(relay, { acceptFile }), await newClient(relay, { secondary: true })];
+    const failed = new Promise<FileProgress>((resolve) => bob.on('file', (p) => p.error && resolve(p)));
+    await assert.rejects(sender.sendFile(bob.key, new Blob([new Uint8Array(maxPart)]), { name: 'x' }), { code: 'cancelled', message });
+    assert.match((await failed).error!.message, /no room|secret/);
+  }
+});
+
+test('the reasons are the same as in Go', async (t) => {
+  const [go, bob, path] = [new GoClient(relay), await newClient(relay, { acceptFile: failing(diskFull) }), join(scratch(), 'large')];
+  writeFileSync(path, new Uint8Array(4_300_000));
+  const { address: to } = JSON.parse(await go.run('id', '--json')) as { address: string };
+  await assert.rejects(go.start('send', bob.key, path), /the recipient's disk is full/);
+  const refusing = go.start('recv', '--follow', '--max-file=1K');
+  t.after(() => (refusing.child.kill('SIGINT'), refusing));
+  await assert.rejects(bob.sendFile(to, await openAsBlob(path), { name: 'x' }), /exceeds the recipient's size limits/);
+});
+
+test('a file that changes is named as the cause on both sides', async () => {
+  const path = join(scratch(), 'log');
+  writeFileSync(path, new Uint8Array(2 * maxPart));
+  const { sender, steps } = wire(() => (truncateSync(path), true));
+  await assert.rejects(sender.sendFile('bob', await openAsBlob(path), { name: 'x' }), /was changed, moved or deleted/);
+  assert.match(steps.at(-1)!.error!.message, /changed or became unreadable/);
 });
