@@ -57,6 +57,7 @@ export class App {
     const storage = new IndexedDBStorage();
     const app = new App(await AllowedRelays.load(url), storage, await loadOrCreateIdentity(storage));
     await app.book.load();
+    app.chat.restoreOffers();
     app.start();
     return app;
   }

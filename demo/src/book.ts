@@ -34,7 +34,7 @@ const mostContacts = 500;
 export class Book {
   private readonly contacts = new Map<Key, Contact>();
   private readonly talks = new Map<Key, Entry[]>();
-  /** What was received as a file, by the entry, until the page ends. */
+  /** The stored files, by the id of their entry. The browser keeps their content on disk. */
   readonly files = new Map<string, Blob>();
   /** The contacts whose stored records are in an unknown format. Those records are left unchanged. */
   readonly unreadable = new Set<Key>();
@@ -50,10 +50,22 @@ export class Book {
       const talk = await this.storage.get(this.place('talk', key));
       if (isContact(contact) && (talk === undefined || isTalk(talk))) {
         this.contacts.set(key, contact);
-        this.talks.set(key, (talk ?? []).map(interrupted));
+        await this.loadFiles(key, talk ?? []);
+        this.talks.set(key, (talk ?? []).map((e) => (this.files.has(e.id) ? e : interrupted(e))));
       } else {
         this.unreadable.add(key);
       }
+    }
+  }
+
+  /** Reads the files of a talk, and deletes those whose entry was not completed before the page ended. */
+  private async loadFiles(key: Key, talk: Entry[]): Promise<void> {
+    const prefix = this.place('file', '');
+    for (const [name, value] of await this.storage.list(`${prefix}${key}/`)) {
+      const id = name.slice(prefix.length);
+      if (!isStoredFile(value)) continue; // it may be from a newer version
+      if (talk.some((e) => e.id === id && (e.progress === 'done' || e.progress === 'offered'))) this.files.set(id, value.blob);
+      else await this.storage.delete(name);
     }
   }
 
@@ -90,8 +102,8 @@ export class Book {
   async remove(key: Key): Promise<void> {
     this.contacts.delete(key);
     this.talks.delete(key);
-    for (const id of this.files.keys()) if (id.startsWith(`${key}/`)) this.files.delete(id);
-    await this.storage.delete(this.place('contact', key));
+    const files = [...this.files.keys()].filter((id) => id.startsWith(`${key}/`));
+    await Promise.all([...files.map((id) => this.deleteFile(id)), this.storage.delete(this.place('contact', key))]);
     await this.storage.delete(this.place('talk', key));
     this.onChange(key);
   }
@@ -114,12 +126,26 @@ export class Book {
     } else {
       talk.push(e);
       const old = talk.splice(0, talk.length - mostEntries[c.known ? 'contact' : 'stranger']);
-      for (const { id } of old) this.files.delete(id);
       c.last = e.at;
       if (!e.mine) c.unread++;
-      await this.saveContact(c);
+      await Promise.all([this.saveContact(c), ...old.map(({ id }) => this.deleteFile(id))]);
     }
     await this.saveTalk(key);
+  }
+
+  /** Stores a file, and then its entry. Both survive a reload once it has resolved. */
+  async putFile(key: Key, e: Entry, blob: Blob): Promise<void> {
+    if (this.closed) throw new Error('another tab has taken over');
+    this.ensure(key);
+    const name = this.place('file', e.id);
+    await this.storage.set(name, { version: 1, blob });
+    const stored = await this.storage.get(name); // unlike blob, it takes no memory
+    this.files.set(e.id, isStoredFile(stored) ? stored.blob : blob);
+    await this.put(key, e);
+  }
+
+  async deleteFile(id: string): Promise<void> {
+    if (this.files.delete(id) && !this.closed) await this.storage.delete(this.place('file', id));
   }
 
   /** Changes an entry, if it is there. */
@@ -172,6 +198,11 @@ export class Book {
 function isContact(value: unknown): value is Contact {
   const c = value as Partial<Contact> | null;
   return typeof c?.key === 'string' && typeof c.name === 'string' && typeof c.last === 'number' && !('version' in c);
+}
+
+function isStoredFile(value: unknown): value is { blob: Blob } {
+  const file = value as { version?: unknown; blob?: unknown } | null | undefined;
+  return file?.version === 1 && file.blob instanceof Blob;
 }
 
 function isTalk(value: unknown): value is Entry[] {

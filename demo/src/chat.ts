@@ -15,6 +15,8 @@ const mostFromStrangers = 8;
 
 const signedNote = 'signed, not encrypted';
 
+const classicalNote = 'encrypted, but not post-quantum';
+
 /** Longer texts are cut. */
 const mostText = 20_000;
 
@@ -34,13 +36,14 @@ export class Chat {
     const entry: Entry = {
       id: idOf(m.from, m.id), mine: false, at: Date.now(), kind: 'text', text: '', progress: 'received',
       ...(!sealed && { note: `not sealed (${m.protection}): relays could read it` }),
+      ...(m.suite === 2 && { note: classicalNote }),
     };
     if (m.type === 'raw') {
       entry.text = `${m.bytes.length} bytes of binary data`;
     } else if (m.type === 'file') {
       Object.assign(entry, { kind: 'file', text: plainName(m.name!), size: m.bytes.length, progress: 'done' });
       if (!this.book.get(m.from)?.known) return this.holdFile(m, entry);
-      this.book.files.set(entry.id, new Blob([m.bytes]));
+      return this.book.putFile(m.from, entry, new Blob([m.bytes]));
     } else {
       const text = m.type === 'json' ? pretty(m.text) : m.text;
       Object.assign(entry, { kind: m.type, text: text.slice(0, mostText) });
@@ -49,14 +52,25 @@ export class Chat {
     await this.book.put(m.from, entry);
   }
 
-  /** Keeps a stranger's file that came in one message in memory, until the user accepts or refuses it. */
+  /** Stores a stranger's file that came in one message, until the user accepts or refuses it. */
   private async holdFile(m: Letter, entry: Entry): Promise<void> {
     if (!this.announceStranger(m.from)) return this.client().skip(m);
-    this.offers.set(entry.id, (accept) => {
-      if (accept) this.book.files.set(entry.id, new Blob([m.bytes]));
-      void this.book.change(m.from, entry.id, () => (accept ? { progress: 'done' } : { progress: 'failed', note: 'refused' }));
+    this.askAbout(m.from, entry.id);
+    await this.book.putFile(m.from, { ...entry, progress: 'offered' }, new Blob([m.bytes]));
+  }
+
+  /** Offers the files again that were held when the page ended. The book must be loaded. */
+  restoreOffers(): void {
+    for (const { key } of this.book.list()) {
+      for (const e of this.book.talk(key)) if (e.progress === 'offered') this.askAbout(key, e.id);
+    }
+  }
+
+  private askAbout(from: Key, id: string): void {
+    this.offers.set(id, (accept) => {
+      if (!accept) void this.book.deleteFile(id);
+      void this.book.change(from, id, () => (accept ? { progress: 'done' } : { progress: 'failed', note: 'refused' }));
     });
-    await this.book.put(m.from, { ...entry, progress: 'offered' });
   }
 
   /** Tells the user about a stranger's file, and returns whether there is room to offer it. */
@@ -99,8 +113,8 @@ export class Chat {
   private async deliver(to: Key, entry: Entry, body: Body, signed: boolean): Promise<void> {
     const local = entry.id;
     try {
-      const { id, status } = await this.client().send(to, body, { until: 'queued', protection: signed ? 'signed' : 'sealed' });
-      await this.book.change(to, local, () => ({ id, progress: status }));
+      const { id, status, suite } = await this.client().send(to, body, { until: 'queued', protection: signed ? 'signed' : 'sealed' });
+      await this.book.change(to, local, () => ({ id, progress: status, ...(suite === 2 && { note: classicalNote }) }));
       const early = this.early.get(id);
       if (early !== undefined) await this.receipt(early);
     } catch (err) {
@@ -123,7 +137,7 @@ export class Chat {
   private async warnIfLegacy(to: Key, id: string): Promise<void> {
     if (!(await this.client().isLegacy(to))) return;
     const note = 'the relay says that this contact uses MERK-BREP and cannot open it; if that is true, send it as “signed only”';
-    await this.book.change(to, id, (e) => ({ note: e.note ?? note }));
+    await this.book.change(to, id, (e) => ({ note: e.note === signedNote ? e.note : note }));
   }
 
   /** Marks a message as failed, and returns whether a conversation has it. */
@@ -159,7 +173,7 @@ export class Chat {
   }
 
   /** Asks the user about a file. */
-  async offered(o: FileOffer): Promise<boolean | 'later'> {
+  async offered(o: FileOffer): Promise<false | 'later' | WritableStream<Uint8Array>> {
     const entry: Entry = {
       id: idOf(o.from, o.transfer), mine: false, at: Date.now(), kind: 'file', text: plainName(o.name), size: o.size, done: 0, progress: 'offered',
     };
@@ -170,12 +184,25 @@ export class Chat {
     if (!this.book.get(o.from)?.known && !this.announceStranger(o.from)) return 'later';
     const answer = new Promise<boolean>((resolve) => this.offers.set(entry.id, resolve));
     await this.book.put(o.from, entry);
-    return answer;
+    return (await answer) && this.sink(o.from, entry);
+  }
+
+  /** Returns a stream that stores a file when it is closed. Only after that is the sender told that it has arrived. */
+  private sink(from: Key, entry: Entry): WritableStream<Uint8Array> {
+    const pieces: Blob[] = [];
+    return new WritableStream({
+      write: (chunk) => void pieces.push(new Blob([chunk.slice()])),
+      close: async () => {
+        if (!this.book.talk(from).some((e) => e.id === entry.id)) throw new Error('the conversation no longer has this file');
+        await this.book.putFile(from, { ...entry, done: entry.size!, progress: 'done' }, new Blob(pieces)).catch((err: unknown) => {
+          throw new Error(`the browser could not store it (${messageOf(err)}); free some space, for example by removing conversations`);
+        });
+      },
+    });
   }
 
   async file(p: FileProgress): Promise<void> {
     const id = idOf(p.from, p.transfer);
-    if (p.blob !== undefined && this.book.talk(p.from).some((e) => e.id === id)) this.book.files.set(id, p.blob);
     const ended = p.whole || p.error !== undefined;
     if (ended) this.offers.delete(id);
     await this.book.change(p.from, id, (e) => ({

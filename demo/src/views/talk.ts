@@ -227,7 +227,7 @@ class Row {
     if (e.mine && this.app.chat.isSending(e.id) && (e.progress === 'running' || e.progress === 'stored')) return [answer('Cancel', false, 'quiet')];
     if (e.mine || e.progress !== 'done') return [];
     const blob = this.app.book.files.get(e.id);
-    if (blob === undefined) return [h('span', { class: 'small muted' }, 'Not available. Files are kept only until the page is closed; ask the sender to send it again.')];
+    if (blob === undefined) return [h('span', { class: 'small muted' }, 'This file is not stored in this browser; ask the sender to send it again.')];
     const type = imageType(e.text);
     this.close();
     const url = (this.url = URL.createObjectURL(type === undefined ? blob : new Blob([blob], { type })));

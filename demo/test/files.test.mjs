@@ -1,0 +1,78 @@
+// Files that the demo has received survive a reload.
+
+import assert from 'node:assert/strict';
+import { existsSync, readFileSync } from 'node:fs';
+import { after, before, describe, test } from 'node:test';
+import { browser, buildSotto, launch, Person, Relay } from './kit.mjs';
+
+let chromium, relay, ann, ben;
+
+const content = (size) => Buffer.from(Array.from({ length: size }, (_, i) => i % 251));
+const pick = (name, buffer) => ann.page.setInputFiles('#pick', { name, mimeType: 'image/png', buffer });
+const click = (name) => ben.page.getByRole('button', { name, exact: true }).click();
+
+async function saved(name) {
+  const [download] = await Promise.all([ben.page.waitForEvent('download'), ben.page.getByRole('link', { name: `Save ${name}` }).click()]);
+  return readFileSync(await download.path());
+}
+
+function countStoredFiles() {
+  return new Promise((resolve) => indexedDB.open('sotto').addEventListener('success', ({ target }) => {
+    const count = target.result.transaction('values').objectStore('values').count(IDBKeyRange.bound('demo/file/', 'demo/file0'));
+    count.addEventListener('success', () => resolve(count.result));
+  }));
+}
+
+describe('received files', { skip: !existsSync(browser) }, () => {
+  before(async () => {
+    relay = new Relay(buildSotto());
+    [chromium] = await Promise.all([launch(), relay.start()]);
+    [ann, ben] = await Promise.all([Person.come(chromium, relay), Person.come(chromium, relay)]);
+    await ann.add(ben, 'Ben');
+    await ben.go(`chats/${ann.key}`);
+  });
+
+  after(async () => {
+    await chromium?.close();
+    await relay?.stop();
+  });
+
+  test('an accepted photo is there after a reload', async () => {
+    await pick('photo.png', content(700_000));
+    await click('Accept photo.png');
+    await ann.sees('photo.png', '✓✓');
+    await ben.page.reload();
+    assert.deepEqual(await saved('photo.png'), content(700_000));
+  });
+
+  test('the sender does not see "received" if the browser cannot store the file', async () => {
+    await ben.page.evaluate(() => {
+      const { put } = IDBObjectStore.prototype;
+      IDBObjectStore.prototype.put = function (value, name) {
+        if (name.startsWith('demo/file/')) throw new DOMException('the disk is full', 'QuotaExceededError');
+        return put.call(this, value, name);
+      };
+    });
+    await pick('lost.png', content(1000));
+    await click('Accept lost.png');
+    await ben.sees('lost.png', 'could not store it');
+    await ann.sees('lost.png', /failed|stored by the relay/);
+    await ben.page.reload();
+  });
+
+  test("a stranger's signed file can be accepted after a reload, and is deleted with the conversation", async () => {
+    await ann.page.getByLabel('signed only').check();
+    for (const name of ['signed.png', 'unwanted.png']) {
+      await pick(name, content(2000));
+      await ann.sees(name, '✓✓');
+    }
+    await ben.page.reload();
+    await click('Refuse unwanted.png');
+    await click('Accept signed.png');
+    assert.deepEqual(await saved('signed.png'), content(2000));
+    assert.equal(await ben.page.evaluate(countStoredFiles), 2);
+    await click('Block');
+    await ben.page.waitForURL(/#\/chats$/);
+    assert.equal(await ben.page.evaluate(countStoredFiles), 0);
+  });
+});
