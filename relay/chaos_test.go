@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/testrand"
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -36,9 +37,10 @@ func TestNothingLost(t *testing.T) {
 }
 
 func testNothingLost(t *testing.T, r *rand.Rand) {
+	rnd := testrand.New(t)
 	synctest.Test(t, func(t *testing.T) {
 		const senders, each = 3, 200
-		store := &lateStore{Store: memory(), late: func() { time.Sleep(rand.N(5 * time.Millisecond)) }}
+		store := &lateStore{Store: memory(), late: func() { time.Sleep(testrand.Duration(rnd, 5*time.Millisecond)) }}
 		b := newBench(t, &Server{Inbox: store, Limits: Limits{
 			OutboxMessages: 1 + r.IntN(10), FlushBytes: 1 + r.IntN(100), TakeoverBurst: 1000,
 		}}, words{settled: func(Receipt) {}})

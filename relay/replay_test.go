@@ -2,7 +2,6 @@ package relay
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -12,6 +11,7 @@ import (
 	"unsafe"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/testrand"
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/sotto-relay/sotto/transport/pipe"
 	"github.com/stretchr/testify/assert"
@@ -367,6 +367,7 @@ func TestReplayToUnproven(t *testing.T) {
 // Sessions that subscribe while publications are going on get each value either
 // retained or live: behind the retained one, all that came after it, in order.
 func TestSubscribeWhilePublishing(t *testing.T) {
+	rnd := testrand.New(t)
 	const publishers, each, subscribers, topics = 3, 300, 40, 4
 	b := newBench(t, &Server{Limits: Limits{OutboxMessages: 1 << 20, OutboxBytes: 1 << 30}}, talk{})
 	dial := func(name string) peer {
@@ -388,8 +389,8 @@ func TestSubscribeWhilePublishing(t *testing.T) {
 		publishing.Go(func() {
 			p := dial(fmt.Sprint("p", i))
 			for n := range each {
-				verb := []string{"keep", "tell"}[rand.IntN(2)]
-				p.say("%s t/%d %s %d", verb, rand.IntN(topics), verb, n)
+				verb := []string{"keep", "tell"}[rnd.IntN(2)]
+				p.say("%s t/%d %s %d", verb, rnd.IntN(topics), verb, n)
 				if n%10 == 0 {
 					time.Sleep(time.Millisecond)
 				}

@@ -2,7 +2,6 @@ package relay
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -12,6 +11,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/internal/testrand"
 )
 
 // TestRotateRace: two who move a name at once: one wins, the other is told who.
@@ -43,6 +44,7 @@ func TestRotateRace(t *testing.T) {
 // TestRotateJoins: while a group moves to and fro, who joins it by either name is in
 // it by either, and who leaves is not.
 func TestRotateJoins(t *testing.T) {
+	rnd := testrand.New(t)
 	b := newBench(t, &Server{}, rotary{})
 	for range 4 {
 		p := b.dial(0)
@@ -58,11 +60,11 @@ func TestRotateJoins(t *testing.T) {
 	for _, p := range ports[1:] {
 		joining.Go(func() {
 			for range 20000 {
-				if !assert.NoError(t, p.Join(names[rand.IntN(2)], nil)) || !assert.True(t, p.Member(names[rand.IntN(2)])) {
+				if !assert.NoError(t, p.Join(names[rnd.IntN(2)], nil)) || !assert.True(t, p.Member(names[rnd.IntN(2)])) {
 					return
 				}
-				p.Leave(names[rand.IntN(2)])
-				if !assert.False(t, p.Member(names[rand.IntN(2)])) {
+				p.Leave(names[rnd.IntN(2)])
+				if !assert.False(t, p.Member(names[rnd.IntN(2)])) {
 					return
 				}
 			}
@@ -85,6 +87,7 @@ func TestRotateJoins(t *testing.T) {
 // lead back, every member gets every publication once and in order, by whichever
 // name it came.
 func TestRotateTraffic(t *testing.T) {
+	rnd := testrand.New(t)
 	const (
 		messages = 300 // of each sender: all of them fit the outboxes
 		senders  = 3
@@ -128,8 +131,8 @@ func TestRotateTraffic(t *testing.T) {
 		p := b.dial(0)
 		sending.Go(func() {
 			for i := range messages {
-				family := int64(rand.IntN(2))
-				p.say("pub %s %d.%d", name(family, rand.Int64N(names[family].Load())), s, i)
+				family := int64(rnd.IntN(2))
+				p.say("pub %s %d.%d", name(family, rnd.Int64N(names[family].Load())), s, i)
 			}
 		})
 	}
@@ -137,7 +140,7 @@ func TestRotateTraffic(t *testing.T) {
 	moving.Go(func() { // one moves everybody on, or back, or is denied a ninth hop
 		for at := name(0, 0); !over.Load(); {
 			known := names[0].Load()
-			to := name(0, rand.Int64N(known+1))
+			to := name(0, rnd.Int64N(known+1))
 			ann.say("move %s %s", at, to)
 			if ann.hear() == "moved "+to {
 				at = to
@@ -160,7 +163,7 @@ func TestRotateTraffic(t *testing.T) {
 	cat := b.dial(0)
 	moving.Go(func() { // one joins and leaves, by names that are just moving
 		for !over.Load() {
-			at := name(0, max(0, names[0].Load()-1-rand.Int64N(3)))
+			at := name(0, max(0, names[0].Load()-1-rnd.Int64N(3)))
 			cat.say("room %s", at)
 			for strings.HasPrefix(cat.hear(), "#") {
 			}

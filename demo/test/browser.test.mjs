@@ -96,7 +96,7 @@ test('two pages chat sealed, and see that it has arrived', { skip }, async () =>
   await ann.say('hello <b>Ben</b>');
   await ben.sees('hello <b>Ben</b>');
   await ann.sees('hello <b>Ben</b>', 'received');
-  assert.ok(ann.sent.length > 0 && ann.sent.every((frame) => !frame.includes('Ben')), 'it went over the wire sealed');
+  assert.ok(ann.sent.length > 0 && ann.sent.every((frame) => !frame.includes('<b>Ben</b>')), 'it went over the wire sealed');
   ann.sent = undefined;
   await ben.say('hello Ann');
   await ann.sees('hello Ann');

@@ -128,7 +128,9 @@ test('rock, paper, scissors: cheats are found', async () => {
   }
 });
 
-test('pong: the ball stays in the field, and games end', () => {
+test('pong: the ball stays in the field, and games end', (t) => {
+  let serves = 0;
+  t.mock.method(Math, 'random', () => (serves++ * 0.618) % 1); // spreads the angles evenly
   const ends = new Set();
   for (let game = 0; game < 50; game++) {
     const s = pong.newState();

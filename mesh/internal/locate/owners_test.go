@@ -3,24 +3,25 @@ package locate
 import (
 	"bytes"
 	"crypto/sha256"
-	"math/rand/v2"
 	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/testrand"
 	"github.com/sotto-relay/sotto/mesh/internal/meshtest"
 )
 
 func TestOwners(t *testing.T) {
+	rnd := testrand.New(t)
 	for range 200 {
-		n := rand.IntN(40)
+		n := rnd.IntN(40)
 		keys := make([]crypto.PublicKey, n)
 		for i := range keys {
-			keys[i] = meshtest.Key(rand.Int())
+			keys[i] = meshtest.Key(rnd.Int())
 		}
-		client := meshtest.Key(rand.Int())
+		client := meshtest.Key(rnd.Int())
 		got := Owners(client, keys)
 		hash := func(k crypto.PublicKey) []byte {
 			h := sha256.Sum256(append(k[:], client[:]...))

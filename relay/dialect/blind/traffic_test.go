@@ -3,7 +3,6 @@ package blind
 import (
 	"encoding/json"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/sotto-relay/sotto/internal/testrand"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/dialect/blind/audit"
 )
@@ -22,6 +22,7 @@ import (
 // frame of the others once, in the order of each sender, by whichever name it was
 // sent; and the audit file has a line for each of these deliveries, and no other.
 func TestTraffic(t *testing.T) {
+	rnd := testrand.New(t)
 	const (
 		devices = 6 // that all send and subscribe
 		frames  = 200
@@ -50,7 +51,7 @@ func TestTraffic(t *testing.T) {
 		wg.Go(func() {
 			for n := range frames {
 				// The length says which frame it is, also in the log.
-				p.say(fmt.Sprintf("k%d %s.%s", rand.Int64N(names.Load()), p.name, strings.Repeat("n", n)))
+				p.say(fmt.Sprintf("k%d %s.%s", rnd.Int64N(names.Load()), p.name, strings.Repeat("n", n)))
 			}
 		})
 		wg.Go(func() {
@@ -66,7 +67,7 @@ func TestTraffic(t *testing.T) {
 	moving.Go(func() {
 		for at := "k0"; !over.Load(); {
 			known := names.Load()
-			to := fmt.Sprint("k", rand.Int64N(known+1))
+			to := fmt.Sprint("k", rnd.Int64N(known+1))
 			if to == at {
 				continue
 			}

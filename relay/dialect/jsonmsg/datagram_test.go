@@ -3,7 +3,6 @@ package jsonmsg
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"strings"
 	"sync"
 	"testing"
@@ -13,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/testrand"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/sotto-relay/sotto/transport/pipe"
@@ -164,8 +164,7 @@ func TestDatagramCredit(t *testing.T) {
 // than three times that, the first registered aside.
 func TestDatagramAmplification(t *testing.T) {
 	bubble(t, func(r *rig) { r.server.Limits = relay.MaxLimits() }, func(t *testing.T, r *rig) {
-		seed := rand.Uint64()
-		random := rand.New(rand.NewPCG(seed, 0))
+		random := testrand.New(t)
 		alice := r.as("alice")
 		r.as("taken")
 		for range 50 {
@@ -191,7 +190,7 @@ func TestDatagramAmplification(t *testing.T) {
 					}
 					out += len(answer)
 				}
-				require.LessOrEqual(t, out, 3*in, "seed %d", seed)
+				require.LessOrEqual(t, out, 3*in)
 				for ok := true; ok; _, ok = alice.next(time.Millisecond) {
 				}
 			}

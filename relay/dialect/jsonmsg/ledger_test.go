@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -17,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/testrand"
 	"github.com/sotto-relay/sotto/relay"
 )
 
@@ -48,8 +48,7 @@ func checkCounts(t *testing.T, l *ledger, r *rules) {
 // TestLedgerModel: random use, against what a list of names would say.
 func TestLedgerModel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		seed := rand.Uint64()
-		random := rand.New(rand.NewPCG(seed, 0))
+		random := testrand.New(t)
 		r := &rules{state: inbox.NewMemoryState(nil), max: 12, perSource: 5, ttl: 90 * time.Minute}
 		l := &ledger{bucket: "b"}
 		type use struct {
@@ -77,7 +76,7 @@ func TestLedgerModel(t *testing.T) {
 					require.ErrorIs(t, err, errBound)
 				case err != nil && !maybe:
 					require.ErrorIs(t, err, errStorageFull)
-					require.True(t, l.total >= r.max || l.counts[source] >= r.perSource, "seed %d", seed)
+					require.True(t, l.total >= r.max || l.counts[source] >= r.perSource)
 				}
 				if err == nil {
 					model[name] = use{key, time.Now()}

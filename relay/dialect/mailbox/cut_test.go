@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"runtime"
@@ -21,6 +20,7 @@ import (
 
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/race"
+	"github.com/sotto-relay/sotto/internal/testrand"
 	"github.com/sotto-relay/sotto/relay"
 )
 
@@ -92,6 +92,7 @@ func TestCutAnswer(t *testing.T) {
 
 // TestCutLongAnswer: likewise for one that is written in parts, at some n.
 func TestCutLongAnswer(t *testing.T) {
+	rnd := testrand.New(t)
 	bubble(t, nil, func(t *testing.T, r *rig) {
 		var want []string
 		for i := range 4 {
@@ -99,7 +100,7 @@ func TestCutLongAnswer(t *testing.T) {
 		}
 		r.mustStore(r.alice, r.bob.Public(), want...)
 		for range 40 {
-			n := rand.IntN(400_000)
+			n := rnd.IntN(400_000)
 			c := r.begin("GET", "/relay/fetch"+query(r.bob, time.Now())+"&lease=60")
 			c.read(n)
 			synctest.Wait()
@@ -237,7 +238,7 @@ func (r *rig) storeWhileFetching(senders, each int) {
 				}
 				if n%3 == 0 {
 					c := r.begin("GET", target())
-					c.read(rand.IntN(200))
+					c.read(n * 37 % 200)
 					_ = c.Close()
 					continue
 				}

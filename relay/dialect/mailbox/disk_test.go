@@ -2,7 +2,6 @@ package mailbox
 
 import (
 	"log/slog"
-	"math/rand/v2"
 	"net/http"
 	"testing"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/inbox/disk"
+	"github.com/sotto-relay/sotto/internal/testrand"
 	"github.com/sotto-relay/sotto/relay"
 )
 
@@ -27,6 +27,7 @@ func openDisk(t *testing.T, server *relay.Server, dir string) *disk.DB {
 // TestDisk: on a disk nothing is lost or doubled either, and what has been answered
 // is known after a restart.
 func TestDisk(t *testing.T) {
+	rnd := testrand.New(t)
 	dir := t.TempDir()
 	var db *disk.DB
 	r := newRig(t, func(r *rig) {
@@ -44,7 +45,7 @@ func TestDisk(t *testing.T) {
 	}
 	for range 20 {
 		c := r.begin("GET", next()+"&lease=60")
-		c.read(rand.IntN(500))
+		c.read(rnd.IntN(500))
 		_ = c.Close()
 		require.Eventually(t, func() bool { return len(r.pending(r.bob)) == 3 }, 10*time.Second, time.Millisecond)
 		require.Equal(t, want, r.pending(r.bob))

@@ -7,6 +7,7 @@ import { after, before, test } from 'node:test';
 import { setTimeout as wait } from 'node:timers/promises';
 import { Client, Identity, MemoryStorage } from '../src/index.js';
 import { freePort, type Relay, scratch, startRelay, WebSocket } from './relay.js';
+import { seeded } from './seeded.js';
 
 /** Passes connections on, and cuts them. */
 class Network {
@@ -69,11 +70,9 @@ after(async () => {
   await relay.stop();
 });
 
-test('nothing is lost and nothing comes twice, though connections are cut, and relay and clients restarted', { timeout: 240_000 }, async () => {
-  const seed = Date.now() % 1_000_000;
-  let state = seed;
-  const random = () => (state = (state * 16807) % 2147483647) / 2147483647;
-  console.log(`seed ${seed}`);
+test('nothing is lost and nothing comes twice, though connections are cut, and relay and clients restarted', { timeout: 240_000 }, async (t) => {
+  const below = seeded(t);
+  const random = () => below(2 ** 32) / 2 ** 32;
 
   const disks = [new Disk(), new Disk()];
   const identities = [await Identity.generate(), await Identity.generate()];

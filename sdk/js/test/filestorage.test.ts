@@ -12,6 +12,7 @@ import { FileStorage } from '../src/node/index.js';
 import { decodeRecord, encodeRecord, fileNameOf } from '../src/node/recordfile.js';
 import { collect } from './helpers.js';
 import { closeClients, idleClient, newClient, scratch, startRelay, until } from './relay.js';
+import { seeded } from './seeded.js';
 
 /** Runs code in another process, with `sdk`, `WebSocket` and an open `storage`, until it prints something. */
 async function inProcess(dir: string, code: string): Promise<{ child: ChildProcess; output: string }> {
@@ -129,10 +130,11 @@ test('a damaged or newer file is reported and left unchanged', async () => {
   }
 });
 
-test('no change to a file goes unnoticed', () => {
+test('no change to a file goes unnoticed', (t) => {
+  const below = seeded(t);
   const good = encodeRecord('name', '{"a":[1,"é"]}');
   for (let at = 0; at <= good.length; at++) {
-    for (const insert of ['', '\n', '"', '0', ' ', String.fromCharCode(Math.random() * 0x10000)]) {
+    for (const insert of ['', '\n', '"', '0', ' ', String.fromCharCode(below(0x10000))]) {
       for (const changed of [good.slice(0, at) + insert, good.slice(0, at) + insert + good.slice(at + 1)]) {
         if (changed !== good) assert.throws(() => decodeRecord(fileNameOf('name'), changed), SottoError, changed);
       }

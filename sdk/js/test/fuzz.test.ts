@@ -15,6 +15,7 @@ import { decodeServers } from '../src/wire/nodeinfo.js';
 import {
   decodeError, decodeGoAway, decodePublication, decodeReceipt, decodeSealed, encodePublication,
 } from '../src/wire/payload.js';
+import { seeded } from './seeded.js';
 
 const id = new Uint8Array(16).fill(7);
 const header = { name: 'a.txt', size: 5, sha256: '0a'.repeat(32) };
@@ -85,8 +86,8 @@ const decoders: Record<string, Decoder> = {
 };
 
 for (const [name, d] of Object.entries(decoders)) {
-  test(name, () => {
-    const random = (n: number) => Math.floor(Math.random() * n);
+  test(name, (t) => {
+    const random = seeded(t);
     let good = 0;
     for (let i = 0; i < (d.tries ?? 20_000); i++) {
       const seed = d.seeds[i % d.seeds.length]!;

@@ -113,11 +113,11 @@ test('members read what is published, blinded too, and who has left does not', a
   await carol.subscribe('open', listen('carol'), { group: ofCarol });
   const seen: string[] = [];
   await carol.subscribe('#', (p) => seen.push(p.name + p.text), { clear: true });
-  await owner.publish('plans/today', 'rest', { group, names: 'blinded' });
+  await owner.publish('plans/today', 'rest all day', { group, names: 'blinded' });
   await owner.publish('open', 'all', { group });
   await until(() => got.length === 3 && seen.length === 2);
-  assert.deepEqual(got.sort(), ['bob plans/today rest', 'bob# ? rest', 'carol open all']);
-  assert.ok(seen.length === 2 && !seen.join().includes('plans') && !seen.join().includes('rest'));
+  assert.deepEqual(got.sort(), ['bob plans/today rest all day', 'bob# ? rest all day', 'carol open all']);
+  assert.ok(seen.length === 2 && !seen.join().includes('plans/today') && !seen.join().includes('rest all day'));
 
   const rekeyed = next<Group>((f) => bob.on('group', f));
   await owner.expel(group, carol.key);

@@ -7,6 +7,7 @@ import {
   decodeError, decodeGoAway, decodePublication, decodeReceipt, decodeSealed, encodePublication,
 } from '../src/wire/payload.js';
 import { bytes, cases } from './vectors.js';
+import { seeded } from './seeded.js';
 
 const malformed = { code: 'malformed' };
 
@@ -26,11 +27,12 @@ test('frames decode as brep_frames.json says, and encode to the same bytes', () 
   }
 });
 
-test('what decodes encodes to the same bytes, whatever comes in', () => {
+test('what decodes encodes to the same bytes, whatever comes in', (t) => {
+  const below = seeded(t);
   const start = encodeFrame(newFrame(4, { flags: 5, payload: utf8('payload') }));
   for (let i = 0; i < 20_000; i++) {
-    const b = start.slice(0, i % 7 === 0 ? Math.floor(Math.random() * start.length) : start.length);
-    for (let n = i % 3; n >= 0; n--) b[Math.floor(Math.random() * b.length)] = Math.floor(Math.random() * 256);
+    const b = start.slice(0, i % 7 === 0 ? below(start.length) : start.length);
+    for (let n = i % 3; n >= 0; n--) b[below(b.length)] = below(256);
     let f;
     try {
       f = decodeFrame(b);

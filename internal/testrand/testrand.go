@@ -1,0 +1,40 @@
+// Package testrand gives tests random numbers that are the same in every run. Set the environment
+// variable TEST_SEED to a number to try others.
+package testrand
+
+import (
+	"cmp"
+	"math/rand/v2"
+	"os"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+)
+
+// New returns a generator that is safe for concurrent use, and logs its seed.
+func New(t testing.TB) *rand.Rand {
+	t.Helper()
+	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("TEST_SEED"), "1"), 10, 64)
+	if err != nil {
+		t.Fatalf("TEST_SEED must be a decimal number: %v", err)
+	}
+	t.Logf("TEST_SEED=%d", seed)
+	return rand.New(&lockedSource{source: rand.NewPCG(seed, 0)})
+}
+
+// Duration returns a duration in [0, limit).
+func Duration(r *rand.Rand, limit time.Duration) time.Duration {
+	return time.Duration(r.Int64N(int64(limit)))
+}
+
+type lockedSource struct {
+	mu     sync.Mutex
+	source rand.Source
+}
+
+func (s *lockedSource) Uint64() uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.source.Uint64()
+}
