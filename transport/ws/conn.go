@@ -108,6 +108,9 @@ func (c *conn) handleControl(opcode byte, payload []byte) error {
 
 func (c *conn) Write(k transport.Kind, msgs [][]byte) (int, error) {
 	n, err := c.Conn.Write(uint8(k), msgs)
+	if n > 0 && n == len(msgs) {
+		c.markStream()
+	}
 	if c.w.queue.due.Load() {
 		c.flushControls()
 	}
@@ -117,6 +120,9 @@ func (c *conn) Write(k transport.Kind, msgs [][]byte) (int, error) {
 // TryWrite is Write without the waiting. The write deadline does not matter to it.
 func (c *conn) TryWrite(k transport.Kind, msgs [][]byte) (int, error) {
 	n, err := c.Conn.TryWrite(uint8(k), msgs)
+	if n > 0 && n == len(msgs) {
+		c.markStream()
+	}
 	if c.w.queue.due.Load() {
 		c.flushControls()
 	}

@@ -2,6 +2,7 @@ package ws
 
 import (
 	"encoding/binary"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -13,11 +14,17 @@ import (
 // notWaiting is the value of heartbeat.silentSince while Read is not waiting for the peer.
 const notWaiting = -1
 
+// markInterval is the least time between the pings that data causes.
+const markInterval = 100 * time.Millisecond
+
 // A heartbeat tracks the signs of life of a peer. Times are relative to conn.start.
 type heartbeat struct {
 	silentSince atomic.Int64 // moved forward by the pauses between Reads
 	pings       atomic.Int64 // received
-	confirmed   atomic.Int64 // bytes that the peer has read, according to its pongs
+
+	mu       sync.Mutex
+	marks    deadline.Marks
+	nextMark time.Duration // the earliest time for another
 
 	silence time.Duration // before the current wait; owned by the reading goroutine
 
@@ -61,7 +68,7 @@ func (c *conn) checkAlive() {
 	}
 	if now >= h.nextPing {
 		h.nextPing = now + c.options.PingInterval
-		c.w.queue.addPing(c.pingPayload())
+		c.queuePing()
 		c.flushControls()
 	}
 	wait := min(h.nextPing-now, left)
@@ -72,31 +79,65 @@ func (c *conn) checkAlive() {
 	}
 }
 
-// idleTimeout returns how long the peer may be silent. Relays, and clients that ping regularly,
-// are heard even while our pings are queued behind data.
-func (c *conn) idleTimeout() time.Duration {
-	if isClient := c.w.masked; isClient || c.heartbeat.pings.Load() >= 2 {
-		return c.options.IdleTimeout
-	}
-	_, written := c.Progress()
-	return deadline.Stretch(c.options.IdleTimeout, written-c.heartbeat.confirmed.Load())
+// pingsItself reports whether the peer is heard even while our pings are queued behind data, as relays and
+// clients that ping regularly are.
+func (c *conn) pingsItself() bool {
+	isClient := c.w.masked
+	return isClient || c.heartbeat.pings.Load() >= 2
 }
 
-// pingPayload returns the number of bytes written, for the pong to confirm, or an empty payload
-// if there is nothing that needs confirming.
-func (c *conn) pingPayload() []byte {
-	if c.idleTimeout() == c.options.IdleTimeout {
-		return []byte{}
+// idleTimeout returns how long the peer may be silent.
+func (c *conn) idleTimeout() time.Duration {
+	if c.pingsItself() {
+		return c.options.IdleTimeout
 	}
+	h := &c.heartbeat
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	_, written := c.Progress()
-	return binary.BigEndian.AppendUint64(nil, uint64(written))
+	return deadline.Stretch(c.options.IdleTimeout, h.marks.Ahead(written))
+}
+
+// queuePing queues a ping with the number of bytes written, for the pong to confirm, or an empty one if
+// there is nothing that needs confirming.
+func (c *conn) queuePing() {
+	h := &c.heartbeat
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	payload := []byte{}
+	if _, written := c.Progress(); h.marks.Unconfirmed(written) >= deadline.MarkBytes {
+		payload = binary.BigEndian.AppendUint64(nil, uint64(written))
+	}
+	c.w.queue.addPing(payload)
+}
+
+// markStream queues a ping if much has been written since the last one. No message may be partly written,
+// or the ping would come later than its mark says.
+func (c *conn) markStream() {
+	if c.pingsItself() {
+		return
+	}
+	h := &c.heartbeat
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	_, written := c.Progress()
+	if !h.marks.Due(written) {
+		return
+	}
+	if now := time.Since(c.start); now >= h.nextMark {
+		h.nextMark = now + markInterval
+		h.marks.Add(written)
+		c.w.queue.addPing(binary.BigEndian.AppendUint64(nil, uint64(written)))
+	}
 }
 
 // handlePong records what a pong confirms. A false value gains the peer nothing.
 func (c *conn) handlePong(payload []byte) {
 	if _, written := c.Progress(); len(payload) == 8 {
 		if n := binary.BigEndian.Uint64(payload); n <= uint64(written) {
-			c.heartbeat.confirmed.Store(int64(n))
+			c.heartbeat.mu.Lock()
+			defer c.heartbeat.mu.Unlock()
+			c.heartbeat.marks.Confirm(int64(n))
 		}
 	}
 }

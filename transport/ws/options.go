@@ -44,7 +44,7 @@ type ConnOptions struct {
 	// IdleTimeout is how long Read may wait without receiving a byte before the connection
 	// is closed (75 s). Pings and pongs count. A client that sends no pings of its own, such
 	// as a browser, is silent while it downloads. So a server waits that long again for every
-	// 64 KiB not yet confirmed by a pong, up to 24 times in all.
+	// 64 KiB ahead of its first unanswered ping, up to 24 times in all, and adds pings to its data.
 	IdleTimeout time.Duration
 }
 
