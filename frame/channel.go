@@ -12,6 +12,8 @@ const (
 	ChannelReject ChannelKind = 3
 	ChannelRecord ChannelKind = 4
 	ChannelBounce ChannelKind = 5
+	ChannelQuery  ChannelKind = 6
+	ChannelGone   ChannelKind = 7
 )
 
 const (

@@ -12,6 +12,7 @@ const (
 	Card            = "sotto card v1\x00"
 	ChannelAccept   = "sotto channel accept v1\x00"
 	ChannelConfirm  = "sotto channel confirm v1\x00"
+	ChannelGone     = "sotto channel gone v1\x00"
 	ChannelOpen     = "sotto channel open v1\x00"
 	ChannelReject   = "sotto channel reject v1\x00"
 	Frame           = "sotto frame v1\x00"

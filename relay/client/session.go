@@ -49,6 +49,7 @@ type session struct {
 // as requests can be made.
 func (s *session) run(ctx context.Context, started func()) error {
 	ctx, cancel := context.WithCancel(ctx)
+	s.conn.WatchAnswers()
 	relay := s.conn.Relay()
 	s.out.Rewind(relay.Features&handshake.FeatureDurable != 0)
 	s.cfg.Logger.Debug("client: connected", "relay", relay.Key, "handshake", relay.Version)
@@ -97,7 +98,7 @@ func (s *session) isLegacy() bool { return s.conn.Relay().Version == 1 }
 func (s *session) askCapabilities(ctx context.Context) {
 	asked := s.cfg.Now()
 	_, _ = s.requests.Post([]byte(capabilitiesRequest), func(r *frame.Response, err error) {
-		link := &endpoint.Link{Context: ctx, Send: s.sendChannelFrame, LetterBytes: s.out.BytesInFlight}
+		link := &endpoint.Link{Context: ctx, Send: s.sendChannelFrame, Probe: s.conn.Probe, LetterBytes: s.out.BytesInFlight}
 		if caps, err := parseCapabilities(r, err); err == nil {
 			s.pacer.adopt(caps)
 			s.compareClocks(asked, caps.Time)

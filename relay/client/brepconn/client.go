@@ -85,6 +85,7 @@ type Client struct {
 	manualAck bool
 	isBatcher bool // conn says when it is dry, and acknowledgements can wait for that
 	out       sendQueue
+	watchdog  watchdog
 
 	// Owned by the goroutine in Receive.
 	returned frame.Brep    // the latest message, without its payload, if Receive is to acknowledge it
@@ -116,6 +117,7 @@ func Connect(ctx context.Context, conn transport.Conn, o *ClientOptions) (*Clien
 		c.isBatcher = true
 		b.SetDry(c.out.flushAcks)
 	}
+	start := time.Now()
 	relay, err := shakeHands(conn, o)
 	if !stop() {
 		return nil, fmt.Errorf("brep: handshake: %w", ctx.Err())
@@ -125,6 +127,7 @@ func Connect(ctx context.Context, conn transport.Conn, o *ClientOptions) (*Clien
 		return nil, err
 	}
 	c.relay = relay
+	c.watchdog.out, c.watchdog.pingedAt, c.watchdog.roundTrip = &c.out, start, time.Since(start)
 	if o.PingInterval > 0 && !c.legacy() {
 		c.interval, c.heard = o.PingInterval, time.Now()
 		c.nextPing = c.heard.Add(c.interval)
@@ -200,6 +203,7 @@ func (c *Client) Send(ctx context.Context, frames ...*frame.Brep) error {
 	if size == 0 {
 		return nil
 	}
+	defer c.watchdog.expectAnswer()
 	return c.out.push(ctx, size, func(add func(*frame.Brep)) {
 		for _, f := range frames {
 			g := *f
@@ -233,6 +237,7 @@ func (c *Client) Receive() (frame.Brep, error) {
 			return frame.Brep{}, err
 		case err != nil:
 			err = c.out.end(err)
+			c.watchdog.stop()
 			_ = c.conn.Close(closeCode(err), "")
 			return frame.Brep{}, err
 		}
@@ -240,6 +245,7 @@ func (c *Client) Receive() (frame.Brep, error) {
 		case frame.TypePing:
 			c.out.offer(&frame.Brep{Type: frame.TypePong, Sender: c.key, Payload: f.Payload})
 		case frame.TypePong:
+			c.watchdog.pong(f.Payload)
 		default:
 			if !c.manualAck {
 				c.returned = f
@@ -301,7 +307,9 @@ func isKept(f *frame.Brep) bool {
 
 // next returns the next frame, if it is one that belongs into the session.
 func (c *Client) next() (frame.Brep, error) {
+	c.watchdog.reads.Add(1)
 	kind, msg, err := c.read()
+	c.watchdog.reads.Add(1)
 	switch {
 	case errors.Is(err, transport.ErrTooLarge):
 		return frame.Brep{}, err
@@ -374,6 +382,7 @@ func (c *Client) read() (transport.Kind, []byte, error) {
 // Close does not acknowledge the last message returned by Receive. It may be called more than
 // once, and always returns nil.
 func (c *Client) Close() error {
+	c.watchdog.stop()
 	c.out.close()
 	return nil
 }

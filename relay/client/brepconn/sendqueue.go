@@ -43,6 +43,7 @@ type sendQueue struct {
 	batch   sendBatch     // what waits
 	acks    []byte        // likewise, of frame.AckSize each
 	bytes   int           // in batch, and being written
+	total   int64         // bytes of all frames so far
 	writing bool          // somebody writes, and takes the next batch too
 	room    chan struct{} // closed when there is some again, or the end; nil: nobody waits
 	err     error         // why the connection ended; nothing is taken any more
@@ -149,8 +150,37 @@ func (q *sendQueue) offer(f *frame.Brep) {
 	}
 }
 
+// ping adds a PING even if the queue is full, and returns the new total.
+func (q *sendQueue) ping(payload []byte) int64 {
+	f := frame.Brep{Type: frame.TypePing, Sender: q.key, Payload: payload}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.ended() == nil {
+		q.batch.add(&f)
+		q.added(f.Size())
+	}
+	return q.total
+}
+
+// queued returns the bytes of all frames so far.
+func (q *sendQueue) queued() int64 {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.total
+}
+
+// abandon ends a connection whose relay no longer answers. Close will not wait for acknowledgements.
+func (q *sendQueue) abandon(err error) {
+	_ = q.end(err)
+	q.mu.Lock()
+	q.acks, q.acksBy = nil, time.Time{}
+	q.mu.Unlock()
+	_ = q.conn.Close(transport.CloseTryLater, "")
+}
+
 func (q *sendQueue) added(size int) {
 	q.bytes += size
+	q.total += int64(size)
 	q.start()
 }
 
@@ -204,6 +234,7 @@ func (q *sendQueue) addAcks() {
 		f := frame.Brep{Type: frame.TypeAck, Sender: q.key, Payload: run}
 		q.batch.add(&f)
 		q.bytes += f.Size()
+		q.total += int64(f.Size())
 	}
 	q.acks = q.acks[:0]
 }

@@ -53,7 +53,7 @@ func (a *acceptor) answerDuplicate(id channelID, open []byte) bool {
 func (a *acceptor) full(peer crypto.PublicKey) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.perPeer[peer] >= a.table.options.MaxChannelsPerPeer || a.table.full(peer)
+	return a.perPeer[peer] >= a.table.options.MaxChannelsPerPeer || a.table.checkRoom(peer) != nil
 }
 
 // accept answers an OPEN.

@@ -24,7 +24,8 @@ const callerIdle = time.Minute
 // wraps [ErrNotDelivered] or [ErrOutcomeUnknown], together with its cause.
 //
 // A peer that has vanished looks like one that is reconnecting, so a call on the existing channel
-// waits for it until ctx is done or Options.Timeout has passed. Later calls dial again.
+// waits until it runs again ([ErrRestarted]), ctx is done or Options.Timeout has passed. Later calls dial
+// again.
 func (m *Mux) Call(ctx context.Context, key crypto.PublicKey, service string, request []byte) ([]byte, error) {
 	if len(request) > MaxCallBody {
 		return nil, fmt.Errorf("%w: %w: %d bytes, but the limit is %d", ErrNotDelivered, ErrTooLarge, len(request), MaxCallBody)

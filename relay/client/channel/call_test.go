@@ -206,7 +206,8 @@ func TestCallsAfterTheServerWasKilled(t *testing.T) {
 		_, err = r.call(t.Context(), "")
 		require.NoError(t, err, "it uses a new channel")
 		require.Zero(t, time.Since(start))
-		requireErrors(t, <-first, channel.ErrOutcomeUnknown, channel.ErrTimeout) // the relay's not-here proves nothing
+		requireErrors(t, <-first, channel.ErrOutcomeUnknown, channel.ErrRestarted)
+		require.Zero(t, time.Since(start))
 	})
 }
 

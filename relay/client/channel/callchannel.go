@@ -110,7 +110,7 @@ func result(answer protocol.Call) ([]byte, error) {
 	case protocol.CallResponse:
 		return answer.Body, nil
 	case protocol.CallRefusal:
-		return nil, fmt.Errorf("%w: %w", ErrNotDelivered, ErrBusy)
+		return nil, fmt.Errorf("%w: %w", ErrNotDelivered, errHandlerBusy)
 	}
 	return nil, &RemoteError{strings.ToValidUTF8(string(answer.Body), "?")}
 }

@@ -3,6 +3,7 @@ package channel
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -31,6 +32,7 @@ type Channel struct {
 	table   *table
 	id      channelID
 	service string
+	remote  *remote
 	done    chan struct{} // closed when err is set
 
 	mu       sync.Mutex
@@ -40,6 +42,9 @@ type Channel struct {
 	closed   bool  // by our application
 	bounced  bool  // a frame was not delivered, and the peer has not been heard since
 	err      error // why the channel has ended; nil until then
+
+	query     *protocol.Query // nil unless one was sent since the peer was last heard
+	queriedAt time.Time
 
 	scheduled   bool // it is in the writer's queue
 	recordLimit int
@@ -54,6 +59,7 @@ func openChannel(t *table, id channelID, service string, stream *protocol.Stream
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.timer, c.timerAt = time.AfterFunc(time.Until(stream.Deadline()), c.tick), stream.Deadline()
+	c.remote = t.remotes.join(remoteID{id.peer, stream.PeerEndpoint()}, c)
 	err := t.put(id, c)
 	if err != nil {
 		stream.Abort(protocol.Busy)
@@ -67,6 +73,19 @@ func openChannel(t *table, id channelID, service string, stream *protocol.Stream
 		return nil, err
 	}
 	return c, nil
+}
+
+// awaitListener waits for the listener's first record. Until then, it may still turn the channel down.
+func (c *Channel) awaitListener(ctx context.Context) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for !c.stream.Heard() && c.err == nil && ctx.Err() == nil {
+		wait(ctx, &c.writable)
+	}
+	if c.stream.Heard() && !errors.Is(c.err, ErrBusy) {
+		return nil
+	}
+	return cmp.Or(c.err, ctx.Err())
 }
 
 // Peer returns the authenticated key of the other side.
@@ -240,6 +259,18 @@ func (c *Channel) Abort() {
 	c.abort(protocol.Aborted, net.ErrClosed)
 }
 
+// AbortAfterDelivery is like [Channel.Abort], but the peer first receives the messages sent so far. It
+// returns at once, and [Channel.Done] reports the end. Delivery continues for as long as it makes progress
+// and the Mux is open.
+func (c *Channel) AbortAfterDelivery() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.closed = true
+	c.stream.Fail()
+	c.stream.Abandon(time.Now())
+	c.changed()
+}
+
 // stop aborts the channel. One that is being closed may first go on with that until ctx is done.
 func (c *Channel) stop(ctx context.Context, err error) {
 	c.mu.Lock()
@@ -265,6 +296,7 @@ func (c *Channel) finish(err error) {
 	c.err = err
 	close(c.done)
 	c.timer.Stop()
+	c.table.remotes.leave(c.remote, c)
 	c.table.remove(c.id, c.stream.End().Abort)
 }
 
@@ -282,7 +314,8 @@ func (c *Channel) update() {
 	if end := c.stream.End(); end != nil {
 		switch {
 		case c.err != nil:
-		case c.closed && end.Reason == protocol.Closed && c.stream.Delivered():
+		case c.closed && end.Reason == protocol.Closed && c.stream.Delivered(),
+			end.Reason == protocol.Aborted && end.Abort != nil: // by AbortAfterDelivery
 			c.finish(net.ErrClosed)
 		default:
 			c.finish(reasonError(end.Reason))
@@ -327,16 +360,26 @@ func (c *Channel) receive(f frame.Channel, payload []byte) {
 	defer c.mu.Unlock()
 	switch f.Kind {
 	case frame.ChannelRecord:
-		if c.stream.Receive(time.Now(), payload) == nil {
-			c.bounced = false
+		if now := time.Now(); c.stream.Receive(now, payload) == nil {
+			c.bounced, c.query = false, nil
+			c.remote.hear(now)
 			c.changed()
 		}
 	case frame.ChannelBounce:
+		code, kind := f.Bounced()
+		if kind == frame.ChannelQuery {
+			return
+		}
 		c.bounced = true
 		c.writable.Broadcast()
-		if code, _ := f.Bounced(); code == frame.CodeTooLarge {
+		switch code {
+		case frame.CodeTooLarge:
 			c.recordLimit /= 2
+		case frame.CodeNotHere:
+			c.sendQuery()
 		}
+	case frame.ChannelGone:
+		c.receiveGone(f, payload)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -19,11 +20,17 @@ const (
 	maxOpenInterval   = 8 * time.Second
 )
 
+// The bounds of the pause between attempts; see Options.DialWait.
+const (
+	firstDialPause = 100 * time.Millisecond
+	maxDialPause   = 2 * time.Second
+)
+
 // Dial opens a channel to the holder of key, which must be listening for service. It takes one round
 // trip, and waits while the client is reconnecting. ctx has no effect after Dial has returned.
 //
 // It fails at once with [ErrNotHere], [ErrRefused], [ErrBusy], [ErrUnsupported] or a
-// *client.RefusedError, and with [ErrTimeout] if there is no answer at all.
+// *client.RefusedError, and with [ErrTimeout] if there is no answer at all. See also Options.DialWait.
 func (m *Mux) Dial(ctx context.Context, key crypto.PublicKey, service string) (*Channel, error) {
 	if err := checkService(service); err != nil {
 		return nil, err
@@ -31,16 +38,57 @@ func (m *Mux) Dial(ctx context.Context, key crypto.PublicKey, service string) (*
 	attempt, cancel := context.WithTimeout(ctx, m.options.Timeout)
 	defer cancel()
 	defer context.AfterFunc(m.life, cancel)()
-	c, err := dial(attempt, m.dialed, key, service)
+	open := dial
+	if m.options.DialWait > 0 {
+		open = dialPatiently
+	}
+	c, err := open(attempt, m.dialed, key, service)
 	switch {
 	case err == nil:
 		return c, nil
 	case m.life.Err() != nil:
 		return nil, context.Cause(m.life)
+	case errors.Is(err, ErrBusy), errors.Is(err, ErrNotHere): // they say more than a timeout
 	case errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil:
 		return nil, ErrTimeout
 	}
 	return nil, err
+}
+
+// dialPatiently dials until there is a channel, or a reason to stop waiting.
+func dialPatiently(ctx context.Context, t *table, key crypto.PublicKey, service string) (*Channel, error) {
+	var absentSince time.Time
+	var refusal error // of the previous attempt
+	for pause := firstDialPause; ; pause = min(2*pause, maxDialPause) {
+		c, err := dial(ctx, t, key, service)
+		if err == nil {
+			if err = c.awaitListener(ctx); err == nil {
+				return c, nil
+			}
+			c.Abort()
+		}
+		switch {
+		case errors.Is(err, ErrNotHere):
+			if absentSince.IsZero() {
+				absentSince = time.Now()
+			}
+			if time.Since(absentSince) >= t.options.DialWait {
+				return nil, err
+			}
+		case errors.Is(err, ErrBusy), errors.Is(err, ErrRestarted):
+			absentSince = time.Time{}
+		case refusal != nil && ctx.Err() != nil:
+			return nil, fmt.Errorf("%w: %w", refusal, err)
+		default:
+			return nil, err
+		}
+		refusal = err
+		select {
+		case <-time.After(pause/2 + rand.N(pause/2)):
+		case <-ctx.Done():
+			return nil, fmt.Errorf("%w: %w", refusal, ctx.Err())
+		}
+	}
 }
 
 // A dialing is the entry for a handshake that we have started.
@@ -68,6 +116,9 @@ func (d *dialing) stop(context.Context, error) {}
 
 func dial(ctx context.Context, t *table, key crypto.PublicKey, service string) (*Channel, error) {
 	if err := t.bind(ctx, t.receive); err != nil {
+		return nil, err
+	}
+	if err := t.checkRoom(key); err != nil { // before the cost of a key
 		return nil, err
 	}
 	handshake, err := protocol.NewDialer(t.endpoints.Identity, t.endpoint, key, service)
@@ -126,7 +177,7 @@ func readAnswer(handshake *protocol.Dialer, payload []byte, timeout time.Duratio
 		return handshake.Accept(time.Now(), payload, timeout)
 	case frame.ChannelReject:
 		if reason, ok := handshake.Rejected(payload); ok && reason == protocol.RejectBusy {
-			return nil, ErrBusy
+			return nil, errListenerBusy
 		} else if ok {
 			return nil, ErrRefused
 		}

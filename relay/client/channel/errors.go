@@ -30,6 +30,10 @@ var (
 	// ErrAborted means that the peer has aborted the channel, or that it violated the protocol.
 	ErrAborted = errors.New("channel: aborted")
 
+	// ErrRestarted means that the listener has restarted, and has stated that it does not know the
+	// channel. It wraps ErrAborted.
+	ErrRestarted = fmt.Errorf("%w: the listener has restarted; dial again", ErrAborted)
+
 	// ErrPeerClosed means that the peer has closed the channel, and reads no more messages.
 	ErrPeerClosed = errors.New("channel: closed by the peer")
 
@@ -54,7 +58,12 @@ type RemoteError struct {
 
 func (e *RemoteError) Error() string { return fmt.Sprintf("channel: remote error: %q", e.Message) }
 
-var errViolation = fmt.Errorf("%w: protocol violation", ErrAborted)
+var (
+	errViolation    = fmt.Errorf("%w: protocol violation", ErrAborted)
+	errListenerBusy = fmt.Errorf("%w: the listener has reached its Options.MaxChannels or MaxChannelsPerPeer; close some channels, or try again later", ErrBusy)
+	errHandlerBusy  = fmt.Errorf("%w: the listener has reached its limit of running calls (%d with %d MiB of requests per peer, %d with %d MiB in all); try again when some have ended",
+		ErrBusy, maxRunningCallsPerPeer, maxRunningBytesPerPeer>>20, maxRunningCalls, maxRunningBytes>>20)
+)
 
 // reasonError returns the error for the end of a channel that we did not close.
 func reasonError(reason protocol.Reason) error {
@@ -64,7 +73,7 @@ func reasonError(reason protocol.Reason) error {
 	case protocol.Violation:
 		return errViolation
 	case protocol.Busy:
-		return ErrBusy
+		return errListenerBusy
 	case protocol.Timeout:
 		return ErrTimeout
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"sync"
+	"time"
 
 	"golang.org/x/time/rate"
 
@@ -19,6 +20,9 @@ import (
 const (
 	maxWaitingOpens = 256 // further ones are dropped, and sent again by their dialers
 	rejectRate      = 50  // per second, and in a burst
+
+	// probeInterval is how often a listener checks its connection. Dialers cannot tell it that they wait.
+	probeInterval = 10 * time.Second
 )
 
 // Allow returns a function for [Mux.Listen] that allows only the given keys.
@@ -41,13 +45,16 @@ type Listener struct {
 	life     context.Context // its cause says why the Listener has ended
 	end      context.CancelCauseFunc
 	opens    chan waitingOpen
+	started  time.Time
 
 	mu      sync.Mutex    // held while adding to backlog
 	backlog chan *Channel // not accepted yet
 	cleanUp func()        // runs once, after life has ended
 }
 
+// A waitingOpen is an OPEN or a QUERY.
 type waitingOpen struct {
+	kind    frame.ChannelKind
 	id      channelID
 	payload []byte
 }
@@ -85,6 +92,7 @@ func (m *Mux) Listen(ctx context.Context, service string, allow func(crypto.Publ
 	case err != nil:
 		return nil, err
 	}
+	l.started = time.Now()
 	l.life, l.end = context.WithCancelCause(m.life)
 	l.cleanUp = sync.OnceFunc(func() {
 		m.endpoints.Unbind(name)
@@ -95,13 +103,15 @@ func (m *Mux) Listen(ctx context.Context, service string, allow func(crypto.Publ
 	return l, nil
 }
 
-// receive queues an OPEN, so that neither its signature nor allow holds up the connection.
+// receive queues an OPEN or a QUERY, so that neither signatures nor allow hold up the connection.
 func (l *Listener) receive(sender crypto.PublicKey, f frame.Channel, payload []byte) {
-	if f.Kind != frame.ChannelOpen || len(payload) != protocol.OpenSize {
+	isOpen := f.Kind == frame.ChannelOpen && len(payload) == protocol.OpenSize
+	isQuery := f.Kind == frame.ChannelQuery && len(payload) == protocol.QuerySize
+	if !isOpen && !isQuery {
 		return
 	}
 	select {
-	case l.opens <- waitingOpen{channelID{sender, f.ID}, bytes.Clone(payload)}:
+	case l.opens <- waitingOpen{f.Kind, channelID{sender, f.ID}, bytes.Clone(payload)}:
 	default:
 	}
 }
@@ -109,12 +119,22 @@ func (l *Listener) receive(sender crypto.PublicKey, f frame.Channel, payload []b
 func (l *Listener) answerOpens() {
 	t := l.acceptor.table
 	rejections := rate.NewLimiter(rejectRate, rejectRate)
+	var gone goneLimit
+	probes := time.NewTicker(probeInterval)
+	defer probes.Stop()
 	for {
 		var w waitingOpen
 		select {
 		case w = <-l.opens:
+		case <-probes.C:
+			t.endpoints.Probe()
+			continue
 		case <-l.life.Done():
 			return
+		}
+		if w.kind == frame.ChannelQuery {
+			l.answerQuery(w, &gone)
+			continue
 		}
 		if l.acceptor.answerDuplicate(w.id, w.payload) {
 			continue

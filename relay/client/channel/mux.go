@@ -22,6 +22,11 @@ type Options struct {
 	// separately, to those that others have dialed, and to their unfinished handshakes. Each channel
 	// buffers up to 2 MiB in each direction. The defaults are 512 and 128.
 	MaxChannels, MaxChannelsPerPeer int
+
+	// DialWait, if positive, makes Dial and Call wait instead of failing at once: for this long while the
+	// peer is offline or not listening, and up to Timeout while either side has too many channels. Dialing
+	// then takes two round trips.
+	DialWait time.Duration
 }
 
 func (o *Options) withDefaults() Options {
@@ -29,6 +34,7 @@ func (o *Options) withDefaults() Options {
 	if o == nil {
 		return all
 	}
+	all.DialWait = o.DialWait
 	if o.Timeout > 0 {
 		all.Timeout = o.Timeout
 	}
@@ -63,8 +69,8 @@ func New(c *client.Client, o *Options) *Mux {
 	m := &Mux{options: o.withDefaults(), endpoints: endpoint.Of(c), writer: newWriter(), done: make(chan struct{})}
 	parent, release := m.endpoints.Hold()
 	m.life, m.end = context.WithCancelCause(parent)
-	m.dialed = newTable(m.endpoints, m.writer, m.options)
-	m.accepted = newTable(m.endpoints, m.writer, m.options)
+	m.dialed = newTable(m.endpoints, m.writer, m.options, true)
+	m.accepted = newTable(m.endpoints, m.writer, m.options, false)
 	m.acceptor = newAcceptor(m.accepted)
 	m.caller = newCaller(m.Dial)
 	go func() {

@@ -3,6 +3,7 @@ package channel
 import (
 	"context"
 	"crypto/rand"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -50,6 +51,8 @@ type table struct {
 	endpoints *endpoint.Table
 	writer    *writer
 	options   Options
+	dials     bool // we are the dialer of its channels
+	remotes   remotes
 
 	binding chan struct{} // a lock, held while the endpoint is being bound
 	bound   bool          // guarded by binding
@@ -61,9 +64,10 @@ type table struct {
 	closed     error
 }
 
-func newTable(endpoints *endpoint.Table, w *writer, o Options) *table {
+func newTable(endpoints *endpoint.Table, w *writer, o Options, dials bool) *table {
 	t := &table{
-		endpoints: endpoints, writer: w, options: o, binding: make(chan struct{}, 1),
+		endpoints: endpoints, writer: w, options: o, dials: dials, binding: make(chan struct{}, 1),
+		remotes: remotes{byID: make(map[remoteID]*remote)},
 		entries: make(map[channelID]entry), perPeer: make(peerCounts),
 		tombstones: ttlcache.New[channelID, *tombstone](2 * o.MaxChannels),
 	}
@@ -94,15 +98,22 @@ func (t *table) bind(ctx context.Context, r endpoint.Receiver) error {
 	return closed
 }
 
-// full reports whether add would refuse another channel with peer.
-func (t *table) full(peer crypto.PublicKey) bool {
+// checkRoom returns the error with which put would refuse another channel with peer.
+func (t *table) checkRoom(peer crypto.PublicKey) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.fullLocked(peer)
+	return t.checkRoomLocked(peer)
 }
 
-func (t *table) fullLocked(peer crypto.PublicKey) bool {
-	return len(t.entries) >= t.options.MaxChannels || t.perPeer[peer] >= t.options.MaxChannelsPerPeer
+func (t *table) checkRoomLocked(peer crypto.PublicKey) error {
+	const remedy = "close some, raise the limit, or set Options.DialWait"
+	switch o := &t.options; {
+	case t.perPeer[peer] >= o.MaxChannelsPerPeer:
+		return fmt.Errorf("%w: Options.MaxChannelsPerPeer allows %d channels with this peer; %s", ErrBusy, o.MaxChannelsPerPeer, remedy)
+	case len(t.entries) >= o.MaxChannels:
+		return fmt.Errorf("%w: Options.MaxChannels allows %d channels; %s", ErrBusy, o.MaxChannels, remedy)
+	}
+	return nil
 }
 
 // knows reports whether id belongs to a channel that is open, or that we have recently aborted.
@@ -120,8 +131,8 @@ func (t *table) put(id channelID, e entry) error {
 		return t.closed
 	}
 	if t.entries[id] == nil {
-		if t.fullLocked(id.peer) {
-			return ErrBusy
+		if err := t.checkRoomLocked(id.peer); err != nil {
+			return err
 		}
 		t.perPeer.add(id.peer, 1)
 	}

@@ -39,6 +39,9 @@ type Link struct {
 	// LetterBytes returns the size of the letters that were sent and have no receipt yet.
 	LetterBytes func() int
 
+	// Probe makes the connection end soon unless the relay shows a sign of life. It does not block.
+	Probe func()
+
 	// Send sends a channel frame at the relay's pace. It does not retain payload.
 	Send func(ctx context.Context, payload []byte) error
 }
@@ -117,6 +120,16 @@ func (t *Table) Check(ctx context.Context) error {
 		return ErrUnsupported
 	}
 	return err
+}
+
+// Probe calls Link.Probe of the latest connection, if there is one.
+func (t *Table) Probe() {
+	t.mu.Lock()
+	link := t.link
+	t.mu.Unlock()
+	if link != nil {
+		link.Probe()
+	}
 }
 
 // Link waits for a connection on which the endpoints have been bound.

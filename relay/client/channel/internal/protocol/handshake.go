@@ -10,6 +10,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/label"
 )
 
 // MaxService is the length of the longest service name, in bytes.
@@ -23,12 +24,12 @@ const (
 	encapsulationSize = 1120
 	signatureSize     = 64
 
-	labelService = "sotto channel service v1\x00"
-	labelOpen    = "sotto channel open v1\x00"
-	labelAccept  = "sotto channel accept v1\x00"
-	labelReject  = "sotto channel reject v1\x00"
-	labelConfirm = "sotto channel confirm v1\x00"
-	labelInfo    = "sotto channel v1\x00"
+	labelService = label.ChannelService
+	labelOpen    = label.ChannelOpen
+	labelAccept  = label.ChannelAccept
+	labelReject  = label.ChannelReject
+	labelConfirm = label.ChannelConfirm
+	labelInfo    = label.ChannelKeys
 )
 
 // A Rejection is the reason in a REJECT.

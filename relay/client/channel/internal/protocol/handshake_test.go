@@ -166,11 +166,20 @@ func FuzzHandshake(f *testing.F) {
 	f.Add(e.dialer.Open())
 	f.Add(e.accept)
 	f.Add(reject)
+	query := NewQuery(alice.Public(), [16]byte{1}, bob.Public(), "chess", [16]byte{3})
+	gone := AnswerQuery(bob, [16]byte{2}, alice.Public(), "chess", query.Payload(), 0)
+	f.Add(query.Payload())
+	f.Add(gone)
 	f.Fuzz(func(t *testing.T, payload []byte) {
 		// Each fuzzing process has its own exchange, so the OPEN of another may be valid too.
 		if open, err := VerifyOpen(bob, [16]byte{2}, alice.Public(), "chess", payload); err == nil {
 			require.Len(t, open.payload, OpenSize)
 		}
+		if AnswerQuery(bob, [16]byte{2}, alice.Public(), "chess", payload, 0) != nil {
+			require.Len(t, payload, QuerySize)
+		}
+		_, isGone := query.Gone(payload)
+		require.Equal(t, bytes.Equal(payload, gone), isGone)
 		dialer := *e.dialer
 		_, rejected := dialer.Rejected(payload)
 		require.Equal(t, bytes.Equal(payload, reject), rejected)

@@ -54,6 +54,7 @@ type Stream struct {
 	probes     int       // PINGs sent since the last progress
 
 	closing  bool
+	failing  bool      // closing ends with an abort, not with FIN
 	giveUpAt time.Time // zero until Abandon; then, when to stop waiting for a peer that does not read
 	end      *End
 }
@@ -87,7 +88,13 @@ func (s *Stream) Delivered() bool { return s.out.buf.len() == 0 }
 
 // Close discards incoming messages from now on, and ends the stream once the peer has the outgoing ones.
 func (s *Stream) Close() {
-	s.out.closed, s.closing = true, true
+	s.out.closed, s.closing = s.out.closed || !s.failing, true
+	s.continueClosing()
+}
+
+// Fail is like Close, but the peer sees an abort after the outgoing messages, not a regular end.
+func (s *Stream) Fail() {
+	s.closing, s.failing = true, true
 	s.continueClosing()
 }
 
@@ -96,7 +103,10 @@ func (s *Stream) Abandon(now time.Time) { s.giveUpAt = now.Add(s.timeout) }
 
 func (s *Stream) continueClosing() {
 	s.in.discard()
-	if s.out.finished() {
+	switch {
+	case s.failing && s.Delivered():
+		s.Abort(Aborted)
+	case s.out.finished():
 		s.Abort(Closed)
 	}
 }
@@ -212,6 +222,18 @@ func (s *Stream) receiveData(now time.Time, r *record) {
 
 // Probe makes the next record ask for an answer, which shows what was lost. Call it after a reconnect.
 func (s *Stream) Probe() { s.ping, s.probes = true, 0 }
+
+// Ping makes the next record ask for an answer, and leaves the schedule of further probes as it is.
+func (s *Stream) Ping() { s.ping = true }
+
+// Heard reports whether a record of the peer has arrived.
+func (s *Stream) Heard() bool { return s.opener.seen > 0 }
+
+// PeerEndpoint returns the endpoint to which records are sent.
+func (s *Stream) PeerEndpoint() [16]byte { return s.sealer.header.To }
+
+// RoundTrip returns the smoothed round-trip time.
+func (s *Stream) RoundTrip() time.Duration { return s.out.congestion.smoothRTT }
 
 // SetCompeting tells the stream how many bytes of letters are in flight on its connection.
 func (s *Stream) SetCompeting(bytes int) { s.out.congestion.competing = bytes }

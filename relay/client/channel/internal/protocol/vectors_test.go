@@ -8,6 +8,7 @@ import (
 	"flag"
 	"os"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -34,6 +35,8 @@ type vector struct {
 	Confirmation     string         `json:"confirmation"`
 	DialerSecret     string         `json:"dialer_secret"`
 	ListenerSecret   string         `json:"listener_secret"`
+	Query            string         `json:"query_with_zero_nonce"`
+	Gone             string         `json:"gone_after_1500_ms"`
 	Records          []vectorRecord `json:"records"`
 }
 
@@ -56,6 +59,9 @@ func (v vector) complete(t *testing.T) vector {
 	open := must(VerifyOpen(bob, [16]byte(unhex(v.ListenerEndpoint)), alice.Public(), v.Service, d.Open()))
 	v.ServiceEndpoint, v.Open = hex.EncodeToString(name[:]), hex.EncodeToString(d.Open())
 	v.Reject = hex.EncodeToString(open.Reject(RejectNotAllowed))
+	query := newQuery(alice.Public(), d.header.From, bob.Public(), v.Service, d.ID(), [nonceSize]byte{}).Payload()
+	v.Query = hex.EncodeToString(query)
+	v.Gone = hex.EncodeToString(AnswerQuery(bob, open.answer.From, alice.Public(), v.Service, query, 1500*time.Millisecond))
 	if v.Accept == "" {
 		accept, _, err := open.Accept(start, timeout)
 		require.NoError(t, err)
