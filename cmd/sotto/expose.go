@@ -84,7 +84,7 @@ func (p *program) parseExpose(cmd *cli.Command) (*exposure, error) {
 
 // serve accepts channels until ctx is done or the client has ended.
 func (e *exposure) serve(ctx context.Context, c *client.Client) error {
-	mux := e.newMux(c)
+	mux := e.newMux(c, 0)
 	defer mux.Close()
 	l, err := mux.Listen(ctx, e.service, e.allow())
 	if err != nil {
@@ -128,7 +128,7 @@ func (e *exposure) forward(ctx context.Context, ch *channel.Channel) error {
 		ch.Abort()
 		return fmt.Errorf("cannot reach the target %s: %w", e.target, err)
 	}
-	if err := newTCPStream(conn.(*net.TCPConn)).splice(ctx, ch); err != nil {
+	if err := newTCPStream(conn.(*net.TCPConn)).splice(ctx, ch, e.timeout); err != nil {
 		return e.explainChannel(ctx, err)
 	}
 	return nil

@@ -23,8 +23,14 @@ const (
 	// last bytes are still in the pipe.
 	hangUpDelay = 2 * time.Second
 
-	// maxLocalConnections bounds the connections to --listen, including those that wait for the relay.
-	maxLocalConnections = 512
+	// maxLocalConnections bounds the accepted connections to --listen, including those that wait for
+	// their turn. Further ones wait in the kernel.
+	maxLocalConnections = 4 * maxTunnelConnections
+
+	// How long a new connection waits for a peer that is reported to be offline. After a restart of the
+	// relay, sotto expose needs up to tunnelBackoff to return.
+	stdioDialWait  = 10 * time.Second
+	listenDialWait = 20 * time.Second
 
 	acceptRetry = time.Second
 )
@@ -118,11 +124,11 @@ func (f *forwarder) runStdio(interrupt context.Context) error {
 		return err
 	}
 	defer hangUp()
-	mux := f.newMux(c)
+	mux := f.newMux(c, stdioDialWait)
 	defer mux.Close()
 	ch, err := mux.Dial(ctx, f.peer, f.service)
 	if err == nil {
-		err = splice(ctx, ch, newStdio(f.p.stdin, f.p.screen))
+		err = splice(ctx, ch, newStdio(f.p.stdin, f.p.screen), f.timeout)
 	}
 	return f.explainConnect(ctx, c, err)
 }
@@ -149,7 +155,7 @@ func (f *forwarder) runListener(interrupt context.Context) error {
 
 // serve accepts connections until ctx is done, or the client has ended.
 func (f *forwarder) serve(interrupt context.Context, c *client.Client, l *net.TCPListener) error {
-	mux := f.newMux(c)
+	mux := f.newMux(c, listenDialWait)
 	defer mux.Close()
 	ctx, cancel := context.WithCancel(interrupt)
 	defer cancel()
@@ -162,7 +168,7 @@ func (f *forwarder) serve(interrupt context.Context, c *client.Client, l *net.TC
 		case <-ctx.Done():
 		}
 	})
-	slots := make(chan struct{}, maxLocalConnections)
+	slots, places := make(chan struct{}, maxLocalConnections), make(chan struct{}, maxTunnelConnections)
 	for ctx.Err() == nil {
 		conn, err := l.AcceptTCP()
 		if err != nil {
@@ -177,10 +183,7 @@ func (f *forwarder) serve(interrupt context.Context, c *client.Client, l *net.TC
 		connections.Go(func() {
 			defer func() { <-slots }()
 			defer conn.Close()
-			ch, err := mux.Dial(ctx, f.peer, f.service)
-			if err == nil {
-				err = local.splice(ctx, ch)
-			}
+			err := f.forward(ctx, mux, local, places)
 			if err != nil && ctx.Err() == nil && c.Err() == nil {
 				f.p.complain("connection from %v: %v", conn.RemoteAddr(), f.explainConnect(ctx, c, err))
 			}
@@ -188,6 +191,23 @@ func (f *forwarder) serve(interrupt context.Context, c *client.Client, l *net.TC
 	}
 	connections.Wait()
 	return f.explain(interrupt, c.Err())
+}
+
+// forward waits for one of the places, in the order of arrival, and then joins local to a new channel.
+func (f *forwarder) forward(ctx context.Context, mux *channel.Mux, local *tcpStream, places chan struct{}) error {
+	select {
+	case places <- struct{}{}:
+		defer func() { <-places }()
+	case <-time.After(f.timeout):
+		return localError{fmt.Errorf("sotto connect stayed at its limit of %d open connections for all of --timeout; close some, or run another sotto connect", cap(places))}
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	ch, err := mux.Dial(ctx, f.peer, f.service)
+	if err != nil {
+		return err
+	}
+	return local.splice(ctx, ch, f.timeout)
 }
 
 // explainConnect is explainChannel with the remedies that a dialer has.

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -19,6 +21,7 @@ type tcpStream struct {
 	conn    *net.TCPConn
 	writing chan struct{} // a lock, held during Write
 	failure error         // of a Write; guarded by writing
+	ended   atomic.Bool   // Read has returned io.EOF
 }
 
 func newTCPStream(conn *net.TCPConn) *tcpStream {
@@ -27,13 +30,54 @@ func newTCPStream(conn *net.TCPConn) *tcpStream {
 }
 
 // splice joins the connection to ch, and closes both.
-func (s *tcpStream) splice(ctx context.Context, ch *channel.Channel) error {
+func (s *tcpStream) splice(ctx context.Context, ch *channel.Channel, timeout time.Duration) error {
 	defer s.conn.Close()
-	err := splice(ctx, ch, s)
+	err := splice(ctx, ch, s, timeout)
 	if err == nil {
 		_ = s.conn.SetLinger(-1)
 	}
+	if err != nil || !s.ended.Load() {
+		s.drain(ctx, timeout)
+	}
 	return err
+}
+
+// drain waits until the other end has all that was written, or has taken nothing for the timeout. A reset
+// would discard the rest, and even a regular close becomes one if more input arrives.
+func (s *tcpStream) drain(ctx context.Context, timeout time.Duration) {
+	go func() { _, _ = io.Copy(io.Discard, s.conn) }() // it may not read until it has finished writing
+	least, progress := math.MaxInt, time.Now()
+	for pause := time.Millisecond; time.Since(progress) < timeout; pause = min(2*pause, time.Second) {
+		left, known := unacknowledged(s.conn)
+		switch {
+		case !known:
+			timeout = min(timeout, time.Second)
+		case left == 0:
+			return
+		case left < least:
+			least, progress = left, time.Now()
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (s *tcpStream) IsSocket() bool { return true }
+
+// IsClosed asks the kernel. If that cannot see the other end, keep-alive probes get a reset once the other
+// kernel has forgotten the connection, and an empty write shows it.
+func (s *tcpStream) IsClosed() bool {
+	select {
+	case s.writing <- struct{}{}:
+		defer func() { <-s.writing }()
+		_, err := s.conn.Write(nil)
+		return err != nil || isOrphan(s.conn)
+	default:
+		return false // a Write is running, and will find out
+	}
 }
 
 // failedWriteDelay is how long a Write that has failed may take to record that.
@@ -54,6 +98,7 @@ func (s *tcpStream) Read(p []byte) (int, error) {
 		}
 	case <-time.After(failedWriteDelay): // the Write is blocked, so the connection is alive
 	}
+	s.ended.Store(true)
 	return n, io.EOF
 }
 
@@ -61,11 +106,13 @@ func (s *tcpStream) Write(p []byte) (int, error) {
 	s.writing <- struct{}{}
 	defer func() { <-s.writing }()
 	n, err := s.conn.Write(p)
-	if errors.Is(err, syscall.EPIPE) { // the reset came after a FIN, or Read has reported it
-		return n, errLocalClosed
+	if err == nil {
+		return n, nil
 	}
-	s.failure = err
-	return n, err
+	if !errors.Is(err, syscall.EPIPE) { // otherwise the reset came after a FIN, or Read has reported it
+		s.failure = err
+	}
+	return n, errLocalClosed
 }
 
 // CloseWrite fails only if the connection has ended, and Read tells how.
@@ -117,6 +164,10 @@ func (s *stdio) Write(p []byte) (int, error) {
 	}
 	return n, err
 }
+
+func (s *stdio) IsSocket() bool { return false }
+
+func (s *stdio) IsClosed() bool { return false }
 
 func (s *stdio) CloseWrite() error {
 	if s.endInput != nil {

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"sync/atomic"
+	"time"
 
 	"github.com/sotto-relay/sotto/relay/client/channel"
 )
@@ -15,10 +16,16 @@ import (
 type localStream interface {
 	io.ReadWriter
 	CloseWrite() error
+
+	// IsSocket reports whether the stream is a connection, whose two directions close or fail together.
+	IsSocket() bool
+
+	// IsClosed reports whether the other end, whose stream has ended, is known not to read any more either.
+	IsClosed() bool
 }
 
-// errLocalClosed is returned by the Write of a localStream whose other end has closed regularly, so
-// that what it sent before can still be read.
+// errLocalClosed is returned by the Write of a localStream whose other end has closed or reset the
+// connection. What it sent before can still be read, and Read then tells how it ended.
 var errLocalClosed = errors.New("the connection is closed")
 
 // A localError is a failure of a localStream, as opposed to one of its channel.
@@ -31,18 +38,26 @@ func (e localError) Unwrap() error { return e.error }
 var errAbortedAtOnce = errors.New("the peer aborted the connection before it sent anything")
 
 // splice copies between ch and local until both directions have ended, and passes on the end of each
-// separately. It returns nil if the peer has acknowledged everything. Otherwise it aborts ch. It does
-// not wait for calls of local that are blocked; the caller closes local to end them.
-func splice(ctx context.Context, ch *channel.Channel, local localStream) error {
-	s := &splicer{channel: ch, remote: ch.NetConn(), local: local}
+// separately. It returns nil if the peer has acknowledged everything. Otherwise it aborts ch. What either
+// end has sent before it failed is passed on first, unless the other takes none of it for the timeout.
+// It does not wait for calls of local that are blocked; the caller closes local to end them.
+func splice(ctx context.Context, ch *channel.Channel, local localStream, timeout time.Duration) error {
+	s := &splicer{channel: ch, remote: ch.NetConn(), local: local, timeout: timeout}
 	err := s.copy(ctx)
 	if err == nil {
+		_ = s.remote.Close() // unlike Shutdown alone, this gives up on a peer that stops reading
 		err = ch.Shutdown(ctx)
+	} else if _, ok := errors.AsType[localError](err); ok && local.IsSocket() {
+		ch.AbortAfterDelivery()
+		select {
+		case <-ch.Done():
+		case <-ctx.Done():
+		}
 	}
 	if err != nil {
 		ch.Abort()
 	}
-	if errors.Is(err, channel.ErrAborted) && !s.heard.Load() {
+	if errors.Is(err, channel.ErrAborted) && !errors.Is(err, channel.ErrRestarted) && !s.heard.Load() {
 		return errAbortedAtOnce
 	}
 	return err
@@ -52,16 +67,24 @@ type splicer struct {
 	channel *channel.Channel
 	remote  net.Conn // the channel as a stream
 	local   localStream
-	heard   atomic.Bool // the peer has sent data, or closed its side
+	timeout time.Duration
+	heard   atomic.Bool  // the peer has sent data, or closed its side
+	writes  atomic.Int64 // to local, so far
 }
 
-// copy returns when there is nothing more to copy, or at the first failure.
+// The bounds of the pause between checks whether a half-closed connection has been closed altogether.
+const (
+	firstClosedCheck = 20 * time.Millisecond
+	maxClosedCheck   = 5 * time.Second
+)
+
+// copy returns when there is nothing more to copy, or after a failure.
 func (s *splicer) copy(ctx context.Context) error {
 	sent, received := make(chan error, 1), make(chan error, 1)
 	go func() {
 		err := s.send()
 		sent <- err
-		if errors.Is(err, channel.ErrPeerClosed) {
+		if _, local := errors.AsType[localError](err); err != nil && !local {
 			_, _ = io.Copy(io.Discard, s.local) // it may not read the rest until it has finished writing
 		}
 	}()
@@ -73,26 +96,50 @@ func (s *splicer) copy(ctx context.Context) error {
 		}
 	}()
 
-	var unsent error          // reported once the peer's last data has been passed on
-	var ended <-chan struct{} // watched once no read of the channel would show its failure
+	var (
+		unsent         error // reported once the peer's last data has been passed on
+		check, stalled <-chan time.Time
+		writes         int64
+	)
+	ended, pause := s.channel.Done(), firstClosedCheck
 	for sent != nil || received != nil {
 		select {
 		case unsent = <-sent:
-			if unsent != nil && !errors.Is(unsent, channel.ErrPeerClosed) {
+			if _, local := errors.AsType[localError](unsent); local {
 				return unsent
 			}
-			sent = nil
+			if sent = nil; unsent == nil {
+				check = time.After(pause)
+			}
+		case <-check:
+			if s.local.IsClosed() {
+				return nil // the peer need not close its side, since nobody would notice
+			}
+			pause = min(2*pause, maxClosedCheck)
+			check = time.After(pause)
 		case err := <-received:
 			if err != nil && !errors.Is(err, errLocalClosed) {
 				return err
 			}
-			received, ended = nil, s.channel.Done()
+			received, stalled, ended = nil, nil, s.channel.Done()
 		case <-ended:
-			// As in TCP, it is a failure that the peer has closed only if there is more to send.
-			if err := s.channel.Err(); !errors.Is(err, channel.ErrPeerClosed) {
-				return err
-			}
 			ended = nil
+			switch err := s.channel.Err(); {
+			case received != nil:
+				if !errors.Is(err, channel.ErrPeerClosed) {
+					writes, stalled = s.writes.Load(), time.After(s.timeout)
+				}
+			case !errors.Is(err, channel.ErrPeerClosed):
+				return err
+			case s.local.IsSocket():
+				return unsent // once the socket is closed, its kernel refuses further data
+			}
+			// As in TCP, it is a failure that the peer has closed only if there is more to send.
+		case <-stalled:
+			if s.writes.Load() == writes {
+				return s.channel.Err()
+			}
+			writes, stalled = s.writes.Load(), time.After(s.timeout)
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -138,5 +185,6 @@ func (s *splicer) receive() error {
 		if _, err := s.local.Write(buf[:n]); err != nil {
 			return localError{err}
 		}
+		s.writes.Add(1)
 	}
 }

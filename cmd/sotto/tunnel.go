@@ -25,6 +25,12 @@ const (
 
 	// tunnelBackoff is the longest wait before a reconnect. Somebody may be typing at the other end.
 	tunnelBackoff = 5 * time.Second
+
+	// maxTunnelConnections is how many connections a connect --listen has open at once. An expose has room
+	// for more, because those of a connect that was killed stay until --timeout.
+	maxTunnelConnections = 512
+	maxExposedPerKey     = 2 * maxTunnelConnections
+	maxExposed           = 4 * maxTunnelConnections
 )
 
 // A tunnel holds the arguments that expose and connect have in common.
@@ -63,8 +69,11 @@ func parseHostPort(s, defaultHost string) (host string, port uint16, ok bool) {
 	return host, uint16(n), err == nil && !strings.ContainsAny(host, "/@ ")
 }
 
-func (t *tunnel) newMux(c *client.Client) *channel.Mux {
-	return channel.New(c, &channel.Options{Timeout: t.timeout})
+// newMux returns a Mux whose dials wait for an absent peer for up to dialWait.
+func (t *tunnel) newMux(c *client.Client, dialWait time.Duration) *channel.Mux {
+	return channel.New(c, &channel.Options{
+		Timeout: t.timeout, DialWait: min(dialWait, t.timeout), MaxChannels: maxExposed, MaxChannelsPerPeer: maxExposedPerKey,
+	})
 }
 
 // untilHangUp returns a context that also ends, after delay, when the process gets SIGHUP. Until stop
@@ -100,7 +109,9 @@ func (t *tunnel) explainChannel(ctx context.Context, err error) error {
 	case errors.Is(err, channel.ErrUnsupported):
 		return fmt.Errorf("the relay at %s does not support channels; use another relay, or ask its operator to upgrade", t.address)
 	case errors.Is(err, channel.ErrBusy):
-		return errors.New("too many connections are open, here or at the peer; close some and try again")
+		return fmt.Errorf("the peer stayed at its limit of connections for all of --timeout (sotto expose allows %d per key and %d in all); close some, or raise --timeout", maxExposedPerKey, maxExposed)
+	case errors.Is(err, channel.ErrRestarted):
+		return errors.New("the peer has restarted and lost the connection, so the data may be incomplete; connect again")
 	case errors.Is(err, channel.ErrTimeout) && lost != nil:
 		return fmt.Errorf("no connection to %s within --timeout: %w; check the relay with sotto doctor", t.address, lost)
 	case errors.Is(err, channel.ErrTimeout):

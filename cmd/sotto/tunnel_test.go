@@ -387,15 +387,15 @@ func TestTunnelErrors(t *testing.T) {
 		assert.Contains(t, got.errOut, want)
 	}
 	stranger, strangerKey := r.user()
-	fails(r.ann, `is offline or does not expose "test"`, "connect", strangerKey, "test")
-	fails(r.ann, `is offline or does not expose "tset"`, "connect", r.bobKey, "tset")
+	fails(r.ann, `is offline or does not expose "test"`, "connect", strangerKey, "test", "--timeout", "500ms")
+	fails(r.ann, `is offline or does not expose "tset"`, "connect", r.bobKey, "tset", "--timeout", "500ms")
 	fails(stranger, "needs --allow "+strangerKey, "connect", r.bobKey, "test")
 	r.exposed.wants(&r.exposed.errOut, "refused .* add --allow "+strangerKey)
 	fails(r.ann, "cannot reach the relay", "connect", r.bobKey, "test", "--relay", "ws://"+freeport.Address(t))
 	fails(r.ann, "choose another port", "connect", r.bobKey, "test", "--listen", r.target.Addr().String())
 
 	address := freeport.Address(t)
-	listener := startIn(t, r.ann, "connect", r.bobKey, "tset", "--listen", address)
+	listener := startIn(t, r.ann, "connect", r.bobKey, "tset", "--listen", address, "--timeout", "500ms")
 	listener.wants(&listener.out, "forwarding "+address)
 	for range 2 {
 		conn, err := net.Dial("tcp", address)
