@@ -7,6 +7,7 @@ import { asError, malformed, SottoError } from './errors.js';
 import { Handshake, LoginOption, type RelayInfo } from './handshake.js';
 import { Heartbeat } from './heartbeat.js';
 import { closeError, dialError, SessionEnd, sessionEnd } from './sessionend.js';
+import { Watchdog } from './watchdog.js';
 import { decodeFrame, encodeFrame, type Frame, headerSize, newFrame, Type } from './wire/frame.js';
 
 /** A WebSocket constructor, such as that of a browser, of Node 22 and later, or of the package ws. */
@@ -41,6 +42,14 @@ const maxUnread = 64 << 20; // bytes that came and were not looked at
 const maxUnsent = 64 << 20; // bytes that the relay has not taken: we send much less before we wait
 const messageCost = 512; // bytes that a message takes beside its own
 const pingSize = 8;
+const unannounced = 64 << 10; // a relay sends smaller frames without INCOMING
+
+/**
+ * How often the watchdog has lately ended the sessions of a client, which share a Download. An unannounced
+ * frame on a very slow link looks like silence, and must get through in the end.
+ */
+const alarms = new WeakMap<Download, { count: number; at: number }>();
+const alarmMemory = 5 * 60_000;
 
 /** A session with a relay. Its `relay` is set once `ready` has resolved. */
 export class Session {
@@ -53,6 +62,8 @@ export class Session {
   readonly download: Download;
   /** Bytes that were given to the socket so far. */
   written = 0;
+  /** Whether the relay is known to send INCOMING. Otherwise any silence may be a large frame. */
+  announces = false;
 
   readonly #socket: WebSocketLike; // its URL or request may have a token, which no inspection is to show
   private readonly unread = new Set<Bytes | string>(); // the oldest first: a list would be moved for each that is taken
@@ -64,6 +75,8 @@ export class Session {
   private closed: SessionEnd | undefined; // the socket is, and what that says
   private closing: ReturnType<typeof setTimeout> | undefined;
   private heartbeat: Heartbeat | undefined; // of an extended session: a legacy relay has no answer to a PING
+  private watchdog: Watchdog | undefined; // likewise
+  private openedAt = 0;
   private readonly handshake: Handshake;
   private readonly stopTimers: () => void;
   private setReady!: () => void;
@@ -87,9 +100,11 @@ export class Session {
       clearTimeout(opening);
       clearTimeout(greeting);
       this.heartbeat?.stop();
+      this.watchdog?.stop();
     };
     this.#socket.addEventListener('open', () => {
       clearTimeout(opening);
+      this.openedAt = Date.now();
       greeting = setTimeout(() => {
         if (this.relay === undefined) this.fail(new SottoError('timeout', 'the handshake timed out; check that the URL serves the brep dialect'));
       }, handshakeTime);
@@ -134,6 +149,12 @@ export class Session {
     if (!this.open) return;
     const plain = { flags: 0, id: new Uint8Array(16) };
     this.write({ ...f, ...(this.legacy ? plain : {}), sender: this.options.identity.public });
+    if (f.type !== Type.ping && f.type !== Type.pong && f.type !== Type.ack) this.probe();
+  }
+
+  /** Makes the session end soon unless the relay shows a sign of life. */
+  probe(): void {
+    if (this.open) this.watchdog?.expectAnswer();
   }
 
   /** Ends the session, after what was sent. */
@@ -146,6 +167,7 @@ export class Session {
     try {
       this.#socket.send(encodeFrame(f));
       this.written += headerSize + f.payload.length;
+      this.watchdog?.sent(headerSize + f.payload.length);
       this.heartbeat?.sent(headerSize + f.payload.length);
     } catch (err) {
       this.fail(asError(err));
@@ -163,6 +185,7 @@ export class Session {
 
   private take(data: Bytes | string): void {
     this.heartbeat?.beat();
+    this.watchdog?.beat();
     if (this.end !== undefined || this.closed !== undefined) return;
     this.unread.add(data);
     this.unreadBytes += data.length + messageCost;
@@ -215,18 +238,34 @@ export class Session {
       this.send(newFrame(Type.pong, { payload: f.payload }));
     } else if (f.type === Type.pong) {
       this.heartbeat?.answered();
+      this.watchdog?.answered();
     } else if (f.type === Type.incoming) {
+      this.announces = true;
       if (f.payload.length === 4) this.download.announce(view(f.payload).getUint32(0));
     } else await this.options.onFrame(f, this);
   }
 
   private startHeartbeat(): void {
-    const ping = () => this.send(newFrame(Type.ping, { payload: random(pingSize) }));
+    const ping = (): void => {
+      this.watchdog?.asked();
+      this.send(newFrame(Type.ping, { payload: random(pingSize) }));
+    };
     const lost = (err: SottoError) => {
       this.download.timedOut();
       this.fail(err);
     };
-    this.heartbeat = new Heartbeat(ping, lost, () => this.download.bytes);
+    const heartbeat = (this.heartbeat = new Heartbeat(ping, lost, () => this.download.bytes));
+    const before = alarms.get(this.download);
+    const count = (): number => (before !== undefined && Date.now() - before.at < alarmMemory ? before.count : 0);
+    this.watchdog = new Watchdog({
+      ask: () => heartbeat.ask(),
+      // Frames that wait here may include the announcement, or the answer.
+      incoming: () => (this.announces && !this.reading ? this.download.bytes + count() * unannounced : Infinity),
+      lost: () => {
+        alarms.set(this.download, { count: count() + 1, at: Date.now() });
+        this.fail(new SottoError('disconnected', 'the relay has been silent for too long; check the network'));
+      },
+    }, Date.now() - this.openedAt);
   }
 
   /** The socket has closed. */

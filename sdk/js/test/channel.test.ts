@@ -106,6 +106,40 @@ test('send waits for a stalled reader, who holds up no other channel; a key can 
   await waiting;
 });
 
+test('a listener that runs again ends the channels and calls of the one that was killed', async () => {
+  const { ann, ben, a } = await connected();
+  let runs = 0;
+  const handler = () => (++runs === 1 ? new Promise<Bytes>(() => undefined) : utf8(String(runs)));
+  void (await ben.channels.listen('calls', allowAll)).serve(handler);
+  const lost = assert.rejects(ann.channels.call(ben.key, 'calls', ''), { outcome: 'unknown', message: /has restarted/ });
+  await until(() => runs === 1);
+  ben.tap.drops = () => true;
+  await ben.client.close();
+  const again = new Channels(await newClient(relay, { identity: ben.client.channelPort.identity }));
+  await again.listen('test', allowAll);
+  void (await again.listen('calls', allowAll)).serve(handler);
+
+  await a.send('anybody there?').catch(() => undefined);
+  await lost;
+  await assert.rejects(a.receive(), { code: 'aborted', message: /has restarted/ });
+  assert.deepEqual(await ann.channels.call(ben.key, 'calls', ''), utf8('2'));
+});
+
+test('with dialWait, dials wait for the listener and for room', async () => {
+  const [ann, ben, impatient] = await Promise.all([party({ dialWait: 60_000, maxChannelsPerPeer: 3 }), party({ maxChannelsPerPeer: 2 }), party({ dialWait: 200 })]);
+  const dials = Promise.all(numbers(5).map(async (n) => (await ann.channels.dial(ben.key, 'test')).send(n)));
+  await assert.rejects(impatient.channels.dial(ben.key, 'test'), { code: 'not-here' });
+  const listener = await ben.channels.listen('test', allowAll);
+  const got: string[] = [];
+  while (got.length < 5) {
+    const channel = await listener.accept();
+    got.push(fromUTF8((await channel.receive())!)!);
+    await channel.close();
+  }
+  await dials;
+  assert.deepEqual(got.sort(), numbers(5));
+});
+
 test('an absent peer, a refused key and a busy listener each give their error', async () => {
   const [ann, ben] = await Promise.all([party(), party({ maxChannelsPerPeer: 1 })]);
   await assert.rejects(ann.channels.dial((await Identity.generate()).key, 'test'), { code: 'not-here', byRelay: true });
@@ -127,7 +161,7 @@ test('an absent peer, a refused key and a busy listener each give their error', 
   await assert.rejects(ann.channels.dial(ben.key, 'test'), { code: 'overloaded' });
   await ann.channels.listen('test', allowAll);
   await ben.channels.dial(ann.key, 'test');
-  await assert.rejects(ben.channels.dial(ann.key, 'test'), /overloaded: too many channels are open/);
+  await assert.rejects(ben.channels.dial(ann.key, 'test'), /overloaded: maxChannelsPerPeer allows 1 channels/);
 
   await assert.rejects(ben.channels.listen('x', undefined as never), /allow must be a function/);
   for (const service of ['', 'é'.repeat(128)]) await assert.rejects(ann.channels.dial(ben.key, service), { code: 'malformed' });
@@ -321,12 +355,10 @@ test('after a bounce, new calls dial a new channel', async () => {
   ben.tap.drops = () => false;
   void (await new Channels(ben.client).listen('rpc', allowAll)).serve(() => 'new');
   ann.tap.drops = () => false;
-  const stop = new AbortController();
-  const lost = ann.channels.call(ben.key, 'rpc', '', { signal: stop.signal });
+  const lost = assert.rejects(ann.channels.call(ben.key, 'rpc', ''), { outcome: 'unknown' });
   const sent = ann.tap.sent.length;
   await until(() => ann.tap.sent.length > sent);
   await ann.client.capabilities(); // answered after the bounce
   assert.deepEqual(await ann.channels.call(ben.key, 'rpc', ''), utf8('new'));
-  stop.abort();
-  await assert.rejects(lost, { outcome: 'unknown' });
+  await lost;
 });

@@ -8,7 +8,7 @@ import { after, before, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { type Bytes, concat, fromUTF8, hex, random, u32, utf8 } from '../src/bytes.js';
-import { type Agreement, DialerHandshake, ListenerHandshake, serviceEndpoint } from '../src/channel/handshake.js';
+import { type Agreement, answerQuery, DialerHandshake, ListenerHandshake, Query, serviceEndpoint } from '../src/channel/handshake.js';
 import { allow, type Channel, Channels } from '../src/channel/index.js';
 import { Opener, Sealer } from '../src/channel/keys.js';
 import { decodePayload, decodePlaintext, encodePlaintext, RejectReason } from '../src/channel/wire.js';
@@ -56,6 +56,13 @@ test('the vectors of the Go package', async () => {
     assert.equal(hex(await listening!.reject(RejectReason.notAllowed)), v.reject_not_allowed);
     const agreed = (await dialing.receive(decodePayload(listener.public, bytes(v.accept))!)) as Agreement;
     assert.deepEqual([agreed.confirmation!, agreed.sendSecret, agreed.receiveSecret].map(hex), [v.confirmation, v.dialer_secret, v.listener_secret]);
+
+    const query = new Query(dialer.public, route, service, new Uint8Array(16));
+    assert.equal(hex(query.payload), v.query_with_zero_nonce);
+    const gone = await answerQuery(listener, decodePayload(dialer.public, query.payload)!, service, bytes(v.listener_endpoint), 1500);
+    assert.equal(hex(gone!), v.gone_after_1500_ms);
+    assert.equal(await query.gone(decodePayload(listener.public, gone!)!), 1500);
+    assert.equal(await new Query(dialer.public, route, service).gone(decodePayload(listener.public, gone!)!), undefined);
 
     const routes = { dialer: agreed.route, listener: (await listening!.accept())!.agreement.route };
     for (const from of ['dialer', 'listener'] as const) {

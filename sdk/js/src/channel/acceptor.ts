@@ -4,7 +4,7 @@ import { type Bytes, equal, hex } from '../bytes.js';
 import type { Key } from '../crypto/identity.js';
 import { asError, type SottoError } from '../errors.js';
 import type { Connection } from './connection.js';
-import { ListenerHandshake } from './handshake.js';
+import { answerQuery, ListenerHandshake } from './handshake.js';
 import { Opener, Sealer } from './keys.js';
 import { Quota, RateLimit } from './limits.js';
 import { type Link, RandomEndpoint } from './link.js';
@@ -13,9 +13,15 @@ import { startTimer, type Timer } from './waiting.js';
 import { AbortReason, type ChannelFrame, decodePlaintext, Kind, RejectReason } from './wire.js';
 import type { Source } from './writer.js';
 
+// The most GONE frames that are signed in a second.
+const maxGone = 256;
+const maxGonePerPeer = 128;
+
 /** A service that takes channels. */
 export interface Service {
   readonly name: Bytes;
+  /** When listening began, by performance.now. */
+  readonly started: number;
   /** Whether it can take no further channel at the moment. */
   readonly full: boolean;
   allows(peer: Key): boolean | Promise<boolean>;
@@ -38,6 +44,7 @@ export class Acceptor {
   private readonly unfinished = new Map<string, Unfinished>(); // the oldest first
   private readonly quota: Quota; // of unfinished handshakes
   private readonly rejects = new RateLimit();
+  private gone = { since: -Infinity, quota: new Quota(0, 0) }; // the GONE frames of the current second
   private closed = false;
 
   constructor(private readonly link: Link, private readonly settings: Settings, onUnbound: (err: SottoError) => void) {
@@ -51,6 +58,7 @@ export class Acceptor {
     const name = nameOf(f.sender, f.id);
     if (this.table.has(name)) return;
     const known = this.unfinished.get(name);
+    if (known === undefined && f.kind === Kind.query) return this.declareGone(f, service);
     if (known !== undefined) {
       if (known.accepted !== undefined && equal(f.payload, known.handshake.open)) this.link.writer.schedule(known.accepted.source);
       return;
@@ -76,6 +84,15 @@ export class Acceptor {
     this.table.close(reason);
     for (const name of this.unfinished.keys()) this.drop(name);
     this.endpoint.release(reason);
+  }
+
+  private async declareGone(f: ChannelFrame, service: Service): Promise<void> {
+    const now = performance.now();
+    if (now - this.gone.since >= 1000) this.gone = { since: now, quota: new Quota(maxGone, maxGonePerPeer) };
+    if (!this.gone.quota.fits(hex(f.sender))) return;
+    this.gone.quota.add(hex(f.sender), 1);
+    const payload = await answerQuery(this.link.port.identity, f, service.name, this.endpoint.name, now - service.started);
+    if (payload !== undefined) this.link.writer.post(payload);
   }
 
   private async answer(name: string, entry: Unfinished): Promise<void> {
@@ -122,7 +139,7 @@ export class Acceptor {
     if (confirmation === undefined || !(await handshake.isConfirmedBy(confirmation)) || this.unfinished.get(name) !== entry) return;
     this.remove(name);
     const busy = service.full || !this.table.quota.fits(peer);
-    const connection = this.table.add(name, peer, { sealer, opener });
+    const connection = this.table.add(name, peer, f.from, { sealer, opener });
     if (busy) return connection.abort(AbortReason.busy);
     connection.accept(record.number, record.plaintext);
     service.deliver(connection);

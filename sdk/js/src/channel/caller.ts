@@ -175,7 +175,8 @@ class Line {
 function resultOf({ kind, body }: CallMessage): Bytes | CallError {
   if (kind === CallKind.response) return body;
   if (kind === CallKind.error) return new CallError('remote-error', new SottoError('internal', new TextDecoder().decode(body)));
-  return new CallError('not-delivered', new SottoError('overloaded', 'the handler is running too many calls; try again later'));
+  return new CallError('not-delivered', new SottoError('overloaded',
+    'the listener has reached its limit of running calls (256 with 32 MiB of requests per peer, 4,096 with 128 MiB in all); try again when some have ended'));
 }
 
 /** Returns the reason that AbortSignal.timeout would give. */

@@ -25,6 +25,11 @@ export interface ChannelsOptions {
   maxChannels?: number;
   /** The same limits for each peer. Default: 128. */
   maxChannelsPerPeer?: number;
+  /**
+   * Makes `dial` and `call` wait instead of failing at once: for this many ms while the peer is offline or not
+   * listening, and up to `timeout` while either side has too many channels. Dialing then takes two round trips.
+   */
+  dialWait?: number;
 }
 
 export interface CallOptions {
@@ -33,6 +38,9 @@ export interface CallOptions {
   /** Aborting ends the wait and cancels the handler. The reason becomes the `cause` of the CallError. */
   signal?: AbortSignal;
 }
+
+/** How often a listener checks its connection, in ms. Dialers cannot tell it that they wait. */
+const probeInterval = 10_000;
 
 const aPositive: Rule = { wanted: 'a positive number', test: (value) => typeof value === 'number' && value > 0 };
 
@@ -53,11 +61,12 @@ export class Channels {
 
   constructor(client: Client, options: ChannelsOptions = {}) {
     check('the client', client?.channelPort, withMethod('loggedIn', 'a Client'));
-    checkOptions(options, { timeout: aPositive, maxChannels: aPositive, maxChannelsPerPeer: aPositive });
+    checkOptions(options, { timeout: aPositive, maxChannels: aPositive, maxChannelsPerPeer: aPositive, dialWait: aPositive });
     const settings = (this.#settings = {
       timeout: options.timeout ?? 120_000,
       maxChannels: options.maxChannels ?? 512,
       maxChannelsPerPeer: options.maxChannelsPerPeer ?? 128,
+      dialWait: options.dialWait ?? 0,
     });
     const link = (this.#link = Link.of(client.channelPort));
     this.#dialer = new Dialer(link, settings);
@@ -103,6 +112,10 @@ export class Channels {
       await this.#acceptor.endpoint.ready(stopped.signal);
       onAbort(stopped.signal, () => this.#link.unbind(endpoint, receiver));
       await this.#link.bind(endpoint, receiver, stopped.signal);
+      stopped.signal.throwIfAborted();
+      backlog.started = performance.now();
+      const probing = setInterval(() => this.#link.port.login?.session.probe(), probeInterval);
+      onAbort(stopped.signal, () => clearInterval(probing));
       return new Listener(backlog);
     } catch (err) {
       backlog.stop(asError(err));

@@ -16,9 +16,13 @@ export class Congestion {
   private shortest = Infinity;
   private latest = 0;
 
+  get roundTrip(): number {
+    return this.smoothed ?? assumedRoundTrip;
+  }
+
   /** How long an answer may take before it is overdue. */
   get patience(): number {
-    return 2 * (this.smoothed ?? assumedRoundTrip) + 200;
+    return 2 * this.roundTrip + 200;
   }
 
   measured(roundTrip: number): void {

@@ -1,17 +1,21 @@
 // An open channel: drives the record layer with keys, a timer and the writer, and lets callers wait for it.
 
-import type { Bytes } from '../bytes.js';
+import { type Bytes, hex } from '../bytes.js';
 import type { Key } from '../crypto/identity.js';
 import { asError, relayCode, SottoError } from '../errors.js';
+import type { Query } from './handshake.js';
+import { listenerBusy } from './limits.js';
 import type { Opener, Sealer } from './keys.js';
 import type { Link } from './link.js';
 import { type Ending, RecordLayer } from './records.js';
+import type { Remote } from './remote.js';
 import { Condition, onAbort, startTimer, type Timer } from './waiting.js';
 import { AbortReason, type ChannelFrame, decodeBounce, Kind } from './wire.js';
 import type { Source } from './writer.js';
 
 const maxUnacknowledged = 2 << 20;
 const closeTime = 5000;
+const queryInterval = 200;
 
 export interface ConnectionOptions {
   peer: Key;
@@ -19,6 +23,9 @@ export interface ConnectionOptions {
   sealer: Sealer;
   opener: Opener;
   confirmation?: Bytes | undefined;
+  /** Given by the dialer: returns a QUERY about this channel, with a new nonce. */
+  newQuery?: () => Query;
+  remote: Remote;
   timeout: number;
   /** Called once, when the channel has no more records to seal. `abort` is its last one, if it ended here. */
   onGone(abort: Bytes | undefined): void;
@@ -47,15 +54,22 @@ export class Connection implements Source {
   private keys: { sealer: Sealer; opener: Opener } | undefined;
   private readonly link: Link;
   private readonly onGone: ConnectionOptions['onGone'];
+  private readonly remote: Remote;
+  private readonly newQuery: ConnectionOptions['newQuery'];
+  private query: Query | undefined; // if one was sent since the peer was last heard
+  private queriedAt = -Infinity;
   private readClosed = false;
   private timer: Timer | undefined;
   private timerAt = Infinity;
 
-  constructor({ peer, link, sealer, opener, confirmation, timeout, onGone }: ConnectionOptions) {
+  constructor({ peer, link, sealer, opener, confirmation, newQuery, remote, timeout, onGone }: ConnectionOptions) {
     this.peer = peer;
     this.link = link;
     this.keys = { sealer, opener };
     this.onGone = onGone;
+    this.newQuery = newQuery;
+    this.remote = remote;
+    remote.join(this);
     this.records = new RecordLayer(timeout, performance.now(), confirmation);
     this.update();
   }
@@ -149,6 +163,18 @@ export class Connection implements Source {
     this.update();
   }
 
+  /** Waits for the listener's first record. Until then, it may still turn the channel down. */
+  async confirmed(signal: AbortSignal): Promise<void> {
+    while (this.records.seen === 0 && this.error === undefined) await this.changed.wait(signal);
+    if (this.records.seen === 0 || this.error?.code === 'overloaded') throw this.error;
+  }
+
+  checkPeer(query: boolean): void {
+    this.records.ping();
+    this.update();
+    if (query) this.sendQuery();
+  }
+
   /** Takes a frame with this channel's id. */
   async receive(f: ChannelFrame): Promise<void> {
     if (f.kind === Kind.bounce) {
@@ -156,7 +182,10 @@ export class Connection implements Source {
       if (kind !== Kind.record) return;
       this.bounced = true;
       if (relayCode(code) === 'too-large') this.records.shrink(this.link.payloadLimit);
+      if (relayCode(code) === 'not-here') this.sendQuery();
       this.update();
+    } else if (f.kind === Kind.gone) {
+      await this.receiveGone(f);
     } else if (f.kind === Kind.record && this.error === undefined) {
       const record = await this.keys?.opener.open(f, this.records.seen);
       if (record !== undefined) this.accept(record.number, record.plaintext);
@@ -167,6 +196,8 @@ export class Connection implements Source {
   accept(number: number, plaintext: Bytes): void {
     const now = performance.now();
     this.bounced = false;
+    this.query = undefined;
+    this.remote.hear();
     this.records.receive(number, plaintext, now);
     this.records.tick(now); // the timer may be throttled
     this.update();
@@ -192,11 +223,33 @@ export class Connection implements Source {
     return payload;
   }
 
+  private sendQuery(): void {
+    const now = performance.now();
+    if (this.newQuery === undefined || this.error !== undefined || now - this.queriedAt < queryInterval) return;
+    this.query ??= this.newQuery();
+    this.queriedAt = now;
+    this.link.writer.post(this.query.payload);
+  }
+
+  /**
+   * Ends the channel if its listener has lost it or has been succeeded. Another process that was already
+   * listening when ours was last heard is no successor: ours may only be reconnecting.
+   */
+  private async receiveGone(f: ChannelFrame): Promise<void> {
+    const { remote } = this;
+    const age = await this.query?.gone(f);
+    if (age === undefined || this.error !== undefined) return;
+    if (hex(f.from) !== remote.endpoint && age > remote.silence + this.records.outgoing.congestion.roundTrip) return;
+    remote.markReplaced();
+    this.abort(AbortReason.timeout, new SottoError('aborted', 'the listener has restarted; dial again'));
+  }
+
   private update(): void {
     const { records } = this;
     if (records.ending === undefined) this.admitSends();
     else {
       this.error ??= errorOf(records.ending);
+      this.remote.leave(this);
       for (const waiting of this.sends) waiting.settle(this.error);
       if (records.ending.byPeer) this.release(undefined);
     }
@@ -248,7 +301,7 @@ function errorOf({ reason, byPeer }: Ending): SottoError {
     case AbortReason.violation:
       return new SottoError('aborted', byPeer ? 'the peer reports a violation of the channel protocol' : 'the peer has violated the channel protocol');
     case AbortReason.busy:
-      return new SottoError('overloaded', 'the listener has too many channels; try again later');
+      return listenerBusy();
     case AbortReason.timeout:
       return new SottoError('timeout', byPeer ? 'the peer has timed out waiting for an answer' : 'the peer has stopped answering');
     default:

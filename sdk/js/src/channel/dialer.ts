@@ -1,11 +1,13 @@
 // Runs the dialer's side of handshakes: resends OPEN, and waits for the answer.
 
 import { type Bytes, hex, random } from '../bytes.js';
-import { relayCode, SottoError } from '../errors.js';
+import { asError, relayCode, SottoError } from '../errors.js';
 import { untilAborted } from '../outbox.js';
+import { sleep } from '../pacer.js';
 import type { Connection } from './connection.js';
-import { DialerHandshake, serviceEndpoint } from './handshake.js';
+import { DialerHandshake, Query, serviceEndpoint } from './handshake.js';
 import { Opener, Sealer } from './keys.js';
+import { listenerBusy } from './limits.js';
 import { type Link, RandomEndpoint } from './link.js';
 import { nameOf, type Settings, Table } from './table.js';
 import { onAbort, startTimer, type Timer } from './waiting.js';
@@ -15,17 +17,22 @@ import type { Source } from './writer.js';
 const firstResend = 1000;
 const maxResend = 8000;
 
+// The bounds of the pause between attempts; see dialWait.
+const firstPause = 100;
+const maxPause = 2000;
+
 interface Attempt {
   /** Aborting it fails the attempt. */
   failure: AbortController;
   /** Set once OPEN is being sent. */
-  sent?: { handshake: DialerHandshake; source: Source; opened(connection: Connection): void };
+  sent?: { handshake: DialerHandshake; source: Source; newQuery: () => Query; opened(connection: Connection): void };
 }
 
 /** Holds the channels that we dial. Its endpoint differs from the Acceptor's, so that a key can dial itself. */
 export class Dialer {
   private readonly table: Table;
   private readonly attempts = new Map<string, Attempt>();
+  private readonly patient = new Set<AbortController>(); // the dials that may make several attempts
   private readonly endpoint: RandomEndpoint;
 
   constructor(private readonly link: Link, private readonly settings: Settings) {
@@ -35,9 +42,48 @@ export class Dialer {
 
   async dial(peer: Bytes, service: Bytes, signal: AbortSignal | undefined): Promise<Connection> {
     signal?.throwIfAborted();
+    if (this.settings.dialWait === 0) return this.attempt(peer, service, signal);
+    const failure = new AbortController();
+    const state: { refusal?: SottoError } = {};
+    const stop = onAbort(signal, () => failure.abort(signal!.reason));
+    const timer = startTimer(() => failure.abort(state.refusal ?? new SottoError('timeout', 'the peer or the relay did not answer')), this.settings.timeout);
+    this.patient.add(failure);
+    try {
+      return await this.keepTrying(peer, service, failure.signal, state);
+    } finally {
+      this.patient.delete(failure);
+      clearTimeout(timer);
+      stop();
+    }
+  }
+
+  private async keepTrying(peer: Bytes, service: Bytes, signal: AbortSignal, state: { refusal?: SottoError }): Promise<Connection> {
+    let absentSince: number | undefined;
+    for (let pause = firstPause; ; pause = Math.min(2 * pause, maxPause)) {
+      let connection: Connection | undefined;
+      try {
+        connection = await this.attempt(peer, service, signal);
+        await connection.confirmed(signal);
+        return connection;
+      } catch (err) {
+        connection?.abort(AbortReason.application);
+        signal.throwIfAborted();
+        const { code } = (state.refusal = asError(err));
+        absentSince = code === 'not-here' ? (absentSince ?? performance.now()) : undefined;
+        const passes = absentSince === undefined ? code === 'overloaded' || code === 'aborted' : performance.now() - absentSince < this.settings.dialWait;
+        if (!passes) throw err;
+      }
+      await sleep((pause * (1 + Math.random())) / 2, signal);
+    }
+  }
+
+  private async attempt(peer: Bytes, service: Bytes, signal: AbortSignal | undefined): Promise<Connection> {
     const key = hex(peer);
     const { quota } = this.table;
-    if (!quota.fits(key)) throw new SottoError('overloaded', 'too many channels are open; close some, or raise maxChannels and maxChannelsPerPeer');
+    if (!quota.fits(key)) {
+      const limit = quota.fitsPeer(key) ? 'maxChannels' : 'maxChannelsPerPeer';
+      throw new SottoError('overloaded', `${limit} allows ${this.settings[limit]} channels; close some, raise it, or set dialWait`);
+    }
     const id = random(16);
     const name = nameOf(peer, id);
     const attempt: Attempt = { failure: new AbortController() };
@@ -50,7 +96,8 @@ export class Dialer {
     try {
       await this.endpoint.ready(attempt.failure.signal);
       const route = { recipient: peer, to: await serviceEndpoint(peer, service), from: this.endpoint.name, id };
-      return await this.exchange(attempt, await DialerHandshake.start(this.link.port.identity, route, service));
+      const { identity } = this.link.port;
+      return await this.exchange(attempt, await DialerHandshake.start(identity, route, service), () => new Query(identity.public, route, service));
     } finally {
       this.attempts.delete(name);
       quota.add(key, -1);
@@ -70,7 +117,7 @@ export class Dialer {
     this.endpoint.release(reason);
   }
 
-  private async exchange(attempt: Attempt, handshake: DialerHandshake): Promise<Connection> {
+  private async exchange(attempt: Attempt, handshake: DialerHandshake, newQuery: () => Query): Promise<Connection> {
     const { writer } = this.link;
     const source = { take: () => handshake.open };
     let timer: Timer | undefined;
@@ -80,7 +127,7 @@ export class Dialer {
     };
     try {
       attempt.failure.signal.throwIfAborted();
-      const result = new Promise<Connection>((opened) => (attempt.sent = { handshake, source, opened }));
+      const result = new Promise<Connection>((opened) => (attempt.sent = { handshake, source, newQuery, opened }));
       send(firstResend);
       return await untilAborted(result, attempt.failure.signal);
     } finally {
@@ -106,12 +153,13 @@ export class Dialer {
     const [sealer, opener] = await Promise.all([
       Sealer.create(result.route, result.sendSecret, performance.now()), Opener.create(result.receiveSecret),
     ]);
-    const connection = this.table.add(name, hex(f.sender), { sealer, opener, confirmation: result.confirmation });
+    const connection = this.table.add(name, hex(f.sender), f.from, { sealer, opener, confirmation: result.confirmation, newQuery: sent.newQuery });
     if (failure.signal.aborted) connection.abort(AbortReason.application);
     else sent.opened(connection);
   }
 
   private failAll(reason: SottoError): void {
+    for (const failure of this.patient) failure.abort(reason);
     for (const { failure } of this.attempts.values()) failure.abort(reason);
   }
 }
@@ -123,6 +171,6 @@ function bounceError(number: number): SottoError {
 }
 
 function rejectError(reason: number): SottoError {
-  if (reason === RejectReason.busy) return new SottoError('overloaded', 'the listener has too many channels; try again later');
+  if (reason === RejectReason.busy) return listenerBusy();
   return new SottoError('refused', 'the listener does not allow this key');
 }

@@ -1,20 +1,22 @@
 // The handshake of a channel (docs/spec/channel.md, "Handshake"), without I/O or timers. A message
 // that fails a check yields undefined or false, and changes no state.
 
-import { type Bytes, concat, equal, random, sha256, utf8 } from '../bytes.js';
+import { type Bytes, concat, equal, random, sha256, utf8, view } from '../bytes.js';
 import { channelSuite } from '../channelport.js';
 import { exportWith, kemXWing } from '../crypto/hpke.js';
 import type { Identity } from '../crypto/identity.js';
 import { isSigned } from '../crypto/verify.js';
+import * as xwing from '../crypto/xwing.js';
 import { type ChannelFrame, encodePayload, headerSize, Kind, replyRoute, type Route, signatureSize } from './wire.js';
 
 const publicKeySize = 1216;
 const encapsulationSize = 1120;
+const nonceSize = 16;
+const ageSize = 4;
 
 /** The size of the payload of OPEN, the largest message of the handshake. */
 export const openSize = headerSize + publicKeySize + signatureSize;
 
-const loadXWing = () => import('../crypto/xwing.js');
 const label = (name: string) => utf8(`sotto channel ${name} v1\x00`);
 
 /** What one party knows after the key exchange. */
@@ -47,7 +49,7 @@ export class DialerHandshake {
   /** Starts a handshake. `route.to` is the service endpoint. */
   static async start(identity: Identity, route: Route, service: Bytes, seed: Bytes = random(32)): Promise<DialerHandshake> {
     const context = contextOf(identity.public, route.recipient, service, route.id);
-    const unsigned = encodePayload(route, Kind.open, (await loadXWing()).publicKey(seed));
+    const unsigned = encodePayload(route, Kind.open, xwing.publicKey(seed));
     return new DialerHandshake(identity, route, context, await sign(identity, concat(label('open'), context), unsigned), seed);
   }
 
@@ -78,7 +80,6 @@ export class DialerHandshake {
   }
 
   private async decapsulate(encapsulation: Bytes): Promise<Uint8Array | undefined> {
-    const xwing = await loadXWing();
     try {
       return this.#seed && xwing.decapsulate(this.#seed, encapsulation);
     } catch {
@@ -111,7 +112,6 @@ export class ListenerHandshake {
 
   /** Encapsulates, and returns the payload of ACCEPT. It returns undefined if the dialer's X-Wing key is invalid. */
   async accept(): Promise<{ payload: Bytes; agreement: Agreement } | undefined> {
-    const xwing = await loadXWing();
     let encapsulated;
     try {
       encapsulated = xwing.encapsulate(this.open.subarray(headerSize, headerSize + publicKeySize));
@@ -132,6 +132,34 @@ export class ListenerHandshake {
   private answer(kind: 'accept' | 'reject', body: Bytes): Promise<Bytes> {
     return sign(this.identity, concat(label(kind), this.context, this.openHash), encodePayload(this.route, Kind[kind], body));
   }
+}
+
+/** Asks whoever listens for a service now whether a channel is unknown there. */
+export class Query {
+  readonly payload: Bytes;
+  private readonly context: Bytes;
+
+  /** `route.to` is the service endpoint. */
+  constructor(dialer: Bytes, private readonly route: Route, service: Bytes, nonce: Bytes = random(nonceSize)) {
+    this.payload = encodePayload(route, Kind.query, nonce);
+    this.context = contextOf(dialer, route.recipient, service, route.id);
+  }
+
+  /** If f is an authentic GONE for this query, returns for how many ms its sender has been listening. */
+  async gone(f: ChannelFrame): Promise<number | undefined> {
+    if (f.body.length !== ageSize + signatureSize) return undefined;
+    const prefix = concat(label('gone'), this.context, await sha256(this.payload));
+    return (await verify(this.route.recipient, prefix, f.payload)) ? view(f.body).getUint32(0) : undefined;
+  }
+}
+
+/** Returns the payload of the GONE that answers a QUERY. `age` is for how many ms the service has been listened for. */
+export async function answerQuery(identity: Identity, f: ChannelFrame, service: Bytes, endpoint: Bytes, age: number): Promise<Bytes | undefined> {
+  if (f.body.length !== nonceSize) return undefined;
+  const body = new Uint8Array(ageSize);
+  view(body).setUint32(0, Math.min(age, 2 ** 32 - 1));
+  const prefix = concat(label('gone'), contextOf(f.sender, identity.public, service, f.id), await sha256(f.payload));
+  return sign(identity, prefix, encodePayload(replyRoute(f, endpoint), Kind.gone, body));
 }
 
 function contextOf(dialer: Bytes, listener: Bytes, service: Bytes, id: Bytes): Bytes {

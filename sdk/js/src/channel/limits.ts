@@ -1,4 +1,9 @@
 import type { Key } from '../crypto/identity.js';
+import { SottoError } from '../errors.js';
+
+export function listenerBusy(): SottoError {
+  return new SottoError('overloaded', 'the listener has reached its maxChannels or maxChannelsPerPeer; close some channels, or try again later');
+}
 
 /** Counts something that is limited in total and for each peer. */
 export class Quota {

@@ -28,6 +28,7 @@ export class Backlog implements Service {
   readonly stopped = new AbortController();
   /** Whether the application stopped it, rather than a failure. */
   closed = false;
+  started = performance.now();
   private readonly waiting: Connection[] = [];
   private readonly changed = new Condition();
 

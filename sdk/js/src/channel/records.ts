@@ -128,6 +128,11 @@ export class RecordLayer {
     this.ending ??= { reason, byPeer: false };
   }
 
+  /** Makes the next record ask for an answer. */
+  ping(): void {
+    this.mustPing = true;
+  }
+
   /** Notes that frames in both directions may have been lost. */
   reconnected(): void {
     this.mustPing = true;

@@ -6,6 +6,7 @@ import type { SottoError } from '../errors.js';
 import { Connection, type ConnectionOptions } from './connection.js';
 import { Quota, RateLimit } from './limits.js';
 import type { Link } from './link.js';
+import { Remote } from './remote.js';
 import { startTimer, type Timer } from './waiting.js';
 import { AbortReason, type ChannelFrame, decodeRecordHeader, encodeNotHere, Kind } from './wire.js';
 
@@ -14,6 +15,7 @@ export interface Settings {
   timeout: number;
   maxChannels: number;
   maxChannelsPerPeer: number;
+  dialWait: number;
 }
 
 /** Names a channel within a table. */
@@ -33,6 +35,7 @@ export class Table {
   readonly quota: Quota;
   private readonly open = new Map<string, Connection>();
   private readonly ended = new Map<string, Ended>();
+  private readonly remotes = new Map<string, Remote>(); // by key and endpoint
   private readonly bounces = new RateLimit();
   private closed = false;
 
@@ -44,14 +47,17 @@ export class Table {
     return this.open.has(name);
   }
 
-  /** Opens a channel, which counts towards the quota even if that is exhausted. */
-  add(name: string, peer: Key, keys: Pick<ConnectionOptions, 'sealer' | 'opener' | 'confirmation'>): Connection {
+  /** Opens a channel, which counts towards the quota even if that is exhausted. `endpoint` is the peer's. */
+  add(name: string, peer: Key, endpoint: Bytes, keys: Pick<ConnectionOptions, 'sealer' | 'opener' | 'confirmation' | 'newQuery'>): Connection {
+    const remoteName = peer + hex(endpoint);
+    const remote = this.remotes.get(remoteName) ?? new Remote(hex(endpoint), () => this.remotes.delete(remoteName));
+    this.remotes.set(remoteName, remote);
     const onGone = (abort: Bytes | undefined): void => {
       this.open.delete(name);
       this.quota.add(peer, -1);
       if (abort !== undefined && !this.closed) this.remember(name, abort);
     };
-    const connection = new Connection({ ...keys, peer, link: this.link, timeout: this.settings.timeout, onGone });
+    const connection = new Connection({ ...keys, peer, remote, link: this.link, timeout: this.settings.timeout, onGone });
     this.forget(name);
     this.open.set(name, connection);
     this.quota.add(peer, 1);

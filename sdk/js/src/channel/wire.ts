@@ -7,7 +7,7 @@ import { type Bytes, concat, u16, view } from '../bytes.js';
 import { channelSuite } from '../channelport.js';
 import { padme, padmeFloor } from '../crypto/padme.js';
 
-export const Kind = { open: 1, accept: 2, reject: 3, record: 4, bounce: 5 } as const;
+export const Kind = { open: 1, accept: 2, reject: 3, record: 4, bounce: 5, query: 6, gone: 7 } as const;
 export const RecordFlag = { ping: 0x01, fin: 0x02, confirm: 0x04, abort: 0x08 } as const;
 export const RejectReason = { notAllowed: 1, busy: 2 } as const;
 export const AbortReason = { closed: 0, application: 1, violation: 2, busy: 3, timeout: 4 } as const;
