@@ -132,6 +132,7 @@ func TestReleasedFiles(t *testing.T) {
 		} {
 			all.Go(func() { t.Run(name, v.sendFiles) })
 		}
+		all.Go(func() { t.Run("refused", versions{current, current, old, old}.refuseFile) })
 		all.Wait()
 	})
 }
@@ -139,15 +140,30 @@ func TestReleasedFiles(t *testing.T) {
 // versions holds the programs along the way of a file.
 type versions struct{ sender, near, far, recipient string }
 
-func (v versions) sendFiles(t *testing.T) {
+// start links the relays, and returns when a letter has crossed. The flags are for bob's recv.
+func (v versions) start(t *testing.T, flags ...string) (near *process, alice, bob *person, next func() string) {
 	far := serveWith(t, v.far, "--mesh", "open", "--mesh-private-addresses")
-	near := serveWith(t, v.near, "--mesh", "open", "--mesh-private-addresses", "--peer", far.url())
-	alice, bob := newPerson(t, v.sender), newPerson(t, v.recipient)
-	next := bob.follow(far)
+	near = serveWith(t, v.near, "--mesh", "open", "--mesh-private-addresses", "--peer", far.url())
+	alice, bob = newPerson(t, v.sender), newPerson(t, v.recipient)
+	next = bob.follow(far, flags...)
 	alice.run("send", "--relay", near.url(), "--until", "read", "-m", "hello", bob.address)
 	require.Contains(t, next(), "hello")
 	alice.run("recv", "--relay", near.url(), "--idle", "200ms") // from now on, only her attachment counts
+	return near, alice, bob, next
+}
 
+func (v versions) refuseFile(t *testing.T) {
+	near, alice, bob, _ := v.start(t, "--max-file=1K")
+	require.NoError(t, os.WriteFile(filepath.Join(alice.home, "large"), make([]byte, 4_300_000), 0o600))
+	send := alice.command("send", "--relay", near.url(), bob.address, "large")
+	send.Stderr = nil
+	out, err := send.CombinedOutput()
+	require.Error(t, err)
+	require.Contains(t, string(out), "large was not accepted")
+}
+
+func (v versions) sendFiles(t *testing.T) {
+	near, alice, bob, next := v.start(t)
 	content := bytes.Repeat([]byte("0123456789"), 430_000)
 	for _, until := range []string{"stored", "read"} {
 		require.NoError(t, os.WriteFile(filepath.Join(alice.home, until), content, 0o600))

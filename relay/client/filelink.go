@@ -64,6 +64,11 @@ func (m sentMessage) Wait(ctx context.Context) (refusal frame.Code, err error) {
 	return 0, err
 }
 
+func (m sentMessage) WasRead() bool {
+	r, _ := m.s.out.Await(m.s.life, m.msg) // it is settled
+	return r.Status == outbox.Read
+}
+
 func (m sentMessage) Settled() <-chan struct{} { return m.msg.Settled() }
 
 func (m sentMessage) Flush() { m.s.flush(m.msg) }

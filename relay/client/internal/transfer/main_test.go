@@ -126,6 +126,7 @@ type delivery struct {
 
 func (d *delivery) settle()                  { d.once.Do(func() { close(d.settled) }) }
 func (d *delivery) Settled() <-chan struct{} { return d.settled }
+func (d *delivery) WasRead() bool            { return false }
 func (d *delivery) Flush()                   {}
 func (d *delivery) Ack(*frame.Brep)          { d.settle() }
 func (d *delivery) Skip(*frame.Brep)         {}

@@ -56,7 +56,7 @@ type Link interface {
 	// IsSecondary reports whether this is a secondary session, which older peers cannot answer.
 	IsSecondary() bool
 
-	// Promote makes it the primary session until ctx is done, if it can. That is a reconnect.
+	// Promote makes it the primary session until ctx is done, if it is a secondary one and can. That is a reconnect.
 	Promote(ctx context.Context)
 }
 
@@ -86,6 +86,9 @@ type Sent interface {
 	// Wait waits for the requested receipt, and returns ErrStalled if it will not come. If ctx is
 	// done first, it withdraws the message. If the relay refused it, refusal has the reason.
 	Wait(ctx context.Context) (refusal frame.Code, err error)
+
+	// WasRead reports whether the receipt that Wait has got is the read receipt.
+	WasRead() bool
 
 	// Settled returns a channel that is closed when Wait would not block.
 	Settled() <-chan struct{}

@@ -78,6 +78,7 @@ type upload struct {
 
 type partResult struct {
 	index   int64
+	read    bool
 	refusal frame.Code
 	err     error
 }
@@ -158,9 +159,7 @@ func (u *upload) run(ctx context.Context) error {
 		case <-u.reminded:
 			u.reminding, u.unanswered = false, time.After(answerDelay)
 		case <-u.unanswered:
-			if !u.answered && u.link.IsSecondary() {
-				u.waiters.Go(func() { u.link.Promote(ctx) })
-			}
+			u.handleUnanswered(ctx)
 		case slot <- struct{}{}:
 			err = u.sendNext(ctx)
 		case r := <-u.results:
@@ -182,6 +181,18 @@ func (u *upload) run(ctx context.Context) error {
 			return err
 		}
 	}
+}
+
+// handleUnanswered is called when the receiver has read an offer and had time to answer. If nothing
+// has come, its answers cannot reach us, and it may have refused the file: that must not be stored.
+func (u *upload) handleUnanswered(ctx context.Context) {
+	if u.answered {
+		return
+	}
+	if !u.deposit.isActive() {
+		u.deposit = nil
+	}
+	u.waiters.Go(func() { u.link.Promote(ctx) })
 }
 
 // withRefusal adds to err what the upload was waiting for, if that was the relay.
@@ -236,6 +247,7 @@ func (u *upload) sendNext(ctx context.Context) error {
 		}
 		if r.err = err; err == nil {
 			r.refusal, r.err = sent.Wait(ctx)
+			r.read = sent.WasRead()
 		}
 		free()
 		select {
@@ -254,7 +266,7 @@ func (u *upload) handleResult(r partResult) error {
 	}
 	switch d := u.deposit; {
 	case r.err == nil:
-		if r.index == 0 && d == nil {
+		if r.index == 0 && r.read {
 			u.unanswered = time.After(answerDelay)
 		}
 		if r.index == 0 && d.due() == nil {
@@ -290,7 +302,7 @@ func (u *upload) remind(ctx context.Context) error {
 		return err
 	}
 	u.reminders++
-	u.reminding, u.answered = true, false
+	u.reminding, u.answered, u.unanswered = true, false, nil
 	u.feedback.expectRewind()
 	u.waiters.Go(func() {
 		_, _ = sent.Wait(ctx) // the transfer does not depend on it
