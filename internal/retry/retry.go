@@ -33,6 +33,9 @@ type Backoff struct {
 	attempt int
 }
 
+// Random returns a duration in [0, limit). Only tests replace it.
+var Random = rand.N[time.Duration]
+
 // Delay returns the delay before retry n, counted from 0. A negative n counts as 0.
 func (b Backoff) Delay(n int) time.Duration {
 	limit := b.Max
@@ -43,9 +46,9 @@ func (b Backoff) Delay(n int) time.Duration {
 	case limit <= 0:
 		return 0
 	case b.Jitter == FullJitter:
-		return rand.N(limit)
+		return Random(limit)
 	case b.Jitter == HalfJitter:
-		return limit/2 + rand.N(limit/2+1)
+		return limit/2 + Random(limit/2+1)
 	}
 	return limit
 }

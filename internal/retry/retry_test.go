@@ -3,6 +3,7 @@ package retry
 import (
 	"context"
 	"math"
+	"math/rand/v2"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -21,6 +22,9 @@ func TestDelayDoublesUpToMax(t *testing.T) {
 }
 
 func TestJitterCoversItsRange(t *testing.T) {
+	seeded, before := rand.New(rand.NewPCG(1, 0)), Random
+	Random = func(limit time.Duration) time.Duration { return time.Duration(seeded.Int64N(int64(limit))) }
+	defer func() { Random = before }()
 	for jitter, floor := range map[Jitter]time.Duration{FullJitter: 0, HalfJitter: 4 * time.Second} {
 		b := Backoff{Min: time.Second, Max: time.Minute, Jitter: jitter}
 		low, high := time.Hour, time.Duration(0)

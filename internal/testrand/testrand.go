@@ -10,6 +10,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/sotto-relay/sotto/internal/retry"
 )
 
 // New returns a generator that is safe for concurrent use, and logs its seed.
@@ -26,6 +28,13 @@ func New(t testing.TB) *rand.Rand {
 // Duration returns a duration in [0, limit).
 func Duration(r *rand.Rand, limit time.Duration) time.Duration {
 	return time.Duration(r.Int64N(int64(limit)))
+}
+
+// SeedBackoff seeds the jitter of package retry until the test ends. The test must not be parallel.
+func SeedBackoff(t testing.TB) {
+	r, before := New(t), retry.Random
+	retry.Random = func(limit time.Duration) time.Duration { return Duration(r, limit) }
+	t.Cleanup(func() { retry.Random = before })
 }
 
 type lockedSource struct {
