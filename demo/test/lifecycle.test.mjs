@@ -237,9 +237,10 @@ describe('in Chromium', { skip: !existsSync(browser) }, () => {
     await until(second, 'logins === 2');
   });
 
-  test('a service worker from a split bundle seals, opens and makes fingerprints', async (t) => {
+  test('a service worker from a split bundle seals, opens, and uses files, channels and fingerprints', async (t) => {
     const worker = `
       import { Client, fingerprint, IndexedDBStorage, loadOrCreateIdentity } from './index.js';
+      import { allowAll, Channels } from './channel/index.js';
       async function run() {
         const storage = new IndexedDBStorage();
         const identity = await loadOrCreateIdentity(storage);
@@ -247,10 +248,14 @@ describe('in Chromium', { skip: !existsSync(browser) }, () => {
         const letter = new Promise((resolve) => client.on('message', resolve));
         await client.connect();
         await client.send(client.key, 'sealed');
-        return [(await letter).text, (await letter).suite, (await fingerprint(client.key)).split(' ').length];
+        await client.sendFile(client.key, new Blob(['content']), { name: 'a.txt' });
+        const channels = new Channels(client);
+        void (await channels.listen('echo', allowAll)).serve((body) => body);
+        const answer = new TextDecoder().decode(await channels.call(client.key, 'echo', 'called'));
+        return [(await letter).text, (await letter).suite, answer, (await fingerprint(client.key)).split(' ').length];
       }
       addEventListener('message', (event) => event.waitUntil(run().catch(String).then((result) => event.source.postMessage(result))));`;
-    const { outputFiles } = await bundle(worker, root, { format: 'esm', splitting: true, outdir: '/' });
+    const { outputFiles, metafile } = await bundle(worker, root, { format: 'esm', splitting: true, outdir: '/', metafile: true });
     for (const file of outputFiles) site.scripts.set(file.path, file.text);
     const { context } = await twoUsers(t);
     const tab = await context.newPage();
@@ -260,7 +265,8 @@ describe('in Chromium', { skip: !existsSync(browser) }, () => {
       (await navigator.serviceWorker.ready).active.postMessage('run');
       return new Promise((resolve) => navigator.serviceWorker.addEventListener('message', ({ data }) => resolve(data)));
     });
-    assert.deepEqual(result, ['sealed', 3, 6]);
+    assert.deepEqual(result, ['sealed', 3, 'called', 6]);
+    assert.deepEqual(Object.values(metafile.inputs).flatMap((input) => input.imports).filter((i) => i.kind === 'dynamic-import'), []);
   });
 
   test("the README's example tells an expired login cookie from an outage", async (t) => {
