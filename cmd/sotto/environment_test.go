@@ -21,7 +21,7 @@ func TestWithoutConfigDirectory(t *testing.T) {
 			var firstContacts int
 			for _, args := range [][]string{
 				{"id"}, {"id", "--pairing"}, {"send", "--state", "-m", "hello", address}, {"pub", "topic", "text"},
-				{"recv", "--idle", "50ms", "--dir", t.TempDir()}, {"block", address}, {"unblock", address},
+				{"recv", "--idle", "50ms"}, {"block", address}, {"unblock", address},
 				{"mesh", "peers"}, {"doctor", relay.url},
 			} {
 				got := sottoIn(t, "", env, args...)

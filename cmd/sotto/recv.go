@@ -60,6 +60,7 @@ type collection struct {
 	*account
 	follow, discard bool
 	dir             string // or empty
+	dirErr          error  // why there is no default directory
 	maxFile         int64
 	maxDir          int64
 	idle, timeout   time.Duration
@@ -103,9 +104,7 @@ func (p *program) parseRecv(cmd *cli.Command) (*collection, error) {
 }
 
 func (r *collection) run(ctx context.Context) error {
-	if err := r.findDir(); err != nil {
-		return err
-	}
+	r.findDir()
 	r.large.shown = progress{p: r.p, json: r.json}
 	r.receiver = &receiver{
 		files:      &client.FilePolicy{Accept: r.accept, Event: r.part, PerSender: maxTransfersPerSender, Transfers: maxTransfers, DiscardUnsaved: r.discard},
@@ -221,6 +220,9 @@ func (r *collection) show(l *client.Letter, path string) error {
 	if r.json {
 		return writeJSON(r.p.stdout, newRecord(l, path))
 	}
+	if l.Suite == crypto.SuiteX25519 {
+		r.p.complain("the next message is sealed without post-quantum protection, because its sender found no card of yours")
+	}
 	protection := ""
 	if l.Protection != client.ProtectionSealed {
 		protection = " [" + l.Protection.String() + "]"
@@ -245,6 +247,8 @@ type record struct {
 	Name       string `json:"name,omitempty"`
 	Path       string `json:"path,omitempty"`
 	Bytes      int    `json:"bytes"`
+
+	Suite crypto.Suite `json:"suite,omitempty"`
 }
 
 func newRecord(l *client.Letter, path string) *record {
@@ -253,6 +257,7 @@ func newRecord(l *client.Letter, path string) *record {
 		ID:         hex.EncodeToString(l.ID[:]),
 		Protection: l.Protection.String(),
 		Bytes:      len(l.Data),
+		Suite:      l.Suite,
 	}
 	switch l.Type {
 	case crypto.File:

@@ -14,17 +14,17 @@ import (
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
-// findDir finds the default directory for files.
-func (r *collection) findDir() error {
+// findDir finds the default directory for files. Its lack is an error only once a file comes.
+func (r *collection) findDir() {
 	if r.dir != "" {
-		return nil
+		return
 	}
 	dir, err := configFile("files")
 	if err != nil {
-		return fmt.Errorf("%w; choose a directory with --dir", err)
+		r.dirErr = fmt.Errorf("%w; choose a directory with --dir", err)
+		return
 	}
 	r.dir = dir
-	return nil
 }
 
 // maxDirFiles is how many files --dir may hold.
@@ -40,6 +40,8 @@ func (limitError) Unwrap() error   { return client.ErrFileLimit }
 func (r *collection) checkRoom(ctx context.Context, o client.FileOffer) error {
 	overMaxDir := limitError(fmt.Sprintf("%s would be larger than --max-dir (%s); move files away or raise that limit", r.dir, inUnits(r.maxDir)))
 	switch {
+	case r.dirErr != nil:
+		return r.dirErr
 	case r.maxFile == 0 || o.Size > r.maxFile:
 		return limitError(fmt.Sprintf("it is larger than --max-file (%s); raise that limit", inUnits(r.maxFile)))
 	case r.maxDir == 0:
@@ -67,6 +69,8 @@ func (r *collection) whyUnsaved(err error) (cause string, isOurs bool) {
 	)
 	const unwritable = "cannot write to %s: %v; correct that or choose another --dir"
 	switch {
+	case r.dirErr != nil && errors.Is(err, r.dirErr):
+		return r.dirErr.Error(), true
 	case errors.As(err, &limit):
 		return limit.Error(), true
 	case errors.Is(err, client.ErrFileDiskFull), atomicfile.IsDiskFull(err):

@@ -297,7 +297,8 @@ func (s *shipment) print(it item, r client.Receipt) error {
 			Status string `json:"status"`
 			Type   string `json:"type"`
 			Name   string `json:"name,omitempty"`
-		}{s.to.String(), hex.EncodeToString(r.ID[:]), r.Status.String(), it.kind, ""}
+			Suite  uint32 `json:"suite,omitempty"`
+		}{s.to.String(), hex.EncodeToString(r.ID[:]), r.Status.String(), it.kind, "", s.suite.Load()}
 		if it.kind == "file" {
 			out.Name = it.name
 		}
