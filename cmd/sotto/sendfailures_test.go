@@ -121,3 +121,13 @@ func TestFolderChangesWhileItIsRead(t *testing.T) {
 	_, _, err = archive(func() error { return os.Truncate(log, 0) })
 	assert.EqualError(t, err, log+" shrank while it was being read; send the folder again")
 }
+
+func TestTransferThatWaitsForTheQuotaNamesIt(t *testing.T) {
+	home(t)
+	r := serve(t, "--limit", "brep-inbox-per-sender=1")
+	_, to := person(t)
+	path, _ := large(t, maxContent+1)
+	start(t, "send", "--relay", r.url, to, "-m", "the only one").exits(0)
+	got := start(t, "send", "--relay", r.url, "--until=read", "--timeout=2s", to, path).exits(exitFailed)
+	assert.Regexp(t, "brep-inbox-per-sender.*repeat the command", got.errOut)
+}
