@@ -39,7 +39,8 @@ type CapabilitiesLimits struct {
 	ByteBurst             int     `json:"byte_burst,omitempty"`
 	PublicationsPerSecond float64 `json:"publications_per_second,omitempty"`
 	PublicationBurst      int     `json:"publication_burst,omitempty"`
-	InboxSenderBytes      int64   `json:"inbox_sender_bytes,omitempty"` // from one sender in one inbox
+	InboxSenderBytes      int64   `json:"inbox_sender_bytes,omitempty"`    // from one sender in one inbox
+	InboxSenderMessages   int     `json:"inbox_sender_messages,omitempty"` // likewise; zero means 1,000
 }
 
 // Append appends {"t":"capabilities","version":…,"dialect":…,"transports":[…],

@@ -90,6 +90,10 @@ const (
 
 	FlagErrorID = 1 << 0 // of an ERROR frame: the payload ends with an id
 
+	// Flags of a RECEIPT (spec native.md, "Flow control").
+	FlagRecipientConnected = 1 << 0
+	FlagRecipientReading   = 1 << 1
+
 	// Flags of direct messages (spec native.md, "Secondary sessions").
 	FlagSecondary = 1 << 2                        // unless ephemeral: sent by a secondary session
 	FlagsReply    = FlagSecondary | FlagEphemeral // both together: for secondary sessions only

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -76,17 +77,40 @@ var ErrDiscarded = errors.New("client: the recipient discarded the message")
 var ErrLater = transfer.ErrLater
 
 // A RefusedError reports that the relay refused one message or request. The Client remains
-// usable and does not retry; the caller can decide that from Code.
+// usable and does not try again; the caller can decide that from Code.
 type RefusedError struct {
 	Code   frame.Code
 	Reason string // an explanation in UTF-8, possibly empty; not to be trusted
 }
 
 func (e *RefusedError) Error() string {
-	if e.Reason == "" || e.Reason == e.Code.String() {
-		return "client: refused: " + e.Code.String()
+	text, reason := "client: refused: "+e.Code.String(), cmp.Or(e.Reason, e.Code.String())
+	if reason != e.Code.String() {
+		text += fmt.Sprintf(": %q", reason)
 	}
-	return fmt.Sprintf("client: refused: %v: %q", e.Code, e.Reason)
+	if advice, ok := limitAdvice[reason]; ok {
+		text += ": " + advice
+	}
+	return text
+}
+
+// limitAdvice names the limit behind a relay's reason, and the remedy. Relays keep their reasons
+// short because they may send thousands at a time. The SDK's errors.ts has the same table.
+var limitAdvice = map[string]string{
+	"quota":                  "the recipient has too many unread messages from you (relay limits brep-inbox-per-sender and brep-inbox-sender-bytes); send again when some have been read",
+	"inbox-full":             "the recipient's inbox is full (relay limits brep-inbox-messages and brep-inbox-bytes); send again when some mail has been read, or ask the recipient to reserve room for you",
+	"storage-full":           "the relay's storage is full, or your network address has used its share of the rest (relay limits store-bytes, store-messages and state-bytes, or its disk); try again later, or tell the relay's operator",
+	"retained-full":          "the relay retains no more values for you (relay limits retained-values and retained-bytes); clear some of yours, or tell the relay's operator",
+	"too-large":              "the message is larger than the relay accepts (relay limit brep-payload-bytes); send less at a time, or send it as a file",
+	"rate-limited":           "this connection sends too fast (relay limits brep-rate and brep-byte-rate); send more slowly",
+	"overloaded":             "the relay or the recipient's queue has no room (relay limits outbox-messages, outbox-bytes and transit-bytes); try again later",
+	"too many rooms":         "leave one (relay limit brep-rooms)",
+	"room full":              "try again when a member has left (relay limit brep-room-members)",
+	"too many games":         "cancel a search (relay limit brep-games)",
+	"too many subscriptions": "close one, or use a wildcard (relay limit brep-subscriptions)",
+	"too many watched keys":  "stop watching one (relay limit brep-watches)",
+	"too many endpoints":     "close a channel listener (relay limit endpoints)",
+	"too many blocked keys":  "unblock one (the limit is 1,000)",
 }
 
 func isRefused(err error, code frame.Code) bool {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"runtime"
+	"strings"
 	"sync"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -127,4 +129,18 @@ func (c *consumer) next(ctx context.Context, pool *workerPool, f func(*Letter) e
 		return err
 	}
 	return nil
+}
+
+// inHandler reports whether the calling goroutine is inside consumer.next, where a letter stays
+// unacknowledged until the caller returns. Only the stack can tell: the body of a Messages loop gets
+// no context, and a handler need not use the one that it gets.
+func inHandler() bool {
+	var callers [256]uintptr
+	frames := runtime.CallersFrames(callers[:runtime.Callers(2, callers[:])])
+	for {
+		f, more := frames.Next()
+		if found := strings.HasSuffix(f.Function, "/relay/client.(*consumer).next"); found || !more {
+			return found
+		}
+	}
 }

@@ -187,6 +187,7 @@ func (w *noticeWorker) handle(ctx context.Context, from crypto.PublicKey, n noti
 			return true // it is about an earlier attempt
 		}
 	}
+	w.out.NoteConsumed(from, n.id)
 	if ctx.Err() != nil || w.files.IsSending(from, n.id) || w.out.FailTo(from, n.id, why) {
 		return true
 	}

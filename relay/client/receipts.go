@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"math"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
@@ -15,6 +16,7 @@ func newOutbox(cfg *Config, shared func() bool) *outbox.Outbox {
 		MaxPending: outbox.Load{Messages: cfg.PendingMessages, Bytes: cfg.PendingBytes},
 		MaxKept:    outbox.Load{Messages: cfg.KeptMessages, Bytes: cfg.KeptBytes},
 		Shared:     shared,
+		InHandler:  inHandler,
 		Settled:    func(to crypto.PublicKey, r outbox.Receipt, err error) { cfg.Trace.Settled(to, receiptOf(r), err) },
 		Revoked:    func(to crypto.PublicKey, r outbox.Receipt, err error) { cfg.Trace.Revoked(to, receiptOf(r), err) },
 	})
@@ -39,7 +41,10 @@ type receiptHandler struct {
 	warned bool // about a forged receipt; only once, or a relay could fill the log
 }
 
-func (h *receiptHandler) handle(r *frame.Receipt) {
+func (h *receiptHandler) handle(r *frame.Receipt, flags uint8) {
+	if flags&frame.FlagRecipientConnected != 0 {
+		h.out.NoteConnected(r.ID, flags&frame.FlagRecipientReading != 0)
+	}
 	switch r.Status {
 	case frame.ReceiptHandedOver:
 		h.out.Confirm(r.ID, outbox.Handed)
@@ -50,12 +55,17 @@ func (h *receiptHandler) handle(r *frame.Receipt) {
 	case frame.ReceiptExpired:
 		h.out.Fail(r.ID, ErrUnread)
 	default:
-		h.out.Fail(r.ID, &RefusedError{r.Code, r.Reason})
+		if err := (&RefusedError{r.Code, r.Reason}); r.Code == frame.CodeQuota || r.Code == frame.CodeInboxFull {
+			h.out.Refuse(r.ID, err)
+		} else {
+			h.out.Fail(r.ID, err)
+		}
 	}
 }
 
 // handleRead handles a receipt that the recipient must have signed.
 func (h *receiptHandler) handleRead(r *frame.Receipt) {
+	h.out.NoteConsumed(r.Recipient, r.ID) // unverified, since it only sets the pace
 	to, ok := h.out.Recipient(r.ID)
 	switch {
 	case !ok:
@@ -70,4 +80,10 @@ func (h *receiptHandler) handleRead(r *frame.Receipt) {
 	default:
 		h.out.Confirm(r.ID, outbox.Read)
 	}
+}
+
+// quotaOf returns what a relay stores from one sender for one recipient.
+func quotaOf(c *frame.Capabilities) outbox.Load {
+	l := &c.Limits
+	return outbox.Load{Messages: l.InboxSenderMessages, Bytes: int(min(l.InboxSenderBytes, math.MaxInt))}
 }

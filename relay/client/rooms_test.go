@@ -110,7 +110,7 @@ func TestRejoinRefused(t *testing.T) {
 		say(t, b, "to nobody", NoWait())
 		join(t, r.client(identity(t, 1), nil), "r")
 		line.up()
-		requireHeard(t, b.feed, `client: refused: quota: "room full"`)
+		requireHeard(t, b.feed, `client: refused: quota: "room full": try again when a member has left (relay limit brep-room-members)`)
 		_, err := b.Send(t.Context(), nil)
 		var re *RefusedError
 		require.ErrorAs(t, err, &re)

@@ -81,9 +81,9 @@ func Clear() SendOption {
 func Ephemeral() SendOption { return func(o *sendOptions) { o.ephemeral = true } }
 
 // NoWait makes Send return with Queued as soon as the message is in the outbox, and in the
-// Store if there is one. Send still blocks while the outbox is full. Afterwards the context
-// has no effect, and the result goes to Trace.Settled. Messages that one goroutine sends to
-// one recipient arrive in order.
+// Store if there is one. Send still blocks while the outbox is full or the recipient is
+// behind. Afterwards the context has no effect, and the result goes to Trace.Settled. Messages
+// that one goroutine sends to one recipient arrive in order.
 func NoWait() SendOption { return func(o *sendOptions) { o.noWait = true } }
 
 // Until makes Send, or Trace.Settled with NoWait, wait for at least the given Status: Handed
@@ -109,7 +109,10 @@ const maxPayload = store.MaxPayload
 // so sending the same content again can create a duplicate. If the Client ends, Send returns
 // the reason; with a Store, the message remains there and the next Client sends it.
 //
-// Messages to one recipient are sent in the order in which Send queued them.
+// Messages to one recipient are sent in the order in which Send queued them. While that recipient
+// is connected but falling behind, Send waits before it queues more, which delays no other
+// recipient. The relay's quota is an error only if the recipient is absent, or has acknowledged
+// nothing for 10 s.
 func (c *Client) Send(ctx context.Context, to crypto.PublicKey, content Content, options ...SendOption) (Receipt, error) {
 	return c.sender.send(ctx, to, content, sendOptionsOf(options))
 }

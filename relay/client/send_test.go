@@ -80,7 +80,10 @@ func TestStrings(t *testing.T) {
 	}
 	require.Equal(t, "clear unsigned legacy signed encrypted sealed queued written handed stored read", strings.Join(got, " "))
 	require.Equal(t, `client: refused: quota: "no"`, (&RefusedError{frame.CodeQuota, "no"}).Error())
-	require.Equal(t, `client: refused: quota`, (&RefusedError{frame.CodeQuota, "quota"}).Error())
+	require.Equal(t, `client: refused: denied`, (&RefusedError{frame.CodeDenied, "denied"}).Error())
+	for _, code := range []frame.Code{frame.CodeQuota, frame.CodeInboxFull, frame.CodeStorageFull, frame.CodeRetainedFull, frame.CodeTooLarge} {
+		require.Regexp(t, `^client: refused: `+code.String()+`: .*relay limit.*; `, (&RefusedError{Code: code}).Error())
+	}
 }
 
 // TestSendRefuses: what cannot be sent is an error before anything is.

@@ -101,6 +101,7 @@ func (s *session) askCapabilities(ctx context.Context) {
 		link := &endpoint.Link{Context: ctx, Send: s.sendChannelFrame, Probe: s.conn.Probe, LetterBytes: s.out.BytesInFlight}
 		if caps, err := parseCapabilities(r, err); err == nil {
 			s.pacer.adopt(caps)
+			s.out.SetQuota(quotaOf(caps))
 			s.compareClocks(asked, caps.Time)
 			link.Supported = slices.Contains(caps.Features, "channels")
 			link.MaxPayload = cmp.Or(caps.Limits.MessageBytes, maxPayload)
@@ -231,7 +232,7 @@ func (s *session) read(ctx context.Context) error {
 			s.receiver.receive(s.conn, &f)
 		case f.Type == frame.TypeReceipt:
 			if r, err := frame.DecodeReceipt(f.Payload); err == nil {
-				s.receipts.handle(&r)
+				s.receipts.handle(&r, f.Flags)
 			}
 		case f.Type == frame.TypeResponse:
 			s.handleResponse(f.Payload)

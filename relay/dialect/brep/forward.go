@@ -47,10 +47,10 @@ func (s *session) forward(f *frame.Brep, msg []byte) error {
 	} else {
 		s.port.Ignored("blocked")
 	}
-	*m = relay.Message{}                                   // it borrows from msg
 	if f.ID != (relay.ID{}) || o.Status == relay.Refused { // otherwise there is nothing to record or report
-		s.answer(f.ID, f.Flags, o)
+		s.answerFor(m.To, f.ID, f.Flags, o)
 	}
+	*m = relay.Message{} // it borrows from msg
 	return nil
 }
 

@@ -2,6 +2,7 @@ package brep
 
 import (
 	"cmp"
+	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
@@ -32,15 +33,42 @@ func (s *session) isRepeat(f *frame.Brep) bool {
 // it if it wanted a receipt, else a refusal only. It is called from any
 // goroutine.
 func (s *session) answer(id relay.ID, flags uint8, o relay.Outcome) {
+	s.answerFor(relay.Address{}, id, flags, o)
+}
+
+// answerFor is answer for a direct message, whose receipt may describe its recipient.
+func (s *session) answerFor(to relay.Address, id relay.ID, flags uint8, o relay.Outcome) {
 	if s.form == formLegacy || o.Status == relay.Pending {
 		return
 	}
-	s.report(id, flags, outcomeOf(o), false)
+	result := outcomeOf(o)
+	if o.Status == relay.Stored || o.Code == relay.CodeQuota || o.Code == relay.CodeInboxFull {
+		result.flags = s.common.recipientFlags(to)
+	}
+	s.report(id, flags, result, false)
 	if x := s.sent; x != nil && o.Status == relay.Refused && o.Code == relay.CodeGoingAway {
 		x.mu.Lock()
 		defer x.mu.Unlock()
 		x.forget(id) // that was no decision about the message, so a resend counts as new
 	}
+}
+
+// readingTime is how long after an acknowledgement a recipient counts as reading.
+const readingTime = 10 * time.Second
+
+// recipientFlags tells a sender whether waiting will make room in an inbox (spec native.md, "Flow control").
+func (c *common) recipientFlags(to relay.Address) uint8 {
+	if len(to.Name) != len(crypto.PublicKey{}) {
+		return 0
+	}
+	x := c.memory.find(crypto.PublicKey([]byte(to.Name)))
+	switch {
+	case x == nil || x.consumers.Load() == 0:
+		return 0
+	case time.Since(time.UnixMilli(x.acknowledged.Load())) < readingTime:
+		return frame.FlagRecipientConnected | frame.FlagRecipientReading
+	}
+	return frame.FlagRecipientConnected
 }
 
 // report tells the peer an outcome, if that is news: with a receipt if it wants
@@ -81,7 +109,7 @@ func (s *session) receipt(id relay.ID, o outcome) {
 		r.Code, r.Reason = frame.Code(o.code), o.sentence()
 	}
 	var buf [256]byte
-	s.reply(frame.TypeReceipt, 0, r.Append(buf[:0]))
+	s.reply(frame.TypeReceipt, o.flags, r.Append(buf[:0]))
 }
 
 func outcomeOf(o relay.Outcome) outcome {
@@ -117,7 +145,7 @@ func outcomeLater(n *relay.Notice) (o outcome, flags uint8, ok bool) {
 }
 
 // Settled tells the sender what became of a message on its way to the inbox.
-func (s *session) Settled(r relay.Receipt) { s.answer(r.ID, r.Flags, r.Outcome) }
+func (s *session) Settled(r relay.Receipt) { s.answerFor(r.To, r.ID, r.Flags, r.Outcome) }
 
 // Notify passes on what the relay has to say.
 func (s *session) Notify(n relay.Notice) {

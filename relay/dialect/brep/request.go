@@ -244,6 +244,9 @@ func (s *session) capabilities(_ context.Context, q *request) error {
 		LoadTier: s.port.Load().String(),
 		Time:     time.Now().UnixMilli(),
 	}
+	if n := min(l.InboxPerSender, l.InboxMessages); n != s.dialect.Limits().InboxPerSender {
+		c.Limits.InboxSenderMessages = n
+	}
 	if l.ByteRate > 0 {
 		c.Limits.BytesPerSecond, c.Limits.ByteBurst = l.ByteRate, l.ByteBurst
 	}

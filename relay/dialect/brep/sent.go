@@ -3,6 +3,7 @@ package brep
 import (
 	"hash/maphash"
 	"sync"
+	"sync/atomic"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
@@ -19,6 +20,10 @@ type sent struct {
 	sender crypto.PublicKey
 	account
 
+	// These describe the key as a recipient.
+	consumers    atomic.Int32 // its primary sessions
+	acknowledged atomic.Int64 // when one last sent ACK, in ms since 1970
+
 	// turn is held from where a message is found to be new until it is with its
 	// recipient or in the inbox. For a moment a sender may have two sessions, and the
 	// newer one repeats what the older one has not done with: what it sends after that
@@ -33,6 +38,7 @@ type sent struct {
 // message that is still on its way.
 type outcome struct {
 	status frame.ReceiptStatus
+	flags  uint8 // of the first receipt
 	code   relay.Code
 	reason string // if empty, the name of the code is sent
 	proof  *proof // of ReceiptAcknowledged

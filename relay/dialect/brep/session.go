@@ -102,6 +102,7 @@ func (s *session) receiveExtended(ctx context.Context, f *frame.Brep, msg []byte
 
 // acknowledge takes the acknowledgements of messages that the peer was sent.
 func (s *session) acknowledge(payload []byte) error {
+	s.sent.acknowledged.Store(time.Now().UnixMilli())
 	for rest := payload; ; {
 		a, more, err := frame.DecodeAck(rest)
 		if err != nil {
@@ -185,6 +186,9 @@ func (s *session) authenticate(ctx context.Context, f *frame.Brep) error {
 	} else {
 		claim.Acks, claim.InUse = peer.Version == 2, s.dialect.InUse
 	}
+	if claim.Acks {
+		s.sent.consumers.Add(1)
+	}
 	if peer.Version == 2 && s.options&frame.FlagLoginIncoming != 0 {
 		claim.Announce = s.announce
 	}
@@ -217,6 +221,9 @@ const comeBack = 10 * time.Second
 // Close tells the peer of an extended session why it ends.
 func (s *session) Close(err error) {
 	if s.sent != nil {
+		if s.peers == nil {
+			s.sent.consumers.Add(-1)
+		}
 		s.common.memory.leave(s.sent)
 	}
 	if s.unwatch != nil {

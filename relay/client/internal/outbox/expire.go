@@ -39,8 +39,7 @@ func (o *Outbox) Expire() {
 			end := m.Made.Add(RetryTime)
 			switch {
 			case !end.After(now):
-				o.report(m, ErrExpired)
-				o.remove(e)
+				o.fail(e, ErrExpired)
 			case m.isQuiet(now) && m.Frame.Type != frame.TypeSealed:
 				o.release(e)
 			default:
@@ -58,6 +57,7 @@ func (o *Outbox) Expire() {
 		if !next.IsZero() {
 			o.expireAt(next)
 		}
+		o.scheduleRetries(now)
 	})
 }
 

@@ -57,6 +57,7 @@ func (o *Outbox) recorded(m *Message, err error) {
 		if e := o.byID[m.Frame.ID]; e != nil && err != nil {
 			m.reported = true // Enqueue returns the error
 			o.remove(e)
+			o.lanes.withdraw(m)
 		}
 		o.signal()
 	})

@@ -52,6 +52,9 @@ type Message struct {
 	stage    stage
 	sentAt   time.Time // when it was last passed to a connection
 	quietAt  time.Time // when to stop expecting more than Handed; zero means never
+	lane     *lane     // nil unless it is flow controlled
+	place    uint64    // in the order of its lane
+	refusal  error     // why it is held, unless that is only for the order
 }
 
 // A stage is the progress of a message on the current connection.
@@ -61,6 +64,7 @@ const (
 	queued   stage = iota // waiting to be sent
 	inFlight              // passed to the connection
 	kept                  // it has a receipt, and a better one is expected
+	held                  // waiting in its lane; see retry.go
 )
 
 // Settled returns a channel that is closed when an enqueued message has a result.
@@ -74,6 +78,10 @@ func (m *Message) IsEphemeral() bool {
 // isResealed reports whether m replaces an unreadable copy. Only then is FlagStore part of its
 // frame, so that the journal records it.
 func (m *Message) isResealed() bool { return m.Frame.Flags&frame.FlagStore != 0 }
+
+// isFlowControlled reports whether m waits for a slow recipient. File parts have their own flow
+// control, and controls and replacements must not wait for what they unblock.
+func (m *Message) isFlowControlled() bool { return !m.IsEphemeral() && !m.Transient && !m.isResealed() }
 
 // isFinal reports whether there is no better receipt to wait for.
 func (m *Message) isFinal() bool {

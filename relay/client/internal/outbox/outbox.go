@@ -32,6 +32,10 @@ type Config struct {
 	// Shared, if not nil, reports whether channels use the connection too. It is called with the lock.
 	Shared func() bool
 
+	// InHandler, if not nil, reports whether the calling goroutine is handling a letter. It is called
+	// with the lock.
+	InHandler func() bool
+
 	// Settled gets the result of a message that is not Awaited, and Revoked a failure that follows
 	// a success. They are called without the lock.
 	Settled, Revoked func(to crypto.PublicKey, r Receipt, err error)
@@ -55,6 +59,8 @@ type Outbox struct {
 	inFlight Load
 	share    share
 	kept     Load
+	lanes    lanes
+	retrying []*lane // those that hold messages
 	unread   originals
 	room     chan struct{} // see changed; nil if nobody waits
 	timer    *time.Timer   // runs Expire
@@ -73,6 +79,7 @@ type result struct {
 // New returns an empty Outbox without a journal.
 func New(cfg Config) *Outbox {
 	o := &Outbox{cfg: cfg, work: make(chan struct{}, 1), byID: make(map[[16]byte]*list.Element)}
+	o.lanes = lanes{quota: defaultQuota, to: make(map[crypto.PublicKey]*lane)}
 	o.life, o.end = context.WithCancelCause(context.Background())
 	return o
 }
@@ -127,13 +134,24 @@ func (o *Outbox) tryAdd(m *Message) (full <-chan struct{}, err error) {
 			err = context.Cause(o.life)
 		case o.byID[m.Frame.ID] != nil:
 			err = errDuplicate
-		case !o.pending.fits(m, o.cfg.MaxPending) || !o.makeRoomToKeep(m):
+		case o.isAheadOfRecipient(m) || !o.pending.fits(m, o.cfg.MaxPending) || !o.makeRoomToKeep(m):
 			full = o.changed()
 		default:
 			o.admit(m)
 		}
 	})
 	return full, err
+}
+
+// isAheadOfRecipient reports whether m has to wait until its recipient has read more, and makes sure
+// that the wait ends.
+func (o *Outbox) isAheadOfRecipient(m *Message) bool {
+	now := time.Now()
+	d := o.lanes.wait(m, o.cfg.InHandler, now)
+	if d > 0 {
+		o.expireAt(now.Add(d))
+	}
+	return d > 0
 }
 
 // admit appends a new message. If that belongs in the journal, it gets a number and is held back
@@ -151,6 +169,7 @@ func (o *Outbox) append(m *Message) {
 	e := o.all.PushBack(m)
 	o.byID[m.Frame.ID] = e
 	o.pending.add(m)
+	o.lanes.add(m, time.Now())
 	if o.unsent == nil {
 		o.unsent = e
 	}
@@ -189,11 +208,17 @@ func (o *Outbox) Next(ctx context.Context) (*Message, error) {
 func (o *Outbox) pop() *Message {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	e := o.unsent
-	if e == nil {
+	now := time.Now()
+	m := o.nextRetry(now)
+	for m == nil && o.unsent != nil {
+		if m = o.unsent.Value.(*Message); m.ready && m.mustHold(now) {
+			o.hold(m)
+			m, o.unsent = o.nextRetry(now), o.unsent.Next()
+		}
+	}
+	if m == nil {
 		return nil
 	}
-	m := e.Value.(*Message)
 	limit := o.cfg.MaxPending
 	if o.cfg.Shared != nil && o.cfg.Shared() {
 		limit.Bytes = min(limit.Bytes, o.share.bytes())
@@ -201,9 +226,16 @@ func (o *Outbox) pop() *Message {
 	if !m.ready || !o.inFlight.fits(m, limit) {
 		return nil
 	}
-	m.stage, m.sentAt = inFlight, time.Now()
+	if m.stage == held {
+		o.unhold(m)
+	} else {
+		o.unsent = o.unsent.Next()
+	}
+	m.stage, m.sentAt = inFlight, now
 	o.inFlight.add(m)
-	o.unsent = e.Next()
+	if m.lane != nil {
+		m.lane.inFlight++
+	}
 	return m
 }
 
@@ -214,12 +246,19 @@ func (o *Outbox) Rewind(durable bool) {
 	o.durable = durable
 	for e := o.all.Front(); e != nil; e = e.Next() {
 		m := e.Value.(*Message)
-		if m.stage == kept {
+		switch m.stage {
+		case kept:
 			o.kept.remove(m)
 			o.pending.add(m)
+		case held:
+			o.unhold(m)
+		}
+		if m.lane != nil {
+			m.lane.inFlight = 0
 		}
 		m.stage, m.quietAt = queued, time.Time{}
 	}
+	o.lanes.reconnected(time.Now())
 	o.inFlight, o.share = Load{}, share{}
 	o.unsent = o.all.Front()
 	o.signal()
@@ -251,6 +290,10 @@ func (o *Outbox) Confirm(id [16]byte, s Status) {
 			o.endFlight(m)
 			m.stage = kept
 			o.kept.add(m)
+			if m.lane != nil {
+				m.lane.accepted(m, s, time.Now())
+				o.failOvertaken(m)
+			}
 		}
 		switch {
 		case m.isFinal():
@@ -288,11 +331,17 @@ func (o *Outbox) failIf(id [16]byte, match func(*Message) bool, err error) (fail
 		if e == nil || !match(e.Value.(*Message)) {
 			return
 		}
-		o.report(e.Value.(*Message), err)
-		o.remove(e)
+		o.fail(e, err)
 		failed = true
 	})
 	return failed
+}
+
+func (o *Outbox) fail(e *list.Element, err error) {
+	m := e.Value.(*Message)
+	o.report(m, err)
+	o.remove(e)
+	o.lanes.withdraw(m)
 }
 
 // Close fails all current and later messages with err. Those in the journal stay there, and get a
@@ -310,7 +359,7 @@ func (o *Outbox) Close(err error) {
 		}
 		o.all.Init()
 		clear(o.byID)
-		o.unsent = nil
+		o.unsent, o.retrying = nil, nil
 		o.wake()
 	})
 }
@@ -365,6 +414,9 @@ func (o *Outbox) remove(e *list.Element) {
 	m := o.all.Remove(e).(*Message)
 	delete(o.byID, m.Frame.ID)
 	switch m.stage {
+	case held:
+		o.unhold(m)
+		fallthrough
 	case queued:
 		o.pending.remove(m)
 	case inFlight:
@@ -386,6 +438,9 @@ func (o *Outbox) remove(e *list.Element) {
 func (o *Outbox) endFlight(m *Message) {
 	o.inFlight.remove(m)
 	o.pending.remove(m)
+	if m.lane != nil {
+		m.lane.inFlight--
+	}
 	o.wake()
 	o.signal()
 }

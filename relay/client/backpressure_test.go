@@ -1,0 +1,222 @@
+package client
+
+import (
+	"context"
+	"encoding/binary"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/relay"
+)
+
+// A worker handles numbered jobs slowly, and checks each sender's order.
+type worker struct {
+	mu   sync.Mutex
+	next map[crypto.PublicKey]int
+}
+
+func (w *worker) run(t *testing.T, c *Client, each time.Duration) *worker {
+	if w.next == nil {
+		w.next = make(map[crypto.PublicKey]int)
+	}
+	go func() {
+		_ = c.Handle(t.Context(), func(ctx context.Context, l *Letter) error {
+			select {
+			case <-time.After(each):
+			case <-c.Done():
+				return ErrClosed
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			require.Equal(t, w.next[l.From], int(binary.BigEndian.Uint32(l.Data)))
+			w.next[l.From]++
+			return nil
+		})
+	}()
+	return w
+}
+
+func (w *worker) done() (n int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, count := range w.next {
+		n += count
+	}
+	return n
+}
+
+// sendJobs sends the jobs numbered from first up to end with NoWait.
+func sendJobs(t *testing.T, c *Client, to *crypto.Identity, first, end, size int, o ...SendOption) {
+	for n := first; n < end; n++ {
+		job := append(binary.BigEndian.AppendUint32(nil, uint32(n)), make([]byte, size)...)
+		_, err := c.Send(t.Context(), to.Public(), Raw(job), append(o, NoWait())...)
+		assert.NoError(t, err)
+	}
+}
+
+// countFailures makes a Client count the letters that fail after Send has returned.
+func countFailures(n *atomic.Int32) func(*Config) {
+	count := func(_ crypto.PublicKey, _ Receipt, err error) {
+		if err != nil && err != ErrClosed {
+			n.Add(1)
+		}
+	}
+	return func(c *Config) { c.Trace = &Trace{Settled: count, Revoked: count} }
+}
+
+// withQuota starts a durable relay with the given limits.
+func withQuota(t *testing.T, l relay.DialectLimits) *rig {
+	r := newRig(t)
+	r.dialect.Durable, r.state = true, inbox.NewMemoryState(nil)
+	r.limits.Dialects = map[string]relay.DialectLimits{"brep": l}
+	return r.start()
+}
+
+func TestReaderSlowsSender(t *testing.T) {
+	for name, c := range map[string]struct {
+		limits        relay.DialectLimits
+		senders, jobs int
+		size          int
+		each          time.Duration
+		sealed        bool
+	}{
+		"default limits":   {senders: 1, jobs: few(3000), each: 5 * time.Millisecond, sealed: true},
+		"slow jobs":        {senders: 1, jobs: 1600, each: 8 * time.Second},
+		"large jobs":       {senders: 1, jobs: 24, size: 3 << 20, each: time.Second},
+		"small quota":      {limits: relay.DialectLimits{InboxPerSender: 5}, senders: 1, jobs: 1600, each: time.Second},
+		"several senders":  {limits: relay.DialectLimits{InboxMessages: 4000}, senders: 6, jobs: 1100, each: 100 * time.Millisecond},
+		"one letter a try": {limits: relay.DialectLimits{InboxPerSender: 1}, senders: 1, jobs: 1400, each: time.Millisecond},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r, bob, carol := withQuota(t, c.limits), identity(t, 100), identity(t, 101)
+				w := new(worker).run(t, r.client(bob, nil), c.each)
+				r.client(carol, nil)
+				var options []SendOption
+				if !c.sealed {
+					options = append(options, Clear())
+				}
+				var failed atomic.Int32
+				var senders sync.WaitGroup
+				for i := range c.senders {
+					alice := r.client(identity(t, byte(i+1)), countFailures(&failed))
+					senders.Go(func() { sendJobs(t, alice, bob, 0, c.jobs, c.size, options...) })
+					time.Sleep(time.Second)
+					start := time.Now()
+					send(t, alice, carol, "not held up")
+					assert.Less(t, time.Since(start), time.Second)
+				}
+				senders.Wait()
+				time.Sleep(time.Duration(c.senders*c.jobs) * c.each)
+				assert.Zero(t, failed.Load())
+				assert.Equal(t, c.senders*c.jobs, w.done())
+			})
+		})
+	}
+}
+
+func TestQuotaWithoutAReader(t *testing.T) {
+	for _, connected := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			r, bob := withQuota(t, relay.DialectLimits{}), identity(t, 2)
+			if connected {
+				r.client(bob, nil)
+			}
+			alice, start := r.client(identity(t, 1), nil), time.Now()
+			var err error
+			for n := 0; err == nil; n++ {
+				require.Less(t, n, 3000)
+				_, err = alice.Send(t.Context(), bob.Public(), Text("job"), Clear())
+			}
+			assert.True(t, isRefused(err, frame.CodeQuota), err)
+			assert.ErrorContains(t, err, "brep-inbox-per-sender")
+			if connected {
+				assert.InDelta(t, 11, time.Since(start).Seconds(), 1)
+			} else {
+				assert.Less(t, time.Since(start), time.Second)
+			}
+		})
+	}
+}
+
+// The sender's next run knows nothing of the letters that fill its quota.
+func TestQuotaFilledByAnEarlierRun(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, bob := withQuota(t, relay.DialectLimits{}), identity(t, 2)
+		var failed atomic.Int32
+		alice := r.client(identity(t, 1), countFailures(&failed))
+		sendJobs(t, alice, bob, 0, 1000, 0, Clear())
+		time.Sleep(time.Second)
+		require.NoError(t, alice.Close())
+
+		w := new(worker).run(t, r.client(bob, nil), 2*time.Second)
+		time.Sleep(time.Second / 2)
+		sendJobs(t, r.client(identity(t, 1), countFailures(&failed)), bob, 1000, 1600, 0, Clear())
+		time.Sleep(time.Hour)
+		assert.Zero(t, failed.Load())
+		assert.Equal(t, 1600, w.done())
+	})
+}
+
+func TestJobQueueThroughRestarts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, bob, store := withQuota(t, relay.DialectLimits{}), identity(t, 2), inbox.NewMemoryState(nil)
+		withStore := func(c *Config) { c.Store = store }
+		receiver := r.client(bob, withStore)
+		w := new(worker).run(t, receiver, 20*time.Millisecond)
+		var failed atomic.Int32
+		go sendJobs(t, r.client(identity(t, 1), countFailures(&failed)), bob, 0, 4000, 0, Clear())
+
+		time.Sleep(5*time.Second + time.Millisecond)
+		r.stopFor(20 * time.Second)
+		r.start()
+		time.Sleep(30*time.Second + time.Millisecond)
+		require.NoError(t, receiver.Close())
+		require.Less(t, w.done(), 3000)
+		time.Sleep(8 * time.Second)
+		w.run(t, r.client(bob, withStore), 20*time.Millisecond)
+		time.Sleep(2 * time.Minute)
+		assert.Zero(t, failed.Load())
+		assert.Equal(t, 4000, w.done())
+	})
+}
+
+// Each side floods the other, and waits in its handler for the receipt of each answer.
+func TestHandlersAnswerEachOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const letters, hops = 1500, 3
+		r, ids := withQuota(t, relay.DialectLimits{}), []*crypto.Identity{identity(t, 1), identity(t, 2)}
+		var failed, finished atomic.Int32
+		clients := []*Client{r.client(ids[0], countFailures(&failed)), r.client(ids[1], countFailures(&failed))}
+		for i, c := range clients {
+			go func() {
+				for l, err := range c.Messages(t.Context()) {
+					if err != nil {
+						return
+					}
+					time.Sleep(time.Duration(1+4*i) * time.Millisecond)
+					if len(l.Data) == 4+hops {
+						finished.Add(1)
+					} else if _, err := c.Send(t.Context(), l.From, Raw(append(l.Data, 0)), Clear()); err != nil {
+						failed.Add(1)
+					}
+				}
+			}()
+			go sendJobs(t, c, ids[1-i], 0, letters, 0, Clear())
+		}
+		time.Sleep(letters * (hops + 1) * 7 * time.Millisecond)
+		assert.Zero(t, failed.Load())
+		assert.EqualValues(t, 2*letters, finished.Load())
+	})
+}

@@ -1,0 +1,202 @@
+package outbox
+
+import (
+	"slices"
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
+)
+
+const (
+	// patience is how long senders wait for a recipient that acknowledges nothing. After that, the
+	// relay's quota decides.
+	patience = 10 * time.Second
+
+	// probeInterval is the silence after which one letter is let through, for the news in its receipt.
+	probeInterval = 3 * time.Second
+
+	minSweep = 1024 // lanes
+)
+
+var (
+	// defaultQuota is what a relay stores from one sender for one recipient, unless it says otherwise.
+	defaultQuota = Load{Messages: 1000, Bytes: 32 << 20}
+
+	// readerWindow keeps a reading recipient busy, since its relay delivers no more at a time. It leaves
+	// the rest of the inbox to other senders, and the rest of the quota to this one after a restart.
+	readerWindow = Load{Messages: 256, Bytes: 8 << 20}
+)
+
+// A lane tracks the letters that one recipient has not read, so that their senders wait before the
+// relay would refuse them (spec native.md, "Flow control"). It is guarded by Outbox.mu.
+type lane struct {
+	unread []unreadLetter // oldest first
+	load   Load           // of unread
+	count  uint64         // of all letters so far
+
+	present  bool      // the recipient has been connected since the lane was last idle
+	reading  bool      // and acknowledges messages
+	progress time.Time // when it last did, or when the lane was last idle
+	admitted time.Time // when the newest letter was added
+
+	// See retry.go.
+	crowded  bool // a letter was refused
+	inFlight int
+	held     []*Message // oldest first
+	retryAt  time.Time
+}
+
+type unreadLetter struct {
+	id   [16]byte
+	size int
+}
+
+// isWorthWaiting reports whether the recipient can be expected to make room.
+func (l *lane) isWorthWaiting(now time.Time) bool {
+	return l.present && now.Sub(l.progress) < patience
+}
+
+// wait returns how long m has to wait unless something changes, or zero. Only letters from a handler
+// may use the end of the quota, so two handlers that answer each other never both wait.
+func (l *lane) wait(m *Message, quota Load, fromHandler bool, now time.Time) time.Duration {
+	limit := quota
+	if !fromHandler {
+		limit = Load{quota.Messages - 1 - quota.Messages/64, quota.Bytes - quota.Bytes/8}
+		if l.reading {
+			limit = Load{min(limit.Messages, readerWindow.Messages), min(limit.Bytes, readerWindow.Bytes)}
+		}
+	}
+	switch {
+	case len(l.held) > 0:
+		return patience
+	case l.load.fits(m, limit), !l.isWorthWaiting(now):
+		return 0
+	}
+	silence := min(now.Sub(l.admitted), now.Sub(l.progress))
+	return max(0, min(probeInterval-silence, patience-now.Sub(l.progress)))
+}
+
+// heard records what the relay says of the recipient.
+func (l *lane) heard(reading bool, now time.Time) {
+	l.present = true
+	if reading {
+		l.reading, l.progress = true, now
+	}
+}
+
+// accepted records that the relay has taken a letter. After a silence, its receipt would have said
+// that the recipient is reading. Only a sealed letter is sure to have a recipient that acknowledges.
+func (l *lane) accepted(m *Message, s Status, now time.Time) {
+	l.present = l.present || s == Handed && m.Frame.Type == frame.TypeSealed
+	l.reading = l.reading && now.Sub(l.progress) < probeInterval
+}
+
+// drop forgets the unread letters from index i up to j.
+func (l *lane) drop(i, j int) {
+	for _, u := range l.unread[i:j] {
+		l.load.Messages, l.load.Bytes = l.load.Messages-1, l.load.Bytes-u.size
+	}
+	if i == 0 {
+		l.unread = l.unread[j:]
+	} else {
+		l.unread = slices.Delete(l.unread, i, j)
+	}
+}
+
+func (l *lane) index(id [16]byte) int {
+	return slices.IndexFunc(l.unread, func(u unreadLetter) bool { return u.id == id })
+}
+
+// lanes holds a lane for each recipient with unread letters. It is guarded by Outbox.mu.
+type lanes struct {
+	quota   Load
+	to      map[crypto.PublicKey]*lane
+	sweepAt int // the number of lanes at which idle ones are forgotten
+}
+
+// wait is lane.wait for the lane of m. It calls inHandler, which may be nil, only if that matters.
+func (ls *lanes) wait(m *Message, inHandler func() bool, now time.Time) time.Duration {
+	l := ls.to[m.To]
+	if l == nil || !m.isFlowControlled() {
+		return 0
+	}
+	d := l.wait(m, ls.quota, false, now)
+	if d > 0 && inHandler != nil && inHandler() {
+		return l.wait(m, ls.quota, true, now)
+	}
+	return d
+}
+
+// add counts m as unread.
+func (ls *lanes) add(m *Message, now time.Time) {
+	if !m.isFlowControlled() {
+		return
+	}
+	l := ls.to[m.To]
+	if l == nil {
+		ls.sweep(now)
+		l = new(lane)
+		ls.to[m.To] = l
+	}
+	if l.isIdle(now) {
+		l.present, l.reading, l.crowded, l.progress = false, false, false, now
+	}
+	if len(l.unread) > 2*ls.quota.Messages { // a legacy recipient never acknowledges
+		l.drop(0, 1)
+	}
+	l.unread = append(l.unread, unreadLetter{m.Frame.ID, m.Frame.Size()})
+	l.load.add(m)
+	l.count++
+	l.admitted, m.lane, m.place = now, l, l.count
+}
+
+func (l *lane) isIdle(now time.Time) bool {
+	return len(l.held) == 0 && now.Sub(l.admitted) > patience && now.Sub(l.progress) > patience
+}
+
+func (ls *lanes) sweep(now time.Time) {
+	if len(ls.to) < max(ls.sweepAt, minSweep) {
+		return
+	}
+	for to, l := range ls.to {
+		if l.isIdle(now) {
+			delete(ls.to, to)
+		}
+	}
+	ls.sweepAt = 2 * len(ls.to)
+}
+
+// read records that a recipient has consumed a letter. It has then passed the earlier ones too,
+// whose receipts may have been lost.
+func (ls *lanes) read(to crypto.PublicKey, id [16]byte, now time.Time) {
+	if l := ls.to[to]; l != nil {
+		l.heard(true, now)
+		l.retryAt = now
+		l.drop(0, l.index(id)+1)
+		ls.removeIfEmpty(to, l)
+	}
+}
+
+// withdraw forgets a letter that has failed.
+func (ls *lanes) withdraw(m *Message) {
+	if l := m.lane; l != nil {
+		if i := l.index(m.Frame.ID); i >= 0 {
+			l.drop(i, i+1)
+		}
+		ls.removeIfEmpty(m.To, l)
+	}
+}
+
+func (ls *lanes) removeIfEmpty(to crypto.PublicKey, l *lane) {
+	if len(l.unread) == 0 && ls.to[to] == l {
+		delete(ls.to, to)
+	}
+}
+
+// reconnected gives the recipients time to reconnect too.
+func (ls *lanes) reconnected(now time.Time) {
+	for _, l := range ls.to {
+		l.progress = now
+	}
+}

@@ -1,0 +1,132 @@
+package outbox
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+)
+
+// A lane cannot know what other senders, or an earlier run of this one, have left in an inbox. So the
+// relay may still refuse a letter while its recipient is reading. The lane then holds that letter and
+// the later ones. To keep their order, it sends one at a time until the recipient has caught up.
+
+// retryInterval is the pause after a refusal, unless the recipient reads one of our letters sooner.
+const retryInterval = time.Second
+
+// SetQuota sets what the relay stores from one sender for one recipient. Zero selects the default.
+func (o *Outbox) SetQuota(q Load) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.lanes.quota = Load{cmp.Or(max(q.Messages, 0), defaultQuota.Messages), cmp.Or(max(q.Bytes, 0), defaultQuota.Bytes)}
+	o.wake()
+}
+
+// NoteConnected records the relay's word that the recipient of a message is connected, and whether
+// it is acknowledging messages.
+func (o *Outbox) NoteConnected(id [16]byte, reading bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if e := o.byID[id]; e != nil && e.Value.(*Message).lane != nil {
+		e.Value.(*Message).lane.heard(reading, time.Now())
+	}
+}
+
+// NoteConsumed records that a recipient has read or discarded a message, which may have left the Outbox.
+func (o *Outbox) NoteConsumed(to crypto.PublicKey, id [16]byte) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	now := time.Now()
+	o.lanes.read(to, id, now)
+	o.wake()
+	o.scheduleRetries(now)
+}
+
+// Refuse handles a refusal for lack of room in the recipient's inbox. The message is sent again if
+// the recipient is making room, and otherwise fails with err, like those that are held behind it.
+func (o *Outbox) Refuse(id [16]byte, err error) {
+	o.update(func() {
+		e, now := o.byID[id], time.Now()
+		if e == nil {
+			return
+		}
+		m := e.Value.(*Message)
+		switch l := m.lane; {
+		case l == nil, m.stage != inFlight, m.StoreFirst: // the last may still be delivered live
+			o.fail(e, err)
+		case l.isWorthWaiting(now):
+			o.endFlight(m)
+			o.pending.add(m)
+			o.hold(m)
+			m.refusal, l.crowded, l.retryAt = err, true, now.Add(retryInterval)
+			o.expireAt(l.retryAt)
+		default:
+			o.fail(e, err)
+			for len(l.held) > 0 {
+				o.fail(o.byID[l.held[0].Frame.ID], err)
+			}
+		}
+	})
+}
+
+// mustHold reports whether a queued message has to wait for the receipts of earlier ones.
+func (m *Message) mustHold(now time.Time) bool {
+	l := m.lane
+	return l != nil && m.best == Queued && (len(l.held) > 0 || l.crowded && l.inFlight > 0 && l.isWorthWaiting(now))
+}
+
+// hold moves a pending message into its lane, where it counts as kept and so delays no other recipient.
+func (o *Outbox) hold(m *Message) {
+	l := m.lane
+	i, _ := slices.BinarySearchFunc(l.held, m, func(a, b *Message) int { return cmp.Compare(a.place, b.place) })
+	l.held = slices.Insert(l.held, i, m)
+	m.stage = held
+	o.pending.remove(m)
+	o.kept.add(m)
+	o.wake()
+	if len(l.held) == 1 {
+		o.retrying = append(o.retrying, l)
+	}
+}
+
+// unhold undoes hold.
+func (o *Outbox) unhold(m *Message) {
+	l := m.lane
+	l.held = slices.DeleteFunc(l.held, func(other *Message) bool { return other == m })
+	m.stage = queued
+	o.kept.remove(m)
+	o.pending.add(m)
+	if len(l.held) == 0 {
+		o.retrying = slices.DeleteFunc(o.retrying, func(other *lane) bool { return other == l })
+	}
+}
+
+// nextRetry returns a held message that is due, or nil.
+func (o *Outbox) nextRetry(now time.Time) *Message {
+	for _, l := range o.retrying {
+		if l.inFlight == 0 && !l.retryAt.After(now) {
+			return l.held[0]
+		}
+	}
+	return nil
+}
+
+// scheduleRetries wakes Next for the retries that are due, and has Expire run for the others.
+func (o *Outbox) scheduleRetries(now time.Time) {
+	for _, l := range o.retrying {
+		if l.retryAt.After(now) {
+			o.expireAt(l.retryAt)
+		} else {
+			o.signal()
+		}
+	}
+}
+
+// failOvertaken fails the refused messages that come before m, which the relay has accepted. Sending
+// them again would break the order.
+func (o *Outbox) failOvertaken(m *Message) {
+	for l := m.lane; len(l.held) > 0 && l.held[0].place < m.place && l.held[0].refusal != nil; {
+		o.fail(o.byID[l.held[0].Frame.ID], l.held[0].refusal)
+	}
+}

@@ -1,0 +1,96 @@
+package outbox
+
+import (
+	"errors"
+	"io"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/crypto"
+)
+
+var errFull = errors.New("full")
+
+// inFlightToReader returns an Outbox with three letters in flight to a recipient that is reading.
+func inFlightToReader(t *testing.T) (o *Outbox, letters []*Message) {
+	o = New(Config{MaxPending: Load{3, 1000}, MaxKept: Load{10, 10_000}})
+	t.Cleanup(func() { o.Close(io.EOF) })
+	for id := range byte(3) {
+		m := message(id+1, 0)
+		require.NoError(t, o.Enqueue(t.Context(), m))
+		require.Same(t, m, o.pop())
+		letters = append(letters, m)
+	}
+	o.NoteConnected(letters[0].Frame.ID, true)
+	return o, letters
+}
+
+func TestRefusedLettersAreSentOneAtATime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o, letters := inFlightToReader(t)
+		for _, m := range letters {
+			o.Refuse(m.Frame.ID, errFull)
+		}
+		other := message(9, 0)
+		other.To = crypto.PublicKey{1}
+		require.NoError(t, o.Enqueue(t.Context(), other))
+		require.Same(t, other, o.pop(), "another recipient does not wait")
+		o.Confirm(other.Frame.ID, Read)
+		require.Nil(t, o.pop())
+
+		m, err := o.Next(t.Context())
+		require.NoError(t, err)
+		require.Same(t, letters[0], m)
+		o.Rewind(true)
+		for _, m := range letters {
+			require.Same(t, m, o.pop())
+			require.Nil(t, o.pop())
+			o.Confirm(m.Frame.ID, Stored)
+		}
+		require.Zero(t, o.pending)
+		require.Zero(t, o.kept)
+	})
+}
+
+func TestOvertakenLetterFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o, letters := inFlightToReader(t)
+		o.Refuse(letters[0].Frame.ID, errFull)
+		o.Confirm(letters[1].Frame.ID, Stored)
+		o.Refuse(letters[2].Frame.ID, errFull)
+		_, err := o.Await(t.Context(), letters[0])
+		require.Equal(t, errFull, err)
+		o.NoteConsumed(letters[0].To, [16]byte{})
+		require.Same(t, letters[2], o.pop())
+	})
+}
+
+func TestHeldLettersFailWhenReadingStops(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o, letters := inFlightToReader(t)
+		for _, m := range letters {
+			o.Refuse(m.Frame.ID, errFull)
+		}
+		time.Sleep(patience)
+		o.Refuse(o.pop().Frame.ID, errFull)
+		for _, m := range letters {
+			_, err := o.Await(t.Context(), m)
+			require.Equal(t, errFull, err)
+		}
+		require.Empty(t, o.lanes.to)
+		require.Zero(t, o.kept)
+	})
+}
+
+func TestIdleLanesAreForgotten(t *testing.T) {
+	ls, now := lanes{quota: defaultQuota, to: map[crypto.PublicKey]*lane{}}, time.Now()
+	for i := range 10 * minSweep {
+		m := message(1, 0)
+		m.To, now = crypto.PublicKey{byte(i), byte(i >> 8)}, now.Add(time.Second)
+		ls.add(m, now)
+	}
+	require.LessOrEqual(t, len(ls.to), minSweep)
+}
