@@ -100,6 +100,12 @@ func NewMemory(o *MemoryOptions) *Memory {
 	return m
 }
 
+// Fill returns the fraction of MaxBytes that is in use, and that an entry of the given size would
+// add. A relay rations the last part of a store that has this method among network addresses.
+func (m *Memory) Fill(size int) (used, added float64) {
+	return float64(m.used.Load()) / float64(m.max), float64(size+entryOverhead) / float64(m.max)
+}
+
 // now and since measure from the start. Sub prefers monotonic readings and
 // saturates, so no time overflows.
 func (m *Memory) now() time.Duration              { return time.Since(m.start) }

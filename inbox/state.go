@@ -63,6 +63,13 @@ func NewMemoryState(o *MemoryOptions) *MemoryState {
 	return &MemoryState{max: o.maxBytes(16), buckets: make(map[string]*sorted)}
 }
 
+// Fill is like [Memory.Fill].
+func (m *MemoryState) Fill(size int) (used, added float64) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return float64(m.used) / float64(m.max), float64(size+itemOverhead) / float64(m.max)
+}
+
 // Get implements [State].
 func (m *MemoryState) Get(ctx context.Context, bucket, key string) (value []byte, ok bool, err error) {
 	if err := ctx.Err(); err != nil {

@@ -2,6 +2,7 @@ package relay
 
 import (
 	"context"
+	"net/netip"
 	"time"
 
 	"github.com/sotto-relay/sotto/relay/internal/clustered"
@@ -18,13 +19,18 @@ import (
 // delivered or stored. On a closed server it returns [ErrServerClosed]. A server that is out of its
 // cluster refuses with CodeGoingAway, and may have stored the message nevertheless.
 func (s *Server) Deliver(ctx context.Context, d Dialect, m *Message) (Outcome, error) {
+	return s.deliver(ctx, d, m, netip.Prefix{})
+}
+
+// deliver is Deliver for a message from a source.
+func (s *Server) deliver(ctx context.Context, d Dialect, m *Message, source netip.Prefix) (Outcome, error) {
 	if err := s.begin(); err != nil {
 		return Outcome{Code: CodeGoingAway}, err
 	}
 	defer s.tasks.End()
 	m.To, m.From = canonical(m.To), canonical(m.From)
 	limits := s.limits.ForDialect(d)
-	sender := &waitingSender{server: s, dialect: d.Name(), quota: quotaOf(&limits), settled: make(chan Receipt, 1)}
+	sender := &waitingSender{server: s, dialect: d.Name(), source: source, quota: quotaOf(&limits), settled: make(chan Receipt, 1)}
 	origin := &delivery.Origin{Sender: sender, Flusher: &sender.flusher, Quota: &sender.quota}
 	var o Outcome
 	switch parts, err := s.clusterParts(); {
@@ -53,11 +59,13 @@ func (s *Server) Deliver(ctx context.Context, d Dialect, m *Message) (Outcome, e
 type waitingSender struct {
 	server  *Server
 	dialect string
+	source  netip.Prefix
 	quota   delivery.Quota
 	flusher sendq.Flusher
 	settled chan Receipt // with a capacity of one
 }
 
+func (w *waitingSender) Source() netip.Prefix { return w.source }
 func (w *waitingSender) Settled(r Receipt)    { w.settled <- r }
 func (w *waitingSender) Limited(limit string) { w.server.limited(w.dialect, limit) }
 

@@ -2,6 +2,7 @@ package relay
 
 import (
 	"context"
+	"net/netip"
 
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
 )
@@ -14,6 +15,7 @@ func (p *Port) events() *portEvents { return (*portEvents)(p) }
 func (e *portEvents) port() *Port   { return (*Port)(e) }
 
 func (e *portEvents) Address() Address         { return e.port().Address() }
+func (e *portEvents) Source() netip.Prefix     { return e.source }
 func (e *portEvents) Context() context.Context { return e.ctx }
 func (e *portEvents) Limited(limit string)     { e.port().Limited(limit) }
 func (e *portEvents) End(err error)            { e.port().End(err) }

@@ -69,7 +69,7 @@ func newPort(s *Server, c transport.Conn, b *binding, id *identity, source netip
 	p.recipient.Quota = &b.quota
 	p.origin = delivery.Origin{Sender: p.events(), Flusher: &p.flusher, Quota: &b.quota}
 	p.member = fanout.Member{Conn: p.events(), Queue: &p.queue, Flusher: &p.flusher, Limits: &b.fanout}
-	p.publisher = fanout.Publisher{Ledger: &s.ledger, Flusher: &p.flusher}
+	p.publisher = fanout.Publisher{Ledger: &s.ledger, Flusher: &p.flusher, Conn: p.events()}
 	if parts != nil {
 		p.clustered = &clustered.Session{Parts: parts, Opened: id.opened, Recipient: &p.recipient, Member: &p.member}
 		p.clustered.Waiter = p.events()

@@ -67,7 +67,7 @@ func (r *Request) Send(ctx context.Context, m *Message) (Outcome, error) {
 			return s.refuse(refusal), nil
 		}
 	}
-	return s.Deliver(ctx, r.dialect, m)
+	return s.deliver(ctx, r.dialect, m, Source(r.identity.conn.RemoteAddr()))
 }
 
 type requestPeer struct {

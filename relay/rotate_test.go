@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/transport"
+	"github.com/sotto-relay/sotto/transport/pipe"
 )
 
 const grace = 10 * time.Minute
@@ -359,4 +361,24 @@ func runRotateModel(t *testing.T, rnd *rand.Rand) {
 	for _, p := range peers {
 		p.silent()
 	}
+}
+
+func TestOneSourceCannotTakeAllAliases(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBench(t, &Server{Limits: Limits{Aliases: 16}}, rotary{})
+		dial := func(host byte) peer {
+			client, server := pipe.New()
+			b.Speak(b.d).HandleConn(from{server, &net.TCPAddr{IP: net.IPv4(192, 0, 2, host)}})
+			return peer{t, client}
+		}
+		stranger, friend := dial(1), dial(2)
+		for i := range 15 {
+			stranger.say("move from%d to%d", i, i)
+			stranger.expect(fmt.Sprint("moved to", i))
+		}
+		stranger.say("move a b")
+		stranger.expect("no quota b")
+		friend.say("move a b")
+		friend.expect("moved b")
+	})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/sotto-relay/sotto/cluster"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/budget"
+	"github.com/sotto-relay/sotto/internal/fairshare"
 	"github.com/sotto-relay/sotto/internal/memlimit"
 	"github.com/sotto-relay/sotto/relay/internal/admit"
 	"github.com/sotto-relay/sotto/relay/internal/clustered"
@@ -152,7 +153,8 @@ func (s *Server) build() {
 	s.waker = s.newWaker()
 	s.router = delivery.New(delivery.Config{
 		Context: s.ctx, Inbox: s.Inbox, State: s.State, Remotes: remotesOf(s), Extension: s.extension,
-		Ledger: &s.ledger, Budget: s.transit, Tasks: s.tasks, Log: s.log, Broadcast: broadcast, Unattended: s.waker.Stored,
+		Ledger: &s.ledger, Budget: s.transit, Tasks: s.tasks, Log: s.log, Broadcast: broadcast,
+		Unattended: func(a Address, sender delivery.Sender) { s.waker.Stored(a, fairshare.SourceOf(sender)) },
 		FlushBytes: s.limits.FlushBytes, AckTimeout: s.limits.AckTimeout,
 		TakeoverBurst: s.limits.TakeoverBurst, TakeoverInterval: s.limits.TakeoverInterval,
 	})
@@ -242,12 +244,12 @@ func (s *Server) limited(dialect, limit string) {
 
 // defaultState is the State of a server that was given none. It reports when it is full.
 type defaultState struct {
-	State
+	*inbox.MemoryState
 	limited func(limit string)
 }
 
 func (d defaultState) Put(ctx context.Context, bucket, key string, value []byte) error {
-	err := d.State.Put(ctx, bucket, key, value)
+	err := d.MemoryState.Put(ctx, bucket, key, value)
 	if errors.Is(err, inbox.ErrStorageFull) {
 		d.limited("StateBytes")
 	}

@@ -71,3 +71,9 @@ func (db *DB) monitor(stop <-chan struct{}) {
 		}
 	}
 }
+
+// Fill is like inbox.Memory.Fill.
+func (s store) Fill(size int) (used, added float64) {
+	limit := float64(s.db.inboxUsage.limit)
+	return float64(s.db.inboxUsage.used.Load()) / limit, float64(size+rowOverhead) / limit
+}

@@ -2,12 +2,15 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/urfave/cli/v3"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
@@ -29,6 +32,23 @@ func (p *program) unblockCommand() *cli.Command {
 	})
 }
 
+func (p *program) reserveCommand() *cli.Command {
+	return p.blockListCommand((*client.Client).Reserve, &cli.Command{
+		Name:  "reserve",
+		Usage: "keep room in your inbox for a contact",
+		Description: "Makes the relay accept messages from KEY to you even when strangers have filled your\n" +
+			"inbox. You can name up to 256 contacts. The relay learns who they are.",
+	})
+}
+
+func (p *program) unreserveCommand() *cli.Command {
+	return p.blockListCommand((*client.Client).Unreserve, &cli.Command{
+		Name:        "unreserve",
+		Usage:       "stop keeping room for a contact",
+		Description: "Undoes sotto reserve. It is not an error if no room was reserved for KEY.",
+	})
+}
+
 // blockListCommand completes a command that applies change to its argument.
 func (p *program) blockListCommand(change func(*client.Client, context.Context, crypto.PublicKey) error, cmd *cli.Command) *cli.Command {
 	cmd.ArgsUsage = "KEY"
@@ -39,16 +59,20 @@ func (p *program) blockListCommand(change func(*client.Client, context.Context, 
 			return usage(ctx, cmd, err, true)
 		}
 		return failed(b.briefly(ctx, b.timeout, false, func(ctx context.Context, c *client.Client) error {
-			if err := change(c, ctx, b.key); err != nil {
+			err := change(c, ctx, b.key)
+			if refused, ok := errors.AsType[*client.RefusedError](err); ok && refused.Code == frame.CodeUnknownVerb {
+				return fmt.Errorf("the relay at %s does not support sotto %s; ask its operator to upgrade", b.address, cmd.Name)
+			}
+			if err != nil {
 				return b.explain(ctx, err)
 			}
-			return b.print(cmd.Name + "ed")
+			return b.print(strings.TrimSuffix(cmd.Name, "e") + "ed")
 		}))
 	}
 	return cmd
 }
 
-// A blockRequest holds the arguments of block or unblock.
+// A blockRequest holds the arguments of block, unblock, reserve or unreserve.
 type blockRequest struct {
 	*account
 	key     crypto.PublicKey

@@ -131,7 +131,7 @@ func (p *program) command() *cli.Command {
 		Action:          runGroup,
 		Commands: []*cli.Command{
 			p.serveCommand(), p.adminCommand(), p.inboxCommand(), p.clusterCommand(), p.idCommand(),
-			p.sendCommand(), p.recvCommand(), p.blockCommand(), p.unblockCommand(),
+			p.sendCommand(), p.recvCommand(), p.blockCommand(), p.unblockCommand(), p.reserveCommand(), p.unreserveCommand(),
 			p.pubCommand(), p.subCommand(), p.chatCommand(),
 			p.exposeCommand(), p.connectCommand(),
 			p.meshCommand(), p.doctorCommand(), p.benchCommand(),

@@ -118,6 +118,7 @@ type DB struct {
 	flushed      atomic.Bool           // a memtable was flushed since the last throttle
 	blocked      atomic.Pointer[error] // why a compaction could not read a table
 	raising      atomic.Bool           // a write of the watermark is scheduled
+	crowded      atomic.Bool           // see Fill
 	rescued      *Rescue
 
 	mu     sync.Mutex

@@ -41,11 +41,34 @@ func (db *DB) room(bytes int64, messages int) bool {
 		return false
 	}
 	if !db.diskFull(db.o.Reserve) {
+		used, _ := db.fill(0, db.free)
+		db.crowded.Store(used >= 0.8)
 		return true
 	}
 	db.sayFull("the disk is full")
 	db.makeRoom()
 	return false
+}
+
+// Fill is like inbox.Memory.Fill, for the nearest of the store's limits and the size of the disk. It
+// returns zeros below four fifths of that, so that senders do not usually wait for the committer's lock.
+func (s store) Fill(size int) (used, added float64) {
+	if !s.crowded.Load() || s.enter() != nil {
+		return 0, 0
+	}
+	defer s.leave(new(error))
+	free := s.available()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.fill(size, free)
+}
+
+// fill implements Fill. The caller holds db.mu.
+func (db *DB) fill(size int, free uint64) (used, added float64) {
+	n, _ := db.index.Sum()
+	messages := float64(db.o.MaxMessages)
+	bytes := max(1, min(float64(db.o.MaxBytes), float64(db.used)+float64(free)-float64(db.o.Reserve)))
+	return max(float64(db.used)/bytes, float64(n)/messages), max(float64(size+entryOverhead)/bytes, 1/messages)
 }
 
 // sayFull tells operators why messages are refused, once in a while.

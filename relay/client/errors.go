@@ -110,6 +110,8 @@ var limitAdvice = map[string]string{
 	"too many subscriptions": "close one, or use a wildcard (relay limit brep-subscriptions)",
 	"too many watched keys":  "stop watching one (relay limit brep-watches)",
 	"too many endpoints":     "close a channel listener (relay limit endpoints)",
+	"too many contacts":      "give up the room reserved for one (the limit is 256)",
+	"table full":             "the relay's table of blocks, contacts or cards is full, or your network address has used its share of the rest; try again tomorrow, or tell the relay's operator",
 	"too many blocked keys":  "unblock one (the limit is 1,000)",
 }
 

@@ -13,7 +13,8 @@ import (
 // Block makes the relay refuse messages from key to this identity with frame.CodeDenied, until
 // Unblock is called. Topics and rooms are not affected.
 //
-// Block, Unblock, Erase and Capabilities wait and fail as [Client.Subscribe] does.
+// Block, Unblock, Reserve, Unreserve, Erase and Capabilities wait and fail as
+// [Client.Subscribe] does.
 func (c *Client) Block(ctx context.Context, key crypto.PublicKey) error {
 	_, err := c.requests.Do(ctx, request.Body("block", "key", key.String()))
 	return err
@@ -25,7 +26,21 @@ func (c *Client) Unblock(ctx context.Context, key crypto.PublicKey) error {
 	return err
 }
 
-// Erase makes the relay delete this identity's inbox, card, retained values and block list. It
+// Reserve names a contact for whom the relay keeps room in this identity's inbox, however much
+// strangers send. It lasts until Unreserve is called, for up to 256 contacts. The relay learns the
+// list. One that does not support it refuses with frame.CodeUnknownVerb.
+func (c *Client) Reserve(ctx context.Context, contact crypto.PublicKey) error {
+	_, err := c.requests.Do(ctx, request.Body("reserve", "key", contact.String()))
+	return err
+}
+
+// Unreserve undoes Reserve. It is not an error if no room was reserved for the key.
+func (c *Client) Unreserve(ctx context.Context, contact crypto.PublicKey) error {
+	_, err := c.requests.Do(ctx, request.Body("unreserve", "key", contact.String()))
+	return err
+}
+
+// Erase makes the relay delete this identity's inbox, card, retained values, blocks and contacts. It
 // is meant for leaving a relay. Contacts find no card until the Client publishes one again, as
 // it does at each login.
 func (c *Client) Erase(ctx context.Context) error {

@@ -72,7 +72,7 @@ func TestRepeatBeforeItsFirst(t *testing.T) {
 	send := func(p *peer, n byte) { p.send(withID(p.frame(frame.TypeData, to[:], []byte{n}), n, 0)) }
 	first := r.login(alice, formExtended)
 
-	blocks := &r.session(0).common.blocks // which every message looks at once it is known to be new
+	blocks := r.session(0).common.blocks // which every message looks at once it is known to be new
 	blocks.count.Add(1)
 	blocks.mu.Lock()
 	send(first, 1)

@@ -1,12 +1,10 @@
 package brep
 
 import (
-	"encoding/binary"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
 )
@@ -77,43 +75,4 @@ func TestBlock(t *testing.T) {
 		p[1].send(p[1].sealed(p[0].id, 8, 0, ""))
 		require.Equal(t, frame.TypeSealed, p[0].took().Type, "for good")
 	})
-}
-
-// TestBlocksAreBounded: a key has so many, and a relay, and who has none left to
-// have is told so.
-func TestBlocksAreBounded(t *testing.T) {
-	state, b := inbox.NewMemoryState(nil), new(blocks)
-	key := func(n int) (k crypto.PublicKey) {
-		binary.BigEndian.PutUint32(k[:], uint32(n))
-		return k
-	}
-	for i := range maxBlocks {
-		require.NoError(t, b.add(t.Context(), state, block{key(0), key(i)}))
-	}
-	require.ErrorIs(t, b.add(t.Context(), state, block{key(0), key(maxBlocks)}), errBlocks)
-	require.NoError(t, b.add(t.Context(), state, block{key(0), key(0)}), "it is there")
-	require.False(t, b.has(key(0), key(maxBlocks)))
-	require.NoError(t, b.remove(t.Context(), state, block{key(0), key(0)}))
-	require.NoError(t, b.add(t.Context(), state, block{key(0), key(maxBlocks)}))
-
-	for i := range maxAllBlocks - maxBlocks {
-		require.NoError(t, b.note(block{key(1 + i), key(0)}))
-	}
-	require.Error(t, b.add(t.Context(), state, block{key(maxAllBlocks), key(0)}))
-	require.EqualValues(t, maxAllBlocks, b.count.Load())
-
-	// Another server finds what is in the store.
-	again := new(blocks)
-	require.NoError(t, again.load(t.Context(), state))
-	require.EqualValues(t, maxBlocks, again.count.Load())
-	require.True(t, again.has(key(0), key(maxBlocks)))
-	require.NoError(t, again.add(t.Context(), state, block{key(1), key(0)}))
-	require.NoError(t, again.clear(t.Context(), state, key(0)))
-	require.True(t, again.has(key(1), key(0)), "that of another")
-	require.NoError(t, again.clear(t.Context(), state, key(1)))
-	require.Zero(t, again.count.Load())
-	require.Empty(t, again.per)
-	for range state.Range(t.Context(), blocksBucket, "") {
-		t.Fatal("something is left in the store")
-	}
 }

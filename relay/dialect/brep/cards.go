@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/base64"
 	"errors"
-	"math/rand/v2"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -46,12 +45,15 @@ func (s *session) putCard(ctx context.Context, q *request) error {
 // storeCard is the part of putCard that needs the key's lock.
 func (s *session) storeCard(ctx context.Context, q *request, card *crypto.Card) error {
 	state, key := s.port.State(), string(s.key[:])
-	storedFiles, _ := q.in.Get("stored_files").Bool()
-	if err := markStoredFiles(ctx, state, card, storedFiles); err != nil {
-		return s.kept(err)
-	}
 	value, known, err := state.Get(ctx, cardsBucket, key)
 	if err != nil {
+		return s.kept(err)
+	}
+	if !known && !s.common.cards.admits(s, len(card.Bytes())) {
+		return errTableFull
+	}
+	storedFiles, _ := q.in.Get("stored_files").Bool()
+	if err := s.markStoredFiles(ctx, card, storedFiles); err != nil {
 		return s.kept(err)
 	}
 	if _, b := decodeCard(value); b != nil {
@@ -65,8 +67,8 @@ func (s *session) storeCard(ctx context.Context, q *request, card *crypto.Card) 
 		}
 	}
 	err = state.Put(ctx, cardsBucket, key, append(encodeTime(card.NotAfter()), card.Bytes()...))
-	if err == nil && !known && rand.IntN(trimEvery) == 0 {
-		err = trim(ctx, state, cardsBucket, keptCards)
+	if err == nil && !known {
+		err = s.common.cards.added(ctx, state)
 	}
 	if err != nil {
 		return s.kept(err)

@@ -5,6 +5,8 @@ import (
 	"errors"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/cardstore"
+	"github.com/sotto-relay/sotto/internal/fairshare"
 	"github.com/sotto-relay/sotto/internal/statelock"
 	"github.com/sotto-relay/sotto/relay"
 )
@@ -12,10 +14,13 @@ import (
 // A common is what the sessions of a server have in common. It is shared under
 // their realm, and so is told of messages whose sender is away.
 type common struct {
-	memory    *memory
-	blocks    blocks
-	blockSync blockSync
-	locks     statelock.Locks // by key
+	memory *memory
+	locks  statelock.Locks // by key
+
+	// What the state store keeps.
+	blocks, contacts                       *keyLists
+	cards, storedFiles, v2Keys, legacyKeys table
+	stateShare                             fairshare.Guard
 }
 
 var (
@@ -25,9 +30,13 @@ var (
 
 // newCommon is the argument of Port.Shared.
 func (s *session) newCommon() any {
-	c := &common{memory: newMemory()}
-	c.blockSync = newBlockSync(&c.blocks, s.port.State())
-	return c
+	return &common{
+		memory: newMemory(), blocks: newBlocks(), contacts: newContacts(),
+		cards:       table{bucket: cardsBucket, kept: keptCards, expires: true},
+		storedFiles: table{bucket: storedFilesBucket, kept: keptCards, expires: true},
+		v2Keys:      table{bucket: v2Bucket, kept: keptV2Keys},
+		legacyKeys:  table{bucket: cardstore.LegacyBucket, kept: keptV2Keys},
+	}
 }
 
 // locked calls change while no other session, on any node, changes what the state store keeps for

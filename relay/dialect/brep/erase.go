@@ -7,8 +7,8 @@ import (
 )
 
 // erase removes what the relay keeps of the session's identity: what waits in its
-// inbox, its card, the values that it has published to be retained, and the keys
-// that it has blocked. What fails does not keep the rest.
+// inbox, its card, the values that it has published to be retained, and its lists
+// of blocked keys and contacts. What fails does not keep the rest.
 func (s *session) erase(ctx context.Context, q *request) error {
 	return s.locked(ctx, func(ctx context.Context) error { return s.eraseLocked(ctx, q) })
 }
@@ -21,6 +21,7 @@ func (s *session) eraseLocked(ctx context.Context, q *request) error {
 		state.Delete(ctx, cardsBucket, string(s.key[:])),
 		state.Delete(ctx, storedFilesBucket, string(s.key[:])),
 		s.common.blocks.clear(ctx, state, s.key),
+		s.common.contacts.clear(ctx, state, s.key),
 	} {
 		if err == nil {
 			err = e

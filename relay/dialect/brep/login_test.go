@@ -260,11 +260,11 @@ func TestTrimV2(t *testing.T) {
 			}
 			return list
 		}
-		require.NoError(t, trim(ctx, state, v2Bucket, 101))
+		require.NoError(t, (&table{bucket: v2Bucket, kept: 101}).trim(ctx, state))
 		require.Len(t, keys(), 101)
-		require.NoError(t, trim(ctx, state, v2Bucket, 100))
+		require.NoError(t, (&table{bucket: v2Bucket, kept: 100}).trim(ctx, state))
 		require.NotContains(t, keys(), "damaged")
-		require.NoError(t, trim(ctx, state, v2Bucket, 11))
+		require.NoError(t, (&table{bucket: v2Bucket, kept: 11}).trim(ctx, state))
 		require.Len(t, keys(), 11, "the bound holds exactly, also among equals")
 		require.Equal(t, "09", keys()[9])
 		_, ok, err := state.Get(ctx, "another", "99")

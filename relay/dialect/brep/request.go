@@ -118,10 +118,8 @@ func verbs(verb string) func(*session, context.Context, *request) error {
 		return (*session).putCard
 	case "get_card":
 		return (*session).getCard
-	case "block":
-		return (*session).block
-	case "unblock":
-		return (*session).unblock
+	case "block", "unblock", "reserve", "unreserve":
+		return (*session).changeList
 	case "set_visible":
 		return (*session).setVisible
 	case "watch":

@@ -166,7 +166,7 @@ func (s *session) authenticate(ctx context.Context, f *frame.Brep) error {
 	s.acceptor = nil
 	s.key = peer.Key
 	s.common = s.port.Shared(relay.RealmBrep, s.newCommon).(*common)
-	if err := s.common.blockSync.prepare(ctx, s); err != nil {
+	if err := s.loadLists(ctx); err != nil {
 		return err
 	}
 	if peer.Version == 2 {

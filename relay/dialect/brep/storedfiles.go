@@ -3,11 +3,9 @@ package brep
 import (
 	"bytes"
 	"context"
-	"math/rand/v2"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/cardstore"
-	"github.com/sotto-relay/sotto/relay"
 )
 
 // The state store records which cards were published by a client that can receive stored files
@@ -18,8 +16,8 @@ import (
 const storedFilesBucket = cardstore.StoredFilesBucket
 
 // markStoredFiles sets or clears the mark of a card's identity.
-func markStoredFiles(ctx context.Context, state relay.State, card *crypto.Card, on bool) error {
-	identity := card.Identity()
+func (s *session) markStoredFiles(ctx context.Context, card *crypto.Card, on bool) error {
+	state, identity := s.port.State(), card.Identity()
 	key, value := string(identity[:]), encodeTime(card.NotAfter())
 	old, known, err := state.Get(ctx, storedFilesBucket, key)
 	switch {
@@ -29,8 +27,8 @@ func markStoredFiles(ctx context.Context, state relay.State, card *crypto.Card, 
 		return state.Delete(ctx, storedFilesBucket, key)
 	}
 	err = state.Put(ctx, storedFilesBucket, key, value)
-	if err == nil && !known && rand.IntN(trimEvery) == 0 {
-		err = trim(ctx, state, storedFilesBucket, keptCards)
+	if err == nil && !known {
+		err = s.common.storedFiles.added(ctx, state)
 	}
 	return err
 }

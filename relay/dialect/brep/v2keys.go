@@ -3,13 +3,10 @@ package brep
 import (
 	"context"
 	"encoding/binary"
-	"math/rand/v2"
-	"slices"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/cardstore"
-	"github.com/sotto-relay/sotto/relay"
 )
 
 // A key that has completed v2 here is refused v1 from then on (spec brep.md,
@@ -24,13 +21,7 @@ import (
 const v2Bucket = cardstore.ExtendedBucket
 
 const (
-	maxV2Keys = 1_000_000
-
-	// The store cannot say how many keys there are. So every new key has one
-	// chance in trimEvery to have all of them counted, and those above keptV2Keys
-	// removed. That 20 x trimEvery keys pass without a count, and so the bound, is
-	// as likely as e^-20.
-	trimEvery  = 1_000
+	maxV2Keys  = 1_000_000
 	keptV2Keys = maxV2Keys - 20*trimEvery
 
 	// lastUseStep is how exact the time of the last login is kept: a login that
@@ -51,21 +42,24 @@ func (s *session) allowV1(key crypto.PublicKey) bool {
 // rememberLogin records the session's key in the bucket of its handshake version. A store that
 // fails or is full does not lock clients out.
 func (s *session) rememberLogin(ctx context.Context) {
-	bucket := v2Bucket
+	logins := &s.common.v2Keys
 	if s.form == formLegacy {
-		bucket = cardstore.LegacyBucket
+		logins = &s.common.legacyKeys
 	}
 	state, key := s.port.State(), string(s.key[:])
 	now := time.Now()
-	old, known, err := state.Get(ctx, bucket, key)
+	old, known, err := state.Get(ctx, logins.bucket, key)
 	if err == nil && known && now.Sub(decodeTime(old)) < lastUseStep {
 		return
 	}
-	if err == nil {
-		err = state.Put(ctx, bucket, key, encodeTime(now))
+	if err == nil && !known && !logins.admits(s, len(key)+stateTimeSize) {
+		return
 	}
-	if err == nil && !known && rand.IntN(trimEvery) == 0 {
-		err = trim(ctx, state, bucket, keptV2Keys)
+	if err == nil {
+		err = state.Put(ctx, logins.bucket, key, encodeTime(now))
+	}
+	if err == nil && !known {
+		err = logins.added(ctx, state)
 	}
 	if err != nil {
 		s.stateFailed(err)
@@ -77,36 +71,6 @@ func (s *session) rememberLogin(ctx context.Context) {
 func (s *session) stateFailed(err error) {
 	s.port.Ignored("state store failed")
 	s.port.Log().Debug("brep: state store", "err", err)
-}
-
-// trim removes the items of a bucket whose times are earliest, if there are more
-// than most.
-func trim(ctx context.Context, state relay.State, bucket string, most int) error {
-	var times []time.Time
-	for it, err := range state.Range(ctx, bucket, "") {
-		if err != nil {
-			return err
-		}
-		times = append(times, decodeTime(it.Value))
-	}
-	excess := len(times) - most
-	if excess <= 0 {
-		return nil
-	}
-	slices.SortFunc(times, time.Time.Compare)
-	newest := times[excess-1] // of those to remove
-	for it, err := range state.Range(ctx, bucket, "") {
-		if err != nil {
-			return err
-		}
-		if excess > 0 && !decodeTime(it.Value).After(newest) {
-			if err := state.Delete(ctx, bucket, it.Key); err != nil {
-				return err
-			}
-			excess--
-		}
-	}
-	return nil
 }
 
 // stateTimeSize is the length of the time that the values of our buckets begin

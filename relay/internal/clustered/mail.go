@@ -138,12 +138,12 @@ func (p *post) end() {
 }
 
 func (p *post) put(e *inbox.Entry, done func(inbox.Result)) {
-	quota := p.origin.Quota
-	connected := quota.Connected
-	if p.message.StoreFirst {
-		connected = quota.Quota // a single server would store it too
+	quota := p.mail.Router.QuotaFor(&p.message, p.origin.Quota.Quota)
+	connected := quota // with StoreFirst, a single server would store it too
+	if !p.message.StoreFirst {
+		connected = p.mail.Router.QuotaFor(&p.message, p.origin.Quota.Connected)
 	}
-	p.mail.membership.Post(e, quota.Quota, connected, func(result inbox.Result, rows []cluster.Row) {
+	p.mail.membership.Post(e, quota, connected, func(result inbox.Result, rows []cluster.Row) {
 		p.logins = decodeLogins(rows)
 		done(result)
 	})
@@ -173,7 +173,7 @@ func (p *post) done(outcome msg.Outcome) {
 		ml.Router.Wake(m.To)
 	}
 	if stored && consumer == nil {
-		ml.Router.Unattended(m.To)
+		ml.Router.Unattended(m.To, p.origin.Sender)
 	}
 	ml.live.copy(m, p.logins, &f)
 }

@@ -1,6 +1,9 @@
 package clustered
 
 import (
+	"net/netip"
+
+	"github.com/sotto-relay/sotto/internal/fairshare"
 	"github.com/sotto-relay/sotto/relay/internal/fanout"
 	"github.com/sotto-relay/sotto/relay/internal/membership"
 	"github.com/sotto-relay/sotto/relay/msg"
@@ -33,7 +36,7 @@ func (ts *Topics) Publish(s *Session, m *msg.Message, retain fanout.Retain) (int
 	if err := ts.bus.WaitForRoom(s.Waiter); err != nil {
 		return 0, &msg.Refusal{Code: msg.CodeGoingAway, Err: err}
 	}
-	writes, refusal := ts.Topics.Prepare(m, retain)
+	writes, refusal := ts.Topics.Prepare(m, retain, fairshare.SourceOf(s.Member.Conn))
 	if refusal != nil {
 		return 0, refusal
 	}
@@ -51,7 +54,7 @@ func (ts *Topics) Erase(publisher msg.Address) int {
 	}
 	topics := ts.Topics.RetainedBy(publisher)
 	for _, topic := range topics {
-		writes, _ := ts.Topics.Prepare(&msg.Message{To: topic}, fanout.RetainClear)
+		writes, _ := ts.Topics.Prepare(&msg.Message{To: topic}, fanout.RetainClear, netip.Prefix{})
 		ts.bus.Publish(membership.Record{Kind: membership.KindErase, Body: membership.Body{}.Address(topic), Writes: writes})
 	}
 	_ = ts.bus.Flush() // if this fails, the session is closed before it can answer

@@ -81,9 +81,9 @@ func (r *Router) SignalWatchers() {
 }
 
 // Unattended calls Config.Unattended.
-func (r *Router) Unattended(a msg.Address) {
+func (r *Router) Unattended(a msg.Address, sender Sender) {
 	if r.config.Unattended != nil {
-		r.config.Unattended(a)
+		r.config.Unattended(a, sender)
 	}
 }
 

@@ -27,19 +27,23 @@ func (r *Router) store(e *envelope, reason offerResult) msg.Outcome {
 			return delivered
 		}
 	}
+	if !r.hasShare(e.origin.Sender, e.Message) {
+		rc.release()
+		return r.countPut(inbox.Result{Err: inbox.ErrStorageFull}, e.origin.Sender)
+	}
 	p := &put{
 		recipient: rc, sender: e.origin.Sender,
 		ordered: reason != unfit, // an unfit message waits for another session, and later ones pass it
 		receipt: msg.Receipt{To: rc.addr, ID: e.ID, Flags: e.Flags, Note: bytes.Clone(e.Note)},
 	}
 	rc.beginPut(p.ordered)
-	quota := e.origin.Quota
-	entry, done := rc.newEntry(e.Message, e.meta.Received, quota.TTL), p.done
+	quota := r.QuotaFor(e.Message, e.origin.Quota.Quota)
+	entry, done := rc.newEntry(e.Message, e.meta.Received, e.origin.Quota.TTL), p.done
 	if e.StoreFirst {
-		done = replaceDuplicate(rc, entry, quota.Quota, done)
+		done = replaceDuplicate(rc, entry, quota, done)
 	}
 	rc.order.RLock()
-	r.config.Inbox.Put(r.config.Context, entry, quota.Quota, done)
+	r.config.Inbox.Put(r.config.Context, entry, quota, done)
 	rc.order.RUnlock()
 	if p.oneFinished.Swap(true) {
 		return p.receipt.Outcome
@@ -62,7 +66,7 @@ func (p *put) done(result inbox.Result) {
 	rc := p.recipient
 	defer rc.release()
 	p.receipt.Outcome = rc.router.countPut(result, p.sender)
-	rc.endPut(result.Seq, p.ordered)
+	rc.endPutFrom(p.sender, result.Seq, p.ordered)
 	if p.oneFinished.Swap(true) {
 		p.sender.Settled(p.receipt)
 	}

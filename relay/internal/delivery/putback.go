@@ -62,7 +62,7 @@ func (rc *recipient) putBack(s *Session, left []sendq.Leftover) {
 		// But a session can skip any number of messages.
 		var quota inbox.Quota
 		if l.Skipped {
-			quota = s.Quota.Quota
+			quota = rc.router.QuotaFor(&l.Message, s.Quota.Quota)
 		}
 		rc.retain()
 		config.Inbox.Put(config.Context, rc.newEntry(&l.Message, l.Received, s.Quota.TTL), quota, func(result inbox.Result) {

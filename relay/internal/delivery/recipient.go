@@ -156,7 +156,10 @@ func (rc *recipient) beginPut(ordered bool) {
 
 // endPut ends one unit of flow.inFlight, which stored the entry seq, or nothing if seq is zero. An
 // ordered entry is delivered to the current session; any other waits for the next one.
-func (rc *recipient) endPut(seq uint64, ordered bool) {
+func (rc *recipient) endPut(seq uint64, ordered bool) { rc.endPutFrom(nil, seq, ordered) }
+
+// endPutFrom is endPut for a new message.
+func (rc *recipient) endPutFrom(sender Sender, seq uint64, ordered bool) {
 	rc.mu.Lock()
 	rc.flow.landed(seq)
 	online := rc.consumer != nil
@@ -171,7 +174,7 @@ func (rc *recipient) endPut(seq uint64, ordered bool) {
 	}
 	rc.mu.Unlock()
 	if seq != 0 && !online {
-		rc.router.Unattended(rc.addr)
+		rc.router.Unattended(rc.addr, sender)
 		for _, remote := range rc.router.config.Remotes() {
 			remote.Kept(rc.addr)
 		}

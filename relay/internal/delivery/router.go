@@ -17,6 +17,7 @@ import (
 
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/budget"
+	"github.com/sotto-relay/sotto/internal/fairshare"
 	"github.com/sotto-relay/sotto/relay/internal/ledger"
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
 	"github.com/sotto-relay/sotto/relay/internal/tasks"
@@ -35,7 +36,7 @@ type Config struct {
 	Log     *slog.Logger
 
 	// Extension returns the value that a dialect has registered for a realm, or nil. It may
-	// implement follower, replacer and idMapper.
+	// implement follower, replacer, reserver and idMapper.
 	Extension func(msg.Realm) any
 
 	// Broadcast is set if the inbox is shared with other servers; see shared.go. It passes a notice
@@ -43,8 +44,8 @@ type Config struct {
 	Broadcast func(msg.Address, msg.Notice)
 
 	// Unattended, if not nil, is called when mail has been stored for an address that has no consumer. It
-	// must not block.
-	Unattended func(msg.Address)
+	// must not block. The sender is nil for mail that has returned from a session.
+	Unattended func(msg.Address, Sender)
 
 	// See relay.Limits.
 	FlushBytes       int
@@ -58,6 +59,7 @@ type Router struct {
 	config     Config
 	start      time.Time // message times are relative to this, so that they are monotonic
 	recipients table
+	storeShare fairshare.Guard
 }
 
 // New returns a router without sessions.

@@ -22,6 +22,10 @@ type PutFunc func(e *inbox.Entry, done func(inbox.Result))
 // Post stores m with put, and calls done with the outcome. m must not change until then. Post does
 // not wake the recipient.
 func (r *Router) Post(m *msg.Message, origin *Origin, received time.Time, put PutFunc, done func(msg.Outcome)) {
+	if !r.hasShare(origin.Sender, m) {
+		done(r.countPut(inbox.Result{Err: inbox.ErrStorageFull}, origin.Sender))
+		return
+	}
 	rc := r.recipients.acquire(m.To)
 	entry := rc.newEntry(m, r.sinceStart(received), origin.Quota.TTL)
 	finish := func(result inbox.Result) {
@@ -29,7 +33,7 @@ func (r *Router) Post(m *msg.Message, origin *Origin, received time.Time, put Pu
 		done(r.countPut(result, origin.Sender))
 	}
 	if m.StoreFirst {
-		finish = replaceDuplicate(rc, entry, origin.Quota.Quota, finish)
+		finish = replaceDuplicate(rc, entry, r.QuotaFor(m, origin.Quota.Quota), finish)
 	}
 	put(entry, finish)
 }

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/fairshare"
 	"github.com/sotto-relay/sotto/relay/internal/tasks"
 	"github.com/sotto-relay/sotto/relay/msg"
 )
@@ -34,10 +35,11 @@ type Groups struct {
 
 	// moving is held for reading while a member joins or leaves, and for writing while names
 	// change. Publications do not take it.
-	moving  sync.RWMutex
-	aliases aliasSet
-	expiry  *time.Timer // of the next alias
-	stopped bool
+	moving     sync.RWMutex
+	aliases    aliasSet
+	aliasShare fairshare.Guard
+	expiry     *time.Timer // of the next alias
+	stopped    bool
 }
 
 // NewGroups returns an empty set of groups.

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/fairshare"
 	"github.com/sotto-relay/sotto/relay/msg"
 )
 
@@ -114,13 +115,20 @@ func (gs *Groups) checkAliasLimits(m *Member, from msg.Address) error {
 	case gs.aliases.longestChain(from) >= m.Limits.AliasChain:
 		m.Conn.Limited("AliasChain")
 		return &msg.Refusal{Code: msg.CodeDenied, Err: ErrMoveConflict}
-	case len(gs.aliases.byExpiry) >= gs.config.Aliases:
+	case len(gs.aliases.byExpiry) >= gs.config.Aliases || !gs.hasAliasShare(m):
 		gs.config.Limited("Aliases")
 		return &msg.Refusal{Code: msg.CodeQuota, Err: ErrTooManyAliases}
 	case reached(*m.aliases, m.Limits.Aliases):
 		return m.exceeded("Aliases", ErrTooManyAliases)
 	}
 	return nil
+}
+
+// hasAliasShare reports whether the source of m may add an alias, and charges it. Aliases last only
+// minutes.
+func (gs *Groups) hasAliasShare(m *Member) bool {
+	all := float64(gs.config.Aliases)
+	return gs.aliasShare.Allow(fairshare.SourceOf(m.Conn), float64(len(gs.aliases.byExpiry))/all, 1/all, time.Minute)
 }
 
 // scheduleExpiry sets the timer for the next alias.

@@ -10,6 +10,7 @@ import (
 type Publisher struct {
 	Ledger  *ledger.Ledger
 	Flusher *sendq.Flusher
+	Conn    Conn // whose source is charged for retained values; may be nil
 
 	publication       sendq.Publication
 	accepted, dropped int

@@ -4,6 +4,7 @@ import (
 	"github.com/sotto-relay/sotto/cluster"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/relay/msg"
+	"net/netip"
 )
 
 // This file lets several servers keep the same retained values; see TopicsConfig.Shared. One of
@@ -20,7 +21,7 @@ func (t *Topics) Reload(state inbox.State) error {
 
 // Prepare checks a publication against the limits on retained values, and returns the writes that
 // store its effect.
-func (t *Topics) Prepare(m *msg.Message, retain Retain) ([]cluster.Write, *msg.Refusal) {
+func (t *Topics) Prepare(m *msg.Message, retain Retain, source netip.Prefix) ([]cluster.Write, *msg.Refusal) {
 	if retain == RetainNo {
 		return nil, nil
 	}
@@ -28,7 +29,7 @@ func (t *Topics) Prepare(m *msg.Message, retain Retain) ([]cluster.Write, *msg.R
 	if retain == RetainValue {
 		v := valueOf(m)
 		t.retained.mu.Lock()
-		fits := t.retained.fits(t.spaces.get(m.To.Realm), m.To.Name, v)
+		fits := t.retained.admits(t.spaces.get(m.To.Realm), m.To.Name, v, source)
 		t.retained.mu.Unlock()
 		if !fits {
 			return nil, t.retained.full()

@@ -2,8 +2,11 @@ package fanout
 
 import (
 	"bytes"
+	"net/netip"
 	"sync"
+	"time"
 
+	"github.com/sotto-relay/sotto/internal/fairshare"
 	"github.com/sotto-relay/sotto/relay/msg"
 )
 
@@ -24,6 +27,7 @@ type value struct {
 type retainedValues struct {
 	config *TopicsConfig
 	store  *valueStore // nil if values are not persisted
+	share  fairshare.Guard
 
 	mu          sync.Mutex // taken before the store's
 	total       usage
@@ -45,8 +49,13 @@ func (u usage) exceeds(values int, bytes int64) bool {
 	return u.values > max(values, 1) || u.bytes > bytes
 }
 
+// fraction returns how much u is of the nearer limit.
+func (u usage) fraction(values int, bytes int64) float64 {
+	return max(float64(u.values)/float64(values), float64(u.bytes)/float64(bytes))
+}
+
 // change sets or clears the value of the topic m.To. The caller holds the topic's lock.
-func (r *retainedValues) change(sp *space, m *msg.Message, retain Retain) *msg.Refusal {
+func (r *retainedValues) change(sp *space, m *msg.Message, retain Retain, source netip.Prefix) *msg.Refusal {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.store != nil && !r.store.hasRoomFor(m.To) {
@@ -57,9 +66,11 @@ func (r *retainedValues) change(sp *space, m *msg.Message, retain Retain) *msg.R
 		return nil
 	}
 	v := valueOf(m)
-	if v.data = bytes.Clone(v.data); !r.set(sp, m.To.Name, v) {
+	if !r.config.Shared && !r.admits(sp, m.To.Name, v, source) { // a shared value has passed Prepare
 		return r.full()
 	}
+	v.data = bytes.Clone(v.data)
+	r.set(sp, m.To.Name, v)
 	r.persist(m.To)
 	return nil
 }
@@ -78,7 +89,11 @@ func (r *retainedValues) full() *msg.Refusal {
 func (r *retainedValues) restore(sp *space, topic string, v *value) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.set(sp, topic, v)
+	fits := r.config.Shared || r.admits(sp, topic, v, netip.Prefix{})
+	if fits {
+		r.set(sp, topic, v)
+	}
+	return fits
 }
 
 // each calls f, under mu, for the topics whose value is from a publisher.
@@ -104,21 +119,17 @@ func (r *retainedValues) hasAny(publisher msg.Address) bool {
 
 // The callers of the following methods hold mu.
 
-// set sets the value of a topic, and reports whether there was room for it.
-func (r *retainedValues) set(sp *space, topic string, v *value) bool {
-	if !r.config.Shared && !r.fits(sp, topic, v) {
-		return false
-	}
+// set sets the value of a topic.
+func (r *retainedValues) set(sp *space, topic string, v *value) {
 	if old, replaces := sp.values.Get(topic); replaces {
 		r.account(topic, old, -1)
 	}
 	r.account(topic, v, 1)
 	sp.values.Set(topic, v)
-	return true
 }
 
-// fits reports whether the limits allow v to become the value of a topic.
-func (r *retainedValues) fits(sp *space, topic string, v *value) bool {
+// admits reports whether the limits allow v to become the value of a topic, and charges its source.
+func (r *retainedValues) admits(sp *space, topic string, v *value, source netip.Prefix) bool {
 	total, own := r.total.plus(topic, v, 1), r.byPublisher[v.from].plus(topic, v, 1)
 	if old, replaces := sp.values.Get(topic); replaces {
 		if total = total.plus(topic, old, -1); old.from == v.from {
@@ -126,7 +137,11 @@ func (r *retainedValues) fits(sp *space, topic string, v *value) bool {
 		}
 	}
 	values, bytes := r.config.RetainedValues, r.config.RetainedBytes
-	return !total.exceeds(values, bytes) && !own.exceeds(values/4, bytes/4)
+	if total.exceeds(values, bytes) || own.exceeds(values/4, bytes/4) {
+		return false
+	}
+	growth := usage{total.values - r.total.values, total.bytes - r.total.bytes}
+	return r.share.Allow(source, r.total.fraction(values, bytes), growth.fraction(values, bytes), 24*time.Hour)
 }
 
 func (r *retainedValues) clear(sp *space, topic string) {

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/fairshare"
 	"github.com/sotto-relay/sotto/pubsub"
 	"github.com/sotto-relay/sotto/relay/internal/tasks"
 	"github.com/sotto-relay/sotto/relay/msg"
@@ -122,7 +123,7 @@ func (t *Topics) Publish(p *Publisher, m *msg.Message, retain Retain) (int, *msg
 	if retain != RetainNo {
 		lock.Lock()
 		defer lock.Unlock()
-		if refusal := t.retained.change(sp, m, retain); refusal != nil {
+		if refusal := t.retained.change(sp, m, retain, fairshare.SourceOf(p.Conn)); refusal != nil {
 			return 0, refusal
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -25,7 +26,8 @@ const (
 	// delay is the time that a client has to reconnect, or to fetch its mail, without being woken.
 	delay = 250 * time.Millisecond
 
-	maxWaiting = 100_000 // addresses in the queue
+	maxWaiting = 100_000 // addresses in each queue
+	maxAhead   = 100     // addresses from one source that may delay those of others
 	maxWorkers = 32
 	callTime   = 2 * time.Minute  // for one call of the hook
 	leaseTime  = 15 * time.Second // between checks of mail that is leased
@@ -55,7 +57,9 @@ type Waker struct {
 	warnings rate.Sometimes
 
 	mu      sync.Mutex
-	queue   []*check // in the order in which they are due
+	queue   []*check             // in the order in which they are due
+	behind  []*check             // those of sources that have maxAhead in the queue; run when that is empty
+	ahead   map[netip.Prefix]int // the number of each source's checks in the queue
 	waiting map[msg.Address]*check
 	resting *ttlcache.Cache[msg.Address, struct{}] // addresses for which the hook has recently failed
 	leased  map[msg.Address]*time.Timer            // addresses whose mail is leased; each timer queues another check
@@ -67,20 +71,22 @@ type Waker struct {
 type check struct {
 	address    msg.Address
 	since, due time.Time
+	source     netip.Prefix // of the mail, if it is known
 }
 
 // New returns a Waker, which runs goroutines only while it has work.
 func New(config Config) *Waker {
 	w := &Waker{config: config, stopping: make(chan struct{}), waiting: make(map[msg.Address]*check)}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
+	w.ahead = make(map[netip.Prefix]int)
 	w.leased = make(map[msg.Address]*time.Timer)
 	w.resting = ttlcache.New[msg.Address, struct{}](maxWaiting)
 	w.warnings.Interval = time.Minute
 	return w
 }
 
-// Stored reports that mail has been stored for a, which had no session to take it.
-func (w *Waker) Stored(a msg.Address) { w.enqueue(a, time.Time{}) }
+// Stored reports that mail from a source has been stored for a, which had no session to take it.
+func (w *Waker) Stored(a msg.Address, source netip.Prefix) { w.enqueue(a, time.Time{}, source) }
 
 // Arrived reports that a has logged in, or has collected mail in another way.
 func (w *Waker) Arrived(a msg.Address) {
@@ -103,26 +109,33 @@ func (w *Waker) Left(a msg.Address, began time.Time) {
 		w.config.Marks.Clear(a)
 	}
 	// Mail from just before the login counts too, because its check found the recipient connected.
-	w.enqueue(a, began.Add(-delay))
+	w.enqueue(a, began.Add(-delay), netip.Prefix{})
 }
 
-func (w *Waker) enqueue(a msg.Address, since time.Time) {
+func (w *Waker) enqueue(a msg.Address, since time.Time, source netip.Prefix) {
 	if w == nil {
 		return
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	queue := &w.queue
+	if source.IsValid() && w.ahead[source] >= maxAhead {
+		queue = &w.behind
+	}
 	switch c := w.waiting[a]; {
 	case c != nil:
 		if since.Before(c.since) {
 			c.since = since
 		}
 	case w.resting.Has(a, time.Now()):
-	case w.stopped || len(w.queue) == maxWaiting:
+	case w.stopped || len(*queue) == maxWaiting:
 		w.Dropped.Add(1)
 	default:
-		c = &check{address: owned(a), since: since, due: time.Now().Add(delay)}
-		w.queue, w.waiting[c.address] = append(w.queue, c), c
+		c = &check{address: owned(a), since: since, due: time.Now().Add(delay), source: source}
+		*queue, w.waiting[c.address] = append(*queue, c), c
+		if queue == &w.queue {
+			w.ahead[source]++
+		}
 		if w.workers < maxWorkers {
 			w.workers++
 			w.running.Go(w.work)
@@ -155,13 +168,19 @@ func (w *Waker) work() {
 func (w *Waker) next() *check {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if len(w.queue) == 0 {
+	var c *check
+	switch {
+	case len(w.queue) > 0:
+		c, w.queue[0], w.queue = w.queue[0], nil, w.queue[1:]
+		if w.ahead[c.source]--; w.ahead[c.source] == 0 {
+			delete(w.ahead, c.source)
+		}
+	case len(w.behind) > 0:
+		c, w.behind[0], w.behind = w.behind[0], nil, w.behind[1:]
+	default:
 		w.workers--
-		w.queue = nil
-		return nil
+		w.queue, w.behind = nil, nil
 	}
-	c := w.queue[0]
-	w.queue[0], w.queue = nil, w.queue[1:]
 	return c
 }
 
@@ -216,7 +235,7 @@ func (w *Waker) checkLater(c *check) {
 		w.mu.Lock()
 		delete(w.leased, c.address)
 		w.mu.Unlock()
-		w.enqueue(c.address, c.since)
+		w.enqueue(c.address, c.since, netip.Prefix{})
 	})
 }
 

@@ -1,0 +1,95 @@
+package brep
+
+import (
+	"context"
+	"math/rand/v2"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/sotto-relay/sotto/internal/fairshare"
+	"github.com/sotto-relay/sotto/relay"
+)
+
+// sharePeriod is the period of the guards of brep's tables, whose entries last for months.
+const sharePeriod = 24 * time.Hour
+
+var errTableFull = &relay.Refusal{Code: relay.CodeStorageFull, Reason: "table full"}
+
+// mayAdd reports whether the session's source may add an item of the given size to a table that
+// has n of at most limit entries, and to the state store.
+func (s *session) mayAdd(share *fairshare.Guard, n, limit, size int) bool {
+	source := s.port.Source()
+	if !share.Allow(source, float64(n)/float64(limit), 1/float64(limit), sharePeriod) {
+		s.port.Ignored("table full")
+		return false
+	}
+	if !s.common.stateShare.AllowIn(s.port.State(), source, size, sharePeriod) {
+		s.port.Limited("StateBytes")
+		return false
+	}
+	return true
+}
+
+// The store cannot say how many items a bucket has. So every new item has one chance in trimEvery to
+// have all of them counted, and the excess removed. That 20 x trimEvery items pass without a count
+// is as likely as e^-20.
+const trimEvery = 1_000
+
+// A table is a bucket with an item for each key, whose value begins with a time. When it has too
+// many, those with the earliest times go.
+type table struct {
+	bucket  string
+	kept    int  // items after a trim
+	expires bool // the time is when an item ends
+
+	share fairshare.Guard
+	live  atomic.Int64 // the last count of unexpired items, plus those added here since
+}
+
+// admits reports whether the session may add an item, which could displace somebody else's.
+func (t *table) admits(s *session, size int) bool {
+	return s.mayAdd(&t.share, int(t.live.Load()), t.kept, size)
+}
+
+// added is called after a new item has been stored.
+func (t *table) added(ctx context.Context, state relay.State) error {
+	if t.live.Add(1); rand.IntN(trimEvery) != 0 {
+		return nil
+	}
+	return t.trim(ctx, state)
+}
+
+// trim counts the items, and removes those beyond kept.
+func (t *table) trim(ctx context.Context, state relay.State) error {
+	var times []time.Time
+	for it, err := range state.Range(ctx, t.bucket, "") {
+		if err != nil {
+			return err
+		}
+		times = append(times, decodeTime(it.Value))
+	}
+	slices.SortFunc(times, time.Time.Compare)
+	expired := 0
+	if t.expires {
+		expired, _ = slices.BinarySearchFunc(times, time.Now(), time.Time.Compare)
+	}
+	t.live.Store(int64(min(len(times)-expired, t.kept)))
+	excess := len(times) - t.kept
+	if excess <= 0 {
+		return nil
+	}
+	newest := times[excess-1] // of those to remove
+	for it, err := range state.Range(ctx, t.bucket, "") {
+		if err != nil {
+			return err
+		}
+		if excess > 0 && !decodeTime(it.Value).After(newest) {
+			if err := state.Delete(ctx, t.bucket, it.Key); err != nil {
+				return err
+			}
+			excess--
+		}
+	}
+	return nil
+}
