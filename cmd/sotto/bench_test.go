@@ -55,7 +55,7 @@ func TestBench(t *testing.T) {
 
 // TestBenchLoses holds that what does not arrive is said.
 func TestBenchLoses(t *testing.T) {
-	relay := serve(t, "--limit", "brep-rate=1", "--limit", "brep-burst=10")
+	relay := serve(t, "--limit", "brep-rate=0.1", "--limit", "brep-burst=10")
 	got := sotto(t, "bench", relay.url, "--pairs", "1", "--count", "50", "--duration", "2s")
 	assert.Equal(t, exitFailed, got.code)
 	assert.Regexp(t, `\d+ messages did not arrive`, got.errOut)
