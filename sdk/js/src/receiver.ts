@@ -104,6 +104,7 @@ export class Receiver {
         const control = decodeControl(data);
         filesOut.hear(from, control);
         if (control.op === 'cancel') filesIn.cancelled(from, control.transfer);
+        if (control.op === 'have') filesIn.hearReason(from, control.transfer, control.have);
         return;
       }
       case ContentType.notice: {
