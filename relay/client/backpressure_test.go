@@ -201,6 +201,7 @@ func TestHandlersAnswerEachOther(t *testing.T) {
 		clients := []*Client{r.client(ids[0], countFailures(&failed)), r.client(ids[1], countFailures(&failed))}
 		for i, c := range clients {
 			go func() {
+				time.Sleep(time.Second)
 				for l, err := range c.Messages(t.Context()) {
 					if err != nil {
 						return

@@ -95,7 +95,7 @@ func (e *RefusedError) Error() string {
 }
 
 // limitAdvice names the limit behind a relay's reason, and the remedy. Relays keep their reasons
-// short because they may send thousands at a time. The SDK's errors.ts has the same table.
+// short because they may send thousands at a time. The SDK's refusal.ts has the same table.
 var limitAdvice = map[string]string{
 	"quota":                  "the recipient has too many unread messages from you (relay limits brep-inbox-per-sender and brep-inbox-sender-bytes); send again when some have been read",
 	"inbox-full":             "the recipient's inbox is full (relay limits brep-inbox-messages and brep-inbox-bytes); send again when some mail has been read, or ask the recipient to reserve room for you",

@@ -48,7 +48,11 @@ func (s *session) forward(f *frame.Brep, msg []byte) error {
 		s.port.Ignored("blocked")
 	}
 	if f.ID != (relay.ID{}) || o.Status == relay.Refused { // otherwise there is nothing to record or report
-		s.answerFor(m.To, f.ID, f.Flags, o)
+		about := m.To
+		if o.Status == relay.Delivered && (f.Type == frame.TypeSealed || f.Flags&frame.FlagReceipt == 0) {
+			about = relay.Address{} // "handed over" already says that an extended session has it
+		}
+		s.answerFor(about, f.ID, f.Flags, o)
 	}
 	*m = relay.Message{} // it borrows from msg
 	return nil

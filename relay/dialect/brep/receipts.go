@@ -36,14 +36,14 @@ func (s *session) answer(id relay.ID, flags uint8, o relay.Outcome) {
 	s.answerFor(relay.Address{}, id, flags, o)
 }
 
-// answerFor is answer for a direct message, whose receipt may describe its recipient.
+// answerFor is answer for a direct message, whose receipt describes the recipient unless to is zero.
 func (s *session) answerFor(to relay.Address, id relay.ID, flags uint8, o relay.Outcome) {
 	if s.form == formLegacy || o.Status == relay.Pending {
 		return
 	}
 	result := outcomeOf(o)
-	if o.Status == relay.Stored || o.Code == relay.CodeQuota || o.Code == relay.CodeInboxFull {
-		result.flags = s.common.recipientFlags(to)
+	if o.Status != relay.Refused || o.Code == relay.CodeQuota || o.Code == relay.CodeInboxFull {
+		result.flags = s.common.recipientFlags(to, o.Status)
 	}
 	s.report(id, flags, result, false)
 	if x := s.sent; x != nil && o.Status == relay.Refused && o.Code == relay.CodeGoingAway {
@@ -57,7 +57,7 @@ func (s *session) answerFor(to relay.Address, id relay.ID, flags uint8, o relay.
 const readingTime = 10 * time.Second
 
 // recipientFlags tells a sender whether waiting will make room in an inbox (spec native.md, "Flow control").
-func (c *common) recipientFlags(to relay.Address) uint8 {
+func (c *common) recipientFlags(to relay.Address, status relay.Status) uint8 {
 	if len(to.Name) != len(crypto.PublicKey{}) {
 		return 0
 	}
@@ -65,7 +65,7 @@ func (c *common) recipientFlags(to relay.Address) uint8 {
 	switch {
 	case x == nil || x.consumers.Load() == 0:
 		return 0
-	case time.Since(time.UnixMilli(x.acknowledged.Load())) < readingTime:
+	case status != relay.Delivered && time.Since(time.UnixMilli(x.acknowledged.Load())) < readingTime:
 		return frame.FlagRecipientConnected | frame.FlagRecipientReading
 	}
 	return frame.FlagRecipientConnected
