@@ -258,7 +258,8 @@ export class Client extends Emitter<ClientEvents> {
 
   /**
    * Sends a message, sealed by default, and resolves when it reaches the status `options.until`.
-   * Messages to one recipient are sent in the order of the calls.
+   * Messages to one recipient are sent in the order of the calls. While that recipient is connected
+   * but falling behind they wait, and those that a `message` listener sends may pass the others.
    *
    * It rejects with `too-large` if the message exceeds 4 MiB once padded and sealed, with `card`
    * if the recipient's card cannot be trusted, and with the relay's code if the relay refuses
@@ -403,7 +404,20 @@ export class Client extends Emitter<ClientEvents> {
   }
 
   /**
-   * Asks the relay to erase this identity's inbox, card, retained values and block list. The
+   * Names a contact for whom the relay keeps room in this identity's inbox, however much strangers
+   * send. It lasts until `unreserve`, for up to 256 contacts. The relay learns the list. An older
+   * relay rejects with `unknown-verb`.
+   */
+  async reserve(contact: Key): Promise<void> {
+    await this.requests.ask('reserve', { key: readKey(contact) });
+  }
+
+  async unreserve(contact: Key): Promise<void> {
+    await this.requests.ask('unreserve', { key: readKey(contact) });
+  }
+
+  /**
+   * Asks the relay to erase this identity's inbox, card, retained values, blocks and contacts. The
    * client publishes its card again at the next login, or within an hour.
    */
   async erase(): Promise<void> {
@@ -584,6 +598,7 @@ export class Client extends Emitter<ClientEvents> {
   /** Takes the relay's answer to `capabilities`. */
   private adopt(answer: Answer): void {
     this.pacer.adopt(answer);
+    this.sender.lanes.adopt(answer);
     if (this.session !== undefined) this.channelPort.loggedIn({ session: this.session, signal: this.sessionSignal!, capabilities: answer });
     if (!knowsPresence(answer)) this.forgetPresence();
     if (knowsSkipping(answer)) this.session?.download.announce(0);
@@ -600,7 +615,7 @@ export class Client extends Emitter<ClientEvents> {
   private async deliver(letter: Letter): Promise<void> {
     await this.login; // no message precedes the event `connected`
     while (this.listenersOf('message').length === 0) await new Promise<void>((resolve) => this.listening.push(resolve));
-    await Promise.all(this.listenersOf('message').map(async (f) => f(letter)));
+    await this.sender.queues.listen(() => Promise.all(this.listenersOf('message').map(async (f) => f(letter))));
   }
 }
 

@@ -49,6 +49,7 @@ export class Notices {
 
   /** Acts on a notice, and resolves when it may be acknowledged: after resealing, at the new frame's receipt. */
   async receive(from: Key, notice: Notice): Promise<void> {
+    this.options.sender.lanes.consumed(from, notice.id);
     await this.turns.run(from, () => this.resealOrFail(from, notice));
     const waiting = this.options.outbox.find(notice.id)?.awaitingReceipt;
     if (waiting !== undefined) await new Promise<void>((resolve) => waiting.push(resolve));

@@ -173,6 +173,16 @@ export class Outbox {
     this.wake?.();
   }
 
+  /** Makes a message that was taken before the next one for this connection. */
+  resend(p: Pending): void {
+    this.unsent.unshift(p);
+    this.wake?.();
+  }
+
+  get closed(): boolean {
+    return this.error !== undefined;
+  }
+
   /** Returns the next message for this connection, once there is one. */
   async take(signal: AbortSignal): Promise<Pending> {
     for (;;) {

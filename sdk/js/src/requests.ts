@@ -3,6 +3,7 @@
 import { fromUTF8, utf8 } from './bytes.js';
 import { malformed, relayCodeNamed, SottoError } from './errors.js';
 import { untilAborted } from './outbox.js';
+import { refusal } from './refusal.js';
 import type { Session } from './session.js';
 import { newFrame, Type } from './wire/frame.js';
 
@@ -114,7 +115,7 @@ export class Requests {
     if (req === undefined) return this.onNotice(answer as Answer);
     const request = typeof req === 'number' ? this.open.get(req) : undefined;
     if (ok === true) request?.settle(answer as Answer);
-    else request?.settle(undefined, new SottoError(relayCodeNamed(String(code)) ?? 'internal', String(msg ?? code), true));
+    else request?.settle(undefined, refusal(relayCodeNamed(String(code)) ?? 'internal', String(msg ?? code)));
   }
 
   /** Ends all that wait. */

@@ -1,5 +1,6 @@
 // What we send, from content to receipt.
 
+import { markID } from './acks.js';
 import { type Bytes, concat, equal, hex } from './bytes.js';
 import type { ChannelPort } from './channelport.js';
 import type { Contacts } from './contacts.js';
@@ -11,11 +12,13 @@ import { derivedSealKey, seal, type Suite } from './crypto/seal.js';
 import { signContent } from './crypto/signed.js';
 import { isSigned } from './crypto/verify.js';
 import { malformed, SottoError } from './errors.js';
+import { Lanes } from './lanes.js';
 import { Outbox, type Pending, reaches, type Sealing, type Status, untilAborted } from './outbox.js';
 import { type Pacer, sleep } from './pacer.js';
+import { refusal } from './refusal.js';
 import type { Requests } from './requests.js';
+import { SendQueues } from './sendqueues.js';
 import type { Session } from './session.js';
-import { Turns } from './turns.js';
 import { Flag, type Frame, isLetter, maxPayload, newFrame, Type } from './wire/frame.js';
 import {
   ackToSign, decodeError, decodeReceipt, encodePublication, frameToSign, ReceiptStatus,
@@ -78,10 +81,14 @@ export interface SenderOptions {
 const maxBuffered = 1 << 20; // in the socket
 
 export class Sender {
-  private readonly turns = new Turns(); // by recipient, so that the order is kept
+  readonly lanes: Lanes;
+  readonly queues: SendQueues;
   private askLimit = false; // a relay has closed a connection with too-large
 
-  constructor(private readonly options: SenderOptions) {}
+  constructor(private readonly options: SenderOptions) {
+    this.lanes = new Lanes(options.outbox);
+    this.queues = new SendQueues(this.lanes);
+  }
 
   /**
    * Sends a content, and waits until it has come far enough. Those to one recipient stay
@@ -89,12 +96,16 @@ export class Sender {
    */
   async send(to: Key, content: Content, o: SendOptions, how: Handling = {}): Promise<Receipt> {
     const recipient = checkedKeyBytes(to);
-    const turn = this.turns.run(to, async () => {
+    // Controls must not wait behind the letters that they may unblock.
+    const turn = this.queues.run(isControl(content) ? `controls ${to}` : to, async (isAnswer) => {
       o.signal?.throwIfAborted();
       const { frame, sealing } = await this.prepare(to, recipient, content, o, how);
+      const reported = content.type <= ContentType.file;
+      if (reported && isLasting(frame)) await this.lanes.admit(to, frame.payload.length, isAnswer, o.signal);
       const added = await this.options.outbox.add(frame, how.keep ?? isLasting(frame), o.signal, {
-        sealing, reported: content.type <= ContentType.file, expendable: content.type === ContentType.notice,
+        sealing, reported, expendable: content.type === ContentType.notice,
       });
+      this.lanes.track(added);
       if (how.watch !== undefined) added.watchers.add(how.watch.bind(undefined, added));
       if (o.signal?.aborted) this.options.outbox.fail(added, givenUp());
       return added;
@@ -106,7 +117,7 @@ export class Sender {
 
   /** Sends the publication that prepare returns, in the order of the calls, and waits for the relay's receipt. */
   async publish(type: number, flags: number, prepare: () => Promise<[name: string, content: Bytes]>): Promise<void> {
-    const p = await this.turns.run('publications', async () => {
+    const p = await this.queues.run('publications', async () => {
       const id = newID();
       const payload = encodePublication(...(await prepare()));
       const signature = await this.options.identity.sign(frameToSign(type, id, payload));
@@ -120,8 +131,10 @@ export class Sender {
   private async prepare(
     to: Key, recipient: Bytes, content: Content, o: SendOptions, how: Handling,
   ): Promise<{ frame: Frame; sealing?: Sealing }> {
-    const id = (await how.id) ?? newID();
-    const frame = (type: number, fields: Partial<Frame>) => ({ frame: checkSize(newFrame(type, { flags: flagsOf(o, how), id, ...fields })) });
+    const id = markID((await how.id) ?? newID(), true);
+    const frame = (type: number, fields: Partial<Frame>) => ({
+      frame: checkSize(newFrame(type, { flags: flagsOf(o, how), id: markID(id, type === Type.sealed), ...fields })),
+    });
     const { identity, contacts } = this.options;
     if (content.data.length > maxPayload) throw new SottoError('too-large', 'the message exceeds 4 MiB; use sendFile');
     if (isControl(content)) return frame(Type.sealed, await seal(identity, derivedSealKey(recipient), id, content));
@@ -177,6 +190,7 @@ export class Sender {
   async write(session: Session, signal: AbortSignal): Promise<void> {
     const { outbox, channels } = this.options;
     channels.letters.reset();
+    this.lanes.reconnected(signal);
     void session.ended.then(({ reason }) => (this.askLimit ||= reason.code === 'too-large'));
     const limit = await this.payloadLimit(signal);
     for (;;) {
@@ -192,7 +206,8 @@ export class Sender {
       await this.options.pacer.wait(p.frame.payload.length, signal, !isLetter(p.frame.type));
       while (session.buffered > maxBuffered) await sleep(20, signal);
       if (channels.user !== undefined) await channels.letters.room(p.frame.payload.length, signal);
-      if (!outbox.has(p)) continue; // any more
+      signal.throwIfAborted();
+      if (!outbox.has(p) || !this.lanes.maySend(p)) continue;
       const marked = session.confirmedSecondary && isLasting(p.frame);
       session.send(marked ? { ...p.frame, flags: p.frame.flags | Flag.secondary } : p.frame);
       if (session.legacy || (p.frame.flags & Flag.receipt) === 0) {
@@ -220,9 +235,13 @@ export class Sender {
   async receipt(f: Frame, session: Session): Promise<void> {
     const { outbox } = this.options;
     const r = decodeReceipt(f.payload);
+    if (r.status === ReceiptStatus.acknowledged) this.lanes.consumed(hex(r.recipient!), r.id); // unverified, since it only sets the pace
     const p = outbox.find(r.id);
     if (p === undefined) return;
     this.options.channels.letters.confirmed(p, performance.now());
+    const error = r.code && refusal(r.code, r.reason ?? '');
+    const full = r.code === 'quota' || r.code === 'inbox-full' ? error : undefined;
+    if (this.lanes.receipt(p, f.flags, { handed: r.status === ReceiptStatus.handed, full })) return;
     const once = !isLasting(p.frame); // such a message is handed over or not at all
     switch (r.status) {
       case ReceiptStatus.handed:
@@ -243,14 +262,14 @@ export class Sender {
         return outbox.settle(p);
       }
     }
-    outbox.fail(p, new SottoError(r.code!, r.reason || r.code!, true));
+    outbox.fail(p, error!);
   }
 
   /** Takes an ERROR. */
   refusal(f: Frame): void {
     const e = decodeError(f.flags, f.payload);
     const p = e.id && this.options.outbox.find(e.id);
-    if (p !== undefined) this.options.outbox.fail(p, new SottoError(e.code, e.reason || e.code, true));
+    if (p !== undefined) this.options.outbox.fail(p, refusal(e.code, e.reason));
   }
 }
 

@@ -51,6 +51,8 @@ export const Flag = {
   secondary: 1 << 2, // of a direct message: from a secondary session or, if ephemeral, a reply to one
   storeFirst: 1 << 3, // passes through the inbox even if the recipient is online
   errorID: 1 << 0, // of an ERROR: the payload ends with an id
+  recipientConnected: 1 << 0, // of a RECEIPT
+  recipientReading: 1 << 1, // likewise
 } as const;
 
 /** One frame. Keys and signatures are not checked. */

@@ -1,0 +1,230 @@
+// Makes senders wait for a recipient that is reading, before the relay would refuse their letters
+// (spec native.md, "Flow control").
+
+import { type Bytes, hex } from './bytes.js';
+import { limitOf } from './capabilities.js';
+import type { SottoError } from './errors.js';
+import { type Outbox, type Pending, untilAborted } from './outbox.js';
+import type { Answer } from './requests.js';
+import { Flag, Type } from './wire/frame.js';
+
+const patience = 10_000; // for a recipient that acknowledges nothing
+const probeInterval = 3000; // the silence after which one letter is let through, for the news in its receipt
+const retryInterval = 1000;
+const minSweep = 1024; // lanes
+
+interface Load {
+  messages: number;
+  bytes: number;
+}
+
+const defaultQuota: Load = { messages: 1000, bytes: 32 << 20 };
+const readerWindow: Load = { messages: 256, bytes: 8 << 20 };
+
+/** A letter that its recipient has not read. */
+interface Unread {
+  lane: Lane;
+  id: string;
+  size: number;
+  place: number;
+  refusal?: SottoError;
+}
+
+/** The letters to one recipient. */
+class Lane {
+  unread: Unread[] = []; // oldest first
+  bytes = 0; // of unread
+  count = 0;
+  present = false; // the recipient has been connected since the lane was last idle
+  reading = false; // and acknowledges messages
+  progress = 0; // when it last did, or when the lane was last idle
+  admitted = 0;
+  readonly unanswered = new Set<Pending>(); // without a receipt so far
+  readonly inFlight = new Set<Pending>(); // without a receipt on this connection
+  crowded = false; // a letter was refused, so they go one at a time
+  held: Pending[] = []; // oldest first
+  released: Pending | undefined; // from held, on its way to the connection
+  retryAt = 0;
+  readonly waiters: (() => void)[] = [];
+  timer: ReturnType<typeof setTimeout> | undefined;
+
+  get isWorthWaiting(): boolean {
+    return this.present && Date.now() - this.progress < patience;
+  }
+
+  get isIdle(): boolean {
+    return this.held.length === 0 && Date.now() - Math.max(this.admitted, this.progress) > patience;
+  }
+
+  /** Only answers may use the end of the quota, so two listeners that answer each other never both wait. */
+  hasRoom(size: number, quota: Load, isAnswer: boolean): boolean {
+    let { messages, bytes } = quota;
+    if (!isAnswer) {
+      messages = Math.min(messages - 1 - Math.floor(messages / 64), this.reading ? readerWindow.messages : Infinity);
+      bytes = Math.min(bytes - bytes / 8, this.reading ? readerWindow.bytes : Infinity);
+    }
+    if (this.held.length > 0) return false;
+    if (this.unread.length === 0 || (this.unread.length < messages && this.bytes + size <= bytes)) return true;
+    return !this.isWorthWaiting || Date.now() - Math.max(this.admitted, this.progress) >= probeInterval;
+  }
+
+  heard(reading: boolean): void {
+    this.present = true;
+    if (!reading) return;
+    this.reading = true;
+    this.progress = Date.now();
+  }
+
+  drop(start: number, count: number): void {
+    for (const { size } of this.unread.splice(start, count)) this.bytes -= size;
+  }
+}
+
+export class Lanes {
+  private quota = defaultQuota; // what the relay stores from one sender for one recipient
+  private readonly lanes = new Map<string, Lane>();
+  private readonly letters = new WeakMap<Pending, Unread>();
+  private sweepAt = minSweep;
+  private connection: AbortSignal | undefined;
+
+  constructor(private readonly outbox: Outbox) {}
+
+  /** Takes the quota from an answer to `capabilities`. */
+  adopt(answer: Answer): void {
+    const limit = (name: string, otherwise: number): number => (Number.isFinite(limitOf(answer, name)) ? limitOf(answer, name) : otherwise);
+    this.quota = { messages: limit('inbox_sender_messages', defaultQuota.messages), bytes: limit('inbox_sender_bytes', defaultQuota.bytes) };
+  }
+
+  /** Reports whether a letter to this recipient is waiting in `admit`. */
+  isBlocked(to: string): boolean {
+    return (this.lanes.get(to)?.waiters.length ?? 0) > 0;
+  }
+
+  /** Waits until a letter may be added to the outbox. */
+  async admit(to: string, size: number, isAnswer: () => boolean, signal?: AbortSignal): Promise<void> {
+    for (let lane: Lane | undefined; (lane = this.lanes.get(to)) !== undefined && !this.outbox.closed; ) {
+      // Letters that are far ahead of their receipts would be queued before anything is known of the recipient.
+      const isAhead = lane.unanswered.size >= readerWindow.messages && this.connection?.aborted === false;
+      if (!isAhead && lane.hasRoom(size, this.quota, isAnswer())) return;
+      const changed = new Promise<void>((resolve) => lane!.waiters.push(resolve));
+      this.schedule(lane);
+      await untilAborted(changed, signal);
+    }
+  }
+
+  /** Counts a message as unread if it is one of the application's letters, and returns its record. */
+  track(p: Pending): Unread | undefined {
+    if (!p.reported || (p.frame.flags & Flag.ephemeral) !== 0 || p.sealing?.resealed) return undefined;
+    if (this.letters.has(p) || !this.outbox.has(p)) return this.letters.get(p);
+    const lane = this.laneTo(hex(p.frame.payload.subarray(0, 32)));
+    if (lane.isIdle) Object.assign(lane, { present: false, reading: false, crowded: false, progress: Date.now() });
+    if (lane.unread.length > 2 * this.quota.messages) lane.drop(0, 1); // a legacy recipient never acknowledges
+    const letter: Unread = { lane, id: hex(p.frame.id), size: p.frame.payload.length + 120, place: lane.count++ };
+    lane.unread.push(letter);
+    lane.bytes += letter.size;
+    lane.admitted = Date.now();
+    lane.unanswered.add(p);
+    this.letters.set(p, letter);
+    p.watchers.add(() => this.changed(p, letter));
+    return letter;
+  }
+
+  private laneTo(to: string): Lane {
+    if (this.lanes.size >= this.sweepAt) {
+      for (const [key, lane] of this.lanes) if (lane.isIdle && lane.waiters.length === 0) this.lanes.delete(key);
+      this.sweepAt = Math.max(2 * this.lanes.size, minSweep);
+    }
+    if (!this.lanes.has(to)) this.lanes.set(to, new Lane());
+    return this.lanes.get(to)!;
+  }
+
+  private changed(p: Pending, letter: Unread): void {
+    const { lane } = letter;
+    lane.unanswered.delete(p);
+    if (p.error !== undefined) {
+      lane.inFlight.delete(p);
+      lane.held = lane.held.filter((other) => other !== p);
+      if (lane.released === p) lane.released = undefined;
+      if (lane.unread.includes(letter)) lane.drop(lane.unread.indexOf(letter), 1);
+    }
+    this.update(lane);
+  }
+
+  /** Begins a new connection, on which the outbox sends everything again. */
+  reconnected(connection: AbortSignal): void {
+    this.connection = connection;
+    for (const lane of this.lanes.values()) {
+      lane.inFlight.clear();
+      Object.assign(lane, { held: [], released: undefined, progress: Date.now() });
+    }
+  }
+
+  /** Reports whether a message may be written now. If not, it returns to the outbox when its turn has come. */
+  maySend(p: Pending): boolean {
+    const lane = this.track(p)?.lane;
+    if (lane === undefined) return true;
+    if (lane.released === p) {
+      lane.released = undefined;
+    } else if (p.status === 'queued' &&
+      (lane.held.length > 0 || lane.released !== undefined || (lane.crowded && lane.inFlight.size > 0 && lane.isWorthWaiting))) {
+      lane.held.push(p);
+      return false;
+    }
+    lane.inFlight.add(p);
+    return true;
+  }
+
+  /** Takes a receipt. A refusal for lack of room is in `full`, and the result says whether the letter will be sent again. */
+  receipt(p: Pending, flags: number, result: { handed?: boolean; full?: SottoError }): boolean {
+    const letter = this.letters.get(p);
+    if (letter === undefined || !letter.lane.inFlight.delete(p)) return false;
+    const { lane } = letter;
+    const { full } = result;
+    if ((flags & Flag.recipientConnected) !== 0) lane.heard((flags & Flag.recipientReading) !== 0);
+    const isAfter = (other: Pending): boolean => this.letters.get(other)!.place > letter.place;
+    const retry = full !== undefined && lane.isWorthWaiting;
+    if (retry) {
+      letter.refusal = full;
+      lane.held = [...lane.held.filter((other) => !isAfter(other)), p, ...lane.held.filter(isAfter)];
+      Object.assign(lane, { crowded: true, retryAt: Date.now() + retryInterval });
+    } else {
+      // Held letters fail with this one, or because it has overtaken them.
+      for (const other of lane.held) {
+        const refusal = full ?? (isAfter(other) ? undefined : this.letters.get(other)!.refusal);
+        if (refusal !== undefined) this.outbox.fail(other, refusal);
+      }
+      lane.present ||= result.handed === true && p.frame.type === Type.sealed;
+      lane.reading &&= Date.now() - lane.progress < probeInterval;
+    }
+    this.update(lane);
+    return retry;
+  }
+
+  /** Notes that a recipient has read or discarded a letter, and so has passed the earlier ones too. */
+  consumed(to: string, id: Bytes): void {
+    const lane = this.lanes.get(to);
+    if (lane === undefined) return;
+    const name = hex(id);
+    lane.heard(true);
+    lane.retryAt = 0;
+    lane.drop(0, lane.unread.findIndex((letter) => letter.id === name) + 1);
+    if (lane.unread.length === 0) Object.assign(lane, { crowded: false, reading: false });
+    this.update(lane);
+  }
+
+  /** Lets waiting senders look again, and releases the next held letter if that is due. */
+  private update(lane: Lane): void {
+    for (const wake of lane.waiters.splice(0)) wake();
+    if (lane.held.length > 0 && lane.released === undefined && lane.inFlight.size === 0 && Date.now() >= lane.retryAt) {
+      this.outbox.resend((lane.released = lane.held.shift()!));
+    }
+    if (lane.held.length > 0) this.schedule(lane);
+  }
+
+  private schedule(lane: Lane): void {
+    lane.timer ??= setTimeout(() => {
+      lane.timer = undefined;
+      this.update(lane);
+    }, retryInterval);
+  }
+}

@@ -1,0 +1,121 @@
+// A recipient that is reading slows its senders down, and strangers cannot take the room of contacts.
+
+import assert from 'node:assert/strict';
+import { after, before, test } from 'node:test';
+import { setTimeout as wait } from 'node:timers/promises';
+import { concat } from '../src/bytes.js';
+import { type Client, Identity } from '../src/index.js';
+import { Flag, Type } from '../src/wire/frame.js';
+import { collect, mockTime, pass, settled, withFakeRelay } from './helpers.js';
+import { closeClients, newClient, type Relay, scratch, startRelay, until } from './relay.js';
+
+let relay: Relay;
+let small: Relay;
+let tight: Relay;
+
+before(async () => {
+  relay = await startRelay(['--data', scratch()]);
+  const limited = (...limits: string[]) => startRelay(['--data', scratch(), '--log-level', 'error', ...limits.flatMap((limit) => ['--limit', limit])]);
+  small = await limited('brep-inbox-per-sender=10', 'brep-inbox-messages=20', 'outbox-messages=2', 'window-messages=2');
+  tight = await limited('brep-inbox-per-sender=64', 'outbox-messages=64', 'window-messages=16');
+});
+
+after(async () => {
+  await closeClients();
+  await Promise.all([relay.stop(), small.stop(), tight.stop()]);
+});
+
+const clear = { protection: 'clear' } as const;
+const numbers = (n: number, first = 0) => Array.from({ length: n }, (_, i) => String(first + i));
+const textOf = (letter: { bytes: Uint8Array }) => Buffer.from(letter.bytes).toString();
+
+function work(client: Client, ms: number): string[] {
+  const done: string[] = [];
+  client.on('message', async (letter) => {
+    await wait(ms);
+    done.push(textOf(letter));
+  });
+  return done;
+}
+
+test('3,000 letters reach a slow listener in order, and delay no other recipient', async () => {
+  const [alice, bob, carol] = [await newClient(relay), await newClient(relay), await newClient(relay)];
+  const [done, refused] = [work(bob, 1), collect(alice, 'refused')];
+  const all = Promise.all(numbers(3000).map((job) => alice.send(bob.key, job, { ...clear, until: 'queued' })));
+  await until(() => done.length > 100);
+  await alice.send(carol.key, 'hello');
+  assert.ok(done.length < 1900, 'the letter to carol has waited until the others were nearly sent');
+  await all;
+  await until(() => done.length + refused.length === 3000);
+  assert.deepEqual(done, numbers(3000));
+});
+
+test('two listeners answer each other while both sides flood', async () => {
+  const pair = [await newClient(tight), await newClient(tight)];
+  // The clients learn the quota, and that the other is connected.
+  await Promise.all(pair.map((client, i) => client.send(pair[1 - i]!.key, '...', clear)));
+  let finished = -2;
+  const errors = pair.map((client) => collect(client, 'error'));
+  for (const client of pair) {
+    client.on('message', async (letter) => {
+      await Promise.resolve();
+      if (letter.bytes.length === 3) finished++;
+      else await client.send(letter.from, `${textOf(letter)}.`, clear);
+    });
+  }
+  await Promise.all(pair.flatMap((client, i) => numbers(200).map(() => client.send(pair[1 - i]!.key, '.', clear))));
+  await until(() => finished + errors.flat().length === 400);
+  assert.deepEqual(errors.flat(), []);
+});
+
+test('a quota that an earlier client has filled delays letters, and keeps their order', async () => {
+  const [a, b] = [await Identity.generate(), await Identity.generate()];
+  const first = await newClient(small, { identity: a });
+  for (const job of numbers(10)) await first.send(b.key, job, clear);
+  await assert.rejects(first.send(b.key, 'absent', clear), { code: 'quota', message: /brep-inbox-per-sender.*send again/ });
+  await first.close();
+  const [alice, bob] = [await newClient(small, { identity: a }), await newClient(small, { identity: b })];
+  const all = Promise.all(numbers(40, 10).map((job) => alice.send(b.key, job, clear)));
+  const lane = () => alice['sender'].lanes['lanes'].get(b.key);
+  await until(() => lane()?.crowded === true && lane()!.inFlight.size === 0);
+  const done = work(bob, 2);
+  await all;
+  await until(() => done.length === 50);
+  assert.deepEqual(done, numbers(50));
+});
+
+test('the quota is an error once a connected recipient has acknowledged nothing for 10 s', async (t) => {
+  let attempts = 0;
+  const { client } = await withFakeRelay(t, {
+    onFrame: (f, conn) => {
+      if (f.type !== Type.data) return;
+      attempts++;
+      conn.send(Type.receipt, { flags: Flag.recipientConnected, payload: concat(f.id, Uint8Array.of(4, 0, 9)) });
+    },
+  });
+  await client.connect();
+  const refused = collect(client, 'refused');
+  mockTime();
+  await client.send((await Identity.generate()).key, 'job', { ...clear, until: 'queued' });
+  await pass(9);
+  assert.equal(refused.length, 0);
+  assert.ok(attempts > 1);
+  await pass(3);
+  await settled(() => refused.length > 0);
+  assert.equal(refused[0]!.error.code, 'quota');
+});
+
+test('a contact has room that strangers cannot take', async () => {
+  const [bob, friend] = [await newClient(small), await newClient(small)];
+  await bob.reserve(friend.key);
+  await bob.disconnect();
+  for (const stranger of [await newClient(small), await newClient(small)]) {
+    for (const spam of numbers(10)) await stranger.send(bob.key, spam, { ...clear, until: 'stored' });
+  }
+  await assert.rejects((await newClient(small)).send(bob.key, 'spam', clear), { code: 'inbox-full' });
+  assert.equal((await friend.send(bob.key, 'hello')).status, 'stored');
+  await bob.connect();
+  await bob.unreserve(friend.key);
+  await bob.disconnect();
+  await assert.rejects(friend.send(bob.key, 'hello', { until: 'stored' }), { code: 'inbox-full' });
+});
