@@ -6,7 +6,8 @@ import { limitOf } from './capabilities.js';
 import type { SottoError } from './errors.js';
 import { type Outbox, type Pending, untilAborted } from './outbox.js';
 import type { Answer } from './requests.js';
-import { Flag, Type } from './wire/frame.js';
+import { Flag, isStoredFirst, Type } from './wire/frame.js';
+import { ReceiptStatus } from './wire/payload.js';
 
 const patience = 10_000; // for a recipient that acknowledges nothing
 const probeInterval = 3000; // the silence after which one letter is let through, for the news in its receipt
@@ -20,6 +21,7 @@ interface Load {
 
 const defaultQuota: Load = { messages: 1000, bytes: 32 << 20 };
 const readerWindow: Load = { messages: 256, bytes: 8 << 20 };
+const backlogWindow: Load = { messages: 16, bytes: 256 << 10 }; // so that hundreds of senders fit an inbox
 
 /** A letter that its recipient has not read. */
 interface Unread {
@@ -37,6 +39,7 @@ class Lane {
   count = 0;
   present = false; // the recipient has been connected since the lane was last idle
   reading = false; // and acknowledges messages
+  backlog = false; // the newest letter had to be stored
   progress = 0; // when it last did, or when the lane was last idle
   admitted = 0;
   readonly unanswered = new Set<Pending>(); // without a receipt so far
@@ -60,8 +63,9 @@ class Lane {
   hasRoom(size: number, quota: Load, isAnswer: boolean): boolean {
     let { messages, bytes } = quota;
     if (!isAnswer) {
-      messages = Math.min(messages - 1 - Math.floor(messages / 64), this.reading ? readerWindow.messages : Infinity);
-      bytes = Math.min(bytes - bytes / 8, this.reading ? readerWindow.bytes : Infinity);
+      const window = this.backlog ? backlogWindow : readerWindow;
+      messages = Math.min(messages - 1 - Math.floor(messages / 64), this.reading ? window.messages : Infinity);
+      bytes = Math.min(bytes - bytes / 8, this.reading ? window.bytes : Infinity);
     }
     if (this.held.length > 0) return false;
     if (this.unread.length === 0 || (this.unread.length < messages && this.bytes + size <= bytes)) return true;
@@ -175,11 +179,10 @@ export class Lanes {
   }
 
   /** Takes a receipt. A refusal for lack of room is in `full`, and the result says whether the letter will be sent again. */
-  receipt(p: Pending, flags: number, result: { handed?: boolean; full?: SottoError }): boolean {
+  receipt(p: Pending, flags: number, status: number, full: SottoError | undefined): boolean {
     const letter = this.letters.get(p);
     if (letter === undefined || !letter.lane.inFlight.delete(p)) return false;
     const { lane } = letter;
-    const { full } = result;
     if ((flags & Flag.recipientConnected) !== 0) lane.heard((flags & Flag.recipientReading) !== 0);
     const isAfter = (other: Pending): boolean => this.letters.get(other)!.place > letter.place;
     const retry = full !== undefined && lane.isWorthWaiting;
@@ -193,7 +196,8 @@ export class Lanes {
         const refusal = full ?? (isAfter(other) ? undefined : this.letters.get(other)!.refusal);
         if (refusal !== undefined) this.outbox.fail(other, refusal);
       }
-      lane.present ||= result.handed === true && p.frame.type === Type.sealed;
+      lane.present ||= status === ReceiptStatus.handed && p.frame.type === Type.sealed;
+      lane.backlog = status === ReceiptStatus.stored && !isStoredFirst(p.frame);
       lane.reading &&= Date.now() - lane.progress < probeInterval;
     }
     this.update(lane);

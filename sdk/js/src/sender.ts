@@ -241,7 +241,7 @@ export class Sender {
     this.options.channels.letters.confirmed(p, performance.now());
     const error = r.code && refusal(r.code, r.reason ?? '');
     const full = r.code === 'quota' || r.code === 'inbox-full' ? error : undefined;
-    if (this.lanes.receipt(p, f.flags, { handed: r.status === ReceiptStatus.handed, full })) return;
+    if (this.lanes.receipt(p, f.flags, r.status, full)) return;
     const once = !isLasting(p.frame); // such a message is handed over or not at all
     switch (r.status) {
       case ReceiptStatus.handed:

@@ -26,6 +26,9 @@ var (
 	// readerWindow keeps a reading recipient busy, since its relay delivers no more at a time. It leaves
 	// the rest of the inbox to other senders, and the rest of the quota to this one after a restart.
 	readerWindow = Load{Messages: 256, Bytes: 8 << 20}
+
+	// backlogWindow applies while the recipient has a backlog, so that hundreds of senders fit its inbox.
+	backlogWindow = Load{Messages: 16, Bytes: 256 << 10}
 )
 
 // A lane tracks the letters that one recipient has not read, so that their senders wait before the
@@ -37,6 +40,7 @@ type lane struct {
 
 	present  bool      // the recipient has been connected since the lane was last idle
 	reading  bool      // and acknowledges messages
+	backlog  bool      // the newest letter had to be stored
 	progress time.Time // when it last did, or when the lane was last idle
 	admitted time.Time // when the newest letter was added
 
@@ -64,7 +68,11 @@ func (l *lane) wait(m *Message, quota Load, fromHandler bool, now time.Time) tim
 	if !fromHandler {
 		limit = Load{quota.Messages - 1 - quota.Messages/64, quota.Bytes - quota.Bytes/8}
 		if l.reading {
-			limit = Load{min(limit.Messages, readerWindow.Messages), min(limit.Bytes, readerWindow.Bytes)}
+			window := readerWindow
+			if l.backlog {
+				window = backlogWindow
+			}
+			limit = Load{min(limit.Messages, window.Messages), min(limit.Bytes, window.Bytes)}
 		}
 	}
 	switch {
@@ -89,6 +97,7 @@ func (l *lane) heard(reading bool, now time.Time) {
 // that the recipient is reading. Only a sealed letter is sure to have a recipient that acknowledges.
 func (l *lane) accepted(m *Message, s Status, now time.Time) {
 	l.present = l.present || s == Handed && m.Frame.Type == frame.TypeSealed
+	l.backlog = s == Stored && !m.StoreFirst
 	l.reading = l.reading && now.Sub(l.progress) < probeInterval
 }
 
