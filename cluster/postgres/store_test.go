@@ -20,6 +20,7 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/fairshare"
 	"github.com/sotto-relay/sotto/internal/pgtest"
+	"github.com/sotto-relay/sotto/internal/testrand"
 )
 
 var ann, ben = inbox.Address{Realm: 1, Name: "ann"}, inbox.Address{Realm: 1, Name: "ben"}
@@ -165,17 +166,18 @@ func TestCursorSkipsNoEntry(t *testing.T) {
 
 // A deadlock would make the server abort a transaction, which fails its session.
 func TestNodesDoNotDeadlock(t *testing.T) {
+	rnd := testrand.New(t)
 	clock := new(fakeClock)
 	dbs := twoNodes(t, Options{now: clock.Now})
 	ctx := t.Context()
 	var held atomic.Int64
 	timed(64, 2000, func(i int) {
-		db, to := dbs[rand.IntN(2)], numbered(rand.IntN(8))
+		db, to := dbs[rnd.IntN(2)], numbered(rnd.IntN(8))
 		s := db.Inbox()
 		var err error
 		switch i % 8 {
 		default:
-			e := &inbox.Entry{To: to, From: numbered(rand.IntN(8)), Data: []byte("x"), Expires: clock.Now().Add(time.Hour)}
+			e := &inbox.Entry{To: to, From: numbered(rnd.IntN(8)), Data: []byte("x"), Expires: clock.Now().Add(time.Hour)}
 			r := putOne(s, e, inbox.Quota{Messages: 10, DropOldest: true, SenderTotal: 1000})
 			if r.Err == nil {
 				held.Add(int64(1 - len(r.Dropped) - len(r.Expired)))

@@ -2,7 +2,6 @@ package main
 
 import (
 	"encoding/json"
-	"math/rand/v2"
 	"net/http/httptest"
 	"slices"
 	"testing"
@@ -11,6 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/sotto-relay/sotto/internal/testrand"
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/sotto-relay/sotto/transport/ws"
 )
@@ -82,10 +82,11 @@ func TestBenchInterrupted(t *testing.T) {
 
 // TestHistogram compares it with the sorted sample.
 func TestHistogram(t *testing.T) {
+	rnd := testrand.New(t)
 	var whole, half histogram
 	var sample []time.Duration
 	for i := range 20_000 {
-		d := time.Duration(rand.Uint64() >> (1 + rand.UintN(62)))
+		d := time.Duration(rnd.Uint64() >> (1 + rnd.UintN(62)))
 		sample = append(sample, d)
 		if i%2 == 0 {
 			whole.add(d)

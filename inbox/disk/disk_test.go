@@ -1,7 +1,6 @@
 package disk
 
 import (
-	"math/rand/v2"
 	"os"
 	"testing"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/inbox/inboxtest"
 	"github.com/sotto-relay/sotto/internal/race"
+	"github.com/sotto-relay/sotto/internal/testrand"
 )
 
 func TestMain(m *testing.M) {
@@ -63,7 +63,7 @@ func TestState(t *testing.T) {
 }
 
 // some returns where to begin and how far to step in a long list of cases. Without -full, each run
-// takes a random third of them, or with the race detector one case in the given number.
+// takes a third of them, chosen by TEST_SEED, or with the race detector one case in the given number.
 func some(t *testing.T, one int) (begin, step int) {
 	if *full {
 		return 0, 1
@@ -71,7 +71,7 @@ func some(t *testing.T, one int) (begin, step int) {
 	if !race.Enabled {
 		one = 3
 	}
-	begin = rand.IntN(one)
+	begin = testrand.New(t).IntN(one)
 	t.Logf("one case in %d, starting at %d; -full runs all", one, begin)
 	return begin, one
 }

@@ -118,8 +118,10 @@ func (r *rig) stress() {
 	to := []inbox.Address{alice, bob, carol}
 	var stored, deleted, expired, dropped atomic.Int64
 	var answered, workers sync.WaitGroup
+	var started uint64
 	worker := func(steps int, step func(*rand.Rand, inbox.Address)) {
-		rnd := rand.New(rand.NewPCG(uint64(steps), rand.Uint64()))
+		started++
+		rnd := rand.New(rand.NewPCG(uint64(steps), started))
 		workers.Go(func() {
 			for i := range steps {
 				step(rnd, to[rnd.IntN(len(to))])

@@ -95,7 +95,7 @@ func TestReaderSlowsSender(t *testing.T) {
 		"slow jobs":        {senders: 1, jobs: 1600, each: 8 * time.Second},
 		"large jobs":       {senders: 1, jobs: 24, size: 3 << 20, each: time.Second},
 		"small quota":      {limits: relay.DialectLimits{InboxPerSender: 5}, senders: 1, jobs: 1600, each: time.Second},
-		"many senders":     {limits: relay.DialectLimits{InboxMessages: 2000}, senders: 12, jobs: 400, each: 100 * time.Millisecond},
+		"several senders":  {limits: relay.DialectLimits{InboxMessages: 4000}, senders: 6, jobs: 1100, each: 100 * time.Millisecond},
 		"one letter a try": {limits: relay.DialectLimits{InboxPerSender: 1}, senders: 1, jobs: 1400, each: time.Millisecond},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -99,7 +99,9 @@ type Config struct {
 	// Secondary makes this an additional session of the Identity. It sends messages and files,
 	// publishes, subscribes and gets its own receipts, but receives no letters, files or group
 	// keys. It neither ends the Client that does, nor is ended by it. At a relay that is too old
-	// for this, it takes over like any other login, and leaves all letters there.
+	// for this, it takes over like any other login, and leaves all letters there. While it sends
+	// a file across a mesh to a client of the first release, it may log in as the main session, if
+	// its relay has none.
 	Secondary bool
 
 	// Visible lets others see that this Identity is online, and in which of their rooms it is. See

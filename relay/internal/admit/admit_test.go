@@ -2,7 +2,6 @@ package admit
 
 import (
 	"maps"
-	"math/rand/v2"
 	"net/netip"
 	"testing"
 	"testing/synctest"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/sotto-relay/sotto/internal/budget"
 	"github.com/sotto-relay/sotto/internal/memlimit"
+	"github.com/sotto-relay/sotto/internal/testrand"
 	"github.com/sotto-relay/sotto/relay/msg"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -17,6 +17,7 @@ import (
 
 // A flooder leaves the others their share of new connections.
 func TestGateIsFair(t *testing.T) {
+	rnd := testrand.New(t)
 	g := newGate(1<<20, 30)
 	flooder := netip.MustParsePrefix("192.0.2.1/32")
 	now := time.Unix(1, 0)
@@ -26,9 +27,9 @@ func TestGateIsFair(t *testing.T) {
 		if g.Enter(flooder, now) == nil {
 			flooded++
 		}
-		if rand.IntN(200) == 0 {
+		if rnd.IntN(200) == 0 {
 			tried++
-			src := netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 0, 0, byte(rand.IntN(5))}), 32)
+			src := netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 0, 0, byte(rnd.IntN(5))}), 32)
 			if g.Enter(src, now) == nil {
 				admitted++
 			}

@@ -11,6 +11,7 @@ import (
 	"github.com/sotto-relay/sotto/cluster"
 	"github.com/sotto-relay/sotto/cluster/clustertest"
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/testrand"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/dialect/brep"
@@ -23,13 +24,14 @@ import (
 type balancer struct {
 	nodes   []*node
 	dialect brep.Dialect
+	rnd     *rand.Rand
 
 	mu    sync.Mutex
 	conns []transport.Conn
 }
 
 func (b *balancer) dial(context.Context) (transport.Conn, error) {
-	conn := b.nodes[rand.N(len(b.nodes))].Dial(b.dialect)
+	conn := b.nodes[b.rnd.IntN(len(b.nodes))].Dial(b.dialect)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.conns = append(b.conns, conn)
@@ -52,11 +54,12 @@ func newIdentity(t *testing.T) *crypto.Identity {
 // Real clients write to each other in a ring while their connections are cut and their nodes stall and
 // fail. No client may end, and each letter must arrive once and in order.
 func TestRandomFaults(t *testing.T) {
+	rnd := testrand.New(t)
 	t.Parallel()
 	const users, letters, faults = 4, 300, 25
 	db := clustertest.New()
 	r := &rig{T: t, limits: relay.MaxLimits(), open: func() cluster.Cluster { return db.Node() }}
-	lb := &balancer{nodes: []*node{r.node(), r.node(), r.node()}, dialect: brep.Dialect{Identity: newIdentity(t)}}
+	lb := &balancer{nodes: []*node{r.node(), r.node(), r.node()}, dialect: brep.Dialect{Identity: newIdentity(t)}, rnd: rnd}
 	ctx, cancel := context.WithTimeout(t.Context(), 2*timeout)
 	defer cancel()
 	var running sync.WaitGroup
@@ -95,17 +98,17 @@ func TestRandomFaults(t *testing.T) {
 	}
 
 	for range faults {
-		node := lb.nodes[rand.N(len(lb.nodes))].memory()
+		node := lb.nodes[rnd.IntN(len(lb.nodes))].memory()
 		node.Pause()
-		time.Sleep(rand.N(20 * time.Millisecond))
-		if rand.N(2) == 0 {
+		time.Sleep(testrand.Duration(rnd, 20*time.Millisecond))
+		if rnd.IntN(2) == 0 {
 			node.Disconnect()
 			node.Reconnect()
 		} else {
-			lb.cut(rand.N(users))
-			time.Sleep(rand.N(20 * time.Millisecond))
+			lb.cut(rnd.IntN(users))
+			time.Sleep(testrand.Duration(rnd, 20*time.Millisecond))
 			node.Resume()
 		}
-		time.Sleep(rand.N(20 * time.Millisecond))
+		time.Sleep(testrand.Duration(rnd, 20*time.Millisecond))
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/internal/budget"
+	"github.com/sotto-relay/sotto/internal/testrand"
 	"github.com/sotto-relay/sotto/relay/internal/ledger"
 	"github.com/sotto-relay/sotto/relay/msg"
 	"github.com/sotto-relay/sotto/transport"
@@ -116,6 +117,7 @@ func TestFairQueueYieldsTheBudget(t *testing.T) {
 // A choppyConn accepts a few bytes at a time, and records the whole messages.
 type choppyConn struct {
 	transport.Conn
+	rnd      *rand.Rand
 	partial  []byte
 	messages []string
 }
@@ -124,7 +126,7 @@ func (c *choppyConn) Write(_ transport.Kind, msgs [][]byte) (n int, err error) {
 	if !strings.HasPrefix(string(msgs[0]), string(c.partial)) {
 		return 0, net.ErrClosed // another message has cut in
 	}
-	for room := rand.N(100 << 10); n < len(msgs); n++ {
+	for room := c.rnd.IntN(100 << 10); n < len(msgs); n++ {
 		if room -= len(msgs[n]) - len(c.partial); room < 0 {
 			c.partial = msgs[n][:len(msgs[n])+room]
 			break
@@ -135,15 +137,16 @@ func (c *choppyConn) Write(_ transport.Kind, msgs [][]byte) (n int, err error) {
 }
 
 func TestShortWritesKeepMessagesWholeAndInOrder(t *testing.T) {
+	rnd := testrand.New(t)
 	synctest.Test(t, func(t *testing.T) {
 		f := newFairFixture(1000, Options{})
-		conn := &choppyConn{Conn: f.writer.conn}
+		conn := &choppyConn{Conn: f.writer.conn, rnd: rnd}
 		f.writer.conn = conn
 		const each = 100
 		for i := range each {
-			f.offer(fmt.Sprint("a", i), rand.N(turnBytes))
-			f.offer(fmt.Sprint("b", i), rand.N(1000))
-			f.send(padded(fmt.Sprint("l", i), rand.N(turnBytes)))
+			f.offer(fmt.Sprint("a", i), rnd.IntN(turnBytes))
+			f.offer(fmt.Sprint("b", i), rnd.IntN(1000))
+			f.send(padded(fmt.Sprint("l", i), rnd.IntN(turnBytes)))
 			f.Flush()
 		}
 		synctest.Wait()

@@ -215,8 +215,8 @@ export class Outbox {
   /** Says that a message has come far enough. */
   settle(p: Pending): void {
     if (!this.remove(p) || p.status === 'read') return;
-    // Its recipient is needed, to check an acknowledgement.
-    p.frame = { ...p.frame, payload: p.frame.payload.slice(0, 32) };
+    // Its recipient is needed, to check an acknowledgement, and its suite for later receipts.
+    p.frame = { ...p.frame, payload: p.frame.payload.slice(0, 33) };
     this.done.set(hex(p.frame.id), p);
     if (this.done.size > rememberDone) this.forget(this.done.values().next().value!);
     if (p.sealing?.content === undefined) return;

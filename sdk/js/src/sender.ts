@@ -281,14 +281,9 @@ function flagsOf(o: SendOptions, how: Handling): number {
 
 const givenUp = () => new SottoError('aborted', 'sending was aborted');
 
-/** The suites of messages whose payload the outbox may have cut down to the recipient. */
-const suites = new WeakMap<Pending, Suite>();
-
 export function receiptOf(p: Pending): Receipt {
   const { type, id, payload } = p.frame;
-  if (type === Type.sealed && payload.length > 32) suites.set(p, payload[32] as Suite);
-  const suite = suites.get(p);
-  return { id: hex(id), to: hex(payload.subarray(0, 32)), status: p.status, ...(suite && { suite }) };
+  return { id: hex(id), to: hex(payload.subarray(0, 32)), status: p.status, ...(type === Type.sealed && { suite: payload[32] as Suite }) };
 }
 
 /** Says whether a relay keeps such a message until somebody has acknowledged it. */

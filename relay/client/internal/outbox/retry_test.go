@@ -94,3 +94,21 @@ func TestIdleLanesAreForgotten(t *testing.T) {
 	}
 	require.LessOrEqual(t, len(ls.to), minSweep)
 }
+
+func TestWindows(t *testing.T) {
+	for _, c := range []struct {
+		receipt Status
+		reading bool
+		want    int
+	}{{Handed, false, 984}, {Handed, true, 256}, {Stored, true, 16}, {Stored, false, 2000}} {
+		ls, now, n := lanes{quota: defaultQuota, to: map[crypto.PublicKey]*lane{}}, time.Now(), 0
+		for m := message(1, 0); n < 2000 && ls.wait(m, nil, now) == 0; n++ {
+			ls.add(m, now)
+			if c.reading {
+				m.lane.heard(true, now)
+			}
+			m.lane.accepted(m, c.receipt, now)
+		}
+		require.Equal(t, c.want, n, "%+v", c)
+	}
+}
