@@ -108,7 +108,7 @@ func explainDelivery(err error) error {
 		return fmt.Errorf("the relay stores no more from you for this recipient (%s); send it again when the recipient has run sotto recv or is online, "+
 			"or ask the relay's operator to raise brep-inbox-per-sender or brep-inbox-sender-bytes", reason)
 	case code == frame.CodeInboxFull:
-		return fmt.Errorf("the recipient's inbox is full (%s); send it again when the recipient has run sotto recv, "+
+		return fmt.Errorf("the recipient's inbox is full (%s); send it again when the recipient has run sotto recv or sotto reserve for you, "+
 			"or ask the relay's operator to raise brep-inbox-messages or brep-inbox-bytes", reason)
 	case code == frame.CodeStorageFull:
 		return fmt.Errorf("the relay has no storage left (%s); send it again when the recipient is online, "+
