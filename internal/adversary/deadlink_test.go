@@ -43,7 +43,9 @@ func TestWaitingClientNoticesADeadLink(t *testing.T) {
 		for _, what := range []string{"letter", "request", "typing", "upload", "listener"} {
 			t.Run(medium+"/"+what, func(t *testing.T) {
 				bubble(t, func(t *testing.T) {
-					r, n, ctx := newRig(t), relaytest.NewNetwork(t, 1), t.Context()
+					r, n := newRig(t), relaytest.NewNetwork(t, 1)
+					ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+					defer cancel()
 					a, b := r.roamer(medium, alice, n), r.roamer(medium, bob, relaytest.NewNetwork(t, 1))
 					aliceKey, bobKey := identity(t, alice).Public(), identity(t, bob).Public()
 					aliceMux, bobMux := channel.New(a.Client, nil), channel.New(b.Client, nil)

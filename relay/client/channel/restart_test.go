@@ -148,6 +148,30 @@ func TestDialWait(t *testing.T) {
 	})
 }
 
+// Both handshakes are accepted while there is one place, so the listener turns one down afterwards.
+func TestDialWaitOutlastsALateRefusal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := relaytest.NewNetwork(t, 1)
+		p := relaytest.NewPair(t, &relaytest.PairOptions{Network: network})
+		r := &rig{p, newMux(t, p.Alice, &channel.Options{DialWait: time.Second}), newMux(t, p.Bob, &channel.Options{MaxChannelsPerPeer: 2})}
+		first := r.dialMany(t, 1)[0]
+		network.Set(relaytest.Faults{Delay: 10 * time.Millisecond}, relaytest.Faults{})
+		dialed := make(chan *channel.Channel, 2)
+		for range 2 {
+			go func() {
+				c, err := r.alice.Dial(t.Context(), r.Bob.Key(), "test")
+				assert.NoError(t, err)
+				dialed <- c
+			}()
+		}
+		time.Sleep(10 * time.Second)
+		first.Abort()
+		time.Sleep(10 * time.Second)
+		require.NoError(t, (<-dialed).Err())
+		require.NoError(t, (<-dialed).Err())
+	})
+}
+
 func TestAbortAfterDelivery(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		a, b := r.connect(t)
