@@ -211,6 +211,9 @@ func (p *Port) Load() Tier { return p.server.Load() }
 // transport.Progresser. It may be called from any goroutine.
 func (p *Port) Progress() (read, written int64) { return deadline.Progress(p.conn) }
 
+// Waiting returns the size of the messages that are queued for the peer and have not been written yet.
+func (p *Port) Waiting() int { return p.queue.Status().Bytes }
+
 // Paused reports whether the server has stopped reading because the connection is over its
 // rate. A session must not take that for silence of its peer.
 func (p *Port) Paused() bool { return p.reader.rates.Overdrawn() }

@@ -126,8 +126,9 @@ func TestWaitingOnASlowLinkIsNoAlarm(t *testing.T) {
 }
 
 func TestOutgoingDataDoesNotKeepADeadClient(t *testing.T) {
-	for _, medium := range []string{"browser"} {
-		for _, rate := range []int{2500, 25_000} {
+	for _, medium := range []string{"browser", "tcp"} {
+		// At the higher rate, over 64 KiB may lie between two PINGs over TCP.
+		for rate, limit := range map[int]int{2500: 100, 25_000: 175} {
 			bubble(t, func(t *testing.T) {
 				r, n := newRig(t), relaytest.NewNetwork(t, 1)
 				member := loginOver(t, medium, r.over(medium, n), alice)
@@ -149,7 +150,7 @@ func TestOutgoingDataDoesNotKeepADeadClient(t *testing.T) {
 				publish(100)
 				require.Equal(t, 2, r.server.Stats().Sessions)
 				n.Set(blackHole, blackHole)
-				publish(100)
+				publish(limit)
 				require.Equal(t, 1, r.server.Stats().Sessions, "%s at %d bytes a second", medium, rate)
 			})
 		}

@@ -71,6 +71,3 @@ func (t *Transit) Add(now time.Time, n int64) {
 
 // Left returns the time until everything has arrived.
 func (t *Transit) Left(now time.Time) time.Duration { return max(t.arrival.Sub(now), 0) }
-
-// Bytes returns how much may still be on its way.
-func (t *Transit) Bytes(now time.Time) int64 { return int64(t.Left(now) / TransferTime(1)) }

@@ -27,6 +27,7 @@ type session struct {
 	visible  bool   // see set_visible
 	heard    bool   // a frame has arrived; see life
 	number   uint32 // in the memory; zero in a legacy session
+	life     *life  // nil unless the relay sends PINGs
 	common   *common
 	sent     *sent         // by the peer, before; nil in a legacy session
 	msg      relay.Message // the one that is being sent, so that none is allocated
@@ -90,6 +91,7 @@ func (s *session) receiveExtended(ctx context.Context, f *frame.Brep, msg []byte
 		}
 		s.reply(frame.TypePong, 0, f.Payload)
 	case frame.TypePong:
+		s.life.confirm(f.Payload)
 	case frame.TypeAck:
 		return s.acknowledge(f.Payload)
 	case frame.TypeSkip:
