@@ -107,10 +107,9 @@ func (p *cardPublisher) keepPublished(ctx context.Context) {
 	for {
 		_, renewed := p.keys.Current()
 		err := p.publish(ctx)
-		if ctx.Err() != nil {
+		if p.markTried(); ctx.Err() != nil {
 			return
 		}
-		p.markTried()
 		again := time.NewTimer(republishDelay)
 		if err == nil || isRefused(err, frame.CodeUnknownVerb) {
 			again.Stop()

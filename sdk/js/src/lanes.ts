@@ -42,7 +42,7 @@ class Lane {
   backlog = false; // the newest letter had to be stored
   progress = 0; // when it last did, or when the lane was last idle
   admitted = 0;
-  readonly unanswered = new Set<Pending>(); // without a receipt so far
+  answered = false; // there has been a receipt, so `present` is known
   readonly inFlight = new Set<Pending>(); // without a receipt on this connection
   crowded = false; // a letter was refused, so they go one at a time
   held: Pending[] = []; // oldest first
@@ -60,7 +60,7 @@ class Lane {
   }
 
   /** Only answers may use the end of the quota, so two listeners that answer each other never both wait. */
-  hasRoom(size: number, quota: Load, isAnswer: boolean): boolean {
+  hasRoom(size: number, quota: Load, isAnswer: boolean, online: boolean): boolean {
     let { messages, bytes } = quota;
     if (!isAnswer) {
       const window = this.backlog ? backlogWindow : readerWindow;
@@ -69,6 +69,7 @@ class Lane {
     }
     if (this.held.length > 0) return false;
     if (this.unread.length === 0 || (this.unread.length < messages && this.bytes + size <= bytes)) return true;
+    if (!this.answered) return !online;
     return !this.isWorthWaiting || Date.now() - Math.max(this.admitted, this.progress) >= probeInterval;
   }
 
@@ -107,9 +108,7 @@ export class Lanes {
   /** Waits until a letter may be added to the outbox. */
   async admit(to: string, size: number, isAnswer: () => boolean, signal?: AbortSignal): Promise<void> {
     for (let lane: Lane | undefined; (lane = this.lanes.get(to)) !== undefined && !this.outbox.closed; ) {
-      // Letters that are far ahead of their receipts would be queued before anything is known of the recipient.
-      const isAhead = lane.unanswered.size >= readerWindow.messages && this.connection?.aborted === false;
-      if (!isAhead && lane.hasRoom(size, this.quota, isAnswer())) return;
+      if (lane.hasRoom(size, this.quota, isAnswer(), this.connection?.aborted === false)) return;
       const changed = new Promise<void>((resolve) => lane!.waiters.push(resolve));
       this.schedule(lane);
       await untilAborted(changed, signal);
@@ -127,7 +126,6 @@ export class Lanes {
     lane.unread.push(letter);
     lane.bytes += letter.size;
     lane.admitted = Date.now();
-    lane.unanswered.add(p);
     this.letters.set(p, letter);
     p.watchers.add(() => this.changed(p, letter));
     return letter;
@@ -144,7 +142,7 @@ export class Lanes {
 
   private changed(p: Pending, letter: Unread): void {
     const { lane } = letter;
-    lane.unanswered.delete(p);
+    lane.answered ||= p.status === 'written'; // a legacy relay gives no receipts
     if (p.error !== undefined) {
       lane.inFlight.delete(p);
       lane.held = lane.held.filter((other) => other !== p);
@@ -183,6 +181,7 @@ export class Lanes {
     const letter = this.letters.get(p);
     if (letter === undefined || !letter.lane.inFlight.delete(p)) return false;
     const { lane } = letter;
+    lane.answered = true;
     if ((flags & Flag.recipientConnected) !== 0) lane.heard((flags & Flag.recipientReading) !== 0);
     const isAfter = (other: Pending): boolean => this.letters.get(other)!.place > letter.place;
     const retry = full !== undefined && lane.isWorthWaiting;

@@ -110,7 +110,10 @@ export class Sender {
       if (o.signal?.aborted) this.options.outbox.fail(added, givenUp());
       return added;
     });
-    const p = await untilAborted(turn, o.signal);
+    const p = await untilAborted(turn, o.signal).catch((err: unknown) => {
+      turn.then((added) => this.options.outbox.fail(added, givenUp()), () => undefined); // it may have just been queued
+      throw err;
+    });
     await this.reach(p, o.until ?? 'handed', o.signal);
     return receiptOf(p);
   }
