@@ -246,6 +246,8 @@ func (a *account) trace(cancel context.CancelCauseFunc, persist func(error) bool
 			switch {
 			case !persist(err), a.isShutOut(err):
 				cancel(&goneError{err})
+			case err == net.ErrClosed && a.receiver != nil: // by the client itself
+				a.p.complain("logging in again to fetch a file that was left at the relay")
 			case errors.Is(err, transport.ErrRejected):
 				a.p.complain("no connection to %s, retrying: %v; %s", a.address, err, rejectedRemedy)
 			default:

@@ -59,10 +59,11 @@ func TestDiskFillsDuringTransfer(t *testing.T) {
 				assert.Equal(t, result{}, bob.succeeds("recv"))
 			}
 		}
-		bob.start("", "recv", "--follow")
+		recv := bob.start("", "recv", "--follow")
 		time.Sleep(20 * time.Second)
 		require.NoError(t, os.Remove(other))
 		time.Sleep(20 * time.Second)
+		recv.wants(&recv.errOut, "(?s)free some space there, and it will be fetched.*logging in again to fetch")
 		assert.Equal(t, []string{"film.mp4"}, bob.files())
 		bob.has("film.mp4", data)
 	})

@@ -187,7 +187,7 @@ func (r *collection) take(l *client.Letter) (err error) {
 		r.p.complain("a file from %v, %q, was discarded: %s", l.From, l.Name, cause)
 		return client.ErrDiscarded
 	case err != nil:
-		r.reportSkipped(keyOfMail(l.From, l.ID), l.Name, err)
+		r.reportSkipped(keyOfMail(l.From, l.ID), l.Name, false, err)
 		return client.ErrLater
 	}
 	if r.p.terminal && !r.json {

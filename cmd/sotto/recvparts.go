@@ -106,7 +106,7 @@ func (a *arrivals) take(r *collection, e client.FileEvent) error {
 // reportFailure says why a transfer has ended without a file, and what has become of it.
 func (a *arrivals) reportFailure(r *collection, e client.FileEvent) {
 	if errors.Is(e.Err, client.ErrLater) {
-		r.reportSkipped(keyOfMail(e.From, e.Transfer), e.Name, e.Err)
+		r.reportSkipped(keyOfMail(e.From, e.Transfer), e.Name, true, e.Err)
 		return
 	}
 	r.removePartials(r.partials(transfer{e.From, e.Transfer}.pattern())) // of an earlier run

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/atomicfile"
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
@@ -113,9 +114,14 @@ func (r *collection) reportUnreadable(from crypto.PublicKey, why *client.Unreada
 	}
 }
 
-// reportSkipped reports a file that stays at the relay.
-func (r *collection) reportSkipped(key mailKey, name string, why error) {
+// reportSkipped reports a file that stays at the relay. The client fetches one in parts by itself when its
+// disk has room again.
+func (r *collection) reportSkipped(key mailKey, name string, inParts bool, why error) {
 	r.left.addUnsaved(r.link.status().logins, key)
 	cause, _ := r.whyUnsaved(why)
-	r.p.complain("a file from %v, %q, cannot be saved, and stays at the relay: %s, and run sotto recv again; %s", key.peer, name, cause, discardRemedy)
+	next := "run sotto recv again"
+	if inParts && r.follow && (errors.Is(why, client.ErrFileDiskFull) || atomicfile.IsDiskFull(why)) {
+		next = "it will be fetched"
+	}
+	r.p.complain("a file from %v, %q, cannot be saved, and stays at the relay: %s, and %s; %s", key.peer, name, cause, next, discardRemedy)
 }

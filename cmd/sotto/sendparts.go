@@ -50,7 +50,7 @@ func (s *shipment) sendParts(ctx context.Context, c *client.Client, it item) err
 func (s *shipment) transmit(ctx context.Context, c *client.Client, it item, f *os.File, id [16]byte) (err error) {
 	offerTime := s.timeout
 	if sealed := it.size + it.size/25; s.quota > 0 && sealed > s.quota {
-		s.p.complain("%s (%s, plus padding) exceeds the relay's quota of %s per sender (its limit brep-inbox-sender-bytes), so the recipient must be online (sotto recv --follow)",
+		s.p.complain("note: %s (%s, plus padding) exceeds the relay's quota of %s per sender (its limit brep-inbox-sender-bytes), so it cannot wait there, and the recipient must be online meanwhile (sotto recv --follow)",
 			it.name, inUnits(it.size), inUnits(s.quota))
 	} else if s.until != client.Read {
 		offerTime += storeDelay

@@ -1,8 +1,11 @@
 package client
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
+	"log/slog"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -219,5 +222,16 @@ func TestHandlersAnswerEachOther(t *testing.T) {
 		time.Sleep(letters * (hops + 1) * 7 * time.Millisecond)
 		assert.Zero(t, failed.Load())
 		assert.EqualValues(t, 2*letters, finished.Load())
+	})
+}
+
+func TestUnobservedFailureIsLogged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log bytes.Buffer
+		r := withQuota(t, relay.DialectLimits{InboxPerSender: 1})
+		alice := r.client(identity(t, 1), func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
+		sendJobs(t, alice, identity(t, 2), 0, 5, 0)
+		synctest.Wait()
+		assert.Equal(t, 1, strings.Count(log.String(), "brep-inbox-per-sender"), log.String())
 	})
 }

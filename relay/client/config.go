@@ -137,8 +137,8 @@ type Config struct {
 	// Store persists the Identity's pending messages, the IDs of consumed letters and
 	// completed files, its card keys, its groups, and its contacts' cards. Keys are encrypted
 	// with a key derived from the Identity. A Store extends the delivery guarantees across
-	// crashes of the program (see the package comment). Package inbox/disk provides one. If
-	// nil, this state is kept in memory.
+	// crashes of the program (see the package comment). Use the State method of a disk.DB
+	// (package inbox/disk). If nil, this state is kept in memory.
 	//
 	// The caller closes the Store after the Client is closed and all letter handlers have
 	// returned. Two Clients with the same Identity must not use a Store at the same time: each
@@ -234,7 +234,8 @@ type Trace struct {
 
 	// Settled reports the result of a message that no Send is waiting for, because it was sent
 	// with NoWait or restored from the Store. It is called once, with the requested receipt,
-	// or with an error and the status reached so far. For a publication, to is zero.
+	// or with an error and the status reached so far. For a publication, to is zero. If
+	// Settled is nil, failures are logged as warnings.
 	Settled func(to crypto.PublicKey, r Receipt, err error)
 
 	// Revoked is called when a pending message fails after Send or Settled has reported
@@ -306,7 +307,7 @@ func (c Config) withDefaults() Config {
 	orDefault(&c.KeptMessages, 4096)
 	orDefault(&c.KeptBytes, 64<<20)
 	orDefault(&c.Remembered, 1<<16)
-	c.Trace = c.Trace.withDefaults()
+	c.Trace = c.Trace.withDefaults(c.Logger)
 	return c
 }
 
@@ -319,7 +320,7 @@ func orDefault[T int | int64 | float64 | time.Duration](v *T, d T) {
 }
 
 // withDefaults returns a Trace without nil functions.
-func (t *Trace) withDefaults() *Trace {
+func (t *Trace) withDefaults(logger *slog.Logger) *Trace {
 	var full Trace
 	if t != nil {
 		full = *t
@@ -349,7 +350,7 @@ func (t *Trace) withDefaults() *Trace {
 		full.Sealed = func(crypto.PublicKey, [16]byte, crypto.Suite) {}
 	}
 	if full.Settled == nil {
-		full.Settled = func(crypto.PublicKey, Receipt, error) {}
+		full.Settled = logFailures(logger)
 	}
 	if full.Revoked == nil {
 		full.Revoked = func(crypto.PublicKey, Receipt, error) {}

@@ -2,7 +2,11 @@ package client
 
 import (
 	"context"
+	"log/slog"
 	"math"
+	"time"
+
+	"golang.org/x/time/rate"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
@@ -20,6 +24,18 @@ func newOutbox(cfg *Config, shared func() bool) *outbox.Outbox {
 		Settled:    func(to crypto.PublicKey, r outbox.Receipt, err error) { cfg.Trace.Settled(to, receiptOf(r), err) },
 		Revoked:    func(to crypto.PublicKey, r outbox.Receipt, err error) { cfg.Trace.Revoked(to, receiptOf(r), err) },
 	})
+}
+
+// logFailures returns the default of Trace.Settled, so that no message is lost unnoticed.
+func logFailures(logger *slog.Logger) func(crypto.PublicKey, Receipt, error) {
+	warnings := rate.Sometimes{Interval: 10 * time.Second}
+	return func(to crypto.PublicKey, _ Receipt, err error) {
+		if err != nil && err != ErrCancelled && err != ErrClosed {
+			warnings.Do(func() {
+				logger.Warn("client: a queued message has failed, and is not sent again; set Trace.Settled to see each one", "to", to, "err", err)
+			})
+		}
+	}
 }
 
 func receiptOf(r outbox.Receipt) Receipt { return Receipt{r.ID, Status(r.Status)} }

@@ -83,7 +83,8 @@ func Ephemeral() SendOption { return func(o *sendOptions) { o.ephemeral = true }
 // NoWait makes Send return with Queued as soon as the message is in the outbox, and in the
 // Store if there is one. Send still blocks while the outbox is full or the recipient is
 // behind. Afterwards the context has no effect, and the result goes to Trace.Settled. Messages
-// that one goroutine sends to one recipient arrive in order.
+// that one goroutine sends to one recipient arrive in order. One that fails is dropped while
+// later ones go on, so leave NoWait out if a gap would matter.
 func NoWait() SendOption { return func(o *sendOptions) { o.noWait = true } }
 
 // Until makes Send, or Trace.Settled with NoWait, wait for at least the given Status: Handed
