@@ -59,7 +59,7 @@ func TestDiskFillsDuringTransfer(t *testing.T) {
 				assert.Equal(t, result{}, bob.succeeds("recv"))
 			}
 		}
-		recv := bob.start("", "recv", "--follow")
+		recv = bob.start("", "recv", "--follow")
 		time.Sleep(20 * time.Second)
 		require.NoError(t, os.Remove(other))
 		time.Sleep(20 * time.Second)
