@@ -137,7 +137,7 @@ func (r *collection) unfinished() error {
 		problems = append(problems, fmt.Sprintf("incomplete files: %d; run sotto recv again to resume them, or with --discard to delete them", n))
 	}
 	if n := r.large.failed; n > 0 {
-		problems = append(problems, fmt.Sprintf("%d of the files have failed; ask the sender to send them again", n))
+		problems = append(problems, fmt.Sprintf("files that have failed: %d; ask the sender to send them again", n))
 	}
 	if len(problems) == 0 {
 		return nil

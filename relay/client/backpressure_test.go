@@ -232,6 +232,7 @@ func TestUnobservedFailureIsLogged(t *testing.T) {
 		alice := r.client(identity(t, 1), func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
 		sendJobs(t, alice, identity(t, 2), 0, 5, 0)
 		synctest.Wait()
-		assert.Equal(t, 1, strings.Count(log.String(), "brep-inbox-per-sender"), log.String())
+		assert.Equal(t, 3, strings.Count(log.String(), "brep-inbox-per-sender"), log.String())
+		assert.Contains(t, log.String(), "failures=4")
 	})
 }

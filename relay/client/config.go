@@ -131,7 +131,7 @@ type Config struct {
 	// BackoffMin and BackoffMax control exponential backoff with full jitter. Before reconnect
 	// attempt n, counted from 0, the Client waits a random time of up to min(BackoffMin·2ⁿ,
 	// BackoffMax). A connection that lasts for BackoffMax resets n. The defaults are 500 ms
-	// and 30 s.
+	// and 30 s. A relay that shuts down spreads the first attempts over 10 s.
 	BackoffMin, BackoffMax time.Duration
 
 	// Store persists the Identity's pending messages, the IDs of consumed letters and
@@ -235,7 +235,7 @@ type Trace struct {
 	// Settled reports the result of a message that no Send is waiting for, because it was sent
 	// with NoWait or restored from the Store. It is called once, with the requested receipt,
 	// or with an error and the status reached so far. For a publication, to is zero. If
-	// Settled is nil, failures are logged as warnings.
+	// Settled is nil, a warning is logged each time that the number of failures has doubled.
 	Settled func(to crypto.PublicKey, r Receipt, err error)
 
 	// Revoked is called when a pending message fails after Send or Settled has reported

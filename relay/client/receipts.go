@@ -4,9 +4,8 @@ import (
 	"context"
 	"log/slog"
 	"math"
-	"time"
-
-	"golang.org/x/time/rate"
+	"math/bits"
+	"sync/atomic"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
@@ -28,12 +27,14 @@ func newOutbox(cfg *Config, shared func() bool) *outbox.Outbox {
 
 // logFailures returns the default of Trace.Settled, so that no message is lost unnoticed.
 func logFailures(logger *slog.Logger) func(crypto.PublicKey, Receipt, error) {
-	warnings := rate.Sometimes{Interval: 10 * time.Second}
+	var failures atomic.Uint64
 	return func(to crypto.PublicKey, _ Receipt, err error) {
-		if err != nil && err != ErrCancelled && err != ErrClosed {
-			warnings.Do(func() {
-				logger.Warn("client: a queued message has failed, and is not sent again; set Trace.Settled to see each one", "to", to, "err", err)
-			})
+		if err == nil || err == ErrCancelled || err == ErrClosed {
+			return
+		}
+		if n := failures.Add(1); bits.OnesCount64(n) == 1 {
+			logger.Warn("client: a queued message has failed, and is not sent again; set Trace.Settled to see each one",
+				"to", to, "err", err, "failures", n)
 		}
 	}
 }

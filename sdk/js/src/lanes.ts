@@ -40,8 +40,10 @@ class Lane {
   present = false; // the recipient has been connected since the lane was last idle
   reading = false; // and acknowledges messages
   backlog = false; // the newest letter had to be stored
-  progress = 0; // when it last did, or when the lane was last idle
+  readAt = 0; // when the recipient last acknowledged one
+  progress = 0; // the same, or when patience began anew
   admitted = 0;
+  probeAt = 0; // when one letter may exceed the window
   answered = false; // there has been a receipt, so `present` is known
   readonly inFlight = new Set<Pending>(); // without a receipt on this connection
   crowded = false; // a letter was refused, so they go one at a time
@@ -70,14 +72,15 @@ class Lane {
     if (this.held.length > 0) return false;
     if (this.unread.length === 0 || (this.unread.length < messages && this.bytes + size <= bytes)) return true;
     if (!this.answered) return !online;
-    return !this.isWorthWaiting || Date.now() - Math.max(this.admitted, this.progress) >= probeInterval;
+    return !this.isWorthWaiting || Date.now() >= this.probeAt;
   }
 
   heard(reading: boolean): void {
     this.present = true;
     if (!reading) return;
     this.reading = true;
-    this.progress = Date.now();
+    this.readAt = this.progress = Date.now();
+    this.probeAt = Date.now() + probeInterval;
   }
 
   drop(start: number, count: number): void {
@@ -126,6 +129,7 @@ export class Lanes {
     lane.unread.push(letter);
     lane.bytes += letter.size;
     lane.admitted = Date.now();
+    lane.probeAt = Date.now() + probeInterval;
     this.letters.set(p, letter);
     p.watchers.add(() => this.changed(p, letter));
     return letter;
@@ -157,7 +161,8 @@ export class Lanes {
     this.connection = connection;
     for (const lane of this.lanes.values()) {
       lane.inFlight.clear();
-      Object.assign(lane, { held: [], released: undefined, progress: Date.now() });
+      Object.assign(lane, { held: [], released: undefined, progress: Date.now(), probeAt: 0 }); // read receipts may have been lost
+      this.update(lane);
     }
   }
 
@@ -197,7 +202,7 @@ export class Lanes {
       }
       lane.present ||= status === ReceiptStatus.handed && p.frame.type === Type.sealed;
       lane.backlog = status === ReceiptStatus.stored && !isStoredFirst(p.frame);
-      lane.reading &&= Date.now() - lane.progress < probeInterval;
+      lane.reading &&= Date.now() - lane.readAt < probeInterval;
     }
     this.update(lane);
     return retry;

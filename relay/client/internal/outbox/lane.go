@@ -41,8 +41,10 @@ type lane struct {
 	present  bool      // the recipient has been connected since the lane was last idle
 	reading  bool      // and acknowledges messages
 	backlog  bool      // the newest letter had to be stored
-	progress time.Time // when it last did, or when the lane was last idle
+	readAt   time.Time // when the recipient last acknowledged one
+	progress time.Time // the same, or when patience began anew
 	admitted time.Time // when the newest letter was added
+	probeAt  time.Time // when one letter may exceed the window
 
 	// See retry.go.
 	crowded  bool // a letter was refused
@@ -81,15 +83,14 @@ func (l *lane) wait(m *Message, quota Load, fromHandler bool, now time.Time) tim
 	case l.load.fits(m, limit), !l.isWorthWaiting(now):
 		return 0
 	}
-	silence := min(now.Sub(l.admitted), now.Sub(l.progress))
-	return max(0, min(probeInterval-silence, patience-now.Sub(l.progress)))
+	return max(0, min(l.probeAt.Sub(now), patience-now.Sub(l.progress)))
 }
 
 // heard records what the relay says of the recipient.
 func (l *lane) heard(reading bool, now time.Time) {
 	l.present = true
 	if reading {
-		l.reading, l.progress = true, now
+		l.reading, l.readAt, l.progress, l.probeAt = true, now, now, now.Add(probeInterval)
 	}
 }
 
@@ -98,7 +99,7 @@ func (l *lane) heard(reading bool, now time.Time) {
 func (l *lane) accepted(m *Message, s Status, now time.Time) {
 	l.present = l.present || s == Handed && m.Frame.Type == frame.TypeSealed
 	l.backlog = s == Stored && !m.StoreFirst
-	l.reading = l.reading && now.Sub(l.progress) < probeInterval
+	l.reading = l.reading && now.Sub(l.readAt) < probeInterval
 }
 
 // drop forgets the unread letters from index i up to j.
@@ -157,7 +158,8 @@ func (ls *lanes) add(m *Message, now time.Time) {
 	l.unread = append(l.unread, unreadLetter{m.Frame.ID, m.Frame.Size()})
 	l.load.add(m)
 	l.count++
-	l.admitted, m.lane, m.place = now, l, l.count
+	l.admitted, l.probeAt = now, now.Add(probeInterval)
+	m.lane, m.place = l, l.count
 }
 
 func (l *lane) isIdle(now time.Time) bool {
@@ -203,9 +205,10 @@ func (ls *lanes) removeIfEmpty(to crypto.PublicKey, l *lane) {
 	}
 }
 
-// reconnected gives the recipients time to reconnect too.
+// reconnected gives the recipients time to reconnect too. A probe is due, because read receipts may
+// have been lost.
 func (ls *lanes) reconnected(now time.Time) {
 	for _, l := range ls.to {
-		l.progress = now
+		l.progress, l.probeAt = now, now
 	}
 }

@@ -259,6 +259,7 @@ func (o *Outbox) Rewind(durable bool) {
 		m.stage, m.quietAt = queued, time.Time{}
 	}
 	o.lanes.reconnected(time.Now())
+	o.wake()
 	o.inFlight, o.share = Load{}, share{}
 	o.unsent = o.all.Front()
 	o.signal()

@@ -112,3 +112,16 @@ func TestWindows(t *testing.T) {
 		require.Equal(t, c.want, n, "%+v", c)
 	}
 }
+
+// Read receipts are lost with a connection, so the unread letters may all have been read.
+func TestReconnectsDoNotPostponeTheProbe(t *testing.T) {
+	ls, now, m := lanes{quota: defaultQuota, to: map[crypto.PublicKey]*lane{}}, time.Now(), message(1, 0)
+	for ls.wait(m, nil, now) == 0 {
+		ls.add(m, now)
+		m.lane.heard(true, now)
+	}
+	ls.reconnected(now)
+	require.Zero(t, ls.wait(m, nil, now))
+	ls.add(m, now)
+	require.Equal(t, probeInterval, ls.wait(m, nil, now))
+}
