@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"strings"
 	"testing"
 	"time"
 
@@ -192,6 +193,9 @@ func TestStartWithoutAnswer(t *testing.T) {
 		"is full":                    {reply: info + "-ERR 'maximum connections exceeded'\r\n", stall: true},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if strings.HasPrefix(name, "stalls") {
+				testenv.Long(t) // it waits for a timeout
+			}
 			t.Parallel()
 			server, db := natstest.Start(t), clustertest.New()
 			server.Stop()

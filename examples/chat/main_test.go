@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"fmt"
 	"io"
 	"os/exec"
 	"path/filepath"
@@ -81,7 +82,18 @@ func (p *process) end() {
 		p.lines = append(p.lines, p.out.Text())
 	}
 	require.NoError(p.t, p.cmd.Wait(), "%s\n%s", strings.Join(p.lines, "\n"), p.cmd.Stderr)
-	time.Sleep(time.Second) // nothing says when the relay has seen it
+}
+
+// store writes a line until it is stored, since nothing says when the relay has seen a guest leave.
+// It returns how often it has written the line.
+func (p *process) store(line string) int {
+	p.t.Helper()
+	for n := 1; ; n++ {
+		p.write(line)
+		if p.expect("^  (handed|stored until they are back)$")[0] != "handed" {
+			return n
+		}
+	}
 }
 
 func TestConversation(t *testing.T) {
@@ -107,8 +119,7 @@ func TestConversation(t *testing.T) {
 	guest.write("/quit")
 	guest.end()
 
-	host.write("are you away?")
-	host.expect("^  stored until they are back$")
+	host.store("are you away?")
 
 	guest = start(t, binary, home, append([]string{"-wait=0"}, strings.Fields(command[0])...)...)
 	guest.expect(": are you away\\?$")
@@ -117,10 +128,9 @@ func TestConversation(t *testing.T) {
 	guest.expect("^  handed$")
 	guest.end()
 
-	host.write("nobody will read this")
-	host.expect("^  stored until they are back$")
+	unread := host.store("nobody will read this")
 	require.NoError(t, host.in.Close())
-	host.expect("the relay has stopped: 1$")
+	host.expect(fmt.Sprintf("the relay has stopped: %d$", unread))
 	assert.NoError(t, host.cmd.Wait())
 }
 

@@ -5,6 +5,7 @@ package testenv
 import (
 	"bytes"
 	"flag"
+	"runtime/debug"
 	"testing"
 
 	"go.uber.org/goleak"
@@ -28,13 +29,18 @@ func Quick() bool { return !*long || race.Enabled }
 
 // Main runs a package's tests and exits. It fails if a goroutine is left running. Our tests wait
 // more than they compute, so it runs 8 at a time, or 3 under the race detector, unless -parallel is given.
+// Their heaps are small, so a quick run also collects garbage less often.
 func Main(m goleak.TestingM, options ...goleak.Option) {
 	parallel := "8"
 	if race.Enabled {
 		parallel = "3"
 	}
-	if err := flag.Set("test.parallel", parallel); err != nil { // the command line is parsed later
+	if err := flag.Set("test.parallel", parallel); err != nil {
 		panic(err)
+	}
+	flag.Parse()
+	if !*long && !race.Enabled && flag.Lookup("test.bench").Value.String() == "" {
+		debug.SetGCPercent(400)
 	}
 	goleak.VerifyTestMain(m, options...)
 }

@@ -3,7 +3,7 @@ package relaytest_test
 import (
 	"testing"
 
-	"go.uber.org/goleak"
+	"github.com/sotto-relay/sotto/internal/testenv"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { testenv.Main(m) }

@@ -1,4 +1,4 @@
-package client_test
+package chaos
 
 import (
 	"context"
@@ -13,17 +13,18 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/inbox/disk"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/dialect/brep"
 	"github.com/sotto-relay/sotto/transport"
 )
 
-// TestDisk: a sender and a recipient with stores on disk, started again and again.
-func TestDisk(t *testing.T) {
-	server, dialect := &relay.Server{Inbox: struct{ inbox.Store }{inbox.NewMemory(nil)}}, brep.Dialect{Identity: newIdentity(), Durable: true}
+// TestClientStoresOnDisk: a sender and a recipient with stores on disk, started again and again.
+func TestClientStoresOnDisk(t *testing.T) {
+	server, dialect := &relay.Server{Inbox: struct{ inbox.Store }{inbox.NewMemory(nil)}}, brep.Dialect{Identity: testenv.Identity(t), Durable: true}
 	dial := func(context.Context) (transport.Conn, error) { return server.Dial(dialect), nil }
-	me, friend := newIdentity(), newIdentity()
+	me, friend := testenv.Identity(t), testenv.Identity(t)
 	dir := t.TempDir()
 	live := func(id *crypto.Identity, f func(*client.Client)) {
 		db, err := disk.Open(filepath.Join(dir, id.String()), nil)
@@ -71,12 +72,12 @@ func BenchmarkDiskSend(b *testing.B) {
 	require.NoError(b, err)
 	b.Cleanup(func() { _ = db.State().Close() })
 	c, err := client.New(b.Context(), &client.Config{
-		Identity: newIdentity(), Store: db.State(), StartOffline: true, PendingMessages: 1 << 30, PendingBytes: 1 << 40,
+		Identity: testenv.Identity(b), Store: db.State(), StartOffline: true, PendingMessages: 1 << 30, PendingBytes: 1 << 40,
 		Dial: func(ctx context.Context) (transport.Conn, error) { <-ctx.Done(); return nil, ctx.Err() },
 	})
 	require.NoError(b, err)
 	defer c.Close()
-	to := newIdentity().Public()
+	to := testenv.Identity(b).Public()
 	for b.Loop() {
 		_, err := c.Send(b.Context(), to, client.Text("hello"), client.NoWait(), client.Clear())
 		require.NoError(b, err)
