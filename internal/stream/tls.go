@@ -1,11 +1,16 @@
 package stream
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
+	"io"
 	"net"
 	"slices"
+
+	"github.com/sotto-relay/sotto/internal/netconn"
 )
 
 // ClientTLS shakes hands with the server at address, over nc, which it closes if
@@ -39,4 +44,29 @@ func TLSRejected(err error) bool {
 	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
 	_, notTLS := errors.AsType[tls.RecordHeaderError](err)
 	return untrusted || notTLS
+}
+
+// ExplainNoTLS adds the remedy to an error of ClientTLS if the server answered without TLS. plain is
+// the scheme to suggest unless the answer was HTTP. Other errors, and nil, are returned unchanged.
+func ExplainNoTLS(err error, plain string) error {
+	record, ok := errors.AsType[tls.RecordHeaderError](err)
+	if !ok || record.Conn == nil { // Conn is set only for the first record
+		return err
+	}
+	if string(record.RecordHeader[:]) == "HTTP/" {
+		plain = "ws"
+	}
+	return fmt.Errorf("%w; %w: this port does not speak TLS, so use %s:// (unencrypted) or a port that does", err, netconn.ErrScheme, plain)
+}
+
+// ErrWantsTLS describes a response for which [WantsTLS] is true.
+var ErrWantsTLS = fmt.Errorf("%w: this port expects TLS, so use wss://", netconn.ErrScheme)
+
+// WantsTLS reports whether a response is the one that net/http or nginx gives to plain HTTP on a TLS port.
+func WantsTLS(status int, body io.Reader) bool {
+	if status != 400 {
+		return false
+	}
+	text, _ := io.ReadAll(body)
+	return bytes.Contains(text, []byte("HTTP request to an HTTPS server")) || bytes.Contains(text, []byte("HTTP request was sent to HTTPS port"))
 }

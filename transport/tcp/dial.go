@@ -49,5 +49,6 @@ func (o *DialOptions) open(ctx context.Context, address string) (net.Conn, error
 	if err != nil || o.TLS == nil {
 		return nc, err
 	}
-	return stream.ClientTLS(ctx, nc, o.TLS, address)
+	nc, err = stream.ClientTLS(ctx, nc, o.TLS, address)
+	return nc, stream.ExplainNoTLS(err, "tcp")
 }

@@ -138,6 +138,8 @@ func dial(ctx context.Context, rawURL string, o *DialOptions, options *ConnOptio
 	switch {
 	case err == nil:
 		err = checkAnswer(resp, o)
+	case resp != nil && resp.Request.URL.Scheme == "http" && stream.WantsTLS(resp.StatusCode, resp.Body):
+		err = fmt.Errorf("%w; %w", statusError(err, resp.StatusCode), stream.ErrWantsTLS)
 	case resp != nil:
 		if resp.StatusCode == http.StatusUnauthorized || resp.StatusCode == http.StatusForbidden {
 			err = fmt.Errorf("%w: %w", transport.ErrUnauthorized, err)
@@ -195,7 +197,8 @@ func (o *DialOptions) openTLS(ctx context.Context, network, address string) (net
 	if err != nil {
 		return nil, err
 	}
-	return stream.ClientTLS(ctx, nc, o.TLS, address)
+	nc, err = stream.ClientTLS(ctx, nc, o.TLS, address)
+	return nc, stream.ExplainNoTLS(err, "ws")
 }
 
 func checkAnswer(resp *http.Response, o *DialOptions) error {

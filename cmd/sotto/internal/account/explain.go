@@ -12,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
+	"github.com/sotto-relay/sotto/internal/netconn"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/dialect/brep"
 	"github.com/sotto-relay/sotto/transport"
@@ -24,6 +25,9 @@ func rejectedRemedy(err error) string {
 	}
 	if errors.As(err, new(x509.HostnameError)) {
 		return "in --relay, use a host name that the relay's certificate lists"
+	}
+	if errors.Is(err, netconn.ErrScheme) {
+		return "correct --relay"
 	}
 	return "check the scheme and path in --relay, and any proxy, --token, --header or --ca; run sotto doctor URL for details"
 }

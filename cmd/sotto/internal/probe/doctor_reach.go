@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/demo"
+	"github.com/sotto-relay/sotto/internal/netconn"
+	"github.com/sotto-relay/sotto/internal/stream"
 	"github.com/sotto-relay/sotto/transport/ws"
 )
 
@@ -68,11 +70,20 @@ func (d *doctor) certificate(ctx context.Context) (tls.ConnectionState, error) {
 	})
 	defer c.Close()
 	err = c.HandshakeContext(ctx)
-	return c.ConnectionState(), err
+	plain := "tcp"
+	if d.IsWeb() {
+		plain = "ws"
+	}
+	return c.ConnectionState(), stream.ExplainNoTLS(err, plain)
 }
 
 func (d *doctor) checkTLS(ctx context.Context) (status, text, advice string) {
 	if !d.IsTLS() {
+		if d.IsWeb() {
+			if resp, err := d.get(ctx, "/healthz"); err == nil && stream.WantsTLS(resp.StatusCode, resp.Body) {
+				return statusFail, stream.ErrWantsTLS.Error(), "correct the URL"
+			}
+		}
 		if d.proxy == nil {
 			if a, err := net.ResolveTCPAddr("tcp", d.HostPort()); err == nil && a.IP.IsLoopback() {
 				return statusOK, "none, on this machine", ""
@@ -85,6 +96,9 @@ func (d *doctor) checkTLS(ctx context.Context) (status, text, advice string) {
 		return statusFail, err.Error(), "correct --ca"
 	}
 	state, err := d.certificate(ctx)
+	if errors.Is(err, netconn.ErrScheme) {
+		return statusFail, err.Error(), "correct the URL"
+	}
 	if err != nil {
 		return statusFail, err.Error(), "does the port speak TLS?"
 	}
@@ -180,7 +194,7 @@ func (d *doctor) request(ctx context.Context, u url.URL, header http.Header) (*h
 	if resp.StatusCode == http.StatusSwitchingProtocols {
 		return resp, nil
 	}
-	body, err := io.ReadAll(io.LimitReader(resp.Body, 64))
+	body, err := io.ReadAll(io.LimitReader(resp.Body, 128))
 	resp.Body = io.NopCloser(strings.NewReader(string(body)))
 	return resp, err
 }

@@ -1,0 +1,38 @@
+package main
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
+)
+
+func TestWrongScheme(t *testing.T) {
+	t.Parallel()
+	home(t)
+	plain, secure := httptest.NewServer(http.NotFoundHandler()), httptest.NewTLSServer(http.NotFoundHandler())
+	defer plain.Close()
+	defer secure.Close()
+	nginx := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, "<html>\r\n<head><title>400 The plain HTTP request was sent to HTTPS port</title></head>", http.StatusBadRequest)
+	}))
+	defer nginx.Close()
+	host := func(s *httptest.Server) string { return s.Listener.Addr().String() }
+	for _, c := range []struct{ url, want string }{
+		{host(secure), "expects TLS, so use wss://"},
+		{"ws://" + host(nginx), "expects TLS, so use wss://"},
+		{"wss://" + host(plain), "does not speak TLS, so use ws://"},
+		{"tls://" + host(plain), "does not speak TLS, so use ws://"},
+	} {
+		for _, command := range []string{"pub news hi --relay ", "doctor "} {
+			got := sotto(t, strings.Fields(command+c.url)...)
+			assert.Equal(t, cli.ExitFailed, got.code, command+c.url)
+			assert.Contains(t, got.out+got.errOut, c.want, command+c.url)
+			assert.NotContains(t, got.out+got.errOut, "proxy", command+c.url)
+		}
+	}
+}
