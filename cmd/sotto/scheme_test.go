@@ -5,6 +5,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 
@@ -33,6 +34,32 @@ func TestWrongScheme(t *testing.T) {
 			assert.Equal(t, cli.ExitFailed, got.code, command+c.url)
 			assert.Contains(t, got.out+got.errOut, c.want, command+c.url)
 			assert.NotContains(t, got.out+got.errOut, "proxy", command+c.url)
+		}
+	}
+}
+
+func TestNoChallenge(t *testing.T) {
+	t.Parallel()
+	home(t)
+	cert := newCert(t, t.TempDir(), "relay", time.Hour)
+	r := runRelay(t, "--listen", "wss://127.0.0.1:0"+cert.params())
+	impatient := httptest.NewUnstartedServer(http.NotFoundHandler())
+	impatient.Config.ReadHeaderTimeout = time.Millisecond
+	impatient.Start()
+	t.Cleanup(impatient.Close)
+	for _, c := range []struct{ name, args, want string }{
+		{"tcp", "tcp" + strings.TrimPrefix(r.ready.Listeners[0].URL, "ws"), "use ws://"},
+		{"tls", "tls" + strings.TrimPrefix(r.url, "wss") + " --ca " + cert.cert, "use wss://"},
+		{"closed", "tcp://" + impatient.Listener.Addr().String(), "use ws://"},
+	} {
+		for _, command := range []string{"pub a b --relay ", "mesh peers --relay ", "doctor "} {
+			t.Run(command+c.name, func(t *testing.T) {
+				t.Parallel()
+				got := sotto(t, strings.Fields(command+c.args+" --timeout 500ms")...)
+				assert.Equal(t, cli.ExitFailed, got.code)
+				assert.Regexp(t, "sent no challenge.*"+c.want, got.out+got.errOut)
+				assert.NotContains(t, got.errOut, "may still have arrived")
+			})
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/internal/deadline"
+	"github.com/sotto-relay/sotto/internal/netconn"
 	"github.com/sotto-relay/sotto/internal/wire"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -118,12 +120,18 @@ func Connect(ctx context.Context, conn transport.Conn, o *ClientOptions) (*Clien
 		b.SetDry(c.out.flushAcks)
 	}
 	start := time.Now()
-	relay, err := shakeHands(conn, o)
+	relay, heard, err := shakeHands(conn, o)
 	if !stop() {
+		if !heard && ctx.Err() == context.DeadlineExceeded {
+			return nil, fmt.Errorf("brep: handshake: %w: %w", netconn.ErrNoChallenge, ctx.Err())
+		}
 		return nil, fmt.Errorf("brep: handshake: %w", ctx.Err())
 	}
 	if err != nil {
 		_ = conn.Close(closeCode(err), "")
+		if !heard && errors.Is(err, io.EOF) {
+			err = fmt.Errorf("%w: %w", err, netconn.ErrNoChallenge)
+		}
 		return nil, err
 	}
 	c.relay = relay
@@ -135,8 +143,9 @@ func Connect(ctx context.Context, conn transport.Conn, o *ClientOptions) (*Clien
 	return c, nil
 }
 
-// shakeHands brings the client's half of the handshake to its end.
-func shakeHands(conn transport.Conn, o *ClientOptions) (handshake.Relay, error) {
+// shakeHands brings the client's half of the handshake to its end. heard reports whether any
+// message has arrived.
+func shakeHands(conn transport.Conn, o *ClientOptions) (_ handshake.Relay, heard bool, _ error) {
 	h := handshake.NewClient(&handshake.ClientConfig{
 		Identity: o.Identity, Expect: o.Expect, AllowLegacy: o.AllowLegacy, Secondary: o.Secondary, Token: o.Token,
 	})
@@ -144,31 +153,31 @@ func shakeHands(conn transport.Conn, o *ClientOptions) (handshake.Relay, error) 
 		kind, msg, err := conn.Read()
 		switch {
 		case err != nil:
-			return handshake.Relay{}, lastWords(nil, err)
+			return handshake.Relay{}, !first, lastWords(nil, err)
 		case kind != transport.Binary:
-			return handshake.Relay{}, errText
+			return handshake.Relay{}, true, errText
 		}
 		f, err := frame.DecodeBrep(msg)
 		if err != nil {
-			return handshake.Relay{}, err
+			return handshake.Relay{}, true, err
 		}
 		if e := sessionError(&f); e != nil {
-			return handshake.Relay{}, e
+			return handshake.Relay{}, true, e
 		}
 		reply, err := h.Receive(&f)
 		if err != nil {
-			return handshake.Relay{}, err
+			return handshake.Relay{}, true, err
 		}
 		if reply != nil {
 			if isV2 := f.Sender != [32]byte{}; first && isV2 && o.SmallFrames {
 				reply.Flags |= frame.FlagLoginSmallFrames
 			}
 			if err := writeAll(conn, [][]byte{reply.Append(nil)}); err != nil {
-				return handshake.Relay{}, err
+				return handshake.Relay{}, true, err
 			}
 		}
 		if relay, done := h.Relay(); done {
-			return relay, nil
+			return relay, true, nil
 		}
 	}
 }

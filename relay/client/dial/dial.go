@@ -32,6 +32,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/internal/httpconn"
+	"github.com/sotto-relay/sotto/internal/netconn"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/transport"
@@ -73,6 +74,9 @@ func Connect(ctx context.Context, target string, id *crypto.Identity, o *Options
 		return nil, err
 	}
 	c, err := loginOnce(ctx, config)
+	if errors.Is(err, netconn.ErrNoChallenge) {
+		err = fmt.Errorf("%w; %s", err, netconn.NoChallengeRemedy(t.url.Scheme))
+	}
 	if err != nil {
 		return nil, fmt.Errorf("dial: cannot log in at %s://%s: %w", t.url.Scheme, t.url.Host, err)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
+	"github.com/sotto-relay/sotto/internal/netconn"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -104,6 +105,8 @@ func (a *Account) trace(cancel context.CancelCauseFunc, persist func(error) bool
 				a.Console.Warnf("logging in again to fetch a file that was left at the relay")
 			case errors.Is(err, transport.ErrRejected):
 				a.Console.Warnf("no connection to %s, retrying: %v; %s", a.Address, err, rejectedRemedy(err))
+			case errors.Is(err, netconn.ErrNoChallenge) && a.Status().Logins == 0:
+				a.Console.Warnf("no connection to %s, retrying: %v; %s", a.Address, err, netconn.NoChallengeRemedy(a.URL.Scheme))
 			default:
 				a.Console.Warnf("no connection to %s, retrying: %v", a.Address, err)
 			}

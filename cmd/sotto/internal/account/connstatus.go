@@ -66,6 +66,13 @@ func (t *connTracker) status() ConnStatus {
 	return t.statusLocked()
 }
 
+// isSilent reports whether there is a connection, and nothing has ever been read.
+func (t *connTracker) isSilent() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.conn != nil && t.statusLocked().read == 0
+}
+
 func (t *connTracker) statusLocked() ConnStatus {
 	s := t.past
 	read, written := deadline.Progress(t.conn)

@@ -52,7 +52,8 @@ func (a *Account) Explain(ctx context.Context, err error) error {
 	if refusal := a.ExplainRefusal(err, a.keyRemedy()); refusal != nil {
 		return refusal
 	}
-	switch lost := a.Status().Lost; {
+	status := a.Status()
+	switch lost := status.Lost; {
 	case errors.As(err, &mismatch) && a.RelayKey != nil:
 		return fmt.Errorf("the relay at %s has the key %v, not the one in --relay-key or the pairing string: it is another relay, or the connection is being intercepted; confirm the key with its operator", a.Address, mismatch.Got)
 	case errors.As(err, &mismatch):
@@ -77,6 +78,10 @@ func (a *Account) Explain(ctx context.Context, err error) error {
 		return errors.New("another program has logged in with this identity and receives its mail from now on; run only one sotto recv at a time (at an older relay, only one command)")
 	case errors.As(err, &relayErr):
 		return fmt.Errorf("the relay at %s ended the connection: %w", a.Address, relayErr)
+	case errors.Is(err, context.DeadlineExceeded) && status.Logins == 0:
+		return a.explainLoginTimeout(err, lost)
+	case errors.Is(err, netconn.ErrNoChallenge) && status.Logins == 0:
+		return fmt.Errorf("cannot log in at %s: %w; %s", a.Address, err, netconn.NoChallengeRemedy(a.URL.Scheme))
 	case errors.Is(err, context.DeadlineExceeded) && a.Receiver != nil && lost != nil:
 		return fmt.Errorf("no connection to %s within --timeout: %w; mail may still be waiting, so run sotto recv again", a.Address, lost)
 	case errors.Is(err, context.DeadlineExceeded) && a.Receiver != nil:
@@ -95,6 +100,19 @@ func (a *Account) Explain(ctx context.Context, err error) error {
 		return fmt.Errorf("cannot reach the relay at %s: %w; is it running, and is --relay right?", a.Address, err)
 	}
 	return err
+}
+
+// explainLoginTimeout explains a timeout before the first login, when no message can have been sent.
+// lost is the error of the last attempt that ended, or nil.
+func (a *Account) explainLoginTimeout(err, lost error) error {
+	const remedy = "check the relay with sotto doctor, or raise --timeout"
+	switch {
+	case errors.Is(err, netconn.ErrNoChallenge), errors.Is(lost, netconn.ErrNoChallenge), a.conns.isSilent():
+		return fmt.Errorf("cannot log in at %s within --timeout: %w; %s", a.Address, netconn.ErrNoChallenge, netconn.NoChallengeRemedy(a.URL.Scheme))
+	case lost != nil:
+		return fmt.Errorf("no connection to %s within --timeout: %w; %s", a.Address, lost, remedy)
+	}
+	return fmt.Errorf("no answer from %s within --timeout; %s", a.Address, remedy)
 }
 
 // keyRemedy says how to get in at a relay that admits only listed keys.

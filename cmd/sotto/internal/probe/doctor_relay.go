@@ -13,6 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
+	"github.com/sotto-relay/sotto/internal/netconn"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -51,6 +52,8 @@ func (d *doctor) checkLogin(ctx context.Context) (status, text, advice string) {
 			"ask its operator; if the new one is right, delete its line in " + d.KnownRelays
 	case errors.Is(err, handshake.ErrLegacyRelay):
 		return statusFail, "the relay speaks the old handshake only", "update it: with that one it proves nothing to its clients"
+	case errors.Is(err, netconn.ErrNoChallenge):
+		return statusFail, err.Error(), netconn.NoChallengeRemedy(d.URL.Scheme)
 	case serverError.MatchString(err.Error()):
 		return statusFail, err.Error(), "with 502 or 504, a proxy cannot reach the relay; with 503, the relay is overloaded or shutting down, or has banned or limited this address"
 	case d.IsWeb() && d.dropsUpgrade(ctx):

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
+	"github.com/sotto-relay/sotto/internal/netconn"
 	"github.com/sotto-relay/sotto/relay/dialect/brep"
 )
 
@@ -39,7 +41,7 @@ func (o *MeshOptions) run(ctx context.Context, ask func(context.Context, *Client
 	ctx, cancel := context.WithTimeout(ctx, o.Timeout)
 	defer cancel()
 	err = o.logIn(ctx, ask)
-	if err != nil {
+	if err != nil && !errors.Is(err, netconn.ErrNoChallenge) {
 		err = cmp.Or(ctx.Err(), err)
 	}
 	return o.Explain(ctx, err)
