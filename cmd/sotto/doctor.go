@@ -12,7 +12,7 @@ func doctorCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "doctor",
 		Summary:   "check a relay from outside",
-		ArgsUsage: "URL",
+		ArgsUsage: "[URL]",
 		Examples: []cli.Example{
 			{Comment: "Check the relay on this machine.", Line: "sotto doctor ws://127.0.0.1:8080"},
 		},
@@ -21,6 +21,7 @@ func doctorCommand() *cli.Command {
 			"behind, and does not remember the key of a relay that it sees for the first time.\n" +
 			"A private relay admits these identities only with a token.",
 		Flags: []cli.Flag{
+			cli.String("relay", "", "`URL` of the relay, if there is no argument"),
 			relayKeyFlag(),
 			caFlag(),
 			tokenFlag(),
@@ -34,10 +35,16 @@ func doctorCommand() *cli.Command {
 }
 
 func parseDoctor(cmd *cli.Context) (*probe.DoctorOptions, error) {
-	if cmd.NArg() != 1 {
-		return nil, errors.New("doctor requires one argument, the URL of a relay")
+	what, url := "URL", cmd.Args().First()
+	switch {
+	case cmd.NArg() == 0 && cmd.String("relay") != "":
+		what, url = "--relay", cmd.String("relay")
+	case cmd.NArg() != 1:
+		return nil, errors.New("doctor requires one argument, the URL of a relay, unless --relay or SOTTO_RELAY names it")
+	case cmd.Given("relay"):
+		return nil, errors.New("give either --relay or a URL, not both")
 	}
-	r, err := parseRemote(cmd, "URL", cmd.Args().First(), false)
+	r, err := parseRemote(cmd, what, url, false)
 	if err != nil {
 		return nil, err
 	}

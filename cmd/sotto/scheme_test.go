@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
+	"github.com/sotto-relay/sotto/internal/testenv"
 )
 
 func TestWrongScheme(t *testing.T) {
@@ -62,4 +63,15 @@ func TestNoChallenge(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestDoctorTakesRelaySetting(t *testing.T) {
+	t.Parallel()
+	home(t)
+	named, other := testenv.FreeAddress(t), "ws://"+testenv.FreeAddress(t)
+	for args, env := range map[string]string{"": named, "--relay " + named: other, named: other} {
+		got := sottoIn(t, "", environment{"SOTTO_RELAY": env}, strings.Fields("doctor "+args)...)
+		assert.Contains(t, got.out, named, "%s: %s", args, got.errOut)
+	}
+	assert.Contains(t, sotto(t, "doctor", "--relay", other, named).errOut, "not both")
 }
