@@ -78,7 +78,8 @@ func Connect(ctx context.Context, target string, id *crypto.Identity, o *Options
 		err = fmt.Errorf("%w; %s", err, netconn.NoChallengeRemedy(t.url.Scheme))
 	}
 	if err != nil {
-		return nil, fmt.Errorf("dial: cannot log in at %s://%s: %w", t.url.Scheme, t.url.Host, err)
+		where, _, _ := strings.Cut(t.address(), "access_token") // a mistyped query ends up in the path
+		return nil, fmt.Errorf("dial: cannot log in at %s: %w", where, err)
 	}
 	if t.pairing != nil {
 		if err := c.Pair(ctx, *t.pairing); err != nil {

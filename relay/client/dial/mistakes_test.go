@@ -24,12 +24,14 @@ func TestWrongPathNamesTheRemedy(t *testing.T) {
 	host := httptest.NewServer(mux)
 	defer host.Close()
 	for path, want := range map[string]string{
-		"/sotto?access_token=secret": "add a slash",
+		"/sotto?access_token=secret": "/sotto: .*add a slash",
+		"/old&access_token=secret":   "status 404",
 		"/old":                       "redirects are not followed",
 		"/sotto/json":                "use /brep",
 	} {
 		_, err := dial.Connect(t.Context(), host.URL+path, id, nil)
-		require.ErrorContains(t, err, want)
+		require.Error(t, err)
+		assert.Regexp(t, want, err.Error())
 		assert.NotContains(t, err.Error(), "secret")
 	}
 }
