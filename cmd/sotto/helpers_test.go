@@ -193,7 +193,7 @@ func (r *running) exits(code int) result {
 func (r *running) wants(b *syncBuffer, pattern string) {
 	r.t.Helper()
 	re := regexp.MustCompile(pattern)
-	require.Eventually(r.t, func() bool { return re.MatchString(b.String()) }, wait, tick, pattern)
+	require.Eventually(r.t, func() bool { return re.MatchString(b.String()) }, wait, tick, "want %s in:\n%s", pattern, b)
 }
 
 // runRelay starts a relay and returns when it accepts connections.
@@ -201,6 +201,8 @@ func runRelay(t *testing.T, args ...string) *running {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "ready")
 	r := start(t, append([]string{"serve", "--listen", "ws://127.0.0.1:0", "--ready", file}, args...)...)
+	require.Eventually(t, func() bool { _, err := os.Stat(file); return err == nil || len(r.done) > 0 }, wait, tick, "%s", &r.errOut)
+	require.FileExists(t, file, "%s", &r.errOut)
 	r.ready = awaitReady(t, file)
 	r.key, r.url = r.ready.Key, r.ready.Listeners[len(r.ready.Listeners)-1].URL
 	return r

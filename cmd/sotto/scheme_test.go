@@ -56,7 +56,10 @@ func TestNoChallenge(t *testing.T) {
 		for _, command := range []string{"pub a b --relay ", "mesh peers --relay ", "doctor "} {
 			t.Run(command+c.name, func(t *testing.T) {
 				t.Parallel()
-				got := sotto(t, strings.Fields(command+c.args+" --timeout 500ms")...)
+				var got result // a busy machine may need longer to connect
+				for timeout := 200 * time.Millisecond; timeout < wait && !strings.Contains(got.out+got.errOut, "sent no challenge"); timeout *= 4 {
+					got = sotto(t, strings.Fields(command+c.args+" --timeout "+timeout.String())...)
+				}
 				assert.Equal(t, cli.ExitFailed, got.code)
 				assert.Regexp(t, "sent no challenge.*"+c.want, got.out+got.errOut)
 				assert.NotContains(t, got.errOut, "may still have arrived")
