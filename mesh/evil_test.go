@@ -206,11 +206,13 @@ func TestForgedFrames(t *testing.T) {
 		r.data(far, bob.id, "one")
 		r.data(far, bob.id, "one") // round a loop
 		assert.Equal(t, []string{"one"}, bob.hears(time.Second))
-		for _, status := range []frame.ReceiptStatus{frame.ReceiptHandedOver, frame.ReceiptHandedOver, frame.ReceiptAcknowledged} {
+		// The copy gets the receipt that the message has by then, and bob may be quicker than it.
+		handed, read := frame.ReceiptHandedOver, frame.ReceiptAcknowledged
+		for _, statuses := range [][]frame.ReceiptStatus{{handed}, {handed, read}, {read}} {
 			lr, err := frame.DecodeLinkReceipt(r.gets(frame.TypeReceipt).Payload)
 			require.NoError(t, err)
 			assert.Equal(t, far.Public(), crypto.PublicKey(lr.Sender))
-			assert.Equal(t, status, lr.Status)
+			assert.Contains(t, statuses, lr.Status)
 		}
 		key := bob.id.Public()
 		r.write(&frame.Brep{Type: frame.TypeData, ID: textID("hops"), Flags: frame.FlagHops, Sender: far.Public(), Payload: append(key[:], "hops"...)})

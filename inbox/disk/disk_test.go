@@ -7,7 +7,6 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/stretchr/testify/require"
-	"go.uber.org/goleak"
 
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/inbox/inboxtest"
@@ -23,7 +22,7 @@ func TestMain(m *testing.M) {
 		hold(dir)
 		return
 	}
-	goleak.VerifyTestMain(m)
+	testenv.Main(m)
 }
 
 // quiet keeps Pebble from waking up ten times a second, or a bubble could not

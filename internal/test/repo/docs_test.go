@@ -123,6 +123,9 @@ func TestCitations(t *testing.T) {
 			return err
 		}
 		b, err := os.ReadFile(path)
+		if !strings.Contains(string(b), ".md") { // which is much quicker than the expressions
+			return err
+		}
 		for _, c := range cited.FindAllStringSubmatch(commentBreak.ReplaceAllString(string(b), " "), -1) {
 			count++
 			assert.True(t, headings["docs/spec/"+c[1]][idOf(c[2])], "%s cites %s, %q", path, c[1], c[2])
