@@ -25,8 +25,8 @@ func TestWrongScheme(t *testing.T) {
 	defer nginx.Close()
 	host := func(s *httptest.Server) string { return s.Listener.Addr().String() }
 	for _, c := range []struct{ url, want string }{
-		{host(secure), "expects TLS, so use wss://"},
-		{"ws://" + host(nginx), "expects TLS, so use wss://"},
+		{host(secure), "use wss:// instead of ws://"},
+		{"ws://" + host(nginx), "use wss:// instead of ws://"},
 		{"wss://" + host(plain), "does not speak TLS, so use ws://"},
 		{"tls://" + host(plain), "does not speak TLS, so use ws://"},
 	} {

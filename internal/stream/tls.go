@@ -60,7 +60,7 @@ func ExplainNoTLS(err error, plain string) error {
 }
 
 // ErrWantsTLS describes a response for which [WantsTLS] is true.
-var ErrWantsTLS = fmt.Errorf("%w: this port expects TLS, so use wss://", netconn.ErrScheme)
+var ErrWantsTLS = fmt.Errorf("%w: this port expects TLS, so use wss:// instead of ws://", netconn.ErrScheme)
 
 // WantsTLS reports whether a response is the one that net/http or nginx gives to plain HTTP on a TLS port.
 func WantsTLS(status int, body io.Reader) bool {

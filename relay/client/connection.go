@@ -131,7 +131,11 @@ func closedWith(err error, code frame.Code) bool {
 func (r *reconnector) reportFailure(err error, delay time.Duration) {
 	before := r.last.Swap(&err)
 	r.markAttempted()
-	if errors.Is(err, transport.ErrRejected) && (before == nil || !errors.Is(*before, transport.ErrRejected)) {
+	isNew := func(kind error) bool { return errors.Is(err, kind) && (before == nil || !errors.Is(*before, kind)) }
+	switch {
+	case isNew(errCredential):
+		r.cfg.Logger.Warn("client: Config.Credential has failed; trying again", "err", err)
+	case isNew(transport.ErrRejected):
 		r.cfg.Logger.Warn("client: the server rejected the connection; check the URL and the credentials", "err", err)
 	}
 	r.cfg.Logger.Debug("client: not connected", "err", err, "retry_in", delay)

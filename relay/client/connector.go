@@ -112,6 +112,8 @@ func (c *connector) login(ctx context.Context, to Relay) (*brepconn.Client, erro
 	return session, nil
 }
 
+var errCredential = errors.New("client: credential")
+
 // withToken returns the context to dial with, and notes when a new token is due.
 func (c *connector) withToken(ctx context.Context) (context.Context, error) {
 	if c.cfg.Credential == nil {
@@ -121,7 +123,7 @@ func (c *connector) withToken(ctx context.Context) (context.Context, error) {
 	defer cancel()
 	token, renew, err := c.cfg.Credential(asking)
 	if err != nil {
-		return nil, fmt.Errorf("client: credential: %w", err)
+		return nil, fmt.Errorf("%w: %w", errCredential, err)
 	}
 	c.renewAt = renew
 	return transport.WithToken(ctx, token), nil

@@ -137,9 +137,11 @@ func TestCredentialEnds(t *testing.T) {
 			require.ErrorAs(t, err, &re)
 			require.Equal(t, frame.CodeNotAuthenticated, re.Code)
 		}
-		token, failures = "good", 3
+		var log bytes.Buffer
+		token, failures, config.Logger = "good", 3, slog.New(slog.NewTextHandler(&log, nil))
 		c, err := New(t.Context(), config)
 		require.NoError(t, err)
 		require.NoError(t, c.Close())
+		require.Equal(t, 1, bytes.Count(log.Bytes(), []byte("not now")), "one warning for all failures in a row:\n%s", &log)
 	})
 }

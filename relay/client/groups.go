@@ -12,7 +12,7 @@ import (
 // Errors of group operations.
 var (
 	// ErrNoGroupKey means that the Client has no key for the group, or for the epoch.
-	ErrNoGroupKey = errors.New("client: no key for this group; a member must accept one from the owner with Config.Groups, and keys survive a restart only with Config.Store")
+	ErrNoGroupKey = errors.New("client: no key for this group; the owner must send it (Group.Add or Group.Share) and Config.Groups accept it; keys survive a restart only with Config.Store")
 
 	// ErrNotOwner means that the operation is reserved for the group's owner.
 	ErrNotOwner = errors.New("client: only the owner of a group can change it")

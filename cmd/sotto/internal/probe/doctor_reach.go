@@ -81,7 +81,7 @@ func (d *doctor) checkTLS(ctx context.Context) (status, text, advice string) {
 	if !d.IsTLS() {
 		if d.IsWeb() {
 			if resp, err := d.get(ctx, "/healthz"); err == nil && stream.WantsTLS(resp.StatusCode, resp.Body) {
-				return statusFail, stream.ErrWantsTLS.Error(), "correct the URL"
+				return statusFail, "the port expects TLS", "use wss:// instead of ws://"
 			}
 		}
 		if d.proxy == nil {
