@@ -96,7 +96,11 @@ func TestIdleCost(t *testing.T) {
 				}
 				awaitParked(t)
 			}
-			// Take the median of several rounds, since some tables are built once for all connections.
+			// Package crypto builds large tables for a key that has signed often, as the relay's will have.
+			for range 3 {
+				connect()
+			}
+			// Take the median of several rounds, since maps and other shared structures grow in steps.
 			var each [5]int64
 			heap, goroutines := liveHeap(), runtime.NumGoroutine()
 			for i := range each {
