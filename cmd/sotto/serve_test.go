@@ -257,14 +257,18 @@ func TestDrainIsSeen(t *testing.T) {
 	sender, err := probe.Login(t.Context(), dial, ann, nil)
 	require.NoError(t, err)
 	defer sender.Close()
-	for { // until the sockets are full
-		sent, err := sender.Send(t.Context(), id.Public(), strings.Repeat("x", 1<<20))
+	isStored := func(text string) bool {
+		sent, err := sender.Send(t.Context(), id.Public(), text)
 		require.NoError(t, err)
 		receipt, err := sender.Receipt(t.Context(), sent)
 		require.NoError(t, err)
-		if receipt.Status == frame.ReceiptStored {
-			break
-		}
+		return receipt.Status == frame.ReceiptStored
+	}
+	for isStored("x") { // until the new session has caught up with its inbox
+		_, err := frozen.Receive()
+		require.NoError(t, err)
+	}
+	for !isStored(strings.Repeat("x", 1<<20)) { // until the sockets are full
 	}
 	r.cancel()
 	probe := strings.TrimSuffix(r.ready.Metrics, "/metrics") + "/readyz"
