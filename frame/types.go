@@ -31,6 +31,7 @@ type Type uint8
 //	0x1D SKIP            c→r   sender 32 ‖ id 16
 //	0x1E INCOMING        r→c   size of the frames that follow u32
 //	0x20 to 0x26         r→r   see mesh.go
+//	0x30 to 0x35         both  see spec logs.md
 const (
 	TypeHandshake     Type = 0x01
 	TypeData          Type = 0x02
@@ -69,6 +70,13 @@ const (
 	TypeEndpointQuery  Type = 0x2A
 	TypeEndpointAnswer Type = 0x2B
 	TypeIntroduce      Type = 0x2C
+
+	TypeAppend   Type = 0x30
+	TypeSnapshot Type = 0x31
+	TypeRoster   Type = 0x32
+	TypeRead     Type = 0x33
+	TypeErase    Type = 0x34
+	TypeLogReply Type = 0x35
 )
 
 // Forms of a brep message that a relay holds: whether flags and id are those of an

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay/client/internal/endpoint"
+	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 	"github.com/sotto-relay/sotto/relay/client/internal/extension"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 	"github.com/sotto-relay/sotto/relay/client/internal/request"
@@ -29,6 +30,7 @@ type Client struct {
 	requests *request.Table
 	subs     *subscription.Set
 	channels *endpoint.Table
+	links    *exchange.Table
 	files    *transfer.Manager
 
 	link      *reconnector
@@ -88,7 +90,9 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 	cfg := &c.cfg
 	c.count = &counters{trace: cfg.Trace}
 	c.channels = endpoint.NewTable(c.requests, cfg.Identity, cfg.Logger)
-	c.sharedParts = extension.Hold(extension.Parts{Endpoints: c.channels})
+	c.links = exchange.NewTable()
+	parts := &extension.Parts{Identity: cfg.Identity, Endpoints: c.channels, Links: c.links, Drop: c.count.drop}
+	c.sharedParts = extension.Hold(parts)
 	c.out = newOutbox(cfg, c.channels.InUse)
 	c.subs = subscription.NewSet(c.requests, cfg.Visible)
 	c.link = newReconnector(cfg, c.out)
@@ -161,7 +165,7 @@ func (c *Client) run() {
 		close(c.done)
 	}()
 	c.end(c.link.run(c.life, session{
-		out: c.out, requests: c.requests, subs: c.subs, channels: c.channels, files: c.files, cards: c.cards,
+		out: c.out, requests: c.requests, subs: c.subs, channels: c.channels, links: c.links, files: c.files, cards: c.cards,
 		receiver: c.receiver, receipts: &receiptHandler{cfg: &c.cfg, out: c.out},
 	}))
 }
@@ -203,6 +207,7 @@ func (c *Client) end(err error) {
 		c.out.Close(err)
 		c.subs.Close(err)
 		c.channels.Close(err)
+		c.links.Close(err)
 		c.requests.Close(err)
 		c.life.cancel()
 	}

@@ -54,6 +54,8 @@ const (
 //
 // All methods are safe for concurrent use.
 type Group struct {
+	sharedParts
+
 	manager *groupManager
 	name    groupName
 }
@@ -74,7 +76,7 @@ func (c *Client) NewGroup(ctx context.Context) (*Group, error) {
 // arrived yet (see [Group.Epoch]). Keys are accepted only from the owner, subject to
 // Config.Groups.
 func (c *Client) Group(owner crypto.PublicKey, id crypto.GroupID) *Group {
-	return &Group{c.groups, groupName{owner, id}}
+	return &Group{c.sharedParts, c.groups, groupName{owner, id}}
 }
 
 // ID returns the group's ID, which is unique among the groups of its owner.

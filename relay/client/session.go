@@ -14,8 +14,10 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/client/internal/endpoint"
+	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 	"github.com/sotto-relay/sotto/relay/client/internal/request"
 	"github.com/sotto-relay/sotto/relay/client/internal/subscription"
@@ -32,6 +34,7 @@ type session struct {
 	requests *request.Table
 	subs     *subscription.Set
 	channels *endpoint.Table
+	links    *exchange.Table
 	files    *transfer.Manager
 	cards    *cardPublisher
 	receiver *receiver
@@ -41,6 +44,7 @@ type session struct {
 	relays   *relayList
 
 	conn     *brepconn.Client
+	link     *exchange.Link
 	renewAt  time.Time     // when to renew the token of the login; zero means never
 	askLimit bool          // see payloadLimit
 	skewed   chan struct{} // signaled when the local clock is found to be wrong
@@ -98,6 +102,7 @@ func (s *session) isLegacy() bool { return s.conn.Relay().Version == 1 }
 // that reads, so a wrong clock is known before it makes a later request fail.
 func (s *session) askCapabilities(ctx context.Context) {
 	asked := s.cfg.Now()
+	s.link = &exchange.Link{Context: ctx, Relay: s.conn.Relay().Key, Write: s.write}
 	_, _ = s.requests.Post([]byte(capabilitiesRequest), func(r *frame.Response, err error) {
 		link := &endpoint.Link{Context: ctx, Send: s.sendChannelFrame, Probe: s.conn.Probe, LetterBytes: s.out.BytesInFlight}
 		if caps, err := parseCapabilities(r, err); err == nil {
@@ -107,9 +112,19 @@ func (s *session) askCapabilities(ctx context.Context) {
 			s.compareClocks(asked, caps.Time)
 			link.Supported = slices.Contains(caps.Features, "channels")
 			link.MaxPayload = cmp.Or(caps.Limits.MessageBytes, maxPayload)
+			s.link.Supported, s.link.MaxPayload = slices.Contains(caps.Features, logs.Feature), min(link.MaxPayload, maxPayload)
 		}
 		s.channels.Connect(link)
+		s.links.Connect(s.link)
 	})
+}
+
+// write sends a frame at the pace that the relay allows.
+func (s *session) write(ctx context.Context, f *frame.Brep) error {
+	if err := s.pacer.wait(ctx, f); err != nil {
+		return err
+	}
+	return s.conn.Send(ctx, f)
 }
 
 // sendChannelFrame waits for the pacer after sending, not before, so that the next record collects
@@ -164,7 +179,7 @@ func (s *session) writeRequests(ctx context.Context) {
 			continue
 		}
 		f := frame.Brep{Type: frame.TypeRequest, ID: call.ID, Payload: frame.AppendRequest(nil, call.Number, call.Body)}
-		if s.pacer.wait(ctx, &f) != nil || s.conn.Send(ctx, &f) != nil {
+		if s.write(ctx, &f) != nil {
 			return
 		}
 	}
@@ -241,6 +256,8 @@ func (s *session) read(ctx context.Context) error {
 			s.handleResponse(f.Payload)
 		case f.Type == frame.TypeMessage, f.Type == frame.TypeRoomMessage:
 			s.subs.Deliver(&f)
+		case f.Type == frame.TypeLogReply:
+			s.link.Deliver(&f)
 		case f.Type == frame.TypeNodeInfo:
 			s.relays.learn(s.conn, f.Payload)
 		case f.Type == frame.TypeError:

@@ -62,7 +62,9 @@ var allowed = []struct {
 	{[]string{"relay/client/internal/request"}, []string{"frame"}},
 	{[]string{"relay/client/internal/subscription"}, []string{"frame", "crypto", "pubsub", "relay/client/internal/request"}},
 	{[]string{"relay/client/internal/endpoint"}, []string{"frame", "crypto", "relay/client/internal/request"}},
-	{[]string{"relay/client/internal/extension"}, []string{"relay/client/internal/endpoint"}},
+	{[]string{"internal/wire/logs", "internal/wire/roster", "relay/client/internal/exchange"}, []string{"frame"}},
+	{[]string{"internal/wire/roster", "relay/client/internal/exchange"}, []string{"crypto"}},
+	{[]string{"relay/client/internal/extension"}, []string{"crypto", "relay/client/internal/endpoint", "relay/client/internal/exchange"}},
 	{[]string{"relay/client/channel"}, []string{"frame", "crypto", "relay/client", "relay/client/internal/endpoint", "relay/client/internal/extension", "relay/client/channel/internal/protocol"}},
 	{[]string{"relay/client/channel/internal/protocol"}, []string{"frame", "crypto"}},
 	{[]string{"internal/brepstore"}, []string{"crypto", "frame", "inbox"}},
@@ -139,10 +141,10 @@ func init() {
 	linked["relay/access"] = append([]string{"github.com/go-jose/go-jose/v4"}, linked["relay/policy"]...)
 	linked["relay/client/channel"] = linked["relay/client"]
 	linked["relay/client/dial"] = slices.Concat(linked["relay/client"], linked["transport/ws"])
-	for _, part := range []string{"brepconn", "internal/store", "internal/e2ee", "internal/transfer", "internal/outbox", "internal/subscription", "internal/endpoint", "internal/extension", "channel/internal/protocol"} {
+	for _, part := range []string{"brepconn", "internal/store", "internal/e2ee", "internal/transfer", "internal/outbox", "internal/subscription", "internal/endpoint", "internal/exchange", "internal/extension", "channel/internal/protocol"} {
 		linked["relay/client/"+part] = linked["crypto"]
 	}
-	linked["internal/brepstore"] = linked["crypto"]
+	linked["internal/brepstore"], linked["internal/wire/roster"] = linked["crypto"], linked["crypto"]
 }
 
 // memoryModules find the memory limit. They come with package inbox, in addition to linked.

@@ -8,6 +8,7 @@ import "regexp"
 // Labels of signatures.
 const (
 	Ack             = "sotto ack v1\x00"
+	Admins          = "sotto admins v1\x00"
 	Attachment      = "sotto attach v1\x00"
 	Card            = "sotto card v1\x00"
 	ChannelAccept   = "sotto channel accept v1\x00"
@@ -20,6 +21,7 @@ const (
 	HandshakeRelay  = "sotto handshake v2 relay\x00"
 	HandshakeToken  = "sotto handshake v2 token\x00"
 	Mailbox         = "sotto mailbox v2\x00"
+	Roster          = "sotto roster v1\x00"
 	Webhook         = "sotto-wake-v1-" // begins a Webhook-Id header, so it cannot end in a zero byte
 )
 
@@ -31,9 +33,13 @@ const (
 	ChannelService = "sotto channel service v1\x00"
 	EntryID        = "sotto entry id v1\x00"
 	Fingerprint    = "sotto words v1\x00"
+	Group          = "sotto group v1\x00"
 	JSONProof      = "sotto json proof v1\x00"
+	Log            = "sotto log v1\x00"
+	LogKey         = "sotto log key v1\x00"
 	MailboxFloor   = "sotto floor v1\x00"
 	Notice         = "sotto notice v1\x00"
+	Run            = "sotto run v1\x00"
 	Seal           = "sotto seal v1\x00"
 	SharedKey      = "sotto shared key v1\x00"
 	TokenID        = "sotto token id v1\x00"

@@ -1,26 +1,59 @@
-// Package extension gives the packages that extend a client, such as channel, access to its internal parts
-// without adding to its public API.
+// Package extension gives the packages that extend a client, such as channel and history, access to its
+// internal parts without adding to its public API.
 //
-// client.Client embeds a [Holder], whose only method is unexported. A *client.Client therefore satisfies
+// client.Client and client.Group embed a [Holder], whose only method is unexported. They therefore satisfy
 // the parameter of [PartsOf], and nothing new is visible outside relay/client. To share another part, add a
 // field to [Parts].
 package extension
 
-import "github.com/sotto-relay/sotto/relay/client/internal/endpoint"
+import (
+	"context"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire/roster"
+	"github.com/sotto-relay/sotto/relay/client/internal/endpoint"
+	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
+)
 
 // Parts holds what a client shares. The fields do not change once the client has been built.
 type Parts struct {
+	Identity  *crypto.Identity
 	Endpoints *endpoint.Table
+	Links     *exchange.Table
+	Rosters   Rosters
+
+	// Drop counts and reports something invalid that was discarded.
+	Drop func(from crypto.PublicKey, why error)
+}
+
+// Rosters is what logs need of a client's groups. It is safe for concurrent use.
+//
+// Both methods fail with exchange.ErrUnsupported, exchange.ErrDisconnected, or an error for the user:
+// the client is not a member, lacks the current key, or is connected to another relay than the roster's.
+type Rosters interface {
+	// Host makes sure that the relay has the group's roster. The owner submits it; a member asks the
+	// owner to, and waits. A client that does not know the group fetches its roster and joins.
+	Host(ctx context.Context, link *exchange.Link, owner crypto.PublicKey, id crypto.GroupID) error
+
+	// View returns the current view of a hosted group. It first compares rosters with the relay,
+	// unless that has been done on this link and seen is nil or the id of the client's roster.
+	View(ctx context.Context, link *exchange.Link, owner crypto.PublicKey, id crypto.GroupID, seen *[16]byte) (*View, error)
+}
+
+// A View is a roster and its keys. It is not modified.
+type View struct {
+	Roster *roster.Roster
+	Keys   map[uint32]roster.LogKey // by epoch; it has that of the roster
 }
 
 // A Holder holds the Parts of the client that embeds it. It must have no exported fields or methods,
 // which would become those of the client.
-type Holder struct{ parts Parts }
+type Holder struct{ parts *Parts }
 
 // Hold returns a Holder of p.
-func Hold(p Parts) Holder { return Holder{p} }
+func Hold(p *Parts) Holder { return Holder{p} }
 
-func (h *Holder) get() Parts { return h.parts }
+func (h *Holder) get() *Parts { return h.parts }
 
-// PartsOf returns the Parts of a *client.Client.
-func PartsOf(client interface{ get() Parts }) Parts { return client.get() }
+// PartsOf returns the Parts of a *client.Client or a *client.Group.
+func PartsOf(client interface{ get() *Parts }) *Parts { return client.get() }

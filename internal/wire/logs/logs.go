@@ -1,0 +1,188 @@
+// Package logs encodes the payloads of the frames of spec logs.md, as far as a relay can read them. It
+// uses no cryptography. Decoded values alias their input.
+package logs
+
+import (
+	"encoding/binary"
+	"errors"
+	"strings"
+
+	"github.com/sotto-relay/sotto/frame"
+)
+
+// Feature is what a relay that keeps logs lists in its capabilities.
+const Feature = "logs"
+
+// ErrMalformed is the error of all decoders.
+var ErrMalformed = errors.New("malformed log frame")
+
+// A Group is the address of a group: a hash of its owner and id.
+type Group [16]byte
+
+// Roster returns the ID that stands for the group's roster.
+func (g Group) Roster() (id ID) {
+	copy(id[:], g[:])
+	return id
+}
+
+// An ID names a log: group 16 ‖ kind ‖ hash of the name 15.
+type ID [32]byte
+
+// A Kind says what an ID names.
+type Kind uint8
+
+const (
+	KindRoster Kind = iota
+	KindFeed
+	KindDocument
+)
+
+func (id ID) Group() Group { return Group(id[:]) }
+func (id ID) Kind() Kind   { return Kind(id[len(Group{})]) }
+
+// IsLog reports whether id names a feed or a document.
+func (id ID) IsLog() bool { return id.Kind() == KindFeed || id.Kind() == KindDocument }
+
+// An Anchor names an entry. The zero Anchor stands for none.
+type Anchor struct {
+	Seq uint64
+	ID  [16]byte
+}
+
+// AnchorSize is the size of an encoded Anchor.
+const AnchorSize = 8 + 16
+
+// Append appends the encoded anchor to dst.
+func (a Anchor) Append(dst []byte) []byte {
+	return append(binary.BigEndian.AppendUint64(dst, a.Seq), a.ID[:]...)
+}
+
+// DecodeAnchor decodes the first AnchorSize bytes of b, which must have them.
+func DecodeAnchor(b []byte) Anchor { return Anchor{binary.BigEndian.Uint64(b), [16]byte(b[8:])} }
+
+// A Header is the part of an APPEND or SNAPSHOT payload that is not encrypted.
+type Header struct {
+	Log    ID
+	Epoch  uint32
+	Anchor Anchor // only in a SNAPSHOT
+}
+
+// Append appends the header of a frame of type t to dst.
+func (h *Header) Append(dst []byte, t frame.Type) []byte {
+	dst = binary.BigEndian.AppendUint32(append(dst, h.Log[:]...), h.Epoch)
+	if t == frame.TypeSnapshot {
+		dst = h.Anchor.Append(dst)
+	}
+	return dst
+}
+
+// DecodeHeader splits an APPEND or SNAPSHOT payload into its header and the encrypted rest.
+func DecodeHeader(t frame.Type, b []byte) (h Header, encrypted []byte, err error) {
+	const size = len(ID{}) + 4
+	if len(b) < size {
+		return Header{}, nil, ErrMalformed
+	}
+	h, b = Header{Log: ID(b), Epoch: binary.BigEndian.Uint32(b[len(ID{}):])}, b[size:]
+	switch {
+	case t == frame.TypeAppend && h.Log.IsLog():
+		return h, b, nil
+	case t == frame.TypeSnapshot && h.Log.Kind() == KindDocument && len(b) >= AnchorSize:
+		h.Anchor = DecodeAnchor(b)
+		return h, b[AnchorSize:], nil
+	}
+	return Header{}, nil, ErrMalformed
+}
+
+// A Mode says what a READ asks for.
+type Mode uint8
+
+const (
+	Follow Mode = iota // the entries after the anchor
+	Stop               // the end of the read with this frame's id
+	Check              // only whether the log may be read, and whether it is empty
+)
+
+// A Read is the payload of a READ frame.
+type Read struct {
+	Log    ID
+	Mode   Mode
+	After  Anchor
+	Credit uint32 // in bytes
+}
+
+// Append appends the encoded payload to dst.
+func (r *Read) Append(dst []byte) []byte {
+	dst = append(append(dst, r.Log[:]...), byte(r.Mode))
+	return binary.BigEndian.AppendUint32(r.After.Append(dst), r.Credit)
+}
+
+// DecodeRead decodes the payload of a READ frame.
+func DecodeRead(b []byte) (Read, error) {
+	const anchorAt = len(ID{}) + 1
+	if len(b) != anchorAt+AnchorSize+4 {
+		return Read{}, ErrMalformed
+	}
+	r := Read{ID(b), Mode(b[anchorAt-1]), DecodeAnchor(b[anchorAt:]), binary.BigEndian.Uint32(b[anchorAt+AnchorSize:])}
+	if r.Mode > Check || !r.Log.IsLog() && r.Log != r.Log.Group().Roster() {
+		return Read{}, ErrMalformed
+	}
+	return r, nil
+}
+
+// Flags of a Reply.
+const (
+	Last           = 1 << iota // no further reply to the frame follows
+	CaughtUp                   // the log had no later entry
+	SnapshotWanted             // the relay asks this reader for a snapshot
+)
+
+// A Reply is the payload of a LOG_REPLY frame.
+type Reply struct {
+	Flags   uint8
+	Roster  [16]byte   // the id of the relay's roster, or zero if the session's key is not on it
+	Code    frame.Code // not zero in a refusal
+	Reason  string     // only in a refusal
+	Entries []Entry    // never in a refusal
+}
+
+// An Entry is a stored frame.
+type Entry struct {
+	Seq   uint64
+	Frame []byte
+}
+
+// Append appends the encoded payload to dst.
+func (r *Reply) Append(dst []byte) []byte {
+	dst = append(append(dst, r.Flags), r.Roster[:]...)
+	dst = append(binary.BigEndian.AppendUint16(dst, uint16(r.Code)), r.Reason...)
+	for _, e := range r.Entries {
+		dst = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(dst, e.Seq), uint32(len(e.Frame)))
+		dst = append(dst, e.Frame...)
+	}
+	return dst
+}
+
+// DecodeReply decodes the payload of a LOG_REPLY frame. It does not look into the entries' frames.
+func DecodeReply(b []byte) (Reply, error) {
+	const size, entrySize = 1 + 16 + 2, 8 + 4
+	if len(b) < size {
+		return Reply{}, ErrMalformed
+	}
+	r := Reply{Flags: b[0], Roster: [16]byte(b[1:]), Code: frame.Code(binary.BigEndian.Uint16(b[17:]))}
+	if b = b[size:]; r.Code != 0 {
+		r.Flags |= Last
+		r.Reason = strings.ToValidUTF8(string(b), "\uFFFD")
+		return r, nil
+	}
+	for len(b) > 0 {
+		if len(b) < entrySize+frame.BrepHeaderSize {
+			return Reply{}, ErrMalformed
+		}
+		seq, n := binary.BigEndian.Uint64(b), binary.BigEndian.Uint32(b[8:])
+		if b = b[entrySize:]; n < frame.BrepHeaderSize || uint64(n) > uint64(len(b)) {
+			return Reply{}, ErrMalformed
+		}
+		r.Entries, b = append(r.Entries, Entry{seq, b[:n:n]}), b[n:]
+	}
+	return r, nil
+}

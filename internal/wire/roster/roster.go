@@ -1,0 +1,222 @@
+// Package roster signs, verifies and orders the member lists of groups (spec groups.md, "Rosters").
+package roster
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire/label"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
+)
+
+// MaxMembers is how many members a roster lists at most, beside the owner.
+const MaxMembers = 256
+
+const version = 1
+
+// Errors of Parse and CheckEpoch.
+var (
+	ErrMalformed = errors.New("malformed roster")
+	ErrSignature = errors.New("the roster is not signed by the group's owner or an admin")
+	ErrEpoch     = errors.New("the roster's epoch is more than a day ahead; check the clocks")
+)
+
+// Address returns the name under which a relay knows a group.
+func Address(owner crypto.PublicKey, id crypto.GroupID) logs.Group {
+	sum := sha256.Sum256(slices.Concat([]byte(label.Group), owner[:], id[:]))
+	return logs.Group(sum[:])
+}
+
+// Admins is the part of a roster that only the owner can sign.
+type Admins struct {
+	Owner     crypto.PublicKey
+	Group     crypto.GroupID
+	Serial    uint32
+	Keys      []crypto.PublicKey // in ascending order
+	signature [64]byte
+}
+
+// SignAdmins returns a signed list of admins, who may be given in any order.
+func SignAdmins(owner *crypto.Identity, group crypto.GroupID, serial uint32, keys []crypto.PublicKey) Admins {
+	a := Admins{Owner: owner.Public(), Group: group, Serial: serial}
+	a.Keys = slices.Compact(slices.SortedFunc(slices.Values(keys), compareKeys))
+	a.signature = owner.Sign(a.append([]byte(label.Admins)))
+	return a
+}
+
+func (a *Admins) append(b []byte) []byte {
+	b = append(append(append(b, version), a.Owner[:]...), a.Group[:]...)
+	b = binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint32(b, a.Serial), uint16(len(a.Keys)))
+	for _, k := range a.Keys {
+		b = append(b, k[:]...)
+	}
+	return b
+}
+
+// A Member is a key on a roster.
+type Member struct {
+	Key   crypto.PublicKey
+	Since uint32 // the epoch in which it joined
+}
+
+// A Roster lists the members of a group. One that Sign or Parse has returned is valid, and must not be
+// modified.
+type Roster struct {
+	Admins   Admins
+	Serial   uint32
+	Epoch    uint32
+	Previous [16]byte         // the ID of the roster that it replaces, or zero
+	Relay    crypto.PublicKey // zero unless it is hosted
+	Members  []Member         // in ascending order, without the owner
+	KeyBlock []byte           // empty if it is not hosted, or came in a letter
+
+	// Set by Sign and Parse.
+	Signer  crypto.PublicKey
+	ID      [16]byte
+	Encoded []byte // without the key block
+}
+
+// Sign returns a signed roster with the fields of r, whose members may be in any order.
+func Sign(signer *crypto.Identity, r Roster) (*Roster, error) {
+	b := append(r.Admins.append([]byte(label.Roster)), r.Admins.signature[:]...)
+	b = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(b, r.Serial), r.Epoch)
+	digest := sha256.Sum256(r.KeyBlock)
+	b = append(append(append(b, r.Previous[:]...), r.Relay[:]...), digest[:]...)
+	b = binary.BigEndian.AppendUint16(b, uint16(len(r.Members)))
+	for _, m := range slices.SortedFunc(slices.Values(r.Members), func(a, b Member) int { return compareKeys(a.Key, b.Key) }) {
+		b = binary.BigEndian.AppendUint32(append(b, m.Key[:]...), m.Since)
+	}
+	key := signer.Public()
+	b = append(b, key[:]...)
+	signature := signer.Sign(b)
+	return Parse(slices.Concat(b[len(label.Roster):], signature[:], r.KeyBlock))
+}
+
+// Parse decodes and verifies a roster, and the key block if that follows. The result aliases b.
+func Parse(b []byte) (*Roster, error) {
+	in, r := reader{rest: b}, new(Roster)
+	if v := in.next(1)[0]; v != version && !in.failed {
+		return nil, fmt.Errorf("%w: version %d needs a newer release", ErrMalformed, v)
+	}
+	a := &r.Admins
+	a.Owner, a.Group, a.Serial = in.key(), crypto.GroupID(in.next(16)), in.uint32()
+	for range in.count() {
+		a.Keys = append(a.Keys, in.key())
+	}
+	a.signature = [64]byte(in.next(64))
+	r.Serial, r.Epoch, r.Previous, r.Relay = in.uint32(), in.uint32(), [16]byte(in.next(16)), in.key()
+	digest := [32]byte(in.next(32))
+	for range in.count() {
+		r.Members = append(r.Members, Member{in.key(), in.uint32()})
+	}
+	r.Signer = in.key()
+	signature := [64]byte(in.next(64))
+	if in.failed || !r.isWellFormed() || len(in.rest) > 0 && (!r.IsHosted() || sha256.Sum256(in.rest) != digest) {
+		return nil, ErrMalformed
+	}
+	r.Encoded, r.KeyBlock = slices.Clip(b[:len(b)-len(in.rest)]), in.rest
+	if !r.IsAdmin(r.Signer) || crypto.Verify(a.Owner, a.append([]byte(label.Admins)), &a.signature) != nil ||
+		crypto.Verify(r.Signer, append([]byte(label.Roster), r.Encoded[:len(r.Encoded)-len(signature)]...), &signature) != nil {
+		return nil, ErrSignature
+	}
+	sum := sha256.Sum256(r.Encoded)
+	r.ID = [16]byte(sum[:])
+	return r, nil
+}
+
+func (r *Roster) isWellFormed() bool {
+	for i, m := range r.Members {
+		if m.Key == r.Admins.Owner || i > 0 && compareKeys(r.Members[i-1].Key, m.Key) >= 0 {
+			return false
+		}
+	}
+	for i, k := range r.Admins.Keys {
+		if _, ok := r.Member(k); !ok || i > 0 && compareKeys(r.Admins.Keys[i-1], k) >= 0 {
+			return false
+		}
+	}
+	return r.Admins.Serial > 0 && r.Serial > 0 && r.Epoch > 0
+}
+
+// CheckEpoch returns ErrEpoch if the epoch is so high that it could prevent later ones.
+func (r *Roster) CheckEpoch(now time.Time) error {
+	if int64(r.Epoch) > now.Add(24*time.Hour).Unix() {
+		return ErrEpoch
+	}
+	return nil
+}
+
+// Address returns the address of the roster's group.
+func (r *Roster) Address() logs.Group { return Address(r.Admins.Owner, r.Admins.Group) }
+
+// IsHosted reports whether the roster names a relay.
+func (r *Roster) IsHosted() bool { return r.Relay != crypto.PublicKey{} }
+
+// Member finds a listed member. The owner is not one.
+func (r *Roster) Member(k crypto.PublicKey) (Member, bool) {
+	i, ok := slices.BinarySearchFunc(r.Members, k, func(m Member, k crypto.PublicKey) int { return compareKeys(m.Key, k) })
+	if !ok {
+		return Member{}, false
+	}
+	return r.Members[i], true
+}
+
+// Has reports whether k is the owner or a member.
+func (r *Roster) Has(k crypto.PublicKey) bool {
+	_, ok := r.Member(k)
+	return ok || k == r.Admins.Owner
+}
+
+// IsAdmin reports whether k is the owner or an admin.
+func (r *Roster) IsAdmin(k crypto.PublicKey) bool {
+	return k == r.Admins.Owner || slices.Contains(r.Admins.Keys, k)
+}
+
+// Compare returns a positive number if r is newer than other, and a negative one if it is older.
+func (r *Roster) Compare(other *Roster) int {
+	return cmp.Or(cmp.Compare(r.Admins.Serial, other.Admins.Serial), cmp.Compare(r.Serial, other.Serial))
+}
+
+// Replaces reports whether a relay that has old accepts r in its place (spec logs.md, "Rosters").
+func (r *Roster) Replaces(old *Roster, repair bool) bool {
+	if r.Compare(old) <= 0 {
+		return false
+	}
+	return r.Previous == old.ID || repair && (r.Admins.Serial > old.Admins.Serial || r.Serial-old.Serial >= 2)
+}
+
+func compareKeys(a, b crypto.PublicKey) int { return bytes.Compare(a[:], b[:]) }
+
+// A reader takes fields from a buffer. Once it has failed, it returns zeros.
+type reader struct {
+	rest   []byte
+	failed bool
+}
+
+func (r *reader) next(n int) (b []byte) {
+	if r.failed = r.failed || len(r.rest) < n; r.failed {
+		return make([]byte, n)
+	}
+	b, r.rest = r.rest[:n], r.rest[n:]
+	return b
+}
+
+func (r *reader) uint32() uint32        { return binary.BigEndian.Uint32(r.next(4)) }
+func (r *reader) key() crypto.PublicKey { return crypto.PublicKey(r.next(32)) }
+
+// count reads the length of a list of keys.
+func (r *reader) count() int {
+	n := int(binary.BigEndian.Uint16(r.next(2)))
+	if n > MaxMembers {
+		r.failed = true
+		return 0
+	}
+	return n
+}
