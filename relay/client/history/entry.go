@@ -1,0 +1,158 @@
+package history
+
+import (
+	"crypto/cipher"
+	"encoding/binary"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/wire"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/relay/client/internal/extension"
+)
+
+var (
+	errMalformed = errors.New("history: dropped a malformed entry")
+	errSignature = errors.New("history: dropped an entry whose signature is wrong")
+	errKey       = errors.New("history: dropped an entry that none of the group's keys opens")
+)
+
+// An Entry is what one call of Append or Snapshot has stored. One without items only carries flags.
+// The application may keep and modify it.
+type Entry struct {
+	From  crypto.PublicKey // the author, who signed it
+	Time  time.Time        // by the author's clock
+	Items [][]byte
+
+	Gap      bool // entries may be missing before this one
+	Snapshot bool // the only item is a document's state, which stands for all earlier entries
+	Former   bool // the author is no longer a member
+	CaughtUp bool // the log had no later entry
+
+	// SnapshotWanted asks the reader of a document to call Log.Snapshot with this entry's cursor.
+	SnapshotWanted bool
+
+	cursor Cursor
+}
+
+// Cursor returns the position after the entry.
+func (e *Entry) Cursor() Cursor { return e.cursor }
+
+// An entryHead precedes the items in the body of an APPEND frame.
+type entryHead struct {
+	run        [8]byte
+	number     uint32
+	time       time.Time
+	foundEmpty bool
+}
+
+const entryHeadSize = 8 + 4 + 8 + 1
+
+// put writes h to the start of a body.
+func (h *entryHead) put(body []byte) {
+	b := binary.BigEndian.AppendUint32(append(body[:0], h.run[:]...), h.number)
+	binary.BigEndian.AppendUint64(b, uint64(h.time.UnixMilli()))
+	if body[entryHeadSize-1] = 0; h.foundEmpty {
+		body[entryHeadSize-1] = 1
+	}
+}
+
+func decodeEntry(body []byte) (h entryHead, items [][]byte, err error) {
+	if len(body) < entryHeadSize {
+		return h, nil, errMalformed
+	}
+	h = entryHead{[8]byte(body), binary.BigEndian.Uint32(body[8:]), decodeTime(body[12:]), body[entryHeadSize-1]&1 != 0}
+	for rest := body[entryHeadSize:]; len(rest) > 0; {
+		var item []byte
+		if item, rest, err = cutField(rest); err != nil {
+			return h, nil, err
+		}
+		items = append(items, item)
+	}
+	if h.number == 0 {
+		return h, nil, errMalformed
+	}
+	return h, items, nil
+}
+
+func encodeSnapshot(now time.Time, at Cursor, state []byte) []byte {
+	return append(appendField(binary.BigEndian.AppendUint64(nil, uint64(now.UnixMilli())), at.encode()), state...)
+}
+
+func decodeSnapshot(body []byte) (made time.Time, at Cursor, state []byte, err error) {
+	if len(body) < 8 {
+		return made, at, nil, errMalformed
+	}
+	encoded, state, err := cutField(body[8:])
+	if err == nil {
+		at, err = decodeCursor(encoded)
+	}
+	if err != nil {
+		return made, at, nil, errMalformed
+	}
+	return decodeTime(body), at, state, nil
+}
+
+func decodeTime(b []byte) time.Time { return time.UnixMilli(int64(binary.BigEndian.Uint64(b))) }
+
+func appendField(b, field []byte) []byte {
+	return append(binary.BigEndian.AppendUint32(b, uint32(len(field))), field...)
+}
+
+func cutField(b []byte) (field, rest []byte, err error) {
+	if len(b) < 4 || uint64(binary.BigEndian.Uint32(b)) > uint64(len(b)-4) {
+		return nil, nil, errMalformed
+	}
+	end := 4 + int(binary.BigEndian.Uint32(b))
+	return b[4:end:end], b[end:], nil
+}
+
+// seal pads, encrypts and signs a body, in the epoch of v.
+func seal(author *crypto.Identity, v *extension.View, t frame.Type, h logs.Header, body []byte) *frame.Brep {
+	h.Epoch = v.Roster.Epoch
+	padded := appendField(make([]byte, 0, wire.PadUp(4+len(body))), body)
+	f := newFrame(t, h.Append(nil, t))
+	f.Sender = author.Public()
+	f.Payload = v.Keys[h.Epoch].AEAD().Seal(f.Payload, nil, padded[:cap(padded)], associatedData(f, f.Payload))
+	f.Signature = crypto.SignFrame(author, uint8(t), f.ID, f.Payload)
+	return f
+}
+
+func associatedData(f *frame.Brep, header []byte) []byte {
+	return slices.Concat([]byte{byte(f.Type)}, f.Sender[:], header)
+}
+
+// An opener verifies and decrypts the frames of a log. It is for one goroutine.
+type opener struct {
+	log   logs.ID
+	view  *extension.View
+	epoch uint32
+	aead  cipher.AEAD // that of epoch, or nil
+}
+
+// open returns the body of an APPEND or SNAPSHOT frame, and its header if that is well formed.
+func (o *opener) open(f *frame.Brep) (logs.Header, []byte, error) {
+	h, encrypted, err := logs.DecodeHeader(f.Type, f.Payload)
+	if err != nil || h.Log != o.log {
+		return logs.Header{}, nil, errMalformed
+	}
+	if crypto.VerifyFrame(f.Sender, uint8(f.Type), f.ID, f.Payload, &f.Signature) != nil {
+		return h, nil, errSignature
+	}
+	if o.aead == nil || o.epoch != h.Epoch {
+		key, ok := o.view.Keys[h.Epoch]
+		if !ok {
+			return h, nil, errKey
+		}
+		o.epoch, o.aead = h.Epoch, key.AEAD()
+	}
+	padded, err := o.aead.Open(nil, nil, encrypted, associatedData(f, f.Payload[:len(f.Payload)-len(encrypted)]))
+	if err != nil {
+		return h, nil, errKey
+	}
+	body, _, err := cutField(padded)
+	return h, body, err
+}

@@ -1,0 +1,162 @@
+// Package history gives a [client.Group] named, append-only logs, which the relay keeps and cannot read.
+// A member that was offline resumes from a [Cursor], and a newcomer reads all that is retained.
+//
+// A feed, such as a chat, drops its oldest entries when it is full. A document, such as a CRDT, refuses
+// appends instead, and is shortened by snapshots. The relay keeps either for a limited time, so it must
+// not have the only copy of a document. The formats are in docs/spec/logs.md.
+package history
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+	"unicode/utf8"
+
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/wire/label"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/internal/wire/roster"
+	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
+	"github.com/sotto-relay/sotto/relay/client/internal/extension"
+)
+
+var (
+	// ErrUnsupported means that the relay keeps no logs.
+	ErrUnsupported = exchange.ErrUnsupported
+
+	// ErrFull means that a document has no room until a member makes a snapshot.
+	ErrFull = errors.New("history: the document is full; make a snapshot with Log.Snapshot")
+)
+
+// Options configures a log. All members must use the same, because a feed and a document of the same
+// name are different logs.
+type Options struct {
+	Document bool // a document instead of a feed
+}
+
+// A Log is a handle for one of a group's logs. It needs no closing, and is safe for concurrent use.
+// Its methods wait while the client is offline. A refusal by the relay is a [*client.RefusedError].
+type Log struct {
+	id     logs.ID
+	group  *client.Group
+	parts  *extension.Parts
+	writer writer
+}
+
+// Open returns the group's log with the given name, which has 1 to 255 bytes of UTF-8. o may be nil.
+//
+// The first Open in a group gives the relay the list of members. Only the owner's client can do that, so
+// a member that is first waits until the owner has been online.
+func Open(ctx context.Context, group *client.Group, name string, o *Options) (*Log, error) {
+	if len(name) < 1 || len(name) > 255 || !utf8.ValidString(name) {
+		return nil, errors.New("history: the name of a log must be 1 to 255 bytes of UTF-8")
+	}
+	kind := logs.KindFeed
+	if o != nil && o.Document {
+		kind = logs.KindDocument
+	}
+	address := roster.Address(group.Owner(), group.ID())
+	prefix := append(address[:], byte(kind))
+	sum := sha256.Sum256(slices.Concat([]byte(label.Log), prefix, []byte(name)))
+	l := &Log{id: logs.ID(append(prefix, sum[:]...)), group: group, parts: extension.PartsOf(group)}
+
+	err := l.parts.Links.Retry(ctx, func(link *exchange.Link) error {
+		return l.parts.Rosters.Host(ctx, link, group.Owner(), group.ID())
+	})
+	if err != nil {
+		return nil, err
+	}
+	reply, err := l.call(ctx, func(*extension.View) *frame.Brep {
+		return newFrame(frame.TypeRead, (&logs.Read{Log: l.id, Mode: logs.Check}).Append(nil))
+	})
+	if err != nil {
+		return nil, err
+	}
+	l.writer = writer{log: l, foundEmpty: reply.Flags&logs.CaughtUp != 0, wake: make(chan struct{}, 1)}
+	return l, nil
+}
+
+// Append adds one entry with the given items, and returns when the relay has stored it. Readers get a
+// writer's entries in the order of the calls. The items may have a little under 4 MiB together; more is
+// client.ErrTooLarge. If ctx is done or the client ends first, the entry may still have been stored.
+func (l *Log) Append(ctx context.Context, items ...[]byte) error {
+	return l.writer.append(ctx, items)
+}
+
+// Snapshot replaces the entries of a document up to a cursor with state, which must have all that was read
+// up to there. It may have a little under 4 MiB. The relay refuses with frame.CodeNotFound if there is a
+// later snapshot.
+func (l *Log) Snapshot(ctx context.Context, at Cursor, state []byte) error {
+	switch err := l.check(at); {
+	case err != nil:
+		return err
+	case l.id.Kind() != logs.KindDocument:
+		return errors.New("history: a feed has no snapshots; open the log with Options.Document")
+	case at.anchor == logs.Anchor{}:
+		return errors.New("history: a snapshot needs the cursor of an entry")
+	}
+	body := encodeSnapshot(time.Now(), at, state)
+	_, err := l.call(ctx, func(v *extension.View) *frame.Brep {
+		return seal(l.parts.Identity, v, frame.TypeSnapshot, logs.Header{Log: l.id, Anchor: at.anchor}, body)
+	})
+	return err
+}
+
+// Erase deletes the log's entries and snapshot at the relay. Only the group's owner may do that.
+func (l *Log) Erase(ctx context.Context) error {
+	if l.group.Owner() != l.parts.Identity.Public() {
+		return client.ErrNotOwner
+	}
+	_, err := l.call(ctx, func(*extension.View) *frame.Brep { return newFrame(frame.TypeErase, l.id[:]) })
+	return err
+}
+
+func (l *Log) check(c Cursor) error {
+	if !c.isZero() && c.log != tagOf(l.id) {
+		return errors.New("history: the cursor belongs to another log; keep one cursor for each")
+	}
+	return nil
+}
+
+// view returns the group's roster and keys. seen is the roster that a reply has named, or nil.
+func (l *Log) view(ctx context.Context, link *exchange.Link, seen *[16]byte) (*extension.View, error) {
+	return l.parts.Rosters.View(ctx, link, l.group.Owner(), l.group.ID(), seen)
+}
+
+// call sends a frame, on one connection after another, until the relay replies.
+func (l *Log) call(ctx context.Context, build func(*extension.View) *frame.Brep) (reply *logs.Reply, err error) {
+	err = l.parts.Links.Retry(ctx, func(link *exchange.Link) error {
+		v, err := l.view(ctx, link, nil)
+		if err != nil {
+			return err
+		}
+		if reply, err = link.Call(ctx, build(v)); err != nil {
+			return err
+		}
+		return refusal(reply)
+	})
+	return reply, err
+}
+
+// refusal returns the error of a reply, or nil.
+func refusal(r *logs.Reply) error {
+	refused := &client.RefusedError{Code: r.Code, Reason: r.Reason}
+	switch r.Code {
+	case 0:
+		return nil
+	case frame.CodeInboxFull:
+		return fmt.Errorf("%w: %w", ErrFull, refused)
+	}
+	return refused
+}
+
+func newFrame(t frame.Type, payload []byte) *frame.Brep {
+	f := &frame.Brep{Type: t, Payload: payload}
+	rand.Read(f.ID[:])
+	return f
+}
