@@ -66,6 +66,7 @@ var allowed = []struct {
 	{[]string{"internal/wire/roster", "relay/client/internal/exchange"}, []string{"crypto"}},
 	{[]string{"relay/client/internal/extension"}, []string{"crypto", "relay/client/internal/endpoint", "relay/client/internal/exchange"}},
 	{[]string{"relay/client/channel"}, []string{"frame", "crypto", "relay/client", "relay/client/internal/endpoint", "relay/client/internal/extension", "relay/client/channel/internal/protocol"}},
+	{[]string{"relay/client/history"}, []string{"frame", "crypto", "relay/client", "relay/client/internal/exchange", "relay/client/internal/extension"}},
 	{[]string{"relay/client/channel/internal/protocol"}, []string{"frame", "crypto"}},
 	{[]string{"internal/brepstore"}, []string{"crypto", "frame", "inbox"}},
 	{[]string{"relay/client/dial"}, []string{"relay/client", "relay/client/brepconn", "crypto", "handshake", "transport", "transport/ws", "transport/tcp"}},
@@ -140,6 +141,7 @@ func init() {
 	linked["relay/webhook"], linked["relay/admin"] = linked["relay/policy"], linked["relay/policy"]
 	linked["relay/access"] = append([]string{"github.com/go-jose/go-jose/v4"}, linked["relay/policy"]...)
 	linked["relay/client/channel"] = linked["relay/client"]
+	linked["relay/client/history"] = linked["relay/client"]
 	linked["relay/client/dial"] = slices.Concat(linked["relay/client"], linked["transport/ws"])
 	for _, part := range []string{"brepconn", "internal/store", "internal/e2ee", "internal/transfer", "internal/outbox", "internal/subscription", "internal/endpoint", "internal/exchange", "internal/extension", "channel/internal/protocol"} {
 		linked["relay/client/"+part] = linked["crypto"]

@@ -1,0 +1,63 @@
+// The boundary between a client and its logs, which are a separate entry point (spec logs.md).
+// Nothing here outlives a connection: callers repeat on the next LogLink what was not answered.
+
+import type { Bytes } from './bytes.js';
+import type { Identity, Key } from './crypto/identity.js';
+import type { SottoError } from './errors.js';
+import type { Frame } from './wire/frame.js';
+
+/** The payload of a LOG_REPLY frame. */
+export interface LogReply {
+  last: boolean;
+  caughtUp: boolean;
+  snapshotWanted: boolean;
+  /** The id of the relay's roster, or zeros if this client is not on it. */
+  roster: Bytes;
+  /** Set in a refusal, which is always the last reply. A malformed reply counts as one. */
+  error?: SottoError;
+  entries: { seq: bigint; frame: Bytes }[];
+}
+
+/** One connection to a relay. */
+export interface LogLink {
+  /** Aborted when the connection ends. */
+  readonly signal: AbortSignal;
+  /**
+   * Sends a frame that has a random id, at the relay's pace and in the order of the calls. Until the last reply or
+   * a call of `forget`, onReply gets the replies. Rejects with `disconnected`, with `too-large`, or with
+   * `unsupported-version` if the relay keeps no logs.
+   */
+  send(f: Frame, onReply?: (reply: LogReply) => void): Promise<void>;
+  forget(id: Bytes): void;
+  /** Sends a frame and resolves with its first reply, which may be a refusal. Rejects as `send` does. */
+  call(f: Frame, signal?: AbortSignal): Promise<LogReply>;
+}
+
+/** A roster and its keys. It is not modified. */
+export interface RosterView {
+  readonly epoch: number;
+  /** Reports whether key is the owner or a member. */
+  has(key: Key): boolean;
+  /** Returns the log key of an epoch, for AES-GCM. There is one for the roster's epoch. */
+  logKey(epoch: number): Promise<CryptoKey> | undefined;
+}
+
+/** What logs need of a client. */
+export interface LogPort {
+  readonly identity: Identity;
+  /** Reports something invalid that was discarded. */
+  onError(err: SottoError): void;
+  /**
+   * Calls f with one connection after another, for as long as it rejects with `disconnected`, and waits while the
+   * client is offline. Rejects when the client has stopped, or with the signal's reason.
+   */
+  retry<T>(f: (link: LogLink) => Promise<T>, signal?: AbortSignal): Promise<T>;
+  /** Makes sure that the relay has the group's roster. The owner submits it; a member asks the owner to, and waits. */
+  host(link: LogLink, group: { owner: Key; id: string }, signal?: AbortSignal): Promise<void>;
+  /**
+   * Returns the current view of a hosted group. It first compares rosters with the relay, unless that has been done on
+   * this link and `seen` is undefined, the id of the client's roster, or an id that was already compared. Rejects with
+   * `not-in-room` if the client is not a member, and with `unknown-key` if it lacks the current key.
+   */
+  view(link: LogLink, group: { owner: Key; id: string }, seen?: Bytes): Promise<RosterView>;
+}
