@@ -66,6 +66,7 @@ var allowed = []struct {
 	{[]string{"internal/wire/roster", "relay/client/internal/exchange"}, []string{"crypto"}},
 	{[]string{"relay/client/internal/extension"}, []string{"crypto", "relay/client/internal/endpoint", "relay/client/internal/exchange"}},
 	{[]string{"relay/client/channel"}, []string{"frame", "crypto", "relay/client", "relay/client/internal/endpoint", "relay/client/internal/extension", "relay/client/channel/internal/protocol"}},
+	{[]string{"relay/client/internal/exchange"}, []string{"relay/client/internal/request"}},
 	{[]string{"relay/client/history"}, []string{"frame", "crypto", "relay/client", "relay/client/internal/exchange", "relay/client/internal/extension"}},
 	{[]string{"relay/client/channel/internal/protocol"}, []string{"frame", "crypto"}},
 	{[]string{"internal/brepstore"}, []string{"crypto", "frame", "inbox"}},
