@@ -38,6 +38,7 @@ export const aBoolean: Rule = { wanted: 'true or false', test: (value) => typeof
 export const aFlag: Rule = { wanted: 'true or false', test: (value) => value !== 'false' };
 export const anAmount: Rule = { wanted: 'a number that is not negative', test: (value) => !isObject(value) && Number(value) >= 0 };
 export const anObject: Rule = { wanted: 'an object', test: (value) => isObject(value) && !(value instanceof Promise) };
+export const aList: Rule = { wanted: 'an array', test: Array.isArray };
 export const aSignal: Rule = withMethod('addEventListener', 'an AbortSignal');
 export const aStorage: Rule = withMethod('get', 'a Storage, such as IndexedDBStorage or FileStorage');
 export const anIdentity: Rule = withMethod('sign', 'an Identity');

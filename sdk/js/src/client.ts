@@ -2,8 +2,8 @@ import { Acks } from './acks.js';
 import { aSerial, checkConfiguration, checkGroupOption, checkSend, checkSendFile } from './arguments.js';
 import { keepAttached } from './attach.js';
 import { Capabilities, knowsPresence, knowsSkipping } from './capabilities.js';
-import { ChannelPort, isChannelFrame } from './channelport.js';
-import { aBoolean, aFunction, aGroup, aString, check, checkSignal, optional } from './check.js';
+import { ChannelPort, isChannelFrame, type Login } from './channelport.js';
+import { aBoolean, aFunction, aGroup, aList, aString, check, checkSignal, optional } from './check.js';
 import { Connection } from './connection.js';
 import { Credentials } from './credentials.js';
 import { Contacts } from './contacts.js';
@@ -12,11 +12,14 @@ import { asError, malformed, SottoError } from './errors.js';
 import { Emitter, type Off } from './events.js';
 import { FileReceiver } from './filereceive.js';
 import { FileSender } from './filesend.js';
-import { type Group, Groups } from './groups.js';
+import type { Group } from './groups/group.js';
+import { Groups } from './groups/groups.js';
 import { Inbox } from './inbox.js';
 import { readKey, readURL } from './input.js';
 import { Keyring } from './keyring.js';
 import { type Body, contentOf, type Letter } from './letter.js';
+import { LogLinks } from './loglinks.js';
+import type { LogPort } from './logport.js';
 import { Matches } from './match.js';
 import { Notices } from './notices.js';
 import type { ClientEvents, ClientOptions } from './options.js';
@@ -49,6 +52,8 @@ import { decodeServers, encodeAddServer, requestServers } from './wire/nodeinfo.
 export class Client extends Emitter<ClientEvents> {
   /** @internal */
   readonly channelPort: ChannelPort;
+  /** @internal */
+  readonly logPort: LogPort;
   private readonly storage: Storage;
   private readonly connection: Connection;
   private readonly requests: Requests;
@@ -65,6 +70,7 @@ export class Client extends Emitter<ClientEvents> {
   private readonly receiver: Receiver;
   private readonly role: Role;
   private readonly pacer = new Pacer();
+  private readonly links = new LogLinks(this.pacer);
   private readonly relay = new Capabilities((answer) => this.adopt(answer));
   private readonly groupKeys: Groups;
   private readonly filesOut: FileSender;
@@ -145,14 +151,25 @@ export class Client extends Emitter<ClientEvents> {
       dropped: (from, transfer, reply) => notices.send(from, transfer, 'discarded', reply),
     });
     this.groupKeys = new Groups({
-      self: identity.key, storage, prefix: of('group'),
-      send: (to, content) => this.sender.send(to, content, { until: 'queued' }),
+      identity, storage, prefix: of('group'), links: this.links,
+      send: (to, content, id) => this.sender.send(to, content, { until: 'queued' }, { id: id && Promise.resolve(id) }),
+      seal: (to, content) => this.sender.sealed(to, content),
+      open: async (f) => (await this.receiver.decrypt(f)).content,
       accept: (owner, id) => options.acceptGroup?.(owner, id) ?? false,
       clear: (name) => this.publish(name, '', { clear: true, retain: true }),
       onEpoch: (group) => this.publications.followEpoch(group),
-      onKey: (group) => this.emit('group', group),
+      emit: (event, group) => {
+        if (event === 'groupRemoved') this.publications.endGroup(group);
+        this.emit(event, group);
+      },
       onError,
     });
+    this.logPort = {
+      identity, onError,
+      retry: (f, signal) => this.links.retry(f, signal),
+      host: (link, group, signal) => this.groupKeys.host(link, group, signal),
+      view: (link, group, seen) => this.groupKeys.view(link, group, seen),
+    };
     this.receiver = new Receiver({
       identity, notices, onError, keyring: this.keyring, filesIn: this.filesIn, filesOut: this.filesOut, groups: this.groupKeys,
       hasSent: (id) => this.outbox.find(id) !== undefined,
@@ -216,6 +233,7 @@ export class Client extends Emitter<ClientEvents> {
     }
     void this.channelPort.shutDown(why);
     this.requests.close(why);
+    this.links.close(why);
     this.matches.close(why);
     this.outbox.close(why);
     this.inbox.close();
@@ -308,8 +326,9 @@ export class Client extends Emitter<ClientEvents> {
   }
 
   /**
-   * Adds a member to a group and queues the group key for it. Rejects with `denied` unless this
-   * client is the owner.
+   * Adds a member to a group and queues the group key for it, also if it is a member already. Rejects
+   * with `denied` unless this client is the owner or an admin. In a group with logs or admins, changes
+   * wait for the group's relay, and there can be 256 members.
    */
   async invite(group: Group, member: Key): Promise<void> {
     check('the group', group, aGroup);
@@ -318,7 +337,7 @@ export class Client extends Emitter<ClientEvents> {
 
   /**
    * Removes a member and starts a new epoch, whose key is sent to the remaining members. Rejects
-   * with `denied` unless this client is the owner.
+   * with `denied` unless this client is the owner, or an admin that removes an ordinary member.
    *
    * It first clears the values that this client has retained under the group's blinded names
    * (the latest 1,024), waiting for the relay if there are any. A failure to clear is an `error`
@@ -327,6 +346,25 @@ export class Client extends Emitter<ClientEvents> {
   async expel(group: Group, member: Key): Promise<void> {
     check('the group', group, aGroup);
     return this.groupKeys.remove(group, readKey(member));
+  }
+
+  /**
+   * Chooses the members that may invite and remove others. Rejects with `denied` unless this client is
+   * the owner. From then on the relay keeps the list of members, and so learns it.
+   */
+  async setAdmins(group: Group, admins: Key[]): Promise<void> {
+    check('the group', group, aGroup);
+    check('the admins', admins, aList);
+    return this.groupKeys.setAdmins(group, admins.map(readKey));
+  }
+
+  /**
+   * Forgets a group's keys, and asks its owner and admins to remove this client. Rejects with
+   * `denied` for the owner.
+   */
+  async leaveGroup(group: Group): Promise<void> {
+    check('the group', group, aGroup);
+    return this.groupKeys.leave(group);
   }
 
   /**
@@ -536,7 +574,7 @@ export class Client extends Emitter<ClientEvents> {
     ]);
     if (session.legacy) {
       this.forgetPresence();
-      this.channelPort.loggedIn({ session, signal, capabilities: {} });
+      this.loggedIn({ session, signal, capabilities: {} });
     }
     this.outbox.removeOld();
     this.outbox.rewind();
@@ -559,6 +597,12 @@ export class Client extends Emitter<ClientEvents> {
     });
   }
 
+  /** The capabilities of a session are known. */
+  private loggedIn(login: Login): void {
+    this.channelPort.loggedIn(login);
+    this.groupKeys.loggedIn(this.links.loggedIn(login));
+  }
+
   /** Takes a frame. One that is malformed is passed over and told: it may be somebody else's. */
   private async receive(f: Frame, session: Session): Promise<void> {
     try {
@@ -574,6 +618,8 @@ export class Client extends Emitter<ClientEvents> {
         case Type.message:
         case Type.roomMessage:
           return await this.publications.receive(f);
+        case Type.logReply:
+          return this.links.receive(f);
         case Type.nodeInfo:
           return await this.known.discover(decodeServers(f.payload) ?? []);
       }
@@ -599,7 +645,7 @@ export class Client extends Emitter<ClientEvents> {
   private adopt(answer: Answer): void {
     this.pacer.adopt(answer);
     this.sender.lanes.adopt(answer);
-    if (this.session !== undefined) this.channelPort.loggedIn({ session: this.session, signal: this.sessionSignal!, capabilities: answer });
+    if (this.session !== undefined) this.loggedIn({ session: this.session, signal: this.sessionSignal!, capabilities: answer });
     if (!knowsPresence(answer)) this.forgetPresence();
     if (knowsSkipping(answer)) this.session?.download.announce(0);
     if (typeof answer.keepalive_ms === 'number') this.session?.expectKeepalive(answer.keepalive_ms);

@@ -6,6 +6,7 @@ import { concat, hex, isZero, sha256, utf8 } from './bytes.js';
 import { ContentType } from './crypto/content.js';
 import { decodeNotice } from './crypto/notice.js';
 import { asError, SottoError } from './errors.js';
+import { signalOf } from './groups/signal.js';
 import type { Opened } from './letter.js';
 import type { Role } from './role.js';
 import type { Session } from './session.js';
@@ -239,10 +240,11 @@ function laneOf(f: Frame, { content }: Opened): string {
       // Nor does an offer hold up the parts of its own file, which wait only briefly for the decision.
       return hex(f.sender) + hex(content.data.subarray(0, 16)) + (isZero(content.data.subarray(16, 20)) ? hex(f.id) : '');
     case ContentType.fileControl:
-      return 'files';
+      return signalOf(f.id, content) === undefined ? 'files' : 'groups';
     case ContentType.notice:
       return `notice ${hex(f.sender)}${hex(f.id)}`; // each may wait for a receipt
     case ContentType.groupKey:
+    case ContentType.roster:
       return 'groups';
   }
   return 'application';

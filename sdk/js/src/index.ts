@@ -7,7 +7,7 @@ export { type OwnCode, type RelayCode, SottoError } from './errors.js';
 export type { Off } from './events.js';
 export type { AcceptFile, FileOffer, FileProgress } from './filereceive.js';
 export type { SendFileOptions } from './sending.js';
-export type { Group } from './groups.js';
+export type { Group } from './groups/group.js';
 export type { Names } from './crypto/group.js';
 export type { Suite } from './crypto/seal.js';
 export type { RelayInfo } from './handshake.js';

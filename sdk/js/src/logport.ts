@@ -22,6 +22,8 @@ export interface LogReply {
 export interface LogLink {
   /** Aborted when the connection ends. */
   readonly signal: AbortSignal;
+  /** The relay's key, unless it is a legacy relay. */
+  readonly relay?: Key;
   /**
    * Sends a frame that has a random id, at the relay's pace and in the order of the calls. Until the last reply or
    * a call of `forget`, onReply gets the replies. Rejects with `disconnected`, with `too-large`, or with

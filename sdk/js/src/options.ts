@@ -6,7 +6,7 @@ import type { ExtraHeaders, Token } from './credentials.js';
 import type { Identity, Key } from './crypto/identity.js';
 import type { SottoError } from './errors.js';
 import type { AcceptFile, FileProgress } from './filereceive.js';
-import type { Group } from './groups.js';
+import type { Group } from './groups/group.js';
 import type { RelayInfo } from './handshake.js';
 import type { Letter } from './letter.js';
 import type { Gap } from './publications.js';
@@ -105,8 +105,12 @@ export interface ClientEvents {
   clock: ClockSkew;
   /** An incoming file made progress, completed or failed. */
   file: FileProgress;
-  /** A group's owner sent its key: an accepted invitation, or the start of a new epoch. */
+  /** A group's owner or an admin sent its key: an accepted invitation, or the start of a new epoch. */
   group: Group;
+  /** A group's members or admins have changed. */
+  groupMembers: Group;
+  /** This client was removed from a group, or has left it. Each of its subscriptions and rooms ends with an `error` event. */
+  groupRemoved: Group;
   /** Publications may have been missed, because of a reconnect, a group's new epoch, or because the relay dropped them. */
   gap: Gap;
   /** An error that no method call reports. It is ignored if there is no listener. */

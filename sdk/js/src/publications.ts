@@ -9,7 +9,7 @@ import { verify } from './crypto/verify.js';
 import { asError, malformed, SottoError } from './errors.js';
 import type { Off } from './events.js';
 import { matches } from './filters.js';
-import type { Group } from './groups.js';
+import { type Group, notAMember } from './groups/group.js';
 import type { Answer, Ask, Requests } from './requests.js';
 import { type RoomEvents, Roster } from './roster.js';
 import type { Sender } from './sender.js';
@@ -130,7 +130,7 @@ export class Publications {
   /** Moves a group's blinded subscriptions to the names of its current epoch. It does not wait for the relay. */
   async followEpoch(group: Group): Promise<void> {
     const { epoch } = group;
-    const subscribers = [...this.topics.values()].flatMap((s) => [...s.listeners]).filter((l) => l.how.group === group);
+    const subscribers = this.subscribersIn(group);
     const filters = await Promise.all(subscribers.map((l) => wireName(l.asked, l.how, true)));
     if (group.epoch !== epoch) return this.followEpoch(group);
     const moved = new Map<string, Subscription>();
@@ -146,6 +146,26 @@ export class Publications {
         .then(() => this.options.onGap({ topic: subscription.shown }), (err: unknown) => this.options.onError(asError(err)))
         .finally(() => (subscription.confirmed = true)); // after a refusal, the next login tries again
     }
+  }
+
+  /** Ends the subscriptions and rooms of a group that this client no longer belongs to. */
+  endGroup(group: Group): void {
+    const { requests, onError } = this.options;
+    for (const subscriber of this.subscribersIn(group)) {
+      if (this.detach(subscriber)) this.unsubscribe(subscriber).catch(() => undefined);
+      onError(notAMember(`the subscription to ${JSON.stringify(subscriber.asked)} has ended`));
+    }
+    for (const [room, { how, roster }] of this.rooms) {
+      if (how.group !== group) continue;
+      this.rooms.delete(room);
+      roster.close();
+      requests.ask('leave_room', { room }).catch(() => undefined);
+      onError(notAMember(`left the room ${JSON.stringify(room)}`));
+    }
+  }
+
+  private subscribersIn(group: Group): Subscriber[] {
+    return [...this.topics.values()].flatMap((s) => [...s.listeners]).filter((l) => l.how.group === group);
   }
 
   private attach(subscriber: Subscriber): Subscription {
@@ -180,6 +200,7 @@ export class Publications {
   /** Joins a room, once the relay has agreed. */
   async join(name: string, f: Listener, how: GroupOption, signal?: AbortSignal): Promise<JoinedRoom> {
     if (this.rooms.has(name)) throw malformed('already in that room; leave it before joining again');
+    if (how.group?.ended !== undefined) throw notAMember();
     const roster = new Roster(this.options.onError);
     const joined: Joined = { f, how, roster, confirmed: false };
     this.rooms.set(name, joined);

@@ -9,7 +9,8 @@ import { decodeNotice } from './crypto/notice.js';
 import { asError, malformed, SottoError } from './errors.js';
 import type { FileReceiver } from './filereceive.js';
 import type { FileSender } from './filesend.js';
-import type { Groups } from './groups.js';
+import type { Groups } from './groups/groups.js';
+import { offersRoster, signalOf } from './groups/signal.js';
 import type { Delivery } from './inbox.js';
 import type { Keyring } from './keyring.js';
 import { type Letter, letterOf, openFrame, type Opened } from './letter.js';
@@ -66,7 +67,7 @@ export class Receiver {
       return this.unreadable(f, 'was sealed to a key that this client does not have, and stays at the relay; ' +
         'read it on the device that used this identity before, or wait for the sender, who is asked to send it again');
     }
-    if (opened.content.type > ContentType.notice) return this.unreadable(f, 'has an unknown content type; upgrade this client to read it');
+    if (opened.content.type > ContentType.roster) return this.unreadable(f, 'has an unknown content type; upgrade this client to read it');
     // Malformed content would be left at the relay if it were found only on delivery.
     validators[opened.content.type]?.(opened.content.data);
     return opened;
@@ -82,7 +83,7 @@ export class Receiver {
     return this.options.hasSent(id) || this.options.filesOut.hasSent(hex(f.sender), id) ? opened : undefined;
   }
 
-  private decrypt(f: Frame): Promise<Opened> {
+  decrypt(f: Frame): Promise<Opened> {
     const { identity, keyring } = this.options;
     if (f.type !== Type.sealed) return openFrame(identity, [], f);
     return keyring.openKeys(decodeSealed(f.payload).keyID).then((keys) => openFrame(identity, keys, f));
@@ -102,6 +103,8 @@ export class Receiver {
         return filesIn.part(from, decodePart(data), delivery);
       case ContentType.fileControl: {
         const control = decodeControl(data);
+        const signal = signalOf(delivery.frame.id, opened.content);
+        if (signal !== undefined && control.op === 'have') return groups.hear(from, signal, control.transfer, control.have);
         filesOut.hear(from, control);
         if (control.op === 'cancel') filesIn.cancelled(from, control.transfer);
         if (control.op === 'have') filesIn.hearReason(from, control.transfer, control.have);
@@ -113,8 +116,9 @@ export class Receiver {
         return notices.receive(from, notice);
       }
       case ContentType.groupKey:
+      case ContentType.roster:
         // An unwanted key is acknowledged. One that cannot be stored stays at the relay.
-        return groups.take(from, data).catch((err: unknown) => {
+        return (type === ContentType.roster ? groups.takeRoster(from, data) : groups.take(from, data, offersRoster(delivery.frame.id))).catch((err: unknown) => {
           if (asError(err).code !== 'denied') throw err;
           onError(asError(err));
         });

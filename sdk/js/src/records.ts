@@ -13,7 +13,7 @@ const bytes = (size?: number): Check => (v) => v instanceof Uint8Array && (size 
 const optional = (check: Check): Check => (v) => v === undefined || check(v);
 const listOf = (check: Check): Check => (v) => Array.isArray(v) && v.every(check);
 
-/** Matches an object with no fields but these. Any other field, such as `version`, marks another format. */
+/** Matches an object with no fields but these. Any other field, such as an unexpected `version`, marks another format. */
 const object = (fields: Record<string, Check>): Check => (v) =>
   typeof v === 'object' && v !== null && Object.keys(v).every((name) => Object.hasOwn(fields, name)) &&
   Object.entries(fields).every(([name, check]) => check((v as Record<string, unknown>)[name]));
@@ -32,9 +32,17 @@ const formats: Record<string, Format> = {
   contact: { check: object({ floor: bytes(8), card: optional(isCard) }), unpin: 'forgetCard' },
   group: {
     check: object({
+      version: optional((v) => v === 2),
       members: listOf(isString),
       retained: optional(listOf(isString)),
       keys: listOf(object({ encoded: bytes(52), replaced: optional(isNumber) })),
+      roster: optional(bytes()),
+      logKeys: optional(bytes()),
+      informed: optional(listOf(isString)),
+      removed: optional(listOf(isString)),
+      untold: optional(listOf(object({ to: isString, key: isBoolean, mark: isNumber }))),
+      rosterless: optional(isBoolean),
+      ended: optional(isNumber),
     }),
   },
   json: { check: bytes(32), unpin: 'forget' },

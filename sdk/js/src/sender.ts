@@ -19,7 +19,7 @@ import { refusal } from './refusal.js';
 import type { Requests } from './requests.js';
 import { SendQueues } from './sendqueues.js';
 import type { Session } from './session.js';
-import { Flag, type Frame, isLetter, maxPayload, newFrame, Type } from './wire/frame.js';
+import { encodeFrame, Flag, type Frame, isLetter, maxPayload, newFrame, Type } from './wire/frame.js';
 import {
   ackToSign, decodeError, decodeReceipt, encodePublication, frameToSign, ReceiptStatus,
 } from './wire/payload.js';
@@ -78,7 +78,7 @@ export interface SenderOptions {
   x25519(contact: Key): Bytes | undefined;
 }
 
-const maxBuffered = 1 << 20; // in the socket
+export const maxBuffered = 1 << 20; // in the socket
 
 export class Sender {
   readonly lanes: Lanes;
@@ -128,6 +128,12 @@ export class Sender {
       return this.options.outbox.add(checkSize(frame), false);
     });
     await this.reach(p, 'handed');
+  }
+
+  /** Returns a content as an encoded SEALED frame, without sending it. */
+  async sealed(to: Key, content: Content): Promise<Bytes> {
+    const { frame } = await this.prepare(to, checkedKeyBytes(to), content, {}, {});
+    return encodeFrame({ ...frame, flags: 0, sender: this.options.identity.public });
   }
 
   /** Makes the frame, once for all times that it is sent. */

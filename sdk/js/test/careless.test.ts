@@ -7,7 +7,6 @@ import { setTimeout as wait } from 'node:timers/promises';
 import { utf8 } from '../src/bytes.js';
 import { decodeCard, newCard, newCardSecret } from '../src/crypto/card.js';
 import { GroupKey } from '../src/crypto/group.js';
-import { Groups } from '../src/groups.js';
 import {
   type ClientOptions, Identity, MemoryStorage, type SottoError, WebStorage, type WebSocketClass,
 } from '../src/index.js';
@@ -16,7 +15,7 @@ import { Outbox } from '../src/outbox.js';
 import { Pacer } from '../src/pacer.js';
 import { type Frame, newFrame, Type } from '../src/wire/frame.js';
 import { type Behaviour, type FakeConn, FakeRelay } from './fakerelay.js';
-import { requestIn } from './helpers.js';
+import { offlineGroups, requestIn } from './helpers.js';
 import { next, until } from './relay.js';
 
 const clients: { close(): Promise<void> }[] = [];
@@ -186,18 +185,15 @@ test('two pages that overlap keep the messages of both', async () => {
 
 test('a key of a group that could not be kept is kept when it comes again', async () => {
   const storage = new MemoryStorage();
-  const options = {
-    self: (await Identity.generate()).key, storage, prefix: 'group/', accept: () => true, send: async () => undefined, clear: async () => undefined,
-    onKey: () => undefined, onError: (err: SottoError) => assert.fail(err),
-  };
-  const groups = new Groups(options);
+  const identity = await Identity.generate();
+  const groups = offlineGroups(identity, storage);
   const set = storage.set.bind(storage);
   storage.set = () => Promise.reject(new Error('full'));
   const [owner, key] = [(await Identity.generate()).key, GroupKey.generate()];
   await assert.rejects(groups.take(owner, key.encode()), /full/);
   storage.set = set;
   await groups.take(owner, key.encode());
-  const later = new Groups(options);
+  const later = offlineGroups(identity, storage);
   await later.load();
   assert.deepEqual(later.list().map((g) => g.id), [key.id]);
 });

@@ -3,8 +3,8 @@ import { after, before, test } from 'node:test';
 import { concat, hex, random, u32, utf8 } from '../src/bytes.js';
 import { GroupKey } from '../src/crypto/group.js';
 import { padme } from '../src/crypto/padme.js';
-import { type Group, Groups } from '../src/groups.js';
-import { Identity, MemoryStorage, type Publication, type SottoError } from '../src/index.js';
+import { type Group, Identity, MemoryStorage, type Publication, type SottoError } from '../src/index.js';
+import { offlineGroups } from './helpers.js';
 import { closeClients, newClient, next, type Relay, scratch, startRelay, until } from './relay.js';
 import { bytes } from './vectors.js';
 
@@ -70,13 +70,10 @@ test('sealed publications have Padmé lengths, and other keys do not open them',
 });
 
 test('keys are taken from the owner of a group that is wanted, and newer ones only', async () => {
-  const [owner, self] = ['a'.repeat(64), 'b'.repeat(64)];
+  const [identity, storage] = [await Identity.generate(), new MemoryStorage()];
+  const [owner, self] = ['a'.repeat(64), identity.key];
   const heard: number[] = [];
-  const options = {
-    self, storage: new MemoryStorage(), prefix: 'group/', accept: (o: string) => o === owner,
-    send: async () => undefined, clear: async () => undefined, onKey: (g: Group) => heard.push(g.epoch), onError: () => undefined,
-  };
-  const groups = new Groups(options);
+  const groups = offlineGroups(identity, storage, { accept: (o) => o === owner, emit: (_, g) => heard.push(g.epoch) });
   const key = (epoch: number) => concat(bytes('01'.repeat(16)), u32(epoch), random(32));
   const first = key(2);
   await groups.take(owner, first);
@@ -87,7 +84,7 @@ test('keys are taken from the owner of a group that is wanted, and newer ones on
   await assert.rejects(groups.take('c'.repeat(64), key(9)), { code: 'denied' });
   await groups.take(self, key(9));
   assert.deepEqual(heard, [2, 3]);
-  const again = new Groups(options);
+  const again = offlineGroups(identity, storage);
   await again.load();
   assert.deepEqual(again.list().map((g) => [g.owner, g.id, g.epoch]), [[owner, '01'.repeat(16), 3]]);
   const sealed = await new GroupKey(first).seal('t', utf8('old'));
@@ -123,9 +120,11 @@ test('members read what is published, blinded too, and who has left does not', a
   await owner.expel(group, carol.key);
   assert.ok((await rekeyed)[0]!.epoch > ofCarol.epoch);
   assert.equal(ofCarol.epoch, 1);
-  const errors = next<Error>((f) => carol.on('error', f));
+  const secrets: Publication[] = [];
+  await carol.subscribe('open', (p) => secrets.push(p), { clear: true });
   await owner.publish('open', 'secret', { group });
-  assert.equal(((await errors)[0] as SottoError).code, 'unknown-key');
+  await until(() => secrets.length > 0);
+  await assert.rejects(ofCarol.open('open', secrets[0]!.bytes), { code: 'unknown-key' });
   assert.ok(!got.includes('carol open secret'));
 
   // In a room, too; and what is not sealed is dropped there.

@@ -1,7 +1,11 @@
 // Storages, sockets and waiting, for several tests.
 
+import assert from 'node:assert/strict';
 import { mock, type TestContext } from 'node:test';
-import { type Client, type ClientEvents, type ClientOptions, MemoryStorage } from '../src/index.js';
+import { Groups, type GroupsOptions } from '../src/groups/groups.js';
+import { type Client, type ClientEvents, type ClientOptions, type Identity, MemoryStorage, type Storage } from '../src/index.js';
+import { LogLinks } from '../src/loglinks.js';
+import { Pacer } from '../src/pacer.js';
 import { type Frame, Type } from '../src/wire/frame.js';
 import { type Behaviour, FakeRelay } from './fakerelay.js';
 
@@ -53,4 +57,12 @@ export async function settled(holds: () => boolean): Promise<void> {
   for (const start = performance.now(); !holds(); await turn()) {
     if (performance.now() - start > 60_000) throw new Error(`still false: ${holds}`);
   }
+}
+
+/** Returns the groups of a client that has no relay, and whose letters go nowhere. */
+export function offlineGroups(identity: Identity, storage: Storage, options: Partial<GroupsOptions> = {}): Groups {
+  return new Groups({
+    identity, storage, prefix: 'group/', links: new LogLinks(new Pacer()), accept: () => true, seal: () => assert.fail(), open: () => assert.fail(),
+    send: async () => {}, clear: async () => {}, onEpoch: async () => {}, emit() {}, onError: assert.fail, ...options,
+  });
 }

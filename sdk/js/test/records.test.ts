@@ -5,7 +5,6 @@ import { mock, test } from 'node:test';
 import { exchange, generateX25519, importPair } from '../src/crypto/x25519.js';
 import { GroupKey } from '../src/crypto/group.js';
 import { hex, random } from '../src/bytes.js';
-import { Groups } from '../src/groups.js';
 import {
   Identity, IndexedDBStorage, loadIdentity, loadOrCreateIdentity, saveIdentity, type Storage, WebStorage,
 } from '../src/index.js';
@@ -14,7 +13,7 @@ import { Servers } from '../src/servers.js';
 import { expectedKey } from '../src/trust.js';
 import { Type } from '../src/wire/frame.js';
 import { FakeRelay } from './fakerelay.js';
-import { collect, Disk, withFakeRelay } from './helpers.js';
+import { collect, Disk, offlineGroups, withFakeRelay } from './helpers.js';
 import { until } from './relay.js';
 import { bytes, root } from './vectors.js';
 
@@ -99,20 +98,17 @@ test('records of an unknown version or shape are reported and kept', async (t) =
   }
 });
 
-function groupsIn(storage: Storage, self: string): Groups {
-  return new Groups({ self, storage, prefix: 'group/', accept: () => true, send: async () => {}, clear: async () => {}, onKey() {}, onError: assert.fail });
-}
-
 test('a new group key does not overwrite an unknown record', async () => {
   const [storage, key] = [new Disk(), GroupKey.generate()];
   await storage.set(`group/owner/${key.id}`, { version: 9 });
-  await assert.rejects(groupsIn(new Records(storage, () => {}), 'self').take('owner', key.encode()), { code: 'unsupported-version' });
+  await assert.rejects(offlineGroups(await Identity.generate(), new Records(storage, () => {})).take('owner', key.encode()), { code: 'unsupported-version' });
   assert.deepEqual(await storage.get(`group/owner/${key.id}`), { version: 9 });
 });
 
 test('two clients on one storage do not undo each other\'s changes', async () => {
   const storage = new Disk();
-  const [first, second] = [groupsIn(storage, 'self'), groupsIn(storage, 'self')];
+  const identity = await Identity.generate();
+  const [first, second] = [offlineGroups(identity, storage), offlineGroups(identity, storage)];
   const group = await first.create();
   await first.invite(group, released.key);
   await second.load();

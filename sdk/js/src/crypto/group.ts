@@ -57,12 +57,13 @@ export class GroupKey {
   /**
    * Returns the key of the next epoch, which has nothing to do with this one. Its number
    * is the time in seconds since 1970, if that is higher than the one after this: so an
-   * owner that has lost the latest keys does not give their numbers to others.
+   * owner that has lost the latest keys does not give their numbers to others. It is also
+   * higher than `after`.
    */
-  next(now = Date.now()): GroupKey {
-    if (this.epoch === lastEpoch) throw malformed('the group has no epochs left; create a new group');
+  next(now = Date.now(), after = this.epoch): GroupKey {
+    if (after === lastEpoch) throw malformed('the group has no epochs left; create a new group');
     const seconds = Math.floor(now / 1000);
-    const epoch = seconds < lastEpoch ? Math.max(this.epoch + 1, seconds) : this.epoch + 1;
+    const epoch = seconds < lastEpoch ? Math.max(after + 1, seconds) : after + 1;
     return new GroupKey(concat(this.#encoded.subarray(0, 16), u32(epoch), random(32)));
   }
 
@@ -115,11 +116,19 @@ export class GroupKey {
     return levels.join('/');
   }
 
+  /** Returns the secret that encrypts the log entries of this epoch. */
+  logKey(): Promise<Bytes> {
+    return this.derive('sotto log key v1\x00');
+  }
+
   private async topicKey(): Promise<CryptoKey> {
+    return crypto.subtle.importKey('raw', await this.derive('sotto topic key v1\x00'), { name: 'HMAC', hash: 'SHA-256' }, false, ['sign']);
+  }
+
+  private async derive(label: string): Promise<Bytes> {
     const seed = await crypto.subtle.importKey('raw', this.#encoded.slice(headSize), 'HKDF', false, ['deriveBits']);
-    const info = concat(utf8('sotto topic key v1\x00'), this.#encoded.subarray(0, headSize));
+    const info = concat(utf8(label), this.#encoded.subarray(0, headSize));
     const how = { name: 'HKDF', hash: 'SHA-256', salt: new Uint8Array(0), info };
-    const bits = await crypto.subtle.deriveBits(how, seed, 256);
-    return crypto.subtle.importKey('raw', bits, { name: 'HMAC', hash: 'SHA-256' }, false, ['sign']);
+    return new Uint8Array(await crypto.subtle.deriveBits(how, seed, 256));
   }
 }

@@ -41,6 +41,12 @@ export const Type = {
   sealed: 0x1c,
   skip: 0x1d,
   incoming: 0x1e,
+  append: 0x30,
+  snapshot: 0x31,
+  roster: 0x32,
+  read: 0x33,
+  erase: 0x34,
+  logReply: 0x35,
 } as const;
 
 /** Header flags (spec native.md, "Header fields"). */

@@ -1,0 +1,183 @@
+// The signed member lists of groups, and their key blocks (spec groups.md, "Rosters").
+
+import { type Bytes, concat, equal, fromHex, hex, isZero, random, sha256, u16, u32, utf8, view } from '../bytes.js';
+import { malformed, SottoError } from '../errors.js';
+import { openGCM } from './hpke.js';
+import { type Identity, type Key, keyBytes } from './identity.js';
+import { verify } from './verify.js';
+
+/** How many members a roster lists at most, beside the owner. */
+export const maxMembers = 256;
+
+const adminsLabel = utf8('sotto admins v1\x00');
+const rosterLabel = utf8('sotto roster v1\x00');
+
+/** The part of a roster that only the owner can sign. */
+export interface Admins {
+  serial: number;
+  keys: Key[];
+  encoded: Bytes;
+}
+
+/** What the signer of a roster chooses. */
+export interface Draft {
+  admins: Admins;
+  serial: number;
+  epoch: number;
+  previous: Bytes;
+  /** Set if the roster is hosted. */
+  relay?: Key;
+  /** The epoch in which each member joined. The owner is not listed. */
+  members: Map<Key, number>;
+  /** Empty if the roster is not hosted, or came in a letter. */
+  keyBlock: Bytes;
+}
+
+/** A roster whose signatures have been verified. It is not modified. */
+export interface SignedRoster extends Draft {
+  owner: Key;
+  group: string;
+  signer: Key;
+  id: Bytes;
+  /** Without the key block. */
+  encoded: Bytes;
+}
+
+/** Returns the name under which a relay knows a group. */
+export async function groupAddress(owner: Key, id: string): Promise<Bytes> {
+  return (await sha256(concat(utf8('sotto group v1\x00'), keyBytes(owner), fromHex(id, 16)!))).slice(0, 16);
+}
+
+export async function signAdmins(owner: Identity, group: string, serial: number, admins: Key[]): Promise<Admins> {
+  const keys = [...new Set(admins)];
+  keys.sort();
+  const signed = concat(Uint8Array.of(1), owner.public, fromHex(group, 16)!, u32(serial), u16(keys.length), ...keys.map(keyBytes));
+  return { serial, keys, encoded: concat(signed, await owner.sign(concat(adminsLabel, signed))) };
+}
+
+export async function signRoster(signer: Identity, r: Draft): Promise<SignedRoster> {
+  const keys = [...r.members.keys()];
+  keys.sort();
+  const signed = concat(
+    r.admins.encoded, u32(r.serial), u32(r.epoch), r.previous, r.relay ? keyBytes(r.relay) : new Uint8Array(32),
+    await sha256(r.keyBlock), u16(keys.length), ...keys.flatMap((k) => [keyBytes(k), u32(r.members.get(k)!)]), signer.public,
+  );
+  return decodeRoster(concat(signed, await signer.sign(concat(rosterLabel, signed)), r.keyBlock));
+}
+
+/** Decodes and verifies a roster, and the key block if that follows. */
+export async function decodeRoster(b: Bytes): Promise<SignedRoster> {
+  const r = new Reader(b);
+  if (r.next(1)[0] !== 1) throw new SottoError('unsupported-version', 'unsupported roster version; upgrade the client');
+  const [owner, group, adminSerial] = [r.key(), hex(r.next(16)), r.u32()];
+  const keys = r.list(() => r.key());
+  r.next(64);
+  const admins = { serial: adminSerial, keys, encoded: b.slice(0, r.at) };
+  const [serial, epoch, previous, relay, digest] = [r.u32(), r.u32(), r.next(16), r.next(32), r.next(32)];
+  const listed = r.list(() => [r.key(), r.u32()] as const);
+  const signer = r.key();
+  r.next(64);
+  const [members, encoded, keyBlock] = [new Map(listed), b.slice(0, r.at), b.slice(r.at)];
+  const isWellFormed = adminSerial > 0 && serial > 0 && epoch > 0 && !members.has(owner) && keys.every((k) => members.has(k)) &&
+    ascends(keys) && ascends(listed.map(([k]) => k)) && (keyBlock.length === 0 || (!isZero(relay) && equal(await sha256(keyBlock), digest)));
+  if (!isWellFormed) throw malformed('invalid roster');
+  if (signer !== owner && !keys.includes(signer)) throw new SottoError('bad-signature', "the roster is not signed by the group's owner or an admin");
+  for (const [key, label, part] of [[owner, adminsLabel, admins.encoded], [signer, rosterLabel, encoded]] as const) {
+    await verify(keyBytes(key), concat(label, part.subarray(0, -64)), part.subarray(-64));
+  }
+  const id = (await sha256(encoded)).slice(0, 16);
+  return { owner, group, admins, serial, epoch, previous, relay: isZero(relay) ? undefined : hex(relay), members, signer, keyBlock, encoded, id };
+}
+
+const ascends = (keys: Key[]): boolean => keys.every((key, i) => i === 0 || keys[i - 1]! < key);
+
+/** Returns a positive number if a is newer than b, and a negative one if it is older. */
+export function compareRosters(a: SignedRoster, b: SignedRoster): number {
+  return a.admins.serial - b.admins.serial || a.serial - b.serial;
+}
+
+/** Refuses an epoch so high that it could prevent later ones. */
+export function checkEpoch({ epoch }: SignedRoster): void {
+  if (epoch > Date.now() / 1000 + 24 * 3600) throw new SottoError('denied', "the roster's epoch is more than a day ahead; check the clocks");
+}
+
+export interface KeyBlock {
+  /** The earlier log keys, encrypted under the current one. */
+  earlier: Bytes;
+  /** The SEALED frames that carry the group key. */
+  frames: Bytes[];
+}
+
+export function encodeKeyBlock({ earlier, frames }: KeyBlock): Bytes {
+  return concat(u32(earlier.length), earlier, ...frames.flatMap((f) => [u16(f.length), f]));
+}
+
+export function decodeKeyBlock(b: Bytes): KeyBlock {
+  const r = new Reader(b);
+  const block: KeyBlock = { earlier: r.next(r.u32()), frames: [] };
+  while (r.at < b.length) {
+    if (block.frames.push(r.next(r.u16())) > maxMembers + 1) throw malformed('the key block has too many frames');
+  }
+  return block;
+}
+
+/** Secret log keys by epoch. */
+export type LogKeys = Map<number, Bytes>;
+
+/** Encodes the keys of the latest epochs, the oldest first. */
+export function encodeLogKeys(keys: LogKeys, most = 1024): Bytes {
+  const epochs = [...keys.keys()];
+  epochs.sort((a, b) => a - b);
+  return concat(...epochs.slice(-most).flatMap((epoch) => [u32(epoch), keys.get(epoch)!]));
+}
+
+export function decodeLogKeys(b: Bytes): LogKeys {
+  if (b.length > 1024 * 36) throw malformed('the key block has too many log keys');
+  const [r, keys] = [new Reader(b), new Map<number, Bytes>()];
+  while (r.at < b.length) keys.set(r.u32(), r.next(32));
+  return keys;
+}
+
+export function importLogKey(key: Bytes): Promise<CryptoKey> {
+  return crypto.subtle.importKey('raw', key, 'AES-GCM', false, ['encrypt', 'decrypt']);
+}
+
+export async function sealLogKeys(current: Bytes, address: Bytes, earlier: LogKeys): Promise<Bytes> {
+  const iv = random(12);
+  const sealed = await crypto.subtle.encrypt({ name: 'AES-GCM', iv, additionalData: address }, await importLogKey(current), encodeLogKeys(earlier, 1023));
+  return concat(iv, new Uint8Array(sealed));
+}
+
+export async function openLogKeys(current: Bytes, address: Bytes, sealed: Bytes): Promise<LogKeys> {
+  return decodeLogKeys(await openGCM(await importLogKey(current), sealed.subarray(0, 12), sealed.subarray(12), address));
+}
+
+/** Takes fields from bytes, and throws at their end. */
+class Reader {
+  at = 0;
+
+  constructor(private readonly b: Bytes) {}
+
+  next(n: number): Bytes {
+    if (this.at + n > this.b.length) throw malformed('the roster is truncated');
+    return this.b.slice(this.at, (this.at += n));
+  }
+
+  u16(): number {
+    return view(this.next(2)).getUint16(0);
+  }
+
+  u32(): number {
+    return view(this.next(4)).getUint32(0);
+  }
+
+  key(): Key {
+    return hex(this.next(32));
+  }
+
+  list<T>(item: () => T): T[] {
+    const length = this.u16();
+    if (length > maxMembers) throw malformed('the roster has too many members');
+    return Array.from({ length }, item);
+  }
+}

@@ -1,0 +1,142 @@
+// Sends the frames of spec logs.md, and routes the relay's replies to their senders.
+
+import { type Bytes, hex, view } from './bytes.js';
+import { limitOf } from './capabilities.js';
+import type { Login } from './channelport.js';
+import type { Key } from './crypto/identity.js';
+import { asError, malformed, relayCode, SottoError } from './errors.js';
+import type { LogLink, LogReply } from './logport.js';
+import { untilAborted } from './outbox.js';
+import { type Pacer, sleep } from './pacer.js';
+import { refusal } from './refusal.js';
+import { maxBuffered } from './sender.js';
+import { Turns } from './turns.js';
+import { type Frame, maxPayload } from './wire/frame.js';
+
+export function decodeLogReply(b: Bytes): LogReply {
+  if (b.length < 19) throw malformed("the relay's reply is truncated");
+  const [v, flags] = [view(b), b[0]!];
+  const reply: LogReply = { last: (flags & 1) !== 0, caughtUp: (flags & 2) !== 0, snapshotWanted: (flags & 4) !== 0, roster: b.slice(1, 17), entries: [] };
+  const code = v.getUint16(17);
+  if (code !== 0) return { ...reply, last: true, error: refusal(relayCode(code), new TextDecoder().decode(b.subarray(19))) };
+  for (let at = 19; at < b.length;) {
+    const end = at + 12 > b.length ? Infinity : at + 12 + v.getUint32(at + 8);
+    if (end > b.length) throw malformed("an entry in the relay's reply is truncated");
+    reply.entries.push({ seq: v.getBigUint64(at), frame: b.subarray(at + 12, end) });
+    at = end;
+  }
+  return reply;
+}
+
+export const disconnected = (): SottoError => new SottoError('disconnected', 'the connection to the relay was lost');
+
+class Link implements LogLink {
+  readonly signal: AbortSignal;
+  readonly relay: Key | undefined;
+  private readonly handlers = new Map<string, (reply: LogReply) => void>();
+  private readonly calls = new Set<(err: SottoError) => void>();
+  private readonly turns = new Turns();
+
+  constructor(private readonly login: Login, private readonly pacer: Pacer) {
+    this.signal = login.signal;
+    this.relay = login.session.relay.key;
+    this.signal.addEventListener('abort', () => {
+      for (const reject of this.calls) reject(disconnected());
+    });
+  }
+
+  async send(f: Frame, onReply?: (reply: LogReply) => void): Promise<void> {
+    const { session, capabilities } = this.login;
+    if (!Array.isArray(capabilities.features) || !capabilities.features.includes('logs')) {
+      throw new SottoError('unsupported-version', 'the relay keeps no rosters or logs; it needs a newer version of sotto, with logs turned on');
+    }
+    const limit = Math.min(limitOf(capabilities, 'message_bytes'), maxPayload);
+    if (f.payload.length > limit) throw new SottoError('too-large', `the frame has ${f.payload.length} bytes, and the relay accepts ${limit}`);
+    if (onReply !== undefined) this.handlers.set(hex(f.id), onReply);
+    await this.turns.run('', async () => {
+      await this.pacer.wait(f.payload.length, this.signal);
+      while (session.buffered > maxBuffered) await sleep(20, this.signal);
+      this.signal.throwIfAborted();
+      session.send(f);
+    }).catch(() => Promise.reject(disconnected()));
+  }
+
+  forget(id: Bytes): void {
+    this.handlers.delete(hex(id));
+  }
+
+  async call(f: Frame, signal?: AbortSignal): Promise<LogReply> {
+    signal?.throwIfAborted();
+    let fail!: (err: SottoError) => void;
+    const reply = new Promise<LogReply>((resolve, reject) => {
+      this.calls.add((fail = reject));
+      this.send(f, resolve).catch(reject);
+    });
+    try {
+      return await untilAborted(reply, signal);
+    } finally {
+      this.calls.delete(fail);
+      this.forget(f.id);
+    }
+  }
+
+  receive(f: Frame): void {
+    const handler = this.handlers.get(hex(f.id));
+    if (handler === undefined) return;
+    let reply: LogReply;
+    try {
+      reply = decodeLogReply(f.payload);
+    } catch (err) {
+      reply = { last: true, caughtUp: false, snapshotWanted: false, roster: new Uint8Array(16), error: asError(err), entries: [] };
+    }
+    if (reply.last) this.forget(f.id);
+    handler(reply);
+  }
+}
+
+/** Holds a client's current link. */
+export class LogLinks {
+  private link: Link | undefined; // the latest, which may have ended
+  private error: SottoError | undefined;
+  private readonly waiting = new Set<() => void>();
+
+  constructor(private readonly pacer: Pacer) {}
+
+  get current(): LogLink | undefined {
+    return this.link?.signal.aborted ? undefined : this.link;
+  }
+
+  loggedIn(login: Login): LogLink {
+    this.link = new Link(login, this.pacer);
+    for (const wake of this.waiting) wake();
+    return this.link;
+  }
+
+  /** Takes a LOG_REPLY. */
+  receive(f: Frame): void {
+    this.link?.receive(f);
+  }
+
+  close(err: SottoError): void {
+    this.error = err;
+    for (const wake of this.waiting) wake();
+  }
+
+  /** See LogPort. */
+  async retry<T>(f: (link: LogLink) => Promise<T>, signal?: AbortSignal): Promise<T> {
+    for (let tried: Link | undefined; ;) {
+      signal?.throwIfAborted();
+      if (this.error !== undefined) throw this.error;
+      if (this.link === undefined || this.link === tried || this.link.signal.aborted) {
+        let wake!: () => void;
+        await untilAborted(new Promise<void>((resolve) => this.waiting.add((wake = resolve))), signal).finally(() => this.waiting.delete(wake));
+        continue;
+      }
+      try {
+        return await f((tried = this.link));
+      } catch (err) {
+        if (asError(err).code !== 'disconnected') throw err;
+      }
+    }
+  }
+}
