@@ -131,6 +131,9 @@ export class Client extends Emitter<ClientEvents> {
       requests: this.requests, onError,
       publish: (type, flags, prepare) => this.sender.publish(type, flags, prepare),
       retains: (group, name) => this.groupKeys.retains(group, name),
+      knowsMembers: (group) => group.roster !== undefined || group.owner === identity.key,
+      onLaterKey: (group) => this.groupKeys.askForKey(group),
+      onOlderKey: (group, writer) => this.groupKeys.tellAgain(group, writer),
       onGap: (gap) => this.emit('gap', gap),
     });
     this.matches = new Matches(this.requests);
@@ -234,6 +237,7 @@ export class Client extends Emitter<ClientEvents> {
     void this.channelPort.shutDown(why);
     this.requests.close(why);
     this.links.close(why);
+    this.publications.close();
     this.matches.close(why);
     this.outbox.close(why);
     this.inbox.close();

@@ -10,9 +10,11 @@ import { asError, malformed, SottoError } from './errors.js';
 import type { Off } from './events.js';
 import { matches } from './filters.js';
 import { type Group, notAMember } from './groups/group.js';
+import { HeldPublications } from './groups/held.js';
 import type { Answer, Ask, Requests } from './requests.js';
 import { type RoomEvents, Roster } from './roster.js';
 import type { Sender } from './sender.js';
+import { Turns } from './turns.js';
 import { Flag, type Frame, Type } from './wire/frame.js';
 import { decodePublication, frameToSign } from './wire/payload.js';
 
@@ -22,7 +24,8 @@ import { decodePublication, frameToSign } from './wire/payload.js';
  * relays learn about topic names.
  *
  * With `group`, incoming publications that are not sealed for it are dropped, except for empty
- * ones on topics. These clear retained values and anyone can send them, so check `from`.
+ * ones on topics, which clear retained values. Those, and publications under older keys, are accepted
+ * only from current members. A member that does not know the `members` accepts them from anyone.
  */
 export type GroupOption = { group: Group; names?: Names; clear?: false } | { clear: true; group?: undefined };
 
@@ -47,12 +50,31 @@ export interface Gap {
 
 type Listener = (p: Publication) => void;
 
-/** One call of `subscribe`. */
-interface Subscriber {
+/** A publication whose signature has been verified. */
+interface Arrival {
+  name: string; // as relays see it
+  shown: string;
+  from: Key;
+  id: string;
+  content: Bytes;
+  retained: boolean;
+  /** An empty publication to a topic clears its retained value, and is not sealed. Rooms retain nothing. */
+  clears: boolean;
+}
+
+/** Whom a publication is for. */
+interface Target {
   f: Listener;
   how: GroupOption;
+  held: HeldPublications<Arrival>;
+}
+
+/** One call of `subscribe`. */
+interface Subscriber extends Target {
   asked: string; // the filter as the application has it
   filter: string; // as relays see it in the current epoch
+  /** Set on the copies that listen under the blinded names of older keys. */
+  original?: Subscriber;
 }
 
 interface Subscription {
@@ -79,16 +101,7 @@ export interface JoinedRoom extends Room {
   on<K extends keyof RoomEvents>(name: K, f: (value: RoomEvents[K]) => unknown): Off;
 }
 
-/** Whom a publication is for. */
-interface Target {
-  f: Listener;
-  how: GroupOption;
-  shown?: string; // its name, where relays have another
-}
-
-interface Joined {
-  f: Listener;
-  how: GroupOption;
+interface Joined extends Target {
   roster: Roster;
   confirmed: boolean; // by this relay or an earlier one
 }
@@ -98,6 +111,11 @@ export interface PublicationsOptions {
   publish: Sender['publish'];
   /** Called before a value is retained under a blinded name. */
   retains(group: Group, name: string): Promise<void>;
+  knowsMembers(group: Group): boolean;
+  /** Called when somebody has published under a key that this client lacks. */
+  onLaterKey(group: Group): void;
+  /** Called when a member has published under an older key. */
+  onOlderKey(group: Group, writer: Key): void;
   onGap(gap: Gap): void;
   onError(err: SottoError): void;
 }
@@ -105,29 +123,66 @@ export interface PublicationsOptions {
 export class Publications {
   private readonly topics = new Map<string, Subscription>(); // by filter, as relays see it
   private readonly rooms = new Map<string, Joined>();
+  private readonly turns = new Turns(); // keeps publications in order while held ones are released
+  private hadCopies = false; // of subscribers, under the names of older keys
+  private crowded = false; // the relay has refused a subscription for lack of room
 
   constructor(private readonly options: PublicationsOptions) {}
 
   /** Calls f for what is published to the topics of a filter, once the relay has agreed. */
   async subscribe(shown: string, f: Listener, how: GroupOption, signal?: AbortSignal): Promise<() => Promise<void>> {
     const epoch = how.group?.epoch;
-    const subscriber = { f, how, asked: shown, filter: await wireName(shown, how, true) };
+    const subscriber = { f, how, held: this.hold({ topic: shown }), asked: shown, filter: await wireName(shown, how, true) };
     if (how.group?.epoch !== epoch) return this.subscribe(shown, f, how, signal);
     const subscription = this.attach(subscriber);
     try {
-      await this.options.requests.ask('subscribe', { topic: subscriber.filter }, signal);
+      await this.ask(subscriber.filter, signal);
       subscription.confirmed = true;
     } catch (err) {
       // Who has given up may have asked already.
-      if (this.detach(subscriber) && signal?.aborted) this.unsubscribe(subscriber).catch(() => undefined);
+      if (this.end(subscriber) && signal?.aborted) this.unsubscribe(subscriber).catch(() => undefined);
       throw err;
     }
+    await this.followOlderKeys(subscriber);
     return async () => {
-      if (this.detach(subscriber)) await this.unsubscribe(subscriber);
+      if (this.end(subscriber)) await this.unsubscribe(subscriber);
     };
   }
 
-  /** Moves a group's blinded subscriptions to the names of its current epoch. It does not wait for the relay. */
+  /** Subscribes at the relay. If it has no room, the names of older keys are given up until the next login. */
+  private ask(topic: string, signal?: AbortSignal): Promise<unknown> {
+    const subscribe = () => this.options.requests.ask('subscribe', { topic }, signal);
+    return subscribe().catch((err: unknown) => {
+      if (asError(err).code !== 'quota' || !this.hadCopies) throw err;
+      this.crowded = true;
+      for (const copy of this.subscribers()) if (copy.original) this.drop(copy);
+      return this.topics.has(topic) ? subscribe() : undefined;
+    });
+  }
+
+  /** Also listens under the blinded names of the older keys, for members that have missed the latest. */
+  private async followOlderKeys(original: Subscriber): Promise<void> {
+    const { how } = original;
+    if (how.group === undefined) return;
+    const { group, names = 'clear' } = how;
+    if (names === 'clear' || !this.options.knowsMembers(group)) return;
+    const { epoch } = group;
+    const filters = new Set(await Promise.all(group.usableKeys().map((key) => key.blind(original.asked, names, true))));
+    if (group.epoch !== epoch || this.crowded || !this.topics.get(original.filter)?.listeners.has(original)) return;
+    filters.delete(original.filter);
+    for (const copy of this.subscribers()) if (copy.original === original && !filters.delete(copy.filter)) this.drop(copy);
+    for (const filter of filters) {
+      const copy = { ...original, filter, original };
+      const subscription = this.attach(copy);
+      this.hadCopies = true;
+      this.options.requests.ask('subscribe', { topic: filter }).then(() => (subscription.confirmed = true), () => this.detach(copy));
+    }
+  }
+
+  /**
+   * Moves a group's blinded subscriptions to the names of its current epoch, and delivers what has
+   * waited for its key. It does not wait for the relay.
+   */
   async followEpoch(group: Group): Promise<void> {
     const { epoch } = group;
     const subscribers = this.subscribersIn(group);
@@ -137,35 +192,44 @@ export class Publications {
     for (const [i, subscriber] of subscribers.entries()) {
       if (subscriber.filter === filters[i] || !this.topics.get(subscriber.filter)?.listeners.has(subscriber)) continue;
       // Unsubscribing comes first, because the relay limits the number of subscriptions.
-      if (this.detach(subscriber)) this.unsubscribe(subscriber).catch(() => undefined);
+      this.drop(subscriber);
       subscriber.filter = filters[i]!;
       moved.set(subscriber.filter, this.attach(subscriber));
     }
     for (const [topic, subscription] of moved) {
-      void this.options.requests.ask('subscribe', { topic })
+      void this.ask(topic)
         .then(() => this.options.onGap({ topic: subscription.shown }), (err: unknown) => this.options.onError(asError(err)))
         .finally(() => (subscription.confirmed = true)); // after a refusal, the next login tries again
     }
+    await Promise.all(subscribers.map((subscriber) => this.followOlderKeys(subscriber)));
+    await this.turns.run('', async () => {
+      for (const to of this.targets()) if (to.how.group === group) await this.deliver(to);
+    });
   }
 
   /** Ends the subscriptions and rooms of a group that this client no longer belongs to. */
   endGroup(group: Group): void {
     const { requests, onError } = this.options;
     for (const subscriber of this.subscribersIn(group)) {
-      if (this.detach(subscriber)) this.unsubscribe(subscriber).catch(() => undefined);
+      if (this.end(subscriber)) this.unsubscribe(subscriber).catch(() => undefined);
       onError(notAMember(`the subscription to ${JSON.stringify(subscriber.asked)} has ended`));
     }
-    for (const [room, { how, roster }] of this.rooms) {
+    for (const [room, { how, roster, held }] of this.rooms) {
       if (how.group !== group) continue;
       this.rooms.delete(room);
       roster.close();
+      held.take();
       requests.ask('leave_room', { room }).catch(() => undefined);
       onError(notAMember(`left the room ${JSON.stringify(room)}`));
     }
   }
 
   private subscribersIn(group: Group): Subscriber[] {
-    return [...this.topics.values()].flatMap((s) => [...s.listeners]).filter((l) => l.how.group === group);
+    return this.subscribers().filter((l) => l.how.group === group && !l.original);
+  }
+
+  private subscribers(): Subscriber[] {
+    return [...this.topics.values()].flatMap((s) => [...s.listeners]);
   }
 
   private attach(subscriber: Subscriber): Subscription {
@@ -180,6 +244,18 @@ export class Publications {
     const listeners = this.topics.get(subscriber.filter)?.listeners;
     if (!listeners?.delete(subscriber) || listeners.size > 0) return false;
     return this.topics.delete(subscriber.filter);
+  }
+
+  /** Like detach, for a subscriber that ends. */
+  private end(subscriber: Subscriber): boolean {
+    subscriber.held.take();
+    if (this.hadCopies) for (const copy of this.subscribers()) if (copy.original === subscriber) this.drop(copy);
+    return this.detach(subscriber);
+  }
+
+  /** Removes a subscriber without waiting for the relay. */
+  private drop(subscriber: Subscriber): void {
+    if (this.detach(subscriber)) this.unsubscribe(subscriber).catch(() => undefined);
   }
 
   private unsubscribe({ filter }: Subscriber): Promise<unknown> {
@@ -202,7 +278,7 @@ export class Publications {
     if (this.rooms.has(name)) throw malformed('already in that room; leave it before joining again');
     if (how.group?.ended !== undefined) throw notAMember();
     const roster = new Roster(this.options.onError);
-    const joined: Joined = { f, how, roster, confirmed: false };
+    const joined: Joined = { f, how, held: this.hold({ room: name }), roster, confirmed: false };
     this.rooms.set(name, joined);
     try {
       await this.options.requests.ask('join_room', { room: name, roster: true }, signal, (answer) => (joined.confirmed = roster.count(answer)));
@@ -230,6 +306,7 @@ export class Publications {
         if (this.rooms.get(name) !== joined) return;
         this.rooms.delete(name);
         roster.close();
+        joined.held.take();
         await this.options.requests.ask('leave_room', { room: name });
       },
     };
@@ -238,8 +315,14 @@ export class Publications {
   /** Returns what has to be asked for after a login. What was joined before has a gap. */
   rejoin(): Ask[] {
     const asks: Ask[] = [];
+    const older: Ask[] = []; // these come last, in case the relay has no room for all
+    this.crowded = false;
     for (const [topic, s] of this.topics) {
       if (!s.confirmed) continue; // is asked for again by itself
+      if ([...s.listeners].every((l) => l.original)) {
+        older.push({ verb: 'subscribe', fields: { topic }, settle: () => undefined });
+        continue;
+      }
       this.options.onGap({ topic: s.shown });
       asks.push({ verb: 'subscribe', fields: { topic }, settle: (_, err) => err && this.options.onError(err) });
     }
@@ -255,7 +338,7 @@ export class Publications {
         },
       });
     }
-    return asks;
+    return [...asks, ...older];
   }
 
   /** Takes a notice about the members of a room. */
@@ -279,29 +362,71 @@ export class Publications {
       const { name, content } = decodePublication(f.payload.slice());
       const type = f.type === Type.message ? Type.publish : Type.roomSend;
       await verify(f.sender, frameToSign(type, f.id, f.payload), f.signature);
-      const listeners = type === Type.publish ? this.subscribersOf(name) : [this.rooms.get(name)];
-      for (const l of listeners) {
-        if (l !== undefined) await this.hand(l, f, name, content).catch((err: unknown) => this.options.onError(asError(err)));
-      }
+      const isTopic = type === Type.publish;
+      const arrival = { name, content, from: hex(f.sender), id: hex(f.id), retained: (f.flags & Flag.retain) !== 0, clears: isTopic && content.length === 0 };
+      await this.turns.run('', async () => {
+        for (const [to, shown] of isTopic ? this.subscribersOf(arrival) : [[this.rooms.get(name), name] as const]) {
+          if (to !== undefined) await this.deliver(to, { ...arrival, shown });
+        }
+      });
     } catch (err) {
       this.options.onError(asError(err));
     }
   }
 
-  private subscribersOf(topic: string): Target[] {
-    return [...this.topics]
-      .filter(([filter]) => matches(filter, topic))
-      .flatMap(([filter, s]) => [...s.listeners.values()].map((l) => (filter === topic ? { ...l, shown: s.shown } : l)));
+  /** Stops the timers. */
+  close(): void {
+    for (const { held } of this.targets()) held.take();
   }
 
-  private async hand(to: Target, f: Frame, name: string, content: Bytes): Promise<void> {
-    const retained = (f.flags & Flag.retain) !== 0;
-    // An empty publication to a topic clears its retained value, and is not sealed. Rooms retain nothing.
-    const clears = f.type === Type.message && content.length === 0;
-    const bytes = to.how.group && !clears ? await to.how.group.open(name, content) : content;
+  private targets(): Target[] {
+    return [...this.subscribers(), ...this.rooms.values()];
+  }
+
+  /** Returns the subscribers to a publication, each with the name to show. */
+  private subscribersOf({ name, retained, clears }: Omit<Arrival, 'shown'>): (readonly [Target, string])[] {
+    return [...this.topics].filter(([filter]) => matches(filter, name)).flatMap(([filter, s]) =>
+      [...s.listeners].filter((l) => !l.original || !(retained || clears)).map((l) => [l.original ?? l, filter === name ? s.shown : name] as const));
+  }
+
+  /** Hands over the held publications whose key has come, and then the next one. */
+  private async deliver(to: Target, next?: Arrival): Promise<void> {
+    for (const arrival of [...to.held.take(to.how.group?.epoch), ...(next ? [next] : [])]) {
+      await this.hand(to, arrival).catch((err: unknown) => {
+        if (arrival !== next && asError(err).code === 'unknown-key') to.held.onGap(); // a later key came instead
+        else this.options.onError(asError(err));
+      });
+    }
+  }
+
+  private async hand(to: Target, arrival: Arrival): Promise<void> {
+    const { shown, from, id, content, retained } = arrival;
+    const bytes = to.how.group ? await this.open(to, to.how.group, arrival) : content;
+    if (bytes === undefined) return;
     const text = fromUTF8(bytes) ?? new TextDecoder().decode(bytes);
-    const publication = { name: to.shown ?? name, from: hex(f.sender), id: hex(f.id), bytes, text, retained };
-    void (async () => to.f?.(publication))().catch((err: unknown) => this.options.onError(asError(err)));
+    void (async () => to.f?.({ name: shown, from, id, bytes, text, retained }))().catch((err: unknown) => this.options.onError(asError(err)));
+  }
+
+  /** Opens a group's publication, or holds it and returns undefined (spec groups.md, "Publications"). */
+  private async open(to: Target, group: Group, arrival: Arrival): Promise<Bytes | undefined> {
+    const { name, from, content, clears, retained } = arrival;
+    const epoch = group.latest.epochOf(content) ?? 0;
+    if (epoch > group.epoch) {
+      to.held.add(arrival, epoch, content.length);
+      return void this.options.onLaterKey(group);
+    }
+    const bytes = clears ? content : await group.open(name, content);
+    if (epoch >= group.newestEpoch || !this.options.knowsMembers(group)) return bytes;
+    if (!group.has(from)) throw new SottoError('denied', `dropped a publication from ${from}, who is not a member of the group`);
+    if (!clears && !retained) this.options.onOlderKey(group, from);
+    return bytes;
+  }
+
+  private hold(gap: Gap): HeldPublications<Arrival> {
+    return new HeldPublications(() => {
+      this.options.onGap(gap);
+      this.options.onError(new SottoError('unknown-key', 'publications are sealed with a group key that has not arrived; ask the owner or an admin for an invitation'));
+    });
   }
 }
 

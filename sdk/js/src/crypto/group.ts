@@ -80,6 +80,11 @@ export class GroupKey {
     return sealed.length >= headSize && equal(sealed.subarray(0, headSize), this.#encoded.subarray(0, headSize));
   }
 
+  /** Returns the epoch that something sealed names, or undefined if it is not for this key's group. */
+  epochOf(sealed: Bytes): number | undefined {
+    return sealed.length >= headSize && equal(sealed.subarray(0, 16), this.#encoded.subarray(0, 16)) ? view(sealed).getUint32(16) : undefined;
+  }
+
   /** Decrypts what is sealed with this key. */
   async open(name: string, sealed: Bytes): Promise<Bytes> {
     const [nonce, ciphertext] = [sealed.subarray(headSize, headSize + 12), sealed.subarray(headSize + 12)];

@@ -36,6 +36,8 @@ export class Groups {
   private readonly store: GroupStore;
   private readonly rosters: Rosters;
   private readonly turns = new Turns();
+  /** The keys that were prompted in a group's current epoch, because they or this client missed a key. */
+  private readonly prompted = new WeakMap<Group, { epoch: number; keys: Set<Key> }>();
 
   constructor(private readonly options: GroupsOptions) {
     this.self = options.identity.key;
@@ -125,6 +127,25 @@ export class Groups {
   async retains(group: Group, name: string): Promise<void> {
     if (!group.isAdmin(this.self) || group.retained.includes(name)) return;
     await this.store.change(group, () => (group.retained = [...group.retained, name].slice(-keptNames)));
+  }
+
+  /** Tries to get the key of a later epoch, under which somebody has published. */
+  askForKey(group: Group): void {
+    if (!this.isFirstPrompt(group, this.self)) return;
+    if (group.hosted) this.inBackground(this.refresh(group));
+    else if (this.self !== group.owner) this.inBackground(this.signal(group.owner, 'ask', group));
+  }
+
+  /** Shares the key again with a member that has published under an older one. */
+  tellAgain(group: Group, member: Key): void {
+    if (member === this.self || !group.isAdmin(this.self) || !this.isFirstPrompt(group, member)) return;
+    this.inBackground(this.store.change(group, () => group.mustTell([member], true)).then(() => this.announce(group)));
+  }
+
+  private isFirstPrompt(group: Group, key: Key): boolean {
+    if (this.prompted.get(group)?.epoch !== group.epoch) this.prompted.set(group, { epoch: group.epoch, keys: new Set() });
+    const { keys } = this.prompted.get(group)!;
+    return keys.size < keys.add(key).size;
   }
 
   /** See LogPort. */

@@ -1,0 +1,48 @@
+// Groups and unreliable connections, for the tests of groups.
+
+import { WebSocket as Socket } from 'ws';
+import type { Client, ClientOptions, Group, WebSocketClass } from '../src/index.js';
+import { decodeFrame, encodeFrame, type Frame, Type } from '../src/wire/frame.js';
+import { newClient, type Relay, until } from './relay.js';
+
+/** Returns a new group with a member for each set of options, once they all know the roster. */
+export async function groupOf(relay: Relay, ...options: Partial<ClientOptions>[]): Promise<{ owner: Client; group: Group; members: Client[] }> {
+  const owner = await newClient(relay);
+  const group = await owner.createGroup();
+  return { owner, group, members: await addMembers(relay, owner, ...options) };
+}
+
+/** Invites new clients to the first group of another one. */
+export async function addMembers(relay: Relay, inviter: Client, ...options: Partial<ClientOptions>[]): Promise<Client[]> {
+  const group = inviter.groups[0]!;
+  const members = await Promise.all(options.map((o) => newClient(relay, { acceptGroup: () => true, ...o })));
+  for (const member of members) await inviter.invite(group, member.key);
+  await until(() => members.every((m) => m.groups[0]?.members.length === group.members.length));
+  return members;
+}
+
+/** Returns a WebSocket class whose incoming frames go through a filter, which passes on what it likes, when it likes. */
+export function filtered(filter: (f: Frame, pass: (f: Frame) => void) => void): WebSocketClass {
+  return class extends Socket {
+    override emit(name: string | symbol, ...args: unknown[]): boolean {
+      if (name !== 'message') return super.emit(name, ...args);
+      filter(decodeFrame(new Uint8Array(args[0] as ArrayBuffer)), (f) => super.emit(name, encodeFrame(f).buffer, true));
+      return true;
+    }
+  } as unknown as WebSocketClass;
+}
+
+/** Returns a WebSocket class that holds back sealed letters between `start` and `stop`. */
+export function withoutLetters() {
+  let holding = false;
+  const held: (() => void)[] = [];
+  return {
+    held,
+    WebSocket: filtered((f, pass) => (holding && f.type === Type.sealed ? held.push(() => pass(f)) : pass(f))),
+    start: () => (holding = true),
+    stop: () => {
+      holding = false;
+      for (const pass of held.splice(0)) pass();
+    },
+  };
+}
