@@ -124,6 +124,7 @@ export class Client extends Emitter<ClientEvents> {
     this.inbox = new Inbox({
       storage, prefix: of('seen'), onError,
       acks: this.acks, role: this.role,
+      expectsKeys: () => options.acceptGroup !== undefined || this.groups.length > 0,
       open: (f, secondary) => this.receiver.open(f, secondary),
       deliver: (delivery, opened) => this.receiver.deliver(delivery, opened),
     });

@@ -8,6 +8,7 @@ import { decodeNotice } from './crypto/notice.js';
 import { asError, SottoError } from './errors.js';
 import { signalOf } from './groups/signal.js';
 import type { Opened } from './letter.js';
+import { LookAhead } from './lookahead.js';
 import type { Role } from './role.js';
 import type { Session } from './session.js';
 import type { Storage } from './storage.js';
@@ -47,6 +48,8 @@ export interface InboxOptions {
   prefix: string; // of names in the storage
   acks: Acks;
   role: Role;
+  /** Reports whether a group key may be behind the unread letters. */
+  expectsKeys(): boolean;
   /** Returns undefined for a letter that is to stay with the relay. */
   open(f: Frame, secondary: boolean): Promise<Opened | undefined>;
   /** Hands a letter over. Unless it settles the letter, that is taken, or skipped if it throws. */
@@ -61,6 +64,7 @@ export class Inbox {
   private waiting = 0; // letters, with those that have no key
   private waitingBytes = 0;
   private readonly lanes = new Map<string, (() => Promise<void>)[]>();
+  private readonly ahead = new LookAhead<Arrival>(() => this.options.expectsKeys(), (a) => this.options.acks.skip(a.frame, a.session));
   private closed = false;
 
   constructor(private readonly options: InboxOptions) {}
@@ -84,10 +88,10 @@ export class Inbox {
       // The relay holds it twice, and one hold is left to each.
       if (before.session === session) return acks.add(unsigned(frame), session);
       before.session = session; // acknowledged there, when it is taken
-      return;
+      return this.ahead.again(before);
     }
     // The relay keeps it, or has no window and drops it.
-    if (this.waiting >= unreadMost || this.waitingBytes >= unreadMostBytes) return;
+    if (this.isFull) return;
     let opened: Opened | undefined;
     try {
       opened = await this.options.open(frame, session.secondary);
@@ -105,6 +109,7 @@ export class Inbox {
     this.waitingBytes += length;
     const { role } = this.options;
     const lane = laneOf(frame, opened);
+    if (lane === 'application' && isKept(frame)) this.ahead.add(a, length);
     const contested = role.contested && !session.secondary && a.key !== '' && isKept(frame);
     const handle = async () => {
       if (!contested) await this.hand(a, opened);
@@ -112,10 +117,16 @@ export class Inbox {
         // A frozen tab is in the middle of it. Later letters go ahead.
         return void role.untilFree(key).then(() => this.queue(lane, handle));
       }
+      this.ahead.remove(a);
       this.waiting--;
       this.waitingBytes -= length;
     };
     this.queue(lane, handle);
+  }
+
+  private get isFull(): boolean {
+    const { count, bytes } = this.ahead.skipped;
+    return this.waiting - count >= unreadMost || this.waitingBytes - bytes >= unreadMostBytes;
   }
 
   /** Returns the frame to acknowledge if a letter has been taken or discarded before. */
@@ -203,6 +214,7 @@ export class Inbox {
   /** Hands nothing more over. What was not taken stays with the relay. */
   close(): void {
     this.closed = true;
+    this.ahead.close();
   }
 }
 

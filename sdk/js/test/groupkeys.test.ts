@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { after, before, mock, test } from 'node:test';
 import { HeldPublications } from '../src/groups/held.js';
-import { type Publication, type SottoError } from '../src/index.js';
+import { Identity, type Publication, type SottoError } from '../src/index.js';
 import { groupOf, withoutLetters } from './groupsetup.js';
 import { collect, mockTime, pass } from './helpers.js';
 import { closeClients, newClient, type Relay, scratch, startRelay, until } from './relay.js';
@@ -87,6 +87,27 @@ test('publications that wait for a key are bounded, and are a gap if they do not
   await pass(30);
   assert.equal(gaps, 3);
   assert.deepEqual([held.take(1), held.take(2), held.take(3)], [[], [255, 256], [-1]]);
+});
+
+test('a key arrives behind more unread letters than the window holds, and no letter is lost', async () => {
+  const identity = await Identity.generate();
+  const { owner, group, members: [bob] } = await groupOf(relay, { identity });
+  const texts = Array.from({ length: 550 }, (_, i) => String(i));
+  for (let i = 0; i < texts.length; i += 110) {
+    const sender = await newClient(relay); // one alone would wait for the reader
+    await Promise.all(texts.slice(i, i + 110).map((text) => sender.send(bob!.key, text, { protection: 'signed', until: 'stored' })));
+  }
+  await owner.expel(group, relay.key);
+  await until(() => bob!.groups[0]!.epoch === group.epoch);
+  const letters = collect(bob!, 'message');
+  await until(() => letters.length === texts.length);
+  assert.deepEqual(letters.map((l) => l.text), texts);
+
+  await owner.send(bob!.key, 'acknowledged', { until: 'read' });
+  await bob!.close();
+  const again = collect(await newClient(relay, { identity }), 'message');
+  await owner.send(bob!.key, 'last', { until: 'read' });
+  assert.deepEqual(again.map((l) => l.text), ['last']);
 });
 
 test('a member that has missed a key is heard under blinded names, and gets the key again', async () => {

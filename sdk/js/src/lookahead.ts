@@ -1,0 +1,69 @@
+// Lets group keys pass letters that the application has not read (spec groups.md, "Publications").
+
+/** Half of the relay's window. */
+const busyCount = 128;
+const busyBytes = 4 << 20;
+
+const maxCount = 16_384;
+const maxBytes = 64 << 20;
+const patience = 1000;
+
+interface Waiting {
+  size: number;
+  since: number;
+}
+
+/** Takes unread letters out of the relay's window once they have waited, within a limit on memory. */
+export class LookAhead<T> {
+  /** The letters that have left the window, and are still unread. */
+  readonly skipped = { count: 0, bytes: 0 };
+  private readonly outside = new Map<T, number>(); // with their sizes
+  private readonly window = new Map<T, Waiting>(); // the oldest first
+  private bytes = 0; // in the window
+  private timer: ReturnType<typeof setTimeout> | undefined;
+
+  constructor(private readonly isWanted: () => boolean, private readonly skip: (letter: T) => void) {}
+
+  add(letter: T, size: number): void {
+    this.window.set(letter, { size, since: performance.now() });
+    this.bytes += size;
+    this.schedule();
+  }
+
+  /** Notes that the relay has delivered a letter again, after a login. */
+  again(letter: T): void {
+    if (this.outside.has(letter)) this.skip(letter);
+  }
+
+  remove(letter: T): void {
+    this.bytes -= this.window.get(letter)?.size ?? 0;
+    this.window.delete(letter);
+    this.skipped.bytes -= this.outside.get(letter) ?? 0;
+    if (this.outside.delete(letter)) this.skipped.count--;
+  }
+
+  close(): void {
+    clearTimeout(this.timer);
+    this.window.clear();
+    this.bytes = 0;
+  }
+
+  private schedule(): void {
+    if (this.timer !== undefined || (this.window.size < busyCount && this.bytes < busyBytes) || !this.isWanted()) return;
+    this.timer = setTimeout(() => this.makeRoom(), patience / 4);
+  }
+
+  private makeRoom(): void {
+    this.timer = undefined;
+    const { skipped } = this;
+    for (const [letter, { size, since }] of this.window) {
+      if (performance.now() - since < patience || skipped.count >= maxCount || skipped.bytes + size > maxBytes) break;
+      this.remove(letter);
+      this.outside.set(letter, size);
+      skipped.count++;
+      skipped.bytes += size;
+      this.skip(letter);
+    }
+    this.schedule();
+  }
+}
