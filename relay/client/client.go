@@ -132,7 +132,11 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 		online: c.requests.Online, capabilities: c.Capabilities, attempted: c.link.attempted,
 	}
 	c.publisher = &publisher{identity: cfg.Identity, out: c.out, groups: groups}
-	c.groups = &groupManager{cfg: cfg, life: c.life, table: groups, sender: c.sender, publisher: c.publisher}
+	c.groups = &groupManager{
+		cfg: cfg, life: c.life, table: groups, sender: c.sender, publisher: c.publisher, links: c.links, keys: keys,
+		count: c.count, jobs: make(chan func(), maxGroupJobs),
+	}
+	parts.Rosters = c.groups
 	c.files = transfer.New(c.life, fileLink{c.sender, &c.link.promotion}, cfg.Files.toTransfer(), cfg.Logger)
 	c.consumer = &consumer{in: in, sender: c.sender}
 	c.receiver = &receiver{
@@ -157,6 +161,7 @@ func (c *Client) run() {
 	background.Go(c.files.Run)
 	background.Go(c.receiver.notices.run)
 	background.Go(c.groups.clearOld)
+	background.Go(c.groups.run)
 	defer func() {
 		c.life.cancel()              // already done, unless run panics
 		c.receiver.in.close(c.Err()) // after everything that was read is in it

@@ -65,10 +65,10 @@ type Config struct {
 	// message is sent, possibly concurrently.
 	Contacts func(crypto.PublicKey) (crypto.X25519Key, bool)
 
-	// Groups reports whether to join a group when a key for it arrives. The key's sender is
-	// the group's owner. It is called on the goroutine that reads from the connection, and
-	// only for groups that are not known yet. If nil, keys are accepted only for groups that
-	// are already in the Store.
+	// Groups reports whether to join a group to which its owner or an admin has added the Client.
+	// It is called for one group at a time, and must not block, because it may run on the goroutine
+	// that reads from the connection. It is not called for a group of which the Client is a member,
+	// or whose log is being opened. If nil, the Client joins no other group.
 	Groups func(owner crypto.PublicKey, id crypto.GroupID) bool
 
 	// Token is a fixed access token for the relay of Dial. No other relay gets it. If the relay

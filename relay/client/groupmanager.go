@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire/roster"
+	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
+	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
@@ -17,113 +19,199 @@ import (
 // arrive does not delay the others.
 const maxSharing = 64
 
-// A groupManager distributes and accepts group keys, and clears the values that were retained
-// under the names of past epochs. It is safe for concurrent use.
+// A groupManager changes groups and tells their members (this file), keeps rosters at the relay
+// (grouphost.go), and handles what other members send (groupmail.go). It is safe for concurrent use.
 type groupManager struct {
 	cfg       *Config
 	life      context.Context
 	table     *groupTable
 	sender    *sender
 	publisher *publisher
+	links     *exchange.Table
+	keys      *e2ee.Keyring
+	count     *counters
+
+	jobs     chan func() // for run
+	sessions sync.Map    // from a groupName to its *groupSession
 }
 
-func (m *groupManager) owns(n groupName) bool { return n.owner == m.cfg.Identity.Public() }
+func (m *groupManager) self() crypto.PublicKey { return m.cfg.Identity.Public() }
 
-// edit updates a group that the Client owns.
-func (m *groupManager) edit(ctx context.Context, n groupName, f func(*groupState) (*groupState, error)) error {
-	if !m.owns(n) {
+func (m *groupManager) owns(n groupName) bool { return n.owner == m.self() }
+
+// mayChange returns nil if the Client is the owner or an admin of a group in state s.
+func (m *groupManager) mayChange(n groupName, s *groupState) error {
+	switch {
+	case s == nil && m.owns(n):
+		return ErrNoGroupKey
+	case !s.isAdmin(n, m.self()):
 		return ErrNotOwner
 	}
-	return m.table.update(ctx, n, func(s *groupState) (*groupState, error) {
-		if s == nil {
-			return nil, ErrNoGroupKey
+	return nil
+}
+
+// authorize is mayChange, after it has looked for a hosted roster that the Client may have missed.
+func (m *groupManager) authorize(ctx context.Context, n groupName) error {
+	s, link := m.table.state(n), m.links.Current()
+	if link != nil && link.Supported && (m.mayChange(n, s) != nil || !s.isHosted() && !m.session(n).hasCompared(link, nil)) {
+		_ = m.refresh(ctx, link, n) // most groups are not hosted
+	}
+	return m.mayChange(n, m.table.state(n))
+}
+
+// apply makes a change and tells the members. undelivered reports those that have not been told.
+func (m *groupManager) apply(ctx context.Context, n groupName, c *groupChange) (undelivered, err error) {
+	before, unsealed, err := m.commit(ctx, n, c)
+	switch {
+	case err == errChangeUnneeded:
+		return nil, nil
+	case err != nil:
+		return nil, err
+	}
+	return errors.Join(unsealed, m.tell(ctx, n, before, c.recipients(n, before))), nil
+}
+
+// commit makes a change, first at the relay if the roster is or becomes hosted. It returns the state
+// before. unsealed reports members that got no frame in the key block.
+func (m *groupManager) commit(ctx context.Context, n groupName, c *groupChange) (before *groupState, unsealed, err error) {
+	unlock, err := m.session(n).lock(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer unlock()
+	if before = m.table.state(n); before.isHosted() || c.host {
+		err = m.links.Retry(ctx, func(link *exchange.Link) (err error) {
+			before, unsealed, err = m.commitAt(ctx, link, n, c)
+			return err
+		})
+		return before, unsealed, err
+	}
+	d, err := m.draft(n, before, c)
+	if err != nil {
+		return nil, nil, err
+	}
+	var r *roster.Roster
+	if len(d.members) <= roster.MaxMembers {
+		if r, err = roster.Sign(m.cfg.Identity, d.roster); err != nil {
+			return nil, nil, err
 		}
-		return f(s)
+	}
+	return before, nil, m.keep(ctx, n, d, r)
+}
+
+// keep stores a change. r is its signed roster, or nil if the group is too large for one.
+func (m *groupManager) keep(ctx context.Context, n groupName, d *groupDraft, r *roster.Roster) error {
+	return m.table.update(ctx, n, func(s *groupState) (*groupState, error) {
+		if s.hasEnded() {
+			return nil, ErrRemoved
+		}
+		return s.withMembers(d.members).withRoster(r).with(d.key), nil
 	})
 }
 
-// share sends the current key to those of members that are in the group.
-func (m *groupManager) share(ctx context.Context, n groupName, members []crypto.PublicKey) error {
-	s, _ := m.table.get(n)
-	if s == nil || !m.owns(n) {
-		return ErrNotOwner
+// tell sends members what they need since the state before, and the key to those in again as well.
+func (m *groupManager) tell(ctx context.Context, n groupName, before *groupState, again []crypto.PublicKey) error {
+	s := m.table.state(n)
+	if m.mayChange(n, s) != nil {
+		return nil
 	}
-	var sending sync.WaitGroup
+	all := s.epoch() != before.epoch() || (s.Roster == nil) != (before.Roster == nil)
+	changed := s.Roster != before.Roster
+	listed, wasListed, wanted := setOf(s.Members), setOf(before.Members), setOf(again)
+	recipients := slices.Concat(s.Members, []crypto.PublicKey{n.owner}, without(before.Members, s.Members))
+	return forEachMember(without(recipients, []crypto.PublicKey{m.self()}), func(to crypto.PublicKey) (err error) {
+		needsKey := all || !wasListed[to] || wanted[to]
+		switch {
+		case !listed[to] && to != n.owner:
+			return m.signal(ctx, to, n, roster.Removed, s.epoch())
+		case !m.owns(n) || s.err() != nil:
+		case s.Roster != nil && slices.Contains(s.Asked, to) && (changed || needsKey):
+			return m.sendKey(ctx, to, roster.Content(s.latest(), s.Roster), "")
+		case needsKey && s.Roster != nil:
+			err = m.sendKey(ctx, to, s.latest().Content(), roster.Marker)
+		case needsKey:
+			err = m.sendKey(ctx, to, s.latest().Content(), "")
+		}
+		if s.isHosted() && (wanted[to] || changed && s.Roster.Signer == m.self()) {
+			err = errors.Join(err, m.signal(ctx, to, n, roster.Changed, s.epoch()))
+		}
+		return err
+	})
+}
+
+// forEachMember calls f concurrently, and joins the errors.
+func forEachMember(members []crypto.PublicKey, f func(crypto.PublicKey) error) error {
+	var running sync.WaitGroup
 	slots := make(chan struct{}, maxSharing)
 	failed := make([]error, len(members))
-	for i, to := range members {
-		if to == n.owner || !slices.Contains(s.Members, to) {
-			continue
-		}
+	for i, member := range members {
 		slots <- struct{}{}
-		sending.Go(func() {
-			_, failed[i] = m.sender.send(ctx, to, Content{Content: s.latest().Content()}, sendOptions{noWait: true})
+		running.Go(func() {
+			failed[i] = f(member)
 			<-slots
 		})
 	}
-	sending.Wait()
+	running.Wait()
 	return errors.Join(failed...)
 }
 
-// isGroupKey reports whether a letter carries a group's key, and is not for the application.
-func isGroupKey(l *Letter) bool { return l.Type == crypto.GroupKeys }
-
-// acceptKey stores a key from a group's owner.
-func (m *groupManager) acceptKey(l *Letter) error {
-	key, err := crypto.ParseGroupKey(l.Data)
-	if err != nil || l.Protection != ProtectionSealed {
-		return errGroupKey
-	}
-	ctx, cancel := context.WithTimeout(m.life, store.Timeout)
-	defer cancel()
-	name := groupName{l.From, key.ID()}
-	return m.table.update(ctx, name, func(s *groupState) (*groupState, error) {
-		switch {
-		case l.From == m.cfg.Identity.Public():
-			return nil, errGroupKey // we create the keys of our own groups
-		case s == nil && (m.cfg.Groups == nil || !m.cfg.Groups(l.From, key.ID())):
-			return nil, errGroupUnasked
-		case s == nil:
-			s = new(groupState)
-		}
-		if len(s.Keys) > 0 {
-			switch latest := s.latest(); {
-			case key.Equal(latest):
-				return nil, nil
-			case key.Epoch() <= latest.Epoch():
-				return nil, errGroupKey
-			}
-		}
-		return s.with(key, time.Now()), nil
-	})
+func (m *groupManager) sendKey(ctx context.Context, to crypto.PublicKey, key crypto.Content, idPrefix string) error {
+	_, err := m.sender.send(ctx, to, Content{Content: key}, sendOptions{noWait: true, idPrefix: idPrefix})
+	return err
 }
 
-// rekey begins a new epoch without some members. refused reports values of the old epoch that the
-// relay would not clear.
-func (m *groupManager) rekey(ctx context.Context, n groupName, without []crypto.PublicKey) (refused, err error) {
-	if !m.owns(n) {
-		return nil, ErrNotOwner
+func (m *groupManager) signal(ctx context.Context, to crypto.PublicKey, n groupName, kind roster.SignalKind, epoch uint32) error {
+	_, err := m.sender.sendSignal(ctx, to, roster.Signal{Kind: kind, Group: n.address(), Epoch: epoch})
+	return err
+}
+
+// remove begins a new epoch without some members, after it has cleared the values that the Client
+// retained in the old one.
+func (m *groupManager) remove(ctx context.Context, n groupName, members []crypto.PublicKey) error {
+	if err := m.authorize(ctx, n); err != nil {
+		return err
 	}
 	unlock, err := m.table.lockNames(ctx)
 	if err != nil {
-		return nil, err
+		return err
 	}
+	unlock = sync.OnceFunc(unlock)
 	defer unlock()
 	cleared, refused, err := m.clearRetained(ctx, m.table.retained(n))
-	if err != nil {
-		return nil, err
+	if err == nil {
+		err = m.forgetRetained(ctx, n, cleared)
 	}
-	return refused, m.edit(ctx, n, func(s *groupState) (*groupState, error) {
-		key, err := s.latest().Next(time.Now())
-		if err != nil {
-			return nil, err
+	if err != nil {
+		return err
+	}
+	before, unsealed, err := m.commit(ctx, n, &groupChange{remove: members, rekey: true})
+	if err != nil {
+		return err
+	}
+	unlock()
+	return errors.Join(refused, unsealed, m.tell(ctx, n, before, nil))
+}
+
+// leave tells the owner and the admins, and forgets the keys.
+func (m *groupManager) leave(ctx context.Context, n groupName) error {
+	s := m.table.state(n)
+	switch {
+	case m.owns(n):
+		return errOwnerLeaves
+	case s == nil:
+		return ErrNoGroupKey
+	case s.hasEnded():
+		return nil
+	}
+	var last *outbox.Message
+	for _, to := range append(without(s.admins(), []crypto.PublicKey{m.self()}), n.owner) {
+		var err error
+		if last, err = m.sender.sendSignal(ctx, to, roster.Signal{Kind: roster.Leave, Group: n.address(), Epoch: s.epoch()}); err != nil {
+			return err
 		}
-		next := s.with(key, time.Now()).forget(cleared)
-		next.Members = slices.DeleteFunc(slices.Clone(s.Members), func(member crypto.PublicKey) bool {
-			return slices.Contains(without, member)
-		})
-		return next, nil
-	})
+	}
+	defer m.sender.flush(last)
+	return m.table.update(ctx, n, func(s *groupState) (*groupState, error) { return s.ended(), nil })
 }
 
 // clearRetained clears the values retained under names. It returns the names that were cleared,
@@ -153,7 +241,7 @@ func (m *groupManager) clearRetained(ctx context.Context, names []retainedName) 
 }
 
 // clearOld clears the retained values of past epochs until the Client ends: those that it retained
-// as a member, and those that rekey left. Refusals are retried when a group changes.
+// as a member, and those that remove left. Refusals are retried when a group changes.
 func (m *groupManager) clearOld() {
 	for {
 		groups, changed := m.table.names()
@@ -181,12 +269,18 @@ func (m *groupManager) clearOldOf(n groupName) error {
 	names := m.table.old(n) // every publication under an old key is queued or sent by now
 	unlock()
 	cleared, _, _ := m.clearRetained(m.life, names)
+	ctx, cancel := context.WithTimeout(m.life, store.Timeout)
+	defer cancel()
+	return m.forgetRetained(ctx, n, cleared)
+}
+
+func (m *groupManager) forgetRetained(ctx context.Context, n groupName, cleared []retainedName) error {
 	if len(cleared) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(m.life, store.Timeout)
-	defer cancel()
 	return m.table.update(ctx, n, func(s *groupState) (*groupState, error) {
-		return s.forget(cleared), nil
+		next := *s
+		next.Retained = without(s.Retained, cleared)
+		return &next, nil
 	})
 }

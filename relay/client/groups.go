@@ -1,12 +1,14 @@
 package client
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire/roster"
 )
 
 // Errors of group operations.
@@ -14,12 +16,24 @@ var (
 	// ErrNoGroupKey means that the Client has no key for the group, or for the epoch.
 	ErrNoGroupKey = errors.New("client: no key for this group; the owner must send it (Group.Add or Group.Share) and Config.Groups accept it; keys survive a restart only with Config.Store")
 
-	// ErrNotOwner means that the operation is reserved for the group's owner.
-	ErrNotOwner = errors.New("client: only the owner of a group can change it")
+	// ErrRemoved means that the Client was removed from the group, or has left it. It wraps ErrNoGroupKey.
+	ErrRemoved error = noKeyError("client: no longer a member of this group; the owner or an admin can add the Client again")
+
+	// ErrNotOwner means that the operation is reserved for the group's owner, or for the owner and
+	// the admins.
+	ErrNotOwner = errors.New("client: only the owner of a group can change it; admins may add and remove other members")
+
+	errOwnerLeaves = errors.New("client: the owner cannot leave a group; remove its members instead")
 
 	errGroupUnasked = errors.New("client: received a key for a group that Config.Groups does not accept")
 	errGroupKey     = errors.New("client: received an invalid or outdated group key")
 )
+
+// A noKeyError is a more specific ErrNoGroupKey.
+type noKeyError string
+
+func (e noKeyError) Error() string { return string(e) }
+func (e noKeyError) Unwrap() error { return ErrNoGroupKey }
 
 // Names selects how much of a topic's name is hidden from relays
 // (spec native.md, "Blinded topics"). Room names are never hidden.
@@ -67,16 +81,33 @@ func (c *Client) NewGroup(ctx context.Context) (*Group, error) {
 		return nil, err
 	}
 	g := c.Group(c.cfg.Identity.Public(), key.ID())
+	r, err := roster.Sign(c.cfg.Identity, roster.Roster{Admins: roster.SignAdmins(c.cfg.Identity, key.ID(), 1, nil), Serial: 1, Epoch: key.Epoch()})
+	if err != nil {
+		return nil, err
+	}
 	return g, c.groups.table.update(ctx, g.name, func(*groupState) (*groupState, error) {
-		return new(groupState).with(key, time.Now()), nil
+		return new(groupState).withRoster(r).with(key), nil
 	})
 }
 
 // Group returns a handle for the group with the given owner and ID. Its key need not have
-// arrived yet (see [Group.Epoch]). Keys are accepted only from the owner, subject to
-// Config.Groups.
+// arrived yet (see [Group.Epoch]). Config.Groups decides which groups the Client joins.
 func (c *Client) Group(owner crypto.PublicKey, id crypto.GroupID) *Group {
 	return &Group{c.sharedParts, c.groups, groupName{owner, id}}
+}
+
+// Groups returns the groups that the Client owns or has joined, ordered by owner and ID.
+func (c *Client) Groups() (groups []*Group) {
+	names, _ := c.groups.table.names()
+	slices.SortFunc(names, func(a, b groupName) int {
+		return cmp.Or(bytes.Compare(a.owner[:], b.owner[:]), bytes.Compare(a.id[:], b.id[:]))
+	})
+	for _, n := range names {
+		if !c.groups.table.state(n).hasEnded() {
+			groups = append(groups, c.Group(n.owner, n.id))
+		}
+	}
+	return groups
 }
 
 // ID returns the group's ID, which is unique among the groups of its owner.
@@ -85,20 +116,21 @@ func (g *Group) ID() crypto.GroupID { return g.name.id }
 // Owner returns the public key of the group's owner.
 func (g *Group) Owner() crypto.PublicKey { return g.name.owner }
 
-// Epoch returns the number of the current epoch, or zero if no key has arrived. Numbers
+// Epoch returns the number of the current epoch, or zero if the Client has no key. Numbers
 // increase, but are not consecutive. The channel is closed at the next change to any of the
 // Client's groups. After a new epoch, publish values retained under blinded names again;
 // subscriptions continue by themselves.
 func (g *Group) Epoch() (uint32, <-chan struct{}) {
 	s, changed := g.manager.table.get(g.name)
-	if s == nil {
-		return 0, changed
-	}
-	return s.latest().Epoch(), changed
+	return s.keyEpoch(), changed
 }
 
-// Members returns the members other than the owner. It is empty unless the Client is the
-// owner.
+// Err returns nil if the Client is a member and has the current key. Otherwise it returns [ErrRemoved]
+// or [ErrNoGroupKey]. The channel of [Group.Epoch] is closed when the result changes.
+func (g *Group) Err() error { return g.manager.table.state(g.name).err() }
+
+// Members returns the members other than the owner. Until the roster has arrived, and in a group that
+// has none, only the owner knows them.
 func (g *Group) Members() []crypto.PublicKey {
 	s, _ := g.manager.table.get(g.name)
 	if s == nil {
@@ -107,49 +139,61 @@ func (g *Group) Members() []crypto.PublicKey {
 	return slices.Clone(s.Members)
 }
 
+// Admins returns the members that may add and remove others, in ascending order. The owner is not listed.
+func (g *Group) Admins() []crypto.PublicKey {
+	return slices.Clone(g.manager.table.state(g.name).admins())
+}
+
+// SetAdmins replaces the list of admins, who must be members. Only the owner may call it. A group with
+// admins is hosted (see [Group]). It returns errors as Add does.
+func (g *Group) SetAdmins(ctx context.Context, admins ...crypto.PublicKey) error {
+	if !g.manager.owns(g.name) {
+		return ErrNotOwner
+	}
+	return g.change(ctx, &groupChange{admins: &admins, host: len(admins) > 0})
+}
+
 // Add adds members and sends them the current key, which does not open publications of earlier
-// epochs. It returns ErrNotOwner, an error for an invalid key, an error of Config.Store, or
-// errors of [Client.Send] with NoWait. In the last case the members have been added, and
-// [Group.Share] retries the sending.
+// epochs. It returns ErrNotOwner, ErrNoGroupKey, an error for an invalid key, an error of Config.Store,
+// a [*RefusedError] for a hosted roster, or errors of [Client.Send] with NoWait. In the last case the
+// members have been added, and [Group.Share] retries the sending.
 func (g *Group) Add(ctx context.Context, members ...crypto.PublicKey) error {
 	for _, m := range members {
 		if err := m.Check(); err != nil {
 			return err
 		}
 	}
-	err := g.manager.edit(ctx, g.name, func(s *groupState) (*groupState, error) {
-		next := &groupState{Keys: s.Keys, Members: slices.Clone(s.Members), Retained: s.Retained}
-		for _, m := range members {
-			if m != g.name.owner && !slices.Contains(next.Members, m) {
-				next.Members = append(next.Members, m)
-			}
-		}
-		return next, nil
-	})
-	if err != nil {
+	return g.change(ctx, &groupChange{add: members})
+}
+
+func (g *Group) change(ctx context.Context, c *groupChange) error {
+	if err := g.manager.authorize(ctx, g.name); err != nil {
 		return err
 	}
-	return g.manager.share(ctx, g.name, members)
+	undelivered, err := g.manager.apply(ctx, g.name, c)
+	return cmp.Or(err, undelivered)
 }
 
 // Remove removes members, starts a new epoch, and sends its key to the remaining members. It
 // first clears any values that this Client retained under blinded names (see [Group]). That
 // needs a connection and the relay's receipts, and meanwhile blocks calls of Publish with
-// Retain and Writing.
+// Retain and Writing. Only the owner can remove an admin.
 //
 // It returns errors as Add does. If ctx is done or the Client ends during the clearing,
 // members and epoch are unchanged, and Remove can be called again. If the relay refuses to
 // clear a value, the epoch starts anyway and the error wraps a [*RefusedError].
 func (g *Group) Remove(ctx context.Context, members ...crypto.PublicKey) error {
-	refused, err := g.manager.rekey(ctx, g.name, members)
-	if err != nil {
-		return err
-	}
-	return errors.Join(refused, g.Share(ctx))
+	return g.manager.remove(ctx, g.name, members)
 }
 
-// Share sends the current key to all members, including those that already have it.
-func (g *Group) Share(ctx context.Context) error { return g.manager.share(ctx, g.name, g.Members()) }
+// Share sends the current key to all members, including those that already have it. It returns errors
+// as Add does.
+func (g *Group) Share(ctx context.Context) error { return g.change(ctx, &groupChange{share: true}) }
+
+// Leave forgets the group's keys, and asks the owner and the admins to remove the Client. The first of
+// them to be online does so, but only the owner removes an admin. An owner whose client keeps no rosters
+// ignores the request. The owner cannot leave.
+func (g *Group) Leave(ctx context.Context) error { return g.manager.leave(ctx, g.name) }
 
 // Reading makes a subscription or room decrypt publications sealed for the group, and drop all
 // others. In a room, it also seals what Room.Send sends. Empty publications to topics are
@@ -165,4 +209,4 @@ func (g *Group) Writing(n Names) SendOption {
 	return func(o *sendOptions) { o.sealer = g.sealer(n) }
 }
 
-func (g *Group) sealer(n Names) *groupSealer { return &groupSealer{g.manager.table, g.name, n} }
+func (g *Group) sealer(n Names) *groupSealer { return &groupSealer{g.manager, g.name, n} }

@@ -29,7 +29,7 @@ func TestGroup(t *testing.T) {
 		alice, bob, carol, eve := testenv.NumberedIdentity(1), testenv.NumberedIdentity(2), testenv.NumberedIdentity(3), testenv.NumberedIdentity(4)
 		store := inbox.NewMemoryState(nil)
 		a := r.client(alice, func(c *Config) { c.Store = store })
-		b, c := r.client(bob, takeFrom(alice)), r.client(carol, takeFrom(alice))
+		b, c := r.client(bob, takeFrom(alice)), r.client(carol, allOf(takeFrom(alice), ignoreSignals))
 		var dropped []error
 		e := r.client(eve, func(c *Config) {
 			c.Trace = &Trace{Dropped: func(_ crypto.PublicKey, err error) { dropped = append(dropped, err) }}

@@ -11,15 +11,15 @@ import (
 
 // A groupSealer implements sealer for a group.
 type groupSealer struct {
-	table *groupTable
-	group groupName
-	names Names
+	manager *groupManager
+	group   groupName
+	names   Names
 }
 
 func (s *groupSealer) key() (*crypto.GroupKey, error) {
-	state, _ := s.table.get(s.group)
-	if state == nil {
-		return nil, ErrNoGroupKey
+	state := s.manager.table.state(s.group)
+	if err := state.err(); err != nil {
+		return nil, err
 	}
 	return state.latest(), nil
 }
@@ -57,7 +57,7 @@ func (s *groupSealer) Open(p *subscription.Publication) error {
 	if err != nil {
 		return err
 	}
-	state, _ := s.table.get(s.group)
+	state := s.manager.table.state(s.group)
 	if state == nil || id != s.group.id {
 		return ErrNoGroupKey
 	}
@@ -85,7 +85,7 @@ func (s *groupSealer) recordRetained(ctx context.Context, name string, data []by
 		return err
 	}
 	r := retainedName{Epoch: epoch, Name: name}
-	return s.table.update(ctx, s.group, func(state *groupState) (*groupState, error) {
+	return s.manager.table.update(ctx, s.group, func(state *groupState) (*groupState, error) {
 		if slices.Contains(state.Retained, r) {
 			return nil, nil
 		}

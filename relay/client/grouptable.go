@@ -4,17 +4,11 @@ import (
 	"context"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
-)
-
-// A group's old keys open publications that were made, and possibly retained, before its latest key.
-const (
-	groupKeys    = 8                 // per group, including the latest
-	groupKeyTime = e2ee.KeyRetention // after a key was replaced
 )
 
 // maxRetainedNames is how many of its latest retained names a group remembers.
@@ -30,55 +24,28 @@ type groupName struct {
 	id    crypto.GroupID
 }
 
-// A groupState is what is known of a group. It is never modified once it is in a groupTable.
-type groupState store.Group
+func (n groupName) address() logs.Group { return roster.Address(n.owner, n.id) }
 
-func (s *groupState) latest() *crypto.GroupKey { return s.Keys[len(s.Keys)-1].GroupKey }
-
-// with returns a state with a newer key, and without those that are too old or exceed groupKeys.
-func (s *groupState) with(k *crypto.GroupKey, now time.Time) *groupState {
-	next := &groupState{Members: s.Members, Retained: s.Retained}
-	for _, old := range append(slices.Clone(s.Keys), store.GroupKey{GroupKey: k}) {
-		if old.Replaced.IsZero() {
-			old.Replaced = now
-		}
-		if now.Sub(old.Replaced) < groupKeyTime {
-			next.Keys = append(next.Keys, old)
-		}
-	}
-	next.Keys = next.Keys[max(0, len(next.Keys)-groupKeys):]
-	next.Keys[len(next.Keys)-1].Replaced = time.Time{}
-	return next
-}
-
-// forget returns a state without some names.
-func (s *groupState) forget(cleared []retainedName) *groupState {
-	next := *s
-	next.Retained = slices.DeleteFunc(slices.Clone(s.Retained), func(r retainedName) bool {
-		return slices.Contains(cleared, r)
-	})
-	return &next
-}
-
-// A groupTable holds the groups for which the Client has keys. It is safe for concurrent use.
+// A groupTable holds the groups of which the Client is or was a member. It is safe for concurrent use.
 type groupTable struct {
 	stored   *store.Groups
 	updating chan struct{} // the lock of update; never held while waiting for the relay
 	naming   chan struct{} // see lockNames
-	rekeyed  func()        // called when a group has a new key, which changes its blinded names
+	rekeyed  func()        // called when a group's keys or roster have changed
 
 	mu      sync.Mutex
 	all     map[groupName]*groupState
-	changed chan struct{} // closed and replaced at each change
+	named   map[logs.Group]groupName // by address
+	changed chan struct{}            // closed and replaced at each change
 }
 
 func openGroups(ctx context.Context, stored *store.Groups, rekeyed func()) (*groupTable, error) {
 	g := &groupTable{
 		stored: stored, updating: make(chan struct{}, 1), naming: make(chan struct{}, 1), rekeyed: rekeyed,
-		all: make(map[groupName]*groupState), changed: make(chan struct{}),
+		all: make(map[groupName]*groupState), named: make(map[logs.Group]groupName), changed: make(chan struct{}),
 	}
 	err := stored.Load(ctx, func(owner crypto.PublicKey, id crypto.GroupID, s *store.Group) {
-		g.all[groupName{owner, id}] = (*groupState)(s)
+		g.set(groupName{owner, id}, (*groupState)(s))
 	})
 	return g, err
 }
@@ -88,6 +55,20 @@ func (g *groupTable) get(n groupName) (*groupState, <-chan struct{}) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.all[n], g.changed
+}
+
+// find returns the name of the group with an address.
+func (g *groupTable) find(address logs.Group) (n groupName, ok bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	n, ok = g.named[address]
+	return n, ok
+}
+
+// state returns a group, or nil.
+func (g *groupTable) state(n groupName) *groupState {
+	s, _ := g.get(n)
+	return s
 }
 
 // update calls f with a group's state, or nil if there is none. Unless f returns nil or an error,
@@ -108,7 +89,7 @@ func (g *groupTable) update(ctx context.Context, n groupName, f func(*groupState
 		return err
 	}
 	g.set(n, after)
-	if before == nil || before.latest() != after.latest() {
+	if before == nil || before.latest() != after.latest() || before.Roster != after.Roster {
 		g.rekeyed()
 	}
 	return nil
@@ -117,21 +98,16 @@ func (g *groupTable) update(ctx context.Context, n groupName, f func(*groupState
 func (g *groupTable) set(n groupName, s *groupState) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.all[n] = s
+	g.all[n], g.named[n.address()] = s, n
 	close(g.changed)
 	g.changed = make(chan struct{})
 }
 
-// lockNames takes the lock that serializes retained publications with changes of epoch. rekey
+// lockNames takes the lock that serializes retained publications with changes of epoch. remove
 // holds it from clearing the old names until the new key is in place, so that nothing is retained
 // under an old name afterwards.
 func (g *groupTable) lockNames(ctx context.Context) (unlock func(), err error) {
-	select {
-	case g.naming <- struct{}{}:
-		return func() { <-g.naming }, nil
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
+	return acquire(ctx, g.naming)
 }
 
 // retained returns a group's retained names.
@@ -147,7 +123,7 @@ func (g *groupTable) retained(n groupName) []retainedName {
 func (g *groupTable) old(n groupName) []retainedName {
 	s, _ := g.get(n)
 	return slices.DeleteFunc(slices.Clone(s.Retained), func(r retainedName) bool {
-		return r.Epoch == s.latest().Epoch()
+		return r.Epoch == s.keyEpoch()
 	})
 }
 

@@ -53,8 +53,7 @@ func (r *receiver) receive(s *brepconn.Client, f *frame.Brep) {
 		r.notices.receive(a)
 		return
 	}
-	if isGroupKey(l) {
-		r.receiveGroupKey(a)
+	if r.groups.receive(a) {
 		return
 	}
 	if isFile(l) {
@@ -88,19 +87,6 @@ func ackUnread(s *brepconn.Client, f *frame.Brep) {
 	unsigned := *f
 	unsigned.Flags &^= frame.FlagReceipt
 	s.Ack(&unsigned)
-}
-
-// receiveGroupKey handles a group key. Duplicates do no harm.
-func (r *receiver) receiveGroupKey(a *arrival) {
-	if err := r.groups.acceptKey(a.letter); err != nil {
-		r.count.drop(a.letter.From, err)
-		if !errors.Is(err, errGroupKey) && !errors.Is(err, errGroupUnasked) {
-			a.skip() // not stored: the relay delivers it again after the next login
-			return
-		}
-		a.frame.Flags &^= frame.FlagReceipt
-	}
-	a.acknowledge()
 }
 
 // receiveFile passes a file part or control to the transfers, which detect duplicates themselves.

@@ -69,7 +69,7 @@ func newTrio(t *testing.T, r *rig) *trio {
 	t.Helper()
 	x := &trio{alice: testenv.NumberedIdentity(1), bob: testenv.NumberedIdentity(2), carol: testenv.NumberedIdentity(3), store: inbox.NewMemoryState(nil)}
 	x.start(r)
-	x.b, x.c = r.client(x.bob, takeFrom(x.alice)), r.client(x.carol, takeFrom(x.alice))
+	x.b, x.c = r.client(x.bob, takeFrom(x.alice)), r.client(x.carol, allOf(takeFrom(x.alice), ignoreSignals))
 	x.eve = r.client(testenv.NumberedIdentity(4), nil)
 	g, err := x.a.NewGroup(t.Context())
 	require.NoError(t, err)

@@ -14,6 +14,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/wire"
 	"github.com/sotto-relay/sotto/internal/wire/label"
+	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
@@ -186,6 +187,19 @@ func (s *sender) sendControl(ctx context.Context, to transfer.Peer, id [16]byte,
 		return nil, err
 	}
 	return m, nil
+}
+
+// sendSignal queues a signal about a group. It is sealed like a control, so it needs no card, but is
+// kept in the Store like a letter.
+func (s *sender) sendSignal(ctx context.Context, to crypto.PublicKey, signal roster.Signal) (*outbox.Message, error) {
+	idPrefix, content := signal.Encode()
+	f := frame.Brep{Flags: frame.FlagReceipt, ID: wire.MarkSealed(randomID()), Sender: s.cfg.Identity.Public()}
+	copy(f.ID[:], idPrefix)
+	if err := s.sealer.SealToIdentity(&f, to, content); err != nil {
+		return nil, err
+	}
+	m := &outbox.Message{To: to, Frame: f, Made: time.Now(), Until: outbox.Handed}
+	return m, s.out.Enqueue(ctx, m)
 }
 
 // sendNotice queues a notice. It returns nil if the same one is pending or the Client has ended.

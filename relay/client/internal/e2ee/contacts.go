@@ -117,6 +117,14 @@ func (cs *Contacts) Forget(ctx context.Context, who crypto.PublicKey) error {
 	return nil
 }
 
+// Expire makes the next message to a contact look up its card again.
+func (cs *Contacts) Expire(ctx context.Context, who crypto.PublicKey) {
+	if c, err := cs.acquire(ctx, who); err == nil {
+		c.checked = time.Time{}
+		cs.release(c)
+	}
+}
+
 // Refresh records a card that a contact has sent us, if it is acceptable, and returns the card to
 // seal to, or nil. Strangers' cards are ignored, so that they cannot fill the store.
 func (cs *Contacts) Refresh(ctx context.Context, who crypto.PublicKey, card *crypto.Card) *crypto.Card {

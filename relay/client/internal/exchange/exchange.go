@@ -127,6 +127,16 @@ func (t *Table) update(f func()) {
 	t.changed = make(chan struct{})
 }
 
+// Current returns the connection, or nil if there is none.
+func (t *Table) Current() *Link {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.link == nil || t.link.Context.Err() != nil {
+		return nil
+	}
+	return t.link
+}
+
 // Link waits for a connection. The error is that of Close, or ctx.Err().
 func (t *Table) Link(ctx context.Context) (*Link, error) {
 	for ctx.Err() == nil {

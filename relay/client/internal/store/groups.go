@@ -3,26 +3,40 @@ package store
 import (
 	"context"
 	"encoding/binary"
+	"slices"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire/roster"
 )
 
 // A record of a group has the key owner 32 ‖ group ID 16. Its value consists of:
 //
+//	version   00 02
+//	ended     epoch u32
+//	fields    each as length u32 ‖ bytes: the roster and its key block, the log keys, the keys that have asked
 //	keys      count u8 ‖ count × (time of replacement u64 ms, or zero ‖ the key as it is sent 52)
 //	members   count u32 ‖ count × public key 32
 //	retained  up to the end: epoch u32 ‖ length u16 ‖ name
+//
+// Version 1 begins with the keys, whose count is never zero there.
 const (
+	groupVersion = 2
+
 	groupNameSize = 32 + 16
 	groupKeySize  = 8 + 52
 )
 
 // A Group is what a client knows about a group.
 type Group struct {
-	Keys     []GroupKey         // at least one, oldest first
-	Members  []crypto.PublicKey // known only to the owner
+	Keys     []GroupKey         // oldest first; may be empty
+	Members  []crypto.PublicKey // without the owner; those of Roster, if there is one
 	Retained []RetainedName     // oldest first
+
+	Roster  *roster.Roster // may be nil
+	LogKeys roster.LogKeys
+	Asked   []crypto.PublicKey // members that get ROSTER letters from this client, the owner
+	Ended   uint32             // the last epoch of a membership that has ended, or zero
 }
 
 // A GroupKey is the key of one epoch.
@@ -64,7 +78,15 @@ func (s *Groups) Put(ctx context.Context, owner crypto.PublicKey, id crypto.Grou
 }
 
 func (g *Group) encode() []byte {
-	b := []byte{byte(len(g.Keys))}
+	var signed []byte
+	if g.Roster != nil {
+		signed = slices.Concat(g.Roster.Encoded, g.Roster.KeyBlock)
+	}
+	b := binary.BigEndian.AppendUint32([]byte{0, groupVersion}, g.Ended)
+	for _, field := range [][]byte{signed, g.LogKeys.Append(nil), appendKeys(nil, g.Asked)} {
+		b = append(binary.BigEndian.AppendUint32(b, uint32(len(field))), field...)
+	}
+	b = append(b, byte(len(g.Keys)))
 	for _, k := range g.Keys {
 		var replaced uint64
 		if !k.Replaced.IsZero() {
@@ -72,10 +94,7 @@ func (g *Group) encode() []byte {
 		}
 		b = append(binary.BigEndian.AppendUint64(b, replaced), k.Content().Data...)
 	}
-	b = binary.BigEndian.AppendUint32(b, uint32(len(g.Members)))
-	for _, m := range g.Members {
-		b = append(b, m[:]...)
-	}
+	b = appendKeys(binary.BigEndian.AppendUint32(b, uint32(len(g.Members))), g.Members)
 	for _, r := range g.Retained {
 		b = binary.BigEndian.AppendUint32(b, r.Epoch)
 		b = binary.BigEndian.AppendUint16(b, uint16(len(r.Name)))
@@ -84,11 +103,52 @@ func (g *Group) encode() []byte {
 	return b
 }
 
-func decodeGroup(b []byte) (*Group, error) {
-	if len(b) < 1 || b[0] == 0 || len(b) < 1+int(b[0])*groupKeySize+4 {
+func appendKeys(b []byte, keys []crypto.PublicKey) []byte {
+	for _, k := range keys {
+		b = append(b, k[:]...)
+	}
+	return b
+}
+
+func decodeKeys(b []byte) (keys []crypto.PublicKey) {
+	for ; len(b) >= 32; b = b[32:] {
+		keys = append(keys, crypto.PublicKey(b))
+	}
+	return keys
+}
+
+// decodeHead decodes what version 2 has before the keys, and returns the rest.
+func (g *Group) decodeHead(b []byte) (rest []byte, err error) {
+	if len(b) < 6 || b[1] != groupVersion {
 		return nil, ErrRecord
 	}
+	g.Ended, b = binary.BigEndian.Uint32(b[2:]), b[6:]
+	var fields [3][]byte
+	for i := range fields {
+		if len(b) < 4 || uint64(binary.BigEndian.Uint32(b)) > uint64(len(b)-4) {
+			return nil, ErrRecord
+		}
+		end := 4 + int(binary.BigEndian.Uint32(b))
+		fields[i], b = b[4:end], b[end:]
+	}
+	if len(fields[0]) > 0 {
+		if g.Roster, err = roster.Parse(fields[0]); err != nil {
+			return nil, ErrRecord
+		}
+	}
+	g.Asked = decodeKeys(fields[2])
+	g.LogKeys, err = roster.ParseLogKeys(fields[1])
+	return b, err
+}
+
+func decodeGroup(b []byte) (_ *Group, err error) {
 	g := new(Group)
+	if len(b) > 0 && b[0] == 0 {
+		b, err = g.decodeHead(b)
+	}
+	if err != nil || len(b) < 1 || len(b) < 1+int(b[0])*groupKeySize+4 {
+		return nil, ErrRecord
+	}
 	keys, b := int(b[0]), b[1:]
 	for range keys {
 		k, err := crypto.ParseGroupKey(b[8:groupKeySize])
@@ -106,12 +166,8 @@ func decodeGroup(b []byte) (*Group, error) {
 	if uint64(len(b)) < 32*uint64(members) {
 		return nil, ErrRecord
 	}
-	for range members {
-		g.Members = append(g.Members, crypto.PublicKey(b))
-		b = b[32:]
-	}
-	var err error
-	g.Retained, err = decodeRetained(b)
+	g.Members = decodeKeys(b[:32*members])
+	g.Retained, err = decodeRetained(b[32*members:])
 	return g, err
 }
 
