@@ -29,6 +29,12 @@ type Index[V any] struct {
 	last     uint64 // the last Seq given
 	messages int
 	bytes    int64
+	realms   []realmSum // by Realm
+}
+
+type realmSum struct {
+	messages int
+	bytes    int64
 }
 
 // A Record is an entry in an [Index]. Callers may modify only Leased.
@@ -163,8 +169,7 @@ func (x *Index[V]) add(e *Entry, seq uint64, size int, expires time.Duration, co
 	b.slots = append(b.slots, slot[V]{seq, rec})
 	b.live++
 	b.bytes += int64(size)
-	x.messages++
-	x.bytes += int64(size)
+	x.count(e.To.Realm, 1, size)
 	if expires != Never {
 		b.expiring.set(rec)
 		x.expiring.set(b)
@@ -188,8 +193,7 @@ func (x *Index[V]) Remove(rec *Record[V]) {
 	}
 	b.empty(rec.Seq)
 	b.bytes -= int64(rec.Size)
-	x.messages--
-	x.bytes -= int64(rec.Size)
+	x.count(b.to.Realm, -1, -rec.Size)
 	x.ForgetID(rec)
 	rec.from.bytes -= int64(rec.Size)
 	if rec.from.count--; rec.from.count == 0 {
@@ -297,3 +301,22 @@ func (x *Index[V]) Count(to Address, now time.Duration) (messages int, bytes int
 
 // Sum returns how many records there are, and the sum of their sizes.
 func (x *Index[V]) Sum() (messages int, bytes int64) { return x.messages, x.bytes }
+
+// RealmSum is Sum for the recipients in one realm.
+func (x *Index[V]) RealmSum(r Realm) (messages int, bytes int64) {
+	if int(r) >= len(x.realms) {
+		return 0, 0
+	}
+	return x.realms[r].messages, x.realms[r].bytes
+}
+
+// count updates the sums.
+func (x *Index[V]) count(r Realm, messages, size int) {
+	for int(r) >= len(x.realms) {
+		x.realms = append(x.realms, realmSum{})
+	}
+	x.messages += messages
+	x.bytes += int64(size)
+	x.realms[r].messages += messages
+	x.realms[r].bytes += int64(size)
+}

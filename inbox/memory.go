@@ -282,6 +282,22 @@ func (m *Memory) Count(ctx context.Context, to Address) (messages int, bytes int
 
 // Totals implements [Store].
 func (m *Memory) Totals(ctx context.Context) (messages int, bytes int64, err error) {
+	return m.sum(ctx, (*shard).Sum)
+}
+
+// RealmTotals is Totals for the recipients in one realm. In a store that has this method and Capacity,
+// a relay keeps half of the room free of logs.
+func (m *Memory) RealmTotals(ctx context.Context, r Realm) (messages int, bytes int64, err error) {
+	return m.sum(ctx, func(s *shard) (int, int64) { return s.RealmSum(r) })
+}
+
+// Capacity returns how many entries and bytes the store can hold, and how many bytes an entry takes in
+// addition to its Data. It does not wait for a network.
+func (m *Memory) Capacity() (messages int, bytes int64, overhead int) {
+	return math.MaxInt, m.max, entryOverhead
+}
+
+func (m *Memory) sum(ctx context.Context, of func(*shard) (int, int64)) (messages int, bytes int64, err error) {
 	for i := range m.shards {
 		if err := ctx.Err(); err != nil {
 			return 0, 0, err
@@ -289,7 +305,7 @@ func (m *Memory) Totals(ctx context.Context) (messages int, bytes int64, err err
 		s := &m.shards[i]
 		s.mu.Lock()
 		closed := s.closed
-		n, size := s.Sum()
+		n, size := of(s)
 		s.mu.Unlock()
 		messages += n
 		bytes += size

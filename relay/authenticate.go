@@ -43,6 +43,9 @@ type Permit struct {
 	// Groups, if not nil, restricts the peer to these rooms, games and blind keys.
 	Groups *GroupPermissions
 
+	// Logs, if nil, allows reading and writing logs only if Topics and Groups are nil too.
+	Logs *LogPermissions
+
 	// TokenID, if not empty, lets operators ban the token alone; see [Ban]. It must not reveal the token.
 	TokenID string
 }

@@ -24,7 +24,8 @@ func (n localNode) start() {
 	s := n.server
 	if s.Inbox != nil {
 		if found, _, err := s.Inbox.Totals(s.ctx); err == nil {
-			s.ledger.Move(ledger.Found, ledger.Stored, found)
+			inLogs, _, _ := s.logTotals(s.ctx)
+			s.ledger.Move(ledger.Found, ledger.Stored, found-inLogs)
 		}
 	}
 	s.bans.loadOrRetry()

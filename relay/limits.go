@@ -61,6 +61,12 @@ type Limits struct {
 	// but a Server defaults to no more than a sixteenth of the memory limit.
 	StateBytes int64
 
+	// LogEntries and LogBytes limit one log of a group, and LogTTL is how long its entries are
+	// kept. See docs/spec/logs.md. Defaults 100,000, 64 MiB and 90 days.
+	LogEntries int
+	LogBytes   int64
+	LogTTL     time.Duration
+
 	// Aliases is how many names of groups may be aliases at a time (Port.Move).
 	// Default 100,000.
 	Aliases int
@@ -81,8 +87,8 @@ type Limits struct {
 	Unready int
 
 	// Unmetered lifts MessageRate, ByteRate, PublicationRate, SourceConnections, ConnectRate,
-	// Groups, Subscriptions and Matches of all dialects, except where Dialects sets them. All
-	// other limits remain.
+	// Groups, Subscriptions and Matches of all dialects, except where Dialects sets them, and one
+	// source's share of the room for logs. All other limits remain.
 	Unmetered bool
 
 	// Dialects override the defaults of dialects, by name.
@@ -173,6 +179,9 @@ func (l Limits) WithDefaults() Limits {
 	def(&l.RetainedValues, 100_000)
 	def(&l.RetainedBytes, 256<<20)
 	def(&l.StateBytes, 1<<30)
+	def(&l.LogEntries, 100_000)
+	def(&l.LogBytes, 64<<20)
+	def(&l.LogTTL, 90*24*time.Hour)
 	def(&l.Aliases, 100_000)
 	def(&l.PurgeInterval, time.Minute)
 	def(&l.HookTimeout, 5*time.Second)

@@ -21,7 +21,11 @@ func (s *Server) Erase(ctx context.Context, to Address, seqs ...uint64) (int, er
 		return 0, nil
 	}
 	n, err := s.Inbox.Delete(context.WithoutCancel(ctx), canonical(to), seqs...) // or it could go uncounted
-	s.ledger.Move(ledger.Stored, ledger.DroppedErased, n)
+	if to.Realm == RealmLog {
+		s.announceLog(to)
+	} else {
+		s.ledger.Move(ledger.Stored, ledger.DroppedErased, n)
+	}
 	return n, err
 }
 

@@ -26,7 +26,8 @@ type Policy struct {
 	Claim func(context.Context, ClaimInfo) (Grant, error)
 
 	// Send is called for each direct message, Publish for each message to a group or topic,
-	// Join for each group joined, and Subscribe for each topic filter.
+	// Join for each group joined, and Subscribe for each topic filter. In RealmLog, Join is
+	// called for each read of a log or roster, and Publish for each change.
 	//
 	// Send is also called, with a Size of zero, when a session starts watching whether To is online.
 	//

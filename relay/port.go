@@ -141,13 +141,15 @@ func (p *Port) setCredit(unproven bool, credit int) {
 
 // Reply queues a copy of msg for the peer, without blocking. If queued replies exceed
 // ControlBytes, the connection is closed. Replies made while it is closing may be lost.
-func (p *Port) Reply(k transport.Kind, msg []byte) {
+func (p *Port) Reply(k transport.Kind, msg []byte) { p.reply(k, msg, &p.flusher) }
+
+func (p *Port) reply(k transport.Kind, msg []byte, f *sendq.Flusher) {
 	if p.muted.Load() {
 		return
 	}
 	switch p.queue.PushControl(k, msg) {
 	case sendq.NeedsFlush:
-		p.flusher.Schedule(&p.queue)
+		f.Schedule(&p.queue)
 	case sendq.Full:
 		p.Limited("ControlBytes")
 		p.End(&Refusal{Code: CodeOverloaded, Reason: "too many unread replies"})

@@ -33,6 +33,7 @@ type reader struct {
 
 	// Owned by the reading goroutine.
 	inBatch             bool
+	batches             uint32    // that have begun
 	messages, bytes     int32     // in the batch
 	now                 time.Time // when the batch began
 	messageTab, byteTab admit.Tab // what the batch has taken from the rates
@@ -209,6 +210,7 @@ func (r *reader) excess(refusal *Refusal, data []byte) error {
 func (r *reader) beginBatch() {
 	if !r.inBatch {
 		r.inBatch, r.now = true, time.Now()
+		r.batches++
 		r.port.flusher.Hold()
 	}
 }

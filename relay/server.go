@@ -19,6 +19,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/internal/endpoint"
 	"github.com/sotto-relay/sotto/relay/internal/fanout"
 	"github.com/sotto-relay/sotto/relay/internal/ledger"
+	"github.com/sotto-relay/sotto/relay/internal/loghost"
 	"github.com/sotto-relay/sotto/relay/internal/tasks"
 	"github.com/sotto-relay/sotto/relay/internal/wake"
 )
@@ -120,6 +121,7 @@ type Server struct {
 	node      *clustered.Node // nil without a Cluster
 	waker     *wake.Waker     // nil without Wake
 	bans      bans
+	logs      loghost.Server
 }
 
 // init builds the parts. It starts nothing, except that it joins the Cluster.
@@ -158,12 +160,13 @@ func (s *Server) build() {
 	s.waker = s.newWaker(marks)
 	s.router = delivery.New(delivery.Config{
 		Context: s.ctx, Inbox: s.Inbox, State: s.State, Remote: s.remote, Extension: s.extension,
-		Ledger: &s.ledger, Budget: s.transit, Tasks: s.tasks, Log: s.log, Broadcast: broadcast,
+		Ledger: &s.ledger, Budget: s.transit, Tasks: s.tasks, Log: s.log, Broadcast: broadcast, LogRealm: RealmLog,
 		Unattended: func(a Address, sender delivery.Sender) { s.waker.Stored(a, fairshare.SourceOf(sender)) },
 		FlushBytes: s.limits.FlushBytes, AckTimeout: s.limits.AckTimeout,
 		TakeoverBurst: s.limits.TakeoverBurst, TakeoverInterval: s.limits.TakeoverInterval,
 	})
 	s.bans.server = s
+	s.buildLogs()
 	s.backend = newBackend(s)
 	s.backend.node.start()
 }
@@ -179,6 +182,7 @@ func (s *Server) begin() error {
 		s.tasks.Repeat(loadInterval, s.checkLoad)
 		if s.Inbox != nil {
 			s.tasks.Repeat(s.limits.PurgeInterval, func(time.Duration) { s.router.Purge() })
+			s.tasks.Repeat(time.Minute, func(time.Duration) { (*clusterEvents)(s).WakeLogs() })
 		}
 	})
 	return nil

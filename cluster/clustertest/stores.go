@@ -170,6 +170,18 @@ func (s *store) Totals(ctx context.Context) (messages int, size int64, err error
 	return messages, size, err
 }
 
+func (s *store) RealmTotals(ctx context.Context, r inbox.Realm) (messages int, size int64, err error) {
+	err = s.node.do(ctx, &s.closed, func() error {
+		messages, size, err = s.node.db.inbox.RealmTotals(ctx, r)
+		return err
+	})
+	return messages, size, err
+}
+
+func (s *store) Capacity() (messages int, size int64, overhead int) {
+	return s.node.db.inbox.Capacity()
+}
+
 func (s *store) Addressees(ctx context.Context) (all []inbox.Address, err error) {
 	err = s.node.do(ctx, &s.closed, func() error {
 		all, err = s.node.db.inbox.Addressees(ctx)

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"iter"
@@ -150,6 +151,13 @@ const selectTotals = `SELECT coalesce(sum(messages), 0)::bigint, coalesce(sum(by
 // Totals implements [inbox.Store]. It reads a row for each recipient that has entries.
 func (st store) Totals(ctx context.Context) (int, int64, error) {
 	return st.db.sums(ctx, &st.db.scans, selectTotals)
+}
+
+// RealmTotals is like inbox.Memory.RealmTotals.
+func (st store) RealmTotals(ctx context.Context, r inbox.Realm) (int, int64, error) {
+	first := addressKey(inbox.Address{Realm: r})
+	end := append([]byte{byte(r)}, bytes.Repeat([]byte{255}, maxPlainName+2)...) // longer than any key
+	return st.db.sums(ctx, &st.db.scans, selectTotals+` WHERE key >= $1 AND key < $2`, first, end)
 }
 
 // sums runs a statement that returns a number of messages and their size.

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"math"
 	"sync/atomic"
 	"time"
 
@@ -76,4 +77,9 @@ func (db *DB) monitor(stop <-chan struct{}) {
 func (s store) Fill(size int) (used, added float64) {
 	limit := float64(s.db.inboxUsage.limit)
 	return float64(s.db.inboxUsage.used.Load()) / limit, float64(size+rowOverhead) / limit
+}
+
+// Capacity is like inbox.Memory.Capacity.
+func (s store) Capacity() (messages int, bytes int64, overhead int) {
+	return math.MaxInt, s.db.inboxUsage.limit, rowOverhead
 }

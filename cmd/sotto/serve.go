@@ -94,6 +94,7 @@ func parseServe(cmd *cli.Context) (o serve.Options, err error) {
 		JSONInUse:        cmd.String("json-in-use"),
 		BlindRotate:      cmd.String("blind-rotate"),
 		JSONRequireProof: cmd.Bool("json-require-proof"),
+		NoLogs:           cmd.Bool("no-logs"),
 		RequireV2:        cmd.Bool("require-v2"),
 		ForgetV2:         cmd.StringSlice("forget-v2"),
 		PresenceQueries:  optional[bool](cmd, "presence-queries"),

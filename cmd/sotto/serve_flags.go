@@ -63,6 +63,7 @@ func serveFlags() []cli.Flag {
 			cli.Duration("keepalive", 0, "`TIME` between keepalive pings to clients, from 1s to 30s (default: 4s in a cluster, else 30s)"),
 			cli.BoolOn("allow-cleartext", "accept unencrypted messages (the default); --allow-cleartext=false refuses them"),
 			cli.String("brep-in-use", "takeover", "`POLICY` when a brep key that is connected logs in again: takeover, reject or share").Choices(inUse...),
+			cli.Bool("no-logs", "keep no histories or rosters for groups"),
 			cli.Bool("require-v2", "refuse clients that support only handshake v1"),
 			cli.List("forget-v2", nil, "let the client with this `KEY` use handshake v1 again, until its next login with v2; may be repeated"),
 			cli.Bool("presence-queries", "let any brep client ask whether another is connected here (linked relays always may)"),

@@ -80,8 +80,25 @@ func (s *spaceManager) fill(size int) (used, added float64) {
 func (s *spaceManager) fillWith(size int, free uint64) (used, added float64) {
 	n, _ := s.catalog.index.Sum()
 	stored, messages := float64(s.catalog.used), float64(s.o.MaxMessages)
-	bytes := max(1, min(float64(s.o.MaxBytes), stored+float64(free)-float64(s.o.Reserve)))
+	bytes := s.capacityWith(free)
 	return max(stored/bytes, float64(n)/messages), max(float64(size+entryOverhead)/bytes, 1/messages)
+}
+
+// capacity returns how many bytes the store can hold.
+func (s *spaceManager) capacity() int64 {
+	if s.engine.enter() != nil {
+		return s.o.MaxBytes
+	}
+	defer s.engine.leave(new(error))
+	free := s.available()
+	s.catalog.mu.Lock()
+	defer s.catalog.mu.Unlock()
+	return int64(min(s.capacityWith(free), 1<<62))
+}
+
+// capacityWith is capacity for a given amount of free space. The caller holds catalog.mu.
+func (s *spaceManager) capacityWith(free uint64) float64 {
+	return max(1, min(float64(s.o.MaxBytes), float64(s.catalog.used)+float64(free)-float64(s.o.Reserve)))
 }
 
 // warnFull logs why messages are refused, at most once a minute. The caller holds catalog.mu.

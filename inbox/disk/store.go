@@ -271,3 +271,19 @@ func (s store) Addressees(ctx context.Context) ([]inbox.Address, error) {
 // Fill is like inbox.Memory.Fill, for the nearest of the store's limits and the size of the disk. It
 // returns zeros below four fifths of that, so that senders do not usually wait for the catalog's lock.
 func (s store) Fill(size int) (used, added float64) { return s.space.fill(size) }
+
+// RealmTotals is like inbox.Memory.RealmTotals.
+func (s store) RealmTotals(ctx context.Context, r inbox.Realm) (messages int, bytes int64, err error) {
+	if err := s.engine.check(ctx); err != nil {
+		return 0, 0, err
+	}
+	s.catalog.mu.Lock()
+	defer s.catalog.mu.Unlock()
+	messages, bytes = s.catalog.index.RealmSum(r)
+	return messages, bytes, nil
+}
+
+// Capacity is like inbox.Memory.Capacity. It takes the size of the disk into account.
+func (s store) Capacity() (messages int, bytes int64, overhead int) {
+	return s.space.o.MaxMessages, s.space.capacity(), entryOverhead
+}

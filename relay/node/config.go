@@ -70,6 +70,9 @@ type Config struct {
 	// SealedOnly refuses unencrypted brep messages, from clients and from other relays.
 	SealedOnly bool
 
+	// NoLogs turns off the logs and hosted rosters of groups. What is stored of them expires unread.
+	NoLogs bool
+
 	// Advertise is the ws or wss URL at which clients and other relays reach this relay's brep
 	// dialect, including any path prefix. If empty, no address is announced.
 	Advertise string
@@ -217,6 +220,7 @@ func (c *Config) checkDerived() error {
 	}{
 		{c.Brep.Identity != nil, "Brep.Identity", "Identity"},
 		{c.Brep.SealedOnly, "Brep.SealedOnly", "SealedOnly"},
+		{c.Brep.Logs, "Brep.Logs", "NoLogs"},
 		{c.Brep.Durable, "Brep.Durable", "Store"},
 		{c.Brep.Advertise != "", "Brep.Advertise", "Advertise"},
 		{c.Brep.Version != "", "Brep.Version", "Version"},

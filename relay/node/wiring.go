@@ -24,6 +24,7 @@ func (c *Config) derive(listeners []*listener) {
 
 	c.Brep.Identity, c.Brep.Version, c.Brep.Durable = c.Identity, c.Version, durable
 	c.Brep.SealedOnly, c.Brep.Advertise, c.Brep.Keepalive = c.SealedOnly, c.Advertise, c.Keepalive
+	c.Brep.Logs = !c.NoLogs
 	c.JSON.Identity, c.JSON.Version = c.Identity, c.Version
 	c.Mailbox.Relay, c.Mailbox.TrustedProxies = &key, c.TrustedProxies
 	c.UDP.MaxDatagram = c.JSON.DatagramBytes

@@ -25,6 +25,9 @@ type PairOptions struct {
 	// Dialect is what it speaks. Without an Identity it gets a new one.
 	Dialect brep.Dialect
 
+	// NoLogs keeps Dialect.Logs from being set.
+	NoLogs bool
+
 	// Network, if not nil, lies between the clients and the relay.
 	Network *Network
 
@@ -71,6 +74,7 @@ func NewPair(t testing.TB, o *PairOptions) *Pair {
 	if p.Dialect.Identity == nil {
 		p.Dialect.Identity = newIdentity(t)
 	}
+	p.Dialect.Logs = !p.options.NoLogs
 	line := pipe.Listen()
 	p.Dial = line.Dial
 	if n := p.options.Network; n != nil {

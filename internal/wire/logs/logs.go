@@ -35,6 +35,7 @@ const (
 	KindRoster Kind = iota
 	KindFeed
 	KindDocument
+	KindSnapshot // only in a relay's store
 )
 
 func (id ID) Group() Group { return Group(id[:]) }
@@ -42,6 +43,12 @@ func (id ID) Kind() Kind   { return Kind(id[len(Group{})]) }
 
 // IsLog reports whether id names a feed or a document.
 func (id ID) IsLog() bool { return id.Kind() == KindFeed || id.Kind() == KindDocument }
+
+// Snapshot returns the ID under which a relay stores the snapshot of a document.
+func (id ID) Snapshot() ID {
+	id[len(Group{})] = byte(KindSnapshot)
+	return id
+}
 
 // An Anchor names an entry. The zero Anchor stands for none.
 type Anchor struct {
@@ -145,6 +152,11 @@ type Reply struct {
 	Entries []Entry    // never in a refusal
 }
 
+// ReplyOverhead is what a LOG_REPLY frame with one entry has in addition to that entry's frame.
+const ReplyOverhead = frame.BrepHeaderSize + replySize + entrySize
+
+const replySize, entrySize = 1 + 16 + 2, 8 + 4
+
 // An Entry is a stored frame.
 type Entry struct {
 	Seq   uint64
@@ -164,12 +176,11 @@ func (r *Reply) Append(dst []byte) []byte {
 
 // DecodeReply decodes the payload of a LOG_REPLY frame. It does not look into the entries' frames.
 func DecodeReply(b []byte) (Reply, error) {
-	const size, entrySize = 1 + 16 + 2, 8 + 4
-	if len(b) < size {
+	if len(b) < replySize {
 		return Reply{}, ErrMalformed
 	}
 	r := Reply{Flags: b[0], Roster: [16]byte(b[1:]), Code: frame.Code(binary.BigEndian.Uint16(b[17:]))}
-	if b = b[size:]; r.Code != 0 {
+	if b = b[replySize:]; r.Code != 0 {
 		r.Flags |= Last
 		r.Reason = strings.ToValidUTF8(string(b), "\uFFFD")
 		return r, nil

@@ -13,7 +13,8 @@ func (s *session) Costly(msg []byte) bool {
 		return false
 	}
 	switch typeOf(msg) {
-	case frame.TypePublish, frame.TypeRoomSend, frame.TypeRequest, frame.TypeNodeInfo:
+	case frame.TypePublish, frame.TypeRoomSend, frame.TypeRequest, frame.TypeNodeInfo,
+		frame.TypeSnapshot, frame.TypeRoster, frame.TypeRead, frame.TypeErase: // an APPEND costs as much as a letter
 		return true
 	}
 	return false

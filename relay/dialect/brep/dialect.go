@@ -31,6 +31,19 @@ type Dialect struct {
 	// that is no inbox.DurabilityReporter, and is ignored for those of this module.
 	Durable bool
 
+	// PresenceQueries lets clients ask whether a key is connected here (QUERY_CLIENT).
+	// Otherwise the answer is always "not found", except to a client that has logged in with
+	// the relay's own key.
+	PresenceQueries bool
+
+	// Logs lets groups keep their rosters and encrypted logs in the server's inbox (spec logs.md). It has
+	// no effect on a server without one.
+	Logs bool
+
+	// InUse selects what happens when a key that is already connected logs in again. By
+	// default the newer session takes over (spec brep.md, "Data frames").
+	InUse relay.InUse
+
 	// Version and Transports are reported in response to a capabilities request.
 	Version    string
 	Transports []string
@@ -41,15 +54,6 @@ type Dialect struct {
 
 	// Mesh handles links with other relays. If nil, their connections are refused.
 	Mesh Mesh
-
-	// PresenceQueries lets clients ask whether a key is connected here (QUERY_CLIENT).
-	// Otherwise the answer is always "not found", except to a client that has logged in with
-	// the relay's own key.
-	PresenceQueries bool
-
-	// InUse selects what happens when a key that is already connected logs in again. By
-	// default the newer session takes over (spec brep.md, "Data frames").
-	InUse relay.InUse
 
 	// PingInterval is the time between PINGs to extended sessions, for transports that do not
 	// detect a dead peer themselves. Use 30 s for TCP (spec brep.md, "Errors seen by a peer").

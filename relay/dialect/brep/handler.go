@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay"
 )
 
@@ -189,6 +190,9 @@ func (h requestHandler) capabilities(_ context.Context, q *request) error {
 	}
 	if h.port.Durable(h.dialect.Durable) {
 		c.Features = append(c.Features, "durable")
+	}
+	if h.keepsLogs() {
+		c.Features = append(c.Features, logs.Feature)
 	}
 	h.respond(q, c.Append(nil))
 	return nil

@@ -5,6 +5,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/ratelimit/fairshare"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/internal/loghost"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -29,6 +30,11 @@ func (c *peerConn) replyError(id relay.ID, code relay.Code, sentence string) {
 	e := frame.Error{Code: frame.Code(code), Sentence: sentence, ID: id}
 	var buf [256]byte
 	c.reply(frame.TypeError, e.Flags(), e.Append(buf[:0]))
+}
+
+func (c *peerConn) keepsLogs() bool {
+	server, _ := loghost.Of(c.port)
+	return c.dialect.Logs && server.Inbox != nil
 }
 
 // mayAdd reports whether the session's source may add an item of the given size to a table that

@@ -9,6 +9,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/dialect/brep/internal/logstore"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -21,15 +22,16 @@ type session struct {
 
 	acceptor  *handshake.Acceptor // nil once the peer is authenticated
 	form      uint8
-	options   uint8         // the flags of the client's answer in the handshake
-	heard     bool          // a frame has arrived; see life
-	number    uint32        // in the memory; zero in a legacy session
-	life      *life         // nil unless the relay sends PINGs
-	keepalive *keepalive    // nil without Dialect.Keepalive
-	sent      *sent         // by the peer, before; nil in a legacy session
-	msg       relay.Message // the one that is being sent, so that none is allocated
-	peers     *peerSet      // nil unless this is a secondary session
-	unwatch   func()        // ends what servers began; nil: nothing
+	options   uint8             // the flags of the client's answer in the handshake
+	heard     bool              // a frame has arrived; see life
+	number    uint32            // in the memory; zero in a legacy session
+	life      *life             // nil unless the relay sends PINGs
+	keepalive *keepalive        // nil without Dialect.Keepalive
+	sent      *sent             // by the peer, before; nil in a legacy session
+	msg       relay.Message     // the one that is being sent, so that none is allocated
+	peers     *peerSet          // nil unless this is a secondary session
+	unwatch   func()            // ends what servers began; nil: nothing
+	logs      *logstore.Session // nil until the peer uses logs
 }
 
 var (
@@ -92,10 +94,26 @@ func (s *session) receiveExtended(ctx context.Context, f *frame.Brep, msg []byte
 		return s.acknowledge(f.Payload)
 	case frame.TypeSkip:
 		return s.skip(f.Payload)
+	case frame.TypeAppend, frame.TypeSnapshot, frame.TypeRoster, frame.TypeRead, frame.TypeErase:
+		s.receiveLog(f, msg)
 	default:
 		s.port.Ignored("unknown type")
 	}
 	return nil
+}
+
+// receiveLog handles the frames of spec logs.md.
+func (s *session) receiveLog(f *frame.Brep, msg []byte) {
+	if !s.keepsLogs() {
+		s.port.Ignored("unknown type")
+		return
+	}
+	if s.logs == nil {
+		// Every client must be able to read what is stored, even if this relay accepts larger frames.
+		maxFrame := min(s.port.Limits().MessageBytes, s.dialect.Limits().MessageBytes)
+		s.logs = logstore.NewSession(s.port, s.dialect.Identity.Public(), s.key, maxFrame)
+	}
+	s.logs.Receive(f, msg)
 }
 
 // handler returns the handler of the session's requests.
@@ -223,6 +241,9 @@ func refusal(err error) error {
 // Close tells the peer of an extended session why it ends.
 func (s *session) Close(err error) {
 	s.keepalive.stop()
+	if s.logs != nil {
+		s.logs.Close()
+	}
 	if s.sent != nil {
 		if s.peers == nil {
 			s.sent.consumers.Add(-1)

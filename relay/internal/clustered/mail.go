@@ -42,7 +42,9 @@ func newMail(e *env, live *Live) *Mail {
 	}
 	onAddress(membership.KindStored, e.Router.Wake)
 	onAddress(membership.KindRescan, e.Router.Rescan)
+	onAddress(membership.KindLog, e.Server.WakeLog)
 	e.bus.OnGone(e.Router.WakeAll)
+	e.bus.OnGone(e.Server.WakeLogs)
 	ml := &Mail{env: e, live: live}
 	e.bus.Handle(membership.KindNotice, ml.receiveNotice)
 	return ml
@@ -89,6 +91,11 @@ func (ml *Mail) flush() {
 // Rescan has the other nodes call delivery.Router.Rescan.
 func (ml *Mail) Rescan(a msg.Address) {
 	ml.bus.PublishOrDrop(membership.Record{Kind: membership.KindRescan, Body: membership.Body{}.Address(a)})
+}
+
+// Announce has the other nodes call Server.WakeLog.
+func (ml *Mail) Announce(a msg.Address) {
+	ml.bus.PublishOnce(membership.Record{Kind: membership.KindLog, Body: membership.Body{}.Address(a)})
 }
 
 // Broadcast passes a notice for a sender to the other nodes. All of them get it, because each may

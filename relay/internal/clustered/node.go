@@ -79,6 +79,10 @@ type Server interface {
 	// Kick ends the selected local sessions.
 	Kick(*Kick)
 
+	// WakeLog reports that the entries of an address may have changed, and WakeLogs that any may have.
+	WakeLog(msg.Address)
+	WakeLogs()
+
 	// WatchBans loads the bans, and follows their changes until the membership ends.
 	WatchBans(context.Context, *membership.Membership) error
 

@@ -139,8 +139,15 @@ func (r *Router) Erase(ctx context.Context, a msg.Address) (n int, err error) {
 func (r *Router) Purge() {
 	for more := r.config.Inbox != nil; more && r.config.Context.Err() == nil; {
 		var expired []*inbox.Entry
-		n, err := r.config.Inbox.Purge(r.config.Context, deleteBatch, func(e *inbox.Entry) { expired = append(expired, e) })
-		r.config.Ledger.Move(ledger.Stored, ledger.Expired, n)
+		inLogs := 0
+		n, err := r.config.Inbox.Purge(r.config.Context, deleteBatch, func(e *inbox.Entry) {
+			if e.To.Realm == r.config.LogRealm && e.To.Realm != 0 {
+				inLogs++
+			} else {
+				expired = append(expired, e)
+			}
+		})
+		r.config.Ledger.Move(ledger.Stored, ledger.Expired, n-inLogs)
 		r.notifySenders(expired, msg.NoticeExpired, msg.CodeNone)
 		if isUnexpected(err) {
 			r.config.Log.Error("cannot purge expired messages from the inbox", "err", err)

@@ -68,6 +68,8 @@ type Config struct {
 	Unattended func(msg.Address, Sender)
 
 	// See relay.Limits.
+	LogRealm msg.Realm // if not zero, its entries are no messages, and expire unnoticed
+
 	FlushBytes       int
 	AckTimeout       time.Duration
 	TakeoverBurst    int

@@ -42,6 +42,8 @@ const (
 
 	kindQuestion Kind = 15 // see Surveys
 	kindAnswer   Kind = 16
+
+	KindLog Kind = 17 // a log or roster has changed
 )
 
 // A Record is one message on the bus.

@@ -17,6 +17,7 @@ const (
 	direct                   // goes to the inbox
 	publication              // the oldest are dropped
 	retained                 // a retained value: never dropped, but lost with the connection
+	page                     // see PushPage
 	unacked                  // a direct message that has been written and awaits acknowledgement
 	finished                 // written, acknowledged, dropped or moved
 )

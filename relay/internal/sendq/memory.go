@@ -15,8 +15,8 @@ const (
 
 // usage sums up a set of slots.
 type usage struct {
-	slots, bytes   int
-	control, large int // parts of bytes
+	slots, bytes          int
+	control, large, pages int // parts of bytes
 }
 
 // add adds a slot if sign is 1, and subtracts it if sign is -1.
@@ -28,6 +28,8 @@ func (u *usage) add(s *slot, sign int) {
 		u.large += n
 	} else if s.class == control {
 		u.control += n
+	} else if s.class == page {
+		u.pages += n
 	}
 }
 

@@ -132,11 +132,12 @@ func (q *Queue) reserve(c class, n int) Result {
 		if int64(u.large) > q.charge.budget.Limit() {
 			return Full
 		}
+	case c == page:
 	case c == control:
 		if u.control > 0 && u.control+n > q.config.ControlBytes {
 			return Full
 		}
-	case u.slots > 0 && (u.slots >= q.config.Messages || u.bytes-u.large+n > q.charge.queueLimit(q.config.Bytes, n)):
+	case u.slots > 0 && (u.slots >= q.config.Messages || u.bytes-u.large-u.pages+n > q.charge.queueLimit(q.config.Bytes, n)):
 		return Full
 	}
 	if q.pending == nil {

@@ -106,8 +106,8 @@ type Queue struct {
 	tally   tally
 
 	changed sync.Cond        // the queue has become idle, empty or fully acknowledged
-	waiters [2]chan struct{} // by Waiter; see Progress
-	waiting [2]int32         // the calls of Progress that EndProgress has not matched
+	waiters [3]chan struct{} // by Waiter; see Progress
+	waiting [3]int32         // the calls of Progress that EndProgress has not matched
 }
 
 // Init prepares a queue that writes to conn.
@@ -191,6 +191,7 @@ type Waiter int
 const (
 	BacklogWaiter Waiter = iota
 	ReplayWaiter
+	pageWaiter
 )
 
 // Progress returns the channel on which w is signaled, until EndProgress, whenever something has been

@@ -70,7 +70,7 @@ func brepLimits() []limit {
 	l = append(l, dialectLimits("brep", trafficColumns()...)...)
 	l = append(l, dialectLimits("brep", inboxColumns()...)...)
 	l = append(l, dialectLimits("brep",
-		column{"publication-rate", "publications, room messages and requests per second on one connection; follows an explicit brep-rate", func(l *relay.DialectLimits) any { return &l.PublicationRate }},
+		column{"publication-rate", "publications, room messages, requests and reads of logs per second on one connection; follows an explicit brep-rate", func(l *relay.DialectLimits) any { return &l.PublicationRate }},
 		column{"publication-burst", "size of a burst above that rate; follows brep-burst", func(l *relay.DialectLimits) any { return &l.PublicationBurst }},
 		column{"rooms", "rooms per session", func(l *relay.DialectLimits) any { return &l.Groups }},
 		column{"room-members", "sessions per room", func(l *relay.DialectLimits) any { return &l.GroupMembers }},
@@ -158,6 +158,9 @@ func commonLimits() []limit {
 		{"state-bytes", "bytes of cards, aliases and blocks, without --data; by default at most a sixteenth of the memory", func(l *Limits) any { return &l.Relay.StateBytes }},
 		{"retained-values", "retained values in total; a quarter of them for one publisher; by default at most one per 8 KiB of memory", func(l *Limits) any { return &l.Relay.RetainedValues }},
 		{"retained-bytes", "the same in bytes; by default at most an eighth of the memory", func(l *Limits) any { return &l.Relay.RetainedBytes }},
+		{"log-entries", "entries in one log of a group", func(l *Limits) any { return &l.Relay.LogEntries }},
+		{"log-bytes", "the same in bytes", func(l *Limits) any { return &l.Relay.LogBytes }},
+		{"log-ttl", "how long an entry of a log is stored", func(l *Limits) any { return &l.Relay.LogTTL }},
 		{"aliases", "rotated routing keys that lead to others", func(l *Limits) any { return &l.Relay.Aliases }},
 		{"purge-interval", "interval between purges of expired messages", func(l *Limits) any { return &l.Relay.PurgeInterval }},
 		{"hook-timeout", "time a policy may take to decide", func(l *Limits) any { return &l.Relay.HookTimeout }},

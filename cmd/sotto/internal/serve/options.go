@@ -54,6 +54,7 @@ type Options struct {
 	ContactsStrict                    bool
 	BrepInUse, JSONInUse, BlindRotate string
 	JSONRequireProof                  bool
+	NoLogs                            bool
 	RequireV2                         bool
 	ForgetV2                          []string
 	PresenceQueries                   *bool

@@ -1,0 +1,217 @@
+package logstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/internal/wire/roster"
+)
+
+// A group caches the roster of a group that is in use, and serializes the changes other than appends. It is
+// safe for concurrent use.
+type group struct {
+	keeper  *keeper
+	address logs.Group
+
+	// Guarded by keeper.mu.
+	users int
+	tails map[logs.ID]*tail
+
+	changing lock // see change
+	loading  lock // held while a roster or snapshot is read or replaced, when a store may show neither version
+
+	roster         atomic.Pointer[storedRoster] // nil if there is none
+	doubts, loaded atomic.Uint64                // the roster is current if they are equal
+	mayBeGone      atomic.Bool                  // it may have expired or been erased
+	renewAfter     atomic.Int64                 // Unix time; see renew
+}
+
+// A storedRoster is a roster without its encoding and key block.
+type storedRoster struct {
+	roster.Roster
+	seq     uint64
+	size    int
+	expires time.Time
+}
+
+func newGroup(k *keeper, address logs.Group) *group {
+	g := &group{keeper: k, address: address, tails: make(map[logs.ID]*tail), changing: newLock(), loading: newLock()}
+	g.doubts.Store(1)
+	return g
+}
+
+// wake makes all readers check the roster. The caller holds keeper.mu.
+func (g *group) wake() {
+	g.reload()
+	for _, t := range g.tails {
+		t.wake()
+	}
+}
+
+// reload makes the next call of current ask the store.
+func (g *group) reload() {
+	g.mayBeGone.Store(true)
+	g.doubts.Add(1)
+}
+
+// doubt makes the next call of current see every change that another node has committed by now. The
+// announcement of a change may arrive later than its effects.
+func (g *group) doubt() {
+	if g.keeper.Clustered {
+		g.doubts.Add(1)
+	}
+}
+
+// current returns the roster, or nil. Concurrent callers share one call of the store, which transfers
+// nothing if the roster is unchanged.
+func (g *group) current(ctx context.Context) (*storedRoster, error) {
+	if doubts := g.doubts.Load(); g.loaded.Load() < doubts {
+		if err := g.loading.acquire(ctx); err != nil {
+			return nil, err
+		}
+		defer g.loading.release()
+		if g.loaded.Load() < doubts {
+			doubts = g.doubts.Load()
+			if err := g.load(ctx); err != nil {
+				g.mayBeGone.Store(true)
+				return nil, err
+			}
+			g.loaded.Store(doubts)
+		}
+	}
+	return g.roster.Load(), nil
+}
+
+func (g *group) load(ctx context.Context) error {
+	id, old, from := g.address.Roster(), g.roster.Load(), uint64(0)
+	if old != nil {
+		from = old.seq + 1
+	}
+	mayBeGone := g.mayBeGone.Swap(false)
+	e, err := g.keeper.store.latest(ctx, id, from)
+	switch {
+	case e != nil:
+		f, _ := frame.DecodeBrep(e.Data)
+		r, _, err := parseRoster(f.Payload)
+		if err != nil {
+			return fmt.Errorf("invalid roster in the store: %w", err)
+		}
+		r.Encoded, r.KeyBlock = nil, nil
+		g.roster.Store(&storedRoster{*r, e.Seq, len(e.Data), e.Expires})
+	case err == nil && old != nil && mayBeGone:
+		var n int
+		if n, _, err = g.keeper.store.Count(ctx, addressOf(id)); err == nil && n == 0 {
+			g.roster.Store(nil)
+		}
+	}
+	return err
+}
+
+// parseRoster decodes and verifies the payload of a ROSTER frame.
+func parseRoster(payload []byte) (r *roster.Roster, repair bool, err error) {
+	if len(payload) == 0 || payload[0] > 1 {
+		return nil, false, roster.ErrMalformed
+	}
+	r, err = roster.Parse(payload[1:])
+	return r, payload[0] == 1, err
+}
+
+// admit returns the roster if key is on it, and otherwise errNotMember.
+func (g *group) admit(ctx context.Context, key crypto.PublicKey) (*storedRoster, error) {
+	r, err := g.current(ctx)
+	switch {
+	case err != nil:
+		return nil, err
+	case r == nil || !r.Has(key):
+		return nil, errNotMember
+	}
+	return r, nil
+}
+
+// rosterFor returns the roster ID for a reply to key.
+func (g *group) rosterFor(key crypto.PublicKey) (id [16]byte) {
+	if r := g.roster.Load(); r != nil && r.Has(key) {
+		return r.ID
+	}
+	return id
+}
+
+// change calls f while nobody else, on any node, replaces the roster or a snapshot or erases a log. The
+// context of f does not end with the caller's, because a write could then take effect after the next
+// holder has read.
+func (g *group) change(ctx context.Context, f func(context.Context) error) error {
+	if err := g.changing.acquire(ctx); err != nil {
+		return err
+	}
+	defer g.changing.release()
+	if shared, ok := g.keeper.State.(inbox.SharedState); ok {
+		unlock, err := shared.Lock(ctx, "log/"+string(g.address[:]))
+		if err != nil {
+			return err
+		}
+		defer unlock()
+	}
+	g.doubt()
+	return f(g.keeper.Context)
+}
+
+// latest returns the stored roster or snapshot with the given ID, or nil.
+func (g *group) latest(ctx context.Context, id logs.ID) (*inbox.Entry, error) {
+	if err := g.loading.acquire(ctx); err != nil {
+		return nil, err
+	}
+	defer g.loading.release()
+	return g.keeper.store.latest(ctx, id, 0)
+}
+
+// replace stores a roster or snapshot, and then deletes the previous one. It is called within change.
+func (g *group) replace(ctx context.Context, e *inbox.Entry) error {
+	if err := g.loading.acquire(ctx); err != nil {
+		return err
+	}
+	defer g.loading.release()
+	s, isRoster := g.keeper.store, e.To == addressOf(g.address.Roster())
+	if isRoster {
+		defer g.doubts.Add(1)
+	}
+	seq, err := s.put(ctx, e, inbox.Quota{})
+	if isRoster && errors.Is(err, inbox.ErrStorageFull) {
+		// This needs no room, but loses both if the disk fails. Members can present a roster again.
+		seq, err = s.put(ctx, e, inbox.Quota{Messages: 1, DropOldest: true})
+	}
+	if err == nil {
+		_, err = s.deleteBefore(ctx, e.To, seq)
+	}
+	return err
+}
+
+// rosterExpiry returns when a roster that is stored now expires. It outlasts the group's entries, or a
+// removed member could present an old roster and get them.
+func (k *keeper) rosterExpiry() time.Time { return time.Now().Add(k.TTL).Add(k.TTL / 4) }
+
+// renew stores r again if it could expire before an entry that is appended now. After a failure, the next
+// attempt is a minute later.
+func (g *group) renew(ctx context.Context, r *storedRoster) error {
+	now, after := time.Now(), g.renewAfter.Load()
+	if r.expires.Sub(now) > g.keeper.TTL || now.Unix() < after || !g.renewAfter.CompareAndSwap(after, now.Unix()+60) {
+		return nil
+	}
+	return g.change(ctx, func(ctx context.Context) error {
+		e, err := g.latest(ctx, g.address.Roster())
+		if e == nil {
+			return err
+		}
+		e.Expires = g.keeper.rosterExpiry()
+		if err = g.replace(ctx, e); err == nil {
+			g.renewAfter.Store(0)
+		}
+		return err
+	})
+}

@@ -1,0 +1,131 @@
+// Package logstore keeps the rosters, logs and snapshots of groups in a relay's inbox, and answers the
+// frames of spec logs.md.
+//
+// A [Session] serves one connection. It passes appends to the store without waiting for their commits,
+// and has one goroutine for all its reads, only while they have something to send. The sessions of a server
+// share a keeper, which caches the roster of each group in use, and the tail of each log that is being read.
+//
+// Locks are taken in this order: group.changing and the cluster's lock, tail.filling, group.loading,
+// keeper.mu, Session.mu. The first three are held during calls of the store.
+package logstore
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/ttlcache"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/relay/internal/loghost"
+)
+
+// A keeper is what the sessions of a server share. It is safe for concurrent use.
+type keeper struct {
+	*loghost.Server
+	store   store
+	space   *space
+	appends appender
+	cached  cacheBudget
+
+	mu     sync.Mutex
+	groups map[logs.Group]*group          // those in use
+	asked  *ttlcache.Cache[logs.ID, bool] // documents whose snapshot was asked for; true until an anchor is added
+}
+
+var _ loghost.Keeper = (*keeper)(nil)
+
+func newKeeper(server *loghost.Server) *keeper {
+	return &keeper{
+		Server: server, store: store{server.Inbox}, space: newSpace(server),
+		groups: make(map[logs.Group]*group), asked: ttlcache.New[logs.ID, bool](1 << 14),
+	}
+}
+
+// acquire returns a group, which the caller must release.
+func (k *keeper) acquire(address logs.Group) *group {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	g := k.groups[address]
+	if g == nil {
+		g = newGroup(k, address)
+		k.groups[address] = g
+	}
+	g.users++
+	return g
+}
+
+func (k *keeper) release(g *group) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if g.users--; g.users == 0 {
+		delete(k.groups, g.address)
+	}
+}
+
+// follow has r woken by changes to its log or roster, until unfollow.
+func (k *keeper) follow(r *read) {
+	g := k.acquire(r.log.Group())
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if g.tails[r.log] == nil {
+		g.tails[r.log] = newTail(g, r.log)
+	}
+	r.tail = g.tails[r.log]
+	r.tail.reads[r] = struct{}{}
+	k.Reads.Add(1)
+}
+
+func (k *keeper) unfollow(r *read) {
+	t := r.tail
+	defer k.release(t.group)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if delete(t.reads, r); len(t.reads) == 0 {
+		delete(t.group.tails, r.log)
+		t.share.close(&k.cached)
+	}
+	k.Reads.Add(-1)
+}
+
+// Wake implements loghost.Keeper.
+func (k *keeper) Wake(a inbox.Address) {
+	name, _ := a.Key()
+	id := logs.ID(name)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	switch g := k.groups[id.Group()]; {
+	case g == nil:
+	case id.Kind() == logs.KindRoster:
+		g.wake()
+	case g.tails[id] != nil:
+		g.tails[id].wake()
+	}
+}
+
+// WakeAll implements loghost.Keeper. It makes idle readers renew their rosters, notice what has expired,
+// and get requests for snapshots.
+func (k *keeper) WakeAll() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.asked.Sweep(time.Now())
+	for _, g := range k.groups {
+		g.wake()
+	}
+}
+
+// A lock is a mutex whose waiters can give up.
+type lock chan struct{}
+
+func newLock() lock { return make(lock, 1) }
+
+func (l lock) acquire(ctx context.Context) error {
+	select {
+	case l <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (l lock) release() { <-l }

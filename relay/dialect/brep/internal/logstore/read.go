@@ -1,0 +1,217 @@
+package logstore
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
+)
+
+const maxReads = 1024 // of one session
+
+// A read is a READ frame that has not had its last reply.
+type read struct {
+	session *Session
+	id      [16]byte
+	log     logs.ID
+	tail    *tail
+	due     bool // it is in Session.due; guarded by Session.mu
+
+	// These belong to the session's sending goroutine.
+	after    logs.Anchor
+	credit   int
+	live     bool // it has reached the end of the log, and uses the tail
+	reported bool // the last reply said that it had caught up
+}
+
+// read handles a READ frame. Unless it returns an error, it sees to the replies.
+func (s *Session) read(f *frame.Brep) (*group, error) {
+	q, err := logs.DecodeRead(f.Payload)
+	if err != nil {
+		return nil, errMalformed
+	}
+	s.mu.Lock()
+	other, n := s.reads[f.ID], len(s.reads)
+	s.mu.Unlock()
+	if q.Mode == logs.Stop {
+		s.stop(other)
+		return nil, nil
+	}
+	g := s.hold(q.Log.Group())
+	if err := s.conn.AskToRead(addressOf(q.Log)); err != nil {
+		return g, err
+	}
+	switch err := s.mayRead(g, q.Log); {
+	case err != nil:
+		return g, err
+	case other != nil:
+		s.stop(other) // the refusal is its last reply too
+		return g, errReadID
+	case q.Mode == logs.Check:
+		return g, s.check(f.ID, g, q.Log)
+	case n >= maxReads:
+		s.conn.Limited("LogReads")
+		return g, errReads
+	}
+	r := &read{session: s, id: f.ID, log: q.Log, after: q.After, credit: int(min(q.Credit, 1<<30))}
+	s.keeper.follow(r)
+	s.mu.Lock()
+	s.reads[r.id] = r
+	s.mu.Unlock()
+	s.schedule(r)
+	return g, nil
+}
+
+// mayRead consults the roster and the token.
+func (s *Session) mayRead(g *group, id logs.ID) error {
+	_, err := s.use(g)
+	if read, _ := s.conn.Permissions(); !read && id.IsLog() {
+		return errToken
+	}
+	return err
+}
+
+func (s *Session) check(frameID [16]byte, g *group, id logs.ID) error {
+	n, _, err := s.keeper.store.Count(s.conn.Context(), addressOf(id))
+	if err == nil {
+		reply := s.lastReply(g, nil)
+		if n == 0 {
+			reply.Flags |= logs.CaughtUp
+		}
+		s.answer(frameID, reply, nil)
+	}
+	return err
+}
+
+// stop ends a read, which may be nil, and reports whether it was in progress.
+func (s *Session) stop(r *read) bool {
+	s.mu.Lock()
+	active := r != nil && s.reads[r.id] == r
+	if active {
+		delete(s.reads, r.id)
+		if r.due {
+			s.due = slices.DeleteFunc(s.due, func(other *read) bool { return other == r })
+		}
+	}
+	s.mu.Unlock()
+	if active {
+		s.keeper.unfollow(r)
+	}
+	return active
+}
+
+func (s *Session) stopAll() {
+	s.mu.Lock()
+	reads := slices.Collect(maps.Values(s.reads))
+	s.mu.Unlock()
+	for _, r := range reads {
+		s.stop(r)
+	}
+}
+
+// schedule gives a read a turn, unless it has ended.
+func (s *Session) schedule(r *read) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if r.due || s.reads[r.id] != r {
+		return
+	}
+	r.due, s.due = true, append(s.due, r)
+	if !s.sending {
+		s.sending = true
+		s.keeper.Tasks.Go(s.send)
+	}
+}
+
+// next returns the read whose turn it is. If there is none, the sending goroutine must end.
+func (s *Session) next() (r *read) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.sending = len(s.due) > 0; s.sending {
+		r = s.due[0]
+		r.due, s.due = false, slices.Delete(s.due, 0, 1)
+	}
+	return r
+}
+
+// send gives the reads one page each in turn, as fast as the peer takes them.
+func (s *Session) send() {
+	for r := s.next(); r != nil && s.conn.WaitForRoom(); r = s.next() {
+		step := r.nextPage
+		if !r.log.IsLog() {
+			step = r.fetchRoster
+		}
+		reply, err := step()
+		if err != nil {
+			reply = s.lastReply(r.tail.group, err)
+		}
+		if reply != nil && (reply.Flags&logs.Last == 0 || s.stop(r)) {
+			s.encode(r.id, reply, s.conn.SendPage)
+		}
+	}
+}
+
+func (r *read) fetchRoster() (*logs.Reply, error) {
+	s, g := r.session, r.tail.group
+	for ctx := s.conn.Context(); ; g.reload() {
+		roster, err := g.admit(ctx, s.key)
+		if err != nil {
+			return nil, err
+		}
+		reply := &logs.Reply{Flags: logs.Last | logs.CaughtUp, Roster: roster.ID}
+		if r.after.ID == roster.ID {
+			return reply, nil
+		}
+		e, err := g.latest(ctx, r.log)
+		if err != nil {
+			return nil, err
+		}
+		if e != nil && e.Seq == roster.seq {
+			reply.Entries = []logs.Entry{{Seq: e.Seq, Frame: e.Data}}
+			return reply, nil
+		}
+		if e == nil || e.Seq < roster.seq { // it is gone or damaged; otherwise it has just been replaced
+			g.roster.CompareAndSwap(roster, nil)
+		}
+	}
+}
+
+// nextPage returns the next reply to a read of a log, or nil if there is nothing to say.
+func (r *read) nextPage() (*logs.Reply, error) {
+	s, g, ctx := r.session, r.tail.group, r.session.conn.Context()
+	var p page
+	var err error
+	fromStore := true
+	if r.live {
+		p, fromStore, err = r.tail.pageAfter(ctx, r.after, r.credit)
+	} else {
+		p, err = g.pageAfter(ctx, r.log, r.after, r.credit)
+	}
+	if refusal := s.mayRead(g, r.log); refusal != nil {
+		return nil, refusal
+	} else if err != nil {
+		return nil, err
+	}
+	reply := &logs.Reply{Roster: g.rosterFor(s.key), Entries: p.entries}
+	if reply.Roster == [16]byte{} {
+		return nil, errNotMember
+	}
+	r.after, r.credit, r.live = p.next, r.credit-p.bytes, r.live || p.atEnd
+	if p.atEnd {
+		reply.Flags |= logs.CaughtUp
+		if _, write := s.conn.Permissions(); write && fromStore && r.log.Kind() == logs.KindDocument && r.tail.wantsSnapshot(ctx) {
+			reply.Flags |= logs.SnapshotWanted
+		}
+	}
+	if r.credit <= 0 {
+		reply.Flags |= logs.Last
+	} else if !p.atEnd || p.stale {
+		s.schedule(r)
+	}
+	if len(p.entries) == 0 && (reply.Flags == 0 || reply.Flags == logs.CaughtUp && r.reported) {
+		return nil, nil
+	}
+	r.reported = p.atEnd
+	return reply, nil
+}

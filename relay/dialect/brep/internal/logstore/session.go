@@ -1,0 +1,310 @@
+package logstore
+
+import (
+	"context"
+	"errors"
+	"math"
+	"sync"
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/internal/wire/roster"
+	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/internal/loghost"
+	"github.com/sotto-relay/sotto/relay/internal/membership"
+	"github.com/sotto-relay/sotto/relay/internal/sendq"
+)
+
+const (
+	maxHeldGroups = 64      // whose rosters stay cached for one session
+	maxRosterSize = 1 << 20 // 257 frames sealed to the largest cards take less than half
+)
+
+var (
+	errMalformed    = &relay.Refusal{Code: relay.CodeMalformed, Reason: "malformed log frame"}
+	errSender       = &relay.Refusal{Code: relay.CodeSpoofedSender, Reason: "the frame's sender is not the key that has logged in"}
+	errTooLarge     = &relay.Refusal{Code: relay.CodeTooLarge, Reason: "the frame is larger than this relay stores for a group"}
+	errToken        = &relay.Refusal{Code: relay.CodeDenied, Reason: "the token does not allow this use of logs"}
+	errNotMember    = &relay.Refusal{Code: relay.CodeNotInRoom, Reason: "the relay has no roster of this group that lists your key"}
+	errNotOwner     = &relay.Refusal{Code: relay.CodeDenied, Reason: "only the group's owner may erase a log"}
+	errOtherRelay   = &relay.Refusal{Code: relay.CodeDenied, Reason: "the roster does not name this relay"}
+	errNoKeyBlock   = &relay.Refusal{Code: relay.CodeMalformed, Reason: "the roster lacks its key block"}
+	errNotSuccessor = &relay.Refusal{Code: relay.CodeExpired, Reason: "the roster is not the successor of the relay's; fetch that, and repeat the change"}
+	errEpoch        = &relay.Refusal{Code: relay.CodeExpired, Reason: "the epoch is newer than that of the relay's roster; present the newer roster"}
+	errAnchorGone   = &relay.Refusal{Code: relay.CodeNotFound, Reason: "the log no longer has this entry"}
+	errDocumentFull = &relay.Refusal{Code: relay.CodeInboxFull, Reason: "the document is full; make a snapshot"}
+	errLogSpace     = &relay.Refusal{Code: relay.CodeStorageFull, Reason: "the relay has no more room for logs"}
+	errSourceSpace  = &relay.Refusal{Code: relay.CodeQuota, Reason: "your network address has used up its share of the relay's room for logs"}
+	errReads        = &relay.Refusal{Code: relay.CodeQuota, Reason: "too many reads are in progress on this connection"}
+	errReadID       = &relay.Refusal{Code: relay.CodeMalformed, Reason: "another read has this id"}
+)
+
+// A Session answers the log frames of one connection. The calls of Receive and Close must not overlap.
+type Session struct {
+	keeper     *keeper
+	conn       loghost.Conn
+	relay, key crypto.PublicKey
+	maxEntry   int // the largest frame that fits into a reply
+
+	held      map[logs.Group]*heldGroup // belongs to Receive and Close
+	appending membership.Window
+
+	mu      sync.Mutex
+	reads   map[[16]byte]*read
+	due     []*read // those that may have something to send
+	sending bool    // a goroutine works through due
+}
+
+type heldGroup struct {
+	*group
+	batch uint32 // of frames, for which the roster has been checked
+}
+
+// NewSession returns the session of a port whose peer has logged in with key. No reply exceeds maxFrame.
+func NewSession(port *relay.Port, relayKey, key crypto.PublicKey, maxFrame int) *Session {
+	server, conn := loghost.Of(port)
+	return &Session{
+		keeper: port.Shared(relay.RealmLog, func() any { return newKeeper(server) }).(*keeper),
+		conn:   conn, relay: relayKey, key: key, maxEntry: maxFrame - logs.ReplyOverhead,
+		held: make(map[logs.Group]*heldGroup), reads: make(map[[16]byte]*read),
+	}
+}
+
+// Receive handles a frame, given with its encoding. It retains neither.
+func (s *Session) Receive(f *frame.Brep, encoded []byte) {
+	if s.conn.Context().Err() != nil {
+		return // an earlier append may have been abandoned, and this one must not overtake its resend
+	}
+	var g *group
+	var err error
+	switch f.Type {
+	case frame.TypeAppend:
+		if g, err = s.append(f, encoded); err == nil {
+			return
+		}
+	case frame.TypeRead:
+		if g, err = s.read(f); err == nil {
+			return
+		}
+	case frame.TypeSnapshot:
+		g, err = s.snapshot(f, encoded)
+	case frame.TypeRoster:
+		g, err = s.putRoster(f, encoded)
+	case frame.TypeErase:
+		g, err = s.erase(f)
+	}
+	s.answer(f.ID, s.lastReply(g, err), nil)
+}
+
+// Close ends the reads. Appends that are in progress are still stored.
+func (s *Session) Close() {
+	s.stopAll()
+	for _, h := range s.held {
+		s.keeper.release(h.group)
+	}
+}
+
+// hold returns a group, and keeps it cached for later frames.
+func (s *Session) hold(address logs.Group) *group {
+	h, held := s.held[address]
+	if !held {
+		for other, old := range s.held {
+			if len(s.held) < maxHeldGroups {
+				break
+			}
+			s.keeper.release(old.group)
+			delete(s.held, other)
+		}
+		h = &heldGroup{group: s.keeper.acquire(address)}
+		s.held[address] = h
+	}
+	if batch := s.conn.Batch(); batch != h.batch || !held {
+		h.batch = batch
+		h.doubt()
+	}
+	return h.group
+}
+
+// use returns the group's roster if the peer is on it, and renews that.
+func (s *Session) use(g *group) (*storedRoster, error) {
+	r, err := g.admit(s.conn.Context(), s.key)
+	if err == nil {
+		if err := g.renew(s.conn.Context(), r); err != nil {
+			s.conn.StoreFailed(err)
+		}
+	}
+	return r, err
+}
+
+// mayWrite consults the token and the policy.
+func (s *Session) mayWrite(id logs.ID, size int) error {
+	if _, write := s.conn.Permissions(); !write {
+		return errToken
+	}
+	return s.conn.AskToWrite(addressOf(id), size)
+}
+
+// admitEntry makes the checks that APPEND and SNAPSHOT have in common.
+func (s *Session) admitEntry(f *frame.Brep, size int) (h logs.Header, g *group, err error) {
+	if h, _, err = logs.DecodeHeader(f.Type, f.Payload); err != nil || f.ID == [16]byte{} {
+		return h, nil, errMalformed
+	}
+	g = s.hold(h.Log.Group())
+	if err := s.mayWrite(h.Log, size); err != nil {
+		return h, g, err
+	}
+	switch r, err := s.use(g); {
+	case err != nil:
+		return h, g, err
+	case f.Sender != s.key:
+		return h, g, errSender
+	case size > s.maxEntry:
+		return h, g, errTooLarge
+	case h.Epoch > r.Epoch:
+		return h, g, errEpoch
+	}
+	return h, g, nil
+}
+
+func (s *Session) putRoster(f *frame.Brep, encoded []byte) (*group, error) {
+	if len(encoded) > min(maxRosterSize, s.maxEntry) {
+		return nil, errTooLarge
+	}
+	r, repair, err := parseRoster(f.Payload)
+	if err == nil {
+		err = r.CheckEpoch(time.Now())
+	}
+	switch {
+	case errors.Is(err, roster.ErrSignature):
+		return nil, &relay.Refusal{Code: relay.CodeBadSignature, Reason: err.Error()}
+	case err != nil:
+		return nil, &relay.Refusal{Code: relay.CodeMalformed, Reason: err.Error()}
+	case r.Relay != s.relay:
+		return nil, errOtherRelay
+	case len(r.KeyBlock) == 0:
+		return nil, errNoKeyBlock
+	case !r.Has(s.key):
+		return nil, errNotMember
+	}
+	g, id := s.hold(r.Address()), r.Address().Roster()
+	if err := s.mayWrite(id, len(encoded)); err != nil {
+		return g, err
+	}
+	return g, g.change(s.conn.Context(), func(ctx context.Context) error {
+		old, err := g.current(ctx)
+		growth := amount{1, int64(len(encoded))}
+		switch {
+		case err != nil || old != nil && old.ID == r.ID:
+			return err
+		case old != nil && !r.Replaces(&old.Roster, repair):
+			return errNotSuccessor
+		case old != nil:
+			growth = amount{0, int64(len(encoded) - old.size)}
+		}
+		defer s.conn.Announce(addressOf(id))
+		if err := s.replace(ctx, g, newEntry(id, s.key, encoded, s.keeper.rosterExpiry()), growth, false); err != nil {
+			return err
+		}
+		_, err = g.current(ctx)
+		return err
+	})
+}
+
+// replace is group.replace within the limits on space. They do not apply if nothing grows, or if exempt.
+func (s *Session) replace(ctx context.Context, g *group, e *inbox.Entry, growth amount, exempt bool) error {
+	if growth.bytes <= 0 {
+		return g.replace(ctx, e)
+	}
+	reserved, err := s.keeper.space.reserve(s.conn, e.To, growth, exempt)
+	if err == nil {
+		err = g.replace(ctx, e)
+		s.keeper.space.settle(reserved, err == nil)
+	}
+	return err
+}
+
+func (s *Session) erase(f *frame.Brep) (*group, error) {
+	if len(f.Payload) != len(logs.ID{}) || !logs.ID(f.Payload).IsLog() {
+		return nil, errMalformed
+	}
+	id := logs.ID(f.Payload)
+	g := s.hold(id.Group())
+	if err := s.mayWrite(id, frame.BrepHeaderSize+len(id)); err != nil {
+		return g, err
+	}
+	if r, err := s.use(g); err != nil {
+		return g, err
+	} else if r.Admins.Owner != s.key {
+		return g, errNotOwner
+	}
+	return g, g.change(s.conn.Context(), func(ctx context.Context) error {
+		defer s.conn.Announce(addressOf(id))
+		if id.Kind() == logs.KindDocument { // first, or readers would take the rest for complete
+			if _, err := s.trim(ctx, id.Snapshot(), math.MaxUint64); err != nil {
+				return err
+			}
+		}
+		_, err := s.trim(ctx, id, math.MaxUint64)
+		return err
+	})
+}
+
+// trim deletes the entries before a seq, and returns their number.
+func (s *Session) trim(ctx context.Context, id logs.ID, end uint64) (int, error) {
+	defer s.keeper.space.freed(s.conn, addressOf(id))
+	return s.keeper.store.deleteBefore(ctx, addressOf(id), end)
+}
+
+// lastReply returns the reply for a frame that has had the result err. g is nil if the group is unknown.
+func (s *Session) lastReply(g *group, err error) *logs.Reply {
+	reply := &logs.Reply{Flags: logs.Last}
+	if g != nil {
+		reply.Roster = g.rosterFor(s.key)
+	}
+	if err == nil {
+		return reply
+	}
+	var r *relay.Refusal
+	switch {
+	case errors.As(err, &r):
+	case errors.Is(err, inbox.ErrInboxFull):
+		s.conn.Limited("LogEntries,LogBytes")
+		r = errDocumentFull
+	case errors.Is(err, inbox.ErrStorageFull):
+		s.conn.Limited("Inbox")
+		r = &relay.Refusal{Code: relay.CodeStorageFull}
+	default:
+		s.conn.StoreFailed(err)
+		r = &relay.Refusal{Code: relay.CodeInternal}
+	}
+	reply.Code, reply.Reason = frame.Code(r.Code), r.Sentence()
+	if r.Code == relay.CodeNone { // a policy's mistake, which must not look like a success
+		reply.Code = frame.CodeDenied
+	}
+	return reply
+}
+
+// answer sends a reply without entries. If f is not nil, the write is left to it.
+func (s *Session) answer(id [16]byte, r *logs.Reply, f *sendq.Flusher) {
+	s.encode(id, r, func(b []byte) { s.conn.Answer(b, f) })
+}
+
+var buffers = sync.Pool{New: func() any { return new([]byte) }}
+
+// encode passes a LOG_REPLY frame to send, which must not retain it.
+func (s *Session) encode(id [16]byte, r *logs.Reply, send func([]byte)) {
+	if r.Code != 0 && s.conn.Context().Err() != nil {
+		return // the end of the connection may be the cause, and the peer must send its frame again
+	}
+	buf := buffers.Get().(*[]byte)
+	payload := r.Append((*buf)[:0])
+	f := frame.Brep{Type: frame.TypeLogReply, ID: id, Sender: s.relay, Payload: payload}
+	*buf = f.Append(payload)
+	send((*buf)[len(payload):])
+	if cap(*buf) <= 4*pageBytes {
+		buffers.Put(buf)
+	}
+}

@@ -1,0 +1,166 @@
+package logstore
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
+)
+
+const (
+	askInterval   = time.Minute
+	maxAnchorSize = 256 // an entry without items has 216 bytes
+)
+
+// A snapshot is a stored SNAPSHOT frame. The zero value stands for none.
+type snapshot struct {
+	logs.Entry
+	anchor logs.Anchor
+}
+
+func (g *group) snapshot(ctx context.Context, id logs.ID) (snapshot, error) {
+	e, err := g.latest(ctx, id.Snapshot())
+	if e == nil {
+		return snapshot{}, err
+	}
+	f, _ := frame.DecodeBrep(e.Data)
+	h, _, err := logs.DecodeHeader(frame.TypeSnapshot, f.Payload)
+	if err != nil {
+		return snapshot{}, nil // the next one replaces it
+	}
+	return snapshot{logs.Entry{Seq: e.Seq, Frame: e.Data}, h.Anchor}, nil
+}
+
+// pageAfter is store.pageAfter with snapshots. The group's next roster is at least as new as the page.
+func (g *group) pageAfter(ctx context.Context, id logs.ID, after logs.Anchor, credit int) (page, error) {
+	defer g.doubt()
+	store, fromStart := g.keeper.store, after == logs.Anchor{}
+	p, err := store.pageAfter(ctx, id, after, credit)
+	gone := errors.Is(err, errAnchorGone)
+	if id.Kind() != logs.KindDocument || !gone && (err != nil || !fromStart) {
+		return p, err
+	}
+	if gone {
+		// An import renumbers the entries. The snapshot then still covers all that precedes the oldest.
+		if p, err = store.pageAfter(ctx, id, logs.Anchor{}, credit); err != nil {
+			return page{}, err
+		}
+		if len(p.entries) == 0 {
+			p.next = after
+		}
+	}
+	// The snapshot is read last, because entries are deleted only after it has been stored.
+	switch s, err := g.snapshot(ctx, id); {
+	case err != nil:
+		return page{}, err
+	case gone && s.anchor != after:
+		return page{}, errAnchorGone
+	case fromStart && s.Frame != nil:
+		return page{entries: []logs.Entry{s.Entry}, bytes: len(s.Frame), next: s.anchor}, nil
+	}
+	return p, nil
+}
+
+func (s *Session) snapshot(f *frame.Brep, encoded []byte) (*group, error) {
+	h, g, err := s.admitEntry(f, len(encoded))
+	if err != nil {
+		return g, err
+	}
+	k := s.keeper
+	return g, g.change(s.conn.Context(), func(ctx context.Context) error {
+		anchor, err := k.store.find(ctx, h.Log, h.Anchor)
+		if err != nil {
+			return err
+		} else if anchor == nil {
+			return errAnchorGone
+		}
+		old, err := g.snapshot(ctx, h.Log)
+		if err != nil {
+			return err
+		}
+		if old.anchor.Seq > h.Anchor.Seq { // after a crash or an import
+			if e, err := k.store.find(ctx, h.Log, old.anchor); err != nil {
+				return err
+			} else if e != nil {
+				return errAnchorGone
+			}
+		}
+		growth := amount{0, int64(len(encoded) - len(old.Frame))}
+		if old.Frame == nil {
+			growth.entries = 1
+		}
+		frees, err := k.store.holdsBefore(ctx, h.Log, anchor.Seq, growth.bytes)
+		if err == nil {
+			err = s.replace(ctx, g, newEntry(h.Log.Snapshot(), s.key, encoded, anchor.Expires), growth, frees)
+		}
+		if err != nil {
+			return err
+		}
+		k.Snapshots.Add(1)
+		n, err := s.trim(ctx, h.Log, anchor.Seq)
+		if n > 0 { // a busy document may need the next one within a minute
+			k.mu.Lock()
+			defer k.mu.Unlock()
+			k.asked.Remove(h.Log)
+		}
+		return err
+	})
+}
+
+// holdsBefore reports whether the entries before a seq have at least the given size.
+func (s store) holdsBefore(ctx context.Context, id logs.ID, end uint64, size int64) (bool, error) {
+	for e, err := range s.Entries(ctx, addressOf(id), 0) {
+		if err != nil || size <= 0 || e.Seq >= end {
+			return size <= 0, err
+		}
+		size -= int64(len(e.Data))
+	}
+	return size <= 0, nil
+}
+
+// wantsSnapshot reports whether the caller must ask its reader for a snapshot.
+func (t *tail) wantsSnapshot(ctx context.Context) bool {
+	k, now := t.group.keeper, time.Now()
+	n, bytes, err := k.store.Count(ctx, addressOf(t.log))
+	if err != nil || n == 0 {
+		return false
+	}
+	if n < k.Entries-k.Entries/2 && bytes < k.Bytes-k.Bytes/2 {
+		if now.Unix() < t.youngUntil.Load() {
+			return false
+		}
+		oldest, _ := k.store.first(ctx, t.log, 0)
+		if oldest == nil {
+			return false
+		}
+		if half := oldest.Stored.Add(oldest.Expires.Sub(oldest.Stored) / 2); now.Before(half) {
+			t.youngUntil.Store(half.Unix())
+			return false
+		}
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.asked.Has(t.log, now) {
+		return false
+	}
+	k.asked.Put(t.log, true, now.Add(askInterval))
+	return true
+}
+
+// isAnchor reports whether an entry may be the fresh anchor for a snapshot that was asked for. It does so
+// once for each request.
+func (k *keeper) isAnchor(h *logs.Header, size int) bool {
+	if h.Log.Kind() != logs.KindDocument || size > maxAnchorSize {
+		return false
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	now := time.Now()
+	awaited, _ := k.asked.Get(h.Log, now)
+	if awaited {
+		k.asked.Put(h.Log, false, now.Add(askInterval))
+	}
+	return awaited
+}

@@ -1,0 +1,145 @@
+package logstore
+
+import (
+	"context"
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/relay"
+)
+
+const (
+	pageBytes   = 128 << 10 // of frames in a page, unless it has only one
+	deleteBatch = 1000
+)
+
+// A store reads and writes logs in an inbox. Each entry's Data is a frame as it was sent.
+type store struct{ inbox.Store }
+
+func addressOf(id logs.ID) inbox.Address {
+	return inbox.Address{Realm: relay.RealmLog, Name: string(id[:])}
+}
+
+// newEntry returns an entry without an ID. Its sender is in the realm of logs, where not even a released
+// relay has a session to tell of its expiry.
+func newEntry(to logs.ID, author crypto.PublicKey, data []byte, expires time.Time) *inbox.Entry {
+	return &inbox.Entry{
+		To: addressOf(to), From: addressOf(logs.ID(author)), Form: frame.FormExtended, Data: data,
+		Stored: time.Now(), Expires: expires,
+	}
+}
+
+func anchorOf(e logs.Entry) logs.Anchor {
+	return logs.Anchor{Seq: e.Seq, ID: [16]byte(e.Frame[frame.BrepIDOffset:])}
+}
+
+// first returns the oldest entry from a seq on, or nil.
+func (s store) first(ctx context.Context, id logs.ID, from uint64) (*inbox.Entry, error) {
+	for e, err := range s.Entries(ctx, addressOf(id), from) {
+		return e, err
+	}
+	return nil, nil
+}
+
+// find returns the entry that an anchor names, or nil.
+func (s store) find(ctx context.Context, id logs.ID, a logs.Anchor) (*inbox.Entry, error) {
+	e, err := s.first(ctx, id, a.Seq)
+	if e == nil || e.Seq != a.Seq || e.ID != a.ID {
+		return nil, err
+	}
+	return e, nil
+}
+
+// latest returns the newest entry from a seq on, or nil. It is for rosters and snapshots, of which a crash
+// can leave more than one.
+func (s store) latest(ctx context.Context, id logs.ID, from uint64) (latest *inbox.Entry, err error) {
+	for e, err := range s.Entries(ctx, addressOf(id), from) {
+		if err != nil {
+			return nil, err
+		}
+		latest = e
+	}
+	return latest, nil
+}
+
+// put stores an entry and waits for its commit.
+func (s store) put(ctx context.Context, e *inbox.Entry, q inbox.Quota) (seq uint64, err error) {
+	done := make(chan inbox.Result, 1)
+	s.Put(ctx, e, q, func(r inbox.Result) { done <- r })
+	r := <-done
+	return r.Seq, r.Err
+}
+
+// deleteBefore deletes the entries before a seq, oldest first, and returns their number.
+func (s store) deleteBefore(ctx context.Context, a inbox.Address, end uint64) (deleted int, err error) {
+	for from := uint64(0); ; {
+		var seqs []uint64
+		for e, err := range s.Entries(ctx, a, from) {
+			if err != nil {
+				return deleted, err
+			}
+			if e.Seq >= end || len(seqs) == deleteBatch {
+				break
+			}
+			seqs, from = append(seqs, e.Seq), e.Seq+1
+		}
+		if len(seqs) == 0 {
+			return deleted, nil
+		}
+		n, err := s.Delete(ctx, a, seqs...)
+		if deleted += n; err != nil || len(seqs) < deleteBatch {
+			return deleted, err
+		}
+	}
+}
+
+// A page is a run of entries, or a snapshot.
+type page struct {
+	entries []logs.Entry
+	bytes   int
+	next    logs.Anchor // after which to continue
+	atEnd   bool        // the log had no later entry
+	stale   bool        // it may have one by now
+}
+
+// add appends an entry, unless the page is full or has used up the credit.
+func (p *page) add(e logs.Entry, credit int) bool {
+	if len(p.entries) > 0 && (p.bytes >= credit || p.bytes+len(e.Frame) > pageBytes) {
+		return false
+	}
+	p.entries, p.bytes, p.next = append(p.entries, e), p.bytes+len(e.Frame), anchorOf(e)
+	return true
+}
+
+// pageAfter returns the entries after an anchor, or the oldest ones for the zero anchor. If the anchor is
+// gone, it returns errAnchorGone.
+func (s store) pageAfter(ctx context.Context, id logs.ID, after logs.Anchor, credit int) (page, error) {
+	p := page{next: after, atEnd: true}
+	for e, err := range s.Entries(ctx, addressOf(id), after.Seq+1) {
+		if err != nil {
+			return page{}, err
+		}
+		if len(e.Data) >= frame.BrepHeaderSize && !p.add(logs.Entry{Seq: e.Seq, Frame: e.Data}, credit) {
+			p.atEnd = false
+			break
+		}
+	}
+	// Entries passes over what is deleted meanwhile. Nothing was, if the oldest entry concerned is still there.
+	oldest := after
+	if after == (logs.Anchor{}) {
+		if len(p.entries) == 0 {
+			return p, nil
+		}
+		oldest = anchorOf(p.entries[0])
+	}
+	switch e, err := s.find(ctx, id, oldest); {
+	case e != nil || err != nil:
+		return p, err
+	case oldest == after:
+		return page{}, errAnchorGone
+	}
+	return page{entries: p.entries[:1], bytes: len(p.entries[0].Frame), next: oldest}, nil
+}

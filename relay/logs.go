@@ -1,0 +1,127 @@
+package relay
+
+import (
+	"context"
+
+	"github.com/sotto-relay/sotto/relay/internal/loghost"
+	"github.com/sotto-relay/sotto/relay/internal/sendq"
+	"github.com/sotto-relay/sotto/transport"
+)
+
+// The brep dialect keeps the logs of groups, because that needs cryptography. This file has the core's side.
+
+// LogPermissions says what a peer may do with the logs of its groups. Members can always fetch the roster.
+type LogPermissions struct {
+	Read  bool
+	Write bool // append, make snapshots, erase, and change rosters
+}
+
+// LogStats holds a server's counters for logs. Their entries do not count as messages.
+type LogStats struct {
+	Appended  uint64 // entries stored
+	Snapshots uint64 // snapshots stored
+	Reads     int    // in progress, including those that wait for new entries
+}
+
+func init() {
+	loghost.Of = func(port any) (*loghost.Server, loghost.Conn) {
+		p := port.(*Port)
+		return &p.server.logs, logConn{p.events()}
+	}
+}
+
+func (s *Server) buildLogs() {
+	l := &s.logs // Stats may be reading its counters
+	l.Context, l.Inbox, l.State, l.Tasks = s.ctx, s.Inbox, s.State, s.tasks
+	l.Clustered, l.LimitSources = s.Cluster != nil, s.Authenticate == nil && !s.limits.Unmetered
+	l.Entries, l.Bytes, l.TTL = s.limits.LogEntries, s.limits.LogBytes, s.limits.LogTTL
+}
+
+// LogTotals returns the number and size of the entries, snapshots and rosters in the Inbox, including
+// expired ones that have not been purged. They are zero if the store lacks the method RealmTotals of
+// [inbox.Memory]; its logs then count as messages that were found at the start.
+func (s *Server) LogTotals(ctx context.Context) (entries int, bytes int64, err error) {
+	s.init()
+	return s.logTotals(ctx)
+}
+
+func (s *Server) logTotals(ctx context.Context) (entries int, bytes int64, err error) {
+	if m, ok := s.Inbox.(loghost.Meter); ok {
+		return m.RealmTotals(ctx, RealmLog)
+	}
+	return 0, 0, nil
+}
+
+// announceLog wakes the readers of an address on all nodes.
+func (s *Server) announceLog(a Address) {
+	(*clusterEvents)(s).WakeLog(a)
+	if parts, _ := s.clusterParts(); parts != nil {
+		parts.Mail.Announce(a)
+	}
+}
+
+func (e *clusterEvents) WakeLog(a Address) {
+	if k, ok := (*Server)(e).extension(RealmLog).(loghost.Keeper); ok {
+		k.Wake(a)
+	}
+}
+
+func (e *clusterEvents) WakeLogs() {
+	if k, ok := (*Server)(e).extension(RealmLog).(loghost.Keeper); ok {
+		k.WakeAll()
+	}
+}
+
+// logConn implements loghost.Conn.
+type logConn struct{ *portEvents }
+
+func (c logConn) Batch() uint32      { return c.reader.batches }
+func (c logConn) Announce(a Address) { c.server.announceLog(a) }
+func (c logConn) WaitForRoom() bool {
+	return c.queue.WaitForPageRoom(c.ctx, c.server.limits.FlushBytes)
+}
+
+func (c logConn) Permissions() (read, write bool) {
+	permit := c.auth.current()
+	if permit.Logs != nil {
+		return permit.Logs.Read, permit.Logs.Write
+	}
+	unrestricted := permit.Topics == nil && permit.Groups == nil
+	return unrestricted, unrestricted
+}
+
+func (c logConn) AskToRead(log Address) error {
+	if r := c.port().askToJoin(c.server.Policy.Join, log); r != nil {
+		return r
+	}
+	return nil
+}
+
+func (c logConn) AskToWrite(log Address, size int) error {
+	if hook := c.server.Policy.Publish; hook != nil {
+		if r := ask(c.port(), hook, SendInfo{Conn: c.port().Info(), From: c.Address(), To: log, Size: size}); r != nil {
+			return r
+		}
+	}
+	return nil
+}
+
+func (c logConn) Answer(frame []byte, f *sendq.Flusher) {
+	if f == nil {
+		f = &c.flusher
+	}
+	c.port().reply(transport.Binary, frame, f)
+}
+
+func (c logConn) SendPage(frame []byte) {
+	if !c.muted.Load() && c.queue.PushPage(transport.Binary, frame) == sendq.NeedsFlush {
+		c.queue.Flush()
+	}
+}
+
+func (c logConn) StoreFailed(err error) {
+	if _ = c.port().checkCluster(err); c.ctx.Err() == nil && c.port().clusterLost() == nil {
+		c.port().Ignored("log store failed")
+		c.server.log.Debug("cannot access a log", "err", err) // any member can repeat it
+	}
+}
