@@ -31,10 +31,15 @@ func init() {
 }
 
 func (s *Server) buildLogs() {
-	l := &s.logs // Stats may be reading its counters
+	l := &s.logs // LogStats may be reading its counters
 	l.Context, l.Inbox, l.State, l.Tasks = s.ctx, s.Inbox, s.State, s.tasks
 	l.Clustered, l.LimitSources = s.Cluster != nil, s.Authenticate == nil && !s.limits.Unmetered
 	l.Entries, l.Bytes, l.TTL = s.limits.LogEntries, s.limits.LogBytes, s.limits.LogTTL
+}
+
+// LogStats returns the counters for logs. It may be called at any time.
+func (s *Server) LogStats() LogStats {
+	return LogStats{uint64(s.logs.Appended.Load()), uint64(s.logs.Snapshots.Load()), int(s.logs.Reads.Load())}
 }
 
 // LogTotals returns the number and size of the entries, snapshots and rosters in the Inbox, including

@@ -80,8 +80,10 @@ type Server struct {
 	// OnLimit, if not nil, is called each time a limit refuses, drops or delays something. limit
 	// is the name of a field of DialectLimits, Limits or the dialect, such as "MessageRate", or
 	// a comma-separated list of the possible causes. "Inbox" stands for the capacity of the
-	// store, "Load" for overload, and "SecondarySessions" for the fixed limit on those of one
-	// address. dialect may be empty if the limit is server-wide.
+	// store, "Load" for overload, "SecondarySessions" for the fixed limit on those of one
+	// address, "LogSpace" and "LogSourceSpace" for the room that all logs and those of one source
+	// may take, and "LogReads" for the fixed limit on a session's reads.
+	// dialect may be empty if the limit is server-wide.
 	//
 	// It may be called concurrently and under locks, so it must return quickly and must not call
 	// the Server.

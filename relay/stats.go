@@ -36,8 +36,6 @@ type Stats struct {
 	Ended    map[string]uint64
 	Turned   map[string]uint64
 	Messages uint64 // received from connections, whatever became of them
-
-	Logs LogStats
 }
 
 // dropReasons holds the keys of Stats.DroppedBy.
@@ -92,7 +90,6 @@ func (s *Server) Stats() Stats {
 		Turned:    s.counters.rejected.byName(),
 		DroppedBy: make(map[string]uint64),
 		Ignored:   make(map[string]uint64),
-		Logs:      LogStats{uint64(s.logs.Appended.Load()), uint64(s.logs.Snapshots.Load()), int(s.logs.Reads.Load())},
 	}
 	if s.Cluster == nil {
 		st.Held += count(ledger.Stored)

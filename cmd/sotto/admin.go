@@ -96,6 +96,27 @@ func adminCommand() *cli.Command {
 				Action: adminAction((*manage.Admin).Purge),
 			}},
 		}, {
+			Name: "logs", Summary: "list or erase the histories and rosters of groups",
+			Examples: []cli.Example{
+				{Comment: "Show what groups have stored.", Line: "sotto admin logs list --admin admin.sock"},
+			},
+			Commands: []*cli.Command{{
+				Name: "list", Aliases: []string{"ls"}, Summary: "list the logs and rosters, largest first",
+				Examples: []cli.Example{
+					{Comment: "Show the ten largest logs.", Line: "sotto admin logs list --max 10 --admin admin.sock"},
+				},
+				Flags:  []cli.Flag{maxFlag},
+				Action: adminAction((*manage.Admin).ListLogs),
+			}, {
+				Name: "erase", Summary: "delete a log, or a group's roster and all its logs", ArgsUsage: "ID",
+				Examples: []cli.Example{
+					{Comment: "Delete all that one group has stored.", Line: "sotto admin logs erase 5f1c0a9e7b3d42c68a0e91d4b7f2c355 --admin admin.sock"},
+				},
+				Description: "ID is as list prints it. That of a roster stands for the whole group, and begins those of\n" +
+					"its logs. Members can start again, unless they are banned.",
+				Action: adminAction((*manage.Admin).EraseLog),
+			}},
+		}, {
 			Name: "top", Summary: "show live rates, drops by reason, and the limits that are being hit",
 			Examples: []cli.Example{
 				{Comment: "Show a new report every second.", Line: "sotto admin top --admin admin.sock"},

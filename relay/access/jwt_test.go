@@ -103,6 +103,11 @@ func TestJWTClaims(t *testing.T) {
 	permit, err = check(plain, year2100)
 	require.NoError(t, err)
 	assert.Nil(t, permit.Topics)
+	for list, want := range map[string]relay.LogPermissions{``: {}, `"read"`: {Read: true}, `"write","read"`: {Read: true, Write: true}} {
+		permit, err = check(plain, year2100+`,"sotto":{"logs":[`+list+`]}`)
+		require.NoError(t, err)
+		assert.Equal(t, &want, permit.Logs)
+	}
 
 	for _, c := range []struct {
 		a            *Authenticator
@@ -115,6 +120,7 @@ func TestJWTClaims(t *testing.T) {
 		{plain, year2100 + `,"aud":"app"`, "none configured"},
 		{plain, year2100 + `,"sotto":{"publish":["a/#/b"]}`, "topic filters"},
 		{plain, year2100 + `,"sotto":{"letters":[]}`, "topic filters"},
+		{plain, year2100 + `,"sotto":{"logs":["#"]}`, `only "read" and "write"`},
 		{plain, year2100 + `,"sotto":true`, "topic filters"},
 		{strict, year2100 + `,"aud":"relay"`, "another issuer"},
 		{strict, year2100 + `,"iss":"us"`, "another audience"},

@@ -8,7 +8,10 @@ import (
 	"github.com/sotto-relay/sotto/relay"
 )
 
-var errPermissions = unauthenticated(`the claim "sotto" must have only lists of topic filters, "publish" and "subscribe", and of names, "rooms", "games" and "blind"`)
+var (
+	errPermissions    = unauthenticated(`the claim "sotto" must have only lists of topic filters, "publish" and "subscribe", and of names, "rooms", "games", "blind" and "logs"`)
+	errLogPermissions = unauthenticated(`the list "logs" of the claim "sotto" may have only "read" and "write"`)
+)
 
 // permissionLists returns the lists of the claim "sotto" by name, or nil if there is no such claim.
 func permissionLists(claims object) (map[string][]string, error) {
@@ -61,6 +64,11 @@ func restrict(permit *relay.Permit, claims object, denyUnlisted bool) error {
 			invalid = slices.ContainsFunc(list, isNoFilter)
 		case "rooms", "games", "blind":
 			invalid, restrictsGroups = slices.Contains(list, ""), true
+		case "logs":
+			if slices.ContainsFunc(list, func(use string) bool { return use != "read" && use != "write" }) {
+				return errLogPermissions
+			}
+			permit.Logs = &relay.LogPermissions{Read: slices.Contains(list, "read"), Write: slices.Contains(list, "write")}
 		default:
 			invalid = true
 		}

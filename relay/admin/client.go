@@ -71,6 +71,16 @@ func (c Client) Purge(ctx context.Context, to relay.Address) (deleted int, err e
 	return call[int](ctx, c, "purge", to)
 }
 
+// Logs calls [Admin.Logs].
+func (c Client) Logs(ctx context.Context, n int) (LogList, error) {
+	return call[LogList](ctx, c, "logs", n)
+}
+
+// EraseLog calls [Admin.EraseLog].
+func (c Client) EraseLog(ctx context.Context, id string) (deleted int, err error) {
+	return call[int](ctx, c, "erase-log", id)
+}
+
 // Sample calls [Admin.Sample].
 func (c Client) Sample(ctx context.Context) (Sample, error) {
 	return call[Sample](ctx, c, "sample", struct{}{})

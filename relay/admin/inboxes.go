@@ -19,7 +19,7 @@ type InboxList struct {
 	Total   int               // including those that were left out
 }
 
-// Inboxes lists the n largest inboxes. Zero means DefaultMax, and the limit is 50,000. Like Messages and
+// Inboxes lists the n largest inboxes, without logs. Zero means DefaultMax, and the limit is 50,000. Like Messages and
 // Purge, it requires a store that is an [inbox.Inspector], as all in this module are.
 func (a *Admin) Inboxes(ctx context.Context, n int) (InboxList, error) {
 	store, err := a.inspector()
@@ -27,6 +27,7 @@ func (a *Admin) Inboxes(ctx context.Context, n int) (InboxList, error) {
 		return InboxList{}, err
 	}
 	all, err := store.Recipients(ctx)
+	all = slices.DeleteFunc(all, func(r inbox.Recipient) bool { return r.Address.Realm == relay.RealmLog })
 	slices.SortFunc(all, func(a, b inbox.Recipient) int {
 		return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), a.Address.Compare(b.Address))
 	})
@@ -45,11 +46,17 @@ func (a *Admin) Messages(ctx context.Context, to relay.Address) ([]inbox.Message
 // Purge deletes the messages that are stored for an address, including leased ones, and returns their
 // number. They count as dropped, and their senders are not told.
 func (a *Admin) Purge(ctx context.Context, to relay.Address) (deleted int, err error) {
+	if deleted, err = a.erase(ctx, to); err == nil || deleted > 0 {
+		a.log.Info("admin: purged an inbox", "to", to, "messages", deleted)
+	}
+	return deleted, err
+}
+
+func (a *Admin) erase(ctx context.Context, to relay.Address) (deleted int, err error) {
 	messages, err := a.Messages(ctx, to)
 	if err != nil {
 		return 0, err
 	}
-	defer func() { a.log.Info("admin: purged an inbox", "to", to, "messages", deleted) }()
 	for batch := range slices.Chunk(messages, purgeBatch) {
 		var seqs []uint64
 		for _, m := range batch {

@@ -32,7 +32,7 @@ type Sample struct {
 	Time        time.Time
 	Nodes       []Counters
 	Silent      []cluster.NodeID // the nodes that did not answer
-	Stored      int              // messages in the inbox
+	Stored      int              // messages in the inbox, without logs
 	StoredBytes int64
 }
 
@@ -49,8 +49,13 @@ func (a *Admin) Sample(ctx context.Context) (s Sample, err error) {
 			s.Nodes = append(s.Nodes, *c)
 		}
 	}
-	if a.srv.Inbox != nil {
+	if a.srv.Inbox == nil {
+		return s, nil
+	}
+	entries, logBytes, err := a.srv.LogTotals(ctx)
+	if err == nil {
 		s.Stored, s.StoredBytes, err = a.srv.Inbox.Totals(ctx)
+		s.Stored, s.StoredBytes = max(0, s.Stored-entries), max(0, s.StoredBytes-logBytes)
 	}
 	return s, err
 }

@@ -46,7 +46,7 @@ var allowed = []struct {
 	{[]string{"relay/dialect/brep/internal/logstore"},
 		[]string{"relay", "frame", "inbox", "crypto", "relay/internal/loghost", "relay/internal/membership", "relay/internal/sendq"}},
 	{[]string{"relay/access"}, []string{"relay", "relay/policy", "crypto", "pubsub"}},
-	{[]string{"relay/admin"}, []string{"relay", "inbox", "cluster", "crypto"}},
+	{[]string{"relay/admin"}, []string{"relay", "inbox", "cluster", "crypto", "frame"}},
 	{[]string{"relay/node"}, []string{"relay/admin"}},
 	{[]string{"relay/webhook"}, []string{"relay", "crypto"}},
 	{[]string{"relay/dialect/blind/audit"}, []string{"frame"}},

@@ -50,6 +50,14 @@ func (id ID) Snapshot() ID {
 	return id
 }
 
+// Log is the inverse of Snapshot, and returns other IDs unchanged.
+func (id ID) Log() ID {
+	if id.Kind() == KindSnapshot {
+		id[len(Group{})] = byte(KindDocument)
+	}
+	return id
+}
+
 // An Anchor names an entry. The zero Anchor stands for none.
 type Anchor struct {
 	Seq uint64

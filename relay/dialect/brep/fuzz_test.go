@@ -7,9 +7,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/vectors"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -71,13 +75,31 @@ func nativeSeeds(p *peer) (seeds [][]byte) {
 		add(p.signed(typ, 1, 0, []byte{0, 2, 'n'}))
 	}
 	add(p.frame(frame.TypeAck, make([]byte, 2*frame.AckSize)))
+	l := logPeer{peer: p, epoch: 1}
+	for _, f := range []*frame.Brep{
+		l.rosterFrame(fuzzRoster(p.id), true), l.entry(feed, "content"), l.entry(document, "content"),
+		l.snapshot(logs.Anchor{Seq: 1}, "content"), l.logFrame(frame.TypeErase, document[:]),
+		l.readFrame(logs.Read{Log: document, Credit: 1}), l.readFrame(logs.Read{Log: rosterLog}),
+		l.readFrame(logs.Read{Log: feed, Mode: logs.Check}), l.readFrame(logs.Read{Log: feed, Mode: logs.Stop}),
+	} {
+		add(f)
+	}
 	return seeds
+}
+
+// fuzzRoster returns the first roster, with one more member unless that is the owner.
+func fuzzRoster(member *crypto.Identity) *roster.Roster {
+	return signRoster(groupOwner, nil, func(r *roster.Roster) {
+		if member.Public() != groupOwner.Public() {
+			r.Members = append(r.Members, roster.Member{Key: member.Public()})
+		}
+	})
 }
 
 // FuzzAfterLogin: what a peer sends comes to the recipient byte for byte, or to
 // nobody, and a frame that is refused changes nothing.
 func FuzzAfterLogin(f *testing.F) {
-	r := newRig(f, func(r *rig) { r.server.Limits = relay.MaxLimits() })
+	r := newRig(f, withLogs(inbox.NewMemory(nil), func(s *relay.Server) { s.Limits = relay.Limits{Unmetered: true, LogEntries: 100} }))
 	bob := r.login(testenv.NumberedIdentity(2), formExtended)
 	senders := []*session{}
 	for form := range formNames {
@@ -89,6 +111,9 @@ func FuzzAfterLogin(f *testing.F) {
 		}
 		for _, msg := range nativeSeeds(p) {
 			f.Add(uint8(transport.Binary), msg, true)
+		}
+		if l := newLogPeer(p); uint8(form) == formExtended {
+			l.must(l.rosterFrame(fuzzRoster(p.id), false))
 		}
 		// The fuzzed sessions' replies are read by nobody but this.
 		go func() {
@@ -110,7 +135,7 @@ func FuzzAfterLogin(f *testing.F) {
 					ids++
 					binary.BigEndian.PutUint64(id, ids)
 				}
-				if len(b) >= frame.BrepHeaderSize+recipientSize {
+				if len(b) >= frame.BrepHeaderSize+recipientSize && typeOf(b) < frame.TypeAppend {
 					copy(b[frame.BrepHeaderSize:], key[:])
 				}
 			}

@@ -228,7 +228,7 @@ func TestLogsExpire(t *testing.T) {
 		require.Zero(t, entries)
 		require.Empty(t, woken)
 		stats := r.server.Stats()
-		require.Equal(t, relay.LogStats{Appended: 3, Snapshots: 1}, stats.Logs)
+		require.Equal(t, relay.LogStats{Appended: 3, Snapshots: 1}, r.server.LogStats())
 		require.Equal(t, []int64{0, 0, 0}, []int64{int64(stats.Accepted), int64(stats.Expired), stats.Held})
 	})
 }

@@ -54,6 +54,8 @@ func isPlainWord(s string) bool { return strconv.Quote(s) == `"`+s+`"` && !strin
 
 func formatAddress(a inbox.Address, quoted bool) string {
 	switch i := slices.IndexFunc(realms[:], func(r namedRealm) bool { return r.realm == a.Realm }); {
+	case a.Realm == relay.RealmLog:
+		return fmt.Sprintf("log:%x", a.Name)
 	case i < 0:
 		return fmt.Sprintf("%d:%x", a.Realm, a.Name)
 	case realms[i].isKey:
@@ -74,6 +76,8 @@ func ParseAddress(text string) (inbox.Address, error) {
 	switch {
 	case name != "" && numberErr == nil && rawErr == nil: // the realm of an embedder's own dialect
 		return inbox.Address{Realm: inbox.Realm(number), Name: string(raw)}, nil
+	case name != "" && input.Word(realm) == "log" && rawErr == nil:
+		return inbox.Address{Realm: relay.RealmLog, Name: string(raw)}, nil
 	case i < 0 || name == "":
 		return inbox.Address{}, fmt.Errorf("invalid recipient %q: expected brep:KEY, json:ADDRESS or mailbox:KEY", text)
 	case realms[i].isKey:

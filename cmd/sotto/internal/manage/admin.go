@@ -25,7 +25,7 @@ type Admin struct {
 	Console *console.Console
 	Relay   admin.Client
 	Timeout time.Duration
-	Arg     *string // WHO, TO or DIR; nil if there is none
+	Arg     *string // WHO, TO, ID or DIR; nil if there is none
 	Max     int     // rows of a list
 
 	Dialect, Subject  string        // of sessions
@@ -313,7 +313,7 @@ func (a *Admin) Purge(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return a.deleted(deleted)
+	return a.deleted(deleted, "messages")
 }
 
 // Backup makes the relay write a copy of its store and identity.

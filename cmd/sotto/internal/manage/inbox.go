@@ -87,7 +87,7 @@ func (s *Store) Purge(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return s.deleted(deleted)
+	return s.deleted(deleted, "messages")
 }
 
 // remove deletes the messages of the recipient, or without TO all expired messages.

@@ -69,10 +69,10 @@ func (r Report) messages(all []inbox.Message) error {
 	})
 }
 
-func (r Report) deleted(n int) error {
+func (r Report) deleted(n int, what string) error {
 	return r.print(struct {
 		Deleted int `json:"deleted"`
-	}{n}, fmt.Sprintf("%d messages deleted", n))
+	}{n}, fmt.Sprintf("%d %s deleted", n, what))
 }
 
 func stamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }

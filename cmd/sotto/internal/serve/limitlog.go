@@ -67,6 +67,10 @@ func (k limitKey) describe() (name, remedy string) {
 	switch k.limit {
 	case "Load":
 		return "overload", "give the relay more memory (GOMEMLIMIT) or CPU, or lower --limit store-bytes"
+	case "LogSpace":
+		return "log-space", "logs may take half of the store; raise --limit store-bytes and store-messages, or see sotto admin logs list"
+	case "LogSourceSpace":
+		return "log-source-space", "one source may fill 1/32 of the store with logs; raise --limit store-bytes and store-messages; behind a reverse proxy, set --trusted-proxy"
 	case "Inbox":
 		return "storage-full", "raise --limit store-bytes; with --data, also check --limit store-messages and the free disk space"
 	}

@@ -1,0 +1,141 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/internal/wire/roster"
+	"github.com/sotto-relay/sotto/relay"
+)
+
+// A Log describes a log or the roster of a group. Its name is not known to the relay.
+type Log struct {
+	// ID has 64 hexadecimal digits for a log. The first 32 are the ID of its group, which also stands for the roster.
+	ID      string
+	Kind    string           // feed, document or roster
+	Owner   crypto.PublicKey `json:",omitzero"` // of the group; zero if its roster is gone
+	Entries int              // including a snapshot, and expired ones that have not been purged
+	Bytes   int64
+	Oldest  time.Time
+}
+
+// A LogList is the result of [Admin.Logs].
+type LogList struct {
+	Logs  []Log // the largest first
+	Total int   // including those that were left out
+}
+
+// Logs lists the n largest logs and rosters, as [Admin.Inboxes] does inboxes.
+func (a *Admin) Logs(ctx context.Context, n int) (LogList, error) {
+	if err := checkMax(n); err != nil {
+		return LogList{}, err
+	}
+	byID, err := a.logs(ctx)
+	if err != nil {
+		return LogList{}, err
+	}
+	ids := slices.SortedFunc(maps.Keys(byID), func(x, y logs.ID) int {
+		return cmp.Or(cmp.Compare(byID[y].Bytes, byID[x].Bytes), cmp.Compare(byID[x].ID, byID[y].ID))
+	})
+	list, owners := LogList{Total: len(ids)}, make(map[logs.Group]crypto.PublicKey)
+	for _, id := range first(ids, n) {
+		l, known := byID[id], false
+		if l.Owner, known = owners[id.Group()]; !known {
+			if l.Owner, err = a.ownerOf(ctx, id.Group()); err != nil {
+				return LogList{}, err
+			}
+			owners[id.Group()] = l.Owner
+		}
+		list.Logs = append(list.Logs, l)
+	}
+	return list, nil
+}
+
+// logs describes all logs and rosters, without their owners.
+func (a *Admin) logs(ctx context.Context) (map[logs.ID]Log, error) {
+	store, err := a.inspector()
+	if err != nil {
+		return nil, err
+	}
+	all, err := store.Recipients(ctx)
+	byID := make(map[logs.ID]Log)
+	for _, r := range all {
+		name, ok := r.Address.Key()
+		if r.Address.Realm != relay.RealmLog || !ok {
+			continue
+		}
+		id := logs.ID(name).Log()
+		l, seen := byID[id]
+		if !seen { // a document precedes its snapshot
+			l = Log{ID: hex.EncodeToString(id[:]), Kind: "feed", Oldest: r.Oldest}
+		}
+		switch id.Kind() {
+		case logs.KindRoster:
+			l.ID, l.Kind = l.ID[:2*len(logs.Group{})], "roster"
+		case logs.KindDocument:
+			l.Kind = "document"
+		}
+		l.Entries, l.Bytes = l.Entries+r.Messages, l.Bytes+r.Bytes
+		byID[id] = l
+	}
+	return byID, err
+}
+
+func (a *Admin) ownerOf(ctx context.Context, g logs.Group) (owner crypto.PublicKey, err error) {
+	for e, err := range a.srv.Inbox.Entries(ctx, logAddress(g.Roster()), 0) {
+		if err != nil {
+			return owner, err
+		}
+		f, _ := frame.DecodeBrep(e.Data)
+		if r, err := roster.Parse(f.Payload[min(1, len(f.Payload)):]); err == nil {
+			owner = r.Admins.Owner
+		}
+	}
+	return owner, nil
+}
+
+// EraseLog deletes a log or, given the ID of a group, its roster and all its logs. It returns the number
+// of entries. Members can start again, unless they are banned.
+func (a *Admin) EraseLog(ctx context.Context, id string) (deleted int, err error) {
+	var ids []logs.ID
+	switch b, err := hex.DecodeString(id); {
+	case err == nil && len(b) == len(logs.ID{}) && logs.ID(b).IsLog():
+		ids = append(ids, logs.ID(b))
+	case err == nil && len(b) == len(logs.Group{}):
+		all, err := a.logs(ctx)
+		if err != nil {
+			return 0, err
+		}
+		ids = slices.DeleteFunc(slices.Collect(maps.Keys(all)), func(id logs.ID) bool { return id.Group() != logs.Group(b) || !id.IsLog() })
+		ids = append(ids, logs.Group(b).Roster()) // last, or a removed member could present an old one and read the rest
+	default:
+		return 0, errors.New("the ID of a log has 64 hexadecimal digits, and that of a group 32; copy one from the list of logs")
+	}
+	defer func() { a.log.Info("admin: erased a log", "id", id, "entries", deleted) }()
+	for _, id := range ids {
+		parts := []logs.ID{id}
+		if id.Kind() == logs.KindDocument {
+			// Readers would take a snapshot and a rest for complete, and a member may be making the next one.
+			parts = []logs.ID{id.Snapshot(), id, id.Snapshot()}
+		}
+		for _, part := range parts {
+			n, err := a.erase(ctx, logAddress(part))
+			if deleted += n; err != nil {
+				return deleted, err
+			}
+		}
+	}
+	return deleted, nil
+}
+
+func logAddress(id logs.ID) relay.Address {
+	return relay.Address{Realm: relay.RealmLog, Name: string(id[:])}
+}

@@ -1,0 +1,353 @@
+package brep
+
+import (
+	"context"
+	"net"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/internal/wire/roster"
+	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/admin"
+	"github.com/sotto-relay/sotto/transport"
+	"github.com/sotto-relay/sotto/transport/pipe"
+)
+
+func TestLogsCanBeOff(t *testing.T) {
+	for _, c := range []struct{ logs, store, want bool }{{true, true, true}, {false, true, false}, {true, false, false}} {
+		bubble(t, func(r *rig) {
+			if r.Logs = c.logs; c.store {
+				r.server.Inbox = inbox.NewMemory(nil)
+			}
+		}, func(t *testing.T, r *rig) {
+			p := r.logPeer(groupOwner)
+			p.send(p.rosterFrame(firstRoster, false))
+			p.send(p.frame(frame.TypeRequest, []byte(`{"t":"capabilities","req":1}`)))
+			in := p.next()
+			if require.Equal(t, c.want, in.Type == frame.TypeLogReply); c.want {
+				in = p.next()
+			}
+			require.Equal(t, c.want, strings.Contains(string(in.Payload), `"logs"`))
+		})
+	}
+}
+
+func TestBadLogFramesAreRefused(t *testing.T) {
+	logBubble(t, nil, func(t *testing.T, r *rig, owner *logPeer) {
+		successor := func(change func(*roster.Roster)) *frame.Brep {
+			return owner.rosterFrame(signRoster(groupOwner, firstRoster, change), false)
+		}
+		with := func(f *frame.Brep, change func(*frame.Brep)) *frame.Brep { change(f); return f }
+		largest := r.Limits().MessageBytes - logs.ReplyOverhead - len(owner.entry(feed, "").Append(nil))
+		var unknown logs.ID
+		unknown[16] = byte(logs.KindFeed)
+		for code, frames := range map[frame.Code][]*frame.Brep{
+			frame.CodeMalformed: {
+				owner.logFrame(frame.TypeAppend), owner.logFrame(frame.TypeSnapshot), owner.logFrame(frame.TypeRoster),
+				owner.logFrame(frame.TypeRead), owner.logFrame(frame.TypeErase), owner.logFrame(frame.TypeErase, rosterLog[:]),
+				owner.entry(rosterLog, "x"), owner.entry(document.Snapshot(), "x"), owner.readFrame(logs.Read{Log: document.Snapshot()}),
+				with(owner.entry(feed, "x"), func(f *frame.Brep) { f.ID = [16]byte{} }),
+				with(owner.snapshot(logs.Anchor{}, "x"), func(f *frame.Brep) { copy(f.Payload, feed[:]) }),
+				with(successor(nil), func(f *frame.Brep) { f.Payload[0] = 2 }),
+				with(successor(nil), func(f *frame.Brep) { f.Payload = f.Payload[:len(f.Payload)-len(firstRoster.KeyBlock)] }),
+				successor(func(r *roster.Roster) { r.Epoch = uint32(time.Now().Add(25 * time.Hour).Unix()) }),
+			},
+			frame.CodeBadSignature: {with(successor(nil), func(f *frame.Brep) { f.Payload[len(f.Payload)-10]++ })},
+			frame.CodeDenied:       {successor(func(r *roster.Roster) { r.Relay = groupOutcast.Public() })},
+			frame.CodeNotInRoom:    {owner.entry(unknown, "x"), owner.readFrame(logs.Read{Log: unknown.Group().Roster()})},
+			frame.CodeTooLarge: {
+				owner.entry(feed, strings.Repeat("x", largest+1)),
+				successor(func(r *roster.Roster) { r.KeyBlock = make([]byte, 1<<20) }),
+			},
+		} {
+			for _, f := range frames {
+				owner.refused(code, f)
+			}
+		}
+		spoofed := with(owner.entry(feed, "x"), func(f *frame.Brep) { f.Sender = groupMember.Public() })
+		owner.put(transport.Binary, spoofed.Append(nil))
+		require.Equal(t, frame.CodeSpoofedSender, owner.reply(spoofed).Code)
+		outcast := r.logPeer(groupOutcast)
+		outcast.refused(frame.CodeNotInRoom, outcast.rosterFrame(signRoster(groupOwner, firstRoster, nil), false))
+
+		live := owner.follow(feed, logs.Anchor{})
+		owner.catchUp(live)
+		owner.add(feed, strings.Repeat("x", largest))
+		require.Len(t, wordsOf(owner.catchUp(live)), largest)
+	})
+}
+
+func TestReadsAreBounded(t *testing.T) {
+	logBubble(t, nil, func(t *testing.T, r *rig, owner *logPeer) {
+		start := time.Now()
+		var reads []*frame.Brep
+		for range 1024 {
+			reads = append(reads, owner.follow(document, logs.Anchor{}))
+			owner.catchUp(reads[len(reads)-1])
+		}
+		require.Greater(t, time.Since(start), time.Second, "the publication rate applies")
+		owner.refused(frame.CodeQuota, owner.readFrame(logs.Read{Log: feed, Credit: 1}))
+		owner.refused(frame.CodeMalformed, reads[1]) // which ends the read with that id
+		owner.stop(reads[0])
+		owner.add(document, "a")
+		require.Equal(t, "a", wordsOf(owner.catchUp(reads[2])))
+		owner.silent(reads[0])
+		owner.silent(reads[1])
+		require.Equal(t, 1022, r.server.LogStats().Reads)
+		require.NoError(t, owner.Close())
+		synctest.Wait()
+		require.Zero(t, r.server.LogStats().Reads)
+	})
+}
+
+func TestSnapshotRequests(t *testing.T) {
+	// asked returns how many of the reads have been asked since the last call.
+	asked := func(p *logPeer, reads ...*frame.Brep) (n int) {
+		synctest.Wait()
+		p.call(p.logFrame(frame.TypeRead))
+		for _, read := range reads {
+			for _, r := range p.replies[read.ID] {
+				n += int(r.Flags&logs.SnapshotWanted) / logs.SnapshotWanted
+			}
+			delete(p.replies, read.ID)
+		}
+		return n
+	}
+	for name, c := range map[string]struct {
+		limits  relay.Limits
+		makeDue func(*logPeer)
+	}{
+		"entries": {relay.Limits{LogEntries: 6}, func(p *logPeer) { p.add(document, "c") }},
+		"bytes":   {relay.Limits{LogBytes: 2000}, func(p *logPeer) { p.add(document, strings.Repeat("c", 700)) }},
+		"age":     {relay.Limits{LogTTL: time.Hour}, func(p *logPeer) { time.Sleep(30*time.Minute + time.Second); p.add(document, "c") }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			logBubble(t, func(s *relay.Server) { s.Limits = c.limits }, func(t *testing.T, r *rig, owner *logPeer) {
+				owner.add(feed, "a b c d e f "+strings.Repeat("g", 1000))
+				reads := []*frame.Brep{owner.follow(document, logs.Anchor{}), owner.follow(document, logs.Anchor{}), owner.follow(feed, logs.Anchor{})}
+				owner.add(document, "a b")
+				require.Zero(t, asked(owner, reads...))
+				c.makeDue(owner)
+				require.Equal(t, 1, asked(owner, reads...))
+				owner.add(document, "d")
+				require.Zero(t, asked(owner, reads...))
+				time.Sleep(2*time.Minute + time.Second)
+				require.Contains(t, []int{1, 2}, asked(owner, reads...))
+
+				owner.must(owner.snapshot(anchorAt(owner.all(document, logs.Anchor{})[3]), "ABCD"))
+				time.Sleep(5 * time.Minute)
+				require.Zero(t, asked(owner, reads...))
+			})
+		})
+	}
+}
+
+type sourcedConn struct {
+	transport.Conn
+	remote net.Addr
+}
+
+func (c sourcedConn) RemoteAddr() net.Addr { return c.remote }
+
+// logPeerAt logs in over a pipe that claims to come from 192.0.2.host.
+func (r *rig) logPeerAt(id *crypto.Identity, host byte) *logPeer {
+	near, far := pipe.New()
+	r.server.Speak(r).HandleConn(sourcedConn{far, &net.TCPAddr{IP: net.IPv4(192, 0, 2, host)}})
+	c, err := Connect(r.t.Context(), near, &ClientOptions{Identity: id})
+	require.NoError(r.t, err)
+	return newLogPeer(&peer{Client: c, t: r.t, id: id})
+}
+
+// fill appends entries of a size until one is refused with code, and returns how many were stored.
+func (p *logPeer) fill(log logs.ID, size int, code frame.Code) int {
+	p.t.Helper()
+	for n := range 2000 {
+		if r := p.call(p.entry(log, strings.Repeat("x", size))); r.Code != 0 {
+			require.Equal(p.t, code, r.Code, r.Reason)
+			return n
+		}
+	}
+	p.t.Fatal("no entry was refused")
+	return 0
+}
+
+// fewEntries is a store for 100 entries.
+type fewEntries struct{ *inbox.Memory }
+
+func (fewEntries) Capacity() (int, int64, int) { return 100, 1 << 30, 0 }
+
+func TestLogsLeaveHalfOfTheStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, withLogs(fewEntries{inbox.NewMemory(nil)}, nil))
+		require.Equal(t, 49, r.host().fill(feed, 1, frame.CodeStorageFull))
+	})
+	synctest.Test(t, func(t *testing.T) {
+		store := inbox.NewMemory(&inbox.MemoryOptions{MaxBytes: 1 << 20})
+		r := newRig(t, withLogs(store, func(s *relay.Server) { s.Limits.LogEntries = 8 }))
+		owner := r.host()
+		owner.add(document, "a "+strings.Repeat("b", 5000)+" c d")
+		e := owner.all(document, logs.Anchor{})
+		time.Sleep(2 * time.Minute)
+		for name, size := range []int{100 << 10, 20 << 10, 4 << 10, 700, 1} {
+			owner.fill(logID(logs.KindFeed, byte(name)), size, frame.CodeStorageFull)
+		}
+		used, _ := store.Fill(0)
+		require.InDelta(t, 0.499, used, 0.001)
+
+		owner.refused(frame.CodeStorageFull, owner.rosterFrame(signRoster(groupOwner, firstRoster, func(r *roster.Roster) { r.KeyBlock = make([]byte, 2000) }), false))
+		second := signRoster(groupOwner, firstRoster, removeMember)
+		owner.must(owner.rosterFrame(second, false))
+
+		owner.refused(frame.CodeStorageFull, owner.entry(document, "unasked"))
+		require.NotZero(t, owner.reply(owner.follow(document, anchorAt(e[3]))).Flags&logs.SnapshotWanted)
+		owner.add(document, "anchor")
+		owner.refused(frame.CodeStorageFull, owner.entry(document, "another"))
+		owner.refused(frame.CodeStorageFull, owner.snapshot(anchorAt(e[1]), strings.Repeat("x", 1000)))
+		owner.must(owner.snapshot(anchorAt(e[2]), strings.Repeat("x", 1000)))
+		owner.add(document, "room-again")
+
+		// Letters can use the rest, and even then a member can be removed.
+		for _, size := range []int{100 << 10, 10 << 10, 1 << 10, 1} {
+			for range 11 {
+				owner.data(groupOutcast, strings.Repeat("x", size))
+			}
+		}
+		synctest.Wait()
+		used, _ = store.Fill(0)
+		require.Greater(t, used, 0.999)
+		admin := r.logPeer(groupAdmin)
+		admin.must(admin.rosterFrame(signRoster(groupAdmin, second, nil), false))
+	})
+}
+
+func TestOneSourceGetsASixteenth(t *testing.T) {
+	const size = 10_000 - 640 - 64 - frame.BrepHeaderSize - 36 // which takes 10,000 bytes in the store
+	start := func(t *testing.T, set func(*relay.Server)) *rig {
+		r := newRig(t, withLogs(inbox.NewMemory(&inbox.MemoryOptions{MaxBytes: 32 * 105_000}), set))
+		require.NoError(t, r.host().Close())
+		return r
+	}
+	synctest.Test(t, func(t *testing.T) {
+		r := start(t, nil)
+		owner, member, admin := r.logPeerAt(groupOwner, 1), r.logPeerAt(groupMember, 1), r.logPeerAt(groupAdmin, 2)
+		require.Equal(t, 10, member.fill(feed, size, frame.CodeQuota))
+		require.Zero(t, owner.fill(document, size, frame.CodeQuota), "another key does not help")
+		require.Equal(t, 10, admin.fill(feed, size, frame.CodeQuota))
+		owner.must(owner.rosterFrame(signRoster(groupOwner, firstRoster, removeMember), false))
+
+		owner.must(owner.logFrame(frame.TypeErase, feed[:]))
+		require.Equal(t, 10, owner.fill(document, size, frame.CodeQuota))
+		time.Sleep(time.Minute)
+		require.Equal(t, 10, admin.fill(document, size, frame.CodeQuota))
+	})
+	synctest.Test(t, func(t *testing.T) {
+		member := start(t, func(s *relay.Server) { s.Limits.LogEntries = 9 }).logPeerAt(groupMember, 1)
+		for range 200 { // what a feed has dropped does not count
+			member.add(feed, strings.Repeat("x", size))
+			time.Sleep(10 * time.Millisecond)
+		}
+	})
+	for _, trusting := range []func(*relay.Server){
+		func(s *relay.Server) { s.Limits.Unmetered = true },
+		func(s *relay.Server) {
+			s.Authenticate = func(context.Context, relay.Credentials) (relay.Permit, error) { return relay.Permit{}, nil }
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			require.Equal(t, 167, start(t, trusting).logPeerAt(groupMember, 1).fill(feed, size, frame.CodeStorageFull))
+		})
+	}
+}
+
+func TestPolicyAppliesToLogs(t *testing.T) {
+	denied := &relay.Refusal{Code: relay.CodeDenied, Reason: "not this log"}
+	address := relay.Address{Realm: relay.RealmLog, Name: string(document[:])}
+	logBubble(t, func(s *relay.Server) {
+		s.Policy.Publish = func(_ context.Context, i relay.SendInfo) error {
+			if i.To == address && i.From == relay.KeyAddress(groupOwner.Public()) || i.Size > 1000 {
+				return denied
+			}
+			return nil
+		}
+		s.Policy.Join = func(_ context.Context, i relay.JoinInfo) error {
+			if i.Group == address {
+				return denied
+			}
+			return nil
+		}
+	}, func(t *testing.T, r *rig, owner *logPeer) {
+		for _, f := range []*frame.Brep{
+			owner.entry(document, "x"), owner.snapshot(logs.Anchor{}, "x"), owner.logFrame(frame.TypeErase, document[:]),
+			owner.readFrame(logs.Read{Log: document}),
+			owner.rosterFrame(signRoster(groupOwner, firstRoster, func(r *roster.Roster) { r.KeyBlock = make([]byte, 1000) }), false),
+		} {
+			require.Equal(t, denied.Reason, owner.refused(frame.CodeDenied, f).Reason)
+		}
+		owner.add(feed, "allowed")
+		require.Equal(t, "allowed", owner.words(feed))
+	})
+}
+
+func TestTokensAndBansApplyToLogs(t *testing.T) {
+	var permit atomic.Pointer[relay.Permit]
+	permit.Store(new(relay.Permit))
+	logBubble(t, func(s *relay.Server) {
+		s.Authenticate = func(context.Context, relay.Credentials) (relay.Permit, error) { return *permit.Load(), nil }
+	}, func(t *testing.T, r *rig, owner *logPeer) {
+		topics := new(relay.TopicPermissions)
+		for _, c := range []struct {
+			permit relay.Permit
+			want   []string
+		}{
+			{relay.Permit{}, []string{"read", "write"}},
+			{relay.Permit{Topics: topics}, nil},
+			{relay.Permit{Groups: new(relay.GroupPermissions)}, nil},
+			{relay.Permit{Logs: new(relay.LogPermissions)}, nil},
+			{relay.Permit{Topics: topics, Logs: &relay.LogPermissions{Read: true}}, []string{"read"}},
+			{relay.Permit{Topics: topics, Logs: &relay.LogPermissions{Write: true}}, []string{"write"}},
+		} {
+			permit.Store(&c.permit)
+			p := r.logPeer(groupMember)
+			p.must(p.readFrame(logs.Read{Log: rosterLog}))
+			for use, frames := range map[string][]*frame.Brep{
+				"read":  {p.readFrame(logs.Read{Log: feed, Mode: logs.Check}), p.readFrame(logs.Read{Log: feed})},
+				"write": {p.entry(feed, "x"), p.rosterFrame(firstRoster, false)},
+			} {
+				for _, f := range frames {
+					if slices.Contains(c.want, use) {
+						p.must(f)
+					} else {
+						p.refused(frame.CodeDenied, f)
+					}
+				}
+			}
+		}
+
+		permit.Store(new(relay.Permit))
+		member, banned := r.logPeer(groupMember), r.logPeer(groupAdmin)
+		banned.catchUp(banned.follow(feed, logs.Anchor{}))
+		live := member.follow(feed, logs.Anchor{})
+		member.catchUp(live)
+		_, err := admin.New(admin.Config{Server: r.server}).Ban(t.Context(), admin.Target{Address: relay.KeyAddress(groupAdmin.Public())}, 0)
+		require.NoError(t, err)
+		_, err = r.tryLogin(groupAdmin, formExtended)
+		require.Error(t, err)
+		synctest.Wait()
+		require.Equal(t, 1, r.server.LogStats().Reads)
+
+		permit.Store(&relay.Permit{Logs: &relay.LogPermissions{Write: true}})
+		r.server.Reauthenticate()
+		owner.add(feed, "secret")
+		require.Equal(t, frame.CodeDenied, member.reply(live).Code)
+	})
+}
