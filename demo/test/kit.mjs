@@ -43,11 +43,15 @@ export class Relay {
     this.args = args;
   }
 
+  get data() {
+    return join(this.#data, 'data');
+  }
+
   async start() {
     this.port ??= await freePort();
     const ready = join(this.#data, 'ready');
     rmSync(ready, { force: true });
-    const args = ['serve', '--demo', '--listen', `ws://127.0.0.1:${this.port}`, '--data', join(this.#data, 'data'),
+    const args = ['serve', '--demo', '--listen', `ws://127.0.0.1:${this.port}`, '--data', this.data,
       '--ready', ready, '--drain', '200ms', '--log-level', 'error', ...this.args];
     const child = (this.#child = spawn(this.program, args, { stdio: ['ignore', 'ignore', 'inherit'] }));
     process.once('exit', () => child.kill('SIGKILL'));

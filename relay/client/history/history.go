@@ -13,6 +13,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 	"unicode/utf8"
 
@@ -46,6 +47,8 @@ type Log struct {
 	group  *client.Group
 	parts  *extension.Parts
 	writer writer
+
+	foundEmpty atomic.Bool // no entry has been seen since Open found the log empty
 }
 
 // Open returns the group's log with the given name, which has 1 to 255 bytes of UTF-8. o may be nil.
@@ -77,7 +80,8 @@ func Open(ctx context.Context, group *client.Group, name string, o *Options) (*L
 	if err != nil {
 		return nil, err
 	}
-	l.writer = writer{log: l, foundEmpty: reply.Flags&logs.CaughtUp != 0, wake: make(chan struct{}, 1)}
+	l.foundEmpty.Store(reply.Flags&logs.CaughtUp != 0)
+	l.writer = writer{log: l, wake: make(chan struct{}, 1)}
 	return l, nil
 }
 
@@ -89,7 +93,7 @@ func (l *Log) Append(ctx context.Context, items ...[]byte) error {
 }
 
 // Snapshot replaces the entries of a document up to a cursor with state, which must have all that was read
-// up to there. It may have a little under 4 MiB. The relay refuses with frame.CodeNotFound if there is a
+// up to there, and nothing that is not in the log. It may have a little under 4 MiB. The relay refuses with frame.CodeNotFound if there is a
 // later snapshot.
 func (l *Log) Snapshot(ctx context.Context, at Cursor, state []byte) error {
 	switch err := l.check(at); {

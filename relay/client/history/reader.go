@@ -84,6 +84,9 @@ func (r *reader) readOn(ctx context.Context, link *exchange.Link) error {
 // readPage yields the entries of a reply, and its flags with the last of them.
 func (r *reader) readPage(ctx context.Context, view *extension.View, page *logs.Reply) error {
 	var last *Entry
+	if len(page.Entries) > 0 {
+		r.log.foundEmpty.Store(false)
+	}
 	o := &opener{log: r.log.id, view: view}
 	for _, stored := range page.Entries {
 		e := r.take(o, stored)
@@ -107,11 +110,14 @@ func (r *reader) readPage(ctx context.Context, view *extension.View, page *logs.
 				return r.emit(last)
 			}
 		}
-		if last == nil && (!r.caughtUp || r.gap || r.lost || r.wanted) {
-			last = new(Entry)
+		if gap := r.gap || r.lost; gap || last == nil && (!r.caughtUp || r.wanted) {
+			if err := r.emit(last); err != nil {
+				return err
+			}
+			last = &Entry{Gap: gap}
 		}
 		if last != nil {
-			last.Gap, last.CaughtUp, last.cursor = last.Gap || r.gap || r.lost, true, r.cursor
+			last.CaughtUp, last.cursor = true, r.cursor
 			last.SnapshotWanted = r.wanted && r.cursor.anchor != logs.Anchor{}
 		}
 		r.caughtUp, r.gap, r.lost, r.wanted = true, false, false, false

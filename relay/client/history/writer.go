@@ -29,15 +29,14 @@ type writer struct {
 	log  *Log
 	wake chan struct{}
 
-	mu         sync.Mutex
-	waiting    []*pending // not yet sealed; each has a caller that waits for it
-	sent       []*pending // sealed and unconfirmed, in order
-	sentBytes  int
-	running    bool
-	run        [8]byte
-	number     uint32 // the last one used; zero means that the next entry starts a run
-	foundEmpty bool
-	seen       *[16]byte // the roster that the latest reply has named, until it has been compared
+	mu        sync.Mutex
+	waiting   []*pending // not yet sealed; each has a caller that waits for it
+	sent      []*pending // sealed and unconfirmed, in order
+	sentBytes int
+	running   bool
+	run       [8]byte
+	number    uint32    // the last one used; zero means that the next entry starts a run
+	seen      *[16]byte // the roster that the latest reply has named, until it has been compared
 }
 
 type pending struct {
@@ -153,7 +152,7 @@ func (w *writer) next(link *exchange.Link) (p *pending, seen *[16]byte, idle boo
 			w.number = 0
 		}
 		w.number++
-		(&entryHead{w.run, w.number, p.made, w.foundEmpty && w.number == 1}).put(p.body)
+		(&entryHead{w.run, w.number, p.made, w.log.foundEmpty.Load() && w.number == 1}).put(p.body)
 		w.sent, w.sentBytes = append(w.sent, p), w.sentBytes+len(p.body)
 	}
 	seen, w.seen = w.seen, nil
@@ -171,7 +170,7 @@ func (w *writer) settle(p *pending, roster *[16]byte, err error) {
 		if err != nil {
 			w.number = 0
 		} else {
-			w.foundEmpty = false
+			w.log.foundEmpty.Store(false)
 		}
 		p.done <- err
 	})

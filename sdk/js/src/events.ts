@@ -25,6 +25,11 @@ export class Emitter<Events extends { error: Error }> {
     return off;
   }
 
+  /** @internal */
+  protected removeListener<K extends keyof Events>(name: K, f: (value: Events[K]) => unknown): void {
+    this.listeners[name]?.delete(f);
+  }
+
   protected listenersOf<K extends keyof Events>(name: K): ((value: Events[K]) => unknown)[] {
     return [...(this.listeners[name] ?? [])];
   }

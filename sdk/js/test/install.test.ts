@@ -32,7 +32,9 @@ async function checkInstall(source: string): Promise<void> {
   const project = scratch();
   writeFileSync(join(project, 'package.json'), '{}');
   await run(project, 'npm', 'install', source);
-  const { name, exports } = manifestIn(sdk);
+  assert.ok(!existsSync(join(project, 'node_modules/yjs')), 'yjs is optional');
+  const { name, exports, devDependencies } = manifestIn(sdk);
+  await run(project, 'npm', 'install', ...['yjs', 'y-protocols'].map((peer) => `${peer}@${devDependencies[peer]}`));
   const installed = join(project, 'node_modules', name);
   assert.deepEqual(new Set(readdirSync(installed)), new Set(['LICENSE', 'README.md', 'dist', 'package.json']));
 
@@ -49,7 +51,7 @@ async function checkInstall(source: string): Promise<void> {
 
 test('the package at the root of the repository matches the SDK', () => {
   const [outer, inner] = [manifestIn(root), manifestIn(sdk)];
-  for (const field of ['name', 'version', 'license', 'type', 'sideEffects', 'engines', 'exports', 'dependencies']) {
+  for (const field of ['name', 'version', 'license', 'type', 'sideEffects', 'engines', 'exports', 'dependencies', 'peerDependencies', 'peerDependenciesMeta']) {
     assert.deepEqual(outer[field], inner[field], field);
   }
   for (const [name, version] of Object.entries(outer.devDependencies)) assert.equal(version, inner.devDependencies[name], name);

@@ -54,3 +54,19 @@ test('the example of channels does what it says', async (t) => {
   await (await import(`${dir}/main.mjs`)).default(client, client.key, { log: note, error: note });
   assert.deepEqual(said, ['HELLO', 'e2e4']);
 });
+
+test('the examples of the guide on history do what it says', async (t) => {
+  const code = [...readFileSync(new URL('../../docs/history.md', sdk), 'utf8').matchAll(/```js\n([^]*?)```/g)].map((block) => block[1]).join('');
+  const lines = code.replaceAll(/'@sotto-relay\/client\/(\w+)'/g, "'../src/$1/index.js'").split('\n');
+  const [imports, body] = [true, false].map((isImport) => lines.filter((line) => line.startsWith('import ') === isImport).join('\n'));
+  const dir = mkdtempSync(fileURLToPath(new URL('build/history-', sdk)));
+  const [client, friend] = [await newClient(relay), await newClient(relay)];
+  t.after(() => Promise.all([client.close(), friend.close()]));
+  t.after(() => rmSync(dir, { recursive: true }));
+  writeFileSync(`${dir}/main.mjs`, `${imports}\nexport default async (client, friend, console, localStorage) => {${body}};`);
+  const [said, items] = [[] as string[], new Map<string, string>()];
+  const note = (...words: string[]) => said.push(words.join(' '));
+  const localStorage = { getItem: (name: string) => items.get(name) ?? null, setItem: (name: string, value: string) => items.set(name, value) };
+  for (let run = 0; run < 2; run++) await (await import(`${dir}/main.mjs`)).default(client, friend.key, { log: note, error: note }, localStorage);
+  assert.deepEqual(said, [`${client.key} hi, all`, 'milk', `${client.key} hi, all`, 'milkmilk']);
+});

@@ -15,11 +15,12 @@ const program = fileURLToPath(new URL('../sotto', import.meta.url));
 
 export const WebSocket = Socket as unknown as WebSocketClass;
 
+const scratchRoot = mkdtempSync(join(tmpdir(), 'sotto-js-'));
+process.on('exit', () => rmSync(scratchRoot, { recursive: true, force: true }));
+
 /** Returns a directory that is gone at the end of the process. */
 export function scratch(): string {
-  const dir = mkdtempSync(join(tmpdir(), 'sotto-js-'));
-  process.on('exit', () => rmSync(dir, { recursive: true, force: true }));
-  return dir;
+  return mkdtempSync(join(scratchRoot, 'd'));
 }
 
 /** A relay that runs. */
@@ -53,7 +54,7 @@ export async function startRelay(args: string[] = [], port = 0): Promise<Relay> 
   const ready = join(scratch(), 'ready');
   const child: ChildProcess = spawn(
     program,
-    ['serve', '--listen', `ws://127.0.0.1:${port}`, '--ready', ready, '--drain', '1s', '--log-level', 'warn', ...args],
+    ['serve', '--listen', `ws://127.0.0.1:${port}`, '--ready', ready, '--drain', '1s', ...(args.includes('--log-level') ? [] : ['--log-level', 'warn']), ...args],
     { stdio: ['ignore', 'ignore', 'inherit'] },
   );
   const exited = new Promise<void>((resolve) => child.once('exit', () => resolve()));

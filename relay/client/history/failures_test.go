@@ -1,0 +1,225 @@
+package history
+
+import (
+	"bytes"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/internal/extension"
+	"github.com/sotto-relay/sotto/relay/relaytest"
+)
+
+// forge sends a frame of a member's own making.
+func (w *world) forge(log *Log, build func(*extension.View) *frame.Brep) {
+	w.Helper()
+	_, err := log.call(w.Context(), build)
+	require.NoError(w, err)
+}
+
+// numbered returns the frame of an entry whose run is zero.
+func numbered(log *Log, v *extension.View, number uint32, item string) *frame.Brep {
+	body := appendField(make([]byte, entryHeadSize), []byte(item))
+	(&entryHead{number: number, foundEmpty: true}).put(body)
+	return seal(log.parts.Identity, v, frame.TypeAppend, logs.Header{Log: log.id}, body)
+}
+
+func TestLostConfirmation(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		log, live := w.ann.open(nil), w.follow(w.bob.open(nil))
+		w.ann.network.Set(relaytest.Faults{}, relaytest.Faults{BlackHole: true})
+		done := make(chan error, 2)
+		for _, item := range []string{"1", "2"} {
+			go func() { done <- log.Append(w.Context(), []byte(item)) }()
+			synctest.Wait()
+		}
+		w.followed(live, "1 2")
+		assert.Empty(w, done)
+		w.ann.network.Cut()
+		w.ann.network.Set(relaytest.Faults{}, relaytest.Faults{})
+		require.NoError(w, <-done)
+		require.NoError(w, <-done)
+		w.write(log, "3")
+		w.followed(live, "1 2 3")
+		w.expect(log, Cursor{}, "1 2 3")
+	})
+}
+
+func TestCrashDuringSnapshot(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		log := w.ann.open(document)
+		w.write(log, "1")
+		first := w.expect(log, Cursor{}, "1").Cursor()
+		require.NoError(w, log.Snapshot(w.Context(), first, []byte("1")))
+		w.write(log, "2")
+		second := w.expect(log, first, "2").Cursor()
+		w.write(log, "3")
+		w.store.keep.Store(true) // the relay gets no further than storing it
+		_ = log.Snapshot(w.Context(), second, []byte("12"))
+		w.restart(w.store)
+		w.store.keep.Store(false)
+		w.expect(log, Cursor{}, "SNAPSHOT 12 3")
+	})
+}
+
+func TestRestoredRelay(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		log := w.ann.open(nil)
+		live := w.follow(w.bob.open(nil))
+		w.write(log, "1")
+		backup := w.store.backup(w.T)
+		require.NoError(w, w.ann.group().Remove(w.Context(), w.member().key()))
+		w.write(log, "2")
+		w.followed(live, "1 2")
+
+		w.restart(backup)
+		w.followed(live, "1 2 GAP")
+		w.write(log, "3")
+		w.followed(live, "1 2 GAP 3")
+		w.expect(log, Cursor{}, "1 GAP 3")
+
+		w.ann.Close() // any member can give the roster back
+		w.restart(newStore(w.T))
+		w.write(w.bob.open(nil), "4")
+		w.followed(live, "1 2 GAP 3 GAP 4")
+	})
+}
+
+func TestLostCardKeys(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		w.write(w.ann.open(nil), "1")
+		require.NoError(w, w.ann.group().Remove(w.Context(), w.member().key()))
+		time.Sleep(time.Minute) // Ann would seal an unread key letter again
+		w.bob.Close()
+		w.bob.state = inbox.NewMemoryState(nil)
+		_, err := Open(w.Context(), w.bob.connect().group(), "notes", nil)
+		require.ErrorIs(w, err, client.ErrNoGroupKey)
+
+		require.NoError(w, w.ann.group().Share(w.Context()))
+		time.Sleep(time.Minute)
+		w.expect(w.bob.open(nil), Cursor{}, "1")
+	})
+}
+
+func TestInvalidEntries(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		anns, bobs := w.ann.open(document), w.bob.open(document)
+		w.write(anns, "1")
+		w.forge(bobs, func(v *extension.View) *frame.Brep {
+			return seal(w.bob.identity, v, frame.TypeAppend, logs.Header{Log: bobs.id}, []byte("short"))
+		})
+		w.forge(bobs, func(v *extension.View) *frame.Brep { // with the wrong key
+			return numbered(bobs, &extension.View{Roster: v.Roster}, 1, "unreadable")
+		})
+		w.write(anns, "2")
+		cursor := w.expect(anns, Cursor{}, "1 2").Cursor()
+		require.Len(w, w.ann.dropped, 2)
+		assert.ErrorIs(w, <-w.ann.dropped, errMalformed)
+		assert.ErrorIs(w, <-w.ann.dropped, errKey)
+
+		w.forge(bobs, func(v *extension.View) *frame.Brep {
+			return seal(w.bob.identity, v, frame.TypeSnapshot, logs.Header{Log: bobs.id, Anchor: cursor.anchor}, []byte("short"))
+		})
+		w.write(anns, "3")
+		w.expect(anns, Cursor{}, "GAP 3")
+		assert.Len(w, w.ann.dropped, 1)
+	})
+}
+
+func TestUnknownEpoch(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		cat, log := w.member(), w.ann.open(nil)
+		w.bob.Close()
+		w.bob.connect(func(c *client.Config) { c.Secondary = true }) // so that no letter tells him
+		live := w.follow(w.bob.open(nil))
+		require.NoError(w, w.ann.group().Remove(w.Context(), cat.key()))
+		w.write(log, "new")
+		w.followed(live, "new")
+		assert.Empty(w, w.bob.dropped)
+	})
+}
+
+func TestHostileRelay(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		log := w.ann.open(nil)
+		var frames []*frame.Brep
+		for i, item := range []string{"1", "2", "3"} {
+			w.forge(log, func(v *extension.View) *frame.Brep {
+				frames = append(frames, numbered(log, v, uint32(i+1), item))
+				return frames[i]
+			})
+		}
+		w.forge(log, func(v *extension.View) *frame.Brep { return numbered(log, v, 2, "replayed") })
+		w.expect(log, Cursor{}, "1 2 3")
+
+		for _, withhold := range []bool{true, false} {
+			tamper := func(e *inbox.Entry) *inbox.Entry {
+				at := bytes.Index(e.Data, frames[1].Signature[:])
+				if at >= 0 && withhold {
+					return nil
+				} else if at >= 0 {
+					e.Data = bytes.Clone(e.Data)
+					e.Data[at] ^= 1
+				}
+				return e
+			}
+			w.store.tamper.Store(&tamper)
+			w.restart(w.store)
+			w.expect(log, Cursor{}, "1 GAP 3")
+		}
+		require.Len(w, w.ann.dropped, 1)
+		assert.ErrorIs(w, <-w.ann.dropped, errSignature)
+	})
+}
+
+func TestRelayColludesWithRemovedMember(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		anns, bobs := w.ann.open(nil), w.bob.open(nil)
+		var late, placeholder *frame.Brep
+		w.forge(bobs, func(v *extension.View) *frame.Brep {
+			late = numbered(bobs, v, 2, "late")
+			return numbered(bobs, v, 1, "early")
+		})
+		require.NoError(w, w.ann.group().Remove(w.Context(), w.bob.key()))
+		w.forge(anns, func(v *extension.View) *frame.Brep {
+			placeholder = numbered(anns, v, 1, "none")
+			return placeholder
+		})
+		tamper := func(e *inbox.Entry) *inbox.Entry {
+			if bytes.Contains(e.Data, placeholder.Signature[:]) {
+				e.ID, e.Data = late.ID, late.Append(nil)
+			}
+			return e
+		}
+		w.store.tamper.Store(&tamper)
+		w.restart(w.store)
+		w.expect(anns, Cursor{}, "FORMER early FORMER late")
+	})
+}
+
+func TestWrongRelay(t *testing.T) {
+	for want, change := range map[string]func(*world){
+		ErrUnsupported.Error(): func(w *world) { w.dialect.Logs = false },
+		"another relay":        func(w *world) { w.dialect.Identity = testenv.Identity(w) },
+	} {
+		inWorld(t, nil, func(w *world) {
+			log := w.ann.open(nil)
+			w.stop()
+			queued := make(chan error, 1)
+			go func() { queued <- log.Append(w.Context(), []byte("queued")) }()
+			change(w)
+			w.start()
+			assert.ErrorContains(w, <-queued, want)
+			_, err := Open(w.Context(), w.ann.group(), "notes", nil)
+			assert.ErrorContains(w, err, want)
+		})
+	}
+}

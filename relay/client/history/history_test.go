@@ -1,0 +1,246 @@
+package history
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/relay/client"
+)
+
+func TestFeed(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		bobs, anns := w.bob.open(nil), w.ann.open(nil) // a member may be first
+		live := w.follow(bobs)
+		w.expect(bobs, Cursor{}, "")
+		require.NoError(w, anns.Append(w.Context(), []byte("confidential"), []byte("second")))
+		w.write(bobs, "answer")
+		w.followed(live, "confidential second answer")
+		last := w.expect(anns, Cursor{}, "confidential second answer")
+		assert.Equal(w, w.bob.key(), last.From)
+		assert.WithinDuration(w, time.Now(), last.Time, 2*time.Second)
+
+		saved, err := json.Marshal(last.Cursor())
+		require.NoError(w, err)
+		w.bob.Close()
+		w.write(anns, "missed")
+		var cursor Cursor
+		require.NoError(w, json.Unmarshal(saved, &cursor))
+		w.expect(w.bob.connect().open(nil), cursor, "missed")
+
+		w.expect(w.member().open(nil), Cursor{}, "confidential second answer missed")
+		w.expect(w.ann.open(document), Cursor{}, "")
+		for e := range w.store.all(w.T) {
+			assert.NotContains(w, string(e.Data), "confidential")
+			assert.NotContains(w, string(e.Data), "notes")
+		}
+
+		require.ErrorIs(w, w.bob.open(nil).Erase(w.Context()), client.ErrNotOwner)
+		require.NoError(w, anns.Erase(w.Context()))
+		w.expect(anns, cursor, "GAP")
+	})
+}
+
+func TestMoreThanOneWindowAndCredit(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		log, count := w.ann.open(nil), windowEntries+50
+		var writers sync.WaitGroup
+		for i := range count {
+			writers.Go(func() { assert.NoError(w, log.Append(w.Context(), fmt.Appendf(nil, "%8192d", i))) })
+		}
+		writers.Wait()
+		seen := map[string]int{}
+		for e, err := range w.bob.open(nil).Read(w.Context(), Cursor{}) {
+			require.NoError(w, err)
+			require.False(w, e.Gap)
+			for _, item := range e.Items {
+				seen[string(item)]++
+				require.Equal(w, 1, seen[string(item)])
+			}
+			if e.CaughtUp {
+				break
+			}
+		}
+		assert.Len(w, seen, count)
+	})
+}
+
+func TestReturnAfterTwentyDays(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		cat, dan, log := w.member(), w.member(), w.ann.open(nil)
+		w.write(log, "before")
+		cursor := w.expect(w.bob.open(nil), Cursor{}, "before").Cursor()
+		w.bob.Close()
+		for _, p := range []*person{cat, dan} {
+			w.write(p.open(nil), "bye")
+			require.NoError(w, w.ann.group().Remove(w.Context(), p.key()))
+			w.write(log, "after")
+		}
+		w.pass(20*day, w.ann, cat, dan)
+
+		log = w.bob.connect().open(nil)
+		w.write(log, "back")
+		w.expect(log, cursor, "FORMER bye after FORMER bye after back")
+		assert.Len(w, w.bob.group().Members(), 1)
+	})
+}
+
+func TestRemovedMember(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		anns, bobs := w.ann.open(nil), w.bob.open(nil)
+		live := w.follow(bobs)
+		w.write(bobs, "old")
+		w.followed(live, "old")
+		require.NoError(w, w.ann.group().Remove(w.Context(), w.bob.key()))
+		w.write(anns, "new")
+
+		got, err := live.result()
+		assert.Equal(w, "old", got)
+		assert.ErrorIs(w, err, client.ErrRemoved)
+		assert.ErrorIs(w, bobs.Append(w.Context(), []byte("late")), client.ErrRemoved)
+		_, err = Open(w.Context(), w.bob.group(), "notes", nil)
+		assert.ErrorIs(w, err, client.ErrNoGroupKey)
+		w.expect(anns, Cursor{}, "FORMER old new")
+	})
+}
+
+func TestFullFeed(t *testing.T) {
+	inWorld(t, holding(3), func(w *world) {
+		log := w.ann.open(nil)
+		w.write(log, "1")
+		cursor := w.expect(log, Cursor{}, "1").Cursor()
+		for _, word := range []string{"2", "3", "4"} {
+			w.write(w.bob.open(nil), word) // each is the first of its run
+		}
+		w.expect(log, cursor, "GAP 2 3 4")
+		w.expect(log, Cursor{}, "GAP 2 3 4")
+	})
+}
+
+func TestFullDocument(t *testing.T) {
+	inWorld(t, holding(4), func(w *world) {
+		log := w.ann.open(document)
+		w.write(log, "1")
+		early := w.expect(log, Cursor{}, "1").Cursor()
+		w.write(log, "2 3 4")
+		require.ErrorIs(w, log.Append(w.Context(), []byte("refused")), ErrFull)
+		time.Sleep(time.Minute)
+		last := w.expect(log, Cursor{}, "1 2 3 4")
+		assert.True(w, last.SnapshotWanted)
+		require.NoError(w, log.Snapshot(w.Context(), last.Cursor(), []byte("1234")))
+		w.write(log, "5")
+
+		w.expect(log, last.Cursor(), "5")
+		w.expect(log, early, "SNAPSHOT 1234 5")
+		w.expect(w.member().open(document), Cursor{}, "SNAPSHOT 1234 5")
+		var refused *client.RefusedError
+		require.ErrorAs(w, log.Snapshot(w.Context(), early, []byte("1")), &refused)
+		assert.Equal(w, frame.CodeNotFound, refused.Code)
+	})
+}
+
+func TestDocumentLastsWhileItIsOpened(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		w.write(w.ann.open(document), "text")
+		want := "text"
+		for range 6 {
+			w.pass(44*day, w.ann, w.bob)
+			log := w.bob.connect().open(document)
+			if last := w.expect(log, Cursor{}, want); last.SnapshotWanted {
+				require.NoError(w, log.Snapshot(w.Context(), last.Cursor(), []byte("text")))
+				want = "SNAPSHOT text"
+			}
+		}
+		assert.Equal(w, "SNAPSHOT text", want)
+	})
+}
+
+func TestCancelledAppendLeavesNoGap(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		log := w.ann.open(nil)
+		w.write(log, "1")
+		w.stop()
+		synctest.Wait()
+		ctx, cancel := context.WithTimeout(w.Context(), time.Second)
+		defer cancel()
+		require.ErrorIs(w, log.Append(ctx, []byte("given-up")), context.DeadlineExceeded)
+		w.start()
+		w.write(log, "2")
+		w.expect(log, Cursor{}, "1 2")
+	})
+}
+
+func TestBadInput(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		ctx := w.Context()
+		for _, name := range []string{"", "\xff", strings.Repeat("x", 256)} {
+			_, err := Open(ctx, w.ann.group(), name, nil)
+			assert.ErrorContains(w, err, "1 to 255 bytes")
+		}
+		feed, doc := w.ann.open(nil), w.ann.open(document)
+		w.write(feed, "1")
+		for _, size := range []int{maxBody - 100, maxBody + 1} { // the first is too large only when it is sealed
+			assert.ErrorIs(w, feed.Append(ctx, make([]byte, size)), client.ErrTooLarge)
+		}
+		w.write(feed, "2")
+		cursor := w.expect(feed, Cursor{}, "1 2").Cursor()
+
+		assert.ErrorContains(w, feed.Snapshot(ctx, cursor, nil), "a feed has no snapshots")
+		assert.ErrorContains(w, doc.Snapshot(ctx, Cursor{}, nil), "the cursor of an entry")
+		assert.ErrorContains(w, doc.Snapshot(ctx, cursor, nil), "another log")
+		_, err := w.followFrom(doc, cursor).result()
+		assert.ErrorContains(w, err, "another log")
+
+		text, _ := cursor.MarshalText()
+		for _, damaged := range []string{"?", string(text[:len(text)-1]), "B" + string(text[1:])} {
+			assert.ErrorIs(w, new(Cursor).UnmarshalText([]byte(damaged)), errCursor)
+		}
+		assert.NoError(w, new(Cursor).UnmarshalText(append(text, "\r\n"...)))
+	})
+}
+
+func TestCursorKeepsTheLatestRuns(t *testing.T) {
+	var c Cursor
+	name := func(i int) runName { return runName{byte(i), byte(i >> 8)} }
+	for i := range maxRuns + 1 {
+		c = c.after(position{name(i), 7}).after(position{name(0), 8})
+	}
+	assert.Len(t, c.runs, maxRuns)
+	assert.Equal(t, []uint32{8, 0, 7}, []uint32{c.last(name(0)), c.last(name(1)), c.last(name(2))})
+}
+
+func FuzzDecoders(f *testing.F) {
+	cursor := Cursor{anchor: logs.Anchor{Seq: 1}}.after(position{number: 1})
+	entry := appendField(make([]byte, entryHeadSize), []byte("item"))
+	(&entryHead{number: 1}).put(entry)
+	f.Add(cursor.encode())
+	f.Add(entry)
+	f.Add(encodeSnapshot(time.Now(), cursor, []byte("state")))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		_ = new(Cursor).UnmarshalText(b)
+		if c, err := decodeCursor(b); err == nil {
+			require.Equal(t, b, c.encode())
+		}
+		if made, at, state, err := decodeSnapshot(b); err == nil {
+			require.Equal(t, b, encodeSnapshot(made, at, state))
+		}
+		if _, items, err := decodeEntry(b); err == nil {
+			var encoded []byte
+			for _, item := range items {
+				encoded = appendField(encoded, item)
+			}
+			require.True(t, bytes.Equal(b[entryHeadSize:], encoded))
+		}
+	})
+}

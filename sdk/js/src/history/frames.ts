@@ -1,0 +1,109 @@
+// The frames of a log, and the bodies of its entries and snapshots (spec logs.md).
+
+import { type Bytes, concat, equal, hex, random, sha256, u32, u64, utf8, view } from '../bytes.js';
+import { openGCM } from '../crypto/hpke.js';
+import type { Identity } from '../crypto/identity.js';
+import { padme } from '../crypto/padme.js';
+import { verify } from '../crypto/verify.js';
+import { malformed, SottoError } from '../errors.js';
+import type { RosterView } from '../logport.js';
+import { type Frame, newFrame, Type } from '../wire/frame.js';
+import { frameToSign } from '../wire/payload.js';
+import { Cursor, noAnchor } from './cursor.js';
+
+/** What a READ asks for. */
+export const Mode = { follow: 0, stop: 1, check: 2 } as const;
+
+/** How many bytes of entries a READ asks for. */
+export const credit = 1 << 20;
+
+const nonceSize = 12;
+const entryHeadSize = 8 + 4 + 8 + 1;
+
+export function readFrame(log: Bytes, mode: number, anchor: Bytes = noAnchor, id: Bytes = random(16)): Frame {
+  return newFrame(Type.read, { id, payload: concat(log, Uint8Array.of(mode), anchor, u32(credit)) });
+}
+
+/** Pads, encrypts and signs a body in the roster's epoch. With an anchor, it is a snapshot. */
+export async function seal(author: Identity, roster: RosterView, log: Bytes, body: Bytes, anchor?: Bytes): Promise<Frame> {
+  const type = anchor === undefined ? Type.append : Type.snapshot;
+  const header = concat(log, u32(roster.epoch), anchor ?? new Uint8Array(0));
+  const padded = new Uint8Array(padme(4 + body.length));
+  padded.set(u32(body.length));
+  padded.set(body, 4);
+  const [id, iv, sender] = [random(16), random(nonceSize), author.public];
+  const how = { name: 'AES-GCM', iv, additionalData: concat(Uint8Array.of(type), sender, header) };
+  const payload = concat(header, iv, new Uint8Array(await crypto.subtle.encrypt(how, await roster.logKey(roster.epoch)!, padded)));
+  return newFrame(type, { id, sender, payload, signature: await author.sign(frameToSign(type, id, payload)) });
+}
+
+/** Returns the anchor in a SNAPSHOT frame, or zeros if the frame is too short. */
+export function anchorOf(snapshot: Frame): Bytes {
+  return concat(snapshot.payload.subarray(36, 60), noAnchor).slice(0, noAnchor.length);
+}
+
+/** Verifies and decrypts an APPEND or SNAPSHOT frame, and returns its body. */
+export async function open(roster: RosterView, log: Bytes, f: Frame): Promise<Bytes> {
+  const size = log.length + 4 + (f.type === Type.snapshot ? noAnchor.length : 0);
+  if (f.payload.length < size + nonceSize || !equal(f.payload.subarray(0, log.length), log)) throw malformed('it is not an entry of this log');
+  await verify(f.sender, frameToSign(f.type, f.id, f.payload), f.signature);
+  const key = await roster.logKey(view(f.payload).getUint32(log.length));
+  if (key === undefined) throw new SottoError('unopened', "none of the group's keys opens it");
+  const associated = concat(Uint8Array.of(f.type), f.sender, f.payload.subarray(0, size));
+  return cut(await openGCM(key, f.payload.subarray(size, size + nonceSize), f.payload.subarray(size + nonceSize), associated))[0];
+}
+
+/** Returns the body of an entry, whose head `setEntryHead` fills in. */
+export function encodeItems(items: Bytes[]): Bytes {
+  const body = new Uint8Array(items.reduce((size, item) => size + 4 + item.length, entryHeadSize));
+  let at = entryHeadSize;
+  for (const item of items) {
+    body.set(u32(item.length), at);
+    body.set(item, at + 4);
+    at += 4 + item.length;
+  }
+  return body;
+}
+
+export function setEntryHead(body: Bytes, run: Bytes, number: number, time: number, foundEmpty: boolean): void {
+  body.set(concat(run, u32(number), u64(BigInt(time)), Uint8Array.of(foundEmpty ? 1 : 0)));
+}
+
+export interface EntryBody {
+  run: string; // includes the author, so that nobody can use up the numbers of another's run
+  number: number;
+  time: Date;
+  foundEmpty: boolean;
+  items: Bytes[];
+}
+
+export async function decodeEntry(author: Bytes, body: Bytes): Promise<EntryBody> {
+  const number = body.length < entryHeadSize ? 0 : view(body).getUint32(8);
+  if (number === 0) throw malformed('the entry has no number');
+  const items: Bytes[] = [];
+  for (let rest = body.subarray(entryHeadSize); rest.length > 0;) [items[items.length], rest] = cut(rest);
+  const run = hex((await sha256(concat(utf8('sotto run v1\x00'), author, body.subarray(0, 8)))).subarray(0, 16));
+  return { run, number, time: timeAt(body, 12), foundEmpty: (body[entryHeadSize - 1]! & 1) !== 0, items };
+}
+
+export function encodeSnapshot(at: Cursor, state: Bytes): Bytes {
+  const cursor = at.encode();
+  return concat(u64(BigInt(Date.now())), u32(cursor.length), cursor, state);
+}
+
+export function decodeSnapshot(log: Bytes, body: Bytes): { time: Date; at: Cursor; state: Bytes } {
+  const [cursor, state] = cut(body.subarray(8));
+  return { time: timeAt(body, 0), at: Cursor.decode(log, cursor), state };
+}
+
+/** Reads a time. One that a Date cannot hold becomes the latest that it can. */
+function timeAt(b: Bytes, at: number): Date {
+  return new Date(Math.min(Number(view(b).getBigUint64(at)), 8.64e15));
+}
+
+/** Splits off a field that begins with its length. */
+function cut(b: Bytes): [field: Bytes, rest: Bytes] {
+  const end = b.length < 4 ? Infinity : 4 + view(b).getUint32(0);
+  if (end > b.length) throw malformed('a field is longer than the entry');
+  return [b.subarray(4, end), b.subarray(end)];
+}

@@ -1,0 +1,59 @@
+import type { Bytes } from '../bytes.js';
+import { malformed } from '../errors.js';
+import type { LogLink, LogReply } from '../logport.js';
+import { type Frame, headerSize } from '../wire/frame.js';
+import { noAnchor } from './cursor.js';
+import { credit, Mode, readFrame } from './frames.js';
+import { checkConnected, Wakeup } from './source.js';
+
+const maxBuffered = credit + (8 << 20); // a relay may exceed the credit by one entry
+
+const sizeOf = (page: LogReply): number => page.entries.reduce((size, e) => size + e.frame.length, headerSize);
+
+/** Asks the relay for the entries after an anchor, and buffers the replies. */
+export class Pages {
+  private readonly read: Frame;
+  private readonly pages: LogReply[] = [];
+  private readonly wakeup = new Wakeup();
+  private bytes = 0;
+  private ended = false;
+  private error: unknown;
+
+  constructor(private readonly link: LogLink, private readonly log: Bytes, anchor: Bytes) {
+    this.read = readFrame(log, Mode.follow, anchor);
+    link.send(this.read, (page) => this.add(page)).catch((err: unknown) => {
+      this.error = err;
+      this.wakeup.notify();
+    });
+  }
+
+  private add(page: LogReply): void {
+    this.bytes += sizeOf(page);
+    if (this.bytes > maxBuffered) this.error = malformed('the relay sent more than was asked for');
+    else this.pages.push(page);
+    this.ended = page.last;
+    this.wakeup.notify();
+  }
+
+  /** Waits for the next reply. */
+  async next(signal?: AbortSignal): Promise<LogReply> {
+    for (;;) {
+      signal?.throwIfAborted();
+      checkConnected(this.link);
+      if (this.error !== undefined) throw this.error;
+      const page = this.pages.shift();
+      if (page !== undefined) {
+        this.bytes -= sizeOf(page);
+        return page;
+      }
+      await this.wakeup.wait(this.link.signal, signal);
+    }
+  }
+
+  /** Ends the read, unless the relay has. It also ends with the connection. */
+  stop(): void {
+    this.link.forget(this.read.id);
+    if (!this.ended) this.link.send(readFrame(this.log, Mode.stop, noAnchor, this.read.id)).catch(() => undefined);
+    this.ended = true;
+  }
+}

@@ -1,0 +1,35 @@
+import type { Bytes } from '../bytes.js';
+import { SottoError } from '../errors.js';
+import type { LogLink, LogPort, RosterView } from '../logport.js';
+
+/** Where a log is: what its readers and its writer share. */
+export interface Source {
+  readonly id: Bytes;
+  readonly port: LogPort;
+  /** Returns the group's roster and keys. `seen` is the roster that a reply has named. */
+  view(link: LogLink, seen?: Bytes): Promise<RosterView>;
+  /** Whether no entry has been seen since `openLog` found the log empty. */
+  foundEmpty: boolean;
+}
+
+/** Lets one task wait until another has news for it. */
+export class Wakeup {
+  private resolve: (() => void) | undefined;
+
+  notify(): void {
+    this.resolve?.();
+  }
+
+  /** Waits for the next call of `notify`, or until one of the signals is aborted. */
+  async wait(...signals: (AbortSignal | undefined)[]): Promise<void> {
+    if (signals.some((s) => s?.aborted)) return;
+    const notify = (): void => this.notify();
+    for (const s of signals) s?.addEventListener('abort', notify);
+    await new Promise<void>((resolve) => (this.resolve = resolve));
+    for (const s of signals) s?.removeEventListener('abort', notify);
+  }
+}
+
+export function checkConnected(link: LogLink): void {
+  if (link.signal.aborted) throw new SottoError('disconnected', 'the connection to the relay was lost');
+}

@@ -1,0 +1,1 @@
+export { type ProviderEvents, type ProviderOptions, SottoProvider } from './provider.js';

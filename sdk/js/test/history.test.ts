@@ -1,0 +1,330 @@
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { setTimeout as wait } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import { type Bytes, fromBase64url, random, utf8 } from '../src/bytes.js';
+import { Cursor } from '../src/history/cursor.js';
+import { decodeEntry, decodeSnapshot, encodeItems, encodeSnapshot, seal, setEntryHead } from '../src/history/frames.js';
+import { type Entry, type Log, openLog } from '../src/history/index.js';
+import { logID } from '../src/history/log.js';
+import { Identity, SottoError } from '../src/index.js';
+import type { RosterView } from '../src/logport.js';
+import { encodeFrame, type Frame, Type } from '../src/wire/frame.js';
+import { Disk } from './helpers.js';
+import { type Person, World } from './historykit.js';
+import { scratch, until } from './relay.js';
+import { seeded } from './seeded.js';
+import { root } from './vectors.js';
+
+const open = (p: Person, document = false) => openLog(p.client, p.group, 'notes', { document });
+const describe = (e: Entry) => [e.gap && 'GAP', e.snapshot && 'SNAPSHOT', e.former && 'FORMER', ...e.texts].filter(Boolean);
+const write = (log: Log, words: string) => Promise.all(words.split(' ').map((word) => log.append(word)));
+
+/** Reads until it has caught up, compares that with want, and returns the last entry. */
+async function expect(log: Log, cursor: string, want: string): Promise<Entry> {
+  const got = [];
+  for await (const e of log.read(cursor, AbortSignal.timeout(60_000))) {
+    got.push(...describe(e));
+    if (!e.caughtUp) continue;
+    assert.equal(got.join(' '), want);
+    return e;
+  }
+  throw new Error('read ended without an error');
+}
+
+/** Reads in the background. */
+function follow(log: Log) {
+  const got: unknown[] = [];
+  const ended = (async () => {
+    for await (const e of log.read()) got.push(...describe(e));
+  })().catch((err: unknown) => err as SottoError);
+  const has = async (want: string) => {
+    await until(() => got.join(' ').length >= want.length);
+    assert.equal(got.join(' '), want);
+  };
+  return { has, ended };
+}
+
+/** Seals a body as a member could, in the document "notes". */
+async function forge(p: Person, body: Bytes, anchor?: Bytes, change = (v: RosterView) => v): Promise<Frame> {
+  const port = p.client.logPort;
+  return port.retry(async (link) => seal(port.identity, change(await port.view(link, p.group)), await logID(p.group, 'notes', true), body, anchor));
+}
+
+async function submit(p: Person, f: Frame): Promise<Frame> {
+  assert.equal((await p.client.logPort.retry((link) => link.call(f))).error, undefined);
+  return f;
+}
+
+function numbered(number: number, item: string): Bytes {
+  const body = encodeItems([utf8(item)]);
+  setEntryHead(body, new Uint8Array(8), number, Date.now(), true);
+  return body;
+}
+
+/** Returns a function that replaces a stored frame with another of its size. */
+const replacing = (old: Frame, by: Frame) => (frame: Buffer) => {
+  const at = frame.indexOf(encodeFrame(old));
+  if (at >= 0) frame.set(encodeFrame(by), at);
+  return frame;
+};
+
+test('members read a feed live, from a cursor, and from the start', async (t) => {
+  const w = await World.start(t);
+  const [bobs, anns] = [await open(w.bob), await open(w.ann)]; // a member may be first
+  const live = follow(bobs);
+  await expect(bobs, '', '');
+  await anns.append(['one', utf8('two')]);
+  await bobs.append('three');
+  await live.has('one two three');
+  const last = await expect(anns, '', 'one two three');
+  assert.equal(last.from, w.bob.client.key);
+  assert.ok(Math.abs(last.time.getTime() - Date.now()) < 60_000);
+
+  await w.bob.client.close();
+  assert.equal((await live.ended)?.code, 'closed');
+  const many = Array.from({ length: 300 }, (_, i) => String(i).repeat(2000)).join(' '); // more than a window and a credit
+  await write(anns, many);
+  await expect(await open(await w.person(w.bob.options)), `${last.cursor}\n`, many);
+  const newcomers = await open(await w.member());
+  await expect(newcomers, '', `one two three ${many}`);
+
+  await assert.rejects(newcomers.erase(), { code: 'denied' });
+  await anns.erase();
+  await expect(anns, last.cursor, 'GAP');
+});
+
+test('a full feed drops entries, and a full document needs a snapshot', async (t) => {
+  const w = await World.start(t, '--limit', 'log-entries=4');
+  const [feed, doc] = [await open(w.ann), await open(w.ann, true)];
+  await write(feed, '1 2 3 4 5');
+  await expect(feed, '', 'GAP 2 3 4 5');
+
+  await write(doc, '1');
+  const early = await expect(doc, '', '1');
+  await write(doc, '2 3 4');
+  await assert.rejects(doc.append('refused'), { code: 'inbox-full' });
+  const last = await expect(doc, '', '1 2 3 4');
+  assert.ok(last.snapshotWanted);
+  await doc.snapshot(last.cursor, '1234');
+  await write(doc, '5');
+  await expect(doc, last.cursor, '5');
+  await expect(doc, early.cursor, 'SNAPSHOT 1234 5');
+  await assert.rejects(doc.snapshot(early.cursor, '1'), { code: 'not-found' });
+});
+
+test('a member returns after its key letters have expired, and removed members get nothing new', async (t) => {
+  const w = await World.start(t, '--limit', 'brep-inbox-ttl=1s');
+  const log = await open(w.ann);
+  await write(log, 'before');
+  const { cursor } = await expect(await open(w.bob), '', 'before');
+  await w.bob.client.close();
+  for (const p of [await w.member(), await w.member()]) {
+    const theirs = await open(p);
+    await write(theirs, 'bye');
+    const reading = theirs.read((await expect(theirs, cursor, p.group.members.length === 3 ? 'bye' : 'FORMER bye after bye')).cursor);
+    await reading.next();
+    await w.ann.client.expel(w.ann.group, p.client.key);
+    await write(log, 'after');
+    await assert.rejects(reading.next(), { code: 'not-in-room' });
+    await assert.rejects(theirs.append('late'), { code: 'not-in-room' });
+  }
+  await w.ann.client.close();
+  await wait(1100);
+  const bobs = await open(await w.person(w.bob.options));
+  await write(bobs, 'back');
+  await expect(bobs, cursor, 'FORMER bye after FORMER bye after back');
+});
+
+test('an entry whose confirmation is lost is read once', async (t) => {
+  const w = await World.start(t);
+  const log = await open(w.ann);
+  const live = follow(await open(w.bob));
+  w.ann.tamper = (frame) => (frame[2] === Type.logReply ? undefined : frame);
+  const written = write(log, '1 2');
+  await live.has('1 2');
+  w.ann.client.disconnect();
+  await assert.rejects(log.append('given up', AbortSignal.timeout(20)), { name: 'TimeoutError' });
+  delete w.ann.tamper;
+  await w.ann.client.connect();
+  await written;
+  await write(log, '3');
+  await live.has('1 2 3');
+});
+
+test('a crash during a snapshot loses nothing', async (t) => {
+  const w = await World.start(t);
+  const log = await open(w.ann, true);
+  await write(log, '1 2');
+  const { cursor } = await expect(log, '', '1 2');
+  await write(log, '3');
+  const snapshot = log.snapshot(cursor, '12');
+  await wait(seeded(t)(5));
+  await w.restart();
+  await snapshot;
+  await expect(log, '', 'SNAPSHOT 12 3');
+});
+
+test('a restored or emptied relay is a gap', async (t) => {
+  const w = await World.start(t);
+  const log = await open(w.ann);
+  const live = follow(await open(w.bob));
+  await write(log, '1');
+  const backup = await w.restart();
+  await w.ann.client.expel(w.ann.group, (await w.member()).client.key);
+  await write(log, '2');
+  await live.has('1 2');
+  await w.restart(backup);
+  await live.has('1 2 GAP');
+  await write(log, '3');
+  await live.has('1 2 GAP 3');
+  await expect(log, '', '1 GAP 3');
+
+  await w.ann.client.close(); // any member can give the roster back
+  await w.restart(scratch());
+  await write(await open(w.bob), '4');
+  await live.has('1 2 GAP 3 GAP 4');
+});
+
+test('a member without its card keys reads again after an invitation', async (t) => {
+  const w = await World.start(t);
+  const log = await open(w.ann);
+  await write(log, '1');
+  await w.bob.client.close();
+  await w.ann.client.expel(w.ann.group, (await w.member()).client.key);
+  w.ann.client.disconnect(); // or she would seal the key letter again
+  const { storage, identity } = w.bob.options;
+  const copy = new Disk();
+  for (const [name, value] of await storage!.list('group/')) await copy.set(name, value);
+  const bob = await w.person({ identity, storage: copy });
+  await assert.rejects(open(bob), { code: 'unknown-key' });
+  await w.ann.client.connect();
+  await w.ann.client.invite(w.ann.group, bob.client.key);
+  await until(() => bob.group.epoch === w.ann.group.epoch);
+  await expect(await open(bob), '', '1');
+});
+
+test('an entry of an unknown epoch makes the reader fetch the roster', async (t) => {
+  const w = await World.start(t);
+  const [cat, log] = [await w.member(), await open(w.ann)];
+  await w.bob.client.close();
+  const bob = await w.person({ ...w.bob.options, secondary: true }); // so that no letter tells him
+  const live = follow(await open(bob));
+  await w.ann.client.expel(w.ann.group, cat.client.key);
+  await write(log, 'new');
+  await live.has('new');
+});
+
+test('invalid entries and snapshots are dropped and reported', async (t) => {
+  const w = await World.start(t);
+  const log = await open(w.ann, true);
+  await open(w.bob, true);
+  await write(log, '1');
+  const wrongKey = crypto.subtle.importKey('raw', random(32), 'AES-GCM', false, ['encrypt']);
+  await submit(w.bob, await forge(w.bob, utf8('short')));
+  await submit(w.bob, await forge(w.bob, numbered(1, 'unreadable'), undefined, (v) => ({ epoch: v.epoch, has: () => true, logKey: () => wrongKey })));
+  await write(log, '2');
+  const { cursor } = await expect(log, '', '1 2');
+  await submit(w.bob, await forge(w.bob, utf8('short'), fromBase64url(cursor)!.slice(9, 33)));
+  await write(log, '3');
+  await expect(log, '', 'GAP 3');
+  assert.equal(w.ann.errors.filter((err) => err.message.includes(`invalid log entry from ${w.bob.client.key}`)).length, 3);
+});
+
+test('a hostile relay can neither change nor repeat entries, and a removed accomplice is marked', async (t) => {
+  const w = await World.start(t);
+  const log = await open(w.ann, true);
+  await open(w.bob, true);
+  const frames = [];
+  for (const n of [1, 2, 3]) frames.push(await submit(w.ann, await forge(w.ann, numbered(n, String(n)))));
+  const [first, second] = frames as [Frame, Frame];
+  const late = await forge(w.bob, numbered(1, 'x'));
+  await w.ann.client.expel(w.ann.group, w.bob.client.key);
+  for (const [by, want] of [[{ ...second, signature: first.signature }, '1 GAP 3'], [first, '1 GAP 3'], [late, '1 FORMER x GAP 3']] as const) {
+    w.ann.tamper = replacing(second, by);
+    await expect(log, '', want);
+  }
+  assert.match(w.ann.errors.join('\n'), /^[^\n]*invalid signature\)$/);
+});
+
+test('a relay without logs, or with another key, fails at once', async (t) => {
+  const w = await World.start(t);
+  const log = await open(w.ann);
+  w.ann.client.disconnect();
+  const queued = assert.rejects(log.append('queued'), { code: 'unsupported-version' });
+  await w.restart(w.data, '--no-logs');
+  await w.ann.client.connect();
+  await queued;
+  await assert.rejects(open(w.ann), { code: 'unsupported-version' });
+
+  const other = await World.start(t);
+  await w.ann.client.addServer(other.relay.url);
+  await w.ann.client.selectServer(other.relay.url);
+  await until(() => w.ann.client.connected);
+  await assert.rejects(log.append('elsewhere'), { code: 'not-here' });
+  await assert.rejects(open(w.ann), { code: 'not-here' });
+});
+
+test('bad arguments get a clear error, and do not disturb the log', async (t) => {
+  const w = await World.start(t);
+  for (const name of ['', '\ud800', 'é'.repeat(128)]) await assert.rejects(openLog(w.ann.client, w.ann.group, name), /1 to 255 bytes/);
+  await assert.rejects(openLog(w.ann.group as never, w.ann.group, 'notes'), /must be a Client/);
+  const [feed, doc] = [await open(w.ann), await open(w.ann, true)];
+  await write(feed, '1');
+  for (const size of [(4 << 20) - 100, 5 << 20]) await assert.rejects(feed.append(new Uint8Array(size)), { code: 'too-large' });
+  for (const item of [{ text: 'hi' }, null, undefined]) await assert.rejects(feed.append(item as never), /JSON.stringify/);
+  await write(feed, '2');
+  const { cursor } = await expect(feed, '', '1 2');
+  await assert.rejects(feed.snapshot(cursor, ''), /a feed has no snapshots/);
+  await assert.rejects(doc.snapshot('', ''), /the cursor of an entry/);
+  await assert.rejects(doc.read(cursor).next(), /another log/);
+  for (const damaged of ['?', cursor.slice(0, -1), `B${cursor.slice(1)}`]) await assert.rejects(feed.read(damaged).next(), /damaged/);
+});
+
+test('Go reads the entries, snapshots and cursors of this package, and the reverse', async (t) => {
+  const [program, file] = [join(scratch(), 'logpeer'), join(scratch(), 'identity')];
+  await promisify(execFile)('go', ['build', '-ldflags=-s -w', '-o', program, './sdk/js/test/testdata/logpeer'], { cwd: fileURLToPath(root) });
+  const w = await World.start(t);
+  const identity = await Identity.generate({ extractable: true });
+  writeFileSync(file, await identity.export(), { mode: 0o600 });
+  const log = await open(w.ann, true);
+  await w.ann.client.invite(w.ann.group, identity.key);
+  await write(log, '1');
+  const early = await expect(log, '', '1');
+  await write(log, '2');
+  await w.ann.client.expel(w.ann.group, w.bob.client.key);
+  await log.snapshot((await expect(log, '', '1 2')).cursor, '12');
+  await log.append(['3', 'é']);
+  const last = await expect(log, '', 'SNAPSHOT 12 3 é');
+
+  const { stdout } = await promisify(execFile)(program, [w.relay.url, file, w.ann.group.owner, w.ann.group.id, early.cursor], { timeout: 60_000 });
+  assert.equal(stdout, `[12] gap=false snapshot=true\n[3 é] gap=false snapshot=false\n${last.cursor}\n`);
+  await expect(log, '', 'SNAPSHOT state of go from go');
+});
+
+test('the decoders accept damaged input, or call it malformed', async (t) => {
+  const pick = seeded(t);
+  const id = new Uint8Array(32);
+  const cursor = new Cursor(id, new Uint8Array(24).fill(1)).after('ab'.repeat(16), 7);
+  const decoders: [Bytes, (b: Bytes) => unknown][] = [
+    [cursor.encode(), (b) => assert.deepEqual(Cursor.decode(id, b).encode(), b)],
+    [encodeSnapshot(cursor, utf8('state')), (b) => decodeSnapshot(id, b).time.toISOString()],
+    [numbered(1, 'item'), async (b) => (await decodeEntry(id, b)).time.toISOString()],
+  ];
+  for (const [seed, decode] of decoders) {
+    await decode(seed);
+    for (let i = 0; i < 3000; i++) {
+      const b = seed.slice(0, pick(3) === 0 ? pick(seed.length) : seed.length);
+      for (let n = pick(3); n > 0; n--) b[pick(seed.length)] = pick(256);
+      try {
+        await decode(b);
+      } catch (err) {
+        assert.ok(err instanceof SottoError && err.code === 'malformed', `${Buffer.from(b).toString('hex')}: ${err}`);
+      }
+    }
+  }
+});

@@ -1,0 +1,45 @@
+// Logpeer is the Go side of history.test.ts. Its arguments are the URL of a relay, an identity file, a
+// group's owner and id, and a cursor. It reads the document "notes" from there and prints each entry.
+// Then it makes a snapshot, appends "from go", and prints its cursor.
+package main
+
+import (
+	"context"
+	"encoding/hex"
+	"fmt"
+	"log"
+	"log/slog"
+	"os"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/relay/client/dial"
+	"github.com/sotto-relay/sotto/relay/client/history"
+)
+
+func main() {
+	slog.SetLogLoggerLevel(slog.LevelError)
+	ctx := context.Background()
+	c := must(dial.Connect(ctx, os.Args[1], must(crypto.LoadIdentity(os.Args[2])), nil))
+	defer c.Close()
+	group := c.Group(must(crypto.ParsePublicKey(os.Args[3])), crypto.GroupID(must(hex.DecodeString(os.Args[4]))))
+	notes := must(history.Open(ctx, group, "notes", &history.Options{Document: true}))
+	var cursor history.Cursor
+	must(0, cursor.UnmarshalText([]byte(os.Args[5])))
+	for e, err := range notes.Read(ctx, cursor) {
+		must(0, err)
+		fmt.Printf("%s gap=%t snapshot=%t\n", e.Items, e.Gap, e.Snapshot)
+		if cursor = e.Cursor(); e.CaughtUp {
+			break
+		}
+	}
+	must(0, notes.Snapshot(ctx, cursor, []byte("state of go")))
+	must(0, notes.Append(ctx, []byte("from"), []byte("go")))
+	fmt.Println(string(must(cursor.MarshalText())))
+}
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		log.Fatal(err)
+	}
+	return v
+}
