@@ -91,7 +91,7 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 	c.count = &counters{trace: cfg.Trace}
 	c.channels = endpoint.NewTable(c.requests, cfg.Identity, cfg.Logger)
 	c.links = exchange.NewTable()
-	parts := &extension.Parts{Identity: cfg.Identity, Endpoints: c.channels, Links: c.links, Drop: c.count.drop}
+	parts := &extension.Parts{Identity: cfg.Identity, Endpoints: c.channels, Links: c.links, Logger: cfg.Logger, Drop: c.count.drop}
 	c.sharedParts = extension.Hold(parts)
 	c.out = newOutbox(cfg, c.channels.InUse)
 	c.subs = subscription.NewSet(c.requests, cfg.Visible)
@@ -106,6 +106,9 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 	s := newStore(cfg)
 	if cfg.Store != nil {
 		if err := c.out.Restore(ctx, s); err != nil {
+			return nil, err
+		}
+		if parts.Appends, err = s.OpenAppends(ctx); err != nil {
 			return nil, err
 		}
 		if in.seen, err = s.OpenSeen(ctx, cfg.Remembered); err != nil {
@@ -167,6 +170,7 @@ func (c *Client) run() {
 		c.receiver.in.close(c.Err()) // after everything that was read is in it
 		background.Wait()
 		c.out.CloseJournal()
+		extension.PartsOf(c).Appends.Close()
 		close(c.done)
 	}()
 	c.end(c.link.run(c.life, session{

@@ -46,7 +46,7 @@ type Log struct {
 	id     logs.ID
 	group  *client.Group
 	parts  *extension.Parts
-	writer writer
+	writer *writer
 
 	foundEmpty atomic.Bool // no entry has been seen since Open found the log empty
 }
@@ -81,20 +81,24 @@ func Open(ctx context.Context, group *client.Group, name string, o *Options) (*L
 		return nil, err
 	}
 	l.foundEmpty.Store(reply.Flags&logs.CaughtUp != 0)
-	l.writer = writer{log: l, wake: make(chan struct{}, 1)}
+	l.writer = newWriter(l)
 	return l, nil
 }
 
 // Append adds one entry with the given items, and returns when the relay has stored it. Readers get a
 // writer's entries in the order of the calls. The items may have a little under 4 MiB together; more is
-// client.ErrTooLarge. If ctx is done or the client ends first, the entry may still have been stored.
+// client.ErrTooLarge.
+//
+// If ctx is done first, the entry is withdrawn, unless it is already on its way. If the client or the
+// program ends first, the entry waits in the client's Store, and the next Open of this log sends it. Either
+// way, readers get it at most once.
 func (l *Log) Append(ctx context.Context, items ...[]byte) error {
 	return l.writer.append(ctx, items)
 }
 
 // Snapshot replaces the entries of a document up to a cursor with state, which must have all that was read
-// up to there, and nothing that is not in the log. It may have a little under 4 MiB. The relay refuses with frame.CodeNotFound if there is a
-// later snapshot.
+// up to there, and nothing that is not in the log. It may have a little under 4 MiB. The relay refuses with
+// frame.CodeNotFound if there is a later snapshot.
 func (l *Log) Snapshot(ctx context.Context, at Cursor, state []byte) error {
 	switch err := l.check(at); {
 	case err != nil:

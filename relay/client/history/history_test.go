@@ -17,6 +17,8 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/internal/store"
+	"github.com/sotto-relay/sotto/relay/relaytest"
 )
 
 func TestFeed(t *testing.T) {
@@ -115,6 +117,17 @@ func TestRemovedMember(t *testing.T) {
 	})
 }
 
+func TestJoinAfterTheInvitationHasExpired(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		w.write(w.ann.open(nil), "1")
+		cy := w.person()
+		cy.Close()
+		require.NoError(w, w.ann.group().Add(w.Context(), cy.key()))
+		w.pass(20*day, w.ann, w.bob)
+		w.expect(cy.connect().open(nil), Cursor{}, "1")
+	})
+}
+
 func TestFullFeed(t *testing.T) {
 	inWorld(t, holding(3), func(w *world) {
 		log := w.ann.open(nil)
@@ -178,6 +191,51 @@ func TestCancelledAppendLeavesNoGap(t *testing.T) {
 		w.start()
 		w.write(log, "2")
 		w.expect(log, Cursor{}, "1 2")
+	})
+}
+
+func TestQueuedAppendsSurviveARestart(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		log, live := w.ann.open(nil), w.follow(w.bob.open(nil))
+		done := make(chan error, 3)
+		queue := func(item string) {
+			go func() { done <- log.Append(w.Context(), []byte(item)) }()
+			synctest.Wait()
+		}
+		w.write(log, "confirmed")
+		w.ann.network.Set(relaytest.Faults{}, relaytest.Faults{BlackHole: true})
+		queue("unconfirmed")
+		w.followed(live, "confirmed unconfirmed")
+		w.stop()
+		w.ann.network.Cut()
+		synctest.Wait()
+		queue("offline")
+		ctx, cancel := context.WithTimeout(w.Context(), time.Second)
+		defer cancel()
+		require.ErrorIs(w, log.Append(ctx, []byte("withdrawn")), context.DeadlineExceeded)
+		queue("last")
+		w.ann.Close()
+		for range cap(done) {
+			require.ErrorIs(w, <-done, client.ErrClosed)
+		}
+		require.ErrorIs(w, log.Append(w.Context(), []byte("after-close")), client.ErrClosed)
+		records := func() (n int) {
+			for item, err := range w.ann.state.Range(w.Context(), store.AppendsBucket+w.ann.key().String(), "") {
+				require.NoError(w, err)
+				assert.NotContains(w, string(item.Value), "offline")
+				n++
+			}
+			return n
+		}
+		assert.Equal(w, 4, records())
+
+		w.ann.network.Set(relaytest.Faults{}, relaytest.Faults{})
+		w.start()
+		log = w.ann.connect().open(nil)
+		w.write(log, "new")
+		w.expect(w.ann.open(nil), Cursor{}, "confirmed unconfirmed offline last new")
+		w.ann.Close()
+		assert.Zero(w, records())
 	})
 }
 

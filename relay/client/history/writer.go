@@ -3,6 +3,7 @@ package history
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
+	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
 const (
@@ -23,30 +25,42 @@ const (
 	windowBytes   = 8 << 20
 )
 
-// A writer numbers a log's entries, and sends them until the relay has replied. It has a goroutine only
-// while there are any.
+// A writer numbers a log's entries, and keeps them in the client's Store until the relay has replied. It
+// has a goroutine only while there are any.
 type writer struct {
 	log  *Log
-	wake chan struct{}
+	turn chan struct{} // held by the caller that is next to get room
+	room chan struct{} // wakes that caller
+	wake chan struct{} // wakes the goroutine
 
-	mu        sync.Mutex
-	waiting   []*pending // not yet sealed; each has a caller that waits for it
-	sent      []*pending // sealed and unconfirmed, in order
-	sentBytes int
-	running   bool
-	run       [8]byte
-	number    uint32    // the last one used; zero means that the next entry starts a run
-	seen      *[16]byte // the roster that the latest reply has named, until it has been compared
+	mu      sync.Mutex
+	queue   []*pending
+	bytes   int
+	running bool
+	ended   error // why the client has
+	run     [8]byte
+	number  uint32    // the last one used; zero means that the next entry starts a run
+	seen    *[16]byte // the roster that the latest reply has named, until it has been compared
 }
 
+// A pending entry is guarded by writer.mu, except for frame, which belongs to the goroutine.
 type pending struct {
-	body []byte
-	made time.Time
-	done chan error
+	store.Append
+	recorded bool           // it may be sent
+	done     chan error     // nil if an earlier client has left the entry
+	link     *exchange.Link // on which it was last sent
+	frame    *frame.Brep
+}
 
-	// These belong to the writer's goroutine.
-	frame *frame.Brep
-	link  *exchange.Link // on which it was last sent
+// newWriter returns a writer that begins with the entries that an earlier client has left.
+func newWriter(l *Log) *writer {
+	w := &writer{log: l, turn: make(chan struct{}, 1), room: make(chan struct{}, 1), wake: make(chan struct{}, 1)}
+	w.update(func() {
+		for _, e := range l.parts.Appends.Take(l.id) {
+			w.push(&pending{Append: e, recorded: true})
+		}
+	})
+	return w
 }
 
 func (w *writer) append(ctx context.Context, items [][]byte) error {
@@ -56,27 +70,86 @@ func (w *writer) append(ctx context.Context, items [][]byte) error {
 			return fmt.Errorf("%w: the items of an entry must have less than 4 MiB together", client.ErrTooLarge)
 		}
 	}
-	if err := ctx.Err(); err != nil {
+	p := &pending{Append: store.Append{Body: make([]byte, entryHeadSize, size)}, done: make(chan error, 1)}
+	for _, item := range items {
+		p.Body = appendField(p.Body, item)
+	}
+	if err := w.enqueue(ctx, p); err != nil {
 		return err
 	}
-	p := &pending{body: make([]byte, entryHeadSize, size), made: time.Now(), done: make(chan error, 1)}
-	for _, item := range items {
-		p.body = appendField(p.body, item)
-	}
-	w.update(func() {
-		w.waiting = append(w.waiting, p)
-		if !w.running {
-			w.running = true
-			go w.send()
-		}
-	})
+	w.record(p)
 	select {
 	case err := <-p.done:
 		return err
 	case <-ctx.Done():
-		// An entry that has a number stays, or readers would see a gap.
-		w.update(func() { w.waiting = slices.DeleteFunc(w.waiting, func(q *pending) bool { return q == p }) })
+		w.withdraw(p)
 		return ctx.Err()
+	}
+}
+
+// enqueue waits for room, and gives p its place and number.
+func (w *writer) enqueue(ctx context.Context, p *pending) error {
+	select {
+	case w.turn <- struct{}{}:
+		defer func() { <-w.turn }()
+	case <-ctx.Done():
+	}
+	for ctx.Err() == nil {
+		if added, err := w.add(p); added || err != nil {
+			return err
+		}
+		select {
+		case <-w.room:
+		case <-ctx.Done():
+		}
+	}
+	return ctx.Err()
+}
+
+func (w *writer) add(p *pending) (bool, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.ended != nil || len(w.queue) >= windowEntries || w.bytes >= windowBytes {
+		return false, w.ended
+	}
+	if w.number == 0 || w.number == math.MaxUint32 {
+		rand.Read(w.run[:])
+		w.number = 0
+	}
+	w.number++
+	(&entryHead{w.run, w.number, time.Now(), w.log.foundEmpty.Load() && w.number == 1}).put(p.Body)
+	p.Number = w.log.parts.Appends.Next()
+	w.push(p)
+	return true, nil
+}
+
+// push adds an entry to the queue. The caller holds mu.
+func (w *writer) push(p *pending) {
+	if w.queue, w.bytes = append(w.queue, p), w.bytes+len(p.Body); !w.running {
+		w.running = true
+		go w.send()
+	}
+}
+
+// record writes an entry to the Store. If that fails, the entry is sent all the same.
+func (w *writer) record(p *pending) {
+	w.log.parts.Appends.Put(w.log.id, p.Append)
+	w.update(func() { p.recorded = true })
+}
+
+// withdraw removes the items of an entry that was never sent. The entry itself stays, because readers would
+// take a missing number for a gap.
+func (w *writer) withdraw(p *pending) {
+	var unsent bool
+	w.update(func() {
+		if unsent = p.link == nil && slices.Contains(w.queue, p); unsent {
+			w.bytes -= len(p.Body) - entryHeadSize
+			p.Body, p.recorded = slices.Clone(p.Body[:entryHeadSize]), false
+			signal(w.room)
+		}
+	})
+	if unsent {
+		w.record(p)
 	}
 }
 
@@ -88,14 +161,17 @@ func (w *writer) update(f func()) {
 	signal(w.wake)
 }
 
-// send runs until no entry is left. An error that is not about one entry fails them all.
+// send runs until no entry is left, or the client ends. Its entries then stay in the Store.
 func (w *writer) send() {
 	if err := w.log.parts.Links.Retry(context.Background(), w.sendOn); err != nil {
 		w.update(func() {
-			for _, p := range slices.Concat(w.sent, w.waiting) {
-				p.done <- err
+			for _, p := range w.queue {
+				if p.done != nil {
+					p.done <- err
+				}
 			}
-			w.sent, w.waiting, w.sentBytes, w.number, w.running = nil, nil, 0, 0, false
+			w.queue, w.ended = nil, err
+			signal(w.room)
 		})
 	}
 }
@@ -116,63 +192,67 @@ func (w *writer) sendOn(link *exchange.Link) error {
 		}
 		view, err := w.log.view(link.Context, link, seen)
 		if err == nil {
-			if p.link = link; p.frame == nil {
-				p.frame = seal(w.log.parts.Identity, view, frame.TypeAppend, logs.Header{Log: w.log.id}, p.body)
+			if p.frame == nil {
+				p.frame = seal(w.log.parts.Identity, view, frame.TypeAppend, logs.Header{Log: w.log.id}, p.Body)
 			}
 			err = link.Send(link.Context, p.frame, func(r *logs.Reply) { w.settle(p, &r.Roster, refusal(r)) })
 		}
 		switch {
-		case link.Context.Err() != nil:
+		case link.Context.Err() != nil || errors.Is(err, exchange.ErrDisconnected):
 			return exchange.ErrDisconnected
-		case err != nil && p.link == link && len(p.frame.Payload) > link.MaxPayload:
+		case errors.Is(err, client.ErrClosed):
+			return err
+		case errors.Is(err, client.ErrTooLarge):
 			w.settle(p, nil, err)
 		case err != nil:
-			return err
+			for _, p := range w.recorded() { // the later ones would follow a gap
+				w.settle(p, nil, err)
+			}
 		}
 	}
 }
 
-// next returns the next entry to send on link, or nil if there is none or the window is full. If idle is
-// true, the goroutine must end.
+// next returns the next entry to send on link, or nil if there is none yet. If idle is true, the goroutine
+// must end.
 func (w *writer) next(link *exchange.Link) (p *pending, seen *[16]byte, idle bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	switch {
-	case len(w.sent) > 0 && w.sent[len(w.sent)-1].link != link:
-		p = w.sent[slices.IndexFunc(w.sent, func(p *pending) bool { return p.link != link })]
-	case len(w.waiting) == 0:
-		w.running = len(w.sent) > 0
+	i := slices.IndexFunc(w.queue, func(p *pending) bool { return p.link != link })
+	if i < 0 || !w.queue[i].recorded {
+		w.running = len(w.queue) > 0
 		return nil, nil, !w.running
-	case len(w.sent) >= windowEntries || w.sentBytes >= windowBytes:
-		return nil, nil, false
-	default:
-		p, w.waiting[0], w.waiting = w.waiting[0], nil, w.waiting[1:]
-		if w.number == 0 || w.number == math.MaxUint32 {
-			rand.Read(w.run[:])
-			w.number = 0
-		}
-		w.number++
-		(&entryHead{w.run, w.number, p.made, w.log.foundEmpty.Load() && w.number == 1}).put(p.body)
-		w.sent, w.sentBytes = append(w.sent, p), w.sentBytes+len(p.body)
 	}
+	w.queue[i].link = link
 	seen, w.seen = w.seen, nil
-	return p, seen, false
+	return w.queue[i], seen, false
+}
+
+func (w *writer) recorded() []*pending {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(w.queue), func(p *pending) bool { return !p.recorded })
 }
 
 // settle ends an entry, unless it has already failed.
 func (w *writer) settle(p *pending, roster *[16]byte, err error) {
 	w.update(func() {
-		i := slices.Index(w.sent, p)
+		i := slices.Index(w.queue, p)
 		if i < 0 {
 			return
 		}
-		w.sent, w.sentBytes, w.seen = slices.Delete(w.sent, i, i+1), w.sentBytes-len(p.body), roster
+		w.queue, w.bytes, w.seen = slices.Delete(w.queue, i, i+1), w.bytes-len(p.Body), roster
+		w.log.parts.Appends.Erase(p.Number)
+		signal(w.room)
 		if err != nil {
 			w.number = 0
 		} else {
 			w.log.foundEmpty.Store(false)
 		}
-		p.done <- err
+		if p.done != nil {
+			p.done <- err
+		} else if err != nil {
+			w.log.parts.Logger.Warn("history: an entry that was queued before the restart has failed, and is not sent again", "err", err)
+		}
 	})
 }
 

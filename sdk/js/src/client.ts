@@ -169,7 +169,8 @@ export class Client extends Emitter<ClientEvents> {
       onError,
     });
     this.logPort = {
-      identity, onError,
+      identity, storage, onError,
+      stopped: () => this.links.error,
       retry: (f, signal) => this.links.retry(f, signal),
       host: (link, group, signal) => this.groupKeys.host(link, group, signal),
       view: (link, group, seen) => this.groupKeys.view(link, group, seen),

@@ -96,8 +96,9 @@ class Link implements LogLink {
 
 /** Holds a client's current link. */
 export class LogLinks {
+  /** Why the client has stopped. */
+  error: SottoError | undefined;
   private link: Link | undefined; // the latest, which may have ended
-  private error: SottoError | undefined;
   private readonly waiting = new Set<() => void>();
 
   constructor(private readonly pacer: Pacer) {}

@@ -4,6 +4,7 @@
 import type { Bytes } from './bytes.js';
 import type { Identity, Key } from './crypto/identity.js';
 import type { SottoError } from './errors.js';
+import type { Storage } from './storage.js';
 import type { Frame } from './wire/frame.js';
 
 /** The payload of a LOG_REPLY frame. */
@@ -47,6 +48,9 @@ export interface RosterView {
 /** What logs need of a client. */
 export interface LogPort {
   readonly identity: Identity;
+  readonly storage: Storage;
+  /** Returns why the client has stopped, if it has. */
+  stopped(): SottoError | undefined;
   /** Reports something invalid that was discarded. */
   onError(err: SottoError): void;
   /**

@@ -156,6 +156,28 @@ test('an entry whose confirmation is lost is read once', async (t) => {
   await live.has('1 2 3');
 });
 
+test('queued entries survive a restart of the client', async (t) => {
+  const w = await World.start(t);
+  const log = await open(w.ann);
+  const live = follow(await open(w.bob));
+  await write(log, 'confirmed');
+  w.ann.tamper = (frame) => (frame[2] === Type.logReply ? undefined : frame);
+  const queue = (item: string) => assert.rejects(log.append(item), { code: 'closed' });
+  const queued = [queue('unconfirmed')];
+  await live.has('confirmed unconfirmed');
+  w.ann.client.disconnect();
+  queued.push(queue('offline'));
+  await assert.rejects(log.append('withdrawn', AbortSignal.timeout(20)), { name: 'TimeoutError' });
+  queued.push(queue('last'));
+  await w.ann.client.close();
+  await Promise.all([...queued, queue('after-close')]);
+
+  const ann = await w.person(w.ann.options);
+  await write(await open(ann), 'new');
+  await expect(await open(ann), '', 'confirmed unconfirmed offline last new');
+  assert.deepEqual(await ann.options.storage!.list('append/'), []);
+});
+
 test('a crash during a snapshot loses nothing', async (t) => {
   const w = await World.start(t);
   const log = await open(w.ann, true);

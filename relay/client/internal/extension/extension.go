@@ -8,11 +8,13 @@ package extension
 
 import (
 	"context"
+	"log/slog"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client/internal/endpoint"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
+	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
 // Parts holds what a client shares. The fields do not change once the client has been built.
@@ -21,6 +23,8 @@ type Parts struct {
 	Endpoints *endpoint.Table
 	Links     *exchange.Table
 	Rosters   Rosters
+	Appends   *store.Appends // nil without a Store
+	Logger    *slog.Logger
 
 	// Drop counts and reports something invalid that was discarded.
 	Drop func(from crypto.PublicKey, why error)

@@ -2,8 +2,8 @@
 // layout and version of each record. Records that were written by a release must stay readable.
 //
 // A record that cannot be decoded is reported and kept, since a newer version may have written
-// it. Only the journal and the groups have a version. The other records predate that rule, so a new
-// layout for one of them needs a new bucket. Integers are big-endian.
+// it. Only the journal, the groups and the appends have a version. The other records predate that rule,
+// so a new layout for one of them needs a new bucket. Integers are big-endian.
 //
 // Types are safe for concurrent use unless their comment says otherwise. No lock is held while
 // the underlying inbox.State is called, except the one that orders the writes of [Seen].
@@ -30,6 +30,7 @@ const (
 	CardsBucket    = "client/cards/"    // encrypted
 	ContactsBucket = "client/contacts/" // encrypted
 	GroupsBucket   = "client/groups/"   // encrypted
+	AppendsBucket  = "client/appends/"  // encrypted
 )
 
 // Timeout bounds each background operation, and thus how long a client takes to close.

@@ -18,7 +18,7 @@ export const Mode = { follow: 0, stop: 1, check: 2 } as const;
 export const credit = 1 << 20;
 
 const nonceSize = 12;
-const entryHeadSize = 8 + 4 + 8 + 1;
+export const entryHeadSize = 8 + 4 + 8 + 1;
 
 export function readFrame(log: Bytes, mode: number, anchor: Bytes = noAnchor, id: Bytes = random(16)): Frame {
   return newFrame(Type.read, { id, payload: concat(log, Uint8Array.of(mode), anchor, u32(credit)) });

@@ -51,7 +51,9 @@ export async function openLog(client: Client, group: Group, name: string, option
   const source: Source = { id, port, view: (link, seen) => port.view(link, group, seen), foundEmpty: false };
   await port.retry((link) => port.host(link, group, options.signal), options.signal);
   source.foundEmpty = (await call(source, async () => readFrame(id, Mode.check), options.signal)).caughtUp;
-  return new Log(source);
+  const writer = new Writer(source);
+  await writer.resume();
+  return new Log(source, writer);
 }
 
 /** A named, append-only log of a group, which the relay keeps and cannot read. Its methods wait while the client is offline. */
@@ -60,15 +62,18 @@ export class Log {
   readonly #writer: Writer;
 
   /** @internal */
-  constructor(source: Source) {
+  constructor(source: Source, writer: Writer) {
     this.#source = source;
-    this.#writer = new Writer(source);
+    this.#writer = writer;
   }
 
   /**
    * Adds one entry, and resolves when the relay has stored it. Readers get entries in the order of the calls. It rejects
    * with `too-large` unless the items have a little under 4 MiB together, and with `inbox-full` if a document needs a
-   * snapshot. After an abort the entry may still be stored.
+   * snapshot.
+   *
+   * An abort withdraws the entry, unless it is already on its way. If the client or the page is closed first, the entry
+   * waits in the client's storage, and the next `openLog` sends it. Either way, readers get it at most once.
    */
   async append(items: string | Uint8Array | (string | Uint8Array)[], signal?: AbortSignal): Promise<void> {
     checkSignal(signal);

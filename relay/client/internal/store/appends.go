@@ -1,0 +1,110 @@
+package store
+
+import (
+	"context"
+	"encoding/binary"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/sotto-relay/sotto/internal/wire/logs"
+)
+
+// The record of an append has the key number u64, and the value version u8 ‖ log 32 ‖ body.
+const (
+	appendVersion = 1
+	appendHead    = 1 + len(logs.ID{})
+)
+
+// An Append is the body of a log entry that the relay has not confirmed.
+type Append struct {
+	Number uint64 // from Appends.Next
+	Body   []byte
+}
+
+// Appends persists the unconfirmed entries of all logs. A nil *Appends persists nothing.
+type Appends struct {
+	bucket  *encryptedBucket
+	journal *Journal // numbers and erases the records
+
+	mu     sync.Mutex
+	found  map[logs.ID][]Append // left by an earlier client, and not yet taken
+	closed atomic.Bool          // set under mu
+}
+
+// OpenAppends loads the entries that an earlier client has left.
+func (s *Store) OpenAppends(ctx context.Context) (*Appends, error) {
+	b, err := s.encryptedBucket(AppendsBucket)
+	if err != nil {
+		return nil, err
+	}
+	a := &Appends{bucket: b, journal: &Journal{bucket: b.plain}, found: make(map[logs.ID][]Append)}
+	err = b.load(ctx, func(key string, value []byte) error {
+		if len(key) != 8 {
+			return ErrRecord
+		}
+		number := binary.BigEndian.Uint64([]byte(key))
+		a.journal.last.Store(number) // even if it cannot be decoded, so that it is not overwritten
+		if len(value) < appendHead || value[0] != appendVersion {
+			return ErrRecord
+		}
+		log := logs.ID(value[1:])
+		a.found[log] = append(a.found[log], Append{number, value[appendHead:]})
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	a.journal.ctx, a.journal.cancel = context.WithCancel(context.Background())
+	return a, nil
+}
+
+// Take returns what an earlier client has left for a log, oldest first. Later calls return nothing.
+func (a *Appends) Take(log logs.ID) []Append {
+	if a == nil {
+		return nil
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	defer delete(a.found, log)
+	return a.found[log]
+}
+
+// Next returns an unused number that is higher than all earlier ones.
+func (a *Appends) Next() uint64 {
+	if a == nil {
+		return 0
+	}
+	return a.journal.Next()
+}
+
+// Put writes an entry, or reports the error. After Close it does nothing.
+func (a *Appends) Put(log logs.ID, e Append) {
+	if a != nil && !a.closed.Load() {
+		key := numberKey(e.Number)
+		a.bucket.plain.tryPut(key, a.bucket.vault.Seal(a.bucket.location(key), slices.Concat([]byte{appendVersion}, log[:], e.Body)))
+	}
+}
+
+// Erase deletes an entry in the background, unless Close has been called.
+func (a *Appends) Erase(number uint64) {
+	if a == nil {
+		return
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if !a.closed.Load() {
+		a.journal.EraseSoon(number)
+	}
+}
+
+// Close waits for the deletions.
+func (a *Appends) Close() {
+	if a == nil {
+		return
+	}
+	a.mu.Lock()
+	a.closed.Store(true)
+	a.mu.Unlock()
+	a.journal.Close()
+}
