@@ -67,9 +67,9 @@ type Config struct {
 	// must not block. The sender is nil for mail that has returned from a session.
 	Unattended func(msg.Address, Sender)
 
-	// See relay.Limits.
 	LogRealm msg.Realm // if not zero, its entries are no messages, and expire unnoticed
 
+	// See relay.Limits.
 	FlushBytes       int
 	AckTimeout       time.Duration
 	TakeoverBurst    int
