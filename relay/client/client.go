@@ -124,7 +124,7 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 	if err != nil {
 		return nil, err
 	}
-	groups, err := openGroups(ctx, storedGroups, c.subs.Rename)
+	groups, err := openGroups(ctx, cfg.Identity.Public(), storedGroups, c.subs.Rename)
 	if err != nil {
 		return nil, err
 	}
@@ -138,8 +138,9 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 	c.groups = &groupManager{
 		cfg: cfg, life: c.life, table: groups, sender: c.sender, publisher: c.publisher, links: c.links, keys: keys,
 		count: c.count, jobs: make(chan func(), maxGroupJobs),
+		keeper: &valueKeeper{life: c.life, table: groups, subs: c.subs, publisher: c.publisher, values: make(map[string]*keptValue)},
 	}
-	parts.Rosters = c.groups
+	parts.Rosters, in.expectsKeys = c.groups, c.groups.expectsKeys
 	c.files = transfer.New(c.life, fileLink{c.sender, &c.link.promotion}, cfg.Files.toTransfer(), cfg.Logger)
 	c.consumer = &consumer{in: in, sender: c.sender}
 	c.receiver = &receiver{
@@ -169,6 +170,7 @@ func (c *Client) run() {
 		c.life.cancel()              // already done, unless run panics
 		c.receiver.in.close(c.Err()) // after everything that was read is in it
 		background.Wait()
+		c.groups.keeper.wait()
 		c.out.CloseJournal()
 		extension.PartsOf(c).Appends.Close()
 		close(c.done)

@@ -89,6 +89,27 @@ func (m *groupManager) askLater(n groupName) {
 	m.post(func() { m.report(m.signal(m.life, n.owner, n, roster.Ask, m.table.state(n).epoch())) })
 }
 
+// fetchKey looks for the key of a later epoch, once in each epoch.
+func (m *groupManager) fetchKey(n groupName, s *groupState) {
+	switch {
+	case s.hasEnded() || !m.session(n).firstHelp(m.self(), s.epoch()):
+	case s.isHosted():
+		m.refreshLater(n)
+	case !m.owns(n):
+		m.askLater(n)
+	}
+}
+
+// remind tells a member that writes under an old key of the current one, once in each epoch.
+func (m *groupManager) remind(n groupName, s *groupState, member crypto.PublicKey) {
+	if member != m.self() && s.isAdmin(n, m.self()) && m.session(n).firstHelp(member, s.epoch()) {
+		m.tellLater(n, s, member)
+	}
+}
+
+// expectsKeys reports whether the Client has groups, or may be invited to one.
+func (m *groupManager) expectsKeys() bool { return m.cfg.Groups != nil || !m.table.isEmpty() }
+
 // consents reports whether the application wants to join a group. It is called within groupTable.update.
 func (m *groupManager) consents(n groupName) bool {
 	if s, ok := m.sessions.Load(n); ok && s.(*groupSession).opening.Load() > 0 {

@@ -30,6 +30,7 @@ type groupManager struct {
 	links     *exchange.Table
 	keys      *e2ee.Keyring
 	count     *counters
+	keeper    *valueKeeper
 
 	jobs     chan func() // for run
 	sessions sync.Map    // from a groupName to its *groupSession

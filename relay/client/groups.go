@@ -25,6 +25,7 @@ var (
 
 	errOwnerLeaves = errors.New("client: the owner cannot leave a group; remove its members instead")
 
+	errNotMember    = errors.New("client: the publisher is not a member of the group")
 	errGroupUnasked = errors.New("client: received a key for a group that Config.Groups does not accept")
 	errGroupKey     = errors.New("client: received an invalid or outdated group key")
 )

@@ -62,7 +62,9 @@ func TestGroup(t *testing.T) {
 				if err != nil {
 					return err.Error()
 				}
-				return string(p.Data)
+				if !p.Gap { // a key that never comes is one
+					return string(p.Data)
+				}
 			}
 			return ""
 		}
@@ -169,7 +171,7 @@ func TestGroupKeysTaken(t *testing.T) {
 		}
 		state, _ := c.groups.table.get(name)
 		require.Len(t, state.Keys, groupKeys)
-		again, err := openGroups(t.Context(), c.groups.table.stored, nil)
+		again, err := openGroups(t.Context(), c.groups.table.self, c.groups.table.stored, nil)
 		require.NoError(t, err)
 		kept, _ := again.get(name)
 		require.Len(t, kept.Keys, groupKeys)
@@ -179,7 +181,7 @@ func TestGroupKeysTaken(t *testing.T) {
 		}
 		bucket, record := groupRecord(c, name)
 		require.NoError(t, store.Put(t.Context(), bucket, record, []byte("damaged")))
-		again, err = openGroups(t.Context(), c.groups.table.stored, nil)
+		again, err = openGroups(t.Context(), c.groups.table.self, c.groups.table.stored, nil)
 		require.NoError(t, err)
 		require.Empty(t, again.all)
 	})

@@ -3,9 +3,9 @@ package client
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/relay/client/internal/store"
 	"github.com/sotto-relay/sotto/relay/client/internal/subscription"
 )
 
@@ -49,35 +49,82 @@ func (s *groupSealer) seal(to subscription.Key, data []byte) (subscription.Key, 
 	return to, data, err
 }
 
-func (s *groupSealer) Open(p *subscription.Publication) error {
-	if len(p.Data) == 0 {
+func (s *groupSealer) FormerNames(k subscription.Key) (names []subscription.Key) {
+	state := s.manager.table.state(s.group)
+	current, err := s.Name(k)
+	if err != nil || current == k || !state.knowsMembers(s.manager.owns(s.group)) {
 		return nil
+	}
+	for _, key := range state.usableKeys() {
+		if name, err := key.BlindFilter(k.Name, s.names == NamesFlat); err == nil && name != current.Name {
+			names = append(names, topicKey(name))
+		}
+	}
+	return names
+}
+
+func (s *groupSealer) Late() func([]byte) bool {
+	state := s.manager.table.state(s.group)
+	return func(data []byte) bool {
+		id, epoch, err := crypto.ParseGroupHead(data)
+		late := err == nil && id == s.group.id && epoch > state.keyEpoch()
+		if late {
+			s.manager.fetchKey(s.group, state)
+		}
+		return late
+	}
+}
+
+func (s *groupSealer) Err() error {
+	if s.manager.table.state(s.group).hasEnded() {
+		return ErrRemoved
+	}
+	return nil
+}
+
+func (s *groupSealer) Open(p *subscription.Publication) error {
+	state := s.manager.table.state(s.group)
+	if len(p.Data) == 0 {
+		return s.checkMember(state, p.From)
 	}
 	id, epoch, err := crypto.ParseGroupHead(p.Data)
 	if err != nil {
 		return err
 	}
-	state := s.manager.table.state(s.group)
-	if state == nil || id != s.group.id {
+	keys := state.usableKeys()
+	i := slices.IndexFunc(keys, func(k store.GroupKey) bool { return k.Epoch() == epoch })
+	if i < 0 || id != s.group.id {
 		return ErrNoGroupKey
 	}
-	now := time.Now()
-	for _, k := range state.Keys {
-		if k.Epoch() != epoch || !k.Replaced.IsZero() && now.Sub(k.Replaced) >= groupKeyTime {
-			continue
-		}
-		c, err := k.Open(p.Topic, p.Data)
-		if err != nil {
+	c, err := keys[i].Open(p.Topic, p.Data)
+	if err != nil {
+		return err
+	}
+	if epoch < state.epoch() {
+		if err := s.checkMember(state, p.From); err != nil {
 			return err
 		}
-		p.Data = c.Data
-		return nil
+		if !p.Retained {
+			s.manager.remind(s.group, state, p.From)
+		}
 	}
-	return ErrNoGroupKey
+	p.Data = c.Data
+	return nil
+}
+
+// checkMember fails if a publisher is known not to be a member.
+func (s *groupSealer) checkMember(state *groupState, from crypto.PublicKey) error {
+	if s.manager.table.excludes(s.group, state, from) {
+		return errNotMember
+	}
+	return nil
 }
 
 func (s *groupSealer) recordRetained(ctx context.Context, name string, data []byte) error {
 	if s.names == NamesClear {
+		s.manager.keeper.record(s.group, name, data)
+	}
+	if s.names == NamesClear || len(data) == 0 {
 		return nil
 	}
 	_, epoch, err := crypto.ParseGroupHead(data)

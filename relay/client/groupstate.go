@@ -60,6 +60,9 @@ func (s *groupState) usableKeys() []store.GroupKey {
 func (s *groupState) hasEnded() bool { return s != nil && s.Ended > 0 }
 func (s *groupState) isHosted() bool { return s != nil && s.Roster != nil && s.Roster.IsHosted() }
 
+// knowsMembers reports whether Members is complete. The owner needs no roster for that.
+func (s *groupState) knowsMembers(owner bool) bool { return s != nil && (owner || s.Roster != nil) }
+
 func (s *groupState) admins() []crypto.PublicKey {
 	if s == nil || s.Roster == nil {
 		return nil

@@ -28,6 +28,7 @@ func (n groupName) address() logs.Group { return roster.Address(n.owner, n.id) }
 
 // A groupTable holds the groups of which the Client is or was a member. It is safe for concurrent use.
 type groupTable struct {
+	self     crypto.PublicKey
 	stored   *store.Groups
 	updating chan struct{} // the lock of update; never held while waiting for the relay
 	naming   chan struct{} // see lockNames
@@ -39,9 +40,9 @@ type groupTable struct {
 	changed chan struct{}            // closed and replaced at each change
 }
 
-func openGroups(ctx context.Context, stored *store.Groups, rekeyed func()) (*groupTable, error) {
+func openGroups(ctx context.Context, self crypto.PublicKey, stored *store.Groups, rekeyed func()) (*groupTable, error) {
 	g := &groupTable{
-		stored: stored, updating: make(chan struct{}, 1), naming: make(chan struct{}, 1), rekeyed: rekeyed,
+		self: self, stored: stored, updating: make(chan struct{}, 1), naming: make(chan struct{}, 1), rekeyed: rekeyed,
 		all: make(map[groupName]*groupState), named: make(map[logs.Group]groupName), changed: make(chan struct{}),
 	}
 	err := stored.Load(ctx, func(owner crypto.PublicKey, id crypto.GroupID, s *store.Group) {
@@ -63,6 +64,19 @@ func (g *groupTable) find(address logs.Group) (n groupName, ok bool) {
 	defer g.mu.Unlock()
 	n, ok = g.named[address]
 	return n, ok
+}
+
+func (g *groupTable) owns(n groupName) bool { return n.owner == g.self }
+
+// excludes reports whether k is known not to belong to a group in state s.
+func (g *groupTable) excludes(n groupName, s *groupState, k crypto.PublicKey) bool {
+	return s.knowsMembers(g.owns(n)) && k != n.owner && !slices.Contains(s.Members, k)
+}
+
+func (g *groupTable) isEmpty() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return len(g.all) == 0
 }
 
 // state returns a group, or nil.

@@ -3,10 +3,99 @@ package client
 import (
 	"context"
 	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
 
+	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/transport"
 )
+
+// A teammate is a client with a Store, and its handle for the group of a test.
+type teammate struct {
+	*Client
+	*Group
+
+	r     *rig
+	id    *crypto.Identity
+	key   crypto.PublicKey
+	store inbox.State
+	set   func(*Config)
+}
+
+// newOwner returns the owner of a new group.
+func newOwner(t *testing.T, r *rig) *teammate {
+	t.Helper()
+	m := &teammate{r: r, id: testenv.NumberedIdentity(1), store: inbox.NewMemoryState(nil), set: allOf()}
+	m.start()
+	var err error
+	m.Group, err = m.NewGroup(t.Context())
+	require.NoError(t, err)
+	return m
+}
+
+// meet starts a client that accepts the groups of m.
+func (m *teammate) meet(seed byte, options ...func(*Config)) *teammate {
+	other := &teammate{
+		r: m.r, id: testenv.NumberedIdentity(seed), store: inbox.NewMemoryState(nil), Group: m.Group,
+		set: allOf(takeFrom(m.id), allOf(options...)),
+	}
+	other.start()
+	return other
+}
+
+// invite is meet followed by Add.
+func (m *teammate) invite(t *testing.T, seed byte, options ...func(*Config)) *teammate {
+	t.Helper()
+	other := m.meet(seed, options...)
+	require.NoError(t, m.Add(t.Context(), other.key))
+	quiesce()
+	return other
+}
+
+// start starts a Client, after closing the previous one.
+func (m *teammate) start() {
+	if m.Client != nil {
+		_ = m.Close()
+	}
+	m.key = m.id.Public()
+	m.Client = m.r.client(m.id, allOf(func(c *Config) { c.Store = m.store }, m.set))
+	if m.Group != nil {
+		m.Group = m.Client.Group(m.Owner(), m.ID())
+	}
+	quiesce()
+}
+
+func (m *teammate) state() *groupState { return m.groups.table.state(m.name) }
+
+func (m *teammate) say(t *testing.T, topic, text string, n Names) {
+	t.Helper()
+	_, err := m.Publish(t.Context(), topic, []byte(text), m.Writing(n))
+	require.NoError(t, err)
+}
+
+func (m *teammate) listen(t *testing.T, filter string, n Names) *Subscription {
+	t.Helper()
+	return listen(t, m.Client, filter, m.Reading(n))
+}
+
+func keysOf(members ...*teammate) (keys []crypto.PublicKey) {
+	for _, m := range members {
+		keys = append(keys, m.key)
+	}
+	return keys
+}
+
+// quiesce waits until the clients have done what they do by themselves.
+func quiesce() {
+	time.Sleep(time.Second)
+	synctest.Wait()
+}
 
 // A filteredConn passes incoming frames through a function, which may change them, or return false to
 // lose them.

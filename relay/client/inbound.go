@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
@@ -26,6 +27,9 @@ type arrival struct {
 	keyed  bool // key is valid
 	kept   bool // the relay has it until it is acknowledged
 
+	queued time.Time // when it arrived
+	passed bool      // it was skipped, and so is outside the relay's window; see lookahead.go
+
 	session *brepconn.Client // that delivered it most recently
 	frame   frame.Brep       // without the payload
 }
@@ -39,7 +43,7 @@ func (a *arrival) skip() { a.session.Skip(&a.frame) }
 // An inbound queue holds the letters that the application has not consumed, and remembers those
 // that it has. One goroutine adds to it; any may call the other methods.
 //
-// The relay's window bounds the queue, so reading continues and receipts arrive however slow the
+// The relay's window and the lookahead bound the queue, so reading continues and receipts arrive however slow the
 // application is. Letters that the relay does not keep are outside that window, and are dropped
 // while a window's worth is queued. A legacy session has no window, so there the client stops
 // reading; it has no receipts to delay.
@@ -48,9 +52,12 @@ type inbound struct {
 	seen  *store.Seen   // the consumed letters
 	count *counters
 
+	expectsKeys func() bool // whether to look ahead; may be nil
+
 	mu     sync.Mutex
 	queue  []*arrival
 	bytes  int
+	ahead  lookahead
 	unread map[store.LetterKey]*arrival // queued, or being handled
 	closed error
 	more   chan struct{} // closed when take may have something; nil if nobody waits
@@ -114,7 +121,9 @@ func (q *inbound) classify(k store.LetterKey, f *frame.Brep, s *brepconn.Client)
 	case a.session == s || a.frame.ID != f.ID:
 		return isSpare
 	}
-	a.session = s
+	if a.session = s; a.passed {
+		a.skip()
+	}
 	return isHeld
 }
 
@@ -122,14 +131,16 @@ func (q *inbound) classify(k store.LetterKey, f *frame.Brep, s *brepconn.Client)
 func (q *inbound) add(a *arrival, mayDrop bool) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if mayDrop && (len(q.queue) >= windowLetters || q.bytes >= windowBytes) {
+	if letters, bytes := q.inWindow(); mayDrop && (letters >= windowLetters || bytes >= windowBytes) {
 		return false
 	}
 	if a.keyed {
 		q.unread[a.key] = a
 	}
+	a.queued = time.Now()
 	q.queue = append(q.queue, a)
-	q.bytes += len(a.letter.Data)
+	q.account(a, 1)
+	q.watchWindow()
 	q.wake()
 	return true
 }
@@ -139,7 +150,8 @@ func (q *inbound) add(a *arrival, mayDrop bool) bool {
 func (q *inbound) isFull() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return len(q.queue) > 2*windowLetters || len(q.queue) > 1 && q.bytes > 3*windowBytes
+	letters, bytes := q.inWindow()
+	return letters > 2*windowLetters || letters > 1 && bytes > 3*windowBytes
 }
 
 // awaitRoom waits until isFull is false.
@@ -197,7 +209,7 @@ func (q *inbound) pop(ctx context.Context, pool *workerPool) (a *arrival, more <
 	} else {
 		q.queue = slices.Delete(q.queue, i, i+1)
 	}
-	q.bytes -= len(a.letter.Data)
+	q.account(a, -1)
 	if pool != nil {
 		pool.busy[a.letter.From] = true
 	}
@@ -243,7 +255,7 @@ func (q *inbound) putBack(a *arrival) {
 		return
 	}
 	q.queue = slices.Insert(q.queue, 0, a)
-	q.bytes += len(a.letter.Data)
+	q.account(a, 1)
 	q.wake()
 }
 

@@ -35,7 +35,7 @@ type sealer interface {
 	// seal returns the destination and data to publish in place of the given ones.
 	seal(to subscription.Key, data []byte) (subscription.Key, []byte, error)
 
-	// recordRetained is called with the result of seal before it is published with Retain.
+	// recordRetained is called with a name and its sealed or empty data, before they are published with Retain.
 	recordRetained(ctx context.Context, name string, data []byte) error
 }
 
@@ -126,7 +126,7 @@ func (p *publisher) enqueue(ctx context.Context, to subscription.Key, data []byt
 	case len(to.Name) > math.MaxUint16 || len(data) > maxPayload-2-len(to.Name):
 		return nil, ErrTooLarge
 	}
-	if o.retain && o.sealer != nil && len(data) > 0 {
+	if o.retain && o.sealer != nil {
 		if err := o.sealer.recordRetained(ctx, to.Name, data); err != nil {
 			return nil, err
 		}

@@ -146,6 +146,9 @@ func (c cipher) seal(to subscription.Key, data []byte) (subscription.Key, []byte
 }
 
 func (cipher) recordRetained(context.Context, string, []byte) error { return nil }
+func (cipher) FormerNames(subscription.Key) []subscription.Key      { return nil }
+func (cipher) Late() func([]byte) bool                              { return nil }
+func (cipher) Err() error                                           { return nil }
 
 func (cipher) Open(p *subscription.Publication) error {
 	if len(p.Data) == 0 {

@@ -263,7 +263,7 @@ func TestRekeyStored(t *testing.T) {
 		all := a.groups.table.retained(g.name)
 		require.Len(t, all, maxRetainedNames)
 		require.NotContains(t, all, first[0], "the oldest goes")
-		again, err := openGroups(t.Context(), a.groups.table.stored, nil)
+		again, err := openGroups(t.Context(), a.groups.table.self, a.groups.table.stored, nil)
 		require.NoError(t, err)
 		require.Equal(t, all, again.retained(g.name))
 	})

@@ -30,6 +30,15 @@ type Opener interface {
 	// Name returns the key that the relay sees in place of the given one.
 	Name(Key) (Key, error)
 
+	// FormerNames returns other keys under which publishers that are out of date may write.
+	FormerNames(Key) []Key
+
+	// Late returns a function that reports whether data needs a key that has not arrived by now.
+	Late() func(data []byte) bool
+
+	// Err returns why nothing can be opened any more, or nil.
+	Err() error
+
 	// Open decrypts a verified publication in place. An error drops it. A publication without data
 	// is not sealed: it clears a retained value.
 	Open(*Publication) error
@@ -48,13 +57,15 @@ type Feed struct {
 	requested Key // by the application
 	maxQueued int
 	opener    Opener // may be nil
+	spare     bool   // see Set.SubscribeSpare
 	count     *counters
 	present   presenceSet
 
 	// Guarded by Set.mu.
-	key   Key           // as the relay sees it
-	call  *request.Call // the first request, which Unsubscribe can withdraw; may be nil
-	alone bool          // no other feed had the same key when that request was made
+	key    Key           // as the relay sees it
+	former []Key         // see Set.former
+	call   *request.Call // the first request, which Unsubscribe can withdraw; may be nil
+	alone  bool          // no other feed had the same key when that request was made
 
 	more    chan struct{} // with a capacity of one; signaled when take may have something
 	settled chan struct{} // closed at the relay's first answer, or at the end
@@ -63,6 +74,7 @@ type Feed struct {
 	mu        sync.Mutex
 	queue     []frame.Brep // with their own payloads; a frame without a type is a gap
 	bytes     int
+	late      lateQueue
 	live      bool // the relay has confirmed it in this session
 	confirmed bool // in any session
 	members   int  // of a room
@@ -200,14 +212,21 @@ func (f *Feed) take(ctx context.Context) (frame.Brep, error) {
 func (f *Feed) pop() (b frame.Brep, ok bool, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if len(f.queue) == 0 {
+	isLate := f.lateTest()
+	b, ok = f.late.release(isLate)
+	for !ok && len(f.queue) > 0 {
+		b = f.queue[0]
+		f.bytes -= feedSize(&b)
+		f.queue[0] = frame.Brep{}
+		f.queue = f.queue[1:]
+		if ok = !needsKey(&b, isLate); !ok {
+			f.hold(b)
+		}
+	}
+	if !ok {
 		return frame.Brep{}, false, f.err
 	}
-	b = f.queue[0]
-	f.bytes -= feedSize(&b)
-	f.queue[0] = frame.Brep{}
-	f.queue = f.queue[1:]
-	if len(f.queue) > 0 {
+	if len(f.queue)+len(f.late.held) > 0 {
 		signal(f.more) // for another goroutine
 	}
 	return b, true, nil
@@ -267,6 +286,9 @@ func (f *Feed) end(err error, discard bool) {
 	f.err, f.live = err, false
 	if discard {
 		f.queue, f.bytes = nil, 0
+	}
+	for len(f.late.held) > 0 {
+		f.late.remove(0)
 	}
 	if !f.confirmed {
 		close(f.settled)

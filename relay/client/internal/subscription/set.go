@@ -10,6 +10,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -30,7 +31,9 @@ type Set struct {
 	mu       sync.Mutex // requests are posted under it, so that the relay sees changes in order
 	feeds    map[Key][]*Feed
 	leaving  map[Key][]*Feed    // renamed feeds by their old key, until the relay confirms the new one
+	former   map[Key][]*Feed    // feeds by their Opener's former names, as far as the relay allows
 	searches map[string]*search // by game
+	crowded  bool               // there have been former names or spare feeds
 	closed   error
 }
 
@@ -40,7 +43,8 @@ type counters struct{ queued, missed atomic.Uint64 }
 func NewSet(requests *request.Table, visible bool) *Set {
 	s := &Set{
 		requests: requests, changingVisibility: make(chan struct{}, 1),
-		feeds: make(map[Key][]*Feed), leaving: make(map[Key][]*Feed), searches: make(map[string]*search),
+		feeds: make(map[Key][]*Feed), leaving: make(map[Key][]*Feed), former: make(map[Key][]*Feed),
+		searches: make(map[string]*search),
 	}
 	s.visible.Store(visible)
 	return s
@@ -100,6 +104,9 @@ func (s *Set) Connect() <-chan struct{} {
 			_, _ = s.requests.Post(k.subscribeRequest(), s.onSubscribed(slices.Clone(feeds)...))
 		}
 	}
+	for k := range s.former {
+		_, _ = s.requests.Post(k.subscribeRequest(), nil)
+	}
 	countDown()
 	return restored
 }
@@ -144,7 +151,18 @@ func visibilityRequest(visible bool) []byte {
 // Subscribe returns a Feed once the relay has confirmed it. The Feed buffers up to maxQueued
 // publications. opener may be nil.
 func (s *Set) Subscribe(ctx context.Context, key Key, maxQueued int, opener Opener) (*Feed, error) {
-	f := newFeed(key, maxQueued, opener, &s.count)
+	return s.subscribe(ctx, newFeed(key, maxQueued, opener, &s.count))
+}
+
+// SubscribeSpare is Subscribe for a Feed that the client needs for itself. It is not counted in Stats, and
+// ends when the relay refuses another subscription.
+func (s *Set) SubscribeSpare(ctx context.Context, key Key, maxQueued int) (*Feed, error) {
+	f := newFeed(key, maxQueued, nil, new(counters))
+	f.spare = true
+	return s.subscribe(ctx, f)
+}
+
+func (s *Set) subscribe(ctx context.Context, f *Feed) (*Feed, error) {
 	if _, err := f.currentKey(); err != nil {
 		return nil, err
 	}
@@ -178,17 +196,72 @@ func (s *Set) add(f *Feed) error {
 	if f.call, err = s.requests.Post(f.key.subscribeRequest(), s.onSubscribed(f)); err != nil {
 		return err
 	}
-	f.alone = s.feeds[f.key] == nil
+	f.alone, s.crowded = s.feeds[f.key] == nil, s.crowded || f.spare
 	s.feeds[f.key] = append(s.feeds[f.key], f)
+	s.followFormerNames(f)
 	return nil
 }
 
-// onSubscribed returns the callback that starts feeds, or ends them if the relay refuses.
+// followFormerNames subscribes a feed to those of its Opener. The caller holds mu.
+func (s *Set) followFormerNames(f *Feed) {
+	if f.opener != nil {
+		s.setFormer(f, f.opener.FormerNames(f.requested))
+	}
+}
+
+// setFormer replaces the former names of a feed. The caller holds mu.
+func (s *Set) setFormer(f *Feed, keys []Key) {
+	for _, k := range f.former {
+		if !slices.Contains(keys, k) && remove(s.former, k, f) && s.former[k] == nil && s.feeds[k] == nil {
+			_, _ = s.requests.Post(k.unsubscribeRequest(), nil)
+		}
+	}
+	for _, k := range keys {
+		if !slices.Contains(f.former, k) {
+			s.former[k], s.crowded = append(s.former[k], f), true
+			_, _ = s.requests.Post(k.subscribeRequest(), nil)
+		}
+	}
+	f.former = keys
+}
+
+// makeRoom gives up the former names and spare feeds, which count against the relay's limit, and
+// subscribes refused feeds again. It reports whether that request was made.
+func (s *Set) makeRoom(refused []*Feed, refusal error) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	key := refused[0].key
+	if !s.crowded || key.Kind != Topic || !slices.ContainsFunc(refused, func(f *Feed) bool { return !f.spare }) {
+		return false
+	}
+	for _, f := range slices.Concat(slices.Collect(maps.Values(s.feeds))...) {
+		if s.setFormer(f, nil); f.spare {
+			s.unsubscribe(f, refusal)
+		}
+	}
+	if s.feeds[key] == nil {
+		return false
+	}
+	_, err := s.requests.Post(key.subscribeRequest(), s.startOrEnd(refused))
+	return err == nil
+}
+
+// onSubscribed is startOrEnd for a first attempt, which may be repeated.
 func (s *Set) onSubscribed(feeds ...*Feed) request.Callback {
+	return func(r *frame.Response, err error) {
+		if err == nil || !s.makeRoom(feeds, err) {
+			s.startOrEnd(feeds)(r, err)
+		}
+	}
+}
+
+// startOrEnd returns the callback that starts feeds with one key, or ends them if the relay refuses.
+func (s *Set) startOrEnd(feeds []*Feed) request.Callback {
 	return func(r *frame.Response, err error) {
 		for _, f := range feeds {
 			if err != nil {
 				s.mu.Lock()
+				s.setFormer(f, nil)
 				remove(s.feeds, f.key, f)
 				s.mu.Unlock()
 				f.end(err, false)
@@ -202,20 +275,31 @@ func (s *Set) onSubscribed(feeds ...*Feed) request.Callback {
 	}
 }
 
-// Rename moves the feeds whose Opener now gives them another name.
+// Rename applies changes of the Openers: it moves feeds to their new names, ends those whose Opener has
+// ended, and lets the others try the publications again that were late.
 func (s *Set) Rename() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	moves := make(map[*Feed]Key)
-	for k, feeds := range s.feeds {
+	var sealed []*Feed
+	for _, feeds := range s.feeds {
 		for _, f := range feeds {
-			if to, err := f.currentKey(); err == nil && to != k {
-				moves[f] = to
+			if f.opener != nil {
+				sealed = append(sealed, f)
 			}
 		}
 	}
-	for f, to := range moves {
-		s.move(f, to)
+	for _, f := range sealed {
+		if err := f.opener.Err(); err != nil {
+			s.unsubscribe(f, err)
+		} else if to, err := f.currentKey(); err == nil && to != f.key {
+			s.move(f, to)
+		}
+		signal(f.more)
+	}
+	for _, f := range sealed { // after all current names, in case the relay allows no more
+		if f.Err() == nil {
+			s.followFormerNames(f)
+		}
 	}
 }
 
@@ -243,9 +327,14 @@ func (s *Set) move(f *Feed, to Key) {
 // Unsubscribe ends a Feed with err and discards its buffer. If its request is still queued, it is
 // withdrawn instead of being followed by an unsubscription, so that requests do not pile up.
 func (s *Set) Unsubscribe(f *Feed, err error) {
-	f.end(err, true)
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.unsubscribe(f, err)
+}
+
+func (s *Set) unsubscribe(f *Feed, err error) {
+	f.end(err, true)
+	s.setFormer(f, nil)
 	if remove(s.feeds, f.key, f) && !(s.requests.Withdraw(f.call) && f.alone) && s.feeds[f.key] == nil {
 		_, _ = s.requests.Post(f.key.unsubscribeRequest(), nil)
 	}
@@ -286,6 +375,16 @@ func (s *Set) Deliver(b *frame.Brep) {
 				continue
 			}
 			for _, f := range feeds {
+				f.push(b)
+			}
+		}
+	}
+	if len(p.Content) == 0 || b.Flags&frame.FlagRetain != 0 { // the values under former names are outdated
+		return
+	}
+	for k, feeds := range s.former {
+		for _, f := range feeds {
+			if pubsub.Match(k.Name, name) && !slices.Contains(s.leaving[k], f) {
 				f.push(b)
 			}
 		}
@@ -333,5 +432,6 @@ func (s *Set) Close(err error) {
 		s.finish(q, err)
 	}
 	clear(s.feeds)
+	clear(s.former)
 	clear(s.leaving)
 }

@@ -1,0 +1,157 @@
+package client
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/relay/client/internal/subscription"
+)
+
+// Limits of a valueKeeper (spec groups.md, "Publications").
+const (
+	maxKeptTopics = 64
+	maxKeptBytes  = 64 << 10 // of one value
+	keeperBuffer  = 256      // publications
+	restorePause  = time.Second
+)
+
+// A valueKeeper restores the values that the Client has retained for a group under clear names, when
+// somebody who is not a member may have replaced them at the relay. It is safe for concurrent use.
+type valueKeeper struct {
+	life      context.Context
+	table     *groupTable
+	subs      *subscription.Set
+	publisher *publisher
+
+	mu       sync.Mutex
+	values   map[string]*keptValue // by topic
+	watching sync.WaitGroup
+}
+
+// A keptValue is the latest value that the Client has retained in a topic.
+type keptValue struct {
+	group  groupName
+	sealed []byte
+	stop   context.CancelFunc // ends its watch
+}
+
+// record notes a value that is about to be retained. Empty data clears the topic. The caller holds
+// lockNames.
+func (k *valueKeeper) record(n groupName, topic string, sealed []byte) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	v, keep := k.values[topic], len(sealed) > 0 && len(sealed) <= maxKeptBytes
+	if v != nil && keep && v.group == n {
+		v.sealed = sealed
+		return
+	}
+	if v != nil {
+		v.stop()
+		delete(k.values, topic)
+	}
+	if !keep || len(k.values) >= maxKeptTopics || k.life.Err() != nil {
+		return
+	}
+	ctx, stop := context.WithCancel(k.life)
+	v = &keptValue{n, sealed, stop}
+	k.values[topic] = v
+	k.watching.Go(func() {
+		if k.awaitRemoval(ctx, n) {
+			k.watch(ctx, topic, v)
+		}
+		stop()
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		if k.values[topic] == v {
+			delete(k.values, topic)
+		}
+	})
+}
+
+// awaitRemoval waits until a group has had a removal, and the Client knows who is left. It returns false
+// if ctx or the membership ends first.
+func (k *valueKeeper) awaitRemoval(ctx context.Context, n groupName) bool {
+	for {
+		s, changed := k.table.get(n)
+		if s.hasEnded() || s.epoch() > 1 && s.knowsMembers(k.table.owns(n)) {
+			return !s.hasEnded()
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
+
+// watch follows a topic until ctx or the membership ends, or the relay has no room for the subscription.
+func (k *valueKeeper) watch(ctx context.Context, topic string, v *keptValue) {
+	feed, err := k.subs.SubscribeSpare(ctx, topicKey(topic), keeperBuffer)
+	if err != nil {
+		return
+	}
+	defer k.subs.Unsubscribe(feed, ErrClosed)
+	var ours []byte   // the Client's value, if it is the last that a member has published
+	var due time.Time // for restoring that, or zero
+	for {
+		p, err := nextBefore(ctx, feed, due)
+		s := k.table.state(v.group)
+		switch {
+		case s.hasEnded():
+			return
+		case errors.Is(err, context.DeadlineExceeded):
+			k.restore(ctx, topic, v, ours)
+			due = time.Time{}
+		case err != nil:
+			return
+		case p.Gap:
+		case k.table.excludes(v.group, s, p.From):
+			if ours != nil && due.IsZero() {
+				due = time.Now().Add(restorePause)
+			}
+		case p.From != k.table.self:
+			ours, due = nil, time.Time{}
+		case k.isLatest(v, p.Data):
+			ours, due = p.Data, time.Time{}
+		}
+	}
+}
+
+// nextBefore returns a feed's next valid publication. A zero deadline is none.
+func nextBefore(ctx context.Context, feed *subscription.Feed, deadline time.Time) (*subscription.Publication, error) {
+	if !deadline.IsZero() {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(ctx, deadline)
+		defer cancel()
+	}
+	return feed.Next(ctx, func(crypto.PublicKey, error) {})
+}
+
+func (k *valueKeeper) isLatest(v *keptValue, sealed []byte) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return bytes.Equal(v.sealed, sealed)
+}
+
+// restore retains a value again, unless the Client has replaced it.
+func (k *valueKeeper) restore(ctx context.Context, topic string, v *keptValue, sealed []byte) {
+	unlock, err := k.table.lockNames(ctx)
+	if err != nil {
+		return
+	}
+	defer unlock()
+	if k.isLatest(v, sealed) {
+		_, _ = k.publisher.enqueue(ctx, topicKey(topic), sealed, sendOptions{retain: true, noWait: true})
+	}
+}
+
+// wait waits for the goroutines, after the Client has ended.
+func (k *valueKeeper) wait() {
+	k.mu.Lock() // so that record has either started its goroutine or will see the end
+	defer k.watching.Wait()
+	k.mu.Unlock()
+}
