@@ -39,7 +39,7 @@ type Client struct {
 	publisher *publisher
 	receiver  *receiver
 	consumer  *consumer
-	groups    *groupManager
+	groups    *groupParts
 }
 
 // sharedParts lets packages such as channel reach into a Client. The alias keeps the embedded field
@@ -124,7 +124,7 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 	if err != nil {
 		return nil, err
 	}
-	groups, err := openGroups(ctx, cfg.Identity.Public(), storedGroups, c.subs.Rename)
+	groups, err := openGroups(ctx, cfg, storedGroups, c.subs.Rename)
 	if err != nil {
 		return nil, err
 	}
@@ -135,12 +135,8 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 		online: c.requests.Online, capabilities: c.Capabilities, attempted: c.link.attempted,
 	}
 	c.publisher = &publisher{identity: cfg.Identity, out: c.out, groups: groups}
-	c.groups = &groupManager{
-		cfg: cfg, life: c.life, table: groups, sender: c.sender, publisher: c.publisher, links: c.links, keys: keys,
-		count: c.count, jobs: make(chan func(), maxGroupJobs),
-		keeper: &valueKeeper{life: c.life, table: groups, subs: c.subs, publisher: c.publisher, values: make(map[string]*keptValue)},
-	}
-	parts.Rosters, in.expectsKeys = c.groups, c.groups.expectsKeys
+	c.groups = newGroupParts(c, groups, keys)
+	parts.Rosters, in.expectsKeys = c.groups.logs, groups.expectsKeys
 	c.files = transfer.New(c.life, fileLink{c.sender, &c.link.promotion}, cfg.Files.toTransfer(), cfg.Logger)
 	c.consumer = &consumer{in: in, sender: c.sender}
 	c.receiver = &receiver{
@@ -164,13 +160,11 @@ func (c *Client) run() {
 	background.Go(func() { c.cards.keys.Run(c.life) })
 	background.Go(c.files.Run)
 	background.Go(c.receiver.notices.run)
-	background.Go(c.groups.clearOld)
 	background.Go(c.groups.run)
 	defer func() {
 		c.life.cancel()              // already done, unless run panics
 		c.receiver.in.close(c.Err()) // after everything that was read is in it
 		background.Wait()
-		c.groups.keeper.wait()
 		c.out.CloseJournal()
 		extension.PartsOf(c).Appends.Close()
 		close(c.done)

@@ -46,9 +46,9 @@ type groupDraft struct {
 	roster  roster.Roster      // without a relay and key block
 }
 
-// draft applies a change to a state.
-func (m *groupManager) draft(n groupName, s *groupState, c *groupChange) (*groupDraft, error) {
-	if err := m.mayChange(n, s); err != nil {
+// draft applies the change to a state.
+func (c *groupChange) draft(signer *crypto.Identity, n groupName, s *groupState) (*groupDraft, error) {
+	if err := s.mayChange(n, signer.Public()); err != nil {
 		return nil, err
 	}
 	if c.needed != nil && !c.needed(s) {
@@ -95,8 +95,8 @@ func (m *groupManager) draft(n groupName, s *groupState, c *groupChange) (*group
 	case len(without(admins, d.members)) > 0:
 		return nil, errAdminUnlisted
 	case s.Roster != nil && !usedUp && slices.Equal(admins, old.Admins.Keys):
-	case m.owns(n):
-		d.roster.Admins = roster.SignAdmins(m.cfg.Identity, n.id, old.Admins.Serial+1, admins)
+	case signer.Public() == n.owner:
+		d.roster.Admins = roster.SignAdmins(signer, n.id, old.Admins.Serial+1, admins)
 		d.roster.Serial = max(d.roster.Serial, 1)
 	case usedUp:
 		return nil, errSerialUsedUp

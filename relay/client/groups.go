@@ -71,8 +71,8 @@ const (
 type Group struct {
 	sharedParts
 
-	manager *groupManager
-	name    groupName
+	parts *groupParts
+	name  groupName
 }
 
 // NewGroup creates a group with the Client as its owner and only member.
@@ -122,18 +122,18 @@ func (g *Group) Owner() crypto.PublicKey { return g.name.owner }
 // Client's groups. After a new epoch, publish values retained under blinded names again;
 // subscriptions continue by themselves.
 func (g *Group) Epoch() (uint32, <-chan struct{}) {
-	s, changed := g.manager.table.get(g.name)
+	s, changed := g.parts.table.get(g.name)
 	return s.keyEpoch(), changed
 }
 
 // Err returns nil if the Client is a member and has the current key. Otherwise it returns [ErrRemoved]
 // or [ErrNoGroupKey]. The channel of [Group.Epoch] is closed when the result changes.
-func (g *Group) Err() error { return g.manager.table.state(g.name).err() }
+func (g *Group) Err() error { return g.parts.table.state(g.name).err() }
 
 // Members returns the members other than the owner. Until the roster has arrived, and in a group that
 // has none, only the owner knows them.
 func (g *Group) Members() []crypto.PublicKey {
-	s, _ := g.manager.table.get(g.name)
+	s, _ := g.parts.table.get(g.name)
 	if s == nil {
 		return nil
 	}
@@ -142,13 +142,13 @@ func (g *Group) Members() []crypto.PublicKey {
 
 // Admins returns the members that may add and remove others, in ascending order. The owner is not listed.
 func (g *Group) Admins() []crypto.PublicKey {
-	return slices.Clone(g.manager.table.state(g.name).admins())
+	return slices.Clone(g.parts.table.state(g.name).admins())
 }
 
 // SetAdmins replaces the list of admins, who must be members. Only the owner may call it. A group with
 // admins is hosted (see [Group]). It returns errors as Add does.
 func (g *Group) SetAdmins(ctx context.Context, admins ...crypto.PublicKey) error {
-	if !g.manager.owns(g.name) {
+	if !g.parts.table.owns(g.name) {
 		return ErrNotOwner
 	}
 	return g.change(ctx, &groupChange{admins: &admins, host: len(admins) > 0})
@@ -168,10 +168,10 @@ func (g *Group) Add(ctx context.Context, members ...crypto.PublicKey) error {
 }
 
 func (g *Group) change(ctx context.Context, c *groupChange) error {
-	if err := g.manager.authorize(ctx, g.name); err != nil {
+	if err := g.parts.editor.authorize(ctx, g.name); err != nil {
 		return err
 	}
-	undelivered, err := g.manager.apply(ctx, g.name, c)
+	undelivered, err := g.parts.editor.apply(ctx, g.name, c)
 	return cmp.Or(err, undelivered)
 }
 
@@ -184,7 +184,7 @@ func (g *Group) change(ctx context.Context, c *groupChange) error {
 // members and epoch are unchanged, and Remove can be called again. If the relay refuses to
 // clear a value, the epoch starts anyway and the error wraps a [*RefusedError].
 func (g *Group) Remove(ctx context.Context, members ...crypto.PublicKey) error {
-	return g.manager.remove(ctx, g.name, members)
+	return g.parts.editor.remove(ctx, g.name, members)
 }
 
 // Share sends the current key to all members, including those that already have it. It returns errors
@@ -194,7 +194,7 @@ func (g *Group) Share(ctx context.Context) error { return g.change(ctx, &groupCh
 // Leave forgets the group's keys, and asks the owner and the admins to remove the Client. The first of
 // them to be online does so, but only the owner removes an admin. An owner whose client keeps no rosters
 // ignores the request. The owner cannot leave.
-func (g *Group) Leave(ctx context.Context) error { return g.manager.leave(ctx, g.name) }
+func (g *Group) Leave(ctx context.Context) error { return g.parts.editor.leave(ctx, g.name) }
 
 // Reading makes a subscription or room decrypt publications sealed for the group, and drop all
 // others. In a room, it also seals what Room.Send sends. Empty publications to topics are
@@ -210,4 +210,4 @@ func (g *Group) Writing(n Names) SendOption {
 	return func(o *sendOptions) { o.sealer = g.sealer(n) }
 }
 
-func (g *Group) sealer(n Names) *groupSealer { return &groupSealer{g.manager, g.name, n} }
+func (g *Group) sealer(n Names) *groupSealer { return &groupSealer{g.parts, g.name, n} }

@@ -142,7 +142,7 @@ func TestGroupKeysTaken(t *testing.T) {
 		another, err := first.Next(time.Now())
 		require.NoError(t, err)
 		take := func(from crypto.PublicKey, k *crypto.GroupKey, as Protection) error {
-			return c.groups.acceptKey(&Letter{From: from, Type: crypto.GroupKeys, Data: k.Content().Data, Protection: as})
+			return c.groups.incoming.acceptKey(&Letter{From: from, Type: crypto.GroupKeys, Data: k.Content().Data, Protection: as})
 		}
 		name := groupName{owner, first.ID()}
 		require.NoError(t, take(owner, first, ProtectionSealed))
@@ -153,7 +153,7 @@ func TestGroupKeysTaken(t *testing.T) {
 		require.NoError(t, take(owner, second, ProtectionSealed))
 		require.ErrorIs(t, take(owner, another, ProtectionSealed), errGroupKey, "for the same epoch")
 		require.ErrorIs(t, take(owner, first, ProtectionSealed), errGroupKey, "an old one")
-		require.ErrorIs(t, c.groups.acceptKey(&Letter{From: owner, Protection: ProtectionSealed, Data: []byte("x")}), errGroupKey)
+		require.ErrorIs(t, c.groups.incoming.acceptKey(&Letter{From: owner, Protection: ProtectionSealed, Data: []byte("x")}), errGroupKey)
 
 		s := c.Group(owner, first.ID()).sealer(NamesClear)
 		old, err := first.Seal("t", crypto.Content{Data: []byte("old")})
@@ -171,7 +171,7 @@ func TestGroupKeysTaken(t *testing.T) {
 		}
 		state, _ := c.groups.table.get(name)
 		require.Len(t, state.Keys, groupKeys)
-		again, err := openGroups(t.Context(), c.groups.table.self, c.groups.table.stored, nil)
+		again, err := openGroups(t.Context(), &c.cfg, c.groups.table.stored, nil)
 		require.NoError(t, err)
 		kept, _ := again.get(name)
 		require.Len(t, kept.Keys, groupKeys)
@@ -181,7 +181,7 @@ func TestGroupKeysTaken(t *testing.T) {
 		}
 		bucket, record := groupRecord(c, name)
 		require.NoError(t, store.Put(t.Context(), bucket, record, []byte("damaged")))
-		again, err = openGroups(t.Context(), c.groups.table.self, c.groups.table.stored, nil)
+		again, err = openGroups(t.Context(), &c.cfg, c.groups.table.stored, nil)
 		require.NoError(t, err)
 		require.Empty(t, again.all)
 	})

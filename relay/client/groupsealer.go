@@ -11,13 +11,13 @@ import (
 
 // A groupSealer implements sealer for a group.
 type groupSealer struct {
-	manager *groupManager
-	group   groupName
-	names   Names
+	parts *groupParts
+	group groupName
+	names Names
 }
 
 func (s *groupSealer) key() (*crypto.GroupKey, error) {
-	state := s.manager.table.state(s.group)
+	state := s.parts.table.state(s.group)
 	if err := state.err(); err != nil {
 		return nil, err
 	}
@@ -50,9 +50,9 @@ func (s *groupSealer) seal(to subscription.Key, data []byte) (subscription.Key, 
 }
 
 func (s *groupSealer) FormerNames(k subscription.Key) (names []subscription.Key) {
-	state := s.manager.table.state(s.group)
+	state := s.parts.table.state(s.group)
 	current, err := s.Name(k)
-	if err != nil || current == k || !state.knowsMembers(s.manager.owns(s.group)) {
+	if err != nil || current == k || !state.knowsMembers(s.parts.table.owns(s.group)) {
 		return nil
 	}
 	for _, key := range state.usableKeys() {
@@ -64,26 +64,26 @@ func (s *groupSealer) FormerNames(k subscription.Key) (names []subscription.Key)
 }
 
 func (s *groupSealer) Late() func([]byte) bool {
-	state := s.manager.table.state(s.group)
+	state := s.parts.table.state(s.group)
 	return func(data []byte) bool {
 		id, epoch, err := crypto.ParseGroupHead(data)
 		late := err == nil && id == s.group.id && epoch > state.keyEpoch()
 		if late {
-			s.manager.fetchKey(s.group, state)
+			s.parts.relay.fetchKey(s.group, state)
 		}
 		return late
 	}
 }
 
 func (s *groupSealer) Err() error {
-	if s.manager.table.state(s.group).hasEnded() {
+	if s.parts.table.state(s.group).hasEnded() {
 		return ErrRemoved
 	}
 	return nil
 }
 
 func (s *groupSealer) Open(p *subscription.Publication) error {
-	state := s.manager.table.state(s.group)
+	state := s.parts.table.state(s.group)
 	if len(p.Data) == 0 {
 		return s.checkMember(state, p.From)
 	}
@@ -105,7 +105,7 @@ func (s *groupSealer) Open(p *subscription.Publication) error {
 			return err
 		}
 		if !p.Retained {
-			s.manager.remind(s.group, state, p.From)
+			s.parts.mail.remind(s.group, state, p.From)
 		}
 	}
 	p.Data = c.Data
@@ -114,7 +114,7 @@ func (s *groupSealer) Open(p *subscription.Publication) error {
 
 // checkMember fails if a publisher is known not to be a member.
 func (s *groupSealer) checkMember(state *groupState, from crypto.PublicKey) error {
-	if s.manager.table.excludes(s.group, state, from) {
+	if s.parts.table.excludes(s.group, state, from) {
 		return errNotMember
 	}
 	return nil
@@ -122,7 +122,7 @@ func (s *groupSealer) checkMember(state *groupState, from crypto.PublicKey) erro
 
 func (s *groupSealer) recordRetained(ctx context.Context, name string, data []byte) error {
 	if s.names == NamesClear {
-		s.manager.keeper.record(s.group, name, data)
+		s.parts.keeper.record(s.group, name, data)
 	}
 	if s.names == NamesClear || len(data) == 0 {
 		return nil
@@ -132,7 +132,7 @@ func (s *groupSealer) recordRetained(ctx context.Context, name string, data []by
 		return err
 	}
 	r := retainedName{Epoch: epoch, Name: name}
-	return s.manager.table.update(ctx, s.group, func(state *groupState) (*groupState, error) {
+	return s.parts.table.update(ctx, s.group, func(state *groupState) (*groupState, error) {
 		if slices.Contains(state.Retained, r) {
 			return nil, nil
 		}

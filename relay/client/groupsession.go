@@ -26,10 +26,10 @@ type groupSession struct {
 	helped   map[crypto.PublicKey]bool // in that epoch; see firstHelp
 }
 
-func (m *groupManager) session(n groupName) *groupSession {
-	s, ok := m.sessions.Load(n)
+func (g *groupTable) session(n groupName) *groupSession {
+	s, ok := g.sessions.Load(n)
 	if !ok {
-		s, _ = m.sessions.LoadOrStore(n, &groupSession{changing: make(chan struct{}, 1)})
+		s, _ = g.sessions.LoadOrStore(n, &groupSession{changing: make(chan struct{}, 1)})
 	}
 	return s.(*groupSession)
 }

@@ -75,6 +75,17 @@ func (s *groupState) isAdmin(n groupName, k crypto.PublicKey) bool {
 	return k == n.owner || slices.Contains(s.admins(), k)
 }
 
+// mayChange returns nil if k is the owner or an admin of the known group n.
+func (s *groupState) mayChange(n groupName, k crypto.PublicKey) error {
+	switch {
+	case s == nil && k == n.owner:
+		return ErrNoGroupKey
+	case !s.isAdmin(n, k):
+		return ErrNotOwner
+	}
+	return nil
+}
+
 // err implements Group.Err.
 func (s *groupState) err() error {
 	switch {

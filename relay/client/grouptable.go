@@ -29,10 +29,12 @@ func (n groupName) address() logs.Group { return roster.Address(n.owner, n.id) }
 // A groupTable holds the groups of which the Client is or was a member. It is safe for concurrent use.
 type groupTable struct {
 	self     crypto.PublicKey
+	accepts  func(crypto.PublicKey, crypto.GroupID) bool // Config.Groups
 	stored   *store.Groups
 	updating chan struct{} // the lock of update; never held while waiting for the relay
 	naming   chan struct{} // see lockNames
 	rekeyed  func()        // called when a group's keys or roster have changed
+	sessions sync.Map      // from a groupName to its *groupSession
 
 	mu      sync.Mutex
 	all     map[groupName]*groupState
@@ -40,15 +42,30 @@ type groupTable struct {
 	changed chan struct{}            // closed and replaced at each change
 }
 
-func openGroups(ctx context.Context, self crypto.PublicKey, stored *store.Groups, rekeyed func()) (*groupTable, error) {
+func openGroups(ctx context.Context, cfg *Config, stored *store.Groups, rekeyed func()) (*groupTable, error) {
 	g := &groupTable{
-		self: self, stored: stored, updating: make(chan struct{}, 1), naming: make(chan struct{}, 1), rekeyed: rekeyed,
+		self: cfg.Identity.Public(), accepts: cfg.Groups, stored: stored, updating: make(chan struct{}, 1), naming: make(chan struct{}, 1), rekeyed: rekeyed,
 		all: make(map[groupName]*groupState), named: make(map[logs.Group]groupName), changed: make(chan struct{}),
 	}
 	err := stored.Load(ctx, func(owner crypto.PublicKey, id crypto.GroupID, s *store.Group) {
 		g.set(groupName{owner, id}, (*groupState)(s))
 	})
 	return g, err
+}
+
+// expectsKeys reports whether the Client has groups, or may be invited to one.
+func (g *groupTable) expectsKeys() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.accepts != nil || len(g.all) > 0
+}
+
+// consents reports whether the application wants to join a group. It is called within update.
+func (g *groupTable) consents(n groupName) bool {
+	if s, ok := g.sessions.Load(n); ok && s.(*groupSession).opening.Load() > 0 {
+		return true
+	}
+	return g.accepts != nil && g.accepts(n.owner, n.id)
 }
 
 // get returns a group, or nil, and a channel that is closed when any group changes.
@@ -73,12 +90,6 @@ func (g *groupTable) excludes(n groupName, s *groupState, k crypto.PublicKey) bo
 	return s.knowsMembers(g.owns(n)) && k != n.owner && !slices.Contains(s.Members, k)
 }
 
-func (g *groupTable) isEmpty() bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return len(g.all) == 0
-}
-
 // state returns a group, or nil.
 func (g *groupTable) state(n groupName) *groupState {
 	s, _ := g.get(n)
@@ -88,12 +99,11 @@ func (g *groupTable) state(n groupName) *groupState {
 // update calls f with a group's state, or nil if there is none. Unless f returns nil or an error,
 // its result is stored and then becomes the state.
 func (g *groupTable) update(ctx context.Context, n groupName, f func(*groupState) (*groupState, error)) error {
-	select {
-	case g.updating <- struct{}{}:
-		defer func() { <-g.updating }()
-	case <-ctx.Done():
-		return ctx.Err()
+	unlock, err := acquire(ctx, g.updating)
+	if err != nil {
+		return err
 	}
+	defer unlock()
 	before, _ := g.get(n)
 	after, err := f(before)
 	if err != nil || after == nil {
@@ -109,6 +119,16 @@ func (g *groupTable) update(ctx context.Context, n groupName, f func(*groupState
 	return nil
 }
 
+// keep stores a change. r is its signed roster, or nil if the group is too large for one.
+func (g *groupTable) keep(ctx context.Context, n groupName, d *groupDraft, r *roster.Roster) error {
+	return g.update(ctx, n, func(s *groupState) (*groupState, error) {
+		if s.hasEnded() {
+			return nil, ErrRemoved
+		}
+		return s.withMembers(d.members).withRoster(r).with(d.key), nil
+	})
+}
+
 func (g *groupTable) set(n groupName, s *groupState) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -117,7 +137,7 @@ func (g *groupTable) set(n groupName, s *groupState) {
 	g.changed = make(chan struct{})
 }
 
-// lockNames takes the lock that serializes retained publications with changes of epoch. remove
+// lockNames takes the lock that serializes retained publications with changes of epoch. A removal
 // holds it from clearing the old names until the new key is in place, so that nothing is retained
 // under an old name afterwards.
 func (g *groupTable) lockNames(ctx context.Context) (unlock func(), err error) {

@@ -18,7 +18,7 @@ type receiver struct {
 	count *counters
 
 	in      *inbound
-	groups  *groupManager
+	groups  *groupParts
 	files   *transfer.Manager
 	notices *noticeWorker
 }
@@ -53,7 +53,7 @@ func (r *receiver) receive(s *brepconn.Client, f *frame.Brep) {
 		r.notices.receive(a)
 		return
 	}
-	if r.groups.receive(a) {
+	if r.groups.incoming.receive(a) {
 		return
 	}
 	if isFile(l) {

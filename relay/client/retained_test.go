@@ -145,7 +145,7 @@ func TestRekey(t *testing.T) {
 				require.Zero(t, c.subs.Size().Leaving)
 			}
 			for _, g := range []*Group{x.g, x.bg} {
-				state := g.manager.table.retained(g.name)
+				state := g.parts.table.retained(g.name)
 				require.NotEmpty(t, state)
 				require.Greater(t, state[len(state)-1].Epoch, uint32(1))
 			}
@@ -182,7 +182,7 @@ func TestRekeyOffline(t *testing.T) {
 		time.Sleep(time.Second)
 		key, err := x.g.latest(t).Next(time.Now()) // as it comes to Bob, who loses the connection with that
 		require.NoError(t, err)
-		require.NoError(t, x.b.groups.acceptKey(&Letter{From: x.alice.Public(), Type: crypto.GroupKeys, Data: key.Content().Data, Protection: ProtectionSealed}))
+		require.NoError(t, x.b.groups.incoming.acceptKey(&Letter{From: x.alice.Public(), Type: crypto.GroupKeys, Data: key.Content().Data, Protection: ProtectionSealed}))
 		require.Len(t, x.b.groups.table.old(x.bg.name), 1)
 		r.start()
 		time.Sleep(time.Minute)
@@ -196,7 +196,7 @@ func TestRekeyOffline(t *testing.T) {
 
 func (g *Group) latest(t *testing.T) *crypto.GroupKey {
 	t.Helper()
-	s, _ := g.manager.table.get(g.name)
+	s, _ := g.parts.table.get(g.name)
 	require.NotNil(t, s)
 	return s.latest()
 }
@@ -263,7 +263,7 @@ func TestRekeyStored(t *testing.T) {
 		all := a.groups.table.retained(g.name)
 		require.Len(t, all, maxRetainedNames)
 		require.NotContains(t, all, first[0], "the oldest goes")
-		again, err := openGroups(t.Context(), a.groups.table.self, a.groups.table.stored, nil)
+		again, err := openGroups(t.Context(), &a.cfg, a.groups.table.stored, nil)
 		require.NoError(t, err)
 		require.Equal(t, all, again.retained(g.name))
 	})

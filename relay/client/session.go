@@ -116,7 +116,7 @@ func (s *session) askCapabilities(ctx context.Context) {
 		}
 		s.channels.Connect(link)
 		s.links.Connect(s.link)
-		s.receiver.groups.connected(s.link)
+		s.receiver.groups.relay.connected(s.link)
 	})
 }
 
