@@ -11,7 +11,7 @@ import { type Pacer, sleep } from './pacer.js';
 import { refusal } from './refusal.js';
 import { maxBuffered } from './sender.js';
 import { Turns } from './turns.js';
-import { type Frame, maxPayload } from './wire/frame.js';
+import { type Frame, maxPayload, Type } from './wire/frame.js';
 
 export function decodeLogReply(b: Bytes): LogReply {
   if (b.length < 19) throw malformed("the relay's reply is truncated");
@@ -54,7 +54,7 @@ class Link implements LogLink {
     if (f.payload.length > limit) throw new SottoError('too-large', `the frame has ${f.payload.length} bytes, and the relay accepts ${limit}`);
     if (onReply !== undefined) this.handlers.set(hex(f.id), onReply);
     await this.turns.run('', async () => {
-      await this.pacer.wait(f.payload.length, this.signal);
+      await this.pacer.wait(f.payload.length, this.signal, f.type !== Type.append);
       while (session.buffered > maxBuffered) await sleep(20, this.signal);
       this.signal.throwIfAborted();
       session.send(f);
