@@ -95,7 +95,7 @@ export class Receiver {
   }
 
   async deliver(delivery: Delivery, opened: Opened): Promise<void> {
-    const { filesIn, filesOut, groups, notices, onError } = this.options;
+    const { filesIn, filesOut, groups, notices } = this.options;
     const { type, data } = opened.content;
     const from = hex(delivery.frame.sender);
     switch (type) {
@@ -104,7 +104,7 @@ export class Receiver {
       case ContentType.fileControl: {
         const control = decodeControl(data);
         const signal = signalOf(delivery.frame.id, opened.content);
-        if (signal !== undefined && control.op === 'have') return groups.hear(from, signal, control.transfer, control.have);
+        if (signal !== undefined && control.op === 'have') return this.deliverToGroups(delivery, groups.hear(from, signal, control.transfer, control.have));
         filesOut.hear(from, control);
         if (control.op === 'cancel') filesIn.cancelled(from, control.transfer);
         if (control.op === 'have') filesIn.hearReason(from, control.transfer, control.have);
@@ -117,14 +117,20 @@ export class Receiver {
       }
       case ContentType.groupKey:
       case ContentType.roster:
-        // An unwanted key is acknowledged. One that cannot be stored stays at the relay.
-        return (type === ContentType.roster ? groups.takeRoster(from, data) : groups.take(from, data, offersRoster(delivery.frame.id))).catch((err: unknown) => {
-          if (asError(err).code !== 'denied') throw err;
-          onError(asError(err));
-        });
+        return this.deliverToGroups(delivery, type === ContentType.roster ? groups.takeRoster(from, data) : groups.take(from, data, offersRoster(delivery.frame.id)));
       default:
         return this.deliverLetter(delivery, letterOf(delivery.frame, opened));
     }
+  }
+
+  /** An unwanted key is acknowledged. What cannot be stored or completed stays at the relay. */
+  private deliverToGroups(delivery: Delivery, work: Promise<void>): Promise<void> {
+    return work.catch((err: unknown) => {
+      const error = asError(err);
+      if (error.code === 'closed') return delivery.settle('skip');
+      if (error.code !== 'denied') throw err;
+      return this.options.onError(error);
+    });
   }
 
   private async deliverLetter(delivery: Delivery, letter: Letter): Promise<void> {

@@ -1,20 +1,16 @@
 // Channels between this client and the Go package: its vectors, and its program in testdata/peer.
 
 import assert from 'node:assert/strict';
-import { execFile, spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { fileURLToPath } from 'node:url';
-import { promisify } from 'node:util';
 import { type Bytes, concat, fromUTF8, hex, random, u32, utf8 } from '../src/bytes.js';
 import { type Agreement, answerQuery, DialerHandshake, ListenerHandshake, Query, serviceEndpoint } from '../src/channel/handshake.js';
 import { allow, type Channel, Channels } from '../src/channel/index.js';
 import { Opener, Sealer } from '../src/channel/keys.js';
 import { decodePayload, decodePlaintext, encodePlaintext, RejectReason } from '../src/channel/wire.js';
 import { type Client, Identity } from '../src/index.js';
-import { closeClients, freePort, newClient, type Relay, scratch, startRelay, until } from './relay.js';
-import { bytes, cases, root } from './vectors.js';
+import { buildPeer, closeClients, freePort, newClient, type Relay, scratch, startPeer, startRelay, until } from './relay.js';
+import { bytes, cases } from './vectors.js';
 
 const relayArgs = ['--log-level', 'error', '--identity', join(scratch(), 'identity')];
 let port: number;
@@ -25,17 +21,12 @@ let go: string; // the key of the Go peer
 let stopPeer: () => void;
 
 before(async () => {
-  const program = join(scratch(), 'peer');
+  const program = buildPeer();
   port = await freePort();
-  [relay] = await Promise.all([
-    startRelay(relayArgs, port),
-    promisify(execFile)('go', ['build', '-ldflags=-s -w', '-o', program, './sdk/js/test/testdata/peer'], { cwd: fileURLToPath(root) }),
-  ]);
+  relay = await startRelay(relayArgs, port);
   client = await newClient(relay);
   channels = new Channels(client);
-  const peer = spawn(program, [relay.url, client.key], { stdio: ['pipe', 'pipe', 'inherit'] });
-  stopPeer = () => peer.stdin.end();
-  go = String(await once(peer.stdout, 'data')).trim();
+  ({ key: go, stop: stopPeer } = await startPeer(await program, relay, client.key));
 });
 
 after(async () => {

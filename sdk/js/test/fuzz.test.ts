@@ -3,13 +3,16 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Bytes, concat, u16, u32, utf8 } from '../src/bytes.js';
+import { type Bytes, concat, u16, u32, u64, utf8 } from '../src/bytes.js';
 import { decodeContent, encodeContent } from '../src/crypto/content.js';
 import { decodeControl, decodePart, encodeControl, encodePart } from '../src/crypto/filepart.js';
 import { GroupKey } from '../src/crypto/group.js';
+import { Identity } from '../src/crypto/identity.js';
 import { decodeNotice, encodeNotice } from '../src/crypto/notice.js';
+import { decodeKeyBlock, decodeLogKeys, decodeRoster, encodeKeyBlock, encodeLogKeys, signAdmins, signRoster } from '../src/crypto/roster.js';
 import { unpad } from '../src/crypto/seal.js';
 import { SottoError } from '../src/errors.js';
+import { decodeLogReply } from '../src/loglinks.js';
 import { formatPairing, parsePairing } from '../src/pairing.js';
 import { decodeServers } from '../src/wire/nodeinfo.js';
 import {
@@ -73,6 +76,16 @@ const decoders: Record<string, Decoder> = {
     encode: (b) => encodeNotice(decodeNotice(b)).data,
   },
   groupKey: { seeds: [new Uint8Array(52).fill(3)], decode: (b) => new GroupKey(b), encode: (b) => new GroupKey(b).encode() },
+  keyBlock: {
+    seeds: [encodeKeyBlock({ earlier: id, frames: [utf8('one'), utf8('two')] })],
+    decode: decodeKeyBlock,
+    encode: (b) => encodeKeyBlock(decodeKeyBlock(b)),
+  },
+  logKeys: { seeds: [encodeLogKeys(new Map([[1, concat(id, id)], [7, concat(id, id)]]))], decode: decodeLogKeys },
+  logReply: {
+    seeds: [concat(Uint8Array.of(3), id, u16(0), u64(1n), u32(2), utf8('é'), u64(2n), u32(0)), concat(Uint8Array.of(1), id, u16(7), utf8('é'))],
+    decode: decodeLogReply,
+  },
   pairing: {
     tries: 2000, // keys are checked
     seeds: ['ws://a', 'wss://[::1]:8/x'].map((url) => utf8(formatPairing({ key: 'd75038a7c34714c9a4aa615644ab10c9d0645186700a4f977760614114afdf59', url, card: 7n }))),
@@ -110,3 +123,21 @@ for (const [name, d] of Object.entries(decoders)) {
     assert.ok(good > d.seeds.length, 'some decode');
   });
 }
+
+test('roster: no changed one is accepted', async (t) => {
+  const random = seeded(t);
+  const [owner, admin, member] = await Promise.all([1, 2, 3].map((n) => Identity.fromSeed(new Uint8Array(32).fill(n)))) as [Identity, Identity, Identity];
+  const draft = {
+    admins: await signAdmins(owner, '07'.repeat(16), 1, [admin.key]), serial: 5, epoch: 7, previous: id, relay: owner.key,
+    members: new Map([[admin.key, 1], [member.key, 7]]), keyBlock: utf8('keys'),
+  };
+  await assert.rejects(signRoster(member, draft), { code: 'bad-signature' });
+  await assert.rejects(signRoster(admin, { ...draft, members: new Map([[member.key, 7]]) }), { code: 'malformed' });
+  const { encoded, keyBlock } = await signRoster(admin, draft);
+  const whole = concat(encoded, keyBlock);
+  assert.deepEqual((await decodeRoster(whole)).members, draft.members);
+  for (let i = 0; i < whole.length; i++) {
+    await assert.rejects(decodeRoster(whole.with(i, whole[i]! ^ (1 + random(255)))), SottoError, `byte ${i}`);
+    if (i !== encoded.length) await assert.rejects(decodeRoster(whole.slice(0, i)), SottoError, `${i} bytes`);
+  }
+});

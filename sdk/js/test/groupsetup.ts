@@ -1,7 +1,9 @@
 // Groups and unreliable connections, for the tests of groups.
 
 import { WebSocket as Socket } from 'ws';
+import { hex } from '../src/bytes.js';
 import type { Client, ClientOptions, Group, WebSocketClass } from '../src/index.js';
+import type { RosterView } from '../src/logport.js';
 import { decodeFrame, encodeFrame, type Frame, Type } from '../src/wire/frame.js';
 import { newClient, type Relay, until } from './relay.js';
 
@@ -45,4 +47,24 @@ export function withoutLetters() {
       for (const pass of held.splice(0)) pass();
     },
   };
+}
+
+/** Waits until the first groups of the clients have the same key and roster. */
+export function agree(...clients: Client[]): Promise<void> {
+  const states = () => clients.map(({ groups: [g] }) => g?.roster && `${g.epoch} ${hex(g.roster.id)}`);
+  return until(() => new Set(states()).size === 1 && states()[0] !== undefined);
+}
+
+/** Returns what the logs of a client's first group would use. */
+export function viewOf({ logPort, groups: [group] }: Client): Promise<RosterView> {
+  return logPort.retry(async (link) => {
+    await logPort.host(link, group!);
+    return logPort.view(link, group!);
+  });
+}
+
+/** Returns a fingerprint of a log key. */
+export async function logKeyOf(client: Client, epoch: number): Promise<string> {
+  const key = await (await viewOf(client)).logKey(epoch)!;
+  return hex(new Uint8Array(await crypto.subtle.encrypt({ name: 'AES-GCM', iv: new Uint8Array(12) }, key, new Uint8Array(0))));
 }

@@ -1,6 +1,7 @@
 // The Go relay and the Go client, as processes on this machine.
 
 import { type ChildProcess, execFile, type PromiseWithChild, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -124,6 +125,19 @@ export class GoClient {
   path(name: string): string {
     return join(this.dir, name);
   }
+}
+
+/** Builds the Go program in testdata/peer, and returns its path. */
+export async function buildPeer(): Promise<string> {
+  const path = join(scratch(), 'peer');
+  await promisify(execFile)('go', ['build', '-ldflags=-s -w', '-o', path, '.'], { cwd: fileURLToPath(new URL('../../test/testdata/peer', import.meta.url)) });
+  return path;
+}
+
+/** Starts that program, which takes calls from one key. */
+export async function startPeer(path: string, relay: Relay, caller: string): Promise<{ key: string; stop(): void }> {
+  const peer = spawn(path, [relay.url, caller], { stdio: ['pipe', 'pipe', 'inherit'] });
+  return { key: String(await once(peer.stdout, 'data')).trim(), stop: () => void peer.stdin.end() };
 }
 
 const clients = new Set<Client>();

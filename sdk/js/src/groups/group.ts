@@ -55,7 +55,7 @@ export class Group {
   roster: SignedRoster | undefined;
   /** @internal The members that have asked the owner for ROSTER letters. */
   informed: Key[] = [];
-  /** @internal The members that this client knows to be removed, although it has adopted a roster that lists them. */
+  /** @internal The keys that were removed most recently. */
   removed: Key[] = [];
   /** @internal */
   untold: Untold[] = [];

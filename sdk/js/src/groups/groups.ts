@@ -93,7 +93,7 @@ export class Groups {
       if (this.self !== group.owner && group.isAdmin(member)) throw new SottoError('denied', 'an admin cannot remove the owner or an admin');
     };
     this.checkKnown(group);
-    if (!group.hosted) check();
+    if (group.retained.length > 0) check();
     const cleared = new Set<string>();
     // The others are left for the next epoch: a refusal must not keep a member in the group.
     await Promise.all(group.retained.map((name) =>
@@ -210,15 +210,24 @@ export class Groups {
     if (taken.roster?.relay && taken.roster.keyBlock.length === 0) this.inBackground(this.refresh(taken));
   }
 
-  /** Takes a signal about the group with this address. Those from keys that may not send it are ignored. */
+  /** Takes a signal about the group with this address. It rejects if the signal is to be tried again after the next login. */
   async hear(from: Key, signal: Signal, address: Bytes, epoch: number): Promise<void> {
     const group = this.store.at(address);
-    if (group === undefined) return signal === 'changed' ? this.join(from, address).catch((err: unknown) => this.report(err)) : undefined;
-    const isOwner = this.self === group.owner;
-    // The sender may have joined, or become an admin, with a roster that this client has not seen.
-    if (signal === 'changed' ? group.hosted || group.has(from) : signal === 'leave' && group.hosted && !group.has(from)) {
-      await this.refresh(group).catch((err: unknown) => this.report(err));
+    try {
+      if (group !== undefined) await this.obey(group, from, signal, epoch);
+      else if (signal === 'changed') await this.join(from, address);
+    } catch (err) {
+      if (signal === 'leave' || ['closed', 'internal', 'overloaded', 'rate-limited'].includes(asError(err).code)) throw err;
+      this.report(err);
     }
+  }
+
+  /** Acts on a signal, unless its sender may not send it. */
+  private async obey(group: Group, from: Key, signal: Signal, epoch: number): Promise<void> {
+    const isOwner = this.self === group.owner;
+    // The sender may have joined with a roster that this client has not seen.
+    if (signal === 'changed') return group.hosted || group.has(from) ? this.refresh(group) : undefined;
+    if (signal === 'leave' && group.hosted && !group.has(from)) await this.refresh(group).catch((err: unknown) => this.report(err));
     if (!group.has(from) || from === this.self) return;
     switch (signal) {
       case 'ask':
@@ -235,7 +244,7 @@ export class Groups {
         return isWanted() ? this.remove(group, from, isWanted) : undefined;
       }
       case 'host':
-        if (isOwner) await this.options.links.retry((link) => this.host(link, group)).catch((err: unknown) => this.report(err));
+        if (isOwner) await this.options.links.retry((link) => this.host(link, group));
     }
   }
 

@@ -57,8 +57,8 @@ export class Rosters {
 
   /** Makes a change that needs no relay. It returns false if this one does. */
   async changeLocally(group: Group, plan: Plan, link?: LogLink): Promise<boolean> {
-    // An owner that has crashed or was restored may not know that the roster is hosted.
-    if (link !== undefined && !group.hosted && group.owner === this.options.identity.key) await this.compare(link, group).catch(() => undefined);
+    // A restored owner, or an admin that has just been appointed, may not know that the roster is hosted.
+    if (link !== undefined && !group.hosted) await this.compare(link, group, undefined, group.owner !== this.options.identity.key).catch(() => undefined);
     let done = true;
     await this.alone(group, () => this.options.store.change(group, async () => {
       const change = group.hosted ? undefined : plan(group);
@@ -81,8 +81,9 @@ export class Rosters {
   /** Makes a change at the relay, which hosts the roster from then on. */
   changeAt(link: LogLink, group: Group, plan: (group: Group, differs: boolean) => Change | undefined): Promise<void> {
     return this.alone(group, async () => {
-      for (let attempt = 1; ; attempt++) {
-        const differs = (await this.sync(link, group)) !== undefined;
+      for (let attempt = 1, repairs = 0; ; attempt++) {
+        const reason = await this.sync(link, group);
+        const differs = reason !== undefined;
         const change = plan(group, differs);
         if (change === undefined) return;
         const keepsKey = change.remove === undefined && group.epoch === group.roster?.epoch;
@@ -96,6 +97,7 @@ export class Rosters {
           }, true));
         }
         if (error.code !== 'expired' || attempt === maxAttempts) throw error;
+        if (differs && ++repairs === 2) throw reason;
       }
     });
   }
@@ -117,7 +119,7 @@ export class Rosters {
         const mend = (_: Group, differs: boolean) =>
           group.hosted && group.isAdmin(this.options.identity.key) && (differs || group.epoch > group.roster!.epoch) ? {} : undefined;
         if (mend(group, error !== undefined)) {
-          await this.changeAt(link, group, mend).catch((err: unknown) => Promise.reject(error?.code === 'not-in-room' && asError(err).byRelay ? error : err));
+          await this.changeAt(link, group, mend);
           this.options.onAdopted(group);
         } else if (group.hosted && error?.code === 'not-in-room') throw error;
       } catch (err) {
@@ -175,10 +177,6 @@ export class Rosters {
       await group.end();
       return true;
     }
-    if (own !== undefined && own.epoch > roster.epoch) {
-      const returned = [...roster.members].filter(([m, since]) => since < own.epoch && !own.members.has(m));
-      group.removed = returned.map(([m]) => m);
-    } else if (roster.epoch >= group.epoch) group.removed = [];
     const isSame = own !== undefined && equal(own.id, roster.id);
     const whole = isSame && own.keyBlock.length > 0 ? own : roster;
     await this.install(group, [...whole.members.keys()], whole, known ?? (await this.keyIn(whole)));
@@ -205,9 +203,12 @@ export class Rosters {
     group.setMembers(members, roster);
     if (key !== undefined && key.epoch >= group.epoch) group.add(key);
     await this.learnLogKeys(group, key);
+    const gone = old.members.filter((m) => !group.has(m));
+    // A roster of an earlier epoch comes from a restored relay, and may list removed members.
+    if ((roster?.epoch ?? Infinity) >= group.epoch) group.removed = [...group.removed.filter((m) => !group.has(m)), ...gone].slice(-maxMembers);
     const [isOwner, isSigner] = [self === group.owner, self === roster?.signer];
     if (!isOwner && !isSigner) return;
-    group.mustTell(old.members.filter((m) => !group.has(m)), false);
+    group.mustTell(gone, false);
     if (roster !== undefined && !(old.roster && equal(old.roster.id, roster.id))) {
       group.mustTell(isSigner && group.hosted ? [group.owner, ...members].filter((m) => m !== self) : group.informed, false);
     }

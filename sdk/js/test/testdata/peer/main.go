@@ -1,5 +1,5 @@
-// Peer is the Go side of channelgo.test.ts. Its arguments are the URL of a relay and the only key
-// that it allows. It prints its own key, and runs until its standard input ends.
+// Peer is the Go side of channelgo.test.ts and groupgo.test.ts. Its arguments are the URL of a relay and
+// the only key that it allows. It prints its own key, and runs until its standard input ends.
 package main
 
 import (
@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/channel"
 	"github.com/sotto-relay/sotto/relay/client/dial"
 )
@@ -25,9 +26,11 @@ func main() {
 	ctx := context.Background()
 	id := must(crypto.GenerateIdentity())
 	allow := channel.Allow(must(crypto.ParsePublicKey(os.Args[2])))
-	c := must(dial.Connect(ctx, os.Args[1], id, nil))
+	config := must(dial.Config(os.Args[1], id, nil))
+	config.Groups = func(crypto.PublicKey, crypto.GroupID) bool { return true }
+	c := must(client.New(ctx, config))
 	defer c.Close()
-	p := peer{mux: channel.New(c, nil), cancelled: make(chan error, 1)}
+	p := peer{client: c, mux: channel.New(c, nil), cancelled: make(chan error, 1)}
 
 	for service, echo := range echoes {
 		l := must(p.mux.Listen(ctx, service, allow))
@@ -47,6 +50,7 @@ func main() {
 }
 
 type peer struct {
+	client    *client.Client
 	mux       *channel.Mux
 	cancelled chan error // why the last "wait" has ended
 }
@@ -57,6 +61,8 @@ func (p peer) handle(ctx context.Context, from crypto.PublicKey, request []byte)
 	switch verb {
 	case "echo":
 		return []byte(argument), nil
+	case "group":
+		return group(ctx, p.client, argument)
 	case "deadline":
 		if deadline, ok := ctx.Deadline(); ok {
 			return []byte(time.Until(deadline).Round(10 * time.Minute).String()), nil

@@ -1,0 +1,82 @@
+// Groups with the released versions of this package, which are built from the Git history.
+
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { join } from 'node:path';
+import { after, before, test } from 'node:test';
+import { fileURLToPath, pathToFileURL } from 'node:url';
+import { build } from 'esbuild';
+import * as current from '../src/index.js';
+import { addMembers, agree, groupOf, viewOf } from './groupsetup.js';
+import { collect, Disk } from './helpers.js';
+import { closeClients, newClient, type Relay, scratch, startRelay, until, WebSocket } from './relay.js';
+import { root } from './vectors.js';
+
+let relay: Relay;
+
+before(async () => {
+  relay = await startRelay(['--data', scratch()]);
+});
+
+after(async () => {
+  await closeClients();
+  await relay.stop();
+});
+
+async function load(commit: string): Promise<typeof current> {
+  const [cwd, dir] = [fileURLToPath(root), scratch()];
+  execFileSync('tar', ['-x', '-C', dir], { input: execFileSync('git', ['archive', commit, 'sdk/js/src'], { cwd, maxBuffer: 16 << 20 }) });
+  const outfile = join(dir, 'released.mjs');
+  await build({ entryPoints: [join(dir, 'sdk/js/src/index.ts')], bundle: true, format: 'esm', outfile, nodePaths: [join(cwd, 'sdk/js/node_modules')] });
+  return import(pathToFileURL(outfile).href);
+}
+
+for (const commit of ['6ba59dc', 'fc6eaa5']) {
+  test(commit, async (t) => {
+    const released = await load(commit);
+    /** Returns a released client, and the options with which a current one takes its place. */
+    const oldClient = async () => {
+      const [seed, storage, acceptGroup] = [crypto.getRandomValues(new Uint8Array(32)), new Disk(), () => true];
+      const old = new released.Client({ identity: await released.Identity.fromSeed(seed.slice()), url: relay.url, WebSocket, storage, acceptGroup });
+      t.after(() => old.close());
+      const troubles = [collect(old, 'error'), collect(old, 'message'), collect(old, 'unreadable'), collect(old, 'file')];
+      await old.connect();
+      await old.capabilities();
+      return { old, troubles, options: { identity: await current.Identity.fromSeed(seed), storage, acceptGroup } };
+    };
+
+    await t.test('a released member follows the changes of an admin, and learns the roster when it is upgraded', async () => {
+      const { owner, group, members: [ann, eve] } = await groupOf(relay, {}, {});
+      const { old, troubles, options } = await oldClient();
+      await owner.setAdmins(group, [ann!.key]);
+      await ann!.invite(ann!.groups[0]!, old.key);
+      await until(() => old.groups.length > 0);
+      await ann!.expel(ann!.groups[0]!, eve!.key);
+      await until(() => old.groups[0]!.epoch === ann!.groups[0]!.epoch);
+      const heard: string[] = [];
+      for (const c of [old, ann!]) await c.subscribe('t', (p) => heard.push(p.text), { group: c.groups[0]!, names: 'blinded' });
+      for (const c of [old, ann!]) await c.publish('t', 'x', { group: c.groups[0]!, names: 'blinded' });
+      await until(() => heard.length === 4);
+      await until(() => [owner, ann!].every((c) => c.groups[0]!.untold.length === 0));
+      assert.deepEqual(troubles.flat(), []);
+      await old.close();
+      await agree(owner, await newClient(relay, options));
+    });
+
+    await t.test('the group of a released owner gets its roster when the owner is upgraded', async () => {
+      const { old, troubles, options } = await oldClient();
+      const group = await old.createGroup();
+      const bob = await newClient(relay, { acceptGroup: () => true });
+      await old.invite(group, bob.key);
+      await old.expel(group, relay.key);
+      await until(() => bob.groups[0]?.epoch === group.epoch);
+      assert.deepEqual([bob.groups[0]!.members, troubles.flat()], [[], []]);
+      await assert.rejects(viewOf(bob), { code: 'unsupported-version' });
+      await old.close();
+      const owner = await newClient(relay, options);
+      await agree(owner, bob);
+      assert.deepEqual([bob.groups[0]!.members, (await viewOf(bob)).epoch], [[bob.key], group.epoch]);
+      await agree(owner, bob, ...(await addMembers(relay, owner, {})));
+    });
+  });
+}
