@@ -13,7 +13,7 @@ import { type Client, type ClientOptions, type Group, Identity, loadOrCreateIden
 import { FileStorage } from '../src/node/index.js';
 import { encodeFrame, newFrame, Type } from '../src/wire/frame.js';
 import { addMembers, agree, filtered, groupOf, logKeyOf, viewOf, withoutLetters } from './groupsetup.js';
-import { collect, Disk, offlineGroups } from './helpers.js';
+import { collect, Disk, offlineGroups, turn } from './helpers.js';
 import { closeClients, freePort, idleClient, newClient, type Relay, scratch, startRelay, until } from './relay.js';
 
 let relay: Relay;
@@ -166,6 +166,32 @@ test('two admins change the roster at once, and both changes hold', async () => 
   await Promise.all([owner.expel(group, eve!.key), ann!.expel(ofAnn, mallory!.key), owner.invite(group, added[0]!), ann!.invite(ofAnn, added[1]!)]);
   await agree(owner, ann!, bob!);
   assert.deepEqual(new Set(group.members), new Set([ann!.key, bob!.key, ...added]));
+});
+
+test('logs have a key at every moment of a removal', async () => {
+  const { owner, group } = await withAdmin(relay, {});
+  const removal = owner.expel(group, relay.key);
+  while ((await owner.logPort.retry((link) => owner.logPort.view(link, group))).epoch === 1) await turn();
+  await removal;
+});
+
+test("logs get the newest roster although a key letter overtakes the relay's reply", async () => {
+  let held: (() => void)[] | undefined;
+  const WebSocket = filtered((f, pass) => (held && f.type === Type.logReply ? held.push(() => pass(f)) : pass(f)));
+  const { owner, group, members: [, bob] } = await withAdmin(relay, {}, { WebSocket });
+  await viewOf(bob!);
+  const letter = () => bob!['groupKeys'].take(owner.key, group.latest.encode());
+  const replies: typeof held = (held = []);
+  owner['groupKeys']['announce'] = async () => {};
+  await owner.expel(group, relay.key);
+  await letter();
+  const view = viewOf(bob!);
+  await until(() => replies.length > 0);
+  await owner.expel(group, relay.key);
+  await letter();
+  held = undefined;
+  replies[0]!();
+  assert.equal((await view).epoch, group.epoch);
 });
 
 test('a member returns after two removals without any letter, while the owner is away', async () => {

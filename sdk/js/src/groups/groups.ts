@@ -170,8 +170,12 @@ export class Groups {
   async view(link: LogLink, name: GroupName, seen?: Bytes): Promise<RosterView> {
     const group = this.store.get(name);
     if (!this.rosters.isCompared(link, group, seen)) await this.rosters.compare(link, group, seen);
-    // A letter brings no earlier log keys, and its key may be ahead of the roster.
-    if (!group.roster?.keyBlock.length || group.epoch > group.roster.epoch) await this.rosters.compare(link, group, seen, true);
+    // A letter brings no earlier log keys, and its key may be ahead of the roster. Another may overtake the relay's reply.
+    while (!group.roster?.keyBlock.length || group.epoch > group.roster.epoch) {
+      const { epoch, roster } = group;
+      await this.rosters.compare(link, group, seen, true);
+      if (group.epoch === epoch && group.roster === roster) break;
+    }
     return group.view();
   }
 
@@ -187,7 +191,7 @@ export class Groups {
       else if (!equal(key.encode(), group.latest.encode())) throw new SottoError('denied', 'ignored a group key that is not newer than the current one');
       group.rosterless = !marked;
       if (group.rosterless && !group.hosted) group.setMembers([]);
-      return this.rosters.learnLogKeys(group);
+      return this.rosters.learnLogKeys(group, group.roster);
     });
     if (marked) await this.signal(from, 'ask', taken);
   }

@@ -200,9 +200,9 @@ export class Rosters {
   private async install(group: Group, members: Key[], roster: SignedRoster | undefined, key: GroupKey | undefined): Promise<void> {
     const { key: self } = this.options.identity;
     const old = { members: group.members, roster: group.roster, key: group.usableKeys().at(-1) };
+    await this.learnLogKeys(group, roster, key); // first, because logs use the roster as soon as it is set
     group.setMembers(members, roster);
     if (key !== undefined && key.epoch >= group.epoch) group.add(key);
-    await this.learnLogKeys(group, key);
     const gone = old.members.filter((m) => !group.has(m));
     // A roster of an earlier epoch comes from a restored relay, and may list removed members.
     if ((roster?.epoch ?? Infinity) >= group.epoch) group.removed = [...group.removed.filter((m) => !group.has(m)), ...gone].slice(-maxMembers);
@@ -227,8 +227,7 @@ export class Rosters {
   }
 
   /** Derives the log key of a hosted roster's epoch, if the group key is known, and opens the earlier ones. */
-  async learnLogKeys(group: Group, known?: GroupKey): Promise<void> {
-    const { roster } = group;
+  async learnLogKeys(group: Group, roster: SignedRoster | undefined, known?: GroupKey): Promise<void> {
     const key = [known, ...group.usableKeys()].find((k) => k?.epoch === roster?.epoch);
     if (!roster?.relay || key === undefined) return;
     const current = await key.logKey();
