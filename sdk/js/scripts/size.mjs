@@ -1,5 +1,5 @@
 // Measures what a page loads for each import, minified and gzipped, and fails if that is more
-// than the README says.
+// than the README says, or if a page loads logs that it has not imported.
 
 import { readFileSync } from 'node:fs';
 import { gzipSync } from 'node:zlib';
@@ -9,20 +9,28 @@ const client = "export { Client, IndexedDBStorage, loadOrCreateIdentity } from '
 const imports = {
   '`Client`, with a storage and an identity': client,
   'the same with `Channels`': `${client} export * from './src/channel/index.ts';`,
+  'the same with `openLog`': `${client} export * from './src/history/index.ts';`,
+  'the same with `SottoProvider`, without Yjs itself': `${client} export * from './src/yjs/index.ts';`,
   'the same with `fingerprint`': `${client} export { fingerprint } from './src/index.ts';`,
   '`JsonClient`': "export * from './src/json/index.ts';",
 };
 const rows = readFileSync('README.md', 'utf8').split('\n');
 
 for (const [name, contents] of Object.entries(imports)) {
-  const { outputFiles } = await build({
+  const { outputFiles, metafile } = await build({
     stdin: { contents, resolveDir: '.' }, bundle: true, minify: true, format: 'esm', target: 'es2022', write: false, legalComments: 'none',
+    external: ['yjs', 'y-protocols'], metafile: true,
   });
   const kib = gzipSync(outputFiles[0].contents, { level: 9 }).length / 1024;
   const stated = Number(rows.find((row) => row.startsWith(`| ${name} |`))?.split('|')[2]);
   console.log(`${kib.toFixed(1).padStart(5)} KiB  ${name}`);
   if (!(kib <= stated * 1.05)) {
     console.error(`the README says ${stated} KiB; make it smaller, or correct the README`);
+    process.exitCode = 1;
+  }
+  const optional = /src\/(history|yjs)\//;
+  if (!optional.test(contents) && Object.keys(metafile.inputs).some((path) => optional.test(path))) {
+    console.error('this must not import src/history or src/yjs');
     process.exitCode = 1;
   }
 }
