@@ -17,6 +17,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/internal/extension"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 	"github.com/sotto-relay/sotto/relay/relaytest"
 )
@@ -165,7 +166,12 @@ func TestFullDocument(t *testing.T) {
 
 func TestDocumentLastsWhileItIsOpened(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
-		w.write(w.ann.open(document), "text")
+		anns := w.ann.open(document)
+		w.forge(anns, func(v *extension.View) *frame.Brep { // by a writer whose clock is a year ahead
+			body := appendField(make([]byte, entryHeadSize), []byte("text"))
+			(&entryHead{number: 1, time: time.Now().Add(365 * day), foundEmpty: true}).put(body)
+			return seal(w.ann.identity, v, frame.TypeAppend, logs.Header{Log: anns.id}, body)
+		})
 		want := "text"
 		for range 6 {
 			w.pass(44*day, w.ann, w.bob)

@@ -106,7 +106,7 @@ func (r *reader) readPage(ctx context.Context, view *extension.View, page *logs.
 		if page.Flags&logs.SnapshotWanted != 0 && r.log.id.Kind() == logs.KindDocument && !r.wanted {
 			r.wanted = true
 			// A snapshot expires with its anchor. The new one arrives in a later page.
-			if time.Since(r.latest) > 24*time.Hour && r.log.Append(ctx) == nil {
+			if time.Since(r.latest).Abs() > 24*time.Hour && r.log.Append(ctx) == nil {
 				return r.emit(last)
 			}
 		}

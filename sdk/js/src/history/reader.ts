@@ -97,7 +97,7 @@ export class Reader {
     if (page.snapshotWanted && !this.wanted) {
       this.wanted = true;
       // A snapshot expires with its anchor. The new one arrives in a later page.
-      if (Date.now() - this.latest > day && (await this.appendAnchor().then(() => true, () => false))) return entries;
+      if (Math.abs(Date.now() - this.latest) > day && (await this.appendAnchor().then(() => true, () => false))) return entries;
     }
     if (link.signal.aborted) return entries;
     this.gap ||= this.lost;
