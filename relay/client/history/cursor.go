@@ -1,6 +1,7 @@
 package history
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/binary"
@@ -107,9 +108,9 @@ func (c Cursor) MarshalText() ([]byte, error) {
 	return base64.RawURLEncoding.AppendEncode(nil, c.encode()), nil
 }
 
-// UnmarshalText reads the result of MarshalText, which may be followed by a line break.
+// UnmarshalText reads the result of MarshalText, and ignores white space around it.
 func (c *Cursor) UnmarshalText(text []byte) error {
-	b, err := base64.RawURLEncoding.AppendDecode(nil, text)
+	b, err := base64.RawURLEncoding.AppendDecode(nil, bytes.Trim(text, " \t\r\n\uFEFF"))
 	if err != nil {
 		return errCursor
 	}
