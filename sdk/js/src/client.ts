@@ -366,7 +366,7 @@ export class Client extends Emitter<ClientEvents> {
 
   /**
    * Forgets a group's keys, and asks its owner and admins to remove this client. Rejects with
-   * `denied` for the owner.
+   * `denied` for an owner that has not removed all members.
    */
   async leaveGroup(group: Group): Promise<void> {
     check('the group', group, aGroup);

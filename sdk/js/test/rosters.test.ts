@@ -118,6 +118,20 @@ test('a member leaves, an admin removes it, and only a new invitation brings it 
   assert.deepEqual([group.members, ann!.groups], [[bob!.key], []]);
 });
 
+test('the owner can leave once it has removed everybody', async () => {
+  const options = await own();
+  const owner = await newClient(relay, options);
+  const [group, removals] = [await owner.createGroup(), collect(owner, 'groupRemoved')];
+  const [bob] = await addMembers(relay, owner, {});
+  await viewOf(owner);
+  await assert.rejects(owner.leaveGroup(group), { code: 'denied', message: /remove them first/ });
+  await owner.expel(group, bob!.key);
+  await owner.leaveGroup(group);
+  await until(() => bob!.groups.length === 0);
+  await owner.close();
+  assert.deepEqual([removals, (await newClient(relay, options)).groups], [[group], []]);
+});
+
 test('signals from those who may not send them have no effect', async () => {
   const { owner, group, members: [ann, bob, carol] } = await withAdmin(relay, {}, {}, {});
   await owner.setAdmins(group, [ann!.key, carol!.key]);

@@ -118,9 +118,12 @@ export class Groups {
 
   async leave(group: Group): Promise<void> {
     this.checkKnown(group);
-    if (this.self === group.owner) throw new SottoError('denied', 'the owner of a group cannot leave it');
-    await Promise.all([group.owner, ...group.admins].filter((to) => to !== this.self).map((to) => this.signal(to, 'leave', group)));
-    await this.store.change(group, () => group.end());
+    if (this.self === group.owner) await this.announce(group); // nobody else would tell those that it has removed
+    else await Promise.all([group.owner, ...group.admins].filter((to) => to !== this.self).map((to) => this.signal(to, 'leave', group)));
+    await this.store.change(group, () => {
+      if (this.self === group.owner && group.members.length > 0) throw new SottoError('denied', 'the owner cannot leave a group that has members; remove them first');
+      return group.end();
+    });
   }
 
   /** Records a blinded name under which a value is about to be retained, so that `remove` can clear it. */
