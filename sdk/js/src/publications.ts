@@ -11,6 +11,7 @@ import type { Off } from './events.js';
 import { matches } from './filters.js';
 import { type Group, notAMember } from './groups/group.js';
 import { HeldPublications } from './groups/held.js';
+import { ValueKeeper } from './groups/keeper.js';
 import type { Answer, Ask, Requests } from './requests.js';
 import { type RoomEvents, Roster } from './roster.js';
 import type { Sender } from './sender.js';
@@ -75,6 +76,8 @@ interface Subscriber extends Target {
   filter: string; // as relays see it in the current epoch
   /** Set on the copies that listen under the blinded names of older keys. */
   original?: Subscriber;
+  /** Set on those that the application has not asked for. They give way to its subscriptions. */
+  spare?: true;
 }
 
 interface Subscription {
@@ -124,10 +127,20 @@ export class Publications {
   private readonly topics = new Map<string, Subscription>(); // by filter, as relays see it
   private readonly rooms = new Map<string, Joined>();
   private readonly turns = new Turns(); // keeps publications in order while held ones are released
-  private hadCopies = false; // of subscribers, under the names of older keys
+  private readonly keeper: ValueKeeper;
+  private hadSpares = false;
   private crowded = false; // the relay has refused a subscription for lack of room
 
-  constructor(private readonly options: PublicationsOptions) {}
+  constructor(private readonly options: PublicationsOptions) {
+    this.keeper = new ValueKeeper({
+      knowsMembers: (group) => options.knowsMembers(group),
+      watch: (topic, on) => this.watch(topic, on),
+      restore: (topic, content, isWanted) => void options.publish(Type.publish, Flag.retain, async () => {
+        if (!isWanted()) throw new SottoError('cancelled', 'the value was replaced');
+        return [topic, content];
+      }).catch(() => undefined), // the next publication of a non-member leads to another attempt
+    });
+  }
 
   /** Calls f for what is published to the topics of a filter, once the relay has agreed. */
   async subscribe(shown: string, f: Listener, how: GroupOption, signal?: AbortSignal): Promise<() => Promise<void>> {
@@ -149,13 +162,13 @@ export class Publications {
     };
   }
 
-  /** Subscribes at the relay. If it has no room, the names of older keys are given up until the next login. */
+  /** Subscribes at the relay. If it has no room, the spare subscribers are given up until the next login. */
   private ask(topic: string, signal?: AbortSignal): Promise<unknown> {
     const subscribe = () => this.options.requests.ask('subscribe', { topic }, signal);
     return subscribe().catch((err: unknown) => {
-      if (asError(err).code !== 'quota' || !this.hadCopies) throw err;
+      if (asError(err).code !== 'quota' || !this.hadSpares) throw err;
       this.crowded = true;
-      for (const copy of this.subscribers()) if (copy.original) this.drop(copy);
+      for (const subscriber of this.subscribers()) if (subscriber.spare) this.drop(subscriber);
       return this.topics.has(topic) ? subscribe() : undefined;
     });
   }
@@ -171,12 +184,22 @@ export class Publications {
     if (group.epoch !== epoch || this.crowded || !this.topics.get(original.filter)?.listeners.has(original)) return;
     filters.delete(original.filter);
     for (const copy of this.subscribers()) if (copy.original === original && !filters.delete(copy.filter)) this.drop(copy);
-    for (const filter of filters) {
-      const copy = { ...original, filter, original };
-      const subscription = this.attach(copy);
-      this.hadCopies = true;
-      this.options.requests.ask('subscribe', { topic: filter }).then(() => (subscription.confirmed = true), () => this.detach(copy));
-    }
+    for (const filter of filters) this.addSpare({ ...original, filter, original, spare: true });
+  }
+
+  /** Starts or ends the subscription by which the keeper sees a topic. */
+  private watch(topic: string, on: boolean): void {
+    const watcher = [...(this.topics.get(topic)?.listeners ?? [])].find((l) => l.spare && !l.original);
+    if (watcher !== undefined && !on) this.drop(watcher);
+    if (watcher !== undefined || !on || this.crowded) return;
+    this.addSpare({ f: () => undefined, how: { clear: true }, held: this.hold({ topic }), asked: topic, filter: topic, spare: true });
+  }
+
+  private addSpare(spare: Subscriber): void {
+    const subscription = this.attach(spare);
+    this.hadSpares = true;
+    if (subscription.confirmed) return; // asking again would replay the retained value
+    this.options.requests.ask('subscribe', { topic: spare.filter }).then(() => (subscription.confirmed = true), () => this.detach(spare));
   }
 
   /**
@@ -201,6 +224,7 @@ export class Publications {
         .then(() => this.options.onGap({ topic: subscription.shown }), (err: unknown) => this.options.onError(asError(err)))
         .finally(() => (subscription.confirmed = true)); // after a refusal, the next login tries again
     }
+    this.keeper.follow(group);
     await Promise.all(subscribers.map((subscriber) => this.followOlderKeys(subscriber)));
     await this.turns.run('', async () => {
       for (const to of this.targets()) if (to.how.group === group) await this.deliver(to);
@@ -210,6 +234,7 @@ export class Publications {
   /** Ends the subscriptions and rooms of a group that this client no longer belongs to. */
   endGroup(group: Group): void {
     const { requests, onError } = this.options;
+    this.keeper.end(group);
     for (const subscriber of this.subscribersIn(group)) {
       if (this.end(subscriber)) this.unsubscribe(subscriber).catch(() => undefined);
       onError(notAMember(`the subscription to ${JSON.stringify(subscriber.asked)} has ended`));
@@ -249,7 +274,7 @@ export class Publications {
   /** Like detach, for a subscriber that ends. */
   private end(subscriber: Subscriber): boolean {
     subscriber.held.take();
-    if (this.hadCopies) for (const copy of this.subscribers()) if (copy.original === subscriber) this.drop(copy);
+    if (this.hadSpares) for (const copy of this.subscribers()) if (copy.original === subscriber) this.drop(copy);
     return this.detach(subscriber);
   }
 
@@ -267,9 +292,10 @@ export class Publications {
     const content = bytesOf(how.retain ? body ?? null : body);
     await this.options.publish(Type.publish, how.retain ? Flag.retain : 0, async () => {
       const name = await wireName(topic, how, false);
-      if (content.length === 0) return [name, content];
-      if (how.retain && how.group && name !== topic) await this.options.retains(how.group, name);
-      return [name, await sealed(name, content, how)];
+      if (how.retain && how.group && name !== topic && content.length > 0) await this.options.retains(how.group, name);
+      const value = content.length === 0 ? content : await sealed(name, content, how);
+      if (how.retain && name === topic) this.keeper.record(topic, value, how.group);
+      return [name, value];
     });
   }
 
@@ -315,12 +341,12 @@ export class Publications {
   /** Returns what has to be asked for after a login. What was joined before has a gap. */
   rejoin(): Ask[] {
     const asks: Ask[] = [];
-    const older: Ask[] = []; // these come last, in case the relay has no room for all
+    const spares: Ask[] = []; // these come last, in case the relay has no room for all
     this.crowded = false;
     for (const [topic, s] of this.topics) {
       if (!s.confirmed) continue; // is asked for again by itself
-      if ([...s.listeners].every((l) => l.original)) {
-        older.push({ verb: 'subscribe', fields: { topic }, settle: () => undefined });
+      if ([...s.listeners].every((l) => l.spare)) {
+        spares.push({ verb: 'subscribe', fields: { topic }, settle: () => undefined });
         continue;
       }
       this.options.onGap({ topic: s.shown });
@@ -338,7 +364,7 @@ export class Publications {
         },
       });
     }
-    return [...asks, ...older];
+    return [...asks, ...spares];
   }
 
   /** Takes a notice about the members of a room. */
@@ -353,7 +379,9 @@ export class Publications {
 
   /** Takes a notice that publications were dropped. */
   gap(topic: unknown): void {
-    if (typeof topic === 'string') this.options.onGap({ topic: this.topics.get(topic)?.shown ?? topic });
+    if (typeof topic !== 'string') return;
+    const s = this.topics.get(topic);
+    if (s === undefined || [...s.listeners].some((l) => !l.spare || l.original)) this.options.onGap({ topic: s?.shown ?? topic });
   }
 
   /** Takes a MESSAGE or ROOM_MESSAGE. */
@@ -365,6 +393,7 @@ export class Publications {
       const isTopic = type === Type.publish;
       const arrival = { name, content, from: hex(f.sender), id: hex(f.id), retained: (f.flags & Flag.retain) !== 0, clears: isTopic && content.length === 0 };
       await this.turns.run('', async () => {
+        if (isTopic) this.keeper.see(name, arrival.from, content);
         for (const [to, shown] of isTopic ? this.subscribersOf(arrival) : [[this.rooms.get(name), name] as const]) {
           if (to !== undefined) await this.deliver(to, { ...arrival, shown });
         }
@@ -377,6 +406,7 @@ export class Publications {
   /** Stops the timers. */
   close(): void {
     for (const { held } of this.targets()) held.take();
+    this.keeper.end();
   }
 
   private targets(): Target[] {

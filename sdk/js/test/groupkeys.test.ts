@@ -3,7 +3,8 @@
 import assert from 'node:assert/strict';
 import { after, before, mock, test } from 'node:test';
 import { HeldPublications } from '../src/groups/held.js';
-import { Identity, type Publication, type SottoError } from '../src/index.js';
+import { ValueKeeper } from '../src/groups/keeper.js';
+import { type Group, Identity, type Publication, type SottoError } from '../src/index.js';
 import { groupOf, withoutLetters } from './groupsetup.js';
 import { collect, mockTime, pass } from './helpers.js';
 import { closeClients, newClient, type Relay, scratch, startRelay, until } from './relay.js';
@@ -38,6 +39,44 @@ test('members drop what a removed member publishes under an old key, and its cle
   await until(() => heard.includes('last'));
   assert.deepEqual(heard, ['', 'last']);
   assert.deepEqual(errors.map((e) => (e as SottoError).code), ['denied', 'denied', 'denied']);
+});
+
+test('the author restores retained values that a removed member has replaced or cleared', async () => {
+  const deaf = withoutLetters();
+  const { owner, group, members: [bob, eve] } = await groupOf(relay, {}, { WebSocket: deaf.WebSocket });
+  const seen: string[] = [];
+  await owner.subscribe('kept/a', (p) => seen.push(p.text), { group });
+  for (const topic of ['kept/a', 'kept/b']) await owner.publish(topic, topic, { group, retain: true });
+  deaf.start();
+  await owner.expel(group, eve!.key);
+  await owner.capabilities();
+  await until(() => bob!.groups[0]!.members.length === 1);
+  await eve!.publish('kept/a', 'forged', { group: eve!.groups[0]!, retain: true });
+  await eve!.publish('kept/b', '', { group: eve!.groups[0]!, retain: true });
+  const heard = new Set<string>();
+  await bob!.subscribe('kept/+', (p) => heard.add(p.text), { group: bob!.groups[0]! });
+  await until(() => heard.size === 2 && seen.length >= 2);
+  assert.deepEqual([heard, seen], [new Set(['kept/a', 'kept/b']), ['kept/a', 'kept/a']]);
+});
+
+test('a value is not restored once a member has replaced it, and only so many are kept', async (t) => {
+  mock.timers.enable({ apis: ['setTimeout'] });
+  t.after(() => mock.timers.reset());
+  const [watched, restored] = [new Set<string>(), [] as string[]];
+  const keeper = new ValueKeeper({
+    knowsMembers: () => true, watch: (topic, on) => (on ? watched.add(topic) : watched.delete(topic)), restore: (topic) => restored.push(topic),
+  });
+  const group = { epoch: 2, has: (key: string) => key !== 'eve' } as unknown as Group;
+  const [value, other] = [Uint8Array.of(1), Uint8Array.of(2)];
+  keeper.record('large', new Uint8Array((64 << 10) + 1), group);
+  for (let i = 0; i < 70; i++) keeper.record(String(i), value, group);
+  assert.deepEqual([watched.size, watched.has('large')], [64, false]);
+  const authors = [['me', 'eve', 'eve'], ['eve'], ['me', 'bob', 'eve'], ['me', 'eve', 'bob'], ['me', 'eve']];
+  for (const [i, keys] of authors.entries()) for (const from of keys) keeper.see(String(i), from, from === 'me' ? value : other);
+  keeper.record('4', new Uint8Array(0), group);
+  mock.timers.tick(1000);
+  keeper.end(group);
+  assert.deepEqual([restored, watched.size], [['0'], 0]);
 });
 
 test('what arrives before its key is delivered in order when the key has come', async () => {
