@@ -136,7 +136,7 @@ export class Chat {
   /** Explains why a sealed message stays at the relay, if the reason is the recipient's client. */
   private async warnIfLegacy(to: Key, id: string): Promise<void> {
     if (!(await this.client().isLegacy(to))) return;
-    const note = 'the relay says that this contact uses MERK-BREP and cannot open it; if that is true, send it as “signed only”';
+    const note = 'the relay says that this contact uses MERK-BREP and cannot open it; if that is true, send it as “signed only”, under “Developer options”';
     await this.book.change(to, id, (e) => ({ note: e.note === signedNote ? e.note : note }));
   }
 

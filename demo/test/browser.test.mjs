@@ -101,6 +101,8 @@ test('two pages chat sealed, and see that it has arrived', { skip }, async () =>
   await ben.say('hello Ann');
   await ann.sees('hello Ann');
   await ben.sees('hello Ann', 'received');
+  assert.equal(await ann.page.getByLabel('as JSON').isVisible(), false);
+  await ann.page.getByText('Developer options', { exact: true }).click();
   await ann.page.getByLabel('as JSON').check();
   await ann.say('{"move": [1, 2]}');
   await ann.say('{"move": ');

@@ -77,6 +77,7 @@ test('signed text, JSON and files are exchanged with a v1 client', options, asyn
   await ann.go(`chats/${merk.key}`);
   await ann.say('sealed');
   await ann.sees('sealed', 'send it as “signed only”');
+  await ann.page.getByText('Developer options', { exact: true }).click();
   await ann.page.getByLabel('signed only').check();
   await ann.say('hello');
   assert.equal(String(await merk.receive()), '\x01hello');

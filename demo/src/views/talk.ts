@@ -22,6 +22,8 @@ export class TalkView {
   private readonly text: HTMLTextAreaElement;
   private readonly asJSON: HTMLInputElement;
   private readonly signed = h('input', { type: 'checkbox', id: 'signed' });
+  private readonly switches: HTMLElement;
+  private readonly unsealed = h('p', { class: 'small bad', hidden: true }, '“Signed only” is on: what you send is not encrypted.');
   private readonly problem = h('p', { class: 'problem', role: 'alert' });
   private readonly unwatch: () => void;
 
@@ -33,15 +35,18 @@ export class TalkView {
       picker.value = '';
     } });
     const form = h('form', { class: 'composer', submit: (e: Event) => this.say(e) },
-      this.problem,
+      this.problem, this.unsealed,
       h('div', { class: 'composer-row' },
         picker, h('label', { for: 'pick', class: 'button quiet', title: 'Send files' }, icon('clip'), h('span', { class: 'unseen' }, 'Send files')),
         this.text,
         h('button', { class: 'primary' }, 'Send')),
-      h('p', { class: 'small muted composer-row' },
+      h('p', { class: 'small muted right wide-only' }, 'Drop files here to send them'),
+    );
+    this.switches = h('details', { change: () => (this.unsealed.hidden = !this.signed.checked) },
+      h('summary', {}, 'Developer options'),
+      h('p', { class: 'composer-row' },
         this.asJSON, h('label', { for: 'as-json' }, 'as JSON'),
-        this.signed, h('label', { for: 'signed', title: 'For MERK-BREP users. Relays can read such messages.' }, 'signed only (not encrypted)'),
-        h('span', { class: 'grow right wide-only' }, 'Drop files here to send them')),
+        this.signed, h('label', { for: 'signed', title: 'For MERK-BREP users. Relays can read such messages.' }, 'signed only (not encrypted)')),
     );
     this.element = h('section', {
       class: 'talk card', 'aria-label': 'Conversation',
@@ -98,7 +103,7 @@ export class TalkView {
     const state = `${c.name}/${c.known}`;
     if (this.head.dataset.state === state) return;
     this.head.dataset.state = state;
-    const check = h('details', { class: 'grow-row small' },
+    const check = h('details', {},
       h('summary', {}, 'Verify key'),
       h('p', {}, 'Fingerprint: ', h('strong', { class: 'words' }, '…')),
       h('p', { class: 'mono' }, this.who, ' ', copyButton('key', () => this.who)),
@@ -110,7 +115,7 @@ export class TalkView {
       c.known
         ? button('Remove', () => this.remove(), { class: 'quiet' })
         : h('span', {}, button('Add', () => this.app.book.add(this.who, ''), { class: 'primary' }), ' ', button('Block', () => this.block(), { class: 'quiet' })),
-      check,
+      h('div', { class: 'grow-row small' }, check, this.switches),
     );
   }
 
