@@ -6,6 +6,7 @@ import { Blocks } from './blocks.js';
 import { Book } from './book.js';
 import { Chat } from './chat.js';
 import { isPlay, type Play, type Sent, Tables } from './games/table.js';
+import { Groups } from './groups.js';
 import { Log } from './log.js';
 import { AllowedRelays, sameRelay } from './relays.js';
 import { messageOf, shortKey } from './text.js';
@@ -17,10 +18,11 @@ export type Link = 'connecting' | 'connected' | 'offline' | 'disconnected' | 'en
 export interface Watcher {
   link(): void;
   talk(who: Key): void;
+  groups(): void;
   servers(): void;
   blocks(): void;
   /** A problem that belongs to no entry of a conversation. */
-  alert(kind: 'clock' | 'failure' | 'file' | 'relay' | 'storage' | 'unreadable', text: string): void;
+  alert(kind: 'clock' | 'failure' | 'file' | 'group' | 'relay' | 'storage' | 'unreadable', text: string): void;
 }
 
 export class App {
@@ -34,6 +36,7 @@ export class App {
   readonly book: Book;
   readonly blocks: Blocks;
   readonly chat: Chat;
+  readonly groups: Groups;
   readonly tables: Tables;
   readonly tokens: Tokens;
   private readonly watchers = new Set<Partial<Watcher>>();
@@ -46,6 +49,10 @@ export class App {
     this.book = new Book(storage, key, (who) => this.tell('talk', who));
     this.chat = new Chat(this.book, () => this.client, (text) => this.tell('alert', 'file', text));
     this.blocks = new Blocks(storage, () => this.client, () => this.tell('blocks'));
+    this.groups = new Groups({
+      storage, self: key, client: () => this.client, isContact: (who) => this.book.get(who)?.known === true,
+      onChange: () => this.tell('groups'), alert: (text) => this.tell('alert', 'group', text),
+    });
     this.tables = new Tables({
       self: key,
       find: (game, signal) => this.client.findMatch(`sotto-demo/${game}`, signal),
@@ -57,6 +64,7 @@ export class App {
     const storage = new IndexedDBStorage();
     const app = new App(await AllowedRelays.load(url), storage, await loadOrCreateIdentity(storage));
     await app.book.load();
+    await app.groups.load();
     app.chat.restoreOffers();
     app.start();
     return app;
@@ -123,10 +131,12 @@ export class App {
     const url = this.allowed.urls.map((address) => ({ url: address }));
     const client = (this.client = new Client({
       url, identity, storage, backoff: { min: 300, max: 5000 }, acceptFile: (o) => this.chat.offered(o),
+      acceptGroup: (owner, id) => this.groups.accepts(owner, id),
       token: (relay) => this.tokens.get(relay),
       secondary: false, // the page itself runs in one tab at a time
     }));
     this.channels = new Channels(client);
+    this.groups.listen(client);
     this.setLink('connecting');
     client.on('connected', (relay) => {
       this.relay = relay;
@@ -173,6 +183,7 @@ export class App {
   /** Ends the client, as another page takes over. */
   async close(): Promise<void> {
     this.book.close();
+    this.groups.close();
     await this.client.close();
   }
 

@@ -59,3 +59,22 @@ export function coalesced(f: () => void): () => void {
     });
   };
 }
+
+/** Makes Enter submit the form of a textarea, unless Shift is held or an input method is composing. */
+export function submitOnEnter(e: KeyboardEvent): void {
+  if (e.key !== 'Enter' || e.shiftKey || e.isComposing) return;
+  e.preventDefault();
+  (e.target as HTMLTextAreaElement).form!.requestSubmit();
+}
+
+/** Replaces the children of a list, and gives the focus back to the element with the same data-key. */
+export function refill(list: HTMLElement, children: HTMLElement[]): void {
+  const focused = list.querySelector<HTMLElement>(':focus')?.dataset.key;
+  list.replaceChildren(...children);
+  if (focused !== undefined) list.querySelector<HTMLElement>(`[data-key="${focused}"]`)?.focus();
+}
+
+/** The number of unread messages, or nothing if there are none. */
+export function unreadMark(n: number): HTMLElement | false {
+  return n > 0 && h('span', { class: 'unread' }, String(n), h('span', { class: 'unseen' }, ' unread'));
+}

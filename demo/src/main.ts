@@ -1,13 +1,14 @@
 // The page: which view is shown, and what stands around them.
 
 import { App } from './app.js';
-import { announce, button, byID, h } from './dom.js';
+import { announce, button, byID, h, unreadMark } from './dom.js';
 import { type Icon, icon } from './icons.js';
 import { messageOf } from './text.js';
 import { AccessForm } from './views/access.js';
 import { showAlert } from './views/alerts.js';
 import { ChatsView } from './views/chats.js';
 import { GamesView } from './views/games.js';
+import { GroupsView } from './views/groups.js';
 import { MeView } from './views/me.js';
 import { RelayView } from './views/relay.js';
 import { RoomsView } from './views/rooms.js';
@@ -74,7 +75,8 @@ async function alone(f: (taken: Promise<void>) => Promise<void>): Promise<void> 
 
 function show(app: App): void {
   const views: Record<string, View> = {
-    chats: new ChatsView(app), rooms: new RoomsView(app), games: new GamesView(app), me: new MeView(app), relay: new RelayView(app),
+    chats: new ChatsView(app), groups: new GroupsView(app), rooms: new RoomsView(app), games: new GamesView(app),
+    me: new MeView(app), relay: new RelayView(app),
   };
   const links = new Map<string, HTMLAnchorElement>();
   byID('pages').replaceChildren(
@@ -113,13 +115,15 @@ function show(app: App): void {
     if (app.link === 'ended') link.append(' ', mend(app));
   };
   const showUnread = (): void => {
-    const n = app.book.list().reduce((sum, c) => sum + c.unread, 0);
-    const a = links.get('chats')!;
-    a.querySelector('.unread')?.remove();
-    if (n > 0) a.append(h('span', { class: 'unread' }, String(n), h('span', { class: 'unseen' }, ' unread')));
+    for (const [name, list] of Object.entries({ chats: app.book.list(), groups: app.groups.list().map((g) => g.record) })) {
+      const a = links.get(name)!;
+      a.querySelector('.unread')?.remove();
+      const mark = unreadMark(list.reduce((sum, c) => sum + c.unread, 0));
+      if (mark) a.append(mark);
+    }
   };
-  app.watch({ link: showLink, talk: showUnread, alert: showAlert });
-  if (app.book.unreadable.size > 0) showAlert('book', 'Some conversations are damaged or from a newer version of this page. They were left unchanged.');
+  app.watch({ link: showLink, talk: showUnread, groups: showUnread, alert: showAlert });
+  if (app.book.unreadable.size + app.groups.unreadable.size > 0) showAlert('book', 'Some conversations are damaged or from a newer version of this page. They were left unchanged.');
   showLink();
   showUnread();
 }

@@ -1,15 +1,11 @@
 // The list of contacts, and the talk with one of them.
 
-import { checkedKeyBytes } from '../../../sdk/js/src/crypto/identity.js';
-import { type Key, parsePairing } from '../../../sdk/js/src/index.js';
-import { readKey } from '../../../sdk/js/src/input.js';
 import type { App } from '../app.js';
 import type { Contact } from '../book.js';
-import { announce, coalesced, h } from '../dom.js';
-import { sameRelay } from '../relays.js';
+import { announce, coalesced, h, refill, unreadMark } from '../dom.js';
 import { cutName, messageOf, time } from '../text.js';
 import { blockedCard } from './blocked.js';
-import { avatar, nameOf } from './contact.js';
+import { avatar, nameOf, readContact } from './contact.js';
 import { TalkView } from './talk.js';
 
 export class ChatsView {
@@ -77,9 +73,8 @@ export class ChatsView {
   private async add(e: Event): Promise<void> {
     e.preventDefault();
     try {
-      const key = await this.read(this.who.value.trim());
+      const key = await readContact(this.app, this.who.value.trim());
       if (key === undefined) return;
-      if (key === this.app.key) throw new Error('that is your own key; enter the key of the person you want to add');
       await this.app.book.add(key, cutName(this.name.value));
       this.app.blocks.unblock(key).catch((err: unknown) => this.app.log.add(messageOf(err), true));
       this.problem.textContent = this.who.value = this.name.value = '';
@@ -91,29 +86,10 @@ export class ChatsView {
     }
   }
 
-  /** Reads a key, a pairing string or a link with one. Returns nothing if the user takes a step back. */
-  private async read(text: string): Promise<Key | undefined> {
-    if (!/[g-wyz]/i.test(text)) { // nothing but a key, possibly with 0x
-      checkedKeyBytes(readKey(text));
-      return readKey(text);
-    }
-    const p = parsePairing(text);
-    const ours = this.app.relay?.key;
-    if (sameRelay(p.url, this.app.url) && p.relay !== undefined && ours !== undefined && p.relay !== ours) {
-      throw new Error('this link gives a different key for the relay than the one it presented: find out why before you continue');
-    }
-    const elsewhere = p.relay === undefined || ours === undefined ? !sameRelay(p.url, this.app.url) : p.relay !== ours;
-    if (elsewhere && !confirm(`This contact uses another relay, ${p.url}.\n\nMessages are delivered only if it is linked with yours, or if you select it under “Relay”. Add the contact anyway?`)) return undefined;
-    if (p.card !== undefined) await this.app.client.promiseCard(p.key, p.card);
-    return p.key;
-  }
-
   private draw(): void {
     const contacts = this.app.book.list();
     this.empty.hidden = contacts.length > 0;
-    const focused = (document.activeElement as HTMLElement | null)?.dataset.key;
-    this.list.replaceChildren(...contacts.map((c) => this.row(c)));
-    if (focused !== undefined) this.list.querySelector<HTMLElement>(`[data-key="${focused}"]`)?.focus();
+    refill(this.list, contacts.map((c) => this.row(c)));
   }
 
   private row(c: Contact): HTMLElement {
@@ -125,7 +101,7 @@ export class ChatsView {
         h('span', { class: 'muted small clip' }, last === undefined ? 'No messages yet' : (last.mine ? 'You: ' : '') + last.text)),
       h('span', { class: 'aside' },
         h('span', { class: 'muted small' }, time(c.last)),
-        c.unread > 0 && h('span', { class: 'unread' }, String(c.unread), h('span', { class: 'unseen' }, ' unread'))),
+        unreadMark(c.unread)),
     );
     return h('li', {}, a);
   }

@@ -4,7 +4,8 @@
 import type { JoinedRoom, Key, Room } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
 import { announce, button, h } from '../dom.js';
-import { cutName, hue, messageOf, shortKey, time } from '../text.js';
+import { cutName, messageOf, time } from '../text.js';
+import { author } from './contact.js';
 
 const mostLines = 300;
 
@@ -137,9 +138,7 @@ class RoomTalk {
   private line(from: Key, name: string, text: string, at = time(Date.now())): HTMLElement {
     const mine = from === this.app.key;
     const state = h('p', { class: 'meta small' }, at);
-    const who = h('span', { class: 'who small' }, mine ? 'You' : name || 'somebody', ' ', h('span', { class: 'muted mono' }, mine ? '' : shortKey(from)));
-    who.style.setProperty('--hue', String(hue(from) * 30));
-    this.append(h('li', { class: mine ? 'mine' : 'theirs' }, who, h('p', { class: 'said' }, text), state));
+    this.append(h('li', { class: mine ? 'mine' : 'theirs' }, author(from, name, mine), h('p', { class: 'said' }, text), state));
     return state;
   }
 

@@ -3,7 +3,7 @@
 import { fingerprint, type Key } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
 import type { Entry } from '../book.js';
-import { announce, button, coalesced, copyButton, h } from '../dom.js';
+import { announce, button, coalesced, copyButton, h, submitOnEnter } from '../dom.js';
 import { icon } from '../icons.js';
 import { messageOf, shortKey, size, time } from '../text.js';
 import { avatar, nameOf } from './contact.js';
@@ -28,7 +28,7 @@ export class TalkView {
   private readonly unwatch: () => void;
 
   constructor(private readonly app: App, readonly who: Key) {
-    this.text = h('textarea', { id: 'say', rows: 1, 'aria-label': 'Message', placeholder: 'Message', keydown: (e: KeyboardEvent) => this.key(e) });
+    this.text = h('textarea', { id: 'say', rows: 1, 'aria-label': 'Message', placeholder: 'Message', keydown: submitOnEnter });
     this.asJSON = h('input', { type: 'checkbox', id: 'as-json' });
     const picker = h('input', { type: 'file', id: 'pick', class: 'unseen', multiple: true, change: () => {
       this.sendFiles(picker.files);
@@ -137,12 +137,6 @@ export class TalkView {
     } catch (err) {
       this.problem.textContent = messageOf(err);
     }
-  }
-
-  private key(e: KeyboardEvent): void {
-    if (e.key !== 'Enter' || e.shiftKey || e.isComposing) return;
-    e.preventDefault();
-    this.text.form!.requestSubmit();
   }
 
   private async say(e: Event): Promise<void> {

@@ -1,0 +1,152 @@
+// The user's groups: which there are, how they begin and end, and where they are stored.
+
+import { openLog } from '../../sdk/js/src/history/index.js';
+import type { Client, Group, Key } from '../../sdk/js/src/index.js';
+import { chatLog, explain, GroupChat, type GroupHost, type GroupRecord, type GroupsOptions, isGroupRecord, newRecord, noteLog } from './groupchat.js';
+import { cutName, messageOf, shortKey } from './text.js';
+
+const mostGroups = { all: 50, fromStrangers: 8, fromOneStranger: 2 };
+
+const idOf = (group: Pick<Group, 'owner' | 'id'>): string => `${group.owner}/${group.id}`;
+
+export class Groups implements GroupHost {
+  name = '';
+  /** The groups whose stored records are in an unknown format. Those records are left unchanged. */
+  readonly unreadable = new Set<string>();
+  private readonly chats = new Map<string, GroupChat>();
+  private closed = false;
+
+  constructor(readonly options: GroupsOptions) {}
+
+  async load(): Promise<void> {
+    const name = await this.read('name', '');
+    if (typeof name === 'string') this.name = name;
+    const prefix = this.place('group', '');
+    for (const [place, record] of await this.options.storage.list(prefix)) {
+      if (isGroupRecord(record)) this.add(place.slice(prefix.length), record);
+      else this.unreadable.add(place.slice(prefix.length));
+    }
+  }
+
+  /** Follows the groups of a new client. */
+  listen(client: Client): void {
+    client.on('connected', () => {
+      for (const group of client.groups) this.follow(group);
+      const current = new Set(client.groups.map(idOf));
+      for (const chat of this.chats.values()) if (!current.has(chat.id)) chat.removed(); // the page may have closed before storing that
+    });
+    client.on('group', (group) => this.follow(group));
+    client.on('groupMembers', () => this.options.onChange());
+    client.on('groupRemoved', (group) => this.chats.get(idOf(group))?.removed());
+  }
+
+  /** Stores nothing more, because another tab has taken over. */
+  close(): void {
+    this.closed = true;
+  }
+
+  /** Returns the groups, the most recently active first. */
+  list(): GroupChat[] {
+    return [...this.chats.values()].sort((a, b) => b.record.last - a.record.last);
+  }
+
+  get(id: string): GroupChat | undefined {
+    return this.chats.get(id);
+  }
+
+  /** Decides on an invitation. */
+  accepts(owner: Key, id: string): boolean {
+    const { self, isContact, alert } = this.options;
+    const strange = this.list().filter((c) => c.owner !== self && !isContact(c.owner));
+    const isWelcome = isContact(owner) ||
+      (strange.length < mostGroups.fromStrangers && strange.filter((c) => c.owner === owner).length < mostGroups.fromOneStranger);
+    if (this.chats.has(idOf({ owner, id })) || (isWelcome && this.chats.size < mostGroups.all)) return true;
+    alert(`An invitation to a group of ${shortKey(owner)} was refused. ${isWelcome ? 'Leave some groups' : 'Add its owner as a contact'}, and ask to be added again.`);
+    return false;
+  }
+
+  async create(title: string): Promise<GroupChat> {
+    if (title === '') throw new Error('Enter a name for the group.');
+    if (this.chats.size >= mostGroups.all) throw new Error(`You can be in ${mostGroups.all} groups. Leave one first.`);
+    const client = this.connectedClient();
+    const group = await client.createGroup();
+    await openLog(client, group, chatLog).catch((err: unknown) => Promise.reject(new Error(explain(err))));
+    const chat = this.add(idOf(group), newRecord(title));
+    chat.follow(group);
+    return chat;
+  }
+
+  async invite(chat: GroupChat, key: Key): Promise<void> {
+    await this.connectedClient().invite(chat.group!, key);
+    chat.introduce(); // the entries with the title may have expired
+  }
+
+  async expel(chat: GroupChat, key: Key): Promise<void> {
+    await this.connectedClient().expel(chat.group!, key);
+  }
+
+  /** Leaves a group, and deletes it from this browser. An owner cannot leave, and so ends it for everybody. */
+  async leave(chat: GroupChat): Promise<void> {
+    const client = chat.record.removed ? this.options.client() : this.connectedClient();
+    const group = client.groups.find((g) => idOf(g) === chat.id);
+    chat.leaving = true;
+    try {
+      if (group?.owner === client.key) await dissolve(client, group);
+      else if (group !== undefined) await client.leaveGroup(group);
+    } finally {
+      chat.leaving = false;
+    }
+    this.chats.delete(chat.id);
+    chat.stop();
+    this.options.onChange();
+    for (const what of ['note', 'group']) await this.options.storage.delete(this.place(what, chat.id));
+  }
+
+  async rename(name: string): Promise<void> {
+    this.name = cutName(name);
+    for (const chat of this.chats.values()) chat.updateName();
+    this.options.onChange();
+    await this.options.storage.set(this.place('name', ''), this.name);
+  }
+
+  read(what: 'name' | 'note', id: string): Promise<unknown> {
+    return this.options.storage.get(this.place(what, id));
+  }
+
+  /** Stores a part of a group, unless the user has left it. A failure is an alert. */
+  async write(what: 'group' | 'note', chat: GroupChat, value: unknown): Promise<void> {
+    if (this.closed || this.chats.get(chat.id) !== chat) return;
+    await this.options.storage.set(this.place(what, chat.id), value).catch((err: unknown) =>
+      this.options.alert(`The browser could not store a group (${messageOf(err)}). Free some space, or a reload will lose what is not sent yet.`));
+  }
+
+  private follow(group: Group): void {
+    const id = idOf(group);
+    // The client never forgets a group that it owns. One without a record was dissolved.
+    if (this.unreadable.has(id) || (group.owner === this.options.self && !this.chats.has(id))) return;
+    (this.chats.get(id) ?? this.add(id, newRecord(''))).follow(group);
+  }
+
+  private add(id: string, record: GroupRecord): GroupChat {
+    const chat = new GroupChat(this, id, record);
+    this.chats.set(id, chat);
+    return chat;
+  }
+
+  private connectedClient(): Client {
+    const client = this.options.client();
+    if (!client.connected) throw new Error('There is no connection to the relay. Try again when it is back.');
+    return client;
+  }
+
+  private place(what: string, id: string): string {
+    return `demo/${what}/${this.options.self}/${id}`;
+  }
+}
+
+/** Removes all members of a group, and erases its logs. */
+async function dissolve(client: Client, group: Group): Promise<void> {
+  for (const key of group.members) await client.expel(group, key);
+  await (await openLog(client, group, chatLog)).erase();
+  await (await openLog(client, group, noteLog, { document: true })).erase();
+}

@@ -1,0 +1,113 @@
+// A textarea that edits a group's note.
+
+import * as Y from 'yjs';
+import { button, h } from '../dom.js';
+import { explain, type GroupChat } from '../groupchat.js';
+import type { Note } from '../note.js';
+
+const mostText = 100_000;
+
+export class NoteView {
+  readonly element: HTMLElement;
+  /** What the textarea shows. It lags behind the note while an input method is composing, which a new value would cancel. */
+  private readonly shown = new Y.Doc();
+  private readonly text = this.shown.getText();
+  private readonly area: HTMLTextAreaElement;
+  private readonly state = h('p', { class: 'small muted' });
+  private readonly problem = h('p', { class: 'problem', role: 'alert' });
+  private readonly excess = h('p', { class: 'problem' }, `The note is longer than ${mostText.toLocaleString('en')} characters. To edit it: `,
+    button('Delete the rest', () => this.deleteExcess(), { class: 'quiet' }));
+  private value = ''; // of the textarea, before the edit that is being reported
+  private composing = false;
+  private timer: number | undefined;
+
+  constructor(private readonly chat: GroupChat, private readonly note: Note) {
+    this.area = h('textarea', {
+      'aria-label': 'Shared note', placeholder: 'Everybody in the group can read and edit this note.',
+      input: () => this.edit(),
+      compositionstart: () => (this.composing = true),
+      compositionend: () => {
+        this.composing = false;
+        this.pullSoon();
+      },
+    });
+    this.element = h('div', { class: 'pane stack' }, this.problem, this.excess, this.area, this.state);
+    this.shown.on('update', (update, origin) => origin !== note && Y.applyUpdate(note.doc, update, this));
+    note.doc.on('update', this.onUpdate);
+    this.pull();
+  }
+
+  close(): void {
+    this.note.doc.off('update', this.onUpdate);
+    clearTimeout(this.timer);
+  }
+
+  draw(): void {
+    const { record } = this.chat;
+    const { synced } = this.note;
+    const problem = this.note.problem === undefined ? '' : explain(this.note.problem);
+    this.excess.hidden = this.text.length <= mostText;
+    this.area.readOnly = record.removed === true || !this.excess.hidden;
+    if (this.problem.textContent !== problem) this.problem.textContent = problem;
+    if (synced) this.state.textContent = record.noteUnsent ? 'Saving…' : '✓ Shared with the group';
+    else this.state.textContent = record.noteUnsent ? 'Your edits are only in this browser so far.' : 'This is your copy; the group may have a newer one.';
+  }
+
+  private readonly onUpdate = (_update: Uint8Array, origin: unknown): void => {
+    if (origin !== this) this.pullSoon();
+  };
+
+  private pullSoon(): void {
+    this.timer ??= setTimeout(() => {
+      this.timer = undefined;
+      if (!this.composing) this.pull();
+    }, 20);
+  }
+
+  /** Shows the edits of others. The selection stays with its characters. */
+  private pull(): void {
+    const { area, shown, text, note } = this;
+    const { selectionStart: start, selectionEnd: end, selectionDirection, scrollTop } = area;
+    const ends = [Y.createRelativePositionFromTypeIndex(text, start, start === end ? -1 : 0), Y.createRelativePositionFromTypeIndex(text, end, -1)];
+    Y.applyUpdate(shown, Y.encodeStateAsUpdate(note.doc, Y.encodeStateVector(shown)), note);
+    this.value = plain(text).slice(0, mostText);
+    if (area.value !== this.value) {
+      area.value = this.value;
+      const [from = 0, to = 0] = ends.map((position) => Y.createAbsolutePositionFromRelativePosition(position, shown)?.index);
+      area.setSelectionRange(from, to, selectionDirection);
+      area.scrollTop = scrollTop;
+    }
+    this.draw();
+  }
+
+  /** Applies the difference between the textarea's old and new value. The caret tells which of several equal characters is new. */
+  private edit(): void {
+    const [old, now] = [this.value, this.area.value];
+    const shorter = Math.min(old.length, now.length);
+    let [head, tail] = [0, 0];
+    while (tail < Math.min(shorter, now.length - this.area.selectionEnd) && old.at(-1 - tail) === now.at(-1 - tail)) tail++;
+    while (head < shorter - tail && old[head] === now[head]) head++;
+    while (tail < shorter - head && old.at(-1 - tail) === now.at(-1 - tail)) tail++;
+    // Yjs replaces the halves of a split surrogate pair.
+    if (/[\ud800-\udbff]/.test(old.charAt(head - 1))) head--;
+    if (/[\udc00-\udfff]/.test(old.charAt(old.length - tail))) tail--;
+    this.value = now;
+    this.shown.transact(() => {
+      this.text.delete(head, old.length - head - tail);
+      this.text.insert(head, now.slice(head, now.length - tail));
+    });
+    if (now.length > mostText) this.pull();
+  }
+
+  private deleteExcess(): void {
+    this.text.delete(mostText, this.text.length - mostText);
+    this.pull();
+    this.area.focus();
+  }
+}
+
+/** Returns a text with one character for each position. Other programs may insert objects, or the CR that a textarea drops. */
+function plain(text: Y.Text): string {
+  const parts = text.toDelta() as { insert: unknown }[];
+  return parts.map(({ insert }) => (typeof insert === 'string' ? insert : '\ufffc')).join('').replaceAll('\r', ' ');
+}

@@ -1,0 +1,290 @@
+// Groups in Chromium, at the relay's default limits. The tests continue one story.
+
+import assert from 'node:assert/strict';
+import { existsSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { join } from 'node:path';
+import { after, before, describe, test } from 'node:test';
+import { fileURLToPath, pathToFileURL } from 'node:url';
+import { build } from 'esbuild';
+import { auditPage, browser, buildSotto, launch, Person, Relay, scratch } from './kit.mjs';
+
+const WebSocket = createRequire(new URL('../../sdk/js/', import.meta.url))('ws');
+
+describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, () => {
+  const phone = { viewport: { width: 360, height: 740 }, isMobile: true, hasTouch: true, colorScheme: 'dark' };
+  const title = '<b>Hikers</b> 🥾';
+  let chromium, relay, sdk, ann, ben, cat, path;
+
+  before(async () => {
+    relay = new Relay(buildSotto());
+    [chromium, sdk] = await Promise.all([launch(), loadSDK(), relay.start()]);
+    [ann, ben, cat] = await Promise.all([{}, phone, {}].map((options) => Person.come(chromium, relay, options)));
+  });
+
+  after(async () => {
+    await chromium?.close();
+    await relay?.stop();
+  });
+
+  const click = (p, name) => p.page.getByRole('button', { name, exact: true }).click();
+  const shows = (p, text) => p.page.locator('#main').getByText(text).filter({ visible: true }).first().waitFor();
+  const said = (p) => p.page.locator('.said').allTextContents();
+  const note = (p) => p.page.getByLabel('Shared note');
+  const noteIs = (p, text) => p.page.waitForFunction((want) => document.querySelector('[aria-label="Shared note"]')?.value === want, text);
+  const select = (p, from, to = from) => note(p).evaluate((area, range) => [area.focus(), area.setSelectionRange(...range)], [from, to]);
+  const short = ({ key }) => `${key.slice(0, 6)}…${key.slice(-4)}`;
+
+  async function create(p, name) {
+    await p.go('groups');
+    await p.page.getByLabel('Group name').fill(name);
+    await click(p, 'Create');
+  }
+
+  async function callSelf(p, name) {
+    await p.page.getByLabel('Your name').fill(name);
+    await click(p, 'Save');
+  }
+
+  async function invite(who) {
+    await ann.go(`${path}/members`);
+    await ann.page.getByLabel('Pairing link or key').fill(who.link ?? who.key);
+    await click(ann, 'Add');
+    await ann.page.getByRole('list', { name: 'Members' }).getByText(short(who)).waitFor();
+  }
+
+  /** Disconnects a page from the relay. It connects again when it is reloaded. */
+  async function disconnect(p, then) {
+    await p.go('relay');
+    await click(p, 'Disconnect');
+    await p.go(then);
+  }
+
+  /** Returns a client that is not the page. */
+  async function program(t) {
+    const client = new sdk.Client({ url: relay.url, WebSocket, identity: await sdk.Identity.generate(), acceptGroup: () => true });
+    t.after(() => client.close());
+    await client.connect();
+    return client;
+  }
+
+  test('a contact who is added sees the group, its name and the earlier messages', async () => {
+    await ann.add(ben, 'Benjamin');
+    await create(ann, title);
+    await callSelf(ann, 'Ann');
+    path = new URL(ann.page.url()).hash.slice(2).replace('/members', '');
+    await ann.go(path);
+    ann.sent = [];
+    await ann.say('before <i>Ben</i>');
+    await ann.sees('before <i>Ben</i>', /\d:\d\d/);
+    assert.ok(ann.sent.length > 0 && ann.sent.every((frame) => !frame.includes('before')));
+    await ann.go(`${path}/members`);
+    await click(ann, 'Add Benjamin');
+
+    await ben.page.getByRole('link', { name: 'Groups 1 unread' }).click();
+    await ben.page.getByRole('link', { name: title }).click();
+    await ben.sees('before <i>Ben</i>', `Ann ${short(ann)}`);
+    await shows(ben, 'is not one of your contacts');
+    await ben.page.getByRole('link', { name: 'Groups', exact: true }).waitFor();
+  });
+
+  test('members with one name are told apart, and a new name applies to earlier messages', async () => {
+    await cat.go('me');
+    cat.link = await cat.page.locator('#pairing-link').textContent();
+    await invite(cat);
+    await cat.page.getByRole('link', { name: 'Groups 1 unread' }).waitFor();
+    await cat.go(path);
+    await ann.go(path);
+    for (const p of [ben, cat]) {
+      await p.say(`I am ${p.key}`);
+      await ann.sees(`I am ${p.key}`, `somebody ${short(p)}`);
+      await callSelf(p, 'Sam'.padEnd(40, 'W'));
+      await ann.sees(`I am ${p.key}`, `WW ${short(p)}`);
+    }
+  });
+
+  test('every pane is accessible, and fits a phone', async () => {
+    for (const [pane, text] of [['/members', '3 members'], ['/note', 'Shared with the group'], ['', 'I am']]) {
+      await Promise.all([ann, ben].map(async (p) => {
+        await p.go(path + pane);
+        await shows(p, text);
+        await auditPage(p, text);
+      }));
+    }
+  });
+
+  test('messages to and from a member who is offline arrive once, across a reload', async () => {
+    await disconnect(ben, path);
+    await ben.say('from the tunnel');
+    await ben.sees('from the tunnel', 'waiting for the relay');
+    await ann.say('where is Ben?');
+    await cat.sees('where is Ben?');
+    await ben.page.reload();
+    for (const p of [ann, ben]) await p.sees('from the tunnel', /\d:\d\d/);
+    await ben.say('back');
+    await ann.sees('back');
+    assert.deepEqual((await said(ann)).slice(3), ['where is Ben?', 'from the tunnel', 'back']);
+    assert.deepEqual(await said(ben), await said(ann));
+  });
+
+  test('a message that is too long stays in the field', async () => {
+    await ann.say('x'.repeat(4001));
+    await shows(ann, 'A message can have 4000 characters');
+    assert.equal((await ann.page.getByLabel('Message', { exact: true }).inputValue()).length, 4001);
+  });
+
+  test('the note keeps the caret, emoji and a composition while others edit', async () => {
+    for (const p of [ann, cat]) await p.go(`${path}/note`);
+    await note(ann).fill('a😀a');
+    await noteIs(cat, 'a😀a');
+    await select(ann, 1, 3);
+    await select(cat, 0);
+    await cat.page.keyboard.type('aa');
+    await noteIs(ann, 'aaa😀a');
+    await ann.page.keyboard.insertText('😁'); // it has the same first half
+    await noteIs(cat, 'aaa😁a');
+
+    const input = await ann.context.newCDPSession(ann.page);
+    await input.send('Input.imeSetComposition', { text: 'にほ', selectionStart: 2, selectionEnd: 2 });
+    await noteIs(cat, 'aaa😁にほa');
+    await cat.page.keyboard.type('b');
+    await ben.go(`${path}/note`);
+    await noteIs(ben, 'aaba😁にほa');
+    await input.send('Input.insertText', { text: '日本' });
+    await noteIs(ann, 'aaba😁日本a');
+    await ann.page.keyboard.type('!');
+    await noteIs(cat, 'aaba😁日本!a');
+  });
+
+  test('offline edits of the note survive a reload, and are sent without opening it', async () => {
+    await disconnect(cat, `${path}/note`);
+    await select(cat, 0);
+    await cat.page.keyboard.insertText('offline ');
+    await shows(cat, 'only in this browser');
+    await ann.page.keyboard.type('?');
+    await cat.go('groups');
+    await cat.page.reload();
+    await noteIs(ann, 'offline aaba😁日本!?a');
+  });
+
+  test('a removed member is told, keeps what it has, and can be added again', async () => {
+    await disconnect(cat, path);
+    await cat.say('too late');
+    await ann.go(`${path}/members`);
+    await ann.page.getByRole('button', { name: short(cat) }).click();
+    await shows(ann, '2 members');
+    await ann.go(path);
+    await ann.say('without Cat');
+    await cat.page.reload();
+    await cat.page.getByRole('alert').getByText(`no longer a member of the group “${title}”`).waitFor();
+    await cat.sees('too late', 'not sent');
+    await ben.go(path);
+    await ben.sees('without Cat');
+    assert.deepEqual((await said(cat)).slice(-2), ['back', 'too late']);
+    await invite(cat);
+    await cat.sees('without Cat');
+    await ann.go(path);
+    await ann.sees('too late');
+    await ann.go(`${path}/members`);
+  });
+
+  test('a member leaves', async () => {
+    await click(cat, 'Leave');
+    await shows(ann, '2 members');
+    await cat.page.reload();
+    await cat.connected();
+    await shows(cat, 'No groups yet');
+  });
+
+  test('what a hostile member writes is bounded', async (t) => {
+    const eve = await program(t);
+    const joined = new Promise((resolve) => eve.once('group', resolve));
+    await invite(eve);
+    const group = await joined;
+    const log = await sdk.openLog(eve, group, 'chat');
+    await ann.go(path);
+    for (let i = 0; i < 11; i++) await log.append(Array(5000).fill('spam'));
+    const twice = JSON.stringify({ name: `\u202e${'E'.repeat(999)}`, title: 'Mine', id: '1', text: 'twice' });
+    await log.append([twice, twice, 'null', '{"name":"\\u202eEve","text":{}}', 'y'.repeat(1 << 20), 'the end']);
+    await ann.sees('the end', `Eve ${short(eve)}`);
+    const lines = await said(ann);
+    assert.equal(lines.length, 1000);
+    assert.deepEqual(lines.slice(-5), ['spam', 'twice', 'null', `${'y'.repeat(3999)}…`, 'the end']);
+    await shows(ann, 'keeps only the latest messages');
+    assert.equal(await ann.page.locator('.talk h2').textContent(), title);
+
+    const doc = new sdk.Doc();
+    const provider = new sdk.SottoProvider(eve, group, 'notes', doc);
+    t.after(() => provider.destroy());
+    await new Promise((resolve) => provider.once('synced', resolve));
+    doc.getText().insert(0, `\r\n${'z'.repeat(200_000)}`);
+    doc.getText().insertEmbed(0, {});
+    await ann.go(`${path}/note`);
+    await noteIs(ann, '\ufffc \n'.padEnd(100_000, 'z'));
+    await click(ann, 'Delete the rest');
+    await note(ann).fill('clean');
+    await ben.go(`${path}/note`);
+    await noteIs(ben, 'clean');
+  });
+
+  test('a gap is shown, and a stranger can add somebody to two groups only', async (t) => {
+    const eve = await program(t);
+    const groups = [await eve.createGroup(), await eve.createGroup(), await eve.createGroup()];
+    const log = await sdk.openLog(eve, groups[0], 'chat');
+    await log.append('erased');
+    await log.erase();
+    await log.append('kept');
+    for (const group of groups) await eve.invite(group, cat.key);
+    await cat.page.getByRole('alert').getByText('was refused. Add its owner as a contact').waitFor();
+    await cat.page.getByRole('link', { name: 'kept' }).click();
+    await cat.sees('Some messages may be missing');
+    assert.equal(await cat.page.locator('.contacts li').count(), 2);
+  });
+
+  test('when the owner leaves, the group ends for everybody', async () => {
+    await click(ann, 'Leave');
+    assert.match(ann.asked, /ends it for everybody/);
+    await shows(ann, 'No groups yet');
+    await shows(ben, 'no longer a member');
+    assert.equal(await note(ben).isEditable(), false);
+    await ann.page.reload();
+    await ann.connected();
+    await shows(ann, 'No groups yet');
+  });
+
+  test('a relay without logs is explained, and a message that it refuses can be sent again', async () => {
+    await create(ann, 'Second');
+    await ann.page.getByRole('link', { name: 'Chat', exact: true }).click();
+    await ann.say('stored');
+    await ann.sees('stored', /\d:\d\d/);
+    const restart = async (...args) => {
+      relay.args = args;
+      await relay.start();
+      await ann.connected();
+    };
+    await relay.stop();
+    await ann.say('refused');
+    await restart('--no-logs');
+    await ann.sees('refused', 'not sent: This relay keeps no group history');
+    await ann.page.getByLabel('Group name').fill('Third');
+    await click(ann, 'Create');
+    await ann.page.getByRole('alert').getByText('This relay keeps no group history').waitFor();
+    await relay.stop();
+    await restart();
+    await click(ann, 'Send again');
+    await ann.sees('refused', /\d:\d\d/);
+    assert.deepEqual(await said(ann), ['stored', 'refused']);
+  });
+
+  test('no page had a fault', () => {
+    assert.deepEqual([ann, ben, cat].flatMap((p) => p.faults), []);
+  });
+});
+
+/** Returns the SDK with its history and Yjs packages. */
+async function loadSDK() {
+  const contents = "export * from './src/index.ts'; export * from './src/history/index.ts'; export * from './src/yjs/index.ts'; export { Doc } from 'yjs';";
+  const outfile = join(scratch(), 'sdk.mjs');
+  await build({ stdin: { contents, resolveDir: fileURLToPath(new URL('../../sdk/js', import.meta.url)) }, bundle: true, format: 'esm', outfile });
+  return import(pathToFileURL(outfile));
+}
