@@ -88,7 +88,11 @@ func (y *rosterSync) compare(ctx context.Context, link *exchange.Link, n groupNa
 		return err
 	}
 	if s := y.table.state(n); s.isAdmin(n, y.table.self) && s.isHosted() && s.Roster.Epoch < s.keyEpoch() {
-		_, err := y.submitChange(ctx, link, n, s, &groupChange{rekey: true, remove: y.table.session(n).removed}, false)
+		c := &groupChange{rekey: true, remove: s.Removed}
+		if !y.table.owns(n) {
+			c.remove = without(c.remove, s.admins())
+		}
+		_, err := y.submitChange(ctx, link, n, s, c, false)
 		if isRefused(err, frame.CodeExpired) { // the key is that of a later roster
 			return y.reconcile(ctx, link, n)
 		} else if err != nil {
@@ -176,13 +180,7 @@ func (y *rosterSync) adopt(ctx context.Context, r *roster.Roster, asked bool) er
 	if err != nil || before == nil {
 		return err
 	}
-	y.table.session(n).removed = nil
 	if before.Roster != nil && r.Epoch < before.keyEpoch() {
-		for _, member := range r.Members {
-			if !before.Roster.Has(member.Key) && (y.table.owns(n) || !r.IsAdmin(member.Key)) {
-				y.table.session(n).removed = append(y.table.session(n).removed, member.Key)
-			}
-		}
 		return nil // compare starts a new epoch, and tells the members of that
 	}
 	// A known group whose new roster the Client has signed means that it was interrupted before it could tell.

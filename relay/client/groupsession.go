@@ -15,9 +15,8 @@ const maxCompared = 16
 
 // A groupSession is what a Client knows of a group without storing it. It is safe for concurrent use.
 type groupSession struct {
-	changing chan struct{}      // see lock
-	removed  []crypto.PublicKey // by a change that the adopted roster has lost; guarded by changing
-	opening  atomic.Int32       // counts the calls of Host, which consent to joining
+	changing chan struct{} // see lock
+	opening  atomic.Int32  // counts the calls of Host, which consent to joining
 
 	mu       sync.Mutex
 	link     *exchange.Link // on which rosters were last compared; may be nil

@@ -161,6 +161,18 @@ func (s *groupState) withMembers(members []crypto.PublicKey) *groupState {
 	return &next
 }
 
+// withRemovals returns a state that remembers who has been removed since the state before. A roster that
+// is older than the key comes from a restored relay, and says nothing about that.
+func (s *groupState) withRemovals(before *groupState) *groupState {
+	if before == nil || s.Roster == nil || s.Roster.Epoch < s.keyEpoch() || s.Roster == before.Roster {
+		return s
+	}
+	next := *s
+	removed := without(slices.Concat(without(before.Removed, before.Members), before.Members), s.Members)
+	next.Removed = removed[max(0, len(removed)-roster.MaxMembers):]
+	return &next
+}
+
 // ended returns the state of a former member, which still has its retained values to clear.
 func (s *groupState) ended() *groupState {
 	return &groupState{Ended: max(s.Ended, s.epoch()), Retained: s.Retained}

@@ -109,6 +109,7 @@ func (g *groupTable) update(ctx context.Context, n groupName, f func(*groupState
 	if err != nil || after == nil {
 		return err
 	}
+	after = after.withRemovals(before)
 	if err := g.stored.Put(ctx, n.owner, n.id, (*store.Group)(after)); err != nil {
 		return err
 	}

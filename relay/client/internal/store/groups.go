@@ -14,7 +14,8 @@ import (
 //
 //	version   00 02
 //	ended     epoch u32
-//	fields    each as length u32 ‖ bytes: the roster and its key block, the log keys, the keys that have asked
+//	fields    each as length u32 ‖ bytes: the roster and its key block, the log keys, the keys that have asked,
+//	          the keys that were removed
 //	keys      count u8 ‖ count × (time of replacement u64 ms, or zero ‖ the key as it is sent 52)
 //	members   count u32 ‖ count × public key 32
 //	retained  up to the end: epoch u32 ‖ length u16 ‖ name
@@ -36,6 +37,7 @@ type Group struct {
 	Roster  *roster.Roster // may be nil
 	LogKeys roster.LogKeys
 	Asked   []crypto.PublicKey // members that get ROSTER letters from this client, the owner
+	Removed []crypto.PublicKey // the latest former members, oldest first
 	Ended   uint32             // the last epoch of a membership that has ended, or zero
 }
 
@@ -83,7 +85,7 @@ func (g *Group) encode() []byte {
 		signed = slices.Concat(g.Roster.Encoded, g.Roster.KeyBlock)
 	}
 	b := binary.BigEndian.AppendUint32([]byte{0, groupVersion}, g.Ended)
-	for _, field := range [][]byte{signed, g.LogKeys.Append(nil), appendKeys(nil, g.Asked)} {
+	for _, field := range [][]byte{signed, g.LogKeys.Append(nil), appendKeys(nil, g.Asked), appendKeys(nil, g.Removed)} {
 		b = append(binary.BigEndian.AppendUint32(b, uint32(len(field))), field...)
 	}
 	b = append(b, byte(len(g.Keys)))
@@ -123,7 +125,7 @@ func (g *Group) decodeHead(b []byte) (rest []byte, err error) {
 		return nil, ErrRecord
 	}
 	g.Ended, b = binary.BigEndian.Uint32(b[2:]), b[6:]
-	var fields [3][]byte
+	var fields [4][]byte
 	for i := range fields {
 		if len(b) < 4 || uint64(binary.BigEndian.Uint32(b)) > uint64(len(b)-4) {
 			return nil, ErrRecord
@@ -136,7 +138,7 @@ func (g *Group) decodeHead(b []byte) (rest []byte, err error) {
 			return nil, ErrRecord
 		}
 	}
-	g.Asked = decodeKeys(fields[2])
+	g.Asked, g.Removed = decodeKeys(fields[2]), decodeKeys(fields[3])
 	g.LogKeys, err = roster.ParseLogKeys(fields[1])
 	return b, err
 }
