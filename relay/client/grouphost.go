@@ -152,7 +152,7 @@ func (y *rosterSync) reconcile(ctx context.Context, link *exchange.Link, n group
 }
 
 // adopt stores a roster from the relay, and the key in it. Unless the application has asked for the
-// group, joining it needs consent. The caller holds the group's lock.
+// group, joining it needs consent.
 func (y *rosterSync) adopt(ctx context.Context, r *roster.Roster, asked bool) error {
 	n, key := groupName{r.Admins.Owner, r.Admins.Group}, y.blocks.openFrame(r)
 	var before *groupState

@@ -13,6 +13,8 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
+var errSignalUnkept = errors.New("client: received a signal about a group that is ephemeral")
+
 // A groupReceiver handles the keys, rosters and signals that others send.
 type groupReceiver struct {
 	life      context.Context
@@ -40,6 +42,8 @@ func (g *groupReceiver) receive(a *arrival) bool {
 		a.skip()
 	case signal.Kind == roster.Removed: // in order with the keys
 		g.settle(a, g.acceptRemoval(l.From, signal))
+	case !a.kept: // outside the relay's window, so these could fill the queue
+		g.count.drop(l.From, errSignalUnkept)
 	case !g.jobs.post(func() { g.settle(a, g.handleSignal(g.life, l.From, signal)) }):
 		a.skip()
 	}
@@ -49,19 +53,19 @@ func (g *groupReceiver) receive(a *arrival) bool {
 // settle acknowledges a letter, unless it has failed for a reason that may pass. The relay then delivers
 // it again after the next login.
 func (g *groupReceiver) settle(a *arrival, err error) {
-	if err != nil {
-		if g.life.Err() == nil {
-			g.count.drop(a.letter.From, err)
-		}
-		final := []error{errGroupKey, errGroupUnasked, errGroupTooLarge, errOtherRelay, ErrNotOwner, ErrNoGroupKey, exchange.ErrUnsupported}
-		if !slices.ContainsFunc(final, func(target error) bool { return errors.Is(err, target) }) {
-			a.skip()
-			return
-		}
-		ackUnread(a.session, &a.frame)
+	if err == nil {
+		a.acknowledge()
 		return
 	}
-	a.acknowledge()
+	if g.life.Err() == nil {
+		g.count.drop(a.letter.From, err)
+	}
+	final := []error{errGroupKey, errGroupUnasked, errGroupTooLarge, errOtherRelay, ErrNotOwner, ErrNoGroupKey, exchange.ErrUnsupported}
+	if slices.ContainsFunc(final, func(target error) bool { return errors.Is(err, target) }) {
+		ackUnread(a.session, &a.frame)
+	} else {
+		a.skip()
+	}
 }
 
 // acceptKey stores the key, and the roster if there is one, from a letter of a group's owner.
@@ -198,11 +202,6 @@ func (g *groupReceiver) catchUp(ctx context.Context, from crypto.PublicKey, sign
 		if r == nil || r.Admins.Owner != g.table.self && (signal.Kind != roster.Changed || !r.IsAdmin(from)) {
 			return err
 		}
-		unlock, err := g.table.session(groupName{r.Admins.Owner, r.Admins.Group}).lock(ctx)
-		if err != nil {
-			return err
-		}
-		defer unlock()
 		if err := g.relay.adopt(ctx, r, false); err != ErrRemoved {
 			return err
 		}
