@@ -213,7 +213,9 @@ func (y *rosterSync) submitChange(ctx context.Context, link *exchange.Link, n gr
 		return nil, errGroupTooLarge
 	}
 	d.roster.Relay = link.Relay
-	d.roster.KeyBlock, unsealed = y.blocks.sealKeyBlock(ctx, n, s, d, c.recipients(n, s))
+	if d.roster.KeyBlock, unsealed, err = y.blocks.sealKeyBlock(ctx, n, s, d, c.recipients(n, s)); err != nil {
+		return nil, err
+	}
 	r, err := roster.Sign(y.identity, d.roster)
 	if err == nil {
 		err = submitRoster(ctx, link, r, repair)

@@ -20,8 +20,9 @@ type keyBlocks struct {
 }
 
 // sealKeyBlock returns the key block of a draft, and errors for the members that have no frame in it. It
-// reuses the frames of s, except for the members in again, whose cards it looks up anew.
-func (b *keyBlocks) sealKeyBlock(ctx context.Context, n groupName, s *groupState, d *groupDraft, again []crypto.PublicKey) ([]byte, error) {
+// reuses the frames of s, except for the members in again, whose cards it looks up anew. fatal is set
+// if the Client lacks a frame for another reason than its card, since a crash could then lose the key.
+func (b *keyBlocks) sealKeyBlock(ctx context.Context, n groupName, s *groupState, d *groupDraft, again []crypto.PublicKey) (_ []byte, unsealed, fatal error) {
 	block, renew := roster.NewKeyBlock(n.address(), d.key, s.LogKeys), setOf(again)
 	var reusable map[crypto.PublicKey][]byte
 	if openLogKeys(s.Roster, d.key) != nil {
@@ -29,7 +30,7 @@ func (b *keyBlocks) sealKeyBlock(ctx context.Context, n groupName, s *groupState
 		reusable = old.Frames
 	}
 	var mu sync.Mutex
-	unsealed := forEachMember(append(slices.Clone(d.members), n.owner), func(to crypto.PublicKey) error {
+	unsealed = forEachMember(append(slices.Clone(d.members), n.owner), func(to crypto.PublicKey) error {
 		encoded := reusable[to]
 		if renew[to] {
 			b.sender.sealer.Contacts.Expire(ctx, to)
@@ -46,9 +47,12 @@ func (b *keyBlocks) sealKeyBlock(ctx context.Context, n groupName, s *groupState
 		if encoded != nil {
 			block.Frames[to] = encoded
 		}
+		if to == b.self && !e2ee.IsCardError(err) {
+			fatal = err
+		}
 		return cardError(to, err, b.sender.skew)
 	})
-	return block.Encode(), unsealed
+	return block.Encode(), unsealed, fatal
 }
 
 // openFrame returns the group key that a roster's key block has for the Client, or nil.

@@ -126,6 +126,9 @@ func (g *groupTable) keep(ctx context.Context, n groupName, d *groupDraft, r *ro
 		if s.hasEnded() {
 			return nil, ErrRemoved
 		}
+		if s.isHosted() && r != nil && !s.accepts(r) { // a letter has brought a later change
+			return nil, nil
+		}
 		return s.withMembers(d.members).withRoster(r).with(d.key), nil
 	})
 }
