@@ -119,12 +119,12 @@ func (e *groupEditor) host(ctx context.Context, n groupName) error {
 func (e *groupEditor) leave(ctx context.Context, n groupName) error {
 	s := e.table.state(n)
 	switch {
-	case e.table.owns(n):
-		return errOwnerLeaves
 	case s == nil:
 		return ErrNoGroupKey
 	case s.hasEnded():
 		return nil
+	case e.table.owns(n):
+		return e.dissolve(ctx, n)
 	}
 	flush, err := e.mail.announceLeaving(ctx, n, s)
 	if err != nil {
@@ -134,9 +134,26 @@ func (e *groupEditor) leave(ctx context.Context, n groupName) error {
 	return e.table.update(ctx, n, func(s *groupState) (*groupState, error) { return s.ended(), nil })
 }
 
+// dissolve ends a group that the Client owns, if nobody else is in it.
+func (e *groupEditor) dissolve(ctx context.Context, n groupName) error {
+	unlock, err := e.table.session(n).lock(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	return e.table.update(ctx, n, func(s *groupState) (*groupState, error) {
+		if len(s.Members) > 0 {
+			return nil, errOwnerLeaves
+		}
+		return s.ended(), nil
+	})
+}
+
 // addRosters gives a roster to the groups that the Client has made with an earlier release.
 func (e *groupEditor) addRosters(ctx context.Context) {
-	lacksRoster := func(s *groupState) bool { return s.Roster == nil && len(s.Members) <= roster.MaxMembers }
+	lacksRoster := func(s *groupState) bool {
+		return !s.hasEnded() && s.Roster == nil && len(s.Members) <= roster.MaxMembers
+	}
 	names, _ := e.table.names()
 	for _, n := range names {
 		if e.table.owns(n) && lacksRoster(e.table.state(n)) {

@@ -23,7 +23,7 @@ var (
 	// the admins.
 	ErrNotOwner = errors.New("client: only the owner of a group can change it; admins may add and remove other members")
 
-	errOwnerLeaves = errors.New("client: the owner cannot leave a group; remove its members instead")
+	errOwnerLeaves = errors.New("client: the owner cannot leave a group that has other members; remove them first")
 
 	errNotMember    = errors.New("client: the publisher is not a member of the group")
 	errGroupUnasked = errors.New("client: received a key for a group that Config.Groups does not accept")
@@ -193,7 +193,7 @@ func (g *Group) Share(ctx context.Context) error { return g.change(ctx, &groupCh
 
 // Leave forgets the group's keys, and asks the owner and the admins to remove the Client. The first of
 // them to be online does so, but only the owner removes an admin. An owner whose client keeps no rosters
-// ignores the request. The owner cannot leave.
+// ignores the request. The owner can leave only a group that has no other members, which ends it for good.
 func (g *Group) Leave(ctx context.Context) error { return g.parts.editor.leave(ctx, g.name) }
 
 // Reading makes a subscription or room decrypt publications sealed for the group, and drop all

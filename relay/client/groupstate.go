@@ -80,6 +80,8 @@ func (s *groupState) mayChange(n groupName, k crypto.PublicKey) error {
 	switch {
 	case s == nil && k == n.owner:
 		return ErrNoGroupKey
+	case s.hasEnded():
+		return ErrRemoved
 	case !s.isAdmin(n, k):
 		return ErrNotOwner
 	}
