@@ -128,6 +128,15 @@ func checkClients(ctx context.Context, t *testing.T, r *rig) {
 		assert.Equal(t, "open", string(must(p, err).Data))
 		break
 	}
+
+	// The group gets a roster, and its owner still knows what it has retained.
+	assert.Equal(t, []crypto.PublicKey{bob.Public()}, b.Group(alice.Public(), id).Members())
+	require.NoError(t, a.Group(alice.Public(), id).Remove(ctx))
+	for p, err := range sub.Messages(ctx) {
+		assert.Equal(t, alice.Public(), must(p, err).From)
+		assert.Empty(t, p.Data)
+		break
+	}
 }
 
 func TestNewerStoreIsKept(t *testing.T) {

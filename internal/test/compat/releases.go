@@ -1,7 +1,9 @@
 package compat
 
 import (
+	"crypto/sha256"
 	"flag"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -19,22 +21,31 @@ var enabled = flag.Bool("release", false, "build the released programs from the 
 // Each runs test as a subtest for each of the commits, with the path of that release's program.
 // It skips the test unless the flag -release is set.
 func Each(t *testing.T, commits []string, test func(t *testing.T, program string)) {
+	each(t, commits, "", test)
+}
+
+// each is Each for a main package with the given source, or for cmd/sotto if that is empty.
+func each(t *testing.T, commits []string, source string, test func(t *testing.T, program string)) {
 	if !*enabled {
 		t.Skip("needs -release")
 	}
 	for _, commit := range commits {
-		t.Run(commit, func(t *testing.T) { test(t, build(t, commit)) })
+		t.Run(commit, func(t *testing.T) { test(t, build(t, commit, source)) })
 	}
 }
 
 // build returns the program of a commit. Since a commit never changes, the program is kept in the
 // user's cache directory, where other test processes may be building it too.
-func build(t *testing.T, commit string) string {
+func build(t *testing.T, commit, source string) string {
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		t.Fatal(err)
 	}
 	program := filepath.Join(cache, "sotto-releases", commit)
+	pkg := "./cmd/sotto"
+	if source != "" {
+		program, pkg = fmt.Sprintf("%s-%.8x", program, sha256.Sum256([]byte(source))), "./cmd/peer"
+	}
 	if _, err := os.Stat(program); err == nil {
 		return program
 	}
@@ -42,8 +53,9 @@ func build(t *testing.T, commit string) string {
 		t.Fatalf("commit %s is missing; use a Git clone with its history (git fetch --unshallow): %v: %s", commit, err, out)
 	}
 	const script = `git -C "$(git rev-parse --show-toplevel)" archive "$1" | tar -x -C "$2" &&
-		go build -C "$2" -buildvcs=false -ldflags=-w -o "$3.$$" ./cmd/sotto && mv "$3.$$" "$3"`
-	if out, err := exec.CommandContext(t.Context(), "sh", "-c", script, "sh", commit, t.TempDir(), program).CombinedOutput(); err != nil {
+		if [ -n "$5" ]; then mkdir "$2/$4" && printf %s "$5" >"$2/$4/main.go"; fi &&
+		go build -C "$2" -buildvcs=false -ldflags=-w -o "$3.$$" "$4" && mv "$3.$$" "$3"`
+	if out, err := exec.CommandContext(t.Context(), "sh", "-c", script, "sh", commit, t.TempDir(), program, pkg, source).CombinedOutput(); err != nil {
 		t.Fatalf("building %s: %v: %s", commit, err, out)
 	}
 	return program

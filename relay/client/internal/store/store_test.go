@@ -12,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/internal/wire/roster"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -231,6 +232,19 @@ func FuzzGroupState(f *testing.F) {
 	f.Add(g.encode())
 	g.Members = []crypto.PublicKey{{1}}
 	g.Retained = []RetainedName{{1, "abc"}, {2, ""}}
+	f.Add(g.encode())
+	f.Add(g.encode()[2+4+4*4:]) // version 1 lacks the head
+	owner := testenv.NumberedIdentity(1)
+	g.Roster, err = roster.Sign(owner, roster.Roster{
+		Admins: roster.SignAdmins(owner, key.ID(), 1, nil), Serial: 1, Epoch: 1, Relay: crypto.PublicKey{1}, KeyBlock: []byte("keys"),
+	})
+	require.NoError(f, err)
+	g.LogKeys, g.Asked, g.Removed, g.Ended = roster.LogKeys{1: {2}}, g.Members, []crypto.PublicKey{{3}}, 4
+	whole, err := decodeGroup(g.encode())
+	require.NoError(f, err)
+	require.True(f, key.Equal(whole.Keys[0].GroupKey))
+	whole.Keys = g.Keys
+	require.Equal(f, g, whole)
 	f.Add(g.encode())
 	f.Add([]byte{1})
 	f.Fuzz(func(t *testing.T, b []byte) {
