@@ -14,7 +14,7 @@ import (
 // Errors of group operations.
 var (
 	// ErrNoGroupKey means that the Client has no key for the group, or for the epoch.
-	ErrNoGroupKey = errors.New("client: no key for this group; the owner must send it (Group.Add or Group.Share) and Config.Groups accept it; keys survive a restart only with Config.Store")
+	ErrNoGroupKey = errors.New("client: no key for this group; the owner or an admin must send it (Group.Add or Group.Share) and Config.Groups accept it; keys survive a restart only with Config.Store")
 
 	// ErrRemoved means that the Client was removed from the group, or has left it. It wraps ErrNoGroupKey.
 	ErrRemoved error = noKeyError("client: no longer a member of this group; the owner or an admin can add the Client again")
@@ -46,24 +46,34 @@ const (
 	NamesFlat                 // they see which levels are equal; + is allowed at any level
 )
 
-// A Group is a set of identities that share a secret key, which its owner distributes. The key
-// encrypts publications to topics and rooms, and can blind topic names. The owner's list alone
-// defines membership; the relay has no say. Every member can read and write, and
+// A Group is a set of identities that share a secret key. The key encrypts publications to topics and
+// rooms and the logs of package history, and can blind topic names. The owner and its admins define
+// membership in a signed list, the roster; the relay has no say. Every member can read and write, and
 // Publication.From identifies the author.
 //
-// Removing a member starts a new epoch with a new key. The removed member can still read what
-// others publish before they get that key. Publications under the keys of up to 7 earlier
-// epochs are accepted for 15 days, so check Publication.From to exclude former members.
+// A group with admins or logs is hosted: the relay keeps its roster, and so knows the members. Changes
+// then wait for a connection to that relay, and the group can have at most 256 members beside its owner.
+// Any other group may grow larger, but then has no roster.
+//
+// Removing a member starts a new epoch with a new key. The removed member is told, but can still read
+// what others publish before they get that key. Publications under the keys of up to 7 earlier epochs
+// are accepted for 15 days, from current members only. A member without a roster (see [Group.Members])
+// cannot check that, and should check Publication.From.
+//
+// The relay lets anybody who knows a topic's name overwrite its retained value, although members drop
+// the result. After a removal, a Client therefore watches up to 64 clear names under which it has retained
+// up to 64 KiB since it started, and restores those values while it is online. Use a log for state that
+// must last without its author.
 //
 // Blinded names change with each epoch. Subscriptions move to the new names after a
 // [Publication] with Gap set, but retained values have to be published again. Each Client
-// clears the values that it retained under the old names: the owner before it starts the
+// clears the values that it retained under the old names: the owner or admin before it starts the
 // epoch, a member when it gets the new key, and both again at startup until the relay
 // confirms. So the values of an offline member remain until it returns, and those of a removed
 // member remain indefinitely. A Client tracks its latest 1,024 retained names per Group, and
 // does not clear older ones.
 //
-// Without Config.Store, a Group lasts only as long as the Client. After a restart, such a
+// Without Config.Store, a Group that is not hosted lasts only as long as the Client. After a restart, such a
 // member accepts the first key from the owner that arrives. It cannot detect an old key
 // replayed by the relay, and writes with that until a newer one arrives.
 //
@@ -130,8 +140,8 @@ func (g *Group) Epoch() (uint32, <-chan struct{}) {
 // or [ErrNoGroupKey]. The channel of [Group.Epoch] is closed when the result changes.
 func (g *Group) Err() error { return g.parts.table.state(g.name).err() }
 
-// Members returns the members other than the owner. Until the roster has arrived, and in a group that
-// has none, only the owner knows them.
+// Members returns the members other than the owner. Only the owner knows them until the roster has
+// arrived, if the group has over 256 members, or if the owner's client is too old to keep a roster.
 func (g *Group) Members() []crypto.PublicKey {
 	s, _ := g.parts.table.get(g.name)
 	if s == nil {
@@ -154,10 +164,13 @@ func (g *Group) SetAdmins(ctx context.Context, admins ...crypto.PublicKey) error
 	return g.change(ctx, &groupChange{admins: &admins, host: len(admins) > 0})
 }
 
-// Add adds members and sends them the current key, which does not open publications of earlier
-// epochs. It returns ErrNotOwner, ErrNoGroupKey, an error for an invalid key, an error of Config.Store,
-// a [*RefusedError] for a hosted roster, or errors of [Client.Send] with NoWait. In the last case the
-// members have been added, and [Group.Share] retries the sending.
+// Add adds members and sends them the current key, which opens the group's logs but not publications of
+// earlier epochs. The owner and the admins may call it.
+//
+// It returns ErrNotOwner, ErrNoGroupKey, an error for an invalid key, an error of Config.Store, or errors
+// of [Client.Send] with NoWait. In the last case the members have been added, and [Group.Share] retries
+// the sending. For a hosted group it also fails if the relay refuses the roster ([*RefusedError]), keeps no
+// rosters or is not the group's. If ctx ends the wait for that relay, the change may still take effect.
 func (g *Group) Add(ctx context.Context, members ...crypto.PublicKey) error {
 	for _, m := range members {
 		if err := m.Check(); err != nil {
@@ -193,13 +206,16 @@ func (g *Group) Share(ctx context.Context) error { return g.change(ctx, &groupCh
 
 // Leave forgets the group's keys, and asks the owner and the admins to remove the Client. The first of
 // them to be online does so, but only the owner removes an admin. An owner whose client keeps no rosters
-// ignores the request. The owner can leave only a group that has no other members, which ends it for good.
+// ignores the request. The owner can leave only when no other member is left, which ends the group for good.
 func (g *Group) Leave(ctx context.Context) error { return g.parts.editor.leave(ctx, g.name) }
 
 // Reading makes a subscription or room decrypt publications sealed for the group, and drop all
-// others. In a room, it also seals what Room.Send sends. Empty publications to topics are
-// passed through: anybody who knows a topic's name can clear its retained value that way, so
-// check Publication.From.
+// others. In a room, it also seals what Room.Send sends. A publication that arrives before its key waits
+// for it, with a gap if that takes over 10 s. The subscription or room ends with [ErrRemoved] when the
+// membership does.
+//
+// Empty publications to topics, which clear retained values, are not sealed. They are accepted from
+// members, or from anybody if the Client does not know the members (see [Group.Members]).
 func (g *Group) Reading(n Names) SubscribeOption {
 	return func(o *subscribeOptions) { o.sealer = g.sealer(n) }
 }
