@@ -13,6 +13,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/iotest"
 	"testing/synctest"
@@ -37,6 +38,7 @@ func TestEveryRow(t *testing.T) {
 	s, err := parseFlags([]string{"-rounds", "1", "-time", "20ms", "-connections", "50", "-write", "-dir", dir})
 	require.NoError(t, err)
 	s.warmUp, s.settle, s.fileSize = 0, 0, 1<<20
+	s.logEntries, s.logWriters, s.liveReaders = 100, 4, 4
 	t.Setenv("SOTTO_LIMIT", "invalid") // must not reach the relay
 	var out strings.Builder
 	require.NoError(t, run(t.Context(), s, docs, &out))
@@ -53,7 +55,7 @@ func TestEveryRow(t *testing.T) {
 			line := regexp.MustCompile(`(?m)^\| ` + regexp.QuoteMeta(r.name+" | "+c.unit) + ` \| -?\d.*$`).FindString(out.String())
 			require.NotEmpty(t, line, r.name)
 			assert.Equal(t, 1, strings.Count(string(page), line), r.name)
-			assert.Contains(t, string(chart), ">"+r.name+"<")
+			assert.Equal(t, c.table != logCostTable, strings.Contains(string(chart), ">"+r.name+"<"), r.name)
 		}
 	}
 	left, err := os.ReadDir(dir)
@@ -136,6 +138,51 @@ func TestFaultsFailTheTrial(t *testing.T) {
 				assert.Equal(t, name != "none", err != nil, "%s: %v", name, err)
 			})
 		}
+	}
+}
+
+// A faultyStore is a log in memory, whose entries are passed through fault before they are read.
+type faultyStore struct {
+	mu      sync.Mutex
+	entries [][]byte
+	fault   func(entries [][]byte) [][]byte
+}
+
+func (s *faultyStore) writer(int) (func([][]byte) error, error) {
+	return func(items [][]byte) error {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.entries = append(s.entries, bytes.Join(items, nil))
+		return nil
+	}, nil
+}
+
+func (s *faultyStore) reader(size int) (func(func([][]byte) bool) error, error) {
+	return func(received func([][]byte) bool) error {
+		for _, e := range s.fault(s.entries) {
+			if !received(slices.Collect(slices.Chunk(e, size))) {
+				break
+			}
+		}
+		return nil
+	}, nil
+}
+
+func TestFaultsOfALogFailTheTrial(t *testing.T) {
+	for name, fault := range map[string]func([][]byte) [][]byte{
+		"none":      func(e [][]byte) [][]byte { return e },
+		"last lost": func(e [][]byte) [][]byte { return e[:len(e)-1] },
+		"repeated":  func(e [][]byte) [][]byte { return slices.Insert(e, 1, e[0]) },
+		"reordered": func(e [][]byte) [][]byte { slices.Reverse(e); return e },
+		"truncated": func(e [][]byte) [][]byte { e[3] = e[3][:messageSize]; return e },
+		"changed":   func(e [][]byte) [][]byte { e[3][200]++; return e },
+	} {
+		g := &rig{settings: &settings{logEntries: 20, logWriters: 4}, programs: t.TempDir()}
+		_, err := g.runTrial(t.Context(), catchUp(func(t *trial) (store, error) {
+			t.server = new(server)
+			return &faultyStore{fault: fault}, nil
+		}, 2, 1))
+		assert.Equal(t, name != "none", err != nil, "%s: %v", name, err)
 	}
 }
 

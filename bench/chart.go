@@ -24,7 +24,7 @@ func (r *report) chart() string {
 	y := chartTop
 	for _, t := range tables {
 		rows := r.rowsOf(t)
-		if len(rows) == 0 {
+		if len(rows) == 0 || t.other != "NATS" {
 			continue
 		}
 		title := t.title

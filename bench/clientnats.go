@@ -24,8 +24,11 @@ type natsPair struct {
 	aead             cipher.AEAD
 }
 
-func openNATS(t *trial) (pair, error) {
-	if err := startNATS(t, "ws", ""); err != nil {
+func openNATS(t *trial) (pair, error) { return connectNATS(t, "") }
+
+// connectNATS starts a server with additional lines of configuration, and connects a pair to it.
+func connectNATS(t *trial, config string) (*natsPair, error) {
+	if err := startNATS(t, "ws", config); err != nil {
 		return nil, err
 	}
 	key := make([]byte, 32)
@@ -56,13 +59,13 @@ func (p *natsPair) sealer() func([]byte) []byte {
 	}
 }
 
-func (p *natsPair) open(m *nats.Msg) ([]byte, error) {
-	return p.aead.Open(m.Data[:0], nil, m.Data, nil)
+func (p *natsPair) open(data []byte) ([]byte, error) {
+	return p.aead.Open(data[:0], nil, data, nil)
 }
 
 func (p *natsPair) subscribe(handle func(m *nats.Msg, plaintext []byte) error) error {
 	_, err := p.receiver.Subscribe(subject, func(m *nats.Msg) {
-		plaintext, err := p.open(m)
+		plaintext, err := p.open(m.Data)
 		if err == nil {
 			err = handle(m, plaintext)
 		}
@@ -94,7 +97,7 @@ func (p *natsPair) calls() (func([]byte) ([]byte, error), error) {
 		if err != nil {
 			return nil, err
 		}
-		return p.open(m)
+		return p.open(m.Data)
 	}
 	return call, p.subscribe(func(m *nats.Msg, request []byte) error { return m.Respond(sealResponse(request)) })
 }

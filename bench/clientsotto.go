@@ -21,6 +21,7 @@ const service = "bench"
 type sottoClients struct {
 	defaultLimits bool // otherwise the relay runs with --limits off
 	diskStore     bool
+	secondary     bool
 }
 
 // A sottoPair uses relay/client. Its messages travel in a channel.
@@ -61,6 +62,7 @@ func (o sottoClients) connect(t *trial, id *crypto.Identity) (*client.Client, er
 	if err != nil {
 		return nil, err
 	}
+	config.Secondary = o.secondary
 	config.Logger = slog.New(slog.DiscardHandler)
 	config.Files = &client.FilePolicy{Accept: client.SaveTo(t.downloads(), client.SaveLimits{})}
 	config.Trace = &client.Trace{
@@ -80,6 +82,9 @@ func (o sottoClients) connect(t *trial, id *crypto.Identity) (*client.Client, er
 		return nil, err
 	}
 	t.cleanup(func() { c.Close() })
+	if o.secondary {
+		return c, nil
+	}
 	return c, c.PublishCard(t.ctx)
 }
 

@@ -12,14 +12,17 @@ type table struct {
 	marker string // names its place in docs/reference/figures.md
 	title  string
 	cpu    string // whose CPU time it shows; empty for none
+	other  string // what sotto is compared with; only tables with NATS are in the chart
 }
 
 var (
-	clientTable  = &table{"clients", "What a client gets", "clients"}
-	routingTable = &table{"routing", "What the relay routes", "server"}
-	memoryTable  = &table{"memory", "Memory of an idle connection", ""}
+	clientTable  = &table{"clients", "What a client gets", "clients", "NATS"}
+	routingTable = &table{"routing", "What the relay routes", "server", "NATS"}
+	memoryTable  = &table{"memory", "Memory of an idle connection", "", "NATS"}
+	logTable     = &table{"logs", "Logs beside JetStream", "server", "NATS"}
+	logCostTable = &table{"logcosts", "Logs beside other baselines", "server", "baseline"}
 
-	tables = []*table{clientTable, routingTable, memoryTable}
+	tables = []*table{clientTable, routingTable, memoryTable, logTable, logCostTable}
 )
 
 // A measurement starts a server, puts load on it and returns what it has observed.
@@ -33,7 +36,7 @@ type sample struct {
 	serverCPU, clientCPU float64
 }
 
-// A comparison is a measurement of NATS, and the measurements of sotto that are compared with it.
+// A comparison is a measurement of NATS or another baseline, and the measurements of sotto that are compared with it.
 type comparison struct {
 	table *table
 	unit  string
@@ -107,6 +110,26 @@ var comparisons = []comparison{
 	}},
 	{memoryTable, "KiB", idle(rawNATS{}, "wss", 0), []row{
 		{"idle WebSocket, TLS", idle(rawBrep{}, "wss", 0)},
+	}},
+
+	{logTable, "entries/s", appends(openStream("always")), []row{
+		{"log, 64 writers", appends(openLog)},
+	}},
+	{logTable, "items/s", catchUp(openStream("2m"), 1, 4), []row{
+		{"log, catching up in batches", catchUp(openLog, 100, 0.04)},
+	}},
+	{logTable, "items/s", catchUp(openStream("2m"), 100, 0.04), []row{
+		{"log, catching up, both in batches", catchUp(openLog, 100, 0.04)},
+	}},
+
+	{logCostTable, "items/s", verification, []row{
+		{"log, catching up on single items", catchUp(openLog, 1, 0.2)},
+	}},
+	{logCostTable, "deliveries/s", liveReaders(false), []row{
+		{"log, 500 live readers", liveReaders(true)},
+	}},
+	{logCostTable, "KiB", readingMemory(0.1), []row{
+		{"log, memory for reading", readingMemory(1)},
 	}},
 }
 

@@ -33,9 +33,11 @@ func (m message) numbered(n int64) message {
 	return m
 }
 
+func (m message) number() uint64 { return binary.BigEndian.Uint64(m) }
+
 // expect returns an error unless got is m with the number n. It does not change m.
 func (m message) expect(got []byte, n int64) error {
-	if len(got) != len(m) || binary.BigEndian.Uint64(got) != uint64(n) || !bytes.Equal(got[8:], m[8:]) {
+	if len(got) != len(m) || message(got).number() != uint64(n) || !bytes.Equal(got[8:], m[8:]) {
 		return fmt.Errorf("message %d was lost, changed or reordered", n)
 	}
 	return nil

@@ -4,8 +4,8 @@
 //	go run . [-run REGEXP] [-rounds 5] [-time 600ms] [-write]
 //
 // docs/reference/figures.md describes the method of each row, and comparisons.go lists the rows. The files
-// named raw* measure the servers with minimal clients, and those named client* measure the client
-// libraries.
+// named raw* measure the servers with minimal clients, those named client* measure the client
+// libraries, and those named log* measure the logs of groups.
 package main
 
 import (
@@ -41,6 +41,10 @@ type settings struct {
 	warmUp   time.Duration // before a rate is measured
 	settle   time.Duration // how long connections are idle before their memory is measured
 	fileSize int
+
+	logEntries  int // in the longest log that is read
+	logWriters  int
+	liveReaders int
 }
 
 func main() {
@@ -60,7 +64,7 @@ func main() {
 }
 
 func parseFlags(args []string) (*settings, error) {
-	s := &settings{warmUp: 300 * time.Millisecond, settle: 1500 * time.Millisecond, fileSize: 48 << 20}
+	s := &settings{warmUp: 300 * time.Millisecond, settle: 1500 * time.Millisecond, fileSize: 48 << 20, logEntries: 100_000, logWriters: 64, liveReaders: subscribers}
 	flags := flag.NewFlagSet("bench", flag.ExitOnError)
 	filter := flags.String("run", "", "measure only the rows whose names match this `regexp`, such as fan-out")
 	flags.IntVar(&s.rounds, "rounds", 5, "how often to measure each row")

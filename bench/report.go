@@ -99,9 +99,9 @@ func (r *report) table(t *table) string {
 	withCPU := r.withCPU && t.cpu != ""
 	var b strings.Builder
 	line := func(cells []string) { fmt.Fprintf(&b, "| %s |\n", strings.Join(cells, " | ")) }
-	head := []string{"workload", "unit", "sotto", "NATS", "ratio"}
+	head := []string{"workload", "unit", "sotto", t.other, "ratio"}
 	if withCPU {
-		head = append(head, "CPU µs, sotto "+t.cpu, "CPU µs, NATS "+t.cpu, "CPU ratio")
+		head = append(head, "CPU µs, sotto "+t.cpu, "CPU µs, "+t.other+" "+t.cpu, "CPU ratio")
 	}
 	line(head)
 	fmt.Fprintf(&b, "|---|---|%s\n", strings.Repeat("--:|", len(head)-2))

@@ -70,7 +70,7 @@ func (g *rig) compare(ctx context.Context, c comparison) ([]result, error) {
 		samples *[]sample
 	}
 	var nats []sample
-	turns := []turn{{"NATS for " + c.rows[0].name, c.nats, &nats}}
+	turns := []turn{{c.table.other + " for " + c.rows[0].name, c.nats, &nats}}
 	results := make([]result, len(c.rows))
 	for i, r := range c.rows {
 		results[i] = result{table: c.table, name: r.name, unit: c.unit, sharesNATS: i > 0}

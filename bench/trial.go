@@ -11,7 +11,7 @@ import (
 )
 
 // trialTimeout bounds what a trial takes in addition to the measured time.
-const trialTimeout = time.Minute
+const trialTimeout = 3 * time.Minute
 
 var errTimeout = errors.New("the trial did not finish in time; a message was lost or the server is stuck")
 
