@@ -156,6 +156,7 @@ func (y *rosterSync) reconcile(ctx context.Context, link *exchange.Link, n group
 func (y *rosterSync) adopt(ctx context.Context, r *roster.Roster, asked bool) error {
 	n, key := groupName{r.Admins.Owner, r.Admins.Group}, y.blocks.openFrame(r)
 	var before *groupState
+	var mustTell bool
 	err := y.table.update(ctx, n, func(s *groupState) (*groupState, error) {
 		if s == nil || s.hasEnded() {
 			if s != nil && !hasJoinedAfter(r, y.table.self, s.Ended) {
@@ -168,7 +169,12 @@ func (y *rosterSync) adopt(ctx context.Context, r *roster.Roster, asked bool) er
 		} else if !s.accepts(r) {
 			return nil, nil
 		}
-		before, s = s, s.withRoster(r)
+		// The owner passes on an admin's change. A new roster that the Client has signed, in a known group,
+		// means that it was interrupted before it could tell.
+		signed := r.Signer == y.table.self
+		mustTell = y.table.owns(n) && !signed || signed && s.Roster != nil && s.Roster.ID != r.ID
+		mustTell = mustTell && r.Epoch >= s.keyEpoch() // or else compare starts a new epoch, and tells of that
+		before, s = s, s.withRoster(r).withUntold(s.Untold || mustTell)
 		if key == nil {
 			key = s.latest()
 		}
@@ -177,17 +183,10 @@ func (y *rosterSync) adopt(ctx context.Context, r *roster.Roster, asked bool) er
 		}
 		return s.with(key), nil
 	})
-	if err != nil || before == nil {
-		return err
-	}
-	if before.Roster != nil && r.Epoch < before.keyEpoch() {
-		return nil // compare starts a new epoch, and tells the members of that
-	}
-	// A known group whose new roster the Client has signed means that it was interrupted before it could tell.
-	if signed := r.Signer == y.table.self; y.table.owns(n) && !signed || signed && before.Roster != nil && before.Roster.ID != r.ID {
+	if err == nil && mustTell {
 		y.mail.tellLater(n, before)
 	}
-	return nil
+	return err
 }
 
 // commitAt is groupEditor.commit for a roster that is or becomes hosted.

@@ -17,13 +17,14 @@ const maxSharing = 64
 
 // A groupMailer sends keys, rosters and signals (spec groups.md, "Telling members").
 type groupMailer struct {
-	life   context.Context
+	life   *lifetime
 	table  *groupTable
 	jobs   *groupJobs
 	sender *sender
 }
 
 // tell sends members what they need since the state before, and the key to those in again as well.
+// It resets Untold if that was set since then.
 func (m *groupMailer) tell(ctx context.Context, n groupName, before *groupState, again []crypto.PublicKey) error {
 	s := m.table.state(n)
 	if s.mayChange(n, m.table.self) != nil {
@@ -33,7 +34,7 @@ func (m *groupMailer) tell(ctx context.Context, n groupName, before *groupState,
 	changed := s.Roster != before.Roster
 	listed, wasListed, wanted := setOf(s.Members), setOf(before.Members), setOf(again)
 	recipients := slices.Concat(s.Members, []crypto.PublicKey{n.owner}, without(before.Members, s.Members))
-	return forEachMember(without(recipients, []crypto.PublicKey{m.table.self}), func(to crypto.PublicKey) (err error) {
+	err := forEachMember(without(recipients, []crypto.PublicKey{m.table.self}), func(to crypto.PublicKey) (err error) {
 		needsKey := all || !wasListed[to] || wanted[to]
 		switch {
 		case !listed[to] && to != n.owner:
@@ -51,6 +52,25 @@ func (m *groupMailer) tell(ctx context.Context, n groupName, before *groupState,
 		}
 		return err
 	})
+	if s.Untold && !before.Untold && ctx.Err() == nil && m.life.reason() == nil {
+		m.jobs.report(m.table.update(ctx, n, func(now *groupState) (*groupState, error) {
+			if now.Roster != s.Roster || now.epoch() != s.epoch() { // another change has come meanwhile
+				return nil, nil
+			}
+			return now.withUntold(false), nil
+		}))
+	}
+	return err
+}
+
+// resume tells all members of the groups in which an earlier Client was interrupted after a change.
+func (m *groupMailer) resume() {
+	names, _ := m.table.names()
+	for _, n := range names {
+		if s := m.table.state(n); s.Untold {
+			m.tellLater(n, &groupState{Members: s.Removed})
+		}
+	}
 }
 
 func (m *groupMailer) tellLater(n groupName, before *groupState, again ...crypto.PublicKey) {

@@ -42,6 +42,7 @@ func newGroupParts(c *Client, table *groupTable, keys *e2ee.Keyring) *groupParts
 	}
 	p.logs = &logAccess{table: table, mail: p.mail, relay: p.relay, editor: p.editor}
 	if !secondary {
+		p.mail.resume()
 		p.jobs.post(func() { p.editor.addRosters(c.life) })
 	}
 	return p

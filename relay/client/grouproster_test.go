@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -302,6 +303,50 @@ func TestCrashAfterRelayAcceptedChange(t *testing.T) {
 			m.start()
 			requireTeam(t, owner, bob)
 			require.ErrorIs(t, carol.Group.Err(), ErrRemoved)
+		})
+	}
+}
+
+// A crashingState loses all writes after the next one to a group, and then calls crash.
+type crashingState struct {
+	inbox.State
+	crash   atomic.Pointer[context.CancelFunc]
+	crashed atomic.Bool
+}
+
+func (s *crashingState) Put(ctx context.Context, bucket, key string, value []byte) error {
+	if s.crashed.Load() {
+		return errDisk
+	}
+	err := s.State.Put(ctx, bucket, key, value)
+	if crash := s.crash.Load(); crash != nil && strings.HasPrefix(bucket, groupsBucket) {
+		s.crashed.Store(true)
+		(*crash)()
+	}
+	return err
+}
+
+func TestCrashBeforeTellingMembers(t *testing.T) {
+	for _, invite := range []func(*teammate, *testing.T, byte, ...func(*Config)) *teammate{(*teammate).invite, (*teammate).inviteAdmin} {
+		withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
+			bob, carol := invite(owner, t, 2), owner.invite(t, 3)
+			store := &crashingState{State: owner.store}
+			owner.store = store
+			owner.start()
+			ctx, cancel := context.WithCancel(t.Context())
+			store.crash.Store(&cancel)
+			require.Error(t, owner.Remove(ctx, carol.key))
+			require.NoError(t, owner.Close())
+			quiesce()
+			require.NoError(t, carol.Group.Err())
+			owner.store = store.State
+			owner.start()
+			requireTeam(t, owner, bob)
+			require.ErrorIs(t, carol.Group.Err(), ErrRemoved)
+
+			require.NoError(t, bob.Close())
+			owner.start()
+			require.Zero(t, r.inboxLen(bob.id), "the members are told only once")
 		})
 	}
 }

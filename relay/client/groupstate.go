@@ -163,6 +163,12 @@ func (s *groupState) withMembers(members []crypto.PublicKey) *groupState {
 	return &next
 }
 
+func (s *groupState) withUntold(untold bool) *groupState {
+	next := *s
+	next.Untold = untold
+	return &next
+}
+
 // withRemovals returns a state that remembers who has been removed since the state before. A roster that
 // is older than the key comes from a restored relay, and says nothing about that.
 func (s *groupState) withRemovals(before *groupState) *groupState {

@@ -129,7 +129,7 @@ func (g *groupTable) keep(ctx context.Context, n groupName, d *groupDraft, r *ro
 		if s.isHosted() && r != nil && !s.accepts(r) { // a letter has brought a later change
 			return nil, nil
 		}
-		return s.withMembers(d.members).withRoster(r).with(d.key), nil
+		return s.withMembers(d.members).withRoster(r).with(d.key).withUntold(true), nil
 	})
 }
 

@@ -14,6 +14,7 @@ import (
 //
 //	version   00 02
 //	ended     epoch u32
+//	untold    u8
 //	fields    each as length u32 ‖ bytes: the roster and its key block, the log keys, the keys that have asked,
 //	          the keys that were removed
 //	keys      count u8 ‖ count × (time of replacement u64 ms, or zero ‖ the key as it is sent 52)
@@ -38,6 +39,7 @@ type Group struct {
 	LogKeys roster.LogKeys
 	Asked   []crypto.PublicKey // members that get ROSTER letters from this client, the owner
 	Removed []crypto.PublicKey // the latest former members, oldest first
+	Untold  bool               // the members may not have been told of a change
 	Ended   uint32             // the last epoch of a membership that has ended, or zero
 }
 
@@ -85,6 +87,9 @@ func (g *Group) encode() []byte {
 		signed = slices.Concat(g.Roster.Encoded, g.Roster.KeyBlock)
 	}
 	b := binary.BigEndian.AppendUint32([]byte{0, groupVersion}, g.Ended)
+	if b = append(b, 0); g.Untold {
+		b[len(b)-1] = 1
+	}
 	for _, field := range [][]byte{signed, g.LogKeys.Append(nil), appendKeys(nil, g.Asked), appendKeys(nil, g.Removed)} {
 		b = append(binary.BigEndian.AppendUint32(b, uint32(len(field))), field...)
 	}
@@ -121,10 +126,10 @@ func decodeKeys(b []byte) (keys []crypto.PublicKey) {
 
 // decodeHead decodes what version 2 has before the keys, and returns the rest.
 func (g *Group) decodeHead(b []byte) (rest []byte, err error) {
-	if len(b) < 6 || b[1] != groupVersion {
+	if len(b) < 7 || b[1] != groupVersion {
 		return nil, ErrRecord
 	}
-	g.Ended, b = binary.BigEndian.Uint32(b[2:]), b[6:]
+	g.Ended, g.Untold, b = binary.BigEndian.Uint32(b[2:]), b[6] != 0, b[7:]
 	var fields [4][]byte
 	for i := range fields {
 		if len(b) < 4 || uint64(binary.BigEndian.Uint32(b)) > uint64(len(b)-4) {

@@ -233,13 +233,14 @@ func FuzzGroupState(f *testing.F) {
 	g.Members = []crypto.PublicKey{{1}}
 	g.Retained = []RetainedName{{1, "abc"}, {2, ""}}
 	f.Add(g.encode())
-	f.Add(g.encode()[2+4+4*4:]) // version 1 lacks the head
+	f.Add(g.encode()[2+4+1+4*4:]) // version 1 lacks the head
 	owner := testenv.NumberedIdentity(1)
 	g.Roster, err = roster.Sign(owner, roster.Roster{
 		Admins: roster.SignAdmins(owner, key.ID(), 1, nil), Serial: 1, Epoch: 1, Relay: crypto.PublicKey{1}, KeyBlock: []byte("keys"),
 	})
 	require.NoError(f, err)
 	g.LogKeys, g.Asked, g.Removed, g.Ended = roster.LogKeys{1: {2}}, g.Members, []crypto.PublicKey{{3}}, 4
+	g.Untold = true
 	whole, err := decodeGroup(g.encode())
 	require.NoError(f, err)
 	require.True(f, key.Equal(whole.Keys[0].GroupKey))
