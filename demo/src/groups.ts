@@ -70,7 +70,10 @@ export class Groups implements GroupHost {
     if (this.chats.size >= mostGroups.all) throw new Error(`You can be in ${mostGroups.all} groups. Leave one first.`);
     const client = this.connectedClient();
     const group = await client.createGroup();
-    await openLog(client, group, chatLog).catch((err: unknown) => Promise.reject(new Error(explain(err))));
+    await openLog(client, group, chatLog).catch(async (err: unknown) => {
+      await client.leaveGroup(group);
+      throw new Error(explain(err));
+    });
     const chat = this.add(idOf(group), newRecord(title));
     chat.follow(group);
     return chat;
@@ -85,14 +88,14 @@ export class Groups implements GroupHost {
     await this.connectedClient().expel(chat.group!, key);
   }
 
-  /** Leaves a group, and deletes it from this browser. An owner cannot leave, and so ends it for everybody. */
+  /** Leaves a group, and deletes it from this browser. When the owner leaves, the group ends for everybody. */
   async leave(chat: GroupChat): Promise<void> {
     const client = chat.record.removed ? this.options.client() : this.connectedClient();
     const group = client.groups.find((g) => idOf(g) === chat.id);
     chat.leaving = true;
     try {
       if (group?.owner === client.key) await dissolve(client, group);
-      else if (group !== undefined) await client.leaveGroup(group);
+      if (group !== undefined) await client.leaveGroup(group);
     } finally {
       chat.leaving = false;
     }
@@ -122,7 +125,7 @@ export class Groups implements GroupHost {
 
   private follow(group: Group): void {
     const id = idOf(group);
-    // The client never forgets a group that it owns. One without a record was dissolved.
+    // An owned group without a record is still being created.
     if (this.unreadable.has(id) || (group.owner === this.options.self && !this.chats.has(id))) return;
     (this.chats.get(id) ?? this.add(id, newRecord(''))).follow(group);
   }
