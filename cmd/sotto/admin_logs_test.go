@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -58,6 +59,7 @@ func TestAdminLogs(t *testing.T) {
 	c := connectFrames(t, r.url, owner)
 	hosted, err := roster.Sign(owner, roster.Roster{
 		Admins: roster.SignAdmins(owner, crypto.GroupID{1}, 1, nil), Serial: 1, Epoch: 1, Relay: c.Relay().Key, KeyBlock: []byte{1},
+		Members: []roster.Member{{Key: crypto.PublicKey{7}}},
 	})
 	require.NoError(t, err)
 	c.log(frame.TypeRoster, []byte{0}, hosted.Encoded, hosted.KeyBlock)
@@ -76,6 +78,7 @@ func TestAdminLogs(t *testing.T) {
 	group, rest := hex.EncodeToString(feed[:16]), ` +\S+ +`+owner.Public().String()+"\n"
 	assert.Regexp(t, "^ID +KIND +ENTRIES +BYTES +OLDEST +OWNER\n"+
 		group+"020{30} +document +2 +5336"+rest+group+"010{30} +feed +2 +2312"+rest+group+` +roster +1 +\d+`+rest+"$", o.output("logs", "list"))
+	assert.Equal(t, 1, strings.Count(o.output("logs", "list", "--json"), `"members":["`+crypto.PublicKey{7}.String()+`"]`))
 	assert.Empty(t, o.output("inbox", "list", "--json"))
 	assert.EqualValues(t, 0, o.object("top", "--count", "1", "--interval", "10ms")["stored_messages"])
 

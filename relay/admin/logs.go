@@ -20,9 +20,10 @@ import (
 type Log struct {
 	// ID has 64 hexadecimal digits for a log. The first 32 are the ID of its group, which also stands for the roster.
 	ID      string
-	Kind    string           // feed, document or roster
-	Owner   crypto.PublicKey `json:",omitzero"` // of the group; zero if its roster is gone
-	Entries int              // including a snapshot, and expired ones that have not been purged
+	Kind    string             // feed, document or roster
+	Owner   crypto.PublicKey   `json:",omitzero"`  // of the group; zero if its roster is gone
+	Members []crypto.PublicKey `json:",omitempty"` // only of a roster; without the owner
+	Entries int                // including a snapshot, and expired ones that have not been purged
 	Bytes   int64
 	Oldest  time.Time
 }
@@ -48,11 +49,17 @@ func (a *Admin) Logs(ctx context.Context, n int) (LogList, error) {
 	list, owners := LogList{Total: len(ids)}, make(map[logs.Group]crypto.PublicKey)
 	for _, id := range first(ids, n) {
 		l, known := byID[id], false
-		if l.Owner, known = owners[id.Group()]; !known {
-			if l.Owner, err = a.ownerOf(ctx, id.Group()); err != nil {
+		if l.Owner, known = owners[id.Group()]; !known || !id.IsLog() {
+			r, err := a.rosterOf(ctx, id.Group())
+			if err != nil {
 				return LogList{}, err
 			}
-			owners[id.Group()] = l.Owner
+			l.Owner, owners[id.Group()] = r.Admins.Owner, r.Admins.Owner
+			for _, m := range r.Members {
+				if !id.IsLog() {
+					l.Members = append(l.Members, m.Key)
+				}
+			}
 		}
 		list.Logs = append(list.Logs, l)
 	}
@@ -89,21 +96,22 @@ func (a *Admin) logs(ctx context.Context) (map[logs.ID]Log, error) {
 	return byID, err
 }
 
-func (a *Admin) ownerOf(ctx context.Context, g logs.Group) (owner crypto.PublicKey, err error) {
+// rosterOf returns a group's roster, or the zero one.
+func (a *Admin) rosterOf(ctx context.Context, g logs.Group) (latest roster.Roster, err error) {
 	for e, err := range a.srv.Inbox.Entries(ctx, logAddress(g.Roster()), 0) {
 		if err != nil {
-			return owner, err
+			return latest, err
 		}
 		f, _ := frame.DecodeBrep(e.Data)
 		if r, err := roster.Parse(f.Payload[min(1, len(f.Payload)):]); err == nil {
-			owner = r.Admins.Owner
+			latest = *r
 		}
 	}
-	return owner, nil
+	return latest, nil
 }
 
 // EraseLog deletes a log or, given the ID of a group, its roster and all its logs. It returns the number
-// of entries. Members can start again, unless they are banned.
+// of entries. The clients of members restore the roster and their documents, unless they are banned.
 func (a *Admin) EraseLog(ctx context.Context, id string) (deleted int, err error) {
 	var ids []logs.ID
 	switch b, err := hex.DecodeString(id); {

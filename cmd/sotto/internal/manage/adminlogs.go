@@ -18,19 +18,20 @@ func (a *Admin) ListLogs(ctx context.Context) error {
 	}
 	defer a.noteOmitted(len(list.Logs), list.Total)
 	type row struct {
-		ID      string    `json:"id"`
-		Kind    string    `json:"kind"`
-		Entries int       `json:"entries"`
-		Bytes   int64     `json:"bytes"`
-		Oldest  time.Time `json:"oldest"`
-		Owner   string    `json:"owner,omitempty"`
+		ID      string             `json:"id"`
+		Kind    string             `json:"kind"`
+		Entries int                `json:"entries"`
+		Bytes   int64              `json:"bytes"`
+		Oldest  time.Time          `json:"oldest"`
+		Owner   string             `json:"owner,omitempty"`
+		Members []crypto.PublicKey `json:"members,omitempty"`
 	}
 	return table(a.Report, "ID\tKIND\tENTRIES\tBYTES\tOLDEST\tOWNER", list.Logs, func(l admin.Log) (any, string) {
 		var owner string
 		if l.Owner != (crypto.PublicKey{}) {
 			owner = l.Owner.String()
 		}
-		return row{l.ID, l.Kind, l.Entries, l.Bytes, l.Oldest.UTC(), owner},
+		return row{l.ID, l.Kind, l.Entries, l.Bytes, l.Oldest.UTC(), owner, l.Members},
 			fmt.Sprintf("%s\t%s\t%d\t%d\t%s\t%s", l.ID, l.Kind, l.Entries, l.Bytes, stamp(l.Oldest), cell(owner))
 	})
 }
