@@ -74,7 +74,7 @@ export function isGroupRecord(value: unknown): value is GroupRecord {
 /** Says why a group's log cannot be used. */
 export function explain(err: unknown): string {
   const { code } = err as { code?: string };
-  if (code === 'not-here') return 'This group is at another relay. Select that one under “Relay”.';
+  if (code === 'not-here') return 'This group is at another relay. Select that one under “Relay”. If it is gone, the group’s owner can move the group here.';
   if (code === 'unsupported-version' && /relay/.test(messageOf(err))) {
     return 'This relay keeps no group history, so groups do not work here. Its operator can upgrade it, or start it without --no-logs.';
   }
@@ -89,6 +89,7 @@ export class GroupChat {
   problem = '';
   /** The user is leaving, and needs no notice of the removal. */
   leaving = false;
+  private elsewhere = false; // the problem is that the group is at another relay
   private reading: AbortController | undefined;
   private log: Log | undefined; // set once the reader has caught up
   private entry: Entry | undefined; // the latest that was read
@@ -118,6 +119,10 @@ export class GroupChat {
     return this.group === undefined || this.record.removed ? [] : [this.owner, ...this.group.members];
   }
 
+  get canMove(): boolean {
+    return this.problem !== '' && this.elsewhere && this.owner === this.self;
+  }
+
   private get self(): Key {
     return this.groups.options.self;
   }
@@ -132,7 +137,7 @@ export class GroupChat {
       if (signal.aborted) return;
       if ((err as { code?: string }).code === 'not-in-room') return this.removed();
       this.stop();
-      this.problem = explain(err);
+      [this.problem, this.elsewhere] = [explain(err), (err as { code?: string }).code === 'not-here'];
       this.changed();
     });
     this.changed();

@@ -84,6 +84,11 @@ export class Groups implements GroupHost {
     chat.introduce(); // the entries with the title may have expired
   }
 
+  async move(chat: GroupChat): Promise<void> {
+    await this.connectedClient().moveGroup(chat.group!);
+    chat.follow(chat.group!);
+  }
+
   async expel(chat: GroupChat, key: Key): Promise<void> {
     await this.connectedClient().expel(chat.group!, key);
   }

@@ -276,6 +276,17 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
     assert.deepEqual(await said(ann), ['stored', 'refused']);
   });
 
+  test('the owner moves a group to a relay that has lost its identity', async () => {
+    await relay.stop();
+    relay = Object.assign(new Relay(relay.program), { port: relay.port });
+    await relay.start();
+    await click(ann, 'Relay key changed');
+    await click(ann, 'Move it here');
+    await ann.say('moved');
+    await ann.sees('moved', /\d:\d\d/);
+    assert.deepEqual(await said(ann), ['stored', 'refused', 'moved']);
+  });
+
   test('no page had a fault', () => {
     assert.deepEqual([ann, ben, cat].flatMap((p) => p.faults), []);
   });

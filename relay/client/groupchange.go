@@ -16,6 +16,7 @@ var (
 	errChangeUnneeded = errors.New("client: the group needs no change") // never returned to the application
 	errGroupTooLarge  = fmt.Errorf("client: a group with logs or admins can have at most %d members beside its owner", roster.MaxMembers)
 	errAdminUnlisted  = errors.New("client: an admin must be a member of the group; add it first")
+	errRemovesOwner   = errors.New("client: the owner of a group cannot be removed")
 	errSerialUsedUp   = errors.New("client: the roster's serial cannot grow; the group's owner must make the next change")
 )
 
@@ -27,6 +28,7 @@ type groupChange struct {
 	rekey       bool                // start a new epoch
 	share       bool                // send the key to all members again
 	host        bool                // give the relay the roster
+	move        bool                // even if another has it; a new list of admins makes it newer than all of those
 
 	needed func(*groupState) bool // if set, the change is made only while this holds
 }
@@ -50,6 +52,9 @@ type groupDraft struct {
 func (c *groupChange) draft(signer *crypto.Identity, n groupName, s *groupState) (*groupDraft, error) {
 	if err := s.mayChange(n, signer.Public()); err != nil {
 		return nil, err
+	}
+	if signer.Public() != n.owner && slices.Contains(c.remove, n.owner) {
+		return nil, errRemovesOwner
 	}
 	if c.needed != nil && !c.needed(s) {
 		return nil, errChangeUnneeded
@@ -94,7 +99,7 @@ func (c *groupChange) draft(signer *crypto.Identity, n groupName, s *groupState)
 	switch {
 	case len(without(admins, d.members)) > 0:
 		return nil, errAdminUnlisted
-	case s.Roster != nil && !usedUp && slices.Equal(admins, old.Admins.Keys):
+	case s.Roster != nil && !usedUp && !c.move && slices.Equal(admins, old.Admins.Keys):
 	case signer.Public() == n.owner:
 		d.roster.Admins = roster.SignAdmins(signer, n.id, old.Admins.Serial+1, admins)
 		d.roster.Serial = max(d.roster.Serial, 1)

@@ -20,7 +20,7 @@ const maxRosterAttempts = 32
 var (
 	errNotHosted    error = noKeyError("client: the relay has no roster of this group that lists the Client; the owner or an admin must add it, or connect to restore the roster")
 	errRosterBehind       = errors.New("client: the relay's roster of this group is outdated; the owner or an admin must connect to repair it")
-	errOtherRelay         = errors.New("client: the group's roster and logs are at another relay; connect to that one")
+	errOtherRelay         = errors.New("client: the group's roster and logs are at a relay with another key; connect to that one, or if it is gone, have the owner call Group.Move")
 	errRelayRoster        = errors.New("client: the relay sent an invalid roster")
 )
 
@@ -107,10 +107,9 @@ func (y *rosterSync) compare(ctx context.Context, link *exchange.Link, n groupNa
 func (y *rosterSync) reconcile(ctx context.Context, link *exchange.Link, n groupName) error {
 	for attempt := 0; ; attempt++ {
 		s := y.table.state(n)
-		var ours *roster.Roster // if the Client can present it
-		if s.isHosted() && s.Roster.Relay != link.Relay {
-			return errOtherRelay
-		} else if s.isHosted() && len(s.Roster.KeyBlock) > 0 {
+		var ours *roster.Roster                                   // if the Client can present it
+		elsewhere := s.isHosted() && s.Roster.Relay != link.Relay // unless the group has moved here
+		if s.isHosted() && !elsewhere && len(s.Roster.KeyBlock) > 0 {
 			ours = s.Roster
 		}
 		theirs, err := fetchRoster(ctx, link, y.table.self, n.address(), ours)
@@ -129,6 +128,8 @@ func (y *rosterSync) reconcile(ctx context.Context, link *exchange.Link, n group
 		switch {
 		case y.table.state(n).hasEnded():
 			return ErrRemoved
+		case elsewhere:
+			return errOtherRelay
 		case !s.isHosted():
 			y.table.session(n).noteCompared(link, nil)
 			return errNotHosted
@@ -192,11 +193,14 @@ func (y *rosterSync) adopt(ctx context.Context, r *roster.Roster, asked bool) er
 // commitAt is groupEditor.commit for a roster that is or becomes hosted.
 func (y *rosterSync) commitAt(ctx context.Context, link *exchange.Link, n groupName, c *groupChange) (before *groupState, unsealed, err error) {
 	for range maxRosterAttempts {
-		if err := y.compare(ctx, link, n); err != nil && err != errNotHosted {
+		switch err := y.compare(ctx, link, n); {
+		case c.move && err == nil:
+			return nil, nil, errChangeUnneeded
+		case err != nil && err != errNotHosted && (!c.move || err != errOtherRelay):
 			return nil, nil, err
 		}
 		before = y.table.state(n)
-		if unsealed, err = y.submitChange(ctx, link, n, before, c, false); !isRefused(err, frame.CodeExpired) {
+		if unsealed, err = y.submitChange(ctx, link, n, before, c, c.move); !isRefused(err, frame.CodeExpired) {
 			break
 		}
 	}
@@ -259,6 +263,8 @@ func fetchRoster(ctx context.Context, link *exchange.Link, self crypto.PublicKey
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("%w: %w", errRelayRoster, err)
+	case r.Relay != link.Relay && ours == nil: // it has changed its identity
+		return nil, nil
 	case r.Address() != group || r.Relay != link.Relay || len(r.KeyBlock) == 0 || !r.Has(self):
 		return nil, errRelayRoster
 	}

@@ -22,6 +22,10 @@ type logAccess struct {
 	editor *groupEditor
 }
 
+func (l *logAccess) IsHosted(owner crypto.PublicKey, id crypto.GroupID) bool {
+	return l.table.state(groupName{owner, id}).isHosted()
+}
+
 func (l *logAccess) Host(ctx context.Context, link *exchange.Link, owner crypto.PublicKey, id crypto.GroupID) error {
 	n := groupName{owner, id}
 	opening := &l.table.session(n).opening
@@ -54,6 +58,9 @@ func (l *logAccess) Host(ctx context.Context, link *exchange.Link, owner crypto.
 		case <-link.Context.Done():
 			return exchange.ErrDisconnected
 		case <-ctx.Done():
+			if l.table.state(n) == nil {
+				return fmt.Errorf("client: waiting to be added to the group; check its owner and ID: %w", ctx.Err())
+			}
 			return fmt.Errorf("client: waiting for the group's owner to give the relay the roster: %w", ctx.Err())
 		}
 	}

@@ -204,6 +204,16 @@ func (g *Group) Remove(ctx context.Context, members ...crypto.PublicKey) error {
 // as Add does.
 func (g *Group) Share(ctx context.Context) error { return g.change(ctx, &groupChange{share: true}) }
 
+// Move makes the relay to which the Client is connected the group's host. Use it if the former one is gone,
+// or has lost its identity. Only the owner may call it. Members follow when they connect there. Logs are not
+// copied, and admins' changes that the owner has not heard of are lost. It returns errors as Add does.
+func (g *Group) Move(ctx context.Context) error {
+	if !g.parts.table.owns(g.name) {
+		return ErrNotOwner
+	}
+	return g.change(ctx, &groupChange{host: true, move: true})
+}
+
 // Leave forgets the group's keys, and asks the owner and the admins to remove the Client. The first of
 // them to be online does so, but only the owner removes an admin. An owner whose client keeps no rosters
 // ignores the request. The owner can leave only when no other member is left, which ends the group for good.

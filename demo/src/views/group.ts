@@ -15,7 +15,8 @@ export class GroupView {
   private readonly tabs: Record<'chat' | 'note' | 'members', HTMLElement>;
   private readonly notice = h('span', { role: 'status' });
   private readonly retry = button('Try again', () => this.chat.follow(this.chat.group!), { class: 'quiet' });
-  private readonly banner = h('p', { class: 'banner small' }, this.notice, ' ', this.retry);
+  private readonly mover = button('Move it here', () => this.move(), { class: 'quiet' });
+  private readonly banner = h('p', { class: 'banner small' }, this.notice, ' ', this.retry, ' ', this.mover);
   private readonly problem = h('p', { class: 'banner problem', role: 'alert' });
   private readonly naming: HTMLElement;
   private readonly place = h('div', { class: 'pane' });
@@ -69,6 +70,7 @@ export class GroupView {
     this.banner.hidden = notice === '';
     this.banner.classList.toggle('bad', removed || chat.problem !== '');
     this.retry.hidden = chat.problem === '';
+    this.mover.hidden = !chat.canMove;
     this.naming.hidden = removed === true || pane === 'note' || (pane === 'chat' && app.groups.name !== '');
     if (pane !== undefined) ({ chat: this.messages, note: this.note, members: this.members })[pane]?.draw();
   }
@@ -96,6 +98,10 @@ export class GroupView {
     } catch (err) {
       this.problem.textContent = messageOf(err);
     }
+  }
+
+  private move(): void {
+    this.app.groups.move(this.chat).catch((err: unknown) => (this.problem.textContent = explain(err)));
   }
 
   private async leave(): Promise<void> {

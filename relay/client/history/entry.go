@@ -60,6 +60,13 @@ func (h *entryHead) put(body []byte) {
 	}
 }
 
+// markFoundEmpty sets that flag in a body, if it is the first of its run.
+func markFoundEmpty(body []byte) {
+	if h, _, err := decodeEntry(body); err == nil && h.number == 1 {
+		body[entryHeadSize-1] |= 1
+	}
+}
+
 func decodeEntry(body []byte) (h entryHead, items [][]byte, err error) {
 	if len(body) < entryHeadSize {
 		return h, nil, errMalformed

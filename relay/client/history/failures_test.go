@@ -208,7 +208,7 @@ func TestRelayColludesWithRemovedMember(t *testing.T) {
 func TestWrongRelay(t *testing.T) {
 	for want, change := range map[string]func(*world){
 		ErrUnsupported.Error(): func(w *world) { w.dialect.Logs = false },
-		"another relay":        func(w *world) { w.dialect.Identity = testenv.Identity(w) },
+		"another key":          func(w *world) { w.dialect.Identity = testenv.Identity(w) },
 	} {
 		inWorld(t, nil, func(w *world) {
 			log := w.ann.open(nil)
@@ -222,4 +222,64 @@ func TestWrongRelay(t *testing.T) {
 			assert.ErrorContains(w, err, want)
 		})
 	}
+}
+
+func TestMove(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		anns, bobs, cy := w.ann.open(nil), w.bob.open(nil), w.member()
+		require.NoError(w, w.ann.group().SetAdmins(w.Context(), w.bob.key()))
+		w.write(anns, "1")
+		cursor := w.expect(bobs, Cursor{}, "1").Cursor()
+		cy.Close()
+		w.dialect.Identity = testenv.Identity(w)
+		w.restart(newStore(w.T))
+		require.ErrorContains(w, bobs.Append(w.Context(), nil), "Group.Move")
+		require.ErrorIs(w, w.bob.group().Move(w.Context()), client.ErrNotOwner)
+
+		require.NoError(w, w.ann.group().Move(w.Context()))
+		require.NoError(w, w.ann.group().Move(w.Context()))
+		w.write(bobs, "2")
+		w.expect(anns, cursor, "GAP 2")
+		w.pass(20*day, w.ann, w.bob) // the owner's letters expire
+		w.expect(cy.connect().open(nil), cursor, "GAP 2")
+
+		w.dialect.Identity = testenv.Identity(w) // a store that is kept keeps its logs
+		w.restart(w.store)
+		require.NoError(w, w.ann.connect().group().Move(w.Context()))
+		w.expect(cy.open(nil), cursor, "GAP 2")
+		assert.ErrorContains(w, w.bob.connect().group().Remove(w.Context(), w.ann.key()), "owner of a group cannot be removed")
+	})
+}
+
+func TestOpenOffline(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		w.ann.open(document)
+		w.stop()
+		synctest.Wait()
+		log, done := w.ann.open(nil), make(chan error, 1)
+		go func() { done <- log.Append(w.Context(), []byte("1")) }()
+		synctest.Wait()
+		w.ann.Close()
+		require.ErrorIs(w, <-done, client.ErrClosed)
+
+		w.dialect.Logs = false // the entry has to outlast this
+		c, err := client.New(w.Context(), w.ann.config(func(c *client.Config) { c.StartOffline = true }))
+		require.NoError(w, err)
+		w.ann.Client = c
+		log = w.ann.open(nil)
+		w.start()
+		require.ErrorIs(w, log.Append(w.Context(), nil), ErrUnsupported)
+		w.ann.Close()
+
+		w.dialect.Logs = true
+		w.restart(w.store)
+		live := w.follow(w.bob.open(nil))
+		log = w.ann.connect().open(nil)
+		w.followed(live, "1")
+		w.expect(log, Cursor{}, "1")
+		require.NoError(w, log.Erase(w.Context()))
+		w.followed(live, "1 GAP")
+		w.write(log, "2")
+		w.followed(live, "1 GAP 2")
+	})
 }

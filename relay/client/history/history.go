@@ -48,13 +48,14 @@ type Log struct {
 	parts  *extension.Parts
 	writer *writer
 
-	foundEmpty atomic.Bool // no entry has been seen since Open found the log empty
+	checked    atomic.Bool // see checkAccess
+	foundEmpty atomic.Bool // no entry has been seen since that found the log empty
 }
 
 // Open returns the group's log with the given name, which has 1 to 255 bytes of UTF-8. o may be nil.
 //
 // The first Open in a group gives the relay the list of members. Only the owner's client can do that, so
-// a member that is first waits until the owner has been online.
+// a member that is first waits until the owner has been online. After that, Open also works offline.
 func Open(ctx context.Context, group *client.Group, name string, o *Options) (*Log, error) {
 	if len(name) < 1 || len(name) > 255 || !utf8.ValidString(name) {
 		return nil, errors.New("history: the name of a log must be 1 to 255 bytes of UTF-8")
@@ -68,21 +69,33 @@ func Open(ctx context.Context, group *client.Group, name string, o *Options) (*L
 	sum := sha256.Sum256(slices.Concat([]byte(label.Log), prefix, []byte(name)))
 	l := &Log{id: logs.ID(append(prefix, sum[:]...)), group: group, parts: extension.PartsOf(group)}
 
-	err := l.parts.Links.Retry(ctx, func(link *exchange.Link) error {
-		return l.parts.Rosters.Host(ctx, link, group.Owner(), group.ID())
-	})
-	if err != nil {
-		return nil, err
+	if !l.parts.IsOffline() || !l.parts.Rosters.IsHosted(group.Owner(), group.ID()) {
+		err := l.parts.Links.Retry(ctx, func(link *exchange.Link) error {
+			if err := l.parts.Rosters.Host(ctx, link, group.Owner(), group.ID()); err != nil {
+				return err
+			}
+			return l.checkAccess(ctx, link)
+		})
+		if err != nil {
+			return nil, err
+		}
 	}
-	reply, err := l.call(ctx, func(*extension.View) *frame.Brep {
-		return newFrame(frame.TypeRead, (&logs.Read{Log: l.id, Mode: logs.Check}).Append(nil))
-	})
-	if err != nil {
-		return nil, err
-	}
-	l.foundEmpty.Store(reply.Flags&logs.CaughtUp != 0)
 	l.writer = newWriter(l)
 	return l, nil
+}
+
+// checkAccess asks the relay once whether the log may be read, and whether it is empty.
+func (l *Log) checkAccess(ctx context.Context, link *exchange.Link) error {
+	if l.checked.Load() {
+		return nil
+	}
+	reply, err := link.Call(ctx, newFrame(frame.TypeRead, (&logs.Read{Log: l.id, Mode: logs.Check}).Append(nil)))
+	if err != nil {
+		return err
+	}
+	l.foundEmpty.Store(reply.Flags&logs.CaughtUp != 0)
+	l.checked.Store(reply.Code == 0)
+	return refusal(reply)
 }
 
 // Append adds one entry with the given items, and returns when the relay has stored it. Readers get a
@@ -118,7 +131,7 @@ func (l *Log) Snapshot(ctx context.Context, at Cursor, state []byte) error {
 // Erase deletes the log's entries and snapshot at the relay. Only the group's owner may do that.
 func (l *Log) Erase(ctx context.Context) error {
 	if l.group.Owner() != l.parts.Identity.Public() {
-		return client.ErrNotOwner
+		return fmt.Errorf("history: only the owner may erase a log (%w)", client.ErrNotOwner)
 	}
 	_, err := l.call(ctx, func(*extension.View) *frame.Brep { return newFrame(frame.TypeErase, l.id[:]) })
 	return err

@@ -270,7 +270,7 @@ func TestBadInput(t *testing.T) {
 		for _, damaged := range []string{"?", string(text[:len(text)-1]), "B" + string(text[1:])} {
 			assert.ErrorIs(w, new(Cursor).UnmarshalText([]byte(damaged)), errCursor)
 		}
-		assert.NoError(w, new(Cursor).UnmarshalText([]byte("\uFEFF" + string(text) + " \r\n")))
+		assert.NoError(w, new(Cursor).UnmarshalText([]byte("\uFEFF"+string(text)+" \r\n")))
 	})
 }
 

@@ -186,7 +186,7 @@ func (w *world) member() *person {
 	return p
 }
 
-func (p *person) connect(change ...func(*client.Config)) *person {
+func (p *person) config(change ...func(*client.Config)) *client.Config {
 	config := &client.Config{
 		Identity: p.identity, Store: p.state, Logger: quiet, Address: "relay", Trust: trustAll{},
 		Dial:   p.network.Dialer(func(ctx context.Context) (transport.Conn, error) { return p.w.line.Load().Dial(ctx) }),
@@ -196,7 +196,11 @@ func (p *person) connect(change ...func(*client.Config)) *person {
 	for _, f := range change {
 		f(config)
 	}
-	c, err := client.New(p.w.Context(), config)
+	return config
+}
+
+func (p *person) connect(change ...func(*client.Config)) *person {
+	c, err := client.New(p.w.Context(), p.config(change...))
 	require.NoError(p.w, err)
 	p.w.Cleanup(func() { c.Close() })
 	require.NoError(p.w, c.PublishCard(p.w.Context()))

@@ -19,7 +19,8 @@ var errStopped = errors.New("the loop has ended")
 // reported to the client's Trace.Dropped. When the reader has caught up, at first and after a reconnect,
 // it gets an entry with CaughtUp set, which has no items if nothing was new.
 //
-// The sequence ends with an error: that of ctx or the client, a refusal, or client.ErrNoGroupKey.
+// The sequence ends with an error: that of ctx or the client, a refusal, client.ErrRemoved, or
+// client.ErrNoGroupKey.
 func (l *Log) Read(ctx context.Context, from Cursor) iter.Seq2[*Entry, error] {
 	return func(yield func(*Entry, error) bool) {
 		err := l.check(from)
@@ -150,7 +151,7 @@ func (r *reader) take(o *opener, stored logs.Entry) *Entry {
 	if err == nil {
 		head, items, err = decodeEntry(body)
 	}
-	r.gap = r.gap || lost || first && (err != nil || !head.foundEmpty)
+	r.gap = r.gap || lost || first && !r.caughtUp && (err != nil || !head.foundEmpty)
 	if err != nil {
 		r.log.parts.Drop(f.Sender, err)
 		return nil

@@ -117,7 +117,7 @@ func (w *writer) add(p *pending) (bool, error) {
 		w.number = 0
 	}
 	w.number++
-	(&entryHead{w.run, w.number, time.Now(), w.log.foundEmpty.Load() && w.number == 1}).put(p.Body)
+	(&entryHead{run: w.run, number: w.number, time: time.Now()}).put(p.Body)
 	p.Number = w.log.parts.Appends.Next()
 	w.push(p)
 	return true, nil
@@ -192,7 +192,13 @@ func (w *writer) sendOn(link *exchange.Link) error {
 		}
 		view, err := w.log.view(link.Context, link, seen)
 		if err == nil {
+			err = w.log.checkAccess(link.Context, link)
+		}
+		if err == nil {
 			if p.frame == nil {
+				if w.log.foundEmpty.Load() {
+					markFoundEmpty(p.Body)
+				}
 				p.frame = seal(w.log.parts.Identity, view, frame.TypeAppend, logs.Header{Log: w.log.id}, p.Body)
 			}
 			err = link.Send(link.Context, p.frame, func(r *logs.Reply) { w.settle(p, &r.Roster, refusal(r)) })
@@ -233,7 +239,7 @@ func (w *writer) recorded() []*pending {
 	return slices.DeleteFunc(slices.Clone(w.queue), func(p *pending) bool { return !p.recorded })
 }
 
-// settle ends an entry, unless it has already failed.
+// settle ends an entry, unless it has already failed. roster is nil unless the relay has replied.
 func (w *writer) settle(p *pending, roster *[16]byte, err error) {
 	w.update(func() {
 		i := slices.Index(w.queue, p)
@@ -241,7 +247,10 @@ func (w *writer) settle(p *pending, roster *[16]byte, err error) {
 			return
 		}
 		w.queue, w.bytes, w.seen = slices.Delete(w.queue, i, i+1), w.bytes-len(p.Body), roster
-		w.log.parts.Appends.Erase(p.Number)
+		// An entry of an earlier client that has not reached the relay is left for the next one.
+		if p.done != nil || roster != nil || errors.Is(err, client.ErrTooLarge) || errors.Is(err, client.ErrRemoved) {
+			w.log.parts.Appends.Erase(p.Number)
+		}
 		signal(w.room)
 		if err != nil {
 			w.number = 0
@@ -251,7 +260,7 @@ func (w *writer) settle(p *pending, roster *[16]byte, err error) {
 		if p.done != nil {
 			p.done <- err
 		} else if err != nil {
-			w.log.parts.Logger.Warn("history: an entry that was queued before the restart has failed, and is not sent again", "err", err)
+			w.log.parts.Logger.Warn("history: an entry that was queued before the restart has failed", "err", err)
 		}
 	})
 }

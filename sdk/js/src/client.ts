@@ -171,6 +171,7 @@ export class Client extends Emitter<ClientEvents> {
     this.logPort = {
       identity, storage, onError,
       stopped: () => this.links.error,
+      isOffline: () => !this.connected && this.links.error === undefined,
       retry: (f, signal) => this.links.retry(f, signal),
       host: (link, group, signal) => this.groupKeys.host(link, group, signal),
       view: (link, group, seen) => this.groupKeys.view(link, group, seen),
@@ -362,6 +363,16 @@ export class Client extends Emitter<ClientEvents> {
     check('the group', group, aGroup);
     check('the admins', admins, aList);
     return this.groupKeys.setAdmins(group, admins.map(readKey));
+  }
+
+  /**
+   * Makes the current relay the host of a group's roster and logs. Use it if the former one is gone, or has lost its
+   * identity. Only the owner may. Members follow when they connect there. Logs are not copied, and admins' changes that
+   * the owner has not heard of are lost.
+   */
+  async moveGroup(group: Group): Promise<void> {
+    check('the group', group, aGroup);
+    return this.groupKeys.move(group);
   }
 
   /**

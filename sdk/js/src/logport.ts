@@ -51,6 +51,8 @@ export interface LogPort {
   readonly storage: Storage;
   /** Returns why the client has stopped, if it has. */
   stopped(): SottoError | undefined;
+  /** Reports whether the client is waiting for a connection. */
+  isOffline(): boolean;
   /** Reports something invalid that was discarded. */
   onError(err: SottoError): void;
   /**

@@ -291,6 +291,44 @@ test('a relay without logs, or with another key, fails at once', async (t) => {
   await assert.rejects(open(w.ann), { code: 'not-here' });
 });
 
+test('the owner moves a group to another relay', async (t) => {
+  const [w, other] = [await World.start(t), await World.start(t)];
+  const [anns, bobs] = [await open(w.ann), await open(w.bob)];
+  await write(anns, '1');
+  const { cursor } = await expect(bobs, '', '1');
+  const switchOver = async ({ client }: Person) => {
+    await client.addServer(other.relay.url);
+    await client.selectServer(other.relay.url);
+    await until(() => client.connected);
+  };
+  await switchOver(w.ann);
+  await assert.rejects(w.bob.client.moveGroup(w.bob.group), { code: 'denied' });
+  await assert.rejects(w.ann.client.expel(w.ann.group, w.bob.client.key), /moveGroup/);
+  await w.ann.client.moveGroup(w.ann.group);
+  await w.ann.client.moveGroup(w.ann.group);
+  w.bob.tamper = (frame) => (frame[2] === Type.sealed ? undefined : frame); // he misses the owner's letters
+  await switchOver(w.bob);
+  await write(bobs, '2');
+  await expect(anns, cursor, 'GAP 2');
+});
+
+test('a log can be opened offline, and erasing it is one gap', async (t) => {
+  const w = await World.start(t);
+  await open(w.ann, true);
+  w.ann.client.disconnect();
+  await until(() => !w.ann.client.connected);
+  const log = await open(w.ann);
+  const written = write(log, '1');
+  await w.ann.client.connect();
+  await written;
+  const live = follow(await open(w.bob));
+  await live.has('1');
+  await log.erase();
+  await live.has('1 GAP');
+  await write(log, '2');
+  await live.has('1 GAP 2');
+});
+
 test('bad arguments get a clear error, and do not disturb the log', async (t) => {
   const w = await World.start(t);
   for (const name of ['', '\ud800', 'é'.repeat(128)]) await assert.rejects(openLog(w.ann.client, w.ann.group, name), /1 to 255 bytes/);

@@ -26,15 +26,21 @@ type Parts struct {
 	Appends   *store.Appends // nil without a Store
 	Logger    *slog.Logger
 
+	// IsOffline reports whether the client is running but not logged in.
+	IsOffline func() bool
+
 	// Drop counts and reports something invalid that was discarded.
 	Drop func(from crypto.PublicKey, why error)
 }
 
 // Rosters is what logs need of a client's groups. It is safe for concurrent use.
 //
-// Both methods fail with exchange.ErrUnsupported, exchange.ErrDisconnected, or an error for the user:
+// Host and View fail with exchange.ErrUnsupported, exchange.ErrDisconnected, or an error for the user:
 // the client is not a member, lacks the current key, or is connected to another relay than the roster's.
 type Rosters interface {
+	// IsHosted reports whether the client knows that a relay has the group's roster.
+	IsHosted(owner crypto.PublicKey, id crypto.GroupID) bool
+
 	// Host makes sure that the relay has the group's roster. The owner submits it; a member asks the
 	// owner to, and waits. A client that does not know the group fetches its roster and joins.
 	Host(ctx context.Context, link *exchange.Link, owner crypto.PublicKey, id crypto.GroupID) error

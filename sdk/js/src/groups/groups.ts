@@ -63,7 +63,7 @@ export class Groups {
   /** Compares the hosted rosters with the relay's, and tells members what they have not been told yet. */
   loggedIn(link: LogLink): void {
     for (const group of this.list()) {
-      if (group.hosted) this.inBackground(this.rosters.compare(link, group));
+      if (group.hosted && group.roster!.relay === link.relay) this.inBackground(this.rosters.compare(link, group));
       this.inBackground(this.announce(group));
     }
   }
@@ -114,6 +114,14 @@ export class Groups {
       if (stranger !== undefined) throw new SottoError('not-found', `${stranger} is not a member of the group; invite it first`);
       return admins.length === group.admins.length && admins.every((key) => group.isAdmin(key)) ? undefined : { admins };
     });
+  }
+
+  /** Hosts the roster at the current relay. A new list of admins makes it newer than all at the former one. */
+  async move(group: Group): Promise<void> {
+    this.checkKnown(group);
+    if (this.self !== group.owner) throw new SottoError('denied', 'only the owner of a group can move it');
+    await this.options.links.retry((link) => this.rosters.changeAt(link, group, (_, differs) => (differs ? { admins: [...group.admins] } : undefined), true));
+    await this.announce(group);
   }
 
   async leave(group: Group): Promise<void> {
@@ -316,7 +324,7 @@ export class Groups {
 
   private async checkInvitation({ owner, id }: Group): Promise<void> {
     // A promise must not count as consent.
-    if (!(await this.options.accept(owner, id))) throw new SottoError('denied', `refused an invitation from ${owner}; set the option acceptGroup to accept it`);
+    if (!(await this.options.accept(owner, id))) throw new SottoError('denied', `refused an invitation from ${owner}; set the option acceptGroup, and ask to be invited again`);
   }
 
   private checkKnown(group: Group): void {

@@ -78,11 +78,12 @@ export class Rosters {
     this.share(group, change);
   }
 
-  /** Makes a change at the relay, which hosts the roster from then on. */
-  changeAt(link: LogLink, group: Group, plan: (group: Group, differs: boolean) => Change | undefined): Promise<void> {
+  /** Makes a change at the relay, which hosts the roster from then on. Unless it is a move, no other relay may host it. */
+  changeAt(link: LogLink, group: Group, plan: (group: Group, differs: boolean) => Change | undefined, isMove = false): Promise<void> {
     return this.alone(group, async () => {
       for (let attempt = 1, repairs = 0; ; attempt++) {
         const reason = await this.sync(link, group);
+        if (reason?.code === 'not-here' && !isMove) throw reason;
         const differs = reason !== undefined;
         const change = plan(group, differs);
         if (change === undefined) return;
@@ -116,6 +117,7 @@ export class Rosters {
       this.compared.set(link, groups);
       try {
         const error = await this.sync(link, group);
+        if (error?.code === 'not-here') throw error;
         const mend = (_: Group, differs: boolean) =>
           group.hosted && group.isAdmin(this.options.identity.key) && (differs || group.epoch > group.roster!.epoch) ? {} : undefined;
         if (mend(group, error !== undefined)) {
@@ -139,6 +141,7 @@ export class Rosters {
     if (error !== undefined) throw error;
     if (entries.length === 0 && own !== undefined) return own;
     const roster = await decodeRoster(entries[0]?.frame.slice(headerSize + 1) ?? new Uint8Array(0));
+    if (roster.relay !== link.relay && own === undefined) return undefined; // it has changed its identity
     if (roster.relay !== link.relay || roster.keyBlock.length === 0 || !equal(await groupAddress(roster.owner, roster.group), address)) {
       throw malformed('the relay sent a roster that is incomplete, or for another group or relay; tell its operator');
     }
@@ -148,16 +151,17 @@ export class Rosters {
 
   /** Returns undefined if the relay now has this client's roster, and otherwise the reason. */
   private async sync(link: LogLink, group: Group): Promise<SottoError | undefined> {
-    if (group.hosted && group.roster!.relay !== link.relay) {
-      throw new SottoError('not-here', `the group's roster and logs are at the relay with the key ${group.roster!.relay}; connect to that one`);
-    }
-    const whole = () => (group.roster?.keyBlock.length ? group.roster : undefined);
+    const whole = () => (group.roster?.keyBlock.length && group.roster.relay === link.relay ? group.roster : undefined);
     const theirs = await this.fetch(link, await groupAddress(group.owner, group.id), whole());
     if (theirs !== undefined && theirs !== group.roster) {
       await this.options.store.change(group, () => this.adopt(group, theirs));
       this.options.onAdopted(group);
     }
     if (group.ended !== undefined) throw notAMember();
+    if (group.hosted && group.roster!.relay !== link.relay) {
+      return new SottoError('not-here', `the group's roster and logs are at the relay with the key ${group.roster!.relay}; ` +
+        'connect to that one, or if it is gone, have the owner call moveGroup');
+    }
     if (theirs !== undefined && equal(theirs.id, group.roster!.id)) return undefined;
     const reason = theirs === undefined ? notAMember() : new SottoError('expired', "the relay's roster is outdated");
     const error = whole() === undefined ? reason : await submit(link, whole()!, true);

@@ -30,7 +30,7 @@ export class Cursor {
   static decode(log: Bytes, b: Bytes): Cursor {
     const count = (b.length - headSize) / runSize;
     if (!Number.isInteger(count) || count < 0 || count > maxRuns || b[0] !== version) {
-      throw malformed('the cursor is damaged or from a newer release; read without a cursor instead');
+      throw malformed('the cursor is damaged or from a newer release; pass the cursor of an entry, or read without one');
     }
     if (!equal(b.subarray(1, 9), log.subarray(-8))) throw malformed('the cursor belongs to another log; keep one cursor for each');
     const runs: Position[] = [];

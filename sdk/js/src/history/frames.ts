@@ -69,6 +69,11 @@ export function setEntryHead(body: Bytes, run: Bytes, number: number, time: numb
   body.set(concat(run, u32(number), u64(BigInt(time)), Uint8Array.of(foundEmpty ? 1 : 0)));
 }
 
+/** Sets that flag in a body, if it is the first of its run. */
+export function markFoundEmpty(body: Bytes): void {
+  if (body.length >= entryHeadSize && view(body).getUint32(8) === 1) body[entryHeadSize - 1] = 1;
+}
+
 export interface EntryBody {
   run: string; // includes the author, so that nobody can use up the numbers of another's run
   number: number;

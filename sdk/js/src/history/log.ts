@@ -8,9 +8,9 @@ import type { Group } from '../groups/group.js';
 import type { LogReply, RosterView } from '../logport.js';
 import { type Frame, newFrame, Type } from '../wire/frame.js';
 import { Cursor } from './cursor.js';
-import { encodeSnapshot, Mode, readFrame, seal } from './frames.js';
+import { encodeSnapshot, seal } from './frames.js';
 import { type Entry, Reader } from './reader.js';
-import type { Source } from './source.js';
+import { checkAccess, type Source } from './source.js';
 import { Writer } from './writer.js';
 
 export interface LogOptions {
@@ -39,18 +39,23 @@ export async function logID(group: Group, name: string, document: boolean): Prom
 }
 
 /**
- * Returns a group's log with the given name, which has 1 to 255 bytes. It waits for a connection. The first log of a
- * group gives the relay the list of members. Only the owner's client can do that, so a member that is first waits until
- * the owner has been online. A relay without logs rejects with `unsupported-version`.
+ * Returns a group's log with the given name, which has 1 to 255 bytes. The first log of a group gives the relay the
+ * list of members. Only the owner's client can do that, so a member that is first waits until the owner has been
+ * online. After that, it also works offline. A relay without logs rejects with `unsupported-version`.
  */
 export async function openLog(client: Client, group: Group, name: string, options: LogOptions = {}): Promise<Log> {
   checkLog(client, group, name);
   checkOptions(options, { document: aBoolean, signal: aSignal });
   const id = await logID(group, name, options.document ?? false);
   const port = client.logPort;
-  const source: Source = { id, port, view: (link, seen) => port.view(link, group, seen), foundEmpty: false };
-  await port.retry((link) => port.host(link, group, options.signal), options.signal);
-  source.foundEmpty = (await call(source, async () => readFrame(id, Mode.check), options.signal)).caughtUp;
+  const source: Source = { id, port, view: (link, seen) => port.view(link, group, seen) };
+  if (!port.isOffline() || !group.hosted) {
+    await port.retry(async (link) => {
+      await port.host(link, group, options.signal);
+      await source.view(link);
+      await checkAccess(source, link, options.signal);
+    }, options.signal);
+  }
   const writer = new Writer(source);
   await writer.resume();
   return new Log(source, writer);

@@ -141,7 +141,7 @@ export class Reader {
 
   /** Moves the cursor past an entry, and notes gaps. It returns undefined if there is nothing to yield. */
   private take(seq: bigint, f: Frame, body: EntryBody | Bytes | SottoError): Content | undefined {
-    this.gap ||= this.lost || (!this.cursor.isAnchored && !('foundEmpty' in body && body.foundEmpty));
+    this.gap ||= this.lost || (!this.cursor.isAnchored && !this.caughtUp && !('foundEmpty' in body && body.foundEmpty));
     this.cursor = this.cursor.withAnchor(concat(u64(seq), f.id));
     if (!('run' in body)) return this.drop(f, body instanceof SottoError ? body : malformed('it is not an entry'));
     const previous = this.cursor.last(body.run);

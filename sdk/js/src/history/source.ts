@@ -1,6 +1,7 @@
 import type { Bytes } from '../bytes.js';
 import { SottoError } from '../errors.js';
 import type { LogLink, LogPort, RosterView } from '../logport.js';
+import { Mode, readFrame } from './frames.js';
 
 /** Where a log is: what its readers and its writer share. */
 export interface Source {
@@ -8,8 +9,15 @@ export interface Source {
   readonly port: LogPort;
   /** Returns the group's roster and keys. `seen` is the roster that a reply has named. */
   view(link: LogLink, seen?: Bytes): Promise<RosterView>;
-  /** Whether no entry has been seen since `openLog` found the log empty. */
-  foundEmpty: boolean;
+  /** Whether no entry has been seen since the log was found empty. Undefined until that is known. */
+  foundEmpty?: boolean;
+}
+
+/** Asks the relay whether a log may be read, and whether it is empty. */
+export async function checkAccess(source: Source, link: LogLink, signal?: AbortSignal): Promise<void> {
+  const { error, caughtUp } = await link.call(readFrame(source.id, Mode.check), signal);
+  if (error !== undefined) throw error;
+  source.foundEmpty ??= caughtUp;
 }
 
 /** Lets one task wait until another has news for it. */

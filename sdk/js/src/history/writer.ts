@@ -3,8 +3,8 @@ import { asError, SottoError } from '../errors.js';
 import type { LogLink, LogPort } from '../logport.js';
 import { untilAborted } from '../outbox.js';
 import { type Frame, maxPayload } from '../wire/frame.js';
-import { encodeItems, entryHeadSize, seal, setEntryHead } from './frames.js';
-import { checkConnected, type Source, Wakeup } from './source.js';
+import { encodeItems, entryHeadSize, markFoundEmpty, seal, setEntryHead } from './frames.js';
+import { checkAccess, checkConnected, type Source, Wakeup } from './source.js';
 
 // A writer has at most this many unconfirmed entries, and bytes in them.
 const windowEntries = 256;
@@ -15,6 +15,7 @@ interface Pending {
   resolve(): void;
   reject(err: unknown): void;
   name?: string; // in the storage
+  inherited?: boolean; // from an earlier client
   saved?: Promise<void>; // the latest write to it
   frame?: Promise<Frame>;
   link?: LogLink; // on which it was last sent
@@ -52,7 +53,7 @@ export class Writer {
       if (code !== 'closed') port.onError(new SottoError(code, `an entry that was queued before the restart has failed (${message})`));
     };
     for (const [name, record] of await port.storage.list(this.prefix)) {
-      this.push({ name, body: (record as { body: Bytes }).body, resolve: () => undefined, reject });
+      this.push({ name, inherited: true, body: (record as { body: Bytes }).body, resolve: () => undefined, reject });
     }
   }
 
@@ -84,7 +85,7 @@ export class Writer {
       if (this.queue.size >= windowEntries || this.bytes >= windowBytes) return;
       if (this.number === 0 || this.number === 0xffffffff) [this.run, this.number] = [random(8), 0];
       this.number++;
-      setEntryHead(p.body, this.run, this.number, Date.now(), this.source.foundEmpty && this.number === 1);
+      setEntryHead(p.body, this.run, this.number, Date.now(), false);
       if (this.source.port.storage.persistent) p.name = `${this.prefix}${this.id}-${String(this.count++).padStart(12, '0')}`;
       this.waiting.delete(p);
       this.save(p);
@@ -137,6 +138,8 @@ export class Writer {
     try {
       await p.saved;
       const roster = await this.source.view(link, seen);
+      if (this.source.foundEmpty === undefined) await checkAccess(this.source, link);
+      if (this.source.foundEmpty && p.frame === undefined) markFoundEmpty(p.body);
       await link.send(await (p.frame ??= seal(this.source.port.identity, roster, this.source.id, p.body)), (reply) => {
         this.seen = reply.roster;
         this.settle(p, reply.error);
@@ -146,7 +149,11 @@ export class Writer {
       checkConnected(link);
       const { code } = asError(err);
       if (code === 'disconnected' || code === 'closed') throw err;
-      for (const q of code === 'too-large' ? [p] : [...this.queue]) this.settle(q, err); // the later ones would follow a gap
+      if (code === 'too-large') return this.settle(p, err);
+      for (const q of Array.from(this.queue)) { // the later ones would follow a gap
+        if (q.inherited && code !== 'not-in-room') delete q.name; // it stays in the storage, since the cause may pass
+        this.settle(q, err);
+      }
     }
   }
 
