@@ -54,7 +54,11 @@ func (t *table) cpuOf(s sample) float64 {
 
 // ratio returns sotto's median of a quantity divided by that of NATS.
 func (r result) ratio(quantity func(sample) float64) float64 {
-	return median(sorted(r.sotto, quantity)) / median(sorted(r.nats, quantity))
+	baseline := median(sorted(r.nats, quantity))
+	if baseline <= 0 { // memory that has not grown
+		return math.NaN()
+	}
+	return median(sorted(r.sotto, quantity)) / baseline
 }
 
 // figure formats v with three significant digits.

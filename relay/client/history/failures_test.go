@@ -238,6 +238,9 @@ func TestMove(t *testing.T) {
 
 		require.NoError(w, w.ann.group().Move(w.Context()))
 		require.NoError(w, w.ann.group().Move(w.Context()))
+		view, err := anns.view(w.Context(), anns.parts.Links.Current(), nil)
+		require.NoError(w, err)
+		assert.EqualValues(w, 3, view.Roster.Admins.Serial, "it must outrank what admins do at the former relay")
 		w.write(bobs, "2")
 		w.expect(anns, cursor, "GAP 2")
 		w.pass(20*day, w.ann, w.bob) // the owner's letters expire
