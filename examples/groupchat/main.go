@@ -36,6 +36,7 @@ func main() {
 	if flag.NArg() == 1 {
 		group = must(c.NewGroup(ctx))
 	} else {
+		fmt.Println("waiting to be let in...")
 		group = c.Group(must(crypto.ParsePublicKey(flag.Arg(1))), crypto.GroupID(must(hex.DecodeString(flag.Arg(2)))))
 	}
 	chat := must(history.Open(ctx, group, "chat", nil))
@@ -50,6 +51,8 @@ func main() {
 			err = chat.Append(ctx, lines.Bytes())
 		} else if err == nil {
 			err = command(ctx, member)
+		} else {
+			err = fmt.Errorf("%s needs a key of 64 hexadecimal digits", word)
 		}
 		if err != nil {
 			fmt.Println(err)

@@ -238,6 +238,7 @@ func TestQueuedAppendsSurviveARestart(t *testing.T) {
 		w.ann.network.Set(relaytest.Faults{}, relaytest.Faults{})
 		w.start()
 		log = w.ann.connect().open(nil)
+		w.expect(log, Cursor{}, "confirmed unconfirmed offline last")
 		w.write(log, "new")
 		w.expect(w.ann.open(nil), Cursor{}, "confirmed unconfirmed offline last new")
 		w.ann.Close()

@@ -17,7 +17,8 @@ var errStopped = errors.New("the loop has ended")
 // Read yields the entries after a cursor, and then new ones as they are stored, across reconnects. Between
 // entries with Gap set, each arrives once and in its writer's order. Invalid entries are dropped, and
 // reported to the client's Trace.Dropped. When the reader has caught up, at first and after a reconnect,
-// it gets an entry with CaughtUp set, which has no items if nothing was new.
+// it gets an entry with CaughtUp set, which has no items if nothing was new. By then it has also got the
+// entries that Open found unsent in the Store.
 //
 // The sequence ends with an error: that of ctx or the client, a refusal, client.ErrRemoved, or
 // client.ErrNoGroupKey.
@@ -25,6 +26,10 @@ func (l *Log) Read(ctx context.Context, from Cursor) iter.Seq2[*Entry, error] {
 	return func(yield func(*Entry, error) bool) {
 		err := l.check(from)
 		if err == nil {
+			select {
+			case <-l.writer.resumed:
+			case <-ctx.Done():
+			}
 			r := &reader{log: l, cursor: from, yield: yield}
 			r.cursor.log = tagOf(l.id)
 			err = l.parts.Links.Retry(ctx, func(link *exchange.Link) error { return r.readOn(ctx, link) })

@@ -33,6 +33,8 @@ type writer struct {
 	room chan struct{} // wakes that caller
 	wake chan struct{} // wakes the goroutine
 
+	resumed chan struct{} // closed when the entries that an earlier client has left have ended
+
 	mu      sync.Mutex
 	queue   []*pending
 	bytes   int
@@ -46,20 +48,33 @@ type writer struct {
 // A pending entry is guarded by writer.mu, except for frame, which belongs to the goroutine.
 type pending struct {
 	store.Append
-	recorded bool           // it may be sent
-	done     chan error     // nil if an earlier client has left the entry
-	link     *exchange.Link // on which it was last sent
-	frame    *frame.Brep
+	recorded  bool // it may be sent
+	inherited bool // from an earlier client
+	done      chan error
+	link      *exchange.Link // on which it was last sent
+	frame     *frame.Brep
 }
 
 // newWriter returns a writer that begins with the entries that an earlier client has left.
 func newWriter(l *Log) *writer {
-	w := &writer{log: l, turn: make(chan struct{}, 1), room: make(chan struct{}, 1), wake: make(chan struct{}, 1)}
+	w := &writer{
+		log: l, turn: make(chan struct{}, 1), room: make(chan struct{}, 1), wake: make(chan struct{}, 1), resumed: make(chan struct{}),
+	}
+	left := l.parts.Appends.Take(l.id)
+	done := make(chan error, len(left))
 	w.update(func() {
-		for _, e := range l.parts.Appends.Take(l.id) {
-			w.push(&pending{Append: e, recorded: true})
+		for _, e := range left {
+			w.push(&pending{Append: e, recorded: true, inherited: true, done: done})
 		}
 	})
+	go func() {
+		defer close(w.resumed)
+		for range left {
+			if err := <-done; err != nil && !errors.Is(err, client.ErrClosed) {
+				l.parts.Logger.Warn("history: an entry that was queued before the restart has failed", "err", err)
+			}
+		}
+	}()
 	return w
 }
 
@@ -166,9 +181,7 @@ func (w *writer) send() {
 	if err := w.log.parts.Links.Retry(context.Background(), w.sendOn); err != nil {
 		w.update(func() {
 			for _, p := range w.queue {
-				if p.done != nil {
-					p.done <- err
-				}
+				p.done <- err
 			}
 			w.queue, w.ended = nil, err
 			signal(w.room)
@@ -248,7 +261,7 @@ func (w *writer) settle(p *pending, roster *[16]byte, err error) {
 		}
 		w.queue, w.bytes, w.seen = slices.Delete(w.queue, i, i+1), w.bytes-len(p.Body), roster
 		// An entry of an earlier client that has not reached the relay is left for the next one.
-		if p.done != nil || roster != nil || errors.Is(err, client.ErrTooLarge) || errors.Is(err, client.ErrRemoved) {
+		if !p.inherited || roster != nil || errors.Is(err, client.ErrTooLarge) || errors.Is(err, client.ErrRemoved) {
 			w.log.parts.Appends.Erase(p.Number)
 		}
 		signal(w.room)
@@ -257,11 +270,7 @@ func (w *writer) settle(p *pending, roster *[16]byte, err error) {
 		} else {
 			w.log.foundEmpty.Store(false)
 		}
-		if p.done != nil {
-			p.done <- err
-		} else if err != nil {
-			w.log.parts.Logger.Warn("history: an entry that was queued before the restart has failed", "err", err)
-		}
+		p.done <- err
 	})
 }
 

@@ -333,13 +333,14 @@ export class Client extends Emitter<ClientEvents> {
   }
 
   /**
-   * Adds a member to a group and queues the group key for it, also if it is a member already. Rejects
-   * with `denied` unless this client is the owner or an admin. In a group with logs or admins, changes
-   * wait for the group's relay, and there can be 256 members.
+   * Adds members to a group and queues the group key for them, also for those who are members already. Pass
+   * many in one call, because all members are told of each change. Rejects with `denied` unless this client is
+   * the owner or an admin. In a group with logs or admins, changes wait for the group's relay, and there can be
+   * 256 members.
    */
-  async invite(group: Group, member: Key): Promise<void> {
+  async invite(group: Group, members: Key | Key[]): Promise<void> {
     check('the group', group, aGroup);
-    return this.groupKeys.invite(group, readKey(member));
+    return this.groupKeys.invite(group, [members].flat().map(readKey));
   }
 
   /**

@@ -105,7 +105,7 @@ export interface ClientEvents {
   clock: ClockSkew;
   /** An incoming file made progress, completed or failed. */
   file: FileProgress;
-  /** A group's owner or an admin sent its key: an accepted invitation, or the start of a new epoch. */
+  /** A group's owner or an admin sent its key: an accepted invitation, or the start of a new epoch. Or the group has moved. */
   group: Group;
   /** A group's members or admins have changed. */
   groupMembers: Group;

@@ -89,7 +89,7 @@ test('keys are taken from the owner of a group that is wanted, and newer ones on
   assert.deepEqual(again.list().map((g) => [g.owner, g.id, g.epoch]), [[owner, '01'.repeat(16), 3]]);
   const sealed = await new GroupKey(first).seal('t', utf8('old'));
   assert.equal(Buffer.from(await again.list()[0]!.open('t', sealed)).toString(), 'old');
-  await assert.rejects(again.invite(again.list()[0]!, owner), (e: SottoError) => ['denied', 'weak-key'].includes(e.code));
+  await assert.rejects(again.invite(again.list()[0]!, [owner]), (e: SottoError) => ['denied', 'weak-key'].includes(e.code));
 });
 
 test('members read what is published, blinded too, and who has left does not', async () => {

@@ -14,7 +14,7 @@ import { logID } from '../src/history/log.js';
 import { Identity, SottoError } from '../src/index.js';
 import type { RosterView } from '../src/logport.js';
 import { encodeFrame, type Frame, Type } from '../src/wire/frame.js';
-import { Disk } from './helpers.js';
+import { collect, Disk } from './helpers.js';
 import { type Person, World } from './historykit.js';
 import { scratch, until } from './relay.js';
 import { seeded } from './seeded.js';
@@ -98,6 +98,19 @@ test('members read a feed live, from a cursor, and from the start', async (t) =>
   await expect(anns, last.cursor, 'GAP');
 });
 
+test('several members are invited in one change', async (t) => {
+  const w = await World.start(t);
+  await write(await open(w.ann), '1');
+  const people = [await w.person(), await w.person()];
+  const changes = collect(w.ann.client, 'groupMembers');
+  await w.ann.client.invite(w.ann.group, [w.bob, ...people].map((p) => p.client.key));
+  assert.equal(changes.length, 1);
+  for (const p of people) {
+    await until(() => p.client.groups.length > 0);
+    await expect(await openLog(p.client, p.client.groups[0]!, 'notes'), '', '1');
+  }
+});
+
 test('a full feed drops entries, and a full document needs a snapshot', async (t) => {
   const w = await World.start(t, '--limit', 'log-entries=4');
   const [feed, doc] = [await open(w.ann), await open(w.ann, true)];
@@ -173,7 +186,9 @@ test('queued entries survive a restart of the client', async (t) => {
   await Promise.all([...queued, queue('after-close')]);
 
   const ann = await w.person(w.ann.options);
-  await write(await open(ann), 'new');
+  const reopened = await open(ann);
+  await expect(reopened, '', 'confirmed unconfirmed offline last');
+  await write(reopened, 'new');
   await expect(await open(ann), '', 'confirmed unconfirmed offline last new');
   assert.deepEqual(await ann.options.storage!.list('append/'), []);
 });
@@ -307,8 +322,10 @@ test('the owner moves a group to another relay', async (t) => {
   await w.ann.client.moveGroup(w.ann.group);
   await w.ann.client.moveGroup(w.ann.group);
   w.bob.tamper = (frame) => (frame[2] === Type.sealed ? undefined : frame); // he misses the owner's letters
+  const told = collect(w.bob.client, 'group');
   await switchOver(w.bob);
   await write(bobs, '2');
+  assert.deepEqual(told, [w.bob.group]);
   await expect(anns, cursor, 'GAP 2');
 });
 

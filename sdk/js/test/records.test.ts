@@ -110,10 +110,10 @@ test('two clients on one storage do not undo each other\'s changes', async () =>
   const identity = await Identity.generate();
   const [first, second] = [offlineGroups(identity, storage), offlineGroups(identity, storage)];
   const group = await first.create();
-  await first.invite(group, released.key);
+  await first.invite(group, [released.key]);
   await second.load();
   await first.remove(group, released.key);
-  await second.invite(second.list()[0]!, released.friend);
+  await second.invite(second.list()[0]!, [released.friend]);
   assert.deepEqual(second.list().map((g) => [g.epoch, g.members]), [[group.epoch, [released.friend]]]);
 
   const lists = [0, 1].map(() => new Servers([{ url: 'ws://a.example/' }], storage, () => {}));

@@ -142,6 +142,7 @@ test('invalid and oversized updates are reported, and block nothing', async (t) 
   await assert.rejects(ann.provider.flush(), { code: 'too-large' });
   await bob.type(' more');
   await ann.shows('text more');
+  assert.match(errors.at(-1)!.message, /document has grown too large/);
   ann.doc.getMap('files').delete('large');
   await ann.type('!');
   await bob.shows('text more!');

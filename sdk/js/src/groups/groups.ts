@@ -77,13 +77,13 @@ export class Groups {
     }, true);
   }
 
-  /** Adds a member, or gives it the key again. */
-  async invite(group: Group, member: Key): Promise<void> {
-    checkedKeyBytes(member);
+  /** Adds members, or gives them the key again. */
+  async invite(group: Group, members: Key[]): Promise<void> {
+    for (const member of members) checkedKeyBytes(member);
     await this.change(group, () => {
       this.checkAdmin(group);
-      return { add: member };
-    }, member);
+      return { add: members };
+    }, members);
   }
 
   /** Clears retained values, takes a member off the list, begins a new epoch, and sends the others its key. */
@@ -280,7 +280,7 @@ export class Groups {
     return this.options.links.retry((link) => this.rosters.compare(link, group, undefined, true));
   }
 
-  private async change(group: Group, plan: Plan, invited?: Key): Promise<void> {
+  private async change(group: Group, plan: Plan, invited?: Key[]): Promise<void> {
     const { links } = this.options;
     this.checkKnown(group);
     if (!(await this.rosters.changeLocally(group, plan, links.current))) await links.retry((link) => this.rosters.changeAt(link, group, plan));
@@ -288,14 +288,14 @@ export class Groups {
   }
 
   /** Tells those who have yet to be told. A failure is tried again later, and reported unless it concerns `invited`. */
-  private announce(group: Group, invited?: Key): Promise<void> {
+  private announce(group: Group, invited: Key[] = []): Promise<void> {
     return this.turns.run(placeOf(group), async () => {
       const { untold } = group;
       const results = await Promise.allSettled(untold.map((u) => this.tell(group, u)));
       const told = new Set(untold.filter((_, i) => results[i]!.status === 'fulfilled').map((u) => u.mark));
       if (told.size > 0) await this.store.change(group, () => (group.untold = group.untold.filter((u) => !told.has(u.mark))));
       const failures = results.flatMap((r, i) => (r.status === 'rejected' ? [{ to: untold[i]!.to, error: asError(r.reason) }] : []));
-      const fatal = failures.find(({ to, error }) => to === invited || error.code === 'closed');
+      const fatal = failures.find(({ to, error }) => invited.includes(to) || error.code === 'closed');
       for (const failure of failures) if (failure !== fatal) this.report(failure.error);
       if (fatal !== undefined) throw fatal.error;
     });

@@ -27,8 +27,8 @@ const tabPatience = 10_000;
 
 /** The difference between a roster and its successor. */
 export interface Change {
-  /** A member to add, or to give the key again. */
-  add?: Key;
+  /** Members to add, or to give the key again. */
+  add?: Key[];
   /** Removal starts a new epoch. */
   remove?: Key;
   admins?: Key[];
@@ -73,7 +73,7 @@ export class Rosters {
   async apply(group: Group, change: Change): Promise<void> {
     const key = change.remove === undefined ? group.latest : group.latest.next();
     const members = membersAfter(group, change, key.epoch);
-    const isRepeat = change.add !== undefined && group.has(change.add);
+    const isRepeat = change.add?.every((m) => group.has(m)) ?? false;
     if (!isRepeat) await this.install(group, [...members.keys()], members.size > maxMembers ? undefined : await this.sign(group, change, key), key);
     this.share(group, change);
   }
@@ -226,8 +226,8 @@ export class Rosters {
   /** An invitation is a GROUP_KEY letter, in case the member has returned to an older release. */
   private share(group: Group, { add }: Change): void {
     if (add === undefined) return;
-    group.informed = group.informed.filter((m) => m !== add);
-    group.mustTell([add], true);
+    group.informed = group.informed.filter((m) => !add.includes(m));
+    group.mustTell(add, true);
   }
 
   /** Derives the log key of a hosted roster's epoch, if the group key is known, and opens the earlier ones. */
@@ -249,7 +249,7 @@ export class Rosters {
     const { identity } = this.options;
     const old = group.roster;
     const members = membersAfter(group, change, key.epoch);
-    for (const m of group.removed) if (m !== change.add && !(change.admins ?? group.admins).includes(m)) members.delete(m);
+    for (const m of group.removed) if (!change.add?.includes(m) && !(change.admins ?? group.admins).includes(m)) members.delete(m);
     if (members.size > maxMembers) throw new SottoError('quota', `a group with logs or admins can have ${maxMembers} members; remove some first`);
     const keys = change.admins ?? group.admins.filter((k) => k !== change.remove);
     let { admins, serial = 0 } = old ?? {};
@@ -262,10 +262,10 @@ export class Rosters {
     return signRoster(identity, { admins, serial: serial + 1, epoch: key.epoch, previous: old?.id ?? new Uint8Array(16), relay, members, keyBlock });
   }
 
-  private async keyBlock(group: Group, recipients: Key[], key: GroupKey, renewed?: Key): Promise<Bytes> {
+  private async keyBlock(group: Group, recipients: Key[], key: GroupKey, renewed: Key[] = []): Promise<Bytes> {
     const reused = new Map(group.roster?.epoch === key.epoch ? framesIn(group.roster).map((f) => [recipientOf(f), f]) : []);
     const earlier = new Map([...group.logKeys].filter(([epoch]) => epoch < key.epoch));
-    const frames = await Promise.all(recipients.map((to) => (to !== renewed && reused.get(to)) ||
+    const frames = await Promise.all(recipients.map((to) => (!renewed.includes(to) && reused.get(to)) ||
       this.options.seal(to, { type: ContentType.roster, data: key.encode() }).catch((err: unknown) => this.options.onError(asError(err)))));
     return encodeKeyBlock({
       earlier: await sealLogKeys(await key.logKey(), await groupAddress(group.owner, group.id), earlier),
@@ -285,9 +285,9 @@ function isOlder(a: SignedRoster, b: SignedRoster): boolean {
 }
 
 /** Returns the members after a change, with the epochs in which they joined. */
-function membersAfter(group: Group, { add, remove }: Change, epoch: number): Map<Key, number> {
+function membersAfter(group: Group, { add = [], remove }: Change, epoch: number): Map<Key, number> {
   const members = new Map(group.members.map((m) => [m, group.roster?.members.get(m) ?? 1]));
-  if (add !== undefined && !members.has(add)) members.set(add, epoch);
+  for (const key of add) if (!members.has(key)) members.set(key, epoch);
   for (const key of [remove ?? '', group.owner]) members.delete(key);
   return members;
 }

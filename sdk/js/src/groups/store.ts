@@ -105,7 +105,7 @@ export class GroupStore {
       }
       // A Group that has ended stays so. Another invitation makes a new one.
       const group = this.all.get(place) ?? new Group(...(place.split('/') as [Key, string]));
-      const before = { epoch: group.epoch, people: peopleOf(group) };
+      const before = { epoch: group.epoch, people: peopleOf(group), relay: group.roster?.relay };
       if (kept !== undefined && kept.ended === undefined) await group.restore(kept);
       let stored = group.epoch > 0;
       try {
@@ -124,13 +124,14 @@ export class GroupStore {
     });
   }
 
-  private async report(place: string, group: Group, before: { epoch: number; people: string }, quiet?: 'key' | 'all'): Promise<void> {
+  private async report(place: string, group: Group, before: { epoch: number; people: string; relay: Key | undefined }, quiet?: 'key' | 'all'): Promise<void> {
     const { emit, onEpoch } = this.options;
     if (group.ended !== undefined) return this.forget(place, group);
     if (!this.all.has(place)) this.addresses.set(hex(await groupAddress(group.owner, group.id)), place);
     this.all.set(place, group);
     await onEpoch(group);
-    if (quiet === undefined && group.epoch !== before.epoch) emit('group', group);
+    const hasMoved = before.relay !== undefined && group.roster?.relay !== before.relay;
+    if (quiet === undefined && (group.epoch !== before.epoch || hasMoved)) emit('group', group);
     if (quiet !== 'all' && peopleOf(group) !== before.people) emit('groupMembers', group);
     for (const wake of this.waiting) wake();
   }

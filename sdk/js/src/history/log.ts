@@ -6,6 +6,7 @@ import { groupAddress } from '../crypto/roster.js';
 import { malformed } from '../errors.js';
 import type { Group } from '../groups/group.js';
 import type { LogReply, RosterView } from '../logport.js';
+import { untilAborted } from '../outbox.js';
 import { type Frame, newFrame, Type } from '../wire/frame.js';
 import { Cursor } from './cursor.js';
 import { encodeSnapshot, seal } from './frames.js';
@@ -89,7 +90,7 @@ export class Log {
    * Yields the entries after a cursor, or from the start, and then new ones as they are stored, across reconnects.
    * Between entries with `gap`, each arrives once and in its writer's order. Invalid entries are dropped, and are `error`
    * events of the client. When the reader has caught up, at first and after a reconnect, it gets an entry with
-   * `caughtUp`, which has no items if nothing was new.
+   * `caughtUp`, which has no items if nothing was new. By then it has also got the entries that `openLog` found unsent.
    *
    * It ends by throwing: `not-in-room` after a removal, `unknown-key` until an admin invites this client again, the
    * reason why the client has stopped, or that of the signal.
@@ -97,7 +98,9 @@ export class Log {
   async *read(cursor?: string | null, signal?: AbortSignal): AsyncGenerator<Entry, void> {
     check('the cursor', cursor, optional(aString));
     checkSignal(signal);
-    yield* new Reader(this.#source, Cursor.parse(this.#source.id, cursor ?? ''), () => this.append([], signal), signal).entries();
+    const start = Cursor.parse(this.#source.id, cursor ?? '');
+    await untilAborted(this.#writer.inherited, signal);
+    yield* new Reader(this.#source, start, () => this.append([], signal), signal).entries();
   }
 
   /**

@@ -26,6 +26,8 @@ const resumed = new WeakMap<LogPort, Set<string>>();
 
 /** Numbers a log's entries, and keeps them in the client's storage until the relay has replied. */
 export class Writer {
+  /** Resolves when the last of the entries that `resume` has queued is stored, or has failed. */
+  inherited = Promise.resolve();
   private readonly waiting = new Set<Pending>(); // for room; each has a caller that waits for it
   private readonly queue = new Set<Pending>(); // numbered and unconfirmed, in order
   private readonly wakeup = new Wakeup();
@@ -48,12 +50,13 @@ export class Writer {
     const logs = resumed.get(port) ?? new Set();
     if (logs.has(this.prefix)) return;
     resumed.set(port, logs.add(this.prefix));
-    const reject = (err: unknown): void => {
+    const report = (err: unknown): void => {
       const { code, message } = asError(err);
       if (code !== 'closed') port.onError(new SottoError(code, `an entry that was queued before the restart has failed (${message})`));
     };
     for (const [name, record] of await port.storage.list(this.prefix)) {
-      this.push({ name, inherited: true, body: (record as { body: Bytes }).body, resolve: () => undefined, reject });
+      const { body } = record as { body: Bytes };
+      this.inherited = new Promise<void>((resolve, reject) => this.push({ name, inherited: true, body, resolve, reject })).catch(report);
     }
   }
 

@@ -1,10 +1,13 @@
 import * as Y from 'yjs';
-import { asError, type SottoError } from '../errors.js';
+import { asError, SottoError } from '../errors.js';
 import { sleep } from '../pacer.js';
 import type { Replica } from './replica.js';
 
 const burstTime = 50; // ms
 const maxBurst = 256;
+
+const tooLarge = (err: unknown): SottoError =>
+  new SottoError('too-large', `the document has grown too large to be saved; delete some of its content (${asError(err).message})`);
 
 /** Appends a document's edits to its log, one merged burst at a time, and makes snapshots. */
 export class Uploader {
@@ -61,7 +64,7 @@ export class Uploader {
         failures = 0;
       } catch (err) {
         failures++;
-        this.onError(asError(err));
+        this.onError(asError(err).code === 'too-large' ? tooLarge(err) : asError(err));
       }
     }
     this.running = false;
