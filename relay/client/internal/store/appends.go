@@ -45,12 +45,11 @@ func (s *Store) OpenAppends(ctx context.Context) (*Appends, error) {
 		}
 		number := binary.BigEndian.Uint64([]byte(key))
 		a.journal.last.Store(number) // even if it cannot be decoded, so that it is not overwritten
-		if len(value) < appendHead || value[0] != appendVersion {
-			return ErrRecord
+		log, body, err := decodeAppend(value)
+		if err == nil {
+			a.found[log] = append(a.found[log], Append{number, body})
 		}
-		log := logs.ID(value[1:])
-		a.found[log] = append(a.found[log], Append{number, value[appendHead:]})
-		return nil
+		return err
 	})
 	if err != nil {
 		return nil, err
@@ -82,7 +81,7 @@ func (a *Appends) Next() uint64 {
 func (a *Appends) Put(log logs.ID, e Append) {
 	if a != nil && !a.closed.Load() {
 		key := numberKey(e.Number)
-		a.bucket.plain.tryPut(key, a.bucket.vault.Seal(a.bucket.location(key), slices.Concat([]byte{appendVersion}, log[:], e.Body)))
+		a.bucket.plain.tryPut(key, a.bucket.vault.Seal(a.bucket.location(key), encodeAppend(log, e.Body)))
 	}
 }
 
@@ -107,4 +106,15 @@ func (a *Appends) Close() {
 	a.closed.Store(true)
 	a.mu.Unlock()
 	a.journal.Close()
+}
+
+func encodeAppend(log logs.ID, body []byte) []byte {
+	return slices.Concat([]byte{appendVersion}, log[:], body)
+}
+
+func decodeAppend(b []byte) (log logs.ID, body []byte, err error) {
+	if len(b) < appendHead || b[0] != appendVersion {
+		return log, nil, ErrRecord
+	}
+	return logs.ID(b[1:]), b[appendHead:], nil
 }
