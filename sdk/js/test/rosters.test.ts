@@ -379,8 +379,10 @@ test('a removal holds although another admin has changed the roster of a restore
   const added = await stranger();
   await ann!.invite(ann!.groups[0]!, added);
   const removedIn = group.epoch;
+  deaf.start(); // or the owner's resent letter could make her repair it first, and take her newcomer for removed too
   await owner.connect();
   await until(() => group.epoch > removedIn);
+  deaf.stop();
   await agree(owner, ann!);
   assert.deepEqual(new Set(group.members), new Set([ann!.key, added]));
 });
