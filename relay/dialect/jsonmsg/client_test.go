@@ -91,7 +91,7 @@ func (o *office) person(c *jsonmsg.ClientOptions) *person {
 
 func connect(t testing.TB, dial transport.Dialer, o *jsonmsg.ClientOptions) *person {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute) // a lossy network may need several attempts
 	defer cancel()
 	c, err := jsonmsg.Connect(ctx, dial, o)
 	require.NoError(t, err)

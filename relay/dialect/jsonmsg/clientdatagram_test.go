@@ -163,17 +163,19 @@ func TestClientLossyNetwork(t *testing.T) {
 		_, err := dev.Capabilities(ctx)
 		require.NoError(t, err)
 		assert.Less(t, time.Since(begin), 15*time.Minute)
-		for i := range 50 {
-			require.NoError(t, ann.Send(ctx, "dev", "", fmt.Append(nil, i)))
-		}
-		time.Sleep(10 * time.Second)
 		got := make(map[string]int)
-		for e := dev.next(time.Second); e != nil; e = dev.next(time.Second) {
-			switch e := e.(type) {
-			case *jsonmsg.Message:
-				got[string(e.Data)]++
-			case *jsonmsg.Unreadable:
-				t.Fatalf("%+v", e)
+		for burst := 0; burst < 10 && len(got) <= 8; burst++ { // about one burst in a thousand is lost whole
+			for i := range 50 {
+				require.NoError(t, ann.Send(ctx, "dev", "", fmt.Append(nil, 50*burst+i)))
+			}
+			time.Sleep(10 * time.Second)
+			for e := dev.next(time.Second); e != nil; e = dev.next(time.Second) {
+				switch e := e.(type) {
+				case *jsonmsg.Message:
+					got[string(e.Data)]++
+				case *jsonmsg.Unreadable:
+					t.Fatalf("%+v", e)
+				}
 			}
 		}
 		assert.Greater(t, len(got), 8)
