@@ -196,3 +196,33 @@ func TestTransfer(t *testing.T) {
 		})
 	}
 }
+
+type slowToRelease struct{ inbox.Store }
+
+func (s slowToRelease) Release(ctx context.Context, to inbox.Address, seqs ...uint64) error {
+	time.Sleep(time.Duration(len(seqs)) * time.Second)
+	return s.Store.Release(ctx, to, seqs...)
+}
+
+func TestTransferOverANewLinkKeepsTheOrder(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		r.Lender.cfg.Inbox = slowToRelease{r.inbox}
+		for id := range byte(3) {
+			f := r.message(1 + id)
+			e := &inbox.Entry{To: locate.AddressOf(r.bob.Public()), ID: f.ID, Form: frame.FormExtended, Data: f.Append(nil)}
+			r.inbox.Put(t.Context(), e, inbox.Quota{}, func(inbox.Result) {})
+		}
+		synctest.Wait()
+		r.Do(func() { r.Lender.Stored(r.bob.Public(), time.Now()) })
+		fetch := frame.Fetch{Attachment: crypto.Attach(r.bob, r.link.Key, time.Now().Add(time.Hour)), Max: 1}
+		for range 3 { // each link replaces the one before
+			require.NoError(t, r.Lender.NewLeases(r.AddLink(r.link.Key)).HandleFetch(fetch.Append(nil), time.Now()))
+			synctest.Wait()
+		}
+		time.Sleep(5 * time.Second)
+		require.Equal(t, []frame.Type{frame.TypeEntry}, r.SentTypes(r.link.Key))
+		leased, err := r.inbox.Lease(t.Context(), locate.AddressOf(r.bob.Public()), time.Now().Add(time.Hour), 1, 2, 3)
+		require.NoError(t, err)
+		assert.Equal(t, []uint64{2, 3}, leased, "the first entry is the one that was sent")
+	})
+}

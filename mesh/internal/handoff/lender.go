@@ -60,7 +60,7 @@ func (ld *Lender) request(ls *Leases, a *locate.Attachment, credit int, now time
 	}
 	if t == nil || t.leases != ls || t.stopped {
 		t.stop()
-		t = newTransfer(ld, ls, a.Client)
+		t = newTransfer(ld, ls, a.Client, t)
 		ld.current[a.Client] = t
 		ld.holdings.BeginFetch(a.Client)
 		ls.transfers[t] = struct{}{}

@@ -38,6 +38,10 @@ type transfer struct {
 	client crypto.PublicKey
 	wake   chan struct{}
 
+	// previous is a stopped transfer that may still have leases. Until it has ended, this one would
+	// skip those entries and send later ones first.
+	previous *transfer
+
 	credit     int       // entries that may still be sent
 	until      time.Time // when the attachment ends
 	running    bool      // there is a goroutine
@@ -49,9 +53,12 @@ type transfer struct {
 	attempts map[uint64]int // by entry; owned by the goroutine
 }
 
-func newTransfer(ld *Lender, ls *Leases, client crypto.PublicKey) *transfer {
+func newTransfer(ld *Lender, ls *Leases, client crypto.PublicKey, previous *transfer) *transfer {
+	if previous != nil && previous.previous != nil { // it has not started
+		previous = previous.previous
+	}
 	return &transfer{
-		cfg: ld.cfg, lender: ld, leases: ls, client: client, wake: make(chan struct{}, 1),
+		cfg: ld.cfg, lender: ld, leases: ls, client: client, previous: previous, wake: make(chan struct{}, 1),
 		unanswered: make(map[*lease]struct{}), attempts: make(map[uint64]int),
 	}
 }
@@ -62,8 +69,9 @@ func (t *transfer) resume() {
 	case t == nil || t.stopped:
 	case t.running:
 		serial.Signal(t.wake)
+	case t.previous != nil && t.previous.running: // its end resumes this one
 	default:
-		t.running = true
+		t.running, t.previous = true, nil
 		t.cfg.Exec.Go(t.run)
 	}
 }
