@@ -155,9 +155,11 @@ func owned(a msg.Address) msg.Address {
 
 func (w *Waker) work() {
 	for c := w.next(); c != nil; c = w.next() {
-		select {
-		case <-time.After(time.Until(c.due)):
-		case <-w.stopping:
+		if wait := time.Until(c.due); wait > 0 { // a timer that is already due can crash the race detector under synctest
+			select {
+			case <-time.After(wait):
+			case <-w.stopping:
+			}
 		}
 		w.mu.Lock()
 		delete(w.waiting, c.address) // mail that is stored from now on needs another check
