@@ -11,12 +11,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/internal/testenv/vectors"
+	"github.com/sotto-relay/sotto/internal/wordlist"
 )
 
 func TestWordList(t *testing.T) {
-	sum := sha256.Sum256([]byte(wordList))
+	sum := sha256.Sum256([]byte(strings.Join(wordlist.All(), "\n") + "\n"))
 	assert.Equal(t, "2f5eed53a4727b4bf8880d8f3f199efc90e58503646d9ff8eff3a2ed3b24dbda", hex.EncodeToString(sum[:]))
-	words := strings.Fields(wordList)
+	words := wordlist.All()
 	require.Len(t, words, 2048)
 	assert.True(t, slices.IsSorted(words))
 	starts := map[string]bool{}

@@ -72,6 +72,7 @@ var allowed = []struct {
 	{[]string{"relay/client/channel"}, []string{"frame", "crypto", "relay/client", "relay/client/internal/endpoint", "relay/client/internal/extension", "relay/client/channel/internal/protocol"}},
 	{[]string{"relay/client/internal/exchange"}, []string{"relay/client/internal/request"}},
 	{[]string{"relay/client/history"}, []string{"frame", "crypto", "relay/client", "relay/client/internal/exchange", "relay/client/internal/extension", "relay/client/internal/store"}},
+	{[]string{"relay/client/pairing"}, []string{"crypto", "relay/client", "relay/client/channel", "relay/client/internal/endpoint", "relay/client/internal/extension"}},
 	{[]string{"relay/client/channel/internal/protocol"}, []string{"frame", "crypto"}},
 	{[]string{"internal/brepstore"}, []string{"crypto", "frame", "inbox"}},
 	{[]string{"relay/client/dial"}, []string{"relay/client", "relay/client/brepconn", "crypto", "handshake", "transport", "transport/ws", "transport/tcp"}},
@@ -148,6 +149,7 @@ func init() {
 	linked["relay/dialect/brep/internal/logstore"] = linked["relay/dialect/brep"]
 	linked["relay/client/channel"] = linked["relay/client"]
 	linked["relay/client/history"] = linked["relay/client"]
+	linked["relay/client/pairing"] = append([]string{"github.com/gtank/ristretto255"}, linked["relay/client"]...)
 	linked["relay/client/dial"] = slices.Concat(linked["relay/client"], linked["transport/ws"])
 	for _, part := range []string{"brepconn", "internal/store", "internal/e2ee", "internal/transfer", "internal/outbox", "internal/subscription", "internal/endpoint", "internal/exchange", "internal/extension", "channel/internal/protocol"} {
 		linked["relay/client/"+part] = linked["crypto"]
@@ -170,6 +172,7 @@ var owners = map[string]string{
 	"github.com/go-jose/go-jose/v4":    "relay/access",
 	"github.com/pires/go-proxyproto":   "transport/proxyproto",
 	"golang.org/x/term":                "internal/terminal",
+	"github.com/gtank/ristretto255":    "relay/client/pairing",
 	"github.com/gofrs/flock":           "cmd/sotto/internal/account",
 	"github.com/urfave/cli/v3":         "cmd/sotto/internal/cli",
 

@@ -39,6 +39,8 @@ const (
 	LogKey         = "sotto log key v1\x00"
 	MailboxFloor   = "sotto floor v1\x00"
 	Notice         = "sotto notice v1\x00"
+	Pairing        = "sotto pairing v1\x00"
+	PairingConfirm = "sotto pairing confirm v1\x00"
 	Run            = "sotto run v1\x00"
 	Seal           = "sotto seal v1\x00"
 	SharedKey      = "sotto shared key v1\x00"

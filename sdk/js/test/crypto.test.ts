@@ -269,7 +269,7 @@ test('content', () => {
 });
 
 test('fingerprints', async () => {
-  assert.equal(words.split(' ').join('\n') + '\n', readFileSync(new URL('crypto/words.txt', root), 'utf8'));
+  assert.equal(words.split(' ').join('\n') + '\n', readFileSync(new URL('internal/wordlist/words.txt', root), 'utf8'));
   for (const [key, want] of [
     ['00'.repeat(32), 'wet radar industry observe fury talent'],
     ['000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f', 'genuine cruel spatial garbage supreme cage'],
