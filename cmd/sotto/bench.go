@@ -60,7 +60,7 @@ func parseBench(cmd *cli.Context) (*probe.BenchOptions, error) {
 		o.Remote = r
 	}
 	var err error
-	if o.RelayKey, err = parseRelayKey(cmd); err != nil {
+	if o.RelayKey, err = parseRelayKey(cmd, o.Remote); err != nil {
 		return nil, err
 	}
 	switch {

@@ -39,9 +39,17 @@ func parseDoctor(cmd *cli.Context) (*probe.DoctorOptions, error) {
 	switch {
 	case cmd.NArg() == 0 && cmd.String("relay") != "":
 		what, url = "--relay", cmd.String("relay")
-	case cmd.NArg() != 1:
-		return nil, errors.New("doctor requires one argument, the URL of a relay, unless --relay or SOTTO_RELAY names it")
-	case cmd.Given("relay"):
+	case cmd.NArg() == 0:
+		saved, err := rememberedRelay(cmd)
+		if err != nil {
+			return nil, err
+		}
+		url = saved.Relay
+	}
+	switch {
+	case url == "" || cmd.NArg() > 1:
+		return nil, errors.New("doctor requires one argument, the URL of a relay, unless --relay, SOTTO_RELAY or sotto use names it")
+	case cmd.NArg() == 1 && cmd.Given("relay"):
 		return nil, errors.New("give either --relay or a URL, not both")
 	}
 	r, err := parseRemote(cmd, what, url, false)
@@ -51,7 +59,7 @@ func parseDoctor(cmd *cli.Context) (*probe.DoctorOptions, error) {
 	o := &probe.DoctorOptions{
 		Remote: r, Console: cmd.Console, KnownRelays: cmd.String("known-relays"), JSON: cmd.Bool("json"),
 	}
-	if o.RelayKey, err = parseRelayKey(cmd); err != nil {
+	if o.RelayKey, err = parseRelayKey(cmd, r); err != nil {
 		return nil, err
 	}
 	o.Timeout, err = timeout(cmd)

@@ -1,9 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
+	"sync"
 	"time"
 	"unicode/utf8"
 
@@ -105,9 +107,35 @@ func optional[T any](cmd *cli.Context, flag string) *T {
 	return new(cmd.Value(flag).(T))
 }
 
-// parseRelayKey reads the value of --relay-key; nil if there is none.
-func parseRelayKey(cmd *cli.Context) (*crypto.PublicKey, error) {
+// settings returns the user's settings, which it reads once per run.
+func settings(cmd *cli.Context) (account.Settings, error) {
+	read, ok := cmd.Metadata["settings"].(func() (account.Settings, error))
+	if !ok {
+		read = sync.OnceValues(func() (account.Settings, error) { return account.ReadSettings(cmd.Console) })
+		cmd.Metadata["settings"] = read
+	}
+	return read()
+}
+
+// rememberedRelay returns the settings for a command that has been given no relay, and warns of
+// lines that may be meant to name one.
+func rememberedRelay(cmd *cli.Context) (account.Settings, error) {
+	saved, err := settings(cmd)
+	if saved.Relay == "" {
+		for _, line := range saved.Ignored {
+			cmd.Console.Warnf("warning: %v", line)
+		}
+	}
+	return saved, err
+}
+
+// parseRelayKey returns the key that --relay-key or the settings require of r, or nil. r may be nil.
+func parseRelayKey(cmd *cli.Context, r *account.Remote) (*crypto.PublicKey, error) {
 	s := cmd.String("relay-key")
+	if saved, _ := settings(cmd); !cmd.IsSet("relay-key") && saved.RelayKey != nil && r != nil && saved.Describe(r) {
+		r.KeySource = saved.Path
+		return saved.RelayKey, nil
+	}
 	if s == "" {
 		return nil, nil
 	}
@@ -121,14 +149,19 @@ func parseRelayKey(cmd *cli.Context) (*crypto.PublicKey, error) {
 // parseRemote reads the URL of a relay and the flags that say how to connect to it. what names the URL
 // in errors. fromLink says that it comes from a pairing string, and so was not chosen by the user.
 func parseRemote(cmd *cli.Context, what, url string, fromLink bool) (*account.Remote, error) {
+	saved, _ := settings(cmd) // rememberedRelay reports the error to the commands that need them
 	r, err := account.ParseRemote(what, url, "")
 	if err == nil && (r.IsTLS() || cmd.Given("ca")) { // SOTTO_CA may be meant for another relay
-		r, err = account.ParseRemote(what, url, cmd.String("ca"))
+		ca := cmd.String("ca")
+		if !cmd.IsSet("ca") && saved.Describe(r) {
+			ca = saved.CA
+		}
+		r, err = account.ParseRemote(what, url, ca)
 	}
 	if err != nil {
 		return nil, err
 	}
-	inherits := r.OwnsEnvironment(cmd.FromEnv("relay"), fromLink)
+	inherits := r.OwnsEnvironment(cmd.FromEnv("relay"), saved.Relay, fromLink)
 	token := cmd.Value("token").(cli.Setting)
 	if token.Origin != "" {
 		token.Literal = token.WithoutComment()
@@ -148,9 +181,26 @@ func credential(s cli.Setting) account.Credential {
 	return account.Credential{Text: s.Literal, FromEnv: s.Origin != ""}
 }
 
-// parseAccount reads the clientFlags.
+// parseAccount reads the clientFlags. Without --relay or its variable, the relay is the remembered one.
 func parseAccount(cmd *cli.Context) (*account.Account, error) {
-	return parseAccountAt(cmd, cmd.String("relay"), false)
+	if cmd.IsSet("relay") {
+		return parseAccountAt(cmd, cmd.String("relay"), false)
+	}
+	saved, err := rememberedRelay(cmd)
+	if err != nil {
+		return nil, err
+	}
+	a, err := parseAccountAt(cmd, cmp.Or(saved.Relay, account.DefaultRelay), false)
+	if err == nil && saved.Relay != "" {
+		a.Source = saved.Source()
+	}
+	return a, err
+}
+
+// hasOwnRelay reports whether the user has chosen a relay, by flag, variable or sotto use.
+func hasOwnRelay(cmd *cli.Context) bool {
+	saved, _ := settings(cmd)
+	return cmd.IsSet("relay") || saved.Relay != ""
 }
 
 // parseAccountAt is parseAccount for a URL that may come from a pairing string.
@@ -160,7 +210,7 @@ func parseAccountAt(cmd *cli.Context, url string, fromLink bool) (*account.Accou
 		return nil, err
 	}
 	a := &account.Account{Remote: r, Console: cmd.Console, IdentityFile: cmd.String("identity"), KnownRelays: cmd.String("known-relays"), KeepState: cmd.Bool("state")}
-	if a.RelayKey, err = parseRelayKey(cmd); err != nil {
+	if a.RelayKey, err = parseRelayKey(cmd, r); err != nil {
 		return nil, err
 	}
 	return a, nil
@@ -169,12 +219,12 @@ func parseAccountAt(cmd *cli.Context, url string, fromLink bool) (*account.Accou
 // parseAccountFor reads the flags of an account that is to reach a contact. The relay is that of the
 // contact's pairing, unless that is nil or --relay is given. viaMesh reports that the two differ.
 func parseAccountFor(cmd *cli.Context, pairing *crypto.Pairing) (a *account.Account, viaMesh bool, err error) {
-	relay := cmd.String("relay")
-	fromLink := pairing != nil && !cmd.IsSet("relay")
-	if fromLink {
-		relay = pairing.URL()
+	if pairing == nil || cmd.IsSet("relay") {
+		a, err = parseAccount(cmd)
+	} else {
+		a, err = parseAccountAt(cmd, pairing.URL(), true)
 	}
-	if a, err = parseAccountAt(cmd, relay, fromLink); err != nil {
+	if err != nil {
 		return nil, false, err
 	}
 	switch {

@@ -62,8 +62,8 @@ func parseID(cmd *cli.Context) (o *account.IDOptions, err error) {
 	switch o.Account, err = parseAccount(cmd); {
 	case err != nil:
 		return nil, err
-	case !cmd.IsSet("relay"):
-		return nil, errors.New("--pairing requires --relay, with the URL at which others reach the relay")
+	case !hasOwnRelay(cmd):
+		return nil, errors.New("--pairing requires --relay or sotto use, with the URL at which others reach the relay")
 	case !o.IsWeb():
 		return nil, fmt.Errorf("pairing strings do not support %s://; --relay must be ws:// or wss://", o.URL.Scheme)
 	}

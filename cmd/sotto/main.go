@@ -45,11 +45,12 @@ func rootCommand() *cli.Command {
 		},
 		Description: "A relay forwards messages between users, and stores them for those who are offline.\n" +
 			"Direct messages are encrypted so that it cannot read them. A user's address is a public key.\n\n" +
-			"Commands connect to the relay at --relay or SOTTO_RELAY, by default one on this machine.\n" +
+			"Commands connect to the relay at --relay or SOTTO_RELAY, or else to the one of sotto use,\n" +
+			"by default one on this machine.\n" +
 			"sotto --version prints the version.",
 		Version: version(),
 		Commands: slices.Concat(
-			cli.CommandGroup("For users", idCommand(), sendCommand(), recvCommand(), chatCommand(),
+			cli.CommandGroup("For users", idCommand(), sendCommand(), recvCommand(), chatCommand(), useCommand(),
 				blockCommand(), unblockCommand(), reserveCommand(), unreserveCommand(), completionCommand()),
 			cli.CommandGroup("For scripts and services", pubCommand(), subCommand(), exposeCommand(), connectCommand()),
 			cli.CommandGroup("For operators of a relay", serveCommand(), tokenCommand(), adminCommand(), inboxCommand(),

@@ -30,13 +30,14 @@ type Credential struct {
 }
 
 // OwnsEnvironment reports whether SOTTO_TOKEN and SOTTO_HEADER are meant for r. They belong to the
-// relay at envURL, the value of SOTTO_RELAY, or without one to any relay that the user names. fromLink
-// says that r comes from a pairing string, and so was not chosen by the user.
-func (r *Remote) OwnsEnvironment(envURL string, fromLink bool) bool {
+// relay at envURL, the value of SOTTO_RELAY, or without one to the default relay, which may be a
+// remembered one, and to any that the user names. fromLink says that r comes from a pairing string, and
+// so was not chosen by the user.
+func (r *Remote) OwnsEnvironment(envURL, remembered string, fromLink bool) bool {
 	if envURL == "" && !fromLink {
 		return true
 	}
-	home, err := ParseRemote("SOTTO_RELAY", cmp.Or(envURL, DefaultRelay), "")
+	home, err := ParseRemote("SOTTO_RELAY", cmp.Or(envURL, remembered, DefaultRelay), "")
 	return err == nil && home.URL.Scheme == r.URL.Scheme && home.HostPort() == r.HostPort()
 }
 
@@ -119,7 +120,7 @@ func (r *Remote) Refusal(err error, keyRemedy string) (problem, remedy string) {
 	switch {
 	case errors.Is(err, transport.ErrUnauthorized):
 		problem = fmt.Sprintf("or a proxy in front of it refuses the request (%v)", err)
-		remedy = "check --token, any --header that the proxy requires, and the URL in --relay"
+		remedy = "check --token, any --header that the proxy requires, and the URL in " + r.Source
 	case closed == nil:
 		return "", ""
 	case closed.Code == frame.CodeNotAuthenticated && strings.HasSuffix(closed.Reason, "has expired"):

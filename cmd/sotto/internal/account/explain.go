@@ -1,6 +1,7 @@
 package account
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"errors"
@@ -55,7 +56,7 @@ func (a *Account) Explain(ctx context.Context, err error) error {
 	status := a.Status()
 	switch lost := status.Lost; {
 	case errors.As(err, &mismatch) && a.RelayKey != nil:
-		return fmt.Errorf("the relay at %s has the key %v, not the one in --relay-key or the pairing string: it is another relay, or the connection is being intercepted; confirm the key with its operator", a.Address, mismatch.Got)
+		return fmt.Errorf("the relay at %s has the key %v, not the one in %s: it is another relay, or the connection is being intercepted; confirm the key with its operator", a.Address, mismatch.Got, cmp.Or(a.KeySource, "--relay-key or the pairing string"))
 	case errors.As(err, &mismatch):
 		return fmt.Errorf("the relay at %s has the key %v, but had %v before: the connection may be intercepted. If its operator confirms the new key, delete each line with the old key in %s", a.Address, mismatch.Got, mismatch.Want, a.KnownRelays)
 	case errors.Is(err, handshake.ErrLegacyRelay):
@@ -65,7 +66,7 @@ func (a *Account) Explain(ctx context.Context, err error) error {
 	case errors.Is(err, transport.ErrRejected):
 		return fmt.Errorf("cannot reach the relay at %s: %w; %s", a.Address, err, rejectedRemedy(err))
 	case errors.Is(err, transport.ErrInvalidAddress):
-		return fmt.Errorf("%w; correct --relay", err)
+		return fmt.Errorf("%w; correct %s", err, a.Source)
 	case errors.As(err, &clock):
 		return fmt.Errorf("a card (published encryption keys) is outside its validity period: %w", clock)
 	case errors.Is(err, client.ErrCardTime):
@@ -95,9 +96,9 @@ func (a *Account) Explain(ctx context.Context, err error) error {
 	case errors.As(err, &network) && a.usesProxy():
 		return fmt.Errorf("cannot reach the relay at %s: %w", a.Address, err) // which names the proxy
 	case errors.As(err, &network):
-		return fmt.Errorf("cannot reach the relay at %s: %w; is it running, and is --relay right?", a.Address, network.Err)
+		return fmt.Errorf("cannot reach the relay at %s: %w; is it running, and is %s right?", a.Address, network.Err, a.Source)
 	case gone != nil:
-		return fmt.Errorf("cannot reach the relay at %s: %w; is it running, and is --relay right?", a.Address, err)
+		return fmt.Errorf("cannot reach the relay at %s: %w; is it running, and is %s right?", a.Address, err, a.Source)
 	}
 	return err
 }

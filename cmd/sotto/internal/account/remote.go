@@ -20,9 +20,11 @@ import (
 
 // A Remote is the address of a relay, with what a client needs to connect to it.
 type Remote struct {
-	URL     *url.URL
-	Address string // the URL without its query; the relay's key is remembered under this name
-	ca      string // a file of trusted CA certificates, or empty
+	URL       *url.URL
+	Address   string // the URL without its query; the relay's key is remembered under this name
+	Source    string // where the user can correct the URL, for errors
+	KeySource string // the same for its required key, if that is from a file
+	ca        string // a file of trusted CA certificates, or empty
 	credentials
 }
 
@@ -39,7 +41,7 @@ func ParseRemote(what, raw, ca string) (*Remote, error) {
 	case u.Fragment != "":
 		return nil, fmt.Errorf("%s must not contain a #; give the relay's key with --relay-key, and a pairing link as the TO of sotto send", what)
 	}
-	r := &Remote{URL: u, ca: ca}
+	r := &Remote{URL: u, Source: "--relay", ca: ca}
 	if !r.IsWeb() && (u.Port() == "" || u.Path != "" && u.Path != "/" || u.RawQuery != "" && u.RawQuery != "dialect=brep") {
 		return nil, fmt.Errorf("%s must have the form %s://HOST:PORT", what, u.Scheme)
 	}
@@ -50,6 +52,12 @@ func ParseRemote(what, raw, ca string) (*Remote, error) {
 	short.RawQuery, short.ForceQuery = "", false
 	r.Address = short.String()
 	return r, nil
+}
+
+// IsAt reports whether url is a spelling of the relay's URL, apart from its query.
+func (r *Remote) IsAt(url string) bool {
+	other, err := ParseRemote("", url, "")
+	return err == nil && input.CanonicalURL(other.Address) == input.CanonicalURL(r.Address)
 }
 
 // IsWeb reports whether the connection is a WebSocket.

@@ -1,0 +1,49 @@
+package main
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
+)
+
+func useCommand() *cli.Command {
+	flags := clientFlags(cli.Bool("forget", "forget the remembered relay").NoEnv(), timeoutFlag())
+	return &cli.Command{
+		Name:      "use",
+		Summary:   "remember a relay as your default",
+		ArgsUsage: "[URL]",
+		Examples: []cli.Example{
+			{Comment: "Use this relay from now on.", Line: "sotto use wss://relay.example.org"},
+			{Comment: "Show which relay is used, and why.", Line: "sotto use"},
+		},
+		Description: "Logs in at the relay, and then makes it the default of all commands and identities.\n" +
+			"--relay and SOTTO_RELAY override it. --relay-key and the path of --ca are remembered\n" +
+			"with it, but tokens and headers are not.\n\n" +
+			"You may edit the file, which is sotto/settings in the user's configuration directory.",
+		Flags:  slices.DeleteFunc(flags, func(f cli.Flag) bool { return f.Name == "relay" }),
+		Action: cli.Do(parseUse, account.Use),
+	}
+}
+
+func parseUse(cmd *cli.Context) (o *account.UseOptions, err error) {
+	o = &account.UseOptions{Console: cmd.Console, Forget: cmd.Bool("forget"), EnvURL: cmd.FromEnv("relay"), JSON: cmd.Bool("json")}
+	switch {
+	case cmd.NArg() > 1, cmd.NArg() == 1 && o.Forget:
+		return nil, errors.New("use takes either one URL or --forget")
+	case cmd.NArg() == 0 && (cmd.Given("ca") || cmd.Given("relay-key")):
+		return nil, errors.New("--ca and --relay-key require the URL of the relay")
+	case cmd.NArg() == 0:
+		return o, nil
+	}
+	if _, err := account.ParseRemote("URL", cmd.Args().First(), ""); err != nil {
+		return nil, err
+	}
+	if o.Account, err = parseAccountAt(cmd, cmd.Args().First(), false); err != nil {
+		return nil, err
+	}
+	o.Account.Source = "the argument"
+	o.Timeout, err = timeout(cmd)
+	return o, err
+}
