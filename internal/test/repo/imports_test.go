@@ -175,6 +175,7 @@ var owners = map[string]string{
 	"github.com/gtank/ristretto255":    "relay/client/pairing",
 	"github.com/gofrs/flock":           "cmd/sotto/internal/account",
 	"github.com/urfave/cli/v3":         "cmd/sotto/internal/cli",
+	"github.com/boombuler/barcode":     "cmd/sotto/internal/meet",
 
 	"github.com/KimMachineGun/automemlimit": "internal/memlimit",
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/transport"
 )
 
 // DefaultRelay is where serve listens and clients connect by default.
@@ -23,14 +24,17 @@ type Account struct {
 	IdentityFile string            // empty for the default
 	KnownRelays  string            // a file; empty for the default
 	KeepState    bool              // create the state directory if it is missing
+	Temporary    bool              // use a new identity that exists only in memory, instead of IdentityFile
+	AnyRelayKey  bool              // neither look up nor remember the relay's key; RelayKey still applies
 
+	Dial        transport.Dialer                      // if not nil, it replaces the network
 	BackoffMax  time.Duration                         // zero for the client's default
 	Contacts    map[crypto.PublicKey]crypto.X25519Key // the encryption keys of MERK-BREP users
 	Receiver    *Receiver                             // nil for a secondary session, which leaves the inbox to recv
 	OnPublished func(client.Receipt, error)           // gets the results of publications with NoWait; may be nil
 
 	// Connect sets these.
-	Key      crypto.PublicKey // of the identity
+	Key      crypto.PublicKey // of the identity; zero if that is Temporary
 	StateDir string           // empty if there is none
 
 	Watchdog Watchdog // runs only within RunWithTimeout
@@ -39,6 +43,9 @@ type Account struct {
 	suite    atomic.Uint32                    // see Suite
 	cardless atomic.Pointer[crypto.PublicKey] // a recipient whose message is not post-quantum
 }
+
+// IsAnonymous reports whether the relay gets neither a lasting identity nor credentials.
+func (a *Account) IsAnonymous() bool { return a.Temporary && len(a.Secrets()) == 0 }
 
 // Status returns the state of the connection to the relay.
 func (a *Account) Status() ConnStatus { return a.conns.status() }

@@ -27,12 +27,11 @@ func (e *connError) Error() string { return e.err.Error() }
 // returns at once. Whenever the connection fails, now or later, the client retries if persist returns
 // true for the reason; otherwise cancel is called with a connError. The caller must call closeClient.
 func (a *Account) Connect(ctx context.Context, cancel context.CancelCauseFunc, persist func(error) bool, offline bool) (_ *client.Client, closeClient func(), err error) {
-	id, err := a.loadIdentity()
+	id, err := a.identity()
 	if err != nil {
 		return nil, nil, err
 	}
-	a.Key = id.Public()
-	if a.KnownRelays == "" && a.RelayKey == nil {
+	if a.KnownRelays == "" && a.RelayKey == nil && !a.AnyRelayKey {
 		if a.KnownRelays, err = placeKnownRelays(a.Console, a.Address, a.IdentityFile); err != nil {
 			return nil, nil, err
 		}
@@ -41,15 +40,23 @@ func (a *Account) Connect(ctx context.Context, cancel context.CancelCauseFunc, p
 	if err != nil {
 		return nil, nil, err
 	}
-	if a.Console.Dial != nil {
+	switch {
+	case a.Dial != nil:
+		config.Dial = a.Dial
+	case a.Console.Dial != nil:
 		config.Dial = a.Console.Dial
 	}
-	store, closeStore, err := a.openState()
-	if err != nil {
-		return nil, nil, err
+	closeStore := func() {}
+	if !a.Temporary {
+		if config.Store, closeStore, err = a.openState(); err != nil {
+			return nil, nil, err
+		}
 	}
-	config.Dial, config.Store = a.conns.observe(config.Dial), store
+	config.Dial = a.conns.observe(config.Dial)
 	config.Relay, config.Trust = a.RelayKey, handshake.NewFileTrust(a.KnownRelays)
+	if a.AnyRelayKey {
+		config.Trust = noTrust{}
+	}
 	config.StartOffline = offline && a.StateDir != ""
 	config.Secondary, config.LargeLetters = a.Receiver == nil, a.Receiver != nil
 	config.Logger = slog.New(slog.DiscardHandler) // the trace tells the user
@@ -72,6 +79,24 @@ func (a *Account) Connect(ctx context.Context, cancel context.CancelCauseFunc, p
 		closeStore()
 	}, nil
 }
+
+// identity returns the identity to log in with.
+func (a *Account) identity() (*crypto.Identity, error) {
+	if a.Temporary {
+		return crypto.GenerateIdentity()
+	}
+	id, err := a.loadIdentity()
+	if err == nil {
+		a.Key = id.Public()
+	}
+	return id, err
+}
+
+// noTrust is a handshake.TrustStore that remembers nothing.
+type noTrust struct{}
+
+func (noTrust) Lookup(string) (_ crypto.PublicKey, _ bool, _ error) { return }
+func (noTrust) Remember(string, crypto.PublicKey) error             { return nil }
 
 // RelayLimits waits for a login and one round trip. The limits are zero if the relay refuses to
 // report them.
@@ -113,7 +138,9 @@ func (a *Account) trace(cancel context.CancelCauseFunc, persist func(error) bool
 		},
 		ClockSkew: func(err *client.ClockError) { a.Console.Warnf("%v", err) },
 		FirstContact: func(key crypto.PublicKey) {
-			a.Console.Warnf("first contact with %s; its key, remembered from now on, is %v (%s)", a.Address, key, key.Fingerprint())
+			if !a.AnyRelayKey {
+				a.Console.Warnf("first contact with %s; its key, remembered from now on, is %v (%s)", a.Address, key, key.Fingerprint())
+			}
 		},
 		Unencrypted: a.warnUnencrypted,
 		Dropped: func(from crypto.PublicKey, why error) {
@@ -225,6 +252,9 @@ func (a *Account) RunUntilInterrupted(interrupt context.Context, do func(context
 
 // warnUnencrypted is called at most once.
 func (a *Account) warnUnencrypted(net.Addr) {
+	if a.IsAnonymous() { // the network sees only temporary keys, and data that is encrypted end to end
+		return
+	}
 	if a.HasToken() && a.IsWeb() || len(a.Header) > 0 {
 		a.Console.Warnf("the token and headers are sent to %s unencrypted; use wss:// to keep them secret", a.Address)
 	}

@@ -1,0 +1,62 @@
+package main
+
+import (
+	"errors"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/meet"
+	"github.com/sotto-relay/sotto/relay/client/pairing"
+)
+
+// This file has the flags of the commands that make or redeem a code, and the functions that read them.
+
+// inviteFlags returns the flags of a command that makes a code.
+func inviteFlags() []cli.Flag {
+	return []cli.Flag{
+		cli.Bool("qr", "also show the code as a QR code"),
+		cli.Duration("expire", 10*time.Minute, "give up if nobody has used the code after this `TIME`"),
+	}
+}
+
+func peerTimeoutFlag() cli.Flag {
+	return cli.Duration("timeout", 2*time.Minute, "give up after this `TIME` without an answer from the relay or the other side").Rare()
+}
+
+// pastedCommand matches what precedes a code in the line that the other side has printed.
+var pastedCommand = regexp.MustCompile(`(?i)^\s*sotto\s+(get|pair)\s+`)
+
+// parseCode reads the arguments as one code, since people type spaces for its dashes.
+func parseCode(cmd *cli.Context) (*pairing.Code, error) {
+	if !cmd.Args().Present() {
+		return nil, errors.New("CODE is missing: give the code that the other side has printed, such as 4821-harbor-corn")
+	}
+	code, err := pairing.ParseCode(pastedCommand.ReplaceAllString(strings.Join(cmd.Args().Slice(), " "), ""))
+	if err != nil {
+		return nil, errors.New(strings.TrimPrefix(err.Error(), "pairing: "))
+	}
+	return &code, nil
+}
+
+// parseMeeting reads the flags of a command that redeems code or, if that is nil, makes one. The relay is
+// the code's, unless it names none or --relay is on the command line. If temporary is set, the account
+// has a throw-away identity unless --identity is given.
+func parseMeeting(cmd *cli.Context, code *pairing.Code, temporary bool) (_ *meet.Options, err error) {
+	o := &meet.Options{Code: code, Expire: cmd.Duration("expire"), QR: cmd.Bool("qr"), JSON: cmd.Bool("json")}
+	if code == nil && o.Expire <= 0 {
+		return nil, errors.New("--expire must be greater than 0")
+	}
+	relay, fromCode := cmd.String("relay"), code != nil && code.Relay != "" && !cmd.Given("relay")
+	if fromCode {
+		relay = code.Relay
+	}
+	if o.Account, err = parseAccountAt(cmd, relay, fromCode); err != nil {
+		return nil, err
+	}
+	o.Temporary = temporary && o.IdentityFile == ""
+	o.AnyRelayKey = fromCode && o.IsAnonymous() // there is nothing to entrust to this relay
+	o.Timeout, err = timeout(cmd)
+	return o, err
+}

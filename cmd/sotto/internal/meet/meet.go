@@ -1,0 +1,129 @@
+// Package meet brings two commands together by a short code, for sotto share, get and pair. One side
+// announces a code and the other redeems it. Each then has a channel to the other.
+package meet
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"time"
+
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
+	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/channel"
+	"github.com/sotto-relay/sotto/relay/client/pairing"
+)
+
+// PurposeShare is the purpose of the codes of sotto share.
+const PurposeShare = "share"
+
+// redeemers maps a purpose to the command that redeems its codes.
+var redeemers = map[string]string{PurposeShare: "sotto get", pairing.PurposeContact: "sotto pair"}
+
+// maxBackoff is the longest wait before a reconnect. Somebody is waiting at the other end.
+const maxBackoff = 3 * time.Second
+
+// Options holds the arguments that commands with codes have in common.
+type Options struct {
+	*account.Account
+	Code    *pairing.Code // the code to redeem; nil to make one
+	Expire  time.Duration // of a new code
+	Timeout time.Duration // for the login, and for a channel whose peer does not answer
+	QR      bool
+	JSON    bool
+}
+
+// Run logs in, makes or redeems a code, and calls do with the channel to the other side. The client
+// reconnects as needed, and stays open until do has returned, even after an interrupt. do should close
+// the channel. Its error is explained if it is one of the channel or the client.
+func (o *Options) Run(ctx context.Context, purpose string, do func(context.Context, *client.Client, *channel.Channel) error) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	o.BackoffMax = maxBackoff
+	login := time.AfterFunc(o.Timeout, func() { cancel(context.DeadlineExceeded) })
+	c, closeClient, err := o.Connect(ctx, cancel, func(err error) bool { return o.WorthRetrying(err, false) }, false)
+	login.Stop()
+	if err != nil {
+		return err
+	}
+	defer closeClient()
+	ch, err := o.open(ctx, c, purpose)
+	if err == nil {
+		err = do(ctx, c, ch)
+	}
+	return o.explain(ctx, err)
+}
+
+func (o *Options) open(ctx context.Context, c *client.Client, purpose string) (*channel.Channel, error) {
+	options := &pairing.Options{Purpose: purpose, Channel: &channel.Options{Timeout: o.Timeout}}
+	if o.Code != nil {
+		return pairing.Join(ctx, c, *o.Code, options)
+	}
+	options.Relay, options.Timeout = o.Address, o.Expire
+	invitation, err := pairing.Invite(c, options)
+	if err != nil {
+		return nil, err
+	}
+	if err := o.announce(invitation.Code().String(), redeemers[purpose]); err != nil {
+		return nil, err
+	}
+	return invitation.Wait(ctx)
+}
+
+// announce prints the command for the other side.
+func (o *Options) announce(code, redeemer string) (err error) {
+	command, out := redeemer+" "+code, o.Console.RawStdout
+	if ip, _ := netip.ParseAddr(o.URL.Hostname()); ip.IsLoopback() || o.URL.Hostname() == "localhost" {
+		remedy := "choose one that both sides reach with --relay or sotto use, or send files over the local network with sotto share --local"
+		if o.Dial != nil { // the relay is embedded
+			remedy = "for another machine, join its network and leave out --listen"
+		}
+		o.Console.Warnf("this code works only on this machine, because its relay is at %s; %s", o.URL.Host, remedy)
+	}
+	if o.JSON {
+		out = o.Console.Stderr
+		err = console.WriteJSON(o.Console.Stdout, struct {
+			Type    string    `json:"type"`
+			Code    string    `json:"code"`
+			Command string    `json:"command"`
+			Expires time.Time `json:"expires"`
+		}{"code", code, command, time.Now().Add(o.Expire).UTC().Truncate(time.Second)})
+	} else {
+		_, err = fmt.Fprintf(out, "On the other side, run:\n\n    %s\n\n", command)
+	}
+	if err == nil && o.QR {
+		err = writeQR(out, code)
+	}
+	return err
+}
+
+// explain says what an error of the pairing, the channel or the client means for the user.
+func (o *Options) explain(ctx context.Context, err error) error {
+	other, _ := errors.AsType[*pairing.PurposeError](err)
+	waitedInVain := errors.Is(err, pairing.ErrExpired) || errors.Is(err, pairing.ErrNotFound) || errors.Is(err, channel.ErrTimeout)
+	switch lost := o.Status().Lost; {
+	case err == nil:
+		return nil
+	case other != nil && redeemers[other.Purpose] != "":
+		return fmt.Errorf("this code is for %s; it is still valid, so give it to that command", redeemers[other.Purpose])
+	case other != nil:
+		return fmt.Errorf("this code is for another program, whose purpose is %q", other.Purpose)
+	case errors.Is(err, pairing.ErrWrongCode):
+		return errors.New("the code was wrong, or somebody else tried it; a code can be tried only once, so start again with a new one")
+	case waitedInVain && lost != nil:
+		return fmt.Errorf("the connection to %s was lost, and did not return in time: %w; check the network and the relay, and start again with a new code", o.Address, lost)
+	case errors.Is(err, pairing.ErrExpired):
+		return fmt.Errorf("the code has expired, because nobody used it within %v; start again, with --expire for more time", o.Expire)
+	case errors.Is(err, pairing.ErrNotFound):
+		return fmt.Errorf("nobody is waiting with this code at %s: check its number and its relay, and that the two sides have different identities; if it has expired or was tried before, ask for a new one", o.Address)
+	case errors.Is(err, channel.ErrUnsupported):
+		return fmt.Errorf("the relay at %s is too old for codes; use another relay, or ask its operator to upgrade", o.Address)
+	case errors.Is(err, channel.ErrTimeout):
+		return errors.New("the other side has not answered within --timeout: it has ended, or lost its connection; start again with a new code")
+	case errors.Is(err, channel.ErrAborted), errors.Is(err, channel.ErrPeerClosed):
+		return errors.New("the other side has given up; see its output, and start again with a new code")
+	}
+	return o.Explain(ctx, err)
+}
