@@ -54,7 +54,8 @@ export function parsePairing(text: string): Pairing {
   return parseExact(text.replace(/^sotto:/i, 'sotto:').replace(/@[^/?]*/, (host) => host.toLowerCase()));
 }
 
-function parseExact(text: string): Pairing {
+/** @internal Parses a pairing string that is spelled exactly as formatPairing writes it. */
+export function parseExact(text: string): Pairing {
   const m = /^sotto:\/\/([A-Za-z0-9_-]{43})@([^/?#@]+)(\/[^?#]*)?\?(?:relay=([A-Za-z0-9_-]{43})&)?(?:card=([1-9][0-9]{0,19})&)?tls=([01])$/.exec(text);
   if (m === null || text.length > most || !isHost(m[2]!) || !isPath(m[3] ?? '')) throw malformed('not a pairing string; copy the whole link, or the text from sotto:// to its end');
   const card = m[5] === undefined ? undefined : BigInt(m[5]);

@@ -14,6 +14,8 @@ import { unpad } from '../src/crypto/seal.js';
 import { SottoError } from '../src/errors.js';
 import { decodeLogReply } from '../src/loglinks.js';
 import { formatPairing, parsePairing } from '../src/pairing.js';
+import { decodeContact, encodeContact } from '../src/pairing/contact.js';
+import { parseCode } from '../src/pairing/index.js';
 import { decodeServers } from '../src/wire/nodeinfo.js';
 import {
   decodeError, decodeGoAway, decodePublication, decodeReceipt, decodeSealed, encodePublication,
@@ -21,6 +23,7 @@ import {
 import { seeded } from './seeded.js';
 
 const id = new Uint8Array(16).fill(7);
+const key = 'd75038a7c34714c9a4aa615644ab10c9d0645186700a4f977760614114afdf59';
 const header = { name: 'a.txt', size: 5, sha256: '0a'.repeat(32) };
 
 interface Decoder {
@@ -88,13 +91,27 @@ const decoders: Record<string, Decoder> = {
   },
   pairing: {
     tries: 2000, // keys are checked
-    seeds: ['ws://a', 'wss://[::1]:8/x'].map((url) => utf8(formatPairing({ key: 'd75038a7c34714c9a4aa615644ab10c9d0645186700a4f977760614114afdf59', url, card: 7n }))),
+    seeds: ['ws://a', 'wss://[::1]:8/x'].map((url) => utf8(formatPairing({ key, url, card: 7n }))),
     decode: (b) => parsePairing(new TextDecoder().decode(b)),
     encode: (b) => {
       const text = new TextDecoder().decode(b);
       const respelled = /[\s\p{Cf}\ufffd]|^[a-z]*[A-Z]|@[^/?]*[A-Z]/u.test(text); // white space and case are not kept
       return respelled ? undefined : utf8(formatPairing(parsePairing(text)));
     },
+  },
+  code: {
+    tries: 500, // the nearest word is searched for
+    seeds: ['4821-harbor-corn', '7 Act acti@ws://%5B::1%5D:8/~x', '1-zoo-zoo@tls://a:7'].map(utf8),
+    decode: (b) => {
+      const printed = String(parseCode(new TextDecoder().decode(b)));
+      assert.match(printed, /^[\w@.:/%-]+$/);
+    },
+  },
+  contact: {
+    tries: 2000,
+    seeds: ['', 'Zoë'].map((name) => encodeContact({ pairing: { key, url: 'wss://a' }, name }).slice(1)), // without the version
+    decode: (b) => decodeContact(concat(Uint8Array.of(1), b), key),
+    encode: (b) => encodeContact(decodeContact(concat(Uint8Array.of(1), b), key)).slice(1),
   },
 };
 

@@ -1,7 +1,7 @@
 import 'fake-indexeddb/auto';
 import assert from 'node:assert/strict';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { after, before, test } from 'node:test';
+import { after, before, test, type TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { WebSocket } from 'ws';
 import { newClient, type Relay, scratch, startRelay } from './relay.js';
@@ -41,18 +41,29 @@ test('the quick start has less than 30 lines, and does what it says', async () =
   }
 });
 
-test('the example of channels does what it says', async (t) => {
-  const code = /## Channels\n[^]*?```js\n([^]*?)```/.exec(readFileSync(new URL('README.md', sdk), 'utf8'))![1]!;
-  const [imports, ...body] = code.replace("'@sotto-relay/client/channel'", "'../src/channel/index.js'").split('\n');
-  const dir = mkdtempSync(fileURLToPath(new URL('build/channels-', sdk)));
-  const client = await newClient(relay);
-  t.after(() => client.close());
+/** Runs the first example of a section with the given variables, and returns what it has logged. */
+async function runExample(t: TestContext, section: string, variables: Record<string, unknown>): Promise<string[]> {
+  const code = /```js\n([^]*?)```/.exec(readFileSync(new URL('README.md', sdk), 'utf8').split(`## ${section}\n`)[1]!)![1]!;
+  const [imports, ...body] = code.replace(/'@sotto-relay\/client\/(\w+)'/, "'../src/$1/index.js'").split('\n');
+  const dir = mkdtempSync(fileURLToPath(new URL('build/example-', sdk)));
   t.after(() => rmSync(dir, { recursive: true }));
-  writeFileSync(`${dir}/main.mjs`, `${imports}\nexport default async (client, friend, console) => {${body.join('\n')}};`);
+  writeFileSync(`${dir}/main.mjs`, `${imports}\nexport default async ({ console, ${Object.keys(variables).join()} }) => {${body.join('\n')}};`);
   const said: string[] = [];
   const note = (text: string) => said.push(text);
-  await (await import(`${dir}/main.mjs`)).default(client, client.key, { log: note, error: note });
-  assert.deepEqual(said, ['HELLO', 'e2e4']);
+  await (await import(`${dir}/main.mjs`)).default({ ...variables, console: { log: note, error: note } });
+  return said;
+}
+
+test('the example of channels does what it says', async (t) => {
+  const client = await newClient(relay);
+  t.after(() => client.close());
+  assert.deepEqual(await runExample(t, 'Channels', { client, friend: client.key }), ['HELLO', 'e2e4']);
+});
+
+test('the example of pairing does what it says', async (t) => {
+  const [ann, ben] = [await newClient(relay), await newClient(relay)];
+  t.after(() => Promise.all([ann.close(), ben.close()]));
+  assert.match((await runExample(t, 'Pairing by a code', { ann, ben })).join(), new RegExp(`^\\d{4}-[a-z]+-[a-z]+,${ann.key},hello$`));
 });
 
 test('the examples of the guide on history do what it says', async (t) => {

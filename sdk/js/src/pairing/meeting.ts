@@ -1,0 +1,173 @@
+// Finds the other holder of a code at the relay, and runs the exchange with it.
+
+import { utf8 } from '../bytes.js';
+import { type Channel, Channels } from '../channel/index.js';
+import { anAmount, aSignal, aString, check, checkOptions, checkSignal, withMethod } from '../check.js';
+import type { Client } from '../client.js';
+import { type Key, keyBytes } from '../crypto/identity.js';
+import { asError, malformed, SottoError } from '../errors.js';
+import { untilAborted } from '../outbox.js';
+import { sleep } from '../pacer.js';
+import { Code, newCode, parseCode } from './code.js';
+import { Deadline } from './deadline.js';
+import { Exchange, maxPurpose, type Party, PurposeError, Role, wrongCode } from './exchange.js';
+
+export interface PairingOptions {
+  /** What the code is for, in up to 64 bytes. Both sides must agree. `sotto pair` and the demo use 'contact'. */
+  purpose?: string;
+  /** How many ms to look for the other side. Default: 10 minutes for `invite`, and 15 s for `join`. */
+  timeout?: number;
+  /** The client's Channels that are to hold the channel. By default, its pairings share some with default options. */
+  channels?: Channels;
+}
+
+export interface InviteOptions extends PairingOptions {
+  /** The URL of the relay, to be named in the code. */
+  relay?: string;
+}
+
+export interface JoinOptions extends PairingOptions {
+  signal?: AbortSignal;
+}
+
+export interface Invitation {
+  readonly code: Code;
+  /** When the code expires, in ms since 1970. */
+  readonly expires: number;
+  /**
+   * Waits for the other side, and resolves to a channel whose `peer` knows the code. It rejects with
+   * `refused` after a wrong attempt, and with `expired`. It may be called only once.
+   */
+  wait(signal?: AbortSignal): Promise<Channel>;
+}
+
+// Times in ms.
+const inviteTimeout = 600_000;
+const joinTimeout = 15_000;
+const helloTimeout = 10_000;
+const exchangeTimeout = 30_000;
+const maxPause = 1000;
+
+const defaultChannels = new WeakMap<Client, Channels>();
+
+/** Makes a code. It can be redeemed only while the invitation's `wait` runs. */
+export function invite(client: Client, options: InviteOptions = {}): Invitation {
+  checkOptions(options, { relay: aString });
+  const code = newCode(options.relay);
+  let meeting: Meeting | undefined = new Meeting(client, Role.inviter, code, options);
+  const expires = Date.now() + (options.timeout || inviteTimeout);
+  const wait = async (signal?: AbortSignal): Promise<Channel> => {
+    checkSignal(signal);
+    const unused = meeting;
+    meeting = undefined;
+    if (unused === undefined) throw new SottoError('closed', 'wait may be called only once; make a new invitation');
+    return unused.run(expires - Date.now(), signal);
+  };
+  return { code, expires, wait };
+}
+
+/**
+ * Redeems a code at the client's relay, whichever relay the code names, and resolves to a channel whose
+ * `peer` knows the code. It rejects with `refused` if the words are wrong, which uses up the invitation,
+ * and with `not-found` if nobody waits with that number and purpose.
+ */
+export async function join(client: Client, code: Code | string, options: JoinOptions = {}): Promise<Channel> {
+  checkOptions(options, { signal: aSignal });
+  const meeting = new Meeting(client, Role.joiner, code instanceof Code ? code : parseCode(code), options);
+  return meeting.run(options.timeout || joinTimeout, options.signal);
+}
+
+class Meeting {
+  private readonly party: Party;
+  private readonly channels: Channels;
+  private readonly name: string; // of the service and of the game
+
+  constructor(private readonly client: Client, role: Role, code: Code, options: PairingOptions) {
+    check('the client', client, withMethod('findMatch', 'a Client'));
+    checkOptions(options, { purpose: aString, timeout: anAmount, channels: withMethod('dial', 'a Channels') });
+    const purpose = utf8(options.purpose ?? '');
+    if (purpose.length > maxPurpose) throw malformed(`the option purpose must have at most ${maxPurpose} bytes`);
+    this.party = { role, code, purpose, key: keyBytes(client.key) };
+    this.name = `sotto/pair/1/${code.number}`;
+    this.channels = options.channels ?? defaultChannels.get(client) ?? new Channels(client);
+    if (!options.channels) defaultChannels.set(client, this.channels);
+  }
+
+  /** Runs rounds until one of them pairs or uses up the code. The timeout does not interrupt a round that has a match. */
+  async run(timeout: number, signal: AbortSignal | undefined): Promise<Channel> {
+    const searching = new Deadline(timeout, signal);
+    try {
+      for (;;) {
+        const channel = await this.round(searching.signal, signal);
+        if (channel !== undefined) return channel;
+        await sleep(Math.random() * maxPause, searching.signal);
+      }
+    } catch (err) {
+      signal?.throwIfAborted();
+      throw err === searching.signal.reason ? this.nobodyCame() : err;
+    } finally {
+      searching.release();
+    }
+  }
+
+  private nobodyCame(): SottoError {
+    if (this.party.role === Role.inviter) return new SottoError('expired', 'the code has expired; make a new one');
+    if (!this.client.connected) return new SottoError('disconnected', 'there is no connection to the relay');
+    return new SottoError('not-found', 'nobody is waiting with this code; check its number and the relay, or ask for a new code');
+  }
+
+  /** Meets one peer. It resolves to undefined if another round should follow. */
+  private async round(searching: AbortSignal, signal: AbortSignal | undefined): Promise<Channel | undefined> {
+    let admit!: (peer: Key | undefined) => void;
+    const admitted = new Promise<Key | undefined>((resolve) => (admit = resolve));
+    // A dial may arrive before our notice of the match. A new listener holds no channel of an earlier round.
+    const listener = await this.channels.listen(this.name, async (peer) => peer === (await admitted), searching);
+    try {
+      const peer = await this.client.findMatch(this.name, searching).catch(ignoreOverload);
+      if (peer === undefined) return undefined;
+      if (this.client.key < peer) return await this.attempt((limit) => this.channels.dial(peer, this.name, limit), signal);
+      admit(peer);
+      return await this.attempt((limit) => listener.accept(limit), signal);
+    } finally {
+      admit(undefined);
+      listener.close();
+    }
+  }
+
+  private async attempt(open: (limit: AbortSignal) => Promise<Channel>, signal: AbortSignal | undefined): Promise<Channel | undefined> {
+    const deadline = new Deadline(helloTimeout, signal);
+    let channel: Channel | undefined;
+    let exchange: Exchange | undefined;
+    try {
+      channel = await open(deadline.signal);
+      exchange = new Exchange(this.party, keyBytes(channel.peer));
+      await channel.send(exchange.hello, deadline.signal);
+      await step(exchange, channel, deadline.signal);
+      deadline.reset(exchangeTimeout);
+      while (!exchange.done) await step(exchange, channel, deadline.signal);
+      return channel;
+    } catch (err) {
+      // The joiner needs our HELLO to report the purpose, and an abort could overtake it.
+      if (err instanceof PurposeError) await untilAborted(channel!.close(), deadline.signal).catch(() => undefined);
+      channel?.abort();
+      if (this.client.channelPort.error !== undefined) throw this.client.channelPort.error;
+      if (exchange?.spent) throw wrongCode();
+      if (err instanceof PurposeError && this.party.role === Role.joiner) throw err;
+      return undefined;
+    } finally {
+      deadline.release();
+    }
+  }
+}
+
+async function step(exchange: Exchange, channel: Channel, signal: AbortSignal): Promise<void> {
+  const message = await channel.receive(signal);
+  if (message === undefined) throw new SottoError('closed', 'the peer has closed the channel');
+  const reply = exchange.receive(message);
+  if (reply !== undefined) await channel.send(reply, signal);
+}
+
+function ignoreOverload(err: unknown): undefined {
+  if (!['rate-limited', 'overloaded'].includes(asError(err).code)) throw err;
+  return undefined;
+}
