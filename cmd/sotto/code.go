@@ -48,11 +48,13 @@ func parseMeeting(cmd *cli.Context, code *pairing.Code, temporary bool) (_ *meet
 	if code == nil && o.Expire <= 0 {
 		return nil, errors.New("--expire must be greater than 0")
 	}
-	relay, fromCode := cmd.String("relay"), code != nil && code.Relay != "" && !cmd.Given("relay")
-	if fromCode {
-		relay = code.Relay
+	fromCode := code != nil && code.Relay != "" && !cmd.Given("relay")
+	if !fromCode {
+		o.Account, err = parseAccount(cmd)
+	} else if o.Account, err = parseAccountAt(cmd, code.Relay, true); err == nil {
+		o.Source = "the relay in the code"
 	}
-	if o.Account, err = parseAccountAt(cmd, relay, fromCode); err != nil {
+	if err != nil {
 		return nil, err
 	}
 	o.Temporary = temporary && o.IdentityFile == ""
