@@ -12,7 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/admin"
 )
 
-const targetHelp = "WHO is a key or pairing string, json:NAME, an IP address or a CIDR range. A key stands\n" +
+const targetHelp = "WHO is a key, a pairing string, a contact's name, json:NAME, an IP address or a CIDR range. A key stands\n" +
 	"for its owner in the brep, mailbox and json dialects, and an IPv6 address for its /64.\n" +
 	"On a private relay, it may also be subject:NAME for the subject of JWTs, token:TOKEN,\n" +
 	"token:- for a token on standard input, or token-id:ID."
@@ -80,7 +80,7 @@ func adminCommand() *cli.Command {
 			Examples: []cli.Example{
 				{Comment: "Show who has stored messages.", Line: "sotto admin inbox list --admin admin.sock"},
 			},
-			Description: "TO is a recipient as list prints it: brep:KEY, json:ADDRESS or mailbox:KEY.",
+			Description: "TO is a recipient as list prints it: brep:KEY, json:ADDRESS or mailbox:KEY, or a contact's name.",
 			Commands: []*cli.Command{{
 				Name: "list", Aliases: []string{"ls"}, Summary: "list the inboxes, largest first, or the messages of one", ArgsUsage: "[TO]",
 				Examples: []cli.Example{

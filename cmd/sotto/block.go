@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 
-	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/mail"
 )
@@ -15,7 +14,7 @@ func blockCommand() *cli.Command {
 		Examples: []cli.Example{
 			{Comment: "Refuse messages from the sender whose address is $KEY.", Line: `sotto block "$KEY"`},
 		},
-		Description: "Makes the relay refuse new messages from KEY to you. KEY is the sender's full address,\n" +
+		Description: "Makes the relay refuse new messages from KEY to you. KEY is a contact's name, or the full address,\n" +
 			"which recv shows on a terminal, in its warnings and with --json. Topics, rooms and\n" +
 			"mail that is already stored are not affected; see sotto recv --discard.",
 	})
@@ -65,10 +64,10 @@ func senderCommand(c *cli.Command) *cli.Command {
 
 func parseBlock(cmd *cli.Context) (o *mail.BlockOptions, err error) {
 	if cmd.NArg() != 1 {
-		return nil, fmt.Errorf("%s requires one argument, the sender's full address", cmd.Name)
+		return nil, fmt.Errorf("%s requires one argument, the sender's name or full address", cmd.Name)
 	}
 	o = &mail.BlockOptions{Command: cmd.Name, JSON: cmd.Bool("json")}
-	if o.Contact, _, err = account.ParseContact(cmd.Args().First()); err != nil {
+	if o.Contact, err = book(cmd).Resolve(cmd.Args().First()); err != nil {
 		return nil, fmt.Errorf("KEY: %w", err)
 	}
 	if o.Account, err = parseAccount(cmd); err != nil {

@@ -41,7 +41,7 @@ func parseChat(cmd *cli.Context) (*mail.ChatOptions, error) {
 	if err != nil {
 		return nil, err
 	}
-	o := &mail.ChatOptions{Account: a, Room: cmd.Args().First(), NewKeyFile: cmd.String("new-key"), KeyFile: cmd.String("key"), JSON: cmd.Bool("json")}
+	o := &mail.ChatOptions{Account: a, Book: book(cmd), Room: cmd.Args().First(), NewKeyFile: cmd.String("new-key"), KeyFile: cmd.String("key"), JSON: cmd.Bool("json")}
 	switch {
 	case cmd.NArg() != 1:
 		return nil, errors.New("chat requires one argument, the name of a room")

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/tunnel"
 )
@@ -20,7 +19,7 @@ func connectCommand() *cli.Command {
 			{Comment: "Log in through their service ssh.", Line: `ssh -o ProxyCommand="sotto connect $KEY ssh" user@box`},
 		},
 		Description: "Connects to the SERVICE that the user KEY offers with sotto expose, and joins it to standard input\n" +
-			"and output. KEY is an address or a pairing string. It exits with 0 when both directions\n" +
+			"and output. KEY is a contact's name, an address or a pairing string. It exits with 0 when both directions\n" +
 			"have ended and the peer has received everything.\n\n" +
 			"With --listen it forwards each connection to a local port, until it is\n" +
 			"interrupted. Every user of this machine can connect to that port.",
@@ -33,20 +32,21 @@ func parseConnect(cmd *cli.Context) (*tunnel.ConnectOptions, error) {
 	if cmd.NArg() != 2 {
 		return nil, errors.New("connect requires two arguments, KEY and SERVICE; for a local port, use --listen PORT")
 	}
-	peer, pairing, err := account.ParseContact(cmd.Args().First())
+	contacts := book(cmd)
+	peer, err := contacts.Resolve(cmd.Args().First())
 	if err != nil {
-		if _, _, second := account.ParseContact(cmd.Args().Get(1)); second == nil {
+		if _, second := contacts.Resolve(cmd.Args().Get(1)); second == nil {
 			return nil, errors.New("KEY must come before SERVICE, as in sotto connect KEY ssh")
 		}
 		return nil, fmt.Errorf("KEY: %w", err)
 	}
-	o := &tunnel.ConnectOptions{Peer: peer}
+	o := &tunnel.ConnectOptions{Peer: peer.Key, PeerName: peer.Name}
 	if cmd.IsSet("listen") {
 		if o.Listen, err = tunnel.ParseLoopback(cmd.String("listen")); err != nil {
 			return nil, err
 		}
 	}
-	a, _, err := parseAccountFor(cmd, pairing)
+	a, _, err := parseAccountFor(cmd, peer)
 	if err != nil {
 		return nil, err
 	}

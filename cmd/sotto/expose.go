@@ -6,7 +6,6 @@ import (
 	"net"
 	"strconv"
 
-	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/tunnel"
 )
@@ -23,7 +22,7 @@ func exposeCommand() *cli.Command {
 			"HOST:PORT. A bare port is on localhost. The other side runs sotto connect, and cannot\n" +
 			"choose another target. Traffic is encrypted end to end, and no port is opened here.\n" +
 			"It runs until it is interrupted, and reconnects whenever the relay is lost.",
-		Flags:  tunnelFlags(cli.List("allow", nil, "accept connections from this `KEY`, an address or a pairing string; required, and may be repeated")),
+		Flags:  tunnelFlags(cli.List("allow", nil, "accept connections from this `KEY`, a contact's name, an address or a pairing string; required, and may be repeated")),
 		Action: cli.Do(parseExpose, tunnel.Expose),
 	}
 }
@@ -39,13 +38,13 @@ func parseExpose(cmd *cli.Context) (*tunnel.ExposeOptions, error) {
 	if host == "" {
 		host = "localhost"
 	}
-	o := &tunnel.ExposeOptions{Target: net.JoinHostPort(host, strconv.Itoa(int(port)))}
+	o := &tunnel.ExposeOptions{Book: book(cmd), Target: net.JoinHostPort(host, strconv.Itoa(int(port)))}
 	for i, text := range cmd.StringSlice("allow") {
-		key, _, err := account.ParseContact(text)
+		peer, err := o.Book.Resolve(text)
 		if err != nil {
 			return nil, fmt.Errorf("--allow, key %d: %w", i+1, err)
 		}
-		o.Allowed = append(o.Allowed, key)
+		o.Allowed = append(o.Allowed, peer.Key)
 	}
 	if len(o.Allowed) == 0 {
 		return nil, errors.New("--allow is required: give the address that sotto id prints for each user who may connect")

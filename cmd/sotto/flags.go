@@ -16,7 +16,6 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/serve"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/tunnel"
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/internal/input"
 	"github.com/sotto-relay/sotto/pubsub"
 )
 
@@ -216,28 +215,52 @@ func parseAccountAt(cmd *cli.Context, url string, fromLink bool) (*account.Accou
 	return a, nil
 }
 
+// book returns the user's contacts.
+func book(cmd *cli.Context) *account.Book { return &account.Book{Console: cmd.Console} }
+
 // parseAccountFor reads the flags of an account that is to reach a contact. The relay is that of the
 // contact's pairing, unless that is nil or --relay is given. viaMesh reports that the two differ.
-func parseAccountFor(cmd *cli.Context, pairing *crypto.Pairing) (a *account.Account, viaMesh bool, err error) {
+func parseAccountFor(cmd *cli.Context, to account.Contact) (a *account.Account, viaMesh bool, err error) {
+	pairing, source := to.Pairing, "the pairing string"
+	if to.Name != "" {
+		source = fmt.Sprintf("the contact %q", to.Name)
+	}
 	if pairing == nil || cmd.IsSet("relay") {
 		a, err = parseAccount(cmd)
-	} else {
-		a, err = parseAccountAt(cmd, pairing.URL(), true)
-	}
-	if err != nil {
-		return nil, false, err
+	} else if a = rememberedAccountWith(cmd, pairing.Relay); a == nil {
+		if a, err = parseAccountAt(cmd, pairing.URL(), true); err == nil {
+			a.Source = "the relay of " + source
+		}
 	}
 	switch {
+	case err != nil:
+		return nil, false, err
 	case pairing == nil:
-	case input.CanonicalURL(a.Address) != input.CanonicalURL(pairing.URL()):
-		viaMesh = true // the pairing's relay key is not that of --relay
+	case !a.IsAt(pairing.URL()):
+		viaMesh = !a.ExpectsKey(pairing.Relay) // the pairing's relay key may not be that of --relay
 	case pairing.Relay == (crypto.PublicKey{}):
-	case a.RelayKey != nil && *a.RelayKey != pairing.Relay:
-		return nil, false, fmt.Errorf("the pairing string has the relay key %v, which differs from --relay-key; check which is right, or leave out --relay-key", pairing.Relay)
+	case cmd.String("relay-key") != "" && *a.RelayKey != pairing.Relay:
+		return nil, false, fmt.Errorf("%s has the relay key %v, which differs from --relay-key; check which is right, or leave out --relay-key", source, pairing.Relay)
+	case a.RelayKey != nil: // the user's own choice
+	case to.Name != "":
+		a.KeySource = source + ", which sotto pair renews"
+		fallthrough
 	default:
 		a.RelayKey = &pairing.Relay
 	}
 	return a, viaMesh, nil
+}
+
+// rememberedAccountWith returns the account at the relay of sotto use if that is known to have this
+// key, and otherwise nil. The user's own URL for it is the one that works here, and gets the token.
+func rememberedAccountWith(cmd *cli.Context, relayKey crypto.PublicKey) *account.Account {
+	if !hasOwnRelay(cmd) {
+		return nil
+	}
+	if a, err := parseAccount(cmd); err == nil && a.ExpectsKey(relayKey) {
+		return a
+	}
+	return nil
 }
 
 func parseTunnel(cmd *cli.Context, a *account.Account, service string) (t *tunnel.Options, err error) {
@@ -257,5 +280,5 @@ func isName(s string) bool { return s != "" && utf8.ValidString(s) }
 var anyLength = pubsub.Limits{Bytes: math.MaxUint16, Levels: math.MaxUint16}
 
 func parseReport(cmd *cli.Context) manage.Report {
-	return manage.Report{Out: cmd.Console.Stdout, JSON: cmd.Bool("json")}
+	return manage.Report{Out: cmd.Console.Stdout, JSON: cmd.Bool("json"), Book: book(cmd)}
 }

@@ -22,7 +22,7 @@ func inboxCommand() *cli.Command {
 			{Comment: "Show who has stored messages, after sotto serve --data relay-data has stopped.", Line: "sotto inbox ls relay-data"},
 		},
 		Description: "DIR is the directory given to serve --data; while a relay runs on it, use sotto admin\n" +
-			"inbox. TO is a recipient as ls prints it: brep:KEY, json:ADDRESS or mailbox:KEY. The\n" +
+			"inbox. TO is a recipient as ls prints it: brep:KEY, json:ADDRESS or mailbox:KEY, or a contact's name. The\n" +
 			"contents of messages are never shown.\n\n" +
 			"ls, show and purge take --cluster URL in place of DIR, also while its nodes run.",
 		Commands: []*cli.Command{{
@@ -79,7 +79,7 @@ func parseInbox(cmd *cli.Context) (*manage.Store, error) {
 	case len(args) > 1, len(args) == 1 && to == "", len(args) == 0 && to == "TO":
 		return nil, wrong
 	case len(args) == 1:
-		address, err := manage.ParseAddress(args[0])
+		address, err := manage.ParseRecipient(args[0], s.Book)
 		if err != nil {
 			return nil, fmt.Errorf("TO: %w", err)
 		}

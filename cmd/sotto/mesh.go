@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/probe"
 )
@@ -41,7 +40,7 @@ func meshCommand() *cli.Command {
 			Examples: []cli.Example{
 				{Comment: "As a relay's operator, find the user whose address is $KEY.", Line: `sotto mesh find "$KEY" --identity relay-data/identity`},
 			},
-			Description: "KEY is the client's address, as sotto id prints it. With the relay's own identity\n" +
+			Description: "KEY is the client's address, or the name of a contact. With the relay's own identity\n" +
 				"(serve --identity, or DIR/identity under --data), the relay also searches the other\n" +
 				"relays, as it does for messages. Anyone else learns only about this relay, and only if\n" +
 				"it runs with --presence-queries; otherwise the answer is always 'not found'.",
@@ -76,8 +75,10 @@ func parseMeshFind(cmd *cli.Context) (*probe.MeshOptions, error) {
 	if cmd.NArg() != 1 {
 		return nil, errors.New("mesh find requires one argument, the KEY of a client")
 	}
-	if o.Wanted, _, err = account.ParseContact(cmd.Args().First()); err != nil {
+	wanted, err := book(cmd).Resolve(cmd.Args().First())
+	if err != nil {
 		return nil, fmt.Errorf("KEY: %w", err)
 	}
+	o.Wanted = wanted.Key
 	return o, nil
 }

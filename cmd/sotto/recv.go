@@ -21,7 +21,7 @@ func recvCommand() *cli.Command {
 		Description: "Prints your waiting messages, and exits once none has arrived for the --idle time and\n" +
 			"none is on its way. The relay keeps each message until it has been printed or saved.\n" +
 			"Writing to a pipe counts as printing, even if the other program never reads it.\n\n" +
-			"Each message begins with the sender's shortened address and fingerprint and, unless it\n" +
+			"Each message begins with the name of a contact, or a stranger's shortened address, and, unless it\n" +
 			"was sealed, how it was protected. Control characters are escaped and continuation\n" +
 			"lines are indented.\n\n" +
 			"Files are saved in --dir and never overwrite existing ones. Their size is checked\n" +
@@ -51,6 +51,7 @@ func parseRecv(cmd *cli.Context) (*mail.RecvOptions, error) {
 	}
 	o := &mail.RecvOptions{
 		Account: a,
+		Book:    book(cmd),
 		Follow:  cmd.Bool("follow"),
 		Discard: cmd.Bool("discard"),
 		Dir:     cmd.String("dir"),

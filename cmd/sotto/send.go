@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/mail"
 	"github.com/sotto-relay/sotto/crypto"
@@ -24,7 +23,7 @@ func sendCommand() *cli.Command {
 			{Comment: "Send a file and a folder, and wait until they have been received.", Line: `sotto send "$KEY" report.pdf photos/ --until read`},
 		},
 		Description: "Sends files, or text from -m or standard input, sealed (encrypted and signed) so that only the recipient can\n" +
-			"read them. TO is an address, or a pairing string or link (see sotto help id). A folder is\n" +
+			"read them. TO is the name of a contact, an address, or a pairing string or link. A folder is\n" +
 			"sent as one tar archive, and the FILE - is standard input, of any size and content.\n\n" +
 			"It waits until each message is 'stored' for the recipient, as reported by the relay, or\n" +
 			"'read', which the recipient has signed. It warns if the relay stores only in memory.\n\n" +
@@ -52,7 +51,7 @@ func sendCommand() *cli.Command {
 func parseSend(cmd *cli.Context) (*mail.SendOptions, error) {
 	o := &mail.SendOptions{Name: cmd.String("name"), ForgetCard: cmd.Bool("forget-card"), JSON: cmd.Bool("json")}
 	if !cmd.Args().Present() {
-		return nil, errors.New("TO is missing: give the recipient's address or pairing string")
+		return nil, errors.New("TO is missing: give the recipient's name, address or pairing string")
 	}
 	if err := parseRecipient(o, cmd, cmd.Args().First()); err != nil {
 		return nil, err
@@ -94,12 +93,14 @@ func parseSend(cmd *cli.Context) (*mail.SendOptions, error) {
 	return o, err
 }
 
-// parseRecipient reads an address, which is at --relay, or a pairing string.
-func parseRecipient(o *mail.SendOptions, cmd *cli.Context, to string) (err error) {
-	if o.To, o.Pairing, err = account.ParseContact(to); err != nil {
+// parseRecipient reads a name, an address or a pairing string, and chooses the relay.
+func parseRecipient(o *mail.SendOptions, cmd *cli.Context, text string) error {
+	to, err := book(cmd).Resolve(text)
+	if err != nil {
 		return fmt.Errorf("TO: %w", err)
 	}
-	o.Account, o.ViaMesh, err = parseAccountFor(cmd, o.Pairing)
+	o.To, o.ToName, o.Pairing = to.Key, to.Name, to.Pairing
+	o.Account, o.ViaMesh, err = parseAccountFor(cmd, to)
 	return err
 }
 

@@ -20,7 +20,7 @@ func subCommand() *cli.Command {
 		Description: "Prints the retained values of the matching topics, then new publications until it is\n" +
 			"interrupted. In a FILTER, + matches any one level (a/+/c) and a final # any number of\n" +
 			"levels (a/#). A publication that matches several filters is printed once for each.\n\n" +
-			"Each publication begins with the publisher's shortened address and fingerprint, and\n" +
+			"Each publication begins with the publisher's name or shortened address, and\n" +
 			"the topic. Control characters are escaped and continuation lines are indented.\n" +
 			"Publications are not stored for offline or slow subscribers; a line that begins with\n" +
 			"'gap' marks where some may be missing.",
@@ -36,7 +36,7 @@ func parseSub(cmd *cli.Context) (*mail.SubOptions, error) {
 	if err != nil {
 		return nil, err
 	}
-	o := &mail.SubOptions{Account: a, Filters: cmd.Args().Slice(), Count: cmd.Int("count"), JSON: cmd.Bool("json")}
+	o := &mail.SubOptions{Account: a, Book: book(cmd), Filters: cmd.Args().Slice(), Count: cmd.Int("count"), JSON: cmd.Bool("json")}
 	if len(o.Filters) == 0 {
 		return nil, errors.New("FILTER is missing: give the topics to subscribe to, or '#' for all")
 	}

@@ -8,6 +8,7 @@ import (
 	"syscall"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
+	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/handshake"
 )
 
@@ -27,6 +28,23 @@ func FindKnownRelays(con *console.Console, address, identity string) (string, er
 		}
 	}
 	return "", nil
+}
+
+// ExpectedKey returns the key that the relay must have, or nil if none is known yet.
+func (a *Account) ExpectedKey() (_ *crypto.PublicKey, err error) {
+	file := a.KnownRelays
+	if file == "" && a.RelayKey == nil {
+		if file, err = FindKnownRelays(a.Console, a.Address, a.IdentityFile); file == "" {
+			return nil, err
+		}
+	}
+	return handshake.Expect(a.RelayKey, handshake.NewFileTrust(file), a.Address)
+}
+
+// ExpectsKey reports whether the relay is known to have this key.
+func (a *Account) ExpectsKey(key crypto.PublicKey) bool {
+	expected, _ := a.ExpectedKey()
+	return expected != nil && *expected == key
 }
 
 // placeKnownRelays returns the default file that has the key of a relay, or else one that can take it.

@@ -34,7 +34,7 @@ type Command struct {
 
 	Flags    []Flag // subcommands inherit them
 	Commands []*Command
-	Action   Action // nil if there are subcommands
+	Action   Action // if there are subcommands, it may be nil, and runs when none is named
 }
 
 // An Example is a line for a shell, and what it does.
@@ -159,7 +159,10 @@ func (c *Context) bind(command *Command) *urfave.Command {
 		bound.Commands = append(bound.Commands, c.bind(sub))
 	}
 	if command.Action != nil {
-		bound.Action = func(_ context.Context, cmd *urfave.Command) error {
+		bound.Action = func(ctx context.Context, cmd *urfave.Command) error {
+			if len(command.Commands) > 0 && cmd.Args().Present() {
+				return runGroup(ctx, cmd)
+			}
 			c.Command, c.Action = cmd, command.Action
 			return nil
 		}

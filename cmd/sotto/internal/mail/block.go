@@ -18,7 +18,7 @@ import (
 type BlockOptions struct {
 	*account.Account
 	Command string // one of those four
-	Contact crypto.PublicKey
+	Contact account.Contact
 	JSON    bool
 	Timeout time.Duration
 }
@@ -31,7 +31,7 @@ var senderChanges = map[string]func(*client.Client, context.Context, crypto.Publ
 // Block changes how the relay treats the messages of one sender.
 func Block(ctx context.Context, o *BlockOptions) error {
 	return o.RunWithTimeout(ctx, o.Timeout, false, func(ctx context.Context, c *client.Client) error {
-		err := senderChanges[o.Command](c, ctx, o.Contact)
+		err := senderChanges[o.Command](c, ctx, o.Contact.Key)
 		if refused, ok := errors.AsType[*client.RefusedError](err); ok && refused.Code == frame.CodeUnknownVerb {
 			return fmt.Errorf("the relay at %s does not support sotto %s; ask its operator to upgrade", o.Address, o.Command)
 		}
@@ -45,10 +45,11 @@ func Block(ctx context.Context, o *BlockOptions) error {
 func (o *BlockOptions) print(status string) error {
 	if o.JSON {
 		return console.WriteJSON(o.Console.Stdout, struct {
-			Key    string `json:"key"`
-			Status string `json:"status"`
-		}{o.Contact.String(), status})
+			Key     string `json:"key"`
+			Status  string `json:"status"`
+			Contact string `json:"contact,omitempty"`
+		}{o.Contact.Key.String(), status, o.Contact.Name})
 	}
-	_, err := fmt.Fprintf(o.Console.Stdout, "%.8v (%s): %s\n", o.Contact, o.Contact.Fingerprint(), status)
+	_, err := fmt.Fprintf(o.Console.Stdout, "%s: %s\n", o.Contact.Label(), status)
 	return err
 }

@@ -19,6 +19,7 @@ import (
 // ChatOptions holds the arguments of sotto chat.
 type ChatOptions struct {
 	*account.Account
+	Book       *account.Book
 	Room       string
 	KeyFile    string // has the room's key; may be empty
 	NewKeyFile string // is created with a new key for the room; may be empty
@@ -148,7 +149,7 @@ func (ch *chat) receive(ctx context.Context, room *client.Room) error {
 			return ch.Explain(ctx, err)
 		}
 		if ch.open(m) != nil {
-			ch.Console.Warnf("dropped a message from %.8v: it is not sealed with this key; all members need the same --key file", m.From)
+			ch.Console.Warnf("dropped a message from %s: it is not sealed with this key; all members need the same --key file", ch.Book.ByKey(m.From).Short())
 			continue
 		}
 		if err := ch.print(m); err != nil {
@@ -169,11 +170,11 @@ func (ch *chat) print(m *client.Publication) error {
 		return console.WriteJSON(ch.Console.Stdout, struct {
 			Room string `json:"room"`
 			signedText
-		}{ch.Room, newSignedText(m)})
+		}{ch.Room, newSignedText(m, ch.Book)})
 	case m.Gap:
 		_, err := fmt.Fprintln(ch.Console.Stdout, "gap: messages may be missing here")
 		return err
 	}
-	_, err := fmt.Fprintf(ch.Console.Stdout, "%.8v (%s): %s\n", m.From, m.From.Fingerprint(), console.Indented(string(m.Data)))
+	_, err := fmt.Fprintf(ch.Console.Stdout, "%s: %s\n", ch.Book.ByKey(m.From).Label(), console.Indented(string(m.Data)))
 	return err
 }

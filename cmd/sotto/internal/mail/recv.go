@@ -24,6 +24,7 @@ const maxTransfers, maxTransfersPerSender = 64, 16
 // RecvOptions holds the arguments of sotto recv.
 type RecvOptions struct {
 	*account.Account
+	Book            *account.Book
 	Follow, Discard bool
 	Dir             string // empty for the default
 	MaxFile, MaxDir int64  // in bytes
@@ -126,7 +127,7 @@ func (r *receiver) handleLetter(l *client.Letter) (err error) {
 	switch {
 	case err != nil && r.Discard:
 		cause, _ := r.whyUnsaved(err)
-		r.Console.Warnf("a file from %v, %q, was discarded: %s", l.From, l.Name, cause)
+		r.Console.Warnf("a file from %s, %q, was discarded: %s", r.Book.ByKey(l.From).Full(), l.Name, cause)
 		return client.ErrDiscarded
 	case err != nil:
 		r.reportSkipped(account.KeyOfMail(l.From, l.ID), l.Name, false, err)
@@ -141,12 +142,12 @@ func (r *receiver) handleLetter(l *client.Letter) (err error) {
 	return syncFile(r.Console.StdoutFile)
 }
 
-// introduce shows a sender's full address once, for replying or blocking.
+// introduce shows a stranger's full address once, for replying or blocking.
 func (r *receiver) introduce(from crypto.PublicKey) {
 	const remembered = 1024
 	r.introducing.Lock()
 	defer r.introducing.Unlock()
-	if r.introduced[from] {
+	if r.introduced[from] || r.Book.ByKey(from).Name != "" {
 		return
 	}
 	if r.introduced == nil || len(r.introduced) == remembered {
@@ -159,21 +160,28 @@ func (r *receiver) introduce(from crypto.PublicKey) {
 // show prints a letter. For a file, path is where it was saved.
 func (r *receiver) show(l *client.Letter, path string) error {
 	r.Console.ClearStatus()
+	from := r.Book.ByKey(l.From)
+	claimed := ""
+	if (l.Protection == client.ProtectionClear || l.Protection == client.ProtectionUnsigned) && from.Name != "" { // any relay could have written it
+		from.Name, claimed = "", ", unverified, in the name of "+from.Name
+	}
 	if r.JSON {
-		return console.WriteJSON(r.Console.Stdout, newRecord(l, path))
+		rec := newRecord(l, path)
+		rec.Contact = from.Name
+		return console.WriteJSON(r.Console.Stdout, rec)
 	}
 	if l.Suite == crypto.SuiteX25519 {
 		r.Console.Warnf("the next message is sealed without post-quantum protection, because its sender found no card of yours")
 	}
 	protection := ""
 	if l.Protection != client.ProtectionSealed {
-		protection = " [" + l.Protection.String() + "]"
+		protection = " [" + l.Protection.String() + claimed + "]"
 	}
 	text := fmt.Sprintf("file of %d bytes, saved as %s", len(l.Data), console.Printable(path))
 	if path == "" {
 		text = console.Indented(l.Text())
 	}
-	_, err := fmt.Fprintf(r.Console.Stdout, "%.8v (%s)%s: %s\n", l.From, l.From.Fingerprint(), protection, text)
+	_, err := fmt.Fprintf(r.Console.Stdout, "%s%s: %s\n", from.Label(), protection, text)
 	return err
 }
 
@@ -181,6 +189,7 @@ func (r *receiver) show(l *client.Letter, path string) error {
 // data otherwise.
 type record struct {
 	From       string `json:"from"`
+	Contact    string `json:"contact,omitempty"`
 	ID         string `json:"id"`
 	Type       string `json:"type"`
 	Protection string `json:"protection"`

@@ -93,14 +93,15 @@ func (ds *downloads) record(r *receiver, e client.FileEvent) error {
 		ds.reportFailure(r, e)
 		return nil
 	}
+	from := r.Book.ByKey(e.From)
 	if r.JSON {
 		return console.WriteJSON(r.Console.Stdout, &record{
-			From: e.From.String(), ID: hex.EncodeToString(e.Transfer[:]), Type: "file",
+			From: e.From.String(), Contact: from.Name, ID: hex.EncodeToString(e.Transfer[:]), Type: "file",
 			Protection: client.ProtectionSealed.String(), Name: e.Name, Path: e.Path, Bytes: int(e.Size),
 		})
 	}
 	r.introduce(e.From)
-	_, err := fmt.Fprintf(r.Console.Stdout, "%.8v (%s): file of %d bytes, saved as %s\n", e.From, e.From.Fingerprint(), e.Size, console.Printable(e.Path))
+	_, err := fmt.Fprintf(r.Console.Stdout, "%s: file of %d bytes, saved as %s\n", from.Label(), e.Size, console.Printable(e.Path))
 	return err
 }
 
@@ -111,7 +112,8 @@ func (ds *downloads) reportFailure(r *receiver, e client.FileEvent) {
 		return
 	}
 	r.removePartials(r.partials(transfer{e.From, e.Transfer}.pattern())) // of an earlier run
-	file := fmt.Sprintf("a file from %v, %q,", e.From, e.Name)
+	from := r.Book.ByKey(e.From).Full()
+	file := fmt.Sprintf("a file from %s, %q,", from, e.Name)
 	cause, isOurs := r.whyUnsaved(e.Err)
 	switch cancelled := errors.Is(e.Err, client.ErrFileCancelled); {
 	case isOurs && e.Stored && !cancelled && r.Discard:
@@ -119,7 +121,7 @@ func (ds *downloads) reportFailure(r *receiver, e client.FileEvent) {
 	case errors.Is(e.Err, client.ErrFileLimit), errors.Is(e.Err, client.ErrFileRoom):
 		r.Console.Warnf("%s of %s was refused: %s, and ask the sender to send it again", file, inUnits(e.Size), cause)
 	case errors.Is(e.Err, client.ErrFileRefused):
-		r.Console.Warnf("an incomplete file from %v, %q, was discarded", e.From, e.Name)
+		r.Console.Warnf("an incomplete file from %s, %q, was discarded", from, e.Name)
 	case errors.Is(e.Err, client.ErrFileChanged):
 		r.Console.Warnf("%s was withdrawn by its sender, where it changed or became unreadable during the transfer", file)
 	case cancelled && !isOurs:

@@ -97,13 +97,13 @@ func (r *receiver) reportUnreadable(from crypto.PublicKey, why *client.Unreadabl
 	switch {
 	case !r.left.shouldName(from):
 	case r.Discard:
-		r.Console.Warnf("mail from %v cannot be read, and was discarded", from)
+		r.Console.Warnf("mail from %v cannot be read, and was discarded", r.Book.ByKey(from).Full())
 	case errors.Is(why, crypto.ErrUnknownKey):
 		r.Console.Warnf("mail from %v cannot be read here, and stays at the relay: its key is in the identity's %s directory. "+
 			"Run sotto recv where that directory is, or copy it next to the identity file here; if it is lost, use sotto recv --discard. "+
-			"The sender is being told, and new mail is readable here", from, account.StateSuffix)
+			"The sender is being told, and new mail is readable here", r.Book.ByKey(from).Full(), account.StateSuffix)
 	default:
-		r.Console.Warnf("mail from %v cannot be read, and stays at the relay: %v; %s", from, why, discardRemedy)
+		r.Console.Warnf("mail from %v cannot be read, and stays at the relay: %v; %s", r.Book.ByKey(from).Full(), why, discardRemedy)
 	}
 }
 
@@ -116,5 +116,5 @@ func (r *receiver) reportSkipped(key account.MailKey, name string, inParts bool,
 	if inParts && r.Follow && (errors.Is(why, client.ErrFileDiskFull) || files.IsDiskFull(why)) {
 		next = "it will be fetched"
 	}
-	r.Console.Warnf("a file from %v, %q, cannot be saved, and stays at the relay: %s, and %s; %s", key.Peer, name, cause, next, discardRemedy)
+	r.Console.Warnf("a file from %s, %q, cannot be saved, and stays at the relay: %s, and %s; %s", r.Book.ByKey(key.Peer).Full(), name, cause, next, discardRemedy)
 }

@@ -18,6 +18,7 @@ import (
 type SendOptions struct {
 	*account.Account
 	To         crypto.PublicKey
+	ToName     string          // empty unless the recipient was given by name
 	Pairing    *crypto.Pairing // nil if the recipient was given as an address
 	ViaMesh    bool            // the account's relay is not the one in Pairing
 	ForgetCard bool
@@ -123,7 +124,7 @@ func (s *sender) prepare(ctx context.Context, c *client.Client) error {
 			return err
 		}
 	}
-	if s.Pairing == nil {
+	if s.Pairing == nil || s.ForgetCard && s.ToName != "" { // a name has no form without its card
 		return nil
 	}
 	if s.ViaMesh && s.Pairing.Card == 0 { // otherwise the missing card shows it
@@ -209,13 +210,14 @@ func (s *sender) print(it item, r client.Receipt) error {
 	s.warnIfUnsafe(r.Status)
 	if s.JSON {
 		out := struct {
-			To     string `json:"to"`
-			ID     string `json:"id"`
-			Status string `json:"status"`
-			Type   string `json:"type"`
-			Name   string `json:"name,omitempty"`
-			Suite  uint32 `json:"suite,omitempty"`
-		}{s.To.String(), hex.EncodeToString(r.ID[:]), r.Status.String(), it.kind, "", s.Suite()}
+			To      string `json:"to"`
+			ID      string `json:"id"`
+			Status  string `json:"status"`
+			Type    string `json:"type"`
+			Name    string `json:"name,omitempty"`
+			Suite   uint32 `json:"suite,omitempty"`
+			Contact string `json:"contact,omitempty"`
+		}{s.To.String(), hex.EncodeToString(r.ID[:]), r.Status.String(), it.kind, "", s.Suite(), s.ToName}
 		if it.kind == "file" {
 			out.Name = it.name
 		}
@@ -232,6 +234,6 @@ func (s *sender) print(it item, r client.Receipt) error {
 	case it.kind == "file" && r.Status == client.Read:
 		what = "received by"
 	}
-	_, err := fmt.Fprintf(s.Console.Stdout, "%s: %s %.8v (%s)\n", console.Printable(it.name), what, s.To, s.To.Fingerprint())
+	_, err := fmt.Fprintf(s.Console.Stdout, "%s: %s %s\n", console.Printable(it.name), what, account.Contact{Name: s.ToName, Key: s.To}.Label())
 	return err
 }

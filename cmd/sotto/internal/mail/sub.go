@@ -15,6 +15,7 @@ import (
 // SubOptions holds the arguments of sotto sub.
 type SubOptions struct {
 	*account.Account
+	Book    *account.Book
 	Filters []string
 	Count   int // of publications to print; zero for no limit
 	JSON    bool
@@ -88,7 +89,7 @@ func (s *subscriber) print(p *client.Publication, filter string) error {
 			Topic    string `json:"topic"`
 			Retained bool   `json:"retained"`
 			signedText
-		}{filter, p.Topic, p.Retained, newSignedText(p)})
+		}{filter, p.Topic, p.Retained, newSignedText(p, s.Book)})
 	case p.Gap:
 		_, err := fmt.Fprintf(s.Console.Stdout, "gap in %s: publications may be missing here\n", console.Printable(filter))
 		return err
@@ -97,22 +98,23 @@ func (s *subscriber) print(p *client.Publication, filter string) error {
 	if p.Retained {
 		retained = " [retained]"
 	}
-	_, err := fmt.Fprintf(s.Console.Stdout, "%.8v (%s)%s %s: %s\n",
-		p.From, p.From.Fingerprint(), retained, console.Printable(p.Topic), console.Indented(string(p.Data)))
+	_, err := fmt.Fprintf(s.Console.Stdout, "%s%s %s: %s\n",
+		s.Book.ByKey(p.From).Label(), retained, console.Printable(p.Topic), console.Indented(string(p.Data)))
 	return err
 }
 
 // A signedText is the JSON form of a publication. It has text if that is UTF-8, and data otherwise.
 type signedText struct {
-	From  string `json:"from"`
-	ID    string `json:"id"`
-	Text  string `json:"text,omitempty"`
-	Data  []byte `json:"data,omitempty"` // base64
-	Bytes int    `json:"bytes"`
+	From    string `json:"from"`
+	Contact string `json:"contact,omitempty"`
+	ID      string `json:"id"`
+	Text    string `json:"text,omitempty"`
+	Data    []byte `json:"data,omitempty"` // base64
+	Bytes   int    `json:"bytes"`
 }
 
-func newSignedText(p *client.Publication) signedText {
-	s := signedText{From: p.From.String(), ID: hex.EncodeToString(p.ID[:]), Bytes: len(p.Data)}
+func newSignedText(p *client.Publication, book *account.Book) signedText {
+	s := signedText{From: p.From.String(), Contact: book.ByKey(p.From).Name, ID: hex.EncodeToString(p.ID[:]), Bytes: len(p.Data)}
 	if utf8.Valid(p.Data) {
 		s.Text = string(p.Data)
 	} else {

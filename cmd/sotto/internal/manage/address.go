@@ -94,6 +94,22 @@ func ParseAddress(text string) (inbox.Address, error) {
 	return inbox.Address{Realm: realms[i].realm, Name: name}, nil
 }
 
+// ParseRecipient is like ParseAddress, but also takes the name of a contact, alone or as the KEY.
+func ParseRecipient(text string, book *account.Book) (inbox.Address, error) {
+	realm, name, hasRealm := strings.Cut(text, ":")
+	if !hasRealm {
+		realm, name = "brep", text
+	}
+	if _, err := account.ParseName(name); err != nil || input.Word(realm) != "brep" && input.Word(realm) != "mailbox" {
+		return ParseAddress(text)
+	}
+	c, err := book.Resolve(name)
+	if err != nil {
+		return inbox.Address{}, fmt.Errorf("invalid recipient %q: expected brep:KEY, json:ADDRESS, mailbox:KEY or a name; %w", text, err)
+	}
+	return ParseAddress(realm + ":" + c.Key.String())
+}
+
 var (
 	sessionID     = regexp.MustCompile(`^(?:([1-9]\d{0,17})-)?([1-9]\d{0,17})$`)
 	prefixedName  = regexp.MustCompile(`(?is)^\s*(brep|json|mailbox):|^\d{1,3}:([0-9a-f]{2})+$`)

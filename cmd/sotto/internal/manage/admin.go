@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/cluster"
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/internal/input"
 	"github.com/sotto-relay/sotto/relay"
@@ -69,7 +70,19 @@ func (a *Admin) target(ctx context.Context) (t admin.Target, err error) {
 		}
 		text = "token:" + text
 	}
-	if t, err = parseTarget(text); err != nil {
+	t, err = parseTarget(text)
+	if _, notName := account.ParseName(text); notName == nil && !t.Network.IsValid() && t.Session.Conn == 0 {
+		switch c, bookErr := a.Book.Resolve(text); {
+		case bookErr == nil:
+			a.Console.Warnf("WHO is your contact %s; write json:NAME if you mean a json name", c.Label())
+			return admin.Target{Address: relay.KeyAddress(c.Key)}, nil
+		case !errors.Is(bookErr, account.ErrNoContact):
+			err = bookErr
+		}
+	} else if err != nil && prefixedName.MatchString(text) {
+		t.Address, err = ParseRecipient(text, a.Book)
+	}
+	if err != nil {
 		return t, UsageError{fmt.Errorf("WHO: %w", err)}
 	}
 	return t, nil
@@ -95,7 +108,7 @@ func (a *Admin) checkUnambiguous(ctx context.Context, who admin.Target, isBan bo
 }
 
 func (a *Admin) recipient() (relay.Address, error) {
-	to, err := ParseAddress(*a.Arg)
+	to, err := ParseRecipient(*a.Arg, a.Book)
 	if err != nil {
 		return to, UsageError{fmt.Errorf("TO: %w", err)}
 	}
@@ -123,14 +136,15 @@ func (a *Admin) Sessions(ctx context.Context) error {
 		Waiting int       `json:"waiting_bytes"`
 		Subject string    `json:"subject,omitempty"`
 		TokenID string    `json:"token_id,omitempty"`
+		Contact string    `json:"contact,omitempty"`
 	}
 	err = table(a.Report, "ID\tDIALECT\tREMOTE\tAGE\tWAITING\tADDRESS\tSUBJECT", list.Sessions, func(s admin.Session) (any, string) {
 		id, age := showTarget(admin.Target{Session: s.ID}, nil), max(time.Since(s.Opened), 0).Truncate(time.Second)
-		r, address := row{id, s.Dialect, "", s.Remote, s.Opened.UTC(), int64(age.Seconds()), s.Waiting, s.Subject, s.TokenID}, "-"
+		r, address := row{id, s.Dialect, "", s.Remote, s.Opened.UTC(), int64(age.Seconds()), s.Waiting, s.Subject, s.TokenID, a.nameOf(s.Address)}, "-"
 		if s.Address.Name != "" {
 			r.Address, address = addressInJSON(s.Address), showAddress(s.Address)
 		}
-		return r, fmt.Sprintf("%s\t%s\t%s\t%v\t%d\t%s\t%s", id, cell(s.Dialect), cell(s.Remote), age, s.Waiting, address, cell(s.Subject))
+		return r, fmt.Sprintf("%s\t%s\t%s\t%v\t%d\t%s\t%s", id, cell(s.Dialect), cell(s.Remote), age, s.Waiting, address, cell(s.Subject)) + nameCell(r.Contact)
 	})
 	a.noteOmitted(len(list.Sessions), list.Total)
 	return cmp.Or(err, silenceError(list.Silent, "their sessions are not listed"))
@@ -188,15 +202,16 @@ func sessionsEnded(n int) string {
 
 // A banRow is a ban in JSON.
 type banRow struct {
-	Target string    `json:"target"`
-	Since  time.Time `json:"since"`
-	Until  time.Time `json:"until,omitzero"`
+	Target  string    `json:"target"`
+	Since   time.Time `json:"since"`
+	Until   time.Time `json:"until,omitzero"`
+	Contact string    `json:"contact,omitempty"`
 }
 
 // describeBan returns a ban for JSON, and its target for a terminal.
 func describeBan(b relay.Ban) (banRow, string) {
 	who := admin.Target{Address: b.Address, Network: b.Source, Subject: b.Subject, TokenID: b.TokenID}
-	return banRow{showTarget(who, addressInJSON), b.Since.UTC(), b.Until.UTC()}, showTarget(who, showAddress)
+	return banRow{Target: showTarget(who, addressInJSON), Since: b.Since.UTC(), Until: b.Until.UTC()}, showTarget(who, showAddress)
 }
 
 // Ban ends sessions and refuses new ones.
@@ -272,7 +287,8 @@ func (a *Admin) Bans(ctx context.Context) error {
 	}
 	return table(a.Report, "WHO\tSINCE\tEXPIRES", bans, func(b relay.Ban) (any, string) {
 		row, target := describeBan(b)
-		return row, fmt.Sprintf("%s\t%s\t%s", target, stamp(b.Since), expiryStamp(b.Until))
+		row.Contact = a.nameOf(b.Address)
+		return row, fmt.Sprintf("%s\t%s\t%s", target, stamp(b.Since), expiryStamp(b.Until)) + nameCell(row.Contact)
 	})
 }
 

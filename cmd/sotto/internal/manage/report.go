@@ -6,14 +6,34 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
+	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/relay"
 )
 
 // A Report writes the results of an operator's command, as text or as JSON.
 type Report struct {
 	Out  io.Writer
 	JSON bool
+	Book *account.Book
+}
+
+// nameOf returns the name of the operator's contact with this address, or "".
+func (r Report) nameOf(a inbox.Address) string {
+	if a.Realm != relay.RealmBrep && a.Realm != relay.RealmMailbox || len(a.Name) != len(crypto.PublicKey{}) {
+		return ""
+	}
+	return r.Book.ByKey(crypto.PublicKey([]byte(a.Name))).Name
+}
+
+// nameCell returns what ends the row of a contact, so that the other columns keep their places.
+func nameCell(name string) string {
+	if name == "" {
+		return ""
+	}
+	return "\t(" + name + ")"
 }
 
 // print writes v as JSON, or else the text in words.
@@ -48,10 +68,12 @@ func (r Report) recipients(all []inbox.Recipient) error {
 		Messages int       `json:"messages"`
 		Bytes    int64     `json:"bytes"`
 		Oldest   time.Time `json:"oldest"`
+		Contact  string    `json:"contact,omitempty"`
 	}
 	return table(r, "TO\tMESSAGES\tBYTES\tOLDEST", all, func(to inbox.Recipient) (any, string) {
-		return row{addressInJSON(to.Address), to.Messages, to.Bytes, to.Oldest.UTC()},
-			fmt.Sprintf("%s\t%d\t%d\t%s", showAddress(to.Address), to.Messages, to.Bytes, stamp(to.Oldest))
+		name := r.nameOf(to.Address)
+		return row{addressInJSON(to.Address), to.Messages, to.Bytes, to.Oldest.UTC(), name},
+			fmt.Sprintf("%s\t%d\t%d\t%s", showAddress(to.Address), to.Messages, to.Bytes, stamp(to.Oldest)) + nameCell(name)
 	})
 }
 
@@ -62,10 +84,12 @@ func (r Report) messages(all []inbox.Message) error {
 		Bytes   int       `json:"bytes"`
 		Stored  time.Time `json:"stored"`
 		Expires time.Time `json:"expires,omitzero"`
+		Contact string    `json:"contact,omitempty"`
 	}
 	return table(r, "NUMBER\tFROM\tBYTES\tSTORED\tEXPIRES", all, func(m inbox.Message) (any, string) {
-		return row{m.Seq, addressInJSON(m.From), m.Bytes, m.Stored.UTC(), m.Expires.UTC()},
-			fmt.Sprintf("%d\t%s\t%d\t%s\t%s", m.Seq, showAddress(m.From), m.Bytes, stamp(m.Stored), expiryStamp(m.Expires))
+		name := r.nameOf(m.From)
+		return row{m.Seq, addressInJSON(m.From), m.Bytes, m.Stored.UTC(), m.Expires.UTC(), name},
+			fmt.Sprintf("%d\t%s\t%d\t%s\t%s", m.Seq, showAddress(m.From), m.Bytes, stamp(m.Stored), expiryStamp(m.Expires)) + nameCell(name)
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay/client"
@@ -37,8 +38,9 @@ const (
 // ConnectOptions holds the arguments of sotto connect.
 type ConnectOptions struct {
 	*Options
-	Peer   crypto.PublicKey
-	Listen netip.AddrPort // zero for standard input and output
+	Peer     crypto.PublicKey
+	PeerName string         // empty unless the peer was given by name
+	Listen   netip.AddrPort // zero for standard input and output
 }
 
 // ParseLoopback reads the value of --listen. It resolves no names, which could lead anywhere.
@@ -185,8 +187,9 @@ func (o *ConnectOptions) announce(local net.Addr) error {
 			Listen  string `json:"listen"`
 			Address string `json:"address"`
 			Service string `json:"service"`
-		}{local.String(), o.Peer.String(), o.Service})
+			Contact string `json:"contact,omitempty"`
+		}{local.String(), o.Peer.String(), o.Service, o.PeerName})
 	}
-	_, err := fmt.Fprintf(o.Console.Stdout, "forwarding %v to %s at %.8v (%s)\n", local, console.Printable(o.Service), o.Peer, o.Peer.Fingerprint())
+	_, err := fmt.Fprintf(o.Console.Stdout, "forwarding %v to %s at %s\n", local, console.Printable(o.Service), account.Contact{Name: o.PeerName, Key: o.Peer}.Label())
 	return err
 }

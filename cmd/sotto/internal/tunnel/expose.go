@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay/client"
@@ -21,6 +22,7 @@ const targetTimeout = 10 * time.Second
 // ExposeOptions holds the arguments of sotto expose.
 type ExposeOptions struct {
 	*Options
+	Book    *account.Book
 	Target  string
 	Allowed []crypto.PublicKey
 }
@@ -54,7 +56,7 @@ func (o *ExposeOptions) serve(ctx context.Context, c *client.Client) error {
 		}
 		connections.Go(func() {
 			if err := o.forward(ctx, ch); err != nil && ctx.Err() == nil {
-				o.Console.Warnf("connection from %.8v: %v", ch.Peer(), err)
+				o.Console.Warnf("connection from %s: %v", o.Book.ByKey(ch.Peer()).Short(), err)
 			}
 		})
 	}
@@ -66,7 +68,7 @@ func (o *ExposeOptions) allow() func(crypto.PublicKey) bool {
 	return func(key crypto.PublicKey) bool {
 		ok := allowed(key)
 		if !ok && reports.Allow() {
-			o.Console.Warnf("refused %.8v (%s); if you trust that key, add --allow %v", key, key.Fingerprint(), key)
+			o.Console.Warnf("refused %s; if you trust that key, add --allow %v", o.Book.ByKey(key).Label(), key)
 		}
 		return ok
 	}
