@@ -160,13 +160,13 @@ func init() {
 // memoryModules find the memory limit. They come with package inbox, in addition to linked.
 var memoryModules = []string{"github.com/KimMachineGun/automemlimit", "github.com/pbnjay/memory"}
 
-// owners says who alone may import a module.
+// owners says who alone may import a module. Spaces separate several packages.
 var owners = map[string]string{
 	"github.com/gorilla/websocket":     "transport/ws",
 	"github.com/cockroachdb/pebble/v2": "inbox/disk",
 	"golang.org/x/net/proxy":           "transport/ws",
 	"golang.org/x/net/ipv4":            "transport/udp",
-	"golang.org/x/sys":                 "transport/udp",
+	"golang.org/x/sys":                 "transport/udp cmd/sotto/internal/archive",
 	"github.com/nats-io/nats.go":       "cluster/nats",
 	"github.com/jackc/pgx/v5":          "cluster/postgres",
 	"github.com/go-jose/go-jose/v4":    "relay/access",
@@ -241,7 +241,8 @@ func TestTable(t *testing.T) {
 			}
 			for mod, owner := range owners {
 				if imp == mod || strings.HasPrefix(imp, mod+"/") {
-					assert.True(t, strings.HasSuffix(name, owner), "%s may not import %s", name, imp)
+					isOwner := func(owner string) bool { return strings.HasSuffix(name, owner) }
+					assert.True(t, slices.ContainsFunc(strings.Fields(owner), isOwner), "%s may not import %s", name, imp)
 				}
 			}
 		}

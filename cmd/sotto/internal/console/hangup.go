@@ -1,0 +1,32 @@
+package console
+
+import (
+	"context"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+)
+
+// UntilHangUp returns a context that also ends, after delay, when the process gets SIGHUP. Until stop
+// is called, neither that signal nor SIGPIPE kills the process, which would leave its peers waiting.
+func UntilHangUp(ctx context.Context, delay time.Duration) (_ context.Context, stop func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	hangUps, brokenPipes := make(chan os.Signal, 1), make(chan os.Signal, 1)
+	if !signal.Ignored(syscall.SIGHUP) { // as it is under nohup
+		signal.Notify(hangUps, syscall.SIGHUP)
+	}
+	signal.Notify(brokenPipes, syscall.SIGPIPE)
+	go func() {
+		select {
+		case <-hangUps:
+			time.AfterFunc(delay, func() { cancel(nil) })
+		case <-ctx.Done():
+		}
+	}()
+	return ctx, func() {
+		signal.Stop(hangUps)
+		signal.Stop(brokenPipes)
+		cancel(nil)
+	}
+}

@@ -1,0 +1,130 @@
+// Package share implements sotto share and sotto get, which move files, folders and text over a channel
+// between two sides that have met by a code. docs/spec/share.md describes the protocol.
+package share
+
+import (
+	"archive/tar"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/archive"
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
+)
+
+const offerVersion = 1
+
+// maxTotal bounds the bytes and entries of an offer, so that no sum overflows.
+const maxTotal = 1 << 60
+
+// The kinds of items.
+const (
+	kindFile   = "file"
+	kindFolder = "folder"
+	kindStream = "stream" // a file of unknown size
+)
+
+// An offer announces what the sender has. Its names and text are bytes, since they need not be UTF-8.
+type offer struct {
+	Version int    `json:"version"`
+	Text    []byte `json:"text,omitempty"`
+	Items   []item `json:"items,omitempty"` // a stream can only be the last
+}
+
+// An item becomes one entry of the receiver's directory.
+type item struct {
+	Name    []byte `json:"name"`
+	Kind    string `json:"kind"`
+	Size    int64  `json:"size"`    // of all its files; zero for a stream
+	Entries int64  `json:"entries"` // its files, folders and links, including itself
+}
+
+func parseOffer(data []byte) (*offer, error) {
+	o := new(offer)
+	err := json.Unmarshal(data, o)
+	switch {
+	case o.Version > offerVersion:
+		return nil, fmt.Errorf("the offer has version %d, which this sotto get is too old for; upgrade it", o.Version)
+	case err != nil, o.Version != offerVersion, len(o.Text) == 0 && len(o.Items) == 0:
+		return nil, errors.New("the offer is malformed")
+	}
+	var total int64
+	names := make(map[string]bool)
+	for i, it := range o.Items {
+		name := string(it.Name)
+		knownKind := it.Kind == kindFolder || it.Entries == 1 && (it.Kind == kindFile || it.Kind == kindStream && i == len(o.Items)-1)
+		total += it.Size + it.Entries
+		if !archive.IsName(name) || len(name) > maxName || names[name] || !knownKind ||
+			it.Size < 0 || it.Entries < 1 || max(it.Size, it.Entries, total) > maxTotal {
+			return nil, fmt.Errorf("the offer has an invalid item, %.200q", name)
+		}
+		names[name] = true
+	}
+	return o, nil
+}
+
+// maxName is the length of the longest name on any common file system: 255 UTF-16 units, in UTF-8.
+const maxName = 3 * 255
+
+// totals returns the bytes and entries of all items. The bytes do not include those of a stream.
+func (o *offer) totals() (size, entries int64) {
+	for _, it := range o.Items {
+		size, entries = size+it.Size, entries+it.Entries
+	}
+	return size, entries
+}
+
+// split returns the items that travel in the archive, and the stream if there is one.
+func (o *offer) split() (archived []item, stream *item) {
+	if last := len(o.Items) - 1; last >= 0 && o.Items[last].Kind == kindStream {
+		return o.Items[:last], &o.Items[last]
+	}
+	return o.Items, nil
+}
+
+// size returns the bytes of all items, or -1 if that is unknown.
+func (o *offer) size() int64 {
+	if _, stream := o.split(); stream != nil {
+		return -1
+	}
+	size, _ := o.totals()
+	return size
+}
+
+// title names the offer in progress reports and results.
+func (o *offer) title() string {
+	switch len(o.Items) {
+	case 0:
+		return "the text"
+	case 1:
+		return string(o.Items[0].Name)
+	}
+	return fmt.Sprintf("%d items", len(o.Items))
+}
+
+// String returns a line for the user.
+func (it item) String() string {
+	name := console.Printable(string(it.Name))
+	switch it.Kind {
+	case kindStream:
+		return name + " (unknown size)"
+	case kindFolder:
+		return fmt.Sprintf("%s/ (%s, entries: %d)", name, console.InUnits(it.Size), it.Entries-1)
+	}
+	return fmt.Sprintf("%s (%s)", name, console.InUnits(it.Size))
+}
+
+// spend takes an entry of the archive from what is left of the item, and reports whether it was covered.
+func (it *item) spend(h *tar.Header) bool {
+	top, rest, _ := strings.Cut(h.Name, "/")
+	want := byte(tar.TypeReg)
+	if it.Kind == kindFolder {
+		want = tar.TypeDir
+	}
+	if top != string(it.Name) || rest == "" && h.Typeflag != want || h.Size < 0 || h.Size > it.Size || it.Entries == 0 {
+		return false
+	}
+	it.Size, it.Entries = it.Size-h.Size, it.Entries-1
+	return true
+}

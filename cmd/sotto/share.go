@@ -1,0 +1,81 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/archive"
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/share"
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/tunnel"
+)
+
+func shareCommand() *cli.Command {
+	return &cli.Command{
+		Name:      "share",
+		Summary:   "send files, folders or text to whoever has a short code",
+		ArgsUsage: "PATH…",
+		Examples: []cli.Example{
+			{Comment: "Print the command with which the other side gets a file and a folder.", Line: "sotto share report.pdf photos/"},
+			{Comment: "Do the same on the local network, without a relay.", Line: "sotto share --local photos/"},
+		},
+		Description: "Prints a code for sotto get, waits for the other side, and sends over a channel that is encrypted end to end. " +
+			"The code can be tried once. The PATH - is standard input. Links within a folder are sent as links.\n\n" +
+			"The transfer continues after a lost connection or a restart of the relay. " +
+			"The exit code is 0 only when the other side has everything on disk.",
+		Flags: transferFlags(append(inviteFlags(),
+			messageFlag(),
+			cli.Bool("local", "run a relay in this process, for a receiver on the same network"),
+			cli.String("listen", "", "with --local, listen on this `ADDRESS`: HOST:PORT, a host or a port (default: a free port on all addresses)").NoEnv(), // SOTTO_LISTEN belongs to serve
+			cli.Verbatim("name", "send the only PATH under this `NAME` (default: its own name, or stdin for -)").Rare().NoEnv(),
+		)...),
+		Action: cli.Do(parseShare, share.Send),
+	}
+}
+
+// transferFlags returns a command's own flags, and those that share and get have in common.
+func transferFlags(own ...cli.Flag) []cli.Flag {
+	flags := slices.DeleteFunc(clientFlags(own...), func(f cli.Flag) bool { return f.Name == "identity" || f.Name == "state" })
+	return append(flags, peerTimeoutFlag(),
+		identityFlag("log in with this identity `FILE`, for a private relay (default: a throw-away identity)").Rare().NoEnv())
+}
+
+func parseShare(cmd *cli.Context) (_ *share.SendOptions, err error) {
+	o := &share.SendOptions{Paths: cmd.Args().Slice(), Name: cmd.String("name"), Text: cmd.String("message")}
+	o.Local = cmd.Bool("local") && (cmd.Given("local") || !cmd.Given("relay"))
+	switch {
+	case len(o.Paths) == 0 && o.Text == "":
+		return nil, errors.New("there is nothing to share: give files or folders, - for standard input, or text with -m")
+	case o.Name != "" && len(o.Paths) != 1:
+		return nil, errors.New("--name requires exactly one PATH, or - for standard input")
+	case o.Name != "" && (!archive.IsName(o.Name) || len(o.Name) > 255):
+		return nil, fmt.Errorf("--name must be a file name of up to 255 bytes without a directory, not %q", o.Name)
+	case cmd.IsSet("listen") && !o.Local:
+		return nil, errors.New("--listen requires --local")
+	}
+	for _, flag := range []string{"relay", "relay-key", "identity", "token", "header", "ca"} {
+		if o.Local && cmd.Given(flag) {
+			return nil, fmt.Errorf("--local runs a relay of its own, so it cannot be used with --%s", flag)
+		}
+	}
+	if o.Listen, err = parseLocalListen(cmd.String("listen")); err != nil {
+		return nil, err
+	}
+	o.Options, err = parseMeeting(cmd, nil, true)
+	return o, err
+}
+
+// parseLocalListen returns HOST:PORT for an address in which either may be missing.
+func parseLocalListen(s string) (string, error) {
+	s = strings.TrimPrefix(s, "tcp://")
+	for _, address := range []string{s, net.JoinHostPort(strings.Trim(s, "[]"), "0")} {
+		if host, port, ok := tunnel.ParseHostPort(address, ""); ok && (!strings.Contains(host, ":") || net.ParseIP(host) != nil) {
+			return net.JoinHostPort(host, strconv.Itoa(int(port))), nil
+		}
+	}
+	return "", errors.New("--listen must be HOST:PORT, a host or a port, such as 192.168.1.5:9000")
+}
