@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"bufio"
 	"cmp"
 	"crypto/rand"
 	"errors"
@@ -27,7 +28,7 @@ type Stage struct {
 	open     []folder // the stage, and the path to the latest entry
 	tops     []top
 	syncEach bool
-	buf      []byte
+	buffer   *bufio.Writer // keeps writes aligned with pages, which makes them much cheaper
 }
 
 // A top is an entry that is moved to the target.
@@ -38,7 +39,7 @@ type top struct {
 
 // NewStage creates a Stage in dir, and dir if it is missing.
 func NewStage(dir string) (_ *Stage, err error) {
-	s := &Stage{dir: dir, name: ".sotto-get-" + rand.Text()[:10], syncEach: true, buf: make([]byte, 128<<10)}
+	s := &Stage{dir: dir, name: ".sotto-get-" + rand.Text()[:10], syncEach: true, buffer: bufio.NewWriterSize(nil, 256<<10)}
 	for d := filepath.Clean(dir); d != filepath.Dir(d); d = filepath.Dir(d) {
 		if _, err := os.Lstat(d); !errors.Is(err, fs.ErrNotExist) {
 			break

@@ -110,8 +110,9 @@ func (s *Stage) writeFile(dir *os.Root, name string, perm fs.FileMode, content i
 	if err != nil {
 		return err
 	}
-	_, err = io.CopyBuffer(&eagerFile{file: f}, content, s.buf)
-	if err == nil && s.syncEach {
+	s.buffer.Reset(&eagerFile{file: f})
+	_, err = s.buffer.ReadFrom(content)
+	if err = cmp.Or(err, s.buffer.Flush()); err == nil && s.syncEach {
 		err = files.Sync(f)
 	}
 	return cmp.Or(err, f.Close())
