@@ -38,6 +38,7 @@ func TestEveryRow(t *testing.T) {
 	s, err := parseFlags([]string{"-rounds", "1", "-time", "20ms", "-connections", "50", "-write", "-dir", dir})
 	require.NoError(t, err)
 	s.warmUp, s.settle, s.fileSize = 0, 0, 1<<20
+	s.shareSize = 1 << 20
 	s.logEntries, s.logWriters, s.liveReaders = 100, 4, 4
 	t.Setenv("SOTTO_LIMIT", "invalid") // must not reach the relay
 	var out strings.Builder
@@ -55,7 +56,7 @@ func TestEveryRow(t *testing.T) {
 			line := regexp.MustCompile(`(?m)^\| ` + regexp.QuoteMeta(r.name+" | "+c.unit) + ` \| -?\d.*$`).FindString(out.String())
 			require.NotEmpty(t, line, r.name)
 			assert.Equal(t, 1, strings.Count(string(page), line), r.name)
-			assert.Equal(t, c.table != logCostTable, strings.Contains(string(chart), ">"+r.name+"<"), r.name)
+			assert.Equal(t, c.table.other == "NATS", strings.Contains(string(chart), ">"+r.name+"<"), r.name)
 		}
 	}
 	left, err := os.ReadDir(dir)

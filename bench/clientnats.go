@@ -6,6 +6,7 @@ import (
 	"crypto/cipher"
 	"crypto/rand"
 	"errors"
+	"iter"
 	"os"
 	"path/filepath"
 	"slices"
@@ -102,8 +103,13 @@ func (p *natsPair) calls() (func([]byte) ([]byte, error), error) {
 	return call, p.subscribe(func(m *nats.Msg, request []byte) error { return m.Respond(sealResponse(request)) })
 }
 
-// files sends a file in blocks. Both clients know its name and size without a message.
 func (p *natsPair) files() (func(string, []byte) error, error) {
+	send, err := p.fileSender()
+	return func(name string, content []byte) error { return send(name, slices.Chunk(content, blockSize)) }, err
+}
+
+// fileSender sends a file in blocks. Both clients know its name and size without a message.
+func (p *natsPair) fileSender() (func(name string, blocks iter.Seq[[]byte]) error, error) {
 	if err := os.Mkdir(p.t.downloads(), 0o700); err != nil {
 		return nil, err
 	}
@@ -115,13 +121,13 @@ func (p *natsPair) files() (func(string, []byte) error, error) {
 		p.t.check(err)
 		f.arrive(1)
 	})
-	return func(name string, content []byte) error {
+	return func(name string, blocks iter.Seq[[]byte]) error {
 		out, err := os.Create(filepath.Join(p.t.downloads(), name))
 		if err != nil {
 			return err
 		}
 		file.Store(out)
-		for block := range slices.Chunk(content, blockSize) {
+		for block := range blocks {
 			if sent++; f.await(sent - blocksPending) {
 				p.t.check(send(block))
 			}

@@ -73,6 +73,9 @@ var comparisons = []comparison{
 		{"file", file(sottoClients{}.open)},
 		{"file, default limits", file(sottoClients{defaultLimits: true}.open)},
 	}},
+	{clientTable, "MB/s", natsLargeFile, []row{
+		{"share, 1 GiB", shareLargeFile},
+	}},
 
 	{routingTable, "messages/s", oneToOne(rawNATS{}, "tcp", 128), []row{
 		{"1:1, 128 B, TCP", oneToOne(rawBrep{}, "tcp", 128)},

@@ -5,7 +5,7 @@
 //
 // docs/reference/figures.md describes the method of each row, and comparisons.go lists the rows. The files
 // named raw* measure the servers with minimal clients, those named client* measure the client
-// libraries, and those named log* measure the logs of groups.
+// libraries, those named share* measure sotto share, and those named log* measure the logs of groups.
 package main
 
 import (
@@ -42,6 +42,8 @@ type settings struct {
 	settle   time.Duration // how long connections are idle before their memory is measured
 	fileSize int
 
+	shareSize int // of the large file of sotto share
+
 	logEntries  int // in the longest log that is read
 	logWriters  int
 	liveReaders int
@@ -64,7 +66,8 @@ func main() {
 }
 
 func parseFlags(args []string) (*settings, error) {
-	s := &settings{warmUp: 300 * time.Millisecond, settle: 1500 * time.Millisecond, fileSize: 48 << 20, logEntries: 100_000, logWriters: 64, liveReaders: subscribers}
+	s := &settings{warmUp: 300 * time.Millisecond, settle: 1500 * time.Millisecond, fileSize: 48 << 20, shareSize: 1 << 30,
+		logEntries: 100_000, logWriters: 64, liveReaders: subscribers}
 	flags := flag.NewFlagSet("bench", flag.ExitOnError)
 	filter := flags.String("run", "", "measure only the rows whose names match this `regexp`, such as fan-out")
 	flags.IntVar(&s.rounds, "rounds", 5, "how often to measure each row")

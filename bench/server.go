@@ -103,12 +103,19 @@ func startNATS(t *trial, scheme, config string) error {
 	return s.start(t, "nats-server", "--config", "nats.conf")
 }
 
-// start runs the program until the trial ends, and waits until it accepts connections.
-func (s *server) start(t *trial, program string, args ...string) error {
+// command returns a process that lives in the trial's directory, and is killed when the trial ends.
+func (t *trial) command(program string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(t.ctx, programPath(t.programs, program), args...)
-	cmd.Dir, cmd.Stdout, cmd.Stderr = t.dir, &s.log, &s.log
+	cmd.Dir = t.dir
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "SOTTO_") })
 	cmd.Env = append(cmd.Env, "XDG_CONFIG_HOME="+t.dir, "HOME="+t.dir)
+	return cmd
+}
+
+// start runs the program until the trial ends, and waits until it accepts connections.
+func (s *server) start(t *trial, program string, args ...string) error {
+	cmd := t.command(program, args...)
+	cmd.Stdout, cmd.Stderr = &s.log, &s.log
 	if err := cmd.Start(); err != nil {
 		return err
 	}
