@@ -26,7 +26,8 @@ func sendCommand() *cli.Command {
 			"read them. TO is the name of a contact, an address, or a pairing string or link. A folder is\n" +
 			"sent as one tar archive, and the FILE - is standard input, of any size and content.\n\n" +
 			"It waits until each message is 'stored' for the recipient, as reported by the relay, or\n" +
-			"'read', which the recipient has signed. It warns if the relay stores only in memory.\n\n" +
+			"'read', which the recipient has signed. It warns if the relay has never seen the\n" +
+			"recipient, or stores only in memory.\n\n" +
 			"A file too large for one message (4 MiB) is sent in parts. If it exceeds the relay's\n" +
 			"quota, the recipient must be online. Repeat the command to resume an interrupted\n" +
 			"transfer. With --state, a message that gets no receipt in time is kept, and resent by\n" +

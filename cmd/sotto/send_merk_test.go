@@ -57,7 +57,9 @@ func TestExchangeWithMERKUser(t *testing.T) {
 	assert.Regexp(t, "nothing was sent.*--x25519 KEY.*--signed", got.errOut)
 	assert.Contains(t, send("--x25519", merk.String()).errOut, "same as TO")
 	assert.Contains(t, send("--x25519", strings.Repeat("0", 64)).errOut, "not a usable key")
-	require.Zero(t, send("--signed").code)
+	got = send("--signed")
+	require.Zero(t, got.code)
+	assert.NotContains(t, got.errOut, "never seen", "although it has no card")
 	assert.Equal(t, frame.TypeSignedData, read().Type)
 	public := separate.Public()
 	for _, key := range []string{hex.EncodeToString(public[:]), public.String()} {

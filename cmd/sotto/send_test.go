@@ -48,7 +48,7 @@ func TestSendAndReceive(t *testing.T) {
 
 	second := send("", "--json", to, "-m", "\x1b[2Jevil\u202e", file, file)
 	require.Zero(t, second.code, second.errOut)
-	assert.Regexp(t, `^sotto: .*a restart loses it.*\nsotto: sealed without post-quantum protection.*\n$`, second.errOut, "once, and the relay is known")
+	assert.Regexp(t, `^sotto: warning: .*never seen.*\nsotto: .*a restart loses it.*\nsotto: sealed without post-quantum protection.*\n$`, second.errOut, "once, and the relay is known")
 	var receipts []struct{ To, ID, Status, Type, Name string }
 	for line := range strings.Lines(second.out) {
 		receipts = append(receipts, struct{ To, ID, Status, Type, Name string }{})

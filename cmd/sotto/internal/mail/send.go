@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
@@ -80,6 +81,9 @@ func (s *sender) run(interrupt context.Context) error {
 // checkRecipient fails if the recipient could not read what is about to be sent. It never falls back
 // to weaker protection, because the relay's answer is not verified.
 func (s *sender) checkRecipient(ctx context.Context, c *client.Client) error {
+	var asking sync.WaitGroup
+	defer asking.Wait()
+	asking.Go(func() { s.warnIfUnknown(ctx, c) })
 	if s.Unsealed {
 		return nil
 	}
@@ -88,6 +92,14 @@ func (s *sender) checkRecipient(ctx context.Context, c *client.Client) error {
 			"add --x25519 KEY with the recipient's X25519 encryption key, or --signed to send without encryption", s.To)
 	}
 	return ctx.Err()
+}
+
+// warnIfUnknown helps to notice a mistyped address, for which the relay stores mail like for any other.
+func (s *sender) warnIfUnknown(ctx context.Context, c *client.Client) {
+	if unknown, _ := c.IsUnknown(ctx, s.To); unknown && s.To != s.Key {
+		s.Console.Warnf("warning: the relay at %s has never seen %s, or has forgotten it, so this may reach nobody; "+
+			"check the address for typos, and that the recipient uses this relay", s.Address, account.Contact{Name: s.ToName, Key: s.To}.Full())
+	}
 }
 
 // queue leaves the first item in the state because the relay is unreachable, and returns the
@@ -128,7 +140,7 @@ func (s *sender) prepare(ctx context.Context, c *client.Client) error {
 		return nil
 	}
 	if s.ViaMesh && s.Pairing.Card == 0 { // otherwise the missing card shows it
-		s.Console.Warnf("the recipient is at %s; sending through %s works only if that is the same relay or linked with it, so otherwise leave out --relay", s.Pairing.URL(), s.Address)
+		s.Console.Warnf("the recipient is at %s; sending through %s works only if that is the same relay or linked with it, so otherwise leave out --relay and SOTTO_RELAY", s.Pairing.URL(), s.Address)
 	}
 	return c.Pair(ctx, *s.Pairing)
 }
@@ -175,7 +187,7 @@ func (s *sender) send(ctx context.Context, c *client.Client, it item) error {
 		return errors.New("nothing was sent: the recipient can read sealed messages, which are safer; leave out --x25519")
 	case s.ViaMesh && errors.Is(err, client.ErrCardWithheld):
 		return fmt.Errorf("nothing was sent: the relay at %s cannot find the recipient's card (published encryption keys), "+
-			"so it is probably not linked with %s; leave out --relay to send there directly", s.Address, s.Pairing.URL())
+			"so it is probably not linked with %s; leave out --relay and SOTTO_RELAY to send there directly", s.Address, s.Pairing.URL())
 	case errors.As(err, new(*account.KeptError)):
 		return err
 	case s.Until > client.Handed && account.TimedOut(ctx):
