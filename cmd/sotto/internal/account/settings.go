@@ -40,7 +40,7 @@ func parseSettings(f *userFile) (Settings, error) {
 	for _, line := range f.entries {
 		name, value := cutSetting(line.Text)
 		if !slices.Contains(settingNames, name) {
-			s.Ignored = append(s.Ignored, fmt.Errorf("%s: unknown setting; the closest match is %s = VALUE", f.at(line), console.Nearest(name, settingNames)))
+			s.Ignored = append(s.Ignored, fmt.Errorf("%s: unknown setting; the closest match is %s = VALUE", f.at(line), input.Nearest(name, settingNames)))
 			continue
 		}
 		value = input.Unquote(value)

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/internal/input"
 )
 
@@ -81,7 +80,7 @@ func (c *config) parseLine(line input.Line) (Flag, string, error) {
 	case i < 0 && (!hasValue || strings.Contains(name, ":")):
 		return Flag{}, "", errors.New("expected NAME = VALUE, or a comment that starts with #")
 	case i < 0:
-		return Flag{}, "", fmt.Errorf("unknown setting %q; the closest match is %s", name, console.Nearest(name, c.names()))
+		return Flag{}, "", fmt.Errorf("unknown setting %q; the closest match is %s", name, input.Nearest(name, c.names()))
 	}
 	if c.flags[i].isSwitch && !hasValue {
 		return c.flags[i], "true", nil

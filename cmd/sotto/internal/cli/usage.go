@@ -8,7 +8,6 @@ import (
 
 	urfave "github.com/urfave/cli/v3"
 
-	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/internal/input"
 )
 
@@ -61,7 +60,7 @@ func explainUsage(cmd *urfave.Command, err error) error {
 		for _, f := range slices.Concat(cmd.Flags, cmd.VisiblePersistentFlags()) {
 			names = append(names, f.Names()[0])
 		}
-		err = fmt.Errorf("%w; the closest match is --%s", err, console.Nearest(input.Word(name), names))
+		err = fmt.Errorf("%w; the closest match is --%s", err, input.Nearest(input.Word(name), names))
 	}
 	return fmt.Errorf("%s; see %s --help", strings.Replace(err.Error(), " for flag -", " for --", 1), cmd.FullName())
 }

@@ -11,7 +11,6 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/input"
 	"github.com/sotto-relay/sotto/relay"
@@ -113,7 +112,7 @@ func (l *Limits) set(name, value string) error {
 		}
 		return nil
 	}
-	return fmt.Errorf("--limit %s is unknown; the nearest is %s, and sotto serve --help-limits lists all", name, console.Nearest(name, LimitNames()))
+	return fmt.Errorf("--limit %s is unknown; the nearest is %s, and sotto serve --help-limits lists all", name, input.Nearest(name, LimitNames()))
 }
 
 // parseLimit sets what at points to. It refuses zero, which a server takes for the default.

@@ -98,7 +98,7 @@ func parseListen(raw, preferred string) (*endpoint, error) {
 		case len(known) == 0:
 			return nil, fmt.Errorf("--listen %s: %s:// takes nothing after a ?", u, u.Scheme)
 		case !slices.Contains(known, name):
-			return nil, fmt.Errorf("--listen %s: %s:// takes no ?%s=; the nearest is ?%s=", u, u.Scheme, name, console.Nearest(name, known))
+			return nil, fmt.Errorf("--listen %s: %s:// takes no ?%s=; the nearest is ?%s=", u, u.Scheme, name, input.Nearest(name, known))
 		case slices.Contains(values, ""):
 			return nil, fmt.Errorf("--listen %s: ?%s= has no value", u, name)
 		case len(values) > 1 && name != "acme":
