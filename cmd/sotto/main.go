@@ -50,7 +50,7 @@ func rootCommand() *cli.Command {
 			"sotto --version prints the version.",
 		Version: version(),
 		Commands: slices.Concat(
-			cli.CommandGroup("For users", idCommand(), shareCommand(), getCommand(), sendCommand(), recvCommand(), chatCommand(), contactCommand(), useCommand(),
+			cli.CommandGroup("For users", idCommand(), shareCommand(), getCommand(), sendCommand(), recvCommand(), chatCommand(), pairCommand(), contactCommand(), useCommand(),
 				blockCommand(), unblockCommand(), reserveCommand(), unreserveCommand(), completionCommand()),
 			cli.CommandGroup("For scripts and services", pubCommand(), subCommand(), exposeCommand(), connectCommand()),
 			cli.CommandGroup("For operators of a relay", serveCommand(), tokenCommand(), adminCommand(), inboxCommand(),

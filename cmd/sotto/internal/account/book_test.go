@@ -140,7 +140,11 @@ func TestSavePeer(t *testing.T) {
 		b, _, warnings := bookWith(t, fmt.Sprintf("alice = %v\nbob = %v\n", key1, key2))
 		peer := Contact{c.chosen, c.key, &crypto.Pairing{Key: c.key, Host: "h", Card: 9}}
 		name, err := b.SavePeer(t.Context(), peer, c.suggestion)
-		require.NoError(t, err)
+		if c.chosen == "alice" {
+			require.ErrorIs(t, err, ErrNameTaken)
+		} else {
+			require.NoError(t, err)
+		}
 		assert.Equal(t, c.want, name)
 		assert.Equal(t, Contact{c.want, c.key, peer.Pairing}, b.ByKey(c.key))
 		assert.Equal(t, Contact{"alice", key1, nil}, b.ByKey(key1))

@@ -3,6 +3,7 @@ package account
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -15,9 +16,16 @@ func (b *Book) edit(ctx context.Context, change func(*userFile, []contactLine) e
 	return editUserFile(ctx, b.Console, contactsFile, func(f *userFile) error { return change(f, parseContacts(f)) })
 }
 
-// CheckWritable fails if a contact could not be saved.
-func (b *Book) CheckWritable(ctx context.Context) error {
-	return b.edit(ctx, func(*userFile, []contactLine) error { return nil })
+// Prepare fails if no contact could be saved under this name, which may be empty. It returns the
+// contact that has the name already, or else the zero value.
+func (b *Book) Prepare(ctx context.Context, name string) (holder Contact, _ error) {
+	err := b.edit(ctx, func(_ *userFile, lines []contactLine) (err error) {
+		if i := indexOfName(lines, name); i >= 0 && name != "" {
+			holder, err = lines[i].Contact, lines[i].err
+		}
+		return err
+	})
+	return holder, err
 }
 
 // KeyText returns the pairing string, or else the address.
@@ -62,9 +70,13 @@ func (b *Book) Remove(ctx context.Context, name string) error {
 	})
 }
 
+// ErrNameTaken means that a name belongs to a contact with another key.
+var ErrNameTaken = errors.New("the name belongs to another key")
+
 // SavePeer saves somebody with whom the user has paired, and returns the name that it has used. That
 // is peer.Name, which the user has chosen, or else the name that the key already has, the peer's own
-// suggestion, or words of its fingerprint. A name that belongs to somebody else gets a number.
+// suggestion, or words of its fingerprint. A name that belongs to somebody else gets a number; if that
+// is peer.Name, the peer is saved all the same, and the error is ErrNameTaken.
 func (b *Book) SavePeer(ctx context.Context, peer Contact, suggestion string) (name string, _ error) {
 	err := b.edit(ctx, func(f *userFile, lines []contactLine) error {
 		var known, others []contactLine
@@ -92,6 +104,9 @@ func (b *Book) SavePeer(ctx context.Context, peer Contact, suggestion string) (n
 		f.set(line, name, peer.KeyText())
 		return nil
 	})
+	if err == nil && peer.Name != "" && foldName(name) != foldName(peer.Name) {
+		err = ErrNameTaken
+	}
 	return name, err
 }
 

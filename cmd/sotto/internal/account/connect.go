@@ -129,7 +129,7 @@ func (a *Account) trace(cancel context.CancelCauseFunc, persist func(error) bool
 			case err == net.ErrClosed && a.Receiver != nil: // by the client itself
 				a.Console.Warnf("logging in again to fetch a file that was left at the relay")
 			case errors.Is(err, transport.ErrRejected):
-				a.Console.Warnf("no connection to %s, retrying: %v; %s", a.Address, err, rejectedRemedy(err))
+				a.Console.Warnf("no connection to %s, retrying: %v; %s", a.Address, err, a.rejectedRemedy(err))
 			case errors.Is(err, netconn.ErrNoChallenge) && a.Status().Logins == 0:
 				a.Console.Warnf("no connection to %s, retrying: %v; %s", a.Address, err, netconn.NoChallengeRemedy(a.URL.Scheme))
 			default:

@@ -20,17 +20,17 @@ import (
 )
 
 // rejectedRemedy says what to do about an error that wraps transport.ErrRejected.
-func rejectedRemedy(err error) string {
+func (r *Remote) rejectedRemedy(err error) string {
 	if errors.As(err, new(x509.UnknownAuthorityError)) {
 		return "if the relay has a self-signed or private certificate, name it or its authority's with --ca FILE"
 	}
 	if errors.As(err, new(x509.HostnameError)) {
-		return "in --relay, use a host name that the relay's certificate lists"
+		return "in " + r.Source + ", use a host name that the relay's certificate lists"
 	}
 	if errors.Is(err, netconn.ErrScheme) {
-		return "correct --relay"
+		return "correct " + r.Source
 	}
-	return "check the scheme and path in --relay, and any proxy, --token, --header or --ca; run sotto doctor URL for details"
+	return "check the scheme and path in " + r.Source + ", and any proxy, --token, --header or --ca; run sotto doctor URL for details"
 }
 
 // Explain says what err means for the user, and what to do.
@@ -64,7 +64,7 @@ func (a *Account) Explain(ctx context.Context, err error) error {
 	case errors.As(err, new(*handshake.Error)):
 		return fmt.Errorf("cannot log in at %s: %w; check that the URL is that of a relay's brep dialect, usually at /brep", a.Address, err)
 	case errors.Is(err, transport.ErrRejected):
-		return fmt.Errorf("cannot reach the relay at %s: %w; %s", a.Address, err, rejectedRemedy(err))
+		return fmt.Errorf("cannot reach the relay at %s: %w; %s", a.Address, err, a.rejectedRemedy(err))
 	case errors.Is(err, transport.ErrInvalidAddress):
 		return fmt.Errorf("%w; correct %s", err, a.Source)
 	case errors.As(err, &clock):

@@ -23,12 +23,14 @@ type IDOptions struct {
 }
 
 // ShowID prints an identity, and creates it if it is missing.
-func ShowID(ctx context.Context, o *IDOptions) (err error) {
+func ShowID(ctx context.Context, o *IDOptions) error {
 	var pairing string
 	if o.Pairing {
-		if pairing, err = o.pairingString(ctx); err != nil {
+		p, err := o.FetchPairing(ctx, o.Timeout)
+		if err != nil {
 			return err
 		}
+		pairing = p.String()
 	}
 	file, err := IdentityPath(o.Console, o.IdentityFile)
 	if err != nil {

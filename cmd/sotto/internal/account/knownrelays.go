@@ -30,8 +30,8 @@ func FindKnownRelays(con *console.Console, address, identity string) (string, er
 	return "", nil
 }
 
-// ExpectedKey returns the key that the relay must have, or nil if none is known yet.
-func (a *Account) ExpectedKey() (_ *crypto.PublicKey, err error) {
+// expectedKey returns the key that the relay must have, or nil if none is known yet.
+func (a *Account) expectedKey() (_ *crypto.PublicKey, err error) {
 	file := a.KnownRelays
 	if file == "" && a.RelayKey == nil {
 		if file, err = FindKnownRelays(a.Console, a.Address, a.IdentityFile); file == "" {
@@ -43,7 +43,7 @@ func (a *Account) ExpectedKey() (_ *crypto.PublicKey, err error) {
 
 // ExpectsKey reports whether the relay is known to have this key.
 func (a *Account) ExpectsKey(key crypto.PublicKey) bool {
-	expected, _ := a.ExpectedKey()
+	expected, _ := a.expectedKey()
 	return expected != nil && *expected == key
 }
 

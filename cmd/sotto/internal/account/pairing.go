@@ -3,34 +3,42 @@ package account
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
-// pairingString publishes the identity's card, and returns what a contact needs to reach it.
-func (o *IDOptions) pairingString(ctx context.Context) (string, error) {
-	var pairing crypto.Pairing
-	err := o.RunWithTimeout(ctx, o.Timeout, false, func(ctx context.Context, c *client.Client) error {
-		if err := c.PublishCard(ctx); err != nil {
-			return o.Explain(ctx, err)
-		}
-		pairing = c.Pairing()
-		return nil
+// FetchPairing logs in only to call Pairing.
+func (a *Account) FetchPairing(ctx context.Context, timeout time.Duration) (pairing crypto.Pairing, _ error) {
+	err := a.RunWithTimeout(ctx, timeout, false, func(ctx context.Context, c *client.Client) (err error) {
+		pairing, err = a.Pairing(ctx, c)
+		return err
 	})
+	return pairing, err
+}
+
+// Pairing publishes the identity's card, and returns what a contact needs to reach it at this relay.
+func (a *Account) Pairing(ctx context.Context, c *client.Client) (crypto.Pairing, error) {
+	if err := c.PublishCard(ctx); err != nil {
+		return crypto.Pairing{}, a.Explain(ctx, err)
+	}
+	pairing := c.Pairing()
+	key, err := a.expectedKey()
 	if err != nil {
-		return "", err
+		return crypto.Pairing{}, err
 	}
-	if o.RelayKey != nil {
-		pairing.Relay = *o.RelayKey
-	} else if pairing.Relay, _, err = handshake.NewFileTrust(o.KnownRelays).Lookup(o.Address); err != nil {
-		return "", err
+	if key != nil {
+		pairing.Relay = *key
 	}
-	pairing.Host, pairing.Path, pairing.TLS = o.URL.Host, o.URL.EscapedPath(), o.IsTLS()
-	text := pairing.String()
-	if _, err := crypto.ParsePairing(text); err != nil {
-		return "", fmt.Errorf("cannot put %s in a pairing string; use an ASCII host name and a path without escapes", o.Address)
+	return a.Locate(pairing)
+}
+
+// Locate returns the pairing with the URL of this relay, which must be a WebSocket.
+func (r *Remote) Locate(pairing crypto.Pairing) (crypto.Pairing, error) {
+	pairing.Host, pairing.Path, pairing.TLS = r.URL.Host, r.URL.EscapedPath(), r.IsTLS()
+	if _, err := crypto.ParsePairing(pairing.String()); err != nil {
+		return pairing, fmt.Errorf("cannot put %s in a pairing string; use an ASCII host name and a path without escapes", r.Address)
 	}
-	return text, nil
+	return pairing, nil
 }

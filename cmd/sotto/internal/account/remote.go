@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"net/url"
 	"strings"
 
@@ -65,6 +66,12 @@ func (r *Remote) IsWeb() bool { return r.URL.Scheme == "ws" || r.URL.Scheme == "
 
 // IsTLS reports whether the connection uses TLS.
 func (r *Remote) IsTLS() bool { return r.URL.Scheme == "wss" || r.URL.Scheme == "tls" }
+
+// IsLoopback reports whether the URL works only on the relay's own machine.
+func (r *Remote) IsLoopback() bool {
+	ip, _ := netip.ParseAddr(r.URL.Hostname())
+	return ip.IsLoopback() || r.URL.Hostname() == "localhost"
+}
 
 func (r *Remote) usesProxy() bool {
 	proxy, _ := ws.Proxy(r.URL)

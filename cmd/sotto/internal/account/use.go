@@ -58,6 +58,15 @@ func Use(ctx context.Context, o *UseOptions) (err error) {
 	return err
 }
 
+// UseCommand returns the command line that would make this relay the default.
+func (r *Remote) UseCommand() string {
+	command := "sotto use " + console.ShellWord(r.Address)
+	if r.ca != "" {
+		command += " --ca " + console.ShellWord(r.ca)
+	}
+	return command
+}
+
 // remember logs in, and then saves what that took, except for credentials.
 func (o *UseOptions) remember(ctx context.Context) error {
 	a := o.Account

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/netip"
 	"time"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
@@ -75,7 +74,7 @@ func (o *Options) open(ctx context.Context, c *client.Client, purpose string) (*
 // announce prints the command for the other side.
 func (o *Options) announce(code, redeemer string) (err error) {
 	command, out := redeemer+" "+code, o.Console.RawStdout
-	if ip, _ := netip.ParseAddr(o.URL.Hostname()); ip.IsLoopback() || o.URL.Hostname() == "localhost" {
+	if o.IsLoopback() {
 		remedy := "choose one that both sides reach with --relay or sotto use, or send files over the local network with sotto share --local"
 		if o.Dial != nil { // the relay is embedded
 			remedy = "for another machine, join its network and leave out --listen"
@@ -114,6 +113,8 @@ func (o *Options) explain(ctx context.Context, err error) error {
 		return errors.New("the code was wrong, or somebody else tried it; a code can be tried only once, so start again with a new one")
 	case waitedInVain && lost != nil:
 		return fmt.Errorf("the connection to %s was lost, and did not return in time: %w; check the network and the relay, and start again with a new code", o.Address, lost)
+	case errors.Is(err, pairing.ErrExpired) && !o.Temporary:
+		return fmt.Errorf("the code has expired, because nobody with another identity than yours used it within %v; start again, with --expire for more time", o.Expire)
 	case errors.Is(err, pairing.ErrExpired):
 		return fmt.Errorf("the code has expired, because nobody used it within %v; start again, with --expire for more time", o.Expire)
 	case errors.Is(err, pairing.ErrNotFound):
