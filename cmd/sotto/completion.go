@@ -23,7 +23,7 @@ func completionCommand() *cli.Command {
 		Name:        "completion",
 		Summary:     "print a script that makes your shell complete sotto's commands",
 		Examples:    slices.Concat(shells[0].Examples, shells[1].Examples, shells[2].Examples),
-		Description: "The Tab key then completes commands, flags, their values and file names.",
+		Description: "The Tab key then completes commands, flags, their values, contacts and file names.",
 		Commands:    shells,
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/contact"
 )
 
@@ -40,6 +41,14 @@ func contactCommand() *cli.Command {
 			Action:   cli.Do(parseContactRemove, contact.Remove),
 		}},
 	}
+}
+
+func contactNames(con *console.Console) (names []string) {
+	all, _ := (&account.Book{Console: con}).All() // completion has no place for errors
+	for _, c := range all {
+		names = append(names, c.Name)
+	}
+	return names
 }
 
 func contactOptions(cmd *cli.Context) *contact.Options {

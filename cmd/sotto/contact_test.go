@@ -42,6 +42,10 @@ func TestNames(t *testing.T) {
 	assert.Contains(t, succeeds(t, operator, "admin", "kick", "bob").out, "brep:"+bobKey)
 	recv.end()
 
+	assert.Equal(t, "words\nAlice Ü\n", sotto(t, "__complete", "send", "al").out)
+	assert.Equal(t, "words\nbob\n", sotto(t, "__complete", "expose", "--allow", "b").out)
+	assert.Equal(t, "words\n", sotto(t, "__complete", "connect", "bob", "").out)
+
 	succeeds(t, alice, "send", "bob", "-m", "four")
 	recv = startIn(t, bob, "recv", "--follow", "--json")
 	recv.wants(&recv.out, `"from":"`+aliceKey+`","contact":"Alice Ü".*"four"`)

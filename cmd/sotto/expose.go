@@ -22,7 +22,7 @@ func exposeCommand() *cli.Command {
 			"HOST:PORT. A bare port is on localhost. The other side runs sotto connect, and cannot\n" +
 			"choose another target. Traffic is encrypted end to end, and no port is opened here.\n" +
 			"It runs until it is interrupted, and reconnects whenever the relay is lost.",
-		Flags:  tunnelFlags(cli.List("allow", nil, "accept connections from this `KEY`, a contact's name, an address or a pairing string; required, and may be repeated")),
+		Flags:  tunnelFlags(cli.List("allow", nil, "accept connections from `WHO`: a contact's name, an address or a pairing string; required, and may be repeated")),
 		Action: cli.Do(parseExpose, tunnel.Expose),
 	}
 }

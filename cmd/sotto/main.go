@@ -49,6 +49,7 @@ func rootCommand() *cli.Command {
 			"by default one on this machine.\n" +
 			"sotto --version prints the version.",
 		Version: version(),
+		Names:   contactNames,
 		Commands: slices.Concat(
 			cli.CommandGroup("For users", idCommand(), shareCommand(), getCommand(), sendCommand(), recvCommand(), chatCommand(), pairCommand(), contactCommand(), useCommand(),
 				blockCommand(), unblockCommand(), reserveCommand(), unreserveCommand(), completionCommand()),

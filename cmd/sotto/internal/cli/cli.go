@@ -32,6 +32,8 @@ type Command struct {
 	Group       string    // the heading under which the parent's help lists it; see CommandGroup
 	Version     string    // only of the program
 
+	Names func(*console.Console) []string // only of the program; completes the placeholders of users
+
 	Flags    []Flag // subcommands inherit them
 	Commands []*Command
 	Action   Action // if there are subcommands, it may be nil, and runs when none is named
@@ -77,7 +79,11 @@ func (c *Context) Given(flag string) bool { return c.given[flag] }
 // Run runs the command that args name, and returns the exit code. args[0] is the program's name.
 func Run(ctx context.Context, program *Command, con *console.Console, args []string) int {
 	if len(args) > 2 && args[1] == completeArg {
-		complete(program, args[2:]).write(con.Stdout)
+		c := complete(program, args[2:])
+		if c.nameFrom != nil && program.Names != nil {
+			c.offerNames(program.Names(con))
+		}
+		c.write(con.Stdout)
 		return 0
 	}
 	err := run(ctx, program, con, args)

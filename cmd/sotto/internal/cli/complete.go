@@ -36,6 +36,7 @@ func PrintCompletionScript(shell string) Action {
 type completion struct {
 	paths      string   // "files" or "dirs" if the shell should complete a path; otherwise empty
 	candidates []string // each is a word, perhaps followed by a tab and a description
+	nameFrom   *string  // what has been typed, if it may be the name of a user; otherwise nil
 }
 
 // write writes the kind of completion on one line, and then a line for each candidate.
@@ -46,6 +47,16 @@ func (c completion) write(w io.Writer) {
 func (c *completion) offer(typed, word, description string) {
 	if strings.HasPrefix(word, typed) {
 		c.candidates = append(c.candidates, strings.TrimSuffix(word+"\t"+description, "\t"))
+	}
+}
+
+// offerNames offers the names that begin with what has been typed, in either case.
+func (c *completion) offerNames(names []string) {
+	typed := strings.ToLower(strings.NewReplacer(`\`, "", `"`, "").Replace(strings.TrimPrefix(*c.nameFrom, "'")))
+	for _, name := range names {
+		if strings.HasPrefix(strings.ToLower(name), typed) {
+			c.candidates = append(c.candidates, name)
+		}
 	}
 }
 
@@ -105,7 +116,10 @@ func (c *Command) completeArg(index int, typed string) (result completion) {
 	}
 	args := strings.Fields(strings.NewReplacer("[", "", "]", "").Replace(c.ArgsUsage))
 	if last := len(args) - 1; last >= 0 && (index <= last || strings.HasSuffix(args[last], "…")) {
-		result.paths = pathKinds[strings.TrimSuffix(args[min(index, last)], "…")]
+		placeholder := strings.TrimSuffix(args[min(index, last)], "…")
+		if result.paths = pathKinds[placeholder]; slices.Contains([]string{"TO", "KEY", "WHO", "NAME"}, placeholder) {
+			result.nameFrom = &typed
+		}
 	}
 	return result
 }
@@ -115,6 +129,9 @@ var pathKinds = map[string]string{"FILE": "files", "DIR": "dirs"}
 
 func (f *Flag) complete(typed string) completion {
 	c := completion{paths: pathKinds[f.placeholder()]}
+	if f.placeholder() == "WHO" {
+		c.nameFrom = &typed
+	}
 	for _, value := range f.choices {
 		c.offer(typed, value, "")
 	}

@@ -15,7 +15,10 @@ _sotto() {
 	COMPREPLY=()
 	{
 		read -r kind
-		while IFS=$'\t' read -r candidate _; do COMPREPLY+=("$prefix$candidate"); done
+		while IFS=$'\t' read -r candidate _; do
+			printf -v candidate %q "$candidate" # the name of a contact may have spaces
+			COMPREPLY+=("$prefix$candidate")
+		done
 	} < <("${1/#\~/$HOME}" __complete "${words[@]:1}" 2>/dev/null)
 
 	case $kind in
