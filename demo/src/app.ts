@@ -1,7 +1,7 @@
 // The application without its pages: one client, and what belongs to it.
 
 import { Channels } from '../../sdk/js/src/channel/index.js';
-import { Client, IndexedDBStorage, type Key, loadOrCreateIdentity, type Identity, type RelayInfo } from '../../sdk/js/src/index.js';
+import { Client, IndexedDBStorage, type Key, loadOrCreateIdentity, type Identity, type Pairing, type RelayInfo } from '../../sdk/js/src/index.js';
 import { Blocks } from './blocks.js';
 import { Book } from './book.js';
 import { Chat } from './chat.js';
@@ -81,6 +81,13 @@ export class App {
   /** The URL of the selected relay. */
   get url(): string {
     return this.client.server.url;
+  }
+
+  /** Returns what others need to write to us. */
+  async pairing(): Promise<Pairing> {
+    const card = await this.client.cardSerial().catch(() => undefined); // the storage fails: what needs it says so
+    const relay = this.relay?.key;
+    return { key: this.key, url: this.url.split('?')[0]!, ...(relay && { relay }), ...(card !== undefined && { card }) };
   }
 
   /** Tells a page what has changed, until the returned function is called. */

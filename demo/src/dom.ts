@@ -47,6 +47,12 @@ export function copyButton(what: string, text: () => string): HTMLButtonElement 
   return b;
 }
 
+/** A labelled value with a button that copies it. */
+export function copyRow(label: string, value: HTMLOutputElement, what: string): HTMLElement {
+  value.setAttribute('aria-label', label);
+  return h('div', { class: 'copy-row' }, h('span', { class: 'small muted' }, label), value, copyButton(what, () => value.textContent));
+}
+
 /** Returns what changed since it was called last, at most once a frame. */
 export function coalesced(f: () => void): () => void {
   let due = false;

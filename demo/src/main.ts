@@ -10,6 +10,7 @@ import { ChatsView } from './views/chats.js';
 import { GamesView } from './views/games.js';
 import { GroupsView } from './views/groups.js';
 import { MeView } from './views/me.js';
+import { codeFragment } from './views/pairing.js';
 import { RelayView } from './views/relay.js';
 import { RoomsView } from './views/rooms.js';
 
@@ -20,11 +21,25 @@ export interface View {
   element: HTMLElement;
   /** What follows its name in the address. */
   show?(rest: string): void;
+  /** Called when another page is shown. */
+  hide?(): void;
 }
 
 const main = byID('main');
 
+/** The fragment of a link with a code, until the page has shown it. */
+let codeLink: string | undefined;
+
+/** Takes a code out of the address bar and the history at once, even in a tab that cannot use it yet. */
+function hideCode(): void {
+  if (!location.hash.startsWith(codeFragment)) return;
+  codeLink = location.hash.slice(1);
+  history.replaceState(null, '', '#/chats');
+}
+
 async function start(): Promise<void> {
+  hideCode();
+  addEventListener('hashchange', hideCode);
   if (!('subtle' in crypto) || !('locks' in navigator)) {
     return fail('Open this page over https:// or on localhost. Browsers offer their encryption functions only there.');
   }
@@ -86,7 +101,7 @@ function show(app: App): void {
       return h('li', {}, a);
     }),
   );
-  let first = true;
+  let shown: View | undefined;
   const route = (): void => {
     const hash = location.hash.slice(1);
     if (hash === 'main') return main.focus();
@@ -98,9 +113,11 @@ function show(app: App): void {
     }
     if (main.firstElementChild !== view.element) main.replaceChildren(view.element);
     document.title = `${view.title} · sotto`;
-    view.show?.(rest);
-    if (!first && !main.contains(document.activeElement)) main.focus({ preventScroll: true });
-    first = false;
+    if (shown !== view) shown?.hide?.();
+    view.show?.(codeLink ?? rest);
+    codeLink = undefined;
+    if (shown !== undefined && !main.contains(document.activeElement)) main.focus({ preventScroll: true });
+    shown = view;
   };
   addEventListener('hashchange', route);
   route();

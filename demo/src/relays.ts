@@ -1,10 +1,22 @@
 // The relays that the page's Content-Security-Policy lets it use.
 
-import { readURL, unwrap } from '../../sdk/js/src/input.js';
+import { isLoopback, readURL, unwrap } from '../../sdk/js/src/input.js';
 import { addressOf } from '../../sdk/js/src/trust.js';
 
 export function sameRelay(a: string, b: string): boolean {
   return addressOf(a) === addressOf(b);
+}
+
+/** Like sameRelay, but also ignores a final /brep, and which name the loopback host has. It must not decide where a token goes. */
+export function probablySameRelay(a: string, b: string): boolean {
+  return withoutAliases(a) === withoutAliases(b);
+}
+
+function withoutAliases(address: string): string {
+  const url = new URL(addressOf(address));
+  if (isLoopback(url.hostname)) url.hostname = 'localhost';
+  url.pathname = url.pathname.replace(/\/brep$/, '');
+  return url.href;
 }
 
 export class AllowedRelays {

@@ -41,7 +41,7 @@ test('a pairing link and its QR code lead to a contact', { skip }, async () => {
   await ben.go('me');
   await ben.page.waitForFunction(() => document.querySelector('#pairing-link').textContent.includes('relay='));
   const link = await text(ben, '#pairing-link');
-  const svg = ben.page.locator('.qr svg');
+  const svg = ben.page.locator('#link-qr svg');
   const size = (await svg.getAttribute('viewBox')).split(' ')[2];
   assert.equal(readQR(await svg.locator('path').getAttribute('d'), +size), link);
   assert.ok(link.startsWith(`${relay.url}demo/#add=sotto://`));

@@ -104,6 +104,8 @@ export class Person {
   /** What the page has asked last, and whether the answer is yes. */
   asked = '';
   agrees = true;
+  /** What to enter if the page asks for a text. */
+  answer;
   /** What goes over the wire from here, once it is set. */
   sent;
 
@@ -133,7 +135,7 @@ export class Person {
     page.on('websocket', (ws) => ws.on('framesent', (f) => this.sent?.push(Buffer.from(f.payload))));
     page.on('dialog', (d) => {
       this.asked = d.message();
-      return this.agrees ? d.accept() : d.dismiss();
+      return this.agrees ? d.accept(this.answer) : d.dismiss();
     });
     await page.goto(this.relay.url);
     await this.connected();

@@ -1,12 +1,12 @@
 // How a contact is entered, and shown in lists and conversations.
 
 import { checkedKeyBytes } from '../../../sdk/js/src/crypto/identity.js';
-import { type Key, parsePairing } from '../../../sdk/js/src/index.js';
+import { type Key, type Pairing, parsePairing } from '../../../sdk/js/src/index.js';
 import { readKey } from '../../../sdk/js/src/input.js';
 import type { App } from '../app.js';
 import type { Contact } from '../book.js';
 import { h } from '../dom.js';
-import { sameRelay } from '../relays.js';
+import { probablySameRelay, sameRelay } from '../relays.js';
 import { hue, shortKey } from '../text.js';
 
 export function nameOf(c: Contact): string {
@@ -38,12 +38,16 @@ async function readAnyKey(app: App, text: string): Promise<Key | undefined> {
     checkedKeyBytes(readKey(text));
     return readKey(text);
   }
-  const p = parsePairing(text);
+  return acceptPairing(app, parsePairing(text));
+}
+
+/** Checks the relay of a pairing, and returns its key. Returns nothing if the user does not want a contact at that relay. */
+export async function acceptPairing(app: App, p: Pairing): Promise<Key | undefined> {
   const ours = app.relay?.key;
   if (sameRelay(p.url, app.url) && p.relay !== undefined && ours !== undefined && p.relay !== ours) {
-    throw new Error('this link gives a different key for the relay than the one it presented: find out why before you continue');
+    throw new Error('this contact gives a different key for the relay than the one it presented: find out why before you continue');
   }
-  const elsewhere = p.relay === undefined || ours === undefined ? !sameRelay(p.url, app.url) : p.relay !== ours;
+  const elsewhere = p.relay === undefined || ours === undefined ? !probablySameRelay(p.url, app.url) : p.relay !== ours;
   if (elsewhere && !confirm(`This contact uses another relay, ${p.url}.\n\nMessages are delivered only if it is linked with yours, or if you select it under “Relay”. Add the contact anyway?`)) return undefined;
   if (p.card !== undefined) await app.client.promiseCard(p.key, p.card);
   return p.key;

@@ -5,7 +5,7 @@ import type { App } from '../app.js';
 import type { Entry } from '../book.js';
 import { announce, button, coalesced, copyButton, h, submitOnEnter } from '../dom.js';
 import { icon } from '../icons.js';
-import { messageOf, shortKey, size, time } from '../text.js';
+import { cutName, messageOf, shortKey, size, time } from '../text.js';
 import { avatar, nameOf } from './contact.js';
 
 const words: Record<Entry['progress'], string> = {
@@ -115,8 +115,15 @@ export class TalkView {
       c.known
         ? button('Remove', () => this.remove(), { class: 'quiet' })
         : h('span', {}, button('Add', () => this.app.book.add(this.who, ''), { class: 'primary' }), ' ', button('Block', () => this.block(), { class: 'quiet' })),
-      h('div', { class: 'grow-row small' }, check, this.switches),
+      h('div', { class: 'grow-row small' }, check, this.switches, c.known && button('Rename', () => this.rename(), { class: 'plain' })),
     );
+  }
+
+  private async rename(): Promise<void> {
+    const name = cutName(prompt('What do you want to call this contact?', this.app.book.get(this.who)?.name) ?? '');
+    if (name === '') return;
+    await this.app.book.add(this.who, name).catch((err: unknown) => (this.problem.textContent = messageOf(err)));
+    this.head.querySelector<HTMLElement>('.plain')?.focus(); // the head was drawn again
   }
 
   private async remove(): Promise<void> {

@@ -1,0 +1,74 @@
+// Adding a contact by a short code: what inviting and joining share, and the joiner's steps.
+
+import type { Channel } from '../../../sdk/js/src/channel/index.js';
+import type { Key } from '../../../sdk/js/src/index.js';
+import { exchangeContacts, join, parseCode, PurposeError } from '../../../sdk/js/src/pairing/index.js';
+import type { App } from '../app.js';
+import { h } from '../dom.js';
+import { nameFromSuggestion } from '../names.js';
+import { probablySameRelay } from '../relays.js';
+import { cutName, messageOf } from '../text.js';
+import { acceptPairing } from './contact.js';
+
+export const purpose = 'contact';
+
+/** The start of the fragment of a link that carries a code. */
+export const codeFragment = '#code=';
+
+/** Returns the code in a text or link, or undefined if it is rather a key or a pairing link. */
+export function codeIn(text: string): string | undefined {
+  const [, linked] = text.split(codeFragment);
+  if (linked !== undefined) return linked.replaceAll('%25', '%');
+  return /^\W*\d+[\s\p{Dash}][^@]{0,40}(@|$)/u.test(text) ? text : undefined;
+}
+
+/** The field for what the user wants to be called. Groups show the same name. */
+export class OwnName {
+  readonly element: HTMLElement;
+  readonly input: HTMLInputElement;
+
+  constructor(private readonly app: App, id: string) {
+    const save = (): void => void app.groups.rename(this.input.value).catch((err: unknown) => app.log.add(messageOf(err), true));
+    this.input = h('input', { id, autocomplete: 'nickname', maxlength: 40, placeholder: 'What they should call you', change: save });
+    this.element = h('div', { class: 'stack' }, h('label', { for: id }, 'Your name'), this.input);
+  }
+
+  get value(): string {
+    return cutName(this.input.value);
+  }
+
+  refresh(): void {
+    this.input.value = this.app.groups.name;
+  }
+}
+
+/** Redeems a code. It resolves to undefined if the user does not want to use the code's relay. */
+export async function redeem(app: App, text: string, signal: AbortSignal): Promise<Channel | undefined> {
+  const code = parseCode(text);
+  if (code.relay !== undefined && !probablySameRelay(code.relay, app.url) && !(await goToRelay(app, code.relay))) return undefined;
+  return join(app.client, code, { purpose, channels: app.channels, signal });
+}
+
+async function goToRelay(app: App, url: string): Promise<boolean> {
+  const { allowed } = app;
+  const known = allowed.urls.find((other) => probablySameRelay(other, url)) ?? (allowed.objection(url) === undefined ? url : undefined);
+  const elsewhere = `This code is for another relay, ${url}.\n\n`;
+  if (known === undefined) return confirm(`${elsewhere}This page may not connect there, so the code works only if that is another address of your relay. Try anyway?`);
+  if (!confirm(`${elsewhere}Switch to that relay? You can switch back under “Relay”.`)) return false;
+  await app.useRelay(known);
+  return true;
+}
+
+/** Exchanges contacts after pairing, and adds the peer. A name that the user has given, now or earlier, wins over the peer's suggestion. */
+export async function addPeer(app: App, channel: Channel, ownName: string, givenName = ''): Promise<Key | undefined> {
+  const { pairing, name } = await exchangeContacts(channel, { pairing: await app.pairing(), name: ownName });
+  const key = await acceptPairing(app, pairing);
+  if (key !== undefined) await app.book.add(key, givenName || app.book.get(key)?.name || nameFromSuggestion(key, name, app.book.list()));
+  return key;
+}
+
+/** Returns an error of pairing as a sentence. */
+export function explainPairing(err: unknown): string {
+  if (err instanceof PurposeError) return 'This code is not for adding a contact. If it is from sotto share, use it with sotto get.';
+  return `${messageOf(err).replace(/^(?:[a-z-]+: )?(.)/, (_, first: string) => first.toUpperCase())}.`.replace('?.', '?');
+}
