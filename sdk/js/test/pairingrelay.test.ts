@@ -1,12 +1,14 @@
 // Pairing by a code, through a relay.
 
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { createInterface } from 'node:readline';
 import { after, before, test } from 'node:test';
 import { type Bytes, concat } from '../src/bytes.js';
 import { allowAll, type Channel, Channels } from '../src/channel/index.js';
 import { type Client, Identity } from '../src/index.js';
 import { type Code, exchangeContacts, invite, join } from '../src/pairing/index.js';
-import { closeClients, idleClient, newClient, type Relay, startRelay, until } from './relay.js';
+import { closeClients, GoClient, idleClient, newClient, type Relay, startRelay, until } from './relay.js';
 
 let relay: Relay;
 
@@ -22,6 +24,7 @@ after(async () => {
 const two = (): Promise<[Client, Client]> => Promise.all([newClient(relay), newClient(relay)]);
 const nameOf = (code: Code): string => `sotto/pair/1/${code.number}`;
 const hello = (role: number): Bytes => concat(Uint8Array.of(1, role), new Uint8Array(16));
+const mistyped = (code: string): string => code.replace(/-[a-z]+/, (word) => (word === '-zoo' ? '-zebra' : '-zoo'));
 const wrong = { code: 'refused', message: /the code was wrong, or somebody else tried it/ };
 
 /** Returns two clients, the one with the lower key first. */
@@ -70,8 +73,7 @@ test('either key can invite, and pairings leave no endpoints behind', async (t) 
 test('a wrong code fails on both sides, and the invitation is dead', async () => {
   const [a, b] = await two();
   const invitation = invite(a);
-  const guess = `${invitation.code.number}-zoo-${String(invitation.code).endsWith('-zoo') ? 'zebra' : 'zoo'}`;
-  await Promise.all([assert.rejects(invitation.wait(), wrong), assert.rejects(join(b, guess), wrong)]);
+  await Promise.all([assert.rejects(invitation.wait(), wrong), assert.rejects(join(b, mistyped(String(invitation.code))), wrong)]);
   await assert.rejects(invitation.wait(), /only once/);
   await assert.rejects(join(b, invitation.code, { timeout: 200 }), { code: 'not-found' });
 });
@@ -204,6 +206,25 @@ test('secondary sessions pair beside their primary, but not with it', async () =
   await assert.rejects(join(primary, invitations[1].code, { timeout: 200 }), { code: 'not-found' });
   await checkPaired(primary, b, waiting[0]!, join(b, invitations[0]!.code));
   await checkPaired(secondary, b, waiting[1]!, join(b, invitations[1].code));
+});
+
+test('sotto pair is the other side in either role, and fails with us on a wrong code', async () => {
+  const [client, go] = [await newClient(relay), new GoClient(relay)];
+  const [key, purpose] = [await go.key(), 'contact'];
+  const check = async (channel: Promise<Channel>, run: Promise<{ stdout: string }>): Promise<void> => {
+    const peer = await exchangeContacts(await channel, { pairing: { key: client.key, url: relay.url }, name: 'Zoë' });
+    assert.deepEqual([peer.name, peer.pairing.key, peer.pairing.relay], ['Gus', key, relay.key]);
+    assert.match((await run).stdout, /Zoë/);
+  };
+  const invitation = invite(client, { purpose, relay: relay.url });
+  await check(invitation.wait(), go.start('pair', String(invitation.code), '--as', 'Gus', '--json'));
+
+  for (const isRight of [true, false]) {
+    const run = go.start('pair', '--as', 'Gus', '--json');
+    const { code } = JSON.parse((await once(createInterface(run.child.stdout!), 'line'))[0]);
+    if (isRight) await check(join(client, code, { purpose }), run);
+    else await Promise.all([assert.rejects(join(client, mistyped(code), { purpose }), wrong), assert.rejects(run, wrong.message)]);
+  }
 });
 
 test('invalid arguments are malformed', async () => {
