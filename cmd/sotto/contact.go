@@ -18,7 +18,7 @@ func contactCommand() *cli.Command {
 		Aliases:  []string{"contacts"},
 		Summary:  "list, add and remove the names of other users",
 		Examples: []cli.Example{list, add},
-		Description: "Commands take the name of a contact in place of an address, in either case, and show it\n" +
+		Description: "Commands take the name of a contact in place of an address, ignoring case, and show it\n" +
 			"with what that user sends. sotto pair adds a contact by a short code.\n\n" +
 			"You may edit the file, which is sotto/contacts in the user's configuration directory.",
 		Flags: []cli.Flag{

@@ -64,6 +64,7 @@ func TestNames(t *testing.T) {
 	assert.Contains(t, sottoIn(t, "", alice, "connect", "bob", "web").errOut, "does not allow you")
 	expose.wants(&expose.errOut, `refused `+label)
 
+	assert.Contains(t, sottoIn(t, "", bob, "block", "ali").errOut, `the closest match is "Alice Ü"`)
 	assert.Regexp(t, `^`+label+`: blocked`, succeeds(t, bob, "block", "alice ü").out)
 	assert.Contains(t, sottoIn(t, "", alice, "send", "bob", "-m", "seven").errOut, "has blocked you")
 	succeeds(t, nil, "contact", "remove", "Bob")

@@ -117,13 +117,11 @@ func settings(cmd *cli.Context) (account.Settings, error) {
 }
 
 // rememberedRelay returns the settings for a command that has been given no relay, and warns of
-// lines that may be meant to name one.
+// lines that have no effect.
 func rememberedRelay(cmd *cli.Context) (account.Settings, error) {
 	saved, err := settings(cmd)
-	if saved.Relay == "" {
-		for _, line := range saved.Ignored {
-			cmd.Console.Warnf("warning: %v", line)
-		}
+	for _, line := range saved.Ignored {
+		cmd.Console.Warnf("warning: %v", line)
 	}
 	return saved, err
 }

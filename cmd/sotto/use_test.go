@@ -58,7 +58,9 @@ func TestUse(t *testing.T) {
 
 	pairing := strings.Fields(succeeds(t, env, "id", "--pairing").out)
 	assert.NotContains(t, succeeds(t, env, "send", pairing[len(pairing)-1], "-m", "hi").errOut, "first contact", "it gets the token and the CA")
-	assert.Contains(t, succeeds(t, env, "doctor").out, r.key)
+	got = succeeds(t, env, "doctor")
+	assert.Contains(t, got.out, r.key)
+	assert.Contains(t, got.errOut, file+":3: unknown setting")
 	overridden := environment{"SOTTO_RELAY": other.url}
 	assert.Contains(t, succeeds(t, overridden, "pub", "a", "b").errOut, "first contact with "+other.url)
 	assert.JSONEq(t, `{"relay":"`+other.url+`","source":"environment"}`, succeeds(t, overridden, "use", "--json").out)

@@ -219,6 +219,9 @@ func noContact(lines []contactLine, name string) error {
 	for _, c := range lines {
 		if c.err == nil {
 			names[c.folded] = c.Name
+			for word := range strings.FieldsSeq(c.folded) { // people type only a first name
+				names[word] = cmp.Or(names[word], c.Name)
+			}
 		}
 	}
 	if len(names) == 0 {

@@ -50,7 +50,7 @@ func (c *completion) offer(typed, word, description string) {
 	}
 }
 
-// offerNames offers the names that begin with what has been typed, in either case.
+// offerNames offers the names that begin with what has been typed, ignoring case.
 func (c *completion) offerNames(names []string) {
 	typed := strings.ToLower(strings.NewReplacer(`\`, "", `"`, "").Replace(strings.TrimPrefix(*c.nameFrom, "'")))
 	for _, name := range names {
