@@ -11,6 +11,7 @@ import (
 	"io"
 	"io/fs"
 	"log/slog"
+	"math/rand/v2"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -196,6 +197,16 @@ func TestShareSeveralPaths(t *testing.T) {
 	})
 }
 
+func TestShareFolderIntoItself(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T, ann, bob *user) {
+		share := ann.start("", "share", bob.dir, "--name", "copy")
+		bob.succeeds("get", share.sharedCode(), "--yes")
+		bob.dir = filepath.Join(bob.dir, "copy")
+		assert.Empty(t, bob.files())
+	})
+}
+
 func TestShareFailuresLeaveNothing(t *testing.T) {
 	t.Parallel()
 	type scene struct {
@@ -269,19 +280,13 @@ func TestShareCodes(t *testing.T) {
 
 func TestShareNamesTheByteRate(t *testing.T) {
 	t.Parallel()
-	home(t)
-	synctest.Test(t, func(t *testing.T) {
-		limits := relay.DialectLimits{ByteRate: 256 << 10, ByteBurst: 256 << 10, MessageBytes: 128 << 10}
-		srv := &relay.Server{Logger: slog.New(slog.DiscardHandler), Limits: relay.Limits{Dialects: map[string]relay.DialectLimits{"brep": limits}}}
-		t.Cleanup(func() {
-			_ = srv.Close()
-			time.Sleep(time.Minute) // for connections that linger
-		})
-		ann := newUser(t, ws.Handler(srv.Speak(brep.Dialect{Identity: testenv.Identity(t)}), nil))
-		path, _ := large(t, 1<<20)
-		share := ann.start("", "share", path)
-		for _, r := range []result{ann.succeeds("get", share.sharedCode(), "-y"), share.exits(0)} {
-			assert.Equal(t, 1, strings.Count(r.errOut, "the relay limits this transfer to 256.0 KiB/s"), r.errOut)
+	simulate(t, func(t *testing.T, ann, bob *user) {
+		share := ann.startReading(rand.NewChaCha8([32]byte{}), "share", "-")
+		get := bob.start("", "get", share.sharedCode(), "-y")
+		time.Sleep(1600 * time.Millisecond)
+		get.end()
+		for _, r := range []result{get.exits(cli.ExitFailed), share.exits(cli.ExitFailed)} {
+			assert.Equal(t, 1, strings.Count(r.errOut, "the relay limits this transfer to 16.0 MiB/s"), r.errOut)
 		}
 	})
 }

@@ -2,12 +2,14 @@ package share
 
 import (
 	"context"
+	"math"
 	"sync"
 	"time"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/meet"
+	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
@@ -21,7 +23,7 @@ func startMeter(o *meet.Options, c *client.Client, l *link, offer *offer, change
 	running.Go(func() {
 		progress := console.Progress{Console: o.Console, JSON: o.JSON}
 		title, size, peer, start := offer.title(), offer.size(), l.ch.Peer().String(), time.Now()
-		for last := int64(0); sleep(ctx); {
+		for last := int64(0); sleep(ctx, meterInterval); {
 			done := l.done.Load()
 			if done != last {
 				changed(done)
@@ -38,28 +40,31 @@ func startMeter(o *meet.Options, c *client.Client, l *link, offer *offer, change
 	}
 }
 
-// watchRate mirrors the relay's token bucket, and tells the user when that is nearly empty.
+// watchRate tells the user when the traffic has been close to the relay's byte rate for two periods in a row.
 func watchRate(ctx context.Context, a *account.Account, c *client.Client) {
-	at, traffic := time.Now(), a.Status().Traffic()
 	limits, err := account.RelayLimits(ctx, c)
-	rate, burst := limits.BytesPerSecond, float64(limits.ByteBurst)
-	if err != nil || rate <= 0 {
+	limit := limits.BytesPerSecond
+	if err != nil || limit <= 0 {
 		return
 	}
-	for tokens := burst; sleep(ctx); {
-		now, total := time.Now(), a.Status().Traffic()
-		tokens = min(tokens+rate*now.Sub(at).Seconds()-float64(total-traffic), burst)
-		if at, traffic = now, total; tokens < burst/4 {
-			a.Console.Warnf("the relay limits this transfer to %s/s; its operator can raise brep-byte-rate, and sotto share --local has no limit", console.InUnits(int64(rate)))
+	seconds := min(max(8*frame.MaxChannelPayload/limit, 0.5), 60) // so that one frame makes little difference
+	for streak := 0; streak < 2; {
+		start, before := time.Now(), a.Status().Traffic()
+		if !sleep(ctx, time.Duration(seconds*float64(time.Second))) {
 			return
 		}
+		rate := float64(a.Status().Traffic()-before) / time.Since(start).Seconds()
+		if streak++; math.Abs(rate/limit-1) > 0.15 {
+			streak = 0
+		}
 	}
+	a.Console.Warnf("the relay limits this transfer to %s/s; its operator can raise brep-byte-rate, and sotto share --local has no limit", console.InUnits(int64(limit)))
 }
 
-// sleep waits for meterInterval. It returns false if ctx is done first.
-func sleep(ctx context.Context) bool {
+// sleep returns false if ctx is done first.
+func sleep(ctx context.Context, d time.Duration) bool {
 	select {
-	case <-time.After(meterInterval):
+	case <-time.After(d):
 		return true
 	case <-ctx.Done():
 		return false
