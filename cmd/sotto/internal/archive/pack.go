@@ -11,6 +11,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"strings"
 	"syscall"
 )
 
@@ -46,6 +47,9 @@ func walk(top string, vanished func(file string), visit func(file, rel string, d
 		return err
 	}
 	return filepath.WalkDir(top, func(file string, d fs.DirEntry, err error) error {
+		if err == nil && file != top && d.IsDir() && strings.HasPrefix(d.Name(), stagePrefix) {
+			return fs.SkipDir // the receiver may be unpacking into this very folder
+		}
 		if err == nil {
 			rel, _ := filepath.Rel(top, file) // file is within top
 			err = visit(file, rel, d)

@@ -12,6 +12,8 @@ import (
 	"github.com/sotto-relay/sotto/internal/files"
 )
 
+const stagePrefix = ".sotto-get-"
+
 // fewEntries is how many entries are synced one by one. Syncing the whole file system is faster for more,
 // but also waits for what other programs have written.
 const fewEntries = 8
@@ -39,7 +41,7 @@ type top struct {
 
 // NewStage creates a Stage in dir, and dir if it is missing.
 func NewStage(dir string) (_ *Stage, err error) {
-	s := &Stage{dir: dir, name: ".sotto-get-" + rand.Text()[:10], syncEach: true, buffer: bufio.NewWriterSize(nil, 256<<10)}
+	s := &Stage{dir: dir, name: stagePrefix + rand.Text()[:10], syncEach: true, buffer: bufio.NewWriterSize(nil, 256<<10)}
 	for d := filepath.Clean(dir); d != filepath.Dir(d); d = filepath.Dir(d) {
 		if _, err := os.Lstat(d); !errors.Is(err, fs.ErrNotExist) {
 			break

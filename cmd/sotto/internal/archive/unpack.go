@@ -64,7 +64,10 @@ func (s *Stage) Add(h *tar.Header, content io.Reader) error {
 	}
 	switch h.Typeflag {
 	case tar.TypeReg:
-		return cmp.Or(s.writeFile(parent, local, perm|0o400, content), parent.Chtimes(local, time.Time{}, h.ModTime))
+		if err := s.writeFile(parent, local, perm|0o400, content); err != nil {
+			return err
+		}
+		return parent.Chtimes(local, time.Time{}, h.ModTime)
 	case tar.TypeSymlink:
 		return parent.Symlink(h.Linkname, local)
 	case tar.TypeDir:

@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/archive"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
@@ -48,7 +49,8 @@ func Get(ctx context.Context, o *GetOptions) error {
 	defer removeStage()
 	r := &receiver{o, stage}
 	return o.Run(ctx, meet.PurposeShare, func(ctx context.Context, c *client.Client, ch *channel.Channel) error {
-		return converse(ctx, ch, "sender", o.Timeout, func(l *link) error {
+		// No content of ours can delay the reason for a failure, so only a sender that is gone takes long.
+		return converse(ctx, ch, "sender", min(o.Timeout, 15*time.Second), func(l *link) error {
 			err := r.transfer(c, l)
 			if removeStage(); err == nil {
 				r.confirm(l)

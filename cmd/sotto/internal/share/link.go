@@ -59,7 +59,7 @@ type link struct {
 }
 
 // converse calls do with a link to the peer, whose role is given, and closes the channel. If do fails, it
-// tells the peer why.
+// tries to tell the peer why, for up to timeout.
 func converse(interrupt context.Context, ch *channel.Channel, role string, timeout time.Duration, do func(*link) error) error {
 	ctx, cancel := context.WithCancelCause(interrupt)
 	l := &link{ch: ch, ctx: ctx, incoming: make(chan []byte)}
