@@ -13,6 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/channel"
 	"github.com/sotto-relay/sotto/relay/client/dial"
+	"github.com/sotto-relay/sotto/relay/client/pairing"
 	"github.com/sotto-relay/sotto/relay/node"
 )
 
@@ -195,6 +196,32 @@ func Example_calls() {
 	check(err)
 	fmt.Println(string(response)) // HELLO
 	// Output: HELLO
+}
+
+func Example_pairing() {
+	ctx, alice, bob, _, end := begin()
+	defer end()
+
+	options := &pairing.Options{Purpose: "chess", Relay: relayURL}
+	invitation, err := pairing.Invite(alice, options)
+	check(err)
+	typed := invitation.Code().String() // Alice shows it, and Bob types it
+	go func() {
+		toBob, err := invitation.Wait(ctx)
+		check(err)
+		defer toBob.Close()
+		check(toBob.Send(ctx, []byte("e2e4")))
+	}()
+
+	code, err := pairing.ParseCode(typed) // Bob would now connect to code.Relay
+	check(err)
+	toAlice, err := pairing.Join(ctx, bob, code, options)
+	check(err)
+	defer toAlice.Close()
+	move, err := toAlice.Receive(ctx)
+	check(err)
+	fmt.Println(toAlice.Peer() == alice.Pairing().Key, string(move)) // true e2e4
+	// Output: true e2e4
 }
 
 func Example_store() {
