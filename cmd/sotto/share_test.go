@@ -4,7 +4,6 @@ package main
 
 import (
 	"bytes"
-	"context"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
@@ -29,7 +28,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
-	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client"
@@ -37,12 +35,6 @@ import (
 	"github.com/sotto-relay/sotto/relay/dialect/brep"
 	"github.com/sotto-relay/sotto/transport/ws"
 )
-
-// The runtime's goroutines for signals must start outside of a synctest bubble.
-func init() {
-	_, stop := console.UntilHangUp(context.Background(), 0)
-	stop()
-}
 
 var printedCode = regexp.MustCompile(`sotto get ([^\s"]+)`)
 

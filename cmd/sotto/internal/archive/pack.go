@@ -150,16 +150,20 @@ func (p *Packer) addRegular(file string, h *tar.Header) error {
 	if p.buf == nil {
 		p.buf = make([]byte, 128<<10)
 	}
+	what := "it"
+	if strings.Contains(h.Name, "/") {
+		what = "the folder"
+	}
 	switch n, err := io.CopyBuffer(p.Tar, io.LimitReader(f, h.Size), p.buf); {
 	case err != nil:
 		return err
 	case n < h.Size:
-		return fmt.Errorf("%s shrank while it was being read; send it again", file)
+		return fmt.Errorf("%s shrank while it was being read; send %s again", file, what)
 	}
 	switch after, err := f.Stat(); {
 	case err != nil, after.Size() == h.Size && after.ModTime().Equal(before.ModTime()):
 	case p.Strict && after.Size() <= h.Size:
-		return fmt.Errorf("%s changed while it was being read; send it again", file)
+		return fmt.Errorf("%s changed while it was being read; send %s again", file, what)
 	default:
 		p.Warnf("%s changed while it was being read; the archive has its first %d bytes", file, h.Size)
 	}

@@ -10,7 +10,10 @@ import (
 
 // UntilHangUp returns a context that also ends, after delay, when the process gets SIGHUP. Until stop
 // is called, neither that signal nor SIGPIPE kills the process, which would leave its peers waiting.
-func UntilHangUp(ctx context.Context, delay time.Duration) (_ context.Context, stop func()) {
+func (c *Console) UntilHangUp(ctx context.Context, delay time.Duration) (_ context.Context, stop func()) {
+	if c.Dial != nil { // a test in simulated time, which the signals of other tests must not reach
+		return ctx, func() {}
+	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	hangUps, brokenPipes := make(chan os.Signal, 1), make(chan os.Signal, 1)
 	if !signal.Ignored(syscall.SIGHUP) { // as it is under nohup

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/archive"
-	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/meet"
 	"github.com/sotto-relay/sotto/internal/files"
 	"github.com/sotto-relay/sotto/relay/client"
@@ -35,7 +34,7 @@ type receiver struct {
 
 // Get redeems a code, and returns nil when all that is offered is on disk. Otherwise it leaves nothing.
 func Get(ctx context.Context, o *GetOptions) error {
-	ctx, stop := console.UntilHangUp(ctx, 0)
+	ctx, stop := o.Console.UntilHangUp(ctx, 0)
 	defer stop()
 	stage, err := archive.NewStage(o.Dir) // before the code is used up
 	if err != nil {

@@ -40,7 +40,7 @@ type sender struct {
 
 // Send offers files and text under a new code, and returns nil when the receiver has them on disk.
 func Send(ctx context.Context, o *SendOptions) error {
-	ctx, stop := console.UntilHangUp(ctx, 0)
+	ctx, stop := o.Console.UntilHangUp(ctx, 0)
 	defer stop()
 	s := &sender{SendOptions: o}
 	if err := s.list(); err != nil {
