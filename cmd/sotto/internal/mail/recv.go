@@ -15,6 +15,7 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/files"
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
@@ -48,7 +49,7 @@ type receiver struct {
 
 func (r *receiver) run(ctx context.Context) error {
 	r.findDir()
-	r.downloads.progress = progress{console: r.Console, json: r.JSON}
+	r.downloads.progress = console.Progress{Console: r.Console, JSON: r.JSON}
 	r.Receiver = &account.Receiver{
 		Files:      &client.FilePolicy{Accept: r.accept, Event: r.handleFileEvent, PerSender: maxTransfersPerSender, Transfers: maxTransfers, DiscardUnsaved: r.Discard},
 		Unreadable: r.reportUnreadable, DiscardUnreadable: r.Discard,
@@ -139,7 +140,7 @@ func (r *receiver) handleLetter(l *client.Letter) (err error) {
 	if err := r.show(l, path); err != nil || r.Console.StdoutFile == nil {
 		return err
 	}
-	return syncFile(r.Console.StdoutFile)
+	return files.Sync(r.Console.StdoutFile)
 }
 
 // introduce shows a stranger's full address once, for replying or blocking.

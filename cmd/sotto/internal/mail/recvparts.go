@@ -21,7 +21,7 @@ type downloads struct {
 
 	mu        sync.Mutex
 	open      map[transfer]*download // accepted, and neither complete nor failed
-	progress  progress
+	progress  console.Progress
 	failed    int
 	outputErr error // of standard output
 }
@@ -85,7 +85,7 @@ func (ds *downloads) record(r *receiver, e client.FileEvent) error {
 	if e.Err == nil && e.Path == "" {
 		d := ds.open[k]
 		d.events++
-		return ds.progress.report(e.Name, e.From.String(), e.Done, e.Size, d.start)
+		return ds.progress.Report(e.Name, e.From.String(), e.Done, e.Size, d.start)
 	}
 	delete(ds.open, k)
 	r.Console.ClearStatus()
@@ -119,7 +119,7 @@ func (ds *downloads) reportFailure(r *receiver, e client.FileEvent) {
 	case isOurs && e.Stored && !cancelled && r.Discard:
 		r.Console.Warnf("%s was discarded: %s", file, cause)
 	case errors.Is(e.Err, client.ErrFileLimit), errors.Is(e.Err, client.ErrFileRoom):
-		r.Console.Warnf("%s of %s was refused: %s, and ask the sender to send it again", file, inUnits(e.Size), cause)
+		r.Console.Warnf("%s of %s was refused: %s, and ask the sender to send it again", file, console.InUnits(e.Size), cause)
 	case errors.Is(e.Err, client.ErrFileRefused):
 		r.Console.Warnf("an incomplete file from %s, %q, was discarded", from, e.Name)
 	case errors.Is(e.Err, client.ErrFileChanged):
@@ -128,7 +128,7 @@ func (ds *downloads) reportFailure(r *receiver, e client.FileEvent) {
 		r.Console.Warnf("%s was withdrawn: its sender cancelled the transfer, or could not finish it", file)
 	default:
 		ds.failed++
-		r.Console.Warnf("%s of %s has failed, and nothing of it is kept: %s", file, inUnits(e.Size), cause)
+		r.Console.Warnf("%s of %s has failed, and nothing of it is kept: %s", file, console.InUnits(e.Size), cause)
 	}
 }
 

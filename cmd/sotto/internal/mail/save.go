@@ -8,8 +8,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"syscall"
 
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/internal/files"
 	"github.com/sotto-relay/sotto/relay/client"
 )
@@ -40,12 +40,12 @@ func (limitError) Unwrap() error { return client.ErrFileLimit }
 
 // checkRoom returns nil if a file is within the limits and the directory is ready for it.
 func (r *receiver) checkRoom(ctx context.Context, o client.FileOffer) error {
-	overMaxDir := limitError(fmt.Sprintf("%s would be larger than --max-dir (%s); move files away or raise that limit", r.Dir, inUnits(r.MaxDir)))
+	overMaxDir := limitError(fmt.Sprintf("%s would be larger than --max-dir (%s); move files away or raise that limit", r.Dir, console.InUnits(r.MaxDir)))
 	switch {
 	case r.dirErr != nil:
 		return r.dirErr
 	case r.MaxFile == 0 || o.Size > r.MaxFile:
-		return limitError(fmt.Sprintf("it is larger than --max-file (%s); raise that limit", inUnits(r.MaxFile)))
+		return limitError(fmt.Sprintf("it is larger than --max-file (%s); raise that limit", console.InUnits(r.MaxFile)))
 	case r.MaxDir == 0:
 		return overMaxDir
 	}
@@ -110,7 +110,7 @@ func saveNew(dir, name string, data []byte) (string, error) {
 		return "", err
 	}
 	_, err = f.Write(data)
-	if err = cmp.Or(err, syncFile(f), f.Close()); err == nil {
+	if err = cmp.Or(err, files.Sync(f), f.Close()); err == nil {
 		name, err = files.RenameUnused(root, filepath.Base(f.Name()), name)
 	}
 	if err != nil {
@@ -127,13 +127,4 @@ func makeDir(dir string) error {
 		return err
 	}
 	return cmp.Or(makeDir(parent), os.MkdirAll(dir, 0o700), files.SyncDir(parent))
-}
-
-// syncFile flushes f to the disk, if its file system supports that.
-func syncFile(f *os.File) error {
-	err := f.Sync()
-	if errors.Is(err, errors.ErrUnsupported) || errors.Is(err, syscall.EINVAL) {
-		return nil
-	}
-	return err
 }

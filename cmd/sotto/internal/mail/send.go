@@ -202,7 +202,7 @@ func (s *sender) tooLargeForRelay(ctx context.Context, c *client.Client, it item
 	if legacy, _ := c.IsLegacy(ctx, s.To); !legacy {
 		remedy += "; only if the recipient uses sotto, send it as a sealed file, which may have any size"
 	}
-	return fmt.Errorf("%s is too large: this relay accepts messages of up to %s, including name and signatures; %s", it.name, inUnits(int64(s.limit)), remedy)
+	return fmt.Errorf("%s is too large: this relay accepts messages of up to %s, including name and signatures; %s", it.name, console.InUnits(int64(s.limit)), remedy)
 }
 
 // warnIfUnsafe says, once, that a message with this status can still be lost.

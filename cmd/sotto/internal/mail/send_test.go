@@ -6,37 +6,13 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
-	"time"
-	"unicode/utf8"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 )
-
-func TestProgress(t *testing.T) {
-	var errOut bytes.Buffer
-	g := &progress{console: &console.Console{Stderr: &errOut, IsTerminal: true}}
-	start := time.Now().Add(-time.Second)
-	require.NoError(t, g.report("a\x1bb", "peer", 1<<20, 4<<20, start))
-	require.NoError(t, g.report("not so soon", "peer", 2<<20, 4<<20, start))
-	g.console.Warnf("no bar before this")
-	g.console.ClearStatus()
-	assert.Regexp(t, `^\r\x1b\[K`+`a\\x1bb \[#####               \]  25 % of 4.0 MiB, 10\d\d.\d KiB/s`+`\r\x1b\[Ksotto: no bar before this\n$`, errOut.String())
-	for _, name := range []string{"", strings.Repeat("é", 200)} {
-		for _, size := range []int64{0, 1, 1 << 45} {
-			b := bar(name, size, size, time.Second)
-			assert.Less(t, utf8.RuneCountInString(b), 80, b)
-		}
-	}
-	silent := &progress{console: &console.Console{Stderr: &errOut}}
-	errOut.Reset()
-	require.NoError(t, silent.report("a", "peer", 1, 2, start))
-	assert.Empty(t, errOut.String())
-}
 
 // A changingWriter calls change when it first gets content that contains "log line".
 type changingWriter struct {

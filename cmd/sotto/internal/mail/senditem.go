@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"unicode/utf8"
 
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/archive"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/relay/client"
 )
@@ -94,7 +95,7 @@ func (s *sender) loadFile(ctx context.Context, path string) (item, error) {
 	case err != nil:
 		return item{}, fmt.Errorf("%w; arguments after TO are files, and text goes after -m", err)
 	case info.IsDir():
-		name := folderName(path)
+		name := archive.BaseName(path)
 		return spool(ctx, name+".tar", func(w io.Writer) error { return writeTar(s.Console, w, path, name) })
 	case info.Mode()&fs.ModeNamedPipe != 0:
 		return spool(ctx, filepath.Base(path), func(w io.Writer) error { return copyFile(w, path) })

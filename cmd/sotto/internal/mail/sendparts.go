@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
@@ -52,11 +53,11 @@ func (s *sender) transmit(ctx context.Context, c *client.Client, it item, f *os.
 	offerTime := s.Timeout
 	if sealed := it.size + it.size/25; s.quota > 0 && sealed > s.quota {
 		s.Console.Warnf("note: %s (%s, plus padding) exceeds the relay's quota of %s per sender (its limit brep-inbox-sender-bytes), so it cannot wait there, and the recipient must be online meanwhile (sotto recv --follow)",
-			it.name, inUnits(it.size), inUnits(s.quota))
+			it.name, console.InUnits(it.size), console.InUnits(s.quota))
 	} else if s.Until != client.Read {
 		offerTime += storeDelay
 	}
-	meter, start := &progress{console: s.Console, json: s.JSON}, time.Now()
+	meter, start := &console.Progress{Console: s.Console, JSON: s.JSON}, time.Now()
 	var furthest int64
 	source := client.FileSource{
 		Name: it.name, Size: it.size, Transfer: id, ReuseParts: true,
@@ -68,7 +69,7 @@ func (s *sender) transmit(ctx context.Context, c *client.Client, it item, f *os.
 		}},
 		Progress: func(done int64) {
 			s.Watchdog.Allow(partTimeouts * s.Timeout)
-			_ = meter.report(it.name, s.To.String(), done, it.size, start)
+			_ = meter.Report(it.name, s.To.String(), done, it.size, start)
 		},
 	}
 	status := client.Read

@@ -3,14 +3,11 @@ package mail
 import (
 	"archive/tar"
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
-	"path"
-	"path/filepath"
 
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/archive"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/internal/files"
 )
@@ -82,82 +79,11 @@ func copyFile(w io.Writer, path string) error {
 	return err
 }
 
-// folderName returns the name of dir, which may be given as "." or "..".
-func folderName(dir string) string {
-	abs, err := filepath.Abs(dir)
-	if err != nil || filepath.Dir(abs) == abs {
-		return "folder"
-	}
-	return filepath.Base(abs)
-}
-
-// writeTar archives dir under the name top. Symbolic links within it are not followed.
+// writeTar archives dir under the name top.
 func writeTar(con *console.Console, w io.Writer, dir, top string) error {
-	dir, err := filepath.EvalSymlinks(dir)
-	if err != nil {
+	p := archive.Packer{Tar: tar.NewWriter(w), Warnf: con.Warnf}
+	if err := p.Add(dir, top); err != nil {
 		return err
 	}
-	archive := tar.NewWriter(w)
-	err = filepath.Walk(dir, func(file string, info fs.FileInfo, err error) error {
-		if err == nil {
-			rel, _ := filepath.Rel(dir, file) // file is within dir
-			err = addToTar(con, archive, file, path.Join(top, filepath.ToSlash(rel)), info)
-		}
-		if errors.Is(err, fs.ErrNotExist) && file != dir {
-			con.Warnf("%s is left out: it was removed while the folder was being read", file)
-			return nil
-		}
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	return archive.Close()
-}
-
-// addToTar writes nothing if the file does not exist.
-func addToTar(con *console.Console, archive *tar.Writer, file, name string, info fs.FileInfo) (err error) {
-	h := &tar.Header{Name: name, Mode: int64(info.Mode().Perm()), ModTime: info.ModTime()}
-	switch info.Mode().Type() {
-	case 0:
-		return addRegular(con, archive, file, h)
-	case fs.ModeDir:
-		h.Typeflag, h.Name = tar.TypeDir, name+"/"
-	case fs.ModeSymlink:
-		h.Typeflag = tar.TypeSymlink
-		if h.Linkname, err = os.Readlink(file); err != nil {
-			return err
-		}
-	default:
-		con.Warnf("%s is left out: it is not a file, folder or link", file)
-		return nil
-	}
-	return archive.WriteHeader(h)
-}
-
-// addRegular archives as much of a file as it has when it is opened, since the size comes first.
-func addRegular(con *console.Console, archive *tar.Writer, file string, h *tar.Header) error {
-	f, err := os.Open(file)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	before, err := f.Stat()
-	if err != nil {
-		return err
-	}
-	h.Typeflag, h.Size = tar.TypeReg, before.Size()
-	if err := archive.WriteHeader(h); err != nil {
-		return err
-	}
-	switch _, err := io.CopyN(archive, f, h.Size); {
-	case errors.Is(err, io.EOF):
-		return fmt.Errorf("%s shrank while it was being read; send the folder again", file)
-	case err != nil:
-		return err
-	}
-	if after, err := f.Stat(); err == nil && (after.Size() != h.Size || !after.ModTime().Equal(before.ModTime())) {
-		con.Warnf("%s changed while it was being read; the archive has its first %d bytes", file, h.Size)
-	}
-	return nil
+	return p.Tar.Close()
 }

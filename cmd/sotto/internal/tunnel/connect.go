@@ -69,7 +69,7 @@ func Connect(ctx context.Context, o *ConnectOptions) error {
 
 // runStdio joins one channel to standard input and output.
 func (o *ConnectOptions) runStdio(interrupt context.Context) error {
-	interrupt, stop := untilHangUp(interrupt, hangUpDelay)
+	interrupt, stop := o.Console.UntilHangUp(interrupt, hangUpDelay)
 	defer stop()
 	ctx, cancel := context.WithCancelCause(interrupt)
 	defer cancel(nil)
@@ -96,7 +96,7 @@ func (o *ConnectOptions) runListener(interrupt context.Context) error {
 		return fmt.Errorf("%w; choose another port for --listen, or 0 for any free one", err)
 	}
 	defer l.Close()
-	interrupt, stop := untilHangUp(interrupt, 0)
+	interrupt, stop := o.Console.UntilHangUp(interrupt, 0)
 	defer stop()
 	return o.RunUntilInterrupted(interrupt, func(ctx context.Context, c *client.Client) error {
 		if relay, err := c.Capabilities(ctx); err == nil && !slices.Contains(relay.Features, "channels") {

@@ -29,7 +29,7 @@ type ExposeOptions struct {
 
 // Expose joins the channels that allowed keys open to the target, until ctx is done.
 func Expose(ctx context.Context, o *ExposeOptions) error {
-	ctx, stop := untilHangUp(ctx, 0)
+	ctx, stop := o.Console.UntilHangUp(ctx, 0)
 	defer stop()
 	return o.RunUntilInterrupted(ctx, o.serve)
 }

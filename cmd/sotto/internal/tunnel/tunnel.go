@@ -7,11 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
-	"os/signal"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
@@ -60,29 +57,6 @@ func (o *Options) newMux(c *client.Client, dialWait time.Duration) *channel.Mux 
 	return channel.New(c, &channel.Options{
 		Timeout: o.Timeout, DialWait: min(dialWait, o.Timeout), MaxChannels: maxExposed, MaxChannelsPerPeer: maxExposedPerKey,
 	})
-}
-
-// untilHangUp returns a context that also ends, after delay, when the process gets SIGHUP. Until stop
-// is called, neither that signal nor SIGPIPE kills the process, which would leave its peers waiting.
-func untilHangUp(ctx context.Context, delay time.Duration) (_ context.Context, stop func()) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	hangUps, brokenPipes := make(chan os.Signal, 1), make(chan os.Signal, 1)
-	if !signal.Ignored(syscall.SIGHUP) { // as it is under nohup
-		signal.Notify(hangUps, syscall.SIGHUP)
-	}
-	signal.Notify(brokenPipes, syscall.SIGPIPE)
-	go func() {
-		select {
-		case <-hangUps:
-			time.AfterFunc(delay, func() { cancel(nil) })
-		case <-ctx.Done():
-		}
-	}()
-	return ctx, func() {
-		signal.Stop(hangUps)
-		signal.Stop(brokenPipes)
-		cancel(nil)
-	}
 }
 
 // explainChannel says what an error of a channel, or of the client below it, means for the user.

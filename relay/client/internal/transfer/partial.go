@@ -203,7 +203,7 @@ func (p *partial) keep() (path string) {
 
 // Tests replace FreeSpace and WriteFile to simulate a full disk.
 var (
-	FreeSpace = systemFreeSpace
+	FreeSpace = files.FreeSpace
 	WriteFile = (*os.File).Write
 )
 
