@@ -38,7 +38,7 @@ func TestEveryRow(t *testing.T) {
 	s, err := parseFlags([]string{"-rounds", "1", "-time", "20ms", "-connections", "50", "-write", "-dir", dir})
 	require.NoError(t, err)
 	s.warmUp, s.settle, s.fileSize = 0, 0, 1<<20
-	s.shareSize = 1 << 20
+	s.shareSize, s.shareFiles = 1<<20, 20
 	s.logEntries, s.logWriters, s.liveReaders = 100, 4, 4
 	t.Setenv("SOTTO_LIMIT", "invalid") // must not reach the relay
 	var out strings.Builder

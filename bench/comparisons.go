@@ -17,12 +17,13 @@ type table struct {
 
 var (
 	clientTable  = &table{"clients", "What a client gets", "clients", "NATS"}
+	shareTable   = &table{"share", "Sharing beside other baselines", "", "baseline"}
 	routingTable = &table{"routing", "What the relay routes", "server", "NATS"}
 	memoryTable  = &table{"memory", "Memory of an idle connection", "", "NATS"}
 	logTable     = &table{"logs", "Logs beside JetStream", "server", "NATS"}
 	logCostTable = &table{"logcosts", "Logs beside other baselines", "server", "baseline"}
 
-	tables = []*table{clientTable, routingTable, memoryTable, logTable, logCostTable}
+	tables = []*table{clientTable, shareTable, routingTable, memoryTable, logTable, logCostTable}
 )
 
 // A measurement starts a server, puts load on it and returns what it has observed.
@@ -75,6 +76,13 @@ var comparisons = []comparison{
 	}},
 	{clientTable, "MB/s", natsLargeFile, []row{
 		{"share, 1 GiB", shareLargeFile},
+	}},
+
+	{shareTable, "files/s", tarSmallFiles, []row{
+		{"share, 10,000 small files", shareSmallFiles},
+	}},
+	{shareTable, "MiB", shareMemory(16), []row{
+		{"share, memory for 1 GiB", shareMemory(1)},
 	}},
 
 	{routingTable, "messages/s", oneToOne(rawNATS{}, "tcp", 128), []row{

@@ -42,7 +42,8 @@ type settings struct {
 	settle   time.Duration // how long connections are idle before their memory is measured
 	fileSize int
 
-	shareSize int // of the large file of sotto share
+	shareSize  int // of the large file of sotto share
+	shareFiles int // in its folder of small files
 
 	logEntries  int // in the longest log that is read
 	logWriters  int
@@ -66,7 +67,7 @@ func main() {
 }
 
 func parseFlags(args []string) (*settings, error) {
-	s := &settings{warmUp: 300 * time.Millisecond, settle: 1500 * time.Millisecond, fileSize: 48 << 20, shareSize: 1 << 30,
+	s := &settings{warmUp: 300 * time.Millisecond, settle: 1500 * time.Millisecond, fileSize: 48 << 20, shareSize: 1 << 30, shareFiles: 10_000,
 		logEntries: 100_000, logWriters: 64, liveReaders: subscribers}
 	flags := flag.NewFlagSet("bench", flag.ExitOnError)
 	filter := flags.String("run", "", "measure only the rows whose names match this `regexp`, such as fan-out")
