@@ -34,6 +34,9 @@ func parseGet(cmd *cli.Context) (*share.GetOptions, error) {
 		return nil, err
 	}
 	o := &share.GetOptions{Dir: cmp.Or(cmd.String("dir"), "."), Yes: cmd.Bool("yes")}
-	o.Options, err = parseMeeting(cmd, code, true)
-	return o, err
+	if o.Options, err = parseMeeting(cmd, code, true); err != nil {
+		return nil, err
+	}
+	o.NoNewRelays = true // the relay may be that of share --local, which has a new key each time
+	return o, nil
 }

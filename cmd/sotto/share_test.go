@@ -319,6 +319,26 @@ func TestShareLocal(t *testing.T) {
 	assert.NoDirExists(t, config, "neither an identity nor a relay's key is kept")
 }
 
+func TestGetRemembersNoRelayKey(t *testing.T) {
+	t.Parallel()
+	known := filepath.Join(home(t), "known_relays")
+	identity, otherKey := person(t)
+	for _, flags := range [][]string{nil, {"--known-relays", known}} {
+		share := start(t, "share", "--local", "--listen", "127.0.0.1", "-m", "hi")
+		args := append([]string{"get", share.sharedCode(), "--identity", identity}, flags...)
+		if flags != nil {
+			_, url, _ := strings.Cut(args[1], "@")
+			writeConfig(t, known, url+" "+otherKey+"\n")
+			assert.Contains(t, sotto(t, args...).errOut, "but had "+otherKey)
+			assert.Contains(t, sotto(t, args[:4]...).errOut, "but had "+otherKey)
+			require.NoError(t, os.Remove(known))
+		}
+		assert.NotContains(t, succeeds(t, nil, args...).errOut, "remembered")
+		assert.NoFileExists(t, known)
+		share.exits(0)
+	}
+}
+
 func TestShareAtPrivateRelay(t *testing.T) {
 	t.Parallel()
 	home(t)

@@ -26,6 +26,7 @@ type Account struct {
 	KeepState    bool              // create the state directory if it is missing
 	Temporary    bool              // use a new identity that exists only in memory, instead of IdentityFile
 	AnyRelayKey  bool              // neither look up nor remember the relay's key; RelayKey still applies
+	NoNewRelays  bool              // check a key in KnownRelays, but add none
 
 	Dial        transport.Dialer                      // if not nil, it replaces the network
 	BackoffMax  time.Duration                         // zero for the client's default

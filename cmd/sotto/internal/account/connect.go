@@ -32,7 +32,11 @@ func (a *Account) Connect(ctx context.Context, cancel context.CancelCauseFunc, p
 		return nil, nil, err
 	}
 	if a.KnownRelays == "" && a.RelayKey == nil && !a.AnyRelayKey {
-		if a.KnownRelays, err = placeKnownRelays(a.Console, a.Address, a.IdentityFile); err != nil {
+		locate := placeKnownRelays
+		if a.NoNewRelays {
+			locate = FindKnownRelays
+		}
+		if a.KnownRelays, err = locate(a.Console, a.Address, a.IdentityFile); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -54,8 +58,11 @@ func (a *Account) Connect(ctx context.Context, cancel context.CancelCauseFunc, p
 	}
 	config.Dial = a.conns.observe(config.Dial)
 	config.Relay, config.Trust = a.RelayKey, handshake.NewFileTrust(a.KnownRelays)
-	if a.AnyRelayKey {
+	switch {
+	case a.AnyRelayKey, a.NoNewRelays && a.KnownRelays == "":
 		config.Trust = noTrust{}
+	case a.NoNewRelays:
+		config.Trust = readOnlyTrust{config.Trust}
 	}
 	config.StartOffline = offline && a.StateDir != ""
 	config.Secondary, config.LargeLetters = a.Receiver == nil, a.Receiver != nil
@@ -98,6 +105,11 @@ type noTrust struct{}
 func (noTrust) Lookup(string) (_ crypto.PublicKey, _ bool, _ error) { return }
 func (noTrust) Remember(string, crypto.PublicKey) error             { return nil }
 
+// readOnlyTrust is a handshake.TrustStore that learns no further keys.
+type readOnlyTrust struct{ handshake.TrustStore }
+
+func (readOnlyTrust) Remember(string, crypto.PublicKey) error { return nil }
+
 // RelayLimits waits for a login and one round trip. The limits are zero if the relay refuses to
 // report them.
 func RelayLimits(ctx context.Context, c *client.Client) (frame.CapabilitiesLimits, error) {
@@ -138,7 +150,7 @@ func (a *Account) trace(cancel context.CancelCauseFunc, persist func(error) bool
 		},
 		ClockSkew: func(err *client.ClockError) { a.Console.Warnf("%v", err) },
 		FirstContact: func(key crypto.PublicKey) {
-			if !a.AnyRelayKey {
+			if !a.AnyRelayKey && !a.NoNewRelays {
 				a.Console.Warnf("first contact with %s; its key, remembered from now on, is %v (%s)", a.Address, key, key.Fingerprint())
 			}
 		},
