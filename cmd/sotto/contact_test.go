@@ -7,8 +7,10 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
+	"github.com/sotto-relay/sotto/crypto"
 )
 
 func TestNames(t *testing.T) {
@@ -93,4 +95,30 @@ func TestRelayOfAContact(t *testing.T) {
 	succeeds(t, nil, "use", "--forget")
 	theirs.end()
 	assert.Contains(t, sotto(t, send...).errOut, `is the relay of the contact "bob" right?`)
+}
+
+func TestRelayOfAContactGetsANewKey(t *testing.T) {
+	t.Parallel()
+	known := filepath.Join(home(t), "known_relays")
+	r := runRelay(t)
+	ann, _ := person(t)
+	_, oldKey := person(t)
+	id := strings.Fields(succeeds(t, nil, "id", "--pairing", "--identity", ann, "--relay", r.url).out)
+	current := id[len(id)-1]
+	old, err := crypto.ParsePairing(current)
+	require.NoError(t, err)
+	old.Relay, err = crypto.ParsePublicKey(oldKey)
+	require.NoError(t, err)
+	succeeds(t, nil, "contact", "add", "ann", old.String())
+	writeConfig(t, known, r.url+" "+oldKey+"\n")
+	send := []string{"send", "ann", "-m", "hi"}
+
+	assert.Regexp(t, `without its --data.*intercepted.*known_relays, and pair again`, sotto(t, "use", r.url).errOut)
+	assert.Regexp(t, `without its --data.*intercepted.*known_relays, and then run sotto pair again`, sotto(t, send...).errOut)
+	writeConfig(t, known, "")
+	assert.Regexp(t, `intercepted.*confirms the new key, run sotto pair again`, sotto(t, send...).errOut)
+	succeeds(t, nil, "use", r.url)
+	assert.Contains(t, sotto(t, send...).errOut, `the contact "ann" still has its old key; run sotto pair again, or sotto contact add ann `)
+	succeeds(t, nil, "contact", "add", "ann", current)
+	succeeds(t, nil, send...)
 }

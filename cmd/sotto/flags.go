@@ -230,20 +230,18 @@ func parseAccountFor(cmd *cli.Context, to account.Contact) (a *account.Account, 
 			a.Source = "the relay of " + source
 		}
 	}
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, false, err
+	}
+	a.Addressee = to
+	switch {
 	case pairing == nil:
 	case !a.IsAt(pairing.URL()):
 		viaMesh = !a.ExpectsKey(pairing.Relay) // the pairing's relay key may not be that of --relay
 	case pairing.Relay == (crypto.PublicKey{}):
 	case cmd.String("relay-key") != "" && *a.RelayKey != pairing.Relay:
 		return nil, false, fmt.Errorf("%s has the relay key %v, which differs from --relay-key; check which is right, or leave out --relay-key", source, pairing.Relay)
-	case a.RelayKey != nil: // the user's own choice
-	case to.Name != "":
-		a.KeySource = source + ", which sotto pair renews"
-		fallthrough
-	default:
+	case a.RelayKey == nil: // otherwise it is the user's own choice
 		a.RelayKey = &pairing.Relay
 	}
 	return a, viaMesh, nil

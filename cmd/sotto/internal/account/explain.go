@@ -55,10 +55,8 @@ func (a *Account) Explain(ctx context.Context, err error) error {
 	}
 	status := a.Status()
 	switch lost := status.Lost; {
-	case errors.As(err, &mismatch) && a.RelayKey != nil:
-		return fmt.Errorf("the relay at %s has the key %v, not the one in %s: it is another relay, or the connection is being intercepted; confirm the key with its operator", a.Address, mismatch.Got, cmp.Or(a.KeySource, "--relay-key or the pairing string"))
 	case errors.As(err, &mismatch):
-		return fmt.Errorf("the relay at %s has the key %v, but had %v before: the connection may be intercepted. If its operator confirms the new key, delete each line with the old key in %s", a.Address, mismatch.Got, mismatch.Want, a.KnownRelays)
+		return a.explainMismatch(mismatch)
 	case errors.Is(err, handshake.ErrLegacyRelay):
 		return fmt.Errorf("%s offers only the old handshake, which does not prove the relay's identity; use another relay, or ask its operator to upgrade", a.Address)
 	case errors.As(err, new(*handshake.Error)):
@@ -101,6 +99,30 @@ func (a *Account) Explain(ctx context.Context, err error) error {
 		return fmt.Errorf("cannot reach the relay at %s: %w; is it running, and is %s right?", a.Address, err, a.Source)
 	}
 	return err
+}
+
+// explainMismatch says why a relay may have another key than expected, and where to replace the old one.
+func (a *Account) explainMismatch(m *handshake.KeyMismatchError) error {
+	const causes = "it was restarted without its --data or --identity, or is another relay, or the connection is being intercepted. If its operator confirms the new key"
+	problem, to := fmt.Sprintf("the relay at %s has the key %v", a.Address, m.Got), a.Addressee
+	switch {
+	case to.Name != "" && to.Pairing != nil && to.Pairing.Relay == m.Want && a.KeySource == "":
+		remedy := fmt.Sprintf("run sotto pair again, or sotto contact add %s with their new pairing string (sotto id --pairing)", console.ShellWord(to.Name))
+		file := a.KnownRelays
+		if file == "" {
+			file, _ = FindKnownRelays(a.Console, a.Address, a.IdentityFile) // an unreadable file only shortens the advice
+		}
+		switch known, _ := handshake.Expect(nil, handshake.NewFileTrust(file), a.Address); {
+		case known != nil && *known == m.Got:
+			return fmt.Errorf("%s, which you have accepted, but the contact %q still has its old key; %s", problem, to.Name, remedy)
+		case known != nil:
+			remedy = fmt.Sprintf("delete each line with the old key in %s, and then %s", file, remedy)
+		}
+		return fmt.Errorf("%s, but the contact %q has %v: %s, %s", problem, to.Name, m.Want, causes, remedy)
+	case a.RelayKey != nil:
+		return fmt.Errorf("%s, not the one in %s: %s, replace the old one there", problem, cmp.Or(a.KeySource, "--relay-key or the pairing string"), causes)
+	}
+	return fmt.Errorf("%s, but had %v before: %s, delete each line with the old key in %s, and pair again with any contacts at this relay", problem, m.Want, causes, a.KnownRelays)
 }
 
 // explainLoginTimeout explains a timeout before the first login, when no message can have been sent.
