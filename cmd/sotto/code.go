@@ -40,6 +40,14 @@ func parseCode(cmd *cli.Context) (*pairing.Code, error) {
 	return &code, nil
 }
 
+// misplacedCode returns an error if the arguments of a command that takes no code are one.
+func misplacedCode(args []string) error {
+	if _, err := pairing.ParseCode(strings.Join(args, " ")); err != nil {
+		return nil
+	}
+	return errors.New("that is a code: give it to sotto get to receive files or text, or to sotto pair to add a contact")
+}
+
 // parseMeeting reads the flags of a command that redeems code or, if that is nil, makes one. The relay is
 // the code's, unless it names none or --relay is on the command line. If temporary is set, the account
 // has a throw-away identity unless --identity is given.

@@ -48,8 +48,9 @@ func rootCommand() *cli.Command {
 			"Commands connect to the relay at --relay or SOTTO_RELAY, or else to the one of sotto use,\n" +
 			"by default one on this machine.\n" +
 			"sotto --version prints the version.",
-		Version: version(),
-		Names:   contactNames,
+		Version:   version(),
+		Names:     contactNames,
+		NoCommand: misplacedCode,
 		Commands: slices.Concat(
 			cli.CommandGroup("For users", idCommand(), shareCommand(), getCommand(), sendCommand(), recvCommand(), chatCommand(), pairCommand(), contactCommand(), useCommand(),
 				blockCommand(), unblockCommand(), reserveCommand(), unreserveCommand(), completionCommand()),

@@ -42,6 +42,9 @@ func recvCommand() *cli.Command {
 }
 
 func parseRecv(cmd *cli.Context) (*mail.RecvOptions, error) {
+	if err := misplacedCode(cmd.Args().Slice()); err != nil {
+		return nil, err
+	}
 	if cmd.Args().Present() {
 		return nil, fmt.Errorf("recv takes no arguments; remove %q", cmd.Args().First())
 	}

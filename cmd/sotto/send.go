@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -98,7 +99,7 @@ func parseSend(cmd *cli.Context) (*mail.SendOptions, error) {
 func parseRecipient(o *mail.SendOptions, cmd *cli.Context, text string) error {
 	to, err := book(cmd).Resolve(text)
 	if err != nil {
-		return fmt.Errorf("TO: %w", err)
+		return cmp.Or(misplacedCode([]string{text}), misplacedCode(cmd.Args().Slice()), fmt.Errorf("TO: %w", err))
 	}
 	o.To, o.ToName, o.Pairing = to.Key, to.Name, to.Pairing
 	o.Account, o.ViaMesh, err = parseAccountFor(cmd, to)

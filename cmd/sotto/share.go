@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -56,6 +57,11 @@ func parseShare(cmd *cli.Context) (_ *share.SendOptions, err error) {
 		return nil, fmt.Errorf("--name must be a file name of up to 255 bytes without a directory, not %q", o.Name)
 	case cmd.IsSet("listen") && !o.Local:
 		return nil, errors.New("--listen requires --local")
+	}
+	if err := misplacedCode(o.Paths); err != nil {
+		if _, missing := os.Lstat(o.Paths[0]); missing != nil {
+			return nil, err
+		}
 	}
 	for _, flag := range []string{"relay", "relay-key", "identity", "token", "header", "ca"} {
 		if o.Local && cmd.Given(flag) {

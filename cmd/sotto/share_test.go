@@ -381,3 +381,16 @@ func TestShareUsage(t *testing.T) {
 		assert.Equal(t, want, got)
 	}
 }
+
+func TestCodeForAnotherCommand(t *testing.T) {
+	t.Parallel()
+	home(t)
+	for _, command := range []string{"", "recv", "share", "send"} {
+		for _, code := range []string{"4821-harbor-corn", "4821 harbor corn", "4821-harbor-corn@ws://127.0.0.1:1"} {
+			got := sotto(t, strings.Fields(command+" "+code)...)
+			assert.Equal(t, cli.ExitUsage, got.code, command)
+			assert.Regexp(t, "sotto get .* sotto pair", got.errOut, command)
+			assert.NotContains(t, got.errOut, "harbor", command)
+		}
+	}
+}

@@ -32,7 +32,8 @@ type Command struct {
 	Group       string    // the heading under which the parent's help lists it; see CommandGroup
 	Version     string    // only of the program
 
-	Names func(*console.Console) []string // only of the program; completes the placeholders of users
+	Names     func(*console.Console) []string // only of the program; completes the placeholders of users
+	NoCommand func(args []string) error       // may explain arguments that name no subcommand; otherwise it returns nil
 
 	Flags    []Flag // subcommands inherit them
 	Commands []*Command

@@ -21,9 +21,13 @@ func runGroup(_ context.Context, cmd *urfave.Command) error {
 	case input.Word(name) == "version" && cmd == cmd.Root():
 		urfave.ShowVersion(cmd)
 		return nil
-	default:
-		return unknownCommand(cmd, name)
 	}
+	if explain := cmd.Metadata[commandKey].(*Command).NoCommand; explain != nil {
+		if err := explain(cmd.Args().Slice()); err != nil {
+			return err
+		}
+	}
+	return unknownCommand(cmd, cmd.Args().First())
 }
 
 func showHelp(cmd *urfave.Command, names []string) error {
