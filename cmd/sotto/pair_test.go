@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -12,6 +13,9 @@ import (
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
 )
+
+// slowSearch matches a notice that a busy machine can cause.
+var slowSearch = regexp.MustCompile(`sotto: looking for the other side.*\n`)
 
 // inviteToPair starts sotto pair, and returns its code.
 func inviteToPair(t *testing.T, env environment, args ...string) (*running, string) {
@@ -35,7 +39,7 @@ func TestPair(t *testing.T) {
 	alice, code := inviteToPair(t, nil, "--name", "Bob", "--as", "Alice")
 	got := succeeds(t, bob, "pair", code, "--as", "Robert")
 	assert.Regexp(t, `^Alice \(\w{8}\): paired, with the fingerprint (\w+ ){5}\w+;`, got.out)
-	assert.Empty(t, got.errOut)
+	assert.Empty(t, slowSearch.ReplaceAllString(got.errOut, ""))
 	assert.Contains(t, alice.exits(0).out, `{"type":"contact","name":"Bob","address":"`+bobKey)
 	assert.Contains(t, succeeds(t, nil, "send", "bob", "-m", "hi", "--json").out, `"suite":3`)
 	succeeds(t, bob, "send", "alice", "-m", "hi")

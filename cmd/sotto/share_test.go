@@ -267,7 +267,11 @@ func TestShareCodes(t *testing.T) {
 		const failed = "the code was wrong, or somebody else tried it"
 		assert.Contains(t, bob.fails("get", wrong).errOut, failed)
 		assert.Contains(t, share.exits(cli.ExitFailed).errOut, failed)
-		assert.Contains(t, bob.fails("get", code).errOut, "nobody is waiting with this code")
+		late := bob.start("", "get", code)
+		time.Sleep(3 * time.Second)
+		assert.Contains(t, late.errOut.String(), "looking for the other side")
+		assert.Regexp(t, "nobody is waiting with this code .* its relay; if", late.exits(cli.ExitFailed).errOut)
+		assert.Contains(t, bob.fails("pair", code).errOut, "different identities")
 		assert.Contains(t, ann.fails("share", "-m", "hello", "--expire", "1m").errOut, "nobody used it within 1m")
 		assert.Empty(t, bob.files())
 	})
@@ -313,7 +317,7 @@ func TestShareLocal(t *testing.T) {
 	require.NoError(t, tty.Close())
 	shown, _ := io.ReadAll(screen) // it ends with an error on Linux
 	assert.Contains(t, string(shown), `a\x1bb`)
-	assert.Equal(t, "The other side offers:\n    file (7 B)\n", errOut.String())
+	assert.Equal(t, "The other side offers:\n    file (7 B)\n", slowSearch.ReplaceAllString(errOut.String(), ""))
 	assert.FileExists(t, filepath.Join(dir, "file"))
 	assert.Contains(t, share.exits(0).out, "████ ▄▄▄▄▄ █")
 	assert.NoDirExists(t, config, "neither an identity nor a relay's key is kept")

@@ -24,6 +24,9 @@ var redeemers = map[string]string{PurposeShare: "sotto get", pairing.PurposeCont
 // maxBackoff is the longest wait before a reconnect. Somebody is waiting at the other end.
 const maxBackoff = 3 * time.Second
 
+// quietSearch is how long a command looks for the maker of its code before it says so.
+const quietSearch = 2 * time.Second
+
 // Options holds the arguments that commands with codes have in common.
 type Options struct {
 	*account.Account
@@ -58,6 +61,8 @@ func (o *Options) Run(ctx context.Context, purpose string, do func(context.Conte
 func (o *Options) open(ctx context.Context, c *client.Client, purpose string) (*channel.Channel, error) {
 	options := &pairing.Options{Purpose: purpose, Channel: &channel.Options{Timeout: o.Timeout}}
 	if o.Code != nil {
+		notice := time.AfterFunc(quietSearch, func() { o.Console.Warnf("looking for the other side at %s", o.Address) })
+		defer notice.Stop()
 		return pairing.Join(ctx, c, *o.Code, options)
 	}
 	options.Relay, options.Timeout = o.Address, o.Expire
@@ -118,7 +123,11 @@ func (o *Options) explain(ctx context.Context, err error) error {
 	case errors.Is(err, pairing.ErrExpired):
 		return fmt.Errorf("the code has expired, because nobody used it within %v; start again, with --expire for more time", o.Expire)
 	case errors.Is(err, pairing.ErrNotFound):
-		return fmt.Errorf("nobody is waiting with this code at %s: check its number and its relay, and that the two sides have different identities; if it has expired or was tried before, ask for a new one", o.Address)
+		check := "its number and its relay"
+		if !o.Temporary {
+			check += ", and that the two sides have different identities"
+		}
+		return fmt.Errorf("nobody is waiting with this code at %s: check %s; if it has expired or was tried before, ask for a new one", o.Address, check)
 	case errors.Is(err, channel.ErrUnsupported):
 		return fmt.Errorf("the relay at %s is too old for codes; use another relay, or ask its operator to upgrade", o.Address)
 	case errors.Is(err, channel.ErrTimeout):
