@@ -85,7 +85,7 @@ func TestRelayOfAContact(t *testing.T) {
 	send := []string{"send", "bob", "-m", "hi"}
 
 	succeeds(t, nil, "use", mine.url)
-	assert.Contains(t, sottoIn(t, "", env, send...).errOut, "Not sent: SOTTO_TOKEN", "the contact's relay is used, and is not the user's own")
+	assert.Contains(t, sottoIn(t, "", env, send...).errOut, "withheld SOTTO_TOKEN", "the contact's relay is used, and is not the user's own")
 	succeeds(t, nil, append(send, "--token", token)...)
 	assert.Contains(t, sottoIn(t, "", environment{"SOTTO_RELAY": mine.url}, send...).errOut, "not linked with "+theirs.url)
 

@@ -191,7 +191,7 @@ func TestCredentialsStayWithTheirRelay(t *testing.T) {
 		t.Helper()
 		got := sottoIn(t, "", env, args...)
 		assert.Equal(t, cli.ExitFailed, got.code)
-		assert.Contains(t, got.out+got.errOut, "Not sent: SOTTO_TOKEN, SOTTO_HEADER")
+		assert.Contains(t, got.out+got.errOut, "withheld SOTTO_TOKEN, SOTTO_HEADER")
 		requests := g.requests()
 		assert.NotEmpty(t, requests)
 		for _, h := range requests {

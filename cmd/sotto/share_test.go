@@ -352,7 +352,7 @@ func TestShareAtPrivateRelay(t *testing.T) {
 	assert.Contains(t, sotto(t, "share", "-m", "hi", "--relay", r.url).errOut, "give --identity")
 	share := start(t, "share", "-m", "hi", "--relay", r.url, "--identity", identity)
 	args := []string{"get", share.sharedCode(), "--json", "--dir", t.TempDir()}
-	assert.Contains(t, sottoIn(t, "", environment{"SOTTO_TOKEN": token}, args...).errOut, "Not sent: SOTTO_TOKEN")
+	assert.Regexp(t, `\); sotto withheld SOTTO_TOKEN, .* set SOTTO_RELAY=`+r.url+` .* with --token, or`, sottoIn(t, "", environment{"SOTTO_TOKEN": token}, args...).errOut)
 	got := sottoIn(t, "", environment{"SOTTO_TOKEN": token, "SOTTO_RELAY": r.url}, args...)
 	var line map[string]string
 	require.NoError(t, json.NewDecoder(bytes.NewBufferString(got.out)).Decode(&line), got.errOut)

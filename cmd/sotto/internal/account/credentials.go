@@ -132,7 +132,10 @@ func (r *Remote) Refusal(err error, keyRemedy string) (problem, remedy string) {
 		remedy = "check that --token or SOTTO_TOKEN has the whole token, or ask the relay's operator for a new one"
 	case closed.Code == frame.CodeNotAuthenticated:
 		problem = fmt.Sprintf("requires credentials (%q)", closed.Reason)
-		remedy = "give a token with --token or SOTTO_TOKEN"
+		remedy = "give a token with --token"
+		if !slices.Contains(r.withheld, "SOTTO_TOKEN") {
+			remedy += " or SOTTO_TOKEN"
+		}
 		if !strings.HasSuffix(closed.Reason, "; a token is required") { // which says that the relay lists no keys
 			remedy += ", or " + keyRemedy
 		}
@@ -142,8 +145,8 @@ func (r *Remote) Refusal(err error, keyRemedy string) (problem, remedy string) {
 		return "", ""
 	}
 	if len(r.withheld) > 0 {
-		remedy += fmt.Sprintf(". Not sent: %s, which may be meant for another relay; if you trust this one, set SOTTO_RELAY=%s",
-			strings.Join(r.withheld, ", "), r.Address)
+		remedy = fmt.Sprintf("sotto withheld %s, which may be meant for another relay: set SOTTO_RELAY=%s if you trust this one, or else %s",
+			strings.Join(r.withheld, ", "), r.Address, remedy)
 	}
 	return problem, remedy
 }
