@@ -225,7 +225,7 @@ func TestShareFailuresLeaveNothing(t *testing.T) {
 		"get ends midway":   {func(s *scene) { accept(s); s.get.cancel() }, "receiver has stopped.*interrupted", "interrupted"},
 		"share ends midway": {func(s *scene) { accept(s); s.share.cancel() }, "interrupted", "sender has stopped.*interrupted"},
 		"share vanishes": {func(s *scene) { s.ann.status.Store(http.StatusBadGateway); s.ann.net.Cut() },
-			"connection to .* was lost", "other side has not answered"},
+			"connection to .* was lost", "other side has not answered in time"},
 		"file grows": {func(s *scene) { _ = os.Truncate(s.path, 1<<20); accept(s) }, "film.mp4 has grown", "sender has stopped.*film.mp4 has grown"},
 		"file vanishes": {func(s *scene) { _ = os.Remove(s.path); accept(s) },
 			"cannot read /.*film.mp4: no such file", "sender has stopped.*cannot read a file: no such file"},

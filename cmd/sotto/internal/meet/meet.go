@@ -131,7 +131,7 @@ func (o *Options) explain(ctx context.Context, err error) error {
 	case errors.Is(err, channel.ErrUnsupported):
 		return fmt.Errorf("the relay at %s is too old for codes; use another relay, or ask its operator to upgrade", o.Address)
 	case errors.Is(err, channel.ErrTimeout):
-		return errors.New("the other side has not answered within --timeout: it has ended, or lost its connection; start again with a new code")
+		return errors.New("the other side has not answered in time: it has ended, or lost its connection; start again with a new code")
 	case errors.Is(err, channel.ErrAborted), errors.Is(err, channel.ErrPeerClosed):
 		return errors.New("the other side has given up; see its output, and start again with a new code")
 	}
