@@ -58,7 +58,8 @@ func TestNames(t *testing.T) {
 	defer typing.Close()
 	chat := startWith(t, silent, bob, "chat", "lobby")
 	chat.wants(&chat.errOut, "in the room")
-	sottoIn(t, "six\n", alice, "chat", "lobby")
+	assert.Regexp(t, "not your contact.*sotto send bob and sotto recv --follow", succeeds(t, alice, "chat", "Bob").errOut)
+	assert.NotContains(t, sottoIn(t, "six\n", alice, "chat", "lobby").errOut, "not your contact")
 	chat.wants(&chat.out, `^`+label+`: six`)
 
 	expose := startIn(t, bob, "expose", "web", strings.TrimPrefix(r.url, "ws://"), "--allow", "bob")

@@ -38,6 +38,9 @@ func (ch *chat) run(ctx context.Context) error {
 	if err := ch.loadKey(); err != nil {
 		return err
 	}
+	if c, _ := ch.Book.Resolve(ch.Room); c.Name != "" {
+		ch.Console.Warnf("warning: this is a room named %q, not your contact; to talk to the contact, use sotto send %s and sotto recv --follow", ch.Room, console.ShellWord(c.Name))
+	}
 	ctx, interrupt := context.WithCancel(ctx)
 	defer interrupt()
 	if ch.JSON {
