@@ -30,7 +30,9 @@ func TestNames(t *testing.T) {
 	assert.Equal(t, cli.ExitUsage, typo.code)
 	assert.Contains(t, typo.errOut, `the closest match is "bob"`)
 
-	assert.Equal(t, "the text: stored for bob ("+bobKey[:8]+")\n", succeeds(t, alice, "send", "BOB", "-m", "one").out)
+	first := succeeds(t, alice, "send", "BOB", "-m", "one")
+	assert.Equal(t, "the text: stored for bob ("+bobKey[:8]+")\n", first.out)
+	assert.Contains(t, first.errOut, "was found for bob (")
 	assert.Contains(t, succeeds(t, operator, "admin", "inbox", "list").out, "  (bob)\n")
 	assert.Contains(t, succeeds(t, operator, "admin", "inbox", "list", "bob").out, aliceKey)
 	recv := startIn(t, bob, "recv", "--follow")
@@ -64,7 +66,7 @@ func TestNames(t *testing.T) {
 
 	expose := startIn(t, bob, "expose", "web", strings.TrimPrefix(r.url, "ws://"), "--allow", "bob")
 	expose.wants(&expose.out, "exposing")
-	assert.Contains(t, sottoIn(t, "", alice, "connect", "bob", "web").errOut, "does not allow you")
+	assert.Contains(t, sottoIn(t, "", alice, "connect", "bob", "web").errOut, "bob ("+bobKey[:8]+") does not allow you")
 	expose.wants(&expose.errOut, `refused `+label)
 
 	assert.Contains(t, sottoIn(t, "", bob, "block", "ali").errOut, `the closest match is "Alice Ü"`)

@@ -49,6 +49,14 @@ type Account struct {
 // IsAnonymous reports whether the relay gets neither a lasting identity nor credentials.
 func (a *Account) IsAnonymous() bool { return a.Temporary && len(a.Secrets()) == 0 }
 
+// Who returns a shortened address for messages, with the name by which the command was given it.
+func (a *Account) Who(key crypto.PublicKey) string {
+	if key == a.Addressee.Key {
+		return a.Addressee.Short()
+	}
+	return Contact{Key: key}.Short()
+}
+
 // Status returns the state of the connection to the relay.
 func (a *Account) Status() ConnStatus { return a.conns.status() }
 

@@ -163,7 +163,7 @@ func (a *Account) trace(cancel context.CancelCauseFunc, persist func(error) bool
 			a.Console.Warnf("dropped a message that claims to be from %v: %v", from, why)
 		},
 		Card: func(contact crypto.PublicKey, why error) {
-			a.Console.Warnf("the relay returned no valid card (published encryption keys) for %.8v, so the remembered one is used: %v", contact, why)
+			a.Console.Warnf("the relay returned no valid card (published encryption keys) for %s, so the remembered one is used: %v", a.Who(contact), why)
 		},
 		Sealed: func(to crypto.PublicKey, _ [16]byte, suite crypto.Suite) {
 			a.suite.Store(uint32(suite))
@@ -177,16 +177,16 @@ func (a *Account) trace(cancel context.CancelCauseFunc, persist func(error) bool
 				return
 			}
 			if err != nil {
-				a.Console.Warnf("an earlier message to %.8v has failed (id %x): %v", to, r.ID, ExplainDelivery(err))
+				a.Console.Warnf("an earlier message to %s has failed (id %x): %v", a.Who(to), r.ID, ExplainDelivery(err))
 				return
 			}
-			a.Console.Warnf("an earlier message to %.8v is now %v", to, r.Status)
+			a.Console.Warnf("an earlier message to %s is now %v", a.Who(to), r.Status)
 		},
 		Revoked: func(to crypto.PublicKey, r client.Receipt, err error) {
 			if key := KeyOfMail(to, r.ID); lastRevoked.Swap(key) == key {
 				return
 			}
-			a.Console.Warnf("a message to %.8v that was %v has failed after all (id %x): %v", to, r.Status, r.ID, ExplainDelivery(err))
+			a.Console.Warnf("a message to %s that was %v has failed after all (id %x): %v", a.Who(to), r.Status, r.ID, ExplainDelivery(err))
 		},
 		StoreFailed: func(err error) {
 			a.Console.Warnf("cannot save state in %s: %v; check the free space and permissions", a.StateDir, err)
@@ -220,7 +220,7 @@ func (a *Account) RunWithTimeout(ctx context.Context, timeout time.Duration, off
 	a.Watchdog.Reset()
 	err = do(ctx, c)
 	if to := a.cardless.Load(); to != nil && err == nil {
-		a.Console.Warnf("sealed without post-quantum protection, because no card (published encryption keys) was found for %.8v; its client publishes one when it first connects", *to)
+		a.Console.Warnf("sealed without post-quantum protection, because no card (published encryption keys) was found for %s; its client publishes one when it first connects", a.Who(*to))
 	}
 	return err
 }

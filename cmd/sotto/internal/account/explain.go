@@ -70,7 +70,7 @@ func (a *Account) Explain(ctx context.Context, err error) error {
 	case errors.Is(err, client.ErrCardTime):
 		return errors.New("nothing was sent: the recipient's card is outside its validity period; check the system clock here and at the recipient, who renews the card by running sotto recv")
 	case errors.As(err, &card):
-		return fmt.Errorf("nothing was sent to %.8v: the relay at %s returned no valid card (published encryption keys), which could be an attempt to weaken the encryption: %w. If the recipient confirms that their keys were reset, send to their plain address with --forget-card", card.Contact, a.Address, card.Err)
+		return fmt.Errorf("nothing was sent to %s: the relay at %s returned no valid card (published encryption keys), which could be an attempt to weaken the encryption: %w. If the recipient confirms that their keys were reset, send to their plain address with --forget-card", a.Who(card.Contact), a.Address, card.Err)
 	case errors.As(err, &refused):
 		return fmt.Errorf("the relay at %s has refused it: %s", a.Address, strings.TrimPrefix(refused.Error(), "client: refused: "))
 	case errors.As(err, &relayErr) && relayErr.Code == frame.CodeReplaced:

@@ -88,8 +88,8 @@ func (s *sender) checkRecipient(ctx context.Context, c *client.Client) error {
 		return nil
 	}
 	if legacy, _ := c.IsLegacy(ctx, s.To); legacy { // without an answer, send as usual
-		return fmt.Errorf("nothing was sent: the relay reports that %.8v uses a MERK-BREP client, which cannot read sealed messages; "+
-			"add --x25519 KEY with the recipient's X25519 encryption key, or --signed to send without encryption", s.To)
+		return fmt.Errorf("nothing was sent: the relay reports that %s uses a MERK-BREP client, which cannot read sealed messages; "+
+			"add --x25519 KEY with the recipient's X25519 encryption key, or --signed to send without encryption", s.Who(s.To))
 	}
 	return ctx.Err()
 }

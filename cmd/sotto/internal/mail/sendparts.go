@@ -91,7 +91,7 @@ func (s *sender) explainParts(ctx context.Context, it item, err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, client.ErrFileRefused), errors.Is(err, client.ErrFileCancelled):
-		return fmt.Errorf("%s was not accepted by %.8v: %s", it.name, s.To, whyRefused(err))
+		return fmt.Errorf("%s was not accepted by %s: %s", it.name, s.Who(s.To), whyRefused(err))
 	case errors.Is(err, client.ErrFileChanged):
 		return fmt.Errorf("%s changed while it was being sent, so the transfer was cancelled; send it again when nothing writes to it, or send a copy", it.name)
 	case errors.As(err, new(*fs.PathError)):
