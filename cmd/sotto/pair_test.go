@@ -91,7 +91,9 @@ func TestPairChecksFirst(t *testing.T) {
 		assert.Contains(t, got.errOut, want)
 		assert.Empty(t, got.out, "there is no code")
 	}
-	assert.Contains(t, sottoIn(t, "", env, "pair", "--expire", "50ms").errOut, "another identity")
+	expired := sottoIn(t, "", env, "pair", "--expire", "50ms").errOut
+	assert.Contains(t, expired, "another identity")
+	assert.Regexp(t, `only on this machine.* or sotto use\n`, expired)
 	refused("--name: a name must", "--name", "a,b")
 	refused("cannot be at a tcp:// relay", "--relay", "tcp://127.0.0.1:1")
 	writeConfig(t, file, "bob = 1234")

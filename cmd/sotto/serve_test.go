@@ -231,7 +231,7 @@ func TestDrain(t *testing.T) {
 	var closed *transport.CloseError
 	require.True(t, errors.As(err, &closed), "%v", err)
 	assert.Equal(t, uint16(transport.CloseGoingAway), closed.Code)
-	recv.wants(&recv.errOut, "no connection to .*, retrying: .*going-away")
+	recv.wants(&recv.errOut, "no connection to .*, retrying: the relay has closed it, probably to shut down")
 	assert.Zero(t, recv.end())
 	assert.Regexp(t, "stored messages are lost.*count=1\n", r.errOut.String())
 	assert.NotContains(t, r.errOut.String(), "not everything could be written")

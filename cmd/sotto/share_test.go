@@ -192,6 +192,15 @@ func TestShareSeveralPaths(t *testing.T) {
 	})
 }
 
+func TestGetListsAStreamWithUnknownSize(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T, ann, bob *user) {
+		share := ann.start("piped", "share", "-")
+		assert.Contains(t, bob.succeeds("get", share.sharedCode(), "--yes", "--json").out, `"kind":"stream","size":-1`)
+		share.exits(0)
+	})
+}
+
 func TestShareFolderIntoItself(t *testing.T) {
 	t.Parallel()
 	simulate(t, func(t *testing.T, ann, bob *user) {
@@ -253,7 +262,7 @@ func TestShareCodes(t *testing.T) {
 	simulate(t, func(t *testing.T, ann, bob *user) {
 		share := ann.start("", "share", "-m", "hello")
 		code := share.sharedCode()
-		assert.Contains(t, bob.start("", "get", code[:5]+"harbr-corn").exits(cli.ExitUsage).errOut, "harbor")
+		assert.Contains(t, bob.start("", "get", code[:5]+"harbr-corn").exits(cli.ExitUsage).errOut, `"harbor"? See sotto get --help`)
 		assert.Contains(t, bob.fails("get", code, "--dir", filepath.Join(fileWith(t, ""), "below")).errOut, "choose another --dir")
 		assert.Equal(t, "hello\n", bob.succeeds("get", code).out, "neither has used up the code")
 		share.exits(0)

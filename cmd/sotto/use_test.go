@@ -76,6 +76,8 @@ func TestUse(t *testing.T) {
 func TestBadSettings(t *testing.T) {
 	t.Parallel()
 	file, r := filepath.Join(home(t), "settings"), runRelay(t)
+	writeConfig(t, file, "relay = "+r.url+"\ntoken = abc")
+	assert.Contains(t, succeeds(t, nil, "pub", "a", "b").errOut, file+":2: tokens and headers are not stored")
 	for _, c := range []struct{ text, want string }{
 		{"\nrelay = ftp://127.0.0.1", ":2: relay: unsupported URL scheme"},
 		{"relay = " + r.url + "\nrelay = " + r.url + "/b", ":2: relay is already set"},

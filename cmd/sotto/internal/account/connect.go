@@ -15,6 +15,7 @@ import (
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/internal/netconn"
 	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/dialect/brep"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -135,11 +136,13 @@ func (a *Account) trace(cancel context.CancelCauseFunc, persist func(error) bool
 		},
 		Disconnected: func(err error, _ time.Duration) {
 			a.conns.disconnected(err)
-			switch {
+			switch closed, _ := errors.AsType[*brep.RelayError](err); {
 			case !persist(err), a.isUnauthorized(err):
 				cancel(&connError{err})
 			case err == net.ErrClosed && a.Receiver != nil: // by the client itself
 				a.Console.Warnf("logging in again to fetch a file that was left at the relay")
+			case closed != nil && closed.Code == frame.CodeGoingAway && closed.Reason == "":
+				a.Console.Warnf("no connection to %s, retrying: the relay has closed it, probably to shut down or restart", a.Address)
 			case errors.Is(err, transport.ErrRejected):
 				a.Console.Warnf("no connection to %s, retrying: %v; %s", a.Address, err, a.rejectedRemedy(err))
 			case errors.Is(err, netconn.ErrNoChallenge) && a.Status().Logins == 0:

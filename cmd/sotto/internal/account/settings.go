@@ -39,6 +39,10 @@ func parseSettings(f *userFile) (Settings, error) {
 	s, values := Settings{Path: f.path}, make(map[string]string)
 	for _, line := range f.entries {
 		name, value := cutSetting(line.Text)
+		if name == "token" || name == "header" {
+			s.Ignored = append(s.Ignored, fmt.Errorf("%s: tokens and headers are not stored in this file; remove the line, and set SOTTO_TOKEN or SOTTO_HEADER", f.at(line)))
+			continue
+		}
 		if !slices.Contains(settingNames, name) {
 			s.Ignored = append(s.Ignored, fmt.Errorf("%s: unknown setting; the closest match is %s = VALUE", f.at(line), input.Nearest(name, settingNames)))
 			continue

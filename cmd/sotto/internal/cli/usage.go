@@ -66,7 +66,11 @@ func explainUsage(cmd *urfave.Command, err error) error {
 		}
 		err = fmt.Errorf("%w; the closest match is --%s", err, input.Nearest(input.Word(name), names))
 	}
-	return fmt.Errorf("%s; see %s --help", strings.Replace(err.Error(), " for flag -", " for --", 1), cmd.FullName())
+	text := strings.Replace(err.Error(), " for flag -", " for --", 1)
+	if strings.HasSuffix(text, "?") {
+		return fmt.Errorf("%s See %s --help", text, cmd.FullName())
+	}
+	return fmt.Errorf("%s; see %s --help", text, cmd.FullName())
 }
 
 // helpAnyway shows a command's help if --help follows an argument, which the library takes for the

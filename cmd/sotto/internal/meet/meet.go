@@ -3,6 +3,7 @@
 package meet
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,6 +36,8 @@ type Options struct {
 	Timeout time.Duration // for the login, and for a channel whose peer does not answer
 	QR      bool
 	JSON    bool
+
+	LoopbackRemedy string // what to do if an embedded relay has a loopback address; otherwise empty
 }
 
 // Run logs in, makes or redeems a code, and calls do with the channel to the other side. The client
@@ -70,19 +73,19 @@ func (o *Options) open(ctx context.Context, c *client.Client, purpose string) (*
 	if err != nil {
 		return nil, err
 	}
-	if err := o.announce(invitation.Code().String(), redeemers[purpose]); err != nil {
+	if err := o.announce(invitation.Code().String(), purpose); err != nil {
 		return nil, err
 	}
 	return invitation.Wait(ctx)
 }
 
 // announce prints the command for the other side.
-func (o *Options) announce(code, redeemer string) (err error) {
-	command, out := redeemer+" "+code, o.Console.RawStdout
+func (o *Options) announce(code, purpose string) (err error) {
+	command, out := redeemers[purpose]+" "+code, o.Console.RawStdout
 	if o.IsLoopback() {
-		remedy := "choose one that both sides reach with --relay or sotto use, or send files over the local network with sotto share --local"
-		if o.Dial != nil { // the relay is embedded
-			remedy = "for another machine, join its network and leave out --listen"
+		remedy := cmp.Or(o.LoopbackRemedy, "choose one that both sides reach with --relay or sotto use")
+		if o.LoopbackRemedy == "" && purpose == PurposeShare {
+			remedy += ", or send files over the local network with sotto share --local"
 		}
 		o.Console.Warnf("this code works only on this machine, because its relay is at %s; %s", o.URL.Host, remedy)
 	}

@@ -48,6 +48,9 @@ func (r *receiver) showOffer(o *offer) error {
 		}
 		var items []listed
 		for _, it := range o.Items {
+			if it.Kind == kindStream {
+				it.Size = -1
+			}
 			items = append(items, listed{string(it.Name), it.Kind, it.Size, it.Entries, r.stage.Taken(string(it.Name))})
 		}
 		return console.WriteJSON(r.Console.Stdout, map[string]any{"type": "offer", "size": o.size(), "items": items})

@@ -37,6 +37,7 @@ func (o *SendOptions) embedRelay() (stop func(), err error) {
 		_ = l.Close()
 		return nil, err
 	}
+	o.LoopbackRemedy = loopbackRemedy(l.Addr().(*net.TCPAddr).IP)
 	srv, dialect := newLocalServer(), brep.Dialect{Identity: id, RequireV2: true, SealedOnly: true, Keepalive: 5 * time.Second}
 	go func() { _ = srv.Serve(tcp.NewListener(l, dialect.Framing(), nil), dialect) }() // until Close
 	o.Account = &account.Account{
@@ -50,6 +51,14 @@ func (o *SendOptions) embedRelay() (stop func(), err error) {
 		}
 		_ = srv.Close()
 	}, nil
+}
+
+// loopbackRemedy says how to get another address than loopback for a relay that is bound to ip.
+func loopbackRemedy(ip net.IP) string {
+	if ip.IsUnspecified() {
+		return "this machine has no other address, so join the other side's network and start again"
+	}
+	return "for another machine, join its network and leave out --listen"
 }
 
 // newLocalServer returns a relay without rate limits that stores no mail, has no rooms or topics, and
