@@ -1,6 +1,7 @@
 // Messages that have no final receipt yet. They are kept, and sent again, the same
 // bytes, in order, after every reconnect (spec native.md, "Delivery").
 
+import { onAbort } from './abort.js';
 import { type Bytes, hex } from './bytes.js';
 import type { Content } from './crypto/content.js';
 import { asError, SottoError } from './errors.js';
@@ -278,15 +279,14 @@ function endReceiptWait(p: Pending): void {
 /** Waits for p, or until the signal is aborted, and then throws its reason. */
 export async function untilAborted<T>(p: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
   if (!signal) return p;
-  let stop!: () => void;
+  let unwatch!: () => void;
   const aborted = new Promise<never>((_, reject) => {
-    stop = () => reject(signal.reason);
-    signal.addEventListener('abort', stop, { once: true });
+    unwatch = onAbort(signal, () => reject(signal.reason));
+    if (signal.aborted) reject(signal.reason);
   });
-  if (signal.aborted) stop();
   try {
     return await Promise.race([aborted, p]); // p is waited for in any case, so that its end is nobody's surprise
   } finally {
-    signal.removeEventListener('abort', stop);
+    unwatch();
   }
 }

@@ -1,11 +1,12 @@
 // The calling side of calls (docs/spec/channel.md, "Calls").
 
+import { onAbort } from '../abort.js';
 import type { Bytes } from '../bytes.js';
 import { asError, SottoError } from '../errors.js';
 import { CallError } from './callerror.js';
 import { CallKind, type CallMessage, decodeCall, encodeCallHead } from './callwire.js';
 import type { Connection } from './connection.js';
-import { onAbort, startTimer, type Timer } from './waiting.js';
+import { startTimer, type Timer } from './waiting.js';
 import { AbortReason } from './wire.js';
 
 const maxOpenCalls = 128;

@@ -1,3 +1,4 @@
+import { onAbort } from '../abort.js';
 import { type Bytes, utf8 } from '../bytes.js';
 import { aFunction, aSignal, aString, check, checkOptions, checkSignal, type Rule, withMethod } from '../check.js';
 import type { Client } from '../client.js';
@@ -16,7 +17,6 @@ import { serviceEndpoint } from './handshake.js';
 import { Link, type Observer, type Receiver } from './link.js';
 import { type Allow, Backlog, Listener } from './listener.js';
 import type { Settings } from './table.js';
-import { onAbort } from './waiting.js';
 
 export interface ChannelsOptions {
   /** After how many ms without an answer a channel, or an attempt to dial, fails. Default: 2 minutes. */

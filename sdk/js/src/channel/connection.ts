@@ -1,5 +1,6 @@
 // An open channel: drives the record layer with keys, a timer and the writer, and lets callers wait for it.
 
+import { onAbort } from '../abort.js';
 import { type Bytes, hex } from '../bytes.js';
 import type { Key } from '../crypto/identity.js';
 import { asError, relayCode, SottoError } from '../errors.js';
@@ -9,7 +10,7 @@ import type { Opener, Sealer } from './keys.js';
 import type { Link } from './link.js';
 import { type Ending, RecordLayer } from './records.js';
 import type { Remote } from './remote.js';
-import { Condition, onAbort, startTimer, type Timer } from './waiting.js';
+import { Condition, startTimer, type Timer } from './waiting.js';
 import { AbortReason, type ChannelFrame, decodeBounce, Kind } from './wire.js';
 import type { Source } from './writer.js';
 

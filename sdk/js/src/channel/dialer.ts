@@ -1,5 +1,6 @@
 // Runs the dialer's side of handshakes: resends OPEN, and waits for the answer.
 
+import { onAbort } from '../abort.js';
 import { type Bytes, hex, random } from '../bytes.js';
 import { asError, relayCode, SottoError } from '../errors.js';
 import { untilAborted } from '../outbox.js';
@@ -10,7 +11,7 @@ import { Opener, Sealer } from './keys.js';
 import { listenerBusy } from './limits.js';
 import { type Link, RandomEndpoint } from './link.js';
 import { nameOf, type Settings, Table } from './table.js';
-import { onAbort, startTimer, type Timer } from './waiting.js';
+import { startTimer, type Timer } from './waiting.js';
 import { AbortReason, type ChannelFrame, decodeBounce, Kind, RejectReason } from './wire.js';
 import type { Source } from './writer.js';
 

@@ -1,5 +1,7 @@
 // Waiting that an AbortSignal or a timer can end.
 
+import { onAbort } from '../abort.js';
+
 /** A condition variable. */
 export class Condition {
   private readonly waiters = new Set<() => void>();
@@ -11,12 +13,12 @@ export class Condition {
       const wake = (): void => {
         this.waiters.delete(wake);
         clearTimeout(timer);
-        signal?.removeEventListener('abort', wake);
+        unwatch();
         if (signal?.aborted) reject(signal.reason);
         else resolve();
       };
       const timer = ms === Infinity ? undefined : startTimer(wake, ms);
-      signal?.addEventListener('abort', wake);
+      const unwatch = onAbort(signal, wake);
       this.waiters.add(wake);
     });
   }
@@ -31,10 +33,4 @@ export type Timer = ReturnType<typeof setTimeout>;
 /** Like setTimeout, which would fire at once for a delay of more than 24 days. */
 export function startTimer(f: () => void, ms: number): Timer {
   return setTimeout(f, Math.min(Math.ceil(ms), 2 ** 31 - 1));
-}
-
-/** Calls f when the signal is aborted, until the returned function is called. */
-export function onAbort(signal: AbortSignal | undefined, f: () => void): () => void {
-  signal?.addEventListener('abort', f, { once: true });
-  return () => signal?.removeEventListener('abort', f);
 }

@@ -1,4 +1,5 @@
-import { onAbort, startTimer, type Timer } from '../channel/waiting.js';
+import { onAbort } from '../abort.js';
+import { startTimer, type Timer } from '../channel/waiting.js';
 import { SottoError } from '../errors.js';
 
 /** A signal that is aborted with its parent, or with `timeout` after some ms. */
