@@ -72,7 +72,7 @@ var allowed = []struct {
 	{[]string{"relay/client/channel"}, []string{"frame", "crypto", "relay/client", "relay/client/internal/endpoint", "relay/client/internal/extension", "relay/client/channel/internal/protocol"}},
 	{[]string{"relay/client/internal/exchange"}, []string{"relay/client/internal/request"}},
 	{[]string{"relay/client/history"}, []string{"frame", "crypto", "relay/client", "relay/client/internal/exchange", "relay/client/internal/extension", "relay/client/internal/store"}},
-	{[]string{"relay/client/pairing"}, []string{"crypto", "relay/client", "relay/client/channel", "relay/client/internal/endpoint", "relay/client/internal/extension"}},
+	{[]string{"relay/client/pairing"}, []string{"frame", "crypto", "relay/client", "relay/client/channel", "relay/client/internal/endpoint", "relay/client/internal/extension"}},
 	{[]string{"relay/client/channel/internal/protocol"}, []string{"frame", "crypto"}},
 	{[]string{"internal/brepstore"}, []string{"crypto", "frame", "inbox"}},
 	{[]string{"relay/client/dial"}, []string{"relay/client", "relay/client/brepconn", "crypto", "handshake", "transport", "transport/ws", "transport/tcp"}},

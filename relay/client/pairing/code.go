@@ -49,7 +49,7 @@ var errNotACode = errors.New("pairing: invalid code; expected a number and two w
 // the first four letters of a word. If a word is not on the list, the error suggests the nearest one.
 // ParseCode does not use the network, so a mistake that it finds does not use up the code.
 func ParseCode(s string) (Code, error) {
-	short, relay, hasRelay := strings.Cut(input.Token(s), "@")
+	short, relay, hasRelay := strings.Cut(input.Token(strings.TrimRight(input.Trim(s), ".,")), "@") // it may end a sentence
 	parts := strings.FieldsFunc(strings.ToLower(short), func(r rune) bool {
 		return input.IsSpace(r) || unicode.Is(unicode.Dash, r)
 	})

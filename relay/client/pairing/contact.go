@@ -1,6 +1,7 @@
 package pairing
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -9,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/channel"
 )
 
@@ -20,7 +22,7 @@ const maxName = 256
 
 // A Contact is what one side tells the other about itself.
 type Contact struct {
-	// Pairing has the side's key, and the relay at which it receives mail; see client.Client.Pairing.
+	// Pairing has the side's key, and the relay at which it receives mail.
 	Pairing crypto.Pairing
 
 	// Name is what the side suggests to be called, in up to 256 bytes of UTF-8. It may be empty. The peer's
@@ -28,15 +30,39 @@ type Contact struct {
 	Name string
 }
 
-// ExchangeContacts sends own to the peer, returns the peer's Contact, and closes ch. The key in the
-// result is always that of ch.Peer. To write to it, pass the Pairing to client.Client.Pair.
+// OwnContact publishes the card of c, and returns the Contact by which others reach c at its relay, whose
+// ws or wss URL is given. Call it before Invite or Join, so that a mistake does not use up a code.
+func OwnContact(ctx context.Context, c *client.Client, relay, name string) (Contact, error) {
+	u, err := parseRelay(relay)
+	if err != nil {
+		return Contact{}, fmt.Errorf("pairing: invalid relay: %w", err)
+	}
+	if u.Scheme != "ws" && u.Scheme != "wss" {
+		return Contact{}, errors.New("pairing: the relay of a contact needs a ws:// or wss:// URL")
+	}
+	if err := c.PublishCard(ctx); err != nil {
+		return Contact{}, err
+	}
+	own := Contact{Pairing: c.Pairing(), Name: name}
+	own.Pairing.Host, own.Pairing.Path, own.Pairing.TLS = u.Host, u.EscapedPath(), u.Scheme == "wss"
+	if _, err := decodeContact(own.encode()); err != nil {
+		return Contact{}, fmt.Errorf("pairing: invalid contact: %w", err)
+	}
+	return own, nil
+}
+
+// ExchangeContacts sends own, which comes from [OwnContact], returns the peer's Contact, and closes ch.
+// The key in the result is always that of ch.Peer. Keep the String of its Pairing: dial.Connect takes
+// that as a target, and at the same relay client.Client.Pair takes the Pairing.
+//
+// It fails with channel.ErrTimeout after 30 seconds.
 func ExchangeContacts(ctx context.Context, ch *channel.Channel, own Contact) (Contact, error) {
-	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
+	ctx, cancel := context.WithTimeoutCause(ctx, exchangeTimeout, channel.ErrTimeout)
 	defer cancel()
 	peer, err := exchangeContacts(ctx, ch, own)
 	if err != nil {
 		ch.Abort()
-		return Contact{}, fmt.Errorf("pairing: cannot exchange contacts: %w", err)
+		return Contact{}, fmt.Errorf("pairing: cannot exchange contacts: %w", cmp.Or(context.Cause(ctx), err))
 	}
 	_ = ch.Close() // it waits for our message to arrive, and the peer reports it if that fails
 	return peer, nil
@@ -45,7 +71,7 @@ func ExchangeContacts(ctx context.Context, ch *channel.Channel, own Contact) (Co
 func exchangeContacts(ctx context.Context, ch *channel.Channel, own Contact) (Contact, error) {
 	message := own.encode()
 	if _, err := decodeContact(message); err != nil {
-		return Contact{}, fmt.Errorf("our own is invalid: %w", err)
+		return Contact{}, fmt.Errorf("our own is invalid, so get it from OwnContact: %w", err)
 	}
 	if err := ch.Send(ctx, message); err != nil {
 		return Contact{}, err

@@ -93,9 +93,11 @@ func Invite(c *client.Client, o *Options) (*Invitation, error) {
 func (i *Invitation) Code() Code { return i.side.code }
 
 // Wait waits until the code has been redeemed, and returns a channel to the joiner, which the caller
-// must close. It outlasts reconnects. Whatever its result, the code is of no use afterwards.
+// must close. It outlasts reconnects, and restarts of a relay that keeps its key. Whatever its result,
+// the code is of no use afterwards.
 //
-// It fails with [ErrWrongCode], [ErrExpired], ctx.Err(), or an error of the client or its relay.
+// It fails with [ErrWrongCode], [ErrExpired], ctx.Err(), or an error of the channel, the client or
+// its relay.
 func (i *Invitation) Wait(ctx context.Context) (*channel.Channel, error) {
 	if i.used.Swap(true) {
 		return nil, errors.New("pairing: Wait may be called only once; call Invite for a new code")

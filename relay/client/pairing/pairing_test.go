@@ -186,6 +186,38 @@ func TestSilentPeerCostsNoGuess(t *testing.T) {
 	})
 }
 
+func TestInviterThatEndsAtOnceIsNotAWrongCode(t *testing.T) {
+	inPair(t, func(t *testing.T, p *relaytest.Pair) {
+		for range 10 {
+			code, alice := invite(t, p.Alice, nil)
+			bob := join(t, p.Bob, code, nil)
+			r := <-alice
+			require.NoError(t, r.err)
+			r.ch.Abort()
+			require.NoError(t, (<-bob).err)
+		}
+	})
+}
+
+func TestPeerThatListensLate(t *testing.T) {
+	inPair(t, func(t *testing.T, p *relaytest.Pair) {
+		if p.Alice.Key().String() > p.Bob.Key().String() {
+			p.Alice, p.Bob = p.Bob, p.Alice // so that Alice dials
+		}
+		code, _ := invite(t, p.Alice, nil)
+		service := fmt.Sprint("sotto/pair/1/", code.number)
+		_, err := p.Bob.FindMatch(t.Context(), service)
+		require.NoError(t, err)
+		time.Sleep(time.Second)
+		listener, err := channel.New(p.Bob.Client, nil).Listen(t.Context(), service, channel.AllowAll)
+		require.NoError(t, err)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, err = listener.Accept(ctx)
+		require.NoError(t, err)
+	})
+}
+
 func TestAttemptCountsWhenThePeerVanishes(t *testing.T) {
 	inPair(t, func(t *testing.T, p *relaytest.Pair) {
 		began := time.Now()
@@ -299,6 +331,11 @@ func TestMistakesAreExplained(t *testing.T) {
 		code, _ := invite(t, p.Alice, nil)
 		synctest.Wait()
 		assert.ErrorContains(t, (<-join(t, p.Alice, code, nil)).err, "different identities")
+		for number := range uint32(9) {
+			inviteWith(t, p.Alice, Code{number: number})
+		}
+		synctest.Wait()
+		assert.ErrorContains(t, (<-inviteWith(t, p.Alice, Code{number: 9})).err, "too many codes")
 	})
 }
 
@@ -329,7 +366,12 @@ func TestExchangeContacts(t *testing.T) {
 			atAlice, aliceErr = ExchangeContacts(t.Context(), a, ann)
 			return atAlice, aliceErr, <-done
 		}
-		bob := Contact{Pairing: crypto.Pairing{Key: p.Bob.Key(), Host: "b.example.org"}}
+		_, err := OwnContact(t.Context(), p.Bob.Client, "tcp://b.example.org:7000", "")
+		assert.ErrorContains(t, err, "wss://")
+		bob, err := OwnContact(t.Context(), p.Bob.Client, "https://b.example.org/sotto/?access_token=secret", "Bob")
+		require.NoError(t, err)
+		assert.Equal(t, "wss://b.example.org/sotto/", bob.Pairing.URL())
+		assert.NotZero(t, bob.Pairing.Card)
 		got, aliceErr, bobErr := swap(bob)
 		require.NoError(t, aliceErr)
 		require.NoError(t, bobErr)
@@ -345,5 +387,10 @@ func TestExchangeContacts(t *testing.T) {
 
 		_, _, bobErr = swap(Contact{Pairing: bob.Pairing, Name: strings.Repeat("x", 257)})
 		assert.ErrorContains(t, bobErr, "256 bytes")
+
+		code, alice := invite(t, p.Alice, nil)
+		a, _ := expectPaired(t, p, alice, join(t, p.Bob, code, nil))
+		_, err = ExchangeContacts(t.Context(), a, ann)
+		assert.ErrorIs(t, err, channel.ErrTimeout)
 	})
 }

@@ -2,6 +2,7 @@ package pairing
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/channel"
 	"github.com/sotto-relay/sotto/relay/client/internal/endpoint"
@@ -20,6 +22,9 @@ const (
 	helloTimeout    = 10 * time.Second // from the match
 	exchangeTimeout = 30 * time.Second // from the peer's HELLO
 	maxPause        = time.Second      // between rounds
+
+	// After a reconnect, a peer may search before it listens again.
+	redials, redialPause = 10, 200 * time.Millisecond
 )
 
 // A side finds the other side of a code, and runs an exchange with it (spec pairing.md, "Meeting").
@@ -39,10 +44,7 @@ func (s *side) run(ctx context.Context) (*channel.Channel, error) {
 	mux := channel.New(s.client, s.options)
 	ch, err := s.round(ctx, mux)
 	for errors.Is(err, errNoPartner) {
-		select {
-		case <-time.After(time.Millisecond + mathrand.N(maxPause)): // so that the same two do not keep meeting
-		case <-ctx.Done():
-		}
+		sleep(ctx, time.Millisecond+mathrand.N(maxPause)) // so that the same two do not keep meeting
 		ch, err = s.round(ctx, mux)
 	}
 	if err != nil {
@@ -68,7 +70,7 @@ func (s *side) round(ctx context.Context, mux *channel.Mux) (*channel.Channel, e
 	e := &exchange{role: s.role, code: s.code, purpose: s.purpose, own: extension.PartsOf(s.client).Identity.Public(), peer: peer}
 	var ch *channel.Channel
 	if bytes.Compare(e.own[:], peer[:]) < 0 {
-		ch, err = mux.Dial(meeting, peer, service)
+		ch, err = dial(meeting, mux, peer, service)
 	} else {
 		ch, err = listener.Accept(meeting)
 	}
@@ -85,6 +87,8 @@ func (s *side) round(ctx context.Context, mux *channel.Mux) (*channel.Channel, e
 		return nil, s.client.Err()
 	case isPurpose, errors.Is(err, ErrWrongCode):
 		return nil, err
+	case e.state == confirmed:
+		return nil, fmt.Errorf("pairing: the code was right, but the other side has left: %w", err)
 	case e.attempted:
 		return nil, ErrWrongCode
 	case !errors.Is(err, errNoPartner):
@@ -111,11 +115,13 @@ func (s *side) search(parent context.Context, mux *channel.Mux, service string) 
 		}
 		_ = listener.Close()
 	}
-	switch {
+	switch refusal, isRefusal := errors.AsType[*client.RefusedError](err); {
 	case parent.Err() != nil:
 		err = parent.Err()
 	case errors.Is(err, endpoint.ErrInUse):
 		err = errors.New("pairing: this client is already waiting on the code's number; the two sides need different identities")
+	case isRefusal && refusal.Code == frame.CodeQuota:
+		err = fmt.Errorf("pairing: this client is waiting for too many codes at once: %w", err)
 	case ctx.Err() == nil:
 		err = fmt.Errorf("pairing: cannot search for the other side: %w", err)
 	case s.role == inviter:
@@ -130,6 +136,22 @@ func (s *side) search(parent context.Context, mux *channel.Mux, service string) 
 	return nil, crypto.PublicKey{}, err
 }
 
+func dial(ctx context.Context, mux *channel.Mux, peer crypto.PublicKey, service string) (*channel.Channel, error) {
+	ch, err := mux.Dial(ctx, peer, service)
+	for i := 0; i < redials && errors.Is(err, channel.ErrNotHere); i++ {
+		sleep(ctx, redialPause)
+		ch, err = mux.Dial(ctx, peer, service)
+	}
+	return ch, err
+}
+
+func sleep(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+}
+
 // converse carries the messages of e over ch, and ends ch if they fail. The peer's HELLO must arrive
 // before meeting is done.
 func converse(ctx, meeting context.Context, ch *channel.Channel, e *exchange) error {
@@ -139,16 +161,25 @@ func converse(ctx, meeting context.Context, ch *channel.Channel, e *exchange) er
 	if err == nil {
 		err = step(meeting, ch, e)
 	}
-	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
+	ctx, cancel := context.WithTimeoutCause(ctx, exchangeTimeout, channel.ErrTimeout)
 	defer cancel()
 	for err == nil && e.state != confirmed {
 		err = step(ctx, ch, e)
+	}
+	// READY keeps an inviter that ends at once from losing CONFIRM, which would look like a wrong code.
+	switch {
+	case err != nil:
+	case e.role == joiner:
+		err = ch.Send(ctx, []byte{version})
+	default:
+		_, err = ch.Receive(ctx)
 	}
 	switch {
 	case errors.Is(err, errNoPartner):
 		ch.AbortAfterDelivery() // our HELLO tells a joiner why
 	case err != nil:
 		ch.Abort()
+		return cmp.Or(context.Cause(ctx), err)
 	}
 	return err
 }

@@ -185,6 +185,40 @@ test('only the matched key is admitted, also if its dial precedes the notice of 
   assert.equal(searches.mock.callCount(), 1);
 });
 
+test('the inviter gets its channel last, so that it may end at once', async () => {
+  const [[a, b], order] = [await two(), [] as string[]];
+  const invitation = invite(a);
+  await Promise.all([invitation.wait().then(() => order.push('inviter')), join(b, invitation.code).then(() => order.push('joiner'))]);
+  assert.deepEqual(order, ['joiner', 'inviter']);
+});
+
+test('a peer that listens only after the match is dialed again', async (t) => {
+  const [a, b] = await ordered();
+  const channels = new Channels(a);
+  const dials = t.mock.method(channels, 'dial');
+  const [invitation, stop] = [invite(a, { channels }), new AbortController()];
+  const failed = assert.rejects(invitation.wait(stop.signal), /enough/);
+  await b.findMatch(nameOf(invitation.code));
+  await until(() => dials.mock.callCount() > 1);
+  await (await new Channels(b).listen(nameOf(invitation.code), allowAll)).accept();
+  stop.abort(new Error('enough'));
+  await failed;
+});
+
+test('a client is told when it redeems its own code, or waits for too many', async (t) => {
+  const [a, warnings] = [await newClient(relay), t.mock.method(process, 'emitWarning')];
+  const byNumber = new Map<number, ReturnType<typeof invite>>();
+  while (byNumber.size < 11) {
+    const invitation = invite(a);
+    byNumber.set(invitation.code.number, invitation);
+  }
+  const waits = [...byNumber.values()].map((invitation) => invitation.wait().catch((err: Error) => ({ invitation, err })));
+  const first = (await Promise.race(waits)) as { invitation: unknown; err: Error };
+  assert.match(first.err.message, /too many codes/);
+  await assert.rejects(join(a, [...byNumber.values()].find((i) => i !== first.invitation)!.code), /different identities/);
+  assert.deepEqual(warnings.mock.calls.map((call) => String(call.arguments[0])), []);
+});
+
 test('an invitation outlasts a reconnect', async () => {
   const [b, a] = await ordered();
   const [invitation, verbs] = [invite(a), answered(a)];

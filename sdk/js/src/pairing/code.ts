@@ -52,7 +52,7 @@ export function newCode(relay: string | undefined): Code {
  */
 export function parseCode(text: string): Code {
   check('the code', text, aString);
-  const [, short = '', relay] = /^([^@]*)(?:@(.*))?$/s.exec(unwrap(text))!;
+  const [, short = '', relay] = /^([^@]*)(?:@(.*))?$/s.exec(unwrap(text.trim().replace(/[.,]+$/, '')))!; // it may end a sentence
   const [number = '', ...typed] = short.toLowerCase().split(/[\s\p{Dash}]+/u).filter(Boolean);
   if (!/^\d{1,9}$/.test(number) || typed.length !== 2 || typed.some((word) => word.length > 32)) {
     throw malformed('invalid code; expected a number and two words, such as 4821-harbor-corn');

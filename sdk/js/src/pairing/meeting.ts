@@ -47,6 +47,8 @@ const joinTimeout = 15_000;
 const helloTimeout = 10_000;
 const exchangeTimeout = 30_000;
 const maxPause = 1000;
+const redials = 10;
+const redialPause = 200;
 
 const defaultChannels = new WeakMap<Client, Channels>();
 
@@ -113,7 +115,7 @@ class Meeting {
   private nobodyCame(): SottoError {
     if (this.party.role === Role.inviter) return new SottoError('expired', 'the code has expired; make a new one');
     if (!this.client.connected) return new SottoError('disconnected', 'there is no connection to the relay');
-    return new SottoError('not-found', 'nobody is waiting with this code; check its number and the relay, or ask for a new code');
+    return new SottoError('not-found', 'nobody is waiting with this code; it may be used up or expired, or its number or relay may be wrong');
   }
 
   /** Meets one peer. It resolves to undefined if another round should follow. */
@@ -121,16 +123,28 @@ class Meeting {
     let admit!: (peer: Key | undefined) => void;
     const admitted = new Promise<Key | undefined>((resolve) => (admit = resolve));
     // A dial may arrive before our notice of the match. A new listener holds no channel of an earlier round.
-    const listener = await this.channels.listen(this.name, async (peer) => peer === (await admitted), searching);
+    const listener = await this.channels.listen(this.name, async (peer) => peer === (await admitted), searching).catch(explainListen);
     try {
-      const peer = await this.client.findMatch(this.name, searching).catch(ignoreOverload);
+      const peer = await this.client.findMatch(this.name, searching).catch(explainSearch);
       if (peer === undefined) return undefined;
-      if (this.client.key < peer) return await this.attempt((limit) => this.channels.dial(peer, this.name, limit), signal);
+      if (this.client.key < peer) return await this.attempt((limit) => this.dial(peer, limit), signal);
       admit(peer);
       return await this.attempt((limit) => listener.accept(limit), signal);
     } finally {
       admit(undefined);
       listener.close();
+    }
+  }
+
+  /** After a reconnect, a peer may search before it listens again. */
+  private async dial(peer: Key, signal: AbortSignal): Promise<Channel> {
+    for (let i = 0; ; i++) {
+      try {
+        return await this.channels.dial(peer, this.name, signal);
+      } catch (err) {
+        if (i === redials || asError(err).code !== 'not-here') throw err;
+      }
+      await sleep(redialPause, signal);
     }
   }
 
@@ -145,13 +159,15 @@ class Meeting {
       await step(exchange, channel, deadline.signal);
       deadline.reset(exchangeTimeout);
       while (!exchange.done) await step(exchange, channel, deadline.signal);
+      // READY keeps an inviter that ends at once from losing CONFIRM, which would look like a wrong code.
+      await (this.party.role === Role.joiner ? channel.send(Uint8Array.of(1), deadline.signal) : channel.receive(deadline.signal));
       return channel;
     } catch (err) {
       // The joiner needs our HELLO to report the purpose, and an abort could overtake it.
       if (err instanceof PurposeError) await untilAborted(channel!.close(), deadline.signal).catch(() => undefined);
       channel?.abort();
       if (this.client.channelPort.error !== undefined) throw this.client.channelPort.error;
-      if (exchange?.spent) throw wrongCode();
+      if (exchange?.spent) throw exchange.done ? err : wrongCode();
       if (err instanceof PurposeError && this.party.role === Role.joiner) throw err;
       return undefined;
     } finally {
@@ -167,7 +183,14 @@ async function step(exchange: Exchange, channel: Channel, signal: AbortSignal): 
   if (reply !== undefined) await channel.send(reply, signal);
 }
 
-function ignoreOverload(err: unknown): undefined {
-  if (!['rate-limited', 'overloaded'].includes(asError(err).code)) throw err;
+function explainListen(err: unknown): never {
+  throw asError(err).code === 'malformed' ? malformed("this client is already waiting on the code's number; the two sides need different identities") : err;
+}
+
+/** Returns if the search should be repeated. */
+function explainSearch(err: unknown): undefined {
+  const { code, message } = asError(err);
+  if (code === 'quota') throw new SottoError(code, `this client is waiting for too many codes at once: ${message}`);
+  if (code !== 'rate-limited' && code !== 'overloaded') throw err;
   return undefined;
 }
