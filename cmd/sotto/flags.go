@@ -188,8 +188,12 @@ func parseAccount(cmd *cli.Context) (*account.Account, error) {
 		return nil, err
 	}
 	a, err := parseAccountAt(cmd, cmp.Or(saved.Relay, account.DefaultRelay), false)
-	if err == nil && saved.Relay != "" {
+	switch {
+	case err != nil:
+	case saved.Relay != "":
 		a.Source = saved.Source()
+	default:
+		a.IfUnreachable = "no relay was chosen, so choose one with sotto use URL or --relay, or start one here with sotto serve"
 	}
 	return a, err
 }

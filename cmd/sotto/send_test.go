@@ -151,7 +151,7 @@ func TestSendFails(t *testing.T) {
 			got := sottoIn(t, c.stdin, environment{"SOTTO_RELAY": r.url}, args...)
 			assert.Equal(t, cli.ExitFailed, got.code, got.errOut)
 			assert.Empty(t, got.out)
-			assert.Regexp(t, `^sotto: .*`+c.want+`.*\n$`, got.errOut)
+			assert.Regexp(t, `^(sotto: warning: .* has never seen .*\n)?sotto: .*`+c.want+`.*\n$`, got.errOut)
 		})
 	}
 

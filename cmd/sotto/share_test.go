@@ -120,6 +120,7 @@ func TestShareOverSlowLinkThatIsCut(t *testing.T) {
 		assert.Regexp(t, `^\{"type":"code","code":"\d{4}-\w+-\w+@.*\n\{"type":"connected"\}\n(\{"type":"progress".*\n)+\{.*"type":"done"\}\n$`, shared.out)
 		assert.Regexp(t, `"done":[1-9]`, shared.out)
 		assert.Equal(t, 1, strings.Count(shared.errOut, "works only on this machine"))
+		assert.Regexp(t, "links such as tree/dangling point outside", shared.errOut)
 		assert.NotContains(t, shared.errOut+got.errOut, "limits this transfer")
 	})
 }
@@ -249,7 +250,9 @@ func TestShareFailuresLeaveNothing(t *testing.T) {
 				s.get = bob.startReading(answers, "get", s.share.sharedCode(), "--dir", filepath.Join(bob.dir, "new", "folder"))
 				s.get.wants(&s.get.errOut, `\[y/N\]`)
 				c.act(s)
-				assert.Regexp(t, c.sender+".*\n$", s.share.exits(cli.ExitFailed).errOut)
+				shared := s.share.exits(cli.ExitFailed)
+				assert.Regexp(t, c.sender+".*\n$", shared.errOut)
+				assert.LessOrEqual(t, strings.Count(shared.errOut, "retrying"), 2, "each cause is told once")
 				assert.Regexp(t, c.receiver+".*\n$", s.get.exits(cli.ExitFailed).errOut)
 				assert.Empty(t, bob.files())
 			})
@@ -329,6 +332,8 @@ func TestShareLocal(t *testing.T) {
 	assert.Equal(t, "The other side offers:\n    file (7 B)\n", slowSearch.ReplaceAllString(errOut.String(), ""))
 	assert.FileExists(t, filepath.Join(dir, "file"))
 	assert.Contains(t, share.exits(0).out, "████ ▄▄▄▄▄ █")
+	assert.Contains(t, share.out.String(), "\nsending file\n")
+	assert.Contains(t, sotto(t, "get", "1-zoo-zoo@tcp://"+testenv.FreeAddress(t), "--dir", dir).errOut, "if that command has ended")
 	assert.NoDirExists(t, config, "neither an identity nor a relay's key is kept")
 }
 

@@ -1,6 +1,9 @@
 package main
 
 import (
+	"context"
+	"errors"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
+	"github.com/sotto-relay/sotto/transport"
 )
 
 // succeeds runs a command that must not fail.
@@ -91,4 +95,14 @@ func TestBadSettings(t *testing.T) {
 	before := textOf(t, file)
 	assert.Equal(t, cli.ExitFailed, sotto(t, "use", r.url).code)
 	assert.Equal(t, before, textOf(t, file), "a newer file is not rewritten")
+}
+
+func TestUnreachableDefaultRelaySuggestsUse(t *testing.T) {
+	t.Parallel()
+	home(t)
+	refused := func(context.Context) (transport.Conn, error) {
+		return nil, &net.OpError{Op: "dial", Err: errors.New("refused")}
+	}
+	got := startDialing(t.Context(), t, refused, strings.NewReader(""), nil, "recv").exits(cli.ExitFailed)
+	assert.Contains(t, got.errOut, "no relay was chosen, so choose one with sotto use URL")
 }

@@ -29,6 +29,8 @@ type Account struct {
 	NoNewRelays  bool              // check a key in KnownRelays, but add none
 	Addressee    Contact           // whom the command is to reach, for messages; may be zero
 
+	IfUnreachable string // advice for a relay that cannot be reached; empty for the usual
+
 	Dial        transport.Dialer                      // if not nil, it replaces the network
 	BackoffMax  time.Duration                         // zero for the client's default
 	Contacts    map[crypto.PublicKey]crypto.X25519Key // the encryption keys of MERK-BREP users

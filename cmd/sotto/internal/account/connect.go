@@ -13,9 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
-	"github.com/sotto-relay/sotto/internal/netconn"
 	"github.com/sotto-relay/sotto/relay/client"
-	"github.com/sotto-relay/sotto/relay/dialect/brep"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -126,29 +124,26 @@ func RelayLimits(ctx context.Context, c *client.Client) (frame.CapabilitiesLimit
 
 // trace returns the hooks that report the client's events to the user.
 func (a *Account) trace(cancel context.CancelCauseFunc, persist func(error) bool) *client.Trace {
-	var lastRevoked atomic.Value
+	var lastRevoked, lastCause atomic.Value
 	return &client.Trace{
 		Connected: func(r handshake.Relay) {
 			a.conns.connected(r)
+			lastCause.Store("")
 			if a.Status().Logins > 1 {
 				a.Console.Warnf("connected again")
 			}
 		},
 		Disconnected: func(err error, _ time.Duration) {
 			a.conns.disconnected(err)
-			switch closed, _ := errors.AsType[*brep.RelayError](err); {
+			switch {
 			case !persist(err), a.isUnauthorized(err):
 				cancel(&connError{err})
 			case err == net.ErrClosed && a.Receiver != nil: // by the client itself
 				a.Console.Warnf("logging in again to fetch a file that was left at the relay")
-			case closed != nil && closed.Code == frame.CodeGoingAway && closed.Reason == "":
-				a.Console.Warnf("no connection to %s, retrying: the relay has closed it, probably to shut down or restart", a.Address)
-			case errors.Is(err, transport.ErrRejected):
-				a.Console.Warnf("no connection to %s, retrying: %v; %s", a.Address, err, a.rejectedRemedy(err))
-			case errors.Is(err, netconn.ErrNoChallenge) && a.Status().Logins == 0:
-				a.Console.Warnf("no connection to %s, retrying: %v; %s", a.Address, err, netconn.NoChallengeRemedy(a.URL.Scheme))
 			default:
-				a.Console.Warnf("no connection to %s, retrying: %v", a.Address, err)
+				if cause := a.whyDisconnected(err); lastCause.Swap(cause) != cause {
+					a.Console.Warnf("no connection to %s, retrying: %s", a.Address, cause)
+				}
 			}
 		},
 		ClockSkew: func(err *client.ClockError) { a.Console.Warnf("%v", err) },

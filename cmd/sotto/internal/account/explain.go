@@ -94,11 +94,32 @@ func (a *Account) Explain(ctx context.Context, err error) error {
 	case errors.As(err, &network) && a.usesProxy():
 		return fmt.Errorf("cannot reach the relay at %s: %w", a.Address, err) // which names the proxy
 	case errors.As(err, &network):
-		return fmt.Errorf("cannot reach the relay at %s: %w; is it running, and is %s right?", a.Address, network.Err, a.Source)
+		return fmt.Errorf("cannot reach the relay at %s: %w; %s", a.Address, network.Err, a.unreachableRemedy())
 	case gone != nil:
-		return fmt.Errorf("cannot reach the relay at %s: %w; is it running, and is %s right?", a.Address, err, a.Source)
+		return fmt.Errorf("cannot reach the relay at %s: %w; %s", a.Address, err, a.unreachableRemedy())
 	}
 	return err
+}
+
+func (a *Account) unreachableRemedy() string {
+	return cmp.Or(a.IfUnreachable, "is it running, and is "+a.Source+" right?")
+}
+
+// whyDisconnected describes the end of a connection, or of an attempt that will be repeated.
+func (a *Account) whyDisconnected(err error) string {
+	closed, _ := errors.AsType[*brep.RelayError](err)
+	network, _ := errors.AsType[*net.OpError](err)
+	switch {
+	case closed != nil && closed.Code == frame.CodeGoingAway && closed.Reason == "":
+		return "the relay has closed it, probably to shut down or restart"
+	case errors.Is(err, transport.ErrRejected):
+		return fmt.Sprintf("%v; %s", err, a.rejectedRemedy(err))
+	case errors.Is(err, netconn.ErrNoChallenge) && a.Status().Logins == 0:
+		return fmt.Sprintf("%v; %s", err, netconn.NoChallengeRemedy(a.URL.Scheme))
+	case network != nil && !a.usesProxy():
+		return network.Err.Error()
+	}
+	return strings.TrimPrefix(err.Error(), "brep: ")
 }
 
 // explainMismatch says why a relay may have another key than expected, and where to replace the old one.

@@ -10,6 +10,8 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/archive"
@@ -175,6 +177,9 @@ func (s *sender) transfer(c *client.Client, l *link) error {
 	if _, err := l.expect(msgAccept); err != nil {
 		return err
 	}
+	if !s.JSON {
+		s.report("", "sending "+s.offer.title(), -1)
+	}
 	stop := startMeter(s.Options, c, l, &s.offer, func(int64) {})
 	err = await(l.ctx, func() error { return unreadable(s.sendContent(l)) })
 	if err == nil {
@@ -203,9 +208,14 @@ func (s *sender) sendContent(l *link) error {
 	w := newContentWriter(l)
 	archived, stream := s.offer.split()
 	packer := archive.Packer{Tar: tar.NewWriter(w), Warnf: s.Console.Warnf, Strict: true}
+	warned := false
 	for i, left := range archived {
 		packer.Prepare = func(h *tar.Header) error {
 			h.Format = tar.FormatPAX // which keeps fractions of a second
+			if !warned && pointsOutside(h) {
+				warned = true
+				s.Console.Warnf("links such as %s point outside their folder; they are sent as links, without their targets", h.Name)
+			}
 			if !left.spend(h) {
 				return fmt.Errorf("%s has grown or changed since it was offered; share it again", left.Name)
 			}
@@ -224,6 +234,12 @@ func (s *sender) sendContent(l *link) error {
 		}
 	}
 	return l.send(msgEnd)
+}
+
+// pointsOutside reports whether an entry is a link whose target is not within its item.
+func pointsOutside(h *tar.Header) bool {
+	_, within, _ := strings.Cut(h.Name, "/")
+	return h.Typeflag == tar.TypeSymlink && (filepath.IsAbs(h.Linkname) || !filepath.IsLocal(filepath.Join(filepath.Dir(within), h.Linkname)))
 }
 
 // sendStream sends each read at once, since the next may take long.
