@@ -22,6 +22,7 @@ func TestBatchEnds(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			b := newBench(t, &Server{Limits: Limits{OutboxMessages: outbox}}, words{})
 			bob := b.as("bob")
+			synctest.Wait() // while the welcome is still being written, nobody else can empty the outbox
 			client, server := pipe.New()
 			b.Speak(b.d).HandleConn(busy{server})
 			alice := peer{t, client}
