@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/json"
+	"errors"
 	"io"
 	"net"
 	"os"
@@ -346,9 +347,16 @@ func TestConnectSignals(t *testing.T) {
 
 	proxy, target = connected() // as head exits
 	require.NoError(t, proxy.out.Close())
-	_, err := io.WriteString(target, "more")
-	require.NoError(t, err)
-	isReset(t, target)
+	// A child that another test is starting can hold the pipe open for a moment, so one write may succeed.
+	for more := true; more; { // until the deadline for writes
+		_, err := io.WriteString(target, "more")
+		if more = false; err == nil {
+			require.NoError(t, target.SetReadDeadline(time.Now().Add(time.Second)))
+			_, err = io.ReadAll(target)
+			more = errors.Is(err, os.ErrDeadlineExceeded)
+		}
+		require.True(t, more || errors.Is(err, syscall.ECONNRESET), "%v", err)
+	}
 	code, stderr = proxy.exit()
 	assert.Equal(t, cli.ExitFailed, code)
 	assert.NotContains(t, stderr, "broken pipe")

@@ -8,8 +8,9 @@ import (
 	"time"
 )
 
-// UntilHangUp returns a context that also ends, after delay, when the process gets SIGHUP. Until stop
-// is called, neither that signal nor SIGPIPE kills the process, which would leave its peers waiting.
+// UntilHangUp returns a context that also ends, after delay, when the process gets SIGHUP. From now on,
+// neither that signal nor SIGPIPE kills the process, which would leave its peers waiting or, after stop,
+// replace its exit code.
 func (c *Console) UntilHangUp(ctx context.Context, delay time.Duration) (_ context.Context, stop func()) {
 	if c.Dial != nil { // a test in simulated time, which the signals of other tests must not reach
 		return ctx, func() {}
@@ -27,9 +28,5 @@ func (c *Console) UntilHangUp(ctx context.Context, delay time.Duration) (_ conte
 		case <-ctx.Done():
 		}
 	}()
-	return ctx, func() {
-		signal.Stop(hangUps)
-		signal.Stop(brokenPipes)
-		cancel(nil)
-	}
+	return ctx, func() { cancel(nil) }
 }
