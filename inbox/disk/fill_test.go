@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -26,7 +27,10 @@ func TestFill(t *testing.T) {
 		used, _ := gauge.Fill(0)
 		assert.Zero(t, used, name)
 		for used < 0.9 {
-			require.NoError(t, putTo(db, alice, data, inbox.Quota{}).Err, name)
+			err := putTo(db, alice, data, inbox.Quota{}).Err
+			if name != "disk" || !errors.Is(err, inbox.ErrStorageFull) { // a flush can take the last tenth at once
+				require.NoError(t, err, name)
+			}
 			used, _ = gauge.Fill(0)
 		}
 		_, added := gauge.Fill(len(data))

@@ -47,6 +47,7 @@ func (s *spaceManager) admit(bytes int64, messages int) bool {
 		s.crowded.Store(used >= 0.8)
 		return true
 	}
+	s.crowded.Store(true)
 	s.warnFull("the disk is full; free some space")
 	s.reclaim()
 	return false
