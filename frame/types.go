@@ -103,6 +103,8 @@ const (
 	FlagRecipientConnected = 1 << 0
 	FlagRecipientReading   = 1 << 1
 
+	FlagUncharged = 1 << 2 // of a RECEIPT: the publication did not count against the publication rate
+
 	// Flags of direct messages (spec native.md, "Secondary sessions").
 	FlagSecondary = 1 << 2                        // unless ephemeral: sent by a secondary session
 	FlagsReply    = FlagSecondary | FlagEphemeral // both together: for secondary sessions only

@@ -126,29 +126,40 @@ func (t *Tree[S]) Count(s S) int {
 // the tree (see [Tree.Subscribe]). In steady state it does not allocate if hits has enough
 // capacity.
 func (t *Tree[S]) Match(hits []Hit[S], topic string) ([]Hit[S], uint64) {
+	hits, version, _ := t.MatchSteps(hits, topic)
+	return hits, version
+}
+
+// MatchSteps is like [Tree.Match], and also returns a measure of its work: one step for each node
+// of the tree that it visited, and one for each matching subscription. Overlapping filters can
+// make that much larger than the number of hits.
+func (t *Tree[S]) MatchSteps(hits []Hit[S], topic string) (_ []Hit[S], version uint64, steps int) {
 	x := t.scratch.Get().(*scratch)
+	x.steps = 0
 	t.mu.RLock()
 	if f, ok := t.exact.get(hash(t.seed, topic), topic); ok {
 		x.filters = append(x.filters, f)
 	}
-	x.filters = t.wild.match(x.filters, &t.wild.root, topic, true)
+	t.wild.match(x, &t.wild.root, topic, true)
 	several := len(x.filters) > 1
 	if several {
 		x.grow(t.roster.last)
 	}
 	var one [1]id
 	for _, f := range x.filters {
-		for _, i := range f.subs.list(&one) {
+		subs := f.subs.list(&one)
+		x.steps += len(subs)
+		for _, i := range subs {
 			if !several || x.isNew(i) {
 				hits = append(hits, Hit[S]{t.roster.at(i).who, f.text})
 			}
 		}
 	}
-	version := t.version
+	version, steps = t.version, x.steps
 	t.mu.RUnlock()
 	x.reset()
 	t.scratch.Put(x)
-	return hits, version
+	return hits, version, steps
 }
 
 // filter returns the filter of that text, nil if it has no subscribers.
@@ -193,6 +204,7 @@ type scratch struct {
 	filters []*filter
 	found   []id
 	bits    []uint64 // of the ids that have been found
+	steps   int      // see MatchSteps
 }
 
 // grow makes room for ids up to last.

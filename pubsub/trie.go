@@ -36,32 +36,32 @@ func firstLevel(path string) string {
 
 // match appends the filters below n that match what is left of a topic: nothing
 // if it has no more levels.
-func (t *trie) match(dst []*filter, n *node, topic string, more bool) []*filter {
+func (t *trie) match(x *scratch, n *node, topic string, more bool) {
+	x.steps++
 	if n.rest != nil {
-		dst = append(dst, n.rest)
+		x.filters = append(x.filters, n.rest)
 	}
 	if !more {
 		if n.here != nil {
-			dst = append(dst, n.here)
+			x.filters = append(x.filters, n.here)
 		}
-		return dst
+		return
 	}
 	if n.plus != nil {
 		if below, more, ok := consume(n.plus.label, topic); ok {
-			dst = t.match(dst, n.plus, below, more)
+			t.match(x, n.plus, below, more)
 		}
 	}
 	if n.kids == nil {
-		return dst
+		return
 	}
 	level := firstLevel(topic)
 	if c := t.kid(n, level); c != nil {
 		// The lookup has compared the first level.
 		if below, more, ok := consume(c.label[len(level):], topic[len(level):]); ok {
-			dst = t.match(dst, c, below, more)
+			t.match(x, c, below, more)
 		}
 	}
-	return dst
 }
 
 // end returns where in n the filter is that ends there.

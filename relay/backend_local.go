@@ -112,14 +112,18 @@ func (l localGroups) publish(p *Port, m *Message, o PublishOptions) (int, error)
 	if o.Each != nil {
 		options.Each = o.eachMember
 	}
+	defer p.reader.chargePublication(false)
 	return l.groups.Publish(&p.publisher, m, options), nil
 }
 
-func (localGroups) published(*Port, *Message) Outcome { return Outcome{Status: Delivered} }
+func (localGroups) published(p *Port, _ *Message) Outcome {
+	return Outcome{Status: Delivered, Uncharged: p.reader.receiving && p.reader.prepaid}
+}
 
 type localTopics struct{ topics *fanout.Topics }
 
 func (l localTopics) publish(p *Port, m *Message, r fanout.Retain) (int, *Refusal) {
+	defer p.reader.chargePublication(r != fanout.RetainNo)
 	return l.topics.Publish(&p.publisher, m, r)
 }
 

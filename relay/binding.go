@@ -1,6 +1,8 @@
 package relay
 
 import (
+	"math"
+
 	"github.com/sotto-relay/sotto/pubsub"
 	"github.com/sotto-relay/sotto/relay/internal/admit"
 	"github.com/sotto-relay/sotto/relay/internal/delivery"
@@ -16,6 +18,7 @@ type binding struct {
 	queue   sendq.Config
 	quota   delivery.Quota
 	fanout  fanout.Limits
+	meter   fanout.Meter
 	topics  pubsub.Limits
 
 	// Datagram peers have a gate of their own. Their source addresses can be spoofed, so they must
@@ -35,8 +38,9 @@ func (s *Server) bind(d Dialect) *binding {
 		},
 		fanout: fanout.Limits{
 			Groups: l.Groups, GroupMembers: l.GroupMembers, Aliases: l.Aliases, AliasChain: l.AliasChain,
-			Subscriptions: l.Subscriptions, Matches: l.Matches, Watches: l.Watches,
+			Subscriptions: l.Subscriptions, Matches: l.Matches, Watches: l.Watches, OutboxBytes: l.OutboxBytes,
 		},
+		meter:        fanout.Meter{Recipients: int32(min(max(l.PublicationRecipients, 0), math.MaxInt32))},
 		topics:       pubsub.Limits{Bytes: l.TopicBytes, Levels: l.TopicLevels},
 		gate:         s.admission.Gate(d.Name(), l.SourceConnections, l.ConnectRate),
 		datagramGate: s.admission.Gate(d.Name()+" in datagrams", l.SourceConnections, l.ConnectRate),

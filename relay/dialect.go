@@ -57,6 +57,13 @@ type Throttled interface {
 	Costly(msg []byte) bool
 }
 
+// Paced is an optional interface for sessions whose peer reports whether it handles publications as
+// fast as they arrive. Only such sessions are sent more than DialectLimits.PublicationRate of them
+// by one publisher. KeepsUp may be called from any goroutine, and must not block or use the Port.
+type Paced interface {
+	KeepsUp() bool
+}
+
 // Answering is an optional interface for sessions. Answers reports whether msg is merely a
 // response, such as an acknowledgement. For each message sent to the peer that requires a
 // response, one response is exempt from the message rate limit.

@@ -42,6 +42,11 @@ func (e *portEvents) Settled(r Receipt) {
 	}
 }
 
+func (e *portEvents) KeepsUp() bool {
+	s, ok := e.session.(Paced)
+	return ok && s.KeepsUp()
+}
+
 func (e *portEvents) Observes(m *Message) bool {
 	s, ok := e.session.(Observer)
 	return ok && s.Observes(m)

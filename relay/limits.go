@@ -112,6 +112,13 @@ type DialectLimits struct {
 	PublicationRate  float64
 	PublicationBurst int
 
+	// PublicationRecipients makes publications to few recipients cheaper: they count against
+	// PublicationRate as one for every so many recipients, and never as more than one each. This
+	// applies only while all recipients keep up (see [Paced]), and neither to
+	// changes of retained values nor in a cluster. If Limits.Dialects sets MessageRate or
+	// PublicationRate, the dialect's default is not used, and every publication counts.
+	PublicationRecipients int
+
 	// SourceConnections limits the open connections from one [Source]. ConnectRate limits
 	// the total of new connections per second, shared fairly between sources. Defaults 1,000
 	// and 500.
@@ -211,6 +218,9 @@ func (l Limits) ForDialect(d Dialect) DialectLimits {
 	r, base := l.Dialects[d.Name()], d.Limits()
 	if base.PublicationRate > 0 {
 		def(&r.PublicationRate, r.MessageRate)
+	}
+	if r.PublicationRate <= 0 && !l.Unmetered {
+		def(&r.PublicationRecipients, base.PublicationRecipients)
 	}
 	if r.InboxBytes > 0 && base.InboxBytes > 0 && base.InboxSenderBytes < base.InboxBytes {
 		share := float64(base.InboxSenderBytes) / float64(base.InboxBytes)

@@ -69,7 +69,7 @@ func newPort(s *Server, c transport.Conn, b *binding, id *identity, source netip
 	p.recipient.Quota = &b.quota
 	p.origin = delivery.Origin{Sender: p.events(), Flusher: &p.flusher, Quota: &b.quota}
 	p.member = fanout.Member{Conn: p.events(), Queue: &p.queue, Flusher: &p.flusher, Limits: &b.fanout}
-	p.publisher = fanout.Publisher{Ledger: &s.ledger, Flusher: &p.flusher, Conn: p.events()}
+	p.publisher = fanout.Publisher{Ledger: &s.ledger, Flusher: &p.flusher, Conn: p.events(), Meter: b.meter}
 	if parts != nil {
 		p.clustered = &clustered.Session{Parts: parts, Opened: id.opened, Recipient: &p.recipient, Member: &p.member}
 		p.clustered.Waiter = p.events()
@@ -108,7 +108,7 @@ func (p *Port) Become(d Dialect, session Session) {
 	p.binding, p.session = b, session
 	p.queue.SetConfig(&b.queue)
 	p.recipient.Quota, p.origin.Quota, p.member.Limits = &b.quota, &b.quota, &b.fanout
-	p.reader.rates = b.newRates()
+	p.reader.rates, p.publisher.Meter = b.newRates(), b.meter
 	p.reader.budget.MarkLink()
 	p.reader.setReady()
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sotto-relay/sotto/internal/budget"
 	"github.com/sotto-relay/sotto/relay/internal/admit"
+	"github.com/sotto-relay/sotto/relay/internal/fanout"
 	"github.com/sotto-relay/sotto/transport"
 	"golang.org/x/time/rate"
 )
@@ -33,6 +34,7 @@ type reader struct {
 
 	// Owned by the reading goroutine.
 	inBatch             bool
+	prepaid             bool      // the last costly message was free, so its token pays for the next
 	batches             uint32    // that have begun
 	messages, bytes     int32     // in the batch
 	now                 time.Time // when the batch began
@@ -235,11 +237,27 @@ func (r *reader) charge(data []byte) bool {
 			return false
 		}
 		t, ok := r.port.session.(Throttled)
-		if ok && t.Costly(data) && !r.takeTokens(r.rates.Publications, 1, "PublicationRate") {
-			return false
+		if ok && t.Costly(data) {
+			if !r.prepaid && !r.takeTokens(r.rates.Publications, 1, "PublicationRate") {
+				return false
+			}
+			r.prepaid = false
 		}
 	}
 	return r.byteTab.Take(r.rates.Bytes, r.now, len(data)) || r.takeTokens(r.rates.Bytes, len(data), "ByteRate")
+}
+
+// chargePublication corrects the charge for a message, now that the recipients of its publication are
+// known. A change of a retained value is never free, because it is written to the store.
+func (r *reader) chargePublication(retained bool) {
+	charge, bucket := r.port.publisher.Meter.Settle(), r.rates.Publications
+	if !r.receiving || bucket == nil {
+		return
+	}
+	r.prepaid = charge == fanout.ChargeNothing && !retained
+	if charge == fanout.ChargeBurst {
+		admit.Overdraw(bucket, r.now, int(bucket.TokensAt(r.now)))
+	}
 }
 
 func (r *reader) isFreeAnswer(data []byte) bool {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -29,6 +30,9 @@ var (
 type pacer struct {
 	ownMessages, ownBytes         bucket // from Config
 	messages, bytes, publications *rate.Limiter
+
+	mu      sync.Mutex
+	refunds int // tokens of publications that the relay has not charged for
 }
 
 func newPacer(cfg *Config) *pacer {
@@ -86,7 +90,7 @@ func (p *pacer) wait(ctx context.Context, f *frame.Brep) error {
 	now := time.Now()
 	delay := max(reserve(p.messages, now, 1), reserve(p.bytes, now, f.Size()))
 	if f.Type == frame.TypePublish || f.Type == frame.TypeRoomSend {
-		delay = max(delay, reserve(p.publications, now, 1))
+		delay = max(delay, p.reservePublication(now))
 	}
 	if delay > 0 {
 		select {
@@ -95,6 +99,25 @@ func (p *pacer) wait(ctx context.Context, f *frame.Brep) error {
 		}
 	}
 	return ctx.Err()
+}
+
+// refund returns the token of a publication (spec native.md, "Publication rate").
+func (p *pacer) refund() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.refunds++
+}
+
+// reservePublication uses a refund if there is one. Refunds and tokens together never exceed the burst.
+func (p *pacer) reservePublication(now time.Time) time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.refunds = min(p.refunds, int(float64(p.publications.Burst())-max(p.publications.TokensAt(now), 0)))
+	if p.refunds <= 0 {
+		return reserve(p.publications, now, 1)
+	}
+	p.refunds--
+	return 0
 }
 
 // reserve takes n tokens, or a whole burst if that is less, and returns how long to wait for them.

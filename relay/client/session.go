@@ -250,6 +250,9 @@ func (s *session) read(ctx context.Context) error {
 		case isLetter(f.Type):
 			s.receiver.receive(s.conn, &f)
 		case f.Type == frame.TypeReceipt:
+			if f.Flags&frame.FlagUncharged != 0 {
+				s.pacer.refund()
+			}
 			if r, err := frame.DecodeReceipt(f.Payload); err == nil {
 				s.receipts.handle(&r, f.Flags)
 			}

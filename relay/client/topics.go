@@ -23,7 +23,8 @@ type subscribeOptions struct {
 
 // Buffer limits the number of publications buffered for the application; the minimum is 2.
 // With or without it, the buffer holds at most 16 MiB, counting data, topic and 256 bytes per
-// publication. On overflow, the oldest are replaced by a gap.
+// publication. On overflow, the oldest are replaced by a gap. With a limit below 4,096, the
+// Client never asks for more than the relay's publication rate; see [Client.Publish].
 func Buffer(publications int) SubscribeOption {
 	return func(o *subscribeOptions) { o.buffer = max(publications, 2) }
 }
@@ -86,6 +87,9 @@ var (
 // Client itself if it is one. It returns the relay's receipt, which is [Handed] even if there
 // are no subscribers, or a [*RefusedError]. The valid options are [Retain], [NoWait] and
 // [Group.Writing].
+//
+// A relay limits the rate of publications, by default to 200 a second. It allows more while
+// there are few subscribers and all of them keep up. Publish waits for that rate.
 //
 // Relays can replay or withhold a publication, and can read it unless it is sealed for a
 // group.

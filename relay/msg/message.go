@@ -71,7 +71,8 @@ type Outcome struct {
 	Code   Code   // why it was refused
 	Reason string // the Refusal.Reason of this server's Policy, if that refused and gave one
 
-	Screened bool // Port.Keep refused it because of the recipient's relay.Screener
+	Screened  bool // Port.Keep refused it because of the recipient's relay.Screener
+	Uncharged bool // from Port.Published: it did not count against DialectLimits.PublicationRate
 }
 
 // A Receipt tells a session what became of a message whose outcome was Pending.

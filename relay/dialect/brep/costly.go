@@ -1,11 +1,18 @@
 package brep
 
 import (
+	"context"
+
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/relay"
 )
 
-var _ relay.Throttled = (*session)(nil)
+// This file implements spec native.md, "Publication rate".
+
+var (
+	_ relay.Throttled = (*session)(nil)
+	_ relay.Paced     = (*session)(nil)
+)
 
 // Costly reports whether msg may fan out to many connections or use the state store.
 func (s *session) Costly(msg []byte) bool {
@@ -18,4 +25,16 @@ func (s *session) Costly(msg []byte) bool {
 		return true
 	}
 	return false
+}
+
+// KeepsUp returns what the peer last said with set_pace.
+func (s *session) KeepsUp() bool { return s.requests.keepsUp.Load() }
+
+func (h requestHandler) setPace(_ context.Context, q *request) error {
+	fast, ok := q.in.Get("fast").Bool()
+	if !ok {
+		return &relay.Refusal{Code: relay.CodeMalformed, Reason: "invalid field: fast"}
+	}
+	h.state.keepsUp.Store(fast)
+	return h.done(q)
 }

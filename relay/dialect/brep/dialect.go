@@ -101,6 +101,8 @@ func (Dialect) Limits() relay.DialectLimits {
 		InboxPerSender:   1_000,
 		InboxSenderBytes: 32 << 20,
 		InboxTTL:         7 * 24 * time.Hour,
+
+		PublicationRecipients: 1_000, // as many as one source may connect
 	}
 }
 

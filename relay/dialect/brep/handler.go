@@ -3,6 +3,7 @@ package brep
 import (
 	"context"
 	"encoding/hex"
+	"sync/atomic"
 	"time"
 
 	"github.com/sotto-relay/sotto/frame"
@@ -25,6 +26,8 @@ type requestHandler struct {
 type requestState struct {
 	asked   *request // the find_match that is being answered
 	visible bool     // see set_visible
+
+	keepsUp atomic.Bool // see set_pace; unlike the rest, it is read by publishers at any time
 }
 
 // methodFor returns the method for a verb, or nil. A method that returns no error has answered the
@@ -53,6 +56,8 @@ func methodFor(verb string) func(requestHandler, context.Context, *request) erro
 		return requestHandler.getCard
 	case "block", "unblock", "reserve", "unreserve":
 		return requestHandler.changeList
+	case "set_pace":
+		return requestHandler.setPace
 	case "set_visible":
 		return requestHandler.setVisible
 	case "watch":

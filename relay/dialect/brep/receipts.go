@@ -45,6 +45,9 @@ func (s *session) answerFor(to relay.Address, id relay.ID, flags uint8, o relay.
 	if o.Status != relay.Refused || o.Code == relay.CodeQuota || o.Code == relay.CodeInboxFull {
 		result.flags = s.common.recipientFlags(to, o.Status)
 	}
+	if o.Uncharged {
+		result.flags |= frame.FlagUncharged
+	}
 	s.report(id, flags, result, false)
 	if x := s.sent; x != nil && o.Status == relay.Refused && o.Code == relay.CodeGoingAway {
 		x.mu.Lock()

@@ -45,6 +45,7 @@ func newPeer(t *testing.T, address string) *peer {
 
 func (p *peer) Address() msg.Address                  { return p.address }
 func (p *peer) Context() context.Context              { return p.t.Context() }
+func (p *peer) KeepsUp() bool                         { return false }
 func (p *peer) Limited(string)                        {}
 func (p *peer) Notify(n msg.Notice, _ *sendq.Flusher) { p.notices <- n }
 func (p *peer) End(err error)                         { p.t.Error(err) }

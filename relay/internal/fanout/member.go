@@ -32,6 +32,7 @@ type Conn interface {
 	Address() msg.Address     // zero if it has none
 	Context() context.Context // done when the connection begins to end
 	Limited(limit string)     // see relay.Server.OnLimit
+	KeepsUp() bool            // see relay.Paced
 	Notify(n msg.Notice, f *sendq.Flusher)
 	End(error)
 }
@@ -42,6 +43,7 @@ type Limits struct {
 	Aliases, AliasChain  int
 	Subscriptions        int
 	Matches, Watches     int
+	OutboxBytes          int
 }
 
 // A Member is a session's part in groups, topics and games. It may be passed to only one call at a

@@ -11,6 +11,7 @@ type Publisher struct {
 	Ledger  *ledger.Ledger
 	Flusher *sendq.Flusher
 	Conn    Conn // whose source is charged for retained values; may be nil
+	Meter   Meter
 
 	publication       sendq.Publication
 	accepted, dropped int
@@ -28,6 +29,9 @@ func (p *Publisher) begin(m *msg.Message) { p.publication.Message = m }
 // push queues the publication for a member. filter is the one that matched, or zero in a group.
 func (p *Publisher) push(to *Member, filter msg.Address, o *Options) {
 	result, dropped := to.Queue.PushPublication(&p.publication, filter, o.Lossless)
+	if !p.Meter.isFull() {
+		p.Meter.addRecipient(to)
+	}
 	p.dropped += dropped
 	if dropped > 0 || result == sendq.Full {
 		to.Conn.Limited("OutboxMessages,OutboxBytes")

@@ -128,7 +128,7 @@ func (t *Topics) Publish(p *Publisher, m *msg.Message, retain Retain) (int, *msg
 		}
 	}
 	buffer := t.hits.Get().(*[]pubsub.Hit[*Member])
-	hits, version := sp.tree.Match((*buffer)[:0], topic)
+	hits, version, steps := sp.tree.MatchSteps((*buffer)[:0], topic)
 	v, isRetained := sp.values.Get(topic)
 	if isRetained && retain == RetainNo {
 		lock.Lock()
@@ -140,6 +140,7 @@ func (t *Topics) Publish(p *Publisher, m *msg.Message, retain Retain) (int, *msg
 		v.liveVersion = version
 	}
 	p.begin(m)
+	p.Meter.add(steps - len(hits) - 1) // push counts the recipients, and every match visits the root
 	for _, hit := range hits {
 		p.push(hit.Subscriber, msg.Address{Realm: sp.realm, Name: hit.Filter}, &Options{})
 	}

@@ -187,6 +187,7 @@ export class Client extends Emitter<ClientEvents> {
       allowLegacy: options.allowLegacy ?? false,
       retry: new Retry(options.backoff?.min, options.backoff?.max),
       onFrame: (f, session) => this.receive(f, session),
+      onPace: (fast) => this.requests.tell('set_pace', { fast }), // an older relay refuses it
       onUp: (session, signal) => this.up(session, signal),
       onDown: (error, retryIn) => this.emit('disconnected', { error, retryIn }),
     });

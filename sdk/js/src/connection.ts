@@ -23,6 +23,7 @@ export interface ConnectionOptions {
   retry: Retry;
   role: Role;
   onFrame(f: Frame, session: Session): Promise<void>;
+  onPace(fast: boolean): void;
   /** A session begins. It ends when the signal is aborted. */
   onUp(session: Session, signal: AbortSignal): void;
   /** There is no session, and another attempt is made after so many ms, or none. */

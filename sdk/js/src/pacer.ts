@@ -19,6 +19,11 @@ class Bucket {
     this.at = now;
     return Math.max(0, ((this.used - this.burst) / this.rate) * 1000);
   }
+
+  /** Gives back one that was taken. */
+  refund(): void {
+    this.used = Math.max(0, this.used - 1);
+  }
 }
 
 const cautiousByteRate = 7 << 20;
@@ -50,6 +55,11 @@ export class Pacer {
   async wait(size: number, signal: AbortSignal, publication = false): Promise<void> {
     const ms = Math.max(this.reserve(1, size), publication ? this.publications.take(1) : 0);
     if (ms > 0) await sleep(ms, signal);
+  }
+
+  /** Takes a receipt for a publication that the relay has not charged for (spec native.md, "Publication rate"). */
+  refund(): void {
+    this.publications.refund();
   }
 
   /** Reserves a number of frames and of bytes, and returns after how many ms they may be sent. */

@@ -244,6 +244,7 @@ export class Sender {
   async receipt(f: Frame, session: Session): Promise<void> {
     const { outbox } = this.options;
     const r = decodeReceipt(f.payload);
+    if (f.flags & Flag.uncharged) this.options.pacer.refund();
     if (r.status === ReceiptStatus.acknowledged) this.lanes.consumed(hex(r.recipient!), r.id); // unverified, since it only sets the pace
     const p = outbox.find(r.id);
     if (p === undefined) return;

@@ -6,6 +6,7 @@ import { Download } from './download.js';
 import { asError, malformed, SottoError } from './errors.js';
 import { Handshake, LoginOption, type RelayInfo } from './handshake.js';
 import { Heartbeat } from './heartbeat.js';
+import { Intake } from './intake.js';
 import { closeError, dialError, SessionEnd, sessionEnd } from './sessionend.js';
 import { Watchdog } from './watchdog.js';
 import { decodeFrame, encodeFrame, type Frame, headerSize, newFrame, Type } from './wire/frame.js';
@@ -33,6 +34,8 @@ export interface SessionOptions {
   download?: Download;
   /** Called for each frame after the handshake but PINGs, one at a time, in order. What it throws ends the session. */
   onFrame(f: Frame, session: Session): void | Promise<void>;
+  /** Called when the client begins or ceases to keep up with publications. */
+  onPace?(fast: boolean): void;
   signal: AbortSignal; // ends the session
 }
 
@@ -69,6 +72,7 @@ export class Session {
   private readonly unread = new Set<Bytes | string>(); // the oldest first: a list would be moved for each that is taken
   private largest = 0; // of the frames so far; one MERK-BREP file may exceed maxUnread by itself
   private unreadBytes = 0;
+  private readonly intake = new Intake((fast) => this.options.onPace?.(fast));
   private reading = false;
   private last: SessionEnd | undefined; // what the latest frame said about the session
   private end: SessionEnd | undefined; // why it ends
@@ -195,6 +199,7 @@ export class Session {
     this.unread.add(data);
     this.unreadBytes += data.length + messageCost;
     this.largest = Math.max(this.largest, data.length);
+    if (typeof data !== 'string') this.intake.arrived(data, this.unread.size, this.unreadBytes);
     if (this.unreadBytes - this.largest > maxUnread) {
       this.fail(new SottoError('overloaded', 'messages arrive faster than the listeners handle them'));
       this.unread.clear(); // the relay keeps what it is to keep

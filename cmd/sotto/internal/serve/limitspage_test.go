@@ -86,6 +86,7 @@ var limitTests = map[string]string{
 	"brep-inbox-ttl":                  "relay/TestExpiry",
 	"brep-inbox-drop-oldest":          "relay/TestQuota",
 	"brep-publication-rate":           "relay/dialect/brep/TestPublicationRate",
+	"brep-publication-recipients":     "relay/dialect/brep/TestPublicationIsChargedByRecipients",
 	"brep-publication-burst":          "relay/dialect/brep/TestPublicationRate",
 	"brep-rooms":                      "relay/dialect/brep/TestRoomQuotas",
 	"brep-room-members":               "relay/dialect/brep/TestRoomQuotas",

@@ -34,6 +34,7 @@ type Set struct {
 	former   map[Key][]*Feed    // feeds by their Opener's former names, as far as the relay allows
 	searches map[string]*search // by game
 	crowded  bool               // there have been former names or spare feeds
+	pace     pace
 	closed   error
 }
 
@@ -70,6 +71,7 @@ func (s *Set) Connect() <-chan struct{} {
 	defer s.mu.Unlock()
 	s.requests.Connect()
 	clear(s.leaving)
+	s.pace = pace{}
 	restored := make(chan struct{})
 	remaining := new(atomic.Int64)
 	remaining.Store(1)
@@ -363,6 +365,7 @@ func (s *Set) Deliver(b *frame.Brep) {
 	name := string(p.Name)
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.checkPace()
 	if b.Type == frame.TypeRoomMessage {
 		for _, f := range s.feeds[Key{Room, name}] {
 			f.push(b)

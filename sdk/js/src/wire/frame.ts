@@ -15,6 +15,7 @@ import { type Bytes, concat, own, u32, view } from '../bytes.js';
 import { SottoError, malformed } from '../errors.js';
 
 export const headerSize = 120;
+export const typeOffset = 2;
 
 /** What relays accept by default. */
 export const maxPayload = 4 << 20;
@@ -59,6 +60,7 @@ export const Flag = {
   errorID: 1 << 0, // of an ERROR: the payload ends with an id
   recipientConnected: 1 << 0, // of a RECEIPT
   recipientReading: 1 << 1, // likewise
+  uncharged: 1 << 2, // of a RECEIPT: the publication did not count against the publication rate
 } as const;
 
 /** One frame. Keys and signatures are not checked. */
@@ -99,7 +101,7 @@ export function decodeFrame(bytes: Uint8Array): Frame {
   if (b.length < headerSize) throw malformed('the frame is shorter than a brep header');
   if (view(b).getUint32(4) !== b.length - headerSize) throw malformed('the payload length does not match the frame');
   return {
-    type: b[2]!,
+    type: b[typeOffset]!,
     flags: b[3]!,
     id: b.subarray(8, 24),
     sender: b.subarray(24, 56),
