@@ -141,7 +141,8 @@ func (x *sent) hashID(id relay.ID) uint64 { return maphash.Bytes(x.memory.seed, 
 
 func (x *sent) hashContent(m *frame.Brep) uint32 {
 	if m.Signature == [64]byte{} {
-		return uint32(maphash.Bytes(x.memory.seed, m.Payload))
+		// maphash.Bytes hashes 128 bytes at a time, which is several times slower for large messages.
+		return uint32(maphash.Comparable(x.memory.seed, borrow(m.Payload)))
 	}
 	return uint32(maphash.Bytes(x.memory.seed, m.Signature[:]))
 }

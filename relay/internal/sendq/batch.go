@@ -41,6 +41,7 @@ type slot struct {
 	alsoShared bool // see Meta.Shared
 	acked      bool // acknowledged before the write had returned
 	large      bool // see minLargeBytes
+	pooled     bool // see minPooledBytes
 	skipped    bool // see Queue.Skip
 	announces  bool // see Options.Announce
 }
@@ -162,7 +163,9 @@ func (b *batch) shrunk() *batch {
 	c := *b
 	c.slots, c.data, c.buf = slices.Clone(b.slots), slices.Clone(b.data), make([]byte, 0, len(b.buf))
 	for i := range c.slots {
-		if c.slots[i].shared == nil {
+		if c.slots[i].class == finished {
+			c.data[i] = nil
+		} else if c.slots[i].shared == nil {
 			start := len(c.buf)
 			c.buf = append(c.buf, b.data[i]...)
 			c.data[i] = c.buf[start:]

@@ -2,7 +2,6 @@ package sendq
 
 import (
 	"container/heap"
-	"math/bits"
 	"sync"
 
 	"github.com/sotto-relay/sotto/transport"
@@ -16,35 +15,24 @@ type packet struct {
 	older, newer *packet
 }
 
-// Packets are pooled by capacity: a power of two from 256 bytes to 64 KiB, plus room for a header.
-const (
-	minPacketShift = 8
-	packetHeadroom = 256
-	packetOverhead = 192 // the packet itself, and possibly a lane
-)
+const packetOverhead = 192 // the packet itself, and possibly a lane
 
-var packetPools [9]sync.Pool
-
-func packetClass(size int) int {
-	return bits.Len(uint(max(size-packetHeadroom-1, 0)) >> minPacketShift)
-}
-
-func packetCapacity(class int) int { return 1<<(class+minPacketShift) + packetHeadroom }
+var packetPools [9]sync.Pool // by size class, up to 64 KiB
 
 // newPacket returns an empty packet with room for size bytes.
 func newPacket(size int) *packet {
-	class := packetClass(size)
+	class := sizeClass(size)
 	if class >= len(packetPools) {
 		return &packet{data: make([]byte, 0, size)}
 	}
 	if p, ok := packetPools[class].Get().(*packet); ok {
 		return p
 	}
-	return &packet{data: make([]byte, 0, packetCapacity(class))}
+	return &packet{data: make([]byte, 0, classCapacity(class))}
 }
 
 func (p *packet) free() {
-	if class := packetClass(cap(p.data)); class < len(packetPools) && cap(p.data) == packetCapacity(class) {
+	if class := sizeClass(cap(p.data)); class < len(packetPools) && cap(p.data) == classCapacity(class) {
 		*p = packet{data: p.data[:0]}
 		packetPools[class].Put(p)
 	}

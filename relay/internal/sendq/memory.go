@@ -8,6 +8,10 @@ const (
 	// No dialect accepts such messages by default.
 	minLargeBytes = 4<<20 + 4<<10
 
+	// minPooledBytes is the size from which a message that will await its acknowledgement has a pooled buffer
+	// of its own. A batch of such messages would be copied whenever it grows, or is split to fit the window.
+	minPooledBytes = 1 << 10
+
 	// tightQueueBytes limits every queue for small messages while the budget is spent, since their
 	// senders never wait for it.
 	tightQueueBytes = 8 << 20
@@ -15,8 +19,8 @@ const (
 
 // usage sums up a set of slots.
 type usage struct {
-	slots, bytes          int
-	control, large, pages int // parts of bytes
+	slots, bytes                  int
+	control, large, pooled, pages int // parts of bytes
 }
 
 // add adds a slot if sign is 1, and subtracts it if sign is -1.
@@ -26,6 +30,8 @@ func (u *usage) add(s *slot, sign int) {
 	u.bytes += n
 	if s.large {
 		u.large += n
+	} else if s.pooled {
+		u.pooled += n
 	} else if s.class == control {
 		u.control += n
 	} else if s.class == page {
@@ -66,7 +72,7 @@ func (q *Queue) isLarge(c class, n int) bool {
 
 // chargeBuffers updates the charge after the queue's buffers have changed.
 func (q *Queue) chargeBuffers() {
-	n := q.window.excess() + q.fair.held() - budget.Exempt
+	n := q.usage.pooled + q.window.excess() + q.fair.held() - budget.Exempt
 	if q.pending != nil {
 		n += len(q.pending.buf)
 	}

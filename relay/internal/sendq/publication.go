@@ -2,10 +2,7 @@ package sendq
 
 import (
 	"slices"
-	"sync"
-	"sync/atomic"
 
-	"github.com/sotto-relay/sotto/internal/budget"
 	"github.com/sotto-relay/sotto/relay/msg"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -60,44 +57,6 @@ func (p *Publication) encodeFor(q *Queue) *encoding {
 	}
 	p.encodings = append(p.encodings, encoding{q.config, q.form, kind, buffer})
 	return &p.encodings[len(p.encodings)-1]
-}
-
-// A sharedBuffer is an encoded message with a reference count.
-type sharedBuffer struct {
-	refs   atomic.Int32
-	data   []byte
-	budget *budget.Budget // that data is charged to; may be nil
-}
-
-var sharedPool = sync.Pool{New: func() any { return new(sharedBuffer) }}
-
-// ownBuffer returns a buffer with one reference.
-func ownBuffer(data []byte) *sharedBuffer {
-	s := &sharedBuffer{data: data}
-	s.refs.Store(1)
-	return s
-}
-
-// charge charges s to b until its last release, unless queues copy it.
-func (s *sharedBuffer) charge(b *budget.Budget) {
-	if len(s.data) >= minSharedBytes {
-		s.budget = b
-		b.Add(len(s.data))
-	}
-}
-
-func (s *sharedBuffer) release() {
-	if s.refs.Add(-1) > 0 {
-		return
-	}
-	if s.budget != nil {
-		s.budget.Add(-len(s.data))
-		s.budget = nil
-	}
-	if cap(s.data) > 64<<10 {
-		s.data = nil
-	}
-	sharedPool.Put(s)
 }
 
 // gaps lists the filters that have lost publications since the queue was last empty.

@@ -61,15 +61,13 @@ func (q *Queue) push(c class, m *msg.Message, meta Meta) Result {
 	if r := q.reserve(c, len(m.Data)); r != Pushed {
 		return r
 	}
-	large := q.isLarge(c, len(m.Data))
-	kind, buf, err := q.config.Encoder.Render(q.pending.bufferFor(large), q.form, m)
-	if err != nil {
+	s := q.render(c, m)
+	if s == nil {
 		if len(q.pending.slots) == 0 {
 			q.compact()
 		}
 		return Unfit
 	}
-	s := q.appendSlot(c, kind, large, buf)
 	if c == direct {
 		s.from, s.id, s.form, s.flags, s.ttl, s.ephemeral = m.From, m.ID, q.form, m.Flags, m.TTL, m.Ephemeral
 		s.received, s.seq, s.alsoShared = meta.Received, meta.Seq, meta.Shared
@@ -81,6 +79,33 @@ func (q *Queue) push(c class, m *msg.Message, meta Meta) Result {
 		q.tally.post(q.config.Ledger)
 	}
 	return result
+}
+
+// render adds a pending slot for m. It returns nil if the peer cannot read m.
+func (q *Queue) render(c class, m *msg.Message) *slot {
+	if c == direct && q.window.enabled && len(m.Data) >= minPooledBytes {
+		if buffer := pooledBuffer(len(m.Data)); buffer != nil {
+			return q.renderInto(buffer, m)
+		}
+	}
+	large := q.isLarge(c, len(m.Data))
+	kind, buf, err := q.config.Encoder.Render(q.pending.bufferFor(large), q.form, m)
+	if err != nil {
+		return nil
+	}
+	return q.appendSlot(c, kind, large, buf)
+}
+
+func (q *Queue) renderInto(buffer *sharedBuffer, m *msg.Message) *slot {
+	kind, data, err := q.config.Encoder.Render(buffer.data, q.form, m)
+	if err != nil {
+		buffer.release()
+		return nil
+	}
+	buffer.data = data
+	s := q.pending.newSlot(direct, kind)
+	s.pooled, s.size, s.shared = true, int32(len(data)), buffer
+	return s
 }
 
 // PushPublication queues a publication that matched filter, which is zero for a group. It makes

@@ -31,8 +31,8 @@ func (w *window) requiresAck(s *slot) bool {
 	return w.enabled && s.class == direct && s.id != msg.ID{} && !s.ephemeral
 }
 
-func (w *window) hasRoomFor(b *batch) bool {
-	return !w.enabled || w.messages+len(b.slots) <= w.maxMessages && w.bytes+len(b.buf) <= w.maxBytes
+func (w *window) hasRoomFor(messages, bytes int) bool {
+	return !w.enabled || w.messages+messages <= w.maxMessages && w.bytes+bytes <= w.maxBytes
 }
 
 // excess returns by how much a single message exceeds the size of the window.

@@ -165,7 +165,7 @@ func (w *writer) nextBatch() bool {
 	case q.pending == nil:
 		q.gaps = nil
 		return false
-	case q.window.hasRoomFor(q.pending):
+	case q.window.hasRoomFor(len(q.pending.slots), len(q.pending.buf)+q.usage.pooled):
 		q.writing, q.pending = q.pending, nil
 	default:
 		if q.writing = q.window.takeFitting(q.pending); q.writing == nil {
