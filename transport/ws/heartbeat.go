@@ -35,6 +35,9 @@ type heartbeat struct {
 
 // fill is Fill, and measures the peer's silence.
 func (c *conn) fill() error {
+	if c.w.queue.due.Load() {
+		c.flushControls()
+	}
 	h := &c.heartbeat
 	since := time.Duration(h.silentSince.Load())
 	if since == notWaiting {
@@ -69,8 +72,8 @@ func (c *conn) checkAlive() {
 	if now >= h.nextPing {
 		h.nextPing = now + c.options.PingInterval
 		c.queuePing()
-		c.flushControls()
 	}
+	c.flushControls()
 	wait := min(h.nextPing-now, left)
 	h.nextCheck = now + wait
 	c.alive.Reset(wait)

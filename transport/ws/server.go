@@ -119,8 +119,9 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	if hijackable := httpconn.Hijackable(w); hijackable != nil {
-		w = hijackable
+	var held heldResponse
+	if held.ResponseWriter = httpconn.Hijackable(w); held.ResponseWriter != nil {
+		w = &held
 	} else if websocket.IsWebSocketUpgrade(r) {
 		s.logHidden.Do(func() {
 			cmp.Or(s.log, slog.Default()).Error("ws: cannot accept WebSockets, because HTTP middleware hides the connection",
@@ -133,9 +134,10 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		return // the client was answered
 	}
-	c := newConn(g.NetConn(), false, &s.options, &s.pools, nil)
+	c := newConn(held.conn.Conn, false, &s.options, &s.pools, nil)
+	c.writeFirst(held.conn.written)
 	c.proto = g.Subprotocol()
-	c.remote = netconn.Forwarded(g.NetConn().RemoteAddr(), r.Header["X-Forwarded-For"], s.trusted)
+	c.remote = netconn.Forwarded(held.conn.RemoteAddr(), r.Header["X-Forwarded-For"], s.trusted)
 	c.request.Keep(r)
 	c.values = httpconn.Values(r.Context())
 	go s.handler.HandleConn(c)
