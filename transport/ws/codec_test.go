@@ -184,7 +184,8 @@ func FuzzHead(f *testing.F) {
 	f.Add([]byte("\x81\xfe\x00\x7e1234"))
 	f.Add([]byte("\x82\x7f\x00\x00\x00\x00\x00\x01\x00\x00"))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		h, size, err := parseHead(b)
+		var h head
+		size, err := h.parse(b)
 		if err != nil || size == 0 {
 			require.True(t, err != nil || len(b) < maxHead)
 			return

@@ -48,22 +48,22 @@ type head struct {
 
 func (h *head) control() bool { return h.opcode >= opClose }
 
-// parseHead reads a header from the front of b and returns its size, or 0 if b
+// parse reads a header from the front of b and returns its size, or 0 if b
 // ends within it. A header that no peer may send is a *transport.CloseError.
-func parseHead(b []byte) (h head, size int, err error) {
+func (h *head) parse(b []byte) (size int, err error) {
 	if len(b) < 2 {
-		return head{}, 0, nil
+		return 0, nil
 	}
-	h = head{fin: b[0]&bitFin != 0, masked: b[1]&bitMask != 0, opcode: b[0] & 0xf, length: uint64(b[1] &^ bitMask)}
+	*h = head{fin: b[0]&bitFin != 0, masked: b[1]&bitMask != 0, opcode: b[0] & 0xf, length: uint64(b[1] &^ bitMask)}
 	switch {
 	case b[0]&bitsRSV != 0:
-		return head{}, 0, malformed("reserved bits set")
+		return 0, malformed("reserved bits set")
 	case h.opcode > opBinary && h.opcode < opClose || h.opcode > opPong:
-		return head{}, 0, malformed("unknown opcode")
+		return 0, malformed("unknown opcode")
 	case h.control() && !h.fin:
-		return head{}, 0, malformed("fragmented control frame")
+		return 0, malformed("fragmented control frame")
 	case h.control() && h.length > maxControl:
-		return head{}, 0, malformed("control frame too long")
+		return 0, malformed("control frame too long")
 	}
 
 	size = 2
@@ -71,26 +71,26 @@ func parseHead(b []byte) (h head, size int, err error) {
 	switch h.length {
 	case 126:
 		if len(b) < 4 {
-			return head{}, 0, nil
+			return 0, nil
 		}
 		h.length, shortest, size = uint64(binary.BigEndian.Uint16(b[2:])), 126, 4
 	case 127:
 		if len(b) < 10 {
-			return head{}, 0, nil
+			return 0, nil
 		}
 		h.length, shortest, size = binary.BigEndian.Uint64(b[2:]), 1<<16, 10
 	}
 	if h.length < shortest || h.length > 1<<63-1 {
-		return head{}, 0, malformed("malformed length")
+		return 0, malformed("malformed length")
 	}
 	if h.masked {
 		if len(b) < size+4 {
-			return head{}, 0, nil
+			return 0, nil
 		}
-		copy(h.key[:], b[size:])
+		h.key = [4]byte(b[size:])
 		size += 4
 	}
-	return h, size, nil
+	return size, nil
 }
 
 // headSize is the size of the header of an unfragmented frame.

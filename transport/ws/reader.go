@@ -93,10 +93,11 @@ func (d *reader) next() (transport.Kind, []byte, error) {
 // nextFrame reads a header and checks it against what it follows and against
 // the limits, before any memory is taken for it.
 func (d *reader) nextFrame() error {
-	h, size, err := parseHead(d.B[d.R:d.W])
+	h := &d.frame
+	size, err := h.parse(d.B[d.R:d.W])
 	for size == 0 && err == nil {
 		if err = d.fill(); err == nil {
-			h, size, err = parseHead(d.B[d.R:d.W])
+			size, err = h.parse(d.B[d.R:d.W])
 		}
 	}
 	switch {
@@ -139,7 +140,7 @@ func (d *reader) nextFrame() error {
 		}
 	}
 	d.R += size
-	d.frame, d.inFrame, d.left, d.pos = h, true, int(h.length), 0
+	d.inFrame, d.left, d.pos = true, int(h.length), 0
 	return nil
 }
 

@@ -23,7 +23,7 @@ func (s *session) forward(f *frame.Brep, msg []byte) error {
 	if s.peers != nil {
 		s.peers.add(f.Payload[:recipientSize])
 	}
-	if s.sent != nil {
+	if s.sent != nil && f.ID != (relay.ID{}) { // otherwise it can neither be a repeat nor be repeated
 		s.sent.turn.Lock()
 		defer s.sent.turn.Unlock()
 	}
