@@ -102,9 +102,6 @@ func (q *Queue) leaveWindow(b *batch, s *slot) (flush bool) {
 		flush = q.tally.delivered == 1
 	}
 	q.window.prune(b)
-	if q.window.messages == 0 {
-		q.changed.Broadcast()
-	}
 	if q.window.unblock() && q.state == idle && !q.stopped {
 		q.state, flush = scheduled, true
 	}

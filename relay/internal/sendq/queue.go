@@ -105,7 +105,7 @@ type Queue struct {
 	gaps    *gaps // nil if there are none
 	tally   tally
 
-	changed sync.Cond        // the queue has become idle, empty or fully acknowledged
+	changed chan struct{}    // closed by wakeWaiters; nil unless waitWhile is waiting
 	waiters [3]chan struct{} // by Waiter; see Progress
 	waiting [3]int32         // the calls of Progress that EndProgress has not matched
 }
@@ -114,7 +114,6 @@ type Queue struct {
 func (q *Queue) Init(conn transport.Conn, config *Config, owner Owner) {
 	q.writer = writer{queue: q, conn: conn, owner: owner, timeout: config.WriteTimeout}
 	q.config, q.charge.budget = config, config.Budget
-	q.changed.L = &q.mu
 	q.entries.queue = q
 }
 
@@ -215,6 +214,10 @@ func (q *Queue) EndProgress(w Waiter) {
 }
 
 func (q *Queue) wakeWaiters() {
+	if q.changed != nil {
+		close(q.changed)
+		q.changed = nil
+	}
 	for _, c := range &q.waiters {
 		if c != nil {
 			select {
@@ -242,15 +245,19 @@ func (q *Queue) WaitAcknowledged(ctx context.Context) {
 }
 
 func (q *Queue) waitWhile(ctx context.Context, condition func() bool) {
-	defer context.AfterFunc(ctx, func() {
-		q.mu.Lock()
-		defer q.mu.Unlock()
-		q.changed.Broadcast()
-	})()
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for condition() && ctx.Err() == nil {
-		q.changed.Wait()
+		if q.changed == nil {
+			q.changed = make(chan struct{})
+		}
+		changed := q.changed
+		q.mu.Unlock()
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+		q.mu.Lock()
 	}
 }
 
@@ -267,7 +274,6 @@ func (q *Queue) Stop() {
 
 func (q *Queue) setIdle() {
 	q.state = idle
-	q.changed.Broadcast()
 	q.wakeWaiters()
 }
 

@@ -258,9 +258,6 @@ func (w *writer) advance(n int) (awaitingAcks bool) {
 	if q.written += n; q.written == len(b.slots) {
 		q.window.keep(b)
 		q.writing = nil
-		if q.pending == nil {
-			q.changed.Broadcast()
-		}
 	}
 	q.chargeBuffers()
 	q.wakeWaiters()
