@@ -30,6 +30,7 @@ type Mail struct {
 	live    *Live
 	puts    membership.Window
 	pending atomic.Int64
+	replies sendq.Flusher // see flushSoon
 }
 
 func newMail(e *env, live *Live) *Mail {
@@ -86,6 +87,15 @@ func (ml *Mail) flush() {
 	if ml.puts.WaitBelow(ml.patient(), 1) == nil {
 		_ = ml.bus.Flush()
 	}
+}
+
+// flushSoon leaves the flushes of f to another goroutine. The puts of one commit complete in quick
+// succession, so a sender gets their receipts in one write, and the next commit does not wait for it.
+func (ml *Mail) flushSoon(f *sendq.Flusher) {
+	if ml.replies.Hold() {
+		defer func() { go ml.replies.Release() }()
+	}
+	f.HandOver(&ml.replies)
 }
 
 // Rescan has the other nodes call delivery.Router.Rescan.
@@ -158,11 +168,14 @@ func (p *post) put(e *inbox.Entry, done func(inbox.Result)) {
 
 func (p *post) done(outcome msg.Outcome) {
 	defer p.end()
+	ml, m := p.mail, &p.message
 	var f sendq.Flusher
 	f.Hold()
-	defer f.Release()
+	defer ml.flushSoon(&f)
+	if own := p.origin.Flusher; own.Hold() { // otherwise Settled would flush
+		defer own.HandOver(&f)
+	}
 
-	ml, m := p.mail, &p.message
 	stored := outcome.Status == msg.Stored
 	if stored {
 		ml.bus.PublishOnce(membership.Record{Kind: membership.KindStored, Body: membership.Body{}.Address(m.To)})
