@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"bytes"
 	"context"
 	"slices"
 	"time"
@@ -111,14 +112,14 @@ func scanEntry(row pgx.CollectableRow) (*inbox.Entry, error) {
 	return parseEntry(key, seq, header)
 }
 
-// The statements look up each entry by its primary key and then change it by its location, which
+// The statements look up entries by their primary key and then change them by their location, which
 // is stable under the inbox's lock. A join or "seq = ANY" could be planned as a scan of the inbox.
 const (
 	deleteEntries = `
 		WITH gone AS (
 			DELETE FROM entries WHERE ctid = ANY (ARRAY (
-				SELECT (SELECT ctid FROM entries WHERE inbox = k.inbox AND seq = k.seq)
-				FROM unnest($1::bytea[], $2::bigint[]) k (inbox, seq)))
+				SELECT e.ctid FROM unnest($1::bytea[], $2::bigint[], $3::bigint[]) k (inbox, first, last),
+					LATERAL (SELECT ctid FROM entries WHERE inbox = k.inbox AND seq BETWEEN k.first AND k.last OFFSET 0) e))
 			RETURNING inbox, seq, size
 		)
 		SELECT inbox, array_agg(seq), sum(size), shrink_inbox(inbox, count(*), sum(size)) FROM gone GROUP BY inbox`
@@ -174,18 +175,24 @@ func queueDeletes(b *pgx.Batch, deletes []*edit, freed *int64) {
 		seq   int64
 	}
 	var keys [][]byte
-	var seqs []int64
+	var firsts, lasts []int64 // of runs of consecutive numbers, each of which takes one lookup
 	owners := make(map[entryKey]*edit)
 	for _, e := range deletes {
 		key := string(e.inbox)
 		for _, seq := range e.seqs {
-			if k := (entryKey{key, seq}); owners[k] == nil {
-				owners[k] = e
-				keys, seqs = append(keys, e.inbox), append(seqs, seq)
+			k := entryKey{key, seq}
+			if seq <= 0 || owners[k] != nil {
+				continue
+			}
+			owners[k] = e
+			if i := len(keys) - 1; i >= 0 && lasts[i] == seq-1 && bytes.Equal(keys[i], e.inbox) {
+				lasts[i] = seq
+			} else {
+				keys, firsts, lasts = append(keys, e.inbox), append(firsts, seq), append(lasts, seq)
 			}
 		}
 	}
-	b.Queue(deleteEntries, keys, seqs).Query(func(rows pgx.Rows) error {
+	b.Queue(deleteEntries, keys, firsts, lasts).Query(func(rows pgx.Rows) error {
 		var key []byte
 		var gone []int64
 		var size int64
