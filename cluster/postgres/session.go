@@ -65,7 +65,7 @@ func (db *DB) newSession(node cluster.NodeID) (*session, error) {
 
 	config := db.config.Copy()
 	config.MaxConns, config.MinConns, config.MinIdleConns = poolSize, 0, 0
-	config.PingTimeout = pingTimeout
+	config.PingTimeout, config.AfterConnect = pingTimeout, registerByteaArrayCodec
 	config.ShouldPing = func(_ context.Context, p pgxpool.ShouldPingParams) bool {
 		return p.IdleDuration > trustedIdleTime || !socketOf(p.Conn.PgConn()).isQuiet()
 	}
