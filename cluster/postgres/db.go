@@ -12,7 +12,8 @@
 // functions are part of its version, and testdata/v1.sql must open in every later release.
 //
 //   - Calls wait in bounded queues. What arrives during one batch forms the next, which is one
-//     transaction in one round trip. A pool of six connections serves all queues.
+//     transaction in one round trip. Puts that need a closer look, for example near a quota, follow in a
+//     second one. A pool of six connections serves all queues.
 //   - A write takes the fence, and then all its advisory locks in sorted order: those of its
 //     recipients, and of its senders if SenderTotal applies. Rows of the state are locked in the order
 //     of their keys.

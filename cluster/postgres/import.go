@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -95,7 +96,7 @@ func (im *importer) addEntry(e *inbox.Entry, counted bool) error {
 	if !counted {
 		r.sender = nil
 	}
-	im.rows = append(im.rows, []any{r.due, len(r.data), r.inbox, r.pair, r.id, r.sender, r.header, r.data})
+	im.rows = append(im.rows, []any{r.due, len(r.data), r.inbox, r.pair, r.id, r.sender, r.header, bytes.Clone(r.data)})
 	im.entries++
 	return im.added(len(r.header) + len(r.data))
 }

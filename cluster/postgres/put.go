@@ -38,7 +38,9 @@ func (st store) Put(ctx context.Context, e *inbox.Entry, q inbox.Quota, done fun
 		done(inbox.Result{Err: err})
 		return
 	}
-	st.db.queuePut(st.db.session(), e, &put{absent: q, connected: q}, func(r inbox.Result, _ []cluster.Row) { done(r) })
+	own := *e
+	own.Data = bytes.Clone(e.Data)
+	st.db.queuePut(st.db.session(), &own, &put{absent: q, connected: q}, func(r inbox.Result, _ []cluster.Row) { done(r) })
 }
 
 // post implements [cluster.Member.Post] for the member that owns s.
@@ -64,9 +66,36 @@ func (db *DB) queuePut(s *session, e *inbox.Entry, p *put, done func(inbox.Resul
 	}
 }
 
-// runPuts commits a batch of puts in one round trip.
+// runPuts commits a batch of puts. That takes one transaction, or two if only some are simple.
 func (db *DB) runPuts(s *session, puts []*put) error {
 	slices.SortStableFunc(puts, func(a, b *put) int { return bytes.Compare(a.inbox, b.inbox) })
+	if simple := findSimple(nanos(db.o.now()), db.inboxUsage.room(), puts); simple != nil {
+		if err := db.commitPuts(s, simple.puts, simple.queue); err != nil {
+			return err
+		}
+	}
+	rest := slices.DeleteFunc(puts, func(p *put) bool { return p.result.Seq != 0 })
+	if len(rest) == 0 {
+		return nil
+	}
+	err := db.commitPuts(s, rest, func(b *pgx.Batch, growth *int64) {
+		b.Queue(`SELECT * FROM put_entries($1, $2, $3, 0, 0, NULL, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13)`,
+			putArguments(nanos(db.o.now()), db.inboxUsage.room(), rest)...,
+		).Query(func(rows pgx.Rows) (err error) {
+			*growth, err = scanOutcomes(rows, rest)
+			return err
+		})
+	})
+	if err != nil { // the others have been stored
+		for _, p := range rest {
+			p.result, p.rows = inbox.Result{Err: err}, nil
+		}
+	}
+	return nil
+}
+
+// commitPuts runs one transaction under the locks of puts. queue adds the statement that stores them.
+func (db *DB) commitPuts(s *session, puts []*put, queue func(b *pgx.Batch, growth *int64)) error {
 	var locks []int64
 	for _, p := range puts {
 		locks = append(locks, p.lock)
@@ -77,12 +106,7 @@ func (db *DB) runPuts(s *session, puts []*put) error {
 	b := s.newWrite()
 	queueLocks(b, locks)
 	var growth int64
-	b.Queue(`SELECT * FROM put_entries($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16)`,
-		putArguments(nanos(db.o.now()), db.inboxUsage.room(), puts)...,
-	).Query(func(rows pgx.Rows) (err error) {
-		growth, err = scanOutcomes(rows, puts)
-		return err
-	})
+	queue(b, &growth)
 	queueSessionRows(b, puts)
 	if err := db.commit(s, b); err != nil {
 		return err
@@ -118,9 +142,8 @@ func putArguments(now, room int64, puts []*put) []any {
 	}
 	absent := column(puts, func(p *put) int32 { return offset(p.absent) })
 	connected := column(puts, func(p *put) int32 { return offset(p.connected) })
-	simple, safeMessages, safeBytes := findSimple(now, room, puts)
 	return []any{
-		now, room, quotas, safeMessages, safeBytes, simple, absent, connected, column(puts, slot),
+		now, room, quotas, absent, connected, column(puts, slot),
 		column(puts, func(p *put) []byte { return p.inbox }),
 		column(puts, func(p *put) []byte { return p.pair }),
 		column(puts, func(p *put) []byte { return p.id }),
@@ -133,40 +156,6 @@ func putArguments(now, room int64, puts []*put) []any {
 
 // limit converts a field of a Quota, in which zero means no limit.
 func limit(n int64) int64 { return cmp.Or(max(n, 0), never) }
-
-// minSimpleBatch is the size from which a batch is stored faster as a whole than one by one.
-const minSimpleBatch = 4
-
-// findSimple marks the puts that will be stored unless they repeat a stored entry or their inbox
-// grows beyond the returned size. It returns nil if it is not worth treating them separately.
-func findSimple(now, room int64, puts []*put) (simple []bool, safeMessages, safeBytes int64) {
-	for _, p := range puts {
-		room -= int64(len(p.data))
-	}
-	if len(puts) < minSimpleBatch || room <= 0 {
-		return nil, 0, 0
-	}
-	safeMessages, safeBytes = never, never
-	ids := make(map[[2][16]byte]bool, len(puts))
-	simple = column(puts, func(p *put) bool {
-		if p.id != nil {
-			id := [2][16]byte{[16]byte(p.pair), [16]byte(p.id)}
-			if ids[id] {
-				return false
-			}
-			ids[id] = true
-		}
-		if p.due <= now || p.hasSenderTotal() {
-			return false
-		}
-		for _, q := range [...]*inbox.Quota{&p.absent, &p.connected} {
-			safeMessages = min(safeMessages, limit(int64(q.Messages)), limit(int64(q.PerSender)))
-			safeBytes = min(safeBytes, limit(q.Bytes), limit(q.SenderBytes))
-		}
-		return true
-	})
-	return simple, safeMessages, safeBytes
-}
 
 // column returns one value for each row, as an array parameter.
 func column[R, V any](rows []R, value func(R) V) []V {
@@ -231,6 +220,7 @@ func queueSessionRows(b *pgx.Batch, puts []*put) {
 		if !p.wantsRows {
 			continue
 		}
+		p.rows = nil // an earlier transaction may have read them
 		if len(keys) == 0 || !bytes.Equal(keys[len(keys)-1], p.inbox) {
 			keys, groups = append(keys, p.inbox), append(groups, nil)
 		}

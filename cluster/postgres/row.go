@@ -22,14 +22,17 @@ type entryRow struct {
 	due                                   int64
 }
 
-// newEntryRow copies what it needs of e.
+// newEntryRow copies what it needs of e, except for its Data.
 func newEntryRow(e *inbox.Entry) entryRow {
 	r := entryRow{
 		inbox:  addressKey(e.To),
 		sender: addressKey(e.From),
 		header: appendHeader(make([]byte, 0, headerSize+len(e.From.Name)), e),
-		data:   append([]byte{}, e.Data...),
+		data:   e.Data,
 		due:    never,
+	}
+	if r.data == nil {
+		r.data = []byte{} // not NULL
 	}
 	both := append(make([]byte, 0, 160), byte(len(r.inbox)))
 	pair := sha256.Sum256(append(append(both, r.inbox...), r.sender...))

@@ -117,6 +117,7 @@ END $$;
 -- put_entries decides and stores a batch of puts, which must be grouped by inbox. It returns a row
 -- for each put, preceded by one for each entry that the put has removed ('expired' or 'dropped').
 -- The caller holds the locks of the inboxes, and of the senders that have a SenderTotal.
+-- Only nodes of earlier releases pass p_simple and the safe size; this one uses insertSimple instead.
 CREATE FUNCTION put_entries(
 	p_now bigint,
 	p_room bigint, -- bytes until the store is full
