@@ -1,5 +1,6 @@
 // The flow control of one outgoing file (spec native.md, "Files").
 
+import { onAbort } from './abort.js';
 import type { Bytes } from './bytes.js';
 import type { Content } from './crypto/content.js';
 import { encodePart, type FileControl, Layout } from './crypto/filepart.js';
@@ -144,8 +145,7 @@ export class Sending {
 
   /** Sends until the receiver has the file or, if the options say so, the relay. */
   async run(o: SendFileOptions, signal: AbortSignal): Promise<void> {
-    const stop = () => this.wake?.();
-    signal.addEventListener('abort', stop);
+    const unwatch = onAbort(signal, () => this.wake?.());
     let told = -1;
     try {
       for (;;) {
@@ -167,7 +167,7 @@ export class Sending {
         }
       }
     } finally {
-      signal.removeEventListener('abort', stop);
+      unwatch();
     }
   }
 
