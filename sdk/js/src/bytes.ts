@@ -54,10 +54,12 @@ export function fromUTF8(b: Uint8Array): string | undefined {
   }
 }
 
+const hexPairs = Array.from({ length: 256 }, (_, x) => x.toString(16).padStart(2, '0'));
+
 /** Returns the lower-case hexadecimal digits. */
 export function hex(b: Uint8Array): string {
   let s = '';
-  for (const x of b) s += x.toString(16).padStart(2, '0');
+  for (const x of b) s += hexPairs[x];
   return s;
 }
 

@@ -1,6 +1,7 @@
 // Recognizes the sends that a message listener makes. The listener's own letter is not acknowledged
 // until it returns, so they must not wait behind thousands of others.
 
+import { builtinModule } from './builtin.js';
 import type { Lanes } from './lanes.js';
 import { Turns } from './turns.js';
 
@@ -10,10 +11,6 @@ const shortQueue = 32;
 interface AsyncLocalStorage {
   run<T>(store: object, f: () => T): T;
   getStore(): object | undefined;
-}
-
-interface Process {
-  getBuiltinModule?(name: string): { AsyncLocalStorage: new () => AsyncLocalStorage };
 }
 
 /** The sends to one recipient that are not in the outbox yet. */
@@ -74,6 +71,6 @@ export class SendQueues {
 }
 
 function newContext(): AsyncLocalStorage | undefined {
-  const hooks = (globalThis as { process?: Process }).process?.getBuiltinModule?.('node:async_hooks');
+  const hooks = builtinModule<{ AsyncLocalStorage: new () => AsyncLocalStorage }>('node:async_hooks');
   return hooks && new hooks.AsyncLocalStorage();
 }

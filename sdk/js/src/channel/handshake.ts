@@ -36,27 +36,29 @@ export async function serviceEndpoint(listener: Bytes, service: Bytes): Promise<
 
 /** The dialer's side. Calls of `receive` must not overlap. */
 export class DialerHandshake {
-  #seed: Bytes | undefined; // the X-Wing private key, until the handshake ends
+  #key: xwing.PrivateKey | undefined; // until the handshake ends
 
   private constructor(
     private readonly identity: Identity, private readonly route: Route, private readonly context: Bytes,
     /** The payload of OPEN, to be sent unchanged until there is an answer. */
-    readonly open: Bytes, seed: Bytes,
+    readonly open: Bytes, key: xwing.PrivateKey,
   ) {
-    this.#seed = seed;
+    this.#key = key;
   }
 
   /** Starts a handshake. `route.to` is the service endpoint. */
   static async start(identity: Identity, route: Route, service: Bytes, seed: Bytes = random(32)): Promise<DialerHandshake> {
     const context = contextOf(identity.public, route.recipient, service, route.id);
-    const unsigned = encodePayload(route, Kind.open, xwing.publicKey(seed));
-    return new DialerHandshake(identity, route, context, await sign(identity, concat(label('open'), context), unsigned), seed);
+    const key = await xwing.PrivateKey.fromSeed(seed);
+    seed.fill(0);
+    const unsigned = encodePayload(route, Kind.open, key.public);
+    return new DialerHandshake(identity, route, context, await sign(identity, concat(label('open'), context), unsigned), key);
   }
 
   /** Takes an ACCEPT or a REJECT. At most one call has a result. */
   async receive(f: ChannelFrame): Promise<Agreement | { rejected: number } | undefined> {
     const accepted = f.kind === Kind.accept;
-    if (this.#seed === undefined || (!accepted && f.kind !== Kind.reject)) return undefined;
+    if (this.#key === undefined || (!accepted && f.kind !== Kind.reject)) return undefined;
     if (f.body.length !== (accepted ? encapsulationSize : 1) + signatureSize) return undefined;
     const openHash = await sha256(this.open);
     const prefix = concat(label(accepted ? 'accept' : 'reject'), this.context, openHash);
@@ -65,26 +67,18 @@ export class DialerHandshake {
       this.erase();
       return { rejected: f.body[0]! };
     }
-    const shared = await this.decapsulate(f.body.subarray(0, encapsulationSize));
-    if (shared === undefined) return undefined;
+    const shared = await this.#key?.decapsulate(f.body.subarray(0, encapsulationSize)).catch(() => undefined);
+    if (shared === undefined || this.#key === undefined) return undefined;
     this.erase();
-    const { dialer, listener } = await exportSecrets(shared, openHash);
+    const { dialer, listener } = exportSecrets(shared, openHash);
     const confirmation = await this.identity.sign(concat(label('confirm'), this.context, openHash, await sha256(f.payload)));
     return { route: { ...this.route, to: f.from.slice() }, sendSecret: dialer, receiveSecret: listener, confirmation };
   }
 
   /** Erases the private key, which ends the handshake. */
   erase(): void {
-    this.#seed?.fill(0);
-    this.#seed = undefined;
-  }
-
-  private async decapsulate(encapsulation: Bytes): Promise<Uint8Array | undefined> {
-    try {
-      return this.#seed && xwing.decapsulate(this.#seed, encapsulation);
-    } catch {
-      return undefined;
-    }
+    this.#key?.erase();
+    this.#key = undefined;
   }
 }
 
@@ -112,14 +106,10 @@ export class ListenerHandshake {
 
   /** Encapsulates, and returns the payload of ACCEPT. It returns undefined if the dialer's X-Wing key is invalid. */
   async accept(): Promise<{ payload: Bytes; agreement: Agreement } | undefined> {
-    let encapsulated;
-    try {
-      encapsulated = xwing.encapsulate(this.open.subarray(headerSize, headerSize + publicKeySize));
-    } catch {
-      return undefined;
-    }
+    const encapsulated = await xwing.encapsulate(this.open.subarray(headerSize, headerSize + publicKeySize)).catch(() => undefined);
+    if (encapsulated === undefined) return undefined;
     const payload = await this.answer('accept', encapsulated.enc);
-    const { dialer, listener } = await exportSecrets(encapsulated.secret, this.openHash);
+    const { dialer, listener } = exportSecrets(encapsulated.secret, this.openHash);
     this.toConfirm = concat(label('confirm'), this.context, this.openHash, await sha256(payload));
     return { payload, agreement: { route: this.route, sendSecret: listener, receiveSecret: dialer } };
   }
@@ -176,8 +166,8 @@ function verify(signer: Bytes, prefix: Bytes, payload: Bytes): Promise<boolean> 
 }
 
 /** Returns the secrets of both directions, and erases the shared one. */
-async function exportSecrets(shared: Uint8Array, openHash: Bytes): Promise<{ dialer: Bytes; listener: Bytes }> {
-  const [dialer, listener] = await exportWith(kemXWing, shared, concat(utf8('sotto channel v1\x00'), openHash), ['dialer', 'listener']);
+function exportSecrets(shared: Bytes, openHash: Bytes): { dialer: Bytes; listener: Bytes } {
+  const [dialer, listener] = exportWith(kemXWing, shared, concat(utf8('sotto channel v1\x00'), openHash), ['dialer', 'listener']);
   shared.fill(0);
   return { dialer: dialer!, listener: listener! };
 }

@@ -1,7 +1,7 @@
 // The protection of records and the key updates (docs/spec/channel.md, "Keys"), without I/O or timers.
 
 import { type Bytes, concat, utf8, view } from '../bytes.js';
-import { hmac } from '../crypto/hpke.js';
+import { symmetric } from '../crypto/symmetric.js';
 import {
   type ChannelFrame, decodeRecordHeader, encodePayload, headerSize, Kind, recordHeaderSize, type Route, setU64,
 } from './wire.js';
@@ -18,8 +18,8 @@ class Epoch {
   /** Derives the keys from a secret, and erases it. */
   static async derive(number: number, secret: Bytes): Promise<Epoch> {
     // One block of HKDF-Expand is enough for each.
-    const expand = (name: string) => hmac(secret, utf8(`sotto channel ${name}\x01`));
-    const [raw, iv, nextSecret] = await Promise.all([expand('key'), expand('iv'), expand('update')]);
+    const expand = (name: string) => symmetric.hmac(secret, utf8(`sotto channel ${name}\x01`));
+    const [raw, iv, nextSecret] = [expand('key'), expand('iv'), expand('update')];
     const key = await crypto.subtle.importKey('raw', raw, 'AES-GCM', false, ['encrypt', 'decrypt']);
     raw.fill(0);
     secret.fill(0);

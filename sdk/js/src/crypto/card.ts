@@ -11,7 +11,7 @@ import type { Identity } from './identity.js';
 import type { OpenKey, SealKey, Suite } from './seal.js';
 import { verify } from './verify.js';
 import { importPair } from './x25519.js';
-import { publicKey } from './xwing.js';
+import { PrivateKey } from './xwing.js';
 
 const signedSize = 1 + 32 + 3 * 8 + 32 + 1216;
 const cardSize = signedSize + 64;
@@ -78,9 +78,10 @@ export async function newCard(
   self: Identity, serial: bigint, notBefore: number, notAfter: number, secret: CardSecret,
 ): Promise<Card> {
   const x25519 = await importPair('X25519', secret.slice(0, 32), false);
-  const xwing = publicKey(secret.slice(32));
+  const xwing = await PrivateKey.fromSeed(secret.subarray(32));
+  xwing.erase();
   const signed = concat(
-    Uint8Array.of(1), self.public, u64(serial), u64(BigInt(notBefore)), u64(BigInt(notAfter)), x25519.public, xwing,
+    Uint8Array.of(1), self.public, u64(serial), u64(BigInt(notBefore)), u64(BigInt(notAfter)), x25519.public, xwing.public,
   );
   return decodeCard(concat(signed, await self.sign(cardToSign(signed))));
 }

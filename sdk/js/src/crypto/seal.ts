@@ -1,7 +1,8 @@
 // SEALED payloads (spec native.md, "Sealing").
 
-import { type Bytes, concat, equal, isZero, u32, utf8, view } from '../bytes.js';
+import { type Bytes, concat, equal, hex, isZero, u32, utf8, view } from '../bytes.js';
 import { asError, malformed, SottoError } from '../errors.js';
+import { Recent } from '../recent.js';
 import { frameToSign, decodeSealed } from '../wire/payload.js';
 import { Type } from '../wire/frame.js';
 import { type Content, decodeContent, encodeContent } from './content.js';
@@ -30,13 +31,16 @@ export interface OpenKey {
   id: Bytes;
   pair?: X25519Pair; // suite 2
   seed?: Bytes; // suite 3
+  expanded?: xwing.PrivateKey; // from the seed, at its first use
   /** Whether the key may also be in cards with other ids, and so is tried on an unknown id. */
   reused?: boolean;
 }
 
+const derivedKeys = new Recent<string, Bytes>(1024);
+
 /** Returns the key derived from a checked Ed25519 key: to seal to somebody of whom nothing else is known. */
 export function derivedSealKey(owner: Bytes): SealKey {
-  return { owner, suite: 2, id: new Uint8Array(8), public: toMontgomery(owner) };
+  return { owner, suite: 2, id: new Uint8Array(8), public: derivedKeys.get(hex(owner), () => toMontgomery(owner)) };
 }
 
 /** Returns the private half of an identity's derived key. */
@@ -82,13 +86,13 @@ export async function openSealed(
 
 const kemOf = (suite: Suite) => (suite === 3 ? kemXWing : kemX25519);
 
-async function encapsulate(to: SealKey): Promise<{ secret: Uint8Array; enc: Bytes }> {
+async function encapsulate(to: SealKey): Promise<{ secret: Bytes; enc: Bytes }> {
   if (to.suite === 2) return encapsulateX25519(to.public);
   return xwing.encapsulate(to.public);
 }
 
-async function decapsulate(key: OpenKey, enc: Bytes): Promise<Uint8Array> {
-  if (key.suite === 3) return xwing.decapsulate(key.seed!, enc);
+async function decapsulate(key: OpenKey, enc: Bytes): Promise<Bytes> {
+  if (key.suite === 3) return (key.expanded ??= await xwing.PrivateKey.fromSeed(key.seed!)).decapsulate(enc);
   try {
     return await decapsulateX25519(key.pair!, enc);
   } catch {

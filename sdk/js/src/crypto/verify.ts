@@ -2,13 +2,28 @@
 // make of small-order and non-canonical keys and points, with which anybody can make
 // signatures that hold (spec brep.md, "Keys"). So those are refused here first.
 
-import { type Bytes } from '../bytes.js';
+import { type Bytes, hex } from '../bytes.js';
 import { SottoError } from '../errors.js';
+import { Recent } from '../recent.js';
 import { isReducedScalar, isStrictKey, isStrictPoint } from './curve.js';
+
+/** A key that has passed the check. It is imported when it first verifies a signature. */
+interface CheckedKey {
+  imported?: CryptoKey;
+}
+
+const checkedKeys = new Recent<string, CheckedKey>(1024);
+
+function checked(pub: Uint8Array): CheckedKey {
+  return checkedKeys.get(hex(pub), () => {
+    if (!isStrictKey(pub)) throw new SottoError('weak-key', 'invalid Ed25519 key; check that it was copied correctly');
+    return {};
+  });
+}
 
 /** Throws `weak-key` unless pub is the canonical encoding of a point of large order. */
 export function checkKey(pub: Uint8Array): void {
-  if (!isStrictKey(pub)) throw new SottoError('weak-key', 'invalid Ed25519 key; check that it was copied correctly');
+  checked(pub);
 }
 
 /**
@@ -16,14 +31,14 @@ export function checkKey(pub: Uint8Array): void {
  * that checkKey refuses, else `bad-signature`.
  */
 export async function verify(pub: Bytes, msg: Bytes, sig: Bytes): Promise<void> {
-  checkKey(pub);
   if (!(await holds(pub, msg, sig))) throw new SottoError('bad-signature', 'invalid signature');
 }
 
 async function holds(pub: Bytes, msg: Bytes, sig: Bytes): Promise<boolean> {
+  const key = checked(pub);
   if (sig.length !== 64 || !isStrictPoint(sig.subarray(0, 32)) || !isReducedScalar(sig.subarray(32))) return false;
-  const key = await crypto.subtle.importKey('raw', pub, 'Ed25519', false, ['verify']);
-  return crypto.subtle.verify('Ed25519', key, sig, msg);
+  key.imported ??= await crypto.subtle.importKey('raw', pub, 'Ed25519', false, ['verify']);
+  return crypto.subtle.verify('Ed25519', key.imported, sig, msg);
 }
 
 /** Reports whether verify would return. */

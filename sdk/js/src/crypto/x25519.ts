@@ -12,9 +12,10 @@ export interface X25519Pair {
   private: CryptoKey;
 }
 
-/** PKCS #8 (RFC 8410) before the 32 bytes of an Ed25519 or X25519 private key. */
-const pkcs8Head = (algorithm: 'Ed25519' | 'X25519') =>
-  fromHex(`302e020100300506032b65${algorithm === 'Ed25519' ? '70' : '6e'}04220420`, 16)!;
+/** Returns the 32 bytes of a private key in PKCS #8 (RFC 8410). */
+export function encodePKCS8(algorithm: 'Ed25519' | 'X25519', secret: Bytes): Bytes {
+  return concat(fromHex(`302e020100300506032b65${algorithm === 'Ed25519' ? '70' : '6e'}04220420`, 16)!, secret);
+}
 
 /** Imports the 32 bytes of a private key of either kind, which must not be zero. */
 export async function importPair(
@@ -23,7 +24,7 @@ export async function importPair(
   if (secret.length !== 32) throw new SottoError('malformed', 'a private key must have 32 bytes');
   if (isZero(secret)) throw weak();
   const usages: KeyUsage[] = algorithm === 'Ed25519' ? ['sign'] : ['deriveBits'];
-  const encoded = concat(pkcs8Head(algorithm), secret);
+  const encoded = encodePKCS8(algorithm, secret);
   const load = () => crypto.subtle.importKey('pkcs8', encoded, algorithm, true, usages);
   const open = await load().catch((err: unknown) => {
     // WebKit on Linux rejects a key whose first byte is zero. X25519 ignores that byte's lowest bit.
@@ -32,10 +33,9 @@ export async function importPair(
     return load();
   });
   const { x } = await crypto.subtle.exportKey('jwk', open);
-  return {
-    public: fromBase64url(x!)!,
-    private: extractable ? open : await crypto.subtle.importKey('pkcs8', encoded, algorithm, false, usages),
-  };
+  const key = extractable ? open : await crypto.subtle.importKey('pkcs8', encoded, algorithm, false, usages);
+  encoded.fill(0);
+  return { public: fromBase64url(x!)!, private: key };
 }
 
 /** Returns the 32 bytes of an extractable private key. */
@@ -48,12 +48,18 @@ export async function exportPrivate(key: CryptoKey): Promise<Bytes> {
  * in no canonical form but for the ignored highest bit, is `weak-key`.
  */
 export async function exchange(self: CryptoKey, peer: Bytes): Promise<Bytes> {
-  const canonical = peer.slice();
-  if (canonical.length !== 32 || !isReduced(canonical)) throw weak();
-  canonical[31]! &= 0x7f;
+  if (!isReduced(peer)) throw weak();
+  return exchangeUnreduced(self, peer);
+}
+
+/** Like `exchange`, but accepts a key that is not reduced modulo the prime, as X-Wing does. */
+export async function exchangeUnreduced(self: CryptoKey, peer: Bytes): Promise<Bytes> {
+  if (peer.length !== 32) throw weak();
+  const masked = peer.slice();
+  masked[31]! &= 0x7f;
   let shared: Bytes;
   try {
-    const key = await crypto.subtle.importKey('raw', canonical, 'X25519', false, []);
+    const key = await crypto.subtle.importKey('raw', masked, 'X25519', false, []);
     shared = new Uint8Array(await crypto.subtle.deriveBits({ name: 'X25519', public: key }, self, 256));
   } catch {
     throw weak();

@@ -1,0 +1,15 @@
+/** Remembers the results of a function for the keys that were used last. */
+export class Recent<K, V> {
+  private readonly values = new Map<K, V>(); // the least recently used first
+
+  constructor(private readonly max: number) {}
+
+  /** Returns the value of a key, from `make` if it is not remembered. If `make` throws, nothing is. */
+  get(key: K, make: () => V): V {
+    const value = this.values.get(key) ?? make();
+    this.values.delete(key);
+    this.values.set(key, value);
+    if (this.values.size > this.max) this.values.delete(this.values.keys().next().value!);
+    return value;
+  }
+}

@@ -1,0 +1,58 @@
+// The implementations that are chosen by platform, against each other. demo/test/crypto.test.mjs has those of browsers.
+
+import assert from 'node:assert/strict';
+import nodeCrypto from 'node:crypto';
+import { test, type TestContext } from 'node:test';
+import { type Bytes, hex } from '../src/bytes.js';
+import * as exchanger from '../src/crypto/exchanger.js';
+import * as kem from '../src/crypto/mlkem.js';
+import { portable, symmetric } from '../src/crypto/symmetric.js';
+import { Recent } from '../src/recent.js';
+import { seeded } from './seeded.js';
+import { compareXWing } from './xwingchecks.js';
+
+function seededBytes(t: TestContext): (length: number) => Bytes {
+  const below = seeded(t);
+  return (length) => Uint8Array.from({ length }, () => below(256));
+}
+
+test("X-Wing has the results of noble's, and rejects the same keys and encapsulations", async (t) => {
+  const { got, want } = await compareXWing(seededBytes(t)(32));
+  assert.deepEqual(got, want);
+  for (const outcome of ['accepted', 'malformed', 'unopened']) assert.ok(want.includes(outcome), outcome);
+});
+
+test("Node's ML-KEM is used if there is one", async () => {
+  assert.equal(await kem.mlkem(), 'encapsulate' in nodeCrypto ? kem.inNode : kem.inJavaScript);
+});
+
+test("Node's X25519 agrees with WebCrypto's", async (t) => {
+  const secret = seededBytes(t)(32);
+  const [inNode, inWebCrypto, peer] = await Promise.all([exchanger.inNode(secret), exchanger.inWebCrypto(secret), exchanger.inNode()]);
+  assert.deepEqual(inNode.public, inWebCrypto.public);
+  assert.equal(hex(await peer.exchange(inNode.public)), hex(await inWebCrypto.exchange(peer.public)));
+});
+
+test("Node's HMAC and AES-GCM agree with the portable ones, and both reject altered or truncated ciphertexts", async (t) => {
+  assert.notEqual(symmetric, portable);
+  const bytes = seededBytes(t);
+  for (const size of [0, 1, 16, 1000]) {
+    const [key, nonce, text] = [bytes(32), bytes(12), bytes(size)];
+    assert.deepEqual(symmetric.hmac(text, key), portable.hmac(text, key));
+    const sealed = await portable.encrypt(key, nonce, text);
+    assert.deepEqual(await symmetric.encrypt(key, nonce, text), sealed);
+    for (const { decrypt } of [symmetric, portable]) {
+      assert.deepEqual(await decrypt(key, nonce, sealed), text);
+      await assert.rejects(decrypt(key, nonce, sealed.map((x, i) => (i === 0 ? x ^ 1 : x))));
+      for (let cut = 1; cut <= 16; cut++) await assert.rejects(decrypt(key, nonce, sealed.slice(0, -cut)));
+    }
+  }
+});
+
+test('Recent forgets the least recently used value, and remembers no failure', () => {
+  const recent = new Recent<string, number>(2);
+  let made = 0;
+  const get = (key: string) => recent.get(key, () => ++made);
+  assert.throws(() => recent.get('a', () => assert.fail()));
+  assert.deepEqual([...'abacab'].map(get), [1, 2, 1, 3, 1, 4]);
+});
