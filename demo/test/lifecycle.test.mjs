@@ -119,6 +119,41 @@ function outwait() {
   });
 }
 
+/**
+ * Runs in a tab whose timers are throttled, as in the background. It sends letters to an absent
+ * client and lets that fetch them, and returns the most that were sealed, or opened or handed over, between two tasks.
+ */
+async function sendAndReceive(count) {
+  const { setTimeout } = window;
+  window.setTimeout = (f, ms, ...args) => setTimeout(f, Math.max(ms || 0, 1000), ...args);
+  const { port1, port2 } = new MessageChannel();
+  let [run, longest] = [0, 0];
+  port1.addEventListener('message', () => (run = 0));
+  port1.start();
+  const step = () => {
+    if (run++ === 0) port2.postMessage(null);
+    longest = Math.max(longest, run);
+  };
+  const countCalls = (name) => {
+    const call = crypto.subtle[name].bind(crypto.subtle);
+    crypto.subtle[name] = (...args) => (step(), call(...args));
+  };
+  const url = `ws://${location.host}/brep`;
+  const [ann, ben] = [new sotto.Client({ url, identity: await sotto.Identity.generate() }), new sotto.Client({ url, identity: await sotto.Identity.generate() })];
+  await Promise.all([ann.connect(), ben.connect()]);
+  ben.disconnect();
+  countCalls('encrypt');
+  await Promise.all(Array.from({ length: count }, (_, i) => ann.send(ben.key, String(i), { until: 'stored' })));
+  const sending = longest;
+  longest = 0;
+  countCalls('decrypt');
+  await ben.connect();
+  await ben.capabilities(); // the letters wait for a listener
+  const texts = [];
+  await new Promise((resolve) => ben.on('message', ({ text }) => (step(), texts.push(text) === count && resolve())));
+  return { sending, receiving: longest, texts };
+}
+
 const until = (tab, condition) => tab.waitForFunction(condition, undefined, { polling: 20, timeout: 30_000 });
 const got = (tab) => tab.evaluate('got');
 
@@ -181,6 +216,29 @@ describe('in Chromium', { skip: !existsSync(browser) }, () => {
       if (end === 'wakes') assert.deepEqual(await got(first), ['slow']);
     });
   }
+
+  test('a letter whose listener outlasts its client is not handled again by a tab that opens meanwhile', async (t) => {
+    const { context, send } = await twoUsers(t);
+    const first = await openTab(context);
+    const slow = send(first, 'slow', 'read');
+    await until(first, 'got.length === 1');
+    await first.evaluate('client.close()');
+    const second = await openTab(context);
+    await send(first, 'behind', 'read');
+    await first.evaluate('finish()');
+    await slow;
+    assert.deepEqual(await got(second), ['behind']);
+  });
+
+  test('a page runs other tasks while it sends many letters, and while it receives them as a backlog', async (t) => {
+    const context = await chromium.newContext();
+    t.after(() => context.close());
+    const tab = await openTab(context);
+    const { sending, receiving, texts } = await tab.evaluate(sendAndReceive, 100);
+    assert.deepEqual(texts, Array.from({ length: 100 }, (_, i) => String(i)));
+    assert.ok(sending <= 32, `${sending} letters were sealed between two tasks`);
+    assert.ok(receiving <= 32, `${receiving} letters were handled between two tasks`);
+  });
 
   test('a frozen tab is passed over when the primary one closes, and takes over when it wakes alone', async (t) => {
     const { context, send } = await twoUsers(t);

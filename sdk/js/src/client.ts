@@ -100,7 +100,7 @@ export class Client extends Emitter<ClientEvents> {
       ? [{ url: options.url, ...(options.relay && { key: options.relay }) }]
       : options.url;
     this.known = new Servers(servers, storage, () => this.emit('serversChanged', this.servers));
-    this.role = new Role(`sotto/${of('primary')}${addressOf(this.known.selected.url)}`, options.secondary);
+    this.role = new Role(`sotto/${of('primary')}${addressOf(this.known.selected.url)}`, options.secondary, storage.persistent);
     this.requests = new Requests((notice) => this.notice(notice));
     this.channelPort = new ChannelPort(identity, this.requests, this.pacer, onError);
     this.keyring = new Keyring(identity, storage, of('card'), this.requests, onError, this.role);

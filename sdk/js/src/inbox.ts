@@ -9,6 +9,7 @@ import { asError, SottoError } from './errors.js';
 import { signalOf } from './groups/signal.js';
 import type { Opened } from './letter.js';
 import { LookAhead } from './lookahead.js';
+import { pauseIfBusy } from './pause.js';
 import type { Role } from './role.js';
 import type { Session } from './session.js';
 import type { Storage } from './storage.js';
@@ -141,7 +142,8 @@ export class Inbox {
   /** Hands a letter over, unless another tab has become primary or has handled it already. */
   private async handUnlessTaken(a: Arrival, opened: Opened): Promise<void> {
     const { storage, prefix, role, acks } = this.options;
-    const [primary] = await Promise.all([role.isPrimary(), ...[a.key, a.key + discarded].map(async (key) => {
+    const keys = role.hadRival ? [a.key, a.key + discarded] : [];
+    const [primary] = await Promise.all([role.isStillPrimary(), ...keys.map(async (key) => {
       const at = await storage.get(prefix + key).catch(() => undefined); // a failing storage must not stop the mail
       if (typeof at === 'number') this.seen.set(key, at);
     })]);
@@ -206,7 +208,10 @@ export class Inbox {
     const todo = [f];
     this.lanes.set(lane, todo);
     void (async () => {
-      for (let next; !this.closed && (next = todo.shift()) !== undefined; ) await next();
+      for (let next; !this.closed && (next = todo.shift()) !== undefined; ) {
+        await next();
+        await pauseIfBusy();
+      }
       this.lanes.delete(lane);
     })();
   }

@@ -15,6 +15,7 @@ import { derivedOpenKey, type OpenKey } from './crypto/seal.js';
 import { clockSkew, isValid } from './contacts.js';
 import { asError, type SottoError } from './errors.js';
 import { sleep } from './pacer.js';
+import { pauseIfBusy } from './pause.js';
 import { type Requests, textField } from './requests.js';
 import type { Storage } from './storage.js';
 
@@ -242,6 +243,7 @@ export class Keyring {
     const cards: OwnCard[] = [];
     // Two back until their keyTime is over, and one ahead for a holder whose clock is.
     for (const number of [current, current - 1, current - 2, current + 1]) {
+      await pauseIfBusy();
       const from = number * cardRenew + shift;
       const secret = await this.identity.cardSecret(BigInt(number));
       const card = await newCard(this.identity, BigInt(from), from, from + maxCardLife, secret);

@@ -1,9 +1,12 @@
 import { sleep } from './pacer.js';
-import { hold, isFrozen, onFreeze, tabChannel, tabID, tabsAt, untilFree } from './tabs.js';
+import { hold, isAnyHeld, isFrozen, onFreeze, tabChannel, tabID, tabsAt, untilFree } from './tabs.js';
 
 /** The primary tab loses its role if it leaves this many questions in a row unanswered, each for askTime ms. */
 const maxUnanswered = 3;
 const askTime = 1500;
+
+/** For so many ms the browser's word holds that this tab is primary. It takes far longer to lose the role unawares. */
+const confirmTime = 50;
 
 /**
  * Decides whether a client is primary or secondary. Unless the application has chosen, the tab
@@ -17,16 +20,19 @@ export class Role {
   secondary: boolean;
   /** Set if the client is secondary only because of another tab. It resolves when that is over. */
   promotion: Promise<void> | undefined;
+  /** Whether another tab may have noted messages in the storage since `start`. */
+  hadRival = false;
   private readonly life = new AbortController();
   private turn = new AbortController(); // ends holding the lock, or waiting for it
   private tab: string | undefined; // this one's id, if the lock decides the role
   private knownTabs: (string | undefined)[] = [];
   private handling = 0; // calls of alone that are running
+  private confirmedAt = 0; // when the browser last said that this tab is primary
   private promoted: () => void = () => undefined;
   private prepare!: () => Promise<void>;
   private onChange!: () => void;
 
-  constructor(private readonly lock: string, private readonly chosen: boolean | undefined) {
+  constructor(private readonly lock: string, private readonly chosen: boolean | undefined, private readonly sharesStorage: boolean) {
     this.secondary = chosen ?? false;
   }
 
@@ -37,6 +43,7 @@ export class Role {
     this.onChange = () => undefined; // there is no session yet
     await this.answerOthers();
     if (!(await this.take({ ifAvailable: true }))) this.stepDown();
+    if (await isAnyHeld(`${this.lock}/message/`)) this.hadRival = true; // a former primary tab has yet to finish one
     this.onChange = onChange;
     onFreeze(() => this.freeze(), () => this.turn.signal.aborted && this.stepDown(), this.life.signal);
   }
@@ -52,17 +59,29 @@ export class Role {
     return !this.secondary;
   }
 
-  /** Runs f and returns true, unless another tab is handling the message with this key. */
+  /** Like isPrimary, but asks only once for a run of messages. */
+  async isStillPrimary(): Promise<boolean> {
+    const now = Date.now();
+    if (Math.abs(now - this.confirmedAt) < confirmTime && !this.life.signal.aborted) return !this.secondary; // the clock may be put back
+    const primary = await this.isPrimary();
+    if (primary) this.confirmedAt = now;
+    return primary;
+  }
+
+  /**
+   * Runs f and returns true, unless another tab is handling the message with this key. Waiting for
+   * that tab is of use only if the storage then tells what it has done.
+   */
   async alone(key: string, f: () => Promise<void>): Promise<boolean> {
     const done = new AbortController();
     this.handling++;
     try {
-      if (!(await hold(`${this.lock}/message/${key}`, { ifAvailable: true }, done.signal))) return false;
+      if (this.sharesStorage && !(await hold(`${this.lock}/message/${key}`, { ifAvailable: true }, done.signal))) return false;
       await f();
       return true;
     } finally {
       this.handling--;
-      done.abort();
+      done.abort(null); // the default reason, an exception, is costly to make
     }
   }
 
@@ -111,7 +130,7 @@ export class Role {
 
   private becomeSecondary(): void {
     if (this.secondary) return;
-    this.secondary = true;
+    this.secondary = this.hadRival = true;
     this.promotion = new Promise((resolve) => (this.promoted = resolve));
     this.onChange();
   }

@@ -15,6 +15,7 @@ import { malformed, SottoError } from './errors.js';
 import { Lanes } from './lanes.js';
 import { Outbox, type Pending, reaches, type Sealing, type Status, untilAborted } from './outbox.js';
 import { type Pacer, sleep } from './pacer.js';
+import { pauseIfBusy } from './pause.js';
 import { refusal } from './refusal.js';
 import type { Requests } from './requests.js';
 import { SendQueues } from './sendqueues.js';
@@ -98,6 +99,7 @@ export class Sender {
     const recipient = checkedKeyBytes(to);
     // Controls must not wait behind the letters that they may unblock.
     const turn = this.queues.run(isControl(content) ? `controls ${to}` : to, async (isAnswer) => {
+      await pauseIfBusy();
       o.signal?.throwIfAborted();
       const { frame, sealing } = await this.prepare(to, recipient, content, o, how);
       const reported = content.type <= ContentType.file;
@@ -121,6 +123,7 @@ export class Sender {
   /** Sends the publication that prepare returns, in the order of the calls, and waits for the relay's receipt. */
   async publish(type: number, flags: number, prepare: () => Promise<[name: string, content: Bytes]>): Promise<void> {
     const p = await this.queues.run('publications', async () => {
+      await pauseIfBusy();
       const id = newID();
       const payload = encodePublication(...(await prepare()));
       const signature = await this.options.identity.sign(frameToSign(type, id, payload));
@@ -203,6 +206,7 @@ export class Sender {
     void session.ended.then(({ reason }) => (this.askLimit ||= reason.code === 'too-large'));
     const limit = await this.payloadLimit(signal);
     for (;;) {
+      await pauseIfBusy();
       const p = await outbox.take(signal);
       if (p.frame.payload.length > limit) {
         outbox.fail(p, new SottoError('too-large', `the relay accepts payloads of up to ${limit} bytes; send a smaller message`, true));

@@ -7,6 +7,7 @@ import { asError, malformed, SottoError } from './errors.js';
 import { Handshake, LoginOption, type RelayInfo } from './handshake.js';
 import { Heartbeat } from './heartbeat.js';
 import { Intake } from './intake.js';
+import { pauseIfBusy } from './pause.js';
 import { closeError, dialError, SessionEnd, sessionEnd } from './sessionend.js';
 import { Watchdog } from './watchdog.js';
 import { decodeFrame, encodeFrame, type Frame, headerSize, newFrame, Type } from './wire/frame.js';
@@ -216,6 +217,7 @@ export class Session {
       this.unreadBytes -= data.length + messageCost;
       try {
         await this.receive(data);
+        await pauseIfBusy();
       } catch (err) {
         this.fail(asError(err));
         this.unread.clear();

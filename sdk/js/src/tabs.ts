@@ -72,6 +72,12 @@ export async function tabsAt(name: string, state: 'held' | 'pending'): Promise<(
   return (snapshot?.[state] ?? []).filter((lock) => lock.name === name).map((lock) => lock.clientId);
 }
 
+/** Reports whether any tab holds a lock whose name begins with prefix. */
+export async function isAnyHeld(prefix: string): Promise<boolean> {
+  const snapshot = await locks()?.query().catch(() => undefined);
+  return snapshot?.held?.some((lock) => lock.name?.startsWith(prefix)) ?? false;
+}
+
 /** Returns the id by which tabsAt names this tab, or undefined if it cannot use locks. */
 export async function tabID(): Promise<string | undefined> {
   if (locks() === undefined) return undefined;

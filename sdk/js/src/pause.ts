@@ -1,0 +1,43 @@
+// Keeps a page responsive. Chromium completes WebCrypto calls without returning to the event loop,
+// so a loop over many messages would be one long task, however often it awaits.
+
+/** A task takes at most so many steps, and begins none after so many ms. */
+const stepsPerTask = 16;
+const taskTime = 5;
+
+const waiting: (() => void)[] = []; // one for each loop that is running
+let steps = 0; // since the last message on the channel; if there were any, the next one is on its way
+let firstStepAt = 0;
+let channel: MessageChannel | undefined; // unlike timers, it is not throttled in a background tab
+
+/**
+ * Must be awaited before each step of a long piece of work. It lets the page run its other tasks
+ * if this one has had its share. Callers continue in the order of their calls.
+ */
+export function pauseIfBusy(): Promise<void> | undefined {
+  if (!globalThis.isSecureContext) return undefined; // not a browser
+  if (steps >= stepsPerTask || (steps > 0 && performance.now() - firstStepAt > taskTime)) {
+    return new Promise((resolve) => waiting.push(resolve));
+  }
+  countStep();
+  return undefined;
+}
+
+function countStep(): void {
+  if (steps++ > 0) return;
+  firstStepAt = performance.now();
+  if (channel === undefined) {
+    channel = new MessageChannel();
+    channel.port1.addEventListener('message', nextTask);
+    channel.port1.start();
+  }
+  channel.port2.postMessage(null);
+}
+
+function nextTask(): void {
+  steps = 0;
+  for (const resume of waiting.splice(0, stepsPerTask)) {
+    countStep();
+    resume();
+  }
+}
