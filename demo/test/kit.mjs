@@ -85,9 +85,9 @@ async function freePort() {
   }
 }
 
-/** Starts the browser, which talks to nobody by itself. */
-export function launch() {
-  return chromium.launch({
+/** Starts the browser, which talks to nobody by itself. With a directory, it returns a context whose storage is on disk. */
+export function launch(profile = undefined) {
+  const options = {
     executablePath: browser,
     timeout: 120_000,
     args: [
@@ -95,7 +95,8 @@ export function launch() {
       '--disable-default-apps', '--no-first-run', '--disable-domain-reliability', '--disable-client-side-phishing-detection',
       '--no-proxy-server', '--host-resolver-rules=MAP far.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1',
     ],
-  });
+  };
+  return profile === undefined ? chromium.launch(options) : chromium.launchPersistentContext(profile, options);
 }
 
 /** Somebody with a browser profile of his own. Faults of the page are noted. */

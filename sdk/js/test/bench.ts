@@ -1,10 +1,30 @@
-// Compares channels with letters, between two clients in this process, through `sotto serve
-// --limits off` over a loopback WebSocket. Run it with `npm run bench [-- SECONDS]`.
+// Measures letters in Node and in Chromium, and channels in Node, through `sotto serve --limits off`
+// over a loopback WebSocket, and prints a Markdown table. It needs `npm ci` in the directory demo.
+//
+//   npm run bench -- [--against COMMIT] [--rounds 3] [--batch 100] [--backlog 1000] [SECONDS]
+//
+// With --against, the letters of that commit's SDK are measured too, in alternation. SECONDS is
+// the duration of each measurement of a rate, and of the warm-up before that of letters.
 
+import { parseArgs } from 'node:util';
 import { allowAll, Channels } from '../src/channel/index.js';
+import { type Figures, startBrowser, Version } from './benchletters.js';
 import { closeClients, newClient, startRelay } from './relay.js';
 
-const seconds = Number(process.argv[2] ?? 3);
+const { values: flags, positionals } = parseArgs({
+  allowPositionals: true,
+  options: {
+    against: { type: 'string' },
+    rounds: { type: 'string', default: '3' },
+    batch: { type: 'string', default: '100' },
+    backlog: { type: 'string', default: '1000' },
+  },
+});
+const [rounds, batch, backlog] = (['rounds', 'batch', 'backlog'] as const).map((name) => {
+  if (!/^[1-9]\d*$/.test(flags[name])) throw new Error(`--${name} must be a positive integer`);
+  return Number(flags[name]);
+});
+const seconds = Number(positionals[0] ?? 2);
 if (!(seconds > 0)) throw new Error('the argument must be the number of seconds for each measurement');
 
 /** Returns how often per second `step` completes, with so many at once, counting the time that `drain` takes. */
@@ -18,22 +38,11 @@ async function rate(parallel: number, step: () => Promise<unknown>, drain?: (cou
   return count / ((performance.now() - start) / 1000);
 }
 
-const relay = await startRelay(['--limits', 'off']);
+const relay = await startRelay(['--limits', 'off', '--log-level', 'error']);
 const [ann, ben] = await Promise.all([newClient(relay), newClient(relay)]);
 const [dialer, listener] = [new Channels(ann), new Channels(ben)];
 const small = new Uint8Array(128);
 const large = new Uint8Array(64 << 10);
-
-async function letters(): Promise<number> {
-  let received = 0;
-  ben.on('message', () => received++);
-  await ben.cardSerial();
-  await ann.send(ben.key, small, { until: 'read' }); // fetches the card
-  return rate(64, () => ann.send(ben.key, small), async (count) => {
-    const missing = () => count + 1 - received;
-    while (missing() > 0) await new Promise((resolve) => setTimeout(resolve, 1));
-  });
-}
 
 async function messages(message: Uint8Array): Promise<number> {
   const sink = await listener.listen('sink', allowAll);
@@ -58,12 +67,54 @@ async function calls(): Promise<number> {
   return rate(1, call);
 }
 
-const show = (what: string, n: number, unit: string) => console.log(`${what.padEnd(36)}${n.toFixed(0).padStart(10)} ${unit}`);
-const base = await letters();
-show('letters, 128 B, pipelined', base, 'per second');
-const fast = await messages(small);
-show('channel messages, 128 B, pipelined', fast, `per second, ${(fast / base).toFixed(0)} times the letters`);
-show('channel messages, 64 KiB', ((await messages(large)) * large.length) / 1e6, 'MB/s');
-show('calls, 128 B, one at a time', await calls(), 'per second');
+/** Returns the results of all rounds for each row, first of the working tree and then of the other commit. */
+async function measureLetters(): Promise<Map<string, number[][]>> {
+  const browser = await startBrowser();
+  const versions = [await Version.build(relay, browser)];
+  if (flags.against !== undefined) versions.push(await Version.build(relay, browser, flags.against));
+  const workloads: ((v: Version) => Promise<Figures>)[] = [
+    (v) => v.lettersInNode(batch, seconds),
+    (v) => v.lettersInChromium(batch, seconds),
+    (v) => v.backlog(backlog, 'MemoryStorage'),
+    (v) => v.backlog(backlog, 'IndexedDBStorage'),
+  ];
+  const rows = new Map<string, number[][]>();
+  const record = (version: Version, figures: Figures) => {
+    for (const [name, value] of Object.entries(figures)) {
+      if (!rows.has(name)) rows.set(name, versions.map(() => []));
+      rows.get(name)![versions.indexOf(version)].push(value);
+    }
+  };
+  for (let round = 0; round < rounds; round++) {
+    for (const workload of workloads) {
+      for (const version of round % 2 === 0 ? versions : versions.toReversed()) {
+        record(version, await workload(version));
+      }
+    }
+  }
+  await browser.close();
+  return rows;
+}
+
+function median(values: number[]): number {
+  const sorted = values.toSorted((a, b) => a - b);
+  return (sorted[(sorted.length - 1) >> 1] + sorted[sorted.length >> 1]) / 2;
+}
+
+/** Browsers do not report tasks of less than 50 ms, which are recorded as 0. */
+const format = (n: number) => (n === 0 ? 'under 50' : n.toLocaleString('en', { maximumSignificantDigits: 3 }));
+const columns = ['workload', 'this version', ...(flags.against === undefined ? [] : [flags.against, 'ratio'])];
+const printRow = (...cells: string[]) => console.log(`| ${columns.map((_, i) => cells[i] ?? '').join(' | ')} |`);
+
+const rows = await measureLetters();
+printRow(...columns);
+printRow(...columns.map(() => '---'));
+for (const [name, results] of rows) {
+  const medians = results.map(median);
+  printRow(name, ...medians.map(format), medians.includes(0) ? '' : (medians[0] / medians[1]).toFixed(2));
+}
+printRow('Node, channel messages of 128 B per second', format(await messages(small)));
+printRow('Node, channel messages of 64 KiB, MB/s', format(((await messages(large)) * large.length) / 1e6));
+printRow('Node, calls of 128 B per second, one at a time', format(await calls()));
 await closeClients();
 await relay.stop();

@@ -1,16 +1,12 @@
 // Groups with the released versions of this package, which are built from the Git history.
 
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
-import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { fileURLToPath, pathToFileURL } from 'node:url';
-import { build } from 'esbuild';
 import * as current from '../src/index.js';
+import { loadSDK } from './bundle.js';
 import { addMembers, agree, groupOf, viewOf } from './groupsetup.js';
 import { collect, Disk } from './helpers.js';
 import { closeClients, newClient, type Relay, scratch, startRelay, until, WebSocket } from './relay.js';
-import { root } from './vectors.js';
 
 let relay: Relay;
 
@@ -23,17 +19,9 @@ after(async () => {
   await relay.stop();
 });
 
-async function load(commit: string): Promise<typeof current> {
-  const [cwd, dir] = [fileURLToPath(root), scratch()];
-  execFileSync('tar', ['-x', '-C', dir], { input: execFileSync('git', ['archive', commit, 'sdk/js/src'], { cwd, maxBuffer: 16 << 20 }) });
-  const outfile = join(dir, 'released.mjs');
-  await build({ entryPoints: [join(dir, 'sdk/js/src/index.ts')], bundle: true, format: 'esm', outfile, nodePaths: [join(cwd, 'sdk/js/node_modules')] });
-  return import(pathToFileURL(outfile).href);
-}
-
 for (const commit of ['6ba59dc', 'fc6eaa5']) {
   test(commit, async (t) => {
-    const released = await load(commit);
+    const released = await loadSDK(commit);
     /** Returns a released client, and the options with which a current one takes its place. */
     const oldClient = async () => {
       const [seed, storage, acceptGroup] = [crypto.getRandomValues(new Uint8Array(32)), new Disk(), () => true];
