@@ -19,7 +19,7 @@
 // signatures. The part of a relay that forwards messages must not import it.
 //
 // Keys that sign often get tables of precomputed multiples, which take up to
-// 4 MiB per process and make verifying faster. FIPS 140 mode uses none.
+// 11 MiB per process and make verifying faster. FIPS 140 mode uses none.
 //
 // Every Ed25519 signature of the project is verified as by [Verify], every X25519
 // exchange refuses low-order points, and no exported function takes a nonce to

@@ -6,8 +6,8 @@ const (
 	cacheSlots = 16
 
 	// usesPerTable is how often a key must be used before it gets a table. Building one costs as
-	// much as about seven uses, so keys that are chosen to waste tables add an eighth at most.
-	usesPerTable = 64
+	// much as about twenty uses, so keys that are chosen to waste tables add an eighth at most.
+	usesPerTable = 160
 )
 
 // A cache holds the tables of the keys that are used most. It finds them as the algorithm of Misra and

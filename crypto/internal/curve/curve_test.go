@@ -57,7 +57,7 @@ func TestTableMultiplies(t *testing.T) {
 		return s
 	}
 	scalars := []*edwards25519.Scalar{small(0), small(1), small(8), small(32), edwards25519.NewScalar().Negate(small(1))}
-	for _, fill := range []string{"\xff", "\x88", "\x77", "\x20\x08\x82", "\xdf\xf7\x7d"} { // digits at which a carry begins
+	for _, fill := range []string{"\xff", "\x88", "\x77", "\x20\x08\x82", "\xdf\xf7\x7d", "\x80", "\x7f", "\x80\x7f"} { // digits at which a carry begins
 		b := bytes.Repeat([]byte(fill), 32)[:32]
 		b[31] &= 0x0f
 		s, err := edwards25519.NewScalar().SetCanonicalBytes(b)
@@ -109,6 +109,15 @@ func verifyAll(t *testing.T, key *[32]byte, all ...signed) (valid int) {
 		}
 	}
 	return valid
+}
+
+func TestSignAgreesWithStandardLibrary(t *testing.T) {
+	r := newSource()
+	for size := range 300 {
+		key, msg := ed25519.NewKeyFromSeed(r.bytes(32)), r.bytes(size)
+		got := Sign(key, msg[:size/3], msg[size/3:])
+		require.Equal(t, ed25519.Sign(key, msg), got[:], "message of %d bytes", size)
+	}
 }
 
 func TestVerifyVectors(t *testing.T) {

@@ -3,14 +3,13 @@ package curve
 import "filippo.io/edwards25519"
 
 const (
-	digitBits = 6
-	rows      = (255 + digitBits - 1) / digitBits // 253 bits of a scalar, a carry and a sign
-	columns   = 1 << (digitBits - 1)
+	rows    = 32 // one for each byte of a scalar, whose 253 bits leave room for a carry
+	columns = 128
 )
 
-// A table holds multiples of a point P: entry [i][j] is (j+1) * 2^(digitBits*i) * P. A scalar is
-// written with signed digits, so that its product with P is the sum of one entry of each row, or its
-// negative. A table takes 215 KiB.
+// A table holds multiples of a point P: entry [i][j] is (j+1) * 256^i * P. A scalar is written with
+// signed digits, so that its product with P is the sum of one entry of each row, or its negative. A
+// table takes 640 KiB.
 type table [rows][columns]edwards25519.Point
 
 func newTable(p *edwards25519.Point) *table {
@@ -28,19 +27,23 @@ func newTable(p *edwards25519.Point) *table {
 
 // addProduct adds s*P to v. The time that it takes depends on s, which must be public.
 func (t *table) addProduct(v *edwards25519.Point, s *edwards25519.Scalar) {
-	var b [33]byte
-	copy(b[:], s.Bytes())
+	// Copying all entries before adding any lets their cache misses overlap.
+	var digits [rows]int
+	var entries [rows]edwards25519.Point
 	carry := 0
-	for i := range t {
-		bit := i * digitBits
-		window := (int(b[bit/8]) | int(b[bit/8+1])<<8) >> (bit % 8)
-		digit := window&(1<<digitBits-1) + carry
-		carry = (digit + columns) >> digitBits
-		switch digit -= carry << digitBits; {
+	for i, b := range s.Bytes() {
+		digit := int(b) + carry
+		carry = (digit + columns) / 256
+		if digits[i] = digit - 256*carry; digits[i] != 0 {
+			entries[i] = t[i][max(digits[i], -digits[i])-1]
+		}
+	}
+	for i, digit := range digits {
+		switch {
 		case digit > 0:
-			v.Add(v, &t[i][digit-1])
+			v.Add(v, &entries[i])
 		case digit < 0:
-			v.Subtract(v, &t[i][-digit-1])
+			v.Subtract(v, &entries[i])
 		}
 	}
 }
