@@ -4,7 +4,10 @@ import (
 	"crypto/cipher"
 	"encoding/binary"
 	"errors"
+	"runtime"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -132,7 +135,35 @@ func associatedData(f *frame.Brep, header []byte) []byte {
 	return slices.Concat([]byte{byte(f.Type)}, f.Sender[:], header)
 }
 
-// An opener verifies and decrypts the frames of a log. It is for one goroutine.
+// A storedFrame is a frame of a log whose signature has been checked.
+type storedFrame struct {
+	frame.Brep
+	seq    uint64
+	signed bool
+}
+
+// verifyAll decodes the entries of a page and checks their signatures, on all processors.
+func verifyAll(entries []logs.Entry) []storedFrame {
+	const entriesPerWorker = 16 // at least
+	frames := make([]storedFrame, len(entries))
+	var next atomic.Int64
+	work := func() {
+		for i := next.Add(1) - 1; i < int64(len(entries)); i = next.Add(1) - 1 {
+			f, _ := frame.DecodeBrep(entries[i].Frame) // open rejects the zero frame
+			err := crypto.VerifyFrame(f.Sender, uint8(f.Type), f.ID, f.Payload, &f.Signature)
+			frames[i] = storedFrame{f, entries[i].Seq, err == nil}
+		}
+	}
+	var others sync.WaitGroup
+	for range min(runtime.GOMAXPROCS(0), len(entries)/entriesPerWorker) - 1 {
+		others.Go(work)
+	}
+	work()
+	others.Wait()
+	return frames
+}
+
+// An opener decrypts the frames of a log. It is for one goroutine.
 type opener struct {
 	log   logs.ID
 	view  *extension.View
@@ -141,12 +172,12 @@ type opener struct {
 }
 
 // open returns the body of an APPEND or SNAPSHOT frame, and its header if that is well formed.
-func (o *opener) open(f *frame.Brep) (logs.Header, []byte, error) {
+func (o *opener) open(f *storedFrame) (logs.Header, []byte, error) {
 	h, encrypted, err := logs.DecodeHeader(f.Type, f.Payload)
 	if err != nil || h.Log != o.log {
 		return logs.Header{}, nil, errMalformed
 	}
-	if crypto.VerifyFrame(f.Sender, uint8(f.Type), f.ID, f.Payload, &f.Signature) != nil {
+	if !f.signed {
 		return h, nil, errSignature
 	}
 	if o.aead == nil || o.epoch != h.Epoch {
@@ -156,7 +187,7 @@ func (o *opener) open(f *frame.Brep) (logs.Header, []byte, error) {
 		}
 		o.epoch, o.aead = h.Epoch, key.AEAD()
 	}
-	padded, err := o.aead.Open(nil, nil, encrypted, associatedData(f, f.Payload[:len(f.Payload)-len(encrypted)]))
+	padded, err := o.aead.Open(nil, nil, encrypted, associatedData(&f.Brep, f.Payload[:len(f.Payload)-len(encrypted)]))
 	if err != nil {
 		return h, nil, errKey
 	}

@@ -94,8 +94,8 @@ func (r *reader) readPage(ctx context.Context, view *extension.View, page *logs.
 		r.log.foundEmpty.Store(false)
 	}
 	o := &opener{log: r.log.id, view: view}
-	for _, stored := range page.Entries {
-		e := r.take(o, stored)
+	for _, stored := range verifyAll(page.Entries) {
+		e := r.take(o, &stored)
 		if e == nil {
 			continue
 		}
@@ -139,15 +139,14 @@ func (r *reader) emit(e *Entry) error {
 }
 
 // take moves the cursor past a stored frame, and notes gaps. It returns nil if there is nothing to yield.
-func (r *reader) take(o *opener, stored logs.Entry) *Entry {
+func (r *reader) take(o *opener, f *storedFrame) *Entry {
 	first, lost := r.cursor.anchor == logs.Anchor{}, r.lost
 	r.lost = false
-	f, _ := frame.DecodeBrep(stored.Frame) // open rejects the zero frame
-	header, body, err := o.open(&f)
+	header, body, err := o.open(f)
 	if f.Type == frame.TypeSnapshot && first {
-		return r.takeSnapshot(&f, header, body, err)
+		return r.takeSnapshot(&f.Brep, header, body, err)
 	}
-	r.cursor.anchor = logs.Anchor{Seq: stored.Seq, ID: f.ID}
+	r.cursor.anchor = logs.Anchor{Seq: f.seq, ID: f.ID}
 	var head entryHead
 	var items [][]byte
 	if err == nil && f.Type != frame.TypeAppend {

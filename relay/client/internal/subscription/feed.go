@@ -72,9 +72,10 @@ type Feed struct {
 	done    chan struct{} // closed at the end
 
 	mu        sync.Mutex
-	queue     []frame.Brep // with their own payloads; a frame without a type is a gap
+	queue     []*arrival
 	bytes     int
 	late      lateQueue
+	ahead     lookahead
 	live      bool // the relay has confirmed it in this session
 	confirmed bool // in any session
 	members   int  // of a room
@@ -105,7 +106,7 @@ func (f *Feed) start(members int) {
 		return
 	}
 	if f.confirmed {
-		f.add(frame.Brep{})
+		f.add(new(arrival))
 	} else {
 		close(f.settled)
 	}
@@ -142,7 +143,7 @@ func (f *Feed) push(b *frame.Brep) {
 		return
 	}
 	f.count.queued.Add(1)
-	own := *b
+	own := &arrival{Brep: *b}
 	own.Payload = bytes.Clone(b.Payload)
 	f.add(own)
 }
@@ -152,25 +153,25 @@ func (f *Feed) gap() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.live {
-		f.add(frame.Brep{})
+		f.add(new(arrival))
 	}
 }
 
 // add adds a publication or a gap. The caller holds mu.
-func (f *Feed) add(b frame.Brep) {
+func (f *Feed) add(b *arrival) {
 	last := len(f.queue) - 1
 	if b.Type == 0 && last >= 0 && f.queue[last].Type == 0 {
 		return // adjacent gaps are merged
 	}
 	f.queue = append(f.queue, b)
-	f.bytes += feedSize(&b)
+	f.bytes += feedSize(b)
 	for len(f.queue) > f.maxQueued || f.bytes > feedBytes {
 		f.dropOldest()
 	}
 	signal(f.more)
 }
 
-func feedSize(b *frame.Brep) int {
+func feedSize(b *arrival) int {
 	if b.Type == 0 {
 		return 0
 	}
@@ -182,8 +183,8 @@ func (f *Feed) dropOldest() {
 	if f.queue[0].Type == 0 {
 		f.queue = f.queue[1:]
 	}
-	f.bytes -= feedSize(&f.queue[0])
-	f.queue[0] = frame.Brep{}
+	f.bytes -= feedSize(f.queue[0])
+	f.queue[0] = new(arrival)
 	f.count.missed.Add(1)
 	if len(f.queue) > 1 && f.queue[1].Type == 0 {
 		f.queue = f.queue[1:]
@@ -191,9 +192,9 @@ func (f *Feed) dropOldest() {
 }
 
 // take waits for the oldest publication or gap. After the end, it fails once the queue is empty.
-func (f *Feed) take(ctx context.Context) (frame.Brep, error) {
+func (f *Feed) take(ctx context.Context) (*arrival, error) {
 	if err := ctx.Err(); err != nil {
-		return frame.Brep{}, err
+		return nil, err
 	}
 	for {
 		b, ok, err := f.pop()
@@ -204,28 +205,30 @@ func (f *Feed) take(ctx context.Context) (frame.Brep, error) {
 		case <-f.more:
 		case <-f.done:
 		case <-ctx.Done():
-			return frame.Brep{}, ctx.Err()
+			return nil, ctx.Err()
 		}
 	}
 }
 
-func (f *Feed) pop() (b frame.Brep, ok bool, err error) {
+func (f *Feed) pop() (b *arrival, ok bool, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	isLate := f.lateTest()
 	b, ok = f.late.release(isLate)
 	for !ok && len(f.queue) > 0 {
 		b = f.queue[0]
-		f.bytes -= feedSize(&b)
-		f.queue[0] = frame.Brep{}
+		f.bytes -= feedSize(b)
+		f.queue[0] = nil
 		f.queue = f.queue[1:]
-		if ok = !needsKey(&b, isLate); !ok {
+		f.ahead.assigned = max(f.ahead.assigned-1, 0)
+		if ok = !needsKey(b, isLate); !ok {
 			f.hold(b)
 		}
 	}
 	if !ok {
-		return frame.Brep{}, false, f.err
+		return nil, false, f.err
 	}
+	f.verifyAhead()
 	if len(f.queue)+len(f.late.held) > 0 {
 		signal(f.more) // for another goroutine
 	}
@@ -242,7 +245,7 @@ func (f *Feed) Next(ctx context.Context, dropped func(from crypto.PublicKey, why
 		case b.Type == 0:
 			return &Publication{Gap: true}, nil
 		}
-		p, err := f.verify(&b)
+		p, err := f.open(b)
 		if err == nil {
 			return p, nil
 		}
@@ -250,11 +253,10 @@ func (f *Feed) Next(ctx context.Context, dropped func(from crypto.PublicKey, why
 	}
 }
 
-// verify checks and opens a publication. It runs on the consumer's goroutine, so that a flood of
+// open checks and opens a publication. It runs on the consumer's goroutine, so that a flood of
 // publications does not delay letters.
-func (f *Feed) verify(b *frame.Brep) (*Publication, error) {
-	from := crypto.PublicKey(b.Sender)
-	if err := crypto.VerifyFrame(from, uint8(f.requested.FrameType()), b.ID, b.Payload, &b.Signature); err != nil {
+func (f *Feed) open(b *arrival) (*Publication, error) {
+	if err := b.verify(f.requested.FrameType()); err != nil {
 		return nil, err
 	}
 	d, err := frame.DecodePublication(b.Payload)
@@ -262,7 +264,7 @@ func (f *Feed) verify(b *frame.Brep) (*Publication, error) {
 		return nil, err
 	}
 	p := &Publication{
-		Topic: string(d.Name), From: from, ID: b.ID, Data: d.Content,
+		Topic: string(d.Name), From: b.Sender, ID: b.ID, Data: d.Content,
 		Retained: b.Flags&frame.FlagRetain != 0,
 	}
 	if f.opener != nil {

@@ -16,7 +16,7 @@ const (
 
 // A lateQueue holds the publications of a Feed whose key has not arrived. It is guarded by Feed.mu.
 type lateQueue struct {
-	held    []frame.Brep // oldest first
+	held    []*arrival // oldest first
 	bytes   int
 	overdue *time.Timer // nil unless it is running
 }
@@ -29,7 +29,7 @@ func (f *Feed) lateTest() func([]byte) bool {
 	return f.opener.Late()
 }
 
-func needsKey(b *frame.Brep, isLate func([]byte) bool) bool {
+func needsKey(b *arrival, isLate func([]byte) bool) bool {
 	if isLate == nil {
 		return false
 	}
@@ -38,16 +38,16 @@ func needsKey(b *frame.Brep, isLate func([]byte) bool) bool {
 }
 
 // release removes and returns the oldest publication whose key has arrived.
-func (q *lateQueue) release(isLate func([]byte) bool) (b frame.Brep, ok bool) {
+func (q *lateQueue) release(isLate func([]byte) bool) (b *arrival, ok bool) {
 	for i := range q.held {
-		if !needsKey(&q.held[i], isLate) {
+		if !needsKey(q.held[i], isLate) {
 			return q.remove(i), true
 		}
 	}
-	return frame.Brep{}, false
+	return nil, false
 }
 
-func (q *lateQueue) remove(i int) frame.Brep {
+func (q *lateQueue) remove(i int) *arrival {
 	b := q.held[i]
 	q.held, q.bytes = slices.Delete(q.held, i, i+1), q.bytes-len(b.Payload)
 	if len(q.held) == 0 && q.overdue != nil {
@@ -59,13 +59,13 @@ func (q *lateQueue) remove(i int) frame.Brep {
 
 // hold keeps a publication until its key arrives. It adds a gap if an older one has to make room, or the
 // key is overdue. The caller holds mu.
-func (f *Feed) hold(b frame.Brep) {
+func (f *Feed) hold(b *arrival) {
 	q := &f.late
 	q.held, q.bytes = append(q.held, b), q.bytes+len(b.Payload)
 	for len(q.held) > maxLate || q.bytes > maxLateBytes {
 		q.remove(0)
 		f.count.missed.Add(1)
-		f.add(frame.Brep{})
+		f.add(new(arrival))
 	}
 	if q.overdue != nil {
 		return
@@ -74,8 +74,8 @@ func (f *Feed) hold(b frame.Brep) {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		q.overdue = nil
-		if last := len(q.held) - 1; last >= 0 && needsKey(&q.held[last], f.lateTest()) {
-			f.add(frame.Brep{})
+		if last := len(q.held) - 1; last >= 0 && needsKey(q.held[last], f.lateTest()) {
+			f.add(new(arrival))
 		}
 	})
 }
