@@ -233,6 +233,11 @@ func FuzzSplitNATS(f *testing.F) {
 	})
 }
 
+func TestChartShowsLowerLatencyAsAhead(t *testing.T) {
+	r := &report{results: []result{{table: routingTable, unit: latencyUnit, sotto: []sample{{value: 10}}, nats: []sample{{value: 30}}}}}
+	assert.Contains(t, r.chart(), ">3.00<")
+}
+
 func TestTables(t *testing.T) {
 	nats := []sample{{value: 1000, serverCPU: 2}, {value: 4000, serverCPU: 2}, {value: 2000, serverCPU: 9}}
 	r := &report{withCPU: true, results: []result{

@@ -28,14 +28,17 @@ func (r *report) chart() string {
 			continue
 		}
 		title := t.title
-		if t == memoryTable {
+		switch t {
+		case memoryTable:
 			title += " (NATS ÷ sotto)"
+		case routingTable:
+			title += " (for latency, NATS ÷ sotto)"
 		}
 		y += rowHeight + 6
 		fmt.Fprintf(&bars, `<text x="16" y="%d" font-weight="bold" fill="#111">%s</text>`+"\n", y-6, title)
 		for _, row := range rows {
 			advantage := row.ratio(value)
-			if t == memoryTable {
+			if t == memoryTable || row.unit == latencyUnit {
 				advantage = 1 / advantage
 			}
 			drawBar(&bars, y, row.name, advantage)

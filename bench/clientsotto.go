@@ -13,6 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/channel"
 	"github.com/sotto-relay/sotto/relay/client/dial"
+	"github.com/sotto-relay/sotto/relay/client/history"
 )
 
 const service = "bench"
@@ -34,11 +35,19 @@ type sottoPair struct {
 // A letterPair is a sottoPair whose messages are letters.
 type letterPair struct{ *sottoPair }
 
+// A topicPair is a sottoPair whose messages are publications, sealed for a group of the two.
+type topicPair struct{ *sottoPair }
+
 func (o sottoClients) open(t *trial) (pair, error) { return o.connectPair(t) }
 
 func (o sottoClients) openLetters(t *trial) (pair, error) {
 	p, err := o.connectPair(t)
 	return letterPair{p}, err
+}
+
+func (o sottoClients) openTopic(t *trial) (pair, error) {
+	p, err := o.connectPair(t)
+	return topicPair{p}, err
 }
 
 func (o sottoClients) connectPair(t *trial) (p *sottoPair, err error) {
@@ -100,6 +109,37 @@ func (p letterPair) messages(received func([]byte)) (func([]byte) error, error) 
 	p.t.cleanup(func() { <-ended }) // before the Store is closed
 	return func(b []byte) error {
 		_, err := p.sender.Send(p.t.ctx, p.to, client.Raw(b), client.NoWait())
+		return err
+	}, nil
+}
+
+func (p topicPair) messages(received func([]byte)) (func([]byte) error, error) {
+	ctx := p.t.ctx
+	group, err := p.sender.NewGroup(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := group.Add(ctx, p.to); err != nil {
+		return nil, err
+	}
+	member := p.receiver.Group(group.Owner(), group.ID())
+	if _, err := history.Open(ctx, member, service, nil); err != nil { // which fetches the group's key
+		return nil, err
+	}
+	sub, err := p.receiver.Subscribe(ctx, topic, member.Reading(client.NamesClear))
+	if err != nil {
+		return nil, err
+	}
+	go func() {
+		for m, err := range sub.Messages(ctx) {
+			if p.t.check(err); err == nil {
+				received(m.Data) // a gap has none, which fails the trial
+			}
+		}
+	}()
+	writing := group.Writing(client.NamesClear)
+	return func(b []byte) error {
+		_, err := p.sender.Publish(ctx, topic, b, writing, client.NoWait())
 		return err
 	}, nil
 }

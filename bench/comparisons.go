@@ -26,6 +26,8 @@ var (
 	tables = []*table{clientTable, shareTable, routingTable, memoryTable, logTable, logCostTable}
 )
 
+const latencyUnit = "µs, lower is better"
+
 // A measurement starts a server, puts load on it and returns what it has observed.
 type measurement func(*trial) (sample, error)
 
@@ -62,6 +64,8 @@ var comparisons = []comparison{
 		{"letters, disk Store", messages(sottoClients{diskStore: true}.openLetters)},
 		{"channel messages", messages(sottoClients{}.open)},
 		{"channel messages, default limits", messages(sottoClients{defaultLimits: true}.open)},
+		{"publications", messages(sottoClients{}.openTopic)},
+		{"publications, default limits", messages(sottoClients{defaultLimits: true}.openTopic)},
 	}},
 	{clientTable, "calls/s", calls(openNATS), []row{
 		{"channel calls", calls(sottoClients{}.open)},
@@ -99,6 +103,7 @@ var comparisons = []comparison{
 	}},
 	{routingTable, "messages/s", oneToOne(rawNATS{}, "ws", 4096), []row{
 		{"1:1, 4 KiB, WebSocket", oneToOne(rawBrep{}, "ws", 4096)},
+		{"1:1, 4 KiB, WebSocket, acknowledged", oneToOne(rawBrep{ids: true}, "ws", 4096)},
 	}},
 	{routingTable, "deliveries/s", fanOut(rawNATS{}, "tcp"), []row{
 		{"fan-out to 500, TCP", fanOut(rawBrep{}, "tcp")},
@@ -111,6 +116,15 @@ var comparisons = []comparison{
 	}},
 	{routingTable, "logins/s", logins(rawNATS{}), []row{
 		{"WebSocket logins", logins(rawBrep{})},
+	}},
+	{routingTable, "logins/s", logins(rawNATS{nkeys: true}), []row{
+		{"WebSocket logins, against NKeys", logins(rawBrep{})},
+	}},
+	{routingTable, latencyUnit, latency(rawNATS{}, 0.5), []row{
+		{"latency, median", latency(rawBrep{}, 0.5)},
+	}},
+	{routingTable, latencyUnit, latency(rawNATS{}, 0.99), []row{
+		{"latency, 99th percentile", latency(rawBrep{}, 0.99)},
 	}},
 
 	{memoryTable, "KiB", idle(rawNATS{}, "ws", 0), []row{

@@ -4,7 +4,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
+	"time"
 )
 
 const (
@@ -106,6 +108,47 @@ func oneToOne(p protocol, scheme string, size int) measurement {
 			f.start(window/8, batch, func(first, end int64) error { return sendBatch(senders[i], i, m, first, end) })
 		}
 		return t.steadyRate(1), nil
+	}
+}
+
+// latency measures a quantile of the microseconds from before a sender's write until its receiver has the
+// message. Only one message is under way at a time, so a slower server is not given a longer queue.
+func latency(p protocol, quantile float64) measurement {
+	return func(t *trial) (sample, error) {
+		if err := p.start(t, "ws"); err != nil {
+			return sample{}, err
+		}
+		receiver, err := p.login(t, user{number: 0})
+		if err != nil {
+			return sample{}, err
+		}
+		sender, err := loginSender(t, p, 1)
+		if err != nil {
+			return sample{}, err
+		}
+		var times []float64
+		m, n := newMessage(128, 0), int64(0)
+		sendFor := func(d time.Duration) float64 {
+			times = nil
+			for end := time.Now().Add(d); err == nil && (times == nil || time.Now().Before(end)); n++ {
+				start, arrived := time.Now(), false
+				for err = sendBatch(sender, 0, m, n, n+1); err == nil && !arrived; {
+					err = receiver.receive(func(got []byte) error {
+						arrived = true
+						return m.expect(got, n)
+					})
+				}
+				times = append(times, time.Since(start).Seconds()*1e6)
+			}
+			return float64(len(times))
+		}
+		sendFor(t.warmUp)
+		s := t.observe(func() float64 { return sendFor(t.duration) })
+		if err == nil {
+			slices.Sort(times)
+			s.value = times[int(quantile*float64(len(times)))]
+		}
+		return s, err
 	}
 }
 

@@ -2,18 +2,34 @@ package main
 
 import (
 	"bytes"
+	"cmp"
+	"encoding/base64"
 	"fmt"
 	"strconv"
+
+	"github.com/nats-io/nkeys"
+
+	"github.com/sotto-relay/sotto/crypto"
 )
 
-// rawNATS is nats-server without authentication. User n subscribes to the subject u.n.
+// rawNATS is nats-server, by default without authentication. User n subscribes to the subject u.n.
 type rawNATS struct {
 	// durable makes senders publish to a JetStream stream, with the subject mail.n for user n. The
 	// server syncs each message before it confirms it.
 	durable bool
+
+	// nkeys makes each user sign the server's nonce, with the same key as for sotto.
+	nkeys bool
 }
 
 func (r rawNATS) start(t *trial, scheme string) error {
+	if r.nkeys {
+		var users []byte
+		for _, id := range t.users {
+			users = fmt.Appendf(users, "{nkey: %s}\n", nkeyOf(id))
+		}
+		return startNATS(t, scheme, fmt.Sprintf("authorization { users: [\n%s] }", users))
+	}
 	if !r.durable {
 		return startNATS(t, scheme, "")
 	}
@@ -53,7 +69,13 @@ func (r rawNATS) connect(t *trial, u user) (*natsPeer, error) {
 		return nil, err
 	}
 	p := &natsPeer{rawNATS: r, wire: w}
-	p.pending = fmt.Appendf(nil, "CONNECT {\"verbose\":false,\"protocol\":1}\r\nSUB u.%d 1\r\n", u.number)
+	var proof string
+	if r.nkeys {
+		if proof, err = p.signNonce(t.users[u.number]); err != nil {
+			return nil, err
+		}
+	}
+	p.pending = fmt.Appendf(nil, "CONNECT {\"verbose\":false,\"protocol\":1%s}\r\nSUB u.%d 1\r\n", proof, u.number)
 	if r.durable {
 		p.replyTo = fmt.Sprint(" reply.", u.number)
 		p.pending = fmt.Appendf(p.pending, "SUB%s 2\r\n", p.replyTo)
@@ -67,6 +89,24 @@ func (r rawNATS) connect(t *trial, u user) (*natsPeer, error) {
 		b, err = p.next(splitNATS)
 	}
 	return p, err
+}
+
+// signNonce reads the server's INFO, and returns the fields of CONNECT that authenticate id.
+func (p *natsPeer) signNonce(id *crypto.Identity) (string, error) {
+	info, err := p.next(splitNATS)
+	_, rest, _ := bytes.Cut(info, []byte(`"nonce":"`))
+	nonce, _, ok := bytes.Cut(rest, []byte(`"`))
+	if !ok {
+		return "", cmp.Or(err, fmt.Errorf("nats-server has sent no nonce: %q", info))
+	}
+	signature := id.Sign(nonce)
+	return fmt.Sprintf(`,"nkey":"%s","sig":"%s"`, nkeyOf(id), base64.RawURLEncoding.EncodeToString(signature[:])), nil
+}
+
+func nkeyOf(id *crypto.Identity) []byte {
+	key := id.Public()
+	text, _ := nkeys.Encode(nkeys.PrefixByteUser, key[:]) // fails only for an unknown prefix
+	return text
 }
 
 // splitNATS returns the size of a line, or of a MSG line together with its payload.
