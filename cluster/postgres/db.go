@@ -114,8 +114,8 @@ type DB struct {
 	// loneHolder identifies this DB's leases outside a cluster. It is negative, unlike a node's id.
 	loneHolder int64
 
-	// Each queue uses one connection at a time.
-	puts    [putLanes]queue[*put]
+	// Each queue uses one connection at a time, except that puts may use two.
+	puts    queue[*put]
 	edits   queue[[]*edit]
 	writes  queue[*stateWrite]
 	pages   queue[*page]
@@ -172,9 +172,7 @@ const maxLockingBatch = 128
 func (db *DB) initStores() {
 	db.loneHolder = -1 - rand.Int64()
 	db.inboxUsage.limit, db.stateUsage.limit = db.o.MaxBytes, db.o.MaxBytes/4
-	for i := range db.puts {
-		db.puts[i] = queue[*put]{maxBatch: maxLockingBatch, run: db.runPuts}
-	}
+	db.puts = queue[*put]{maxBatch: 2 * maxLockingBatch, run: db.runPuts}
 	db.edits = queue[[]*edit]{maxBatch: maxLockingBatch, run: db.runEdits}
 	db.writes = queue[*stateWrite]{maxBatch: 256, run: db.runStateWrites}
 	db.pages = queue[*page]{maxBatch: 512, run: db.runPages}
@@ -258,9 +256,7 @@ func (db *DB) Close() error {
 	s := db.session()
 	giveUp := time.AfterFunc(s.timeout, func() { s.fail(inbox.ErrClosed) })
 	defer giveUp.Stop()
-	for i := range db.puts {
-		db.puts[i].close()
-	}
+	db.puts.close()
 	db.edits.close()
 	db.writes.close()
 	db.pages.close()

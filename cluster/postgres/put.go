@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
@@ -14,10 +15,6 @@ import (
 	"github.com/sotto-relay/sotto/cluster"
 	"github.com/sotto-relay/sotto/inbox"
 )
-
-// putLanes is the number of batches of puts that can be in progress, so that one is executed while
-// another waits for the disk. A recipient always uses the same lane.
-const putLanes = 2
 
 // A put is a queued call of Put or Post.
 type put struct {
@@ -61,24 +58,49 @@ func (db *DB) queuePut(s *session, e *inbox.Entry, p *put, done func(inbox.Resul
 		}
 		done(p.result, p.rows)
 	}
-	if err := db.puts[uint64(p.lock)%putLanes].push(s, p, len(p.header)+len(p.data), finish); err != nil {
+	if err := db.puts.push(s, p, len(p.header)+len(p.data), finish); err != nil {
 		finish(err)
 	}
 }
 
-// runPuts commits a batch of puts. That takes one transaction, or two if only some are simple.
+// runPuts commits a batch of puts, and leaves errors in their results. Each transaction has a fixed
+// cost, so only a batch for many recipients is divided between two connections.
 func (db *DB) runPuts(s *session, puts []*put) error {
+	groups := groupByInbox(puts)
+	var other sync.WaitGroup
+	if n := len(groups); n > maxLockingBatch/2 {
+		half := groups[n/2:]
+		other.Go(func() { db.storePuts(s, half) })
+		groups = groups[:n/2]
+	}
+	db.storePuts(s, groups)
+	other.Wait()
+	return nil
+}
+
+// groupByInbox sorts puts by their inboxes, and returns those of each in their original order.
+func groupByInbox(puts []*put) (groups [][]*put) {
 	slices.SortStableFunc(puts, func(a, b *put) int { return bytes.Compare(a.inbox, b.inbox) })
-	if simple := findSimple(nanos(db.o.now()), db.inboxUsage.room(), puts); simple != nil {
-		if err := db.commitPuts(s, simple.puts, simple.queue); err != nil {
-			return err
+	for len(puts) > 0 {
+		n := 1
+		for n < len(puts) && bytes.Equal(puts[n].inbox, puts[0].inbox) {
+			n++
 		}
+		groups, puts = append(groups, puts[:n]), puts[n:]
 	}
-	rest := slices.DeleteFunc(puts, func(p *put) bool { return p.result.Seq != 0 })
+	return groups
+}
+
+// storePuts takes one transaction, or two if only some of the puts are simple.
+func (db *DB) storePuts(s *session, groups [][]*put) {
+	if simple := findSimple(nanos(db.o.now()), db.inboxUsage.room(), groups); simple != nil {
+		db.commitPuts(s, simple.puts, simple.queue)
+	}
+	rest := slices.DeleteFunc(slices.Concat(groups...), func(p *put) bool { return p.result.Seq != 0 || p.result.Err != nil })
 	if len(rest) == 0 {
-		return nil
+		return
 	}
-	err := db.commitPuts(s, rest, func(b *pgx.Batch, growth *int64) {
+	db.commitPuts(s, rest, func(b *pgx.Batch, growth *int64) {
 		b.Queue(`SELECT * FROM put_entries($1, $2, $3, 0, 0, NULL, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13)`,
 			putArguments(nanos(db.o.now()), db.inboxUsage.room(), rest)...,
 		).Query(func(rows pgx.Rows) (err error) {
@@ -86,16 +108,10 @@ func (db *DB) runPuts(s *session, puts []*put) error {
 			return err
 		})
 	})
-	if err != nil { // the others have been stored
-		for _, p := range rest {
-			p.result, p.rows = inbox.Result{Err: err}, nil
-		}
-	}
-	return nil
 }
 
 // commitPuts runs one transaction under the locks of puts. queue adds the statement that stores them.
-func (db *DB) commitPuts(s *session, puts []*put, queue func(b *pgx.Batch, growth *int64)) error {
+func (db *DB) commitPuts(s *session, puts []*put, queue func(b *pgx.Batch, growth *int64)) {
 	var locks []int64
 	for _, p := range puts {
 		locks = append(locks, p.lock)
@@ -109,10 +125,12 @@ func (db *DB) commitPuts(s *session, puts []*put, queue func(b *pgx.Batch, growt
 	queue(b, &growth)
 	queueSessionRows(b, puts)
 	if err := db.commit(s, b); err != nil {
-		return err
+		for _, p := range puts {
+			p.result, p.rows = inbox.Result{Err: err}, nil
+		}
+		return
 	}
 	db.inboxUsage.add(growth)
-	return nil
 }
 
 // putArguments returns the arguments of the SQL function put_entries.

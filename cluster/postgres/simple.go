@@ -29,27 +29,19 @@ type inboxGrowth struct {
 	bytes, nextDue int64
 }
 
-// findSimple selects the inboxes whose puts are all simple. puts must be grouped by inbox. It returns
-// nil if it is not worth treating them separately.
-func findSimple(now, room int64, puts []*put) *simpleBatch {
-	for _, p := range puts {
-		room -= int64(len(p.data))
-	}
-	if len(puts) < minSimpleBatch || room <= 0 {
-		return nil
-	}
+// findSimple selects the groups of groupByInbox whose puts are all simple. It returns nil if it is not
+// worth treating them separately.
+func findSimple(now, room int64, groups [][]*put) *simpleBatch {
 	batch := &simpleBatch{safeMessages: never, safeBytes: never}
-	for len(puts) > 0 {
-		n := 1
-		for n < len(puts) && bytes.Equal(puts[n].inbox, puts[0].inbox) {
-			n++
+	for _, puts := range groups {
+		for _, p := range puts {
+			room -= int64(len(p.data))
 		}
-		if areSimple(now, puts[:n]) {
-			batch.add(puts[:n])
+		if areSimple(now, puts) {
+			batch.add(puts)
 		}
-		puts = puts[n:]
 	}
-	if len(batch.puts) < minSimpleBatch {
+	if len(batch.puts) < minSimpleBatch || room <= 0 {
 		return nil
 	}
 	return batch

@@ -74,3 +74,17 @@ func TestDeleteOfRanges(t *testing.T) {
 	assert.Equal(t, []byte{3}, contentsOf(t, db, ann))
 	assert.Equal(t, []byte{7}, contentsOf(t, db, ben))
 }
+
+func TestBatchForManyInboxes(t *testing.T) {
+	db := openDB(t, Options{})
+	var batch []*put
+	for _, id := range []byte{2, 1} {
+		for i := range maxLockingBatch {
+			batch = append(batch, postsFor(db, numbered(i), inbox.Quota{}, id)...)
+		}
+	}
+	require.NoError(t, db.runPuts(db.session(), batch))
+	for i := range maxLockingBatch {
+		require.Equal(t, []byte{2, 1}, contentsOf(t, db, numbered(i)))
+	}
+}
