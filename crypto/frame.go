@@ -1,9 +1,6 @@
 package crypto
 
-import (
-	"github.com/sotto-relay/sotto/crypto/internal/curve"
-	"github.com/sotto-relay/sotto/internal/wire/label"
-)
+import "github.com/sotto-relay/sotto/internal/wire/label"
 
 const framePrefixSize = len(label.Frame) + 1 + 16
 
@@ -11,7 +8,8 @@ const framePrefixSize = len(label.Frame) + 1 + 16
 // others (native.md "Header fields": PUBLISH, ROOM_SEND, SEALED): over a label,
 // the type as sent, the message id and the payload.
 func SignFrame(from *Identity, frameType uint8, id [16]byte, payload []byte) [64]byte {
-	return curve.Sign(from.key(), appendFramePrefix(make([]byte, 0, framePrefixSize), frameType, id), payload)
+	b := make([]byte, 0, framePrefixSize+len(payload))
+	return from.Sign(append(appendFramePrefix(b, frameType, id), payload...))
 }
 
 // VerifyFrame checks a signature that [SignFrame] made, with the errors of

@@ -8,8 +8,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-
-	"github.com/sotto-relay/sotto/crypto/internal/curve"
 )
 
 // An Identity is an Ed25519 key pair, whose public half is the name of whoever
@@ -84,7 +82,7 @@ func (id *Identity) X25519() *X25519PrivateKey {
 // Sign returns the Ed25519 signature over msg. What is signed must begin with a
 // label that says what it is for, or else be nothing that another party chose.
 func (id *Identity) Sign(msg []byte) [64]byte {
-	return curve.Sign(id.key(), nil, msg)
+	return [64]byte(ed25519.Sign(id.key(), msg))
 }
 
 // equal reports whether both hold the same secrets.

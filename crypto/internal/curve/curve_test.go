@@ -111,15 +111,6 @@ func verifyAll(t *testing.T, key *[32]byte, all ...signed) (valid int) {
 	return valid
 }
 
-func TestSignAgreesWithStandardLibrary(t *testing.T) {
-	r := newSource()
-	for size := range 300 {
-		key, msg := ed25519.NewKeyFromSeed(r.bytes(32)), r.bytes(size)
-		got := Sign(key, msg[:size/3], msg[size/3:])
-		require.Equal(t, ed25519.Sign(key, msg), got[:], "message of %d bytes", size)
-	}
-}
-
 func TestVerifyVectors(t *testing.T) {
 	type edge struct {
 		Name, Public, Message, Signature string

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/ed25519"
 	"crypto/fips140"
+	"crypto/sha512"
 	"errors"
 	"slices"
 	"sync"
@@ -47,7 +48,12 @@ func Verify(key *[32]byte, prefix, msg []byte, sig *[64]byte) error {
 	if _, err := s.SetCanonicalBytes(sig[32:]); err != nil {
 		return ErrSignature
 	}
-	setHash(&k, sig[:32], key[:], prefix, msg)
+	h := sha512.New()
+	h.Write(sig[:32])
+	h.Write(key[:])
+	h.Write(prefix)
+	h.Write(msg)
+	_, _ = k.SetUniformBytes(h.Sum(make([]byte, 0, sha512.Size))) // fails only for another length
 
 	// R must be s*B - k*A (RFC 8032, section 5.1.7). Comparing encodings also shows that R is a
 	// point and is canonically encoded, so it need not be decoded.
