@@ -197,7 +197,7 @@ func (b *backlogReader) queueEntry(e *inbox.Entry) bool {
 	for {
 		switch b.push(&m, e.Seq) {
 		case sendq.NeedsFlush:
-			b.session.queue.Flush()
+			go b.session.queue.Flush() // so that the entries that are already at hand join this write
 			fallthrough
 		case sendq.Pushed:
 			b.confirm.queued++

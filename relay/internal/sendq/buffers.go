@@ -81,4 +81,3 @@ func (s *sharedBuffer) release() {
 	}
 	sharedPool.Put(s)
 }
-
