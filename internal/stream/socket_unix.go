@@ -58,7 +58,7 @@ func (s *socket) read() (int, error) {
 func (s *socket) tryRead(fd uintptr) bool {
 	b := s.owner.readSpace()
 	for {
-		s.rn, s.rerr = syscall.Read(int(fd), b)
+		s.rn, s.rerr = readSocket(fd, b)
 		switch s.rerr {
 		case syscall.EINTR:
 			continue
@@ -96,7 +96,7 @@ func (s *socket) Put(b []byte, wait bool) (int, error) {
 
 func (s *socket) tryWrite(fd uintptr) bool {
 	for {
-		s.wn, s.werr = syscall.Write(int(fd), s.wbuf)
+		s.wn, s.werr = writeSocket(fd, s.wbuf)
 		switch s.werr {
 		case syscall.EINTR:
 			continue
