@@ -38,6 +38,7 @@ func (s *Service) Run(ctx context.Context) (err error) {
 		return err
 	}
 	memlimit.SetRuntimeLimit()
+	memlimit.KeepHeadroom()
 	res, err := s.openResources(ctx)
 	if err != nil {
 		return err
