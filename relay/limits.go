@@ -17,7 +17,8 @@ type Limits struct {
 
 	// OutboxMessages and OutboxBytes limit the in-memory send queue of one connection.
 	// Excess messages go to the inbox. An empty outbox accepts one message even if it is
-	// larger. Direct messages over 4 MiB count against TransitBytes only. Defaults 1,024 and 1 MiB.
+	// larger. Direct messages over 4 MiB count against TransitBytes only. For direct messages,
+	// what a session leaves unused of WindowBytes is added, up to OutboxBytes again. Defaults 1,024 and 1 MiB.
 	OutboxMessages int
 	OutboxBytes    int
 

@@ -162,13 +162,24 @@ func (q *Queue) reserve(c class, n int) Result {
 		if u.control > 0 && u.control+n > q.config.ControlBytes {
 			return Full
 		}
-	case u.slots > 0 && (u.slots >= q.config.Messages || u.bytes-u.large-u.pages+n > q.charge.queueLimit(q.config.Bytes, n)):
+	case u.slots > 0 && (u.slots >= q.config.Messages || u.bytes-u.large-u.pages+n > q.byteLimit(c, n)):
 		return Full
 	}
 	if q.pending == nil {
 		q.pending = newBatch()
 	}
 	return Pushed
+}
+
+// byteLimit returns the size of the queue for a message of n bytes. A sender's next messages are often
+// read before the acknowledgements that make room for them. They may wait in what the window leaves
+// unused, rather than move everything to the inbox.
+func (q *Queue) byteLimit(c class, n int) int {
+	limit := q.config.Bytes
+	if w := &q.window; w.enabled && c == direct {
+		limit += max(min(limit, w.maxBytes-w.bytes), 0)
+	}
+	return q.charge.queueLimit(limit, n)
 }
 
 // appendSlot adds a pending slot whose bytes have been appended to the result of bufferFor.

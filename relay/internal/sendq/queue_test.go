@@ -2,6 +2,7 @@ package sendq
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -220,5 +221,31 @@ func TestSmallPublicationDoesNotHoldLargeBuffer(t *testing.T) {
 		large.Reset()
 		small := Publication{Message: &msg.Message{Data: make([]byte, minSharedBytes)}}
 		require.LessOrEqual(t, cap(small.encodeFor(&f.Queue).buffer.data), 4*minSharedBytes)
+	}
+}
+
+func TestMessagesWaitInWhatTheWindowLeavesUnused(t *testing.T) {
+	for name, c := range map[string]struct {
+		options            Options
+		windowBytes, waits int
+	}{
+		"no window":         {Options{}, 10_000, 4},
+		"full window":       {Options{Acks: true}, 500, 4},
+		"room for two":      {Options{Acks: true}, 1000, 6},
+		"twice at the most": {Options{Acks: true}, 10_000, 8},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFixture(c.options)
+			f.config.Messages, f.config.Bytes, f.window.maxBytes = 100, 1000, c.windowBytes
+			text := strings.Repeat("x", 250)
+			f.send(text)
+			f.send(text)
+			require.Len(t, f.received(), 2)
+			waits := 0
+			for f.send(text).OK() {
+				waits++
+			}
+			assert.Equal(t, c.waits, waits, name)
+		})
 	}
 }
