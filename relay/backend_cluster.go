@@ -142,19 +142,19 @@ func (clusterGroups) join(p *Port, a Address, watch bool, confirm func(members i
 }
 
 func (c clusterGroups) leave(p *Port, a Address) {
-	c.local.Leave(&p.member, a)
+	c.local.Leave(p.member(), a)
 	p.clustered.Groups.Changed(c.local.Resolve(a))
 }
 
 func (c clusterGroups) leaveAll(p *Port) {
-	names := c.local.Names(&p.member)
-	c.local.LeaveAll(&p.member)
+	names := c.local.Names(p.member())
+	c.local.LeaveAll(p.member())
 	p.clustered.Groups.Changed(names...)
 }
 
 func (c clusterGroups) updateRosters(p *Port) {
-	c.local.VisibilityChanged(&p.member)
-	p.clustered.Groups.Changed(c.local.Names(&p.member)...)
+	c.local.VisibilityChanged(p.member())
+	p.clustered.Groups.Changed(c.local.Names(p.member())...)
 }
 
 func (clusterGroups) move(p *Port, from, to Address, grace time.Duration) (Address, error) {
@@ -195,7 +195,7 @@ func (clusterGames) cancelAll(p *Port)            { p.clustered.Games.CancelAll(
 type clusterPresence struct{ local *fanout.Watches }
 
 func (c clusterPresence) setVisible(p *Port, visible bool) {
-	c.local.SetVisible(&p.member, visible)
+	c.local.SetVisible(p.member(), visible)
 	p.clustered.Presence.Changed(p.Address())
 }
 
@@ -204,8 +204,8 @@ func (clusterPresence) watch(p *Port, a Address, confirm func(online bool)) erro
 }
 
 func (c clusterPresence) remove(p *Port) {
-	a, visible := p.member.VisibleAs()
-	c.local.Remove(&p.member)
+	a, visible := p.member().VisibleAs()
+	c.local.Remove(p.member())
 	if visible {
 		p.clustered.Presence.Changed(a)
 	}

@@ -96,15 +96,15 @@ func (l localMail) rescan(a Address) { l.server.router.Rescan(a) }
 type localGroups struct{ groups *fanout.Groups }
 
 func (l localGroups) join(p *Port, a Address, watch bool, confirm func(members int)) error {
-	return l.groups.Join(&p.member, a, watch, confirm)
+	return l.groups.Join(p.member(), a, watch, confirm)
 }
 
-func (l localGroups) leave(p *Port, a Address) { l.groups.Leave(&p.member, a) }
-func (l localGroups) leaveAll(p *Port)         { l.groups.LeaveAll(&p.member) }
-func (l localGroups) updateRosters(p *Port)    { l.groups.VisibilityChanged(&p.member) }
+func (l localGroups) leave(p *Port, a Address) { l.groups.Leave(p.member(), a) }
+func (l localGroups) leaveAll(p *Port)         { l.groups.LeaveAll(p.member()) }
+func (l localGroups) updateRosters(p *Port)    { l.groups.VisibilityChanged(p.member()) }
 
 func (l localGroups) move(p *Port, from, to Address, grace time.Duration) (Address, error) {
-	return l.groups.Move(&p.member, from, to, grace)
+	return l.groups.Move(p.member(), from, to, grace)
 }
 
 func (l localGroups) publish(p *Port, m *Message, o PublishOptions) (int, error) {
@@ -113,7 +113,7 @@ func (l localGroups) publish(p *Port, m *Message, o PublishOptions) (int, error)
 		options.Each = o.eachMember
 	}
 	defer p.reader.chargePublication(false)
-	return l.groups.Publish(&p.publisher, m, options), nil
+	return l.groups.Publish(p.publisher(), m, options), nil
 }
 
 func (localGroups) published(p *Port, _ *Message) Outcome {
@@ -124,22 +124,22 @@ type localTopics struct{ topics *fanout.Topics }
 
 func (l localTopics) publish(p *Port, m *Message, r fanout.Retain) (int, *Refusal) {
 	defer p.reader.chargePublication(r != fanout.RetainNo)
-	return l.topics.Publish(&p.publisher, m, r)
+	return l.topics.Publish(p.publisher(), m, r)
 }
 
 func (l localTopics) eraseRetained(p *Port) int { return l.topics.Erase(p.Address()) }
 
 type localGames struct{ games *fanout.Games }
 
-func (l localGames) match(p *Port, game Address) error { return l.games.Match(&p.member, game) }
-func (l localGames) cancel(p *Port, game Address)      { l.games.Cancel(&p.member, game) }
-func (l localGames) cancelAll(p *Port)                 { l.games.CancelAll(&p.member) }
+func (l localGames) match(p *Port, game Address) error { return l.games.Match(p.member(), game) }
+func (l localGames) cancel(p *Port, game Address)      { l.games.Cancel(p.member(), game) }
+func (l localGames) cancelAll(p *Port)                 { l.games.CancelAll(p.member()) }
 
 type localPresence struct{ watches *fanout.Watches }
 
-func (l localPresence) setVisible(p *Port, visible bool) { l.watches.SetVisible(&p.member, visible) }
-func (l localPresence) remove(p *Port)                   { l.watches.Remove(&p.member) }
+func (l localPresence) setVisible(p *Port, visible bool) { l.watches.SetVisible(p.member(), visible) }
+func (l localPresence) remove(p *Port)                   { l.watches.Remove(p.member()) }
 
 func (l localPresence) watch(p *Port, a Address, confirm func(online bool)) error {
-	return l.watches.Watch(&p.member, a, confirm)
+	return l.watches.Watch(p.member(), a, confirm)
 }

@@ -42,7 +42,7 @@ func (p *Port) askForGroup(a Address) *Refusal {
 }
 
 // Member reports whether the session is in the group a.
-func (p *Port) Member(a Address) bool { return p.server.groups.Has(&p.member, a) }
+func (p *Port) Member(a Address) bool { return p.server.groups.Has(p.member(), a) }
 
 // Leave removes the session from the group a, if it is a member.
 func (p *Port) Leave(a Address) { p.server.backend.groups.leave(p, a) }
@@ -66,7 +66,7 @@ func (o *PublishOptions) forFanout(p *Port) fanout.Options {
 	if o.Echo {
 		return fanout.Options{Lossless: o.Whole}
 	}
-	return fanout.Options{Lossless: o.Whole, Except: &p.member}
+	return fanout.Options{Lossless: o.Whole, Except: p.member()}
 }
 
 // eachMember calls Each with the session of m.

@@ -98,7 +98,7 @@ func (p *Port) closeSession() {
 	s.backend.groups.leaveAll(p)
 	s.backend.games.cancelAll(p)
 	s.backend.presence.remove(p)
-	s.topics.UnsubscribeAll(&p.member)
+	s.topics.UnsubscribeAll(p.member())
 	if a, ok := p.recipient.Address(); ok {
 		s.rates.Save(p.source, a, p.reader.rates)
 	}

@@ -47,8 +47,7 @@ type Port struct {
 	queue     sendq.Queue
 	flusher   sendq.Flusher // flushes the queues that this connection pushes to
 	recipient delivery.Session
-	member    fanout.Member
-	publisher fanout.Publisher
+	fanout    *fanoutParts       // nil until they are needed
 	clustered *clustered.Session // nil without a Cluster
 	auth      *authentication    // nil without Server.Authenticate
 
@@ -68,10 +67,8 @@ func newPort(s *Server, c transport.Conn, b *binding, id *identity, source netip
 	p.recipient.Init(s.router, p.events(), &p.queue, &p.flusher)
 	p.recipient.Quota = &b.quota
 	p.origin = delivery.Origin{Sender: p.events(), Flusher: &p.flusher, Quota: &b.quota}
-	p.member = fanout.Member{Conn: p.events(), Queue: &p.queue, Flusher: &p.flusher, Limits: &b.fanout}
-	p.publisher = fanout.Publisher{Ledger: &s.ledger, Flusher: &p.flusher, Conn: p.events(), Meter: b.meter}
 	if parts != nil {
-		p.clustered = &clustered.Session{Parts: parts, Opened: id.opened, Recipient: &p.recipient, Member: &p.member}
+		p.clustered = &clustered.Session{Parts: parts, Opened: id.opened, Recipient: &p.recipient, Member: p.member()}
 		p.clustered.Waiter = p.events()
 	}
 	if s.Authenticate != nil {
@@ -79,6 +76,25 @@ func newPort(s *Server, c transport.Conn, b *binding, id *identity, source netip
 	}
 	p.reader.init(p)
 	return p
+}
+
+// fanoutParts are made by the first serialized call that needs them. Many sessions never do.
+type fanoutParts struct {
+	member    fanout.Member
+	publisher fanout.Publisher
+}
+
+func (p *Port) member() *fanout.Member       { return &p.fanoutParts().member }
+func (p *Port) publisher() *fanout.Publisher { return &p.fanoutParts().publisher }
+
+func (p *Port) fanoutParts() *fanoutParts {
+	if p.fanout == nil {
+		p.fanout = &fanoutParts{
+			fanout.Member{Conn: p.events(), Queue: &p.queue, Flusher: &p.flusher, Limits: &p.binding.fanout},
+			fanout.Publisher{Ledger: &p.server.ledger, Flusher: &p.flusher, Conn: p.events(), Meter: p.binding.meter},
+		}
+	}
+	return p.fanout
 }
 
 // Ready marks the dialect's handshake as complete. It cancels the ReadyTimeout and raises
@@ -107,8 +123,8 @@ func (p *Port) Become(d Dialect, session Session) {
 	b := p.server.bind(d)
 	p.binding, p.session = b, session
 	p.queue.SetConfig(&b.queue)
-	p.recipient.Quota, p.origin.Quota, p.member.Limits = &b.quota, &b.quota, &b.fanout
-	p.reader.rates, p.publisher.Meter = b.newRates(), b.meter
+	p.recipient.Quota, p.origin.Quota, p.member().Limits = &b.quota, &b.quota, &b.fanout
+	p.reader.rates, p.publisher().Meter = b.newRates(), b.meter
 	p.reader.budget.MarkLink()
 	p.reader.setReady()
 }

@@ -10,7 +10,7 @@ func (p *Port) SetVisible(visible bool) {
 	if _, ok := p.recipient.Address(); !ok {
 		return
 	}
-	was := p.member.Visible()
+	was := p.member().Visible()
 	p.server.backend.presence.setVisible(p, visible)
 	if was != visible {
 		p.server.backend.groups.updateRosters(p)
@@ -39,4 +39,4 @@ func (p *Port) Watch(a Address, confirm func(online bool)) error {
 }
 
 // Unwatch ends the watch on a, if there is one.
-func (p *Port) Unwatch(a Address) { p.server.watches.Unwatch(&p.member, a) }
+func (p *Port) Unwatch(a Address) { p.server.watches.Unwatch(p.member(), a) }

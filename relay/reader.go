@@ -250,7 +250,7 @@ func (r *reader) charge(data []byte) bool {
 // chargePublication corrects the charge for a message, now that the recipients of its publication are
 // known. A change of a retained value is never free, because it is written to the store.
 func (r *reader) chargePublication(retained bool) {
-	charge, bucket := r.port.publisher.Meter.Settle(), r.rates.Publications
+	charge, bucket := r.port.publisher().Meter.Settle(), r.rates.Publications
 	if !r.receiving || bucket == nil {
 		return
 	}

@@ -165,7 +165,7 @@ func TestReplayIsPaced(t *testing.T) {
 		st := b.balance()
 		assert.NotZero(t, st.DroppedBy["slow"])
 		assert.Equal(t, st.Delivered, uint64(n+live))
-		assert.False(t, p.member.Replaying())
+		assert.False(t, p.member().Replaying())
 	})
 }
 
@@ -216,7 +216,7 @@ func TestReplayEnds(t *testing.T) {
 			assert.Less(t, msg, "10")
 		}
 		p.silent()
-		assert.False(t, b.port("slow").member.Replaying())
+		assert.False(t, b.port("slow").member().Replaying())
 		assert.Zero(t, b.balance().Held)
 		_ = p.Close(transport.CloseNormal, "")
 		synctest.Wait()
@@ -242,7 +242,7 @@ func TestReplayEnds(t *testing.T) {
 
 		p = start()
 		q := b.port("slow")
-		assert.True(t, q.member.Replaying())
+		assert.True(t, q.member().Replaying())
 		_ = p.Close(transport.CloseNormal, "")
 		synctest.Wait()
 		select {

@@ -36,12 +36,12 @@ func (p *Port) Subscribe(filter Address, confirm func()) error {
 	if r := p.askToJoin(p.server.Policy.Subscribe, filter); r != nil {
 		return r
 	}
-	return p.server.topics.Subscribe(&p.member, filter, confirm)
+	return p.server.topics.Subscribe(p.member(), filter, confirm)
 }
 
 // Unsubscribe removes the subscription to filter, if there is one. Concurrent publications
 // may still arrive.
-func (p *Port) Unsubscribe(filter Address) { p.server.topics.Unsubscribe(&p.member, filter) }
+func (p *Port) Unsubscribe(filter Address) { p.server.topics.Unsubscribe(p.member(), filter) }
 
 // PublishTopic sets m.From, sends m to the subscribers of the topic m.To, which may include
 // this session, and returns their number. Nothing is stored for offline clients. A
