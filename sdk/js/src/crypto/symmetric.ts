@@ -56,7 +56,16 @@ function inNode(node: NodeCrypto): Symmetric {
   };
 }
 
-const node = builtinModule<NodeCrypto>('node:crypto');
+/** Uses Node's module where it has the cipher. Other runtimes have only parts of it. */
+function choose(): Symmetric {
+  try {
+    const node = builtinModule<NodeCrypto>('node:crypto')!;
+    node.createDecipheriv('aes-256-gcm', new Uint8Array(32), new Uint8Array(12), { authTagLength: tagSize });
+    return inNode(node);
+  } catch {
+    return portable;
+  }
+}
 
 /** The implementation to use on this platform. */
-export const symmetric: Symmetric = node === undefined ? portable : inNode(node);
+export const symmetric: Symmetric = choose();
