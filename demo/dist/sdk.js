@@ -1,1 +1,1 @@
-import{a as r,r as o,u as t}from"./chunk-JE3MCBCC.js";import"./chunk-TN3GBPIC.js";import{la as e}from"./chunk-33EQC2VM.js";export{r as CallError,o as Channels,t as Client,e as Identity};
+import{K as o,N as t,a as r}from"./chunk-DWRIEC7A.js";import"./chunk-DXI52NLY.js";import{oa as e}from"./chunk-RM6XQ6EJ.js";export{r as CallError,o as Channels,t as Client,e as Identity};
