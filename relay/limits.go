@@ -108,8 +108,8 @@ type DialectLimits struct {
 	ByteBurst    int           // default one second of ByteRate, and at least MessageBytes
 
 	// PublicationRate and PublicationBurst are a second, tighter budget for the messages that a
-	// [Throttled] session reports as costly. If Limits.Dialects sets MessageRate, that is also
-	// the default PublicationRate. The burst defaults to MessageBurst.
+	// [Throttled] session reports as costly. If Limits.Dialects sets MessageRate but not
+	// PublicationRecipients, that is also the default PublicationRate. The burst defaults to MessageBurst.
 	PublicationRate  float64
 	PublicationBurst int
 
@@ -217,7 +217,7 @@ func oneSecond(rate float64) int { return int(math.Ceil(min(rate, math.MaxInt32)
 // the general ones. l must be a result of [Limits.WithDefaults].
 func (l Limits) ForDialect(d Dialect) DialectLimits {
 	r, base := l.Dialects[d.Name()], d.Limits()
-	if base.PublicationRate > 0 {
+	if base.PublicationRate > 0 && r.PublicationRecipients <= 0 {
 		def(&r.PublicationRate, r.MessageRate)
 	}
 	if r.PublicationRate <= 0 && !l.Unmetered {

@@ -88,8 +88,8 @@ var (
 // are no subscribers, or a [*RefusedError]. The valid options are [Retain], [NoWait] and
 // [Group.Writing].
 //
-// A relay limits the rate of publications, by default to 200 a second. It allows more while
-// there are few subscribers and all of them keep up. Publish waits for that rate.
+// Publish waits for the relay's rate: by default 10,000 a second while there are few subscribers
+// and all of them keep up, and otherwise at least 200. The higher rates need [NoWait].
 //
 // Relays can replay or withhold a publication, and can read it unless it is sealed for a
 // group.

@@ -43,19 +43,20 @@ func TestPublicationIsChargedByRecipients(t *testing.T) {
 		flags      uint8
 		charged    int
 	}{
-		"nobody":            {limits: byTen, charged: 20},
-		"one":               {recipients: 1, requests: fast},
-		"ten":               {recipients: 10, requests: fast, charged: 2},
-		"three of ten":      {limits: byTen, recipients: 3, requests: fast, charged: 60},
-		"more than ten":     {limits: byTen, recipients: 12, requests: fast, charged: count},
-		"room":              {limits: byTen, recipients: 2, requests: []string{keepUp, `{"t":"join_room","room":"` + topic + `","req":1}`}, room: true, charged: 40},
-		"older subscriber":  {recipients: 1, requests: fast[1:], charged: count},
-		"slow subscriber":   {recipients: 1, requests: append(fast, `{"t":"set_pace","fast":false,"req":1}`), charged: count},
-		"retained":          {recipients: 1, requests: fast, flags: frame.FlagRetain, charged: count},
-		"wildcards":         {limits: byTen, recipients: 1, requests: overlapping, charged: count},
-		"explicit rate":     {limits: relay.DialectLimits{PublicationRate: 200}, recipients: 1, requests: fast, charged: count},
-		"explicit messages": {limits: relay.DialectLimits{MessageRate: 200}, recipients: 1, requests: fast, charged: count},
-		"both explicit":     {limits: relay.DialectLimits{PublicationRate: 200, PublicationRecipients: 10}, recipients: 1, requests: fast, charged: 20},
+		"nobody":              {limits: byTen, charged: 20},
+		"one":                 {recipients: 1, requests: fast},
+		"ten":                 {recipients: 10, requests: fast, charged: 2},
+		"three of ten":        {limits: byTen, recipients: 3, requests: fast, charged: 60},
+		"more than ten":       {limits: byTen, recipients: 12, requests: fast, charged: count},
+		"room":                {limits: byTen, recipients: 2, requests: []string{keepUp, `{"t":"join_room","room":"` + topic + `","req":1}`}, room: true, charged: 40},
+		"older subscriber":    {recipients: 1, requests: fast[1:], charged: count},
+		"slow subscriber":     {recipients: 1, requests: append(fast, `{"t":"set_pace","fast":false,"req":1}`), charged: count},
+		"retained":            {recipients: 1, requests: fast, flags: frame.FlagRetain, charged: count},
+		"wildcards":           {limits: byTen, recipients: 1, requests: overlapping, charged: count},
+		"explicit rate":       {limits: relay.DialectLimits{PublicationRate: 200}, recipients: 1, requests: fast, charged: count},
+		"explicit messages":   {limits: relay.DialectLimits{MessageRate: 200}, recipients: 1, requests: fast, charged: count},
+		"higher message rate": {limits: relay.DialectLimits{MessageRate: 50_000, PublicationRecipients: 10}, recipients: 1, requests: fast[1:], charged: count},
+		"both explicit":       {limits: relay.DialectLimits{PublicationRate: 200, PublicationRecipients: 10}, recipients: 1, requests: fast, charged: 20},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c.limits.PublicationBurst = 1

@@ -268,6 +268,7 @@ export class Client extends Emitter<ClientEvents> {
    * the storage for the next client. Open channels are aborted.
    */
   async close(): Promise<void> {
+    if (this.inbox.busy) await this.inbox.finish();
     this.acks.flush();
     const closed = new SottoError('closed', 'closed');
     if (this.channelPort.user !== undefined) await this.channelPort.shutDown(closed);

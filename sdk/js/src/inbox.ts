@@ -15,6 +15,9 @@ import type { Session } from './session.js';
 import type { Storage } from './storage.js';
 import { Flag, type Frame, newFrame, Type } from './wire/frame.js';
 
+/** For so many ms a client that closes waits for its storage. */
+const finishTime = 1000;
+
 /** 7 days in which a sender tries and 7 in an inbox. */
 const rememberTime = 14 * 24 * 3600 * 1000;
 
@@ -66,6 +69,7 @@ export class Inbox {
   private waitingBytes = 0;
   private readonly lanes = new Map<string, (() => Promise<void>)[]>();
   private readonly ahead = new LookAhead<Arrival>(() => this.options.expectsKeys(), (a) => this.options.acks.skip(a.frame, a.session));
+  private readonly settling = new Set<Promise<void>>();
   private closed = false;
 
   constructor(private readonly options: InboxOptions) {}
@@ -156,7 +160,12 @@ export class Inbox {
   /** Copies the header, so that a skipped letter does not keep its payload in memory. */
   private arrival(key: string, { type, flags, id, sender }: Frame, session: Session): Arrival {
     const frame = newFrame(type, { flags, id: id.slice(), sender: sender.slice() });
-    const a: Arrival = { key, frame, session, settle: (outcome) => this.settle(a, outcome) };
+    const settle = (outcome: Outcome) => {
+      const done = this.settle(a, outcome).finally(() => this.settling.delete(done));
+      this.settling.add(done);
+      return done;
+    };
+    const a: Arrival = { key, frame, session, settle };
     return a;
   }
 
@@ -214,6 +223,21 @@ export class Inbox {
       }
       this.lanes.delete(lane);
     })();
+  }
+
+  /** Whether a letter is being handled. */
+  get busy(): boolean {
+    return this.lanes.size > 0;
+  }
+
+  /** Hands over no more letters, and waits briefly until those whose listeners have returned are acknowledged. */
+  async finish(): Promise<void> {
+    this.close();
+    await new Promise((resolve) => setTimeout(resolve)); // a listener may have returned just now
+    await new Promise<void>((resolve) => {
+      const timer = setTimeout(resolve, finishTime);
+      void Promise.allSettled(this.settling).then(() => resolve(clearTimeout(timer)));
+    });
   }
 
   /** Hands nothing more over. What was not taken stays with the relay. */

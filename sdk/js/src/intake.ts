@@ -5,7 +5,7 @@ import type { Bytes } from './bytes.js';
 import { Type, typeOffset } from './wire/frame.js';
 
 const interval = 64; // publications between two checks
-const maxFrames = 512;
+const maxFrames = 256;
 const maxBytes = 2 << 20;
 
 /** Watches the backlog of one session. */
@@ -20,7 +20,7 @@ export class Intake {
   arrived(frame: Bytes, frames: number, bytes: number): void {
     if (frame[typeOffset] !== Type.message && frame[typeOffset] !== Type.roomMessage) return;
     if (++this.arrivals % interval !== 0) return;
-    const share = this.fast ? 1 : 0.5;
+    const share = this.fast ? 1 : 1 / 8;
     const fast = frames <= maxFrames * share && bytes <= maxBytes * share;
     if (fast !== this.fast) this.onChange((this.fast = fast));
   }

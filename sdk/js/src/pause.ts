@@ -6,7 +6,8 @@ const stepsPerTask = 16;
 const taskTime = 5;
 
 const waiting: (() => void)[] = []; // one for each loop that is running
-let steps = 0; // since the last message on the channel; if there were any, the next one is on its way
+let steps = 0; // in this task
+let posted = false; // a message on the channel is on its way
 let firstStepAt = 0;
 let channel: MessageChannel | undefined; // unlike timers, it is not throttled in a background tab
 
@@ -26,15 +27,21 @@ export function pauseIfBusy(): Promise<void> | undefined {
 function countStep(): void {
   if (steps++ > 0) return;
   firstStepAt = performance.now();
+  if (posted) return;
+  posted = true;
   if (channel === undefined) {
     channel = new MessageChannel();
-    channel.port1.addEventListener('message', nextTask);
+    channel.port1.addEventListener('message', () => {
+      posted = false;
+      resumePaused();
+    });
     channel.port1.start();
   }
   channel.port2.postMessage(null);
 }
 
-function nextTask(): void {
+/** Continues the loops that have paused. It must be called from an event handler. */
+export function resumePaused(): void {
   steps = 0;
   for (const resume of waiting.splice(0, stepsPerTask)) {
     countStep();

@@ -195,3 +195,19 @@ describe('with the Go client', { concurrency: 4 }, () => {
     assert.equal(bob.files[0]!.name, 'backup-10:30:00.sql');
   });
 });
+
+test('a client that closes just after its listener has returned acknowledges the letter', async () => {
+  const [alice, identity, storage] = [await login(), await Identity.generate(), new MemoryStorage()];
+  const set = storage.set.bind(storage);
+  storage.set = (name, value) => wait(5).then(() => set(name, value));
+  const first = idleClient(relay, { identity, storage });
+  const received = new Promise((resolve) => first.on('message', resolve));
+  await first.connect();
+  await alice.client.send(identity.key, 'one');
+  await received;
+  await first.close();
+  await alice.client.send(identity.key, 'two');
+  const second = await login({ identity }); // its storage does not know the first letter
+  await until(() => second.letters.length > 0);
+  assert.equal(second.letters[0]!.text, 'two');
+});

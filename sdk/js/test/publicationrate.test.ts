@@ -11,10 +11,10 @@ test('the intake asks for more while the backlog is small, and for less when it 
   const intake = new Intake((fast) => told.push(fast));
   for (const [type, frames, bytes, want] of [
     [Type.sealed, 0, 0, []],
-    [Type.message, 256, 0, [true]],
-    [Type.message, 512, 2 << 20, []],
-    [Type.message, 513, 0, [false]],
-    [Type.message, 257, 0, []],
+    [Type.message, 32, 0, [true]],
+    [Type.message, 256, 2 << 20, []],
+    [Type.message, 257, 0, [false]],
+    [Type.message, 33, 0, []],
     [Type.roomMessage, 0, 0, [true]],
     [Type.roomMessage, 0, 3 << 20, [false]],
   ] as const) {
@@ -30,8 +30,12 @@ test('a client tells the relay when publications pile up', async (t) => {
   client.on('error', () => undefined); // they are not signed
   await client.connect();
   const conn = await relay.conn();
-  for (let n = 0; n < 600; n++) conn.send(Type.message);
+  for (let n = 0; n < 64; n++) {
+    conn.send(Type.message);
+    await conn.seen();
+  }
   assert.match(fromUTF8((await conn.request('set_pace')).payload)!, /"fast":true/);
+  for (let n = 0; n < 400; n++) conn.send(Type.message);
   assert.match(fromUTF8((await conn.request('set_pace', 1)).payload)!, /"fast":false/);
 });
 

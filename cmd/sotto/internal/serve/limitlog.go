@@ -62,6 +62,9 @@ func (l *limitLog) datagrams(before, now udp.Stats) {
 	l.add(limitKey{"json", "DatagramBytes"}, now.TooLarge-before.TooLarge)
 }
 
+// keepRecipients is added to advice that would otherwise make every publication count in full.
+const keepRecipients = "; for publishers, also set --limit brep-publication-recipients=1000"
+
 // describe returns the operator's name for the limit, and what to do about it.
 func (k limitKey) describe() (name, remedy string) {
 	switch k.limit {
@@ -84,8 +87,13 @@ func (k limitKey) describe() (name, remedy string) {
 		return k.dialect + " " + k.limit, "none; this limit is fixed"
 	}
 	remedy = "raise --limit " + strings.Join(names, " or --limit ")
-	if k.limit == "SourceConnections" {
+	switch {
+	case k.limit == "SourceConnections":
 		remedy += "; behind a reverse proxy, set --trusted-proxy"
+	case k == limitKey{"brep", "PublicationRate"}:
+		remedy += ", unless a slow subscriber is the cause" + keepRecipients
+	case k == limitKey{"brep", "MessageRate"}:
+		remedy += keepRecipients
 	}
 	return strings.Join(names, ","), remedy
 }

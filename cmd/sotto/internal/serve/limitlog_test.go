@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/dialect/brep"
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/sotto-relay/sotto/transport/udp"
 )
@@ -81,5 +83,14 @@ func TestLimitNames(t *testing.T) {
 	} {
 		name, _ := key.describe()
 		assert.Equal(t, want, name)
+	}
+}
+
+// Raising either rate alone would make every publication count in full.
+func TestRemedyKeepsTheChargeByRecipients(t *testing.T) {
+	recipients := brep.Dialect{}.Limits().PublicationRecipients
+	for _, limit := range []string{"MessageRate", "PublicationRate"} {
+		_, remedy := limitKey{"brep", limit}.describe()
+		assert.Contains(t, remedy, fmt.Sprint("--limit brep-publication-recipients=", recipients))
 	}
 }

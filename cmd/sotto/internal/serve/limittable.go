@@ -70,7 +70,7 @@ func brepLimits() []limit {
 	l = append(l, dialectLimits("brep", trafficColumns()...)...)
 	l = append(l, dialectLimits("brep", inboxColumns()...)...)
 	l = append(l, dialectLimits("brep",
-		column{"publication-rate", "publications, room messages, requests and reads of logs per second on one connection; follows an explicit brep-rate", func(l *relay.DialectLimits) any { return &l.PublicationRate }},
+		column{"publication-rate", "publications, room messages, requests and reads of logs per second on one connection; follows an explicit brep-rate, unless brep-publication-recipients is set", func(l *relay.DialectLimits) any { return &l.PublicationRate }},
 		column{"publication-burst", "size of a burst above that rate; follows brep-burst", func(l *relay.DialectLimits) any { return &l.PublicationBurst }},
 		column{"publication-recipients", "recipients that count as one publication, if they keep up; 1 with an explicit brep-rate or brep-publication-rate", func(l *relay.DialectLimits) any { return &l.PublicationRecipients }},
 		column{"rooms", "rooms per session", func(l *relay.DialectLimits) any { return &l.Groups }},

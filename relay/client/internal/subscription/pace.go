@@ -6,7 +6,7 @@ import "fmt"
 const (
 	paceInterval = 64 // publications between two checks
 
-	maxBacklog      = 512
+	maxBacklog      = 256
 	maxBacklogBytes = 2 << 20
 
 	// minFastBuffer leaves room for a backlog, for what is in transit when that is reported, and for a burst.
@@ -39,7 +39,7 @@ func (s *Set) checkPace() {
 	}
 }
 
-// keepsUp reports whether the backlog is within its limits or, unless the pace is fast already, half of them.
+// keepsUp reports whether the backlog is within its limits or, unless the pace is fast already, an eighth of them.
 func (f *Feed) keepsUp(fast bool) bool {
 	if f.spare || f.requested.Kind == Watch {
 		return true
@@ -48,7 +48,7 @@ func (f *Feed) keepsUp(fast bool) bool {
 	defer f.mu.Unlock()
 	n, size := len(f.queue), f.bytes
 	if !fast {
-		n, size = 2*n, 2*size
+		n, size = 8*n, 8*size
 	}
 	return f.maxQueued >= minFastBuffer && n <= maxBacklog && size <= maxBacklogBytes
 }
