@@ -265,7 +265,8 @@ export class Client extends Emitter<ClientEvents> {
 
   /**
    * Stops the client permanently. Pending calls reject with `closed`. Pending messages stay in
-   * the storage for the next client. Open channels are aborted.
+   * the storage for the next client. Open channels are aborted. A letter whose listener has returned
+   * is acknowledged first, so a listener should not await this.
    */
   async close(): Promise<void> {
     if (this.inbox.busy) await this.inbox.finish();

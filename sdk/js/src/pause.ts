@@ -9,6 +9,7 @@ const waiting: (() => void)[] = []; // one for each loop that is running
 let steps = 0; // in this task
 let posted = false; // a message on the channel is on its way
 let firstStepAt = 0;
+let pausedAt = 0; // when the first of the waiting loops paused
 let channel: MessageChannel | undefined; // unlike timers, it is not throttled in a background tab
 
 /**
@@ -18,6 +19,7 @@ let channel: MessageChannel | undefined; // unlike timers, it is not throttled i
 export function pauseIfBusy(): Promise<void> | undefined {
   if (!globalThis.isSecureContext) return undefined; // not a browser
   if (steps >= stepsPerTask || (steps > 0 && performance.now() - firstStepAt > taskTime)) {
+    if (waiting.length === 0) pausedAt = performance.now();
     return new Promise((resolve) => waiting.push(resolve));
   }
   countStep();
@@ -33,18 +35,23 @@ function countStep(): void {
     channel = new MessageChannel();
     channel.port1.addEventListener('message', () => {
       posted = false;
-      resumePaused();
+      resume();
     });
     channel.port1.start();
   }
   channel.port2.postMessage(null);
 }
 
-/** Continues the loops that have paused. It must be called from an event handler. */
-export function resumePaused(): void {
+/** Must be called by the handlers of events that can be so many that the paused loops would not get their turn. */
+export function resumeIfStarved(): void {
+  if (waiting.length > 0 && performance.now() - pausedAt > taskTime) resume();
+}
+
+function resume(): void {
   steps = 0;
-  for (const resume of waiting.splice(0, stepsPerTask)) {
+  pausedAt = performance.now();
+  for (const proceed of waiting.splice(0, stepsPerTask)) {
     countStep();
-    resume();
+    proceed();
   }
 }

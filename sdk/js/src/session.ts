@@ -7,7 +7,7 @@ import { asError, malformed, SottoError } from './errors.js';
 import { Handshake, LoginOption, type RelayInfo } from './handshake.js';
 import { Heartbeat } from './heartbeat.js';
 import { Intake } from './intake.js';
-import { pauseIfBusy, resumePaused } from './pause.js';
+import { pauseIfBusy, resumeIfStarved } from './pause.js';
 import { closeError, dialError, SessionEnd, sessionEnd } from './sessionend.js';
 import { Watchdog } from './watchdog.js';
 import { decodeFrame, encodeFrame, type Frame, headerSize, newFrame, Type } from './wire/frame.js';
@@ -24,9 +24,6 @@ export interface WebSocketLike {
   // eslint-disable-next-line @typescript-eslint/no-explicit-any
   addEventListener(type: 'open' | 'message' | 'close' | 'error', listener: (event: any) => void): void;
 }
-
-/** With more unread frames, a page handles some on each arrival. Otherwise the arrivals would take all its time. */
-const flooded = 1024;
 
 export interface SessionOptions {
   url: string;
@@ -208,7 +205,7 @@ export class Session {
       this.fail(new SottoError('overloaded', 'messages arrive faster than the listeners handle them'));
       this.unread.clear(); // the relay keeps what it is to keep
     }
-    if (this.unread.size > flooded) resumePaused();
+    resumeIfStarved();
     void this.read();
   }
 

@@ -3,31 +3,37 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { resumePaused } from '../src/pause.js';
+import { resumeIfStarved } from '../src/pause.js';
 import { Type } from '../src/wire/frame.js';
 import { FakeRelay } from './fakerelay.js';
 
-test('a page handles publications although their arrivals leave no turn for other tasks', async (t) => {
+class SilentChannel {
+  port1 = { addEventListener() {}, start() {} };
+  port2 = { postMessage() {} };
+}
+
+test('when arrivals leave no turn for other tasks, a page shares its time between taking and handling them', async (t) => {
   const relay = await FakeRelay.start();
   const client = await relay.client();
-  t.after(() => {
-    Object.assign(globalThis, { isSecureContext: false });
-    resumePaused();
-    return client.close();
-  });
   await client.connect();
   const conn = await relay.conn();
   await conn.seen();
-  class Starved {
-    port1 = { addEventListener() {}, start() {} };
-    port2 = { postMessage() {} };
-  }
-  Object.assign(globalThis, { isSecureContext: true, MessageChannel: Starved });
-  let handled = 0;
-  client.on('error', () => handled++); // they are malformed
-  for (let n = 0; n < 3000; n++) {
+  let [now, handled] = [0, 0];
+  t.mock.method(performance, 'now', () => now);
+  Object.assign(globalThis, { isSecureContext: true, MessageChannel: SilentChannel });
+  t.after(() => {
+    Object.assign(globalThis, { isSecureContext: false });
+    now += 1000;
+    resumeIfStarved();
+    return client.close();
+  });
+  client.on('error', () => { // they are malformed
+    handled++;
+    now += 20;
+  });
+  for (let n = 0; n < 600; n++, now++) {
     conn.send(Type.message);
     await setImmediate();
   }
-  assert.ok(handled > 1000, `only ${handled} were handled`);
+  assert.ok(handled >= 50 && handled <= 150, `${handled} of 600 were handled`);
 });
