@@ -58,7 +58,7 @@ func (s *socket) read() (int, error) {
 func (s *socket) tryRead(fd uintptr) bool {
 	b := s.owner.readSpace()
 	for {
-		s.rn, s.rerr = readSocket(fd, b)
+		s.rn, s.rerr = syscall.Read(int(fd), b)
 		switch s.rerr {
 		case syscall.EINTR:
 			continue

@@ -7,14 +7,16 @@ import (
 	"unsafe"
 )
 
-// The sockets never block, so these calls do not involve the scheduler. It would hand the processor to
-// another thread during a long write, which costs more than it gains.
+// minRawBytes is the size from which a write bypasses the scheduler. The socket never blocks, but the
+// scheduler would take a long write for one that does, and hand the processor to another thread. Smaller
+// writes do not bypass it, because on a quiet relay that tripled the latency.
+const minRawBytes = 4 << 10
 
-func readSocket(fd uintptr, b []byte) (int, error)  { return transfer(syscall.SYS_READ, fd, b) }
-func writeSocket(fd uintptr, b []byte) (int, error) { return transfer(syscall.SYS_WRITE, fd, b) }
-
-func transfer(call, fd uintptr, b []byte) (int, error) {
-	n, _, errno := syscall.RawSyscall(call, fd, uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)))
+func writeSocket(fd uintptr, b []byte) (int, error) {
+	if len(b) < minRawBytes {
+		return syscall.Write(int(fd), b)
+	}
+	n, _, errno := syscall.RawSyscall(syscall.SYS_WRITE, fd, uintptr(unsafe.Pointer(&b[0])), uintptr(len(b)))
 	if errno != 0 {
 		return 0, errno
 	}
