@@ -23,6 +23,8 @@ func TestDocsNameFlags(t *testing.T) {
 		"--http2":  true, // of curl
 		"--full":   true, // of .ci/run
 		"--schema": true, // of pg_dump
+		// of the SDK's benchmark
+		"--against": true,
 		// of the client in Python
 		"--address": true, "--to": true, "--text": true, "--wait": true, "--tls": true,
 	}
