@@ -130,6 +130,12 @@ async function sendAndReceive(count) {
   let [run, longest] = [0, 0];
   port1.addEventListener('message', () => (run = 0));
   port1.start();
+  window.WebSocket = class extends WebSocket {
+    constructor(...args) {
+      super(...args);
+      this.addEventListener('message', () => (run = 0)); // an arrival is a task too, in which the SDK may continue
+    }
+  };
   const step = () => {
     if (run++ === 0) port2.postMessage(null);
     longest = Math.max(longest, run);
