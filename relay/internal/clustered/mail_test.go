@@ -114,7 +114,7 @@ func TestEphemeralMessages(t *testing.T) {
 		require.Equal(r, relay.CodeNotHere, alice.sendEphemeral("bob", "nobody").Code)
 		for _, n := range []*node{b, a, c} {
 			bob := n.login("bob")
-			require.Equal(r, relay.Delivered, alice.sendEphemeral("bob", "typing").Status)
+			r.eventually("bob is known to be there", func() bool { return alice.sendEphemeral("bob", "typing").Status == relay.Delivered })
 			bob.expect("typing")
 			require.Zero(r, a.stored("bob"))
 			bob.close()
