@@ -17,6 +17,10 @@ type Capabilities struct {
 
 	// KeepaliveMillis, if not zero, is how often the relay sends a sign of life. Only brep reports it.
 	KeepaliveMillis int64 `json:"keepalive_ms,omitempty"`
+
+	// STUNPort, if not zero, is the TCP port at which the relay's host answers STUN Binding requests.
+	// Only brep reports it.
+	STUNPort int `json:"stun_port,omitempty"`
 }
 
 // CapabilitiesLimits are the limits that a client may want to know. Zero stands

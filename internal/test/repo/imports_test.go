@@ -129,6 +129,10 @@ var linked = map[string][]string{
 		"github.com/jackc/pgpassfile", "github.com/jackc/pgservicefile", "github.com/jackc/pgx/v5",
 		"github.com/jackc/puddle/v2", "golang.org/x/sync", "golang.org/x/text",
 	},
+	"internal/stun": {
+		"github.com/pion/dtls/v3", "github.com/pion/logging", "github.com/pion/stun/v4", "github.com/pion/transport/v5",
+		"github.com/wlynxg/anet", "golang.org/x/crypto", "golang.org/x/sys",
+	},
 	"internal/terminal":     {"golang.org/x/sys", "golang.org/x/term"},
 	"transport/certs":       {"golang.org/x/crypto", "golang.org/x/net", "golang.org/x/text"},
 	"transport/proxyproto":  {"github.com/pires/go-proxyproto"},
@@ -173,6 +177,7 @@ var owners = map[string]string{
 	"github.com/pires/go-proxyproto":   "transport/proxyproto",
 	"golang.org/x/term":                "internal/terminal",
 	"github.com/gtank/ristretto255":    "relay/client/pairing",
+	"github.com/pion/stun/v4":          "internal/stun",
 	"github.com/gofrs/flock":           "cmd/sotto/internal/account",
 	"github.com/urfave/cli/v3":         "cmd/sotto/internal/cli",
 	"github.com/boombuler/barcode":     "cmd/sotto/internal/meet",
