@@ -3,7 +3,6 @@
 package stun
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -12,13 +11,6 @@ import (
 
 	"github.com/pion/stun/v4"
 )
-
-const (
-	headerSize     = 20
-	maxMessageSize = 548 // what RFC 8489 lets a sender assume over UDP, so every Binding message fits
-)
-
-var errNotSTUN = errors.New("the data is not a STUN message")
 
 // Query sends one Binding request over conn, and returns the address from which the server saw it
 // come. An IPv4 address is never in IPv6 form. The caller sets the deadlines and closes conn.
@@ -50,23 +42,53 @@ func Query(conn net.Conn) (netip.AddrPort, error) {
 
 // read reads exactly one message.
 func read(r io.Reader) (*stun.Message, error) {
-	raw := make([]byte, maxMessageSize)
+	raw := make([]byte, MaxMessageSize)
 	if _, err := io.ReadFull(r, raw[:headerSize]); err != nil {
 		return nil, err
 	}
-	size := headerSize + int(binary.BigEndian.Uint16(raw[2:]))
-	switch {
-	case !stun.IsMessage(raw):
-		return nil, errNotSTUN
-	case size > maxMessageSize:
-		return nil, fmt.Errorf("the message has more than %d bytes", maxMessageSize)
+	size, err := Size(raw)
+	if err != nil {
+		return nil, err
 	}
 	if _, err := io.ReadFull(r, raw[headerSize:size]); err != nil {
 		return nil, err
 	}
-	m := &stun.Message{Raw: raw[:size]}
-	if m.Decode() != nil {
+	return decode(raw[:size])
+}
+
+func decode(raw []byte) (*stun.Message, error) {
+	m := &stun.Message{Raw: raw}
+	if m.Decode() != nil || m.Contains(stun.AttrFingerprint) && stun.Fingerprint.Check(m) != nil {
 		return nil, errNotSTUN
 	}
 	return m, nil
+}
+
+// Answer returns the response to one whole message from the given address, or nil if none is due.
+// After an error, the caller should close the connection.
+func Answer(message []byte, from netip.AddrPort) ([]byte, error) {
+	request, err := decode(message)
+	switch {
+	case err != nil:
+		return nil, err
+	case request.Type == stun.NewType(stun.MethodBinding, stun.ClassIndication): // a keepalive
+		return nil, nil
+	case request.Type != stun.BindingRequest:
+		return nil, errors.New("the STUN message is not a Binding request")
+	}
+	var unknown stun.UnknownAttributes
+	for _, a := range request.Attributes {
+		if a.Type.Required() {
+			unknown = append(unknown, a.Type)
+		}
+	}
+	parts := []stun.Setter{request, stun.BindingSuccess, &stun.XORMappedAddress{IP: from.Addr().AsSlice(), Port: int(from.Port())}}
+	if unknown != nil {
+		parts = []stun.Setter{request, stun.BindingError, stun.CodeUnknownAttribute, unknown}
+	}
+	response, err := stun.Build(parts...) // request supplies the transaction ID
+	if err != nil {
+		return nil, err
+	}
+	return response.Raw, nil
 }

@@ -1,12 +1,12 @@
 package stun
 
 import (
-	"errors"
 	"net"
 	"net/netip"
 )
 
-var errAndroid = errors.New("STUN is not available on Android")
+// Query returns ErrAndroid.
+func Query(net.Conn) (netip.AddrPort, error) { return netip.AddrPort{}, ErrAndroid }
 
-// Query always fails.
-func Query(net.Conn) (netip.AddrPort, error) { return netip.AddrPort{}, errAndroid }
+// Answer returns ErrAndroid.
+func Answer([]byte, netip.AddrPort) ([]byte, error) { return nil, ErrAndroid }

@@ -4,8 +4,12 @@ package stun
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/hex"
+	"fmt"
+	"hash/crc32"
 	"net"
+	"net/netip"
 	"strings"
 	"testing"
 
@@ -90,5 +94,59 @@ func FuzzQuery(f *testing.F) {
 		got, err := Query(&scriptedServer{respond: func(id []byte) []byte { return bytes.Join([][]byte{beforeID, id, afterID}, nil) }})
 		assert.Equal(t, err == nil, got.IsValid())
 		assert.False(t, got.Addr().Is4In6())
+	})
+}
+
+func TestAnswer(t *testing.T) {
+	const request, success = "0001 0000" + cookie + "ID", "0101 000c" + cookie + "ID 0020 0008 0001 a147 e112a643"
+	id := []byte("twelve bytes")
+	fingerprinted := unhex("0001 0008"+cookie+"ID", id)
+	fingerprint := fmt.Sprintf("8028 0004 %08x", crc32.ChecksumIEEE(fingerprinted)^0x5354554e)
+	for name, c := range map[string]struct{ message, from, want, err string }{
+		"IPv4":               {message: request, want: success},
+		"IPv4 in IPv6 form":  {message: request, from: "[::ffff:192.0.2.1]:32853", want: success},
+		"IPv6":               {message: request, from: "[2001:db8::]:32853", want: "0101 0018" + cookie + "ID 0020 0014 0002 a147 0113a9fa ID"},
+		"optional attribute": {message: "0001 0008" + cookie + "ID 8022 0001 78000000", want: success},
+		"fingerprint":        {message: "0001 0008" + cookie + "ID" + fingerprint, want: success},
+		"required attribute": {
+			message: "0001 0008" + cookie + "ID 0003 0004 00000006",
+			want:    "0111 0024" + cookie + "ID 0009 0015 00000414" + hex.EncodeToString([]byte("Unknown Attribute")) + "000000 000a 0002 0003 0000",
+		},
+		"indication":        {message: "0011 0000" + cookie + "ID"},
+		"response":          {message: success, err: "not a Binding request"},
+		"TURN":              {message: "0003 0000" + cookie + "ID", err: "not a Binding request"},
+		"wrong fingerprint": {message: "0001 0008" + cookie + "ID 8028 0004 00000000", err: "not a STUN message"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			got, err := Answer(unhex(c.message, id), netip.MustParseAddrPort(cmp.Or(c.from, "192.0.2.1:32853")))
+			if c.err != "" {
+				assert.ErrorContains(t, err, c.err)
+				return
+			}
+			require.NoError(t, err)
+			assert.Equal(t, hex.EncodeToString(unhex(c.want, id)), hex.EncodeToString(got))
+		})
+	}
+}
+
+func FuzzAnswer(f *testing.F) {
+	id := []byte("twelve bytes")
+	f.Add(unhex("0001 0000"+cookie+"ID", id))
+	f.Add(unhex("0001 0210"+cookie+"ID"+strings.Repeat("0003 0000", 132), id))
+	f.Add(unhex("0001 0008"+cookie+"ID 8028 0004 00000000", id))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		size, err := Size(b)
+		require.LessOrEqual(t, size, MaxMessageSize)
+		if err != nil || size == 0 || size > len(b) {
+			return
+		}
+		response, err := Answer(b[:size], netip.MustParseAddrPort("192.0.2.1:32853"))
+		if err != nil || response == nil {
+			return
+		}
+		m, err := read(bytes.NewReader(response))
+		require.NoError(t, err)
+		assert.Equal(t, response, m.Raw)
+		assert.Equal(t, b[8:headerSize], m.TransactionID[:])
 	})
 }

@@ -89,7 +89,7 @@ type Config struct {
 	Origins []string
 
 	// TrustedProxies lists the proxies that may report a client's address, in X-Forwarded-For or,
-	// with ProxyProtocol, in a PROXY protocol header on each of the Listeners.
+	// with ProxyProtocol, in a PROXY protocol header on each of the Listeners except stun.
 	TrustedProxies []netip.Prefix
 	ProxyProtocol  bool
 
@@ -225,6 +225,7 @@ func (c *Config) checkDerived() error {
 		{c.Brep.Advertise != "", "Brep.Advertise", "Advertise"},
 		{c.Brep.Version != "", "Brep.Version", "Version"},
 		{c.Brep.Keepalive != 0, "Brep.Keepalive", "Keepalive"},
+		{c.Brep.STUNPort != 0, "Brep.STUNPort", "Listeners"},
 		{c.Brep.Mesh != nil, "Brep.Mesh", "Mesh"},
 		{c.JSON.Identity != nil, "JSON.Identity", "Identity"},
 		{c.JSON.Version != "", "JSON.Version", "Version"},
@@ -293,7 +294,7 @@ func (c *Config) checkLimits() error {
 // be for a dialect that the program serves itself.
 func (c *Config) warnOfUnknownDialects() {
 	for name := range c.Limits.Dialects {
-		if !slices.Contains([]string{"brep", "json", "blind", "mailbox", "mesh"}, name) {
+		if !slices.Contains([]string{"brep", "json", "blind", "mailbox", "mesh", "stun"}, name) {
 			c.Logger.Warn("node: Config.Limits.Dialects names a dialect other than brep, json, blind, mailbox and mesh", "name", name)
 		}
 	}

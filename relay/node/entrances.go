@@ -76,6 +76,8 @@ func (e *entrances) prepare(l *listener) (serve func() error) {
 		options.Demux, options.Answer = jsonmsg.Demux, jsonmsg.Answer(e.srv.Load)
 		l.datagrams = udp.NewListener(l.sockets, &options)
 		return func() error { return e.srv.Serve(l.datagrams, c.JSON) }
+	case l.isSTUN():
+		return func() error { return e.srv.Serve(tcp.NewListener(l.stream, stunFraming{}, nil), stunDialect{}) }
 	}
 	var d interface {
 		relay.Dialect

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/internal/netconn"
+	"github.com/sotto-relay/sotto/internal/stun"
 	"github.com/sotto-relay/sotto/transport/proxyproto"
 	"github.com/sotto-relay/sotto/transport/udp"
 )
@@ -25,6 +26,10 @@ type Listener struct {
 	// URL has the form SCHEME://HOST:PORT. Without a host it means all addresses, and port 0
 	// selects a free one. The schemes ws and wss serve the routes of [Node.Handler]; tcp, tls and
 	// udp serve one dialect. A ws listener and a tcp listener for json may have the same address.
+	//
+	// The scheme stun answers STUN over TCP, which clients need for direct paths through NATs. Its
+	// port is announced to them, so there can be only one, and it must not be behind a proxy. It
+	// requires no token on a private relay. Policy and Trace see its connections as the dialect stun.
 	URL string
 
 	// Dialect is spoken on a tcp or tls listener (brep or json), and at the paths of a ws or wss
@@ -46,7 +51,7 @@ type Listener struct {
 var dialectsOf = map[string][]string{
 	"ws": {"brep", "json", "blind"}, "wss": {"brep", "json", "blind"},
 	"tcp": {"brep", "json"}, "tls": {"brep", "json"},
-	"udp": {"json"},
+	"udp": {"json"}, "stun": {"stun"},
 }
 
 // A listener is a Listener with its sockets.
@@ -66,10 +71,12 @@ func (l *listener) String() string { return l.scheme + "://" + l.address }
 
 func (l *listener) isWeb() bool { return l.scheme == "ws" || l.scheme == "wss" }
 
+func (l *listener) isSTUN() bool { return l.scheme == "stun" }
+
 func parseListener(c Listener) (*listener, error) {
 	u, err := url.Parse(strings.TrimSuffix(c.URL, "/"))
 	if err != nil || dialectsOf[u.Scheme] == nil || u.Port() == "" || *u != (url.URL{Scheme: u.Scheme, Host: u.Host}) {
-		return nil, errors.New("the URL must have the form SCHEME://HOST:PORT, with the scheme ws, wss, tcp, tls or udp")
+		return nil, errors.New("the URL must have the form SCHEME://HOST:PORT, with the scheme ws, wss, tcp, tls, udp or stun")
 	}
 	l := &listener{Listener: c, scheme: u.Scheme, address: u.Host}
 	dialects, needsTLS := dialectsOf[l.scheme], l.scheme == "wss" || l.scheme == "tls"
@@ -83,6 +90,8 @@ func parseListener(c Listener) (*listener, error) {
 		return nil, fmt.Errorf("TLS is set, but %s:// is not encrypted; use wss:// or tls://", l.scheme)
 	case l.Middleware != nil && !l.isWeb():
 		return nil, errors.New("only ws:// and wss:// can have Middleware")
+	case l.isSTUN() && runtime.GOOS == "android":
+		return nil, stun.ErrAndroid
 	}
 	return l, nil
 }
@@ -94,6 +103,9 @@ func openListeners(c *Config) ([]*listener, error) {
 		var err error
 		if listeners[i], err = parseListener(c.Listeners[i]); err != nil {
 			return nil, fmt.Errorf("node: Config.Listeners[%d]: %w", i, err)
+		}
+		if listeners[i].isSTUN() && slices.ContainsFunc(listeners[:i], (*listener).isSTUN) {
+			return nil, fmt.Errorf("node: Config.Listeners[%d]: there can be only one stun listener; without a host it serves all addresses", i)
 		}
 	}
 	for i, l := range listeners {
@@ -125,6 +137,9 @@ func (l *listener) open(c *Config, earlier []*listener) (err error) {
 	}
 	if l.stream, err = net.Listen("tcp", l.address); err != nil {
 		return err
+	}
+	if l.isSTUN() { // it has no TLS, and a proxy would hide the port that it reports
+		return nil
 	}
 	if l.TLS == nil && !l.stream.Addr().(*net.TCPAddr).IP.IsLoopback() && len(c.TrustedProxies) == 0 {
 		c.Logger.Warn("other machines reach this listener without TLS: put a proxy with TLS in front, or listen on wss:// or tls://", "listener", l.String())

@@ -28,6 +28,9 @@ func (c *Config) derive(listeners []*listener) {
 	c.JSON.Identity, c.JSON.Version = c.Identity, c.Version
 	c.Mailbox.Relay, c.Mailbox.TrustedProxies = &key, c.TrustedProxies
 	c.UDP.MaxDatagram = c.JSON.DatagramBytes
+	if i := slices.IndexFunc(listeners, (*listener).isSTUN); i >= 0 {
+		c.Brep.STUNPort, c.Limits = listeners[i].addr().(*net.TCPAddr).Port, withSTUNLimits(c.Limits)
+	}
 	if c.Brep.Transports == nil {
 		c.Brep.Transports = transports(listeners, "brep")
 	}
@@ -52,7 +55,7 @@ func (c *Config) derive(listeners []*listener) {
 
 // transports returns the schemes at which a dialect is spoken.
 func transports(listeners []*listener, dialect string) (schemes []string) {
-	if len(listeners) == 0 {
+	if len(listeners) == 0 || len(listeners) == 1 && listeners[0].isSTUN() {
 		return []string{"ws"} // through Node.Handler
 	}
 	for _, l := range listeners {

@@ -119,6 +119,7 @@ var linked = map[string][]string{
 	},
 	"relay/node": {
 		"filippo.io/edwards25519", "github.com/gorilla/websocket", "github.com/pires/go-proxyproto",
+		"github.com/pion/dtls/v3", "github.com/pion/logging", "github.com/pion/stun/v4", "github.com/pion/transport/v5", "github.com/wlynxg/anet",
 		"golang.org/x/crypto", "golang.org/x/net", "golang.org/x/sys", "golang.org/x/time",
 	},
 	"cluster/nats": {

@@ -48,6 +48,9 @@ type Dialect struct {
 	Version    string
 	Transports []string
 
+	// STUNPort, if not zero, is also reported there: the TCP port at which this host answers STUN.
+	STUNPort int
+
 	// Advertise is the relay's public address, at most 255 bytes of UTF-8. If not empty, it is
 	// included in responses to REQUEST_SERVERS.
 	Advertise string
