@@ -81,6 +81,7 @@ func parseServe(cmd *cli.Context) (o serve.Options, err error) {
 		Origins:        cmd.StringSlice("origin"),
 		TrustedProxies: cmd.StringSlice("trusted-proxy"),
 		ProxyProtocol:  cmd.Bool("proxy-protocol"),
+		STUN:           input.Token(cmd.String("stun")),
 		UDPTrusted:     cmd.StringSlice("udp-trusted"),
 		Keepalive:      cmd.Duration("keepalive"),
 

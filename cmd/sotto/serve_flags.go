@@ -28,6 +28,7 @@ func serveFlags() []cli.Flag {
 			cli.List("origin", nil, "allow browser connections only from pages at this `HOST` or https://HOST:PORT; may be repeated (default: any)"),
 			cli.List("trusted-proxy", nil, "trust proxies in this `CIDR` range to report client addresses; may be repeated"),
 			cli.Bool("proxy-protocol", "expect a PROXY protocol header from trusted proxies, on every --listen"),
+			cli.String("stun", "", "answer STUN over TCP at `HOST:PORT`, such as :3478, for direct paths between clients behind NATs; it must not be behind a proxy"),
 		),
 		cli.FlagGroup("Private relays", accessFlags()...),
 		cli.FlagGroup("Limits",

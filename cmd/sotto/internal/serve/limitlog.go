@@ -88,6 +88,8 @@ func (k limitKey) describe() (name, remedy string) {
 	}
 	remedy = "raise --limit " + strings.Join(names, " or --limit ")
 	switch {
+	case k.dialect == "stun":
+		remedy += ", which also applies to --stun"
 	case k.limit == "SourceConnections":
 		remedy += "; behind a reverse proxy, set --trusted-proxy"
 	case k == limitKey{"brep", "PublicationRate"}:
@@ -102,6 +104,9 @@ func (k limitKey) describe() (name, remedy string) {
 func limitName(dialect, field string) string {
 	if strings.HasPrefix(dialect, "mesh") && strings.HasPrefix(field, "Inbox") {
 		dialect = "brep" // whose inbox limits apply to links too
+	}
+	if dialect == "stun" && (field == "SourceConnections" || field == "ConnectRate") {
+		dialect = "brep"
 	}
 	switch (limitKey{dialect, field}) {
 	case limitKey{"brep", "MessageBytes"}, limitKey{"mesh", "MessageBytes"}:

@@ -184,6 +184,7 @@ var limitTests = map[string]string{
 	"WebSocket control frames":                        "transport/ws/TestWire",
 	"concurrent TLS handshakes over TCP":              "transport/tcp/TestHandshakes",
 	"connections waiting for a PROXY header":          "transport/proxyproto/TestSilence internal/netconn/TestCrowd",
+	"STUN connection":                                 "relay/node/TestSTUNLifetime relay/node/TestSTUNBoundsMessages",
 	"file of ?page=":                                  "cmd/sotto/TestServeFails",
 	"configuration file":                              "cmd/sotto/TestServeFails",
 }

@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -23,7 +24,7 @@ import (
 	"github.com/sotto-relay/sotto/transport/certs"
 )
 
-// An endpoint is a value of --listen.
+// An endpoint is a value of --listen or --stun.
 type endpoint struct {
 	scheme, host string   // host has a port
 	dialect      string   // of a stream, or at the root path of a web server
@@ -155,6 +156,24 @@ func (e *endpoint) checkTLS() error {
 func isDirectoryURL(raw string) bool {
 	u, err := url.Parse(raw)
 	return err == nil && u.Hostname() != "" && (u.Scheme == "https" || u.Scheme == "http" && net.ParseIP(u.Hostname()).IsLoopback())
+}
+
+// checkHostPort checks the value of a flag that is empty or an address to listen on.
+func checkHostPort(flag, address, example string) error {
+	if address == "" {
+		return nil
+	}
+	_, port, err := net.SplitHostPort(address)
+	if err == nil {
+		_, err = strconv.ParseUint(port, 10, 16)
+	}
+	if err == nil {
+		_, err = url.Parse((&url.URL{Scheme: "tcp", Host: address}).String()) // checks the host's characters
+	}
+	if err != nil {
+		return fmt.Errorf("--%s %q is not HOST:PORT, such as %s", flag, address, example)
+	}
+	return nil
 }
 
 // parseNetwork reads a trusted network: a prefix, or one address.

@@ -9,7 +9,6 @@ import (
 	"net/http/pprof"
 	"os"
 	"regexp"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -22,21 +21,6 @@ import (
 	"github.com/sotto-relay/sotto/relay/metrics"
 	"github.com/sotto-relay/sotto/relay/node"
 )
-
-// parseMetrics checks the value of --metrics.
-func parseMetrics(address string) error {
-	if address == "" {
-		return nil
-	}
-	_, port, err := net.SplitHostPort(address)
-	if err == nil {
-		_, err = strconv.ParseUint(port, 10, 16)
-	}
-	if err != nil {
-		return fmt.Errorf("--metrics %q is not HOST:PORT, such as 127.0.0.1:9090", address)
-	}
-	return nil
-}
 
 // openMetrics opens the listener of --metrics, or returns nil if there is none. Only operators should
 // reach it, because profiles reveal the internals of the process.

@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -40,6 +41,7 @@ type Options struct {
 	Origins         []string
 	TrustedProxies  []string
 	ProxyProtocol   bool
+	STUN            string
 	UDPTrusted      []string
 	Keepalive       time.Duration
 
@@ -194,7 +196,7 @@ func (s *Service) checkFiles() error {
 }
 
 func (s *Service) parseListeners() error {
-	if err := parseMetrics(s.Metrics); err != nil {
+	if err := cmp.Or(checkHostPort("metrics", s.Metrics, "127.0.0.1:9090"), checkHostPort("stun", s.STUN, ":3478")); err != nil {
 		return err
 	}
 	urls, err := s.listenURLs()
@@ -211,6 +213,9 @@ func (s *Service) parseListeners() error {
 	}
 	if len(s.endpoints) == 0 {
 		return errors.New("--listen is empty: give it a URL such as " + account.DefaultRelay)
+	}
+	if s.STUN != "" {
+		s.endpoints = append(s.endpoints, &endpoint{scheme: "stun", host: s.STUN})
 	}
 	return nil
 }

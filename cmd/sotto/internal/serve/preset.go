@@ -119,7 +119,7 @@ func (s *Service) listenURLs() (urls []string, err error) {
 // skipUnavailablePort drops the listener on the optional port if that is taken or privileged.
 func (s *Service) skipUnavailablePort() {
 	s.endpoints = slices.DeleteFunc(s.endpoints, func(e *endpoint) bool {
-		if e.host != ":"+s.optionalPort {
+		if e.host != ":"+s.optionalPort || e.scheme == "stun" {
 			return false
 		}
 		l, err := net.Listen("tcp", e.host)

@@ -14,6 +14,7 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -68,7 +69,11 @@ func (s *Service) Run(ctx context.Context) (err error) {
 	}
 	n, err := node.New(config)
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "listen" {
-		return fmt.Errorf("%w; choose another --listen or --port, or stop the program that uses the port", err)
+		flags := "--listen or --port"
+		if strings.HasPrefix(err.Error(), "cannot listen on stun:") {
+			flags = "--stun"
+		}
+		return fmt.Errorf("%w; choose another %s, or stop the program that uses the port", err, flags)
 	} else if err != nil {
 		return err
 	}
