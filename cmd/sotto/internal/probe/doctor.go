@@ -9,6 +9,7 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
 )
 
 // DoctorOptions holds the arguments of sotto doctor.
@@ -32,6 +33,7 @@ type doctor struct {
 	// Earlier checks set these for later ones.
 	proxy             *url.URL // nil if connections are direct
 	sender, recipient *Client
+	capabilities      *frame.Capabilities // nil if they are unknown
 }
 
 // A Finding is the result of a check.
@@ -94,6 +96,7 @@ func (d *doctor) checks() []check {
 		{name: "ack", run: (*doctor).checkAck},
 		{name: "card", run: (*doctor).checkCard},
 		{name: "topic", run: (*doctor).checkTopic},
+		{name: "stun", run: (*doctor).checkSTUN, skip: func(d *doctor) bool { return d.capabilities == nil }},
 		{name: "close", run: (*doctor).checkClose},
 	}
 }

@@ -40,6 +40,7 @@ func (d *doctor) checkRequest(ctx context.Context) (status, text, advice string)
 	if err := json.Unmarshal(answer.Payload, &capabilities); err != nil {
 		return statusFail, "its capabilities are none: " + err.Error(), "is it a sotto relay?"
 	}
+	d.capabilities = &capabilities
 	return statusOK, fmt.Sprintf("requests are answered in %v; it is version %s, and its load %s", since(start), capabilities.Version, capabilities.LoadTier), ""
 }
 
