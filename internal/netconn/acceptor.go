@@ -1,6 +1,6 @@
 // Package netconn accepts connections whose first step takes time (a TLS handshake, a PROXY header)
 // so that none delays the others, and compares the addresses of connections with trusted prefixes.
-// It also has the errors for dialling a port with the wrong scheme.
+// It also classifies IP addresses, and has the errors for dialling a port with the wrong scheme.
 package netconn
 
 import (

@@ -6,6 +6,12 @@ import (
 	"slices"
 )
 
+// ProxiedKey is a key for the Value method of a transport's connection. The value is not nil if we dialed the
+// connection through a proxy, or with the application's function, which may use one.
+var ProxiedKey = proxiedKey{}
+
+type proxiedKey struct{}
+
 // AddrOf returns the IP address in a, without a zone and IPv4 as such; the zero Addr
 // if there is none, as in the address of a Unix socket.
 func AddrOf(a net.Addr) netip.Addr {

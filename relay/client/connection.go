@@ -83,6 +83,7 @@ func (r *reconnector) run(ctx context.Context, template session) error {
 // serve runs a session on conn, and returns why it ended.
 func (r *reconnector) serve(ctx context.Context, conn *brepconn.Client, s session) error {
 	s.cfg, s.pacer, s.skew, s.relays = r.cfg, r.pacer, &r.skew, r.connector.relays
+	s.transport = r.connector.latest()
 	s.conn, s.renewAt, s.askLimit, s.skewed = conn, r.connector.renewAt, r.askLimit, make(chan struct{}, 1)
 	ctx, end := context.WithCancelCause(ctx)
 	var attaching sync.WaitGroup

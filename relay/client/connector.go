@@ -129,11 +129,16 @@ func (c *connector) withToken(ctx context.Context) (context.Context, error) {
 	return transport.WithToken(ctx, token), nil
 }
 
-// traffic returns the number of bytes moved on the latest connection, if its transport counts them.
-func (c *connector) traffic() int64 {
+// latest returns the latest connection, or nil.
+func (c *connector) latest() transport.Conn {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if p, ok := c.conn.(transport.Progresser); ok {
+	return c.conn
+}
+
+// traffic returns the number of bytes moved on the latest connection, if its transport counts them.
+func (c *connector) traffic() int64 {
+	if p, ok := c.latest().(transport.Progresser); ok {
 		read, written := p.Progress()
 		return read + written
 	}

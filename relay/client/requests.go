@@ -11,11 +11,13 @@ import (
 )
 
 // Block makes the relay refuse messages from key to this identity with frame.CodeDenied, until
-// Unblock is called. Topics and rooms are not affected.
+// Unblock is called. Topics and rooms are not affected. It also closes this Client's direct paths to key.
 //
 // Block, Unblock, Reserve, Unreserve, Erase and Capabilities wait and fail as
 // [Client.Subscribe] does.
 func (c *Client) Block(ctx context.Context, key crypto.PublicKey) error {
+	c.channels.Block(key)       // even if the relay cannot be reached
+	defer c.channels.Block(key) // one may have been made before the relay knew
 	_, err := c.requests.Do(ctx, request.Body("block", "key", key.String()))
 	return err
 }

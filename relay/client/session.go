@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
+	"github.com/sotto-relay/sotto/internal/netconn"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/client/internal/endpoint"
@@ -43,11 +45,12 @@ type session struct {
 	skew     *skew
 	relays   *relayList
 
-	conn     *brepconn.Client
-	link     *exchange.Link
-	renewAt  time.Time     // when to renew the token of the login; zero means never
-	askLimit bool          // see payloadLimit
-	skewed   chan struct{} // signaled when the local clock is found to be wrong
+	transport transport.Conn // beneath conn
+	conn      *brepconn.Client
+	link      *exchange.Link
+	renewAt   time.Time     // when to renew the token of the login; zero means never
+	askLimit  bool          // see payloadLimit
+	skewed    chan struct{} // signaled when the local clock is found to be wrong
 }
 
 // run uses the connection until it ends or ctx is done, and returns why. It calls started as soon
@@ -105,6 +108,7 @@ func (s *session) askCapabilities(ctx context.Context) {
 	s.link = &exchange.Link{Context: ctx, Relay: s.conn.Relay().Key, Write: s.write}
 	_, _ = s.requests.Post([]byte(capabilitiesRequest), func(r *frame.Response, err error) {
 		link := &endpoint.Link{Context: ctx, Send: s.sendChannelFrame, Probe: s.conn.Probe, LetterBytes: s.out.BytesInFlight}
+		link.Proxied = s.transport.Value(netconn.ProxiedKey) != nil
 		if caps, err := parseCapabilities(r, err); err == nil {
 			s.pacer.adopt(caps)
 			s.conn.ExpectKeepalive(time.Duration(min(caps.KeepaliveMillis, 30_000)) * time.Millisecond)
@@ -112,6 +116,9 @@ func (s *session) askCapabilities(ctx context.Context) {
 			s.compareClocks(asked, caps.Time)
 			link.Supported = slices.Contains(caps.Features, "channels")
 			link.MaxPayload = cmp.Or(caps.Limits.MessageBytes, maxPayload)
+			if ip := netconn.AddrOf(s.transport.RemoteAddr()); ip.IsValid() && caps.STUNPort > 0 && caps.STUNPort <= math.MaxUint16 {
+				link.STUN = netip.AddrPortFrom(ip, uint16(caps.STUNPort))
+			}
 			s.link.Supported, s.link.MaxPayload = slices.Contains(caps.Features, logs.Feature), min(link.MaxPayload, maxPayload)
 		}
 		s.channels.Connect(link)

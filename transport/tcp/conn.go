@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 
+	"github.com/sotto-relay/sotto/internal/netconn"
 	"github.com/sotto-relay/sotto/internal/stream"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -16,6 +17,8 @@ type conn struct {
 	stream.Conn
 	in reader // of the reading goroutine
 	w  writer // of whoever writes
+
+	proxied bool // see netconn.ProxiedKey
 }
 
 var (
@@ -83,6 +86,9 @@ func (c *conn) Close(code uint16, reason string) error {
 func (c *conn) Value(key any) any {
 	if state := c.TLS(); key == TLSKey && state != nil {
 		return state
+	}
+	if key == netconn.ProxiedKey && c.proxied {
+		return true
 	}
 	return nil
 }

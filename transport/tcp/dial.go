@@ -36,7 +36,9 @@ func Dialer(address string, f transport.Framing, o *DialOptions) transport.Diale
 			return nil, fmt.Errorf("tcp: connecting to %s: %w", address, err)
 		}
 		keepAlive(nc)
-		return newConn(nc, f, &options, pools), nil
+		c := newConn(nc, f, &options, pools)
+		c.proxied = o.Dial != nil
+		return c, nil
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/internal/httpconn"
+	"github.com/sotto-relay/sotto/internal/netconn"
 	"github.com/sotto-relay/sotto/internal/stream"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -29,6 +30,7 @@ type conn struct {
 	alive     *time.Timer
 	heartbeat heartbeat
 	retrying  atomic.Bool // a timer will call flushControls
+	proxied   bool        // see netconn.ProxiedKey
 }
 
 var (
@@ -180,6 +182,10 @@ func (c *conn) Value(key any) any {
 	case SubprotocolKey:
 		if c.proto != "" {
 			return c.proto
+		}
+	case netconn.ProxiedKey:
+		if c.proxied {
+			return true
 		}
 	}
 	return nil

@@ -163,6 +163,9 @@ func dial(ctx context.Context, rawURL string, o *DialOptions, options *ConnOptio
 	first, _ := nc.br.Peek(nc.br.Buffered())
 	c := newConn(nc.Conn, true, options, shared, first)
 	c.proto = g.Subprotocol()
+	u, _ := url.Parse(rawURL) // an error of either call would have failed the connection
+	via, _ := Proxy(u)
+	c.proxied = via != nil || o.Dial != nil
 	return c, nil
 }
 

@@ -69,7 +69,9 @@ var allowed = []struct {
 	{[]string{"internal/wire/logs", "internal/wire/roster", "relay/client/internal/exchange"}, []string{"frame"}},
 	{[]string{"internal/wire/roster", "relay/client/internal/exchange"}, []string{"crypto"}},
 	{[]string{"relay/client/internal/extension"}, []string{"crypto", "relay/client/internal/endpoint", "relay/client/internal/exchange", "relay/client/internal/store"}},
-	{[]string{"relay/client/channel"}, []string{"frame", "crypto", "relay/client", "relay/client/internal/endpoint", "relay/client/internal/extension", "relay/client/channel/internal/protocol"}},
+	{[]string{"relay/client/channel"}, []string{"frame", "crypto", "relay/client", "relay/client/internal/endpoint", "relay/client/internal/extension", "relay/client/channel/internal/"}},
+	{[]string{"relay/client/channel/internal/routing"}, []string{"crypto", "relay/client"}},
+	{[]string{"relay/client/channel/direct"}, []string{"frame", "crypto", "relay/client/channel", "relay/client/channel/internal/routing", "relay/client/internal/endpoint", "relay/client/internal/extension"}},
 	{[]string{"relay/client/internal/exchange"}, []string{"relay/client/internal/request"}},
 	{[]string{"relay/client/history"}, []string{"frame", "crypto", "relay/client", "relay/client/internal/exchange", "relay/client/internal/extension", "relay/client/internal/store"}},
 	{[]string{"relay/client/pairing"}, []string{"frame", "crypto", "relay/client", "relay/client/channel", "relay/client/internal/endpoint", "relay/client/internal/extension"}},
@@ -152,7 +154,8 @@ func init() {
 	linked["relay/webhook"], linked["relay/admin"] = linked["relay/policy"], linked["relay/policy"]
 	linked["relay/access"] = append([]string{"github.com/go-jose/go-jose/v4"}, linked["relay/policy"]...)
 	linked["relay/dialect/brep/internal/logstore"] = linked["relay/dialect/brep"]
-	linked["relay/client/channel"] = linked["relay/client"]
+	linked["relay/client/channel"], linked["relay/client/channel/internal/routing"] = linked["relay/client"], linked["relay/client"]
+	linked["relay/client/channel/direct"] = append([]string{"filippo.io/edwards25519", "golang.org/x/time"}, linked["internal/stun"]...)
 	linked["relay/client/history"] = linked["relay/client"]
 	linked["relay/client/pairing"] = append([]string{"github.com/gtank/ristretto255"}, linked["relay/client"]...)
 	linked["relay/client/dial"] = slices.Concat(linked["relay/client"], linked["transport/ws"])
@@ -171,7 +174,7 @@ var owners = map[string]string{
 	"github.com/cockroachdb/pebble/v2": "inbox/disk",
 	"golang.org/x/net/proxy":           "transport/ws",
 	"golang.org/x/net/ipv4":            "transport/udp",
-	"golang.org/x/sys":                 "transport/udp cmd/sotto/internal/archive",
+	"golang.org/x/sys":                 "transport/udp relay/client/channel/direct cmd/sotto/internal/archive",
 	"github.com/nats-io/nats.go":       "cluster/nats",
 	"github.com/jackc/pgx/v5":          "cluster/postgres",
 	"github.com/go-jose/go-jose/v4":    "relay/access",

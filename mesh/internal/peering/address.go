@@ -9,6 +9,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/sotto-relay/sotto/internal/netconn"
 )
 
 const (
@@ -65,65 +67,15 @@ var (
 	errReserved = errors.New("mesh: link-local, multicast and reserved addresses cannot be dialled")
 )
 
-func prefixes(all ...string) (ps []netip.Prefix) {
-	for _, s := range all {
-		ps = append(ps, netip.MustParsePrefix(s))
-	}
-	return ps
-}
-
-// privateNetworks returns the networks that the operator may allow.
-func privateNetworks() []netip.Prefix {
-	return prefixes("127.0.0.0/8", "10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10",
-		"198.18.0.0/15", "::1/128", "fc00::/7")
-}
-
-// reservedNetworks returns the networks that are never dialled: unspecified, link-local (where
-// clouds serve their metadata), multicast, documentation and reserved addresses. Azure also serves
-// metadata at a public address, and Amazon and Alibaba at private ones.
-func reservedNetworks() []netip.Prefix {
-	return prefixes("0.0.0.0/8", "169.254.0.0/16", "192.0.0.0/24", "192.0.2.0/24", "192.88.99.0/24",
-		"198.51.100.0/24", "203.0.113.0/24", "224.0.0.0/3", "168.63.129.16/32", "100.100.100.200/32",
-		"fd00:ec2::/32", "2001::/23", "2001:db8::/32", "3fff::/20")
-}
-
-// checkIP rejects an address that other relays must not make us dial, including its mapped,
-// 6to4 and NAT64 forms.
+// checkIP rejects an address that other relays must not make us dial. The operator may allow private ones.
 func checkIP(ip netip.Addr, private bool) error {
-	if ip.Zone() != "" {
+	switch scope := netconn.ScopeOf(ip); {
+	case scope == netconn.Reserved, scope == netconn.Documentation:
 		return errReserved
-	}
-	ip = embedded(ip.Unmap())
-	for _, p := range reservedNetworks() {
-		if p.Contains(ip) {
-			return errReserved
-		}
-	}
-	for _, p := range privateNetworks() {
-		switch {
-		case p.Contains(ip) && private:
-			return nil
-		case p.Contains(ip):
-			return errPrivate
-		}
-	}
-	if ip.Is6() && ip.As16()[0]>>5 != 1 { // 2000::/3 is all that is routed
-		return errReserved
+	case scope != netconn.Public && !private:
+		return errPrivate
 	}
 	return nil
-}
-
-// embedded returns the IPv4 address that packets to ip end at, if ip is an IPv6
-// address with one in it.
-func embedded(ip netip.Addr) netip.Addr {
-	b := ip.As16()
-	switch {
-	case netip.MustParsePrefix("64:ff9b::/96").Contains(ip):
-		return netip.AddrFrom4([4]byte(b[12:]))
-	case netip.MustParsePrefix("2002::/16").Contains(ip):
-		return netip.AddrFrom4([4]byte(b[2:6]))
-	}
-	return ip
 }
 
 // guarded returns a dialer that checks each IP address just before it connects, so that a name

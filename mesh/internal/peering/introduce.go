@@ -8,6 +8,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/netconn"
 )
 
 const (
@@ -124,7 +125,7 @@ func (i *Introducer) mayIntroduce(l *Link, ip netip.Addr) bool {
 // reach orders addresses: loopback, private, public.
 func reach(ip netip.Addr) int {
 	switch {
-	case embedded(ip).IsLoopback():
+	case netconn.ScopeOf(ip) == netconn.Loopback:
 		return 0
 	case checkIP(ip, false) != nil:
 		return 1

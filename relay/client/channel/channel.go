@@ -13,7 +13,6 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/relay/client/channel/internal/protocol"
-	"github.com/sotto-relay/sotto/relay/client/internal/endpoint"
 )
 
 // MaxMessage is the size of the largest message on a channel, 1 MiB.
@@ -33,6 +32,7 @@ type Channel struct {
 	id      channelID
 	service string
 	remote  *remote
+	route   *route        // nil without Options.Direct
 	done    chan struct{} // closed when err is set
 
 	mu       sync.Mutex
@@ -46,7 +46,11 @@ type Channel struct {
 	query     *protocol.Query // nil unless one was sent since the peer was last heard
 	queriedAt time.Time
 
-	scheduled   bool // it is in the writer's queue
+	way       way
+	turn      *turn // at the writer of that way
+	relayTurn turn
+	peerMoved bool // a record has come over way.link
+
 	recordLimit int
 	timer       *time.Timer
 	timerAt     time.Time // when timer fires; zero if it is not running
@@ -60,13 +64,18 @@ func openChannel(t *table, id channelID, service string, stream *protocol.Stream
 	defer c.mu.Unlock()
 	c.timer, c.timerAt = time.AfterFunc(time.Until(stream.Deadline()), c.tick), stream.Deadline()
 	c.remote = t.remotes.join(remoteID{id.peer, stream.PeerEndpoint()}, c)
+	c.relayTurn, c.turn = turn{channel: c, writer: t.writer}, &c.relayTurn
+	if t.router != nil {
+		c.route = t.router.join(routeID{t, c.remote.id})
+		c.followRoute()
+	}
 	err := t.put(id, c)
 	if err != nil {
 		stream.Abort(protocol.Busy)
 	}
 	// The first record carries no data, so it measures the round trip of a path without queues.
 	if first := stream.Next(time.Now(), nil, minRecordLimit); first != nil {
-		t.writer.post(first)
+		c.turn.writer.post(first)
 	}
 	c.update()
 	if err != nil {
@@ -297,7 +306,14 @@ func (c *Channel) finish(err error) {
 	close(c.done)
 	c.timer.Stop()
 	c.table.remotes.leave(c.remote, c)
-	c.table.remove(c.id, c.stream.End().Abort)
+	abort := c.stream.End().Abort
+	c.table.remove(c.id, abort)
+	if abort != nil && c.way.link != nil {
+		c.way.link.writer.post(abort)
+	}
+	if c.route != nil {
+		c.route.Release()
+	}
 }
 
 // changed is update for a change that waiting calls may care about.
@@ -330,9 +346,9 @@ func (c *Channel) update() {
 }
 
 func (c *Channel) schedule() {
-	if !c.scheduled && c.stream.Ready() {
-		c.scheduled = true
-		c.table.writer.schedule(c)
+	if !c.turn.queued && c.stream.Ready() {
+		c.turn.queued = true
+		c.turn.writer.schedule(c.turn)
 	}
 }
 
@@ -344,27 +360,12 @@ func (c *Channel) tick() {
 	c.changed()
 }
 
-func (c *Channel) next(buf []byte, link *endpoint.Link) []byte {
-	competing := link.LetterBytes()
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.stream.SetCompeting(competing)
-	payload := c.stream.Next(time.Now(), buf, max(min(link.MaxPayload, c.recordLimit), minRecordLimit))
-	c.scheduled = false
-	c.update()
-	return payload
-}
-
 func (c *Channel) receive(f frame.Channel, payload []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch f.Kind {
 	case frame.ChannelRecord:
-		if now := time.Now(); c.stream.Receive(now, payload) == nil {
-			c.bounced, c.query = false, nil
-			c.remote.hear(now)
-			c.changed()
-		}
+		c.receiveRecord(payload, nil)
 	case frame.ChannelBounce:
 		code, kind := f.Bounced()
 		if kind == frame.ChannelQuery {

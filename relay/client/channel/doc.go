@@ -19,6 +19,8 @@
 // [ErrNotHere] and the errors beside it. io.EOF always means that the peer has closed its side and that
 // nothing is missing.
 //
+// Channels go through the relay, unless both sides set [Options].Direct; see package direct.
+//
 // # Limits
 //
 // A message may have 1 MiB, a request or a response 13 bytes less, and a service name 255 bytes. A slow

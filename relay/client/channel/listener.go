@@ -100,6 +100,9 @@ func (m *Mux) Listen(ctx context.Context, service string, allow func(crypto.Publ
 	})
 	context.AfterFunc(l.life, l.cleanUp)
 	go l.answerOpens()
+	if m.router != nil {
+		m.router.listen()
+	}
 	return l, nil
 }
 

@@ -28,6 +28,10 @@ type Options struct {
 	// peer is offline or not listening, and up to Timeout while either side has too many channels. Dialing
 	// then takes two round trips.
 	DialWait time.Duration
+
+	// Direct, if not nil, lets channels move to direct connections with peers that allow it too. It reveals
+	// our addresses to them. Get it from New in package relay/client/channel/direct.
+	Direct *Direct
 }
 
 func (o *Options) withDefaults() Options {
@@ -35,7 +39,7 @@ func (o *Options) withDefaults() Options {
 	if o == nil {
 		return all
 	}
-	all.DialWait = o.DialWait
+	all.DialWait, all.Direct = o.DialWait, o.Direct
 	if o.Timeout > 0 {
 		all.Timeout = o.Timeout
 	}
@@ -48,11 +52,12 @@ func (o *Options) withDefaults() Options {
 	return all
 }
 
-// Records are opened on the goroutine that reads from the client's connection, into a buffer that
-// credit bounds, so that goroutine never waits.
+// Records are opened on the goroutine that reads from the client's connection or a direct one, into a
+// buffer that credit bounds, so that goroutine never waits.
 //
-// Locks are taken in this order: acceptor.mu or caller.mu, Listener.mu, Channel.mu, and then either
-// table.mu and writer.mu, or remotes.mu and remote.mu. None is held while the client is called.
+// Locks are taken in this order: acceptor.mu or caller.mu, Listener.mu, Channel.mu, and then route.mu,
+// or remotes.mu and remote.mu, or one of table.mu and router.mu and then writer.mu. None is held while the
+// client is called.
 
 // A Mux carries channels over the connection of a client. It is safe for concurrent use, and ends
 // with the client or when it is closed.
@@ -68,6 +73,7 @@ type Mux struct {
 	accepted *table
 	acceptor *acceptor
 	caller   *caller
+	router   *router // nil without Options.Direct
 }
 
 // New returns a Mux for the channels of c. o may be nil. One Mux is enough for any number of peers
@@ -80,6 +86,8 @@ func New(c *client.Client, o *Options) *Mux {
 	m.accepted = newTable(m.endpoints, m.writer, m.options, false)
 	m.acceptor = newAcceptor(m.accepted)
 	m.caller = newCaller(m.Dial)
+	m.router = newRouter(m.life, c, m.acceptor, m.options.Direct)
+	m.dialed.router, m.accepted.router = m.router, m.router
 	go func() {
 		defer release()
 		m.run()
@@ -101,7 +109,11 @@ func (m *Mux) run() {
 	})
 
 	<-m.life.Done()
-	closing, cancel := context.WithTimeout(writing, closeTimeout)
+	reachable := writing
+	if m.router != nil && m.router.hasLinks() {
+		reachable = context.Background()
+	}
+	closing, cancel := context.WithTimeout(reachable, closeTimeout)
 	defer cancel()
 	var tables sync.WaitGroup
 	for _, t := range []*table{m.dialed, m.accepted} {
@@ -110,6 +122,9 @@ func (m *Mux) run() {
 	tables.Wait()
 	m.writer.finish()
 	defer time.AfterFunc(farewellTimeout, stopWriting).Stop()
+	if m.router != nil {
+		m.router.close()
+	}
 	writer.Wait()
 }
 

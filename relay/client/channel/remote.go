@@ -67,6 +67,19 @@ func (s *remotes) leave(r *remote, c *Channel) {
 	}
 }
 
+// channels returns the open channels of a remote.
+func (s *remotes) channels(id remoteID) []*Channel {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r := s.byID[id]
+	if r == nil {
+		return nil
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Collect(maps.Keys(r.channels))
+}
+
 func (r *remote) hear(now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -53,6 +53,7 @@ type table struct {
 	options   Options
 	dials     bool // we are the dialer of its channels
 	remotes   remotes
+	router    *router // nil without Options.Direct
 
 	binding chan struct{} // a lock, held while the endpoint is being bound
 	bound   bool          // guarded by binding
@@ -154,11 +155,16 @@ func (t *table) remove(id channelID, abort []byte) {
 	}
 }
 
+// get returns the entry with that id, or nil.
+func (t *table) get(id channelID) entry {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.entries[id]
+}
+
 // deliver passes a frame to its entry, and reports whether there is one.
 func (t *table) deliver(sender crypto.PublicKey, f frame.Channel, payload []byte) bool {
-	t.mu.Lock()
-	e := t.entries[channelID{sender, f.ID}]
-	t.mu.Unlock()
+	e := t.get(channelID{sender, f.ID})
 	if e != nil {
 		e.receive(f, payload)
 	}

@@ -23,8 +23,8 @@ type posted []byte
 
 func (p posted) next([]byte, *endpoint.Link) []byte { return p }
 
-// A writer sends the frames of a Mux, one from each source in turn. A record is sealed only when its
-// turn has come, so it takes along everything that was written while it waited.
+// A writer sends the frames for the relay or for one direct path, one from each source in turn. A record is
+// sealed only when its turn has come, so it takes along everything that was written while it waited.
 type writer struct {
 	wake chan struct{} // with a capacity of one
 

@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"log/slog"
+	"net/netip"
 	"sync"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -31,6 +32,8 @@ type Link struct {
 	Context    context.Context // done when the connection ends
 	Supported  bool            // the relay carries channels
 	MaxPayload int             // the relay's limit
+	Proxied    bool            // the connection may pass through a proxy of our choice
+	STUN       netip.AddrPort  // the relay's STUN service; zero if it has none
 
 	// LetterBytes returns the size of the letters that were sent and have no receipt yet.
 	LetterBytes func() int
@@ -56,13 +59,14 @@ type Table struct {
 	receivers map[[16]byte]Receiver
 	link      *Link         // the latest connection on which the endpoints were bound, or nil
 	changed   chan struct{} // closed and replaced when link is set
+	onBlock   map[*func()]crypto.PublicKey
 }
 
 // NewTable returns an empty Table without a connection.
 func NewTable(requests *request.Table, identity *crypto.Identity, logger *slog.Logger) *Table {
 	t := &Table{
 		Identity: identity, requests: requests, logger: logger,
-		receivers: make(map[[16]byte]Receiver), changed: make(chan struct{}),
+		receivers: make(map[[16]byte]Receiver), changed: make(chan struct{}), onBlock: make(map[*func()]crypto.PublicKey),
 	}
 	t.life, t.end = context.WithCancelCause(context.Background())
 	return t
@@ -187,6 +191,29 @@ func (t *Table) Deliver(b *frame.Brep) {
 	t.mu.Unlock()
 	if r != nil {
 		r(b.Sender, f, b.Payload)
+	}
+}
+
+// OnBlock has f called whenever the application blocks key, until stop is called. f must not block or use t.
+func (t *Table) OnBlock(key crypto.PublicKey, f func()) (stop func()) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.onBlock[&f] = key
+	return func() {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		delete(t.onBlock, &f)
+	}
+}
+
+// Block calls the functions of OnBlock.
+func (t *Table) Block(key crypto.PublicKey) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for f, watched := range t.onBlock {
+		if watched == key {
+			(*f)()
+		}
 	}
 }
 

@@ -107,6 +107,9 @@ func (o *outgoing) sent(now time.Time, number uint64, n int, flags uint8) {
 	}
 }
 
+// rewind forgets the records in flight, so that their data is sent again.
+func (o *outgoing) rewind() { o.next, o.flight, o.flightSize = o.acked, o.flight[:0], 0 }
+
 // answered applies what the peer reports in r. If data was lost, it is sent again.
 func (o *outgoing) answered(now time.Time, r *record) {
 	o.credit = max(o.credit, r.credit)
@@ -127,7 +130,7 @@ func (o *outgoing) answered(now time.Time, r *record) {
 	}
 	if last.end > o.acked {
 		// The peer drops what follows a gap, so the later records are lost too.
-		o.next, o.flight, o.flightSize = o.acked, o.flight[:0], 0
+		o.rewind()
 		o.congestion.lost()
 		return
 	}

@@ -223,6 +223,26 @@ func (s *Stream) receiveData(now time.Time, r *record) {
 // Probe makes the next record ask for an answer, which shows what was lost. Call it after a reconnect.
 func (s *Stream) Probe() { s.ping, s.probes = true, 0 }
 
+// Switch prepares for another carrier. The records in flight count as lost, and what was learned about the
+// old carrier is forgotten (spec direct.md, "Switching").
+func (s *Stream) Switch() {
+	s.out.rewind()
+	s.out.congestion = congestion{window: initialWindow}
+	s.Probe()
+}
+
+// Acknowledged returns the offset up to which the peer has received our stream.
+func (s *Stream) Acknowledged() uint64 { return s.out.acked }
+
+// Unanswered reports whether a record is in flight.
+func (s *Stream) Unanswered() bool { return len(s.out.flight) > 0 }
+
+// Backlogged reports whether the carrier limits our rate: data is waiting, and the peer reads what it gets.
+func (s *Stream) Backlogged() bool {
+	o := &s.out
+	return (o.unsent() > 0 || o.buf.len() > bufferSize/2) && o.credit > o.acked+bufferSize/2
+}
+
 // Ping makes the next record ask for an answer, and leaves the schedule of further probes as it is.
 func (s *Stream) Ping() { s.ping = true }
 

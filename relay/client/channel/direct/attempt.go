@@ -1,0 +1,162 @@
+package direct
+
+import (
+	"context"
+	"time"
+
+	"github.com/sotto-relay/sotto/relay/client/channel"
+	"github.com/sotto-relay/sotto/relay/client/channel/internal/routing"
+	"github.com/sotto-relay/sotto/relay/client/internal/endpoint"
+)
+
+const (
+	timedRoundTrips = 3
+
+	// stablePath is how long a path must last for earlier failures to be forgotten.
+	stablePath = 30 * time.Second
+)
+
+// An attempt is one side of one negotiation (spec direct.md, "Negotiation"), and the path that results.
+type attempt struct {
+	*finder
+	route   routing.Route
+	link    *endpoint.Link
+	control *channel.Channel // nil until the dialer has opened it
+	theirs  *message         // the peer's offer; the listener starts with it
+}
+
+// run makes the attempt and uses its path. It reports and returns why the channels are on the relay
+// afterwards. The dialer passes a function that opens the control channel.
+func (a *attempt) run(open func(context.Context) error) error {
+	if !a.route.Hold() {
+		return errUnused
+	}
+	defer a.route.Release()
+	ctx, stop := context.WithCancelCause(context.Background())
+	defer stop(nil)
+	defer a.endpoints.OnBlock(a.route.Peer(), func() { stop(errBlocked) })()
+	err := a.runWithinLimits(ctx, open)
+	if ctx.Err() != nil {
+		err = errBlocked
+	}
+	if err != routing.ErrReplaced {
+		a.route.Fail(err)
+		a.report(a.route, channel.Path{Err: err})
+	}
+	return err
+}
+
+func (a *attempt) runWithinLimits(ctx context.Context, open func(context.Context) error) error {
+	trying, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(a.mux.Life, cancel)()
+	slot, err := a.admit(trying)
+	if err != nil {
+		return err
+	}
+	stopMeasuring := measureRelay(a.route)
+	c, err := a.connect(trying, open)
+	relayRate := slot.attempted(stopMeasuring())
+	if err != nil {
+		slot.release(false, err != ErrDeclined)
+		return err
+	}
+	started := time.Now()
+	err = c.carry(ctx, a.route, relayRate, func() { a.report(a.route, channel.Path{Direct: true, Remote: c.Remote()}) })
+	needed := a.route.Activity().Channels > 0
+	slot.release(!needed || time.Since(started) >= stablePath, needed)
+	if err == errSilent {
+		a.endpoints.Probe() // the connection to the relay may have died with it
+	}
+	return err
+}
+
+// admit takes a slot for the attempt. A listener that cannot tells the dialer why.
+func (a *attempt) admit(ctx context.Context) (s *slot, err error) {
+	listens, refusal := a.theirs != nil, kindBusy
+	pause, _ := a.limits.pause(a.route.Peer(), listenerBackoff, freeFailures)
+	switch {
+	case a.link.Proxied:
+		err, refusal = errProxied, kindDeclined
+	case listens && pause > 0:
+		err = errLimit
+	default:
+		s, err = a.limits.acquire(ctx, a.link.Context, a.route.Peer())
+	}
+	if err != nil && listens {
+		_ = sendMessage(ctx, a.control, message{kind: refusal})
+	}
+	return s, err
+}
+
+// connect negotiates, and returns the connection that both sides have selected.
+func (a *attempt) connect(ctx context.Context, open func(context.Context) error) (*carrier, error) {
+	negotiating, cancel := context.WithTimeout(ctx, negotiationTimeout)
+	defer cancel()
+	negotiate := a.follow
+	if open != nil {
+		if err := open(negotiating); err != nil {
+			return nil, err
+		}
+		negotiate = a.lead
+	}
+	defer a.control.Abort()
+	s, err := openSite(negotiating, a.network, a.link.STUN, open != nil)
+	if err != nil {
+		return nil, err
+	}
+	defer s.close()
+	ours, _ := a.route.Endpoints()
+	err = sendMessage(negotiating, a.control, message{kind: kindOffer, endpoint: ours, hash: s.hash(), candidates: s.candidates})
+	if err != nil {
+		return nil, err
+	}
+	roundTrip, err := negotiate(negotiating)
+	if err != nil {
+		return nil, err
+	}
+	return s.connect(ctx, a.theirs, roundTrip)
+}
+
+// lead is the dialer's part after its offer. It returns the shortest round trip through the relay.
+func (a *attempt) lead(ctx context.Context) (shortest time.Duration, err error) {
+	theirs, err := receiveMessage(ctx, a.control, kindOffer, kindBusy, kindDeclined)
+	_, expected := a.route.Endpoints()
+	switch {
+	case err != nil:
+		return 0, err
+	case theirs.kind == kindBusy:
+		return 0, errPeerLimit
+	case theirs.kind == kindDeclined:
+		return 0, ErrDeclined
+	case theirs.endpoint != expected:
+		return 0, routing.ErrMalformed
+	}
+	a.theirs, shortest = &theirs, negotiationTimeout
+	for range timedRoundTrips {
+		sent := time.Now()
+		if err := sendMessage(ctx, a.control, message{kind: kindPing}); err != nil {
+			return 0, err
+		}
+		if _, err := receiveMessage(ctx, a.control, kindPing); err != nil {
+			return 0, err
+		}
+		shortest = min(shortest, time.Since(sent))
+	}
+	return shortest, sendMessage(ctx, a.control, message{kind: kindGo})
+}
+
+// follow is the listener's part after its offer. It returns zero, because the listener connects at once.
+func (a *attempt) follow(ctx context.Context) (time.Duration, error) {
+	for range timedRoundTrips {
+		ping, err := receiveMessage(ctx, a.control, kindPing)
+		if err == nil {
+			err = sendMessage(ctx, a.control, ping)
+		}
+		if err != nil {
+			return 0, err
+		}
+	}
+	_, err := receiveMessage(ctx, a.control, kindGo)
+	return 0, err
+}

@@ -1,0 +1,165 @@
+package direct
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"log/slog"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/retry"
+	"github.com/sotto-relay/sotto/relay/client/channel"
+	"github.com/sotto-relay/sotto/relay/client/channel/internal/routing"
+	"github.com/sotto-relay/sotto/relay/client/internal/endpoint"
+	"github.com/sotto-relay/sotto/relay/client/internal/extension"
+)
+
+const (
+	firstAttemptDelay = time.Second
+
+	// negotiationTimeout bounds an attempt up to the moment when both sides start to connect.
+	negotiationTimeout = 20 * time.Second
+)
+
+// service names the service that answers attempts for the listeners of one Mux.
+func service(endpoint [16]byte) string { return "sotto/direct/1/" + hex.EncodeToString(endpoint[:]) }
+
+// A finder implements routing.Finder. It decides when to make attempts, and which to answer.
+type finder struct {
+	mux       routing.Mux
+	endpoints *endpoint.Table
+	logger    *slog.Logger
+	network   network
+	allow     func(crypto.PublicKey) bool
+	changed   func(crypto.PublicKey, channel.Path)
+	limits    *limits
+
+	// control carries the negotiations. As a Mux of its own, it is outside the application's quota and
+	// always uses the relay.
+	control *channel.Mux
+}
+
+func newFinder(m routing.Mux, n network, allow func(crypto.PublicKey) bool, changed func(crypto.PublicKey, channel.Path)) *finder {
+	parts := extension.PartsOf(m.Client)
+	return &finder{
+		mux: m, endpoints: parts.Endpoints, logger: parts.Logger, network: n, allow: allow, changed: changed, limits: newLimits(),
+		control: channel.New(m.Client, &channel.Options{Timeout: negotiationTimeout, MaxChannels: maxPaths, MaxChannelsPerPeer: maxPathsPerKey}),
+	}
+}
+
+func (f *finder) Close() { _ = f.control.Close() }
+
+func (f *finder) Dial(r routing.Route) {
+	ctx, busy, agreed := r.Context(), r.Busy(), false
+	asking := retry.Backoff{Min: firstAttemptDelay, Max: dialerBackoff.Max, Jitter: retry.NoJitter}
+	for pause, wake := asking.Next(), busy; ; {
+		select {
+		case <-time.After(pause):
+		case <-wake:
+			busy = nil
+		case <-ctx.Done():
+			return
+		}
+		if !f.allow(r.Peer()) {
+			r.Fail(errNotAllowed)
+			pause, wake = asking.Next(), busy
+			continue
+		}
+		if pause, wake = f.limits.pause(r.Peer(), dialerBackoff, 0); pause > 0 {
+			continue
+		}
+		// Once the peer has answered, the relay's "not here" is about the service and not about the peer.
+		if r.Ping() != nil {
+			return
+		}
+		link, err := f.endpoints.Link(ctx)
+		if err != nil {
+			return
+		}
+		a := &attempt{finder: f, route: r, link: link}
+		err = a.run(func(ctx context.Context) (err error) {
+			_, theirs := r.Endpoints()
+			a.control, err = f.control.Dial(ctx, r.Peer(), service(theirs))
+			if errors.Is(err, channel.ErrRefused) || errors.Is(err, channel.ErrNotHere) && !agreed {
+				return ErrDeclined
+			}
+			agreed = agreed || err == nil
+			return explainRelayError(err)
+		})
+		if err == ErrDeclined {
+			return
+		}
+		if pause, wake = dialerBackoff.Min, link.Context.Done(); err == errProxied {
+			pause = math.MaxInt64
+		}
+	}
+}
+
+func (f *finder) Listen(endpoint [16]byte) {
+	l, err := f.control.Listen(f.mux.Life, service(endpoint), f.admits)
+	if err != nil {
+		if f.mux.Life.Err() == nil {
+			f.logger.Warn("direct: cannot listen for attempts, so channels stay on the relay", "err", err)
+		}
+		return
+	}
+	defer l.Close()
+	var answering sync.WaitGroup
+	defer answering.Wait()
+	for {
+		control, err := l.Accept(f.mux.Life)
+		if err != nil {
+			return
+		}
+		answering.Go(func() { f.answer(control) })
+	}
+}
+
+// admits reports whether a key may start a negotiation.
+func (f *finder) admits(key crypto.PublicKey) bool {
+	return len(f.mux.Accepted(key)) > 0 && f.allow(key)
+}
+
+// answer runs the listener's side of an attempt, and then its path.
+func (f *finder) answer(control *channel.Channel) {
+	defer control.AbortAfterDelivery()
+	ctx, cancel := context.WithTimeout(f.mux.Life, negotiationTimeout)
+	defer cancel()
+	theirs, err := receiveMessage(ctx, control, kindOffer)
+	if err != nil {
+		return
+	}
+	routes := f.mux.Accepted(control.Peer())
+	i := slices.IndexFunc(routes, func(r routing.Route) bool {
+		_, endpoint := r.Endpoints()
+		return endpoint == theirs.endpoint
+	})
+	link, err := f.endpoints.Link(ctx)
+	if i < 0 || err != nil {
+		return
+	}
+	a := &attempt{finder: f, route: routes[i], link: link, control: control, theirs: &theirs}
+	_ = a.run(nil) // it has been reported
+}
+
+// report tells the application about a change, unless no channel is affected.
+func (f *finder) report(r routing.Route, p channel.Path) {
+	if f.mux.Life.Err() == nil && r.Activity().Channels > 0 {
+		f.changed(r.Peer(), p)
+	}
+}
+
+// explainRelayError turns an error of the control channel into a reason for the application.
+func explainRelayError(err error) error {
+	switch {
+	case errors.Is(err, channel.ErrBusy):
+		return errPeerLimit
+	case err != nil:
+		return errNoAnswer
+	}
+	return nil
+}

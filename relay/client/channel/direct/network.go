@@ -1,0 +1,75 @@
+package direct
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"syscall"
+
+	"github.com/sotto-relay/sotto/internal/netconn"
+)
+
+// A network is the machine's sockets and interfaces. Tests replace it.
+type network interface {
+	listen(ctx context.Context) (port, error)
+
+	// subnets returns our addresses with the lengths of their prefixes, the most useful first.
+	subnets() []netip.Prefix
+}
+
+// A port accepts TCP connections, and makes others from the same number.
+type port interface {
+	net.Listener
+	number() uint16
+	dial(ctx context.Context, to netip.AddrPort) (net.Conn, error)
+}
+
+type systemNetwork struct{}
+
+func (systemNetwork) listen(ctx context.Context) (port, error) {
+	config := net.ListenConfig{Control: sharePort}
+	config.SetMultipathTCP(false) // a simultaneous open needs plain TCP
+	l, err := config.Listen(ctx, "tcp", ":0")
+	return systemPort{l}, err
+}
+
+// subnets puts the first address of each family of each interface before the others, because an offer
+// has room for only a few.
+func (systemNetwork) subnets() []netip.Prefix {
+	var first, others []netip.Prefix
+	interfaces, _ := net.Interfaces() // if the system hides them, STUN may still find an address
+	for _, i := range interfaces {
+		if i.Flags&net.FlagRunning == 0 {
+			continue
+		}
+		addresses, _ := i.Addrs()
+		hasFamily := make(map[bool]bool)
+		for _, a := range addresses {
+			switch p, err := netip.ParsePrefix(a.String()); {
+			case err != nil, netconn.ScopeOf(p.Addr()) == netconn.Reserved:
+			case hasFamily[p.Addr().Is4()]:
+				others = append(others, p)
+			default:
+				first, hasFamily[p.Addr().Is4()] = append(first, p), true
+			}
+		}
+	}
+	return append(first, others...)
+}
+
+type systemPort struct{ net.Listener }
+
+func (p systemPort) number() uint16 { return uint16(p.Addr().(*net.TCPAddr).Port) }
+
+func (p systemPort) dial(ctx context.Context, to netip.AddrPort) (net.Conn, error) {
+	d := net.Dialer{LocalAddr: &net.TCPAddr{Port: int(p.number())}, Control: sharePort}
+	return d.DialContext(ctx, "tcp", to.String())
+}
+
+// sharePort lets a socket have the same local port as others of this process.
+func sharePort(_, _ string, c syscall.RawConn) (err error) {
+	if err := c.Control(func(fd uintptr) { err = setReuse(fd) }); err != nil {
+		return err
+	}
+	return err
+}
