@@ -52,6 +52,8 @@ type exchange struct {
 	nonce     [nonceSize]byte  // random
 	seed      [scalarSeed]byte // random
 
+	onConfirmed func(peer crypto.PublicKey) // may be nil
+
 	state     state
 	attempted bool // our share has been handed out, so the peer has had its one guess
 	cpace     *cpace
@@ -76,7 +78,7 @@ func (e *exchange) receive(message []byte) (reply []byte, err error) {
 		return e.receiveAnswer(message)
 	case awaitingConfirm:
 		if hmac.Equal(message, e.tag(inviter)) {
-			e.state = confirmed
+			e.confirm()
 			return nil, nil
 		}
 	}
@@ -125,8 +127,15 @@ func (e *exchange) receiveAnswer(answer []byte) ([]byte, error) {
 	if e.key = e.cpace.sessionKey(true, answer[:shareSize], nil, nil); e.key == nil || !hmac.Equal(answer[shareSize:], e.tag(joiner)) {
 		return nil, ErrWrongCode
 	}
-	e.state = confirmed
+	e.confirm()
 	return e.tag(inviter), nil
+}
+
+func (e *exchange) confirm() {
+	e.state = confirmed
+	if e.onConfirmed != nil {
+		e.onConfirmed(e.peer)
+	}
 }
 
 // tag returns what a side sends to prove that it has the key.

@@ -19,6 +19,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/channel"
 )
@@ -60,6 +61,11 @@ type Options struct {
 
 	// Channel configures the channel, and may be nil.
 	Channel *channel.Options
+
+	// Verified, if not nil, is called at most once, when the peer has proved that it knows the code. The
+	// side that accepted the channel calls it before the side that dialed does. Channel also applies to
+	// strangers who try the code, so let Channel.Direct allow only the key that Verified has reported.
+	Verified func(peer crypto.PublicKey)
 }
 
 const (
@@ -130,5 +136,5 @@ func newSide(c *client.Client, r role, code Code, o *Options, defaultTimeout tim
 		return nil, errors.New("pairing: Options.Timeout must not be negative")
 	}
 	deadline := time.Now().Add(cmp.Or(o.Timeout, defaultTimeout))
-	return &side{client: c, role: r, code: code, purpose: o.Purpose, options: o.Channel, deadline: deadline}, nil
+	return &side{client: c, role: r, code: code, purpose: o.Purpose, options: o.Channel, verified: o.Verified, deadline: deadline}, nil
 }

@@ -105,6 +105,35 @@ func TestPairing(t *testing.T) {
 	})
 }
 
+func TestVerifiedIsCalledByTheListenerFirstAndNeverForAWrongCode(t *testing.T) {
+	inPair(t, func(t *testing.T, p *relaytest.Pair) {
+		dialer, listener := p.Alice.Key(), p.Bob.Key()
+		if dialer.String() > listener.String() {
+			dialer, listener = listener, dialer
+		}
+		verified := make(chan crypto.PublicKey, 2)
+		o := &Options{Verified: func(peer crypto.PublicKey) {
+			if peer == dialer {
+				time.Sleep(time.Second) // the dialer would overtake a listener that had already answered
+			}
+			verified <- peer
+		}}
+		for range 2 { // each key invites once, so the dialer has both roles
+			p.Alice, p.Bob = p.Bob, p.Alice
+			code, alice := invite(t, p.Alice, o)
+			expectPaired(t, p, alice, join(t, p.Bob, code, o))
+			require.Len(t, verified, 2)
+			assert.Equal(t, []crypto.PublicKey{dialer, listener}, []crypto.PublicKey{<-verified, <-verified})
+
+			code, alice = invite(t, p.Alice, o)
+			code.words[1] += "x"
+			assert.ErrorIs(t, (<-join(t, p.Bob, code, o)).err, ErrWrongCode)
+			assert.ErrorIs(t, (<-alice).err, ErrWrongCode)
+			require.Empty(t, verified)
+		}
+	})
+}
+
 // A session can bind 256 endpoints, and each Mux binds at least one.
 func TestEndedChannelsReleaseTheirEndpoints(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -34,7 +34,8 @@ type side struct {
 	code     Code
 	purpose  string
 	options  *channel.Options
-	deadline time.Time // of the search
+	verified func(crypto.PublicKey) // may be nil
+	deadline time.Time              // of the search
 
 	unreached error // the latest failure to reach a matched peer
 }
@@ -69,9 +70,11 @@ func (s *side) round(ctx context.Context, mux *channel.Mux) (*channel.Channel, e
 	defer cancel()
 	e := &exchange{role: s.role, code: s.code, purpose: s.purpose, own: extension.PartsOf(s.client).Identity.Public(), peer: peer}
 	var ch *channel.Channel
-	if bytes.Compare(e.own[:], peer[:]) < 0 {
+	dials := bytes.Compare(e.own[:], peer[:]) < 0
+	if dials {
 		ch, err = dial(meeting, mux, peer, service)
 	} else {
+		e.onConfirmed = s.verified // before our last message, which the dialer waits for
 		ch, err = listener.Accept(meeting)
 	}
 	_ = listener.Close()
@@ -80,6 +83,9 @@ func (s *side) round(ctx context.Context, mux *channel.Mux) (*channel.Channel, e
 	}
 	switch _, isPurpose := errors.AsType[*PurposeError](err); {
 	case err == nil:
+		if dials && s.verified != nil {
+			s.verified(peer)
+		}
 		return ch, nil
 	case ctx.Err() != nil:
 		return nil, ctx.Err()
