@@ -23,12 +23,14 @@ type Console struct {
 	RawStdout      io.Writer // Stdout without its lock, for the line editor and for connect
 	StdoutFile     *os.File  // nil unless Stdout is a regular file
 	IsTerminal     bool      // Stderr is a terminal
+	MayBeRaw       bool      // another program, such as ssh, may put that terminal in raw mode
 
 	LookupEnv     func(string) (string, bool)
 	UserConfigDir func() (string, error)
 	Dial          transport.Dialer // if not nil, it replaces the network for accounts in tests
 
-	hasStatus atomic.Bool // a status line is on Stderr
+	hasStatus atomic.Bool            // a status line is on Stderr
+	question  atomic.Pointer[string] // on Stderr, and not yet answered
 }
 
 // New returns a Console with these streams, and the environment of the process.
@@ -52,7 +54,22 @@ var (
 // Warnf writes a line for the user to standard error. The arguments may contain untrusted text.
 func (c *Console) Warnf(format string, args ...any) {
 	c.ClearStatus()
-	fmt.Fprintf(c.Stderr, "sotto: %s\n", Printable(fmt.Sprintf(format, args...)))
+	line := "sotto: " + Printable(fmt.Sprintf(format, args...))
+	if c.IsTerminal && c.MayBeRaw {
+		line += "\r"
+	}
+	line += "\n"
+	if question := c.question.Load(); question != nil {
+		line = "\n" + line + *question
+	}
+	fmt.Fprint(c.Stderr, line)
+}
+
+// Ask writes a question to standard error. Warnf repeats it below each line until answered is called.
+func (c *Console) Ask(question string) (answered func()) {
+	c.question.Store(&question)
+	fmt.Fprint(c.Stderr, question)
+	return func() { c.question.Store(nil) }
 }
 
 const eraseLine = "\r\x1b[K"

@@ -85,7 +85,7 @@ func (r *receiver) ask(ctx context.Context) error {
 	if place == "." {
 		place = "the current folder"
 	}
-	fmt.Fprintf(r.Console.Stderr, "Save in %s? [y/N] ", place)
+	defer r.Console.Ask(fmt.Sprintf("Save in %s? [y/N] ", place))()
 	var answer console.Line
 	answered := false
 	select {

@@ -69,6 +69,7 @@ func Connect(ctx context.Context, o *ConnectOptions) error {
 
 // runStdio joins one channel to standard input and output.
 func (o *ConnectOptions) runStdio(interrupt context.Context) error {
+	o.Console.MayBeRaw = true
 	interrupt, stop := o.Console.UntilHangUp(interrupt, hangUpDelay)
 	defer stop()
 	ctx, cancel := context.WithCancelCause(interrupt)
