@@ -25,8 +25,8 @@ func peerTimeoutFlag() cli.Flag {
 	return cli.Duration("timeout", 2*time.Minute, "give up after this `TIME` without an answer from the relay or the other side").Rare()
 }
 
-// pastedCommand matches what precedes a code in the line that the other side has printed.
-var pastedCommand = regexp.MustCompile(`(?i)^\s*sotto\s+(get|pair)\s+`)
+// pastedCommand matches what surrounds a code in the line that the other side has printed.
+var pastedCommand = regexp.MustCompile(`(?i)^\s*sotto\s+(get|pair)\s+|\s+--direct\s*$`)
 
 // parseCode reads the arguments as one code, since people type spaces for its dashes.
 func parseCode(cmd *cli.Context) (*pairing.Code, error) {

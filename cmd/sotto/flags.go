@@ -71,8 +71,21 @@ func knownRelaysFlag() cli.Flag {
 		Rare().Once().IgnoreEnvWith("relay-key")
 }
 
+func directFlag() cli.Flag {
+	return cli.Bool("direct", "bypass the relay if possible, which reveals your IP addresses to the other side; it needs --direct too (default: as set by sotto use)")
+}
+
+// parseDirect returns the value of --direct or its variable, or else the remembered one.
+func parseDirect(cmd *cli.Context) (bool, error) {
+	if cmd.IsSet("direct") {
+		return cmd.Bool("direct"), nil
+	}
+	saved, _ := settings(cmd) // rememberedRelay reports the error to the commands that need a relay
+	return saved.Direct, saved.DirectErr
+}
+
 func tunnelFlags(own cli.Flag) []cli.Flag {
-	return clientFlags(own,
+	return clientFlags(own, directFlag(),
 		cli.Duration("timeout", 2*time.Minute, "give up on a connection after this `TIME` without an answer from the peer").Rare())
 }
 
@@ -268,6 +281,9 @@ func parseTunnel(cmd *cli.Context, a *account.Account, service string) (t *tunne
 		return nil, fmt.Errorf("SERVICE must be a name of 1 to %d bytes in UTF-8, such as ssh", tunnel.MaxServiceName)
 	}
 	t = &tunnel.Options{Account: a, Service: service, JSON: cmd.Bool("json")}
+	if a.Direct, err = parseDirect(cmd); err != nil {
+		return nil, err
+	}
 	t.Timeout, err = timeout(cmd)
 	a.BackoffMax = min(max(t.Timeout/6, time.Second), tunnel.MaxBackoff)
 	return t, err

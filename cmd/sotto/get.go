@@ -38,5 +38,6 @@ func parseGet(cmd *cli.Context) (*share.GetOptions, error) {
 		return nil, err
 	}
 	o.NoNewRelays = true // the relay may be that of share --local, which has a new key each time
-	return o, nil
+	o.Direct, err = parseDirect(cmd)
+	return o, err
 }

@@ -41,7 +41,7 @@ func shareCommand() *cli.Command {
 // transferFlags returns a command's own flags, and those that share and get have in common.
 func transferFlags(own ...cli.Flag) []cli.Flag {
 	flags := slices.DeleteFunc(clientFlags(own...), func(f cli.Flag) bool { return f.Name == "identity" || f.Name == "state" })
-	return append(flags, peerTimeoutFlag(),
+	return append(flags, directFlag(), peerTimeoutFlag(),
 		identityFlag("log in with this identity `FILE`, for a private relay (default: a throw-away identity)").Rare().NoEnv())
 }
 
@@ -71,7 +71,10 @@ func parseShare(cmd *cli.Context) (_ *share.SendOptions, err error) {
 	if o.Listen, err = parseLocalListen(cmd.String("listen")); err != nil {
 		return nil, err
 	}
-	o.Options, err = parseMeeting(cmd, nil, true)
+	if o.Options, err = parseMeeting(cmd, nil, true); err != nil {
+		return nil, err
+	}
+	o.Direct, err = parseDirect(cmd)
 	return o, err
 }
 

@@ -6,16 +6,22 @@ import (
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
+	"github.com/sotto-relay/sotto/internal/input"
 )
 
 func useCommand() *cli.Command {
-	flags := clientFlags(cli.Bool("forget", "forget the remembered relay").NoEnv(), timeoutFlag())
+	flags := clientFlags(
+		cli.Bool("forget", "forget the remembered relay").NoEnv(),
+		cli.Bool("direct", "make --direct the default of share, get, expose and connect, at any relay; --direct=false undoes that").NoEnv(),
+		timeoutFlag(),
+	)
 	return &cli.Command{
 		Name:      "use",
 		Summary:   "remember a relay as your default",
 		ArgsUsage: "[URL]",
 		Examples: []cli.Example{
 			{Comment: "Use this relay from now on.", Line: "sotto use wss://relay.example.org"},
+			{Comment: "Allow direct paths from now on. They reveal your IP addresses to the peer.", Line: "sotto use --direct"},
 			{Comment: "Show which relay is used, and why.", Line: "sotto use"},
 		},
 		Description: "Logs in at the relay, and then makes it the default of all commands and identities.\n" +
@@ -29,7 +35,15 @@ func useCommand() *cli.Command {
 
 func parseUse(cmd *cli.Context) (o *account.UseOptions, err error) {
 	o = &account.UseOptions{Console: cmd.Console, Forget: cmd.Bool("forget"), EnvURL: cmd.FromEnv("relay"), JSON: cmd.Bool("json")}
+	o.Direct = optional[bool](cmd, "direct")
+	if _, set := cmd.Console.LookupEnv(cli.Variable("direct")); set {
+		allowed, _ := input.Bool(cmd.FromEnv("direct")) // the commands that use it report a bad value
+		o.EnvDirect = &allowed
+	}
+	_, notBool := input.Bool(cmd.Args().First())
 	switch {
+	case cmd.Bool("direct") && (o.Forget || notBool == nil):
+		return nil, errors.New("write sotto use --direct to allow direct paths, or sotto use --direct=false to stop that")
 	case cmd.NArg() > 1, cmd.NArg() == 1 && o.Forget:
 		return nil, errors.New("use takes either one URL or --forget")
 	case cmd.NArg() == 0 && (cmd.Given("ca") || cmd.Given("relay-key")):

@@ -27,6 +27,7 @@ type Account struct {
 	Temporary    bool              // use a new identity that exists only in memory, instead of IdentityFile
 	AnyRelayKey  bool              // neither look up nor remember the relay's key; RelayKey still applies
 	NoNewRelays  bool              // check a key in KnownRelays, but add none
+	Direct       bool              // the user allows direct paths; see DirectPaths
 	Addressee    Contact           // whom the command is to reach, for messages; may be zero
 
 	IfUnreachable string // advice for a relay that cannot be reached; empty for the usual

@@ -18,16 +18,14 @@ type UseOptions struct {
 	EnvURL  string // the value of SOTTO_RELAY
 	JSON    bool
 	Timeout time.Duration
+
+	Direct    *bool // the setting to remember; nil to keep it
+	EnvDirect *bool // the value of SOTTO_DIRECT; nil if there is none
 }
 
-// Use changes the remembered relay if it is asked to, and prints the relay that commands now use.
-func Use(ctx context.Context, o *UseOptions) (err error) {
-	if o.Account != nil {
-		err = o.remember(ctx)
-	} else if o.Forget {
-		err = writeSettings(ctx, o.Console, nil)
-	}
-	if err != nil {
+// Use changes the settings if it is asked to, and prints those that commands now use.
+func Use(ctx context.Context, o *UseOptions) error {
+	if err := o.change(ctx); err != nil {
 		return err
 	}
 	saved, err := ReadSettings(o.Console)
@@ -51,11 +49,55 @@ func Use(ctx context.Context, o *UseOptions) (err error) {
 	case o.EnvURL != "" && !r.IsAt(o.EnvURL):
 		o.Console.Warnf("warning: SOTTO_RELAY names another relay, and overrides this one until you unset it")
 	}
-	if o.JSON {
-		return console.WriteJSON(o.Console.Stdout, map[string]string{"relay": r.Address, "source": source})
+	fields, lines := map[string]any{"relay": r.Address, "source": source}, console.Printable(r.Address+" ("+text+")")
+	if direct, origin := o.direct(saved); origin != "" {
+		fields["direct"] = direct
+		lines += fmt.Sprintf("\ndirect paths: %s (%s)", map[bool]string{true: "on", false: "off"}[direct], console.Printable(origin))
 	}
-	_, err = fmt.Fprintln(o.Console.Stdout, console.Printable(r.Address+" ("+text+")"))
+	if o.JSON {
+		return console.WriteJSON(o.Console.Stdout, fields)
+	}
+	_, err = fmt.Fprintln(o.Console.Stdout, lines)
 	return err
+}
+
+// direct returns whether direct paths are allowed, and why. origin is empty if the user has not chosen.
+func (o *UseOptions) direct(saved Settings) (allowed bool, origin string) {
+	if saved.DirectErr != nil {
+		o.Console.Warnf("warning: %v", saved.DirectErr)
+	}
+	switch {
+	case o.EnvDirect != nil:
+		return *o.EnvDirect, "from SOTTO_DIRECT, which overrides the remembered setting"
+	case saved.Direct:
+		return true, "remembered in " + saved.Path
+	case o.Direct != nil:
+		return false, "the default"
+	}
+	return false, ""
+}
+
+// change writes the settings that were given, and keeps the others.
+func (o *UseOptions) change(ctx context.Context) error {
+	values := make(map[string]string)
+	if o.Account != nil || o.Forget {
+		values["relay"], values["relay-key"], values["ca"] = "", "", ""
+	}
+	if o.Account != nil {
+		if err := o.addRelay(ctx, values); err != nil {
+			return err
+		}
+	}
+	if o.Direct != nil {
+		values["direct"] = "" // older releases warn of the line, so it is there only when needed
+		if *o.Direct {
+			values["direct"] = "yes"
+		}
+	}
+	if len(values) == 0 {
+		return nil
+	}
+	return writeSettings(ctx, o.Console, values)
 }
 
 // UseCommand returns the command line that would make this relay the default.
@@ -67,8 +109,8 @@ func (r *Remote) UseCommand() string {
 	return command
 }
 
-// remember logs in, and then saves what that took, except for credentials.
-func (o *UseOptions) remember(ctx context.Context) error {
+// addRelay logs in, and then adds to values what that took, except for credentials.
+func (o *UseOptions) addRelay(ctx context.Context, values map[string]string) error {
 	a := o.Account
 	err := a.RunWithTimeout(ctx, o.Timeout, false, func(ctx context.Context, c *client.Client) error {
 		if _, err := RelayLimits(ctx, c); err != nil {
@@ -82,7 +124,7 @@ func (o *UseOptions) remember(ctx context.Context) error {
 	url, query := *a.URL, a.URL.Query()
 	query.Del("access_token")
 	url.RawQuery = query.Encode()
-	values := map[string]string{"relay": url.String()}
+	values["relay"] = url.String()
 	if a.RelayKey != nil {
 		values["relay-key"] = a.RelayKey.String()
 	}
@@ -94,5 +136,5 @@ func (o *UseOptions) remember(ctx context.Context) error {
 	if len(a.Secrets()) > 0 {
 		o.Console.Warnf("tokens and headers are not remembered; other commands need them in SOTTO_TOKEN and SOTTO_HEADER")
 	}
-	return writeSettings(ctx, o.Console, values)
+	return nil
 }

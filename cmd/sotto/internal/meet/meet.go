@@ -7,10 +7,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
+	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/channel"
 	"github.com/sotto-relay/sotto/relay/client/pairing"
@@ -62,7 +64,16 @@ func (o *Options) Run(ctx context.Context, purpose string, do func(context.Conte
 }
 
 func (o *Options) open(ctx context.Context, c *client.Client, purpose string) (*channel.Channel, error) {
-	options := &pairing.Options{Purpose: purpose, Channel: &channel.Options{Timeout: o.Timeout}}
+	var verified atomic.Value // the key that has proved the code; anybody can open a channel to try it
+	direct := o.DirectPaths(
+		func(key crypto.PublicKey) bool { return verified.Load() == key },
+		func(crypto.PublicKey) account.Contact { return account.Contact{Name: "the other side"} },
+	)
+	options := &pairing.Options{
+		Purpose:  purpose,
+		Channel:  &channel.Options{Timeout: o.Timeout, Direct: direct},
+		Verified: func(key crypto.PublicKey) { verified.Store(key) },
+	}
 	if o.Code != nil {
 		notice := time.AfterFunc(quietSearch, func() { o.Console.Warnf("looking for the other side at %s", o.Address) })
 		defer notice.Stop()
@@ -81,7 +92,7 @@ func (o *Options) open(ctx context.Context, c *client.Client, purpose string) (*
 
 // announce prints the command for the other side.
 func (o *Options) announce(code, purpose string) (err error) {
-	command, out := redeemers[purpose]+" "+code, o.Console.RawStdout
+	command, out := o.WithDirect(redeemers[purpose]+" "+code), o.Console.RawStdout
 	if o.IsLoopback() {
 		remedy := cmp.Or(o.LoopbackRemedy, "choose one that both sides reach with --relay or sotto use")
 		if o.LoopbackRemedy == "" && purpose == PurposeShare {

@@ -89,6 +89,7 @@ func (r *receiver) transfer(c *client.Client, l *link) error {
 	if err != nil {
 		return r.unwritable(err)
 	}
+	reportPath(r.Options, l)
 	r.showSaved(offer, paths)
 	return nil
 }

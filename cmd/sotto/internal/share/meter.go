@@ -40,6 +40,19 @@ func startMeter(o *meet.Options, c *client.Client, l *link, offer *offer, change
 	}
 }
 
+// reportPath tells a user who allows direct paths which path has carried the end of the transfer.
+func reportPath(o *meet.Options, l *link) {
+	switch direct := l.ch.Path().Direct; {
+	case !o.Direct:
+	case o.JSON:
+		_ = console.WriteJSON(o.Console.Stdout, map[string]any{"type": "path", "direct": direct}) // the transfer does not depend on it
+	case direct:
+		o.Console.Warnf("the transfer ended on the direct path")
+	default:
+		o.Console.Warnf("the transfer ended on the relay")
+	}
+}
+
 // watchRate tells the user when the traffic has been close to the relay's byte rate for two periods in a row.
 func watchRate(ctx context.Context, a *account.Account, c *client.Client) {
 	limits, err := account.RelayLimits(ctx, c)

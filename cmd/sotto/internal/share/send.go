@@ -186,6 +186,7 @@ func (s *sender) transfer(c *client.Client, l *link) error {
 		_, err = l.expect(msgDone)
 	}
 	if stop(); err == nil {
+		reportPath(s.Options, l)
 		s.report("done", "the other side has received "+s.offer.title(), l.done.Load())
 	}
 	return err

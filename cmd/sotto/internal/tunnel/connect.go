@@ -67,6 +67,10 @@ func Connect(ctx context.Context, o *ConnectOptions) error {
 	return o.runStdio(ctx)
 }
 
+func (o *ConnectOptions) directPaths() *channel.Direct {
+	return o.DirectPaths(channel.Allow(o.Peer), func(crypto.PublicKey) account.Contact { return o.Addressee })
+}
+
 // runStdio joins one channel to standard input and output.
 func (o *ConnectOptions) runStdio(interrupt context.Context) error {
 	o.Console.MayBeRaw = true
@@ -81,7 +85,7 @@ func (o *ConnectOptions) runStdio(interrupt context.Context) error {
 		return err
 	}
 	defer closeClient()
-	mux := o.newMux(c, stdioDialWait)
+	mux := o.newMux(c, stdioDialWait, o.directPaths())
 	defer mux.Close()
 	ch, err := mux.Dial(ctx, o.Peer, o.Service)
 	if err == nil {
@@ -112,7 +116,7 @@ func (o *ConnectOptions) runListener(interrupt context.Context) error {
 
 // serve accepts connections until ctx is done, or the client has ended.
 func (o *ConnectOptions) serve(interrupt context.Context, c *client.Client, l *net.TCPListener) error {
-	mux := o.newMux(c, listenDialWait)
+	mux := o.newMux(c, listenDialWait, o.directPaths())
 	defer mux.Close()
 	ctx, cancel := context.WithCancel(interrupt)
 	defer cancel()

@@ -36,7 +36,7 @@ func Expose(ctx context.Context, o *ExposeOptions) error {
 
 // serve accepts channels until ctx is done or the client has ended.
 func (o *ExposeOptions) serve(ctx context.Context, c *client.Client) error {
-	mux := o.newMux(c, 0)
+	mux := o.newMux(c, 0, o.DirectPaths(channel.Allow(o.Allowed...), o.Book.ByKey))
 	defer mux.Close()
 	l, err := mux.Listen(ctx, o.Service, o.allow())
 	if err != nil {
@@ -95,7 +95,7 @@ func (o *ExposeOptions) announce(me crypto.PublicKey) error {
 			Target  string `json:"target"`
 		}{me.String(), o.Service, o.Target})
 	}
-	_, err := fmt.Fprintf(o.Console.Stdout, "exposing %s; allowed keys reach it with\n  sotto connect --relay %s %v %s\n",
-		console.Printable(o.Target), console.ShellWord(o.Address), me, console.ShellWord(o.Service))
+	command := fmt.Sprintf("sotto connect --relay %s %v %s", console.ShellWord(o.Address), me, console.ShellWord(o.Service))
+	_, err := fmt.Fprintf(o.Console.Stdout, "exposing %s; allowed keys reach it with\n  %s\n", console.Printable(o.Target), o.WithDirect(command))
 	return err
 }

@@ -52,10 +52,11 @@ func ParseHostPort(s, defaultHost string) (host string, port uint16, ok bool) {
 	return host, uint16(n), err == nil && !strings.ContainsAny(host, "/@ ")
 }
 
-// newMux returns a Mux whose dials wait for an absent peer for up to dialWait.
-func (o *Options) newMux(c *client.Client, dialWait time.Duration) *channel.Mux {
+// newMux returns a Mux whose dials wait for an absent peer for up to dialWait. direct may be nil.
+func (o *Options) newMux(c *client.Client, dialWait time.Duration, direct *channel.Direct) *channel.Mux {
 	return channel.New(c, &channel.Options{
 		Timeout: o.Timeout, DialWait: min(dialWait, o.Timeout), MaxChannels: maxExposed, MaxChannelsPerPeer: maxExposedPerKey,
+		Direct: direct,
 	})
 }
 
