@@ -300,6 +300,16 @@ func TestClientDoesNotLinkTheServer(t *testing.T) {
 	assert.NotContains(t, deps, module+"relay/dialect/brep")
 }
 
+func TestDirectPathsAreLinkedOnlyOnRequest(t *testing.T) {
+	t.Parallel()
+	packages, _ := list(t)
+	require.Contains(t, packages["relay/client/channel/direct"].Deps, module+"internal/stun")
+	for _, name := range []string{"relay/client/channel", "relay/client/pairing", "relay/client/dial", "examples/httpbykey"} {
+		assert.NotContains(t, packages[name].Deps, module+"relay/client/channel/direct", name)
+		assert.NotContains(t, packages[name].Deps, module+"internal/stun", name)
+	}
+}
+
 func isCrypto(path string) bool {
 	ours, _ := strings.CutPrefix(path, module)
 	return ours == "crypto" || strings.HasPrefix(ours, "crypto/") ||

@@ -80,6 +80,10 @@ func (m *Mux) Listen(ctx context.Context, service string, allow func(crypto.Publ
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(m.life, cancel)()
+	var direct <-chan struct{}
+	if m.router != nil {
+		direct = m.router.listen()
+	}
 	err := m.accepted.bind(ctx, m.acceptor.receive)
 	if err == nil {
 		err = m.endpoints.Bind(ctx, name, l.receive)
@@ -100,8 +104,11 @@ func (m *Mux) Listen(ctx context.Context, service string, allow func(crypto.Publ
 	})
 	context.AfterFunc(l.life, l.cleanUp)
 	go l.answerOpens()
-	if m.router != nil {
-		m.router.listen()
+	if direct != nil {
+		select {
+		case <-direct: // an earlier attempt would be told that we do not support any
+		case <-ctx.Done():
+		}
 	}
 	return l, nil
 }

@@ -26,7 +26,7 @@ type router struct {
 	mu        sync.Mutex
 	routes    map[routeID]*route
 	links     map[*directLink]struct{}
-	listening bool
+	listening chan struct{} // nil until listen is called
 	closed    bool
 }
 
@@ -38,14 +38,15 @@ func newRouter(life context.Context, c *client.Client, a *acceptor, d *Direct) *
 	return s
 }
 
-// listen makes the Finder answer attempts from now on.
-func (s *router) listen() {
+// listen makes the Finder answer attempts from now on. The result is closed when it does.
+func (s *router) listen() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.listening && s.life.Err() == nil {
-		s.listening = true
-		s.tasks.Go(func() { s.finder.Listen(s.acceptor.table.endpoint) })
+	if s.listening == nil && s.life.Err() == nil {
+		s.listening = make(chan struct{})
+		s.tasks.Go(func() { s.finder.Listen(s.acceptor.table.endpoint, s.listening) })
 	}
+	return s.listening
 }
 
 // join returns the route for a new channel, which must release it.

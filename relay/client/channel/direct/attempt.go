@@ -40,8 +40,7 @@ func (a *attempt) run(open func(context.Context) error) error {
 		err = errBlocked
 	}
 	if err != routing.ErrReplaced {
-		a.route.Fail(err)
-		a.report(a.route, channel.Path{Err: err})
+		a.fail(a.route, err)
 	}
 	return err
 }
@@ -71,20 +70,20 @@ func (a *attempt) runWithinLimits(ctx context.Context, open func(context.Context
 	return err
 }
 
-// admit takes a slot for the attempt. A listener that cannot tells the dialer why.
+// admit takes a slot for the attempt. A listener that cannot tells the dialer.
 func (a *attempt) admit(ctx context.Context) (s *slot, err error) {
-	listens, refusal := a.theirs != nil, kindBusy
+	listens := a.theirs != nil
 	pause, _ := a.limits.pause(a.route.Peer(), listenerBackoff, freeFailures)
 	switch {
 	case a.link.Proxied:
-		err, refusal = errProxied, kindDeclined
+		err = errProxied
 	case listens && pause > 0:
 		err = errLimit
 	default:
 		s, err = a.limits.acquire(ctx, a.link.Context, a.route.Peer())
 	}
 	if err != nil && listens {
-		_ = sendMessage(ctx, a.control, message{kind: refusal})
+		_ = sendMessage(ctx, a.control, message{kind: kindBusy})
 	}
 	return s, err
 }
@@ -120,15 +119,13 @@ func (a *attempt) connect(ctx context.Context, open func(context.Context) error)
 
 // lead is the dialer's part after its offer. It returns the shortest round trip through the relay.
 func (a *attempt) lead(ctx context.Context) (shortest time.Duration, err error) {
-	theirs, err := receiveMessage(ctx, a.control, kindOffer, kindBusy, kindDeclined)
+	theirs, err := receiveMessage(ctx, a.control, kindOffer, kindBusy)
 	_, expected := a.route.Endpoints()
 	switch {
 	case err != nil:
 		return 0, err
 	case theirs.kind == kindBusy:
 		return 0, errPeerLimit
-	case theirs.kind == kindDeclined:
-		return 0, ErrDeclined
 	case theirs.endpoint != expected:
 		return 0, routing.ErrMalformed
 	}

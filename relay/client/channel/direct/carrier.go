@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -39,7 +38,7 @@ type carrier struct {
 
 	in []byte
 
-	writing sync.Mutex
+	writing chan struct{} // a lock, held while waiting for the socket
 	out     []byte
 }
 
@@ -55,8 +54,8 @@ func (c *carrier) Remote() netip.AddrPort {
 }
 
 func (c *carrier) Send(payload []byte) error {
-	c.writing.Lock()
-	defer c.writing.Unlock()
+	c.writing <- struct{}{}
+	defer func() { <-c.writing }()
 	if len(payload) > 0 {
 		c.sent.Add(1)
 	}
@@ -96,7 +95,11 @@ func readFrame(r io.Reader, buf []byte) ([]byte, error) {
 	return buf, nil
 }
 
-func (c *carrier) CloseWrite() { _ = c.conn.CloseWrite() }
+func (c *carrier) CloseWrite() {
+	c.writing <- struct{}{}
+	defer func() { <-c.writing }()
+	_ = c.conn.CloseWrite() // Receive notices a failure
+}
 
 // Close does not say goodbye in TLS, which could block.
 func (c *carrier) Close() { c.socket.Close() }

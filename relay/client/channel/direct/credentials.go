@@ -65,5 +65,5 @@ func (c *credentials) authenticate(ctx context.Context, conn net.Conn, theirs [s
 	if err != nil {
 		return nil, err
 	}
-	return &carrier{socket: socket, conn: secure, roundTrip: roundTrip}, nil
+	return &carrier{socket: socket, conn: secure, roundTrip: roundTrip, writing: make(chan struct{}, 1)}, nil
 }

@@ -99,8 +99,9 @@ func (f *finder) Dial(r routing.Route) {
 	}
 }
 
-func (f *finder) Listen(endpoint [16]byte) {
+func (f *finder) Listen(endpoint [16]byte, ready chan<- struct{}) {
 	l, err := f.control.Listen(f.mux.Life, service(endpoint), f.admits)
+	close(ready)
 	if err != nil {
 		if f.mux.Life.Err() == nil {
 			f.logger.Warn("direct: cannot listen for attempts, so channels stay on the relay", "err", err)
@@ -121,7 +122,15 @@ func (f *finder) Listen(endpoint [16]byte) {
 
 // admits reports whether a key may start a negotiation.
 func (f *finder) admits(key crypto.PublicKey) bool {
-	return len(f.mux.Accepted(key)) > 0 && f.allow(key)
+	routes := f.mux.Accepted(key)
+	if len(routes) == 0 || !f.allow(key) {
+		return false
+	}
+	link, err := f.endpoints.Link(f.mux.Life)
+	if err == nil && link.Proxied {
+		f.fail(routes[0], errProxied)
+	}
+	return err == nil && !link.Proxied
 }
 
 // answer runs the listener's side of an attempt, and then its path.
@@ -144,6 +153,12 @@ func (f *finder) answer(control *channel.Channel) {
 	}
 	a := &attempt{finder: f, route: routes[i], link: link, control: control, theirs: &theirs}
 	_ = a.run(nil) // it has been reported
+}
+
+// fail records and reports why the channels of r are on the relay.
+func (f *finder) fail(r routing.Route, err error) {
+	r.Fail(err)
+	f.report(r, channel.Path{Err: err})
 }
 
 // report tells the application about a change, unless no channel is affected.

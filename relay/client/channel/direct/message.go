@@ -17,11 +17,10 @@ import (
 type kind uint8
 
 const (
-	kindOffer    kind = 1
-	kindBusy     kind = 2 // in place of the listener's offer: try again later
-	kindDeclined kind = 3 // likewise: do not try again
-	kindPing     kind = 4 // from the dialer; the listener returns it
-	kindGo       kind = 5 // from the dialer: connect now
+	kindOffer kind = 1
+	kindBusy  kind = 2 // in place of the listener's offer: try again later
+	kindPing  kind = 3 // from the dialer; the listener returns it
+	kindGo    kind = 4 // from the dialer: connect now
 )
 
 const (

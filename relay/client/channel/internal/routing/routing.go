@@ -38,8 +38,9 @@ type Mux struct {
 // A Finder finds the paths of one Mux. Listen and Dial each get a goroutine, and return soon after Mux.Life
 // and their paths have ended.
 type Finder interface {
-	// Listen answers attempts for the endpoint of the Mux's listeners.
-	Listen(endpoint [16]byte)
+	// Listen answers attempts for the endpoint of the Mux's listeners. It closes ready once dialers can reach
+	// it, or it has failed.
+	Listen(endpoint [16]byte, ready chan<- struct{})
 
 	// Dial makes attempts for a route that the Mux has dialed, for as long as it lasts.
 	Dial(Route)
