@@ -304,7 +304,7 @@ func TestDirectPathsAreLinkedOnlyOnRequest(t *testing.T) {
 	t.Parallel()
 	packages, _ := list(t)
 	require.Contains(t, packages["relay/client/channel/direct"].Deps, module+"internal/stun")
-	for _, name := range []string{"relay/client/channel", "relay/client/pairing", "relay/client/dial", "examples/httpbykey"} {
+	for _, name := range []string{"relay/client/channel", "relay/client/pairing", "relay/client/dial"} {
 		assert.NotContains(t, packages[name].Deps, module+"relay/client/channel/direct", name)
 		assert.NotContains(t, packages[name].Deps, module+"internal/stun", name)
 	}

@@ -1,8 +1,6 @@
 package direct_test
 
 import (
-	"log"
-
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/channel"
@@ -15,9 +13,7 @@ func Example() {
 		c      *client.Client   // from dial.Connect
 		friend crypto.PublicKey // the other side's key
 	)
-	paths := direct.New(channel.Allow(friend), &direct.Options{
-		Changed: func(_ crypto.PublicKey, p channel.Path) { log.Println("direct:", p.Direct, p.Err) },
-	})
+	paths := direct.New(channel.Allow(friend), nil)
 	mux := channel.New(c, &channel.Options{Direct: paths})
 	defer mux.Close()
 }
