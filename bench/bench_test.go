@@ -55,7 +55,9 @@ func TestEveryRow(t *testing.T) {
 		for _, r := range c.rows {
 			line := regexp.MustCompile(`(?m)^\| ` + regexp.QuoteMeta(r.name+" | "+c.unit) + ` \| -?\d.*$`).FindString(out.String())
 			require.NotEmpty(t, line, r.name)
-			assert.Equal(t, 1, strings.Count(string(page), line), r.name)
+			if c.table.marker != "" {
+				assert.Equal(t, 1, strings.Count(string(page), line), r.name)
+			}
 			assert.Equal(t, c.table.other == "NATS", strings.Contains(string(chart), ">"+r.name+"<"), r.name)
 		}
 	}

@@ -1,15 +1,19 @@
 package main
 
 import (
+	"errors"
 	"fmt"
+	"log"
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/sotto-relay/sotto/internal/testenv/netns"
 )
 
 // A table groups the rows that have the same columns.
 type table struct {
-	marker string // names its place in docs/reference/figures.md
+	marker string // names its place in docs/reference/figures.md; empty if -write leaves it alone
 	title  string
 	cpu    string // whose CPU time it shows; empty for none
 	other  string // what sotto is compared with; only tables with NATS are in the chart
@@ -22,8 +26,9 @@ var (
 	memoryTable  = &table{"memory", "Memory of an idle connection", "", "NATS"}
 	logTable     = &table{"logs", "Logs beside JetStream", "server", "NATS"}
 	logCostTable = &table{"logcosts", "Logs beside other baselines", "server", "baseline"}
+	directTable  = &table{"", "Direct paths", "", "relay"}
 
-	tables = []*table{clientTable, shareTable, routingTable, memoryTable, logTable, logCostTable}
+	tables = []*table{clientTable, shareTable, directTable, routingTable, memoryTable, logTable, logCostTable}
 )
 
 const latencyUnit = "µs, lower is better"
@@ -43,7 +48,7 @@ type sample struct {
 type comparison struct {
 	table *table
 	unit  string
-	nats  measurement
+	nats  measurement // nil if there is no baseline
 	rows  []row
 }
 
@@ -87,6 +92,23 @@ var comparisons = []comparison{
 	}},
 	{shareTable, "MiB", shareMemory(16), []row{
 		{"share, memory for 1 GiB", shareMemory(1)},
+	}},
+
+	// An eighth of the file with an eighth of the default burst has the same rate as the whole.
+	{directTable, "MB/s", shareRate(false, 8, "--limit", "brep-byte-burst=4MiB"), []row{
+		{"direct share, 1 GiB, default limits", shareRate(true, 1)},
+	}},
+	{directTable, "MB/s", shareRate(false, 1, "--limits", "off"), []row{
+		{"direct share, 1 GiB", shareRate(true, 1, "--limits", "off")},
+	}},
+	{directTable, "%", nil, []row{
+		{"direct share, bytes through the relay", relayedPercent},
+	}},
+	{directTable, "ms", firstByte(false), []row{
+		{"direct tunnel, first byte", firstByte(true)},
+	}},
+	{directTable, "ms", nil, []row{
+		{"direct tunnel, pause when the path is cut", pauseAfterCut},
 	}},
 
 	{routingTable, "messages/s", oneToOne(rawNATS{}, "tcp", 128), []row{
@@ -158,7 +180,7 @@ var comparisons = []comparison{
 	}},
 }
 
-// selectRows returns the comparisons with only the rows that match filter.
+// selectRows returns the comparisons with only the rows that match filter, and that can run here.
 func selectRows(filter *regexp.Regexp) ([]comparison, error) {
 	var selected []comparison
 	var names []string
@@ -174,5 +196,21 @@ func selectRows(filter *regexp.Regexp) ([]comparison, error) {
 	if len(selected) == 0 {
 		return nil, fmt.Errorf("-run %q matches none of the rows:\n  %s", filter, strings.Join(names, "\n  "))
 	}
-	return selected, nil
+	return withoutUnavailable(selected), nil
+}
+
+// withoutUnavailable drops the direct paths if there are no network namespaces, and says so.
+func withoutUnavailable(selected []comparison) []comparison {
+	isDirect := func(c comparison) bool { return c.table == directTable }
+	if !slices.ContainsFunc(selected, isDirect) {
+		return selected
+	}
+	network, err := netns.New()
+	if err == nil {
+		network.Close()
+	} else if errors.Is(err, netns.ErrUnavailable) {
+		log.Printf("skipping the rows of direct paths: %v", err)
+		return slices.DeleteFunc(selected, isDirect)
+	}
+	return selected
 }

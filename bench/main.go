@@ -5,7 +5,8 @@
 //
 // docs/reference/figures.md describes the method of each row, and comparisons.go lists the rows. The files
 // named raw* measure the servers with minimal clients, those named client* measure the client
-// libraries, those named share* measure sotto share, and those named log* measure the logs of groups.
+// libraries, those named share* measure sotto share, direct.go measures direct paths, and those named log*
+// measure the logs of groups.
 package main
 
 import (
@@ -101,7 +102,7 @@ func parseFlags(args []string) (*settings, error) {
 // run measures the selected rows, prints their tables to out and, with -write, updates the page in docs.
 func run(ctx context.Context, s *settings, docs string, out io.Writer) error {
 	selected, err := selectRows(s.filter)
-	if err != nil {
+	if err != nil || len(selected) == 0 {
 		return err
 	}
 	if !hasProc() {

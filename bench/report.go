@@ -110,6 +110,10 @@ func (r *report) table(t *table) string {
 	line(head)
 	fmt.Fprintf(&b, "|---|---|%s\n", strings.Repeat("--:|", len(head)-2))
 	for _, row := range rows {
+		if row.nats == nil {
+			line([]string{row.name, row.unit, medianAndRange(sorted(row.sotto, value)), "", ""})
+			continue
+		}
 		nats, natsCPU := medianAndRange(sorted(row.nats, value)), figure(median(sorted(row.nats, t.cpuOf)))
 		if row.sharesNATS {
 			nats, natsCPU = "as above", "as above"
@@ -143,7 +147,9 @@ func updatedPage(docs string, r *report) (string, error) {
 	}
 	parts := [][2]string{{"summary", r.machine + "\n\n![The ratios of the tables below, as a bar chart](" + chartFile + ")\n"}}
 	for _, t := range tables {
-		parts = append(parts, [2]string{t.marker, r.table(t)})
+		if t.marker != "" {
+			parts = append(parts, [2]string{t.marker, r.table(t)})
+		}
 	}
 	page := string(b)
 	for _, part := range parts {

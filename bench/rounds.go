@@ -70,7 +70,10 @@ func (g *rig) compare(ctx context.Context, c comparison) ([]result, error) {
 		samples *[]sample
 	}
 	var nats []sample
-	turns := []turn{{c.table.other + " for " + c.rows[0].name, c.nats, &nats}}
+	var turns []turn
+	if c.nats != nil {
+		turns = append(turns, turn{c.table.other + " for " + c.rows[0].name, c.nats, &nats})
+	}
 	results := make([]result, len(c.rows))
 	for i, r := range c.rows {
 		results[i] = result{table: c.table, name: r.name, unit: c.unit, sharesNATS: i > 0}

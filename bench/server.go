@@ -43,8 +43,20 @@ func buildServers(ctx context.Context, dir string) error {
 	return nil
 }
 
+// A host is where processes run and sockets are opened: thisHost, or a *netns.Host.
+type host interface {
+	Start(*exec.Cmd) error
+	Do(func() error) error
+}
+
+type thisHost struct{}
+
+func (thisHost) Start(cmd *exec.Cmd) error { return cmd.Start() }
+func (thisHost) Do(f func() error) error   { return f() }
+
 // A server is the child process of a trial. Its working directory is the trial's.
 type server struct {
+	host     host
 	scheme   string      // tcp, ws or wss
 	address  string      // for clients
 	profiler string      // the address of its /debug/pprof
@@ -57,7 +69,7 @@ func (s *server) url() string { return s.scheme + "://" + s.address }
 
 // newServer chooses the addresses of a server, and creates its certificate if it needs one.
 func newServer(t *trial, scheme string) (s *server, err error) {
-	s = &server{scheme: scheme}
+	s = &server{host: thisHost{}, scheme: scheme}
 	for _, address := range []*string{&s.address, &s.profiler} {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
@@ -79,6 +91,10 @@ func startSotto(t *trial, scheme, dialect string, flags ...string) error {
 		return err
 	}
 	query := map[string]string{"tcp": "?dialect=" + dialect, "wss": "?cert=cert.pem&key=key.pem"}[scheme]
+	return s.startSotto(t, query, flags)
+}
+
+func (s *server) startSotto(t *trial, query string, flags []string) error {
 	args := []string{"serve", "--listen", s.url() + query, "--metrics", s.profiler, "--log-level", "warn"}
 	return s.start(t, "sotto", append(args, flags...)...)
 }
@@ -107,7 +123,10 @@ func startNATS(t *trial, scheme, config string) error {
 func (t *trial) command(program string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(t.ctx, programPath(t.programs, program), args...)
 	cmd.Dir = t.dir
-	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "SOTTO_") })
+	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool {
+		name, _, _ := strings.Cut(strings.ToUpper(v), "=")
+		return strings.HasPrefix(name, "SOTTO_") || strings.HasSuffix(name, "_PROXY")
+	})
 	cmd.Env = append(cmd.Env, "XDG_CONFIG_HOME="+t.dir, "HOME="+t.dir)
 	return cmd
 }
@@ -116,7 +135,7 @@ func (t *trial) command(program string, args ...string) *exec.Cmd {
 func (s *server) start(t *trial, program string, args ...string) error {
 	cmd := t.command(program, args...)
 	cmd.Stdout, cmd.Stderr = &s.log, &s.log
-	if err := cmd.Start(); err != nil {
+	if err := s.host.Start(cmd); err != nil {
 		return err
 	}
 	s.pid, t.server = cmd.Process.Pid, s
@@ -128,16 +147,20 @@ func (s *server) start(t *trial, program string, args ...string) error {
 	}()
 	t.cleanup(func() { <-ended })
 	for _, address := range []string{s.address, s.profiler} {
-		for !accepts(address) && t.ctx.Err() == nil {
+		for s.host.Do(func() error { return probe(address) }) != nil && t.ctx.Err() == nil {
 			t.sleep(5 * time.Millisecond)
 		}
 	}
 	return context.Cause(t.ctx)
 }
 
-func accepts(address string) bool {
+// probe returns nil if the address accepts connections.
+func probe(address string) error {
 	conn, err := net.DialTimeout("tcp", address, time.Second)
-	return err == nil && conn.Close() == nil
+	if err != nil {
+		return err
+	}
+	return conn.Close()
 }
 
 // withLog adds the last lines of the server's log to err.

@@ -90,17 +90,24 @@ func checksum(dir string) (uint32, error) {
 type transfer struct {
 	t          *trial
 	share, get *exec.Cmd
+	receiver   host // of get
 }
 
 func startTransfer(t *trial, dir string) (*transfer, error) {
 	if err := startSotto(t, "ws", "", "--limits", "off"); err != nil {
 		return nil, err
 	}
-	x := &transfer{t: t, share: t.command("sotto", "share", dir, "--json", "--relay", t.server.url())}
+	return offer(t, dir, thisHost{}, thisHost{})
+}
+
+// offer starts sotto share at the trial's server. The flags are for both sides.
+func offer(t *trial, dir string, sender, receiver host, flags ...string) (*transfer, error) {
+	x := &transfer{t: t, receiver: receiver}
+	x.share = t.command("sotto", append([]string{"share", dir, "--json", "--relay", t.server.url()}, flags...)...)
 	x.share.Stderr = new(bytes.Buffer)
 	out, err := x.share.StdoutPipe()
 	if err == nil {
-		err = x.share.Start()
+		err = sender.Start(x.share)
 	}
 	if err != nil {
 		return nil, err
@@ -109,14 +116,14 @@ func startTransfer(t *trial, dir string) (*transfer, error) {
 	if line, _ := bufio.NewReader(out).ReadBytes('\n'); json.Unmarshal(line, &first) != nil {
 		return nil, fmt.Errorf("sotto share has printed no code: %v\n%s", x.share.Wait(), x.share.Stderr)
 	}
-	x.get = t.command("sotto", "get", first.Code, "--yes", "--dir", t.downloads())
+	x.get = t.command("sotto", append([]string{"get", first.Code, "--yes", "--dir", t.downloads()}, flags...)...)
 	x.get.Stderr = new(bytes.Buffer)
 	return x, nil
 }
 
 // run starts get, and returns the CPU time of both sides when they have ended.
 func (x *transfer) run() time.Duration {
-	x.t.check(x.get.Start())
+	x.t.check(x.receiver.Start(x.get))
 	return x.t.waitFor(x.get, x.share)
 }
 
