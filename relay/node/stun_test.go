@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/sotto-relay/sotto/cluster/clustertest"
 	"github.com/sotto-relay/sotto/internal/stun"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
@@ -158,6 +159,14 @@ func TestSTUNNeedsNoTokenOrProxyHeader(t *testing.T) {
 	assertAnswers(t, conn)
 	require.NoError(t, n.Reload())
 	assertAnswers(t, conn)
+}
+
+func TestSTUNInCluster(t *testing.T) {
+	n := start(t, Config{Listeners: withSTUN, Cluster: clustertest.New().Node()})
+	conn := dialSTUN(t, n)
+	assertAnswers(t, conn)
+	require.NoError(t, n.Shutdown(testContext(t)))
+	assertClosed(t, conn)
 }
 
 func TestSTUNConfigErrors(t *testing.T) {
