@@ -15,12 +15,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/netns"
 	"github.com/sotto-relay/sotto/internal/testenv/servetest"
 )
-
-func TestMain(m *testing.M) { servetest.Main(m) }
 
 func addHost(t *testing.T, to interface{ Host() (*netns.Host, error) }) *netns.Host {
 	h, err := to.Host()
@@ -52,8 +49,7 @@ func dial(h *netns.Host, address string, timeout time.Duration) (conn net.Conn, 
 }
 
 func TestNetworkNATs(t *testing.T) {
-	testenv.Long(t)
-	t.Parallel()
+	long(t)
 	const delay = 20 * time.Millisecond
 	n := netns.ForTest(t)
 	server := addHost(t, n)
@@ -87,8 +83,7 @@ func TestNetworkNATs(t *testing.T) {
 }
 
 func TestNetworkCutAndClose(t *testing.T) {
-	testenv.Long(t)
-	t.Parallel()
+	long(t)
 	n := netns.ForTest(t)
 	lan := addLAN(t, n, netns.Drop, netns.Link{})
 	a, b := addHost(t, lan), addHost(t, lan)

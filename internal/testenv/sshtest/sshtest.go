@@ -13,7 +13,8 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-const exitStatus = 7
+// ExitStatus is how every command at a server of [Serve] ends.
+const ExitStatus = 7
 
 func hostKey() (ssh.Signer, error) {
 	return ssh.NewSignerFromKey(ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize)))
@@ -56,7 +57,7 @@ func echo(offer ssh.NewChannel) error {
 	if _, err := io.Copy(session, session); err != nil {
 		return err
 	}
-	_, err = session.SendRequest("exit-status", false, ssh.Marshal(struct{ Status uint32 }{exitStatus}))
+	_, err = session.SendRequest("exit-status", false, ssh.Marshal(struct{ Status uint32 }{ExitStatus}))
 	return err
 }
 
@@ -80,6 +81,6 @@ func Check(t *testing.T, conn net.Conn) {
 	output, err := session.Output("cat")
 	var exit *ssh.ExitError
 	require.ErrorAs(t, err, &exit)
-	require.Equal(t, exitStatus, exit.ExitStatus())
+	require.Equal(t, ExitStatus, exit.ExitStatus())
 	require.True(t, bytes.Equal(input, output), "the output of %d bytes differs from the input", len(output))
 }
