@@ -132,7 +132,9 @@ func TestNATsWithoutSTUN(t *testing.T) {
 // retry gives a step that needs an unbroken path three tries.
 func retry(t *testing.T, what string, step func() bool) {
 	t.Helper()
-	require.True(t, step() || step() || step(), what)
+	for tries := 1; !step(); tries++ {
+		require.Less(t, tries, 3, what)
+	}
 }
 
 func TestSSHSurvivesFaults(t *testing.T) {
