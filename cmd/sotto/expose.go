@@ -20,7 +20,7 @@ func exposeCommand() *cli.Command {
 		},
 		Description: "When an allowed user connects to SERVICE, a name that you choose, this forwards the connection to\n" +
 			"HOST:PORT. A bare port is on localhost. The other side runs sotto connect, and cannot\n" +
-			"choose another target. Traffic is encrypted end to end, and no port is opened here.\n" +
+			"choose another target. Traffic is encrypted end to end, and without --direct no port is opened here.\n" +
 			"It runs until it is interrupted, and reconnects whenever the relay is lost.",
 		Flags:  tunnelFlags(cli.List("allow", nil, "accept connections from `WHO`: a contact's name, an address or a pairing string; required, and may be repeated")),
 		Action: cli.Do(parseExpose, tunnel.Expose),

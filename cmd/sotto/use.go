@@ -17,7 +17,7 @@ func useCommand() *cli.Command {
 	)
 	return &cli.Command{
 		Name:      "use",
-		Summary:   "remember a relay as your default",
+		Summary:   "remember a relay, or --direct, as your default",
 		ArgsUsage: "[URL]",
 		Examples: []cli.Example{
 			{Comment: "Use this relay from now on.", Line: "sotto use wss://relay.example.org"},
