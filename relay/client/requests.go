@@ -11,13 +11,13 @@ import (
 )
 
 // Block makes the relay refuse messages from key to this identity with frame.CodeDenied, until
-// Unblock is called. Topics and rooms are not affected. It also closes this Client's direct paths to key.
+// Unblock is called. Topics and rooms are not affected. It also closes direct paths to key: this Client's at
+// once, and those of other processes of the identity within seconds.
 //
 // Block, Unblock, Reserve, Unreserve, Erase and Capabilities wait and fail as
 // [Client.Subscribe] does.
 func (c *Client) Block(ctx context.Context, key crypto.PublicKey) error {
-	c.channels.Block(key)       // even if the relay cannot be reached
-	defer c.channels.Block(key) // one may have been made before the relay knew
+	c.channels.Blocks.Announce(key) // even if the relay cannot be reached
 	_, err := c.requests.Do(ctx, request.Body("block", "key", key.String()))
 	return err
 }

@@ -2,6 +2,7 @@ package brep
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/memlimit"
@@ -64,4 +65,13 @@ func (h requestHandler) changeList(ctx context.Context, q *request) error {
 		h.blocksChanged()
 		return h.done(q)
 	})
+}
+
+// isBlocked lets a client with a direct path learn of a block that another of its processes has made.
+func (h requestHandler) isBlocked(_ context.Context, q *request) error {
+	sender, err := q.key()
+	if err == nil {
+		h.respond(q, fmt.Appendf(nil, `{"t":"is_blocked","blocked":%t}`, h.common.blocks.has(h.key, sender)))
+	}
+	return err
 }

@@ -56,6 +56,8 @@ func methodFor(verb string) func(requestHandler, context.Context, *request) erro
 		return requestHandler.getCard
 	case "block", "unblock", "reserve", "unreserve":
 		return requestHandler.changeList
+	case "is_blocked":
+		return requestHandler.isBlocked
 	case "set_pace":
 		return requestHandler.setPace
 	case "set_visible":

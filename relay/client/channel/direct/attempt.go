@@ -2,6 +2,7 @@ package direct
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/sotto-relay/sotto/relay/client/channel"
@@ -32,9 +33,15 @@ func (a *attempt) run(open func(context.Context) error) error {
 		return errUnused
 	}
 	defer a.route.Release()
+	var watching sync.WaitGroup
+	defer watching.Wait()
 	ctx, stop := context.WithCancelCause(context.Background())
 	defer stop(nil)
-	defer a.endpoints.OnBlock(a.route.Peer(), func() { stop(errBlocked) })()
+	watching.Go(func() {
+		if a.endpoints.Blocks.Await(ctx, a.route.Peer()) {
+			stop(errBlocked)
+		}
+	})
 	err := a.runWithinLimits(ctx, open)
 	if ctx.Err() != nil {
 		err = errBlocked

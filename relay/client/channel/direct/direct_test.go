@@ -33,6 +33,7 @@ func TestChannelsMoveToOnePath(t *testing.T) {
 		c, d := r.connect(t) // the second of two: the attempt took none of the quota
 		require.True(t, c.Path().Direct && d.Path().Direct)
 		require.Less(t, echo(t, c, d), relayDelay)
+		both(r.lan.Network, relaytest.Faults{Delay: 3 * relayDelay}) // so that the relay brings the ABORT first
 		require.NoError(t, c.Close())
 		time.Sleep(10 * time.Minute)
 		require.True(t, a.Path().Direct && b.Path().Direct, "neither an ABORT through the relay nor idling ends the path")
@@ -302,16 +303,25 @@ func TestListenerBacksOffToo(t *testing.T) {
 }
 
 func TestBlockClosesThePath(t *testing.T) {
-	inRig(t, func(t *testing.T, r *rig) {
-		a, b := r.connectDirectly(t)
-		require.NoError(t, r.bob.Block(t.Context(), r.bob.Key()))
-		require.True(t, b.Path().Direct, "another key")
-		require.NoError(t, r.bob.Block(t.Context(), r.alice.Key()))
-		r.bob.expect(t, errBlocked)
-		require.NoError(t, a.Send(t.Context(), []byte("let me in")))
-		_, err := b.Receive(t.Context())
-		require.ErrorIs(t, err, channel.ErrTimeout)
-	})
+	for name, limit := range map[string]time.Duration{"same client": time.Second, "another process": 6 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t, &relaytest.PairOptions{Client: func(c *client.Config) { c.Secondary = true }})
+			blocker := r.bob.Peer
+			if name != "same client" {
+				blocker = r.pair.Peer(t, r.bob.Identity)
+			}
+			a, b := r.connectDirectly(t)
+			require.NoError(t, blocker.Block(t.Context(), r.bob.Key()))
+			time.Sleep(20 * time.Second)
+			require.True(t, b.Path().Direct, "another key")
+			require.NoError(t, blocker.Block(t.Context(), r.alice.Key()))
+			time.Sleep(limit)
+			require.Equal(t, channel.Path{Err: errBlocked}, b.Path(), name)
+			require.NoError(t, a.Send(t.Context(), []byte("let me in")))
+			_, err := b.Receive(t.Context())
+			require.ErrorIs(t, err, channel.ErrTimeout)
+		})
+	}
 }
 
 func TestLimits(t *testing.T) {

@@ -128,6 +128,7 @@ func (s *side) expect(t *testing.T, want error) channel.Path {
 
 // A rig is a relay and a LAN. Alice dials Bob.
 type rig struct {
+	pair       *relaytest.Pair
 	relay      *relaytest.Network
 	lan        *lan
 	alice, bob *side
@@ -148,9 +149,9 @@ func newRig(t *testing.T, o *relaytest.PairOptions) *rig {
 	both(r.relay, relaytest.Faults{Delay: relayDelay})
 	both(r.lan.Network, relaytest.Faults{Delay: time.Millisecond})
 	o.Network = r.relay
-	pair := relaytest.NewPair(t, o)
-	r.alice = &side{Peer: pair.Alice, host: host{r.lan, netip.MustParsePrefix("192.168.1.2/24")}}
-	r.bob = &side{Peer: pair.Bob, host: host{r.lan, netip.MustParsePrefix("192.168.1.3/24")}}
+	r.pair = relaytest.NewPair(t, o)
+	r.alice = &side{Peer: r.pair.Alice, host: host{r.lan, netip.MustParsePrefix("192.168.1.2/24")}}
+	r.bob = &side{Peer: r.pair.Bob, host: host{r.lan, netip.MustParsePrefix("192.168.1.3/24")}}
 	r.alice.open(t, channel.Allow(r.bob.Key()))
 	r.bob.open(t, channel.Allow(r.alice.Key()))
 	return r

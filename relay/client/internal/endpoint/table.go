@@ -48,6 +48,7 @@ type Link struct {
 // A Table holds the endpoints of a client. It is safe for concurrent use.
 type Table struct {
 	Identity *crypto.Identity
+	Blocks   *Blocks
 
 	requests *request.Table
 	logger   *slog.Logger
@@ -59,14 +60,13 @@ type Table struct {
 	receivers map[[16]byte]Receiver
 	link      *Link         // the latest connection on which the endpoints were bound, or nil
 	changed   chan struct{} // closed and replaced when link is set
-	onBlock   map[*func()]crypto.PublicKey
 }
 
 // NewTable returns an empty Table without a connection.
 func NewTable(requests *request.Table, identity *crypto.Identity, logger *slog.Logger) *Table {
 	t := &Table{
-		Identity: identity, requests: requests, logger: logger,
-		receivers: make(map[[16]byte]Receiver), changed: make(chan struct{}), onBlock: make(map[*func()]crypto.PublicKey),
+		Identity: identity, Blocks: &Blocks{requests: requests}, requests: requests, logger: logger,
+		receivers: make(map[[16]byte]Receiver), changed: make(chan struct{}),
 	}
 	t.life, t.end = context.WithCancelCause(context.Background())
 	return t
@@ -191,29 +191,6 @@ func (t *Table) Deliver(b *frame.Brep) {
 	t.mu.Unlock()
 	if r != nil {
 		r(b.Sender, f, b.Payload)
-	}
-}
-
-// OnBlock has f called whenever the application blocks key, until stop is called. f must not block or use t.
-func (t *Table) OnBlock(key crypto.PublicKey, f func()) (stop func()) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.onBlock[&f] = key
-	return func() {
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		delete(t.onBlock, &f)
-	}
-}
-
-// Block calls the functions of OnBlock.
-func (t *Table) Block(key crypto.PublicKey) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for f, watched := range t.onBlock {
-		if watched == key {
-			(*f)()
-		}
 	}
 }
 
