@@ -49,6 +49,7 @@ type turn struct {
 	channel *Channel
 	writer  *writer
 	queued  bool
+	first   bool // the next record is the first after a switch
 }
 
 func (t *turn) next(buf []byte, link *endpoint.Link) []byte {
@@ -59,7 +60,11 @@ func (t *turn) next(buf []byte, link *endpoint.Link) []byte {
 		return nil // the channel has moved
 	}
 	c.stream.SetCompeting(competing)
-	payload := c.stream.Next(time.Now(), buf, max(min(link.MaxPayload, c.recordLimit), minRecordLimit))
+	limit := max(min(link.MaxPayload, c.recordLimit), minRecordLimit)
+	if t.first { // a small one measures the round trip without queues
+		limit, t.first = minRecordLimit, false
+	}
+	payload := c.stream.Next(time.Now(), buf, limit)
 	c.update()
 	return payload
 }
@@ -74,6 +79,7 @@ func (c *Channel) followRoute() {
 	if c.way.link != nil {
 		c.turn = &turn{channel: c, writer: c.way.link.writer}
 	}
+	c.turn.first = true
 	c.stream.Switch()
 }
 

@@ -11,7 +11,8 @@ import (
 )
 
 const (
-	timedRoundTrips = 3
+	// The dialer times this many round trips, but no more after a slow one, which allows no precise start anyway.
+	timedRoundTrips, slowRoundTrip = 3, time.Second
 
 	// stablePath is how long a path must last for earlier failures to be forgotten.
 	stablePath = 30 * time.Second
@@ -145,7 +146,9 @@ func (a *attempt) lead(ctx context.Context) (shortest time.Duration, err error) 
 		if _, err := receiveMessage(ctx, a.control, kindPing); err != nil {
 			return 0, err
 		}
-		shortest = min(shortest, time.Since(sent))
+		if shortest = min(shortest, time.Since(sent)); shortest > slowRoundTrip {
+			break
+		}
 	}
 	return shortest, sendMessage(ctx, a.control, message{kind: kindGo})
 }
@@ -153,11 +156,11 @@ func (a *attempt) lead(ctx context.Context) (shortest time.Duration, err error) 
 // follow is the listener's part after its offer. It returns zero, because the listener connects at once.
 func (a *attempt) follow(ctx context.Context) (time.Duration, error) {
 	for range timedRoundTrips {
-		ping, err := receiveMessage(ctx, a.control, kindPing)
-		if err == nil {
-			err = sendMessage(ctx, a.control, ping)
+		m, err := receiveMessage(ctx, a.control, kindPing, kindGo)
+		if err != nil || m.kind == kindGo {
+			return 0, err
 		}
-		if err != nil {
+		if err := sendMessage(ctx, a.control, m); err != nil {
 			return 0, err
 		}
 	}

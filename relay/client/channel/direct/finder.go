@@ -21,8 +21,9 @@ import (
 const (
 	firstAttemptDelay = time.Second
 
-	// negotiationTimeout bounds an attempt up to the moment when both sides start to connect.
-	negotiationTimeout = 20 * time.Second
+	// negotiationTimeout bounds an attempt up to the moment when both sides start to connect. It takes
+	// several round trips, each of which a transfer on a slow link can stretch to seconds.
+	negotiationTimeout = time.Minute
 )
 
 // service names the service that answers attempts for the listeners of one Mux.

@@ -80,7 +80,7 @@ func TestMalformedMessagesEndOnlyTheAttempt(t *testing.T) {
 		"empty":               func([]byte) [][]byte { return [][]byte{nil} },
 		"half a candidate":    func(offer []byte) [][]byte { return [][]byte{append(offer, 1)} },
 		"too many candidates": func(offer []byte) [][]byte { return [][]byte{append(offer, make([]byte, 9*candidateSize)...)} },
-		"out of order":        func(offer []byte) [][]byte { return [][]byte{offer, {byte(kindGo)}} },
+		"out of order":        func(offer []byte) [][]byte { return [][]byte{offer, offer} },
 		"silence":             func(offer []byte) [][]byte { return [][]byte{offer} },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -91,7 +91,9 @@ func TestMalformedMessagesEndOnlyTheAttempt(t *testing.T) {
 				for _, m := range messages(offer.encode()) {
 					require.NoError(t, p.control.Send(t.Context(), m))
 				}
-				time.Sleep(negotiationTimeout + time.Second)
+				if time.Sleep(time.Second); name == "silence" {
+					time.Sleep(negotiationTimeout)
+				}
 				require.ErrorIs(t, p.control.Err(), channel.ErrAborted)
 				require.Empty(t, r.lan.dialed)
 				echo(t, a, b)

@@ -68,7 +68,7 @@ func (c *carrier) watch(ctx context.Context, r routing.Route, relayRate float64)
 		if silence > max(minSilence, 4*c.roundTrip) { // the answer may have been due for one tick less
 			return errSilent
 		}
-		if unused += tick; a.Channels > 0 {
+		if unused += tick; a.Channels > 0 || sent > sentBefore { // a short channel may come and go between ticks
 			unused = 0
 		} else if unused >= unusedTimeout {
 			return errUnused
