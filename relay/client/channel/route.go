@@ -75,6 +75,8 @@ func (r *route) Activity() routing.Activity {
 	return a
 }
 
+func (r *route) Throttle(on bool) { r.each(func(c *Channel) { c.stream.Throttle(on) }) }
+
 func (r *route) Ping() error {
 	select {
 	case <-r.heard:

@@ -14,6 +14,8 @@ const (
 	// The dialer times this many round trips, but no more after a slow one, which allows no precise start anyway.
 	timedRoundTrips, slowRoundTrip = 3, time.Second
 
+	throttleTail = 50 * time.Millisecond
+
 	// stablePath is how long a path must last for earlier failures to be forgotten.
 	stablePath = 30 * time.Second
 )
@@ -118,7 +120,11 @@ func (a *attempt) connect(ctx context.Context, open func(context.Context) error)
 	if err != nil {
 		return nil, err
 	}
+	// Between routers, both sides may have to connect at the same moment. Behind a transfer, "go" and the first
+	// SYN would wait for a time that no round trip predicts.
+	a.route.Throttle(s.isBehindNAT())
 	roundTrip, err := negotiate(negotiating)
+	time.AfterFunc(roundTrip+throttleTail, func() { a.route.Throttle(false) })
 	if err != nil {
 		return nil, err
 	}

@@ -267,7 +267,7 @@ func TestBackoff(t *testing.T) {
 		r.lan.setFirewall(true)
 		a, b := r.connect(t)
 		require.ErrorContains(t, (<-r.alice.changes).Err, "the relay has no STUN service")
-		require.Len(t, r.lan.dialed, 2*4, "four tries on each side")
+		require.Len(t, r.lan.dials(), 2*4, "four tries on each side")
 		for _, seconds := range []time.Duration{5, 10, 20, 40, 80, 160, 300, 300} {
 			started := time.Now()
 			require.ErrorContains(t, (<-r.alice.changes).Err, "no connection could be made")

@@ -95,7 +95,7 @@ func TestMalformedMessagesEndOnlyTheAttempt(t *testing.T) {
 					time.Sleep(negotiationTimeout)
 				}
 				require.ErrorIs(t, p.control.Err(), channel.ErrAborted)
-				require.Empty(t, r.lan.dialed)
+				require.Empty(t, r.lan.dials())
 				echo(t, a, b)
 			})
 		})
@@ -121,7 +121,7 @@ func TestRefusedCandidates(t *testing.T) {
 			})
 			require.Error(t, err)
 			var dialed []string
-			for _, c := range r.lan.dialed {
+			for _, c := range r.lan.dials() {
 				dialed = append(dialed, c.String())
 			}
 			require.ElementsMatch(t, slices.Repeat(allowed, 4), dialed)

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -39,6 +40,12 @@ func (l *lan) setFirewall(on bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.firewall = on
+}
+
+func (l *lan) dials() []netip.AddrPort {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Clone(l.dialed)
 }
 
 func (l *lan) portsOpened() int {

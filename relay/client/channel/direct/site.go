@@ -24,7 +24,7 @@ const (
 )
 
 // headStarts has, for each try, the part of a round trip by which the dialer expects "go" to have arrived.
-// That is half, unless a transfer fills the queues in one direction.
+// That is half, unless other traffic fills the queues in one direction.
 var headStarts = [...]float64{0.5, 0.875, 0.125, 0.5}
 
 // A site is our end of one attempt: a port, the addresses at which it may be reached, and a certificate.
@@ -76,6 +76,10 @@ func (s *site) addCandidate(c netip.AddrPort) {
 	if scope != netconn.Reserved && scope != netconn.Loopback && len(s.candidates) < maxCandidates && !slices.Contains(s.candidates, c) {
 		s.candidates = append(s.candidates, c)
 	}
+}
+
+func (s *site) isBehindNAT() bool {
+	return s.mapped.IsValid() && !slices.ContainsFunc(s.subnets, func(p netip.Prefix) bool { return p.Addr() == s.mapped.Addr() })
 }
 
 func (s *site) close() {

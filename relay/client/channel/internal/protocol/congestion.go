@@ -21,12 +21,22 @@ type congestion struct {
 	window int
 	lossy  bool // data has been lost, so the window grows slowly
 
+	throttled bool // only minWindow of the window may be used
+
 	// competing is the size of the letters in flight on the same connection. A link serves bytes in
 	// order, so a smaller window would get less than an equal share of it.
 	competing int
 
 	measured                     bool
 	latestRTT, smoothRTT, minRTT time.Duration
+}
+
+// usable returns how many bytes may be in flight now.
+func (c *congestion) usable() int {
+	if c.throttled {
+		return minWindow
+	}
+	return c.window
 }
 
 func (c *congestion) measure(rtt time.Duration) {

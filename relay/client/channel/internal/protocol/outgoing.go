@@ -75,7 +75,7 @@ func (o *outgoing) finished() bool { return o.acked > o.buf.tail }
 // sendable returns how many bytes the next record may carry, at most limit, and whether it ends the
 // stream.
 func (o *outgoing) sendable(limit int) (n int, fin bool) {
-	window := o.congestion.window
+	window := o.congestion.usable()
 	if o.next < o.credit {
 		n = int(min(uint64(min(o.unsent(), window/2)), o.credit-o.next))
 	}
@@ -89,7 +89,7 @@ func (o *outgoing) sendable(limit int) (n int, fin bool) {
 
 // wantsPing reports whether a record with n bytes should ask for an immediate answer.
 func (o *outgoing) wantsPing(n int) bool {
-	return n > 0 && o.sincePing+n+recordOverhead >= min(o.congestion.window/4, maxBytesPerPing)
+	return n > 0 && o.sincePing+n+recordOverhead >= min(o.congestion.usable()/4, maxBytesPerPing)
 }
 
 // sent notes a record that the peer will answer.

@@ -231,6 +231,9 @@ func (s *Stream) Switch() {
 	s.Probe()
 }
 
+// Throttle keeps so little in flight that the carrier's queues drain, until it is undone or Switch is called.
+func (s *Stream) Throttle(on bool) { s.out.congestion.throttled = on }
+
 // Acknowledged returns the offset up to which the peer has received our stream.
 func (s *Stream) Acknowledged() uint64 { return s.out.acked }
 
@@ -240,7 +243,7 @@ func (s *Stream) Unanswered() bool { return len(s.out.flight) > 0 }
 // Backlogged reports whether the carrier limits our rate: data is waiting, and the peer reads what it gets.
 func (s *Stream) Backlogged() bool {
 	o := &s.out
-	return (o.unsent() > 0 || o.buf.len() > bufferSize/2) && o.credit > o.acked+bufferSize/2
+	return !o.congestion.throttled && (o.unsent() > 0 || o.buf.len() > bufferSize/2) && o.credit > o.acked+bufferSize/2
 }
 
 // Ping makes the next record ask for an answer, and leaves the schedule of further probes as it is.

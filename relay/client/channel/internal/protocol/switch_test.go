@@ -95,3 +95,13 @@ func TestSwitchResendsAtOnceAndForgetsTheOldCarrier(t *testing.T) {
 	require.True(t, b.Ready(), "it asked for an answer")
 	require.ErrorIs(t, b.Receive(start, late), ErrInvalid)
 }
+
+func TestThrottleDrainsTheQueues(t *testing.T) {
+	n := newNetwork(t, 1, faults{delay: 20 * time.Millisecond, bandwidth: 1 << 20})
+	for _, on := range []bool{false, true, false} {
+		n.ends[0].Throttle(on)
+		n.maxQueue = 0
+		n.transfer(100, 16<<10)
+		require.Equal(t, on, n.maxQueue < 10*time.Millisecond, "the longest wait was %v", n.maxQueue)
+	}
+}

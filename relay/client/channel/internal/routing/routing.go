@@ -66,6 +66,10 @@ type Route interface {
 
 	Activity() Activity
 
+	// Throttle makes the open channels send so little that the queues on their way drain, or undoes that.
+	// A move to another carrier undoes it too.
+	Throttle(on bool)
+
 	// Ping waits until the peer has sent a record. It fails when Context is done.
 	Ping() error
 
