@@ -4,7 +4,6 @@ package direct
 
 import (
 	"cmp"
-	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -27,14 +26,6 @@ func TestMain(m *testing.M) { servetest.Main(m) }
 func long(t *testing.T) {
 	testenv.Long(t)
 	t.Parallel()
-}
-
-var busy = flag.Bool("busy", false, "also cross NATs that reset during a transfer, which often takes many attempts")
-
-func skipUnlessBusy(t *testing.T) {
-	if !*busy {
-		t.Skip("needs -busy")
-	}
 }
 
 var (
@@ -88,9 +79,6 @@ func TestNATsThatPreservePorts(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			if c.isBusy {
-				skipUnlessBusy(t)
-			}
 			w := withSTUN(t)
 			server, client := w.behind(c.nat, c.uplink), w.behind(c.nat, c.uplink)
 			tu := w.tunnel(server, client)
@@ -172,6 +160,17 @@ func TestTunnelEndsWhileTheRelayIsDown(t *testing.T) {
 		tu.awaitDirect()
 		return w.completesWithoutRelay(func() error { return cmp.Or(tu.probe(), tu.finish()) })
 	})
+}
+
+func TestBlockClosesThePath(t *testing.T) {
+	long(t)
+	w := withoutSTUN(t)
+	server, client := w.oneLAN(netns.Link{})
+	tu := w.tunnel(server, client)
+	tu.awaitDirect()
+	server.run(server.program, "block", client.address(), "--relay", w.url)
+	tu.expose.await("blocked")
+	tu.client.await(saysRelayed)
 }
 
 func TestRememberedSetting(t *testing.T) {

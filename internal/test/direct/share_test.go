@@ -65,7 +65,6 @@ func TestShareOnOneLAN(t *testing.T) {
 // Data flows one way, so only one side has a queue in front of its uplink.
 func TestShareThroughNATsThatReset(t *testing.T) {
 	long(t)
-	skipUnlessBusy(t)
 	w := withSTUN(t)
 	tr := w.startTransfer(w.behind(netns.Reset, distant), w.behind(netns.Reset, distant), "-")
 	hash, data := sha256.New(), randomData(t)
