@@ -6,11 +6,12 @@ import (
 	"slices"
 )
 
-// ProxiedKey is a key for the Value method of a transport's connection. The value is not nil if we dialed the
-// connection through a proxy, or with the application's function, which may use one.
-var ProxiedKey = proxiedKey{}
-
-type proxiedKey struct{}
+// Dialed describes a connection that a transport has dialed. Its zero value is the key for which the Value
+// method of such a connection returns a *Dialed.
+type Dialed struct {
+	Host    string // a name or an IP address
+	Proxied bool   // it was dialed through a proxy, or with the application's function, which may use one
+}
 
 // AddrOf returns the IP address in a, without a zone and IPv4 as such; the zero Addr
 // if there is none, as in the address of a Unix socket.

@@ -5,7 +5,7 @@ import "net/netip"
 // A Scope says where an IP address leads. It decides whether others may make us connect to it.
 type Scope int
 
-// The scopes of addresses.
+// The scopes of addresses, from the narrowest to the widest.
 const (
 	Reserved      Scope = iota // unspecified, link-local, multicast, unassigned, or a cloud's metadata service
 	Loopback                   // this machine

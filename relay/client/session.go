@@ -108,7 +108,9 @@ func (s *session) askCapabilities(ctx context.Context) {
 	s.link = &exchange.Link{Context: ctx, Relay: s.conn.Relay().Key, Write: s.write}
 	_, _ = s.requests.Post([]byte(capabilitiesRequest), func(r *frame.Response, err error) {
 		link := &endpoint.Link{Context: ctx, Send: s.sendChannelFrame, Probe: s.conn.Probe, LetterBytes: s.out.BytesInFlight}
-		link.Proxied = s.transport.Value(netconn.ProxiedKey) != nil
+		if d, ok := s.transport.Value(netconn.Dialed{}).(*netconn.Dialed); ok {
+			link.Dialed = *d
+		}
 		if caps, err := parseCapabilities(r, err); err == nil {
 			s.pacer.adopt(caps)
 			s.conn.ExpectKeepalive(time.Duration(min(caps.KeepaliveMillis, 30_000)) * time.Millisecond)

@@ -18,7 +18,7 @@ type conn struct {
 	in reader // of the reading goroutine
 	w  writer // of whoever writes
 
-	proxied bool // see netconn.ProxiedKey
+	dialed *netconn.Dialed // nil at a server
 }
 
 var (
@@ -87,8 +87,8 @@ func (c *conn) Value(key any) any {
 	if state := c.TLS(); key == TLSKey && state != nil {
 		return state
 	}
-	if key == netconn.ProxiedKey && c.proxied {
-		return true
+	if key == (netconn.Dialed{}) && c.dialed != nil {
+		return c.dialed
 	}
 	return nil
 }

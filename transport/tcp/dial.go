@@ -37,7 +37,8 @@ func Dialer(address string, f transport.Framing, o *DialOptions) transport.Diale
 		}
 		keepAlive(nc)
 		c := newConn(nc, f, &options, pools)
-		c.proxied = o.Dial != nil
+		host, _, _ := net.SplitHostPort(address) // only o.Dial accepts another form
+		c.dialed = &netconn.Dialed{Host: host, Proxied: o.Dial != nil}
 		return c, nil
 	}
 }

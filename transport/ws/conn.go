@@ -22,6 +22,7 @@ type conn struct {
 	request httpconn.Request // of a server
 	values  context.Context  // of the request
 	remote  net.Addr         // nil: that of the network connection
+	dialed  *netconn.Dialed  // of a client
 	proto   string
 	start   time.Time
 	in      reader // of the reading goroutine
@@ -30,7 +31,6 @@ type conn struct {
 	alive     *time.Timer
 	heartbeat heartbeat
 	retrying  atomic.Bool // a timer will call flushControls
-	proxied   bool        // see netconn.ProxiedKey
 }
 
 var (
@@ -183,9 +183,9 @@ func (c *conn) Value(key any) any {
 		if c.proto != "" {
 			return c.proto
 		}
-	case netconn.ProxiedKey:
-		if c.proxied {
-			return true
+	case netconn.Dialed{}:
+		if c.dialed != nil {
+			return c.dialed
 		}
 	}
 	return nil

@@ -165,7 +165,7 @@ func dial(ctx context.Context, rawURL string, o *DialOptions, options *ConnOptio
 	c.proto = g.Subprotocol()
 	u, _ := url.Parse(rawURL) // an error of either call would have failed the connection
 	via, _ := Proxy(u)
-	c.proxied = via != nil || o.Dial != nil
+	c.dialed = &netconn.Dialed{Host: u.Hostname(), Proxied: via != nil || o.Dial != nil}
 	return c, nil
 }
 

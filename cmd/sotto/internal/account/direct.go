@@ -22,7 +22,7 @@ func (a *Account) DirectPaths(allow func(crypto.PublicKey) bool, who func(crypto
 	if !a.Direct {
 		return nil
 	}
-	a.Console.Warnf("starting on the relay; a direct path is tried if the other side also has --direct")
+	a.Console.Warnf("starting on the relay; if the other side also has --direct, it learns your IP addresses and a direct path is tried")
 	log := &pathLog{console: a.Console, who: who, peers: make(map[crypto.PublicKey]*peerLog)}
 	return direct.New(allow, &direct.Options{Changed: log.report})
 }

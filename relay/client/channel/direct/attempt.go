@@ -110,7 +110,7 @@ func (a *attempt) connect(ctx context.Context, open func(context.Context) error)
 		negotiate = a.lead
 	}
 	defer a.control.Abort()
-	s, err := openSite(negotiating, a.network, a.link.STUN, open != nil)
+	s, err := openSite(negotiating, a.network, a.link, open != nil)
 	if err != nil {
 		return nil, err
 	}

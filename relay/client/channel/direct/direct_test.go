@@ -109,8 +109,8 @@ func TestLateConsent(t *testing.T) {
 type proxiedConn struct{ transport.Conn }
 
 func (proxiedConn) Value(key any) any {
-	if key == netconn.ProxiedKey {
-		return true
+	if key == (netconn.Dialed{}) {
+		return &netconn.Dialed{Proxied: true}
 	}
 	return nil
 }

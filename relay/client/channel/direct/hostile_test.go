@@ -15,6 +15,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/relay/client/channel"
 	"github.com/sotto-relay/sotto/relay/client/channel/internal/routing"
+	"github.com/sotto-relay/sotto/relay/client/internal/endpoint"
 )
 
 // A puppet is a Finder that leaves the dialer's side of attempts to the test.
@@ -48,7 +49,7 @@ func (p *puppet) dial(t *testing.T, r *rig) (*channel.Channel, error) {
 
 // connect negotiates with an offer that edit has changed.
 func (p *puppet) connect(t *testing.T, r *rig, edit func(ours, theirs *message)) (*carrier, error) {
-	s, err := openSite(t.Context(), r.alice.host, netip.AddrPort{}, true)
+	s, err := openSite(t.Context(), r.alice.host, new(endpoint.Link), true)
 	require.NoError(t, err)
 	defer s.close()
 	ours := message{kind: kindOffer, hash: s.hash(), candidates: s.candidates}

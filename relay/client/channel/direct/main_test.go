@@ -62,6 +62,10 @@ type host struct {
 
 func (h host) subnets() []netip.Prefix { return []netip.Prefix{h.subnet} }
 
+func (host) lookupIPv4(_ context.Context, name string) netip.Addr {
+	return map[string]netip.Addr{"relay.example": netip.MustParseAddr("198.51.100.1")}[name]
+}
+
 func (h host) listen(context.Context) (port, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

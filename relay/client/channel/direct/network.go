@@ -13,6 +13,9 @@ import (
 type network interface {
 	listen(ctx context.Context) (port, error)
 
+	// lookupIPv4 returns an IPv4 address of host, or zero.
+	lookupIPv4(ctx context.Context, host string) netip.Addr
+
 	// subnets returns our addresses with the lengths of their prefixes, the most useful first.
 	subnets() []netip.Prefix
 }
@@ -31,6 +34,15 @@ func (systemNetwork) listen(ctx context.Context) (port, error) {
 	config.SetMultipathTCP(false) // a simultaneous open needs plain TCP
 	l, err := config.Listen(ctx, "tcp", ":0")
 	return systemPort{l}, err
+}
+
+func (systemNetwork) lookupIPv4(ctx context.Context, host string) netip.Addr {
+	ctx, cancel := context.WithTimeout(ctx, stunTimeout)
+	defer cancel()
+	if addresses, _ := net.DefaultResolver.LookupNetIP(ctx, "ip4", host); len(addresses) > 0 {
+		return addresses[0].Unmap()
+	}
+	return netip.Addr{}
 }
 
 // subnets puts the first address of each family of each interface before the others, because an offer

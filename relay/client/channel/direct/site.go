@@ -13,6 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/netconn"
 	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/internal/stun"
+	"github.com/sotto-relay/sotto/relay/client/internal/endpoint"
 )
 
 const (
@@ -39,8 +40,8 @@ type site struct {
 	mapping net.Conn       // to the server; it keeps the router's mapping in place
 }
 
-func openSite(ctx context.Context, n network, server netip.AddrPort, dials bool) (*site, error) {
-	s := &site{server: server}
+func openSite(ctx context.Context, n network, relay *endpoint.Link, dials bool) (*site, error) {
+	s := &site{server: relay.STUN}
 	var err error
 	if s.credentials, err = newCredentials(dials); err != nil {
 		return nil, fmt.Errorf("direct: cannot make a certificate: %w", err)
@@ -48,8 +49,11 @@ func openSite(ctx context.Context, n network, server netip.AddrPort, dials bool)
 	if s.port, err = n.listen(ctx); err != nil {
 		return nil, fmt.Errorf("direct: cannot open a port: %w", err)
 	}
-	if server.IsValid() {
-		s.askSTUN(ctx)
+	if s.server.Addr().Is6() { // our interfaces show our IPv6 addresses, and the peer may have only IPv4
+		s.askSTUN(ctx, netip.AddrPortFrom(n.lookupIPv4(ctx, relay.Host), s.server.Port()))
+	}
+	if s.mapping == nil {
+		s.askSTUN(ctx, s.server)
 	}
 	s.subnets = n.subnets()
 	s.addCandidate(s.mapped)
@@ -59,10 +63,13 @@ func openSite(ctx context.Context, n network, server netip.AddrPort, dials bool)
 	return s, nil
 }
 
-func (s *site) askSTUN(ctx context.Context) {
+func (s *site) askSTUN(ctx context.Context, server netip.AddrPort) {
+	if !server.IsValid() {
+		return
+	}
 	ctx, cancel := context.WithTimeout(ctx, stunTimeout)
 	defer cancel()
-	conn, err := s.port.dial(ctx, s.server)
+	conn, err := s.port.dial(ctx, server)
 	if err != nil {
 		return
 	}
@@ -173,6 +180,8 @@ func (s *site) explain(theirs []netip.AddrPort) error {
 		reason = "the peer is in another network or behind a firewall, and the relay has no STUN service; its operator can add --stun"
 	case !s.mapped.IsValid():
 		reason = fmt.Sprintf("the relay's STUN service at %v did not answer; check that this port is open", s.server)
+	case netconn.ScopeOf(s.mapped.Addr()) < netconn.Documentation:
+		reason = "the peer is in another network or behind a firewall, and the relay does not see our public address: it is in our network, or its STUN port is behind a proxy"
 	case s.mapped.Port() != s.port.number():
 		reason = "the router on this side changes ports, so the peer cannot know which one to use"
 	case slices.ContainsFunc(theirs, func(c netip.AddrPort) bool { return c.Port() != theirs[0].Port() }):

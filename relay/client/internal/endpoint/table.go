@@ -12,6 +12,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/netconn"
 	"github.com/sotto-relay/sotto/relay/client/internal/request"
 )
 
@@ -29,10 +30,11 @@ type Receiver func(sender crypto.PublicKey, f frame.Channel, payload []byte)
 
 // A Link is one connection to a relay.
 type Link struct {
+	netconn.Dialed // zero unless the transport is ws or tcp
+
 	Context    context.Context // done when the connection ends
 	Supported  bool            // the relay carries channels
 	MaxPayload int             // the relay's limit
-	Proxied    bool            // the connection may pass through a proxy of our choice
 	STUN       netip.AddrPort  // the relay's STUN service; zero if it has none
 
 	// LetterBytes returns the size of the letters that were sent and have no receipt yet.
