@@ -103,9 +103,12 @@ func TestDial(t *testing.T) {
 		assert.ErrorContains(t, err, address, name)
 	}
 	o := &DialOptions{TLS: &tls.Config{RootCAs: client.RootCAs, ServerName: "a.example"}}
-	c, err := Dialer(address, prefixed{}, o)(t.Context())
-	require.NoError(t, err)
-	c.Close(0, "")
+	for _, o.Dial = range []func(context.Context, string, string) (net.Conn, error){nil, new(net.Dialer).DialContext} {
+		c, err := Dialer(address, prefixed{}, o)(t.Context())
+		require.NoError(t, err)
+		assert.Equal(t, &netconn.Dialed{Host: "127.0.0.1", Proxied: o.Dial != nil}, c.Value(netconn.Dialed{}))
+		c.Close(0, "")
+	}
 }
 
 // TestDialContext ends the context of a handshake that hangs.

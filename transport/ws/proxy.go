@@ -25,12 +25,15 @@ func Proxy(target *url.URL) (*url.URL, error) {
 	if target.Scheme == "wss" {
 		u.Scheme = "https"
 	}
-	p, err := http.ProxyFromEnvironment(&http.Request{URL: u})
+	p, err := proxyFromEnvironment(&http.Request{URL: u})
 	if err != nil { // it may quote a password
 		return nil, errProxyURL
 	}
 	return p, nil
 }
+
+// proxyFromEnvironment is replaced by a test, because it reads the environment only once.
+var proxyFromEnvironment = http.ProxyFromEnvironment
 
 var errProxyURL = fmt.Errorf("%w: HTTP_PROXY and HTTPS_PROXY must be http, https or socks5 URLs", transport.ErrInvalidAddress)
 
