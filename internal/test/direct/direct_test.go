@@ -273,9 +273,10 @@ func TestReleasedClient(t *testing.T) {
 	t.Parallel()
 	compat.Each(t, withChannels, func(t *testing.T, program string) {
 		w := withSTUN(t)
-		server, client := w.oneLAN(slowUplink)
+		server, client := w.oneLAN(netns.Link{})
 		client.program, client.flags = program, nil
 		tu := w.tunnel(server, client)
+		require.NoError(t, tu.probe()) // after which a current client would have a path
 		tu.requireRelayed()
 		require.NoError(t, tu.finish())
 	})
