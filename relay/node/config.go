@@ -295,7 +295,7 @@ func (c *Config) checkLimits() error {
 func (c *Config) warnOfUnknownDialects() {
 	for name := range c.Limits.Dialects {
 		if !slices.Contains([]string{"brep", "json", "blind", "mailbox", "mesh", "stun"}, name) {
-			c.Logger.Warn("node: Config.Limits.Dialects names a dialect other than brep, json, blind, mailbox and mesh", "name", name)
+			c.Logger.Warn("node: Config.Limits.Dialects names a dialect other than brep, json, blind, mailbox, mesh and stun", "name", name)
 		}
 	}
 }
