@@ -68,7 +68,7 @@ func (w *world) tunnel(server, client *user) *tunnel {
 // sshTunnel is like tunnel with OpenSSH as the client, and sotto connect as its proxy command.
 func (w *world) sshTunnel(server, client *user) *tunnel {
 	expose, connect := w.expose(server, client, func(conn net.Conn) { _ = sshtest.Serve(conn) }) // ssh reports failures
-	proxy := servetest.Tool(w.t, "setpriv") + " --pdeathsig KILL " + strings.Join(connect, " ") // so that it ends with ssh
+	proxy := servetest.Tool(w.t, "setpriv") + " --pdeathsig KILL " + strings.Join(connect, " ")  // so that it ends with ssh
 	ssh := client.start(servetest.Tool(w.t, "ssh"), "-F", "none", "-o", "ProxyCommand="+proxy,
 		"-o", "BatchMode=yes", "-o", "StrictHostKeyChecking=no", "-o", "UserKnownHostsFile=/dev/null", "box", "cat")
 	return &tunnel{w, expose, ssh, randomData(w.t)}
