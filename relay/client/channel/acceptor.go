@@ -83,22 +83,23 @@ func (a *acceptor) sweep() {
 
 // receive handles the frames for the endpoint of the listeners.
 func (a *acceptor) receive(sender crypto.PublicKey, f frame.Channel, payload []byte) {
-	if a.table.deliver(sender, f, payload) || f.Kind != frame.ChannelRecord {
-		return
+	if !a.table.deliver(sender, f, payload) && f.Kind == frame.ChannelRecord && !a.confirm(sender, f, payload) {
+		a.table.receive(sender, f, payload)
 	}
+}
+
+// confirm handles a RECORD if it is for an unfinished handshake, and reports whether it is.
+func (a *acceptor) confirm(sender crypto.PublicKey, f frame.Channel, payload []byte) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	id := channelID{sender, f.ID}
 	h, ok := a.handshakes.Get(id, time.Now())
-	if !ok {
-		a.table.receive(sender, f, payload)
-		return
-	}
-	if h.stream.Receive(time.Now(), payload) != nil {
-		return
+	if !ok || h.stream.Receive(time.Now(), payload) != nil {
+		return ok
 	}
 	a.handshakes.Remove(id)
 	if c, err := openChannel(a.table, id, h.listener.addr.Service, h.stream); err == nil {
 		h.listener.enqueue(c)
 	}
+	return true
 }

@@ -6,14 +6,22 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"golang.org/x/time/rate"
+
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/relay/client/channel/internal/routing"
 	"github.com/sotto-relay/sotto/relay/client/internal/endpoint"
 )
 
-// busyBytes is how much the channels of a route carry before it counts as busy.
-const busyBytes = 1 << 20
+const (
+	// busyBytes is how much the channels of a route carry before it counts as busy.
+	busyBytes = 1 << 20
+
+	// strayRate is how many records of unknown channels a path may have answered in a second. The answers go
+	// through the relay, whose connection all peers share.
+	strayRate = 5
+)
 
 // A route implements routing.Route. Unlike a remote, it may outlast its channels. It calls them only without
 // its lock.
@@ -111,7 +119,7 @@ func (r *route) move(from *directLink, to way) bool {
 	return ok
 }
 
-func (r *route) Fail(err error) { r.move(nil, way{Path: Path{Err: err}}) }
+func (r *route) Fail(err error) bool { return r.move(nil, way{Path: Path{Err: err}}) }
 
 func (r *route) Carry(ctx context.Context, carrier routing.Carrier, started func()) error {
 	var running sync.WaitGroup
@@ -149,7 +157,7 @@ func (r *route) Carry(ctx context.Context, carrier routing.Carrier, started func
 
 // read delivers the records that arrive on a carrier, until it fails or something else arrives.
 func (r *route) read(carrier routing.Carrier, link *directLink) error {
-	us := r.table.endpoints.Identity.Public()
+	us, strays := r.table.endpoints.Identity.Public(), rate.NewLimiter(strayRate, strayRate)
 	for {
 		payload, err := carrier.Receive()
 		if err != nil {
@@ -164,10 +172,9 @@ func (r *route) read(carrier routing.Carrier, link *directLink) error {
 			c.mu.Lock()
 			c.receiveRecord(payload, link)
 			c.mu.Unlock()
-		case r.table.dials:
+		case !r.table.dials && r.router.acceptor.confirm(r.peer, f, payload):
+		case strays.Allow():
 			r.table.receive(r.peer, f, payload)
-		default:
-			r.router.acceptor.receive(r.peer, f, payload)
 		}
 	}
 }

@@ -49,9 +49,7 @@ func (a *attempt) run(open func(context.Context) error) error {
 	if ctx.Err() != nil {
 		err = errBlocked
 	}
-	if err != routing.ErrReplaced {
-		a.fail(a.route, err)
-	}
+	a.fail(a.route, err)
 	return err
 }
 
@@ -90,7 +88,7 @@ func (a *attempt) admit(ctx context.Context) (s *slot, err error) {
 	case listens && pause > 0:
 		err = errLimit
 	default:
-		s, err = a.limits.acquire(ctx, a.link.Context, a.route.Peer())
+		s, err = a.limits.acquire(ctx, a.link.Context, a.route.Peer(), !listens)
 	}
 	if err != nil && listens {
 		_ = sendMessage(ctx, a.control, message{kind: kindBusy})

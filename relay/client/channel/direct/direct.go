@@ -26,7 +26,7 @@ var (
 	errProxied    = errors.New("direct: the relay is reached through a proxy or a custom dial function, which a direct connection would bypass")
 	errBlocked    = errors.New("direct: the peer has been blocked")
 	errLimit      = errors.New("direct: there are too many direct connections or attempts; it will be tried again")
-	errPeerLimit  = errors.New("direct: the peer has too many direct connections or failed attempts; it will be tried again")
+	errPeerLimit  = errors.New("direct: the peer is busy, or is pausing after failed attempts; it will be tried again")
 	errNoAnswer   = errors.New("direct: the peer did not answer in time; it will be tried again")
 	errSilent     = errors.New("direct: the connection has stopped answering")
 	errBroken     = errors.New("direct: the connection was closed or reset")

@@ -3,11 +3,15 @@ package direct
 import (
 	"context"
 	"io"
+	"net/netip"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -324,12 +328,49 @@ func TestBlockClosesThePath(t *testing.T) {
 	}
 }
 
+func TestPeersThatAllDialEachOther(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		var muxes []*channel.Mux
+		var keys []crypto.PublicKey
+		for i := range byte(maxAttempts + 1) {
+			peer, at := r.pair.Peer(t, nil), host{r.lan, netip.PrefixFrom(netip.AddrFrom4([4]byte{192, 168, 1, 10 + i}), 24)}
+			mux := channel.New(peer.Client, &channel.Options{Direct: newOn(at, channel.AllowAll, nil)})
+			_, err := mux.Listen(t.Context(), "test", channel.AllowAll)
+			require.NoError(t, err)
+			muxes, keys = append(muxes, mux), append(keys, peer.Key())
+		}
+		var dials sync.WaitGroup
+		for i, mux := range muxes {
+			for _, key := range slices.Concat(keys[:i], keys[i+1:]) {
+				dials.Go(func() {
+					c, err := mux.Dial(t.Context(), key, "test")
+					if time.Sleep(30 * time.Second); assert.NoError(t, err) {
+						assert.True(t, c.Path().Direct, c.Path().Err)
+					}
+				})
+			}
+		}
+		dials.Wait()
+	})
+}
+
+func TestChannelThatEndsDuringTheAttemptIsNoRefusal(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		a, _ := r.connect(t)
+		time.Sleep(firstAttemptDelay - relayDelay)
+		require.NoError(t, a.Close())
+		a, _ = r.connect(t)
+		time.Sleep(10 * time.Second)
+		require.True(t, a.Path().Direct, a.Path().Err)
+	})
+}
+
 func TestLimits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLimits()
 		take := func(keys int, end func(*slot)) (taken int) {
 			for i := range 1000 {
-				if s := l.tryAcquire(t.Context(), crypto.PublicKey{byte(i % keys)}); s != nil {
+				if s := l.tryAcquire(t.Context(), crypto.PublicKey{byte(i % keys)}, false); s != nil {
 					taken++
 					end(s)
 				}
@@ -342,7 +383,7 @@ func TestLimits(t *testing.T) {
 			l = newLimits()
 			require.Equal(t, want[1], take(keys, func(s *slot) { s.attempted(0); s.release(false, true) }), "attempts a minute")
 			time.Sleep(keyMemory + time.Second)
-			l.tryAcquire(t.Context(), crypto.PublicKey{255})
+			l.tryAcquire(t.Context(), crypto.PublicKey{255}, false)
 			require.Len(t, l.keys, 1, "old keys are forgotten")
 			l = newLimits()
 			paths := 0

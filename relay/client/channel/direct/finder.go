@@ -102,12 +102,16 @@ func (f *finder) Dial(r routing.Route) {
 
 func (f *finder) Listen(endpoint [16]byte, ready chan<- struct{}) {
 	l, err := f.control.Listen(f.mux.Life, service(endpoint), f.admits)
-	close(ready)
-	if err != nil {
-		if f.mux.Life.Err() == nil {
-			f.logger.Warn("direct: cannot listen for attempts, so channels stay on the relay", "err", err)
+	for close(ready); err != nil; l, err = f.control.Listen(f.mux.Life, service(endpoint), f.admits) {
+		link, ended := f.endpoints.Link(f.mux.Life)
+		if ended != nil {
+			return
 		}
-		return
+		f.logger.Warn("direct: cannot listen for attempts, so channels stay on the relay until the next login", "err", err)
+		select {
+		case <-link.Context.Done():
+		case <-f.mux.Life.Done():
+		}
 	}
 	defer l.Close()
 	var answering sync.WaitGroup
@@ -121,15 +125,17 @@ func (f *finder) Listen(endpoint [16]byte, ready chan<- struct{}) {
 	}
 }
 
-// admits reports whether a key may start a negotiation.
+// admits reports whether a key may open a control channel. A refusal is final for the dialer, so it must not
+// depend on whether the key has a channel at this moment.
 func (f *finder) admits(key crypto.PublicKey) bool {
-	routes := f.mux.Accepted(key)
-	if len(routes) == 0 || !f.allow(key) {
+	if !f.allow(key) {
 		return false
 	}
 	link, err := f.endpoints.Link(f.mux.Life)
 	if err == nil && link.Proxied {
-		f.fail(routes[0], errProxied)
+		for _, r := range f.mux.Accepted(key) {
+			f.fail(r, errProxied)
+		}
 	}
 	return err == nil && !link.Proxied
 }
@@ -146,10 +152,11 @@ func (f *finder) answer(control *channel.Channel) {
 	routes := f.mux.Accepted(control.Peer())
 	i := slices.IndexFunc(routes, func(r routing.Route) bool {
 		_, endpoint := r.Endpoints()
-		return endpoint == theirs.endpoint
+		return endpoint == theirs.endpoint && r.Activity().Channels > 0
 	})
 	link, err := f.endpoints.Link(ctx)
 	if i < 0 || err != nil {
+		_ = sendMessage(ctx, control, message{kind: kindBusy})
 		return
 	}
 	a := &attempt{finder: f, route: routes[i], link: link, control: control, theirs: &theirs}
@@ -158,8 +165,9 @@ func (f *finder) answer(control *channel.Channel) {
 
 // fail records and reports why the channels of r are on the relay.
 func (f *finder) fail(r routing.Route, err error) {
-	r.Fail(err)
-	f.report(r, channel.Path{Err: err})
+	if r.Fail(err) {
+		f.report(r, channel.Path{Err: err})
+	}
 }
 
 // report tells the application about a change, unless no channel is affected.

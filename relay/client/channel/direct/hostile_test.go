@@ -16,6 +16,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/channel"
 	"github.com/sotto-relay/sotto/relay/client/channel/internal/routing"
 	"github.com/sotto-relay/sotto/relay/client/internal/endpoint"
+	"github.com/sotto-relay/sotto/relay/relaytest"
 )
 
 // A puppet is a Finder that leaves the dialer's side of attempts to the test.
@@ -66,13 +67,39 @@ func (p *puppet) connect(t *testing.T, r *rig, edit func(ours, theirs *message))
 func TestAttemptNeedsAnOpenChannel(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		p, a, _ := r.connectPuppet(t)
-		require.NoError(t, sendMessage(t.Context(), p.control, message{kind: kindOffer, endpoint: [16]byte{1}}))
-		_, err := p.control.Receive(t.Context())
-		require.ErrorIs(t, err, channel.ErrAborted, "the endpoint has none")
+		c, err := p.connect(t, r, func(_, _ *message) {})
+		require.NoError(t, err)
+		defer c.Close()
+		expectBusy := func(endpoint [16]byte) {
+			control, err := p.dial(t, r)
+			require.NoError(t, err)
+			require.NoError(t, sendMessage(t.Context(), control, message{kind: kindOffer, endpoint: endpoint}))
+			_, err = receiveMessage(t.Context(), control, kindBusy)
+			require.NoError(t, err)
+		}
+		expectBusy([16]byte{1})
 		require.NoError(t, a.Close())
-		_, err = p.dial(t, r)
-		require.ErrorIs(t, err, channel.ErrRefused, "the key has none")
-		require.Zero(t, r.lan.portsOpened())
+		ours, _ := p.route.Endpoints()
+		expectBusy(ours) // a path is not enough
+		require.Equal(t, 2, r.lan.portsOpened())
+	})
+}
+
+func TestStrayRecordsDoNotFillTheRelayConnection(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		p, _, _ := r.connectPuppet(t)
+		c, err := p.connect(t, r, func(_, _ *message) {})
+		require.NoError(t, err)
+		defer c.Close()
+		both(r.relay, relaytest.Faults{Delay: relayDelay, Bandwidth: 20 << 10})
+		f := frame.Channel{Recipient: r.bob.Key(), Kind: frame.ChannelRecord, Body: make([]byte, 100)}
+		f.From, f.To = p.route.Endpoints()
+		for range 1000 {
+			require.NoError(t, c.Send(f.Append(nil)))
+		}
+		started := time.Now()
+		r.connect(t)
+		require.Less(t, time.Since(started), time.Second)
 	})
 }
 
@@ -190,8 +217,14 @@ func TestNewerPathReplacesTheOlder(t *testing.T) {
 		r.bob.expect(t, nil)
 		_, err = io.Copy(io.Discard, older.socket)
 		require.NoError(t, err, "it is closed")
-		time.Sleep(2 * time.Second)
-		require.True(t, b.Path().Direct)
+
+		r.lan.setFirewall(true)
+		p.control, err = p.dial(t, r)
+		require.NoError(t, err)
+		_, err = p.connect(t, r, func(_, _ *message) {})
+		require.Error(t, err)
+		time.Sleep(time.Second)
+		require.True(t, b.Path().Direct, "a failed attempt leaves it in place")
 		require.Empty(t, r.bob.changes)
 	})
 }

@@ -82,11 +82,11 @@ func (l *limits) pause(key crypto.PublicKey, b retry.Backoff, free int) (left ti
 }
 
 // acquire waits a short while for room for an attempt with key.
-func (l *limits) acquire(ctx, connection context.Context, key crypto.PublicKey) (*slot, error) {
+func (l *limits) acquire(ctx, connection context.Context, key crypto.PublicKey, dials bool) (*slot, error) {
 	ctx, cancel := context.WithTimeout(ctx, slotTimeout)
 	defer cancel()
 	for {
-		if s := l.tryAcquire(connection, key); s != nil {
+		if s := l.tryAcquire(connection, key, dials); s != nil {
 			return s, nil
 		}
 		if !retry.Sleep(ctx, slotPoll) {
@@ -95,7 +95,7 @@ func (l *limits) acquire(ctx, connection context.Context, key crypto.PublicKey) 
 	}
 }
 
-func (l *limits) tryAcquire(connection context.Context, key crypto.PublicKey) *slot {
+func (l *limits) tryAcquire(connection context.Context, key crypto.PublicKey, dials bool) *slot {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	maps.DeleteFunc(l.keys, func(_ crypto.PublicKey, k *keyState) bool { return k.paths == 0 && time.Since(k.ended) > keyMemory })
@@ -103,7 +103,11 @@ func (l *limits) tryAcquire(connection context.Context, key crypto.PublicKey) *s
 	if k == nil {
 		k = &keyState{usage: newUsage(attemptsAMinuteEach)}
 	}
-	if !l.all.hasRoom(maxPaths, maxAttempts) || !k.hasRoom(maxPathsPerKey, maxAttemptsPerKey) {
+	kept := 0
+	if dials {
+		kept = 1 // for answering, or peers that dial each other would all wait for each other
+	}
+	if !l.all.hasRoom(maxPaths, maxAttempts-kept) || !k.hasRoom(maxPathsPerKey, maxAttemptsPerKey-kept) {
 		return nil
 	}
 	l.keys[key], k.connection = k, connection

@@ -31,7 +31,7 @@ type Mux struct {
 	Client *client.Client
 	Life   context.Context
 
-	// Accepted returns the routes of the channels that peer has dialed.
+	// Accepted returns the routes that peer has dialed.
 	Accepted func(peer crypto.PublicKey) []Route
 }
 
@@ -73,8 +73,8 @@ type Route interface {
 	// Ping waits until the peer has sent a record. It fails when Context is done.
 	Ping() error
 
-	// Fail makes err the reason that Channel.Path gives, unless a path is in use.
-	Fail(err error)
+	// Fail makes err the reason that Channel.Path gives, unless a path is in use. It reports whether it did.
+	Fail(err error) bool
 
 	// Carry moves the channels to c and calls started. When ctx is done, c fails or another call replaces
 	// it, Carry moves them back, closes c and returns the cause. The route must be held.
