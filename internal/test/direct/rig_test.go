@@ -165,7 +165,7 @@ func (w *world) relayedDuring(f func()) int {
 }
 
 // completesWithoutRelay kills the relay, runs f and starts the relay again. It reports whether f
-// ended before that. A path that a busy machine starves is closed, and f then needs the relay.
+// ended before that. If a busy machine has starved the path just before, f needs the relay.
 func (w *world) completesWithoutRelay(f func() error) (completed bool) {
 	w.relay.kill()
 	result := make(chan error, 1)

@@ -16,6 +16,7 @@ type handshake struct {
 	listener     *Listener
 	open, accept []byte
 	stream       *protocol.Stream
+	answered     time.Time
 	expiry       *time.Timer // drops the keys even if nothing else happens
 }
 
@@ -69,7 +70,7 @@ func (a *acceptor) accept(l *Listener, w waitingOpen, open *protocol.Open) {
 	if a.handshakes.Has(w.id, now) || a.table.knows(w.id) {
 		return // the peer has used the id for another service in the meantime
 	}
-	h := &handshake{listener: l, open: w.payload, accept: accept, stream: stream, expiry: time.AfterFunc(timeout, a.sweep)}
+	h := &handshake{listener: l, open: w.payload, accept: accept, stream: stream, answered: now, expiry: time.AfterFunc(timeout, a.sweep)}
 	a.handshakes.Put(w.id, h, now.Add(timeout))
 	a.perPeer.add(w.id.peer, 1)
 	a.table.writer.post(accept)
@@ -83,13 +84,14 @@ func (a *acceptor) sweep() {
 
 // receive handles the frames for the endpoint of the listeners.
 func (a *acceptor) receive(sender crypto.PublicKey, f frame.Channel, payload []byte) {
-	if !a.table.deliver(sender, f, payload) && f.Kind == frame.ChannelRecord && !a.confirm(sender, f, payload) {
+	if !a.table.deliver(sender, f, payload) && f.Kind == frame.ChannelRecord && !a.confirm(sender, f, payload, nil) {
 		a.table.receive(sender, f, payload)
 	}
 }
 
-// confirm handles a RECORD if it is for an unfinished handshake, and reports whether it is.
-func (a *acceptor) confirm(sender crypto.PublicKey, f frame.Channel, payload []byte) bool {
+// confirm handles a RECORD if it is for an unfinished handshake, and reports whether it is. The record came
+// over link, or through the relay if that is nil.
+func (a *acceptor) confirm(sender crypto.PublicKey, f frame.Channel, payload []byte, link *directLink) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	id := channelID{sender, f.ID}
@@ -99,6 +101,9 @@ func (a *acceptor) confirm(sender crypto.PublicKey, f frame.Channel, payload []b
 	}
 	a.handshakes.Remove(id)
 	if c, err := openChannel(a.table, id, h.listener.addr.Service, h.stream); err == nil {
+		if link == nil && c.route != nil {
+			c.route.confirmedThroughRelay(h.answered)
+		}
 		h.listener.enqueue(c)
 	}
 	return true

@@ -40,8 +40,9 @@ type way struct {
 
 // A directLink is a direct path while it is in use.
 type directLink struct {
-	writer *writer
-	end    context.CancelCauseFunc
+	writer  *writer
+	end     context.CancelCauseFunc
+	started time.Time
 }
 
 // A turn is a channel's place in the queue of one writer. It is guarded by the channel's lock.

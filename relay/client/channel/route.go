@@ -5,6 +5,7 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/time/rate"
 
@@ -21,6 +22,9 @@ const (
 	// strayRate is how many records of unknown channels a path may have answered in a second. The answers go
 	// through the relay, whose connection all peers share.
 	strayRate = 5
+
+	// moveTime is ample for a dialer to start using a path that it has selected.
+	moveTime = 500 * time.Millisecond
 )
 
 // A route implements routing.Route. Unlike a remote, it may outlast its channels. It calls them only without
@@ -119,6 +123,14 @@ func (r *route) move(from *directLink, to way) bool {
 	return ok
 }
 
+// confirmedThroughRelay notes that the dialer has used the relay for a channel that we accepted at the given
+// time. If it had our path by then, it has left it since.
+func (r *route) confirmedThroughRelay(accepted time.Time) {
+	if link := r.current().link; link != nil && accepted.Sub(link.started) > moveTime {
+		link.end(routing.ErrPeerLeft)
+	}
+}
+
 func (r *route) Fail(err error) bool { return r.move(nil, way{Path: Path{Err: err}}) }
 
 func (r *route) Carry(ctx context.Context, carrier routing.Carrier, started func()) error {
@@ -127,7 +139,7 @@ func (r *route) Carry(ctx context.Context, carrier routing.Carrier, started func
 	defer carrier.Close()
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(nil)
-	link := &directLink{writer: newWriter(), end: end}
+	link := &directLink{writer: newWriter(), end: end, started: time.Now()}
 	if !r.router.addLink(link) {
 		return net.ErrClosed
 	}
@@ -172,7 +184,7 @@ func (r *route) read(carrier routing.Carrier, link *directLink) error {
 			c.mu.Lock()
 			c.receiveRecord(payload, link)
 			c.mu.Unlock()
-		case !r.table.dials && r.router.acceptor.confirm(r.peer, f, payload):
+		case !r.table.dials && r.router.acceptor.confirm(r.peer, f, payload, link):
 		case strays.Allow():
 			r.table.receive(r.peer, f, payload)
 		}

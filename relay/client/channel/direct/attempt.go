@@ -63,13 +63,13 @@ func (a *attempt) runWithinLimits(ctx context.Context, open func(context.Context
 	}
 	stopMeasuring := measureRelay(a.route)
 	c, err := a.connect(trying, open)
-	relayRate := slot.attempted(stopMeasuring())
+	relay := fallback{available: a.endpoints.Connected, rate: slot.attempted(stopMeasuring())}
 	if err != nil {
 		slot.release(false, err != ErrDeclined)
 		return err
 	}
 	started := time.Now()
-	err = c.carry(ctx, a.route, relayRate, func() { a.report(a.route, channel.Path{Direct: true, Remote: c.Remote()}) })
+	err = c.carry(ctx, a.route, relay, func() { a.report(a.route, channel.Path{Direct: true, Remote: c.Remote()}) })
 	needed := a.route.Activity().Channels > 0
 	slot.release(!needed || time.Since(started) >= stablePath, needed)
 	if err == errSilent {

@@ -177,6 +177,19 @@ func TestPeerFollowsToTheRelay(t *testing.T) {
 	})
 }
 
+func TestNewChannelAfterASilentCut(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		a, _ := r.connectDirectly(t)
+		require.NoError(t, a.Close())
+		time.Sleep(5 * time.Second)
+		both(r.lan.Network, relaytest.Faults{BlackHole: true})
+		started := time.Now()
+		a, b := r.connect(t)
+		echo(t, a, b)
+		require.Less(t, time.Since(started), 2*time.Second, "only one side waits for the path")
+	})
+}
+
 func TestRepeatedResets(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		both(r.relay, relaytest.Faults{Delay: relayDelay, Bandwidth: 100 << 10})
@@ -253,6 +266,22 @@ func TestRelayDown(t *testing.T) {
 		require.ErrorIs(t, b.Err(), channel.ErrPeerClosed)
 		time.Sleep(time.Second)
 		require.Empty(t, r.bob.changes, "the end of the path concerned no channel")
+	})
+}
+
+func TestStalledPathIsKeptWhileTheRelayIsDown(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		a, b := r.connectDirectly(t)
+		both(r.relay, relaytest.Faults{Cut: 1})
+		r.relay.Cut()
+		both(r.lan.Network, relaytest.Faults{Delay: 5 * time.Second})
+		echo(t, a, b)
+		require.Empty(t, r.alice.changes)
+
+		both(r.lan.Network, relaytest.Faults{BlackHole: true})
+		time.AfterFunc(10*time.Second, func() { both(r.relay, relaytest.Faults{Delay: relayDelay}) })
+		echo(t, a, b)
+		require.False(t, a.Path().Direct, "a dead path is left when the relay returns")
 	})
 }
 

@@ -23,13 +23,19 @@ const (
 	minRelayWindow = 200 * time.Millisecond
 )
 
+// A fallback is what a path is compared with: the way through the relay.
+type fallback struct {
+	available func() bool // while it is not, even a stalled path is kept, since that may recover
+	rate      float64     // in bytes per second; zero if unknown
+}
+
 // carry uses c for the channels of r until it fails, and returns why. It closes c.
-func (c *carrier) carry(ctx context.Context, r routing.Route, relayRate float64, started func()) error {
+func (c *carrier) carry(ctx context.Context, r routing.Route, relay fallback, started func()) error {
 	var running sync.WaitGroup
 	defer running.Wait()
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(nil)
-	running.Go(func() { end(c.watch(ctx, r, relayRate)) })
+	running.Go(func() { end(c.watch(ctx, r, relay)) })
 	running.Go(func() { c.sendHeartbeats(ctx) })
 	return r.Carry(ctx, c, started)
 }
@@ -49,7 +55,7 @@ func (c *carrier) sendHeartbeats(ctx context.Context) {
 
 // watch returns why the path should be closed. It counts ticks instead of reading the clock, so that it does
 // not blame the path for a time in which this process did not run.
-func (c *carrier) watch(ctx context.Context, r routing.Route, relayRate float64) error {
+func (c *carrier) watch(ctx context.Context, r routing.Route, relay fallback) error {
 	var (
 		bytes, sent     uint64
 		silence, unused time.Duration
@@ -65,7 +71,7 @@ func (c *carrier) watch(ctx context.Context, r routing.Route, relayRate float64)
 		case silence > 0, sent > sentBefore, a.Unanswered:
 			silence += tick
 		}
-		if silence > max(minSilence, 4*c.roundTrip) { // the answer may have been due for one tick less
+		if silence > max(minSilence, 4*c.roundTrip) && relay.available() { // the answer may have been due for one tick less
 			return errSilent
 		}
 		if unused += tick; a.Channels > 0 || sent > sentBefore { // a short channel may come and go between ticks
@@ -74,7 +80,7 @@ func (c *carrier) watch(ctx context.Context, r routing.Route, relayRate float64)
 			return errUnused
 		}
 		if rate, ok := m.observe(a, rateWindow); ok {
-			if rate < relayRate/2 {
+			if rate < relay.rate/2 && relay.available() {
 				return errSlow
 			}
 			m = meter{}

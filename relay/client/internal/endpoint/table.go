@@ -124,6 +124,13 @@ func (t *Table) Check(ctx context.Context) error {
 	return err
 }
 
+// Connected reports whether Link would return at once.
+func (t *Table) Connected() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.link != nil && t.link.Context.Err() == nil
+}
+
 // Probe calls Link.Probe of the latest connection, if there is one.
 func (t *Table) Probe() {
 	t.mu.Lock()
