@@ -312,7 +312,7 @@ func (c *Channel) finish(err error) {
 		c.way.link.writer.post(abort)
 	}
 	if c.route != nil {
-		c.route.Release()
+		c.table.router.leave(c.route)
 	}
 }
 

@@ -34,7 +34,12 @@ type route struct {
 	router *router
 	life   context.Context
 	end    context.CancelFunc
-	holds  int // one for each channel and each Hold; guarded by router.mu
+
+	// These are guarded by router.mu.
+	holds    int // one for each channel and each Hold, and one while it lingers
+	channels int
+	left     time.Time // when a channel last ended
+	linger   *time.Timer
 
 	heard        chan struct{} // with a capacity of one
 	busy         chan struct{}

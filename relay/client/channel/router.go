@@ -11,6 +11,13 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/channel/internal/routing"
 )
 
+// A route lingers after a channel has ended, so that a series of short channels gets a path too.
+const (
+	lingerTime = time.Minute
+
+	maxLingeringPeers, maxLingeringPerPeer = 256, 16
+)
+
 type routeID struct {
 	table *table
 	remoteID
@@ -25,13 +32,14 @@ type router struct {
 
 	mu        sync.Mutex
 	routes    map[routeID]*route
+	lingering peerCounts // routes
 	links     map[*directLink]struct{}
 	listening chan struct{} // nil until listen is called
 	closed    bool
 }
 
 func newRouter(life context.Context, c *client.Client, a *acceptor, d *Direct) *router {
-	s := &router{life: life, acceptor: a, routes: make(map[routeID]*route), links: make(map[*directLink]struct{})}
+	s := &router{life: life, acceptor: a, routes: make(map[routeID]*route), lingering: make(peerCounts), links: make(map[*directLink]struct{})}
 	if s.finder = routing.Start(d, routing.Mux{Client: c, Life: life, Accepted: s.accepted}); s.finder == nil {
 		return nil
 	}
@@ -49,7 +57,7 @@ func (s *router) listen() <-chan struct{} {
 	return s.listening
 }
 
-// join returns the route for a new channel, which must release it.
+// join returns the route for a new channel, which must call leave.
 func (s *router) join(id routeID) *route {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -63,7 +71,32 @@ func (s *router) join(id routeID) *route {
 		}
 	}
 	r.holds++
+	r.channels++
 	return r
+}
+
+// leave undoes join, and lets the route linger if there is room.
+func (s *router) leave(r *route) {
+	defer s.release(r)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r.channels--
+	r.left = time.Now()
+	if r.linger != nil && r.linger.Stop() {
+		r.linger.Reset(lingerTime)
+		return
+	}
+	if s.life.Err() != nil || len(s.lingering) >= maxLingeringPeers || s.lingering[r.peer] >= maxLingeringPerPeer {
+		return
+	}
+	r.holds++
+	s.lingering.add(r.peer, 1)
+	r.linger = time.AfterFunc(lingerTime, func() {
+		defer s.release(r)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.lingering.add(r.peer, -1)
+	})
 }
 
 func (s *router) hold(r *route) bool {
@@ -89,7 +122,7 @@ func (s *router) accepted(peer crypto.PublicKey) (routes []routing.Route) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for id, r := range s.routes {
-		if id.peer == peer && !id.table.dials {
+		if id.peer == peer && !id.table.dials && (r.channels > 0 || time.Since(r.left) < lingerTime) {
 			routes = append(routes, r)
 		}
 	}

@@ -27,6 +27,8 @@ type attempt struct {
 	link    *endpoint.Link
 	control *channel.Channel // nil until the dialer has opened it
 	theirs  *message         // the peer's offer; the listener starts with it
+
+	connected bool // a path has resulted
 }
 
 // run makes the attempt and uses its path. It reports and returns why the channels are on the relay
@@ -49,7 +51,11 @@ func (a *attempt) run(open func(context.Context) error) error {
 	if ctx.Err() != nil {
 		err = errBlocked
 	}
-	a.fail(a.route, err)
+	if a.route.Activity().Channels > 0 || open != nil && !a.connected {
+		a.fail(a.route, err)
+	} else { // nothing is affected, and the peer has probably just finished
+		a.route.Fail(err)
+	}
 	return err
 }
 
@@ -68,6 +74,7 @@ func (a *attempt) runWithinLimits(ctx context.Context, open func(context.Context
 		slot.release(false, err != ErrDeclined)
 		return err
 	}
+	a.connected = true
 	started := time.Now()
 	err = c.carry(ctx, a.route, relay, func() { a.report(a.route, channel.Path{Direct: true, Remote: c.Remote()}) })
 	needed := a.route.Activity().Channels > 0

@@ -11,13 +11,13 @@ import (
 // Options holds the optional arguments of [New].
 type Options struct {
 	// Changed, if not nil, is called on both sides when channels have moved to a direct connection, when they
-	// have returned to the relay, and when an attempt has failed. It may be called concurrently. It must
-	// return soon, and must not close the Mux or the client.
+	// have returned to the relay, and when an attempt has failed. The end of a path without open channels
+	// is not reported. It may be called concurrently. It must return soon, and must not close the Mux or the client.
 	Changed func(peer crypto.PublicKey, p channel.Path)
 }
 
 // ErrDeclined is the dialer's channel.Path.Err if the peer does not allow a direct connection with us, or
-// does not support any. The dialer does not ask again for these channels.
+// does not support any. The dialer does not ask again until it has had no channel to that peer for a minute.
 var ErrDeclined = errors.New("direct: the peer has not enabled direct connections with this key")
 
 // The other reasons for the relay. Their texts stay the same from one attempt to the next.
@@ -28,10 +28,10 @@ var (
 	errLimit      = errors.New("direct: there are too many direct connections or attempts; it will be tried again")
 	errPeerLimit  = errors.New("direct: the peer is busy, or is pausing after failed attempts; it will be tried again")
 	errNoAnswer   = errors.New("direct: the peer did not answer in time; it will be tried again")
-	errSilent     = errors.New("direct: the connection has stopped answering")
-	errBroken     = errors.New("direct: the connection was closed or reset")
-	errSlow       = errors.New("direct: the connection was less than half as fast as the relay")
-	errUnused     = errors.New("direct: the connection was no longer used")
+	errSilent     = errors.New("direct: the direct path has stopped answering")
+	errBroken     = errors.New("direct: the direct path was closed or reset")
+	errSlow       = errors.New("direct: the direct path was less than half as fast as the relay")
+	errUnused     = errors.New("direct: the direct path was closed because it was not used")
 )
 
 // New returns a value for channel.Options.Direct, which any number of Muxes may share. o may be nil.

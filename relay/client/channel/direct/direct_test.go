@@ -56,6 +56,45 @@ func TestATransferDoesNotWaitASecond(t *testing.T) {
 	})
 }
 
+func TestSeriesOfShortChannels(t *testing.T) {
+	for _, pause := range []time.Duration{0, 20 * time.Second} {
+		for _, want := range []error{nil, ErrDeclined} {
+			inRig(t, func(t *testing.T, r *rig) {
+				if want != nil {
+					r.bob.open(t, nil)
+				}
+				series := func() (last channel.Path) {
+					for end := time.Now().Add(8*time.Second + 3*pause); time.Now().Before(end); time.Sleep(pause) {
+						a, b := r.connect(t)
+						echo(t, a, b)
+						require.NoError(t, a.Close())
+						last = a.Path()
+					}
+					return last
+				}
+				require.Equal(t, want == nil, series().Direct, pause)
+				require.Len(t, r.alice.changes, 1)
+				if r.alice.expect(t, want); want == nil {
+					r.bob.expect(t, nil)
+					r.lan.Cut()
+					require.True(t, series().Direct, "a lost path is replaced")
+				}
+			})
+		}
+	}
+}
+
+func TestRareShortChannelsStayOnTheRelay(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		for range 3 {
+			a, _ := r.connect(t)
+			require.NoError(t, a.Close())
+			time.Sleep(61 * time.Second)
+		}
+		require.Zero(t, r.lan.portsOpened())
+	})
+}
+
 func TestPathOutlivesItsChannelsByAMinute(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		a, b := r.connectDirectly(t)
@@ -303,7 +342,7 @@ func TestBackoff(t *testing.T) {
 		require.Len(t, r.lan.dials(), 2*4, "four tries on each side")
 		for _, seconds := range []time.Duration{5, 10, 20, 40, 80, 160, 300, 300} {
 			started := time.Now()
-			require.ErrorContains(t, (<-r.alice.changes).Err, "no connection could be made")
+			require.ErrorContains(t, (<-r.alice.changes).Err, "no direct connection could be made")
 			require.Equal(t, seconds*time.Second+connectTimeout, time.Since(started).Truncate(time.Second))
 		}
 		echo(t, a, b)

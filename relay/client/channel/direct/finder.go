@@ -65,11 +65,6 @@ func (f *finder) Dial(r routing.Route) {
 		case <-ctx.Done():
 			return
 		}
-		if !f.allow(r.Peer()) {
-			r.Fail(errNotAllowed)
-			pause, wake = asking.Next(), busy
-			continue
-		}
 		if pause, wake = f.limits.pause(r.Peer(), dialerBackoff, 0); pause > 0 {
 			continue
 		}
@@ -80,6 +75,11 @@ func (f *finder) Dial(r routing.Route) {
 		link, err := f.endpoints.Link(ctx)
 		if err != nil {
 			return
+		}
+		if !f.allow(r.Peer()) {
+			r.Fail(errNotAllowed)
+			pause, wake = asking.Next(), busy
+			continue
 		}
 		a := &attempt{finder: f, route: r, link: link}
 		err = a.run(func(ctx context.Context) (err error) {
@@ -152,7 +152,7 @@ func (f *finder) answer(control *channel.Channel) {
 	routes := f.mux.Accepted(control.Peer())
 	i := slices.IndexFunc(routes, func(r routing.Route) bool {
 		_, endpoint := r.Endpoints()
-		return endpoint == theirs.endpoint && r.Activity().Channels > 0
+		return endpoint == theirs.endpoint
 	})
 	link, err := f.endpoints.Link(ctx)
 	if i < 0 || err != nil {
@@ -170,9 +170,9 @@ func (f *finder) fail(r routing.Route, err error) {
 	}
 }
 
-// report tells the application about a change, unless no channel is affected.
+// report tells the application about a change.
 func (f *finder) report(r routing.Route, p channel.Path) {
-	if f.mux.Life.Err() == nil && r.Activity().Channels > 0 {
+	if f.mux.Life.Err() == nil {
 		f.changed(r.Peer(), p)
 	}
 }

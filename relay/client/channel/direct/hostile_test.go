@@ -64,7 +64,7 @@ func (p *puppet) connect(t *testing.T, r *rig, edit func(ours, theirs *message))
 	return s.connect(t.Context(), a.theirs, roundTrip)
 }
 
-func TestAttemptNeedsAnOpenChannel(t *testing.T) {
+func TestAttemptNeedsARecentChannel(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		p, a, _ := r.connectPuppet(t)
 		c, err := p.connect(t, r, func(_, _ *message) {})
@@ -79,9 +79,16 @@ func TestAttemptNeedsAnOpenChannel(t *testing.T) {
 		}
 		expectBusy([16]byte{1})
 		require.NoError(t, a.Close())
+		time.Sleep(55 * time.Second)
+		p.control, err = p.dial(t, r)
+		require.NoError(t, err)
+		c, err = p.connect(t, r, func(_, _ *message) {})
+		require.NoError(t, err)
+		defer c.Close()
+		time.Sleep(10 * time.Second)
 		ours, _ := p.route.Endpoints()
 		expectBusy(ours) // a path is not enough
-		require.Equal(t, 2, r.lan.portsOpened())
+		require.Equal(t, 4, r.lan.portsOpened())
 	})
 }
 
@@ -168,7 +175,7 @@ func TestWrongCertificate(t *testing.T) {
 				if c, err := p.connect(t, r, edit); err == nil { // in TLS 1.3 the client finishes first
 					defer c.Close()
 				}
-				require.ErrorContains(t, (<-r.bob.changes).Err, "no connection could be made")
+				require.ErrorContains(t, (<-r.bob.changes).Err, "no direct connection could be made")
 				echo(t, a, b)
 			})
 		})

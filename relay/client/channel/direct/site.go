@@ -187,5 +187,5 @@ func (s *site) explain(theirs []netip.AddrPort) error {
 	case slices.ContainsFunc(theirs, func(c netip.AddrPort) bool { return c.Port() != theirs[0].Port() }):
 		reason = "the peer's router changes ports, so this side cannot know which one to use"
 	}
-	return errors.New("direct: no connection could be made: " + reason)
+	return errors.New("direct: no direct connection could be made: " + reason)
 }

@@ -31,7 +31,7 @@ type Mux struct {
 	Client *client.Client
 	Life   context.Context
 
-	// Accepted returns the routes that peer has dialed.
+	// Accepted returns the routes on which peer has dialed a channel that is open, or was a minute ago.
 	Accepted func(peer crypto.PublicKey) []Route
 }
 
@@ -54,7 +54,7 @@ type Route interface {
 	Peer() crypto.PublicKey
 	Endpoints() (ours, theirs [16]byte)
 
-	// Context is done when the Mux has ended, or when the route has no channel and is not held.
+	// Context is done when the Mux has ended, or when the route has had no channel for a minute and is not held.
 	Context() context.Context
 
 	// Hold keeps the route for later channels until Release is called. It fails if the route has ended.
@@ -70,7 +70,7 @@ type Route interface {
 	// A move to another carrier undoes it too.
 	Throttle(on bool)
 
-	// Ping waits until the peer has sent a record. It fails when Context is done.
+	// Ping waits until the peer has sent a record, which may be on a later channel. It fails when Context is done.
 	Ping() error
 
 	// Fail makes err the reason that Channel.Path gives, unless a path is in use. It reports whether it did.
@@ -103,7 +103,7 @@ type Carrier interface {
 
 // Causes with which Carry returns.
 var (
-	ErrPeerLeft  = errors.New("direct: the peer has stopped using the connection")
+	ErrPeerLeft  = errors.New("direct: the direct path has failed on the other side")
 	ErrMalformed = errors.New("direct: the peer sent something invalid")
-	ErrReplaced  = errors.New("direct: a newer connection has replaced this one")
+	ErrReplaced  = errors.New("direct: a newer direct path has replaced this one")
 )
