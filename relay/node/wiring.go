@@ -29,7 +29,7 @@ func (c *Config) derive(listeners []*listener) {
 	c.Mailbox.Relay, c.Mailbox.TrustedProxies = &key, c.TrustedProxies
 	c.UDP.MaxDatagram = c.JSON.DatagramBytes
 	if i := slices.IndexFunc(listeners, (*listener).isSTUN); i >= 0 {
-		c.Brep.STUNPort, c.Limits = listeners[i].addr().(*net.TCPAddr).Port, withSTUNLimits(c.Limits)
+		c.Brep.STUNPort, c.Limits = uint16(listeners[i].addr().(*net.TCPAddr).Port), withSTUNLimits(c.Limits)
 	}
 	if c.Brep.Transports == nil {
 		c.Brep.Transports = transports(listeners, "brep")

@@ -44,12 +44,12 @@ type Dialect struct {
 	// default the newer session takes over (spec brep.md, "Data frames").
 	InUse relay.InUse
 
+	// STUNPort, if not zero, is announced to clients as the TCP port at which this host answers STUN.
+	STUNPort uint16
+
 	// Version and Transports are reported in response to a capabilities request.
 	Version    string
 	Transports []string
-
-	// STUNPort, if not zero, is also reported there: the TCP port at which this host answers STUN.
-	STUNPort int
 
 	// Advertise is the relay's public address, at most 255 bytes of UTF-8. If not empty, it is
 	// included in responses to REQUEST_SERVERS.

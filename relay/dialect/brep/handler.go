@@ -182,7 +182,7 @@ func (h requestHandler) capabilities(_ context.Context, q *request) error {
 		LoadTier:        h.port.Load().String(),
 		Time:            time.Now().UnixMilli(),
 		KeepaliveMillis: max(0, h.dialect.Keepalive.Milliseconds()),
-		STUNPort:        h.dialect.STUNPort,
+		STUNPort:        int(h.dialect.STUNPort),
 	}
 	if n := min(l.InboxPerSender, l.InboxMessages); n != h.dialect.Limits().InboxPerSender {
 		c.Limits.InboxSenderMessages = n
