@@ -96,6 +96,17 @@ func TestDirectSetting(t *testing.T) {
 	}
 }
 
+func TestMistakesInTurningOffASwitch(t *testing.T) {
+	t.Parallel()
+	home(t)
+	_, key := person(t)
+	for _, line := range []string{"connect " + key + " ssh --direct false", "connect " + key + " ssh --no-direct", "share --direct off"} {
+		got := sottoIn(t, "", environment{"SOTTO_RELAY": runRelay(t).url}, strings.Fields(line)...)
+		assert.NotZero(t, got.code, line)
+		assert.Contains(t, got.errOut, "--direct=false", line)
+	}
+}
+
 func TestConnectDirectToExposeWithout(t *testing.T) {
 	t.Parallel()
 	r := newTunnelRig(t)

@@ -49,4 +49,5 @@ func TestServeSTUNUsage(t *testing.T) {
 		assert.Equal(t, cli.ExitUsage, r.code, value)
 		assert.Contains(t, r.errOut, `--stun "`+value+`" is not HOST:PORT, such as :3478`)
 	}
+	assert.Contains(t, sotto(t, "serve", "--listen", "stun://127.0.0.1:0").errOut, "use --stun")
 }

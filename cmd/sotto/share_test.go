@@ -298,6 +298,7 @@ func TestShareNamesTheByteRate(t *testing.T) {
 		get.end()
 		for _, r := range []result{get.exits(cli.ExitFailed), share.exits(cli.ExitFailed)} {
 			assert.Equal(t, 1, strings.Count(r.errOut, "the relay limits this transfer to 16.0 MiB/s"), r.errOut)
+			assert.Contains(t, r.errOut, "--direct on both sides")
 		}
 	})
 }

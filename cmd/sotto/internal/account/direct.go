@@ -73,7 +73,7 @@ func describePath(peer string, p channel.Path) string {
 	}
 	why := packagePrefixes.Replace(fmt.Sprint(p.Err))
 	if errors.Is(p.Err, direct.ErrDeclined) {
-		why = "a direct path needs --direct on the other side too; if it has that, it uses a proxy or needs a newer sotto"
+		why = "a direct path needs --direct on the other side too, with a current sotto and no proxy"
 	}
 	return fmt.Sprintf("traffic with %s goes through the relay: %s", peer, why)
 }

@@ -106,6 +106,13 @@ func run(ctx context.Context, program *Command, con *console.Console, args []str
 	if c == nil {
 		return err
 	}
+	if err := c.run(ctx); err != nil {
+		return explainSwitch(c.Command, args, err)
+	}
+	return nil
+}
+
+func (c *Context) run(ctx context.Context) error {
 	work, err := c.Action(c)
 	switch {
 	case errors.As(err, new(failure)):

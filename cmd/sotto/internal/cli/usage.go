@@ -64,13 +64,33 @@ func explainUsage(cmd *urfave.Command, err error) error {
 		for _, f := range slices.Concat(cmd.Flags, cmd.VisiblePersistentFlags()) {
 			names = append(names, f.Names()[0])
 		}
-		err = fmt.Errorf("%w; the closest match is --%s", err, input.Nearest(input.Word(name), names))
+		match := input.Nearest(input.Word(name), names)
+		if negated, ok := strings.CutPrefix(name, "no-"); ok && isSwitch(cmd, negated) {
+			match = negated + "=false"
+		}
+		err = fmt.Errorf("%w; the closest match is --%s", err, match)
 	}
 	text := strings.Replace(err.Error(), " for flag -", " for --", 1)
 	if strings.HasSuffix(text, "?") {
 		return fmt.Errorf("%s See %s --help", text, cmd.FullName())
 	}
 	return fmt.Errorf("%s; see %s --help", text, cmd.FullName())
+}
+
+func isSwitch(cmd *urfave.Command, name string) bool {
+	return slices.ContainsFunc(cmd.Metadata[commandKey].(*Command).Flags, func(f Flag) bool { return f.Name == name && f.isSwitch })
+}
+
+// explainSwitch adds advice to err if args have a switch that is followed by a value, as in "--direct false".
+func explainSwitch(cmd *urfave.Command, args []string, err error) error {
+	for i, next := range args[1:] {
+		name, isFlag := strings.CutPrefix(args[i], "--")
+		value, notBool := input.Bool(next)
+		if isFlag && notBool == nil && len(next) > 1 && isSwitch(cmd, name) && !strings.Contains(err.Error(), args[i]+"=") {
+			return fmt.Errorf("%w (%q was read as an argument; to set the flag, write %s=%t)", err, next, args[i], value)
+		}
+	}
+	return err
 }
 
 // helpAnyway shows a command's help if --help follows an argument, which the library takes for the

@@ -73,6 +73,9 @@ func dialectsOf(scheme string) []string {
 // parseListen reads a value of --listen. The preferred dialect, if the scheme can speak it, is the
 // default for ?root= and ?dialect=.
 func parseListen(raw, preferred string) (*endpoint, error) {
+	if strings.HasPrefix(raw, "stun:") {
+		return nil, errors.New("--listen does not serve STUN; use --stun HOST:PORT")
+	}
 	u, err := input.ListenURL(raw)
 	if err != nil {
 		return nil, fmt.Errorf("--listen: %w", err)

@@ -48,6 +48,8 @@ func reportPath(o *meet.Options, l *link) {
 		_ = console.WriteJSON(o.Console.Stdout, map[string]any{"type": "path", "direct": direct}) // the transfer does not depend on it
 	case direct:
 		o.Console.Warnf("the transfer ended on the direct path")
+	case l.ch.Path().Err == nil:
+		o.Console.Warnf("the transfer ended on the relay: it was too short for a direct path, or the other side has no --direct")
 	default:
 		o.Console.Warnf("the transfer ended on the relay")
 	}
@@ -71,7 +73,11 @@ func watchRate(ctx context.Context, a *account.Account, c *client.Client) {
 			streak = 0
 		}
 	}
-	a.Console.Warnf("the relay limits this transfer to %s/s; its operator can raise brep-byte-rate, and sotto share --local has no limit", console.InUnits(int64(limit)))
+	remedy := "its operator can raise brep-byte-rate"
+	if !a.Direct {
+		remedy += ", and --direct on both sides can bypass the relay"
+	}
+	a.Console.Warnf("the relay limits this transfer to %s/s; %s", console.InUnits(int64(limit)), remedy)
 }
 
 // sleep returns false if ctx is done first.
