@@ -33,6 +33,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/dial"
 	"github.com/sotto-relay/sotto/relay/dialect/brep"
+	"github.com/sotto-relay/sotto/relay/relaytest"
 	"github.com/sotto-relay/sotto/transport/ws"
 )
 
@@ -373,6 +374,16 @@ func TestShareAtPrivateRelay(t *testing.T) {
 	require.NoError(t, json.NewDecoder(bytes.NewBufferString(got.out)).Decode(&line), got.errOut)
 	assert.Equal(t, map[string]string{"type": "text", "text": "hi"}, line)
 	share.exits(0)
+}
+
+func TestTextAloneHasNoProgress(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T, ann, bob *user) {
+		ann.net.Set(relaytest.Faults{Delay: 500 * time.Millisecond}, relaytest.Faults{})
+		share := ann.start("", "share", "-m", "hi")
+		assert.JSONEq(t, `{"type":"text","text":"hi"}`, bob.succeeds("get", share.sharedCode(), "--json").out)
+		share.exits(0)
+	})
 }
 
 func TestShareUsage(t *testing.T) {

@@ -18,6 +18,9 @@ const meterInterval = 200 * time.Millisecond
 // startMeter shows the progress of a transfer until stop is called, and calls changed for each new value.
 // It says once if the relay's byte rate is the limit.
 func startMeter(o *meet.Options, c *client.Client, l *link, offer *offer, changed func(done int64)) (stop func()) {
+	if len(offer.Items) == 0 { // the text came with the offer
+		return func() {}
+	}
 	ctx, cancel := context.WithCancel(l.ctx)
 	var running sync.WaitGroup
 	running.Go(func() {
