@@ -168,7 +168,7 @@ func TestGetTriesNoDirectPathBeforeTheCodeIsProved(t *testing.T) {
 
 		share = listener.start("", "share", "-m", "hi", "--identity", listener.identity)
 		got = dialer.succeeds("get", share.sharedCode(), "--direct", "--identity", dialer.identity)
-		assert.Contains(t, got.errOut, "the transfer ended on the relay")
+		assert.Contains(t, got.errOut, "starting on the relay")
 		assert.Equal(t, "hi\n", got.out)
 	})
 }

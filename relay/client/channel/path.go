@@ -25,6 +25,17 @@ type Path struct {
 	Err error
 }
 
+// String describes p for a log or a status line.
+func (p Path) String() string {
+	switch {
+	case p.Direct:
+		return "direct to " + p.Remote.String()
+	case p.Err != nil:
+		return "through the relay (" + p.Err.Error() + ")"
+	}
+	return "through the relay"
+}
+
 // Path returns the way that c takes now or, once it has ended, took last.
 func (c *Channel) Path() Path {
 	c.mu.Lock()

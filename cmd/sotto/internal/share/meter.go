@@ -43,18 +43,10 @@ func startMeter(o *meet.Options, c *client.Client, l *link, offer *offer, change
 	}
 }
 
-// reportPath tells a user who allows direct paths which path has carried the end of the transfer.
+// reportPath tells a script that allows direct paths which path was in use at the end of the transfer.
 func reportPath(o *meet.Options, l *link) {
-	switch direct := l.ch.Path().Direct; {
-	case !o.Direct:
-	case o.JSON:
-		_ = console.WriteJSON(o.Console.Stdout, map[string]any{"type": "path", "direct": direct}) // the transfer does not depend on it
-	case direct:
-		o.Console.Warnf("the transfer ended on the direct path")
-	case l.ch.Path().Err == nil:
-		o.Console.Warnf("the transfer ended on the relay: it was too short for a direct path, or the other side has no --direct")
-	default:
-		o.Console.Warnf("the transfer ended on the relay")
+	if o.Direct && o.JSON {
+		_ = console.WriteJSON(o.Console.Stdout, map[string]any{"type": "path", "direct": l.ch.Path().Direct}) // the transfer does not depend on it
 	}
 }
 

@@ -24,7 +24,7 @@ var ErrDeclined = errors.New("direct: the peer has not enabled direct connection
 var (
 	errNotAllowed = errors.New("direct: the function passed to direct.New does not allow this key")
 	errProxied    = errors.New("direct: the relay is reached through a proxy or a custom dial function, which a direct connection would bypass")
-	errBlocked    = errors.New("direct: the peer has been blocked")
+	errBlocked    = errors.New("direct: the peer has been blocked, so the relay refuses whatever it sends")
 	errLimit      = errors.New("direct: there are too many direct connections or attempts; it will be tried again")
 	errPeerLimit  = errors.New("direct: the peer is busy, or is pausing after failed attempts; it will be tried again")
 	errNoAnswer   = errors.New("direct: the peer did not answer in time; it will be tried again")

@@ -27,12 +27,13 @@ func TestChannelsMoveToOnePath(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		a, b := r.connect(t)
 		require.Equal(t, 4*relayDelay, echo(t, a, b), "the channel is usable at once")
-		require.Equal(t, channel.Path{}, a.Path())
+		require.Equal(t, "through the relay", a.Path().String())
 		require.Zero(t, r.lan.portsOpened())
 
 		require.Equal(t, r.bob.host.subnet.Addr(), r.alice.expect(t, nil).Remote.Addr())
 		require.Equal(t, r.alice.host.subnet.Addr(), r.bob.expect(t, nil).Remote.Addr())
 		require.Less(t, echo(t, a, b), relayDelay)
+		require.Contains(t, a.Path().String(), "direct to 192.168.1.3:")
 
 		c, d := r.connect(t) // the second of two: the attempt took none of the quota
 		require.True(t, c.Path().Direct && d.Path().Direct)
@@ -211,7 +212,7 @@ func TestPeerFollowsToTheRelay(t *testing.T) {
 		time.Sleep(time.Second)
 		both(r.lan.Network, relaytest.Faults{BlackHole: true})
 		require.Less(t, echo(t, a, b), 1500*time.Millisecond)
-		r.alice.expect(t, errSilent)
+		require.Equal(t, "through the relay ("+errSilent.Error()+")", r.alice.expect(t, errSilent).String())
 		r.bob.expect(t, routing.ErrPeerLeft)
 	})
 }

@@ -6,7 +6,8 @@
 // for a second or 1 MiB, and both sides allow it, they try to connect over TCP. If that works, all channels
 // move there. They return to the relay when the connection fails or is much slower, without losing a byte,
 // and the dialer tries again later. While they are direct they survive an outage of the relay, but new
-// channels wait for it. [channel.Channel.Path] and [Options].Changed tell which way is in use.
+// channels wait for it. [channel.Channel.Path] and [Options].Changed tell which way is in use. A
+// connection serves the channels that one Mux has dialed, so two peers that dial each other have two.
 //
 // Machines in one network, or of which one has a public address, need nothing more. Two machines behind
 // different routers need a relay that serves STUN, and routers that keep a connection's port.

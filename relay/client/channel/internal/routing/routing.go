@@ -103,7 +103,7 @@ type Carrier interface {
 
 // Causes with which Carry returns.
 var (
-	ErrPeerLeft  = errors.New("direct: the direct path has failed on the other side")
+	ErrPeerLeft  = errors.New("direct: the peer found the direct path broken or too slow")
 	ErrMalformed = errors.New("direct: the peer sent something invalid")
 	ErrReplaced  = errors.New("direct: a newer direct path has replaced this one")
 )
