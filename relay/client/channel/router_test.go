@@ -19,7 +19,10 @@ func TestLingeringRoutesAreBounded(t *testing.T) {
 				id := routeID{accepted, remoteID{key, [16]byte{byte(i)}}}
 				s.leave(s.join(id))
 			}
-			require.Len(t, s.routes, want)
+			s.mu.Lock()
+			routes := len(s.routes)
+			s.mu.Unlock()
+			require.Equal(t, want, routes)
 			time.Sleep(lingerTime)
 			synctest.Wait()
 			require.Empty(t, s.routes)
