@@ -14,13 +14,30 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/channel/internal/routing"
 )
 
-// A countedConn counts the bytes that arrive, because a whole TLS record may take long on a slow link.
-type countedConn struct {
+const tlsRecordSize = 16 << 10
+
+// A socket lies beneath TLS. It counts the bytes that arrive, because a whole TLS record may take long on a slow
+// link, and lets the records of one frame share a system call.
+type socket struct {
 	net.Conn
 	received atomic.Uint64
+
+	corked  atomic.Bool // Write only collects its bytes
+	pending []byte      // TLS calls Write under a lock
 }
 
-func (c *countedConn) Read(p []byte) (int, error) {
+func (c *socket) Write(p []byte) (int, error) {
+	if c.pending = append(c.pending, p...); c.corked.Load() {
+		return len(p), nil
+	}
+	_, err := c.Conn.Write(c.pending)
+	if c.pending = c.pending[:0]; err != nil {
+		return 0, err
+	}
+	return len(p), nil
+}
+
+func (c *socket) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	c.received.Add(uint64(n))
 	return n, err
@@ -29,7 +46,7 @@ func (c *countedConn) Read(p []byte) (int, error) {
 // A carrier implements routing.Carrier over TLS. Each frame is length u32 ‖ payload, and an empty one is a
 // heartbeat.
 type carrier struct {
-	socket    *countedConn
+	socket    *socket
 	conn      *tls.Conn
 	roundTrip time.Duration // the duration of the handshake
 
@@ -60,7 +77,13 @@ func (c *carrier) Send(payload []byte) error {
 		c.sent.Add(1)
 	}
 	c.out = append(binary.BigEndian.AppendUint32(c.out[:0], uint32(len(payload))), payload...)
-	_, err := c.conn.Write(c.out)
+	last := (len(c.out) - 1) / tlsRecordSize * tlsRecordSize
+	c.socket.corked.Store(true)
+	_, err := c.conn.Write(c.out[:last])
+	c.socket.corked.Store(false)
+	if err == nil {
+		_, err = c.conn.Write(c.out[last:])
+	}
 	return err
 }
 

@@ -51,7 +51,7 @@ func (c *credentials) authenticate(ctx context.Context, conn net.Conn, theirs [s
 	if c.dials {
 		side = tls.Client
 	}
-	socket := &countedConn{Conn: conn}
+	socket := &socket{Conn: conn}
 	secure, started := side(socket, config), time.Now()
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	err := secure.Handshake()
