@@ -129,7 +129,7 @@ func (r *route) move(from *directLink, to way) bool {
 }
 
 // confirmedThroughRelay notes that the dialer has used the relay for a channel that we accepted at the given
-// time. If it had our path by then, it has left it since.
+// time. A dialer uses its path while it has one, so it has given up any path that is older than that.
 func (r *route) confirmedThroughRelay(accepted time.Time) {
 	if link := r.current().link; link != nil && accepted.Sub(link.started) > moveTime {
 		link.end(routing.ErrPeerLeft)

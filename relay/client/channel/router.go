@@ -155,6 +155,11 @@ func (s *router) hasLinks() bool {
 func (s *router) close() {
 	s.mu.Lock()
 	s.closed = true
+	for _, r := range s.routes {
+		if r.linger != nil {
+			r.linger.Stop()
+		}
+	}
 	for link := range s.links {
 		link.writer.finish()
 		defer time.AfterFunc(farewellTimeout, func() { link.end(net.ErrClosed) }).Stop()

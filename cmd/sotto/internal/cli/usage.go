@@ -82,6 +82,7 @@ func isSwitch(cmd *urfave.Command, name string) bool {
 }
 
 // explainSwitch adds advice to err if args have a switch that is followed by a value, as in "--direct false".
+// A single character, such as f or 1, is more likely a real argument.
 func explainSwitch(cmd *urfave.Command, args []string, err error) error {
 	for i, next := range args[1:] {
 		name, isFlag := strings.CutPrefix(args[i], "--")

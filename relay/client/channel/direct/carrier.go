@@ -77,7 +77,7 @@ func (c *carrier) Send(payload []byte) error {
 		c.sent.Add(1)
 	}
 	c.out = append(binary.BigEndian.AppendUint32(c.out[:0], uint32(len(payload))), payload...)
-	last := (len(c.out) - 1) / tlsRecordSize * tlsRecordSize
+	last := (len(c.out) - 1) / tlsRecordSize * tlsRecordSize // the start of the last TLS record, which flushes all
 	c.socket.corked.Store(true)
 	_, err := c.conn.Write(c.out[:last])
 	c.socket.corked.Store(false)

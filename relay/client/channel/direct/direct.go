@@ -11,8 +11,9 @@ import (
 // Options holds the optional arguments of [New].
 type Options struct {
 	// Changed, if not nil, is called on both sides when channels have moved to a direct connection, when they
-	// have returned to the relay, and when an attempt has failed. The end of a path without open channels
-	// is not reported. It may be called concurrently. It must return soon, and must not close the Mux or the client.
+	// have returned to the relay, and when an attempt has failed. While no channel is open, only a new
+	// path and the dialer's failed attempts are reported. Changed may be called concurrently. It must return
+	// soon, and must not close the Mux or the client.
 	Changed func(peer crypto.PublicKey, p channel.Path)
 }
 
@@ -24,7 +25,7 @@ var ErrDeclined = errors.New("direct: the peer has not enabled direct connection
 var (
 	errNotAllowed = errors.New("direct: the function passed to direct.New does not allow this key")
 	errProxied    = errors.New("direct: the relay is reached through a proxy or a custom dial function, which a direct connection would bypass")
-	errBlocked    = errors.New("direct: the peer has been blocked, so the relay refuses whatever it sends")
+	errBlocked    = errors.New("direct: the peer has been blocked, so the relay refuses its channels too")
 	errLimit      = errors.New("direct: there are too many direct connections or attempts; it will be tried again")
 	errPeerLimit  = errors.New("direct: the peer is busy, or is pausing after failed attempts; it will be tried again")
 	errNoAnswer   = errors.New("direct: the peer did not answer in time; it will be tried again")

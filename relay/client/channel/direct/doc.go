@@ -3,7 +3,7 @@
 //	mux := channel.New(c, &channel.Options{Direct: direct.New(channel.Allow(friend), nil)})
 //
 // Nothing else changes. A channel opens through the relay as always. When channels to a peer have been in use
-// for a second or 1 MiB, and both sides allow it, they try to connect over TCP. If that works, all channels
+// for a second or have carried 1 MiB, the two try to connect over TCP, if both allow it. Then the channels
 // move there. They return to the relay when the connection fails or is much slower, without losing a byte,
 // and the dialer tries again later. While they are direct they survive an outage of the relay, but new
 // channels wait for it. [channel.Channel.Path] and [Options].Changed tell which way is in use. A

@@ -31,7 +31,7 @@ type Mux struct {
 	Client *client.Client
 	Life   context.Context
 
-	// Accepted returns the routes on which peer has dialed a channel that is open, or was a minute ago.
+	// Accepted returns the routes on which peer has dialed a channel that is open, or ended in the last minute.
 	Accepted func(peer crypto.PublicKey) []Route
 }
 
