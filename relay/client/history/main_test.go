@@ -2,6 +2,7 @@ package history
 
 import (
 	"context"
+	"errors"
 	"iter"
 	"log/slog"
 	"strings"
@@ -44,6 +45,8 @@ type world struct {
 	stop     func()
 	id       crypto.GroupID
 	ann, bob *person
+
+	configure func(*person, *client.Config) // if not nil, it is applied to every client
 }
 
 // inWorld runs a test in a synctest bubble. prepare may be nil.
@@ -165,6 +168,9 @@ type person struct {
 	state    inbox.State
 	network  *relaytest.Network
 	dropped  chan error
+
+	unplugged  atomic.Bool  // see unplug
+	downloaded atomic.Int64 // bytes; counted only by inWatchedWorld
 }
 
 // trustAll remembers no relay's key.
@@ -189,14 +195,32 @@ func (w *world) member() *person {
 func (p *person) config(change ...func(*client.Config)) *client.Config {
 	config := &client.Config{
 		Identity: p.identity, Store: p.state, Logger: quiet, Address: "relay", Trust: trustAll{},
-		Dial:   p.network.Dialer(func(ctx context.Context) (transport.Conn, error) { return p.w.line.Load().Dial(ctx) }),
+		Dial:   p.network.Dialer(p.dial),
 		Groups: func(crypto.PublicKey, crypto.GroupID) bool { return true },
 		Trace:  &client.Trace{Dropped: func(_ crypto.PublicKey, why error) { p.dropped <- why }},
+	}
+	if p.w.configure != nil {
+		p.w.configure(p, config)
 	}
 	for _, f := range change {
 		f(config)
 	}
 	return config
+}
+
+func (p *person) dial(ctx context.Context) (transport.Conn, error) {
+	if p.unplugged.Load() {
+		return nil, errors.New("the network is down")
+	}
+	return p.w.line.Load().Dial(ctx)
+}
+
+// unplug keeps a running client offline until plugIn is called.
+func (p *person) unplug() (plugIn func()) {
+	p.unplugged.Store(true)
+	p.network.Cut()
+	synctest.Wait()
+	return func() { p.unplugged.Store(false) }
 }
 
 func (p *person) connect(change ...func(*client.Config)) *person {
