@@ -83,6 +83,8 @@ type Group struct {
 
 	parts *groupParts
 	name  groupName
+
+	client *Client // for GroupTopics
 }
 
 // NewGroup creates a group with the Client as its owner and only member.
@@ -104,7 +106,7 @@ func (c *Client) NewGroup(ctx context.Context) (*Group, error) {
 // Group returns a handle for the group with the given owner and ID. Its key need not have
 // arrived yet (see [Group.Epoch]). Config.Groups decides which groups the Client joins.
 func (c *Client) Group(owner crypto.PublicKey, id crypto.GroupID) *Group {
-	return &Group{c.sharedParts, c.groups, groupName{owner, id}}
+	return &Group{c.sharedParts, c.groups, groupName{owner, id}, c}
 }
 
 // Groups returns the groups that the Client owns or has joined, ordered by owner and ID.

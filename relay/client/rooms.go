@@ -14,6 +14,8 @@ type Room struct {
 	name      string
 	sealer    sealer // may be nil
 	publisher *publisher
+
+	sealerIsFixed bool // Send ignores Group.Writing; see GroupTopics
 }
 
 // JoinRoom joins a room and waits for the relay's confirmation. A room exists as long as it
@@ -24,7 +26,7 @@ func (c *Client) JoinRoom(ctx context.Context, name string, options ...Subscribe
 	if err != nil {
 		return nil, err
 	}
-	return &Room{s, name, subscribeOptionsOf(options).sealer, c.publisher}, nil
+	return &Room{stream: s, name: name, sealer: subscribeOptionsOf(options).sealer, publisher: c.publisher}, nil
 }
 
 // Name returns the name of the room.
@@ -51,13 +53,13 @@ func (r *Room) Presence(ctx context.Context) iter.Seq2[Presence, error] {
 
 // Send signs data and sends it to all other members. It returns as [Client.Publish] does. The
 // valid options are [NoWait] and [Group.Writing]; the latter is implied if the room was joined
-// with [Group.Reading].
+// with [Group.Reading], and ignored if it was joined through [GroupTopics].
 func (r *Room) Send(ctx context.Context, data []byte, options ...SendOption) (Receipt, error) {
 	if err := r.feed.Err(); err != nil {
 		return Receipt{}, err
 	}
 	o := sendOptionsOf(options)
-	if o.sealer == nil {
+	if o.sealer == nil || r.sealerIsFixed {
 		o.sealer = r.sealer
 	}
 	return r.publisher.publish(ctx, roomKey(r.name), data, o)

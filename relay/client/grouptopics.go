@@ -1,0 +1,47 @@
+package client
+
+import (
+	"context"
+	"slices"
+)
+
+// GroupTopics publishes and subscribes within a [Group]. Its methods are those of the Client, but always seal
+// for the group and drop what is not sealed for it, so no forgotten option can publish in the clear. They
+// ignore the options [Group.Reading] and [Group.Writing].
+//
+// It needs no closing, and its methods are safe for concurrent use.
+type GroupTopics struct {
+	group *Group
+	names Names
+}
+
+// Topics returns the group's topics and rooms. n selects how much of a topic's name is hidden from relays;
+// members hear one another only if they choose the same.
+func (g *Group) Topics(n Names) *GroupTopics { return &GroupTopics{g, n} }
+
+// Publish is [Client.Publish] with [Group.Writing]. If the Client lacks the group's key, it publishes nothing
+// and returns an error that wraps [ErrNoGroupKey]. Empty data, which clears a retained value, is not sealed.
+func (t *GroupTopics) Publish(ctx context.Context, topic string, data []byte, options ...SendOption) (Receipt, error) {
+	return t.group.client.Publish(ctx, topic, data, append(slices.Clip(options), t.group.Writing(t.names))...)
+}
+
+// Subscribe is [Client.Subscribe] with [Group.Reading].
+func (t *GroupTopics) Subscribe(ctx context.Context, filter string, options ...SubscribeOption) (*Subscription, error) {
+	return t.group.client.Subscribe(ctx, filter, t.reading(options)...)
+}
+
+// JoinRoom is [Client.JoinRoom] with [Group.Reading]. [Room.Send] then always seals for this group. The names
+// of rooms are never hidden.
+func (t *GroupTopics) JoinRoom(ctx context.Context, name string, options ...SubscribeOption) (*Room, error) {
+	room, err := t.group.client.JoinRoom(ctx, name, t.reading(options)...)
+	if err != nil {
+		return nil, err
+	}
+	room.sealerIsFixed = true
+	return room, nil
+}
+
+// reading adds the group's option last, where it overrides any other group's.
+func (t *GroupTopics) reading(options []SubscribeOption) []SubscribeOption {
+	return append(slices.Clip(options), t.group.Reading(t.names))
+}
