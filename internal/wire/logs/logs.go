@@ -13,7 +13,7 @@ import (
 // Feature is what a relay that keeps logs lists in its capabilities.
 const Feature = "logs"
 
-// ErrMalformed is the error of all decoders.
+// ErrMalformed is the error of the decoders of frames.
 var ErrMalformed = errors.New("malformed log frame")
 
 // A Group is the address of a group: a hash of its owner and id.
@@ -115,6 +115,7 @@ const (
 	Follow Mode = iota // the entries after the anchor
 	Stop               // the end of the read with this frame's id
 	Check              // only whether the log may be read, and whether it is empty
+	Part               // the roster, with only the reader's part of the key block
 )
 
 // A Read is the payload of a READ frame.
@@ -138,7 +139,7 @@ func DecodeRead(b []byte) (Read, error) {
 		return Read{}, ErrMalformed
 	}
 	r := Read{ID(b), Mode(b[anchorAt-1]), DecodeAnchor(b[anchorAt:]), binary.BigEndian.Uint32(b[anchorAt+AnchorSize:])}
-	if r.Mode > Check || !r.Log.IsLog() && r.Log != r.Log.Group().Roster() {
+	if isRoster := r.Log == r.Log.Group().Roster(); r.Mode > Part || !isRoster && (!r.Log.IsLog() || r.Mode == Part) {
 		return Read{}, ErrMalformed
 	}
 	return r, nil

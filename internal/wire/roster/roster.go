@@ -19,6 +19,12 @@ import (
 // MaxMembers is how many members a roster lists at most, beside the owner.
 const MaxMembers = 256
 
+// MaxEpochLead is how far ahead of the clock an admin may set a roster's epoch.
+const MaxEpochLead = 24 * time.Hour
+
+// ownerEpochLead is the same for the owner. It is larger, so that the owner can always exceed an admin's epoch.
+const ownerEpochLead = MaxEpochLead + time.Hour
+
 const version = 1
 
 // Errors of Parse and CheckEpoch.
@@ -100,7 +106,10 @@ func Sign(signer *crypto.Identity, r Roster) (*Roster, error) {
 }
 
 // Parse decodes and verifies a roster, and the key block if that follows. The result aliases b.
-func Parse(b []byte) (*Roster, error) {
+func Parse(b []byte) (*Roster, error) { return parse(b, true) }
+
+// parse is Parse, but verifies the bytes after the roster only if they should be the whole key block.
+func parse(b []byte, wholeBlock bool) (*Roster, error) {
 	in, r := reader{rest: b}, new(Roster)
 	if v := in.next(1)[0]; v != version && !in.failed {
 		return nil, fmt.Errorf("%w: version %d needs a newer release", ErrMalformed, v)
@@ -118,7 +127,7 @@ func Parse(b []byte) (*Roster, error) {
 	}
 	r.Signer = in.key()
 	signature := [64]byte(in.next(64))
-	if in.failed || !r.isWellFormed() || len(in.rest) > 0 && (!r.IsHosted() || sha256.Sum256(in.rest) != digest) {
+	if in.failed || !r.isWellFormed() || len(in.rest) > 0 && (!r.IsHosted() || wholeBlock && sha256.Sum256(in.rest) != digest) {
 		return nil, ErrMalformed
 	}
 	r.Encoded, r.KeyBlock = slices.Clip(b[:len(b)-len(in.rest)]), in.rest
@@ -147,7 +156,11 @@ func (r *Roster) isWellFormed() bool {
 
 // CheckEpoch returns ErrEpoch if the epoch is so high that it could prevent later ones.
 func (r *Roster) CheckEpoch(now time.Time) error {
-	if int64(r.Epoch) > now.Add(24*time.Hour).Unix() {
+	lead := MaxEpochLead
+	if r.Signer == r.Admins.Owner {
+		lead = ownerEpochLead
+	}
+	if int64(r.Epoch) > now.Add(lead).Unix() {
 		return ErrEpoch
 	}
 	return nil

@@ -85,6 +85,15 @@ func TestEpochMayBeADayAhead(t *testing.T) {
 	assert.ErrorIs(t, r.CheckEpoch(time.Unix(99_999, 0)), ErrEpoch)
 }
 
+func TestOwnerCanExceedAnyEpochOfAnAdmin(t *testing.T) {
+	d := draft()
+	d.Epoch = 100_000 + 25*3600
+	r, err := Sign(owner, d)
+	require.NoError(t, err)
+	assert.NoError(t, r.CheckEpoch(time.Unix(100_000, 0)))
+	assert.ErrorIs(t, r.CheckEpoch(time.Unix(99_999, 0)), ErrEpoch)
+}
+
 func FuzzParse(f *testing.F) {
 	r := signed(f, func(*Roster) {})
 	f.Add(slices.Concat(r.Encoded, r.KeyBlock))
