@@ -60,7 +60,7 @@ func TestBadLogFramesAreRefused(t *testing.T) {
 				with(owner.snapshot(logs.Anchor{}, "x"), func(f *frame.Brep) { copy(f.Payload, feed[:]) }),
 				with(successor(nil), func(f *frame.Brep) { f.Payload[0] = 2 }),
 				with(successor(nil), func(f *frame.Brep) { f.Payload = f.Payload[:len(f.Payload)-len(firstRoster.KeyBlock)] }),
-				successor(func(r *roster.Roster) { r.Epoch = uint32(time.Now().Add(25 * time.Hour).Unix()) }),
+				successor(func(r *roster.Roster) { r.Epoch = uint32(time.Now().Add(26 * time.Hour).Unix()) }),
 			},
 			frame.CodeBadSignature: {with(successor(nil), func(f *frame.Brep) { f.Payload[len(f.Payload)-10]++ })},
 			frame.CodeDenied:       {successor(func(r *roster.Roster) { r.Relay = groupOutcast.Public() })},

@@ -98,10 +98,9 @@ func (g *group) load(ctx context.Context) error {
 	e, err := g.keeper.store.latest(ctx, id, from)
 	switch {
 	case e != nil:
-		f, _ := frame.DecodeBrep(e.Data)
-		r, _, err := parseRoster(f.Payload)
+		_, r, err := parseStoredRoster(e)
 		if err != nil {
-			return fmt.Errorf("invalid roster in the store: %w", err)
+			return err
 		}
 		r.Encoded, r.KeyBlock = nil, nil
 		g.roster.Store(&storedRoster{*r, e.Seq, len(e.Data), e.Expires})
@@ -121,6 +120,17 @@ func parseRoster(payload []byte) (r *roster.Roster, repair bool, err error) {
 	}
 	r, err = roster.Parse(payload[1:])
 	return r, payload[0] == 1, err
+}
+
+var errStoredRoster = errors.New("invalid roster in the store")
+
+func parseStoredRoster(e *inbox.Entry) (frame.Brep, *roster.Roster, error) {
+	f, _ := frame.DecodeBrep(e.Data)
+	r, _, err := parseRoster(f.Payload)
+	if err != nil {
+		return f, nil, fmt.Errorf("%w: %w", errStoredRoster, err)
+	}
+	return f, r, nil
 }
 
 // admit returns the roster if key is on it, and otherwise errNotMember.

@@ -31,6 +31,7 @@ type keeper struct {
 	mu     sync.Mutex
 	groups map[logs.Group]*group          // those in use
 	asked  *ttlcache.Cache[logs.ID, bool] // documents whose snapshot was asked for; true until an anchor is added
+	splits *ttlcache.Cache[splitKey, *splitRoster]
 }
 
 var _ loghost.Keeper = (*keeper)(nil)
@@ -39,6 +40,7 @@ func newKeeper(server *loghost.Server) *keeper {
 	return &keeper{
 		Server: server, store: store{server.Inbox}, space: newSpace(server),
 		groups: make(map[logs.Group]*group), asked: ttlcache.New[logs.ID, bool](1 << 14),
+		splits: newSplitCache(),
 	}
 }
 
@@ -109,6 +111,7 @@ func (k *keeper) WakeAll() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.asked.Sweep(time.Now())
+	k.splits.Sweep(time.Now())
 	for _, g := range k.groups {
 		g.wake()
 	}

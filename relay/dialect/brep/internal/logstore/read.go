@@ -1,6 +1,7 @@
 package logstore
 
 import (
+	"context"
 	"maps"
 	"slices"
 
@@ -15,6 +16,7 @@ type read struct {
 	session *Session
 	id      [16]byte
 	log     logs.ID
+	part    bool // its mode is logs.Part
 	tail    *tail
 	due     bool // it is in Session.due; guarded by Session.mu
 
@@ -54,7 +56,7 @@ func (s *Session) read(f *frame.Brep) (*group, error) {
 		s.conn.Limited("LogReads")
 		return g, errReads
 	}
-	r := &read{session: s, id: f.ID, log: q.Log, after: q.After, credit: int(min(q.Credit, 1<<30))}
+	r := &read{session: s, id: f.ID, log: q.Log, part: q.Mode == logs.Part, after: q.After, credit: int(min(q.Credit, 1<<30))}
 	s.keeper.follow(r)
 	s.mu.Lock()
 	s.reads[r.id] = r
@@ -163,18 +165,35 @@ func (r *read) fetchRoster() (*logs.Reply, error) {
 		if r.after.ID == roster.ID {
 			return reply, nil
 		}
-		e, err := g.latest(ctx, r.log)
+		e, err := r.rosterEntry(ctx, roster)
 		if err != nil {
 			return nil, err
 		}
-		if e != nil && e.Seq == roster.seq {
-			reply.Entries = []logs.Entry{{Seq: e.Seq, Frame: e.Data}}
+		if e.Seq == roster.seq {
+			reply.Entries = []logs.Entry{e}
 			return reply, nil
 		}
-		if e == nil || e.Seq < roster.seq { // it is gone or damaged; otherwise it has just been replaced
+		if e.Seq < roster.seq { // it is gone or damaged; otherwise it has just been replaced
 			g.roster.CompareAndSwap(roster, nil)
 		}
 	}
+}
+
+// rosterEntry returns the stored roster in the form that the read asks for, or the zero Entry if there is
+// none. It may be another one than expected.
+func (r *read) rosterEntry(ctx context.Context, expected *storedRoster) (logs.Entry, error) {
+	if r.part {
+		whole, err := r.tail.group.split(ctx, expected)
+		if whole == nil {
+			return logs.Entry{}, err
+		}
+		return whole.partFor(r.session.key, r.after), nil
+	}
+	e, err := r.tail.group.latest(ctx, r.log)
+	if e == nil {
+		return logs.Entry{}, err
+	}
+	return logs.Entry{Seq: e.Seq, Frame: e.Data}, nil
 }
 
 // nextPage returns the next reply to a read of a log, or nil if there is nothing to say.
