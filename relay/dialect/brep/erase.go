@@ -7,8 +7,8 @@ import (
 )
 
 // erase removes what the relay keeps of the session's identity: what waits in its
-// inbox, its card, the values that it has published to be retained, and its lists
-// of blocked keys and contacts. What fails does not keep the rest.
+// inbox, its card, the values that it has published to be retained, its lists of
+// blocked keys and contacts, and which groups it has used. What fails does not keep the rest.
 func (h requestHandler) erase(ctx context.Context, q *request) error {
 	return h.locked(ctx, func(ctx context.Context) error { return h.eraseLocked(ctx, q) })
 }
@@ -22,6 +22,7 @@ func (h requestHandler) eraseLocked(ctx context.Context, q *request) error {
 		state.Delete(ctx, storedFilesBucket, string(h.key[:])),
 		h.common.blocks.clear(ctx, state, h.key),
 		h.common.contacts.clear(ctx, state, h.key),
+		h.eraseGroupUse(ctx),
 	} {
 		if err == nil {
 			err = e

@@ -72,6 +72,8 @@ func methodFor(verb string) func(requestHandler, context.Context, *request) erro
 		return requestHandler.unbind
 	case "attach":
 		return requestHandler.attach
+	case logs.GroupsVerb:
+		return requestHandler.listGroups
 	case "erase":
 		return requestHandler.erase
 	}
@@ -201,6 +203,9 @@ func (h requestHandler) capabilities(_ context.Context, q *request) error {
 	}
 	if h.keepsLogs() {
 		c.Features = append(c.Features, logs.Feature)
+	}
+	if h.listsGroups() {
+		c.Features = append(c.Features, logs.GroupsFeature)
 	}
 	h.respond(q, c.Append(nil))
 	return nil

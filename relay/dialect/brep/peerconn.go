@@ -5,17 +5,19 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/ratelimit/fairshare"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/dialect/brep/internal/logstore"
 	"github.com/sotto-relay/sotto/relay/internal/loghost"
 	"github.com/sotto-relay/sotto/transport"
 )
 
 // A peerConn is the part of a session that its requestHandler may use too: who the peer is, and how to
-// reply to it. Its fields do not change after the handshake.
+// reply to it. Except for logs, its fields do not change after the handshake.
 type peerConn struct {
 	dialect Dialect
 	port    *relay.Port
 	key     crypto.PublicKey
 	common  *common
+	logs    *logstore.Session // nil until the peer uses logs; see logSession
 }
 
 // reply sends a frame from the relay itself. The payload is copied.
@@ -35,6 +37,16 @@ func (c *peerConn) replyError(id relay.ID, code relay.Code, sentence string) {
 func (c *peerConn) keepsLogs() bool {
 	server, _ := loghost.Of(c.port)
 	return c.dialect.Logs && server.Inbox != nil
+}
+
+// logSession may be called only during Receive, and only if keepsLogs.
+func (c *peerConn) logSession() *logstore.Session {
+	if c.logs == nil {
+		// Every client must be able to read what is stored, even if this relay accepts larger frames.
+		maxFrame := min(c.port.Limits().MessageBytes, c.dialect.Limits().MessageBytes)
+		c.logs = logstore.NewSession(c.port, c.dialect.Identity.Public(), c.key, maxFrame)
+	}
+	return c.logs
 }
 
 // mayAdd reports whether the session's source may add an item of the given size to a table that

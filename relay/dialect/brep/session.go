@@ -9,7 +9,6 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/relay"
-	"github.com/sotto-relay/sotto/relay/dialect/brep/internal/logstore"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -22,16 +21,15 @@ type session struct {
 
 	acceptor  *handshake.Acceptor // nil once the peer is authenticated
 	form      uint8
-	options   uint8             // the flags of the client's answer in the handshake
-	heard     bool              // a frame has arrived; see life
-	number    uint32            // in the memory; zero in a legacy session
-	life      *life             // nil unless the relay sends PINGs
-	keepalive *keepalive        // nil without Dialect.Keepalive
-	sent      *sent             // by the peer, before; nil in a legacy session
-	msg       relay.Message     // the one that is being sent, so that none is allocated
-	peers     *peerSet          // nil unless this is a secondary session
-	unwatch   func()            // ends what servers began; nil: nothing
-	logs      *logstore.Session // nil until the peer uses logs
+	options   uint8         // the flags of the client's answer in the handshake
+	heard     bool          // a frame has arrived; see life
+	number    uint32        // in the memory; zero in a legacy session
+	life      *life         // nil unless the relay sends PINGs
+	keepalive *keepalive    // nil without Dialect.Keepalive
+	sent      *sent         // by the peer, before; nil in a legacy session
+	msg       relay.Message // the one that is being sent, so that none is allocated
+	peers     *peerSet      // nil unless this is a secondary session
+	unwatch   func()        // ends what servers began; nil: nothing
 }
 
 var (
@@ -108,12 +106,7 @@ func (s *session) receiveLog(f *frame.Brep, msg []byte) {
 		s.port.Ignored("unknown type")
 		return
 	}
-	if s.logs == nil {
-		// Every client must be able to read what is stored, even if this relay accepts larger frames.
-		maxFrame := min(s.port.Limits().MessageBytes, s.dialect.Limits().MessageBytes)
-		s.logs = logstore.NewSession(s.port, s.dialect.Identity.Public(), s.key, maxFrame)
-	}
-	s.logs.Receive(f, msg)
+	s.logSession().Receive(f, msg)
 }
 
 // handler returns the handler of the session's requests.

@@ -83,6 +83,7 @@ func (g *group) current(ctx context.Context) (*storedRoster, error) {
 				g.mayBeGone.Store(true)
 				return nil, err
 			}
+			g.keeper.index.put(g.address, g.roster.Load())
 			g.loaded.Store(doubts)
 		}
 	}
@@ -206,11 +207,13 @@ func (g *group) replace(ctx context.Context, e *inbox.Entry) error {
 // removed member could present an old roster and get them.
 func (k *keeper) rosterExpiry() time.Time { return time.Now().Add(k.TTL).Add(k.TTL / 4) }
 
-// renew stores r again if it could expire before an entry that is appended now. After a failure, the next
-// attempt is a minute later.
+// needsRenewal reports whether a roster could expire before an entry that is appended now.
+func (k *keeper) needsRenewal(expires time.Time) bool { return time.Until(expires) <= k.TTL }
+
+// renew stores r again if it needs renewal. After a failure, the next attempt is a minute later.
 func (g *group) renew(ctx context.Context, r *storedRoster) error {
 	now, after := time.Now(), g.renewAfter.Load()
-	if r.expires.Sub(now) > g.keeper.TTL || now.Unix() < after || !g.renewAfter.CompareAndSwap(after, now.Unix()+60) {
+	if !g.keeper.needsRenewal(r.expires) || now.Unix() < after || !g.renewAfter.CompareAndSwap(after, now.Unix()+60) {
 		return nil
 	}
 	return g.change(ctx, func(ctx context.Context) error {

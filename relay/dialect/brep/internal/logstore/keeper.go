@@ -5,8 +5,12 @@
 // and has one goroutine for all its reads, only while they have something to send. The sessions of a server
 // share a keeper, which caches the roster of each group in use, and the tail of each log that is being read.
 //
+// To list a key's groups, the keeper has an index of all rosters in memory, which a scanner fills from the
+// store. Only the marks that say who has used a group are stored in addition to the rosters.
+//
 // Locks are taken in this order: group.changing and the cluster's lock, tail.filling, group.loading,
-// keeper.mu, Session.mu. The first three are held during calls of the store.
+// keeper.mu, Session.mu. The first three are held during calls of the store. A place in keeper.loads is taken
+// before all of them, and index.mu and scanner.mu are leaves.
 package logstore
 
 import (
@@ -15,6 +19,8 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/memlimit"
+	"github.com/sotto-relay/sotto/internal/ratelimit/fairshare"
 	"github.com/sotto-relay/sotto/internal/ttlcache"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay/internal/loghost"
@@ -28,6 +34,12 @@ type keeper struct {
 	appends appender
 	cached  cacheBudget
 
+	lister    inbox.Lister // nil if the store is none; groups cannot be listed then
+	index     *index
+	scanner   scanner
+	loads     lock // has maxLoads places; see reload
+	markShare fairshare.Guard
+
 	mu     sync.Mutex
 	groups map[logs.Group]*group          // those in use
 	asked  *ttlcache.Cache[logs.ID, bool] // documents whose snapshot was asked for; true until an anchor is added
@@ -37,11 +49,14 @@ type keeper struct {
 var _ loghost.Keeper = (*keeper)(nil)
 
 func newKeeper(server *loghost.Server) *keeper {
-	return &keeper{
+	k := &keeper{
 		Server: server, store: store{server.Inbox}, space: newSpace(server),
 		groups: make(map[logs.Group]*group), asked: ttlcache.New[logs.ID, bool](1 << 14),
-		splits: newSplitCache(),
+		splits: newSplitCache(), index: newIndex(memlimit.Share(32, 1<<30)), loads: make(lock, maxLoads),
 	}
+	k.lister, _ = server.Inbox.(inbox.Lister)
+	k.scanner.keeper, k.scanner.announced = k, make(map[logs.Group]struct{})
+	return k
 }
 
 // acquire returns a group, which the caller must release.
@@ -94,6 +109,11 @@ func (k *keeper) unfollow(r *read) {
 func (k *keeper) Wake(a inbox.Address) {
 	name, _ := a.Key()
 	id := logs.ID(name)
+	if id.Kind() == logs.KindRoster {
+		if k.index.invalidate(id.Group()); k.Clustered {
+			k.scanner.announce(id.Group())
+		}
+	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	switch g := k.groups[id.Group()]; {
@@ -106,8 +126,9 @@ func (k *keeper) Wake(a inbox.Address) {
 }
 
 // WakeAll implements loghost.Keeper. It makes idle readers renew their rosters, notice what has expired,
-// and get requests for snapshots.
+// and get requests for snapshots. It also starts a scan that is due.
 func (k *keeper) WakeAll() {
+	k.scanner.startIfDue()
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.asked.Sweep(time.Now())

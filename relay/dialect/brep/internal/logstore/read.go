@@ -44,9 +44,13 @@ func (s *Session) read(f *frame.Brep) (*group, error) {
 	if err := s.conn.AskToRead(addressOf(q.Log)); err != nil {
 		return g, err
 	}
-	switch err := s.mayRead(g, q.Log); {
-	case err != nil:
+	if err := s.mayRead(g, q.Log); err != nil {
 		return g, err
+	}
+	if q.Log.IsLog() || q.After.ID != [16]byte{} { // otherwise the peer may only be looking at an invitation
+		s.markUsed(g)
+	}
+	switch {
 	case other != nil:
 		s.stop(other) // the refusal is its last reply too
 		return g, errReadID

@@ -60,7 +60,8 @@ type Session struct {
 
 type heldGroup struct {
 	*group
-	batch uint32 // of frames, for which the roster has been checked
+	batch  uint32   // of frames, for which the roster has been checked
+	marked [16]byte // the ID of the roster under which markUsed was last called
 }
 
 // NewSession returns the session of a port whose peer has logged in with key. No reply exceeds maxFrame.
@@ -166,6 +167,7 @@ func (s *Session) admitEntry(f *frame.Brep, size int) (h logs.Header, g *group, 
 	case h.Epoch > r.Epoch:
 		return h, g, errEpoch
 	}
+	s.markUsed(g)
 	return h, g, nil
 }
 
@@ -193,7 +195,7 @@ func (s *Session) putRoster(f *frame.Brep, encoded []byte) (*group, error) {
 	if err := s.mayWrite(id, len(encoded)); err != nil {
 		return g, err
 	}
-	return g, g.change(s.conn.Context(), func(ctx context.Context) error {
+	err = g.change(s.conn.Context(), func(ctx context.Context) error {
 		old, err := g.current(ctx)
 		growth := amount{1, int64(len(encoded))}
 		switch {
@@ -204,13 +206,18 @@ func (s *Session) putRoster(f *frame.Brep, encoded []byte) (*group, error) {
 		case old != nil:
 			growth = amount{0, int64(len(encoded) - old.size)}
 		}
-		defer s.conn.Announce(addressOf(id))
-		if err := s.replace(ctx, g, newEntry(id, s.key, encoded, s.keeper.rosterExpiry()), growth, false); err != nil {
+		err = s.replace(ctx, g, newEntry(id, s.key, encoded, s.keeper.rosterExpiry()), growth, false)
+		if s.conn.Announce(addressOf(id)); err != nil { // it may have been stored nevertheless
 			return err
 		}
 		_, err = g.current(ctx)
+		s.keeper.index.setSource(g.address, s.conn.Source())
 		return err
 	})
+	if err == nil {
+		s.markUsed(g)
+	}
+	return g, err
 }
 
 // replace is group.replace within the limits on space. They do not apply if nothing grows, or if exempt.
@@ -267,7 +274,16 @@ func (s *Session) lastReply(g *group, err error) *logs.Reply {
 	if err == nil {
 		return reply
 	}
-	var r *relay.Refusal
+	r := s.refusal(err)
+	reply.Code, reply.Reason = frame.Code(r.Code), r.Sentence()
+	if r.Code == relay.CodeNone { // a policy's mistake, which must not look like a success
+		reply.Code = frame.CodeDenied
+	}
+	return reply
+}
+
+// refusal converts an error into one that may be shown to the peer, and counts it.
+func (s *Session) refusal(err error) (r *relay.Refusal) {
 	switch {
 	case errors.As(err, &r):
 	case errors.Is(err, inbox.ErrInboxFull):
@@ -280,11 +296,7 @@ func (s *Session) lastReply(g *group, err error) *logs.Reply {
 		s.conn.StoreFailed(err)
 		r = &relay.Refusal{Code: relay.CodeInternal}
 	}
-	reply.Code, reply.Reason = frame.Code(r.Code), r.Sentence()
-	if r.Code == relay.CodeNone { // a policy's mistake, which must not look like a success
-		reply.Code = frame.CodeDenied
-	}
-	return reply
+	return r
 }
 
 // answer sends a reply without entries. If f is not nil, the write is left to it.

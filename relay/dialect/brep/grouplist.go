@@ -1,0 +1,43 @@
+package brep
+
+import (
+	"context"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/relay/internal/loghost"
+)
+
+// listsGroups reports whether the relay has the feature logs.GroupsFeature.
+func (c *peerConn) listsGroups() bool {
+	server, _ := loghost.Of(c.port)
+	_, ok := server.Inbox.(inbox.Lister)
+	return ok && c.keepsLogs()
+}
+
+// listGroups implements spec logs.md, "Listing groups".
+func (h requestHandler) listGroups(_ context.Context, q *request) (err error) {
+	if !h.listsGroups() {
+		return errUnknownVerb
+	}
+	var after string
+	if q.in.Get("after") != nil {
+		if after, err = q.text("after"); err != nil {
+			return err
+		}
+	}
+	rows, next, err := h.logSession().ListGroups(after, func(owner crypto.PublicKey) bool { return h.common.blocks.has(h.key, owner) })
+	if err == nil {
+		h.respond(q, logs.EncodeGroups(rows, next))
+	}
+	return err
+}
+
+// eraseGroupUse forgets which groups the session's key has used.
+func (h requestHandler) eraseGroupUse(ctx context.Context) error {
+	if !h.listsGroups() {
+		return nil
+	}
+	return h.logSession().EraseMarks(ctx)
+}
