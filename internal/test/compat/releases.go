@@ -14,7 +14,10 @@ import (
 const First = "6ba59dc"
 
 // Commits lists the releases, oldest first.
-var Commits = []string{First, "fc6eaa5"}
+var Commits = []string{First, "fc6eaa5", "a673ede"}
+
+// WithLogs lists the releases that have hosted groups and their logs.
+var WithLogs = Commits[2:]
 
 var enabled = flag.Bool("release", false, "build the released programs from the Git history and test against them")
 

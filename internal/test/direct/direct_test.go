@@ -253,8 +253,25 @@ func TestOptIn(t *testing.T) {
 	})
 }
 
-// withChannels is the release that has channels, but no direct paths.
-var withChannels = []string{"fc6eaa5"}
+// The releases that have channels, and those of them that have direct paths. Without flags, none uses those.
+var (
+	withChannels    = []string{"fc6eaa5", "a673ede"}
+	withDirectPaths = withChannels[1:]
+)
+
+func TestReleasedPeerHasADirectPath(t *testing.T) {
+	t.Parallel()
+	compat.Each(t, withDirectPaths, func(t *testing.T, program string) {
+		w := withSTUN(t)
+		for released := range 2 {
+			server, client := w.oneLAN(netns.Link{})
+			[]*user{server, client}[released].program = program
+			tu := w.tunnel(server, client)
+			tu.awaitDirect()
+			require.NoError(t, tu.finish())
+		}
+	})
+}
 
 func TestReleasedServer(t *testing.T) {
 	t.Parallel()

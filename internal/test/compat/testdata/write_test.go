@@ -22,8 +22,11 @@ import (
 	"github.com/sotto-relay/sotto/transport"
 )
 
-// writeLater is replaced by later_test.go, in the releases that can compile it.
-var writeLater = func(*testing.T, *rig) {}
+// These are replaced by hosted_test.go and later_test.go, in the releases that can compile them.
+var (
+	writeHosted = func(*testing.T, *rig) {}
+	writeLater  = func(*testing.T, *rig) {}
+)
 
 // TestWrite writes release.zip. tools/baseline runs it in a checkout of the release.
 func TestWrite(t *testing.T) {
@@ -48,6 +51,7 @@ func TestWrite(t *testing.T) {
 		_, _, err := r.mailbox(bob).Fetch(t.Context(), mailbox.FetchOptions{})
 		require.NoError(t, err)
 		must(r.mailbox(alice).Store(t.Context(), bob.Public(), "bmV3"))
+		writeHosted(t, r)
 		writeLater(t, r)
 	})
 	w := zip.NewWriter(out)
