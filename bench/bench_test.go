@@ -40,6 +40,7 @@ func TestEveryRow(t *testing.T) {
 	s.warmUp, s.settle, s.fileSize = 0, 0, 1<<20
 	s.shareSize, s.shareFiles = 1<<20, 20
 	s.logEntries, s.logWriters, s.liveReaders = 100, 4, 4
+	s.groupMembers, s.groups = 4, 4
 	t.Setenv("SOTTO_LIMIT", "invalid") // must not reach the relay
 	var out strings.Builder
 	require.NoError(t, run(t.Context(), s, docs, &out))

@@ -23,6 +23,9 @@ type sottoClients struct {
 	defaultLimits bool // otherwise the relay runs with --limits off
 	diskStore     bool
 	secondary     bool
+	noExtraCard   bool // do not call PublishCard, which sends a request of its own
+
+	configure func(*client.Config) // may be nil
 }
 
 // A sottoPair uses relay/client. Its messages travel in a channel.
@@ -86,12 +89,15 @@ func (o sottoClients) connect(t *trial, id *crypto.Identity) (*client.Client, er
 		t.cleanup(func() { store.Close() })
 		config.Store = store.State()
 	}
+	if o.configure != nil {
+		o.configure(config)
+	}
 	c, err := client.New(t.ctx, config)
 	if err != nil {
 		return nil, err
 	}
 	t.cleanup(func() { c.Close() })
-	if o.secondary {
+	if o.secondary || o.noExtraCard {
 		return c, nil
 	}
 	return c, c.PublishCard(t.ctx)

@@ -16,7 +16,7 @@ type table struct {
 	marker string // names its place in docs/reference/figures.md; empty if -write leaves it alone
 	title  string
 	cpu    string // whose CPU time it shows; empty for none
-	other  string // what sotto is compared with; only tables with NATS are in the chart
+	other  string // what sotto is compared with, or empty; only tables with NATS are in the chart
 }
 
 var (
@@ -26,9 +26,10 @@ var (
 	memoryTable  = &table{"memory", "Memory of an idle connection", "", "NATS"}
 	logTable     = &table{"logs", "Logs beside JetStream", "server", "NATS"}
 	logCostTable = &table{"logcosts", "Logs beside other baselines", "server", "baseline"}
+	groupTable   = &table{"groups", "What membership costs", "", ""}
 	directTable  = &table{"", "Direct paths", "", "relay"}
 
-	tables = []*table{clientTable, shareTable, directTable, routingTable, memoryTable, logTable, logCostTable}
+	tables = []*table{clientTable, shareTable, directTable, routingTable, memoryTable, logTable, logCostTable, groupTable}
 )
 
 const latencyUnit = "µs, lower is better"
@@ -177,6 +178,13 @@ var comparisons = []comparison{
 	}},
 	{logCostTable, "KiB", readingMemory(0.1), []row{
 		{"log, memory for reading", readingMemory(1)},
+	}},
+
+	{groupTable, "KB", nil, []row{
+		{"group of 250, a member's download for one change", changeDownload},
+	}},
+	{groupTable, "requests", nil, []row{
+		{"group member's login with 500 unchanged groups", loginRequests},
 	}},
 }
 

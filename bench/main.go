@@ -5,8 +5,8 @@
 //
 // docs/reference/figures.md describes the method of each row, and comparisons.go lists the rows. The files
 // named raw* measure the servers with minimal clients, those named client* measure the client
-// libraries, those named share* measure sotto share, direct.go measures direct paths, and those named log*
-// measure the logs of groups.
+// libraries, those named share* measure sotto share, direct.go measures direct paths, groups.go measures
+// the traffic of a group's members, and those named log* measure the logs of groups.
 package main
 
 import (
@@ -49,6 +49,9 @@ type settings struct {
 	logEntries  int // in the longest log that is read
 	logWriters  int
 	liveReaders int
+
+	groupMembers int // beside the owner, in the group that is changed
+	groups       int // of the member that logs in
 }
 
 func main() {
@@ -69,7 +72,7 @@ func main() {
 
 func parseFlags(args []string) (*settings, error) {
 	s := &settings{warmUp: 300 * time.Millisecond, settle: 1500 * time.Millisecond, fileSize: 48 << 20, shareSize: 1 << 30, shareFiles: 10_000,
-		logEntries: 100_000, logWriters: 64, liveReaders: subscribers}
+		logEntries: 100_000, logWriters: 64, liveReaders: subscribers, groupMembers: 250, groups: 500}
 	flags := flag.NewFlagSet("bench", flag.ExitOnError)
 	filter := flags.String("run", "", "measure only the rows whose names match this `regexp`, such as fan-out")
 	flags.IntVar(&s.rounds, "rounds", 5, "how often to measure each row")

@@ -104,6 +104,9 @@ func (r *report) table(t *table) string {
 	var b strings.Builder
 	line := func(cells []string) { fmt.Fprintf(&b, "| %s |\n", strings.Join(cells, " | ")) }
 	head := []string{"workload", "unit", "sotto", t.other, "ratio"}
+	if t.other == "" {
+		head = head[:3]
+	}
 	if withCPU {
 		head = append(head, "CPU µs, sotto "+t.cpu, "CPU µs, "+t.other+" "+t.cpu, "CPU ratio")
 	}
@@ -111,7 +114,7 @@ func (r *report) table(t *table) string {
 	fmt.Fprintf(&b, "|---|---|%s\n", strings.Repeat("--:|", len(head)-2))
 	for _, row := range rows {
 		if row.nats == nil {
-			line([]string{row.name, row.unit, medianAndRange(sorted(row.sotto, value)), "", ""})
+			line([]string{row.name, row.unit, medianAndRange(sorted(row.sotto, value)), "", ""}[:min(5, len(head))])
 			continue
 		}
 		nats, natsCPU := medianAndRange(sorted(row.nats, value)), figure(median(sorted(row.nats, t.cpuOf)))

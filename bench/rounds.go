@@ -53,9 +53,10 @@ func measureAll(ctx context.Context, s *settings, selected []comparison) (*repor
 	return r, nil
 }
 
-// roundsOf returns how often the rows of a table are measured. Memory takes long to measure and varies little.
+// roundsOf returns how often the rows of a table are measured. Memory and the traffic of groups take long
+// to measure and vary little.
 func (g *rig) roundsOf(t *table) int {
-	if t == memoryTable {
+	if t == memoryTable || t == groupTable {
 		return max(1, g.rounds/2)
 	}
 	return g.rounds

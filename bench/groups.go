@@ -1,0 +1,170 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/history"
+	"github.com/sotto-relay/sotto/transport"
+)
+
+// A meter counts a client's traffic.
+type meter struct {
+	downloaded atomic.Int64 // bytes of frames, without those of the transport
+	requests   atomic.Int64 // REQUEST and READ frames
+}
+
+// attach makes a client accept all groups, and counts the traffic of its connections.
+func (m *meter) attach(c *client.Config) {
+	c.Groups = func(crypto.PublicKey, crypto.GroupID) bool { return true }
+	dial := c.Dial
+	c.Dial = func(ctx context.Context) (transport.Conn, error) {
+		conn, err := dial(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return meteredConn{conn, m}, nil
+	}
+}
+
+// awaitSilence returns when nothing has been downloaded for the setting settle.
+func (m *meter) awaitSilence(t *trial) {
+	for before := int64(-1); before != m.downloaded.Load() && t.ctx.Err() == nil; t.sleep(t.settle) {
+		before = m.downloaded.Load()
+	}
+}
+
+type meteredConn struct {
+	transport.Conn
+	meter *meter
+}
+
+func (c meteredConn) Read() (transport.Kind, []byte, error) {
+	kind, b, err := c.Conn.Read()
+	c.meter.downloaded.Add(int64(len(b)))
+	return kind, b, err
+}
+
+func (c meteredConn) Write(kind transport.Kind, messages [][]byte) (int, error) {
+	for _, b := range messages {
+		if f, err := frame.DecodeBrep(b); err == nil && (f.Type == frame.TypeRequest || f.Type == frame.TypeRead) {
+			c.meter.requests.Add(1)
+		}
+	}
+	return c.Conn.Write(kind, messages)
+}
+
+// await polls a condition until it holds or the trial fails.
+func (t *trial) await(condition func() bool) {
+	for !condition() && t.ctx.Err() == nil {
+		t.sleep(5 * time.Millisecond)
+	}
+}
+
+// changeDownload measures the KB that an online member downloads for one change of a hosted group. It is
+// the largest of four: an addition and a removal, by the owner and by an admin.
+func changeDownload(t *trial) (sample, error) {
+	if err := startSotto(t, "ws", "", "--limits", "off"); err != nil {
+		return sample{}, err
+	}
+	// User 0 is the owner, user 1 the admin and user 2 the member. The last two users are newcomers.
+	var watched meter
+	clients, keys := make([]*client.Client, 3), make([]crypto.PublicKey, t.groupMembers+3)
+	for i := range keys {
+		m := new(meter)
+		if i == 2 {
+			m = &watched
+		}
+		c, err := sottoClients{configure: m.attach}.connect(t, t.users[i]) // which publishes a card
+		if err != nil {
+			return sample{}, err
+		}
+		if keys[i] = t.users[i].Public(); i < len(clients) {
+			clients[i] = c
+		} else {
+			c.Close()
+		}
+	}
+	owners, err := clients[0].NewGroup(t.ctx)
+	if err != nil {
+		return sample{}, err
+	}
+	t.check(owners.Add(t.ctx, keys[1:1+t.groupMembers]...))
+	t.check(owners.SetAdmins(t.ctx, keys[1]))
+	admins, members := clients[1].Group(owners.Owner(), owners.ID()), clients[2].Group(owners.Owner(), owners.ID())
+	for _, g := range []*client.Group{admins, members} {
+		if _, err := history.Open(t.ctx, g, service, nil); err != nil {
+			return sample{}, err
+		}
+	}
+	watched.awaitSilence(t)
+
+	var most int64
+	measure := func(change error, size int) {
+		t.check(change)
+		t.await(func() bool { return len(members.Members()) == size && members.Err() == nil })
+		watched.awaitSilence(t)
+		most = max(most, watched.downloaded.Swap(0))
+	}
+	watched.downloaded.Store(0)
+	for i, g := range []*client.Group{owners, admins} {
+		newcomer := keys[1+t.groupMembers+i]
+		measure(g.Add(t.ctx, newcomer), t.groupMembers+1)
+		measure(g.Remove(t.ctx, newcomer), t.groupMembers)
+	}
+	return sample{value: float64(most) / 1000}, nil
+}
+
+// loginRequests counts the requests of a client that restarts with many hosted groups in its Store, none of
+// which has changed.
+func loginRequests(t *trial) (sample, error) {
+	if err := startSotto(t, "ws", "", "--limits", "off"); err != nil {
+		return sample{}, err
+	}
+	owner, err := sottoClients{}.connect(t, t.users[0])
+	if err != nil {
+		return sample{}, err
+	}
+	store := inbox.NewMemoryState(nil)
+	login := func(m *meter) (*client.Client, error) {
+		return sottoClients{noExtraCard: true, configure: func(c *client.Config) {
+			m.attach(c)
+			c.Store = store
+		}}.connect(t, t.users[1])
+	}
+	var first, second meter
+	member, err := login(&first)
+	if err != nil {
+		return sample{}, err
+	}
+	t.inParallel(t.groups, func(int) error {
+		g, err := owner.NewGroup(t.ctx)
+		if err == nil {
+			err = g.Add(t.ctx, t.users[1].Public())
+		}
+		if err == nil {
+			_, err = history.Open(t.ctx, g, service, nil)
+		}
+		if err == nil {
+			_, err = history.Open(t.ctx, member.Group(g.Owner(), g.ID()), service, nil)
+		}
+		return err
+	})
+	first.awaitSilence(t)
+	member.Close()
+
+	if member, err = login(&second); err != nil {
+		return sample{}, err
+	}
+	second.awaitSilence(t)
+	if n := len(member.Groups()); n != t.groups {
+		return sample{}, fmt.Errorf("the member has %d of its %d groups", n, t.groups)
+	}
+	return sample{value: float64(second.requests.Load())}, nil
+}
