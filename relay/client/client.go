@@ -121,14 +121,7 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 	if err != nil {
 		return nil, err
 	}
-	storedGroups, err := s.Groups()
-	if err != nil {
-		return nil, err
-	}
-	groups, err := openGroups(ctx, cfg, storedGroups, c.subs.Rename)
-	if err != nil {
-		return nil, err
-	}
+	groups := newGroupTable(cfg, c.subs)
 
 	c.cards = newCardPublisher(cfg, keys, directory, &c.link.skew)
 	c.sender = &sender{
@@ -136,8 +129,10 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 		online: c.requests.Online, capabilities: c.Capabilities, attempted: c.link.attempted,
 	}
 	c.publisher = &publisher{identity: cfg.Identity, out: c.out, groups: groups}
-	c.groups = newGroupParts(c, groups, keys)
-	parts.Rosters, in.expectsKeys = c.groups.logs, groups.expectsKeys
+	if c.groups, err = openGroups(ctx, c, groups, s, keys); err != nil {
+		return nil, err
+	}
+	parts.Rosters, in.expectsKeys = c.groups.logs, c.groups.expectsKeys
 	c.files = transfer.New(c.life, fileLink{c.sender, &c.link.promotion}, cfg.Files.toTransfer(), cfg.Logger)
 	c.consumer = &consumer{in: in, sender: c.sender}
 	c.receiver = &receiver{

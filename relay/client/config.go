@@ -65,10 +65,18 @@ type Config struct {
 	// message is sent, possibly concurrently.
 	Contacts func(crypto.PublicKey) (crypto.X25519Key, bool)
 
-	// Groups reports whether to join a group to which its owner or an admin has added the Client.
-	// It is called for one group at a time, and must not block, because it may run on the goroutine
-	// that reads from the connection. It is not called for a group of which the Client is a member,
-	// or whose log is being opened. If nil, the Client joins no other group.
+	// AcceptGroup reports whether to join a group to which its owner or an admin has added the Client;
+	// [Client.JoinedGroups] then yields it. Each call has its own goroutine, and may ask the user. ctx is
+	// done when the Client ends. A refusal is not final: the Client is asked again at the next
+	// invitation, and after each login if the group is hosted. Beyond 256 open calls, or 64 for one inviter,
+	// invitations are refused.
+	//
+	// The Client does not ask about a group that it owns, has joined, or whose log is being opened. If
+	// AcceptGroup and Groups are nil, it joins no other.
+	AcceptGroup func(ctx context.Context, i Invitation) bool
+
+	// Groups reports whether to join a group, like AcceptGroup, and is asked first. It is called for one
+	// group at a time, and must not block, because it may run on the goroutine that reads from the connection.
 	Groups func(owner crypto.PublicKey, id crypto.GroupID) bool
 
 	// Token is a fixed access token for the relay of Dial. No other relay gets it. If the relay

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
@@ -13,6 +14,7 @@ import (
 type nameCleaner struct {
 	life      context.Context
 	table     *groupTable
+	driver    *groupDriver
 	publisher *publisher
 }
 
@@ -43,13 +45,13 @@ func (c *nameCleaner) clearRetained(ctx context.Context, names []retainedName) (
 }
 
 // clearOld clears the retained values of past epochs until the Client ends: those that it retained
-// as a member, and those that groupEditor.remove left. Refusals are retried when a group changes.
+// as a member, and those that Group.Remove left. Refusals are retried when a group changes.
 func (c *nameCleaner) clearOld() {
 	for {
-		groups, changed := c.table.names()
-		for _, n := range groups {
+		names, changed := c.table.names()
+		for _, n := range names {
 			if err := c.clearOldOf(n); err != nil && c.life.Err() == nil {
-				c.table.stored.Report(err)
+				c.driver.stored.Report(err)
 			}
 		}
 		select {
@@ -80,9 +82,7 @@ func (c *nameCleaner) forgetRetained(ctx context.Context, n groupName, cleared [
 	if len(cleared) == 0 {
 		return nil
 	}
-	return c.table.update(ctx, n, func(s *groupState) (*groupState, error) {
-		next := *s
-		next.Retained = without(s.Retained, cleared)
-		return &next, nil
+	return c.driver.editRetained(ctx, n, func(names []retainedName) []retainedName {
+		return slices.DeleteFunc(names, func(r retainedName) bool { return slices.Contains(cleared, r) })
 	})
 }

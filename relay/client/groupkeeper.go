@@ -76,9 +76,9 @@ func (k *valueKeeper) record(n groupName, topic string, sealed []byte) {
 // if ctx or the membership ends first.
 func (k *valueKeeper) awaitRemoval(ctx context.Context, n groupName) bool {
 	for {
-		s, changed := k.table.get(n)
-		if s.hasEnded() || s.epoch() > 1 && s.knowsMembers(k.table.owns(n)) {
-			return !s.hasEnded()
+		s, changed := k.table.watch(n)
+		if s.HasEnded() || s.Epoch() > 1 && s.KnowsMembers(k.table.self) {
+			return !s.HasEnded()
 		}
 		select {
 		case <-changed:
@@ -99,9 +99,9 @@ func (k *valueKeeper) watch(ctx context.Context, topic string, v *keptValue) {
 	var due time.Time // for restoring that, or zero
 	for {
 		p, err := nextBefore(ctx, feed, due)
-		s := k.table.state(v.group)
+		s := k.table.get(v.group)
 		switch {
-		case s.hasEnded():
+		case s.HasEnded():
 			return
 		case errors.Is(err, context.DeadlineExceeded):
 			k.restore(ctx, topic, v, ours)
@@ -109,7 +109,7 @@ func (k *valueKeeper) watch(ctx context.Context, topic string, v *keptValue) {
 		case err != nil:
 			return
 		case p.Gap:
-		case k.table.excludes(v.group, s, p.From):
+		case !s.Admits(k.table.self, p.From, nil):
 			if ours != nil && due.IsZero() {
 				due = time.Now().Add(restorePause)
 			}

@@ -3,62 +3,80 @@ package client
 import (
 	"context"
 	"fmt"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 	"github.com/sotto-relay/sotto/relay/client/internal/extension"
+	"github.com/sotto-relay/sotto/relay/client/internal/groups"
 )
 
-// invitationWait is how long opening a log waits for a group that is unknown.
-const invitationWait = 10 * time.Second
+const (
+	invitationWait = 10 * time.Second // how long opening a log waits for a group that is unknown
+	maxCompared    = 64               // how many roster IDs from the relay's replies are remembered
+)
 
 // logAccess implements extension.Rosters.
 type logAccess struct {
-	table  *groupTable
-	mail   *groupMailer
-	relay  *rosterSync
-	editor *groupEditor
+	driver *groupDriver
+
+	mu       sync.Mutex
+	compared []seenRoster // the latest that have caused a comparison
+}
+
+// A seenRoster is the ID of a roster that the relay has named on a link.
+type seenRoster struct {
+	link *exchange.Link
+	id   [16]byte
 }
 
 func (l *logAccess) IsHosted(owner crypto.PublicKey, id crypto.GroupID) bool {
-	return l.table.state(groupName{owner, id}).isHosted()
+	return l.driver.table.get(groupName{owner, id}).IsHosted()
 }
 
 func (l *logAccess) Host(ctx context.Context, link *exchange.Link, owner crypto.PublicKey, id crypto.GroupID) error {
-	n := groupName{owner, id}
-	opening := &l.table.session(n).opening
-	opening.Add(1)
-	defer opening.Add(-1)
+	n, table := groupName{owner, id}, l.driver.table
+	defer l.driver.consent.grant(n)()
 	patience := time.After(invitationWait)
-	for asked := false; ; asked = true {
-		s, changed := l.table.get(n)
+	for asked := false; ; {
+		v, changed := table.watch(n)
 		_, err := l.View(ctx, link, owner, id, nil)
 		switch {
-		case err != errNotHosted:
+		case err != nil && err == ctx.Err() && v.err == groups.ErrKeyLost:
+			err = v.err
+		case err != groups.ErrNotHosted && err != groups.ErrKeyLost:
 			return err
-		case l.table.owns(n):
-			if err := l.editor.host(ctx, n); err != nil {
-				return err
+		case err == groups.ErrKeyLost || v.State == nil && owner != table.self:
+		case owner == table.self:
+			failed := l.driver.call(ctx, n, groups.Host, nil)
+			if !table.get(n).IsHosted() {
+				return failed
 			}
+			l.driver.report(failed) // to tell some members
 			_, err = l.View(ctx, link, owner, id, nil)
 			return err
 		case !asked:
-			if err := l.mail.signal(ctx, owner, n, roster.Host, s.epoch()); err != nil {
-				return err
+			if asked = true; !v.IsHosted() {
+				if err := l.driver.call(ctx, n, groups.Host, nil); err != nil {
+					return err
+				}
 			}
 		}
 		select {
 		case <-changed:
 		case <-patience:
-			if l.table.state(n) == nil {
-				return errNotHosted
+			if table.get(n).State == nil {
+				return err
 			}
 		case <-link.Context.Done():
 			return exchange.ErrDisconnected
 		case <-ctx.Done():
-			if l.table.state(n) == nil {
+			switch {
+			case err == groups.ErrKeyLost:
+				return fmt.Errorf("%w: %w", err, ctx.Err())
+			case table.get(n).State == nil:
 				return fmt.Errorf("client: waiting to be added to the group; check its owner and ID: %w", ctx.Err())
 			}
 			return fmt.Errorf("client: waiting for the group's owner to give the relay the roster: %w", ctx.Err())
@@ -68,49 +86,35 @@ func (l *logAccess) Host(ctx context.Context, link *exchange.Link, owner crypto.
 
 func (l *logAccess) View(ctx context.Context, link *exchange.Link, owner crypto.PublicKey, id crypto.GroupID, seen *[16]byte) (*extension.View, error) {
 	n := groupName{owner, id}
-	session := l.table.session(n)
-	current := func() *extension.View {
-		s := l.table.state(n)
-		if v, err := viewOf(s); err == nil && session.hasCompared(link, nil) &&
-			(seen == nil || *seen == s.Roster.ID || session.hasCompared(link, seen)) {
-			return v
-		}
-		return nil
-	}
-	if v := current(); v != nil {
-		return v, nil
-	}
-	unlock, err := session.lock(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer unlock()
-	if v := current(); v != nil { // another goroutine has compared meanwhile
-		return v, nil
-	}
-	for {
-		before := l.table.state(n)
-		if err := l.relay.compare(ctx, link, n); err != nil {
+	v := l.driver.table.get(n)
+	isCurrent := v.synced == link && v.IsHosted() && (seen == nil || *seen == v.Roster.ID || l.hasCompared(link, *seen))
+	for !isCurrent || !v.IsHosted() || v.LacksLogKeys && v.HasKey() { // a letter may overtake the comparison
+		if err := l.driver.call(ctx, n, groups.Compare, nil); err != nil {
 			return nil, err
+		} else if link.Context.Err() != nil {
+			return nil, exchange.ErrDisconnected
 		}
-		session.noteCompared(link, seen)
-		s := l.table.state(n)
-		if v, err := viewOf(s); err == nil || s == before { // or else a letter may have overtaken the comparison
-			return v, err
+		if v, isCurrent = l.driver.table.get(n), true; seen != nil {
+			l.noteCompared(link, *seen)
 		}
 	}
+	if !v.HasKey() {
+		return nil, v.err
+	}
+	return &extension.View{Has: v.Has, Keys: v.LogKeys, Current: v.logKey, Err: v.err}, nil
 }
 
-func viewOf(s *groupState) (*extension.View, error) {
-	switch {
-	case s.err() != nil:
-		return nil, s.err()
-	case !s.isHosted() || len(s.Roster.KeyBlock) == 0:
-		return nil, errNotHosted
-	case s.Roster.Epoch < s.keyEpoch(): // a removed member may have its key
-		return nil, errRosterBehind
-	case s.LogKeys[s.Roster.Epoch] == roster.LogKey{}:
-		return nil, ErrNoGroupKey
+func (l *logAccess) hasCompared(link *exchange.Link, id [16]byte) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Contains(l.compared, seenRoster{link, id})
+}
+
+// noteCompared records a comparison. A zero ID is not recorded, because the relay can lose a roster again.
+func (l *logAccess) noteCompared(link *exchange.Link, id [16]byte) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if id != [16]byte{} {
+		l.compared = append(l.compared[max(0, len(l.compared)+1-maxCompared):], seenRoster{link, id})
 	}
-	return &extension.View{Roster: s.Roster, Keys: s.LogKeys}, nil
 }

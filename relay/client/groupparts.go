@@ -2,99 +2,87 @@ package client
 
 import (
 	"context"
-	"errors"
-	"log/slog"
 	"sync"
 
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
-	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
+	"github.com/sotto-relay/sotto/relay/client/internal/groups"
+	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
 // groupParts are the parts of a Client that deal with groups. Each uses only those listed before it, and
 // all are safe for concurrent use.
 type groupParts struct {
 	table    *groupTable
-	jobs     *groupJobs
-	keeper   *valueKeeper
-	cleaner  *nameCleaner
-	mail     *groupMailer
-	relay    *rosterSync
-	editor   *groupEditor
+	driver   *groupDriver
+	login    *groupLogin
 	incoming *groupReceiver
 	logs     *logAccess
+	keeper   *valueKeeper
+	cleaner  *nameCleaner
 }
 
-// newGroupParts needs the Client's sender and publisher.
-func newGroupParts(c *Client, table *groupTable, keys *e2ee.Keyring) *groupParts {
-	identity, secondary := c.cfg.Identity, c.cfg.Secondary
-	p := &groupParts{table: table, jobs: &groupJobs{life: c.life, logger: c.cfg.Logger, queue: make(chan func(), maxGroupJobs)}}
-	p.keeper = &valueKeeper{life: c.life, table: table, subs: c.subs, publisher: c.publisher, values: make(map[string]*keptValue)}
-	p.cleaner = &nameCleaner{life: c.life, table: table, publisher: c.publisher}
-	p.mail = &groupMailer{life: c.life, table: table, jobs: p.jobs, sender: c.sender}
-	p.relay = &rosterSync{
-		life: c.life, identity: identity, secondary: secondary, links: c.links, table: table, jobs: p.jobs, mail: p.mail,
-		blocks: &keyBlocks{self: table.self, keys: keys, sender: c.sender},
+// openGroups loads the stored groups. It needs the Client's sender and publisher.
+func openGroups(ctx context.Context, c *Client, table *groupTable, s *store.Store, keys *e2ee.Keyring) (*groupParts, error) {
+	stored, err := s.Groups()
+	if err != nil {
+		return nil, err
 	}
-	p.editor = &groupEditor{identity: identity, links: c.links, table: table, jobs: p.jobs, cleaner: p.cleaner, mail: p.mail, relay: p.relay}
-	p.incoming = &groupReceiver{
-		life: c.life, secondary: secondary, count: c.count, links: c.links, table: table, jobs: p.jobs, mail: p.mail,
-		relay: p.relay, editor: p.editor,
+	clock := &relayClock{local: c.cfg.Now}
+	d := &groupDriver{
+		life: c.life, secondary: c.cfg.Secondary, logger: c.cfg.Logger, clock: clock, stored: stored, table: table, tasks: new(taskGroup),
+		rosters:  &rosterService{identity: c.cfg.Identity, keys: keys, sender: c.sender, clock: clock, slots: make(chan struct{}, maxFetches)},
+		mail:     &groupMailer{c.sender},
+		consent:  &groupConsent{life: c.life, cfg: &c.cfg, count: c.count, granted: make(map[groupName]int), open: make(map[crypto.PublicKey]int)},
+		stepping: make(chan struct{}, 1), running: make(map[logs.Group]*runningGroup),
 	}
-	p.logs = &logAccess{table: table, mail: p.mail, relay: p.relay, editor: p.editor}
-	if !secondary {
-		p.mail.resume()
-		p.jobs.post(func() { p.editor.addRosters(c.life) })
-	}
-	return p
+	err = stored.Load(ctx, func(owner crypto.PublicKey, id crypto.GroupID, s *groups.State) {
+		n := groupName{owner, id}
+		table.show(n, s, false, nil)
+		d.group(n.address(), n)
+	})
+	return &groupParts{
+		table: table, driver: d,
+		login:    &groupLogin{driver: d, requests: c.requests},
+		incoming: &groupReceiver{driver: d, count: c.count},
+		logs:     &logAccess{driver: d},
+		keeper:   &valueKeeper{life: c.life, table: table, subs: c.subs, publisher: c.publisher, values: make(map[string]*keptValue)},
+		cleaner:  &nameCleaner{life: c.life, table: table, driver: d, publisher: c.publisher},
+	}, err
 }
 
-// run does the background work, and returns when all of it has stopped after the end of the Client.
+// expectsKeys reports whether the Client has groups, or may be invited to one.
+func (p *groupParts) expectsKeys() bool { return p.driver.consent.isPossible() || !p.table.isEmpty() }
+
+// run resumes what an earlier Client has left undone, and returns when all work has stopped after the end of
+// this one.
 func (p *groupParts) run() {
-	var background sync.WaitGroup
-	background.Go(p.cleaner.clearOld)
-	p.jobs.run()
-	background.Wait()
+	p.driver.update(func() bool { return true })
+	p.cleaner.clearOld()
+	p.driver.stopTimers()
+	p.driver.tasks.wait()
 	p.keeper.wait()
 }
 
-// maxGroupJobs leaves room beside the signals in a relay's window.
-const maxGroupJobs = 4 * windowLetters
-
-var errGroupBusy = errors.New("client: too many changes to groups are waiting")
-
-// groupJobs runs the background work that may wait for the relay, one job at a time.
-type groupJobs struct {
-	life   context.Context
-	logger *slog.Logger
-	queue  chan func()
+// A taskGroup runs goroutines until it is waited for.
+type taskGroup struct {
+	mu      sync.Mutex
+	closed  bool
+	running sync.WaitGroup
 }
 
-// run returns when the Client has ended.
-func (j *groupJobs) run() {
-	for {
-		select {
-		case job := <-j.queue:
-			job()
-		case <-j.life.Done():
-			return
-		}
+func (t *taskGroup) start(f func()) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !t.closed {
+		t.running.Go(f)
 	}
 }
 
-// post queues a job for run, and reports whether there was room.
-func (j *groupJobs) post(job func()) bool {
-	select {
-	case j.queue <- job:
-		return true
-	default:
-		j.report(errGroupBusy)
-		return false
-	}
-}
-
-// report logs an error of background work.
-func (j *groupJobs) report(err error) {
-	if err != nil && j.life.Err() == nil && !errors.Is(err, exchange.ErrDisconnected) && !errors.Is(err, ErrRemoved) {
-		j.logger.Warn("client: could not bring a group up to date", "err", err)
-	}
+func (t *taskGroup) wait() {
+	t.mu.Lock()
+	t.closed = true
+	t.mu.Unlock()
+	t.running.Wait()
 }

@@ -22,14 +22,22 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
+	"github.com/sotto-relay/sotto/relay/client/internal/groups"
 )
 
-// withRosters runs f with a relay that keeps rosters, and the owner of a new group.
+// withRosters runs f with a relay that keeps rosters, and the owner of a new group. It does so twice, because
+// earlier relays neither list groups nor send parts of key blocks.
 func withRosters(t *testing.T, f func(t *testing.T, r *rig, owner *teammate)) {
+	t.Helper()
+	withRelay(t, false, f)
+	withRelay(t, true, f)
+}
+
+func withRelay(t *testing.T, listsGroups bool, f func(t *testing.T, r *rig, owner *teammate)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
-		r.dialect.Logs, r.state = true, inbox.NewMemoryState(nil)
+		r.dialect.Logs, r.state, r.listsGroups = true, inbox.NewMemoryState(nil), listsGroups
 		f(t, r, newOwner(t, r.start()))
 	})
 }
@@ -50,7 +58,7 @@ func requireTeam(t *testing.T, owner *teammate, members ...*teammate) {
 	for i, m := range append(members, owner) {
 		require.NoError(t, m.Group.Err(), i)
 		require.ElementsMatch(t, keysOf(members...), m.Members(), i)
-		require.True(t, owner.state().latest().Equal(m.state().latest()), i)
+		require.True(t, owner.state().Latest().Equal(m.state().Latest()), i)
 	}
 }
 
@@ -135,7 +143,7 @@ func TestMembersAndNoticeOfRemoval(t *testing.T) {
 func TestAdminWhileOwnerIsAway(t *testing.T) {
 	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		bob, carol, dave, eve := owner.inviteAdmin(t, 2), owner.inviteAdmin(t, 3), owner.invite(t, 4), owner.meet(5)
-		require.ErrorIs(t, owner.SetAdmins(t.Context(), eve.key), errAdminUnlisted)
+		require.ErrorIs(t, owner.SetAdmins(t.Context(), eve.key), groups.ErrAdminUnlisted)
 		require.NoError(t, owner.Close())
 		require.ErrorIs(t, dave.Add(t.Context(), eve.key), ErrNotOwner)
 		require.ErrorIs(t, bob.Remove(t.Context(), carol.key), ErrNotOwner)
@@ -161,7 +169,7 @@ func TestLeave(t *testing.T) {
 		require.NoError(t, carol.Leave(t.Context()))
 		require.ErrorIs(t, carol.Group.Err(), ErrRemoved)
 		requireTeam(t, owner, bob)
-		require.Greater(t, owner.state().epoch(), uint32(1))
+		require.Greater(t, owner.state().Epoch(), uint32(1))
 		require.NoError(t, owner.Add(t.Context(), carol.key))
 		require.NoError(t, owner.SetAdmins(t.Context(), bob.key))
 		requireTeam(t, owner, bob, carol)
@@ -202,12 +210,12 @@ func TestSignalsWithoutAuthority(t *testing.T) {
 	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		bob, carol, dave, stranger := owner.inviteAdmin(t, 2), owner.inviteAdmin(t, 3), owner.invite(t, 4), owner.meet(5)
 		signal := func(from, to *teammate, kind roster.SignalKind) {
-			require.NoError(t, from.groups.mail.signal(t.Context(), to.key, owner.name, kind, 2))
+			require.Empty(t, from.groups.driver.mail.send(t.Context(), owner.name, []groups.Letter{{Kind: groups.Kind(kind), Peer: to.key, Epoch: 2}}))
 		}
 		signal(dave, bob, roster.Removed)
 		signal(bob, carol, roster.Removed)
 		signal(bob, owner, roster.Removed)
-		for kind := range roster.Host + 2 {
+		for kind := range roster.NeedKey + 1 {
 			signal(stranger, owner, kind)
 			signal(stranger, dave, kind)
 		}
@@ -224,9 +232,7 @@ func TestUnwantedInvitationLeavesNothing(t *testing.T) {
 		require.NotZero(t, carol.Stats().Dropped)
 		require.Empty(t, carol.Groups())
 		require.Zero(t, r.inboxLen(carol.id))
-		for n := range carol.groups.table.sessions.Range {
-			t.Error("a stranger can take memory for", n)
-		}
+		require.Empty(t, carol.groups.driver.running, "a stranger must not take memory")
 	})
 }
 
@@ -262,21 +268,6 @@ func TestTwoAdminsAtOnce(t *testing.T) {
 	})
 }
 
-// An admin's change must not undo a later one that arrives before the relay's answer.
-func TestChangeIsOvertakenByLetter(t *testing.T) {
-	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
-		bob, carol := owner.inviteAdmin(t, 2), owner.invite(t, 3)
-		d, err := new(groupChange).draft(bob.id, bob.name, bob.state())
-		require.NoError(t, err)
-		accepted := bob.successor(t, func(*roster.Roster) {})
-		require.NoError(t, submitRoster(t.Context(), bob.links.Current(), accepted, false))
-		require.NoError(t, owner.Remove(t.Context(), carol.key))
-		quiesce()
-		require.NoError(t, bob.groups.table.keep(t.Context(), bob.name, d, accepted))
-		requireTeam(t, owner, bob)
-	})
-}
-
 func TestCrashAfterRelayAcceptedChange(t *testing.T) {
 	for _, byOwner := range []bool{true, false} {
 		withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
@@ -285,21 +276,14 @@ func TestCrashAfterRelayAcceptedChange(t *testing.T) {
 			if byOwner {
 				m = owner
 			}
-			store := &slowState{State: m.store}
+			store := &crashingState{State: m.store}
 			m.store = store
 			m.start()
-			store.fail.Store(true)
+			require.NoError(t, m.Share(t.Context())) // so that it has stored the cards
+			quiesce()
+			store.crashAfter(1) // the epoch, which is stored before the roster is submitted
 			require.ErrorIs(t, m.Remove(t.Context(), carol.key), errDisk)
-			store.fail.Store(false)
-			m.start()
-			if !byOwner { // it could not store its own card, and so has sent nothing
-				requireTeam(t, owner, bob, carol)
-				require.NoError(t, m.Share(t.Context()))
-				store.fail.Store(true)
-				require.ErrorIs(t, m.Remove(t.Context(), carol.key), errDisk)
-			}
-			require.NoError(t, m.Close())
-			store.fail.Store(false)
+			m.store = store.State
 			m.start()
 			requireTeam(t, owner, bob)
 			require.ErrorIs(t, carol.Group.Err(), ErrRemoved)
@@ -307,23 +291,21 @@ func TestCrashAfterRelayAcceptedChange(t *testing.T) {
 	}
 }
 
-// A crashingState loses all writes after the next one to a group, and then calls crash.
+// A crashingState loses all writes after some more to groups.
 type crashingState struct {
 	inbox.State
-	crash   atomic.Pointer[context.CancelFunc]
-	crashed atomic.Bool
+	left atomic.Int32 // one more than the writes that succeed, or zero for no limit
 }
 
+func (s *crashingState) crashAfter(writes int32) { s.left.Store(writes + 1) }
+
 func (s *crashingState) Put(ctx context.Context, bucket, key string, value []byte) error {
-	if s.crashed.Load() {
+	if s.left.Load() == 1 {
 		return errDisk
+	} else if s.left.Load() > 1 && strings.HasPrefix(bucket, groupsBucket) {
+		s.left.Add(-1)
 	}
-	err := s.State.Put(ctx, bucket, key, value)
-	if crash := s.crash.Load(); crash != nil && strings.HasPrefix(bucket, groupsBucket) {
-		s.crashed.Store(true)
-		(*crash)()
-	}
-	return err
+	return s.State.Put(ctx, bucket, key, value)
 }
 
 func TestCrashBeforeTellingMembers(t *testing.T) {
@@ -333,9 +315,11 @@ func TestCrashBeforeTellingMembers(t *testing.T) {
 			store := &crashingState{State: owner.store}
 			owner.store = store
 			owner.start()
-			ctx, cancel := context.WithCancel(t.Context())
-			store.crash.Store(&cancel)
-			require.Error(t, owner.Remove(ctx, carol.key))
+			if store.crashAfter(1); owner.state().IsHosted() {
+				store.crashAfter(2)
+			}
+			require.Error(t, owner.Remove(t.Context(), carol.key))
+			require.NotContains(t, owner.Members(), carol.key)
 			require.NoError(t, owner.Close())
 			quiesce()
 			require.NoError(t, carol.Group.Err())
@@ -393,9 +377,9 @@ func TestMemberRepairsRelay(t *testing.T) {
 		require.NoError(t, errors.Join(owner.Close(), bob.Close()))
 		for _, entries := range [][]*inbox.Entry{old, nil} {
 			r.restartWith(entries)
-			hosted, err := fetchRoster(t.Context(), carol.links.Current(), carol.key, carol.name.address(), nil)
-			require.NoError(t, err)
-			require.Equal(t, bob.state().Roster.ID, hosted.ID)
+			hosted := carol.groups.driver.rosters.fetch(carol.links.Current(), carol.name.address(), groups.Fetch{Whole: true})
+			require.NoError(t, hosted.Err)
+			require.Equal(t, bob.state().Roster.ID, hosted.Roster.ID)
 		}
 		owner.start()
 		bob.start()
@@ -416,7 +400,7 @@ func TestRemovalSurvivesForkAtRestoredRelay(t *testing.T) {
 		require.NoError(t, owner.Add(t.Context(), eve.key))
 		bob.start()
 		requireTeam(t, owner, bob, eve)
-		require.Less(t, dave.state().keyEpoch(), owner.state().keyEpoch())
+		require.Less(t, dave.state().KeyEpoch(), owner.state().KeyEpoch())
 	})
 }
 
@@ -442,7 +426,7 @@ func TestRelayWithoutTheRoster(t *testing.T) {
 
 		r.dialect.Logs, r.dialect.Identity = true, testenv.NumberedIdentity(relaySeed+1)
 		reconnect()
-		require.ErrorIs(t, bob.Remove(t.Context(), carol.key), errOtherRelay)
+		require.ErrorIs(t, bob.Remove(t.Context(), carol.key), groups.ErrOtherRelay)
 		require.Empty(t, r.rosterEntries(owner.Group))
 		require.Len(t, bob.Members(), 2)
 	})
@@ -464,11 +448,13 @@ func TestRelaySendsOlderOrInvalidRoster(t *testing.T) {
 		quiesce()
 		forged := whole(owner.successor(t, func(*roster.Roster) {}))
 		forged[len(owner.state().Roster.Encoded)-1] ^= 1
+		lie.Store(&older)
+		require.NoError(t, bob.change(t.Context(), groups.Compare))
+		requireTeam(t, owner, bob)
 		for _, c := range []struct {
 			payload []byte
 			want    error
 		}{
-			{older, errRosterBehind},
 			{forged, roster.ErrSignature},
 			{older[:100], roster.ErrMalformed},
 			{whole(owner.successor(t, twoDaysAhead)), roster.ErrEpoch},
@@ -491,7 +477,7 @@ func TestRelayRefusesBadRosters(t *testing.T) {
 			"malformed roster":      &damaged,
 			"too-large":             bob.successor(t, func(r *roster.Roster) { r.KeyBlock = make([]byte, 1<<20) }),
 		} {
-			require.ErrorContains(t, submitRoster(t.Context(), bob.links.Current(), bad, true), want)
+			require.ErrorContains(t, submitRoster(bob.links.Current(), bad, true), want)
 		}
 		require.NoError(t, owner.Remove(t.Context(), bob.key))
 		requireTeam(t, owner)
@@ -500,26 +486,23 @@ func TestRelayRefusesBadRosters(t *testing.T) {
 
 func TestLetterWithEpochFarAhead(t *testing.T) {
 	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
-		bob := owner.invite(t, 2)
-		_, err := owner.Send(t.Context(), bob.key, Content{Content: roster.Content(owner.state().latest(), owner.successor(t, twoDaysAhead))})
+		bob := owner.inviteAdmin(t, 2)
+		_, err := owner.Send(t.Context(), bob.key, Content{Content: roster.Content(owner.state().Latest(), owner.successor(t, twoDaysAhead))})
 		require.NoError(t, err)
 		requireTeam(t, owner, bob)
 		require.EqualValues(t, 1, bob.Stats().Dropped)
 	})
 }
 
-func TestShareAfterLostCardKeys(t *testing.T) {
-	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
+func TestMemberSuppliesLostKey(t *testing.T) {
+	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
 		bob, carol := owner.inviteAdmin(t, 2), owner.invite(t, 3)
-		require.NoError(t, owner.Close())
+		require.NoError(t, errors.Join(owner.Close(), bob.Close()))
 		carol.store = inbox.NewMemoryState(nil)
 		carol.start()
-		require.NoError(t, bob.Add(t.Context(), owner.meet(4).key))
-		quiesce()
-		require.Len(t, carol.Members(), 3)
+		require.Len(t, carol.Members(), 2)
 		require.ErrorIs(t, carol.Group.Err(), ErrNoGroupKey)
-		require.NoError(t, bob.Share(t.Context()))
-		quiesce()
+		bob.start()
 		require.NoError(t, carol.Group.Err())
 	})
 }
@@ -534,16 +517,13 @@ func TestMemberWithoutUsableCard(t *testing.T) {
 		carol := owner.meet(3)
 		require.ErrorIs(t, dave.Group.Err(), ErrRemoved)
 		require.ElementsMatch(t, keysOf(bob, carol), carol.Members())
-		require.ErrorIs(t, carol.Group.Err(), ErrNoGroupKey)
-		require.NoError(t, bob.Share(t.Context()))
-		quiesce()
-		require.NoError(t, carol.Group.Err())
+		require.NoError(t, carol.Group.Err(), "the key block has no frame for her, so she has asked for the key")
 	})
 }
 
 func TestGroupTooLargeForRoster(t *testing.T) {
 	skipInRace(t)
-	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
+	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
 		bob := owner.invite(t, 2)
 		var crowd []crypto.PublicKey
 		for range roster.MaxMembers {
@@ -552,14 +532,14 @@ func TestGroupTooLargeForRoster(t *testing.T) {
 		hosted, err := owner.NewGroup(t.Context())
 		require.NoError(t, err)
 		require.NoError(t, errors.Join(hosted.Add(t.Context(), bob.key), hosted.SetAdmins(t.Context(), bob.key)))
-		require.ErrorIs(t, hosted.Add(t.Context(), crowd...), errGroupTooLarge)
+		require.ErrorIs(t, hosted.Add(t.Context(), crowd...), groups.ErrTooLarge)
 		require.Len(t, hosted.Members(), 1)
 
 		require.NoError(t, owner.Add(t.Context(), crowd...))
 		time.Sleep(time.Minute)
 		require.Len(t, owner.Members(), roster.MaxMembers+1)
 		require.Empty(t, bob.Members())
-		require.ErrorIs(t, owner.SetAdmins(t.Context(), bob.key), errGroupTooLarge)
+		require.ErrorIs(t, owner.SetAdmins(t.Context(), bob.key), groups.ErrTooLarge)
 		s := bob.listen(t, "t", NamesBlinded)
 		owner.say(t, "t", "to all", NamesBlinded)
 		require.Equal(t, []string{"to all"}, words(told(t, s)))

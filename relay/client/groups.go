@@ -1,40 +1,28 @@
 package client
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
+	"iter"
 	"slices"
 
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/internal/wire/roster"
+	"github.com/sotto-relay/sotto/relay/client/internal/groups"
 )
 
 // Errors of group operations.
 var (
 	// ErrNoGroupKey means that the Client has no key for the group, or for the epoch.
-	ErrNoGroupKey = errors.New("client: no key for this group; the owner or an admin must send it (Group.Add or Group.Share) and Config.Groups accept it; keys survive a restart only with Config.Store")
+	ErrNoGroupKey = groups.ErrNoKey
 
 	// ErrRemoved means that the Client was removed from the group, or has left it. It wraps ErrNoGroupKey.
-	ErrRemoved error = noKeyError("client: no longer a member of this group; the owner or an admin can add the Client again")
+	ErrRemoved = groups.ErrRemoved
 
 	// ErrNotOwner means that the operation is reserved for the group's owner, or for the owner and
 	// the admins.
-	ErrNotOwner = errors.New("client: only the owner of a group can change it; admins may add and remove other members")
-
-	errOwnerLeaves = errors.New("client: the owner cannot leave a group that has other members; remove them first")
-
-	errNotMember    = errors.New("client: the publisher is not a member of the group")
-	errGroupUnasked = errors.New("client: received a key for a group that Config.Groups does not accept")
-	errGroupKey     = errors.New("client: received an invalid or outdated group key")
+	ErrNotOwner = groups.ErrNotOwner
 )
-
-// A noKeyError is a more specific ErrNoGroupKey.
-type noKeyError string
-
-func (e noKeyError) Error() string { return string(e) }
-func (e noKeyError) Unwrap() error { return ErrNoGroupKey }
 
 // Names selects how much of a topic's name is hidden from relays
 // (spec native.md, "Blinded topics"). Room names are never hidden.
@@ -89,38 +77,55 @@ type Group struct {
 
 // NewGroup creates a group with the Client as its owner and only member.
 func (c *Client) NewGroup(ctx context.Context) (*Group, error) {
-	key, err := crypto.NewGroup()
-	if err != nil {
+	g := c.Group(c.cfg.Identity.Public(), randomID())
+	if err := g.change(ctx, groups.Create); err != nil {
 		return nil, err
 	}
-	g := c.Group(c.cfg.Identity.Public(), key.ID())
-	r, err := roster.Sign(c.cfg.Identity, roster.Roster{Admins: roster.SignAdmins(c.cfg.Identity, key.ID(), 1, nil), Serial: 1, Epoch: key.Epoch()})
-	if err != nil {
-		return nil, err
-	}
-	return g, c.groups.table.update(ctx, g.name, func(*groupState) (*groupState, error) {
-		return new(groupState).withRoster(r).with(key), nil
-	})
+	return g, nil
 }
 
 // Group returns a handle for the group with the given owner and ID. Its key need not have
-// arrived yet (see [Group.Epoch]). Config.Groups decides which groups the Client joins.
+// arrived yet (see [Group.Epoch]). Config.AcceptGroup decides which groups the Client joins.
 func (c *Client) Group(owner crypto.PublicKey, id crypto.GroupID) *Group {
 	return &Group{c.sharedParts, c.groups, groupName{owner, id}, c}
 }
 
 // Groups returns the groups that the Client owns or has joined, ordered by owner and ID.
-func (c *Client) Groups() (groups []*Group) {
+func (c *Client) Groups() (all []*Group) {
 	names, _ := c.groups.table.names()
-	slices.SortFunc(names, func(a, b groupName) int {
-		return cmp.Or(bytes.Compare(a.owner[:], b.owner[:]), bytes.Compare(a.id[:], b.id[:]))
-	})
 	for _, n := range names {
-		if !c.groups.table.state(n).hasEnded() {
-			groups = append(groups, c.Group(n.owner, n.id))
+		if c.groups.table.get(n).IsJoined() {
+			all = append(all, c.Group(n.owner, n.id))
 		}
 	}
-	return groups
+	return all
+}
+
+// JoinedGroups yields the groups that the Client has, and then each that it creates or joins, as soon as it
+// has the key. A group comes again if the Client has been removed and added again. The loop's body may take as
+// long as it likes. The sequence ends with the error of ctx or of the Client.
+func (c *Client) JoinedGroups(ctx context.Context) iter.Seq2[*Group, error] {
+	return func(yield func(*Group, error) bool) {
+		yielded := make(map[groupName]int) // the membership
+		for {
+			names, changed := c.groups.table.names()
+			for _, n := range names {
+				if v := c.groups.table.get(n); v.HasKey() && yielded[n] != v.membership {
+					if yielded[n] = v.membership; !yield(c.Group(n.owner, n.id), nil) {
+						return
+					}
+				}
+			}
+			select {
+			case <-changed:
+				continue
+			case <-ctx.Done():
+			case <-c.life.Done():
+			}
+			yield(nil, cmp.Or(ctx.Err(), c.Err()))
+			return
+		}
+	}
 }
 
 // ID returns the group's ID, which is unique among the groups of its owner.
@@ -134,36 +139,36 @@ func (g *Group) Owner() crypto.PublicKey { return g.name.owner }
 // Client's groups. After a new epoch, publish values retained under blinded names again;
 // subscriptions continue by themselves.
 func (g *Group) Epoch() (uint32, <-chan struct{}) {
-	s, changed := g.parts.table.get(g.name)
-	return s.keyEpoch(), changed
+	v, changed := g.parts.table.watch(g.name)
+	return v.KeyEpoch(), changed
 }
 
-// Err returns nil if the Client is a member and has the current key. Otherwise it returns [ErrRemoved]
-// or [ErrNoGroupKey]. The channel of [Group.Epoch] is closed when the result changes.
-func (g *Group) Err() error { return g.parts.table.state(g.name).err() }
+// Err returns nil if the Client can write to the group. Otherwise it returns [ErrRemoved], [ErrNoGroupKey],
+// or an error that says what the owner or an admin has to repair, which they do when they connect. The
+// channel of [Group.Epoch] is closed when the result changes.
+func (g *Group) Err() error { return g.parts.table.get(g.name).err }
 
 // Members returns the members other than the owner. Only the owner knows them until the roster has
 // arrived, if the group has over 256 members, or if the owner's client is too old to keep a roster.
 func (g *Group) Members() []crypto.PublicKey {
-	s, _ := g.parts.table.get(g.name)
+	s := g.parts.table.get(g.name).State
 	if s == nil {
 		return nil
+	} else if s.Roster == nil {
+		return slices.Clone(s.Members)
 	}
-	return slices.Clone(s.Members)
+	return slices.DeleteFunc(slices.Clone(s.Members), func(k crypto.PublicKey) bool { return !s.Has(k) })
 }
 
 // Admins returns the members that may add and remove others, in ascending order. The owner is not listed.
 func (g *Group) Admins() []crypto.PublicKey {
-	return slices.Clone(g.parts.table.state(g.name).admins())
+	return slices.Clone(g.parts.table.get(g.name).Admins())
 }
 
 // SetAdmins replaces the list of admins, who must be members. Only the owner may call it. A group with
 // admins is hosted (see [Group]). It returns errors as Add does.
 func (g *Group) SetAdmins(ctx context.Context, admins ...crypto.PublicKey) error {
-	if !g.parts.table.owns(g.name) {
-		return ErrNotOwner
-	}
-	return g.change(ctx, &groupChange{admins: &admins, host: len(admins) > 0})
+	return g.change(ctx, groups.SetAdmins, admins...)
 }
 
 // Add adds members and sends them the current key, which opens the group's logs but not publications of
@@ -179,15 +184,11 @@ func (g *Group) Add(ctx context.Context, members ...crypto.PublicKey) error {
 			return err
 		}
 	}
-	return g.change(ctx, &groupChange{add: members})
+	return g.change(ctx, groups.Add, members...)
 }
 
-func (g *Group) change(ctx context.Context, c *groupChange) error {
-	if err := g.parts.editor.authorize(ctx, g.name); err != nil {
-		return err
-	}
-	undelivered, err := g.parts.editor.apply(ctx, g.name, c)
-	return cmp.Or(err, undelivered)
+func (g *Group) change(ctx context.Context, op groups.Op, keys ...crypto.PublicKey) error {
+	return g.parts.driver.call(ctx, g.name, op, keys)
 }
 
 // Remove removes members, starts a new epoch, and sends its key to the remaining members. It
@@ -199,27 +200,40 @@ func (g *Group) change(ctx context.Context, c *groupChange) error {
 // members and epoch are unchanged, and Remove can be called again. If the relay refuses to
 // clear a value, the epoch starts anyway and the error wraps a [*RefusedError].
 func (g *Group) Remove(ctx context.Context, members ...crypto.PublicKey) error {
-	return g.parts.editor.remove(ctx, g.name, members)
+	table, cleaner := g.parts.table, g.parts.cleaner
+	if len(table.retained(g.name)) > 0 && !table.get(g.name).IsAdmin(table.self) {
+		if _ = g.change(ctx, groups.Compare); !table.get(g.name).IsAdmin(table.self) { // so nothing may be cleared
+			return g.change(ctx, groups.Remove, members...)
+		}
+	}
+	unlock, err := table.lockNames(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	cleared, refused, err := cleaner.clearRetained(ctx, table.retained(g.name))
+	if err == nil {
+		err = cleaner.forgetRetained(ctx, g.name, cleared)
+	}
+	if err != nil {
+		return err
+	}
+	return errors.Join(g.change(ctx, groups.Remove, members...), refused)
 }
 
 // Share sends the current key to all members, including those that already have it. It returns errors
 // as Add does.
-func (g *Group) Share(ctx context.Context) error { return g.change(ctx, &groupChange{share: true}) }
+func (g *Group) Share(ctx context.Context) error { return g.change(ctx, groups.Share) }
 
 // Move makes the relay to which the Client is connected the group's host. Use it if the former one is gone,
 // or has lost its identity. Only the owner may call it. Members follow when they connect there. Logs are not
 // copied, and admins' changes that the owner has not heard of are lost. It returns errors as Add does.
-func (g *Group) Move(ctx context.Context) error {
-	if !g.parts.table.owns(g.name) {
-		return ErrNotOwner
-	}
-	return g.change(ctx, &groupChange{host: true, move: true})
-}
+func (g *Group) Move(ctx context.Context) error { return g.change(ctx, groups.Move) }
 
 // Leave forgets the group's keys, and asks the owner and the admins to remove the Client. The first of
 // them to be online does so, but only the owner removes an admin. An owner whose client keeps no rosters
 // ignores the request. The owner can leave only when no other member is left, which ends the group for good.
-func (g *Group) Leave(ctx context.Context) error { return g.parts.editor.leave(ctx, g.name) }
+func (g *Group) Leave(ctx context.Context) error { return g.change(ctx, groups.Leave) }
 
 // Reading makes a subscription or room decrypt publications sealed for the group, and drop all
 // others. In a room, it also seals what Room.Send sends. A publication that arrives before its key waits

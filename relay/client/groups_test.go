@@ -13,6 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/relay/client/internal/groups"
 	"github.com/sotto-relay/sotto/relay/client/internal/subscription"
 )
 
@@ -105,7 +106,7 @@ func TestGroup(t *testing.T) {
 		require.ErrorIs(t, of(b).Share(t.Context()), ErrNotOwner)
 		_, err = e.Publish(t.Context(), "home/door", []byte("x"), of(e).Writing(NamesClear))
 		require.ErrorIs(t, err, ErrNoGroupKey)
-		forged := b.groups.table.all[groupName{alice.Public(), g.ID()}].latest()
+		forged := b.groups.table.all[groupName{alice.Public(), g.ID()}].Latest()
 		next, err := forged.Next(time.Now())
 		require.NoError(t, err)
 		for _, to := range []*crypto.Identity{alice, eve} {
@@ -142,48 +143,44 @@ func TestGroupKeysTaken(t *testing.T) {
 		another, err := first.Next(time.Now())
 		require.NoError(t, err)
 		take := func(from crypto.PublicKey, k *crypto.GroupKey, as Protection) error {
-			return c.groups.incoming.acceptKey(&Letter{From: from, Type: crypto.GroupKeys, Data: k.Content().Data, Protection: as})
+			return takeLetter(c, &Letter{From: from, Type: crypto.GroupKeys, Data: k.Content().Data, Protection: as})
 		}
 		name := groupName{owner, first.ID()}
 		require.NoError(t, take(owner, first, ProtectionSealed))
 		require.NoError(t, take(owner, first, ProtectionSealed), "again")
-		require.ErrorIs(t, take(other, second, ProtectionSealed), errGroupUnasked)
-		require.ErrorIs(t, take(owner, second, ProtectionEncrypted), errGroupKey)
-		require.ErrorIs(t, take(c.cfg.Identity.Public(), second, ProtectionSealed), errGroupKey)
+		require.NoError(t, take(other, second, ProtectionSealed))
+		require.Len(t, c.Groups(), 1, "a group that the application does not accept")
+		require.ErrorIs(t, take(owner, second, ProtectionEncrypted), groups.ErrInvalidLetter)
+		require.ErrorIs(t, take(c.cfg.Identity.Public(), second, ProtectionSealed), groups.ErrInvalidLetter)
 		require.NoError(t, take(owner, second, ProtectionSealed))
-		require.ErrorIs(t, take(owner, another, ProtectionSealed), errGroupKey, "for the same epoch")
-		require.ErrorIs(t, take(owner, first, ProtectionSealed), errGroupKey, "an old one")
-		require.ErrorIs(t, c.groups.incoming.acceptKey(&Letter{From: owner, Protection: ProtectionSealed, Data: []byte("x")}), errGroupKey)
+		require.ErrorIs(t, take(owner, another, ProtectionSealed), groups.ErrInvalidLetter, "for the same epoch")
+		require.ErrorIs(t, take(owner, first, ProtectionSealed), groups.ErrInvalidLetter, "an old one")
+		require.ErrorIs(t, takeLetter(c, &Letter{From: owner, Protection: ProtectionSealed, Data: []byte("x")}), groups.ErrInvalidLetter)
 
 		s := c.Group(owner, first.ID()).sealer(NamesClear)
 		old, err := first.Seal("t", crypto.Content{Data: []byte("old")})
 		require.NoError(t, err)
 		require.NoError(t, s.Open(&subscription.Publication{Topic: "t", Data: old}))
 		require.ErrorIs(t, s.Open(&subscription.Publication{Topic: "u", Data: old}), crypto.ErrOpen)
-		time.Sleep(groupKeyTime)
+		time.Sleep(groups.KeyTime * time.Millisecond)
 		require.ErrorIs(t, s.Open(&subscription.Publication{Topic: "t", Data: old}), ErrNoGroupKey)
 
 		key := second
-		for range 2 * groupKeys {
+		for range 2 * groups.MaxKeys {
 			key, err = key.Next(time.Now())
 			require.NoError(t, err)
 			require.NoError(t, take(owner, key, ProtectionSealed))
 		}
-		state, _ := c.groups.table.get(name)
-		require.Len(t, state.Keys, groupKeys)
-		again, err := openGroups(t.Context(), &c.cfg, c.groups.table.stored, nil)
-		require.NoError(t, err)
-		kept, _ := again.get(name)
-		require.Len(t, kept.Keys, groupKeys)
+		state, kept := c.groups.table.get(name), storedGroups(t, c)[name]
+		require.Len(t, state.Keys, groups.MaxKeys)
+		require.Len(t, kept.Keys, groups.MaxKeys)
 		for i, k := range state.Keys {
-			require.True(t, k.Equal(kept.Keys[i].GroupKey))
-			require.True(t, k.Replaced.Equal(kept.Keys[i].Replaced))
+			require.True(t, k.Key.Equal(kept.Keys[i].Key))
+			require.Equal(t, k.Replaced, kept.Keys[i].Replaced)
 		}
 		bucket, record := groupRecord(c, name)
 		require.NoError(t, store.Put(t.Context(), bucket, record, []byte("damaged")))
-		again, err = openGroups(t.Context(), &c.cfg, c.groups.table.stored, nil)
-		require.NoError(t, err)
-		require.Empty(t, again.all)
+		require.Empty(t, storedGroups(t, c))
 	})
 }
 
@@ -208,7 +205,7 @@ func TestGroupStoreRolledBack(t *testing.T) {
 		a = r.client(alice, set)
 		require.NoError(t, a.Group(alice.Public(), g.ID()).Remove(t.Context(), carol.Public()))
 		synctest.Wait()
-		require.True(t, b.groups.table.all[g.name].latest().Equal(a.groups.table.all[g.name].latest()))
+		require.True(t, b.groups.table.all[g.name].Latest().Equal(a.groups.table.all[g.name].Latest()))
 	})
 }
 

@@ -2,12 +2,14 @@ package client
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/relay/client/internal/store"
 	"github.com/sotto-relay/sotto/relay/client/internal/subscription"
 )
+
+var errNotMember = errors.New("client: the publisher is not a member of the group")
 
 // A groupSealer implements sealer for a group.
 type groupSealer struct {
@@ -16,33 +18,30 @@ type groupSealer struct {
 	names Names
 }
 
-func (s *groupSealer) key() (*crypto.GroupKey, error) {
-	state := s.parts.table.state(s.group)
-	if err := state.err(); err != nil {
-		return nil, err
-	}
-	return state.latest(), nil
-}
+func (s *groupSealer) view() *groupView { return s.parts.table.get(s.group) }
 
 func (s *groupSealer) Name(k subscription.Key) (subscription.Key, error) {
-	return s.blind(k, (*crypto.GroupKey).BlindFilter)
+	v := s.view()
+	if !v.HasKey() { // reading goes on while a repair is due
+		return k, v.err
+	}
+	return s.blind(v.Latest(), k, (*crypto.GroupKey).BlindFilter)
 }
 
-func (s *groupSealer) blind(k subscription.Key, as func(*crypto.GroupKey, string, bool) (string, error)) (subscription.Key, error) {
-	key, err := s.key()
-	if err != nil || s.names == NamesClear || k.Kind != subscription.Topic {
-		return k, err
+func (s *groupSealer) blind(key *crypto.GroupKey, k subscription.Key, as func(*crypto.GroupKey, string, bool) (string, error)) (_ subscription.Key, err error) {
+	if s.names != NamesClear && k.Kind == subscription.Topic {
+		k.Name, err = as(key, k.Name, s.names == NamesFlat)
 	}
-	k.Name, err = as(key, k.Name, s.names == NamesFlat)
 	return k, err
 }
 
 func (s *groupSealer) seal(to subscription.Key, data []byte) (subscription.Key, []byte, error) {
-	key, err := s.key()
+	v := s.view()
+	key, err := v.Latest(), v.err
 	if err != nil {
 		return to, nil, err
 	}
-	if to, err = s.blind(to, (*crypto.GroupKey).BlindTopic); err != nil || len(data) == 0 && to.Kind == subscription.Topic {
+	if to, err = s.blind(key, to, (*crypto.GroupKey).BlindTopic); err != nil || len(data) == 0 && to.Kind == subscription.Topic {
 		return to, nil, err
 	}
 	data, err = key.Seal(to.Name, crypto.Content{Type: crypto.Raw, Data: data})
@@ -50,74 +49,77 @@ func (s *groupSealer) seal(to subscription.Key, data []byte) (subscription.Key, 
 }
 
 func (s *groupSealer) FormerNames(k subscription.Key) (names []subscription.Key) {
-	state := s.parts.table.state(s.group)
+	v := s.view()
 	current, err := s.Name(k)
-	if err != nil || current == k || !state.knowsMembers(s.parts.table.owns(s.group)) {
+	if err != nil || current == k || !v.KnowsMembers(s.parts.table.self) {
 		return nil
 	}
-	for _, key := range state.usableKeys() {
-		if name, err := key.BlindFilter(k.Name, s.names == NamesFlat); err == nil && name != current.Name {
+	for _, old := range v.UsableKeys(s.parts.table.now().UnixMilli()) {
+		if name, err := old.Key.BlindFilter(k.Name, s.names == NamesFlat); err == nil && name != current.Name {
 			names = append(names, topicKey(name))
 		}
 	}
 	return names
 }
 
+func (s *groupSealer) Paused() bool {
+	v := s.view()
+	if v.holding && s.parts.driver.secondary { // which compares rosters only when it must
+		s.parts.driver.prompt(s.group, v, s.parts.table.self)
+	}
+	return v.holding
+}
+
 func (s *groupSealer) Late() func([]byte) bool {
-	state := s.parts.table.state(s.group)
+	v := s.view()
 	return func(data []byte) bool {
 		id, epoch, err := crypto.ParseGroupHead(data)
-		late := err == nil && id == s.group.id && epoch > state.keyEpoch()
+		late := err == nil && id == s.group.id && epoch > v.KeyEpoch()
 		if late {
-			s.parts.relay.fetchKey(s.group, state)
+			s.parts.driver.prompt(s.group, v, s.parts.table.self)
 		}
 		return late
 	}
 }
 
 func (s *groupSealer) Err() error {
-	if s.parts.table.state(s.group).hasEnded() {
+	if s.view().HasEnded() {
 		return ErrRemoved
 	}
 	return nil
 }
 
 func (s *groupSealer) Open(p *subscription.Publication) error {
-	state := s.parts.table.state(s.group)
+	v, self := s.view(), s.parts.table.self
 	if len(p.Data) == 0 {
-		return s.checkMember(state, p.From)
+		if !v.Admits(self, p.From, nil) {
+			return errNotMember
+		}
+		return nil
 	}
 	id, epoch, err := crypto.ParseGroupHead(p.Data)
 	if err != nil {
 		return err
 	}
-	keys := state.usableKeys()
-	i := slices.IndexFunc(keys, func(k store.GroupKey) bool { return k.Epoch() == epoch })
-	if i < 0 || id != s.group.id {
-		return ErrNoGroupKey
-	}
-	c, err := keys[i].Open(p.Topic, p.Data)
-	if err != nil {
-		return err
-	}
-	if epoch < state.epoch() {
-		if err := s.checkMember(state, p.From); err != nil {
-			return err
+	err = ErrNoGroupKey
+	for _, k := range slices.Backward(v.UsableKeys(s.parts.table.now().UnixMilli())) { // a fork can give an epoch two keys
+		if id != s.group.id || k.Key.Epoch() != epoch {
+			continue
 		}
-		if !p.Retained {
-			s.parts.mail.remind(s.group, state, p.From)
+		var c crypto.Content
+		if c, err = k.Key.Open(p.Topic, p.Data); err != nil {
+			continue
 		}
+		if !v.Admits(self, p.From, k.Key) {
+			return errNotMember
+		}
+		if k.Key != v.Latest() && !p.Retained && p.From != self {
+			s.parts.driver.prompt(s.group, v, p.From)
+		}
+		p.Data = c.Data
+		return nil
 	}
-	p.Data = c.Data
-	return nil
-}
-
-// checkMember fails if a publisher is known not to be a member.
-func (s *groupSealer) checkMember(state *groupState, from crypto.PublicKey) error {
-	if s.parts.table.excludes(s.group, state, from) {
-		return errNotMember
-	}
-	return nil
+	return err
 }
 
 func (s *groupSealer) recordRetained(ctx context.Context, name string, data []byte) error {
@@ -128,17 +130,11 @@ func (s *groupSealer) recordRetained(ctx context.Context, name string, data []by
 		return nil
 	}
 	_, epoch, err := crypto.ParseGroupHead(data)
-	if err != nil {
+	r := retainedName{Epoch: epoch, Name: name}
+	if err != nil || slices.Contains(s.parts.table.retained(s.group), r) {
 		return err
 	}
-	r := retainedName{Epoch: epoch, Name: name}
-	return s.parts.table.update(ctx, s.group, func(state *groupState) (*groupState, error) {
-		if slices.Contains(state.Retained, r) {
-			return nil, nil
-		}
-		next := *state
-		next.Retained = append(slices.Clone(state.Retained), r)
-		next.Retained = next.Retained[max(0, len(next.Retained)-maxRetainedNames):]
-		return &next, nil
+	return s.parts.driver.editRetained(ctx, s.group, func(names []retainedName) []retainedName {
+		return append(names[max(0, len(names)+1-maxRetainedNames):], r)
 	})
 }

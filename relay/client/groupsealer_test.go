@@ -141,7 +141,7 @@ func TestKeyBehindUnreadLetters(t *testing.T) {
 		rekey := func() {
 			require.NoError(t, owner.Remove(t.Context()))
 			time.Sleep(5 * time.Second)
-			require.Equal(t, owner.state().epoch(), bob.state().epoch())
+			require.Equal(t, owner.state().Epoch(), bob.state().Epoch())
 		}
 		for i := range letters {
 			send(t, owner.Client, bob.id, strconv.Itoa(i), Clear())
@@ -182,7 +182,7 @@ func TestWriterThatMissedAKey(t *testing.T) {
 		bob.say(t, "home/door", "under the old name", NamesBlinded)
 		require.Equal(t, []string{"under the old name"}, words(told(t, late)))
 		require.Equal(t, []string{"under the old name"}, words(told(t, early)))
-		require.Equal(t, owner.state().epoch(), bob.state().epoch(), "the owner has sent the key again")
+		require.Equal(t, owner.state().Epoch(), bob.state().Epoch(), "the owner has sent the key again")
 	})
 }
 

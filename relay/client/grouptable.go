@@ -1,14 +1,20 @@
 package client
 
 import (
+	"bytes"
+	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
-	"github.com/sotto-relay/sotto/relay/client/internal/store"
+	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
+	"github.com/sotto-relay/sotto/relay/client/internal/groups"
+	"github.com/sotto-relay/sotto/relay/client/internal/subscription"
 )
 
 // maxRetainedNames is how many of its latest retained names a group remembers.
@@ -16,7 +22,7 @@ const maxRetainedNames = 1024
 
 // A retainedName is a blinded name under which this Client has retained a value. It is cleared when
 // the epoch ends (spec native.md, "Blinded topics"), even if the value has been replaced since.
-type retainedName = store.RetainedName
+type retainedName = groups.RetainedName
 
 // A groupName identifies a group. IDs are unique only per owner.
 type groupName struct {
@@ -26,151 +32,124 @@ type groupName struct {
 
 func (n groupName) address() logs.Group { return roster.Address(n.owner, n.id) }
 
-// A groupTable holds the groups of which the Client is or was a member. It is safe for concurrent use.
+// A groupView is a group as its machine's latest step has left it. It is not modified, except for prompted.
+type groupView struct {
+	*groups.State // nil if the group is unknown
+
+	err        error           // that of the State
+	logKey     roster.EpochKey // that of its latest key
+	holding    bool            // publications must wait
+	synced     *exchange.Link  // on which the relay has the same roster; may be nil
+	membership int             // counts the times that the Client has joined
+	prompted   *sync.Map       // the keys of groupDriver.prompt, in this epoch and pause
+}
+
+var unknownGroup = &groupView{err: ErrNoGroupKey}
+
+// A groupTable shows the groups of which the Client is or was a member. It is safe for concurrent use.
 type groupTable struct {
-	self     crypto.PublicKey
-	accepts  func(crypto.PublicKey, crypto.GroupID) bool // Config.Groups
-	stored   *store.Groups
-	updating chan struct{} // the lock of update; never held while waiting for the relay
-	naming   chan struct{} // see lockNames
-	rekeyed  func()        // called when a group's keys or roster have changed
-	sessions sync.Map      // from a groupName to its *groupSession
+	self   crypto.PublicKey
+	now    func() time.Time
+	subs   *subscription.Set
+	naming chan struct{} // see lockNames
 
 	mu      sync.Mutex
-	all     map[groupName]*groupState
-	named   map[logs.Group]groupName // by address
-	changed chan struct{}            // closed and replaced at each change
+	all     map[groupName]*groupView
+	changed chan struct{} // closed and replaced when a State changes
 }
 
-func openGroups(ctx context.Context, cfg *Config, stored *store.Groups, rekeyed func()) (*groupTable, error) {
-	g := &groupTable{
-		self: cfg.Identity.Public(), accepts: cfg.Groups, stored: stored, updating: make(chan struct{}, 1), naming: make(chan struct{}, 1), rekeyed: rekeyed,
-		all: make(map[groupName]*groupState), named: make(map[logs.Group]groupName), changed: make(chan struct{}),
+func newGroupTable(cfg *Config, subs *subscription.Set) *groupTable {
+	return &groupTable{
+		self: cfg.Identity.Public(), now: cfg.Now, subs: subs, naming: make(chan struct{}, 1),
+		all: make(map[groupName]*groupView), changed: make(chan struct{}),
 	}
-	err := stored.Load(ctx, func(owner crypto.PublicKey, id crypto.GroupID, s *store.Group) {
-		g.set(groupName{owner, id}, (*groupState)(s))
+}
+
+// watch returns a group, and a channel that is closed when any group changes.
+func (t *groupTable) watch(n groupName) (*groupView, <-chan struct{}) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return cmp.Or(t.all[n], unknownGroup), t.changed
+}
+
+func (t *groupTable) get(n groupName) *groupView {
+	v, _ := t.watch(n)
+	return v
+}
+
+// show replaces a group's view, and has the subscriptions follow. Its calls must not overlap.
+func (t *groupTable) show(n groupName, s *groups.State, holding bool, synced *exchange.Link) {
+	old := t.get(n)
+	v := &groupView{s, old.err, old.logKey, holding, synced, old.membership, old.prompted}
+	if s != old.State {
+		v.err = s.Err()
+	}
+	if key := s.Latest(); key != nil && key != old.Latest() {
+		v.logKey = logKeyOf(key)[0]
+	}
+	if s.IsJoined() && !old.IsJoined() {
+		v.membership++
+	}
+	if v.prompted == nil || s.Epoch() != old.Epoch() || holding != old.holding {
+		v.prompted = new(sync.Map)
+	}
+	t.mu.Lock()
+	if t.all[n] = v; s != old.State {
+		close(t.changed)
+		t.changed = make(chan struct{})
+	}
+	t.mu.Unlock()
+	if old.State == nil || s.Latest() != old.Latest() || s.Roster != old.Roster || s.HasKey() != old.HasKey() {
+		t.subs.Rename()
+	} else if old.holding && !holding {
+		t.subs.Wake()
+	}
+}
+
+// names returns the names of all groups in order, and a channel that is closed when any group changes.
+func (t *groupTable) names() ([]groupName, <-chan struct{}) {
+	t.mu.Lock()
+	all, changed := slices.Collect(maps.Keys(t.all)), t.changed
+	t.mu.Unlock()
+	slices.SortFunc(all, func(a, b groupName) int {
+		return cmp.Or(bytes.Compare(a.owner[:], b.owner[:]), bytes.Compare(a.id[:], b.id[:]))
 	})
-	return g, err
+	return all, changed
 }
 
-// expectsKeys reports whether the Client has groups, or may be invited to one.
-func (g *groupTable) expectsKeys() bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.accepts != nil || len(g.all) > 0
-}
-
-// consents reports whether the application wants to join a group. It is called within update.
-func (g *groupTable) consents(n groupName) bool {
-	if s, ok := g.sessions.Load(n); ok && s.(*groupSession).opening.Load() > 0 {
-		return true
-	}
-	return g.accepts != nil && g.accepts(n.owner, n.id)
-}
-
-// get returns a group, or nil, and a channel that is closed when any group changes.
-func (g *groupTable) get(n groupName) (*groupState, <-chan struct{}) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.all[n], g.changed
-}
-
-// find returns the name of the group with an address.
-func (g *groupTable) find(address logs.Group) (n groupName, ok bool) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	n, ok = g.named[address]
-	return n, ok
-}
-
-func (g *groupTable) owns(n groupName) bool { return n.owner == g.self }
-
-// excludes reports whether k is known not to belong to a group in state s.
-func (g *groupTable) excludes(n groupName, s *groupState, k crypto.PublicKey) bool {
-	return s.knowsMembers(g.owns(n)) && k != n.owner && !slices.Contains(s.Members, k)
-}
-
-// state returns a group, or nil.
-func (g *groupTable) state(n groupName) *groupState {
-	s, _ := g.get(n)
-	return s
-}
-
-// update calls f with a group's state, or nil if there is none. Unless f returns nil or an error,
-// its result is stored and then becomes the state.
-func (g *groupTable) update(ctx context.Context, n groupName, f func(*groupState) (*groupState, error)) error {
-	unlock, err := acquire(ctx, g.updating)
-	if err != nil {
-		return err
-	}
-	defer unlock()
-	before, _ := g.get(n)
-	after, err := f(before)
-	if err != nil || after == nil {
-		return err
-	}
-	after = after.withRemovals(before)
-	if err := g.stored.Put(ctx, n.owner, n.id, (*store.Group)(after)); err != nil {
-		return err
-	}
-	g.set(n, after)
-	if before == nil || before.latest() != after.latest() || before.Roster != after.Roster {
-		g.rekeyed()
-	}
-	return nil
-}
-
-// keep stores a change. r is its signed roster, or nil if the group is too large for one.
-func (g *groupTable) keep(ctx context.Context, n groupName, d *groupDraft, r *roster.Roster) error {
-	return g.update(ctx, n, func(s *groupState) (*groupState, error) {
-		if s.hasEnded() {
-			return nil, ErrRemoved
-		}
-		if s.isHosted() && r != nil && !s.accepts(r) { // a letter has brought a later change
-			return nil, nil
-		}
-		return s.withMembers(d.members).withRoster(r).with(d.key).withUntold(true), nil
-	})
-}
-
-func (g *groupTable) set(n groupName, s *groupState) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.all[n], g.named[n.address()] = s, n
-	close(g.changed)
-	g.changed = make(chan struct{})
+func (t *groupTable) isEmpty() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return len(t.all) == 0
 }
 
 // lockNames takes the lock that serializes retained publications with changes of epoch. A removal
 // holds it from clearing the old names until the new key is in place, so that nothing is retained
 // under an old name afterwards.
-func (g *groupTable) lockNames(ctx context.Context) (unlock func(), err error) {
-	return acquire(ctx, g.naming)
+func (t *groupTable) lockNames(ctx context.Context) (unlock func(), err error) {
+	return acquire(ctx, t.naming)
 }
 
 // retained returns a group's retained names.
-func (g *groupTable) retained(n groupName) []retainedName {
-	s, _ := g.get(n)
-	if s == nil {
-		return nil
+func (t *groupTable) retained(n groupName) []retainedName {
+	if s := t.get(n).State; s != nil {
+		return s.Retained
 	}
-	return s.Retained
+	return nil
 }
 
 // old returns a group's retained names from earlier epochs.
-func (g *groupTable) old(n groupName) []retainedName {
-	s, _ := g.get(n)
-	return slices.DeleteFunc(slices.Clone(s.Retained), func(r retainedName) bool {
-		return r.Epoch == s.keyEpoch()
-	})
+func (t *groupTable) old(n groupName) []retainedName {
+	v := t.get(n)
+	return slices.DeleteFunc(slices.Clone(v.Retained), func(r retainedName) bool { return r.Epoch == v.KeyEpoch() })
 }
 
-// names returns the names of all groups, and a channel that is closed when any group changes.
-func (g *groupTable) names() (all []groupName, changed <-chan struct{}) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for n := range g.all {
-		all = append(all, n)
+// acquire takes a lock that is a channel with a capacity of one.
+func acquire(ctx context.Context, lock chan struct{}) (unlock func(), err error) {
+	select {
+	case lock <- struct{}{}:
+		return func() { <-lock }, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
 	}
-	return all, g.changed
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/relay/client/internal/groups"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -71,7 +72,7 @@ func (m *teammate) start() {
 	quiesce()
 }
 
-func (m *teammate) state() *groupState { return m.groups.table.state(m.name) }
+func (m *teammate) state() *groups.State { return m.groups.table.get(m.name).State }
 
 func (m *teammate) say(t *testing.T, topic, text string, n Names) {
 	t.Helper()
@@ -82,6 +83,28 @@ func (m *teammate) say(t *testing.T, topic, text string, n Names) {
 func (m *teammate) listen(t *testing.T, filter string, n Names) *Subscription {
 	t.Helper()
 	return listen(t, m.Client, filter, m.Reading(n))
+}
+
+// takeLetter has c handle a letter about a group, and returns the result.
+func takeLetter(c *Client, l *Letter) error {
+	d, result := c.groups.driver, make(chan error, 1)
+	n, e, err := c.groups.incoming.decode(l)
+	if err != nil {
+		return err
+	}
+	_ = d.locked(c.life, func() {
+		d.request(d.group(n.address(), n), func(token int) groups.Event { e.Token = token; return e }, func(done groups.Done) { result <- done.Err })
+	})
+	return <-result
+}
+
+// storedGroups returns the groups in the Store of c.
+func storedGroups(t *testing.T, c *Client) map[groupName]*groups.State {
+	all := make(map[groupName]*groups.State)
+	require.NoError(t, c.groups.driver.stored.Load(t.Context(), func(owner crypto.PublicKey, id crypto.GroupID, s *groups.State) {
+		all[groupName{owner, id}] = s
+	}))
+	return all
 }
 
 func keysOf(members ...*teammate) (keys []crypto.PublicKey) {

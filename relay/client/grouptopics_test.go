@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -71,6 +72,7 @@ func TestGroupTopicsAlwaysSeal(t *testing.T) {
 
 			sub, err := s.bobs.Topics(names).Subscribe(ctx, "doors/+", s.bob.Group(s.other.Owner(), s.other.ID()).Reading(NamesClear))
 			require.NoError(s, err)
+			synctest.Wait() // or the next publication could overtake the retained value
 			options := []SendOption{s.other.Writing(NamesClear), nil}
 			_, err = s.anns.Topics(names).Publish(ctx, "doors/back", []byte("opened"), options[:1]...)
 			require.NoError(s, err)

@@ -53,13 +53,14 @@ var errDown = errors.New("nobody listens")
 
 // A rig is a relay that can be killed and started again with the same inbox.
 type rig struct {
-	t       testing.TB
-	dialect brep.Dialect
-	store   inbox.Store // nil: none
-	state   inbox.State // nil: each start has its own
-	limits  relay.Limits
-	policy  relay.Policy
-	pipes   pipe.Options
+	t           testing.TB
+	dialect     brep.Dialect
+	store       inbox.Store // nil: none
+	listsGroups bool        // the store is not hidden behind its interface
+	state       inbox.State // nil: each start has its own
+	limits      relay.Limits
+	policy      relay.Policy
+	pipes       pipe.Options
 
 	mu     sync.Mutex
 	server *relay.Server // nil: down
@@ -76,7 +77,7 @@ func newRig(t testing.TB) *rig {
 
 func (r *rig) start() *rig {
 	s := &relay.Server{Inbox: r.store, State: r.state, Limits: r.limits, Policy: r.policy, Logger: slog.New(slog.DiscardHandler)}
-	if m, ok := r.store.(*inbox.Memory); ok {
+	if m, ok := r.store.(*inbox.Memory); ok && !r.listsGroups {
 		s.Inbox = struct{ inbox.Store }{m} // so that dialect.Durable decides
 	}
 	r.mu.Lock()

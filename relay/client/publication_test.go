@@ -147,6 +147,7 @@ func (c cipher) seal(to subscription.Key, data []byte) (subscription.Key, []byte
 
 func (cipher) recordRetained(context.Context, string, []byte) error { return nil }
 func (cipher) FormerNames(subscription.Key) []subscription.Key      { return nil }
+func (cipher) Paused() bool                                         { return false }
 func (cipher) Late() func([]byte) bool                              { return nil }
 func (cipher) Err() error                                           { return nil }
 

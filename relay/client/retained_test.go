@@ -182,7 +182,7 @@ func TestRekeyOffline(t *testing.T) {
 		time.Sleep(time.Second)
 		key, err := x.g.latest(t).Next(time.Now()) // as it comes to Bob, who loses the connection with that
 		require.NoError(t, err)
-		require.NoError(t, x.b.groups.incoming.acceptKey(&Letter{From: x.alice.Public(), Type: crypto.GroupKeys, Data: key.Content().Data, Protection: ProtectionSealed}))
+		require.NoError(t, takeLetter(x.b, &Letter{From: x.alice.Public(), Type: crypto.GroupKeys, Data: key.Content().Data, Protection: ProtectionSealed}))
 		require.Len(t, x.b.groups.table.old(x.bg.name), 1)
 		r.start()
 		time.Sleep(time.Minute)
@@ -196,9 +196,9 @@ func TestRekeyOffline(t *testing.T) {
 
 func (g *Group) latest(t *testing.T) *crypto.GroupKey {
 	t.Helper()
-	s, _ := g.parts.table.get(g.name)
+	s := g.parts.table.get(g.name).State
 	require.NotNil(t, s)
-	return s.latest()
+	return s.Latest()
 }
 
 // TestRekeyRefused: a relay that refuses to clear cannot keep a member in the group; it is
@@ -263,9 +263,7 @@ func TestRekeyStored(t *testing.T) {
 		all := a.groups.table.retained(g.name)
 		require.Len(t, all, maxRetainedNames)
 		require.NotContains(t, all, first[0], "the oldest goes")
-		again, err := openGroups(t.Context(), &a.cfg, a.groups.table.stored, nil)
-		require.NoError(t, err)
-		require.Equal(t, all, again.retained(g.name))
+		require.Equal(t, all, storedGroups(t, a)[g.name].Retained)
 	})
 }
 

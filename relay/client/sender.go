@@ -14,7 +14,6 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/wire"
 	"github.com/sotto-relay/sotto/internal/wire/label"
-	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
@@ -189,10 +188,9 @@ func (s *sender) sendControl(ctx context.Context, to transfer.Peer, id [16]byte,
 	return m, nil
 }
 
-// sendSignal queues a signal about a group. It is sealed like a control, so it needs no card, but is
-// kept in the Store like a letter.
-func (s *sender) sendSignal(ctx context.Context, to crypto.PublicKey, signal roster.Signal) (*outbox.Message, error) {
-	idPrefix, content := signal.Encode()
+// sendToIdentity queues a message about a group that holds no key. It is sealed like a control, so it needs
+// no card, but is kept in the Store like a letter.
+func (s *sender) sendToIdentity(ctx context.Context, to crypto.PublicKey, idPrefix []byte, content crypto.Content) (*outbox.Message, error) {
 	f := frame.Brep{Flags: frame.FlagReceipt, ID: wire.MarkSealed(randomID()), Sender: s.cfg.Identity.Public()}
 	copy(f.ID[:], idPrefix)
 	if err := s.sealer.SealToIdentity(&f, to, content); err != nil {

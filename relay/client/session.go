@@ -62,6 +62,8 @@ func (s *session) run(ctx context.Context, started func()) error {
 	s.out.Rewind(relay.Features&handshake.FeatureDurable != 0)
 	s.cfg.Logger.Debug("client: connected", "relay", relay.Key, "handshake", relay.Version)
 	s.cfg.Trace.Connected(relay)
+	s.receiver.groups.login.connecting()
+	defer s.receiver.groups.login.disconnected()
 	restored := s.subs.Connect() // before New returns, or a Send could not look up a card
 	s.askCapabilities(ctx)
 	started()
@@ -111,7 +113,10 @@ func (s *session) askCapabilities(ctx context.Context) {
 		if d, ok := s.transport.Value(netconn.Dialed{}).(*netconn.Dialed); ok {
 			link.Dialed = *d
 		}
+		var listsGroups bool
+		var relayTime int64
 		if caps, err := parseCapabilities(r, err); err == nil {
+			listsGroups, relayTime = slices.Contains(caps.Features, logs.GroupsFeature), caps.Time
 			s.pacer.adopt(caps)
 			s.conn.ExpectKeepalive(time.Duration(min(caps.KeepaliveMillis, 30_000)) * time.Millisecond)
 			s.out.SetQuota(quotaOf(caps))
@@ -125,7 +130,7 @@ func (s *session) askCapabilities(ctx context.Context) {
 		}
 		s.channels.Connect(link)
 		s.links.Connect(s.link)
-		s.receiver.groups.relay.connected(s.link)
+		s.receiver.groups.login.connected(s.link, listsGroups, relayTime)
 	})
 }
 

@@ -35,6 +35,7 @@ const (
 	Fingerprint    = "sotto words v1\x00"
 	Group          = "sotto group v1\x00"
 	JSONProof      = "sotto json proof v1\x00"
+	KeyFrame       = "sotto key frame v1\x00"
 	Log            = "sotto log v1\x00"
 	LogKey         = "sotto log key v1\x00"
 	MailboxFloor   = "sotto floor v1\x00"

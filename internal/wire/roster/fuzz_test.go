@@ -36,6 +36,26 @@ func FuzzParseContent(f *testing.F) {
 	})
 }
 
+func FuzzParseEvidence(f *testing.F) {
+	r, removals := signed(f, func(*Roster) {}), []Removal{{crypto.PublicKey{1}, 2}}
+	valid := Evidence(r, removals).Data
+	parsed, got, err := ParseEvidence(valid)
+	require.NoError(f, err)
+	require.Equal(f, r.ID, parsed.ID)
+	require.Equal(f, removals, got)
+	f.Add(valid)
+	f.Add(Supply(groupKey(f, 7), owner.Public()).Data)
+	f.Fuzz(func(t *testing.T, b []byte) {
+		if r, removals, err := ParseEvidence(b); err == nil {
+			require.True(t, IsEvidence(b))
+			require.Equal(t, b, Evidence(r, removals).Data)
+		}
+		if key, owner, ok := ParseSupply(b); ok {
+			require.Equal(t, b, Supply(key, owner).Data)
+		}
+	})
+}
+
 func FuzzParseSignal(f *testing.F) {
 	prefix, content := Signal{Leave, logs.Group{1}, 7}.Encode()
 	f.Add(prefix, content.Data)
@@ -52,20 +72,20 @@ func FuzzParseSignal(f *testing.F) {
 }
 
 func FuzzParseLogKeys(f *testing.F) {
-	f.Add(LogKeys{1: {1}, 7: {2}}.Append(nil))
+	f.Add(LogKeys{{1, LogKey{1}}, {7, LogKey{2}}}.Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if keys, err := ParseLogKeys(b); err == nil {
 			again, err := ParseLogKeys(keys.Append(nil))
 			require.NoError(t, err)
 			require.Equal(t, keys, again)
-			require.LessOrEqual(t, len(keys), MaxLogKeys)
+			require.LessOrEqual(t, len(keys), maxLogKeys)
 		}
 	})
 }
 
 func FuzzParseKeyBlock(f *testing.F) {
 	group, key, to := logs.Group{1}, groupKey(f, 7), member.Public()
-	want := LogKeys{1: {1}, 7: DeriveLogKey(key)}
+	want := LogKeys{{1, LogKey{1}}, {7, DeriveLogKey(key)}}
 	block := NewKeyBlock(group, key, want)
 	block.Frames[to] = (&frame.Brep{Type: frame.TypeSealed, Payload: to[:]}).Append(nil)
 	f.Add(block.Encode())

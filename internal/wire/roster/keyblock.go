@@ -1,52 +1,17 @@
 package roster
 
 import (
+	"crypto/sha256"
 	"encoding/binary"
 	"maps"
 	"slices"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/wire"
+	"github.com/sotto-relay/sotto/internal/wire/label"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 )
-
-// MaxLogKeys is how many log keys a roster gives its members, including the current one.
-const MaxLogKeys = 1024
-
-// LogKeys holds a group's log keys by epoch.
-type LogKeys map[uint32]LogKey
-
-// With returns the latest MaxLogKeys of both sets. For an epoch that is in both, more wins.
-func (keys LogKeys) With(more LogKeys) LogKeys {
-	all := make(LogKeys)
-	maps.Copy(all, keys)
-	maps.Copy(all, more)
-	for _, epoch := range slices.Sorted(maps.Keys(all))[:max(0, len(all)-MaxLogKeys)] {
-		delete(all, epoch)
-	}
-	return all
-}
-
-// Append appends each epoch and its key to dst, in ascending order.
-func (keys LogKeys) Append(dst []byte) []byte {
-	for _, epoch := range slices.Sorted(maps.Keys(keys)) {
-		key := keys[epoch]
-		dst = append(binary.BigEndian.AppendUint32(dst, epoch), key[:]...)
-	}
-	return dst
-}
-
-// ParseLogKeys decodes the result of LogKeys.Append.
-func ParseLogKeys(b []byte) (LogKeys, error) {
-	in, keys := reader{rest: b}, make(LogKeys)
-	for len(in.rest) > 0 {
-		epoch := in.uint32()
-		if keys[epoch] = LogKey(in.next(len(LogKey{}))); in.failed || len(keys) > MaxLogKeys {
-			return nil, ErrMalformed
-		}
-	}
-	return keys, nil
-}
 
 // A KeyBlock gives the members of a hosted roster their keys.
 type KeyBlock struct {
@@ -54,15 +19,20 @@ type KeyBlock struct {
 	Frames  map[crypto.PublicKey][]byte // encoded SEALED frames with the group key, by recipient
 }
 
-// NewKeyBlock returns a block without frames, in which current encrypts those of keys that precede it.
+// maxBlockKeys is how many earlier log keys a block has at most.
+const maxBlockKeys = 1023
+
+// NewKeyBlock returns a block without frames, in which current encrypts the latest of keys that do not
+// follow it.
 func NewKeyBlock(group logs.Group, current *crypto.GroupKey, keys LogKeys) *KeyBlock {
 	key := DeriveLogKey(current)
-	keys = keys.With(LogKeys{current.Epoch(): key})
-	maps.DeleteFunc(keys, func(epoch uint32, _ LogKey) bool { return epoch >= current.Epoch() })
+	keys = slices.DeleteFunc(slices.Clone(keys), func(k EpochKey) bool { return k.Epoch > current.Epoch() || k.Key == key })
+	keys = keys[max(0, len(keys)-maxBlockKeys):]
 	return &KeyBlock{key.AEAD().Seal(nil, nil, keys.Append(nil), group[:]), make(map[crypto.PublicKey][]byte)}
 }
 
-// Open returns the log keys, including that of current. It fails if the block was made with another key.
+// Open returns the log keys, of which the last is that of current. It fails if the block was made with
+// another key.
 func (k *KeyBlock) Open(group logs.Group, current *crypto.GroupKey) (LogKeys, error) {
 	key := DeriveLogKey(current)
 	plaintext, err := key.AEAD().Open(nil, nil, k.earlier, group[:])
@@ -70,12 +40,29 @@ func (k *KeyBlock) Open(group logs.Group, current *crypto.GroupKey) (LogKeys, er
 		return nil, crypto.ErrOpen
 	}
 	keys, err := ParseLogKeys(plaintext)
-	if err != nil {
-		return nil, err
+	if err != nil || len(keys) > maxBlockKeys+1 {
+		return nil, ErrMalformed
 	}
-	maps.DeleteFunc(keys, func(epoch uint32, _ LogKey) bool { return epoch > current.Epoch() })
-	keys[current.Epoch()] = key
-	return keys, nil
+	keys = slices.DeleteFunc(keys, func(k EpochKey) bool { return k.Epoch > current.Epoch() })
+	return append(keys, EpochKey{current.Epoch(), key}), nil
+}
+
+// FrameID returns the ID of the frames in the key block of r, whose members may be in any order. It ties
+// their key to the members for whom it was made, so that a frame from another roster of the same epoch,
+// which may have listed somebody else, does not pass for one of r.
+func (r *Roster) FrameID() [16]byte {
+	var keys []crypto.PublicKey
+	for _, m := range r.Members {
+		if m.Since != r.Epoch {
+			keys = append(keys, m.Key)
+		}
+	}
+	b := binary.BigEndian.AppendUint32(append([]byte(label.KeyFrame), r.Admins.Group[:]...), r.Epoch)
+	for _, k := range slices.SortedFunc(slices.Values(keys), compareKeys) {
+		b = append(b, k[:]...)
+	}
+	sum := sha256.Sum256(b)
+	return wire.MarkSealed([16]byte(sum[:]))
 }
 
 // Encode returns the block as it follows a roster.

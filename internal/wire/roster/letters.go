@@ -1,6 +1,7 @@
 package roster
 
 import (
+	"encoding/binary"
 	"slices"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -9,6 +10,8 @@ import (
 
 // ContentType is that of a ROSTER letter, and of the frames in a key block.
 const ContentType crypto.ContentType = 8
+
+const keySize = 16 + 4 + 32
 
 // Marker begins the ID of a GROUP_KEY letter whose sender keeps a roster.
 const Marker = "rost"
@@ -24,7 +27,6 @@ func Content(key *crypto.GroupKey, r *Roster) crypto.Content {
 
 // ParseContent decodes the data of Content. The roster is nil if there is none.
 func ParseContent(data []byte) (key *crypto.GroupKey, r *Roster, err error) {
-	const keySize = 16 + 4 + 32
 	if key, err = crypto.ParseGroupKey(data[:min(len(data), keySize)]); err != nil || len(data) == keySize {
 		return key, nil, err
 	}
@@ -32,6 +34,57 @@ func ParseContent(data []byte) (key *crypto.GroupKey, r *Roster, err error) {
 		return nil, nil, ErrMalformed
 	}
 	return key, r, err
+}
+
+// Supply returns the answer to NeedKey: a group key followed by the group's owner.
+func Supply(key *crypto.GroupKey, owner crypto.PublicKey) crypto.Content {
+	return crypto.Content{Type: ContentType, Data: append(key.Content().Data, owner[:]...)}
+}
+
+// ParseSupply decodes the data of Supply. ok is false for any other data.
+func ParseSupply(data []byte) (key *crypto.GroupKey, owner crypto.PublicKey, ok bool) {
+	if len(data) != keySize+len(owner) {
+		return nil, owner, false
+	}
+	key, err := crypto.ParseGroupKey(data[:keySize])
+	return key, crypto.PublicKey(data[keySize:]), err == nil
+}
+
+// A Removal says that a key has not been a member since an epoch, unless it has joined in that or a later one.
+type Removal struct {
+	Key   crypto.PublicKey
+	Epoch uint32
+}
+
+// Evidence returns a letter that shows an admin a roster, and removals that it bears out. The letter begins
+// like a key of epoch zero, which earlier releases reject.
+func Evidence(r *Roster, removals []Removal) crypto.Content {
+	b := binary.BigEndian.AppendUint16(slices.Concat(r.Admins.Group[:], make([]byte, 4)), uint16(len(removals)))
+	for _, removal := range removals {
+		b = binary.BigEndian.AppendUint32(append(b, removal.Key[:]...), removal.Epoch)
+	}
+	return crypto.Content{Type: ContentType, Data: append(b, r.Encoded...)}
+}
+
+// IsEvidence reports whether data of ContentType has the form of Evidence rather than of Content.
+func IsEvidence(data []byte) bool { return len(data) >= 20 && binary.BigEndian.Uint32(data[16:]) == 0 }
+
+// ParseEvidence decodes the data of Evidence, and verifies its roster.
+func ParseEvidence(data []byte) (r *Roster, removals []Removal, err error) {
+	in := reader{rest: data}
+	group, epoch := crypto.GroupID(in.next(16)), in.uint32()
+	for range in.count() {
+		removals = append(removals, Removal{in.key(), in.uint32()})
+	}
+	if in.failed || epoch != 0 {
+		return nil, nil, ErrMalformed
+	}
+	if r, err = Parse(in.rest); err != nil {
+		return nil, nil, err
+	} else if r.Admins.Group != group || len(r.KeyBlock) > 0 {
+		return nil, nil, ErrMalformed
+	}
+	return r, removals, nil
 }
 
 // A SignalKind says what a Signal asks for or reports.
@@ -44,6 +97,7 @@ const (
 	Removed
 	Leave
 	Host
+	NeedKey
 )
 
 const signalMarker = "grup"

@@ -122,11 +122,11 @@ func cutField(b []byte) (field, rest []byte, err error) {
 
 // seal pads, encrypts and signs a body, in the epoch of v.
 func seal(author *crypto.Identity, v *extension.View, t frame.Type, h logs.Header, body []byte) *frame.Brep {
-	h.Epoch = v.Roster.Epoch
+	h.Epoch = v.Current.Epoch
 	padded := appendField(make([]byte, 0, wire.PadUp(4+len(body))), body)
 	f := newFrame(t, h.Append(nil, t))
 	f.Sender = author.Public()
-	f.Payload = v.Keys[h.Epoch].AEAD().Seal(f.Payload, nil, padded[:cap(padded)], associatedData(f, f.Payload))
+	f.Payload = v.Current.Key.AEAD().Seal(f.Payload, nil, padded[:cap(padded)], associatedData(f, f.Payload))
 	f.Signature = crypto.SignFrame(author, uint8(t), f.ID, f.Payload)
 	return f
 }
@@ -168,7 +168,7 @@ type opener struct {
 	log   logs.ID
 	view  *extension.View
 	epoch uint32
-	aead  cipher.AEAD // that of epoch, or nil
+	aeads []cipher.AEAD // those of epoch
 }
 
 // open returns the body of an APPEND or SNAPSHOT frame, and its header if that is well formed.
@@ -180,17 +180,17 @@ func (o *opener) open(f *storedFrame) (logs.Header, []byte, error) {
 	if !f.signed {
 		return h, nil, errSignature
 	}
-	if o.aead == nil || o.epoch != h.Epoch {
-		key, ok := o.view.Keys[h.Epoch]
-		if !ok {
-			return h, nil, errKey
+	if o.aeads == nil || o.epoch != h.Epoch {
+		o.epoch, o.aeads = h.Epoch, nil
+		for _, k := range o.view.Keys.Of(h.Epoch) {
+			o.aeads = append(o.aeads, k.Key.AEAD())
 		}
-		o.epoch, o.aead = h.Epoch, key.AEAD()
 	}
-	padded, err := o.aead.Open(nil, nil, encrypted, associatedData(&f.Brep, f.Payload[:len(f.Payload)-len(encrypted)]))
-	if err != nil {
-		return h, nil, errKey
+	for _, aead := range o.aeads {
+		if padded, err := aead.Open(nil, nil, encrypted, associatedData(&f.Brep, f.Payload[:len(f.Payload)-len(encrypted)])); err == nil {
+			body, _, err := cutField(padded)
+			return h, body, err
+		}
 	}
-	body, _, err := cutField(padded)
-	return h, body, err
+	return h, nil, errKey
 }

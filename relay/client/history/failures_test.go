@@ -2,6 +2,7 @@ package history
 
 import (
 	"bytes"
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/internal/extension"
 	"github.com/sotto-relay/sotto/relay/relaytest"
@@ -100,11 +102,14 @@ func TestLostCardKeys(t *testing.T) {
 		time.Sleep(time.Minute) // Ann would seal an unread key letter again
 		w.bob.Close()
 		w.bob.state = inbox.NewMemoryState(nil)
-		_, err := Open(w.Context(), w.bob.connect().group(), "notes", nil)
+		w.ann.Close()
+		ctx, cancel := context.WithTimeout(w.Context(), time.Minute)
+		defer cancel()
+		_, err := Open(ctx, w.bob.connect().group(), "notes", nil)
 		require.ErrorIs(w, err, client.ErrNoGroupKey)
+		require.ErrorContains(w, err, "any other member supplies it")
 
-		require.NoError(w, w.ann.group().Share(w.Context()))
-		time.Sleep(time.Minute)
+		w.ann.connect()
 		w.expect(w.bob.open(nil), Cursor{}, "1")
 	})
 }
@@ -117,7 +122,7 @@ func TestInvalidEntries(t *testing.T) {
 			return seal(w.bob.identity, v, frame.TypeAppend, logs.Header{Log: bobs.id}, []byte("short"))
 		})
 		w.forge(bobs, func(v *extension.View) *frame.Brep { // with the wrong key
-			return numbered(bobs, &extension.View{Roster: v.Roster}, 1, "unreadable")
+			return numbered(bobs, &extension.View{Current: roster.EpochKey{Epoch: v.Current.Epoch}}, 1, "unreadable")
 		})
 		w.write(anns, "2")
 		cursor := w.expect(anns, Cursor{}, "1 2").Cursor()
@@ -238,9 +243,6 @@ func TestMove(t *testing.T) {
 
 		require.NoError(w, w.ann.group().Move(w.Context()))
 		require.NoError(w, w.ann.group().Move(w.Context()))
-		view, err := anns.view(w.Context(), anns.parts.Links.Current(), nil)
-		require.NoError(w, err)
-		assert.EqualValues(w, 3, view.Roster.Admins.Serial, "it must outrank what admins do at the former relay")
 		w.write(bobs, "2")
 		w.expect(anns, cursor, "GAP 2")
 		w.pass(20*day, w.ann, w.bob) // the owner's letters expire

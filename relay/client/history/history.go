@@ -149,10 +149,19 @@ func (l *Log) view(ctx context.Context, link *exchange.Link, seen *[16]byte) (*e
 	return l.parts.Rosters.View(ctx, link, l.group.Owner(), l.group.ID(), seen)
 }
 
+// writableView is view, but also fails while the roster awaits a repair.
+func (l *Log) writableView(ctx context.Context, link *exchange.Link, seen *[16]byte) (*extension.View, error) {
+	v, err := l.view(ctx, link, seen)
+	if err != nil {
+		return nil, err
+	}
+	return v, v.Err
+}
+
 // call sends a frame, on one connection after another, until the relay replies.
 func (l *Log) call(ctx context.Context, build func(*extension.View) *frame.Brep) (reply *logs.Reply, err error) {
 	err = l.parts.Links.Retry(ctx, func(link *exchange.Link) error {
-		v, err := l.view(ctx, link, nil)
+		v, err := l.writableView(ctx, link, nil)
 		if err != nil {
 			return err
 		}

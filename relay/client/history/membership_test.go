@@ -180,7 +180,7 @@ func (s *spy) keys() (groupKeys []*crypto.GroupKey, logKeys []roster.LogKey) {
 		for _, block := range blocks {
 			earlier, _ := block.Open(s.w.address(), key)
 			for _, k := range earlier {
-				logKeys = append(logKeys, k)
+				logKeys = append(logKeys, k.Key)
 			}
 		}
 	}

@@ -105,7 +105,7 @@ func (r *reader) readPage(ctx context.Context, view *extension.View, page *logs.
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		e.Gap, e.Former, e.cursor = r.gap, !view.Roster.Has(e.From), r.cursor
+		e.Gap, e.Former, e.cursor = r.gap, !view.Has(e.From), r.cursor
 		last, r.gap = e, false
 	}
 	if page.Flags&logs.CaughtUp != 0 {

@@ -203,7 +203,7 @@ func (w *writer) sendOn(link *exchange.Link) error {
 				return exchange.ErrDisconnected
 			}
 		}
-		view, err := w.log.view(link.Context, link, seen)
+		view, err := w.log.writableView(link.Context, link, seen)
 		if err == nil {
 			err = w.log.checkAccess(link.Context, link)
 		}

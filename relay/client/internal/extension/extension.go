@@ -50,10 +50,13 @@ type Rosters interface {
 	View(ctx context.Context, link *exchange.Link, owner crypto.PublicKey, id crypto.GroupID, seen *[16]byte) (*View, error)
 }
 
-// A View is a roster and its keys. It is not modified.
+// A View is a group's members and log keys. It is not modified.
 type View struct {
-	Roster *roster.Roster
-	Keys   map[uint32]roster.LogKey // by epoch; it has that of the roster
+	Has  func(crypto.PublicKey) bool // reports whether a key is the owner or a member
+	Keys roster.LogKeys
+
+	Current roster.EpochKey // to write with
+	Err     error           // why the client must not write, or nil
 }
 
 // A Holder holds the Parts of the client that embeds it. It must have no exported fields or methods,

@@ -4,56 +4,33 @@ import (
 	"context"
 	"encoding/binary"
 	"slices"
-	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
+	"github.com/sotto-relay/sotto/relay/client/internal/groups"
 )
 
-// A record of a group has the key owner 32 ‖ group ID 16. Its value consists of:
+// A record of a group has the key owner 32 ‖ group ID 16. In its value, a list is count u32 ‖ items, bytes are
+// length u32 ‖ bytes, times are u64 in milliseconds, and other numbers u32:
 //
-//	version   00 02
-//	ended     epoch u32
-//	untold    u8
-//	fields    each as length u32 ‖ bytes: the roster and its key block, the log keys, the keys that have asked,
-//	          the keys that were removed
-//	keys      count u8 ‖ count × (time of replacement u64 ms, or zero ‖ the key as it is sent 52)
-//	members   count u32 ‖ count × public key 32
-//	retained  up to the end: epoch u32 ‖ length u16 ‖ name
+//	version   00 03
+//	head      ended ‖ ended admins ‖ signed admins ‖ signed epoch ‖ missed ‖ unconfirmed u8 ‖ lacks log keys u8 ‖
+//	          block due ‖ retry at ‖ retry pause
+//	bytes     the roster and its key block; the log keys
+//	lists     removed: key ‖ epoch; witnesses: bytes; joined, and overtaken: key ‖ since ‖ serial ‖ signer;
+//	          untold, and invited: key ‖ flag u8; asked: key
+//	keys      count u8 ‖ count × (time of replacement, or zero ‖ the key as it is sent 52)
+//	members   a list of keys
+//	retained  up to the end: epoch ‖ length u16 ‖ name
 //
-// Version 1 begins with the keys, whose count is never zero there.
+// Version 1 begins with the keys, whose count is never zero there. Before them, version 2 has 00 02 ‖ ended ‖
+// untold u8, and as bytes the roster and its key block, the log keys, the keys that have asked, and those that
+// were removed.
 const (
-	groupVersion = 2
-
+	groupVersion  = 3
 	groupNameSize = 32 + 16
-	groupKeySize  = 8 + 52
+	groupKeySize  = 52
 )
-
-// A Group is what a client knows about a group.
-type Group struct {
-	Keys     []GroupKey         // oldest first; may be empty
-	Members  []crypto.PublicKey // without the owner; those of Roster, if there is one
-	Retained []RetainedName     // oldest first
-
-	Roster  *roster.Roster // may be nil
-	LogKeys roster.LogKeys
-	Asked   []crypto.PublicKey // members that get ROSTER letters from this client, the owner
-	Removed []crypto.PublicKey // the latest former members, oldest first
-	Untold  bool               // the members may not have been told of a change
-	Ended   uint32             // the last epoch of a membership that has ended, or zero
-}
-
-// A GroupKey is the key of one epoch.
-type GroupKey struct {
-	*crypto.GroupKey
-	Replaced time.Time // zero for the latest key
-}
-
-// A RetainedName is a blinded topic under which this client has retained a value.
-type RetainedName struct {
-	Epoch uint32 // of the key that blinded the name
-	Name  string
-}
 
 // Groups holds the groups for which the client has keys.
 type Groups struct{ *encryptedBucket }
@@ -65,130 +42,110 @@ func (s *Store) Groups() (*Groups, error) {
 }
 
 // Load calls add for each group.
-func (s *Groups) Load(ctx context.Context, add func(owner crypto.PublicKey, id crypto.GroupID, g *Group)) error {
+func (s *Groups) Load(ctx context.Context, add func(owner crypto.PublicKey, id crypto.GroupID, g *groups.State)) error {
 	return s.load(ctx, func(key string, value []byte) error {
-		g, err := decodeGroup(value)
-		if err != nil || len(key) != groupNameSize {
+		if len(key) != groupNameSize {
 			return ErrRecord
 		}
-		add(crypto.PublicKey([]byte(key)), crypto.GroupID([]byte(key[32:])), g)
-		return nil
+		owner := crypto.PublicKey([]byte(key))
+		g, err := decodeGroup(owner, value)
+		if err == nil {
+			add(owner, crypto.GroupID([]byte(key[32:])), g)
+		}
+		return err
 	})
 }
 
 // Put writes a group.
-func (s *Groups) Put(ctx context.Context, owner crypto.PublicKey, id crypto.GroupID, g *Group) error {
-	return s.put(ctx, string(owner[:])+string(id[:]), g.encode())
+func (s *Groups) Put(ctx context.Context, owner crypto.PublicKey, id crypto.GroupID, g *groups.State) error {
+	return s.put(ctx, string(owner[:])+string(id[:]), encodeGroup(g))
 }
 
-func (g *Group) encode() []byte {
-	var signed []byte
-	if g.Roster != nil {
-		signed = slices.Concat(g.Roster.Encoded, g.Roster.KeyBlock)
-	}
-	b := binary.BigEndian.AppendUint32([]byte{0, groupVersion}, g.Ended)
-	if b = append(b, 0); g.Untold {
-		b[len(b)-1] = 1
-	}
-	for _, field := range [][]byte{signed, g.LogKeys.Append(nil), appendKeys(nil, g.Asked), appendKeys(nil, g.Removed)} {
-		b = append(binary.BigEndian.AppendUint32(b, uint32(len(field))), field...)
-	}
-	b = append(b, byte(len(g.Keys)))
+func encodeGroup(g *groups.State) []byte {
+	w := &recordWriter{[]byte{0, groupVersion}}
+	w.uint32(g.Ended, g.EndedAdmins, g.SignedAdmins, g.SignedEpoch, g.Ledger.Missed)
+	w.flag(g.Unconfirmed)
+	w.flag(g.LacksLogKeys)
+	w.time(g.BlockDue, g.RetryAt, g.RetryPause)
+	w.roster(g.Roster)
+	w.bytes(g.LogKeys.Append(nil))
+	addition := func(a groups.Addition) { w.key(a.Key); w.uint32(a.Since, a.Serial); w.key(a.By) }
+	writeList(w, g.Ledger.Removed, func(r roster.Removal) { w.key(r.Key); w.uint32(r.Epoch) })
+	writeList(w, g.Ledger.Witnesses, w.roster)
+	writeList(w, g.Ledger.Joined, addition)
+	writeList(w, g.Ledger.Overtaken, addition)
+	writeList(w, g.Untold, func(n groups.Notice) { w.key(n.Peer); w.flag(n.WithKey) })
+	writeList(w, g.Invited, func(i groups.Invitation) { w.key(i.Peer); w.flag(i.Again) })
+	writeList(w, g.Asked, w.key)
+	w.b = append(w.b, byte(len(g.Keys)))
 	for _, k := range g.Keys {
-		var replaced uint64
-		if !k.Replaced.IsZero() {
-			replaced = uint64(k.Replaced.UnixMilli())
-		}
-		b = append(binary.BigEndian.AppendUint64(b, replaced), k.Content().Data...)
+		w.time(k.Replaced)
+		w.b = append(w.b, k.Key.Content().Data...)
 	}
-	b = appendKeys(binary.BigEndian.AppendUint32(b, uint32(len(g.Members))), g.Members)
+	writeList(w, g.Members, w.key)
 	for _, r := range g.Retained {
-		b = binary.BigEndian.AppendUint32(b, r.Epoch)
-		b = binary.BigEndian.AppendUint16(b, uint16(len(r.Name)))
-		b = append(b, r.Name...)
+		w.uint32(r.Epoch)
+		w.b = append(binary.BigEndian.AppendUint16(w.b, uint16(len(r.Name))), r.Name...)
 	}
-	return b
+	return w.b
 }
 
-func appendKeys(b []byte, keys []crypto.PublicKey) []byte {
-	for _, k := range keys {
-		b = append(b, k[:]...)
+func decodeGroup(owner crypto.PublicKey, b []byte) (*groups.State, error) {
+	g, r := &groups.State{Owner: owner}, &recordReader{rest: b}
+	version := 1
+	if len(b) > 0 && b[0] == 0 {
+		version = int(r.next(2)[1])
 	}
-	return b
+	var untold bool
+	var removed []crypto.PublicKey
+	switch {
+	case version == groupVersion:
+		decodeGroupHead(g, r)
+	case version == 2:
+		g.Ended, untold, g.Roster, g.LogKeys = r.uint32(), r.flag(), r.roster(), r.logKeys()
+		g.Asked, removed = splitKeys(r.bytes()), splitKeys(r.bytes())
+	case len(b) == 0 || b[0] == 0:
+		return nil, ErrRecord
+	}
+	for range r.next(1)[0] {
+		replaced := r.time()
+		key, err := crypto.ParseGroupKey(r.next(groupKeySize))
+		g.Keys, r.failed = append(g.Keys, groups.Key{Key: key, Replaced: replaced}), r.failed || err != nil
+	}
+	g.Members = readList(r, r.key)
+	for len(r.rest) > 0 && !r.failed {
+		epoch := r.uint32()
+		g.Retained = append(g.Retained, groups.RetainedName{Epoch: epoch, Name: string(r.next(int(binary.BigEndian.Uint16(r.next(2)))))})
+	}
+	if r.failed {
+		return nil, ErrRecord
+	}
+	if version < groupVersion {
+		g.Upgrade(removed, untold)
+	}
+	return g, nil
 }
 
-func decodeKeys(b []byte) (keys []crypto.PublicKey) {
+func decodeGroupHead(g *groups.State, r *recordReader) {
+	g.Ended, g.EndedAdmins, g.SignedAdmins, g.SignedEpoch, g.Ledger.Missed = r.uint32(), r.uint32(), r.uint32(), r.uint32(), r.uint32()
+	g.Unconfirmed, g.LacksLogKeys = r.flag(), r.flag()
+	g.BlockDue, g.RetryAt, g.RetryPause = r.time(), r.time(), r.time()
+	g.Roster, g.LogKeys = r.roster(), r.logKeys()
+	addition := func() groups.Addition {
+		return groups.Addition{Key: r.key(), Since: r.uint32(), Serial: r.uint32(), By: r.key()}
+	}
+	g.Ledger.Removed = readList(r, func() roster.Removal { return roster.Removal{Key: r.key(), Epoch: r.uint32()} })
+	g.Ledger.Witnesses = readList(r, r.roster)
+	r.failed = r.failed || slices.Contains(g.Ledger.Witnesses, nil)
+	g.Ledger.Joined, g.Ledger.Overtaken = readList(r, addition), readList(r, addition)
+	g.Untold = readList(r, func() groups.Notice { return groups.Notice{Peer: r.key(), WithKey: r.flag()} })
+	g.Invited = readList(r, func() groups.Invitation { return groups.Invitation{Peer: r.key(), Again: r.flag()} })
+	g.Asked = readList(r, r.key)
+}
+
+func splitKeys(b []byte) (keys []crypto.PublicKey) {
 	for ; len(b) >= 32; b = b[32:] {
 		keys = append(keys, crypto.PublicKey(b))
 	}
 	return keys
-}
-
-// decodeHead decodes what version 2 has before the keys, and returns the rest.
-func (g *Group) decodeHead(b []byte) (rest []byte, err error) {
-	if len(b) < 7 || b[1] != groupVersion {
-		return nil, ErrRecord
-	}
-	g.Ended, g.Untold, b = binary.BigEndian.Uint32(b[2:]), b[6] != 0, b[7:]
-	var fields [4][]byte
-	for i := range fields {
-		if len(b) < 4 || uint64(binary.BigEndian.Uint32(b)) > uint64(len(b)-4) {
-			return nil, ErrRecord
-		}
-		end := 4 + int(binary.BigEndian.Uint32(b))
-		fields[i], b = b[4:end], b[end:]
-	}
-	if len(fields[0]) > 0 {
-		if g.Roster, err = roster.Parse(fields[0]); err != nil {
-			return nil, ErrRecord
-		}
-	}
-	g.Asked, g.Removed = decodeKeys(fields[2]), decodeKeys(fields[3])
-	g.LogKeys, err = roster.ParseLogKeys(fields[1])
-	return b, err
-}
-
-func decodeGroup(b []byte) (_ *Group, err error) {
-	g := new(Group)
-	if len(b) > 0 && b[0] == 0 {
-		b, err = g.decodeHead(b)
-	}
-	if err != nil || len(b) < 1 || len(b) < 1+int(b[0])*groupKeySize+4 {
-		return nil, ErrRecord
-	}
-	keys, b := int(b[0]), b[1:]
-	for range keys {
-		k, err := crypto.ParseGroupKey(b[8:groupKeySize])
-		if err != nil {
-			return nil, ErrRecord
-		}
-		key := GroupKey{GroupKey: k}
-		if replaced := binary.BigEndian.Uint64(b); replaced > 0 {
-			key.Replaced = time.UnixMilli(int64(replaced))
-		}
-		g.Keys = append(g.Keys, key)
-		b = b[groupKeySize:]
-	}
-	members, b := binary.BigEndian.Uint32(b), b[4:]
-	if uint64(len(b)) < 32*uint64(members) {
-		return nil, ErrRecord
-	}
-	g.Members = decodeKeys(b[:32*members])
-	g.Retained, err = decodeRetained(b[32*members:])
-	return g, err
-}
-
-func decodeRetained(b []byte) (all []RetainedName, err error) {
-	for len(b) > 0 {
-		if len(b) < 6 {
-			return nil, ErrRecord
-		}
-		epoch, n := binary.BigEndian.Uint32(b), int(binary.BigEndian.Uint16(b[4:]))
-		if b = b[6:]; len(b) < n {
-			return nil, ErrRecord
-		}
-		all = append(all, RetainedName{epoch, string(b[:n])})
-		b = b[n:]
-	}
-	return all, nil
 }

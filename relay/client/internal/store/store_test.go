@@ -1,6 +1,8 @@
 package store
 
 import (
+	"reflect"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,6 +15,7 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
+	"github.com/sotto-relay/sotto/relay/client/internal/groups"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -228,34 +231,41 @@ func TestDamagedContactStillRequiresACard(t *testing.T) {
 func FuzzGroupState(f *testing.F) {
 	key, err := crypto.NewGroup()
 	require.NoError(f, err)
-	g := &Group{Keys: []GroupKey{{GroupKey: key}}}
-	f.Add(g.encode())
-	g.Members = []crypto.PublicKey{{1}}
-	g.Retained = []RetainedName{{1, "abc"}, {2, ""}}
-	f.Add(g.encode())
-	f.Add(g.encode()[2+4+1+4*4:]) // version 1 lacks the head
-	owner := testenv.NumberedIdentity(1)
-	g.Roster, err = roster.Sign(owner, roster.Roster{
+	owner, member := testenv.NumberedIdentity(1), crypto.PublicKey{1}
+	g := &groups.State{Owner: owner.Public(), Keys: []groups.Key{{Key: key}}}
+	f.Add(encodeGroup(g))
+	f.Add(slices.Concat([]byte{1}, make([]byte, 8), key.Content().Data, make([]byte, 4))) // version 1
+	f.Add(slices.Concat([]byte{0, 2}, make([]byte, 5+3*4), []byte{0, 0, 0, 32}, member[:], make([]byte, 5)))
+	signed, err := roster.Sign(owner, roster.Roster{
 		Admins: roster.SignAdmins(owner, key.ID(), 1, nil), Serial: 1, Epoch: 1, Relay: crypto.PublicKey{1}, KeyBlock: []byte("keys"),
 	})
 	require.NoError(f, err)
-	g.LogKeys, g.Asked, g.Removed, g.Ended = roster.LogKeys{1: {2}}, g.Members, []crypto.PublicKey{{3}}, 4
-	g.Untold = true
-	whole, err := decodeGroup(g.encode())
+	added := []groups.Addition{{Key: member, Since: 1, Serial: 2, By: crypto.PublicKey{3}}}
+	*g = groups.State{
+		Owner: g.Owner, Members: []crypto.PublicKey{member}, Roster: signed, Keys: g.Keys, Unconfirmed: true,
+		LogKeys: roster.LogKeys{{Epoch: 1, Key: roster.LogKey{2}}}, LacksLogKeys: true, BlockDue: 3, SignedAdmins: 4, SignedEpoch: 5,
+		Ledger: groups.Ledger{Removed: []roster.Removal{{Key: member, Epoch: 6}}, Missed: 7, Witnesses: []*roster.Roster{signed}, Joined: added, Overtaken: added},
+		Untold: []groups.Notice{{Peer: member, WithKey: true}}, Asked: []crypto.PublicKey{member}, Invited: []groups.Invitation{{Peer: member, Again: true}},
+		RetryAt: 8, RetryPause: 9, Ended: 10, EndedAdmins: 11, Retained: []groups.RetainedName{{Epoch: 1, Name: "abc"}, {Epoch: 2}},
+	}
+	for field, value := range reflect.ValueOf(*g).Fields() {
+		require.False(f, value.IsZero(), "the test must cover %s", field.Name)
+	}
+	whole, err := decodeGroup(g.Owner, encodeGroup(g))
 	require.NoError(f, err)
-	require.True(f, key.Equal(whole.Keys[0].GroupKey))
+	require.True(f, key.Equal(whole.Latest()))
 	whole.Keys = g.Keys
 	require.Equal(f, g, whole)
-	f.Add(g.encode())
+	f.Add(encodeGroup(g))
 	f.Add([]byte{1})
 	f.Fuzz(func(t *testing.T, b []byte) {
-		g, err := decodeGroup(b)
+		g, err := decodeGroup(member, b)
 		if err != nil {
 			return
 		}
-		again, err := decodeGroup(g.encode())
+		again, err := decodeGroup(member, encodeGroup(g))
 		require.NoError(t, err)
-		require.Equal(t, g.encode(), again.encode())
+		require.Equal(t, encodeGroup(g), encodeGroup(again))
 		require.Equal(t, g.Retained, again.Retained)
 	})
 }

@@ -33,6 +33,9 @@ type Opener interface {
 	// FormerNames returns other keys under which publishers that are out of date may write.
 	FormerNames(Key) []Key
 
+	// Paused reports whether publications must stay in the buffer for now. Set.Wake follows the pause.
+	Paused() bool
+
 	// Late returns a function that reports whether data needs a key that has not arrived by now.
 	Late() func(data []byte) bool
 
@@ -213,6 +216,9 @@ func (f *Feed) take(ctx context.Context) (*arrival, error) {
 func (f *Feed) pop() (b *arrival, ok bool, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if f.opener != nil && len(f.queue)+len(f.late.held) > 0 && f.opener.Paused() {
+		return nil, false, f.err
+	}
 	isLate := f.lateTest()
 	b, ok = f.late.release(isLate)
 	for !ok && len(f.queue) > 0 {

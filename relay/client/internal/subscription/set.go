@@ -305,6 +305,17 @@ func (s *Set) Rename() {
 	}
 }
 
+// Wake makes the readers of all feeds look again whether their Opener is paused.
+func (s *Set) Wake() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, feeds := range s.feeds {
+		for _, f := range feeds {
+			signal(f.more)
+		}
+	}
+}
+
 // move continues a feed under another key, after a gap. It unsubscribes first, in case the relay
 // allows no more subscriptions. Publications that are in transit under the old key still arrive.
 // The caller holds mu.

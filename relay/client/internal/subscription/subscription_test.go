@@ -162,6 +162,7 @@ type renamer struct{ name *string }
 
 func (r renamer) Name(k Key) (Key, error) { return Key{k.Kind, *r.name}, nil }
 func (renamer) FormerNames(Key) []Key     { return nil }
+func (renamer) Paused() bool              { return false }
 func (renamer) Late() func([]byte) bool   { return nil }
 func (renamer) Err() error                { return nil }
 func (renamer) Open(*Publication) error   { return nil }

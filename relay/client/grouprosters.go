@@ -1,0 +1,233 @@
+package client
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/internal/wire/roster"
+	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
+	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
+	"github.com/sotto-relay/sotto/relay/client/internal/groups"
+)
+
+// maxFetches is how many rosters are fetched at a time.
+const maxFetches = 8
+
+var errRelayRoster = errors.New("client: the relay sent an invalid roster")
+
+// A rosterService performs the effects that make, fetch and submit rosters. It is safe for concurrent use.
+type rosterService struct {
+	identity *crypto.Identity
+	keys     *e2ee.Keyring
+	sender   *sender
+	clock    *relayClock
+	slots    chan struct{} // one for each fetch
+}
+
+func (s *rosterService) fetch(link *exchange.Link, address logs.Group, f groups.Fetch) groups.Fetched {
+	release, err := acquire(link.Context, s.slots)
+	if err != nil {
+		return groups.Fetched{Err: exchange.ErrDisconnected}
+	}
+	defer release()
+	read := logs.Read{Log: address.Roster(), Mode: logs.Part}
+	if f.Whole {
+		read.Mode = logs.Follow
+	}
+	if f.Have != nil {
+		read.After = logs.Anchor{Seq: uint64(f.Have.Epoch), ID: f.Have.ID}
+	} else if f.Joined {
+		read.After.ID[0] = 1 // any but zero counts as use of the group
+	}
+	reply, err := callRelay(link, frame.TypeRead, read.Append(nil))
+	switch {
+	case isRefused(err, frame.CodeNotInRoom):
+		return groups.Fetched{}
+	case err != nil:
+		return groups.Fetched{Err: err}
+	case len(reply.Entries) == 0 && f.Have != nil && f.Whole:
+		return s.openBlock(f.Have, f.Candidates)
+	case len(reply.Entries) == 0:
+		return groups.Fetched{Roster: f.Have}
+	}
+	r, part, err := parseRosterFrame(reply.Entries[0].Frame, f.Whole)
+	if err == nil {
+		err = r.CheckEpoch(s.clock.latest())
+	}
+	switch {
+	case err != nil:
+		return groups.Fetched{Err: fmt.Errorf("%w: %w", errRelayRoster, err)}
+	case r.Relay != link.Relay && f.Have == nil: // the relay has changed its identity
+		return groups.Fetched{}
+	case r.Address() != address || r.Relay != link.Relay || f.Whole && len(r.KeyBlock) == 0 || !r.Has(s.identity.Public()):
+		return groups.Fetched{Err: errRelayRoster}
+	case f.Whole:
+		return s.openBlock(r, f.Candidates)
+	}
+	return s.openPart(r, part)
+}
+
+func parseRosterFrame(encoded []byte, whole bool) (r *roster.Roster, part *roster.KeyBlock, err error) {
+	f, err := frame.DecodeBrep(encoded)
+	switch {
+	case err != nil || f.Type != frame.TypeRoster || len(f.Payload) == 0:
+		return nil, nil, roster.ErrMalformed
+	case whole:
+		r, err = roster.Parse(f.Payload[1:])
+		return r, nil, err
+	}
+	return roster.ParsePart(f.Payload[1:])
+}
+
+// openBlock looks for the key that opens the whole block of r, which the roster's signature covers.
+func (s *rosterService) openBlock(r *roster.Roster, candidates []*crypto.GroupKey) groups.Fetched {
+	found := groups.Fetched{Roster: r}
+	block, err := roster.ParseKeyBlock(r.KeyBlock)
+	opens := func(key *crypto.GroupKey) bool {
+		if key != nil && key.ID() == r.Admins.Group && key.Epoch() == r.Epoch {
+			if logKeys, err := block.Open(r.Address(), key); err == nil {
+				found.Key, found.LogKeys, found.Complete = key, logKeys, true
+			}
+		}
+		return found.Complete
+	}
+	if err == nil && !slices.ContainsFunc(candidates, opens) {
+		opens(s.openFrame(block.Frames[s.identity.Public()]))
+	}
+	return found
+}
+
+// openPart takes the key from a part of a key block, if its frame vouches for it.
+func (s *rosterService) openPart(r *roster.Roster, part *roster.KeyBlock) groups.Fetched {
+	encoded := part.Frames[s.identity.Public()]
+	if !vouches(encoded, r, r.FrameID()) {
+		return groups.Fetched{Roster: r}
+	}
+	key := s.openFrame(encoded)
+	if key == nil || key.ID() != r.Admins.Group || key.Epoch() != r.Epoch {
+		return groups.Fetched{Roster: r}
+	}
+	if logKeys, err := part.Open(r.Address(), key); err == nil {
+		return groups.Fetched{Roster: r, Key: key, LogKeys: logKeys, Complete: true}
+	}
+	return groups.Fetched{Roster: r, Key: key, LogKeys: logKeyOf(key)}
+}
+
+// vouches reports whether a frame of a key block claims to be by the owner or an admin of r, and for its members.
+func vouches(encoded []byte, r *roster.Roster, id [16]byte) bool {
+	f, err := frame.DecodeBrep(encoded)
+	return err == nil && r.IsAdmin(f.Sender) && f.ID == id
+}
+
+// openFrame verifies a frame of a key block, and returns its group key, or nil.
+func (s *rosterService) openFrame(encoded []byte) *crypto.GroupKey {
+	f, err := frame.DecodeBrep(encoded)
+	if err != nil {
+		return nil
+	}
+	content, _, err := s.keys.Open(&f)
+	if err != nil || content.Type != roster.ContentType {
+		return nil
+	}
+	key, _ := crypto.ParseGroupKey(content.Data)
+	return key
+}
+
+func logKeyOf(key *crypto.GroupKey) roster.LogKeys {
+	return roster.LogKeys{{Epoch: key.Epoch(), Key: roster.DeriveLogKey(key)}}
+}
+
+func (s *rosterService) sign(ctx context.Context, e groups.Sign) (signed groups.Signed) {
+	r := e.Draft
+	if signed.Key = e.Key; e.Key == nil {
+		secret := make([]byte, 32)
+		_, _ = rand.Read(secret) // never fails
+		if signed.Key, signed.Err = crypto.ParseGroupKey(append(binary.BigEndian.AppendUint32(slices.Clone(r.Admins.Group[:]), r.Epoch), secret...)); signed.Err != nil {
+			return signed
+		}
+	}
+	if signed.LogKeys = logKeyOf(signed.Key); len(r.Members) > roster.MaxMembers {
+		return signed
+	}
+	if e.Base == nil || e.Base.Admins.Serial != r.Admins.Serial {
+		r.Admins = roster.SignAdmins(s.identity, r.Admins.Group, r.Admins.Serial, r.Admins.Keys)
+	}
+	if r.IsHosted() {
+		r.KeyBlock, signed.Unsealed, signed.Err = s.sealBlock(ctx, &r, signed.Key, e)
+	}
+	if signed.Err == nil {
+		signed.Roster, signed.Err = roster.Sign(s.identity, r)
+	}
+	return signed
+}
+
+// sealBlock returns the key block of r, and the members that have no frame in it. It fails if the Client
+// lacks a frame for another reason than its card, since a crash could then lose the key.
+func (s *rosterService) sealBlock(ctx context.Context, r *roster.Roster, key *crypto.GroupKey, e groups.Sign) (_ []byte, unsealed []groups.Failure, fatal error) {
+	block, self, id := roster.NewKeyBlock(r.Address(), key, e.LogKeys), s.identity.Public(), r.FrameID()
+	var reusable map[crypto.PublicKey][]byte
+	if e.Key != nil && e.Base != nil {
+		if old, err := roster.ParseKeyBlock(e.Base.KeyBlock); err == nil {
+			reusable = old.Frames
+		}
+	}
+	recipients := []crypto.PublicKey{r.Admins.Owner}
+	for _, m := range r.Members {
+		recipients = append(recipients, m.Key)
+	}
+	var mu sync.Mutex
+	unsealed = forEachMember(recipients, func(to crypto.PublicKey) (err error) {
+		encoded, renew := reusable[to], slices.Contains(e.Renew, to)
+		if renew {
+			s.sender.sealer.Contacts.Expire(ctx, to)
+		}
+		if renew || reusable == nil || encoded != nil && !vouches(encoded, r, id) {
+			f := frame.Brep{ID: id, Sender: self}
+			if _, err = s.sender.sealer.Protect(ctx, &f, to, roster.Content(key, nil)); err == nil && f.Type == frame.TypeSealed {
+				encoded = f.Append(nil)
+			}
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		if encoded != nil {
+			block.Frames[to] = encoded
+		}
+		if to == self && !e2ee.IsCardError(err) {
+			fatal = err
+		}
+		return cardError(to, err, s.sender.skew)
+	})
+	return block.Encode(), unsealed, fatal
+}
+
+func submitRoster(link *exchange.Link, r *roster.Roster, repair bool) error {
+	payload := slices.Concat([]byte{0}, r.Encoded, r.KeyBlock)
+	if repair {
+		payload[0] = 1
+	}
+	_, err := callRelay(link, frame.TypeRoster, payload)
+	if isRefused(err, frame.CodeExpired) || isRefused(err, frame.CodeNotInRoom) {
+		return groups.ErrOutrun
+	}
+	return err
+}
+
+// callRelay sends a frame and waits for the reply. A refusal is a *RefusedError.
+func callRelay(link *exchange.Link, t frame.Type, payload []byte) (*logs.Reply, error) {
+	reply, err := link.Call(link.Context, &frame.Brep{Type: t, ID: randomID(), Payload: payload})
+	switch {
+	case err != nil && link.Context.Err() != nil:
+		return nil, exchange.ErrDisconnected
+	case err == nil && reply.Code != 0:
+		return nil, &RefusedError{reply.Code, reply.Reason}
+	}
+	return reply, err
+}

@@ -1,0 +1,367 @@
+package groups
+
+import (
+	"slices"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire/roster"
+)
+
+// How often a change is submitted while others keep coming first, and how often at a relay that lacks the
+// client's roster, which more likely means that the client has been removed.
+const (
+	maxAttempts       = 32
+	maxRepairAttempts = 2
+)
+
+// A call is a change that the application or a letter has asked for.
+type call struct {
+	token    int
+	op       Op
+	keys     []crypto.PublicKey
+	epoch    uint32 // in which a member has left
+	again    bool   // it had not acknowledged a second invitation by then
+	round    int    // of the comparison that it waits for, or zero
+	attempts int    // that the relay has refused
+}
+
+func (c *call) isLetter() bool { return c.op == removeLeaver || c.op == hostOnRequest }
+
+// A job is a request to the driver.
+type job struct {
+	login int
+	fetch Fetch
+
+	call   *call // nil if the client presents its own roster
+	change change
+	sign   Sign
+	signed Signed
+}
+
+func (m *Machine) call(e Call) {
+	s := m.State
+	switch {
+	case e.Op == Compare && m.env.Status == Offline:
+		m.done(e.Token, ErrDisconnected)
+	case e.Op == Compare:
+		m.waiting = append(m.waiting, waiter{token: e.Token, round: m.sync.retry()})
+	case e.Op == Leave:
+		m.leave(e.Token)
+	case e.Op == Host && !m.owns():
+		if s.IsJoined() {
+			m.signal(m.Owner, HostSignal)
+		}
+		m.done(e.Token, nil)
+	case (e.Op == SetAdmins || e.Op == Move) && !m.owns():
+		m.done(e.Token, ErrNotOwner)
+	default:
+		m.calls = append(m.calls, &call{token: e.Token, op: e.Op, keys: e.Keys})
+	}
+}
+
+// leave ends the membership. The notices of the ended state become signals.
+func (m *Machine) leave(token int) {
+	s := m.State
+	switch {
+	case s == nil:
+		m.done(token, ErrNoKey)
+	case s.HasEnded():
+		m.done(token, nil)
+	case m.owns() && len(s.Members) > 0:
+		m.done(token, ErrOwnerLeaves)
+	default:
+		m.replace(s.ended())
+		if m.owns() {
+			m.State.Untold = s.Untold // former members
+		}
+		m.tell(append(slices.Clone(s.Admins()), m.Owner), false)
+		m.mail.await(Done{Token: token})
+	}
+}
+
+// MayChange returns nil if the client is the owner or an admin, as far as it knows.
+func (m *Machine) MayChange() error {
+	switch s := m.State; {
+	case s == nil && m.owns():
+		return ErrNoKey
+	case s.HasEnded():
+		return ErrRemoved
+	case !s.IsAdmin(m.Self):
+		return ErrNotOwner
+	}
+	return nil
+}
+
+// serveCall starts or ends the first call, unless that has to wait.
+func (m *Machine) serveCall() bool {
+	if len(m.calls) == 0 {
+		return false
+	}
+	c, s := m.calls[0], m.State
+	if c.op == Create {
+		m.start(c, change{rekey: true})
+		return true
+	}
+	hosted := s.IsHosted() || c.op == Host || c.op == hostOnRequest || c.op == Move || c.op == SetAdmins && len(c.keys) > 0
+	switch m.env.Status {
+	case Connecting:
+		return false
+	case Offline:
+		if hosted && m.MayChange() == nil {
+			return false
+		}
+	case Online: // a restored owner, or an admin that has just been appointed, may not know that the roster is hosted
+		if m.sync.verdict == unknown || c.round == 0 && (hosted || m.MayChange() != nil) {
+			c.round = m.sync.request()
+		}
+		if !m.sync.has(c.round) {
+			return false
+		}
+	}
+	ch, isNeeded := m.changeFor(c)
+	ch.hosted = hosted
+	switch v := m.sync.verdict; {
+	case !isNeeded:
+		m.finish(c, nil)
+	case m.MayChange() != nil:
+		m.finish(c, m.MayChange())
+	case hosted && (v == failed || v == elsewhere && c.op != Move):
+		m.finish(c, m.verdictError())
+	case c.op == removeLeaver && !s.HasKey(): // a new epoch would have to do without the earlier log keys
+		m.finish(c, ErrKeyLost)
+	default:
+		m.start(c, ch)
+	}
+	return true
+}
+
+// changeFor returns what a call means for the present roster, if anything.
+func (m *Machine) changeFor(c *call) (_ change, isNeeded bool) {
+	s := m.State
+	switch c.op {
+	case Add:
+		return change{add: c.keys}, true
+	case Remove:
+		return change{remove: c.keys, rekey: true}, true
+	case SetAdmins:
+		return change{admins: c.keys, setsAdmins: true, mayRekey: true}, true
+	case Share:
+		return change{share: true}, true
+	case Host:
+		return change{}, !s.IsHosted()
+	case Move:
+		return change{move: true, mayRekey: true}, m.sync.verdict != same
+	}
+	peer := c.keys[0]
+	if m.MayChange() != nil || !s.Has(peer) || peer == m.Owner {
+		return change{}, false
+	}
+	if c.op == hostOnRequest {
+		if s.IsHosted() && m.owns() {
+			m.tell(c.keys, false)
+		}
+		return change{}, m.owns() && !s.IsHosted()
+	}
+	if s.Roster != nil {
+		if member, _ := s.Roster.Member(peer); since(member, s.Roster) > c.epoch { // it has been added since
+			return change{}, false
+		}
+	}
+	if c.again || slices.Contains(s.Invited, Invitation{peer, true}) { // it left before it saw that, and needs a later epoch to return
+		return change{add: c.keys, rekey: true}, true
+	}
+	return change{remove: c.keys, rekey: true}, m.owns() || !s.IsAdmin(peer)
+}
+
+// repair starts what is due without a call, and reports whether there was anything.
+func (m *Machine) repair() bool {
+	s, c := m.State, &m.sync
+	if !s.IsJoined() || c.repairs >= maxAttempts {
+		return false
+	}
+	isAdmin := s.IsAdmin(m.Self)
+	switch {
+	case !s.IsHosted():
+		lacksRoster := s.Roster == nil && len(s.Members) <= roster.MaxMembers // an earlier release has made the group
+		if !isAdmin || m.Secondary || !lacksRoster && !s.needsRepair() {
+			return false
+		}
+	case m.env.Status != Online || c.verdict != same && c.verdict != behind && c.verdict != missing:
+		return false
+	case isAdmin && s.needsRepair():
+	case c.verdict == same:
+		return false
+	case m.mayPresent():
+		m.job = &job{login: c.login}
+		m.emit(Submit{s.Roster, true})
+		return true
+	case !isAdmin:
+		return false
+	}
+	m.start(&call{op: repair, attempts: c.repairs}, change{mayRekey: true, hosted: s.IsHosted()})
+	return true
+}
+
+// mayPresent reports whether the client's roster can replace the relay's as it is, without losing anybody.
+func (m *Machine) mayPresent() bool {
+	s, c := m.State, &m.sync
+	return !c.presented && len(s.Roster.KeyBlock) > 0 &&
+		(c.verdict == missing || s.Roster.Replaces(c.theirs, true) && len(s.Ledger.newcomers(s.Roster, c.theirs)) == 0)
+}
+
+// start has the result of a change signed.
+func (m *Machine) start(c *call, ch change) {
+	s := m.State
+	if c.op == Create {
+		s = &State{Owner: m.Owner}
+	}
+	d, err := draft(s, m.Self, m.ID, ch, m.env)
+	if err != nil {
+		m.finish(c, err)
+		return
+	}
+	if ch.hosted && m.owns() && d.Draft.Admins.Serial > s.SignedAdmins {
+		m.edit().SignedAdmins = d.Draft.Admins.Serial
+	}
+	if ch.hosted && d.Key == nil {
+		m.edit().SignedEpoch = d.Draft.Epoch
+	}
+	m.job = &job{login: m.sync.login, call: c, change: ch, sign: d}
+	m.emit(d)
+}
+
+// signed submits a hosted roster, and commits any other. A call whose draft is out of date starts again.
+func (m *Machine) signed(j *job, e Signed) {
+	s := m.State
+	switch j.signed = e; {
+	case e.Err != nil:
+		m.finish(j.call, e.Err)
+	case j.call.op == Create:
+		m.replace(&State{Owner: m.Owner})
+		m.commit(j)
+	case !s.IsJoined() || idOf(s.Roster) != idOf(j.sign.Base):
+	case !j.change.hosted:
+		m.commit(j)
+	case j.login == m.sync.login && m.env.Status == Online:
+		// The owner's new list of admins need not follow the relay's roster, so no admin can outrun it. The first
+		// attempt does follow it, so as not to overtake an admin that merely happens to be making a change.
+		overrules := j.call.attempts > 0 && j.sign.Base != nil && e.Roster.Admins.Serial > j.sign.Base.Admins.Serial
+		m.job = j
+		m.emit(Submit{e.Roster, overrules || s.IsHosted() && m.sync.verdict != same})
+	}
+}
+
+func idOf(r *roster.Roster) (id [16]byte) {
+	if r != nil {
+		id = r.ID
+	}
+	return id
+}
+
+// submitted takes the relay's answer. If that was lost, the next comparison shows what has happened.
+func (m *Machine) submitted(j *job, err error) {
+	c, wasSame := &m.sync, m.sync.verdict == same || m.sync.verdict == unknown
+	switch {
+	case j.login != c.login || c.lost || !m.State.IsJoined():
+	case j.call == nil:
+		m.presented(err)
+	case err == nil && m.State.accepts(j.signed.Roster):
+		m.commit(j)
+		c.verdict, c.repairs = same, 0
+	case err == nil: // a letter has brought a later roster, which may have overtaken this one
+		c.doubt()
+	case err != ErrOutrun:
+		m.finish(j.call, err)
+		c.doubt()
+	default:
+		if j.call.attempts++; j.call.op == repair {
+			c.repairs++
+		}
+		if !wasSame && j.call.attempts >= maxRepairAttempts {
+			c.repairs = maxAttempts
+			m.finish(j.call, m.verdictError())
+			return
+		} else if j.call.attempts >= maxAttempts {
+			m.finish(j.call, err)
+		}
+		c.doubt()
+	}
+}
+
+// presented takes the relay's answer to the client's own roster.
+func (m *Machine) presented(err error) {
+	s, c := m.State, &m.sync
+	switch {
+	case c.verdict == unknown: // a letter has brought another roster
+	case err == ErrOutrun:
+		c.presented = true
+		c.doubt()
+	case err != nil:
+		c.conclude(failed, err)
+		m.emit(Report{err})
+	case c.verdict == missing:
+		c.verdict = same
+	case s.IsAdmin(m.Self): // members may have taken the relay's roster for the latest
+		c.verdict = same
+		m.tell(append(slices.Clone(s.Members), m.Owner), false)
+	default:
+		c.verdict = same
+		for _, admin := range append(slices.Clone(s.Admins()), m.Owner) {
+			m.signal(admin, ChangedSignal)
+		}
+	}
+}
+
+// commit makes a change the client's own. Its call ends when the members have been told.
+func (m *Machine) commit(j *job) {
+	before, e := *m.State, j.signed
+	s := m.edit()
+	s.Ledger.Overtaken = nil
+	for _, k := range without(j.change.remove, []crypto.PublicKey{m.Owner}) {
+		s.Ledger = s.Ledger.withRemoval(k, e.Key.Epoch())
+	}
+	if s.setMembers(keysOf(j.sign.Draft.Members)); e.Roster != nil {
+		s.adopt(m.Self, e.Roster, e.Key, e.LogKeys, m.env.Now)
+		s.LacksLogKeys = false
+	} else {
+		s.Roster, s.Ledger = nil, Ledger{Removed: s.Ledger.Removed, Missed: s.Ledger.Missed}
+		s.addKey(e.Key, m.env.Now)
+	}
+	m.announce(&before)
+	m.tell(j.sign.Renew, true)
+	if added := without(j.change.add, []crypto.PublicKey{m.Owner}); m.owns() && len(added) > 0 {
+		wasListed, isAdded := setOf(before.Members), setOf(added)
+		s.Invited = filter(s.Invited, func(i Invitation) bool { return !isAdded[i.Peer] })
+		for _, k := range s.Members {
+			if isAdded[k] {
+				s.Invited = append(s.Invited, Invitation{k, wasListed[k] && j.call.op == Add})
+			}
+		}
+		s.schedule(m.env.Now, firstPause)
+	}
+	if j.call.op == repair || !m.withdraw(j.call) {
+		return
+	}
+	done := Done{Token: j.call.token}
+	if !m.owns() { // the owner's letters fail for the same members
+		done.Failures = e.Unsealed
+	}
+	m.mail.await(done)
+}
+
+// finish ends a call that has changed nothing.
+func (m *Machine) finish(c *call, err error) {
+	if c.op == repair {
+		m.sync.repairs = maxAttempts
+		m.emit(Report{err})
+	} else if m.withdraw(c) {
+		m.done(c.token, err)
+	}
+}
+
+// withdraw removes a call from the queue, and reports whether it was still there.
+func (m *Machine) withdraw(c *call) bool {
+	n := len(m.calls)
+	m.calls = without(m.calls, []*call{c})
+	return len(m.calls) < n
+}

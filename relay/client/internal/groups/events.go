@@ -1,0 +1,222 @@
+package groups
+
+import (
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire/roster"
+)
+
+// Env describes the client's surroundings at the time of an event.
+type Env struct {
+	Now      int64 // by the local clock, in milliseconds since 1970
+	RelayNow int64 // by the clock of the latest relay, or zero if none has told it
+
+	Login  int // counts the connections
+	Status Status
+
+	// These are set while the client is Online.
+	Relay   crypto.PublicKey
+	Logs    bool // the relay keeps rosters
+	Parts   bool // it can send a part of a key block
+	Listing bool // its list of the client's groups is on its way
+}
+
+// A Status is that of the connection.
+type Status uint8
+
+const (
+	Offline    Status = iota
+	Connecting        // logged in, but the relay has not yet said what it can do
+	Online
+)
+
+// An Event is one of the types from Tick to Sent.
+type Event interface{ event() }
+
+type (
+	// Tick reports only that the Env has changed, or that the time of Output.Wake has come.
+	Tick struct{}
+
+	// A Call is a request of the application. It is answered by Done.
+	Call struct {
+		Token int
+		Op    Op
+		Keys  []crypto.PublicKey
+	}
+
+	// Cancel withdraws a Call, which may take effect all the same.
+	Cancel struct{ Token int }
+
+	// Received is an authentic letter. It is answered by Done.
+	Received struct {
+		Token   int
+		Letter  Letter
+		LogKeys roster.LogKeys // that of Letter.Key, in a RosterLetter
+	}
+
+	// Listed is the group's row in the relay's list.
+	Listed struct {
+		Roster [16]byte
+		Used   bool
+	}
+
+	// Late reports a publication that cannot be opened yet.
+	Late struct{}
+
+	// Outdated reports a member that has published under an old key.
+	Outdated struct{ Member crypto.PublicKey }
+
+	// Decided answers Decide.
+	Decided struct{ Accept bool }
+
+	// Fetched answers Fetch.
+	Fetched struct {
+		Roster   *roster.Roster   // nil if the relay has none that lists the client
+		Key      *crypto.GroupKey // nil unless it is known to belong to Roster
+		LogKeys  roster.LogKeys   // that of Key last
+		Complete bool             // LogKeys includes the earlier ones
+		Err      error
+	}
+
+	// Signed answers Sign.
+	Signed struct {
+		Roster   *roster.Roster // nil if there are too many members
+		Key      *crypto.GroupKey
+		LogKeys  roster.LogKeys // that of Key
+		Unsealed []Failure      // members without a frame in the key block
+		Err      error
+	}
+
+	// Submitted answers Submit. Err is ErrOutrun if the relay has a roster that ours cannot replace.
+	Submitted struct{ Err error }
+
+	// Sent answers Send, when the letters are in the client's outbox.
+	Sent struct{ Failures []Failure }
+)
+
+// An Op is what a Call asks for.
+type Op uint8
+
+const (
+	Create Op = iota + 1
+	Add
+	Remove
+	SetAdmins
+	Share
+	Host // the owner gives the relay the roster; a member asks the owner to
+	Move
+	Leave
+	Compare // with the relay's roster, which is repaired if need be
+
+	repair       // only what is due anyway
+	removeLeaver // for a LeaveSignal
+	hostOnRequest
+)
+
+// A Failure is a member that could not be given something.
+type Failure struct {
+	Peer crypto.PublicKey
+	Err  error
+}
+
+// A Letter is a message between two clients about the group.
+type Letter struct {
+	Kind Kind
+	Peer crypto.PublicKey // the sender or the recipient
+
+	Epoch    uint32           // of a signal
+	Key      *crypto.GroupKey // of a KeyLetter, RosterLetter or Supply
+	Marked   bool             // the sender of a KeyLetter keeps a roster
+	Roster   *roster.Roster   // of a RosterLetter or Evidence
+	Removals []roster.Removal // of Evidence
+}
+
+// A Kind is that of a Letter. Signals have the number of their roster.SignalKind.
+type Kind uint8
+
+const (
+	AskSignal Kind = iota + 1
+	ChangedSignal
+	RemovedSignal
+	LeaveSignal
+	HostSignal
+	NeedKeySignal
+
+	KeyLetter
+	RosterLetter
+	Supply // answers NeedKeySignal
+	Evidence
+)
+
+// An Effect is one of the types from Fetch to Report.
+type Effect interface{ effect() }
+
+// At most one Fetch, Sign or Submit is in progress, and at most one Send and one Decide. Each must be
+// answered. If the connection is lost, the answer's error is ErrDisconnected.
+type (
+	// Fetch reads the relay's roster. The answer has Have if that is the relay's.
+	Fetch struct {
+		Have       *roster.Roster     // may be nil
+		Whole      bool               // with the whole key block
+		Joined     bool               // the client is a member, not merely invited
+		Candidates []*crypto.GroupKey // to try on a whole block, if the client's frame does not open
+	}
+
+	// Sign makes a roster, and its key block if it is hosted.
+	Sign struct {
+		Draft   roster.Roster      // Admins needs a signature unless its serial is that of Base; members are in the order of joining
+		Base    *roster.Roster     // may be nil
+		Key     *crypto.GroupKey   // nil asks for a new one; otherwise the frames of Base may be reused
+		LogKeys roster.LogKeys     // for the key block
+		Renew   []crypto.PublicKey // members whose cards are to be looked up again
+	}
+
+	// Submit gives the relay a roster with its key block.
+	Submit struct {
+		Roster *roster.Roster
+		Repair bool
+	}
+
+	// Send queues letters. Those to the same peer keep their order.
+	Send struct{ Letters []Letter }
+
+	// Decide asks the application whether to join the group.
+	Decide struct{ Inviter crypto.PublicKey }
+
+	// Done ends a Call or a Received. If Err is nil, a change has been made in spite of Failures.
+	Done struct {
+		Token    int
+		Err      error
+		Failures []Failure
+	}
+
+	// Report is an error that no call returns.
+	Report struct{ Err error }
+)
+
+// Output is the result of a step.
+type Output struct {
+	Store   bool // the State has changed, and must be stored before any of the effects
+	Effects []Effect
+	Wake    int64 // when the machine next needs a Tick, or zero
+}
+
+func (Tick) event()      {}
+func (Call) event()      {}
+func (Cancel) event()    {}
+func (Received) event()  {}
+func (Listed) event()    {}
+func (Late) event()      {}
+func (Outdated) event()  {}
+func (Decided) event()   {}
+func (Fetched) event()   {}
+func (Signed) event()    {}
+func (Submitted) event() {}
+func (Sent) event()      {}
+
+func (Fetch) effect()  {}
+func (Sign) effect()   {}
+func (Submit) effect() {}
+func (Send) effect()   {}
+func (Decide) effect() {}
+func (Done) effect()   {}
+func (Report) effect() {}

@@ -1,0 +1,263 @@
+package groups
+
+import (
+	"slices"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire/roster"
+)
+
+// What others have not answered is repeated after firstPause, and then after four times as long each time,
+// up to a day. A member is given what it asks for once in an epoch, and again after helpPause.
+const (
+	firstPause = minute
+	helpPause  = 10 * minute
+)
+
+// A mailQueue tracks outgoing letters. Those about changes are derived from State.Untold, so that they
+// survive a crash. All others are repeated by some other rule if they are lost.
+type mailQueue struct {
+	busy    bool               // a Send is in progress
+	active  bool               // a secondary client has made a change, and so has members to tell
+	letters []Letter           // for the next Send
+	sending []crypto.PublicKey // whose notices the Send in progress settles
+	failing []crypto.PublicKey // whose notices wait for the next retry
+	next    []Done             // calls that end with the next Send
+	current []Done             // and with the one in progress
+	helped  []help
+}
+
+type help struct {
+	peer  crypto.PublicKey
+	epoch uint32
+	at    int64
+}
+
+// add queues a letter, in place of an earlier one like it.
+func (q *mailQueue) add(l Letter) {
+	q.letters = append(filter(q.letters, func(o Letter) bool { return o.Kind != l.Kind || o.Peer != l.Peer || idOf(o.Roster) != idOf(l.Roster) }), l)
+}
+
+func (q *mailQueue) await(d Done) { q.next = append(q.next, d) }
+
+func (q *mailQueue) mayHelp(peer crypto.PublicKey, epoch uint32, now int64) bool {
+	return !slices.ContainsFunc(q.helped, func(h help) bool { return h.peer == peer && h.epoch == epoch && now-h.at < helpPause })
+}
+
+func (q *mailQueue) help(peer crypto.PublicKey, epoch uint32, now int64) {
+	q.helped = append(filter(q.helped, func(h help) bool { return h.epoch == epoch && now-h.at < helpPause }), help{peer, epoch, now})
+}
+
+func (m *Machine) signal(to crypto.PublicKey, kind Kind) {
+	m.mail.add(signalOf(m.State, to, kind))
+}
+
+func signalOf(s *State, to crypto.PublicKey, kind Kind) Letter {
+	return Letter{Kind: kind, Peer: to, Epoch: max(s.Epoch(), s.Ended)}
+}
+
+// show sends an admin a roster, with the removals that it bears out.
+func (m *Machine) show(to crypto.PublicKey, r *roster.Roster) {
+	m.mail.add(Letter{Kind: Evidence, Peer: to, Roster: r, Removals: m.State.Ledger.shownBy(r)})
+}
+
+// tell notes that some keys must be told how the group stands.
+func (m *Machine) tell(peers []crypto.PublicKey, withKey bool) {
+	if peers = without(peers, []crypto.PublicKey{m.Self}); len(peers) == 0 {
+		return
+	}
+	s, pending := m.edit(), setOf(peers)
+	s.Untold = slices.Clone(s.Untold)
+	for i, n := range s.Untold {
+		s.Untold[i].WithKey = n.WithKey || withKey && pending[n.Peer]
+		delete(pending, n.Peer)
+	}
+	for _, k := range peers {
+		if pending[k] {
+			s.Untold = append(s.Untold, Notice{k, withKey})
+			delete(pending, k)
+		}
+	}
+	m.mail.active, m.mail.sending, m.mail.failing = true, without(m.mail.sending, peers), without(m.mail.failing, peers)
+}
+
+// announce notes who must be told of the difference from an earlier state. That is the duty of whoever has
+// signed the roster, and of the owner, from whom alone released members take keys.
+func (m *Machine) announce(before *State) {
+	s := m.State
+	isNew := idOf(s.Roster) != idOf(before.Roster)
+	isSigner := isNew && s.IsHosted() && s.Roster.Signer == m.Self && before.Roster != nil
+	if !m.owns() && !isSigner {
+		return
+	}
+	m.tell(without(before.Members, s.Members), false)
+	if isSigner {
+		m.tell(append(slices.Clone(s.Members), m.Owner), false)
+	}
+	switch {
+	case !m.owns():
+	case s.Latest() != before.Latest() || (s.Roster == nil) != (before.Roster == nil):
+		m.tell(s.Members, true)
+	default:
+		if m.tell(without(s.Members, before.Members), true); isNew {
+			m.tell(s.Asked, false)
+		}
+	}
+}
+
+// lettersFor returns the letters that settle a notice. ok is false if it has to wait.
+func (m *Machine) lettersFor(n Notice, mayShare bool) (letters []Letter, ok bool) {
+	s, to := m.State, n.Peer
+	signal := func(kind Kind) []Letter { return []Letter{signalOf(s, to, kind)} }
+	switch {
+	case s.HasEnded() && !m.owns():
+		return signal(LeaveSignal), true
+	case s.HasEnded():
+		return signal(RemovedSignal), true
+	case !s.IsAdmin(m.Self):
+		return nil, true
+	case !s.Has(to) && s.Ledger.removedAt(to) > 0:
+		return signal(RemovedSignal), true
+	case !s.Has(to): // its addition was overtaken
+		return nil, true
+	case !m.owns():
+		return signal(ChangedSignal), true
+	case !mayShare:
+		return nil, false
+	}
+	hasAsked := s.Roster != nil && slices.Contains(s.Asked, to)
+	isInvited := slices.ContainsFunc(s.Invited, func(i Invitation) bool { return i.Peer == to })
+	if n.WithKey && (!hasAsked || isInvited) || s.Roster == nil {
+		letters = append(letters, Letter{Kind: KeyLetter, Peer: to, Key: s.Latest(), Marked: s.Roster != nil})
+	}
+	if hasAsked {
+		letters = append(letters, Letter{Kind: RosterLetter, Peer: to, Key: s.Latest(), Roster: s.Roster})
+	} else if s.IsHosted() {
+		letters = append(letters, signal(ChangedSignal)...)
+	}
+	return letters, true
+}
+
+// post sends what is queued, unless a Send is in progress.
+func (m *Machine) post() {
+	q, s := &m.mail, m.State
+	if q.busy {
+		return
+	}
+	letters := filter(q.letters, func(l Letter) bool { return l.Kind != Supply || m.maySupply(l.Peer) })
+	q.letters, q.sending, q.current, q.next = nil, nil, q.next, nil
+	if s != nil && len(s.Untold) > 0 && (q.active || !m.Secondary) {
+		mayShare, failing := s.Err() == nil && !s.needsRepair(), setOf(q.failing)
+		for _, n := range s.Untold {
+			if more, ok := m.lettersFor(n, mayShare); ok && !failing[n.Peer] {
+				letters, q.sending = append(letters, more...), append(q.sending, n.Peer)
+			}
+		}
+	}
+	if q.busy = len(letters) > 0; q.busy {
+		m.emit(Send{letters})
+	} else {
+		m.sent(nil)
+	}
+}
+
+// sent settles the notices of a Send, and ends the calls that have waited for it.
+func (m *Machine) sent(failures []Failure) {
+	q := &m.mail
+	told := setOf(q.sending)
+	for _, f := range failures {
+		if told[f.Peer] {
+			q.failing = append(q.failing, f.Peer)
+		}
+		if delete(told, f.Peer); len(q.current) == 0 {
+			m.emit(Report{f.Err})
+		}
+	}
+	if len(told) > 0 {
+		s := m.edit()
+		s.Untold = filter(s.Untold, func(n Notice) bool { return !told[n.Peer] })
+	}
+	for _, d := range q.current {
+		d.Failures = slices.Concat(d.Failures, failures)
+		m.emit(d)
+	}
+	q.busy, q.sending, q.current = false, nil, nil
+}
+
+// remind repeats what others have not answered, and fetches a key block that is due. It returns when it next
+// has something to do, or zero.
+func (m *Machine) remind() (wake int64) {
+	s, c, now := m.State, &m.sync, m.env.Now
+	if m.Secondary || m.env.Status != Online || !s.IsJoined() || m.job != nil || !c.checked || c.finished < c.needed {
+		return 0
+	}
+	isDue := func(at int64) bool { return now >= at || at-now > 2*day } // or the clock was wrong
+	isAdmin, isUnsettled := s.IsAdmin(m.Self), s.IsHosted() && (c.isDisputed() || c.verdict == missing || c.verdict == failed && c.err != ErrUnsupported)
+	isInviting := !s.IsHosted() && s.Roster != nil && len(s.Invited) > 0
+	switch {
+	case !isUnsettled && !isInviting && s.Err() == nil && !(isAdmin && s.needsRepair()) && len(m.mail.failing) == 0:
+		if s.RetryAt != 0 {
+			m.edit().schedule(0, 0)
+		}
+	case isDue(s.RetryAt):
+		isRepeat := s.RetryAt != 0
+		m.edit().schedule(now, min(max(4*s.RetryPause, firstPause), day))
+		m.mail.failing = nil
+		if isInviting {
+			for _, i := range s.Invited {
+				m.tell([]crypto.PublicKey{i.Peer}, true)
+			}
+		}
+		if m.askOthers(); isRepeat && s.IsHosted() {
+			c.retry()
+		}
+	}
+	if s.BlockDue != 0 && c.verdict == same && isDue(s.BlockDue) {
+		m.edit().BlockDue, c.whole = now+day, true
+		c.request()
+	}
+	if m.fetch() {
+		return 0
+	}
+	if s = m.State; c.verdict == same && s.BlockDue != 0 && (s.RetryAt == 0 || s.BlockDue < s.RetryAt) {
+		return s.BlockDue
+	}
+	return s.RetryAt
+}
+
+// hasten shortens the pause before the next retry, because a new roster may need other answers.
+func (m *Machine) hasten() {
+	if s := m.State; s.RetryPause > firstPause && s.IsHosted() {
+		m.edit().schedule(s.RetryAt-s.RetryPause, firstPause)
+	}
+}
+
+// askOthers asks for a key that the client lacks, and shows the admins what they have missed.
+func (m *Machine) askOthers() {
+	s, c := m.State, &m.sync
+	if s.IsHosted() && c.verdict == same && !s.HasKey() {
+		for _, k := range append(slices.Clone(s.Members), m.Owner) {
+			if k != m.Self && s.Has(k) {
+				m.signal(k, NeedKeySignal)
+			}
+		}
+	}
+	if m.owns() || s.IsAdmin(m.Self) && c.verdict != elsewhere || s.Roster == nil {
+		return
+	}
+	if !s.IsHosted() {
+		m.signal(m.Owner, AskSignal)
+	}
+	conflicts := s.Ledger.conflicts(s.Roster)
+	shown := filter(s.Ledger.Witnesses, func(w *roster.Roster) bool {
+		return outranks(w, s.Roster) || slices.ContainsFunc(s.Ledger.shownBy(w), func(r roster.Removal) bool { return slices.Contains(conflicts, r.Key) })
+	})
+	if s.IsHosted() && c.isDisputed() {
+		shown = append(shown, s.Roster)
+	}
+	for _, admin := range append(without(s.Admins(), []crypto.PublicKey{m.Self}), m.Owner) {
+		for _, r := range shown {
+			m.show(admin, r)
+		}
+	}
+}

@@ -1,0 +1,61 @@
+package groups
+
+import (
+	"encoding/json"
+	"flag"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+var mutate = flag.Bool("mutants", false, "check that the simulator notices when the code of a rule is taken out")
+
+// Each mutant takes out a piece of the code that keeps a rule of spec groups.md.
+var mutants = []struct{ name, file, old, new string }{
+	{"1 removals are forgotten", "ledger.go", "if epoch <= l.removedAt(k) {", "if true {"},
+	{"1 a member writes although a removed key is listed", "state.go", "len(conflicts) > 0 {", "false {"},
+	{"1 the owner mails a key that is ahead of the roster", "mail.go", "case !s.Has(to) && s.Ledger.removedAt(to) > 0:", "case !s.Has(to) && s.Roster != nil && s.Roster.Has(to):\n\t\treturn []Letter{{Kind: KeyLetter, Peer: to, Key: s.Latest()}}, true\n\tcase !s.Has(to):"},
+	{"1 a member writes under an epoch before the removal", "state.go", "if s.floor() > s.Roster.Epoch && (", "if false && ("},
+	{"1 admins ignore evidence", "letters.go", "case l.Kind == Evidence && l.Roster.Has(l.Peer):", "case false:"},
+	{"1 a frame need not name its members", "world_test.go", " && sealed.id == r.FrameID()", ""},
+	{"2 the owner does not overrule", "change.go", "overrules := j.call.attempts > 0 &&", "overrules := false &&"},
+	{"2 the owner has no higher limit for epochs", "draft.go", "lead += hour / second", "lead += 0"},
+	{"2 overtaken additions are not repeated", "draft.go", "if s.IsAdmin(a.By) && len", "if false && len"},
+	{"3 publications do not wait", "machine.go", "&& !m.sync.checked", "&& false"},
+	{"3 a removed key is admitted", "state.go", "&& key == s.Latest() && s.Err() == nil", ""},
+	{"3 a former admin's signal counts", "letters.go", "(l.Peer == m.Owner || !s.IsHosted()):", "true:"},
+	{"3 a key block replaces the log keys", "state.go", "s.LogKeys = s.LogKeys.With(logKeys)", "s.LogKeys = logKeys"},
+	{"4 the relay's list is ignored", "machine.go", "m.listed(e)", "_ = e"},
+	{"4 invitations are not repeated", "mail.go", "isInviting := !s.IsHosted() &&", "isInviting := false &&"},
+	{"5 nobody supplies a lost key", "mail.go", "m.signal(k, NeedKeySignal)", "_ = k"},
+	{"5 earlier log keys are not fetched", "state.go", "s.LacksLogKeys = r.IsHosted() &&", "s.LacksLogKeys = false &&"},
+	{"6 leaving outweighs a later addition", "change.go", "if c.again || slices.Contains(s.Invited, Invitation{peer, true}) {", "if false {"},
+	{"6 the local clock decides the epoch", "draft.go", "min(env.Now, env.RelayNow)", "env.Now"},
+	{"7 members fetch whole blocks", "compare.go", "len(s.Members) <= smallGroup", "true"},
+}
+
+func TestMutants(t *testing.T) {
+	for _, m := range mutants {
+		t.Run(m.name, func(t *testing.T) {
+			source, err := os.ReadFile(m.file)
+			require.NoError(t, err)
+			require.Equal(t, 1, strings.Count(string(source), m.old), "the mutant no longer fits the source")
+			if !*mutate {
+				return
+			}
+			mutated, overlay := filepath.Join(t.TempDir(), m.file), filepath.Join(t.TempDir(), "overlay.json")
+			replace, err := json.Marshal(map[string]any{"Replace": map[string]string{m.file: mutated}})
+			require.NoError(t, err)
+			require.NoError(t, os.WriteFile(mutated, []byte(strings.Replace(string(source), m.old, m.new, 1)), 0o600))
+			require.NoError(t, os.WriteFile(overlay, replace, 0o600))
+			out, _ := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-overlay", overlay, "-run", "TestSimulation", ".", "-simulations", "20000").CombinedOutput()
+			_, violation, found := strings.Cut(string(out), ": rule ")
+			require.True(t, found, "the simulator has not noticed: %s", out)
+			t.Logf("rule %s", violation[:strings.IndexByte(violation, '\n')])
+		})
+	}
+}

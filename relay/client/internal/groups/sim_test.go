@@ -1,0 +1,393 @@
+package groups
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"runtime"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire/roster"
+)
+
+var (
+	simulations = flag.Int("simulations", 2000, "how many simulations to run")
+	firstSeed   = flag.Uint64("first", 1, "the seed of the first simulation; with -simulations 1, its steps are printed")
+)
+
+func TestSimulation(t *testing.T) {
+	before := debug.SetGCPercent(1000) // the heap is tiny
+	t.Cleanup(func() { debug.SetGCPercent(before) })
+	workers := runtime.GOMAXPROCS(0)
+	var failed atomic.Bool
+	for worker := range workers {
+		t.Run(fmt.Sprint(worker), func(t *testing.T) {
+			t.Parallel()
+			for i := worker; i < *simulations && !failed.Load(); i += workers {
+				seed := *firstSeed + uint64(i)
+				if problem := simulate(seed, nil); problem != "" {
+					failed.Store(true)
+					t.Errorf("%s (repeat with -first %d -simulations 1)", problem, seed)
+				}
+			}
+		})
+	}
+}
+
+// simulate runs one simulation, and returns the first violation of a rule, if any.
+func simulate(seed uint64, trace *trace) (problem string) {
+	w := &world{Rand: rand.New(rand.NewPCG(seed, 0)), now: 1_800_000_000 * second, blocks: make(map[[16]byte]*block), trace: trace, verbose: *simulations == 1}
+	defer func() {
+		switch v := recover().(type) {
+		case nil:
+		case violation:
+			problem = string(v)
+		default:
+			problem = fmt.Sprintf("%v\n%s", v, debug.Stack())
+		}
+	}()
+	s := newScenario(w)
+	for range 5 + w.IntN(25) {
+		s.act()
+		for range pick(w, []int{0, 2, 8, 30, 200}) {
+			w.work()
+		}
+		w.now += pick(w, []int64{0, 0, 0, second, minute, 2 * hour})
+	}
+	s.heal()
+	s.checkOutcome()
+	return ""
+}
+
+// A scenario makes calls and faults at random, and then checks where they have led.
+type scenario struct {
+	*world
+	faults []func(*client) // those that this run has
+	calls  []*madeCall
+}
+
+type madeCall struct {
+	by     *client
+	op     Op
+	keys   []crypto.PublicKey
+	start  int // in the order of all starts and ends
+	end    int
+	result *signedRoster // the caller's roster if it has succeeded
+	isCalm bool          // no letter or answer was on its way at the start
+}
+
+func newScenario(w *world) *scenario {
+	s := &scenario{world: w}
+	w.relay = relay{key: crypto.PublicKey{255}, lists: w.chance(85)}
+	w.oracle = oracle{
+		w: w, rosters: make(map[[16]byte]*signedRoster), holders: make(map[*crypto.GroupKey][]crypto.PublicKey),
+		knows: make(map[*client][]*removal), atLogin: make(map[*client]*roster.Roster), lastBlock: make(map[*client]int64),
+	}
+	var members []crypto.PublicKey
+	for i := range 3 + w.IntN(6) {
+		c := &client{key: keyNumber(i + 1)}
+		if i > 2 && w.chance(30) {
+			c.role = pick(w, []role{stubborn, released})
+		}
+		if w.chance(10) {
+			c.skew = pick(w, []int64{-365 * day, 365 * day})
+		}
+		if w.clients = append(w.clients, c); i > 0 && w.chance(70) {
+			members = append(members, c.key)
+		}
+	}
+	if w.chance(30) { // members that never come online make the group large
+		for i := range smallGroup + 1 {
+			members = append(members, keyNumber(10+i))
+		}
+	}
+	for _, c := range w.clients {
+		w.start(c)
+		w.connect(c)
+	}
+	s.settle()
+	s.call(w.owner(), Create)
+	s.call(w.owner(), Add, members...)
+	if w.chance(75) {
+		s.call(w.owner(), SetAdmins, filter(members, func(k crypto.PublicKey) bool { return k == keyNumber(2) || k == keyNumber(3) })...)
+	}
+	s.settle()
+	for _, fault := range []func(*client){s.loseLetters, s.restoreRelay, s.turnHostile, s.loseStorage, s.restoreStorage, s.fight, s.replaceRelay} {
+		if w.chance(30) {
+			s.faults = append(s.faults, fault)
+		}
+	}
+	w.oracle.faults = true
+	return s
+}
+
+func (s *scenario) call(c *client, op Op, keys ...crypto.PublicKey) *madeCall {
+	made := &madeCall{by: c, op: op, keys: keys, start: s.next(), isCalm: !slices.ContainsFunc(s.clients, func(c *client) bool {
+		return len(c.tasks)+len(c.inbox)+len(c.outbox) > 0
+	})}
+	s.calls = append(s.calls, made)
+	s.world.call(c, op, keys, func(d Done) {
+		if made.end = s.next(); d.Err == nil && c.machine.State.IsJoined() {
+			made.result = s.oracle.rosters[idOf(c.machine.State.Roster)]
+		}
+	})
+	return made
+}
+
+// act makes one call or fault.
+func (s *scenario) act() {
+	c, other := pick(s.world, s.clients), pick(s.world, s.clients[1:])
+	admin := pick(s.world, []*client{s.clients[0], s.clients[0], s.clients[1], s.clients[2]})
+	switch n := s.IntN(100); {
+	case n < 15:
+		s.call(admin, Add, other.key)
+	case n < 30:
+		s.call(admin, Remove, other.key)
+	case n < 35:
+		s.call(s.owner(), SetAdmins, filter([]crypto.PublicKey{keyNumber(2), keyNumber(3)}, func(crypto.PublicKey) bool { return s.chance(60) })...)
+	case n < 39:
+		if s.call(other, Leave); s.chance(50) {
+			s.call(admin, Add, other.key)
+		}
+	case n < 45:
+		s.call(c, pick(s.world, []Op{Host, Share, Compare}))
+	case n < 48:
+		s.step(c, pick(s.world, []Event{Late{}, Outdated{other.key}}))
+	case n < 50:
+		c.refuses = !c.refuses
+	case n < 54:
+		c.backup = backup{c.stored, s.oracle.knows[c]}
+	case n < 80 && c.env.Status == Offline:
+		s.connect(c)
+	case n < 70:
+		s.disconnect(c)
+	case n < 85 || len(s.faults) == 0:
+		s.connect(admin)
+	default:
+		pick(s.world, s.faults)(c)
+	}
+}
+
+func (s *scenario) loseLetters(c *client) {
+	s.note("the letters of %v expire", c.key)
+	c.inbox, s.oracle.lostLetters = nil, true
+}
+
+// restartRelay restarts the relay with a roster, which may be nil. Most clients reconnect.
+func (s *scenario) restartRelay(r *roster.Roster) {
+	s.note("the relay restarts with %v", r)
+	s.relay.current, s.oracle.lostRosters, s.oracle.lostLetters = r, true, true
+	for _, c := range s.clients {
+		c.inbox, s.oracle.atLogin[c] = nil, nil
+		if s.disconnect(c); s.chance(60) {
+			s.connect(c)
+		}
+	}
+}
+
+func (s *scenario) restoreRelay(*client) {
+	s.restartRelay(pick(s.world, append(last(s.relay.past, 4), nil, nil)))
+}
+
+func (s *scenario) replaceRelay(*client) {
+	s.relay.key[0]--
+	s.relay.past = nil
+	if s.restartRelay(pick(s.world, []*roster.Roster{nil, s.relay.current})); s.owner().stored.IsHosted() {
+		s.call(s.owner(), Move)
+	}
+}
+
+func (s *scenario) turnHostile(*client) {
+	s.relay.hostile, s.oracle.wasHostile = !s.relay.hostile, true
+	s.note("the relay is hostile: %v", s.relay.hostile)
+	clear(s.oracle.atLogin)
+}
+
+func (s *scenario) loseStorage(c *client) {
+	c.card++
+	c.backup = backup{}
+	s.restoreStorage(c)
+}
+
+func (s *scenario) restoreStorage(c *client) {
+	if c.role != released {
+		s.note("the storage of %v becomes %v", c.key, c.backup.state)
+		c.stored, s.oracle.knows[c], c.outbox, s.oracle.lostStorage = c.backup.state, c.backup.knows, nil, true
+		s.crash(c)
+	}
+}
+
+// fight has the owner remove an admin that resists, and that afterwards tells the others that they are removed.
+func (s *scenario) fight(*client) {
+	fighter, owner := s.clients[1], s.owner()
+	if r := s.relay.current; r == nil || !r.IsAdmin(fighter.key) || s.relay.hostile || !owner.stored.IsHosted() || owner.stored.Roster.Relay != s.relay.key {
+		return
+	}
+	s.oracle.fighter, s.oracle.faults = fighter, false
+	s.connect(owner)
+	removal := s.call(owner, Remove, fighter.key)
+	s.settle()
+	if removal.result == nil || s.relay.current.Has(fighter.key) && !s.oracle.lostRosters && !s.oracle.wasHostile && !s.oracle.lostStorage && !s.wasAddedSince(fighter.key, 0) {
+		fail(2, "the owner cannot remove %v", fighter.key)
+	}
+	s.oracle.fighter, s.oracle.faults = nil, true
+	if !s.relay.current.IsAdmin(fighter.key) {
+		s.queue(fighter, []Letter{{Kind: RemovedSignal, Peer: pick(s.world, s.clients[2:]).key, Epoch: 1<<32 - 1}})
+	}
+}
+
+func (s *scenario) wasAddedSince(k crypto.PublicKey, start int) bool {
+	return slices.ContainsFunc(s.calls[2:], func(c *madeCall) bool { return c.op == Add && c.start > start && slices.Contains(c.keys, k) })
+}
+
+func (s *scenario) settle() {
+	for steps := 0; s.work(); steps++ {
+		if steps > 20_000 {
+			fail(4, "the clients never come to rest")
+		}
+	}
+}
+
+// heal ends the faults, and has everybody online for two days, with two logins.
+func (s *scenario) heal() {
+	s.note("the faults end")
+	s.oracle.faults, s.relay.hostile = false, false
+	for range 2 {
+		for _, c := range s.clients {
+			c.refuses = false
+			s.connect(c)
+		}
+		s.settle()
+		if r := s.owner().stored; r.IsHosted() && r.Roster.Relay != s.relay.key {
+			s.call(s.owner(), Move)
+		}
+		for _, pause := range []int64{minute, day} {
+			s.settle()
+			s.now += pause
+		}
+		s.settle()
+	}
+}
+
+// checkOutcome checks the rules that hold once the faults have ended.
+func (s *scenario) checkOutcome() {
+	o, state := &s.oracle, s.owner().stored
+	for _, c := range s.clients {
+		if len(c.calls) > 0 && (!c.stored.IsHosted() || c.stored.Roster.Relay == s.relay.key) {
+			fail(6, "a call of %v never ends", c.key)
+		}
+	}
+	if !state.IsJoined() {
+		if r := s.relay.current; r != nil && r.Relay == s.relay.key && s.relay.lists {
+			fail(5, "the owner has not got its group back")
+		}
+		return
+	}
+	final := o.rosters[state.Roster.ID]
+	if final.IsHosted() && idOf(s.relay.current) != final.ID {
+		fail(4, "the relay has %v, and the owner %v", s.relay.current, final.Roster)
+	}
+	s.checkMembers(final)
+	for _, c := range s.clients {
+		for _, x := range o.knows[c] {
+			if final.Has(c.key) && final.Has(x.key) && o.stands(x) && s.isReachable(c, final) {
+				fail(1, "%v is back, although %v knows of its removal", x.key, c.key)
+			}
+		}
+	}
+	for _, add := range s.calls {
+		if add.op == Add && add.result != nil && len(add.keys) == 1 && !final.Has(add.keys[0]) && !s.mayBeLost(add, final) {
+			fail(6, "%v was added, and is missing", add.keys[0])
+		}
+	}
+}
+
+// isReachable reports whether a listed client has had a chance to learn the final roster.
+func (s *scenario) isReachable(c *client, final *signedRoster) bool {
+	o := &s.oracle
+	if !final.IsHosted() { // it depends on letters, and on the owner's storage
+		return !o.lostStorage && (!o.lostLetters || !c.stored.IsJoined() && s.wasNeverJoined(c))
+	}
+	// Only the list of groups leads a client to a roster that it has not heard of.
+	return s.relay.lists || c.stored.IsHosted() && c.stored.Roster.Relay == s.relay.key
+}
+
+func (s *scenario) wasNeverJoined(c *client) bool { return c.stored == nil }
+
+// checkMembers checks that all who are listed have the group, with its history.
+func (s *scenario) checkMembers(final *signedRoster) {
+	o := &s.oracle
+	if final.IsHosted() && !slices.ContainsFunc(s.clients, func(c *client) bool {
+		return final.Has(c.key) && c.stored.IsJoined() && idOf(c.stored.Roster) == final.ID && c.stored.HasKey()
+	}) {
+		return // all who had the key have lost it
+	}
+	key := s.owner().stored.Latest()
+	for _, c := range s.clients {
+		switch state := c.stored; {
+		case !final.Has(c.key):
+		case c.role == released:
+			if !o.lostLetters && !o.lostStorage && !o.wasHostile && !s.wasFoughtOver(c) && c.releasedKey != key {
+				fail(4, "the released client %v has %v", c.key, c.releasedKey)
+			}
+		case !s.isReachable(c, final):
+		case state.Err() != nil || state.Latest() != key || idOf(state.Roster) != final.ID:
+			fail(4, "%v is listed on %v, but has %v: %v", c.key, final.Roster, state, state.Err())
+		case final.IsHosted():
+			for r := final; r != nil && r.IsHosted() && !o.rekeyedBlind; r = r.parent {
+				if !slices.Contains(state.LogKeys, logKeyOf(s.blocks[r.ID].key)[0]) {
+					fail(5, "%v cannot read the history of epoch %v", c.key, r.Epoch)
+				}
+			}
+		}
+	}
+}
+
+// wasFoughtOver reports whether a released client holds the key of an epoch that has been overruled.
+func (s *scenario) wasFoughtOver(c *client) bool {
+	return c.releasedKey != nil && c.releasedKey.Epoch() >= s.owner().stored.KeyEpoch()
+}
+
+// mayBeLost reports whether a successful addition has a reason to have had no lasting effect.
+func (s *scenario) mayBeLost(add *madeCall, final *signedRoster) bool {
+	o, k := &s.oracle, add.keys[0]
+	if o.wasHostile || o.lostStorage || !final.IsAdmin(add.by.key) || add.by.stored.HasEnded() {
+		return true
+	}
+	for _, c := range s.calls {
+		isEarlier := c.end != 0 && c.end < add.start
+		switch {
+		case c.op == Remove && slices.Contains(c.keys, k) && (!isEarlier || o.lostRosters):
+			return true
+		case c.op == Leave && c.by.key == k && (c.start > add.start || !c.isCalm || o.lostLetters || !add.isCalm && len(add.result.Admins.Keys) > 0):
+			return true
+		case (c.op == SetAdmins && !slices.Contains(c.keys, add.by.key) || c.op == Remove && slices.Contains(c.keys, add.by.key) || c.op == Leave && c.by == add.by) && add.by != s.owner():
+			return true
+		}
+	}
+	// A fork that is two rosters and an epoch ahead of the addition cannot be told from one that has removed the key.
+	added := add.result
+	for added.parent != nil && added.parent.Has(k) {
+		added = added.parent
+	}
+	member, _ := added.Member(k)
+	for r := final; r != nil; r = r.parent {
+		if !r.descendsFrom(added) && !r.Has(k) && r.Serial > added.Serial && r.Epoch > member.Since && r.IsHosted() {
+			return true
+		}
+	}
+	return false
+}
+
+func describeAll(values []any) []any {
+	described := make([]any, len(values))
+	for i, v := range values {
+		described[i] = strings.ReplaceAll(string(encode(v, true)), `"`, "")
+	}
+	return described
+}

@@ -1,0 +1,457 @@
+package groups
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire/roster"
+)
+
+// This file models what surrounds the machines: their drivers, the relay and the letters. Rosters are not
+// signed, and a key block is a record of who can open it.
+
+var groupID = crypto.GroupID{7}
+
+var errCard = errors.New("no usable card")
+
+func keyNumber(n int) crypto.PublicKey { return crypto.PublicKey{byte(n * 13)} }
+
+// A world is one simulation. Client 0 owns the group.
+type world struct {
+	*rand.Rand
+	now     int64
+	clients []*client
+	relay   relay
+	blocks  map[[16]byte]*block // by roster
+	serial  int                 // of the last key, roster or token
+	oracle  oracle
+	verbose bool
+	trace   *trace // may be nil
+}
+
+type relay struct {
+	key     crypto.PublicKey
+	lists   bool // it has the list of groups, and sends parts
+	hostile bool
+	current *roster.Roster
+	past    []*roster.Roster // that it has had
+	offered []*roster.Roster // including those that it has refused
+}
+
+type block struct {
+	key     *crypto.GroupKey
+	logKeys roster.LogKeys
+	frames  map[crypto.PublicKey]sealedKey
+}
+
+type sealedKey struct {
+	key    *crypto.GroupKey
+	sender crypto.PublicKey
+	id     [16]byte
+	card   int
+}
+
+type role uint8
+
+const (
+	honest   role = iota
+	stubborn      // ignores its removal, and so keeps its keys
+	released      // takes nothing but the owner's key letters
+)
+
+type client struct {
+	key     crypto.PublicKey
+	role    role
+	machine *Machine
+	stored  *State
+	backup  backup
+	env     Env
+	skew    int64
+	card    int // changes when the storage is lost
+	wake    int64
+	refuses bool
+
+	tasks  []func() // answers that the driver owes the machine
+	outbox []letter
+	inbox  []*letter
+	calls  map[int]func(Done)
+
+	releasedKey *crypto.GroupKey
+}
+
+type backup struct {
+	state *State
+	knows []*removal
+}
+
+type letter struct {
+	Letter
+	to        *client // nil for a member that is never online
+	card      int     // to which it is sealed, if it has a key
+	delivered bool    // on this connection
+}
+
+func (w *world) owner() *client { return w.clients[0] }
+
+func (w *world) find(k crypto.PublicKey) *client {
+	if i := slices.IndexFunc(w.clients, func(c *client) bool { return c.key == k }); i >= 0 {
+		return w.clients[i]
+	}
+	return nil
+}
+
+func (w *world) note(format string, args ...any) {
+	if w.verbose {
+		fmt.Println(w.now/second, fmt.Sprintf(format, describeAll(args)...))
+	}
+}
+
+func (w *world) next() int {
+	w.serial++
+	return w.serial
+}
+
+func (w *world) chance(percent int) bool { return w.IntN(100) < percent }
+
+func pick[T any](w *world, list []T) T { return list[w.IntN(len(list))] }
+
+// start gives a client a new machine with its stored state.
+func (w *world) start(c *client) {
+	c.machine = &Machine{Self: c.key, State: c.stored}
+	if c.stored != nil {
+		c.machine.Owner, c.machine.ID = w.owner().key, groupID
+	}
+	c.tasks, c.calls, c.env = nil, make(map[int]func(Done)), Env{}
+	w.trace.start(c)
+	w.step(c, Tick{})
+}
+
+// step feeds a machine an event, and performs the effects.
+func (w *world) step(c *client, e Event) {
+	if c.role == released {
+		return
+	}
+	m, before := c.machine, c.machine.State
+	if c.env.Now = w.now + c.skew; c.env.RelayNow > 0 {
+		c.env.RelayNow = w.now
+	}
+	named := m.Owner != crypto.PublicKey{}
+	out := m.Step(c.env, e)
+	w.trace.step(c, named, e, out)
+	if w.verbose {
+		w.note("%v: %v -> %v", c.key, e, out.Effects)
+	}
+	effects, crashes := out.Effects, w.oracle.faults && w.IntN(150) == 0
+	if crashes && out.Store && w.chance(30) {
+		w.crash(c)
+		return
+	} else if crashes {
+		effects = effects[:w.IntN(len(effects)+1)]
+	}
+	if out.Store {
+		c.stored = m.State
+		w.note("    %v", m.State)
+	} else if m.State != before {
+		panic("the state has changed without Store")
+	}
+	w.oracle.stepped(c, before, e, out)
+	c.wake = out.Wake
+	for _, effect := range effects {
+		w.perform(c, effect)
+	}
+	if crashes {
+		for _, task := range slices.Clone(c.tasks) { // what is on its way may still happen
+			if c.machine = nil; w.chance(50) {
+				task()
+			}
+		}
+		w.crash(c)
+	}
+}
+
+func (w *world) crash(c *client) {
+	w.note("%v crashes", c.key)
+	w.oracle.crashed(c)
+	w.start(c)
+}
+
+func (w *world) perform(c *client, effect Effect) {
+	m, login := c.machine, c.env.Login
+	answer := func(e Event) {
+		if c.machine == m {
+			w.step(c, e)
+		}
+	}
+	isConnected := func() bool { return c.env.Login == login && c.env.Status == Online }
+	later := func(f func()) { c.tasks = append(c.tasks, f) }
+	// The relay acts in one task, and its reply arrives in another.
+	ask := func(act func() Event, lost Event) {
+		later(func() {
+			if !isConnected() {
+				answer(lost)
+				return
+			}
+			reply := act()
+			later(func() {
+				if !isConnected() {
+					reply = lost
+				}
+				answer(reply)
+			})
+		})
+	}
+	switch e := effect.(type) {
+	case Fetch:
+		ask(func() Event { return w.fetch(c, e) }, Fetched{Err: ErrDisconnected})
+	case Submit:
+		ask(func() Event {
+			w.oracle.fight(c)
+			return Submitted{w.submit(e.Roster, e.Repair)}
+		}, Submitted{ErrDisconnected})
+	case Sign:
+		signed := w.sign(c.key, e)
+		w.oracle.signed(c, e, signed)
+		later(func() { answer(signed) })
+	case Send:
+		w.oracle.sending(c, e.Letters)
+		later(func() { answer(Sent{w.queue(c, e.Letters)}) })
+	case Decide:
+		later(func() { answer(Decided{!c.refuses}) })
+	case Done:
+		done := c.calls[e.Token]
+		if done == nil {
+			panic(fmt.Sprint("Done for an unknown token: ", e.Token))
+		}
+		delete(c.calls, e.Token)
+		done(e)
+	}
+}
+
+func (w *world) runTask(c *client) {
+	i := w.IntN(len(c.tasks))
+	task := c.tasks[i]
+	c.tasks = slices.Delete(c.tasks, i, i+1)
+	task()
+}
+
+func (w *world) call(c *client, op Op, keys []crypto.PublicKey, done func(Done)) {
+	if c.role != released {
+		token := w.next()
+		c.calls[token], c.machine.Owner, c.machine.ID = done, w.owner().key, groupID
+		w.step(c, Call{token, op, keys})
+	}
+}
+
+func (w *world) connect(c *client) {
+	for _, l := range c.inbox {
+		l.delivered = false
+	}
+	c.env = Env{Login: c.env.Login + 1, Status: Connecting, RelayNow: c.env.RelayNow}
+	m, login := c.machine, c.env.Login
+	w.oracle.connecting(c)
+	onThisConnection := func(f func()) {
+		c.tasks = append(c.tasks, func() {
+			if c.machine == m && c.env.Login == login && c.env.Status != Offline {
+				f()
+			}
+		})
+	}
+	onThisConnection(func() {
+		c.env = Env{Login: login, Status: Online, RelayNow: w.now, Relay: w.relay.key, Logs: true, Parts: w.relay.lists, Listing: w.relay.lists}
+		onThisConnection(func() {
+			if r := w.shownTo(c); r != nil && c.env.Listing {
+				m.Owner, m.ID = w.owner().key, groupID
+				w.step(c, Listed{r.ID, !w.chance(10)})
+			}
+			c.env.Listing = false
+			w.step(c, Tick{})
+		})
+		w.step(c, Tick{})
+	})
+	w.step(c, Tick{})
+}
+
+func (w *world) disconnect(c *client) {
+	c.env = Env{Login: c.env.Login, RelayNow: c.env.RelayNow}
+	w.step(c, Tick{})
+}
+
+// shownTo returns the roster that the relay shows a client, or nil.
+func (w *world) shownTo(c *client) *roster.Roster {
+	r := w.relay.current
+	if w.relay.hostile && len(w.relay.offered) > 0 && w.chance(60) {
+		r = pick(w, last(w.relay.offered, 6))
+	}
+	if r == nil || !r.Has(c.key) {
+		return nil
+	}
+	return r
+}
+
+// fetch does what the relay and the driver do for a Fetch.
+func (w *world) fetch(c *client, f Fetch) Fetched {
+	r := w.shownTo(c)
+	if r == nil || r.Relay != w.relay.key {
+		return Fetched{}
+	}
+	b, isSame := w.blocks[r.ID], f.Have != nil && f.Have.ID == r.ID
+	sealed := b.frames[c.key]
+	if f.Whole {
+		if sealed.key != nil && sealed.card == c.card || slices.Contains(f.Candidates, b.key) {
+			return Fetched{Roster: r, Key: b.key, LogKeys: b.logKeys, Complete: true}
+		}
+		return Fetched{Roster: r}
+	} else if isSame {
+		return Fetched{Roster: f.Have}
+	}
+	if w.relay.hostile && w.chance(50) {
+		sealed = w.blocks[pick(w, last(w.relay.offered, 4)).ID].frames[c.key]
+	}
+	part := Fetched{Roster: withoutBlock(r)}
+	if sealed.key != nil && sealed.card == c.card && sealed.key.Epoch() == r.Epoch && r.IsAdmin(sealed.sender) && sealed.id == r.FrameID() {
+		part.Key, part.LogKeys = sealed.key, logKeyOf(sealed.key)
+		if sealed.key == b.key && (f.Have == nil || f.Have.ID != r.Previous && f.Have.Epoch != r.Epoch) {
+			part.LogKeys, part.Complete = b.logKeys, true
+		}
+	}
+	return part
+}
+
+func (w *world) submit(r *roster.Roster, repair bool) error {
+	relay := &w.relay
+	relay.offered = append(relay.offered, r)
+	if relay.hostile {
+		w.oracle.published(r)
+		if w.chance(30) {
+			return pick(w, []error{nil, ErrOutrun, errors.New("refused")})
+		}
+	}
+	switch old := relay.current; {
+	case old != nil && old.ID == r.ID:
+		return nil
+	case r.CheckEpoch(timeOf(w.now)) != nil:
+		return roster.ErrEpoch
+	case old != nil && !r.Replaces(old, repair):
+		return ErrOutrun
+	}
+	w.oracle.published(r)
+	relay.current, relay.past = r, append(relay.past, r)
+	return nil
+}
+
+func (w *world) sign(signer crypto.PublicKey, e Sign) Signed {
+	r, key := e.Draft, e.Key
+	if key == nil {
+		b := binary.BigEndian.AppendUint32(slices.Clone(groupID[:]), r.Epoch)
+		key, _ = crypto.ParseGroupKey(binary.BigEndian.AppendUint32(append(b, make([]byte, 28)...), uint32(w.next())))
+	}
+	r.Members = slices.SortedFunc(slices.Values(r.Members), func(a, b roster.Member) int { return int(a.Key[0]) - int(b.Key[0]) })
+	r.Admins.Keys = slices.Compact(slices.SortedFunc(slices.Values(r.Admins.Keys), func(a, b crypto.PublicKey) int { return int(a[0]) - int(b[0]) }))
+	r.Signer = signer
+	binary.BigEndian.PutUint16(r.ID[:], uint16(w.next()))
+	if r.IsHosted() {
+		r.KeyBlock = []byte{1}
+		earlier := filter(e.LogKeys, func(k roster.EpochKey) bool { return k.Epoch <= r.Epoch && k != logKeyOf(key)[0] })
+		b, id := &block{key, append(earlier, logKeyOf(key)...), make(map[crypto.PublicKey]sealedKey)}, r.FrameID()
+		for _, c := range w.clients {
+			if !r.Has(c.key) {
+				continue
+			}
+			b.frames[c.key] = sealedKey{key, signer, id, c.card}
+			if old := w.blocks[idOf(e.Base)]; e.Key != nil && old != nil && old.frames[c.key].id == id && !slices.Contains(e.Renew, c.key) {
+				b.frames[c.key] = old.frames[c.key]
+			}
+		}
+		w.blocks[r.ID] = b
+	}
+	return Signed{Roster: &r, Key: key, LogKeys: logKeyOf(key)}
+}
+
+func logKeyOf(key *crypto.GroupKey) roster.LogKeys {
+	return roster.LogKeys{{Epoch: key.Epoch(), Key: roster.LogKey(key.Content().Data[20:])}}
+}
+
+// queue puts letters into a client's outbox, which survives a crash.
+func (w *world) queue(c *client, letters []Letter) (failures []Failure) {
+	for _, l := range letters {
+		to := w.find(l.Peer)
+		switch {
+		case to == nil:
+		case l.Key != nil && w.oracle.faults && w.chance(2):
+			if !slices.Contains(failures, Failure{l.Peer, errCard}) {
+				failures = append(failures, Failure{l.Peer, errCard})
+			}
+		default:
+			if l.Peer = c.key; l.Roster != nil {
+				l.Roster = withoutBlock(l.Roster)
+			}
+			c.outbox = append(c.outbox, letter{Letter: l, to: to, card: to.card})
+		}
+	}
+	return failures
+}
+
+func (w *world) flush(c *client) {
+	for _, l := range c.outbox {
+		l.to.inbox = append(l.to.inbox, &l)
+	}
+	c.outbox = nil
+}
+
+// deliver gives a client its next letter, and reports whether there was one.
+func (w *world) deliver(c *client) bool {
+	i := slices.IndexFunc(c.inbox, func(l *letter) bool { return !l.delivered })
+	if i < 0 || c.env.Status == Offline {
+		return false
+	}
+	l := c.inbox[i]
+	l.delivered = true
+	acknowledge := func() { c.inbox = without(c.inbox, []*letter{l}) }
+	switch {
+	case l.Key != nil && l.card != c.card, c.role == stubborn && l.Kind == RemovedSignal:
+		acknowledge()
+	case c.role == released:
+		if acknowledge(); l.Kind == KeyLetter && (c.releasedKey == nil || l.Key.Epoch() > c.releasedKey.Epoch()) {
+			c.releasedKey = l.Key
+		}
+	default:
+		e := Received{Token: w.next(), Letter: l.Letter}
+		if l.Kind == RosterLetter {
+			e.LogKeys = logKeyOf(l.Key)
+		}
+		if l.Kind > NeedKeySignal {
+			c.machine.Owner, c.machine.ID = w.owner().key, groupID
+		}
+		c.calls[e.Token] = func(d Done) {
+			if d.Err != ErrDisconnected && d.Err != ErrKeyLost {
+				acknowledge()
+			}
+		}
+		w.step(c, e)
+	}
+	return true
+}
+
+// work lets one client do the next thing that it has to, and reports whether any had something.
+func (w *world) work() bool {
+	first := w.IntN(len(w.clients))
+	for i := range w.clients {
+		switch c := w.clients[(first+i)%len(w.clients)]; {
+		case len(c.outbox) > 0 && c.env.Status != Offline:
+			w.flush(c)
+		case (len(c.tasks) == 0 || w.chance(50)) && w.deliver(c):
+		case len(c.tasks) > 0:
+			w.runTask(c)
+		case c.wake != 0 && c.wake <= w.now+c.skew:
+			w.step(c, Tick{})
+		default:
+			continue
+		}
+		return true
+	}
+	return false
+}
