@@ -15,7 +15,7 @@ import (
 // arrive does not delay the others.
 const maxSharing = 64
 
-// A groupMailer encodes and queues the letters about groups (spec groups.md, "Letters").
+// A groupMailer encodes and queues the letters about groups (spec groups.md, "Telling members").
 type groupMailer struct{ sender *sender }
 
 // send queues letters, and returns the recipients for which that has failed.

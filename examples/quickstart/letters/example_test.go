@@ -99,17 +99,12 @@ func Example_groups() {
 	ctx, alice, _, _, end := begin()
 	defer end()
 
-	// Dave expects Alice to add him to one group.
 	daveID, err := crypto.LoadOrCreateIdentity("dave.key")
 	check(err)
 	config, err := dial.Config(relayURL, daveID, nil)
 	check(err)
-	owner, invited := alice.Pairing().Key, make(chan crypto.GroupID, 1)
-	config.Groups = func(from crypto.PublicKey, id crypto.GroupID) bool { // must return quickly
-		if from == owner {
-			invited <- id
-		}
-		return from == owner
+	config.AcceptGroup = func(ctx context.Context, i client.Invitation) bool { // may ask the user
+		return i.From == alice.Pairing().Key
 	}
 	dave, err := client.New(ctx, config)
 	check(err)
@@ -119,13 +114,14 @@ func Example_groups() {
 	check(err)
 	check(group.Add(ctx, daveID.Public()))
 
-	davesGroup := dave.Group(owner, <-invited)
-	for epoch, changed := davesGroup.Epoch(); epoch == 0; epoch, changed = davesGroup.Epoch() {
-		<-changed // until the key has been stored
+	var doors *client.Subscription
+	for g, err := range dave.JoinedGroups(ctx) { // his groups, and then each new one
+		check(err)
+		doors, err = g.Topics(client.NamesClear).Subscribe(ctx, "doors/+")
+		check(err)
+		break
 	}
-	doors, err := dave.Subscribe(ctx, "doors/+", davesGroup.Reading(client.NamesClear))
-	check(err)
-	_, err = alice.Publish(ctx, "doors/front", []byte("open"), group.Writing(client.NamesClear))
+	_, err = group.Topics(client.NamesClear).Publish(ctx, "doors/front", []byte("open"))
 	check(err)
 	for p, err := range doors.Messages(ctx) {
 		check(err)
