@@ -1,7 +1,7 @@
 // Groupchat is an encrypted group chat with history. Start "sotto serve", and then:
 //
 //	go run ./examples/groupchat ann.key            # creates a group
-//	go run ./examples/groupchat bob.key OWNER ID   # joins it, or returns to it
+//	go run ./examples/groupchat bob.key GROUP      # joins it, or returns to it
 //
 // Each line of input is a message. The owner can also type "/add KEY" and "/remove KEY".
 package main
@@ -9,7 +9,6 @@ package main
 import (
 	"bufio"
 	"context"
-	"encoding/hex"
 	"flag"
 	"fmt"
 	"log"
@@ -24,8 +23,8 @@ import (
 
 func main() {
 	url := flag.String("relay", "ws://127.0.0.1:8080", "the relay's `URL`")
-	if flag.Parse(); flag.NArg() != 1 && (flag.NArg() != 3 || len(flag.Arg(2)) != 32) {
-		log.Fatal("usage: groupchat [-relay URL] KEYFILE [OWNER ID]")
+	if flag.Parse(); flag.NArg() != 1 && flag.NArg() != 2 {
+		log.Fatal("usage: groupchat [-relay URL] KEYFILE [GROUP]")
 	}
 	ctx, me := context.Background(), must(crypto.LoadOrCreateIdentity(flag.Arg(0)))
 	c := must(dial.Connect(ctx, *url, me, nil))
@@ -36,11 +35,12 @@ func main() {
 	if flag.NArg() == 1 {
 		group = must(c.NewGroup(ctx))
 	} else {
+		owner, id, err := client.ParseGroupName(flag.Arg(1))
+		group = must(c.Group(owner, id), err)
 		fmt.Println("waiting to be let in...")
-		group = c.Group(must(crypto.ParsePublicKey(flag.Arg(1))), crypto.GroupID(must(hex.DecodeString(flag.Arg(2)))))
 	}
 	chat := must(history.Open(ctx, group, "chat", nil))
-	fmt.Printf("to join, run: groupchat KEYFILE %s %x\n", group.Owner(), group.ID())
+	fmt.Println("to join, run: groupchat KEYFILE", group)
 	go show(ctx, chat)
 
 	commands := map[string]func(context.Context, ...crypto.PublicKey) error{"/add": group.Add, "/remove": group.Remove}

@@ -102,7 +102,7 @@ func (m *Machine) serveCall() bool {
 		m.start(c, change{rekey: true})
 		return true
 	}
-	hosted := s.IsHosted() || c.op == Host || c.op == hostOnRequest || c.op == Move || c.op == SetAdmins && len(c.keys) > 0
+	hosted := s.IsHosted() || m.env.Status == Online && m.sync.verdict == behind || c.op == Host || c.op == hostOnRequest || c.op == Move || c.op == SetAdmins && len(c.keys) > 0
 	switch m.env.Status {
 	case Connecting:
 		return false
@@ -181,9 +181,9 @@ func (m *Machine) repair() bool {
 	}
 	isAdmin := s.IsAdmin(m.Self)
 	switch {
-	case !s.IsHosted():
+	case !s.IsHosted() && c.verdict != behind:
 		lacksRoster := s.Roster == nil && len(s.Members) <= roster.MaxMembers // an earlier release has made the group
-		if !isAdmin || m.Secondary || !lacksRoster && !s.needsRepair() {
+		if !isAdmin || m.Secondary || !lacksRoster && !s.needsRepair() && s.HasKey() {
 			return false
 		}
 	case m.env.Status != Online || c.verdict != same && c.verdict != behind && c.verdict != missing:
@@ -198,7 +198,7 @@ func (m *Machine) repair() bool {
 	case !isAdmin:
 		return false
 	}
-	m.start(&call{op: repair, attempts: c.repairs}, change{mayRekey: true, hosted: s.IsHosted()})
+	m.start(&call{op: repair, attempts: c.repairs}, change{mayRekey: true, hosted: s.IsHosted() || c.verdict == behind})
 	return true
 }
 
@@ -247,7 +247,7 @@ func (m *Machine) signed(j *job, e Signed) {
 		// attempt does follow it, so as not to overtake an admin that merely happens to be making a change.
 		overrules := j.call.attempts > 0 && j.sign.Base != nil && e.Roster.Admins.Serial > j.sign.Base.Admins.Serial
 		m.job = j
-		m.emit(Submit{e.Roster, overrules || s.IsHosted() && m.sync.verdict != same})
+		m.emit(Submit{e.Roster, overrules || m.sync.verdict == behind || s.IsHosted() && m.sync.verdict != same})
 	}
 }
 

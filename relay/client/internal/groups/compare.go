@@ -166,9 +166,9 @@ func (m *Machine) fetched(j *job, e Fetched) {
 		m.takeRoster(e)
 	}
 	switch s := m.State; {
-	case !s.IsHosted():
+	case !s.IsJoined() || !s.IsHosted() && r == nil:
 		c.conclude(missing, nil)
-	case s.Roster.Relay != m.env.Relay:
+	case s.IsHosted() && s.Roster.Relay != m.env.Relay:
 		c.conclude(elsewhere, nil)
 		c.theirs = r
 	case r == nil:

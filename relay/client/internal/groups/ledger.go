@@ -43,10 +43,10 @@ func order(a, b *roster.Roster) int {
 	switch {
 	case a.IsHosted() && b.IsHosted():
 		return a.Compare(b)
-	case a.IsHosted():
-		return 1
+	case a.IsHosted(): // unless the owner has stopped before it could store a, and has gone on without a host
+		return cmp.Or(cmp.Compare(a.Admins.Serial, b.Admins.Serial), 1)
 	case b.IsHosted():
-		return -1
+		return -order(b, a)
 	}
 	return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), a.Compare(b)) // a restored owner repeats serials
 }

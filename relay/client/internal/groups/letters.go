@@ -163,7 +163,7 @@ func (m *Machine) takeRosterLetter(e Received) {
 		if key.Epoch() != r.Epoch { // an earlier release may send that
 			key, logKeys = nil, nil
 		}
-		if isKnown := idOf(s.Roster) == r.ID; r.IsHosted() && (!isKnown || !s.HasKey()) {
+		if isKnown := idOf(s.Roster) == r.ID; (r.IsHosted() || s.IsHosted()) && (!isKnown || !s.HasKey()) {
 			m.sync.doubt()
 			m.sync.checked = m.sync.checked && s.IsHosted() // the letter may be old
 		}
@@ -236,7 +236,7 @@ func (m *Machine) takeEvidence(l Letter) {
 	switch {
 	case s.Roster == nil || !r.Has(m.Self):
 		return
-	case r.IsHosted() && (!s.IsHosted() || r.Admins.Serial > s.Roster.Admins.Serial):
+	case s.accepts(r) && (r.IsHosted() != s.IsHosted() || r.IsHosted() && r.Admins.Serial > s.Roster.Admins.Serial):
 		m.adopt(r, nil, nil)
 		m.sync.doubt()
 	case s.IsAdmin(m.Self):

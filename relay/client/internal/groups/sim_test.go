@@ -69,6 +69,7 @@ type scenario struct {
 	*world
 	faults []func(*client) // those that this run has
 	calls  []*madeCall
+	liedTo []crypto.PublicKey // by the fighter, who may be an admin again when they hear it
 }
 
 type madeCall struct {
@@ -209,7 +210,9 @@ func (s *scenario) turnHostile(*client) {
 }
 
 func (s *scenario) loseStorage(c *client) {
-	c.card++
+	if c.role != released {
+		c.card++
+	}
 	c.backup = backup{}
 	s.restoreStorage(c)
 }
@@ -237,7 +240,8 @@ func (s *scenario) fight(*client) {
 	}
 	s.oracle.fighter, s.oracle.faults = nil, true
 	if !s.relay.current.IsAdmin(fighter.key) {
-		s.queue(fighter, []Letter{{Kind: RemovedSignal, Peer: pick(s.world, s.clients[2:]).key, Epoch: 1<<32 - 1}})
+		s.liedTo = append(s.liedTo, pick(s.world, s.clients[2:]).key)
+		s.queue(fighter, []Letter{{Kind: RemovedSignal, Peer: s.liedTo[len(s.liedTo)-1], Epoch: 1<<32 - 1}})
 	}
 }
 
@@ -356,7 +360,7 @@ func (s *scenario) wasFoughtOver(c *client) bool {
 // mayBeLost reports whether a successful addition has a reason to have had no lasting effect.
 func (s *scenario) mayBeLost(add *madeCall, final *signedRoster) bool {
 	o, k := &s.oracle, add.keys[0]
-	if o.wasHostile || o.lostStorage || !final.IsAdmin(add.by.key) || add.by.stored.HasEnded() {
+	if o.wasHostile || o.lostStorage || slices.Contains(s.liedTo, k) || !final.IsAdmin(add.by.key) || add.by.stored.HasEnded() {
 		return true
 	}
 	for _, c := range s.calls {
@@ -376,8 +380,8 @@ func (s *scenario) mayBeLost(add *madeCall, final *signedRoster) bool {
 		added = added.parent
 	}
 	member, _ := added.Member(k)
-	for r := final; r != nil; r = r.parent {
-		if !r.descendsFrom(added) && !r.Has(k) && r.Serial > added.Serial && r.Epoch > member.Since && r.IsHosted() {
+	for _, r := range o.rosters {
+		if !r.descendsFrom(added) && !r.Has(k) && r.Serial > added.Serial && r.Epoch > member.Since && r.IsHosted() && r.Signer != add.by.key {
 			return true
 		}
 	}
