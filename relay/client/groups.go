@@ -6,6 +6,7 @@ import (
 	"errors"
 	"iter"
 	"slices"
+	"sync"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay/client/internal/groups"
@@ -210,6 +211,7 @@ func (g *Group) Remove(ctx context.Context, members ...crypto.PublicKey) error {
 	if err != nil {
 		return err
 	}
+	unlock = sync.OnceFunc(unlock)
 	defer unlock()
 	cleared, refused, err := cleaner.clearRetained(ctx, table.retained(g.name))
 	if err == nil {
@@ -218,7 +220,20 @@ func (g *Group) Remove(ctx context.Context, members ...crypto.PublicKey) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(g.change(ctx, groups.Remove, members...), refused)
+	before, changed := g.Epoch()
+	done := make(chan error, 1)
+	go func() { done <- g.change(ctx, groups.Remove, members...) }()
+	for {
+		select {
+		case err := <-done:
+			return errors.Join(err, refused)
+		case <-changed:
+		}
+		var epoch uint32
+		if epoch, changed = g.Epoch(); epoch != before { // telling the members may take much longer
+			unlock()
+		}
+	}
 }
 
 // Share sends the current key to all members, including those that already have it. It returns errors

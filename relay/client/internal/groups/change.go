@@ -21,6 +21,7 @@ type call struct {
 	keys     []crypto.PublicKey
 	epoch    uint32 // in which a member has left
 	again    bool   // it had not acknowledged a second invitation by then
+	yielded  bool   // a leaving member has been queued before it
 	round    int    // of the comparison that it waits for, or zero
 	attempts int    // that the relay has refused
 }
@@ -94,7 +95,10 @@ func (m *Machine) MayChange() error {
 
 // serveCall starts or ends the first call, unless that has to wait.
 func (m *Machine) serveCall() bool {
-	if len(m.calls) == 0 {
+	if i := slices.IndexFunc(m.calls, (*call).isLetter); i >= 0 && m.invite.deciding { // it must not block the inbox
+		m.finish(m.calls[i], nil)
+		return true
+	} else if len(m.calls) == 0 || m.invite.deciding {
 		return false
 	}
 	c, s := m.calls[0], m.State
@@ -113,6 +117,11 @@ func (m *Machine) serveCall() bool {
 	case Online: // a restored owner, or an admin that has just been appointed, may not know that the roster is hosted
 		if m.sync.verdict == unknown || c.round == 0 && (hosted || m.MayChange() != nil) {
 			c.round = m.sync.request()
+			for _, later := range m.calls { // so that a stranger's signals do not cost one comparison each
+				if later.round == 0 && later.isLetter() {
+					later.round = c.round
+				}
+			}
 		}
 		if !m.sync.has(c.round) {
 			return false
@@ -181,7 +190,7 @@ func (m *Machine) repair() bool {
 	}
 	isAdmin := s.IsAdmin(m.Self)
 	switch {
-	case !s.IsHosted() && c.verdict != behind:
+	case !s.IsHosted() && (c.verdict != behind || s.Roster == nil):
 		lacksRoster := s.Roster == nil && len(s.Members) <= roster.MaxMembers // an earlier release has made the group
 		if !isAdmin || m.Secondary || !lacksRoster && !s.needsRepair() && s.HasKey() {
 			return false
@@ -215,6 +224,7 @@ func (m *Machine) start(c *call, ch change) {
 	if c.op == Create {
 		s = &State{Owner: m.Owner}
 	}
+	ch.isAutomatic = c.op == repair || c.isLetter()
 	d, err := draft(s, m.Self, m.ID, ch, m.env)
 	if err != nil {
 		m.finish(c, err)
@@ -324,12 +334,12 @@ func (m *Machine) commit(j *job) {
 		s.adopt(m.Self, e.Roster, e.Key, e.LogKeys, m.env.Now)
 		s.LacksLogKeys = false
 	} else {
-		s.Roster, s.Ledger = nil, Ledger{Removed: s.Ledger.Removed, Missed: s.Ledger.Missed}
+		s.Roster, s.Invited, s.Ledger = nil, nil, Ledger{Missed: e.Key.Epoch()}
 		s.addKey(e.Key, m.env.Now)
 	}
 	m.announce(&before)
 	m.tell(j.sign.Renew, true)
-	if added := without(j.change.add, []crypto.PublicKey{m.Owner}); m.owns() && len(added) > 0 {
+	if added := without(j.change.add, []crypto.PublicKey{m.Owner}); m.owns() && len(added) > 0 && e.Roster != nil {
 		wasListed, isAdded := setOf(before.Members), setOf(added)
 		s.Invited = filter(s.Invited, func(i Invitation) bool { return !isAdded[i.Peer] })
 		for _, k := range s.Members {

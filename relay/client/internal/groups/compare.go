@@ -96,6 +96,7 @@ func (m *Machine) late() {
 	switch {
 	case !m.State.IsJoined():
 	case m.State.IsHosted():
+		m.isRead = true
 		m.sync.request()
 	case !m.owns() && !m.Secondary:
 		m.signal(m.Owner, AskSignal)
@@ -119,7 +120,7 @@ func (m *Machine) fetch() bool {
 	isHere := s.IsHosted() && s.Roster.Relay == m.env.Relay
 	if !c.checked && !m.env.Listing && c.finished >= c.needed { // the first comparison after a login
 		mayBeHere := isHere || s.IsHosted() && (!m.env.Parts || m.Secondary) // or else the list would have shown a move
-		if c.checked = !mayBeHere || !m.env.Logs; !c.checked && !m.Secondary {
+		if c.checked = !mayBeHere || !m.env.Logs; !c.checked && (!m.Secondary || m.isRead) {
 			c.request()
 		}
 	}
@@ -159,7 +160,7 @@ func (m *Machine) fetched(j *job, e Fetched) {
 		return
 	case r == nil:
 	case m.State.IsJoined() && !m.State.accepts(r):
-	case !j.fetch.Whole && e.Key == nil && !(m.State.IsJoined() && m.State.keepsKey(r)):
+	case !j.fetch.Whole && e.Key == nil && m.State.IsJoined() && !m.State.keepsKey(r):
 		c.whole = true // only that can show which key belongs to the roster
 		return
 	default:
@@ -184,7 +185,7 @@ func (m *Machine) fetched(j *job, e Fetched) {
 		if c.conclude(same, nil); s.LacksLogKeys && s.HasKey() { // there are no more to be had
 			m.edit().LacksLogKeys = false
 		}
-	case m.lacksBlock() || s.LacksLogKeys:
+	case m.lacksBlock() || s.LacksLogKeys || !s.HasKey():
 		c.checked, c.whole = true, j.fetch.Have == nil
 	default:
 		c.conclude(same, nil)

@@ -18,6 +18,7 @@ type change struct {
 	mayRekey    bool // do so if the current key is missing
 	share       bool // give all members the key again
 	hosted      bool // the relay is to have the roster
+	isAutomatic bool // the application has not asked for it
 	move        bool // a new list of admins makes it newer than all rosters at another relay
 }
 
@@ -48,7 +49,9 @@ func draft(s *State, self crypto.PublicKey, id crypto.GroupID, c change, env Env
 	d.Draft.Members = membersAfter(s, c, d.Draft.Epoch)
 
 	lead := int64(roster.MaxEpochLead / time.Second)
-	if self == s.Owner {
+	if self == s.Owner && c.isAutomatic { // an admin can cause these, and must not use up what its removal needs
+		lead += 30 * minute / second
+	} else if self == s.Owner {
 		lead += hour / second
 	}
 	switch {

@@ -33,7 +33,9 @@ func (m *Machine) join(offer Event, inviter crypto.PublicKey, r *roster.Roster) 
 		if s != nil {
 			next.Retained = s.Retained
 		}
-		m.replace(next)
+		if m.replace(next); m.sync.verdict != unknown {
+			m.sync.doubt()
+		}
 		return true
 	}
 	if i.offers = last(append(i.offers, offer), maxOffers); !i.deciding {
@@ -67,14 +69,12 @@ func (m *Machine) decided(accept bool) {
 func (m *Machine) receive(e Received) {
 	s, l := m.State, e.Letter
 	switch {
-	case l.Peer == m.Self:
+	case l.Peer == m.Self, l.Roster != nil && !l.Roster.IsHosted() && l.Roster.Signer != m.Owner: // no relay limits its epoch
 		m.done(e.Token, ErrInvalidLetter)
-	case l.Kind == LeaveSignal, l.Kind == HostSignal: // before other calls, which may be adding the member again
-		c := &call{token: e.Token, op: hostOnRequest, keys: []crypto.PublicKey{l.Peer}}
-		if l.Kind == LeaveSignal {
-			c.op, c.epoch, c.again = removeLeaver, l.Epoch, s != nil && slices.Contains(s.Invited, Invitation{l.Peer, true})
-		}
-		m.calls = slices.Insert(m.calls, len(filter(m.calls, (*call).isLetter)), c)
+	case l.Kind == HostSignal:
+		m.calls = append(m.calls, &call{token: e.Token, op: hostOnRequest, keys: []crypto.PublicKey{l.Peer}})
+	case l.Kind == LeaveSignal:
+		m.queueLeaver(e)
 	case l.Kind == KeyLetter && s.IsHosted() && l.Peer == m.Owner:
 		// Only a roster shows who else has a key, so this one is merely tried on the key block.
 		if l.Marked {
@@ -88,14 +88,24 @@ func (m *Machine) receive(e Received) {
 	case l.Kind == KeyLetter, l.Kind == RosterLetter, l.Kind == RemovedSignal && (l.Peer == m.Owner || !s.IsHosted()):
 		m.done(e.Token, m.takeLetter(e))
 	case l.Kind == AskSignal && s.Has(l.Peer):
-		m.answerAsk(l.Peer)
-		m.done(e.Token, nil)
+		m.answerAsk(e.Token, l.Peer)
 	case l.Kind == NeedKeySignal && (!s.IsHosted() || !m.mail.mayHelp(l.Peer, s.Epoch(), m.env.Now)),
 		l.Kind == Supply && (!s.IsHosted() || s.HasKey()):
 		m.done(e.Token, nil)
 	default:
 		m.await(e)
 	}
+}
+
+// queueLeaver queues the removal of a member that has left. That goes before a call that adds it again, but only
+// once, or a stream of signals could hold up all calls.
+func (m *Machine) queueLeaver(e Received) {
+	peer, at := e.Letter.Peer, len(m.calls)
+	if i := slices.IndexFunc(m.calls, func(c *call) bool { return c.op == Add && !c.yielded && slices.Contains(c.keys, peer) }); i >= 0 {
+		m.calls[i].yielded, at = true, i
+	}
+	again := m.State != nil && slices.Contains(m.State.Invited, Invitation{peer, true})
+	m.calls = slices.Insert(m.calls, at, &call{token: e.Token, op: removeLeaver, keys: []crypto.PublicKey{peer}, epoch: e.Letter.Epoch, again: again})
 }
 
 func (m *Machine) await(e Received) {
@@ -122,11 +132,10 @@ func (m *Machine) takeLetter(e Received) error {
 // takeKey takes a key that has come without a roster.
 func (m *Machine) takeKey(e Received) error {
 	s, l := m.State, e.Letter
-	isNew := !s.IsJoined()
 	switch {
 	case s.IsHosted() || s.HasEnded() && l.Key.Epoch() <= s.Ended: // the owner had not heard of that
 		return nil
-	case isNew:
+	case !s.IsJoined():
 		if !m.join(e, l.Peer, nil) {
 			return nil
 		}
@@ -143,7 +152,7 @@ func (m *Machine) takeKey(e Received) error {
 		s = m.edit()
 		s.Roster, s.Members, s.Ledger, s.Unconfirmed = nil, nil, Ledger{}, false
 	}
-	if l.Marked || isNew {
+	if l.Marked {
 		m.signal(m.Owner, AskSignal)
 	}
 	return nil
@@ -187,16 +196,28 @@ func (m *Machine) takeRemoval(l Letter) {
 	}
 }
 
-func (m *Machine) answerAsk(peer crypto.PublicKey) {
-	if !m.owns() || !m.State.IsJoined() {
+// answerAsk sends a member the key and the roster. The signal is done when they are on their way.
+func (m *Machine) answerAsk(token int, peer crypto.PublicKey) {
+	s := m.State
+	if !m.owns() || !s.IsJoined() {
+		m.done(token, nil)
 		return
 	}
-	s := m.edit()
-	s.Invited = filter(s.Invited, func(i Invitation) bool { return i.Peer != peer })
-	if !slices.Contains(s.Asked, peer) {
-		s.Asked = append(slices.Clip(s.Asked), peer)
+	if invited := filter(s.Invited, func(i Invitation) bool { return i.Peer != peer }); len(invited) < len(s.Invited) {
+		m.edit().Invited = invited
 	}
-	m.tell([]crypto.PublicKey{peer}, false)
+	if s.Roster != nil && !slices.Contains(s.Asked, peer) {
+		m.edit().Asked = append(slices.Clip(s.Asked), peer)
+	}
+	switch {
+	case !m.maySupply(peer) || s.needsRepair():
+		m.tell([]crypto.PublicKey{peer}, false)
+	case s.Roster == nil:
+		m.mail.add(Letter{Kind: KeyLetter, Peer: peer, Key: s.Latest()})
+	default:
+		m.mail.add(Letter{Kind: RosterLetter, Peer: peer, Key: s.Latest(), Roster: s.Roster})
+	}
+	m.mail.await(Done{Token: token})
 }
 
 // serveLetter handles a letter whose comparison has ended, and reports whether there was one.
@@ -214,7 +235,8 @@ func (m *Machine) serveLetter() bool {
 	case l.Kind == RemovedSignal:
 		m.takeRemoval(l)
 	case l.Kind == AskSignal && s.Has(l.Peer):
-		m.answerAsk(l.Peer)
+		m.answerAsk(w.token, l.Peer)
+		return true
 	case l.Kind == NeedKeySignal && m.sync.verdict == same && m.maySupply(l.Peer) && m.mail.mayHelp(l.Peer, s.Epoch(), m.env.Now):
 		m.mail.help(l.Peer, s.Epoch(), m.env.Now)
 		m.mail.add(Letter{Kind: Supply, Peer: l.Peer, Key: s.Latest()})
@@ -240,6 +262,9 @@ func (m *Machine) takeEvidence(l Letter) {
 		m.adopt(r, nil, nil)
 		m.sync.doubt()
 	case s.IsAdmin(m.Self):
+		if !s.Has(l.Peer) { // a roster that has overtaken an addition would pass for a removal
+			l.Removals = nil
+		}
 		m.edit().Ledger = s.Ledger.merge(s.Roster, r, l.Removals)
 		m.sync.presented, m.sync.repairs = false, 0
 	}

@@ -29,6 +29,7 @@ type Machine struct {
 	effects []Effect
 	edited  bool // State is a copy that belongs to this step
 
+	isRead  bool // a secondary client has needed a comparison for its publications
 	job     *job // the Fetch, Sign or Submit that is in progress
 	sync    comparison
 	calls   []*call  // changes, in order
@@ -78,7 +79,7 @@ func (m *Machine) Step(env Env, event Event) Output {
 // advance takes the most urgent step that needs no answer first, and reports whether there was one. Calls
 // come before comparisons, or an admin could delay its own removal with a stream of changes.
 func (m *Machine) advance() bool {
-	return m.serveLetter() || !m.invite.deciding && (m.serveCall() || m.repair() || m.serveCompare()) || m.fetch()
+	return m.serveLetter() || m.serveCall() || m.repair() || !m.invite.deciding && m.serveCompare() || m.fetch()
 }
 
 // enter notes a change of the connection. Letters that are not done are delivered again on the next one.

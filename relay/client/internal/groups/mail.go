@@ -116,7 +116,7 @@ func (m *Machine) lettersFor(n Notice, mayShare bool) (letters []Letter, ok bool
 		return signal(RemovedSignal), true
 	case !s.IsAdmin(m.Self):
 		return nil, true
-	case !s.Has(to) && s.Ledger.removedAt(to) > 0:
+	case !s.Has(to) && (s.Ledger.removedAt(to) > 0 || !s.IsHosted()): // a large group can lose more than the ledger holds
 		return signal(RemovedSignal), true
 	case !s.Has(to): // its addition was overtaken
 		return nil, true
@@ -144,7 +144,7 @@ func (m *Machine) post() {
 	if q.busy {
 		return
 	}
-	letters := filter(q.letters, func(l Letter) bool { return l.Kind != Supply || m.maySupply(l.Peer) })
+	letters := filter(q.letters, func(l Letter) bool { return l.Key == nil || m.maySupply(l.Peer) })
 	q.letters, q.sending, q.current, q.next = nil, nil, q.next, nil
 	if s != nil && len(s.Untold) > 0 && (q.active || !m.Secondary) {
 		mayShare, failing := s.Err() == nil && !s.needsRepair(), setOf(q.failing)
@@ -166,7 +166,11 @@ func (m *Machine) sent(failures []Failure) {
 	q := &m.mail
 	told := setOf(q.sending)
 	for _, f := range failures {
-		if told[f.Peer] {
+		isUntold := m.State != nil && slices.ContainsFunc(m.State.Untold, func(n Notice) bool { return n.Peer == f.Peer })
+		if !isUntold && m.owns() && m.State.Has(f.Peer) { // it had asked for the key
+			m.tell([]crypto.PublicKey{f.Peer}, false)
+		}
+		if told[f.Peer] || !isUntold && m.owns() {
 			q.failing = append(q.failing, f.Peer)
 		}
 		if delete(told, f.Peer); len(q.current) == 0 {
@@ -193,7 +197,7 @@ func (m *Machine) remind() (wake int64) {
 	}
 	isDue := func(at int64) bool { return now >= at || at-now > 2*day } // or the clock was wrong
 	isAdmin, isUnsettled := s.IsAdmin(m.Self), s.IsHosted() && (c.isDisputed() || c.verdict == missing || c.verdict == failed && c.err != ErrUnsupported)
-	isInviting := !s.IsHosted() && s.Roster != nil && len(s.Invited) > 0
+	isInviting := !s.IsHosted() && len(s.Invited) > 0
 	switch {
 	case !isUnsettled && !isInviting && s.Err() == nil && !(isAdmin && s.needsRepair()) && len(m.mail.failing) == 0:
 		if s.RetryAt != 0 {

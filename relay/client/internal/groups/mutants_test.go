@@ -18,7 +18,7 @@ var mutate = flag.Bool("mutants", false, "check that the simulator notices when 
 var mutants = []struct{ name, file, old, new string }{
 	{"1 removals are forgotten", "ledger.go", "if epoch <= l.removedAt(k) {", "if true {"},
 	{"1 a member writes although a removed key is listed", "state.go", "len(conflicts) > 0 {", "false {"},
-	{"1 the owner mails a key that is ahead of the roster", "mail.go", "case !s.Has(to) && s.Ledger.removedAt(to) > 0:", "case !s.Has(to) && s.Roster != nil && s.Roster.Has(to):\n\t\treturn []Letter{{Kind: KeyLetter, Peer: to, Key: s.Latest()}}, true\n\tcase !s.Has(to):"},
+	{"1 the owner mails a key that is ahead of the roster", "mail.go", "case !s.Has(to) && (s.Ledger.removedAt(to) > 0 || !s.IsHosted()):", "case !s.Has(to) && s.Roster != nil && s.Roster.Has(to):\n\t\treturn []Letter{{Kind: KeyLetter, Peer: to, Key: s.Latest()}}, true\n\tcase !s.Has(to):"},
 	{"1 a member writes under an epoch before the removal", "state.go", "if s.floor() > s.Roster.Epoch && (", "if false && ("},
 	{"1 admins ignore evidence", "letters.go", "case l.Kind == Evidence && l.Roster.Has(l.Peer):", "case false:"},
 	{"1 a frame need not name its members", "world_test.go", " && sealed.id == r.FrameID()", ""},

@@ -197,7 +197,7 @@ func (s *State) floor() uint32 { return max(s.Epoch(), s.Ledger.epoch()) }
 func (s *State) listed() []roster.Member {
 	members := make([]roster.Member, len(s.Members))
 	for i, k := range s.Members {
-		members[i] = roster.Member{Key: k, Since: max(1, s.Ledger.removedAt(k))} // if it joined while there was no roster
+		members[i] = roster.Member{Key: k, Since: s.KeyEpoch()} // without a roster, the latest that it can be
 		if s.Roster != nil {
 			m, _ := s.Roster.Member(k)
 			members[i].Since = max(1, since(m, s.Roster))
