@@ -31,6 +31,7 @@ type comparison struct {
 	login     int
 	lost      bool // a request has failed with ErrDisconnected
 	checked   bool // publications need not wait
+	checkAt   int  // the first fetch that can set checked
 	verdict   verdict
 	theirs    *roster.Roster // if the verdict is behind; it may also be set if that is elsewhere
 	err       error          // if it is failed
@@ -61,8 +62,15 @@ func (c *comparison) doubt() {
 	c.request()
 }
 
+// hold is doubt, and also has publications wait for the new verdict.
+func (c *comparison) hold() {
+	c.doubt()
+	c.checked, c.checkAt = false, c.needed
+}
+
 func (c *comparison) conclude(v verdict, err error) {
-	c.finished, c.checked, c.verdict, c.err, c.whole = c.started, true, v, err, false
+	c.finished, c.verdict, c.err, c.whole = c.started, v, err, false
+	c.checked = c.checked || c.finished >= c.checkAt
 }
 
 // isDisputed reports whether the relay has a roster that the admins should know to be outdated.

@@ -133,7 +133,7 @@ func (l Ledger) withRemoval(k crypto.PublicKey, epoch uint32) Ledger {
 func (l Ledger) follow(old, r *roster.Roster, isAdmin bool) Ledger {
 	isSuccessor := old != nil && r.Previous == old.ID
 	l.Overtaken = filter(l.Overtaken, func(a Addition) bool {
-		return isAdmin && isSuccessor && !r.Has(a.Key) && (r.IsAdmin(a.By) || r.Epoch == old.Epoch)
+		return isAdmin && !r.Has(a.Key) && old != nil && (r.Epoch == old.Epoch || isSuccessor && r.IsAdmin(a.By))
 	})
 	if !isSuccessor && (old == nil || r.Epoch != old.Epoch) {
 		l.Missed = max(l.Missed, r.Epoch)

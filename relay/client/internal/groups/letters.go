@@ -55,8 +55,7 @@ func (m *Machine) decided(accept bool) {
 				if !m.State.IsJoined() || m.State.accepts(e.Roster) {
 					m.takeRoster(e)
 				}
-				m.sync.doubt() // which also tells the relay that the client uses the group
-				m.sync.checked = false
+				m.sync.hold() // which also tells the relay that the client uses the group
 			case Received:
 				_ = m.takeLetter(e) // it has been acknowledged
 			}
@@ -172,9 +171,10 @@ func (m *Machine) takeRosterLetter(e Received) {
 		if key.Epoch() != r.Epoch { // an earlier release may send that
 			key, logKeys = nil, nil
 		}
-		if isKnown := idOf(s.Roster) == r.ID; (r.IsHosted() || s.IsHosted()) && (!isKnown || !s.HasKey()) {
+		if r.IsHosted() && !s.IsHosted() { // the letter may be old
+			m.sync.hold()
+		} else if s.IsHosted() && (s.Roster.ID != r.ID || !s.HasKey()) {
 			m.sync.doubt()
-			m.sync.checked = m.sync.checked && s.IsHosted() // the letter may be old
 		}
 		m.adopt(r, key, logKeys)
 	case !r.IsHosted() && (!s.IsHosted() || r.Epoch > s.Roster.Epoch): // the owner has been restored from a backup
