@@ -63,8 +63,12 @@ export function viewOf({ logPort, groups: [group] }: Client): Promise<RosterView
   });
 }
 
-/** Returns a fingerprint of a log key. */
+/** Returns a fingerprint of a log key of a client's first group. */
 export async function logKeyOf(client: Client, epoch: number): Promise<string> {
-  const key = await (await viewOf(client)).logKey(epoch)!;
+  return fingerprintOf(await viewOf(client), epoch);
+}
+
+export async function fingerprintOf(view: RosterView, epoch: number): Promise<string> {
+  const key = await view.logKey(epoch)!;
   return hex(new Uint8Array(await crypto.subtle.encrypt({ name: 'AES-GCM', iv: new Uint8Array(12) }, key, new Uint8Array(0))));
 }

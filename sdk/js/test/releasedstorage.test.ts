@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { chmodSync, cpSync } from 'node:fs';
+import { chmodSync, cpSync, readFileSync } from 'node:fs';
 import { mock, test } from 'node:test';
 import { hex } from '../src/bytes.js';
 import { loadOrCreateIdentity } from '../src/index.js';
@@ -8,16 +8,22 @@ import { Records } from '../src/records.js';
 import { expectedKey } from '../src/trust.js';
 import { Type } from '../src/wire/frame.js';
 import { FakeRelay } from './fakerelay.js';
+import { fingerprintOf } from './groupsetup.js';
 import { collect } from './helpers.js';
 import { scratch } from './relay.js';
+import { bytes } from './vectors.js';
+
+function copyOf(name: string): string {
+  const dir = scratch();
+  cpSync(new URL(`../../test/released/${name}`, import.meta.url), dir, { recursive: true });
+  chmodSync(dir, 0o700);
+  return dir;
+}
 
 test('a client continues in the FileStorage that commit fc6eaa5 wrote', async (t) => {
   mock.timers.enable({ apis: ['Date'], now: 1798294046454 });
   t.after(() => mock.timers.reset());
-  const dir = scratch();
-  cpSync(new URL('../../test/released/storage-fc6eaa5', import.meta.url), dir, { recursive: true });
-  chmodSync(dir, 0o700);
-  const storage = await FileStorage.open(dir);
+  const storage = await FileStorage.open(copyOf('storage-fc6eaa5'));
   const pinned = await expectedKey(new Records(storage, assert.fail), 'wss://relay.example/');
   assert.equal(hex(pinned!), '289d69aacd2ec31abea5ed18f676269c90148a1cb6d6bb0120f4bf8742715247');
 
@@ -31,5 +37,30 @@ test('a client continues in the FileStorage that commit fc6eaa5 wrote', async (t
   assert.deepEqual(client.groups.map((g) => g.members), [['6953f2ec5e6d5143742597c963a390d6a41a307208e235ce15701fe6e912ec8b']]);
   assert.equal(client.servers[1]!.url, 'wss://other.example/');
   assert.match(Buffer.from((await (await relay.conn()).frame(Type.signedData)).payload).toString(), /pending$/);
+  assert.deepEqual(errors, []);
+});
+
+test('the groups that commit a673ede stored open whole', async (t) => {
+  const recorded = JSON.parse(readFileSync(new URL('../../test/released/groups-a673ede.json', import.meta.url), 'utf8')) as {
+    time: number;
+    removed: string;
+    groups: { owner: string; id: string; epoch: number; members: string[]; admins: string[]; sealed: string[]; logKeys: string[] }[];
+  };
+  mock.timers.enable({ apis: ['Date'], now: recorded.time });
+  t.after(() => mock.timers.reset());
+  const storage = await FileStorage.open(copyOf('storage-a673ede'));
+  const client = await (await FakeRelay.start()).client({ storage, identity: await loadOrCreateIdentity(storage) });
+  t.after(() => client.close().then(() => storage.close()));
+  const errors = collect(client, 'error');
+  await client.connect();
+  assert.equal(client.groups.length, recorded.groups.length); // without the one from which it was removed
+  for (const { owner, id, epoch, members, admins, sealed, logKeys } of recorded.groups) {
+    const group = client.groups.find((g) => g.id === id)!;
+    assert.deepEqual([group.owner, group.epoch, group.members, group.admins], [owner, epoch, members, admins]);
+    const opened = await Promise.all(sealed.map((s) => group.open('t', bytes(s))));
+    assert.deepEqual(opened.map((b) => Buffer.from(b).toString()), ['before', 'after']);
+    assert.equal(group.has(recorded.removed), false);
+    assert.deepEqual(group.hosted ? await Promise.all([1, epoch].map((e) => fingerprintOf(group.view(), e))) : [], logKeys);
+  }
   assert.deepEqual(errors, []);
 });
