@@ -7,8 +7,6 @@ import { cutName, messageOf, shortKey } from './text.js';
 
 const mostGroups = { all: 50, fromStrangers: 8, fromOneStranger: 2 };
 
-const idOf = (group: Pick<Group, 'owner' | 'id'>): string => `${group.owner}/${group.id}`;
-
 export class Groups implements GroupHost {
   name = '';
   /** The groups whose stored records are in an unknown format. Those records are left unchanged. */
@@ -31,13 +29,14 @@ export class Groups implements GroupHost {
   /** Follows the groups of a new client. */
   listen(client: Client): void {
     client.on('connected', () => {
-      for (const group of client.groups) this.follow(group);
-      const current = new Set(client.groups.map(idOf));
+      // An owned group without a record is still being created.
+      for (const group of client.groups) if (group.owner !== client.key || this.chats.has(group.name)) this.follow(group);
+      const current = new Set(client.groups.map((group) => group.name));
       for (const chat of this.chats.values()) if (!current.has(chat.id)) chat.removed(); // the page may have closed before storing that
     });
     client.on('group', (group) => this.follow(group));
     client.on('groupMembers', () => this.options.onChange());
-    client.on('groupRemoved', (group) => this.chats.get(idOf(group))?.removed());
+    client.on('groupRemoved', (group) => this.chats.get(group.name)?.removed());
   }
 
   /** Stores nothing more, because another tab has taken over. */
@@ -60,7 +59,7 @@ export class Groups implements GroupHost {
     const strange = this.list().filter((c) => c.owner !== self && !isContact(c.owner));
     const isWelcome = isContact(owner) ||
       (strange.length < mostGroups.fromStrangers && strange.filter((c) => c.owner === owner).length < mostGroups.fromOneStranger);
-    if (this.chats.has(idOf({ owner, id })) || (isWelcome && this.chats.size < mostGroups.all)) return true;
+    if (this.chats.has(`${owner}/${id}`) || (isWelcome && this.chats.size < mostGroups.all)) return true;
     alert(`An invitation to a group of ${shortKey(owner)} was refused. ${isWelcome ? 'Leave some groups' : 'Add its owner as a contact'}, and ask to be added again.`);
     return false;
   }
@@ -74,7 +73,7 @@ export class Groups implements GroupHost {
       await client.leaveGroup(group);
       throw new Error(explain(err));
     });
-    const chat = this.add(idOf(group), newRecord(title));
+    const chat = this.add(group.name, newRecord(title));
     chat.follow(group);
     return chat;
   }
@@ -96,7 +95,7 @@ export class Groups implements GroupHost {
   /** Leaves a group, and deletes it from this browser. When the owner leaves, the group ends for everybody. */
   async leave(chat: GroupChat): Promise<void> {
     const client = chat.record.removed ? this.options.client() : this.connectedClient();
-    const group = client.groups.find((g) => idOf(g) === chat.id);
+    const group = client.groups.find((g) => g.name === chat.id);
     chat.leaving = true;
     try {
       if (group?.owner === client.key) await dissolve(client, group);
@@ -129,9 +128,8 @@ export class Groups implements GroupHost {
   }
 
   private follow(group: Group): void {
-    const id = idOf(group);
-    // An owned group without a record is still being created.
-    if (this.unreadable.has(id) || (group.owner === this.options.self && !this.chats.has(id))) return;
+    const id = group.name;
+    if (this.unreadable.has(id)) return;
     (this.chats.get(id) ?? this.add(id, newRecord(''))).follow(group);
   }
 

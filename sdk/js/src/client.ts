@@ -7,6 +7,7 @@ import { aBoolean, aFunction, aGroup, aList, aString, check, checkSignal, option
 import { Connection } from './connection.js';
 import { Credentials } from './credentials.js';
 import { Contacts } from './contacts.js';
+import type { Names } from './crypto/group.js';
 import type { Key } from './crypto/identity.js';
 import { asError, malformed, SottoError } from './errors.js';
 import { Emitter, type Off } from './events.js';
@@ -14,6 +15,8 @@ import { FileReceiver } from './filereceive.js';
 import { FileSender } from './filesend.js';
 import type { Group } from './groups/group.js';
 import { Groups } from './groups/groups.js';
+import { formatGroupName, type GroupName, parseGroupName } from './groups/name.js';
+import { type GroupTopics, topicsOf } from './groups/topics.js';
 import { Inbox } from './inbox.js';
 import { readKey, readURL } from './input.js';
 import { Keyring } from './keyring.js';
@@ -129,10 +132,10 @@ export class Client extends Emitter<ClientEvents> {
       deliver: (delivery, opened) => this.receiver.deliver(delivery, opened),
     });
     this.publications = new Publications({
-      requests: this.requests, onError,
+      self: identity.key, requests: this.requests, onError,
       publish: (type, flags, prepare) => this.sender.publish(type, flags, prepare),
       retains: (group, name) => this.groupKeys.retains(group, name),
-      knowsMembers: (group) => group.roster !== undefined || group.owner === identity.key,
+      isHolding: (group) => this.groupKeys.isHolding(group),
       onLaterKey: (group) => this.groupKeys.askForKey(group),
       onOlderKey: (group, writer) => this.groupKeys.tellAgain(group, writer),
       onGap: (gap) => this.emit('gap', gap),
@@ -155,11 +158,13 @@ export class Client extends Emitter<ClientEvents> {
       dropped: (from, transfer, reply) => notices.send(from, transfer, 'discarded', reply),
     });
     this.groupKeys = new Groups({
-      identity, storage, prefix: of('group'), links: this.links,
-      send: (to, content, id) => this.sender.send(to, content, { until: 'queued' }, { id: id && Promise.resolve(id) }),
-      seal: (to, content) => this.sender.sealed(to, content),
+      identity, storage, prefix: of('group'), accept: options.acceptGroup ? (...args) => options.acceptGroup!(...args) : undefined,
+      send: (to, content, id, toIdentity) => this.sender.send(to, content, { until: 'queued' }, { id: id && Promise.resolve(id), toIdentity }),
+      seal: (to, content, id) => this.sender.sealed(to, content, id),
       open: async (f) => (await this.receiver.decrypt(f)).content,
-      accept: (owner, id) => options.acceptGroup?.(owner, id) ?? false,
+      expireCard: (key) => this.contacts.expire(key),
+      ask: (verb, fields, signal) => this.requests.ask(verb, fields, signal),
+      isSecondary: () => this.secondary,
       clear: (name) => this.publish(name, '', { clear: true, retain: true }),
       onEpoch: (group) => this.publications.followEpoch(group),
       emit: (event, group) => {
@@ -248,7 +253,7 @@ export class Client extends Emitter<ClientEvents> {
     this.filesOut.close(why);
     this.filesIn.close();
     this.keyring.close();
-    this.groupKeys.close();
+    this.groupKeys.close(why);
     this.relay.giveUp();
     this.role.close();
     this.emit('disconnected', { error: why, retryIn: undefined });
@@ -325,9 +330,24 @@ export class Client extends Emitter<ClientEvents> {
     return this.filesOut.sendFile(readKey(to), file, options);
   }
 
-  /** The groups that this client owns or has joined. Stored groups are loaded by `connect`. */
+  /** The groups that this client owns or has joined, once it has a key of theirs. Stored groups are loaded by `connect`. */
   get groups(): Group[] {
-    return this.groupKeys.list();
+    return this.groupKeys.table.list();
+  }
+
+  /**
+   * Returns the group with a name, as in `group.name`, or with an owner and an id. The group need not have arrived: its `epoch`
+   * is then 0, and the same object is used when it does. Opening a log on it joins a hosted group that lists this client.
+   */
+  group(name: string | GroupName): Group {
+    return this.groupKeys.table.handle(parseGroupName(typeof name === 'object' && name !== null ? formatGroupName(name) : name));
+  }
+
+  /** Returns a group's topics and rooms, which are always sealed. Members hear one another only if they choose the same `names`. */
+  topics(group: Group, names: Names = 'clear'): GroupTopics {
+    check('the group', group, aGroup);
+    checkGroupOption({ group, names });
+    return topicsOf(this, group, names);
   }
 
   /** Creates a group owned by this client. */
@@ -343,7 +363,7 @@ export class Client extends Emitter<ClientEvents> {
    */
   async invite(group: Group, members: Key | Key[]): Promise<void> {
     check('the group', group, aGroup);
-    return this.groupKeys.invite(group, [members].flat().map(readKey));
+    return this.groupKeys.change(group, 'add', [members].flat().map(readKey));
   }
 
   /**
@@ -356,7 +376,7 @@ export class Client extends Emitter<ClientEvents> {
    */
   async expel(group: Group, member: Key): Promise<void> {
     check('the group', group, aGroup);
-    return this.groupKeys.remove(group, readKey(member));
+    return this.groupKeys.change(group, 'remove', [readKey(member)]);
   }
 
   /**
@@ -366,7 +386,7 @@ export class Client extends Emitter<ClientEvents> {
   async setAdmins(group: Group, admins: Key[]): Promise<void> {
     check('the group', group, aGroup);
     check('the admins', admins, aList);
-    return this.groupKeys.setAdmins(group, admins.map(readKey));
+    return this.groupKeys.change(group, 'setAdmins', admins.map(readKey));
   }
 
   /**
@@ -376,7 +396,7 @@ export class Client extends Emitter<ClientEvents> {
    */
   async moveGroup(group: Group): Promise<void> {
     check('the group', group, aGroup);
-    return this.groupKeys.move(group);
+    return this.groupKeys.change(group, 'move');
   }
 
   /**
@@ -385,7 +405,7 @@ export class Client extends Emitter<ClientEvents> {
    */
   async leaveGroup(group: Group): Promise<void> {
     check('the group', group, aGroup);
-    return this.groupKeys.leave(group);
+    return this.groupKeys.change(group, 'leave');
   }
 
   /**
@@ -581,6 +601,7 @@ export class Client extends Emitter<ClientEvents> {
   private up(session: Session, signal: AbortSignal): void {
     this.session = session;
     this.sessionSignal = signal;
+    this.groupKeys.connecting(signal);
     signal.addEventListener('abort', () => {
       this.session = undefined;
       this.requests.disconnect();
@@ -621,7 +642,7 @@ export class Client extends Emitter<ClientEvents> {
   /** The capabilities of a session are known. */
   private loggedIn(login: Login): void {
     this.channelPort.loggedIn(login);
-    this.groupKeys.loggedIn(this.links.loggedIn(login));
+    this.groupKeys.connected(this.links.loggedIn(login), login.capabilities);
   }
 
   /** Takes a frame. One that is malformed is passed over and told: it may be somebody else's. */

@@ -116,6 +116,11 @@ export class Contacts {
     });
   }
 
+  /** Makes the next message to a contact look up its card again. */
+  expire(who: Key): Promise<void> {
+    return this.inTurn(who, async (k) => void (k.asked = 0));
+  }
+
   /** Forgets which card a contact had, so that the next message is sealed as to somebody new. */
   forget(who: Key): Promise<void> {
     return this.turns.run(who, async () => {

@@ -6,7 +6,7 @@ import { concat, hex, isZero, sha256, utf8 } from './bytes.js';
 import { ContentType } from './crypto/content.js';
 import { decodeNotice } from './crypto/notice.js';
 import { asError, SottoError } from './errors.js';
-import { signalOf } from './groups/signal.js';
+import { isAboutGroup } from './groups/letters.js';
 import type { Opened } from './letter.js';
 import { LookAhead } from './lookahead.js';
 import { pauseIfBusy } from './pause.js';
@@ -40,6 +40,8 @@ export interface Delivery {
   frame: Frame; // the header only
   /** Answers the relay. A skipped letter may be taken or discarded later. */
   settle(outcome: Outcome): Promise<void>;
+  /** Lets the next letter about a group be handed over, while this one waits for the relay. */
+  proceed?(): void;
 }
 
 interface Arrival extends Delivery {
@@ -126,7 +128,11 @@ export class Inbox {
       this.waiting--;
       this.waitingBytes -= length;
     };
-    this.queue(lane, handle);
+    const untilProceeding = () => new Promise<void>((resolve) => {
+      a.proceed = resolve;
+      void handle().finally(resolve);
+    });
+    this.queue(lane, lane === 'groups' ? untilProceeding : handle);
   }
 
   private get isFull(): boolean {
@@ -276,17 +282,15 @@ function isRepeatable({ content }: Opened): boolean {
  * the user, and a listener for a file.
  */
 function laneOf(f: Frame, { content }: Opened): string {
+  if (isAboutGroup(f.id, content)) return 'groups';
   switch (content.type) {
     case ContentType.filePart:
       // Nor does an offer hold up the parts of its own file, which wait only briefly for the decision.
       return hex(f.sender) + hex(content.data.subarray(0, 16)) + (isZero(content.data.subarray(16, 20)) ? hex(f.id) : '');
     case ContentType.fileControl:
-      return signalOf(f.id, content) === undefined ? 'files' : 'groups';
+      return 'files';
     case ContentType.notice:
       return `notice ${hex(f.sender)}${hex(f.id)}`; // each may wait for a receipt
-    case ContentType.groupKey:
-    case ContentType.roster:
-      return 'groups';
   }
   return 'application';
 }

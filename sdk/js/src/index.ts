@@ -8,6 +8,8 @@ export type { Off } from './events.js';
 export type { AcceptFile, FileOffer, FileProgress } from './filereceive.js';
 export type { SendFileOptions } from './sending.js';
 export type { Group } from './groups/group.js';
+export { type GroupName, parseGroupName } from './groups/name.js';
+export type { GroupTopics } from './groups/topics.js';
 export type { Names } from './crypto/group.js';
 export type { Suite } from './crypto/seal.js';
 export type { RelayInfo } from './handshake.js';

@@ -103,10 +103,6 @@ export class LogLinks {
 
   constructor(private readonly pacer: Pacer) {}
 
-  get current(): LogLink | undefined {
-    return this.link?.signal.aborted ? undefined : this.link;
-  }
-
   loggedIn(login: Login): LogLink {
     this.link = new Link(login, this.pacer);
     for (const wake of this.waiting) wake();

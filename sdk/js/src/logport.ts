@@ -41,8 +41,10 @@ export interface RosterView {
   readonly epoch: number;
   /** Reports whether key is the owner or a member. */
   has(key: Key): boolean;
-  /** Returns the log key of an epoch, for AES-GCM. There is one for the roster's epoch. */
-  logKey(epoch: number): Promise<CryptoKey> | undefined;
+  /** Returns the log key of the roster's epoch, for AES-GCM. It rejects if that is not safe to write with. */
+  writeKey(): Promise<CryptoKey>;
+  /** Returns the log keys of an epoch. Rosters that have forked can give it several. */
+  readKeys(epoch: number): Promise<CryptoKey>[];
 }
 
 /** What logs need of a client. */
@@ -60,7 +62,10 @@ export interface LogPort {
    * client is offline. Rejects when the client has stopped, or with the signal's reason.
    */
   retry<T>(f: (link: LogLink) => Promise<T>, signal?: AbortSignal): Promise<T>;
-  /** Makes sure that the relay has the group's roster. The owner submits it; a member asks the owner to, and waits. */
+  /**
+   * Makes sure that the relay has the group's roster. The owner submits it; a member asks the owner to, and waits. It joins
+   * a group that lists the client, and waits briefly for a key that is missing.
+   */
   host(link: LogLink, group: { owner: Key; id: string }, signal?: AbortSignal): Promise<void>;
   /**
    * Returns the current view of a hosted group. It first compares rosters with the relay, unless that has been done on

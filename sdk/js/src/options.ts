@@ -62,8 +62,13 @@ export interface ClientOptions {
   x25519?(contact: Key): Bytes | undefined;
   /** Decides whether to accept a file sent with `sendFile`. Default: 'later'. */
   acceptFile?: AcceptFile;
-  /** Decides whether to accept an invitation to a group. Default: refuse all. */
-  acceptGroup?(owner: Key, id: string): boolean;
+  /**
+   * Decides whether to accept an invitation to a group. Default: refuse all. The inviter is the owner or an admin: the one
+   * who added this client, or if its letter was lost, the one who last changed the members. A promise may take long, and holds
+   * up nothing else; beyond 64 open decisions, or 8 for one inviter, invitations are refused. A refusal is not final:
+   * the invitation comes again, at the next login or when the owner repeats it.
+   */
+  acceptGroup?(owner: Key, id: string, inviter: Key): boolean | Promise<boolean>;
   /**
    * The delay before reconnect attempt n (from 0) is random, up to min·2ⁿ ms and at most max ms.
    * Above min, it is also at most half as long as the client has been trying. Defaults: 500 and 30,000.

@@ -3,7 +3,7 @@
 
 import { type Bytes, fromUTF8, hex } from './bytes.js';
 import { bytesOf } from './check.js';
-import type { Names } from './crypto/group.js';
+import { epochOf, type Names } from './crypto/group.js';
 import type { Key } from './crypto/identity.js';
 import { verify } from './crypto/verify.js';
 import { asError, malformed, SottoError } from './errors.js';
@@ -12,6 +12,7 @@ import { matches } from './filters.js';
 import { type Group, notAMember } from './groups/group.js';
 import { HeldPublications } from './groups/held.js';
 import { ValueKeeper } from './groups/keeper.js';
+import { admits, hasEnded, knowsMembers, latest } from './groups/machine/state.js';
 import type { Answer, Ask, Requests } from './requests.js';
 import { type RoomEvents, Roster } from './roster.js';
 import type { Sender } from './sender.js';
@@ -110,11 +111,13 @@ interface Joined extends Target {
 }
 
 export interface PublicationsOptions {
+  self: Key;
   requests: Requests;
   publish: Sender['publish'];
   /** Called before a value is retained under a blinded name. */
   retains(group: Group, name: string): Promise<void>;
-  knowsMembers(group: Group): boolean;
+  /** Reports whether a group's publications must wait for a comparison of rosters. */
+  isHolding(group: Group): boolean;
   /** Called when somebody has published under a key that this client lacks. */
   onLaterKey(group: Group): void;
   /** Called when a member has published under an older key. */
@@ -133,7 +136,7 @@ export class Publications {
 
   constructor(private readonly options: PublicationsOptions) {
     this.keeper = new ValueKeeper({
-      knowsMembers: (group) => options.knowsMembers(group),
+      knowsMembers: (group) => knowsMembers(group.state, options.self),
       watch: (topic, on) => this.watch(topic, on),
       restore: (topic, content, isWanted) => void options.publish(Type.publish, Flag.retain, async () => {
         if (!isWanted()) throw new SottoError('cancelled', 'the value was replaced');
@@ -178,7 +181,7 @@ export class Publications {
     const { how } = original;
     if (how.group === undefined) return;
     const { group, names = 'clear' } = how;
-    if (names === 'clear' || !this.options.knowsMembers(group)) return;
+    if (names === 'clear' || !knowsMembers(group.state, this.options.self)) return;
     const { epoch } = group;
     const filters = new Set(await Promise.all(group.usableKeys().map((key) => key.blind(original.asked, names, true))));
     if (group.epoch !== epoch || this.crowded || !this.topics.get(original.filter)?.listeners.has(original)) return;
@@ -302,7 +305,7 @@ export class Publications {
   /** Joins a room, once the relay has agreed. */
   async join(name: string, f: Listener, how: GroupOption, signal?: AbortSignal): Promise<JoinedRoom> {
     if (this.rooms.has(name)) throw malformed('already in that room; leave it before joining again');
-    if (how.group?.ended !== undefined) throw notAMember();
+    if (hasEnded(how.group?.state)) throw notAMember();
     const roster = new Roster(this.options.onError);
     const joined: Joined = { f, how, held: this.hold({ room: name }), roster, confirmed: false };
     this.rooms.set(name, joined);
@@ -421,9 +424,11 @@ export class Publications {
 
   /** Hands over the held publications whose key has come, and then the next one. */
   private async deliver(to: Target, next?: Arrival): Promise<void> {
-    for (const arrival of [...to.held.take(to.how.group?.epoch), ...(next ? [next] : [])]) {
+    const { group } = to.how;
+    if (group !== undefined && (next !== undefined || !to.held.isEmpty) && this.options.isHolding(group)) return next && to.held.pause(next, next.content.length);
+    for (const arrival of [...to.held.take(group?.epoch), ...(next ? [next] : [])]) {
       await this.hand(to, arrival).catch((err: unknown) => {
-        if (arrival !== next && asError(err).code === 'unknown-key') to.held.onGap(); // a later key came instead
+        if (arrival !== next && asError(err).code === 'unknown-key') to.held.onGap(true); // a later key came instead
         else this.options.onError(asError(err));
       });
     }
@@ -440,22 +445,24 @@ export class Publications {
   /** Opens a group's publication, or holds it and returns undefined (spec groups.md, "Publications"). */
   private async open(to: Target, group: Group, arrival: Arrival): Promise<Bytes | undefined> {
     const { name, from, content, clears, retained } = arrival;
-    const epoch = group.latest.epochOf(content) ?? 0;
+    const epoch = epochOf(content, group.id);
     if (epoch > group.epoch) {
       to.held.add(arrival, epoch, content.length);
       return void this.options.onLaterKey(group);
     }
-    const bytes = clears ? content : await group.open(name, content);
-    if (epoch >= group.newestEpoch || !this.options.knowsMembers(group)) return bytes;
-    if (!group.has(from)) throw new SottoError('denied', `dropped a publication from ${from}, who is not a member of the group`);
-    if (!clears && !retained) this.options.onOlderKey(group, from);
-    return bytes;
+    const { key, data } = clears ? { key: undefined, data: content } : await group.open(name, content);
+    const isLatest = key?.equals(latest(group.state));
+    if (!admits(group.state, this.options.self, from, isLatest ? latest(group.state) : key)) {
+      throw new SottoError('denied', `dropped a publication from ${from}, who is not a member of the group`);
+    }
+    if (isLatest === false && !retained) this.options.onOlderKey(group, from);
+    return data;
   }
 
   private hold(gap: Gap): HeldPublications<Arrival> {
-    return new HeldPublications(() => {
+    return new HeldPublications((lacksKey) => {
       this.options.onGap(gap);
-      this.options.onError(new SottoError('unknown-key', 'publications are sealed with a group key that has not arrived; ask the owner or an admin for an invitation'));
+      if (lacksKey) this.options.onError(new SottoError('unknown-key', 'publications are sealed with a group key that has not arrived; ask the owner or an admin for an invitation'));
     });
   }
 }

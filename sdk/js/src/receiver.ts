@@ -10,7 +10,8 @@ import { asError, malformed, SottoError } from './errors.js';
 import type { FileReceiver } from './filereceive.js';
 import type { FileSender } from './filesend.js';
 import type { Groups } from './groups/groups.js';
-import { offersRoster, signalOf } from './groups/signal.js';
+import { isAboutGroup } from './groups/letters.js';
+import { reasonOf } from './groups/machine/errors.js';
 import type { Delivery } from './inbox.js';
 import type { Keyring } from './keyring.js';
 import { type Letter, letterOf, openFrame, type Opened } from './letter.js';
@@ -98,13 +99,14 @@ export class Receiver {
     const { filesIn, filesOut, groups, notices } = this.options;
     const { type, data } = opened.content;
     const from = hex(delivery.frame.sender);
+    if (isAboutGroup(delivery.frame.id, opened.content)) {
+      return this.deliverToGroups(delivery, groups.receive(from, delivery.frame.id, opened.content, delivery.proceed));
+    }
     switch (type) {
       case ContentType.filePart:
         return filesIn.part(from, decodePart(data), delivery);
       case ContentType.fileControl: {
         const control = decodeControl(data);
-        const signal = signalOf(delivery.frame.id, opened.content);
-        if (signal !== undefined && control.op === 'have') return this.deliverToGroups(delivery, groups.hear(from, signal, control.transfer, control.have));
         filesOut.hear(from, control);
         if (control.op === 'cancel') filesIn.cancelled(from, control.transfer);
         if (control.op === 'have') filesIn.hearReason(from, control.transfer, control.have);
@@ -115,20 +117,18 @@ export class Receiver {
         if (notice.reason === 'discarded' && filesOut.discarded(from, notice.id)) return;
         return notices.receive(from, notice);
       }
-      case ContentType.groupKey:
-      case ContentType.roster:
-        return this.deliverToGroups(delivery, type === ContentType.roster ? groups.takeRoster(from, data) : groups.take(from, data, offersRoster(delivery.frame.id)));
       default:
         return this.deliverLetter(delivery, letterOf(delivery.frame, opened));
     }
   }
 
-  /** An unwanted key is acknowledged. What cannot be stored or completed stays at the relay. */
+  /** A letter is acknowledged, unless it has failed for a reason that may pass. The relay then delivers it after the next login. */
   private deliverToGroups(delivery: Delivery, work: Promise<void>): Promise<void> {
     return work.catch((err: unknown) => {
       const error = asError(err);
-      if (error.code === 'closed') return delivery.settle('skip');
-      if (error.code !== 'denied') throw err;
+      if (error.code === 'closed' || error.code === 'disconnected') return delivery.settle('skip');
+      if (reasonOf(error) === 'otherRelay' || reasonOf(error) === 'unsupported') return undefined; // the next call reports that
+      if (!['denied', 'malformed', 'bad-signature', 'quota', 'unknown-key', 'not-in-room'].includes(error.code)) throw err;
       return this.options.onError(error);
     });
   }

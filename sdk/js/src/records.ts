@@ -18,6 +18,46 @@ const object = (fields: Record<string, Check>): Check => (v) =>
   typeof v === 'object' && v !== null && Object.keys(v).every((name) => Object.hasOwn(fields, name)) &&
   Object.entries(fields).every(([name, check]) => check((v as Record<string, unknown>)[name]));
 
+const groupFields = {
+  members: listOf(isString),
+  retained: optional(listOf(isString)),
+  keys: listOf(object({ encoded: bytes(52), replaced: optional(isNumber) })),
+  roster: optional(bytes()),
+  logKeys: optional(bytes()),
+  rosterless: optional(isBoolean),
+  ended: optional(isNumber),
+};
+
+const isEarlierGroup = object({
+  ...groupFields,
+  version: optional((v) => v === 2),
+  informed: optional(listOf(isString)),
+  removed: optional(listOf(isString)),
+  untold: optional(listOf(object({ to: isString, key: isBoolean, mark: isNumber }))),
+});
+
+const additions = listOf(object({ key: isString, since: isNumber, serial: isNumber, by: isString }));
+
+const isGroup = object({
+  ...groupFields,
+  version: (v) => v === 3,
+  revision: isNumber,
+  unconfirmed: isBoolean,
+  lacksLogKeys: isBoolean,
+  blockDue: isNumber,
+  ledger: object({
+    removed: listOf(object({ key: isString, epoch: isNumber })), missed: isNumber, witnesses: listOf(bytes()), joined: additions, overtaken: additions,
+  }),
+  signedAdmins: isNumber,
+  signedEpoch: isNumber,
+  untold: listOf(object({ peer: isString, withKey: isBoolean })),
+  asked: listOf(isString),
+  invited: listOf(object({ peer: isString, again: isBoolean })),
+  retryAt: isNumber,
+  retryPause: isNumber,
+  endedAdmins: isNumber,
+});
+
 interface Format {
   check: Check;
   /** For a pinned key, the method that removes it. An unreadable pin must not look like a first contact. */
@@ -31,21 +71,7 @@ const formats: Record<string, Format> = {
   append: { check: object({ version: (v) => v === 1, body: bytes() }) },
   card: { check: object({ card: isCard, secret: bytes(64) }) },
   contact: { check: object({ floor: bytes(8), card: optional(isCard) }), unpin: 'forgetCard' },
-  group: {
-    check: object({
-      version: optional((v) => v === 2),
-      members: listOf(isString),
-      retained: optional(listOf(isString)),
-      keys: listOf(object({ encoded: bytes(52), replaced: optional(isNumber) })),
-      roster: optional(bytes()),
-      logKeys: optional(bytes()),
-      informed: optional(listOf(isString)),
-      removed: optional(listOf(isString)),
-      untold: optional(listOf(object({ to: isString, key: isBoolean, mark: isNumber }))),
-      rosterless: optional(isBoolean),
-      ended: optional(isNumber),
-    }),
-  },
+  group: { check: (v) => isGroup(v) || isEarlierGroup(v) },
   json: { check: bytes(32), unpin: 'forget' },
   outbox: { check: object({ frame: bytes(), made: isNumber, reported: optional(isBoolean), resealedTo: optional(isString) }) },
   relay: { check: (v) => typeof v === 'string' && /^[0-9a-f]{64}$/.test(v), unpin: 'forgetRelay' },

@@ -20,7 +20,7 @@ import { refusal } from './refusal.js';
 import type { Requests } from './requests.js';
 import { SendQueues } from './sendqueues.js';
 import type { Session } from './session.js';
-import { encodeFrame, Flag, type Frame, isLetter, maxPayload, newFrame, Type } from './wire/frame.js';
+import { Flag, type Frame, isLetter, maxPayload, newFrame, Type } from './wire/frame.js';
 import {
   ackToSign, decodeError, decodeReceipt, encodePublication, frameToSign, ReceiptStatus,
 } from './wire/payload.js';
@@ -62,6 +62,8 @@ export interface Handling {
   keep?: boolean;
   /** Sends it as a reply, to the recipient's secondary sessions. */
   reply?: boolean;
+  /** Seals it to the key derived from the recipient's identity, which needs no card. */
+  toIdentity?: boolean;
   /** Default: random. */
   id?: Promise<Bytes>;
   /** Called when the status or the error changes, also after `send` has resolved. */
@@ -133,10 +135,10 @@ export class Sender {
     await this.reach(p, 'handed');
   }
 
-  /** Returns a content as an encoded SEALED frame, without sending it. */
-  async sealed(to: Key, content: Content): Promise<Bytes> {
-    const { frame } = await this.prepare(to, checkedKeyBytes(to), content, {}, {});
-    return encodeFrame({ ...frame, flags: 0, sender: this.options.identity.public });
+  /** Returns a content as a frame with a given id, without sending it. */
+  async sealed(to: Key, content: Content, id: Bytes): Promise<Frame> {
+    const { frame } = await this.prepare(to, checkedKeyBytes(to), content, {}, { id: Promise.resolve(id) });
+    return { ...frame, flags: 0, sender: this.options.identity.public };
   }
 
   /** Makes the frame, once for all times that it is sent. */
@@ -149,7 +151,7 @@ export class Sender {
     });
     const { identity, contacts } = this.options;
     if (content.data.length > maxPayload) throw new SottoError('too-large', 'the message exceeds 4 MiB; use sendFile');
-    if (isControl(content)) return frame(Type.sealed, await seal(identity, derivedSealKey(recipient), id, content));
+    if (isControl(content) || how.toIdentity) return frame(Type.sealed, await seal(identity, derivedSealKey(recipient), id, content));
     switch (o.protection) {
       case 'clear':
         if (content.type > ContentType.json) throw malformed('a file cannot be sent in the clear; send it signed or sealed');

@@ -15,7 +15,7 @@ import { Outbox } from '../src/outbox.js';
 import { Pacer } from '../src/pacer.js';
 import { type Frame, newFrame, Type } from '../src/wire/frame.js';
 import { type Behaviour, type FakeConn, FakeRelay } from './fakerelay.js';
-import { offlineGroups, requestIn } from './helpers.js';
+import { offlineGroups, requestIn, takeKey } from './helpers.js';
 import { next, until } from './relay.js';
 
 const clients: { close(): Promise<void> }[] = [];
@@ -190,12 +190,12 @@ test('a key of a group that could not be kept is kept when it comes again', asyn
   const set = storage.set.bind(storage);
   storage.set = () => Promise.reject(new Error('full'));
   const [owner, key] = [(await Identity.generate()).key, GroupKey.generate()];
-  await assert.rejects(groups.take(owner, key.encode()), /full/);
+  await assert.rejects(takeKey(groups, owner, key.encode()), /full/);
   storage.set = set;
-  await groups.take(owner, key.encode());
+  await takeKey(groups, owner, key.encode());
   const later = offlineGroups(identity, storage);
   await later.load();
-  assert.deepEqual(later.list().map((g) => g.id), [key.id]);
+  assert.deepEqual(later.table.list().map((g) => g.id), [key.id]);
 });
 
 test('what is damaged in a web storage keeps a client from neither starting nor sending what is not', async () => {

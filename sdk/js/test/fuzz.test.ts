@@ -4,14 +4,18 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Bytes, concat, u16, u32, u64, utf8 } from '../src/bytes.js';
-import { decodeContent, encodeContent } from '../src/crypto/content.js';
+import { ContentType, decodeContent, encodeContent } from '../src/crypto/content.js';
 import { decodeControl, decodePart, encodeControl, encodePart } from '../src/crypto/filepart.js';
 import { GroupKey } from '../src/crypto/group.js';
 import { Identity } from '../src/crypto/identity.js';
 import { decodeNotice, encodeNotice } from '../src/crypto/notice.js';
-import { decodeKeyBlock, decodeLogKeys, decodeRoster, encodeKeyBlock, encodeLogKeys, signAdmins, signRoster } from '../src/crypto/roster.js';
+import { decodeLogKeys, encodeLogKeys } from '../src/crypto/logkeys.js';
+import { decodeKeyBlock, decodeRoster, decodeRosterPart, encodeEvidence, encodeKeyBlock, signAdmins, signRoster } from '../src/crypto/roster.js';
 import { unpad } from '../src/crypto/seal.js';
 import { SottoError } from '../src/errors.js';
+import { decodeLetter, encodeLetter } from '../src/groups/letters.js';
+import { decodeGroupList } from '../src/groups/list.js';
+import { parseGroupName } from '../src/groups/name.js';
 import { decodeLogReply } from '../src/loglinks.js';
 import { formatPairing, parsePairing } from '../src/pairing.js';
 import { decodeContact, encodeContact } from '../src/pairing/contact.js';
@@ -84,7 +88,16 @@ const decoders: Record<string, Decoder> = {
     decode: decodeKeyBlock,
     encode: (b) => encodeKeyBlock(decodeKeyBlock(b)),
   },
-  logKeys: { seeds: [encodeLogKeys(new Map([[1, concat(id, id)], [7, concat(id, id)]]))], decode: decodeLogKeys },
+  logKeys: { seeds: [encodeLogKeys([1, 7].map((epoch) => ({ epoch, key: concat(id, id) })))], decode: (b) => decodeLogKeys(b) },
+  groupName: { seeds: [utf8(`${key}/${'0f'.repeat(16)}`)], decode: (b) => parseGroupName(new TextDecoder().decode(b)) },
+  groupList: {
+    seeds: [new Uint8Array(6)], // each byte chooses the value of a field, and zero the valid one
+    decode: (b) => {
+      const field = (i: number, valid: unknown) => [valid, undefined, null, 7, '', 'zz', [], {}][(b[i] ?? 0) % 8];
+      const row = { owner: field(0, key), id: field(1, '0f'.repeat(16)), roster: field(2, '1e'.repeat(16)), used: field(3, true) };
+      decodeGroupList({ groups: field(4, [row, field(6, row)]), next: field(5, 'x') });
+    },
+  },
   logReply: {
     seeds: [concat(Uint8Array.of(3), id, u16(0), u64(1n), u32(2), utf8('é'), u64(2n), u32(0)), concat(Uint8Array.of(1), id, u16(7), utf8('é'))],
     decode: decodeLogReply,
@@ -156,5 +169,30 @@ test('roster: no changed one is accepted', async (t) => {
   for (let i = 0; i < whole.length; i++) {
     await assert.rejects(decodeRoster(whole.with(i, whole[i]! ^ (1 + random(255)))), SottoError, `byte ${i}`);
     if (i !== encoded.length) await assert.rejects(decodeRoster(whole.slice(0, i)), SottoError, `${i} bytes`);
+  }
+});
+
+test('letters about groups and parts of rosters: what decodes is signed, and encodes to the same bytes', async (t) => {
+  const random = seeded(t);
+  const [owner, groupKey, type] = [await Identity.fromSeed(new Uint8Array(32).fill(1)), GroupKey.generate('07'.repeat(16), 7), ContentType.roster];
+  const draft = { admins: await signAdmins(owner, groupKey.id, 1, []), serial: 5, epoch: 7, previous: id, relay: owner.key, members: new Map([[key, 1]]) };
+  const roster = await signRoster(owner, { ...draft, keyBlock: utf8('keys') });
+  const letter = async (data: Bytes) => {
+    const decoded = await decodeLetter(key, id, { type, data });
+    assert.deepEqual(encodeLetter(decoded.letter, 'owner' in decoded.group ? decoded.group.owner : '', id).content.data, data);
+    return decoded.letter.roster ?? roster;
+  };
+  for (const [seed, decode] of [
+    [concat(groupKey.encode(), roster.encoded), letter],
+    [concat(groupKey.encode(), owner.public), letter],
+    [encodeEvidence(roster, [{ key: owner.key, epoch: 3 }]), letter],
+    [concat(roster.encoded, encodeKeyBlock({ earlier: id, frames: [utf8('one')] })), async (b: Bytes) => (await decodeRosterPart(b)).roster],
+  ] as const) {
+    await decode(seed);
+    for (let i = 0; i < seed.length; i++) {
+      for (const changed of [seed.with(i, seed[i]! ^ (1 + random(255))), seed.slice(0, i)]) {
+        await decode(changed).then((r) => assert.deepEqual(r.id, roster.id), (err: unknown) => assert.ok(err instanceof SottoError, `byte ${i}: ${err}`));
+      }
+    }
   }
 });

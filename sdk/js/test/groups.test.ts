@@ -4,7 +4,7 @@ import { concat, hex, random, u32, utf8 } from '../src/bytes.js';
 import { GroupKey } from '../src/crypto/group.js';
 import { padme } from '../src/crypto/padme.js';
 import { type Group, Identity, MemoryStorage, type Publication, type SottoError } from '../src/index.js';
-import { offlineGroups } from './helpers.js';
+import { offlineGroups, takeKey } from './helpers.js';
 import { closeClients, newClient, next, type Relay, scratch, startRelay, until } from './relay.js';
 import { bytes } from './vectors.js';
 
@@ -47,22 +47,11 @@ test('names that cannot be blinded are errors', async () => {
   assert.match(await known.blind('+/a/+', 'flat', true), /^\+\/.{22}\/\+$/);
 });
 
-test('epochs are numbered as in Go', () => {
-  for (const [at, want] of [
-    [-(2 ** 40), 4], [0, 4], [4, 4], [5, 5], [2 ** 31, 2 ** 31], [2 ** 32 - 2, 2 ** 32 - 2], [2 ** 32 - 1, 4], [2 ** 32 + 9, 4],
-  ] as const) {
-    assert.equal(known.next(at * 1000).epoch, want, `${at} s`);
-  }
-  assert.ok(Math.abs(known.next().epoch - Date.now() / 1000) < 10);
-  const last = new GroupKey(concat(known.encode().subarray(0, 16), u32(2 ** 32 - 1), known.encode().subarray(20)));
-  assert.throws(() => last.next(), { code: 'malformed' });
-});
-
 test('sealed publications have Padmé lengths, and other keys do not open them', async () => {
   const sealed = await known.seal('t', utf8('x'.repeat(700)));
   const length = sealed.length - 16 - 4 - 12 - 16;
   assert.equal(length, padme(length));
-  const other = known.next(0);
+  const other = GroupKey.generate(known.id, 4);
   assert.deepEqual([other.id, other.epoch, other.fits(sealed), known.fits(sealed)], [known.id, 4, false, true]);
   for (const bad of [sealed.subarray(0, 47), bytes('')]) await assert.rejects(known.open('t', bad), { code: 'malformed' });
   assert.throws(() => new GroupKey(bytes('00'.repeat(51))), { code: 'malformed' });
@@ -72,24 +61,24 @@ test('sealed publications have Padmé lengths, and other keys do not open them',
 test('keys are taken from the owner of a group that is wanted, and newer ones only', async () => {
   const [identity, storage] = [await Identity.generate(), new MemoryStorage()];
   const [owner, self] = ['a'.repeat(64), identity.key];
-  const heard: number[] = [];
-  const groups = offlineGroups(identity, storage, { accept: (o) => o === owner, emit: (_, g) => heard.push(g.epoch) });
+  const [heard, errors] = [[] as number[], [] as string[]];
+  const groups = offlineGroups(identity, storage, { accept: (o) => o === owner, emit: (_, g) => heard.push(g.epoch), onError: (err) => errors.push(err.code) });
   const key = (epoch: number) => concat(bytes('01'.repeat(16)), u32(epoch), random(32));
   const first = key(2);
-  await groups.take(owner, first);
-  await groups.take(owner, first);
-  await groups.take(owner, key(3));
-  await assert.rejects(groups.take(owner, key(3)), { code: 'denied' });
-  await assert.rejects(groups.take(owner, key(1)), { code: 'denied' });
-  await assert.rejects(groups.take('c'.repeat(64), key(9)), { code: 'denied' });
-  await groups.take(self, key(9));
-  assert.deepEqual(heard, [2, 3]);
+  await takeKey(groups, owner, first);
+  await takeKey(groups, owner, first);
+  await takeKey(groups, owner, key(3));
+  await assert.rejects(takeKey(groups, owner, key(3)), { code: 'denied' });
+  await assert.rejects(takeKey(groups, owner, key(1)), { code: 'denied' });
+  await takeKey(groups, 'c'.repeat(64), key(9));
+  await assert.rejects(takeKey(groups, self, key(9)), { code: 'denied' });
+  assert.deepEqual([heard, errors], [[2, 3], ['denied']]);
   const again = offlineGroups(identity, storage);
   await again.load();
-  assert.deepEqual(again.list().map((g) => [g.owner, g.id, g.epoch]), [[owner, '01'.repeat(16), 3]]);
+  assert.deepEqual(again.table.list().map((g) => [g.owner, g.id, g.epoch]), [[owner, '01'.repeat(16), 3]]);
   const sealed = await new GroupKey(first).seal('t', utf8('old'));
-  assert.equal(Buffer.from(await again.list()[0]!.open('t', sealed)).toString(), 'old');
-  await assert.rejects(again.invite(again.list()[0]!, [owner]), (e: SottoError) => ['denied', 'weak-key'].includes(e.code));
+  assert.equal(Buffer.from((await again.table.list()[0]!.open('t', sealed)).data).toString(), 'old');
+  await assert.rejects(again.change(again.table.list()[0]!, 'add', [owner]), (e: SottoError) => ['denied', 'weak-key'].includes(e.code));
 });
 
 test('members read what is published, blinded too, and who has left does not', async () => {

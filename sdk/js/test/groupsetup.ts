@@ -51,7 +51,7 @@ export function withoutLetters() {
 
 /** Waits until the first groups of the clients have the same key and roster. */
 export function agree(...clients: Client[]): Promise<void> {
-  const states = () => clients.map(({ groups: [g] }) => g?.roster && `${g.epoch} ${hex(g.roster.id)}`);
+  const states = () => clients.map(({ groups: [g] }) => g?.state!.roster && `${g.epoch} ${hex(g.state!.roster.id)}`);
   return until(() => new Set(states()).size === 1 && states()[0] !== undefined);
 }
 
@@ -69,6 +69,6 @@ export async function logKeyOf(client: Client, epoch: number): Promise<string> {
 }
 
 export async function fingerprintOf(view: RosterView, epoch: number): Promise<string> {
-  const key = await view.logKey(epoch)!;
+  const key = await view.readKeys(epoch)[0]!;
   return hex(new Uint8Array(await crypto.subtle.encrypt({ name: 'AES-GCM', iv: new Uint8Array(12) }, key, new Uint8Array(0))));
 }

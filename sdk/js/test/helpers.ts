@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { mock, type TestContext } from 'node:test';
+import type { Bytes } from '../src/bytes.js';
+import { ContentType } from '../src/crypto/content.js';
 import { Groups, type GroupsOptions } from '../src/groups/groups.js';
 import { type Client, type ClientEvents, type ClientOptions, type Identity, MemoryStorage, type Storage } from '../src/index.js';
-import { LogLinks } from '../src/loglinks.js';
-import { Pacer } from '../src/pacer.js';
 import { type Frame, Type } from '../src/wire/frame.js';
 import { type Behaviour, FakeRelay } from './fakerelay.js';
 
@@ -62,7 +62,13 @@ export async function settled(holds: () => boolean): Promise<void> {
 /** Returns the groups of a client that has no relay, and whose letters go nowhere. */
 export function offlineGroups(identity: Identity, storage: Storage, options: Partial<GroupsOptions> = {}): Groups {
   return new Groups({
-    identity, storage, prefix: 'group/', links: new LogLinks(new Pacer()), accept: () => true, seal: () => assert.fail(), open: () => assert.fail(),
-    send: async () => {}, clear: async () => {}, onEpoch: async () => {}, emit() {}, onError: assert.fail, ...options,
+    identity, storage, prefix: 'group/', accept: () => true, seal: () => assert.fail(), open: () => assert.fail(), ask: () => assert.fail(),
+    send: async () => {}, expireCard: async () => {}, clear: async () => {}, isSecondary: () => false, onEpoch: async () => {}, emit() {},
+    onError: assert.fail, ...options,
   });
+}
+
+/** Passes a key letter from an owner that keeps no roster. */
+export function takeKey(groups: Groups, owner: string, data: Bytes): Promise<void> {
+  return groups.receive(owner, new Uint8Array(16), { type: ContentType.groupKey, data });
 }

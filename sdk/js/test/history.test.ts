@@ -263,7 +263,7 @@ test('invalid entries and snapshots are dropped and reported', async (t) => {
   await write(log, '1');
   const wrongKey = crypto.subtle.importKey('raw', random(32), 'AES-GCM', false, ['encrypt']);
   await submit(w.bob, await forge(w.bob, utf8('short')));
-  await submit(w.bob, await forge(w.bob, numbered(1, 'unreadable'), undefined, (v) => ({ epoch: v.epoch, has: () => true, logKey: () => wrongKey })));
+  await submit(w.bob, await forge(w.bob, numbered(1, 'unreadable'), undefined, (v) => ({ ...v, writeKey: () => wrongKey })));
   await write(log, '2');
   const { cursor } = await expect(log, '', '1 2');
   await submit(w.bob, await forge(w.bob, utf8('short'), fromBase64url(cursor)!.slice(9, 33)));

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { chmodSync, cpSync, readFileSync } from 'node:fs';
 import { mock, test } from 'node:test';
 import { hex } from '../src/bytes.js';
+import { viewOf } from '../src/groups/logaccess.js';
 import { loadOrCreateIdentity } from '../src/index.js';
 import { FileStorage } from '../src/node/index.js';
 import { Records } from '../src/records.js';
@@ -58,9 +59,9 @@ test('the groups that commit a673ede stored open whole', async (t) => {
     const group = client.groups.find((g) => g.id === id)!;
     assert.deepEqual([group.owner, group.epoch, group.members, group.admins], [owner, epoch, members, admins]);
     const opened = await Promise.all(sealed.map((s) => group.open('t', bytes(s))));
-    assert.deepEqual(opened.map((b) => Buffer.from(b).toString()), ['before', 'after']);
-    assert.equal(group.has(recorded.removed), false);
-    assert.deepEqual(group.hosted ? await Promise.all([1, epoch].map((e) => fingerprintOf(group.view(), e))) : [], logKeys);
+    assert.deepEqual(opened.map(({ data }) => Buffer.from(data).toString()), ['before', 'after']);
+    assert.deepEqual(group.state!.ledger.removed, [{ key: recorded.removed, epoch }]);
+    assert.deepEqual(group.state!.roster!.relay ? await Promise.all([1, epoch].map((e) => fingerprintOf(viewOf(group.state!), e))) : [], logKeys);
   }
   assert.deepEqual(errors, []);
 });

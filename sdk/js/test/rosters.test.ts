@@ -6,9 +6,10 @@ import { join } from 'node:path';
 import { after, before, test, type TestContext } from 'node:test';
 import { type Bytes, concat, hex, u32, u64 } from '../src/bytes.js';
 import { ContentType } from '../src/crypto/content.js';
-import { encodeControl } from '../src/crypto/filepart.js';
 import { groupAddress, signRoster } from '../src/crypto/roster.js';
-import { type Signal, signalID } from '../src/groups/signal.js';
+import { encodeLetter } from '../src/groups/letters.js';
+import type { SignalKind } from '../src/groups/machine/events.js';
+import { latest } from '../src/groups/machine/state.js';
 import { type Client, type ClientOptions, type Group, Identity, loadOrCreateIdentity, MemoryStorage, type SottoError } from '../src/index.js';
 import { FileStorage } from '../src/node/index.js';
 import { encodeFrame, newFrame, Type } from '../src/wire/frame.js';
@@ -37,9 +38,15 @@ async function backup(storage: MemoryStorage): Promise<Disk> {
 }
 
 /** Sends a signal as a modified client would, and waits until it has been handled. */
-async function forge(from: Client, to: Client, signal: Signal, group: Group, epoch: number): Promise<void> {
-  const content = encodeControl({ op: 'have', transfer: await groupAddress(group.owner, group.id), have: epoch });
-  await from['sender'].send(to.key, content, { until: 'read' }, { id: Promise.resolve(signalID(signal)) });
+async function forge(from: Client, to: Client, kind: SignalKind, group: Group, epoch: number): Promise<void> {
+  const { content, id } = encodeLetter({ kind, peer: to.key, epoch }, group.owner, await groupAddress(group.owner, group.id));
+  await from['sender'].send(to.key, content, { until: 'read' }, { id: Promise.resolve(id!) });
+}
+
+/** Returns the roster that the relay shows a client. */
+async function rosterAtRelay(client: Client, group: Group) {
+  const [address, { rosters }] = [await groupAddress(group.owner, group.id), client['groupKeys']['around']];
+  return (await client.logPort.retry((link) => rosters.fetch(link, address, { type: 'fetch', whole: true, joined: true, candidates: [] }))).roster;
 }
 
 /** Returns a group whose first member is an admin. */
@@ -66,8 +73,7 @@ test('members learn the roster, the removed one is told, and the relay learns no
   for (const call of [() => room.send('x'), () => eve!.publish('t', 'x', how), () => eve!.subscribe('t', () => {}, how), () => eve!.join('r', () => {}, how)]) {
     await assert.rejects(call, { code: 'not-in-room' });
   }
-  const address = await groupAddress(group.owner, group.id);
-  assert.equal(await owner.logPort.retry((link) => owner['groupKeys']['rosters'].fetch(link, address)), undefined);
+  assert.equal(await rosterAtRelay(owner, group), undefined);
 
   await owner.invite(group, eve!.key);
   await agree(owner, bob!, eve!);
@@ -101,6 +107,20 @@ test('an admin invites and removes while the owner is away, but cannot touch oth
   await assert.rejects(ann!.invite(ofAnn, eve!.key), { code: 'denied' });
 });
 
+test('a member that was offline learns of a new admin before it reads the removal by that admin', async () => {
+  const { owner, group, members: [ann, eve] } = await groupOf(relay, {}, {});
+  eve!.disconnect();
+  await until(() => !eve!.connected);
+  await owner.invite(group, relay.key);
+  await owner.setAdmins(group, [ann!.key]);
+  await owner.send(eve!.key, 'behind the roster', { until: 'stored' });
+  owner.disconnect();
+  await ann!.expel(ann!.groups[0]!, eve!.key);
+  await ann!.send(eve!.key, 'behind the removal', { until: 'stored' });
+  await eve!.connect();
+  await until(() => eve!.groups.length === 0);
+});
+
 test('a member leaves, an admin removes it, and only a new invitation brings it back', async () => {
   const { owner, group, members: [ann, bob] } = await withAdmin(relay, {}, {});
   await assert.rejects(owner.leaveGroup(group), { code: 'denied' });
@@ -111,7 +131,7 @@ test('a member leaves, an admin removes it, and only a new invitation brings it 
   await until(() => ofAnn.members.length === 1 && ofAnn.epoch > 1);
   await ann!.invite(ofAnn, bob!.key);
   await owner.connect(); // and finds the outdated request to leave
-  await forge(bob!, owner, 'leave', group, 1);
+  await forge(bob!, owner, 'leaveSignal', group, 1);
   await agree(owner, ann!, bob!);
   await ann!.leaveGroup(ofAnn);
   await until(() => group.admins.length === 0);
@@ -138,10 +158,10 @@ test('signals from those who may not send them have no effect', async () => {
   await agree(owner, ann!, bob!, carol!);
   const eve = await newClient(relay);
   for (const [from, to, epoch] of [[eve, bob, 2], [bob, ann, 2], [ann, carol, 2], [ann, owner, 2], [owner, bob, 1]] as const) {
-    await forge(from!, to!, 'removed', group, epoch);
+    await forge(from!, to!, 'removedSignal', group, epoch);
   }
-  for (const signal of ['ask', 'leave', 'host', 'changed'] as const) await forge(eve, owner, signal, group, 1);
-  await forge(bob!, eve, 'changed', group, 1);
+  for (const signal of ['askSignal', 'leaveSignal', 'hostSignal', 'changedSignal', 'needKeySignal'] as const) await forge(eve, owner, signal, group, 1);
+  await forge(bob!, eve, 'changedSignal', group, 1);
   await agree(owner, ann!, bob!, carol!);
   assert.deepEqual([group.epoch, group.members.length, eve.groups], [1, 3, []]);
 });
@@ -150,10 +170,10 @@ test('a roster is refused if its epoch is far ahead, or it does not come from th
   const { owner, group, members: [bob, eve] } = await groupOf(relay, {}, {});
   const errors = collect(bob!, 'error');
   for (const [from, epoch] of [[owner, 2 ** 32 - 1], [eve!, 1]] as const) {
-    const roster = await signRoster(owner.logPort.identity, { ...group.roster!, serial: 9, epoch, members: new Map([[bob!.key, 1]]) });
-    await from['sender'].send(bob!.key, { type: ContentType.roster, data: concat(group.latest.encode(), roster.encoded) }, { until: 'read' });
+    const roster = await signRoster(owner.logPort.identity, { ...group.state!.roster!, serial: 9, epoch, relay: relay.key, members: new Map([[bob!.key, 1]]) });
+    await from['sender'].send(bob!.key, { type: ContentType.roster, data: concat(latest(group.state)!.encode(), roster.encoded) }, { until: 'read' });
   }
-  assert.match(errors.join('\n'), /more than a day ahead.*\n.*not its owner/);
+  assert.match(errors.join('\n'), /more than a day ahead.*\n.*not come from the group's owner/);
   assert.equal(bob!.groups[0]!.members.length, 2);
 });
 
@@ -168,7 +188,7 @@ test('a member that opens a log has the owner host the roster, and a secondary c
   const tab = await newClient(relay, { ...options, secondary: true });
   await tab.expel(tab.groups[0]!, eve!.key);
   await agree(tab, bob!);
-  const seen = tab.groups[0]!.roster!.id;
+  const seen = tab.groups[0]!.state!.roster!.id;
   assert.equal((await owner.logPort.retry((link) => owner.logPort.view(link, group, seen))).has(eve!.key), false);
   assert.equal(await logKeyOf(bob!, group.epoch), await logKeyOf(owner, group.epoch));
 });
@@ -189,22 +209,19 @@ test('logs have a key at every moment of a removal', async () => {
   await removal;
 });
 
-test("logs get the newest roster although a key letter overtakes the relay's reply", async () => {
+test("logs get the newest roster although a letter overtakes the relay's reply", async () => {
   let held: (() => void)[] | undefined;
   const WebSocket = filtered((f, pass) => (held && f.type === Type.logReply ? held.push(() => pass(f)) : pass(f)));
   const { owner, group, members: [, bob] } = await withAdmin(relay, {}, { WebSocket });
   await viewOf(bob!);
-  const letter = () => bob!['groupKeys'].take(owner.key, group.latest.encode());
   const replies: typeof held = (held = []);
-  owner['groupKeys']['announce'] = async () => {};
   await owner.expel(group, relay.key);
-  await letter();
-  const view = viewOf(bob!);
   await until(() => replies.length > 0);
+  const view = viewOf(bob!);
   await owner.expel(group, relay.key);
-  await letter();
+  await until(() => bob!.groups[0]!.epoch === group.epoch);
   held = undefined;
-  replies[0]!();
+  for (const pass of replies) pass();
   assert.equal((await view).epoch, group.epoch);
 });
 
@@ -249,12 +266,13 @@ test('a restored owner that removes a member while it is offline learns from the
   const storage = await backup(options.storage);
   await viewOf(bob!);
   await first.close();
-  const second = await newClient(relay, { ...options, storage });
+  const second = idleClient(relay, { ...options, storage });
+  const connected = second.connect();
   second.disconnect();
-  await until(() => !second.connected);
+  await until(() => second.groups.length > 0);
   const removal = second.expel(second.groups[0]!, eve!.key);
   await until(() => second.groups[0]!.epoch > 1);
-  await Promise.all([second.connect(), removal]);
+  await Promise.all([second.connect(), connected, removal]);
   await until(() => bob!.groups[0]!.members.length === 1);
   assert.equal((await viewOf(bob!)).has(eve!.key), false);
 });
@@ -293,7 +311,7 @@ test('an admin that crashes after the relay has accepted its change tells the me
   await viewOf(ann!);
   const storage = await backup(options.storage);
   const set = options.storage.set.bind(options.storage);
-  options.storage.set = (name, value) => (name.startsWith('group/') ? Promise.reject(new Error('crash')) : set(name, value));
+  options.storage.set = (name, value) => ((value as Group).members?.includes(eve!.key) === false ? Promise.reject(new Error('crash')) : set(name, value));
   await assert.rejects(ann!.expel(ann!.groups[0]!, eve!.key), /crash/);
   await ann!.close();
   const again = await newClient(relay, { ...options, storage });
@@ -301,7 +319,7 @@ test('an admin that crashes after the relay has accepted its change tells the me
   await agree(again, bob!);
 });
 
-test('a member that has lost its card keys has no key until it is invited again', async () => {
+test('a member that has lost its card keys has no key until another member is online', async () => {
   const options = await own();
   const { owner, group, members: [ann, bob] } = await withAdmin(relay, {}, options);
   await bob!.close();
@@ -310,10 +328,9 @@ test('a member that has lost its card keys has no key until it is invited again'
   await Promise.all([owner.close(), ann!.close()]); // they would seal their letters again
   for (const [name] of await options.storage.list('card/')) await options.storage.delete(name);
   const again = await newClient(relay, options);
-  await assert.rejects(viewOf(again), { code: 'unknown-key' });
+  await assert.rejects(again.logPort.retry((link) => again.logPort.view(link, group)), { code: 'unknown-key' });
   await assert.rejects(again.publish('t', 'x', { group: again.groups[0]! }), { code: 'unknown-key' });
   const admin = await newClient(relay, { identity: ann!.logPort.identity, storage: ann!['storage'] });
-  await admin.invite(admin.groups[0]!, again.key);
   await until(() => again.groups[0]!.epoch === group.epoch);
   assert.equal(await logKeyOf(again, group.epoch), await logKeyOf(admin, group.epoch));
 });
@@ -357,12 +374,10 @@ test('an ordinary member repairs a relay that was restored or emptied', async (t
   await agree(owner, bob!);
   await viewOf(bob!);
   await Promise.all([owner.close(), ann!.close()]);
-  const address = await groupAddress(group.owner, group.id);
   for (const data of [old, scratch()]) {
     await restart(data);
     await viewOf(bob!);
-    const atRelay = await bob!.logPort.retry((link) => bob!['groupKeys']['rosters'].fetch(link, address));
-    assert.deepEqual(atRelay!.id, group.roster!.id);
+    assert.deepEqual((await rosterAtRelay(bob!, group))!.id, group.state!.roster!.id);
   }
 });
 
@@ -413,7 +428,7 @@ test('a hosted roster, its keys and a removal survive in a FileStorage', async (
     await agree(owner, bob);
   });
   await session(async (bob) => {
-    assert.deepEqual([bob.groups[0]!.admins, bob.groups[0]!.logKeys], [[ann!.key], group.logKeys]);
+    assert.deepEqual([bob.groups[0]!.admins, bob.groups[0]!.state!.logKeys], [[ann!.key], group.state!.logKeys]);
     await owner.expel(group, bob.key);
     await until(() => bob.groups.length === 0);
   });
@@ -428,16 +443,16 @@ test('a relay that answers with an older or forged roster changes nothing', asyn
     pass({ ...f, payload: concat(Uint8Array.of(1), new Uint8Array(18), u64(1n), u32(entry.length), entry) });
   });
   const { owner, group, members: [, bob, eve] } = await withAdmin(relay, {}, { WebSocket }, {});
-  const old = concat(group.roster!.encoded, group.roster!.keyBlock);
+  const old = concat(group.state!.roster!.encoded, group.state!.roster!.keyBlock);
   await owner.expel(group, eve!.key);
   await agree(owner, bob!);
   await viewOf(bob!);
   const compare = (seen: number) => bob!.logPort.retry((link) => bob!.logPort.view(link, group, new Uint8Array(16).fill(seen)));
   answer = old;
   assert.equal((await compare(1)).has(eve!.key), false);
-  answer = old.with(group.roster!.admins.encoded.length, 1); // a higher serial
+  answer = old.with(group.state!.roster!.admins.encoded.length, 1); // a higher serial
   await assert.rejects(compare(2), { code: 'bad-signature' });
-  assert.equal(hex(bob!.groups[0]!.roster!.id), hex(group.roster!.id));
+  assert.equal(hex(bob!.groups[0]!.state!.roster!.id), hex(group.state!.roster!.id));
 });
 
 test('logs and changes fail at once at a relay without logs, or at another one', async (t) => {
@@ -463,9 +478,9 @@ test('logs and changes fail at once at a relay without logs, or at another one',
 test('a group of over 256 members has no roster, and a hosted one cannot grow so large', async () => {
   const options = await own();
   const offline = offlineGroups(options.identity, options.storage, { prefix: `group/${options.identity.key}/` });
-  const { id, latest } = await offline.create();
+  const { id, state } = await offline.create();
   const members = await Promise.all(Array.from({ length: 255 }, stranger));
-  await options.storage.set(`group/${options.identity.key}/${options.identity.key}/${id}`, { members, keys: [{ encoded: latest.encode() }] });
+  await options.storage.set(`group/${options.identity.key}/${options.identity.key}/${id}`, { members, keys: [{ encoded: latest(state)!.encode() }] });
   const owner = idleClient(relay, options);
   await owner.connect();
   const group = owner.groups[0]!;

@@ -5,14 +5,13 @@
 //   sealed     group 16 ‖ epoch u32 ‖ nonce 12 ‖ AES-256-GCM, with the name of the topic
 //              or room, as it goes over the wire, as aad; padded as in SEALED
 
-import { base64url, type Bytes, concat, equal, hex, isZero, random, u16, u32, utf8, view } from '../bytes.js';
+import { base64url, type Bytes, concat, equal, fromHex, hex, isZero, random, u16, u32, utf8, view } from '../bytes.js';
 import { malformed, SottoError } from '../errors.js';
 import { ContentType, isWellFormed } from './content.js';
 import { openGCM } from './hpke.js';
 import { pad, unpad } from './seal.js';
 
 const headSize = 16 + 4;
-const lastEpoch = 0xffffffff;
 
 /** How many levels of 22 characters a topic of 512 bytes has. */
 const mostLevels = 22;
@@ -27,6 +26,11 @@ const mostLevels = 22;
  * Blinded and flat names have at most 22 levels.
  */
 export type Names = 'clear' | 'blinded' | 'flat';
+
+/** Returns the epoch that something sealed names, or 0 if it is not for the group with this id. */
+export function epochOf(sealed: Bytes, group: string): number {
+  return sealed.length >= headSize && hex(sealed.subarray(0, 16)) === group ? view(sealed).getUint32(16) : 0;
+}
 
 export class GroupKey {
   readonly id: string; // 32 hexadecimal digits
@@ -44,9 +48,9 @@ export class GroupKey {
     this.epoch = view(encoded).getUint32(16);
   }
 
-  /** Returns the first key of a new group. */
-  static generate(): GroupKey {
-    return new GroupKey(concat(random(16), u32(1), random(32)));
+  /** Returns a random key, by default the first of a new group. */
+  static generate(id = hex(random(16)), epoch = 1): GroupKey {
+    return new GroupKey(concat(fromHex(id, 16)!, u32(epoch), random(32)));
   }
 
   /** Returns what is sent to members, sealed: it has the key in the clear. */
@@ -54,17 +58,8 @@ export class GroupKey {
     return this.#encoded.slice();
   }
 
-  /**
-   * Returns the key of the next epoch, which has nothing to do with this one. Its number
-   * is the time in seconds since 1970, if that is higher than the one after this: so an
-   * owner that has lost the latest keys does not give their numbers to others. It is also
-   * higher than `after`.
-   */
-  next(now = Date.now(), after = this.epoch): GroupKey {
-    if (after === lastEpoch) throw malformed('the group has no epochs left; create a new group');
-    const seconds = Math.floor(now / 1000);
-    const epoch = seconds < lastEpoch ? Math.max(after + 1, seconds) : after + 1;
-    return new GroupKey(concat(this.#encoded.subarray(0, 16), u32(epoch), random(32)));
+  equals(other: GroupKey | undefined): boolean {
+    return other !== undefined && equal(this.#encoded, other.#encoded);
   }
 
   /** Encrypts bytes for the members. */
@@ -78,11 +73,6 @@ export class GroupKey {
   /** Says whether something is sealed with this key. */
   fits(sealed: Bytes): boolean {
     return sealed.length >= headSize && equal(sealed.subarray(0, headSize), this.#encoded.subarray(0, headSize));
-  }
-
-  /** Returns the epoch that something sealed names, or undefined if it is not for this key's group. */
-  epochOf(sealed: Bytes): number | undefined {
-    return sealed.length >= headSize && equal(sealed.subarray(0, 16), this.#encoded.subarray(0, 16)) ? view(sealed).getUint32(16) : undefined;
   }
 
   /** Decrypts what is sealed with this key. */

@@ -1,13 +1,16 @@
 // The signed member lists of groups, and their key blocks (spec groups.md, "Rosters").
 
-import { type Bytes, concat, equal, fromHex, hex, isZero, random, sha256, u16, u32, utf8, view } from '../bytes.js';
+import { type Bytes, concat, equal, fromHex, hex, isZero, sha256, u16, u32, utf8, view } from '../bytes.js';
 import { malformed, SottoError } from '../errors.js';
-import { openGCM } from './hpke.js';
 import { type Identity, type Key, keyBytes } from './identity.js';
 import { verify } from './verify.js';
 
 /** How many members a roster lists at most, beside the owner. */
 export const maxMembers = 256;
+
+/** How many seconds ahead of the clock an admin may set a roster's epoch. The owner may exceed that, and so any admin's epoch. */
+export const maxEpochLead = 24 * 3600;
+export const ownerEpochLead = maxEpochLead + 3600;
 
 const adminsLabel = utf8('sotto admins v1\x00');
 const rosterLabel = utf8('sotto roster v1\x00');
@@ -66,7 +69,19 @@ export async function signRoster(signer: Identity, r: Draft): Promise<SignedRost
 }
 
 /** Decodes and verifies a roster, and the key block if that follows. */
-export async function decodeRoster(b: Bytes): Promise<SignedRoster> {
+export function decodeRoster(b: Bytes): Promise<SignedRoster> {
+  return decode(b, true);
+}
+
+/** Decodes a roster that is followed by the reader's part of its key block. The roster's signature does not cover that part. */
+export async function decodeRosterPart(b: Bytes): Promise<{ roster: SignedRoster; part: KeyBlock }> {
+  const roster = await decode(b, false);
+  const part = decodeKeyBlock(roster.keyBlock);
+  if (part.frames.length > 1) throw malformed('a part of a key block has more than one frame');
+  return { roster: withoutBlock(roster), part };
+}
+
+async function decode(b: Bytes, wholeBlock: boolean): Promise<SignedRoster> {
   const r = new Reader(b);
   if (r.next(1)[0] !== 1) throw new SottoError('unsupported-version', 'unsupported roster version; upgrade the client');
   const [owner, group, adminSerial] = [r.key(), hex(r.next(16)), r.u32()];
@@ -79,7 +94,7 @@ export async function decodeRoster(b: Bytes): Promise<SignedRoster> {
   r.next(64);
   const [members, encoded, keyBlock] = [new Map(listed), b.slice(0, r.at), b.slice(r.at)];
   const isWellFormed = adminSerial > 0 && serial > 0 && epoch > 0 && !members.has(owner) && keys.every((k) => members.has(k)) &&
-    ascends(keys) && ascends(listed.map(([k]) => k)) && (keyBlock.length === 0 || (!isZero(relay) && equal(await sha256(keyBlock), digest)));
+    ascends(keys) && ascends(listed.map(([k]) => k)) && (keyBlock.length === 0 || (!isZero(relay) && (!wholeBlock || equal(await sha256(keyBlock), digest))));
   if (!isWellFormed) throw malformed('invalid roster');
   if (signer !== owner && !keys.includes(signer)) throw new SottoError('bad-signature', "the roster is not signed by the group's owner or an admin");
   for (const [key, label, part] of [[owner, adminsLabel, admins.encoded], [signer, rosterLabel, encoded]] as const) {
@@ -96,9 +111,24 @@ export function compareRosters(a: SignedRoster, b: SignedRoster): number {
   return a.admins.serial - b.admins.serial || a.serial - b.serial;
 }
 
-/** Refuses an epoch so high that it could prevent later ones. */
-export function checkEpoch({ epoch }: SignedRoster): void {
-  if (epoch > Date.now() / 1000 + 24 * 3600) throw new SottoError('denied', "the roster's epoch is more than a day ahead; check the clocks");
+/** Reports whether a relay that has old accepts r in its place, as a repair. */
+export function replaces(r: SignedRoster, old: SignedRoster): boolean {
+  return compareRosters(r, old) > 0 && (equal(r.previous, old.id) || r.admins.serial > old.admins.serial || r.serial - old.serial >= 2);
+}
+
+export const isSameRoster = (a: SignedRoster | undefined, b: SignedRoster | undefined): boolean => (a && b ? equal(a.id, b.id) : a === b);
+
+/** Reports whether key is the owner or a member. */
+export const isOn = (r: SignedRoster, key: Key): boolean => key === r.owner || r.members.has(key);
+
+/** Reports whether key is the owner or an admin. */
+export const isAdminOf = (r: SignedRoster, key: Key): boolean => key === r.owner || r.admins.keys.includes(key);
+
+export const withoutBlock = (r: SignedRoster): SignedRoster => ({ ...r, keyBlock: new Uint8Array(0) });
+
+/** Refuses an epoch so high that it could prevent later ones. now is in ms. */
+export function checkEpoch({ epoch, signer, owner }: SignedRoster, now: number): void {
+  if (epoch > now / 1000 + (signer === owner ? ownerEpochLead : maxEpochLead)) throw new SottoError('denied', "the roster's epoch is more than a day ahead; check the clocks");
 }
 
 export interface KeyBlock {
@@ -121,35 +151,34 @@ export function decodeKeyBlock(b: Bytes): KeyBlock {
   return block;
 }
 
-/** Secret log keys by epoch. */
-export type LogKeys = Map<number, Bytes>;
-
-/** Encodes the keys of the latest epochs, the oldest first. */
-export function encodeLogKeys(keys: LogKeys, most = 1024): Bytes {
-  const epochs = [...keys.keys()];
-  epochs.sort((a, b) => a - b);
-  return concat(...epochs.slice(-most).flatMap((epoch) => [u32(epoch), keys.get(epoch)!]));
+/**
+ * Returns the id of the frames in a roster's key block. It ties their key to the members for whom it was made, so that a
+ * frame from another roster of the same epoch, which may have listed somebody else, does not pass for one of this.
+ */
+export async function frameID(group: string, { epoch, members }: Pick<Draft, 'epoch' | 'members'>): Promise<Bytes> {
+  const keys = [...members].filter(([, since]) => since !== epoch).map(([key]) => key);
+  keys.sort();
+  const digest = await sha256(concat(utf8('sotto key frame v1\x00'), fromHex(group, 16)!, u32(epoch), ...keys.map(keyBytes)));
+  return concat(digest.subarray(0, 12), utf8('seal'));
 }
 
-export function decodeLogKeys(b: Bytes): LogKeys {
-  if (b.length > 1024 * 36) throw malformed('the key block has too many log keys');
-  const [r, keys] = [new Reader(b), new Map<number, Bytes>()];
-  while (r.at < b.length) keys.set(r.u32(), r.next(32));
-  return keys;
+/** A key has not been a member since an epoch, unless it has joined in that or a later one. */
+export interface Removal {
+  key: Key;
+  epoch: number;
 }
 
-export function importLogKey(key: Bytes): Promise<CryptoKey> {
-  return crypto.subtle.importKey('raw', key, 'AES-GCM', false, ['encrypt', 'decrypt']);
+/** Encodes a roster with removals that it bears out. It begins like a key of epoch zero, which earlier releases reject. */
+export function encodeEvidence(roster: SignedRoster, removals: Removal[]): Bytes {
+  return concat(fromHex(roster.group, 16)!, u32(0), u16(removals.length), ...removals.flatMap(({ key, epoch }) => [keyBytes(key), u32(epoch)]), roster.encoded);
 }
 
-export async function sealLogKeys(current: Bytes, address: Bytes, earlier: LogKeys): Promise<Bytes> {
-  const iv = random(12);
-  const sealed = await crypto.subtle.encrypt({ name: 'AES-GCM', iv, additionalData: address }, await importLogKey(current), encodeLogKeys(earlier, 1023));
-  return concat(iv, new Uint8Array(sealed));
-}
-
-export async function openLogKeys(current: Bytes, address: Bytes, sealed: Bytes): Promise<LogKeys> {
-  return decodeLogKeys(await openGCM(await importLogKey(current), sealed.subarray(0, 12), sealed.subarray(12), address));
+export async function decodeEvidence(b: Bytes): Promise<{ roster: SignedRoster; removals: Removal[] }> {
+  const r = new Reader(b);
+  const [group, epoch, removals] = [hex(r.next(16)), r.u32(), r.list(() => ({ key: r.key(), epoch: r.u32() }))];
+  const roster = await decodeRoster(b.slice(r.at));
+  if (epoch !== 0 || roster.group !== group || roster.keyBlock.length > 0) throw malformed('invalid evidence of a removal');
+  return { roster, removals };
 }
 
 /** Takes fields from bytes, and throws at their end. */

@@ -1,342 +1,257 @@
-// Membership: what the application asks for, and the letters and signals that members exchange
-// (spec groups.md, "Telling members").
+// A client's groups. It passes calls, letters and logins to the driver of the group that they concern.
 
-import { type Bytes, concat, equal } from '../bytes.js';
-import { type Content, ContentType } from '../crypto/content.js';
-import { encodeControl } from '../crypto/filepart.js';
-import { GroupKey } from '../crypto/group.js';
+import { type Bytes, hex, random } from '../bytes.js';
+import type { Content } from '../crypto/content.js';
 import { checkedKeyBytes, type Key } from '../crypto/identity.js';
-import { checkEpoch, decodeRoster, groupAddress } from '../crypto/roster.js';
-import { asError, malformed, SottoError } from '../errors.js';
-import { disconnected, type LogLinks } from '../loglinks.js';
+import { logKeyOf } from '../crypto/logkeys.js';
+import { checkEpoch, groupAddress } from '../crypto/roster.js';
+import { asError, SottoError } from '../errors.js';
 import type { LogLink, RosterView } from '../logport.js';
+import type { Answer } from '../requests.js';
+import type { Storage } from '../storage.js';
+import { tabChannel } from '../tabs.js';
 import { Turns } from '../turns.js';
-import type { Group, Untold } from './group.js';
-import { type Plan, Rosters, type RostersOptions } from './rosters.js';
-import { keyLetterID, type Signal, signalID } from './signal.js';
-import { type GroupName, GroupStore, type GroupStoreOptions, placeOf } from './store.js';
+import { type AcceptGroup, Consent } from './consent.js';
+import { Driver, type Surroundings } from './driver.js';
+import { forEachMember } from './each.js';
+import type { Group } from './group.js';
+import { decodeLetter, encodeLetter } from './letters.js';
+import { decodeGroupList } from './list.js';
+import { LogAccess } from './logaccess.js';
+import { Login } from './login.js';
+import type { Event, Failure, Letter, Op } from './machine/events.js';
+import { epoch, isAdmin, isHosted } from './machine/state.js';
+import { formatGroupName, type GroupName, parseGroupName } from './name.js';
+import type { GroupRecord } from './record.js';
+import { Rosters, type RostersOptions } from './rosters.js';
+import { GroupTable, type GroupTableOptions } from './table.js';
 
 /** The most names with retained values that are remembered for a group. */
 const keptNames = 1024;
 
-const keySize = 52;
+/** Ends a list of groups that a relay would continue for ever. */
+const maxListPages = 64;
 
-export interface GroupsOptions extends GroupStoreOptions, Pick<RostersOptions, 'identity' | 'seal' | 'open'> {
-  links: Pick<LogLinks, 'retry' | 'current'>;
-  /** Says whether a group of somebody's is wanted, whose first key has come. */
-  accept(owner: Key, id: string): boolean;
-  /** Queues a content, sealed. */
-  send(to: Key, content: Content, id?: Bytes): Promise<unknown>;
+export interface GroupsOptions extends GroupTableOptions, Omit<RostersOptions, 'latestTime'> {
+  storage: Storage;
+  prefix: string; // of names in the storage
+  accept: AcceptGroup | undefined;
+  /** Queues a content, sealed. With `toIdentity` it needs no card. */
+  send(to: Key, content: Content, id: Bytes | undefined, toIdentity: boolean): Promise<unknown>;
+  ask(verb: string, fields: Answer, signal: AbortSignal): Promise<Answer>;
   /** Clears the retained value of a topic, given by its name on the wire. */
   clear(name: string): Promise<void>;
+  isSecondary(): boolean;
+  onError(err: SottoError): void;
 }
 
 export class Groups {
+  readonly table: GroupTable;
   private readonly self: Key;
-  private readonly store: GroupStore;
-  private readonly rosters: Rosters;
-  private readonly turns = new Turns();
-  /** The keys that were prompted in a group's current epoch, because they or this client missed a key. */
-  private readonly prompted = new WeakMap<Group, { epoch: number; keys: Set<Key> }>();
+  private readonly login = new Login();
+  private readonly consent: Consent;
+  private readonly logs: LogAccess;
+  private readonly around: Surroundings;
+  private readonly drivers = new Map<string, Driver>(); // by address
+  private readonly turns = new Turns(); // keeps calls in order while their addresses are computed
+  /** The keys that have caused an event since a group's epoch or login changed, because they or this client missed a key. */
+  private readonly prompted = new WeakMap<Group, { period: string; keys: Set<Key> }>();
+  private channel: BroadcastChannel | undefined; // names the groups that another tab has changed
+  private closed: SottoError | undefined;
 
   constructor(private readonly options: GroupsOptions) {
+    const { storage, prefix } = options;
     this.self = options.identity.key;
-    this.store = new GroupStore(options);
-    this.rosters = new Rosters({ ...options, store: this.store, onAdopted: (group) => this.inBackground(this.announce(group)) });
+    this.table = new GroupTable(options);
+    this.consent = new Consent(options.accept, (err) => options.onError(asError(err)));
+    this.logs = new LogAccess(this.self, this.table, (group, op) => this.call(group, op));
+    this.around = {
+      self: this.self, storage, prefix, consent: this.consent,
+      rosters: new Rosters({ ...options, latestTime: () => this.login.latestTime() }),
+      current: () => ({ env: this.login.env(), link: this.login.link, secondary: options.isSecondary() }),
+      send: (group, address, letters) => this.send(group, address, letters),
+      show: (group, snapshot, cause) => this.table.show(group, snapshot, cause),
+      onStored: (group) => this.channel?.postMessage(formatGroupName(group)),
+      onIdle: (address) => this.drivers.delete(hex(address)),
+      onError: (err) => this.report(err),
+    };
   }
 
-  load(): Promise<void> {
-    return this.store.load(async (group) => {
-      if (group.owner === this.self) await this.rosters.apply(group, {});
-      else this.inBackground(this.signal(group.owner, 'ask', group)); // a released client ignored the owner's offer
+  /** Reads the stored groups. One that is damaged is reported, and the others serve. */
+  async load(): Promise<void> {
+    const { storage, prefix } = this.options;
+    const use = async (name: string, f: (driver: Driver) => Promise<void>) => this.withDriver(parseGroupName(name), f);
+    const report = (err: unknown) => this.report(err);
+    if (this.channel === undefined && !this.closed) {
+      this.channel = tabChannel(prefix);
+      this.channel?.addEventListener('message', ({ data }) => void use(String(data), (driver) => driver.reload()).catch(report));
+    }
+    const records = (await storage.list(prefix)) as [string, GroupRecord][];
+    this.table.quiet = true;
+    for (const [name, { version }] of records) {
+      await use(name.slice(prefix.length), async (driver) => {
+        if (version !== undefined || this.options.isSecondary()) return driver.feed({ type: 'tick' });
+        await driver.feed({ type: 'late' }); // the release that wrote it has ignored the owner's offer of a roster
+        await driver.editRetained((names) => names);
+      }).catch(report);
+    }
+    this.table.quiet = false;
+  }
+
+  close(err: SottoError): void {
+    this.closed = err;
+    this.channel?.close();
+    this.channel = undefined;
+    for (const driver of this.drivers.values()) driver.close(err);
+  }
+
+  /** A session has begun, and lasts until the signal is aborted. */
+  connecting(signal: AbortSignal): void {
+    this.login.begin(signal);
+    signal.addEventListener('abort', () => this.tick());
+  }
+
+  /** The relay has said what it can do. */
+  connected(link: LogLink, capabilities: Answer): void {
+    const lists = this.login.complete(link, capabilities, this.options.isSecondary());
+    this.tick();
+    if (!lists) return;
+    void this.list(link).catch((err: unknown) => link.signal.aborted || this.options.onError(asError(err))).then(() => {
+      if (link.signal.aborted) return;
+      this.login.listing = false;
+      this.tick();
     });
   }
 
-  close(): void {
-    this.store.close();
-  }
-
-  list(): Group[] {
-    return this.store.list();
-  }
-
-  /** Compares the hosted rosters with the relay's, and tells members what they have not been told yet. */
-  loggedIn(link: LogLink): void {
-    for (const group of this.list()) {
-      if (group.hosted && group.roster!.relay === link.relay) this.inBackground(this.rosters.compare(link, group));
-      this.inBackground(this.announce(group));
+  /** Passes each row of the relay's list to its group, unless that is an invitation that cannot be accepted. */
+  private async list(link: LogLink): Promise<void> {
+    for (let page = 0, after: string | undefined; page < maxListPages; page++) {
+      const { rows, next } = decodeGroupList(await this.options.ask('list_groups', { after }, link.signal));
+      const wanted = rows.filter((row) => this.table.get(row) !== undefined || row.owner === this.self || this.consent.isPossible);
+      await Promise.all(wanted.map(({ owner, id, roster, used }) => this.withDriver({ owner, id }, (driver) => driver.feed({ type: 'listed', roster, used }, link))));
+      if ((after = next) === undefined) return;
     }
   }
 
+  private tick(): void {
+    for (const driver of this.drivers.values()) void driver.feed({ type: 'tick' });
+  }
+
   /** Makes a group that this client owns. */
-  create(): Promise<Group> {
-    const key = GroupKey.generate();
-    return this.store.update({ owner: this.self, id: key.id }, (group) => {
-      group.add(key);
-      return this.rosters.apply(group, {});
-    }, true);
+  async create(): Promise<Group> {
+    const name = { owner: this.self, id: hex(random(16)) };
+    await this.call(name, 'create');
+    return this.table.handle(name);
   }
 
-  /** Adds members, or gives them the key again. */
-  async invite(group: Group, members: Key[]): Promise<void> {
-    for (const member of members) checkedKeyBytes(member);
-    await this.change(group, () => {
-      this.checkAdmin(group);
-      return { add: members };
-    }, members);
+  /** Runs an operation on one of this client's handles. */
+  async change(group: Group, op: Op, keys: Key[] = []): Promise<void> {
+    if (!this.table.isCurrent(group)) throw new SottoError('denied', "the group is not among this client's groups");
+    if (op === 'add') for (const key of keys) checkedKeyBytes(key);
+    if (op === 'remove') await this.clearRetained(group, keys[0]!);
+    return this.call(group, op, [...new Set(keys)]);
   }
 
-  /** Clears retained values, takes a member off the list, begins a new epoch, and sends the others its key. */
-  async remove(group: Group, member: Key, isWanted = (): boolean => true): Promise<void> {
-    const check = () => {
-      this.checkAdmin(group);
-      if (this.self !== group.owner && group.isAdmin(member)) throw new SottoError('denied', 'an admin cannot remove the owner or an admin');
-    };
-    this.checkKnown(group);
-    if (group.retained.length > 0) check();
+  /** Clears the values that this client has retained under blinded names, unless it may not remove the member. */
+  private async clearRetained(group: Group, member: Key): Promise<void> {
+    const { state } = group;
+    if (!state?.retained.length || !isAdmin(state, this.self) || (this.self !== group.owner && isAdmin(state, member))) return;
     const cleared = new Set<string>();
     // The others are left for the next epoch: a refusal must not keep a member in the group.
-    await Promise.all(group.retained.map((name) =>
+    await Promise.all(state.retained.map((name) =>
       this.options.clear(name).then(() => cleared.add(name), (err: unknown) => this.options.onError(asError(err)))));
-    if (cleared.size > 0) await this.store.change(group, () => (group.retained = group.retained.filter((name) => !cleared.has(name))));
-    await this.change(group, () => {
-      if (!isWanted()) return undefined;
-      check();
-      return { remove: member };
-    });
+    if (cleared.size > 0) await this.withDriver(group, (driver) => driver.editRetained((names) => names.filter((name) => !cleared.has(name))));
   }
 
-  setAdmins(group: Group, keys: Key[]): Promise<void> {
-    const admins = [...new Set(keys)].filter((key) => key !== group.owner);
-    return this.change(group, () => {
-      if (this.self !== group.owner) throw new SottoError('denied', 'only the owner of a group can choose its admins');
-      const stranger = admins.find((key) => !group.has(key));
-      if (stranger !== undefined) throw new SottoError('not-found', `${stranger} is not a member of the group; invite it first`);
-      return admins.length === group.admins.length && admins.every((key) => group.isAdmin(key)) ? undefined : { admins };
-    });
-  }
-
-  /** Hosts the roster at the current relay. A new list of admins makes it newer than all at the former one. */
-  async move(group: Group): Promise<void> {
-    this.checkKnown(group);
-    if (this.self !== group.owner) throw new SottoError('denied', 'only the owner of a group can move it');
-    await this.options.links.retry((link) => this.rosters.changeAt(link, group, (_, differs) => (differs ? { admins: [...group.admins] } : undefined), true));
-    await this.announce(group);
-  }
-
-  async leave(group: Group): Promise<void> {
-    this.checkKnown(group);
-    if (this.self === group.owner) await this.announce(group); // nobody else would tell those that it has removed
-    else await Promise.all([group.owner, ...group.admins].filter((to) => to !== this.self).map((to) => this.signal(to, 'leave', group)));
-    await this.store.change(group, () => {
-      if (this.self === group.owner && group.members.length > 0) throw new SottoError('denied', 'the owner cannot leave a group that has members; remove them first');
-      return group.end();
-    });
-  }
-
-  /** Records a blinded name under which a value is about to be retained, so that `remove` can clear it. */
+  /** Records a blinded name under which a value is about to be retained, so that a removal can clear it. */
   async retains(group: Group, name: string): Promise<void> {
-    if (!group.isAdmin(this.self) || group.retained.includes(name)) return;
-    await this.store.change(group, () => (group.retained = [...group.retained, name].slice(-keptNames)));
+    if (!isAdmin(group.state, this.self) || group.state!.retained.includes(name)) return;
+    await this.withDriver(group, (driver) => driver.editRetained((names) => [...names, name].slice(-keptNames)));
+  }
+
+  /** Reports whether a group's publications must wait, because this client may have missed a removal. */
+  isHolding(group: Group): boolean {
+    const holding = group.state?.roster !== undefined && this.table.get(group)!.released !== this.login.count;
+    // A secondary client compares rosters only when it must.
+    if (holding && isHosted(group.state) && this.options.isSecondary()) this.prompt(group, 'holding', { type: 'late' });
+    return holding;
   }
 
   /** Tries to get the key of a later epoch, under which somebody has published. */
   askForKey(group: Group): void {
-    if (!this.isFirstPrompt(group, this.self)) return;
-    if (group.hosted) this.inBackground(this.refresh(group));
-    else if (this.self !== group.owner) this.inBackground(this.signal(group.owner, 'ask', group));
+    this.prompt(group, this.self, { type: 'late' });
   }
 
   /** Shares the key again with a member that has published under an older one. */
   tellAgain(group: Group, member: Key): void {
-    if (member === this.self || !group.isAdmin(this.self) || !this.isFirstPrompt(group, member)) return;
-    this.inBackground(this.store.change(group, () => group.mustTell([member], true)).then(() => this.announce(group)));
+    if (member !== this.self && isAdmin(group.state, this.self) && group.has(member)) this.prompt(group, member, { type: 'outdated', member });
   }
 
-  private isFirstPrompt(group: Group, key: Key): boolean {
-    if (this.prompted.get(group)?.epoch !== group.epoch) this.prompted.set(group, { epoch: group.epoch, keys: new Set() });
+  private prompt(group: Group, who: string, event: Event): void {
+    const period = `${epoch(group.state)} ${this.login.count}`;
+    if (this.prompted.get(group)?.period !== period) this.prompted.set(group, { period, keys: new Set() });
     const { keys } = this.prompted.get(group)!;
-    return keys.size < keys.add(key).size;
+    if (keys.size < keys.add(who).size) this.withDriver(group, (driver) => driver.feed(event)).catch((err: unknown) => this.report(err));
   }
 
   /** See LogPort. */
-  async host(link: LogLink, name: GroupName, signal?: AbortSignal): Promise<void> {
-    const group = this.store.get(name);
-    if (!group.hosted && this.self === group.owner) {
-      await this.rosters.changeAt(link, group, () => (group.hosted ? undefined : {}));
-      this.inBackground(this.announce(group));
-    }
-    await this.rosters.compare(link, group); // the relay may have a roster that this client has not heard of
-    if (group.hosted) return;
-    if (!group.rosterless) await this.signal(group.owner, 'host', group);
-    await this.store.until(() => group.hosted || group.rosterless || group.ended !== undefined, AbortSignal.any([link.signal, signal ?? link.signal]))
-      .catch(() => Promise.reject(signal?.aborted ? signal.reason : disconnected()));
-    if (group.rosterless && !group.hosted) {
-      throw new SottoError('unsupported-version', 'the group has no roster, so it cannot have logs; its owner needs a newer release, and at most 256 members');
-    }
-    await this.rosters.compare(link, group, undefined, true);
+  host(link: LogLink, group: GroupName, signal?: AbortSignal): Promise<void> {
+    return this.consent.grant(group, () => this.logs.host(link, group, signal));
   }
 
   /** See LogPort. */
-  async view(link: LogLink, name: GroupName, seen?: Bytes): Promise<RosterView> {
-    const group = this.store.get(name);
-    if (!this.rosters.isCompared(link, group, seen)) await this.rosters.compare(link, group, seen);
-    // A letter brings no earlier log keys, and its key may be ahead of the roster. Another may overtake the relay's reply.
-    while (!group.roster?.keyBlock.length || group.epoch > group.roster.epoch) {
-      const { epoch, roster } = group;
-      await this.rosters.compare(link, group, seen, true);
-      if (group.epoch === epoch && group.roster === roster) break;
-    }
-    return group.view();
+  view(link: LogLink, group: GroupName, seen?: Bytes): Promise<RosterView> {
+    return this.logs.view(link, group, seen);
   }
 
-  /** Takes a GROUP_KEY letter, which is about a group of its sender. It is marked if the sender keeps a roster. */
-  async take(from: Key, data: Bytes, marked = false): Promise<void> {
-    const key = new GroupKey(data.slice());
-    if (from === this.self) return; // ours are made here
-    const taken = await this.store.update({ owner: from, id: key.id }, async (group, kept) => {
-      if (key.epoch <= (kept?.ended ?? -1)) throw new SottoError('denied', `ignored a key of a group that this client has left; ${from} must remove it before inviting it again`);
-      if (group.epoch === 0) await this.checkInvitation(group);
-      if (key.epoch > group.epoch) group.add(key);
-      else if (group.hosted) return false; // the relay's roster was faster
-      else if (!equal(key.encode(), group.latest.encode())) throw new SottoError('denied', 'ignored a group key that is not newer than the current one');
-      group.rosterless = !marked;
-      if (group.rosterless && !group.hosted) group.setMembers([]);
-      return this.rosters.learnLogKeys(group, group.roster);
+  /** Takes a message for which isAboutGroup holds. It rejects with `denied` if that is invalid. After onQueued, no other can overtake it. */
+  async receive(from: Key, id: Bytes, content: Content, onQueued?: () => void): Promise<void> {
+    const { letter, group } = await decodeLetter(from, id, content).then((decoded) => {
+      if (decoded.letter.roster?.relay) checkEpoch(decoded.letter.roster, this.login.latestTime()); // only the owner signs any other
+      return decoded;
+    }).catch((err: unknown) => {
+      throw new SottoError('denied', `ignored a letter about a group from ${from}: ${asError(err).message}`);
     });
-    if (marked) await this.signal(from, 'ask', taken);
-  }
-
-  /** Takes a ROSTER letter. */
-  async takeRoster(from: Key, data: Bytes): Promise<void> {
-    const { key, roster } = await decodeRosterLetter(data).catch((err: unknown) => {
-      throw new SottoError('denied', `ignored a roster from ${from}: ${asError(err).message}`);
+    const logKeys = letter.kind === 'rosterLetter' ? await logKeyOf(letter.key!) : [];
+    const { err, failures } = await this.withDriver(group, (driver) => {
+      onQueued?.();
+      return driver.request({ type: 'received', letter, logKeys });
     });
-    if (from !== roster.owner || !roster.members.has(this.self)) throw new SottoError('denied', `ignored a roster from ${from}, who is not its owner or has not listed this client`);
-    const taken = await this.store.update({ owner: from, id: key.id }, async (group, kept) => {
-      if (key.epoch <= (kept?.ended ?? -1)) return false;
-      if (group.epoch === 0) await this.checkInvitation(group);
-      if (key.epoch > group.epoch) group.add(key);
-      group.rosterless = false;
-      return void (await this.rosters.adopt(group, roster, key.epoch === roster.epoch ? key : undefined));
-    });
-    // An owner that was restored from a backup may not know that the roster is hosted.
-    if (taken.hosted && !roster.relay && roster.epoch > taken.roster!.epoch) await this.signal(from, 'changed', taken);
-    if (taken.roster?.relay && taken.roster.keyBlock.length === 0) this.inBackground(this.refresh(taken));
+    for (const failure of failures) this.report(failure.err);
+    if (err !== undefined) throw err;
   }
 
-  /** Takes a signal about the group with this address. It rejects if the signal is to be tried again after the next login. */
-  async hear(from: Key, signal: Signal, address: Bytes, epoch: number): Promise<void> {
-    const group = this.store.at(address);
-    try {
-      if (group !== undefined) await this.obey(group, from, signal, epoch);
-      else if (signal === 'changed') await this.join(from, address);
-    } catch (err) {
-      if (signal === 'leave' || ['closed', 'internal', 'overloaded', 'rate-limited'].includes(asError(err).code)) throw err;
-      this.report(err);
-    }
+  /** Runs an operation to its end. Members that could not be told are reported, unless they are the ones being added. */
+  private async call(group: GroupName, op: Op, keys: Key[] = []): Promise<void> {
+    const { err, failures } = await this.consent.grant(group, () => this.withDriver(group, (driver) => driver.request({ type: 'call', op, keys })));
+    const fatal = err ?? failures.find((f) => (op === 'add' && keys.includes(f.peer)) || op === 'leave' || f.err.code === 'closed')?.err;
+    for (const failure of failures) if (failure.err !== fatal) this.report(failure.err);
+    if (fatal !== undefined) throw fatal;
   }
 
-  /** Acts on a signal, unless its sender may not send it. */
-  private async obey(group: Group, from: Key, signal: Signal, epoch: number): Promise<void> {
-    const isOwner = this.self === group.owner;
-    // The sender may have joined with a roster that this client has not seen.
-    if (signal === 'changed') return group.hosted || group.has(from) ? this.refresh(group) : undefined;
-    if (signal === 'leave' && group.hosted && !group.has(from)) await this.refresh(group).catch((err: unknown) => this.report(err));
-    if (!group.has(from) || from === this.self) return;
-    switch (signal) {
-      case 'ask':
-        if (!isOwner || group.roster === undefined) return;
-        await this.store.change(group, () => {
-          group.informed = [...new Set([...group.informed, from])].filter((m) => group.has(m));
-          group.mustTell([from], false);
-        });
-        return this.inBackground(this.announce(group));
-      case 'removed':
-        return void (await this.store.change(group, () => epoch > group.newestEpoch && this.mayRemove(group, from, this.self) && group.end()));
-      case 'leave': {
-        const isWanted = () => group.has(from) && this.mayRemove(group, this.self, from) && (group.roster?.members.get(from) ?? 0) <= epoch;
-        return isWanted() ? this.remove(group, from, isWanted) : undefined;
+  /** Calls f with the driver for a name or an address. An idle driver may be dropped, so f must use it at once. */
+  private async withDriver<T>(group: GroupName | Bytes, f: (driver: Driver) => Promise<T>): Promise<T> {
+    const name = group instanceof Uint8Array ? undefined : { owner: group.owner, id: group.id };
+    const address = name === undefined ? (group as Bytes) : await this.turns.run('', () => groupAddress(name.owner, name.id));
+    if (this.closed) throw this.closed;
+    const driver = this.drivers.get(hex(address)) ?? new Driver(this.around, address);
+    this.drivers.set(hex(address), driver);
+    driver.name ??= name;
+    return f(driver);
+  }
+
+  private send({ owner }: GroupName, address: Bytes, letters: Letter[]): Promise<Failure[]> {
+    const byPeer = new Map<Key, Letter[]>();
+    for (const l of letters) byPeer.set(l.peer, [...(byPeer.get(l.peer) ?? []), l]);
+    return forEachMember([...byPeer.keys()], async (to) => {
+      const failures: unknown[] = [];
+      for (const l of byPeer.get(to)!) { // a signal needs no card, so it may succeed after a key has failed
+        const { content, id } = encodeLetter(l, owner, address);
+        if (l.kind === 'supply') await this.options.expireCard(to); // it has probably lost the keys of its last one
+        await this.options.send(to, content, id, l.kind === 'evidence').catch((err: unknown) => failures.push(err));
       }
-      case 'host':
-        if (isOwner) await this.options.links.retry((link) => this.host(link, group));
-    }
-  }
-
-  /** Fetches the roster of an unknown group, and joins it if this is an acceptable invitation. */
-  private async join(from: Key, address: Bytes): Promise<void> {
-    const roster = await this.options.links.retry((link) => this.rosters.fetch(link, address));
-    if (!roster?.members.has(this.self) || (from !== roster.owner && !roster.admins.keys.includes(from))) return;
-    const key = await this.rosters.keyIn(roster);
-    if (key === undefined) throw new SottoError('unknown-key', `an invitation from ${from} has no group key that this client can open; ask for another one`);
-    await this.store.update({ owner: roster.owner, id: roster.group }, async (group, kept) => {
-      if (roster.members.get(this.self)! <= (kept?.ended ?? -1)) return false;
-      if (group.epoch === 0) await this.checkInvitation(group);
-      return this.rosters.adopt(group, roster, key);
+      if (failures.length > 0) throw failures[0];
     });
-  }
-
-  private refresh(group: Group): Promise<void> {
-    return this.options.links.retry((link) => this.rosters.compare(link, group, undefined, true));
-  }
-
-  private async change(group: Group, plan: Plan, invited?: Key[]): Promise<void> {
-    const { links } = this.options;
-    this.checkKnown(group);
-    if (!(await this.rosters.changeLocally(group, plan, links.current))) await links.retry((link) => this.rosters.changeAt(link, group, plan));
-    await this.announce(group, invited);
-  }
-
-  /** Tells those who have yet to be told. A failure is tried again later, and reported unless it concerns `invited`. */
-  private announce(group: Group, invited: Key[] = []): Promise<void> {
-    return this.turns.run(placeOf(group), async () => {
-      const { untold } = group;
-      const results = await Promise.allSettled(untold.map((u) => this.tell(group, u)));
-      const told = new Set(untold.filter((_, i) => results[i]!.status === 'fulfilled').map((u) => u.mark));
-      if (told.size > 0) await this.store.change(group, () => (group.untold = group.untold.filter((u) => !told.has(u.mark))));
-      const failures = results.flatMap((r, i) => (r.status === 'rejected' ? [{ to: untold[i]!.to, error: asError(r.reason) }] : []));
-      const fatal = failures.find(({ to, error }) => invited.includes(to) || error.code === 'closed');
-      for (const failure of failures) if (failure !== fatal) this.report(failure.error);
-      if (fatal !== undefined) throw fatal.error;
-    });
-  }
-
-  private async tell(group: Group, { to, key }: Untold): Promise<unknown> {
-    const { send } = this.options;
-    const { roster, latest } = group;
-    if (to === this.self) return undefined;
-    if (!group.has(to)) return this.signal(to, 'removed', group);
-    const hasKey = this.self === group.owner && latest.epoch === group.newestEpoch;
-    if (hasKey && group.informed.includes(to)) return send(to, { type: ContentType.roster, data: concat(latest.encode(), roster!.encoded) });
-    // The signal goes first, because it needs no card.
-    if (group.hosted) await this.signal(to, 'changed', group);
-    return hasKey && key ? send(to, { type: ContentType.groupKey, data: latest.encode() }, roster && keyLetterID()) : undefined;
-  }
-
-  private async signal(to: Key, signal: Signal, group: Group): Promise<void> {
-    const have = group.newestEpoch;
-    await this.options.send(to, encodeControl({ op: 'have', transfer: await groupAddress(group.owner, group.id), have }), signalID(signal));
-  }
-
-  private mayRemove(group: Group, actor: Key, member: Key): boolean {
-    return member !== group.owner && (actor === group.owner || (group.isAdmin(actor) && !group.isAdmin(member)));
-  }
-
-  private async checkInvitation({ owner, id }: Group): Promise<void> {
-    // A promise must not count as consent.
-    if (!(await this.options.accept(owner, id))) throw new SottoError('denied', `refused an invitation from ${owner}; set the option acceptGroup, and ask to be invited again`);
-  }
-
-  private checkKnown(group: Group): void {
-    if (!this.list().includes(group)) throw new SottoError('denied', "the group is not among this client's groups");
-  }
-
-  private checkAdmin(group: Group): void {
-    if (!group.isAdmin(this.self)) throw new SottoError('denied', 'only the owner of a group and its admins can change its members');
-  }
-
-  private inBackground(work: Promise<void>): void {
-    work.catch((err: unknown) => this.report(err));
   }
 
   /** Reports an error of work that nobody waits for, unless the next call that needs the roster will report it. */
@@ -344,11 +259,4 @@ export class Groups {
     const error = asError(err);
     if (!['closed', 'disconnected', 'not-here', 'not-in-room', 'unsupported-version'].includes(error.code)) this.options.onError(error);
   }
-}
-
-async function decodeRosterLetter(data: Bytes) {
-  const [key, roster] = [new GroupKey(data.slice(0, keySize)), await decodeRoster(data.slice(keySize))];
-  if (key.id !== roster.group) throw malformed('its key is for another group');
-  checkEpoch(roster);
-  return { key, roster };
 }

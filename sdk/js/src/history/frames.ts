@@ -33,7 +33,7 @@ export async function seal(author: Identity, roster: RosterView, log: Bytes, bod
   padded.set(body, 4);
   const [id, iv, sender] = [random(16), random(nonceSize), author.public];
   const how = { name: 'AES-GCM', iv, additionalData: concat(Uint8Array.of(type), sender, header) };
-  const payload = concat(header, iv, new Uint8Array(await crypto.subtle.encrypt(how, await roster.logKey(roster.epoch)!, padded)));
+  const payload = concat(header, iv, new Uint8Array(await crypto.subtle.encrypt(how, await roster.writeKey(), padded)));
   return newFrame(type, { id, sender, payload, signature: await author.sign(frameToSign(type, id, payload)) });
 }
 
@@ -47,10 +47,12 @@ export async function open(roster: RosterView, log: Bytes, f: Frame): Promise<By
   const size = log.length + 4 + (f.type === Type.snapshot ? noAnchor.length : 0);
   if (f.payload.length < size + nonceSize || !equal(f.payload.subarray(0, log.length), log)) throw malformed('it is not an entry of this log');
   await verify(f.sender, frameToSign(f.type, f.id, f.payload), f.signature);
-  const key = await roster.logKey(view(f.payload).getUint32(log.length));
-  if (key === undefined) throw new SottoError('unopened', "none of the group's keys opens it");
   const associated = concat(Uint8Array.of(f.type), f.sender, f.payload.subarray(0, size));
-  return cut(await openGCM(key, f.payload.subarray(size, size + nonceSize), f.payload.subarray(size + nonceSize), associated))[0];
+  for (const key of roster.readKeys(view(f.payload).getUint32(log.length))) {
+    const padded = await openGCM(await key, f.payload.subarray(size, size + nonceSize), f.payload.subarray(size + nonceSize), associated).catch(() => undefined);
+    if (padded !== undefined) return cut(padded)[0];
+  }
+  throw new SottoError('unopened', "none of the group's keys opens it");
 }
 
 /** Returns the body of an entry, whose head `setEntryHead` fills in. */

@@ -43,6 +43,8 @@ export async function logID(group: Group, name: string, document: boolean): Prom
  * Returns a group's log with the given name, which has 1 to 255 bytes. The first log of a group gives the relay the
  * list of members. Only the owner's client can do that, so a member that is first waits until the owner has been
  * online. After that, it also works offline. A relay without logs rejects with `unsupported-version`.
+ *
+ * It joins a group from `client.group` that lists this client, without asking `acceptGroup`, and waits up to 10 s for its key.
  */
 export async function openLog(client: Client, group: Group, name: string, options: LogOptions = {}): Promise<Log> {
   checkLog(client, group, name);
@@ -50,7 +52,7 @@ export async function openLog(client: Client, group: Group, name: string, option
   const id = await logID(group, name, options.document ?? false);
   const port = client.logPort;
   const source: Source = { id, port, view: (link, seen) => port.view(link, group, seen) };
-  if (!port.isOffline() || !group.hosted) {
+  if (!port.isOffline() || !group.state?.roster?.relay) {
     await port.retry(async (link) => {
       await port.host(link, group, options.signal);
       await source.view(link);

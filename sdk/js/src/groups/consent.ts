@@ -1,0 +1,56 @@
+// Finds out whether the application wants to join a group.
+
+import type { Key } from '../crypto/identity.js';
+import { SottoError } from '../errors.js';
+import { formatGroupName, type GroupName } from './name.js';
+
+/** The most decisions that are open at a time, in all and for one inviter. */
+const maxOpen = 64;
+const maxOpenForInviter = 8;
+
+export type AcceptGroup = (owner: Key, id: string, inviter: Key) => boolean | Promise<boolean>;
+
+export class Consent {
+  private readonly granted: string[] = []; // names
+  private readonly open: Key[] = []; // inviters
+
+  constructor(private readonly accept: AcceptGroup | undefined, private readonly onError: (err: unknown) => void) {}
+
+  /** Whether the application may accept an invitation. */
+  get isPossible(): boolean {
+    return this.accept !== undefined;
+  }
+
+  /** Consents to joining a group while the application uses it in f. */
+  async grant<T>(group: GroupName, f: () => Promise<T>): Promise<T> {
+    const name = formatGroupName(group);
+    this.granted.push(name);
+    try {
+      return await f();
+    } finally {
+      this.granted.splice(this.granted.indexOf(name), 1);
+    }
+  }
+
+  /** Returns the decision, at once if possible. It reports a refusal, and never fails. */
+  decide(group: GroupName, inviter: Key): boolean | Promise<boolean> {
+    if (this.granted.includes(formatGroupName(group))) return true;
+    const fail = (err: unknown) => {
+      this.onError(err);
+      return false;
+    };
+    const refuse = (why: string) => fail(new SottoError('denied', `refused an invitation from ${inviter}; ${why}`));
+    const judge = (answer: unknown) => Boolean(answer) || refuse('the option acceptGroup must accept it when it comes again');
+    if (this.open.length >= maxOpen || this.open.filter((key) => key === inviter).length >= maxOpenForInviter) {
+      return refuse('too many calls of acceptGroup have not finished');
+    }
+    try {
+      const answer = this.accept?.(group.owner, group.id, inviter);
+      if (typeof answer !== 'object') return judge(answer);
+      this.open.push(inviter);
+      return Promise.resolve(answer).then(judge, fail).finally(() => this.open.splice(this.open.indexOf(inviter), 1));
+    } catch (err) {
+      return fail(err);
+    }
+  }
+}

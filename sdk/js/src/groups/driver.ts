@@ -1,0 +1,238 @@
+// Feeds events to the machine of one group, stores its State, and then has its effects performed. It makes no decisions.
+
+import type { Bytes } from '../bytes.js';
+import type { Key } from '../crypto/identity.js';
+import { asError, type SottoError } from '../errors.js';
+import type { LogLink } from '../logport.js';
+import type { Storage } from '../storage.js';
+import { exclusively } from '../tabs.js';
+import { Turns } from '../turns.js';
+import type { Consent } from './consent.js';
+import { nameOf } from './letters.js';
+import type { Call, Done, Effect, Env, Event, Failure, Letter, Received } from './machine/events.js';
+import { Machine } from './machine/machine.js';
+import { isJoined, keyEpoch, type State } from './machine/state.js';
+import { formatGroupName, type GroupName } from './name.js';
+import { decodeRecord, encodeRecord, type GroupRecord } from './record.js';
+import type { Rosters } from './rosters.js';
+
+/** How long a group rests after its storage has failed. */
+const storeRetry = 10_000;
+
+/** A group as a step has left it. */
+export interface Snapshot {
+  state: State;
+  /** The owner's last key letter showed that it keeps no roster. */
+  rosterless: boolean;
+  /** The login after which the machine has stopped holding publications. */
+  released: number | undefined;
+  /** The connection on which the relay has the same roster. */
+  synced: LogLink | undefined;
+}
+
+/** What the drivers of a client share. */
+export interface Surroundings {
+  self: Key;
+  storage: Storage;
+  prefix: string; // of names in the storage
+  rosters: Rosters;
+  consent: Consent;
+  current(): { env: Env; link: LogLink | undefined; secondary: boolean };
+  send(group: GroupName, address: Bytes, letters: Letter[]): Promise<Failure[]>;
+  /** Shows a stored group to the application. It is awaited before anybody is told. `cause` is undefined for another tab's change. */
+  show(group: GroupName, snapshot: Snapshot, cause?: Event): Promise<void>;
+  onStored(group: GroupName): void;
+  /** The group is unknown and waits for nothing, so the driver can be dropped. */
+  onIdle(address: Bytes): void;
+  onError(err: SottoError): void;
+}
+
+export class Driver {
+  /** Undefined while only the address is known. */
+  name: GroupName | undefined;
+  private machine: Machine;
+  private stored: { state: State; rosterless: boolean; revision?: number } | undefined;
+  private shown: Pick<Snapshot, 'released' | 'synced'> = { released: undefined, synced: undefined };
+  private readonly turns = new Turns();
+  private queued = 0;
+  private readonly pending = new Map<number, (done: Done) => void>(); // by token
+  private token = 0;
+  private decision: Promise<boolean> | undefined; // that the machine waits for
+  private keyLetter: Letter | undefined; // the latest, which may wait for that decision
+  private timer: ReturnType<typeof setTimeout> | undefined;
+  private closed: SottoError | undefined;
+
+  constructor(private readonly around: Surroundings, private readonly address: Bytes) {
+    this.machine = new Machine(around.self);
+  }
+
+  /** Queues an event, and resolves when its step is over. It never rejects. With a link, the event is dropped if that ends first. */
+  feed(event: Event, link?: LogLink): Promise<void> {
+    return this.inTurn(async () => (link?.signal.aborted ? undefined : this.step(event)));
+  }
+
+  /** Queues an event that ends with Done. A call accepts an invitation on which the application has yet to decide. */
+  request(event: Omit<Call, 'token'> | Omit<Received, 'token'>): Promise<Done> {
+    const token = ++this.token;
+    return new Promise((resolve) => {
+      if (this.closed) return resolve({ type: 'done', token, err: this.closed, failures: [] });
+      this.pending.set(token, resolve);
+      void this.inTurn(async () => {
+        if (event.type === 'call' && this.machine.isDeciding()) await this.step({ type: 'decided', accept: true });
+        if (this.pending.has(token)) await this.step({ ...event, token });
+      });
+    });
+  }
+
+  /** Shows what another tab has stored. That tab performs the effects, so only a machine that may be new gets a tick. */
+  reload(): Promise<void> {
+    return this.inTurn(() => (this.shown.released === undefined ? this.step({ type: 'tick' }) : this.show()));
+  }
+
+  /** Stores the group in the current format, with other retained names. */
+  editRetained(edit: (names: string[]) => string[]): Promise<void> {
+    return this.locked(async () => {
+      const { state } = this.machine;
+      if (state === undefined || this.closed) return;
+      await this.store({ ...state, retained: edit(state.retained) }, this.stored!.rosterless);
+      await this.show();
+    });
+  }
+
+  close(err: SottoError): void {
+    this.closed = err;
+    clearTimeout(this.timer);
+    this.failPending(err);
+  }
+
+  private inTurn(f: () => Promise<void>): Promise<void> {
+    return this.locked(f, (err) => this.restart(asError(err)));
+  }
+
+  /** Calls f with the stored State in the machine, while no other tab can change it. f must not wait for the relay. */
+  private async locked(f: () => Promise<void>, onFailure?: (err: unknown) => void): Promise<void> {
+    this.queued++;
+    try {
+      await this.turns.run('', async () => {
+        if (this.closed) return;
+        await (this.name === undefined ? f() : exclusively(this.place, () => this.load().then(f))).catch(onFailure);
+      });
+    } finally {
+      if (--this.queued === 0 && this.machine.state === undefined && this.machine.isIdle()) this.around.onIdle(this.address);
+    }
+  }
+
+  private get place(): string {
+    return this.around.prefix + formatGroupName(this.name!);
+  }
+
+  private async load(): Promise<void> {
+    const { owner, id } = this.name!;
+    const record = (await this.around.storage.get(this.place)) as GroupRecord | undefined;
+    const revision = record?.version === 3 ? record.revision : undefined;
+    if (record !== undefined && (revision === undefined || revision !== this.stored?.revision)) {
+      this.stored = { state: await decodeRecord(record, owner, this.stored?.state.roster), rosterless: record.rosterless ?? false, revision };
+    }
+    Object.assign(this.machine, { owner, id, state: this.stored?.state });
+  }
+
+  private async store(state: State, rosterless: boolean): Promise<void> {
+    const record = encodeRecord(state, rosterless);
+    await this.around.storage.set(this.place, record);
+    this.stored = { state, rosterless, revision: record.revision };
+    this.around.onStored(this.name!);
+  }
+
+  private async show(cause?: Event): Promise<void> {
+    if (this.stored !== undefined && !this.closed) await this.around.show(this.name!, { ...this.stored, ...this.shown }, cause);
+  }
+
+  private async step(event: Event): Promise<void> {
+    if (this.closed) return;
+    const [m, { env, link, secondary }] = [this.machine, this.around.current()];
+    m.secondary = secondary;
+    const outputs = [m.step(env, event)];
+    const accept = this.decide(outputs[0]!.effects);
+    if (accept !== undefined) outputs.push(m.step(env, { type: 'decided', accept })); // stored before the invitation is acknowledged
+    const rosterless = this.isRosterless(event);
+    if (m.state !== undefined && (outputs.some((o) => o.store) || rosterless !== this.stored?.rosterless)) await this.store(m.state, rosterless);
+    this.shown = { released: m.holding() ? undefined : env.login, synced: m.inSync() ? link : undefined };
+    await this.show(event);
+    const { wake } = outputs.at(-1)!;
+    this.wakeIn(wake === 0 ? undefined : wake - env.now);
+    const effects = outputs.flatMap((o) => o.effects);
+    // A roster that is not hosted needs no relay. It is made under the lock, so that another tab cannot come between.
+    const local = effects.find((e) => e.type === 'sign' && e.draft.relay === undefined);
+    for (const effect of effects) if (effect !== local) this.perform(effect, link!);
+    if (local?.type === 'sign') await this.step(await this.around.rosters.sign(this.name!, local));
+  }
+
+  /** Asks the application if the machine wants that, and returns the decision if it is known at once. */
+  private decide(effects: Effect[]): boolean | undefined {
+    const ask = effects.find((e) => e.type === 'decide');
+    const decision = ask && this.around.consent.decide(this.name!, ask.inviter);
+    if (typeof decision !== 'object') return decision;
+    this.decision = decision;
+    void decision.then((accept) => this.inTurn(async () => {
+      if (this.decision === decision && this.machine.isDeciding()) await this.step({ type: 'decided', accept });
+    }));
+    return undefined;
+  }
+
+  private isRosterless(event: Event): boolean {
+    const { state } = this.machine;
+    if (event.type === 'received' && event.letter.kind === 'keyLetter') this.keyLetter = event.letter;
+    if (state?.roster !== undefined) this.keyLetter = undefined;
+    if (state?.roster !== undefined || !isJoined(state)) return false;
+    if (this.keyLetter?.key!.epoch === keyEpoch(state)) return !this.keyLetter.marked;
+    return this.stored?.rosterless ?? false;
+  }
+
+  private perform(effect: Effect, link: LogLink): void {
+    const { rosters, send, onError } = this.around;
+    switch (effect.type) {
+      case 'fetch':
+        return this.answer(rosters.fetch(link, this.address, effect).then((fetched) => {
+          this.name ??= fetched.roster && nameOf(fetched.roster);
+          return fetched;
+        }));
+      case 'sign':
+        return this.answer(rosters.sign(this.name!, effect));
+      case 'submit':
+        return this.answer(rosters.submit(link, effect));
+      case 'send':
+        return this.answer(send(this.name!, this.address, effect.letters).then((failures) => ({ type: 'sent', failures })));
+      case 'done':
+        this.pending.get(effect.token)?.(effect);
+        return void this.pending.delete(effect.token);
+      case 'report':
+        return onError(effect.err);
+    }
+  }
+
+  /** Feeds the answer to an effect, unless the machine has been replaced by then. */
+  private answer(answer: Promise<Event>): void {
+    const { machine } = this;
+    void answer.then((event) => this.inTurn(async () => (this.machine === machine ? this.step(event) : undefined)));
+  }
+
+  private wakeIn(ms: number | undefined): void {
+    clearTimeout(this.timer);
+    if (ms !== undefined && !this.closed) this.timer = setTimeout(() => void this.feed({ type: 'tick' }), ms);
+  }
+
+  /** Replaces a machine whose State could not be read or stored, as a crash would. */
+  private restart(err: SottoError): void {
+    if (this.closed) return;
+    if (this.pending.size === 0) this.around.onError(err);
+    this.failPending(err);
+    this.machine = new Machine(this.around.self);
+    this.machine.state = this.stored?.state;
+    if (this.stored !== undefined) this.wakeIn(storeRetry);
+  }
+
+  private failPending(err: SottoError): void {
+    for (const [token, resolve] of this.pending) resolve({ type: 'done', token, err, failures: [] });
+    this.pending.clear();
+  }
+}

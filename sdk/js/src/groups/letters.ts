@@ -1,0 +1,68 @@
+// The encoding of the letters about groups (spec groups.md). Markers are in message ids, which released clients ignore.
+
+import { type Bytes, concat, equal, hex, isZero, random, utf8 } from '../bytes.js';
+import { type Content, ContentType } from '../crypto/content.js';
+import { decodeControl, encodeControl } from '../crypto/filepart.js';
+import { GroupKey } from '../crypto/group.js';
+import { type Key, keyBytes } from '../crypto/identity.js';
+import { decodeEvidence, decodeRoster, encodeEvidence, type SignedRoster } from '../crypto/roster.js';
+import { malformed } from '../errors.js';
+import type { Letter, SignalKind } from './machine/events.js';
+import type { GroupName } from './name.js';
+
+const rosterMarker = utf8('rost');
+const signalMarker = utf8('grup');
+const signals: SignalKind[] = ['askSignal', 'changedSignal', 'removedSignal', 'leaveSignal', 'hostSignal', 'needKeySignal'];
+const keySize = 52;
+
+function signalOf(id: Bytes, { type, data }: Content): SignalKind | undefined {
+  return type === ContentType.fileControl && data[16] === 2 && equal(id.subarray(0, 4), signalMarker) ? signals[id[4]! - 1] : undefined;
+}
+
+export function isAboutGroup(id: Bytes, content: Content): boolean {
+  return content.type === ContentType.groupKey || content.type === ContentType.roster || signalOf(id, content) !== undefined;
+}
+
+/** Returns the content of a letter, and its id unless that is random. */
+export function encodeLetter(l: Letter, owner: Key, address: Bytes): { content: Content; id?: Bytes } {
+  const type = ContentType.roster;
+  switch (l.kind) {
+    case 'keyLetter':
+      return { content: { type: ContentType.groupKey, data: l.key!.encode() }, id: l.marked ? concat(rosterMarker, random(12)) : undefined };
+    case 'rosterLetter':
+      return { content: { type, data: concat(l.key!.encode(), l.roster!.encoded) } };
+    case 'supply':
+      return { content: { type, data: concat(l.key!.encode(), keyBytes(owner)) } };
+    case 'evidence':
+      return { content: { type, data: encodeEvidence(l.roster!, l.removals!) } };
+    default:
+      return {
+        content: encodeControl({ op: 'have', transfer: address, have: l.epoch! }),
+        id: concat(signalMarker, Uint8Array.of(signals.indexOf(l.kind) + 1), random(11)),
+      };
+  }
+}
+
+/** Decodes and verifies a message for which isAboutGroup holds. A signal has only the address of its group. */
+export async function decodeLetter(peer: Key, id: Bytes, content: Content): Promise<{ letter: Letter; group: GroupName | Bytes }> {
+  const [kind, { type, data }] = [signalOf(id, content), content];
+  if (kind !== undefined) {
+    const control = decodeControl(data);
+    return { letter: { kind, peer, epoch: control.op === 'have' ? control.have : 0 }, group: control.transfer };
+  }
+  if (type === ContentType.roster && isZero(data.subarray(16, 20))) {
+    const evidence = await decodeEvidence(data);
+    return { letter: { kind: 'evidence', peer, ...evidence }, group: nameOf(evidence.roster) };
+  }
+  const [key, rest] = [new GroupKey(data.slice(0, keySize)), data.slice(keySize)];
+  if (key.epoch === 0) throw malformed('its key has no epoch');
+  if (type === ContentType.groupKey) {
+    return { letter: { kind: 'keyLetter', peer, key, marked: equal(id.subarray(0, 4), rosterMarker) }, group: { owner: peer, id: key.id } };
+  }
+  if (rest.length === 32) return { letter: { kind: 'supply', peer, key }, group: { owner: hex(rest), id: key.id } };
+  const roster = await decodeRoster(rest);
+  if (key.id !== roster.group) throw malformed('its key is for another group');
+  return { letter: { kind: 'rosterLetter', peer, key, roster }, group: nameOf(roster) };
+}
+
+export const nameOf = ({ owner, group }: SignedRoster): GroupName => ({ owner, id: group });

@@ -1,0 +1,283 @@
+// Changes to the roster, from the call to the relay's answer.
+
+import { isSameRoster, maxMembers, replaces } from '../../crypto/roster.js';
+import { SottoError } from '../../errors.js';
+import { verdictError } from './compare.js';
+import type { Core, Job, QueuedCall } from './core.js';
+import { type Change, draft } from './draft.js';
+import { groupError, reasonOf } from './errors.js';
+import type { Call, Signed } from './events.js';
+import { emptyLedger, newcomers, since, withRemoval } from './ledger.js';
+import { without } from './lists.js';
+import { announce, firstPause, signal, tell } from './mail.js';
+import {
+  accepts, addKey, admins, adoptRoster, ended, has, hasEnded, hasKey, isAdmin, isHosted, isInvitedAgain, isJoined, needsRepair, newState, schedule, setMembers,
+  type State,
+} from './state.js';
+
+// How often a change is submitted while others keep coming first, and how often at a relay that lacks the client's roster,
+// which more likely means that the client has been removed.
+const maxAttempts = 32;
+const maxRepairAttempts = 2;
+
+export const isLetter = (c: QueuedCall): boolean => c.op === 'removeLeaver' || c.op === 'hostOnRequest';
+
+export function call(m: Core, { token, op, keys }: Call): void {
+  if (op === 'compare') {
+    if (m.env.status === 'offline') m.done(token, groupError('disconnected'));
+    else m.waiting.push({ token, round: m.sync.retry() });
+  } else if (op === 'leave') {
+    leave(m, token);
+  } else if (op === 'host' && !m.owns()) {
+    if (isJoined(m.state)) signal(m, m.owner, 'hostSignal');
+    m.done(token);
+  } else if ((op === 'setAdmins' || op === 'move') && !m.owns()) {
+    m.done(token, groupError('notOwner'));
+  } else {
+    m.calls.push({ token, op, keys, round: 0, attempts: 0 });
+  }
+}
+
+/** Ends the membership. The notices of the ended state become signals. */
+function leave(m: Core, token: number): void {
+  const s = m.state;
+  if (s === undefined) return m.done(token, groupError('noKey'));
+  if (hasEnded(s)) return m.done(token);
+  if (m.owns() && s.members.length > 0) return m.done(token, groupError('ownerLeaves'));
+  m.replace({ ...ended(s), untold: m.owns() ? s.untold : [] }); // the owner still tells former members
+  tell(m, [...admins(s), m.owner], false);
+  m.mail.await(token);
+}
+
+/** Returns undefined if the client is the owner or an admin, as far as it knows. */
+function mayChange(m: Core): SottoError | undefined {
+  if (m.state === undefined && m.owns()) return groupError('noKey');
+  if (hasEnded(m.state)) return groupError('removed');
+  return isAdmin(m.state, m.self) ? undefined : groupError('notOwner');
+}
+
+/** Starts or ends the first call, unless that has to wait. */
+export function serveCall(m: Core): boolean {
+  const c = m.invite.deciding ? m.calls.find(isLetter) : m.calls[0];
+  if (c === undefined) return false;
+  if (m.invite.deciding) { // a letter must not block the inbox
+    finish(m, c);
+    return true;
+  }
+  if (c.op === 'create') {
+    start(m, c, { rekey: true });
+    return true;
+  }
+  const hosted = needsHost(m, c);
+  if (!isReady(m, c, hosted)) return false;
+  const [change, { verdict }] = [changeFor(m, c), m.sync];
+  if (change === undefined) finish(m, c);
+  else if (mayChange(m)) finish(m, c, mayChange(m));
+  else if (hosted && (verdict === 'failed' || (verdict === 'elsewhere' && c.op !== 'move'))) finish(m, c, verdictError(m));
+  else if (c.op === 'removeLeaver' && !hasKey(m.state)) finish(m, c, groupError('keyLost')); // a new epoch would lack the earlier log keys
+  else start(m, c, { ...change, hosted });
+  return true;
+}
+
+function needsHost(m: Core, { op, keys }: QueuedCall): boolean {
+  return isHosted(m.state) || (m.env.status === 'online' && m.sync.verdict === 'behind') ||
+    op === 'host' || op === 'hostOnRequest' || op === 'move' || (op === 'setAdmins' && keys.length > 0);
+}
+
+/** Reports whether a call has the connection and the comparison that it needs, and otherwise asks for the latter. */
+function isReady(m: Core, c: QueuedCall, hosted: boolean): boolean {
+  if (m.env.status === 'connecting') return false;
+  if (m.env.status === 'offline') return !hosted || mayChange(m) !== undefined;
+  // A restored owner, or an admin that has just been appointed, may not know that the roster is hosted.
+  if (m.sync.verdict === 'unknown' || (c.round === 0 && (hosted || mayChange(m)))) {
+    c.round = m.sync.request();
+    for (const later of m.calls) if (isLetter(later)) later.round ||= c.round; // so that a stranger's signals do not cost one comparison each
+  }
+  return m.sync.has(c.round);
+}
+
+/** Returns what a call means for the present roster, if anything. */
+function changeFor(m: Core, c: QueuedCall): Change | undefined {
+  switch (c.op) {
+    case 'add':
+      return { add: c.keys };
+    case 'remove':
+      return { remove: c.keys, rekey: true };
+    case 'setAdmins':
+      return { admins: c.keys, mayRekey: true };
+    case 'share':
+      return { share: true };
+    case 'host':
+      return isHosted(m.state) ? undefined : {};
+    case 'move':
+      return m.sync.verdict === 'same' ? undefined : { move: true, mayRekey: true };
+    default:
+      return changeForLetter(m, c);
+  }
+}
+
+function changeForLetter(m: Core, c: QueuedCall): Change | undefined {
+  const [s, peer] = [m.state!, c.keys[0]!];
+  if (mayChange(m) || !has(s, peer) || peer === m.owner) return undefined;
+  if (c.op === 'hostOnRequest') {
+    if (isHosted(s) && m.owns()) tell(m, c.keys, false);
+    return m.owns() && !isHosted(s) ? {} : undefined;
+  }
+  if (s.roster !== undefined && since(peer, s.roster) > c.epoch!) return undefined; // it has been added since
+  // If it left before it saw its invitation, it needs a later epoch to return.
+  if (c.again || isInvitedAgain(s, peer)) return { add: c.keys, rekey: true };
+  return m.owns() || !isAdmin(s, peer) ? { remove: c.keys, rekey: true } : undefined;
+}
+
+/** Starts what is due without a call, and reports whether there was anything. */
+export function repair(m: Core): boolean {
+  const [s, c] = [m.state!, m.sync];
+  if (!isJoined(s) || c.repairs >= maxAttempts) return false;
+  const mayRepair = isAdmin(s, m.self);
+  if (!isHosted(s) && (c.verdict !== 'behind' || s.roster === undefined)) {
+    if (!mayRepair || m.secondary || !needsRoster(s)) return false;
+  } else if (m.env.status !== 'online' || !['same', 'behind', 'missing'].includes(c.verdict)) {
+    return false;
+  } else if (!mayRepair || !needsRepair(s)) {
+    if (c.verdict === 'same') return false;
+    if (mayPresent(m)) {
+      m.job = { login: c.login };
+      m.emit({ type: 'submit', roster: s.roster!, repair: true });
+      return true;
+    }
+    if (!mayRepair) return false;
+  }
+  start(m, { token: 0, op: 'repair', keys: [], round: 0, attempts: c.repairs }, { mayRekey: true, hosted: isHosted(s) || c.verdict === 'behind' });
+  return true;
+}
+
+/** Reports whether a group without a host needs a new roster. An earlier release has made none. */
+const needsRoster = (s: State): boolean => (s.roster === undefined && s.members.length <= maxMembers) || needsRepair(s) || !hasKey(s);
+
+/** Reports whether the client's roster can replace the relay's as it is, without losing anybody. */
+function mayPresent(m: Core): boolean {
+  const [{ ledger, roster }, c] = [m.state!, m.sync];
+  return !c.presented && roster!.keyBlock.length > 0 &&
+    (c.verdict === 'missing' || (replaces(roster!, c.theirs!) && newcomers(ledger, roster!, c.theirs!).length === 0));
+}
+
+/** Has the result of a change signed. */
+function start(m: Core, c: QueuedCall, change: Change): void {
+  const s = c.op === 'create' ? newState(m.owner) : m.state!;
+  const sign = draft(s, m.self, { ...change, isAutomatic: c.op === 'repair' || isLetter(c) }, m.env);
+  if (sign instanceof SottoError) return finish(m, c, sign);
+  if (change.hosted && m.owns() && sign.draft.admins.serial > s.signedAdmins) m.edit().signedAdmins = sign.draft.admins.serial;
+  if (change.hosted && sign.key === undefined) m.edit().signedEpoch = sign.draft.epoch;
+  m.job = { login: m.sync.login, call: c, change, sign };
+  m.emit(sign);
+}
+
+/** Submits a hosted roster, and commits any other. A call whose draft is out of date starts again. */
+export function signed(m: Core, j: Job, e: Signed): void {
+  const [s, c, { base }] = [m.state, j.call!, j.sign!];
+  j.signed = e;
+  if (e.err !== undefined) return finish(m, c, e.err);
+  if (c.op === 'create') {
+    m.replace(newState(m.owner));
+    return commit(m, j);
+  }
+  if (!isJoined(s) || !isSameRoster(s!.roster, base)) return;
+  if (!j.change!.hosted) return commit(m, j);
+  if (j.login !== m.sync.login || m.env.status !== 'online') return;
+  // The owner's new list of admins need not follow the relay's roster, so no admin can outrun it. The first attempt does
+  // follow it, so as not to overtake an admin that merely happens to be making a change.
+  const overrules = c.attempts > 0 && base !== undefined && e.roster!.admins.serial > base.admins.serial;
+  m.job = j;
+  m.emit({ type: 'submit', roster: e.roster!, repair: overrules || m.sync.verdict === 'behind' || (isHosted(s) && m.sync.verdict !== 'same') });
+}
+
+/** Takes the relay's answer. If that was lost, the next comparison shows what has happened. */
+export function submitted(m: Core, j: Job, err: SottoError | undefined): void {
+  const c = m.sync;
+  if (j.login !== c.login || c.lost || !isJoined(m.state)) return;
+  if (j.call === undefined) return presented(m, err);
+  if (err === undefined && accepts(m.state!, j.signed!.roster!)) {
+    commit(m, j);
+    c.verdict = 'same';
+    c.repairs = 0;
+    return;
+  }
+  // Without an error, a letter has brought a later roster, which may have overtaken this one.
+  if (reasonOf(err) === 'outrun') {
+    j.call.attempts++;
+    if (j.call.op === 'repair') c.repairs++;
+    if (c.verdict !== 'same' && c.verdict !== 'unknown' && j.call.attempts >= maxRepairAttempts) {
+      c.repairs = maxAttempts;
+      return finish(m, j.call, verdictError(m));
+    }
+    if (j.call.attempts >= maxAttempts) finish(m, j.call, err);
+  } else if (err !== undefined) {
+    finish(m, j.call, err);
+  }
+  c.doubt();
+}
+
+/** Takes the relay's answer to the client's own roster. */
+function presented(m: Core, err: SottoError | undefined): void {
+  const [s, c] = [m.state!, m.sync];
+  if (c.verdict === 'unknown') return; // a letter has brought another roster
+  if (reasonOf(err) === 'outrun') {
+    c.presented = true;
+    return c.doubt();
+  }
+  if (err !== undefined) {
+    c.conclude('failed', err);
+    return m.emit({ type: 'report', err });
+  }
+  const wasMissing = c.verdict === 'missing';
+  c.verdict = 'same';
+  if (wasMissing) return;
+  // Members may have taken the relay's roster for the latest.
+  if (isAdmin(s, m.self)) tell(m, [...s.members, m.owner], false);
+  else for (const admin of [...admins(s), m.owner]) signal(m, admin, 'changedSignal');
+}
+
+/** Makes a change the client's own. Its call ends when the members have been told. */
+function commit(m: Core, j: Job): void {
+  const [before, s, e, c] = [{ ...m.state! }, m.edit(), j.signed!, j.call!];
+  const { add = [], remove = [] } = j.change!;
+  s.ledger = { ...s.ledger, overtaken: [] };
+  for (const key of without(remove, [m.owner])) s.ledger = withRemoval(s.ledger, key, e.key!.epoch);
+  setMembers(s, [...j.sign!.draft.members.keys()]);
+  if (e.roster === undefined) {
+    s.roster = undefined;
+    s.invited = [];
+    s.ledger = { ...emptyLedger, missed: e.key!.epoch };
+    addKey(s, e.key!, m.env.now);
+  } else {
+    adoptRoster(s, m.self, e.roster, e.key, e.logKeys, m.env.now);
+    s.lacksLogKeys = false;
+  }
+  announce(m, before);
+  tell(m, j.sign!.renew, true);
+  const added = new Set(without(add, [m.owner]));
+  if (m.owns() && added.size > 0 && e.roster !== undefined) {
+    const wasListed = new Set(before.members);
+    const invited = s.members.filter((peer) => added.has(peer)).map((peer) => ({ peer, again: wasListed.has(peer) && c.op === 'add' }));
+    s.invited = [...s.invited.filter(({ peer }) => !added.has(peer)), ...invited];
+    schedule(s, m.env.now, firstPause);
+  }
+  if (c.op !== 'repair' && withdraw(m, c)) m.mail.await(c.token, m.owns() ? [] : e.unsealed); // the owner's letters fail for the same members
+}
+
+/** Ends a call that has changed nothing. */
+export function finish(m: Core, c: QueuedCall, err?: SottoError): void {
+  if (c.op === 'repair') {
+    m.sync.repairs = maxAttempts;
+    m.emit({ type: 'report', err: err! });
+  } else if (withdraw(m, c)) {
+    m.done(c.token, err);
+  }
+}
+
+/** Removes a call from the queue, and reports whether it was still there. */
+function withdraw(m: Core, c: QueuedCall): boolean {
+  const { length } = m.calls;
+  m.calls = without(m.calls, [c]);
+  return m.calls.length < length;
+}

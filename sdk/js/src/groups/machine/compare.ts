@@ -1,0 +1,193 @@
+// Comparing the client's roster with the relay's.
+
+import { equal } from '../../bytes.js';
+import type { GroupKey } from '../../crypto/group.js';
+import { type LogKeys, withLogKeys } from '../../crypto/logkeys.js';
+import { isAdminOf, isSameRoster, type SignedRoster, withoutBlock } from '../../crypto/roster.js';
+import type { SottoError } from '../../errors.js';
+import type { Core, Job, Waiter } from './core.js';
+import { groupError } from './errors.js';
+import type { Fetch, Fetched, Listed } from './events.js';
+import { join } from './invitation.js';
+import { departures, merge } from './ledger.js';
+import { announce, firstPause, signal } from './mail.js';
+import { accepts, adoptRoster, hasEnded, hasKey, isAdmin, isHosted, isJoined, keepsKey, latest, schedule } from './state.js';
+
+/** The most members for which a whole key block costs so little that everybody fetches it. */
+const smallGroup = 8;
+
+/** Takes the relay's list in place of a comparison, if it shows nothing new. */
+export function listed(m: Core, e: Listed): void {
+  const [s, c] = [m.state!, m.sync];
+  if (hasEnded(s) && m.owns()) return;
+  const isSame = isHosted(s) && equal(s.roster!.id, e.roster) && s.roster!.relay === m.env.relay;
+  if (!isSame || !e.used || !hasKey(s) || s.lacksLogKeys || lacksBlock(m)) c.request();
+  else if (c.verdict === 'unknown' && c.finished >= c.needed) c.conclude('same');
+}
+
+/** Looks for a key or a roster that the client has missed. */
+export function late(m: Core): void {
+  if (!isJoined(m.state)) return;
+  if (isHosted(m.state)) {
+    m.isRead = true;
+    m.sync.request();
+  } else if (!m.owns() && !m.secondary) {
+    signal(m, m.owner, 'askSignal');
+  }
+}
+
+/** Reports whether the client keeps the whole key block of each roster. */
+function wantsBlock(m: Core): boolean {
+  const s = m.state!;
+  return m.owns() || !m.env.parts || (isJoined(s) && s.roster !== undefined && (isAdmin(s, m.self) || s.members.length <= smallGroup));
+}
+
+const lacksBlock = (m: Core): boolean => wantsBlock(m) && m.state!.roster!.keyBlock.length === 0;
+
+/** Starts a comparison if one is needed. */
+export function fetch(m: Core): boolean {
+  const [s, c] = [m.state, m.sync];
+  if (m.env.status !== 'online') return false;
+  const isHere = isHosted(s) && s!.roster!.relay === m.env.relay;
+  if (!c.checked && !m.env.listing && c.finished >= c.needed) { // the first comparison after a login
+    const mayBeHere = isHere || (isHosted(s) && (!m.env.parts || m.secondary)); // or else the list would have shown a move
+    c.checked = !mayBeHere || !m.env.logs;
+    if (!c.checked && (!m.secondary || m.isRead)) c.request();
+  }
+  if (c.finished >= c.needed) return false;
+  c.started++;
+  if (!m.env.logs) {
+    c.conclude('failed', groupError('unsupported'));
+    return true;
+  }
+  c.verdict = 'unknown';
+  m.job = { login: c.login, fetch: fetchFor(m, isHere) };
+  m.emit(m.job.fetch!);
+  return true;
+}
+
+function fetchFor(m: Core, isHere: boolean): Fetch {
+  const s = m.state!;
+  const whole = m.sync.whole || wantsBlock(m) || (isHere && !hasKey(s));
+  const suffices = isHere && (whole ? s.roster!.keyBlock.length > 0 : !s.lacksLogKeys);
+  const candidates = [latest(s), ...m.waiting.map((w) => w.letter?.key)].filter((key) => key !== undefined);
+  return { type: 'fetch', whole, joined: isJoined(s), have: suffices ? s.roster : undefined, candidates };
+}
+
+/** Concludes a comparison, unless another fetch has to complete it. */
+export function fetched(m: Core, j: Job, e: Fetched): void {
+  const [r, c] = [e.roster, m.sync];
+  if (j.login !== c.login || c.lost) return;
+  if (e.err !== undefined) {
+    c.conclude('failed', e.err);
+    return m.emit({ type: 'report', err: e.err });
+  }
+  if (r !== undefined && (!isJoined(m.state) || accepts(m.state!, r))) {
+    if (!j.fetch!.whole && e.key === undefined && isJoined(m.state) && !keepsKey(m.state!, r)) {
+      c.whole = true; // only that can show which key belongs to the roster
+      return;
+    }
+    takeRoster(m, e);
+  }
+  judge(m, j.fetch!, r);
+}
+
+/** Gives the verdict on the relay's roster r. */
+function judge(m: Core, f: Fetch, r: SignedRoster | undefined): void {
+  const [s, c] = [m.state!, m.sync];
+  if (!isJoined(s) || (!isHosted(s) && r === undefined)) return c.conclude('missing');
+  const own = s.roster!;
+  if (isHosted(s) && own.relay !== m.env.relay) {
+    c.theirs = r;
+    return c.conclude('elsewhere');
+  }
+  if (r === undefined) return c.conclude('missing');
+  if (!isSameRoster(r, own)) {
+    c.conclude('behind');
+    c.theirs = r;
+    if (isAdmin(s, m.self)) m.edit().ledger = merge(s.ledger, own, r, departures(s.ledger, own, r));
+  } else {
+    judgeKeys(m, f);
+  }
+}
+
+/** Concludes that the rosters are the same, unless another fetch can bring keys that the client lacks. */
+function judgeKeys(m: Core, f: Fetch): void {
+  const [s, c] = [m.state!, m.sync];
+  if (f.whole && s.lacksLogKeys && hasKey(s) && !f.candidates.some((key) => key.equals(latest(s)))) {
+    c.checked = c.whole = true; // the key has come meanwhile
+  } else if (f.whole) {
+    c.conclude('same');
+    if (s.lacksLogKeys && hasKey(s)) m.edit().lacksLogKeys = false; // there are no more to be had
+  } else if (lacksBlock(m) || s.lacksLogKeys || !hasKey(s)) {
+    c.checked = true;
+    c.whole = f.have === undefined;
+  } else {
+    c.conclude('same');
+  }
+}
+
+/** Adopts a roster from the relay that is not older than the client's. */
+export function takeRoster(m: Core, e: Fetched): void {
+  const r = e.roster!;
+  m.owner = r.owner;
+  m.id = r.group;
+  if (!isJoined(m.state)) {
+    const invitation = m.waiting.find(({ letter }) => letter?.kind === 'changedSignal' && isAdminOf(r, letter.peer));
+    const offer = { ...e, roster: withoutBlock(r), logKeys: e.logKeys.slice(-1), complete: false }; // a stranger must not cost much
+    if (!join(m, offer, invitation?.letter!.peer ?? r.signer, r)) return;
+  }
+  adopt(m, r, e.key, e.logKeys);
+  if (e.complete && m.state!.lacksLogKeys) m.edit().lacksLogKeys = false;
+}
+
+/** Makes an accepted roster the client's, and notes who has to be told of it. */
+export function adopt(m: Core, r: SignedRoster, key: GroupKey | undefined, logKeys: LogKeys): void {
+  const before = { ...m.state! };
+  const isKnown = isSameRoster(before.roster, r);
+  const hasNewLogKeys = () => r.relay !== undefined && withLogKeys(before.logKeys, logKeys).length > before.logKeys.length;
+  if (isKnown && r.keyBlock.length <= before.roster!.keyBlock.length && (key === undefined || hasKey(before)) && !hasNewLogKeys()) return;
+  adoptRoster(m.edit(), m.self, r, key, logKeys, m.env.now);
+  if (!isKnown) {
+    m.sync.presented = false;
+    hasten(m);
+  }
+  announce(m, before);
+}
+
+/** Shortens the pause before the next retry, because a new roster may need other answers. */
+function hasten(m: Core): void {
+  const { retryAt, retryPause } = m.state!;
+  if (retryPause > firstPause && isHosted(m.state)) schedule(m.edit(), retryAt - retryPause, firstPause);
+}
+
+/** Returns undefined if the relay has the client's roster, and otherwise why it has not. */
+export function verdictError(m: Core): SottoError | undefined {
+  const c = m.sync;
+  if (hasEnded(m.state)) return groupError('removed');
+  switch (c.verdict) {
+    case 'failed':
+      return c.err;
+    case 'elsewhere':
+      return groupError('otherRelay');
+    case 'behind':
+      return groupError('behind');
+    case 'missing':
+      return groupError(isHosted(m.state) && (c.presented || c.repairs > 0) ? 'removed' : 'notHosted');
+    default:
+      return undefined;
+  }
+}
+
+/** Answers a call of `compare` whose verdict has come. */
+export function serveCompare(m: Core): boolean {
+  const w = takeWaiter(m, ({ letter }) => letter === undefined);
+  if (w !== undefined) m.done(w.token, verdictError(m));
+  return w !== undefined;
+}
+
+/** Removes and returns the first waiter of a sort whose verdict has come. */
+export function takeWaiter(m: Core, isWanted: (w: Waiter) => boolean): Waiter | undefined {
+  const i = m.waiting.findIndex((w) => isWanted(w) && m.sync.has(w.round));
+  return i < 0 ? undefined : m.waiting.splice(i, 1)[0];
+}

@@ -1,0 +1,174 @@
+// What goes into the state machine, and what comes out.
+
+import type { Bytes } from '../../bytes.js';
+import type { GroupKey } from '../../crypto/group.js';
+import type { Key } from '../../crypto/identity.js';
+import type { LogKeys } from '../../crypto/logkeys.js';
+import type { Draft, Removal, SignedRoster } from '../../crypto/roster.js';
+import type { SottoError } from '../../errors.js';
+
+/** The client's surroundings at the time of an event. */
+export interface Env {
+  /** By the local clock, in ms since 1970. */
+  now: number;
+  /** By the clock of the latest relay, or zero if none has told it. */
+  relayNow: number;
+  /** Counts the connections. */
+  login: number;
+  /** It is `connecting` after a login, until the relay has said what it can do. The later fields are set while it is `online`. */
+  status: 'offline' | 'connecting' | 'online';
+  relay?: Key;
+  /** The relay keeps rosters. */
+  logs?: boolean;
+  /** It can send a part of a key block. */
+  parts?: boolean;
+  /** Its list of the client's groups is on its way. */
+  listing?: boolean;
+}
+
+/** With `host`, the owner gives the relay the roster, and a member asks the owner to. `compare` also repairs the relay's roster. */
+export type Op = 'create' | 'add' | 'remove' | 'setAdmins' | 'share' | 'host' | 'move' | 'leave' | 'compare';
+
+/** A member that could not be given something. */
+export interface Failure {
+  peer: Key;
+  err: SottoError;
+}
+
+export type SignalKind = 'askSignal' | 'changedSignal' | 'removedSignal' | 'leaveSignal' | 'hostSignal' | 'needKeySignal';
+
+/** A message between two clients about the group. A `supply` answers a `needKeySignal`. */
+export interface Letter {
+  kind: SignalKind | 'keyLetter' | 'rosterLetter' | 'supply' | 'evidence';
+  /** The sender or the recipient. */
+  peer: Key;
+  /** Of a signal. */
+  epoch?: number;
+  /** Of a key letter, a roster letter or a supply. */
+  key?: GroupKey;
+  /** The sender of a key letter keeps a roster. */
+  marked?: boolean;
+  /** Of a roster letter or evidence. */
+  roster?: SignedRoster;
+  /** Of evidence. */
+  removals?: Removal[];
+}
+
+/** A request of the application. It is answered by Done. */
+export interface Call {
+  type: 'call';
+  token: number;
+  op: Op;
+  keys: Key[];
+}
+
+/** An authentic letter. It is answered by Done. */
+export interface Received {
+  type: 'received';
+  token: number;
+  letter: Letter;
+  /** That of the key in a roster letter. */
+  logKeys: LogKeys;
+}
+
+/** The group's row in the relay's list. */
+export interface Listed {
+  type: 'listed';
+  roster: Bytes;
+  used: boolean;
+}
+
+export interface Fetched {
+  type: 'fetched';
+  /** Undefined if the relay has none that lists the client. */
+  roster?: SignedRoster;
+  /** Undefined unless it is known to belong to the roster. */
+  key?: GroupKey;
+  /** That of the key comes last. */
+  logKeys: LogKeys;
+  /** The log keys include the earlier ones. */
+  complete?: boolean;
+  err?: SottoError;
+}
+
+export interface Signed {
+  type: 'signed';
+  /** Undefined if there are too many members. */
+  roster?: SignedRoster;
+  key?: GroupKey;
+  /** That of the key. */
+  logKeys: LogKeys;
+  /** The members without a frame in the key block. */
+  unsealed: Failure[];
+  err?: SottoError;
+}
+
+export type Event =
+  | Call | Received | Listed | Fetched | Signed
+  | { type: 'tick' } // the Env has changed, or the time to wake has come
+  | { type: 'cancel'; token: number } // withdraws a Call, which may take effect all the same
+  | { type: 'late' } // a publication cannot be opened yet
+  | { type: 'outdated'; member: Key } // it has published under an old key
+  | { type: 'decided'; accept: boolean }
+  | { type: 'submitted'; err?: SottoError } // `outrun` if the relay has a roster that ours cannot replace
+  | { type: 'sent'; failures: Failure[] }; // the letters are in the outbox
+
+/** Reads the relay's roster. The answer has `have` if that is the relay's. */
+export interface Fetch {
+  type: 'fetch';
+  have?: SignedRoster;
+  /** With the whole key block. */
+  whole: boolean;
+  /** The client is a member, not merely invited. */
+  joined: boolean;
+  /** To try on a whole block, if the client's frame does not open. */
+  candidates: GroupKey[];
+}
+
+/** Makes a roster, and its key block if it is hosted. */
+export interface Sign {
+  type: 'sign';
+  /** The admins need a signature unless their serial is that of the base. The members are in the order of joining. */
+  draft: Omit<Draft, 'admins' | 'keyBlock'> & { admins: { serial: number; keys: Key[] } };
+  base?: SignedRoster;
+  /** Undefined asks for a new one. Otherwise the frames of the base may be reused. */
+  key?: GroupKey;
+  /** For the key block. */
+  logKeys: LogKeys;
+  /** The members whose cards are to be looked up again. */
+  renew: Key[];
+}
+
+/** Gives the relay a roster with its key block. */
+export interface Submit {
+  type: 'submit';
+  roster: SignedRoster;
+  repair: boolean;
+}
+
+/** Ends a Call or a Received. Without an error, a change has been made in spite of the failures. */
+export interface Done {
+  type: 'done';
+  token: number;
+  err?: SottoError;
+  failures: Failure[];
+}
+
+/**
+ * At most one fetch, sign or submit is in progress, and at most one send and one decide. Each must be answered. If the
+ * connection is lost, the answer's error is `disconnected`.
+ */
+export type Effect =
+  | Fetch | Sign | Submit | Done
+  | { type: 'send'; letters: Letter[] } // those to the same peer keep their order
+  | { type: 'decide'; inviter: Key } // asks the application whether to join
+  | { type: 'report'; err: SottoError }; // an error that no call returns
+
+/** The result of a step. */
+export interface Output {
+  /** The State has changed, and must be stored before any of the effects. */
+  store: boolean;
+  effects: Effect[];
+  /** When the machine next needs a tick, or zero. */
+  wake: number;
+}

@@ -1,0 +1,45 @@
+import type { Key } from '../../crypto/identity.js';
+import { isSameRoster } from '../../crypto/roster.js';
+import type { Done, Failure, Letter } from './events.js';
+import { minute } from './state.js';
+
+/** A member is given what it asks for once in an epoch, and again after this. */
+const helpPause = 10 * minute;
+
+/**
+ * Outgoing letters. Those about changes are derived from the State's `untold`, so that they survive a crash. All others are
+ * repeated by some other rule if they are lost.
+ */
+export class MailQueue {
+  /** A send is in progress. */
+  busy = false;
+  /** A secondary client has made a change, and so has members to tell. */
+  active = false;
+  /** For the next send. */
+  letters: Letter[] = [];
+  /** Whose notices the send in progress settles. */
+  sending: Key[] = [];
+  /** Whose notices wait for the next retry. */
+  failing: Key[] = [];
+  /** The calls that end with the next send, and with the one in progress. */
+  next: Done[] = [];
+  current: Done[] = [];
+  private helped: { peer: Key; epoch: number; at: number }[] = [];
+
+  /** Queues a letter, in place of an earlier one like it. */
+  add(l: Letter): void {
+    this.letters = [...this.letters.filter((o) => o.kind !== l.kind || o.peer !== l.peer || !isSameRoster(o.roster, l.roster)), l];
+  }
+
+  await(token: number, failures: Failure[] = []): void {
+    this.next.push({ type: 'done', token, failures });
+  }
+
+  mayHelp(peer: Key, current: number, now: number): boolean {
+    return !this.helped.some((h) => h.peer === peer && h.epoch === current && now - h.at < helpPause);
+  }
+
+  help(peer: Key, current: number, now: number): void {
+    this.helped = [...this.helped.filter((h) => h.epoch === current && now - h.at < helpPause), { peer, epoch: current, at: now }];
+  }
+}

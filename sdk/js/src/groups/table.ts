@@ -1,0 +1,88 @@
+// The handles of a client's groups, and the events that tell the application of their changes.
+
+import type { Key } from '../crypto/identity.js';
+import { untilAborted } from '../outbox.js';
+import type { Snapshot } from './driver.js';
+import { Group } from './group.js';
+import type { Event } from './machine/events.js';
+import { hasEnded, latest, type State } from './machine/state.js';
+import { formatGroupName, type GroupName } from './name.js';
+
+export interface GroupTableOptions {
+  /** Called when a group's keys have changed, or its publications need no longer wait. It is awaited before anybody is told. */
+  onEpoch(group: Group): Promise<void>;
+  emit(event: 'group' | 'groupMembers' | 'groupRemoved', group: Group): void;
+}
+
+export class GroupTable {
+  /** Set while stored groups are being read, which is no news. */
+  quiet = false;
+  // All by name. A handle that has ended stays so, and another invitation makes a new one.
+  private readonly handles = new Map<string, Group>();
+  private readonly snapshots = new Map<string, Snapshot>();
+  private readonly listed = new Map<string, Group>(); // those that have had a key
+  private readonly waiting = new Set<() => void>();
+
+  constructor(private readonly options: GroupTableOptions) {}
+
+  list(): Group[] {
+    return [...this.listed.values()];
+  }
+
+  /** Returns the handle for a group, whether or not it has arrived. */
+  handle({ owner, id }: GroupName): Group {
+    const name = formatGroupName({ owner, id });
+    if (!this.handles.has(name)) this.handles.set(name, new Group(owner, id));
+    return this.handles.get(name)!;
+  }
+
+  isCurrent(group: Group): boolean {
+    return this.handles.get(group.name) === group;
+  }
+
+  get(group: GroupName): Snapshot | undefined {
+    return this.snapshots.get(formatGroupName(group));
+  }
+
+  /** Waits until a condition on the groups holds. */
+  async until(holds: () => boolean, signal: AbortSignal): Promise<void> {
+    while (!holds()) {
+      let wake!: () => void;
+      await untilAborted(new Promise<void>((resolve) => this.waiting.add((wake = resolve))), signal).finally(() => this.waiting.delete(wake));
+    }
+  }
+
+  /** See Surroundings. */
+  async show(name: GroupName, next: Snapshot, cause?: Event): Promise<void> {
+    const [group, old] = [this.handle(name), this.get(name)];
+    this.snapshots.set(group.name, next);
+    if (hasEnded(next.state)) this.end(group, next.state);
+    else if (next.state !== old?.state) await this.update(group, next.state, cause);
+    else if (next.released !== old.released) await this.options.onEpoch(group);
+    for (const wake of this.waiting) wake();
+  }
+
+  private async update(group: Group, state: State, cause?: Event): Promise<void> {
+    const before = { key: latest(group.state), people: this.listed.has(group.name) ? peopleOf(group) : '/', relay: relayOf(group) };
+    const key = latest((group.state = state));
+    if (key !== undefined) this.listed.set(group.name, group);
+    await this.options.onEpoch(group);
+    if (this.quiet || !this.listed.has(group.name)) return;
+    const isOwnChange = cause?.type === 'signed' || cause?.type === 'submitted';
+    const hasMoved = before.relay !== undefined && relayOf(group) !== before.relay;
+    if (!isOwnChange && (key?.equals(before.key) === false || hasMoved)) this.options.emit('group', group);
+    if (peopleOf(group) !== before.people) this.options.emit('groupMembers', group);
+  }
+
+  private end(group: Group, state: State): void {
+    if (group.state === undefined) return; // it waits for another invitation
+    group.state = state;
+    this.handles.delete(group.name);
+    this.listed.delete(group.name);
+    this.options.emit('groupRemoved', group);
+  }
+}
+
+const peopleOf = (group: Group): string => `${group.members.join()}/${group.admins.join()}`;
+
+const relayOf = (group: Group): Key | undefined => group.state?.roster?.relay;
