@@ -39,8 +39,9 @@ type signedRoster struct {
 }
 
 type removal struct {
-	key crypto.PublicKey
-	by  *signedRoster
+	key     crypto.PublicKey
+	by      *signedRoster
+	shownBy crypto.PublicKey // the signer of the roster from which a client has learned it
 }
 
 // A violation ends a simulation.
@@ -59,7 +60,7 @@ func (r *signedRoster) descendsFrom(ancestor *signedRoster) bool {
 }
 
 // stands reports whether nobody has legitimately undone a removal: by adding the key or naming it an admin
-// later or at the same time, or by demoting the remover without knowing of the removal.
+// later or at the same time, or by demoting its witness without knowing of it.
 func (o *oracle) stands(x *removal) bool {
 	for _, r := range o.additions {
 		isNewList := r.parent == nil || r.Admins.Serial != r.parent.Admins.Serial
@@ -68,7 +69,7 @@ func (o *oracle) stands(x *removal) bool {
 		case wasKnown:
 		case slices.Contains(r.added, x.key), isNewList && r.IsAdmin(x.key):
 			return false
-		case isNewList && !r.IsAdmin(x.by.Signer) && !r.descendsFrom(x.by):
+		case isNewList && !r.IsAdmin(x.shownBy) && !r.descendsFrom(x.by):
 			return false
 		}
 	}
@@ -92,7 +93,7 @@ func (o *oracle) record(e Sign, signed Signed, added []crypto.PublicKey) {
 	}
 	if r.parent != nil {
 		for _, k := range without(keysOf(r.parent.Members), keysOf(r.Members)) {
-			o.removals = append(o.removals, &removal{k, r})
+			o.removals = append(o.removals, &removal{k, r, r.Signer})
 		}
 	}
 }
@@ -199,7 +200,7 @@ func (o *oracle) stepped(c *client, before *State, e Event, out Output) {
 func (o *oracle) learn(c *client, old, r *signedRoster) {
 	for _, x := range o.removals {
 		if old.Has(x.key) && !r.Has(x.key) && r.descendsFrom(x.by) && x.by != old && x.by.descendsFrom(old) {
-			o.knows[c] = append(slices.Clip(o.knows[c]), x)
+			o.knows[c] = append(slices.Clip(o.knows[c]), &removal{x.key, x.by, r.Signer})
 		}
 	}
 }
