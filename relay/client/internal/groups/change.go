@@ -171,10 +171,8 @@ func (m *Machine) changeFor(c *call) (_ change, isNeeded bool) {
 		}
 		return change{}, m.owns() && !s.IsHosted()
 	}
-	if s.Roster != nil {
-		if member, _ := s.Roster.Member(peer); since(member, s.Roster) > c.epoch { // it has been added since
-			return change{}, false
-		}
+	if s.joinedIn(peer) > c.epoch { // it has been added since
+		return change{}, false
 	}
 	if c.again || slices.Contains(s.Invited, Invitation{peer, true}) { // it left before it saw that, and needs a later epoch to return
 		return change{add: c.keys, rekey: true}, true

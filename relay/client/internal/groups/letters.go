@@ -77,7 +77,7 @@ func (m *Machine) receive(e Received) {
 	case l.Kind == KeyLetter && s.IsHosted() && l.Peer == m.Owner:
 		// Only a roster shows who else has a key, so this one is merely tried on the key block.
 		if l.Marked {
-			m.signal(m.Owner, AskSignal)
+			m.mail.add(Letter{Kind: AskSignal, Peer: m.Owner, Epoch: max(s.Epoch(), l.Key.Epoch())})
 		}
 		if l.Key.Epoch() < s.Epoch() || s.HasKey() && l.Key.Equal(s.Latest()) {
 			m.done(e.Token, nil)
@@ -87,7 +87,7 @@ func (m *Machine) receive(e Received) {
 	case l.Kind == KeyLetter, l.Kind == RosterLetter, l.Kind == RemovedSignal && (l.Peer == m.Owner || !s.IsHosted()):
 		m.done(e.Token, m.takeLetter(e))
 	case l.Kind == AskSignal && s.Has(l.Peer):
-		m.answerAsk(e.Token, l.Peer)
+		m.answerAsk(e.Token, l)
 	case l.Kind == NeedKeySignal && (!s.IsHosted() || !m.mail.mayHelp(l.Peer, s.Epoch(), m.env.Now)),
 		l.Kind == Supply && (!s.IsHosted() || s.HasKey()):
 		m.done(e.Token, nil)
@@ -197,13 +197,13 @@ func (m *Machine) takeRemoval(l Letter) {
 }
 
 // answerAsk sends a member the key and the roster. The signal is done when they are on their way.
-func (m *Machine) answerAsk(token int, peer crypto.PublicKey) {
-	s := m.State
+func (m *Machine) answerAsk(token int, l Letter) {
+	s, peer := m.State, l.Peer
 	if !m.owns() || !s.IsJoined() {
 		m.done(token, nil)
 		return
 	}
-	if invited := filter(s.Invited, func(i Invitation) bool { return i.Peer != peer }); len(invited) < len(s.Invited) {
+	if invited := filter(s.Invited, func(i Invitation) bool { return i.Peer != peer }); len(invited) < len(s.Invited) && l.Epoch >= s.joinedIn(peer) {
 		m.edit().Invited = invited
 	}
 	if s.Roster != nil && !slices.Contains(s.Asked, peer) {
@@ -235,7 +235,7 @@ func (m *Machine) serveLetter() bool {
 	case l.Kind == RemovedSignal:
 		m.takeRemoval(l)
 	case l.Kind == AskSignal && s.Has(l.Peer):
-		m.answerAsk(w.token, l.Peer)
+		m.answerAsk(w.token, l)
 		return true
 	case l.Kind == NeedKeySignal && m.sync.verdict == same && m.maySupply(l.Peer) && m.mail.mayHelp(l.Peer, s.Epoch(), m.env.Now):
 		m.mail.help(l.Peer, s.Epoch(), m.env.Now)

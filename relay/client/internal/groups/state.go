@@ -193,14 +193,22 @@ func (s *State) HasKey() bool {
 // floor returns the highest epoch that the group is known to have reached.
 func (s *State) floor() uint32 { return max(s.Epoch(), s.Ledger.epoch()) }
 
+// joinedIn returns the epoch in which a member has joined, or zero if that is unknown.
+func (s *State) joinedIn(k crypto.PublicKey) uint32 {
+	if s.Roster == nil {
+		return 0
+	}
+	m, _ := s.Roster.Member(k)
+	return since(m, s.Roster)
+}
+
 // listed returns the members in the order of joining, with the epochs in which they did.
 func (s *State) listed() []roster.Member {
 	members := make([]roster.Member, len(s.Members))
 	for i, k := range s.Members {
 		members[i] = roster.Member{Key: k, Since: s.KeyEpoch()} // without a roster, the latest that it can be
 		if s.Roster != nil {
-			m, _ := s.Roster.Member(k)
-			members[i].Since = max(1, since(m, s.Roster))
+			members[i].Since = max(1, s.joinedIn(k))
 		}
 	}
 	return members
