@@ -7,12 +7,12 @@ import type { Core, Job, QueuedCall } from './core.js';
 import { type Change, draft } from './draft.js';
 import { groupError, reasonOf } from './errors.js';
 import type { Call, Signed } from './events.js';
-import { emptyLedger, newcomers, since, withRemoval } from './ledger.js';
+import { emptyLedger, newcomers, withRemoval } from './ledger.js';
 import { without } from './lists.js';
 import { announce, firstPause, signal, tell } from './mail.js';
 import {
-  accepts, addKey, admins, adoptRoster, ended, has, hasEnded, hasKey, isAdmin, isHosted, isInvitedAgain, isJoined, needsRepair, newState, schedule, setMembers,
-  type State,
+  accepts, addKey, admins, adoptRoster, ended, has, hasEnded, hasKey, isAdmin, isHosted, isInvitedAgain, isJoined, joinedIn, needsRepair, newState, schedule,
+  setMembers, type State,
 } from './state.js';
 
 // How often a change is submitted while others keep coming first, and how often at a relay that lacks the client's roster,
@@ -123,7 +123,7 @@ function changeForLetter(m: Core, c: QueuedCall): Change | undefined {
     if (isHosted(s) && m.owns()) tell(m, c.keys, false);
     return m.owns() && !isHosted(s) ? {} : undefined;
   }
-  if (s.roster !== undefined && since(peer, s.roster) > c.epoch!) return undefined; // it has been added since
+  if (joinedIn(s, peer) > c.epoch!) return undefined; // it has been added since
   // If it left before it saw its invitation, it needs a later epoch to return.
   if (c.again || isInvitedAgain(s, peer)) return { add: c.keys, rekey: true };
   return m.owns() || !isAdmin(s, peer) ? { remove: c.keys, rekey: true } : undefined;

@@ -1,6 +1,5 @@
 // The letters that a client receives.
 
-import type { Key } from '../../crypto/identity.js';
 import { isOn, isSameRoster } from '../../crypto/roster.js';
 import type { SottoError } from '../../errors.js';
 import { adopt, takeRoster, takeWaiter } from './compare.js';
@@ -10,7 +9,7 @@ import type { Letter, Received } from './events.js';
 import { join, keepOffer } from './invitation.js';
 import { emptyLedger, merge, removedAt } from './ledger.js';
 import { maySupply, show, signal, tell } from './mail.js';
-import { accepts, addKey, ended, epoch, has, hasEnded, hasKey, isAdmin, isHosted, isInvitedAgain, isJoined, keyEpoch, latest, needsRepair } from './state.js';
+import { accepts, addKey, ended, epoch, has, hasEnded, hasKey, isAdmin, isHosted, isInvitedAgain, isJoined, joinedIn, keyEpoch, latest, needsRepair } from './state.js';
 
 /** Replays the offers, or forgets them. The next invitation is put to the application again. */
 export function decided(m: Core, accept: boolean): void {
@@ -38,13 +37,13 @@ export function receive(m: Core, e: Received): void {
     queueLeaver(m, e);
   } else if (l.kind === 'keyLetter' && isHosted(s) && l.peer === m.owner) {
     // Only a roster shows who else has a key, so this one is merely tried on the key block.
-    if (l.marked) signal(m, m.owner, 'askSignal');
+    if (l.marked) m.mail.add({ kind: 'askSignal', peer: m.owner, epoch: Math.max(epoch(s), l.key!.epoch) });
     if (l.key!.epoch < epoch(s) || (hasKey(s) && l.key!.equals(latest(s)))) m.done(token);
     else wait(m, e);
   } else if (needsNoComparison(m, l)) {
     m.done(token, takeLetter(m, e));
   } else if (l.kind === 'askSignal' && has(s, l.peer)) {
-    answerAsk(m, token, l.peer);
+    answerAsk(m, token, l);
   } else if (isUseless(m, l)) {
     m.done(token);
   } else {
@@ -131,11 +130,11 @@ function takeRemoval(m: Core, l: Letter): void {
 }
 
 /** Sends a member the key and the roster. The signal is done when they are on their way. */
-function answerAsk(m: Core, token: number, peer: Key): void {
-  const s = m.state!;
+function answerAsk(m: Core, token: number, l: Letter): void {
+  const [s, { peer }] = [m.state!, l];
   if (!m.owns() || !isJoined(s)) return m.done(token);
   const invited = s.invited.filter((i) => i.peer !== peer);
-  if (invited.length < s.invited.length) m.edit().invited = invited;
+  if (invited.length < s.invited.length && l.epoch! >= joinedIn(s, peer)) m.edit().invited = invited;
   if (s.roster !== undefined && !s.asked.includes(peer)) m.edit().asked = [...s.asked, peer];
   if (!maySupply(m, peer) || needsRepair(s)) tell(m, [peer], false);
   else m.mail.add({ kind: s.roster === undefined ? 'keyLetter' : 'rosterLetter', peer, key: latest(s), roster: s.roster });
@@ -149,7 +148,7 @@ export function serveLetter(m: Core): boolean {
   const err = m.sync.verdict === 'failed' && reasonOf(m.sync.err) !== 'unsupported' ? m.sync.err : undefined;
   const [l, isUsable] = [w.letter!, err === undefined && isJoined(m.state)];
   if (isUsable && l.kind === 'askSignal' && has(m.state, l.peer)) {
-    answerAsk(m, w.token, l.peer);
+    answerAsk(m, w.token, l);
   } else {
     if (isUsable) takeCompared(m, l);
     m.done(w.token, err);

@@ -137,6 +137,9 @@ export function needsRepair(s: State): boolean {
   return s.roster !== undefined && (floor(s) > s.roster.epoch || ledgerNeedsRepair(s.ledger, s.roster));
 }
 
+/** Returns the epoch in which a member has joined, or zero if that is unknown. */
+export const joinedIn = (s: State, key: Key): number => (s.roster === undefined ? 0 : since(key, s.roster));
+
 /** Returns the members in the order of joining, with the epochs in which they did. */
 export function listed(s: State): [Key, number][] {
   return s.members.map((key) => [key, s.roster === undefined ? keyEpoch(s) : Math.max(1, since(key, s.roster))]); // without a roster, the latest that it can be
