@@ -358,7 +358,7 @@ test('after a bounce, new calls dial a new channel', async () => {
   const lost = assert.rejects(ann.channels.call(ben.key, 'rpc', ''), { outcome: 'unknown' });
   const sent = ann.tap.sent.length;
   await until(() => ann.tap.sent.length > sent);
-  await ann.client.capabilities(); // answered after the bounce
+  for (const { client } of [ann, ben, ben, ann]) await client.capabilities(); // the frame reaches ben, and the bounce returns
   assert.deepEqual(await ann.channels.call(ben.key, 'rpc', ''), utf8('new'));
   await lost;
 });
