@@ -65,7 +65,7 @@ export interface ClientOptions {
   /**
    * Decides whether to accept an invitation to a group. Default: refuse all. The inviter is the owner or an admin: the one
    * who added this client, or if its letter was lost, the one who last changed the members. A promise may take long, and holds
-   * up nothing else; beyond 64 open decisions, or 8 for one inviter, invitations are refused. A refusal is not final:
+   * up nothing else; beyond 256 open decisions, or 64 for one inviter, invitations are refused. A refusal is not final:
    * the invitation comes again, at the next login or when the owner repeats it.
    */
   acceptGroup?(owner: Key, id: string, inviter: Key): boolean | Promise<boolean>;

@@ -74,13 +74,13 @@ test("a slow decision names the inviter, holds up nothing, and a refusal is not 
   assert.deepEqual(asked.map((a) => a.inviter), [ann!.key, ann!.key]);
 });
 
-test('at most 64 decisions are open, and 8 for one inviter', async () => {
+test('at most 256 decisions are open, and 64 for one inviter', async () => {
   const [asked, errors] = [[] as string[], [] as SottoError[]];
   const groups = offlineGroups(await Identity.generate(), new MemoryStorage(), {
     accept: (_, __, inviter) => new Promise(() => asked.push(inviter)), onError: (err) => errors.push(err),
   });
-  for (let i = 0; i < 81; i++) await takeKey(groups, String(Math.floor(i / 9)).repeat(64), GroupKey.generate().encode());
-  assert.deepEqual([asked.length, asked.lastIndexOf(asked[0]!) + 1, errors.length], [64, 8, 17]);
+  for (let i = 0; i < 270; i++) await takeKey(groups, String(Math.floor(i / 65)).repeat(64), GroupKey.generate().encode());
+  assert.deepEqual([asked.length, asked.lastIndexOf(asked[0]!) + 1, errors.length], [256, 64, 14]);
   assert.match(errors[0]!.message, /too many calls of acceptGroup/);
 });
 

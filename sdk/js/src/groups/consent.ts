@@ -5,8 +5,8 @@ import { SottoError } from '../errors.js';
 import { formatGroupName, type GroupName } from './name.js';
 
 /** The most decisions that are open at a time, in all and for one inviter. */
-const maxOpen = 64;
-const maxOpenForInviter = 8;
+const maxOpen = 256;
+const maxOpenForInviter = 64;
 
 export type AcceptGroup = (owner: Key, id: string, inviter: Key) => boolean | Promise<boolean>;
 
