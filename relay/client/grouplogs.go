@@ -14,8 +14,10 @@ import (
 )
 
 const (
-	invitationWait = 10 * time.Second // how long opening a log waits for a group that is unknown
-	maxCompared    = 64               // how many roster IDs from the relay's replies are remembered
+	invitationWait = 10 * time.Second // how long opening a log waits for a group that is unknown, without a deadline
+	repairWait     = 10 * time.Second // see compare
+	repairPause    = 500 * time.Millisecond
+	maxCompared    = 64 // how many roster IDs from the relay's replies are remembered
 )
 
 // logAccess implements extension.Rosters.
@@ -36,10 +38,20 @@ func (l *logAccess) IsHosted(owner crypto.PublicKey, id crypto.GroupID) bool {
 	return l.driver.table.get(groupName{owner, id}).IsHosted()
 }
 
+func (l *logAccess) Ended(owner crypto.PublicKey, id crypto.GroupID) <-chan struct{} {
+	if v := l.driver.table.get(groupName{owner, id}); v.IsJoined() {
+		return v.ended
+	}
+	return nil
+}
+
 func (l *logAccess) Host(ctx context.Context, link *exchange.Link, owner crypto.PublicKey, id crypto.GroupID) error {
 	n, table := groupName{owner, id}, l.driver.table
 	defer l.driver.consent.grant(n)()
-	patience := time.After(invitationWait)
+	var patience <-chan time.Time
+	if _, ok := ctx.Deadline(); !ok {
+		patience = time.After(invitationWait)
+	}
 	for asked := false; ; {
 		v, changed := table.watch(n)
 		_, err := l.View(ctx, link, owner, id, nil)
@@ -89,7 +101,7 @@ func (l *logAccess) View(ctx context.Context, link *exchange.Link, owner crypto.
 	v := l.driver.table.get(n)
 	isCurrent := v.synced == link && v.IsHosted() && (seen == nil || *seen == v.Roster.ID || l.hasCompared(link, *seen))
 	for !isCurrent || !v.IsHosted() || v.LacksLogKeys && v.HasKey() { // a letter may overtake the comparison
-		if err := l.driver.call(ctx, n, groups.Compare, nil); err != nil {
+		if err := l.compare(ctx, link, n); err != nil {
 			return nil, err
 		} else if link.Context.Err() != nil {
 			return nil, exchange.ErrDisconnected
@@ -102,6 +114,24 @@ func (l *logAccess) View(ctx context.Context, link *exchange.Link, owner crypto.
 		return nil, v.err
 	}
 	return &extension.View{Has: v.Has, Keys: v.LogKeys, Current: v.logKey, Err: v.err}, nil
+}
+
+// compare compares the rosters. A member without the key block cannot tell a removal from a relay that has lost
+// the roster, so it waits a little for the signal or the repair.
+func (l *logAccess) compare(ctx context.Context, link *exchange.Link, n groupName) error {
+	for waited := time.Duration(0); ; waited += repairPause {
+		err := l.driver.call(ctx, n, groups.Compare, nil)
+		if err != groups.ErrNotHosted || !l.driver.table.get(n).IsHosted() || waited >= repairWait {
+			return err
+		}
+		select {
+		case <-time.After(repairPause):
+		case <-link.Context.Done():
+			return exchange.ErrDisconnected
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
 }
 
 func (l *logAccess) hasCompared(link *exchange.Link, id [16]byte) bool {

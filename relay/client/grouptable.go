@@ -41,6 +41,7 @@ type groupView struct {
 	holding    bool            // publications must wait
 	synced     *exchange.Link  // on which the relay has the same roster; may be nil
 	membership int             // counts the times that the Client has joined
+	ended      chan struct{}   // closed when the latest membership ends; may be nil
 	prompted   *sync.Map       // the keys of groupDriver.prompt, in this epoch and pause
 }
 
@@ -80,7 +81,7 @@ func (t *groupTable) get(n groupName) *groupView {
 // show replaces a group's view, and has the subscriptions follow. Its calls must not overlap.
 func (t *groupTable) show(n groupName, s *groups.State, holding bool, synced *exchange.Link) {
 	old := t.get(n)
-	v := &groupView{s, old.err, old.logKey, holding, synced, old.membership, old.prompted}
+	v := &groupView{s, old.err, old.logKey, holding, synced, old.membership, old.ended, old.prompted}
 	if s != old.State {
 		v.err = s.Err()
 	}
@@ -88,7 +89,9 @@ func (t *groupTable) show(n groupName, s *groups.State, holding bool, synced *ex
 		v.logKey = logKeyOf(key)[0]
 	}
 	if s.IsJoined() && !old.IsJoined() {
-		v.membership++
+		v.membership, v.ended = v.membership+1, make(chan struct{})
+	} else if old.IsJoined() && !s.IsJoined() {
+		defer close(v.ended)
 	}
 	if v.prompted == nil || s.Epoch() != old.Epoch() || holding != old.holding {
 		v.prompted = new(sync.Map)

@@ -56,6 +56,9 @@ type Log struct {
 //
 // The first Open in a group gives the relay the list of members. Only the owner's client can do that, so
 // a member that is first waits until the owner has been online. After that, Open also works offline.
+//
+// Open joins a group that lists the client. It waits to be added until the deadline of ctx, or for 10 s if
+// there is none.
 func Open(ctx context.Context, group *client.Group, name string, o *Options) (*Log, error) {
 	if len(name) < 1 || len(name) > 255 || !utf8.ValidString(name) {
 		return nil, errors.New("history: the name of a log must be 1 to 255 bytes of UTF-8")

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/internal/extension"
@@ -96,6 +97,60 @@ func TestReturnAfterTwentyDays(t *testing.T) {
 		w.write(log, "back")
 		w.expect(log, cursor, "FORMER bye after FORMER bye after back")
 		assert.Len(w, w.bob.group().Members(), 1)
+	})
+}
+
+// withCrowd adds so many absent members that the others do not fetch whole key blocks.
+func (w *world) withCrowd() {
+	for range 10 {
+		require.NoError(w, w.ann.group().Add(w.Context(), testenv.Identity(w).Public()))
+	}
+	time.Sleep(time.Second)
+}
+
+func TestReaderOfLargeGroup(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		anns := w.ann.open(nil)
+		w.withCrowd()
+		live := w.follow(w.bob.open(nil))
+		plugIn := w.ann.unplug()
+		w.stop()
+		w.store = newStore(w.T)
+		w.start()
+		time.Sleep(3 * time.Second) // Bob is back first, and cannot restore the roster
+		plugIn()
+		w.write(anns, "1")
+		w.followed(live, "1")
+
+		require.NoError(w, w.ann.group().Remove(w.Context(), w.bob.key()))
+		time.Sleep(time.Second)
+		_, err := live.result()
+		assert.ErrorIs(w, err, client.ErrRemoved)
+	})
+}
+
+func TestLeaveEndsRead(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		w.ann.open(nil)
+		live := w.follow(w.bob.open(nil))
+		w.ann.Close() // so that the relay's roster stays
+		time.Sleep(time.Second)
+		require.NoError(w, w.bob.group().Leave(w.Context()))
+		_, err := live.result()
+		assert.ErrorIs(w, err, client.ErrRemoved)
+	})
+}
+
+func TestOpenWaitsUntilItsDeadline(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		w.ann.open(nil)
+		cy := w.person()
+		ctx, cancel := context.WithTimeout(w.Context(), time.Hour)
+		defer cancel()
+		time.AfterFunc(time.Minute, func() { assert.NoError(w, w.ann.group().Add(ctx, cy.key())) })
+		_, err := Open(ctx, cy.group(), "notes", nil)
+		require.NoError(w, err)
+		time.Sleep(time.Second)
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 	"github.com/sotto-relay/sotto/relay/client/internal/extension"
 )
@@ -26,6 +27,8 @@ func (l *Log) Read(ctx context.Context, from Cursor) iter.Seq2[*Entry, error] {
 	return func(yield func(*Entry, error) bool) {
 		err := l.check(from)
 		if err == nil {
+			ctx, cancel := l.whileMember(ctx)
+			defer cancel(nil)
 			select {
 			case <-l.writer.resumed:
 			case <-ctx.Done():
@@ -33,11 +36,28 @@ func (l *Log) Read(ctx context.Context, from Cursor) iter.Seq2[*Entry, error] {
 			r := &reader{log: l, cursor: from, yield: yield}
 			r.cursor.log = tagOf(l.id)
 			err = l.parts.Links.Retry(ctx, func(link *exchange.Link) error { return r.readOn(ctx, link) })
+			if errors.Is(err, context.Canceled) && context.Cause(ctx) == client.ErrRemoved {
+				err = client.ErrRemoved
+			}
 		}
 		if err != errStopped {
 			yield(nil, err)
 		}
 	}
+}
+
+// whileMember returns a context that also ends when the client leaves the group or learns of its removal.
+func (l *Log) whileMember(ctx context.Context) (context.Context, context.CancelCauseFunc) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	ended := l.parts.Rosters.Ended(l.group.Owner(), l.group.ID())
+	go func() {
+		select {
+		case <-ended:
+			cancel(client.ErrRemoved)
+		case <-ctx.Done():
+		}
+	}()
+	return ctx, cancel
 }
 
 // A reader is the state of one call of Read.

@@ -178,6 +178,7 @@ export class Client extends Emitter<ClientEvents> {
       stopped: () => this.links.error,
       isOffline: () => !this.connected && this.links.error === undefined,
       retry: (f, signal) => this.links.retry(f, signal),
+      ending: (group) => this.groupKeys.table.handle(group).ending,
       host: (link, group, signal) => this.groupKeys.host(link, group, signal),
       view: (link, group, seen) => this.groupKeys.view(link, group, seen),
     };

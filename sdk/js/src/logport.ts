@@ -62,6 +62,8 @@ export interface LogPort {
    * client is offline. Rejects when the client has stopped, or with the signal's reason.
    */
   retry<T>(f: (link: LogLink) => Promise<T>, signal?: AbortSignal): Promise<T>;
+  /** Returns a signal that is aborted when this client's present membership ends. */
+  ending(group: { owner: Key; id: string }): AbortSignal;
   /**
    * Makes sure that the relay has the group's roster. The owner submits it; a member asks the owner to, and waits. It joins
    * a group that lists the client, and waits briefly for a key that is missing.

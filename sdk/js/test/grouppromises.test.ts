@@ -206,3 +206,30 @@ test('a member of a group of 250 downloads at most 30 KB for one change', async 
     assert.ok(bytes <= 30_000, `${bytes} bytes for ${change}`);
   }
 });
+
+test('a reader in a large group outlasts an emptied relay, and ends when it leaves', async (t) => {
+  const w = await World.start(t);
+  const { ann, bob } = w;
+  const chat = await openLog(ann.client, ann.group, 'chat');
+  await ann.client.invite(ann.group, await Promise.all(Array.from({ length: 10 }, async () => (await Identity.generate()).key)));
+  await until(() => bob.group.members.length === 11);
+  const entries = (await openLog(bob.client, bob.group, 'chat')).read();
+  await entries.next();
+  const next = entries.next();
+  ann.client.disconnect();
+  await w.restart(scratch());
+  await bob.client.connect(); // he has no key block with which to restore the roster
+  await bob.client.capabilities();
+  await ann.client.connect();
+  await chat.append('hello');
+  let entry = (await next).value;
+  while (entry?.items.length === 0) entry = (await entries.next()).value;
+  assert.deepEqual(entry?.texts, ['hello']);
+
+  ann.client.disconnect(); // so that the relay's roster stays
+  const ended = assert.rejects(async () => {
+    for await (const e of entries) assert.deepEqual(e.items, []);
+  }, { code: 'not-in-room' });
+  await bob.client.leaveGroup(bob.group);
+  await ended;
+});

@@ -41,6 +41,9 @@ type Rosters interface {
 	// IsHosted reports whether the client knows that a relay has the group's roster.
 	IsHosted(owner crypto.PublicKey, id crypto.GroupID) bool
 
+	// Ended returns a channel that is closed when the client's present membership ends, or nil if it has none.
+	Ended(owner crypto.PublicKey, id crypto.GroupID) <-chan struct{}
+
 	// Host makes sure that the relay has the group's roster. The owner submits it; a member asks the
 	// owner to, and waits. A client that does not know the group fetches its roster and joins.
 	Host(ctx context.Context, link *exchange.Link, owner crypto.PublicKey, id crypto.GroupID) error

@@ -15,6 +15,7 @@ export function notAMember(consequence = 'ask its owner or an admin for an invit
 /** A set of clients that share a key for sealed topics and rooms. Its owner and admins control the membership. */
 export class Group {
   #state: State | undefined; // with secrets, shown by no inspection
+  readonly #ending = new AbortController();
 
   constructor(
     /** The key of the owner. */
@@ -60,6 +61,12 @@ export class Group {
   /** @internal */
   set state(s: State | undefined) {
     this.#state = s;
+    if (hasEnded(s)) this.#ending.abort(notAMember());
+  }
+
+  /** @internal Aborted when the membership ends. */
+  get ending(): AbortSignal {
+    return this.#ending.signal;
   }
 
   /** @internal */

@@ -12,8 +12,9 @@ import { errorOf, has, hasKey, isHosted, isJoined, latest, type State } from './
 import type { GroupName } from './name.js';
 import type { GroupTable } from './table.js';
 
-/** How long opening a log waits for a group or a key that has not arrived. */
+/** How long logs wait for a group, a key or a repair that has not arrived, and how often they look for the last. */
 const patience = 10_000;
+const repairPause = 500;
 
 /** How many roster ids from the relay's replies are remembered. */
 const maxCompared = 64;
@@ -60,7 +61,7 @@ export class LogAccess {
     let state = this.table.get(group)?.state;
     let isCurrent = this.table.get(group)?.synced === link && isHosted(state) && (seen === undefined || equal(seen, state!.roster!.id) || this.compared.get(link)?.includes(hex(seen)));
     while (!isCurrent || (state!.lacksLogKeys && hasKey(state))) { // a letter may overtake the comparison
-      await this.call(group, 'compare');
+      await this.compare(link, group);
       if (link.signal.aborted) throw disconnected();
       state = this.table.get(group)?.state;
       if (!isHosted(state)) throw groupError('removed');
@@ -71,6 +72,18 @@ export class LogAccess {
     if (!hasKey(state)) throw errorOf(state);
     if (!this.views.has(state!)) this.views.set(state!, viewOf(state!));
     return this.views.get(state!)!;
+  }
+
+  /** A member without the key block cannot tell a removal from a relay that has lost the roster, so it waits a little for the signal or the repair. */
+  private async compare(link: LogLink, group: GroupName): Promise<void> {
+    for (let waited = 0; !link.signal.aborted; waited += repairPause) {
+      try {
+        return await this.call(group, 'compare');
+      } catch (err) {
+        if (reasonOf(asError(err)) !== 'notHosted' || !isHosted(this.table.get(group)?.state) || waited >= patience) throw err;
+      }
+      await new Promise((resolve) => setTimeout(resolve, repairPause));
+    }
   }
 }
 

@@ -51,7 +51,7 @@ export async function openLog(client: Client, group: Group, name: string, option
   checkOptions(options, { document: aBoolean, signal: aSignal });
   const id = await logID(group, name, options.document ?? false);
   const port = client.logPort;
-  const source: Source = { id, port, view: (link, seen) => port.view(link, group, seen) };
+  const source: Source = { id, port, view: (link, seen) => port.view(link, group, seen), ending: () => port.ending(group) };
   if (!port.isOffline() || !group.state?.roster?.relay) {
     await port.retry(async (link) => {
       await port.host(link, group, options.signal);
@@ -101,8 +101,9 @@ export class Log {
     check('the cursor', cursor, optional(aString));
     checkSignal(signal);
     const start = Cursor.parse(this.#source.id, cursor ?? '');
-    await untilAborted(this.#writer.inherited, signal);
-    yield* new Reader(this.#source, start, () => this.append([], signal), signal).entries();
+    const stop = AbortSignal.any([this.#source.ending(), ...(signal ? [signal] : [])]);
+    await untilAborted(this.#writer.inherited, stop);
+    yield* new Reader(this.#source, start, () => this.append([], stop), stop).entries();
   }
 
   /**

@@ -9,6 +9,8 @@ export interface Source {
   readonly port: LogPort;
   /** Returns the group's roster and keys. `seen` is the roster that a reply has named. */
   view(link: LogLink, seen?: Bytes): Promise<RosterView>;
+  /** See LogPort. */
+  ending(): AbortSignal;
   /** Whether no entry has been seen since the log was found empty. Undefined until that is known. */
   foundEmpty?: boolean;
 }
