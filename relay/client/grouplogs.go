@@ -70,10 +70,9 @@ func (l *logAccess) Host(ctx context.Context, link *exchange.Link, owner crypto.
 			_, err = l.View(ctx, link, owner, id, nil)
 			return err
 		case !asked:
-			if asked = true; !v.IsHosted() {
-				if err := l.driver.call(ctx, n, groups.Host, nil); err != nil {
-					return err
-				}
+			asked = true
+			if err := l.driver.call(ctx, n, groups.Host, nil); err != nil {
+				return err
 			}
 		}
 		select {

@@ -340,6 +340,8 @@ func (s *scenario) checkMembers(final *signedRoster) {
 				fail(4, "the released client %v has %v", c.key, c.releasedKey)
 			}
 		case !s.isReachable(c, final):
+		case o.wasHostile && !final.IsHosted() && state.IsHosted() && state.Err() == nil && state.Latest() == key:
+			// It was shown a roster that the relay had refused, and keeps that until the owner's next change.
 		case state.Err() != nil || state.Latest() != key || idOf(state.Roster) != final.ID:
 			fail(4, "%v is listed on %v, but has %v: %v", c.key, final.Roster, state, state.Err())
 		case final.IsHosted():

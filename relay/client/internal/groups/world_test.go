@@ -296,6 +296,7 @@ func (w *world) shownTo(c *client) *roster.Roster {
 func (w *world) fetch(c *client, f Fetch) Fetched {
 	r := w.shownTo(c)
 	if r == nil || r.Relay != w.relay.key {
+		w.oracle.atLogin[c] = nil // it has asked, and there is nothing to see
 		return Fetched{}
 	}
 	b, isSame := w.blocks[r.ID], f.Have != nil && f.Have.ID == r.ID
