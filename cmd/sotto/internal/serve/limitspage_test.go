@@ -174,6 +174,9 @@ var limitTests = map[string]string{
 	"purge-interval":                  "relay/TestExpiry",
 	"hook-timeout":                    "relay/TestPolicy",
 
+	"[groups listed](../spec/logs.md#listing-groups) for one key": "relay/dialect/brep/TestInvitationsAreLimitedBySource",
+	"index of groups; cache of rosters":                           "relay/dialect/brep/internal/logstore/TestIndexStaysWithinItsBudget",
+
 	"HTTP request headers":                            "relay/node/TestWebServerBoundsRequests internal/test/adversary/TestSlowLoris",
 	"whole HTTP request":                              "relay/node/TestWebServerBoundsRequests",
 	"receiving one WebSocket or TCP message":          "transport/ws/TestMinimumRate transport/tcp/TestMessageTimeout",

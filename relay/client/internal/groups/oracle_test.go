@@ -24,12 +24,13 @@ type oracle struct {
 	atLogin   map[*client]*roster.Roster // the honest relay's
 	lastBlock map[*client]int64          // when it last fetched a whole one
 
-	fighter      *client // answers each of the owner's changes with one of its own
-	wasHostile   bool
-	lostRosters  bool // the relay has been emptied, restored or replaced
-	lostStorage  bool
-	lostLetters  bool
-	rekeyedBlind bool // somebody has started an epoch without the earlier log keys
+	missedArrival []crypto.PublicKey // of which a client does not know the roster, at a relay that has lost some
+	fighter       *client            // answers each of the owner's changes with one of its own
+	wasHostile    bool
+	lostRosters   bool // the relay has been emptied, restored or replaced
+	lostStorage   bool
+	lostLetters   bool
+	rekeyedBlind  bool // somebody has started an epoch without the earlier log keys
 }
 
 type signedRoster struct {
@@ -161,6 +162,9 @@ func (o *oracle) stepped(c *client, before *State, e Event, out Output) {
 	}
 	if before.IsJoined() && before.Roster != nil && s.Roster != nil && before.Roster.ID != s.Roster.ID {
 		o.learn(c, o.rosters[before.Roster.ID], o.rosters[s.Roster.ID])
+		if s.Roster.Previous != before.Roster.ID && o.lostRosters {
+			o.missedArrival = append(o.missedArrival, without(s.Members, before.Members)...)
+		}
 	}
 	for _, x := range o.knows[c] {
 		if !o.stands(x) {

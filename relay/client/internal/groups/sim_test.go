@@ -376,14 +376,14 @@ func (s *scenario) mayBeLost(add *madeCall, final *signedRoster) bool {
 			return true
 		}
 	}
-	// A fork that is two rosters and an epoch ahead of the addition cannot be told from one that has removed the key.
+	// A fork that may be ahead of the addition in serial and epoch cannot be told from one that has removed the key.
 	added := add.result
 	for added.parent != nil && added.parent.Has(k) {
 		added = added.parent
 	}
 	member, _ := added.Member(k)
 	for _, r := range o.rosters {
-		if !r.descendsFrom(added) && !r.Has(k) && r.Serial > added.Serial && r.Epoch > member.Since && r.IsHosted() && r.Signer != add.by.key {
+		if !r.descendsFrom(added) && !r.Has(k) && (r.Serial > added.Serial || slices.Contains(o.missedArrival, k)) && r.Epoch > member.Since && r.IsHosted() && r.Signer != add.by.key {
 			return true
 		}
 	}

@@ -226,7 +226,7 @@ func (s *State) adopt(self crypto.PublicKey, r *roster.Roster, key *crypto.Group
 		s.setMembers(keysOf(r.Members))
 		// A repair skips a serial, because its block may have the log keys of another fork.
 		isNext := old != nil && r.Previous == old.ID && r.Serial == old.Serial+1
-		hasSameKey := keepsKey || key != nil && s.Latest() != nil && key.Equal(s.Latest()) && old != nil
+		hasSameKey := keepsKey || key != nil && s.Latest() != nil && key.Equal(s.Latest()) && old != nil && old.Epoch == r.Epoch
 		s.LacksLogKeys = r.IsHosted() && (s.LacksLogKeys || !isNext && !hasSameKey)
 		if r.IsHosted() { // a later key was made by an admin that had lost its rights, or came without a roster
 			s.Keys = filter(s.Keys, func(k Key) bool { return k.Key.Epoch() <= max(r.Epoch, s.Ledger.epoch()) })

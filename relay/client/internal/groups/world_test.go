@@ -363,7 +363,7 @@ func (w *world) sign(signer crypto.PublicKey, e Sign) Signed {
 				continue
 			}
 			b.frames[c.key] = sealedKey{key, signer, id, c.card}
-			if old := w.blocks[idOf(e.Base)]; e.Key != nil && old != nil && old.frames[c.key].id == id && !slices.Contains(e.Renew, c.key) {
+			if old := w.blocks[idOf(e.Base)]; e.Key != nil && old != nil && old.frames[c.key].id == id && r.IsAdmin(old.frames[c.key].sender) && !slices.Contains(e.Renew, c.key) {
 				b.frames[c.key] = old.frames[c.key]
 			}
 		}

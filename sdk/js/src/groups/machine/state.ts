@@ -167,7 +167,7 @@ function replaceRoster(s: State, self: Key, r: SignedRoster, hasSameKey: boolean
   setMembers(s, [...r.members.keys()]);
   // A repair skips a serial, because its block may have the log keys of another fork.
   const isNext = old !== undefined && equal(r.previous, old.id) && r.serial === old.serial + 1;
-  s.lacksLogKeys = r.relay !== undefined && (s.lacksLogKeys || (!isNext && !hasSameKey));
+  s.lacksLogKeys = r.relay !== undefined && (s.lacksLogKeys || (!isNext && !(hasSameKey && old?.epoch === r.epoch)));
   // A later key was made by an admin that had lost its rights, or came without a roster.
   if (r.relay) s.keys = s.keys.filter(({ key }) => key.epoch <= Math.max(r.epoch, ledgerEpoch(s.ledger)));
 }
