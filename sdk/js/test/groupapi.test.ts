@@ -74,6 +74,15 @@ test("a slow decision names the inviter, holds up nothing, and a refusal is not 
   assert.deepEqual(asked.map((a) => a.inviter), [ann!.key, ann!.key]);
 });
 
+test('a decision that is made at once sees the groups that were accepted before', async () => {
+  const storage = new MemoryStorage();
+  const set = storage.set.bind(storage);
+  storage.set = (...args) => new Promise((resolve) => setTimeout(resolve, 20)).then(() => set(...args));
+  const groups = offlineGroups(await Identity.generate(), storage, { accept: (): boolean => groups.table.list().length < 2, onError: () => {} });
+  await Promise.all(Array.from({ length: 5 }, () => takeKey(groups, '1'.repeat(64), GroupKey.generate().encode())));
+  assert.equal(groups.table.list().length, 2);
+});
+
 test('at most 256 decisions are open, and 64 for one inviter', async () => {
   const [asked, errors] = [[] as string[], [] as SottoError[]];
   const groups = offlineGroups(await Identity.generate(), new MemoryStorage(), {

@@ -2,6 +2,7 @@
 
 import type { Key } from '../crypto/identity.js';
 import { SottoError } from '../errors.js';
+import { Turns } from '../turns.js';
 import { formatGroupName, type GroupName } from './name.js';
 
 /** The most decisions that are open at a time, in all and for one inviter. */
@@ -13,6 +14,7 @@ export type AcceptGroup = (owner: Key, id: string, inviter: Key) => boolean | Pr
 export class Consent {
   private readonly granted: string[] = []; // names
   private readonly open: Key[] = []; // inviters
+  private readonly turns = new Turns();
 
   constructor(private readonly accept: AcceptGroup | undefined, private readonly onError: (err: unknown) => void) {}
 
@@ -30,6 +32,11 @@ export class Consent {
     } finally {
       this.granted.splice(this.granted.indexOf(name), 1);
     }
+  }
+
+  /** Runs a step that may join a group. No other runs meanwhile, so an application that counts its groups sees each before the next question. */
+  oneAtATime(step: () => Promise<void>): Promise<void> {
+    return this.turns.run('', step);
   }
 
   /** Returns the decision, at once if possible. It reports a refusal, and never fails. */

@@ -106,7 +106,8 @@ export class Driver {
   }
 
   private inTurn(f: () => Promise<void>): Promise<void> {
-    return this.locked(f, (err) => this.restart(asError(err)));
+    const inOrder = () => (isJoined(this.machine.state) ? f() : this.around.consent.oneAtATime(f));
+    return this.locked(inOrder, (err) => this.restart(asError(err)));
   }
 
   /** Calls f with the stored State in the machine, while no other tab can change it. f must not wait for the relay. */
