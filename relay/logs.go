@@ -4,8 +4,6 @@ import (
 	"context"
 
 	"github.com/sotto-relay/sotto/relay/internal/loghost"
-	"github.com/sotto-relay/sotto/relay/internal/sendq"
-	"github.com/sotto-relay/sotto/transport"
 )
 
 // The brep dialect keeps the logs of groups, because that needs cryptography. This file has the core's side.
@@ -74,59 +72,5 @@ func (e *clusterEvents) WakeLog(a Address) {
 func (e *clusterEvents) WakeLogs() {
 	if k, ok := (*Server)(e).extension(RealmLog).(loghost.Keeper); ok {
 		k.WakeAll()
-	}
-}
-
-// logConn implements loghost.Conn.
-type logConn struct{ *portEvents }
-
-func (c logConn) Batch() uint32      { return c.reader.batches }
-func (c logConn) Announce(a Address) { c.server.announceLog(a) }
-func (c logConn) WaitForRoom() bool {
-	return c.queue.WaitForPageRoom(c.ctx, c.server.limits.FlushBytes)
-}
-
-func (c logConn) Permissions() (read, write bool) {
-	permit := c.auth.current()
-	if permit.Logs != nil {
-		return permit.Logs.Read, permit.Logs.Write
-	}
-	unrestricted := permit.Topics == nil && permit.Groups == nil
-	return unrestricted, unrestricted
-}
-
-func (c logConn) AskToRead(log Address) error {
-	if r := c.port().askToJoin(c.server.Policy.Join, log); r != nil {
-		return r
-	}
-	return nil
-}
-
-func (c logConn) AskToWrite(log Address, size int) error {
-	if hook := c.server.Policy.Publish; hook != nil {
-		if r := ask(c.port(), hook, SendInfo{Conn: c.port().Info(), From: c.Address(), To: log, Size: size}); r != nil {
-			return r
-		}
-	}
-	return nil
-}
-
-func (c logConn) Answer(frame []byte, f *sendq.Flusher) {
-	if f == nil {
-		f = &c.flusher
-	}
-	c.port().reply(transport.Binary, frame, f)
-}
-
-func (c logConn) SendPage(frame []byte) {
-	if !c.muted.Load() && c.queue.PushPage(transport.Binary, frame) == sendq.NeedsFlush {
-		c.queue.Flush()
-	}
-}
-
-func (c logConn) StoreFailed(err error) {
-	if _ = c.port().checkCluster(err); c.ctx.Err() == nil && c.port().clusterLost() == nil {
-		c.port().Ignored("log store failed")
-		c.server.log.Debug("cannot access a log", "err", err) // any member can repeat it
 	}
 }

@@ -1,0 +1,40 @@
+package loghost
+
+import (
+	"context"
+	"net/netip"
+
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/relay/internal/sendq"
+)
+
+// A Conn is a connection. Unless a method says otherwise, it may be called from any goroutine.
+type Conn interface {
+	Context() context.Context // done when the connection begins to end
+	Source() netip.Prefix
+	Limited(limit string)
+
+	// Permissions returns what the session's token allows.
+	Permissions() (read, write bool)
+
+	// These may be called only during Receive. The first two return the refusal of the policy, if any.
+	// Wait stops reading from the peer until ready can be received from, and fails if the connection ends.
+	AskToRead(log inbox.Address) error
+	AskToWrite(log inbox.Address, size int) error
+	Wait(ready <-chan struct{}) error
+	Batch() uint32 // the same for frames that have arrived together
+
+	// Answer is Port.Reply. If f is not nil, the write is left to it.
+	Answer(frame []byte, f *sendq.Flusher)
+
+	// One goroutine at a time may send large replies, by calling WaitForRoom before each SendPage.
+	// WaitForRoom returns false if the connection ends.
+	WaitForRoom() bool
+	SendPage(frame []byte)
+
+	// StoreFailed must be told of an unexpected error of the store before the peer is.
+	StoreFailed(error)
+
+	// Announce has the Keepers of all nodes woken for an address.
+	Announce(inbox.Address)
+}
