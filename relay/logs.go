@@ -2,8 +2,10 @@ package relay
 
 import (
 	"context"
+	"time"
 
 	"github.com/sotto-relay/sotto/relay/internal/loghost"
+	"github.com/sotto-relay/sotto/relay/internal/logspace"
 )
 
 // The brep dialect keeps the logs of groups, because that needs cryptography. This file has the core's side.
@@ -26,6 +28,11 @@ func init() {
 		p := port.(*Port)
 		return &p.server.logs, logConn{p.events()}
 	}
+	loghost.OfServer = func(server any) *loghost.Server {
+		s := server.(*Server)
+		s.init()
+		return &s.logs
+	}
 }
 
 func (s *Server) buildLogs() {
@@ -33,6 +40,27 @@ func (s *Server) buildLogs() {
 	l.Context, l.Inbox, l.State, l.Tasks = s.ctx, s.Inbox, s.State, s.tasks
 	l.Clustered, l.LimitSources = s.Cluster != nil, s.Authenticate == nil && !s.limits.Unmetered
 	l.Entries, l.Bytes, l.TTL = s.limits.LogEntries, s.limits.LogBytes, s.limits.LogTTL
+	l.Space = s.logSpace
+}
+
+type logSpaceKey struct{}
+
+func (s *Server) logSpace() *logspace.Space {
+	space, ok := s.shared.Load(logSpaceKey{})
+	if !ok {
+		c := logspace.Config{Context: s.ctx, Inbox: s.Inbox, Realm: RealmLog, State: s.State, Log: s.log}
+		if _, ok := s.State.(defaultState); ok {
+			c.State = nil // it would be a second copy in memory
+		}
+		space, _ = s.shared.LoadOrStore(logSpaceKey{}, logspace.New(c))
+	}
+	return space.(*logspace.Space)
+}
+
+func (s *Server) sweepLogSpace(time.Duration) {
+	if err := s.logSpace().Sweep(s.ctx); err != nil {
+		s.log.Debug("cannot return the room of expired entries of logs", "err", err) // the store reports its failures
+	}
 }
 
 // LogStats returns the counters for logs. It may be called at any time.
@@ -49,7 +77,7 @@ func (s *Server) LogTotals(ctx context.Context) (entries int, bytes int64, err e
 }
 
 func (s *Server) logTotals(ctx context.Context) (entries int, bytes int64, err error) {
-	if m, ok := s.Inbox.(loghost.Meter); ok {
+	if m, ok := s.Inbox.(logspace.Meter); ok {
 		return m.RealmTotals(ctx, RealmLog)
 	}
 	return 0, 0, nil

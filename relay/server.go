@@ -185,6 +185,7 @@ func (s *Server) begin() error {
 		if s.Inbox != nil {
 			s.tasks.Repeat(s.limits.PurgeInterval, func(time.Duration) { s.router.Purge() })
 			s.tasks.Repeat(time.Minute, func(time.Duration) { (*clusterEvents)(s).WakeLogs() })
+			s.tasks.Repeat(time.Minute, s.sweepLogSpace)
 		}
 	})
 	return nil

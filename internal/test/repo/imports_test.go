@@ -41,7 +41,10 @@ var allowed = []struct {
 	{[]string{"relay/internal/"}, []string{"transport", "inbox", "pubsub", "relay/msg", "relay/internal/ledger", "relay/internal/tasks"}},
 	{[]string{"relay/internal/delivery", "relay/internal/fanout", "relay/internal/membership"}, []string{"relay/internal/sendq"}},
 	{[]string{"relay/internal/clustered"}, []string{"relay/internal/sendq", "relay/internal/delivery", "relay/internal/fanout", "relay/internal/membership", "relay/internal/wake"}},
-	{[]string{"relay/internal/loghost"}, []string{"relay/internal/sendq"}},
+	{[]string{"relay/internal/loghost"}, []string{"relay/internal/sendq", "relay/internal/logspace"}},
+	{[]string{"relay/internal/logsource"}, []string{"crypto", "relay/internal/logspace"}},
+	{[]string{"relay/admin", "relay/dialect/brep/internal/logstore"}, []string{"relay/internal/logsource"}},
+	{[]string{"relay/admin", "relay/metrics", "relay/dialect/brep/internal/logstore"}, []string{"relay/internal/loghost", "relay/internal/logspace"}},
 	{[]string{"relay/dialect/brep"}, []string{"relay/internal/loghost", "relay/dialect/brep/internal/logstore"}},
 	{[]string{"relay/dialect/brep/internal/logstore"},
 		[]string{"relay", "frame", "inbox", "crypto", "relay/internal/loghost", "relay/internal/membership", "relay/internal/sendq"}},
@@ -154,6 +157,7 @@ func init() {
 	linked["relay/internal/clustered"], linked["relay/internal/wake"] = linked["relay"], linked["relay"]
 	linked["relay/webhook"], linked["relay/admin"] = linked["relay/policy"], linked["relay/policy"]
 	linked["relay/access"] = append([]string{"github.com/go-jose/go-jose/v4"}, linked["relay/policy"]...)
+	linked["relay/internal/logsource"] = linked["crypto"]
 	linked["relay/dialect/brep/internal/logstore"] = linked["relay/dialect/brep"]
 	linked["relay/client/channel"], linked["relay/client/channel/internal/routing"] = linked["relay/client"], linked["relay/client"]
 	linked["relay/client/channel/direct"] = append([]string{"filippo.io/edwards25519", "golang.org/x/time"}, linked["internal/stun"]...)

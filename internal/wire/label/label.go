@@ -20,6 +20,7 @@ const (
 	HandshakeClient = "sotto handshake v2 client\x00"
 	HandshakeRelay  = "sotto handshake v2 relay\x00"
 	HandshakeToken  = "sotto handshake v2 token\x00"
+	LogSource       = "sotto log source v1\x00"
 	Mailbox         = "sotto mailbox v2\x00"
 	Roster          = "sotto roster v1\x00"
 	Webhook         = "sotto-wake-v1-" // begins a Webhook-Id header, so it cannot end in a zero byte

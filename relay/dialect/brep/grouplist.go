@@ -2,6 +2,7 @@ package brep
 
 import (
 	"context"
+	"encoding/json"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
@@ -30,6 +31,19 @@ func (h requestHandler) listGroups(_ context.Context, q *request) (err error) {
 	rows, next, err := h.logSession().ListGroups(after, func(owner crypto.PublicKey) bool { return h.common.blocks.has(h.key, owner) })
 	if err == nil {
 		h.respond(q, logs.EncodeGroups(rows, next))
+	}
+	return err
+}
+
+// logRoom implements the request of spec logs.md, "Room".
+func (h requestHandler) logRoom(_ context.Context, q *request) error {
+	if !h.keepsLogs() {
+		return errUnknownVerb
+	}
+	room, err := h.logSession().Room()
+	if err == nil {
+		answer, _ := json.Marshal(room) // it has only strings
+		h.respond(q, answer)
 	}
 	return err
 }

@@ -74,6 +74,8 @@ func methodFor(verb string) func(requestHandler, context.Context, *request) erro
 		return requestHandler.attach
 	case logs.GroupsVerb:
 		return requestHandler.listGroups
+	case logs.RoomVerb:
+		return requestHandler.logRoom
 	case "erase":
 		return requestHandler.erase
 	}

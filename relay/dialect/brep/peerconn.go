@@ -44,7 +44,7 @@ func (c *peerConn) logSession() *logstore.Session {
 	if c.logs == nil {
 		// Every client must be able to read what is stored, even if this relay accepts larger frames.
 		maxFrame := min(c.port.Limits().MessageBytes, c.dialect.Limits().MessageBytes)
-		c.logs = logstore.NewSession(c.port, c.dialect.Identity.Public(), c.key, maxFrame)
+		c.logs = logstore.NewSession(c.port, c.dialect.Identity, c.key, maxFrame)
 	}
 	return c.logs
 }

@@ -8,11 +8,15 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/relay/internal/logspace"
 	"github.com/sotto-relay/sotto/relay/internal/tasks"
 )
 
 // Of returns the server and the connection of a *relay.Port. Package relay sets it.
 var Of func(port any) (*Server, Conn)
+
+// OfServer returns the Server of a *relay.Server, which need not have been started. Package relay sets it.
+var OfServer func(server any) *Server
 
 // A Server holds the parts of a relay.Server that logs need. It does not change, except for the counters.
 type Server struct {
@@ -20,6 +24,9 @@ type Server struct {
 	Inbox   inbox.Store     // nil if the server stores nothing
 	State   inbox.State
 	Tasks   *tasks.Group
+
+	// Space returns what shares out the Inbox. A node that loses its cluster gets a new one, and a new Keeper.
+	Space func() *logspace.Space
 
 	Clustered    bool // other nodes write to the Inbox too
 	LimitSources bool // strangers are admitted
@@ -30,6 +37,16 @@ type Server struct {
 	TTL     time.Duration
 
 	Appended, Snapshots, Reads atomic.Int64 // see relay.LogStats
+
+	// What has happened because all room for logs was taken, or a source's share of it.
+	RoomFull, ShareFull Shortage
+	StoreFull           atomic.Int64 // writes that the store itself has refused
+}
+
+// A Shortage counts the effects of a limit.
+type Shortage struct {
+	Refused atomic.Int64 // writes
+	Dropped atomic.Int64 // entries of feeds
 }
 
 // A Keeper is registered with Port.Shared, with relay.RealmLog as the key.
@@ -39,11 +56,4 @@ type Keeper interface {
 
 	// WakeAll is Wake for every address. It is called once a minute, and when a node has gone.
 	WakeAll()
-}
-
-// A Meter is an inbox.Store that can be shared out between realms. The stores of this module are Meters.
-// See inbox.Memory for the methods.
-type Meter interface {
-	RealmTotals(context.Context, inbox.Realm) (messages int, bytes int64, err error)
-	Capacity() (messages int, bytes int64, overhead int)
 }

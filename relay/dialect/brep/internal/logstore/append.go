@@ -1,6 +1,7 @@
 package logstore
 
 import (
+	"errors"
 	"sync"
 	"time"
 
@@ -8,6 +9,7 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/internal/logspace"
 	"github.com/sotto-relay/sotto/relay/internal/membership"
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
 )
@@ -31,12 +33,12 @@ type appender struct {
 }
 
 type pendingAppend struct {
-	session  *Session
-	group    *group
-	id       [16]byte
-	cost     int // in the windows
-	reserved reservation
-	result   inbox.Result
+	session *Session
+	group   *group
+	id      [16]byte
+	address inbox.Address
+	cost    int // in the windows
+	result  inbox.Result
 }
 
 // append starts to store an entry. Unless it returns an error, the reply follows after the commit.
@@ -58,19 +60,57 @@ func (s *Session) append(f *frame.Brep, encoded []byte) (*group, error) {
 	}
 	e := newEntry(h.Log, s.key, encoded, time.Now().Add(k.TTL))
 	e.ID = f.ID
-	p := &pendingAppend{session: s, group: g, id: f.ID, cost: len(encoded) + appendOverhead}
-	if p.reserved, err = k.space.reserve(s.conn, e.To, amount{1, int64(len(encoded))}, k.isAnchor(&h, len(encoded))); err != nil {
+	p := &pendingAppend{session: s, group: g, id: f.ID, address: e.To, cost: len(encoded) + appendOverhead}
+	quota := inbox.Quota{Messages: k.Entries, Bytes: k.Bytes, DropOldest: h.Log.Kind() == logs.KindFeed}
+	priority := exemptIf(k.isAnchor(&h, len(encoded)))
+	if k.space.Take(h.Log, len(encoded)) {
+		if err = p.begin(); err == nil {
+			k.store.Put(k.Context, e, quota, func(r inbox.Result) { k.appends.finish(p, r) })
+		}
 		return g, err
 	}
-	if !k.Tasks.Begin() {
-		k.space.settle(p.reserved, false)
-		return g, relay.ErrServerClosed
+	// The log is measured next, which must include the session's earlier appends.
+	if err := s.appending.WaitBelow(s.conn, 1); err != nil {
+		return g, err
 	}
-	s.appending.Acquire(p.cost)
+	w := logspace.Write{Log: h.Log, Entries: 1, Bytes: int64(len(encoded)), Priority: priority}
+	return g, s.admit(w, func(v logspace.Verdict) error { return p.storeWithin(v, e, quota) })
+}
+
+// begin registers an append, for which appender.finish must then be called.
+func (p *pendingAppend) begin() error {
+	k := p.session.keeper
+	if !k.Tasks.Begin() {
+		return relay.ErrServerClosed
+	}
+	p.session.appending.Acquire(p.cost)
 	k.appends.pending.Acquire(p.cost)
-	quota := inbox.Quota{Messages: k.Entries, Bytes: k.Bytes, DropOldest: h.Log.Kind() == logs.KindFeed}
-	k.store.Put(k.Context, e, quota, func(r inbox.Result) { k.appends.finish(p, r) })
-	return g, nil
+	return nil
+}
+
+// storeWithin stores the entry as a Verdict allows, and waits for the commit.
+func (p *pendingAppend) storeWithin(v logspace.Verdict, e *inbox.Entry, quota inbox.Quota) error {
+	if err := p.begin(); err != nil {
+		return err
+	}
+	s, k := p.session, p.session.keeper
+	refused := v.Short != nil && v.Keep == 0
+	if refused {
+		quota = inbox.Quota{Bytes: 1} // no entry fits, but one that is stored already is still confirmed
+	} else if v.Short != nil {
+		quota.Messages = min(quota.Messages, v.Keep)
+	}
+	done := make(chan inbox.Result, 1)
+	k.store.Put(k.Context, e, quota, func(r inbox.Result) { done <- r })
+	r := <-done
+	if refused && errors.Is(r.Err, inbox.ErrInboxFull) {
+		r.Err = s.refuse(v)
+	} else if v.Short != nil && len(r.Dropped) > 0 {
+		counters, _ := s.shortage(v)
+		counters.Dropped.Add(int64(len(r.Dropped)))
+	}
+	k.appends.finish(p, r)
+	return nil
 }
 
 func (a *appender) finish(p *pendingAppend, r inbox.Result) {
@@ -97,11 +137,10 @@ func (a *appender) run() {
 	for batch := a.take(); len(batch) > 0; batch = a.take() {
 		f.Hold()
 		for _, p := range batch {
-			s, stored := p.session, p.result.Err == nil && !p.result.Repeat
-			s.keeper.space.settle(p.reserved, stored)
-			if stored {
+			s := p.session
+			if p.result.Err == nil && !p.result.Repeat {
 				s.keeper.Appended.Add(1)
-				changed[p.reserved.address] = s
+				changed[p.address] = s
 			}
 			s.answer(p.id, s.lastReply(p.group, p.result.Err), &f)
 			if f.Urgent() {

@@ -14,6 +14,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/internal/loghost"
+	"github.com/sotto-relay/sotto/relay/internal/logspace"
 	"github.com/sotto-relay/sotto/relay/internal/membership"
 )
 
@@ -35,8 +36,6 @@ var (
 	errEpoch        = &relay.Refusal{Code: relay.CodeExpired, Reason: "the epoch is newer than that of the relay's roster; present the newer roster"}
 	errAnchorGone   = &relay.Refusal{Code: relay.CodeNotFound, Reason: "the cursor's entry is gone: it has expired, or a later snapshot has replaced it"}
 	errDocumentFull = &relay.Refusal{Code: relay.CodeInboxFull, Reason: "the document is full; make a snapshot"}
-	errLogSpace     = &relay.Refusal{Code: relay.CodeStorageFull, Reason: "the relay has no more room for logs"}
-	errSourceSpace  = &relay.Refusal{Code: relay.CodeQuota, Reason: "your network address has used up its share of the relay's room for logs"}
 	errReads        = &relay.Refusal{Code: relay.CodeQuota, Reason: "too many reads are in progress on this connection"}
 	errReadID       = &relay.Refusal{Code: relay.CodeMalformed, Reason: "another read has this id"}
 )
@@ -45,10 +44,12 @@ var (
 type Session struct {
 	keeper     *keeper
 	conn       loghost.Conn
+	identity   *crypto.Identity // the relay's
 	relay, key crypto.PublicKey
 	maxEntry   int // the largest frame that fits into a reply
 
 	held      map[logs.Group]*heldGroup // belongs to Receive and Close
+	pseudonym logspace.Source           // likewise; see source
 	appending membership.Window
 
 	mu      sync.Mutex
@@ -64,11 +65,11 @@ type heldGroup struct {
 }
 
 // NewSession returns the session of a port whose peer has logged in with key. No reply exceeds maxFrame.
-func NewSession(port *relay.Port, relayKey, key crypto.PublicKey, maxFrame int) *Session {
+func NewSession(port *relay.Port, identity *crypto.Identity, key crypto.PublicKey, maxFrame int) *Session {
 	server, conn := loghost.Of(port)
 	return &Session{
 		keeper: port.Shared(relay.RealmLog, func() any { return newKeeper(server) }).(*keeper),
-		conn:   conn, relay: relayKey, key: key, maxEntry: maxFrame - logs.ReplyOverhead,
+		conn:   conn, identity: identity, relay: identity.Public(), key: key, maxEntry: maxFrame - logs.ReplyOverhead,
 		held: make(map[logs.Group]*heldGroup), reads: make(map[[16]byte]*read),
 	}
 }
@@ -196,16 +197,18 @@ func (s *Session) putRoster(f *frame.Brep, encoded []byte) (*group, error) {
 	}
 	err = g.change(s.conn.Context(), func(ctx context.Context) error {
 		old, err := g.current(ctx)
-		growth := amount{1, int64(len(encoded))}
+		oldSize, priority := 0, logspace.Normal
 		switch {
 		case err != nil || old != nil && old.ID == r.ID:
 			return err
 		case old != nil && !r.Replaces(&old.Roster, repair):
 			return errNotSuccessor
 		case old != nil:
-			growth = amount{0, int64(len(encoded) - old.size)}
+			if oldSize = old.size; len(r.Members) < len(old.Members) {
+				priority = logspace.Removal
+			}
 		}
-		err = s.replace(ctx, g, newEntry(id, s.key, encoded, s.keeper.rosterExpiry()), growth, false)
+		err = s.replace(ctx, g, newEntry(id, s.key, encoded, s.keeper.rosterExpiry()), oldSize, priority)
 		if s.conn.Announce(addressOf(id)); err != nil { // it may have been stored nevertheless
 			return err
 		}
@@ -217,19 +220,6 @@ func (s *Session) putRoster(f *frame.Brep, encoded []byte) (*group, error) {
 		s.markUsed(g)
 	}
 	return g, err
-}
-
-// replace is group.replace within the limits on space. They do not apply if nothing grows, or if exempt.
-func (s *Session) replace(ctx context.Context, g *group, e *inbox.Entry, growth amount, exempt bool) error {
-	if growth.bytes <= 0 {
-		return g.replace(ctx, e)
-	}
-	reserved, err := s.keeper.space.reserve(s.conn, e.To, growth, exempt)
-	if err == nil {
-		err = g.replace(ctx, e)
-		s.keeper.space.settle(reserved, err == nil)
-	}
-	return err
 }
 
 func (s *Session) erase(f *frame.Brep) (*group, error) {
@@ -258,12 +248,6 @@ func (s *Session) erase(f *frame.Brep) (*group, error) {
 	})
 }
 
-// trim deletes the entries before a seq, and returns their number.
-func (s *Session) trim(ctx context.Context, id logs.ID, end uint64) (int, error) {
-	defer s.keeper.space.freed(s.conn, addressOf(id))
-	return s.keeper.store.deleteBefore(ctx, addressOf(id), end)
-}
-
 // lastReply returns the reply for a frame that has had the result err. g is nil if the group is unknown.
 func (s *Session) lastReply(g *group, err error) *logs.Reply {
 	reply := &logs.Reply{Flags: logs.Last}
@@ -290,6 +274,7 @@ func (s *Session) refusal(err error) (r *relay.Refusal) {
 		r = errDocumentFull
 	case errors.Is(err, inbox.ErrStorageFull):
 		s.conn.Limited("Inbox")
+		s.keeper.StoreFull.Add(1)
 		r = &relay.Refusal{Code: relay.CodeStorageFull}
 	default:
 		s.conn.StoreFailed(err)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/relay/internal/logspace"
 )
 
 const (
@@ -87,13 +88,9 @@ func (s *Session) snapshot(f *frame.Brep, encoded []byte) (*group, error) {
 				return errAnchorGone
 			}
 		}
-		growth := amount{0, int64(len(encoded) - len(old.Frame))}
-		if old.Frame == nil {
-			growth.entries = 1
-		}
-		frees, err := k.store.holdsBefore(ctx, h.Log, anchor.Seq, growth.bytes)
+		frees, err := k.store.holdsBefore(ctx, h.Log, anchor.Seq, int64(len(encoded)-len(old.Frame)))
 		if err == nil {
-			err = s.replace(ctx, g, newEntry(h.Log.Snapshot(), s.key, encoded, anchor.Expires), growth, frees)
+			err = s.replace(ctx, g, newEntry(h.Log.Snapshot(), s.key, encoded, anchor.Expires), len(old.Frame), exemptIf(frees))
 		}
 		if err != nil {
 			return err
@@ -107,6 +104,13 @@ func (s *Session) snapshot(f *frame.Brep, encoded []byte) (*group, error) {
 		}
 		return err
 	})
+}
+
+func exemptIf(exempt bool) logspace.Priority {
+	if exempt {
+		return logspace.Exempt
+	}
+	return logspace.Normal
 }
 
 // holdsBefore reports whether the entries before a seq have at least the given size.

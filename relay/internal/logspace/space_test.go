@@ -1,0 +1,234 @@
+package logspace
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
+)
+
+// A world is a Space with its stores, and the part of a relay that writes to them.
+type world struct {
+	*Space
+	t     *testing.T
+	store inbox.Store
+	state inbox.State
+}
+
+func newWorld(t *testing.T, store inbox.Store, state inbox.State) *world {
+	w := &world{t: t, store: store, state: state}
+	w.restart()
+	return w
+}
+
+func (w *world) restart() {
+	w.Space = New(Config{Context: context.Background(), Inbox: w.store, Realm: 6, State: w.state, Log: slog.New(slog.DiscardHandler)})
+}
+
+func logID(kind logs.Kind, n int) (id logs.ID) {
+	id[0], id[1], id[16] = byte(n), byte(n>>8), byte(kind)
+	return id
+}
+
+// append returns the verdict for an entry, and the entries that it has dropped.
+func (w *world) append(id logs.ID, source Source, size int) (verdict Verdict, dropped int) {
+	put := func(v Verdict) error {
+		if verdict = v; v.Short == nil || v.Keep > 0 {
+			e := &inbox.Entry{To: w.address(id), Data: make([]byte, size), Expires: time.Now().Add(time.Hour)}
+			w.store.Put(w.t.Context(), e, inbox.Quota{Messages: v.Keep, DropOldest: true}, func(r inbox.Result) {
+				require.NoError(w.t, r.Err)
+				dropped = len(r.Dropped)
+			})
+		}
+		return nil
+	}
+	if w.Take(id, size) {
+		_ = put(Verdict{})
+	} else {
+		require.NoError(w.t, w.Admit(w.t.Context(), Write{Log: id, Entries: 1, Bytes: int64(size), Source: source}, put))
+	}
+	return verdict, dropped
+}
+
+// costs returns what each entry of a log takes.
+func (w *world) costs(id logs.ID) (costs []int64, sum int64) {
+	for e, err := range w.store.Entries(w.t.Context(), w.address(id), 0) {
+		require.NoError(w.t, err)
+		costs, sum = append(costs, int64(len(e.Data)+704)), sum+int64(len(e.Data)+704)
+	}
+	return costs, sum
+}
+
+func (w *world) erase(id logs.ID) {
+	for e := range w.store.Entries(w.t.Context(), w.address(id), 0) {
+		_, _ = w.store.Delete(w.t.Context(), e.To, e.Seq)
+	}
+	require.NoError(w.t, w.Release(w.t.Context(), id))
+}
+
+// Sources append to feeds and documents, which expire and are erased, while the relay restarts.
+func TestRandomWriters(t *testing.T) {
+	random := testenv.Rand(t)
+	for range 8 {
+		synctest.Test(t, func(t *testing.T) {
+			r := rules{total: 2 << 20}
+			w := newWorld(t, inbox.NewMemory(&inbox.MemoryOptions{MaxBytes: 2 * r.total}), inbox.NewMemoryState(nil))
+			sources, logCount, shortages := 1+random.IntN(20), 1+random.IntN(30), 0
+			for range 1500 {
+				id := logID(logs.KindFeed+logs.Kind(random.IntN(2)), random.IntN(logCount))
+				switch n := random.IntN(300); {
+				case n == 0:
+					w.erase(id)
+				case n < 4:
+					w.restart()
+				case n < 10:
+					time.Sleep(time.Minute)
+					require.NoError(t, w.Sweep(t.Context()))
+				default:
+					if w.checkAppend(r, id, Source{byte(1 + random.IntN(sources))}, random.IntN(1<<random.IntN(18))) {
+						shortages++
+					}
+				}
+			}
+			require.Positive(t, shortages)
+
+			time.Sleep(time.Hour)
+			require.NoError(t, w.Sweep(t.Context()))
+			require.Empty(t, w.ledger.sources)
+			for range w.state.Range(t.Context(), bucket, "") {
+				t.Fatal("a record has outlived its log")
+			}
+		})
+	}
+}
+
+// checkAppend appends an entry, checks the promises, and reports whether room was short.
+func (w *world) checkAppend(r rules, id logs.ID, source Source, size int) bool {
+	t := w.t
+	require.NoError(t, w.ledger.load(t.Context()))
+	before, _ := w.costs(id)
+	oldRoom := w.ledger.get(id).Room()
+	v, dropped := w.append(id, source, size)
+	_, after := w.costs(id)
+	room := w.ledger.get(id).Room()
+	all, own := w.ledger.sums(source)
+
+	require.LessOrEqual(t, after, room, "every entry is charged to somebody")
+	require.Negative(t, w.ledger.get(id).index(Source{}))
+	require.GreaterOrEqual(t, room, oldRoom)
+	require.LessOrEqual(t, all.bytes, r.total)
+	require.LessOrEqual(t, own.bytes, r.share()+r.reserve())
+	if room > max(oldRoom, r.floor()) {
+		require.LessOrEqual(t, own.bytes, r.share(), "only small logs use the reserve")
+	}
+	if dropped > 0 {
+		require.Equal(t, logs.KindFeed, id.Kind())
+		require.Greater(t, after+before[dropped-1], room, "one entry fewer would not have been enough")
+	}
+	if v.Short != nil && v.Keep == 0 && id.Kind() == logs.KindFeed {
+		require.Greater(t, int64(size+704), room, "a feed refuses only what exceeds all of its room")
+	}
+	return v.Short != nil
+}
+
+type countingState struct {
+	inbox.State
+	puts int
+	err  error
+}
+
+func (s *countingState) Put(ctx context.Context, bucket, key string, value []byte) error {
+	if s.puts++; s.err != nil {
+		return s.err
+	}
+	return s.State.Put(ctx, bucket, key, value)
+}
+
+func TestFewAppendsWriteARecord(t *testing.T) {
+	state := &countingState{State: inbox.NewMemoryState(nil)}
+	w := newWorld(t, inbox.NewMemory(&inbox.MemoryOptions{MaxBytes: 64 << 30}), state)
+	for range 10_000 {
+		w.append(logID(logs.KindFeed, 1), Source{}, 200)
+	}
+	require.Zero(t, state.puts, "a private relay needs no records")
+	for range 10_000 {
+		w.append(logID(logs.KindFeed, 2), Source{1}, 200)
+	}
+	require.InDelta(t, 30, state.puts, 10)
+}
+
+func TestLogsOfAnEarlierReleaseCountAgainstNobody(t *testing.T) {
+	w, id := newWorld(t, inbox.NewMemory(&inbox.MemoryOptions{MaxBytes: 4 << 20}), inbox.NewMemoryState(nil)), logID(logs.KindFeed, 1)
+	w.store.Put(t.Context(), &inbox.Entry{To: w.address(id), Data: make([]byte, 1<<20)}, inbox.Quota{}, func(inbox.Result) {})
+	v, dropped := w.append(id, Source{1}, 100)
+	require.NoError(t, v.Short)
+	require.Zero(t, dropped)
+	_, own := w.ledger.sums(Source{1})
+	require.Less(t, own.bytes, int64(4<<10))
+}
+
+func TestFullStateStopsOnlyGrowth(t *testing.T) {
+	state := &countingState{State: inbox.NewMemoryState(nil)}
+	w, id := newWorld(t, inbox.NewMemory(&inbox.MemoryOptions{MaxBytes: 4 << 20}), state), logID(logs.KindFeed, 1)
+	w.append(id, Source{1}, 10_000)
+	room := w.ledger.get(id).Room()
+	state.err = inbox.ErrStorageFull
+	v, dropped := w.append(id, Source{1}, 10_000)
+	require.Equal(t, Verdict{Short: ErrFull, Keep: 1}, v)
+	require.Equal(t, 1, dropped)
+	require.Equal(t, room, w.ledger.get(id).Room())
+}
+
+// fewLogs is a store for 32 logs.
+type fewLogs struct{ *inbox.Memory }
+
+func (fewLogs) MaxLogs() int { return 32 }
+
+func TestNumberOfLogsIsShared(t *testing.T) {
+	w := newWorld(t, fewLogs{inbox.NewMemory(nil)}, nil)
+	for n := range 32 {
+		source := Source{byte(1 + n/2)}
+		v, _ := w.append(logID(logs.KindFeed, n), source, 1)
+		require.NoError(t, v.Short)
+		if n%2 == 1 && n < 31 {
+			v, _ = w.append(logID(logs.KindFeed, 99), source, 1)
+			require.Equal(t, Verdict{Short: ErrSourceFull}, v)
+		}
+	}
+	v, _ := w.append(logID(logs.KindFeed, 99), Source{99}, 1)
+	require.Equal(t, Verdict{Short: ErrFull}, v)
+	v, _ = w.append(logID(logs.KindFeed, 0), Source{1}, 100_000)
+	require.NoError(t, v.Short, "existing logs still grow")
+	u, err := w.Usage(t.Context(), Source{1})
+	require.NoError(t, err)
+	require.Equal(t, []logs.Fill{logs.Full, logs.Full}, []logs.Fill{u.All, u.Own})
+}
+
+func TestRecordOfManySourcesIsBounded(t *testing.T) {
+	var r Record
+	for n := range 200 {
+		r = r.plus(Source{byte(n + 1)}, int64(n+1))
+	}
+	require.Len(t, r, maxParts)
+	require.EqualValues(t, 200*201/2, r.Room())
+	require.Contains(t, r, Part{Source{200}, 200})
+	require.EqualValues(t, 1000, r.scaled(1000).Room())
+}
+
+func FuzzRecord(f *testing.F) {
+	f.Add(Record{{Source{1}, 9}, {Source{}, 2}}.encode())
+	f.Fuzz(func(t *testing.T, b []byte) {
+		if r, err := decodeRecord(b); err == nil {
+			require.True(t, slices.Equal(b, r.encode()))
+			require.Equal(t, r.Room()/2, r.scaled(r.Room()/2).Room())
+		}
+	})
+}
