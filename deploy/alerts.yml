@@ -104,6 +104,31 @@ groups:
           summary: "{{ $labels.instance }} could not wake absent recipients ({{ $labels.result }})"
           description: Their mail is kept. Check the webhook of --wake-url; the relay's log has the cause.
 
+  - name: sotto-logs
+    rules:
+      - alert: SottoLogsFull
+        expr: sotto_log_full == 1
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "The logs of groups at {{ $labels.instance }} cannot grow, so chats drop their oldest entries and documents are refused"
+          description: Add disk space or raise --limit store-bytes, or erase what sotto admin logs list --by owner or --by source shows.
+
+      - alert: SottoLogsFilling
+        expr: sotto_log_room_used_bytes / sotto_log_room_bytes > 0.7
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The logs of groups at {{ $labels.instance }} have filled 70% of their room"
+          description: At 87.5% only small ones can grow. Add disk space or raise --limit store-bytes.
+
+      - alert: SottoLogWritesRefused
+        expr: increase(sotto_log_refused_total[15m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has refused writes to the logs of groups ({{ $labels.reason }})"
+          description: The store, the room for logs or the share of one source is full. See sotto admin logs list --by source.
+
   - name: sotto-certificates
     rules:
       - alert: SottoCertificateExpiring

@@ -104,16 +104,19 @@ func adminCommand() *cli.Command {
 				Name: "list", Aliases: []string{"ls"}, Summary: "list the logs and rosters, largest first",
 				Examples: []cli.Example{
 					{Comment: "Show the ten largest logs.", Line: "sotto admin logs list --max 10 --admin admin.sock"},
+					{Comment: "Show which network addresses have stored the most.", Line: "sotto admin logs list --by source --admin admin.sock"},
 				},
-				Flags:  []cli.Flag{maxFlag},
+				Flags:  []cli.Flag{cli.String("by", "", "add up the logs by `WHAT`: owner or source"), maxFlag},
 				Action: adminAction((*manage.Admin).ListLogs),
 			}, {
-				Name: "erase", Summary: "delete a log, or a group's roster and all its logs", ArgsUsage: "ID",
+				Name: "erase", Summary: "delete a log, or those of a group, an owner or a source", ArgsUsage: "ID",
 				Examples: []cli.Example{
 					{Comment: "Delete all that one group has stored.", Line: "sotto admin logs erase 5f1c0a9e7b3d42c68a0e91d4b7f2c355 --admin admin.sock"},
+					{Comment: "Delete the logs that one address has filled.", Line: "sotto admin logs erase source:203.0.113.7 --admin admin.sock"},
 				},
 				Description: "ID is as list prints it. That of a roster stands for the whole group, and begins those of\n" +
-					"its logs. Members can start again, unless they are banned.",
+					"its logs. owner:KEY stands for all groups of that key, and source:ADDRESS for the logs of\n" +
+					"which that address has written more than half. Members can start again, unless they are banned.",
 				Action: adminAction((*manage.Admin).EraseLog),
 			}},
 		}, {
@@ -154,7 +157,7 @@ func adminAction(subcommand func(*manage.Admin, context.Context) error) cli.Acti
 func parseAdmin(cmd *cli.Context) (a *manage.Admin, err error) {
 	a = &manage.Admin{
 		Report: parseReport(cmd), Console: cmd.Console, Relay: admin.Client{Socket: cmd.String("admin")},
-		Max: cmd.Int("max"), Dialect: cmd.String("dialect"), Subject: cmd.String("subject"), For: optional[string](cmd, "for"),
+		Max: cmd.Int("max"), By: cmd.String("by"), Dialect: cmd.String("dialect"), Subject: cmd.String("subject"), For: optional[string](cmd, "for"),
 		DiscardUnreadable: cmd.Bool("discard-unreadable"), Interval: cmd.Duration("interval"), Count: cmd.Int("count"),
 	}
 	name, want, n := strings.TrimPrefix(cmd.FullName(), "sotto "), cmd.ArgsUsage, cmd.NArg()

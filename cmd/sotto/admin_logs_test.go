@@ -3,6 +3,8 @@ package main
 import (
 	"crypto/rand"
 	"encoding/hex"
+	"io"
+	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -10,6 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/probe"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/testenv"
@@ -103,4 +106,70 @@ func TestAdminLogs(t *testing.T) {
 	assert.Contains(t, string(with), `"logs"`)
 	_, without := connectFrames(t, runRelay(t, "--no-logs").url, owner).call(frame.TypeRequest, []byte(capabilities))
 	assert.NotContains(t, string(without), `"logs"`)
+}
+
+// hostGroup presents the roster of a group with one more member, and returns the id of its feed.
+func (c frameClient) hostGroup(n byte) (feed logs.ID) {
+	hosted, err := roster.Sign(c.id, roster.Roster{
+		Admins: roster.SignAdmins(c.id, crypto.GroupID{n}, 1, nil), Serial: 1, Epoch: 1, Relay: c.Relay().Key, KeyBlock: []byte{1},
+		Members: []roster.Member{{Key: crypto.PublicKey{7}}},
+	})
+	require.NoError(c.t, err)
+	_, reply := c.log(frame.TypeRoster, []byte{0}, hosted.Encoded, hosted.KeyBlock)
+	require.Zero(c.t, reply.Code, reply.Reason)
+	feed = hosted.Address().Roster()
+	feed[16] = byte(logs.KindFeed)
+	return feed
+}
+
+func (c frameClient) append(log logs.ID, size int) frame.Code {
+	_, reply := c.log(frame.TypeAppend, (&logs.Header{Log: log}).Append(nil, frame.TypeAppend), make([]byte, size))
+	return reply.Code
+}
+
+func TestOperatorSeesAndErasesFullLogs(t *testing.T) {
+	t.Parallel()
+	o, hog, other := newOperator(t), testenv.Identity(t), testenv.Identity(t)
+	r := runRelay(t, "--admin", o.socket, "--data", t.TempDir(), "--limit", "store-bytes=4MB", "--metrics", "127.0.0.1:0")
+	logsCheck := func() probe.Finding { _, found := doctor(t, r.url); return found["logs"] }
+	assert.Equal(t, "ok", logsCheck().Status)
+	assert.Contains(t, o.run("logs", "list", "--by", "source").errOut, "no source is recorded")
+
+	c, quiet := connectFrames(t, r.url, hog), connectFrames(t, r.url, other)
+	require.Zero(t, quiet.append(quiet.hostGroup(1), 100))
+	feed := c.hostGroup(1)
+	for range 20 {
+		require.Zero(t, c.append(feed, 10_000))
+	}
+	assert.Equal(t, "warn", logsCheck().Status)
+	for feed[17]++; c.append(feed, 1000) == 0; feed[17]++ {
+	}
+	assert.Equal(t, "FAIL", logsCheck().Status)
+	assert.Contains(t, logsCheck().Text, "this address has used up its share")
+	response, err := http.Get(r.ready.Metrics)
+	require.NoError(t, err)
+	defer response.Body.Close()
+	body, err := io.ReadAll(response.Body)
+	require.NoError(t, err)
+	metrics := string(body)
+	assert.Contains(t, metrics, `sotto_log_dropped_total{reason="source"} 8`)
+	assert.Contains(t, metrics, `sotto_log_refused_total{reason="source"} 1`)
+
+	assert.Regexp(t, `^ID +LOGS +BYTES\nowner:`+hog.Public().String()+` +\d\d +1\d{5}\nowner:`+other.Public().String()+` +2 +\d{3}\n$`,
+		o.output("logs", "list", "--by", "owner"))
+	assert.Regexp(t, `^ID +LOGS +BYTES +CONNECTED FROM\nsource:[0-9a-f]{16} +\d\d +1\d{5} +127.0.0.1/32\n$`, o.output("logs", "list", "--by", "source"))
+	for args, message := range map[string]string{
+		"list --by size": "owner or source", "erase owner:12": "public key", "erase source:": "IP address", "erase source:127.0.0.0/8": "one IP address",
+	} {
+		assert.Contains(t, o.run(append([]string{"logs"}, strings.Fields(args)...)...).errOut, message)
+	}
+	assert.EqualValues(t, 0, o.object("logs", "erase", "source:192.0.2.1")["deleted"])
+
+	o.output("logs", "erase", "owner:"+hog.Public().String())
+	assert.Equal(t, "owner:"+other.Public().String(), o.object("logs", "list", "--by", "owner")["id"])
+	assert.Equal(t, "ok", logsCheck().Status, "the share is free at once")
+	assert.EqualValues(t, 2, o.object("logs", "erase", o.object("logs", "list", "--by", "source")["id"].(string))["deleted"])
+	c.hostGroup(2)
+	assert.EqualValues(t, 1, o.object("logs", "erase", "source:127.0.0.1")["deleted"])
+	assert.Empty(t, o.output("logs", "list", "--json"))
 }

@@ -30,7 +30,7 @@ const surveyTime = 3 * time.Second
 type Config struct {
 	Server *relay.Server
 
-	// Store and Identity are needed for backups.
+	// Store and Identity are needed for backups, and Identity to match addresses with the sources of logs.
 	Store    Backupper
 	Identity *crypto.Identity
 

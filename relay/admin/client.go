@@ -76,6 +76,11 @@ func (c Client) Logs(ctx context.Context, n int) (LogList, error) {
 	return call[LogList](ctx, c, "logs", n)
 }
 
+// LogTotals calls [Admin.LogTotals].
+func (c Client) LogTotals(ctx context.Context, q LogTotalQuery) (LogTotalList, error) {
+	return call[LogTotalList](ctx, c, "log-totals", q)
+}
+
 // EraseLog calls [Admin.EraseLog].
 func (c Client) EraseLog(ctx context.Context, id string) (deleted int, err error) {
 	return call[int](ctx, c, "erase-log", id)

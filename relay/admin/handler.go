@@ -38,6 +38,7 @@ func (a *Admin) handler() http.Handler {
 	route(mux, "messages", a.Messages)
 	route(mux, "purge", a.Purge)
 	route(mux, "logs", a.Logs)
+	route(mux, "log-totals", a.LogTotals)
 	route(mux, "erase-log", a.EraseLog)
 	route(mux, "sample", func(ctx context.Context, _ struct{}) (Sample, error) { return a.Sample(ctx) })
 	route(mux, "backup", func(ctx context.Context, dir []byte) (struct{}, error) { // a path need not be UTF-8

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -14,6 +15,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/internal/loghost"
 )
 
 // A Log describes a log or the roster of a group. Its name is not known to the relay.
@@ -112,9 +114,16 @@ func (a *Admin) rosterOf(ctx context.Context, g logs.Group) (latest roster.Roste
 
 // EraseLog deletes a log or, given the ID of a group, its roster and all its logs. It returns the number
 // of entries. The clients of members restore the roster and their documents, unless they are banned.
+//
+// Given the ID of a [LogTotal], it deletes all groups of that owner, or the logs of which that source has
+// written more than half. An IP address may take the place of the pseudonym.
 func (a *Admin) EraseLog(ctx context.Context, id string) (deleted int, err error) {
 	var ids []logs.ID
 	switch b, err := hex.DecodeString(id); {
+	case strings.HasPrefix(id, ownerPrefix), strings.HasPrefix(id, sourcePrefix):
+		if ids, err = a.logsHeldBy(ctx, id); err != nil {
+			return 0, err
+		}
 	case err == nil && len(b) == len(logs.ID{}) && logs.ID(b).IsLog():
 		ids = append(ids, logs.ID(b))
 	case err == nil && len(b) == len(logs.Group{}):
@@ -125,7 +134,7 @@ func (a *Admin) EraseLog(ctx context.Context, id string) (deleted int, err error
 		ids = slices.DeleteFunc(slices.Collect(maps.Keys(all)), func(id logs.ID) bool { return id.Group() != logs.Group(b) || !id.IsLog() })
 		ids = append(ids, logs.Group(b).Roster()) // last, or a removed member could present an old one and read the rest
 	default:
-		return 0, errors.New("the ID of a log has 64 hexadecimal digits, and that of a group 32; copy one from the list of logs")
+		return 0, errors.New("the ID of a log has 64 hexadecimal digits, and that of a group 32; copy one from the list of logs, or name owner:KEY or source:ADDRESS")
 	}
 	defer func() { a.log.Info("admin: erased a log", "id", id, "entries", deleted) }()
 	for _, id := range ids {
@@ -139,6 +148,7 @@ func (a *Admin) EraseLog(ctx context.Context, id string) (deleted int, err error
 			if deleted += n; err != nil {
 				return deleted, err
 			}
+			_ = loghost.OfServer(a.srv).Space().Release(ctx, part)
 		}
 	}
 	return deleted, nil

@@ -6,7 +6,10 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/internal/loghost"
+	"github.com/sotto-relay/sotto/relay/internal/logspace"
 )
 
 // NewLogs returns the collector of the sotto_log_* metrics. Each collection asks the server's store for
@@ -19,16 +22,22 @@ func NewLogs(s *relay.Server) prometheus.Collector {
 		reads:     desc("log_reads", "Reads of logs in progress, including those that wait for new entries."),
 		entries:   desc("log_entries", "Entries, snapshots and rosters in the store, which a cluster shares."),
 		bytes:     desc("log_bytes", "The size of the entries, snapshots and rosters in the store."),
+		room:      desc("log_room_bytes", "The room for all logs, which is half of the store."),
+		roomUsed:  desc("log_room_used_bytes", "How much of their room logs take, including the store's overhead."),
+		full:      desc("log_full", "1 while the room for logs is so full that only small ones can grow, or none."),
+		refused:   desc("log_refused_total", "Writes to logs that this server has refused for lack of room.", "reason"),
+		dropped:   desc("log_dropped_total", "Entries that feeds have dropped early, because they could not grow.", "reason"),
 	}
 }
 
 type logCollector struct {
 	server                                     *relay.Server
 	appended, snapshots, reads, entries, bytes *prometheus.Desc
+	room, roomUsed, full, refused, dropped     *prometheus.Desc
 }
 
 func (c logCollector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{c.appended, c.snapshots, c.reads, c.entries, c.bytes} {
+	for _, d := range []*prometheus.Desc{c.appended, c.snapshots, c.reads, c.entries, c.bytes, c.room, c.roomUsed, c.full, c.refused, c.dropped} {
 		ch <- d
 	}
 }
@@ -43,5 +52,26 @@ func (c logCollector) Collect(ch chan<- prometheus.Metric) {
 	if entries, bytes, err := c.server.LogTotals(ctx); err == nil {
 		ch <- prometheus.MustNewConstMetric(c.entries, prometheus.GaugeValue, float64(entries))
 		ch <- prometheus.MustNewConstMetric(c.bytes, prometheus.GaugeValue, float64(bytes))
+		c.collectRoom(ctx, ch)
 	}
+	host := loghost.OfServer(c.server)
+	ch <- prometheus.MustNewConstMetric(c.refused, prometheus.CounterValue, float64(host.StoreFull.Load()), "store")
+	for reason, s := range map[string]*loghost.Shortage{"room": &host.RoomFull, "source": &host.ShareFull} {
+		ch <- prometheus.MustNewConstMetric(c.refused, prometheus.CounterValue, float64(s.Refused.Load()), reason)
+		ch <- prometheus.MustNewConstMetric(c.dropped, prometheus.CounterValue, float64(s.Dropped.Load()), reason)
+	}
+}
+
+func (c logCollector) collectRoom(ctx context.Context, ch chan<- prometheus.Metric) {
+	u, err := loghost.OfServer(c.server).Space().Usage(ctx, logspace.Source{})
+	if err != nil || u.Capacity == 0 {
+		return
+	}
+	var full float64
+	if u.All != logs.HasRoom {
+		full = 1
+	}
+	ch <- prometheus.MustNewConstMetric(c.room, prometheus.GaugeValue, float64(u.Capacity))
+	ch <- prometheus.MustNewConstMetric(c.roomUsed, prometheus.GaugeValue, float64(u.Used))
+	ch <- prometheus.MustNewConstMetric(c.full, prometheus.GaugeValue, full)
 }

@@ -10,7 +10,7 @@ import (
 )
 
 func TestLogMetrics(t *testing.T) {
-	store := inbox.NewMemory(nil)
+	store := inbox.NewMemory(&inbox.MemoryOptions{MaxBytes: 4000})
 	for _, realm := range []relay.Realm{relay.RealmLog, relay.RealmLog, relay.RealmBrep} {
 		store.Put(t.Context(), &inbox.Entry{To: relay.Address{Realm: realm}, Data: []byte("data")}, inbox.Quota{}, func(inbox.Result) {})
 	}
@@ -18,6 +18,8 @@ func TestLogMetrics(t *testing.T) {
 	defer s.Close()
 	assert.Equal(t, map[string]float64{
 		"sotto_log_entries": 2, "sotto_log_bytes": 8, "sotto_log_appended_total": 0, "sotto_log_snapshots_total": 0, "sotto_log_reads": 0,
+		"sotto_log_room_bytes": 2000, "sotto_log_room_used_bytes": 2 * (4 + 704), "sotto_log_full": 1,
+		"sotto_log_refused_total": 0, "sotto_log_dropped_total": 0,
 	}, valuesOf(t, NewLogs(s)))
 
 	_ = store.Close()

@@ -32,6 +32,7 @@ type Admin struct {
 	Dialect, Subject  string        // of sessions
 	For               *string       // of ban; nil for a permanent one
 	DiscardUnreadable bool          // of bans
+	By                string        // of logs list
 	Interval          time.Duration // of top
 	Count             int           // of top
 }

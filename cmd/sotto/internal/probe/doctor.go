@@ -96,6 +96,7 @@ func (d *doctor) checks() []check {
 		{name: "ack", run: (*doctor).checkAck},
 		{name: "card", run: (*doctor).checkCard},
 		{name: "topic", run: (*doctor).checkTopic},
+		{name: "logs", run: (*doctor).checkLogs, skip: (*doctor).lacksLogs},
 		{name: "stun", run: (*doctor).checkSTUN, skip: func(d *doctor) bool { return d.capabilities == nil }},
 		{name: "close", run: (*doctor).checkClose},
 	}

@@ -71,9 +71,9 @@ func (k limitKey) describe() (name, remedy string) {
 	case "Load":
 		return "overload", "give the relay more memory (GOMEMLIMIT) or CPU, or lower --limit store-bytes"
 	case "LogSpace":
-		return "log-space", "logs may take half of the store; raise --limit store-bytes and store-messages, or see sotto admin logs list"
+		return "log-space", "logs may take half of the store; add disk space or raise --limit store-bytes, or see sotto admin logs list --by owner"
 	case "LogSourceSpace":
-		return "log-source-space", "one source may fill 1/32 of the store with logs; raise --limit store-bytes and store-messages; behind a reverse proxy, set --trusted-proxy"
+		return "log-source-space", "one source may fill 1/32 of the store with logs; see sotto admin logs list --by source, or enlarge the store; behind a reverse proxy, set --trusted-proxy"
 	case "Inbox":
 		return "storage-full", "raise --limit store-bytes; with --data, also check --limit store-messages and the free disk space"
 	}

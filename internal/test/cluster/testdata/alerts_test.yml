@@ -26,6 +26,10 @@ tests:
       - { series: 'sotto_messages_dropped_total{instance="a",reason="evicted"}', values: 0x65 1x5 }
       - { series: 'sotto_limit_hits_total{instance="a",dialect="brep",limit="brep-rate"}', values: 0+60x70 }
       - { series: 'sotto_wakeups_total{instance="a",result="failed"}', values: 0x65 1x5 }
+      - { series: 'sotto_log_full{instance="a"}', values: 1x70 }
+      - { series: 'sotto_log_room_used_bytes{instance="a"}', values: 90x70 }
+      - { series: 'sotto_log_room_bytes{instance="a"}', values: 100x70 }
+      - { series: 'sotto_log_refused_total{instance="a",reason="source"}', values: 0x65 1x5 }
       - { series: 'sotto_cluster_joined{instance="a"}', values: 0x70 }
       - { series: 'sotto_mesh_links{instance="a"}', values: 0x70 }
       - { series: 'sotto_certificate_expiry_timestamp_seconds{instance="a",certificate="next week"}', values: 604800x70 }
@@ -43,6 +47,9 @@ tests:
           - { labels: '{alertname="SottoStoredMessagesLost"}', value: 1 }
           - { labels: '{alertname="SottoLimitHit"}', value: 1 }
           - { labels: '{alertname="SottoWakeupsFailing"}', value: 1 }
+          - { labels: '{alertname="SottoLogsFull"}', value: 1 }
+          - { labels: '{alertname="SottoLogsFilling"}', value: 1 }
+          - { labels: '{alertname="SottoLogWritesRefused"}', value: 1 }
           - { labels: '{alertname="SottoClusterNodeOut"}', value: 1 }
           - { labels: '{alertname="SottoMeshIsolated"}', value: 1 }
           - { labels: '{alertname="SottoCertificateExpiring",certificate="next week"}', value: 1 }

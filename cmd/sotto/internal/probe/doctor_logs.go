@@ -1,0 +1,38 @@
+package probe
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+
+	"github.com/sotto-relay/sotto/internal/wire/logs"
+)
+
+func (d *doctor) lacksLogs() bool {
+	return d.capabilities == nil || !slices.Contains(d.capabilities.Features, logs.Feature)
+}
+
+// checkLogs asks whether logs can grow. It writes none, because a group's roster would stay for months.
+func (d *doctor) checkLogs(ctx context.Context) (status, text, advice string) {
+	var room logs.Room
+	answer, err := d.sender.request(ctx, `{"t":"`+logs.RoomVerb+`"}`)
+	if err == nil {
+		err = json.Unmarshal(answer.Payload, &room)
+	}
+	const remedy = "see sotto admin logs list --by owner or --by source, or give the store more disk space or --limit store-bytes"
+	switch {
+	case err != nil:
+		return unanswered("say whether logs have room", "full logs go unnoticed", err)
+	case room.Relay == logs.Full:
+		return statusFail, "the room for logs is full, so new groups are refused and chats drop their oldest entries", remedy
+	case room.Source == logs.Full:
+		return statusFail, "this address has used up its share of the room for logs, so its new groups are refused",
+			remedy + "; behind a reverse proxy, set --trusted-proxy"
+	case room.Relay == logs.OnReserve:
+		return statusWarn, "the room for logs is nearly full, so only small ones can grow", remedy
+	case room.Source == logs.OnReserve:
+		return statusWarn, "this address has used up its share of the room for logs, so it can add only to small ones",
+			remedy + "; behind a reverse proxy, set --trusted-proxy"
+	}
+	return statusOK, "the logs of groups have room", ""
+}
