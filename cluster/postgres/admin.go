@@ -28,10 +28,11 @@ func (db *DB) Recipients(ctx context.Context) ([]inbox.Recipient, error) {
 	}
 	var all []inbox.Recipient
 	for s, after := db.session(), []byte{}; ; after = addressKey(all[len(all)-1].Address) {
-		list, err := collect(ctx, s, &db.scans, scan, `
+		list, err := collect(ctx, s, &db.scans, scan, db.adapt(`
 			SELECT key, messages, bytes, header
-			FROM inboxes, LATERAL (SELECT header FROM entries WHERE inbox = key ORDER BY seq LIMIT 1) oldest
-			WHERE key > $1 ORDER BY key LIMIT $2`, after, adminPage)
+			FROM (SELECT key, messages, bytes, inboxes.first_seq FROM inboxes) b,
+				LATERAL (SELECT header FROM entries WHERE inbox = key AND seq >= first_seq ORDER BY seq LIMIT 1) oldest
+			WHERE key > $1 ORDER BY key LIMIT $2`), after, adminPage)
 		if err != nil {
 			return nil, err
 		}

@@ -8,8 +8,8 @@
 // quotas for recipients and senders, core NATS has no common order, and Redis can lose acknowledged
 // writes in a failover.
 //
-// The schema is schema.sql. [Open] creates it under an advisory lock, and refuses other versions. Its
-// functions are part of its version, and testdata/v1.sql must open in every later release.
+// The schema is schema.sql and functions.sql. [Open] creates it under an advisory lock, and refuses other
+// versions. The functions' signatures are part of its version, and testdata/v1.sql must open in every later release.
 //
 //   - Calls wait in bounded queues. What arrives during one batch forms the next, which is one
 //     transaction in one round trip. Puts that need a closer look, for example near a quota, follow in a
@@ -109,7 +109,8 @@ type DB struct {
 	o      Options // with defaults
 	config *pgxpool.Config
 
-	current atomic.Pointer[session]
+	current  atomic.Pointer[session]
+	upgraded atomic.Bool // see upgradeSchema
 
 	// loneHolder identifies this DB's leases outside a cluster. It is negative, unlike a node's id.
 	loneHolder int64
@@ -121,6 +122,8 @@ type DB struct {
 	pages   queue[*page]
 	lookups queue[query]
 	scans   queue[query] // reads that may take long
+
+	purged purgeCursor
 
 	inboxUsage, stateUsage usage
 	stopMonitor            chan struct{}

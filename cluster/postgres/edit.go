@@ -3,7 +3,9 @@ package postgres
 import (
 	"bytes"
 	"context"
+	"math"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -68,24 +70,42 @@ func (st store) Release(ctx context.Context, to inbox.Address, seqs ...uint64) e
 // purgeBatch is how many entries Purge removes in one transaction.
 const purgeBatch = 64
 
+// A purgeCursor is a value of entries.due before which all entries have been purged. It keeps a search from visiting
+// the deleted rows that a held snapshot preserves. It is safe for concurrent use.
+type purgeCursor struct{ due atomic.Int64 }
+
+// clockMargin is how far the cursor stays behind the clock, for commits that are under way and for nodes whose
+// clocks are behind. In case that is not enough, the cursor returns to the start every hour.
+const clockMargin = time.Minute
+
+func (c *purgeCursor) get(now int64) int64 {
+	if due := c.due.Load(); due <= now && due/int64(time.Hour) == (now-int64(clockMargin))/int64(time.Hour) {
+		return due
+	}
+	return math.MinInt64
+}
+
 // Purge implements [inbox.Store]. If several nodes purge at once, one of them reports each entry.
 func (st store) Purge(ctx context.Context, limit int, expired func(*inbox.Entry)) (purged int, err error) {
 	db, s := st.db, st.db.session()
 	if err := db.check(ctx, s); err != nil {
 		return 0, err
 	}
-	for purged < limit {
+	now := nanos(db.o.now())
+	for from := db.purged.get(now); purged < limit; {
 		want := min(limit-purged, purgeBatch)
 		due, err := collect(ctx, s, &db.lookups, scanEntry,
-			`SELECT inbox, seq, header FROM entries WHERE due <= $1 AND due < 9223372036854775807 ORDER BY due LIMIT $2`,
-			nanos(db.o.now()), want)
-		if err != nil || len(due) == 0 {
+			`SELECT inbox, seq, header FROM entries WHERE due BETWEEN $1 AND $2 AND due < 9223372036854775807 ORDER BY due LIMIT $3`,
+			from, now, want)
+		if err != nil {
 			return purged, err
 		}
 		edits := column(due, func(e *inbox.Entry) *edit { return db.newEdit(editDelete, e.To, []uint64{e.Seq}) })
 		// Each takes a lock, so leave little room for others in the batch.
-		if err := db.edits.do(ctx, s, edits, maxBatchBytes); err != nil {
-			return purged, err
+		if len(edits) > 0 {
+			if err := db.edits.do(ctx, s, edits, maxBatchBytes); err != nil {
+				return purged, err
+			}
 		}
 		for i, e := range due {
 			if len(edits[i].changed) > 0 {
@@ -96,8 +116,10 @@ func (st store) Purge(ctx context.Context, limit int, expired func(*inbox.Entry)
 			}
 		}
 		if len(due) < want {
+			db.purged.due.Store(now - int64(clockMargin))
 			break
 		}
+		from = nanos(due[want-1].Expires)
 	}
 	return purged, nil
 }

@@ -5,17 +5,21 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
 // schemaVersion is the version of schema.sql. Released nodes refuse any other, so it stays the same
-// for a change that they can work with; see setReplicaIdentity.
+// for a change that they can work with; see setReplicaIdentity and upgradeSchema.
 const schemaVersion = 1
 
 //go:embed schema.sql
 var schemaSQL string
+
+//go:embed functions.sql
+var functionsSQL string
 
 const codeInsufficientPrivilege = "42501"
 
@@ -36,6 +40,10 @@ func (db *DB) prepareSchema(ctx context.Context, s *session) error {
 	}
 	if err != nil {
 		return err
+	}
+	if err := db.upgradeSchema(ctx, conn); err != nil {
+		db.o.Logger.Warn("cannot upgrade the schema, so long logs are slow during backups; trying again every minute",
+			"error", err, "remedy", "see \"Upgrade and back up\" in docs/scaling.md")
 	}
 	return db.recount(ctx, conn)
 }
@@ -68,7 +76,7 @@ func (db *DB) checkOrCreate(ctx context.Context, tx pgx.Tx) error {
 	if _, err := tx.Exec(ctx, `SELECT to_regclass($1)`, schema+".meta"); err != nil {
 		return err
 	}
-	_, err = tx.Exec(ctx, fmt.Sprintf("%s\nINSERT INTO meta (version) VALUES (%d)", schemaSQL, schemaVersion))
+	_, err = tx.Exec(ctx, fmt.Sprintf("%s\n%s\nINSERT INTO meta (version) VALUES (%d)", schemaSQL, functionsSQL, schemaVersion))
 	return err
 }
 
@@ -108,4 +116,43 @@ func setReplicaIdentity(ctx context.Context, conn *pgx.Conn) error {
 		END IF;
 	END $$`)
 	return err
+}
+
+// addFirstSeq locks the table, so it waits neither long for the lock, which pg_dump can hold, nor at all for a
+// standby. It leaves a published table to the operator, because a subscriber that lacks the column would stop.
+const addFirstSeq = `
+	SET LOCAL lock_timeout = 200;
+	SET LOCAL synchronous_commit = off;
+	DO $$ BEGIN
+		IF EXISTS (SELECT FROM pg_attribute WHERE attrelid = 'inboxes'::regclass AND attname = 'first_seq') THEN
+			RETURN;
+		ELSIF EXISTS (SELECT FROM pg_publication_tables WHERE schemaname = current_schema AND tablename = 'inboxes') THEN
+			RAISE 'a publication includes the table inboxes, which needs a new column';
+		END IF;
+		ALTER TABLE inboxes ADD first_seq bigint NOT NULL DEFAULT 0;
+	END $$;`
+
+// upgradeSchema adds inboxes.first_seq and the functions that maintain it, unless Options.Existing is set. Nodes of
+// earlier releases can use the result, and this one works without it.
+func (db *DB) upgradeSchema(ctx context.Context, conn *pgx.Conn) error {
+	var upgraded bool
+	err := conn.QueryRow(ctx, `SELECT prosrc LIKE '%first_seq%' FROM pg_proc WHERE oid = 'put_entries'::regproc`).Scan(&upgraded)
+	if err != nil {
+		return err
+	}
+	if !upgraded && !db.o.Existing {
+		lock := fmt.Sprintf("SELECT pg_advisory_xact_lock(%d);", db.lockID("schema", nil))
+		_, err = conn.Exec(ctx, lock+addFirstSeq+functionsSQL) // in one transaction
+		upgraded = err == nil
+	}
+	db.upgraded.Store(upgraded)
+	return err
+}
+
+// adapt returns a statement that reads inboxes.first_seq in a form that the schema can run.
+func (db *DB) adapt(statement string) string {
+	if db.upgraded.Load() {
+		return statement
+	}
+	return strings.ReplaceAll(statement, "inboxes.first_seq", "0 AS first_seq")
 }

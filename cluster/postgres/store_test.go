@@ -371,7 +371,7 @@ func TestPagesAreBoundedByBytes(t *testing.T) {
 		for range each {
 			mustPut(t, db.Inbox(), &inbox.Entry{To: numbered(i), Data: data})
 		}
-		pages = append(pages, &page{inbox: addressKey(numbered(i)), limit: firstPageRows})
+		pages = append(pages, &page{inbox: addressKey(numbered(i)), maxRows: maxPageRows, maxBytes: 2 * size})
 	}
 	require.NoError(t, db.runPages(db.session(), pages))
 	total := 0
@@ -383,7 +383,7 @@ func TestPagesAreBoundedByBytes(t *testing.T) {
 	assert.InDelta(t, maxReadBytes, total, size)
 	timed(recipients, recipients, func(i int) { assert.Len(t, entriesOf(t, db.Inbox(), numbered(i)), each) })
 
-	short := &page{inbox: addressKey(ann), limit: firstPageRows}
+	short := &page{inbox: addressKey(ann), maxRows: firstPageRows}
 	mustPut(t, db.Inbox(), &inbox.Entry{To: ann})
 	require.NoError(t, db.runPages(db.session(), []*page{short}))
 	assert.False(t, short.more, "a short page is the last")
@@ -458,17 +458,21 @@ func TestAdministration(t *testing.T) {
 	assert.Empty(t, entriesOf(t, db.Inbox(), ann))
 }
 
+// useOneConnection takes the other connections, so that everything runs on one, whose statistics can be flushed.
+func useOneConnection(t *testing.T, db *DB) {
+	for range poolSize - 1 {
+		conn, err := db.session().pool.Acquire(context.WithValue(t.Context(), mayDial{}, true))
+		require.NoError(t, err)
+		t.Cleanup(conn.Release)
+	}
+}
+
 // A connection keeps the plans that it made while the tables were empty. They must not scan.
 func TestPlansDoNotScan(t *testing.T) {
 	for _, prepare := range []string{"SELECT", "VACUUM ANALYZE inboxes, entries, state"} {
 		db := openDB(t, Options{})
 		execSQL(t, db, prepare)
-		// With the other connections taken, everything runs on one, whose statistics can be flushed.
-		for range poolSize - 1 {
-			conn, err := db.session().pool.Acquire(context.WithValue(t.Context(), mayDial{}, true))
-			require.NoError(t, err)
-			t.Cleanup(conn.Release)
-		}
+		useOneConnection(t, db)
 		ctx, s := t.Context(), db.Inbox()
 		rowsRead := func() int64 {
 			execSQL(t, db, `SELECT pg_stat_force_next_flush()`)

@@ -64,6 +64,9 @@ func (db *DB) monitor(stop <-chan struct{}) {
 			err = s.try(db.recount) // a count that takes too long is no reason to leave the cluster
 		}
 		last, took = time.Now(), time.Since(start)
+		if err == nil && idle >= recountInterval {
+			_ = s.try(db.upgradeSchema) // Open has logged why it fails
+		}
 		if err != nil {
 			took = 0
 			if !urgent && s.err() == nil {
