@@ -145,16 +145,25 @@ func TestReleaseAsOwner(t *testing.T) {
 		m := newMeeting(t, program)
 		member, leaver := m.client(1), m.client(2)
 		owner, id := identity(releasedPeer).Public(), crypto.GroupID(must(hex.DecodeString(m.do("create"))))
+		g, left := member.Group(owner, id), leaver.Group(owner, id)
+		hasRosters := slices.Contains(withRosters, path.Base(t.Name()))
+		// An owner of a673ede can send the rosters of overlapping changes out of order. A member takes that for a
+		// restored backup, and sends evidence, which that release drops.
+		settle := func(g *client.Group, members int) {
+			m.until("the roster", func() bool { return !hasRosters || len(g.Members()) == members })
+		}
 		m.do("add", 1)
+		settle(g, 1)
 		m.do("add", 2)
-		g := leaver.Group(owner, id)
-		m.talk(leaver, g)
-		require.NoError(t, g.Leave(m.ctx))
+		settle(g, 2)
+		settle(left, 2)
+		m.talk(leaver, left)
+		require.NoError(t, left.Leave(m.ctx))
+		settle(g, 1)
 		m.do("remove", 2)
-		g = member.Group(owner, id)
 		m.talk(member, g)
-		if slices.Contains(withRosters, path.Base(t.Name())) {
-			m.until("the roster", func() bool { return slices.Equal(g.Members(), []crypto.PublicKey{identity(1).Public()}) })
+		if hasRosters {
+			require.Equal(t, []crypto.PublicKey{identity(1).Public()}, g.Members())
 		} else {
 			require.Empty(t, g.Members())
 		}

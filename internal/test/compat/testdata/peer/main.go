@@ -38,6 +38,7 @@ func main() {
 	c := must(client.New(ctx, &client.Config{
 		Identity: identity(os.Args[2]), Dial: tcp.Dialer(os.Args[1], brep.Framing{}, nil),
 		Groups: func(crypto.PublicKey, crypto.GroupID) bool { return true },
+		Trace:  &client.Trace{Dropped: func(_ crypto.PublicKey, why error) { fmt.Fprintln(os.Stderr, "dropped:", why) }},
 	}))
 	defer c.Close()
 	fmt.Println("ok")
