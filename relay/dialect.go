@@ -58,8 +58,9 @@ type Throttled interface {
 }
 
 // Paced is an optional interface for sessions whose peer reports whether it handles publications as
-// fast as they arrive. Only such sessions are sent more than DialectLimits.PublicationRate of them
-// by one publisher. KeepsUp may be called from any goroutine, and must not block or use the Port.
+// fast as they arrive. Only such sessions, and subscriptions with a wildcard, are sent more than
+// DialectLimits.PublicationRate of them by one publisher. KeepsUp may be called from any goroutine, and
+// must not block or use the Port.
 type Paced interface {
 	KeepsUp() bool
 }

@@ -45,9 +45,10 @@ func (p *Port) Unsubscribe(filter Address) { p.server.topics.Unsubscribe(p.membe
 
 // PublishTopic sets m.From, sends m to the subscribers of the topic m.To, which may include
 // this session, and returns their number. Nothing is stored for offline clients. A
-// subscriber whose outbox is full loses its oldest publications, which are counted in
-// [Stats], and gets a NoticeGap for each affected filter. Changes to the retained value,
-// selected by r, are written to Server.State asynchronously. For a cluster, see [Port.Publish].
+// subscriber whose outbox is full loses its oldest publications, first those that matched
+// by a wildcard. They are counted in [Stats], and it gets a NoticeGap for each affected filter.
+// Changes to the retained value, selected by r, are written to Server.State asynchronously.
+// For a cluster, see [Port.Publish].
 //
 // The error is a [*Refusal], with CodeInvalidTopic, CodeRetainedFull or CodeOverloaded (too
 // many pending writes to the State), or from the policy. After an error, nothing has been

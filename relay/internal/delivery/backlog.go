@@ -218,7 +218,7 @@ func (b *backlogReader) queueEntry(e *inbox.Entry) bool {
 
 func (b *backlogReader) push(m *msg.Message, seq uint64) sendq.Result {
 	rc, queue := b.recipient, b.session.queue
-	if queue.Status().Bytes >= rc.router.config.FlushBytes {
+	if s := queue.Status(); s.Bytes-s.WildcardBytes >= rc.router.config.FlushBytes {
 		return sendq.Full
 	}
 	rc.mu.Lock()

@@ -29,7 +29,11 @@ func (p *Publisher) begin(m *msg.Message) { p.publication.Message = m }
 // push queues the publication for a member. filter is the one that matched, or zero in a group.
 func (p *Publisher) push(to *Member, filter msg.Address, o *Options) {
 	result, dropped := to.Queue.PushPublication(&p.publication, filter, o.Lossless)
-	if !p.Meter.isFull() {
+	switch {
+	case p.Meter.isFull():
+	case p.publication.MatchedByWildcard(filter):
+		p.Meter.addWildcardRecipient(to)
+	default:
 		p.Meter.addRecipient(to)
 	}
 	p.dropped += dropped

@@ -44,6 +44,7 @@ type slot struct {
 	pooled     bool // see minPooledBytes
 	skipped    bool // see Queue.Skip
 	announces  bool // see Options.Announce
+	wildcard   bool // see Publication.MatchedByWildcard
 }
 
 func (s *slot) isDirect() bool    { return s.class == direct || s.class == unacked }
@@ -64,6 +65,7 @@ type batch struct {
 	// While the batch is pending.
 	removed, removedBytes int // that compact can reclaim
 	firstPublication      int // no earlier slot is a publication
+	firstWildcard         int // nor one that matched by a wildcard
 
 	// Once writing has begun.
 	writtenAt    time.Time
@@ -130,12 +132,21 @@ func (b *batch) compact() {
 	}
 	clear(b.slots[kept:])
 	b.slots, b.buf = b.slots[:kept], b.buf[:to]
-	b.firstPublication, b.removed, b.removedBytes = 0, 0, 0
+	b.firstPublication, b.firstWildcard, b.removed, b.removedBytes = 0, 0, 0, 0
 }
 
 func (b *batch) oldestPublication() *slot {
 	for ; b.firstPublication < len(b.slots); b.firstPublication++ {
 		if s := &b.slots[b.firstPublication]; s.class == publication {
+			return s
+		}
+	}
+	return nil
+}
+
+func (b *batch) oldestWildcard() *slot {
+	for ; b.firstWildcard < len(b.slots); b.firstWildcard++ {
+		if s := &b.slots[b.firstWildcard]; s.class == publication && s.wildcard {
 			return s
 		}
 	}

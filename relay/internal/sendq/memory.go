@@ -21,6 +21,7 @@ const (
 type usage struct {
 	slots, bytes                  int
 	control, large, pooled, pages int // parts of bytes
+	wildcard                      int // likewise; see Publication.MatchedByWildcard
 }
 
 // add adds a slot if sign is 1, and subtracts it if sign is -1.
@@ -28,7 +29,9 @@ func (u *usage) add(s *slot, sign int) {
 	n := sign * int(s.size)
 	u.slots += sign
 	u.bytes += n
-	if s.large {
+	if s.wildcard {
+		u.wildcard += n
+	} else if s.large {
 		u.large += n
 	} else if s.pooled {
 		u.pooled += n

@@ -36,6 +36,11 @@ func (p *Publication) Reset() {
 	p.Message, p.encodings = nil, p.encodings[:0]
 }
 
+// MatchedByWildcard reports whether the filter that p has matched, which is zero for a group, is not p's own topic.
+func (p *Publication) MatchedByWildcard(filter msg.Address) bool {
+	return filter.Name != "" && filter.Name != p.Message.To.Name
+}
+
 func (p *Publication) encodeFor(q *Queue) *encoding {
 	for i := range p.encodings {
 		if e := &p.encodings[i]; e.config == q.config && e.form == q.form {
@@ -59,10 +64,22 @@ func (p *Publication) encodeFor(q *Queue) *encoding {
 	return &p.encodings[len(p.encodings)-1]
 }
 
-// gaps lists the filters that have lost publications since the queue was last empty.
+// gaps lists the filters that have lost publications from the pending batch. It exists from the first loss
+// until the queue is empty.
 type gaps struct {
 	filters  []msg.Address
-	reported int
+	reported int // the number of filters that NewGaps has returned
+}
+
+// forgetReportedGaps is called when the notices of those gaps have left the pending batch. They can then
+// reach the peer before the next loss, which therefore needs a notice of its own.
+func (q *Queue) forgetReportedGaps() {
+	if g := q.gaps; g != nil {
+		g.filters, g.reported = g.filters[g.reported:], 0
+		if len(g.filters) == 0 && q.usage.slots == 0 {
+			q.gaps = nil
+		}
+	}
 }
 
 func (q *Queue) addGap(filter msg.Address) {
@@ -78,7 +95,7 @@ func (q *Queue) addGap(filter msg.Address) {
 }
 
 // NewGaps returns the filters that have lost publications. Each is returned only once until the
-// queue has been empty.
+// writer takes the next batch.
 func (q *Queue) NewGaps() []msg.Address {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -109,9 +109,10 @@ func (q *Queue) renderInto(buffer *sharedBuffer, m *msg.Message) *slot {
 }
 
 // PushPublication queues a publication that matched filter, which is zero for a group. It makes
-// room by dropping older publications, and returns their number. With lossless, a full queue
-// instead accepts nothing but replies from then on. The caller updates the ledger, so that it can
-// do so once for all recipients.
+// room by dropping older publications, and returns their number. Those that matched by a wildcard go
+// first and displace no others, since their publishers do not slow down for this queue. With lossless,
+// a full queue instead accepts nothing but replies from then on. The caller updates the ledger, so that
+// it can do so once for all recipients.
 func (q *Queue) PushPublication(p *Publication, filter msg.Address, lossless bool) (r Result, dropped int) {
 	e := p.encodeFor(q)
 	if e.buffer == nil {
@@ -119,13 +120,13 @@ func (q *Queue) PushPublication(p *Publication, filter msg.Address, lossless boo
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	n := len(e.buffer.data)
-	for r = q.reserve(publication, n); r == Full; r = q.reserve(publication, n) {
+	n, wildcard := len(e.buffer.data), p.MatchedByWildcard(filter)
+	for r = q.reservePublication(n, wildcard); r == Full; r = q.reservePublication(n, wildcard) {
 		if lossless {
 			q.controlOnly = true
 			return Full, 0
 		}
-		if !q.dropOldestPublication() {
+		if !q.dropOldestPublication(wildcard) {
 			q.addGap(filter)
 			return Full, dropped
 		}
@@ -135,7 +136,7 @@ func (q *Queue) PushPublication(p *Publication, filter msg.Address, lossless boo
 		return r, dropped
 	}
 	s := q.pending.newSlot(publication, e.kind)
-	s.size, s.from = int32(n), filter
+	s.size, s.from, s.wildcard = int32(n), filter, wildcard
 	if n >= minSharedBytes {
 		e.buffer.refs.Add(1)
 		s.shared = e.buffer
@@ -143,6 +144,18 @@ func (q *Queue) PushPublication(p *Publication, filter msg.Address, lossless boo
 		q.pending.buf = append(q.pending.buf, e.buffer.data...)
 	}
 	return q.added(s), dropped
+}
+
+// reservePublication is reserve for a publication. Those that matched by a wildcard leave an eighth of the
+// queue free, so that a flood of them does not keep out direct messages.
+func (q *Queue) reservePublication(n int, wildcard bool) Result {
+	if u := &q.usage; wildcard && u.slots > 0 && !q.stopped && !q.controlOnly {
+		messages, bytes := q.config.Messages, q.byteLimit(publication, n)
+		if u.slots >= messages-messages/8 || u.bytes-u.large-u.pages+n > bytes-bytes/8 {
+			return Full
+		}
+	}
+	return q.reserve(publication, n)
 }
 
 // reserve checks that n more bytes fit, and if so, ensures that there is a pending batch.
@@ -213,12 +226,15 @@ func (q *Queue) added(s *slot) Result {
 }
 
 // dropOldestPublication drops a pending publication, and reports whether there was one.
-func (q *Queue) dropOldestPublication() bool {
+func (q *Queue) dropOldestPublication(wildcardOnly bool) bool {
 	b := q.pending
 	if b == nil {
 		return false
 	}
-	s := b.oldestPublication()
+	s := b.oldestWildcard()
+	if s == nil && !wildcardOnly {
+		s = b.oldestPublication()
+	}
 	if s == nil {
 		return false
 	}

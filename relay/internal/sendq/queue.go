@@ -163,8 +163,10 @@ func (q *Queue) AddCredit(n int) {
 // A Status is a snapshot of a queue.
 type Status struct {
 	Messages, Bytes   int  // that have not been written yet
+	WildcardBytes     int  // the part of Bytes in publications that give way to other messages
 	HeldBytes         int  // that the peer must read or acknowledge to free the memory budget
 	HalfFull          bool // by the number of messages
+	HasGaps           bool // a subscription has lost publications since the queue was last empty
 	RepliesBacklogged bool // they use over a quarter of their limit
 	Acks, Unproven    bool
 	Stopped           bool
@@ -178,6 +180,7 @@ func (q *Queue) Status() Status {
 		Messages: q.usage.slots, Bytes: q.usage.bytes, HeldBytes: q.usage.bytes + q.window.excess() + q.fair.held(),
 		HalfFull: 2*q.usage.slots >= q.config.Messages, RepliesBacklogged: 4*q.usage.control > q.config.ControlBytes,
 		Acks: q.window.enabled, Unproven: q.unproven, Stopped: q.stopped,
+		WildcardBytes: q.usage.wildcard, HasGaps: q.gaps != nil,
 	}
 }
 

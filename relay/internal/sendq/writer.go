@@ -161,9 +161,9 @@ func (w *writer) nextBatch() bool {
 	if q.pending != nil && q.pending.removed > 0 {
 		q.compact()
 	}
+	q.forgetReportedGaps()
 	switch {
 	case q.pending == nil:
-		q.gaps = nil
 		return false
 	case q.window.hasRoomFor(len(q.pending.slots), len(q.pending.buf)+q.usage.pooled):
 		q.writing, q.pending = q.pending, nil
