@@ -87,3 +87,17 @@ func TestRefundsStayWithinBurst(t *testing.T) {
 	}
 	require.Equal(t, 10, free)
 }
+
+func TestIdleWildcardSubscriberDelaysNoGroup(t *testing.T) {
+	skipInRace(t)
+	withTopicsScene(t, func(s *topicsScene) {
+		subscribe(s.T, s.stranger, "#", Buffer(2))
+		start := time.Now()
+		for range 1000 {
+			_, err := s.anns.Topics(NamesBlinded).Publish(s.Context(), "a", []byte("x"), NoWait())
+			require.NoError(s, err)
+		}
+		send(s.T, s.ann, testenv.NumberedIdentity(2), "letter")
+		require.Less(s, time.Since(start), time.Second/2)
+	})
+}

@@ -8,7 +8,7 @@ import type { Key } from './crypto/identity.js';
 import { verify } from './crypto/verify.js';
 import { asError, malformed, SottoError } from './errors.js';
 import type { Off } from './events.js';
-import { matches } from './filters.js';
+import { matches, sharesGap } from './filters.js';
 import { type Group, notAMember } from './groups/group.js';
 import { HeldPublications } from './groups/held.js';
 import { ValueKeeper } from './groups/keeper.js';
@@ -383,8 +383,10 @@ export class Publications {
   /** Takes a notice that publications were dropped. */
   gap(topic: unknown): void {
     if (typeof topic !== 'string') return;
-    const s = this.topics.get(topic);
-    if (s === undefined || [...s.listeners].some((l) => !l.spare || l.original)) this.options.onGap({ topic: s?.shown ?? topic });
+    if (!this.topics.has(topic)) return this.options.onGap({ topic });
+    for (const [filter, s] of this.topics) {
+      if (sharesGap(filter, topic) && [...s.listeners].some((l) => !l.spare || l.original)) this.options.onGap({ topic: s.shown });
+    }
   }
 
   /** Takes a MESSAGE or ROOM_MESSAGE. */

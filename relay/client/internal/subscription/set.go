@@ -411,9 +411,7 @@ func (s *Set) Notify(r *frame.Response) {
 	defer s.mu.Unlock()
 	switch r.Type {
 	case "gap":
-		for _, f := range s.feeds[Key{Topic, r.Text("topic")}] {
-			f.gap()
-		}
+		s.reportGap(r.Text("topic"))
 	case "presence":
 		for _, f := range s.feeds[Key{Watch, r.Text("key")}] {
 			f.present.applyPresence(f.requested.Name, r)
