@@ -21,7 +21,7 @@ const (
 type usage struct {
 	slots, bytes                  int
 	control, large, pooled, pages int // parts of bytes
-	wildcard                      int // likewise; see Publication.MatchedByWildcard
+	wildcardSlots, wildcardBytes  int // see Publication.MatchedByWildcard
 }
 
 // add adds a slot if sign is 1, and subtracts it if sign is -1.
@@ -30,7 +30,8 @@ func (u *usage) add(s *slot, sign int) {
 	u.slots += sign
 	u.bytes += n
 	if s.wildcard {
-		u.wildcard += n
+		u.wildcardSlots += sign
+		u.wildcardBytes += n
 	} else if s.large {
 		u.large += n
 	} else if s.pooled {

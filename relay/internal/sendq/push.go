@@ -147,11 +147,11 @@ func (q *Queue) PushPublication(p *Publication, filter msg.Address, lossless boo
 }
 
 // reservePublication is reserve for a publication. Those that matched by a wildcard leave an eighth of the
-// queue free, so that a flood of them does not keep out direct messages.
+// queue to other messages, so that a flood of them does not keep those out.
 func (q *Queue) reservePublication(n int, wildcard bool) Result {
-	if u := &q.usage; wildcard && u.slots > 0 && !q.stopped && !q.controlOnly {
+	if u := &q.usage; wildcard && u.wildcardSlots > 0 && !q.stopped && !q.controlOnly {
 		messages, bytes := q.config.Messages, q.byteLimit(publication, n)
-		if u.slots >= messages-messages/8 || u.bytes-u.large-u.pages+n > bytes-bytes/8 {
+		if u.wildcardSlots >= messages-messages/8 || u.wildcardBytes+n > bytes-bytes/8 {
 			return Full
 		}
 	}

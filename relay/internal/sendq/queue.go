@@ -180,7 +180,7 @@ func (q *Queue) Status() Status {
 		Messages: q.usage.slots, Bytes: q.usage.bytes, HeldBytes: q.usage.bytes + q.window.excess() + q.fair.held(),
 		HalfFull: 2*q.usage.slots >= q.config.Messages, RepliesBacklogged: 4*q.usage.control > q.config.ControlBytes,
 		Acks: q.window.enabled, Unproven: q.unproven, Stopped: q.stopped,
-		WildcardBytes: q.usage.wildcard, HasGaps: q.gaps != nil,
+		WildcardBytes: q.usage.wildcardBytes, HasGaps: q.gaps != nil,
 	}
 }
 
