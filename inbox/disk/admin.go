@@ -27,14 +27,17 @@ func (db *DB) Recipients(ctx context.Context) ([]Recipient, error) {
 	if err := db.engine.check(ctx); err != nil {
 		return nil, err
 	}
-	db.catalog.mu.Lock()
-	addresses := db.catalog.index.Addressees()
-	db.catalog.mu.Unlock()
+	addresses := db.catalog.addressees()
 	slices.SortFunc(addresses, inbox.Address.Compare)
 	var list []Recipient
 	for _, to := range addresses {
 		db.catalog.mu.Lock() // for one inbox at a time, because a relay may be using the store
 		r := db.catalog.index.Summarize(to, func(k kept) time.Time { return k.stored.time() })
+		if id, ok := logOf(to); ok {
+			if l := db.catalog.logs.byID[id]; l != nil {
+				r.Messages, r.Bytes, r.Oldest = r.Messages+l.messages, r.Bytes+l.bytes, l.oldest.time()
+			}
+		}
 		db.catalog.mu.Unlock()
 		if r.Messages > 0 {
 			list = append(list, r)
@@ -48,16 +51,35 @@ func (db *DB) Messages(ctx context.Context, to inbox.Address) ([]Message, error)
 	if err := db.engine.check(ctx); err != nil {
 		return nil, err
 	}
-	db.catalog.mu.Lock()
-	defer db.catalog.mu.Unlock()
 	var list []Message
+	var l *logInfo
+	db.catalog.mu.Lock()
 	for rec := range db.catalog.index.Of(to) {
 		list = append(list, Message{
 			Seq: rec.Seq, From: rec.From(), Bytes: rec.Size,
 			Stored: rec.Value.stored.time(), Expires: rec.Value.expires.time(),
 		})
 	}
-	return list, nil
+	if id, ok := logOf(to); ok {
+		l = db.catalog.logInfo(id)
+	}
+	db.catalog.mu.Unlock()
+	if l == nil {
+		return list, nil
+	}
+	var older []Message
+	err := db.view(l, func(v *logView) {
+		for e := range v.entries(0) {
+			if v.err = ctx.Err(); v.err != nil {
+				return
+			}
+			older = append(older, Message{Seq: e.seq, From: e.from, Bytes: e.size, Stored: e.stored.time(), Expires: e.expires.time()})
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	return append(older, list...), nil
 }
 
 // Remove deletes all messages of a recipient and returns how many it deleted. To delete
@@ -115,6 +137,9 @@ func (db *DB) Check(ctx context.Context) (c Check, err error) {
 			return c, err
 		}
 	}
+	if err := db.checkLogs(ctx, &c); err != nil {
+		return c, err
+	}
 	err = db.engine.scan([]byte{stateSpace}, visitor{
 		use: func([]byte, []byte) error { c.Values++; return ctx.Err() },
 		bad: func(_ []byte, err error) error {
@@ -123,6 +148,58 @@ func (db *DB) Check(ctx context.Context) (c Check, err error) {
 		},
 	})
 	return c, err
+}
+
+// checkLogs is Check for the logs.
+func (db *DB) checkLogs(ctx context.Context, c *Check) error {
+	for _, id := range db.catalog.logIDs() {
+		if err := db.viewLog(id, func(v *logView) { db.checkLog(ctx, v, c) }); err != nil {
+			return err
+		}
+	}
+	for _, space := range []byte{headSpace, idSpace, earlySpace} {
+		err := db.engine.scan([]byte{space}, visitor{
+			use: func([]byte, []byte) error { return ctx.Err() },
+			bad: func(_ []byte, err error) error {
+				c.Damaged = append(c.Damaged, "a part of the index of logs cannot be read: "+blame(err))
+				return ctx.Err()
+			},
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (db *DB) checkLog(ctx context.Context, v *logView, c *Check) {
+	found, reported := 0, len(c.Damaged)
+	v.bad = func(err error) error {
+		if !isDamage(err) {
+			return err
+		}
+		c.Damaged = append(c.Damaged, fmt.Sprintf("a part of log %x cannot be read: %s", v.id, blame(err)))
+		return nil
+	}
+	for e := range v.entries(0) {
+		found++
+		intact := true
+		if e.kind&external != 0 {
+			_, intact = v.external(&e)
+		}
+		if v.err = cmp.Or(v.err, ctx.Err()); v.err != nil {
+			return
+		}
+		if intact {
+			c.Messages++
+			c.Bytes += int64(e.size)
+		}
+	}
+	db.catalog.mu.Lock()
+	defer db.catalog.mu.Unlock()
+	if found != v.messages && len(c.Damaged) == reported && db.catalog.logInfo(v.id).logHead == v.logHead {
+		c.Damaged = append(c.Damaged, fmt.Sprintf("log %x has only %d of its %d entries", v.id, found, v.messages))
+	}
 }
 
 // blame says in words for operators what is damaged.

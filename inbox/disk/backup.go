@@ -47,15 +47,13 @@ func (db *DB) Backup(ctx context.Context, dir string) (err error) {
 			return unwritable(dir, err)
 		}
 	}
-	m := marker{id: fmt.Sprintf("%x", db.id), state: stateBackup}
 	if err = makeDir(fsys, dir); err != nil {
 		err = unwritable(dir, err)
-	} else if err = m.write(fsys, dir); err == nil {
+	} else if err = db.newMarker(stateBackup).write(fsys, dir); err == nil {
 		err = db.checkpoint(target.ctx, fsys.PathJoin(dir, dbName))
 	}
 	if err == nil {
-		m.state = stateReady
-		err = m.write(fsys, dir)
+		err = db.newMarker(stateReady).write(fsys, dir) // the version may have risen meanwhile
 	}
 	if err != nil {
 		_ = fsys.RemoveAll(fsys.PathJoin(dir, dbName)) // first, so that the marker warns until the end

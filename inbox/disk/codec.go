@@ -25,6 +25,7 @@ import (
 // to and from are realm:1 len:2 name; stored and expires seconds:8 nanoseconds:4
 // from 1970. Numbers are unique in the store, so entries stand in the order in
 // which they came: writing appends, and what is gone goes in whole files.
+// The keys of logs are in logcodec.go.
 const (
 	entrySpace = 'e'
 	dataSpace  = 'd'
@@ -95,6 +96,11 @@ func newSealer(body []byte) sealer { return sealer{crc32.Checksum(body, castagno
 
 func (s sealer) seal(body, key []byte) []byte {
 	return binary.BigEndian.AppendUint32(body, crc32.Update(s.sum, castagnoli, key))
+}
+
+// seqValue returns the value that holds a Seq.
+func seqValue(seq uint64, key []byte) []byte {
+	return seal(binary.BigEndian.AppendUint64(make([]byte, 0, 8+sumSize), seq), key)
 }
 
 // seal returns body with its sum behind it.
@@ -172,6 +178,15 @@ func newStamp(t time.Time) stamp { return stamp{t.Unix(), uint32(t.Nanosecond())
 
 func (s stamp) time() time.Time {
 	return time.Unix(s.sec, int64(s.nsec)).UTC()
+}
+
+func (s stamp) before(t stamp) bool { return s.sec < t.sec || s.sec == t.sec && s.nsec < t.nsec }
+
+func earlier(s, t stamp) stamp {
+	if t.before(s) {
+		return t
+	}
+	return s
 }
 
 func (s stamp) append(b []byte) []byte {

@@ -186,6 +186,7 @@ func (c *committer) commit() {
 			if applied != nil { // the next group reads the state from Pebble
 				select {
 				case <-applied:
+					c.catalog.logsWritten()
 				case <-g.answered:
 				}
 			}
@@ -239,6 +240,7 @@ func (c *committer) write(g *group) <-chan struct{} {
 	if c.engine.failed() != nil {
 		return nil
 	}
+	c.catalog.logs.recordHeads(g)
 	if c.engine.stalled() {
 		g.postponed = !g.batch.Empty()
 		c.postpone(g)
@@ -320,16 +322,19 @@ func (c *committer) await(g *group) error {
 // takeBack hides the entries that a group has put, which nobody has seen yet, and queues their
 // deletion behind the changes that still wait to be written.
 func (c *committer) takeBack(g *group) {
-	u := &undo{committer: c}
+	u := &undo{committer: c, gone: make(map[inbox.Address][]uint64)}
 	c.catalog.mu.Lock()
 	defer c.catalog.mu.Unlock()
 	for _, o := range g.ops {
 		if p, ok := o.(*put); ok && p.stored {
-			if rec := c.catalog.index.Find(p.e.To, p.res.Seq); rec != nil {
+			seq := p.res.Seq
+			if rec := c.catalog.index.Find(p.e.To, seq); rec != nil {
 				rec.Leased = inbox.Never
-				c.taken[rec.Seq] = true
-				u.gone = append(u.gone, rec)
+			} else if _, ok := logOf(p.e.To); ok {
+				c.catalog.logs.leases[seq] = inbox.Never
 			}
+			c.taken[seq] = true
+			u.gone[p.e.To] = append(u.gone[p.e.To], seq)
 		}
 	}
 	c.queue.push(u)
@@ -342,22 +347,26 @@ func (c *committer) wasTakenBack(seq uint64) bool { return c.taken[seq] }
 // An undo deletes the entries that were taken back.
 type undo struct {
 	committer *committer
-	gone      []*record
+	gone      map[inbox.Address][]uint64
 }
 
 func (u *undo) apply(g *group) {
-	catalog := u.committer.catalog
-	catalog.mu.Lock()
-	defer catalog.mu.Unlock()
-	for _, rec := range u.gone {
-		if catalog.index.Find(rec.To(), rec.Seq) == rec {
-			catalog.remove(g, rec)
+	c := u.committer
+	for to, seqs := range u.gone {
+		if _, err := c.catalog.delete(c.engine, g, to, seqs); err != nil {
+			c.engine.fail(err)
 		}
 	}
 }
 
 func (u *undo) finish(error) {
-	for _, rec := range u.gone {
-		delete(u.committer.taken, rec.Seq)
+	c := u.committer
+	c.catalog.mu.Lock()
+	defer c.catalog.mu.Unlock()
+	for _, seqs := range u.gone {
+		for _, seq := range seqs {
+			delete(c.taken, seq)
+			delete(c.catalog.logs.leases, seq) // of an entry that was gone before it was taken back
+		}
 	}
 }

@@ -3,6 +3,7 @@ package disk
 import (
 	"log/slog"
 	"sync"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -26,7 +27,8 @@ type Options struct {
 	// Zero means 64 GiB. MaxMessages limits their number, and thus the size of the index. Zero
 	// means 4,000,000, which takes about 1 GB of memory, or 2.5 GB if each has a different
 	// recipient, but no more than fit into a quarter of the memory that the process may use.
-	// Beyond either limit, Put fails with inbox.ErrStorageFull.
+	// A log counts as one message, and logs may take half of MaxMessages. Beyond either limit,
+	// Put fails with inbox.ErrStorageFull.
 	MaxBytes    int64
 	MaxMessages int
 
@@ -39,6 +41,9 @@ type Options struct {
 	// Stored messages can still be read and deleted. If another program fills the disk
 	// completely, also before Open, Delete fails with inbox.ErrStorageFull too, but takes effect,
 	// and is written when there is space.
+	//
+	// A Put that drops entries of a log, and adds at most 4 KiB more than it drops, may exceed
+	// MaxBytes a little and use a part of the reserve.
 	Reserve int64
 
 	// CacheBytes is the size of the cache of blocks read. Zero means 32 MiB, but at most a
@@ -94,6 +99,7 @@ type DB struct {
 	committer *committer
 	space     *spaceManager
 
+	version atomic.Int32  // as in the marker
 	puts    sync.Pool     // of *put
 	stopped chan struct{} // closed when shut has finished
 }

@@ -8,6 +8,10 @@
 // [inbox.Index] that [Open] rebuilds in one or two seconds per million entries. It takes
 // about 250 bytes per entry, or 700 for a recipient's only entry.
 //
+// Inboxes in realm 6 with names of 32 bytes are the logs of groups. Only a summary of each is in
+// memory, so neither memory nor the time of Open grows with their entries. The order of the entries
+// and their IDs are looked up on disk. Quota.SenderTotal does not apply to logs.
+//
 // A DB does not interpret, compress or encrypt messages. Only one process can have a
 // directory open; a second one gets an error that names the first.
 //

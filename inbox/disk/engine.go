@@ -203,6 +203,11 @@ func (e *engine) get(key []byte, use func(body []byte) error) (err error) {
 	}
 	defer e.leave(&err)
 	defer e.recover()
+	return e.lookup(key, use)
+}
+
+// lookup is get for the committer, and for callers of enter.
+func (e *engine) lookup(key []byte, use func(body []byte) error) error {
 	value, c, err := e.pebble.Get(key)
 	if err != nil {
 		return err

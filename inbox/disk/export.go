@@ -1,6 +1,8 @@
 package disk
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -9,8 +11,9 @@ import (
 )
 
 // Export reads the whole store without changing it, for a move to another one. It calls entry for
-// each entry in the order of the puts, including expired and leased ones, and then item for each
-// item of the state. counted tells whether the entry counts towards inbox.Quota.SenderTotal.
+// each entry, including expired and leased ones, and then item for each item of the state. The logs
+// come first, one by one, and then the other entries, both in the order of the puts. counted tells
+// whether the entry was put with an inbox.Quota.SenderTotal.
 //
 // Export stops at the first error, which includes any damage. The store must not be in use meanwhile.
 func (db *DB) Export(ctx context.Context, entry func(e *inbox.Entry, counted bool) error, item func(bucket string, it inbox.Item) error) error {
@@ -19,6 +22,9 @@ func (db *DB) Export(ctx context.Context, entry func(e *inbox.Entry, counted boo
 	}
 	bad := func(_ []byte, err error) error {
 		return fmt.Errorf("the store cannot be read completely: %s; restore a backup, or open it once with --quarantine", blame(err))
+	}
+	if err := db.exportLogs(ctx, entry, bad); err != nil {
+		return err
 	}
 	err := db.engine.scan([]byte{entrySpace}, visitor{bad: bad, use: func(key, body []byte) error {
 		e, isCounted, err := db.exportEntry(key, body)
@@ -46,6 +52,27 @@ func (db *DB) Export(ctx context.Context, entry func(e *inbox.Entry, counted boo
 		}
 		return ctx.Err()
 	}})
+}
+
+func (db *DB) exportLogs(ctx context.Context, entry func(*inbox.Entry, bool) error, bad func([]byte, error) error) error {
+	db.catalog.mu.Lock()
+	missing := db.catalog.logs.messages
+	db.catalog.mu.Unlock()
+	err := db.engine.scan([]byte{logSpace}, visitor{bad: bad, use: func(key, body []byte) error {
+		e, err := parseLogEntry(key, bytes.Clone(body))
+		if err == nil && e.kind&external != 0 {
+			e.data, err = readParts(db.engine.get, e.seq, e.size)
+		}
+		if err != nil {
+			return err
+		}
+		missing--
+		return cmp.Or(entry(e.entry(e.data), e.kind&counted != 0), ctx.Err())
+	}})
+	if err == nil && missing != 0 {
+		return bad(nil, errDamaged)
+	}
+	return err
 }
 
 func (db *DB) exportEntry(key, body []byte) (e *inbox.Entry, isCounted bool, err error) {

@@ -170,11 +170,19 @@ func split(name string) (to, from string, n int) {
 	return p[0], p[1], n
 }
 
+// inboxOf returns the address of a recipient. Carol's is a log, so that every test of faults covers logs.
+func inboxOf(name string) inbox.Address {
+	if name == "carol" {
+		return logNamed(name)
+	}
+	return inbox.Address{Realm: 1, Name: name}
+}
+
 // message makes a message whose data follows from its name: every fifth one is
 // long enough to stand alone.
 func message(name string) *inbox.Entry {
 	to, from, n := split(name)
-	e := &inbox.Entry{To: inbox.Address{Realm: 1, Name: to}, From: inbox.Address{Realm: 1, Name: from}}
+	e := &inbox.Entry{To: inboxOf(to), From: inbox.Address{Realm: 1, Name: from}}
 	size := n * 37 % 300
 	if n%5 == 0 {
 		size += inlineMax
@@ -197,7 +205,7 @@ func message(name string) *inbox.Entry {
 func contents(db *DB, recipients []string) (boxes map[string][]string, values map[string]int, err error) {
 	boxes, values = make(map[string][]string), make(map[string]int)
 	for _, to := range recipients {
-		for e, err := range db.Inbox().Entries(ctx, inbox.Address{Realm: 1, Name: to}, 0) {
+		for e, err := range db.Inbox().Entries(ctx, inboxOf(to), 0) {
 			if err != nil {
 				return nil, nil, err
 			}

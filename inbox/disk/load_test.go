@@ -69,7 +69,7 @@ func (l *load) send(from string, n int) error {
 
 // fetch reads some messages of a recipient and deletes what it has read.
 func (l *load) fetch(to string, n int) error {
-	address := inbox.Address{Realm: 1, Name: to}
+	address := inboxOf(to)
 	var seqs []uint64
 	var names []string
 	for e, err := range l.db.Inbox().Entries(ctx, address, 0) {

@@ -20,7 +20,7 @@ import (
 //	db      Pebble's own
 //
 //	sotto store
-//	version 1
+//	version 1 | 2
 //	id <32 hex digits, also in db>
 //	state new | ready | rescue <name> | backup
 //
@@ -30,7 +30,12 @@ const (
 	markerName = "STORE"
 	dbName     = "db"
 	magic      = "sotto store"
-	version    = 1
+)
+
+// A store has the lowest version that describes all that it has ever held.
+const (
+	versionFirst = 1
+	versionLogs  = 2 // adds the keys of logcodec.go
 )
 
 const (
@@ -41,18 +46,24 @@ const (
 )
 
 type marker struct {
-	id    string // hex
-	state string
+	version int
+	id      string // hex
+	state   string
 }
 
 func newMarker(state string) marker {
 	var id [16]byte
 	_, _ = rand.Read(id[:]) // never fails
-	return marker{hex.EncodeToString(id[:]), state}
+	return marker{versionFirst, hex.EncodeToString(id[:]), state}
+}
+
+// newMarker returns a marker for the open store.
+func (db *DB) newMarker(state string) marker {
+	return marker{int(db.version.Load()), hex.EncodeToString(db.id), state}
 }
 
 func (m marker) write(fsys vfs.FS, dir string) error {
-	text := fmt.Sprintf("%s\nversion %d\nid %s\nstate %s\n", magic, version, m.id, m.state)
+	text := fmt.Sprintf("%s\nversion %d\nid %s\nstate %s\n", magic, m.version, m.id, m.state)
 	if err := writeFile(fsys, dir, markerName, []byte(text)); err != nil {
 		return unwritable(dir, err)
 	}
@@ -75,12 +86,11 @@ func readMarker(fsys vfs.FS, dir string) (m marker, err error) {
 	if len(lines) != 5 || lines[0] != magic || lines[4] != "" {
 		return m, damaged
 	}
-	var v int
-	if n, err := fmt.Sscanf(lines[1], "version %d", &v); n != 1 || err != nil || v < 1 {
+	if n, err := fmt.Sscanf(lines[1], "version %d", &m.version); n != 1 || err != nil || m.version < versionFirst {
 		return m, damaged
 	}
-	if v > version {
-		return m, &openError{path: path, what: fmt.Sprintf("has version %d, but this program supports version %d", v, version),
+	if m.version > versionLogs {
+		return m, &openError{path: path, what: fmt.Sprintf("has version %d, but this program supports version %d", m.version, versionLogs),
 			advice: "use a newer program, or restore a backup from before the upgrade"}
 	}
 	m.id, m.state = strings.TrimPrefix(lines[2], "id "), strings.TrimPrefix(lines[3], "state ")

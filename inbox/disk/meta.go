@@ -1,7 +1,6 @@
 package disk
 
 import (
-	"encoding/binary"
 	"errors"
 	"time"
 
@@ -32,7 +31,7 @@ func (c *committer) recordSeq(g *group, seq uint64) {
 	if seq > c.ceiling {
 		c.ceiling = seq + seqBlock
 		key := metaKey("seq")
-		_ = g.batch.Set(key, seal(binary.BigEndian.AppendUint64(nil, c.ceiling), key), nil)
+		_ = g.batch.Set(key, seqValue(c.ceiling, key), nil)
 	}
 }
 

@@ -21,7 +21,8 @@ import (
 // Open opens the store in dir, creating it if necessary. o may be nil. If the store is
 // already open, in this process or another, Open fails immediately. Errors name the path
 // and suggest a remedy. A damaged store is never treated as empty; see Options.Quarantine.
-// An existing store opens even if the disk is full. The caller must close the DB.
+// An existing store opens even if the disk is full. Logs that an earlier release has written
+// are converted, after which that release refuses the store. The caller must close the DB.
 func Open(dir string, o *Options) (*DB, error) {
 	db := &DB{o: o.withDefaults(), stopped: make(chan struct{})}
 	fsys := db.o.FS
@@ -52,7 +53,13 @@ func Open(dir string, o *Options) (*DB, error) {
 	}
 	db.engine.fs.patient.Store(true)
 	db.engine.running.Store(true)
+	db.space.initial = db.catalog.used
 	db.committer.start()
+	db.migrate()
+	if err := db.engine.failed(); err != nil {
+		_ = db.Close()
+		return nil, unwritable(dir, err)
+	}
 	return db, nil
 }
 
@@ -164,6 +171,10 @@ func (db *DB) openAs(m marker) (err error) {
 		return err
 	}
 	db.engine.fs.letGo()
+	if rescue && len(db.catalog.logs.byID) == 0 {
+		m.version = versionFirst
+	}
+	db.version.Store(int32(m.version))
 	if ready {
 		return nil
 	}
@@ -214,12 +225,15 @@ func (db *DB) load(m marker, path string, rescued bool) error {
 	bad := func(_ []byte, err error) error { return damaged(err) }
 	var values int
 	err := db.loadIndex(visitor{bad: bad}, *ceiling)
+	if err == nil {
+		err = db.loadLogs(visitor{bad: bad})
+	}
 	*ceiling = db.catalog.index.Last()
 	if err == nil {
 		err = db.engine.scan([]byte{stateSpace}, visitor{bad: bad, use: func([]byte, []byte) error { values++; return nil }})
 	}
 	if err == nil && db.o.Quarantine && !rescued {
-		err = db.engine.scan([]byte{dataSpace}, visitor{bad: bad, use: func([]byte, []byte) error { return nil }})
+		err = db.scanRest(bad)
 	}
 	var open *openError
 	switch {
@@ -267,14 +281,47 @@ func (db *DB) loadIndex(v visitor, ceiling uint64) error {
 			return errDamaged
 		}
 		e := inbox.Entry{To: h.to, From: h.from, ID: h.id, Seq: binary.BigEndian.Uint64(key[1:])}
-		rec := db.catalog.index.Restore(&e, h.size, db.clock.expiry(h.expires.time()), h.kind&counted != 0,
-			kept{stored: h.stored, expires: h.expires, form: h.form, flags: h.flags})
+		rec := db.catalog.index.Restore(&e, h.size, db.clock.expiry(h.expires.time()), h.kind&counted != 0, h.kept())
 		db.catalog.used += costOf(rec)
 		return nil
 	}
 	err := db.engine.scan([]byte{entrySpace}, v)
 	db.catalog.index.Skip(ceiling)
 	return err
+}
+
+// loadLogs reads the heads of all logs.
+func (db *DB) loadLogs(v visitor) error {
+	v.use = func(key, body []byte) error {
+		id, h, err := parseLogHead(key, body)
+		if err == nil {
+			db.catalog.setHead(&logInfo{id: id}, h)
+			db.catalog.index.Skip(h.last)
+		}
+		return err
+	}
+	return db.engine.scan([]byte{headSpace}, v)
+}
+
+// scanRest reads what load otherwise leaves on the disk, in order to find damage.
+func (db *DB) scanRest(bad func([]byte, error) error) error {
+	entries := 0
+	for _, space := range []byte{dataSpace, idSpace, earlySpace, logSpace} {
+		err := db.engine.scan([]byte{space}, visitor{bad: bad, use: func(key, body []byte) (err error) {
+			if space == logSpace {
+				entries++
+				_, err = parseLogEntry(key, body)
+			}
+			return err
+		}})
+		if err != nil {
+			return err
+		}
+	}
+	if want := db.catalog.logs.messages; entries != want {
+		return bad(nil, fmt.Errorf("found %d of %d entries of logs", entries, want))
+	}
+	return nil
 }
 
 // begin writes the marker's id to a new database.

@@ -53,7 +53,7 @@ func TestOpenErrors(t *testing.T) {
 		{"marker with a state that there is not", write("sotto store\nversion 1\nid 00112233445566778899aabbccddeeff\nstate rEady\n"), markerName, "damaged"},
 		{"marker with a bad id", write("sotto store\nversion 1\nid 0011\nstate ready\n"), markerName, "damaged"},
 		{"marker of version 0", write("sotto store\nversion 0\nid 00112233445566778899aabbccddeeff\nstate ready\n"), markerName, "damaged"},
-		{"newer version", write("sotto store\nversion 2\nid 00112233445566778899aabbccddeeff\nstate ready\n"), markerName, "version 2, but this program supports version 1; use a newer program"},
+		{"newer version", write("sotto store\nversion 3\nid 00112233445566778899aabbccddeeff\nstate ready\n"), markerName, "version 3, but this program supports version 2; use a newer program"},
 		{"marker of another store", write("sotto store\nversion 1\nid 00112233445566778899aabbccddeeff\nstate ready\n"), dbName, "belongs to another store"},
 		{"marker is a directory", func(t *testing.T, dir string) {
 			require.NoError(t, os.Remove(filepath.Join(dir, markerName)))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"slices"
 	"time"
 
@@ -18,7 +19,7 @@ type put struct {
 	size    int         // of it
 	quota   inbox.Quota
 	expires time.Duration
-	kept    kept
+	header  header
 
 	// The values as they will be stored, but for the keys' share of their sums.
 	// There are parts if the data does not stand in the entry.
@@ -44,6 +45,12 @@ type draft struct {
 }
 
 func newDraft(body []byte) draft { return draft{body, newSealer(body)} }
+
+// extend returns the draft with what add appends to its body.
+func (d draft) extend(add func([]byte) []byte) draft {
+	body := add(d.body)
+	return draft{body, sealer{crc32.Update(d.sum.sum, castagnoli, body[len(d.body):])}}
+}
 
 func (d draft) seal(key []byte) []byte { return d.sum.seal(d.body, key) }
 
@@ -74,21 +81,21 @@ func (s store) Put(ctx context.Context, e *inbox.Entry, q inbox.Quota, done func
 func (p *put) encode(e *inbox.Entry) {
 	c := &p.db.clock
 	p.expires = c.expiry(e.Expires)
-	p.kept = kept{stored: newStamp(c.fix(e.Stored)), expires: newStamp(c.fix(e.Expires)), form: e.Form, flags: e.Flags}
-	h := header{
+	h := &p.header
+	*h = header{
 		form: e.Form, flags: e.Flags, id: e.ID, to: e.To, from: e.From,
-		stored: p.kept.stored, expires: p.kept.expires, size: len(e.Data),
+		stored: newStamp(c.fix(e.Stored)), expires: newStamp(c.fix(e.Expires)), size: len(e.Data),
 	}
 	if p.quota.SenderTotal > 0 {
 		h.kind |= counted
 	}
 	p.e = *e
 	if n := parts(len(e.Data)); n == 0 {
-		b := slices.Grow(p.entry.body, h.length()+len(e.Data)+sumSize)
+		b := slices.Grow(p.entry.body, h.length()+len(e.Data)+logTrailerSize+sumSize)
 		p.entry = newDraft(append(h.append(b), e.Data...))
 	} else {
 		h.kind |= external
-		p.entry = newDraft(h.append(slices.Grow(p.entry.body, h.length()+sumSize)))
+		p.entry = newDraft(h.append(slices.Grow(p.entry.body, h.length()+logTrailerSize+sumSize)))
 		p.parts = make([]draft, 0, n)
 		for part := range slices.Chunk(e.Data, partSize) {
 			p.parts = append(p.parts, newDraft(append(make([]byte, 0, len(part)+sumSize), part...)))
@@ -101,6 +108,22 @@ func (p *put) apply(g *group) {
 	if p.res.Err != nil {
 		return
 	}
+	id, isLog := logOf(p.e.To)
+	c := &p.db.catalog
+	switch {
+	case !isLog:
+		p.res.Err = p.applyToInbox(g, false)
+	case !c.isUnmigrated(p.e.To):
+		p.res.Err = p.applyToLog(g, id)
+	case c.logs.byID[id] == nil:
+		p.res.Err = p.applyToInbox(g, true)
+	default:
+		p.res.Err = errMigrating
+	}
+}
+
+// applyToInbox adds the entry to the index.
+func (p *put) applyToInbox(g *group, isLog bool) error {
 	db := p.db
 	db.catalog.mu.Lock()
 	defer db.catalog.mu.Unlock()
@@ -111,38 +134,42 @@ func (p *put) apply(g *group) {
 	}
 	if a.Repeat != nil {
 		p.res.Seq, p.res.Repeat = a.Repeat.Seq, true
-		return
+		return nil
 	}
 	if a.Err != nil {
-		p.res.Err = a.Err
-		return
+		return a.Err
 	}
-	more := cost(p.e.To, p.e.From, p.size)
+	more := growth{bytes: cost(p.e.To, p.e.From, p.size), messages: 1 - len(a.Dropped)}
 	for _, rec := range a.Dropped {
-		more -= costOf(rec)
+		more.bytes -= costOf(rec)
 	}
-	if !db.space.admit(more, 1-len(a.Dropped)) {
+	if isLog && len(a.Dropped) > 0 {
+		n, _ := db.catalog.index.Count(p.e.To, 0)
+		more.replaces, more.replacesAll = true, n == len(a.Dropped)
+	}
+	if !db.space.admit(more) {
 		db.catalog.index.Withdraw(&p.e, p.quota)
-		p.res.Err = inbox.ErrStorageFull
-		return
+		return inbox.ErrStorageFull
 	}
 	for _, rec := range a.Dropped {
 		db.catalog.remove(g, rec)
 		p.res.Dropped = append(p.res.Dropped, entry(rec, nil))
 	}
-	rec := db.catalog.index.Add(&p.e, p.size, p.expires, p.quota, p.kept)
+	rec := db.catalog.index.Add(&p.e, p.size, p.expires, p.quota, p.header.kept())
 	db.catalog.used += costOf(rec)
-	db.space.spend(costOf(rec))
-	p.res.Seq, g.last, p.stored = rec.Seq, rec.Seq, true
-	p.write(g, rec.Seq)
+	key := seqKey(entrySpace, rec.Seq)
+	_ = g.batch.Set(key, p.entry.seal(key), nil) // a batch in memory does not fail
+	p.finishWrite(g, rec.Seq)
+	return nil
 }
 
-func (p *put) write(g *group, seq uint64) {
+// finishWrite writes the parts of an entry that has been added, and accounts for it.
+func (p *put) finishWrite(g *group, seq uint64) {
 	p.db.committer.recordSeq(g, seq)
-	key := seqKey(entrySpace, seq)
-	_ = g.batch.Set(key, p.entry.seal(key), nil) // a batch in memory does not fail
+	p.db.space.spend(cost(p.e.To, p.e.From, p.size))
+	p.res.Seq, g.last, p.stored = seq, seq, true
 	for i, part := range p.parts {
-		key = partKey(seq, i)
+		key := partKey(seq, i)
 		_ = g.batch.Set(key, part.seal(key), nil)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"strings"
 	"time"
 
@@ -38,6 +39,7 @@ func (db *DB) setAside(why *openError) (marker, error) {
 		}
 	}
 	m := newMarker(stateRescue + dbName + suffix)
+	m.version = versionLogs // until it is known that there are none; an earlier program would leave them behind
 	return m, m.write(fsys, db.engine.dir)
 }
 
@@ -73,19 +75,46 @@ func (db *DB) rescue(name string) error {
 		w.lost(dir, err)
 		return nil
 	}
-	youngest := make(map[string]revision)
-	w.read(func(rev revision, key, _ []byte) error {
-		if old, ok := youngest[string(key)]; !ok || old.before(rev) {
-			youngest[string(key)] = rev
+	out := &rescueWriter{db: db, group: group{batch: db.engine.pebble.NewBatch()}}
+	db.catalog.reset()
+	for _, step := range []func() error{func() error { return out.copy(&w) }, out.checkEntries, out.rebuildLogs, out.removeOrphans} {
+		if err := step(); err != nil {
+			return err
 		}
+		if err := out.flush(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// A rescueWriter fills a new store from a wreck. Its memory does not grow with the small entries of logs.
+type rescueWriter struct {
+	db       *DB
+	group    group
+	external []uint64 // the Seq of each recovered entry with external data
+}
+
+func (out *rescueWriter) flush() error {
+	out.db.catalog.logs.recordHeads(&out.group)
+	err := out.db.engine.pebble.Apply(out.group.batch, pebble.NoSync)
+	out.db.catalog.logsWritten()
+	out.group.batch = out.db.engine.pebble.NewBatch()
+	return err
+}
+
+func (out *rescueWriter) flushIfFull() error {
+	if out.group.batch.Len() < groupBytes {
 		return nil
-	})
-	w.lost = func(string, error) {} // they were told already
-	batch := db.engine.pebble.NewBatch()
-	err := w.read(func(rev revision, key, value []byte) error {
-		if youngest[string(key)] != rev || rev.deletes || ofStore(key) {
-			return nil
-		}
+	}
+	return out.flush()
+}
+
+// copy copies the youngest revision of each key. The keys of logSpace and dataSpace are too many to remember.
+// But each of them is set only once, so it is enough to apply all deletions after all values.
+func (out *rescueWriter) copy(w *wreck) error {
+	r := out.db.rescued
+	set := func(rev revision, key, value []byte) error {
 		if _, err := unseal(value, key); err != nil {
 			r.Lost = append(r.Lost, fmt.Sprintf("a value in %s: %v", w.files[rev.file], err))
 			return nil
@@ -93,67 +122,120 @@ func (db *DB) rescue(name string) error {
 		if key[0] == stateSpace {
 			r.Values++
 		}
-		if err := batch.Set(key, value, nil); err != nil || batch.Len() < groupBytes {
-			return err
+		_ = out.group.batch.Set(key, value, nil)
+		return out.flushIfFull()
+	}
+	setOnce := func(key []byte) bool { return key[0] == logSpace || key[0] == dataSpace }
+	youngest := make(map[string]revision)
+	err := w.read(func(rev revision, key, value []byte) error {
+		switch old, ok := youngest[string(key)]; {
+		case isDerived(key):
+		case setOnce(key) && !rev.deletes:
+			return set(rev, key, value)
+		case !setOnce(key) && (!ok || old.before(rev)):
+			youngest[string(key)] = rev
 		}
-		err := db.engine.pebble.Apply(batch, pebble.NoSync)
-		batch = db.engine.pebble.NewBatch()
-		return err
+		return nil
 	})
-	if err == nil {
-		err = db.engine.pebble.Apply(batch, pebble.NoSync)
-	}
-	if err == nil {
-		err = db.pairUp()
-	}
-	return err
-}
-
-// ofStore reports whether key is metadata that must not be copied to a rescued store.
-func ofStore(key []byte) bool {
-	return string(key) == string(metaKey("id")) || string(key) == string(metaKey("sum"))
-}
-
-// pairUp removes entries without all of their data, and data without its entry.
-func (db *DB) pairUp() error {
-	batch := db.engine.pebble.NewBatch()
-	bad := func(_ []byte, err error) error { return err } // it was written just now
-	sizes := make(map[uint64]int)                         // of data that stands alone
-	err := db.engine.scan([]byte{dataSpace}, visitor{bad: bad, use: func(key, body []byte) error {
-		if len(key) == partKeySize {
-			sizes[binary.BigEndian.Uint64(key[1:])] += len(body)
-		}
-		return nil
-	}})
 	if err != nil {
 		return err
 	}
-	whole := make(map[uint64]bool)
-	err = db.engine.scan([]byte{entrySpace}, visitor{bad: bad, use: func(key, body []byte) error {
-		h, _, err := parseEntry(body)
-		if err != nil || len(key) != seqKeySize {
-			return batch.Delete(key, nil)
+	w.lost = func(string, error) {} // they were told already
+	return w.read(func(rev revision, key, value []byte) error {
+		switch {
+		case isDerived(key):
+		case setOnce(key) && rev.deletes:
+			_ = out.group.batch.Delete(key, nil)
+			return out.flushIfFull()
+		case !setOnce(key) && !rev.deletes && youngest[string(key)] == rev:
+			return set(rev, key, value)
 		}
-		seq := binary.BigEndian.Uint64(key[1:])
-		if h.kind&external != 0 && sizes[seq] != h.size {
-			db.rescued.Lost = append(db.rescued.Lost, fmt.Sprintf("message %d, whose data is incomplete", seq))
-			return batch.Delete(key, nil)
-		}
-		whole[seq] = true
-		db.rescued.Messages++
 		return nil
-	}})
-	if err != nil {
-		return err
-	}
-	for seq := range sizes {
-		if !whole[seq] {
-			if err := batch.DeleteRange(seqKey(dataSpace, seq), seqKey(dataSpace, seq+1), nil); err != nil {
+	})
+}
+
+// isDerived reports whether a rescued store makes its own value for a key, instead of copying it.
+func isDerived(key []byte) bool {
+	return len(key) == 0 || key[0] == headSpace || key[0] == idSpace || key[0] == earlySpace ||
+		string(key) == string(metaKey("id")) || string(key) == string(metaKey("sum"))
+}
+
+// scan visits a key space of the new store.
+func (out *rescueWriter) scan(space byte, use func(key, body []byte) error) error {
+	return out.db.engine.scan([]byte{space}, visitor{
+		bad: func(_ []byte, err error) error { return err }, // it was written just now
+		use: func(key, body []byte) error {
+			if err := use(key, body); err != nil {
 				return err
 			}
+			return out.flushIfFull()
+		},
+	})
+}
+
+// accept counts an entry as recovered or, if it lacks some of its data, as lost.
+func (out *rescueWriter) accept(seq uint64, h *header) (ok bool, err error) {
+	r := out.db.rescued
+	if h.kind&external != 0 {
+		if _, err := readParts(out.db.engine.get, seq, h.size); isDamage(err) {
+			r.Lost = append(r.Lost, fmt.Sprintf("message %d, whose data is incomplete", seq))
+			return false, nil
+		} else if err != nil {
+			return false, err
 		}
+		out.external = append(out.external, seq)
 	}
-	return db.engine.pebble.Apply(batch, pebble.NoSync)
+	r.Messages++
+	return true, nil
+}
+
+// checkEntries removes the incomplete entries of inboxes. It moves those of logs to logSpace, where the
+// migration may have put them already.
+func (out *rescueWriter) checkEntries() error {
+	return out.scan(entrySpace, func(key, body []byte) error {
+		h, _, err := parseEntry(body)
+		if err != nil || len(key) != seqKeySize {
+			return out.group.batch.Delete(key, nil)
+		}
+		seq := binary.BigEndian.Uint64(key[1:])
+		if id, isLog := logOf(h.to); isLog {
+			moved := id.entryKey(seq)
+			_ = out.group.batch.Set(moved, seal(new(logEntry).appendTrailer(slices.Clip(body)), moved), nil)
+		} else if ok, err := out.accept(seq, &h); ok || err != nil {
+			return err
+		}
+		return out.group.batch.Delete(key, nil)
+	})
+}
+
+// rebuildLogs adds the complete entries to their logs again, which derives all other keys.
+func (out *rescueWriter) rebuildLogs() error {
+	c := &out.db.catalog
+	return out.scan(logSpace, func(key, body []byte) error {
+		e, err := parseLogEntry(key, body)
+		if err != nil {
+			return out.group.batch.Delete(key, nil)
+		}
+		if ok, err := out.accept(e.seq, &e.header); !ok {
+			_ = out.group.batch.Delete(key, nil)
+			return err
+		}
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.editLog(out.db.engine, &out.group, logID(key[1:])).add(e, newDraft(slices.Clip(body[:len(body)-logTrailerSize])))
+		return nil
+	})
+}
+
+// removeOrphans removes the data that belongs to no entry.
+func (out *rescueWriter) removeOrphans() error {
+	slices.Sort(out.external)
+	return out.scan(dataSpace, func(key, _ []byte) error {
+		if _, found := slices.BinarySearch(out.external, (&reader{b: key[1:]}).uint64()); found {
+			return nil
+		}
+		return out.group.batch.Delete(key, nil)
+	})
 }
 
 // logRescue tells operators of it.

@@ -94,6 +94,8 @@ func resume(it cursor, at []byte, fixed int) []byte {
 	switch at[0] {
 	case entrySpace:
 		width = max(len(at), seqKeySize)
+	case logSpace:
+		width = max(len(at), logKeySize)
 	case dataSpace:
 		// Try only first parts: a message that lacks a part is lost anyway, and each seek
 		// into a damaged one is slow (see partSize).

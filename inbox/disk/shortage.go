@@ -14,12 +14,13 @@ import (
 // The reserve does not help when another program fills the disk. Then nothing is handed to Pebble,
 // either because an earlier write is stuck, or because Pebble could only be opened for reading.
 // Messages are still read and removed from the index. The removals are postponed in a batch, which
-// the number of stored messages bounds, and written as soon as there is room.
+// the number of stored messages and maxPostponed bound, and written as soon as there is room.
 
 const (
-	stuckFor    = time.Second // until a write that waits for room is reported as refused
-	reopenEvery = time.Second // between looks at the free space of a read-only store
-	reopenRoom  = 1 << 20     // with less, opening for writing is not even tried
+	stuckFor     = time.Second // until a write that waits for room is reported as refused
+	reopenEvery  = time.Second // between looks at the free space of a read-only store
+	maxPostponed = 8 << 20     // bytes of postponed changes beyond which logs are left as they are
+	reopenRoom   = 1 << 20     // with less, opening for writing is not even tried
 )
 
 var errDiskFull = fmt.Errorf("%w: there is no space left on the disk; free some", inbox.ErrStorageFull)
@@ -29,6 +30,11 @@ func (e *engine) stalled() bool { return e.readOnly.Load() || e.stuck.Load() }
 
 // hasPostponed reports whether changes wait for room. Only op.apply may call it.
 func (c *committer) hasPostponed() bool { return c.postponed != nil }
+
+// mayPostpone reports whether a change to a log could wait for room. Only op.apply may call it.
+func (c *committer) mayPostpone() bool {
+	return !c.engine.stalled() || c.postponed == nil || c.postponed.Len() < maxPostponed
+}
 
 // postpone moves the changes of a group behind those that wait for room.
 func (c *committer) postpone(g *group) {

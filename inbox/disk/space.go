@@ -24,6 +24,7 @@ type spaceManager struct {
 	catalog *catalog
 	clock   *clock
 	o       *Options
+	initial int64 // catalog.used at Open, which exceeds MaxBytes if that was lowered
 
 	crowded   atomic.Bool  // the store was at least four fifths full at the last admit
 	reclaimAt atomic.Int64 // the earliest time for the next reclaim
@@ -35,11 +36,46 @@ type spaceManager struct {
 	warnAt    time.Duration // the earliest time for the next warning
 }
 
-// admit reports whether the store may grow by so many bytes and messages. The caller holds catalog.mu.
-func (s *spaceManager) admit(bytes int64, messages int) bool {
-	n, _ := s.catalog.index.Sum()
-	if bytes > 0 && s.catalog.used > s.o.MaxBytes-bytes || messages > 0 && n > s.o.MaxMessages-messages {
+// A growth is what a put adds to the store, less what it drops.
+type growth struct {
+	bytes          int64
+	messages, logs int
+	replaces       bool // it drops entries of a log
+	replacesAll    bool // and leaves no other, as when a roster is replaced
+}
+
+// maxReplacementGrowth is how much a put may add to a log and still count as a replacement.
+const maxReplacementGrowth = 4 << 10
+
+// limits returns the values of Options.MaxBytes and Reserve that apply to a growth.
+//
+// Replacements may go further, so that in a full store feeds still rotate and members can be removed. Feeds stop
+// first, so they cannot block a removal. Neither reaches the half of the reserve that the state and compactions need.
+func (s *spaceManager) limits(g growth) (maxBytes, reserve int64) {
+	maxBytes, reserve = s.o.MaxBytes, s.o.Reserve
+	if !g.replaces || g.bytes > maxReplacementGrowth {
+		return maxBytes, reserve
+	}
+	extra, kept := max(maxBytes/128, 1<<20), reserve-reserve/4
+	if g.replacesAll {
+		extra, kept = 2*extra, kept-reserve/8
+	}
+	return min(max(maxBytes, s.initial), math.MaxInt64-extra) + extra, kept
+}
+
+// maxLogs implements store.MaxLogs.
+func (s *spaceManager) maxLogs() int { return s.o.MaxMessages / 2 }
+
+// admit reports whether the store may grow. The caller holds catalog.mu.
+func (s *spaceManager) admit(g growth) bool {
+	maxBytes, reserve := s.limits(g)
+	records := g.messages + g.logs
+	if g.bytes > 0 && s.catalog.used > maxBytes-g.bytes || records > 0 && s.catalog.records() > s.o.MaxMessages-records {
 		s.warnFull("the store has reached its size or message limit; raise store-bytes or store-messages")
+		return false
+	}
+	if g.logs > 0 && len(s.catalog.logs.byID) >= s.maxLogs() {
+		s.warnFull("the store has reached its limit on the number of logs; raise store-messages")
 		return false
 	}
 	if !s.diskFull(s.o.Reserve) {
@@ -50,7 +86,7 @@ func (s *spaceManager) admit(bytes int64, messages int) bool {
 	s.crowded.Store(true)
 	s.warnFull("the disk is full; free some space")
 	s.reclaim()
-	return false
+	return !s.exhausted() && s.free >= uint64(reserve)
 }
 
 // spend counts a new entry, which is written twice: to the log and to a table.
@@ -59,8 +95,7 @@ func (s *spaceManager) spend(cost int64) { s.spent += 2 * cost }
 // full implements DB.Full.
 func (s *spaceManager) full() bool {
 	s.catalog.mu.Lock()
-	n, _ := s.catalog.index.Sum()
-	used := s.catalog.used
+	n, used := s.catalog.records(), s.catalog.used
 	s.catalog.mu.Unlock()
 	return s.exhausted() || n >= s.o.MaxMessages || used > s.o.MaxBytes-entryOverhead || s.available() < uint64(s.o.Reserve)
 }
@@ -79,7 +114,7 @@ func (s *spaceManager) fill(size int) (used, added float64) {
 
 // fillWith is fill for a given amount of free space. The caller holds catalog.mu.
 func (s *spaceManager) fillWith(size int, free uint64) (used, added float64) {
-	n, _ := s.catalog.index.Sum()
+	n := s.catalog.records()
 	stored, messages := float64(s.catalog.used), float64(s.o.MaxMessages)
 	bytes := s.capacityWith(free)
 	return max(stored/bytes, float64(n)/messages), max(float64(size+entryOverhead)/bytes, 1/messages)
@@ -107,7 +142,8 @@ func (s *spaceManager) warnFull(why string) {
 	if now := s.clock.now(); now >= s.warnAt {
 		s.warnAt = now + warnFullEvery
 		n, size := s.catalog.index.Sum()
-		s.engine.log.Warn("inbox store: full, new messages are refused", "dir", s.engine.dir, "why", why, "messages", n, "bytes", size)
+		s.engine.log.Warn("inbox store: full, new messages are refused", "dir", s.engine.dir, "why", why,
+			"messages", n+s.catalog.logs.messages, "bytes", size+s.catalog.logs.bytes)
 	}
 }
 

@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"iter"
@@ -29,6 +30,8 @@ type kept struct {
 	form, flags     uint8
 }
 
+func (h *header) kept() kept { return kept{h.stored, h.expires, h.form, h.flags} }
+
 type record = inbox.Record[kept]
 
 // entry returns an entry as it was put.
@@ -52,21 +55,19 @@ func costOf(rec *record) int64 { return cost(rec.To(), rec.From(), rec.Size) }
 // Delete implements [inbox.Store].
 func (s store) Delete(ctx context.Context, to inbox.Address, seqs ...uint64) (int, error) {
 	var deleted int
+	var failure error
 	seqs = append([]uint64(nil), seqs...)
 	ended, err := s.committer.run(ctx, func(g *group) {
-		s.catalog.mu.Lock()
-		defer s.catalog.mu.Unlock()
-		for _, seq := range seqs {
-			if rec := s.catalog.index.Find(to, seq); rec != nil {
-				s.catalog.remove(g, rec)
-				deleted++
-			}
+		if _, isLog := logOf(to); isLog && !s.committer.mayPostpone() {
+			failure = errDiskFull
+			return
 		}
+		deleted, failure = s.catalog.delete(s.engine, g, to, seqs)
 	})
 	if !ended {
 		return 0, err
 	}
-	return deleted, err
+	return deleted, cmp.Or(err, failure)
 }
 
 // purgeBatch is how many entries Purge removes at once: a tenth of a millisecond,
@@ -75,35 +76,53 @@ const purgeBatch = 64
 
 // Purge implements [inbox.Store].
 func (s store) Purge(ctx context.Context, limit int, expired func(*inbox.Entry)) (purged int, err error) {
-	for more := true; more; {
-		var gone []*record
-		ended, err := s.committer.run(ctx, func(g *group) {
-			s.catalog.mu.Lock()
-			defer s.catalog.mu.Unlock()
-			for now := s.clock.now(); len(gone) < min(purgeBatch, limit-purged); {
-				rec := s.catalog.index.Expired(now)
-				if rec == nil {
-					break
-				}
-				s.catalog.remove(g, rec)
-				gone = append(gone, rec)
-			}
-		})
+	for {
+		var gone []*inbox.Entry
+		var more bool
+		var failure error
+		ended, err := s.committer.run(ctx, func(g *group) { gone, more, failure = s.purge(g, min(purgeBatch, limit-purged)) })
 		if !ended {
 			return purged, err
 		}
 		purged += len(gone)
-		for _, rec := range gone {
+		for _, e := range gone {
 			if expired != nil {
-				expired(entry(rec, nil))
+				expired(e)
 			}
 		}
-		if err != nil {
+		if err = cmp.Or(err, failure); err != nil || !more || purged >= limit {
 			return purged, err
 		}
-		more = len(gone) == purgeBatch
 	}
-	return purged, nil
+}
+
+// purge removes up to limit expired entries with g, and reports whether there may be more.
+func (s store) purge(g *group, limit int) (gone []*inbox.Entry, more bool, err error) {
+	s.catalog.mu.Lock()
+	for now := s.clock.now(); len(gone) < limit; {
+		rec := s.catalog.index.Expired(now)
+		if rec == nil {
+			break
+		}
+		s.catalog.remove(g, rec)
+		gone = append(gone, entry(rec, nil))
+	}
+	s.catalog.mu.Unlock()
+	now := newStamp(s.clock.wall())
+	for visited := 0; len(gone) < limit && visited < purgeBatch && err == nil; visited++ {
+		l := s.catalog.logs.due(now)
+		if l == nil {
+			return gone, false, nil
+		}
+		if !s.committer.mayPostpone() {
+			return gone, false, errDiskFull
+		}
+		ed := s.catalog.editLog(s.engine, g, l.id)
+		gone = append(gone, ed.purge(now, limit-len(gone))...)
+		err = ed.err
+		ed.close()
+	}
+	return gone, true, err
 }
 
 // Entries implements [inbox.Store]. It yields what is durable, and ends with the
@@ -111,29 +130,38 @@ func (s store) Purge(ctx context.Context, limit int, expired func(*inbox.Entry))
 // out, logged and counted ([DB.Damaged]); if it is put again it is stored anew.
 func (s store) Entries(ctx context.Context, to inbox.Address, from uint64) iter.Seq2[*inbox.Entry, error] {
 	return func(yield func(*inbox.Entry, error) bool) {
-		var batch [64]*record
 		last := s.committer.durable.Load()
-		for next := from; ; {
-			found, err := s.visible(ctx, batch[:], to, next, last)
-			if err != nil {
+		if id, ok := logOf(to); ok {
+			s.readLog(ctx, id, from, last, yield)
+		} else {
+			s.readInbox(ctx, to, from, last, yield)
+		}
+	}
+}
+
+// readInbox is Entries for the entries in the index, up to the Seq last.
+func (s store) readInbox(ctx context.Context, to inbox.Address, from, last uint64, yield func(*inbox.Entry, error) bool) {
+	var batch [64]*record
+	for {
+		found, err := s.visible(ctx, batch[:], to, from, last)
+		if err != nil {
+			yield(nil, err)
+			return
+		}
+		for _, rec := range batch[:found] {
+			e, err := s.read(ctx, rec)
+			switch {
+			case err != nil:
 				yield(nil, err)
 				return
-			}
-			for _, rec := range batch[:found] {
-				e, err := s.read(ctx, rec)
-				switch {
-				case err != nil:
-					yield(nil, err)
-					return
-				case e != nil && !yield(e, nil):
-					return
-				}
-			}
-			if found < len(batch) {
+			case e != nil && !yield(e, nil):
 				return
 			}
-			next = batch[found-1].Seq + 1
 		}
+		if found < len(batch) {
+			return
+		}
+		from = batch[found-1].Seq + 1
 	}
 }
 
@@ -177,33 +205,37 @@ func (s store) read(ctx context.Context, rec *record) (*inbox.Entry, error) {
 }
 
 // data reads the data of an entry.
-func (s store) data(rec *record) ([]byte, error) {
-	data := make([]byte, 0, rec.Size)
-	collect := func(body []byte) error {
-		data = append(data, body...)
-		return nil
+func (s store) data(rec *record) (data []byte, err error) {
+	if parts(rec.Size) > 0 {
+		return readParts(s.engine.get, rec.Seq, rec.Size)
 	}
-	n := parts(rec.Size)
-	if n == 0 {
-		collect = func(body []byte) error {
-			_, inline, err := parseEntry(body)
-			data = append(data, inline...)
-			return err
-		}
+	err = s.engine.get(seqKey(entrySpace, rec.Seq), func(body []byte) error {
+		_, inline, err := parseEntry(body)
+		data = append([]byte{}, inline...)
+		return err
+	})
+	return complete(data, rec.Size, err)
+}
+
+// readParts reads external data with engine.get or engine.lookup.
+func readParts(get func(key []byte, use func([]byte) error) error, seq uint64, size int) (data []byte, err error) {
+	data = make([]byte, 0, size)
+	for i := 0; i < parts(size) && err == nil; i++ {
+		err = get(partKey(seq, i), func(body []byte) error {
+			data = append(data, body...)
+			return nil
+		})
 	}
-	for i := range max(1, n) {
-		key := partKey(rec.Seq, i)
-		if n == 0 {
-			key = seqKey(entrySpace, rec.Seq)
-		}
-		if err := s.engine.get(key, collect); errors.Is(err, pebble.ErrNotFound) {
-			return nil, errDamaged // the index has it
-		} else if err != nil {
-			return nil, err
-		}
+	return complete(data, size, err)
+}
+
+// complete returns the result of reading data that must exist and have a size.
+func complete(data []byte, size int, err error) ([]byte, error) {
+	if errors.Is(err, pebble.ErrNotFound) || err == nil && len(data) != size {
+		err = errDamaged
 	}
-	if len(data) != rec.Size {
-		return nil, errDamaged
+	if err != nil {
+		return nil, err
 	}
 	return data, nil
 }
@@ -216,12 +248,23 @@ func (s store) Lease(ctx context.Context, to inbox.Address, until time.Time, seq
 			leased = append(leased, rec.Seq)
 		}
 	})
+	if err == nil {
+		err = s.eachInLog(to, seqs, func(e *logEntry) {
+			if s.isVisible(e) {
+				s.catalog.logs.leases[e.seq] = s.clock.since(until)
+				leased = append(leased, e.seq)
+			}
+		})
+	}
 	return leased, err
 }
 
 // Release implements [inbox.Store].
 func (s store) Release(ctx context.Context, to inbox.Address, seqs ...uint64) error {
-	return s.each(ctx, to, seqs, func(rec *record) { rec.Leased = 0 })
+	if err := s.each(ctx, to, seqs, func(rec *record) { rec.Leased = 0 }); err != nil {
+		return err
+	}
+	return s.eachInLog(to, seqs, func(e *logEntry) { delete(s.catalog.logs.leases, e.seq) })
 }
 
 func (s store) each(ctx context.Context, to inbox.Address, seqs []uint64, do func(*record)) error {
@@ -243,10 +286,18 @@ func (s store) Count(ctx context.Context, to inbox.Address) (messages int, bytes
 	if err := s.engine.check(ctx); err != nil {
 		return 0, 0, err
 	}
+	var l *logInfo
 	s.catalog.mu.Lock()
-	defer s.catalog.mu.Unlock()
 	messages, bytes = s.catalog.index.Count(to, s.clock.now())
-	return messages, bytes, nil
+	if id, ok := logOf(to); ok {
+		l = s.catalog.logInfo(id)
+	}
+	s.catalog.mu.Unlock()
+	if l == nil {
+		return messages, bytes, nil
+	}
+	n, size, err := s.countLog(l)
+	return messages + n, bytes + size, err
 }
 
 // Totals implements [inbox.Store].
@@ -263,9 +314,7 @@ func (s store) Addressees(ctx context.Context) ([]inbox.Address, error) {
 	if err := s.engine.check(ctx); err != nil {
 		return nil, err
 	}
-	s.catalog.mu.Lock()
-	defer s.catalog.mu.Unlock()
-	return s.catalog.index.Addressees(), nil
+	return s.catalog.addressees(), nil
 }
 
 // Fill is like inbox.Memory.Fill, for the nearest of the store's limits and the size of the disk. It
@@ -280,6 +329,9 @@ func (s store) RealmTotals(ctx context.Context, r inbox.Realm) (messages int, by
 	s.catalog.mu.Lock()
 	defer s.catalog.mu.Unlock()
 	messages, bytes = s.catalog.index.RealmSum(r)
+	if r == logRealm {
+		messages, bytes = messages+s.catalog.logs.messages, bytes+s.catalog.logs.bytes
+	}
 	return messages, bytes, nil
 }
 
@@ -287,3 +339,7 @@ func (s store) RealmTotals(ctx context.Context, r inbox.Realm) (messages int, by
 func (s store) Capacity() (messages int, bytes int64, overhead int) {
 	return s.space.o.MaxMessages, s.space.capacity(), entryOverhead
 }
+
+// MaxLogs returns how many logs the store can hold. Their entries do not count against the number of
+// messages that Capacity returns.
+func (s store) MaxLogs() int { return s.space.maxLogs() }

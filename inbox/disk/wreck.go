@@ -105,7 +105,7 @@ func (w *wreck) table(name string, f vfs.File, use func(r revision, key, value [
 		return err
 	}
 	defer table.Close()
-	for _, space := range []byte{entrySpace, dataSpace, stateSpace, metaSpace} {
+	for _, space := range []byte{entrySpace, dataSpace, logSpace, stateSpace, metaSpace} {
 		if err := w.space(name, table, []byte{space}, use); err != nil {
 			return err
 		}

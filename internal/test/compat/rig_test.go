@@ -73,7 +73,10 @@ type rig struct {
 }
 
 func newRig(t *testing.T, dir string, cfg mesh.Config) *rig {
-	db := openStore(t, dir)
+	return newRigOn(t, openStore(t, dir), cfg)
+}
+
+func newRigOn(t *testing.T, db *disk.DB, cfg mesh.Config) *rig {
 	cfg.State = db.State()
 	m := mesh.New(&cfg)
 	s := &relay.Server{Inbox: db.Inbox(), State: db.State(), Mesh: m}
