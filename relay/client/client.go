@@ -94,7 +94,7 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 	parts := &extension.Parts{Identity: cfg.Identity, Endpoints: c.channels, Links: c.links, Logger: cfg.Logger, Drop: c.count.drop}
 	parts.IsOffline = func() bool { return c.life.Err() == nil && !c.requests.Online() }
 	c.sharedParts = extension.Hold(parts)
-	c.out = newOutbox(cfg, c.channels.InUse)
+	c.out = newOutbox(cfg, c.channels.InUse, c.requests.Online)
 	c.subs = subscription.NewSet(c.requests, cfg.Visible)
 	c.link = newReconnector(cfg, c.out)
 	defer func() {

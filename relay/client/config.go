@@ -162,7 +162,8 @@ type Config struct {
 	// KeptMessages and KeptBytes limit the messages that have a receipt but are still pending
 	// (see the package comment). At the limit, the Client forgets the oldest ones that have
 	// been Handed for 15 s, or are Stored and not waiting for Until(Read). If there are none,
-	// Send blocks. The defaults are 4,096 and 64 MiB. The same limits apply to the stored messages
+	// Send blocks; in a handler only for a limited time (see [Client.Send]), after which the oldest are
+	// forgotten too. The defaults are 4,096 and 64 MiB. The same limits apply to the stored messages
 	// whose content stays in memory so that they can be sealed again (see [ErrUnreadable]).
 	KeptMessages, KeptBytes int
 

@@ -14,12 +14,13 @@ import (
 )
 
 // newOutbox returns an outbox with the limits and hooks of cfg.
-func newOutbox(cfg *Config, shared func() bool) *outbox.Outbox {
+func newOutbox(cfg *Config, shared, online func() bool) *outbox.Outbox {
 	return outbox.New(outbox.Config{
 		MaxPending: outbox.Load{Messages: cfg.PendingMessages, Bytes: cfg.PendingBytes},
 		MaxKept:    outbox.Load{Messages: cfg.KeptMessages, Bytes: cfg.KeptBytes},
 		Shared:     shared,
 		InHandler:  inHandler,
+		Online:     online,
 		Settled:    func(to crypto.PublicKey, r outbox.Receipt, err error) { cfg.Trace.Settled(to, receiptOf(r), err) },
 		Revoked:    func(to crypto.PublicKey, r outbox.Receipt, err error) { cfg.Trace.Revoked(to, receiptOf(r), err) },
 	})

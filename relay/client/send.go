@@ -114,6 +114,12 @@ const maxPayload = store.MaxPayload
 // is connected but falling behind, Send waits before it queues more, which delays no other
 // recipient. The relay's quota is an error only if the recipient is absent, or has acknowledged
 // nothing for 10 s.
+//
+// In a handler or the body of a [Client.Messages] loop, that wait delays all other senders. There it is
+// limited to 2 s in all for one recipient, or less while several are slow, plus 5 ms for each letter that the
+// recipient reads. After that, a message that the relay has no room for fails with an error that wraps the
+// *RefusedError. A service should log it and continue. To wait without a limit, send from another goroutine.
+// The wait for Until(Read) is limited only by ctx.
 func (c *Client) Send(ctx context.Context, to crypto.PublicKey, content Content, options ...SendOption) (Receipt, error) {
 	return c.sender.send(ctx, to, content, sendOptionsOf(options))
 }

@@ -51,6 +51,7 @@ func (s *sender) send(ctx context.Context, to crypto.PublicKey, content Content,
 	first.StoreFirst = true
 	r, err := s.post(ctx, &first)
 	if isFull(err) { // but the recipient may be online to read it
+		m.NotStored = err
 		return s.post(ctx, m)
 	}
 	return r, err

@@ -18,6 +18,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/relay/client/channel"
+	"github.com/sotto-relay/sotto/relay/client/channel/internal/protocol"
 )
 
 // serve has m handle the service "test" until the test ends.
@@ -163,6 +164,25 @@ func TestBusyHandlerRefuses(t *testing.T) {
 
 		_, err = newMux(t, r.Peer(t, nil), nil).Call(t.Context(), r.Bob.Key(), "test", nil)
 		require.NoError(t, err, "other peers are not affected")
+	})
+}
+
+func TestCallersThatDoNotReadDelayNobody(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		response := make([]byte, 64<<10)
+		serve(t, r.bob, func(context.Context, crypto.PublicKey, []byte) ([]byte, error) { return response, nil })
+		for range 3 {
+			c, err := newMux(t, r.Peer(t, nil), nil).Dial(t.Context(), r.Bob.Key(), "test")
+			require.NoError(t, err)
+			for id := range uint64(1100) {
+				require.NoError(t, c.Send(t.Context(), (&protocol.Call{Kind: protocol.CallRequest, ID: id + 1}).AppendHeader(nil)))
+			}
+		}
+		time.Sleep(10 * time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, err := r.call(ctx, "")
+		require.NoError(t, err)
 	})
 }
 

@@ -125,19 +125,6 @@ type lanes struct {
 	sweepAt int // the number of lanes at which idle ones are forgotten
 }
 
-// wait is lane.wait for the lane of m. It calls inHandler, which may be nil, only if that matters.
-func (ls *lanes) wait(m *Message, inHandler func() bool, now time.Time) time.Duration {
-	l := ls.to[m.To]
-	if l == nil || !m.isFlowControlled() {
-		return 0
-	}
-	d := l.wait(m, ls.quota, false, now)
-	if d > 0 && inHandler != nil && inHandler() {
-		return l.wait(m, ls.quota, true, now)
-	}
-	return d
-}
-
 // add counts m as unread.
 func (ls *lanes) add(m *Message, now time.Time) {
 	if !m.isFlowControlled() {
@@ -179,14 +166,18 @@ func (ls *lanes) sweep(now time.Time) {
 }
 
 // read records that a recipient has consumed a letter. It has then passed the earlier ones too,
-// whose receipts may have been lost.
-func (ls *lanes) read(to crypto.PublicKey, id [16]byte, now time.Time) {
-	if l := ls.to[to]; l != nil {
-		l.heard(true, now)
-		l.retryAt = now
-		l.drop(0, l.index(id)+1)
-		ls.removeIfEmpty(to, l)
+// whose receipts may have been lost. It returns the letters that are no longer unread.
+func (ls *lanes) read(to crypto.PublicKey, id [16]byte, now time.Time) Load {
+	l := ls.to[to]
+	if l == nil {
+		return Load{}
 	}
+	before := l.load
+	l.heard(true, now)
+	l.retryAt = now
+	l.drop(0, l.index(id)+1)
+	ls.removeIfEmpty(to, l)
+	return Load{before.Messages - l.load.Messages, before.Bytes - l.load.Bytes}
 }
 
 // withdraw forgets a letter that has failed.

@@ -36,10 +36,12 @@ type Message struct {
 
 	Transient  bool      // not for the journal, because its sender does not outlive the client
 	StoreFirst bool      // sent with frame.FlagStore
+	NotStored  error     // why an earlier attempt with StoreFirst was refused, or nil
 	Original   *Original // nil if it cannot be sealed again
 
 	first   *Message      // if it was sealed again: the message that gets the result
 	settled chan struct{} // closed once receipt and err are set
+	wasHeld chan struct{} // with a capacity of one, or nil; signaled by hold
 	receipt Receipt
 	err     error
 

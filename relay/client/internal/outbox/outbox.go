@@ -4,7 +4,7 @@
 //
 // A sender that is ahead of its recipient waits before its letter is queued, not after. A letter from a
 // handler therefore never stands behind thousands of others, and can use room that they may not (spec
-// native.md, "Flow control").
+// native.md, "Flow control"). A handler's wait is limited, because it delays the letters of other senders.
 package outbox
 
 import (
@@ -36,9 +36,9 @@ type Config struct {
 	// Shared, if not nil, reports whether channels use the connection too. It is called with the lock.
 	Shared func() bool
 
-	// InHandler, if not nil, reports whether the calling goroutine is handling a letter. It is called
-	// with the lock.
-	InHandler func() bool
+	// InHandler, if not nil, reports whether the calling goroutine is handling a letter, and Online whether
+	// the client is connected. They may be called with the lock.
+	InHandler, Online func() bool
 
 	// Settled gets the result of a message that is not Awaited, and Revoked a failure that follows
 	// a success. They are called without the lock.
@@ -64,6 +64,7 @@ type Outbox struct {
 	share    share
 	kept     Load
 	lanes    lanes
+	budget   waitBudget
 	retrying []*lane // those that hold messages
 	unread   originals
 	room     chan struct{} // see changed; nil if nobody waits
@@ -82,7 +83,7 @@ type result struct {
 
 // New returns an empty Outbox without a journal.
 func New(cfg Config) *Outbox {
-	o := &Outbox{cfg: cfg, work: make(chan struct{}, 1), byID: make(map[[16]byte]*list.Element)}
+	o := &Outbox{cfg: cfg, work: make(chan struct{}, 1), byID: make(map[[16]byte]*list.Element), budget: newWaitBudget()}
 	o.lanes = lanes{quota: defaultQuota, to: make(map[crypto.PublicKey]*lane)}
 	o.life, o.end = context.WithCancelCause(context.Background())
 	return o
@@ -110,52 +111,42 @@ func (o *Outbox) update(f func()) {
 // Enqueue waits for room, adds a message, and waits until it is in the journal if it belongs there.
 func (o *Outbox) Enqueue(ctx context.Context, m *Message) error {
 	m.settled = make(chan struct{})
+	if m.Awaited && m.isFlowControlled() {
+		m.wasHeld = make(chan struct{}, 1)
+	}
 	for {
-		full, err := o.tryAdd(m)
+		w, err := o.tryAdd(m)
 		switch {
 		case err != nil:
 			return err
-		case full == nil && m.number == 0:
+		case w.changed == nil && m.number == 0:
 			return nil
-		case full == nil:
+		case w.changed == nil:
 			err := o.record(ctx, m)
 			o.recorded(m, err)
 			return err
 		}
-		select {
-		case <-full:
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := o.sleep(ctx, m, w); err != nil {
+			return err
 		}
 	}
 }
 
-// tryAdd adds a message, or returns a channel that is closed when there may be room for it.
-func (o *Outbox) tryAdd(m *Message) (full <-chan struct{}, err error) {
+// tryAdd adds a message, or returns what to wait for.
+func (o *Outbox) tryAdd(m *Message) (w wait, err error) {
 	o.update(func() {
 		switch {
 		case o.life.Err() != nil:
 			err = context.Cause(o.life)
 		case o.byID[m.Frame.ID] != nil:
 			err = errDuplicate
-		case o.isAheadOfRecipient(m) || !o.pending.fits(m, o.cfg.MaxPending) || !o.makeRoomToKeep(m):
-			full = o.changed()
 		default:
-			o.admit(m)
+			if w, err = o.waitToAdd(m); w.changed == nil && err == nil {
+				o.admit(m)
+			}
 		}
 	})
-	return full, err
-}
-
-// isAheadOfRecipient reports whether m has to wait until its recipient has read more, and makes sure
-// that the wait ends.
-func (o *Outbox) isAheadOfRecipient(m *Message) bool {
-	now := time.Now()
-	d := o.lanes.wait(m, o.cfg.InHandler, now)
-	if d > 0 {
-		o.expireAt(now.Add(d))
-	}
-	return d > 0
+	return w, err
 }
 
 // admit appends a new message. If that belongs in the journal, it gets a number and is held back
@@ -183,6 +174,18 @@ func (o *Outbox) append(m *Message) {
 
 // Await waits for the result of an enqueued message. If ctx is done first, it withdraws the message.
 func (o *Outbox) Await(ctx context.Context, m *Message) (Receipt, error) {
+	noRoom := m.NotStored != nil
+	if !noRoom {
+		select {
+		case <-m.wasHeld:
+			noRoom = true
+		case <-m.settled:
+		case <-ctx.Done():
+		}
+	}
+	if noRoom && o.inHandler() {
+		o.awaitInHandler(ctx, m)
+	}
 	select {
 	case <-m.settled:
 	case <-ctx.Done():
@@ -263,6 +266,7 @@ func (o *Outbox) Rewind(durable bool) {
 		m.stage, m.quietAt = queued, time.Time{}
 	}
 	o.lanes.reconnected(time.Now())
+	o.budget = newWaitBudget()
 	o.wake()
 	o.inFlight, o.share = Load{}, share{}
 	o.unsent = o.all.Front()

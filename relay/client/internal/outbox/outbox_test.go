@@ -29,13 +29,13 @@ func TestOutboxBounds(t *testing.T) {
 		for _, p := range []*Message{message(id, 300), message(id+100, 300)} { // 840 bytes
 			full, err := o.tryAdd(p)
 			require.NoError(t, err)
-			require.Nil(t, full)
+			require.Nil(t, full.changed)
 		}
 		full, err := o.tryAdd(message(200, 300))
 		require.NoError(t, err)
-		require.NotNil(t, full)
+		require.NotNil(t, full.changed)
 		o.Confirm([16]byte{id}, Read)
-		<-full
+		<-full.changed
 		o.Confirm([16]byte{id + 100}, Read)
 	}
 }

@@ -38,7 +38,7 @@ func (o *Outbox) NoteConsumed(to crypto.PublicKey, id [16]byte) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	now := time.Now()
-	o.lanes.read(to, id, now)
+	o.budget.credit(to, o.lanes.read(to, id, now), now)
 	o.wake()
 	o.scheduleRetries(now)
 }
@@ -88,6 +88,18 @@ func (o *Outbox) hold(m *Message) {
 	if len(l.held) == 1 {
 		o.retrying = append(o.retrying, l)
 	}
+	select {
+	case m.wasHeld <- struct{}{}:
+	default:
+	}
+}
+
+// refusal returns why the lane's oldest held letter was refused. It is nil if none is held, or only for the order.
+func (l *lane) refusal() error {
+	if len(l.held) == 0 {
+		return nil
+	}
+	return l.held[0].refusal
 }
 
 // unhold undoes hold.

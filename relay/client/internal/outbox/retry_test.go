@@ -102,7 +102,7 @@ func TestWindows(t *testing.T) {
 		want    int
 	}{{Handed, false, 984}, {Handed, true, 256}, {Stored, true, 16}, {Stored, false, 2000}} {
 		ls, now, n := lanes{quota: defaultQuota, to: map[crypto.PublicKey]*lane{}}, time.Now(), 0
-		for m := message(1, 0); n < 2000 && ls.wait(m, nil, now) == 0; n++ {
+		for m := message(1, 0); n < 2000 && (n == 0 || m.lane.wait(m, ls.quota, false, now) == 0); n++ {
 			ls.add(m, now)
 			if c.reading {
 				m.lane.heard(true, now)
@@ -116,12 +116,12 @@ func TestWindows(t *testing.T) {
 // Read receipts are lost with a connection, so the unread letters may all have been read.
 func TestReconnectsDoNotPostponeTheProbe(t *testing.T) {
 	ls, now, m := lanes{quota: defaultQuota, to: map[crypto.PublicKey]*lane{}}, time.Now(), message(1, 0)
-	for ls.wait(m, nil, now) == 0 {
+	for m.lane == nil || m.lane.wait(m, ls.quota, false, now) == 0 {
 		ls.add(m, now)
 		m.lane.heard(true, now)
 	}
 	ls.reconnected(now)
-	require.Zero(t, ls.wait(m, nil, now))
+	require.Zero(t, m.lane.wait(m, ls.quota, false, now))
 	ls.add(m, now)
-	require.Equal(t, probeInterval, ls.wait(m, nil, now))
+	require.Equal(t, probeInterval, m.lane.wait(m, ls.quota, false, now))
 }

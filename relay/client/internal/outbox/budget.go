@@ -1,0 +1,61 @@
+package outbox
+
+import (
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/ttlcache"
+)
+
+// The limits of a waitBudget (spec native.md, "Flow control").
+const (
+	maxWaitForOne = 2 * time.Second
+	maxWaitForAll = 4 * time.Second        // because keys cost nothing
+	minWaitForOne = 100 * time.Millisecond // so that slow recipients cannot leave nothing for a fast one
+
+	// Reading makes up for waiting, so a recipient that reads at least this fast never runs out of time.
+	readLettersPerSecond = 200
+	readBytesPerSecond   = 4 << 20
+
+	recoveryFactor = 20 // the wait for all recipients is forgotten at this fraction of the clock's rate
+	debtLifetime   = 10 * time.Minute
+	maxDebtors     = 1024
+)
+
+// A waitBudget limits how long handlers wait for recipients to read, since the letters of all other
+// senders wait meanwhile. It is guarded by Outbox.mu.
+type waitBudget struct {
+	debts   *ttlcache.Cache[crypto.PublicKey, time.Duration] // waiting that a recipient has not made up for
+	total   time.Duration                                    // the same for all recipients
+	totalAt time.Time
+}
+
+func newWaitBudget() waitBudget {
+	return waitBudget{debts: ttlcache.New[crypto.PublicKey, time.Duration](maxDebtors)}
+}
+
+// left returns how much longer a handler may wait for a recipient. It can be negative. Without rounding,
+// the total's recovery would always leave a few nanoseconds.
+func (b *waitBudget) left(to crypto.PublicKey, now time.Time) time.Duration {
+	debt, _ := b.debts.Get(to, now)
+	return max(minWaitForOne-debt, min(maxWaitForOne-debt, maxWaitForAll-b.totalOn(now))).Truncate(time.Millisecond)
+}
+
+func (b *waitBudget) totalOn(now time.Time) time.Duration {
+	return max(b.total-now.Sub(b.totalAt)/recoveryFactor, 0)
+}
+
+// charge records that a handler has waited for a recipient.
+func (b *waitBudget) charge(to crypto.PublicKey, d time.Duration, now time.Time) {
+	debt, _ := b.debts.Get(to, now)
+	b.debts.Put(to, debt+d, now.Add(debtLifetime))
+	b.total, b.totalAt = min(b.totalOn(now)+d, maxWaitForAll), now
+}
+
+// credit records that a recipient has read letters. It repays a debt, but saves up nothing.
+func (b *waitBudget) credit(to crypto.PublicKey, read Load, now time.Time) {
+	if debt, ok := b.debts.Get(to, now); ok {
+		earned := time.Duration(read.Messages)*time.Second/readLettersPerSecond + time.Duration(read.Bytes)*time.Second/readBytesPerSecond
+		b.charge(to, -min(earned, debt), now)
+	}
+}

@@ -1,0 +1,163 @@
+package outbox
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+)
+
+// A wait says what a sender has to wait for. The zero value means that it need not.
+type wait struct {
+	changed <-chan struct{}
+
+	// If limit is positive, the sender is a handler, and its time is charged to the recipient.
+	limit     time.Duration
+	recipient crypto.PublicKey
+}
+
+// sleep waits until something has changed, the limit has passed or m has a result.
+func (o *Outbox) sleep(ctx context.Context, m *Message, w wait) error {
+	var timeout <-chan time.Time
+	if w.limit > 0 {
+		timeout = time.After(w.limit)
+		defer o.chargeSince(time.Now(), w.recipient)
+	}
+	select {
+	case <-w.changed:
+	case <-timeout:
+	case <-m.settled:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	return nil
+}
+
+func (o *Outbox) chargeSince(start time.Time, to crypto.PublicKey) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	now := time.Now()
+	o.budget.charge(to, now.Sub(start), now)
+}
+
+func (o *Outbox) inHandler() bool { return o.cfg.InHandler != nil && o.cfg.InHandler() }
+
+// handlerWait returns a handler's wait for a recipient, and false if that has no time left. No recipient is
+// to blame while the client is offline.
+func (o *Outbox) handlerWait(to crypto.PublicKey) (wait, bool) {
+	if o.cfg.Online != nil && !o.cfg.Online() {
+		return wait{changed: o.changed()}, true
+	}
+	if left := o.budget.left(to, time.Now()); left > 0 {
+		return wait{o.changed(), left, to}, true
+	}
+	return wait{}, false
+}
+
+// tooSlow explains why a handler's letter fails instead of being sent again.
+func tooSlow(refusal error) error {
+	return fmt.Errorf("client: the recipient reads too slowly for a handler to wait any longer; "+
+		"drop the message, or send it from another goroutine: %w", refusal)
+}
+
+// waitToAdd returns what has to happen before m can be added.
+func (o *Outbox) waitToAdd(m *Message) (wait, error) {
+	if w, err := o.waitForRecipient(m); w.changed != nil || err != nil {
+		return w, err
+	}
+	if !o.pending.fits(m, o.cfg.MaxPending) {
+		return wait{changed: o.changed()}, nil
+	}
+	return o.waitForRoomToKeep(m), nil
+}
+
+// waitForRecipient returns the wait until the recipient of m has read more, and makes sure that it ends.
+// When a handler has no time left, the relay's quota decides.
+func (o *Outbox) waitForRecipient(m *Message) (wait, error) {
+	l, now := o.lanes.to[m.To], time.Now()
+	if l == nil || !m.isFlowControlled() {
+		return wait{}, nil
+	}
+	d := l.wait(m, o.lanes.quota, false, now)
+	inHandler := d > 0 && o.inHandler()
+	if inHandler {
+		d = l.wait(m, o.lanes.quota, true, now)
+	}
+	if d == 0 {
+		return wait{}, nil
+	}
+	o.expireAt(now.Add(d))
+	refusal := l.refusal()
+	if !inHandler || len(l.held) > 0 && refusal == nil { // those are waiting for the relay
+		return wait{changed: o.changed()}, nil
+	}
+	w, ok := o.handlerWait(m.To)
+	if !ok && refusal != nil {
+		return wait{}, tooSlow(refusal)
+	}
+	return w, nil
+}
+
+// waitForRoomToKeep returns the wait until m fits within MaxKept. A handler waits for the recipient of the
+// oldest message there. If that has no time left, its message is given up. One that is still waiting for
+// Until(Read) is spared, since it would seem to have succeeded.
+func (o *Outbox) waitForRoomToKeep(m *Message) wait {
+	if o.makeRoomToKeep(m) {
+		return wait{}
+	}
+	if !o.inHandler() {
+		return wait{changed: o.changed()}
+	}
+	for e := o.all.Front(); e != nil; {
+		old, after := e.Value.(*Message), e.Next()
+		if old.stage == kept && old.reported || old.stage == held && old.lane.refusal() != nil {
+			if w, ok := o.handlerWait(old.To); ok {
+				return w
+			}
+			if old.stage == kept {
+				o.release(e)
+			} else {
+				o.fail(e, tooSlow(old.lane.refusal()))
+			}
+			if o.kept.fits(m, o.cfg.MaxKept) {
+				return wait{}
+			}
+		}
+		e = after
+	}
+	return wait{changed: o.changed()}
+}
+
+// awaitInHandler waits for the result of a message that the relay had no room for, or until ctx is done. It
+// fails the message if its recipient runs out of time before making room.
+func (o *Outbox) awaitInHandler(ctx context.Context, m *Message) {
+	for {
+		var w wait
+		o.update(func() {
+			e, inTime := o.byID[m.Frame.ID], true
+			if e == nil || e.Value != m || m.reported {
+				return
+			}
+			if refusal := m.blockedBy(); refusal == nil {
+				w.changed = o.changed()
+			} else if w, inTime = o.handlerWait(m.To); !inTime {
+				o.fail(e, tooSlow(refusal))
+			}
+		})
+		if w.changed == nil || o.sleep(ctx, m, w) != nil {
+			return
+		}
+	}
+}
+
+// blockedBy returns the refusal because of which m gets no result until its recipient has read more, or nil.
+func (m *Message) blockedBy() error {
+	switch m.stage {
+	case held:
+		return m.lane.refusal()
+	case kept:
+		return m.NotStored
+	}
+	return nil
+}
