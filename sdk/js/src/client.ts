@@ -294,6 +294,8 @@ export class Client extends Emitter<ClientEvents> {
    * Sends a message, sealed by default, and resolves when it reaches the status `options.until`.
    * Messages to one recipient are sent in the order of the calls. While that recipient is connected
    * but falling behind they wait, and those that a `message` listener sends may pass the others.
+   * A listener that awaits them is held up for about 2 s in all by one recipient; after that, a message
+   * that the relay has no room for rejects with `quota` or `inbox-full`.
    *
    * It rejects with `too-large` if the message exceeds 4 MiB once padded and sealed, with `card`
    * if the recipient's card cannot be trusted, and with the relay's code if the relay refuses
@@ -705,7 +707,7 @@ export class Client extends Emitter<ClientEvents> {
   private async deliver(letter: Letter): Promise<void> {
     await this.login; // no message precedes the event `connected`
     while (this.listenersOf('message').length === 0) await new Promise<void>((resolve) => this.listening.push(resolve));
-    await this.sender.queues.listen(() => Promise.all(this.listenersOf('message').map(async (f) => f(letter))));
+    await this.sender.queues.listen(letter.from, () => Promise.all(this.listenersOf('message').map(async (f) => f(letter))));
   }
 }
 

@@ -6,6 +6,7 @@ import { limitOf } from './capabilities.js';
 import type { SottoError } from './errors.js';
 import { type Outbox, type Pending, untilAborted } from './outbox.js';
 import type { Answer } from './requests.js';
+import { isRunning, type ListenerCall, tooSlow, type Turn, WaitBudget, within } from './waitbudget.js';
 import { Flag, isStoredFirst, Type } from './wire/frame.js';
 import { ReceiptStatus } from './wire/payload.js';
 
@@ -30,6 +31,7 @@ interface Unread {
   size: number;
   place: number;
   refusal?: SottoError;
+  awaitedBy?: ListenerCall;
 }
 
 /** The letters to one recipient. */
@@ -50,8 +52,11 @@ class Lane {
   held: Pending[] = []; // oldest first
   released: Pending | undefined; // from held, on its way to the connection
   retryAt = 0;
+  limiting = false; // Lanes.limitHeld is running
   readonly waiters: (() => void)[] = [];
   timer: ReturnType<typeof setTimeout> | undefined;
+
+  constructor(readonly to: string) {}
 
   get isWorthWaiting(): boolean {
     return this.present && Date.now() - this.progress < patience;
@@ -89,9 +94,12 @@ class Lane {
 }
 
 export class Lanes {
+  /** Whether a letter has ever had to wait in `admit`. */
+  hasBlocked = false;
   private quota = defaultQuota; // what the relay stores from one sender for one recipient
   private readonly lanes = new Map<string, Lane>();
   private readonly letters = new WeakMap<Pending, Unread>();
+  private budget = new WaitBudget();
   private sweepAt = minSweep;
   private connection: AbortSignal | undefined;
 
@@ -108,14 +116,68 @@ export class Lanes {
     return (this.lanes.get(to)?.waiters.length ?? 0) > 0;
   }
 
-  /** Waits until a letter may be added to the outbox. */
-  async admit(to: string, size: number, isAnswer: () => boolean, signal?: AbortSignal): Promise<void> {
+  private get online(): boolean {
+    return this.connection?.aborted === false;
+  }
+
+  /**
+   * Waits until a letter may be added to the outbox. When a listener has no time left for the recipient, the
+   * relay's quota decides: if that has refused an earlier letter, the result is the error for this one.
+   */
+  async admit(to: string, size: number, turn: Turn, signal?: AbortSignal): Promise<SottoError | undefined> {
     for (let lane: Lane | undefined; (lane = this.lanes.get(to)) !== undefined && !this.outbox.closed; ) {
-      if (lane.hasRoom(size, this.quota, isAnswer(), this.connection?.aborted === false)) return;
-      const changed = new Promise<void>((resolve) => lane!.waiters.push(resolve));
-      this.schedule(lane);
-      await untilAborted(changed, signal);
+      if (lane.hasRoom(size, this.quota, turn.isAnswer(), this.online)) break;
+      this.hasBlocked = true;
+      const [call, refusal, change] = [turn.holdsUp(), this.refusalIn(lane), this.nextChange.bind(this, lane)];
+      const waitsForRelay = !this.online || (lane.held.length > 0 && refusal === undefined);
+      if (!isRunning(call) || waitsForRelay) await untilAborted(change(), signal);
+      else if (!(await this.budget.wait(to, call, change, signal))) return refusal && tooSlow(refusal);
     }
+    return undefined;
+  }
+
+  /**
+   * Waits until a full outbox may have room. A listener waits at the expense of the recipient of the oldest
+   * letter there. If that has no time left, its letter is no longer kept for sending again.
+   */
+  async waitForRoom(turn: Turn, signal?: AbortSignal): Promise<void> {
+    const { outbox } = this;
+    const [call, change] = [turn.holdsUp(), () => outbox.nextRoom()];
+    if (!isRunning(call)) return untilAborted(change(), signal);
+    const oldest = outbox.oldest((p) => this.letters.has(p) && (p.status !== 'queued' || this.refusalOf(p) !== undefined));
+    if (oldest === undefined || !this.online) return within(retryInterval, change(), signal);
+    if (await this.budget.wait(this.letters.get(oldest)!.lane.to, call, change, signal)) return;
+    const refusal = this.refusalOf(oldest);
+    if (refusal !== undefined) outbox.fail(oldest, tooSlow(refusal));
+    else if (oldest.status !== 'queued') outbox.settle(oldest);
+  }
+
+  /** Fails the held letters that a listener is waiting for, once their recipient has no time left. */
+  private async limitHeld(lane: Lane): Promise<void> {
+    lane.limiting = true;
+    for (let refusal; this.online && (refusal = this.refusalIn(lane)) !== undefined; ) {
+      const p = lane.held.find((other) => isRunning(this.letters.get(other)!.awaitedBy));
+      if (p === undefined) break;
+      const inTime = await this.budget.wait(lane.to, this.letters.get(p)!.awaitedBy!, () => this.nextChange(lane));
+      if (!inTime) this.outbox.fail(p, tooSlow(refusal));
+    }
+    lane.limiting = false;
+  }
+
+  /** Returns why the oldest held letter was refused, unless it is held only for the order. */
+  private refusalIn(lane: Lane): SottoError | undefined {
+    return lane.held[0] && this.letters.get(lane.held[0])!.refusal;
+  }
+
+  /** Returns the refusal because of which a letter is held. */
+  private refusalOf(p: Pending): SottoError | undefined {
+    const { lane } = this.letters.get(p)!;
+    return lane.held.includes(p) ? this.refusalIn(lane) : undefined;
+  }
+
+  private nextChange(lane: Lane): Promise<void> {
+    this.schedule(lane);
+    return new Promise((resolve) => lane.waiters.push(resolve));
   }
 
   /** Counts a message as unread if it is one of the application's letters, and returns its record. */
@@ -140,7 +202,7 @@ export class Lanes {
       for (const [key, lane] of this.lanes) if (lane.isIdle && lane.waiters.length === 0) this.lanes.delete(key);
       this.sweepAt = Math.max(2 * this.lanes.size, minSweep);
     }
-    if (!this.lanes.has(to)) this.lanes.set(to, new Lane());
+    if (!this.lanes.has(to)) this.lanes.set(to, new Lane(to));
     return this.lanes.get(to)!;
   }
 
@@ -159,6 +221,7 @@ export class Lanes {
   /** Begins a new connection, on which the outbox sends everything again. */
   reconnected(connection: AbortSignal): void {
     this.connection = connection;
+    this.budget = new WaitBudget();
     for (const lane of this.lanes.values()) {
       lane.inFlight.clear();
       Object.assign(lane, { held: [], released: undefined, progress: Date.now(), probeAt: 0 }); // read receipts may have been lost
@@ -175,6 +238,7 @@ export class Lanes {
     } else if (p.status === 'queued' &&
       (lane.held.length > 0 || lane.released !== undefined || (lane.crowded && lane.inFlight.size > 0 && lane.isWorthWaiting))) {
       lane.held.push(p);
+      if (!lane.limiting) void this.limitHeld(lane);
       return false;
     }
     lane.inFlight.add(p);
@@ -215,7 +279,9 @@ export class Lanes {
     const name = hex(id);
     lane.heard(true);
     lane.retryAt = 0;
-    lane.drop(0, lane.unread.findIndex((letter) => letter.id === name) + 1);
+    const [count, before] = [lane.unread.findIndex((letter) => letter.id === name) + 1, lane.bytes];
+    lane.drop(0, count);
+    this.budget.credit(to, count, before - lane.bytes);
     if (lane.unread.length === 0) Object.assign(lane, { crowded: false, reading: false });
     this.update(lane);
   }
@@ -226,7 +292,9 @@ export class Lanes {
     if (lane.held.length > 0 && lane.released === undefined && lane.inFlight.size === 0 && Date.now() >= lane.retryAt) {
       this.outbox.resend((lane.released = lane.held.shift()!));
     }
-    if (lane.held.length > 0) this.schedule(lane);
+    if (lane.held.length === 0) return;
+    this.schedule(lane);
+    if (!lane.limiting) void this.limitHeld(lane);
   }
 
   private schedule(lane: Lane): void {

@@ -105,15 +105,27 @@ export class Outbox {
     }
   }
 
+  /** Resolves when there is more room. */
+  nextRoom(): Promise<void> {
+    return new Promise((resolve) => this.room.push(resolve));
+  }
+
+  /** Returns the oldest message on its way that matches. */
+  oldest(matches: (p: Pending) => boolean): Pending | undefined {
+    for (const p of this.all.values()) if (matches(p)) return p;
+    return undefined;
+  }
+
   /** Takes a message, and waits for room if there is none. One of any size passes when it is alone. */
   async add(
     frame: Frame, keep: boolean, signal?: AbortSignal, traits: Partial<Pick<Pending, 'reported' | 'sealing' | 'expendable'>> = {},
+    waitForRoom = () => untilAborted(this.nextRoom(), signal),
   ): Promise<Pending> {
     await this.load();
     const size = frame.payload.length;
     while (this.error === undefined && this.all.size > 0 &&
       (this.all.size >= this.maxMessages || this.bytes + size > this.maxBytes)) {
-      await untilAborted(new Promise<void>((resolve) => this.room.push(resolve)), signal);
+      await waitForRoom();
     }
     if (this.error !== undefined) throw this.error;
     signal?.throwIfAborted();

@@ -20,6 +20,7 @@ import { refusal } from './refusal.js';
 import type { Requests } from './requests.js';
 import { SendQueues } from './sendqueues.js';
 import type { Session } from './session.js';
+import { isRunning } from './waitbudget.js';
 import { Flag, type Frame, isLetter, maxPayload, newFrame, Type } from './wire/frame.js';
 import {
   ackToSign, decodeError, decodeReceipt, encodePublication, frameToSign, ReceiptStatus,
@@ -100,22 +101,26 @@ export class Sender {
   async send(to: Key, content: Content, o: SendOptions, how: Handling = {}): Promise<Receipt> {
     const recipient = checkedKeyBytes(to);
     // Controls must not wait behind the letters that they may unblock.
-    const turn = this.queues.run(isControl(content) ? `controls ${to}` : to, async (isAnswer) => {
+    const queued = this.queues.run(isControl(content) ? `controls ${to}` : to, async (turn) => {
       await pauseIfBusy();
       o.signal?.throwIfAborted();
       const { frame, sealing } = await this.prepare(to, recipient, content, o, how);
       const reported = content.type <= ContentType.file;
-      if (reported && isLasting(frame)) await this.lanes.admit(to, frame.payload.length, isAnswer, o.signal);
+      if (reported && isLasting(frame)) {
+        const tooSlow = await this.lanes.admit(to, frame.payload.length, turn, o.signal);
+        if (tooSlow !== undefined && isRunning(turn.caller)) throw tooSlow;
+      }
       const added = await this.options.outbox.add(frame, how.keep ?? isLasting(frame), o.signal, {
         sealing, reported, expendable: content.type === ContentType.notice,
-      });
-      this.lanes.track(added);
+      }, () => this.lanes.waitForRoom(turn, o.signal));
+      const letter = this.lanes.track(added);
+      if (letter !== undefined && o.until !== 'queued') letter.awaitedBy = turn.caller;
       if (how.watch !== undefined) added.watchers.add(how.watch.bind(undefined, added));
       if (o.signal?.aborted) this.options.outbox.fail(added, givenUp());
       return added;
     });
-    const p = await untilAborted(turn, o.signal).catch((err: unknown) => {
-      turn.then((added) => this.options.outbox.fail(added, givenUp()), () => undefined); // it may have just been queued
+    const p = await untilAborted(queued, o.signal).catch((err: unknown) => {
+      queued.then((added) => this.options.outbox.fail(added, givenUp()), () => undefined); // it may have just been queued
       throw err;
     });
     await this.reach(p, o.until ?? 'handed', o.signal);
@@ -124,13 +129,13 @@ export class Sender {
 
   /** Sends the publication that prepare returns, in the order of the calls, and waits for the relay's receipt. */
   async publish(type: number, flags: number, prepare: () => Promise<[name: string, content: Bytes]>): Promise<void> {
-    const p = await this.queues.run('publications', async () => {
+    const p = await this.queues.run('publications', async (turn) => {
       await pauseIfBusy();
       const id = newID();
       const payload = encodePublication(...(await prepare()));
       const signature = await this.options.identity.sign(frameToSign(type, id, payload));
       const frame = newFrame(type, { flags: flags | Flag.receipt, id, payload, signature });
-      return this.options.outbox.add(checkSize(frame), false);
+      return this.options.outbox.add(checkSize(frame), false, undefined, {}, () => this.lanes.waitForRoom(turn));
     });
     await this.reach(p, 'handed');
   }

@@ -4,6 +4,7 @@
 import { builtinModule } from './builtin.js';
 import type { Lanes } from './lanes.js';
 import { Turns } from './turns.js';
+import type { ListenerCall, Turn } from './waitbudget.js';
 
 /** So many letters can wait for their turn without endangering an answer behind them. */
 const shortQueue = 32;
@@ -18,37 +19,54 @@ interface Queue {
   ordinary: number;
   answersInLine: number; // among the ordinary ones
   answersAhead: number;
+  answering?: ListenerCall; // the call that made the last of answersInLine
 }
 
 /** Runs the sends to each recipient one after another. */
 export class SendQueues {
   private readonly turns = new Turns();
   private readonly queues = new Map<string, Queue>();
-  private listener: object | undefined; // stands for the running call of the listeners
+  private listener: ListenerCall | undefined; // the running call
   private calling = false; // they have not reached their first await
+  private followed = false; // they run in the context
   // It follows a listener across awaits where the platform can. That slows all promises in older
-  // versions of Node, so it is made only once a queue is long.
+  // versions of Node, so it is made only once a queue is long or a letter has had to wait.
   private context: AsyncLocalStorage | undefined;
 
   constructor(private readonly lanes: Lanes) {}
 
-  /** Calls the message listeners through f. */
-  async listen(f: () => Promise<unknown>): Promise<void> {
-    const listener = (this.listener = {});
+  /** Calls the message listeners through f, for a letter from this sender. */
+  async listen(from: string, f: () => Promise<unknown>): Promise<void> {
+    const listener: ListenerCall = (this.listener = { from });
+    if (this.lanes.hasBlocked) this.context ??= newContext();
+    this.followed = this.context !== undefined;
     this.calling = true;
     const done = this.context === undefined ? f() : this.context.run(listener, f);
     this.calling = false;
-    await done.finally(() => (this.listener = undefined));
+    await done.finally(() => {
+      listener.endedAt = Date.now();
+      this.listener = undefined;
+    });
+  }
+
+  private get inListener(): boolean {
+    return this.calling || (this.listener !== undefined && this.context?.getStore() === this.listener);
+  }
+
+  /** See `Turn.caller`. */
+  private callerOf(to: string): ListenerCall | undefined {
+    return this.inListener || (!this.followed && this.listener?.from === to) ? this.listener : undefined;
   }
 
   /**
    * Calls f after the earlier ones for this recipient, except that an answer passes those that wait for
-   * the recipient to read. f can ask whether an answer depends on it.
+   * the recipient to read.
    */
-  async run<T>(to: string, f: (isAnswer: () => boolean) => Promise<T>): Promise<T> {
+  async run<T>(to: string, f: (turn: Turn) => Promise<T>): Promise<T> {
     const queue = this.queues.get(to) ?? { ordinary: 0, answersInLine: 0, answersAhead: 0 };
     this.queues.set(to, queue);
-    const isAnswer = this.calling || (this.listener !== undefined && this.context?.getStore() === this.listener);
+    const isAnswer = this.inListener;
+    const caller = this.callerOf(to);
     const isLong = queue.ordinary > shortQueue || this.lanes.isBlocked(to);
     if (isLong) this.context ??= newContext();
     const ahead = isAnswer && queue.answersInLine === 0 && (isLong || queue.answersAhead > 0);
@@ -58,10 +76,15 @@ export class SendQueues {
     };
     const earlierAnswers = !ahead && queue.answersAhead > 0 ? this.turns.run(`answers ${to}`, async () => undefined) : undefined;
     count(1);
+    if (isAnswer && !ahead) queue.answering = caller;
     try {
       return await this.turns.run(ahead ? `answers ${to}` : to, async () => {
         await earlierAnswers;
-        return f(() => ahead || queue.answersInLine > 0);
+        return f({
+          caller,
+          isAnswer: () => ahead || queue.answersInLine > 0,
+          holdsUp: () => (!ahead && queue.answersInLine > 0 ? queue.answering : caller),
+        });
       });
     } finally {
       count(-1);

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { WebSocket as Socket } from 'ws';
 import { type Bytes, concat, fromUTF8, random, utf8 } from '../src/bytes.js';
-import { maxCallBody } from '../src/channel/callwire.js';
+import { CallKind, encodeCallHead, maxCallBody } from '../src/channel/callwire.js';
 import { allow, allowAll, CallError, type Channel, Channels, type ChannelsOptions } from '../src/channel/index.js';
 import { decodePayload, encodePayload, Kind } from '../src/channel/wire.js';
 import { isChannelFrame } from '../src/channelport.js';
@@ -307,6 +307,22 @@ test('calls run concurrently over one channel, and a replayed call never runs tw
   await until(() => accepts() > acceptsBefore);
   await ann.channels.call(ben.key, 'rpc', 'after a restart');
   assert.equal(runs, 302);
+});
+
+test('callers that do not read their responses keep nobody else from an answer', async () => {
+  const [ann, ben, ...idle] = await Promise.all([party(), party(), party(), party()]);
+  const response = new Uint8Array(64 << 10);
+  let runs = 0;
+  void (await ben.channels.listen('rpc', allowAll)).serve(() => {
+    runs++;
+    return response;
+  });
+  for (const { channels } of idle) {
+    const channel = await channels.dial(ben.key, 'rpc');
+    for (let id = 1; id <= 1100; id++) await channel.send(encodeCallHead(CallKind.request, id));
+  }
+  await until(() => runs >= 512);
+  assert.equal((await ann.channels.call(ben.key, 'rpc', '')).length, response.length);
 });
 
 test('a failed call says whether the handler may have run', async () => {
