@@ -39,7 +39,7 @@ func TestEveryRow(t *testing.T) {
 	require.NoError(t, err)
 	s.warmUp, s.settle, s.fileSize = 0, 0, 1<<20
 	s.shareSize, s.shareFiles = 1<<20, 20
-	s.logEntries, s.logWriters, s.liveReaders = 100, 4, 4
+	s.logEntries, s.logWriters, s.liveReaders, s.historyEntries = 100, 4, 4, 1000
 	s.groupMembers, s.groups = 4, 4
 	t.Setenv("SOTTO_LIMIT", "invalid") // must not reach the relay
 	var out strings.Builder

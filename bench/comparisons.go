@@ -179,6 +179,12 @@ var comparisons = []comparison{
 	{logCostTable, "KiB", readingMemory(0.1), []row{
 		{"log, memory for reading", readingMemory(1)},
 	}},
+	{logCostTable, "MiB", historyMemory(0.1), []row{
+		{"history of 5 million entries, memory", historyMemory(1)},
+	}},
+	{logCostTable, "ms", historyRestart(0.1), []row{
+		{"history of 5 million entries, restart", historyRestart(1)},
+	}},
 
 	{groupTable, "KB", nil, []row{
 		{"group of 250, a member's download for one change", changeDownload},

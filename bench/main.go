@@ -6,7 +6,8 @@
 // docs/reference/figures.md describes the method of each row, and comparisons.go lists the rows. The files
 // named raw* measure the servers with minimal clients, those named client* measure the client
 // libraries, those named share* measure sotto share, direct.go measures direct paths, groups.go measures
-// the traffic of a group's members, and those named log* measure the logs of groups.
+// the traffic of a group's members, those named log* measure the logs of groups, and history.go measures
+// a relay that stores many entries.
 package main
 
 import (
@@ -50,6 +51,8 @@ type settings struct {
 	logWriters  int
 	liveReaders int
 
+	historyEntries int // in all logs of the larger store
+
 	groupMembers int // beside the owner, in the group that is changed
 	groups       int // of the member that logs in
 }
@@ -72,7 +75,7 @@ func main() {
 
 func parseFlags(args []string) (*settings, error) {
 	s := &settings{warmUp: 300 * time.Millisecond, settle: 1500 * time.Millisecond, fileSize: 48 << 20, shareSize: 1 << 30, shareFiles: 10_000,
-		logEntries: 100_000, logWriters: 64, liveReaders: subscribers, groupMembers: 250, groups: 500}
+		logEntries: 100_000, logWriters: 64, liveReaders: subscribers, historyEntries: 5_000_000, groupMembers: 250, groups: 500}
 	flags := flag.NewFlagSet("bench", flag.ExitOnError)
 	filter := flags.String("run", "", "measure only the rows whose names match this `regexp`, such as fan-out")
 	flags.IntVar(&s.rounds, "rounds", 5, "how often to measure each row")

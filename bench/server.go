@@ -128,6 +128,7 @@ func (t *trial) command(program string, args ...string) *exec.Cmd {
 		return strings.HasPrefix(name, "SOTTO_") || strings.HasSuffix(name, "_PROXY")
 	})
 	cmd.Env = append(cmd.Env, "XDG_CONFIG_HOME="+t.dir, "HOME="+t.dir)
+	cmd.Env = append(cmd.Env, t.env...)
 	return cmd
 }
 

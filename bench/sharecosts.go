@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -50,10 +49,7 @@ func shareMemory(divisor int) measurement {
 		t.senders.Go(func() {
 			for ; t.running(); t.sleep(5 * time.Millisecond) {
 				for _, pid := range pids {
-					var kib float64 // the peak that wait reports would include this process
-					status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-					_, _ = fmt.Sscan(field(status, "VmHWM", ":"), &kib)
-					peak = max(peak, kib/1024)
+					peak = max(peak, peakMemory(pid)) // the peak that wait reports would include this process
 				}
 			}
 		})

@@ -45,6 +45,14 @@ func cpuTime(pid int) time.Duration {
 	return time.Duration(user+system) * tick
 }
 
+// peakMemory returns the most resident memory that a process has had, in MiB, or zero if it is unknown.
+func peakMemory(pid int) float64 {
+	var kib float64
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	_, _ = fmt.Sscan(field(status, "VmHWM", ":"), &kib)
+	return kib / 1024
+}
+
 // memory returns the bytes that the server needs: all that its Go runtime has obtained from the system,
 // less the heap that is free after garbage collection. Resident memory would depend on how much of
 // the free heap has been touched, and how much the runtime has returned so far.

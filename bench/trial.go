@@ -18,10 +18,12 @@ var errTimeout = errors.New("the trial did not finish in time; a message was los
 // A trial is one measurement, with its own server and directory.
 type trial struct {
 	*rig
-	ctx    context.Context         // ends with the first failure, which is its cause
-	fail   context.CancelCauseFunc // may be called from any goroutine
-	dir    string
-	server *server
+	ctx     context.Context         // ends with the first failure, which is its cause
+	fail    context.CancelCauseFunc // may be called from any goroutine
+	timeout *time.Timer             // fails the trial
+	dir     string
+	server  *server
+	env     []string // additional environment variables of its processes
 
 	throttled bool         // the server's rate limits are the bound, once their bursts are used up
 	progress  atomic.Int64 // messages, or other units of work, that have arrived
@@ -37,10 +39,10 @@ func (g *rig) runTrial(ctx context.Context, measure measurement) (sample, error)
 		return sample{}, err
 	}
 	defer os.RemoveAll(dir)
-	ctx, cancel := context.WithTimeoutCause(ctx, g.duration+trialTimeout, errTimeout)
-	defer cancel()
 	t := &trial{rig: g, dir: dir}
 	t.ctx, t.fail = context.WithCancelCause(ctx)
+	t.timeout = time.AfterFunc(g.duration+trialTimeout, func() { t.fail(errTimeout) })
+	defer t.timeout.Stop()
 	s, err := measure(t)
 	if cause := context.Cause(t.ctx); cause != nil {
 		err = cause // other errors are its consequences
