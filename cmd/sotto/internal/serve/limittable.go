@@ -154,7 +154,7 @@ func commonLimits() []limit {
 		{"flush-bytes", "bytes of a stored backlog in memory at a time, per connection", func(l *Limits) any { return &l.Relay.FlushBytes }},
 		{"transit-bytes", "memory for messages that are being received or wait to be sent, in total; by default at most an eighth of the memory", func(l *Limits) any { return &l.Relay.TransitBytes }},
 		{"store-bytes", "bytes of stored messages in total; 0 is a third of the memory up to 1 GiB, or 64 GiB with --data", func(l *Limits) any { return &l.storeBytes }},
-		{"store-messages", "stored messages in total, with --data; 0 is one per 2560 bytes of memory up to 4000000", func(l *Limits) any { return &l.storeMessages }},
+		{"store-messages", "stored messages in total, with --data, where a log counts as one; 0 is one per 2560 bytes of memory up to 4000000", func(l *Limits) any { return &l.storeMessages }},
 		{"store-reserve-bytes", "disk space kept free, with --data; 0 is an eighth of the disk up to 128 MiB", func(l *Limits) any { return &l.storeReserve }},
 		{"state-bytes", "bytes of cards, aliases and blocks, without --data; by default at most a sixteenth of the memory", func(l *Limits) any { return &l.Relay.StateBytes }},
 		{"retained-values", "retained values in total; a quarter of them for one publisher; by default at most one per 8 KiB of memory", func(l *Limits) any { return &l.Relay.RetainedValues }},
