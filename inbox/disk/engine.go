@@ -74,10 +74,11 @@ func (e *engine) fitDisk() (logSize uint64) {
 func (e *engine) openPebble(path string, ready, readOnly bool) (err error) {
 	e.fs.reset()
 	e.blocked.Store(nil)
+	logSize := e.fitDisk()
 	o := &pebble.Options{
 		FS:                 e.fs,
-		CacheSize:          e.o.CacheBytes,
-		MemTableSize:       e.fitDisk(),
+		CacheSize:          e.o.CacheBytes + 2*int64(logSize), // Pebble deducts its two tables in memory from the cache
+		MemTableSize:       logSize,
 		FormatMajorVersion: pebble.FormatTableFormatV6, // the newest without blob files, which are experimental
 		ErrorIfExists:      !ready,
 		ErrorIfNotExists:   ready,

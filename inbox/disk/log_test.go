@@ -144,6 +144,18 @@ func TestLogLeavesNothingBehind(t *testing.T) {
 	})
 }
 
+// Each append looks up its ID, which would otherwise read several blocks from the disk.
+func TestCacheHasRoomBesideRecentWrites(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db := reopen(t, &Options{FS: vfs.NewMem(), CacheBytes: 128 << 10})
+		defer db.Close()
+		appendNumbered(t, db, feed, 0, 10, time.Time{})
+		require.NoError(t, db.Compact(ctx))
+		appendNumbered(t, db, feed, 0, 10, time.Time{})
+		assert.Positive(t, db.engine.pebble.Metrics().BlockCache.Hits)
+	})
+}
+
 // A put removes only some of many expired entries, but none of the others counts.
 func TestPutAfterMuchHasExpired(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
