@@ -40,10 +40,11 @@ func (s *Server) checkLoad(late time.Duration) {
 // memoryUsage yields each connection with its part of Limits.TransitBytes.
 func (s *Server) memoryUsage(yield func(*Port, admit.Usage) bool) {
 	for _, p := range s.conns.list() {
-		incoming := p.reader.budget
+		incoming, queue := p.reader.budget, p.queue.Status()
 		u := admit.Usage{
 			Source: p.source, Waited: incoming.Waited(), Overdrawn: incoming.Overdrawn(),
-			Queued: int64(max(p.queue.Status().HeldBytes-budget.Exempt, 0)),
+			Queued: int64(max(queue.HeldBytes-queue.PageBytes-budget.Exempt, 0)),
+			Pages:  int64(queue.PageBytes), PagesWanted: queue.PageBytes > 0 && s.logs.Pages.Wanted(p.source),
 		}
 		if !p.reader.paused.Load() {
 			u.Incoming = incoming.Held()

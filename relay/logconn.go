@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"github.com/sotto-relay/sotto/internal/budget"
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -10,6 +11,7 @@ type logConn struct{ *portEvents }
 
 func (c logConn) Batch() uint32      { return c.reader.batches }
 func (c logConn) Announce(a Address) { c.server.announceLog(a) }
+func (c logConn) SharesPages() bool  { return c.queue.SharesPages() }
 func (c logConn) WaitForRoom() bool {
 	return c.queue.WaitForPageRoom(c.ctx, c.server.limits.FlushBytes)
 }
@@ -47,7 +49,15 @@ func (c logConn) Answer(frame []byte, f *sendq.Flusher) {
 }
 
 func (c logConn) SendPage(frame []byte) {
-	if !c.muted.Load() && c.queue.PushPage(transport.Binary, frame) == sendq.NeedsFlush {
+	if !c.muted.Load() && c.queue.PushPage(frame) == sendq.NeedsFlush {
+		c.queue.Flush()
+	}
+}
+
+func (c logConn) SendHeldPage(prefix, body []byte, hold budget.Hold) {
+	if c.muted.Load() {
+		hold.Release()
+	} else if c.queue.PushHeldPage(prefix, body, hold) == sendq.NeedsFlush {
 		c.queue.Flush()
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/budget"
 	"github.com/sotto-relay/sotto/relay/internal/loghost"
 	"github.com/sotto-relay/sotto/relay/internal/logspace"
 )
@@ -41,6 +42,10 @@ func (s *Server) buildLogs() {
 	l.Clustered, l.LimitSources = s.Cluster != nil, s.Authenticate == nil && !s.limits.Unmetered
 	l.Entries, l.Bytes, l.TTL = s.limits.LogEntries, s.limits.LogBytes, s.limits.LogTTL
 	l.Space = s.logSpace
+	l.Loads = s.transit.NewPool(budget.PoolOptions{Limit: s.limits.TransitBytes / 4, LimitSources: l.LimitSources})
+	l.Pages = s.transit.NewPool(budget.PoolOptions{
+		Limit: s.limits.TransitBytes / 2, LimitSources: l.LimitSources, OnWait: func() { s.limited("", "TransitBytes") },
+	})
 }
 
 type logSpaceKey struct{}

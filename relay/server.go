@@ -82,7 +82,8 @@ type Server struct {
 	// a comma-separated list of the possible causes. "Inbox" stands for the capacity of the
 	// store, "Load" for overload, "SecondarySessions" for the fixed limit on those of one
 	// address, "LogSpace" and "LogSourceSpace" for the room that all logs and those of one source
-	// may take, and "LogReads" for the fixed limit on a session's reads.
+	// may take, "LogReads" for the fixed limit on a session's reads, and "LogReadMemory" and
+	// "LogSourceReads" for the memory that all reads and those of one source may take.
 	// dialect may be empty if the limit is server-wide.
 	//
 	// It may be called concurrently and under locks, so it must return quickly and must not call

@@ -3,6 +3,8 @@
 // Readers pay for the bytes that have arrived, not for an announced size, and wait when the
 // budget is spent. So that partly read messages cannot block one another, one reader at a time
 // may overdraw it to finish its message. Queues never wait: what they hold makes readers wait.
+//
+// What the server fetches for a peer, and can therefore put off, reserves its memory in a [Pool] first.
 package budget
 
 import (
@@ -32,6 +34,7 @@ type Budget struct {
 	bySource  map[netip.Prefix]int64 // bytes that readers hold
 	overdrawn *Reader                // nil if no reader is overdrawing
 	freed     chan struct{}          // closed when memory is returned; nil if nobody waits
+	pools     []*Pool
 }
 
 // New returns a budget of limit bytes. onWait is called whenever a reader has to wait.
@@ -48,7 +51,7 @@ func (b *Budget) Used() int64 { return b.used.Load() }
 // Spent reports whether less than a sixteenth of the budget is left.
 func (b *Budget) Spent() bool { return b.Used() > b.limit-b.limit/16 }
 
-// Contended reports whether the budget is spent or a reader is waiting.
+// Contended reports whether the budget is spent or somebody is waiting for it.
 func (b *Budget) Contended() bool { return b.Spent() || b.waiters.Load() > 0 }
 
 // Add charges n queued bytes, or returns them if n is negative. It does not wait.
@@ -70,8 +73,11 @@ func (b *Budget) AddOutbound(n int) {
 // messages and their queued copies; otherwise two relays could each wait for the other to read.
 func (b *Budget) linkLimit() int64 { return b.limit + 2*b.outbound.Load() }
 
-// wake makes all waiting readers try again. The caller holds mu.
+// wake serves the pools, and makes all waiting readers try again. The caller holds mu.
 func (b *Budget) wake() {
+	for _, p := range b.pools {
+		p.grantWaiting()
+	}
 	if b.freed != nil {
 		close(b.freed)
 		b.freed = nil

@@ -27,6 +27,7 @@ var (
 	_ transport.Progresser = (*conn)(nil)
 	_ transport.Batcher    = (*conn)(nil)
 	_ transport.Parker     = (*conn)(nil)
+	_ netconn.PrefixWriter = (*conn)(nil)
 )
 
 func newConn(nc net.Conn, f transport.Framing, o *ConnOptions, p *stream.Pools) *conn {
@@ -67,12 +68,17 @@ func (c *conn) Read() (transport.Kind, []byte, error) {
 }
 
 func (c *conn) Write(k transport.Kind, msgs [][]byte) (int, error) {
-	return c.Conn.Write(uint8(k), msgs)
+	return c.Send(uint8(k), nil, msgs, true)
 }
 
 // TryWrite is Write without the waiting. The write deadline does not matter to it.
 func (c *conn) TryWrite(k transport.Kind, msgs [][]byte) (int, error) {
-	return c.Conn.TryWrite(uint8(k), msgs)
+	return c.Send(uint8(k), nil, msgs, false)
+}
+
+// WritePrefixed implements netconn.PrefixWriter.
+func (c *conn) WritePrefixed(prefix, body []byte, wait bool) (int, error) {
+	return c.Send(uint8(transport.Binary), prefix, [][]byte{body}, wait)
 }
 
 func (c *conn) SetReadLimit(n int) { c.in.limit = min(max(n, 0), math.MaxInt/8) }
@@ -174,16 +180,16 @@ type writer struct {
 }
 
 // Frame is stream.Framer's.
-func (w *writer) Frame(b []byte, _ uint8, msgs [][]byte) []byte {
+func (w *writer) Frame(b []byte, _ uint8, prefix []byte, msgs [][]byte) []byte {
 	from := w.sent
 	for _, msg := range msgs {
 		if cap(b)-len(b) < transport.MaxHead {
 			break
 		}
 		start := len(b)
-		b = w.framing.Head(b, len(msg))
+		b = append(w.framing.Head(b, len(prefix)+len(msg)), prefix...)
 		if from > 0 {
-			out := min(from, len(b)-start) // of the head
+			out := min(from, len(b)-start) // of the head and the prefix
 			b = append(b[:start], b[start+out:]...)
 			from -= out
 		}
@@ -199,9 +205,10 @@ func (w *writer) Frame(b []byte, _ uint8, msgs [][]byte) []byte {
 }
 
 // Advance is stream.Framer's.
-func (w *writer) Advance(n int, msgs [][]byte) (whole int) {
+func (w *writer) Advance(n int, prefix []byte, msgs [][]byte) (whole int) {
 	for n > 0 {
-		rest := len(w.framing.Head(w.scratch[:0], len(msgs[whole]))) + len(msgs[whole]) - w.sent
+		size := len(prefix) + len(msgs[whole])
+		rest := len(w.framing.Head(w.scratch[:0], size)) + size - w.sent
 		if n < rest {
 			w.sent += n
 			break

@@ -100,7 +100,12 @@ func TestWriterResumes(t *testing.T) {
 				asked++
 			}
 			before := out.got.Len()
-			n, err := stream.Send(out, pools, &w, uint8(transport.Binary), left[:min(len(left), 5)], random.IntN(2) == 0)
+			prefix, batch := []byte(nil), left[:min(len(left), 5)]
+			if len(left) > 0 && random.IntN(2) == 0 {
+				cut := random.IntN(min(len(left[0]), 200) + 1)
+				prefix, batch = left[0][:cut], [][]byte{left[0][cut:]}
+			}
+			n, err := stream.Send(out, pools, &w, uint8(transport.Binary), prefix, batch, random.IntN(2) == 0)
 			if err != nil {
 				require.Zero(t, n)
 				require.Equal(t, before, out.got.Len(), "an error after progress")

@@ -39,6 +39,7 @@ var (
 	_ transport.Progresser = (*conn)(nil)
 	_ transport.Batcher    = (*conn)(nil)
 	_ transport.Parker     = (*conn)(nil)
+	_ netconn.PrefixWriter = (*conn)(nil)
 )
 
 // newConn starts a connection. first is what has been read already.
@@ -109,19 +110,21 @@ func (c *conn) handleControl(opcode byte, payload []byte) error {
 }
 
 func (c *conn) Write(k transport.Kind, msgs [][]byte) (int, error) {
-	n, err := c.Conn.Write(uint8(k), msgs)
-	if n > 0 && n == len(msgs) {
-		c.markStream()
-	}
-	if c.w.queue.due.Load() {
-		c.flushControls()
-	}
-	return n, err
+	return c.write(k, nil, msgs, true)
 }
 
 // TryWrite is Write without the waiting. The write deadline does not matter to it.
 func (c *conn) TryWrite(k transport.Kind, msgs [][]byte) (int, error) {
-	n, err := c.Conn.TryWrite(uint8(k), msgs)
+	return c.write(k, nil, msgs, false)
+}
+
+// WritePrefixed implements netconn.PrefixWriter.
+func (c *conn) WritePrefixed(prefix, body []byte, wait bool) (int, error) {
+	return c.write(transport.Binary, prefix, [][]byte{body}, wait)
+}
+
+func (c *conn) write(k transport.Kind, prefix []byte, msgs [][]byte, wait bool) (int, error) {
+	n, err := c.Send(uint8(k), prefix, msgs, wait)
 	if n > 0 && n == len(msgs) {
 		c.markStream()
 	}
@@ -136,7 +139,7 @@ func (c *conn) TryWrite(k transport.Kind, msgs [][]byte) (int, error) {
 func (c *conn) flushControls() {
 	stuck := false // midway through a message: its next Write takes them along
 	flush := func(out stream.Outlet) {
-		_, err := stream.Send(out, c.in.pools, &c.w, 0, nil, false)
+		_, err := stream.Send(out, c.in.pools, &c.w, 0, nil, nil, false)
 		// If the outlet is busy, there may be no later Write to take them along.
 		if err == nil && c.w.sent == 0 && len(c.w.control) > 0 && c.retrying.CompareAndSwap(false, true) {
 			time.AfterFunc(time.Second, c.retryControls)

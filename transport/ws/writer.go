@@ -25,7 +25,7 @@ type writer struct {
 const writeExtra = 3 * (maxHead + maxControl)
 
 // Frame is stream.Framer's. Between two messages there may be control frames.
-func (w *writer) Frame(b []byte, kind uint8, msgs [][]byte) []byte {
+func (w *writer) Frame(b []byte, kind uint8, prefix []byte, msgs [][]byte) []byte {
 	opcode := byte(opBinary)
 	if transport.Kind(kind) == transport.Text {
 		opcode = opText
@@ -40,10 +40,14 @@ func (w *writer) Frame(b []byte, kind uint8, msgs [][]byte) []byte {
 			break
 		}
 		key := w.keys.key(w.number + uint64(i))
-		payload := from - headSize(len(msg), w.masked)
+		size := len(prefix) + len(msg)
+		payload := from - headSize(size, w.masked) - len(prefix)
 		if payload < 0 {
 			start := len(b)
-			b = appendHead(b, opcode, len(msg), w.masked, key)
+			b = append(appendHead(b, opcode, size, w.masked, key), prefix...)
+			if w.masked {
+				mask(b[len(b)-len(prefix):], key, 0)
+			}
 			if from > 0 {
 				b = append(b[:start], b[start+from:]...)
 			}
@@ -53,7 +57,7 @@ func (w *writer) Frame(b []byte, kind uint8, msgs [][]byte) []byte {
 		part = part[:min(len(part), full-len(b))]
 		b = append(b, part...)
 		if w.masked {
-			mask(b[len(b)-len(part):], key, payload)
+			mask(b[len(b)-len(part):], key, len(prefix)+payload)
 		}
 		if payload+len(part) < len(msg) {
 			break
@@ -76,7 +80,7 @@ func (w *writer) appendControls(b []byte) []byte {
 }
 
 // Advance is stream.Framer's.
-func (w *writer) Advance(n int, msgs [][]byte) (whole int) {
+func (w *writer) Advance(n int, prefix []byte, msgs [][]byte) (whole int) {
 	for n > 0 {
 		if w.sent == 0 && len(w.control) > 0 {
 			done := min(n, len(w.control))
@@ -84,7 +88,8 @@ func (w *writer) Advance(n int, msgs [][]byte) (whole int) {
 			n -= done
 			continue
 		}
-		rest := headSize(len(msgs[whole]), w.masked) + len(msgs[whole]) - w.sent
+		size := len(prefix) + len(msgs[whole])
+		rest := headSize(size, w.masked) + size - w.sent
 		if n < rest {
 			w.sent += n
 			break

@@ -173,14 +173,41 @@ type Entry struct {
 }
 
 // Append appends the encoded payload to dst.
-func (r *Reply) Append(dst []byte) []byte {
+func (r *Reply) Append(dst []byte) []byte { return AppendBody(r.AppendPrefix(dst), r.Entries) }
+
+// AppendPrefix appends the encoded payload up to the first entry's frame. The rest, its body, is the same
+// for all readers of these entries.
+func (r *Reply) AppendPrefix(dst []byte) []byte {
 	dst = append(append(dst, r.Flags), r.Roster[:]...)
 	dst = append(binary.BigEndian.AppendUint16(dst, uint16(r.Code)), r.Reason...)
-	for _, e := range r.Entries {
-		dst = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(dst, e.Seq), uint32(len(e.Frame)))
+	if len(r.Entries) > 0 {
+		dst = r.Entries[0].appendHead(dst)
+	}
+	return dst
+}
+
+// AppendBody appends the body of a reply with the given entries. That of a single entry is its frame.
+func AppendBody(dst []byte, entries []Entry) []byte {
+	for i, e := range entries {
+		if i > 0 {
+			dst = e.appendHead(dst)
+		}
 		dst = append(dst, e.Frame...)
 	}
 	return dst
+}
+
+// BodySize returns the number of bytes that AppendBody appends.
+func BodySize(entries []Entry) int {
+	size := 0
+	for _, e := range entries {
+		size += entrySize + len(e.Frame)
+	}
+	return max(size-entrySize, 0)
+}
+
+func (e Entry) appendHead(dst []byte) []byte {
+	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(dst, e.Seq), uint32(len(e.Frame)))
 }
 
 // DecodeReply decodes the payload of a LOG_REPLY frame. It does not look into the entries' frames.

@@ -15,18 +15,39 @@ const (
 	stallDivisor  = 64
 )
 
+// maxPageGrace is how long earlier progress can excuse a connection that holds pages. A kernel accepts
+// megabytes at once, and then nothing until a slow peer has read a third of them.
+const maxPageGrace = time.Minute
+
 // Usage is the memory that a connection holds in each direction, and its progress, in bytes.
 type Usage struct {
 	Source          netip.Prefix
 	Incoming, Read  int64
 	Queued, Written int64
-	Waited          bool // for the budget, since the last check
-	Overdrawn       bool // see budget.Reader
+	Pages           int64 // bytes that are held in a budget.Pool; not part of Queued
+	PagesWanted     bool  // see budget.Pool.Wanted
+	Waited          bool  // for the budget, since the last check
+	Overdrawn       bool  // see budget.Reader
+
+	pageGrace time.Duration // negative if the connection is too slow for its pages
 }
 
 func (u Usage) stalledSince(before Usage) bool {
 	return u.Read-before.Read < min(u.Incoming, before.Incoming)/stallDivisor ||
 		u.Written-before.Written < min(u.Queued, before.Queued)/stallDivisor
+}
+
+// pageGraceSince adds the time that the written bytes have earned, and subtracts the time that has passed.
+func (u Usage) pageGraceSince(before Usage) time.Duration {
+	if u.Pages == 0 {
+		return 0
+	}
+	intervals := min(float64(u.Written-before.Written)/float64(u.Pages), 1) * stallDivisor
+	grace := max(before.pageGrace, 0) + time.Duration(intervals*float64(stallInterval))
+	if before.Pages > 0 {
+		grace -= stallInterval
+	}
+	return min(grace, maxPageGrace)
 }
 
 // A StallWatch finds the connections that keep memory from others without making progress. It is
@@ -52,7 +73,8 @@ func (w *StallWatch[Conn]) Check(b *budget.Budget, conns iter.Seq2[Conn, Usage])
 			u.Incoming, waiting[u.Source] = 0, true
 		}
 		// Connections that do not report their progress cannot be judged.
-		if u.Read+u.Written > 0 && u.Incoming+u.Queued > 0 {
+		if u.Read+u.Written > 0 && u.Incoming+u.Queued+u.Pages > 0 {
+			u.pageGrace = u.pageGraceSince(w.holders[c])
 			holders[c] = u
 		}
 	}
@@ -61,7 +83,8 @@ func (w *StallWatch[Conn]) Check(b *budget.Budget, conns iter.Seq2[Conn, Usage])
 		if !spent {
 			u.Queued = 0 // queues are not part of a source's share
 		}
-		if (spent || waiting[u.Source] || u.Overdrawn) && u.stalledSince(w.holders[c]) {
+		keepsPages := (spent || u.PagesWanted) && u.pageGrace < 0
+		if keepsPages || (spent || waiting[u.Source] || u.Overdrawn) && u.stalledSince(w.holders[c]) {
 			stalled = append(stalled, c)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/budget"
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
 )
 
@@ -27,10 +28,12 @@ type Conn interface {
 	// Answer is Port.Reply. If f is not nil, the write is left to it.
 	Answer(frame []byte, f *sendq.Flusher)
 
-	// One goroutine at a time may send large replies, by calling WaitForRoom before each SendPage.
-	// WaitForRoom returns false if the connection ends.
+	// WaitForRoom must be called before each page is sent, and returns false if the connection ends. The
+	// others are the methods for pages of sendq.Queue.
 	WaitForRoom() bool
 	SendPage(frame []byte)
+	SendHeldPage(prefix, body []byte, hold budget.Hold)
+	SharesPages() bool
 
 	// StoreFailed must be told of an unexpected error of the store before the peer is.
 	StoreFailed(error)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/budget"
 	"github.com/sotto-relay/sotto/relay/internal/logspace"
 	"github.com/sotto-relay/sotto/relay/internal/tasks"
 )
@@ -27,6 +28,10 @@ type Server struct {
 
 	// Space returns what shares out the Inbox. A node that loses its cluster gets a new one, and a new Keeper.
 	Space func() *logspace.Space
+
+	// The parts of the transit budget for entries that are being read from the Inbox, and for pages that
+	// wait for their connections. They leave a quarter to other traffic.
+	Loads, Pages *budget.Pool
 
 	Clustered    bool // other nodes write to the Inbox too
 	LimitSources bool // strangers are admitted

@@ -44,6 +44,7 @@ type slot struct {
 	pooled     bool // see minPooledBytes
 	skipped    bool // see Queue.Skip
 	announces  bool // see Options.Announce
+	prefixed   bool // the message goes on in shared.page
 	wildcard   bool // see Publication.MatchedByWildcard
 }
 

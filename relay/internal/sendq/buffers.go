@@ -26,6 +26,7 @@ type sharedBuffer struct {
 	data   []byte
 	budget *budget.Budget // that data is charged to; may be nil
 	pool   *sync.Pool     // of its size class; nil for sharedPool
+	page   *heldPage      // the rest of the message, or nil
 }
 
 var (
@@ -71,6 +72,10 @@ func (s *sharedBuffer) release() {
 	if s.budget != nil {
 		s.budget.Add(-len(s.data))
 		s.budget = nil
+	}
+	if s.page != nil {
+		s.page.hold.Release()
+		s.page = nil
 	}
 	if s.pool != nil {
 		s.pool.Put(s)

@@ -21,6 +21,7 @@ const (
 type usage struct {
 	slots, bytes                  int
 	control, large, pooled, pages int // parts of bytes
+	heldPages                     int // part of pages; see PushHeldPage
 	wildcardSlots, wildcardBytes  int // see Publication.MatchedByWildcard
 }
 
@@ -39,7 +40,9 @@ func (u *usage) add(s *slot, sign int) {
 	} else if s.class == control {
 		u.control += n
 	} else if s.class == page {
-		u.pages += n
+		if u.pages += n; s.shared != nil {
+			u.heldPages += n
+		}
 	}
 }
 

@@ -2,41 +2,68 @@ package sendq
 
 import (
 	"context"
+	"slices"
 
+	"github.com/sotto-relay/sotto/internal/budget"
+	"github.com/sotto-relay/sotto/internal/netconn"
 	"github.com/sotto-relay/sotto/transport"
 )
 
-// A page is a large reply, which its sender paces with WaitForPageRoom. It passes a full window as other
+// A page is a binary reply, which its sender paces with WaitForPageRoom. It passes a full window as other
 // replies do, and takes no room from them or from messages.
 
-// PushPage queues a page.
-func (q *Queue) PushPage(kind transport.Kind, data []byte) Result {
+// SmallPageBytes is the size up to which a page needs no budget.Hold. A queue has so few of these pages
+// that they stay within budget.Exempt.
+const SmallPageBytes = budget.Exempt / 4
+
+// A heldPage is the part of a page that is not in its slot's buffer.
+type heldPage struct {
+	body []byte // nil if the buffer has it too
+	hold budget.Hold
+}
+
+// PushPage queues a copy of a small page.
+func (q *Queue) PushPage(data []byte) Result {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if r := q.reserve(page, len(data)); r != Pushed {
 		return r
 	}
-	return q.added(q.appendSlot(page, kind, false, append(q.pending.buf, data...)))
+	return q.added(q.appendSlot(page, transport.Binary, false, append(q.pending.buf, data...)))
 }
 
-// WaitForPageRoom waits until the unwritten pages have less than limit bytes, and cannot use up the
-// queue's slots. It returns false if ctx is done first.
-func (q *Queue) WaitForPageRoom(ctx context.Context, limit int) bool {
-	if !q.hasPageRoom(limit) {
-		progress := q.Progress(pageWaiter)
-		defer q.EndProgress(pageWaiter)
-		for !q.hasPageRoom(limit) && ctx.Err() == nil {
-			select {
-			case <-progress:
-			case <-ctx.Done():
-			}
-		}
+// SharesPages reports whether PushHeldPage refers to the body of a page instead of copying it.
+func (q *Queue) SharesPages() bool {
+	_, ok := q.writer.conn.(netconn.PrefixWriter)
+	return ok
+}
+
+// PushHeldPage queues a page that consists of a short prefix and a body, which must not change afterwards.
+// It takes over prefix and hold, which it releases when the page has been written, or will not be.
+func (q *Queue) PushHeldPage(prefix, body []byte, hold budget.Hold) Result {
+	size := len(prefix) + len(body)
+	if !q.SharesPages() {
+		prefix, body = slices.Concat(prefix, body), nil
 	}
-	return ctx.Err() == nil
-}
-
-func (q *Queue) hasPageRoom(limit int) bool {
+	buffer := ownBuffer(prefix)
+	buffer.page = &heldPage{body, hold}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.usage.pages == 0 || q.usage.pages < limit && 2*q.usage.slots < q.config.Messages
+	if r := q.reserve(page, size); r != Pushed {
+		buffer.release()
+		return r
+	}
+	s := q.pending.newSlot(page, transport.Binary)
+	s.size, s.shared, s.prefixed = int32(size), buffer, body != nil
+	return q.added(s)
+}
+
+// WaitForPageRoom waits until the unwritten pages have less than limit bytes, the small ones among them
+// less than SmallPageBytes, and they cannot use up the queue's slots. It returns false if ctx is done first.
+func (q *Queue) WaitForPageRoom(ctx context.Context, limit int) bool {
+	q.waitWhile(ctx, func() bool {
+		u := &q.usage
+		return u.pages > 0 && (u.pages >= limit || u.pages-u.heldPages >= SmallPageBytes || 2*u.slots >= q.config.Messages)
+	})
+	return ctx.Err() == nil
 }

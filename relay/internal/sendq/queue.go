@@ -106,8 +106,8 @@ type Queue struct {
 	tally   tally
 
 	changed chan struct{}    // closed by wakeWaiters; nil unless waitWhile is waiting
-	waiters [3]chan struct{} // by Waiter; see Progress
-	waiting [3]int32         // the calls of Progress that EndProgress has not matched
+	waiters [2]chan struct{} // by Waiter; see Progress
+	waiting [2]int32         // the calls of Progress that EndProgress has not matched
 }
 
 // Init prepares a queue that writes to conn.
@@ -165,6 +165,7 @@ type Status struct {
 	Messages, Bytes   int  // that have not been written yet
 	WildcardBytes     int  // the part of Bytes in publications that give way to other messages
 	HeldBytes         int  // that the peer must read or acknowledge to free the memory budget
+	PageBytes         int  // the part of HeldBytes in pages that have a budget.Hold
 	HalfFull          bool // by the number of messages
 	HasGaps           bool // a subscription has lost publications since the queue was last empty
 	RepliesBacklogged bool // they use over a quarter of their limit
@@ -178,7 +179,8 @@ func (q *Queue) Status() Status {
 	defer q.mu.Unlock()
 	return Status{
 		Messages: q.usage.slots, Bytes: q.usage.bytes, HeldBytes: q.usage.bytes + q.window.excess() + q.fair.held(),
-		HalfFull: 2*q.usage.slots >= q.config.Messages, RepliesBacklogged: 4*q.usage.control > q.config.ControlBytes,
+		PageBytes: q.usage.heldPages,
+		HalfFull:  2*q.usage.slots >= q.config.Messages, RepliesBacklogged: 4*q.usage.control > q.config.ControlBytes,
 		Acks: q.window.enabled, Unproven: q.unproven, Stopped: q.stopped,
 		WildcardBytes: q.usage.wildcardBytes, HasGaps: q.gaps != nil,
 	}
@@ -193,7 +195,6 @@ type Waiter int
 const (
 	BacklogWaiter Waiter = iota
 	ReplayWaiter
-	pageWaiter
 )
 
 // Progress returns the channel on which w is signaled, until EndProgress, whenever something has been

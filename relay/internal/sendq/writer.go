@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/internal/deadline"
+	"github.com/sotto-relay/sotto/internal/netconn"
 	"github.com/sotto-relay/sotto/relay/internal/ledger"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -46,11 +47,11 @@ func (w *writer) flush() {
 	if !w.activate() {
 		return
 	}
-	conn, canTry := w.conn.(transport.TryWriter)
+	_, canTry := w.conn.(transport.TryWriter)
 	const maxRounds = 4 // others may keep pushing, and the caller has its own work
 	fair, ok := w.nextTurn()
 	for round := 0; ok && canTry && round < maxRounds; round++ {
-		complete, err := w.writeTurn(fair, conn.TryWrite)
+		complete, err := w.writeTurn(fair, false)
 		if err != nil {
 			w.abort(err, false)
 			return
@@ -73,7 +74,7 @@ func (w *writer) drain(fair *fairQueue) {
 			w.abort(nil, false)
 			return
 		}
-		complete, err := w.writeTurn(fair, w.conn.Write)
+		complete, err := w.writeTurn(fair, true)
 		if err != nil {
 			w.abort(err, errors.Is(err, os.ErrDeadlineExceeded))
 			return
@@ -208,23 +209,28 @@ func (w *writer) announceLarge() {
 	}
 }
 
-// writeTurn writes what nextTurn has selected. It calls write for each run of messages of one kind,
+// writeTurn writes what nextTurn has selected. It makes one write for each run of messages of one kind,
 // until a write is short.
-func (w *writer) writeTurn(fair *fairQueue, write func(transport.Kind, [][]byte) (int, error)) (complete bool, err error) {
+func (w *writer) writeTurn(fair *fairQueue, wait bool) (complete bool, err error) {
 	q := w.queue
 	if fair != nil {
 		kind, data := fair.unwritten()
-		n, err := write(kind, data)
+		n, err := w.write(kind, data, wait)
 		q.advanceFair(n)
 		return err == nil && n == len(data), err
 	}
 	for q.written < q.turnEnd {
 		slots, start := q.writing.slots, q.written
 		kind, end := slots[start].kind, start+1
-		for end < q.turnEnd && slots[end].kind == kind {
-			end++
+		var n int
+		if s := &slots[start]; s.prefixed {
+			n, err = w.conn.(netconn.PrefixWriter).WritePrefixed(s.shared.data, s.shared.page.body, wait)
+		} else {
+			for end < q.turnEnd && slots[end].kind == kind && !slots[end].prefixed {
+				end++
+			}
+			n, err = w.write(kind, q.writing.data[start:end], wait)
 		}
-		n, err := write(kind, q.writing.data[start:end])
 		if w.advance(n) {
 			w.owner.AwaitingAcks()
 		}
@@ -233,6 +239,13 @@ func (w *writer) writeTurn(fair *fairQueue, write func(transport.Kind, [][]byte)
 		}
 	}
 	return true, nil
+}
+
+func (w *writer) write(kind transport.Kind, msgs [][]byte, wait bool) (int, error) {
+	if wait {
+		return w.conn.Write(kind, msgs)
+	}
+	return w.conn.(transport.TryWriter).TryWrite(kind, msgs)
 }
 
 // advance accounts for n written messages. It reports whether Owner.AwaitingAcks is due.

@@ -74,6 +74,10 @@ func (k limitKey) describe() (name, remedy string) {
 		return "log-space", "logs may take half of the store; add disk space or raise --limit store-bytes, or see sotto admin logs list --by owner"
 	case "LogSourceSpace":
 		return "log-source-space", "one source may fill 1/32 of the store with logs; see sotto admin logs list --by source, or enlarge the store; behind a reverse proxy, set --trusted-proxy"
+	case "LogReadMemory":
+		return "log-read-memory", "open reads of logs may take a sixteenth of the memory; give the relay more (GOMEMLIMIT)"
+	case "LogSourceReads":
+		return "log-source-reads", "one source may take half of the free memory for reads of logs; give the relay more (GOMEMLIMIT); behind a reverse proxy, set --trusted-proxy"
 	case "Inbox":
 		return "storage-full", "raise --limit store-bytes; with --data, also check --limit store-messages and the free disk space"
 	}

@@ -1,6 +1,7 @@
 package logstore
 
 import (
+	"container/list"
 	"context"
 	"errors"
 	"fmt"
@@ -21,8 +22,9 @@ type group struct {
 	address logs.Group
 
 	// Guarded by keeper.mu.
-	users int
-	tails map[logs.ID]*tail
+	users  int
+	tails  map[logs.ID]*tail
+	unused *list.Element // its place in a groupCache, or nil
 
 	changing lock // see change
 	loading  lock // held while a roster or snapshot is read or replaced, when a store may show neither version
@@ -42,9 +44,19 @@ type storedRoster struct {
 }
 
 func newGroup(k *keeper, address logs.Group) *group {
-	g := &group{keeper: k, address: address, tails: make(map[logs.ID]*tail), changing: newLock(), loading: newLock()}
+	g := &group{keeper: k, address: address, changing: newLock(), loading: newLock()}
 	g.doubts.Store(1)
 	return g
+}
+
+// cost returns the memory of the group with its roster, in whole KiB so that it rarely changes.
+func (g *group) cost() int {
+	const fixed, perMember, perAdmin = 1800, 36, 32
+	n := fixed
+	if r := g.roster.Load(); r != nil {
+		n += perMember*cap(r.Members) + perAdmin*cap(r.Admins.Keys)
+	}
+	return (n + 1023) &^ 1023
 }
 
 // wake makes all readers check the roster. The caller holds keeper.mu.

@@ -2,15 +2,17 @@
 // frames of spec logs.md.
 //
 // A [Session] serves one connection. It passes appends to the store without waiting for their commits,
-// and has one goroutine for all its reads, only while they have something to send. The sessions of a server
-// share a keeper, which caches the roster of each group in use, and the tail of each log that is being read.
+// and has one goroutine for all its reads, only while they have something to send. A second one serves the
+// reads that wait for memory; see turnMemory. The sessions of a server share a keeper, which caches the
+// rosters of the groups that were used last, and the tail of each log that is being read.
 //
 // To list a key's groups, the keeper has an index of all rosters in memory, which a scanner fills from the
 // store. Only the marks that say who has used a group are stored in addition to the rosters.
 //
 // Locks are taken in this order: group.changing and the cluster's lock, tail.filling, group.loading,
 // keeper.mu, Session.mu. The first three are held during calls of the store. A place in keeper.loads is taken
-// before all of them, and index.mu and scanner.mu are leaves.
+// before all of them, and index.mu and scanner.mu are leaves. A read waits for the memory of a page before
+// all of them too, and for that of a load between tail.filling and group.loading.
 package logstore
 
 import (
@@ -19,6 +21,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/budget"
 	"github.com/sotto-relay/sotto/internal/memlimit"
 	"github.com/sotto-relay/sotto/internal/ratelimit/fairshare"
 	"github.com/sotto-relay/sotto/internal/ttlcache"
@@ -29,10 +32,11 @@ import (
 // A keeper is what the sessions of a server share. It is safe for concurrent use.
 type keeper struct {
 	*loghost.Server
-	store   store
-	space   *space
-	appends appender
-	cached  cacheBudget
+	store    store
+	space    *space
+	appends  appender
+	cached   cacheBudget
+	readPool *budget.Pool // see readCharge
 
 	lister    inbox.Lister // nil if the store is none; groups cannot be listed then
 	index     *index
@@ -41,7 +45,8 @@ type keeper struct {
 	markShare fairshare.Guard
 
 	mu     sync.Mutex
-	groups map[logs.Group]*group          // those in use
+	groups map[logs.Group]*group // those in use, and those in unused
+	unused groupCache
 	asked  *ttlcache.Cache[logs.ID, bool] // documents whose snapshot was asked for; true until an anchor is added
 	splits *ttlcache.Cache[splitKey, *splitRoster]
 }
@@ -54,6 +59,8 @@ func newKeeper(server *loghost.Server) *keeper {
 		groups: make(map[logs.Group]*group), asked: ttlcache.New[logs.ID, bool](1 << 14),
 		splits: newSplitCache(), index: newIndex(memlimit.Share(32, 1<<30)), loads: make(lock, maxLoads),
 	}
+	k.readPool = newReadPool(server.LimitSources)
+	k.cached.limit, k.unused.limit = int(memlimit.Share(32, 32<<20)), int(memlimit.Share(64, 256<<20))
 	k.lister, _ = server.Inbox.(inbox.Lister)
 	k.scanner.keeper, k.scanner.announced = k, make(map[logs.Group]struct{})
 	return k
@@ -68,38 +75,52 @@ func (k *keeper) acquire(address logs.Group) *group {
 		g = newGroup(k, address)
 		k.groups[address] = g
 	}
+	k.unused.remove(g)
 	g.users++
 	return g
 }
 
+// release keeps a group that has a roster cached for its next user, as far as there is memory.
 func (k *keeper) release(g *group) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if g.users--; g.users == 0 {
+	if g.users--; g.users > 0 {
+		return
+	}
+	if g.roster.Load() == nil {
 		delete(k.groups, g.address)
+		return
+	}
+	k.unused.add(g)
+	for old := k.unused.evict(); old != nil; old = k.unused.evict() {
+		delete(k.groups, old.address)
 	}
 }
 
-// follow has r woken by changes to its log or roster, until unfollow.
-func (k *keeper) follow(r *read) {
-	g := k.acquire(r.log.Group())
+// follow has r woken by changes to a log or its roster, until unfollow.
+func (k *keeper) follow(r *read, log logs.ID) {
+	g := k.acquire(log.Group())
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if g.tails[r.log] == nil {
-		g.tails[r.log] = newTail(g, r.log)
+	if g.tails == nil {
+		g.tails = make(map[logs.ID]*tail)
 	}
-	r.tail = g.tails[r.log]
-	r.tail.reads[r] = struct{}{}
+	if g.tails[log] == nil {
+		g.tails[log] = newTail(g, log)
+	}
+	g.tails[log].add(r)
 	k.Reads.Add(1)
 }
 
 func (k *keeper) unfollow(r *read) {
-	t := r.tail
-	defer k.release(t.group)
+	t, g := r.tail, r.tail.group
+	defer k.release(g)
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if delete(t.reads, r); len(t.reads) == 0 {
-		delete(t.group.tails, r.log)
+	if t.remove(r); t.reads == nil {
+		if delete(g.tails, t.log); len(g.tails) == 0 {
+			g.tails = nil // a map never shrinks
+		}
 		t.share.close(&k.cached)
 	}
 	k.Reads.Add(-1)

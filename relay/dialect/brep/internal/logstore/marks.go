@@ -35,7 +35,7 @@ func parseMark(mark string) (key crypto.PublicKey, address logs.Group, ok bool) 
 // markUsed records that the peer has used a group that the session holds, and whose roster has admitted it.
 // Only the first use is written. If that fails, the index alone remembers it.
 func (s *Session) markUsed(g *group) {
-	k, h, r := s.keeper, s.held[g.address], g.roster.Load()
+	k, h, r := s.keeper, s.visits[g.address], g.roster.Load()
 	if k.lister == nil || r == nil || r.Admins.Owner == s.key || h.marked == r.ID {
 		return
 	}
@@ -79,7 +79,7 @@ func (k *keeper) marks(ctx context.Context, key crypto.PublicKey) (map[logs.Grou
 func (s *Session) EraseMarks(ctx context.Context) error {
 	k := s.keeper
 	k.index.clearUsed(s.key)
-	for _, h := range s.held {
+	for _, h := range s.visits {
 		h.marked = [16]byte{}
 	}
 	for {

@@ -9,22 +9,22 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 )
 
-const maxReads = 1024 // of one session
-
 // A read is a READ frame that has not had its last reply.
 type read struct {
-	session *Session
-	id      [16]byte
-	log     logs.ID
-	part    bool // its mode is logs.Part
-	tail    *tail
-	due     bool // it is in Session.due; guarded by Session.mu
+	session        *Session
+	id             [16]byte
+	tail           *tail
+	previous, next *read // among the reads of the tail; guarded by keeper.mu
+	charge         readCharge
+	state          readState // guarded by Session.mu
+	part           bool      // its mode is logs.Part
 
-	// These belong to the session's sending goroutine.
-	after    logs.Anchor
-	credit   int
+	// These belong to the goroutine that gives the read its turn.
 	live     bool // it has reached the end of the log, and uses the tail
 	reported bool // the last reply said that it had caught up
+	after    logs.Anchor
+	credit   int
+	awaited  *pageKey // the page for which its last turn had no memory, or nil
 }
 
 // read handles a READ frame. Unless it returns an error, it sees to the replies.
@@ -60,8 +60,11 @@ func (s *Session) read(f *frame.Brep) (*group, error) {
 		s.conn.Limited("LogReads")
 		return g, errReads
 	}
-	r := &read{session: s, id: f.ID, log: q.Log, part: q.Mode == logs.Part, after: q.After, credit: int(min(q.Credit, 1<<30))}
-	s.keeper.follow(r)
+	r := &read{session: s, id: f.ID, part: q.Mode == logs.Part, after: q.After, credit: int(min(q.Credit, 1<<30))}
+	if err := s.charge(r, g, q.Log); err != nil {
+		return g, err
+	}
+	s.keeper.follow(r, q.Log)
 	s.mu.Lock()
 	s.reads[r.id] = r
 	s.mu.Unlock()
@@ -96,13 +99,15 @@ func (s *Session) stop(r *read) bool {
 	active := r != nil && s.reads[r.id] == r
 	if active {
 		delete(s.reads, r.id)
-		if r.due {
-			s.due = slices.DeleteFunc(s.due, func(other *read) bool { return other == r })
+		if r.state == queued {
+			s.due.remove(r)
+			s.waiting.remove(r)
 		}
 	}
 	s.mu.Unlock()
 	if active {
 		s.keeper.unfollow(r)
+		s.discharge(r)
 	}
 	return active
 }
@@ -116,49 +121,14 @@ func (s *Session) stopAll() {
 	}
 }
 
-// schedule gives a read a turn, unless it has ended.
-func (s *Session) schedule(r *read) {
+func (s *Session) isActive(r *read) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if r.due || s.reads[r.id] != r {
-		return
-	}
-	r.due, s.due = true, append(s.due, r)
-	if !s.sending {
-		s.sending = true
-		s.keeper.Tasks.Go(s.send)
-	}
+	return s.reads[r.id] == r
 }
 
-// next returns the read whose turn it is. If there is none, the sending goroutine must end.
-func (s *Session) next() (r *read) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.sending = len(s.due) > 0; s.sending {
-		r = s.due[0]
-		r.due, s.due = false, slices.Delete(s.due, 0, 1)
-	}
-	return r
-}
-
-// send gives the reads one page each in turn, as fast as the peer takes them.
-func (s *Session) send() {
-	for r := s.next(); r != nil && s.conn.WaitForRoom(); r = s.next() {
-		step := r.nextPage
-		if !r.log.IsLog() {
-			step = r.fetchRoster
-		}
-		reply, err := step()
-		if err != nil {
-			reply = s.lastReply(r.tail.group, err)
-		}
-		if reply != nil && (reply.Flags&logs.Last == 0 || s.stop(r)) {
-			s.encode(r.id, reply, s.conn.SendPage)
-		}
-	}
-}
-
-func (r *read) fetchRoster() (*logs.Reply, error) {
+// fetchRoster returns the reply to a read of a roster, or nil if that has to wait for memory.
+func (r *read) fetchRoster(m *turnMemory) (*logs.Reply, error) {
 	s, g := r.session, r.tail.group
 	for ctx := s.conn.Context(); ; g.reload() {
 		roster, err := g.admit(ctx, s.key)
@@ -169,12 +139,18 @@ func (r *read) fetchRoster() (*logs.Reply, error) {
 		if r.after.ID == roster.ID {
 			return reply, nil
 		}
+		if err := m.beginLoad(); err != nil {
+			return nil, err
+		}
 		e, err := r.rosterEntry(ctx, roster)
 		if err != nil {
 			return nil, err
 		}
 		if e.Seq == roster.seq {
 			reply.Entries = []logs.Entry{e}
+			if _, ok := m.fit(page{entries: reply.Entries}); !ok {
+				return nil, nil
+			}
 			return reply, nil
 		}
 		if e.Seq < roster.seq { // it is gone or damaged; otherwise it has just been replaced
@@ -193,27 +169,32 @@ func (r *read) rosterEntry(ctx context.Context, expected *storedRoster) (logs.En
 		}
 		return whole.partFor(r.session.key, r.after), nil
 	}
-	e, err := r.tail.group.latest(ctx, r.log)
+	e, err := r.tail.group.latest(ctx, r.tail.log)
 	if e == nil {
 		return logs.Entry{}, err
 	}
 	return logs.Entry{Seq: e.Seq, Frame: e.Data}, nil
 }
 
-// nextPage returns the next reply to a read of a log, or nil if there is nothing to say.
-func (r *read) nextPage() (*logs.Reply, error) {
-	s, g, ctx := r.session, r.tail.group, r.session.conn.Context()
+// nextPage returns the next reply to a read of a log, or nil if there is nothing to say or no memory for it.
+func (r *read) nextPage(m *turnMemory) (*logs.Reply, error) {
+	s, g, log, ctx := r.session, r.tail.group, r.tail.log, r.session.conn.Context()
 	var p page
 	var err error
 	fromStore := true
 	if r.live {
-		p, fromStore, err = r.tail.pageAfter(ctx, r.after, r.credit)
+		p, fromStore, err = r.tail.pageAfter(ctx, m, r.after, r.credit)
 	} else {
-		p, err = g.pageAfter(ctx, r.log, r.after, r.credit)
+		p, err = g.pageAfter(ctx, m, log, r.after, r.credit)
 	}
-	if refusal := s.mayRead(g, r.log); refusal != nil {
+	p, fits := m.fit(p)
+	m.endLoad()
+	if refusal := s.mayRead(g, log); refusal != nil {
 		return nil, refusal
-	} else if err != nil {
+	} else if err != nil || !fits {
+		return nil, err
+	}
+	if err := s.recharge(r); err != nil {
 		return nil, err
 	}
 	reply := &logs.Reply{Roster: g.rosterFor(s.key), Entries: p.entries}
@@ -223,7 +204,7 @@ func (r *read) nextPage() (*logs.Reply, error) {
 	r.after, r.credit, r.live = p.next, r.credit-p.bytes, r.live || p.atEnd
 	if p.atEnd {
 		reply.Flags |= logs.CaughtUp
-		if _, write := s.conn.Permissions(); write && fromStore && r.log.Kind() == logs.KindDocument && r.tail.wantsSnapshot(ctx) {
+		if _, write := s.conn.Permissions(); write && fromStore && log.Kind() == logs.KindDocument && r.tail.wantsSnapshot(ctx, m) {
 			reply.Flags |= logs.SnapshotWanted
 		}
 	}

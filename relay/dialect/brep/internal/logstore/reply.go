@@ -1,9 +1,11 @@
 package logstore
 
 import (
+	"encoding/binary"
 	"sync"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/budget"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
 )
@@ -11,6 +13,26 @@ import (
 // answer sends a reply without entries. If f is not nil, the write is left to it.
 func (s *Session) answer(id [16]byte, r *logs.Reply, f *sendq.Flusher) {
 	s.encode(id, r, func(b []byte) { s.conn.Answer(b, f) })
+}
+
+// sendPage sends a reply to a read. If m holds memory for its entries, the connection takes that over.
+func (s *Session) sendPage(id [16]byte, r *logs.Reply, m *turnMemory) {
+	if len(r.Entries) == 0 || m.page.Size() == 0 {
+		s.encode(id, r, s.conn.SendPage)
+		return
+	}
+	body := m.page.Bytes(func() []byte {
+		if len(r.Entries) == 1 {
+			return r.Entries[0].Frame
+		}
+		return logs.AppendBody(make([]byte, 0, m.page.Size()), r.Entries)
+	})
+	f := frame.Brep{Type: frame.TypeLogReply, ID: id, Sender: s.relay, Payload: r.AppendPrefix(nil)}
+	prefix := f.Append(make([]byte, 0, f.Size()))
+	const lengthOffset = frame.BrepIDOffset - 4
+	binary.BigEndian.PutUint32(prefix[lengthOffset:], uint32(len(f.Payload)+len(body)))
+	s.conn.SendHeldPage(prefix, body, m.page)
+	m.page = budget.Hold{}
 }
 
 var buffers = sync.Pool{New: func() any { return new([]byte) }}
@@ -25,7 +47,5 @@ func (s *Session) encode(id [16]byte, r *logs.Reply, send func([]byte)) {
 	f := frame.Brep{Type: frame.TypeLogReply, ID: id, Sender: s.relay, Payload: payload}
 	*buf = f.Append(payload)
 	send((*buf)[len(payload):])
-	if cap(*buf) <= 4*pageBytes {
-		buffers.Put(buf)
-	}
+	buffers.Put(buf)
 }

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	maxHeldGroups = 64      // whose rosters stay cached for one session
+	maxVisits     = 64      // groups that one session remembers
 	maxRosterSize = 1 << 20 // 257 frames sealed to the largest cards take less than half
 )
 
@@ -36,7 +36,6 @@ var (
 	errEpoch        = &relay.Refusal{Code: relay.CodeExpired, Reason: "the epoch is newer than that of the relay's roster; present the newer roster"}
 	errAnchorGone   = &relay.Refusal{Code: relay.CodeNotFound, Reason: "the cursor's entry is gone: it has expired, or a later snapshot has replaced it"}
 	errDocumentFull = &relay.Refusal{Code: relay.CodeInboxFull, Reason: "the document is full; make a snapshot"}
-	errReads        = &relay.Refusal{Code: relay.CodeQuota, Reason: "too many reads are in progress on this connection"}
 	errReadID       = &relay.Refusal{Code: relay.CodeMalformed, Reason: "another read has this id"}
 )
 
@@ -48,18 +47,19 @@ type Session struct {
 	relay, key crypto.PublicKey
 	maxEntry   int // the largest frame that fits into a reply
 
-	held      map[logs.Group]*heldGroup // belongs to Receive and Close
-	pseudonym logspace.Source           // likewise; see source
-	appending membership.Window
+	visits      map[logs.Group]*visit // belongs to Receive
+	pseudonym   logspace.Source       // likewise; see source
+	appending   membership.Window
+	exemptReads membership.Window // see charge
 
 	mu      sync.Mutex
 	reads   map[[16]byte]*read
-	due     []*read // those that may have something to send
-	sending bool    // a goroutine works through due
+	due     lane // those that may have something to send
+	waiting lane // those whose next page waits for memory
 }
 
-type heldGroup struct {
-	*group
+// A visit is what a session remembers of a group that it has used.
+type visit struct {
 	batch  uint32   // of frames, for which the roster has been checked
 	marked [16]byte // the ID of the roster under which markUsed was last called
 }
@@ -70,7 +70,7 @@ func NewSession(port *relay.Port, identity *crypto.Identity, key crypto.PublicKe
 	return &Session{
 		keeper: port.Shared(relay.RealmLog, func() any { return newKeeper(server) }).(*keeper),
 		conn:   conn, identity: identity, relay: identity.Public(), key: key, maxEntry: maxFrame - logs.ReplyOverhead,
-		held: make(map[logs.Group]*heldGroup), reads: make(map[[16]byte]*read),
+		visits: make(map[logs.Group]*visit), reads: make(map[[16]byte]*read),
 	}
 }
 
@@ -81,6 +81,11 @@ func (s *Session) Receive(f *frame.Brep, encoded []byte) {
 	}
 	var g *group
 	var err error
+	defer func() {
+		if g != nil {
+			s.keeper.release(g)
+		}
+	}()
 	switch f.Type {
 	case frame.TypeAppend:
 		if g, err = s.append(f, encoded); err == nil {
@@ -101,32 +106,27 @@ func (s *Session) Receive(f *frame.Brep, encoded []byte) {
 }
 
 // Close ends the reads. Appends that are in progress are still stored.
-func (s *Session) Close() {
-	s.stopAll()
-	for _, h := range s.held {
-		s.keeper.release(h.group)
-	}
-}
+func (s *Session) Close() { s.stopAll() }
 
-// hold returns a group, and keeps it cached for later frames.
+// hold acquires the group of a frame. The frame's handler must return it to Receive, which releases it.
 func (s *Session) hold(address logs.Group) *group {
-	h, held := s.held[address]
-	if !held {
-		for other, old := range s.held {
-			if len(s.held) < maxHeldGroups {
+	g := s.keeper.acquire(address)
+	v, known := s.visits[address]
+	if !known {
+		for other := range s.visits {
+			if len(s.visits) < maxVisits {
 				break
 			}
-			s.keeper.release(old.group)
-			delete(s.held, other)
+			delete(s.visits, other)
 		}
-		h = &heldGroup{group: s.keeper.acquire(address)}
-		s.held[address] = h
+		v = new(visit)
+		s.visits[address] = v
 	}
-	if batch := s.conn.Batch(); batch != h.batch || !held {
-		h.batch = batch
-		h.doubt()
+	if batch := s.conn.Batch(); batch != v.batch || !known {
+		v.batch = batch
+		g.doubt()
 	}
-	return h.group
+	return g
 }
 
 // use returns the group's roster if the peer is on it, and renews that.

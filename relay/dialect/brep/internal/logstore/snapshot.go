@@ -35,7 +35,10 @@ func (g *group) snapshot(ctx context.Context, id logs.ID) (snapshot, error) {
 }
 
 // pageAfter is store.pageAfter with snapshots. The group's next roster is at least as new as the page.
-func (g *group) pageAfter(ctx context.Context, id logs.ID, after logs.Anchor, credit int) (page, error) {
+func (g *group) pageAfter(ctx context.Context, m *turnMemory, id logs.ID, after logs.Anchor, credit int) (page, error) {
+	if err := m.beginLoad(); err != nil {
+		return page{}, err
+	}
 	defer g.doubt()
 	store, fromStart := g.keeper.store, after == logs.Anchor{}
 	p, err := store.pageAfter(ctx, id, after, credit)
@@ -125,14 +128,14 @@ func (s store) holdsBefore(ctx context.Context, id logs.ID, end uint64, size int
 }
 
 // wantsSnapshot reports whether the caller must ask its reader for a snapshot.
-func (t *tail) wantsSnapshot(ctx context.Context) bool {
+func (t *tail) wantsSnapshot(ctx context.Context, m *turnMemory) bool {
 	k, now := t.group.keeper, time.Now()
 	n, bytes, err := k.store.Count(ctx, addressOf(t.log))
 	if err != nil || n == 0 {
 		return false
 	}
 	if n < k.Entries-k.Entries/2 && bytes < k.Bytes-k.Bytes/2 {
-		if now.Unix() < t.youngUntil.Load() {
+		if now.Unix() < t.youngUntil.Load() || m.beginLoad() != nil {
 			return false
 		}
 		oldest, _ := k.store.first(ctx, t.log, 0)

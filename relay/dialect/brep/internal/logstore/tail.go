@@ -13,11 +13,8 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 )
 
-// The limits on the frames that one tail, and all of a server, keep in memory.
-const (
-	tailBytes     = 4 * pageBytes
-	allTailsBytes = 32 << 20
-)
+// tailBytes limits the frames that one tail keeps in memory, unless its last page is larger.
+const tailBytes = 4 * pageBytes
 
 // idleTime is how long after the last entry a tail may drop those that it has.
 const idleTime = 10 * time.Second
@@ -27,7 +24,7 @@ const idleTime = 10 * time.Second
 type tail struct {
 	group *group
 	log   logs.ID
-	reads map[*read]struct{} // guarded by keeper.mu
+	reads *read // the first of a list; guarded by keeper.mu
 	share cacheShare
 
 	wakes      atomic.Uint64
@@ -35,28 +32,48 @@ type tail struct {
 
 	filling lock        // guards the rest
 	placed  bool        // base is set
+	atEnd   bool        // the last read of the store has reached the end of the log
 	base    logs.Anchor // the entry before entries
 	entries []logs.Entry
 	bytes   int
 	grown   time.Time // when entries last did
 	filled  uint64    // the value of wakes before the store was last read
-	atEnd   bool      // that has reached the end of the log
 }
 
 func newTail(g *group, log logs.ID) *tail {
-	return &tail{group: g, log: log, reads: make(map[*read]struct{}), filling: newLock()}
+	return &tail{group: g, log: log, filling: newLock()}
+}
+
+// add and remove change the list of reads. The caller holds keeper.mu.
+func (t *tail) add(r *read) {
+	if r.tail, r.next = t, t.reads; r.next != nil {
+		r.next.previous = r
+	}
+	t.reads = r
+}
+
+func (t *tail) remove(r *read) {
+	if r.previous != nil {
+		r.previous.next = r.next
+	} else {
+		t.reads = r.next
+	}
+	if r.next != nil {
+		r.next.previous = r.previous
+	}
+	r.previous, r.next = nil, nil
 }
 
 // wake schedules all reads. The caller holds keeper.mu.
 func (t *tail) wake() {
 	t.wakes.Add(1)
-	for r := range t.reads {
+	for r := t.reads; r != nil; r = r.next {
 		r.session.schedule(r)
 	}
 }
 
 // pageAfter is group.pageAfter. fromStore reports whether this call has read the store.
-func (t *tail) pageAfter(ctx context.Context, after logs.Anchor, credit int) (p page, fromStore bool, err error) {
+func (t *tail) pageAfter(ctx context.Context, m *turnMemory, after logs.Anchor, credit int) (p page, fromStore bool, err error) {
 	if err := t.filling.acquire(ctx); err != nil {
 		return page{}, false, err
 	}
@@ -64,7 +81,7 @@ func (t *tail) pageAfter(ctx context.Context, after logs.Anchor, credit int) (p 
 		t.reset(after)
 	}
 	if end := t.end(); after.Seq > end.Seq || after == end && !t.isComplete() {
-		fromStore, err = true, t.fill(ctx)
+		fromStore, err = true, t.fill(ctx, m)
 	}
 	p, ok := t.cached(after, credit)
 	if errors.Is(err, errAnchorGone) || err == nil && !ok && after.Seq >= t.end().Seq {
@@ -75,7 +92,7 @@ func (t *tail) pageAfter(ctx context.Context, after logs.Anchor, credit int) (p 
 	if ok || err != nil {
 		return p, fromStore, err
 	}
-	p, err = t.group.pageAfter(ctx, t.log, after, credit)
+	p, err = t.group.pageAfter(ctx, m, t.log, after, credit)
 	return p, true, err
 }
 
@@ -94,9 +111,9 @@ func (t *tail) reset(base logs.Anchor) {
 }
 
 // fill adds the next page from the store, and drops the oldest entries beyond the limits.
-func (t *tail) fill(ctx context.Context) error {
+func (t *tail) fill(ctx context.Context, m *turnMemory) error {
 	wakes := t.wakes.Load()
-	p, err := t.group.pageAfter(ctx, t.log, t.end(), math.MaxInt)
+	p, err := t.group.pageAfter(ctx, m, t.log, t.end(), math.MaxInt)
 	switch {
 	case err != nil:
 		return err
@@ -110,7 +127,7 @@ func (t *tail) fill(ctx context.Context) error {
 		t.entries, t.bytes, t.grown = append(t.entries, p.entries...), t.bytes+p.bytes, time.Now()
 	}
 	t.filled, t.atEnd = wakes, p.atEnd
-	for limit := t.share.set(&t.group.keeper.cached, min(t.bytes, tailBytes)); t.bytes > limit; {
+	for limit := t.share.set(&t.group.keeper.cached, min(t.bytes, max(tailBytes, p.bytes))); t.bytes > limit; {
 		t.base, t.bytes = anchorOf(t.entries[0]), t.bytes-len(t.entries[0].Frame)
 		t.entries[0], t.entries = logs.Entry{}, t.entries[1:]
 	}
@@ -138,6 +155,8 @@ func (t *tail) cached(after logs.Anchor, credit int) (p page, ok bool) {
 
 // A cacheBudget is the memory that the tails of a server use.
 type cacheBudget struct {
+	limit int
+
 	mu   sync.Mutex
 	used int
 }
@@ -152,7 +171,11 @@ type cacheShare struct {
 func (s *cacheShare) set(b *cacheBudget, n int) int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if n = min(n, s.bytes+allTailsBytes-b.used); s.closed {
+	free := b.limit - b.used + s.bytes
+	if n > tailBytes && n > free/2 { // large entries must leave room for the tails of other logs
+		n = 0
+	}
+	if n = min(n, free); s.closed {
 		n = 0
 	}
 	b.used, s.bytes = b.used+n-s.bytes, n
