@@ -26,10 +26,11 @@ var (
 	memoryTable  = &table{"memory", "Memory of an idle connection", "", "NATS"}
 	logTable     = &table{"logs", "Logs beside JetStream", "server", "NATS"}
 	logCostTable = &table{"logcosts", "Logs beside other baselines", "server", "baseline"}
+	peakTable    = &table{"peaks", "Readers on a small relay", "", "limit"}
 	groupTable   = &table{"groups", "What membership costs", "", ""}
 	directTable  = &table{"", "Direct paths", "", "relay"}
 
-	tables = []*table{clientTable, shareTable, directTable, routingTable, memoryTable, logTable, logCostTable, groupTable}
+	tables = []*table{clientTable, shareTable, directTable, routingTable, memoryTable, logTable, logCostTable, peakTable, groupTable}
 )
 
 const latencyUnit = "µs, lower is better"
@@ -184,6 +185,14 @@ var comparisons = []comparison{
 	}},
 	{logCostTable, "ms", historyRestart(0.1), []row{
 		{"history of 5 million entries, restart", historyRestart(1)},
+	}},
+
+	{peakTable, "MiB", memoryLimit(512), []row{
+		{"peak memory, a post of 4 MB to 200 slow readers", slowReaders(1)},
+		{"peak memory, two such posts, with --data", slowReaders(2, "--data", "data")},
+	}},
+	{peakTable, "MiB", memoryLimit(128), []row{
+		{"peak memory, 160 connections that follow 1,000 logs each", idleReads},
 	}},
 
 	{groupTable, "KB", nil, []row{

@@ -6,8 +6,8 @@
 // docs/reference/figures.md describes the method of each row, and comparisons.go lists the rows. The files
 // named raw* measure the servers with minimal clients, those named client* measure the client
 // libraries, those named share* measure sotto share, direct.go measures direct paths, groups.go measures
-// the traffic of a group's members, those named log* measure the logs of groups, and history.go measures
-// a relay that stores many entries.
+// the traffic of a group's members, those named log* measure the logs of groups, history.go measures
+// a relay that stores many entries, and readers.go one that has little memory and many readers.
 package main
 
 import (
@@ -55,6 +55,9 @@ type settings struct {
 
 	groupMembers int // beside the owner, in the group that is changed
 	groups       int // of the member that logs in
+
+	crowd    int // members who download the same posts
+	postSize int
 }
 
 func main() {
@@ -75,7 +78,8 @@ func main() {
 
 func parseFlags(args []string) (*settings, error) {
 	s := &settings{warmUp: 300 * time.Millisecond, settle: 1500 * time.Millisecond, fileSize: 48 << 20, shareSize: 1 << 30, shareFiles: 10_000,
-		logEntries: 100_000, logWriters: 64, liveReaders: subscribers, historyEntries: 5_000_000, groupMembers: 250, groups: 500}
+		logEntries: 100_000, logWriters: 64, liveReaders: subscribers, historyEntries: 5_000_000, groupMembers: 250, groups: 500,
+		crowd: 200, postSize: 4_000_000}
 	flags := flag.NewFlagSet("bench", flag.ExitOnError)
 	filter := flags.String("run", "", "measure only the rows whose names match this `regexp`, such as fan-out")
 	flags.IntVar(&s.rounds, "rounds", 5, "how often to measure each row")

@@ -32,6 +32,7 @@ type brepPeer struct {
 	*wire
 	users   []*crypto.Identity
 	key     crypto.PublicKey
+	relay   crypto.PublicKey
 	payload []byte // scratch memory of send
 	acks    []byte // for the messages of the current read
 }
@@ -60,7 +61,8 @@ func (p *brepPeer) handshake(id *crypto.Identity) error {
 	if err != nil {
 		return err
 	}
-	relay, nonce, role := challenge.Sender[:], make([]byte, 32), []byte{0}
+	p.relay = challenge.Sender
+	relay, nonce, role := p.relay[:], make([]byte, 32), []byte{0}
 	p.write(&frame.Brep{
 		Type:      frame.TypeHandshake,
 		Signature: id.Sign(slices.Concat([]byte("sotto handshake v2 client\x00"), relay, challenge.Payload, nonce, p.key[:], role)),

@@ -39,9 +39,11 @@ type wire struct {
 }
 
 // dialWire connects to the trial's server, until the trial ends. The path applies to WebSocket only.
-func dialWire(t *trial, path string) (*wire, error) {
+func dialWire(t *trial, path string) (*wire, error) { return dialWireWith(t, new(net.Dialer), path) }
+
+func dialWireWith(t *trial, dialer *net.Dialer, path string) (*wire, error) {
 	s := t.server
-	conn, err := new(net.Dialer).DialContext(t.ctx, "tcp", s.address)
+	conn, err := dialer.DialContext(t.ctx, "tcp", s.address)
 	if err != nil {
 		return nil, err
 	}

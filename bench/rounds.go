@@ -56,7 +56,7 @@ func measureAll(ctx context.Context, s *settings, selected []comparison) (*repor
 // roundsOf returns how often the rows of a table are measured. Memory and the traffic of groups take long
 // to measure and vary little.
 func (g *rig) roundsOf(t *table) int {
-	if t == memoryTable || t == groupTable {
+	if t == memoryTable || t == peakTable || t == groupTable {
 		return max(1, g.rounds/2)
 	}
 	return g.rounds
