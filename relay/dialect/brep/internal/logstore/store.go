@@ -114,9 +114,40 @@ func (p *page) add(e logs.Entry, credit int) bool {
 	return true
 }
 
+// A pager is a store that reads an anchor and the entries after it at one moment, as that of cluster/postgres does.
+type pager interface {
+	Page(ctx context.Context, to inbox.Address, after uint64, maxBytes int) (anchor *inbox.Entry, entries []*inbox.Entry, more bool, err error)
+}
+
 // pageAfter returns the entries after an anchor, or the oldest ones for the zero anchor. If the anchor is
 // gone, it returns errAnchorGone.
 func (s store) pageAfter(ctx context.Context, id logs.ID, after logs.Anchor, credit int) (page, error) {
+	pager, ok := s.Store.(pager)
+	if !ok {
+		return s.scanPage(ctx, id, after, credit)
+	}
+	anchor, entries, more, err := pager.Page(ctx, addressOf(id), after.Seq, min(max(credit, 1), pageBytes))
+	if err != nil {
+		return page{}, err
+	}
+	if after != (logs.Anchor{}) && (anchor == nil || anchor.ID != after.ID) {
+		return page{}, errAnchorGone
+	}
+	p := page{next: after, atEnd: !more}
+	for _, e := range entries {
+		if len(e.Data) < frame.BrepHeaderSize { // damaged; only a scan gets past any number of these
+			return s.scanPage(ctx, id, after, credit)
+		}
+		if !p.add(logs.Entry{Seq: e.Seq, Frame: e.Data}, credit) {
+			p.atEnd = false
+			break
+		}
+	}
+	return p, nil
+}
+
+// scanPage is pageAfter for any store.
+func (s store) scanPage(ctx context.Context, id logs.ID, after logs.Anchor, credit int) (page, error) {
 	p := page{next: after, atEnd: true}
 	for e, err := range s.Entries(ctx, addressOf(id), after.Seq+1) {
 		if err != nil {
