@@ -155,11 +155,16 @@ func (p logPeer) call(typ frame.Type, payload []byte) error {
 	f := frame.Brep{Type: typ, Payload: payload}
 	_, _ = rand.Read(f.ID[:])
 	p.write(&f)
-	in, err := p.await(frame.TypeLogReply)
+	b, err := p.exchange(splitBrep)
+	for err == nil && frame.Type(b[frame.BrepTypeOffset]) == frame.TypePing {
+		b, err = p.next(splitBrep)
+	}
 	if err != nil {
 		return err
+	} else if frame.Type(b[frame.BrepTypeOffset]) != frame.TypeLogReply {
+		return unexpectedFrame(b)
 	}
-	switch reply, err := logs.DecodeReply(in.Payload); {
+	switch reply, err := logs.DecodeReply(b[frame.BrepHeaderSize:]); {
 	case err != nil || reply.Code == 0:
 		return err
 	case reply.Code == frame.CodeQuota:
