@@ -173,3 +173,18 @@ func TestOperatorSeesAndErasesFullLogs(t *testing.T) {
 	assert.EqualValues(t, 1, o.object("logs", "erase", "source:127.0.0.1")["deleted"])
 	assert.Empty(t, o.output("logs", "list", "--json"))
 }
+
+func TestDoctorFindsThatNoMoreLogsFit(t *testing.T) {
+	t.Parallel()
+	r := runRelay(t, "--data", t.TempDir(), "--limits", "off", "--limit", "store-messages=40")
+	c := connectFrames(t, r.url, testenv.Identity(t))
+	feed := c.hostGroup(1)
+	for range 100 {
+		require.Zero(t, c.append(feed, 10), "entries do not count as messages")
+	}
+	for feed[17]++; c.append(feed, 10) == 0; feed[17]++ {
+	}
+	assert.EqualValues(t, 19, feed[17])
+	_, found := doctor(t, r.url)
+	assert.Equal(t, "FAIL", found["logs"].Status)
+}

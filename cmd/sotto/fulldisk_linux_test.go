@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -12,10 +13,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
+	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/race"
+	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/history"
 	"github.com/sotto-relay/sotto/relay/dialect/mailbox"
 	"github.com/sotto-relay/sotto/relay/relaytest"
+	"github.com/sotto-relay/sotto/transport/ws"
 )
 
 // smallDisk returns a directory on a file system of 6 MiB.
@@ -122,4 +127,49 @@ func TestRelayOnDiskFilledByAnotherProgram(t *testing.T) {
 	require.Zero(t, r.end())
 	r = run()
 	assert.Regexp(t, `^[^\n]*: stored after\n$`, recv())
+}
+
+func TestMemberIsRemovedOnAFullDisk(t *testing.T) {
+	testenv.Long(t)
+	for _, filler := range []string{"messages", "another program"} {
+		t.Run(filler, func(t *testing.T) {
+			t.Parallel()
+			dir := smallDisk(t)
+			r := runRelay(t, "--data", filepath.Join(dir, "data"), "--contacts", "open", "--limits", "off", "--limit", "brep-inbox-per-sender=5000")
+			ctx, cancel := context.WithTimeout(t.Context(), wait)
+			defer cancel()
+			connect := func(id *crypto.Identity) *client.Client {
+				c, err := client.New(ctx, &client.Config{Identity: id, Dial: ws.Dialer(r.url, nil), Logger: slog.New(slog.DiscardHandler)})
+				require.NoError(t, err)
+				t.Cleanup(func() { _ = c.Close() })
+				return c
+			}
+			ann, bob, offline := connect(testenv.Identity(t)), testenv.Identity(t), testenv.Identity(t).Public()
+			group, err := ann.NewGroup(ctx)
+			require.NoError(t, err)
+			chat, err := history.Open(ctx, group, "chat", nil)
+			require.NoError(t, err)
+			require.NoError(t, group.Add(ctx, bob.Public(), offline))
+			require.NoError(t, chat.Append(ctx, []byte("hello")))
+			bobsChat, err := history.Open(ctx, connect(bob).Group(group.Owner(), group.ID()), "chat", nil)
+			require.NoError(t, err)
+
+			if filler == "another program" {
+				require.ErrorIs(t, os.WriteFile(filepath.Join(dir, "other"), make([]byte, 7<<20), 0o600), syscall.ENOSPC)
+				time.Sleep(200 * time.Millisecond) // the store caches the free space for 100 ms
+			}
+			for _, size := range []int{32 << 10, 1 << 10} {
+				for err = nil; err == nil; {
+					_, err = ann.Send(ctx, offline, client.Raw(make([]byte, size)))
+				}
+				require.ErrorContains(t, err, "storage-full")
+			}
+
+			require.NoError(t, group.Remove(ctx, bob.Public()))
+			assert.Equal(t, []crypto.PublicKey{offline}, group.Members())
+			for _, err = range bobsChat.Read(ctx, history.Cursor{}) {
+			}
+			assert.ErrorIs(t, err, client.ErrRemoved)
+		})
+	}
 }

@@ -105,10 +105,11 @@ func TestLogCountsAsOneMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db := reopen(t, &Options{FS: vfs.NewMem(), MaxMessages: 4, tune: quiet})
 		defer db.Close()
-		assert.Equal(t, 2, db.Inbox().(interface{ MaxLogs() int }).MaxLogs())
 		appendNumbered(t, db, feed, 0, 100, time.Time{})
 		require.NoError(t, putTo(db, roster, "first", inbox.Quota{}).Err)
 		assert.Equal(t, inbox.ErrStorageFull, putTo(db, logNamed("third"), "", inbox.Quota{}).Err)
+		logs, limit := db.Inbox().(store).Logs()
+		assert.Equal(t, [2]int{2, 2}, [2]int{logs, limit})
 		require.NoError(t, putTo(db, bob, "", inbox.Quota{}).Err)
 		assert.False(t, db.Full())
 		require.NoError(t, putTo(db, bob, "", inbox.Quota{}).Err)
@@ -197,9 +198,21 @@ func TestReplacementsInReserve(t *testing.T) {
 		assert.NoError(t, putTo(db, roster, "removal", replace).Err)
 
 		leave(reserve * 6 / 10)
-		assert.Equal(t, inbox.ErrStorageFull, putTo(db, roster, "", replace).Err)
+		large := strings.Repeat("x", 4000)
+		overdraw := func() (n int) {
+			for ; putTo(db, roster, large, replace).Err == nil; n++ {
+				require.Less(t, n, 1000, "the overdraft is bounded")
+			}
+			return n
+		}
+		assert.InDelta(t, reserve/16/4000, overdraw(), 10)
 		assert.NoError(t, db.State().Put(ctx, "b", "k", nil))
-		assert.Equal(t, []string{"removal"}, held(t, db, roster))
+		assert.Equal(t, []string{large}, held(t, db, roster))
+
+		leave(2 * reserve)
+		assert.NoError(t, putTo(db, feed, "adds", inbox.Quota{}).Err)
+		leave(0)
+		assert.InDelta(t, reserve/16/4000, overdraw(), 10, "it is renewed when the disk has had room")
 	})
 }
 

@@ -37,7 +37,7 @@ func (p *put) applyToLog(g *group, id logID) error {
 		return err
 	}
 	e := logEntry{header: p.header, data: p.entry.body[p.header.length():]}
-	growth := growth{bytes: e.cost() - freed, replaces: freed > 0, replacesAll: freed > 0 && freed == ed.cost}
+	growth := growth{bytes: e.cost() - freed, written: e.cost(), replaces: freed > 0, replacesAll: freed > 0 && freed == ed.cost}
 	if ed.messages == 0 {
 		growth.logs = 1
 	}

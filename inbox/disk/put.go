@@ -139,7 +139,8 @@ func (p *put) applyToInbox(g *group, isLog bool) error {
 	if a.Err != nil {
 		return a.Err
 	}
-	more := growth{bytes: cost(p.e.To, p.e.From, p.size), messages: 1 - len(a.Dropped)}
+	written := cost(p.e.To, p.e.From, p.size)
+	more := growth{bytes: written, written: written, messages: 1 - len(a.Dropped)}
 	for _, rec := range a.Dropped {
 		more.bytes -= costOf(rec)
 	}

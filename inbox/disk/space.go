@@ -33,6 +33,7 @@ type spaceManager struct {
 	free      uint64        // the last result of available
 	spent     int64         // bytes written since then, including the log
 	measureAt time.Duration // when free is out of date
+	overdraft int64         // see mayOverdraw
 	warnAt    time.Duration // the earliest time for the next warning
 }
 
@@ -40,8 +41,9 @@ type spaceManager struct {
 type growth struct {
 	bytes          int64
 	messages, logs int
-	replaces       bool // it drops entries of a log
-	replacesAll    bool // and leaves no other, as when a roster is replaced
+	written        int64 // the cost of the new entry
+	replaces       bool  // it drops entries of a log
+	replacesAll    bool  // and leaves no other, as when a roster is replaced
 }
 
 // maxReplacementGrowth is how much a put may add to a log and still count as a replacement.
@@ -63,7 +65,6 @@ func (s *spaceManager) limits(g growth) (maxBytes, reserve int64) {
 	return min(max(maxBytes, s.initial), math.MaxInt64-extra) + extra, kept
 }
 
-// maxLogs implements store.MaxLogs.
 func (s *spaceManager) maxLogs() int { return s.o.MaxMessages / 2 }
 
 // admit reports whether the store may grow. The caller holds catalog.mu.
@@ -79,6 +80,7 @@ func (s *spaceManager) admit(g growth) bool {
 		return false
 	}
 	if !s.diskFull(s.o.Reserve) {
+		s.overdraft = 0
 		used, _ := s.fillWith(0, s.free)
 		s.crowded.Store(used >= 0.8)
 		return true
@@ -86,7 +88,17 @@ func (s *spaceManager) admit(g growth) bool {
 	s.crowded.Store(true)
 	s.warnFull("the disk is full; free some space")
 	s.reclaim()
-	return !s.exhausted() && s.free >= uint64(reserve)
+	return !s.exhausted() && (s.free >= uint64(reserve) || reserve < s.o.Reserve && g.replacesAll && s.mayOverdraw(g.written))
+}
+
+// mayOverdraw lets rosters be replaced, up to a sixteenth of the reserve in all, even when another program has taken
+// their part of it. That usually works on a disk without any free space, because Pebble allocates its log in advance.
+func (s *spaceManager) mayOverdraw(bytes int64) bool {
+	if s.overdraft+bytes > s.o.Reserve/16 {
+		return false
+	}
+	s.overdraft += bytes
+	return true
 }
 
 // spend counts a new entry, which is written twice: to the log and to a table.
@@ -185,6 +197,9 @@ func (s *spaceManager) reclaim() {
 	e, began := s.engine, s.clock.now()
 	if s.exhausted() || s.catalog.freed.Load() == 0 || int64(began) < s.reclaimAt.Load() {
 		return
+	}
+	if u, err := s.o.FS.GetDiskUsage(e.dir); err == nil && u.AvailBytes < uint64(s.o.Reserve/32) {
+		return // it could write no table, and would replace Pebble's log, whose allocated space mayOverdraw needs
 	}
 	s.reclaimAt.Store(int64(inbox.Never))
 	freed := s.catalog.freed.Swap(0)

@@ -340,6 +340,10 @@ func (s store) Capacity() (messages int, bytes int64, overhead int) {
 	return s.space.o.MaxMessages, s.space.capacity(), entryOverhead
 }
 
-// MaxLogs returns how many logs the store can hold. Their entries do not count against the number of
+// Logs returns how many logs the store holds and can hold. Their entries do not count against the number of
 // messages that Capacity returns.
-func (s store) MaxLogs() int { return s.space.maxLogs() }
+func (s store) Logs() (n, limit int) {
+	s.catalog.mu.Lock()
+	defer s.catalog.mu.Unlock()
+	return len(s.catalog.logs.byID), s.space.maxLogs()
+}

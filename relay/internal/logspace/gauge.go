@@ -18,7 +18,7 @@ type Meter interface {
 }
 
 // A logMeter limits the number of logs instead of the number of their entries.
-type logMeter interface{ MaxLogs() int }
+type logMeter interface{ Logs() (n, limit int) }
 
 // How old a reading may be. The second applies when room is short.
 const (
@@ -69,7 +69,8 @@ func (g *gauge) read(ctx context.Context) (reading, error) {
 	maxEntries, maxBytes, overhead := g.meter.Capacity()
 	r := reading{rules: rules{total: maxBytes / 2, parts: int(memlimit.Share(4<<10, 1<<22))}, overhead: int64(overhead + nameBytes)}
 	if m, ok := g.meter.(logMeter); ok {
-		r.parts = min(r.parts, m.MaxLogs())
+		_, limit := m.Logs()
+		r.parts = min(r.parts, limit)
 	} else { // so that the limit on bytes implies the one on entries
 		r.overhead = max(r.overhead, maxBytes/int64(max(1, maxEntries)))
 	}
@@ -85,6 +86,16 @@ func (g *gauge) cached() (r reading, due bool) {
 	defer g.mu.Unlock()
 	age := time.Since(g.at)
 	return g.last, age >= readInterval || age >= urgentReadInterval && g.last.used+g.last.cost(1, largestEntry) > g.last.ordinary()
+}
+
+// atLogLimit reports whether the store refuses another log.
+func (g *gauge) atLogLimit() bool {
+	m, ok := g.meter.(logMeter)
+	if !ok {
+		return false
+	}
+	n, limit := m.Logs()
+	return n >= limit
 }
 
 // add counts bytes that will be stored.

@@ -303,7 +303,7 @@ func (s *Space) Usage(ctx context.Context, source Source) (Usage, error) {
 		return logs.HasRoom
 	}
 	u := Usage{Used: max(r.used, all.bytes), Capacity: r.total}
-	u.All = fill(u.Used, r.ordinary(), r.total, all.parts >= r.parts)
+	u.All = fill(u.Used, r.ordinary(), r.total, all.parts >= r.parts || s.gauge.atLogLimit())
 	if source != (Source{}) {
 		u.Own = fill(own.bytes, r.share(), r.share()+r.reserve(), own.parts >= r.sourceParts())
 	}

@@ -190,7 +190,7 @@ func TestFullStateStopsOnlyGrowth(t *testing.T) {
 // fewLogs is a store for 32 logs.
 type fewLogs struct{ *inbox.Memory }
 
-func (fewLogs) MaxLogs() int { return 32 }
+func (fewLogs) Logs() (n, limit int) { return 0, 32 }
 
 func TestNumberOfLogsIsShared(t *testing.T) {
 	w := newWorld(t, fewLogs{inbox.NewMemory(nil)}, nil)

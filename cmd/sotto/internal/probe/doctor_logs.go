@@ -19,7 +19,7 @@ func (d *doctor) checkLogs(ctx context.Context) (status, text, advice string) {
 	if err == nil {
 		err = json.Unmarshal(answer.Payload, &room)
 	}
-	const remedy = "see sotto admin logs list --by owner or --by source, or give the store more disk space or --limit store-bytes"
+	const remedy = "see sotto admin logs list --by owner or --by source, or give the store more disk space, --limit store-bytes or store-messages"
 	switch {
 	case err != nil:
 		return unanswered("say whether logs have room", "full logs go unnoticed", err)
