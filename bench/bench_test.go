@@ -41,7 +41,7 @@ func TestEveryRow(t *testing.T) {
 	s.shareSize, s.shareFiles = 1<<20, 20
 	s.logEntries, s.logWriters, s.liveReaders, s.historyEntries = 100, 4, 4, 1000
 	s.groupMembers, s.groups = 4, 4
-	s.crowd, s.postSize = 5, 20_000
+	s.crowd, s.postSize = 5, 140_000
 	t.Setenv("SOTTO_LIMIT", "invalid") // must not reach the relay
 	var out strings.Builder
 	require.NoError(t, run(t.Context(), s, docs, &out))

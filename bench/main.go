@@ -57,7 +57,7 @@ type settings struct {
 	groups       int // of the member that logs in
 
 	crowd    int // members who download the same posts
-	postSize int
+	postSize int // over 128 KiB, so that each post has a reply of its own
 }
 
 func main() {
