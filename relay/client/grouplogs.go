@@ -52,7 +52,7 @@ func (l *logAccess) Host(ctx context.Context, link *exchange.Link, owner crypto.
 	if _, ok := ctx.Deadline(); !ok {
 		patience = time.After(invitationWait)
 	}
-	for asked := false; ; {
+	for asked, askedAsMember := false, false; ; {
 		v, changed := table.watch(n)
 		_, err := l.View(ctx, link, owner, id, nil)
 		switch {
@@ -60,7 +60,7 @@ func (l *logAccess) Host(ctx context.Context, link *exchange.Link, owner crypto.
 			err = v.err
 		case err != groups.ErrNotHosted && err != groups.ErrKeyLost:
 			return err
-		case err == groups.ErrKeyLost || v.State == nil && owner != table.self:
+		case err == groups.ErrKeyLost:
 		case owner == table.self:
 			failed := l.driver.call(ctx, n, groups.Host, nil)
 			if !table.get(n).IsHosted() {
@@ -69,8 +69,8 @@ func (l *logAccess) Host(ctx context.Context, link *exchange.Link, owner crypto.
 			l.driver.report(failed) // to tell some members
 			_, err = l.View(ctx, link, owner, id, nil)
 			return err
-		case !asked:
-			asked = true
+		case !asked || !askedAsMember && v.State != nil:
+			asked, askedAsMember = true, v.State != nil
 			if err := l.driver.call(ctx, n, groups.Host, nil); err != nil {
 				return err
 			}

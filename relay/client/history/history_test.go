@@ -154,6 +154,19 @@ func TestOpenWaitsUntilItsDeadline(t *testing.T) {
 	})
 }
 
+func TestFirstOpenAfterAnIgnoredInvitation(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		cy := w.person()
+		cy.Close()
+		cy.connect(func(c *client.Config) { c.Groups = nil })
+		require.NoError(w, w.ann.group().Add(w.Context(), cy.key()))
+		synctest.Wait()
+		require.Empty(w, cy.Groups())
+		w.write(cy.open(nil), "1")
+		w.expect(w.ann.open(nil), Cursor{}, "1")
+	})
+}
+
 func TestRemovedMember(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		anns, bobs := w.ann.open(nil), w.bob.open(nil)

@@ -111,6 +111,16 @@ test('several members are invited in one change', async (t) => {
   }
 });
 
+test('a member that has refused its invitation can open the first log', async (t) => {
+  const w = await World.start(t);
+  let refused = false;
+  const cy = await w.person({ identity: await Identity.generate(), acceptGroup: () => !(refused = true) });
+  await w.ann.client.invite(w.ann.group, cy.client.key);
+  await until(() => refused);
+  await write(await openLog(cy.client, cy.client.group(w.ann.group.name), 'notes'), '1');
+  await expect(await open(w.ann), '', '1');
+});
+
 test('a full feed drops entries, and a full document needs a snapshot', async (t) => {
   const w = await World.start(t, '--limit', 'log-entries=4');
   const [feed, doc] = [await open(w.ann), await open(w.ann, true)];

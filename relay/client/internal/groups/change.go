@@ -49,8 +49,8 @@ func (m *Machine) call(e Call) {
 	case e.Op == Leave:
 		m.leave(e.Token)
 	case e.Op == Host && !m.owns():
-		if s.IsJoined() {
-			m.signal(m.Owner, HostSignal)
+		if !s.HasEnded() { // without a State, the client may have ignored its invitation
+			m.mail.add(Letter{Kind: HostSignal, Peer: m.Owner, Epoch: s.Epoch()})
 		}
 		m.done(e.Token, nil)
 	case (e.Op == SetAdmins || e.Op == Move) && !m.owns():

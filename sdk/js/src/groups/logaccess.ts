@@ -47,6 +47,7 @@ export class LogAccess {
     const [reason, known] = [reasonOf(err), () => this.table.get(group)];
     const state = () => known()?.state;
     if (reason === 'keyLost' || (reason === 'notHosted' && state() === undefined && group.owner !== this.self)) {
+      if (reason === 'notHosted') await this.call(group, 'host');
       return this.table.until(() => hasKey(state()), AbortSignal.any([stop, late])).catch(() => Promise.reject(err));
     }
     if (reason !== 'notHosted' || isHosted(state())) throw err;

@@ -11,8 +11,8 @@ import { emptyLedger, newcomers, withRemoval } from './ledger.js';
 import { without } from './lists.js';
 import { announce, firstPause, signal, tell } from './mail.js';
 import {
-  accepts, addKey, admins, adoptRoster, ended, has, hasEnded, hasKey, isAdmin, isHosted, isInvitedAgain, isJoined, joinedIn, needsRepair, newState, schedule,
-  setMembers, type State,
+  accepts, addKey, admins, adoptRoster, ended, epoch, has, hasEnded, hasKey, isAdmin, isHosted, isInvitedAgain, isJoined, joinedIn, needsRepair, newState,
+  schedule, setMembers, type State,
 } from './state.js';
 
 // How often a change is submitted while others keep coming first, and how often at a relay that lacks the client's roster,
@@ -29,7 +29,8 @@ export function call(m: Core, { token, op, keys }: Call): void {
   } else if (op === 'leave') {
     leave(m, token);
   } else if (op === 'host' && !m.owns()) {
-    if (isJoined(m.state)) signal(m, m.owner, 'hostSignal');
+    // Without a state, the client may have ignored its invitation.
+    if (!hasEnded(m.state)) m.mail.add({ kind: 'hostSignal', peer: m.owner, epoch: epoch(m.state) });
     m.done(token);
   } else if ((op === 'setAdmins' || op === 'move') && !m.owns()) {
     m.done(token, groupError('notOwner'));
