@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -95,6 +96,31 @@ func TestAppendsArePipelinedAndConfirmedWhenDurable(t *testing.T) {
 			in := owner.next()
 			require.Equal(t, f.ID, in.ID)
 		}
+	})
+}
+
+func TestSimultaneousLargeAppendsWaitForTheStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const writers = 12
+		store, commits := &hookedStore{Store: inbox.NewMemory(nil)}, make(chan func(), writers)
+		r := newRig(t, withLogs(store, func(s *relay.Server) {
+			s.Limits.Unmetered = true
+			s.Policy.Publish = func(context.Context, relay.SendInfo) error { time.Sleep(time.Second); return nil }
+		}))
+		r.host()
+		store.commit = func(done func()) { commits <- done }
+		for range writers {
+			c, err := Connect(t.Context(), r.dial(), &ClientOptions{Identity: groupMember, Secondary: true})
+			require.NoError(t, err)
+			p := newLogPeer(&peer{Client: c, t: t, id: groupMember})
+			require.NoError(t, p.Send(t.Context(), p.entry(feed, strings.Repeat("x", 4_000_000))))
+		}
+		time.Sleep(2 * time.Second)
+		waiting := len(commits)
+		for range writers {
+			(<-commits)()
+		}
+		require.Equal(t, 9, waiting, "32 MiB and one more")
 	})
 }
 

@@ -36,9 +36,12 @@ func (w *Window) Used() int {
 }
 
 // WaitBelow waits until the amount is less than limit.
-func (w *Window) WaitBelow(waiter Waiter, limit int) error {
+func (w *Window) WaitBelow(waiter Waiter, limit int) error { return w.AcquireBelow(waiter, limit, 0) }
+
+// AcquireBelow is WaitBelow and Acquire in one step, for a window with several producers.
+func (w *Window) AcquireBelow(waiter Waiter, limit, n int) error {
 	for {
-		released := w.releasedIfAtLeast(limit)
+		released := w.tryAcquire(limit, n)
 		if released == nil {
 			return nil
 		}
@@ -48,10 +51,12 @@ func (w *Window) WaitBelow(waiter Waiter, limit int) error {
 	}
 }
 
-func (w *Window) releasedIfAtLeast(limit int) <-chan struct{} {
+// tryAcquire returns nil if it has added n, and otherwise what to wait for.
+func (w *Window) tryAcquire(limit, n int) <-chan struct{} {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.used < limit {
+		w.used += n
 		return nil
 	}
 	if w.released == nil {

@@ -47,9 +47,6 @@ func (s *Session) append(f *frame.Brep, encoded []byte) (*group, error) {
 	if err := s.appending.WaitBelow(s.conn, sessionAppendBytes); err != nil {
 		return nil, err
 	}
-	if err := k.appends.pending.WaitBelow(s.conn, serverAppendBytes); err != nil {
-		return nil, err
-	}
 	h, g, err := s.admitEntry(f, len(encoded))
 	if err != nil {
 		return g, err
@@ -77,14 +74,17 @@ func (s *Session) append(f *frame.Brep, encoded []byte) (*group, error) {
 	return g, s.admit(w, func(v logspace.Verdict) error { return p.storeWithin(v, e, quota) })
 }
 
-// begin registers an append, for which appender.finish must then be called.
+// begin waits for room and registers an append, for which appender.finish must then be called.
 func (p *pendingAppend) begin() error {
 	k := p.session.keeper
+	if err := k.appends.pending.AcquireBelow(p.session.conn, serverAppendBytes, p.cost); err != nil {
+		return err
+	}
 	if !k.Tasks.Begin() {
+		k.appends.pending.Release(p.cost)
 		return relay.ErrServerClosed
 	}
 	p.session.appending.Acquire(p.cost)
-	k.appends.pending.Acquire(p.cost)
 	return nil
 }
 
