@@ -20,7 +20,8 @@ type Options struct {
 	// takes longer.
 	Quarantine bool
 
-	// Existing makes Open fail if there is no store, instead of creating one.
+	// Existing makes Open fail if there is no store, instead of creating one. Logs of an earlier
+	// release are then converted only by the first Put to a log, so that a backup can be inspected.
 	Existing bool
 
 	// MaxBytes limits the total size of messages, counting data, names and 128 bytes each.
@@ -99,9 +100,10 @@ type DB struct {
 	committer *committer
 	space     *spaceManager
 
-	version atomic.Int32  // as in the marker
-	puts    sync.Pool     // of *put
-	stopped chan struct{} // closed when shut has finished
+	version   atomic.Int32  // as in the marker
+	migration sync.Once     // runs migrate
+	puts      sync.Pool     // of *put
+	stopped   chan struct{} // closed when shut has finished
 }
 
 // Inbox returns the store of messages. Closing it closes the DB.

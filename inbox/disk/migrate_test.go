@@ -101,6 +101,19 @@ func TestMigrationSurvivesPowerCut(t *testing.T) {
 	})
 }
 
+func TestInspectingABackupDoesNotConvertIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem := vfs.NewMem()
+		want := writeReleased(t, mem)
+		db := reopen(t, &Options{FS: mem, Existing: true, tune: quiet})
+		defer db.Close()
+		want.check(t, db)
+		assert.Equal(t, versionFirst, versionOf(t, mem, "data"))
+		require.NoError(t, putTo(db, feed, "new", inbox.Quota{}).Err)
+		assert.Empty(t, db.unmigrated())
+	})
+}
+
 func TestMigrationWaitsForRoom(t *testing.T) {
 	const reserve = 8 << 20
 	for _, free := range []int64{0, reserve - 1} {

@@ -55,7 +55,9 @@ func Open(dir string, o *Options) (*DB, error) {
 	db.engine.running.Store(true)
 	db.space.initial = db.catalog.used
 	db.committer.start()
-	db.migrate()
+	if !db.o.Existing {
+		db.migration.Do(db.migrate)
+	}
 	if err := db.engine.failed(); err != nil {
 		_ = db.Close()
 		return nil, unwritable(dir, err)

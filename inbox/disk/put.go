@@ -61,6 +61,9 @@ var (
 
 // Put implements [inbox.Store].
 func (s store) Put(ctx context.Context, e *inbox.Entry, q inbox.Quota, done func(inbox.Result)) {
+	if e.To.Realm == logRealm {
+		s.migration.Do(s.migrate)
+	}
 	p := s.newPut()
 	p.done, p.quota = done, q
 	switch err := ctx.Err(); {
