@@ -107,6 +107,7 @@ func TestTricklingReaderDoesNotStallAHandler(t *testing.T) {
 			require.True(s.t, isRefused(err, frame.CodeQuota), err)
 			require.ErrorContains(s.t, err, "another goroutine")
 		}
+		assert.LessOrEqual(s.t, 1600-len(failed)-int(answers.Load()), 1000, "the relay could store all unread answers")
 		each.Store(0)
 		time.Sleep(time.Minute)
 		assert.EqualValues(s.t, 1600-len(failed), answers.Load(), "exactly the answers that did not fail arrive")

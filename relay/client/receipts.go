@@ -21,6 +21,7 @@ func newOutbox(cfg *Config, shared, online func() bool) *outbox.Outbox {
 		Shared:     shared,
 		InHandler:  inHandler,
 		Online:     online,
+		ErrQuota:   &RefusedError{Code: frame.CodeQuota},
 		Settled:    func(to crypto.PublicKey, r outbox.Receipt, err error) { cfg.Trace.Settled(to, receiptOf(r), err) },
 		Revoked:    func(to crypto.PublicKey, r outbox.Receipt, err error) { cfg.Trace.Revoked(to, receiptOf(r), err) },
 	})

@@ -3,7 +3,7 @@
 
 import { type Bytes, hex } from './bytes.js';
 import { limitOf } from './capabilities.js';
-import type { SottoError } from './errors.js';
+import { SottoError } from './errors.js';
 import { type Outbox, type Pending, untilAborted } from './outbox.js';
 import type { Answer } from './requests.js';
 import { isRunning, type ListenerCall, tooSlow, type Turn, WaitBudget, within } from './waitbudget.js';
@@ -122,7 +122,7 @@ export class Lanes {
 
   /**
    * Waits until a letter may be added to the outbox. When a listener has no time left for the recipient, the
-   * relay's quota decides: if that has refused an earlier letter, the result is the error for this one.
+   * result is the letter's error. The relay might hand it over, but could not store it if the recipient left.
    */
   async admit(to: string, size: number, turn: Turn, signal?: AbortSignal): Promise<SottoError | undefined> {
     for (let lane: Lane | undefined; (lane = this.lanes.get(to)) !== undefined && !this.outbox.closed; ) {
@@ -131,7 +131,9 @@ export class Lanes {
       const [call, refusal, change] = [turn.holdsUp(), this.refusalIn(lane), this.nextChange.bind(this, lane)];
       const waitsForRelay = !this.online || (lane.held.length > 0 && refusal === undefined);
       if (!isRunning(call) || waitsForRelay) await untilAborted(change(), signal);
-      else if (!(await this.budget.wait(to, call, change, signal))) return refusal && tooSlow(refusal);
+      else if (!(await this.budget.wait(to, call, change, signal))) {
+        return tooSlow(refusal ?? new SottoError('quota', 'it has as many unread messages from you as the relay stores'));
+      }
     }
     return undefined;
   }

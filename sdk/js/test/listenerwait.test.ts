@@ -62,6 +62,7 @@ for (const awaitsFirst of [false, true]) {
     const slow = await newAsker(relay, client, 1400, 1000);
     await askOnce(relay, client);
     assertTooSlow(failed, 'quota');
+    assert.ok(1400 - failed.length - slow.answers <= 1000, 'the relay could not store all unread answers');
     slow.ms = 0;
     await until(() => slow.answers + failed.length === 1400);
   });

@@ -40,6 +40,9 @@ type Config struct {
 	// the client is connected. They may be called with the lock.
 	InHandler, Online func() bool
 
+	// ErrQuota stands for the relay's refusal when a handler's letter would exceed the sender's quota.
+	ErrQuota error
+
 	// Settled gets the result of a message that is not Awaited, and Revoked a failure that follows
 	// a success. They are called without the lock.
 	Settled, Revoked func(to crypto.PublicKey, r Receipt, err error)

@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -73,7 +74,8 @@ func (o *Outbox) waitToAdd(m *Message) (wait, error) {
 }
 
 // waitForRecipient returns the wait until the recipient of m has read more, and makes sure that it ends.
-// When a handler has no time left, the relay's quota decides.
+// When a handler has no time left, m fails. The relay might hand it over, but could not store it if the
+// recipient left.
 func (o *Outbox) waitForRecipient(m *Message) (wait, error) {
 	l, now := o.lanes.to[m.To], time.Now()
 	if l == nil || !m.isFlowControlled() {
@@ -93,8 +95,8 @@ func (o *Outbox) waitForRecipient(m *Message) (wait, error) {
 		return wait{changed: o.changed()}, nil
 	}
 	w, ok := o.handlerWait(m.To)
-	if !ok && refusal != nil {
-		return wait{}, tooSlow(refusal)
+	if !ok {
+		return wait{}, tooSlow(cmp.Or(refusal, o.cfg.ErrQuota))
 	}
 	return w, nil
 }
