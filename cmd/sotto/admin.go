@@ -116,7 +116,7 @@ func adminCommand() *cli.Command {
 				},
 				Description: "ID is as list prints it. That of a roster stands for the whole group, and begins those of\n" +
 					"its logs. owner:KEY stands for all groups of that key, and source:ADDRESS for the logs of\n" +
-					"which that address has written more than half. Members can start again, unless they are banned.",
+					"which that address has written more than half. Members who still have the keys can start again, unless they are banned.",
 				Action: adminAction((*manage.Admin).EraseLog),
 			}},
 		}, {

@@ -164,12 +164,22 @@ func TestMemberIsRemovedOnAFullDisk(t *testing.T) {
 				}
 				require.ErrorContains(t, err, "storage-full")
 			}
+			if filler == "another program" {
+				_, found := doctor(t, r.url)
+				assert.Equal(t, "FAIL", found["logs"].Status)
+			}
 
 			require.NoError(t, group.Remove(ctx, bob.Public()))
 			assert.Equal(t, []crypto.PublicKey{offline}, group.Members())
 			for _, err = range bobsChat.Read(ctx, history.Cursor{}) {
 			}
 			assert.ErrorIs(t, err, client.ErrRemoved)
+
+			if os.Remove(filepath.Join(dir, "other")) == nil {
+				time.Sleep(200 * time.Millisecond)
+				require.NoError(t, chat.Append(ctx, []byte("again")))
+				r.wants(&r.errOut, "no longer full")
+			}
 		})
 	}
 }

@@ -172,6 +172,19 @@ func TestPutAfterMuchHasExpired(t *testing.T) {
 	})
 }
 
+// supersede replaces the entries of a log as the relay does with a roster.
+func supersede(db *DB, to inbox.Address, data string, urgent bool) error {
+	done := make(chan inbox.Result, 1)
+	store{db}.PutReplacement(ctx, &inbox.Entry{To: to, From: alice, Data: []byte(data)}, urgent, func(r inbox.Result) { done <- r })
+	r := <-done
+	for e, err := range db.Inbox().Entries(ctx, to, 0) {
+		if r.Err == nil && err == nil && e.Seq < r.Seq {
+			_, r.Err = db.Inbox().Delete(ctx, to, e.Seq)
+		}
+	}
+	return r.Err
+}
+
 func TestReplacementsInReserve(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const reserve = 8 << 20
@@ -188,19 +201,21 @@ func TestReplacementsInReserve(t *testing.T) {
 
 		leave(reserve - 1)
 		assert.Equal(t, inbox.ErrStorageFull, putTo(db, feed, "adds", inbox.Quota{}).Err)
-		assert.Equal(t, inbox.ErrStorageFull, putTo(db, logNamed("new"), "", replace).Err)
-		assert.Equal(t, inbox.ErrStorageFull, putTo(db, roster, strings.Repeat("x", 4097), replace).Err)
-		assert.NoError(t, putTo(db, roster, strings.Repeat("x", 4096), replace).Err)
+		assert.Equal(t, inbox.ErrStorageFull, supersede(db, logNamed("new"), "", true))
+		assert.Equal(t, inbox.ErrStorageFull, supersede(db, roster, strings.Repeat("x", 4097), true))
+		assert.NoError(t, supersede(db, roster, strings.Repeat("x", 4096), false))
 		assert.NoError(t, putTo(db, feed, "rotates", rotate).Err)
 
 		leave(reserve * 7 / 10)
 		assert.Equal(t, inbox.ErrStorageFull, putTo(db, feed, "rotates", rotate).Err)
-		assert.NoError(t, putTo(db, roster, "removal", replace).Err)
+		assert.NoError(t, supersede(db, roster, "renewal", false))
 
 		leave(reserve * 6 / 10)
+		assert.Equal(t, inbox.ErrStorageFull, supersede(db, roster, "renewal", false))
+		assert.Equal(t, inbox.ErrStorageFull, putTo(db, feed, "keeps one entry", replace).Err)
 		large := strings.Repeat("x", 4000)
 		overdraw := func() (n int) {
-			for ; putTo(db, roster, large, replace).Err == nil; n++ {
+			for ; supersede(db, roster, large, true) == nil; n++ {
 				require.Less(t, n, 1000, "the overdraft is bounded")
 			}
 			return n
@@ -232,7 +247,7 @@ func TestReplacementsBeyondMaxBytes(t *testing.T) {
 		}
 		assert.InDelta(t, 1<<20/4000, rotated, 10)
 		assert.NoError(t, putTo(db, feed, "", inbox.Quota{Messages: 1000, DropOldest: true}).Err)
-		assert.NoError(t, putTo(db, roster, large, replace).Err, "feeds have not taken the room for it")
+		assert.NoError(t, supersede(db, roster, large, false), "feeds have not taken the room for it")
 	})
 }
 

@@ -37,9 +37,11 @@ func (p *put) applyToLog(g *group, id logID) error {
 		return err
 	}
 	e := logEntry{header: p.header, data: p.entry.body[p.header.length():]}
-	growth := growth{bytes: e.cost() - freed, written: e.cost(), replaces: freed > 0, replacesAll: freed > 0 && freed == ed.cost}
+	growth := growth{bytes: e.cost() - freed, rotates: freed > 0}
 	if ed.messages == 0 {
 		growth.logs = 1
+	} else if p.replacement {
+		growth = p.replacing(ed.cost)
 	}
 	db.catalog.mu.Lock()
 	admitted := db.space.admit(growth)
@@ -50,7 +52,7 @@ func (p *put) applyToLog(g *group, id logID) error {
 	if err := db.upgrade(); err != nil {
 		return err
 	}
-	if growth.replaces {
+	if growth.rotates {
 		ed.remove(victims...)
 	}
 	for _, v := range victims {

@@ -127,7 +127,7 @@ func TestMigrationWaitsForRoom(t *testing.T) {
 			want.check(t, db)
 			assert.Equal(t, versionFirst, versionOf(t, mem, "data"))
 			if free > 0 {
-				require.NoError(t, putTo(db, roster, "removal", replace).Err)
+				require.NoError(t, supersede(db, roster, "removal", true))
 				want[roster] = entriesOf(t, db, roster)
 			}
 

@@ -21,6 +21,8 @@ type put struct {
 	expires time.Duration
 	header  header
 
+	replacement, urgent bool // see store.PutReplacement
+
 	// The values as they will be stored, but for the keys' share of their sums.
 	// There are parts if the data does not stand in the entry.
 	entry draft
@@ -61,11 +63,23 @@ var (
 
 // Put implements [inbox.Store].
 func (s store) Put(ctx context.Context, e *inbox.Entry, q inbox.Quota, done func(inbox.Result)) {
+	p := s.newPut()
+	p.done, p.quota = done, q
+	s.submit(ctx, p, e)
+}
+
+// PutReplacement is Put for an entry of a log whose other entries the caller deletes afterwards, such as a group's
+// roster. A full store accepts it within the limits of spec inbox.md, of which an urgent one may use the last.
+func (s store) PutReplacement(ctx context.Context, e *inbox.Entry, urgent bool, done func(inbox.Result)) {
+	p := s.newPut()
+	p.done, p.replacement, p.urgent = done, true, urgent
+	s.submit(ctx, p, e)
+}
+
+func (s store) submit(ctx context.Context, p *put, e *inbox.Entry) {
 	if e.To.Realm == logRealm {
 		s.migration.Do(s.migrate)
 	}
-	p := s.newPut()
-	p.done, p.quota = done, q
 	switch err := ctx.Err(); {
 	case err != nil:
 		p.res.Err = err
@@ -142,14 +156,14 @@ func (p *put) applyToInbox(g *group, isLog bool) error {
 	if a.Err != nil {
 		return a.Err
 	}
-	written := cost(p.e.To, p.e.From, p.size)
-	more := growth{bytes: written, written: written, messages: 1 - len(a.Dropped)}
+	more := growth{bytes: cost(p.e.To, p.e.From, p.size), messages: 1 - len(a.Dropped), rotates: isLog && len(a.Dropped) > 0}
 	for _, rec := range a.Dropped {
 		more.bytes -= costOf(rec)
 	}
-	if isLog && len(a.Dropped) > 0 {
-		n, _ := db.catalog.index.Count(p.e.To, 0)
-		more.replaces, more.replacesAll = true, n == len(a.Dropped)
+	if isLog && p.replacement {
+		if n, bytes := db.catalog.index.Count(p.e.To, 0); n > 0 {
+			more = p.replacing(cost(p.e.To, p.e.From, int(bytes)))
+		}
 	}
 	if !db.space.admit(more) {
 		db.catalog.index.Withdraw(&p.e, p.quota)
@@ -165,6 +179,16 @@ func (p *put) applyToInbox(g *group, isLog bool) error {
 	_ = g.batch.Set(key, p.entry.seal(key), nil) // a batch in memory does not fail
 	p.finishWrite(g, rec.Seq)
 	return nil
+}
+
+// replacing returns the growth by a replacement, once entries with the given cost have been deleted.
+func (p *put) replacing(old int64) growth {
+	written := cost(p.e.To, p.e.From, p.size)
+	g := growth{bytes: written - old, replaces: true}
+	if p.urgent {
+		g.overdraws = written
+	}
+	return g
 }
 
 // finishWrite writes the parts of an entry that has been added, and accounts for it.

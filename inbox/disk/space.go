@@ -34,6 +34,7 @@ type spaceManager struct {
 	spent     int64         // bytes written since then, including the log
 	measureAt time.Duration // when free is out of date
 	overdraft int64         // see mayOverdraw
+	warned    bool          // of a shortage whose end has not been logged
 	warnAt    time.Duration // the earliest time for the next warning
 }
 
@@ -41,25 +42,25 @@ type spaceManager struct {
 type growth struct {
 	bytes          int64
 	messages, logs int
-	written        int64 // the cost of the new entry
-	replaces       bool  // it drops entries of a log
-	replacesAll    bool  // and leaves no other, as when a roster is replaced
+	rotates        bool  // it drops entries of a log
+	replaces       bool  // see store.PutReplacement
+	overdraws      int64 // the cost of an urgent replacement, or zero
 }
 
-// maxReplacementGrowth is how much a put may add to a log and still count as a replacement.
+// maxReplacementGrowth is how much a rotation or replacement may add to a log in a full store.
 const maxReplacementGrowth = 4 << 10
 
 // limits returns the values of Options.MaxBytes and Reserve that apply to a growth.
 //
-// Replacements may go further, so that in a full store feeds still rotate and members can be removed. Feeds stop
+// Rotations and replacements may go further, so that in a full store feeds still rotate and members can be removed. Feeds stop
 // first, so they cannot block a removal. Neither reaches the half of the reserve that the state and compactions need.
 func (s *spaceManager) limits(g growth) (maxBytes, reserve int64) {
 	maxBytes, reserve = s.o.MaxBytes, s.o.Reserve
-	if !g.replaces || g.bytes > maxReplacementGrowth {
+	if !g.rotates && !g.replaces || g.bytes > maxReplacementGrowth {
 		return maxBytes, reserve
 	}
 	extra, kept := max(maxBytes/128, 1<<20), reserve-reserve/4
-	if g.replacesAll {
+	if g.replaces {
 		extra, kept = 2*extra, kept-reserve/8
 	}
 	return min(max(maxBytes, s.initial), math.MaxInt64-extra) + extra, kept
@@ -80,7 +81,10 @@ func (s *spaceManager) admit(g growth) bool {
 		return false
 	}
 	if !s.diskFull(s.o.Reserve) {
-		s.overdraft = 0
+		if s.overdraft = 0; s.warned && !g.rotates && !g.replaces {
+			s.warned = false
+			s.engine.log.Info("inbox store: no longer full, new messages are accepted", "dir", s.engine.dir)
+		}
 		used, _ := s.fillWith(0, s.free)
 		s.crowded.Store(used >= 0.8)
 		return true
@@ -88,10 +92,10 @@ func (s *spaceManager) admit(g growth) bool {
 	s.crowded.Store(true)
 	s.warnFull("the disk is full; free some space")
 	s.reclaim()
-	return !s.exhausted() && (s.free >= uint64(reserve) || reserve < s.o.Reserve && g.replacesAll && s.mayOverdraw(g.written))
+	return !s.exhausted() && (s.free >= uint64(reserve) || reserve < s.o.Reserve && g.overdraws > 0 && s.mayOverdraw(g.overdraws))
 }
 
-// mayOverdraw lets rosters be replaced, up to a sixteenth of the reserve in all, even when another program has taken
+// mayOverdraw admits urgent replacements, up to a sixteenth of the reserve in all, even when another program has taken
 // their part of it. That usually works on a disk without any free space, because Pebble allocates its log in advance.
 func (s *spaceManager) mayOverdraw(bytes int64) bool {
 	if s.overdraft+bytes > s.o.Reserve/16 {
@@ -152,7 +156,7 @@ func (s *spaceManager) capacityWith(free uint64) float64 {
 // warnFull logs why messages are refused, at most once a minute. The caller holds catalog.mu.
 func (s *spaceManager) warnFull(why string) {
 	if now := s.clock.now(); now >= s.warnAt {
-		s.warnAt = now + warnFullEvery
+		s.warnAt, s.warned = now+warnFullEvery, true
 		n, size := s.catalog.index.Sum()
 		s.engine.log.Warn("inbox store: full, new messages are refused", "dir", s.engine.dir, "why", why,
 			"messages", n+s.catalog.logs.messages, "bytes", size+s.catalog.logs.bytes)

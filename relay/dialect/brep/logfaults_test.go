@@ -8,10 +8,13 @@ import (
 	"path/filepath"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/cluster"
@@ -372,5 +375,37 @@ func TestLostClusterRefusesNoAppend(t *testing.T) {
 		for f, err := owner.Receive(); err == nil; f, err = owner.Receive() {
 			require.NotEqual(t, frame.TypeLogReply, f.Type, "the client must send it again, but got %q", f.Payload)
 		}
+	})
+}
+
+func TestFailedRemovalOnAFullDiskKeepsTheRoster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem, full := vfs.NewMem(), new(atomic.Bool)
+		fs := errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
+			if full.Load() && op.Kind == errorfs.OpFileWrite && strings.HasSuffix(op.Path, ".log") {
+				return syscall.ENOSPC
+			}
+			return nil
+		}))
+		db, err := disk.Open("data", &disk.Options{FS: fs, Reserve: 8 << 20})
+		require.NoError(t, err)
+		defer db.Close()
+		r := newRig(t, withLogs(db.Inbox(), nil))
+		defer r.server.Close()
+		owner := r.host()
+
+		mem.TestingSetDiskUsage(vfs.DiskUsage{TotalBytes: 1 << 30})
+		time.Sleep(time.Second)
+		full.Store(true)
+		removal := signRoster(groupOwner, firstRoster, removeMember)
+		reply := owner.call(owner.rosterFrame(removal, false))
+		full.Store(false)
+		require.Equal(t, frame.CodeStorageFull, reply.Code)
+		time.Sleep(time.Second)
+		n, _, err := db.Inbox().Count(t.Context(), inbox.Address{Realm: relay.RealmLog, Name: string(rosterLog[:])})
+		require.NoError(t, err)
+		require.Equal(t, 1, n)
+
+		owner.must(owner.rosterFrame(removal, false))
 	})
 }

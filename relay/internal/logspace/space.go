@@ -304,6 +304,11 @@ func (s *Space) Usage(ctx context.Context, source Source) (Usage, error) {
 	}
 	u := Usage{Used: max(r.used, all.bytes), Capacity: r.total}
 	u.All = fill(u.Used, r.ordinary(), r.total, all.parts >= r.parts || s.gauge.atLogLimit())
+	if store, ok := s.config.Inbox.(fairshare.Gauge); ok {
+		if used, added := store.Fill(1 << 10); used+added > 1 { // of letters, or its disk of other files
+			u.All = logs.Full
+		}
+	}
 	if source != (Source{}) {
 		u.Own = fill(own.bytes, r.share(), r.share()+r.reserve(), own.parts >= r.sourceParts())
 	}

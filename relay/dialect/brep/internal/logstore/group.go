@@ -13,6 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
+	"github.com/sotto-relay/sotto/relay/internal/logspace"
 )
 
 // A group caches the roster of a group that is in use, and serializes the changes other than appends. It is
@@ -195,7 +196,7 @@ func (g *group) latest(ctx context.Context, id logs.ID) (*inbox.Entry, error) {
 }
 
 // replace stores a roster or snapshot, and then deletes the previous one. It is called within change.
-func (g *group) replace(ctx context.Context, e *inbox.Entry) error {
+func (g *group) replace(ctx context.Context, e *inbox.Entry, p logspace.Priority) error {
 	if err := g.loading.acquire(ctx); err != nil {
 		return err
 	}
@@ -206,11 +207,12 @@ func (g *group) replace(ctx context.Context, e *inbox.Entry) error {
 	}
 	seq, err := s.put(ctx, e, inbox.Quota{})
 	if isRoster && errors.Is(err, inbox.ErrStorageFull) {
-		// This needs no room, but loses both if the disk fails. Members can present a roster again.
-		seq, err = s.put(ctx, e, inbox.Quota{Messages: 1, DropOldest: true})
+		seq, err = s.putReplacement(ctx, e, p == logspace.Removal)
 	}
 	if err == nil {
-		_, err = s.deleteBefore(ctx, e.To, seq)
+		if _, err = s.deleteBefore(ctx, e.To, seq); errors.Is(err, inbox.ErrStorageFull) {
+			return nil // the later entry counts
+		}
 	}
 	return err
 }
@@ -234,7 +236,7 @@ func (g *group) renew(ctx context.Context, r *storedRoster) error {
 			return err
 		}
 		e.Expires = g.keeper.rosterExpiry()
-		if err = g.replace(ctx, e); err == nil {
+		if err = g.replace(ctx, e, logspace.Normal); err == nil {
 			g.renewAfter.Store(0)
 		}
 		return err

@@ -58,7 +58,7 @@ func (s *Session) refuse(v logspace.Verdict) error {
 func (s *Session) replace(ctx context.Context, g *group, e *inbox.Entry, oldSize int, p logspace.Priority) error {
 	w := logspace.Write{Log: logs.ID([]byte(e.To.Name)), Bytes: int64(len(e.Data) - oldSize), Priority: p}
 	if w.Bytes <= 0 {
-		return g.replace(ctx, e)
+		return g.replace(ctx, e, p)
 	}
 	if oldSize == 0 {
 		w.Entries = 1
@@ -67,7 +67,7 @@ func (s *Session) replace(ctx context.Context, g *group, e *inbox.Entry, oldSize
 		if v.Short != nil {
 			return s.refuse(v)
 		}
-		return g.replace(ctx, e)
+		return g.replace(ctx, e, p)
 	})
 }
 

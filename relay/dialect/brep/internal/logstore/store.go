@@ -174,3 +174,20 @@ func (s store) scanPage(ctx context.Context, id logs.ID, after logs.Anchor, cred
 	}
 	return page{entries: p.entries[:1], bytes: len(p.entries[0].Frame), next: oldest}, nil
 }
+
+// A replacer is a store that has room for a replacement when it is full. See the store of package disk.
+type replacer interface {
+	PutReplacement(ctx context.Context, e *inbox.Entry, urgent bool, done func(inbox.Result))
+}
+
+// putReplacement is put for a full store, and for an entry that supersedes all others of its log.
+func (s store) putReplacement(ctx context.Context, e *inbox.Entry, urgent bool) (seq uint64, err error) {
+	r, ok := s.Store.(replacer)
+	if !ok {
+		return s.put(ctx, e, inbox.Quota{Messages: 1, DropOldest: true})
+	}
+	done := make(chan inbox.Result, 1)
+	r.PutReplacement(ctx, e, urgent, func(r inbox.Result) { done <- r })
+	result := <-done
+	return result.Seq, result.Err
+}
