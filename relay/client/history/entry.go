@@ -122,12 +122,16 @@ func cutField(b []byte) (field, rest []byte, err error) {
 
 // seal pads, encrypts and signs a body, in the epoch of v.
 func seal(author *crypto.Identity, v *extension.View, t frame.Type, h logs.Header, body []byte) *frame.Brep {
+	return sealInto(newFrame(t, nil), author, v, h, body)
+}
+
+// sealInto is seal for a frame that has its type and ID.
+func sealInto(f *frame.Brep, author *crypto.Identity, v *extension.View, h logs.Header, body []byte) *frame.Brep {
 	h.Epoch = v.Current.Epoch
 	padded := appendField(make([]byte, 0, wire.PadUp(4+len(body))), body)
-	f := newFrame(t, h.Append(nil, t))
-	f.Sender = author.Public()
+	f.Sender, f.Payload = author.Public(), h.Append(nil, f.Type)
 	f.Payload = v.Current.Key.AEAD().Seal(f.Payload, nil, padded[:cap(padded)], associatedData(f, f.Payload))
-	f.Signature = crypto.SignFrame(author, uint8(t), f.ID, f.Payload)
+	f.Signature = crypto.SignFrame(author, uint8(f.Type), f.ID, f.Payload)
 	return f
 }
 

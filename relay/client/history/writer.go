@@ -3,6 +3,7 @@ package history
 import (
 	"context"
 	"crypto/rand"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
@@ -33,6 +34,8 @@ type writer struct {
 	room chan struct{} // wakes that caller
 	wake chan struct{} // wakes the goroutine
 
+	lastID [16]byte // belongs to the goroutine; see nextID
+
 	resumed chan struct{} // closed when the entries that an earlier client has left have ended
 
 	mu      sync.Mutex
@@ -60,6 +63,7 @@ func newWriter(l *Log) *writer {
 	w := &writer{
 		log: l, turn: make(chan struct{}, 1), room: make(chan struct{}, 1), wake: make(chan struct{}, 1), resumed: make(chan struct{}),
 	}
+	rand.Read(w.lastID[:])
 	left := l.parts.Appends.Take(l.id)
 	done := make(chan error, len(left))
 	w.update(func() {
@@ -212,7 +216,8 @@ func (w *writer) sendOn(link *exchange.Link) error {
 				if w.log.foundEmpty.Load() {
 					markFoundEmpty(p.Body)
 				}
-				p.frame = seal(w.log.parts.Identity, view, frame.TypeAppend, logs.Header{Log: w.log.id}, p.Body)
+				f := &frame.Brep{Type: frame.TypeAppend, ID: w.nextID()}
+				p.frame = sealInto(f, w.log.parts.Identity, view, logs.Header{Log: w.log.id}, p.Body)
 			}
 			err = link.Send(link.Context, p.frame, func(r *logs.Reply) { w.settle(p, &r.Roster, refusal(r)) })
 		}
@@ -229,6 +234,13 @@ func (w *writer) sendOn(link *exchange.Link) error {
 			}
 		}
 	}
+}
+
+// nextID returns the ID for a frame. A writer's IDs count up from a random start, which lets a relay check
+// for repeats in one place of its index.
+func (w *writer) nextID() [16]byte {
+	binary.BigEndian.PutUint64(w.lastID[8:], binary.BigEndian.Uint64(w.lastID[8:])+1)
+	return w.lastID
 }
 
 // next returns the next entry to send on link, or nil if there is none yet. If idle is true, the goroutine
