@@ -168,6 +168,23 @@ func TestOneSourceGetsASixteenth(t *testing.T) {
 	}
 }
 
+func TestDocumentAtAFullShareWantsASnapshot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := sharedRig(t, nil)
+		writer, reader := r.logPeerAt(groupMember, 1), r.logPeerAt(groupAdmin, 2)
+		writer.add(document, "first")
+		read := reader.follow(document, logs.Anchor{})
+		require.Zero(t, reader.reply(read).Flags&logs.SnapshotWanted)
+		writer.fill(document, largeEntry, frame.CodeQuota)
+		start := time.Now()
+		for reader.reply(read).Flags&logs.SnapshotWanted == 0 {
+		}
+		require.Zero(t, time.Since(start), "not only when it is half expired")
+		writer.refused(frame.CodeQuota, writer.entry(document, strings.Repeat("x", largeEntry)))
+		reader.silent(read) // it is asked only once a minute
+	})
+}
+
 func TestFeedAtAFullShareDropsJustEnough(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := sharedRig(t, nil)

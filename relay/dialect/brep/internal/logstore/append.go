@@ -105,6 +105,9 @@ func (p *pendingAppend) storeWithin(v logspace.Verdict, e *inbox.Entry, quota in
 	r := <-done
 	if refused && errors.Is(r.Err, inbox.ErrInboxFull) {
 		r.Err = s.refuse(v)
+		if id := logs.ID([]byte(e.To.Name)); id.Kind() == logs.KindDocument {
+			k.askForRoom(id)
+		}
 	} else if v.Short != nil && len(r.Dropped) > 0 {
 		counters, _ := s.shortage(v)
 		counters.Dropped.Add(int64(len(r.Dropped)))

@@ -44,11 +44,12 @@ type keeper struct {
 	loads     lock // has maxLoads places; see reload
 	markShare fairshare.Guard
 
-	mu     sync.Mutex
-	groups map[logs.Group]*group // those in use, and those in unused
-	unused groupCache
-	asked  *ttlcache.Cache[logs.ID, bool] // documents whose snapshot was asked for; true until an anchor is added
-	splits *ttlcache.Cache[splitKey, *splitRoster]
+	mu      sync.Mutex
+	groups  map[logs.Group]*group // those in use, and those in unused
+	unused  groupCache
+	asked   *ttlcache.Cache[logs.ID, bool]     // documents whose snapshot was asked for; true until an anchor is added
+	cramped *ttlcache.Cache[logs.ID, struct{}] // documents that could not grow, until their snapshot is asked for
+	splits  *ttlcache.Cache[splitKey, *splitRoster]
 }
 
 var _ loghost.Keeper = (*keeper)(nil)
@@ -59,6 +60,7 @@ func newKeeper(server *loghost.Server) *keeper {
 		groups: make(map[logs.Group]*group), asked: ttlcache.New[logs.ID, bool](1 << 14),
 		splits: newSplitCache(), index: newIndex(memlimit.Share(32, 1<<30)), loads: make(lock, maxLoads),
 	}
+	k.cramped = ttlcache.New[logs.ID, struct{}](1 << 14)
 	k.readPool = newReadPool(server.LimitSources)
 	k.cached.limit, k.unused.limit = int(memlimit.Share(32, 32<<20)), int(memlimit.Share(64, 256<<20))
 	k.lister, _ = server.Inbox.(inbox.Lister)
@@ -153,6 +155,7 @@ func (k *keeper) WakeAll() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.asked.Sweep(time.Now())
+	k.cramped.Sweep(time.Now())
 	k.splits.Sweep(time.Now())
 	for _, g := range k.groups {
 		g.wake()

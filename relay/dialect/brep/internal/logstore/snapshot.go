@@ -134,26 +134,44 @@ func (t *tail) wantsSnapshot(ctx context.Context, m *turnMemory) bool {
 	if err != nil || n == 0 {
 		return false
 	}
-	if n < k.Entries-k.Entries/2 && bytes < k.Bytes-k.Bytes/2 {
-		if now.Unix() < t.youngUntil.Load() || m.beginLoad() != nil {
-			return false
-		}
-		oldest, _ := k.store.first(ctx, t.log, 0)
-		if oldest == nil {
-			return false
-		}
-		if half := oldest.Stored.Add(oldest.Expires.Sub(oldest.Stored) / 2); now.Before(half) {
-			t.youngUntil.Store(half.Unix())
-			return false
-		}
-	}
+	isDue := n >= k.Entries-k.Entries/2 || bytes >= k.Bytes-k.Bytes/2 || t.isHalfExpired(ctx, m, now)
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.asked.Has(t.log, now) {
+	if k.asked.Has(t.log, now) || !isDue && !k.cramped.Has(t.log, now) {
 		return false
 	}
-	k.asked.Put(t.log, true, now.Add(askInterval))
+	k.cramped.Remove(t.log)
+	k.asked.Put(t.log, isDue, now.Add(askInterval)) // anybody can get a refusal, so that earns no free anchor
 	return true
+}
+
+// isHalfExpired reports whether the oldest entry has passed half of its lifetime.
+func (t *tail) isHalfExpired(ctx context.Context, m *turnMemory, now time.Time) bool {
+	if now.Unix() < t.youngUntil.Load() || m.beginLoad() != nil {
+		return false
+	}
+	oldest, _ := t.group.keeper.store.first(ctx, t.log, 0)
+	if oldest == nil {
+		return false
+	}
+	half := oldest.Stored.Add(oldest.Expires.Sub(oldest.Stored) / 2)
+	if now.Before(half) {
+		t.youngUntil.Store(half.Unix())
+		return false
+	}
+	return true
+}
+
+// askForRoom has a reader asked for a snapshot of a document that cannot grow.
+func (k *keeper) askForRoom(id logs.ID) {
+	now := time.Now()
+	k.mu.Lock()
+	known := k.cramped.Has(id, now)
+	k.cramped.Put(id, struct{}{}, now.Add(time.Hour))
+	k.mu.Unlock()
+	if !known {
+		k.Wake(addressOf(id))
+	}
 }
 
 // isAnchor reports whether an entry may be the fresh anchor for a snapshot that was asked for. It does so

@@ -18,9 +18,9 @@ func newSpace(server *loghost.Server) *space { return server.Space() }
 
 var (
 	errLogSpace = &relay.Refusal{Code: relay.CodeStorageFull,
-		Reason: "the relay has no more room for logs; erase a log, or ask its operator for more"}
+		Reason: "the relay has no more room for logs; shorten a document with a snapshot, erase a log, or ask its operator for more"}
 	errSourceSpace = &relay.Refusal{Code: relay.CodeQuota,
-		Reason: "your network address has used up its share of the relay's room for logs; erase a log, or ask its operator for more"}
+		Reason: "your network address has used up its share of the relay's room for logs; shorten a document with a snapshot, erase a log, or ask its operator for more"}
 )
 
 // source returns the pseudonym under which the peer is charged, or zero if it has no share.
