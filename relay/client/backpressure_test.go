@@ -240,3 +240,19 @@ func TestUnobservedFailureIsLogged(t *testing.T) {
 		assert.Contains(t, log.String(), "failures=4")
 	})
 }
+
+func TestUnobservedRevocationIsLogged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log bytes.Buffer
+		r, bob := newRig(t), testenv.NumberedIdentity(2)
+		r.store = inbox.NewMemory(&inbox.MemoryOptions{MaxBytes: 1})
+		r.start()
+		alice := r.client(testenv.NumberedIdentity(1), func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
+		reader := r.client(bob, nil)
+		send(t, alice, bob, "handed, but never read", Clear())
+		require.NoError(t, reader.Close())
+		time.Sleep(time.Minute)
+		alice.Close()
+		assert.Contains(t, log.String(), "set Trace.Revoked")
+	})
+}

@@ -252,6 +252,7 @@ type Trace struct {
 	// success. err is ErrExpired, ErrUnread or a *RefusedError, and r has the status reached
 	// so far. It is also called with ErrUnreadable or ErrDiscarded when a recipient says so of an
 	// earlier message, even one from another Client. The ID is then only the recipient's word.
+	// If Revoked is nil, warnings are logged as for Settled.
 	Revoked func(to crypto.PublicKey, r Receipt, err error)
 
 	// BadReceipt is called for a Read receipt without a valid signature of the recipient. The
@@ -360,10 +361,10 @@ func (t *Trace) withDefaults(logger *slog.Logger) *Trace {
 		full.Sealed = func(crypto.PublicKey, [16]byte, crypto.Suite) {}
 	}
 	if full.Settled == nil {
-		full.Settled = logFailures(logger)
+		full.Settled = logFailures(logger, "client: a queued message has failed, and is not sent again; set Trace.Settled to see each one")
 	}
 	if full.Revoked == nil {
-		full.Revoked = func(crypto.PublicKey, Receipt, error) {}
+		full.Revoked = logFailures(logger, "client: a message has failed after it was sent; set Trace.Revoked to see each one")
 	}
 	if full.BadReceipt == nil {
 		full.BadReceipt = func(crypto.PublicKey, [16]byte) {}

@@ -83,7 +83,8 @@
 // The relay delivers up to 256 unacknowledged letters or 8 MiB. Receipts keep arriving when
 // that window is full, so an application may send from its handler, or never read letters at
 // all. Letters that are unconsumed when the connection or the Client ends are delivered again
-// after the next login, in order.
+// after the next login, in order. If the relay then has no room to store one that was only Handed,
+// its sender's [Trace].Revoked is called; [Until](Stored) rules that out.
 //
 // As long as both Clients run, nothing is lost and nothing reaches the application twice, even
 // if connections are cut and relays are killed. With [Config].Store this also holds for a

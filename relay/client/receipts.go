@@ -27,16 +27,15 @@ func newOutbox(cfg *Config, shared, online func() bool) *outbox.Outbox {
 	})
 }
 
-// logFailures returns the default of Trace.Settled, so that no message is lost unnoticed.
-func logFailures(logger *slog.Logger) func(crypto.PublicKey, Receipt, error) {
+// logFailures returns the default of Trace.Settled or Revoked, so that no message is lost unnoticed.
+func logFailures(logger *slog.Logger, message string) func(crypto.PublicKey, Receipt, error) {
 	var failures atomic.Uint64
 	return func(to crypto.PublicKey, _ Receipt, err error) {
 		if err == nil || err == ErrCancelled || err == ErrClosed {
 			return
 		}
 		if n := failures.Add(1); bits.OnesCount64(n) == 1 {
-			logger.Warn("client: a queued message has failed, and is not sent again; set Trace.Settled to see each one",
-				"to", to, "err", err, "failures", n)
+			logger.Warn(message, "to", to, "err", err, "failures", n)
 		}
 	}
 }

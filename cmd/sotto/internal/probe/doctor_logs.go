@@ -24,7 +24,7 @@ func (d *doctor) checkLogs(ctx context.Context) (status, text, advice string) {
 	case err != nil:
 		return unanswered("say whether logs have room", "full logs go unnoticed", err)
 	case room.Relay == logs.Full:
-		return statusFail, "the room for logs is full, so new groups are refused and chats cannot grow", remedy
+		return statusFail, "the room for logs or the whole store is full, so new groups are refused, and chats drop their oldest entries or stop", remedy
 	case room.Source == logs.Full:
 		return statusFail, "this address has used up its share of the room for logs, so its new groups are refused",
 			remedy + "; behind a reverse proxy, set --trusted-proxy"
