@@ -40,8 +40,14 @@ func TestLogIsReadAndFollowed(t *testing.T) {
 		// After a restore, another entry can have the same seq.
 		member.refused(frame.CodeNotFound, member.readFrame(logs.Read{Log: feed, After: logs.Anchor{Seq: first[0].Seq}, Credit: 1}))
 
-		r := member.call(member.readFrame(logs.Read{Log: feed, Credit: uint32(len(first[0].Frame) + 1)}))
-		require.Equal(t, "one two", wordsOf(r.Entries))
+		limited := member.readFrame(logs.Read{Log: feed, Credit: uint32(len(first[0].Frame) + 1)})
+		r := member.call(limited)
+		entries := r.Entries
+		if r.Flags == 0 { // the entry that exceeds the credit may have a reply of its own
+			r = member.reply(limited)
+			entries = append(entries, r.Entries...)
+		}
+		require.Equal(t, "one two", wordsOf(entries))
 		require.EqualValues(t, logs.Last, r.Flags, "the credit is spent")
 	})
 }
