@@ -52,8 +52,9 @@ const maxReplacementGrowth = 4 << 10
 
 // limits returns the values of Options.MaxBytes and Reserve that apply to a growth.
 //
-// Rotations and replacements may go further, so that in a full store feeds still rotate and members can be removed. Feeds stop
-// first, so they cannot block a removal. Neither reaches the half of the reserve that the state and compactions need.
+// Rotations and replacements may go further, so that in a full store feeds still rotate and members can be removed.
+// Feeds stop first, so they cannot block a removal. Apart from mayOverdraw, neither reaches the half of the reserve
+// that the state and compactions need.
 func (s *spaceManager) limits(g growth) (maxBytes, reserve int64) {
 	maxBytes, reserve = s.o.MaxBytes, s.o.Reserve
 	if !g.rotates && !g.replaces || g.bytes > maxReplacementGrowth {
