@@ -1,5 +1,7 @@
-import { applyAwarenessUpdate, type Awareness, encodeAwarenessUpdate, removeAwarenessStates } from 'y-protocols/awareness';
+import { applyAwarenessUpdate, Awareness, encodeAwarenessUpdate, removeAwarenessStates } from 'y-protocols/awareness';
+import type * as Y from 'yjs';
 import { concat, hex, sha256, utf8 } from '../bytes.js';
+import { check, optional, withMethod } from '../check.js';
 import type { Client } from '../client.js';
 import { asError, type SottoError } from '../errors.js';
 import type { Group } from '../groups/group.js';
@@ -8,7 +10,7 @@ import type { Publication } from '../publications.js';
 const interval = 100; // ms between publications
 
 /** Shares awareness states over a topic of the group, whose name is blinded (spec logs.md, "Yjs"). */
-export class AwarenessTopic {
+class AwarenessTopic {
   private readonly topic: Promise<string>;
   private online = false;
   private changed = false;
@@ -83,5 +85,37 @@ export class AwarenessTopic {
 
   private report(err: unknown): void {
     if (!this.signal.aborted) this.onError(asError(err));
+  }
+}
+
+/** A provider's awareness, which it shares while it is connected. */
+export class SharedAwareness {
+  readonly awareness: Awareness;
+  private topic: AwarenessTopic | undefined;
+
+  constructor(
+    private readonly client: Client, private readonly group: Group, private readonly name: string, doc: Y.Doc,
+    private readonly option: Awareness | false | undefined, private readonly onError: (err: SottoError) => void,
+  ) {
+    if (option !== false) check('the option awareness', option, optional(withMethod('getStates', 'an Awareness, or false')));
+    this.awareness = option || new Awareness(doc);
+  }
+
+  /** Shares it until the signal is aborted. It may follow `destroy`. */
+  start(signal: AbortSignal): void {
+    if (this.option !== false) this.topic = new AwarenessTopic(this.client, this.group, this.name, this.awareness, signal, this.onError);
+  }
+
+  /** Called when the document has been read on a new connection. */
+  connected(): void {
+    this.topic?.connected();
+  }
+
+  disconnected(): void {
+    this.topic?.disconnected();
+  }
+
+  destroy(): void {
+    if (!this.option) this.awareness.destroy();
   }
 }

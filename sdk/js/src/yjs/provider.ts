@@ -1,4 +1,4 @@
-import { Awareness } from 'y-protocols/awareness';
+import type { Awareness } from 'y-protocols/awareness';
 import type * as Y from 'yjs';
 import { aBoolean, check, checkOptions, withMethod } from '../check.js';
 import type { Client } from '../client.js';
@@ -8,13 +8,13 @@ import type { Group } from '../groups/group.js';
 import { checkLog, openLog } from '../history/log.js';
 import { checkConnected, Wakeup } from '../history/source.js';
 import { sleep } from '../pacer.js';
-import { AwarenessTopic } from './awareness.js';
+import { SharedAwareness } from './awareness.js';
 import { Replica } from './replica.js';
 import { retryDelay, Uploader } from './uploader.js';
 
 export interface ProviderOptions {
   /** Default: a new one, which `destroy` destroys. */
-  awareness?: Awareness;
+  awareness?: Awareness | false;
   /** With false, the provider waits for a call of `connect`. */
   connect?: boolean;
 }
@@ -38,7 +38,6 @@ const disconnected = (): SottoError => new SottoError('closed', 'the provider is
 interface Attachment {
   controller: AbortController;
   uploader: Uploader;
-  topic: AwarenessTopic;
 }
 
 /**
@@ -51,15 +50,15 @@ export class SottoProvider extends Emitter<ProviderEvents> {
   #status: ProviderEvents['status']['status'] = 'disconnected';
   #attachment: Attachment | undefined;
   #reason = disconnected(); // why there is no attachment
-  readonly #ownsAwareness: boolean;
+  readonly #shared: SharedAwareness;
 
   constructor(private readonly client: Client, private readonly group: Group, readonly name: string, readonly doc: Y.Doc, options: ProviderOptions = {}) {
     super();
     checkLog(client, group, name);
     check('the document', doc, withMethod('transact', 'a Y.Doc'));
-    checkOptions(options, { awareness: withMethod('getStates', 'an Awareness'), connect: aBoolean });
-    this.#ownsAwareness = !options.awareness;
-    this.awareness = options.awareness ?? new Awareness(doc);
+    checkOptions(options, { connect: aBoolean });
+    this.#shared = new SharedAwareness(client, group, name, doc, options.awareness, (err) => this.#report(err));
+    this.awareness = this.#shared.awareness;
     doc.on('update', this.#onUpdate);
     doc.on('destroy', this.#onDestroy);
     if (options.connect ?? true) this.connect();
@@ -87,8 +86,8 @@ export class SottoProvider extends Emitter<ProviderEvents> {
     const attachment = (this.#attachment = {
       controller,
       uploader: new Uploader(controller.signal, report),
-      topic: new AwarenessTopic(this.client, this.group, this.name, this.awareness, controller.signal, report),
     });
+    this.#shared.start(controller.signal);
     this.#setStatus('connecting');
     Promise.all([this.#followConnection(attachment), this.#followLog(attachment)]).catch((err: unknown) => {
       if (controller.signal.aborted) return;
@@ -113,7 +112,7 @@ export class SottoProvider extends Emitter<ProviderEvents> {
     this.disconnect();
     this.doc.off('update', this.#onUpdate);
     this.doc.off('destroy', this.#onDestroy);
-    if (this.#ownsAwareness) this.awareness.destroy();
+    this.#shared.destroy();
   }
 
   readonly #onDestroy = (): void => this.destroy();
@@ -130,16 +129,15 @@ export class SottoProvider extends Emitter<ProviderEvents> {
   }
 
   /** Reports connections. It rejects when the client has stopped. */
-  async #followConnection({ controller: { signal }, uploader, topic }: Attachment): Promise<void> {
+  async #followConnection({ controller: { signal }, uploader }: Attachment): Promise<void> {
     await Promise.resolve(); // the caller of the constructor adds its listeners first
     await this.client.logPort.retry(async (link) => {
       signal.throwIfAborted();
-      topic.connected();
       this.#setStatus('connected');
       await new Wakeup().wait(link.signal, signal);
       signal.throwIfAborted();
       uploader.pause();
-      topic.disconnected();
+      this.#shared.disconnected();
       this.#setSynced(false);
       this.#setStatus('disconnected');
       checkConnected(link);
@@ -158,6 +156,7 @@ export class SottoProvider extends Emitter<ProviderEvents> {
           if (!entry.caughtUp || signal.aborted) continue;
           failures = 0;
           uploader.resume(replica);
+          if (!this.#synced) this.#shared.connected();
           this.#setSynced(true);
         }
       } catch (err) {
