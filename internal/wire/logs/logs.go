@@ -13,6 +13,9 @@ import (
 // Feature is what a relay that keeps logs lists in its capabilities.
 const Feature = "logs"
 
+// SnapshotsFeature is listed by a relay that accepts the mode Watch.
+const SnapshotsFeature = "snapshots"
+
 // ErrMalformed is the error of the decoders of frames.
 var ErrMalformed = errors.New("malformed log frame")
 
@@ -116,6 +119,7 @@ const (
 	Stop               // the end of the read with this frame's id
 	Check              // only whether the log may be read, and whether it is empty
 	Part               // the roster, with only the reader's part of the key block
+	Watch              // like Follow, for a document, with replies that have the flag SnapshotChanged
 )
 
 // A Read is the payload of a READ frame.
@@ -139,17 +143,31 @@ func DecodeRead(b []byte) (Read, error) {
 		return Read{}, ErrMalformed
 	}
 	r := Read{ID(b), Mode(b[anchorAt-1]), DecodeAnchor(b[anchorAt:]), binary.BigEndian.Uint32(b[anchorAt+AnchorSize:])}
-	if isRoster := r.Log == r.Log.Group().Roster(); r.Mode > Part || !isRoster && (!r.Log.IsLog() || r.Mode == Part) {
+	if !r.Mode.appliesTo(r.Log) {
 		return Read{}, ErrMalformed
 	}
 	return r, nil
 }
 
+func (m Mode) appliesTo(id ID) bool {
+	isRoster := id == id.Group().Roster()
+	switch m {
+	case Follow, Stop, Check:
+		return isRoster || id.IsLog()
+	case Part:
+		return isRoster
+	case Watch:
+		return id.Kind() == KindDocument
+	}
+	return false
+}
+
 // Flags of a Reply.
 const (
-	Last           = 1 << iota // no further reply to the frame follows
-	CaughtUp                   // the log had no later entry
-	SnapshotWanted             // the relay asks this reader for a snapshot
+	Last            = 1 << iota // no further reply to the frame follows
+	CaughtUp                    // the log had no later entry
+	SnapshotWanted              // the relay asks this reader for a snapshot
+	SnapshotChanged             // the reply has only Reply.Snapshot; never combined with other flags
 )
 
 // A Reply is the payload of a LOG_REPLY frame.
@@ -159,6 +177,10 @@ type Reply struct {
 	Code    frame.Code // not zero in a refusal
 	Reason  string     // only in a refusal
 	Entries []Entry    // never in a refusal
+
+	// Snapshot is the frame id of the document's snapshot, or zero if it has none. It is encoded only if Flags
+	// is SnapshotChanged, as an entry with seq 0.
+	Snapshot [16]byte
 }
 
 // ReplyOverhead is what a LOG_REPLY frame with one entry has in addition to that entry's frame.
@@ -180,6 +202,9 @@ func (r *Reply) Append(dst []byte) []byte { return AppendBody(r.AppendPrefix(dst
 func (r *Reply) AppendPrefix(dst []byte) []byte {
 	dst = append(append(dst, r.Flags), r.Roster[:]...)
 	dst = append(binary.BigEndian.AppendUint16(dst, uint16(r.Code)), r.Reason...)
+	if r.Flags == SnapshotChanged {
+		return append(Entry{Frame: r.Snapshot[:]}.appendHead(dst), r.Snapshot[:]...)
+	}
 	if len(r.Entries) > 0 {
 		dst = r.Entries[0].appendHead(dst)
 	}
@@ -219,6 +244,14 @@ func DecodeReply(b []byte) (Reply, error) {
 	if b = b[replySize:]; r.Code != 0 {
 		r.Flags |= Last
 		r.Reason = strings.ToValidUTF8(string(b), "\uFFFD")
+		return r, nil
+	}
+	if r.Flags == SnapshotChanged {
+		const size = len(r.Snapshot)
+		if len(b) != entrySize+size || binary.BigEndian.Uint64(b) != 0 || binary.BigEndian.Uint32(b[8:]) != uint32(size) {
+			return Reply{}, ErrMalformed
+		}
+		r.Snapshot = [size]byte(b[entrySize:])
 		return r, nil
 	}
 	for len(b) > 0 {

@@ -81,6 +81,7 @@ func nativeSeeds(p *peer) (seeds [][]byte) {
 		l.snapshot(logs.Anchor{Seq: 1}, "content"), l.logFrame(frame.TypeErase, document[:]),
 		l.readFrame(logs.Read{Log: document, Credit: 1}), l.readFrame(logs.Read{Log: rosterLog}),
 		l.readFrame(logs.Read{Log: feed, Mode: logs.Check}), l.readFrame(logs.Read{Log: feed, Mode: logs.Stop}),
+		l.readFrame(logs.Read{Log: document, Mode: logs.Watch, After: logs.Anchor{Seq: 1}, Credit: 1}),
 	} {
 		add(f)
 	}

@@ -38,6 +38,7 @@ func TestLogsCanBeOff(t *testing.T) {
 				in = p.next()
 			}
 			require.Equal(t, c.want, strings.Contains(string(in.Payload), `"logs"`))
+			require.Equal(t, c.want, strings.Contains(string(in.Payload), `"snapshots"`))
 		})
 	}
 }
@@ -56,6 +57,8 @@ func TestBadLogFramesAreRefused(t *testing.T) {
 				owner.logFrame(frame.TypeAppend), owner.logFrame(frame.TypeSnapshot), owner.logFrame(frame.TypeRoster),
 				owner.logFrame(frame.TypeRead), owner.logFrame(frame.TypeErase), owner.logFrame(frame.TypeErase, rosterLog[:]),
 				owner.entry(rosterLog, "x"), owner.entry(document.Snapshot(), "x"), owner.readFrame(logs.Read{Log: document.Snapshot()}),
+				owner.readFrame(logs.Read{Log: feed, Mode: logs.Watch}), owner.readFrame(logs.Read{Log: rosterLog, Mode: logs.Watch}),
+				owner.readFrame(logs.Read{Log: document, Mode: logs.Watch + 1}),
 				with(owner.entry(feed, "x"), func(f *frame.Brep) { f.ID = [16]byte{} }),
 				with(owner.snapshot(logs.Anchor{}, "x"), func(f *frame.Brep) { copy(f.Payload, feed[:]) }),
 				with(successor(nil), func(f *frame.Brep) { f.Payload[0] = 2 }),

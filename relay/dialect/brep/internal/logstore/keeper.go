@@ -143,7 +143,10 @@ func (k *keeper) Wake(a inbox.Address) {
 	case g == nil:
 	case id.Kind() == logs.KindRoster:
 		g.wake()
-	case g.tails[id] != nil:
+	case g.tails[id.Log()] == nil:
+	case id.Kind() == logs.KindSnapshot:
+		g.tails[id.Log()].wakeWatchers()
+	default:
 		g.tails[id].wake()
 	}
 }
@@ -158,6 +161,9 @@ func (k *keeper) WakeAll() {
 	k.cramped.Sweep(time.Now())
 	k.splits.Sweep(time.Now())
 	for _, g := range k.groups {
+		for _, t := range g.tails {
+			t.snapshotDoubts.Add(1)
+		}
 		g.wake()
 	}
 }

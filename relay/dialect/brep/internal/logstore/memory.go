@@ -95,7 +95,7 @@ func (m *turnMemory) keyOf(entries []logs.Entry) pageKey {
 	return pageKey{
 		log: r.tail.log, typ: frame.Type(entries[0].Frame[frame.BrepTypeOffset]),
 		first: anchorOf(entries[0]), last: anchorOf(entries[len(entries)-1]), bytes: logs.BodySize(entries),
-		private: r.part || !r.session.conn.SharesPages(),
+		private: r.mode == logs.Part || !r.session.conn.SharesPages(),
 	}
 }
 

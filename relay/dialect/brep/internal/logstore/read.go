@@ -17,13 +17,14 @@ type read struct {
 	previous, next *read // among the reads of the tail; guarded by keeper.mu
 	charge         readCharge
 	state          readState // guarded by Session.mu
-	part           bool      // its mode is logs.Part
+	mode           logs.Mode
 
 	// These belong to the goroutine that gives the read its turn.
 	live     bool // it has reached the end of the log, and uses the tail
 	reported bool // the last reply said that it had caught up
 	after    logs.Anchor
 	credit   int
+	snapshot [16]byte // the id of the last snapshot that it has sent or reported
 	awaited  *pageKey // the page for which its last turn had no memory, or nil
 }
 
@@ -60,11 +61,14 @@ func (s *Session) read(f *frame.Brep) (*group, error) {
 		s.conn.Limited("LogReads")
 		return g, errReads
 	}
-	r := &read{session: s, id: f.ID, part: q.Mode == logs.Part, after: q.After, credit: int(min(q.Credit, 1<<30))}
+	r := &read{session: s, id: f.ID, mode: q.Mode, after: q.After, credit: int(min(q.Credit, 1<<30))}
 	if err := s.charge(r, g, q.Log); err != nil {
 		return g, err
 	}
 	s.keeper.follow(r, q.Log)
+	if r.mode == logs.Watch && s.keeper.Clustered { // an announcement may be on its way
+		r.tail.snapshotDoubts.Add(1)
+	}
 	s.mu.Lock()
 	s.reads[r.id] = r
 	s.mu.Unlock()
@@ -162,7 +166,7 @@ func (r *read) fetchRoster(m *turnMemory) (*logs.Reply, error) {
 // rosterEntry returns the stored roster in the form that the read asks for, or the zero Entry if there is
 // none. It may be another one than expected.
 func (r *read) rosterEntry(ctx context.Context, expected *storedRoster) (logs.Entry, error) {
-	if r.part {
+	if r.mode == logs.Part {
 		whole, err := r.tail.group.split(ctx, expected)
 		if whole == nil {
 			return logs.Entry{}, err
@@ -179,6 +183,9 @@ func (r *read) rosterEntry(ctx context.Context, expected *storedRoster) (logs.En
 // nextPage returns the next reply to a read of a log, or nil if there is nothing to say or no memory for it.
 func (r *read) nextPage(m *turnMemory) (*logs.Reply, error) {
 	s, g, log, ctx := r.session, r.tail.group, r.tail.log, r.session.conn.Context()
+	if reply, err := r.snapshotChange(m); reply != nil || err != nil {
+		return reply, err
+	}
 	var p page
 	var err error
 	fromStore := true
@@ -202,6 +209,9 @@ func (r *read) nextPage(m *turnMemory) (*logs.Reply, error) {
 		return nil, errNotMember
 	}
 	r.after, r.credit, r.live = p.next, r.credit-p.bytes, r.live || p.atEnd
+	if p.isSnapshot() {
+		r.snapshot = anchorOf(p.entries[0]).ID
+	}
 	if p.atEnd {
 		reply.Flags |= logs.CaughtUp
 		if _, write := s.conn.Permissions(); write && fromStore && log.Kind() == logs.KindDocument && r.tail.wantsSnapshot(ctx, m) {

@@ -239,7 +239,11 @@ func (s *Session) erase(f *frame.Brep) (*group, error) {
 	return g, g.change(s.conn.Context(), func(ctx context.Context) error {
 		defer s.conn.Announce(addressOf(id))
 		if id.Kind() == logs.KindDocument { // first, or readers would take the rest for complete
-			if _, err := s.trim(ctx, id.Snapshot(), math.MaxUint64); err != nil {
+			n, err := s.trim(ctx, id.Snapshot(), math.MaxUint64)
+			if n > 0 || err != nil {
+				s.conn.Announce(addressOf(id.Snapshot()))
+			}
+			if err != nil {
 				return err
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay/internal/logspace"
 )
@@ -23,15 +24,20 @@ type snapshot struct {
 
 func (g *group) snapshot(ctx context.Context, id logs.ID) (snapshot, error) {
 	e, err := g.latest(ctx, id.Snapshot())
+	return parseSnapshot(e), err
+}
+
+// parseSnapshot returns the zero snapshot if e is nil or damaged.
+func parseSnapshot(e *inbox.Entry) snapshot {
 	if e == nil {
-		return snapshot{}, err
+		return snapshot{}
 	}
 	f, _ := frame.DecodeBrep(e.Data)
 	h, _, err := logs.DecodeHeader(frame.TypeSnapshot, f.Payload)
 	if err != nil {
-		return snapshot{}, nil // the next one replaces it
+		return snapshot{} // the next one replaces it
 	}
-	return snapshot{logs.Entry{Seq: e.Seq, Frame: e.Data}, h.Anchor}, nil
+	return snapshot{logs.Entry{Seq: e.Seq, Frame: e.Data}, h.Anchor}
 }
 
 // pageAfter is store.pageAfter with snapshots. The group's next roster is at least as new as the page.
@@ -56,7 +62,7 @@ func (g *group) pageAfter(ctx context.Context, m *turnMemory, id logs.ID, after 
 		}
 	}
 	// The snapshot is read last, because entries are deleted only after it has been stored.
-	switch s, err := g.snapshot(ctx, id); {
+	switch s, err := m.read.tail.loadSnapshot(ctx, false); {
 	case err != nil:
 		return page{}, err
 	case gone && s.anchor != after:
@@ -94,6 +100,7 @@ func (s *Session) snapshot(f *frame.Brep, encoded []byte) (*group, error) {
 		frees, err := k.store.holdsBefore(ctx, h.Log, anchor.Seq, int64(len(encoded)-len(old.Frame)))
 		if err == nil {
 			err = s.replace(ctx, g, newEntry(h.Log.Snapshot(), s.key, encoded, anchor.Expires), len(old.Frame), exemptIf(frees))
+			s.conn.Announce(addressOf(h.Log.Snapshot())) // it may have been stored in spite of an error
 		}
 		if err != nil {
 			return err

@@ -105,6 +105,10 @@ type page struct {
 	stale   bool        // it may have one by now
 }
 
+func (p *page) isSnapshot() bool {
+	return len(p.entries) > 0 && frame.Type(p.entries[0].Frame[frame.BrepTypeOffset]) == frame.TypeSnapshot
+}
+
 // add appends an entry, unless the page is full or has used up the credit.
 func (p *page) add(e logs.Entry, credit int) bool {
 	if len(p.entries) > 0 && (p.bytes >= credit || p.bytes+len(e.Frame) > pageBytes) {

@@ -30,6 +30,9 @@ type tail struct {
 	wakes      atomic.Uint64
 	youngUntil atomic.Int64 // Unix time before which no entry is half expired
 
+	snapshot       atomic.Pointer[snapshotVersion] // nil until it is loaded; replaced under group.loading
+	snapshotDoubts atomic.Uint64                   // counts the events after which the snapshot may be another
+
 	filling lock        // guards the rest
 	placed  bool        // base is set
 	atEnd   bool        // the last read of the store has reached the end of the log
