@@ -6,18 +6,26 @@ import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { build } from 'esbuild';
 import type * as sdk from '../src/index.js';
+import type * as yjs from '../src/yjs/index.js';
 import { scratch } from './relay.js';
 import { root } from './vectors.js';
 
-/** Returns the SDK as a module, or as a script that defines the global `sotto`. Without a commit, it is that of the working tree. */
-export async function bundleSDK(format: 'esm' | 'iife', commit?: string): Promise<string> {
-  const cwd = fileURLToPath(root);
+const cwd = fileURLToPath(root);
+const nodePaths = [join(cwd, 'sdk/js/node_modules')];
+
+/** Returns the directory with the SDK's sources, of a commit or of the working tree. */
+function sources(commit?: string): string {
   const dir = commit === undefined ? cwd : scratch();
   if (commit !== undefined) {
     execFileSync('tar', ['-x', '-C', dir], { input: execFileSync('git', ['archive', commit, 'sdk/js/src'], { cwd, maxBuffer: 16 << 20 }) });
   }
+  return join(dir, 'sdk/js/src');
+}
+
+/** Returns the SDK as a module, or as a script that defines the global `sotto`. Without a commit, it is that of the working tree. */
+export async function bundleSDK(format: 'esm' | 'iife', commit?: string): Promise<string> {
   const { outputFiles } = await build({
-    entryPoints: [join(dir, 'sdk/js/src/index.ts')], bundle: true, format, globalName: 'sotto', write: false, nodePaths: [join(cwd, 'sdk/js/node_modules')],
+    entryPoints: [join(sources(commit), 'index.ts')], bundle: true, format, globalName: 'sotto', write: false, nodePaths,
   });
   return outputFiles[0]!.text;
 }
@@ -27,4 +35,18 @@ export async function loadSDK(commit?: string): Promise<typeof sdk> {
   const file = join(scratch(), 'sdk.mjs');
   writeFileSync(file, await bundleSDK('esm', commit));
   return import(pathToFileURL(file).href);
+}
+
+/** Imports a commit's SDK with its Yjs provider, which uses the same copy of Yjs as the tests. */
+export async function loadSDKWithYjs(commit: string): Promise<typeof sdk & typeof yjs> {
+  const outfile = join(scratch(), 'sdk.mjs');
+  await build({
+    stdin: { contents: "export * from './index.ts'; export * from './yjs/index.ts';", resolveDir: sources(commit) },
+    bundle: true, format: 'esm', outfile, nodePaths,
+    plugins: [{
+      name: 'shared Yjs',
+      setup: (b) => b.onResolve({ filter: /^(yjs$|y-protocols\/)/ }, ({ path }) => ({ path: import.meta.resolve(path), external: true })),
+    }],
+  });
+  return import(pathToFileURL(outfile).href);
 }
