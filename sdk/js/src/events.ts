@@ -43,6 +43,11 @@ export class Emitter<Events extends { error: Error }> {
       });
     }
   }
+
+  /** @internal Vue does not wrap an object that has a tag in a proxy, through which #private fields cannot be read. */
+  get [Symbol.toStringTag](): string {
+    return this.constructor.name;
+  }
 }
 
 /** Calls f at events of a browser, which Node has not, until the returned function is called. */

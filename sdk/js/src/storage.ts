@@ -49,6 +49,11 @@ export class MemoryStorage implements Storage {
   async list(prefix: string): Promise<[string, unknown][]> {
     return [...this.values].filter(([name]) => name.startsWith(prefix)).sort(([a], [b]) => (a < b ? -1 : 1));
   }
+
+  /** @internal Keeps Vue from wrapping it, and so the stored values, in proxies. */
+  get [Symbol.toStringTag](): string {
+    return 'MemoryStorage';
+  }
 }
 
 /** The part of the Web Storage API that WebStorage uses. */

@@ -108,6 +108,11 @@ export class Channel implements AsyncIterable<Bytes> {
   abort(): void {
     this.#connection.abort(AbortReason.application);
   }
+
+  /** @internal Keeps Vue from wrapping it in a proxy; see Emitter. */
+  get [Symbol.toStringTag](): string {
+    return 'Channel';
+  }
 }
 
 /** @internal Returns the bytes of what the application sends, not necessarily as a copy. */

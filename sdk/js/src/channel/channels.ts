@@ -176,6 +176,11 @@ export class Channels {
     this.#acceptor.close(reason);
     this.#stopServices(reason);
   }
+
+  /** @internal Keeps Vue from wrapping it in a proxy; see Emitter. */
+  get [Symbol.toStringTag](): string {
+    return 'Channels';
+  }
 }
 
 function serviceName(service: string): Bytes {

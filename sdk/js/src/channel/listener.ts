@@ -114,4 +114,9 @@ export class Listener implements AsyncIterable<Channel> {
       if (!this.#backlog.closed) throw err;
     }
   }
+
+  /** @internal Keeps Vue from wrapping it in a proxy; see Emitter. */
+  get [Symbol.toStringTag](): string {
+    return 'Listener';
+  }
 }

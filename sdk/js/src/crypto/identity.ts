@@ -176,6 +176,11 @@ export class Identity {
   toJSON(): Key {
     return this.key;
   }
+
+  /** @internal Keeps Vue from wrapping it in a proxy; see Emitter. */
+  get [Symbol.toStringTag](): string {
+    return 'Identity';
+  }
 }
 
 const version = 'sotto identity v1';

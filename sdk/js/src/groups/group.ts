@@ -107,4 +107,9 @@ export class Group {
   usableKeys(): GroupKey[] {
     return usableKeys(this.#state, Date.now()).map(({ key }) => key);
   }
+
+  /** @internal Keeps Vue from wrapping it in a proxy; see Emitter. */
+  get [Symbol.toStringTag](): string {
+    return 'Group';
+  }
 }

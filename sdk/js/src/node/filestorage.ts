@@ -109,6 +109,11 @@ export class FileStorage implements Storage {
     this.#records.set(name, json);
     await syncDirectory(this.dir);
   }
+
+  /** @internal Keeps Vue from wrapping it in a proxy; see Emitter. */
+  get [Symbol.toStringTag](): string {
+    return 'FileStorage';
+  }
 }
 
 /** Encodes a value, and refuses a record that would keep the directory from opening again. */

@@ -37,6 +37,11 @@ export class Code {
   toString(): string {
     return `${this.number}-${this.#words}${this.relay === undefined ? '' : `@${writeRelay(this.relay)}`}`;
   }
+
+  /** @internal Keeps Vue from wrapping it in a proxy; see Emitter. */
+  get [Symbol.toStringTag](): string {
+    return 'Code';
+  }
 }
 
 /** @internal */
