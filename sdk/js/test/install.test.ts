@@ -7,7 +7,8 @@ import { basename, join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
-import { scratch } from './relay.js';
+import { build } from 'esbuild';
+import { scratch, startRelay } from './relay.js';
 
 interface Manifest {
   name: string;
@@ -47,6 +48,28 @@ async function checkInstall(source: string): Promise<void> {
     expected.push(Object.keys((await import(`../src/${entry}/index.js`)) as object).join());
   }
   assert.deepEqual((await run(project, process.execPath, '--input-type=module', '-e', program)).trim().split('\n'), expected);
+  await checkRequire(project);
+}
+
+/** Checks the types of a CommonJS program that shares a document, and runs it as it is and as a bundle. */
+async function checkRequire(project: string): Promise<void> {
+  cpSync(join(sdk, 'test/testdata/commonjs/main.cts'), join(project, 'main.cts'));
+  await run(project, join(sdk, 'node_modules/.bin/tsc'), '--strict', '--module', 'nodenext', '--target', 'es2022', 'main.cts');
+  const { metafile } = await build({
+    absWorkingDir: project, entryPoints: ['main.cjs'], bundle: true, platform: 'node', outfile: 'bundle.cjs', metafile: true,
+  });
+  assert.deepEqual(Object.keys(metafile.inputs).filter((path) => /yjs\.cjs|yjs-cjs/.test(path)), [], 'a bundler takes the ES modules');
+  const relay = await startRelay(['--log-level', 'error']);
+  try {
+    for (const file of ['main.cjs', 'bundle.cjs']) {
+      const program = `require('./${file}').main('${relay.url}', require(${JSON.stringify(join(sdk, 'node_modules/ws'))}))`;
+      assert.deepEqual(JSON.parse(await run(project, process.execPath, '-e', program)), {
+        texts: ['from Bob', 'from Ann'], cursors: ['Bob', 'Ann'], sameAwareness: true, sameError: true,
+      }, file);
+    }
+  } finally {
+    await relay.stop();
+  }
 }
 
 test('the package at the root of the repository matches the SDK', () => {
