@@ -44,6 +44,7 @@ type Options struct {
 // Its methods wait while the client is offline. A refusal by the relay is a [*client.RefusedError].
 type Log struct {
 	id     logs.ID
+	name   string
 	group  *client.Group
 	parts  *extension.Parts
 	writer *writer
@@ -67,10 +68,7 @@ func Open(ctx context.Context, group *client.Group, name string, o *Options) (*L
 	if o != nil && o.Document {
 		kind = logs.KindDocument
 	}
-	address := roster.Address(group.Owner(), group.ID())
-	prefix := append(address[:], byte(kind))
-	sum := sha256.Sum256(slices.Concat([]byte(label.Log), prefix, []byte(name)))
-	l := &Log{id: logs.ID(append(prefix, sum[:]...)), group: group, parts: extension.PartsOf(group)}
+	l := &Log{id: logID(roster.Address(group.Owner(), group.ID()), kind, name), name: name, group: group, parts: extension.PartsOf(group)}
 
 	if !l.parts.IsOffline() || !l.parts.Rosters.IsHosted(group.Owner(), group.ID()) {
 		err := l.parts.Links.Retry(ctx, func(link *exchange.Link) error {
@@ -85,6 +83,12 @@ func Open(ctx context.Context, group *client.Group, name string, o *Options) (*L
 	}
 	l.writer = newWriter(l)
 	return l, nil
+}
+
+func logID(address logs.Group, kind logs.Kind, name string) logs.ID {
+	prefix := append(address[:], byte(kind))
+	sum := sha256.Sum256(slices.Concat([]byte(label.Log), prefix, []byte(name)))
+	return logs.ID(append(prefix, sum[:]...))
 }
 
 // checkAccess asks the relay once whether the log may be read, and whether it is empty.
@@ -132,12 +136,25 @@ func (l *Log) Snapshot(ctx context.Context, at Cursor, state []byte) error {
 }
 
 // Erase deletes the log's entries and snapshot at the relay. Only the group's owner may do that.
+//
+// For a document, it then erases the two logs in which the SDK's Yjs provider keeps large updates. After an
+// error, call it again to erase the rest.
 func (l *Log) Erase(ctx context.Context) error {
 	if l.group.Owner() != l.parts.Identity.Public() {
 		return fmt.Errorf("history: only the owner may erase a log (%w)", client.ErrNotOwner)
 	}
-	_, err := l.call(ctx, func(*extension.View) *frame.Brep { return newFrame(frame.TypeErase, l.id[:]) })
-	return err
+	ids := []logs.ID{l.id} // first, so that no entry is left that refers to erased parts
+	if l.id.Kind() == logs.KindDocument {
+		for _, suffix := range []string{"\xff\x00", "\xff\x01"} { // invalid UTF-8, so no other log has these names
+			ids = append(ids, logID(l.id.Group(), logs.KindDocument, l.name+suffix))
+		}
+	}
+	for _, id := range ids {
+		if _, err := l.call(ctx, func(*extension.View) *frame.Brep { return newFrame(frame.TypeErase, id[:]) }); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (l *Log) check(c Cursor) error {

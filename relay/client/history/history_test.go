@@ -3,8 +3,10 @@ package history
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -53,6 +55,34 @@ func TestFeed(t *testing.T) {
 		require.ErrorIs(w, w.bob.open(nil).Erase(w.Context()), client.ErrNotOwner)
 		require.NoError(w, anns.Erase(w.Context()))
 		w.expect(anns, cursor, "GAP")
+	})
+}
+
+func TestErasingADocumentErasesItsParts(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		log, feed := w.ann.open(document), w.ann.open(nil)
+		w.write(feed, "kept")
+		stored := func() (n int) {
+			for range w.store.all(w.T) {
+				n++
+			}
+			return n
+		}
+		before := stored()
+		w.write(log, "text")
+		for i := range byte(2) {
+			part := w.ann.open(document)
+			sum := sha256.Sum256(slices.Concat([]byte("sotto log v1\x00"), log.id[:17], []byte("notes"), []byte{0xff, i}))
+			copy(part.id[17:], sum[:])
+			part.writer = newWriter(part)
+			w.write(part, "part")
+		}
+		require.Equal(w, before+3, stored())
+		for range 2 { // the second time, none of them exists
+			require.NoError(w, log.Erase(w.Context()))
+			require.Equal(w, before, stored())
+		}
+		w.expect(feed, Cursor{}, "kept")
 	})
 }
 

@@ -149,6 +149,28 @@ func TestLiveReadersShareOneReadOfTheStore(t *testing.T) {
 	})
 }
 
+func TestErasingAMissingLogWritesNothing(t *testing.T) {
+	hookedBubble(t, func(t *testing.T, r *rig, owner *logPeer, store *hookedStore) {
+		var writes atomic.Int64
+		store.commit = func(done func()) { writes.Add(1); done() }
+		store.delete = func() error { writes.Add(1); return nil }
+		store.queries.Store(0)
+		rooms := func() (n int) {
+			for _, err := range r.server.State.Range(t.Context(), "brep-log-room-v1", "") {
+				require.NoError(t, err)
+				n++
+			}
+			return n
+		}
+		before := rooms()
+		owner.must(owner.logFrame(frame.TypeErase, document[:]))
+		synctest.Wait()
+		require.Zero(t, writes.Load())
+		require.Equal(t, before, rooms())
+		require.EqualValues(t, 2, store.queries.Load(), "one for the snapshot and one for the entries")
+	})
+}
+
 func TestSlowReaderHoldsLittleMemory(t *testing.T) {
 	hookedBubble(t, func(t *testing.T, r *rig, owner *logPeer, store *hookedStore) {
 		const entries = 2000
