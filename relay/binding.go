@@ -38,7 +38,8 @@ func (s *Server) bind(d Dialect) *binding {
 		},
 		fanout: fanout.Limits{
 			Groups: l.Groups, GroupMembers: l.GroupMembers, Aliases: l.Aliases, AliasChain: l.AliasChain,
-			Subscriptions: l.Subscriptions, Matches: l.Matches, Watches: l.Watches, OutboxBytes: l.OutboxBytes,
+			Subscriptions: l.Subscriptions, ShortFilters: l.ShortFilters,
+			Matches: l.Matches, Watches: l.Watches, OutboxBytes: l.OutboxBytes,
 		},
 		meter:        fanout.Meter{Recipients: int32(min(max(l.PublicationRecipients, 0), math.MaxInt32))},
 		topics:       pubsub.Limits{Bytes: l.TopicBytes, Levels: l.TopicLevels},

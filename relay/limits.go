@@ -137,6 +137,11 @@ type DialectLimits struct {
 	Aliases       int // unexpired aliases per connection (Port.Move); default 64
 	AliasChain    int // unexpired aliases that may lead one to the next; default 8
 
+	// ShortFilters is how many short topic filters count as one against Subscriptions. A short
+	// filter has at most 48 bytes and two levels. If Limits.Dialects sets Subscriptions, the
+	// dialect's default is not used, and every filter counts.
+	ShortFilters int
+
 	TopicBytes  int // length of a topic or filter; default 512
 	TopicLevels int // levels of a topic or filter; default 32
 
@@ -222,6 +227,9 @@ func (l Limits) ForDialect(d Dialect) DialectLimits {
 	}
 	if r.PublicationRate <= 0 && !l.Unmetered {
 		def(&r.PublicationRecipients, base.PublicationRecipients)
+	}
+	if r.Subscriptions <= 0 {
+		def(&r.ShortFilters, base.ShortFilters)
 	}
 	if r.InboxBytes > 0 && base.InboxBytes > 0 && base.InboxSenderBytes < base.InboxBytes {
 		share := float64(base.InboxSenderBytes) / float64(base.InboxBytes)

@@ -332,7 +332,7 @@ func TestTopicErrors(t *testing.T) {
 		_, err = c.Subscribe(ended, "a")
 		require.ErrorIs(t, err, context.Canceled)
 		for i := range 100 {
-			subscribe(t, c, fmt.Sprint(i))
+			subscribe(t, c, fmt.Sprint("a/b/", i))
 		}
 		_, err = c.Subscribe(t.Context(), "x")
 		refused(err, frame.CodeQuota)

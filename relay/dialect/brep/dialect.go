@@ -97,6 +97,7 @@ func (Dialect) Limits() relay.DialectLimits {
 		Groups:           50,
 		GroupMembers:     10_000,
 		Subscriptions:    100,
+		ShortFilters:     12, // so that each of the 1,024 logs that a session may read can have a topic
 		Matches:          10,
 		ControlBytes:     256 << 10, // a recipient that goes causes a window of receipts and more
 		InboxMessages:    10_000,

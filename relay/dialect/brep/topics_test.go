@@ -118,9 +118,58 @@ func TestTopicRefusals(t *testing.T) {
 			denied(t, frame.CodeMalformed, p.ask(`{"t":"`+verb+`","req":1}`))
 		}
 		for i := range 100 {
-			p.ask(subscribe(fmt.Sprint(i), 1))
+			p.ask(subscribe(fmt.Sprint("a/b/", i), 1))
 		}
 		require.Equal(t, `{"req":1,"ok":false,"code":"quota","msg":"too many subscriptions"}`, p.ask(subscribe("x", 1)))
+	})
+}
+
+func TestShortFiltersCountLess(t *testing.T) {
+	blinded := strings.Repeat("x", 22) + "/%022d"
+	for name, c := range map[string]struct {
+		limits relay.DialectLimits
+		format string
+		want   int
+	}{
+		"blinded":       {format: blinded, want: 1200},
+		"wildcard":      {format: "%046d/+", want: 1200},
+		"49 bytes":      {format: "%049d", want: 100},
+		"three levels":  {format: "a/b/%d", want: 100},
+		"explicit":      {relay.DialectLimits{Subscriptions: 100}, blinded, 100},
+		"explicit long": {relay.DialectLimits{Subscriptions: 150}, "%0512d", 150},
+		"both explicit": {relay.DialectLimits{Subscriptions: 5, ShortFilters: 3}, blinded, 15},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(r *rig) { r.server.Limits.Dialects = map[string]relay.DialectLimits{"brep": c.limits} }, func(t *testing.T, r *rig) {
+				p := r.extended(1)[0]
+				for i := range c.want {
+					require.Contains(t, p.ask(subscribe(fmt.Sprintf(c.format, i), 1)), `"ok":true`, i)
+				}
+				denied(t, frame.CodeQuota, p.ask(subscribe(fmt.Sprintf(c.format, c.want), 1)))
+			})
+		})
+	}
+}
+
+func TestShortAndLongFiltersShareTheLimit(t *testing.T) {
+	bubble(t, func(r *rig) {
+		r.server.Limits.Dialects = map[string]relay.DialectLimits{"brep": {Subscriptions: 2, ShortFilters: 2}}
+	}, func(t *testing.T, r *rig) {
+		p := r.extended(1)[0]
+		accepted := func(verb string, filters ...string) {
+			t.Helper()
+			for _, f := range filters {
+				require.Contains(t, p.ask(fmt.Sprintf(`{"t":%q,"topic":%q,"req":1}`, verb, f)), `"ok":true`, f)
+			}
+		}
+		accepted("subscribe", "a", "a", "a", "x/y/1")
+		denied(t, frame.CodeQuota, p.ask(subscribe("x/y/2", 1)))
+		accepted("subscribe", "b", "b")
+		accepted("unsubscribe", "absent")
+		denied(t, frame.CodeQuota, p.ask(subscribe("c", 1)))
+		accepted("unsubscribe", "a", "b")
+		accepted("subscribe", "x/y/2")
+		denied(t, frame.CodeQuota, p.ask(subscribe("c", 1)))
 	})
 }
 

@@ -42,6 +42,7 @@ type Limits struct {
 	Groups, GroupMembers int
 	Aliases, AliasChain  int
 	Subscriptions        int
+	ShortFilters         int
 	Matches, Watches     int
 	OutboxBytes          int
 }
@@ -58,6 +59,7 @@ type Member struct {
 	aliases *int                          // unexpired ones that it made; guarded by Groups.moving
 	games   map[msg.Address]*list.Element // guarded by Games.mu
 	spaces  []*space                      // in which it has had subscriptions
+	short   int                           // how many of its subscriptions have a short filter
 	replays replayQueue
 
 	visibleAs atomic.Pointer[msg.Address] // nil if the member is invisible

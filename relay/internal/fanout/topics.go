@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/sotto-relay/sotto/inbox"
@@ -68,12 +69,14 @@ func NewTopics(config TopicsConfig) *Topics {
 // match it. confirm, if not nil, is called under the tree's lock.
 func (t *Topics) Subscribe(m *Member, filter msg.Address, confirm func()) error {
 	sp := t.spaces.get(filter.Realm)
-	subscriptions := 0
-	for _, sp := range m.spaces {
-		subscriptions += sp.tree.Count(m)
-	}
-	if reached(subscriptions, m.Limits.Subscriptions) && !sp.tree.Has(m, filter.Name) {
-		return m.exceeded("Subscriptions", nil)
+	if !sp.tree.Has(m, filter.Name) {
+		short := isShort(filter.Name)
+		if !m.hasRoomForFilter(short) {
+			return m.exceeded("Subscriptions", nil)
+		}
+		if short {
+			m.short++
+		}
 	}
 	if m.Flusher.Hold() {
 		defer m.Flusher.Release()
@@ -91,9 +94,33 @@ func (t *Topics) Subscribe(m *Member, filter msg.Address, confirm func()) error 
 	return nil
 }
 
+// maxShortFilter is the size of a short filter in bytes. A blinded name with two levels has 45.
+const maxShortFilter = 48
+
+// isShort reports whether a filter counts as a fraction of a subscription. With two levels, it needs at most
+// one node of the tree, and only a few such filters can match the same topic.
+func isShort(filter string) bool {
+	return len(filter) <= maxShortFilter && strings.Count(filter, "/") < 2
+}
+
+// hasRoomForFilter reports whether m may subscribe to one more filter.
+func (m *Member) hasRoomForFilter(short bool) bool {
+	perSubscription := max(m.Limits.ShortFilters, 1)
+	used := m.short/perSubscription - m.short
+	for _, sp := range m.spaces {
+		used += sp.tree.Count(m)
+	}
+	if !short && m.short%perSubscription != 0 { // only a short filter fits into a partly used subscription
+		used++
+	}
+	return !reached(used, m.Limits.Subscriptions)
+}
+
 // Unsubscribe removes a subscription, if m has it.
 func (t *Topics) Unsubscribe(m *Member, filter msg.Address) {
-	t.spaces.get(filter.Realm).tree.Unsubscribe(m, filter.Name)
+	if t.spaces.get(filter.Realm).tree.Unsubscribe(m, filter.Name) && isShort(filter.Name) {
+		m.short--
+	}
 	m.replays.cancel(filter)
 }
 
@@ -102,6 +129,7 @@ func (t *Topics) UnsubscribeAll(m *Member) {
 	for _, sp := range m.spaces {
 		sp.tree.UnsubscribeAll(m)
 	}
+	m.short = 0
 }
 
 // Retain selects how a publication affects the retained value of its topic. See relay.Retain.

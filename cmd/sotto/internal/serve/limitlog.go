@@ -65,6 +65,9 @@ func (l *limitLog) datagrams(before, now udp.Stats) {
 // keepRecipients is added to advice that would otherwise make every publication count in full.
 const keepRecipients = "; for publishers, also set --limit brep-publication-recipients=1000"
 
+// keepShortFilters is added to advice that would otherwise make every filter count in full.
+const keepShortFilters = ", and set --limit brep-short-filters=12"
+
 // describe returns the operator's name for the limit, and what to do about it.
 func (k limitKey) describe() (name, remedy string) {
 	switch k.limit {
@@ -92,6 +95,8 @@ func (k limitKey) describe() (name, remedy string) {
 	}
 	remedy = "raise --limit " + strings.Join(names, " or --limit ")
 	switch {
+	case k == limitKey{"brep", "Subscriptions"}:
+		remedy += keepShortFilters
 	case k.dialect == "stun":
 		remedy += ", which also applies to --stun"
 	case k.limit == "SourceConnections":

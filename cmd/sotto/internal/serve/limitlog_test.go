@@ -86,6 +86,11 @@ func TestLimitNames(t *testing.T) {
 	}
 }
 
+func TestRemedyKeepsShortFilters(t *testing.T) {
+	_, remedy := limitKey{"brep", "Subscriptions"}.describe()
+	assert.Contains(t, remedy, fmt.Sprint("--limit brep-short-filters=", brep.Dialect{}.Limits().ShortFilters))
+}
+
 // Raising either rate alone would make every publication count in full.
 func TestRemedyKeepsTheChargeByRecipients(t *testing.T) {
 	recipients := brep.Dialect{}.Limits().PublicationRecipients

@@ -44,8 +44,8 @@ func TestEveryLimitHasAName(t *testing.T) {
 	}
 	unnamed(l.Relay, "Unmetered", "Dialects")
 	unnamed(*l.dialects["brep"], "MessageBytes", "Aliases", "AliasChain", "TopicBytes", "TopicLevels", "SenderTotal", "OutboxMessages", "OutboxBytes")
-	unnamed(*l.dialects["json"], "Watches", "PublicationRate", "PublicationBurst", "PublicationRecipients", "UnreadyBytes", "Aliases", "AliasChain", "SenderTotal", "OutboxMessages", "OutboxBytes", "ControlBytes")
-	unnamed(*l.dialects["blind"], "Watches", "PublicationRate", "PublicationBurst", "PublicationRecipients", "InboxSenderBytes",
+	unnamed(*l.dialects["json"], "ShortFilters", "Watches", "PublicationRate", "PublicationBurst", "PublicationRecipients", "UnreadyBytes", "Aliases", "AliasChain", "SenderTotal", "OutboxMessages", "OutboxBytes", "ControlBytes")
+	unnamed(*l.dialects["blind"], "ShortFilters", "Watches", "PublicationRate", "PublicationBurst", "PublicationRecipients", "InboxSenderBytes",
 		"MessageBytes", "UnreadyBytes", "ReadyTimeout", "GroupMembers", "Subscriptions", "Matches", "TopicBytes", "TopicLevels",
 		"InboxMessages", "InboxBytes", "InboxPerSender", "SenderTotal", "InboxTTL", "DropOldest", "ControlBytes")
 }

@@ -91,6 +91,7 @@ var limitTests = map[string]string{
 	"brep-rooms":                      "relay/dialect/brep/TestRoomQuotas",
 	"brep-room-members":               "relay/dialect/brep/TestRoomQuotas",
 	"brep-subscriptions":              "relay/TestTopicLimits",
+	"brep-short-filters":              "relay/dialect/brep/TestShortFiltersCountLess",
 	"brep-games":                      "relay/dialect/brep/TestMatchRefusals",
 	"brep-watches":                    "relay/client/TestWatchRefusals",
 	"brep-control-bytes":              "relay/dialect/brep/TestManyReceipts",
