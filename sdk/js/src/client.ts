@@ -175,6 +175,7 @@ export class Client extends Emitter<ClientEvents> {
     });
     this.logPort = {
       identity, storage, onError,
+      beforeClose: new Set(),
       stopped: () => this.links.error,
       isOffline: () => !this.connected && this.links.error === undefined,
       retry: (f, signal) => this.links.retry(f, signal),
@@ -272,9 +273,11 @@ export class Client extends Emitter<ClientEvents> {
   /**
    * Stops the client permanently. Pending calls reject with `closed`. Pending messages stay in
    * the storage for the next client. Open channels are aborted. A letter whose listener has returned
-   * is acknowledged first, so a listener should not await this.
+   * is acknowledged first, so a listener should not await this. If there is a connection, unsaved edits of
+   * shared documents get 5 s to reach the relay.
    */
   async close(): Promise<void> {
+    if (this.logPort.beforeClose.size > 0) await Promise.all([...this.logPort.beforeClose].map((f) => f()));
     if (this.inbox.busy) await this.inbox.finish();
     this.acks.flush();
     const closed = new SottoError('closed', 'closed');

@@ -25,7 +25,9 @@ export function decodeLogReply(b: Bytes): LogReply {
     reply.entries.push({ seq: v.getBigUint64(at), frame: b.subarray(at + 12, end) });
     at = end;
   }
-  return reply;
+  if ((flags & 8) === 0) return reply;
+  if (reply.entries[0]?.frame.length !== 16) throw malformed("the relay's reply lacks the id of the snapshot");
+  return { ...reply, entries: [], snapshotID: reply.entries[0].frame };
 }
 
 export const disconnected = (): SottoError => new SottoError('disconnected', 'the connection to the relay was lost');
@@ -45,9 +47,18 @@ class Link implements LogLink {
     });
   }
 
+  get reportsSnapshots(): boolean {
+    return this.offers('snapshots');
+  }
+
+  private offers(feature: string): boolean {
+    const { features } = this.login.capabilities;
+    return Array.isArray(features) && features.includes(feature);
+  }
+
   async send(f: Frame, onReply?: (reply: LogReply) => void): Promise<void> {
     const { session, capabilities } = this.login;
-    if (!Array.isArray(capabilities.features) || !capabilities.features.includes('logs')) {
+    if (!this.offers('logs')) {
       throw new SottoError('unsupported-version', 'the relay keeps no rosters or logs; it needs a newer version of sotto, with logs turned on');
     }
     const limit = Math.min(limitOf(capabilities, 'message_bytes'), maxPayload);

@@ -17,6 +17,8 @@ export interface LogReply {
   /** Set in a refusal, which is always the last reply. A malformed reply counts as one. */
   error?: SottoError;
   entries: { seq: bigint; frame: Bytes }[];
+  /** The frame id of a document's snapshot, in a reply that only reports it. */
+  snapshotID?: Bytes;
 }
 
 /** One connection to a relay. */
@@ -25,6 +27,8 @@ export interface LogLink {
   readonly signal: AbortSignal;
   /** The relay's key, unless it is a legacy relay. */
   readonly relay?: Key;
+  /** Whether the relay can tell readers that a snapshot has been replaced. */
+  readonly reportsSnapshots?: boolean;
   /**
    * Sends a frame that has a random id, at the relay's pace and in the order of the calls. Until the last reply or
    * a call of `forget`, onReply gets the replies. Rejects with `disconnected`, with `too-large`, or with
@@ -51,6 +55,8 @@ export interface RosterView {
 export interface LogPort {
   readonly identity: Identity;
   readonly storage: Storage;
+  /** The client waits for these before it closes. They must not reject. */
+  readonly beforeClose: Set<() => Promise<void>>;
   /** Returns why the client has stopped, if it has. */
   stopped(): SottoError | undefined;
   /** Reports whether the client is waiting for a connection. */

@@ -22,7 +22,7 @@ export class World {
   relay!: Relay;
   ann!: Person; // the owner
   bob!: Person;
-  data = scratch();
+  data = scratch(); // empty for a relay in memory
   private port = 0;
   private readonly identity = join(scratch(), 'identity');
   private readonly clients: Client[] = [];
@@ -30,21 +30,29 @@ export class World {
   private constructor(private readonly args: string[]) {}
 
   static async start(t: TestContext, ...args: string[]): Promise<World> {
-    const w = new World(args);
-    w.port = await freePort();
-    await w.startRelay();
+    return new World(args).populate(t);
+  }
+
+  /** Starts a relay without `--data`, on which each address has a share of the given size for its logs. */
+  static async inMemory(t: TestContext, share: number): Promise<World> {
+    return Object.assign(new World(['--limit', `store-bytes=${32 * share}`]), { data: '' }).populate(t);
+  }
+
+  private async populate(t: TestContext): Promise<World> {
+    this.port = await freePort();
+    await this.startRelay();
     t.after(async () => {
-      await Promise.all(w.clients.map((c) => c.close()));
-      await w.relay.stop('SIGKILL');
+      await Promise.all(this.clients.map((c) => c.close()));
+      await this.relay.stop('SIGKILL');
     });
-    w.ann = await w.person();
-    w.ann.group = await w.ann.client.createGroup();
-    w.bob = await w.member();
-    return w;
+    this.ann = await this.person();
+    this.ann.group = await this.ann.client.createGroup();
+    this.bob = await this.member();
+    return this;
   }
 
   async startRelay(...args: string[]): Promise<void> {
-    this.relay = await startRelay(['--log-level', 'error', '--identity', this.identity, '--data', this.data, ...this.args, ...args], this.port);
+    this.relay = await startRelay(['--log-level', 'error', '--identity', this.identity, ...(this.data ? ['--data', this.data] : []), ...this.args, ...args], this.port);
   }
 
   /** Kills the relay and starts it on a directory. Returns a copy of the old one. */

@@ -1,34 +1,11 @@
 import assert from 'node:assert/strict';
-import { test, type TestContext } from 'node:test';
+import { test } from 'node:test';
 import * as Y from 'yjs';
 import { random } from '../src/bytes.js';
-import { type Entry, openLog } from '../src/history/index.js';
-import { SottoProvider } from '../src/yjs/index.js';
-import { type Person, World } from './historykit.js';
+import { openLog } from '../src/history/index.js';
+import { World } from './historykit.js';
 import { scratch, until } from './relay.js';
-
-function edit(t: TestContext, p: Person, doc = new Y.Doc()) {
-  const provider = new SottoProvider(p.client, p.group, 'notes', doc);
-  t.after(() => provider.destroy());
-  const text = doc.getText();
-  const shows = async (want: string) => {
-    await until(() => provider.synced && text.toString() === want).catch(() => assert.equal(text.toString(), want));
-  };
-  const type = (s: string) => {
-    text.insert(text.length, s);
-    return provider.flush();
-  };
-  return { provider, doc, text, shows, type };
-}
-
-async function entriesOf(p: Person): Promise<Entry[]> {
-  const entries = [];
-  for await (const e of (await openLog(p.client, p.group, 'notes', { document: true })).read()) {
-    if (e.items.length > 0) entries.push(e);
-    if (e.caughtUp) break;
-  }
-  return entries;
-}
+import { edit, entriesOf, eventually } from './yjskit.js';
 
 test('a burst of edits becomes one entry, and reopening uploads nothing', async (t) => {
   const w = await World.start(t);
@@ -108,9 +85,9 @@ test('a long log is shortened by the next member that opens it', async (t) => {
   for (let i = 0; i < 500; i++) doc.getText().insert(0, 'x');
   await Promise.all(appended);
   const bob = edit(t, w.bob);
-  await bob.provider.flush();
-  await bob.provider.flush(); // the snapshot follows the first
-  assert.deepEqual((await entriesOf(w.ann)).map((e) => e.snapshot), [true]);
+  await eventually(async () => (await entriesOf(w.ann)).length === 1);
+  assert.ok((await entriesOf(w.ann))[0]!.snapshot);
+  await edit(t, w.ann).shows(bob.text.toString());
 });
 
 test("a member's copy restores what the relay has lost", async (t) => {
@@ -138,7 +115,7 @@ test('invalid and oversized updates are reported, and block nothing', async (t) 
   assert.match(errors[1]!.message, /invalid Yjs update from/);
   assert.equal(w.bob.errors.length, 2); // without a listener
 
-  ann.doc.getMap('files').set('large', new Uint8Array(5 << 20));
+  ann.doc.getMap('files').set('large', new Uint8Array(18 << 20));
   await assert.rejects(ann.provider.flush(), { code: 'too-large' });
   await bob.type(' more');
   await ann.shows('text more');

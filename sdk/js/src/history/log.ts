@@ -5,7 +5,7 @@ import { isWellFormed } from '../crypto/content.js';
 import { groupAddress } from '../crypto/roster.js';
 import { malformed } from '../errors.js';
 import type { Group } from '../groups/group.js';
-import type { LogReply, RosterView } from '../logport.js';
+import type { LogPort, LogReply, RosterView } from '../logport.js';
 import { untilAborted } from '../outbox.js';
 import { type Frame, newFrame, Type } from '../wire/frame.js';
 import { Cursor } from './cursor.js';
@@ -33,10 +33,14 @@ export function checkLog(client: Client, group: Group, name: string): void {
   if (name === '' || utf8(name).length > 255 || !isWellFormed(name)) throw malformed('the name of a log must be 1 to 255 bytes of UTF-8');
 }
 
-/** @internal */
-export async function logID(group: Group, name: string, document: boolean): Promise<Bytes> {
+/** @internal A document has so many further logs, for what does not fit into one entry. */
+export const overflowLogs = 2;
+
+/** @internal Returns the id of a log, or of one of a document's overflow logs. */
+export async function logID(group: Group, name: string, document: boolean, overflow?: number): Promise<Bytes> {
   const prefix = concat(await groupAddress(group.owner, group.id), Uint8Array.of(document ? Kind.document : Kind.feed));
-  return concat(prefix, await sha256(concat(utf8('sotto log v1\x00'), prefix, utf8(name)))).slice(0, 32);
+  const suffix = Uint8Array.from(overflow === undefined ? [] : [0xff, overflow]);
+  return concat(prefix, await sha256(concat(utf8('sotto log v1\x00'), prefix, utf8(name), suffix))).slice(0, 32);
 }
 
 /**
@@ -49,30 +53,50 @@ export async function logID(group: Group, name: string, document: boolean): Prom
 export async function openLog(client: Client, group: Group, name: string, options: LogOptions = {}): Promise<Log> {
   checkLog(client, group, name);
   checkOptions(options, { document: aBoolean, signal: aSignal });
-  const id = await logID(group, name, options.document ?? false);
-  const port = client.logPort;
+  const source = await connect(client.logPort, group, await logID(group, name, options.document ?? false), options.signal, checkAccess);
+  const writer = new Writer(source, source.port.storage.persistent);
+  await writer.resume();
+  const overflow = Array.from({ length: options.document ? overflowLogs : 0 }, (_, i) => i);
+  return new Log(source, writer, () => Promise.all(overflow.map((i) => logID(group, name, true, i))));
+}
+
+/** @internal Opens a document for a caller that reads it at once, and that keeps its unconfirmed entries itself. */
+export async function openDocument(port: LogPort, group: Group, name: string, overflow: number | undefined, signal: AbortSignal): Promise<Log> {
+  const source = await connect(port, group, await logID(group, name, true, overflow), signal);
+  const writer = new Writer(source, false);
+  await writer.resume();
+  return new Log(source, writer);
+}
+
+/** Makes sure that the relay has the group's roster, unless the client is offline and knows that it had. */
+async function connect(port: LogPort, group: Group, id: Bytes, signal?: AbortSignal, verify?: typeof checkAccess): Promise<Source> {
   const source: Source = { id, port, view: (link, seen) => port.view(link, group, seen), ending: () => port.ending(group) };
   if (!port.isOffline() || !group.state?.roster?.relay) {
     await port.retry(async (link) => {
-      await port.host(link, group, options.signal);
+      await port.host(link, group, signal);
       await source.view(link);
-      await checkAccess(source, link, options.signal);
-    }, options.signal);
+      await verify?.(source, link, signal);
+    }, signal);
   }
-  const writer = new Writer(source);
-  await writer.resume();
-  return new Log(source, writer);
+  return source;
 }
 
 /** A named, append-only log of a group, which the relay keeps and cannot read. Its methods wait while the client is offline. */
 export class Log {
   readonly #source: Source;
   readonly #writer: Writer;
+  readonly #overflowIDs: () => Promise<Bytes[]>;
 
   /** @internal */
-  constructor(source: Source, writer: Writer) {
+  constructor(source: Source, writer: Writer, overflowIDs = async (): Promise<Bytes[]> => []) {
     this.#source = source;
     this.#writer = writer;
+    this.#overflowIDs = overflowIDs;
+  }
+
+  /** @internal Keeps Vue from wrapping it in a proxy, which cannot reach private fields. */
+  get [Symbol.toStringTag](): string {
+    return 'Log';
   }
 
   /**
@@ -97,13 +121,18 @@ export class Log {
    * It ends by throwing: `not-in-room` after a removal, `unknown-key` until an admin invites this client again, the
    * reason why the client has stopped, or that of the signal.
    */
-  async *read(cursor?: string | null, signal?: AbortSignal): AsyncGenerator<Entry, void> {
+  read(cursor?: string | null, signal?: AbortSignal): AsyncGenerator<Entry, void> {
+    return this.watch(cursor, signal);
+  }
+
+  /** @internal Like `read`. It calls onNewSnapshot if the relay has a snapshot that was neither read nor made here. */
+  async *watch(cursor?: string | null, signal?: AbortSignal, onNewSnapshot?: () => void): AsyncGenerator<Entry, void> {
     check('the cursor', cursor, optional(aString));
     checkSignal(signal);
     const start = Cursor.parse(this.#source.id, cursor ?? '');
     const stop = AbortSignal.any([this.#source.ending(), ...(signal ? [signal] : [])]);
     await untilAborted(this.#writer.inherited, stop);
-    yield* new Reader(this.#source, start, () => this.append([], stop), stop).entries();
+    yield* new Reader(this.#source, start, () => this.append([], stop), stop, onNewSnapshot).entries();
   }
 
   /**
@@ -118,13 +147,19 @@ export class Log {
     if (id[16] !== Kind.document) throw malformed('a feed has no snapshots; open the log with { document: true }');
     if (!at.isAnchored) throw malformed('a snapshot needs the cursor of an entry');
     const body = encodeSnapshot(at, bytesIn('the state', state));
-    await call(this.#source, (roster) => seal(port.identity, roster, id, body, at.anchor), signal);
+    await call(this.#source, async (roster) => {
+      const frame = await seal(port.identity, roster, id, body, at.anchor);
+      this.#source.ownSnapshot = frame.id;
+      return frame;
+    }, signal);
   }
 
   /** Deletes the log's entries and snapshot at the relay. It rejects with `denied` unless this client owns the group. */
   async erase(signal?: AbortSignal): Promise<void> {
     checkSignal(signal);
-    await call(this.#source, async () => newFrame(Type.erase, { id: random(16), payload: this.#source.id }), signal);
+    for (const payload of [this.#source.id, ...(await this.#overflowIDs())]) {
+      await call(this.#source, async () => newFrame(Type.erase, { id: random(16), payload }), signal);
+    }
   }
 }
 

@@ -19,8 +19,8 @@ export class Pages {
   private ended = false;
   private error: unknown;
 
-  constructor(private readonly link: LogLink, private readonly log: Bytes, anchor: Bytes) {
-    this.read = readFrame(log, Mode.follow, anchor);
+  constructor(private readonly link: LogLink, private readonly log: Bytes, anchor: Bytes, mode: number) {
+    this.read = readFrame(log, mode, anchor);
     link.send(this.read, (page) => this.add(page)).catch((err: unknown) => {
       this.error = err;
       this.wakeup.notify();

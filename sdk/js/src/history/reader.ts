@@ -5,7 +5,7 @@ import type { LogLink, LogReply, RosterView } from '../logport.js';
 import { untilAborted } from '../outbox.js';
 import { decodeFrame, type Frame, newFrame, Type } from '../wire/frame.js';
 import { type Cursor, noAnchor } from './cursor.js';
-import { anchorOf, decodeEntry, decodeSnapshot, type EntryBody, open } from './frames.js';
+import { anchorOf, decodeEntry, decodeSnapshot, type EntryBody, Mode, open } from './frames.js';
 import { Pages } from './pages.js';
 import type { Source } from './source.js';
 
@@ -43,10 +43,11 @@ export class Reader {
   private caughtUp = false; // that has been reported on this connection
   private wanted = false; // a snapshot is due when the reader has next caught up
   private latest = 0; // the time of the last entry that was read
+  private snapshotID: Bytes = new Uint8Array(16); // of the last snapshot that was read
 
   constructor(
     private readonly source: Source, private cursor: Cursor,
-    private readonly appendAnchor: () => Promise<void>, private readonly signal?: AbortSignal,
+    private readonly appendAnchor: () => Promise<void>, private readonly signal?: AbortSignal, private readonly onNewSnapshot?: () => void,
   ) {}
 
   async *entries(): AsyncGenerator<Entry, void> {
@@ -58,7 +59,7 @@ export class Reader {
         await untilAborted(this.source.view(link), this.signal);
         [current, pages, this.caughtUp] = [link, undefined, false];
       }
-      pages ??= new Pages(link, this.source.id, this.cursor.anchor);
+      pages ??= new Pages(link, this.source.id, this.cursor.anchor, this.onNewSnapshot && link.reportsSnapshots ? Mode.watch : Mode.follow);
       const page = await pages.next(this.signal);
       const roster = await untilAborted(this.source.view(link, page.roster), this.signal);
       if (page.last) pages = undefined;
@@ -86,6 +87,8 @@ export class Reader {
   /** Returns the entries of a reply, with its flags on the last of them. */
   private async readPage(link: LogLink, roster: RosterView, page: LogReply): Promise<Entry[]> {
     const entries: Entry[] = [];
+    const { snapshotID } = page;
+    if (snapshotID && ![this.snapshotID, this.source.ownSnapshot].some((id) => id && equal(id, snapshotID))) this.onNewSnapshot?.();
     const opened = await Promise.all(page.entries.map(({ frame }) => this.open(roster, frame)));
     for (const [i, { f, body }] of opened.entries()) {
       this.source.foundEmpty = false;
@@ -94,6 +97,7 @@ export class Reader {
       if (content !== undefined) entries.push(this.newEntry(content, !roster.has(content.from)));
     }
     if (!page.caughtUp) return entries;
+    this.source.foundEmpty ??= !this.cursor.isAnchored;
     if (page.snapshotWanted && !this.wanted) {
       this.wanted = true;
       // A snapshot expires with its anchor. The new one arrives in a later page.
@@ -153,6 +157,7 @@ export class Reader {
   }
 
   private takeSnapshot(f: Frame, body: EntryBody | Bytes | SottoError): Content | undefined {
+    this.snapshotID = f.id.slice();
     try {
       if (!(body instanceof Uint8Array)) throw body;
       const { time, at, state } = decodeSnapshot(this.source.id, body);

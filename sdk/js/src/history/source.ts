@@ -1,3 +1,4 @@
+import { onAbort } from '../abort.js';
 import type { Bytes } from '../bytes.js';
 import { SottoError } from '../errors.js';
 import type { LogLink, LogPort, RosterView } from '../logport.js';
@@ -13,6 +14,8 @@ export interface Source {
   ending(): AbortSignal;
   /** Whether no entry has been seen since the log was found empty. Undefined until that is known. */
   foundEmpty?: boolean;
+  /** The frame id of the last snapshot that was sent. */
+  ownSnapshot?: Bytes;
 }
 
 /** Asks the relay whether a log may be read, and whether it is empty. */
@@ -33,10 +36,9 @@ export class Wakeup {
   /** Waits for the next call of `notify`, or until one of the signals is aborted. */
   async wait(...signals: (AbortSignal | undefined)[]): Promise<void> {
     if (signals.some((s) => s?.aborted)) return;
-    const notify = (): void => this.notify();
-    for (const s of signals) s?.addEventListener('abort', notify);
+    const stops = signals.map((s) => onAbort(s, () => this.notify()));
     await new Promise<void>((resolve) => (this.resolve = resolve));
-    for (const s of signals) s?.removeEventListener('abort', notify);
+    for (const stop of stops) stop();
   }
 }
 

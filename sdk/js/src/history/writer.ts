@@ -40,7 +40,8 @@ export class Writer {
   private number = 0; // the last one used; zero means that the next entry starts a run
   private seen: Bytes | undefined; // the roster that the latest reply has named
 
-  constructor(private readonly source: Source) {
+  /** Unless `stores` is true, new entries are kept only in memory. */
+  constructor(private readonly source: Source, private readonly stores: boolean) {
     this.prefix = `append/${source.port.identity.key}/${hex(source.id)}/`;
   }
 
@@ -89,7 +90,7 @@ export class Writer {
       if (this.number === 0 || this.number === 0xffffffff) [this.run, this.number] = [random(8), 0];
       this.number++;
       setEntryHead(p.body, this.run, this.number, Date.now(), false);
-      if (this.source.port.storage.persistent) p.name = `${this.prefix}${this.id}-${String(this.count++).padStart(12, '0')}`;
+      if (this.stores) p.name = `${this.prefix}${this.id}-${String(this.count++).padStart(12, '0')}`;
       this.waiting.delete(p);
       this.save(p);
       this.push(p);

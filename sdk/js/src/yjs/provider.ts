@@ -1,22 +1,29 @@
 import type { Awareness } from 'y-protocols/awareness';
-import type * as Y from 'yjs';
+import * as Y from 'yjs';
+import { hex, utf8 } from '../bytes.js';
 import { aBoolean, check, checkOptions, withMethod } from '../check.js';
 import type { Client } from '../client.js';
-import { asError, SottoError } from '../errors.js';
-import { Emitter } from '../events.js';
+import { asError, malformed, SottoError } from '../errors.js';
+import { Emitter, onEvents } from '../events.js';
 import type { Group } from '../groups/group.js';
-import { checkLog, openLog } from '../history/log.js';
-import { checkConnected, Wakeup } from '../history/source.js';
-import { sleep } from '../pacer.js';
+import { checkLog } from '../history/log.js';
+import { untilAborted } from '../outbox.js';
 import { SharedAwareness } from './awareness.js';
-import { Replica } from './replica.js';
-import { retryDelay, Uploader } from './uploader.js';
+import { Journal } from './journal.js';
+import { Removals } from './removals.js';
+import { Session } from './session.js';
+import { isEmpty } from './updates.js';
 
 export interface ProviderOptions {
-  /** Default: a new one, which `destroy` destroys. */
+  /** Default: a new one, which `destroy` destroys. With false, cursors are neither sent nor received. */
   awareness?: Awareness | false;
   /** With false, the provider waits for a call of `connect`. */
   connect?: boolean;
+  /**
+   * Marks the document, for good and for all members, as one that keeps its deleted content, which `Y.snapshot` needs
+   * to show old versions. That content counts towards its size. Default: true for a document with `gc: false`.
+   */
+  keepHistory?: boolean;
 }
 
 export interface ProviderEvents {
@@ -25,6 +32,10 @@ export interface ProviderEvents {
   /** The same as `synced`. */
   sync: boolean;
   status: { status: 'connecting' | 'connected' | 'disconnected' };
+  /** The property `unsaved` has changed. */
+  unsaved: boolean;
+  /** The document has reached 12 MiB, of the 16 MiB that it may have. Without a listener it is written to the console. */
+  warning: Error;
   /**
    * Reading or saving failed, and is tried again, unless the client has stopped or is no longer a member. Without a
    * listener it is an `error` event of the client.
@@ -34,39 +45,53 @@ export interface ProviderEvents {
 
 const disconnected = (): SottoError => new SottoError('closed', 'the provider is disconnected; call connect first');
 
-/** What lasts from `connect` to `disconnect`. */
-interface Attachment {
-  controller: AbortController;
-  uploader: Uploader;
-}
+/** How many ms a closing client waits for edits to reach the relay. */
+const closingTime = 5000;
 
 /**
  * Keeps a Yjs document in step with a group's log of that name. Edits that the log lacks are added to it, whether they
- * were made offline or the relay has lost them. A document can have a little under 4 MiB.
+ * were made offline or the relay has lost them. Until then they are kept in the client's storage, where the next provider
+ * of that name finds them. A document can have 16 MiB.
  */
 export class SottoProvider extends Emitter<ProviderEvents> {
+  readonly doc: Y.Doc;
   readonly awareness: Awareness;
+  readonly #shared: SharedAwareness;
+  readonly #journal: Journal;
+  readonly #removals: Removals;
+  readonly #keepHistory: boolean;
   #synced = false;
   #status: ProviderEvents['status']['status'] = 'disconnected';
-  #attachment: Attachment | undefined;
-  #reason = disconnected(); // why there is no attachment
-  readonly #shared: SharedAwareness;
+  #connection: AbortController | undefined; // from `connect` to `disconnect`
+  #session: Session | undefined; // after that, it may still be sending the last edits
+  #reason = disconnected(); // why there is no connection
+  #observing = false;
+  #stopGuarding: (() => void) | undefined; // set while there are unsaved edits
 
-  constructor(private readonly client: Client, private readonly group: Group, readonly name: string, readonly doc: Y.Doc, options: ProviderOptions = {}) {
+  constructor(private readonly client: Client, private readonly group: Group, readonly name: string, doc: Y.Doc, options: ProviderOptions = {}) {
     super();
     checkLog(client, group, name);
-    check('the document', doc, withMethod('transact', 'a Y.Doc'));
-    checkOptions(options, { connect: aBoolean });
-    this.#shared = new SharedAwareness(client, group, name, doc, options.awareness, (err) => this.#report(err));
+    this.doc = checkDoc(doc);
+    checkOptions(options, { connect: aBoolean, keepHistory: aBoolean });
+    const report = (err: SottoError): void => this.#report(err);
+    const prefix = `edits/${client.key}/${group.name}/${hex(utf8(name))}/`;
+    this.#journal = new Journal(client.logPort.storage, prefix, this.doc, () => this.#guardEdits(), report);
+    this.#removals = new Removals(() => client.group(group));
+    this.#keepHistory = options.keepHistory ?? !doc.gc;
+    this.#shared = new SharedAwareness(client, group, name, this.doc, options.awareness, report);
     this.awareness = this.#shared.awareness;
-    doc.on('update', this.#onUpdate);
-    doc.on('destroy', this.#onDestroy);
+    this.#observe();
     if (options.connect ?? true) this.connect();
   }
 
-  /** Whether the provider is connected, and has read all that the log had then. */
+  /** Whether the provider is connected, and has the whole document as the log had it then. It stays false for a damaged document. */
   get synced(): boolean {
     return this.#synced;
+  }
+
+  /** Whether the document has edits that the relay has not confirmed. */
+  get unsaved(): boolean {
+    return this.#journal.unsaved;
   }
 
   get status(): ProviderEvents['status']['status'] {
@@ -78,99 +103,129 @@ export class SottoProvider extends Emitter<ProviderEvents> {
     this.removeListener(name, f);
   }
 
-  /** Starts again after `disconnect`. The client has to be connected separately. */
+  /** Starts again after `disconnect` or `destroy`. The client has to be connected separately. */
   connect(): void {
-    if (this.#attachment !== undefined) return;
-    const controller = new AbortController();
-    const report = (err: SottoError): void => this.#report(err);
-    const attachment = (this.#attachment = {
-      controller,
-      uploader: new Uploader(controller.signal, report),
+    if (this.#connection !== undefined) return;
+    this.#observe();
+    this.#session?.stop(disconnected());
+    const { signal } = (this.#connection = new AbortController());
+    this.#session = new Session({
+      port: this.client.logPort, group: this.group, name: this.name, doc: this.doc, origin: this,
+      journal: this.#journal, removals: this.#removals, keepHistory: this.#keepHistory,
+      onConnection: (connected) => signal.aborted || this.#setConnected(connected),
+      onSynced: (synced) => signal.aborted || this.#setSynced(synced),
+      onWarning: (warning) => (this.listenersOf('warning').length > 0 ? this.emit('warning', warning) : console.warn(warning.message)),
+      onError: (err) => this.#report(err),
+      onEnd: (reason) => {
+        if (!signal.aborted) this.#detach(reason);
+        if (reason.code !== 'closed') this.#report(reason);
+      },
     });
-    this.#shared.start(controller.signal);
+    this.#shared.start(signal);
     this.#setStatus('connecting');
-    Promise.all([this.#followConnection(attachment), this.#followLog(attachment)]).catch((err: unknown) => {
-      if (controller.signal.aborted) return;
-      this.#detach(asError(err));
-      if (asError(err).code !== 'closed') this.#report(asError(err));
-    });
   }
 
   /** Stops until the next `connect`. The last edits are still sent, if the provider was synced. */
   disconnect(): void {
+    if (this.#connection === undefined) return;
+    if (this.#session!.isReady) this.#session!.finish(disconnected());
+    else this.#session!.stop(disconnected());
     this.#detach(disconnected());
   }
 
   /** Resolves when the relay has stored the edits so far. It waits while the client is offline. */
   async flush(): Promise<void> {
-    if (this.#attachment === undefined) throw this.#reason;
-    await this.#attachment.uploader.flush();
+    if (this.#connection === undefined) throw this.#reason;
+    await this.#session!.uploader.flush().catch((err: unknown) => {
+      if (this.unsaved || asError(err).code !== 'closed') throw err;
+    });
   }
 
-  /** Disconnects for good. It leaves the client and the document as they are. */
+  /**
+   * Declares a damaged document complete as it is, for all members. Use it if nobody has a copy. Edits to the lost
+   * content are dropped.
+   */
+  async acceptLoss(): Promise<void> {
+    if (this.#connection === undefined) throw this.#reason;
+    await this.#session!.acceptLoss();
+  }
+
+  /** Disconnects, and stops watching the document. Unless `disconnect` was called, unsaved edits are still sent when the client is online. */
   destroy(): void {
-    this.disconnect();
+    if (!this.#observing) return;
+    this.#observing = false;
     this.doc.off('update', this.#onUpdate);
     this.doc.off('destroy', this.#onDestroy);
+    void this.#journal.flush();
+    if (this.#connection !== undefined) {
+      this.#session!.finish(disconnected());
+      this.#detach(disconnected());
+    }
     this.#shared.destroy();
+  }
+
+  #observe(): void {
+    if (this.#observing) return;
+    this.#observing = true;
+    this.doc.on('update', this.#onUpdate);
+    this.doc.on('destroy', this.#onDestroy);
+    if (!isEmpty(this.doc)) this.#journal.addState();
   }
 
   readonly #onDestroy = (): void => this.destroy();
 
   readonly #onUpdate = (update: Uint8Array, origin: unknown): void => {
-    if (origin !== this) this.#attachment?.uploader.add(update);
+    if (origin === this) return;
+    this.#journal.add(update);
+    if (this.#connection !== undefined) this.#session!.add(update);
+  };
+
+  /** Has unsaved edits written out before the page or the client is closed. */
+  #guardEdits(): void {
+    const { unsaved } = this;
+    if (unsaved === (this.#stopGuarding !== undefined)) return;
+    this.#stopGuarding?.();
+    this.#stopGuarding = undefined;
+    if (unsaved) {
+      const { beforeClose } = this.client.logPort;
+      const stopListening = onEvents(['pagehide'], () => void this.#journal.flush());
+      beforeClose.add(this.#beforeClose);
+      this.#stopGuarding = () => {
+        stopListening();
+        beforeClose.delete(this.#beforeClose);
+      };
+    }
+    this.emit('unsaved', unsaved);
+  }
+
+  readonly #beforeClose = async (): Promise<void> => {
+    const written = this.#journal.flush();
+    if (!this.client.logPort.isOffline() && this.#session !== undefined) {
+      await untilAborted(this.#session.uploader.flush(), AbortSignal.timeout(closingTime)).catch(() => undefined);
+    }
+    await written;
+    await this.#journal.flush();
+    if (await this.#journal.isAtRisk().catch(() => true)) {
+      this.#report(new SottoError('closed', `the client was closed with unsaved edits to ${JSON.stringify(this.name)}; await flush first, or use a persistent storage`));
+    }
   };
 
   #detach(reason: SottoError): void {
-    this.#attachment?.controller.abort(reason);
-    [this.#attachment, this.#reason] = [undefined, reason];
+    this.#connection?.abort(reason);
+    [this.#connection, this.#reason] = [undefined, reason];
     this.#setSynced(false);
     this.#setStatus('disconnected');
   }
 
-  /** Reports connections. It rejects when the client has stopped. */
-  async #followConnection({ controller: { signal }, uploader }: Attachment): Promise<void> {
-    await Promise.resolve(); // the caller of the constructor adds its listeners first
-    await this.client.logPort.retry(async (link) => {
-      signal.throwIfAborted();
-      this.#setStatus('connected');
-      await new Wakeup().wait(link.signal, signal);
-      signal.throwIfAborted();
-      uploader.pause();
-      this.#shared.disconnected();
-      this.#setSynced(false);
-      this.#setStatus('disconnected');
-      checkConnected(link);
-    }, signal);
-  }
-
-  /** Reads the log, and starts over after a gap or an error. It rejects if that cannot help. */
-  async #followLog({ controller: { signal }, uploader }: Attachment): Promise<void> {
-    for (let failures = 0; ; await sleep(retryDelay(failures++), signal)) {
-      try {
-        const log = await openLog(this.client, this.group, this.name, { document: true, signal });
-        const replica = new Replica(log, this.doc, this, (err) => this.#report(err));
-        for await (const entry of log.read('', signal)) {
-          if (entry.gap && replica.live) break;
-          replica.apply(entry);
-          if (!entry.caughtUp || signal.aborted) continue;
-          failures = 0;
-          uploader.resume(replica);
-          if (!this.#synced) this.#shared.connected();
-          this.#setSynced(true);
-        }
-      } catch (err) {
-        if (signal.aborted || ['closed', 'not-in-room'].includes(asError(err).code)) throw err;
-        this.#report(asError(err));
-      }
-      uploader.pause();
-      this.#setSynced(false);
-    }
+  #setConnected(connected: boolean): void {
+    if (!connected) this.#shared.disconnected();
+    this.#setStatus(connected ? 'connected' : 'disconnected');
   }
 
   #setSynced(synced: boolean): void {
     if (synced === this.#synced) return;
     this.#synced = synced;
+    if (synced) this.#shared.connected();
     this.emit('synced', synced);
     this.emit('sync', synced);
   }
@@ -185,4 +240,11 @@ export class SottoProvider extends Emitter<ProviderEvents> {
     if (this.listenersOf('error').length > 0) this.emit('error', err);
     else this.client.logPort.onError(err);
   }
+}
+
+/** Returns the document itself, if it was taken from Vue's reactive state. */
+function checkDoc(doc: Y.Doc): Y.Doc {
+  check('the document', doc, withMethod('transact', 'a Y.Doc'));
+  if (doc instanceof Y.Doc) return (Reflect.get(doc, '__v_raw') as Y.Doc | undefined) ?? doc;
+  throw malformed('the document belongs to a second copy of Yjs; install only one, and load yjs and the provider both with import or both with require');
 }

@@ -1,81 +1,233 @@
 import * as Y from 'yjs';
-import { asError, malformed, type SottoError } from '../errors.js';
-import type { Entry, Log } from '../history/index.js';
+import { onAbort } from '../abort.js';
+import type { Bytes } from '../bytes.js';
+import type { Key } from '../crypto/identity.js';
+import { asError, malformed, SottoError } from '../errors.js';
+import type { Entry } from '../history/index.js';
+import { overflowLogs } from '../history/log.js';
+import { Changes } from './changes.js';
+import { Follower } from './follower.js';
+import { decodeNotice, hasMarker, Marker } from './format.js';
+import { interrupted, MiB } from './limits.js';
+import type { Logs } from './logs.js';
+import type { Removals } from './removals.js';
+import { applyAll, hasPending, newDoc } from './updates.js';
 
-/**
- * What a log holds, as a document of its own, so that snapshots contain no unsent edits: those who are reading would
- * never get them. From the first time that it has caught up, it passes all changes on to the application's document.
- */
+/** The owner of a replica. */
+export interface ReplicaHost {
+  readonly self: Key;
+  /** The application's document. */
+  readonly doc: Y.Doc;
+  /** The origin of the transactions that apply updates to it. */
+  readonly origin: unknown;
+  readonly removals: Removals;
+  onChange(): void;
+  /** Called when an update that this identity has just written has been read. */
+  onOwnUpdate(): void;
+  onError(err: SottoError): void;
+}
+
+interface Arrival {
+  update: Bytes;
+  entry: Entry;
+  isOverflow: boolean;
+}
+
+/** One reading of a document's logs from their start. It applies what they hold to the application's document. */
 export class Replica {
-  /** Whether it has caught up at least once. */
-  live = false;
-  private readonly stored: Y.Doc;
-  private last: Entry | undefined;
-  private wanted = false;
-  private entries = 0; // since the latest snapshot; once it is live, only those of this client
-  private snapshotSize = 0;
+  /** Why reading has ended. */
+  failure: SottoError | undefined;
+  /** Entries that were not read have gone, or the relay has lost its data. */
+  hasGap = false;
+  /** The logs have to be read again, usually to check somebody's snapshot. */
+  isOutdated = false;
+  /** The relay has asked for a snapshot, or the logs have entries that must go. */
+  needsSnapshot = false;
+  /** Whether the main log says that there is content in the others. */
+  hasNotice = false;
+  /** The clocks that such notices have named. */
+  readonly announced = new Map<number, number>();
+  main!: Follower;
+  overflow: Follower[] = [];
 
-  constructor(readonly log: Log, private readonly doc: Y.Doc, private readonly origin: unknown, private readonly onError: (err: SottoError) => void) {
-    this.stored = new Y.Doc({ gc: doc.gc });
+  private readonly controller = new AbortController();
+  private readonly changes = new Changes();
+  private opening: Promise<void> | undefined; // of the overflow logs
+  private arrivals: Arrival[] = []; // that are yet to be applied
+  private live = false; // it has caught up at least once
+  private late: Arrival[] = []; // see Removals
+  private isFirst = true;
+  private beginning: 'read' | 'late' | 'lost' = 'read';
+  private stored: Y.Doc | undefined;
+  private unapplied: Uint8Array[] = []; // to `stored`
+  private appliedAt = 0; // the value of `read` when there were none
+
+  constructor(private readonly logs: Logs, private readonly host: ReplicaHost, signal: AbortSignal) {
+    onAbort(this.controller.signal, onAbort(signal, () => this.stop()));
+    this.follow(undefined).then((main) => (this.main = main), (err: unknown) => this.fail(err));
   }
 
-  apply(entry: Entry): void {
-    for (const update of entry.items) {
-      try {
-        Y.decodeUpdate(update); // applying a damaged update could stop halfway
-        Y.applyUpdate(this.stored, update);
-      } catch (err) {
-        this.onError(malformed(`dropped an invalid Yjs update from ${entry.from} (${asError(err).message})`));
-      }
+  /** Whether it has read all that the logs had on this connection. */
+  get caughtUp(): boolean {
+    const isOpen = this.main !== undefined && (this.opening === undefined || this.overflow.length > 0);
+    return isOpen && !this.hasGap && !this.controller.signal.aborted && this.followers.every((f) => f.caughtUp);
+  }
+
+  /** Whether entries have expired, or the snapshot is unusable. */
+  get lacksBeginning(): boolean {
+    return this.beginning !== 'read';
+  }
+
+  /** Notes that a snapshot with the whole document has been stored. */
+  replaced(): void {
+    [this.beginning, this.late, this.needsSnapshot] = ['read', [], false];
+  }
+
+  get followers(): Follower[] {
+    return this.main === undefined ? [] : [this.main, ...this.overflow];
+  }
+
+  /** What a newcomer would download. */
+  get bytes(): number {
+    return this.followers.reduce((sum, f) => sum + f.bytes, 0);
+  }
+
+  /** What has been downloaded. */
+  get read(): number {
+    return this.followers.reduce((sum, f) => sum + f.read, 0);
+  }
+
+  /** Returns what the logs hold, which excludes unsent edits. Only members that write or compare need it, so it is built late. */
+  content(): Y.Doc {
+    const forgotHistory = this.stored !== undefined && !hasMarker(this.stored, Marker.history);
+    const stored = (this.stored ??= newDoc());
+    applyAll(stored, this.unapplied.splice(0), null, () => undefined); // failures have been reported
+    this.appliedAt = this.read;
+    if (forgotHistory && hasMarker(stored, Marker.history)) this.outdate();
+    return stored;
+  }
+
+  /** Starts to read the overflow logs, and waits until that has caught up. */
+  async openOverflow(): Promise<void> {
+    this.startOverflow();
+    await this.changes.until(() => this.caughtUp, this.controller.signal);
+  }
+
+  disconnected(): void {
+    for (const follower of this.followers) follower.disconnected();
+  }
+
+  stop(): void {
+    this.controller.abort(interrupted());
+  }
+
+  private startOverflow(): void {
+    this.opening ??= Promise.all(Array.from({ length: overflowLogs }, (_, i) => this.follow(i))).then((followers) => {
+      this.overflow = followers;
+      if ((this.live ||= this.caughtUp)) this.deliver();
+      this.changed();
+    }, (err: unknown) => this.fail(err));
+  }
+
+  private async follow(overflow: number | undefined): Promise<Follower> {
+    const isOverflow = overflow !== undefined;
+    const follower = new Follower(await this.logs.open(overflow), isOverflow, this.host.self, this.controller.signal);
+    follower.run({
+      onItem: (update, entry) => this.take({ update, entry, isOverflow }),
+      onEntry: (entry, wasLive) => this.advance(entry, wasLive, isOverflow),
+      onNewSnapshot: () => this.outdate(),
+    }).catch((err: unknown) => this.fail(err));
+    return follower;
+  }
+
+  private take(arrival: Arrival): void {
+    const failure = attempt(() => this.sort(arrival));
+    if (failure !== undefined) this.drop(arrival, failure);
+    this.isFirst = false;
+    if (this.live && arrival.entry.from === this.host.self) this.host.onOwnUpdate();
+  }
+
+  /** Throws if the item is invalid. */
+  private sort(arrival: Arrival): void {
+    const { update, entry, isOverflow } = arrival;
+    const { doc, removals } = this.host;
+    const clocks = isOverflow ? undefined : decodeNotice(update);
+    if (clocks !== undefined) return removals.isLate(entry) ? undefined : this.announce(clocks);
+    Y.decodeUpdate(update); // applying a damaged update could stop halfway
+    if (!removals.isLate(entry) || Y.snapshotContainsUpdate(Y.snapshot(doc), update)) return void this.arrivals.push(arrival);
+    if (this.late.push(arrival) === 1) this.host.onError(new SottoError('denied', `dropped edits that ${entry.from} made after its removal from the group`));
+    if (this.isFirst && this.beginning === 'read') this.beginning = 'late';
+    this.needsSnapshot = true;
+  }
+
+  private drop({ entry, isOverflow }: Arrival, why: SottoError): void {
+    this.host.onError(malformed(`dropped an invalid Yjs update from ${entry.from} (${why.message})`));
+    if (entry.snapshot && !isOverflow) this.beginning = 'lost';
+  }
+
+  private announce(clocks: Map<number, number>): void {
+    this.hasNotice = true;
+    for (const [client, clock] of clocks) this.announced.set(client, Math.max(clock, this.announced.get(client) ?? 0));
+  }
+
+  private advance(entry: Entry, wasLive: boolean, isOverflow: boolean): void {
+    if (entry.gap && wasLive) this.hasGap = true;
+    else if (entry.gap && !isOverflow) this.beginning = 'lost'; // notices show what the other logs lack
+    this.isOutdated ||= entry.snapshot && wasLive;
+    this.needsSnapshot ||= entry.snapshotWanted;
+    if (this.hasNotice) this.startOverflow();
+    if ((this.live ||= this.caughtUp)) this.deliver();
+    if (entry.caughtUp || this.hasGap) this.changed();
+  }
+
+  private deliver(): void {
+    const { doc } = this.host;
+    if (this.arrivals.length > 0) this.apply(this.arrivals.splice(0));
+    if (this.late.length > 0 && hasPending(doc) && this.late.some(({ update }) => isAwaited(doc, update))) {
+      // Members have built on these edits, so a wrong clock has made them look late.
+      if (this.beginning === 'late') this.beginning = 'read';
+      this.apply(this.late.splice(0));
     }
-    this.last = entry;
-    this.wanted ||= entry.snapshotWanted;
-    if (entry.snapshot) [this.entries, this.snapshotSize] = [0, entry.items[0]!.length];
-    else if (!this.live) this.entries++;
-    if (this.live || !entry.caughtUp) return;
-    this.live = true;
-    this.stored.on('update', (update: Uint8Array) => this.forward(update));
-    this.forward(Y.encodeStateAsUpdate(this.stored, Y.encodeStateVector(this.doc)));
+    if (hasMarker(doc, Marker.overflow)) this.startOverflow();
+    if (this.read - this.appliedAt > 64 * MiB) this.content();
   }
 
-  private forward(update: Uint8Array): void {
-    try {
-      Y.applyUpdate(this.doc, update, this.origin);
-    } catch (err) {
-      this.onError(asError(err)); // of an observer
-    }
+  private apply(arrivals: Arrival[]): void {
+    const { doc, origin } = this.host;
+    const updates = arrivals.map(({ update }) => update);
+    for (const update of updates) this.unapplied.push(update);
+    const observerFailure = attempt(() => applyAll(doc, updates, origin, (i, err) => this.drop(arrivals[i]!, asError(err))));
+    if (observerFailure !== undefined) this.host.onError(observerFailure);
   }
 
-  /** Returns what the application's document has and the log lacks, if anything. */
-  missing(): Uint8Array | undefined {
-    if (Y.equalSnapshots(Y.snapshot(this.doc), Y.snapshot(this.stored))) return undefined;
-    return Y.encodeStateAsUpdate(this.doc, Y.encodeStateVector(this.stored));
+  private outdate(): void {
+    this.isOutdated = true;
+    this.changed();
   }
 
-  /** Appends an update. A full log gets a snapshot first. */
-  async append(update: Uint8Array): Promise<void> {
-    this.entries++;
-    try {
-      await this.log.append(update);
-    } catch (err) {
-      if ((err as SottoError).code !== 'inbox-full') throw err;
-      await this.snapshot();
-      await this.log.append(update);
-    }
+  private fail(err: unknown): void {
+    if (this.controller.signal.aborted) return;
+    this.failure = asError(err);
+    this.stop();
+    this.changed();
   }
 
-  /** Whether the relay has asked for a snapshot, or one would save newcomers more than it costs. */
-  get needsSnapshot(): boolean {
-    return this.wanted || this.entries >= 500 + this.snapshotSize / 256;
+  private changed(): void {
+    this.changes.notify();
+    this.host.onChange();
   }
+}
 
-  async snapshot(): Promise<void> {
-    const state = Y.encodeStateAsUpdate(this.stored);
-    [this.wanted, this.entries, this.snapshotSize] = [false, 0, state.length];
-    try {
-      await this.log.snapshot(this.last!.cursor, state);
-    } catch (err) {
-      if ((err as SottoError).code !== 'not-found') throw err; // another member was quicker
-    }
+function attempt(f: () => unknown): SottoError | undefined {
+  try {
+    f();
+    return undefined;
+  } catch (err) {
+    return asError(err);
   }
+}
+
+/** Reports whether a document's pending updates wait for the author of an update. */
+function isAwaited(doc: Y.Doc, update: Uint8Array): boolean {
+  return [...Y.parseUpdateMeta(update).to.keys()].some((client) => doc.store.pendingStructs?.missing.has(client));
 }

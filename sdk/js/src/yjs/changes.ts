@@ -1,0 +1,18 @@
+import { untilAborted } from '../outbox.js';
+
+/** Lets tasks wait for conditions on a state whose changes are announced. */
+export class Changes {
+  private readonly waiting = new Set<() => void>();
+
+  notify(): void {
+    for (const wake of this.waiting) wake();
+  }
+
+  /** Waits until a condition holds. It rejects with the reason of the signal. */
+  async until(holds: () => unknown, signal: AbortSignal): Promise<void> {
+    while (!holds()) {
+      let wake!: () => void;
+      await untilAborted(new Promise<void>((resolve) => this.waiting.add((wake = resolve))), signal).finally(() => this.waiting.delete(wake));
+    }
+  }
+}

@@ -1,0 +1,126 @@
+import * as Y from 'yjs';
+import { hex, random } from '../bytes.js';
+import { asError, SottoError } from '../errors.js';
+import type { Storage } from '../storage.js';
+import { MiB } from './limits.js';
+import { merge } from './updates.js';
+
+// The document's state replaces the records when their weight exceeds twice that of the last state by maxWeight.
+const recordWeight = 128 << 10;
+const maxWeight = 32 * MiB;
+
+interface Stored {
+  name: string;
+  /** The position of its last edit. */
+  position: number;
+  weight: number;
+}
+
+/**
+ * Counts a document's edits, and keeps them in the client's storage until the relay has them. A record is never changed,
+ * so a provider in another tab can send and delete it at any time.
+ */
+export class Journal {
+  /** The number of the last edit. */
+  position = 0;
+  private saved = 0; // the relay has the edits up to this position
+  private written = 0; // likewise, the storage
+  private stateDue = 0; // the position of content that is in no record, and needs one with the whole state
+  private stateWeight = 0;
+  private unwritten: Uint8Array[] = [];
+  private records: Stored[] = [];
+  private readonly writes = new Set<Promise<void>>();
+  private failed = false;
+
+  constructor(
+    private readonly storage: Storage, private readonly prefix: string, private readonly doc: Y.Doc,
+    private readonly onChange: () => void, private readonly onError: (err: SottoError) => void,
+  ) {}
+
+  /** Whether there are edits that the relay may lack. */
+  get unsaved(): boolean {
+    return this.saved < this.position;
+  }
+
+  /** Reports whether there are edits that would be lost with the program. Another provider may have sent them. */
+  async isAtRisk(): Promise<boolean> {
+    return this.unsaved && (this.failed || (!this.storage.persistent && (await this.storage.list(this.prefix)).length > 0));
+  }
+
+  /** Starts to write an edit as soon as the running task has made all of its own. */
+  add(update: Uint8Array): void {
+    this.position++;
+    if (this.unwritten.push(update) === 1) queueMicrotask(() => this.writes.size === 0 && this.write());
+    this.onChange();
+  }
+
+  /** Counts the content that the document has now as an edit. It is written only with the next one, or by `flush`. */
+  addState(): void {
+    this.stateDue = ++this.position;
+    this.onChange();
+  }
+
+  /** Returns the stored edits, including those of other providers, which count as edits of this one from now on. */
+  async load(): Promise<Uint8Array[]> {
+    const found = await this.storage.list(this.prefix);
+    const known = new Set(this.records.map(({ name }) => name));
+    const updates = found.map(([name, record]) => {
+      const { update } = record as { update: Uint8Array };
+      if (!known.has(name)) this.records.push({ name, position: ++this.position, weight: recordWeight + update.length });
+      return update;
+    });
+    this.onChange();
+    return updates;
+  }
+
+  /** Forgets the edits up to a position, which the relay has stored. */
+  release(position: number): void {
+    this.saved = Math.max(this.saved, position);
+    if (!this.unsaved) this.unwritten = [];
+    this.remove((record) => record.position <= this.saved);
+    this.onChange();
+  }
+
+  /** Writes at once what is waiting for its turn, and resolves when the storage is idle. */
+  async flush(): Promise<void> {
+    if (this.unwritten.length > 0 || this.needsState) this.write();
+    while (this.writes.size > 0) await Promise.all(this.writes);
+  }
+
+  private get needsState(): boolean {
+    return this.stateDue > Math.max(this.saved, this.written);
+  }
+
+  private write(): void {
+    if (this.unwritten.length === 0 && !this.needsState) return;
+    const isState = this.needsState || this.records.reduce((sum, { weight }) => sum + weight, 0) > maxWeight + 2 * this.stateWeight;
+    const update = isState ? Y.encodeStateAsUpdate(this.doc) : merge(this.unwritten);
+    const record = { name: this.prefix + hex(random(8)), position: this.position, weight: recordWeight + update.length };
+    const replaced = new Set(isState ? this.records : []);
+    [this.unwritten, this.written] = [[], this.position];
+    this.track(this.storage.set(record.name, { version: 1, update }).then(() => {
+      if (isState) this.stateWeight = record.weight;
+      this.failed &&= this.needsState;
+      this.records.push(record);
+      this.remove((r) => r.position <= this.saved || replaced.has(r));
+    }, (err: unknown) => {
+      [this.stateDue, this.written] = [this.position, 0]; // later edits depend on this one
+      if (!this.failed) this.onError(new SottoError(asError(err).code, `the storage cannot keep unsaved edits (${asError(err).message})`));
+      this.failed = true;
+    }));
+  }
+
+  private remove(isObsolete: (record: Stored) => boolean): void {
+    // A record that stays only causes a comparison with the log.
+    for (const { name } of this.records.filter(isObsolete)) this.track(this.storage.delete(name).catch(() => undefined));
+    this.records = this.records.filter((record) => !isObsolete(record));
+  }
+
+  private track(write: Promise<void>): void {
+    this.writes.add(write);
+    void write.finally(() => {
+      this.writes.delete(write);
+      if (this.writes.size === 0 && this.unwritten.length > 0) this.write();
+    });
+  }
+}

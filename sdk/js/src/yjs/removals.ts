@@ -1,0 +1,37 @@
+import type { Key } from '../crypto/identity.js';
+import type { Group } from '../groups/group.js';
+import { removedAt } from '../groups/machine/ledger.js';
+import { hour, minute, type State } from '../groups/machine/state.js';
+import type { Entry } from '../history/index.js';
+
+/**
+ * Recognizes what a former member has written after its removal. A relay accepts that if it has lost the newer roster.
+ * What the member wrote before remains part of the document.
+ */
+export class Removals {
+  private readonly known = new Set<Key>(); // members and authors
+  private excluded = new Set<Key>();
+
+  constructor(private readonly group: () => Group) {}
+
+  /** Notes that the whole log has been read, and so all that the present former members could write. */
+  caughtUp(): void {
+    const group = this.group();
+    for (const key of group.members) this.known.add(key);
+    this.excluded = new Set([...this.known].filter((key) => !group.has(key)));
+  }
+
+  isLate({ former, from, time }: Entry): boolean {
+    if (!former) return false;
+    this.known.add(from);
+    const { state } = this.group();
+    return this.excluded.has(from) || (state?.roster !== undefined && time.getTime() > removalTime(state, from));
+  }
+}
+
+/** Returns a time by which a key had been removed. An epoch is a time in seconds, by the clock of the admin. */
+function removalTime(s: State, key: Key): number {
+  const epoch = removedAt(s.ledger, key) || s.roster!.epoch;
+  const learned = s.keys.filter((k) => k.key.epoch < epoch).at(-1)?.replaced;
+  return Math.max(learned || epoch * 1000 + hour, epoch * 1000 - minute);
+}

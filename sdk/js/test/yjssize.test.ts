@@ -1,0 +1,167 @@
+// Size does not trap a document.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import * as Y from 'yjs';
+import { openLog } from '../src/history/index.js';
+import { loadSDKWithYjs } from './bundle.js';
+import { World } from './historykit.js';
+import { scratch, until, WebSocket } from './relay.js';
+import { edit, entriesOf, eventually, MiB, storedBytes } from './yjskit.js';
+
+test('a document of 16 MiB is carried, with a warning; a larger one is refused until content is deleted', async (t) => {
+  const w = await World.start(t);
+  const [ann, bob] = [edit(t, w.ann), edit(t, w.bob)];
+  const warnings: Error[] = [];
+  ann.provider.on('warning', (warning) => warnings.push(warning));
+  bob.provider.on('warning', () => undefined);
+  ann.put('video', 16 * MiB);
+  await ann.type('text');
+  assert.match(warnings.join(), /has 16.0 MiB/);
+  await bob.matches(ann);
+
+  ann.put('more', 2 * MiB);
+  await assert.rejects(ann.type('!'), { code: 'too-large' });
+  assert.ok(ann.provider.unsaved);
+  ann.files.delete('video');
+  await until(() => !ann.provider.unsaved);
+  await bob.matches(ann);
+  await eventually(async () => (await storedBytes(w.ann)) < 2.1 * MiB);
+  await edit(t, await w.member()).matches(ann);
+  assert.deepEqual([w.ann.errors.length, w.bob.errors, warnings.length], [1, [], 1]);
+});
+
+test('photos that were added offline arrive, and come back after the relay has lost them', async (t) => {
+  const w = await World.start(t);
+  const ann = edit(t, w.ann);
+  await ann.type('album');
+  w.ann.client.disconnect();
+  for (let i = 0; i < 5; i++) ann.put(`photo ${i}`, 1_000_000);
+  await w.ann.client.connect();
+  for (const restored of [false, true]) {
+    if (restored) await w.restart(scratch());
+    const bob = edit(t, w.bob);
+    await bob.matches(ann);
+    bob.provider.destroy();
+  }
+
+  await ann.provider.flush();
+  ann.provider.destroy();
+  await (await openLog(w.ann.client, w.ann.group, 'notes', { document: true })).erase();
+  assert.equal(await storedBytes(w.ann), 0);
+});
+
+test('a large document that has filled its log can be saved again', async (t) => {
+  for (const [name, start] of [['the log', () => World.start(t, '--limit', `log-bytes=${10 * MiB}`)], ['the share', () => World.inMemory(t, 10 * MiB)]] as const) {
+    const w = await start();
+    const [log, doc] = [await openLog(w.ann.client, w.ann.group, 'notes', { document: true }), new Y.Doc()];
+    const change = async (key: string, size: number) => {
+      const updated = new Promise<Uint8Array>((resolve) => doc.once('update', resolve));
+      doc.getMap('files').set(key, new Uint8Array(size));
+      await log.append(await updated);
+    };
+    for (let i = 0; i < 6; i++) await change(`photo ${i}`, 1_000_000);
+    await assert.rejects(async () => {
+      for (;;) await change('cover', 500_000);
+    }, /full|quota/);
+    for (let size = 1 << 18; size >= 1; size >>= 1) await log.append(Uint8Array.from({ length: size + 1 }, () => 0)).catch(() => undefined);
+
+    const bob = edit(t, w.bob);
+    await until(() => bob.provider.synced);
+    for (let i = 1; i < 6; i++) bob.files.delete(`photo ${i}`);
+    await bob.type(name);
+    await edit(t, w.ann).matches(bob);
+  }
+});
+
+test('replacing a picture again and again fits into a small share', async (t) => {
+  const w = await World.inMemory(t, 5 * MiB);
+  const [ann, bob] = [edit(t, w.ann), edit(t, w.bob)];
+  for (let i = 0; i < 12; i++) {
+    ann.put('picture', MiB);
+    await ann.provider.flush();
+  }
+  await bob.matches(ann);
+  await eventually(async () => (await storedBytes(w.ann)) < 2.1 * MiB);
+  assert.deepEqual([...w.ann.errors, ...w.bob.errors], []);
+});
+
+test('an upload that the share cannot hold leaves room for later edits', async (t) => {
+  const w = await World.inMemory(t, 5 * MiB);
+  const ann = edit(t, w.ann);
+  await ann.type('one');
+  ann.put('video', 8 * MiB);
+  await assert.rejects(ann.provider.flush(), { code: 'quota' });
+  ann.files.delete('video');
+  ann.put('photo', 2 * MiB);
+  await ann.type(' two');
+  await edit(t, w.bob).matches(ann);
+});
+
+test('a large document is replaced in the overflow logs, at a relay with small messages too', async (t) => {
+  const w = await World.start(t, '--limit', `brep-payload-bytes=${MiB / 2}`);
+  const [ann, bob] = [edit(t, w.ann), edit(t, w.bob)];
+  for (let i = 0; i < 5; i++) {
+    ann.put('picture', 2 * MiB);
+    await Promise.all([ann.type('a'), bob.type('b')]);
+  }
+  await bob.matches(ann);
+  await eventually(async () => (await storedBytes(w.ann)) < 4.1 * MiB);
+  await edit(t, await w.member()).matches(ann);
+  assert.deepEqual([...w.ann.errors, ...w.bob.errors], []);
+});
+
+test('a note that was typed slowly costs a newcomer little more than its size', async (t) => {
+  const w = await World.start(t);
+  const ann = edit(t, w.ann);
+  for (let i = 0; i < 40; i++) await ann.type('x');
+  ann.provider.destroy();
+  await eventually(async () => (await entriesOf(w.ann)).length === 1);
+  await edit(t, w.bob).matches(ann);
+});
+
+test('a provider of a673ede reports a large document, and its snapshots lose nothing', async (t) => {
+  const [w, released] = await Promise.all([World.start(t, '--limit', 'log-entries=20'), loadSDKWithYjs('a673ede')]);
+  const client = new released.Client({ url: w.relay.url, WebSocket, identity: await released.Identity.generate(), acceptGroup: () => true });
+  t.after(() => client.close());
+  const errors: Error[] = [];
+  client.on('error', (err) => errors.push(err));
+  await client.connect();
+  await w.ann.client.invite(w.ann.group, client.key);
+  await until(() => client.groups.length > 0);
+  const old = edit(t, { client, group: client.groups[0]! }, new Y.Doc(), {}, released.SottoProvider);
+  /** Makes the old provider fill the main log, and so replace it. */
+  const snapshotByOld = async () => {
+    for (let i = 0; i < 21; i++) {
+      old.doc.getMap('counter').set('value', i);
+      await old.provider.flush();
+    }
+    assert.ok((await entriesOf(w.bob)).some((e) => e.snapshot && e.from === client.key));
+  };
+
+  const ann = edit(t, w.ann);
+  await ann.type('one');
+  await old.shows('one');
+  ann.put('video', 5 * MiB);
+  ann.put('photo', 1000);
+  await ann.type(' two');
+  ann.provider.destroy();
+  await until(() => errors.length > 0);
+  await snapshotByOld();
+
+  const [reported, bob] = [errors.length, edit(t, w.bob)];
+  await bob.shows('one two');
+  assert.equal(bob.files.get('video')?.length, 5 * MiB);
+  await until(() => errors.length > reported); // the notice is back
+  bob.files.delete('video');
+  await old.shows('one two'); // it is small again
+  await old.type(' three');
+  await bob.shows('one two three');
+  await eventually(async () => (await storedBytes(w.bob)) < MiB);
+  bob.provider.destroy();
+  await snapshotByOld();
+  const cat = edit(t, await w.member());
+  await cat.shows('one two three');
+  assert.deepEqual([...cat.files.keys()], ['photo']);
+  assert.deepEqual([...w.ann.errors, ...w.bob.errors], []);
+});
