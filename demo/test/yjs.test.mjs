@@ -38,8 +38,8 @@ async function edit([count, state]) {
   }
 }
 
-test('three profiles make 10,000 edits, offline in turns and across a restart, and a fourth gets the document', { skip: !existsSync(browser) }, async (t) => {
-  t.diagnostic(`TEST_SEED=${seed}`);
+/** Starts a relay and a browser. `come` opens the application in a new profile, or in a new tab of one. */
+async function start(t) {
   const resolveDir = fileURLToPath(new URL('../../sdk/js', import.meta.url));
   const { outputFiles } = await build({ stdin: { contents: application, resolveDir }, bundle: true, format: 'esm', write: false });
   const relay = new Relay(buildSotto());
@@ -47,14 +47,43 @@ test('three profiles make 10,000 edits, offline in turns and across a restart, a
   t.after(() => relay.stop());
   const chromium = await launch();
   t.after(() => chromium.close());
-  const come = async () => {
-    const page = await (await chromium.newContext()).newPage();
+  const come = async (profile) => {
+    const page = await (profile ?? (await chromium.newContext())).newPage();
     page.setDefaultTimeout(90_000);
     await page.goto(`${relay.url}healthz`);
     await page.addScriptTag({ type: 'module', content: outputFiles[0].text });
     await page.waitForFunction(() => window.app);
     return page;
   };
+  return { relay, come };
+}
+
+test('the last edits in a tab that is closed or reloaded offline are sent by the next', { skip: !existsSync(browser) }, async (t) => {
+  const { come } = await start(t);
+  let page = await come();
+  const profile = page.context();
+  await page.evaluate(async () => void window.app.open(await window.app.client.createGroup()));
+  await page.waitForFunction(() => window.app.provider.synced);
+  let want = '';
+  for (const leave of ['close', 'reload', 'close', 'reload']) {
+    await page.evaluate(async (how) => {
+      const { client, text } = window.app;
+      client.disconnect();
+      for (const letter of 'typing ') await new Promise((resolve) => setTimeout(resolve, 0, text.insert(text.length, letter)));
+      text.insert(text.length, how);
+      if (how === 'reload') location.reload();
+    }, leave);
+    await (leave === 'close' ? page.close() : page.waitForFunction(() => !window.app));
+    want += `typing ${leave}`;
+    page = await come(profile);
+    await page.evaluate(() => window.app.open(window.app.client.groups[0]).flush());
+    assert.deepEqual(await page.evaluate(() => [window.app.text.toString(), window.app.errors]), [want, []]);
+  }
+});
+
+test('three profiles make 10,000 edits, offline in turns and across a restart, and a fourth gets the document', { skip: !existsSync(browser) }, async (t) => {
+  t.diagnostic(`TEST_SEED=${seed}`);
+  const { relay, come } = await start(t);
   const pages = [await come(), await come(), await come()];
   const invite = async (page) => {
     await pages[0].evaluate((key) => window.app.client.invite(window.app.client.groups[0], key), await page.evaluate(() => window.app.client.key));
