@@ -178,7 +178,7 @@ type Reply struct {
 	Reason  string     // only in a refusal
 	Entries []Entry    // never in a refusal
 
-	// Snapshot is the frame id of the document's snapshot, or zero if it has none. It is encoded only if Flags
+	// Snapshot is the id of the document's snapshot, or zero if it has none. It is encoded only if Flags
 	// is SnapshotChanged, as an entry with seq 0.
 	Snapshot [16]byte
 }

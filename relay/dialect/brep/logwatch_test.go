@@ -1,6 +1,7 @@
 package brep
 
 import (
+	"crypto/sha256"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -47,8 +48,10 @@ func (p *logPeer) untold(read *frame.Brep) string {
 func (p *logPeer) replaceSnapshot(anchor logs.Anchor, text string) [16]byte {
 	p.t.Helper()
 	f := p.snapshot(anchor, text)
+	f.ID = [16]byte{1} // a change must be reported even if the author repeats this
 	p.must(f)
-	return f.ID
+	sum := sha256.Sum256(f.Append(nil))
+	return [16]byte(sum[:])
 }
 
 // startDocument appends the entry "a", and returns its anchor.

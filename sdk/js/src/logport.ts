@@ -17,7 +17,7 @@ export interface LogReply {
   /** Set in a refusal, which is always the last reply. A malformed reply counts as one. */
   error?: SottoError;
   entries: { seq: bigint; frame: Bytes }[];
-  /** The frame id of a document's snapshot, in a reply that only reports it. */
+  /** The id of a document's snapshot, in a reply that only reports it. */
   snapshotID?: Bytes;
 }
 

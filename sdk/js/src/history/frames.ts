@@ -37,6 +37,11 @@ export async function seal(author: Identity, roster: RosterView, log: Bytes, bod
   return newFrame(type, { id, sender, payload, signature: await author.sign(frameToSign(type, id, payload)) });
 }
 
+/** Returns the id by which a relay reports an encoded SNAPSHOT frame. */
+export async function snapshotID(frame: Bytes): Promise<Bytes> {
+  return (await sha256(frame)).subarray(0, 16);
+}
+
 /** Returns the anchor in a SNAPSHOT frame, or zeros if the frame is too short. */
 export function anchorOf(snapshot: Frame): Bytes {
   return concat(snapshot.payload.subarray(36, 60), noAnchor).slice(0, noAnchor.length);

@@ -7,9 +7,9 @@ import { malformed } from '../errors.js';
 import type { Group } from '../groups/group.js';
 import type { LogPort, LogReply, RosterView } from '../logport.js';
 import { untilAborted } from '../outbox.js';
-import { type Frame, newFrame, Type } from '../wire/frame.js';
+import { encodeFrame, type Frame, newFrame, Type } from '../wire/frame.js';
 import { Cursor } from './cursor.js';
-import { encodeSnapshot, seal } from './frames.js';
+import { encodeSnapshot, seal, snapshotID } from './frames.js';
 import { type Entry, Reader } from './reader.js';
 import { checkAccess, type Source } from './source.js';
 import { Writer } from './writer.js';
@@ -149,7 +149,7 @@ export class Log {
     const body = encodeSnapshot(at, bytesIn('the state', state));
     await call(this.#source, async (roster) => {
       const frame = await seal(port.identity, roster, id, body, at.anchor);
-      this.#source.ownSnapshot = frame.id;
+      this.#source.ownSnapshot = await snapshotID(encodeFrame(frame));
       return frame;
     }, signal);
   }

@@ -5,7 +5,7 @@ import type { LogLink, LogReply, RosterView } from '../logport.js';
 import { untilAborted } from '../outbox.js';
 import { decodeFrame, type Frame, newFrame, Type } from '../wire/frame.js';
 import { type Cursor, noAnchor } from './cursor.js';
-import { anchorOf, decodeEntry, decodeSnapshot, type EntryBody, Mode, open } from './frames.js';
+import { anchorOf, decodeEntry, decodeSnapshot, type EntryBody, Mode, open, snapshotID } from './frames.js';
 import { Pages } from './pages.js';
 import type { Source } from './source.js';
 
@@ -43,7 +43,7 @@ export class Reader {
   private caughtUp = false; // that has been reported on this connection
   private wanted = false; // a snapshot is due when the reader has next caught up
   private latest = 0; // the time of the last entry that was read
-  private snapshotID: Bytes = new Uint8Array(16); // of the last snapshot that was read
+  private lastSnapshot: Promise<Bytes> = Promise.resolve(new Uint8Array(16)); // the id of the last one that was read
 
   constructor(
     private readonly source: Source, private cursor: Cursor,
@@ -87,16 +87,20 @@ export class Reader {
   /** Returns the entries of a reply, with its flags on the last of them. */
   private async readPage(link: LogLink, roster: RosterView, page: LogReply): Promise<Entry[]> {
     const entries: Entry[] = [];
-    const { snapshotID } = page;
-    if (snapshotID && ![this.snapshotID, this.source.ownSnapshot].some((id) => id && equal(id, snapshotID))) this.onNewSnapshot?.();
+    if (page.snapshotID !== undefined) await this.checkSnapshot(page.snapshotID);
     const opened = await Promise.all(page.entries.map(({ frame }) => this.open(roster, frame)));
     for (const [i, { f, body }] of opened.entries()) {
       this.source.foundEmpty = false;
+      if (f.type === Type.snapshot && this.onNewSnapshot) this.lastSnapshot = snapshotID(page.entries[i]!.frame);
       const content = f.type === Type.snapshot && !this.cursor.isAnchored ? this.takeSnapshot(f, body) : this.take(page.entries[i]!.seq, f, body);
       this.lost = false;
       if (content !== undefined) entries.push(this.newEntry(content, !roster.has(content.from)));
     }
-    if (!page.caughtUp) return entries;
+    return page.caughtUp ? this.reachEnd(link, page, entries) : entries;
+  }
+
+  /** Returns the entries of a reply that has reached the end of the log. */
+  private async reachEnd(link: LogLink, page: LogReply, entries: Entry[]): Promise<Entry[]> {
     this.source.foundEmpty ??= !this.cursor.isAnchored;
     if (page.snapshotWanted && !this.wanted) {
       this.wanted = true;
@@ -115,6 +119,10 @@ export class Reader {
     }
     [this.caughtUp, this.lost, this.wanted] = [true, false, false];
     return entries;
+  }
+
+  private async checkSnapshot(id: Bytes): Promise<void> {
+    if (![this.source.ownSnapshot, await this.lastSnapshot].some((known) => known && equal(known, id))) this.onNewSnapshot?.();
   }
 
   /** Returns an entry at the current cursor, which reports the pending gap. */
@@ -157,7 +165,6 @@ export class Reader {
   }
 
   private takeSnapshot(f: Frame, body: EntryBody | Bytes | SottoError): Content | undefined {
-    this.snapshotID = f.id.slice();
     try {
       if (!(body instanceof Uint8Array)) throw body;
       const { time, at, state } = decodeSnapshot(this.source.id, body);

@@ -14,7 +14,7 @@ export interface Source {
   ending(): AbortSignal;
   /** Whether no entry has been seen since the log was found empty. Undefined until that is known. */
   foundEmpty?: boolean;
-  /** The frame id of the last snapshot that was sent. */
+  /** The id of the last snapshot that was sent. */
   ownSnapshot?: Bytes;
 }
 

@@ -209,8 +209,8 @@ func (r *read) nextPage(m *turnMemory) (*logs.Reply, error) {
 		return nil, errNotMember
 	}
 	r.after, r.credit, r.live = p.next, r.credit-p.bytes, r.live || p.atEnd
-	if p.isSnapshot() {
-		r.snapshot = anchorOf(p.entries[0]).ID
+	if r.mode == logs.Watch && p.isSnapshot() {
+		r.snapshot = snapshotHash(p.entries[0].Frame)
 	}
 	if p.atEnd {
 		reply.Flags |= logs.CaughtUp

@@ -2,14 +2,22 @@ package logstore
 
 import (
 	"context"
+	"crypto/sha256"
 
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 )
 
-// A snapshotVersion is what a tail remembers of its document's snapshot. Seq and ID are zero if there is none.
+// A snapshotVersion is what a tail remembers of its document's snapshot. seq and id are zero if there is none.
 type snapshotVersion struct {
-	logs.Anchor        // of the SNAPSHOT frame itself
-	doubts      uint64 // tail.snapshotDoubts before the store was read, so that an event during the load counts
+	seq    uint64
+	id     [16]byte // see snapshotHash
+	doubts uint64 // tail.snapshotDoubts before the store was read, so that an event during the load counts
+}
+
+// snapshotHash identifies a SNAPSHOT frame. The id in its header would not do, because its author could repeat that.
+func snapshotHash(encoded []byte) [16]byte {
+	sum := sha256.Sum256(encoded)
+	return [16]byte(sum[:])
 }
 
 // snapshotChange returns the reply that tells a read in the mode logs.Watch of another snapshot, or nil.
@@ -44,7 +52,7 @@ func (t *tail) wakeWatchers() {
 	}
 }
 
-// snapshotID returns the frame id of the current snapshot, or zero. Concurrent callers share one load.
+// snapshotID returns the id of the current snapshot, or zero. Concurrent callers share one load.
 func (t *tail) snapshotID(ctx context.Context, m *turnMemory) (id [16]byte, err error) {
 	doubts := t.snapshotDoubts.Load()
 	isStale := func() bool {
@@ -67,7 +75,7 @@ func (t *tail) snapshotID(ctx context.Context, m *turnMemory) (id [16]byte, err 
 			t.group.doubt()
 		}
 	}
-	return t.snapshot.Load().ID, nil
+	return t.snapshot.Load().id, nil
 }
 
 // loadSnapshot returns the stored snapshot and remembers its version, which is therefore never older than one
@@ -80,8 +88,8 @@ func (t *tail) loadSnapshot(ctx context.Context, onlyNewer bool) (snapshot, erro
 	store, id := t.group.keeper.store, t.log.Snapshot()
 	v := &snapshotVersion{doubts: t.snapshotDoubts.Load()}
 	known, from := t.snapshot.Load(), uint64(0)
-	if onlyNewer && known != nil && known.Seq != 0 {
-		from = known.Seq + 1
+	if onlyNewer && known != nil && known.seq != 0 {
+		from = known.seq + 1
 	}
 	e, err := store.latest(ctx, id, from)
 	if err != nil {
@@ -89,12 +97,12 @@ func (t *tail) loadSnapshot(ctx context.Context, onlyNewer bool) (snapshot, erro
 	}
 	s := parseSnapshot(e)
 	if s.Frame != nil {
-		v.Anchor = anchorOf(s.Entry)
+		v.seq, v.id = s.Seq, snapshotHash(s.Frame)
 	} else if e == nil && from != 0 {
 		if n, _, err := store.Count(ctx, addressOf(id)); err != nil {
 			return snapshot{}, err
 		} else if n > 0 {
-			v.Anchor = known.Anchor
+			v.seq, v.id = known.seq, known.id
 		}
 	}
 	t.snapshot.Store(v)
