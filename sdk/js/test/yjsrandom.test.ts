@@ -5,6 +5,7 @@ import { test } from 'node:test';
 import { setTimeout as wait } from 'node:timers/promises';
 import * as Y from 'yjs';
 import { Assembler } from '../src/yjs/assembler.js';
+import { Burst } from '../src/yjs/burst.js';
 import { decodeNotice, encodeNotice, encodePart } from '../src/yjs/format.js';
 import { World } from './historykit.js';
 import { seeded } from './seeded.js';
@@ -79,4 +80,33 @@ test('damaged parts and notices are refused or ignored', (t) => {
     }
     assert.ok((clocks?.size ?? 0) < notice.length);
   }
+});
+
+test('a burst has the same effect as its edits', (t) => {
+  const pick = seeded(t);
+  const [doc, copy, other] = [new Y.Doc(), new Y.Doc(), new Y.Doc()];
+  const [text, map] = [doc.getText(), doc.getMap('map')];
+  const undo = new Y.UndoManager([text, map], { captureTimeout: 0 });
+  let burst = new Burst();
+  doc.on('update', (update, _origin, _doc, transaction) => burst.add({ update, transaction }));
+  text.observe(() => pick(50) === 0 && map.set('by an observer', 1));
+  const importText = () => {
+    other.getText().insert(0, 'theirs');
+    Y.applyUpdate(doc, Y.encodeStateAsUpdate(other));
+  };
+  const edits = [
+    () => text.insert(pick(text.length + 1), 'abc'),
+    () => text.insert(text.length, 'x'),
+    () => text.length > 3 && text.delete(pick(text.length - 3), 3),
+    () => map.set(`key ${pick(3)}`, new Y.Map([['nested', pick(9)]])),
+    () => undo.undo(),
+    () => pick(40) === 0 && importText(),
+  ];
+  for (let round = 0; round < 200; round++) {
+    for (let n = pick(60); n > 0; n--) edits[pick(edits.length)]!();
+    if (!burst.isEmpty) Y.applyUpdate(copy, burst.encode());
+    burst = new Burst();
+    assert.ok(Y.equalSnapshots(Y.snapshot(copy), Y.snapshot(doc)), `round ${round}`);
+  }
+  assert.deepEqual([copy.getText().toString(), copy.getMap('map').toJSON()], [text.toString(), map.toJSON()]);
 });

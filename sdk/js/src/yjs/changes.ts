@@ -5,7 +5,9 @@ export class Changes {
   private readonly waiting = new Set<() => void>();
 
   notify(): void {
+    if (this.waiting.size === 0) return;
     for (const wake of this.waiting) wake();
+    this.waiting.clear();
   }
 
   /** Waits until a condition holds. It rejects with the reason of the signal. */

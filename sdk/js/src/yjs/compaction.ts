@@ -1,5 +1,5 @@
 // Replaces what the logs of a document hold with its state. The steps are ordered so that the logs have the whole document
-// at every moment, also while another member does the same (spec logs.md, "Yjs").
+// at every moment, also while another member does the same (spec yjs.md).
 
 import * as Y from 'yjs';
 import { asError } from '../errors.js';

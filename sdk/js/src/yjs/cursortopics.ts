@@ -1,4 +1,4 @@
-// The blinded topics over which awareness is shared (spec logs.md, "Yjs"). The documents of a client share its
+// The blinded topics over which awareness is shared (spec yjs.md). The documents of a client share its
 // subscriptions and its publication rate, because a relay limits both for each connection.
 
 import { hex, sha256, utf8 } from '../bytes.js';

@@ -1,4 +1,4 @@
-// What the logs of a document hold besides the application's updates (spec logs.md, "Yjs").
+// What the logs of a document hold besides the application's updates (spec yjs.md).
 
 import * as Y from 'yjs';
 import { type Bytes, concat, equal, hex, random, u32, view } from '../bytes.js';

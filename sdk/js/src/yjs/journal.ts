@@ -2,8 +2,8 @@ import * as Y from 'yjs';
 import { hex, random } from '../bytes.js';
 import { asError, SottoError } from '../errors.js';
 import type { Storage } from '../storage.js';
+import { Burst, type Edit } from './burst.js';
 import { MiB } from './limits.js';
-import { merge } from './updates.js';
 
 // The document's state replaces the records when their weight exceeds twice that of the last state by maxWeight.
 const recordWeight = 128 << 10;
@@ -27,7 +27,7 @@ export class Journal {
   private written = 0; // likewise, the storage
   private stateDue = 0; // the position of content that is in no record, and needs one with the whole state
   private stateWeight = 0;
-  private unwritten: Uint8Array[] = [];
+  private unwritten = new Burst();
   private records: Stored[] = [];
   private readonly writes = new Set<Promise<void>>();
   private failed = false;
@@ -48,9 +48,11 @@ export class Journal {
   }
 
   /** Starts to write an edit as soon as the running task has made all of its own. */
-  add(update: Uint8Array): void {
+  add(edit: Edit): void {
     this.position++;
-    if (this.unwritten.push(update) === 1) queueMicrotask(() => this.writes.size === 0 && this.write());
+    const wasDue = this.isDue;
+    this.unwritten.add(edit);
+    if (this.isDue && !wasDue) queueMicrotask(() => this.writes.size === 0 && this.write());
     this.onChange();
   }
 
@@ -76,15 +78,20 @@ export class Journal {
   /** Forgets the edits up to a position, which the relay has stored. */
   release(position: number): void {
     this.saved = Math.max(this.saved, position);
-    if (!this.unsaved) this.unwritten = [];
+    if (!this.unsaved) this.unwritten = new Burst();
     this.remove((record) => record.position <= this.saved);
     this.onChange();
   }
 
   /** Writes at once what is waiting for its turn, and resolves when the storage is idle. */
   async flush(): Promise<void> {
-    if (this.unwritten.length > 0 || this.needsState) this.write();
+    this.write();
     while (this.writes.size > 0) await Promise.all(this.writes);
+  }
+
+  /** A storage in memory only passes edits on to the next provider, so there is no hurry. */
+  private get isDue(): boolean {
+    return this.unwritten.bytes > (this.storage.persistent ? 0 : 4 * MiB);
   }
 
   private get needsState(): boolean {
@@ -92,12 +99,12 @@ export class Journal {
   }
 
   private write(): void {
-    if (this.unwritten.length === 0 && !this.needsState) return;
+    if (this.unwritten.isEmpty && !this.needsState) return;
     const isState = this.needsState || this.records.reduce((sum, { weight }) => sum + weight, 0) > maxWeight + 2 * this.stateWeight;
-    const update = isState ? Y.encodeStateAsUpdate(this.doc) : merge(this.unwritten);
+    const update = isState ? Y.encodeStateAsUpdate(this.doc) : this.unwritten.encode();
     const record = { name: this.prefix + hex(random(8)), position: this.position, weight: recordWeight + update.length };
     const replaced = new Set(isState ? this.records : []);
-    [this.unwritten, this.written] = [[], this.position];
+    [this.unwritten, this.written] = [new Burst(), this.position];
     this.track(this.storage.set(record.name, { version: 1, update }).then(() => {
       if (isState) this.stateWeight = record.weight;
       this.failed &&= this.needsState;
@@ -120,7 +127,7 @@ export class Journal {
     this.writes.add(write);
     void write.finally(() => {
       this.writes.delete(write);
-      if (this.writes.size === 0 && this.unwritten.length > 0) this.write();
+      if (this.writes.size === 0 && this.isDue) this.write();
     });
   }
 }

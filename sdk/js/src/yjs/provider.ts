@@ -174,10 +174,10 @@ export class SottoProvider extends Emitter<ProviderEvents> {
 
   readonly #onDestroy = (): void => this.destroy();
 
-  readonly #onUpdate = (update: Uint8Array, origin: unknown): void => {
+  readonly #onUpdate = (update: Uint8Array, origin: unknown, _doc: Y.Doc, transaction: Y.Transaction): void => {
     if (origin === this) return;
-    this.#journal.add(update);
-    if (this.#connection !== undefined) this.#session!.add(update);
+    this.#journal.add({ update, transaction });
+    if (this.#connection !== undefined) this.#session!.add({ update, transaction });
   };
 
   /** Has unsaved edits written out before the page or the client is closed. */

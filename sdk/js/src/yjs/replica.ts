@@ -11,7 +11,7 @@ import { decodeNotice, hasMarker, Marker } from './format.js';
 import { interrupted, MiB } from './limits.js';
 import type { Logs } from './logs.js';
 import type { Removals } from './removals.js';
-import { applyAll, hasPending, newDoc } from './updates.js';
+import { applyAll, contains, hasPending, newDoc } from './updates.js';
 
 /** The owner of a replica. */
 export interface ReplicaHost {
@@ -153,8 +153,8 @@ export class Replica {
     const { doc, removals } = this.host;
     const clocks = isOverflow ? undefined : decodeNotice(update);
     if (clocks !== undefined) return removals.isLate(entry) ? undefined : this.announce(clocks);
-    Y.decodeUpdate(update); // applying a damaged update could stop halfway
-    if (!removals.isLate(entry) || Y.snapshotContainsUpdate(Y.snapshot(doc), update)) return void this.arrivals.push(arrival);
+    if (!entry.snapshot) Y.decodeUpdate(update); // applying it could stop halfway; with a snapshot, that counts as damage
+    if (!removals.isLate(entry) || contains(doc, update)) return void this.arrivals.push(arrival);
     if (this.late.push(arrival) === 1) this.host.onError(new SottoError('denied', `dropped edits that ${entry.from} made after its removal from the group`));
     if (this.isFirst && this.beginning === 'read') this.beginning = 'late';
     this.needsSnapshot = true;

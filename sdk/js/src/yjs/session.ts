@@ -5,6 +5,7 @@ import type { Group } from '../groups/group.js';
 import { checkConnected, Wakeup } from '../history/source.js';
 import type { LogPort } from '../logport.js';
 import { sleep } from '../pacer.js';
+import type { Edit } from './burst.js';
 import { Changes } from './changes.js';
 import { announce } from './compaction.js';
 import { Compactor } from './compactor.js';
@@ -96,10 +97,10 @@ export class Session {
     return this.lastPosition ?? this.options.journal.position;
   }
 
-  add(update: Uint8Array): void {
+  add(edit: Edit): void {
     this.hasWritten = true;
     if (!this.isWhole) this.onChange(); // a copy may have been loaded
-    this.uploader.add(update);
+    this.uploader.add(edit);
   }
 
   stop(reason: SottoError): void {

@@ -47,6 +47,14 @@ export function covers(doc: Y.Doc, clocks: Map<number, number>): boolean {
   return [...clocks].every(([client, clock]) => Y.getState(doc.store, client) >= clock);
 }
 
+/** Reports whether an update would leave a document as it is. */
+export function contains(doc: Y.Doc, update: Uint8Array): boolean {
+  if (!covers(doc, Y.parseUpdateMeta(update).to)) return false;
+  const deleted = Y.snapshot(doc).ds.clients;
+  return [...Y.decodeUpdate(update).ds.clients].every(([client, ranges]) =>
+    ranges.every(({ clock, len }) => deleted.get(client)?.some((range) => range.clock <= clock && clock + len <= range.clock + range.len)));
+}
+
 /** Returns what a document has and another lacks, if anything, without its pending updates. */
 export function difference(doc: Y.Doc, other: Y.Doc): Uint8Array | undefined {
   if (Y.equalSnapshots(Y.snapshot(doc), Y.snapshot(other))) return undefined;

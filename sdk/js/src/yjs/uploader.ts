@@ -2,6 +2,7 @@ import * as Y from 'yjs';
 import { onAbort } from '../abort.js';
 import { asError, type SottoError } from '../errors.js';
 import { sleep } from '../pacer.js';
+import { Burst, type Edit } from './burst.js';
 import { Changes } from './changes.js';
 import { announce } from './compaction.js';
 import type { Compactor } from './compactor.js';
@@ -11,8 +12,9 @@ import { storeWhole } from './logs.js';
 import type { Replica } from './replica.js';
 import { difference, hasPending, merge, newDoc } from './updates.js';
 
-/** After an entry, further edits are collected for so many ms. */
+/** After an entry, further edits are collected for so many ms, or for longer if there are many. */
 const spacing = 20;
+const heavySpacing = 100;
 
 /** From this size on, an update is checked against the limit, and cleared of deleted content. */
 const largeUpdate = 256 << 10;
@@ -39,8 +41,7 @@ export class Uploader {
   /** Whether the last comparison that was asked for is done, and what it has found is saved. */
   hasCompared = true;
   private taken = 0; // the position of the edits that are being sent, or have been
-  private queue: Uint8Array[] | undefined; // undefined if the document has to be compared with the logs
-  private queuedBytes = 0;
+  private queue: Burst | undefined; // undefined if the document has to be compared with the logs
   private inherited: Uint8Array[] = [];
   private waiting: Waiter[] = [];
   private reported = ''; // the code of the last error, until something is saved
@@ -54,14 +55,14 @@ export class Uploader {
 
   /** Starts, with the edits that were in the storage. `needsComparison` is false if the document was empty and has had no edit. */
   start(inherited: Uint8Array[], needsComparison: boolean): void {
-    [this.inherited, this.queue] = [inherited, needsComparison ? undefined : []];
+    [this.inherited, this.queue] = [inherited, needsComparison ? undefined : new Burst()];
     this.taken = this.host.position;
     this.run().catch(() => undefined); // it fails only when it is stopped
   }
 
-  add(update: Uint8Array): void {
-    this.queue?.push(update);
-    if ((this.queuedBytes += update.length) > largeUpdate) this.queue = undefined;
+  add(edit: Edit): void {
+    this.queue?.add(edit);
+    if (this.queue !== undefined && this.queue.bytes > largeUpdate) this.queue = undefined;
     this.changes.notify();
   }
 
@@ -86,7 +87,7 @@ export class Uploader {
   }
 
   private async run(): Promise<void> {
-    const hasWork = (): boolean => this.host.replica?.caughtUp === true && (this.queue?.length !== 0 || this.waiting.length > 0);
+    const hasWork = (): boolean => this.host.replica?.caughtUp === true && (!this.queue?.isEmpty || this.waiting.length > 0);
     for (let failures = 0; ;) {
       await this.changes.until(hasWork, this.signal);
       const [waiters, started] = [this.waiting.length, performance.now()];
@@ -94,8 +95,10 @@ export class Uploader {
         const hasSent = await this.save(this.host.replica!);
         [failures, this.reported] = [0, ''];
         this.host.onSaved(this.taken);
-        for (const w of this.waiting.splice(0, this.queue?.length === 0 ? Infinity : waiters)) w.resolve();
-        if (hasSent) await this.pause(started + spacing - performance.now(), () => this.waiting.length > 0);
+        for (const w of this.waiting.splice(0, this.queue?.isEmpty ? Infinity : waiters)) w.resolve();
+        const isAwaited = (): boolean => this.waiting.length > 0;
+        if (hasSent) await this.pause(started + spacing - performance.now(), isAwaited);
+        if (this.queue?.isHeavy) await this.pause(started + heavySpacing - performance.now(), isAwaited);
       } catch (err) {
         this.signal.throwIfAborted();
         this.queue = undefined;
@@ -125,11 +128,11 @@ export class Uploader {
 
   /** Saves the edits so far, and reports whether there were any. */
   private async save(replica: Replica): Promise<boolean> {
-    const { queue, queuedBytes } = this;
-    if (queue?.length === 0) return false;
-    const needsCheck = queue === undefined || this.compactor.estimate(replica) + queuedBytes > maxSize;
+    const { queue } = this;
+    if (queue?.isEmpty) return false;
+    const needsCheck = queue === undefined || this.compactor.estimate(replica) + queue.bytes > maxSize;
     this.take();
-    const update = needsCheck ? await this.missing(replica) : merge(queue);
+    const update = needsCheck ? await this.missing(replica) : queue.encode();
     if (update !== undefined) await this.store(replica, update);
     // Edits whose basis is lost are kept in the log, in case somebody brings it back.
     if (this.inherited.length > 0 && hasPending(this.host.doc)) await this.store(replica, merge(this.inherited));
@@ -140,7 +143,7 @@ export class Uploader {
   }
 
   private take(): void {
-    [this.queue, this.queuedBytes, this.taken] = [[], 0, this.host.position];
+    [this.queue, this.taken] = [new Burst(), this.host.position];
   }
 
   /** Returns what the document has and the logs lack, if anything. */
