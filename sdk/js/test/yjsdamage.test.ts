@@ -28,18 +28,18 @@ function copyOf(doc: Y.Doc): Y.Doc {
 }
 
 test('a document whose beginning has expired is reported, until a member brings a copy', async (t) => {
-  const w = await World.start(t, '--limit', 'log-ttl=5s');
-  const ann = edit(t, w.ann);
-  await ann.type('one');
-  ann.provider.destroy();
-  await w.restart(w.data, '--limit', 'log-ttl=1h');
-  const updated = new Promise<Uint8Array>((resolve) => ann.doc.once('update', resolve));
-  ann.text.insert(3, ' two');
-  await (await logOf(w.ann)).append(await updated);
+  const w = await World.start(t);
+  const [log, original] = [await logOf(w.ann), new Y.Doc()];
+  for (const [word, lifetime] of [['one', '1s'], [' two', '1h']] as const) {
+    await w.restart(w.data, '--limit', `log-ttl=${lifetime}`);
+    const before = Y.encodeStateVector(original);
+    original.getText().insert(original.getText().length, word);
+    await log.append(Y.encodeStateAsUpdate(original, before));
+  }
   await eventually(async () => (await entriesOf(w.bob)).length === 1);
 
   const bob = await openDamaged(t, w.bob);
-  edit(t, w.ann, copyOf(ann.doc));
+  edit(t, w.ann, copyOf(original));
   await bob.shows('one two');
   const cat = await w.member();
   await edit(t, cat).shows('one two');

@@ -95,7 +95,7 @@ test('a provider that was destroyed offline sends its edits later, and no others
   bob.text.insert(0, 'before');
   bob.provider.destroy();
   bob.text.insert(0, 'after ');
-  await ann.doc.getMap('other').set('a', 1);
+  ann.doc.getMap('other').set('a', 1);
   await w.bob.client.connect();
   await ann.shows('before');
   await until(() => !bob.provider.unsaved);
