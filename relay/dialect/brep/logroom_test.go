@@ -362,3 +362,13 @@ func TestSharesAreTheSameOnAllNodes(t *testing.T) {
 		})
 	})
 }
+
+func TestASmallerSnapshotReturnsItsRoom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		writer := sharedRig(t, nil).logPeerAt(groupMember, 1)
+		anchor := writer.startDocument()
+		writer.must(writer.snapshot(anchor, strings.Repeat("x", 8*largeEntry)))
+		writer.must(writer.snapshot(anchor, "x"))
+		require.GreaterOrEqual(t, writer.fill(document, largeEntry, frame.CodeQuota), 9)
+	})
+}

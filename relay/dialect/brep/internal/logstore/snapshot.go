@@ -106,6 +106,9 @@ func (s *Session) snapshot(f *frame.Brep, encoded []byte) (*group, error) {
 			return err
 		}
 		k.Snapshots.Add(1)
+		if len(encoded) < len(old.Frame) {
+			_ = k.space.Release(ctx, h.Log.Snapshot())
+		}
 		n, err := s.trim(ctx, h.Log, anchor.Seq)
 		if n > 0 { // a busy document may need the next one within a minute
 			k.mu.Lock()
