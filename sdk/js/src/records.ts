@@ -71,7 +71,7 @@ const formats: Record<string, Format> = {
   append: { check: object({ version: (v) => v === 1, body: bytes() }) },
   card: { check: object({ card: isCard, secret: bytes(64) }) },
   contact: { check: object({ floor: bytes(8), card: optional(isCard) }), unpin: 'forgetCard' },
-  edits: { check: object({ version: (v) => v === 1, update: bytes() }) },
+  edits: { check: object({ version: (v) => v === 1, update: bytes(), authors: listOf(isNumber) }) },
   group: { check: (v) => isGroup(v) || isEarlierGroup(v) },
   json: { check: bytes(32), unpin: 'forget' },
   outbox: { check: object({ frame: bytes(), made: isNumber, reported: optional(isBoolean), resealedTo: optional(isString) }) },

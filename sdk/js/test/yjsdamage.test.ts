@@ -3,9 +3,10 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import * as Y from 'yjs';
+import { Marker, markerUpdate } from '../src/yjs/format.js';
 import { type Person, World } from './historykit.js';
 import { scratch, until } from './relay.js';
-import { edit, entriesOf, eventually, logOf, MiB } from './yjskit.js';
+import { copyOf, edit, entriesOf, eventually, logOf, MiB } from './yjskit.js';
 
 /** Opens a document that must be reported as damaged. */
 async function openDamaged(t: TestContext, p: Person) {
@@ -19,12 +20,6 @@ async function openDamaged(t: TestContext, p: Person) {
 
 async function replaceSnapshot(p: Person, state: Uint8Array): Promise<void> {
   await (await logOf(p)).snapshot((await entriesOf(p)).at(-1)!.cursor, state);
-}
-
-function copyOf(doc: Y.Doc): Y.Doc {
-  const copy = new Y.Doc();
-  Y.applyUpdate(copy, Y.encodeStateAsUpdate(doc));
-  return copy;
 }
 
 test('a document whose beginning has expired is reported, until a member brings a copy', async (t) => {
@@ -61,6 +56,43 @@ test('after an invalid snapshot, edits are saved but the document is not synced,
   await Promise.all([bob.shows('new text'), cat.shows('new text')]);
 });
 
+test('unsent edits do not pass for a copy, and a repair is complete when flush resolves', async (t) => {
+  const w = await World.start(t);
+  const ann = edit(t, w.ann);
+  await ann.type('precious');
+  ann.provider.destroy();
+  await replaceSnapshot(w.ann, Uint8Array.of(9, 9, 9));
+
+  const hasty = edit(t, w.bob);
+  hasty.doc.getMap('marks').set('sent after destroy', 1);
+  hasty.provider.destroy();
+  await until(() => !hasty.provider.unsaved);
+  w.bob.client.disconnect();
+  edit(t, w.bob).doc.getMap('marks').set('stored', 1);
+  await w.bob.client.close();
+  const bob = await openDamaged(t, await w.person(w.bob.options));
+  assert.equal(bob.doc.getMap('marks').size, 2);
+  bob.provider.destroy();
+
+  const cat = await w.member();
+  await edit(t, w.ann, copyOf(ann.doc)).provider.flush();
+  await w.ann.client.close();
+  await edit(t, cat).shows('precious');
+});
+
+test('a document that an earlier provider has restored without a snapshot is whole', async (t) => {
+  const w = await World.start(t);
+  const [log, doc] = [await logOf(w.ann), new Y.Doc()];
+  doc.getText().insert(0, 'one');
+  await log.append(Y.encodeStateAsUpdate(doc));
+  await log.erase();
+  const before = Y.encodeStateVector(doc);
+  doc.getText().insert(3, ' two');
+  await log.append(Y.encodeStateAsUpdate(doc, before));
+  await log.append(Y.encodeStateAsUpdate(doc));
+  await edit(t, w.bob).shows('one two');
+});
+
 test('a document whose overflow log is gone is reported', async (t) => {
   const w = await World.start(t);
   const ann = edit(t, w.ann);
@@ -68,6 +100,8 @@ test('a document whose overflow log is gone is reported', async (t) => {
   await ann.provider.flush();
   ann.provider.disconnect();
   await (await logOf(w.ann, 0)).erase();
+  await openDamaged(t, await w.member());
+  await replaceSnapshot(w.ann, markerUpdate(Marker.overflow)); // an earlier provider leaves out the notice
   const bob = await openDamaged(t, w.bob);
   ann.provider.connect();
   await bob.matches(ann);
@@ -92,7 +126,8 @@ test('a member who is online repairs an invalid or incomplete snapshot, also one
 
 test('an update without its basis is reported, but does not lock the document', async (t) => {
   const w = await World.start(t);
-  await edit(t, w.ann).type('text');
+  const ann = edit(t, w.ann);
+  await ann.type('text');
   const doc = new Y.Doc();
   doc.getText('other').insert(0, 'a');
   const basis = Y.encodeStateVector(doc);
@@ -100,6 +135,12 @@ test('an update without its basis is reported, but does not lock the document', 
   await (await logOf(w.ann)).append(Y.encodeStateAsUpdate(doc, basis));
   await edit(t, w.bob).shows('text');
   assert.match(w.bob.errors.join(), /has expired or is damaged/);
+
+  ann.put('video', 5 * MiB);
+  await ann.provider.flush();
+  ann.put('video', 5 * MiB);
+  await eventually(async () => (await entriesOf(w.ann)).some((e) => e.snapshot && e.items[0]!.length < 20));
+  await edit(t, await w.member()).shows('text');
 });
 
 test('old versions outlast the snapshots of other members, if one has asked for that', async (t) => {
@@ -157,3 +198,22 @@ for (const reopens of [false, true]) {
     await edit(t, await w.member()).shows('ours and hers.');
   });
 }
+
+test('what a member has written between two removals stays', async (t) => {
+  const w = await World.start(t);
+  const ann = edit(t, w.ann);
+  await ann.type('one');
+  await w.ann.client.expel(w.ann.group, w.bob.client.key);
+  w.ann.client.disconnect();
+  await until(() => !ann.provider.synced && w.bob.client.groups.length === 0);
+  ann.provider.disconnect();
+  await w.ann.client.connect();
+  await w.ann.client.invite(w.ann.group, w.bob.client.key);
+  await until(() => w.bob.client.groups.length > 0);
+  const bob = edit(t, w.bob);
+  await bob.shows('one');
+  await bob.type(' two');
+  await w.ann.client.expel(w.ann.group, w.bob.client.key);
+  ann.provider.connect();
+  await ann.shows('one two');
+});

@@ -63,3 +63,9 @@ export async function eventually(holds: () => Promise<boolean>): Promise<void> {
     await wait(200);
   }
 }
+
+export function copyOf(doc: Y.Doc): Y.Doc {
+  const copy = new Y.Doc();
+  Y.applyUpdate(copy, Y.encodeStateAsUpdate(doc));
+  return copy;
+}

@@ -68,10 +68,10 @@ test('damaged parts and notices are refused or ignored', (t) => {
     }
     assert.deepEqual(whole, update);
   }
-  assert.deepEqual(decodeNotice(encodeNotice(update)), new Map([[doc.clientID, 100]]));
-  assert.throws(() => Y.decodeUpdate(encodeNotice(update)));
+  assert.deepEqual(decodeNotice(encodeNotice(update, doc)), new Map([[doc.clientID, 100]]));
+  assert.throws(() => Y.decodeUpdate(encodeNotice(update, doc)));
   for (let round = 0; round < 2000; round++) {
-    const notice = damage(encodeNotice(update));
+    const notice = damage(encodeNotice(update, doc));
     let clocks;
     try {
       clocks = decodeNotice(notice);

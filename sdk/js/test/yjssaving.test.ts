@@ -10,7 +10,7 @@ import { SottoProvider } from '../src/yjs/index.js';
 import { Disk } from './helpers.js';
 import { type Person, World } from './historykit.js';
 import { scratch, until } from './relay.js';
-import { edit, entriesOf, eventually } from './yjskit.js';
+import { copyOf, edit, entriesOf, eventually, logOf } from './yjskit.js';
 
 const storedEdits = async (p: Person) => (await p.options.storage!.list('edits/')).length;
 
@@ -134,6 +134,90 @@ test('connect works after destroy, and unsaved says when the relay lacks somethi
   assert.ok(bob.provider.unsaved);
   await ann.shows('one two');
   await until(() => !bob.provider.unsaved);
+});
+
+test('a provider that reconnects sends what another tab has left', async (t) => {
+  const w = await World.start(t);
+  const bob = edit(t, w.bob);
+  const tab = await w.person({ ...w.bob.options, secondary: true });
+  const other = edit(t, tab);
+  await Promise.all([goOffline(w.bob, bob), goOffline(tab, other)]);
+  other.text.insert(0, 'from the other tab');
+  await tab.client.close();
+  await w.bob.client.connect();
+  await edit(t, w.ann).shows('from the other tab');
+  await eventually(async () => (await storedEdits(w.bob)) === 0);
+});
+
+test('flush waits for what a restored relay has lost, although the edit itself is confirmed', async (t) => {
+  const w = await World.start(t);
+  const ann = edit(t, w.ann);
+  await ann.type('one');
+  const backup = await w.restart();
+  await ann.type(' two');
+  w.ann.tamper = () => undefined;
+  const flushed = ann.type(' three');
+  await eventually(async () => (await entriesOf(w.bob)).some((e) => e.texts[0]!.includes('three')));
+  w.ann.client.disconnect();
+  delete w.ann.tamper;
+  await w.restart(backup);
+  await w.ann.client.connect();
+  await flushed;
+  await w.ann.client.close();
+  await edit(t, w.bob).shows('one two three');
+});
+
+test('stored edits outlast providers that stop before they have loaded them', async (t) => {
+  const w = await World.start(t);
+  const first = edit(t, w.bob);
+  await first.type('base');
+  const cached = copyOf(first.doc);
+  await goOffline(w.bob, first);
+  first.text.insert(4, ' offline');
+  await w.bob.client.close();
+
+  const p = await w.person(w.bob.options);
+  const [disconnected, destroyed] = [edit(t, p, cached).provider, edit(t, p).provider];
+  disconnected.disconnect();
+  destroyed.destroy();
+  await nextTask();
+  await p.client.close();
+  assert.ok(!destroyed.unsaved);
+  await edit(t, await w.person(w.bob.options)).shows('base offline');
+});
+
+test('what happens to the document after destroy does not change the last burst', async (t) => {
+  const w = await World.start(t);
+  const [ann, bob] = [edit(t, w.ann), edit(t, w.bob)];
+  await bob.type('>');
+  for (const letter of 'twenty small edits..') bob.text.insert(bob.text.length, letter);
+  bob.provider.destroy();
+  bob.text.delete(0, bob.text.length);
+  bob.text.insert(0, 'private');
+  await ann.shows('>twenty small edits..');
+});
+
+test('opening and closing a document offline does not multiply its upload', async (t) => {
+  const w = await World.start(t);
+  let bob = edit(t, w.bob);
+  await goOffline(w.bob, bob);
+  bob.put('photo', 100_000);
+  for (let i = 0; i < 5; i++) {
+    bob.provider.destroy();
+    const { files } = (bob = edit(t, w.bob));
+    await until(() => files.has('photo'));
+  }
+  const entries = (await logOf(w.ann)).read();
+  await entries.next();
+  await w.bob.client.connect();
+  await bob.provider.flush();
+  await bob.type('the end');
+  let photos = 0;
+  for await (const { texts: [text = ''] } of entries) {
+    if (text.includes('photo')) photos++;
+    if (text.includes('the end')) break;
+  }
+  assert.equal(photos, 1);
 });
 
 test('a storage that fails is reported once, and does not keep edits from the relay', async (t) => {

@@ -4,6 +4,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as Y from 'yjs';
 import { openLog } from '../src/history/index.js';
+import { SottoError } from '../src/index.js';
+import { Follower } from '../src/yjs/follower.js';
+import { Appender } from '../src/yjs/logs.js';
 import { loadSDKWithYjs } from './bundle.js';
 import { World } from './historykit.js';
 import { scratch, until, WebSocket } from './relay.js';
@@ -15,10 +18,14 @@ test('a document of 16 MiB is carried, with a warning; a larger one is refused u
   const warnings: Error[] = [];
   ann.provider.on('warning', (warning) => warnings.push(warning));
   bob.provider.on('warning', () => undefined);
+  await bob.shows('');
+  const events: boolean[] = [];
+  bob.provider.on('synced', (synced) => events.push(synced));
   ann.put('video', 16 * MiB);
   await ann.type('text');
   assert.match(warnings.join(), /has 16.0 MiB/);
   await bob.matches(ann);
+  assert.deepEqual(events, []);
 
   ann.put('more', 2 * MiB);
   await assert.rejects(ann.type('!'), { code: 'too-large' });
@@ -88,14 +95,19 @@ test('replacing a picture again and again fits into a small share', async (t) =>
 
 test('an upload that the share cannot hold leaves room for later edits', async (t) => {
   const w = await World.inMemory(t, 5 * MiB);
-  const ann = edit(t, w.ann);
+  const [ann, bob] = [edit(t, w.ann), edit(t, w.bob)];
   await ann.type('one');
   ann.put('video', 8 * MiB);
   await assert.rejects(ann.provider.flush(), { code: 'quota' });
+  const upload = t.mock.method(Appender.prototype, 'appendParts');
+  await assert.rejects(ann.type('!'), /no room to save the document/);
+  assert.equal(upload.mock.callCount(), 0);
   ann.files.delete('video');
-  ann.put('photo', 2 * MiB);
-  await ann.type(' two');
-  await edit(t, w.bob).matches(ann);
+  for (const word of [' two', ' three']) {
+    ann.put('photo', 3 * MiB); // the share cannot hold two
+    await ann.type(word);
+  }
+  await bob.matches(ann);
 });
 
 test('a large document is replaced in the overflow logs, at a relay with small messages too', async (t) => {
@@ -109,6 +121,39 @@ test('a large document is replaced in the overflow logs, at a relay with small m
   await eventually(async () => (await storedBytes(w.ann)) < 4.1 * MiB);
   await edit(t, await w.member()).matches(ann);
   assert.deepEqual([...w.ann.errors, ...w.bob.errors], []);
+});
+
+test('members who replace a large document at the same time come to rest', async (t) => {
+  const w = await World.start(t, '--limit', `brep-payload-bytes=${MiB / 8}`);
+  const editors = [edit(t, w.ann), edit(t, w.bob), edit(t, await w.member())];
+  for (const editor of editors) await editor.shows('');
+  for (const editor of editors) editor.put('picture', MiB);
+  for (const editor of editors) await editor.provider.flush();
+  await eventually(async () => (await storedBytes(w.ann)) < 1.1 * MiB);
+  for (const editor of editors) await editor.matches(editors[0]!);
+});
+
+test('clearing the parts of a refused state spares the upload of another member', async (t) => {
+  const w = await World.start(t);
+  const [ann, bob] = [edit(t, w.ann), edit(t, w.bob)];
+  for (let i = 0; i < 5; i++) {
+    ann.put(`photo ${i}`, MiB);
+    await ann.provider.flush();
+  }
+  const upload = t.mock.method(Appender.prototype, 'appendParts', async () => {
+    upload.mock.restore();
+    const anchor = t.mock.method(Follower.prototype, 'anchor', async function (this: Follower) {
+      anchor.mock.restore();
+      bob.put('video', 5 * MiB);
+      await bob.provider.flush();
+      await w.bob.client.close();
+      return this.anchor();
+    });
+    throw new SottoError('quota', 'no room');
+  });
+  await assert.rejects(ann.provider.acceptLoss(), { code: 'quota' }); // it forces a snapshot
+  await w.ann.client.close();
+  await edit(t, await w.person(w.ann.options)).matches(bob);
 });
 
 test('a note that was typed slowly costs a newcomer little more than its size', async (t) => {

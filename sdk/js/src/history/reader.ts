@@ -1,4 +1,4 @@
-import { type Bytes, concat, equal, hex, u64 } from '../bytes.js';
+import { type Bytes, concat, equal, hex, u64, view } from '../bytes.js';
 import type { Key } from '../crypto/identity.js';
 import { asError, malformed, SottoError } from '../errors.js';
 import type { LogLink, LogReply, RosterView } from '../logport.js';
@@ -33,6 +33,14 @@ export interface Entry {
 }
 
 type Content = Pick<Entry, 'from' | 'time' | 'items' | 'snapshot'>;
+
+/** By the items of an entry, which stay the same array when its flags are set. */
+const epochs = new WeakMap<Bytes[], number>();
+
+/** @internal Returns the epoch whose key has opened an entry of a former member. */
+export function epochOf(entry: Entry): number {
+  return epochs.get(entry.items) ?? 0;
+}
 
 const day = 24 * 3600 * 1000;
 
@@ -94,7 +102,10 @@ export class Reader {
       if (f.type === Type.snapshot && this.onNewSnapshot) this.lastSnapshot = snapshotID(page.entries[i]!.frame);
       const content = f.type === Type.snapshot && !this.cursor.isAnchored ? this.takeSnapshot(f, body) : this.take(page.entries[i]!.seq, f, body);
       this.lost = false;
-      if (content !== undefined) entries.push(this.newEntry(content, !roster.has(content.from)));
+      if (content === undefined) continue;
+      const former = !roster.has(content.from);
+      if (former) epochs.set(content.items, view(f.payload).getUint32(this.source.id.length));
+      entries.push(this.newEntry(content, former));
     }
     return page.caughtUp ? this.reachEnd(link, page, entries) : entries;
   }
@@ -104,8 +115,8 @@ export class Reader {
     this.source.foundEmpty ??= !this.cursor.isAnchored;
     if (page.snapshotWanted && !this.wanted) {
       this.wanted = true;
-      // A snapshot expires with its anchor. The new one arrives in a later page.
-      if (Math.abs(Date.now() - this.latest) > day && (await this.appendAnchor().then(() => true, () => false))) return entries;
+      // A snapshot expires with its anchor. The new one arrives in a later page. A watcher appends its own.
+      if (!this.onNewSnapshot && Math.abs(Date.now() - this.latest) > day && (await this.appendAnchor().then(() => true, () => false))) return entries;
     }
     if (link.signal.aborted) return entries;
     this.gap ||= this.lost;

@@ -9,6 +9,7 @@ const maxBytes = 64 * MiB;
 const maxUploads = 256;
 
 interface Upload {
+  id: string;
   parts: Bytes[];
   size: number;
   /** The position in the log before its first part. */
@@ -20,12 +21,15 @@ interface Upload {
 export class Assembler {
   private readonly uploads = new Map<string, Upload>(); // by author and id, oldest first
 
+  /** `abandoned` has the ids of this provider's uploads that have failed. */
+  constructor(private readonly abandoned: ReadonlySet<string> = new Set()) {}
+
   /** Takes an item, with the cursor before its entry, and returns the update that it completes, if any. */
   add(item: Bytes, from: Key, time: number, before: () => string): Bytes | undefined {
     const part = decodePart(item);
     if (part === undefined) return undefined;
     const name = from + part.id;
-    if (part.offset === 0) this.uploads.set(name, { parts: [], size: 0, start: before(), latest: 0 });
+    if (part.offset === 0) this.uploads.set(name, { id: part.id, parts: [], size: 0, start: before(), latest: 0 });
     const upload = this.uploads.get(name);
     if (upload?.size !== part.offset) return undefined;
     upload.parts.push(part.data);
@@ -47,11 +51,7 @@ export class Assembler {
 
   /** Returns the position before the oldest upload that is in progress, if there is one. */
   busySince(now: number): string | undefined {
+    for (const [name, { id }] of this.uploads) if (this.abandoned.has(id)) this.uploads.delete(name);
     return [...this.uploads.values()].find(({ latest }) => now - latest < patience)?.start;
-  }
-
-  /** Gives up an upload, whose id is in hex. */
-  forget(from: Key, id: string): void {
-    this.uploads.delete(from + id);
   }
 }

@@ -10,7 +10,7 @@ import { storeWhole } from './logs.js';
 import type { Replica } from './replica.js';
 
 /**
- * `getState` is called when the logs have been read to their ends. With `isFull`, the relay has refused an entry for lack of room.
+ * `getState` is called when the logs have been read to their ends. With `isFull`, the relay may have no room for another entry.
  */
 export async function compact(replica: Replica, getState: () => Uint8Array, isFull: boolean): Promise<void> {
   // Whatever is deleted from the overflow logs must have been complete before the anchor in the main log.
@@ -65,19 +65,20 @@ async function moveToOverflow(replica: Replica, at: Position, state: Uint8Array,
   await replica.openOverflow();
   const target = replica.overflow.reduce((a, b) => (b.bytes < a.bytes ? b : a));
   try {
-    await target.upload(state);
+    await target.appender.appendParts(state);
   } catch (err) {
-    if (lacksRoom(err) && !target.hasContent) await target.snapshot(await target.anchor(), emptyUpdate).catch(unlessOvertaken);
+    const end = lacksRoom(err) && (await target.anchor());
+    if (end && !target.hasContent) await target.snapshot(end, emptyUpdate).catch(unlessOvertaken);
     throw err;
   }
   await target.settle();
   if (replica.isOutdated) throw interrupted(); // somebody may have taken the upload for abandoned
   const markers = keepsHistory ? [Marker.overflow, Marker.history] : [Marker.overflow];
   await snapshotMain(replica, at, Y.mergeUpdates(markers.map(markerUpdate)));
-  await announce(replica, state);
+  await announce(replica, state, replica.content());
 }
 
 /** Tells the readers of the main log that an update is in an overflow log. */
-export function announce(replica: Replica, update: Uint8Array): Promise<void> {
-  return replica.main.appender.append(markerUpdate(Marker.overflow), encodeNotice(update));
+export function announce(replica: Replica, update: Uint8Array, doc: Y.Doc): Promise<void> {
+  return replica.main.appender.append(markerUpdate(Marker.overflow), encodeNotice(update, doc));
 }

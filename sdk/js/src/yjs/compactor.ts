@@ -5,10 +5,10 @@ import { Turns } from '../turns.js';
 import { compact } from './compaction.js';
 import { interrupted, MiB, nearLimit, warningSize } from './limits.js';
 import type { Replica } from './replica.js';
-import { covers, newDoc } from './updates.js';
+import { covers, newDoc, withDeletions } from './updates.js';
 
-// The size is checked after a pause of so many ms, but no later than maxDelay after an edit.
-const pause = 1000;
+// The size is checked after a pause of one to two times so many ms, but about maxDelay at most after an edit.
+const pause = 700;
 const maxDelay = 10_000;
 
 /** The pause is at least this many times as long as the last check took. */
@@ -18,8 +18,6 @@ export interface CompactorHost {
   readonly replica: Replica | undefined;
   /** Whether the application's document is known to be complete. */
   readonly isWhole: boolean;
-  /** Whether the logs have been given all of it that they lacked. */
-  readonly isRestored: boolean;
   onWarning(warning: SottoError): void;
   onError(err: SottoError): void;
 }
@@ -33,6 +31,8 @@ export class Compactor {
   private rest = 0;
   private queued = false;
   private warned = false;
+  private overlaps = 0; // how many snapshots in a row have met another member's
+  private notBefore = 0;
   private notBelow = 0; // after a failure, the bytes that the logs must have for the next attempt
 
   constructor(private readonly host: CompactorHost, private readonly signal: AbortSignal) {
@@ -68,7 +68,8 @@ export class Compactor {
     const now = performance.now();
     this.deadline = Math.min(this.deadline, now + Math.max(maxDelay, this.rest));
     clearTimeout(this.timer);
-    this.timer = setTimeout(() => void this.check(), Math.min(Math.max(pause, this.rest), this.deadline - now));
+    const delay = Math.min(Math.max(pause, this.rest), this.deadline - now) + Math.random() * pause; // members must not be in step
+    this.timer = setTimeout(() => void this.check(), Math.max(delay, this.notBefore - now));
   }
 
   /** Makes a snapshot if one is due, and resolves when no other is in progress. It does not reject. */
@@ -82,7 +83,7 @@ export class Compactor {
       this.queued = false;
       const { replica, isWhole } = this.host;
       if (!replica?.caughtUp || !isWhole) return;
-      if (replica.isOutdated || replica.overflow.some((f) => f.isBusy)) return this.checkSoon();
+      if (replica.isOutdated || replica.overflow.some((f) => f.isBusy) || performance.now() < this.notBefore) return this.checkSoon();
       try {
         if (this.isDue(replica)) await this.run(replica, undefined);
       } catch (err) {
@@ -103,7 +104,7 @@ export class Compactor {
 
   /** Reports whether the logs lack something, which a snapshot would hide. */
   private isBehind(replica: Replica): boolean {
-    return !covers(replica.content(), replica.announced) || (replica.lacksBeginning && !this.host.isRestored);
+    return !covers(replica.content(), replica.announced) || replica.lacksBeginning;
   }
 
   private failed(replica: Replica, err: SottoError): void {
@@ -113,21 +114,34 @@ export class Compactor {
     if (!this.signal.aborted && !['denied', 'closed', 'not-in-room'].includes(err.code)) this.host.onError(err);
   }
 
-  /** Makes a snapshot whether or not one is due. `refused` is an update for which the relay had no room. */
-  force(replica: Replica, refused?: Uint8Array): Promise<void> {
-    return this.turns.run('', () => this.run(replica, refused));
+  /** Makes a snapshot whether or not one is due. It includes an unsent update if that restores lost content, and otherwise its deletions. */
+  force(replica: Replica, unsent: Uint8Array): Promise<void> {
+    return this.turns.run('', () => this.run(replica, unsent));
   }
 
-  private async run(replica: Replica, refused: Uint8Array | undefined): Promise<void> {
-    await compact(replica, () => {
-      const isBehind = this.isBehind(replica);
-      if (isBehind && refused === undefined) throw interrupted();
-      const state = this.measure(replica);
-      if (refused === undefined) return state;
-      // A full log has no room even for a deletion, so that goes into the snapshot first, and into an entry afterwards.
-      const next = Y.encodeStateAsUpdate(newDoc(state, refused));
-      return next.length < state.length || isBehind ? next : state;
-    }, refused !== undefined);
-    this.notBelow = 0;
+  private async run(replica: Replica, unsent: Uint8Array | undefined): Promise<void> {
+    const started = performance.now();
+    try {
+      let state!: Uint8Array;
+      await compact(replica, () => (state = this.stateOf(replica, unsent)), unsent !== undefined);
+      if (unsent !== undefined) Y.applyUpdate(replica.content(), state); // or the next snapshot would undo this one
+      this.notBelow = 0;
+    } finally {
+      // Two states are twice the document, so members that stayed in step would replace them for ever.
+      const hasOverlapped = replica.isOutdated || replica.bytes > 1.5 * (this.measured?.size ?? 0) + MiB / 16;
+      this.overlaps = hasOverlapped ? Math.min(this.overlaps + 1, 6) : 0;
+      if (hasOverlapped) this.notBefore = performance.now() + Math.random() * 2 ** this.overlaps * (2 * pause + performance.now() - started);
+    }
+  }
+
+  private stateOf(replica: Replica, unsent: Uint8Array | undefined): Uint8Array {
+    const isBehind = this.isBehind(replica);
+    if (isBehind && unsent === undefined) throw interrupted();
+    const state = this.measure(replica);
+    if (unsent === undefined) return state;
+    if (isBehind) return Y.encodeStateAsUpdate(newDoc(state, unsent));
+    // A full log has no room even for a deletion, so that goes into the snapshot first, and into an entry afterwards.
+    const smaller = withDeletions(state, unsent);
+    return smaller.length < state.length ? smaller : state;
   }
 }

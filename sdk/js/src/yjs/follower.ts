@@ -1,5 +1,4 @@
-import { type Bytes, hex, random } from '../bytes.js';
-import type { Key } from '../crypto/identity.js';
+import { type Bytes, hex } from '../bytes.js';
 import type { Entry } from '../history/index.js';
 import { Assembler } from './assembler.js';
 import { Changes } from './changes.js';
@@ -43,9 +42,9 @@ export class Follower {
   private readonly changes = new Changes();
   private readonly assembler: Assembler | undefined;
 
-  constructor(readonly appender: Appender, isOverflow: boolean, private readonly self: Key, private readonly signal: AbortSignal) {
+  constructor(readonly appender: Appender, isOverflow: boolean, private readonly signal: AbortSignal) {
     this.ownRead = appender.confirmed;
-    this.assembler = isOverflow ? new Assembler() : undefined;
+    this.assembler = isOverflow ? new Assembler(appender.abandoned) : undefined;
   }
 
   /** What a newcomer would download. */
@@ -132,17 +131,5 @@ export class Follower {
     this.trimmed = read - state.length - entryOverhead;
     this.isAsked = false;
     this.hasContent = this.contentEnd > read || !isEmptyUpdate(state);
-  }
-
-  /** Appends an update in parts. */
-  async upload(update: Uint8Array): Promise<void> {
-    const id = random(8);
-    try {
-      await this.appender.appendParts(update, id);
-    } catch (err) {
-      await this.settle().catch(() => undefined);
-      this.assembler!.forget(this.self, hex(id));
-      throw err;
-    }
   }
 }

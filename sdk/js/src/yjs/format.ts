@@ -30,10 +30,10 @@ export function isEmptyUpdate(item: Uint8Array): boolean {
 /** It is not a valid update, so that providers that do not know overflow logs report an error. The last byte is a version. */
 const noticePrefix = Uint8Array.of(255, 255, 255, 255, 255, 255, 255, 255, 255, 1);
 
-/** Returns the item that says that an update is in an overflow log. */
-export function encodeNotice(update: Uint8Array): Bytes {
-  const { to } = Y.parseUpdateMeta(update);
-  return concat(noticePrefix, Y.encodeStateVector(to));
+/** Returns the item that says that an update is in an overflow log. It leaves out what is pending in doc, which nobody could reach. */
+export function encodeNotice(update: Uint8Array, doc: Y.Doc): Bytes {
+  const clocks = [...Y.parseUpdateMeta(update).to].map(([client, clock]) => [client, Math.min(clock, Y.getState(doc.store, client))] as const);
+  return concat(noticePrefix, Y.encodeStateVector(new Map(clocks)));
 }
 
 /** Returns the clocks that a document has reached with the update of a notice, or undefined if the item is none. */

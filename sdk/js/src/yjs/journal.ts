@@ -9,6 +9,13 @@ import { MiB } from './limits.js';
 const recordWeight = 128 << 10;
 const maxWeight = 32 * MiB;
 
+export interface StoredEdits {
+  name: string;
+  update: Uint8Array;
+  /** The Yjs clients that have made unsaved edits in it, as opposed to content that was loaded from a copy. */
+  authors: number[];
+}
+
 interface Stored {
   name: string;
   /** The position of its last edit. */
@@ -23,17 +30,22 @@ interface Stored {
 export class Journal {
   /** The number of the last edit. */
   position = 0;
+  /** Whether the storage has refused some of the unsaved edits. */
+  failed = false;
+  /** For each author of adopted records, the clock of its first edit in them. */
+  readonly unsentFrom = new Map<number, number>();
   private saved = 0; // the relay has the edits up to this position
   private written = 0; // likewise, the storage
   private stateDue = 0; // the position of content that is in no record, and needs one with the whole state
   private stateWeight = 0;
+  private readonly id = hex(random(8));
+  private count = 0; // of the records that it has written
   private unwritten = new Burst();
   private records: Stored[] = [];
   private readonly writes = new Set<Promise<void>>();
-  private failed = false;
 
   constructor(
-    private readonly storage: Storage, private readonly prefix: string, private readonly doc: Y.Doc,
+    private readonly storage: Storage, readonly prefix: string, private readonly doc: Y.Doc,
     private readonly onChange: () => void, private readonly onError: (err: SottoError) => void,
   ) {}
 
@@ -62,17 +74,23 @@ export class Journal {
     this.onChange();
   }
 
-  /** Returns the stored edits, including those of other providers, which count as edits of this one from now on. */
-  async load(): Promise<Uint8Array[]> {
+  /** Returns the stored edits of other providers that it has not adopted. */
+  async list(): Promise<StoredEdits[]> {
+    const names = this.records.map(({ name }) => name); // they may be deleted meanwhile
     const found = await this.storage.list(this.prefix);
-    const known = new Set(this.records.map(({ name }) => name));
-    const updates = found.map(([name, record]) => {
-      const { update } = record as { update: Uint8Array };
-      if (!known.has(name)) this.records.push({ name, position: ++this.position, weight: recordWeight + update.length });
-      return update;
-    });
+    const known = new Set([...names, ...this.records.map(({ name }) => name)]);
+    return found.filter(([name]) => !known.has(name) && !name.startsWith(this.ownPrefix)).map(([name, record]) => ({ ...(record as StoredEdits), name }));
+  }
+
+  /** Counts stored edits that have been applied to the document as its own. */
+  adopt(found: StoredEdits[]): void {
+    for (const { name, update, authors } of found) {
+      this.records.push({ name, position: ++this.position, weight: recordWeight + update.length });
+      for (const [client, clock] of Y.parseUpdateMeta(update).from) {
+        if (authors.includes(client)) this.unsentFrom.set(client, Math.min(clock, this.unsentFrom.get(client) ?? clock));
+      }
+    }
     this.onChange();
-    return updates;
   }
 
   /** Forgets the edits up to a position, which the relay has stored. */
@@ -94,6 +112,10 @@ export class Journal {
     return this.unwritten.bytes > (this.storage.persistent ? 0 : 4 * MiB);
   }
 
+  private get ownPrefix(): string {
+    return `${this.prefix}${this.id}-`;
+  }
+
   private get needsState(): boolean {
     return this.stateDue > Math.max(this.saved, this.written);
   }
@@ -102,10 +124,10 @@ export class Journal {
     if (this.unwritten.isEmpty && !this.needsState) return;
     const isState = this.needsState || this.records.reduce((sum, { weight }) => sum + weight, 0) > maxWeight + 2 * this.stateWeight;
     const update = isState ? Y.encodeStateAsUpdate(this.doc) : this.unwritten.encode();
-    const record = { name: this.prefix + hex(random(8)), position: this.position, weight: recordWeight + update.length };
+    const record = { name: this.ownPrefix + String(this.count++), position: this.position, weight: recordWeight + update.length };
     const replaced = new Set(isState ? this.records : []);
     [this.unwritten, this.written] = [new Burst(), this.position];
-    this.track(this.storage.set(record.name, { version: 1, update }).then(() => {
+    this.track(this.storage.set(record.name, { version: 1, update, authors: [this.doc.clientID, ...(isState ? this.unsentFrom.keys() : [])] }).then(() => {
       if (isState) this.stateWeight = record.weight;
       this.failed &&= this.needsState;
       this.records.push(record);

@@ -17,6 +17,11 @@ export function nearLimit(size: number): SottoError {
   return new SottoError('too-large', `the document has ${inMiB(size)}, and cannot be saved beyond 16 MiB`);
 }
 
+export function noRoom({ code }: SottoError): SottoError {
+  const remedy = "delete content, if need be until less than 4 MiB is left, or ask the relay's operator for more room";
+  return new SottoError(code, `the relay has no room to save the document; ${remedy}`, true);
+}
+
 /** Reports whether the relay has refused something because the log, the share of its writer, or the store is full. */
 export function lacksRoom(err: unknown): boolean {
   return ['inbox-full', 'quota', 'storage-full'].includes(asError(err).code);

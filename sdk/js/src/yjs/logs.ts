@@ -1,4 +1,4 @@
-import type { Bytes } from '../bytes.js';
+import { hex, random } from '../bytes.js';
 import { asError } from '../errors.js';
 import type { Group } from '../groups/group.js';
 import { type Log, openDocument } from '../history/log.js';
@@ -15,6 +15,8 @@ const partSize = MiB - 1024;
 export class Appender {
   /** How many entries the relay has confirmed. */
   confirmed = 0;
+  /** The ids of the uploads in parts that have failed. */
+  readonly abandoned = new Set<string>();
   private readonly turns = new Turns();
 
   constructor(readonly log: Log, private readonly signal: AbortSignal) {}
@@ -25,13 +27,16 @@ export class Appender {
     this.confirmed++;
   }
 
-  async appendParts(update: Uint8Array, id: Bytes): Promise<void> {
+  async appendParts(update: Uint8Array): Promise<void> {
+    const id = random(8);
     for (let offset = 0, size = partSize; offset < update.length;) {
       try {
         await this.append(encodePart(id, update, offset, size));
         offset += size;
       } catch (err) {
-        if (asError(err).code !== 'too-large' || (size >>= 1) < 512) throw err; // the relay may have a lower limit
+        if (asError(err).code === 'too-large' && (size >>= 1) >= 512) continue; // the relay has a lower limit
+        this.abandoned.add(hex(id));
+        throw err;
       }
     }
   }

@@ -45,6 +45,8 @@ export interface ProviderEvents {
 
 const disconnected = (): SottoError => new SottoError('closed', 'the provider is disconnected; call connect first');
 
+const removed = (): SottoError => new SottoError('not-in-room', 'the provider stopped when this client was removed from the group; call connect after a new invitation');
+
 /** How many ms a closing client waits for edits to reach the relay. */
 const closingTime = 5000;
 
@@ -113,11 +115,13 @@ export class SottoProvider extends Emitter<ProviderEvents> {
       port: this.client.logPort, group: this.group, name: this.name, doc: this.doc, origin: this,
       journal: this.#journal, removals: this.#removals, keepHistory: this.#keepHistory,
       onConnection: (connected) => signal.aborted || this.#setConnected(connected),
+      onCaughtUp: () => signal.aborted || this.#shared.connected(),
+      onHandedOver: () => this.#observing || this.#stopGuarding?.(),
       onSynced: (synced) => signal.aborted || this.#setSynced(synced),
       onWarning: (warning) => (this.listenersOf('warning').length > 0 ? this.emit('warning', warning) : console.warn(warning.message)),
       onError: (err) => this.#report(err),
       onEnd: (reason) => {
-        if (!signal.aborted) this.#detach(reason);
+        if (!signal.aborted) this.#detach(reason.code === 'not-in-room' ? removed() : reason);
         if (reason.code !== 'closed') this.#report(reason);
       },
     });
@@ -136,7 +140,7 @@ export class SottoProvider extends Emitter<ProviderEvents> {
   /** Resolves when the relay has stored the edits so far. It waits while the client is offline. */
   async flush(): Promise<void> {
     if (this.#connection === undefined) throw this.#reason;
-    await this.#session!.uploader.flush().catch((err: unknown) => {
+    await this.#session!.flush().catch((err: unknown) => {
       if (this.unsaved || asError(err).code !== 'closed') throw err;
     });
   }
@@ -201,7 +205,7 @@ export class SottoProvider extends Emitter<ProviderEvents> {
   readonly #beforeClose = async (): Promise<void> => {
     const written = this.#journal.flush();
     if (!this.client.logPort.isOffline() && this.#session !== undefined) {
-      await untilAborted(this.#session.uploader.flush(), AbortSignal.timeout(closingTime)).catch(() => undefined);
+      await untilAborted(this.#session.flush(), AbortSignal.timeout(closingTime)).catch(() => undefined);
     }
     await written;
     await this.#journal.flush();
@@ -225,7 +229,6 @@ export class SottoProvider extends Emitter<ProviderEvents> {
   #setSynced(synced: boolean): void {
     if (synced === this.#synced) return;
     this.#synced = synced;
-    if (synced) this.#shared.connected();
     this.emit('synced', synced);
     this.emit('sync', synced);
   }

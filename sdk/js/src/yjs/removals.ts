@@ -2,7 +2,7 @@ import type { Key } from '../crypto/identity.js';
 import type { Group } from '../groups/group.js';
 import { removedAt } from '../groups/machine/ledger.js';
 import { hour, minute, type State } from '../groups/machine/state.js';
-import type { Entry } from '../history/index.js';
+import { type Entry, epochOf } from '../history/reader.js';
 
 /**
  * Recognizes what a former member has written after its removal. A relay accepts that if it has lost the newer roster.
@@ -11,6 +11,7 @@ import type { Entry } from '../history/index.js';
 export class Removals {
   private readonly known = new Set<Key>(); // members and authors
   private excluded = new Set<Key>();
+  private epoch = 0; // whose key they lack
 
   constructor(private readonly group: () => Group) {}
 
@@ -18,20 +19,22 @@ export class Removals {
   caughtUp(): void {
     const group = this.group();
     for (const key of group.members) this.known.add(key);
+    this.epoch = group.epoch;
     this.excluded = new Set([...this.known].filter((key) => !group.has(key)));
   }
 
-  isLate({ former, from, time }: Entry): boolean {
+  isLate(entry: Entry): boolean {
+    const [{ former, from, time }, epoch] = [entry, epochOf(entry)];
     if (!former) return false;
     this.known.add(from);
     const { state } = this.group();
-    return this.excluded.has(from) || (state?.roster !== undefined && time.getTime() > removalTime(state, from));
+    return (this.excluded.has(from) && epoch < this.epoch) || (state?.roster !== undefined && time.getTime() > removalTime(state, from, epoch));
   }
 }
 
-/** Returns a time by which a key had been removed. An epoch is a time in seconds, by the clock of the admin. */
-function removalTime(s: State, key: Key): number {
-  const epoch = removedAt(s.ledger, key) || s.roster!.epoch;
+/** Returns a time by which a key had been removed that was a member in an epoch. An epoch is a time in seconds, by the clock of the admin. */
+function removalTime(s: State, key: Key, memberIn: number): number {
+  const epoch = removedAt(s.ledger, key) > memberIn ? removedAt(s.ledger, key) : s.roster!.epoch;
   const learned = s.keys.filter((k) => k.key.epoch < epoch).at(-1)?.replaced;
   return Math.max(learned || epoch * 1000 + hour, epoch * 1000 - minute);
 }

@@ -57,6 +57,7 @@ export class Replica {
   private live = false; // it has caught up at least once
   private late: Arrival[] = []; // see Removals
   private isFirst = true;
+  private hadHoles = false;
   private beginning: 'read' | 'late' | 'lost' = 'read';
   private stored: Y.Doc | undefined;
   private unapplied: Uint8Array[] = []; // to `stored`
@@ -67,10 +68,19 @@ export class Replica {
     this.follow(undefined).then((main) => (this.main = main), (err: unknown) => this.fail(err));
   }
 
-  /** Whether it has read all that the logs had on this connection. */
+  /** Whether it has read all that the main log had on this connection, and still follows it. */
+  get isCurrent(): boolean {
+    return this.main?.caughtUp === true && !this.hasGap && !this.controller.signal.aborted;
+  }
+
+  /** The same for all logs. */
   get caughtUp(): boolean {
-    const isOpen = this.main !== undefined && (this.opening === undefined || this.overflow.length > 0);
-    return isOpen && !this.hasGap && !this.controller.signal.aborted && this.followers.every((f) => f.caughtUp);
+    return this.isCurrent && (this.opening === undefined || this.overflow.length > 0) && this.overflow.every((f) => f.caughtUp);
+  }
+
+  /** Whether a later entry has brought back the content that earlier ones refer to. */
+  get isHealed(): boolean {
+    return !hasPending(this.content()) && this.hadHoles && this.overflow.length === 0;
   }
 
   /** Whether entries have expired, or the snapshot is unusable. */
@@ -101,7 +111,7 @@ export class Replica {
   content(): Y.Doc {
     const forgotHistory = this.stored !== undefined && !hasMarker(this.stored, Marker.history);
     const stored = (this.stored ??= newDoc());
-    applyAll(stored, this.unapplied.splice(0), null, () => undefined); // failures have been reported
+    if (applyAll(stored, this.unapplied.splice(0), null, () => undefined)) this.hadHoles = true; // failures have been reported
     this.appliedAt = this.read;
     if (forgotHistory && hasMarker(stored, Marker.history)) this.outdate();
     return stored;
@@ -131,7 +141,7 @@ export class Replica {
 
   private async follow(overflow: number | undefined): Promise<Follower> {
     const isOverflow = overflow !== undefined;
-    const follower = new Follower(await this.logs.open(overflow), isOverflow, this.host.self, this.controller.signal);
+    const follower = new Follower(await this.logs.open(overflow), isOverflow, this.controller.signal);
     follower.run({
       onItem: (update, entry) => this.take({ update, entry, isOverflow }),
       onEntry: (entry, wasLive) => this.advance(entry, wasLive, isOverflow),
@@ -141,8 +151,7 @@ export class Replica {
   }
 
   private take(arrival: Arrival): void {
-    const failure = attempt(() => this.sort(arrival));
-    if (failure !== undefined) this.drop(arrival, failure);
+    if (attempt(() => this.sort(arrival)) !== undefined) this.drop(arrival);
     this.isFirst = false;
     if (this.live && arrival.entry.from === this.host.self) this.host.onOwnUpdate();
   }
@@ -160,8 +169,8 @@ export class Replica {
     this.needsSnapshot = true;
   }
 
-  private drop({ entry, isOverflow }: Arrival, why: SottoError): void {
-    this.host.onError(malformed(`dropped an invalid Yjs update from ${entry.from} (${why.message})`));
+  private drop({ entry, isOverflow }: Arrival): void {
+    this.host.onError(malformed(`dropped an invalid Yjs update from ${entry.from}`));
     if (entry.snapshot && !isOverflow) this.beginning = 'lost';
   }
 
@@ -196,7 +205,7 @@ export class Replica {
     const { doc, origin } = this.host;
     const updates = arrivals.map(({ update }) => update);
     for (const update of updates) this.unapplied.push(update);
-    const observerFailure = attempt(() => applyAll(doc, updates, origin, (i, err) => this.drop(arrivals[i]!, asError(err))));
+    const observerFailure = attempt(() => applyAll(doc, updates, origin, (i) => this.drop(arrivals[i]!)));
     if (observerFailure !== undefined) this.host.onError(observerFailure);
   }
 

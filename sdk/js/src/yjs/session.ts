@@ -1,6 +1,8 @@
 import * as Y from 'yjs';
+import { onAbort } from '../abort.js';
 import type { Key } from '../crypto/identity.js';
 import { asError, SottoError } from '../errors.js';
+import { onEvents } from '../events.js';
 import type { Group } from '../groups/group.js';
 import { checkConnected, Wakeup } from '../history/source.js';
 import type { LogPort } from '../logport.js';
@@ -9,7 +11,7 @@ import type { Edit } from './burst.js';
 import { Changes } from './changes.js';
 import { announce } from './compaction.js';
 import { Compactor } from './compactor.js';
-import { hasMarker, Marker, markerUpdate } from './format.js';
+import { emptyUpdate, hasMarker, Marker, markerUpdate } from './format.js';
 import type { Journal } from './journal.js';
 import { retryDelay } from './limits.js';
 import { Logs } from './logs.js';
@@ -21,11 +23,17 @@ import { Uploader } from './uploader.js';
 /** What is missing may be on its way, so it is reported only after so many ms. */
 const grace = 1500;
 
+const partTime = 15_000; // ms for one part, on a link of about 600 kbit/s
+
 /** The documents that have been complete at some time. */
 const wholeDocs = new WeakSet<Y.Doc>();
 
-/** With `holes`, some edits refer to content that the logs lack. That must not lock the document, since one faulty update can cause it. */
-type Loss = 'holes' | 'damage';
+/** Holes must not lock a document, since one faulty update can cause them. */
+const losses = { holes: 'some edits refer to content that has expired or is damaged', damage: 'part of the document has expired or is damaged' };
+type Loss = keyof typeof losses;
+
+/** The last session of each document that is only sending what its provider has left, by client and prefix of the journal. */
+const finishing = new WeakMap<LogPort, Map<string, Session>>();
 
 /** What a session needs of its provider. */
 export interface SessionOptions {
@@ -38,9 +46,13 @@ export interface SessionOptions {
   removals: Removals;
   keepHistory: boolean;
   onConnection(connected: boolean): void;
+  /** Called when the logs have been read on a connection, even if the document is damaged. */
+  onCaughtUp(): void;
   onSynced(synced: boolean): void;
   onWarning(warning: SottoError): void;
   onError(err: SottoError): void;
+  /** Called when another provider has become responsible for the unsaved edits. */
+  onHandedOver(): void;
   /** Called when the client has stopped, or is no longer a member. */
   onEnd(reason: SottoError): void;
 }
@@ -50,7 +62,6 @@ export class Session {
   readonly self: Key;
   readonly origin: unknown;
   readonly removals: Removals;
-  readonly uploader: Uploader;
   doc: Y.Doc;
   replica: Replica | undefined;
   /** Whether the document has all that the replica's logs were given. */
@@ -60,6 +71,7 @@ export class Session {
   private readonly sending = new AbortController();
   private readonly changes = new Changes();
   private readonly compactor: Compactor;
+  private readonly uploader: Uploader;
   private next: Replica | undefined; // replaces `replica` when it has caught up
   private isCopy = false; // the document can stand in for a lost beginning
   private patience: ReturnType<typeof setTimeout> | undefined;
@@ -67,14 +79,18 @@ export class Session {
   private lastPosition: number | undefined; // set when it has left the application's document
   private wasAsked = false; // for a snapshot
   private hasWritten = false;
+  private marking: Promise<void> | undefined; // of the document as one that keeps its history
+  private readonly author: number; // the client id of the application's document
+  private wasReady = false;
   private synced = false;
 
   constructor(private readonly options: SessionOptions) {
     const { port, doc, origin, removals } = options;
     [this.self, this.doc, this.origin, this.removals] = [port.identity.key, doc, origin, removals];
+    this.author = doc.clientID;
     this.compactor = new Compactor(this, this.signal);
     this.uploader = new Uploader(this, this.compactor, AbortSignal.any([this.signal, this.sending.signal]));
-    Promise.all([this.followConnection(), this.followLogs(), this.restoreEdits()]).catch((err: unknown) => {
+    Promise.all([this.followConnection(), this.followLogs(), this.start()]).catch((err: unknown) => {
       if (!this.signal.aborted) options.onEnd(asError(err));
       this.stop(asError(err));
     });
@@ -89,10 +105,6 @@ export class Session {
     return this.replica?.caughtUp === true;
   }
 
-  get isRestored(): boolean {
-    return this.uploader.hasCompared;
-  }
-
   get position(): number {
     return this.lastPosition ?? this.options.journal.position;
   }
@@ -103,20 +115,34 @@ export class Session {
     this.uploader.add(edit);
   }
 
+  /** Resolves when the relay has stored the edits so far. */
+  async flush(): Promise<void> {
+    await this.uploader.flush();
+    await this.marking;
+  }
+
   stop(reason: SottoError): void {
+    const { port, journal } = this.options;
+    if (finishing.get(port)?.get(journal.prefix) === this) finishing.get(port)!.delete(journal.prefix);
     clearTimeout(this.patience);
     this.controller.abort(reason);
   }
 
   /** Leaves the application's document alone from now on, and stops when the edits so far are saved, or cannot be. */
   finish(reason: SottoError): void {
-    const { unsaved, position } = this.options.journal;
-    if (!unsaved && !(this.hasWritten && this.isReady)) return this.stop(reason);
+    const { port, journal } = this.options;
+    const needsSending = journal.unsaved || (this.isWhole && this.replica!.lacksBeginning);
+    if (!needsSending && !(this.hasWritten && this.isReady)) return this.stop(reason);
     const original = this.doc;
-    [this.doc, this.lastPosition] = [unsaved ? newDoc(Y.encodeStateAsUpdate(original)) : new Y.Doc(), position];
-    if (unsaved && wholeDocs.has(original)) wholeDocs.add(this.doc);
-    if (!unsaved) this.sending.abort(reason);
-    void (unsaved ? this.uploader.flush() : Promise.resolve()).then(() => this.compactor.check(), () => undefined).then(() => this.stop(reason));
+    [this.doc, this.lastPosition] = [needsSending ? newDoc(Y.encodeStateAsUpdate(original)) : new Y.Doc(), journal.position];
+    if (needsSending) {
+      if (wholeDocs.has(original)) wholeDocs.add(this.doc);
+      finishing.set(port, (finishing.get(port) ?? new Map<string, Session>()).set(journal.prefix, this));
+      this.uploader.compare(); // a burst would be read from the original
+    } else {
+      this.sending.abort(reason);
+    }
+    void (needsSending ? this.flush() : Promise.resolve(this.marking)).then(() => this.compactor.check(), () => undefined).then(() => this.stop(reason));
   }
 
   /** Declares the document complete as it is, and resolves when the relay has it so. */
@@ -130,7 +156,7 @@ export class Session {
       this.onChange();
       await this.uploader.flush();
       try {
-        return await this.compactor.force(replica);
+        return await this.compactor.force(replica, emptyUpdate);
       } catch (err) {
         if (asError(err).code !== 'disconnected') throw err;
         await sleep(retryDelay(1), this.signal);
@@ -166,9 +192,11 @@ export class Session {
     const { replica } = this;
     if (replica?.caughtUp && !this.isWhole) this.assess(replica);
     const isAsked = this.isWhole && this.isReady && replica!.needsSnapshot;
-    if (isAsked && !this.wasAsked) void this.compactor.check();
+    if (isAsked && !this.wasAsked) this.compactor.checkSoon(); // a writer that was refused goes first
     this.wasAsked = isAsked;
-    this.setSynced(this.isWhole && this.isReady);
+    if (this.isReady && !this.wasReady) this.options.onCaughtUp();
+    this.wasReady = this.isReady;
+    this.setSynced(this.isWhole && (this.synced ? replica!.isCurrent : this.isReady));
     this.uploader.wake();
     this.changes.notify();
   }
@@ -191,18 +219,15 @@ export class Session {
   private assess(replica: Replica): void {
     const { doc } = this;
     const hasHoles = hasPending(doc);
-    this.isCopy ||= replica.lacksBeginning && isCopy(doc, replica.content());
-    const isDamaged = !covers(doc, replica.announced) || (replica.lacksBeginning && (hasHoles || !this.isCopy));
+    this.isCopy ||= replica.lacksBeginning && (replica.isHealed || isCopy(doc, replica.content(), this.author, this.options.journal.unsentFrom));
+    const isDamaged = !covers(doc, replica.announced) || (hasOnlyMarkers(doc) && !this.isCopy) || (replica.lacksBeginning && (hasHoles || !this.isCopy));
     if (isDamaged) return this.awaitRepair('damage');
     if (hasHoles && !this.synced && this.reported === undefined) return this.awaitRepair('holes');
     clearTimeout(this.patience);
     [this.isWhole, this.patience, this.reported] = [true, undefined, hasHoles ? 'holes' : undefined];
     wholeDocs.add(doc);
-    if (replica.lacksBeginning) {
-      replica.needsSnapshot = true;
-      this.uploader.compare();
-    }
-    if (this.options.keepHistory && !hasMarker(doc, Marker.history)) Y.applyUpdate(doc, markerUpdate(Marker.history));
+    if (replica.lacksBeginning) this.uploader.compare();
+    if (this.options.keepHistory && !hasMarker(doc, Marker.history)) this.markHistory(replica);
     if (!replica.hasNotice && replica.overflow.some((f) => f.hasContent)) this.renewNotice(replica);
   }
 
@@ -212,52 +237,91 @@ export class Session {
       this.patience = undefined;
       if (!this.isReady) return;
       this.reported = loss;
-      this.onError(new SottoError('not-found', 'part of the document has expired or is damaged; a member who has a copy restores it by opening it'));
+      this.onError(new SottoError('not-found', `${losses[loss]}; a member who has the lost content restores it by opening the document, or else call acceptLoss`));
       this.onChange();
     }, grace);
   }
 
-  /** Replaces a notice that a provider without overflow logs has left out of its snapshot. */
-  private renewNotice(replica: Replica): void {
-    announce(replica, Y.encodeStateAsUpdate(replica.content())).catch(() => undefined); // the next member to open it tries again
+  /** This is no edit, because a member that may only read could never save it. */
+  private markHistory(replica: Replica): void {
+    this.hasWritten = true;
+    this.marking = replica.main.appender.append(markerUpdate(Marker.history)).catch((err: unknown) => {
+      if (!['denied', 'closed'].includes(asError(err).code)) this.onError(asError(err));
+    });
   }
 
-  private async restoreEdits(): Promise<void> {
+  /** Replaces a notice that a provider without overflow logs has left out of its snapshot. */
+  private renewNotice(replica: Replica): void {
+    announce(replica, Y.encodeStateAsUpdate(replica.content()), replica.content()).catch(() => undefined); // the next member to open it tries again
+  }
+
+  private async start(): Promise<void> {
+    const { port, journal } = this.options;
+    const previous = finishing.get(port)?.get(journal.prefix);
+    await previous?.options.journal.flush();
+    const hasAdopted = await this.restoreEdits();
+    if (this.signal.aborted) return;
+    if (hasAdopted && previous?.options.journal.failed === false) {
+      previous.stop(new SottoError('closed', 'a newer provider of the document has taken over the unsaved edits'));
+      previous.options.onHandedOver();
+    }
+    this.uploader.start(journal.unsaved || !isEmpty(this.doc));
+    onAbort(this.signal, onEvents(['visibilitychange'], () => void this.restoreEdits())); // another tab may have been closed
+  }
+
+  /** Applies the edits that other providers have left in the storage, and reports whether this session will send them. */
+  private async restoreEdits(): Promise<boolean> {
     const { journal } = this.options;
     const report = (err: unknown): void => this.onError(new SottoError(asError(err).code, `cannot restore unsaved edits from the storage (${asError(err).message})`));
-    let updates: Uint8Array[] = [];
     try {
-      updates = await journal.load();
-      if (updates.length > 0 && !this.signal.aborted) applyAll(this.doc, updates, this.origin, (_, err) => report(err));
+      const found = await journal.list();
+      if (found.length === 0 || this.signal.aborted || this.sending.signal.aborted) return false;
+      const updates = found.map(({ update }) => update);
+      applyAll(this.doc, updates, this.origin, (_, err) => report(err));
+      if (this.lastPosition === undefined) journal.adopt(found);
+      this.uploader.inherit(updates);
+      return true;
     } catch (err) {
       report(err);
+      return false;
     }
-    this.uploader.start(updates, journal.unsaved || !isEmpty(this.doc));
   }
 
   /** Reports connections. It rejects when the client has stopped. */
   private async followConnection(): Promise<void> {
     const { signal, options } = this;
     await Promise.resolve(); // the caller of the provider's constructor adds its listeners first
+    let hasWaited = options.port.isOffline();
     await options.port.retry(async (link) => {
       signal.throwIfAborted();
+      if (hasWaited) void this.restoreEdits();
+      hasWaited = true;
       options.onConnection(true);
       await new Wakeup().wait(link.signal, signal);
       signal.throwIfAborted();
       if (this.synced) this.removals.caughtUp();
       for (const replica of [this.replica, this.next]) replica?.disconnected();
-      this.uploader.compare();
+      this.uploader.disconnected();
       this.onChange();
       options.onConnection(false);
       checkConnected(link);
     }, signal);
   }
 
+  /** Waits while parts are arriving, because a second reading would hold them up on a slow link. */
+  private async finishDownload(replica: Replica): Promise<void> {
+    const isLoading = (): boolean => replica.isCurrent && (!replica.caughtUp || replica.overflow.some((f) => f.isBusy));
+    for (let read = replica.read, idle = 0; isLoading() && idle < partTime; read = replica.read) {
+      await sleep(250, this.signal);
+      idle = read === replica.read ? idle + 250 : 0;
+    }
+  }
+
   /** Reads the logs, and starts over after a new snapshot, a gap or an error. It rejects if that cannot help. */
   private async followLogs(): Promise<void> {
     const { signal, options: { port, group, name } } = this;
     let logs = new Logs(port, group, name, signal);
-    for (let failures = 0; ;) {
+    for (let failures = 0, reported; ;) {
       const started = performance.now();
       const replica = (this.next = new Replica(logs, this, signal));
       await this.changes.until(() => this.next !== replica || replica.failure || replica.hasGap, signal);
@@ -265,22 +329,31 @@ export class Session {
       if (this.replica === replica) failures = 0;
       await this.changes.until(() => replica.failure || replica.hasGap || replica.isOutdated, signal);
       if (['closed', 'not-in-room'].includes(replica.failure?.code ?? '')) throw replica.failure;
-      if (replica.failure) this.onError(replica.failure);
+      if (replica.failure && (failures === 0 || replica.failure.code !== reported)) this.onError(replica.failure);
+      reported = replica.failure?.code;
       if (replica.failure || replica.hasGap) {
         replica.stop();
         await sleep(retryDelay(failures++), signal);
       } else {
         // Members take turns, so that one repair is enough, and a flood of snapshots cannot keep them busy.
         await sleep((1 + 3 * Math.random()) * Math.min(Math.max(200, duration), 2500), signal);
+        await this.finishDownload(replica);
       }
       if (replica.failure || replica.hasGap) logs = new Logs(port, group, name, signal); // the writer must start a new run
     }
   }
 }
 
-/** Reports whether a document can stand in for the lost beginning of what the logs hold. */
-function isCopy(doc: Y.Doc, content: Y.Doc): boolean {
+/** Reports whether a document can stand in for the lost beginning of what the logs hold. Unsent edits alone do not make it a copy. */
+function isCopy(doc: Y.Doc, content: Y.Doc, author: number, unsentFrom: Map<number, number>): boolean {
   if (wholeDocs.has(doc)) return !isEmpty(doc);
-  const own: number[] = [doc.clientID, Marker.overflow, Marker.history];
-  return [...doc.store.clients.keys()].some((client) => !own.includes(client) && Y.getState(doc.store, client) > Y.getState(content.store, client));
+  const stored = (client: number): number => Y.getState(content.store, client);
+  const unsent = [...unsentFrom].filter(([client, clock]) => clock <= stored(client)).map(([client]) => client);
+  const ignored = new Set([author, doc.clientID, Marker.overflow, Marker.history, ...unsent]);
+  return [...doc.store.clients.keys()].some((client) => !ignored.has(client) && Y.getState(doc.store, client) > stored(client));
+}
+
+/** Reports whether a document that was once large has no content at all, not even deleted content. */
+function hasOnlyMarkers(doc: Y.Doc): boolean {
+  return hasMarker(doc, Marker.overflow) && doc.store.clients.size === (hasMarker(doc, Marker.history) ? 2 : 1);
 }

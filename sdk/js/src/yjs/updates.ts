@@ -11,10 +11,14 @@ export function merge(updates: Uint8Array[]): Uint8Array {
   return merge(merged);
 }
 
-/** Applies updates in one transaction, and passes on the index of each that fails. What observers throw is thrown. */
-export function applyAll(doc: Y.Doc, updates: Uint8Array[], origin: unknown, onFailure: (index: number, err: unknown) => void): void {
+/**
+ * Applies updates in one transaction, and passes on the index of each that fails. It reports whether any had to wait for
+ * another. What observers throw is thrown.
+ */
+export function applyAll(doc: Y.Doc, updates: Uint8Array[], origin: unknown, onFailure: (index: number, err: unknown) => void): boolean {
+  let stalled = 0;
   Y.transact(doc, () => {
-    for (let i = 0, stalled = 0; i < updates.length; i++) {
+    for (let i = 0; i < updates.length; i++) {
       // Yjs copies all pending updates for each one that it adds to them.
       const count = stalled > 16 ? updates.length - i : 1;
       const before = doc.store.pendingStructs?.update;
@@ -27,6 +31,7 @@ export function applyAll(doc: Y.Doc, updates: Uint8Array[], origin: unknown, onF
       i += count - 1;
     }
   }, origin, false);
+  return stalled > 0;
 }
 
 export function isEmpty(doc: Y.Doc): boolean {
@@ -50,9 +55,11 @@ export function covers(doc: Y.Doc, clocks: Map<number, number>): boolean {
 /** Reports whether an update would leave a document as it is. */
 export function contains(doc: Y.Doc, update: Uint8Array): boolean {
   if (!covers(doc, Y.parseUpdateMeta(update).to)) return false;
-  const deleted = Y.snapshot(doc).ds.clients;
-  return [...Y.decodeUpdate(update).ds.clients].every(([client, ranges]) =>
-    ranges.every(({ clock, len }) => deleted.get(client)?.some((range) => range.clock <= clock && clock + len <= range.clock + range.len)));
+  return [...Y.decodeUpdate(update).ds.clients].every(([client, ranges]) => ranges.every(({ clock, len }) => {
+    if (clock + len > Y.getState(doc.store, client)) return false;
+    const structs = doc.store.clients.get(client)!;
+    return len === 0 || structs.slice(Y.findIndexSS(structs, clock), Y.findIndexSS(structs, clock + len - 1) + 1).every(({ deleted }) => deleted);
+  }));
 }
 
 /** Returns what a document has and another lacks, if anything, without its pending updates. */
@@ -73,4 +80,13 @@ export function newDoc(...updates: Uint8Array[]): Y.Doc {
   const doc: Y.Doc = new Y.Doc({ gcFilter: () => !hasMarker(doc, Marker.history) });
   for (const update of updates) Y.applyUpdate(doc, update);
   return doc;
+}
+
+/** Returns a state without what an update deletes. */
+export function withDeletions(state: Uint8Array, update: Uint8Array): Uint8Array {
+  const doc = newDoc(state);
+  const { pendingDs } = doc.store;
+  Y.applyUpdate(doc, Y.diffUpdate(update, Y.encodeStateVector(Y.parseUpdateMeta(update).to)));
+  doc.store.pendingDs = pendingDs; // the update may also delete what it adds
+  return Y.encodeStateAsUpdate(doc);
 }

@@ -6,8 +6,8 @@ import { Burst, type Edit } from './burst.js';
 import { Changes } from './changes.js';
 import { announce } from './compaction.js';
 import type { Compactor } from './compactor.js';
-import { hasMarker, Marker } from './format.js';
-import { interrupted, lacksRoom, maxSize, retryDelay, tooLarge, warningSize } from './limits.js';
+import { emptyUpdate, hasMarker, Marker } from './format.js';
+import { interrupted, lacksRoom, maxSize, MiB, noRoom, retryDelay, tooLarge, warningSize } from './limits.js';
 import { storeWhole } from './logs.js';
 import type { Replica } from './replica.js';
 import { difference, hasPending, merge, newDoc } from './updates.js';
@@ -18,6 +18,8 @@ const heavySpacing = 100;
 
 /** From this size on, an update is checked against the limit, and cleared of deleted content. */
 const largeUpdate = 256 << 10;
+
+const maxRefusalPause = 10 * 60_000; // ms
 
 export interface UploaderHost {
   readonly doc: Y.Doc;
@@ -38,12 +40,14 @@ interface Waiter {
 
 /** Appends a document's edits to its logs, one entry at a time. */
 export class Uploader {
-  /** Whether the last comparison that was asked for is done, and what it has found is saved. */
-  hasCompared = true;
+  private hasCompared = true; // the last comparison that was asked for is done, and what it has found is saved
+  private hasDeleted = false; // since the last attempt
   private taken = 0; // the position of the edits that are being sent, or have been
   private queue: Burst | undefined; // undefined if the document has to be compared with the logs
   private inherited: Uint8Array[] = [];
   private waiting: Waiter[] = [];
+  private size = 0; // of the document, when `fit` last measured it
+  private refusal: { error: SottoError; size: number; pause: number; until: number } | undefined; // of a large update, for lack of room
   private reported = ''; // the code of the last error, until something is saved
   private readonly changes = new Changes();
 
@@ -53,15 +57,16 @@ export class Uploader {
     });
   }
 
-  /** Starts, with the edits that were in the storage. `needsComparison` is false if the document was empty and has had no edit. */
-  start(inherited: Uint8Array[], needsComparison: boolean): void {
-    [this.inherited, this.queue] = [inherited, needsComparison ? undefined : new Burst()];
+  /** `needsComparison` is false if the document was empty and has had no edit. */
+  start(needsComparison: boolean): void {
+    [this.queue, this.hasCompared] = [needsComparison ? undefined : new Burst(), !needsComparison];
     this.taken = this.host.position;
     this.run().catch(() => undefined); // it fails only when it is stopped
   }
 
   add(edit: Edit): void {
     this.queue?.add(edit);
+    this.hasDeleted ||= edit.transaction.deleteSet.clients.size > 0;
     if (this.queue !== undefined && this.queue.bytes > largeUpdate) this.queue = undefined;
     this.changes.notify();
   }
@@ -70,6 +75,17 @@ export class Uploader {
   compare(): void {
     [this.queue, this.hasCompared] = [undefined, false];
     this.changes.notify();
+  }
+
+  /** Takes edits from the storage, which the document has been given. */
+  inherit(updates: Uint8Array[]): void {
+    this.inherited = this.inherited.concat(updates);
+    this.compare();
+  }
+
+  disconnected(): void {
+    this.refusal = undefined; // the relay may have been given more room
+    this.compare();
   }
 
   /** Tells it that the replica has changed. */
@@ -87,13 +103,17 @@ export class Uploader {
   }
 
   private async run(): Promise<void> {
-    const hasWork = (): boolean => this.host.replica?.caughtUp === true && (!this.queue?.isEmpty || this.waiting.length > 0);
+    const hasWork = (): boolean | undefined => {
+      const { queue, waiting, host: { replica } } = this;
+      return queue === undefined ? replica?.caughtUp : replica?.isCurrent && (!queue.isEmpty || waiting.length > 0);
+    };
     for (let failures = 0; ;) {
       await this.changes.until(hasWork, this.signal);
       const [waiters, started] = [this.waiting.length, performance.now()];
       try {
         const hasSent = await this.save(this.host.replica!);
-        [failures, this.reported] = [0, ''];
+        [failures, this.reported, this.refusal] = [0, '', undefined];
+        if (!this.hasCompared) continue; // the relay may have lost what these edits build on
         this.host.onSaved(this.taken);
         for (const w of this.waiting.splice(0, this.queue?.isEmpty ? Infinity : waiters)) w.resolve();
         const isAwaited = (): boolean => this.waiting.length > 0;
@@ -113,7 +133,7 @@ export class Uploader {
     if (err.code !== this.reported && !['closed', 'not-in-room'].includes(err.code)) this.host.onError(err); // those end the reading too
     this.reported = err.code;
     await sleep(retryDelay(Math.min(failures, 2)), this.signal);
-    await this.pause(retryDelay(failures), () => this.waiting.length > 0 || this.host.position > this.taken); // an edit may have made room
+    await this.pause(retryDelay(failures), () => this.waiting.length > 0 || this.hasDeleted); // that may have made room
   }
 
   /** Waits for some ms, or until a condition holds. */
@@ -133,17 +153,20 @@ export class Uploader {
     const needsCheck = queue === undefined || this.compactor.estimate(replica) + queue.bytes > maxSize;
     this.take();
     const update = needsCheck ? await this.missing(replica) : queue.encode();
+    // The snapshot comes first, because nobody could tell a repair that has stopped before it from a damaged document.
+    if (needsCheck && replica.lacksBeginning && this.host.isWhole) await this.compactor.force(replica, update ?? emptyUpdate);
     if (update !== undefined) await this.store(replica, update);
     // Edits whose basis is lost are kept in the log, in case somebody brings it back.
-    if (this.inherited.length > 0 && hasPending(this.host.doc)) await this.store(replica, merge(this.inherited));
-    this.inherited = [];
+    const { inherited } = this;
+    if (inherited.length > 0 && hasPending(this.host.doc)) await this.store(replica, merge(inherited));
+    if (this.inherited === inherited) this.inherited = [];
     this.hasCompared ||= this.queue !== undefined;
-    if (replica.needsSnapshot) void this.compactor.check();
+    if (needsCheck && replica.needsSnapshot) this.compactor.checkSoon();
     return update !== undefined;
   }
 
   private take(): void {
-    [this.queue, this.taken] = [new Burst(), this.host.position];
+    [this.queue, this.taken, this.hasDeleted] = [new Burst(), this.host.position, false];
   }
 
   /** Returns what the document has and the logs lack, if anything. */
@@ -168,18 +191,28 @@ export class Uploader {
     Y.applyUpdate(next, update);
     const size = Y.encodeStateAsUpdate(next).length;
     if (size > maxSize && size > state.length) throw tooLarge(size, keepsHistory);
-    this.compactor.noteSize(size);
+    this.compactor.noteSize((this.size = size));
+    const { refusal } = this;
+    if (refusal !== undefined && size > refusal.size - largeUpdate / 2 && performance.now() < refusal.until) throw refusal.error;
     return difference(next, content);
   }
 
   private async store(replica: Replica, update: Uint8Array): Promise<void> {
     if (update.length > largeUpdate) await this.compactor.check(); // makes room for it
     try {
-      await this.append(replica, update);
+      await this.append(replica, update).catch(async (err: unknown) => {
+        if (!lacksRoom(err) || !this.host.isWhole) throw err;
+        await this.compactor.force(replica, update);
+        await this.append(replica, update);
+      });
     } catch (err) {
-      if (!lacksRoom(err) || !this.host.isWhole) throw err;
-      await this.compactor.force(replica, update);
-      await this.append(replica, update);
+      if (!lacksRoom(err)) throw err;
+      // Each attempt costs an upload, so the next waits long, unless the document shrinks.
+      const error = noRoom(asError(err));
+      const pause = Math.min(Math.max((10_000 * update.length) / MiB, 2 * (this.refusal?.pause ?? 0)), maxRefusalPause);
+      if (update.length > largeUpdate) this.refusal = { error, size: this.size, pause, until: performance.now() + pause };
+      this.compactor.checkSoon(); // parts may be left
+      throw error;
     }
   }
 
@@ -187,8 +220,8 @@ export class Uploader {
     if (await storeWhole(update, () => replica.main.appender.append(update))) return;
     await replica.openOverflow();
     const target = replica.overflow.find((f) => f.hasContent) ?? replica.overflow[0]!; // the other stays free for the next state
-    await target.upload(update);
-    await announce(replica, update);
+    await target.appender.appendParts(update);
+    await announce(replica, update, this.host.doc);
     await target.settle();
     if (replica.isOutdated) throw interrupted(); // somebody may have taken the upload for abandoned
   }
