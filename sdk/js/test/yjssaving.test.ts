@@ -139,6 +139,7 @@ test('connect works after destroy, and unsaved says when the relay lacks somethi
 test('a provider that reconnects sends what another tab has left', async (t) => {
   const w = await World.start(t);
   const bob = edit(t, w.bob);
+  await bob.shows(''); // outside a browser, a tab would not hear that the relay has got the roster
   const tab = await w.person({ ...w.bob.options, secondary: true });
   const other = edit(t, tab);
   await Promise.all([goOffline(w.bob, bob), goOffline(tab, other)]);

@@ -12,25 +12,16 @@ import { Changes } from './changes.js';
 import { announce } from './compaction.js';
 import { Compactor } from './compactor.js';
 import { emptyUpdate, hasMarker, Marker, markerUpdate } from './format.js';
+import { Integrity } from './integrity.js';
 import type { Journal } from './journal.js';
 import { retryDelay } from './limits.js';
 import { Logs } from './logs.js';
 import type { Removals } from './removals.js';
 import { Replica } from './replica.js';
-import { applyAll, covers, dropPending, hasPending, isEmpty, newDoc } from './updates.js';
+import { applyAll, isEmpty, newDoc } from './updates.js';
 import { Uploader } from './uploader.js';
 
-/** What is missing may be on its way, so it is reported only after so many ms. */
-const grace = 1500;
-
 const partTime = 15_000; // ms for one part, on a link of about 600 kbit/s
-
-/** The documents that have been complete at some time. */
-const wholeDocs = new WeakSet<Y.Doc>();
-
-/** Holes must not lock a document, since one faulty update can cause them. */
-const losses = { holes: 'some edits refer to content that has expired or is damaged', damage: 'part of the document has expired or is damaged' };
-type Loss = keyof typeof losses;
 
 /** The last session of each document that is only sending what its provider has left, by client and prefix of the journal. */
 const finishing = new WeakMap<LogPort, Map<string, Session>>();
@@ -72,22 +63,19 @@ export class Session {
   private readonly changes = new Changes();
   private readonly compactor: Compactor;
   private readonly uploader: Uploader;
+  private readonly integrity: Integrity;
   private next: Replica | undefined; // replaces `replica` when it has caught up
-  private isCopy = false; // the document can stand in for a lost beginning
-  private patience: ReturnType<typeof setTimeout> | undefined;
-  private reported: Loss | undefined;
   private lastPosition: number | undefined; // set when it has left the application's document
   private wasAsked = false; // for a snapshot
   private hasWritten = false;
   private marking: Promise<void> | undefined; // of the document as one that keeps its history
-  private readonly author: number; // the client id of the application's document
   private wasReady = false;
   private synced = false;
 
   constructor(private readonly options: SessionOptions) {
     const { port, doc, origin, removals } = options;
     [this.self, this.doc, this.origin, this.removals] = [port.identity.key, doc, origin, removals];
-    this.author = doc.clientID;
+    this.integrity = new Integrity(this, doc, options.journal.unsentFrom);
     this.compactor = new Compactor(this, this.signal);
     this.uploader = new Uploader(this, this.compactor, AbortSignal.any([this.signal, this.sending.signal]));
     Promise.all([this.followConnection(), this.followLogs(), this.start()]).catch((err: unknown) => {
@@ -124,7 +112,7 @@ export class Session {
   stop(reason: SottoError): void {
     const { port, journal } = this.options;
     if (finishing.get(port)?.get(journal.prefix) === this) finishing.get(port)!.delete(journal.prefix);
-    clearTimeout(this.patience);
+    this.integrity.stop();
     this.controller.abort(reason);
   }
 
@@ -133,10 +121,8 @@ export class Session {
     const { port, journal } = this.options;
     const needsSending = journal.unsaved || (this.isWhole && this.replica!.lacksBeginning);
     if (!needsSending && !(this.hasWritten && this.isReady)) return this.stop(reason);
-    const original = this.doc;
-    [this.doc, this.lastPosition] = [needsSending ? newDoc(Y.encodeStateAsUpdate(original)) : new Y.Doc(), journal.position];
+    [this.doc, this.lastPosition] = [needsSending ? newDoc(Y.encodeStateAsUpdate(this.doc)) : new Y.Doc(), journal.position];
     if (needsSending) {
-      if (wholeDocs.has(original)) wholeDocs.add(this.doc);
       finishing.set(port, (finishing.get(port) ?? new Map<string, Session>()).set(journal.prefix, this));
       this.uploader.compare(); // a burst would be read from the original
     } else {
@@ -150,9 +136,7 @@ export class Session {
     for (;;) {
       await this.changes.until(() => this.isReady && !this.replica!.isOutdated, this.signal);
       const replica = this.replica!;
-      for (const doc of [this.doc, replica.content()]) dropPending(doc);
-      replica.announced.clear();
-      this.isCopy = true;
+      this.integrity.acceptLoss(replica);
       this.onChange();
       await this.uploader.flush();
       try {
@@ -190,7 +174,7 @@ export class Session {
     if (this.signal.aborted) return;
     if (this.next?.caughtUp) this.adopt(this.next);
     const { replica } = this;
-    if (replica?.caughtUp && !this.isWhole) this.assess(replica);
+    if (replica?.caughtUp && !this.isWhole && this.integrity.check(replica, this.synced)) this.becomeWhole(replica);
     const isAsked = this.isWhole && this.isReady && replica!.needsSnapshot;
     if (isAsked && !this.wasAsked) this.compactor.checkSoon(); // a writer that was refused goes first
     this.wasAsked = isAsked;
@@ -215,31 +199,11 @@ export class Session {
     [this.replica, this.next, this.isWhole, this.wasAsked] = [replica, undefined, false, false];
   }
 
-  /** Decides whether the document is complete. */
-  private assess(replica: Replica): void {
-    const { doc } = this;
-    const hasHoles = hasPending(doc);
-    this.isCopy ||= replica.lacksBeginning && (replica.isHealed || isCopy(doc, replica.content(), this.author, this.options.journal.unsentFrom));
-    const isDamaged = !covers(doc, replica.announced) || (hasOnlyMarkers(doc) && !this.isCopy) || (replica.lacksBeginning && (hasHoles || !this.isCopy));
-    if (isDamaged) return this.awaitRepair('damage');
-    if (hasHoles && !this.synced && this.reported === undefined) return this.awaitRepair('holes');
-    clearTimeout(this.patience);
-    [this.isWhole, this.patience, this.reported] = [true, undefined, hasHoles ? 'holes' : undefined];
-    wholeDocs.add(doc);
+  private becomeWhole(replica: Replica): void {
+    this.isWhole = true;
     if (replica.lacksBeginning) this.uploader.compare();
-    if (this.options.keepHistory && !hasMarker(doc, Marker.history)) this.markHistory(replica);
+    if (this.options.keepHistory && !hasMarker(this.doc, Marker.history)) this.markHistory(replica);
     if (!replica.hasNotice && replica.overflow.some((f) => f.hasContent)) this.renewNotice(replica);
-  }
-
-  private awaitRepair(loss: Loss): void {
-    if (this.reported === loss) return;
-    this.patience ??= setTimeout(() => {
-      this.patience = undefined;
-      if (!this.isReady) return;
-      this.reported = loss;
-      this.onError(new SottoError('not-found', `${losses[loss]}; a member who has the lost content restores it by opening the document, or else call acceptLoss`));
-      this.onChange();
-    }, grace);
   }
 
   /** This is no edit, because a member that may only read could never save it. */
@@ -342,18 +306,4 @@ export class Session {
       if (replica.failure || replica.hasGap) logs = new Logs(port, group, name, signal); // the writer must start a new run
     }
   }
-}
-
-/** Reports whether a document can stand in for the lost beginning of what the logs hold. Unsent edits alone do not make it a copy. */
-function isCopy(doc: Y.Doc, content: Y.Doc, author: number, unsentFrom: Map<number, number>): boolean {
-  if (wholeDocs.has(doc)) return !isEmpty(doc);
-  const stored = (client: number): number => Y.getState(content.store, client);
-  const unsent = [...unsentFrom].filter(([client, clock]) => clock <= stored(client)).map(([client]) => client);
-  const ignored = new Set([author, doc.clientID, Marker.overflow, Marker.history, ...unsent]);
-  return [...doc.store.clients.keys()].some((client) => !ignored.has(client) && Y.getState(doc.store, client) > stored(client));
-}
-
-/** Reports whether a document that was once large has no content at all, not even deleted content. */
-function hasOnlyMarkers(doc: Y.Doc): boolean {
-  return hasMarker(doc, Marker.overflow) && doc.store.clients.size === (hasMarker(doc, Marker.history) ? 2 : 1);
 }

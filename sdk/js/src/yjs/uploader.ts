@@ -45,6 +45,7 @@ export class Uploader {
   private taken = 0; // the position of the edits that are being sent, or have been
   private queue: Burst | undefined; // undefined if the document has to be compared with the logs
   private inherited: Uint8Array[] = [];
+  private doubted: Replica | undefined;
   private waiting: Waiter[] = [];
   private size = 0; // of the document, when `fit` last measured it
   private refusal: { error: SottoError; size: number; pause: number; until: number } | undefined; // of a large update, for lack of room
@@ -105,14 +106,14 @@ export class Uploader {
   private async run(): Promise<void> {
     const hasWork = (): boolean | undefined => {
       const { queue, waiting, host: { replica } } = this;
-      return queue === undefined ? replica?.caughtUp : replica?.isCurrent && (!queue.isEmpty || waiting.length > 0);
+      return queue === undefined ? replica?.caughtUp && replica !== this.doubted : replica?.isCurrent && (!queue.isEmpty || waiting.length > 0);
     };
     for (let failures = 0; ;) {
       await this.changes.until(hasWork, this.signal);
       const [waiters, started] = [this.waiting.length, performance.now()];
       try {
         const hasSent = await this.save(this.host.replica!);
-        [failures, this.reported, this.refusal] = [0, '', undefined];
+        [failures, this.reported, this.refusal, this.doubted] = [0, '', undefined, undefined];
         if (!this.hasCompared) continue; // the relay may have lost what these edits build on
         this.host.onSaved(this.taken);
         for (const w of this.waiting.splice(0, this.queue?.isEmpty ? Infinity : waiters)) w.resolve();
@@ -223,6 +224,8 @@ export class Uploader {
     await target.appender.appendParts(update);
     await announce(replica, update, this.host.doc);
     await target.settle();
-    if (replica.isOutdated) throw interrupted(); // somebody may have taken the upload for abandoned
+    if (!replica.isOutdated) return;
+    this.doubted = replica; // somebody may have taken the upload for abandoned, which only the next reading shows
+    throw interrupted();
   }
 }
