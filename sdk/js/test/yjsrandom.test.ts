@@ -100,7 +100,7 @@ test('a burst has the same effect as its edits', (t) => {
     () => text.length > 3 && text.delete(pick(text.length - 3), 3),
     () => map.set(`key ${pick(3)}`, new Y.Map([['nested', pick(9)]])),
     () => undo.undo(),
-    () => pick(40) === 0 && importText(),
+    () => pick(8) === 0 && importText(),
   ];
   for (let round = 0; round < 200; round++) {
     for (let n = pick(60); n > 0; n--) edits[pick(edits.length)]!();

@@ -36,9 +36,12 @@ export function checkLog(client: Client, group: Group, name: string): void {
 /** @internal A document has so many further logs, for what does not fit into one entry. */
 export const overflowLogs = 2;
 
+const addresses = new WeakMap<Group, Promise<Bytes>>();
+
 /** @internal Returns the id of a log, or of one of a document's overflow logs. */
 export async function logID(group: Group, name: string, document: boolean, overflow?: number): Promise<Bytes> {
-  const prefix = concat(await groupAddress(group.owner, group.id), Uint8Array.of(document ? Kind.document : Kind.feed));
+  if (!addresses.has(group)) addresses.set(group, groupAddress(group.owner, group.id));
+  const prefix = concat(await addresses.get(group)!, Uint8Array.of(document ? Kind.document : Kind.feed));
   const suffix = Uint8Array.from(overflow === undefined ? [] : [0xff, overflow]);
   return concat(prefix, await sha256(concat(utf8('sotto log v1\x00'), prefix, utf8(name), suffix))).slice(0, 32);
 }

@@ -14,25 +14,31 @@ let scratch: Y.Doc | undefined;
 /** Collects edits, and turns them into one update. */
 export class Burst {
   bytes = 0;
-  private readonly updates: Uint8Array[] = [];
+  private count = 0;
+  private updates: Uint8Array[] = []; // unless they can be read from the document
   private readonly deleted = Y.createDeleteSet();
   /** Where the edits begin, as long as all are local. */
   private start: { doc: Y.Doc; client: number; clock: number } | undefined;
 
   get isEmpty(): boolean {
-    return this.updates.length === 0;
+    return this.count === 0;
   }
 
   /** Whether it has more edits than a person makes in a moment. */
   get isHeavy(): boolean {
-    return this.updates.length > 16;
+    return this.count > 16;
   }
 
   add({ update, transaction: { doc, local, beforeState, deleteSet } }: Edit): void {
     if (this.isEmpty) this.start = { doc, client: doc.clientID, clock: beforeState.get(doc.clientID) ?? 0 };
-    if (!local || doc.clientID !== this.start?.client) this.start = undefined;
-    this.updates.push(update);
+    if (this.start !== undefined && (!local || doc.clientID !== this.start.client)) {
+      if (this.isHeavy) this.updates = [this.encode()];
+      this.start = undefined;
+    }
+    this.count++;
     this.bytes += update.length;
+    if (this.start === undefined || !this.isHeavy) this.updates.push(update);
+    if (this.start === undefined || deleteSet.clients.size === 0) return;
     for (const [client, ranges] of deleteSet.clients) {
       if (!this.deleted.clients.has(client)) this.deleted.clients.set(client, []);
       for (const range of ranges) this.deleted.clients.get(client)!.push(range);

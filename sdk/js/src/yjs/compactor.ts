@@ -98,8 +98,9 @@ export class Compactor {
     const size = this.measure(replica).length;
     if (this.isBehind(replica)) return false;
     if (replica.needsSnapshot) return true;
-    // The relay holds a large state twice while it is replaced.
-    return replica.bytes > Math.max(this.notBelow, (size > 4 * MiB ? 1.5 : 2) * size + slack);
+    // The relay holds a large state twice while it is replaced. A small one is quicker to apply than many updates.
+    const limit = size > 4 * MiB ? 1.5 * size : size > MiB / 2 ? 2 * size : Math.min(2 * size, 1.5 * replica.main.snapshotSize + MiB / 16);
+    return replica.bytes > Math.max(this.notBelow, limit + slack);
   }
 
   /** Reports whether the logs lack something, which a snapshot would hide. */

@@ -32,6 +32,8 @@ export class Follower {
   isAsked = false;
   /** The bytes of all entries so far. */
   read = 0;
+  /** The size of the state in its snapshot. */
+  snapshotSize = 0;
   private live = false;
   private trimmed = 0; // how many of those bytes the log no longer has
   private contentEnd = 0; // the value of `read` after the last update
@@ -66,7 +68,7 @@ export class Follower {
   async run(events: FollowerEvents): Promise<void> {
     for await (const entry of this.appender.log.watch('', this.signal, events.onNewSnapshot)) {
       if (entry.snapshot) {
-        this.trimmed = this.read;
+        [this.trimmed, this.snapshotSize] = [this.read, entry.items[0]!.length];
         this.interruptions++; // it may have replaced a bookmark
       }
       if (entry.items.length > 0) this.read += entry.items.reduce((sum, item) => sum + item.length, entryOverhead);
@@ -129,7 +131,7 @@ export class Follower {
     if (cursor === '') return;
     await this.appender.log.snapshot(cursor, state, this.signal);
     this.trimmed = read - state.length - entryOverhead;
-    this.isAsked = false;
+    [this.isAsked, this.snapshotSize] = [false, state.length];
     this.hasContent = this.contentEnd > read || !isEmptyUpdate(state);
   }
 }
