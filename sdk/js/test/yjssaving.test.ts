@@ -68,6 +68,7 @@ test('offline edits wait in the storage for the next program, however many there
     if (p.options.storage instanceof FileStorage) await p.options.storage.close();
 
     const next = await w.person({ ...p.options, storage: await open() });
+    assert.deepEqual(await SottoProvider.listUnsaved(next.client, next.group), ['notes']);
     await edit(t, next).shows(cat.text.toString());
     await ann.shows(cat.text.toString());
     await eventually(async () => (await storedEdits(next)) === 0);

@@ -3,7 +3,7 @@ import { onAbort } from '../abort.js';
 import { asError, type SottoError } from '../errors.js';
 import { Turns } from '../turns.js';
 import { compact } from './compaction.js';
-import { interrupted, MiB, nearLimit, warningSize } from './limits.js';
+import { interrupted, lacksRoom, MiB, nearLimit, noRoom, warningSize } from './limits.js';
 import type { Replica } from './replica.js';
 import { covers, newDoc, withDeletions } from './updates.js';
 
@@ -112,7 +112,7 @@ export class Compactor {
     if (err.code === 'disconnected') return this.checkSoon();
     [replica.needsSnapshot, this.notBelow] = [false, 1.25 * replica.bytes];
     // A member that may only read is not expected to make snapshots.
-    if (!this.signal.aborted && !['denied', 'closed', 'not-in-room'].includes(err.code)) this.host.onError(err);
+    if (!this.signal.aborted && !['denied', 'closed', 'not-in-room'].includes(err.code)) this.host.onError(lacksRoom(err) ? noRoom(err, 'compact') : err);
   }
 
   /** Makes a snapshot whether or not one is due. It includes an unsent update if that restores lost content, and otherwise its deletions. */

@@ -17,9 +17,9 @@ export function nearLimit(size: number): SottoError {
   return new SottoError('too-large', `the document has ${inMiB(size)}, and cannot be saved beyond 16 MiB`);
 }
 
-export function noRoom({ code }: SottoError): SottoError {
+export function noRoom({ code }: SottoError, action: 'save' | 'compact'): SottoError {
   const remedy = "delete content, if need be until less than 4 MiB is left, or ask the relay's operator for more room";
-  return new SottoError(code, `the relay has no room to save the document; ${remedy}`, true);
+  return new SottoError(code, `the relay has no room to ${action} the document; ${remedy}`, true);
 }
 
 /** Reports whether the relay has refused something because the log, the share of its writer, or the store is full. */

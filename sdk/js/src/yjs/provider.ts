@@ -1,6 +1,6 @@
 import type { Awareness } from 'y-protocols/awareness';
 import * as Y from 'yjs';
-import { hex, utf8 } from '../bytes.js';
+import { fromHex, fromUTF8, hex, utf8 } from '../bytes.js';
 import { aBoolean, check, checkOptions, withMethod } from '../check.js';
 import type { Client } from '../client.js';
 import { asError, malformed, SottoError } from '../errors.js';
@@ -47,6 +47,8 @@ const disconnected = (): SottoError => new SottoError('closed', 'the provider is
 
 const removed = (): SottoError => new SottoError('not-in-room', 'the provider stopped when this client was removed from the group; call connect after a new invitation');
 
+const editsOf = (client: Client, group: Group): string => `edits/${client.key}/${group.name}/`;
+
 /** How many ms a closing client waits for edits to reach the relay. */
 const closingTime = 5000;
 
@@ -76,7 +78,7 @@ export class SottoProvider extends Emitter<ProviderEvents> {
     this.doc = checkDoc(doc);
     checkOptions(options, { connect: aBoolean, keepHistory: aBoolean });
     const report = (err: SottoError): void => this.#report(err);
-    const prefix = `edits/${client.key}/${group.name}/${hex(utf8(name))}/`;
+    const prefix = `${editsOf(client, group)}${hex(utf8(name))}/`;
     this.#journal = new Journal(client.logPort.storage, prefix, this.doc, () => this.#guardEdits(), report);
     this.#removals = new Removals(() => client.group(group));
     this.#keepHistory = options.keepHistory ?? !doc.gc;
@@ -84,6 +86,14 @@ export class SottoProvider extends Emitter<ProviderEvents> {
     this.awareness = this.#shared.awareness;
     this.#observe();
     if (options.connect ?? true) this.connect();
+  }
+
+  /** Returns the names of a group's documents that have unsent edits in the client's storage. Opening them sends those. */
+  static async listUnsaved(client: Client, group: Group): Promise<string[]> {
+    checkLog(client, group, 'any');
+    const prefix = editsOf(client, group);
+    const names = new Set((await client.logPort.storage.list(prefix)).map(([record]) => record.slice(prefix.length).split('/', 1)[0]!));
+    return [...names].flatMap((name) => fromUTF8(fromHex(name, name.length / 2) ?? new Uint8Array(0)) || []);
   }
 
   /** Whether the provider is connected, and has the whole document as the log had it then. It stays false for a damaged document. */

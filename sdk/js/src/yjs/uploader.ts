@@ -209,7 +209,7 @@ export class Uploader {
     } catch (err) {
       if (!lacksRoom(err)) throw err;
       // Each attempt costs an upload, so the next waits long, unless the document shrinks.
-      const error = noRoom(asError(err));
+      const error = noRoom(asError(err), 'save');
       const pause = Math.min(Math.max((10_000 * update.length) / MiB, 2 * (this.refusal?.pause ?? 0)), maxRefusalPause);
       if (update.length > largeUpdate) this.refusal = { error, size: this.size, pause, until: performance.now() + pause };
       this.compactor.checkSoon(); // parts may be left
