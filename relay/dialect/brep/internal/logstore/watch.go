@@ -11,7 +11,7 @@ import (
 type snapshotVersion struct {
 	seq    uint64
 	id     [16]byte // see snapshotHash
-	doubts uint64 // tail.snapshotDoubts before the store was read, so that an event during the load counts
+	doubts uint64   // tail.snapshotDoubts before the store was read, so that an event during the load counts
 }
 
 // snapshotHash identifies a SNAPSHOT frame. The id in its header would not do, because its author could repeat that.
