@@ -200,10 +200,11 @@ func TestSealer(t *testing.T) {
 		line.up()
 		requireHeard(t, room.feed, "gap")
 		require.Equal(t, 2, room.Members())
+		requireHeard(t, sub.feed, "gap") // the subscription may be restored after the room
 
 		publish(t, alice, "topic", "kept", sealed, Retain())
 		publish(t, alice, "topic", "", sealed, Retain())
-		requireHeard(t, sub.feed, "gap", "topic: kept", "topic: ", "nothing")
+		requireHeard(t, sub.feed, "topic: kept", "topic: ", "nothing")
 		requireHeard(t, subscribe(t, alice, "cipot").feed, "nothing")
 
 		_, err = bob.Subscribe(t.Context(), "", subscribeSealed)
