@@ -332,8 +332,8 @@ func TestSlowSubscriber(t *testing.T) {
 					topic := []string{"a/x", "b/x"}[i%2]
 					pub.say("tell %s %s", topic, text(i))
 					healthy.expect(topic + " pub " + text(i))
+					synctest.Wait() // a writer that starts after the first loss would take its notice, and cause a second
 				}
-				synctest.Wait()
 				st := b.balance()
 				assert.Greater(t, st.DroppedBy["slow"], uint64(n-30))
 				gaps, got, last := map[string]int{}, 0, -1
@@ -361,6 +361,7 @@ func TestSlowSubscriber(t *testing.T) {
 				frozen.expect("c pub " + text(0))
 				for i := range 50 {
 					pub.say("tell b/y %s", text(i))
+					synctest.Wait()
 				}
 				healthy.drain(t)
 				clear(gaps)
