@@ -10,29 +10,18 @@
 package main
 
 import (
-	"context"
 	"os"
-	"os/signal"
 	"runtime/debug"
 	"slices"
-	"syscall"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 )
 
 func main() {
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	signals := make(chan os.Signal, 2)
-	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
-	go func() { // the first signal asks the command to stop, and the second ends the process
-		<-signals
-		cancel()
-		<-signals
-		os.Exit(cli.ExitFailed)
-	}()
-	os.Exit(cli.Run(ctx, rootCommand(), console.New(os.Stdin, os.Stdout, os.Stderr), os.Args))
+	con := console.New(os.Stdin, os.Stdout, os.Stderr)
+	ctx := con.UntilInterrupt(func() { os.Exit(cli.ExitFailed) })
+	os.Exit(cli.Run(ctx, rootCommand(), con, os.Args))
 }
 
 func rootCommand() *cli.Command {

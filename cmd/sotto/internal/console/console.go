@@ -31,6 +31,7 @@ type Console struct {
 
 	hasStatus atomic.Bool            // a status line is on Stderr
 	question  atomic.Pointer[string] // on Stderr, and not yet answered
+	signalled chan os.Signal         // keeps the first signal to stop, and is never read; nil without UntilInterrupt
 }
 
 // New returns a Console with these streams, and the environment of the process.

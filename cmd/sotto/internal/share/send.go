@@ -262,7 +262,7 @@ func (s *sender) sendStream(l *link, path string) error {
 			err = cmp.Or(l.send(message[:1+n]...), err)
 		}
 		if err == io.EOF {
-			return nil
+			return s.Console.ConfirmEnd(l.ctx)
 		}
 		if err != nil {
 			return err
