@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"syscall"
 
-	"github.com/sotto-relay/sotto/internal/netconn"
+	"github.com/sotto-relay/sotto/internal/localaddr"
 )
 
 // A network is the machine's sockets and interfaces. Tests replace it.
@@ -16,7 +16,8 @@ type network interface {
 	// lookupIPv4 returns an IPv4 address of host, or zero.
 	lookupIPv4(ctx context.Context, host string) netip.Addr
 
-	// subnets returns our addresses with the lengths of their prefixes, the most useful first.
+	// subnets returns our addresses with the lengths of their prefixes, the most useful first, because
+	// an offer has room for only a few.
 	subnets() []netip.Prefix
 }
 
@@ -45,28 +46,11 @@ func (systemNetwork) lookupIPv4(ctx context.Context, host string) netip.Addr {
 	return netip.Addr{}
 }
 
-// subnets puts the first address of each family of each interface before the others, because an offer
-// has room for only a few.
-func (systemNetwork) subnets() []netip.Prefix {
-	var first, others []netip.Prefix
-	interfaces, _ := net.Interfaces() // if the system hides them, STUN may still find an address
-	for _, i := range interfaces {
-		if i.Flags&net.FlagRunning == 0 {
-			continue
-		}
-		addresses, _ := i.Addrs()
-		hasFamily := make(map[bool]bool)
-		for _, a := range addresses {
-			switch p, err := netip.ParsePrefix(a.String()); {
-			case err != nil, netconn.ScopeOf(p.Addr()) == netconn.Reserved:
-			case hasFamily[p.Addr().Is4()]:
-				others = append(others, p)
-			default:
-				first, hasFamily[p.Addr().Is4()] = append(first, p), true
-			}
-		}
+func (systemNetwork) subnets() (all []netip.Prefix) {
+	for _, a := range localaddr.Ranked() { // if the system hides them, STUN may still find an address
+		all = append(all, a.Prefix)
 	}
-	return append(first, others...)
+	return all
 }
 
 type systemPort struct{ net.Listener }
