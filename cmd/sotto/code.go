@@ -8,6 +8,7 @@ import (
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/meet"
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/share"
 	"github.com/sotto-relay/sotto/relay/client/pairing"
 )
 
@@ -61,9 +62,7 @@ func parseMeeting(cmd *cli.Context, code *pairing.Code, temporary bool) (_ *meet
 		o.Account, err = parseAccount(cmd)
 	} else if o.Account, err = parseAccountAt(cmd, code.Relay, true); err == nil {
 		o.Source = "the relay in the code"
-		if !o.IsWeb() {
-			o.IfUnreachable = "if the code is from sotto share --local, check that you are on its network, and ask for a new one if that command has ended"
-		}
+		o.IfUnreachable = share.UnreachableRemedy(o.Remote)
 	}
 	if err != nil {
 		return nil, err

@@ -17,6 +17,9 @@ import (
 	"github.com/sotto-relay/sotto/transport"
 )
 
+// quietDial is how long a command waits for its first connection before it gives the advice in IfUnreachable.
+const quietDial = 3 * time.Second
+
 // A connError is the cause of a context that ended because the relay was unreachable or lost.
 type connError struct{ err error }
 
@@ -75,7 +78,13 @@ func (a *Account) Connect(ctx context.Context, cancel context.CancelCauseFunc, p
 		config.Files, config.DiscardUnreadable = r.Files, r.DiscardUnreadable
 	}
 	config.BackoffMax = a.BackoffMax
+	notice := time.AfterFunc(quietDial, func() {
+		if a.IfUnreachable != "" && a.conns.isUnanswered() {
+			a.Console.Warnf("%s does not answer, still trying; %s", a.Address, a.IfUnreachable)
+		}
+	})
 	c, err := client.New(ctx, config)
+	notice.Stop()
 	if err != nil {
 		closeStore()
 		return nil, nil, a.Explain(ctx, err)

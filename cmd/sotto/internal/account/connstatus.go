@@ -2,6 +2,8 @@ package account
 
 import (
 	"context"
+	"errors"
+	"net"
 	"sync"
 
 	"github.com/sotto-relay/sotto/handshake"
@@ -13,9 +15,10 @@ import (
 type connTracker struct {
 	onDial func() // if set before the first dial, it is called before each
 
-	mu   sync.Mutex
-	conn transport.Conn // nil between connections
-	past ConnStatus     // without the bytes of conn
+	mu       sync.Mutex
+	conn     transport.Conn // nil between connections
+	past     ConnStatus     // without the bytes of conn
+	answered bool           // a dial has succeeded, or has failed before its time was up
 }
 
 // ConnStatus describes the connections of an account so far.
@@ -36,11 +39,14 @@ func (t *connTracker) observe(dial transport.Dialer) transport.Dialer {
 			t.onDial()
 		}
 		conn, err := dial(ctx)
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		if network, _ := errors.AsType[net.Error](err); ctx.Err() == nil && (network == nil || !network.Timeout()) {
+			t.answered = true
+		}
 		if err != nil {
 			return nil, err
 		}
-		t.mu.Lock()
-		defer t.mu.Unlock()
 		t.conn = conn
 		return conn, nil
 	}
@@ -71,6 +77,13 @@ func (t *connTracker) isSilent() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.conn != nil && t.statusLocked().read == 0
+}
+
+// isUnanswered reports whether no attempt to connect has had an answer, not even a refusal.
+func (t *connTracker) isUnanswered() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return !t.answered
 }
 
 func (t *connTracker) statusLocked() ConnStatus {

@@ -153,6 +153,8 @@ func (a *Account) explainLoginTimeout(err, lost error) error {
 	switch {
 	case errors.Is(err, netconn.ErrNoChallenge), errors.Is(lost, netconn.ErrNoChallenge), a.conns.isSilent():
 		return fmt.Errorf("cannot log in at %s within --timeout: %w; %s", a.Address, netconn.ErrNoChallenge, netconn.NoChallengeRemedy(a.URL.Scheme))
+	case a.IfUnreachable != "" && a.conns.isUnanswered():
+		return fmt.Errorf("no answer from %s within --timeout; %s", a.Address, a.IfUnreachable)
 	case lost != nil:
 		return fmt.Errorf("no connection to %s within --timeout: %w; %s", a.Address, lost, remedy)
 	}

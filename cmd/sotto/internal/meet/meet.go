@@ -40,6 +40,9 @@ type Options struct {
 	JSON    bool
 
 	LoopbackRemedy string // what to do if an embedded relay has a loopback address; otherwise empty
+
+	// IfUnvisited returns advice if nobody has connected to an embedded relay, and otherwise "". It may be nil.
+	IfUnvisited func() string
 }
 
 // Run logs in, makes or redeems a code, and calls do with the channel to the other side. The client
@@ -132,6 +135,8 @@ func (o *Options) explain(ctx context.Context, err error) error {
 		return errors.New("the code was wrong, or somebody else tried it; a code can be tried only once, so start again with a new one")
 	case waitedInVain && lost != nil:
 		return fmt.Errorf("the connection to %s was lost, and did not return in time: %w; check the network and the relay, and start again with a new code", o.Address, lost)
+	case errors.Is(err, pairing.ErrExpired) && o.IfUnvisited != nil && o.IfUnvisited() != "":
+		return fmt.Errorf("the code has expired, because nobody connected within %v; start again, with --expire for more time; %s", o.Expire, o.IfUnvisited())
 	case errors.Is(err, pairing.ErrExpired) && !o.Temporary:
 		return fmt.Errorf("the code has expired, because nobody with another identity than yours used it within %v; start again, with --expire for more time", o.Expire)
 	case errors.Is(err, pairing.ErrExpired):

@@ -7,12 +7,12 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
-	"regexp"
-	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/localaddr"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/dialect/brep"
 	"github.com/sotto-relay/sotto/transport"
@@ -21,6 +21,9 @@ import (
 
 // maxLocalConnections bounds the connections to an embedded relay. One address may have a quarter.
 const maxLocalConnections = 64
+
+// quietWait is how long an embedded relay waits for its first connection before it mentions the firewall.
+const quietWait = 10 * time.Second
 
 // embedRelay starts a relay for one transfer, and points the account at it.
 func (o *SendOptions) embedRelay() (stop func(), err error) {
@@ -38,13 +41,16 @@ func (o *SendOptions) embedRelay() (stop func(), err error) {
 		return nil, err
 	}
 	o.LoopbackRemedy = loopbackRemedy(l.Addr().(*net.TCPAddr).IP)
+	watched := &watchedListener{Listener: l}
+	stopWatching := o.watch(watched, address)
 	srv, dialect := newLocalServer(), brep.Dialect{Identity: id, RequireV2: true, SealedOnly: true, Keepalive: 5 * time.Second}
-	go func() { _ = srv.Serve(tcp.NewListener(l, dialect.Framing(), nil), dialect) }() // until Close
+	go func() { _ = srv.Serve(tcp.NewListener(watched, dialect.Framing(), nil), dialect) }() // until Close
 	o.Account = &account.Account{
 		Remote: remote, Console: o.Console, Temporary: true, AnyRelayKey: true, Direct: o.Direct,
 		Dial: func(context.Context) (transport.Conn, error) { return srv.Dial(dialect), nil },
 	}
 	return func() {
+		stopWatching()
 		// Let the receiver leave first, so that it gets our last frames and reports no lost connection.
 		for start := time.Now(); srv.Stats().Sessions > 0 && time.Since(start) < time.Second; {
 			time.Sleep(5 * time.Millisecond)
@@ -95,37 +101,66 @@ func (o *SendOptions) listen() (net.Listener, netip.AddrPort, error) {
 	bound := l.Addr().(*net.TCPAddr).AddrPort()
 	ip := bound.Addr().Unmap().WithZone("")
 	if ip.IsUnspecified() {
-		all := append(networkAddresses(), netip.AddrFrom4([4]byte{127, 0, 0, 1}))
-		if ip = all[0]; len(all) > 2 && all[1].Is4() {
-			o.Console.Warnf("the code has the address %v; if the other side cannot reach that, choose another with --listen, such as %v", ip, all[1])
-		}
+		ip = o.chooseAddress(localaddr.Ranked())
 	}
 	return l, netip.AddrPortFrom(ip, bound.Port()), nil
 }
 
-// virtualInterface matches the usual names of the interfaces of containers, virtual machines and VPNs.
-var virtualInterface = regexp.MustCompile(`^(docker|br-|veth|virbr|lx[cd]br|cni|podman|vmnet|vbox|bridge|tailscale|zt|vEthernet|VMware|VirtualBox)`)
-
-// networkAddresses returns the addresses at which other machines may reach this one, the likeliest first.
-func networkAddresses() []netip.Addr {
-	var ranked [4][]netip.Addr
-	interfaces, _ := net.Interfaces() // without any, the caller uses loopback
-	for _, in := range interfaces {
-		addresses, _ := in.Addrs()
-		for _, a := range addresses {
-			prefix, err := netip.ParsePrefix(a.String())
-			ip, rank := prefix.Addr(), 0
-			if err != nil || in.Flags&net.FlagRunning == 0 || in.Flags&net.FlagLoopback != 0 || !ip.IsGlobalUnicast() && !ip.Is4() {
-				continue
-			}
-			if in.Flags&net.FlagPointToPoint != 0 || virtualInterface.MatchString(in.Name) || ip.IsLinkLocalUnicast() {
-				rank += 2
-			}
-			if ip.Is6() {
-				rank++
-			}
-			ranked[rank] = append(ranked[rank], ip)
+// chooseAddress returns the first of the ranked addresses, and tells the user if another one may be right.
+func (o *SendOptions) chooseAddress(ranked []localaddr.Address) netip.Addr {
+	if len(ranked) == 0 {
+		return netip.AddrFrom4([4]byte{127, 0, 0, 1})
+	}
+	ip := ranked[0].Prefix.Addr()
+	for _, other := range ranked[1:] {
+		if other.Prefix.Addr().Is4() && !other.IsInternal() {
+			o.Console.Warnf("the code has the address %v; if the other side cannot reach that, choose another with --listen, such as %v", ip, other.Prefix.Addr())
+			break
 		}
 	}
-	return slices.Concat(ranked[:]...)
+	return ip
+}
+
+// A watchedListener notes whether anybody has connected.
+type watchedListener struct {
+	net.Listener
+	reached atomic.Bool
+}
+
+func (l *watchedListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err == nil {
+		l.reached.Store(true)
+	}
+	return conn, err
+}
+
+// watch advises the user for as long as nobody connects to l. That is the only sign of a firewall on this side.
+func (o *SendOptions) watch(l *watchedListener, address netip.AddrPort) (stop func() bool) {
+	o.IfUnvisited = func() string {
+		if l.reached.Load() || address.Addr().IsLoopback() {
+			return ""
+		}
+		return fmt.Sprintf("if the other side gets no connection, check that it is on the network of %v, and that this machine's firewall allows incoming TCP port %d; "+
+			"--listen PORT chooses a fixed port, and --relay URL in place of --local needs no open port", address.Addr(), address.Port())
+	}
+	return time.AfterFunc(quietWait, func() {
+		if advice := o.IfUnvisited(); advice != "" {
+			o.Console.Warnf("nobody has connected yet; %s", advice)
+		}
+	}).Stop
+}
+
+// UnreachableRemedy returns advice for a receiver that cannot connect to the relay in its code. It is empty
+// if that cannot be the relay of sotto share --local.
+func UnreachableRemedy(r *account.Remote) string {
+	switch address, err := netip.ParseAddrPort(r.URL.Host); {
+	case err != nil || r.URL.Scheme != "tcp":
+		return ""
+	case r.IsLoopback():
+		return "if the code is from sotto share --local, it works only on the sender's machine; ask for a new one if that command has ended"
+	default:
+		return fmt.Sprintf("if the code is from sotto share --local, the likely cause is a firewall on the sender's machine, or that you are on another network: "+
+			"join the sender's network, and ask the sender to allow incoming TCP port %d or to use --relay in place of --local; ask for a new code if that command has ended", address.Port())
+	}
 }
