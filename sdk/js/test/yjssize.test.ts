@@ -5,6 +5,7 @@ import { test } from 'node:test';
 import * as Y from 'yjs';
 import { openLog } from '../src/history/index.js';
 import { SottoError } from '../src/index.js';
+import { Compactor } from '../src/yjs/compactor.js';
 import { Follower } from '../src/yjs/follower.js';
 import { Appender } from '../src/yjs/logs.js';
 import { loadSDKWithYjs } from './bundle.js';
@@ -158,8 +159,10 @@ test('clearing the parts of a refused state spares the upload of another member'
 
 test('a note that was typed slowly costs a newcomer little more than its size', async (t) => {
   const w = await World.start(t);
+  const checkSoon = t.mock.method(Compactor.prototype, 'checkSoon', () => undefined); // a snapshot midway could leave too little for another
   const ann = edit(t, w.ann);
   for (let i = 0; i < 40; i++) await ann.type('x');
+  checkSoon.mock.restore();
   ann.provider.destroy();
   await eventually(async () => (await entriesOf(w.ann)).length === 1);
   await edit(t, w.bob).matches(ann);
