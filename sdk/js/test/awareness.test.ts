@@ -1,13 +1,14 @@
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { test, type TestContext } from 'node:test';
-import { setTimeout as wait } from 'node:timers/promises';
+import { setImmediate as nextTask, setTimeout as wait } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { Awareness, encodeAwarenessUpdate } from 'y-protocols/awareness';
 import * as Y from 'yjs';
 import { concat, hex, sha256, utf8 } from '../src/bytes.js';
 import type { SottoError } from '../src/index.js';
 import { SharedAwareness } from '../src/yjs/awareness.js';
+import { type Reason, Schedule, type Subscriber } from '../src/yjs/cursortopics.js';
 import { type ProviderOptions, SottoProvider } from '../src/yjs/index.js';
 import { loadSDKWithYjs } from './bundle.js';
 import { type Person, World } from './historykit.js';
@@ -51,14 +52,39 @@ const limited = ['--limit', 'brep-subscriptions=100'];
 test('cursors work in 1,000 documents, and leave the subscriptions to the application', async (t) => {
   const w = await World.start(t, ...limited);
   const publish = t.mock.method(w.ann.client, 'publish');
+  t.mock.timers.enable({ apis: ['setInterval'] }); // no state expires, however long the publications take
   const [anns, bobs] = [shareMany(t, w.ann, 1000), shareMany(t, w.bob, 1000)];
+  t.mock.timers.reset();
   await exchange(anns[0]!, bobs[0]!);
   await exchange(anns[999]!, bobs[999]!);
   assert.ok(publish.mock.callCount() < 900, 'a cursor passes the documents that are waiting');
-  await until(() => anns.every((ann, i) => stateOf(ann, bobs[i]!) && stateOf(bobs[i]!, ann)));
-  assert.ok(anns.every((ann) => ann.awareness.getStates().size <= 2));
+  publish.mock.restore();
+  for (const [i, ann] of anns.entries()) await until(() => Boolean(stateOf(ann, bobs[i]!) && stateOf(bobs[i]!, ann)));
+  assert.ok([...anns, ...bobs].every(({ awareness }) => awareness.getStates().size === 2));
   for (let i = 0; i < 99; i++) await w.bob.client.subscribe(`own/${i}`, () => undefined, { clear: true });
   assert.deepEqual([...w.ann.errors, ...w.bob.errors], []);
+});
+
+test('a moving cursor does not keep greetings and renewals waiting when publications are confirmed slowly', async (t) => {
+  t.mock.timers.enable({ apis: ['setTimeout'] });
+  const schedule = new Schedule();
+  const sent: string[] = [];
+  const confirmations: (() => void)[] = [];
+  const add = (reason: Reason): void => {
+    const publish = () => new Promise<void>((resolve) => {
+      sent.push(reason);
+      confirmations.push(resolve);
+    });
+    schedule.add({ publish } as Subscriber, reason);
+  };
+  for (let i = 0; i < 100; i++) for (const reason of ['greeting', 'renewal'] as const) add(reason);
+  for (let round = 0; round < 20; round++) {
+    add('change');
+    confirmations.shift()?.();
+    await nextTask();
+    t.mock.timers.tick(100);
+  }
+  assert.deepEqual(sent.slice(-3).sort(), ['change', 'greeting', 'renewal']);
 });
 
 test('documents in many groups take about one subscription for each group', async (t) => {

@@ -48,6 +48,7 @@ export class Schedule {
   private readonly queues: Record<Reason, Set<Subscriber>> = { change: new Set(), greeting: new Set(), renewal: new Set() };
   private running = false;
   private unconfirmed = 0;
+  private turn = 0; // outlasts a round, which may have room for only one publication
 
   add(subscriber: Subscriber, reason: Reason): void {
     this.queues[reason].add(subscriber);
@@ -65,8 +66,8 @@ export class Schedule {
     const hasWork = (): boolean => queues.some((queue) => queue.size > 0);
     this.running = hasWork();
     if (!this.running) return;
-    for (let turn = 0, sent = 0; hasWork() && sent < roundSize && this.unconfirmed < maxUnconfirmed; turn++) {
-      const [next] = queues[turn % queues.length]!;
+    for (let sent = 0; hasWork() && sent < roundSize && this.unconfirmed < maxUnconfirmed; this.turn++) {
+      const [next] = queues[this.turn % queues.length]!;
       if (next === undefined) continue;
       this.remove(next);
       sent++;
