@@ -38,7 +38,8 @@ func TestEveryRow(t *testing.T) {
 	s, err := parseFlags([]string{"-rounds", "1", "-time", "20ms", "-connections", "50", "-write", "-dir", dir})
 	require.NoError(t, err)
 	s.warmUp, s.settle, s.fileSize = 0, 0, 1<<20
-	s.shareSize, s.shareFiles = 1<<20, 20
+	s.shareSize, s.shareFiles, s.shareText = 1<<20, 20, 300_000
+	s.release = "" // building it would take longer than all rows
 	s.logEntries, s.logWriters, s.liveReaders, s.historyEntries = 100, 4, 4, 1000
 	s.groupMembers, s.groups = 4, 4
 	s.crowd, s.postSize = 5, 140_000

@@ -95,6 +95,21 @@ var comparisons = []comparison{
 	{shareTable, "MiB", shareMemory(16), []row{
 		{"share, memory for 1 GiB", shareMemory(1)},
 	}},
+	{shareTable, "MB", func(t *trial) (sample, error) { return sample{value: float64(t.shareSize) / 1e6}, nil }, []row{
+		{"share, bytes sent with a kill at 70%", bytesWithKill},
+	}},
+	{shareTable, "s", limitedShareTime(false), []row{
+		{"share, text log of 200 MB, default limits", limitedShareTime(true)},
+	}},
+	{shareTable, "%", nil, []row{
+		{"size of that text log after gzip -1", gzippedPercent},
+	}},
+	{shareTable, "MB/s", released(shareLargeFile), []row{
+		{"share, 1 GiB, against " + release, shareLargeFile},
+	}},
+	{shareTable, "files/s", released(shareSmallFiles), []row{
+		{"share, 10,000 small files, against " + release, shareSmallFiles},
+	}},
 
 	// An eighth of the file with an eighth of the default burst has the same rate as the whole.
 	{directTable, "MB/s", shareRate(false, 8, "--limit", "brep-byte-burst=4MiB"), []row{

@@ -59,7 +59,7 @@ func shareOnLAN(t *trial, file source, direct bool, relayFlags ...string) (s sam
 // shareRate measures megabytes from a file to a synced file, for the large file or a part of it.
 func shareRate(direct bool, divisor int, relayFlags ...string) measurement {
 	return func(t *trial) (sample, error) {
-		s, relayed, err := shareOnLAN(t, source{1, t.shareSize / divisor}, direct, relayFlags...)
+		s, relayed, err := shareOnLAN(t, source{files: 1, size: t.shareSize / divisor}, direct, relayFlags...)
 		if err == nil && direct && relayed > 0.5 {
 			log.Printf("in one trial with --direct, the relay has carried %.0f%% of the file", 100*relayed)
 		}

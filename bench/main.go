@@ -44,8 +44,10 @@ type settings struct {
 	settle   time.Duration // how long connections are idle before their memory is measured
 	fileSize int
 
-	shareSize  int // of the large file of sotto share
-	shareFiles int // in its folder of small files
+	shareSize  int    // of the large file of sotto share
+	shareFiles int    // in its folder of small files
+	shareText  int    // the size of its text log
+	release    string // the commit with which it is compared; empty for the working tree
 
 	logEntries  int // in the longest log that is read
 	logWriters  int
@@ -79,7 +81,7 @@ func main() {
 func parseFlags(args []string) (*settings, error) {
 	s := &settings{warmUp: 300 * time.Millisecond, settle: 1500 * time.Millisecond, fileSize: 48 << 20, shareSize: 1 << 30, shareFiles: 10_000,
 		logEntries: 100_000, logWriters: 64, liveReaders: subscribers, historyEntries: 5_000_000, groupMembers: 250, groups: 500,
-		crowd: 200, postSize: 4_000_000}
+		crowd: 200, postSize: 4_000_000, shareText: 200_000_000, release: release}
 	flags := flag.NewFlagSet("bench", flag.ExitOnError)
 	filter := flags.String("run", "", "measure only the rows whose names match this `regexp`, such as fan-out")
 	flags.IntVar(&s.rounds, "rounds", 5, "how often to measure each row")

@@ -19,22 +19,29 @@ import (
 )
 
 // A source is a folder of files with random content.
-type source struct{ files, size int }
+type source struct {
+	files, size int
+	text        bool // the files are access logs instead
+}
 
-func (t *trial) largeFile() source { return source{1, t.shareSize} }
+func (t *trial) largeFile() source { return source{files: 1, size: t.shareSize} }
 
 // create returns the path of the folder, which all trials of a run share.
 func (s source) create(t *trial) (string, error) {
-	dir := filepath.Join(t.programs, fmt.Sprintf("%d-of-%d", s.files, s.size))
+	dir := filepath.Join(t.programs, fmt.Sprintf("%d-of-%d-%t", s.files, s.size, s.text))
 	if err := os.Mkdir(dir, 0o700); errors.Is(err, fs.ErrExist) {
 		return dir, nil
 	}
 	block := make(message, min(s.size, blockSize))
+	fill := block.randomize
+	if s.text {
+		fill = block.fillWithLog
+	}
 	for i := range s.files {
 		f, err := os.Create(filepath.Join(dir, strconv.Itoa(i)))
 		for at := 0; at < s.size && err == nil; at += len(block) {
-			block.randomize(int64(i*s.size + at))
-			_, err = f.Write(block)
+			fill(int64(i*s.size + at))
+			_, err = f.Write(block[:min(len(block), s.size-at)])
 		}
 		if err := cmp.Or(err, f.Close()); err != nil {
 			return "", err

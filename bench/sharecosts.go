@@ -2,13 +2,22 @@ package main
 
 import (
 	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"sync"
 	"time"
 )
 
-func (t *trial) smallFiles() source { return source{t.shareFiles, 1 << 10} }
+// release is the commit whose speed sotto share is to keep.
+const release = "a673ede"
+
+func (t *trial) smallFiles() source { return source{files: t.shareFiles, size: 1 << 10} }
 
 // shareSmallFiles measures files from a folder to a synced folder.
 func shareSmallFiles(t *trial) (sample, error) {
@@ -33,7 +42,7 @@ func tarSmallFiles(t *trial) (sample, error) {
 // file, or for a part of it.
 func shareMemory(divisor int) measurement {
 	return func(t *trial) (sample, error) {
-		dir, err := source{1, t.shareSize / divisor}.create(t)
+		dir, err := source{files: 1, size: t.shareSize / divisor}.create(t)
 		if err != nil {
 			return sample{}, err
 		}
@@ -58,4 +67,94 @@ func shareMemory(divisor int) measurement {
 		t.senders.Wait()
 		return sample{value: peak}, nil
 	}
+}
+
+// released returns a measurement that uses the program of the release, which its first trial builds.
+func released(measure measurement) measurement {
+	return func(t *trial) (sample, error) {
+		t.commit = t.release
+		if dir := filepath.Join(t.programs, t.commit); os.Mkdir(dir, 0o700) == nil {
+			const script = `git -C .. archive "$1" | tar -xf - -C "$2" && GOTMPDIR="$2" go build -C "$2" -buildvcs=false ./cmd/sotto`
+			t.timeout.Stop()
+			if out, err := exec.CommandContext(t.ctx, "sh", "-c", script, "sh", t.commit, dir).CombinedOutput(); err != nil {
+				return sample{}, fmt.Errorf("cannot build %s; use a Git clone with its history: %w\n%s", t.commit, err, out)
+			}
+			t.timeout.Reset(trialTimeout)
+		}
+		return measure(t)
+	}
+}
+
+// bytesWithKill measures the megabytes that are sent for the large file if the first attempt is killed at 70%.
+func bytesWithKill(t *trial) (sample, error) {
+	if err := startSotto(t, "ws", "", "--limits", "off"); err != nil {
+		return sample{}, err
+	}
+	reached, killed := make(chan struct{}), make(chan struct{})
+	pause := sync.OnceFunc(func() { close(reached); <-killed })
+	resume := sync.OnceFunc(func() { close(killed) })
+	defer resume()
+	err := t.interpose(func(n int) {
+		if t.progress.Add(int64(n)) >= int64(t.shareSize)*7/10 {
+			pause() // or a small file could be complete before the kill
+		}
+	})
+	if err != nil {
+		return sample{}, err
+	}
+	_, err = t.largeFile().measureCopy(t, 1, func(dir string) (func() time.Duration, error) {
+		first, err := offer(t, dir, thisHost{}, thisHost{})
+		if err != nil {
+			return nil, err
+		}
+		if err := first.get.Start(); err != nil {
+			return nil, err
+		}
+		select {
+		case <-reached:
+		case <-t.ctx.Done():
+		}
+		for _, p := range []*exec.Cmd{first.get, first.share} {
+			_, _ = p.Process.Kill(), p.Wait()
+		}
+		resume()
+		second, err := offer(t, dir, thisHost{}, thisHost{})
+		return func() time.Duration { return second.run() }, err
+	})
+	return sample{value: float64(t.progress.Load()) / 1e6}, err
+}
+
+// A counter is told the size of each write.
+type counter func(n int)
+
+func (c counter) Write(b []byte) (int, error) {
+	c(len(b))
+	return len(b), nil
+}
+
+// interpose replaces the server's address with that of a proxy, which counts the clients' bytes before it passes them on.
+func (t *trial) interpose(count counter) error {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return err
+	}
+	context.AfterFunc(t.ctx, func() { _ = listener.Close() })
+	target := t.server.address
+	t.server.address = listener.Addr().String()
+	pipe := func(to net.Conn, from io.Reader) {
+		defer to.Close()
+		_, _ = io.Copy(to, from)
+	}
+	t.senders.Go(func() {
+		for client, err := listener.Accept(); err == nil; client, err = listener.Accept() {
+			relay, err := net.Dial("tcp", target)
+			if err != nil {
+				t.fail(cmp.Or(err, client.Close()))
+				return
+			}
+			t.senders.Go(func() { pipe(relay, io.TeeReader(client, count)) })
+			t.senders.Go(func() { pipe(client, relay) })
+		}
+	})
+	return nil
 }

@@ -24,6 +24,7 @@ type trial struct {
 	dir     string
 	server  *server
 	env     []string // additional environment variables of its processes
+	commit  string   // whose sotto it runs; empty for the working tree
 
 	throttled bool         // the server's rate limits are the bound, once their bursts are used up
 	progress  atomic.Int64 // messages, or other units of work, that have arrived
