@@ -44,7 +44,7 @@ func (c *Console) ConfirmEnd(ctx context.Context) error {
 
 // UntilHangUp returns a context that also ends, after delay, when the process gets SIGHUP. From now on,
 // neither that signal nor SIGPIPE kills the process, which would leave its peers waiting or, after stop,
-// replace its exit code.
+// replace its exit code. With a delay, the input may still end regularly, so ConfirmEnd ignores SIGHUP.
 func (c *Console) UntilHangUp(ctx context.Context, delay time.Duration) (_ context.Context, stop func()) {
 	if c.Dial != nil { // a test in simulated time, which the signals of other tests must not reach
 		return ctx, func() {}
@@ -53,7 +53,7 @@ func (c *Console) UntilHangUp(ctx context.Context, delay time.Duration) (_ conte
 	hangUps, brokenPipes := make(chan os.Signal, 1), make(chan os.Signal, 1)
 	if !signal.Ignored(syscall.SIGHUP) { // as it is under nohup
 		signal.Notify(hangUps, syscall.SIGHUP)
-		if c.signalled != nil {
+		if c.signalled != nil && delay == 0 {
 			signal.Notify(c.signalled, syscall.SIGHUP)
 		}
 	}

@@ -2,6 +2,7 @@ package console
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,21 @@ import (
 
 // MaxMessage is the most that is read for one message. It is slightly more than fits in a frame.
 const MaxMessage = 4 << 20
+
+// Confirming returns a reader that fails instead of ending, if ConfirmEnd does at the end of r.
+func (c *Console) Confirming(ctx context.Context, r io.Reader) io.Reader {
+	return readerFunc(func(p []byte) (int, error) {
+		n, err := r.Read(p)
+		if err == io.EOF {
+			err = cmp.Or(c.ConfirmEnd(ctx), err)
+		}
+		return n, err
+	})
+}
+
+type readerFunc func([]byte) (int, error)
+
+func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
 // ReadStdin returns standard input without its final LF or CRLF. A read cannot be interrupted, so if
 // ctx ends first, the read continues until the program exits.
@@ -26,22 +42,26 @@ func (c *Console) ReadStdinUpTo(ctx context.Context, limit int) (string, error) 
 	}
 	read := make(chan result, 1)
 	go func() {
-		text, err := io.ReadAll(io.LimitReader(c.Stdin, int64(limit)+1))
+		text, err := io.ReadAll(io.LimitReader(c.Confirming(ctx, c.Stdin), int64(limit)+1))
 		read <- result{text, err}
 	}()
+	var r result
 	select {
 	case <-ctx.Done():
-		return "", errors.New("interrupted, and nothing was sent")
-	case r := <-read:
-		if len(r.text) > limit {
-			return "", TooLarge("standard input", limit)
-		}
-		text, ended := strings.CutSuffix(string(r.text), "\n")
-		if ended {
-			text = strings.TrimSuffix(text, "\r")
-		}
-		return text, r.err
+		r.err = ErrInterrupted
+	case r = <-read:
 	}
+	switch {
+	case r.err == ErrInterrupted:
+		return "", errors.New("interrupted, and nothing was sent")
+	case len(r.text) > limit:
+		return "", TooLarge("standard input", limit)
+	}
+	text, ended := strings.CutSuffix(string(r.text), "\n")
+	if ended {
+		text = strings.TrimSuffix(text, "\r")
+	}
+	return text, r.err
 }
 
 // A Line is a line of standard input, or the error that ended the input.
@@ -51,7 +71,7 @@ type Line struct {
 }
 
 // Lines reads standard input line by line, until it or ctx ends. As with ReadStdin, a read may outlast
-// ctx.
+// ctx. A line that a signal or an error has cut short is dropped.
 func (c *Console) Lines(ctx context.Context) <-chan Line {
 	lines := make(chan Line)
 	give := func(l Line) bool {
@@ -64,14 +84,19 @@ func (c *Console) Lines(ctx context.Context) <-chan Line {
 	}
 	go func() {
 		defer close(lines)
-		s := bufio.NewScanner(c.Stdin)
+		s := bufio.NewScanner(c.Confirming(ctx, c.Stdin))
 		s.Buffer(nil, MaxMessage)
+		s.Split(func(data []byte, atEnd bool) (int, []byte, error) {
+			return bufio.ScanLines(data, atEnd && s.Err() == nil)
+		})
 		for s.Scan() {
 			if !give(Line{Text: s.Text()}) {
 				return
 			}
 		}
 		switch err := s.Err(); {
+		case err == ErrInterrupted:
+			<-ctx.Done() // so that the caller sees the signal in one way only
 		case errors.Is(err, bufio.ErrTooLong):
 			give(Line{Err: errors.New("a line is longer than 4 MiB; send it as a file with sotto send")})
 		case err != nil:

@@ -85,11 +85,9 @@ func (s *sender) load(ctx context.Context) (items []item, _ error) {
 
 func (s *sender) loadFile(ctx context.Context, path string) (item, error) {
 	if path == "-" {
-		return spool(ctx, "stdin", func(w io.Writer) error {
-			_, err := io.Copy(w, s.Console.Stdin)
-			return err
-		})
+		return s.spoolStream(ctx, "stdin", func() (io.ReadCloser, error) { return io.NopCloser(s.Console.Stdin), nil })
 	}
+	open := func() (io.ReadCloser, error) { return os.Open(path) }
 	info, err := os.Stat(path)
 	switch {
 	case err != nil:
@@ -98,7 +96,7 @@ func (s *sender) loadFile(ctx context.Context, path string) (item, error) {
 		name := archive.BaseName(path)
 		return spool(ctx, name+".tar", func(w io.Writer) error { return writeTar(s.Console, w, path, name) })
 	case info.Mode()&fs.ModeNamedPipe != 0:
-		return spool(ctx, filepath.Base(path), func(w io.Writer) error { return copyFile(w, path) })
+		return s.spoolStream(ctx, filepath.Base(path), open)
 	case !info.Mode().IsRegular():
 		return item{}, fmt.Errorf("%s is not a regular file, folder or pipe", path)
 	}

@@ -69,14 +69,17 @@ func removeSpools(items ...item) {
 	}
 }
 
-func copyFile(w io.Writer, path string) error {
-	f, err := os.Open(path)
-	if err != nil {
+// spoolStream collects an input whose size is unknown. Like a read, open may block.
+func (s *sender) spoolStream(ctx context.Context, name string, open func() (io.ReadCloser, error)) (item, error) {
+	return spool(ctx, name, func(w io.Writer) error {
+		r, err := open()
+		if err != nil {
+			return err
+		}
+		defer r.Close()
+		_, err = io.Copy(w, s.Console.Confirming(ctx, r))
 		return err
-	}
-	defer f.Close()
-	_, err = io.Copy(w, f)
-	return err
+	})
 }
 
 // writeTar archives dir under the name top.

@@ -89,7 +89,7 @@ func (o *ConnectOptions) runStdio(interrupt context.Context) error {
 	defer mux.Close()
 	ch, err := mux.Dial(ctx, o.Peer, o.Service)
 	if err == nil {
-		err = splice(ctx, ch, newStdio(o.Console.Stdin, o.Console.RawStdout), o.Timeout)
+		err = splice(ctx, ch, newStdio(ctx, o.Console), o.Timeout)
 	}
 	return o.explainConnect(ctx, c, err)
 }

@@ -131,8 +131,9 @@ type stdio struct {
 
 // newStdio ends the input of a terminal together with the output, since nobody would know that
 // the program is waiting for Ctrl-D.
-func newStdio(in io.Reader, out io.Writer) *stdio {
-	if !terminal.Is(in) {
+func newStdio(ctx context.Context, con *console.Console) *stdio {
+	in, out := con.Confirming(ctx, con.Stdin), con.RawStdout
+	if !terminal.Is(con.Stdin) {
 		return &stdio{in: in, out: out}
 	}
 	r, w := io.Pipe()
@@ -145,7 +146,7 @@ func newStdio(in io.Reader, out io.Writer) *stdio {
 
 func (s *stdio) Read(p []byte) (int, error) {
 	n, err := s.in.Read(p)
-	if err != nil && err != io.EOF {
+	if err != nil && err != io.EOF && err != console.ErrInterrupted {
 		err = fmt.Errorf("cannot read standard input: %w", err)
 	}
 	return n, err
