@@ -1,8 +1,10 @@
 package files
 
 import (
+	"cmp"
 	"fmt"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"unicode/utf8"
 )
@@ -10,13 +12,16 @@ import (
 // maxBytes is how long a name may be for file systems.
 const maxBytes = 255
 
-// NumberedName returns name as the n-th of its kind, from 1: "a (2).txt". It is not
-// hidden, and no command takes it for a flag.
+// tarExt matches the extensions of a tar archive that is compressed, encrypted or both.
+var tarExt = regexp.MustCompile(`(?i)\.tar(\.[a-z0-9]+){1,2}$`)
+
+// NumberedName returns name as the n-th of its kind, from 1: "a (2).txt" or "a (2).tar.gz".
+// It is not hidden, and no command takes it for a flag.
 func NumberedName(name string, n int) string {
 	if strings.HasPrefix(name, ".") || strings.HasPrefix(name, "-") {
 		name = "_" + name
 	}
-	ext := filepath.Ext(name)
+	ext := cmp.Or(tarExt.FindString(name), filepath.Ext(name))
 	if len(ext) > maxBytes/2 {
 		ext = ""
 	}

@@ -25,7 +25,7 @@ func TestSaveNew(t *testing.T) {
 	dir, outside := t.TempDir(), t.TempDir()
 	for _, c := range []struct{ name, want string }{
 		{"a.txt", "a.txt"}, {"a.txt", "a (2).txt"}, {"a.txt", "a (3).txt"},
-		{".bashrc", "_.bashrc"}, {"-rf", "_-rf"}, {"a.tar.gz", "a.tar.gz"}, {"a.tar.gz", "a.tar (2).gz"},
+		{".bashrc", "_.bashrc"}, {"-rf", "_-rf"}, {"a.tar.gz", "a.tar.gz"}, {"a.tar.gz", "a (2).tar.gz"},
 		{strings.Repeat("é", 127), strings.Repeat("é", 127)},
 		{strings.Repeat("é", 127), strings.Repeat("é", 125) + " (2)"},
 	} {
