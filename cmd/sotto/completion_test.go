@@ -94,6 +94,9 @@ var tabCases = [][2]string{
 	{"sotto serve --config=my", "sotto serve --config=my.conf "},
 	{"sotto serve --data m", "sotto serve --data mail/"},
 	{"sotto send KEY --relay ws://localhost:1 my", "sotto send KEY --relay ws://localhost:1 my.conf "},
+	{"sotto share my", "sotto share my.conf "},
+	{"sotto share --local my.conf ma", "sotto share --local my.conf mail/"},
+	{"sotto get CODE --dir m", "sotto get CODE --dir mail/"},
 	{"sotto chat my", "sotto chat my"},
 }
 
