@@ -66,6 +66,11 @@ func parseSend(cmd *cli.Context) (*mail.SendOptions, error) {
 		}
 	}
 	o.Files = cmd.Args().Tail()
+	for i, path := range o.Files {
+		if path == "/dev/stdin" { // opening it fails for a socket, and rewinds a file
+			o.Files[i] = "-"
+		}
+	}
 	switch i := slices.Index(o.Files, "-"); {
 	case i >= 0 && slices.Contains(o.Files[i+1:], "-"):
 		return nil, errors.New("standard input (-) can be sent only once")

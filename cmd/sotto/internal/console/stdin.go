@@ -7,11 +7,27 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"strings"
+
+	"github.com/sotto-relay/sotto/internal/terminal"
 )
 
 // MaxMessage is the most that is read for one message. It is slightly more than fits in a frame.
 const MaxMessage = 4 << 20
+
+// CheckStdin returns an error if standard input is the null device, as it is for a program that was
+// started with that stream closed. It would read like an empty pipe.
+func (c *Console) CheckStdin() error {
+	if f, ok := c.Stdin.(*os.File); ok && !terminal.Is(f) {
+		info, _ := f.Stat() // SameFile returns false after an error
+		null, _ := os.Stat(os.DevNull)
+		if os.SameFile(info, null) && info.Mode()&os.ModeCharDevice != 0 { // on Windows, a pipe has no identity either
+			return fmt.Errorf("standard input is closed or %s; pipe the content into the command, or name a file", os.DevNull)
+		}
+	}
+	return nil
+}
 
 // Confirming returns a reader that fails instead of ending, if ConfirmEnd does at the end of r.
 func (c *Console) Confirming(ctx context.Context, r io.Reader) io.Reader {

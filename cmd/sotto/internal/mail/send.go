@@ -70,9 +70,11 @@ func (s *sender) run(interrupt context.Context) error {
 		}
 		for i, it := range items {
 			s.Watchdog.Reset()
+			warnIfChanged := s.watchFile(it)
 			if err := s.send(ctx, c, it); err != nil {
 				return fmt.Errorf("%w%s", err, rest(items[i+1:]))
 			}
+			warnIfChanged()
 		}
 		return nil
 	})
@@ -181,6 +183,8 @@ func (s *sender) send(ctx context.Context, c *client.Client, it item) error {
 		return s.tooLargeForRelay(ctx, c, it)
 	case errors.Is(err, client.ErrTooLarge):
 		return tooLarge(it.name)
+	case errors.Is(err, client.ErrFileChanged):
+		return s.explainParts(ctx, it, err)
 	case errors.Is(err, crypto.ErrWeakKey) && len(s.Contacts) > 0:
 		return errors.New("--x25519 is not a usable key; ask the recipient for their encryption key again")
 	case errors.Is(err, client.ErrCardUnused):
@@ -229,9 +233,13 @@ func (s *sender) print(it item, r client.Receipt) error {
 			Name    string `json:"name,omitempty"`
 			Suite   uint32 `json:"suite,omitempty"`
 			Contact string `json:"contact,omitempty"`
-		}{s.To.String(), hex.EncodeToString(r.ID[:]), r.Status.String(), it.kind, "", s.Suite(), s.ToName}
+			Bytes   *int64 `json:"bytes,omitempty"`
+		}{s.To.String(), hex.EncodeToString(r.ID[:]), r.Status.String(), it.kind, "", s.Suite(), s.ToName, nil}
 		if it.kind == "file" {
 			out.Name = it.name
+		}
+		if it.isStream {
+			out.Bytes = &it.size
 		}
 		return console.WriteJSON(s.Console.Stdout, out)
 	}
@@ -246,6 +254,10 @@ func (s *sender) print(it item, r client.Receipt) error {
 	case it.kind == "file" && r.Status == client.Read:
 		what = "received by"
 	}
-	_, err := fmt.Fprintf(s.Console.Stdout, "%s: %s %s\n", console.Printable(it.name), what, account.Contact{Name: s.ToName, Key: s.To}.Label())
+	size := ""
+	if it.isStream { // the only sign of a producer that has failed
+		size = ", " + console.InUnits(it.size)
+	}
+	_, err := fmt.Fprintf(s.Console.Stdout, "%s: %s %s%s\n", console.Printable(it.name), what, account.Contact{Name: s.ToName, Key: s.To}.Label(), size)
 	return err
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"io/fs"
 	"os"
@@ -23,6 +24,7 @@ type item struct {
 	path       string   // of a regular file
 	spool      *os.File // the content of a stream or folder
 	size       int64    // of a file
+	isStream   bool     // the size was unknown until it had been read
 }
 
 // maxUnsealedText bounds what is read before the relay has told its limit.
@@ -44,9 +46,39 @@ func (it item) content(limit int) (_ client.Content, err error) {
 	case it.spool != nil:
 		data, err = io.ReadAll(io.NewSectionReader(it.spool, 0, it.size))
 	default:
-		data, err = os.ReadFile(it.path)
+		data, err = readUnchanged(it.path, limit)
 	}
 	return client.File(it.name, data), err
+}
+
+// readUnchanged returns the content of a regular file. Like a transfer in parts, it reads the file twice,
+// so that it never returns a mixture of two versions, and ignores what is appended meanwhile.
+func readUnchanged(path string, limit int) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return nil, err
+	}
+	if info.Size() > int64(limit) {
+		return nil, client.ErrTooLarge
+	}
+	return readTwice(f, info.Size())
+}
+
+func readTwice(r io.ReaderAt, size int64) ([]byte, error) {
+	data, again := make([]byte, size), crc32.NewIEEE()
+	n, err := r.ReadAt(data, 0)
+	if err == nil || err == io.EOF {
+		_, err = io.Copy(again, io.NewSectionReader(r, 0, size))
+	}
+	if err == nil && (n < len(data) || again.Sum32() != crc32.ChecksumIEEE(data)) {
+		return nil, client.ErrFileChanged
+	}
+	return data, err
 }
 
 // load checks everything that is to be sent. The caller removes the spools of the items, even
@@ -85,6 +117,9 @@ func (s *sender) load(ctx context.Context) (items []item, _ error) {
 
 func (s *sender) loadFile(ctx context.Context, path string) (item, error) {
 	if path == "-" {
+		if err := s.Console.CheckStdin(); err != nil {
+			return item{}, err
+		}
 		return s.spoolStream(ctx, "stdin", func() (io.ReadCloser, error) { return io.NopCloser(s.Console.Stdin), nil })
 	}
 	open := func() (io.ReadCloser, error) { return os.Open(path) }
@@ -104,5 +139,29 @@ func (s *sender) loadFile(ctx context.Context, path string) (item, error) {
 	if err != nil {
 		return item{}, err
 	}
-	return item{name: filepath.Base(path), path: path, size: info.Size()}, f.Close()
+	defer f.Close()
+	if !endsAt(f, info.Size()) {
+		return s.spoolStream(ctx, filepath.Base(path), open)
+	}
+	return item{name: filepath.Base(path), path: path, size: info.Size()}, nil
+}
+
+// endsAt reports whether a file has the size that it claims. Those in /proc and /sys do not.
+func endsAt(f io.ReaderAt, size int64) bool {
+	last := max(size-1, 0)
+	n, err := f.ReadAt(make([]byte, 2), last)
+	return err == io.EOF && last+int64(n) == size
+}
+
+// watchFile returns a function that warns if the item's file has changed since this call.
+func (s *sender) watchFile(it item) (warnIfChanged func()) {
+	before, err := os.Stat(it.path)
+	if err != nil { // it is no file, or sending it fails
+		return func() {}
+	}
+	return func() {
+		if now, err := os.Stat(it.path); err == nil && (now.Size() != before.Size() || !now.ModTime().Equal(before.ModTime())) {
+			s.Console.Warnf("warning: %s changed while it was being sent, so the recipient gets an earlier state of it; send it again when nothing writes to it", it.name)
+		}
+	}
 }

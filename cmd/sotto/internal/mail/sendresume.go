@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"reflect"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/internal/files"
@@ -29,7 +30,7 @@ func (s *sender) transferID(path string, info os.FileInfo) (id [16]byte, finishe
 		return id, func() {}
 	}
 	dir := identity + transfersSuffix
-	sum := sha256.Sum256(fmt.Appendf(nil, "%v %d %d %q %q", s.To, info.Size(), info.ModTime().UnixNano(), path, s.Name))
+	sum := sha256.Sum256(fmt.Appendf(nil, "%v %d %d %s %q %q", s.To, info.Size(), info.ModTime().UnixNano(), changeTime(info), path, s.Name))
 	record := filepath.Join(dir, fmt.Sprintf("%x.v1", sum[:16]))
 	if saved, err := os.ReadFile(record); err == nil && len(saved) == len(id) {
 		id = [16]byte(saved)
@@ -37,4 +38,17 @@ func (s *sender) transferID(path string, info os.FileInfo) (id [16]byte, finishe
 		_ = files.WriteAtomic(record, id[:])
 	}
 	return id, func() { _ = os.Remove(record) }
+}
+
+// changeTime returns when a file's inode last changed, or "" where there is no such time. Unlike the
+// modification time, programs such as cp -p cannot set it back. The field's name depends on the system.
+func changeTime(info os.FileInfo) string {
+	if stat := reflect.Indirect(reflect.ValueOf(info.Sys())); stat.Kind() == reflect.Struct {
+		for _, name := range []string{"Ctim", "Ctimespec"} {
+			if field := stat.FieldByName(name); field.IsValid() {
+				return fmt.Sprint(field)
+			}
+		}
+	}
+	return ""
 }

@@ -71,7 +71,7 @@ func removeSpools(items ...item) {
 
 // spoolStream collects an input whose size is unknown. Like a read, open may block.
 func (s *sender) spoolStream(ctx context.Context, name string, open func() (io.ReadCloser, error)) (item, error) {
-	return spool(ctx, name, func(w io.Writer) error {
+	it, err := spool(ctx, name, func(w io.Writer) error {
 		r, err := open()
 		if err != nil {
 			return err
@@ -80,6 +80,8 @@ func (s *sender) spoolStream(ctx context.Context, name string, open func() (io.R
 		_, err = io.Copy(w, s.Console.Confirming(ctx, r))
 		return err
 	})
+	it.isStream = true
+	return it, err
 }
 
 // writeTar archives dir under the name top.
