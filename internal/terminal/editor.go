@@ -69,6 +69,16 @@ func Is(stream any) bool {
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
+// Columns returns the current width of a terminal, or 80 if that is unknown.
+func Columns(stream any) int {
+	if f, ok := stream.(*os.File); ok {
+		if width, _, err := term.GetSize(int(f.Fd())); err == nil && width > 0 {
+			return width
+		}
+	}
+	return 80
+}
+
 // Read returns the entered lines, each followed by "\n". Ctrl-D on an empty line closes the Editor
 // and yields io.EOF.
 func (e *Editor) Read(p []byte) (int, error) {

@@ -29,18 +29,23 @@ type Console struct {
 	UserConfigDir func() (string, error)
 	Dial          transport.Dialer // if not nil, it replaces the network for accounts in tests
 
-	hasStatus atomic.Bool            // a status line is on Stderr
+	status    statusLine
 	question  atomic.Pointer[string] // on Stderr, and not yet answered
 	signalled chan os.Signal         // keeps the first signal to stop, and is never read; nil without UntilInterrupt
 }
 
 // New returns a Console with these streams, and the environment of the process.
 func New(stdin io.Reader, stdout, stderr io.Writer) *Console {
-	return &Console{
+	c := &Console{
 		Stdin: stdin, Stdout: &syncWriter{w: stdout}, Stderr: &syncWriter{w: stderr},
 		RawStdout: stdout, StdoutFile: regularFile(stdout), IsTerminal: terminal.Is(stderr),
 		LookupEnv: os.LookupEnv, UserConfigDir: os.UserConfigDir,
+		status: statusLine{terminal: stderr},
 	}
+	if terminal.Is(stdout) {
+		c.Stdout = &syncWriter{w: statusClearer{c, stdout}}
+	}
+	return c
 }
 
 var (
@@ -71,22 +76,6 @@ func (c *Console) Ask(question string) (answered func()) {
 	c.question.Store(&question)
 	fmt.Fprint(c.Stderr, question)
 	return func() { c.question.Store(nil) }
-}
-
-const eraseLine = "\r\x1b[K"
-
-// ShowStatus replaces the status line, such as a progress bar. Stderr must be a terminal.
-func (c *Console) ShowStatus(line string) error {
-	c.hasStatus.Store(true)
-	_, err := fmt.Fprint(c.Stderr, eraseLine, line)
-	return err
-}
-
-// ClearStatus erases the status line, if there is one.
-func (c *Console) ClearStatus() {
-	if c.hasStatus.Swap(false) {
-		fmt.Fprint(c.Stderr, eraseLine)
-	}
 }
 
 // regularFile returns w if it is a regular file, and otherwise nil.

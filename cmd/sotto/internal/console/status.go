@@ -1,0 +1,107 @@
+package console
+
+import (
+	"fmt"
+	"io"
+	"sync"
+	"time"
+	"unicode"
+
+	"golang.org/x/text/width"
+
+	"github.com/sotto-relay/sotto/internal/terminal"
+)
+
+// A statusLine is the last line of the terminal, which is drawn again and again.
+type statusLine struct {
+	terminal io.Writer // only to ask for its width
+
+	mu     sync.Mutex
+	render func(columns int) string // nil if no line is shown
+	redraw *time.Timer
+}
+
+const (
+	eraseLine = "\r\x1b[K"
+
+	// statusFormat turns wrapping off for the line, since terminals disagree about the width of some
+	// characters. One that gets narrower may still fold the line. So the cursor returns to its start, and
+	// the next line erases what is below.
+	statusFormat = eraseLine + "\x1b[?7l%s\x1b[?7h\x1b[J\r"
+)
+
+// showStatus replaces the status line, and calls render again every second. Stderr must be a terminal.
+func (c *Console) showStatus(render func(columns int) string) error {
+	c.status.mu.Lock()
+	defer c.status.mu.Unlock()
+	c.status.render = render
+	if c.status.redraw == nil {
+		c.status.redraw = time.AfterFunc(time.Second, func() {
+			c.status.mu.Lock()
+			defer c.status.mu.Unlock()
+			if c.status.render != nil {
+				_ = c.drawStatus() // the next showStatus reports it
+			}
+		})
+	}
+	return c.drawStatus()
+}
+
+// drawStatus leaves the last column free, where some terminals wrap early. The caller holds the lock.
+func (c *Console) drawStatus() error {
+	c.status.redraw.Reset(time.Second)
+	_, err := fmt.Fprintf(c.Stderr, statusFormat, c.status.render(terminal.Columns(c.status.terminal)-1))
+	return err
+}
+
+// ClearStatus erases the status line, if there is one.
+func (c *Console) ClearStatus() {
+	c.status.mu.Lock()
+	defer c.status.mu.Unlock()
+	if c.status.render != nil {
+		c.status.render = nil
+		fmt.Fprint(c.Stderr, eraseLine)
+	}
+}
+
+// A statusClearer writes to a terminal that may show the status line.
+type statusClearer struct {
+	console *Console
+	w       io.Writer
+}
+
+func (s statusClearer) Write(b []byte) (int, error) {
+	s.console.ClearStatus()
+	return s.w.Write(b)
+}
+
+// displayWidth returns the columns that printable text takes. It counts a sequence of emoji as its
+// parts, because many terminals show it so.
+func displayWidth(s string) (columns int) {
+	for _, r := range s {
+		switch kind := width.LookupRune(r).Kind(); {
+		case r == '\ufe0f': // turns the character before it into a wide emoji
+			columns++
+		case unicode.In(r, unicode.Mn, unicode.Me), r == '\u200d':
+		case kind == width.EastAsianWide, kind == width.EastAsianFullwidth, r >= 0x1f000: // including future emoji
+			columns += 2
+		default:
+			columns++
+		}
+	}
+	return columns
+}
+
+// clip shortens printable text to a number of columns.
+func clip(s string, columns int) string {
+	if displayWidth(s) <= columns {
+		return s
+	}
+	used := 1 // for the ellipsis
+	for i, r := range s {
+		if used += displayWidth(string(r)); used > columns && columns > 0 {
+			return s[:i] + "…"
+		}
+	}
+	return ""
+}
