@@ -29,12 +29,12 @@ func peerTimeoutFlag() cli.Flag {
 // pastedCommand matches what surrounds a code in the line that the other side has printed.
 var pastedCommand = regexp.MustCompile(`(?i)^\s*sotto\s+(get|pair)\s+|\s+--direct\s*$`)
 
-// parseCode reads the arguments as one code, since people type spaces for its dashes.
-func parseCode(cmd *cli.Context) (*pairing.Code, error) {
-	if !cmd.Args().Present() {
+// parseCode reads its arguments as one code, since people type spaces for its dashes.
+func parseCode(args ...string) (*pairing.Code, error) {
+	if len(args) == 0 {
 		return nil, errors.New("CODE is missing: give the code that the other side has printed, such as 4821-harbor-corn")
 	}
-	code, err := pairing.ParseCode(pastedCommand.ReplaceAllString(strings.Join(cmd.Args().Slice(), " "), ""))
+	code, err := pairing.ParseCode(pastedCommand.ReplaceAllString(strings.Join(args, " "), ""))
 	if err != nil {
 		return nil, errors.New(strings.TrimPrefix(err.Error(), "pairing: "))
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/share"
 	"github.com/sotto-relay/sotto/relay/relaytest"
 )
 
@@ -53,8 +54,12 @@ func TestDirectSetting(t *testing.T) {
 	file := filepath.Join(home(t), "settings")
 	_, key := person(t)
 	commands := map[string]func(*cli.Context) (bool, error){
-		"share -m hi":                  func(c *cli.Context) (bool, error) { o, err := parseShare(c); return err == nil && o.Direct, err },
-		"get 1-harbor-corn":            func(c *cli.Context) (bool, error) { o, err := parseGet(c); return err == nil && o.Direct, err },
+		"share -m hi": func(c *cli.Context) (bool, error) { o, err := parseShare(c); return err == nil && o.Direct, err },
+		"get 1-harbor-corn": func(c *cli.Context) (bool, error) {
+			o := new(share.GetOptions)
+			err := parseGet(c, o, c.Args().Slice())
+			return err == nil && o.Direct, err
+		},
 		"connect " + key + " ssh":      func(c *cli.Context) (bool, error) { o, err := parseConnect(c); return err == nil && o.Direct, err },
 		"expose ssh 22 --allow " + key: func(c *cli.Context) (bool, error) { o, err := parseExpose(c); return err == nil && o.Direct, err },
 	}

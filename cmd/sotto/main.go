@@ -1,8 +1,8 @@
 // Sotto is a relay for end-to-end encrypted messages, which it cannot read, and a client for it.
 // Run sotto --help for the commands, and see docs/cli.md.
 //
-// The exit code is 0 on success, 2 for wrong usage and 1 for any other failure. One line on standard
-// error then gives the cause and the remedy. With --json, standard output has one JSON value per line.
+// The exit code is 0 on success, 2 for wrong usage, 3 for a transfer that has left entries out, and 1 for
+// any other failure. One line on standard error then gives the cause and the remedy. With --json, standard output has one JSON value per line.
 // Control characters in text from other users are escaped, except in the stream of sotto connect.
 //
 // Each command has a file of its name in this directory, which describes its flags and turns them

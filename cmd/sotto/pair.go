@@ -47,7 +47,7 @@ func parsePair(cmd *cli.Context) (_ *contact.PairOptions, err error) {
 	}
 	var code *pairing.Code
 	if cmd.Args().Present() {
-		if code, err = parseCode(cmd); err != nil {
+		if code, err = parseCode(cmd.Args().Slice()...); err != nil {
 			return nil, err
 		}
 	}

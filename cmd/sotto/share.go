@@ -26,10 +26,11 @@ func shareCommand() *cli.Command {
 		},
 		Description: "Prints a code for sotto get, waits for the other side, and sends over a channel that is encrypted end to end. " +
 			"The code can be tried once. The PATH - is standard input. Links within a folder are sent as links.\n\n" +
-			"The transfer continues after a lost connection or a restart of the relay. " +
-			"The exit code is 0 only when the other side has everything on disk.",
+			"The transfer continues after a lost connection or a restart of the relay. If it fails, repeat both commands to send the rest. " +
+			"The exit code is 0 only when the other side has everything on disk, and 3 if it has all but the entries that are named.",
 		Flags: transferFlags(append(inviteFlags(),
 			messageFlag(),
+			cli.Repeatable("exclude", "leave out what matches this `PATTERN`, such as '*.tmp', node_modules or docs/old").NoEnv(),
 			cli.Bool("local", "run a relay in this process, for a receiver on the same network"),
 			cli.String("listen", "", "with --local, listen on this `ADDRESS`: HOST:PORT, a host or a port (default: a free port on all addresses)").NoEnv(), // SOTTO_LISTEN belongs to serve
 			cli.Verbatim("name", "send the only PATH under this `NAME` (default: its own name, or stdin for -)").Rare().NoEnv(),
@@ -67,6 +68,9 @@ func parseShare(cmd *cli.Context) (_ *share.SendOptions, err error) {
 		if o.Local && cmd.Given(flag) {
 			return nil, fmt.Errorf("--local runs a relay of its own, so it cannot be used with --%s", flag)
 		}
+	}
+	if o.Exclude, err = archive.ParsePatterns(cmd.StringSlice("exclude")); err != nil {
+		return nil, fmt.Errorf("--exclude: %w", err)
 	}
 	if o.Listen, err = parseLocalListen(cmd.String("listen")); err != nil {
 		return nil, err

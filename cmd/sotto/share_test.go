@@ -152,7 +152,7 @@ func TestShareOutlastsRestartsAndSlowPeople(t *testing.T) {
 		code := share.sharedCode()
 		restart()
 		get := bob.startReading(answers, "get", code)
-		get.wants(&get.errOut, `log \(unknown size\)\nSave in .*\? \[y/N\] $`)
+		get.wants(&get.errOut, `log \(unknown size\)\nSave in .*\? \[y/n\] $`)
 		restart()
 		fmt.Fprintln(keyboard, " Yes")
 		go func() {
@@ -213,7 +213,7 @@ func TestShareFolderIntoItself(t *testing.T) {
 	})
 }
 
-func TestShareFailuresLeaveNothing(t *testing.T) {
+func TestShareFailures(t *testing.T) {
 	t.Parallel()
 	type scene struct {
 		share, get *running
@@ -230,16 +230,15 @@ func TestShareFailuresLeaveNothing(t *testing.T) {
 		sender, receiver string
 	}{
 		"declined":          {func(s *scene) { fmt.Fprintln(s.keyboard, "n") }, "receiver has stopped.*declined", "was declined"},
-		"no answer":         {func(s *scene) { _ = s.keyboard.Close() }, "receiver has stopped.*declined", "add --yes"},
 		"get ends early":    {func(s *scene) { s.get.cancel() }, "receiver has stopped.*interrupted", "interrupted"},
 		"share ends early":  {func(s *scene) { s.share.cancel() }, "interrupted", "sender has stopped.*interrupted"},
 		"get ends midway":   {func(s *scene) { accept(s); s.get.cancel() }, "receiver has stopped.*interrupted", "interrupted"},
 		"share ends midway": {func(s *scene) { accept(s); s.share.cancel() }, "interrupted", "sender has stopped.*interrupted"},
 		"share vanishes": {func(s *scene) { s.ann.status.Store(http.StatusBadGateway); s.ann.net.Cut() },
 			"connection to .* was lost", "other side has not answered in time"},
-		"file grows": {func(s *scene) { _ = os.Truncate(s.path, 1<<20); accept(s) }, "film.mp4 has grown", "sender has stopped.*film.mp4 has grown"},
+		"file grows": {func(s *scene) { _ = os.Truncate(s.path, 1<<20); accept(s) }, "film.mp4: it has grown", "sender has stopped.*film.mp4: it has grown"},
 		"file vanishes": {func(s *scene) { _ = os.Remove(s.path); accept(s) },
-			"cannot read /.*film.mp4: no such file", "sender has stopped.*cannot read a file: no such file"},
+			"film.mp4: it was removed", "sender has stopped.*film.mp4: it was removed"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, func(t *testing.T, ann, bob *user) {
@@ -249,12 +248,18 @@ func TestShareFailuresLeaveNothing(t *testing.T) {
 				ann.throttle(0)
 				s.share = ann.start("", "share", s.path)
 				s.get = bob.startReading(answers, "get", s.share.sharedCode(), "--dir", filepath.Join(bob.dir, "new", "folder"))
-				s.get.wants(&s.get.errOut, `\[y/N\]`)
+				s.get.wants(&s.get.errOut, `\[y/n\]`)
 				c.act(s)
 				shared := s.share.exits(cli.ExitFailed)
 				assert.Regexp(t, c.sender+".*\n$", shared.errOut)
 				assert.LessOrEqual(t, strings.Count(shared.errOut, "retrying"), 2, "each cause is told once")
-				assert.Regexp(t, c.receiver+".*\n$", s.get.exits(cli.ExitFailed).errOut)
+				got := s.get.exits(cli.ExitFailed).errOut
+				assert.Regexp(t, c.receiver+".*\n$", got)
+				if kept := keptFolder.FindStringSubmatch(got); kept != nil { // only if a block has arrived
+					assert.Contains(t, name, "midway")
+					require.NoError(t, os.RemoveAll(kept[1]))
+					bob.dir = filepath.Dir(kept[1])
+				}
 				assert.Empty(t, bob.files())
 			})
 		})
@@ -400,6 +405,10 @@ func TestShareUsage(t *testing.T) {
 		"share - --local --relay ws://[::1]": "cannot be used with --relay",
 		"share - --local --listen a:b":       "--listen must be",
 		"get":                                "CODE is missing",
+		"get -":                              "CODE is missing",
+		"get 1-zoo-zoo --stdout --json":      "--stdout cannot be used with --json",
+		"share . --exclude [":                "invalid pattern",
+		"share main.go --exclude *.go":       "matches every PATH",
 	} {
 		r := sotto(t, strings.Fields(args)...)
 		assert.NotZero(t, r.code, args)

@@ -31,6 +31,9 @@ func EscapeName(name string) string {
 // LocalName returns the name under which to save a received file on this system.
 func LocalName(name string) string { return local(name, runtime.GOOS == "windows") }
 
+// PortableName returns the name that [LocalName] returns on Windows, which FAT and exFAT accept too.
+func PortableName(name string) string { return local(name, true) }
+
 func local(name string, windows bool) string {
 	name = strings.Map(func(r rune) rune {
 		if plain := r - escapeBase; plain >= 0 && (unicode.IsControl(plain) || strings.ContainsRune(`:\/. `, plain)) {

@@ -187,7 +187,8 @@ var owners = map[string]string{
 	"golang.org/x/term":                "internal/terminal",
 	"github.com/gtank/ristretto255":    "relay/client/pairing",
 	"github.com/pion/stun/v4":          "internal/stun",
-	"github.com/gofrs/flock":           "cmd/sotto/internal/account",
+	"github.com/gofrs/flock":           "cmd/sotto/internal/filelock",
+	"github.com/klauspost/compress":    "cmd/sotto/internal/share",
 	"github.com/urfave/cli/v3":         "cmd/sotto/internal/cli",
 	"github.com/boombuler/barcode":     "cmd/sotto/internal/meet",
 

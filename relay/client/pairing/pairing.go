@@ -62,7 +62,7 @@ type Options struct {
 	// Channel configures the channel, and may be nil.
 	Channel *channel.Options
 
-	// Verified, if not nil, is called at most once, when the peer has proved that it knows the code. The
+	// Verified, if not nil, is called at most once for each Wait or Join, when the peer has proved that it knows the code. The
 	// side that accepted the channel calls it before the side that dialed does. Channel also applies to
 	// strangers who try the code, so let Channel.Direct allow only the key that Verified has reported.
 	Verified func(peer crypto.PublicKey)
@@ -75,8 +75,9 @@ const (
 
 // An Invitation is a code that can be redeemed once. It is safe for concurrent use.
 type Invitation struct {
-	side *side
-	used atomic.Bool
+	side     *side
+	used     atomic.Bool
+	redeemed atomic.Bool // Wait has succeeded, and Renew has not been called since
 }
 
 // Invite makes a code. It does not use the network: show the code, and call [Invitation.Wait] at once.
@@ -100,7 +101,7 @@ func (i *Invitation) Code() Code { return i.side.code }
 
 // Wait waits until the code has been redeemed, and returns a channel to the joiner, which the caller
 // must close. It outlasts reconnects, and restarts of a relay that keeps its key. Whatever its result,
-// the code is of no use afterwards.
+// the code is of no use afterwards, unless [Invitation.Renew] is called.
 //
 // It fails with [ErrWrongCode], [ErrExpired], ctx.Err(), or an error of the channel, the client or
 // its relay.
@@ -108,7 +109,19 @@ func (i *Invitation) Wait(ctx context.Context) (*channel.Channel, error) {
 	if i.used.Swap(true) {
 		return nil, errors.New("pairing: Wait may be called only once; call Invite for a new code")
 	}
-	return i.side.run(ctx)
+	ch, err := i.side.run(ctx)
+	i.redeemed.Store(err == nil)
+	return ch, err
+}
+
+// Renew allows another call of Wait with the same code, within its original lifetime. It fails unless the
+// latest Wait has succeeded, so a code still ends with its first wrong attempt.
+func (i *Invitation) Renew() error {
+	if !i.redeemed.Swap(false) {
+		return errors.New("pairing: Renew requires a successful Wait; call Invite for a new code")
+	}
+	i.used.Store(false)
+	return nil
 }
 
 // Join redeems a code, and returns a channel to the inviter, which the caller must close. c must be

@@ -147,6 +147,24 @@ func TestEndedChannelsReleaseTheirEndpoints(t *testing.T) {
 	})
 }
 
+func TestRenewAllowsOneMoreAttemptAfterEachSuccess(t *testing.T) {
+	inPair(t, func(t *testing.T, p *relaytest.Pair) {
+		i, err := Invite(p.Alice.Client, nil)
+		require.NoError(t, err)
+		wait := func() <-chan result { return start(func() (*channel.Channel, error) { return i.Wait(t.Context()) }) }
+		for range 2 {
+			assert.ErrorContains(t, i.Renew(), "requires a successful Wait")
+			expectPaired(t, p, wait(), join(t, p.Bob, i.Code(), nil))
+			require.NoError(t, i.Renew())
+		}
+		alice, wrong := wait(), i.Code()
+		wrong.words[1] += "x"
+		assert.ErrorIs(t, (<-join(t, p.Bob, wrong, nil)).err, ErrWrongCode)
+		assert.ErrorIs(t, (<-alice).err, ErrWrongCode)
+		assert.ErrorContains(t, i.Renew(), "requires a successful Wait")
+	})
+}
+
 func TestWrongCodeFailsOnBothSidesAndIsUsedUp(t *testing.T) {
 	inPair(t, func(t *testing.T, p *relaytest.Pair) {
 		i, err := Invite(p.Alice.Client, nil)

@@ -11,8 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/gofrs/flock"
-
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/filelock"
 	"github.com/sotto-relay/sotto/inbox"
 )
 
@@ -25,11 +24,11 @@ const outboxPrefix = "client/outbox/"
 type outbox struct {
 	dir    string
 	number int
-	lock   *flock.Flock
+	lock   *filelock.Lock
 }
 
 func newOutbox(dir string, number int) *outbox {
-	return &outbox{dir, number, flock.New(filepath.Join(dir, fmt.Sprintf("outbox-%d.lock", number)))}
+	return &outbox{dir, number, filelock.New(filepath.Join(dir, fmt.Sprintf("outbox-%d.lock", number)))}
 }
 
 // claimOutbox locks the first outbox that no process holds.

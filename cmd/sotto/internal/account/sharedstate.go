@@ -11,8 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/gofrs/flock"
-
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/filelock"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/inbox/disk"
 )
@@ -36,8 +35,8 @@ type sharedState struct {
 	outbox *outbox
 
 	mu     sync.Mutex
-	turn   *flock.Flock // held while db is open
-	next   *flock.Flock // held while waiting for turn, so that a busy process cannot starve another
+	turn   *filelock.Lock // held while db is open
+	next   *filelock.Lock // held while waiting for turn, so that a busy process cannot starve another
 	db     *disk.DB
 	timer  *time.Timer // ends the turn
 	failed error       // the latest error of ending a turn
@@ -49,7 +48,7 @@ func openSharedState(ctx context.Context, dir string) (*sharedState, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
-	s := &sharedState{dir: dir, turn: flock.New(filepath.Join(dir, "turn.lock")), next: flock.New(filepath.Join(dir, "next.lock"))}
+	s := &sharedState{dir: dir, turn: filelock.New(filepath.Join(dir, "turn.lock")), next: filelock.New(filepath.Join(dir, "next.lock"))}
 	err := s.use(ctx, func(inbox.State) (err error) {
 		s.outbox, err = claimOutbox(dir)
 		return err
@@ -79,7 +78,7 @@ func (s *sharedState) beginTurn(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, maxWait)
 	defer cancel()
 	defer s.next.Unlock()
-	for _, lock := range []*flock.Flock{s.next, s.turn} {
+	for _, lock := range []*filelock.Lock{s.next, s.turn} {
 		if _, err := lock.TryLockContext(ctx, pollInterval); err != nil {
 			return fmt.Errorf("cannot lock %s; resume or end any suspended process that uses it: %w", s.dir, err)
 		}

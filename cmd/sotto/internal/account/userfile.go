@@ -10,9 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/gofrs/flock"
-
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/filelock"
 	"github.com/sotto-relay/sotto/internal/files"
 	"github.com/sotto-relay/sotto/internal/input"
 )
@@ -102,7 +101,7 @@ func editUserFile(ctx context.Context, con *console.Console, name string, edit f
 	}
 	ctx, cancel := context.WithTimeout(ctx, maxWait)
 	defer cancel()
-	lock := flock.New(target + ".lock")
+	lock := filelock.New(target + ".lock")
 	if _, err := lock.TryLockContext(ctx, pollInterval); err != nil {
 		return fmt.Errorf("cannot lock %s: %w", target, err)
 	}

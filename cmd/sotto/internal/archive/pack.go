@@ -1,171 +1,207 @@
-// Package archive writes files and folders as a tar stream, and unpacks such a stream from an
-// untrusted sender.
 package archive
 
 import (
-	"archive/tar"
+	"cmp"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
-	"path"
 	"path/filepath"
+	"slices"
 	"strings"
-	"syscall"
 )
 
-// A Packer adds files and folders to a tar archive. It leaves out special files and those that vanish,
-// and stores a file once for each of its hard links.
+// A Packer reads files and folders. It follows no symbolic link but those that it is given, and reads a
+// file once for each of its hard links.
 type Packer struct {
-	Tar   *tar.Writer
-	Warnf func(format string, args ...any)
+	Exclude *Patterns // may be nil
 
-	// Strict makes it an error if a file changes while it is being read, unless it grows.
-	Strict bool
+	// LeftOut is called for each entry that is neither excluded nor read whole. Its error ends the reading.
+	LeftOut func(path string, why error) error
 
-	// Prepare, if not nil, is called before each header is written, and may change or refuse it.
-	Prepare func(*tar.Header) error
-
-	buf []byte
+	block []byte
 }
 
-// BaseName returns the name of a file or folder, which may be given as "." or "..".
-func BaseName(file string) string {
-	abs, err := filepath.Abs(file)
-	if err != nil || filepath.Dir(abs) == abs {
-		return "folder"
+// A Listing records what a file or folder had when it was scanned.
+type Listing struct {
+	name        string
+	kind        Type
+	size, holes int64
+	children    []Listing // sorted by name
+}
+
+// IsFolder reports whether a folder was listed.
+func (l *Listing) IsFolder() bool { return l.kind == Folder }
+
+// Totals returns the bytes of all files, how many of those are in holes, and the number of entries.
+func (l *Listing) Totals() (size, holes, entries int64) {
+	size, holes, entries = l.size, l.holes, 1
+	for i := range l.children {
+		s, h, e := l.children[i].Totals()
+		size, holes, entries = size+s, holes+h, entries+e
 	}
-	return filepath.Base(abs)
+	return size, holes, entries
 }
 
-// walk calls visit for top and everything in it, depth first, with paths relative to top. It follows no
-// symbolic link but top itself. vanished is called for what is removed meanwhile.
-func walk(top string, vanished func(file string), visit func(file, rel string, d fs.DirEntry) error) error {
-	top, err := filepath.EvalSymlinks(top)
-	if err != nil {
-		return err
-	}
-	return filepath.WalkDir(top, func(file string, d fs.DirEntry, err error) error {
-		if err == nil && file != top && d.IsDir() && strings.HasPrefix(d.Name(), stagePrefix) {
-			return fs.SkipDir // the receiver may be unpacking into this very folder
-		}
-		if err == nil {
-			rel, _ := filepath.Rel(top, file) // file is within top
-			err = visit(file, rel, d)
-		}
-		if errors.Is(err, fs.ErrNotExist) && file != top {
-			vanished(file)
-			return nil
-		}
-		return err
-	})
-}
-
-// Measure returns the bytes of content and the number of entries that [Packer.Add] would write now. It
-// fails if something is unreadable.
-func Measure(top string) (size, entries int64, err error) {
-	err = walk(top, func(string) {}, func(file, _ string, d fs.DirEntry) error {
-		switch d.Type() {
-		case 0:
-			f, info, err := openRegular(file)
-			if err != nil {
-				return err
-			}
-			size, entries = size+info.Size(), entries+1
-			return f.Close()
-		case fs.ModeDir, fs.ModeSymlink:
-			entries++
-		}
+// child returns the listing of an entry of the folder. It has no kind if there was none.
+func (l *Listing) child(name string) *Listing {
+	if l == nil {
 		return nil
-	})
-	return size, entries, err
+	}
+	i, found := slices.BinarySearchFunc(l.children, name, func(c Listing, name string) int { return strings.Compare(c.name, name) })
+	if !found {
+		return &Listing{}
+	}
+	return &l.children[i]
 }
 
-// openRegular does not block if the file has been replaced with a named pipe.
-func openRegular(file string) (*os.File, fs.FileInfo, error) {
-	f, err := os.OpenFile(file, os.O_RDONLY|syscall.O_NONBLOCK, 0)
-	if err != nil {
-		return nil, nil, err
-	}
-	info, err := f.Stat()
-	if err == nil && !info.Mode().IsRegular() {
-		err = fmt.Errorf("%s is no longer a regular file", file)
-	}
-	if err != nil {
-		_ = f.Close()
-		return nil, nil, err
-	}
-	return f, info, nil
+// Scan lists a file or folder that is to be sent under the given name.
+func (p *Packer) Scan(file, name string) (*Listing, error) {
+	l, err := p.scan(file, name, topType(file))
+	return &l, err
 }
 
-// Add archives a file or folder under the given name.
-func (p *Packer) Add(top, name string) error {
-	vanished := func(file string) { p.Warnf("%s is left out: it was removed while the folder was being read", file) }
-	return walk(top, vanished, func(file, rel string, d fs.DirEntry) error {
-		h := &tar.Header{Name: path.Join(name, filepath.ToSlash(rel))}
-		if d.Type().IsRegular() {
-			return p.addRegular(file, h)
+// topType follows a link. If the file cannot be found, opening it will tell why.
+func topType(file string) Type {
+	info, err := os.Stat(file)
+	if err != nil || info.Mode().Type() == fs.ModeIrregular {
+		return File
+	}
+	return TypeOf(file, info.Mode())
+}
+
+func (p *Packer) scan(file, path string, t Type) (Listing, error) {
+	s, why := openSource(file, path, t)
+	if why != nil {
+		return Listing{}, p.LeftOut(path, why)
+	}
+	defer s.close()
+	l := Listing{kind: t, size: s.Size, holes: s.holes(), children: make([]Listing, 0, len(s.children))}
+	err := p.eachChild(file, s, func(file, path, name string, t Type) error {
+		child, err := p.scan(file, path, t)
+		if child.name = name; child.kind != 0 {
+			l.children = append(l.children, child)
 		}
-		info, err := d.Info()
-		switch {
-		case err != nil:
-		case info.IsDir():
-			h.Typeflag, h.Name = tar.TypeDir, h.Name+"/"
-		case info.Mode().Type() == fs.ModeSymlink:
-			h.Typeflag = tar.TypeSymlink
-			h.Linkname, err = os.Readlink(file)
-		default:
-			p.Warnf("%s is left out: it is not a file, folder or link", file)
-			return nil
+		return err
+	})
+	return l, err
+}
+
+func (p *Packer) eachChild(dir string, s *source, visit func(file, path, name string, t Type) error) error {
+	for _, d := range s.children {
+		file, path := dir+string(filepath.Separator)+d.Name(), s.Path+"/"+d.Name() // Join would resolve .. after a link wrongly
+		if p.Exclude.Match(file, path, d.IsDir()) || d.IsDir() && strings.HasPrefix(d.Name(), stagePrefix) {
+			continue
+		}
+		if err := visit(file, path, d.Name(), TypeOf(file, d.Type())); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Pack reads a file or folder into the sink, under the given name. If listed is not nil, it leaves out the
+// entries that have appeared or grown since then, so that the totals hold.
+func (p *Packer) Pack(sink Sink, file, name string, listed *Listing) error {
+	if p.block == nil {
+		p.block = make([]byte, BlockSize)
+	}
+	return p.pack(sink, file, name, topType(file), listed)
+}
+
+func (p *Packer) pack(sink Sink, file, path string, t Type, listed *Listing) error {
+	s, why := openSource(file, path, t)
+	if why == nil {
+		defer s.close()
+		why = listed.covers(s)
+	}
+	if why != nil {
+		return p.LeftOut(path, why)
+	}
+	s.Sparse = listed != nil && listed.holes > 0
+	if err := sink.Add(&s.Entry); err != nil {
+		return err
+	}
+	if t == File {
+		why, err := p.readFile(sink, s, listed)
+		if err == nil && why != nil {
+			err = p.LeftOut(path, why)
 		}
 		if err != nil {
 			return err
 		}
-		return p.writeHeader(h, info)
-	})
+		return sink.EndFile(why == nil)
+	}
+	if err := p.reportVanished(s, listed); err != nil {
+		return err
+	}
+	return p.eachChild(file, s, func(file, path, name string, t Type) error { return p.pack(sink, file, path, t, listed.child(name)) })
 }
 
-func (p *Packer) writeHeader(h *tar.Header, info fs.FileInfo) error {
-	h.Mode, h.ModTime = int64(info.Mode().Perm()), info.ModTime()
-	if p.Prepare != nil {
-		if err := p.Prepare(h); err != nil {
-			return err
-		}
-	}
-	return p.Tar.WriteHeader(h)
-}
-
-// addRegular archives as much of a file as it has when it is opened, since the size comes first.
-func (p *Packer) addRegular(file string, h *tar.Header) error {
-	f, before, err := openRegular(file)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	h.Typeflag, h.Size = tar.TypeReg, before.Size()
-	if err := p.writeHeader(h, before); err != nil {
-		return err
-	}
-	if p.buf == nil {
-		p.buf = make([]byte, 128<<10)
-	}
-	what := "it"
-	if strings.Contains(h.Name, "/") {
-		what = "the folder"
-	}
-	switch n, err := io.CopyBuffer(p.Tar, io.LimitReader(f, h.Size), p.buf); {
-	case err != nil:
-		return err
-	case n < h.Size:
-		return fmt.Errorf("%s shrank while it was being read; send %s again", file, what)
-	}
-	switch after, err := f.Stat(); {
-	case err != nil, after.Size() == h.Size && after.ModTime().Equal(before.ModTime()):
-	case p.Strict && after.Size() <= h.Size:
-		return fmt.Errorf("%s changed while it was being read; send %s again", file, what)
-	default:
-		p.Warnf("%s changed while it was being read; the archive has its first %d bytes", file, h.Size)
+// covers returns a reason if s is more than what was listed.
+func (l *Listing) covers(s *source) error {
+	switch {
+	case l == nil:
+	case l.kind == 0:
+		return errAppeared
+	case l.kind != s.Type:
+		return errReplaced
+	case l.size < s.Size:
+		return errGrown
 	}
 	return nil
+}
+
+func (p *Packer) reportVanished(s *source, listed *Listing) (err error) {
+	for i := 0; listed != nil && i < len(listed.children) && err == nil; i++ {
+		name := listed.children[i].name
+		if _, found := slices.BinarySearchFunc(s.children, name, func(d fs.DirEntry, name string) int { return strings.Compare(d.Name(), name) }); !found {
+			err = p.LeftOut(s.Path+"/"+name, ErrVanished)
+		}
+	}
+	return err
+}
+
+// readFile passes the content to the sink. It returns why the file is not whole, or the sink's error.
+func (p *Packer) readFile(sink Sink, s *source, listed *Listing) (why, err error) {
+	var data int64
+	for at, dataEnd := int64(0), int64(0); at < s.Size; {
+		if s.Sparse && at >= dataEnd {
+			var start int64
+			if start, dataEnd = nextData(s.file, at, s.Size); start < s.Size {
+				start -= start % BlockSize
+			}
+			if start > at {
+				if err := sink.Hole(start - at); err != nil {
+					return nil, err
+				}
+				at = start
+				continue
+			}
+		}
+		block := p.block[:min(BlockSize, s.Size-at)]
+		switch _, err := s.file.ReadAt(block, at); {
+		case errors.Is(err, io.EOF) && s.changed() == nil:
+			return errNoSize, nil
+		case errors.Is(err, io.EOF):
+			return errChanged, nil
+		case err != nil:
+			return unreadable(err), nil
+		}
+		if s.Sparse {
+			if data += DataSize(block); data > listed.size-listed.holes {
+				return errGrown, nil
+			}
+		}
+		if err := sink.Write(block); err != nil {
+			return nil, err
+		}
+		at += int64(len(block))
+	}
+	if s.Size == 0 {
+		if n, _ := s.file.ReadAt(p.block[:1], 0); n > 0 {
+			return cmp.Or(s.changed(), errNoSize), nil
+		}
+	}
+	return s.changed(), nil
 }

@@ -1,178 +1,178 @@
 package archive
 
 import (
-	"bufio"
 	"cmp"
 	"crypto/rand"
+	"encoding/json"
 	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/filelock"
 	"github.com/sotto-relay/sotto/internal/files"
 )
 
-const stagePrefix = ".sotto-get-"
+// The directory of a stage, and what it contains (spec share.md, "Unfinished transfers").
+const (
+	stagePrefix = ".sotto-get-"
+	lockFile    = "lock"       // held while the stage is in use
+	indexFile   = "index.json" // written once the lock is held
+	treeDir     = "new"        // the entries of the current transfer
+	keptDir     = "kept"       // the files of earlier transfers
 
-// fewEntries is how many entries are synced one by one. Syncing the whole file system is faster for more,
-// but also waits for what other programs have written.
-const fewEntries = 8
+	indexVersion = 1
+)
 
-// A Stage is a hidden directory within a target directory, in which an archive is unpacked until it is
-// complete. Call Add for each entry, then Sync and Commit, and Close in any case.
+// An index says what a stage is for.
+type index struct {
+	Version int      `json:"version"`
+	Names   [][]byte `json:"names"` // of the items that can be resumed
+}
+
+// A Stage is a hidden directory within a Target, in which entries are stored until all have arrived. Call
+// Begin, add the entries, and call Commit. In any case, call Remove or Leave.
 type Stage struct {
-	dir     string
-	created []string // dir and those of its parents that were missing, innermost first
-	target  *os.Root
-	name    string   // of the stage within target
-	handle  *os.File // of the stage; opened first, so that a sync reports every later write error
-
-	open     []folder // the stage, and the path to the latest entry
-	tops     []top
-	syncEach bool
-	buffer   *bufio.Writer // keeps writes aligned with pages, which makes them much cheaper
+	target *Target
+	name   string // within the target
+	lock   *filelock.Lock
+	handle *os.File // opened first, so that a sync reports every later write error
+	tree   *Tree    // set by Begin
 }
 
-// A top is an entry that is moved to the target.
-type top struct {
-	name     string
-	readOnly bool // a folder without write permission
-}
-
-// NewStage creates a Stage in dir, and dir if it is missing.
-func NewStage(dir string) (_ *Stage, err error) {
-	s := &Stage{dir: dir, name: stagePrefix + rand.Text()[:10], syncEach: true, buffer: bufio.NewWriterSize(nil, 256<<10)}
-	for d := filepath.Clean(dir); d != filepath.Dir(d); d = filepath.Dir(d) {
-		if _, err := os.Lstat(d); !errors.Is(err, fs.ErrNotExist) {
-			break
-		}
-		s.created = append(s.created, d)
-	}
-	defer func() {
-		if err != nil {
-			_ = s.Close()
-		}
-	}()
-	if err := os.MkdirAll(dir, 0o777); err != nil {
+// NewStage creates a Stage.
+func (t *Target) NewStage() (*Stage, error) {
+	s := &Stage{target: t, name: stagePrefix + rand.Text()[:10]}
+	if err := t.root.Mkdir(s.name, 0o700); err != nil {
 		return nil, err
 	}
-	if s.target, err = os.OpenRoot(dir); err != nil {
-		return nil, err
+	s.lock = filelock.New(filepath.Join(s.Path(), lockFile))
+	_, _ = s.lock.TryLock() // if the file system has no locks, no other process can take the stage over either
+	var err error
+	if s.handle, err = t.root.Open(s.name); err == nil {
+		err = s.writeIndex(nil)
 	}
-	if err := s.target.Mkdir(s.name, 0o700); err != nil {
-		return nil, err
-	}
-	root, err := s.target.OpenRoot(s.name)
 	if err != nil {
-		return nil, err
-	}
-	s.open = []folder{{root: root}}
-	if s.handle, err = root.Open("."); err != nil {
-		return nil, err
+		return nil, errors.Join(err, s.Remove())
 	}
 	return s, nil
 }
 
-// Expect says how many entries will be added at most.
-func (s *Stage) Expect(entries int64) { s.syncEach = entries <= fewEntries || !canSyncFS }
+// Path returns the path of the stage's directory.
+func (s *Stage) Path() string { return s.target.path(s.name) }
 
-// Taken reports whether the target already has something of this name.
-func (s *Stage) Taken(name string) bool {
-	_, err := s.target.Lstat(localName(name))
-	return err == nil
+func (s *Stage) writeIndex(names [][]byte) error {
+	file := filepath.Join(s.name, indexFile)
+	data, _ := json.Marshal(index{indexVersion, names}) // it cannot fail
+	if err := s.target.root.WriteFile(file+".new", data, 0o600); err != nil {
+		return err
+	}
+	return s.target.root.Rename(file+".new", file)
 }
 
-// Sync makes the entries durable. None may be added afterwards.
-func (s *Stage) Sync() error {
-	for len(s.open) > 1 {
-		if err := s.closeFolder(); err != nil {
-			return err
+// Begin takes over the files of the leftovers, and returns the Sink for up to so many entries. names are
+// those of the items that a later transfer could resume.
+func (s *Stage) Begin(names [][]byte, entries int64, leftovers []*Leftover) (*Tree, error) {
+	root, dir := s.target.root, filepath.Join(s.name, treeDir)
+	kept := &keptFiles{root: root, dir: filepath.Join(s.name, keptDir)}
+	if err := cmp.Or(s.writeIndex(names), root.Mkdir(dir, 0o700), root.Mkdir(kept.dir, 0o700)); err != nil {
+		return nil, err
+	}
+	top, err := root.OpenRoot(dir)
+	if err != nil {
+		return nil, err
+	}
+	s.tree = newTree(top, dir, kept, entries)
+	for _, l := range leftovers {
+		if err := kept.adopt(l); err != nil {
+			return nil, err
 		}
 	}
-	if s.syncEach {
-		return nil
-	}
-	return syncFS(s.handle)
+	return s.tree, nil
+}
+
+// Saved is where Commit has put an item.
+type Saved struct {
+	Name, Path string
 }
 
 // Commit durably moves all top-level entries to the target, or none. An entry whose name is taken gets a
-// numbered variant of it. Commit returns their paths, in the order in which they were added.
-func (s *Stage) Commit() (paths []string, err error) {
-	var moved []string
+// numbered variant of it. Before it moves anything, it calls ready, whose error it returns.
+func (s *Stage) Commit(ready func() error) (saved []Saved, err error) {
+	if err := s.tree.sync(s.handle); err != nil {
+		return nil, err
+	}
+	if err := ready(); err != nil {
+		return nil, err
+	}
+	root, staged := s.target.root, func(n *node) string { return filepath.Join(s.tree.dir, n.name) }
+	moved, own := make(map[*node]string), make(map[string]bool)
 	defer func() {
 		if err != nil {
-			for _, name := range moved {
-				err = errors.Join(err, removeAll(s.target, name))
+			for top, name := range moved {
+				err = errors.Join(err, root.Rename(name, staged(top)))
 			}
 		}
 	}()
-	own := make(map[string]bool)
-	for _, t := range s.tops {
-		own[t.name] = true
+	for _, top := range s.tree.tops {
+		own[top.name] = true
 	}
-	for _, t := range s.tops {
-		from, name := filepath.Join(s.name, t.name), t.name
-		err := renameNew(s.target, from, name)
+	for _, top := range s.tree.tops {
+		name, err := top.name, fs.ErrExist
+		if !strings.HasPrefix(name, stagePrefix) { // or a later transfer would take it for a stage
+			err = renameNew(root, staged(top), name)
+		}
 		for n := 2; errors.Is(err, fs.ErrExist); n++ {
-			if name = files.NumberedName(t.name, n); !own[name] {
-				err = renameNew(s.target, from, name)
+			if name = files.NumberedName(top.name, n); !own[name] {
+				err = renameNew(root, staged(top), name)
 			}
 		}
 		if err != nil {
 			return nil, err
 		}
-		moved, paths = append(moved, name), append(paths, filepath.Join(s.dir, name))
-		if t.readOnly {
-			if err := makeReadOnly(s.target, name); err != nil {
-				return nil, err
-			}
+		moved[top], saved = name, append(saved, Saved{top.offered, s.target.path(name)})
+	}
+	for _, folder := range s.tree.readOnly { // only now, because such folders can be neither moved nor removed
+		path := folder.path(moved)
+		if info, err := root.Stat(path); err == nil {
+			_ = root.Chmod(path, info.Mode()&^0o222) // not every file system has permissions
 		}
 	}
-	err = files.SyncDir(s.dir)
-	for _, d := range s.created {
-		err = cmp.Or(err, files.SyncDir(filepath.Dir(d)))
-	}
-	return paths, err
+	return saved, s.target.sync()
 }
 
-// renameIfMissing is renameNew where the system cannot do that in one step.
-func renameIfMissing(root *os.Root, from, to string) error {
-	if _, err := root.Lstat(to); !errors.Is(err, fs.ErrNotExist) {
-		return cmp.Or(err, fs.ErrExist)
+// Holds reports whether the stage has anything of this transfer, and of an earlier one, that a later one could use.
+func (s *Stage) Holds() (own, earlier bool) {
+	if s.tree == nil {
+		return false, false
 	}
-	return root.Rename(from, to)
+	return s.tree.hasData, s.tree.CanResume()
 }
 
-// Close removes the stage with all that is in it, and the directories that NewStage has created if they
-// are empty. It may be called again.
-func (s *Stage) Close() (err error) {
-	for _, f := range s.open {
-		_ = f.root.Close()
+// Leave closes the stage, and leaves it for a later transfer.
+func (s *Stage) Leave() {
+	if s.tree != nil {
+		s.tree.close()
 	}
-	if s.target != nil {
-		_ = s.handle.Close()
-		if s.open != nil {
-			err = removeAll(s.target, s.name)
-		}
-		_ = s.target.Close()
-	}
-	for _, d := range s.created {
-		_ = os.Remove(d)
-	}
-	*s = Stage{}
-	return err
+	_ = s.handle.Close()
+	_ = s.lock.Unlock()
 }
 
-// removeAll also removes the content of read-only folders.
-func removeAll(root *os.Root, name string) error {
-	if root.RemoveAll(name) == nil {
-		return nil
+// Remove closes the stage, and removes it with all that is in it.
+func (s *Stage) Remove() error {
+	if s.tree != nil {
+		s.tree.close()
 	}
-	_ = filepath.WalkDir(filepath.Join(root.Name(), name), func(file string, d fs.DirEntry, err error) error {
-		if err == nil && d.IsDir() {
-			_ = os.Chmod(file, 0o700)
-		}
-		return nil
-	})
-	return root.RemoveAll(name)
+	_ = s.handle.Close()
+	return s.target.removeStage(s.name, s.lock)
+}
+
+// removeStage removes the index late, so that a later transfer finishes the job if this process is killed.
+func (t *Target) removeStage(name string, lock *filelock.Lock) (err error) {
+	for _, part := range []string{treeDir, keptDir, indexFile} {
+		err = cmp.Or(err, t.root.RemoveAll(filepath.Join(name, part)))
+	}
+	_ = lock.Unlock() // Windows and NFS do not remove open files
+	return cmp.Or(err, t.root.RemoveAll(name))
 }

@@ -17,8 +17,9 @@ import (
 
 // The exit codes, besides 0.
 const (
-	ExitFailed = 1
-	ExitUsage  = 2
+	ExitFailed     = 1
+	ExitUsage      = 2
+	ExitIncomplete = 3 // a transfer has left something out
 )
 
 // A Command describes the program or one of its commands. It holds no state of a run.
@@ -95,7 +96,10 @@ func Run(ctx context.Context, program *Command, con *console.Console, args []str
 		return ExitFailed
 	}
 	con.Warnf("%s", con.Redact(err.Error(), args))
-	if errors.As(err, new(failure)) {
+	switch {
+	case errors.Is(err, console.ErrIncomplete):
+		return ExitIncomplete
+	case errors.As(err, new(failure)):
 		return ExitFailed
 	}
 	return ExitUsage

@@ -52,6 +52,9 @@ var (
 	// ErrInterrupted is the error of a command that a signal has ended before it was done.
 	ErrInterrupted = errors.New("interrupted")
 
+	// ErrIncomplete is wrapped by the error of a transfer that has ended without some of its entries.
+	ErrIncomplete = errors.New("incomplete")
+
 	// ErrOutputClosed ends the program without a message, as SIGPIPE would. The reader of its
 	// output, such as ssh or head, has left on purpose.
 	ErrOutputClosed = errors.New("standard output is closed")

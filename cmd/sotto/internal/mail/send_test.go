@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -44,7 +45,7 @@ func TestFolderChangesWhileItIsRead(t *testing.T) {
 
 	r, warnings, err := archive(func() error { return os.Truncate(log, 1<<20) })
 	require.NoError(t, err)
-	assert.Contains(t, warnings, "a.log changed while it was being read")
+	assert.Contains(t, warnings, "a.log grew while it was being read")
 	for range 2 { // the folder, and the log
 		_, err = r.Next()
 		require.NoError(t, err)
@@ -55,8 +56,11 @@ func TestFolderChangesWhileItIsRead(t *testing.T) {
 
 	_, warnings, err = archive(func() error { return os.Remove(other) })
 	require.NoError(t, err)
-	assert.Contains(t, warnings, other+" is left out")
+	assert.Contains(t, warnings, "logs/b is left out")
 
 	_, _, err = archive(func() error { return os.Truncate(log, 0) })
-	assert.EqualError(t, err, log+" shrank while it was being read; send the folder again")
+	assert.EqualError(t, err, "logs/a.log: it changed while it was being read")
+
+	_, _, err = archive(func() error { return os.Chtimes(log, time.Time{}, time.Unix(1, 0)) })
+	assert.EqualError(t, err, "logs/a.log: it changed while it was being read", "it may have been rewritten")
 }

@@ -1,7 +1,6 @@
 package mail
 
 import (
-	"archive/tar"
 	"context"
 	"fmt"
 	"io"
@@ -84,11 +83,23 @@ func (s *sender) spoolStream(ctx context.Context, name string, open func() (io.R
 	return it, err
 }
 
-// writeTar archives dir under the name top.
+// writeTar archives dir under the name top. It fails rather than store a file with wrong content.
 func writeTar(con *console.Console, w io.Writer, dir, top string) error {
-	p := archive.Packer{Tar: tar.NewWriter(w), Warnf: con.Warnf}
-	if err := p.Add(dir, top); err != nil {
+	p := archive.Packer{LeftOut: func(path string, why error) error {
+		switch {
+		case why == archive.ErrAppended:
+			con.Warnf("%s grew while it was being read; the archive has what it had before", path)
+		case why == archive.ErrSpecial, why == archive.ErrVanished && path != top:
+			con.Warnf("%s is left out: %v", path, why)
+		default:
+			return fmt.Errorf("%s: %w", path, why)
+		}
+		return nil
+	}}
+	tar := archive.NewTarWriter(w)
+	tar.WholeSeconds = true
+	if err := p.Pack(tar, dir, top, nil); err != nil {
 		return err
 	}
-	return p.Tar.Close()
+	return tar.Close()
 }

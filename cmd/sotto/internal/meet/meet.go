@@ -59,14 +59,13 @@ func (o *Options) Run(ctx context.Context, purpose string, do func(context.Conte
 		return err
 	}
 	defer closeClient()
-	ch, err := o.open(ctx, c, purpose)
-	if err == nil {
-		err = do(ctx, c, ch)
-	}
-	return o.explain(ctx, err)
+	return o.explain(ctx, o.meet(ctx, c, purpose, do))
 }
 
-func (o *Options) open(ctx context.Context, c *client.Client, purpose string) (*channel.Channel, error) {
+// ErrWaitAgain is the result of the function given to Run if the code that it has made is to stay valid.
+var ErrWaitAgain = errors.New("wait again")
+
+func (o *Options) meet(ctx context.Context, c *client.Client, purpose string, do func(context.Context, *client.Client, *channel.Channel) error) error {
 	var verified atomic.Value // the key that has proved the code; anybody can open a channel to try it
 	direct := o.DirectPaths(
 		func(key crypto.PublicKey) bool { return verified.Load() == key },
@@ -79,18 +78,32 @@ func (o *Options) open(ctx context.Context, c *client.Client, purpose string) (*
 	}
 	if o.Code != nil {
 		notice := time.AfterFunc(quietSearch, func() { o.Console.Warnf("looking for the other side at %s", o.Address) })
-		defer notice.Stop()
-		return pairing.Join(ctx, c, *o.Code, options)
+		ch, err := pairing.Join(ctx, c, *o.Code, options)
+		if notice.Stop(); err != nil {
+			return err
+		}
+		return do(ctx, c, ch)
 	}
 	options.Relay, options.Timeout = o.Address, o.Expire
 	invitation, err := pairing.Invite(c, options)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if err := o.announce(invitation.Code().String(), purpose); err != nil {
-		return nil, err
+		return err
 	}
-	return invitation.Wait(ctx)
+	for {
+		ch, err := invitation.Wait(ctx)
+		if err != nil {
+			return err
+		}
+		if err := do(ctx, c, ch); err != ErrWaitAgain {
+			return err
+		}
+		if err := invitation.Renew(); err != nil {
+			return err
+		}
+	}
 }
 
 // announce prints the command for the other side.

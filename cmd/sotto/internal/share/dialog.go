@@ -7,8 +7,8 @@ import (
 	"io"
 	"strings"
 
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/archive"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
-	"github.com/sotto-relay/sotto/internal/files"
 	"github.com/sotto-relay/sotto/internal/input"
 	"github.com/sotto-relay/sotto/internal/terminal"
 )
@@ -18,23 +18,38 @@ import (
 // maxListed is how many items of an offer are shown. Hidden names and those that are taken always are.
 const maxListed = 20
 
-// decide shows an offer, and returns nil if it is accepted. A text alone needs no consent.
+// maxQuestions bounds how often the question is repeated, since a script may give the same answer for ever.
+const maxQuestions = 10
+
+// decide shows an offer, and returns nil if it is accepted.
 func (r *receiver) decide(ctx context.Context, o *offer) error {
-	if len(o.Items) == 0 {
-		return nil
-	}
 	if err := r.showOffer(o); err != nil {
 		return err
 	}
-	size, _ := o.totals()
-	if free, known := files.FreeSpace(r.Dir); known && size > free {
-		return &toldError{fmt.Errorf("no space on the disk of %s: the offer has %s, and %s are free; free some space there, or choose another --dir",
-			r.Dir, console.InUnits(size), console.InUnits(free)), "the disk is too full for this offer"}
+	if err := r.destination.prepare(o); err != nil || r.Yes {
+		return err
 	}
-	if r.Yes {
-		return nil
+	lines := r.Input
+	if lines == nil {
+		lines = r.Console.Lines(ctx)
 	}
-	return r.ask(ctx)
+	for range maxQuestions {
+		answer, answered := r.ask(ctx, lines)
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		if !answered {
+			break
+		}
+		switch input.Word(answer) {
+		case "y", "yes":
+			return nil
+		case "n", "no":
+			return errors.New("the offer was declined")
+		}
+		fmt.Fprintln(r.Console.Stderr, "Answer y or n.")
+	}
+	return &slipError{"standard input has no answer to the offer", "add --yes"}
 }
 
 func (r *receiver) showOffer(o *offer) error {
@@ -43,15 +58,17 @@ func (r *receiver) showOffer(o *offer) error {
 			Name    string `json:"name"`
 			Kind    string `json:"kind"`
 			Size    int64  `json:"size"`
+			Disk    int64  `json:"disk"`
 			Entries int64  `json:"entries"`
 			Exists  bool   `json:"exists"`
 		}
 		var items []listed
 		for _, it := range o.Items {
+			room := it.room()
 			if it.Kind == kindStream {
-				it.Size = -1
+				it.Size, room = -1, -1
 			}
-			items = append(items, listed{string(it.Name), it.Kind, it.Size, it.Entries, r.stage.Taken(string(it.Name))})
+			items = append(items, listed{string(it.Name), it.Kind, it.Size, room, it.Entries, r.destination.taken(string(it.Name))})
 		}
 		return console.WriteJSON(r.Console.Stdout, map[string]any{"type": "offer", "size": o.size(), "items": items})
 	}
@@ -60,7 +77,7 @@ func (r *receiver) showOffer(o *offer) error {
 	unlisted := 0
 	for i, it := range o.Items {
 		switch {
-		case r.stage.Taken(string(it.Name)):
+		case r.destination.taken(string(it.Name)):
 			fmt.Fprintf(&b, "    %v; that name exists, so it gets a numbered one\n", it)
 		case i < maxListed || it.Name[0] == '.':
 			fmt.Fprintf(&b, "    %v\n", it)
@@ -71,66 +88,62 @@ func (r *receiver) showOffer(o *offer) error {
 	if unlisted > 0 {
 		fmt.Fprintf(&b, "    and %d more\n", unlisted)
 	}
-	if len(o.Items) > 1 {
-		fmt.Fprintf(&b, "    in all: %s\n", console.InUnits(o.size()))
+	if _, stream := o.split(); len(o.Items) > 1 && stream != nil {
+		fmt.Fprintf(&b, "    in all: %s and a stream of unknown size\n", console.InUnits(o.room()))
+	} else if len(o.Items) > 1 {
+		fmt.Fprintf(&b, "    in all: %s\n", console.InUnits(o.room()))
 	}
 	_, err := io.WriteString(r.Console.Stderr, b.String())
 	return err
 }
 
-// ask reads the answer from standard input.
-func (r *receiver) ask(ctx context.Context) error {
-	const reason = "the offer was declined"
-	place := console.Printable(r.Dir)
-	if place == "." {
-		place = "the current folder"
-	}
-	defer r.Console.Ask(fmt.Sprintf("Save in %s? [y/N] ", place))()
-	var answer console.Line
-	answered := false
+func (r *receiver) ask(ctx context.Context, lines <-chan console.Line) (answer string, answered bool) {
+	defer r.Console.Ask(r.destination.place() + "? [y/n] ")()
+	var line console.Line
 	select {
-	case answer, answered = <-r.Console.Lines(ctx):
+	case line, answered = <-lines:
 	case <-ctx.Done():
 	}
 	if !answered || !terminal.Is(r.Console.Stdin) { // no line break was echoed
 		fmt.Fprintln(r.Console.Stderr)
 	}
-	switch word := input.Word(answer.Text); {
-	case ctx.Err() != nil:
-		return context.Cause(ctx)
-	case !answered || answer.Err != nil:
-		return &toldError{errors.New(reason + ", because standard input has no answer; ask for a new code, and add --yes"), reason}
-	case word != "y" && word != "yes":
-		return errors.New(reason)
-	}
-	return nil
+	return line.Text, answered && line.Err == nil
 }
 
-// showText prints the sender's text, unchanged unless it goes to a terminal.
-func (r *receiver) showText(text []byte) error {
+// showText prints the sender's text, unchanged unless it goes to a terminal or to standard error.
+func (r *receiver) showText(o *offer) error {
 	switch {
-	case len(text) == 0:
+	case len(o.Text) == 0:
 		return nil
 	case r.JSON:
-		return console.WriteJSON(r.Console.Stdout, map[string]any{"type": "text", "text": string(text)})
+		return console.WriteJSON(r.Console.Stdout, map[string]any{"type": "text", "text": string(o.Text)})
 	}
-	lines := strings.Split(strings.TrimSuffix(string(text), "\n"), "\n")
-	if terminal.Is(r.Console.RawStdout) {
+	out, isBesideContent := r.Console.Stdout, r.Stdout && len(o.Items) > 0
+	if isBesideContent {
+		out = r.Console.Stderr
+	}
+	lines := strings.Split(strings.TrimSuffix(string(o.Text), "\n"), "\n")
+	if isBesideContent || terminal.Is(r.Console.RawStdout) {
 		for i, line := range lines {
 			lines[i] = console.Printable(line)
 		}
 	}
-	_, err := fmt.Fprintln(r.Console.Stdout, strings.Join(lines, "\n"))
-	return err
+	_, err := fmt.Fprintln(out, strings.Join(lines, "\n"))
+	return outputError(err)
 }
 
 // showSaved ignores errors, since the files are there in any case.
-func (r *receiver) showSaved(o *offer, paths []string) {
-	for i, path := range paths {
+func (r *receiver) showSaved(o *offer, saved []archive.Saved, streamed int64) {
+	_, stream := o.split()
+	for _, s := range saved {
+		line := map[string]any{"type": "saved", "name": s.Name, "path": s.Path}
+		if stream != nil && s.Name == string(stream.Name) {
+			line["size"] = streamed
+		}
 		if r.JSON {
-			_ = console.WriteJSON(r.Console.Stdout, map[string]any{"type": "saved", "name": string(o.Items[i].Name), "path": path})
+			_ = console.WriteJSON(r.Console.Stdout, line)
 		} else {
-			fmt.Fprintln(r.Console.Stdout, "saved", console.Printable(path))
+			fmt.Fprintln(r.Console.Stdout, "saved", console.Printable(s.Path))
 		}
 	}
 }

@@ -1,20 +1,15 @@
 package share
 
 import (
-	"archive/tar"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
-	"io/fs"
-	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/archive"
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/meet"
-	"github.com/sotto-relay/sotto/internal/files"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/channel"
 )
@@ -22,41 +17,79 @@ import (
 // GetOptions holds the arguments of sotto get.
 type GetOptions struct {
 	*meet.Options
-	Dir string
-	Yes bool
+	Dir    string
+	Stdout bool // write to standard output instead of Dir
+	Yes    bool
+
+	// Input has the lines of standard input if the code was read from there, and is otherwise nil.
+	Input <-chan console.Line
+}
+
+// A destination takes the items of one offer. Its methods are called in this order, and close in any case.
+type destination interface {
+	prepare(*offer) error // checks that it can take them
+	taken(name string) bool
+	place() string // for the question
+	begin(l *link, announce func(notice) error) (archive.Sink, error)
+	commit(ready func() error) ([]archive.Saved, error) // calls ready once everything is durable
+	close(failed bool)
 }
 
 // A receiver is one run of sotto get.
 type receiver struct {
 	*GetOptions
-	stage *archive.Stage
+	destination destination
+	format      int // of the content
 }
 
-// Get redeems a code, and returns nil when all that is offered is on disk. Otherwise it leaves nothing.
+// A slipError is a mistake in the receiver's command, for which the sender need not make a new code.
+type slipError struct{ reason, remedy string }
+
+func (e *slipError) Error() string { return e.reason }
+
+// Get redeems a code, and returns nil when all that is offered is on disk.
 func Get(ctx context.Context, o *GetOptions) error {
 	ctx, stop := o.Console.UntilHangUp(ctx, 0)
 	defer stop()
-	stage, err := archive.NewStage(o.Dir) // before the code is used up
-	if err != nil {
-		return o.unwritable(err)
-	}
-	removeStage := func() {
-		if err := stage.Close(); err != nil {
-			o.Console.Warnf("cannot remove the incomplete files in %s: %v", o.Dir, err)
+	r := &receiver{GetOptions: o, destination: &standardOutput{console: o.Console}}
+	if !o.Stdout {
+		target, err := archive.OpenTarget(o.Dir) // before the code is used
+		if err != nil {
+			return explainWrite(o.Dir, err)
 		}
+		defer target.Close()
+		r.destination = &directory{console: o.Console, path: o.Dir, target: target}
 	}
-	defer removeStage()
-	r := &receiver{o, stage}
-	return o.Run(ctx, meet.PurposeShare, func(ctx context.Context, c *client.Client, ch *channel.Channel) error {
+	notices := &noticeBoard{Options: o.Options}
+	err := o.Run(ctx, meet.PurposeShare, func(ctx context.Context, c *client.Client, ch *channel.Channel) error {
 		// No content of ours can delay the reason for a failure, so only a sender that is gone takes long.
-		return converse(ctx, ch, "sender", min(o.Timeout, 15*time.Second), func(l *link) error {
+		return converse(ctx, ch, "sender", min(o.Timeout, 15*time.Second), notices, func(l *link) error {
 			err := r.transfer(c, l)
-			if removeStage(); err == nil {
-				r.confirm(l)
+			if r.destination.close(err != nil); err != nil {
+				return r.explain(err)
 			}
-			return err
+			if err := notices.result(); err != nil && r.format != formatRecords { // such a sender would report success
+				return &toldError{err, "its file system cannot store some entries; the rest has arrived"}
+			}
+			r.confirm(l)
+			return nil
 		})
 	})
+	if err != nil {
+		return err
+	}
+	return notices.result()
+}
+
+func (r *receiver) explain(err error) error {
+	slip, ok := errors.AsType[*slipError](err)
+	switch {
+	case !ok:
+		return explainWrite(r.Dir, err)
+	case r.format == formatRecords:
+		return &laterError{toldError{fmt.Errorf("%s; the code is still valid, so run this again, and %s", slip.reason, slip.remedy), slip.reason}}
+	}
+	return &toldError{fmt.Errorf("%s; ask for a new code, and %s", slip.reason, slip.remedy), slip.reason}
 }
 
 func (r *receiver) transfer(c *client.Client, l *link) error {
@@ -64,34 +97,69 @@ func (r *receiver) transfer(c *client.Client, l *link) error {
 	if err != nil {
 		return err
 	}
-	offer, err := parseOffer(body)
+	o, err := parseOffer(body)
 	if err != nil {
 		return err
 	}
-	if err := r.decide(l.ctx, offer); err != nil {
+	r.format = min(o.Format, formatRecords)
+	if len(o.Items) == 0 { // a text alone needs neither consent nor a place
+		if _, err := r.receive(c, l, o, plainOutput(nil)); err != nil {
+			return err
+		}
+		return r.showText(o)
+	}
+	if err := r.decide(l.ctx, o); err != nil {
 		return err
 	}
-	if err := l.send(msgAccept); err != nil {
-		return err
-	}
-	stop := startMeter(r.Options, c, l, offer, func(done int64) { _ = l.ch.Send(l.ctx, progressMessage(done)) })
-	err = unpack(r.stage, offer, &contentReader{link: l}, &l.done)
-	if stop(); err != nil {
-		return r.unwritable(err)
-	}
-	if l.ctx.Err() != nil { // during the sync
-		return context.Cause(l.ctx)
-	}
-	if err := r.showText(offer.Text); err != nil {
-		return err
-	}
-	paths, err := r.stage.Commit()
+	sink, err := r.destination.begin(l, func(n notice) error { return l.announce(n, o, r.format) })
 	if err != nil {
-		return r.unwritable(err)
+		return err
+	}
+	streamed, err := r.receive(c, l, o, sink)
+	if err != nil {
+		return err
+	}
+	saved, err := r.destination.commit(func() error {
+		if l.ctx.Err() != nil { // during the sync
+			return context.Cause(l.ctx)
+		}
+		return r.showText(o)
+	})
+	if err != nil {
+		return err
 	}
 	reportPath(r.Options, l)
-	r.showSaved(offer, paths)
+	reportStream(r.Console, o, streamed)
+	r.showSaved(o, saved, streamed)
 	return nil
+}
+
+// receive accepts the offer, and passes the content to the sink. It returns the size of the stream.
+func (r *receiver) receive(c *client.Client, l *link, o *offer, sink archive.Sink) (int64, error) {
+	content, accept := &contentReader{next: l.next}, []byte{msgAccept}
+	if r.format == formatRecords {
+		accept = append(accept, formatRecords, 0)
+		l.notices.accepted.Store(true)
+		if tree, ok := sink.(*archive.Tree); ok && tree.CanResume() {
+			accept[2] = 1
+			content.answer = func(hashes []byte) error {
+				lacks, err := lacking(hashes, tree.Has)
+				if err != nil {
+					return err
+				}
+				return l.send(lacks...)
+			}
+		}
+	}
+	if err := l.send(accept...); err != nil {
+		return 0, err
+	}
+	defer startMeter(r.Options, c, l, o, func(done int64) { _ = l.ch.Send(l.ctx, progressMessage(done)) })()
+	streamed, skipped, err := unpack(o, r.format, content, sink, &l.done)
+	if err == nil && skipped && l.notices.missing.Load() == 0 {
+		err = fmt.Errorf("%w: something that was offered is missing", archive.ErrInvalid)
+	}
+	return streamed, err
 }
 
 func progressMessage(done int64) []byte {
@@ -105,71 +173,6 @@ func (r *receiver) confirm(l *link) {
 	_ = l.ch.Send(ctx, progressMessage(l.done.Load())) // next reports any error
 	_ = l.ch.Send(ctx, []byte{msgDone})
 	if _, _, err := l.next(); !errors.Is(err, channel.ErrPeerClosed) {
-		r.Console.Warnf("everything has arrived, but the sender may not have learned that")
+		r.Console.Warnf("the transfer has ended, but the sender may not have learned that")
 	}
-}
-
-// unpack stores the content in the stage, durably, and refuses all that the offer does not cover. It adds
-// the bytes of files to done.
-func unpack(stage *archive.Stage, o *offer, content io.Reader, done *atomic.Int64) error {
-	_, entries := o.totals()
-	stage.Expect(entries)
-	coming, stream := o.split()
-	var left item // of the current one
-	for entries := tar.NewReader(content); ; {
-		h, err := entries.Next()
-		if err == io.EOF {
-			break
-		}
-		if err != nil {
-			return err
-		}
-		if len(coming) > 0 && strings.TrimSuffix(h.Name, "/") == string(coming[0].Name) {
-			left, coming = coming[0], coming[1:]
-		}
-		if !left.spend(h) {
-			return fmt.Errorf("%w: %.200q is more than was offered", archive.ErrInvalid, h.Name)
-		}
-		if err := stage.Add(h, counter{entries, done}); err != nil {
-			return err
-		}
-	}
-	if len(coming) > 0 {
-		return fmt.Errorf("%w: %q was offered, but is missing", archive.ErrInvalid, coming[0].Name)
-	}
-	if stream != nil {
-		if err := stage.Add(&tar.Header{Typeflag: tar.TypeReg, Name: string(stream.Name), Mode: 0o666}, counter{content, done}); err != nil {
-			return err
-		}
-	}
-	switch _, err := io.ReadFull(content, make([]byte, 1)); {
-	case err == nil:
-		return fmt.Errorf("%w: data follows its end", archive.ErrInvalid)
-	case err != io.EOF:
-		return err
-	}
-	return stage.Sync()
-}
-
-// A counter adds the bytes that are read to a total.
-type counter struct {
-	io.Reader
-	total *atomic.Int64
-}
-
-func (c counter) Read(b []byte) (int, error) {
-	n, err := c.Reader.Read(b)
-	c.total.Add(int64(n))
-	return n, err
-}
-
-// unwritable explains an error of the file system.
-func (o *GetOptions) unwritable(err error) error {
-	if files.IsDiskFull(err) {
-		return &toldError{fmt.Errorf("no space left on the disk of %s; free some space there, or choose another --dir", o.Dir), "the disk is full"}
-	}
-	if e, ok := errors.AsType[*fs.PathError](err); ok {
-		return &toldError{fmt.Errorf("cannot write to %s: %w; correct that, or choose another --dir", o.Dir, err), "cannot write a file: " + e.Err.Error()}
-	}
-	return err
 }

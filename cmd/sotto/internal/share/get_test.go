@@ -3,19 +3,25 @@ package share
 import (
 	"archive/tar"
 	"bytes"
+	"encoding/binary"
+	"errors"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/archive"
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/meet"
+	"github.com/sotto-relay/sotto/internal/files"
 )
 
 // offered is a folder named d, with up to 10 bytes in 4 entries.
@@ -46,15 +52,18 @@ func tarOf(t testing.TB, headers ...tar.Header) []byte {
 }
 
 // receive unpacks content into a new folder, and returns the modes of all that is then in its parent.
-func receive(t *testing.T, content []byte) (map[string]fs.FileMode, error) {
+func receive(t *testing.T, format int, content []byte) (map[string]fs.FileMode, error) {
 	parent := t.TempDir()
-	stage, err := archive.NewStage(filepath.Join(parent, "target"))
-	require.NoError(t, err)
-	result := unpack(stage, offered, bytes.NewReader(content), new(atomic.Int64))
-	if result == nil {
-		_, result = stage.Commit()
+	d, tree := beginIn(t, filepath.Join(parent, "target"), offered)
+	_, skipped, result := unpack(offered, format, bytes.NewReader(content), tree, new(atomic.Int64))
+	if result == nil && skipped {
+		result = errors.New("skipped")
 	}
-	require.NoError(t, stage.Close())
+	if result == nil {
+		_, result = d.commit(func() error { return nil })
+	}
+	d.close(result != nil)
+	d.target.Close()
 	modes := make(map[string]fs.FileMode)
 	require.NoError(t, filepath.Walk(parent, func(path string, info fs.FileInfo, err error) error {
 		if err == nil && path != parent {
@@ -65,6 +74,29 @@ func receive(t *testing.T, content []byte) (map[string]fs.FileMode, error) {
 		return err
 	}))
 	return modes, result
+}
+
+// beginIn accepts an offer in the folder.
+func beginIn(t *testing.T, dir string, o *offer) (*directory, *archive.Tree) {
+	target, err := archive.OpenTarget(dir)
+	require.NoError(t, err)
+	t.Cleanup(target.Close)
+	d := &directory{console: &console.Console{Stderr: io.Discard}, path: dir, target: target}
+	require.NoError(t, d.prepare(o))
+	sink, err := d.begin(nil, func(notice) error { return nil })
+	require.NoError(t, err)
+	return d, sink.(*archive.Tree)
+}
+
+// recordsOf converts as much of an archive as can be read.
+func recordsOf(tar []byte) []byte {
+	var b bytes.Buffer
+	w := &recordWriter{out: directOutput{newContentWriter(func(m ...byte) error { b.Write(m[1:]); return nil }, false)}}
+	if in := bytes.NewReader(tar); archive.ReadTar(in, w) == nil {
+		_ = w.Close()
+		_, _ = b.ReadFrom(in)
+	}
+	return b.Bytes()
 }
 
 func badArchives(t testing.TB) map[string][]byte {
@@ -80,6 +112,7 @@ func badArchives(t testing.TB) map[string][]byte {
 		"hard link":         tarOf(t, d, file("d/x", 1), tar.Header{Typeflag: tar.TypeLink, Name: "d/y", Linkname: "d/x"}),
 		"named pipe":        tarOf(t, d, tar.Header{Typeflag: tar.TypeFifo, Name: "d/p"}),
 		"same name":         tarOf(t, d, dir("d/e"), file("d/x", 1), file("d/x", 1)),
+		"out of order":      tarOf(t, d, file("d/y", 1), file("d/x", 1)),
 		"not offered":       tarOf(t, d, file(".profile", 1)),
 		"too large":         tarOf(t, d, file("d/x", 6), file("d/y", 5)),
 		"too many":          tarOf(t, d, dir("d/1"), dir("d/2"), dir("d/3"), dir("d/4")),
@@ -91,23 +124,63 @@ func badArchives(t testing.TB) map[string][]byte {
 
 func TestBadArchivesLeaveNothing(t *testing.T) {
 	for name, content := range badArchives(t) {
-		left, err := receive(t, content)
-		assert.Error(t, err, name)
-		assert.Empty(t, left, name)
+		for format, content := range map[int][]byte{0: content, formatRecords: recordsOf(content)} {
+			left, err := receive(t, format, content)
+			assert.Error(t, err, name)
+			assert.Empty(t, left, name)
+		}
+	}
+}
+
+func TestBadRecordsAreRefused(t *testing.T) {
+	const size = 2 * archive.BlockSize
+	o := &offer{Items: []item{{Name: []byte("f"), Kind: kindFile, Size: size, Holes: size - archive.PageSize, Entries: 1}}}
+	block := func(pages int) []byte {
+		b := append([]byte{recordBlock}, make([]byte, archive.BlockSize)...)
+		for i := range pages {
+			b[1+i*archive.PageSize] = 1
+		}
+		return b
+	}
+	hole := func(size uint64) []byte { return binary.BigEndian.AppendUint64([]byte{recordHole}, size) }
+	try := func(sparse bool, records ...[]byte) error {
+		var b bytes.Buffer
+		w := &recordWriter{out: directOutput{newContentWriter(func(m ...byte) error { b.Write(m[1:]); return nil }, false)}}
+		require.NoError(t, w.Add(&archive.Entry{Path: "f", Type: archive.File, Size: size, Sparse: sparse}))
+		require.NoError(t, errors.Join(w.out.record(slices.Concat(records...)), w.EndFile(true), w.Close()))
+		d, tree := beginIn(t, t.TempDir(), o)
+		defer d.close(false)
+		_, _, err := unpack(o, formatRecords, &b, tree, new(atomic.Int64))
+		return err
+	}
+	assert.NoError(t, try(true, block(1), hole(archive.BlockSize)))
+	for name, err := range map[string]error{
+		"more data than offered":  try(true, block(1), block(1)),
+		"zeros that take room":    try(false, block(0), block(0)),
+		"hole in a plain file":    try(false, hole(size)),
+		"hole beyond the end":     try(true, hole(size+1)),
+		"hole within a block":     try(true, hole(1), hole(size-1)),
+		"empty hole":              try(true, hole(0), hole(size)),
+		"too short":               try(true, block(1)),
+		"kept without being seen": try(true, []byte{recordKeep}, hole(archive.BlockSize)),
+	} {
+		assert.ErrorIs(t, err, archive.ErrInvalid, name)
 	}
 }
 
 func TestSetuidIsDropped(t *testing.T) {
-	modes, err := receive(t, tarOf(t, dir("d"), file("d/x", 10)))
+	modes, err := receive(t, 0, tarOf(t, dir("d"), file("d/x", 10)))
 	require.NoError(t, err)
 	assert.Equal(t, fs.FileMode(0o700), modes["target/d/x"]&^0o077)
 }
 
 func FuzzUnpack(f *testing.F) {
-	f.Add(tarOf(f, dir("d"), symlink("d/l", ".."), dir("d/e"), file("d/e/x", 10)))
-	f.Add(badArchives(f)["through a link"])
-	f.Fuzz(func(t *testing.T, content []byte) {
-		left, err := receive(t, content)
+	for _, content := range [][]byte{tarOf(f, dir("d"), dir("d/e"), file("d/e/x", 10), symlink("d/l", "..")), badArchives(f)["through a link"]} {
+		f.Add(0, content)
+		f.Add(formatRecords, recordsOf(content))
+	}
+	f.Fuzz(func(t *testing.T, format int, content []byte) {
+		left, err := receive(t, format, content)
 		assert.Equal(t, err != nil, len(left) == 0)
 		assert.LessOrEqual(t, len(left), 1+4)
 		for path := range left {
@@ -128,7 +201,8 @@ func TestParseOffer(t *testing.T) {
 	with := func(old, new string) string { return strings.Replace(good, old, new, 1) }
 	for _, items := range []string{
 		"", with("YQ==", ""), with("YQ==", "Li4="), with("YQ==", "YS9i"), with("stream", "device"), with(":0", ":-1"),
-		with(":0", ":9223372036854775807"), with(":1", ":2"), with("stream", "file") + "," + good, good + "," + with("YQ==", "Yg=="),
+		with(":0", ":9223372036854775807"), with(":1", ":2"), with(":0", `:0,"holes":1`), with(`"stream","size":0,"entries":1`, `"folder","size":0,"entries":1152921504606846976`),
+		with("stream", "file") + "," + good, good + "," + with("YQ==", "Yg=="),
 	} {
 		assert.Error(t, parse(items), items)
 	}
@@ -144,10 +218,30 @@ func FuzzParseOffer(f *testing.F) {
 	})
 }
 
-func TestFileThatIsRewrittenFails(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "file")
-	require.NoError(t, os.WriteFile(path, []byte("content"), 0o600))
-	p := archive.Packer{Tar: tar.NewWriter(io.Discard), Strict: true}
-	p.Prepare = func(*tar.Header) error { return os.Chtimes(path, time.Time{}, time.Unix(1, 0)) }
-	assert.ErrorContains(t, p.Add(path, "file"), "changed while it was being read")
+func TestSizeAllowsForEachEntry(t *testing.T) {
+	links := item{Name: []byte("links"), Kind: kindFolder, Entries: 4096}
+	assert.Equal(t, "links/ (16.0 MiB, entries: 4095)", links.String())
+
+	target, err := archive.OpenTarget(t.TempDir())
+	require.NoError(t, err)
+	defer target.Close()
+	links.Entries = 1 << 45
+	d := &directory{path: t.TempDir(), target: target}
+	defer d.close(true)
+	if _, known := files.FreeSpace(d.path); known {
+		assert.ErrorContains(t, d.prepare(&offer{Items: []item{links}}), "no space on the disk")
+	}
+}
+
+func FuzzNotice(f *testing.F) {
+	f.Add([]byte(`{"path":"G1sySg==","reason":"\u001b[2J\n"}`))
+	f.Add([]byte(`{"path":"YQ==","savedAs":"Gw=="}`))
+	f.Fuzz(func(t *testing.T, body []byte) {
+		var out strings.Builder
+		b := &noticeBoard{Options: &meet.Options{Account: &account.Account{Console: &console.Console{Stderr: &out}}}}
+		b.accepted.Store(true)
+		if b.receive(body) == nil {
+			assert.Regexp(t, "^[^\x1b\n\r]*\n$", out.String())
+		}
+	})
 }

@@ -10,18 +10,26 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/meet"
 	"github.com/sotto-relay/sotto/relay/client/channel"
 )
 
 // The first byte of each message.
 const (
 	msgOffer    = 1 // sender: the offer, in JSON
-	msgAccept   = 2 // receiver
+	msgAccept   = 2 // receiver: nothing for tar, or else the format and whether it can resume
 	msgData     = 3 // sender: a part of the content
 	msgProgress = 4 // receiver: the bytes of files that it has written, as u64
 	msgEnd      = 5 // sender: the content is complete
 	msgDone     = 6 // receiver: everything is on disk
 	msgFail     = 7 // either: why it gives up, as text
+
+	// These are sent only to a side that knows formatRecords.
+	msgCompressed = 8  // sender: like msgData, as a zstd frame
+	msgHashes     = 9  // sender: the hashes of blocks that it is about to send
+	msgLacks      = 10 // receiver: which of those it needs, as a bitmap
+	msgNotice     = 11 // either: an entry that is left out or renamed, in JSON
+	msgLater      = 12 // receiver, instead of msgAccept: why it cannot answer, as text
 )
 
 const (
@@ -35,7 +43,10 @@ const (
 var errProtocol = errors.New("the other side has sent an unexpected message")
 
 // A peerError is the reason that the other side has given for a failure.
-type peerError struct{ role, reason string }
+type peerError struct {
+	role, reason string
+	later        bool // the receiver wants to try again with the same code
+}
 
 func (e *peerError) Error() string {
 	return fmt.Sprintf("the %s has stopped the transfer: %.*q", e.role, maxReason, e.reason)
@@ -49,37 +60,45 @@ type toldError struct {
 
 func (e *toldError) Unwrap() error { return e.error }
 
+// A laterError asks the sender to keep the code valid.
+type laterError struct{ toldError }
+
 // A link carries the messages of one transfer. It reads all the time, so a side learns of the other's
 // failure whatever it is waiting for.
 type link struct {
 	ch       *channel.Channel
 	ctx      context.Context // ends with an interrupt, the channel or the other side; see its cause
 	incoming chan []byte
+	lacks    chan []byte  // buffered, so that these answers do not hold up what follows them
 	done     atomic.Int64 // the bytes of files that the receiver has written
+	notices  *noticeBoard
 }
 
 // converse calls do with a link to the peer, whose role is given, and closes the channel. If do fails, it
 // tries to tell the peer why, for up to timeout.
-func converse(interrupt context.Context, ch *channel.Channel, role string, timeout time.Duration, do func(*link) error) error {
+func converse(interrupt context.Context, ch *channel.Channel, role string, timeout time.Duration, notices *noticeBoard, do func(*link) error) error {
 	ctx, cancel := context.WithCancelCause(interrupt)
-	l := &link{ch: ch, ctx: ctx, incoming: make(chan []byte)}
+	l := &link{ch: ch, ctx: ctx, incoming: make(chan []byte), lacks: make(chan []byte, maxUnanswered), notices: notices}
 	go func() { cancel(l.read(role)) }()
 	err := do(l)
 	cancel(nil)
-	if err == nil || errors.As(err, new(*peerError)) {
+	if err == nil || err == meet.ErrWaitAgain || errors.As(err, new(*peerError)) {
 		_ = ch.Close() // the outcome is known
 		return err
 	}
-	reason, parent := err.Error(), interrupt
+	kind, reason, parent := byte(msgFail), err.Error(), interrupt
 	if told, ok := errors.AsType[*toldError](err); ok {
 		reason = told.reason
 	}
+	if later, ok := errors.AsType[*laterError](err); ok {
+		kind, reason = msgLater, later.reason
+	}
 	if interrupt.Err() != nil {
-		reason, parent, timeout = console.ErrInterrupted.Error(), context.WithoutCancel(interrupt), farewellTime
+		kind, reason, parent, timeout = msgFail, console.ErrInterrupted.Error(), context.WithoutCancel(interrupt), farewellTime
 	}
 	farewell, stop := context.WithTimeout(parent, timeout)
 	defer stop()
-	if ch.Send(farewell, append([]byte{msgFail}, reason[:min(len(reason), maxReason)]...)) != nil || ch.Shutdown(farewell) != nil {
+	if ch.Send(farewell, append([]byte{kind}, reason[:min(len(reason), maxReason)]...)) != nil || ch.Shutdown(farewell) != nil {
 		ch.Abort() // which does not wait behind the content
 	}
 	return err
@@ -93,13 +112,21 @@ func (l *link) read(role string) error {
 		case err == io.EOF:
 			return channel.ErrPeerClosed
 		case errors.Is(err, channel.ErrAborted): // see converse
-			return &peerError{role, console.ErrInterrupted.Error()}
+			return &peerError{role: role, reason: console.ErrInterrupted.Error()}
 		case err != nil:
 			return err
 		case len(m) == 0:
 			return errProtocol
-		case m[0] == msgFail:
-			return &peerError{role, string(m[1:])}
+		case m[0] == msgFail, m[0] == msgLater:
+			return &peerError{role, string(m[1:]), m[0] == msgLater}
+		case m[0] == msgNotice:
+			if err := l.notices.receive(m[1:]); err != nil {
+				return err
+			}
+			continue
+		case m[0] == msgLacks && role == "receiver" && len(l.lacks) < cap(l.lacks):
+			l.lacks <- m[1:]
+			continue
 		case m[0] == msgProgress && len(m) == 1+8 && role == "receiver":
 			l.done.Store(int64(binary.BigEndian.Uint64(m[1:]) % maxTotal))
 			continue
@@ -117,6 +144,15 @@ func (l *link) next() (kind byte, body []byte, err error) {
 		return m[0], m[1:], nil
 	case <-l.ctx.Done():
 		return 0, nil, context.Cause(l.ctx)
+	}
+}
+
+func (l *link) nextLacks() ([]byte, error) {
+	select {
+	case body := <-l.lacks:
+		return body, nil
+	case <-l.ctx.Done():
+		return nil, context.Cause(l.ctx)
 	}
 }
 
@@ -138,59 +174,4 @@ func (l *link) send(message ...byte) error {
 			return err
 		}
 	}
-}
-
-// A contentWriter sends what is written to it in messages of up to chunkSize.
-type contentWriter struct {
-	link    *link
-	message []byte
-}
-
-func newContentWriter(l *link) *contentWriter {
-	return &contentWriter{l, append(make([]byte, 0, 1+chunkSize), msgData)}
-}
-
-func (w *contentWriter) Write(b []byte) (written int, err error) {
-	for written < len(b) && err == nil {
-		n := min(len(b)-written, cap(w.message)-len(w.message))
-		w.message = append(w.message, b[written:written+n]...)
-		if written += n; len(w.message) == cap(w.message) {
-			err = w.flush()
-		}
-	}
-	return written, err
-}
-
-func (w *contentWriter) flush() error {
-	message := w.message
-	w.message = w.message[:1]
-	return w.link.send(message...)
-}
-
-// A contentReader returns the content, and io.EOF only after the sender has declared it complete.
-type contentReader struct {
-	link *link
-	rest []byte
-	err  error
-}
-
-func (r *contentReader) Read(b []byte) (int, error) {
-	for len(r.rest) == 0 {
-		if r.err != nil {
-			return 0, r.err
-		}
-		switch kind, body, err := r.link.next(); {
-		case err != nil:
-			r.err = err
-		case kind == msgData:
-			r.rest = body
-		case kind == msgEnd:
-			r.err = io.EOF
-		default:
-			r.err = errProtocol
-		}
-	}
-	n := copy(b, r.rest)
-	r.rest = r.rest[n:]
-	return n, nil
 }

@@ -3,11 +3,9 @@
 package share
 
 import (
-	"archive/tar"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/archive"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
@@ -15,7 +13,11 @@ import (
 
 const offerVersion = 1
 
-// maxTotal bounds the bytes and entries of an offer, so that no sum overflows.
+// formatRecords is the format of the content that can resume and leave entries out. It is used if both
+// sides know it. Otherwise, the content is a tar archive.
+const formatRecords = 2
+
+// maxTotal bounds the bytes of an offer, with a page for each entry, so that no sum overflows.
 const maxTotal = 1 << 60
 
 // The kinds of items.
@@ -28,6 +30,7 @@ const (
 // An offer announces what the sender has. Its names and text are bytes, since they need not be UTF-8.
 type offer struct {
 	Version int    `json:"version"`
+	Format  int    `json:"format,omitempty"` // the latest that the sender knows
 	Text    []byte `json:"text,omitempty"`
 	Items   []item `json:"items,omitempty"` // a stream can only be the last
 }
@@ -36,8 +39,9 @@ type offer struct {
 type item struct {
 	Name    []byte `json:"name"`
 	Kind    string `json:"kind"`
-	Size    int64  `json:"size"`    // of all its files; zero for a stream
-	Entries int64  `json:"entries"` // its files, folders and links, including itself
+	Size    int64  `json:"size"`            // of all its files; zero for a stream
+	Holes   int64  `json:"holes,omitempty"` // the part of Size that takes no room
+	Entries int64  `json:"entries"`         // its files, folders and links, including itself
 }
 
 func parseOffer(data []byte) (*offer, error) {
@@ -54,9 +58,9 @@ func parseOffer(data []byte) (*offer, error) {
 	for i, it := range o.Items {
 		name := string(it.Name)
 		knownKind := it.Kind == kindFolder || it.Entries == 1 && (it.Kind == kindFile || it.Kind == kindStream && i == len(o.Items)-1)
-		total += it.Size + it.Entries
+		total += it.Size + it.Entries*archive.PageSize
 		if !archive.IsName(name) || len(name) > maxName || names[name] || !knownKind ||
-			it.Size < 0 || it.Entries < 1 || max(it.Size, it.Entries, total) > maxTotal {
+			it.Holes < 0 || it.Size < it.Holes || it.Entries < 1 || it.Entries > maxTotal/archive.PageSize || max(it.Size, total) > maxTotal {
 			return nil, fmt.Errorf("the offer has an invalid item, %.200q", name)
 		}
 		names[name] = true
@@ -75,7 +79,26 @@ func (o *offer) totals() (size, entries int64) {
 	return size, entries
 }
 
-// split returns the items that travel in the archive, and the stream if there is one.
+// room returns the bytes that the items, other than a stream, may take on a disk.
+func (o *offer) room() (room int64) {
+	for _, it := range o.Items {
+		room += it.room()
+	}
+	return room
+}
+
+func (it item) room() int64 { return it.Size - it.Holes + it.Entries*archive.PageSize }
+
+// resumable returns the names of the items that are not a stream.
+func (o *offer) resumable() (names [][]byte) {
+	archived, _ := o.split()
+	for _, it := range archived {
+		names = append(names, it.Name)
+	}
+	return names
+}
+
+// split returns the items that travel as entries, and the stream if there is one.
 func (o *offer) split() (archived []item, stream *item) {
 	if last := len(o.Items) - 1; last >= 0 && o.Items[last].Kind == kindStream {
 		return o.Items[:last], &o.Items[last]
@@ -106,25 +129,15 @@ func (o *offer) title() string {
 // String returns a line for the user.
 func (it item) String() string {
 	name := console.Printable(string(it.Name))
+	var holes string
+	if it.Holes > 0 {
+		holes = fmt.Sprintf(" and %s of holes", console.InUnits(it.Holes))
+	}
 	switch it.Kind {
 	case kindStream:
 		return name + " (unknown size)"
 	case kindFolder:
-		return fmt.Sprintf("%s/ (%s, entries: %d)", name, console.InUnits(it.Size), it.Entries-1)
+		return fmt.Sprintf("%s/ (%s%s, entries: %d)", name, console.InUnits(it.room()), holes, it.Entries-1)
 	}
-	return fmt.Sprintf("%s (%s)", name, console.InUnits(it.Size))
-}
-
-// spend takes an entry of the archive from what is left of the item, and reports whether it was covered.
-func (it *item) spend(h *tar.Header) bool {
-	top, rest, _ := strings.Cut(h.Name, "/")
-	want := byte(tar.TypeReg)
-	if it.Kind == kindFolder {
-		want = tar.TypeDir
-	}
-	if top != string(it.Name) || rest == "" && h.Typeflag != want || h.Size < 0 || h.Size > it.Size || it.Entries == 0 {
-		return false
-	}
-	it.Size, it.Entries = it.Size-h.Size, it.Entries-1
-	return true
+	return fmt.Sprintf("%s (%s%s)", name, console.InUnits(it.Size-it.Holes), holes)
 }

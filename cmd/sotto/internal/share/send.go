@@ -1,23 +1,19 @@
 package share
 
 import (
-	"archive/tar"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/archive"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/meet"
-	"github.com/sotto-relay/sotto/internal/files"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/channel"
 )
@@ -25,32 +21,34 @@ import (
 // SendOptions holds the arguments of sotto share.
 type SendOptions struct {
 	*meet.Options
-	Paths  []string // "-" is standard input
-	Name   string   // for the only path; empty for its own
-	Text   string
-	Local  bool   // embed a relay, and replace the Account with one at that relay
-	Listen string // HOST:PORT of that relay; empty for a free port on the local network
+	Paths   []string // "-" is standard input
+	Exclude *archive.Patterns
+	Name    string // for the only path; empty for its own
+	Text    string
+	Local   bool   // embed a relay, and replace the Account with one at that relay
+	Listen  string // HOST:PORT of that relay; empty for a free port on the local network
 }
 
 // A sender is one run of sotto share.
 type sender struct {
 	*SendOptions
-	offer    offer
-	sources  []string  // the path of each item
-	measured time.Time // when the sizes in the offer were found
+	*sources
+	format  int  // of the content
+	resumes bool // the receiver has files of an earlier transfer
 }
 
 // Send offers files and text under a new code, and returns nil when the receiver has them on disk.
 func Send(ctx context.Context, o *SendOptions) error {
 	ctx, stop := o.Console.UntilHangUp(ctx, 0)
 	defer stop()
-	s := &sender{SendOptions: o}
-	if err := s.list(); err != nil {
+	sources, err := findSources(o)
+	if err != nil {
 		return fmt.Errorf("cannot share: %w", err)
 	}
-	if _, err := s.measure(ctx); err != nil { // before a code is passed on
+	if _, err := sources.scan(ctx); err != nil { // before a code is passed on
 		return err
 	}
+	sources.warn(o.Console)
 	if o.Local {
 		stop, err := o.embedRelay()
 		if err != nil {
@@ -58,88 +56,13 @@ func Send(ctx context.Context, o *SendOptions) error {
 		}
 		defer stop()
 	}
-	return o.Run(ctx, meet.PurposeShare, func(ctx context.Context, c *client.Client, ch *channel.Channel) error {
-		return converse(ctx, ch, "receiver", o.Timeout, func(l *link) error { return s.transfer(c, l) })
-	})
-}
-
-// list makes an item for each path, with a name of its own but no size yet.
-func (s *sender) list() error {
-	s.offer = offer{Version: offerVersion, Text: []byte(s.Text)}
-	var streams, others []string
-	kinds := make(map[string]string)
-	for _, path := range s.Paths {
-		if path != "-" {
-			path = console.ArgumentPath(path)
-		}
-		kind, err := kindOf(path)
-		switch kinds[path] = kind; {
-		case err != nil:
-			return err
-		case kind == kindStream:
-			streams = append(streams, path)
-		default:
-			others = append(others, path)
-		}
+	s, notices := &sender{SendOptions: o, sources: sources}, &noticeBoard{Options: o.Options}
+	if err := o.Run(ctx, meet.PurposeShare, func(ctx context.Context, c *client.Client, ch *channel.Channel) error {
+		return converse(ctx, ch, "receiver", o.Timeout, notices, func(l *link) error { return s.transfer(c, l) })
+	}); err != nil {
+		return err
 	}
-	if len(streams) > 1 {
-		return fmt.Errorf("both %s and %s are pipes, and only one can be sent at a time", streams[0], streams[1])
-	}
-	s.sources = append(others, streams...)
-	taken := make(map[string]bool)
-	for _, path := range s.sources {
-		own := "stdin"
-		if path != "-" {
-			own = archive.BaseName(path)
-		}
-		name := cmp.Or(s.Name, own)
-		for n := 2; taken[name]; n++ {
-			name = files.NumberedName(own, n)
-		}
-		if taken[name] = true; name != cmp.Or(s.Name, own) {
-			s.Console.Warnf("%s is offered as %s, because another path has the same name", path, name)
-		}
-		s.offer.Items = append(s.offer.Items, item{Name: []byte(name), Kind: kinds[path], Entries: 1})
-	}
-	return nil
-}
-
-func kindOf(path string) (string, error) {
-	if path == "-" {
-		return kindStream, nil
-	}
-	switch info, err := os.Stat(path); {
-	case err != nil:
-		return "", fmt.Errorf("%w; the arguments are files or folders, and text goes after -m", err)
-	case info.IsDir():
-		return kindFolder, nil
-	case info.Mode().IsRegular():
-		return kindFile, nil
-	case info.Mode()&fs.ModeNamedPipe != 0:
-		return kindStream, nil
-	}
-	return "", fmt.Errorf("%s is not a regular file, folder or pipe", path)
-}
-
-// measure brings the sizes in the offer up to date, unless they are fresh, and returns its message.
-func (s *sender) measure(ctx context.Context) ([]byte, error) {
-	if time.Since(s.measured) > time.Second {
-		if err := await(ctx, func() (err error) {
-			archived, _ := s.offer.split()
-			for i := 0; i < len(archived) && err == nil; i++ {
-				archived[i].Size, archived[i].Entries, err = archive.Measure(s.sources[i])
-			}
-			return unreadable(err)
-		}); err != nil {
-			return nil, err
-		}
-		s.measured = time.Now()
-	}
-	message, err := json.Marshal(s.offer)
-	if len(message) >= channel.MaxMessage {
-		return nil, fmt.Errorf("%d paths and their text are too much for one offer; share the folder that contains them", len(s.sources))
-	}
-	return append([]byte{msgOffer}, message...), err
+	return notices.result()
 }
 
 // await returns the result of do, or returns early when ctx ends, since a read cannot be interrupted.
@@ -157,16 +80,41 @@ func await(ctx context.Context, do func() error) error {
 	}
 }
 
-// unreadable explains an error of the file system.
-func unreadable(err error) error {
-	if e, ok := errors.AsType[*fs.PathError](err); ok {
-		return &toldError{fmt.Errorf("cannot read %s: %w", e.Path, e.Err), "cannot read a file: " + e.Err.Error()}
+func (s *sender) transfer(c *client.Client, l *link) error {
+	if err := s.propose(l); err != nil {
+		return err
 	}
-	return err
+	if !s.JSON {
+		s.report("", "sending "+s.offer.title(), -1)
+	}
+	stop := startMeter(s.Options, c, l, &s.offer, func(int64) {})
+	var streamed int64
+	err := await(l.ctx, func() (err error) {
+		streamed, err = s.sendContent(l)
+		return err
+	})
+	if err == nil {
+		_, err = l.expect(msgDone)
+	}
+	if stop(); err != nil {
+		if s.format == formatRecords && l.done.Load() > 0 && len(s.listings) > 0 {
+			s.Console.Warnf("to continue, repeat both commands with a new code; what the other side has kept is not sent again")
+		}
+		return err
+	}
+	reportPath(s.Options, l)
+	reportStream(s.Console, &s.offer, streamed)
+	if l.notices.missing.Load() == 0 {
+		s.report("done", "the other side has received "+s.offer.title(), l.done.Load())
+	} else {
+		s.report("incomplete", "the other side has received a part of "+s.offer.title(), l.done.Load())
+	}
+	return nil
 }
 
-func (s *sender) transfer(c *client.Client, l *link) error {
-	message, err := s.measure(l.ctx)
+// propose returns nil when the receiver has accepted the offer.
+func (s *sender) propose(l *link) error {
+	message, err := s.scan(l.ctx)
 	if err != nil {
 		return err
 	}
@@ -174,22 +122,29 @@ func (s *sender) transfer(c *client.Client, l *link) error {
 		return err
 	}
 	s.report("connected", "the other side is connected; waiting for it to accept", -1)
-	if _, err := l.expect(msgAccept); err != nil {
+	body, err := l.expect(msgAccept)
+	if peer, ok := errors.AsType[*peerError](err); ok && peer.later && len(s.offer.Items) > 0 { // a text alone needs no answer
+		s.report("waiting", fmt.Sprintf("the other side could not answer (%.*q); waiting again with the same code", maxReason, peer.reason), -1)
+		return meet.ErrWaitAgain
+	}
+	if err != nil {
 		return err
 	}
-	if !s.JSON {
-		s.report("", "sending "+s.offer.title(), -1)
+	l.notices.accepted.Store(true)
+	switch {
+	case len(body) >= 2 && body[0] == formatRecords:
+		s.format, s.resumes = formatRecords, body[1]&1 != 0
+	case len(body) != 0:
+		return errProtocol
+	case len(s.problems) > 0:
+		return tooOld(s.problems[0])
 	}
-	stop := startMeter(s.Options, c, l, &s.offer, func(int64) {})
-	err = await(l.ctx, func() error { return unreadable(s.sendContent(l)) })
-	if err == nil {
-		_, err = l.expect(msgDone)
-	}
-	if stop(); err == nil {
-		reportPath(s.Options, l)
-		s.report("done", "the other side has received "+s.offer.title(), l.done.Load())
-	}
-	return err
+	return nil
+}
+
+// tooOld is the error for an entry of which a receiver of the tar format would not learn that it is missing.
+func tooOld(n notice) error {
+	return fmt.Errorf("cannot transfer %s: %s; the receiver's sotto is too old to go on without it, so upgrade that, or share again with --exclude", n.Path, n.Reason)
 }
 
 // report prints a step of the transfer. size is left out if it is negative.
@@ -205,67 +160,87 @@ func (s *sender) report(step, text string, size int64) {
 	}
 }
 
-func (s *sender) sendContent(l *link) error {
-	w := newContentWriter(l)
-	archived, stream := s.offer.split()
-	packer := archive.Packer{Tar: tar.NewWriter(w), Warnf: s.Console.Warnf, Strict: true}
-	warned := false
-	for i, left := range archived {
-		packer.Prepare = func(h *tar.Header) error {
-			h.Format = tar.FormatPAX // which keeps fractions of a second
-			if !warned && pointsOutside(h) {
-				warned = true
-				s.Console.Warnf("links such as %s point outside their folder; they are sent as links, without their targets", h.Name)
-			}
-			if !left.spend(h) {
-				return fmt.Errorf("%s has grown or changed since it was offered; share it again", left.Name)
-			}
-			return nil
-		}
-		if err := packer.Add(s.sources[i], string(left.Name)); err != nil {
-			return err
-		}
+// sendContent returns the size of the stream.
+func (s *sender) sendContent(l *link) (streamed int64, err error) {
+	w := newContentWriter(l.send, s.format == formatRecords)
+	var sink closingSink = &recordWriter{out: directOutput{w}}
+	switch {
+	case s.format != formatRecords:
+		sink = archive.NewTarWriter(w)
+	case s.resumes:
+		sink = &recordWriter{out: &resumingOutput{content: w, answer: l.nextLacks}}
 	}
-	if err := cmp.Or(packer.Tar.Close(), w.flush()); err != nil {
-		return err
-	}
-	if stream != nil {
-		if err := s.sendStream(l, s.sources[len(archived)]); err != nil {
-			return err
+	packer := archive.Packer{Exclude: s.exclude, LeftOut: func(path string, why error) error {
+		isTolerated := why == archive.ErrSpecial || why == archive.ErrAppended || why == archive.ErrVanished && strings.Contains(path, "/")
+		if s.format != formatRecords && !isTolerated {
+			return tooOld(leftOut(path, why))
+		}
+		return l.announce(leftOut(path, why), &s.offer, s.format)
+	}}
+	watcher := &linkWatcher{Sink: sink, console: s.Console}
+	for i, listing := range s.listings {
+		if err := packer.Pack(watcher, s.paths[i], string(s.offer.Items[i].Name), listing); err != nil {
+			return 0, err
 		}
 	}
-	return l.send(msgEnd)
+	if err := cmp.Or(sink.Close(), w.flush()); err != nil {
+		return 0, err
+	}
+	if _, stream := s.offer.split(); stream != nil {
+		if streamed, err = s.sendStream(l.ctx, w, s.paths[len(s.listings)]); err != nil {
+			return 0, err
+		}
+	}
+	return streamed, l.send(msgEnd)
 }
 
-// pointsOutside reports whether an entry is a link whose target is not within its item.
-func pointsOutside(h *tar.Header) bool {
-	_, within, _ := strings.Cut(h.Name, "/")
-	return h.Typeflag == tar.TypeSymlink && (filepath.IsAbs(h.Linkname) || !filepath.IsLocal(filepath.Join(filepath.Dir(within), h.Linkname)))
+type closingSink interface {
+	archive.Sink
+	io.Closer
 }
 
-// sendStream sends each read at once, since the next may take long.
-func (s *sender) sendStream(l *link, path string) error {
+// A linkWatcher warns once of links whose targets are not within their item.
+type linkWatcher struct {
+	archive.Sink
+	console *console.Console
+	warned  bool
+}
+
+func (w *linkWatcher) Add(e *archive.Entry) error {
+	_, within, _ := strings.Cut(e.Path, "/")
+	if !w.warned && e.Type == archive.Link && (path.IsAbs(e.Target) || filepath.IsAbs(e.Target) || !filepath.IsLocal(path.Join(path.Dir(within), e.Target))) {
+		w.warned = true
+		w.console.Warnf("links such as %s point outside their folder; they are sent as links, without their targets", e.Path)
+	}
+	return w.Sink.Add(e)
+}
+
+// sendStream sends each read at once, since the next may take long. It returns the size.
+func (s *sender) sendStream(ctx context.Context, w *contentWriter, file string) (int64, error) {
 	source := s.Console.Stdin
-	if path != "-" {
-		f, err := os.Open(path)
+	if file != "-" {
+		f, err := os.Open(file)
 		if err != nil {
-			return err
+			return 0, explainRead(err)
 		}
 		defer f.Close()
 		source = f
 	}
-	message := make([]byte, 1+chunkSize)
-	message[0] = msgData
-	for {
-		n, err := source.Read(message[1:])
-		if n > 0 {
-			err = cmp.Or(l.send(message[:1+n]...), err)
-		}
-		if err == io.EOF {
-			return s.Console.ConfirmEnd(l.ctx)
-		}
-		if err != nil {
-			return err
-		}
+	flushing := writerFunc(func(b []byte) error {
+		_, err := w.Write(b)
+		return cmp.Or(err, w.flush())
+	})
+	size, err := io.CopyBuffer(flushing, struct{ io.Reader }{source}, make([]byte, chunkSize)) // a file would use a smaller buffer
+	if err != nil {
+		return 0, explainRead(err)
 	}
+	return size, s.Console.ConfirmEnd(ctx)
+}
+
+// explainRead explains an error of the file system.
+func explainRead(err error) error {
+	if e, ok := errors.AsType[*os.PathError](err); ok {
+		return &toldError{fmt.Errorf("cannot read %s: %w", e.Path, e.Err), "cannot read a file: " + e.Err.Error()}
+	}
+	return err
 }

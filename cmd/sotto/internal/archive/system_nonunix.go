@@ -1,0 +1,16 @@
+//go:build !(linux || darwin || freebsd)
+
+package archive
+
+import (
+	"io/fs"
+	"os"
+
+	"github.com/sotto-relay/sotto/internal/files"
+)
+
+func nextData(_ *os.File, from, limit int64) (start, end int64) { return from, limit }
+
+func syncFile(f *os.File) error { return files.Sync(f) }
+
+func sameOwner(fs.FileInfo, fs.FileInfo) bool { return true }

@@ -1,0 +1,245 @@
+package archive
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/sotto-relay/sotto/internal/files"
+)
+
+// fewEntries is how many entries are synced one by one. Syncing the whole file system is faster for more,
+// but also waits for what other programs have written.
+const fewEntries = 8
+
+// A Tree is the Sink that stores entries in a Stage. It creates each in one of the folders that it has open, and
+// never looks a path up in the file system. So no path can lead through a link, or out of the stage.
+type Tree struct {
+	// Renamed and LeftOut report what the file system cannot store as it is. Their error ends the transfer.
+	Renamed func(path, name string) error
+	LeftOut func(path string, why error) error
+
+	dir      string // within the target
+	kept     *keptFiles
+	syncEach bool
+	open     []openFolder // the tree itself, and the path to the latest entry
+	file     *outFile     // nil between files
+	tops     []*node
+	readOnly []*node // folders
+	hasData  bool    // of files that are not streams
+	buffer   []byte
+}
+
+// A node is where an entry has been stored.
+type node struct {
+	parent        *node // nil at the top
+	name, offered string
+}
+
+// path returns the path of n, given the names of the nodes at the top.
+func (n *node) path(tops map[*node]string) string {
+	if n.parent == nil {
+		return tops[n]
+	}
+	return filepath.Join(n.parent.path(tops), n.name)
+}
+
+type openFolder struct {
+	root    *os.Root
+	node    *node
+	modTime time.Time
+}
+
+func newTree(root *os.Root, dir string, kept *keptFiles, entries int64) *Tree {
+	return &Tree{dir: dir, kept: kept, syncEach: entries <= fewEntries || !canSyncFS, open: []openFolder{{root: root}}}
+}
+
+func (t *Tree) innermost() openFolder { return t.open[len(t.open)-1] }
+
+func (t *Tree) Add(e *Entry) (err error) {
+	depth, offered := strings.Count(e.Path, "/"), path.Base(e.Path)
+	if err := t.closeFolders(depth); err != nil {
+		return err
+	}
+	parent := t.innermost()
+	n := &node{parent: parent.node, offered: offered}
+	switch e.Type {
+	case File:
+		err = t.addFile(parent.root, n, e)
+	case Folder:
+		err = t.addFolder(parent.root, n, e)
+	case Link:
+		n.name, err = createUnderAnyName(offered, func(name string) error { return parent.root.Symlink(filepath.FromSlash(e.Target), name) })
+		if err != nil && !files.IsDiskFull(err) {
+			return t.LeftOut(e.Path, fmt.Errorf("the receiver cannot create this link: %w", withoutPath(err)))
+		}
+	}
+	if err != nil {
+		return err
+	}
+	if depth == 0 {
+		t.tops = append(t.tops, n)
+	}
+	if n.name != offered {
+		return t.Renamed(e.Path, n.name)
+	}
+	return nil
+}
+
+func (t *Tree) addFolder(parent *os.Root, n *node, e *Entry) (err error) {
+	if n.name, err = createUnderAnyName(n.offered, func(name string) error { return parent.Mkdir(name, e.Perm|0o700) }); err != nil {
+		return err
+	}
+	root, err := parent.OpenRoot(n.name)
+	if err != nil {
+		return err
+	}
+	if t.open = append(t.open, openFolder{root, n, e.ModTime}); e.Perm&0o200 == 0 {
+		t.readOnly = append(t.readOnly, n)
+	}
+	return nil
+}
+
+// closeFolders gives the folders below this depth their dates, now that they are complete.
+func (t *Tree) closeFolders(depth int) (err error) {
+	for len(t.open) > depth+1 && err == nil {
+		f := t.innermost()
+		t.open = t.open[:len(t.open)-1]
+		_ = f.root.Chtimes(".", time.Time{}, f.modTime) // not every file system can keep every date
+		if t.syncEach {
+			err = syncFolder(f.root)
+		}
+		err = cmp.Or(err, f.root.Close())
+	}
+	return err
+}
+
+func syncFolder(root *os.Root) error {
+	dir, err := root.Open(".")
+	if err != nil || runtime.GOOS == "windows" { // where that is impossible, as for files.SyncDir
+		_ = dir.Close()
+		return nil
+	}
+	return cmp.Or(syncFile(dir), dir.Close())
+}
+
+func (t *Tree) addFile(parent *os.Root, n *node, e *Entry) (err error) {
+	f := &outFile{entry: *e, claim: t.kept.claims[e.Path]}
+	n.name, err = createUnderAnyName(n.offered, func(name string) (err error) {
+		f.file, err = parent.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, e.Perm|0o400)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if f.name, t.file = n.name, f; f.claim == nil {
+		return nil
+	}
+	within := []string{t.dir}
+	for _, folder := range t.open[1:] {
+		within = append(within, folder.node.name)
+	}
+	return f.replaceWithKept(t.kept.root, filepath.Join(filepath.Join(within...), n.name))
+}
+
+func (t *Tree) Write(block []byte) error {
+	t.hasData = t.hasData || t.file.entry.Size > 0
+	return t.unlessTooLarge(func() error { return t.file.write(block) })
+}
+
+func (t *Tree) Hole(size int64) error {
+	return t.unlessTooLarge(func() error { return t.file.hole(size) })
+}
+
+// unlessTooLarge writes to the current file. Once that exceeds the limit of the file system, such as 4 GiB
+// on FAT32, it is left out, and the rest of it is ignored.
+func (t *Tree) unlessTooLarge(write func() error) error {
+	if t.file.tooLarge {
+		return nil
+	}
+	err := write()
+	if t.file.tooLarge = errors.Is(err, syscall.EFBIG); t.file.tooLarge {
+		return t.LeftOut(t.file.entry.Path, errors.New("it is too large for the receiver's file system"))
+	}
+	return err
+}
+
+func (t *Tree) EndFile(whole bool) error {
+	f, parent := t.file, t.innermost().root
+	if whole {
+		if err := t.unlessTooLarge(func() error { return f.finish(t.syncEach) }); err != nil {
+			return err
+		}
+	}
+	t.file = nil
+	delete(t.kept.claims, f.entry.Path)
+	if err := f.file.Close(); err != nil {
+		return err
+	}
+	if whole && !f.tooLarge {
+		_ = parent.Chtimes(f.name, time.Time{}, f.entry.ModTime) // as for folders
+		return nil
+	}
+	if len(t.open) == 1 {
+		t.tops = t.tops[:len(t.tops)-1]
+	}
+	return parent.Remove(f.name)
+}
+
+// CanResume reports whether files of earlier transfers have been taken over.
+func (t *Tree) CanResume() bool { return t.kept.unclaimed != nil }
+
+// Has reports whether an earlier transfer has left a block of the file with this SHA-256 hash. Ask before the
+// file is added, for its first block at least, and for the blocks in their order.
+func (t *Tree) Has(path string, number int64, hash [sha256.Size]byte) bool {
+	c := t.kept.claim(path)
+	if c == nil {
+		return false
+	}
+	if t.buffer == nil {
+		t.buffer = make([]byte, BlockSize)
+	}
+	if t.file != nil && t.file.claim == c {
+		return c.compare(t.file.file, number, hash, t.buffer)
+	}
+	f, err := t.kept.root.Open(c.file)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	return c.compare(f, number, hash, t.buffer)
+}
+
+// Keep takes the place of Write for each block for which Has has returned true.
+func (t *Tree) Keep(size int64) error {
+	return t.unlessTooLarge(func() error { return t.file.keep(size) })
+}
+
+// sync makes the entries durable. None may be added afterwards.
+func (t *Tree) sync(stage *os.File) error {
+	if err := t.closeFolders(0); err != nil || t.syncEach {
+		return err
+	}
+	return syncFS(stage)
+}
+
+// close keeps a file that is incomplete, unless it is a stream.
+func (t *Tree) close() {
+	if t.file != nil && t.file.entry.Size < 0 {
+		_ = t.EndFile(false)
+	} else if t.file != nil {
+		_ = t.file.file.Close()
+	}
+	for _, f := range t.open {
+		_ = f.root.Close()
+	}
+	t.file, t.open = nil, nil
+}

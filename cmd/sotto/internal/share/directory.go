@@ -1,0 +1,114 @@
+package share
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/archive"
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
+	"github.com/sotto-relay/sotto/internal/files"
+)
+
+// A directory is the destination that saves the items in a folder, and keeps them for later if the transfer fails.
+type directory struct {
+	console *console.Console
+	path    string
+	target  *archive.Target
+
+	offer     *offer
+	stage     *archive.Stage      // nil before prepare and after close
+	leftovers []*archive.Leftover // that will be resumed
+}
+
+func (d *directory) prepare(o *offer) (err error) {
+	if d.stage, err = d.target.NewStage(); err != nil {
+		if files.IsDiskFull(err) {
+			return explainWrite(d.path, err)
+		}
+		return &slipError{"the folder is not writable", fmt.Sprintf("choose another --dir than %s (%v)", d.path, errors.Unwrap(err))}
+	}
+	d.offer = o
+	room := o.room()
+	for _, l := range d.stage.Leftovers(o.resumable()) {
+		names := fmt.Sprintf("%.80s", bytes.Join(l.Names, []byte(", ")))
+		switch {
+		case l.CanResume():
+			d.leftovers, room = append(d.leftovers, l), room-l.Size-l.Files*archive.PageSize
+			if o.Format >= formatRecords {
+				d.console.Warnf("%s of %s arrived earlier; what the other side confirms is not sent again", console.InUnits(l.Size), names)
+			}
+		case l.InUse && l.Matches:
+			d.console.Warnf("another sotto get is still receiving %s here; to continue from its data, end it before you run this one", names)
+		case l.InUse:
+		case l.Names == nil:
+			d.console.Warnf("%s is left from another transfer; if that has ended, delete the folder", l.Path)
+		default:
+			d.console.Warnf("%s has an unfinished transfer of %s; repeat that to continue, or delete the folder to discard it", l.Path, names)
+		}
+	}
+	if free, known := files.FreeSpace(d.path); known && room > free {
+		return &toldError{fmt.Errorf("no space on the disk of %s: the offer needs %s, and %s are free; free some space there, or choose another --dir",
+			d.path, console.InUnits(room), console.InUnits(free)), "the disk is too full for this offer"}
+	}
+	return nil
+}
+
+func (d *directory) taken(name string) bool { return d.target.Taken(name) }
+
+func (d *directory) place() string {
+	if d.path == "." {
+		return "Save in the current folder"
+	}
+	return "Save in " + console.Printable(d.path)
+}
+
+func (d *directory) begin(_ *link, announce func(notice) error) (archive.Sink, error) {
+	_, entries := d.offer.totals()
+	tree, err := d.stage.Begin(d.offer.resumable(), entries, d.leftovers)
+	if err != nil {
+		return nil, err
+	}
+	tree.LeftOut = func(path string, why error) error { return announce(leftOut(path, why)) }
+	tree.Renamed = func(path, name string) error { return announce(notice{Path: []byte(path), SavedAs: []byte(name)}) }
+	return tree, nil
+}
+
+func (d *directory) commit(ready func() error) ([]archive.Saved, error) { return d.stage.Commit(ready) }
+
+func (d *directory) close(failed bool) {
+	if d.stage == nil {
+		return
+	}
+	for _, l := range d.leftovers {
+		l.Release()
+	}
+	// A sender of the tar format cannot resume, but its failure must not cost what another one has sent.
+	if hasData, hasEarlier := d.stage.Holds(); failed && (hasEarlier || hasData && d.offer.Format >= formatRecords) {
+		d.stage.Leave()
+		d.console.Warnf("what has arrived is kept in %s; to continue, repeat both commands with a new code; to discard it, delete that folder", d.stage.Path())
+	} else if err := d.stage.Remove(); err != nil {
+		d.console.Warnf("cannot remove %s: %v; delete that folder", d.stage.Path(), err)
+	}
+	d.stage = nil
+}
+
+// explainWrite explains an error of the file system.
+func explainWrite(dir string, err error) error {
+	var cause error
+	if e, ok := errors.AsType[*fs.PathError](err); ok {
+		cause = e.Err
+	} else if e, ok := errors.AsType[*os.LinkError](err); ok {
+		cause = e.Err
+	}
+	switch {
+	case errors.As(err, new(*toldError)):
+	case files.IsDiskFull(err):
+		return &toldError{fmt.Errorf("no space left on the disk of %s; free some space there, or choose another --dir", dir), "the disk is full"}
+	case cause != nil:
+		return &toldError{fmt.Errorf("cannot write to %s: %w; correct that, or choose another --dir", dir, err), "cannot write a file: " + cause.Error()}
+	}
+	return err
+}
