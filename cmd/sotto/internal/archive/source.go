@@ -57,19 +57,17 @@ func TypeOf(file string, mode fs.FileMode) Type {
 	return File
 }
 
-// IsGenerated reports whether a regular file has another length than the size that its file system has told.
+// IsGenerated reports whether a regular file has another length than the size that its file system tells.
 // Those in /proc claim to be empty, and those in /sys to have one page.
-func IsGenerated(file string, size int64) bool {
-	if size != 0 && size != int64(os.Getpagesize()) {
-		return false
-	}
+func IsGenerated(file string) bool {
 	s, err := openSource(file, "", File)
 	if err != nil {
 		return false
 	}
 	defer s.close()
-	n, _ := s.file.ReadAt(make([]byte, size+1), 0)
-	return int64(n) != size
+	last := max(s.Size-1, 0)
+	n, _ := s.file.ReadAt(make([]byte, 2), last)
+	return last+int64(n) != s.Size && s.changed() == nil
 }
 
 // openSource opens a file of type t. Its error is a reason to leave the entry out, and has no local path.

@@ -139,18 +139,10 @@ func (s *sender) loadFile(ctx context.Context, path string) (item, error) {
 	if err != nil {
 		return item{}, err
 	}
-	defer f.Close()
-	if !endsAt(f, info.Size()) {
+	if _ = f.Close(); archive.IsGenerated(path) {
 		return s.spoolStream(ctx, filepath.Base(path), open)
 	}
 	return item{name: filepath.Base(path), path: path, size: info.Size()}, nil
-}
-
-// endsAt reports whether a file has the size that it claims. Those in /proc and /sys do not.
-func endsAt(f io.ReaderAt, size int64) bool {
-	last := max(size-1, 0)
-	n, err := f.ReadAt(make([]byte, 2), last)
-	return err == io.EOF && last+int64(n) == size
 }
 
 // watchFile returns a function that warns if the item's file has changed since this call.

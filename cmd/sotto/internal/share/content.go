@@ -15,12 +15,8 @@ type contentWriter struct {
 	message    []byte
 }
 
-func newContentWriter(send func(...byte) error, compress bool) *contentWriter {
-	w := &contentWriter{send: send, message: append(make([]byte, 0, 1+chunkSize), msgData)}
-	if compress {
-		w.compressor = newCompressor()
-	}
-	return w
+func newContentWriter(send func(...byte) error, c *compressor) *contentWriter {
+	return &contentWriter{send, c, append(make([]byte, 0, 1+chunkSize), msgData)}
 }
 
 func (w *contentWriter) Write(b []byte) (written int, err error) {
@@ -54,15 +50,16 @@ func (w *contentWriter) flush() error {
 type compressor struct {
 	encoder     *zstd.Encoder
 	buffer      []byte
-	sendingTime float64 // of a byte recently, in nanoseconds
-	pause, skip int     // messages to leave as they are: after the latest attempt that did not pay, and from now
+	rateLimit   func() int64 // in bytes a second, or 0. The first burst does not show it
+	sendingTime float64      // of a byte recently, in nanoseconds
+	pause, skip int          // messages to leave as they are: after the latest attempt that did not pay, and from now
 }
 
-func newCompressor() *compressor {
+func newCompressor(rateLimit func() int64) *compressor {
 	encoder, _ := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1),
 		zstd.WithWindowSize(chunkSize), zstd.WithEncoderCRC(false)) // the options are valid
 	// The first messages only fill buffers and tell nothing of the link, so assume 50 MB/s.
-	return &compressor{encoder: encoder, sendingTime: 20}
+	return &compressor{encoder: encoder, rateLimit: rateLimit, sendingTime: 20}
 }
 
 // compress returns a msgCompressed for a msgData, or the same message.
@@ -83,7 +80,11 @@ func (c *compressor) compress(message []byte) []byte {
 // judge doubles the pause for each attempt in a row that did not pay.
 func (c *compressor) judge(saved int, took time.Duration) {
 	const maxPause = 32
-	if float64(saved)*c.sendingTime > float64(took) {
+	perByte := c.sendingTime
+	if limit := c.rateLimit(); limit > 0 {
+		perByte = max(perByte, float64(time.Second)/float64(limit))
+	}
+	if float64(saved)*perByte > float64(took) {
 		c.pause = 0
 	} else {
 		c.skip, c.pause = c.pause, min(2*c.pause+1, maxPause)

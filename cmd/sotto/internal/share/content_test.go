@@ -28,7 +28,7 @@ func TestOnlyWhatShrinksIsCompressed(t *testing.T) {
 	_, _ = rand.NewChaCha8([32]byte{}).Read(random)
 	for kind, content := range map[byte][]byte{msgData: random, msgCompressed: bytes.Repeat([]byte("a line\n"), 1000)} {
 		var messages [][]byte
-		w := newContentWriter(func(m ...byte) error { messages = append(messages, bytes.Clone(m)); return nil }, true)
+		w := newContentWriter(func(m ...byte) error { messages = append(messages, bytes.Clone(m)); return nil }, newCompressor(noLimit))
 		_, _ = w.Write(content)
 		require.NoError(t, w.flush())
 		require.Len(t, messages, 1)
@@ -54,15 +54,18 @@ func TestCompressionPausesWhileItDoesNotPay(t *testing.T) {
 		}
 		return n
 	}
-	c := newCompressor()
+	c := newCompressor(noLimit)
 	assert.Equal(t, 1000, attempts(c, 16e6, 100<<10))
 	assert.Less(t, attempts(c, 2e9, 100<<10), 40, "the link is faster than the compressor")
 	assert.Less(t, attempts(c, 16e6, 0), 40, "nothing is saved")
 	assert.Equal(t, 1000, attempts(c, 16e6, 100<<10))
+	assert.Equal(t, 1000, attempts(newCompressor(func() int64 { return 16e6 }), 2e9, 100<<10), "the link is fast only for a burst")
 }
 
+func noLimit() int64 { return 0 }
+
 func FuzzDecompress(f *testing.F) {
-	encoder := newCompressor().encoder
+	encoder := newCompressor(noLimit).encoder
 	block := encoder.EncodeAll(make([]byte, chunkSize), nil)
 	f.Add(block)
 	f.Add(bytes.Repeat(block, 1000))

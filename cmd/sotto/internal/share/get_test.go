@@ -91,7 +91,7 @@ func beginIn(t *testing.T, dir string, o *offer) (*directory, *archive.Tree) {
 // recordsOf converts as much of an archive as can be read.
 func recordsOf(tar []byte) []byte {
 	var b bytes.Buffer
-	w := &recordWriter{out: directOutput{newContentWriter(func(m ...byte) error { b.Write(m[1:]); return nil }, false)}}
+	w := &recordWriter{out: directOutput{newContentWriter(func(m ...byte) error { b.Write(m[1:]); return nil }, nil)}}
 	if in := bytes.NewReader(tar); archive.ReadTar(in, w) == nil {
 		_ = w.Close()
 		_, _ = b.ReadFrom(in)
@@ -145,7 +145,7 @@ func TestBadRecordsAreRefused(t *testing.T) {
 	hole := func(size uint64) []byte { return binary.BigEndian.AppendUint64([]byte{recordHole}, size) }
 	try := func(sparse bool, records ...[]byte) error {
 		var b bytes.Buffer
-		w := &recordWriter{out: directOutput{newContentWriter(func(m ...byte) error { b.Write(m[1:]); return nil }, false)}}
+		w := &recordWriter{out: directOutput{newContentWriter(func(m ...byte) error { b.Write(m[1:]); return nil }, nil)}}
 		require.NoError(t, w.Add(&archive.Entry{Path: "f", Type: archive.File, Size: size, Sparse: sparse}))
 		require.NoError(t, errors.Join(w.out.record(slices.Concat(records...)), w.EndFile(true), w.Close()))
 		d, tree := beginIn(t, t.TempDir(), o)

@@ -72,6 +72,8 @@ type link struct {
 	lacks    chan []byte  // buffered, so that these answers do not hold up what follows them
 	done     atomic.Int64 // the bytes of files that the receiver has written
 	notices  *noticeBoard
+
+	relayRate atomic.Int64 // the relay's limit in bytes a second, once it is known
 }
 
 // converse calls do with a link to the peer, whose role is given, and closes the channel. If do fails, it
@@ -145,6 +147,14 @@ func (l *link) next() (kind byte, body []byte, err error) {
 	case <-l.ctx.Done():
 		return 0, nil, context.Cause(l.ctx)
 	}
+}
+
+// rateLimit returns the bytes a second to which the link is limited, or 0.
+func (l *link) rateLimit() int64 {
+	if l.ch.Path().Direct {
+		return 0
+	}
+	return l.relayRate.Load()
 }
 
 func (l *link) nextLacks() ([]byte, error) {

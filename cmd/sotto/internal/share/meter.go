@@ -35,7 +35,7 @@ func startMeter(o *meet.Options, c *client.Client, l *link, offer *offer, change
 			_ = progress.Report(title, peer, done, size, start) // the transfer does not depend on it
 		}
 	})
-	running.Go(func() { watchRate(ctx, o.Account, c) })
+	running.Go(func() { watchRate(ctx, o.Account, c, l) })
 	return func() {
 		cancel()
 		running.Wait()
@@ -51,12 +51,13 @@ func reportPath(o *meet.Options, l *link) {
 }
 
 // watchRate tells the user when the traffic has been close to the relay's byte rate for two periods in a row.
-func watchRate(ctx context.Context, a *account.Account, c *client.Client) {
+func watchRate(ctx context.Context, a *account.Account, c *client.Client, l *link) {
 	limits, err := account.RelayLimits(ctx, c)
 	limit := limits.BytesPerSecond
 	if err != nil || limit <= 0 {
 		return
 	}
+	l.relayRate.Store(int64(limit))
 	seconds := min(max(8*frame.MaxChannelPayload/limit, 0.5), 60) // so that one frame makes little difference
 	for streak := 0; streak < 2; {
 		start, before := time.Now(), a.Status().Traffic()

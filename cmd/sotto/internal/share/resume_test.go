@@ -37,7 +37,7 @@ func copyOnce(t *testing.T, source, target string, limit int) (arrived int, err 
 		case <-cut:
 			return errCut
 		}
-	}, false)
+	}, nil)
 	sink := &recordWriter{out: directOutput{w}}
 	if resumes {
 		sink.out = &resumingOutput{content: w, answer: func() ([]byte, error) {

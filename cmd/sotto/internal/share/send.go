@@ -162,7 +162,10 @@ func (s *sender) report(step, text string, size int64) {
 
 // sendContent returns the size of the stream.
 func (s *sender) sendContent(l *link) (streamed int64, err error) {
-	w := newContentWriter(l.send, s.format == formatRecords)
+	w := newContentWriter(l.send, nil)
+	if s.format == formatRecords {
+		w.compressor = newCompressor(l.rateLimit)
+	}
 	var sink closingSink = &recordWriter{out: directOutput{w}}
 	switch {
 	case s.format != formatRecords:

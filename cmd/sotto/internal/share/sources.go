@@ -35,6 +35,8 @@ func findSources(o *SendOptions) (*sources, error) {
 	for _, path := range o.Paths {
 		if path != "-" {
 			path = console.ArgumentPath(path)
+		} else if err := o.Console.CheckStdin(); err != nil {
+			return nil, err
 		}
 		kind, err := kindOf(path)
 		switch kinds[path] = kind; {
@@ -80,7 +82,7 @@ func kindOf(path string) (string, error) {
 		return "", fmt.Errorf("%w; the arguments are files or folders, and text goes after -m", err)
 	case info.IsDir():
 		return kindFolder, nil
-	case info.Mode()&fs.ModeNamedPipe != 0, info.Mode().IsRegular() && archive.IsGenerated(path, info.Size()):
+	case info.Mode()&fs.ModeNamedPipe != 0, info.Mode().IsRegular() && archive.IsGenerated(path):
 		return kindStream, nil
 	case archive.TypeOf(path, info.Mode()) != 0:
 		return kindFile, nil
