@@ -37,6 +37,9 @@ func TestPatterns(t *testing.T) {
 		assert.Equal(t, want, strings.Join(matched, " "), pattern)
 		assert.Equal(t, want == "", len(p.Unused()) == 1, pattern)
 	}
+	hidden, err := ParsePatterns([]string{".*", "./.*"})
+	require.NoError(t, err)
+	assert.False(t, hidden.Match(".", "", true) || hidden.Match("..", "", true), "these are not hidden names")
 	for _, pattern := range []string{"[", "a/**/b", ".", "/"} {
 		_, err := ParsePatterns([]string{pattern})
 		assert.ErrorContains(t, err, "invalid pattern", pattern)
@@ -95,6 +98,14 @@ func TestFilesWithoutATrueSizeAreLeftOut(t *testing.T) {
 		p := Packer{LeftOut: func(_ string, why error) error { return why }}
 		assert.ErrorIs(t, p.Pack(NewTarWriter(io.Discard), path, "file", nil), errNoSize, path)
 	}
+	p := Packer{LeftOut: func(_ string, why error) error { return why }}
+	assert.ErrorContains(t, p.Pack(NewTarWriter(io.Discard), "/proc/self/mem", "file", nil), "cannot be read", "it claims to be empty")
+}
+
+func TestListedFileThatBecomesSpecialIsMissing(t *testing.T) {
+	p := Packer{LeftOut: func(_ string, why error) error { return why }}
+	assert.ErrorIs(t, p.pack(nil, "socket", "top/socket", 0, &Listing{kind: File}), errReplaced)
+	assert.ErrorIs(t, p.pack(nil, "socket", "top/socket", 0, &Listing{}), ErrSpecial)
 }
 
 func TestIrregularEntriesOfWindows(t *testing.T) {
@@ -169,6 +180,23 @@ func TestLeftovers(t *testing.T) {
 	assert.NoDirExists(t, empty.Path())
 	running.Leave()
 	s.Leave()
+}
+
+// A received folder can contain anything, and can be the target of a later transfer.
+func TestLockOfALeftoverIsNotALink(t *testing.T) {
+	dir, outside := t.TempDir(), filepath.Join(t.TempDir(), "outside")
+	fake := filepath.Join(dir, stagePrefix+"X")
+	require.NoError(t, os.Mkdir(fake, 0o700))
+	require.NoError(t, os.WriteFile(filepath.Join(fake, indexFile), []byte(`{"version":1,"names":["YQ=="]}`), 0o600))
+	require.NoError(t, os.Symlink(outside, filepath.Join(fake, lockFile)))
+	target, err := OpenTarget(dir)
+	require.NoError(t, err)
+	defer target.Close()
+	s, err := target.NewStage()
+	require.NoError(t, err)
+	defer s.Leave()
+	assert.Len(t, s.Leftovers(nil), 1)
+	assert.NoFileExists(t, outside)
 }
 
 func TestItemCannotPassForAStage(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -52,11 +53,14 @@ func (p *Patterns) Match(file, entryPath string, isFolder bool) (matched bool) {
 		pat := &p.list[i]
 		candidates := []string{local[0], local[1], within, "/" + within}
 		if !pat.anchored {
-			candidates = []string{strings.Join(parts[max(len(parts)-pat.parts, 0):], "/"), local[0]}
+			candidates = []string{strings.Join(parts[max(len(parts)-pat.parts, 0):], "/")}
 		}
 		for _, candidate := range candidates {
+			if slices.Contains([]string{"", "/", ".", ".."}, candidate) { // which are not names
+				continue
+			}
 			// A name such as [id] is also compared as it is, because that is how a shell completes it.
-			if ok, _ := path.Match(pat.glob, candidate); (ok || pat.glob == candidate) && candidate != "" && candidate != "/" && (isFolder || !pat.foldersOnly) {
+			if ok, _ := path.Match(pat.glob, candidate); (ok || pat.glob == candidate) && (isFolder || !pat.foldersOnly) {
 				pat.used, matched = true, true
 			}
 		}

@@ -46,8 +46,11 @@ func (k *keptFiles) adopt(l *Leftover) error {
 	}
 	err := l.eachFile(func(file, key string) error {
 		to := filepath.Join(k.dir, key)
-		if k.unclaimed[key] && k.size(to) >= k.size(file) {
-			return nil
+		if k.unclaimed[key] {
+			if k.size(to) >= k.size(file) {
+				return nil
+			}
+			_ = k.root.Remove(to) // Windows does not replace a read-only file
 		}
 		k.unclaimed[key] = true
 		return k.root.Rename(file, to)

@@ -57,8 +57,8 @@ func (s *Stage) Leftovers(names [][]byte) (found []*Leftover) {
 			continue
 		}
 		l := &Leftover{Path: t.path(d.Name()), target: t, name: d.Name()}
-		var content index
-		if data, err := t.root.ReadFile(filepath.Join(l.name, indexFile)); err != nil || json.Unmarshal(data, &content) != nil || content.Version != indexVersion {
+		content, ok := l.readIndex()
+		if !ok {
 			found = append(found, l)
 			continue
 		}
@@ -80,6 +80,17 @@ func (s *Stage) Leftovers(names [][]byte) (found []*Leftover) {
 		found = append(found, l)
 	}
 	return found
+}
+
+// readIndex fails unless the folder looks like a stage of this release. It may be one that somebody has sent,
+// and locking would follow a link.
+func (l *Leftover) readIndex() (content index, ok bool) {
+	if lock, err := l.target.root.Lstat(filepath.Join(l.name, lockFile)); err != nil || TypeOf(filepath.Join(l.Path, lockFile), lock.Mode()) != File {
+		return index{}, false
+	}
+	data, err := l.target.root.ReadFile(filepath.Join(l.name, indexFile))
+	ok = err == nil && json.Unmarshal(data, &content) == nil && content.Version == indexVersion
+	return content, ok
 }
 
 func (l *Leftover) measure() {

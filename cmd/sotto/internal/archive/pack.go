@@ -114,6 +114,8 @@ func (p *Packer) pack(sink Sink, file, path string, t Type, listed *Listing) err
 	if why == nil {
 		defer s.close()
 		why = listed.covers(s)
+	} else if why == ErrSpecial && listed != nil && listed.kind != 0 {
+		why = errReplaced
 	}
 	if why != nil {
 		return p.LeftOut(path, why)
@@ -199,8 +201,10 @@ func (p *Packer) readFile(sink Sink, s *source, listed *Listing) (why, err error
 		at += int64(len(block))
 	}
 	if s.Size == 0 {
-		if n, _ := s.file.ReadAt(p.block[:1], 0); n > 0 {
+		if n, err := s.file.ReadAt(p.block[:1], 0); n > 0 {
 			return cmp.Or(s.changed(), errNoSize), nil
+		} else if err != io.EOF {
+			return unreadable(err), nil
 		}
 	}
 	return s.changed(), nil

@@ -208,7 +208,8 @@ func (t *Tree) Has(path string, number int64, hash [sha256.Size]byte) bool {
 		t.buffer = make([]byte, BlockSize)
 	}
 	if t.file != nil && t.file.claim == c {
-		return c.compare(t.file.file, number, hash, t.buffer)
+		// In a block that it has partly overwritten, the sender could guess a single byte.
+		return number*BlockSize >= t.file.offset && c.compare(t.file.file, number, hash, t.buffer)
 	}
 	f, err := t.kept.root.Open(c.file)
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/archive"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
+	"github.com/sotto-relay/sotto/internal/files"
 	"github.com/sotto-relay/sotto/internal/input"
 	"github.com/sotto-relay/sotto/internal/terminal"
 )
@@ -79,7 +80,7 @@ func (r *receiver) showOffer(o *offer) error {
 		switch {
 		case r.destination.taken(string(it.Name)):
 			fmt.Fprintf(&b, "    %v; that name exists, so it gets a numbered one\n", it)
-		case i < maxListed || it.Name[0] == '.':
+		case i < maxListed || it.Name[0] == '.' || files.PortableName(string(it.Name))[0] == '.': // it may be saved under that
 			fmt.Fprintf(&b, "    %v\n", it)
 		default:
 			unlisted++

@@ -233,6 +233,23 @@ func TestSizeAllowsForEachEntry(t *testing.T) {
 	}
 }
 
+func TestOfferListsNamesThatBecomeHidden(t *testing.T) {
+	o := &offer{Items: slices.Repeat(offered.Items, maxListed)}
+	o.Items = append(o.Items, item{Name: []byte(strings.Repeat("\u202c", 100) + ".profile"), Kind: kindFile, Entries: 1})
+	d, tree := beginIn(t, t.TempDir(), o)
+	defer d.close(false)
+	require.NoError(t, tree.Add(&archive.Entry{Path: string(o.Items[maxListed].Name), Type: archive.File}))
+	require.NoError(t, tree.EndFile(true))
+	saved, err := d.commit(func() error { return nil })
+	require.NoError(t, err)
+	require.Equal(t, ".profile", filepath.Base(saved[0].Path))
+
+	var out strings.Builder
+	options := &meet.Options{Account: &account.Account{Console: &console.Console{Stderr: &out}}}
+	require.NoError(t, (&receiver{GetOptions: &GetOptions{Options: options}, destination: d}).showOffer(o))
+	assert.Contains(t, out.String(), ".profile")
+}
+
 func FuzzNotice(f *testing.F) {
 	f.Add([]byte(`{"path":"G1sySg==","reason":"\u001b[2J\n"}`))
 	f.Add([]byte(`{"path":"YQ==","savedAs":"Gw=="}`))

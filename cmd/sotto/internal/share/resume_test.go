@@ -170,8 +170,8 @@ func TestSecondSenderGetsOneGuessAtAWholeBlock(t *testing.T) {
 	source, target := t.TempDir(), t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(source, "a"), []byte("secret"), 0o600))
 	require.NoError(t, os.WriteFile(filepath.Join(source, "b"), []byte("secret"), 0o600))
-	require.NoError(t, os.WriteFile(filepath.Join(source, "c"), bytes.Repeat([]byte{1}, 3*chunkSize), 0o600))
-	_, err := copyOnce(t, source, target, 2*chunkSize)
+	require.NoError(t, os.WriteFile(filepath.Join(source, "c"), bytes.Repeat([]byte{1}, 5*chunkSize), 0o600))
+	_, err := copyOnce(t, source, target, 4*chunkSize)
 	require.ErrorIs(t, err, errCut)
 
 	d, tree := beginIn(t, target, &offer{Items: []item{{Name: []byte("top")}}})
@@ -180,6 +180,13 @@ func TestSecondSenderGetsOneGuessAtAWholeBlock(t *testing.T) {
 	assert.False(t, tree.Has("top/a", 0, sha256.Sum256([]byte("secret"))))
 	assert.True(t, tree.Has("top/b", 0, sha256.Sum256([]byte("secret"))))
 	assert.False(t, tree.Has("top/\u202eb", 0, sha256.Sum256([]byte("secret"))), "another path with the same key")
+
+	assert.False(t, tree.Has("top/c", 0, [sha256.Size]byte{}))
+	block := bytes.Repeat([]byte{1}, archive.BlockSize)
+	require.NoError(t, tree.Add(&archive.Entry{Path: "top", Type: archive.Folder}))
+	require.NoError(t, tree.Add(&archive.Entry{Path: "top/c", Type: archive.File, Size: 2*archive.BlockSize - 1}))
+	require.NoError(t, errors.Join(tree.Write(block), tree.Write(block[1:])))
+	assert.False(t, tree.Has("top/c", 1, sha256.Sum256(block)), "a guess at the one byte that is not overwritten")
 }
 
 func FuzzLacking(f *testing.F) {

@@ -174,11 +174,14 @@ func (s *sender) sendContent(l *link) (streamed int64, err error) {
 		sink = &recordWriter{out: &resumingOutput{content: w, answer: l.nextLacks}}
 	}
 	packer := archive.Packer{Exclude: s.exclude, LeftOut: func(path string, why error) error {
-		isTolerated := why == archive.ErrSpecial || why == archive.ErrAppended || why == archive.ErrVanished && strings.Contains(path, "/")
-		if s.format != formatRecords && !isTolerated {
-			return tooOld(leftOut(path, why))
+		switch {
+		case s.format == formatRecords, why == archive.ErrSpecial, why == archive.ErrVanished && strings.Contains(path, "/"):
+			return l.announce(leftOut(path, why), &s.offer, s.format)
+		case why == archive.ErrAppended: // tar cannot drop it
+			s.Console.Warnf("%s grew while it was being read; the other side gets it without the new part", path)
+			return nil
 		}
-		return l.announce(leftOut(path, why), &s.offer, s.format)
+		return tooOld(leftOut(path, why))
 	}}
 	watcher := &linkWatcher{Sink: sink, console: s.Console}
 	for i, listing := range s.listings {
