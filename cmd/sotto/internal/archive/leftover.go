@@ -15,7 +15,8 @@ import (
 type Leftover struct {
 	Path    string
 	Names   [][]byte // of its items; nil if another release has made it
-	Matches bool     // one of them is being offered again
+	Others  [][]byte // those of them that are not being offered again
+	Matches bool     // one of them is
 	InUse   bool     // by another process
 
 	// Size and Files are measured only if it can be resumed.
@@ -63,7 +64,8 @@ func (s *Stage) Leftovers(names [][]byte) (found []*Leftover) {
 			continue
 		}
 		l.Names = content.Names
-		l.Matches = slices.ContainsFunc(l.Names, func(name []byte) bool { return offered[string(name)] })
+		l.Others = slices.DeleteFunc(slices.Clone(l.Names), func(name []byte) bool { return offered[string(name)] })
+		l.Matches = len(l.Others) < len(l.Names)
 		lock := filelock.New(filepath.Join(l.Path, lockFile))
 		switch locked, err := lock.TryLock(); {
 		case !locked:

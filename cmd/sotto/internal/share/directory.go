@@ -36,9 +36,13 @@ func (d *directory) prepare(o *offer) (err error) {
 		names := fmt.Sprintf("%.80s", bytes.Join(l.Names, []byte(", ")))
 		switch {
 		case l.CanResume():
-			d.leftovers, room = append(d.leftovers, l), room-l.Size-l.Files*archive.PageSize
+			d.leftovers = append(d.leftovers, l)
 			if o.Format >= formatRecords {
+				room -= l.Size + l.Files*archive.PageSize
 				d.console.Warnf("%s of %s arrived earlier; what the other side confirms is not sent again", console.InUnits(l.Size), names)
+			}
+			if len(l.Others) > 0 {
+				d.console.Warnf("accepting discards what has arrived of %.80s, which this offer lacks; to keep that, have it shared too", bytes.Join(l.Others, []byte(", ")))
 			}
 		case l.InUse && l.Matches:
 			d.console.Warnf("another sotto get is still receiving %s here; to continue from its data, end it before you run this one", names)

@@ -10,6 +10,8 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"runtime"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -17,6 +19,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/archive"
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
+	"github.com/sotto-relay/sotto/internal/files"
 	"github.com/sotto-relay/sotto/internal/testenv"
 )
 
@@ -187,6 +191,26 @@ func TestSecondSenderGetsOneGuessAtAWholeBlock(t *testing.T) {
 	require.NoError(t, tree.Add(&archive.Entry{Path: "top/c", Type: archive.File, Size: 2*archive.BlockSize - 1}))
 	require.NoError(t, errors.Join(tree.Write(block), tree.Write(block[1:])))
 	assert.False(t, tree.Has("top/c", 1, sha256.Sum256(block)), "a guess at the one byte that is not overwritten")
+}
+
+func TestOfferThatCannotUseWhatIsKept(t *testing.T) {
+	dir := t.TempDir()
+	free, known := files.FreeSpace(dir)
+	if !known || runtime.GOOS != "linux" {
+		t.Skip("needs sparse files")
+	}
+	a, b := item{Name: []byte("a"), Size: 2 * free, Holes: 2 * free}, item{Name: []byte("b")}
+	d, tree := beginIn(t, dir, &offer{Format: formatRecords, Items: []item{a, b}})
+	require.NoError(t, tree.Add(&archive.Entry{Path: "a", Type: archive.File, Size: a.Size, Sparse: true}))
+	require.NoError(t, errors.Join(tree.Hole(a.Size-1), tree.Write([]byte{1})))
+	d.close(true)
+
+	var out strings.Builder
+	d = &directory{console: &console.Console{Stderr: &out}, path: dir, target: d.target}
+	defer d.close(true)
+	a.Holes = 0
+	assert.ErrorContains(t, d.prepare(&offer{Items: []item{a}}), "no space on the disk", "with tar, all of it is written again")
+	assert.Contains(t, out.String(), "discards what has arrived of b,")
 }
 
 func FuzzLacking(f *testing.F) {
