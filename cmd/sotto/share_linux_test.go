@@ -102,3 +102,17 @@ func TestShareToExFAT(t *testing.T) {
 		bob.has("top/10_30/film_", data)
 	})
 }
+
+func TestHolesCountOnADiskThatHasNone(t *testing.T) {
+	t.Parallel()
+	target := exFAT(t)
+	simulate(t, func(t *testing.T, ann, bob *user) {
+		bob.dir = target
+		path := fileWith(t, "start")
+		require.NoError(t, os.Truncate(path, 1<<30))
+		share := ann.start("", "share", path)
+		assert.Contains(t, bob.fails("get", share.sharedCode(), "--yes").errOut, "the offer needs 1.0 GiB")
+		share.exits(cli.ExitFailed)
+		assert.Empty(t, bob.files())
+	})
+}

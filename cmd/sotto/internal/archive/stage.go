@@ -71,6 +71,23 @@ func (s *Stage) writeIndex(names [][]byte) error {
 	return s.target.root.Rename(file+".new", file)
 }
 
+// KeepsHoles tries whether holes take no room here. Where they do, as on exFAT, that can take seconds.
+func (s *Stage) KeepsHoles() bool {
+	const size = 32 << 20 // APFS may fill smaller holes
+	name := filepath.Join(s.name, "hole")
+	f, err := s.target.root.Create(name)
+	if err != nil {
+		return false
+	}
+	defer s.target.root.Remove(name)
+	defer f.Close()
+	if f.Truncate(size) != nil {
+		return false
+	}
+	info, err := f.Stat()
+	return err == nil && isSparse(info)
+}
+
 // Begin takes over the files of the leftovers, and returns the Sink for up to so many entries. names are
 // those of the items that a later transfer could resume.
 func (s *Stage) Begin(names [][]byte, entries int64, leftovers []*Leftover) (*Tree, error) {

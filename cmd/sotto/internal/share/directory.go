@@ -53,7 +53,11 @@ func (d *directory) prepare(o *offer) (err error) {
 			d.console.Warnf("%s has an unfinished transfer of %s; repeat that to continue, or delete the folder to discard it", l.Path, names)
 		}
 	}
-	if free, known := files.FreeSpace(d.path); known && room > free {
+	free, known := files.FreeSpace(d.path)
+	if holes := o.holes(); known && holes > 0 && room+holes > free && !d.stage.KeepsHoles() {
+		room += holes
+	}
+	if known && room > free {
 		return &toldError{fmt.Errorf("no space on the disk of %s: the offer needs %s, and %s are free; free some space there, or choose another --dir",
 			d.path, console.InUnits(room), console.InUnits(free)), "the disk is too full for this offer"}
 	}

@@ -87,6 +87,13 @@ func (o *offer) room() (room int64) {
 	return room
 }
 
+func (o *offer) holes() (holes int64) {
+	for _, it := range o.Items {
+		holes += it.Holes
+	}
+	return holes
+}
+
 func (it item) room() int64 { return it.Size - it.Holes + it.Entries*archive.PageSize }
 
 // resumable returns the names of the items that are not a stream.
