@@ -103,6 +103,7 @@ func TestShareLeavesOutWhatChangesAfterTheOffer(t *testing.T) {
 			assert.Regexp(t, "(?s)file is left out: it was removed.*top/c vanishes is left out: it was removed.*"+
 				"top/a appears is left out: it was not there.*top/b grows is left out: it has grown.*the 4 entries named above are missing", text)
 		}
+		assert.Contains(t, shared.errOut, "share a copy of it")
 		assert.Contains(t, shared.errOut, "--exclude typo matches nothing")
 		assert.Regexp(t, `(?s)\{"missing":true,"name":"top/b grows",.*"type":"skipped"\}.*"type":"incomplete"\}\n$`, shared.out)
 		assert.Equal(t, "top/d shrinks top/e top/f/g", namesIn(t, bob.dir))

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/fstest"
 	"time"
 	"unicode/utf8"
 
@@ -88,6 +89,14 @@ func TestFileThatChangesWhileItIsReadIsDropped(t *testing.T) {
 		assert.Equal(t, 1, sink.dropped, name)
 		assert.NoError(t, tar.Close(), name)
 	}
+}
+
+func TestFolderThatGoesAwayFailsInsteadOfEndingEarly(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "top")
+	require.NoError(t, os.CopyFS(dir, fstest.MapFS{"a": {Data: []byte{1}}, "b": {}}))
+	p := Packer{LeftOut: func(string, error) error { return nil }}
+	sink := &changingSink{Sink: NewTarWriter(io.Discard), change: func() { require.NoError(t, os.Rename(dir, dir+"2")) }}
+	assert.ErrorContains(t, p.Pack(sink, dir, "top", nil), "top was moved or removed")
 }
 
 func TestFilesWithoutATrueSizeAreLeftOut(t *testing.T) {

@@ -3,6 +3,7 @@ package archive
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -101,12 +102,21 @@ func (p *Packer) eachChild(dir string, s *source, visit func(file, path, name st
 }
 
 // Pack reads a file or folder into the sink, under the given name. If listed is not nil, it leaves out the
-// entries that have appeared or grown since then, so that the totals hold.
+// entries that have appeared or grown since then, so that the totals hold. It fails if the folder itself
+// goes away meanwhile, as when its drive is unplugged.
 func (p *Packer) Pack(sink Sink, file, name string, listed *Listing) error {
 	if p.block == nil {
 		p.block = make([]byte, BlockSize)
 	}
-	return p.pack(sink, file, name, topType(file), listed)
+	before, _ := os.Stat(file) // after an error, it is left out as a whole
+	watching := *p
+	watching.LeftOut = func(path string, why error) error {
+		if now, err := os.Stat(file); path != name && (err != nil || !os.SameFile(before, now)) {
+			return fmt.Errorf("%s was moved or removed while it was being read", name)
+		}
+		return p.LeftOut(path, why)
+	}
+	return watching.pack(sink, file, name, topType(file), listed)
 }
 
 func (p *Packer) pack(sink Sink, file, path string, t Type, listed *Listing) error {
@@ -149,7 +159,7 @@ func (l *Listing) covers(s *source) error {
 	case l.kind != s.Type:
 		return errReplaced
 	case l.size < s.Size:
-		return errGrown
+		return ErrGrown
 	}
 	return nil
 }
@@ -192,7 +202,7 @@ func (p *Packer) readFile(sink Sink, s *source, listed *Listing) (why, err error
 		}
 		if s.Sparse {
 			if data += DataSize(block); data > listed.size-listed.holes {
-				return errGrown, nil
+				return ErrGrown, nil
 			}
 		}
 		if err := sink.Write(block); err != nil {

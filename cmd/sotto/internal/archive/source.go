@@ -13,10 +13,10 @@ import (
 var (
 	ErrSpecial  = errors.New("it is not a file, folder or link")
 	ErrVanished = errors.New("it was removed in the meantime")
+	ErrGrown    = errors.New("it has grown since it was offered")
 	ErrAppended = errors.New("it grew while it was being read")
 
 	errAppeared = errors.New("it was not there when the offer was made")
-	errGrown    = errors.New("it has grown since it was offered")
 	errChanged  = errors.New("it changed while it was being read")
 	errReplaced = errors.New("it was replaced with something of another type")
 	errNoSize   = errors.New("its file system does not tell its size; send it through a pipe")

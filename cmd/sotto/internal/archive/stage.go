@@ -150,13 +150,16 @@ func (s *Stage) Commit(ready func() error) (saved []Saved, err error) {
 		}
 		moved[top], saved = name, append(saved, Saved{top.offered, s.target.path(name)})
 	}
+	if err := s.target.sync(); err != nil {
+		return nil, err
+	}
 	for _, folder := range s.tree.readOnly { // only now, because such folders can be neither moved nor removed
-		path := folder.path(moved)
+		path := folder.path(func(top *node) string { return moved[top] })
 		if info, err := root.Stat(path); err == nil {
 			_ = root.Chmod(path, info.Mode()&^0o222) // not every file system has permissions
 		}
 	}
-	return saved, s.target.sync()
+	return saved, nil
 }
 
 // Holds reports whether the stage has anything of this transfer, and of an earlier one, that a later one could use.
@@ -169,20 +172,21 @@ func (s *Stage) Holds() (own, earlier bool) {
 
 // Leave closes the stage, and leaves it for a later transfer.
 func (s *Stage) Leave() {
-	if s.tree != nil {
-		s.tree.close()
-	}
-	_ = s.handle.Close()
+	s.close()
 	_ = s.lock.Unlock()
 }
 
 // Remove closes the stage, and removes it with all that is in it.
 func (s *Stage) Remove() error {
+	s.close()
+	return s.target.removeStage(s.name, s.lock)
+}
+
+func (s *Stage) close() {
 	if s.tree != nil {
 		s.tree.close()
 	}
 	_ = s.handle.Close()
-	return s.target.removeStage(s.name, s.lock)
 }
 
 // removeStage removes the index late, so that a later transfer finishes the job if this process is killed.

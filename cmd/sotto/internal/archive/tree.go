@@ -34,6 +34,7 @@ type Tree struct {
 	file     *outFile     // nil between files
 	tops     []*node
 	readOnly []*node // folders
+	links    []*node // only on Windows
 	hasData  bool    // of files that are not streams
 	buffer   []byte
 }
@@ -44,13 +45,15 @@ type node struct {
 	name, offered string
 }
 
-// path returns the path of n, given the names of the nodes at the top.
-func (n *node) path(tops map[*node]string) string {
+// path returns the path of n, given the name of its node at the top.
+func (n *node) path(nameOf func(top *node) string) string {
 	if n.parent == nil {
-		return tops[n]
+		return nameOf(n)
 	}
-	return filepath.Join(n.parent.path(tops), n.name)
+	return filepath.Join(n.parent.path(nameOf), n.name)
 }
+
+func stagedName(top *node) string { return top.name }
 
 type openFolder struct {
 	root    *os.Root
@@ -80,6 +83,9 @@ func (t *Tree) Add(e *Entry) (err error) {
 		n.name, err = createUnderAnyName(offered, func(name string) error { return parent.root.Symlink(filepath.FromSlash(e.Target), name) })
 		if err != nil && !files.IsDiskFull(err) {
 			return t.LeftOut(e.Path, fmt.Errorf("the receiver cannot create this link: %w", withoutPath(err)))
+		}
+		if runtime.GOOS == "windows" {
+			t.links = append(t.links, n)
 		}
 	}
 	if err != nil {
@@ -143,11 +149,7 @@ func (t *Tree) addFile(parent *os.Root, n *node, e *Entry) (err error) {
 	if f.name, t.file = n.name, f; f.claim == nil {
 		return nil
 	}
-	within := []string{t.dir}
-	for _, folder := range t.open[1:] {
-		within = append(within, folder.node.name)
-	}
-	return f.replaceWithKept(t.kept.root, filepath.Join(filepath.Join(within...), n.name))
+	return f.replaceWithKept(t.kept.root, filepath.Join(t.dir, n.path(stagedName)))
 }
 
 func (t *Tree) Write(block []byte) error {
@@ -165,8 +167,9 @@ func (t *Tree) unlessTooLarge(write func() error) error {
 	if t.file.tooLarge {
 		return nil
 	}
+	const tooLargeOnWindows = syscall.Errno(223)
 	err := write()
-	if t.file.tooLarge = errors.Is(err, syscall.EFBIG); t.file.tooLarge {
+	if t.file.tooLarge = errors.Is(err, syscall.EFBIG) || runtime.GOOS == "windows" && errors.Is(err, tooLargeOnWindows); t.file.tooLarge {
 		return t.LeftOut(t.file.entry.Path, errors.New("it is too large for the receiver's file system"))
 	}
 	return err
@@ -226,10 +229,30 @@ func (t *Tree) Keep(size int64) error {
 
 // sync makes the entries durable. None may be added afterwards.
 func (t *Tree) sync(stage *os.File) error {
-	if err := t.closeFolders(0); err != nil || t.syncEach {
+	if err := cmp.Or(t.closeFolders(0), t.relinkFolders()); err != nil || t.syncEach {
 		return err
 	}
 	return syncFS(stage)
+}
+
+// relinkFolders creates the links to folders again. On Windows they are of their own kind, which Root.Symlink
+// chooses only if the folder already exists within its root.
+func (t *Tree) relinkFolders() error {
+	root := t.open[0].root
+	for _, link := range t.links {
+		path := link.path(stagedName)
+		if info, err := root.Stat(path); err != nil || !info.IsDir() {
+			continue
+		}
+		target, err := root.Readlink(path)
+		if err == nil {
+			err = cmp.Or(root.Remove(path), root.Symlink(target, path))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // close keeps a file that is incomplete, unless it is a stream.

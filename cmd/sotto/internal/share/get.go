@@ -136,10 +136,10 @@ func (r *receiver) transfer(c *client.Client, l *link) error {
 
 // receive accepts the offer, and passes the content to the sink. It returns the size of the stream.
 func (r *receiver) receive(c *client.Client, l *link, o *offer, sink archive.Sink) (int64, error) {
+	l.notices.open(o)
 	content, accept := &contentReader{next: l.next}, []byte{msgAccept}
 	if r.format == formatRecords {
 		accept = append(accept, formatRecords, 0)
-		l.notices.accepted.Store(true)
 		if tree, ok := sink.(*archive.Tree); ok && tree.CanResume() {
 			accept[2] = 1
 			content.answer = func(hashes []byte) error {

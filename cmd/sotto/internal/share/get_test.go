@@ -250,13 +250,26 @@ func TestOfferListsNamesThatBecomeHidden(t *testing.T) {
 	assert.Contains(t, out.String(), ".profile")
 }
 
+func TestNoticesCannotFillALog(t *testing.T) {
+	var out strings.Builder
+	b := &noticeBoard{Options: &meet.Options{Account: &account.Account{Console: &console.Console{Stderr: &out}}}}
+	body := []byte(`{"path":"YQ==","reason":"none"}`)
+	assert.ErrorIs(t, b.receive(body), errProtocol, "before the offer is accepted")
+	b.open(offered)
+	for range 5000 {
+		require.NoError(t, b.receive(body))
+	}
+	assert.Equal(t, 4+1000+1, strings.Count(out.String(), "\n"))
+	assert.ErrorContains(t, b.result(), "5000 entries")
+}
+
 func FuzzNotice(f *testing.F) {
 	f.Add([]byte(`{"path":"G1sySg==","reason":"\u001b[2J\n"}`))
 	f.Add([]byte(`{"path":"YQ==","savedAs":"Gw=="}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
 		var out strings.Builder
 		b := &noticeBoard{Options: &meet.Options{Account: &account.Account{Console: &console.Console{Stderr: &out}}}}
-		b.accepted.Store(true)
+		b.open(offered)
 		if b.receive(body) == nil {
 			assert.Regexp(t, "^[^\x1b\n\r]*\n$", out.String())
 		}

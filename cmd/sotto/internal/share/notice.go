@@ -2,7 +2,6 @@ package share
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"sync/atomic"
 
@@ -27,7 +26,15 @@ func leftOut(path string, why error) notice {
 type noticeBoard struct {
 	*meet.Options
 	accepted atomic.Bool
+	room     atomic.Int64 // for notices, so that the other side cannot fill a log
 	missing  atomic.Int64
+}
+
+// open admits notices, now that the offer is accepted. Entries that appear later can exceed those of the offer.
+func (b *noticeBoard) open(o *offer) {
+	_, entries := o.totals()
+	b.room.Store(entries + 1000)
+	b.accepted.Store(true)
 }
 
 func (b *noticeBoard) receive(body []byte) error {
@@ -40,6 +47,15 @@ func (b *noticeBoard) receive(body []byte) error {
 }
 
 func (b *noticeBoard) show(n notice) {
+	if len(n.SavedAs) == 0 && !n.Special {
+		b.missing.Add(1)
+	}
+	if room := b.room.Add(-1); room < 0 {
+		if room == -1 {
+			b.Console.Warnf("further entries that are left out or renamed are not named")
+		}
+		return
+	}
 	path := fmt.Sprintf("%.*s", archive.MaxPath, n.Path)
 	line := map[string]any{"type": "renamed", "name": path, "as": string(n.SavedAs)}
 	if len(n.SavedAs) > 0 {
@@ -47,9 +63,6 @@ func (b *noticeBoard) show(n notice) {
 	} else {
 		line = map[string]any{"type": "skipped", "name": path, "reason": n.Reason, "missing": !n.Special}
 		b.Console.Warnf("%s is left out: %.*s", path, maxReason, n.Reason)
-		if !n.Special {
-			b.missing.Add(1)
-		}
 	}
 	if b.JSON {
 		_ = console.WriteJSON(b.Console.Stdout, line) // the transfer does not depend on it
@@ -65,8 +78,8 @@ func (l *link) announce(n notice, o *offer, format int) error {
 	if l.notices.show(n); format != formatRecords {
 		return nil
 	}
-	body, err := json.Marshal(n)
-	return errors.Join(err, l.send(append([]byte{msgNotice}, body...)...))
+	body, _ := json.Marshal(n) // it cannot fail
+	return l.send(append([]byte{msgNotice}, body...)...)
 }
 
 // result returns the error for a transfer that has otherwise succeeded.

@@ -10,6 +10,7 @@ import (
 	"path"
 	"path/filepath"
 	"strings"
+	"sync"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/archive"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
@@ -130,7 +131,7 @@ func (s *sender) propose(l *link) error {
 	if err != nil {
 		return err
 	}
-	l.notices.accepted.Store(true)
+	l.notices.open(&s.offer)
 	switch {
 	case len(body) >= 2 && body[0] == formatRecords:
 		s.format, s.resumes = formatRecords, body[1]&1 != 0
@@ -173,7 +174,11 @@ func (s *sender) sendContent(l *link) (streamed int64, err error) {
 	case s.resumes:
 		sink = &recordWriter{out: &resumingOutput{content: w, answer: l.nextLacks}}
 	}
+	advise := sync.OnceFunc(func() { s.Console.Warnf("to send a file that keeps growing, share a copy of it") })
 	packer := archive.Packer{Exclude: s.exclude, LeftOut: func(path string, why error) error {
+		if why == archive.ErrGrown || why == archive.ErrAppended {
+			defer advise()
+		}
 		switch {
 		case s.format == formatRecords, why == archive.ErrSpecial, why == archive.ErrVanished && strings.Contains(path, "/"):
 			return l.announce(leftOut(path, why), &s.offer, s.format)
