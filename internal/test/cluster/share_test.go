@@ -135,7 +135,7 @@ func TestShareWithoutPermissions(t *testing.T) {
 
 	s = startSharing(relay, ann, bob, "top")
 	require.Error(t, s.get.Run())
-	assert.Regexp(t, "not writable; the code is still valid.*another --dir", s.get.Stderr)
+	assert.Regexp(t, "not writable .*; the code is still valid.*with --dir", s.get.Stderr)
 	require.NoError(t, os.Chmod(bob.home, 0o700))
 	s.get = bob.command(s.get.Args[1:]...)
 	s.get.Stderr = new(bytes.Buffer)

@@ -99,6 +99,17 @@ func TestFolderThatGoesAwayFailsInsteadOfEndingEarly(t *testing.T) {
 	assert.ErrorContains(t, p.Pack(sink, dir, "top", nil), "top was moved or removed")
 }
 
+func TestEntryThatAppearsDuringItsFolderIsReported(t *testing.T) {
+	dir := t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "b"), []byte{1}, 0o600))
+	require.NoError(t, os.Chtimes(dir, time.Time{}, time.Unix(1, 0)))
+	got := make(map[string]error)
+	p := Packer{Recheck: true, LeftOut: func(path string, why error) error { got[path] = why; return nil }}
+	sink := &changingSink{Sink: NewTarWriter(io.Discard), change: func() { require.NoError(t, os.Mkdir(filepath.Join(dir, "a"), 0o700)) }}
+	require.NoError(t, p.Pack(sink, dir, "top", nil))
+	assert.Equal(t, map[string]error{"top/a": errAppeared}, got)
+}
+
 func TestFilesWithoutATrueSizeAreLeftOut(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("needs /proc and /sys")

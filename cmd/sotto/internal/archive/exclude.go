@@ -33,7 +33,7 @@ func ParsePatterns(texts []string) (*Patterns, error) {
 		foldersOnly := strings.HasSuffix(glob, "/")
 		glob = path.Clean(glob)
 		if _, err := path.Match(glob, ""); err != nil || glob == "." || glob == "/" || strings.Contains(glob, "**") {
-			return nil, fmt.Errorf("invalid pattern %q: give a name or the end of a path, with the wildcards *, ? and [a-z]", text)
+			return nil, fmt.Errorf("invalid pattern %q: give a name or the end of a path, with the wildcards *, ? and [a-z]; ** can only be its first or last part", text)
 		}
 		p.list = append(p.list, pattern{text: text, glob: glob, parts: strings.Count(glob, "/") + 1, anchored: anchored, foldersOnly: foldersOnly})
 	}

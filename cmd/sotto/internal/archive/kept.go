@@ -3,6 +3,7 @@ package archive
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,15 +14,15 @@ import (
 // keptFiles are the files of earlier transfers. They lie in one directory, apart from the tree that is being
 // built, so that only those reach the target which the present sender adds again.
 type keptFiles struct {
-	root      *os.Root
-	dir       string            // within root
-	unclaimed map[string]bool   // by key
-	claims    map[string]*claim // by the path of the entry, until that has ended
+	stage, dir *os.Root          // nil until a leftover is adopted
+	allowed    fs.FileMode       // the permissions that the umask leaves to a new file
+	unclaimed  map[string]bool   // by key
+	claims     map[string]*claim // by the path of the entry, until that has ended
 }
 
 // A claim reserves a kept file for one entry.
 type claim struct {
-	file      string  // within root
+	key       string
 	next      int64   // the first block that has not been compared
 	confirmed []block // those that are equal to the sender's, and not yet used
 }
@@ -39,21 +40,53 @@ func keyOf(path string) string {
 	return hex.EncodeToString(sum[:16])
 }
 
-// adopt takes the files of a leftover, and removes the rest. Of two files with one key, the longer stays.
-func (k *keptFiles) adopt(l *Leftover) error {
-	if k.unclaimed == nil {
-		k.unclaimed, k.claims = make(map[string]bool), make(map[string]*claim)
+// open creates the directory within a stage.
+func (k *keptFiles) open(target *os.Root, stage string) (err error) {
+	k.unclaimed, k.claims = make(map[string]bool), make(map[string]*claim)
+	if k.stage, err = target.OpenRoot(stage); err != nil {
+		return err
 	}
-	err := l.eachFile(func(file, key string) error {
-		to := filepath.Join(k.dir, key)
+	if err := k.stage.Mkdir(keptDir, 0o777); err != nil {
+		return err
+	}
+	info, err := k.stage.Stat(keptDir)
+	if err != nil {
+		return err
+	}
+	k.allowed = info.Mode().Perm()
+	k.dir, err = k.stage.OpenRoot(keptDir)
+	return err
+}
+
+func (k *keptFiles) close() {
+	for _, root := range []*os.Root{k.dir, k.stage} {
+		if root != nil {
+			_ = root.Close()
+		}
+	}
+}
+
+// adopt takes the files of a leftover into a stage, and removes the rest. Of two files with one key, the longer stays.
+func (k *keptFiles) adopt(l *Leftover, stage string) error {
+	target := l.target.root
+	if k.stage == nil {
+		if err := k.open(target, stage); err != nil {
+			return err
+		}
+	}
+	err := l.eachFile(func(file string, size int64, path string) error {
+		key := filepath.Base(file)
+		if path != "" {
+			key = keyOf(path)
+		}
 		if k.unclaimed[key] {
-			if k.size(to) >= k.size(file) {
+			if other, err := k.dir.Lstat(key); err == nil && other.Size() >= size {
 				return nil
 			}
-			_ = k.root.Remove(to) // Windows does not replace a read-only file
+			_ = k.dir.Remove(key)
 		}
 		k.unclaimed[key] = true
-		return k.root.Rename(file, to)
+		return renameNew(target, file, filepath.Join(stage, keptDir, key))
 	})
 	if err != nil {
 		return err
@@ -61,20 +94,12 @@ func (k *keptFiles) adopt(l *Leftover) error {
 	return l.target.removeStage(l.name, l.lock)
 }
 
-func (k *keptFiles) size(file string) int64 {
-	info, err := k.root.Lstat(file)
-	if err != nil {
-		return -1
-	}
-	return info.Size()
-}
-
 // claim returns the claim of an entry, or nil if no file is kept for it.
 func (k *keptFiles) claim(path string) *claim {
 	if k.claims[path] == nil && len(k.unclaimed) > 0 {
 		if key := keyOf(path); k.unclaimed[key] {
 			delete(k.unclaimed, key)
-			k.claims[path] = &claim{file: filepath.Join(k.dir, key)}
+			k.claims[path] = &claim{key: key}
 		}
 	}
 	return k.claims[path]

@@ -96,17 +96,15 @@ func (l *Leftover) readIndex() (content index, ok bool) {
 }
 
 func (l *Leftover) measure() {
-	_ = l.eachFile(func(file, _ string) error { // the result is an estimate
-		info, err := l.target.root.Lstat(file)
-		if err == nil {
-			l.Size, l.Files = l.Size+info.Size(), l.Files+1
-		}
+	_ = l.eachFile(func(_ string, size int64, _ string) error { // the result is an estimate
+		l.Size, l.Files = l.Size+size, l.Files+1
 		return nil
 	})
 }
 
-// eachFile calls visit with the path of each file within the target, and with its key.
-func (l *Leftover) eachFile(visit func(file, key string) error) error {
+// eachFile calls visit with the path of each file within the target, its size, and its path within the tree. That
+// is empty for a file of a still earlier transfer.
+func (l *Leftover) eachFile(visit func(file string, size int64, path string) error) error {
 	var walk func(dir, path string) error
 	walk = func(dir, path string) error {
 		entries, err := readDir(l.target.root, dir)
@@ -117,10 +115,13 @@ func (l *Leftover) eachFile(visit func(file, key string) error) error {
 			switch t := TypeOf(l.target.path(file), entries[i].Type()); {
 			case t == Folder:
 				err = walk(file, path)
-			case t == File && inTree:
-				err = visit(file, keyOf(within))
-			case t == File && path == "/"+keptDir+"/"+name:
-				err = visit(file, name)
+			case t == File && (inTree || path == "/"+keptDir+"/"+name):
+				var info fs.FileInfo
+				if info, err = entries[i].Info(); err == nil && inTree {
+					err = visit(file, info.Size(), within)
+				} else if err == nil {
+					err = visit(file, info.Size(), "")
+				}
 			}
 		}
 		return err

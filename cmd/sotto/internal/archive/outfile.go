@@ -1,8 +1,9 @@
 package archive
 
 import (
-	"cmp"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 )
 
@@ -19,20 +20,16 @@ type outFile struct {
 	tooLarge bool
 }
 
-// replaceWithKept puts the kept file in the place of the new and empty one, whose permissions it gets.
-func (f *outFile) replaceWithKept(root *os.Root, path string) error {
-	empty, err := f.file.Stat()
-	if err := cmp.Or(err, f.file.Close(), root.Remove(path)); err != nil {
+// openKept opens the kept file, which has been moved to the folder, and gives it new permissions.
+func (f *outFile) openKept(folder *os.Root, perm fs.FileMode) (err error) {
+	f.file, err = folder.OpenFile(f.name, os.O_RDWR, 0)
+	if errors.Is(err, fs.ErrPermission) && folder.Chmod(f.name, 0o600) == nil {
+		f.file, err = folder.OpenFile(f.name, os.O_RDWR, 0)
+	}
+	if err != nil {
 		return err
 	}
-	_ = root.Chmod(f.claim.file, 0o600) // not every file system has permissions
-	if err := root.Rename(f.claim.file, path); err != nil {
-		return err
-	}
-	if f.file, err = root.OpenFile(path, os.O_RDWR, 0); err != nil {
-		return err
-	}
-	_ = f.file.Chmod(empty.Mode())
+	_ = f.file.Chmod(perm) // not every file system has permissions
 	kept, err := f.file.Stat()
 	if err == nil {
 		f.keptSize = kept.Size()

@@ -20,6 +20,9 @@ type Packer struct {
 	// LeftOut is called for each entry that is neither excluded nor read whole. Its error ends the reading.
 	LeftOut func(path string, why error) error
 
+	// Recheck makes Pack look at each folder again when it has been read, for entries that have appeared meanwhile.
+	Recheck bool
+
 	block []byte
 }
 
@@ -144,10 +147,31 @@ func (p *Packer) pack(sink Sink, file, path string, t Type, listed *Listing) err
 		}
 		return sink.EndFile(why == nil)
 	}
+	if t == Link {
+		return nil
+	}
 	if err := p.reportVanished(s, listed); err != nil {
 		return err
 	}
-	return p.eachChild(file, s, func(file, path, name string, t Type) error { return p.pack(sink, file, path, t, listed.child(name)) })
+	err := p.eachChild(file, s, func(file, path, name string, t Type) error { return p.pack(sink, file, path, t, listed.child(name)) })
+	if err != nil || !p.Recheck {
+		return err
+	}
+	return p.reportAppeared(file, s)
+}
+
+func (p *Packer) reportAppeared(dir string, s *source) error {
+	if info, err := os.Stat(dir); err != nil || info.ModTime().Equal(s.ModTime) {
+		return nil
+	}
+	now, _ := os.ReadDir(dir) // what was offered has been read in any case
+	added := &source{Entry: s.Entry, children: slices.DeleteFunc(now, func(d fs.DirEntry) bool { return s.has(d.Name()) })}
+	return p.eachChild(dir, added, func(_, path, _ string, t Type) error {
+		if t == 0 {
+			return p.LeftOut(path, ErrSpecial)
+		}
+		return p.LeftOut(path, errAppeared)
+	})
 }
 
 // covers returns a reason if s is more than what was listed.
@@ -166,8 +190,7 @@ func (l *Listing) covers(s *source) error {
 
 func (p *Packer) reportVanished(s *source, listed *Listing) (err error) {
 	for i := 0; listed != nil && i < len(listed.children) && err == nil; i++ {
-		name := listed.children[i].name
-		if _, found := slices.BinarySearchFunc(s.children, name, func(d fs.DirEntry, name string) int { return strings.Compare(d.Name(), name) }); !found {
+		if name := listed.children[i].name; !s.has(name) {
 			err = p.LeftOut(s.Path+"/"+name, ErrVanished)
 		}
 	}

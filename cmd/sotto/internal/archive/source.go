@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"syscall"
 )
 
@@ -108,6 +110,12 @@ func openSource(file, path string, t Type) (_ *source, err error) {
 		s.Size = info.Size()
 	}
 	return s, nil
+}
+
+// has reports whether the folder had an entry of this name when it was opened.
+func (s *source) has(name string) bool {
+	_, found := slices.BinarySearchFunc(s.children, name, func(d fs.DirEntry, name string) int { return strings.Compare(d.Name(), name) })
+	return found
 }
 
 func (s *source) close() {

@@ -92,17 +92,16 @@ func (s *Stage) KeepsHoles() bool {
 // those of the items that a later transfer could resume.
 func (s *Stage) Begin(names [][]byte, entries int64, leftovers []*Leftover) (*Tree, error) {
 	root, dir := s.target.root, filepath.Join(s.name, treeDir)
-	kept := &keptFiles{root: root, dir: filepath.Join(s.name, keptDir)}
-	if err := cmp.Or(s.writeIndex(names), root.Mkdir(dir, 0o700), root.Mkdir(kept.dir, 0o700)); err != nil {
+	if err := cmp.Or(s.writeIndex(names), root.Mkdir(dir, 0o700)); err != nil {
 		return nil, err
 	}
 	top, err := root.OpenRoot(dir)
 	if err != nil {
 		return nil, err
 	}
-	s.tree = newTree(top, dir, kept, entries)
+	s.tree = newTree(top, entries)
 	for _, l := range leftovers {
-		if err := kept.adopt(l); err != nil {
+		if err := s.tree.kept.adopt(l, s.name); err != nil {
 			return nil, err
 		}
 	}
@@ -123,7 +122,7 @@ func (s *Stage) Commit(ready func() error) (saved []Saved, err error) {
 	if err := ready(); err != nil {
 		return nil, err
 	}
-	root, staged := s.target.root, func(n *node) string { return filepath.Join(s.tree.dir, n.name) }
+	root, staged := s.target.root, func(n *node) string { return filepath.Join(s.name, treeDir, n.name) }
 	moved, own := make(map[*node]string), make(map[string]bool)
 	defer func() {
 		if err != nil {

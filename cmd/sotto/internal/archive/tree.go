@@ -27,8 +27,7 @@ type Tree struct {
 	Renamed func(path, name string) error
 	LeftOut func(path string, why error) error
 
-	dir      string // within the target
-	kept     *keptFiles
+	kept     keptFiles
 	syncEach bool
 	open     []openFolder // the tree itself, and the path to the latest entry
 	file     *outFile     // nil between files
@@ -61,8 +60,8 @@ type openFolder struct {
 	modTime time.Time
 }
 
-func newTree(root *os.Root, dir string, kept *keptFiles, entries int64) *Tree {
-	return &Tree{dir: dir, kept: kept, syncEach: entries <= fewEntries || !canSyncFS, open: []openFolder{{root: root}}}
+func newTree(root *os.Root, entries int64) *Tree {
+	return &Tree{syncEach: entries <= fewEntries || !canSyncFS, open: []openFolder{{root: root}}}
 }
 
 func (t *Tree) innermost() openFolder { return t.open[len(t.open)-1] }
@@ -138,18 +137,21 @@ func syncFolder(root *os.Root) error {
 }
 
 func (t *Tree) addFile(parent *os.Root, n *node, e *Entry) (err error) {
-	f := &outFile{entry: *e, claim: t.kept.claims[e.Path]}
+	f, perm := &outFile{entry: *e, claim: t.kept.claims[e.Path]}, e.Perm|0o400
 	n.name, err = createUnderAnyName(n.offered, func(name string) (err error) {
-		f.file, err = parent.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, e.Perm|0o400)
+		if n.name = name; f.claim != nil {
+			return renameNew(t.kept.stage, filepath.Join(keptDir, f.claim.key), filepath.Join(treeDir, n.path(stagedName)))
+		}
+		f.file, err = parent.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, perm)
 		return err
 	})
-	if err != nil {
-		return err
+	if f.name = n.name; err == nil && f.claim != nil {
+		err = f.openKept(parent, perm&t.kept.allowed)
 	}
-	if f.name, t.file = n.name, f; f.claim == nil {
-		return nil
+	if f.file != nil {
+		t.file = f
 	}
-	return f.replaceWithKept(t.kept.root, filepath.Join(t.dir, n.path(stagedName)))
+	return err
 }
 
 func (t *Tree) Write(block []byte) error {
@@ -214,7 +216,7 @@ func (t *Tree) Has(path string, number int64, hash [sha256.Size]byte) bool {
 		// In a block that it has partly overwritten, the sender could guess a single byte.
 		return number*BlockSize >= t.file.offset && c.compare(t.file.file, number, hash, t.buffer)
 	}
-	f, err := t.kept.root.Open(c.file)
+	f, err := t.kept.dir.Open(c.key)
 	if err != nil {
 		return false
 	}
@@ -265,5 +267,6 @@ func (t *Tree) close() {
 	for _, f := range t.open {
 		_ = f.root.Close()
 	}
+	t.kept.close()
 	t.file, t.open = nil, nil
 }

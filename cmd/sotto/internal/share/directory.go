@@ -28,21 +28,21 @@ func (d *directory) prepare(o *offer) (err error) {
 		if files.IsDiskFull(err) {
 			return explainWrite(d.path, err)
 		}
-		return &slipError{"the folder is not writable", fmt.Sprintf("choose another --dir than %s (%v)", d.path, errors.Unwrap(err))}
+		return &slipError{fmt.Sprintf("the folder is not writable (%v)", errors.Unwrap(err)), "choose another with --dir"}
 	}
 	d.offer = o
 	room := o.room()
 	for _, l := range d.stage.Leftovers(o.resumable()) {
-		names := fmt.Sprintf("%.80s", bytes.Join(l.Names, []byte(", ")))
+		names := listNames(l.Names)
 		switch {
 		case l.CanResume():
 			d.leftovers = append(d.leftovers, l)
-			if o.Format >= formatRecords {
+			if o.Format >= formatRecords && l.Size > 0 {
 				room -= l.Size + l.Files*archive.PageSize
 				d.console.Warnf("%s of %s arrived earlier; what the other side confirms is not sent again", console.InUnits(l.Size), names)
 			}
 			if len(l.Others) > 0 {
-				d.console.Warnf("accepting discards what has arrived of %.80s, which this offer lacks; to keep that, have it shared too", bytes.Join(l.Others, []byte(", ")))
+				d.console.Warnf("accepting discards what has arrived of %s, which this offer lacks; to keep that, have it shared too", listNames(l.Others))
 			}
 		case l.InUse && l.Matches:
 			d.console.Warnf("another sotto get is still receiving %s here; to continue from its data, end it before you run this one", names)
@@ -58,10 +58,19 @@ func (d *directory) prepare(o *offer) (err error) {
 		room += holes
 	}
 	if known && room > free {
-		return &toldError{fmt.Errorf("no space on the disk of %s: the offer needs %s, and %s are free; free some space there, or choose another --dir",
+		return &toldError{fmt.Errorf("no space on the disk of %s: the offer needs %s, and %s are free; free some space there or choose another --dir, and ask for a new code",
 			d.path, console.InUnits(room), console.InUnits(free)), "the disk is too full for this offer"}
 	}
 	return nil
+}
+
+func listNames(names [][]byte) string {
+	const shown = 3
+	list := string(bytes.Join(names[:min(len(names), shown)], []byte(", ")))
+	if len(names) > shown {
+		list += fmt.Sprintf(" and %d more", len(names)-shown)
+	}
+	return list
 }
 
 func (d *directory) taken(name string) bool { return d.target.Taken(name) }

@@ -131,6 +131,9 @@ func (r *receiver) transfer(c *client.Client, l *link) error {
 	reportPath(r.Options, l)
 	reportStream(r.Console, o, streamed)
 	r.showSaved(o, saved, streamed)
+	if r.JSON && l.notices.missing.Load() > 0 {
+		_ = console.WriteJSON(r.Console.Stdout, map[string]any{"type": "incomplete", "size": l.done.Load()}) // the exit code tells it too
+	}
 	return nil
 }
 

@@ -59,7 +59,7 @@ func (b *noticeBoard) show(n notice) {
 	path := fmt.Sprintf("%.*s", archive.MaxPath, n.Path)
 	line := map[string]any{"type": "renamed", "name": path, "as": string(n.SavedAs)}
 	if len(n.SavedAs) > 0 {
-		b.Console.Warnf("%s is saved as %.*s, because the receiver's file system does not take its name", path, maxName, n.SavedAs)
+		b.Console.Warnf("%s is saved as %.*s, because the receiver's file system refuses its name or already has it", path, maxName, n.SavedAs)
 	} else {
 		line = map[string]any{"type": "skipped", "name": path, "reason": n.Reason, "missing": !n.Special}
 		b.Console.Warnf("%s is left out: %.*s", path, maxReason, n.Reason)
@@ -88,9 +88,9 @@ func (b *noticeBoard) result() error {
 	case 0:
 		return nil
 	case 1:
-		return fmt.Errorf("%w: the entry named above is missing, and the rest has arrived", console.ErrIncomplete)
+		return fmt.Errorf("%w: the entry named above is missing, and the rest has arrived; share it on its own, since repeating would send everything again", console.ErrIncomplete)
 	default:
-		return fmt.Errorf("%w: the %d entries named above are missing, and the rest has arrived", console.ErrIncomplete, missing)
+		return fmt.Errorf("%w: the %d entries named above are missing, and the rest has arrived; share them on their own, since repeating would send everything again", console.ErrIncomplete, missing)
 	}
 }
 

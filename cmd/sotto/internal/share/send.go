@@ -94,12 +94,16 @@ func (s *sender) transfer(c *client.Client, l *link) error {
 		streamed, err = s.sendContent(l)
 		return err
 	})
-	if err == nil {
+	allSent := err == nil
+	if allSent {
 		_, err = l.expect(msgDone)
 	}
 	if stop(); err != nil {
 		if s.format == formatRecords && l.done.Load() > 0 && len(s.listings) > 0 {
 			s.Console.Warnf("to continue, repeat both commands with a new code; what the other side has kept is not sent again")
+		}
+		if allSent && !errors.As(err, new(*peerError)) {
+			s.Console.Warnf("see the other side's output first, since it may still get everything")
 		}
 		return err
 	}
@@ -175,7 +179,7 @@ func (s *sender) sendContent(l *link) (streamed int64, err error) {
 		sink = &recordWriter{out: &resumingOutput{content: w, answer: l.nextLacks}}
 	}
 	advise := sync.OnceFunc(func() { s.Console.Warnf("to send a file that keeps growing, share a copy of it") })
-	packer := archive.Packer{Exclude: s.exclude, LeftOut: func(path string, why error) error {
+	packer := archive.Packer{Exclude: s.exclude, Recheck: s.format == formatRecords, LeftOut: func(path string, why error) error {
 		if why == archive.ErrGrown || why == archive.ErrAppended {
 			defer advise()
 		}
