@@ -21,7 +21,7 @@ func getCommand() *cli.Command {
 		Examples: []cli.Example{
 			{Comment: "See what is offered, and save it in the current folder.", Line: "sotto get 4821-harbor-corn@relay.example.org"},
 			{Comment: "Save it in the folder received, without a question.", Line: "sotto get 4821-harbor-corn --yes --dir received"},
-			{Comment: "Unpack a folder as it arrives, and keep the code out of the process list.", Line: "SOTTO_CODE=4821-harbor-corn sotto get --yes --stdout | tar x"},
+			{Comment: "Write a folder as a tar archive, and keep the code out of the process list.", Line: "SOTTO_CODE=4821-harbor-corn sotto get --yes --stdout > photos.tar"},
 		},
 		Description: "Shows the names and sizes that the other side offers, and asks whether to save them. Text is printed. " +
 			"Nothing is overwritten: a name that is taken gets a number.\n\n" +

@@ -83,6 +83,24 @@ func TestShareResumesAfterASideHasSlept(t *testing.T) {
 	})
 }
 
+func TestGetResumesFromOneThatEndsDuringItsQuestion(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T, ann, bob *user) {
+		path, data := large(t, 1<<20)
+		ann.throttle(0)
+		first := bob.start("", "get", ann.start("", "share", path).sharedCode(), "--yes")
+		time.Sleep(time.Minute)
+		answers, keyboard := silence(t)
+		second := bob.startReading(answers, "get", ann.start("", "share", path).sharedCode())
+		second.wants(&second.errOut, `(?s)another sotto get is still receiving film.mp4.*\[y/n\]`)
+		first.end()
+		fmt.Fprintln(keyboard, "y")
+		assert.Contains(t, second.exits(0).errOut, "of film.mp4 arrived earlier")
+		bob.has("film.mp4", data)
+		assert.Equal(t, []string{"film.mp4"}, bob.files())
+	})
+}
+
 func TestShareLeavesOutWhatChangesAfterTheOffer(t *testing.T) {
 	t.Parallel()
 	simulate(t, func(t *testing.T, ann, bob *user) {

@@ -83,6 +83,8 @@ func TestShareToExFAT(t *testing.T) {
 		require.NoError(t, os.Symlink("z", filepath.Join(dir, "link")))
 		film, data := large(t, 2<<20)
 		require.NoError(t, os.Rename(film, filepath.Join(dir, "10:30/film?")))
+		date := time.Date(2020, 1, 2, 3, 4, 6, 0, time.UTC)
+		require.NoError(t, os.Chtimes(filepath.Join(dir, "z"), date, date))
 		ann.throttle(0)
 		share := ann.start("", "share", dir)
 		get := bob.start("", "get", share.sharedCode(), "--yes")
@@ -100,6 +102,9 @@ func TestShareToExFAT(t *testing.T) {
 		assert.Equal(t, "top/10_30/README top/10_30/film_ top/10_30/readme (2) top/10_30/\ufffd top/z", namesIn(t, target))
 		bob.has("top/10_30/readme (2)", []byte("10:30/readme"))
 		bob.has("top/10_30/film_", data)
+		info, err := os.Stat(filepath.Join(target, "top", "z"))
+		require.NoError(t, err)
+		assert.Equal(t, date, info.ModTime().UTC())
 	})
 }
 

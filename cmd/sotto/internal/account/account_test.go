@@ -1,7 +1,10 @@
 package account
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"net/url"
 	"strings"
 	"testing"
 	"time"
@@ -36,4 +39,11 @@ func TestExplainNamesTheClock(t *testing.T) {
 		assert.ErrorContains(t, err, "system clock")
 		assert.NotContains(t, err.Error(), "may lie")
 	}
+}
+
+func TestInterruptAfterAnAttemptHasTimedOut(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	a := &Account{Remote: &Remote{URL: new(url.URL)}}
+	assert.Equal(t, console.ErrInterrupted, a.Explain(ctx, errors.Join(ctx.Err(), context.DeadlineExceeded)))
 }

@@ -49,6 +49,8 @@ func (a *Account) Explain(ctx context.Context, err error) error {
 		err = gone.err
 	case errors.Is(cause, context.DeadlineExceeded) && errors.Is(err, context.Canceled):
 		err = cause
+	case cause == context.Canceled && errors.Is(err, cause) && errors.Is(err, context.DeadlineExceeded): // only an attempt has timed out
+		err = cause
 	}
 	if refusal := a.ExplainRefusal(err, a.keyRemedy()); refusal != nil {
 		return refusal

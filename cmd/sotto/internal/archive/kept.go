@@ -74,13 +74,13 @@ func (k *keptFiles) adopt(l *Leftover, stage string) error {
 			return err
 		}
 	}
-	err := l.eachFile(func(file string, size int64, path string) error {
+	err := l.eachFile(func(file string, info fs.FileInfo, path string) error {
 		key := filepath.Base(file)
 		if path != "" {
 			key = keyOf(path)
 		}
 		if k.unclaimed[key] {
-			if other, err := k.dir.Lstat(key); err == nil && other.Size() >= size {
+			if other, err := k.dir.Lstat(key); err == nil && other.Size() >= info.Size() {
 				return nil
 			}
 			_ = k.dir.Remove(key)

@@ -96,15 +96,15 @@ func (l *Leftover) readIndex() (content index, ok bool) {
 }
 
 func (l *Leftover) measure() {
-	_ = l.eachFile(func(_ string, size int64, _ string) error { // the result is an estimate
-		l.Size, l.Files = l.Size+size, l.Files+1
+	_ = l.eachFile(func(_ string, info fs.FileInfo, _ string) error { // the result is an estimate
+		l.Size, l.Files = l.Size+roomOf(info), l.Files+1
 		return nil
 	})
 }
 
-// eachFile calls visit with the path of each file within the target, its size, and its path within the tree. That
+// eachFile calls visit with the path of each file within the target, its description, and its path within the tree. That
 // is empty for a file of a still earlier transfer.
-func (l *Leftover) eachFile(visit func(file string, size int64, path string) error) error {
+func (l *Leftover) eachFile(visit func(file string, info fs.FileInfo, path string) error) error {
 	var walk func(dir, path string) error
 	walk = func(dir, path string) error {
 		entries, err := readDir(l.target.root, dir)
@@ -118,9 +118,9 @@ func (l *Leftover) eachFile(visit func(file string, size int64, path string) err
 			case t == File && (inTree || path == "/"+keptDir+"/"+name):
 				var info fs.FileInfo
 				if info, err = entries[i].Info(); err == nil && inTree {
-					err = visit(file, info.Size(), within)
+					err = visit(file, info, within)
 				} else if err == nil {
-					err = visit(file, info.Size(), "")
+					err = visit(file, info, "")
 				}
 			}
 		}

@@ -85,7 +85,7 @@ func (s *Stage) KeepsHoles() bool {
 		return false
 	}
 	info, err := f.Stat()
-	return err == nil && isSparse(info)
+	return err == nil && roomOf(info) < size
 }
 
 // Begin takes over the files of the leftovers, and returns the Sink for up to so many entries. names are
@@ -191,8 +191,13 @@ func (s *Stage) close() {
 // removeStage removes the index late, so that a later transfer finishes the job if this process is killed.
 func (t *Target) removeStage(name string, lock *filelock.Lock) (err error) {
 	for _, part := range []string{treeDir, keptDir, indexFile} {
-		err = cmp.Or(err, t.root.RemoveAll(filepath.Join(name, part)))
+		if err == nil {
+			err = t.root.RemoveAll(filepath.Join(name, part))
+		}
 	}
 	_ = lock.Unlock() // Windows and NFS do not remove open files
-	return cmp.Or(err, t.root.RemoveAll(name))
+	if err != nil {
+		return err
+	}
+	return t.root.RemoveAll(name)
 }

@@ -13,7 +13,7 @@ func nextData(_ *os.File, from, limit int64) (start, end int64) { return from, l
 
 func syncFile(f *os.File) error { return files.Sync(f) }
 
-// isSparse is false, since Windows makes holes only on request.
-func isSparse(fs.FileInfo) bool { return false }
+// roomOf returns the whole size, since Windows makes holes only on request.
+func roomOf(info fs.FileInfo) int64 { return info.Size() }
 
 func sameOwner(fs.FileInfo, fs.FileInfo) bool { return true }

@@ -37,8 +37,8 @@ func syncFile(f *os.File) error {
 	return &fs.PathError{Op: "sync", Path: f.Name(), Err: err}
 }
 
-// isSparse reports whether a file takes less room than its size.
-func isSparse(info fs.FileInfo) bool { return info.Sys().(*syscall.Stat_t).Blocks*512 < info.Size() }
+// roomOf returns the size of a file without its holes.
+func roomOf(info fs.FileInfo) int64 { return min(info.Sys().(*syscall.Stat_t).Blocks*512, info.Size()) }
 
 func sameOwner(a, b fs.FileInfo) bool {
 	return a.Sys().(*syscall.Stat_t).Uid == b.Sys().(*syscall.Stat_t).Uid

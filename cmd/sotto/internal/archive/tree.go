@@ -118,13 +118,18 @@ func (t *Tree) closeFolders(depth int) (err error) {
 	for len(t.open) > depth+1 && err == nil {
 		f := t.innermost()
 		t.open = t.open[:len(t.open)-1]
-		_ = f.root.Chtimes(".", time.Time{}, f.modTime) // not every file system can keep every date
+		setDate(f.root, ".", f.modTime)
 		if t.syncEach {
 			err = syncFolder(f.root)
 		}
 		err = cmp.Or(err, f.root.Close())
 	}
 	return err
+}
+
+// setDate also sets the time of access, without which exfat-fuse ignores the call.
+func setDate(root *os.Root, name string, date time.Time) {
+	_ = root.Chtimes(name, time.Now(), date) // not every file system can keep every date
 }
 
 func syncFolder(root *os.Root) error {
@@ -172,7 +177,7 @@ func (t *Tree) unlessTooLarge(write func() error) error {
 	const tooLargeOnWindows = syscall.Errno(223)
 	err := write()
 	if t.file.tooLarge = errors.Is(err, syscall.EFBIG) || runtime.GOOS == "windows" && errors.Is(err, tooLargeOnWindows); t.file.tooLarge {
-		return t.LeftOut(t.file.entry.Path, errors.New("it is too large for the receiver's file system"))
+		return t.LeftOut(t.file.entry.Path, errors.New("it exceeds the size that the receiver's file system or ulimit allows"))
 	}
 	return err
 }
@@ -190,7 +195,7 @@ func (t *Tree) EndFile(whole bool) error {
 		return err
 	}
 	if whole && !f.tooLarge {
-		_ = parent.Chtimes(f.name, time.Time{}, f.entry.ModTime) // as for folders
+		setDate(parent, f.name, f.entry.ModTime)
 		return nil
 	}
 	if len(t.open) == 1 {

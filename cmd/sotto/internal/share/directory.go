@@ -17,10 +17,12 @@ type directory struct {
 	console *console.Console
 	path    string
 	target  *archive.Target
+	asked   bool // before the offer is accepted
 
 	offer     *offer
 	stage     *archive.Stage      // nil before prepare and after close
 	leftovers []*archive.Leftover // that will be resumed
+	busy      bool                // another one was still in use
 }
 
 func (d *directory) prepare(o *offer) (err error) {
@@ -31,28 +33,7 @@ func (d *directory) prepare(o *offer) (err error) {
 		return &slipError{fmt.Sprintf("the folder is not writable (%v)", errors.Unwrap(err)), "choose another with --dir"}
 	}
 	d.offer = o
-	room := o.room()
-	for _, l := range d.stage.Leftovers(o.resumable()) {
-		names := listNames(l.Names)
-		switch {
-		case l.CanResume():
-			d.leftovers = append(d.leftovers, l)
-			if o.Format >= formatRecords && l.Size > 0 {
-				room -= l.Size + l.Files*archive.PageSize
-				d.console.Warnf("%s of %s arrived earlier; what the other side confirms is not sent again", console.InUnits(l.Size), names)
-			}
-			if len(l.Others) > 0 {
-				d.console.Warnf("accepting discards what has arrived of %s, which this offer lacks; to keep that, have it shared too", listNames(l.Others))
-			}
-		case l.InUse && l.Matches:
-			d.console.Warnf("another sotto get is still receiving %s here; to continue from its data, end it before you run this one", names)
-		case l.InUse:
-		case l.Names == nil:
-			d.console.Warnf("%s is left from another transfer; if that has ended, delete the folder", l.Path)
-		default:
-			d.console.Warnf("%s has an unfinished transfer of %s; repeat that to continue, or delete the folder to discard it", l.Path, names)
-		}
-	}
+	room := o.room() - d.findLeftovers()
 	free, known := files.FreeSpace(d.path)
 	if holes := o.holes(); known && holes > 0 && room+holes > free && !d.stage.KeepsHoles() {
 		room += holes
@@ -62,6 +43,42 @@ func (d *directory) prepare(o *offer) (err error) {
 			d.path, console.InUnits(room), console.InUnits(free)), "the disk is too full for this offer"}
 	}
 	return nil
+}
+
+// findLeftovers tells the user of other transfers in the folder, and returns the room of what can be resumed.
+func (d *directory) findLeftovers() (kept int64) {
+	o := d.offer
+	d.releaseLeftovers()
+	for _, l := range d.stage.Leftovers(o.resumable()) {
+		names := listNames(l.Names)
+		switch {
+		case l.CanResume():
+			d.leftovers = append(d.leftovers, l)
+			if o.Format >= formatRecords && l.Size > 0 {
+				kept += l.Size + l.Files*archive.PageSize
+				d.console.Warnf("%s of %s arrived earlier; what the other side confirms is not sent again", console.InUnits(l.Size), names)
+			}
+			if len(l.Others) > 0 {
+				d.console.Warnf("accepting discards what has arrived of %s, which this offer lacks; to keep that, have it shared too", listNames(l.Others))
+			}
+		case l.InUse && l.Matches:
+			d.busy = true
+			d.console.Warnf("another sotto get is still receiving %s here; to continue from its data, end it before this one accepts", names)
+		case l.InUse:
+		case l.Names == nil:
+			d.console.Warnf("%s is left from another transfer; if that has ended, delete the folder", l.Path)
+		default:
+			d.console.Warnf("%s has an unfinished transfer of %s; repeat that to continue, or delete the folder to discard it", l.Path, names)
+		}
+	}
+	return kept
+}
+
+func (d *directory) releaseLeftovers() {
+	for _, l := range d.leftovers {
+		l.Release()
+	}
+	d.leftovers = nil
 }
 
 func listNames(names [][]byte) string {
@@ -83,6 +100,9 @@ func (d *directory) place() string {
 }
 
 func (d *directory) begin(_ *link, announce func(notice) error) (archive.Sink, error) {
+	if d.busy && d.asked { // the user may have ended it meanwhile
+		d.findLeftovers()
+	}
 	_, entries := d.offer.totals()
 	tree, err := d.stage.Begin(d.offer.resumable(), entries, d.leftovers)
 	if err != nil {
@@ -99,9 +119,7 @@ func (d *directory) close(failed bool) {
 	if d.stage == nil {
 		return
 	}
-	for _, l := range d.leftovers {
-		l.Release()
-	}
+	d.releaseLeftovers()
 	// A sender of the tar format cannot resume, but its failure must not cost what another one has sent.
 	if hasData, hasEarlier := d.stage.Holds(); failed && (hasEarlier || hasData && d.offer.Format >= formatRecords) {
 		d.stage.Leave()

@@ -58,7 +58,7 @@ func Get(ctx context.Context, o *GetOptions) error {
 			return explainWrite(o.Dir, err)
 		}
 		defer target.Close()
-		r.destination = &directory{console: o.Console, path: o.Dir, target: target}
+		r.destination = &directory{console: o.Console, path: o.Dir, target: target, asked: !o.Yes}
 	}
 	notices := &noticeBoard{Options: o.Options}
 	err := o.Run(ctx, meet.PurposeShare, func(ctx context.Context, c *client.Client, ch *channel.Channel) error {

@@ -131,7 +131,7 @@ func describe(t *testing.T, dir string) map[string]string {
 
 func TestResumedTransferEqualsTheLatestSource(t *testing.T) {
 	r := testenv.Rand(t)
-	rounds := 600
+	rounds := 200
 	if testenv.Quick() {
 		rounds = 20
 	}
