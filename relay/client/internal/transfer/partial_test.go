@@ -36,7 +36,7 @@ func TestPartialNames(t *testing.T) {
 		require.NotEqual(t, filepath.Join(dir, want), got)
 		require.LessOrEqual(t, len(filepath.Base(got)), 255)
 	}
-	require.FileExists(t, filepath.Join(dir, "a.tar (2).gz"))
+	require.FileExists(t, filepath.Join(dir, "a (2).tar.gz"))
 
 	// After a crash between the two names of a file, it has the one.
 	p := open(2)
