@@ -55,11 +55,18 @@ func TestPromotionLastsForOneTransfer(t *testing.T) {
 }
 
 func TestPromotionYieldsToThePrimarySession(t *testing.T) {
-	for _, loginAfter := range []time.Duration{0, 10 * time.Second} {
+	// A login between the sender's question and its own login is replaced.
+	for _, loginFirst := range []bool{true, false} {
 		bubble(t, func(t *testing.T, r *rig) {
+			var primary *Client
+			if loginFirst {
+				primary = r.client(testenv.NumberedIdentity(1), nil)
+			}
 			sender, wait := startBehindOldRelay(t, r)
-			time.Sleep(loginAfter)
-			primary := r.client(testenv.NumberedIdentity(1), nil)
+			if !loginFirst {
+				time.Sleep(10 * time.Second)
+				primary = r.client(testenv.NumberedIdentity(1), nil)
+			}
 			_ = wait()
 			require.NoError(t, primary.Err())
 			require.NoError(t, sender.Err())

@@ -16,7 +16,10 @@ import (
 const maxSharing = 64
 
 // A groupMailer encodes and queues the letters about groups (spec groups.md, "Telling members").
-type groupMailer struct{ sender *sender }
+type groupMailer struct {
+	sender *sender
+	cards  *cardPublisher
+}
 
 // send queues letters, and returns the recipients for which that has failed.
 func (m *groupMailer) send(ctx context.Context, n groupName, letters []groups.Letter) []groups.Failure {
@@ -50,6 +53,9 @@ func (m *groupMailer) sendOne(ctx context.Context, n groupName, l groups.Letter)
 	case groups.Evidence:
 		_, err := m.sender.sendToIdentity(ctx, l.Peer, nil, roster.Evidence(l.Roster, l.Removals))
 		return err
+	case groups.NeedKeySignal, groups.AskSignal:
+		m.cards.awaitFirst(ctx, m.sender.life) // the answer is sealed to our card, and is not repeated soon
+		fallthrough
 	default:
 		idPrefix, content := roster.Signal{Kind: roster.SignalKind(l.Kind), Group: n.address(), Epoch: l.Epoch}.Encode()
 		sent, err := m.sender.sendToIdentity(ctx, l.Peer, idPrefix, content)

@@ -33,7 +33,7 @@ func openGroups(ctx context.Context, c *Client, table *groupTable, s *store.Stor
 	d := &groupDriver{
 		life: c.life, secondary: c.cfg.Secondary, logger: c.cfg.Logger, clock: clock, stored: stored, table: table, tasks: new(taskGroup),
 		rosters:  &rosterService{identity: c.cfg.Identity, keys: keys, sender: c.sender, clock: clock, slots: make(chan struct{}, maxFetches)},
-		mail:     &groupMailer{c.sender},
+		mail:     &groupMailer{c.sender, c.cards},
 		consent:  &groupConsent{life: c.life, cfg: &c.cfg, count: c.count, granted: make(map[groupName]int), open: make(map[crypto.PublicKey]int)},
 		stepping: make(chan struct{}, 1), running: make(map[logs.Group]*runningGroup),
 	}
