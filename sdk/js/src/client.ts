@@ -165,6 +165,7 @@ export class Client extends Emitter<ClientEvents> {
       expireCard: (key) => this.contacts.expire(key),
       ask: (verb, fields, signal) => this.requests.ask(verb, fields, signal),
       isSecondary: () => this.secondary,
+      login: () => this.login,
       clear: (name) => this.publish(name, '', { clear: true, retain: true }),
       onEpoch: (group) => this.publications.followEpoch(group),
       emit: (event, group) => {

@@ -63,7 +63,7 @@ export async function settled(holds: () => boolean): Promise<void> {
 export function offlineGroups(identity: Identity, storage: Storage, options: Partial<GroupsOptions> = {}): Groups {
   return new Groups({
     identity, storage, prefix: 'group/', accept: () => true, seal: () => assert.fail(), open: () => assert.fail(), ask: () => assert.fail(),
-    send: async () => {}, expireCard: async () => {}, clear: async () => {}, isSecondary: () => false, onEpoch: async () => {}, emit() {},
+    send: async () => {}, expireCard: async () => {}, clear: async () => {}, isSecondary: () => false, login: () => undefined, onEpoch: async () => {}, emit() {},
     onError: assert.fail, ...options,
   });
 }

@@ -42,6 +42,8 @@ export interface GroupsOptions extends GroupTableOptions, Omit<RostersOptions, '
   /** Clears the retained value of a topic, given by its name on the wire. */
   clear(name: string): Promise<void>;
   isSecondary(): boolean;
+  /** Is pending while the session publishes its card. */
+  login(): Promise<void> | undefined;
   onError(err: SottoError): void;
 }
 
@@ -248,6 +250,7 @@ export class Groups {
       for (const l of byPeer.get(to)!) { // a signal needs no card, so it may succeed after a key has failed
         const { content, id } = encodeLetter(l, owner, address);
         if (l.kind === 'supply') await this.options.expireCard(to); // it has probably lost the keys of its last one
+        if (l.kind === 'needKeySignal' || l.kind === 'askSignal') await this.options.login(); // the answer is sealed to our card
         await this.options.send(to, content, id, l.kind === 'evidence').catch((err: unknown) => failures.push(err));
       }
       if (failures.length > 0) throw failures[0];
