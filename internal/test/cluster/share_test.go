@@ -148,6 +148,24 @@ func TestShareWithoutPermissions(t *testing.T) {
 	startSharing(relay, ann, bob, "top", "--exclude", "lost+found").exits(t, 0, 0)
 }
 
+// The limit of the process stands in for that of a file system such as FAT32, and gives the same error.
+func TestFileThatIsTooLargeForTheTargetIsLeftOut(t *testing.T) {
+	t.Parallel()
+	relay, program := servetest.Serve(t), servetest.Program(t)
+	ann, bob := newPerson(t, program), newPerson(t, program)
+	ann.withFolder(2 << 20)
+	require.NoError(t, os.WriteFile(filepath.Join(ann.home, "top", "z"), []byte("last"), 0o644))
+	s := startSharing(relay, ann, bob, "top")
+	s.get.Path, s.get.Args = "/bin/sh", append([]string{"sh", "-c", `ulimit -f 1000 && exec "$@"`, "sh"}, s.get.Args...)
+	shared, got := s.exits(t, 3, 3)
+	for _, text := range []string{shared, got} {
+		assert.Contains(t, text, "top/sub/file is left out: it exceeds the size")
+	}
+	assert.NoFileExists(t, filepath.Join(bob.home, "top", "sub", "file"))
+	bob.has("top/z", []byte("last"))
+	assert.Empty(t, bob.stages())
+}
+
 func TestReleasedShareAndGet(t *testing.T) {
 	compat.Each(t, []string{"a673ede"}, func(t *testing.T, released string) {
 		relay, program := servetest.ServeWith(t, released, slowRelay...), servetest.Program(t)
