@@ -77,6 +77,7 @@ const (
 	TypeRead     Type = 0x33
 	TypeErase    Type = 0x34
 	TypeLogReply Type = 0x35
+	TypeDelete   Type = 0x36
 )
 
 // Forms of a brep message that a relay holds: whether flags and id are those of an

@@ -16,6 +16,9 @@ const Feature = "logs"
 // SnapshotsFeature is listed by a relay that accepts the mode Watch.
 const SnapshotsFeature = "snapshots"
 
+// PagesFeature is listed by a relay that accepts the mode Before.
+const PagesFeature = "pages"
+
 // ErrMalformed is the error of the decoders of frames.
 var ErrMalformed = errors.New("malformed log frame")
 
@@ -120,6 +123,7 @@ const (
 	Check              // only whether the log may be read, and whether it is empty
 	Part               // the roster, with only the reader's part of the key block
 	Watch              // like Follow, for a document, with replies that have the flag SnapshotChanged
+	Before             // for a feed, the last entries below the anchor's seq, in one reply
 )
 
 // A Read is the payload of a READ frame.
@@ -127,7 +131,7 @@ type Read struct {
 	Log    ID
 	Mode   Mode
 	After  Anchor
-	Credit uint32 // in bytes
+	Credit uint32 // in bytes; for Before, in entries
 }
 
 // Append appends the encoded payload to dst.
@@ -158,6 +162,8 @@ func (m Mode) appliesTo(id ID) bool {
 		return isRoster
 	case Watch:
 		return id.Kind() == KindDocument
+	case Before:
+		return id.Kind() == KindFeed
 	}
 	return false
 }
@@ -165,7 +171,7 @@ func (m Mode) appliesTo(id ID) bool {
 // Flags of a Reply.
 const (
 	Last            = 1 << iota // no further reply to the frame follows
-	CaughtUp                    // the log had no later entry
+	CaughtUp                    // the log had no later entry; for Before, no earlier one
 	SnapshotWanted              // the relay asks this reader for a snapshot
 	SnapshotChanged             // the reply has only Reply.Snapshot; never combined with other flags
 )
@@ -254,15 +260,23 @@ func DecodeReply(b []byte) (Reply, error) {
 		r.Snapshot = [size]byte(b[entrySize:])
 		return r, nil
 	}
+	var err error
+	if r.Entries, err = decodeEntries(b); err != nil {
+		return Reply{}, err
+	}
+	return r, nil
+}
+
+func decodeEntries(b []byte) (entries []Entry, err error) {
 	for len(b) > 0 {
 		if len(b) < entrySize+frame.BrepHeaderSize {
-			return Reply{}, ErrMalformed
+			return nil, ErrMalformed
 		}
 		seq, n := binary.BigEndian.Uint64(b), binary.BigEndian.Uint32(b[8:])
 		if b = b[entrySize:]; n < frame.BrepHeaderSize || uint64(n) > uint64(len(b)) {
-			return Reply{}, ErrMalformed
+			return nil, ErrMalformed
 		}
-		r.Entries, b = append(r.Entries, Entry{seq, b[:n:n]}), b[n:]
+		entries, b = append(entries, Entry{seq, b[:n:n]}), b[n:]
 	}
-	return r, nil
+	return entries, nil
 }

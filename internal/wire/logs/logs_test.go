@@ -36,6 +36,8 @@ func FuzzPayloads(f *testing.F) {
 	f.Add((&Read{log, Watch, anchor, 1 << 20}).Append(nil))
 	f.Add((&Reply{Flags: SnapshotChanged, Snapshot: anchor.ID}).Append(nil))
 	f.Add((&Reply{Flags: Last, Code: frame.CodeDenied, Reason: "no"}).Append(nil))
+	f.Add((&Read{ID{16: byte(KindFeed)}, Before, Anchor{Seq: 9}, 50}).Append(nil))
+	f.Add((&Delete{make([]byte, 130), []Entry{{4, make([]byte, 140)}}}).Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		for _, typ := range []frame.Type{frame.TypeAppend, frame.TypeSnapshot} {
 			if h, rest, err := DecodeHeader(typ, b); err == nil {
@@ -44,6 +46,9 @@ func FuzzPayloads(f *testing.F) {
 		}
 		if r, err := DecodeRead(b); err == nil {
 			require.Equal(t, b, r.Append(nil))
+		}
+		if d, err := DecodeDelete(b); err == nil {
+			require.Equal(t, b, d.Append(nil))
 		}
 		if r, err := DecodeReply(b); err == nil && r.Code == 0 {
 			require.Equal(t, b, r.Append(nil))
