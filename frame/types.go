@@ -31,7 +31,7 @@ type Type uint8
 //	0x1D SKIP            c→r   sender 32 ‖ id 16
 //	0x1E INCOMING        r→c   size of the frames that follow u32
 //	0x20 to 0x26         r→r   see mesh.go
-//	0x30 to 0x35         both  see spec logs.md
+//	0x30 to 0x36         both  see spec logs.md
 const (
 	TypeHandshake     Type = 0x01
 	TypeData          Type = 0x02

@@ -133,10 +133,10 @@ func (m *Memory) lock(ctx context.Context, to Address) (*shard, error) {
 
 // Put implements [Store].
 func (m *Memory) Put(ctx context.Context, e *Entry, q Quota, done func(Result)) {
-	done(m.put(ctx, e, q))
+	done(m.put(ctx, e, q, nil))
 }
 
-func (m *Memory) put(ctx context.Context, e *Entry, q Quota) (res Result) {
+func (m *Memory) put(ctx context.Context, e *Entry, q Quota, replacements []*Entry) (res Result) {
 	data := bytes.Clone(e.Data) // here, since the copy of a large one takes too long for a lock
 	s, err := m.lock(ctx, e.To)
 	if err != nil {
@@ -161,6 +161,11 @@ func (m *Memory) put(ctx context.Context, e *Entry, q Quota) (res Result) {
 	for _, rec := range a.Dropped {
 		more -= costOf(rec)
 	}
+	for _, r := range replacements {
+		if rec := s.replaceable(e.To, r, a.Dropped); rec != nil {
+			more += int64(len(r.Data) - rec.Size)
+		}
+	}
 	if !m.reserve(more) {
 		s.Withdraw(e, q)
 		res.Err = ErrStorageFull
@@ -169,6 +174,11 @@ func (m *Memory) put(ctx context.Context, e *Entry, q Quota) (res Result) {
 	for _, rec := range a.Dropped {
 		s.Remove(rec)
 		res.Dropped = append(res.Dropped, entry(rec, nil))
+	}
+	for _, r := range replacements {
+		if rec := s.replaceable(e.To, r, nil); rec != nil {
+			s.replace(rec, r)
+		}
 	}
 	res.Seq = s.Add(e, len(data), expires, q, kept{data, e.Stored, e.Expires, e.Form, e.Flags}).Seq
 	return res

@@ -92,6 +92,18 @@ func (t *SenderTotals[V]) remove(rec *Record[V]) {
 	t.less(rec.From())
 }
 
+// replace gives a record the place of another in its account.
+func (t *SenderTotals[V]) replace(old, rec *Record[V]) {
+	if !old.total {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if rec.total, rec.inTotal = true, old.inTotal; rec.inTotal > 0 {
+		t.accounts.get(rec.From()).expiring[rec.inTotal-1] = totalled[V]{rec}
+	}
+}
+
 func (t *SenderTotals[V]) less(from Address) {
 	a := t.accounts.get(from)
 	if a.count--; a.count == 0 {

@@ -101,6 +101,22 @@ func fenced[T any](ctx context.Context, n *Node, closed *bool, seq iter.Seq2[T, 
 	}
 }
 
+func (s *store) PageBefore(ctx context.Context, to inbox.Address, before uint64, limit, maxBytes int) (page []*inbox.Entry, more bool, err error) {
+	err = s.node.do(ctx, &s.closed, func() error {
+		page, more, err = s.node.db.inbox.PageBefore(ctx, to, before, limit, maxBytes)
+		return err
+	})
+	return page, more, err
+}
+
+func (s *store) PutAndReplace(ctx context.Context, e *inbox.Entry, q inbox.Quota, replacements []*inbox.Entry) (r inbox.Result) {
+	r.Err = s.node.do(ctx, &s.closed, func() error {
+		r = s.node.db.inbox.PutAndReplace(ctx, e, q, replacements)
+		return r.Err
+	})
+	return r
+}
+
 func (s *store) Recipients(ctx context.Context) (list []inbox.Recipient, err error) {
 	err = s.node.do(ctx, &s.closed, func() error {
 		list, err = s.node.db.inbox.Recipients(ctx)

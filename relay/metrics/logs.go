@@ -19,6 +19,7 @@ func NewLogs(s *relay.Server) prometheus.Collector {
 		server:    s,
 		appended:  desc("log_appended_total", "Entries that this server has stored in the logs of groups."),
 		snapshots: desc("log_snapshots_total", "Snapshots that this server has stored."),
+		deletions: desc("log_deletions_total", "Deletions of entries that this server has stored."),
 		reads:     desc("log_reads", "Reads of logs in progress, including those that wait for new entries."),
 		entries:   desc("log_entries", "Entries, snapshots and rosters in the store, which a cluster shares."),
 		bytes:     desc("log_bytes", "The size of the entries, snapshots and rosters in the store."),
@@ -34,10 +35,11 @@ type logCollector struct {
 	server                                     *relay.Server
 	appended, snapshots, reads, entries, bytes *prometheus.Desc
 	room, roomUsed, full, refused, dropped     *prometheus.Desc
+	deletions                                  *prometheus.Desc
 }
 
 func (c logCollector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{c.appended, c.snapshots, c.reads, c.entries, c.bytes, c.room, c.roomUsed, c.full, c.refused, c.dropped} {
+	for _, d := range []*prometheus.Desc{c.appended, c.snapshots, c.reads, c.entries, c.bytes, c.room, c.roomUsed, c.full, c.refused, c.dropped, c.deletions} {
 		ch <- d
 	}
 }
@@ -55,6 +57,7 @@ func (c logCollector) Collect(ch chan<- prometheus.Metric) {
 		c.collectRoom(ctx, ch)
 	}
 	host := loghost.OfServer(c.server)
+	ch <- prometheus.MustNewConstMetric(c.deletions, prometheus.CounterValue, float64(host.Deletions.Load()))
 	ch <- prometheus.MustNewConstMetric(c.refused, prometheus.CounterValue, float64(host.StoreFull.Load()), "store")
 	for reason, s := range map[string]*loghost.Shortage{"room": &host.RoomFull, "source": &host.ShareFull} {
 		ch <- prometheus.MustNewConstMetric(c.refused, prometheus.CounterValue, float64(s.Refused.Load()), reason)

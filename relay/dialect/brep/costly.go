@@ -21,7 +21,7 @@ func (s *session) Costly(msg []byte) bool {
 	}
 	switch typeOf(msg) {
 	case frame.TypePublish, frame.TypeRoomSend, frame.TypeRequest, frame.TypeNodeInfo,
-		frame.TypeSnapshot, frame.TypeRoster, frame.TypeRead, frame.TypeErase: // an APPEND costs as much as a letter
+		frame.TypeSnapshot, frame.TypeRoster, frame.TypeRead, frame.TypeErase, frame.TypeDelete: // an APPEND costs as much as a letter
 		return true
 	}
 	return false

@@ -7,8 +7,15 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/relay/dialect/brep/internal/logstore"
 	"github.com/sotto-relay/sotto/relay/internal/loghost"
 )
+
+// logFeatures returns the features of a relay that keeps logs, except for logs.GroupsFeature.
+func (c *peerConn) logFeatures() []string {
+	server, _ := loghost.Of(c.port)
+	return append([]string{logs.Feature, logs.SnapshotsFeature}, logstore.Features(server.Inbox)...)
+}
 
 // listsGroups reports whether the relay has the feature logs.GroupsFeature.
 func (c *peerConn) listsGroups() bool {

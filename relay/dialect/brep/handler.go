@@ -204,7 +204,7 @@ func (h requestHandler) capabilities(_ context.Context, q *request) error {
 		c.Features = append(c.Features, "durable")
 	}
 	if h.keepsLogs() {
-		c.Features = append(c.Features, logs.Feature, logs.SnapshotsFeature)
+		c.Features = append(c.Features, h.logFeatures()...)
 	}
 	if h.listsGroups() {
 		c.Features = append(c.Features, logs.GroupsFeature)

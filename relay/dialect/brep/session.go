@@ -92,7 +92,7 @@ func (s *session) receiveExtended(ctx context.Context, f *frame.Brep, msg []byte
 		return s.acknowledge(f.Payload)
 	case frame.TypeSkip:
 		return s.skip(f.Payload)
-	case frame.TypeAppend, frame.TypeSnapshot, frame.TypeRoster, frame.TypeRead, frame.TypeErase:
+	case frame.TypeAppend, frame.TypeSnapshot, frame.TypeRoster, frame.TypeRead, frame.TypeErase, frame.TypeDelete:
 		s.receiveLog(f, msg)
 	default:
 		s.port.Ignored("unknown type")

@@ -42,6 +42,7 @@ type Server struct {
 	TTL     time.Duration
 
 	Appended, Snapshots, Reads atomic.Int64 // see relay.LogStats
+	Deletions                  atomic.Int64 // DELETE frames whose notices were stored
 
 	// What has happened because all room for logs was taken, or a source's share of it.
 	RoomFull, ShareFull Shortage

@@ -91,6 +91,12 @@ type Write struct {
 	Address netip.Prefix // what Source stands for
 }
 
+// Cost returns the room that a write takes, including the store's overhead. It is for the callback of Admit.
+func (s *Space) Cost(w Write) int64 {
+	r, _ := s.gauge.cached()
+	return r.cost(w.Entries, w.Bytes)
+}
+
 // A Verdict says how a write is stored.
 type Verdict struct {
 	// Short is nil if the write fits, and otherwise ErrFull or ErrSourceFull.

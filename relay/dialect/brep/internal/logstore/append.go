@@ -51,14 +51,13 @@ func (s *Session) append(f *frame.Brep, encoded []byte) (*group, error) {
 	if err != nil {
 		return g, err
 	}
-	if int64(len(encoded)) > k.Bytes {
-		s.conn.Limited("LogBytes")
-		return g, errTooLarge
+	if err := s.checkSize(len(encoded)); err != nil {
+		return g, err
 	}
-	e := newEntry(h.Log, s.key, encoded, time.Now().Add(k.TTL))
+	e := newEntry(h.Log, s.key, withFlags(encoded, 0), time.Now().Add(k.TTL))
 	e.ID = f.ID
 	p := &pendingAppend{session: s, group: g, id: f.ID, address: e.To, cost: len(encoded) + appendOverhead}
-	quota := inbox.Quota{Messages: k.Entries, Bytes: k.Bytes, DropOldest: h.Log.Kind() == logs.KindFeed}
+	quota := k.quotaOf(h.Log)
 	priority := exemptIf(k.isAnchor(&h, len(encoded)))
 	if k.space.Take(h.Log, len(encoded)) {
 		if err = p.begin(); err == nil {
@@ -71,7 +70,25 @@ func (s *Session) append(f *frame.Brep, encoded []byte) (*group, error) {
 		return g, err
 	}
 	w := logspace.Write{Log: h.Log, Entries: 1, Bytes: int64(len(encoded)), Priority: priority}
-	return g, s.admit(w, func(v logspace.Verdict) error { return p.storeWithin(v, e, quota) })
+	put := func(q inbox.Quota) inbox.Result {
+		done := make(chan inbox.Result, 1)
+		k.store.Put(k.Context, e, q, func(r inbox.Result) { done <- r })
+		return <-done
+	}
+	return g, s.admit(w, func(v logspace.Verdict) error { return p.storeWithin(v, quota, put) })
+}
+
+// checkSize refuses an entry that is larger than a whole log may be.
+func (s *Session) checkSize(size int) error {
+	if int64(size) > s.keeper.Bytes {
+		s.conn.Limited("LogBytes")
+		return errTooLarge
+	}
+	return nil
+}
+
+func (k *keeper) quotaOf(id logs.ID) inbox.Quota {
+	return inbox.Quota{Messages: k.Entries, Bytes: k.Bytes, DropOldest: id.Kind() == logs.KindFeed}
 }
 
 // begin waits for room and registers an append, for which appender.finish must then be called.
@@ -88,8 +105,8 @@ func (p *pendingAppend) begin() error {
 	return nil
 }
 
-// storeWithin stores the entry as a Verdict allows, and waits for the commit.
-func (p *pendingAppend) storeWithin(v logspace.Verdict, e *inbox.Entry, quota inbox.Quota) error {
+// storeWithin has put store the entry as a Verdict allows. put waits for the commit.
+func (p *pendingAppend) storeWithin(v logspace.Verdict, quota inbox.Quota, put func(inbox.Quota) inbox.Result) error {
 	if err := p.begin(); err != nil {
 		return err
 	}
@@ -100,12 +117,10 @@ func (p *pendingAppend) storeWithin(v logspace.Verdict, e *inbox.Entry, quota in
 	} else if v.Short != nil {
 		quota.Messages = min(quota.Messages, v.Keep)
 	}
-	done := make(chan inbox.Result, 1)
-	k.store.Put(k.Context, e, quota, func(r inbox.Result) { done <- r })
-	r := <-done
+	r := put(quota)
 	if refused && errors.Is(r.Err, inbox.ErrInboxFull) {
 		r.Err = s.refuse(v)
-		if id := logs.ID([]byte(e.To.Name)); id.Kind() == logs.KindDocument {
+		if id := logs.ID([]byte(p.address.Name)); id.Kind() == logs.KindDocument {
 			k.askForRoom(id)
 		}
 	} else if v.Short != nil && len(r.Dropped) > 0 {

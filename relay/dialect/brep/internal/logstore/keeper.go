@@ -143,6 +143,11 @@ func (k *keeper) Wake(a inbox.Address) {
 	case g == nil:
 	case id.Kind() == logs.KindRoster:
 		g.wake()
+	case id.Kind() == kindDeletion:
+		if t := g.tails[withKind(id, logs.KindFeed)]; t != nil {
+			t.outdated.Store(true)
+			t.wake()
+		}
 	case g.tails[id.Log()] == nil:
 	case id.Kind() == logs.KindSnapshot:
 		g.tails[id.Log()].wakeWatchers()

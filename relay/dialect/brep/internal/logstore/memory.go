@@ -1,6 +1,7 @@
 package logstore
 
 import (
+	"hash/maphash"
 	"slices"
 
 	"github.com/sotto-relay/sotto/frame"
@@ -15,8 +16,11 @@ type pageKey struct {
 	typ         frame.Type // a document's snapshots are numbered apart from its entries
 	first, last logs.Anchor
 	bytes       int
-	private     bool // only one reader is sent these bytes
+	deletions   uint64 // a hash of the seqs of those that came in a DELETE, since a replacement can look like the original
+	private     bool   // only one reader is sent these bytes
 }
+
+var deletionSeed = maphash.MakeSeed()
 
 // shared returns the key for a budget.Pool.
 func (k pageKey) shared() any {
@@ -59,7 +63,7 @@ func (m *turnMemory) beginLoad() (err error) {
 
 func (m *turnMemory) endLoad() { m.load.Release() }
 
-// fit returns p or a shorter page for which there is memory. If there is none even for the first entry, it
+// fit returns p or a shorter page for which there is memory. If there is none even for one entry, it
 // returns the zero page, and the read's next turn waits for that memory.
 func (m *turnMemory) fit(p page) (_ page, ok bool) {
 	if m.reserve(p.entries) {
@@ -68,7 +72,7 @@ func (m *turnMemory) fit(p page) (_ page, ok bool) {
 	if short := p.shortened(sendq.SmallPageBytes); len(short.entries) < len(p.entries) && m.reserve(short.entries) {
 		return short, true
 	}
-	m.read.awaited = new(m.keyOf(p.entries[:1]))
+	m.read.awaited = new(m.keyOf(p.part(1)))
 	return page{}, false
 }
 
@@ -92,11 +96,17 @@ func (m *turnMemory) reserve(entries []logs.Entry) bool {
 
 func (m *turnMemory) keyOf(entries []logs.Entry) pageKey {
 	r := m.read
-	return pageKey{
+	key := pageKey{
 		log: r.tail.log, typ: frame.Type(entries[0].Frame[frame.BrepTypeOffset]),
 		first: anchorOf(entries[0]), last: anchorOf(entries[len(entries)-1]), bytes: logs.BodySize(entries),
 		private: r.mode == logs.Part || !r.session.conn.SharesPages(),
 	}
+	for _, e := range entries {
+		if cameInDelete(e) {
+			key.deletions = maphash.Comparable(deletionSeed, [2]uint64{key.deletions, e.Seq})
+		}
+	}
+	return key
 }
 
 func (m *turnMemory) release() {
@@ -104,13 +114,21 @@ func (m *turnMemory) release() {
 	m.page.Release()
 }
 
-// shortened returns the start of a page whose entries take at most limit bytes in a reply, or its first entry.
+// part returns the n entries that a reader needs first.
+func (p page) part(n int) []logs.Entry {
+	if p.backwards {
+		return p.entries[len(p.entries)-n:]
+	}
+	return p.entries[:n]
+}
+
+// shortened returns the part of a page whose entries take at most limit bytes in a reply, or one entry.
 func (p page) shortened(limit int) page {
 	n := 1
-	for n < len(p.entries) && logs.BodySize(p.entries[:n+1]) <= limit {
+	for n < len(p.entries) && logs.BodySize(p.part(n+1)) <= limit {
 		n++
 	}
-	short := page{entries: slices.Clone(p.entries[:n]), next: anchorOf(p.entries[n-1])} // the rest must not stay in memory
+	short := page{entries: slices.Clone(p.part(n)), next: anchorOf(p.entries[n-1])} // the rest must not stay in memory
 	for _, e := range short.entries {
 		short.bytes += len(e.Frame)
 	}

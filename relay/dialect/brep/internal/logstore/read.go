@@ -31,7 +31,7 @@ type read struct {
 // read handles a READ frame. Unless it returns an error, it sees to the replies.
 func (s *Session) read(f *frame.Brep) (*group, error) {
 	q, err := logs.DecodeRead(f.Payload)
-	if err != nil {
+	if _, pages := s.keeper.store.Store.(backPager); err != nil || q.Mode == logs.Before && (q.Credit == 0 || !pages) {
 		return nil, errMalformed
 	}
 	s.mu.Lock()
@@ -180,6 +180,30 @@ func (r *read) rosterEntry(ctx context.Context, expected *storedRoster) (logs.En
 	return logs.Entry{Seq: e.Seq, Frame: e.Data}, nil
 }
 
+// replyWith takes the result of loading a page, and returns the part that can be sent, with its reply. The reply
+// is nil after an error, and if the page has to wait for memory.
+func (r *read) replyWith(m *turnMemory, p page, loadErr error) (page, *logs.Reply, error) {
+	s, g := r.session, r.tail.group
+	p, fits := m.fit(p)
+	m.endLoad()
+	if refusal := s.mayRead(g, r.tail.log); refusal != nil {
+		return page{}, nil, refusal
+	} else if loadErr != nil || !fits {
+		return page{}, nil, loadErr
+	}
+	if err := s.recharge(r); err != nil {
+		return page{}, nil, err
+	}
+	reply := &logs.Reply{Roster: g.rosterFor(s.key), Entries: p.entries}
+	if reply.Roster == [16]byte{} {
+		return page{}, nil, errNotMember
+	}
+	if p.atEnd {
+		reply.Flags = logs.CaughtUp
+	}
+	return p, reply, nil
+}
+
 // nextPage returns the next reply to a read of a log, or nil if there is nothing to say or no memory for it.
 func (r *read) nextPage(m *turnMemory) (*logs.Reply, error) {
 	s, g, log, ctx := r.session, r.tail.group, r.tail.log, r.session.conn.Context()
@@ -194,26 +218,15 @@ func (r *read) nextPage(m *turnMemory) (*logs.Reply, error) {
 	} else {
 		p, err = g.pageAfter(ctx, m, log, r.after, r.credit)
 	}
-	p, fits := m.fit(p)
-	m.endLoad()
-	if refusal := s.mayRead(g, log); refusal != nil {
-		return nil, refusal
-	} else if err != nil || !fits {
+	p, reply, err := r.replyWith(m, p, err)
+	if reply == nil {
 		return nil, err
-	}
-	if err := s.recharge(r); err != nil {
-		return nil, err
-	}
-	reply := &logs.Reply{Roster: g.rosterFor(s.key), Entries: p.entries}
-	if reply.Roster == [16]byte{} {
-		return nil, errNotMember
 	}
 	r.after, r.credit, r.live = p.next, r.credit-p.bytes, r.live || p.atEnd
 	if r.mode == logs.Watch && p.isSnapshot() {
 		r.snapshot = snapshotHash(p.entries[0].Frame)
 	}
 	if p.atEnd {
-		reply.Flags |= logs.CaughtUp
 		if _, write := s.conn.Permissions(); write && fromStore && log.Kind() == logs.KindDocument && r.tail.wantsSnapshot(ctx, m) {
 			reply.Flags |= logs.SnapshotWanted
 		}

@@ -87,6 +87,8 @@ func (r *read) takeTurn() {
 	step := r.nextPage
 	if !r.tail.log.IsLog() {
 		step = r.fetchRoster
+	} else if r.mode == logs.Before {
+		step = r.onlyPage
 	}
 	reply, err := step(m)
 	if m.endLoad(); err != nil {

@@ -91,6 +91,10 @@ func (s *Session) Receive(f *frame.Brep, encoded []byte) {
 		if g, err = s.append(f, encoded); err == nil {
 			return
 		}
+	case frame.TypeDelete:
+		if g, err = s.delete(f); err == nil {
+			return
+		}
 	case frame.TypeRead:
 		if g, err = s.read(f); err == nil {
 			return

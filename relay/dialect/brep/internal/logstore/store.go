@@ -32,6 +32,12 @@ func newEntry(to logs.ID, author crypto.PublicKey, data []byte, expires time.Tim
 	}
 }
 
+// entryOf returns an entry of a log for its readers. The frame's flags are those of the store's entry, because earlier
+// releases have stored whatever flags the author had set.
+func entryOf(e *inbox.Entry) logs.Entry {
+	return logs.Entry{Seq: e.Seq, Frame: withFlags(e.Data, e.Flags)}
+}
+
 func anchorOf(e logs.Entry) logs.Anchor {
 	return logs.Anchor{Seq: e.Seq, ID: [16]byte(e.Frame[frame.BrepIDOffset:])}
 }
@@ -103,6 +109,8 @@ type page struct {
 	next    logs.Anchor // after which to continue
 	atEnd   bool        // the log had no later entry
 	stale   bool        // it may have one by now
+
+	backwards bool // it is for the mode logs.Before: atEnd says that there is no earlier entry, and next and bytes are unused
 }
 
 func (p *page) isSnapshot() bool {
@@ -142,7 +150,7 @@ func (s store) pageAfter(ctx context.Context, id logs.ID, after logs.Anchor, cre
 		if len(e.Data) < frame.BrepHeaderSize { // damaged; only a scan gets past any number of these
 			return s.scanPage(ctx, id, after, credit)
 		}
-		if !p.add(logs.Entry{Seq: e.Seq, Frame: e.Data}, credit) {
+		if !p.add(entryOf(e), credit) {
 			p.atEnd = false
 			break
 		}
@@ -157,7 +165,7 @@ func (s store) scanPage(ctx context.Context, id logs.ID, after logs.Anchor, cred
 		if err != nil {
 			return page{}, err
 		}
-		if len(e.Data) >= frame.BrepHeaderSize && !p.add(logs.Entry{Seq: e.Seq, Frame: e.Data}, credit) {
+		if len(e.Data) >= frame.BrepHeaderSize && !p.add(entryOf(e), credit) {
 			p.atEnd = false
 			break
 		}

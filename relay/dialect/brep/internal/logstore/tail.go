@@ -28,6 +28,7 @@ type tail struct {
 	share cacheShare
 
 	wakes      atomic.Uint64
+	outdated   atomic.Bool  // entries may have been replaced since they were read
 	youngUntil atomic.Int64 // Unix time before which no entry is half expired
 
 	snapshot       atomic.Pointer[snapshotVersion] // nil until it is loaded; replaced under group.loading
@@ -83,6 +84,9 @@ func (t *tail) pageAfter(ctx context.Context, m *turnMemory, after logs.Anchor, 
 	if !t.placed {
 		t.reset(after)
 	}
+	if t.outdated.Swap(false) {
+		t.reset(t.end())
+	}
 	if end := t.end(); after.Seq > end.Seq || after == end && !t.isComplete() {
 		fromStore, err = true, t.fill(ctx, m)
 	}
@@ -127,6 +131,9 @@ func (t *tail) fill(ctx context.Context, m *turnMemory) error {
 	case anchorOf(p.entries[len(p.entries)-1]) != p.next: // a snapshot
 		t.reset(p.next)
 	default:
+		if slices.ContainsFunc(p.entries, cameInDelete) { // its announcement may be late, or lost with its node
+			t.reset(t.end())
+		}
 		t.entries, t.bytes, t.grown = append(t.entries, p.entries...), t.bytes+p.bytes, time.Now()
 	}
 	t.filled, t.atEnd = wakes, p.atEnd

@@ -1,0 +1,48 @@
+package logstore
+
+import (
+	"cmp"
+	"context"
+	"math"
+
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
+)
+
+// A backPager is a store that reads an inbox from its end. See inbox.Memory for the method.
+type backPager interface {
+	PageBefore(ctx context.Context, to inbox.Address, before uint64, limit, maxBytes int) (page []*inbox.Entry, more bool, err error)
+}
+
+// pageBefore returns the last entries below a seq. The store must be a backPager.
+func (s store) pageBefore(ctx context.Context, id logs.ID, before uint64, limit int) (p page, err error) {
+	for p.backwards = true; len(p.entries) == 0 && !p.atEnd; {
+		entries, more, err := s.Store.(backPager).PageBefore(ctx, addressOf(id), before, limit, pageBytes)
+		if err != nil {
+			return page{}, err
+		}
+		for _, e := range entries {
+			if before = min(before, e.Seq); len(e.Data) >= frame.BrepHeaderSize { // otherwise it is damaged
+				p.entries = append(p.entries, entryOf(e))
+			}
+		}
+		p.atEnd = !more
+	}
+	return p, nil
+}
+
+// onlyPage returns the reply to a read in the mode logs.Before, or nil if that has to wait for memory.
+func (r *read) onlyPage(m *turnMemory) (*logs.Reply, error) {
+	s := r.session
+	if err := m.beginLoad(); err != nil {
+		return nil, err
+	}
+	p, err := s.keeper.store.pageBefore(s.conn.Context(), r.tail.log, cmp.Or(r.after.Seq, math.MaxUint64), r.credit)
+	r.tail.group.doubt()
+	_, reply, err := r.replyWith(m, p, err)
+	if reply != nil {
+		reply.Flags |= logs.Last
+	}
+	return reply, err
+}

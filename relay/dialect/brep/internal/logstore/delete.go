@@ -1,0 +1,192 @@
+package logstore
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/internal/logspace"
+)
+
+// The sizes of a replacement's frame.
+const (
+	maxReplacement      = 512
+	maxAdminReplacement = 9 << 10
+)
+
+// kindDeletion takes the place of a feed's kind in the announcement that entries have been replaced. Nodes of
+// earlier releases ignore it.
+const kindDeletion = 0x80 | logs.KindFeed
+
+var (
+	errNotAuthor       = &relay.Refusal{Code: relay.CodeDenied, Reason: "only its author, the group's owner or an admin may delete an entry"}
+	errReplacementSize = &relay.Refusal{Code: relay.CodeTooLarge, Reason: "a replacement may have 512 bytes, or 9 KiB if it is an admin's"}
+	errNoDeletions     = &relay.Refusal{Code: relay.CodeDenied, Reason: "this relay's store cannot delete entries"}
+)
+
+// A rewriter is a store that can replace entries. See inbox.Memory for the method.
+type rewriter interface {
+	PutAndReplace(ctx context.Context, e *inbox.Entry, q inbox.Quota, replacements []*inbox.Entry) inbox.Result
+}
+
+// Features returns the features of spec logs.md that depend on optional methods of the store.
+func Features(s inbox.Store) (features []string) {
+	if _, ok := s.(backPager); ok {
+		features = append(features, logs.PagesFeature)
+	}
+	if _, ok := s.(rewriter); ok {
+		features = append(features, logs.DeleteFeature)
+	}
+	return features
+}
+
+// A deletion is a DELETE frame that has been admitted.
+type deletion struct {
+	log          logs.ID
+	notice       *inbox.Entry
+	replacements []*inbox.Entry
+
+	// How many bytes the replacements add to the entries that grow, and take from the others. See Session.findTargets.
+	added, freed int64
+}
+
+// delete handles a DELETE frame, and waits for the commit. Unless it returns an error, it sees to the reply.
+func (s *Session) delete(f *frame.Brep) (*group, error) {
+	k := s.keeper
+	store, ok := k.store.Store.(rewriter)
+	if !ok {
+		return nil, errNoDeletions
+	}
+	if err := s.appending.WaitBelow(s.conn, 1); err != nil { // the notice must follow the session's earlier appends
+		return nil, err
+	}
+	d, g, err := s.admitDeletion(f)
+	if err == nil {
+		err = s.findTargets(d)
+	}
+	if err != nil {
+		return g, err
+	}
+	size := len(d.notice.Data)
+	p := &pendingAppend{session: s, group: g, id: f.ID, address: d.notice.To, cost: size + appendOverhead}
+	put := func(q inbox.Quota) inbox.Result {
+		r := store.PutAndReplace(k.Context, d.notice, q, d.replacements)
+		s.conn.Announce(addressOf(withKind(d.log, kindDeletion))) // it may have been stored in spite of an error
+		if r.Err == nil && !r.Repeat {
+			k.Deletions.Add(1)
+		}
+		return r
+	}
+	w := logspace.Write{Log: d.log, Entries: 1, Bytes: int64(size) + d.added}
+	err = s.admit(w, func(v logspace.Verdict) error {
+		if v.Short != nil {
+			if err := s.findTargets(d); err != nil { // again, because only now nobody else can claim the same bytes
+				return err
+			}
+			if d.freed >= k.space.Cost(w) {
+				v = logspace.Verdict{}
+			} else if len(d.replacements) > 0 && size <= maxAdminReplacement {
+				v.Keep = max(v.Keep, 1) // even if the feed's whole room is smaller than the notice
+			}
+		}
+		return p.storeWithin(v, k.quotaOf(d.log), put)
+	})
+	if err == nil && d.freed > 0 {
+		_ = k.space.Release(k.Context, d.log)
+	}
+	return g, err
+}
+
+// admitDeletion makes the checks that need no entry.
+func (s *Session) admitDeletion(f *frame.Brep) (*deletion, *group, error) {
+	q, err := logs.DecodeDelete(f.Payload)
+	if err != nil {
+		return nil, nil, errMalformed
+	}
+	notice, h, ok := parseFeedEntry(q.Notice)
+	if !ok || notice.ID != f.ID {
+		return nil, nil, errMalformed
+	}
+	_, g, err := s.admitEntry(&notice, len(q.Notice))
+	if err == nil {
+		err = s.checkSize(len(q.Notice))
+	}
+	if err != nil {
+		return nil, g, err
+	}
+	current, err := g.admit(s.conn.Context(), s.key)
+	if err != nil {
+		return nil, g, err
+	}
+	flags, limit := uint8(logs.FlagDeletion), maxReplacement
+	if current.IsAdmin(s.key) {
+		flags, limit = flags|logs.FlagAdmin, maxAdminReplacement
+	}
+	d := &deletion{log: h.Log, notice: newEntry(h.Log, s.key, withFlags(q.Notice, flags), time.Now().Add(s.keeper.TTL))}
+	d.notice.ID, d.notice.Flags = f.ID, flags
+	for _, e := range q.Replacements {
+		switch r, header, ok := parseFeedEntry(e.Frame); {
+		case !ok || header.Log != h.Log || slices.ContainsFunc(d.replacements, func(other *inbox.Entry) bool { return other.Seq == e.Seq }):
+			return nil, g, errMalformed
+		case r.Sender != s.key || f.Sender != s.key:
+			return nil, g, errSender
+		case len(e.Frame) > min(limit, s.maxEntry):
+			return nil, g, errReplacementSize
+		case header.Epoch > current.Epoch:
+			return nil, g, errEpoch
+		default:
+			d.replacements = append(d.replacements, &inbox.Entry{Seq: e.Seq, ID: r.ID, Flags: flags, Data: withFlags(e.Frame, flags)})
+		}
+	}
+	return d, g, nil
+}
+
+// parseFeedEntry decodes an APPEND frame for a feed.
+func parseFeedEntry(encoded []byte) (f frame.Brep, h logs.Header, ok bool) {
+	f, err := frame.DecodeBrep(encoded)
+	if err != nil || f.Type != frame.TypeAppend {
+		return f, h, false
+	}
+	h, _, err = logs.DecodeHeader(f.Type, f.Payload)
+	return f, h, err == nil && h.Log.Kind() == logs.KindFeed
+}
+
+// findTargets drops the replacements that have no entry to replace, and checks and measures the others.
+func (s *Session) findTargets(d *deletion) error {
+	var found []*inbox.Entry
+	d.added, d.freed = 0, 0
+	for _, r := range d.replacements {
+		switch old, err := s.keeper.store.find(s.conn.Context(), d.log, logs.Anchor{Seq: r.Seq, ID: r.ID}); {
+		case err != nil:
+			return err
+		case old == nil || old.Flags != 0:
+		case old.From != d.notice.From && r.Flags&logs.FlagAdmin == 0:
+			return errNotAuthor
+		default:
+			growth := int64(len(r.Data) - len(old.Data))
+			found, d.added, d.freed = append(found, r), d.added+max(growth, 0), d.freed+max(-growth, 0)
+		}
+	}
+	d.replacements = found
+	return nil
+}
+
+// withFlags returns a frame with the given header flags. It does not change encoded.
+func withFlags(encoded []byte, flags uint8) []byte {
+	if encoded[frame.BrepFlagsOffset] != flags {
+		encoded = slices.Clone(encoded)
+		encoded[frame.BrepFlagsOffset] = flags
+	}
+	return encoded
+}
+
+func cameInDelete(e logs.Entry) bool { return e.Frame[frame.BrepFlagsOffset]&logs.FlagDeletion != 0 }
+
+func withKind(id logs.ID, kind logs.Kind) logs.ID {
+	id[len(logs.Group{})] = byte(kind)
+	return id
+}
