@@ -90,7 +90,7 @@ func Shared(t testing.TB) *Server {
 	shared.Lock()
 	defer shared.Unlock()
 	if shared.server == nil {
-		s, err := create(nil, initdb)
+		s, err := create(nil, copyTemplate)
 		check(t, err)
 		shared.server = s
 	}
@@ -128,7 +128,7 @@ func Schema() string { return fmt.Sprintf("test_%d", schemas.Add(1)) }
 func New(t testing.TB, o *Options) *Server {
 	t.Helper()
 	Require(t)
-	s, err := create(o, initdb)
+	s, err := create(o, copyTemplate)
 	check(t, err)
 	t.Cleanup(s.remove)
 	return s
@@ -200,8 +200,8 @@ func check(t testing.TB, err error) {
 // the test process ends.
 const watchdogScript = `trap '' HUP INT TERM; read line; "$1" stop -m immediate -D "$2/data"; rm -rf "$2"`
 
-// create starts a server whose data directory is made by fill.
-func create(o *Options, fill func(*Server) error) (*Server, error) {
+// newServer returns a server that has only its directory and its watchdog.
+func newServer() (*Server, error) {
 	dir, err := os.MkdirTemp("", "pgtest")
 	if err != nil {
 		return nil, err
@@ -217,6 +217,15 @@ func create(o *Options, fill func(*Server) error) (*Server, error) {
 	if err != nil {
 		return nil, errors.Join(err, os.RemoveAll(dir))
 	}
+	return s, nil
+}
+
+// create starts a server whose data directory is made by fill.
+func create(o *Options, fill func(*Server) error) (*Server, error) {
+	s, err := newServer()
+	if err != nil {
+		return nil, err
+	}
 	if s.port, s.release, err = testenv.ReservePort(); err == nil {
 		err = fill(s)
 	}
@@ -230,9 +239,21 @@ func create(o *Options, fill func(*Server) error) (*Server, error) {
 	return s, nil
 }
 
-func initdb(s *Server) error {
-	_, err := s.run("initdb", "-D", s.data(), "-U", "postgres", "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync")
+// template returns a server that is never started. Copying its data is much cheaper than running initdb again.
+var template = sync.OnceValues(func() (*Server, error) {
+	s, err := newServer()
+	if err == nil {
+		_, err = s.run("initdb", "-D", s.data(), "-U", "postgres", "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync")
+	}
+	return s, err
+})
+
+func copyTemplate(s *Server) error {
+	from, err := template()
 	if err != nil {
+		return err
+	}
+	if _, err := output(s.command("cp", "-Rp", from.data(), s.data())); err != nil {
 		return err
 	}
 	const hba = "host all,replication postgres 127.0.0.1/32 trust\nhost all all 127.0.0.1/32 scram-sha-256\n"
