@@ -11,6 +11,7 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/inbox/inboxtest"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/internal/testenv/race"
 )
 
 func TestMain(m *testing.M) {
@@ -61,13 +62,17 @@ func TestState(t *testing.T) {
 }
 
 // some returns where to begin and how far to step in a long list of cases. A quick run takes
-// one case in the given number, chosen by TEST_SEED. With -long it takes a third, and with -full all.
+// one case in the given number, chosen by TEST_SEED, or half as many under the race detector.
+// With -long it takes a third, and with -full all.
 func some(t *testing.T, one int) (begin, step int) {
 	if *full {
 		return 0, 1
 	}
 	if !testenv.Quick() {
 		one = 3
+	}
+	if race.Enabled {
+		one *= 2
 	}
 	begin = testenv.Rand(t).IntN(one)
 	t.Logf("one case in %d, starting at %d; -full runs all", one, begin)

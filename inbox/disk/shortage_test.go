@@ -12,6 +12,7 @@ import (
 
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/internal/testenv/race"
 )
 
 // leaveFree acts as another program that takes all the space but n bytes.
@@ -24,7 +25,11 @@ func (s *sized) leaveFree(n int64) {
 func TestOpenOnFullDisk(t *testing.T) {
 	testenv.Long(t)
 	large := strings.Repeat("x", 3<<20)
-	for _, free := range []int64{0, 100, 2 << 20} { // each too little to turn the log into tables
+	rooms := []int64{0, 100, 2 << 20} // each too little to turn the log into tables
+	if race.Enabled {
+		rooms = rooms[2:]
+	}
+	for _, free := range rooms {
 		synctest.Test(t, func(t *testing.T) {
 			mem := vfs.NewCrashableMem()
 			db := reopen(t, &Options{FS: mem, tune: quiet})
