@@ -2,10 +2,12 @@ package dial
 
 import (
 	"context"
+	"io"
 	"net/http"
 	"net/http/httptest"
-	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -22,21 +24,26 @@ func TestConfigureStillFailsAtOnce(t *testing.T) {
 	r := startRelay(t)
 	refusing := httptest.NewServer(http.NotFoundHandler())
 	defer refusing.Close()
+	ctx, cancel := context.WithCancel(r.ctx)
+	defer cancel()
 	o := &Options{Configure: func(c *client.Config) {
 		c.Store, c.Files = inbox.NewMemoryState(nil), &client.FilePolicy{Accept: client.SaveTo(t.TempDir(), client.SaveLimits{})}
-		c.Trace = &client.Trace{Disconnected: func(err error, _ time.Duration) { t.Error("a retry was announced after", err) }}
+		c.Trace = &client.Trace{Disconnected: func(err error, _ time.Duration) {
+			t.Error("a retry was announced after", err)
+			cancel()
+		}}
 	}}
 	id := testenv.Identity(t)
 
-	_, err := Connect(r.ctx, "ftp://relay.example", id, o)
+	_, err := Connect(ctx, "ftp://relay.example", id, o)
 	assert.ErrorContains(t, err, "unsupported URL scheme")
-	_, err = Connect(r.ctx, r.ws+"#"+id.Public().String(), id, o)
+	_, err = Connect(ctx, r.ws+"#"+id.Public().String(), id, o)
 	assert.ErrorAs(t, err, new(*handshake.KeyMismatchError))
-	_, err = Connect(r.ctx, refusing.URL, id, o)
+	_, err = Connect(ctx, refusing.URL, id, o)
 	assert.ErrorIs(t, err, transport.ErrRejected)
-	_, err = Connect(r.ctx, "tcp://"+testenv.FreeAddress(t), id, o)
+	_, err = Connect(ctx, "tcp://"+testenv.FreeAddress(t), id, o)
 	assert.ErrorContains(t, err, "refused")
-	assert.NoError(t, r.ctx.Err())
+	assert.NoError(t, ctx.Err())
 }
 
 func TestConfigureKeepsTheTrace(t *testing.T) {
@@ -58,11 +65,13 @@ func TestConfigureKeepsTheTrace(t *testing.T) {
 	}})
 	require.NoError(t, err)
 	defer c.Close()
+	require.NotEmpty(t, conns, "the configured Dial was not used")
+	require.NotEmpty(t, events, "the configured Trace was not used")
 	_ = (<-conns).Close(transport.CloseNormal, "")
 	for _, want := range []string{"connected", "disconnected", "connected"} {
 		select {
 		case got := <-events:
-			assert.Equal(t, want, got)
+			require.Equal(t, want, got)
 		case <-r.ctx.Done():
 			require.FailNow(t, "no event", want)
 		}
@@ -70,18 +79,23 @@ func TestConfigureKeepsTheTrace(t *testing.T) {
 }
 
 func TestConfigureStartsOffline(t *testing.T) {
-	failed := make(chan struct{})
-	report := sync.OnceFunc(func() { close(failed) })
-	o := &Options{Configure: func(c *client.Config) {
-		c.StartOffline, c.Trace = true, &client.Trace{Disconnected: func(error, time.Duration) { report() }}
-	}}
-	c, err := Connect(t.Context(), "tcp://"+testenv.FreeAddress(t), testenv.Identity(t), o)
-	require.NoError(t, err)
-	defer c.Close()
-	<-failed
-	assert.NoError(t, c.Err())
+	synctest.Test(t, func(t *testing.T) {
+		var failed atomic.Bool
+		o := &Options{Configure: func(c *client.Config) {
+			c.StartOffline, c.Trace = true, &client.Trace{Disconnected: func(error, time.Duration) { failed.Store(true) }}
+			c.Dial = func(context.Context) (transport.Conn, error) { return nil, io.EOF }
+		}}
+		config, err := Config("ws://relay.example", nil, o)
+		require.NoError(t, err)
+		require.True(t, config.StartOffline)
 
-	config, err := Config("ws://relay.example", nil, o)
-	require.NoError(t, err)
-	assert.True(t, config.StartOffline)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		c, err := Connect(ctx, "tcp://"+testenv.FreeAddress(t), testenv.Identity(t), o)
+		require.NoError(t, err)
+		defer c.Close()
+		synctest.Wait()
+		assert.True(t, failed.Load(), "the failed attempt was not reported")
+		assert.NoError(t, c.Err())
+	})
 }
