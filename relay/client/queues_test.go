@@ -2,7 +2,9 @@ package client
 
 import (
 	"context"
+	"log/slog"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -12,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/transport/pipe"
 )
 
@@ -39,6 +42,28 @@ func TestInboundBounds(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestLookaheadWarnsOnceAtItsLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		q := newInbound(10, nil)
+		q.ahead.logger = slog.New(slog.NewTextHandler(&log, nil))
+		defer q.beginUpload()()
+		data := make([]byte, windowBytes/2)
+		warningsAfter := func(letters int) int {
+			for range letters {
+				q.add(&arrival{letter: &Letter{Data: data}, kept: true, session: new(brepconn.Client)}, false)
+				time.Sleep(passAfter)
+				synctest.Wait()
+			}
+			return strings.Count(log.String(), "unread letters are holding up")
+		}
+		assert.Zero(t, warningsAfter(64<<20/len(data)))
+		assert.Equal(t, 1, warningsAfter(1))
+		assert.Equal(t, 1, warningsAfter(2))
+		assert.Equal(t, 64<<20, q.ahead.bytes)
+	})
 }
 
 // TestTake: all who wait get a letter when there are as many, however they came;
