@@ -22,6 +22,9 @@ import (
 	"github.com/sotto-relay/sotto/relay"
 )
 
+// senderQuota is the relay's default for InboxPerSender, or less under the race detector.
+var senderQuota = lessInRace(1000)
+
 // A worker handles numbered jobs slowly, and checks each sender's order.
 type worker struct {
 	mu   sync.Mutex
@@ -97,11 +100,11 @@ func TestReaderSlowsSender(t *testing.T) {
 		sealed        bool
 	}{
 		"default limits":   {senders: 1, jobs: few(3000), each: 5 * time.Millisecond, sealed: true},
-		"slow jobs":        {senders: 1, jobs: 1600, each: 8 * time.Second},
+		"slow jobs":        {limits: relay.DialectLimits{InboxPerSender: senderQuota}, senders: 1, jobs: lessInRace(1600), each: 8 * time.Second},
 		"large jobs":       {senders: 1, jobs: 24, size: 3 << 20, each: time.Second},
-		"small quota":      {limits: relay.DialectLimits{InboxPerSender: 5}, senders: 1, jobs: 1600, each: time.Second},
-		"several senders":  {limits: relay.DialectLimits{InboxMessages: 4000}, senders: 6, jobs: 1100, each: 100 * time.Millisecond},
-		"one letter a try": {limits: relay.DialectLimits{InboxPerSender: 1}, senders: 1, jobs: 1400, each: time.Millisecond},
+		"small quota":      {limits: relay.DialectLimits{InboxPerSender: 5}, senders: 1, jobs: lessInRace(1600), each: time.Second},
+		"several senders":  {limits: relay.DialectLimits{InboxPerSender: senderQuota, InboxMessages: 4 * senderQuota}, senders: 6, jobs: lessInRace(1100), each: 100 * time.Millisecond},
+		"one letter a try": {limits: relay.DialectLimits{InboxPerSender: 1}, senders: 1, jobs: lessInRace(1400), each: time.Millisecond},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -202,8 +205,10 @@ func TestJobQueueThroughRestarts(t *testing.T) {
 func TestHandlersAnswerEachOther(t *testing.T) {
 	testenv.Long(t)
 	synctest.Test(t, func(t *testing.T) {
-		const letters, hops = 1500, 3
-		r, ids := withQuota(t, relay.DialectLimits{}), []*crypto.Identity{testenv.NumberedIdentity(1), testenv.NumberedIdentity(2)}
+		const hops = 3
+		quota := max(senderQuota, 400) // above windowLetters
+		letters := quota * 3 / 2
+		r, ids := withQuota(t, relay.DialectLimits{InboxPerSender: quota}), []*crypto.Identity{testenv.NumberedIdentity(1), testenv.NumberedIdentity(2)}
 		var failed, finished atomic.Int32
 		clients := []*Client{r.client(ids[0], countFailures(&failed)), r.client(ids[1], countFailures(&failed))}
 		for i, c := range clients {
@@ -223,7 +228,7 @@ func TestHandlersAnswerEachOther(t *testing.T) {
 			}()
 			go sendJobs(t, c, ids[1-i], 0, letters, 0, Clear())
 		}
-		time.Sleep(letters * (hops + 1) * 7 * time.Millisecond)
+		time.Sleep(time.Duration(letters) * (hops + 1) * 7 * time.Millisecond)
 		assert.Zero(t, failed.Load())
 		assert.EqualValues(t, 2*letters, finished.Load())
 	})

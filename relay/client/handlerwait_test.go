@@ -17,7 +17,7 @@ import (
 	"github.com/sotto-relay/sotto/relay"
 )
 
-// A service answers each letter from its handler, with the same data. Its rig has the default limits.
+// A service answers each letter from its handler, with the same data.
 type service struct {
 	*rig
 	t  *testing.T
@@ -30,7 +30,7 @@ type service struct {
 
 func withService(t *testing.T, options []SendOption, test func(*service)) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &service{rig: withQuota(t, relay.DialectLimits{}), t: t, id: testenv.NumberedIdentity(100), sent: make(map[crypto.PublicKey]int)}
+		s := &service{rig: withQuota(t, relay.DialectLimits{InboxPerSender: senderQuota}), t: t, id: testenv.NumberedIdentity(100), sent: make(map[crypto.PublicKey]int)}
 		c := s.client(s.id, nil)
 		go func() {
 			_ = c.Handle(t.Context(), func(ctx context.Context, l *Letter) error {
@@ -96,7 +96,7 @@ func TestTricklingReaderDoesNotStallAHandler(t *testing.T) {
 	withService(t, nil, func(s *service) {
 		each := pace(time.Second)
 		slow, answers := s.user(1, each)
-		go sendJobs(s.t, slow, s.id, 0, 1500, 0, Clear())
+		go sendJobs(s.t, slow, s.id, 0, senderQuota+500, 0, Clear())
 		assert.Less(s.t, s.latency(5), 3*time.Second)
 
 		go sendJobs(s.t, slow, s.id, 0, 100, 0, Clear())
@@ -108,14 +108,14 @@ func TestTricklingReaderDoesNotStallAHandler(t *testing.T) {
 			require.True(s.t, isRefused(err, frame.CodeQuota), err)
 			require.ErrorContains(s.t, err, "another goroutine")
 		}
-		assert.LessOrEqual(s.t, 1600-len(failed)-int(answers.Load()), 1000, "the relay could store all unread answers")
+		assert.LessOrEqual(s.t, senderQuota+600-len(failed)-int(answers.Load()), senderQuota, "the relay could store all unread answers")
 		each.Store(0)
 		time.Sleep(time.Minute)
-		assert.EqualValues(s.t, 1600-len(failed), answers.Load(), "exactly the answers that did not fail arrive")
+		assert.EqualValues(s.t, senderQuota+600-len(failed), answers.Load(), "exactly the answers that did not fail arrive")
 
 		// Having caught up, the user is waited for again.
 		each.Store(int64(time.Millisecond))
-		sendJobs(s.t, slow, s.id, 0, 2000, 0, Clear())
+		sendJobs(s.t, slow, s.id, 0, 2*senderQuota, 0, Clear())
 		time.Sleep(time.Minute)
 		assert.Len(s.t, s.failures(), len(failed))
 	})
@@ -127,7 +127,7 @@ func TestTricklingReaderDoesNotStallOtherKindsOfSend(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withService(t, []SendOption{option}, func(s *service) {
 				slow, _ := s.user(1, pace(time.Second))
-				go sendJobs(s.t, slow, s.id, 0, 1500, 0, Clear())
+				go sendJobs(s.t, slow, s.id, 0, senderQuota+500, 0, Clear())
 				assert.Less(s.t, s.latency(5), 3*time.Second)
 			})
 		})

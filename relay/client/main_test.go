@@ -124,6 +124,14 @@ func few(n int) int {
 	return n
 }
 
+// lessInRace returns n, or a fifth under the race detector. A test applies it both to a limit and to what exceeds it.
+func lessInRace(n int) int {
+	if race.Enabled {
+		return n / 5
+	}
+	return n
+}
+
 // skipInRace skips a test that takes long with the race detector, and does at once no
 // more than others do.
 func skipInRace(t *testing.T) {
