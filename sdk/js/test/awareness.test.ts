@@ -49,15 +49,16 @@ async function exchange(a: Peer, b: Peer): Promise<void> {
 
 const limited = ['--limit', 'brep-subscriptions=100'];
 
-test('cursors work in 1,000 documents, and leave the subscriptions to the application', async (t) => {
+test('cursors work in hundreds of documents, and leave the subscriptions to the application', async (t) => {
+  const documents = process.env.TEST_FULL_SIZE ? 1000 : 300;
   const w = await World.start(t, ...limited);
   const publish = t.mock.method(w.ann.client, 'publish');
   t.mock.timers.enable({ apis: ['setInterval'] }); // no state expires, however long the publications take
-  const [anns, bobs] = [shareMany(t, w.ann, 1000), shareMany(t, w.bob, 1000)];
+  const [anns, bobs] = [shareMany(t, w.ann, documents), shareMany(t, w.bob, documents)];
   t.mock.timers.reset();
   await exchange(anns[0]!, bobs[0]!);
-  await exchange(anns[999]!, bobs[999]!);
-  assert.ok(publish.mock.callCount() < 900, 'a cursor passes the documents that are waiting');
+  await exchange(anns.at(-1)!, bobs.at(-1)!);
+  assert.ok(publish.mock.callCount() < 0.9 * documents, 'a cursor passes the documents that are waiting');
   publish.mock.restore();
   for (const [i, ann] of anns.entries()) await until(() => Boolean(stateOf(ann, bobs[i]!) && stateOf(bobs[i]!, ann)));
   assert.ok([...anns, ...bobs].every(({ awareness }) => awareness.getStates().size === 2));

@@ -9,15 +9,19 @@ import { collect, turn } from './helpers.js';
 import { closeClients, newClient, type Relay, startRelay, until } from './relay.js';
 
 let relay: Relay;
+let modest: Relay;
 let small: Relay;
+
+const quota = process.env.TEST_FULL_SIZE ? 1000 : 100;
 
 before(async () => {
   relay = await startRelay(['--log-level', 'error']);
+  modest = await startRelay(['--log-level', 'error', '--limit', `brep-inbox-per-sender=${quota}`]);
   const limits = ['brep-inbox-per-sender=10', 'brep-inbox-messages=20', 'outbox-messages=2', 'window-messages=2'];
   small = await startRelay(['--log-level', 'error', ...limits.flatMap((limit) => ['--limit', limit])]);
 });
 afterEach(closeClients);
-after(() => Promise.all([relay.stop(), small.stop()]));
+after(() => Promise.all([relay.stop(), modest.stop(), small.stop()]));
 
 const clear = { protection: 'clear' } as const;
 
@@ -58,13 +62,14 @@ function assertTooSlow(failed: SottoError[], code: string): void {
 
 for (const awaitsFirst of [false, true]) {
   test(`one who reads an answer a second does not stall a listener that answers ${awaitsFirst ? 'after an await' : 'at once'}`, async () => {
-    const { client, failed } = await newService(relay, { awaitsFirst });
-    const slow = await newAsker(relay, client, 1400, 1000);
-    await askOnce(relay, client);
+    const { client, failed } = await newService(modest, { awaitsFirst });
+    const questions = quota + 400;
+    const slow = await newAsker(modest, client, questions, 1000);
+    await askOnce(modest, client);
     assertTooSlow(failed, 'quota');
-    assert.ok(1400 - failed.length - slow.answers <= 1000, 'the relay could not store all unread answers');
+    assert.ok(questions - failed.length - slow.answers <= quota, 'the relay could not store all unread answers');
     slow.ms = 0;
-    await until(() => slow.answers + failed.length === 1400);
+    await until(() => slow.answers + failed.length === questions);
   });
 }
 
