@@ -66,6 +66,28 @@ func (a *Admins) append(b []byte) []byte {
 	return b
 }
 
+// Encode returns the list with its signature, as it begins a roster.
+func (a *Admins) Encode() []byte { return append(a.append(nil), a.signature[:]...) }
+
+// ParseAdmins decodes and verifies the result of Encode.
+func ParseAdmins(b []byte) (Admins, error) {
+	in := reader{rest: b}
+	v, a := in.next(1)[0], in.admins()
+	if v != version || in.failed || len(in.rest) > 0 {
+		return Admins{}, ErrMalformed
+	} else if !a.isSigned() {
+		return Admins{}, ErrSignature
+	}
+	return a, nil
+}
+
+func (a *Admins) isSigned() bool {
+	return crypto.Verify(a.Owner, a.append([]byte(label.Admins)), &a.signature) == nil
+}
+
+// Has reports whether k is the owner or an admin.
+func (a *Admins) Has(k crypto.PublicKey) bool { return k == a.Owner || slices.Contains(a.Keys, k) }
+
 // A Member is a key on a roster.
 type Member struct {
 	Key   crypto.PublicKey
@@ -114,12 +136,7 @@ func parse(b []byte, wholeBlock bool) (*Roster, error) {
 	if v := in.next(1)[0]; v != version && !in.failed {
 		return nil, fmt.Errorf("%w: version %d needs a newer release", ErrMalformed, v)
 	}
-	a := &r.Admins
-	a.Owner, a.Group, a.Serial = in.key(), crypto.GroupID(in.next(16)), in.uint32()
-	for range in.count() {
-		a.Keys = append(a.Keys, in.key())
-	}
-	a.signature = [64]byte(in.next(64))
+	r.Admins = in.admins()
 	r.Serial, r.Epoch, r.Previous, r.Relay = in.uint32(), in.uint32(), [16]byte(in.next(16)), in.key()
 	digest := [32]byte(in.next(32))
 	for range in.count() {
@@ -131,7 +148,7 @@ func parse(b []byte, wholeBlock bool) (*Roster, error) {
 		return nil, ErrMalformed
 	}
 	r.Encoded, r.KeyBlock = slices.Clip(b[:len(b)-len(in.rest)]), in.rest
-	if !r.IsAdmin(r.Signer) || crypto.Verify(a.Owner, a.append([]byte(label.Admins)), &a.signature) != nil ||
+	if !r.IsAdmin(r.Signer) || !r.Admins.isSigned() ||
 		crypto.Verify(r.Signer, append([]byte(label.Roster), r.Encoded[:len(r.Encoded)-len(signature)]...), &signature) != nil {
 		return nil, ErrSignature
 	}
@@ -188,9 +205,7 @@ func (r *Roster) Has(k crypto.PublicKey) bool {
 }
 
 // IsAdmin reports whether k is the owner or an admin.
-func (r *Roster) IsAdmin(k crypto.PublicKey) bool {
-	return k == r.Admins.Owner || slices.Contains(r.Admins.Keys, k)
-}
+func (r *Roster) IsAdmin(k crypto.PublicKey) bool { return r.Admins.Has(k) }
 
 // Compare returns a positive number if r is newer than other, and a negative one if it is older.
 func (r *Roster) Compare(other *Roster) int {
@@ -223,6 +238,16 @@ func (r *reader) next(n int) (b []byte) {
 
 func (r *reader) uint32() uint32        { return binary.BigEndian.Uint32(r.next(4)) }
 func (r *reader) key() crypto.PublicKey { return crypto.PublicKey(r.next(32)) }
+
+// admins reads a list of admins, after its version.
+func (r *reader) admins() (a Admins) {
+	a.Owner, a.Group, a.Serial = r.key(), crypto.GroupID(r.next(16)), r.uint32()
+	for range r.count() {
+		a.Keys = append(a.Keys, r.key())
+	}
+	a.signature = [64]byte(r.next(64))
+	return a
+}
 
 // count reads the length of a list of keys.
 func (r *reader) count() int {

@@ -2,100 +2,117 @@ package history
 
 import (
 	"bytes"
-	"crypto/sha256"
 	"encoding/base64"
 	"encoding/binary"
 	"errors"
+	"hash/crc32"
 	"slices"
 
-	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/internal/wire/label"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 )
 
 const (
-	cursorVersion = 1
-	cursorSize    = 1 + 8 + logs.AnchorSize // without its runs
-	runSize       = 16 + 4
-	maxRuns       = 1024
+	cursorHeadSize = 1 + 8 + logs.AnchorSize
+	counterSize    = len(runName{}) + 4
+	timeSize       = 6
+	positionSize   = counterSize + len(authorTag{}) + 2*timeSize
 )
 
 var errCursor = errors.New("history: the cursor is damaged or from a newer release; read from the zero Cursor instead")
 
-// A Cursor is a position in a log. The zero Cursor is the start. It is immutable, holds no secret, and
-// marshals as text of up to 28 KB.
+// A Cursor is a position in a log. The zero Cursor is the start. It is immutable and holds no secret. It marshals as
+// text of about 500 bytes, and 55 more for each writer. That of a document also grows with its sessions, up to 28 KB.
 type Cursor struct {
-	log    [8]byte
+	log    logTag
 	anchor logs.Anchor
-	runs   []position // the latest first; shared between cursors
+	progress
 }
 
-// A position is the last number that was read of a run.
-type position struct {
-	run    runName
-	number uint32
+// A logTag is the end of a log's ID.
+type logTag [8]byte
+
+func tagOf(id logs.ID) logTag { return logTag(id[len(id)-len(logTag{}):]) }
+
+func (c Cursor) isZero() bool { return c.anchor == logs.Anchor{} && len(c.recent)+len(c.older) == 0 }
+
+func (c Cursor) appendHead(version byte) []byte {
+	return c.anchor.Append(append([]byte{version}, c.log[:]...))
 }
 
-// A runName includes the author, so that nobody can use up the numbers of another's run.
-type runName [16]byte
-
-func nameRun(author crypto.PublicKey, run [8]byte) runName {
-	sum := sha256.Sum256(slices.Concat([]byte(label.Run), author[:], run[:]))
-	return runName(sum[:])
+func (c counter) append(b []byte) []byte {
+	return binary.BigEndian.AppendUint32(append(b, c.run[:]...), c.number)
 }
 
-func tagOf(id logs.ID) [8]byte { return [8]byte(id[len(id)-8:]) }
-
-func (c Cursor) isZero() bool { return c.anchor == logs.Anchor{} && len(c.runs) == 0 }
-
-// last returns the last number that was read of a run, or zero.
-func (c Cursor) last(run runName) uint32 {
-	for _, p := range c.runs {
-		if p.run == run {
-			return p.number
-		}
-	}
-	return 0
+func decodeCounter(b []byte) counter {
+	return counter{runName(b), binary.BigEndian.Uint32(b[len(runName{}):])}
 }
 
-// after returns the cursor with p as its latest position.
-func (c Cursor) after(p position) Cursor {
-	runs := append(make([]position, 0, min(len(c.runs)+1, maxRuns)), p)
-	for _, earlier := range c.runs {
-		if earlier.run != p.run && len(runs) < maxRuns {
-			runs = append(runs, earlier)
-		}
-	}
-	c.runs = runs
-	return c
+func appendTime(b []byte, t uint64) []byte {
+	return append(b, binary.BigEndian.AppendUint64(nil, t)[8-timeSize:]...)
 }
 
-// includes reports whether all that was read up to other was also read up to c.
-func (c Cursor) includes(other Cursor) bool {
-	for i, p := range other.runs {
-		last := c.last(p.run)
-		if forgotten := last == 0 && i > 0 && len(c.runs) == maxRuns; last < p.number && !forgotten {
-			return false
-		}
-	}
-	return true
+func decodeShortTime(b []byte) uint64 {
+	return uint64(binary.BigEndian.Uint16(b))<<32 | uint64(binary.BigEndian.Uint32(b[2:]))
 }
 
-func (c Cursor) encode() []byte {
-	b := c.anchor.Append(append([]byte{cursorVersion}, c.log[:]...))
-	for _, p := range c.runs {
-		b = binary.BigEndian.AppendUint32(append(b, p.run[:]...), p.number)
+// encodeV1 returns the format of snapshots, which readers of all releases understand.
+func (c Cursor) encodeV1() []byte {
+	b := c.appendHead(1)
+	for _, run := range c.counters() {
+		b = run.append(b)
 	}
 	return b
 }
 
-func decodeCursor(b []byte) (Cursor, error) {
-	if runs := len(b) - cursorSize; runs < 0 || runs%runSize != 0 || runs > maxRuns*runSize || b[0] != cursorVersion {
+func decodeCursorV1(b []byte) (Cursor, error) {
+	if size := len(b) - cursorHeadSize; size < 0 || size%counterSize != 0 || size > maxRuns*counterSize || b[0] != 1 {
 		return Cursor{}, errCursor
 	}
-	c := Cursor{log: [8]byte(b[1:]), anchor: logs.DecodeAnchor(b[1+8:])}
-	for p := range slices.Chunk(b[cursorSize:], runSize) {
-		c.runs = append(c.runs, position{runName(p), binary.BigEndian.Uint32(p[len(runName{}):])})
+	c := Cursor{log: logTag(b[1:]), anchor: logs.DecodeAnchor(b[1+len(logTag{}):])}
+	for run := range slices.Chunk(b[cursorHeadSize:], counterSize) {
+		c.older = append(c.older, decodeCounter(run))
+	}
+	c.partial = len(c.older) == maxRuns
+	return c, nil
+}
+
+func (c Cursor) encode() []byte {
+	b := append(c.appendHead(2), 0)
+	if c.partial {
+		b[cursorHeadSize] = 1
+	}
+	b = binary.BigEndian.AppendUint16(appendTime(b, c.claimed), uint16(len(c.recent)))
+	for _, p := range c.recent {
+		b = appendTime(appendTime(append(p.append(b), p.author[:]...), p.time), p.horizon)
+	}
+	for _, run := range c.older {
+		b = run.append(b)
+	}
+	return binary.BigEndian.AppendUint32(b, crc32.ChecksumIEEE(b))
+}
+
+func decodeCursor(b []byte) (Cursor, error) {
+	const fixedSize = cursorHeadSize + 1 + timeSize + 2
+	end := len(b) - crc32.Size
+	if end < fixedSize || b[0] != 2 {
+		return decodeCursorV1(b) // no cursor of version 2 has the length of one of those
+	}
+	recentEnd := fixedSize + positionSize*int(binary.BigEndian.Uint16(b[fixedSize-2:]))
+	if crc32.ChecksumIEEE(b[:end]) != binary.BigEndian.Uint32(b[end:]) || b[cursorHeadSize] > 1 ||
+		recentEnd > end || (end-recentEnd)%counterSize != 0 {
+		return Cursor{}, errCursor
+	}
+	c := Cursor{log: logTag(b[1:]), anchor: logs.DecodeAnchor(b[1+len(logTag{}):])}
+	c.partial, c.claimed = b[cursorHeadSize] == 1, decodeShortTime(b[cursorHeadSize+1:])
+	for p := range slices.Chunk(b[fixedSize:recentEnd], positionSize) {
+		times := p[positionSize-2*timeSize:]
+		c.recent = append(c.recent, position{decodeCounter(p), authorTag(p[counterSize:]), decodeShortTime(times), decodeShortTime(times[timeSize:])})
+	}
+	for run := range slices.Chunk(b[recentEnd:end], counterSize) {
+		c.older = append(c.older, decodeCounter(run))
+	}
+	if len(c.recent) > maxRecent || len(c.recent)+len(c.older) > maxRuns {
+		return Cursor{}, errCursor
 	}
 	return c, nil
 }
@@ -108,9 +125,9 @@ func (c Cursor) MarshalText() ([]byte, error) {
 	return base64.RawURLEncoding.AppendEncode(nil, c.encode()), nil
 }
 
-// UnmarshalText reads the result of MarshalText, and ignores white space around it.
+// UnmarshalText reads the result of MarshalText, and ignores white space around it. It refuses damaged text.
 func (c *Cursor) UnmarshalText(text []byte) error {
-	b, err := base64.RawURLEncoding.AppendDecode(nil, bytes.Trim(text, " \t\r\n\uFEFF"))
+	b, err := base64.RawURLEncoding.Strict().AppendDecode(nil, bytes.Trim(text, " \t\r\n\uFEFF"))
 	if err != nil {
 		return errCursor
 	}

@@ -1,5 +1,6 @@
 // Package history gives a [client.Group] named, append-only logs, which the relay keeps and cannot read.
-// A member that was offline resumes from a [Cursor], and a newcomer reads all that is retained.
+// A member that was offline resumes from a [Cursor]. A newcomer reads all that is retained, or opens a chat
+// at its end with [Log.Latest].
 //
 // A feed, such as a chat, drops its oldest entries when it is full. A document, such as a CRDT, refuses
 // appends instead, and is shortened by snapshots. The relay keeps either for a limited time, so it must
@@ -113,8 +114,31 @@ func (l *Log) checkAccess(ctx context.Context, link *exchange.Link) error {
 // program ends first, the entry waits in the client's Store, and the next Open of this log sends it. Either
 // way, readers get it at most once.
 func (l *Log) Append(ctx context.Context, items ...[]byte) error {
-	return l.writer.append(ctx, items)
+	p, err := l.writer.post(ctx, items, nil)
+	if err != nil {
+		return err
+	}
+	return l.writer.await(ctx, p)
 }
+
+// Post is like Append, but returns as soon as the entry is queued, also while the client is offline. It waits
+// only while 256 entries or 8 MiB are unconfirmed. Afterwards ctx has no effect; Delete withdraws the entry.
+func (l *Log) Post(ctx context.Context, items ...[]byte) (*Pending, error) {
+	p, err := l.writer.post(ctx, items, nil)
+	if err != nil {
+		return nil, err
+	}
+	return &Pending{ID: p.id.String(), entry: p}, nil
+}
+
+// A Pending is an entry that Post has queued.
+type Pending struct {
+	ID    string // the Entry.ID that all readers will see
+	entry *pending
+}
+
+// Wait returns nil when the relay has stored the entry, or else the error of Append or of ctx.
+func (p *Pending) Wait(ctx context.Context) error { return p.entry.wait(ctx) }
 
 // Snapshot replaces the entries of a document up to a cursor with state, which must have all that was read
 // up to there, and nothing that is not in the log. It may have a little under 4 MiB. The relay refuses with
@@ -154,6 +178,7 @@ func (l *Log) Erase(ctx context.Context) error {
 			return err
 		}
 	}
+	l.writer.forgetLast()
 	return nil
 }
 

@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
+	"encoding/binary"
 	"encoding/json"
 	"fmt"
+	"hash/crc32"
 	"slices"
 	"strings"
 	"sync"
@@ -19,6 +21,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/internal/extension"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
@@ -373,27 +376,30 @@ func TestBadInput(t *testing.T) {
 	})
 }
 
-func TestCursorKeepsTheLatestRuns(t *testing.T) {
-	var c Cursor
-	name := func(i int) runName { return runName{byte(i), byte(i >> 8)} }
-	for i := range maxRuns + 1 {
-		c = c.after(position{name(i), 7}).after(position{name(0), 8})
-	}
-	assert.Len(t, c.runs, maxRuns)
-	assert.Equal(t, []uint32{8, 0, 7}, []uint32{c.last(name(0)), c.last(name(1)), c.last(name(2))})
-}
-
 func FuzzDecoders(f *testing.F) {
-	cursor := Cursor{anchor: logs.Anchor{Seq: 1}}.after(position{number: 1})
+	cursor := Cursor{anchor: logs.Anchor{Seq: 1}, progress: progress{older: []counter{{number: 2}}}.after(position{counter: counter{runName{1}, 1}}, true)}
 	entry := appendField(make([]byte, entryHeadSize), []byte("item"))
 	(&entryHead{number: 1}).put(entry)
 	f.Add(cursor.encode())
+	f.Add(cursor.encodeV1())
 	f.Add(entry)
 	f.Add(encodeSnapshot(time.Now(), cursor, []byte("state")))
+	f.Add((&trailer{fieldPrevious: entry[:linkSize], fieldAdmins: {1}}).append(nil))
+	f.Add([]byte(newEntryID(logs.ID{}, [8]byte{}, counter{}).String()))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		_ = new(Cursor).UnmarshalText(b)
-		if c, err := decodeCursor(b); err == nil {
-			require.Equal(t, b, c.encode())
+		_, _ = parseEntryID(logs.ID{}, string(b))
+		_, _ = roster.ParseAdmins(b)
+		fields := decodeTrailer(b)
+		again := decodeTrailer(fields.append(nil))
+		require.Equal(t, fields.append(nil), again.append(nil))
+		if c, err := decodeCursorV1(b); err == nil {
+			require.Equal(t, b, c.encodeV1())
+		}
+		summed := binary.BigEndian.AppendUint32(slices.Clone(b), crc32.ChecksumIEEE(b))
+		if c, err := decodeCursor(summed); err == nil && b[0] == 2 {
+			require.Equal(t, summed, c.encode())
+			c.after(position{counter: counter{number: 1}}, len(b)%2 == 0).judge(stamp{})
 		}
 		if made, at, state, err := decodeSnapshot(b); err == nil {
 			require.Equal(t, b, encodeSnapshot(made, at, state))

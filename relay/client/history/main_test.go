@@ -38,6 +38,7 @@ var (
 type world struct {
 	*testing.T
 	store    *faultyStore
+	plain    bool // the relay does not use the store's optional methods
 	state    inbox.State
 	limits   relay.Limits
 	dialect  brep.Dialect
@@ -68,11 +69,18 @@ func inWorld(t *testing.T, prepare, test func(*world)) {
 }
 
 func (w *world) start() {
+	w.serve()
+	synctest.Wait()
+}
+
+func (w *world) serve() {
 	server, line := &relay.Server{Inbox: w.store, State: w.state, Limits: w.limits, Logger: quiet}, pipe.Listen()
+	if w.plain {
+		server.Inbox = plainStore{w.store}
+	}
 	go func() { _ = server.Serve(line, w.dialect) }()
 	w.line.Store(line)
 	w.stop = func() { _ = server.Close() }
-	synctest.Wait()
 }
 
 // restart restarts the relay on a store, and lets the clients reconnect.
@@ -260,6 +268,9 @@ func describe(e *Entry) (words []string) {
 	}
 	if e.Former {
 		words = append(words, "FORMER")
+	}
+	if e.Deleted != "" {
+		words = append(words, "DELETED")
 	}
 	for _, item := range e.Items {
 		words = append(words, string(item))

@@ -27,23 +27,28 @@ func (l *Log) Read(ctx context.Context, from Cursor) iter.Seq2[*Entry, error] {
 	return func(yield func(*Entry, error) bool) {
 		err := l.check(from)
 		if err == nil {
-			ctx, cancel := l.whileMember(ctx)
-			defer cancel(nil)
-			select {
-			case <-l.writer.resumed:
-			case <-ctx.Done():
-			}
-			r := &reader{log: l, cursor: from, yield: yield}
-			r.cursor.log = tagOf(l.id)
-			err = l.parts.Links.Retry(ctx, func(link *exchange.Link) error { return r.readOn(ctx, link) })
-			if errors.Is(err, context.Canceled) && context.Cause(ctx) == client.ErrRemoved {
-				err = client.ErrRemoved
-			}
+			r := &reader{log: l, sequencer: newSequencer(l.id, from), yield: yield}
+			err = l.reading(ctx, r.readOn)
 		}
 		if err != errStopped {
 			yield(nil, err)
 		}
 	}
+}
+
+// reading calls f with one connection after another, once the entries that Open found unsent have ended.
+func (l *Log) reading(ctx context.Context, f func(context.Context, *exchange.Link) error) error {
+	ctx, cancel := l.whileMember(ctx)
+	defer cancel(nil)
+	select {
+	case <-l.writer.resumed:
+	case <-ctx.Done():
+	}
+	err := l.parts.Links.Retry(ctx, func(link *exchange.Link) error { return f(ctx, link) })
+	if errors.Is(err, context.Canceled) && context.Cause(ctx) == client.ErrRemoved {
+		return client.ErrRemoved
+	}
+	return err
 }
 
 // whileMember returns a context that also ends when the client leaves the group or learns of its removal.
@@ -60,51 +65,60 @@ func (l *Log) whileMember(ctx context.Context) (context.Context, context.CancelC
 	return ctx, cancel
 }
 
-// A reader is the state of one call of Read.
-type reader struct {
-	log    *Log
-	yield  func(*Entry, error) bool
-	cursor Cursor
-
-	lost     bool      // the anchor was gone, and nothing has been read since
-	gap      bool      // the next entry has to report one
-	caughtUp bool      // that has been reported on this connection
-	latest   time.Time // of the last entry that was read
-	wanted   bool      // a snapshot is due when the reader has next caught up
+// A consumer takes the replies to a series of READ frames.
+type consumer interface {
+	anchor() logs.Anchor // after which to continue
+	loseAnchor()         // that entry is gone, so the replies begin with the oldest
+	readPage(context.Context, *extension.View, *logs.Reply) error
 }
 
-func (r *reader) readOn(ctx context.Context, link *exchange.Link) error {
-	r.caughtUp = false
-	if _, err := r.log.view(ctx, link, nil); err != nil {
+// feed passes the log's pages to c, until there is an error.
+func (l *Log) feed(ctx context.Context, link *exchange.Link, c consumer) error {
+	if _, err := l.view(ctx, link, nil); err != nil {
 		return err
 	}
-	pages, err := follow(ctx, link, r.log.id, r.cursor.anchor)
-	defer func() { pages.stop(r.log.id) }()
+	pages, err := follow(ctx, link, l.id, c.anchor())
+	defer func() { pages.stop(l.id) }()
 	for repaired := false; err == nil; {
 		var page *logs.Reply
 		if page, err = pages.next(ctx); err != nil {
 			break
 		}
 		var view *extension.View
-		if view, err = r.log.view(ctx, link, &page.Roster); err != nil {
+		if view, err = l.view(ctx, link, &page.Roster); err != nil {
 			break
 		}
 		switch {
-		case page.Code == frame.CodeNotFound && r.cursor.anchor != logs.Anchor{}:
-			r.cursor.anchor, r.lost = logs.Anchor{}, true
+		case page.Code == frame.CodeNotFound && c.anchor() != logs.Anchor{}:
+			c.loseAnchor()
 		case page.Code == frame.CodeNotInRoom && !repaired: // view has presented the roster
 			repaired = true
 		case page.Code != 0:
 			return refusal(page)
 		default:
 			repaired = false
-			err = r.readPage(ctx, view, page)
+			err = c.readPage(ctx, view, page)
 		}
 		if err == nil && page.Flags&logs.Last != 0 {
-			pages, err = follow(ctx, link, r.log.id, r.cursor.anchor)
+			pages, err = follow(ctx, link, l.id, c.anchor())
 		}
 	}
 	return err
+}
+
+// A reader is the state of one call of Read.
+type reader struct {
+	*sequencer
+	log   *Log
+	yield func(*Entry, error) bool
+
+	caughtUp bool // that has been reported on this connection
+	wanted   bool // a snapshot is due when the reader has next caught up
+}
+
+func (r *reader) readOn(ctx context.Context, link *exchange.Link) error {
+	r.caughtUp, r.anyStart = false, false
+	return r.log.feed(ctx, link, r)
 }
 
 // readPage yields the entries of a reply, and its flags with the last of them.
@@ -115,7 +129,17 @@ func (r *reader) readPage(ctx context.Context, view *extension.View, page *logs.
 	}
 	o := &opener{log: r.log.id, view: view}
 	for _, stored := range verifyAll(page.Entries) {
-		e := r.take(o, &stored)
+		var e *Entry
+		var err error
+		if stored.Type == frame.TypeSnapshot && r.cursor.anchor == (logs.Anchor{}) {
+			e, err = r.takeSnapshot(o, &stored)
+		} else {
+			record := o.record(&stored)
+			e, err = r.take(record), record.err
+		}
+		if err != nil {
+			r.log.parts.Drop(stored.Sender, err)
+		}
 		if e == nil {
 			continue
 		}
@@ -125,8 +149,7 @@ func (r *reader) readPage(ctx context.Context, view *extension.View, page *logs.
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		e.Gap, e.Former, e.cursor = r.gap, !view.Has(e.From), r.cursor
-		last, r.gap = e, false
+		last = r.finish(e)
 	}
 	if page.Flags&logs.CaughtUp != 0 {
 		if page.Flags&logs.SnapshotWanted != 0 && r.log.id.Kind() == logs.KindDocument && !r.wanted {
@@ -146,7 +169,7 @@ func (r *reader) readPage(ctx context.Context, view *extension.View, page *logs.
 			last.CaughtUp, last.cursor = true, r.cursor
 			last.SnapshotWanted = r.wanted && r.cursor.anchor != logs.Anchor{}
 		}
-		r.caughtUp, r.gap, r.lost, r.wanted = true, false, false, false
+		r.caughtUp, r.anyStart, r.gap, r.lost, r.wanted = true, true, false, false, false
 	}
 	return r.emit(last)
 }
@@ -158,52 +181,18 @@ func (r *reader) emit(e *Entry) error {
 	return nil
 }
 
-// take moves the cursor past a stored frame, and notes gaps. It returns nil if there is nothing to yield.
-func (r *reader) take(o *opener, f *storedFrame) *Entry {
-	first, lost := r.cursor.anchor == logs.Anchor{}, r.lost
+// takeSnapshot is take for a snapshot. The error says why that is invalid.
+func (r *reader) takeSnapshot(o *opener, f *storedFrame) (*Entry, error) {
 	r.lost = false
-	header, body, err := o.open(f)
-	if f.Type == frame.TypeSnapshot && first {
-		return r.takeSnapshot(&f.Brep, header, body, err)
-	}
-	r.cursor.anchor = logs.Anchor{Seq: f.seq, ID: f.ID}
-	var head entryHead
-	var items [][]byte
-	if err == nil && f.Type != frame.TypeAppend {
-		err = errMalformed
-	}
-	if err == nil {
-		head, items, err = decodeEntry(body)
-	}
-	r.gap = r.gap || lost || first && !r.caughtUp && (err != nil || !head.foundEmpty)
-	if err != nil {
-		r.log.parts.Drop(f.Sender, err)
-		return nil
-	}
-	run := nameRun(f.Sender, head.run)
-	previous := r.cursor.last(run)
-	if head.number <= previous {
-		return nil
-	}
-	r.gap = r.gap || head.number > previous+1
-	r.cursor, r.latest = r.cursor.after(position{run, head.number}), head.time
-	if len(items) == 0 {
-		return nil
-	}
-	return &Entry{From: f.Sender, Time: head.time, Items: items}
-}
-
-// takeSnapshot is take for a snapshot, given the results of open.
-func (r *reader) takeSnapshot(f *frame.Brep, header logs.Header, body []byte, err error) *Entry {
+	header, body, _, err := o.open(f)
 	if err == nil {
 		made, at, state, invalid := decodeSnapshot(body)
 		if invalid == nil && at.anchor == header.Anchor && at.log == r.cursor.log {
-			r.gap, r.cursor = r.gap || !at.includes(r.cursor), at
-			return &Entry{From: f.Sender, Time: made, Items: [][]byte{state}, Snapshot: true}
+			r.gap, r.cursor, r.reread = r.gap || !at.includes(r.cursor.progress), at, reread{}
+			return &Entry{From: f.Sender, Time: made, Items: [][]byte{state}, Snapshot: true, Former: !o.view.Has(f.Sender)}, nil
 		}
 		err = errMalformed
 	}
-	r.log.parts.Drop(f.Sender, err)
-	r.gap, r.cursor.anchor = true, header.Anchor
-	return nil
+	r.gap, r.cursor.anchor, r.cursor.partial = true, header.Anchor, true
+	return nil, err
 }

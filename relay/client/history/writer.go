@@ -3,7 +3,6 @@ package history
 import (
 	"context"
 	"crypto/rand"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
@@ -34,8 +33,6 @@ type writer struct {
 	room chan struct{} // wakes that caller
 	wake chan struct{} // wakes the goroutine
 
-	lastID [16]byte // belongs to the goroutine; see nextID
-
 	resumed chan struct{} // closed when the entries that an earlier client has left have ended
 
 	mu      sync.Mutex
@@ -45,17 +42,35 @@ type writer struct {
 	ended   error // why the client has
 	run     [8]byte
 	number  uint32    // the last one used; zero means that the next entry starts a run
+	last    []byte    // the link of the last entry that the relay has confirmed, or nil
 	seen    *[16]byte // the roster that the latest reply has named, until it has been compared
 }
 
-// A pending entry is guarded by writer.mu, except for frame, which belongs to the goroutine.
+// A pending entry is guarded by writer.mu.
 type pending struct {
 	store.Append
-	recorded  bool // it may be sent
-	inherited bool // from an earlier client
-	done      chan error
+	id        entryID
+	deletion  *deletion      // nil unless it is a notice
+	recorded  bool           // it may be sent
+	inherited bool           // from an earlier client
 	link      *exchange.Link // on which it was last sent
-	frame     *frame.Brep
+
+	done chan struct{}
+	err  error // set before done is closed
+}
+
+func (p *pending) end(err error) {
+	p.err = err
+	close(p.done)
+}
+
+func (p *pending) wait(ctx context.Context) error {
+	select {
+	case <-p.done:
+		return p.err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 // newWriter returns a writer that begins with the entries that an earlier client has left.
@@ -63,47 +78,52 @@ func newWriter(l *Log) *writer {
 	w := &writer{
 		log: l, turn: make(chan struct{}, 1), room: make(chan struct{}, 1), wake: make(chan struct{}, 1), resumed: make(chan struct{}),
 	}
-	rand.Read(w.lastID[:])
-	left := l.parts.Appends.Take(l.id)
-	done := make(chan error, len(left))
+	var left []*pending
 	w.update(func() {
-		for _, e := range left {
-			w.push(&pending{Append: e, recorded: true, inherited: true, done: done})
+		for _, e := range l.parts.Appends.Take(l.id) {
+			if len(e.Body) >= entryHeadSize {
+				left = append(left, &pending{Append: e, recorded: true, inherited: true, done: make(chan struct{})})
+				w.push(left[len(left)-1])
+			}
 		}
 	})
 	go func() {
 		defer close(w.resumed)
-		for range left {
-			if err := <-done; err != nil && !errors.Is(err, client.ErrClosed) {
-				l.parts.Logger.Warn("history: an entry that was queued before the restart has failed", "err", err)
+		for _, p := range left {
+			if <-p.done; p.err != nil && !errors.Is(p.err, client.ErrClosed) {
+				l.parts.Logger.Warn("history: an entry that was queued before the restart has failed", "err", p.err)
 			}
 		}
 	}()
 	return w
 }
 
-func (w *writer) append(ctx context.Context, items [][]byte) error {
+// post queues an entry, or the notice of a deletion.
+func (w *writer) post(ctx context.Context, items [][]byte, d *deletion) (*pending, error) {
 	size := entryHeadSize
 	for _, item := range items {
 		if size += 4 + len(item); size > maxBody {
-			return fmt.Errorf("%w: the items of an entry must have less than 4 MiB together", client.ErrTooLarge)
+			return nil, fmt.Errorf("%w: the items of an entry must have less than 4 MiB together", client.ErrTooLarge)
 		}
 	}
-	p := &pending{Append: store.Append{Body: make([]byte, entryHeadSize, size)}, done: make(chan error, 1)}
+	p := &pending{Append: store.Append{Body: make([]byte, entryHeadSize, size)}, deletion: d, done: make(chan struct{})}
 	for _, item := range items {
 		p.Body = appendField(p.Body, item)
 	}
 	if err := w.enqueue(ctx, p); err != nil {
-		return err
+		return nil, err
 	}
 	w.record(p)
-	select {
-	case err := <-p.done:
-		return err
-	case <-ctx.Done():
+	return p, nil
+}
+
+// await waits for an entry's end, and withdraws it if ctx is done first.
+func (w *writer) await(ctx context.Context, p *pending) error {
+	err := p.wait(ctx)
+	if err != nil {
 		w.withdraw(p)
-		return ctx.Err()
 	}
+	return err
 }
 
 // enqueue waits for room, and gives p its place and number.
@@ -144,6 +164,8 @@ func (w *writer) add(p *pending) (bool, error) {
 
 // push adds an entry to the queue. The caller holds mu.
 func (w *writer) push(p *pending) {
+	h := decodeLink(p.Body)
+	p.id = newEntryID(w.log.id, h.run, h.position(w.log.parts.Identity.Public()).counter)
 	if w.queue, w.bytes = append(w.queue, p), w.bytes+len(p.Body); !w.running {
 		w.running = true
 		go w.send()
@@ -161,15 +183,33 @@ func (w *writer) record(p *pending) {
 func (w *writer) withdraw(p *pending) {
 	var unsent bool
 	w.update(func() {
-		if unsent = p.link == nil && slices.Contains(w.queue, p); unsent {
+		if unsent = p.recorded && p.link == nil && slices.Contains(w.queue, p); unsent {
 			w.bytes -= len(p.Body) - entryHeadSize
-			p.Body, p.recorded = slices.Clone(p.Body[:entryHeadSize]), false
+			p.Body, p.deletion, p.recorded = slices.Clone(p.Body[:entryHeadSize]), nil, false
 			signal(w.room)
 		}
 	})
 	if unsent {
 		w.record(p)
 	}
+}
+
+// find returns the unconfirmed entry with an ID, or nil.
+func (w *writer) find(id entryID) *pending {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if i := slices.IndexFunc(w.queue, func(p *pending) bool { return p.id == id }); i >= 0 {
+		return w.queue[i]
+	}
+	return nil
+}
+
+// forgetLast makes the next entry the writer's first.
+func (w *writer) forgetLast() {
+	w.update(func() {
+		w.last, w.number = nil, 0
+		w.log.parts.Appends.SetLast(w.log.id, nil)
+	})
 }
 
 // update calls f under the lock, and wakes the goroutine.
@@ -185,7 +225,7 @@ func (w *writer) send() {
 	if err := w.log.parts.Links.Retry(context.Background(), w.sendOn); err != nil {
 		w.update(func() {
 			for _, p := range w.queue {
-				p.done <- err
+				p.end(err)
 			}
 			w.queue, w.ended = nil, err
 			signal(w.room)
@@ -195,11 +235,11 @@ func (w *writer) send() {
 
 func (w *writer) sendOn(link *exchange.Link) error {
 	for {
-		p, seen, idle := w.next(link)
+		t, idle := w.next(link)
 		switch {
 		case idle:
 			return nil
-		case p == nil:
+		case t == nil:
 			select {
 			case <-w.wake:
 				continue
@@ -207,27 +247,14 @@ func (w *writer) sendOn(link *exchange.Link) error {
 				return exchange.ErrDisconnected
 			}
 		}
-		view, err := w.log.writableView(link.Context, link, seen)
-		if err == nil {
-			err = w.log.checkAccess(link.Context, link)
-		}
-		if err == nil {
-			if p.frame == nil {
-				if w.log.foundEmpty.Load() {
-					markFoundEmpty(p.Body)
-				}
-				f := &frame.Brep{Type: frame.TypeAppend, ID: w.nextID()}
-				p.frame = sealInto(f, w.log.parts.Identity, view, logs.Header{Log: w.log.id}, p.Body)
-			}
-			err = link.Send(link.Context, p.frame, func(r *logs.Reply) { w.settle(p, &r.Roster, refusal(r)) })
-		}
+		err := w.transmit(link, t)
 		switch {
 		case link.Context.Err() != nil || errors.Is(err, exchange.ErrDisconnected):
 			return exchange.ErrDisconnected
 		case errors.Is(err, client.ErrClosed):
 			return err
-		case errors.Is(err, client.ErrTooLarge):
-			w.settle(p, nil, err)
+		case errors.Is(err, client.ErrTooLarge), err == errCannotDelete:
+			w.settle(t.entry, nil, err)
 		case err != nil:
 			for _, p := range w.recorded() { // the later ones would follow a gap
 				w.settle(p, nil, err)
@@ -236,26 +263,66 @@ func (w *writer) sendOn(link *exchange.Link) error {
 	}
 }
 
-// nextID returns the ID for a frame. A writer's IDs count up from a random start, which lets a relay check
-// for repeats in one place of its index.
-func (w *writer) nextID() [16]byte {
-	binary.BigEndian.PutUint64(w.lastID[8:], binary.BigEndian.Uint64(w.lastID[8:])+1)
-	return w.lastID
+// A transmission is an entry on its way to the relay.
+type transmission struct {
+	entry    *pending
+	previous []byte // see fieldPrevious
+	fresh    bool
+	seen     *[16]byte
+}
+
+// transmit seals an entry and sends it. Its body no longer changes, since it cannot be withdrawn.
+func (w *writer) transmit(link *exchange.Link, t *transmission) error {
+	l, p := w.log, t.entry
+	view, err := l.writableView(link.Context, link, t.seen)
+	if err == nil {
+		err = l.checkAccess(link.Context, link)
+	}
+	if err != nil {
+		return err
+	}
+	body, head := slices.Clone(p.Body), decodeLink(p.Body)
+	head.foundEmpty, head.fresh = head.number == 1 && l.foundEmpty.Load(), t.fresh
+	head.put(body)
+
+	f, after := &frame.Brep{Type: frame.TypeAppend, ID: [16]byte(p.id[idFrameAt:])}, trailer{fieldPrevious: t.previous}
+	if p.deletion == nil {
+		sealInto(f, l.parts.Identity, view, logs.Header{Log: l.id}, body, after)
+	} else if !slices.Contains(link.Features, logs.DeleteFeature) {
+		return errCannotDelete
+	} else {
+		f = p.deletion.seal(l, view, f, body, after)
+	}
+	return link.Send(link.Context, f, func(r *logs.Reply) { w.settle(p, &r.Roster, refusal(r)) })
 }
 
 // next returns the next entry to send on link, or nil if there is none yet. If idle is true, the goroutine
 // must end.
-func (w *writer) next(link *exchange.Link) (p *pending, seen *[16]byte, idle bool) {
+func (w *writer) next(link *exchange.Link) (t *transmission, idle bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	i := slices.IndexFunc(w.queue, func(p *pending) bool { return p.link != link })
 	if i < 0 || !w.queue[i].recorded {
 		w.running = len(w.queue) > 0
-		return nil, nil, !w.running
+		return nil, !w.running
 	}
-	w.queue[i].link = link
-	seen, w.seen = w.seen, nil
-	return w.queue[i], seen, false
+	p := w.queue[i]
+	t = &transmission{entry: p, previous: w.previous(i), fresh: p.link == nil && !p.inherited, seen: w.seen}
+	p.link, w.seen = link, nil
+	return t, false
+}
+
+// previous returns the link of the entry that precedes one in the queue, or nil. That entry must be in the log
+// before it, so a run does not name an unconfirmed entry of a run that has failed. The caller holds mu.
+func (w *writer) previous(i int) []byte {
+	startsRun := decodeLink(w.queue[i].Body).number == 1
+	if i > 0 && (!startsRun || w.queue[i-1].inherited) {
+		return slices.Clone(w.queue[i-1].Body[:linkSize])
+	}
+	if stored := w.log.parts.Appends.Last(w.log.id); len(stored) == linkSize && (startsRun || w.last == nil) {
+		return stored
+	}
+	return w.last
 }
 
 func (w *writer) recorded() []*pending {
@@ -272,17 +339,19 @@ func (w *writer) settle(p *pending, roster *[16]byte, err error) {
 			return
 		}
 		w.queue, w.bytes, w.seen = slices.Delete(w.queue, i, i+1), w.bytes-len(p.Body), roster
+		if err != nil {
+			w.number = 0
+		} else {
+			w.last = slices.Clone(p.Body[:linkSize])
+			w.log.parts.Appends.SetLast(w.log.id, w.last)
+			w.log.foundEmpty.Store(false)
+		}
 		// An entry of an earlier client that has not reached the relay is left for the next one.
 		if !p.inherited || roster != nil || errors.Is(err, client.ErrTooLarge) || errors.Is(err, client.ErrRemoved) {
 			w.log.parts.Appends.Erase(p.Number)
 		}
 		signal(w.room)
-		if err != nil {
-			w.number = 0
-		} else {
-			w.log.foundEmpty.Store(false)
-		}
-		p.done <- err
+		p.end(err)
 	})
 }
 

@@ -31,8 +31,9 @@ type Handler func(*logs.Reply)
 type Link struct {
 	Context    context.Context // done when the connection ends
 	Relay      crypto.PublicKey
-	Supported  bool // the relay keeps logs
-	MaxPayload int  // the relay's limit
+	Supported  bool     // the relay keeps logs
+	MaxPayload int      // the relay's limit
+	Features   []string // from its capabilities
 
 	// Write sends a frame at the relay's pace.
 	Write func(context.Context, *frame.Brep) error

@@ -26,6 +26,7 @@ type Append struct {
 type Appends struct {
 	bucket  *encryptedBucket
 	journal *Journal // numbers and erases the records
+	written *written
 
 	mu     sync.Mutex
 	found  map[logs.ID][]Append // left by an earlier client, and not yet taken
@@ -39,21 +40,15 @@ func (s *Store) OpenAppends(ctx context.Context) (*Appends, error) {
 		return nil, err
 	}
 	a := &Appends{bucket: b, journal: &Journal{bucket: b.plain}, found: make(map[logs.ID][]Append)}
-	err = b.load(ctx, func(key string, value []byte) error {
-		if len(key) != 8 {
-			return ErrRecord
-		}
-		number := binary.BigEndian.Uint64([]byte(key))
-		a.journal.last.Store(number) // even if it cannot be decoded, so that it is not overwritten
-		log, body, err := decodeAppend(value)
-		if err == nil {
-			a.found[log] = append(a.found[log], Append{number, body})
-		}
-		return err
-	})
+	last, err := loadAppends(ctx, b, func(log logs.ID, e Append) { a.found[log] = append(a.found[log], e) })
 	if err != nil {
 		return nil, err
 	}
+	a.journal.last.Store(last)
+	if a.written, err = s.openWritten(ctx); err != nil {
+		return nil, err
+	}
+	a.journal.beforeErase = a.written.save // so that a crash leaves either record
 	a.journal.ctx, a.journal.cancel = context.WithCancel(context.Background())
 	return a, nil
 }
@@ -80,8 +75,7 @@ func (a *Appends) Next() uint64 {
 // Put writes an entry, or reports the error. After Close it does nothing.
 func (a *Appends) Put(log logs.ID, e Append) {
 	if a != nil && !a.closed.Load() {
-		key := numberKey(e.Number)
-		a.bucket.plain.tryPut(key, a.bucket.vault.Seal(a.bucket.location(key), encodeAppend(log, e.Body)))
+		putAppend(a.bucket, log, e)
 	}
 }
 
@@ -97,6 +91,21 @@ func (a *Appends) Erase(number uint64) {
 	}
 }
 
+// Last returns what SetLast was last given for a log, also by an earlier client, or nil.
+func (a *Appends) Last(log logs.ID) []byte {
+	if a == nil {
+		return nil
+	}
+	return a.written.get(log)
+}
+
+// SetLast notes the last entry that the relay has confirmed. It is saved with the next call of Erase, or by Close.
+func (a *Appends) SetLast(log logs.ID, entry []byte) {
+	if a != nil {
+		a.written.set(log, entry)
+	}
+}
+
 // Close waits for the deletions.
 func (a *Appends) Close() {
 	if a == nil {
@@ -106,6 +115,28 @@ func (a *Appends) Close() {
 	a.closed.Store(true)
 	a.mu.Unlock()
 	a.journal.Close()
+	a.written.save()
+}
+
+// loadAppends passes each record of a bucket to found, and returns the highest number in use.
+func loadAppends(ctx context.Context, b *encryptedBucket, found func(logs.ID, Append)) (last uint64, err error) {
+	err = b.load(ctx, func(key string, value []byte) error {
+		if len(key) != 8 {
+			return ErrRecord
+		}
+		last = binary.BigEndian.Uint64([]byte(key)) // even if it cannot be decoded, so that it is not overwritten
+		log, body, err := decodeAppend(value)
+		if err == nil {
+			found(log, Append{last, body})
+		}
+		return err
+	})
+	return last, err
+}
+
+func putAppend(b *encryptedBucket, log logs.ID, e Append) {
+	key := numberKey(e.Number)
+	b.plain.tryPut(key, b.vault.Seal(b.location(key), encodeAppend(log, e.Body)))
 }
 
 func encodeAppend(log logs.ID, body []byte) []byte {

@@ -49,6 +49,8 @@ type Journal struct {
 	cancel context.CancelFunc
 	eraser sync.WaitGroup
 
+	beforeErase func() // if not nil, the eraser calls it before each batch
+
 	mu       sync.Mutex
 	stale    []string    // keys to delete
 	erasing  bool        // the eraser is running
@@ -134,6 +136,9 @@ func (j *Journal) eraseStale() {
 		j.mu.Unlock()
 		if len(keys) == 0 {
 			return
+		}
+		if j.beforeErase != nil {
+			j.beforeErase()
 		}
 		j.bucket.tryDelete(j.ctx, keys...)
 	}

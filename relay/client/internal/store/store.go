@@ -31,6 +31,7 @@ const (
 	ContactsBucket = "client/contacts/" // encrypted
 	GroupsBucket   = "client/groups/"   // encrypted
 	AppendsBucket  = "client/appends/"  // encrypted
+	WrittenBucket  = "client/written/"  // encrypted
 )
 
 // Timeout bounds each background operation, and thus how long a client takes to close.

@@ -1,0 +1,128 @@
+package history
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"math"
+	"slices"
+
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
+	"github.com/sotto-relay/sotto/relay/client/internal/extension"
+)
+
+const (
+	endOfLog      = math.MaxUint64 // as the bound of a batch; the next seq is zero, which means the same to a relay
+	maxBatch      = 1024           // entries that are asked for, or opened, at once
+	maxBatchBytes = 32 << 20       // that are kept of a log that has to be read from its start
+)
+
+var errBatch = errors.New("history: the relay sent other entries than were asked for")
+
+// backward yields the records up to a seq, the latest first, and says of each whether it is the log's oldest.
+// It expects that about n are needed. If it fails, it sets *err.
+func (l *Log) backward(ctx context.Context, upTo uint64, n int, err *error) iter.Seq2[*record, bool] {
+	return func(yield func(r *record, isOldest bool) bool) {
+		b := new(batch)
+		for n = min(max(n, 1), maxBatch); len(b.entries) > 0 || !b.atStart; n = min(2*n, maxBatch) {
+			if len(b.entries) == 0 {
+				*err = l.reading(ctx, func(ctx context.Context, link *exchange.Link) error {
+					b = &batch{upTo: upTo}
+					return l.fetch(ctx, link, b, n)
+				})
+				if *err != nil {
+					return
+				}
+			}
+			rest := max(0, len(b.entries)-n)
+			o := &opener{log: l.id, view: b.view}
+			for i, f := range slices.Backward(verifyAll(b.entries[rest:])) {
+				if upTo = f.seq - 1; !yield(o.record(&f), b.atStart && rest+i == 0) {
+					return
+				}
+			}
+			b.entries = b.entries[:rest]
+		}
+	}
+}
+
+// A batch is the last entries up to a seq.
+type batch struct {
+	upTo    uint64
+	entries []logs.Entry // the oldest first
+	atStart bool         // the log has no earlier one
+	view    *extension.View
+
+	after logs.Anchor // see consumer
+	bytes int
+}
+
+// fetch fills a batch, with n entries if the relay can select them.
+func (l *Log) fetch(ctx context.Context, link *exchange.Link, b *batch, n int) error {
+	if !slices.Contains(link.Features, logs.PagesFeature) {
+		b.loseAnchor()
+		if err := l.feed(ctx, link, b); err != errStopped {
+			return err
+		}
+		return nil
+	}
+	if _, err := l.view(ctx, link, nil); err != nil {
+		return err
+	}
+	q := logs.Read{Log: l.id, Mode: logs.Before, After: logs.Anchor{Seq: b.upTo + 1}, Credit: uint32(n)}
+	for repaired := false; ; repaired = true {
+		reply, err := link.Call(ctx, newFrame(frame.TypeRead, q.Append(nil)))
+		if err != nil {
+			return err
+		}
+		if b.view, err = l.view(ctx, link, &reply.Roster); err != nil {
+			return err
+		}
+		if reply.Code == frame.CodeNotInRoom && !repaired { // view has presented the roster
+			continue
+		}
+		b.entries, b.atStart = reply.Entries, reply.Flags&logs.CaughtUp != 0
+		if reply.Code == 0 && !b.isPlausible() {
+			return errBatch
+		}
+		return refusal(reply)
+	}
+}
+
+// isPlausible reports whether the batch brings its reader closer to the start.
+func (b *batch) isPlausible() bool {
+	last := uint64(0)
+	for _, e := range b.entries {
+		if e.Seq <= last || e.Seq > b.upTo {
+			return false
+		}
+		last = e.Seq
+	}
+	return last != 0 || b.atStart
+}
+
+func (b *batch) anchor() logs.Anchor { return b.after }
+
+func (b *batch) loseAnchor() { *b = batch{upTo: b.upTo, atStart: true} }
+
+func (b *batch) readPage(_ context.Context, view *extension.View, page *logs.Reply) error {
+	b.view = view
+	for _, e := range page.Entries {
+		if e.Seq > b.upTo {
+			return errStopped
+		} else if e.Seq <= b.after.Seq {
+			return errBatch
+		}
+		b.after = logs.Anchor{Seq: e.Seq, ID: [16]byte(e.Frame[frame.BrepIDOffset:])}
+		for b.entries, b.bytes = append(b.entries, e), b.bytes+len(e.Frame); b.bytes > maxBatchBytes; {
+			b.bytes -= len(b.entries[0].Frame)
+			b.entries[0], b.entries, b.atStart = logs.Entry{}, b.entries[1:], false
+		}
+	}
+	if page.Flags&logs.CaughtUp != 0 {
+		return errStopped
+	}
+	return nil
+}

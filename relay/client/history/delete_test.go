@@ -1,0 +1,196 @@
+package history
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/internal/extension"
+	"github.com/sotto-relay/sotto/relay/relaytest"
+)
+
+// secret is a word so long that no other stored frame has its size.
+var secret = string(bytes.Repeat([]byte("s"), 20_000))
+
+func (w *world) secretsStored() (n int) {
+	for e := range w.store.all(w.T) {
+		if len(e.Data) > len(secret) {
+			n++
+		}
+	}
+	return n
+}
+
+// postUnconfirmed has the relay store an entry, whose writer hears nothing until resume is called.
+func (w *world) postUnconfirmed(p *person, log *Log, word string) (_ *Pending, resume func()) {
+	p.network.Set(relaytest.Faults{}, relaytest.Faults{BlackHole: true})
+	pending, err := log.Post(w.Context(), []byte(word))
+	require.NoError(w, err)
+	synctest.Wait()
+	resume = p.unplug()
+	p.network.Set(relaytest.Faults{}, relaytest.Faults{})
+	return pending, resume
+}
+
+// forged returns the first entry of a new run, with a trailer and without items.
+func forged(log *Log, v *extension.View, t trailer) *frame.Brep {
+	head, body := entryHead{number: 1}, make([]byte, entryHeadSize)
+	rand.Read(head.run[:])
+	head.put(body)
+	return sealInto(newFrame(frame.TypeAppend, nil), log.parts.Identity, v, logs.Header{Log: log.id}, body, t)
+}
+
+func TestDelete(t *testing.T) {
+	for _, by := range []string{"author", "owner", "admin"} {
+		t.Run(by, func(t *testing.T) {
+			inWorld(t, nil, func(w *world) {
+				ctx, cat := w.Context(), w.member()
+				anns, bobs, cats := w.ann.open(nil), w.bob.open(nil), cat.open(nil)
+				require.NoError(w, w.ann.group().SetAdmins(ctx, cat.key()))
+				live, id := w.follow(anns), w.post(bobs, secret)
+				w.write(bobs, "kept")
+				had := w.expect(anns, Cursor{}, secret+" kept").Cursor()
+
+				deleter := map[string]*Log{"author": bobs, "owner": anns, "admin": cats}[by]
+				require.NoError(w, deleter.Delete(ctx, id))
+				assert.Zero(w, w.secretsStored())
+				require.NoError(w, deleter.Delete(ctx, id, id))
+				w.followed(live, secret+" kept DELETED")
+				notice := w.expect(anns, had, "DELETED")
+				assert.Equal(w, id, notice.Deleted)
+				assert.Equal(w, deleter.parts.Identity.Public(), notice.From)
+
+				require.NoError(w, w.ann.group().SetAdmins(ctx)) // what an admin has done stays valid
+				newcomer := w.member()
+				w.expect(newcomer.open(nil), Cursor{}, "kept DELETED")
+				assert.Equal(w, []string{"kept"}, w.pages(newcomer.open(nil), 5))
+				assert.Empty(w, newcomer.dropped)
+			})
+		})
+	}
+}
+
+func TestResendDoesNotUndoADeletion(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		anns := w.ann.open(nil)
+		p, resume := w.postUnconfirmed(w.bob, w.bob.open(nil), secret)
+		w.bob.Close()
+		require.NoError(w, anns.Delete(w.Context(), p.ID))
+		resume()
+		w.write(w.bob.connect().open(nil), "back")
+		assert.Zero(w, w.secretsStored())
+		w.expect(anns, Cursor{}, "DELETED back")
+	})
+}
+
+func TestDeleteFindsAllCopiesOfAReleasedWriter(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		anns, bobs := w.ann.open(nil), w.bob.open(nil)
+		for range 2 {
+			w.forge(bobs, func(v *extension.View) *frame.Brep { return numbered(bobs, v, 1, secret) })
+			for range 2 * searchMargin {
+				require.NoError(w, anns.Append(w.Context()))
+			}
+		}
+		id := w.expect(anns, Cursor{}, secret)
+		p, err := anns.UpTo(w.Context(), id.Cursor(), 1)
+		require.NoError(w, err)
+		require.Equal(w, 2, w.secretsStored())
+		require.NoError(w, bobs.Delete(w.Context(), p.Entries[0].ID))
+		assert.Zero(w, w.secretsStored())
+	})
+}
+
+func TestDeleteWhatIsUnsentOrTrimmed(t *testing.T) {
+	inWorld(t, holding(3), func(w *world) {
+		ctx, anns, bobs := w.Context(), w.ann.open(nil), w.bob.open(nil)
+		live, plugIn := w.follow(anns), w.bob.unplug()
+		p, err := bobs.Post(ctx, []byte(secret))
+		require.NoError(w, err)
+		short, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		require.ErrorIs(w, p.Wait(short), context.DeadlineExceeded)
+		time.AfterFunc(time.Second, plugIn)
+		require.NoError(w, bobs.Delete(ctx, p.ID))
+		w.followed(live, "DELETED")
+
+		id := w.post(bobs, "1")
+		for _, word := range []string{"2", "3", "4"} {
+			w.post(bobs, word)
+		}
+		require.NoError(w, anns.Delete(ctx, id))
+		w.followed(live, "DELETED 1 2 3 4 DELETED")
+	})
+}
+
+func TestBadDeletions(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		ctx, anns, bobs := w.Context(), w.ann.open(nil), w.bob.open(nil)
+		id := w.post(anns, "1")
+		var refused *client.RefusedError
+		require.ErrorAs(w, bobs.Delete(ctx, id), &refused)
+		assert.Equal(w, frame.CodeDenied, refused.Code)
+		for _, bad := range []string{"", "?", id[1:], "B" + id[1:]} {
+			assert.ErrorIs(w, anns.Delete(ctx, id, bad), errID)
+		}
+		other, err := Open(ctx, w.ann.group(), "other", nil)
+		require.NoError(w, err)
+		assert.ErrorIs(w, other.Delete(ctx, id), errOtherID)
+		assert.ErrorIs(w, w.ann.open(document).Delete(ctx, id), errNotFeed)
+		unknown, _ := parseEntryID(anns.id, id)
+		unknown[idRunAt-1]++
+		assert.ErrorIs(w, anns.Delete(ctx, id, unknown.String()), ErrNotFound)
+
+		w.plain = true
+		w.restart(w.store)
+		assert.ErrorIs(w, anns.Delete(ctx, id), errors.ErrUnsupported)
+		w.expect(bobs, Cursor{}, "1")
+	})
+}
+
+func TestForgedDeletions(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		ctx, cat := w.Context(), w.member()
+		anns, bobs, cats := w.ann.open(nil), w.bob.open(nil), cat.open(nil)
+		id, _ := parseEntryID(anns.id, w.post(anns, "1"))
+		require.NoError(w, w.ann.group().SetAdmins(ctx, cat.key()))
+		var admins []byte
+		w.forge(anns, func(v *extension.View) *frame.Brep {
+			admins = v.Admins.Encode()
+			return forged(anns, v, trailer{})
+		})
+		require.NoError(w, w.ann.group().SetAdmins(ctx))
+		for _, log := range []*Log{bobs, cats} { // a member, and a former admin
+			w.forge(log, func(v *extension.View) *frame.Brep {
+				f := forged(log, v, trailer{fieldDeletes: id[:], fieldAdmins: admins})
+				f.Flags = logs.FlagDeletion | logs.FlagAdmin
+				return f
+			})
+		}
+		w.expect(anns, Cursor{}, "1")
+		require.Len(w, w.ann.dropped, 2)
+		assert.ErrorIs(w, <-w.ann.dropped, errDeletion)
+
+		vouch := func(e *inbox.Entry) *inbox.Entry { // the relay helps the member
+			if f, _ := frame.DecodeBrep(e.Data); f.Type == frame.TypeAppend && f.Sender == w.bob.key() {
+				f.Flags = logs.FlagDeletion | logs.FlagAdmin
+				e.Data = f.Append(nil)
+			}
+			return e
+		}
+		w.store.tamper.Store(&vouch)
+		w.restart(w.store)
+		w.expect(anns, Cursor{}, "1")
+	})
+}

@@ -1,0 +1,240 @@
+package history
+
+import (
+	"bytes"
+	"encoding/base64"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/relay/client/internal/extension"
+)
+
+// post appends a word a second after the last, and returns its ID.
+func (w *world) post(log *Log, word string) string {
+	w.Helper()
+	time.Sleep(time.Second)
+	p, err := log.Post(w.Context(), []byte(word))
+	require.NoError(w, err)
+	require.NoError(w, p.Wait(w.Context()))
+	return p.ID
+}
+
+// omit makes the relay withhold the entries with the given IDs.
+func (w *world) omit(ids ...string) {
+	tamper := func(e *inbox.Entry) *inbox.Entry {
+		for _, id := range ids {
+			if b, _ := base64.RawURLEncoding.DecodeString(id); bytes.Contains(b, e.ID[:]) {
+				return nil
+			}
+		}
+		return e
+	}
+	w.store.tamper.Store(&tamper)
+	w.restart(w.store)
+}
+
+func (p *person) reopen() *Log {
+	p.Close()
+	return p.connect().open(nil)
+}
+
+func TestOmissionBetweenRuns(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		log, bobs := w.ann.open(nil), w.bob.open(nil)
+		w.post(log, "pay")
+		second := w.post(log, "don't")
+		third := w.post(w.ann.reopen(), "really")
+		w.post(w.ann.reopen(), "do")
+		w.expect(bobs, Cursor{}, "pay don't really do")
+
+		for id, want := range map[string][]string{
+			second: {"pay GAP really do", "do", "really", "pay GAP"},
+			third:  {"pay don't GAP do", "do", "don't GAP", "pay"},
+		} {
+			w.omit(id)
+			w.expect(bobs, Cursor{}, want[0])
+			assert.Equal(w, want[:1], w.pages(bobs, 10))
+			assert.Equal(w, want[1:], w.pages(bobs, 1), "at the edge of a page")
+		}
+	})
+}
+
+// A model is a log without cryptography, and a reader of it.
+type model struct {
+	progress
+	isFeed bool
+	now    uint64
+	runs   int
+}
+
+// A modelWriter is a client that links its runs if it has a store.
+type modelWriter struct {
+	author   byte
+	hasStore bool
+	last     position
+}
+
+func (m *model) write(w *modelWriter, newRun bool) stamp {
+	m.now += 10
+	s := stamp{position: w.last, previous: w.last, fresh: true}
+	if newRun || s.number == 0 {
+		m.runs++
+		s.position = position{counter: counter{run: runName{byte(m.runs), byte(m.runs >> 8)}}, author: authorTag{w.author}}
+		if !w.hasStore {
+			s.previous = position{}
+		}
+	}
+	s.number, s.time = s.number+1, m.now
+	w.last = s.position
+	return s
+}
+
+func (m *model) read(s stamp) verdict {
+	v := m.judge(s)
+	if v != repeated {
+		m.progress = m.after(s.position, m.isFeed)
+	}
+	return v
+}
+
+func TestManySessions(t *testing.T) {
+	for _, c := range []struct{ isFeed, hasStore bool }{{true, true}, {true, false}, {false, true}, {false, false}} {
+		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
+			m := &model{isFeed: c.isFeed}
+			ann, bot, daemon := &modelWriter{author: 1}, &modelWriter{author: 2, hasStore: c.hasStore}, &modelWriter{author: 2}
+			all := []stamp{m.write(ann, false), m.write(daemon, false)}
+			for range 1100 {
+				all = append(all, m.write(bot, true))
+			}
+			all = append(all, m.write(ann, false), m.write(daemon, false))
+			for i, s := range all {
+				require.LessOrEqual(t, m.read(s), unverified, "entry %d", i)
+			}
+			cursor := Cursor{progress: m.progress}
+			text, _ := cursor.MarshalText()
+			assert.Less(t, len(text), map[bool]int{true: 650, false: 28_000}[c.isFeed])
+			require.NoError(t, cursor.UnmarshalText(text))
+			require.Equal(t, m.counters(), cursor.counters())
+
+			m.progress = cursor.progress
+			if c.isFeed {
+				for i, s := range all {
+					require.GreaterOrEqual(t, m.judge(s), repeated, "a replay of entry %d", i)
+				}
+			}
+			for _, w := range []*modelWriter{ann, bot} {
+				m.write(w, true)
+				assert.Equal(t, afterGap, m.read(m.write(w, false)), "the start of a run is omitted")
+			}
+			m.write(bot, true)
+			assert.Equal(t, c.hasStore, m.read(m.write(bot, true)) == afterGap, "a whole run is omitted")
+		})
+	}
+}
+
+func TestReleasedCursorShrinksWithoutGaps(t *testing.T) {
+	m, ann, bot := &model{isFeed: true}, &modelWriter{author: 1}, &modelWriter{author: 2}
+	m.older = []counter{m.write(ann, true).counter}
+	for range 400 {
+		m.older = slices.Insert(m.older, 0, m.write(bot, true).counter)
+	}
+	cursor, err := decodeCursor(Cursor{progress: m.progress}.encodeV1())
+	require.NoError(t, err)
+	m.progress = cursor.progress
+	assert.Equal(t, inOrder, m.judge(stamp{position: position{counter: counter{ann.last.run, 2}}}))
+	for range 100 {
+		require.Equal(t, inOrder, m.read(m.write(bot, true)))
+	}
+	assert.Less(t, len(Cursor{progress: m.progress}.encode()), 800)
+	assert.Equal(t, unverified, m.read(m.write(ann, false)))
+}
+
+func TestDamagedCursorIsRefused(t *testing.T) {
+	m := &model{isFeed: true}
+	m.read(m.write(&modelWriter{author: 1}, true))
+	text, _ := Cursor{anchor: logs.Anchor{Seq: 5}, progress: m.progress}.MarshalText()
+	for i := range text {
+		for _, c := range []byte("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_") {
+			if damaged := slices.Replace(slices.Clone(text), i, i+1, c); c != text[i] {
+				require.ErrorIs(t, new(Cursor).UnmarshalText(damaged), errCursor, "%s", damaged)
+			}
+		}
+		require.ErrorIs(t, new(Cursor).UnmarshalText(text[:max(i, 1)]), errCursor)
+	}
+}
+
+func TestSnapshotOverstatesANumber(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		anns, bobs := w.ann.open(document), w.bob.open(document)
+		w.write(anns, "1")
+		cursor := w.expect(bobs, Cursor{}, "1").Cursor()
+		cursor.recent[0].number += 10
+		require.NoError(w, bobs.Snapshot(w.Context(), cursor, []byte("1")))
+		w.write(anns, "2 3")
+		w.expect(anns, Cursor{}, "SNAPSHOT 1 GAP 2 3")
+	})
+}
+
+func TestResendAfterASnapshotIsDropped(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		anns, bobs := w.ann.open(document), w.bob.open(document)
+		p, resume := w.postUnconfirmed(w.ann, anns, "1")
+		w.write(bobs, "2")
+		require.NoError(w, bobs.Snapshot(w.Context(), w.expect(bobs, Cursor{}, "1 2").Cursor(), []byte("12")))
+		resume()
+		require.NoError(w, p.Wait(w.Context()))
+		w.write(anns, "3")
+		w.expect(anns, Cursor{}, "SNAPSHOT 12 3")
+	})
+}
+
+func TestRestoreRepeatsNothingOld(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		bobs := w.bob.open(nil)
+		for range spareRuns + 3 {
+			w.post(w.ann.open(nil), "old")
+		}
+		backup := w.store.backup(w.T)
+		w.post(bobs, "lost")
+		end, err := bobs.Latest(w.Context(), 0)
+		require.NoError(w, err)
+		var whole Cursor
+		for e := range bobs.Read(w.Context(), Cursor{}) {
+			if whole = e.Cursor(); e.CaughtUp {
+				break
+			}
+		}
+		w.restart(backup)
+		w.post(w.ann.open(nil), "new")
+		w.expect(bobs, whole, "GAP new")
+		w.expect(bobs, end.Cursor(), "GAP new")
+	})
+}
+
+func TestFrameIDOfAnotherWriterHidesNothing(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		anns, bobs := w.ann.open(nil), w.bob.open(nil)
+		id, err := parseEntryID(anns.id, w.post(anns, "1"))
+		require.NoError(w, err)
+		id[idRunAt-1]++
+		w.forge(bobs, func(v *extension.View) *frame.Brep {
+			body := make([]byte, entryHeadSize)
+			(&entryHead{number: 1}).put(body)
+			f := &frame.Brep{Type: frame.TypeAppend, ID: [16]byte(id[idFrameAt:])}
+			return sealInto(f, w.bob.identity, v, logs.Header{Log: bobs.id}, body, trailer{fieldReplaces: []byte("short")})
+		})
+		w.forge(bobs, func(v *extension.View) *frame.Brep { // claims Ann's next number
+			return forged(bobs, v, trailer{fieldReplaces: replacesField(w.ann.key(), &entryHead{run: [8]byte(id[idRunAt:]), number: 2})})
+		})
+		w.write(anns, "2")
+		w.expect(anns, Cursor{}, "1 2")
+	})
+}

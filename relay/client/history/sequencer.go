@@ -1,0 +1,92 @@
+package history
+
+import (
+	"time"
+
+	"github.com/sotto-relay/sotto/internal/wire/logs"
+)
+
+// A sequencer moves a cursor through records. It drops repeats and notes gaps, and does no I/O.
+type sequencer struct {
+	cursor Cursor
+	isFeed bool
+
+	gap      bool      // the next entry has to report one
+	lost     bool      // the anchor was gone, and nothing has been read since
+	anyStart bool      // the first entry need not begin the log: that was empty, or this is a page
+	latest   time.Time // of the last entry that was read
+	reread   reread
+
+	// unverified, if not nil, gets the entries whose predecessors could not be checked.
+	unverified func(stamp)
+}
+
+// A reread describes what a restored relay may send again after an anchor was lost.
+type reread struct {
+	seq    uint64 // that of the anchor
+	before uint64 // if the cursor was partial, a time just after its last entry
+}
+
+func newSequencer(log logs.ID, from Cursor) *sequencer {
+	from.log = tagOf(log)
+	return &sequencer{cursor: from, isFeed: log.Kind() == logs.KindFeed}
+}
+
+func (s *sequencer) anchor() logs.Anchor { return s.cursor.anchor }
+
+func (s *sequencer) loseAnchor() {
+	s.reread = reread{seq: max(s.reread.seq, s.cursor.anchor.Seq)}
+	if s.cursor.partial && len(s.cursor.recent) > 0 {
+		s.reread.before = s.cursor.recent[0].time + 1
+	}
+	s.cursor.anchor, s.cursor.partial, s.lost = logs.Anchor{}, true, true
+}
+
+// take moves the cursor past a record. It returns nil if there is nothing to yield.
+func (s *sequencer) take(r *record) *Entry {
+	c := &s.cursor
+	isFirst, isAnchor := c.anchor == logs.Anchor{}, c.anchor.ID == r.anchor.ID
+	if s.lost || isFirst && !s.anyStart && !(r.isValid() && r.head.foundEmpty) {
+		s.gap, c.partial = true, true // one report stands for all that precedes
+	}
+	if s.lost, c.anchor = false, r.anchor; !r.isValid() {
+		return nil
+	}
+
+	v := c.judge(r.stamp)
+	if r.anchor.Seq <= s.reread.seq {
+		if last, _ := c.last(r.stamp.run); v == suspect || last == 0 && r.stamp.time < s.reread.before {
+			v = repeated
+		}
+	} else if v == suspect && isAnchor { // a snapshot's own, which an import has renumbered
+		v = repeated
+	}
+	switch v {
+	case repeated:
+		return nil
+	case afterGap, suspect:
+		s.gap, c.partial = true, c.partial || isFirst
+	case unverified:
+		if s.unverified != nil {
+			s.unverified(r.stamp)
+		}
+	}
+	c.progress, s.latest = c.after(r.stamp.position, s.isFeed), r.head.time
+
+	e := &Entry{From: r.signer, Time: r.head.time, Former: r.former}
+	switch {
+	case r.deletes != entryID{}:
+		e.Deleted = r.deletes.String()
+	case len(r.items) > 0:
+		e.ID, e.Items = r.id.String(), r.items
+	default:
+		return nil
+	}
+	return e
+}
+
+// finish gives an entry the cursor, and the gap that is still to be reported.
+func (s *sequencer) finish(e *Entry) *Entry {
+	e.Gap, e.cursor, s.gap = s.gap, s.cursor, false
+	return e
+}

@@ -1,0 +1,61 @@
+package store
+
+import (
+	"context"
+	"maps"
+	"sync"
+
+	"github.com/sotto-relay/sotto/internal/wire/logs"
+)
+
+// written holds a short description of the last confirmed entry of each log. Its records have the format of
+// an append's, and are numbered in the order in which the logs were first written to.
+type written struct {
+	bucket *encryptedBucket
+
+	mu      sync.Mutex
+	records map[logs.ID]Append
+	unsaved map[logs.ID]Append
+	last    uint64 // the highest number in use
+}
+
+func (s *Store) openWritten(ctx context.Context) (*written, error) {
+	b, err := s.encryptedBucket(WrittenBucket)
+	if err != nil {
+		return nil, err
+	}
+	w := &written{bucket: b, records: make(map[logs.ID]Append), unsaved: make(map[logs.ID]Append)}
+	w.last, err = loadAppends(ctx, b, func(log logs.ID, e Append) { w.records[log] = e })
+	return w, err
+}
+
+func (w *written) get(log logs.ID) []byte {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.records[log].Body
+}
+
+func (w *written) set(log logs.ID, entry []byte) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	number := w.records[log].Number
+	if number == 0 {
+		w.last++
+		number = w.last
+	}
+	w.records[log] = Append{number, entry}
+	w.unsaved[log] = w.records[log]
+}
+
+// save writes what has changed, and reports the errors. Its calls must not overlap.
+func (w *written) save() {
+	w.mu.Lock()
+	changed := maps.Clone(w.unsaved)
+	clear(w.unsaved)
+	w.mu.Unlock()
+	var saving sync.WaitGroup // so that the records can share a disk write
+	for log, e := range changed {
+		saving.Go(func() { putAppend(w.bucket, log, e) })
+	}
+	saving.Wait()
+}
