@@ -274,6 +274,10 @@ type transmission struct {
 // transmit seals an entry and sends it. Its body no longer changes, since it cannot be withdrawn.
 func (w *writer) transmit(link *exchange.Link, t *transmission) error {
 	l, p := w.log, t.entry
+	body, head := slices.Clone(p.Body), decodeLink(p.Body)
+	if head.number == 1 && l.foundEmpty.Load() {
+		l.checked.Store(false) // others may have written since
+	}
 	view, err := l.writableView(link.Context, link, t.seen)
 	if err == nil {
 		err = l.checkAccess(link.Context, link)
@@ -281,7 +285,6 @@ func (w *writer) transmit(link *exchange.Link, t *transmission) error {
 	if err != nil {
 		return err
 	}
-	body, head := slices.Clone(p.Body), decodeLink(p.Body)
 	head.foundEmpty, head.fresh = head.number == 1 && l.foundEmpty.Load(), t.fresh
 	head.put(body)
 

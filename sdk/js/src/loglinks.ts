@@ -47,11 +47,7 @@ class Link implements LogLink {
     });
   }
 
-  get reportsSnapshots(): boolean {
-    return this.offers('snapshots');
-  }
-
-  private offers(feature: string): boolean {
+  offers(feature: string): boolean {
     const { features } = this.login.capabilities;
     return Array.isArray(features) && features.includes(feature);
   }

@@ -27,8 +27,8 @@ export interface LogLink {
   readonly signal: AbortSignal;
   /** The relay's key, unless it is a legacy relay. */
   readonly relay?: Key;
-  /** Whether the relay can tell readers that a snapshot has been replaced. */
-  readonly reportsSnapshots?: boolean;
+  /** Reports whether the relay lists a feature in its capabilities. */
+  offers(feature: string): boolean;
   /**
    * Sends a frame that has a random id, at the relay's pace and in the order of the calls. Until the last reply or
    * a call of `forget`, onReply gets the replies. Rejects with `disconnected`, with `too-large`, or with
@@ -43,6 +43,12 @@ export interface LogLink {
 /** A roster and its keys. It is not modified. */
 export interface RosterView {
   readonly epoch: number;
+  /** The owner, and then the members. */
+  readonly keys: Key[];
+  /** The signed list of admins. */
+  readonly admins: Bytes;
+  /** Reports whether key is the owner or an admin. */
+  isAdmin(key: Key): boolean;
   /** Reports whether key is the owner or a member. */
   has(key: Key): boolean;
   /** Returns the log key of the roster's epoch, for AES-GCM. It rejects if that is not safe to write with. */

@@ -58,6 +58,19 @@ export async function signAdmins(owner: Identity, group: string, serial: number,
   return { serial, keys, encoded: concat(signed, await owner.sign(concat(adminsLabel, signed))) };
 }
 
+/** Reports whether an encoded list of admins names a key, and is signed by the owner for the same group as the `current` list. */
+export async function namesAdmin(list: Bytes, current: Bytes, key: Key): Promise<boolean> {
+  try {
+    const r = new Reader(list);
+    const [group] = [r.next(1 + 32 + 16), r.u32()];
+    const keys = r.list(() => r.key());
+    await verify(current.slice(1, 33), concat(adminsLabel, list.subarray(0, r.at)), list.subarray(r.at));
+    return equal(group, current.subarray(0, group.length)) && keys.includes(key);
+  } catch {
+    return false;
+  }
+}
+
 export async function signRoster(signer: Identity, r: Draft): Promise<SignedRoster> {
   const keys = [...r.members.keys()];
   keys.sort();

@@ -3,6 +3,7 @@
 import { type Bytes, equal, hex, isZero } from '../bytes.js';
 import type { Key } from '../crypto/identity.js';
 import { importLogKey } from '../crypto/logkeys.js';
+import { isAdminOf } from '../crypto/roster.js';
 import { asError, SottoError } from '../errors.js';
 import { disconnected } from '../loglinks.js';
 import type { LogLink, RosterView } from '../logport.js';
@@ -93,6 +94,11 @@ export function viewOf(s: State): RosterView {
   let current: Promise<CryptoKey> | undefined;
   return {
     epoch: s.roster!.epoch,
+    get keys() {
+      return [s.roster!.owner, ...s.roster!.members.keys()];
+    },
+    admins: s.roster!.admins.encoded,
+    isAdmin: (key) => isAdminOf(s.roster!, key),
     has: (key) => has(s, key),
     writeKey: () => (err ? Promise.reject(err) : (current ??= latest(s)!.logKey().then(importLogKey))),
     readKeys: (epoch) => {

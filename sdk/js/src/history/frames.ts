@@ -1,6 +1,6 @@
 // The frames of a log, and the bodies of its entries and snapshots (spec logs.md).
 
-import { type Bytes, concat, equal, hex, random, sha256, u32, u64, utf8, view } from '../bytes.js';
+import { type Bytes, concat, equal, random, sha256, u32, u64, view } from '../bytes.js';
 import { openGCM } from '../crypto/hpke.js';
 import type { Identity } from '../crypto/identity.js';
 import { padme } from '../crypto/padme.js';
@@ -12,26 +12,37 @@ import { frameToSign } from '../wire/payload.js';
 import { Cursor, noAnchor } from './cursor.js';
 
 /** What a READ asks for. */
-export const Mode = { follow: 0, stop: 1, check: 2, watch: 4 } as const;
+export const Mode = { follow: 0, stop: 1, check: 2, watch: 4, before: 5 } as const;
 
 /** How many bytes of entries a READ asks for. */
 export const credit = 1 << 20;
 
 const nonceSize = 12;
-export const entryHeadSize = 8 + 4 + 8 + 1;
 
-export function readFrame(log: Bytes, mode: number, anchor: Bytes = noAnchor, id: Bytes = random(16)): Frame {
-  return newFrame(Type.read, { id, payload: concat(log, Uint8Array.of(mode), anchor, u32(credit)) });
+/** An entry's head without its flags is a link, which names it to the same author's next entry. */
+export const linkSize = 8 + 4 + 8;
+export const entryHeadSize = linkSize + 1;
+
+/** The fields that follow an entry's body, where readers of earlier releases see only padding. Their types count from 1. */
+const trailerFields = ['previous', 'deletes', 'replaces', 'admins'] as const;
+export type Trailer = { [name in (typeof trailerFields)[number]]?: Bytes | undefined };
+
+export function readFrame(log: Bytes, mode: number, anchor: Bytes = noAnchor, amount = credit, id: Bytes = random(16)): Frame {
+  return newFrame(Type.read, { id, payload: concat(log, Uint8Array.of(mode), anchor, u32(amount)) });
 }
 
 /** Pads, encrypts and signs a body in the roster's epoch. With an anchor, it is a snapshot. */
-export async function seal(author: Identity, roster: RosterView, log: Bytes, body: Bytes, anchor?: Bytes): Promise<Frame> {
+export async function seal(
+  author: Identity, roster: RosterView, log: Bytes, body: Bytes, { anchor, id = random(16), trailer = {} }: { anchor?: Bytes | undefined; id?: Bytes; trailer?: Trailer } = {},
+): Promise<Frame> {
   const type = anchor === undefined ? Type.append : Type.snapshot;
   const header = concat(log, u32(roster.epoch), anchor ?? new Uint8Array(0));
-  const padded = new Uint8Array(padme(4 + body.length));
+  const after = concat(...trailerFields.flatMap((name, i) => (trailer[name] ? [Uint8Array.of(i + 1), u32(trailer[name].length), trailer[name]] : [])));
+  const padded = new Uint8Array(padme(4 + body.length + after.length));
   padded.set(u32(body.length));
   padded.set(body, 4);
-  const [id, iv, sender] = [random(16), random(nonceSize), author.public];
+  padded.set(after, 4 + body.length);
+  const [iv, sender] = [random(nonceSize), author.public];
   const how = { name: 'AES-GCM', iv, additionalData: concat(Uint8Array.of(type), sender, header) };
   const payload = concat(header, iv, new Uint8Array(await crypto.subtle.encrypt(how, await roster.writeKey(), padded)));
   return newFrame(type, { id, sender, payload, signature: await author.sign(frameToSign(type, id, payload)) });
@@ -47,15 +58,15 @@ export function anchorOf(snapshot: Frame): Bytes {
   return concat(snapshot.payload.subarray(36, 60), noAnchor).slice(0, noAnchor.length);
 }
 
-/** Verifies and decrypts an APPEND or SNAPSHOT frame, and returns its body. */
-export async function open(roster: RosterView, log: Bytes, f: Frame): Promise<Bytes> {
+/** Verifies and decrypts an APPEND or SNAPSHOT frame, and returns its body and what follows it. */
+export async function open(roster: RosterView, log: Bytes, f: Frame): Promise<[body: Bytes, padding: Bytes]> {
   const size = log.length + 4 + (f.type === Type.snapshot ? noAnchor.length : 0);
   if (f.payload.length < size + nonceSize || !equal(f.payload.subarray(0, log.length), log)) throw malformed('it is not an entry of this log');
   await verify(f.sender, frameToSign(f.type, f.id, f.payload), f.signature);
   const associated = concat(Uint8Array.of(f.type), f.sender, f.payload.subarray(0, size));
   for (const key of roster.readKeys(view(f.payload).getUint32(log.length))) {
     const padded = await openGCM(await key, f.payload.subarray(size, size + nonceSize), f.payload.subarray(size + nonceSize), associated).catch(() => undefined);
-    if (padded !== undefined) return cut(padded)[0];
+    if (padded !== undefined) return cut(padded);
   }
   throw new SottoError('unopened', "none of the group's keys opens it");
 }
@@ -73,40 +84,48 @@ export function encodeItems(items: Bytes[]): Bytes {
 }
 
 export function setEntryHead(body: Bytes, run: Bytes, number: number, time: number, foundEmpty: boolean): void {
-  body.set(concat(run, u32(number), u64(BigInt(time)), Uint8Array.of(foundEmpty ? 1 : 0)));
+  body.set(concat(run, u32(number), u64(BigInt(time))));
+  setEntryFlags(body, foundEmpty, false);
 }
 
-/** Sets that flag in a body, if it is the first of its run. */
-export function markFoundEmpty(body: Bytes): void {
-  if (body.length >= entryHeadSize && view(body).getUint32(8) === 1) body[entryHeadSize - 1] = 1;
+/** `fresh` says that the entry has not been sent before. */
+export function setEntryFlags(body: Bytes, foundEmpty: boolean, fresh: boolean): void {
+  body[linkSize] = (foundEmpty ? 1 : 0) | (fresh ? 2 : 0);
 }
 
-export interface EntryBody {
-  run: string; // includes the author, so that nobody can use up the numbers of another's run
-  number: number;
-  time: Date;
-  foundEmpty: boolean;
-  items: Bytes[];
-}
+export const startsRun = (body: Bytes): boolean => view(body).getUint32(8) === 1;
 
-export async function decodeEntry(author: Bytes, body: Bytes): Promise<EntryBody> {
-  const number = body.length < entryHeadSize ? 0 : view(body).getUint32(8);
-  if (number === 0) throw malformed('the entry has no number');
+export function decodeEntry(body: Bytes): { head: Bytes; time: Date; foundEmpty: boolean; fresh: boolean; items: Bytes[] } {
+  if (body.length < entryHeadSize || view(body).getUint32(8) === 0) throw malformed('the entry has no number');
   const items: Bytes[] = [];
   for (let rest = body.subarray(entryHeadSize); rest.length > 0;) [items[items.length], rest] = cut(rest);
-  const run = hex((await sha256(concat(utf8('sotto run v1\x00'), author, body.subarray(0, 8)))).subarray(0, 16));
-  return { run, number, time: timeAt(body, 12), foundEmpty: (body[entryHeadSize - 1]! & 1) !== 0, items };
+  const flags = body[linkSize]!;
+  return { head: body.slice(0, entryHeadSize), time: timeAt(body, 12), foundEmpty: (flags & 1) !== 0, fresh: (flags & 2) !== 0, items };
+}
+
+/** Ignores unknown fields, and what follows a malformed one. */
+export function decodeTrailer(b: Bytes): Trailer {
+  const trailer: Trailer = {};
+  while (b.length >= 5 && b[0] !== 0 && view(b).getUint32(1) <= b.length - 5) {
+    const [name, [value, rest]] = [trailerFields[b[0]! - 1], cut(b.subarray(1))];
+    if (name !== undefined) trailer[name] = value;
+    b = rest;
+  }
+  return trailer;
 }
 
 export function encodeSnapshot(at: Cursor, state: Bytes): Bytes {
-  const cursor = at.encode();
+  const cursor = at.encodeV1();
   return concat(u64(BigInt(Date.now())), u32(cursor.length), cursor, state);
 }
 
 export function decodeSnapshot(log: Bytes, body: Bytes): { time: Date; at: Cursor; state: Bytes } {
   const [cursor, state] = cut(body.subarray(8));
-  return { time: timeAt(body, 0), at: Cursor.decode(log, cursor), state };
+  return { time: timeAt(body, 0), at: Cursor.decodeV1(log, cursor).with({ claimed: Math.max(1, millisAt(body, 0)) }), state };
 }
+
+/** Reads a time as a cursor holds it. */
+export const millisAt = (b: Bytes, at: number): number => Math.min(Number(view(b).getBigUint64(at)), 2 ** 48 - 1);
 
 /** Reads a time. One that a Date cannot hold becomes the latest that it can. */
 function timeAt(b: Bytes, at: number): Date {

@@ -1,2 +1,3 @@
-export { type Log, type LogOptions, openLog } from './log.js';
-export type { Entry } from './reader.js';
+export { type Log, type LogOptions, openLog, type Pending } from './log.js';
+export type { Page } from './page.js';
+export type { Entry } from './sequencer.js';

@@ -1,4 +1,4 @@
-import { type Bytes, concat, random, sha256, utf8 } from '../bytes.js';
+import { base64url, type Bytes, concat, random, sha256, utf8, view } from '../bytes.js';
 import { aBoolean, aGroup, aSignal, aString, check, checkOptions, checkSignal, copyBytes, optional, withMethod } from '../check.js';
 import type { Client } from '../client.js';
 import { isWellFormed } from '../crypto/content.js';
@@ -8,10 +8,15 @@ import type { Group } from '../groups/group.js';
 import type { LogPort, LogReply, RosterView } from '../logport.js';
 import { untilAborted } from '../outbox.js';
 import { encodeFrame, type Frame, newFrame, Type } from '../wire/frame.js';
+import { endOfLog } from './backward.js';
 import { Cursor } from './cursor.js';
+import { findDeletions } from './deletion.js';
 import { encodeSnapshot, seal, snapshotID } from './frames.js';
-import { type Entry, Reader } from './reader.js';
-import { checkAccess, type Source } from './source.js';
+import { parseID } from './id.js';
+import { type Page, readPage } from './page.js';
+import { Reader } from './reader.js';
+import type { Entry } from './sequencer.js';
+import { checkAccess, checkFeed, isFeed, Kind, type Source } from './source.js';
 import { Writer } from './writer.js';
 
 export interface LogOptions {
@@ -23,7 +28,13 @@ export interface LogOptions {
   signal?: AbortSignal;
 }
 
-const Kind = { feed: 1, document: 2 } as const;
+/** An entry that `post` has queued. */
+export interface Pending {
+  /** The id that all readers will see. */
+  id: string;
+  /** Resolves when the relay has stored the entry, and rejects as `append` does. */
+  stored: Promise<void>;
+}
 
 /** Checks the arguments that name a log. */
 export function checkLog(client: Client, group: Group, name: string): void {
@@ -112,8 +123,61 @@ export class Log {
    */
   async append(items: string | Uint8Array | (string | Uint8Array)[], signal?: AbortSignal): Promise<void> {
     checkSignal(signal);
-    return this.#writer.append([items].flat().map((item) => bytesIn('an item', item)), signal);
+    return this.#writer.append(itemsIn(items), signal);
   }
+
+  /**
+   * Like `append`, but resolves as soon as the entry is queued, also while the client is offline. It waits only while
+   * 256 entries or 8 MiB are unconfirmed. Afterwards the signal has no effect; `delete` withdraws the entry.
+   */
+  async post(items: string | Uint8Array | (string | Uint8Array)[], signal?: AbortSignal): Promise<Pending> {
+    checkSignal(signal);
+    const { id, stored } = await this.#writer.post(itemsIn(items), signal);
+    return { id: base64url(id), stored };
+  }
+
+  /**
+   * Deletes entries of a feed for everybody, and resolves when the relay has dropped their content. Readers get an entry
+   * with `deleted` for each. It rejects with `denied` unless this client is the author, the owner or an admin, with
+   * `not-found` for an unknown id, and with `unsupported-version` at a relay of an earlier release. Deleting again succeeds.
+   *
+   * It reads the log back to the oldest of the entries, so pass many ids in one call. It waits while the client is offline,
+   * but withdraws at once what this log has not sent yet.
+   */
+  async delete(ids: string | string[], signal?: AbortSignal): Promise<void> {
+    checkFeed(this.#source);
+    checkSignal(signal);
+    const parsed = [ids].flat().map((id) => {
+      check('an id', id, aString);
+      return parseID(this.#source.id, id);
+    });
+    if (parsed.length === 0) return;
+    await untilAborted(this.#writer.cancel(parsed), signal);
+    const deletions = await findDeletions(this.#source, parsed, await this.#ready(signal));
+    await Promise.all(deletions.map((d) => this.#writer.append([], signal, d)));
+  }
+
+  /**
+   * Returns the last n entries of a feed, where n is 0 to 10,000. To follow the log from there, pass the page's cursor to
+   * `read`. It waits and rejects as `read` does. A relay of an earlier release sends the whole log for each page.
+   */
+  latest(n: number, signal?: AbortSignal): Promise<Page> {
+    return readPage(this.#source, this.#ready, { seq: endOfLog }, n, signal);
+  }
+
+  /** Returns the last n entries before a cursor. For the cursor of an entry, they end with that entry. */
+  async upTo(cursor: string, n: number, signal?: AbortSignal): Promise<Page> {
+    check('the cursor', cursor, aString);
+    const { anchor } = Cursor.parse(this.#source.id, cursor);
+    return readPage(this.#source, this.#ready, { seq: view(anchor).getBigUint64(0), anchor }, n, signal);
+  }
+
+  /** Waits for the entries that `openLog` found unsent, and returns a signal that also ends with the membership. */
+  readonly #ready = async (signal?: AbortSignal): Promise<AbortSignal> => {
+    const stop = AbortSignal.any([this.#source.ending(), ...(signal ? [signal] : [])]);
+    await untilAborted(this.#writer.inherited, stop);
+    return stop;
+  };
 
   /**
    * Yields the entries after a cursor, or from the start, and then new ones as they are stored, across reconnects.
@@ -133,8 +197,7 @@ export class Log {
     check('the cursor', cursor, optional(aString));
     checkSignal(signal);
     const start = Cursor.parse(this.#source.id, cursor ?? '');
-    const stop = AbortSignal.any([this.#source.ending(), ...(signal ? [signal] : [])]);
-    await untilAborted(this.#writer.inherited, stop);
+    const stop = await this.#ready(signal);
     yield* new Reader(this.#source, start, () => this.append([], stop), stop, onNewSnapshot).entries();
   }
 
@@ -147,11 +210,11 @@ export class Log {
     checkSignal(signal);
     const { id, port } = this.#source;
     const at = Cursor.parse(id, cursor);
-    if (id[16] !== Kind.document) throw malformed('a feed has no snapshots; open the log with { document: true }');
+    if (isFeed(this.#source)) throw malformed('a feed has no snapshots; open the log with { document: true }');
     if (!at.isAnchored) throw malformed('a snapshot needs the cursor of an entry');
     const body = encodeSnapshot(at, bytesIn('the state', state));
     await call(this.#source, async (roster) => {
-      const frame = await seal(port.identity, roster, id, body, at.anchor);
+      const frame = await seal(port.identity, roster, id, body, { anchor: at.anchor });
       this.#source.ownSnapshot = await snapshotID(encodeFrame(frame));
       return frame;
     }, signal);
@@ -163,8 +226,11 @@ export class Log {
     for (const payload of [this.#source.id, ...(await this.#overflowIDs())]) {
       await call(this.#source, async () => newFrame(Type.erase, { id: random(16), payload }), signal);
     }
+    await this.#writer.forgetLast();
   }
 }
+
+const itemsIn = (items: string | Uint8Array | (string | Uint8Array)[]): Bytes[] => [items].flat().map((item) => bytesIn('an item', item));
 
 function bytesIn(name: string, value: string | Uint8Array): Bytes {
   return typeof value === 'string' ? utf8(value) : copyBytes(name, value, 'a string or a Uint8Array (use JSON.stringify for other values)');

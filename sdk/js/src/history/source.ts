@@ -1,8 +1,9 @@
 import { onAbort } from '../abort.js';
 import type { Bytes } from '../bytes.js';
-import { SottoError } from '../errors.js';
+import { malformed, SottoError } from '../errors.js';
 import type { LogLink, LogPort, RosterView } from '../logport.js';
 import { Mode, readFrame } from './frames.js';
+import type { LogRecord } from './record.js';
 
 /** Where a log is: what its readers and its writer share. */
 export interface Source {
@@ -13,9 +14,23 @@ export interface Source {
   /** See LogPort. */
   ending(): AbortSignal;
   /** Whether no entry has been seen since the log was found empty. Undefined until that is known. */
-  foundEmpty?: boolean;
+  foundEmpty?: boolean | undefined;
   /** The id of the last snapshot that was sent. */
   ownSnapshot?: Bytes;
+}
+
+export const Kind = { feed: 1, document: 2 } as const;
+
+export const isFeed = (source: Source): boolean => source.id[16] === Kind.feed;
+
+export function checkFeed(source: Source): void {
+  if (!isFeed(source)) throw malformed('only a feed has pages and deletions; a document is read as a whole, and shortened with snapshot');
+}
+
+/** Reports a record that should be an entry, if something is wrong with it. */
+export function reportDropped(source: Source, { signer, entry, error }: LogRecord): void {
+  if (entry !== undefined && error === undefined) return;
+  source.port.onError(malformed(`dropped an invalid log entry from ${signer} (${error?.message ?? 'it is not an entry'})`));
 }
 
 /** Asks the relay whether a log may be read, and whether it is empty. */

@@ -1,28 +1,42 @@
-import { type Bytes, hex, random } from '../bytes.js';
+import { type Bytes, equal, hex, random } from '../bytes.js';
 import { asError, SottoError } from '../errors.js';
-import type { LogLink, LogPort } from '../logport.js';
+import type { LogLink, LogPort, RosterView } from '../logport.js';
 import { untilAborted } from '../outbox.js';
 import { type Frame, maxPayload } from '../wire/frame.js';
-import { encodeItems, entryHeadSize, markFoundEmpty, seal, setEntryHead } from './frames.js';
+import { checkCanDelete, type Deletion, sealDeletion } from './deletion.js';
+import { encodeItems, entryHeadSize, linkSize, seal, setEntryFlags, setEntryHead, startsRun } from './frames.js';
+import { entryID, frameID, nameRun } from './id.js';
+import { LastEntry } from './lastentry.js';
+import { windowEntries } from './progress.js';
 import { checkAccess, checkConnected, type Source, Wakeup } from './source.js';
 
-// A writer has at most this many unconfirmed entries, and bytes in them.
-const windowEntries = 256;
+/** A writer has at most this many bytes in unconfirmed entries. */
 const windowBytes = 8 << 20;
 
 interface Pending {
   body: Bytes;
+  stored: Promise<void>;
   resolve(): void;
   reject(err: unknown): void;
+  onQueued?(): void;
+  id?: Promise<Bytes>; // once it is queued
+  deletion?: Deletion | undefined; // if it is a notice
   name?: string; // in the storage
   inherited?: boolean; // from an earlier client
   saved?: Promise<void>; // the latest write to it
-  frame?: Promise<Frame>;
+  sealed?: boolean; // it may have been sent, and can no longer be withdrawn
   link?: LogLink; // on which it was last sent
 }
 
+function newPending(body: Bytes): Pending {
+  const p = { body } as Pending;
+  p.stored = new Promise((resolve, reject) => Object.assign(p, { resolve, reject }));
+  p.stored.catch(() => undefined); // the caller of `post` need not wait for it
+  return p;
+}
+
 /** The logs whose stored entries each client has taken over. */
-const resumed = new WeakMap<LogPort, Set<string>>();
+const resumed = new WeakMap<LogPort, Map<string, LastEntry>>();
 
 /** Numbers a log's entries, and keeps them in the client's storage until the relay has replied. */
 export class Writer {
@@ -39,6 +53,8 @@ export class Writer {
   private run: Bytes = random(8);
   private number = 0; // the last one used; zero means that the next entry starts a run
   private seen: Bytes | undefined; // the roster that the latest reply has named
+  private last: Bytes | undefined; // the link of the last entry that the relay has confirmed
+  private shared: LastEntry | undefined; // the same for all writers of this client, if it stores entries
 
   /** Unless `stores` is true, new entries are kept only in memory. */
   constructor(private readonly source: Source, private readonly stores: boolean) {
@@ -48,39 +64,83 @@ export class Writer {
   /** Queues the entries that an earlier client has left. If another tab still sends them too, readers drop the duplicates. */
   async resume(): Promise<void> {
     const { port } = this.source;
-    const logs = resumed.get(port) ?? new Set();
-    if (logs.has(this.prefix)) return;
-    resumed.set(port, logs.add(this.prefix));
+    const logs = resumed.get(port) ?? new Map<string, LastEntry>();
+    const isFirst = !logs.has(this.prefix);
+    if (isFirst) resumed.set(port, logs.set(this.prefix, new LastEntry(port, this.source.id)));
+    const left = isFirst ? await port.storage.list(this.prefix) : []; // first, since the last entry is saved before its record goes
+    if (this.stores) await (this.shared = logs.get(this.prefix)!).load();
     const report = (err: unknown): void => {
       const { code, message } = asError(err);
       if (code !== 'closed') port.onError(new SottoError(code, `an entry that was queued before the restart has failed (${message})`));
     };
-    for (const [name, record] of await port.storage.list(this.prefix)) {
+    for (const [name, record] of left) {
       const { body } = record as { body: Bytes };
-      this.inherited = new Promise<void>((resolve, reject) => this.push({ name, inherited: true, body, resolve, reject })).catch(report);
+      const p = Object.assign(newPending(body), { name, inherited: true });
+      this.inherited = p.stored.catch(report);
+      this.push(p);
     }
   }
 
-  async append(items: Bytes[], signal?: AbortSignal): Promise<void> {
+  /** Appends an entry, or the notice of a deletion. */
+  async append(items: Bytes[], signal?: AbortSignal, deletion?: Deletion): Promise<void> {
+    const p = this.prepare(items, signal);
+    p.deletion = deletion;
+    this.admit();
+    try {
+      await untilAborted(p.stored, signal);
+    } finally {
+      this.withdraw(p);
+    }
+  }
+
+  async post(items: Bytes[], signal?: AbortSignal): Promise<{ id: Bytes; stored: Promise<void> }> {
+    const p = this.prepare(items, signal);
+    const queued = new Promise<void>((resolve) => (p.onQueued = resolve));
+    this.admit();
+    try {
+      await untilAborted(Promise.race([queued, p.stored]), signal);
+    } catch (err) {
+      this.withdraw(p);
+      throw err;
+    }
+    await p.saved;
+    return { id: await p.id!, stored: p.stored };
+  }
+
+  /** Withdraws the unconfirmed entries with the given ids if it can, and waits for their end. */
+  async cancel(ids: Bytes[]): Promise<void> {
+    await Promise.allSettled([...this.queue].map(async (p) => {
+      const own = await p.id!;
+      if (!ids.some((id) => equal(id, own))) return;
+      this.withdraw(p);
+      await p.stored;
+    }));
+  }
+
+  /** Makes the next entry the writer's first. */
+  async forgetLast(): Promise<void> {
+    [this.last, this.number] = [undefined, 0];
+    await this.shared?.set(undefined);
+  }
+
+  /** Returns a new entry, which waits for room. */
+  private prepare(items: Bytes[], signal?: AbortSignal): Pending {
     signal?.throwIfAborted();
     const stopped = this.source.port.stopped();
     if (stopped !== undefined) throw stopped;
-    const body = encodeItems(items);
-    if (body.length > maxPayload) throw new SottoError('too-large', 'the items of an entry must have less than 4 MiB together');
-    let p!: Pending;
-    const stored = new Promise<void>((resolve, reject) => this.waiting.add((p = { body, resolve, reject })));
+    const p = newPending(encodeItems(items));
+    if (p.body.length > maxPayload) throw new SottoError('too-large', 'the items of an entry must have less than 4 MiB together');
+    this.waiting.add(p);
+    return p;
+  }
+
+  /** Removes only the items of an entry that has a number, because readers would take a missing number for a gap. */
+  private withdraw(p: Pending): void {
+    if (this.waiting.delete(p) || !this.queue.has(p) || p.sealed) return;
+    this.bytes -= p.body.length - entryHeadSize;
+    [p.body, p.deletion] = [p.body.slice(0, entryHeadSize), undefined];
+    this.save(p);
     this.admit();
-    try {
-      await untilAborted(stored, signal);
-    } finally {
-      if (!this.waiting.delete(p) && this.queue.has(p) && p.frame === undefined) {
-        // Only its items are withdrawn, because readers would take a missing number for a gap.
-        this.bytes -= p.body.length - entryHeadSize;
-        p.body = p.body.slice(0, entryHeadSize);
-        this.save(p);
-        this.admit();
-      }
-    }
   }
 
   /** Moves waiting entries to the queue, while that has room. */
@@ -98,6 +158,9 @@ export class Writer {
   }
 
   private push(p: Pending): void {
+    const { id, port } = this.source;
+    p.id = nameRun(port.identity.public, p.body).then((name) => entryID(id, name, p.body));
+    p.onQueued?.();
     this.queue.add(p);
     this.bytes += p.body.length;
     this.wakeup.notify();
@@ -142,9 +205,9 @@ export class Writer {
     try {
       await p.saved;
       const roster = await this.source.view(link, seen);
+      if (this.source.foundEmpty && startsRun(p.body)) this.source.foundEmpty = undefined; // others may have written since
       if (this.source.foundEmpty === undefined) await checkAccess(this.source, link);
-      if (this.source.foundEmpty && p.frame === undefined) markFoundEmpty(p.body);
-      await link.send(await (p.frame ??= seal(this.source.port.identity, roster, this.source.id, p.body)), (reply) => {
+      await link.send(await this.seal(link, roster, p), (reply) => {
         this.seen = reply.roster;
         this.settle(p, reply.error);
       });
@@ -153,7 +216,7 @@ export class Writer {
       checkConnected(link);
       const { code } = asError(err);
       if (code === 'disconnected' || code === 'closed') throw err;
-      if (code === 'too-large') return this.settle(p, err);
+      if (code === 'too-large' || (code === 'unsupported-version' && p.deletion)) return this.settle(p, err);
       for (const q of Array.from(this.queue)) { // the later ones would follow a gap
         if (q.inherited && code !== 'not-in-room') delete q.name; // it stays in the storage, since the cause may pass
         this.settle(q, err);
@@ -161,18 +224,39 @@ export class Writer {
     }
   }
 
+  private async seal(link: LogLink, roster: RosterView, p: Pending): Promise<Frame> {
+    const { id: log, port: { identity }, foundEmpty = false } = this.source;
+    const [body, trailer] = [p.body.slice(), { previous: this.previous(p) }];
+    setEntryFlags(body, foundEmpty && startsRun(body), !p.sealed && !p.inherited);
+    p.sealed = true;
+    const id = frameID(await p.id!);
+    if (p.deletion === undefined) return seal(identity, roster, log, body, { id, trailer });
+    checkCanDelete(link);
+    return sealDeletion(identity, roster, log, p.deletion, id, body, trailer);
+  }
+
+  /** Returns the link of the entry before p. That must be in the log before it, so a run does not name an unconfirmed entry of a run that has failed. */
+  private previous(p: Pending): Bytes | undefined {
+    const queue = [...this.queue];
+    const before = queue[queue.indexOf(p) - 1];
+    if (before !== undefined && (!startsRun(p.body) || before.inherited)) return before.body.slice(0, linkSize);
+    return startsRun(p.body) ? (this.shared?.link ?? this.last) : (this.last ?? this.shared?.link);
+  }
+
   /** Ends an entry, unless it has already failed. */
   private settle(p: Pending, err: unknown): void {
     if (!this.queue.delete(p)) return;
     this.bytes -= p.body.length;
-    this.save(p, false);
     if (err === undefined) {
+      this.last = p.body.slice(0, linkSize);
+      if (this.shared) p.saved = Promise.all([p.saved, this.shared.set(this.last)]).then(() => undefined); // so that a crash leaves either record
       this.source.foundEmpty = false;
       p.resolve();
     } else {
       this.number = 0;
       p.reject(err);
     }
+    this.save(p, false);
     this.admit();
     this.wakeup.notify();
   }

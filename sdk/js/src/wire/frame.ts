@@ -47,6 +47,7 @@ export const Type = {
   roster: 0x32,
   read: 0x33,
   erase: 0x34,
+  delete: 0x36,
   logReply: 0x35,
 } as const;
 

@@ -2,7 +2,8 @@ import type { Key } from '../crypto/identity.js';
 import type { Group } from '../groups/group.js';
 import { removedAt } from '../groups/machine/ledger.js';
 import { hour, minute, type State } from '../groups/machine/state.js';
-import { type Entry, epochOf } from '../history/reader.js';
+import type { Entry } from '../history/index.js';
+import { epochOf } from '../history/reader.js';
 
 /**
  * Recognizes what a former member has written after its removal. A relay accepts that if it has lost the newer roster.

@@ -1,6 +1,7 @@
 // Logpeer is the Go side of history.test.ts. Its arguments are the URL of a relay, an identity file, a
-// group's owner and id, and a cursor. It reads the document "notes" from there and prints each entry.
-// Then it makes a snapshot, appends "from go", and prints its cursor.
+// group's owner and id, a cursor, and an entry's ID. It reads the document "notes" from there and prints each entry.
+// Then it makes a snapshot, appends "from go", and prints its cursor. It also prints the last page of the feed
+// "notes" with its cursor, and deletes the entry.
 package main
 
 import (
@@ -35,6 +36,14 @@ func main() {
 	must(0, notes.Snapshot(ctx, cursor, []byte("state of go")))
 	must(0, notes.Append(ctx, []byte("from"), []byte("go")))
 	fmt.Println(string(must(cursor.MarshalText())))
+
+	feed := must(history.Open(ctx, group, "notes", nil))
+	page := must(feed.Latest(ctx, 11))
+	for _, e := range page.Entries {
+		fmt.Printf("%s %s gap=%t\n", e.ID, e.Items, e.Gap)
+	}
+	fmt.Println(string(must(page.Cursor().MarshalText())))
+	must(0, feed.Delete(ctx, os.Args[6]))
 }
 
 func must[T any](v T, err error) T {

@@ -1,17 +1,46 @@
-import type { Bytes } from '../bytes.js';
+import { type Bytes, isZero } from '../bytes.js';
 import { malformed } from '../errors.js';
-import type { LogLink, LogReply } from '../logport.js';
+import type { LogLink, LogReply, RosterView } from '../logport.js';
+import { untilAborted } from '../outbox.js';
 import { type Frame, headerSize } from '../wire/frame.js';
 import { noAnchor } from './cursor.js';
 import { credit, Mode, readFrame } from './frames.js';
-import { checkConnected, Wakeup } from './source.js';
+import { checkConnected, type Source, Wakeup } from './source.js';
 
 const maxBuffered = credit + (8 << 20); // a relay may exceed the credit by one entry
 
 const sizeOf = (page: LogReply): number => page.entries.reduce((size, e) => size + e.frame.length, headerSize);
 
+/** Reads a log forwards on one connection, with one READ after another. */
+export class Follower {
+  private replies: Replies | undefined;
+  private repaired = false;
+
+  constructor(private readonly source: Source, readonly link: LogLink, private readonly mode: number, private readonly signal?: AbortSignal) {}
+
+  /** Returns the next reply and its roster, or undefined if the anchor is gone. `anchor` is that of the last entry that was read. */
+  async next(anchor: Bytes): Promise<[RosterView, LogReply] | undefined> {
+    const { source, link, signal } = this;
+    for (;;) {
+      if (this.replies === undefined) await untilAborted(source.view(link), signal);
+      this.replies ??= new Replies(link, source.id, anchor, this.mode);
+      const page = await this.replies.next(signal);
+      const roster = await untilAborted(source.view(link, page.roster), signal);
+      if (page.last) this.replies = undefined;
+      if (page.error?.code === 'not-found' && !isZero(anchor)) return undefined;
+      if (page.error !== undefined && (page.error.code !== 'not-in-room' || this.repaired)) throw page.error;
+      this.repaired = page.error !== undefined; // view has presented the roster
+      if (!this.repaired) return [roster, page];
+    }
+  }
+
+  stop(): void {
+    this.replies?.stop();
+  }
+}
+
 /** Asks the relay for the entries after an anchor, and buffers the replies. */
-export class Pages {
+class Replies {
   private readonly read: Frame;
   private readonly pages: LogReply[] = [];
   private readonly wakeup = new Wakeup();
@@ -53,7 +82,7 @@ export class Pages {
   /** Ends the read, unless the relay has. It also ends with the connection. */
   stop(): void {
     this.link.forget(this.read.id);
-    if (!this.ended) this.link.send(readFrame(this.log, Mode.stop, noAnchor, this.read.id)).catch(() => undefined);
+    if (!this.ended) this.link.send(readFrame(this.log, Mode.stop, noAnchor, 0, this.read.id)).catch(() => undefined);
     this.ended = true;
   }
 }

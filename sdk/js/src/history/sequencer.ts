@@ -1,0 +1,103 @@
+import { type Bytes, equal, view } from '../bytes.js';
+import type { Key } from '../crypto/identity.js';
+import { type Cursor, noAnchor } from './cursor.js';
+import { advance, judge, lastOf, type Stamp } from './progress.js';
+import type { LogRecord } from './record.js';
+
+/** What one call of `append`, `post`, `delete` or `snapshot` has stored. An entry without items only carries flags, or `deleted`. */
+export interface Entry {
+  /** The same for all readers. Empty for a snapshot, or if there are no items. */
+  id: string;
+  /** The author, who signed it. Empty if the entry only carries flags. */
+  from: Key;
+  /** By the author's clock. */
+  time: Date;
+  items: Bytes[];
+  /** The items as text, with invalid UTF-8 replaced by U+FFFD. */
+  readonly texts: string[];
+  /** The position after this entry. It holds no secret. It has about 500 characters and 55 for each writer; for a document, up to 28 KB. */
+  readonly cursor: string;
+  /** The id of an entry that `from` has deleted, or empty. Remove that entry, if you have it. */
+  deleted: string;
+  /** Entries may be missing before this one. */
+  gap: boolean;
+  /** The only item is a document's state, which stands for all earlier entries. */
+  snapshot: boolean;
+  /** The author is no longer a member. */
+  former: boolean;
+  /** The log had no later entry. */
+  caughtUp: boolean;
+  /** The relay asks the reader of a document to call `snapshot` with this entry's cursor. */
+  snapshotWanted: boolean;
+}
+
+export type Content = Partial<Pick<Entry, 'id' | 'from' | 'time' | 'items' | 'deleted' | 'snapshot' | 'former'>>;
+
+/** Moves a cursor through records. It drops repeats and notes gaps, and does no I/O. */
+export class Sequencer {
+  gap = false; // the next entry has to report one
+  lost = false; // the anchor was gone, and nothing has been read since
+  anyStart = false; // the first entry need not begin the log: that was empty, or this is a page
+  latest = 0; // the time of the last entry that was read
+  /** What a restored relay may send again: up to the seq of a lost anchor, and if the cursor was partial, before a time. */
+  private reread = { seq: 0n, before: 0 };
+
+  /** `unverified` gets the entries whose predecessors could not be checked. */
+  constructor(public cursor: Cursor, private readonly isFeed: boolean, private readonly unverified?: (s: Stamp) => void) {}
+
+  loseAnchor(): void {
+    const { anchor, progress: { partial, recent } } = this.cursor;
+    const seq = view(anchor).getBigUint64(0);
+    this.reread = { seq: seq > this.reread.seq ? seq : this.reread.seq, before: partial && recent[0] ? recent[0].time + 1 : 0 };
+    [this.cursor, this.lost] = [this.cursor.withAnchor(noAnchor).with({ partial: true }), true];
+  }
+
+  /** Continues from the cursor of a snapshot. */
+  restart(at: Cursor): void {
+    [this.cursor, this.lost, this.reread] = [at, false, { seq: 0n, before: 0 }];
+  }
+
+  /** Moves the cursor past a record. It returns undefined if there is nothing to yield. */
+  take({ entry, seq, anchor, signer, former }: LogRecord): Content | undefined {
+    const [isFirst, isAnchor] = [!this.cursor.isAnchored, equal(this.cursor.anchor.subarray(8), anchor.subarray(8))];
+    if (this.lost || (isFirst && !this.anyStart && !entry?.foundEmpty)) this.noteGap(true);
+    [this.cursor, this.lost] = [this.cursor.withAnchor(anchor), false];
+    if (entry === undefined) return undefined;
+
+    const [{ stamp }, { progress }] = [entry, this.cursor];
+    const verdict = judge(progress, stamp);
+    const wasRead = seq <= this.reread.seq
+      ? verdict === 'suspect' || (lastOf(progress, stamp.run) === 0 && stamp.time < this.reread.before)
+      : verdict === 'suspect' && isAnchor; // a snapshot's own, which an import has renumbered
+    if (verdict === 'repeated' || wasRead) return undefined;
+    this.cursor = this.cursor.with(advance(progress, stamp, this.isFeed));
+    this.latest = entry.time.getTime();
+    if (verdict === 'unverified') this.unverified?.(stamp);
+    else if (verdict !== 'inOrder') this.noteGap(isFirst);
+
+    const content = { from: signer, time: entry.time, former };
+    if (entry.deletes !== undefined) return { ...content, deleted: entry.deletes };
+    return entry.items.length === 0 ? undefined : { ...content, id: entry.id, items: entry.items };
+  }
+
+  /** A gap at the start stands for all that precedes. */
+  noteGap(atStart: boolean): void {
+    this.gap = true;
+    if (atStart) this.cursor = this.cursor.with({ partial: true });
+  }
+
+  /** Returns an entry at the current cursor, which reports the pending gap. */
+  finish({ id = '', from = '', time = new Date(), items = [], deleted = '', snapshot = false, former = false }: Content): Entry {
+    const { cursor, gap } = this;
+    this.gap = false;
+    return {
+      id, from, time, items, deleted, snapshot, former, gap, caughtUp: false, snapshotWanted: false,
+      get texts() {
+        return items.map((item) => new TextDecoder('utf-8', { ignoreBOM: true }).decode(item));
+      },
+      get cursor() {
+        return cursor.toString();
+      },
+    };
+  }
+}
