@@ -143,7 +143,7 @@ func (s *search) add(r *record, isOldest bool) {
 	}
 	d := s.targets[r.id]
 	if d == nil {
-		if s.older++; r.stamp.time > s.oldest {
+		if s.older++; r.stamp.time >= s.oldest {
 			s.older = 0
 		}
 		return
@@ -164,6 +164,7 @@ func (s *search) isComplete() bool { return s.found == len(s.targets) && s.older
 // seal returns the DELETE frame, given the frame, body and trailer that an APPEND of its notice would have.
 func (d *deletion) seal(l *Log, v *extension.View, notice *frame.Brep, body []byte, t trailer) *frame.Brep {
 	self, header := l.parts.Identity.Public(), logs.Header{Log: l.id}
+	notice.ID[0] ^= 0xff // so that it is no repeat if another client has sent its record from the Store, which lacks the deletion
 	var admins []byte
 	if !d.id.isBy(self) && self != v.Admins.Owner {
 		admins = v.Admins.Encode()

@@ -34,6 +34,7 @@ func (w *world) secretsStored() (n int) {
 
 // postUnconfirmed has the relay store an entry, whose writer hears nothing until resume is called.
 func (w *world) postUnconfirmed(p *person, log *Log, word string) (_ *Pending, resume func()) {
+	require.NoError(w, log.Append(w.Context())) // the first entry needs replies before it is sent
 	p.network.Set(relaytest.Faults{}, relaytest.Faults{BlackHole: true})
 	pending, err := log.Post(w.Context(), []byte(word))
 	require.NoError(w, err)
@@ -91,6 +92,24 @@ func TestResendDoesNotUndoADeletion(t *testing.T) {
 		w.write(w.bob.connect().open(nil), "back")
 		assert.Zero(w, w.secretsStored())
 		w.expect(anns, Cursor{}, "DELETED back")
+	})
+}
+
+func TestDeletionWhoseRecordAnotherClientSends(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		log, live := w.bob.open(nil), w.follow(w.ann.open(nil))
+		id, _ := parseEntryID(log.id, w.post(log, secret))
+		next := id
+		next[idRunAt-1]++
+		w.forge(log, func(v *extension.View) *frame.Brep {
+			body := make([]byte, entryHeadSize)
+			(&entryHead{run: [8]byte(id[idRunAt:]), number: 2}).put(body)
+			f := &frame.Brep{Type: frame.TypeAppend, ID: [16]byte(next[idFrameAt:])}
+			return sealInto(f, w.bob.identity, v, logs.Header{Log: log.id}, body, trailer{})
+		})
+		require.NoError(w, log.Delete(w.Context(), id.String()))
+		assert.Zero(w, w.secretsStored())
+		w.followed(live, secret+" DELETED")
 	})
 }
 

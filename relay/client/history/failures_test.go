@@ -30,13 +30,14 @@ func (w *world) forge(log *Log, build func(*extension.View) *frame.Brep) {
 // numbered returns the frame of an entry whose run is zero.
 func numbered(log *Log, v *extension.View, number uint32, item string) *frame.Brep {
 	body := appendField(make([]byte, entryHeadSize), []byte(item))
-	(&entryHead{number: number, foundEmpty: true}).put(body)
+	(&entryHead{number: number, time: time.Now(), foundEmpty: true}).put(body)
 	return seal(log.parts.Identity, v, frame.TypeAppend, logs.Header{Log: log.id}, body)
 }
 
 func TestLostConfirmation(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		log, live := w.ann.open(nil), w.follow(w.bob.open(nil))
+		require.NoError(w, log.Append(w.Context())) // the first entry needs replies before it is sent
 		w.ann.network.Set(relaytest.Faults{}, relaytest.Faults{BlackHole: true})
 		done := make(chan error, 2)
 		for _, item := range []string{"1", "2"} {

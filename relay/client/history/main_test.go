@@ -146,6 +146,19 @@ func (s *faultyStore) Entries(ctx context.Context, to inbox.Address, from uint64
 	}
 }
 
+func (s *faultyStore) PageBefore(ctx context.Context, to inbox.Address, before uint64, limit, maxBytes int) ([]*inbox.Entry, bool, error) {
+	if s.tamper.Load() == nil {
+		return s.Memory.PageBefore(ctx, to, before, limit, maxBytes)
+	}
+	var all []*inbox.Entry
+	for e := range s.Entries(ctx, to, 0) {
+		if e.Seq < before {
+			all = append(all, e)
+		}
+	}
+	return all[max(0, len(all)-limit):], len(all) > limit, nil
+}
+
 // all yields every entry of the store.
 func (s *faultyStore) all(t *testing.T) iter.Seq[*inbox.Entry] {
 	return func(yield func(*inbox.Entry) bool) {

@@ -8,70 +8,16 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { base64url, type Bytes, concat, fromBase64url, random, u32, utf8 } from '../src/bytes.js';
 import { Cursor } from '../src/history/cursor.js';
-import { decodeEntry, decodeSnapshot, decodeTrailer, encodeItems, encodeSnapshot, seal, setEntryHead } from '../src/history/frames.js';
-import { type Entry, type Log, openLog, type Page } from '../src/history/index.js';
-import { logID } from '../src/history/log.js';
+import { decodeEntry, decodeSnapshot, decodeTrailer, encodeSnapshot } from '../src/history/frames.js';
+import { openLog } from '../src/history/index.js';
 import { Identity, SottoError } from '../src/index.js';
-import type { RosterView } from '../src/logport.js';
-import { encodeFrame, type Frame, Type } from '../src/wire/frame.js';
+import { type Frame, Type } from '../src/wire/frame.js';
 import { collect, Disk } from './helpers.js';
 import { type Person, World } from './historykit.js';
+import { expect, follow, forge, numbered, open, post, replacing, submit, write } from './logkit.js';
 import { scratch, until } from './relay.js';
 import { seeded } from './seeded.js';
 import { root } from './vectors.js';
-
-const open = (p: Person, document = false) => openLog(p.client, p.group, 'notes', { document });
-const describe = (e: Entry) => [e.gap && 'GAP', e.snapshot && 'SNAPSHOT', e.former && 'FORMER', e.deleted && 'DELETED', ...e.texts].filter(Boolean);
-const write = (log: Log, words: string) => Promise.all(words.split(' ').map((word) => log.append(word)));
-
-/** Reads until it has caught up, compares that with want, and returns the last entry. */
-async function expect(log: Log, cursor: string, want: string): Promise<Entry> {
-  const got = [];
-  for await (const e of log.read(cursor, AbortSignal.timeout(60_000))) {
-    got.push(...describe(e));
-    if (!e.caughtUp) continue;
-    assert.equal(got.join(' '), want);
-    return e;
-  }
-  throw new Error('read ended without an error');
-}
-
-/** Reads in the background. */
-function follow(log: Log) {
-  const got: unknown[] = [];
-  const ended = (async () => {
-    for await (const e of log.read()) got.push(...describe(e));
-  })().catch((err: unknown) => err as SottoError);
-  const has = async (want: string) => {
-    await until(() => got.join(' ').length >= want.length);
-    assert.equal(got.join(' '), want);
-  };
-  return { has, ended };
-}
-
-/** Seals a body as a member could, in the document "notes". */
-async function forge(p: Person, body: Bytes, anchor?: Bytes, change = (v: RosterView) => v): Promise<Frame> {
-  const port = p.client.logPort;
-  return port.retry(async (link) => seal(port.identity, change(await port.view(link, p.group)), await logID(p.group, 'notes', true), body, { anchor }));
-}
-
-async function submit(p: Person, f: Frame): Promise<Frame> {
-  assert.equal((await p.client.logPort.retry((link) => link.call(f))).error, undefined);
-  return f;
-}
-
-function numbered(number: number, item: string): Bytes {
-  const body = encodeItems([utf8(item)]);
-  setEntryHead(body, new Uint8Array(8), number, Date.now(), true);
-  return body;
-}
-
-/** Returns a function that replaces a stored frame with another of its size. */
-const replacing = (old: Frame, by: Frame) => (frame: Buffer) => {
-  const at = frame.indexOf(encodeFrame(old));
-  if (at >= 0) frame.set(encodeFrame(by), at);
-  return frame;
-};
 
 test('members read a feed live, from a cursor, and from the start', async (t) => {
   const w = await World.start(t);
@@ -167,6 +113,7 @@ test('an entry whose confirmation is lost is read once', async (t) => {
   const w = await World.start(t);
   const log = await open(w.ann);
   const live = follow(await open(w.bob));
+  await log.append([]); // the first entry needs replies before it is sent
   w.ann.tamper = (frame) => (frame[2] === Type.logReply ? undefined : frame);
   const written = write(log, '1 2');
   await live.has('1 2');
@@ -405,130 +352,6 @@ test('Go reads the entries, snapshots and cursors of this package, and the rever
   await w.ann.client.setAdmins(w.ann.group, []);
   assert.equal((await expect(feed, page.cursor, 'DELETED')).deleted, ids[11]);
   await expect(feed, '', 'm0 m1 m2 m3 m4 m5 m6 m7 m8 m9 DELETED DELETED');
-});
-
-async function post(log: Log, word: string): Promise<string> {
-  await wait(2); // so that the entries' times differ
-  const { id, stored } = await log.post(word);
-  await stored;
-  return id;
-}
-
-const describePage = (page: Page) => page.entries.flatMap(describe).join(' ');
-
-/** Describes all pages, the latest first. */
-async function pages(log: Log, n: number): Promise<string[]> {
-  const all = [await log.latest(n)];
-  while (all.at(-1)!.more) all.push(await all.at(-1)!.earlier(n));
-  return all.map(describePage);
-}
-
-/** Makes the relay look like one that can neither select pages nor delete. */
-async function withoutPages(p: Person): Promise<void> {
-  p.tamper = (frame) => Buffer.from(frame.toString('latin1').replace('"pages"', '"other"').replace('"delete"', '"absent"'), 'latin1');
-  p.client.disconnect();
-  await p.client.connect();
-  assert.equal(await p.client.logPort.retry(async (link) => link.offers('pages')), false);
-}
-
-test('a feed is read in pages from its end, also at an earlier relay', async (t) => {
-  const w = await World.start(t, '--limit', 'log-entries=6');
-  await withoutPages(w.bob);
-  const logs = [await open(w.ann), await open(w.bob)] as const;
-  for (const log of logs) assert.deepEqual(await pages(log, 2), ['']);
-  await write(logs[0], '1 2');
-  await logs[1].append([]);
-  await write(logs[1], '3');
-  const id = await post(logs[0], '4');
-  await write(logs[0], '5');
-  const opened = [];
-  for (const log of logs) {
-    assert.deepEqual(await pages(log, 2), ['4 5', '2 3', '1']);
-    const [latest, end] = [await log.latest(2), await log.latest(0)];
-    assert.equal(latest.entries[0]!.id, id);
-    assert.equal(describePage(await log.upTo(latest.entries[0]!.cursor, 3)), '2 3 4');
-    assert.deepEqual([describePage(end), describePage(await end.earlier(1))], ['', '5']);
-    opened.push({ log, latest, end });
-  }
-  await write(logs[1], '6 7');
-  for (const { log, latest, end } of opened) {
-    await expect(log, latest.cursor, '6 7');
-    await expect(log, end.cursor, '6 7');
-    assert.deepEqual(await pages(log, 3), ['5 6 7', 'GAP 3 4']);
-  }
-  await write(logs[1], '8 9');
-  for (const { latest } of opened) assert.equal(describePage(await latest.earlier(2)), 'GAP');
-
-  for (const n of [-1, 1.5, 10_001, '5', undefined]) await assert.rejects(logs[0].latest(n as number), /a whole number from 0 to 10000/);
-  await assert.rejects((await open(w.ann, true)).latest(1), /only a feed has pages/);
-  await assert.rejects(logs[1].delete(id), { code: 'unsupported-version' });
-});
-
-test('an author or an admin deletes an entry for everybody', async (t) => {
-  const w = await World.start(t);
-  const [anns, bobs] = [await open(w.ann), await open(w.bob)];
-  const live = follow(anns);
-  const [own, spam, kept] = [await post(bobs, 'own'), await post(bobs, 'spam'), await post(anns, 'kept')];
-  await live.has('own spam kept');
-  await assert.rejects(bobs.delete([own, kept]), { code: 'denied' });
-  await bobs.delete(own);
-  await anns.delete([spam, own]);
-
-  w.bob.client.disconnect();
-  const unsent = await bobs.post('unsent');
-  await Promise.all([bobs.delete(unsent.id), wait(20).then(() => w.bob.client.connect()), unsent.stored]);
-  await live.has('own spam kept DELETED DELETED DELETED');
-
-  w.bob.tamper = (frame) => (frame[2] === Type.logReply ? undefined : frame);
-  const unconfirmed = await bobs.post('unconfirmed');
-  await live.has('own spam kept DELETED DELETED DELETED unconfirmed');
-  await w.bob.client.close();
-  await anns.delete(unconfirmed.id);
-  await write(await open(await w.person(w.bob.options)), 'back');
-
-  const cat = await w.member();
-  await expect(await open(cat), '', 'kept DELETED DELETED DELETED DELETED back');
-  assert.deepEqual(await pages(await open(cat), 1), ['back', 'kept', '']);
-  assert.deepEqual(cat.errors, []);
-
-  const port = cat.client.logPort;
-  const claim = await port.retry(async (link) => seal(port.identity, await port.view(link, cat.group), await logID(cat.group, 'notes', false), numbered(1, '').slice(0, 21), {
-    trailer: { deletes: fromBase64url(kept) },
-  }));
-  await submit(cat, claim);
-  await expect(anns, '', 'kept DELETED DELETED DELETED DELETED back');
-  assert.match(w.ann.errors.at(-1)!.message, /neither the author nor an admin/);
-
-  for (const bad of ['', '?', kept.slice(1), 7]) await assert.rejects(anns.delete(bad as string), { code: 'malformed' });
-  await assert.rejects((await openLog(w.ann.client, w.ann.group, 'other')).delete(kept), /another log/);
-  await assert.rejects(anns.delete(`${kept.slice(0, 26)}AA${kept.slice(28)}`), { code: 'not-found' });
-});
-
-test("an omission between a writer's sessions is a gap, and so is a snapshot that overstates a number", async (t) => {
-  const w = await World.start(t);
-  const anns = await open(w.ann);
-  await post(anns, 'pay');
-  const omitted = Buffer.from(fromBase64url(await post(anns, "don't"))!.subarray(6, 22));
-  await w.ann.client.close();
-  const ann = await w.person(w.ann.options);
-  await post(await open(ann), 'do');
-  const bobs = await open(w.bob);
-  await expect(bobs, '', "pay don't do");
-  w.bob.tamper = (frame) => {
-    const at = frame.indexOf(omitted);
-    if (at >= 0) frame[at + 60]! ^= 1; // within its signature
-    return frame;
-  };
-  await expect(bobs, '', 'pay GAP do');
-  assert.deepEqual(await pages(bobs, 1), ['do', 'pay GAP']);
-
-  const [doc, id] = [await open(ann, true), await logID(ann.group, 'notes', true)];
-  await write(doc, '1');
-  const at = Cursor.parse(id, (await expect(doc, '', '1')).cursor);
-  at.progress.recent[0]!.number += 10;
-  await (await open(w.bob, true)).snapshot(at.toString(), '1');
-  await write(doc, '2 3');
-  await expect(doc, '', 'SNAPSHOT 1 GAP 2 3');
 });
 
 test('the decoders accept damaged input, or call it malformed', async (t) => {

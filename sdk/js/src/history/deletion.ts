@@ -60,7 +60,7 @@ async function search(source: Source, targets: Map<string, Deletion>, signal: Ab
       [d.found, oldest, older] = [true, Math.min(oldest, entry.stamp.time), 0];
       if (!entry.final && d.copies.length < maxCopies) d.copies.push({ anchor, author: entry.author, head: entry.head, previous: entry.previous });
     } else {
-      older = (entry?.stamp.time ?? 0) > oldest ? 0 : older + 1;
+      older = (entry?.stamp.time ?? 0) >= oldest ? 0 : older + 1;
     }
     if (isOldest) return !entry?.foundEmpty;
     if (missing === 0 && older >= searchMargin) break;
@@ -71,6 +71,7 @@ async function search(source: Source, targets: Map<string, Deletion>, signal: Ab
 /** Returns the DELETE frame, given the frame id, body and trailer that an APPEND of its notice would have. */
 export async function sealDeletion(self: Identity, roster: RosterView, log: Bytes, d: Deletion, id: Bytes, body: Bytes, trailer: Trailer): Promise<Frame> {
   const admins = self.key === roster.keys[0] || (await isBy(d.id, self.public)) ? undefined : roster.admins;
+  id[0]! ^= 0xff; // so that it is no repeat if another tab has sent its record from the storage, which lacks the deletion
   const part = (seq: Bytes, f: Frame): Bytes => concat(seq, u32(encodeFrame(f).length), encodeFrame(f));
   const parts = [part(u64(0n), await seal(self, roster, log, body, { id, trailer: { ...trailer, deletes: d.id, admins } }))];
   for (const { anchor, author, head, previous } of d.copies) {

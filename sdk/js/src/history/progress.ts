@@ -57,8 +57,11 @@ export function judge(p: Progress, s: Stamp): Verdict {
     const isClaim = p.claimed !== 0 && !p.recent.some((c) => c.run === s.run);
     return isClaim && (s.fresh || last - s.number >= windowEntries || s.time > p.claimed + clockMargin) ? 'suspect' : 'repeated';
   }
-  if (last !== 0) return s.number > last + 1 ? 'afterGap' : 'inOrder';
+  if (last === 0) return judgeUnknownRun(p, s);
+  return s.number > last + 1 ? 'afterGap' : 'inOrder';
+}
 
+function judgeUnknownRun(p: Progress, s: Stamp): Verdict {
   const { previous } = s;
   const read = previous ? lastOf(p, previous.run) : 0;
   if (previous && read !== 0 && read < previous.number) return 'afterGap';

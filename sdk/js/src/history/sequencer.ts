@@ -64,20 +64,26 @@ export class Sequencer {
     [this.cursor, this.lost] = [this.cursor.withAnchor(anchor), false];
     if (entry === undefined) return undefined;
 
-    const [{ stamp }, { progress }] = [entry, this.cursor];
+    const content = { from: signer, time: entry.time, former };
+    const isReread = seq <= this.reread.seq;
+    const isNew = this.count(entry.stamp, isFirst, isReread, isAnchor);
+    if (isNew) this.latest = entry.time.getTime();
+    if (entry.deletes !== undefined && (isNew || !isReread)) return { ...content, deleted: entry.deletes }; // see sealDeletion
+    return isNew && entry.items.length > 0 ? { ...content, id: entry.id, items: entry.items } : undefined;
+  }
+
+  /** Adds an entry to the cursor's progress and returns true, unless it has been read before. */
+  private count(stamp: Stamp, isFirst: boolean, isReread: boolean, isAnchor: boolean): boolean {
+    const { progress } = this.cursor;
     const verdict = judge(progress, stamp);
-    const wasRead = seq <= this.reread.seq
+    const wasRead = isReread
       ? verdict === 'suspect' || (lastOf(progress, stamp.run) === 0 && stamp.time < this.reread.before)
       : verdict === 'suspect' && isAnchor; // a snapshot's own, which an import has renumbered
-    if (verdict === 'repeated' || wasRead) return undefined;
+    if (verdict === 'repeated' || wasRead) return false;
     this.cursor = this.cursor.with(advance(progress, stamp, this.isFeed));
-    this.latest = entry.time.getTime();
     if (verdict === 'unverified') this.unverified?.(stamp);
     else if (verdict !== 'inOrder') this.noteGap(isFirst);
-
-    const content = { from: signer, time: entry.time, former };
-    if (entry.deletes !== undefined) return { ...content, deleted: entry.deletes };
-    return entry.items.length === 0 ? undefined : { ...content, id: entry.id, items: entry.items };
+    return true;
   }
 
   /** A gap at the start stands for all that precedes. */

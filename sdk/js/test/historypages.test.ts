@@ -1,0 +1,128 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { setTimeout as wait } from 'node:timers/promises';
+import { fromBase64url } from '../src/bytes.js';
+import { Cursor } from '../src/history/cursor.js';
+import { seal } from '../src/history/frames.js';
+import { type Log, openLog, type Page } from '../src/history/index.js';
+import { logID } from '../src/history/log.js';
+import { Type } from '../src/wire/frame.js';
+import { type Person, World } from './historykit.js';
+import { describe, expect, follow, numbered, open, post, submit, write } from './logkit.js';
+
+const describePage = (page: Page) => page.entries.flatMap(describe).join(' ');
+
+/** Describes all pages, the latest first. */
+async function pages(log: Log, n: number): Promise<string[]> {
+  const all = [await log.latest(n)];
+  while (all.at(-1)!.more) all.push(await all.at(-1)!.earlier(n));
+  return all.map(describePage);
+}
+
+/** Makes the relay look like one that can neither select pages nor delete. */
+async function withoutPages(p: Person): Promise<void> {
+  p.tamper = (frame) => Buffer.from(frame.toString('latin1').replace('"pages"', '"other"').replace('"delete"', '"absent"'), 'latin1');
+  p.client.disconnect();
+  await p.client.connect();
+  assert.equal(await p.client.logPort.retry(async (link) => link.offers('pages')), false);
+}
+
+test('a feed is read in pages from its end, also at an earlier relay', async (t) => {
+  const w = await World.start(t, '--limit', 'log-entries=6');
+  await withoutPages(w.bob);
+  const logs = [await open(w.ann), await open(w.bob)] as const;
+  for (const log of logs) assert.deepEqual(await pages(log, 2), ['']);
+  await write(logs[0], '1 2');
+  await logs[1].append([]);
+  await write(logs[1], '3');
+  const id = await post(logs[0], '4');
+  await write(logs[0], '5');
+  const opened = [];
+  for (const log of logs) {
+    assert.deepEqual(await pages(log, 2), ['4 5', '2 3', '1']);
+    const [latest, end] = [await log.latest(2), await log.latest(0)];
+    assert.equal(latest.entries[0]!.id, id);
+    assert.equal(describePage(await log.upTo(latest.entries[0]!.cursor, 3)), '2 3 4');
+    assert.deepEqual([describePage(end), describePage(await end.earlier(1))], ['', '5']);
+    opened.push({ log, latest, end });
+  }
+  await write(logs[1], '6 7');
+  for (const { log, latest, end } of opened) {
+    await expect(log, latest.cursor, '6 7');
+    await expect(log, end.cursor, '6 7');
+    assert.deepEqual(await pages(log, 3), ['5 6 7', 'GAP 3 4']);
+  }
+  await write(logs[1], '8 9');
+  for (const { latest } of opened) assert.equal(describePage(await latest.earlier(2)), 'GAP');
+
+  for (const n of [-1, 1.5, 10_001, '5', undefined]) await assert.rejects(logs[0].latest(n as number), /a whole number from 0 to 10000/);
+  await assert.rejects((await open(w.ann, true)).latest(1), /only a feed has pages/);
+  await assert.rejects(logs[1].delete(id), { code: 'unsupported-version' });
+});
+
+test('an author or an admin deletes an entry for everybody', async (t) => {
+  const w = await World.start(t);
+  const [anns, bobs] = [await open(w.ann), await open(w.bob)];
+  const live = follow(anns);
+  const [own, spam, kept] = [await post(bobs, 'own'), await post(bobs, 'spam'), await post(anns, 'kept')];
+  await live.has('own spam kept');
+  await assert.rejects(bobs.delete([own, kept]), { code: 'denied' });
+  await bobs.delete(own);
+  await anns.delete([spam, own]);
+
+  w.bob.client.disconnect();
+  const unsent = await bobs.post('unsent');
+  await Promise.all([bobs.delete(unsent.id), wait(20).then(() => w.bob.client.connect()), unsent.stored]);
+  await live.has('own spam kept DELETED DELETED DELETED');
+
+  w.bob.tamper = (frame) => (frame[2] === Type.logReply ? undefined : frame);
+  const unconfirmed = await bobs.post('unconfirmed');
+  await live.has('own spam kept DELETED DELETED DELETED unconfirmed');
+  await w.bob.client.close();
+  await anns.delete(unconfirmed.id);
+  await write(await open(await w.person(w.bob.options)), 'back');
+
+  const cat = await w.member();
+  await expect(await open(cat), '', 'kept DELETED DELETED DELETED DELETED back');
+  assert.deepEqual(await pages(await open(cat), 1), ['back', 'kept', '']);
+  assert.deepEqual(cat.errors, []);
+
+  const port = cat.client.logPort;
+  const claim = await port.retry(async (link) => seal(port.identity, await port.view(link, cat.group), await logID(cat.group, 'notes', false), numbered(1, '').slice(0, 21), {
+    trailer: { deletes: fromBase64url(kept) },
+  }));
+  await submit(cat, claim);
+  await expect(anns, '', 'kept DELETED DELETED DELETED DELETED back');
+  assert.match(w.ann.errors.at(-1)!.message, /neither the author nor an admin/);
+
+  for (const bad of ['', '?', kept.slice(1), 7]) await assert.rejects(anns.delete(bad as string), { code: 'malformed' });
+  await assert.rejects((await openLog(w.ann.client, w.ann.group, 'other')).delete(kept), /another log/);
+  await assert.rejects(anns.delete(`${kept.slice(0, 26)}AA${kept.slice(28)}`), { code: 'not-found' });
+});
+
+test("an omission between a writer's sessions is a gap, and so is a snapshot that overstates a number", async (t) => {
+  const w = await World.start(t);
+  const anns = await open(w.ann);
+  await post(anns, 'pay');
+  const omitted = Buffer.from(fromBase64url(await post(anns, "don't"))!.subarray(6, 22));
+  await w.ann.client.close();
+  const ann = await w.person(w.ann.options);
+  await post(await open(ann), 'do');
+  const bobs = await open(w.bob);
+  await expect(bobs, '', "pay don't do");
+  w.bob.tamper = (frame) => {
+    const at = frame.indexOf(omitted);
+    if (at >= 0) frame[at + 60]! ^= 1; // within its signature
+    return frame;
+  };
+  await expect(bobs, '', 'pay GAP do');
+  assert.deepEqual(await pages(bobs, 1), ['do', 'pay GAP']);
+
+  const [doc, id] = [await open(ann, true), await logID(ann.group, 'notes', true)];
+  await write(doc, '1');
+  const at = Cursor.parse(id, (await expect(doc, '', '1')).cursor);
+  at.progress.recent[0]!.number += 10;
+  await (await open(w.bob, true)).snapshot(at.toString(), '1');
+  await write(doc, '2 3');
+  await expect(doc, '', 'SNAPSHOT 1 GAP 2 3');
+});
