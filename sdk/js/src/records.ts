@@ -84,6 +84,7 @@ const formats: Record<string, Format> = {
     }),
     dispensable: true,
   },
+  written: { check: object({ version: (v) => v === 1, link: bytes(20) }), dispensable: true },
 };
 
 const formatOf = (name: string): Format => formats[name.split('/', 1)[0]!]!;

@@ -1,7 +1,6 @@
 import { type Bytes, hex } from '../bytes.js';
 import { asError } from '../errors.js';
 import type { LogPort } from '../logport.js';
-import { linkSize } from './frames.js';
 
 /** The last entry of a log that the relay has confirmed to a client, or to an earlier one with the same storage. */
 export class LastEntry {
@@ -17,8 +16,7 @@ export class LastEntry {
 
   load(): Promise<void> {
     return (this.loaded ??= this.port.storage.get(this.name).then((record) => {
-      const { version, link } = (record ?? {}) as { version?: number; link?: Bytes };
-      if (version === 1 && link?.length === linkSize) this.link = link;
+      this.link = (record as { link: Bytes } | undefined)?.link;
     }, (err: unknown) => this.port.onError(asError(err))));
   }
 
