@@ -2,9 +2,11 @@ package postgres
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"math"
 
 	"github.com/jackc/pgx/v5"
 
@@ -22,8 +24,8 @@ type Source interface {
 
 // Import copies a store into the DB, and returns the numbers of entries and items. The DB must be
 // empty, and no node may be running. The import is one transaction, so an interrupted one leaves
-// nothing. Entries get new sequence numbers, and quotas and MaxBytes do not apply. An item replaces
-// an earlier one with the same key.
+// nothing. Entries keep their sequence numbers, on which the readers of logs rely; one without a number
+// gets the next. Quotas and MaxBytes do not apply. An item replaces an earlier one with the same key.
 func (db *DB) Import(ctx context.Context, from Source) (entries, items int, err error) {
 	s := db.session()
 	if err := db.check(ctx, s); err != nil {
@@ -55,6 +57,7 @@ type importer struct {
 	buffered int // bytes
 
 	entries, items int
+	lastSeq        int64 // the greatest so far
 }
 
 func (im *importer) run(from Source) error {
@@ -83,20 +86,29 @@ func (im *importer) run(from Source) error {
 		SET LOCAL enable_seqscan = on;
 		INSERT INTO inboxes SELECT inbox, count(*), sum(size), min(due) FROM entries GROUP BY inbox`)
 	if err == nil {
+		_, err = im.conn.Exec(im.ctx, `
+			SELECT setval(s, greatest(nextval(s), $1)) FROM pg_get_serial_sequence('entries', 'seq') s`, im.lastSeq)
+	}
+	if err == nil {
 		// On its own, or the server would commit although the client has gone during the INSERT.
 		_, err = im.conn.Exec(im.ctx, `COMMIT`)
 	}
 	return err
 }
 
-var importColumns = []string{"due", "size", "inbox", "pair", "id", "counted_for", "header", "data"}
+var importColumns = []string{"seq", "due", "size", "inbox", "pair", "id", "counted_for", "header", "data"}
 
 func (im *importer) addEntry(e *inbox.Entry, counted bool) error {
 	r := newEntryRow(e)
 	if !counted {
 		r.sender = nil
 	}
-	im.rows = append(im.rows, []any{r.due, len(r.data), r.inbox, r.pair, r.id, r.sender, r.header, bytes.Clone(r.data)})
+	if e.Seq > math.MaxInt64/2 {
+		return fmt.Errorf("the sequence number %d is too large", e.Seq)
+	}
+	seq := cmp.Or(int64(e.Seq), im.lastSeq+1)
+	im.lastSeq = max(im.lastSeq, seq)
+	im.rows = append(im.rows, []any{seq, r.due, len(r.data), r.inbox, r.pair, r.id, r.sender, r.header, bytes.Clone(r.data)})
 	im.entries++
 	return im.added(len(r.header) + len(r.data))
 }

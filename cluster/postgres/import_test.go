@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -31,6 +32,7 @@ func filledDisk(t *testing.T) *disk.DB {
 		e := &inbox.Entry{To: ann, From: ben, ID: inbox.ID{byte(i)}, Form: 1, Flags: 2, Data: []byte(noise(size)), Stored: time.Now(), Expires: expires}
 		require.NoError(t, putOne(from.Inbox(), e, inbox.Quota{SenderTotal: 100 * (i % 2)}).Err)
 	}
+	mustPut(t, from.Inbox(), &inbox.Entry{To: inbox.Address{Realm: 6, Name: strings.Repeat("l", 32)}}) // is exported first
 	mustPut(t, from.Inbox(), &inbox.Entry{To: inbox.Address{Name: noise(3000)}})
 	for _, bucket := range []string{"", "b"} {
 		require.NoError(t, from.State().Put(t.Context(), bucket, "", nil))
@@ -39,9 +41,9 @@ func filledDisk(t *testing.T) *disk.DB {
 	return from
 }
 
-func withoutSeq(entries []*inbox.Entry) []*inbox.Entry {
+func inUTC(entries []*inbox.Entry) []*inbox.Entry {
 	for _, e := range entries {
-		e.Seq, e.Stored, e.Expires = 0, e.Stored.UTC(), e.Expires.UTC()
+		e.Stored, e.Expires = e.Stored.UTC(), e.Expires.UTC()
 	}
 	return entries
 }
@@ -50,12 +52,12 @@ func TestImport(t *testing.T) {
 	from, db := filledDisk(t), openDB(t, Options{})
 	entries, items, err := db.Import(t.Context(), from)
 	require.NoError(t, err)
-	assert.Equal(t, []int{6, 4}, []int{entries, items})
+	assert.Equal(t, []int{7, 4}, []int{entries, items})
 
 	recipients, err := from.Recipients(t.Context())
 	require.NoError(t, err)
 	for _, r := range recipients {
-		assert.True(t, assert.ObjectsAreEqual(withoutSeq(entriesOf(t, from.Inbox(), r.Address)), withoutSeq(entriesOf(t, db.Inbox(), r.Address))))
+		assert.True(t, assert.ObjectsAreEqual(inUTC(entriesOf(t, from.Inbox(), r.Address)), inUTC(entriesOf(t, db.Inbox(), r.Address))))
 		messages, bytes, err := db.Inbox().Count(t.Context(), r.Address)
 		require.NoError(t, err)
 		assert.Equal(t, []int64{int64(r.Messages), r.Bytes}, []int64{int64(messages), bytes})
@@ -63,6 +65,7 @@ func TestImport(t *testing.T) {
 	for _, bucket := range []string{"", "b"} {
 		assert.Equal(t, itemsOf(t, from.State(), bucket, ""), itemsOf(t, db.State(), bucket, ""))
 	}
+	assert.Greater(t, putOne(db.Inbox(), &inbox.Entry{To: ann}, inbox.Quota{}).Seq, uint64(entries))
 	assert.True(t, putOne(db.Inbox(), &inbox.Entry{To: ann, From: ben, ID: inbox.ID{1}}, inbox.Quota{}).Repeat)
 	assert.Equal(t, inbox.ErrSenderQuota, putOne(db.Inbox(), &inbox.Entry{From: ben}, inbox.Quota{SenderTotal: 2}).Err)
 	assert.NoError(t, putOne(db.Inbox(), &inbox.Entry{From: ben}, inbox.Quota{SenderTotal: 3}).Err)
@@ -96,7 +99,7 @@ func TestInterruptedImportLeavesNothing(t *testing.T) {
 
 	entries, _, err := db.Import(t.Context(), from)
 	require.NoError(t, err)
-	assert.Equal(t, 6, entries)
+	assert.Equal(t, 7, entries)
 }
 
 func TestImportOfReleasedStore(t *testing.T) {
@@ -128,7 +131,7 @@ func TestImportOfReleasedStore(t *testing.T) {
 		return err
 	}))
 	for to, want := range inboxes {
-		assert.Equal(t, withoutSeq(want), withoutSeq(entriesOf(t, db.Inbox(), to)))
+		assert.Equal(t, inUTC(want), inUTC(entriesOf(t, db.Inbox(), to)))
 	}
 	_, bytes, err := db.Inbox().Totals(ctx)
 	require.NoError(t, err)

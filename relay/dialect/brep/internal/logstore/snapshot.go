@@ -53,7 +53,7 @@ func (g *group) pageAfter(ctx context.Context, m *turnMemory, id logs.ID, after 
 		return p, err
 	}
 	if gone {
-		// An import renumbers the entries. The snapshot then still covers all that precedes the oldest.
+		// The import of an earlier release has renumbered the entries. The snapshot then still covers all that precedes the oldest.
 		if p, err = store.pageAfter(ctx, id, logs.Anchor{}, credit); err != nil {
 			return page{}, err
 		}
