@@ -116,12 +116,13 @@ type DB struct {
 	loneHolder int64
 
 	// Each queue uses one connection at a time, except that puts may use two.
-	puts    queue[*put]
-	edits   queue[[]*edit]
-	writes  queue[*stateWrite]
-	pages   queue[*page]
-	lookups queue[query]
-	scans   queue[query] // reads that may take long
+	puts     queue[*put]
+	rewrites queue[*rewrite]
+	edits    queue[[]*edit]
+	writes   queue[*stateWrite]
+	pages    queue[*page]
+	lookups  queue[query]
+	scans    queue[query] // reads that may take long
 
 	purged purgeCursor
 
@@ -176,6 +177,7 @@ func (db *DB) initStores() {
 	db.loneHolder = -1 - rand.Int64()
 	db.inboxUsage.limit, db.stateUsage.limit = db.o.MaxBytes, db.o.MaxBytes/4
 	db.puts = queue[*put]{maxBatch: 2 * maxLockingBatch, run: db.runPuts}
+	db.rewrites = queue[*rewrite]{maxBatch: 1, run: db.runRewrites}
 	db.edits = queue[[]*edit]{maxBatch: maxLockingBatch, run: db.runEdits}
 	db.writes = queue[*stateWrite]{maxBatch: 256, run: db.runStateWrites}
 	db.pages = queue[*page]{maxBatch: 512, run: db.runPages}
@@ -260,6 +262,7 @@ func (db *DB) Close() error {
 	giveUp := time.AfterFunc(s.timeout, func() { s.fail(inbox.ErrClosed) })
 	defer giveUp.Stop()
 	db.puts.close()
+	db.rewrites.close()
 	db.edits.close()
 	db.writes.close()
 	db.pages.close()

@@ -100,13 +100,16 @@ func (db *DB) storePuts(s *session, groups [][]*put) {
 	if len(rest) == 0 {
 		return
 	}
-	db.commitPuts(s, rest, func(b *pgx.Batch, growth *int64) {
-		b.Queue(`SELECT * FROM put_entries($1, $2, $3, 0, 0, NULL, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13)`,
-			putArguments(nanos(db.o.now()), db.inboxUsage.room(), rest)...,
-		).Query(func(rows pgx.Rows) (err error) {
-			*growth, err = scanOutcomes(rows, rest)
-			return err
-		})
+	db.commitPuts(s, rest, func(b *pgx.Batch, growth *int64) { db.queuePutEntries(b, rest, db.inboxUsage.room(), growth) })
+}
+
+// queuePutEntries adds the statement that decides puts one by one, and sets their results.
+func (db *DB) queuePutEntries(b *pgx.Batch, puts []*put, room int64, growth *int64) {
+	b.Queue(`SELECT * FROM put_entries($1, $2, $3, 0, 0, NULL, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13)`,
+		putArguments(nanos(db.o.now()), room, puts)...,
+	).Query(func(rows pgx.Rows) (err error) {
+		*growth, err = scanOutcomes(rows, puts)
+		return err
 	})
 }
 

@@ -15,7 +15,8 @@ import (
 
 // Backup writes a consistent copy of the store to dir, which must not exist, while the store stays in
 // use. The copy has every change that was durable before the call, and [Open] opens it. On the same
-// file system, the two share their immutable files through hard links.
+// file system, the two share their immutable files through hard links. None of these has the former data
+// of an entry that was replaced before the call.
 //
 // After an error, dir is removed. If the process ends during the call, Open refuses the copy. A
 // failure of the destination does not affect the store.
@@ -41,6 +42,9 @@ func (db *DB) Backup(ctx context.Context, dir string) (err error) {
 	}
 	defer db.engine.fs.backup.Store(nil)
 
+	if err := db.scrub(target.ctx); err != nil {
+		return err
+	}
 	if _, err := fsys.Stat(incompleteFile(dir)); err != nil { // otherwise the caller has made it, and removes it
 		defer func() { _ = fsys.Remove(incompleteFile(dir)) }()
 		if err := markIncomplete(fsys, dir); err != nil {

@@ -21,6 +21,7 @@ import (
 //	'm' "seq"                        a bound:8 on the numbers given
 //	'm' "time"                       the time:12 last recorded
 //	'm' "sum"                        a sum:40
+//	'm' "replaced" 'l' log:32 seq:8  the kind:1 that an entry had before it was replaced; see logreplace.go
 //
 // to and from are realm:1 len:2 name; stored and expires seconds:8 nanoseconds:4
 // from 1970. Numbers are unique in the store, so entries stand in the order in
@@ -128,6 +129,8 @@ type header struct {
 	stored, expires stamp
 	size            int
 }
+
+const flagsOffset = 2 // in an encoded header
 
 const headerFixed = 3 + 16 + 2*3 + 2*12 + 4
 

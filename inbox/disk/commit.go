@@ -326,7 +326,7 @@ func (c *committer) takeBack(g *group) {
 	c.catalog.mu.Lock()
 	defer c.catalog.mu.Unlock()
 	for _, o := range g.ops {
-		if p, ok := o.(*put); ok && p.stored {
+		if p, ok := o.(*put); ok && p.stored && !p.isRewrite { // what it has replaced cannot be restored
 			seq := p.res.Seq
 			if rec := c.catalog.index.Find(p.e.To, seq); rec != nil {
 				rec.Leased = inbox.Never

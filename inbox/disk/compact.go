@@ -62,13 +62,19 @@ func (e *engine) throttle() {
 
 // Compact reclaims the space of deleted data now, instead of leaving that to background
 // compactions. It rewrites one key range (a stretch) at a time, so about 100 MB of free
-// space is enough for a store of any size.
-func (db *DB) Compact(ctx context.Context) error { return db.space.compact(ctx) }
+// space is enough for a store of any size. It also removes the former data of replaced entries.
+func (db *DB) Compact(ctx context.Context) error {
+	if err := db.space.compact(ctx); err != nil {
+		return err
+	}
+	return db.scrub(ctx)
+}
 
 // stretch returns the number of bytes that compact rewrites at a time.
 func (s *spaceManager) stretch() uint64 { return 8 * uint64(tableSize(s.o.Reserve)) }
 
-func (s *spaceManager) compact(ctx context.Context) (err error) {
+// withTables moves all changes so far to tables, and calls f, which may use Pebble.
+func (s *spaceManager) withTables(ctx context.Context, f func(context.Context) error) (err error) {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -84,6 +90,26 @@ func (s *spaceManager) compact(ctx context.Context) (err error) {
 	if err := s.engine.flush(ctx); err != nil { // or the tables would not tell what was deleted
 		return err
 	}
+	return f(ctx)
+}
+
+// compactPrefixes leaves only the current values of the keys that begin with one of the prefixes.
+func (s *spaceManager) compactPrefixes(ctx context.Context, prefixes [][]byte) error {
+	return s.withTables(ctx, func(ctx context.Context) (err error) {
+		for i := 0; err == nil && i < len(prefixes); i++ {
+			if err = s.engine.pebble.Compact(ctx, prefixes[i], successor(prefixes[i]), false); err == nil {
+				err = s.cleaned(ctx)
+			}
+		}
+		return err
+	})
+}
+
+func (s *spaceManager) compact(ctx context.Context) error {
+	return s.withTables(ctx, s.compactStretches)
+}
+
+func (s *spaceManager) compactStretches(ctx context.Context) error {
 	cuts, err := s.cuts()
 	for i := 0; err == nil && i+1 < len(cuts); i++ {
 		var some bool

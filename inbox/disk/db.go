@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -102,6 +103,7 @@ type DB struct {
 
 	version   atomic.Int32  // as in the marker
 	migration sync.Once     // runs migrate
+	scrubbed  time.Duration // when scrubIfDue last started a scrub; owned by the committer
 	puts      sync.Pool     // of *put
 	stopped   chan struct{} // closed when shut has finished
 }

@@ -328,6 +328,7 @@ func testDamagedLog(t *testing.T, count int, spoiled []int) {
 	assert.Less(t, len(intact), count)
 	assert.GreaterOrEqual(t, len(intact), count-10*len(spoiled), "only the blocks are lost")
 	assert.Positive(t, db.Damaged())
+	assert.Equal(t, entriesOf(t, db, feed), pagedBackwards(t, db, feed, count/3))
 	check, err := db.Check(ctx)
 	require.NoError(t, err)
 	assert.GreaterOrEqual(t, len(check.Damaged), len(spoiled))

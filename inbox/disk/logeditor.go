@@ -53,7 +53,7 @@ func (ed *logEditor) add(e logEntry, body draft) {
 // update replaces the log's head. The caller holds catalog.mu.
 func (ed *logEditor) update(h logHead) {
 	if h.messages == 0 {
-		h, ed.added, ed.removed = logHead{}, nil, nil
+		h, ed.added, ed.replaced, ed.removed = logHead{}, nil, nil, nil
 		_ = ed.group.batch.Delete(ed.id.prefix(headSpace), nil)
 	}
 	ed.catalog.setHead(ed.logInfo, h)

@@ -29,8 +29,9 @@ type logInfo struct {
 	place int // in logIndex.expiring
 
 	// The changes that Pebble may not have yet.
-	added   []logEntry // in order, after all other entries
-	removed []uint64   // sorted; those before first are left out
+	added    []logEntry // in order, after all other entries
+	replaced []logEntry // in order; those in added are replaced there
+	removed  []uint64   // sorted; those before first are left out
 }
 
 func newLogIndex() logIndex {
@@ -95,7 +96,7 @@ func (c *catalog) logsWritten() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for l := range c.logs.unwritten {
-		l.added, l.removed = nil, nil
+		l.added, l.replaced, l.removed = nil, nil, nil
 	}
 	clear(c.logs.unwritten)
 }

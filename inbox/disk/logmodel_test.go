@@ -3,6 +3,7 @@ package disk
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -64,7 +65,7 @@ func (w *twin) put(to inbox.Address) {
 		n := len(w.puts)
 		e := &inbox.Entry{
 			To: to, From: []inbox.Address{alice, bob}[w.rnd.IntN(2)], ID: inbox.ID{byte(w.rnd.IntN(30))},
-			Form: uint8(n), Flags: uint8(n >> 8), Stored: time.Unix(int64(n), 0),
+			Form: uint8(n), Flags: uint8(w.maybe(4, 255)), Stored: time.Unix(int64(n), 0),
 			Data: fmt.Appendf(make([]byte, w.maybe(2, 20)+w.maybe(20, 2*partSize)), "%d", n),
 		}
 		if w.rnd.IntN(10) > 0 {
@@ -91,6 +92,30 @@ func (w *twin) put(to inbox.Address) {
 		}
 		wg.Wait()
 		return results
+	})
+}
+
+// replace puts an entry and replaces some others.
+func (w *twin) replace(to inbox.Address) {
+	w.puts = append(w.puts, to)
+	e := &inbox.Entry{To: to, From: alice, ID: inbox.ID{byte(w.rnd.IntN(60))}, Stored: time.Unix(int64(len(w.puts)), 0), Data: []byte("notice")}
+	q := inbox.Quota{Messages: w.maybe(4, 40), DropOldest: w.rnd.IntN(2) == 0}
+	var targets []*inbox.Entry
+	for old := range w.memory.Entries(ctx, to, 0) {
+		if w.rnd.IntN(4) == 0 {
+			old.Flags, old.Data = 1, fmt.Appendf(make([]byte, w.maybe(4, 3*inlineMax)), "replaced by %d", len(w.puts))
+			targets = append(targets, old)
+		}
+	}
+	w.same("PutAndReplace", func(s inbox.Store, seqs map[int64]uint64) any {
+		for _, r := range targets {
+			r.Seq = seqs[r.Stored.Unix()]
+		}
+		r := s.(feedStore).PutAndReplace(ctx, e, q, targets)
+		if r.Err == nil && !r.Repeat {
+			seqs[e.Stored.Unix()] = r.Seq
+		}
+		return []any{r.Err, r.Repeat, plain(r.Dropped...), plain(byAge(r.Expired)...)}
 	})
 }
 
@@ -140,6 +165,10 @@ func (w *twin) step(to inbox.Address) {
 		w.same("Release", func(s inbox.Store, seqs map[int64]uint64) any { return s.Release(ctx, to, picked(seqs)...) })
 	case 4, 5:
 		time.Sleep(time.Duration(w.rnd.IntN(5)) * time.Second)
+	case 7, 8:
+		if _, isLog := logOf(to); isLog {
+			w.replace(to)
+		}
 	case 6:
 		limit := 1 + w.rnd.IntN(5)
 		w.same("Purge", func(s inbox.Store, _ map[int64]uint64) any {
@@ -162,6 +191,11 @@ func (w *twin) step(to inbox.Address) {
 			list = append(list, e)
 		}
 		return plain(list...)
+	})
+	limit, maxBytes := 1+w.rnd.IntN(10), w.rnd.IntN(100)+w.maybe(2, 3*partSize)
+	w.same("PageBefore", func(s inbox.Store, seqs map[int64]uint64) any {
+		page, more, err := s.(feedStore).PageBefore(ctx, to, cmp.Or(picked(seqs)[0], math.MaxUint64), limit, maxBytes)
+		return []any{plain(page...), more, err}
 	})
 	w.same("Count", func(s inbox.Store, _ map[int64]uint64) any { return fmt.Sprint(s.Count(ctx, to)) })
 	w.same("Totals", func(s inbox.Store, _ map[int64]uint64) any { return fmt.Sprint(s.Totals(ctx)) })

@@ -15,7 +15,8 @@ func (p *put) applyToLog(g *group, id logID) error {
 	if p.expires <= db.clock.now() {
 		return inbox.ErrExpired
 	}
-	if !db.committer.mayPostpone() {
+	// A rewrite is never taken back, so its repeat must not be confirmed while it may be waiting for room.
+	if !db.committer.mayPostpone() || p.isRewrite && db.engine.stalled() {
 		return errDiskFull
 	}
 	ed := db.catalog.editLog(db.engine, g, id)
@@ -28,16 +29,20 @@ func (p *put) applyToLog(g *group, id logID) error {
 		more = len(expired) == purgeBatch && !p.fits(ed.messages, ed.bytes)
 	}
 	if p.findRepeat(ed, now); p.res.Repeat || ed.err != nil {
+		if p.isRewrite { // if it had to wait for room, it becomes visible now
+			g.last = db.catalog.index.Last()
+		}
 		return ed.err
 	}
 	victims, freed, err := p.checkQuota(ed, now)
+	rewrites, rewritten := p.findRewrites(ed, victims)
 	if ed.err != nil {
 		return ed.err
 	} else if err != nil {
 		return err
 	}
 	e := logEntry{header: p.header, data: p.entry.body[p.header.length():]}
-	growth := growth{bytes: e.cost() - freed, rotates: freed > 0}
+	growth := growth{bytes: e.cost() - freed + rewritten, rotates: freed > 0, replaces: len(rewrites) > 0}
 	if ed.messages == 0 {
 		growth.logs = 1
 	} else if p.replacement {
@@ -61,6 +66,10 @@ func (p *put) applyToLog(g *group, id logID) error {
 
 	db.catalog.mu.Lock()
 	defer db.catalog.mu.Unlock()
+	for _, r := range rewrites {
+		ed.rewrite(r)
+		db.space.spend(cost(p.e.To, p.e.From, len(r.new.Data)))
+	}
 	e.seq = db.catalog.index.Last() + 1
 	db.catalog.index.Skip(e.seq)
 	ed.add(e, p.entry)

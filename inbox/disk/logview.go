@@ -59,14 +59,21 @@ func (v *logView) get(seq uint64) *logEntry {
 	if seq <= v.lastWritten() {
 		return v.load(seq)
 	}
-	if i, found := slices.BinarySearchFunc(v.added, seq, func(e logEntry, seq uint64) int { return cmp.Compare(e.seq, seq) }); found {
+	if i, found := search(v.added, seq); found {
 		return &v.added[i]
 	}
 	return nil
 }
 
+func search(entries []logEntry, seq uint64) (i int, found bool) {
+	return slices.BinarySearchFunc(entries, seq, func(e logEntry, seq uint64) int { return cmp.Compare(e.seq, seq) })
+}
+
 // load returns an entry that Pebble has, or nil.
 func (v *logView) load(seq uint64) *logEntry {
+	if i, found := search(v.replaced, seq); found {
+		return &v.replaced[i]
+	}
 	var e logEntry
 	key := v.id.entryKey(seq)
 	if !v.lookup(key, func(body []byte) (err error) {
@@ -160,7 +167,11 @@ func (v *logView) current() (logEntry, error) {
 	if err != nil {
 		return logEntry{}, err
 	}
-	return parseLogEntry(v.it.Key(), body)
+	e, err := parseLogEntry(v.it.Key(), body)
+	if i, found := search(v.replaced, e.seq); found && err == nil {
+		e = v.replaced[i]
+	}
+	return e, err
 }
 
 // resume returns the first Seq after a damaged one at which the iterator works again. It searches like the
@@ -270,11 +281,20 @@ func (v *logView) expiredEarly(now stamp, after uint64, take func(logEntry) bool
 	return never
 }
 
-// external returns the data of an entry that is stored in parts, and whether it is intact.
+// external returns the data of an entry that is stored in parts, and whether it is intact. If the entry has
+// just been replaced, it updates e.
 func (v *logView) external(e *logEntry) (data []byte, ok bool) {
 	data, err := readParts(v.engine.lookup, e.seq, e.size)
-	if err != nil && v.load(e.seq) != nil { // otherwise it has just been removed
+	if err == nil {
+		return data, true
+	}
+	switch now := v.load(e.seq); {
+	case now == nil: // it has just been removed
+	case now.kind&external == 0:
+		*e = *now
+		return e.data, true
+	default:
 		v.skip(err)
 	}
-	return data, err == nil
+	return nil, false
 }

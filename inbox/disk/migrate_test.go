@@ -170,6 +170,7 @@ func halfMigrated(t *testing.T) (*DB, *vfs.MemFS, released) {
 func (r released) checkReads(t *testing.T, db *DB) {
 	for to, want := range r {
 		assert.Equal(t, want, entriesOf(t, db, to))
+		assert.Equal(t, want, pagedBackwards(t, db, to, 1000))
 	}
 }
 

@@ -23,6 +23,9 @@ type put struct {
 
 	replacement, urgent bool // see store.PutReplacement
 
+	isRewrite bool // see store.PutAndReplace
+	rewrites  []*inbox.Entry
+
 	// The values as they will be stored, but for the keys' share of their sums.
 	// There are parts if the data does not stand in the entry.
 	entry draft
@@ -132,7 +135,7 @@ func (p *put) apply(g *group) {
 		p.res.Err = p.applyToInbox(g, false)
 	case !c.isUnmigrated(p.e.To):
 		p.res.Err = p.applyToLog(g, id)
-	case c.logs.byID[id] == nil:
+	case c.logs.byID[id] == nil && !p.isRewrite:
 		p.res.Err = p.applyToInbox(g, true)
 	default:
 		p.res.Err = errMigrating

@@ -111,7 +111,8 @@ func (out *rescueWriter) flushIfFull() error {
 }
 
 // copy copies the youngest revision of each key. The keys of logSpace and dataSpace are too many to remember.
-// But each of them is set only once, so it is enough to apply all deletions after all values.
+// But each of them is set only once, except that an entry without flags may be replaced by one with flags. So it
+// is enough to apply first those without, then those with flags, and then all deletions.
 func (out *rescueWriter) copy(w *wreck) error {
 	r := out.db.rescued
 	set := func(rev revision, key, value []byte) error {
@@ -126,10 +127,15 @@ func (out *rescueWriter) copy(w *wreck) error {
 		return out.flushIfFull()
 	}
 	setOnce := func(key []byte) bool { return key[0] == logSpace || key[0] == dataSpace }
-	youngest := make(map[string]revision)
+	hasFlags := func(key, value []byte) bool {
+		return key[0] == logSpace && len(value) > flagsOffset && value[flagsOffset] != 0
+	}
+	youngest, anyFlags := make(map[string]revision), false
 	err := w.read(func(rev revision, key, value []byte) error {
 		switch old, ok := youngest[string(key)]; {
 		case isDerived(key):
+		case hasFlags(key, value) && !rev.deletes:
+			anyFlags = true
 		case setOnce(key) && !rev.deletes:
 			return set(rev, key, value)
 		case !setOnce(key) && (!ok || old.before(rev)):
@@ -141,6 +147,20 @@ func (out *rescueWriter) copy(w *wreck) error {
 		return err
 	}
 	w.lost = func(string, error) {} // they were told already
+	if anyFlags {
+		err = w.read(func(rev revision, key, value []byte) error {
+			if isDerived(key) || rev.deletes || !hasFlags(key, value) {
+				return nil
+			}
+			if len(key) == logKeySize {
+				out.group.markReplaced(key, external) // the former value may have been copied
+			}
+			return set(rev, key, value)
+		})
+		if err != nil {
+			return err
+		}
+	}
 	return w.read(func(rev revision, key, value []byte) error {
 		switch {
 		case isDerived(key):
@@ -190,7 +210,7 @@ func (out *rescueWriter) accept(seq uint64, h *header) (ok bool, err error) {
 }
 
 // checkEntries removes the incomplete entries of inboxes. It moves those of logs to logSpace, where the
-// migration may have put them already.
+// migration may have put them already, and where they may have been replaced since.
 func (out *rescueWriter) checkEntries() error {
 	return out.scan(entrySpace, func(key, body []byte) error {
 		h, _, err := parseEntry(body)
@@ -200,7 +220,9 @@ func (out *rescueWriter) checkEntries() error {
 		seq := binary.BigEndian.Uint64(key[1:])
 		if id, isLog := logOf(h.to); isLog {
 			moved := id.entryKey(seq)
-			_ = out.group.batch.Set(moved, seal(new(logEntry).appendTrailer(slices.Clip(body)), moved), nil)
+			if out.db.engine.lookup(moved, func([]byte) error { return nil }) != nil {
+				_ = out.group.batch.Set(moved, seal(new(logEntry).appendTrailer(slices.Clip(body)), moved), nil)
+			}
 		} else if ok, err := out.accept(seq, &h); ok || err != nil {
 			return err
 		}

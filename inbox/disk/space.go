@@ -43,7 +43,7 @@ type growth struct {
 	bytes          int64
 	messages, logs int
 	rotates        bool  // it drops entries of a log
-	replaces       bool  // see store.PutReplacement
+	replaces       bool  // see store.PutReplacement and PutAndReplace
 	overdraws      int64 // the cost of an urgent replacement, or zero
 }
 

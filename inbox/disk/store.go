@@ -98,6 +98,7 @@ func (s store) Purge(ctx context.Context, limit int, expired func(*inbox.Entry))
 
 // purge removes up to limit expired entries with g, and reports whether there may be more.
 func (s store) purge(g *group, limit int) (gone []*inbox.Entry, more bool, err error) {
+	s.scrubIfDue()
 	s.catalog.mu.Lock()
 	for now := s.clock.now(); len(gone) < limit; {
 		rec := s.catalog.index.Expired(now)

@@ -35,6 +35,7 @@ var storeCases = []struct {
 	{"close", (*rig).closes},
 	{"reopen", (*rig).reopens},
 	{"addressees", (*rig).addressees},
+	{"feeds", (*rig).feeds},
 	{"inspection", (*rig).inspection},
 	{"quotas under concurrent putters", (*rig).totalAtOnce},
 	{"order of answers", (*rig).answers},
