@@ -30,6 +30,7 @@ type Type uint8
 //	0x1C SEALED          c→c   recipient 32 ‖ suite u8 ‖ key id 8 ‖ enc 32 or 1120 ‖ ciphertext
 //	0x1D SKIP            c→r   sender 32 ‖ id 16
 //	0x1E INCOMING        r→c   size of the frames that follow u32
+//	0x1F WAITED          r→c   when the relay accepted the next message, ms since 1970 u64
 //	0x20 to 0x26         r→r   see mesh.go
 //	0x30 to 0x36         both  see spec logs.md
 const (
@@ -54,6 +55,7 @@ const (
 	TypeSealed      Type = 0x1C
 	TypeSkip        Type = 0x1D
 	TypeIncoming    Type = 0x1E
+	TypeWaited      Type = 0x1F
 
 	TypeHere  Type = 0x20
 	TypeWhere Type = 0x21
@@ -115,6 +117,7 @@ const (
 	FlagLoginIncoming    = 1 << 1
 	FlagLoginSmallFrames = 1 << 2
 	FlagLoginToken       = 1 << 3
+	FlagLoginWaited      = 1 << 4
 )
 
 // MaxReply is the size of the largest direct message that a secondary session receives, header

@@ -34,7 +34,7 @@ func (s *Server) bind(d Dialect) *binding {
 		queue: sendq.Config{
 			Encoder: d, Ledger: &s.ledger, Budget: s.transit, WriteTimeout: s.limits.WriteTimeout,
 			Messages: l.OutboxMessages, Bytes: l.OutboxBytes, ControlBytes: l.ControlBytes, FairBytes: s.limits.EndpointBytes,
-			WindowMessages: s.limits.WindowMessages, WindowBytes: s.limits.WindowBytes,
+			WindowMessages: s.limits.WindowMessages, WindowBytes: s.limits.WindowBytes, Start: s.router.Start(),
 		},
 		fanout: fanout.Limits{
 			Groups: l.Groups, GroupMembers: l.GroupMembers, Aliases: l.Aliases, AliasChain: l.AliasChain,

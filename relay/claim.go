@@ -1,6 +1,8 @@
 package relay
 
 import (
+	"time"
+
 	"github.com/sotto-relay/sotto/relay/internal/delivery"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -46,6 +48,11 @@ type Claim struct {
 	// more, given the size of that and the rest of its batch. It lets a peer that sees only whole
 	// messages tell a slow link from a dead one. It runs under locks and must not use the Port.
 	Announce func(bytes int) []byte
+
+	// Stamp, if not nil, appends to buf a binary message that is written before a direct message
+	// that has waited for a second or more, given the time at which the server accepted that. Only
+	// an announcement comes between the two. It runs under locks and must not use the Port.
+	Stamp func(buf []byte, accepted time.Time) []byte
 
 	// MessageBytes, if not zero, is the size of the largest direct message that the peer reads.
 	// Larger ones stay in the inbox for another session, as with [ErrUnfit].

@@ -77,7 +77,7 @@ func (p *Port) Claim(c Claim) (err error) {
 // attach carries out a claim that the policy has granted. With moves, the session has another
 // address.
 func (p *Port) attach(c *Claim, moves bool, grant Grant) error {
-	p.queue.SetOptions(sendq.Options{Acks: c.Acks, MessageBytes: c.MessageBytes, Announce: c.Announce})
+	p.queue.SetOptions(sendq.Options{Acks: c.Acks, MessageBytes: c.MessageBytes, Announce: c.Announce, Stamp: c.Stamp})
 	if c.Unproven {
 		p.Unproven(0)
 	}

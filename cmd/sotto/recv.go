@@ -22,8 +22,8 @@ func recvCommand() *cli.Command {
 			"none is on its way. The relay keeps each message until it has been printed or saved.\n" +
 			"Writing to a pipe counts as printing, even if the other program never reads it.\n\n" +
 			"Each message begins with the name of a contact, or a stranger's shortened address, and, unless it\n" +
-			"was sealed, how it was protected. Control characters are escaped and continuation\n" +
-			"lines are indented.\n\n" +
+			"was sealed, how it was protected. If it has waited for five minutes, the relay's time of\n" +
+			"storing it follows. Control characters are escaped and continuation lines are indented.\n\n" +
 			"Files are saved in --dir and never overwrite existing ones. Their size is checked\n" +
 			"against --max-file before anything is written. The next recv resumes incomplete files.\n\n" +
 			"Mail that cannot be saved or read stays at the relay without holding up the rest, and\n" +

@@ -93,7 +93,7 @@ func (c *connector) login(ctx context.Context, to Relay) (*brepconn.Client, erro
 	session, err := brepconn.Connect(ctx, conn, &brepconn.ClientOptions{
 		Identity: c.cfg.Identity, Expect: expect, AllowLegacy: c.cfg.AllowLegacy,
 		PingInterval: c.cfg.PingInterval, ManualAck: true, Secondary: c.cfg.Secondary && !c.promote,
-		SmallFrames: !c.cfg.LargeLetters, Token: transport.TokenOf(ctx),
+		SmallFrames: !c.cfg.LargeLetters, Waited: true, Token: transport.TokenOf(ctx),
 	})
 	if err != nil {
 		return nil, err

@@ -112,6 +112,9 @@ type FileOffer struct {
 	// Underway is the number of bytes still to be written for other transfers, including
 	// undecided offers. It is set only for Accept.
 	Underway int64
+
+	// Time is that of the offer, as in [Letter].
+	Time time.Time
 }
 
 // A FileEvent reports the progress of an incoming file. The final event of a transfer has

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
@@ -24,6 +25,19 @@ type Letter struct {
 
 	Protection Protection
 	Suite      crypto.Suite // zero unless sealed; only crypto.SuiteXWing is post-quantum
+
+	// Time is when the relay accepted the letter, if it has waited there, and otherwise when it
+	// arrived. It is never later than the arrival. The relay's time is its unverified word, and an
+	// older relay does not tell it.
+	Time time.Time
+}
+
+// letterTime returns the Time of a letter that has waited since a time in ms, or zero if it has not.
+func letterTime(since int64, now time.Time) time.Time {
+	if since <= 0 || since > now.UnixMilli() {
+		return now
+	}
+	return time.UnixMilli(since)
 }
 
 // Text returns Data as a string. It is UTF-8 if Type is crypto.Text.

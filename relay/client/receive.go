@@ -2,6 +2,7 @@ package client
 
 import (
 	"errors"
+	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
@@ -25,7 +26,7 @@ type receiver struct {
 
 // receive opens a frame and passes the letter on. A forged or malformed frame is acknowledged, or
 // it would come again for ever, but without the signature that says it was read.
-func (r *receiver) receive(s *brepconn.Client, f *frame.Brep) {
+func (r *receiver) receive(s *brepconn.Client, f *frame.Brep, at time.Time) {
 	k, ok := keyOf(f)
 	if ok && r.in.dropDuplicate(s, f, k) {
 		return
@@ -43,6 +44,7 @@ func (r *receiver) receive(s *brepconn.Client, f *frame.Brep) {
 		ackUnread(s, f)
 		return
 	}
+	l.Time = at
 	extended := s.Relay().Version > 1
 	a := &arrival{
 		letter: l, key: k, keyed: ok, session: s, frame: *f,
@@ -93,7 +95,7 @@ func ackUnread(s *brepconn.Client, f *frame.Brep) {
 func (r *receiver) receiveFile(a *arrival) {
 	err := errUnkept
 	if a.kept || r.cfg.Secondary {
-		err = r.files.Take(&transfer.Message{Session: a.session, Header: a.frame}, crypto.Content{Type: a.letter.Type, Data: a.letter.Data})
+		err = r.files.Take(&transfer.Message{Session: a.session, Header: a.frame, Time: a.letter.Time}, crypto.Content{Type: a.letter.Type, Data: a.letter.Data})
 	}
 	if err != nil {
 		r.count.drop(a.letter.From, err)

@@ -57,7 +57,7 @@ func TestProtections(t *testing.T) {
 			receipt, err := a.Send(t.Context(), o.to.cfg.Identity.Public(), o.content, o.options...)
 			require.NoError(t, err, o.name)
 			require.Equal(t, Handed, receipt.Status, o.name)
-			o.want.From, o.want.ID = alice.Public(), receipt.ID
+			o.want.From, o.want.ID, o.want.Time = alice.Public(), receipt.ID, time.Now()
 			if o.want.Protection == ProtectionSealed {
 				o.want.Suite = crypto.SuiteXWing
 			}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
@@ -249,11 +250,14 @@ func sessionFlags(m *outbox.Message, features uint32) (flags uint8) {
 
 // read dispatches incoming frames until the connection ends, and returns why.
 func (s *session) read(ctx context.Context) error {
+	var waited int64 // what the previous frame said, if it was WAITED
 	for {
 		if err := s.receiver.in.awaitRoom(ctx); err != nil {
 			return err
 		}
 		f, err := s.conn.Receive()
+		since := waited
+		waited = 0
 		switch {
 		case errors.Is(err, transport.ErrTooLarge):
 			s.receiver.count.drop(crypto.PublicKey{}, err)
@@ -263,7 +267,9 @@ func (s *session) read(ctx context.Context) error {
 			s.channels.Deliver(&f)
 			ackUnread(s.conn, &f) // in case an older relay has stored it
 		case isLetter(f.Type):
-			s.receiver.receive(s.conn, &f)
+			s.receiver.receive(s.conn, &f, letterTime(since, time.Now()))
+		case f.Type == frame.TypeWaited && len(f.Payload) == 8:
+			waited = int64(binary.BigEndian.Uint64(f.Payload))
 		case f.Type == frame.TypeReceipt:
 			if f.Flags&frame.FlagUncharged != 0 {
 				s.pacer.refund()

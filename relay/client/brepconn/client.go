@@ -54,6 +54,10 @@ type ClientOptions struct {
 	// SmallFrames asks the relay to keep messages with more than 4 MiB of payload in the inbox. A
 	// message over the connection's read limit cannot be acknowledged, and would hold up others.
 	SmallFrames bool
+
+	// Waited asks the relay for a WAITED frame before each message that has waited there (spec
+	// native.md, "The time of a message"). Receive returns those like other frames.
+	Waited bool
 }
 
 const (
@@ -169,8 +173,8 @@ func shakeHands(conn transport.Conn, o *ClientOptions) (_ handshake.Relay, heard
 			return handshake.Relay{}, true, err
 		}
 		if reply != nil {
-			if isV2 := f.Sender != [32]byte{}; first && isV2 && o.SmallFrames {
-				reply.Flags |= frame.FlagLoginSmallFrames
+			if isV2 := f.Sender != [32]byte{}; first && isV2 {
+				reply.Flags |= o.loginFlags()
 			}
 			if err := writeAll(conn, [][]byte{reply.Append(nil)}); err != nil {
 				return handshake.Relay{}, true, err
@@ -180,6 +184,17 @@ func shakeHands(conn transport.Conn, o *ClientOptions) (_ handshake.Relay, heard
 			return relay, true, nil
 		}
 	}
+}
+
+// loginFlags returns the login options that package handshake does not set.
+func (o *ClientOptions) loginFlags() (flags uint8) {
+	if o.SmallFrames {
+		flags |= frame.FlagLoginSmallFrames
+	}
+	if o.Waited {
+		flags |= frame.FlagLoginWaited
+	}
+	return flags
 }
 
 // Relay returns the result of the handshake: the relay's authenticated key, the handshake

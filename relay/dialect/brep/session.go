@@ -152,6 +152,14 @@ func (s *session) announce(bytes int) []byte {
 	return f.Append(nil)
 }
 
+// stamp appends the WAITED frame for a message that was accepted at the given time.
+func (s *session) stamp(buf []byte, accepted time.Time) []byte {
+	var millis [8]byte
+	binary.BigEndian.PutUint64(millis[:], uint64(accepted.UnixMilli()))
+	f := frame.Brep{Type: frame.TypeWaited, Sender: s.dialect.Identity.Public(), Payload: millis[:]}
+	return f.Append(buf)
+}
+
 // Answers says whether msg is an ACK or a SKIP.
 func (s *session) Answers(msg []byte) bool {
 	return s.form == formExtended && len(msg) >= frame.BrepHeaderSize &&
@@ -205,6 +213,9 @@ func (s *session) authenticate(ctx context.Context, f *frame.Brep) error {
 	}
 	if peer.Version == 2 && s.options&frame.FlagLoginIncoming != 0 {
 		claim.Announce = s.announce
+	}
+	if claim.Acks && s.options&frame.FlagLoginWaited != 0 {
+		claim.Stamp = s.stamp
 	}
 	if peer.Version == 2 && s.options&frame.FlagLoginSmallFrames != 0 {
 		claim.MessageBytes = s.dialect.Limits().MessageBytes // the default, whatever this relay accepts

@@ -194,8 +194,9 @@ func (b *backlogReader) queueEntries() error {
 // left.
 func (b *backlogReader) queueEntry(e *inbox.Entry) bool {
 	m := msg.Message{To: e.To, From: e.From, ID: e.ID, Form: e.Form, Flags: e.Flags, Data: e.Data}
+	meta := sendq.Meta{Seq: e.Seq, Received: b.recipient.router.sinceStart(e.Stored)}
 	for {
-		switch b.push(&m, e.Seq) {
+		switch b.push(&m, meta) {
 		case sendq.NeedsFlush:
 			go b.session.queue.Flush() // so that the entries that are already at hand join this write
 			fallthrough
@@ -216,7 +217,7 @@ func (b *backlogReader) queueEntry(e *inbox.Entry) bool {
 	}
 }
 
-func (b *backlogReader) push(m *msg.Message, seq uint64) sendq.Result {
+func (b *backlogReader) push(m *msg.Message, meta sendq.Meta) sendq.Result {
 	rc, queue := b.recipient, b.session.queue
 	if s := queue.Status(); s.Bytes-s.WildcardBytes >= rc.router.config.FlushBytes {
 		return sendq.Full
@@ -226,7 +227,7 @@ func (b *backlogReader) push(m *msg.Message, seq uint64) sendq.Result {
 	if rc.flow.generation != b.generation {
 		return sendq.Stopped
 	}
-	return queue.PushDirect(m, sendq.Meta{Seq: seq})
+	return queue.PushDirect(m, meta)
 }
 
 func (b *backlogReader) deleteDelivered() {

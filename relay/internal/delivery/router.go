@@ -91,6 +91,9 @@ func New(config Config) *Router {
 	return r
 }
 
+// Start returns the time from which [sendq.Meta].Received counts.
+func (r *Router) Start() time.Time { return r.start }
+
 // A Quota limits what is stored for a recipient.
 type Quota struct {
 	inbox.Quota

@@ -18,6 +18,7 @@ const (
 	publication              // the oldest are dropped
 	retained                 // a retained value: never dropped, but lost with the connection
 	page                     // see PushPage
+	stamp                    // see Options.Stamp
 	unacked                  // a direct message that has been written and awaits acknowledgement
 	finished                 // written, acknowledged, dropped or moved
 )
@@ -43,7 +44,7 @@ type slot struct {
 	large      bool // see minLargeBytes
 	pooled     bool // see minPooledBytes
 	skipped    bool // see Queue.Skip
-	announces  bool // see Options.Announce
+	announces  bool // it concerns the next slot, so no turn ends between them
 	prefixed   bool // the message goes on in shared.page
 	wildcard   bool // see Publication.MatchedByWildcard
 }

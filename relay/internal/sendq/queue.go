@@ -12,7 +12,7 @@
 // Messages for endpoints wait apart from all others, in a fair queue; see [Queue.PushFair]. The two
 // take turns on the connection.
 //
-// Each queue has one lock. Only the [Encoder], the budget and the announce function are called
+// Each queue has one lock. Only the [Encoder], the budget and the functions of [Options] are called
 // while it is held.
 //
 // # Writing
@@ -64,6 +64,7 @@ type Config struct {
 	WindowMessages, WindowBytes int // limits on unacknowledged messages
 
 	WriteTimeout time.Duration
+	Start        time.Time // from which Meta.Received counts
 }
 
 // A Queue holds what waits to be written to one connection. After Init, it is safe for concurrent
@@ -87,6 +88,7 @@ type Queue struct {
 	credit      int
 	maxMessage  int // see Options
 	announce    func(int) []byte
+	stamp       func([]byte, time.Time) []byte
 
 	// A slot moves from pending to writing, and from there into the window if it has to be
 	// acknowledged. The writer reads writing and written without the lock; others may change
@@ -132,6 +134,7 @@ type Options struct {
 	Acks         bool
 	MessageBytes int
 	Announce     func(bytes int) []byte
+	Stamp        func(buf []byte, accepted time.Time) []byte
 }
 
 // SetOptions applies o to the messages that follow.
@@ -140,7 +143,7 @@ func (q *Queue) SetOptions(o Options) {
 	defer q.mu.Unlock()
 	q.window.enabled = o.Acks
 	q.window.maxMessages, q.window.maxBytes = q.config.WindowMessages, q.config.WindowBytes
-	q.maxMessage, q.announce = o.MessageBytes, o.Announce
+	q.maxMessage, q.announce, q.stamp = o.MessageBytes, o.Announce, o.Stamp
 }
 
 // SetCredit sets whether the peer's network address is unproven. An unproven peer is sent no inbox

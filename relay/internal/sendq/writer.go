@@ -34,6 +34,10 @@ const (
 // minAnnouncedBytes is the size of the smallest message for which Options.Announce is called.
 const minAnnouncedBytes = 64 << 10
 
+// minStampedWait is how long a message must have waited for Options.Stamp to be called. It spares
+// those that only pass through the inbox, as all do in a cluster.
+const minStampedWait = time.Second
+
 // A writer moves a queue's slots to its connection. It runs on one goroutine at a time.
 type writer struct {
 	queue   *Queue
@@ -174,6 +178,9 @@ func (w *writer) nextBatch() bool {
 		}
 		q.compact()
 	}
+	if q.stamp != nil {
+		w.stampWaiting()
+	}
 	if q.announce != nil {
 		w.announceLarge()
 	}
@@ -181,6 +188,38 @@ func (w *writer) nextBatch() bool {
 	q.writing.index()
 	q.chargeBuffers()
 	return true
+}
+
+// stampWaiting inserts a stamp before each message that has waited, in the batch that is about to be
+// written. The caller holds the lock.
+func (w *writer) stampWaiting() {
+	q, old := w.queue, w.queue.writing
+	latest := time.Since(q.config.Start) - minStampedWait
+	hasWaited := func(s *slot) bool { return s.class == direct && !s.ephemeral && s.received <= latest }
+	first := 0
+	for first < len(old.slots) && !hasWaited(&old.slots[first]) {
+		first++
+	}
+	if first == len(old.slots) {
+		return
+	}
+	old.index()
+	b := newBatch()
+	for i := range old.slots {
+		s := &old.slots[i]
+		if hasWaited(s) {
+			start := len(b.buf)
+			b.buf = q.stamp(b.buf, q.config.Start.Add(s.received))
+			added := b.newSlot(stamp, transport.Binary)
+			added.size, added.announces = int32(len(b.buf)-start), true
+			q.usage.add(added, 1)
+		}
+		if b.slots = append(b.slots, *s); s.shared == nil {
+			b.buf = append(b.buf, old.data[i]...)
+		}
+	}
+	q.writing = b
+	old.free()
 }
 
 // announceLarge inserts an announcement before the first large message of the batch that is about

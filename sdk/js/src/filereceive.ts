@@ -21,6 +21,8 @@ export interface FileOffer {
   /** The file name, without a directory. It is safe to append to a path on this platform. */
   name: string;
   size: number; // bytes
+  /** The time of the offer, as in `Letter.time`. A client always sets it. */
+  time?: Date;
 }
 
 /** The state of an incoming file. The last event of a transfer has `whole` or `error` set. */
@@ -121,7 +123,7 @@ export class FileReceiver {
     if (!repeated) transfer.reply = delivery !== undefined && wantsReply(delivery.frame);
     if (left && t === undefined && p.header === undefined) miss(transfer, p);
     if (isNewOffer) {
-      await this.offered(key, transfer, p, left);
+      await this.offered(key, transfer, p, left, new Date(delivery?.frame.time ?? Date.now()));
     } else if (t !== undefined) {
       if (p.header === undefined) await this.follow(key, t, p, left);
       else if (!repeated) this.offeredAgain(key, t, p);
@@ -167,7 +169,7 @@ export class FileReceiver {
     return transfer;
   }
 
-  private async offered(key: string, transfer: Transfer, p: FilePart, storable: boolean): Promise<void> {
+  private async offered(key: string, transfer: Transfer, p: FilePart, storable: boolean, time: Date): Promise<void> {
     const { from } = transfer;
     const header = p.header!;
     for (const [other, t] of this.incoming) {
@@ -181,7 +183,7 @@ export class FileReceiver {
       this.remember(key, transfer);
       return this.cancel(transfer, layout.fits(p) ? Reason.tooMany : Reason.damaged);
     }
-    const offer = { from, transfer: hex(p.transfer), name: localName(header.name), size: header.size };
+    const offer = { from, transfer: hex(p.transfer), name: localName(header.name), size: header.size, time };
     const t: Incoming = {
       transfer, storable,
       offer, header, layout, next: 0, touched: Date.now(), lost: -1, told: -1, due: false, telling: false, cancelled: false,

@@ -15,7 +15,7 @@ import { type Frame, newFrame, Type } from './wire/frame.js';
 const roleClient = Uint8Array.of(0);
 
 /** The flags of the answer (spec native.md, "Login options"). */
-export const LoginOption = { secondary: 1 << 0, incoming: 1 << 1 } as const;
+export const LoginOption = { secondary: 1 << 0, incoming: 1 << 1, waited: 1 << 4 } as const;
 
 /** What the handshake established about the relay. */
 export interface RelayInfo {

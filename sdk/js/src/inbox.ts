@@ -164,8 +164,8 @@ export class Inbox {
   }
 
   /** Copies the header, so that a skipped letter does not keep its payload in memory. */
-  private arrival(key: string, { type, flags, id, sender }: Frame, session: Session): Arrival {
-    const frame = newFrame(type, { flags, id: id.slice(), sender: sender.slice() });
+  private arrival(key: string, { type, flags, id, sender, time = Date.now() }: Frame, session: Session): Arrival {
+    const frame = newFrame(type, { flags, id: id.slice(), sender: sender.slice(), time });
     const settle = (outcome: Outcome) => {
       const done = this.settle(a, outcome).finally(() => this.settling.delete(done));
       this.settling.add(done);

@@ -74,6 +74,11 @@ export class Letter {
     private readonly content: Content,
     /** The suite of a `sealed` message. Only 3 is post-quantum. */
     readonly suite?: Suite,
+    /**
+     * When the relay accepted the message, if it has waited there, and otherwise when it arrived. It is never
+     * later than the arrival. The relay's time is its unverified word, and an older relay does not tell it.
+     */
+    readonly time: Date = new Date(),
   ) {}
 
   /** The type of the content. */
@@ -132,5 +137,5 @@ export async function openFrame(self: Identity, keys: OpenKey[], frame: Frame): 
 
 /** Returns the letter in what a frame said. */
 export function letterOf(f: Frame, opened: Opened): Letter {
-  return new Letter(hex(f.sender), hex(f.id), opened.protection, opened.content, opened.suite);
+  return new Letter(hex(f.sender), hex(f.id), opened.protection, opened.content, opened.suite, new Date(f.time ?? Date.now()));
 }

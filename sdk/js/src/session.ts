@@ -10,7 +10,7 @@ import { Intake } from './intake.js';
 import { pauseIfBusy, resumeIfStarved } from './pause.js';
 import { closeError, dialError, SessionEnd, sessionEnd } from './sessionend.js';
 import { Watchdog } from './watchdog.js';
-import { decodeFrame, encodeFrame, type Frame, headerSize, newFrame, Type } from './wire/frame.js';
+import { decodeFrame, encodeFrame, type Frame, headerSize, isLetter, newFrame, Type } from './wire/frame.js';
 
 /** A WebSocket constructor, such as that of a browser, of Node 22 and later, or of the package ws. */
 export type WebSocketClass = new (url: string) => WebSocketLike;
@@ -82,13 +82,14 @@ export class Session {
   private heartbeat: Heartbeat | undefined; // of an extended session: a legacy relay has no answer to a PING
   private watchdog: Watchdog | undefined; // likewise
   private openedAt = 0;
+  private waited = 0; // since when the next frame has waited at the relay, if WAITED has said so
   private readonly handshake: Handshake;
   private readonly stopTimers: () => void;
   private setReady!: () => void;
   private setEnded!: (end: SessionEnd) => void;
 
   constructor(private readonly options: SessionOptions) {
-    this.handshake = new Handshake({ ...options, flags: LoginOption.incoming | (options.secondary ? LoginOption.secondary : 0) });
+    this.handshake = new Handshake({ ...options, flags: LoginOption.incoming | LoginOption.waited | (options.secondary ? LoginOption.secondary : 0) });
     this.download = options.download ?? new Download();
     this.download.begin();
     this.ended = new Promise((resolve) => (this.setEnded = resolve));
@@ -255,7 +256,13 @@ export class Session {
     } else if (f.type === Type.incoming) {
       this.announces = true;
       if (f.payload.length === 4) this.download.announce(view(f.payload).getUint32(0));
-    } else await this.options.onFrame(f, this);
+    } else if (f.type === Type.waited) {
+      if (f.payload.length === 8) this.waited = Number(view(f.payload).getBigUint64(0));
+    } else {
+      if (isLetter(f.type)) f.time = Math.min(this.waited || Infinity, Date.now());
+      this.waited = 0;
+      await this.options.onFrame(f, this);
+    }
   }
 
   private startHeartbeat(): void {

@@ -22,6 +22,9 @@ import (
 // Parallel sends interleave their parts, so recv allows more transfers than a default inbox holds.
 const maxTransfers, maxTransfersPerSender = 64, 16
 
+// noticeableWait is how long mail must have waited for its time to be printed.
+const noticeableWait = 5 * time.Minute
+
 // RecvOptions holds the arguments of sotto recv.
 type RecvOptions struct {
 	*account.Account
@@ -182,8 +185,16 @@ func (r *receiver) show(l *client.Letter, path string) error {
 	if path == "" {
 		text = console.Indented(l.Text())
 	}
-	_, err := fmt.Fprintf(r.Console.Stdout, "%s%s: %s\n", from.Label(), protection, text)
+	_, err := fmt.Fprintf(r.Console.Stdout, "%s%s%s: %s\n", from.Label(), protection, waitingSince(l.Time), text)
 	return err
+}
+
+// waitingSince returns what to print after the sender of mail with this time.
+func waitingSince(t time.Time) string {
+	if t.IsZero() || time.Since(t) < noticeableWait {
+		return ""
+	}
+	return t.Format(" (2006-01-02 15:04)")
 }
 
 // A record is the JSON form of a letter. It has text if that is UTF-8, name and path for a file, and
@@ -201,6 +212,7 @@ type record struct {
 	Bytes      int    `json:"bytes"`
 
 	Suite crypto.Suite `json:"suite,omitempty"`
+	Time  time.Time    `json:"time,omitzero"`
 }
 
 func newRecord(l *client.Letter, path string) *record {
@@ -210,6 +222,7 @@ func newRecord(l *client.Letter, path string) *record {
 		Protection: l.Protection.String(),
 		Bytes:      len(l.Data),
 		Suite:      l.Suite,
+		Time:       l.Time.UTC().Truncate(time.Millisecond),
 	}
 	switch l.Type {
 	case crypto.File:

@@ -98,10 +98,11 @@ func (ds *downloads) record(r *receiver, e client.FileEvent) error {
 		return console.WriteJSON(r.Console.Stdout, &record{
 			From: e.From.String(), Contact: from.Name, ID: hex.EncodeToString(e.Transfer[:]), Type: "file",
 			Protection: client.ProtectionSealed.String(), Name: e.Name, Path: e.Path, Bytes: int(e.Size),
+			Time: e.Time.UTC().Truncate(time.Millisecond),
 		})
 	}
 	r.introduce(e.From)
-	_, err := fmt.Fprintf(r.Console.Stdout, "%s: file of %d bytes, saved as %s\n", from.Label(), e.Size, console.Printable(e.Path))
+	_, err := fmt.Fprintf(r.Console.Stdout, "%s%s: file of %d bytes, saved as %s\n", from.Label(), waitingSince(e.Time), e.Size, console.Printable(e.Path))
 	return err
 }
 

@@ -25,6 +25,7 @@ type Offer struct {
 	Size     int64
 	Stored   bool
 	Underway int64
+	Time     time.Time
 }
 
 // An Event reports the progress of an incoming file. See client.FileEvent.

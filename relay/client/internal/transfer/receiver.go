@@ -43,6 +43,7 @@ type download struct {
 	sender Peer // of the latest offer
 	header crypto.TransferHeader
 	layout layout
+	time   time.Time   // of the first offer
 	stored *storedFile // nil unless the sender may leave the file at the relay
 
 	// Until the policy has decided.
@@ -61,7 +62,10 @@ type download struct {
 }
 
 func (d *download) describe() Offer {
-	return Offer{From: d.key.peer, Transfer: d.key.id, Name: files.LocalName(d.header.Name), Size: d.header.Size, Stored: d.stored != nil}
+	return Offer{
+		From: d.key.peer, Transfer: d.key.id, Name: files.LocalName(d.header.Name), Size: d.header.Size,
+		Stored: d.stored != nil, Time: d.time,
+	}
 }
 
 // A decision is the result of an offer: an open file or an error.
@@ -161,7 +165,7 @@ func (r *receiver) handleStray(k key, m *Message, last bool) {
 func (r *receiver) handleOffer(k key, m *Message, p *crypto.TransferPart) {
 	d := &download{
 		key: k, sender: m.sender(), header: *p.Header, layout: layout{p.Header.Size, int64(len(p.Data))},
-		firstPart: p.Data, offer: m, cancelPolicy: func() {}, progressed: time.Now(),
+		firstPart: p.Data, offer: m, time: m.Time, cancelPolicy: func() {}, progressed: time.Now(),
 	}
 	if m.isStored() {
 		d.stored = new(storedFile)

@@ -117,6 +117,7 @@ type Session interface {
 type Message struct {
 	Session Session
 	Header  frame.Brep // its frame, without the payload
+	Time    time.Time  // see client.Letter
 }
 
 func (m *Message) sender() Peer { return Peer{m.Header.Sender, m.Header.FromSecondary()} }

@@ -42,6 +42,7 @@ export const Type = {
   sealed: 0x1c,
   skip: 0x1d,
   incoming: 0x1e,
+  waited: 0x1f,
   append: 0x30,
   snapshot: 0x31,
   roster: 0x32,
@@ -72,6 +73,7 @@ export interface Frame {
   sender: Bytes; // 32
   signature: Bytes; // 64; zero when unused
   payload: Bytes;
+  time?: number; // of a letter that a session has received, in ms; see Letter.time
 }
 
 /** Returns a frame; what is not given is zero. */
