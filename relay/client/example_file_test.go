@@ -31,6 +31,8 @@ func ExampleClient_SendFile() {
 		log.Fatal(err)
 	}
 	defer receiver.Close()
+	// Unread letters would eventually hold up the files, and anybody can send some.
+	go receiver.Handle(ctx, func(context.Context, *client.Letter) error { return client.ErrDiscarded })
 
 	sender, err := client.New(ctx, &client.Config{Identity: me, Dial: dial})
 	if err != nil {

@@ -81,8 +81,9 @@ type FilePolicy struct {
 	// The defaults are 16 and 4. Further offers are refused, with ErrFileRoom in the event. A
 	// transfer counts from the call of Accept until it completes or fails. So unless Known is
 	// set, a few strangers can occupy all slots if Accept agrees to their files or blocks on
-	// them. A transfer that has made no progress for two minutes fails with ErrFileStalled
-	// if its sender needs the slot for another.
+	// them. An accepted transfer that has made no progress for two minutes fails with
+	// ErrFileStalled if any sender needs its slot. One whose sender restarts and offers the same
+	// file again fails with ErrFileCancelled, and the new one continues where it ended.
 	Transfers, PerSender int
 
 	// Known, if not nil, reports whether a sender is trusted. All other senders together may

@@ -44,8 +44,10 @@ type FileSource struct {
 // flight, so a slow receiver pauses the transfer and the relay does not buffer the whole file.
 //
 // If ctx is done or an error occurs, the transfer is cancelled at the receiver too. But if the
-// Client ends, the receiver keeps the partial file for [FilePolicy].Idle, and the transfer can
-// be resumed with FileSource.Transfer.
+// Client ends or its program is killed, the receiver keeps the partial file for [FilePolicy].Idle, or
+// until it needs the slot. If a later Client sends the same name and content meanwhile, it takes over
+// that transfer, and a Go receiver resumes it. To resume after a restart of the receiver as well, set
+// FileSource.Transfer.
 func (c *Client) SendFile(ctx context.Context, to crypto.PublicKey, f FileSource) error {
 	_, err := c.sendFile(ctx, to, f, false)
 	return err
@@ -171,7 +173,7 @@ func (c *Client) sendFile(ctx context.Context, to crypto.PublicKey, f FileSource
 		return false, ErrFileContent
 	}
 	if f.Transfer == [16]byte{} {
-		f.Transfer = randomID()
+		f.Transfer = c.files.NewID()
 	}
 	defer c.consumer.in.beginUpload()()
 	stored, err = c.files.Send(ctx, to, transfer.Source(f), mayStore)

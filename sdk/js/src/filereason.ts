@@ -10,7 +10,7 @@ const texts: Record<number, string | undefined> = {
   [Reason.diskFull]: "the recipient's disk is full; send it again when they have freed some space",
   [Reason.unwritable]: 'the recipient cannot save it; send it again when they have corrected that',
   [Reason.limit]: "it exceeds the recipient's size limits; send it again when they have raised them",
-  [Reason.tooMany]: 'the recipient has too many transfers in progress; send it again later',
+  [Reason.tooMany]: 'the recipient has too many transfers in progress; send it again in two minutes, when stalled ones give way',
   [Reason.damaged]: 'what arrived does not match its checksum; send it again',
   [Reason.stalled]: 'the recipient has given up waiting for the rest; send it again',
   [Reason.changed]: 'the file changed or became unreadable while it was being sent',

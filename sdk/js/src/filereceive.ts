@@ -3,7 +3,7 @@
 
 import { sha256 } from '@noble/hashes/sha2.js';
 import { type Bytes, hex } from './bytes.js';
-import { encodeControl, type FileControl, type FileHeader, type FilePart, Layout } from './crypto/filepart.js';
+import { areOfDifferentRuns, encodeControl, type FileControl, type FileHeader, type FilePart, Layout } from './crypto/filepart.js';
 import type { Key } from './crypto/identity.js';
 import { asError, SottoError } from './errors.js';
 import { localName } from './filename.js';
@@ -46,9 +46,9 @@ export interface FileProgress extends FileOffer {
 export type AcceptFile = (o: FileOffer) => Decision | Promise<Decision>;
 type Decision = boolean | undefined | 'later' | WritableStream<Uint8Array>;
 
-/** A transfer that has made no progress for that long is ended when somebody wants its place. */
+/** A transfer that has made no progress for that long is ended at the next offer. */
 const idleTime = 24 * 3600 * 1000;
-/** The same if its own sender wants the place, who may have been killed and so could not cancel it. */
+/** The same if that offer needs its place. Its sender may have been killed, and so could not cancel it. */
 const abandonedTime = 2 * 60 * 1000;
 
 const mostOfOne = 4;
@@ -155,8 +155,24 @@ export class FileReceiver {
     this.stored?.refetch();
   }
 
-  private hasRoom(from: Key): boolean {
-    return this.incoming.size < mostOfAll && [...this.incoming.values()].filter((t) => t.offer.from === from).length < mostOfOne;
+  private hasRoom(from: Key, except?: Incoming): boolean {
+    const others = [...this.incoming.values()].filter((t) => t !== except);
+    return others.length < mostOfAll && others.filter((t) => t.offer.from === from).length < mostOfOne;
+  }
+
+  /** Ends the transfers that an offer supersedes, and the abandoned ones that are in its way, the idlest first. */
+  private makeRoom({ from, id }: Transfer, header: FileHeader, storable: boolean): void {
+    for (const [key, t] of this.incoming) {
+      const isSameFile = t.offer.from === from && JSON.stringify(t.header) === JSON.stringify(header);
+      if (isSameFile && !storable && !t.storable && areOfDifferentRuns(id, t.transfer.id)) {
+        this.end(key, t, new SottoError('cancelled', 'the sender has restarted, and offers the file again'));
+      }
+    }
+    for (const [key, t] of [...this.incoming].sort(([, a], [, b]) => a.touched - b.touched)) {
+      const inTheWay = t.next > 0 && !this.hasRoom(from) && this.hasRoom(from, t);
+      if (Date.now() - t.touched < (inTheWay ? abandonedTime : idleTime)) continue;
+      this.end(key, t, new SottoError('timeout', 'the transfer has stalled; send the file again while both sides are online'), 'postpone', Reason.stalled);
+    }
   }
 
   /** Fetches the files that were waiting for room. A postponed file frees none: it would come again first. */
@@ -172,10 +188,7 @@ export class FileReceiver {
   private async offered(key: string, transfer: Transfer, p: FilePart, storable: boolean, time: Date): Promise<void> {
     const { from } = transfer;
     const header = p.header!;
-    for (const [other, t] of this.incoming) {
-      const inSendersWay = t.transfer.from === from && t.next > 0 && !t.storable && !this.hasRoom(from);
-      if (Date.now() - t.touched >= (inSendersWay ? abandonedTime : idleTime)) this.end(other, t, new SottoError('timeout', 'the transfer has stalled; send the file again while both sides are online'), 'postpone', Reason.stalled);
-    }
+    this.makeRoom(transfer, header, storable);
     const layout = new Layout(header.size, p.data.length);
     transfer.crowdedOut = storable && !this.hasRoom(from);
     if (!this.hasRoom(from) || !layout.fits(p)) {

@@ -1,8 +1,8 @@
 // Files of any size, on their way out (spec native.md, "Files").
 
 import { sha256 } from '@noble/hashes/sha2.js';
-import { type Bytes, hex, random } from './bytes.js';
-import { encodeControl, type FileControl } from './crypto/filepart.js';
+import { type Bytes, concat, hex, random } from './bytes.js';
+import { encodeControl, type FileControl, runMarker } from './crypto/filepart.js';
 import type { Key } from './crypto/identity.js';
 import { asError, type SottoError } from './errors.js';
 import { wireName } from './filename.js';
@@ -15,6 +15,7 @@ const rememberEnds = 1024;
 export class FileSender {
   private readonly running = new Map<string, Sending>(); // by recipient and transfer
   private readonly ended = new Map<string, 'sent' | 'failed'>(); // likewise, oldest first
+  private readonly runID = random(4);
 
   constructor(
     private readonly send: SendPart,
@@ -25,7 +26,7 @@ export class FileSender {
   async sendFile(to: Key, file: Blob, o: SendFileOptions): Promise<void> {
     const name = wireName(o.name ?? (file as { name?: string }).name ?? '');
     o.signal?.throwIfAborted();
-    const transfer = random(16);
+    const transfer = concat(random(8), this.runID, runMarker);
     const stop = new AbortController(); // ends what is on its way
     const signal = o.signal ? AbortSignal.any([o.signal, stop.signal]) : stop.signal;
     const header = { name, size: file.size, sha256: await sha256Of(file, signal) };

@@ -70,7 +70,11 @@ export class Inbox {
   private waiting = 0; // letters, with those that have no key
   private waitingBytes = 0;
   private readonly lanes = new Map<string, (() => Promise<void>)[]>();
-  readonly ahead = new LookAhead<Arrival>(() => this.options.looksAhead(), (a) => this.options.acks.skip(a.frame, a.session));
+  readonly ahead = new LookAhead<Arrival>(
+    () => this.options.looksAhead(),
+    (a) => this.options.acks.skip(a.frame, a.session),
+    () => this.options.onError(new SottoError('overloaded', "unread messages are holding up files and group keys; consume them with a listener for 'message'")),
+  );
   private readonly settling = new Set<Promise<void>>();
   private closed = false;
 

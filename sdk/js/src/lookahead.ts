@@ -21,9 +21,11 @@ export class LookAhead<T> {
   private readonly window = new Map<T, Waiting>(); // the oldest first
   private bytes = 0; // in the window
   private uploads = 0;
+  private warned = false;
   private timer: ReturnType<typeof setTimeout> | undefined;
 
-  constructor(private readonly isWanted: () => boolean, private readonly skip: (letter: T) => void) {}
+  /** onFull is called once, when the limit is first reached. */
+  constructor(private readonly isWanted: () => boolean, private readonly skip: (letter: T) => void, private readonly onFull: () => void) {}
 
   add(letter: T, size: number): void {
     this.window.set(letter, { size, since: performance.now() });
@@ -66,7 +68,12 @@ export class LookAhead<T> {
     this.timer = undefined;
     const { skipped } = this;
     for (const [letter, { size, since }] of this.window) {
-      if (performance.now() - since < patience || skipped.count >= maxCount || skipped.bytes + size > maxBytes) break;
+      if (performance.now() - since < patience) break;
+      if (skipped.count >= maxCount || skipped.bytes + size > maxBytes) {
+        if (!this.warned) this.onFull();
+        this.warned = true;
+        break;
+      }
       this.remove(letter);
       this.outside.set(letter, size);
       skipped.count++;

@@ -161,7 +161,7 @@ test('offers are refused without being asked for, and beyond a number', async ()
   assert.deepEqual(said, ['have', 'cancel', 'have', 'cancel', 'have', 'cancel']); // its first part does not fit
 });
 
-test('a transfer without progress makes room: for its sender after two minutes, and for others after a day', async () => {
+test('a transfer without progress makes room for any sender after two minutes, and ends after a day', async () => {
   const [start, minute, day] = [1_000_000, 60_000, 24 * 3600 * 1000];
   mock.timers.enable({ apis: ['Date'], now: start });
   const steps: FileProgress[] = [];
@@ -174,9 +174,9 @@ test('a transfer without progress makes room: for its sender after two minutes, 
     return { refused: said.at(-1) === 'cancel', ended: steps.filter((p) => p.error?.code === 'timeout').length };
   };
   for (const from of 'aaaabbbbccccdddd') await offer(from, 0);
-  const results = [await offer('a', 2 * minute - 1), await offer('a', 2 * minute), await offer('e', day - 1), await offer('e', day)];
+  const results = [await offer('a', 2 * minute - 1), await offer('a', 2 * minute), await offer('e', 2 * minute), await offer('e', day)];
   mock.timers.reset();
-  assert.deepEqual(results, [{ refused: true, ended: 0 }, { refused: false, ended: 1 }, { refused: true, ended: 1 }, { refused: false, ended: 16 }]);
+  assert.deepEqual(results, [{ refused: true, ended: 0 }, { refused: false, ended: 1 }, { refused: false, ended: 2 }, { refused: false, ended: 16 }]);
 });
 
 test('a file passes letters that neither side reads', async () => {

@@ -28,6 +28,7 @@ test('a stored letter has the time at which the relay accepted it', async (t) =>
 test('WAITED concerns one letter, and cannot date it later than now', async (t) => {
   const { relay, client } = await withFakeRelay(t);
   const letters = collect(client, 'message');
+  await client.connect();
   const conn = await relay.conn();
   mock.timers.enable({ apis: ['Date'], now: Date.now() });
   for (const since of [1000n, undefined, 2n ** 64n - 1n]) {

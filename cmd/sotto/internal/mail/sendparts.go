@@ -114,7 +114,7 @@ func whyRefused(err error) string {
 	case errors.Is(err, client.ErrFileLimit):
 		return "it exceeds the recipient's --max-file or --max-dir; send it again when they have raised the limit"
 	case errors.Is(err, client.ErrFileRoom):
-		return "the recipient has too many transfers in progress; send it again later"
+		return "the recipient has too many transfers in progress; send it again in two minutes, when stalled ones give way"
 	case errors.Is(err, client.ErrFileDamaged):
 		return "what arrived does not match the file's checksum; send it again"
 	case errors.Is(err, client.ErrFileStalled):

@@ -36,11 +36,16 @@ type Event struct {
 	Err  error
 }
 
-// hasRoom reports whether the limits allow another download from a sender.
-func (p *Policy) hasRoom(active map[key]*download, from crypto.PublicKey) bool {
+// hasRoom reports whether the limits allow another download from a sender, not counting except,
+// which may be nil.
+func (p *Policy) hasRoom(active map[key]*download, from crypto.PublicKey, except *download) bool {
 	isStranger := func(k crypto.PublicKey) bool { return p.Known != nil && !p.Known(k) }
-	own, strangers := 0, 0
-	for k := range active {
+	all, own, strangers := 0, 0, 0
+	for k, d := range active {
+		if d == except {
+			continue
+		}
+		all++
 		if k.peer == from {
 			own++
 		}
@@ -48,5 +53,5 @@ func (p *Policy) hasRoom(active map[key]*download, from crypto.PublicKey) bool {
 			strangers++
 		}
 	}
-	return own < p.PerSender && len(active) < p.Transfers && (!isStranger(from) || strangers < p.Transfers/2)
+	return own < p.PerSender && all < p.Transfers && (!isStranger(from) || strangers < p.Transfers/2)
 }

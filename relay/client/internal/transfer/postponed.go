@@ -30,7 +30,8 @@ type postponement struct {
 // postpone ends a transfer for a temporary reason. If the file may have been left at the relay, it
 // stays there, and what has been written of it is kept.
 func (r *receiver) postpone(d *download, why error) {
-	if d.stored == nil || r.policy.DiscardUnsaved && !errors.Is(why, ErrLater) && !errors.Is(why, ErrTooMany) {
+	unsaved := !errors.Is(why, ErrLater) && !errors.Is(why, ErrTooMany) && !errors.Is(why, ErrStalled)
+	if d.stored == nil || r.policy.DiscardUnsaved && unsaved {
 		r.fail(d, why)
 		return
 	}

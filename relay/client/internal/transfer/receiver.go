@@ -48,6 +48,7 @@ type download struct {
 
 	// Until the policy has decided.
 	firstPart    []byte
+	inherited    string             // the path of a partial file, or ""; see takeOver
 	offer        *Message           // the latest copy of part 0, not acknowledged yet
 	cancelPolicy context.CancelFunc // cancels the context of Policy.Accept
 
@@ -183,35 +184,14 @@ func (r *receiver) handleOffer(k key, m *Message, p *crypto.TransferPart) {
 		r.history.set(k, outcome{offer: m.Header.ID})
 		r.sendReason(d, ErrDamaged)
 		r.sendOp(d.sender, k, crypto.TransferCancel)
-	case !r.makeRoom(k.peer):
+	case r.takeOver(d) || r.makeRoom(k.peer):
+		r.askPolicy(d)
+	default:
 		if d.stored != nil {
 			r.crowdedIn = m.Session
 		}
 		r.postpone(d, ErrTooMany)
-	default:
-		r.askPolicy(d)
 	}
-}
-
-// abandonedAfter is how long a transfer may make no progress before it yields its slot to another of its sender.
-const abandonedAfter = 2 * time.Minute
-
-// makeRoom reports whether a sender may begin another transfer. A sender that was killed has cancelled
-// nothing, and would otherwise be locked out by its own transfers until they expire.
-func (r *receiver) makeRoom(from crypto.PublicKey) bool {
-	if r.policy.hasRoom(r.active, from) {
-		return true
-	}
-	var idlest *download
-	for k, d := range r.active {
-		if k.peer == from && d.file != nil && d.stored == nil && (idlest == nil || d.progressed.Before(idlest.progressed)) {
-			idlest = d
-		}
-	}
-	if idlest != nil && time.Since(idlest.progressed) >= abandonedAfter {
-		r.fail(idlest, ErrStalled)
-	}
-	return r.policy.hasRoom(r.active, from)
 }
 
 // askPolicy activates a download. In the background, it calls Policy.Accept and opens the file.
@@ -227,7 +207,11 @@ func (r *receiver) askPolicy(d *download) {
 		dir, err := r.policy.Accept(ctx, offer)
 		v := decision{download: d, temporary: err == nil || errors.Is(err, ErrLater)}
 		// After a cancellation, the partial file may belong to another offer of the same transfer.
-		if v.err = cmp.Or(err, ctx.Err()); v.err == nil {
+		v.err = cmp.Or(err, ctx.Err())
+		if d.inherited != "" {
+			placeInherited(d.inherited, dir, v.err)
+		}
+		if v.err == nil {
 			v.file, v.err = openPartial(ctx, dir, d.key, d.layout)
 		}
 		select {

@@ -315,7 +315,7 @@ func TestPositionIsReportedForSeveralParts(t *testing.T) {
 	})
 }
 
-func TestAbandonedTransfersYieldToTheirSender(t *testing.T) {
+func TestAbandonedTransfersYield(t *testing.T) {
 	run(t, func(t *testing.T, r *network) {
 		alice, bob := testenv.NumberedIdentity(1), testenv.NumberedIdentity(2)
 		b := r.receiver(bob, func(n *node) { n.policy.PerSender, n.policy.Transfers = 2, 2 })
@@ -327,8 +327,6 @@ func TestAbandonedTransfersYieldToTheirSender(t *testing.T) {
 		require.ErrorIs(t, a.sendFile(t.Context(), bob.Public(), source("early", content(2))), ErrTooMany)
 
 		time.Sleep(abandonedAfter)
-		eve := r.receiver(testenv.NumberedIdentity(3), nil)
-		require.ErrorIs(t, eve.sendFile(t.Context(), bob.Public(), source("other", content(2))), ErrTooMany)
 		require.NoError(t, a.sendFile(t.Context(), bob.Public(), source("late", content(2))))
 		require.Equal(t, []string{"hidden", "late"}, b.saved(), "only one transfer has yielded")
 	})

@@ -11,6 +11,7 @@ package transfer
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"log/slog"
 	"time"
@@ -27,7 +28,7 @@ var (
 	ErrCancelled = errors.New("client: the transfer was cancelled by the other side")
 	ErrStalled   = errors.New("client: the transfer has stalled")
 	ErrDamaged   = errors.New("client: the file does not match its announced size or checksum")
-	ErrTooMany   = errors.New("client: too many file transfers are in progress; try again later")
+	ErrTooMany   = errors.New("client: too many file transfers are in progress; try again in two minutes, when stalled ones give way")
 	ErrDuplicate = errors.New("client: a transfer with this id is under way")
 	ErrLater     = errors.New("client: left for later")
 
@@ -144,12 +145,15 @@ type key struct {
 type Manager struct {
 	out *sender
 	in  *receiver
+	run [4]byte // see NewID
 }
 
 // New returns a Manager that works until ctx is done. All fields of the policy except Known
 // must be set.
 func New(ctx context.Context, link Link, policy Policy, logger *slog.Logger) *Manager {
-	return &Manager{newSender(ctx, link), newReceiver(ctx, link, policy, logger)}
+	m := &Manager{out: newSender(ctx, link), in: newReceiver(ctx, link, policy, logger)}
+	_, _ = rand.Read(m.run[:]) // never fails
+	return m
 }
 
 // Restore loads the completed transfers from a store, and records later ones there. It must be

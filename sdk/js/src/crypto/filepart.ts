@@ -4,7 +4,7 @@
 //              beginning with u16 length ‖ JSON {name, size, sha256}
 //   FILE_CTL   transfer 16 ‖ op u8 ‖ for have: index u32
 
-import { type Bytes, concat, fromUTF8, u16, u32, utf8, view } from '../bytes.js';
+import { type Bytes, concat, equal, fromUTF8, u16, u32, utf8, view } from '../bytes.js';
 import { malformed } from '../errors.js';
 import { type Content, ContentType, isFileName } from './content.js';
 
@@ -106,4 +106,12 @@ export class Layout {
     return this.first <= this.size && p.index < this.parts && p.last === (p.index === this.parts - 1) &&
       p.data.length === this.offset(p.index + 1) - this.offset(p.index);
   }
+}
+
+/** Ends a transfer id whose bytes 8 to 11 name the run of its sender (spec native.md, "Files"). */
+export const runMarker = Uint8Array.of(0x61, 0x6e, 0x65, 0x77); // "anew"
+
+/** Reports whether two transfer ids are known to be from different runs. */
+export function areOfDifferentRuns(a: Bytes, b: Bytes): boolean {
+  return [a, b].every((id) => equal(id.subarray(12), runMarker)) && !equal(a.subarray(8), b.subarray(8));
 }
