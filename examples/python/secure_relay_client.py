@@ -22,7 +22,7 @@ import sys
 import tempfile
 import time
 from pathlib import Path
-from typing import Any, Dict, Iterator
+from typing import Any, Awaitable, Callable, Dict, Iterator
 from weakref import WeakValueDictionary, finalize
 
 from nacl.exceptions import CryptoError
@@ -48,6 +48,7 @@ TLS_PORT = 8443  # where TLS is the default
 ANSWER_INTERVAL = 10  # seconds between answers to one peer's key announcements
 BRIEF_WAIT = 2.0  # seconds to wait for an answer that the client can do without
 KEY_FILE_VERSION = 1
+UNREADABLE = "unreadable"  # the nonce of a notice that a message could not be read
 
 log = logging.getLogger(__name__)
 
@@ -124,6 +125,7 @@ class _KeyFile:
         self.path = folder / f"{re.sub('[^A-Za-z0-9]', '_', addr[:32])}-{digest[:32]}.json"
         self.private = PrivateKey.generate()
         self.peers: dict[str, PublicKey] = {}
+        self.changed: set[str] = set()  # see _Peers
         self._failed = False
         self.is_new = not self._read()
         if self.is_new:
@@ -133,8 +135,11 @@ class _KeyFile:
         if sys.platform != "win32" and self.path.stat().st_mode & 0o077:
             log.warning("other users have access to the private key in %s; run chmod 600 on it", self.path)
 
-    def update(self, peer: str, key: PublicKey | None) -> None:
-        """Adds a peer's key unless the file has one, or removes it. A failure is logged, once."""
+    def update(self, peer: str, key: PublicKey | None, changed: bool = False) -> None:
+        """Adds a peer's key unless the file has one, or removes it, and notes whether it has shown another.
+
+        A failure is logged, once.
+        """
         try:
             with self._locked():
                 self._read()
@@ -142,6 +147,7 @@ class _KeyFile:
                     self.peers.pop(peer, None)
                 else:
                     self.peers.setdefault(peer, key)
+                self.changed = self.changed | {peer} if changed else self.changed - {peer}
                 self._write()
         except (OSError, ValueError) as error:
             if not self._failed:
@@ -185,13 +191,14 @@ class _KeyFile:
         if b64(bytes(private.public_key)) != stored["public_key"]:
             raise ValueError("its private and public keys do not match")
         self.peers = {peer: PublicKey(base64.b64decode(key, validate=True)) for peer, key in stored["peers"].items()}
+        self.changed = set(stored.get("changed", [])) & set(self.peers)
         self.private = private
 
     def _write(self) -> None:
         stored = {
             "version": KEY_FILE_VERSION, **self._owner,
             "private_key": b64(bytes(self.private)), "public_key": b64(bytes(self.private.public_key)),
-            "peers": {peer: b64(bytes(key)) for peer, key in self.peers.items()},
+            "peers": {peer: b64(bytes(key)) for peer, key in self.peers.items()}, "changed": sorted(self.changed),
         }
         descriptor, temporary = tempfile.mkstemp(".tmp", dir=self.path.parent)  # with mode 0600
         try:
@@ -205,13 +212,15 @@ class _KeyFile:
 
 
 def _open_key_file(keep_keys: bool | str | os.PathLike[str], relay: str, addr: str) -> _KeyFile | None:
+    cost = "it cannot read what was sent to it between runs, and peers who know an earlier key refuse it"
     try:
-        folder = _key_folder(keep_keys)
-        return _KeyFile(folder, relay, addr) if folder else None
+        if folder := _key_folder(keep_keys):
+            return _KeyFile(folder, relay, addr)
+        log.info("the key of %r is not kept, so %s", addr, cost)
     except (OSError, RuntimeError) as error:  # RuntimeError: there is no home folder
-        log.warning("cannot keep the key of %r (%s), so peers who know an earlier one will refuse it; "
-                    "set SOTTO_PYTHON_KEYS to a writable folder, or to off", addr, error)
-        return None
+        log.warning("cannot keep the key of %r (%s), so %s; set SOTTO_PYTHON_KEYS to a writable folder, or to off",
+                    addr, error, cost)
+    return None
 
 
 def _log_problem(event: Message) -> None:
@@ -219,6 +228,8 @@ def _log_problem(event: Message) -> None:
         log.warning("the relay refused a message: %r", event.get("msg"))
     elif event["t"] == "unreadable":
         log.warning("cannot read a message from %r: %s", event["from"], event["text"])
+    elif event["t"] == "lost":
+        log.warning("%r could not read the message %r, because a key has changed", event["from"], event["id"])
 
 
 def _log_unhandled(events: asyncio.Queue[Message | None]) -> None:
@@ -245,7 +256,7 @@ class _Peers:
         self._file = file
         self.keys: dict[str, PublicKey] = dict(file.peers) if file else {}
         self.unconfirmed = set(self.keys)  # peers who may have a new key by now
-        self.changed: set[str] = set()  # peers who last presented another key than the one in keys
+        self.changed = set(file.changed if file else ())  # peers who last presented another key than that in keys
         self.refusing: set[str] = set()  # peers who last said that they remember another key for us
         self.asked: set[str] = set()  # peers who have our key and owe us theirs
         self.offline: set[str] = set()  # those of them for whom the relay has stored our key
@@ -268,10 +279,16 @@ class _Peers:
         if sender not in self.keys and len(self.keys) >= MAX_PEERS:
             raise ValueError("too many peers; call forget() for those you no longer need")
         self.keys[sender] = key
-        self.changed.discard(sender)
+        self._set_changed(sender, False)
         self.refusing.discard(sender)
         if self._file and len(self._file.peers) < MAX_SAVED:
             self.save(sender)
+
+    def _set_changed(self, peer: str, changed: bool) -> None:
+        """A later run must know too, or it would leave messages for the old key at the relay."""
+        if self._file and peer in self._file.peers and changed != (peer in self.changed):
+            self._file.update(peer, self.keys[peer], changed)
+        (self.changed.add if changed else self.changed.discard)(peer)
 
     def save(self, peer: str) -> None:
         if self._file and peer not in self._file.peers:
@@ -291,7 +308,7 @@ class _Peers:
         if pub and live:
             self.unconfirmed.discard(sender)
         if pub and sender in self.keys and PublicKey(base64.b64decode(pub, validate=True)) != self.keys[sender]:
-            self.changed.add(sender)
+            self._set_changed(sender, True)
             self.asked.discard(sender)
             self.answered.pop(sender, None)  # a refusal may replace an answer that is not written yet
             return True
@@ -326,6 +343,7 @@ class _Connection:
         self.events: asyncio.Queue[Message | None] = asyncio.Queue(MAX_EVENTS)
         self.registered = False
         self.closed = False  # by the application
+        self.dispatching = False  # run() is handling an event
         self.has_sent = False  # a message of the application
         self.replies: dict[str, Message] = {}  # by recipient, until the backlog has been read
         self.error: str | None = None
@@ -368,7 +386,7 @@ class _Connection:
         else:
             self.replies[message["to"]] = message
 
-    async def read_refusals(self, reader: asyncio.StreamReader) -> None:
+    async def read_refusals(self, reader: asyncio.StreamReader, receive: Callable[[Message], Awaitable[None]]) -> None:
         """Makes one last request, and reads up to its answer, so that the relay has seen all that was sent."""
         await asyncio.sleep(self._due + self._interval - time.monotonic())
         self.writer.write(encode_message({"t": "capabilities"}))
@@ -376,7 +394,8 @@ class _Connection:
             message = await read_message(reader)
             if message["t"] == "capabilities" or message.get("msg") == "unknown type":
                 return
-            self.events.put_nowait(message)
+            with contextlib.suppress(RelayError):  # it is too late to reply
+                await receive(message)
 
     def end(self, error: str) -> None:
         self.writer.close()
@@ -435,7 +454,7 @@ class SecureRelayClient:
         raise NotImplementedError("a message has arrived; set on_message to receive it")
 
     def on_event(self, event: Message) -> Any:
-        """Receives everything else: event["t"] is "ack", "queued", "error" or "unreadable"."""
+        """Receives everything else: event["t"] is "ack", "queued", "error", "unreadable" or "lost"."""
         _log_problem(event)
 
     async def connect(self) -> None:
@@ -473,11 +492,13 @@ class SecureRelayClient:
             if connection.events.empty():
                 connection.check()
             event = await connection.events.get()
+            connection.dispatching = True
             try:
                 if event is not None:
                     await self._dispatch(connection, event)
             except Exception:
                 log.exception("a message handler failed")
+            connection.dispatching = False
 
     async def send(self, to: str, data: bytes | str, *, id: str | None = None) -> None:
         """Encrypts data and writes it to the relay. A str is sent as UTF-8.
@@ -508,8 +529,7 @@ class SecureRelayClient:
                 raise TimeoutError(f"not sent: {to!r} is offline, and {MAX_HELD} messages already wait for keys")
             else:
                 if to not in self._held:
-                    log.warning("%r is offline and its key is not known yet, so messages to it wait in this "
-                                "program; keep it running until %r has connected, or await flush()", to, to)
+                    self._report_held(to)
                 self._held.setdefault(to, []).append((data, id))
 
     @property
@@ -537,7 +557,7 @@ class SecureRelayClient:
         if connection is None or reading is None:
             return
         if self._held and not connection.closed:
-            log.warning("%d messages are not sent yet: their recipients have not been online", self.unsent)
+            self._report_unsent()
         connection.closed = True
         reason = "the client is closed; call connect()"
         connection.stop(reason)
@@ -545,7 +565,7 @@ class SecureRelayClient:
         try:
             await asyncio.wait([reading])
         finally:
-            _log_unhandled(connection.events)
+            self._report_unhandled(connection.events)
             connection.end(reason)
         await asyncio.wait([reading, *self._releasing])
         try:
@@ -554,6 +574,16 @@ class SecureRelayClient:
             connection.writer.transport.abort()
         except OSError:
             pass  # it was broken already
+
+    def _report_held(self, peer: str) -> None:
+        log.warning("%r is offline and its key is not known yet, so messages to it wait in this "
+                    "program; keep it running until %r has connected, or await flush()", peer, peer)
+
+    def _report_unsent(self) -> None:
+        log.warning("%d message(s) are not sent yet: their recipients have not been online", self.unsent)
+
+    def _report_unhandled(self, events: asyncio.Queue[Message | None]) -> None:
+        _log_unhandled(events)
 
     def _current(self) -> _Connection:
         if self._connection is None:
@@ -703,7 +733,8 @@ class SecureRelayClient:
         except asyncio.CancelledError:  # by close(), or by asyncio.run() when the program ends
             if connection.has_sent:
                 with contextlib.suppress(Exception):
-                    await asyncio.wait_for(connection.read_refusals(reader), BRIEF_WAIT)
+                    last = connection.read_refusals(reader, lambda message: self._receive(connection, message))
+                    await asyncio.wait_for(last, BRIEF_WAIT)
             raise
         except Exception as error:  # reported to everyone who uses the connection
             reason = message.get("msg") or ("closed by the relay" if isinstance(error, EOFError) else str(error))
@@ -726,12 +757,16 @@ class SecureRelayClient:
             try:
                 await self._open(connection, message)
             except (CryptoError, ValueError, TypeError) as error:
-                await connection.events.put({"t": "unreadable", "from": message["from"], "text": str(error)})
+                id = {"id": message["id"]} if message.get("ct") and "id" in message else {}
+                await connection.events.put({"t": "unreadable", "from": message["from"], "text": str(error), **id})
 
     async def _open(self, connection: _Connection, message: Message) -> None:
         sender, pub = message["from"], message.get("pub")
         if not pub and not message.get("ct") and message.get("nonce"):
-            self._note_refusal(sender, message["nonce"])
+            if message["nonce"] == UNREADABLE and "id" in message:
+                await connection.events.put({"t": "lost", "from": sender, "id": message["id"]})
+            else:
+                self._note_refusal(sender, message["nonce"])
             return
         is_announcement = pub and not message.get("ct")
         if self._peers.note_claim(sender, pub, live=connection.registered) and is_announcement:
@@ -755,6 +790,7 @@ class SecureRelayClient:
         result = self.on_message(event["from"], event["plaintext"]) if is_message else self.on_event(event)
         if inspect.isawaitable(result):
             await result
-        if is_message and "id" in event:
+        if event["t"] in ("deliver", "unreadable") and "id" in event:
+            answer = {"t": "ack"} if is_message else {"t": "send", "pub": "", "nonce": UNREADABLE, "ct": ""}
             with contextlib.suppress(RelayError):  # run() reports it after the remaining events
-                await connection.write({"t": "ack", "to": event["from"], "id": event["id"]})
+                await connection.write({**answer, "to": event["from"], "id": event["id"]})
