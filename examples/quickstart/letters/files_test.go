@@ -27,6 +27,8 @@ func Example_files() {
 		}
 	})
 	defer carol.Close()
+	// 64 MiB of unread letters, from anybody, would stop the files.
+	go carol.Handle(ctx, func(context.Context, *client.Letter) error { return client.ErrDiscarded })
 
 	check(alice.SendFilePath(ctx, carol.Key(), "photo.jpg"))
 	for file, err := range carol.ReceivedFiles(ctx) {

@@ -65,6 +65,12 @@ export type Protection = 'sealed' | 'encrypted' | 'signed' | 'legacy' | 'unsigne
 
 /** An incoming message. */
 export class Letter {
+  /**
+   * When the relay accepted the message, if it has waited there, and otherwise when it arrived. It is never
+   * later than the arrival. The relay's time is its unverified word, and an older relay does not tell it.
+   */
+  readonly time: Date;
+
   constructor(
     /** The sender's key. `protection` tells whether it is authenticated. */
     readonly from: Key,
@@ -74,12 +80,10 @@ export class Letter {
     private readonly content: Content,
     /** The suite of a `sealed` message. Only 3 is post-quantum. */
     readonly suite?: Suite,
-    /**
-     * When the relay accepted the message, if it has waited there, and otherwise when it arrived. It is never
-     * later than the arrival. The relay's time is its unverified word, and an older relay does not tell it.
-     */
-    readonly time: Date = new Date(),
-  ) {}
+    time = new Date(),
+  ) {
+    this.time = time;
+  }
 
   /** The type of the content. */
   get type(): 'text' | 'json' | 'file' | 'raw' {
