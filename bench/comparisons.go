@@ -26,11 +26,12 @@ var (
 	memoryTable  = &table{"memory", "Memory of an idle connection", "", "NATS"}
 	logTable     = &table{"logs", "Logs beside JetStream", "server", "NATS"}
 	logCostTable = &table{"logcosts", "Logs beside other baselines", "server", "baseline"}
+	pageTable    = &table{"pages", "Reading a feed from its end", "", "baseline"}
 	peakTable    = &table{"peaks", "Readers on a small relay", "", "limit"}
 	groupTable   = &table{"groups", "What membership costs", "", ""}
 	directTable  = &table{"", "Direct paths", "", "relay"}
 
-	tables = []*table{clientTable, shareTable, directTable, routingTable, memoryTable, logTable, logCostTable, peakTable, groupTable}
+	tables = []*table{clientTable, shareTable, directTable, routingTable, memoryTable, logTable, logCostTable, pageTable, peakTable, groupTable}
 )
 
 const latencyUnit = "µs, lower is better"
@@ -200,6 +201,28 @@ var comparisons = []comparison{
 	}},
 	{logCostTable, "ms", historyRestart(0.1), []row{
 		{"history of 5 million entries, restart", historyRestart(1)},
+	}},
+
+	{pageTable, "ms", withFeed(inMemory, false, latestTime), []row{
+		{"pages, the latest 50, in memory", withFeed(inMemory, true, latestTime)},
+	}},
+	{pageTable, "ms", withFeed(onDisk, false, latestTime), []row{
+		{"pages, the latest 50, on disk", withFeed(onDisk, true, latestTime)},
+	}},
+	{pageTable, "ms", withFeed(inPostgres, false, latestTime), []row{
+		{"pages, the latest 50, in PostgreSQL", withFeed(inPostgres, true, latestTime)},
+	}},
+	{pageTable, "KB", withFeed(onDisk, false, latestDownload), []row{
+		{"pages, a newcomer's download", withFeed(onDisk, true, latestDownload)},
+	}},
+	{pageTable, "s", withFeed(inMemory, true, forwards), []row{
+		{"pages, all of them, in memory", withFeed(inMemory, true, backwards)},
+	}},
+	{pageTable, "s", withFeed(onDisk, true, forwards), []row{
+		{"pages, all of them, on disk", withFeed(onDisk, true, backwards)},
+	}},
+	{pageTable, "s", withFeed(inPostgres, true, forwards), []row{
+		{"pages, all of them, in PostgreSQL", withFeed(inPostgres, true, backwards)},
 	}},
 
 	{peakTable, "MiB", memoryLimit(512), []row{

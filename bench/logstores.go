@@ -28,8 +28,13 @@ type sottoGroup struct {
 }
 
 // startGroup starts a relay, and makes a group of the first n users.
-func startGroup(t *trial, n int) (g *sottoGroup, err error) {
-	if err := startSotto(t, "ws", "", "--data", "data", "--limits", "off", "--limit", "log-entries=10000000", "--limit", "log-bytes=4GB"); err != nil {
+func startGroup(t *trial, n int) (*sottoGroup, error) {
+	return startGroupWith(t, n, []string{"--data", "data"})
+}
+
+// startGroupWith is startGroup for the store that the flags select.
+func startGroupWith(t *trial, n int, flags []string) (g *sottoGroup, err error) {
+	if err := startSotto(t, "ws", "", append(flags, "--limits", "off", "--limit", "log-entries=10000000", "--limit", "log-bytes=4GB")...); err != nil {
 		return nil, err
 	}
 	g = &sottoGroup{t: t}

@@ -60,14 +60,23 @@ func main() {
 	}
 }
 
+// show prints the last 50 messages, and then the new ones.
 func show(ctx context.Context, chat *history.Log) {
-	for e, err := range chat.Read(ctx, history.Cursor{}) {
-		if must(e, err).Gap {
-			fmt.Println("(some messages are missing)")
-		}
-		for _, item := range e.Items {
-			fmt.Printf("%s %.8s: %q\n", e.Time.Format("15:04"), e.From, item)
-		}
+	page := must(chat.Latest(ctx, 50))
+	for _, e := range page.Entries {
+		printEntry(e)
+	}
+	for e, err := range chat.Read(ctx, page.Cursor()) {
+		printEntry(must(e, err))
+	}
+}
+
+func printEntry(e *history.Entry) {
+	if e.Gap {
+		fmt.Println("(some messages are missing)")
+	}
+	for _, item := range e.Items {
+		fmt.Printf("%s %.8s: %q\n", e.Time.Format("15:04"), e.From, item)
 	}
 }
 

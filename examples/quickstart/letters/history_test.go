@@ -21,15 +21,15 @@ func Example_history() {
 	// Bob may come days later. He needs only the group's owner and ID.
 	bobsChat, err := history.Open(ctx, bob.Group(group.Owner(), group.ID()), "chat", nil)
 	check(err)
-	var cursor history.Cursor // the start; it marshals as text, so save it to resume from there
-	for e, err := range bobsChat.Read(ctx, cursor) {
-		check(err)
-		for _, item := range e.Items {
-			fmt.Println(string(item)) // hi, all
-		}
-		if cursor = e.Cursor(); e.CaughtUp {
-			break // otherwise the loop waits for new entries
+	page, err := bobsChat.Latest(ctx, 50) // to scroll up, call page.Earlier(ctx, 50) while page.More
+	check(err)
+	for _, e := range page.Entries {
+		fmt.Printf("%s\n", e.Items) // [hi, all]
+	}
+	for e, err := range bobsChat.Read(ctx, page.Cursor()) { // what is newer
+		if check(err); e.CaughtUp { // show e like the others; without the break, the loop waits for more
+			break
 		}
 	}
-	// Output: hi, all
+	// Output: [hi, all]
 }

@@ -61,11 +61,13 @@ var binDir = sync.OnceValue(func() string {
 	return ""
 })
 
+const notInstalled = "PostgreSQL is not installed: initdb is neither on PATH nor in /usr/lib/postgresql"
+
 // Require skips or fails the test if PostgreSQL is not installed.
 func Require(t testing.TB) {
 	t.Helper()
 	if binDir() == "" {
-		missing(t, "PostgreSQL is not installed: initdb is neither on PATH nor in /usr/lib/postgresql")
+		missing(t, notInstalled)
 	}
 }
 
@@ -123,6 +125,18 @@ var schemas atomic.Int64
 
 // Schema returns a schema name that this process has not used yet.
 func Schema() string { return fmt.Sprintf("test_%d", schemas.Add(1)) }
+
+// Launch starts a server outside of a test, and returns the function that removes it.
+func Launch(o *Options) (_ *Server, remove func(), err error) {
+	if binDir() == "" {
+		return nil, nil, errors.New(notInstalled)
+	}
+	s, err := create(o, copyTemplate)
+	if err != nil {
+		return nil, nil, err
+	}
+	return s, s.remove, nil
+}
 
 // New starts a server that is removed at the end of the test.
 func New(t testing.TB, o *Options) *Server {

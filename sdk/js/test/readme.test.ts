@@ -74,10 +74,9 @@ test('the examples of the guide on history do what it says', async (t) => {
   const [client, friend] = [await newClient(relay), await newClient(relay)];
   t.after(() => Promise.all([client.close(), friend.close()]));
   t.after(() => rmSync(dir, { recursive: true }));
-  writeFileSync(`${dir}/main.mjs`, `${imports}\nexport default async (client, friend, console, localStorage) => {${body}};`);
-  const [said, items] = [[] as string[], new Map<string, string>()];
+  writeFileSync(`${dir}/main.mjs`, `${imports}\nexport default async (client, friend, console) => {${body}};`);
+  const said: string[] = [];
   const note = (...words: string[]) => said.push(words.join(' '));
-  const localStorage = { getItem: (name: string) => items.get(name) ?? null, setItem: (name: string, value: string) => items.set(name, value) };
-  for (let run = 0; run < 2; run++) await (await import(`${dir}/main.mjs`)).default(client, friend.key, { log: note, error: note }, localStorage);
-  assert.deepEqual(said, [`${client.key} hi, all`, 'milk', `${client.key} hi, all`, 'milkmilk']);
+  for (let run = 0; run < 2; run++) await (await import(`${dir}/main.mjs`)).default(client, friend.key, { log: note, error: note });
+  assert.deepEqual(said, [`${client.key} hi, all`, 'milk', `${client.key} hi, all`, `${client.key} hi, all`, 'milkmilk']);
 });

@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -43,16 +44,20 @@ func keys(numbers []string) (all []crypto.PublicKey) {
 	return all
 }
 
+var dropped atomic.Int64
+
 type peer struct {
 	client *client.Client
 	group  *client.Group
 	sub    *client.Subscription
+	gaps   int // that read has met
 }
 
 func main() {
 	p := &peer{client: must(client.New(context.Background(), &client.Config{
 		Identity: identity(os.Args[2]), Dial: tcp.Dialer(os.Args[1], brep.Framing{}, nil), Store: inbox.NewMemoryState(nil),
 		Groups:     func(crypto.PublicKey, crypto.GroupID) bool { return true },
+		Trace:      &client.Trace{Dropped: func(crypto.PublicKey, error) { dropped.Add(1) }},
 		BackoffMin: 20 * time.Millisecond, BackoffMax: 200 * time.Millisecond,
 		Logger: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	}))}
@@ -112,6 +117,8 @@ func (p *peer) do(ctx context.Context, command string, args []string) (answer st
 		}
 	case "read":
 		return p.read(ctx)
+	case "faults":
+		answer = fmt.Sprintf("%d gaps, %d dropped", p.gaps, dropped.Load())
 	default:
 		panic("unknown command " + command)
 	}
@@ -140,6 +147,9 @@ func (p *peer) read(ctx context.Context) (string, error) {
 	for e, err := range log.Read(ctx, history.Cursor{}) {
 		if err != nil {
 			return "", err
+		}
+		if e.Gap {
+			p.gaps++
 		}
 		if items = append(items, e.Items...); e.CaughtUp {
 			break
