@@ -26,9 +26,9 @@ func Example_history() {
 	for _, e := range page.Entries {
 		fmt.Printf("%s\n", e.Items) // [hi, all]
 	}
-	for e, err := range bobsChat.Read(ctx, page.Cursor()) { // what is newer
-		if check(err); e.CaughtUp { // show e like the others; without the break, the loop waits for more
-			break
+	for e, err := range bobsChat.Read(ctx, page.Cursor()) { // newer entries, and deletions
+		if check(err); e.CaughtUp {
+			break // an application shows e, and goes on waiting
 		}
 	}
 	// Output: [hi, all]
