@@ -97,7 +97,7 @@ test('an author or an admin deletes an entry for everybody', async (t) => {
 
   for (const bad of ['', '?', kept.slice(1), 7]) await assert.rejects(anns.delete(bad as string), { code: 'malformed' });
   await assert.rejects((await openLog(w.ann.client, w.ann.group, 'other')).delete(kept), /another log/);
-  await assert.rejects(anns.delete(`${kept.slice(0, 26)}AA${kept.slice(28)}`), { code: 'not-found' });
+  await assert.rejects(anns.delete(`${kept.slice(0, 26)}BA${kept.slice(28)}`), { code: 'not-found' });
 });
 
 test("an omission between a writer's sessions is a gap, and so is a snapshot that overstates a number", async (t) => {
