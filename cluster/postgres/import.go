@@ -9,6 +9,7 @@ import (
 	"math"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/sotto-relay/sotto/cluster"
 	"github.com/sotto-relay/sotto/inbox"
@@ -88,6 +89,9 @@ func (im *importer) run(from Source) error {
 	if err == nil {
 		_, err = im.conn.Exec(im.ctx, `
 			SELECT setval(s, greatest(nextval(s), $1)) FROM pg_get_serial_sequence('entries', 'seq') s`, im.lastSeq)
+		if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == codeInsufficientPrivilege {
+			return fmt.Errorf("%s; import as the owner of the schema, or grant UPDATE on that sequence", e.Message)
+		}
 	}
 	if err == nil {
 		// On its own, or the server would commit although the client has gone during the INSERT.

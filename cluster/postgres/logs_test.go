@@ -223,6 +223,12 @@ func TestUpgradeOfSchema(t *testing.T) {
 		n, _, err := db.Inbox().Count(t.Context(), ben)
 		require.NoError(t, err)
 		assert.Equal(t, 2, n)
+		page, _, err := store{db}.PageBefore(t.Context(), ben, 1<<60, 5, 100)
+		require.NoError(t, err)
+		assert.Equal(t, entriesOf(t, db.Inbox(), ben), page)
+		replacement := &inbox.Entry{Seq: page[1].Seq, Flags: 1, Data: []byte("-")}
+		require.NoError(t, store{db}.PutAndReplace(t.Context(), &inbox.Entry{To: ben}, inbox.Quota{Messages: 2, DropOldest: true}, []*inbox.Entry{replacement}).Err)
+		assert.Equal(t, replacement.Data, entriesOf(t, db.Inbox(), ben)[0].Data)
 		recipients, err := db.Recipients(t.Context())
 		require.NoError(t, err)
 		assert.Len(t, recipients, 3)

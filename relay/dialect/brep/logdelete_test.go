@@ -261,9 +261,8 @@ func TestDeletingWhereThereIsNoRoom(t *testing.T) {
 	})
 }
 
-// stalledReaders returns a cluster's other node, and the owner. Nothing that the node sends to a streamPeer
-// leaves it before the test reads that.
-func stalledReaders(t *testing.T) (node *smallRelay, owner *logPeer) {
+// twoNodes returns a node of a cluster, and the owner on another.
+func twoNodes(t *testing.T) (node *smallRelay, owner *logPeer) {
 	db := clustertest.New()
 	open := func() *rig {
 		return newRig(t, withLogs(nil, func(s *relay.Server) { s.Cluster, s.Limits.Unmetered = db.Node(), true }))
@@ -272,33 +271,45 @@ func stalledReaders(t *testing.T) (node *smallRelay, owner *logPeer) {
 }
 
 func TestSlowReaderGetsNoDeletedEntryFromTheTail(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		node, owner := stalledReaders(t)
-		slow, fast := node.streamPeerAt(groupMember, 1), node.logPeer(groupAdmin)
-		slowRead, fastRead := slow.follow(feed, logs.Anchor{}), fast.follow(feed, logs.Anchor{})
-		slow.catchUp(slowRead)
-		fast.catchUp(fastRead)
-		var last []logs.Entry
-		for _, text := range []string{strings.Repeat("x", 400<<10), "secret"} {
-			owner.add(feed, text)
-			last = fast.catchUp(fastRead)
+	for _, announced := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			node, owner := twoNodes(t)
+			slow, fast := node.streamPeerAt(groupMember, 1), node.logPeer(groupAdmin)
+			slowRead, fastRead := slow.follow(feed, logs.Anchor{}), fast.follow(feed, logs.Anchor{})
+			slow.catchUp(slowRead)
+			fast.catchUp(fastRead)
+			var last logs.Entry
+			for _, text := range []string{strings.Repeat("x", 400<<10), "secret"} {
+				owner.add(feed, text)
+				last = fast.catchUp(fastRead)[0]
+				synctest.Wait()
+			}
+			if announced {
+				fast.stop(fastRead) // so that nobody reads the notice into the tail
+				synctest.Wait()
+				owner.must(owner.deletion("notice", last))
+			} else { // a node commits the deletion, and fails
+				notice := owner.entry(feed, "notice")
+				e := &inbox.Entry{To: relay.Address{Realm: relay.RealmLog, Name: string(feed[:])}, ID: notice.ID, Flags: 1, Data: notice.Append(nil)}
+				with := &inbox.Entry{Seq: last.Seq, ID: anchorAt(last).ID, Flags: 1, Data: owner.replacement(last, "-").Frame}
+				require.NoError(t, node.server.Inbox.(interface {
+					PutAndReplace(context.Context, *inbox.Entry, inbox.Quota, []*inbox.Entry) inbox.Result
+				}).PutAndReplace(t.Context(), e, inbox.Quota{}, []*inbox.Entry{with}).Err)
+			}
+			owner.add(feed, "next")
 			synctest.Wait()
-		}
-		fast.stop(fastRead) // so that nobody reads the notice into the tail
-		synctest.Wait()
-		owner.must(owner.deletion("notice", last[0]))
-		synctest.Wait()
-		var got []logs.Entry
-		for len(got) < 3 {
-			got = append(got, slow.catchUp(slowRead)...)
-		}
-		require.Equal(t, "- notice", wordsOf(got[1:]))
-	})
+			var got []logs.Entry
+			for len(got) < 4 {
+				got = append(got, slow.catchUp(slowRead)...)
+			}
+			require.Equal(t, "- notice next", wordsOf(got[1:]))
+		})
+	}
 }
 
 func TestReplacementOfTheSameSizeIsNotShared(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		node, owner := stalledReaders(t)
+		node, owner := twoNodes(t)
 		owner.add(feed, "secret "+strings.Repeat("x", 100<<10))
 		old := owner.all(feed, logs.Anchor{})
 		slow, newcomer := node.streamPeerAt(groupMember, 1), node.streamPeerAt(groupAdmin, 2)
