@@ -111,6 +111,9 @@ func (s *Session) admitDeletion(f *frame.Brep) (*deletion, *group, error) {
 	if !ok || notice.ID != f.ID {
 		return nil, nil, errMalformed
 	}
+	if f.Sender != s.key {
+		return nil, nil, errSender
+	}
 	_, g, err := s.admitEntry(&notice, len(q.Notice))
 	if err == nil {
 		err = s.checkSize(len(q.Notice))
@@ -132,7 +135,7 @@ func (s *Session) admitDeletion(f *frame.Brep) (*deletion, *group, error) {
 		switch r, header, ok := parseFeedEntry(e.Frame); {
 		case !ok || header.Log != h.Log || slices.ContainsFunc(d.replacements, func(other *inbox.Entry) bool { return other.Seq == e.Seq }):
 			return nil, g, errMalformed
-		case r.Sender != s.key || f.Sender != s.key:
+		case r.Sender != s.key:
 			return nil, g, errSender
 		case len(e.Frame) > min(limit, s.maxEntry):
 			return nil, g, errReplacementSize
