@@ -1,8 +1,8 @@
 // The conversation of one group. Its log has JSON objects with the writer's `name`, the group's
-// `title` if the writer is the owner, and a message's `id` and `text`. Every entry repeats the
-// names, because old entries expire. Any other item is shown as plain text.
+// `title` and a message's `text`. Every entry repeats the names, because a newcomer reads only the
+// latest entries. Any other item is shown as plain text.
 
-import { type Entry, type Log, openLog } from '../../sdk/js/src/history/index.js';
+import { type Entry, type Log, openLog, type Page } from '../../sdk/js/src/history/index.js';
 import type { Client, Group, Key, Storage } from '../../sdk/js/src/index.js';
 import type { Note } from './note.js';
 import { serial } from './serial.js';
@@ -12,10 +12,13 @@ export const chatLog = 'chat';
 export const noteLog = 'notes';
 
 const most = { lines: 1000, keptText: 300_000, text: 4000, unsent: 100, items: 100, itemBytes: 32 << 10 };
+const pageSize = 50;
 
 export interface Line {
-  /** It begins with the author's key, because the author chooses the rest. */
+  /** Names the line in this browser. */
   id: string;
+  /** The id of its entry in the log, once that is known. */
+  entry?: string | undefined;
   /** Empty for a line that marks a gap. */
   from: Key;
   at: number; // ms since 1970
@@ -26,8 +29,11 @@ export interface Line {
 
 /** What the browser stores of a group. */
 export interface GroupRecord {
-  version: 1;
+  /** In version 1, lines have no `entry`. */
+  version: 1 | 2;
   title: string;
+  /** The title is another member's word, which the owner's replaces. */
+  secondhand?: boolean;
   names: Record<Key, string>;
   lines: Line[];
   /** The user's messages that have not come back from the log. */
@@ -35,7 +41,7 @@ export interface GroupRecord {
   cursor: string;
   unread: number;
   last: number; // the latest activity, ms since 1970
-  /** Older lines were dropped. */
+  /** The log may have messages before the first line. */
   shortened?: boolean;
   removed?: boolean;
   /** The user has looked at the group. Until then, a stranger's group is not told the user's name. */
@@ -63,12 +69,12 @@ export interface GroupHost {
 }
 
 export function newRecord(title: string): GroupRecord {
-  return { version: 1, title, names: {}, lines: [], unsent: [], cursor: '', unread: 0, last: Date.now() };
+  return { version: 2, title, names: {}, lines: [], unsent: [], cursor: '', unread: 0, last: Date.now() };
 }
 
 export function isGroupRecord(value: unknown): value is GroupRecord {
   const r = value as Partial<GroupRecord> | null;
-  return r?.version === 1 && Array.isArray(r.lines) && Array.isArray(r.unsent);
+  return (r?.version === 1 || r?.version === 2) && Array.isArray(r.lines) && Array.isArray(r.unsent);
 }
 
 /** Says why a group's log cannot be used. */
@@ -87,12 +93,18 @@ export class GroupChat {
   group: Group | undefined;
   /** Why the log is not being read. */
   problem = '';
+  /** Why earlier messages could not be loaded. */
+  pageProblem = '';
   /** The user is leaving, and needs no notice of the removal. */
   leaving = false;
   private elsewhere = false; // the problem is that the group is at another relay
   private reading: AbortController | undefined;
   private log: Log | undefined; // set once the reader has caught up
   private entry: Entry | undefined; // the latest that was read
+  private page: Page | undefined; // the earliest that was read, while the lines reach back to it
+  private paging = false;
+  private spare = 0; // so many lines beyond the limits are shown, but not stored
+  private readonly deleted = new Set<string>(); // for pages that are on their way
   private told: string | undefined; // the name that was last appended
   private readonly sending = new Set<Line>();
   private note: Promise<Note> | undefined;
@@ -101,9 +113,10 @@ export class GroupChat {
   readonly changed = serial(() => {
     const { record } = this;
     this.shorten();
-    record.cursor = this.entry?.cursor ?? record.cursor;
+    record.cursor = this.cursor;
     this.groups.options.onChange();
-    return this.groups.write('group', this, { ...record, lines: [...record.lines] });
+    const lines = record.lines.slice(excess(record.lines));
+    return this.groups.write('group', this, { ...record, lines, shortened: record.shortened || lines.length < record.lines.length });
   });
 
   constructor(readonly groups: GroupHost, readonly id: string, readonly record: GroupRecord) {
@@ -123,6 +136,15 @@ export class GroupChat {
     return this.problem !== '' && this.elsewhere && this.owner === this.self;
   }
 
+  /** The log has been read to its end, and is being followed. */
+  get isCurrent(): boolean {
+    return this.log !== undefined;
+  }
+
+  private get cursor(): string {
+    return this.entry?.cursor ?? this.record.cursor;
+  }
+
   private get self(): Key {
     return this.groups.options.self;
   }
@@ -131,7 +153,7 @@ export class GroupChat {
   follow(group: Group): void {
     if (group === this.group && this.reading !== undefined) return;
     this.stop();
-    [this.group, this.problem, this.reading] = [group, '', new AbortController()];
+    [this.group, this.problem, this.pageProblem, this.reading] = [group, '', '', new AbortController()];
     const { signal } = this.reading;
     this.read(group, signal).catch((err: unknown) => {
       if (signal.aborted) return;
@@ -145,7 +167,7 @@ export class GroupChat {
 
   stop(): void {
     this.reading?.abort();
-    this.reading = this.log = this.told = undefined;
+    this.reading = this.log = this.page = this.told = undefined;
     this.note?.then((note) => note.disconnect(), () => undefined);
   }
 
@@ -164,12 +186,33 @@ export class GroupChat {
     this.changed();
   }
 
+  /** Adds some messages before the first line, once the reader has caught up. */
+  async loadEarlier(): Promise<void> {
+    const { record, log } = this;
+    if (log === undefined || this.paging || !record.shortened) return;
+    const { signal } = this.reading!;
+    [this.paging, this.pageProblem, this.spare] = [true, '', record.lines.length];
+    this.groups.options.onChange();
+    try {
+      for (let added = 0; added === 0 && record.shortened;) {
+        const [first] = record.lines;
+        // Without a page to continue from, this passes over the entries of the lines.
+        const page = await (this.page?.earlier(pageSize, signal) ?? log.upTo(this.cursor, pageSize, signal));
+        if (record.lines[0] === first) added = this.prepend(page); // otherwise it may not adjoin them
+      }
+    } catch (err) {
+      if (!signal.aborted) this.pageProblem = explain(err);
+    }
+    [this.paging, this.spare] = [false, record.lines.length];
+    this.changed();
+  }
+
   say(text: string): void {
     const { record } = this;
     if (text.length > most.text) throw new Error(`A message can have ${most.text} characters, and this one has ${text.length}. Split it, or put it in the note.`);
     if (record.unsent.length >= most.unsent) throw new Error('Too many messages are not sent yet. Wait for the relay, or discard those that failed.');
     record.last = Date.now();
-    const line = { id: `${this.self}/${crypto.randomUUID()}`, from: this.self, at: record.last, text };
+    const line = { id: crypto.randomUUID(), from: this.self, at: record.last, text };
     record.unsent.push(line);
     this.send(line);
   }
@@ -180,7 +223,12 @@ export class GroupChat {
     this.changed();
     if (this.log === undefined || this.sending.has(line)) return;
     this.sending.add(line);
-    this.append({ id: line.id.split('/')[1]!, text: line.text }).catch((err: unknown) => {
+    delete line.entry;
+    this.log.post(this.encode(line.text)).then(({ id, stored }) => {
+      line.entry = id;
+      this.changed();
+      return stored;
+    }).catch((err: unknown) => {
       this.sending.delete(line);
       line.error = explain(err);
       this.changed();
@@ -204,7 +252,7 @@ export class GroupChat {
 
   /** Appends an entry without a message. After a failure, the next entry makes up for it. */
   introduce(): void {
-    if (this.log !== undefined) this.append({}).catch(() => undefined);
+    this.log?.append(this.encode()).catch(() => undefined);
   }
 
   /** Returns the group's note, which stays in step from then on. Yjs is loaded with the first one. */
@@ -224,22 +272,43 @@ export class GroupChat {
     return note;
   }
 
-  private append(message: { id?: string; text?: string }): Promise<void> {
+  private encode(text?: string): string {
     this.told = this.groups.name;
-    return this.log!.append(JSON.stringify({ name: this.told, ...(this.owner === this.self && { title: this.record.title }), ...message }));
+    return JSON.stringify({ name: this.told, title: this.record.title, text });
   }
 
   private async read(group: Group, signal: AbortSignal): Promise<void> {
     const { record } = this;
     const log = await openLog(this.groups.options.client(), group, chatLog, { signal });
     record.removed = false;
-    for await (const entry of log.read(this.entry?.cursor ?? record.cursor, signal)) {
+    if (record.version === 1) await this.upgrade(log, signal);
+    if (this.cursor === '') {
+      const page = await log.latest(pageSize, signal);
+      [this.page, this.entry, record.cursor, record.shortened] = [page, undefined, page.cursor, page.more];
+      for (const entry of page.entries) this.take(entry);
+      this.changed();
+    }
+    for await (const entry of log.read(this.cursor, signal)) {
       this.entry = entry;
-      if (entry.gap && record.lines.at(-1)?.from !== '') record.lines.push({ id: crypto.randomUUID(), from: '', at: Date.now(), text: '' });
-      for (const item of entry.items.slice(0, most.items)) this.take(entry, new TextDecoder().decode(item.subarray(0, most.itemBytes)));
+      this.take(entry);
       if (entry.caughtUp && this.log === undefined) this.caughtUp(log);
       this.changed();
     }
+  }
+
+  /** Finds the entries of a version 1 record's lines, so that pages and deletions recognize them. */
+  private async upgrade(log: Log, signal: AbortSignal): Promise<void> {
+    const { lines, cursor } = this.record;
+    const n = lines.length + pageSize;
+    for (let page = await log.upTo(cursor, n, signal); ; page = await page.earlier(n, signal)) {
+      const found = page.entries.toReversed().flatMap((entry) => this.linesOf(entry, false).reverse());
+      for (const line of found) {
+        const stored = lines.findLast((l) => mayBe(l, line));
+        if (stored !== undefined) stored.entry = line.entry;
+      }
+      if (!page.more || !lines.some((l) => l.from !== '' && l.entry === undefined) || (found.at(-1)?.at ?? Infinity) < lines[0]!.at) break;
+    }
+    this.record.version = 2;
   }
 
   /** Sends what has waited. Whatever an earlier visit did get stored has been read by now. */
@@ -250,36 +319,94 @@ export class GroupChat {
     if (this.note !== undefined || this.record.noteUnsent) this.openNote().catch(() => undefined); // its view shows the error
   }
 
-  private take({ from, time }: Entry, item: string): void {
+  /** Applies the entry that follows the lines. */
+  private take(entry: Entry): void {
     const { record } = this;
-    const { name, title, id, text } = parse(item);
-    if (typeof name === 'string') record.names[from] = cutName(name);
-    if (typeof title === 'string' && from === this.owner) record.title = cutName(title);
-    if (typeof text !== 'string' || text === '') return;
-    const line = {
-      id: `${from}/${typeof id === 'string' && id.length <= 36 ? id : crypto.randomUUID()}`, from,
-      at: time.getTime() < Date.now() ? time.getTime() : Date.now(),
-      text: text.length > most.text ? `${[...text.slice(0, most.text)].slice(0, -1).join('')}…` : text,
-    };
-    this.discard(line.id);
-    if (record.lines.some((l) => l.id === line.id)) return;
-    record.last = Math.max(record.last, line.at);
-    if (from !== this.self) record.unread++;
-    if (record.lines.push(line) > 2 * most.lines) this.shorten();
+    if (entry.gap) this.page = undefined; // the log may have been replaced
+    if (entry.gap && record.lines.at(-1)?.from !== '') record.lines.push(newGap());
+    if (entry.deleted !== '') this.remove(entry.deleted);
+    if (record.lines.some((line) => line.entry === entry.id)) return;
+    for (const line of this.linesOf(entry, true)) {
+      // The page may have closed before it stored the id from `post`.
+      const sent = record.unsent.find((l) => l.entry === line.entry) ?? record.unsent.find((l) => mayBe(l, line));
+      record.lines.push({ ...line, id: sent?.id ?? line.id });
+      record.last = Math.max(record.last, line.at);
+      if (line.from !== this.self) record.unread++;
+      if (sent !== undefined) this.discard(sent.id);
+    }
+    if (record.lines.length > 2 * most.lines + this.spare) this.shorten();
+  }
+
+  /** Adds what a page has before the first line, and returns the number of new lines. */
+  private prepend(page: Page): number {
+    const { record } = this;
+    const known = new Set(record.lines.map((line) => line.entry));
+    const overlap = page.entries.findIndex((entry) => known.has(entry.id));
+    const before = record.lines.length;
+    const markGap = () => record.lines[0]?.from === '' || record.lines.unshift(newGap());
+    if (page.entries[overlap]?.gap && (!page.more || page.entries[overlap].id === record.lines[0]!.entry)) markGap();
+    for (const entry of page.entries.slice(0, overlap < 0 ? undefined : overlap).reverse()) {
+      if (!this.deleted.has(entry.id)) record.lines.unshift(...this.linesOf(entry, false));
+      if (entry.gap) markGap();
+    }
+    [this.page, record.shortened] = [page, page.more];
+    return record.lines.length - before;
+  }
+
+  /** Removes the messages of a deleted entry. */
+  private remove(id: string): void {
+    const { record } = this;
+    this.deleted.add(id);
+    const theirs = record.lines.filter((line) => line.from !== '' && line.from !== this.self);
+    record.unread -= theirs.filter((line, i) => line.entry === id && theirs.length - i <= record.unread).length;
+    record.lines = record.lines.filter((line) => line.entry !== id);
+    const sent = record.unsent.find((line) => line.entry === id);
+    if (sent !== undefined) this.discard(sent.id);
+  }
+
+  /** Returns the messages of an entry, and notes its names. Only the latest entry replaces names that are known. */
+  private linesOf({ id, from, time, items }: Entry, isLatest: boolean): Line[] {
+    const { record } = this;
+    return items.slice(0, most.items).flatMap((item) => {
+      const { name, title, text } = parse(new TextDecoder().decode(item.subarray(0, most.itemBytes)));
+      if (typeof name === 'string' && (isLatest || record.names[from] === undefined)) record.names[from] = cutName(name);
+      if (typeof title === 'string' && title !== '' && (record.title === '' || (from === this.owner && (isLatest || record.secondhand)))) {
+        [record.title, record.secondhand] = [cutName(title), from !== this.owner];
+      }
+      if (typeof text !== 'string' || text === '') return [];
+      return {
+        id: crypto.randomUUID(), entry: id, from,
+        at: time.getTime() < Date.now() ? time.getTime() : Date.now(),
+        text: text.length > most.text ? `${[...text.slice(0, most.text)].slice(0, -1).join('')}…` : text,
+      };
+    });
   }
 
   /** Drops the oldest lines beyond the limits, and the names that nothing shows. */
   private shorten(): void {
     const { record } = this;
     const { lines } = record;
-    let size = 0;
-    const excess = 1 + lines.findLastIndex((line, i) => (size += line.text.length) > most.keptText || lines.length - i > most.lines);
-    if (lines.splice(0, excess).length > 0) record.shortened = true;
+    if (lines.splice(0, excess(lines) - this.spare).length > 0) [record.shortened, this.page] = [true, undefined];
     record.unread = Math.min(record.unread, lines.length);
     if (this.group === undefined) return;
     const shown = new Set([this.owner, ...this.group.members, ...lines.map((line) => line.from)]);
     for (const key of Object.keys(record.names)) if (!shown.has(key)) delete record.names[key];
   }
+}
+
+function newGap(): Line {
+  return { id: crypto.randomUUID(), from: '', at: Date.now(), text: '' };
+}
+
+/** Reports whether a line whose entry is unknown can be the one that was read. */
+function mayBe(line: Line, read: Line): boolean {
+  return line.entry === undefined && line.from === read.from && line.text === read.text && line.at <= read.at;
+}
+
+/** Returns how many of the oldest lines are beyond the limits. */
+function excess(lines: Line[]): number {
+  let size = 0;
+  return 1 + lines.findLastIndex((line, i) => (size += line.text.length) > most.keptText || lines.length - i > most.lines);
 }
 
 function parse(item: string): Record<string, unknown> {

@@ -80,7 +80,7 @@ export class Groups implements GroupHost {
 
   async invite(chat: GroupChat, key: Key): Promise<void> {
     await this.connectedClient().invite(chat.group!, key);
-    chat.introduce(); // the entries with the title may have expired
+    chat.introduce(); // so that the newcomer has the title from the owner
   }
 
   async move(chat: GroupChat): Promise<void> {

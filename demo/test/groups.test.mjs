@@ -204,13 +204,12 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
     const log = await sdk.openLog(eve, group, 'chat');
     await ann.go(path);
     for (let i = 0; i < 11; i++) await log.append(Array(5000).fill('spam'));
-    const twice = JSON.stringify({ name: `\u202e${'E'.repeat(999)}`, title: 'Mine', id: '1', text: 'twice' });
-    await log.append([twice, twice, 'null', '{"name":"\\u202eEve","text":{}}', 'y'.repeat(1 << 20), 'the end']);
+    const claim = JSON.stringify({ name: `\u202e${'E'.repeat(999)}`, title: 'Mine', text: 'claim' });
+    await log.append([claim, 'null', '{"name":"\\u202eEve","text":{}}', 'y'.repeat(1 << 20), 'the end']);
     await ann.sees('the end', `Eve ${short(eve)}`);
     const lines = await said(ann);
     assert.equal(lines.length, 1000);
-    assert.deepEqual(lines.slice(-5), ['spam', 'twice', 'null', `${'y'.repeat(3999)}…`, 'the end']);
-    await shows(ann, 'keeps only the latest messages');
+    assert.deepEqual(lines.slice(-5), ['spam', 'claim', 'null', `${'y'.repeat(3999)}…`, 'the end']);
     assert.equal(await ann.page.locator('.talk h2').textContent(), title);
 
     const doc = new sdk.Doc();
@@ -239,6 +238,58 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
     await cat.page.getByRole('link', { name: 'kept' }).click();
     await cat.sees('Some messages may be missing');
     assert.equal(await cat.page.locator('.contacts li').count(), 2);
+  });
+
+  test('a group opens at its end, loads earlier pages in place, and forgets deleted messages', async (t) => {
+    let onPage; // if set, it gets the next page of the log, as a function that delivers it
+    const [eve, bob, dan] = await Promise.all([program(t), program(t), Person.come(chromium, relay, {}, (context) => context.routeWebSocket(/./, (ws) => {
+      ws.connectToServer().onMessage((m) => (onPage && m.length > 10_000 ? onPage(() => ws.send(m)) : ws.send(m)));
+    }))]);
+    t.after(() => dan.context.close());
+    const group = await eve.createGroup();
+    await (await sdk.openLog(eve, group, 'chat')).append(JSON.stringify({ name: 'Eve', title: 'Pages' }));
+    await eve.invite(group, bob.key);
+    const log = await sdk.openLog(bob, bob.group(group.name), 'chat');
+    const texts = Array.from({ length: 140 }, (_, i) => `<${i}>`);
+    const posted = await Promise.all(texts.map((text, i) => log.post(JSON.stringify({ name: i < 139 ? 'Bobby' : 'Robert', title: 'Hearsay', text }))));
+    await posted.at(-1).stored;
+    await eve.invite(group, dan.key);
+    await dan.page.getByRole('link', { name: 'Groups 50 unread' }).waitFor();
+    await log.delete(posted[100].id);
+    await dan.page.getByRole('link', { name: 'Groups 49 unread' }).click();
+    await dan.page.getByRole('link', { name: 'Hearsay' }).click();
+    await dan.sees('<139>');
+    assert.deepEqual(await said(dan), texts.slice(90).filter((text) => text !== '<100>'));
+    const list = dan.page.getByRole('log', { name: 'Group messages' });
+    assert.ok(await list.evaluate((e) => e.scrollHeight - e.scrollTop - e.clientHeight < 2));
+
+    const held = new Promise((resolve) => (onPage = resolve));
+    await list.press('Home');
+    const deliver = await held;
+    onPage = undefined;
+    await dan.sees('Loading earlier messages');
+    await log.delete([posted[60].id, posted[120].id]);
+    await list.getByText('<120>').waitFor({ state: 'detached' });
+    await dan.page.waitForFunction(() => document.querySelector('.messages').scrollTop === 0);
+    const { y } = await list.getByText('<90>').boundingBox();
+    deliver();
+    await dan.sees('<40>');
+    assert.ok(Math.abs((await list.getByText('<90>').boundingBox()).y - y) < 2, 'the view has jumped');
+
+    await dan.page.reload();
+    await dan.sees('<139>');
+    await list.press('Home');
+    await dan.sees('start of the history');
+    assert.deepEqual(await said(dan), texts.filter((_, i) => ![60, 100, 120].includes(i)));
+    await dan.sees('<0>', 'Robert');
+    assert.equal(await dan.page.locator('.talk h2').textContent(), 'Pages');
+    const stored = await dan.page.evaluate(async () => {
+      const result = (request) => new Promise((resolve) => (request.onsuccess = () => resolve(request.result)));
+      const dbs = await Promise.all((await indexedDB.databases()).map(({ name }) => result(indexedDB.open(name))));
+      return JSON.stringify(await Promise.all(dbs.flatMap((db) => [...db.objectStoreNames].map((s) => result(db.transaction(s).objectStore(s).getAll())))));
+    });
+    assert.deepEqual(['<59>', '<60>', '<100>', '<120>'].filter((text) => stored.includes(text)), ['<59>']);
+    assert.deepEqual(dan.faults, []);
   });
 
   test('when the owner leaves, the group ends for everybody', async () => {

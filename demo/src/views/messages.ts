@@ -9,9 +9,11 @@ export class MessagesView {
   readonly element: HTMLElement;
   /** By the id of their line. A row stays the same element, so that screen readers read it once. */
   private rows = new Map<string, Row>();
-  private readonly shortened = h('li', { class: 'note small muted' }, 'This page keeps only the latest messages.');
-  private readonly list = h('ol');
-  private readonly scroll = h('div', { class: 'messages', role: 'log', 'aria-label': 'Group messages', tabindex: 0 }, this.list);
+  private readonly status = h('span');
+  private readonly retry = button('Try again', () => this.chat.loadEarlier(), { class: 'quiet' });
+  private readonly head = h('li', { class: 'note small muted' }, this.status, ' ', this.retry);
+  private readonly list = h('ol', {}, this.head);
+  private readonly scroll = h('div', { class: 'messages', role: 'log', 'aria-label': 'Group messages', tabindex: 0, scroll: () => this.loadNearTop() }, this.list);
   private readonly text = h('textarea', { id: 'say', rows: 1, 'aria-label': 'Message', placeholder: 'Message', keydown: submitOnEnter });
   private readonly problem = h('p', { class: 'problem', role: 'alert' });
   private readonly form = h('form', { class: 'composer', submit: (e: Event) => this.say(e) },
@@ -23,27 +25,53 @@ export class MessagesView {
 
   shown(): void {
     this.toEnd();
+    this.loadNearTop();
     if (matchMedia('(hover: hover)').matches) this.text.focus();
   }
 
   draw(): void {
-    const { lines, unsent, shortened, removed } = this.chat.record;
+    const { lines, unsent, removed } = this.chat.record;
     const { scrollHeight, scrollTop, clientHeight } = this.scroll;
     this.form.hidden = removed === true && this.text.value === '';
     const rows = new Map<string, Row>();
-    for (const [i, line] of [...lines, ...unsent].entries()) {
+    const all = [...lines, ...unsent];
+    // Browsers do not keep their place at the very top, and some never do.
+    const edge = this.scroll.getBoundingClientRect().top;
+    const anchor = all.map((line) => this.rows.get(line.id)?.element).find((e) => e !== undefined && e.getBoundingClientRect().bottom > edge);
+    const top = anchor?.getBoundingClientRect().top ?? 0;
+    const status = this.describeStart();
+    if (this.status.textContent !== status) this.status.textContent = status;
+    this.retry.hidden = this.chat.pageProblem === '' || !this.chat.isCurrent;
+    for (const [i, line] of all.entries()) {
       const row = this.rows.get(line.id) ?? new Row(this.chat, line);
       row.draw(line, i < lines.length);
       rows.set(line.id, row);
     }
     for (const [id, row] of this.rows) if (!rows.has(id)) row.element.remove();
     this.rows = rows;
-    let next = this.list.firstElementChild;
-    for (const element of [...(shortened ? [this.shortened] : []), ...[...rows.values()].map((row) => row.element)]) {
+    let next = this.head.nextElementSibling;
+    for (const { element } of rows.values()) {
       if (element === next) next = element.nextElementSibling;
       else this.list.insertBefore(element, next);
     }
+    const moved = (anchor?.getBoundingClientRect().top ?? 0) - top;
     if (scrollHeight - scrollTop - clientHeight < 60) this.toEnd();
+    else if (Math.abs(moved) >= 1) this.scroll.scrollTop += moved;
+    this.loadNearTop();
+  }
+
+  /** Says what comes before the first line. */
+  private describeStart(): string {
+    const { record, problem, pageProblem, isCurrent } = this.chat;
+    if (!record.shortened && (isCurrent || record.cursor !== '')) return 'This is the start of the history.';
+    if (record.removed || problem !== '') return 'Earlier messages cannot be loaded.';
+    if (!isCurrent) return 'Waiting for the relay…';
+    return pageProblem === '' ? 'Loading earlier messages…' : `Earlier messages could not be loaded: ${pageProblem}`;
+  }
+
+  private loadNearTop(): void {
+    const { scrollTop, clientHeight } = this.scroll;
+    if (scrollTop < clientHeight && this.chat.pageProblem === '') void this.chat.loadEarlier();
   }
 
   private say(e: Event): void {
