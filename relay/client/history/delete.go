@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -31,21 +32,21 @@ const searchMargin = 32
 // get an Entry with Deleted set for each. The author, the owner and the admins may delete an entry; others get a
 // [*client.RefusedError]. Deleting it again succeeds.
 //
-// Delete reads the log back to the oldest of the entries, so pass many IDs in one call. It waits while the client is
-// offline, but withdraws at once what this Log has not sent yet. With a relay of an earlier release, the error
-// is [errors.ErrUnsupported].
+// Delete reads the log back to the oldest of the entries, so pass many IDs in one call. For one that was deleted
+// before, it searches the whole log for copies. It waits while the client is offline, but withdraws at once what
+// this Log has not sent yet. With a relay of an earlier release, the error is [errors.ErrUnsupported].
 func (l *Log) Delete(ctx context.Context, ids ...string) error {
 	if l.id.Kind() != logs.KindFeed {
 		return errNotFeed
 	}
-	s := search{targets: make(map[entryID]*deletion)}
+	s := search{targets: make(map[entryID]*deletion), lowest: make(map[runPrefix]uint32)}
 	var all []*deletion
 	for _, text := range ids {
 		id, err := parseEntryID(l.id, text)
 		if err != nil {
 			return err
 		} else if s.targets[id] == nil {
-			s.targets[id] = &deletion{id: id}
+			s.targets[id], s.lowest[id.run()] = &deletion{id: id}, math.MaxUint32
 			all = append(all, s.targets[id])
 		}
 	}
@@ -65,8 +66,9 @@ func (l *Log) Delete(ctx context.Context, ids ...string) error {
 		return err
 	}
 	for _, d := range all {
-		// Members may still have what the relay has dropped.
-		if !d.found && !d.announced && !(s.trimmed && slices.ContainsFunc(append(l.group.Members(), l.group.Owner()), d.id.isBy)) {
+		// Members may still have what the relay has dropped, which it does in the order of a run's numbers.
+		mayBeDropped := s.trimmed && s.lowest[d.id.run()] > d.id.number()
+		if !d.found && !d.announced && !(mayBeDropped && slices.ContainsFunc(append(l.group.Members(), l.group.Owner()), d.id.isBy)) {
 			return fmt.Errorf("%w: %s", ErrNotFound, d.id)
 		}
 	}
@@ -104,11 +106,13 @@ func (l *Log) prepareDeletion(ctx context.Context, all []*deletion) error {
 func (l *Log) announce(ctx context.Context, all []*deletion) (first error) {
 	var notices []*pending
 	for _, d := range all {
-		if first == nil && (len(d.copies) > 0 || !d.announced) {
+		for first == nil && (len(d.copies) > 0 || !d.announced) {
 			var p *pending
-			if p, first = l.writer.post(ctx, nil, d); first == nil {
+			n := min(len(d.copies), logs.MaxReplacements)
+			if p, first = l.writer.post(ctx, nil, &deletion{id: d.id, copies: d.copies[:n]}); first == nil {
 				notices = append(notices, p)
 			}
+			d.copies, d.announced = d.copies[n:], true
 		}
 	}
 	for _, p := range notices {
@@ -123,23 +127,28 @@ func (l *Log) announce(ctx context.Context, all []*deletion) (first error) {
 type deletion struct {
 	id        entryID
 	found     bool
-	announced bool      // the log has a notice for it
+	announced bool      // the log has a notice after its last copy
 	copies    []*record // those that the relay can replace, without their items
 }
 
 // A search finds entries in records that come latest first. It does no I/O.
 type search struct {
 	targets map[entryID]*deletion
+	lowest  map[runPrefix]uint32 // the lowest number seen of each target's run
 	found   int
 	oldest  uint64 // the time of the oldest one found
 	older   int    // how many records in a row were older than that
 	trimmed bool   // the log has lost its first entries
+	again   bool   // a target was deleted before, so its author may have hidden a copy beyond the margin
 }
 
 func (s *search) add(r *record, isOldest bool) {
 	s.trimmed = isOldest && !r.head.foundEmpty
-	if d := s.targets[r.deletes]; d != nil {
-		d.announced = true
+	if d := s.targets[r.deletes]; d != nil && !d.found {
+		d.announced, s.again = true, true
+	}
+	if number, ok := s.lowest[r.id.run()]; ok {
+		s.lowest[r.id.run()] = min(number, r.id.number())
 	}
 	d := s.targets[r.id]
 	if d == nil {
@@ -153,13 +162,15 @@ func (s *search) add(r *record, isOldest bool) {
 			s.oldest = r.stamp.time
 		}
 	}
-	if d.found, s.older = true, 0; !r.final && len(d.copies) < logs.MaxReplacements {
+	if d.found, s.older = true, 0; !r.final {
 		r.items, r.previous = nil, slices.Clone(r.previous) // which frees the plaintext
 		d.copies = append(d.copies, r)
 	}
 }
 
-func (s *search) isComplete() bool { return s.found == len(s.targets) && s.older >= searchMargin }
+func (s *search) isComplete() bool {
+	return s.found == len(s.targets) && s.older >= searchMargin && !s.again
+}
 
 // seal returns the DELETE frame, given the frame, body and trailer that an APPEND of its notice would have.
 func (d *deletion) seal(l *Log, v *extension.View, notice *frame.Brep, body []byte, t trailer) *frame.Brep {

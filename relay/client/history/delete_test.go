@@ -213,3 +213,68 @@ func TestForgedDeletions(t *testing.T) {
 		w.expect(anns, Cursor{}, "1")
 	})
 }
+
+// copySecret has Bob store the same entry n times, and returns its ID.
+func (w *world) copySecret(bobs *Log, n int) entryID {
+	for range n {
+		w.forge(bobs, func(v *extension.View) *frame.Brep { return numbered(bobs, v, 1, secret) })
+	}
+	return newEntryID(bobs.id, [8]byte{}, counter{nameRun(w.bob.key(), [8]byte{}), 1})
+}
+
+func TestDeleteManyCopies(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		anns := w.ann.open(nil)
+		id := w.copySecret(w.bob.open(nil), logs.MaxReplacements+1)
+		require.NoError(w, anns.Delete(w.Context(), id.String()))
+		assert.Zero(w, w.secretsStored())
+	})
+}
+
+func TestDeletingAgainFindsHiddenCopies(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		anns, bobs := w.ann.open(nil), w.bob.open(nil)
+		id := w.copySecret(bobs, 1)
+		for range searchMargin {
+			require.NoError(w, bobs.Append(w.Context()))
+		}
+		time.Sleep(time.Second)
+		w.copySecret(bobs, 1)
+		for range 2 {
+			require.NoError(w, anns.Delete(w.Context(), id.String()))
+		}
+		assert.Zero(w, w.secretsStored())
+	})
+}
+
+func TestNoticeBeforeItsEntryDoesNotCount(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		anns, bobs := w.ann.open(nil), w.bob.open(nil)
+		live, id := w.follow(anns), w.copySecret(bobs, 0)
+		w.forge(bobs, func(v *extension.View) *frame.Brep { return forged(bobs, v, trailer{fieldDeletes: id[:]}) })
+		w.copySecret(bobs, 1)
+		w.followed(live, "DELETED "+secret)
+
+		var err error
+		d := &deletion{id: id} // replaces the entry, but announces another
+		d.id[idRunAt-1]++
+		for r := range bobs.backward(w.Context(), endOfLog, 1, &err) {
+			d.copies = []*record{r}
+			break
+		}
+		require.NoError(w, bobs.announce(w.Context(), []*deletion{d}))
+		require.NoError(w, anns.Delete(w.Context(), id.String()))
+		w.followed(live, "DELETED "+secret+" DELETED DELETED")
+	})
+}
+
+func TestEntryThatIsStillToComeIsNotTakenForTrimmed(t *testing.T) {
+	inWorld(t, holding(2), func(w *world) {
+		anns, bobs := w.ann.open(nil), w.bob.open(nil)
+		w.write(bobs, "1 2 3")
+		w.bob.unplug()
+		p, err := bobs.Post(w.Context(), []byte(secret))
+		require.NoError(w, err)
+		assert.ErrorIs(w, anns.Delete(w.Context(), p.ID), ErrNotFound)
+	})
+}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/base64"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
@@ -13,7 +14,9 @@ import (
 
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/internal/extension"
 )
 
@@ -235,6 +238,140 @@ func TestFrameIDOfAnotherWriterHidesNothing(t *testing.T) {
 			return forged(bobs, v, trailer{fieldReplaces: replacesField(w.ann.key(), &entryHead{run: [8]byte(id[idRunAt:]), number: 2})})
 		})
 		w.write(anns, "2")
+		w.expect(anns, Cursor{}, "1 2")
+	})
+}
+
+// crowd has so many authors write two runs each that a cursor has no spare room.
+func (m *model) crowd() {
+	for i := range 2 * spareRuns {
+		m.read(m.write(&modelWriter{author: byte(100 + i/2)}, true))
+	}
+}
+
+func TestForgottenRuns(t *testing.T) {
+	start := func() (m *model, a, b *modelWriter) {
+		m, a, b = &model{isFeed: true}, &modelWriter{author: 1, hasStore: true}, &modelWriter{author: 1, hasStore: true}
+		return m, a, b
+	}
+	t.Run("one continues after another's offline queue", func(t *testing.T) {
+		m, a, b := start()
+		late := m.write(b, false)
+		m.read(m.write(a, false))
+		m.read(late)
+		m.crowd()
+		assert.Equal(t, unverified, m.read(m.write(a, false)))
+	})
+	t.Run("the end of one is omitted", func(t *testing.T) {
+		m, a, b := start()
+		m.read(m.write(a, false))
+		m.write(a, false)
+		m.read(m.write(b, false))
+		m.crowd()
+		assert.Equal(t, afterGap, m.read(m.write(a, false)))
+	})
+	t.Run("one is repeated while its predecessor's run goes on", func(t *testing.T) {
+		m, a, b := start()
+		m.read(m.write(a, false))
+		b.last = a.last
+		first := m.write(b, true)
+		m.read(first)
+		m.read(m.write(a, false))
+		m.crowd()
+		assert.Equal(t, suspect, m.read(first))
+	})
+	t.Run("the clock is set back", func(t *testing.T) {
+		for _, hasStore := range []bool{false, true} {
+			m, a, _ := start()
+			m.now, a.hasStore = 1e6, hasStore
+			for i := range 4 * spareRuns {
+				if i == 2*spareRuns {
+					m.now = 0
+				}
+				if v := m.read(m.write(a, true)); hasStore || i != 2*spareRuns { // nothing tells that one from a repeat
+					require.Equal(t, inOrder, v, "run %d", i)
+				}
+			}
+		}
+	})
+}
+
+// simulate returns the records of authors who each have three writers with one store.
+func simulate(r *rand.Rand) (all []*record) {
+	m, authors := new(model), 1+r.IntN(12)
+	writers, stored := make([]modelWriter, 3*authors), make([]position, authors)
+	for seq := range uint64(300) {
+		i := r.IntN(len(writers))
+		w, restarts := &writers[i], writers[i].last.number == 0 || r.IntN(1+i%3*8) == 0
+		if restarts {
+			*w = modelWriter{author: byte(i / 3), hasStore: i/3%4 != 3, last: stored[i/3]}
+		}
+		s := m.write(w, restarts)
+		stored[i/3] = s.position
+		all = append(all, &record{
+			anchor: logs.Anchor{Seq: seq + 1, ID: frameID(s.counter)}, head: entryHead{foundEmpty: seq == 0},
+			stamp: s, id: newEntryID(logs.ID{}, [8]byte{}, s.counter), items: [][]byte{nil},
+		})
+	}
+	return all
+}
+
+// readInPages returns the entries of all pages, which have random sizes.
+func readInPages(r *rand.Rand, log logs.ID, records []*record) (entries []*Entry, end Cursor) {
+	var later []stamp
+	for len(records) > 0 {
+		s := selection{live: map[entryID]bool{}}
+		for n := 1 + r.IntN(100); n > 0 && len(records) > 0; n-- {
+			s.add(records[len(records)-1], len(records) == 1)
+			records = records[:len(records)-1]
+		}
+		p := s.page(log, logs.Anchor{}, later)
+		if entries, later = append(p.Entries, entries...), p.unverified; end.isZero() {
+			end = p.cursor
+		}
+	}
+	return entries, end
+}
+
+func TestSimulatedWriters(t *testing.T) {
+	r, log := testenv.Rand(t), logID(logs.Group{}, logs.KindFeed, "chat")
+	hasGap := func(e *Entry) bool { return e.Gap }
+	for range 100 {
+		all := simulate(r)
+		opened := r.IntN(len(all))
+		entries, cursor := readInPages(r, log, all[:opened])
+		q := newSequencer(log, cursor)
+		for _, record := range all[opened:] {
+			e := q.take(record)
+			require.NotNil(t, e)
+			entries = append(entries, q.finish(e))
+		}
+		require.Equal(t, -1, slices.IndexFunc(entries, hasGap), "a false gap; the pages end at %d", opened)
+		require.Len(t, entries, len(all))
+
+		repeat := q.take(all[r.IntN(len(all))])
+		require.True(t, repeat == nil || q.gap || cursor.partial, "a repeat shows no gap")
+
+		if named := all[r.IntN(len(all))].stamp.previous; named.number != 0 {
+			entries, _ = readInPages(r, log, slices.DeleteFunc(all, func(r *record) bool { return r.stamp.counter == named.counter }))
+			require.True(t, slices.ContainsFunc(entries, hasGap), "an omission shows no gap")
+		}
+	}
+}
+
+func TestTooLargeEntryInAQueueLeavesNoGap(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		anns, bobs := w.ann.open(nil), w.bob.open(nil)
+		plugIn := w.bob.unplug()
+		var posted []*Pending
+		for _, item := range [][]byte{[]byte("1"), make([]byte, maxBody-100), []byte("2")} {
+			p, err := bobs.Post(w.Context(), item)
+			require.NoError(w, err)
+			posted = append(posted, p)
+		}
+		plugIn()
+		require.ErrorIs(w, posted[1].Wait(w.Context()), client.ErrTooLarge)
+		require.NoError(w, posted[2].Wait(w.Context()))
 		w.expect(anns, Cursor{}, "1 2")
 	})
 }

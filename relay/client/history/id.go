@@ -58,9 +58,15 @@ func (id entryID) check(log logs.ID) error {
 	return nil
 }
 
+// A runPrefix is the part of a run's name that an ID has.
+type runPrefix [12]byte
+
+func (id entryID) run() runPrefix { return runPrefix(id[idFrameAt:]) }
+func (id entryID) number() uint32 { return binary.BigEndian.Uint32(id[idRunAt-4:]) }
+
 func (id entryID) isBy(author crypto.PublicKey) bool {
 	name := nameRun(author, [8]byte(id[idRunAt:]))
-	return [12]byte(name[:]) == [12]byte(id[idFrameAt:])
+	return runPrefix(name[:]) == id.run()
 }
 
 func (id entryID) String() string { return base64.RawURLEncoding.EncodeToString(id[:]) }

@@ -103,11 +103,19 @@ func (s *selection) page(log logs.ID, last logs.Anchor, later []stamp) *Page {
 	p := &Page{More: s.more}
 	q := newSequencer(log, Cursor{progress: progress{partial: s.more}})
 	q.anyStart = s.more
-	q.unverified = func(e stamp) { p.unverified = append(p.unverified, e) }
+	read := make(map[runName]uint32) // the last numbers, also of the runs that the cursor forgets
+	q.unverified = func(e stamp) {
+		if needed := e.needs(); read[needed.run] == 0 && q.cursor.partial {
+			p.unverified = append(p.unverified, e)
+		} else if read[needed.run] < needed.number {
+			q.gap = true
+		}
+	}
 	for _, r := range slices.Backward(s.records) {
-		if e := q.take(r); e != nil && s.live[r.id] {
+		if e := q.take(r); e != nil && e.ID != "" && s.live[r.id] {
 			p.Entries = append(p.Entries, q.finish(e))
 		}
+		read[r.stamp.run] = max(read[r.stamp.run], r.stamp.number)
 	}
 	if len(s.records) == 0 {
 		q.gap = last.Seq != endOfLog // there were entries, and they have expired
@@ -117,11 +125,10 @@ func (s *selection) page(log logs.ID, last logs.Anchor, later []stamp) *Page {
 		}
 		q.gap = q.gap || last.ID != [16]byte{} && last != s.records[0].anchor
 		for _, e := range later {
-			switch q.cursor.judge(e) {
-			case afterGap:
+			if q.cursor.judge(e) == afterGap {
 				q.gap = true
-			case unverified:
-				p.unverified = append(p.unverified, e)
+			} else {
+				q.unverified(e)
 			}
 		}
 	}

@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"slices"
 
@@ -44,8 +45,8 @@ type position struct {
 	author authorTag
 	time   uint64
 
-	// horizon is zero unless runs of the author were forgotten. It is then just after their last entry. Only that
-	// of the author's latest position counts.
+	// horizon is zero unless runs of the author were forgotten. It is then just after their youngest entry. Only
+	// that of the author's latest position counts.
 	horizon uint64
 }
 
@@ -54,6 +55,14 @@ type stamp struct {
 	position
 	previous position // the entry that the author wrote before; its number is zero if it is not named
 	fresh    bool     // the entry has not been sent before
+}
+
+// needs returns the entry that must precede one whose run is unknown to its reader.
+func (s stamp) needs() counter {
+	if s.number > 1 {
+		return counter{s.run, s.number - 1}
+	}
+	return s.previous.counter
 }
 
 // progress is what a reader remembers of the writers' sequences (spec logs.md, "Gaps"). It is immutable.
@@ -123,13 +132,13 @@ func (p progress) judge(s stamp) verdict {
 	switch {
 	case s.previous.number != 0 && previous != 0 && previous < s.previous.number:
 		return afterGap
-	case s.number == 1 && s.previous.number != 0 && previous != 0:
+	case s.number == 1 && previous != 0 && previous == s.previous.number: // had it been read, that run would have been forgotten first
 		return inOrder
-	case s.time < latest.horizon:
+	case s.time < min(latest.horizon, latest.time): // or a writer whose clock was set back would seem to repeat itself
 		return suspect
-	case s.number == 1 && s.previous.number == 0:
+	case s.number == 1 && (s.previous.number == 0 || previous != 0):
 		return inOrder
-	case !incomplete, latest.number != 0 && previous == 0 && s.previous.time > max(latest.horizon, oldest.time):
+	case !incomplete, latest.number != 0 && previous == 0 && s.previous.time > cmp.Or(latest.horizon, oldest.time):
 		return afterGap
 	}
 	return unverified
@@ -160,8 +169,8 @@ func (p progress) after(next position, isFeed bool) progress {
 			p.older = slices.Insert(p.older, 0, gone.counter)
 		case j < 0:
 			p.partial = true
-		default: // at most the latest time, or a writer whose clock stands still would seem to repeat itself
-			p.recent[j].horizon = max(1, min(gone.time+1, p.recent[j].time))
+		default:
+			p.recent[j].horizon = max(p.recent[j].horizon, min(gone.time+1, maxTime))
 		}
 	}
 	keep := maxRuns - len(p.recent)

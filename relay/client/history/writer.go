@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -60,7 +61,7 @@ type pending struct {
 }
 
 func (p *pending) end(err error) {
-	p.err = err
+	p.err = cmp.Or(p.err, err)
 	close(p.done)
 }
 
@@ -194,6 +195,21 @@ func (w *writer) withdraw(p *pending) {
 	}
 }
 
+// reject fails an entry that cannot be sent. If later ones have their numbers, it is sent as a withdrawn one first.
+func (w *writer) reject(p *pending, err error) {
+	var isFollowed bool
+	w.update(func() {
+		if i := slices.Index(w.queue, p); i >= 0 && i < len(w.queue)-1 && p.err == nil {
+			isFollowed, p.err, p.link = true, err, nil
+		}
+	})
+	if isFollowed {
+		w.withdraw(p)
+	} else {
+		w.settle(p, nil, err)
+	}
+}
+
 // find returns the unconfirmed entry with an ID, or nil.
 func (w *writer) find(id entryID) *pending {
 	w.mu.Lock()
@@ -254,7 +270,7 @@ func (w *writer) sendOn(link *exchange.Link) error {
 		case errors.Is(err, client.ErrClosed):
 			return err
 		case errors.Is(err, client.ErrTooLarge), err == errCannotDelete:
-			w.settle(t.entry, nil, err)
+			w.reject(t.entry, err)
 		case err != nil:
 			for _, p := range w.recorded() { // the later ones would follow a gap
 				w.settle(p, nil, err)

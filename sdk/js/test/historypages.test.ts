@@ -1,11 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as wait } from 'node:timers/promises';
-import { fromBase64url } from '../src/bytes.js';
+import { base64url, fromBase64url } from '../src/bytes.js';
 import { Cursor } from '../src/history/cursor.js';
 import { seal } from '../src/history/frames.js';
+import { entryID, nameRun } from '../src/history/id.js';
 import { type Log, openLog, type Page } from '../src/history/index.js';
 import { logID } from '../src/history/log.js';
+import { advance, judge, type Progress, type Stamp } from '../src/history/progress.js';
 import { Type } from '../src/wire/frame.js';
 import { type Person, World } from './historykit.js';
 import { describe, expect, follow, numbered, open, post, submit, write } from './logkit.js';
@@ -125,4 +127,70 @@ test("an omission between a writer's sessions is a gap, and so is a snapshot tha
   await (await open(w.bob, true)).snapshot(at.toString(), '1');
   await write(doc, '2 3');
   await expect(doc, '', 'SNAPSHOT 1 GAP 2 3');
+});
+
+test('runs that a cursor has forgotten', () => {
+  const entry = (run: string, number: number, time: number, previous?: Stamp): Stamp => ({ run, number, time, author: 'ann', fresh: true, ...(previous && { previous }) });
+  const crowd = Array.from({ length: 16 }, (_, i): Stamp => ({ run: `other ${i}`, number: 1, time: 0, author: String(i >> 1), fresh: true }));
+  const after = (...read: Stamp[]) => [...read, ...crowd].reduce<Progress>((p, s) => advance(p, s, true), { recent: [], older: [], claimed: 0, partial: false });
+  const a1 = entry('a', 1, 10);
+  const [a2, b1] = [entry('a', 2, 30, a1), entry('b', 1, 20, a1)];
+  assert.equal(judge(after(a1, entry('late', 1, 5)), a2), 'unverified');
+  assert.equal(judge(after(a1, entry('late', 1, 5), entry('c', 1, 20)), a2), 'unverified');
+  assert.equal(judge(after(a1, entry('c', 1, 40)), entry('a', 3, 50, a2)), 'afterGap');
+  assert.equal(judge(after(a1, b1, a2), b1), 'suspect');
+  assert.equal(judge(after(a1, b1), entry('c', 1, 0, b1)), 'inOrder', 'the clock is set back');
+  assert.equal(judge(after(a1, entry('c', 1, 0)), entry('d', 1, 1)), 'inOrder', 'likewise, without a storage');
+});
+
+test('pages check a writer whose run their cursor has forgotten', async (t) => {
+  const w = await World.start(t);
+  const [daemon, bobs] = [await open(w.ann), await open(w.bob)];
+  await write(daemon, '1 2');
+  const omitted = Buffer.from(fromBase64url(await post(daemon, '3'))!.subarray(6, 22));
+  for (let i = 0; i < 10; i++) await post(await open(w.ann), 's');
+  await post(daemon, '4');
+  assert.deepEqual(await pages(bobs, 13), ['2 3 s s s s s s s s s s 4', '1']);
+  w.bob.tamper = (frame) => {
+    const at = frame.indexOf(omitted);
+    if (at >= 0) frame[at + 60]! ^= 1; // within its signature
+    return frame;
+  };
+  assert.deepEqual(await pages(bobs, 13), ['1 2 GAP s s s s s s s s s s GAP 4']);
+});
+
+test('a queued entry that is too large leaves no gap', async (t) => {
+  const w = await World.start(t);
+  const log = await open(w.ann);
+  const results = await Promise.allSettled(['1', new Uint8Array((4 << 20) - 100), '2'].map((item) => log.append(item)));
+  assert.deepEqual(results.map((r) => r.status), ['fulfilled', 'rejected', 'fulfilled']);
+  await expect(log, '', '1 2');
+});
+
+test('an admin can delete all copies of an entry, wherever its author has put them', async (t) => {
+  const w = await World.start(t);
+  const [anns, bobs, port, log] = [await open(w.ann), await open(w.bob), w.bob.client.logPort, await logID(w.bob.group, 'notes', false)];
+  const store = async (body: ReturnType<typeof numbered>, trailer = {}) =>
+    submit(w.bob, await port.retry(async (link) => seal(port.identity, await port.view(link, w.bob.group), log, body, { trailer })));
+  const idOf = async (number: number) => entryID(log, await nameRun(port.identity.public, numbered(number, '')), numbered(number, ''));
+  await store(numbered(1, 'hidden'));
+  await Promise.all(Array.from({ length: 32 }, () => bobs.append([])));
+  await wait(2);
+  for (let i = 0; i < 17; i++) await store(numbered(1, 'copy'));
+  const id = base64url(await idOf(1));
+  await anns.delete(id);
+  await expect(anns, '', 'hidden DELETED DELETED');
+  await anns.delete(id);
+  await expect(anns, '', 'DELETED DELETED DELETED');
+});
+
+test('an entry that is still to come is not taken for a trimmed one', async (t) => {
+  const w = await World.start(t, '--limit', 'log-entries=2');
+  const [anns, bobs] = [await open(w.ann), await open(w.bob)];
+  const trimmed = await post(bobs, '1');
+  await write(bobs, '2 3');
+  w.bob.client.disconnect();
+  await assert.rejects(anns.delete((await bobs.post('4')).id), { code: 'not-found' });
+  await anns.delete(trimmed);
+  await expect(anns, '', 'GAP 3 DELETED');
 });

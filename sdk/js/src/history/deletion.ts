@@ -1,6 +1,6 @@
 // Finds the entries that are to be deleted, and makes the frames for that (spec logs.md, "Deleting").
 
-import { base64url, type Bytes, concat, equal, u32, u64 } from '../bytes.js';
+import { base64url, type Bytes, concat, equal, hex, u32, u64, view } from '../bytes.js';
 import { type Identity, keyBytes } from '../crypto/identity.js';
 import { SottoError } from '../errors.js';
 import type { LogLink, RosterView } from '../logport.js';
@@ -14,13 +14,13 @@ import type { Source } from './source.js';
 
 /** How many older entries in a row end the search for copies of an entry. Writers of earlier releases can store one twice. */
 const searchMargin = 32;
-const maxCopies = 16;
+const maxCopies = 16; // in one frame
 
 /** What a search has found of an entry. */
 export interface Deletion {
   id: Bytes;
   found: boolean;
-  announced: boolean; // the log has a notice for it
+  announced: boolean; // the log has a notice after its last copy
   copies: (Pick<RecordEntry, 'author' | 'head' | 'previous'> & { anchor: Bytes })[]; // those that the relay can replace
 }
 
@@ -40,32 +40,40 @@ export async function findDeletions(source: Source, ids: Bytes[], signal: AbortS
     throw new SottoError('denied', "only an entry's author, the owner and the admins may delete it");
   }
   const targets = new Map(ids.map((id): [string, Deletion] => [base64url(id), { id, found: false, announced: false, copies: [] }]));
-  const isTrimmed = await search(source, targets, signal);
+  const mayBeDropped = await search(source, targets, signal);
   for (const [text, d] of targets) {
     // Members may still have what the relay has dropped.
-    if (d.found || d.announced || (isTrimmed && (await Promise.all(roster.keys.map((key) => isBy(d.id, keyBytes(key))))).includes(true))) continue;
+    if (d.found || d.announced || (mayBeDropped(d.id) && (await Promise.all(roster.keys.map((key) => isBy(d.id, keyBytes(key))))).includes(true))) continue;
     throw new SottoError('not-found', `the log has no entry with the id ${text}`);
   }
-  return [...targets.values()].filter((d) => d.copies.length > 0 || !d.announced);
+  return [...targets.values()].flatMap((d) => {
+    const length = Math.ceil(d.copies.length / maxCopies) || (d.announced ? 0 : 1);
+    return Array.from({ length }, (_, i) => ({ ...d, copies: d.copies.slice(i * maxCopies, (i + 1) * maxCopies) }));
+  });
 }
 
-/** Fills in the targets. It returns true if it has found that the log has lost its first entries. */
-async function search(source: Source, targets: Map<string, Deletion>, signal: AbortSignal): Promise<boolean> {
+/** Fills in the targets. It returns a test of whether the relay may have dropped an entry, which it does in the order of a run's numbers. */
+async function search(source: Source, targets: Map<string, Deletion>, signal: AbortSignal): Promise<(id: Bytes) => boolean> {
   let [missing, oldest, older] = [targets.size, Infinity, 0];
+  let again = false; // a target was deleted before, so its author may have hidden a copy beyond the margin
+  const runOf = (id: Bytes): string => hex(id.subarray(6, 18));
+  const lowest = new Map([...targets.values()].map((d) => [runOf(d.id), Infinity])); // the lowest number seen of each target's run
   for await (const [{ entry, anchor }, isOldest] of backward(source, endOfLog, 2 * searchMargin, signal)) {
     const [announced, d] = [targets.get(entry?.deletes ?? ''), targets.get(entry?.id ?? '')];
-    if (announced !== undefined) announced.announced = true;
+    if (announced !== undefined && !announced.found) again = announced.announced = true;
+    const run = entry?.stamp.run.slice(0, 24) ?? '';
+    if (lowest.has(run)) lowest.set(run, Math.min(lowest.get(run)!, entry!.stamp.number));
     if (entry !== undefined && d !== undefined) {
       if (!d.found) missing--;
       [d.found, oldest, older] = [true, Math.min(oldest, entry.stamp.time), 0];
-      if (!entry.final && d.copies.length < maxCopies) d.copies.push({ anchor, author: entry.author, head: entry.head, previous: entry.previous });
+      if (!entry.final) d.copies.push({ anchor, author: entry.author, head: entry.head, previous: entry.previous });
     } else {
       older = (entry?.stamp.time ?? 0) >= oldest ? 0 : older + 1;
     }
-    if (isOldest) return !entry?.foundEmpty;
-    if (missing === 0 && older >= searchMargin) break;
+    if (isOldest) return (id) => !entry?.foundEmpty && lowest.get(runOf(id))! > view(id).getUint32(18);
+    if (missing === 0 && older >= searchMargin && !again) break;
   }
-  return false;
+  return () => false;
 }
 
 /** Returns the DELETE frame, given the frame id, body and trailer that an APPEND of its notice would have. */

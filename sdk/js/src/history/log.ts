@@ -141,8 +141,8 @@ export class Log {
    * with `deleted` for each. It rejects with `denied` unless this client is the author, the owner or an admin, with
    * `not-found` for an unknown id, and with `unsupported-version` at a relay of an earlier release. Deleting again succeeds.
    *
-   * It reads the log back to the oldest of the entries, so pass many ids in one call. It waits while the client is offline,
-   * but withdraws at once what this log has not sent yet.
+   * It reads the log back to the oldest of the entries, so pass many ids in one call. For one that was deleted before, it
+   * searches the whole log for copies. It waits while the client is offline, but withdraws at once what this log has not sent yet.
    */
   async delete(ids: string | string[], signal?: AbortSignal): Promise<void> {
     checkFeed(this.#source);

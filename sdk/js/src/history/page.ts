@@ -64,20 +64,27 @@ export async function readPage(
 function assemble(log: Bytes, records: LogRecord[], live: Set<string>, more: boolean, end: PageEnd): { entries: Entry[]; cursor: string; unverified: Stamp[] } {
   const entries: Entry[] = [];
   const unverified: Stamp[] = [];
-  const sequence = new Sequencer(new Cursor(log).with({ partial: more }), true, (s) => unverified.push(s));
+  const read = new Map<string, number>(); // the last numbers, also of the runs that the cursor forgets
+  const verify = (s: Stamp): void => {
+    const needed = s.number > 1 ? { run: s.run, number: s.number - 1 } : s.previous!;
+    if (!read.has(needed.run) && sequence.cursor.progress.partial) unverified.push(s);
+    else if ((read.get(needed.run) ?? 0) < needed.number) sequence.gap = true;
+  };
+  const sequence = new Sequencer(new Cursor(log).with({ partial: more }), true, verify);
   sequence.anyStart = more;
   for (let i = records.length - 1; i >= 0; i--) {
     const content = sequence.take(records[i]!);
     if (content?.id !== undefined && live.has(content.id)) entries.push(sequence.finish(content));
+    const stamp = records[i]!.entry?.stamp;
+    if (stamp) read.set(stamp.run, Math.max(read.get(stamp.run) ?? 0, stamp.number));
   }
   if (records[0] === undefined) {
     sequence.gap = end.seq !== endOfLog && end.seq !== 0n; // there were entries, and they have expired
   } else {
     sequence.gap ||= end.anchor !== undefined && !equal(end.anchor, records[0].anchor);
     for (const s of end.unverified ?? []) {
-      const verdict = judge(sequence.cursor.progress, s);
-      sequence.gap ||= verdict === 'afterGap';
-      if (verdict === 'unverified') unverified.push(s);
+      if (judge(sequence.cursor.progress, s) === 'afterGap') sequence.gap = true;
+      else verify(s);
     }
   }
   if (sequence.gap) entries.push(sequence.finish({}));

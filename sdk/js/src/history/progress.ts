@@ -24,7 +24,7 @@ export interface Counter {
 export interface Position extends Counter {
   author: string; // the beginning of its key
   time: number;
-  /** Zero unless runs of the author were forgotten. Only that of the author's latest position counts. */
+  /** Zero unless runs of the author were forgotten, and then just after their youngest entry. Only that of the author's latest position counts. */
   horizon: number;
 }
 
@@ -65,13 +65,13 @@ function judgeUnknownRun(p: Progress, s: Stamp): Verdict {
   const { previous } = s;
   const read = previous ? lastOf(p, previous.run) : 0;
   if (previous && read !== 0 && read < previous.number) return 'afterGap';
-  if (s.number === 1 && read !== 0) return 'inOrder';
+  if (s.number === 1 && read === previous?.number) return 'inOrder'; // had it been read, that run would have been forgotten first
   const own = p.recent.filter((c) => c.author === s.author);
   const horizon = own[0]?.horizon ?? 0;
-  if (s.time < horizon) return 'suspect';
-  if (s.number === 1 && !previous) return 'inOrder';
+  if (s.time < Math.min(horizon, own[0]?.time ?? 0)) return 'suspect'; // or a writer whose clock was set back would seem to repeat itself
+  if (s.number === 1 && (!previous || read !== 0)) return 'inOrder';
   if (!p.partial && horizon === 0) return 'afterGap';
-  return own.length > 0 && previous && read === 0 && previous.time > Math.max(horizon, own.at(-1)!.time) ? 'afterGap' : 'unverified';
+  return own.length > 0 && previous && read === 0 && previous.time > (horizon || own.at(-1)!.time) ? 'afterGap' : 'unverified';
 }
 
 /**
@@ -89,8 +89,7 @@ export function advance(p: Progress, { run, number, author, time }: Stamp, isFee
     const i = recent.findIndex((c) => c.author === gone.author);
     if (!isFeed) older.unshift({ run: gone.run, number: gone.number });
     else if (i < 0) partial = true;
-    // At most the latest time, or a writer whose clock stands still would seem to repeat itself.
-    else recent[i] = { ...recent[i]!, horizon: Math.max(1, Math.min(gone.time + 1, recent[i]!.time)) };
+    else recent[i] = { ...recent[i]!, horizon: Math.max(recent[i]!.horizon, Math.min(gone.time + 1, 2 ** 48 - 1)) };
   }
   const keep = Math.min(maxRuns - recent.length, isFeed ? Math.max(olderRunsKept, older.length - olderRunsDropped) : maxRuns);
   return { recent, older: older.slice(0, keep), claimed: p.claimed, partial: partial || older.length > keep };

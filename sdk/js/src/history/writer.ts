@@ -25,6 +25,7 @@ interface Pending {
   inherited?: boolean; // from an earlier client
   saved?: Promise<void>; // the latest write to it
   sealed?: boolean; // it may have been sent, and can no longer be withdrawn
+  rejection?: unknown; // why it cannot be sent as it was
   link?: LogLink; // on which it was last sent
 }
 
@@ -216,7 +217,7 @@ export class Writer {
       checkConnected(link);
       const { code } = asError(err);
       if (code === 'disconnected' || code === 'closed') throw err;
-      if (code === 'too-large' || (code === 'unsupported-version' && p.deletion)) return this.settle(p, err);
+      if (code === 'too-large' || (code === 'unsupported-version' && p.deletion)) return this.reject(p, err);
       for (const q of Array.from(this.queue)) { // the later ones would follow a gap
         if (q.inherited && code !== 'not-in-room') delete q.name; // it stays in the storage, since the cause may pass
         this.settle(q, err);
@@ -243,10 +244,18 @@ export class Writer {
     return startsRun(p.body) ? (this.shared?.link ?? this.last) : (this.last ?? this.shared?.link);
   }
 
+  /** Fails an entry that cannot be sent. If later ones have their numbers, it is sent as a withdrawn one first. */
+  private reject(p: Pending, err: unknown): void {
+    if (p.rejection !== undefined || p === [...this.queue].at(-1)) return this.settle(p, err);
+    [p.rejection, p.sealed] = [err, false];
+    this.withdraw(p);
+  }
+
   /** Ends an entry, unless it has already failed. */
   private settle(p: Pending, err: unknown): void {
     if (!this.queue.delete(p)) return;
     this.bytes -= p.body.length;
+    if (p.rejection !== undefined) p.reject(p.rejection);
     if (err === undefined) {
       this.last = p.body.slice(0, linkSize);
       if (this.shared) p.saved = Promise.all([p.saved, this.shared.set(this.last)]).then(() => undefined); // so that a crash leaves either record
