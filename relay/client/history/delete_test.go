@@ -12,9 +12,11 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/internal/extension"
 	"github.com/sotto-relay/sotto/relay/relaytest"
@@ -170,6 +172,7 @@ func TestBadDeletions(t *testing.T) {
 		unknown, _ := parseEntryID(anns.id, id)
 		unknown[idRunAt-1]++
 		assert.ErrorIs(w, anns.Delete(ctx, id, unknown.String()), ErrNotFound)
+		assert.ErrorIs(w, anns.Delete(ctx, w.copySecret(bobs, 0).String()), ErrNotFound, "of an unknown run")
 
 		w.plain = true
 		w.restart(w.store)
@@ -201,6 +204,14 @@ func TestForgedDeletions(t *testing.T) {
 		require.Len(w, w.ann.dropped, 2)
 		assert.ErrorIs(w, <-w.ann.dropped, errDeletion)
 
+		for _, list := range []roster.Admins{ // of another owner, and of another group
+			roster.SignAdmins(w.bob.identity, w.id, 1, nil),
+			roster.SignAdmins(w.ann.identity, crypto.GroupID{1}, 1, []crypto.PublicKey{w.bob.key()}),
+		} {
+			w.forge(bobs, func(v *extension.View) *frame.Brep {
+				return forged(bobs, v, trailer{fieldDeletes: id[:], fieldAdmins: list.Encode()})
+			})
+		}
 		vouch := func(e *inbox.Entry) *inbox.Entry { // the relay helps the member
 			if f, _ := frame.DecodeBrep(e.Data); f.Type == frame.TypeAppend && f.Sender == w.bob.key() {
 				f.Flags = logs.FlagDeletion | logs.FlagAdmin
@@ -276,5 +287,17 @@ func TestEntryThatIsStillToComeIsNotTakenForTrimmed(t *testing.T) {
 		p, err := bobs.Post(w.Context(), []byte(secret))
 		require.NoError(w, err)
 		assert.ErrorIs(w, anns.Delete(w.Context(), p.ID), ErrNotFound)
+	})
+}
+
+func TestNoticeCannotHaveItems(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		anns, bobs := w.ann.open(nil), w.bob.open(nil)
+		w.write(anns, "1")
+		w.forge(bobs, func(v *extension.View) *frame.Brep {
+			f := numbered(bobs, v, 1, "undeletable")
+			return &frame.Brep{Type: frame.TypeDelete, ID: f.ID, Sender: f.Sender, Payload: (&logs.Delete{Notice: f.Append(nil)}).Append(nil)}
+		})
+		w.expect(anns, Cursor{}, "1")
 	})
 }

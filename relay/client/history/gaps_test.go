@@ -17,6 +17,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 	"github.com/sotto-relay/sotto/relay/client/internal/extension"
 )
 
@@ -205,6 +206,7 @@ func TestRestoreRepeatsNothingOld(t *testing.T) {
 		for range spareRuns + 3 {
 			w.post(w.ann.open(nil), "old")
 		}
+		require.NoError(w, bobs.Delete(w.Context(), w.post(bobs, "deleted")))
 		backup := w.store.backup(w.T)
 		w.post(bobs, "lost")
 		end, err := bobs.Latest(w.Context(), 0)
@@ -219,6 +221,9 @@ func TestRestoreRepeatsNothingOld(t *testing.T) {
 		w.post(w.ann.open(nil), "new")
 		w.expect(bobs, whole, "GAP new")
 		w.expect(bobs, end.Cursor(), "GAP new")
+		before, err := bobs.UpTo(w.Context(), whole, 1)
+		require.NoError(w, err)
+		assert.True(w, before.Entries[len(before.Entries)-1].Gap)
 	})
 }
 
@@ -373,5 +378,49 @@ func TestTooLargeEntryInAQueueLeavesNoGap(t *testing.T) {
 		require.ErrorIs(w, posted[1].Wait(w.Context()), client.ErrTooLarge)
 		require.NoError(w, posted[2].Wait(w.Context()))
 		w.expect(anns, Cursor{}, "1 2")
+	})
+}
+
+func TestSnapshotClaimsAnEntryThatWasResent(t *testing.T) {
+	p := progress{older: []counter{{number: windowEntries + 1}}, claimed: 1}
+	judge := func(number uint32, time uint64) verdict {
+		return p.judge(stamp{position: position{counter: counter{number: number}, time: time}})
+	}
+	assert.Equal(t, repeated, judge(2, 1+clockMargin))
+	assert.Equal(t, suspect, judge(1, 1))
+	assert.Equal(t, suspect, judge(2, 2+clockMargin))
+}
+
+func TestForgottenAuthorContinues(t *testing.T) {
+	m, ann := &model{isFeed: true}, new(modelWriter)
+	m.read(m.write(ann, true))
+	for i := range maxRecent {
+		s := m.write(new(modelWriter), true)
+		s.author = authorTag{1, byte(i), byte(i >> 8)}
+		m.read(s)
+	}
+	assert.Equal(t, unverified, m.read(m.write(ann, false)))
+}
+
+func TestRunFollowsWhatAnEarlierClientHasLeft(t *testing.T) {
+	left, own := &pending{recorded: true, inherited: true}, &pending{recorded: true}
+	for i, p := range []*pending{left, own} {
+		p.Body = make([]byte, entryHeadSize)
+		(&entryHead{run: [8]byte{byte(i)}, number: 1}).put(p.Body)
+	}
+	w, link := &writer{log: &Log{parts: new(extension.Parts)}, queue: []*pending{left, own}}, new(exchange.Link)
+	first, _ := w.next(link)
+	second, _ := w.next(link)
+	assert.Equal(t, &transmission{entry: left}, first)
+	assert.Equal(t, &transmission{entry: own, previous: left.Body[:linkSize], fresh: true}, second)
+}
+
+func TestEraseForgetsThePredecessor(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		log := w.ann.open(nil)
+		w.write(log, "erased")
+		require.NoError(w, log.Erase(w.Context()))
+		w.write(w.ann.reopen(), "new")
+		w.expect(w.bob.open(nil), Cursor{}, "new")
 	})
 }

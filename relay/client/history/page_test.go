@@ -262,3 +262,29 @@ func TestPagesEqualAFullRead(t *testing.T) {
 
 // plainStore hides the optional methods of a store.
 type plainStore struct{ inbox.Store }
+
+func TestPageOmitsAnEntryThatCameWithItsNotice(t *testing.T) {
+	entry, notice := &record{id: entryID{1}, items: [][]byte{nil}}, &record{deletes: entryID{1}}
+	for _, records := range [][]*record{{entry, notice}, {notice, entry}} {
+		s := selection{live: map[entryID]bool{}, deleted: map[entryID]bool{}}
+		for _, r := range records {
+			s.add(r, false)
+		}
+		assert.Empty(t, s.live)
+	}
+}
+
+func TestRelaySendsAPageOutOfOrder(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		log := w.ann.open(nil)
+		w.write(log, "1 2")
+		renumber := func(e *inbox.Entry) *inbox.Entry {
+			changed := *e
+			changed.Seq = 1
+			return &changed
+		}
+		w.store.tamper.Store(&renumber)
+		_, err := log.Latest(w.Context(), 2)
+		assert.ErrorIs(w, err, errBatch)
+	})
+}

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as wait } from 'node:timers/promises';
-import { base64url, fromBase64url } from '../src/bytes.js';
+import { base64url, concat, fromBase64url, u32, u64 } from '../src/bytes.js';
 import { Cursor } from '../src/history/cursor.js';
-import { seal } from '../src/history/frames.js';
+import { seal, type Trailer } from '../src/history/frames.js';
 import { entryID, nameRun } from '../src/history/id.js';
 import { type Log, openLog, type Page } from '../src/history/index.js';
 import { logID } from '../src/history/log.js';
 import { advance, judge, type Progress, type Stamp } from '../src/history/progress.js';
-import { Type } from '../src/wire/frame.js';
+import { encodeFrame, type Frame, newFrame, Type } from '../src/wire/frame.js';
 import { type Person, World } from './historykit.js';
 import { describe, expect, follow, numbered, open, post, submit, write } from './logkit.js';
 
@@ -19,6 +19,23 @@ async function pages(log: Log, n: number): Promise<string[]> {
   const all = [await log.latest(n)];
   while (all.at(-1)!.more) all.push(await all.at(-1)!.earlier(n));
   return all.map(describePage);
+}
+
+/** Seals an entry of the run zero, as a member could. */
+async function forge(p: Person, number: number, item?: string, trailer: Trailer = {}): Promise<Frame> {
+  const [port, log, body] = [p.client.logPort, await logID(p.group, 'notes', false), numbered(number, item ?? '')];
+  return port.retry(async (link) => seal(port.identity, await port.view(link, p.group), log, item ? body : body.slice(0, 21), { trailer }));
+}
+
+async function forgedID(p: Person, number: number) {
+  const head = numbered(number, '');
+  return entryID(await logID(p.group, 'notes', false), await nameRun(p.client.logPort.identity.public, head), head);
+}
+
+/** Submits a DELETE that has only a notice. */
+function submitNotice(p: Person, notice: Frame): Promise<Frame> {
+  const payload = concat(u64(0n), u32(encodeFrame(notice).length), encodeFrame(notice));
+  return submit(p, newFrame(Type.delete, { id: notice.id, sender: notice.sender, payload }));
 }
 
 /** Makes the relay look like one that can neither select pages nor delete. */
@@ -57,6 +74,8 @@ test('a feed is read in pages from its end, also at an earlier relay', async (t)
   await write(logs[1], '8 9');
   for (const { latest } of opened) assert.equal(describePage(await latest.earlier(2)), 'GAP');
 
+  const { cursor } = opened[0]!.latest;
+  await assert.rejects(logs[0].upTo(cursor.slice(0, 30) + (cursor[30] === 'A' ? 'B' : 'A') + cursor.slice(31), 1), /damaged/);
   for (const n of [-1, 1.5, 10_001, '5', undefined]) await assert.rejects(logs[0].latest(n as number), /a whole number from 0 to 10000/);
   await assert.rejects((await open(w.ann, true)).latest(1), /only a feed has pages/);
   await assert.rejects(logs[1].delete(id), { code: 'unsupported-version' });
@@ -89,11 +108,7 @@ test('an author or an admin deletes an entry for everybody', async (t) => {
   assert.deepEqual(await pages(await open(cat), 1), ['back', 'kept', '']);
   assert.deepEqual(cat.errors, []);
 
-  const port = cat.client.logPort;
-  const claim = await port.retry(async (link) => seal(port.identity, await port.view(link, cat.group), await logID(cat.group, 'notes', false), numbered(1, '').slice(0, 21), {
-    trailer: { deletes: fromBase64url(kept) },
-  }));
-  await submit(cat, claim);
+  await submit(cat, await forge(cat, 1, undefined, { deletes: fromBase64url(kept) }));
   await expect(anns, '', 'kept DELETED DELETED DELETED DELETED back');
   assert.match(w.ann.errors.at(-1)!.message, /neither the author nor an admin/);
 
@@ -139,6 +154,7 @@ test('runs that a cursor has forgotten', () => {
   assert.equal(judge(after(a1, entry('late', 1, 5), entry('c', 1, 20)), a2), 'unverified');
   assert.equal(judge(after(a1, entry('c', 1, 40)), entry('a', 3, 50, a2)), 'afterGap');
   assert.equal(judge(after(a1, b1, a2), b1), 'suspect');
+  assert.equal(judge(after(a1), entry('a', 3, 50)), 'afterGap');
   assert.equal(judge(after(a1, b1), entry('c', 1, 0, b1)), 'inOrder', 'the clock is set back');
   assert.equal(judge(after(a1, entry('c', 1, 0)), entry('d', 1, 1)), 'inOrder', 'likewise, without a storage');
 });
@@ -169,15 +185,12 @@ test('a queued entry that is too large leaves no gap', async (t) => {
 
 test('an admin can delete all copies of an entry, wherever its author has put them', async (t) => {
   const w = await World.start(t);
-  const [anns, bobs, port, log] = [await open(w.ann), await open(w.bob), w.bob.client.logPort, await logID(w.bob.group, 'notes', false)];
-  const store = async (body: ReturnType<typeof numbered>, trailer = {}) =>
-    submit(w.bob, await port.retry(async (link) => seal(port.identity, await port.view(link, w.bob.group), log, body, { trailer })));
-  const idOf = async (number: number) => entryID(log, await nameRun(port.identity.public, numbered(number, '')), numbered(number, ''));
-  await store(numbered(1, 'hidden'));
+  const [anns, bobs] = [await open(w.ann), await open(w.bob)];
+  await submit(w.bob, await forge(w.bob, 1, 'hidden'));
   await Promise.all(Array.from({ length: 32 }, () => bobs.append([])));
   await wait(2);
-  for (let i = 0; i < 17; i++) await store(numbered(1, 'copy'));
-  const id = base64url(await idOf(1));
+  for (let i = 0; i < 17; i++) await submit(w.bob, await forge(w.bob, 1, 'copy'));
+  const id = base64url(await forgedID(w.bob, 1));
   await anns.delete(id);
   await expect(anns, '', 'hidden DELETED DELETED');
   await anns.delete(id);
@@ -193,4 +206,33 @@ test('an entry that is still to come is not taken for a trimmed one', async (t) 
   await assert.rejects(anns.delete((await bobs.post('4')).id), { code: 'not-found' });
   await anns.delete(trimmed);
   await expect(anns, '', 'GAP 3 DELETED');
+});
+
+test("a member can neither take another's numbers, nor store what cannot be deleted", async (t) => {
+  const w = await World.start(t);
+  const anns = await open(w.ann);
+  const run = fromBase64url(await post(anns, '1'))!.subarray(22);
+  await submit(w.bob, await forge(w.bob, 1, undefined, { replaces: concat(w.ann.client.logPort.identity.public, run, u32(2)) }));
+  await submitNotice(w.bob, await forge(w.bob, 1, 'undeletable'));
+  await write(anns, '2');
+  await expect(anns, '', '1 2');
+
+  const id = await forgedID(w.bob, 2);
+  await submit(w.bob, await forge(w.bob, 1, undefined, { deletes: id }));
+  await submit(w.bob, await forge(w.bob, 2, 'announced'));
+  assert.deepEqual(await pages(anns, 5), ['1 2']);
+});
+
+test('what a former admin has deleted stays deleted, and a page omits an entry that came with its notice', async (t) => {
+  const w = await World.start(t);
+  const [anns, bobs] = [await open(w.ann), await open(w.bob)];
+  await w.ann.client.setAdmins(w.ann.group, [w.bob.client.key]);
+  await post(bobs, '1');
+  await bobs.delete(await post(anns, 'deleted'));
+  await w.ann.client.setAdmins(w.ann.group, []);
+  await expect(anns, '', '1 DELETED');
+
+  await submit(w.bob, await forge(w.bob, 1, 'announced'));
+  await submit(w.bob, await forge(w.bob, 2, undefined, { deletes: await forgedID(w.bob, 1) }));
+  assert.deepEqual(await pages(anns, 5), ['1']);
 });
