@@ -215,7 +215,7 @@ func TestForgedDeletions(t *testing.T) {
 		vouch := func(e *inbox.Entry) *inbox.Entry { // the relay helps the member
 			if f, _ := frame.DecodeBrep(e.Data); f.Type == frame.TypeAppend && f.Sender == w.bob.key() {
 				f.Flags = logs.FlagDeletion | logs.FlagAdmin
-				e.Data = f.Append(nil)
+				e.Flags, e.Data = f.Flags, f.Append(nil)
 			}
 			return e
 		}
