@@ -40,10 +40,12 @@ export async function findDeletions(source: Source, ids: Bytes[], signal: AbortS
     throw new SottoError('denied', "only an entry's author, the owner and the admins may delete it");
   }
   const targets = new Map(ids.map((id): [string, Deletion] => [base64url(id), { id, found: false, announced: false, copies: [] }]));
-  const mayBeDropped = await search(source, targets, signal);
+  const lowest = new Map(ids.map((id) => [runOf(id), Infinity])); // the lowest number seen of each target's run
+  const isTrimmed = await search(source, targets, lowest, signal);
   for (const [text, d] of targets) {
-    // Members may still have what the relay has dropped.
-    if (d.found || d.announced || (mayBeDropped(d.id) && (await Promise.all(roster.keys.map((key) => isBy(d.id, keyBytes(key))))).includes(true))) continue;
+    // Members may still have what the relay has dropped, which it does in the order of a run's numbers.
+    const mayBeDropped = isTrimmed && lowest.get(runOf(d.id))! > view(d.id).getUint32(18);
+    if (d.found || d.announced || (mayBeDropped && (await Promise.all(roster.keys.map((key) => isBy(d.id, keyBytes(key))))).includes(true))) continue;
     throw new SottoError('not-found', `the log has no entry with the id ${text}`);
   }
   return [...targets.values()].flatMap((d) => {
@@ -52,17 +54,14 @@ export async function findDeletions(source: Source, ids: Bytes[], signal: AbortS
   });
 }
 
-/** Fills in the targets. It returns a test of whether the relay may have dropped an entry, which it does in the order of a run's numbers. */
-async function search(source: Source, targets: Map<string, Deletion>, signal: AbortSignal): Promise<(id: Bytes) => boolean> {
+/** Fills in the targets. It returns true if it has found that the log has lost its first entries. */
+async function search(source: Source, targets: Map<string, Deletion>, lowest: Map<string, number>, signal: AbortSignal): Promise<boolean> {
   let [missing, oldest, older] = [targets.size, Infinity, 0];
   let again = false; // a target was deleted before, so its author may have hidden a copy beyond the margin
-  const runOf = (id: Bytes): string => hex(id.subarray(6, 18));
-  const lowest = new Map([...targets.values()].map((d) => [runOf(d.id), Infinity])); // the lowest number seen of each target's run
   for await (const [{ entry, anchor }, isOldest] of backward(source, endOfLog, 2 * searchMargin, signal)) {
     const [announced, d] = [targets.get(entry?.deletes ?? ''), targets.get(entry?.id ?? '')];
-    if (announced !== undefined && !announced.found) again = announced.announced = true;
-    const run = entry?.stamp.run.slice(0, 24) ?? '';
-    if (lowest.has(run)) lowest.set(run, Math.min(lowest.get(run)!, entry!.stamp.number));
+    noteNumber(lowest, entry);
+    if (announced?.found === false) again = announced.announced = true;
     if (entry !== undefined && d !== undefined) {
       if (!d.found) missing--;
       [d.found, oldest, older] = [true, Math.min(oldest, entry.stamp.time), 0];
@@ -70,10 +69,18 @@ async function search(source: Source, targets: Map<string, Deletion>, signal: Ab
     } else {
       older = (entry?.stamp.time ?? 0) >= oldest ? 0 : older + 1;
     }
-    if (isOldest) return (id) => !entry?.foundEmpty && lowest.get(runOf(id))! > view(id).getUint32(18);
+    if (isOldest) return !entry?.foundEmpty;
     if (missing === 0 && older >= searchMargin && !again) break;
   }
-  return () => false;
+  return false;
+}
+
+/** The beginning of a run's name, as an id has it. */
+const runOf = (id: Bytes): string => hex(id.subarray(6, 18));
+
+function noteNumber(lowest: Map<string, number>, entry: RecordEntry | undefined): void {
+  const run = entry?.stamp.run.slice(0, 24) ?? '';
+  if (lowest.has(run)) lowest.set(run, Math.min(lowest.get(run)!, entry!.stamp.number));
 }
 
 /** Returns the DELETE frame, given the frame id, body and trailer that an APPEND of its notice would have. */

@@ -66,9 +66,15 @@ function judgeUnknownRun(p: Progress, s: Stamp): Verdict {
   const read = previous ? lastOf(p, previous.run) : 0;
   if (previous && read !== 0 && read < previous.number) return 'afterGap';
   if (s.number === 1 && read === previous?.number) return 'inOrder'; // had it been read, that run would have been forgotten first
+  return judgeByTime(p, s, read);
+}
+
+/** `read` is the last number that was read of the predecessor's run, or zero. */
+function judgeByTime(p: Progress, s: Stamp, read: number): Verdict {
+  const { previous } = s;
   const own = p.recent.filter((c) => c.author === s.author);
-  const horizon = own[0]?.horizon ?? 0;
-  if (s.time < Math.min(horizon, own[0]?.time ?? 0)) return 'suspect'; // or a writer whose clock was set back would seem to repeat itself
+  const { horizon, time } = own[0] ?? { horizon: 0, time: 0 };
+  if (s.time < Math.min(horizon, time)) return 'suspect'; // or a writer whose clock was set back would seem to repeat itself
   if (s.number === 1 && (!previous || read !== 0)) return 'inOrder';
   if (!p.partial && horizon === 0) return 'afterGap';
   return own.length > 0 && previous && read === 0 && previous.time > (horizon || own.at(-1)!.time) ? 'afterGap' : 'unverified';
