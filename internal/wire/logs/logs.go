@@ -16,7 +16,7 @@ const Feature = "logs"
 // SnapshotsFeature is listed by a relay that accepts the mode Watch.
 const SnapshotsFeature = "snapshots"
 
-// PagesFeature is listed by a relay that accepts the mode Before.
+// PagesFeature is listed by a relay that accepts the modes Before and Find.
 const PagesFeature = "pages"
 
 // ErrMalformed is the error of the decoders of frames.
@@ -124,6 +124,7 @@ const (
 	Part               // the roster, with only the reader's part of the key block
 	Watch              // like Follow, for a document, with replies that have the flag SnapshotChanged
 	Before             // for a feed, the last entries below the anchor's seq, in one reply
+	Find               // for a feed, the entry with the anchor's ID from Read.Sender
 )
 
 // A Read is the payload of a READ frame.
@@ -131,22 +132,33 @@ type Read struct {
 	Log    ID
 	Mode   Mode
 	After  Anchor
-	Credit uint32 // in bytes; for Before, in entries
+	Credit uint32   // in bytes; for Before, in entries
+	Sender [32]byte // only for Find
 }
 
 // Append appends the encoded payload to dst.
 func (r *Read) Append(dst []byte) []byte {
 	dst = append(append(dst, r.Log[:]...), byte(r.Mode))
-	return binary.BigEndian.AppendUint32(r.After.Append(dst), r.Credit)
+	dst = binary.BigEndian.AppendUint32(r.After.Append(dst), r.Credit)
+	if r.Mode == Find {
+		dst = append(dst, r.Sender[:]...)
+	}
+	return dst
 }
 
 // DecodeRead decodes the payload of a READ frame.
 func DecodeRead(b []byte) (Read, error) {
 	const anchorAt = len(ID{}) + 1
-	if len(b) != anchorAt+AnchorSize+4 {
+	const size = anchorAt + AnchorSize + 4
+	if len(b) < size {
 		return Read{}, ErrMalformed
 	}
-	r := Read{ID(b), Mode(b[anchorAt-1]), DecodeAnchor(b[anchorAt:]), binary.BigEndian.Uint32(b[anchorAt+AnchorSize:])}
+	r := Read{Log: ID(b), Mode: Mode(b[anchorAt-1]), After: DecodeAnchor(b[anchorAt:]), Credit: binary.BigEndian.Uint32(b[size-4:])}
+	if r.Mode == Find && len(b) == size+len(r.Sender) {
+		r.Sender = [32]byte(b[size:])
+	} else if r.Mode == Find || len(b) != size {
+		return Read{}, ErrMalformed
+	}
 	if !r.Mode.appliesTo(r.Log) {
 		return Read{}, ErrMalformed
 	}
@@ -162,7 +174,7 @@ func (m Mode) appliesTo(id ID) bool {
 		return isRoster
 	case Watch:
 		return id.Kind() == KindDocument
-	case Before:
+	case Before, Find:
 		return id.Kind() == KindFeed
 	}
 	return false

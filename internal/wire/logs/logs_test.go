@@ -31,12 +31,12 @@ func TestSnapshotChangedIsEncodedAsAnEntry(t *testing.T) {
 func FuzzPayloads(f *testing.F) {
 	log, anchor := ID{0: 7, 16: byte(KindDocument), 31: 9}, Anchor{5, [16]byte{6}}
 	f.Add((&Header{log, 3, anchor}).Append(nil, frame.TypeSnapshot))
-	f.Add((&Read{log, Check, anchor, 1 << 20}).Append(nil))
+	f.Add((&Read{Log: log, Mode: Check, After: anchor, Credit: 1 << 20}).Append(nil))
 	f.Add((&Reply{Flags: CaughtUp, Entries: []Entry{{4, make([]byte, 130)}}}).Append(nil))
-	f.Add((&Read{log, Watch, anchor, 1 << 20}).Append(nil))
+	f.Add((&Read{Log: log, Mode: Watch, After: anchor, Credit: 1 << 20}).Append(nil))
 	f.Add((&Reply{Flags: SnapshotChanged, Snapshot: anchor.ID}).Append(nil))
 	f.Add((&Reply{Flags: Last, Code: frame.CodeDenied, Reason: "no"}).Append(nil))
-	f.Add((&Read{ID{16: byte(KindFeed)}, Before, Anchor{Seq: 9}, 50}).Append(nil))
+	f.Add((&Read{Log: ID{16: byte(KindFeed)}, Mode: Find, After: anchor, Sender: [32]byte{1}}).Append(nil))
 	f.Add((&Delete{make([]byte, 130), []Entry{{4, make([]byte, 140)}}}).Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		for _, typ := range []frame.Type{frame.TypeAppend, frame.TypeSnapshot} {

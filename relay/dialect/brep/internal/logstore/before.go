@@ -3,12 +3,33 @@ package logstore
 import (
 	"cmp"
 	"context"
+	"errors"
 	"math"
+	"time"
 
+	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/relay"
 )
+
+// maxAnchorEntry is the largest frame that is sent whole to a reader who asks for no entry.
+const maxAnchorEntry = 4 << 10
+
+var errNoEntry = &relay.Refusal{Code: relay.CodeNotFound, Reason: "the log has no entry with this sender and frame id"}
+
+// seqOf returns the seq of the entry with a sender and a frame ID, or errNoEntry. It uses the index by which every store
+// recognizes repeats: a put that fits no quota stores nothing, but still reports one.
+func (s store) seqOf(ctx context.Context, log logs.ID, sender crypto.PublicKey, id [16]byte) (uint64, error) {
+	probe := newEntry(log, sender, make([]byte, 2), time.Time{})
+	probe.ID = id
+	seq, err := s.put(ctx, probe, inbox.Quota{Bytes: 1})
+	if errors.Is(err, inbox.ErrInboxFull) || errors.Is(err, inbox.ErrStorageFull) {
+		return 0, errNoEntry
+	}
+	return seq, err
+}
 
 // A backPager is a store that reads an inbox from its end. See inbox.Memory for the method.
 type backPager interface {
@@ -38,7 +59,12 @@ func (r *read) onlyPage(m *turnMemory) (*logs.Reply, error) {
 	if err := m.beginLoad(); err != nil {
 		return nil, err
 	}
-	p, err := s.keeper.store.pageBefore(s.conn.Context(), r.tail.log, cmp.Or(r.after.Seq, math.MaxUint64), r.credit)
+	p, err := s.keeper.store.pageBefore(s.conn.Context(), r.tail.log, cmp.Or(r.after.Seq, math.MaxUint64), max(r.credit, 1))
+	if r.credit == 0 && len(p.entries) > 0 && len(p.entries[0].Frame) > maxAnchorEntry {
+		f, _ := frame.DecodeBrep(p.entries[0].Frame)
+		f.Payload = nil
+		p.entries[0].Frame = f.Append(nil)
+	}
 	r.tail.group.doubt()
 	_, reply, err := r.replyWith(m, p, err)
 	if reply != nil {

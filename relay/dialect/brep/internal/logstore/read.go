@@ -31,7 +31,7 @@ type read struct {
 // read handles a READ frame. Unless it returns an error, it sees to the replies.
 func (s *Session) read(f *frame.Brep) (*group, error) {
 	q, err := logs.DecodeRead(f.Payload)
-	if _, pages := s.keeper.store.Store.(backPager); err != nil || q.Mode == logs.Before && (q.Credit == 0 || !pages) {
+	if _, pages := s.keeper.store.Store.(backPager); err != nil || (q.Mode == logs.Before || q.Mode == logs.Find) && !pages {
 		return nil, errMalformed
 	}
 	s.mu.Lock()
@@ -60,6 +60,13 @@ func (s *Session) read(f *frame.Brep) (*group, error) {
 	case n >= maxReads:
 		s.conn.Limited("LogReads")
 		return g, errReads
+	}
+	if q.Mode == logs.Find {
+		seq, err := s.keeper.store.seqOf(s.conn.Context(), q.Log, q.Sender, q.After.ID)
+		if err != nil {
+			return g, err
+		}
+		q = logs.Read{Log: q.Log, Mode: logs.Before, After: logs.Anchor{Seq: seq + 1}, Credit: 1}
 	}
 	r := &read{session: s, id: f.ID, mode: q.Mode, after: q.After, credit: int(min(q.Credit, 1<<30))}
 	if err := s.charge(r, g, q.Log); err != nil {
