@@ -22,11 +22,11 @@ const (
 var errBatch = errors.New("history: the relay sent other entries than were asked for")
 
 // backward yields the records up to a seq, the latest first, and says of each whether it is the log's oldest.
-// It expects that about n are needed. If it fails, it sets *err.
+// It expects that about n are needed; with zero, they may serve only as anchors. If it fails, it sets *err.
 func (l *Log) backward(ctx context.Context, upTo uint64, n int, err *error) iter.Seq2[*record, bool] {
 	return func(yield func(r *record, isOldest bool) bool) {
 		b := new(batch)
-		for n = min(max(n, 1), maxBatch); len(b.entries) > 0 || !b.atStart; n = min(2*n, maxBatch) {
+		for n = min(n, maxBatch); len(b.entries) > 0 || !b.atStart; n = min(2*n, maxBatch) {
 			if len(b.entries) == 0 {
 				*err = l.reading(ctx, func(ctx context.Context, link *exchange.Link) error {
 					b = &batch{upTo: upTo}
@@ -36,7 +36,7 @@ func (l *Log) backward(ctx context.Context, upTo uint64, n int, err *error) iter
 					return
 				}
 			}
-			rest := max(0, len(b.entries)-n)
+			rest := max(0, len(b.entries)-max(n, 1))
 			o := &opener{log: l.id, view: b.view}
 			for i, f := range slices.Backward(verifyAll(b.entries[rest:])) {
 				if upTo = f.seq - 1; !yield(o.record(&f), b.atStart && rest+i == 0) {

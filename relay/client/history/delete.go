@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -24,82 +23,74 @@ var (
 	errCannotDelete = fmt.Errorf("history: the relay cannot delete entries; it needs a newer version of sotto (%w)", errors.ErrUnsupported)
 )
 
-// searchMargin is how many older entries in a row end the search for copies of an entry. Writers of earlier
-// releases can store one twice.
-const searchMargin = 32
-
 // Delete deletes entries of a feed for everybody, and returns when the relay has dropped their content. Readers
 // get an Entry with Deleted set for each. The author, the owner and the admins may delete an entry; others get a
 // [*client.RefusedError]. Deleting it again succeeds.
 //
-// Delete reads the log back to the oldest of the entries, so pass many IDs in one call. For one that was deleted
-// before, it searches the whole log for copies. It waits while the client is offline, but withdraws at once what
-// this Log has not sent yet. With a relay of an earlier release, the error is [errors.ErrUnsupported].
+// Delete waits while the client is offline, except for an entry that this Log has not sent yet: that is withdrawn
+// at once, its Wait fails with [context.Canceled], and readers get nothing. With a relay of an earlier release,
+// the error is [errors.ErrUnsupported].
+//
+// The relay finds most entries directly. Delete has to read the log back to those of former members and of earlier
+// releases, and all of it for one that is gone or was deleted before, so pass many IDs in one call.
 func (l *Log) Delete(ctx context.Context, ids ...string) error {
 	if l.id.Kind() != logs.KindFeed {
 		return errNotFeed
 	}
-	s := search{targets: make(map[entryID]*deletion), lowest: make(map[runPrefix]uint32)}
 	var all []*deletion
+	seen := make(map[entryID]bool)
 	for _, text := range ids {
 		id, err := parseEntryID(l.id, text)
 		if err != nil {
 			return err
-		} else if s.targets[id] == nil {
-			s.targets[id], s.lowest[id.run()] = &deletion{id: id}, math.MaxUint32
-			all = append(all, s.targets[id])
+		} else if !seen[id] {
+			seen[id], all = true, append(all, &deletion{id: id})
 		}
 	}
-	if len(all) == 0 {
+	if all = slices.DeleteFunc(all, func(d *deletion) bool { return l.writer.cancel(d.id) }); len(all) == 0 {
 		return nil
 	}
-	if err := l.prepareDeletion(ctx, all); err != nil {
-		return err
-	}
-	var err error
-	for r, isOldest := range l.backward(ctx, endOfLog, 2*searchMargin, &err) {
-		if s.add(r, isOldest); s.isComplete() {
-			break
+	for _, d := range all {
+		if p := l.writer.find(d.id); p != nil {
+			_ = p.wait(ctx) // if it has failed, it is not found
 		}
+	}
+	members := append(l.group.Members(), l.group.Owner())
+	err := l.reading(ctx, func(ctx context.Context, link *exchange.Link) error {
+		if err := l.mayDelete(ctx, link, all); err != nil {
+			return err
+		}
+		return l.lookUpAll(ctx, link, members, all)
+	})
+	if err == nil {
+		err = l.search(ctx, members, slices.DeleteFunc(slices.Clone(all), func(d *deletion) bool { return d.found }))
 	}
 	if err != nil {
 		return err
 	}
-	for _, d := range all {
-		// Members may still have what the relay has dropped, which it does in the order of a run's numbers.
-		mayBeDropped := s.trimmed && s.lowest[d.id.run()] > d.id.number()
-		if !d.found && !d.announced && !(mayBeDropped && slices.ContainsFunc(append(l.group.Members(), l.group.Owner()), d.id.isBy)) {
-			return fmt.Errorf("%w: %s", ErrNotFound, d.id)
-		}
-	}
 	return l.announce(ctx, all)
 }
 
-// prepareDeletion ends the entries that are still unconfirmed, and checks that the client may delete all.
-func (l *Log) prepareDeletion(ctx context.Context, all []*deletion) error {
-	var unconfirmed []*pending
-	for _, d := range all {
-		if p := l.writer.find(d.id); p != nil {
-			l.writer.withdraw(p)
-			unconfirmed = append(unconfirmed, p)
-		}
-	}
-	for _, p := range unconfirmed {
-		_ = p.wait(ctx) // if it has failed, the search does not find it
-	}
+func (l *Log) mayDelete(ctx context.Context, link *exchange.Link, all []*deletion) error {
 	self := l.parts.Identity.Public()
-	return l.reading(ctx, func(ctx context.Context, link *exchange.Link) error {
-		view, err := l.writableView(ctx, link, nil)
-		switch {
-		case err != nil:
-			return err
-		case !slices.Contains(link.Features, logs.DeleteFeature):
-			return errCannotDelete
-		case !view.Admins.Has(self) && slices.ContainsFunc(all, func(d *deletion) bool { return !d.id.isBy(self) }):
-			return errNotAuthor
-		}
+	view, err := l.writableView(ctx, link, nil)
+	switch {
+	case err != nil:
+		return err
+	case !slices.Contains(link.Features, logs.DeleteFeature):
+		return errCannotDelete
+	case view.Admins.Has(self) || !slices.ContainsFunc(all, func(d *deletion) bool { return !d.id.isBy(self) }):
 		return nil
-	})
+	}
+	// The client may just have become an admin.
+	reply, err := link.Call(ctx, newFrame(frame.TypeRead, (&logs.Read{Log: l.id, Mode: logs.Check}).Append(nil)))
+	if err != nil {
+		return err
+	}
+	if view, err = l.writableView(ctx, link, &reply.Roster); err == nil && !view.Admins.Has(self) {
+		return errNotAuthor
+	}
+	return err
 }
 
 // announce sends the deletions that are still needed, and returns the first error.
@@ -123,7 +114,7 @@ func (l *Log) announce(ctx context.Context, all []*deletion) (first error) {
 	return first
 }
 
-// A deletion is what a search has found of an entry.
+// A deletion is what has been found of an entry.
 type deletion struct {
 	id        entryID
 	found     bool
@@ -131,45 +122,11 @@ type deletion struct {
 	copies    []*record // those that the relay can replace, without their items
 }
 
-// A search finds entries in records that come latest first. It does no I/O.
-type search struct {
-	targets map[entryID]*deletion
-	lowest  map[runPrefix]uint32 // the lowest number seen of each target's run
-	found   int
-	oldest  uint64 // the time of the oldest one found
-	older   int    // how many records in a row were older than that
-	trimmed bool   // the log has lost its first entries
-	again   bool   // a target was deleted before, so its author may have hidden a copy beyond the margin
-}
-
-func (s *search) add(r *record, isOldest bool) {
-	s.trimmed = isOldest && !r.head.foundEmpty
-	if d := s.targets[r.deletes]; d != nil && !d.found {
-		d.announced, s.again = true, true
-	}
-	if number, ok := s.lowest[r.id.run()]; ok {
-		s.lowest[r.id.run()] = min(number, r.id.number())
-	}
-	d := s.targets[r.id]
-	if d == nil {
-		if s.older++; r.stamp.time >= s.oldest {
-			s.older = 0
-		}
-		return
-	}
-	if !d.found {
-		if s.found++; s.found == 1 || r.stamp.time < s.oldest {
-			s.oldest = r.stamp.time
-		}
-	}
-	if d.found, s.older = true, 0; !r.final {
+func (d *deletion) add(r *record) {
+	if d.found = true; !r.final {
 		r.items, r.previous = nil, slices.Clone(r.previous) // which frees the plaintext
 		d.copies = append(d.copies, r)
 	}
-}
-
-func (s *search) isComplete() bool {
-	return s.found == len(s.targets) && s.older >= searchMargin && !s.again
 }
 
 // seal returns the DELETE frame, given the frame, body and trailer that an APPEND of its notice would have.

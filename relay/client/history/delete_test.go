@@ -142,16 +142,49 @@ func TestDeleteWhatIsUnsentOrTrimmed(t *testing.T) {
 		short, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
 		require.ErrorIs(w, p.Wait(short), context.DeadlineExceeded)
-		time.AfterFunc(time.Second, plugIn)
 		require.NoError(w, bobs.Delete(ctx, p.ID))
-		w.followed(live, "DELETED")
+		require.ErrorIs(w, p.Wait(ctx), context.Canceled)
+		plugIn()
 
 		id := w.post(bobs, "1")
 		for _, word := range []string{"2", "3", "4"} {
 			w.post(bobs, word)
 		}
 		require.NoError(w, anns.Delete(ctx, id))
-		w.followed(live, "DELETED 1 2 3 4 DELETED")
+		w.followed(live, "1 2 3 4 DELETED")
+
+		id = w.post(bobs, "5")
+		w.followed(live, "1 2 3 4 DELETED 5")
+		require.NoError(w, anns.Erase(ctx))
+		require.NoError(w, bobs.Delete(ctx, id))
+		w.followed(live, "1 2 3 4 DELETED 5 GAP DELETED")
+	})
+}
+
+func TestDeleteAndTheEndNeedNoOtherEntries(t *testing.T) {
+	inWatchedWorld(t, func(w *watchedWorld) {
+		ctx, anns, bobs := w.Context(), w.ann.open(nil), w.bob.open(nil)
+		own, others := w.post(bobs, "own"), w.post(anns, "other's")
+		w.post(anns, secret)
+		require.NoError(w, w.ann.group().SetAdmins(ctx, w.bob.key()))
+		synctest.Wait()
+		before := w.bob.downloaded.Load()
+		end, err := bobs.Latest(ctx, 0)
+		require.NoError(w, err)
+		require.NoError(w, bobs.Delete(ctx, own, others))
+		assert.Less(w, w.bob.downloaded.Load()-before, int64(3000))
+		w.expect(bobs, end.Cursor(), "DELETED DELETED")
+		assert.Empty(w, w.bob.dropped)
+	})
+}
+
+func TestNewAdminDeletesAtOnce(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		id := w.post(w.ann.open(nil), "1")
+		w.bob.Close()
+		bobs := w.bob.connect(func(c *client.Config) { c.Secondary = true }).open(nil) // so that no letter tells him
+		require.NoError(w, w.ann.group().SetAdmins(w.Context(), w.bob.key()))
+		require.NoError(w, bobs.Delete(w.Context(), id))
 	})
 }
 

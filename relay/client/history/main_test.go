@@ -108,18 +108,18 @@ type faultyStore struct {
 	tamper atomic.Pointer[func(*inbox.Entry) *inbox.Entry] // nil hides the entry
 
 	mu        sync.Mutex
-	addresses map[inbox.Address]inbox.Quota
+	addresses map[inbox.Address]bool
 }
 
 func newStore(t *testing.T) *faultyStore {
-	s := &faultyStore{Memory: inbox.NewMemory(nil), addresses: map[inbox.Address]inbox.Quota{}}
+	s := &faultyStore{Memory: inbox.NewMemory(nil), addresses: map[inbox.Address]bool{}}
 	t.Cleanup(func() { s.Close() })
 	return s
 }
 
 func (s *faultyStore) Put(ctx context.Context, e *inbox.Entry, q inbox.Quota, done func(inbox.Result)) {
 	s.mu.Lock()
-	s.addresses[e.To] = q
+	s.addresses[e.To] = true
 	s.mu.Unlock()
 	s.Memory.Put(ctx, e, q, done)
 }
@@ -176,7 +176,7 @@ func (s *faultyStore) all(t *testing.T) iter.Seq[*inbox.Entry] {
 func (s *faultyStore) backup(t *testing.T) *faultyStore {
 	backup := newStore(t)
 	for e := range s.all(t) {
-		backup.Put(t.Context(), e, s.addresses[e.To], func(r inbox.Result) { require.NoError(t, r.Err) })
+		backup.Put(t.Context(), e, inbox.Quota{}, func(r inbox.Result) { require.NoError(t, r.Err) })
 	}
 	return backup
 }

@@ -561,7 +561,7 @@ func (w *world) loseLetters(senders ...*person) {
 	kept := newStore(w.T)
 	for e := range w.store.all(w.T) {
 		if e.To.Realm == relay.RealmLog {
-			kept.Put(w.Context(), e, w.store.addresses[e.To], func(r inbox.Result) { require.NoError(w, r.Err) })
+			kept.Put(w.Context(), e, inbox.Quota{}, func(r inbox.Result) { require.NoError(w, r.Err) })
 		}
 	}
 	w.restart(kept)

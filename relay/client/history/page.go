@@ -70,7 +70,7 @@ func (l *Log) page(ctx context.Context, n int, last logs.Anchor, later []stamp) 
 		return nil, err
 	}
 	for _, r := range s.records {
-		if r.err != nil {
+		if r.err != nil && n > 0 {
 			l.parts.Drop(r.signer, r.err)
 		}
 	}

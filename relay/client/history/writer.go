@@ -26,6 +26,8 @@ const (
 	windowBytes   = 8 << 20
 )
 
+var errWithdrawn = fmt.Errorf("history: the entry was deleted before it was sent (%w)", context.Canceled)
+
 // A writer numbers a log's entries, and keeps them in the client's Store until the relay has replied. It
 // has a goroutine only while there are any.
 type writer struct {
@@ -60,9 +62,14 @@ type pending struct {
 	err  error // set before done is closed
 }
 
+// end gives the entry its result, unless it has one. The caller holds writer.mu.
 func (p *pending) end(err error) {
-	p.err = cmp.Or(p.err, err)
-	close(p.done)
+	select {
+	case <-p.done:
+	default:
+		p.err = cmp.Or(p.err, err)
+		close(p.done)
+	}
 }
 
 func (p *pending) wait(ctx context.Context) error {
@@ -92,7 +99,7 @@ func newWriter(l *Log) *writer {
 		defer close(w.resumed)
 		for _, p := range left {
 			if <-p.done; p.err != nil && !errors.Is(p.err, client.ErrClosed) {
-				l.parts.Logger.Warn("history: an entry that was queued before the restart has failed", "err", p.err)
+				l.parts.Logger.Warn("history: an entry that was queued before the restart has failed", "id", p.id, "err", p.err)
 			}
 		}
 	}()
@@ -122,7 +129,7 @@ func (w *writer) post(ctx context.Context, items [][]byte, d *deletion) (*pendin
 func (w *writer) await(ctx context.Context, p *pending) error {
 	err := p.wait(ctx)
 	if err != nil {
-		w.withdraw(p)
+		w.withdraw(p, nil)
 	}
 	return err
 }
@@ -181,18 +188,31 @@ func (w *writer) record(p *pending) {
 
 // withdraw removes the items of an entry that was never sent. The entry itself stays, because readers would
 // take a missing number for a gap.
-func (w *writer) withdraw(p *pending) {
-	var unsent bool
+// If result is not nil, the entry ends with that at once.
+func (w *writer) withdraw(p *pending, result error) (unsent bool) {
 	w.update(func() {
 		if unsent = p.recorded && p.link == nil && slices.Contains(w.queue, p); unsent {
 			w.bytes -= len(p.Body) - entryHeadSize
 			p.Body, p.deletion, p.recorded = slices.Clone(p.Body[:entryHeadSize]), nil, false
-			signal(w.room)
+			if signal(w.room); result != nil {
+				p.end(result)
+			}
 		}
 	})
 	if unsent {
 		w.record(p)
 	}
+	return unsent
+}
+
+// cancel withdraws the entry with an ID if it can, and reports whether no relay can have its items.
+func (w *writer) cancel(id entryID) bool {
+	p := w.find(id)
+	if p != nil && p.inherited {
+		w.withdraw(p, nil)
+		return false
+	}
+	return p != nil && w.withdraw(p, errWithdrawn)
 }
 
 // reject fails an entry that cannot be sent. If later ones have their numbers, it is sent as a withdrawn one first.
@@ -204,7 +224,7 @@ func (w *writer) reject(p *pending, err error) {
 		}
 	})
 	if isFollowed {
-		w.withdraw(p)
+		w.withdraw(p, nil)
 	} else {
 		w.settle(p, nil, err)
 	}

@@ -86,7 +86,19 @@ func TestReadingBackwards(t *testing.T) {
 		expect(all[8].Seq, 50, huge, false)
 		expect(all[7].Seq, 50, "a b c d e "+large+" "+large, true)
 
-		member.refused(frame.CodeMalformed, member.beforeFrame(0, 0))
+		anchor, _ := member.before(0, 0)
+		require.Len(t, anchor[0].Frame, frame.BrepHeaderSize)
+		require.Equal(t, all[10].Seq, anchor[0].Seq)
+		expect(all[2].Seq, 0, "b", false)
+
+		f, _ := frame.DecodeBrep(all[2].Frame)
+		find := logs.Read{Log: feed, Mode: logs.Find, After: logs.Anchor{ID: f.ID}, Sender: f.Sender}
+		require.Equal(t, "c", wordsOf(member.call(member.readFrame(find)).Entries))
+		for _, missing := range []logs.Read{{Log: feed, Mode: logs.Find, After: find.After}, {Log: feed, Mode: logs.Find, Sender: f.Sender}} {
+			member.refused(frame.CodeNotFound, member.readFrame(missing))
+		}
+		require.Equal(t, all, member.all(feed, logs.Anchor{}))
+
 		member.refused(frame.CodeMalformed, member.readFrame(logs.Read{Log: document, Mode: logs.Before, Credit: 1}))
 		outcast := b.logPeer(groupOutcast)
 		outcast.refused(frame.CodeNotInRoom, outcast.beforeFrame(0, 1))

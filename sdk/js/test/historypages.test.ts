@@ -93,23 +93,25 @@ test('an author or an admin deletes an entry for everybody', async (t) => {
 
   w.bob.client.disconnect();
   const unsent = await bobs.post('unsent');
-  await Promise.all([bobs.delete(unsent.id), wait(20).then(() => w.bob.client.connect()), unsent.stored]);
-  await live.has('own spam kept DELETED DELETED DELETED');
+  await bobs.delete(unsent.id);
+  await assert.rejects(unsent.stored, { code: 'aborted' });
+  await w.bob.client.connect();
+  await bobs.append([]);
 
   w.bob.tamper = (frame) => (frame[2] === Type.logReply ? undefined : frame);
   const unconfirmed = await bobs.post('unconfirmed');
-  await live.has('own spam kept DELETED DELETED DELETED unconfirmed');
+  await live.has('own spam kept DELETED DELETED unconfirmed');
   await w.bob.client.close();
   await anns.delete(unconfirmed.id);
   await write(await open(await w.person(w.bob.options)), 'back');
 
   const cat = await w.member();
-  await expect(await open(cat), '', 'kept DELETED DELETED DELETED DELETED back');
+  await expect(await open(cat), '', 'kept DELETED DELETED DELETED back');
   assert.deepEqual(await pages(await open(cat), 1), ['back', 'kept', '']);
   assert.deepEqual(cat.errors, []);
 
   await submit(cat, await forge(cat, 1, undefined, { deletes: fromBase64url(kept) }));
-  await expect(anns, '', 'kept DELETED DELETED DELETED DELETED back');
+  await expect(anns, '', 'kept DELETED DELETED DELETED back');
   assert.match(w.ann.errors.at(-1)!.message, /neither the author nor an admin/);
 
   for (const bad of ['', '?', kept.slice(1), 7]) await assert.rejects(anns.delete(bad as string), { code: 'malformed' });
@@ -235,4 +237,22 @@ test('what a former admin has deleted stays deleted, and a page omits an entry t
   await submit(w.bob, await forge(w.bob, 1, 'announced'));
   await submit(w.bob, await forge(w.bob, 2, undefined, { deletes: await forgedID(w.bob, 1) }));
   assert.deepEqual(await pages(anns, 5), ['1']);
+});
+
+test('deleting and starting at the end download no other entries, and a new admin can delete at once', async (t) => {
+  const w = await World.start(t);
+  const [anns, bobs] = [await open(w.ann), await open(w.bob)];
+  const ids = [await post(bobs, 'own'), await post(anns, 'other')];
+  await anns.append(new Uint8Array(100_000));
+  let bytes = 0;
+  w.bob.tamper = (frame) => {
+    bytes += frame.length;
+    return frame[2] === Type.logReply ? frame : undefined; // so that no letter tells him
+  };
+  await w.ann.client.setAdmins(w.ann.group, [w.bob.client.key]);
+  const end = await bobs.latest(0);
+  await bobs.delete(ids);
+  assert.ok(bytes < 20_000, `${bytes} bytes`);
+  await expect(bobs, end.cursor, 'DELETED DELETED');
+  assert.deepEqual(w.bob.errors, []);
 });

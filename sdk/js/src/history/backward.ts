@@ -25,16 +25,16 @@ interface Batch {
 
 const unasked = (): Error => malformed('the relay sent other entries than were asked for');
 
-/** Yields the records up to a seq, the latest first, and says of each whether it is the log's oldest. It expects that about n are needed. */
+/** Yields the records up to a seq, the latest first, and says of each whether it is the log's oldest. It expects that about n are needed; with zero, they may serve only as anchors. */
 export async function* backward(source: Source, upTo: bigint, n: number, signal: AbortSignal): AsyncGenerator<[LogRecord, boolean], void> {
   let batch: Batch | undefined;
-  for (n = Math.min(Math.max(n, 1), maxBatch); !batch?.atStart || batch.entries.length > 0; n = Math.min(2 * n, maxBatch)) {
+  for (n = Math.min(n, maxBatch); !batch?.atStart || batch.entries.length > 0; n = Math.min(2 * n, maxBatch)) {
     if (!batch?.entries.length) {
       const [bound, count] = [upTo, n];
       batch = await source.port.retry((link) => (link.offers('pages') ? select(source, link, bound, count, signal) : scan(source, link, bound, signal)), signal);
     }
     const { entries, roster, atStart } = batch;
-    const records = await Promise.all(entries.splice(-n).map((stored) => openRecord(roster, source.id, stored)));
+    const records = await Promise.all(entries.splice(-Math.max(n, 1)).map((stored) => openRecord(roster, source.id, stored)));
     for (let r = records.pop(); r !== undefined; r = records.pop()) {
       upTo = r.seq - 1n;
       yield [r, atStart && entries.length + records.length === 0];

@@ -7,16 +7,17 @@ import type { LogLink, RosterView } from '../logport.js';
 import { untilAborted } from '../outbox.js';
 import { encodeFrame, type Frame, newFrame, Type } from '../wire/frame.js';
 import { backward, endOfLog } from './backward.js';
-import { seal, type Trailer } from './frames.js';
-import { isBy } from './id.js';
-import type { RecordEntry } from './record.js';
+import { Mode, readFrame, seal, type Trailer } from './frames.js';
+import { frameID, isBy } from './id.js';
+import { openRecord, type RecordEntry } from './record.js';
 import type { Source } from './source.js';
 
 /** How many older entries in a row end the search for copies of an entry. Writers of earlier releases can store one twice. */
 const searchMargin = 32;
 const maxCopies = 16; // in one frame
+const concurrentLookups = 16;
 
-/** What a search has found of an entry. */
+/** What has been found of an entry. */
 export interface Deletion {
   id: Bytes;
   found: boolean;
@@ -30,31 +31,61 @@ export function checkCanDelete(link: LogLink): void {
 
 /** Checks that the client may delete the entries, and returns the deletions that are still needed. */
 export async function findDeletions(source: Source, ids: Bytes[], signal: AbortSignal): Promise<Deletion[]> {
-  const { identity } = source.port;
+  const all = new Map(ids.map((id): [string, Deletion] => [base64url(id), { id, found: false, announced: false, copies: [] }]));
   const roster = await source.port.retry(async (link) => {
-    const current = await untilAborted(source.view(link), signal);
-    checkCanDelete(link);
+    const current = await checkAllowed(source, link, ids, signal);
+    const missing = [...all.values()].filter((d) => !d.found);
+    while (missing.length > 0) await Promise.all(missing.splice(0, concurrentLookups).map((d) => lookUp(source, link, current, d, signal)));
     return current;
   }, signal);
-  if (!roster.isAdmin(identity.key) && (await Promise.all(ids.map((id) => isBy(id, identity.public)))).includes(false)) {
-    throw new SottoError('denied', "only an entry's author, the owner and the admins may delete it");
-  }
-  const targets = new Map(ids.map((id): [string, Deletion] => [base64url(id), { id, found: false, announced: false, copies: [] }]));
+  const targets = new Map([...all].filter(([, d]) => !d.found));
   const lowest = new Map(ids.map((id) => [runOf(id), Infinity])); // the lowest number seen of each target's run
-  const isTrimmed = await search(source, targets, lowest, signal);
+  const isTrimmed = targets.size > 0 && await search(source, targets, lowest, signal);
   for (const [text, d] of targets) {
     // Members may still have what the relay has dropped, which it does in the order of a run's numbers.
     const mayBeDropped = isTrimmed && lowest.get(runOf(d.id))! > view(d.id).getUint32(18);
-    if (d.found || d.announced || (mayBeDropped && (await Promise.all(roster.keys.map((key) => isBy(d.id, keyBytes(key))))).includes(true))) continue;
+    if (d.found || d.announced || (mayBeDropped && (await authorOf(d.id, roster)))) continue;
     throw new SottoError('not-found', `the log has no entry with the id ${text}`);
   }
-  return [...targets.values()].flatMap((d) => {
+  return [...all.values()].flatMap((d) => {
     const length = Math.ceil(d.copies.length / maxCopies) || (d.announced ? 0 : 1);
     return Array.from({ length }, (_, i) => ({ ...d, copies: d.copies.slice(i * maxCopies, (i + 1) * maxCopies) }));
   });
 }
 
-/** Fills in the targets. It returns true if it has found that the log has lost its first entries. */
+async function checkAllowed(source: Source, link: LogLink, ids: Bytes[], signal: AbortSignal): Promise<RosterView> {
+  const { identity } = source.port;
+  const roster = await untilAborted(source.view(link), signal);
+  checkCanDelete(link);
+  if (roster.isAdmin(identity.key) || !(await Promise.all(ids.map((id) => isBy(id, identity.public)))).includes(false)) return roster;
+  const { roster: seen } = await link.call(readFrame(source.id, Mode.check), signal); // the client may just have become an admin
+  const current = await untilAborted(source.view(link, seen), signal);
+  if (!current.isAdmin(identity.key)) throw new SottoError('denied', "only an entry's author, the owner and the admins may delete it");
+  return current;
+}
+
+async function authorOf(id: Bytes, roster: RosterView): Promise<Bytes | undefined> {
+  const keys = roster.keys.map(keyBytes);
+  return keys[(await Promise.all(keys.map((key) => isBy(id, key)))).indexOf(true)];
+}
+
+/** Adds the relay's entry to a deletion if it is the only copy, which one that was resent or deleted before need not be. */
+async function lookUp(source: Source, link: LogLink, roster: RosterView, d: Deletion, signal: AbortSignal): Promise<void> {
+  const author = await authorOf(d.id, roster);
+  if (author === undefined) return;
+  const read = readFrame(source.id, Mode.find, concat(u64(0n), frameID(d.id)));
+  const { entries: [stored], roster: seen } = await link.call({ ...read, payload: concat(read.payload, author) }, signal);
+  if (stored === undefined) return; // after a refusal, the search finds the entry or the cause
+  const { entry, anchor } = await openRecord(await untilAborted(source.view(link, seen), signal), source.id, stored);
+  if (entry?.id === base64url(d.id) && entry.stamp.fresh && !entry.final && !d.found) addCopy(d, entry, anchor);
+}
+
+function addCopy(d: Deletion, { author, head, previous, final }: RecordEntry, anchor: Bytes): void {
+  d.found = true;
+  if (!final) d.copies.push({ anchor, author, head, previous });
+}
+
+/** Fills in the targets. It returns true if it has found that the log is empty, or has lost its first entries. */
 async function search(source: Source, targets: Map<string, Deletion>, lowest: Map<string, number>, signal: AbortSignal): Promise<boolean> {
   let [missing, oldest, older] = [targets.size, Infinity, 0];
   let again = false; // a target was deleted before, so its author may have hidden a copy beyond the margin
@@ -64,15 +95,15 @@ async function search(source: Source, targets: Map<string, Deletion>, lowest: Ma
     if (announced?.found === false) again = announced.announced = true;
     if (entry !== undefined && d !== undefined) {
       if (!d.found) missing--;
-      [d.found, oldest, older] = [true, Math.min(oldest, entry.stamp.time), 0];
-      if (!entry.final) d.copies.push({ anchor, author: entry.author, head: entry.head, previous: entry.previous });
+      [oldest, older] = [Math.min(oldest, entry.stamp.time), 0];
+      addCopy(d, entry, anchor);
     } else {
       older = (entry?.stamp.time ?? 0) >= oldest ? 0 : older + 1;
     }
     if (isOldest) return !entry?.foundEmpty;
-    if (missing === 0 && older >= searchMargin && !again) break;
+    if (missing === 0 && older >= searchMargin && !again) return false;
   }
-  return false;
+  return true;
 }
 
 /** The beginning of a run's name, as an id has it. */

@@ -12,7 +12,7 @@ import { frameToSign } from '../wire/payload.js';
 import { Cursor, noAnchor } from './cursor.js';
 
 /** What a READ asks for. */
-export const Mode = { follow: 0, stop: 1, check: 2, watch: 4, before: 5 } as const;
+export const Mode = { follow: 0, stop: 1, check: 2, watch: 4, before: 5, find: 6 } as const;
 
 /** How many bytes of entries a READ asks for. */
 export const credit = 1 << 20;

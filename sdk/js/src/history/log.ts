@@ -141,8 +141,11 @@ export class Log {
    * with `deleted` for each. It rejects with `denied` unless this client is the author, the owner or an admin, with
    * `not-found` for an unknown id, and with `unsupported-version` at a relay of an earlier release. Deleting again succeeds.
    *
-   * It reads the log back to the oldest of the entries, so pass many ids in one call. For one that was deleted before, it
-   * searches the whole log for copies. It waits while the client is offline, but withdraws at once what this log has not sent yet.
+   * It waits while the client is offline, except for an entry that this log has not sent yet: that is withdrawn at once, its
+   * `stored` rejects with `aborted`, and readers get nothing.
+   *
+   * The relay finds most entries directly. It has to read the log back to those of former members and of earlier releases, and
+   * all of it for one that is gone or was deleted before, so pass many ids in one call.
    */
   async delete(ids: string | string[], signal?: AbortSignal): Promise<void> {
     checkFeed(this.#source);
@@ -151,9 +154,9 @@ export class Log {
       check('an id', id, aString);
       return parseID(this.#source.id, id);
     });
-    if (parsed.length === 0) return;
-    await untilAborted(this.#writer.cancel(parsed), signal);
-    const deletions = await findDeletions(this.#source, parsed, await this.#ready(signal));
+    const sent = await untilAborted(this.#writer.cancel(parsed), signal);
+    if (sent.length === 0) return;
+    const deletions = await findDeletions(this.#source, sent, await this.#ready(signal));
     await Promise.all(deletions.map((d) => this.#writer.append([], signal, d)));
   }
 

@@ -42,7 +42,7 @@ export async function readPage(
   let more = false;
   for await (const [r, isOldest] of end.seq === 0n ? [] : backward(source, end.seq, n, await ready(signal))) {
     records.push(r);
-    reportDropped(source, r);
+    if (n > 0) reportDropped(source, r);
     more = !isOldest;
     if (r.entry?.deletes !== undefined) { // a relay may have sent the entry just before it was deleted
       deleted.add(r.entry.deletes);

@@ -1,4 +1,4 @@
-import { type Bytes, equal, hex, random } from '../bytes.js';
+import { base64url, type Bytes, equal, hex, random } from '../bytes.js';
 import { asError, SottoError } from '../errors.js';
 import type { LogLink, LogPort, RosterView } from '../logport.js';
 import { untilAborted } from '../outbox.js';
@@ -70,14 +70,14 @@ export class Writer {
     if (isFirst) resumed.set(port, logs.set(this.prefix, new LastEntry(port, this.source.id)));
     const left = isFirst ? await port.storage.list(this.prefix) : []; // first, since the last entry is saved before its record goes
     if (this.stores) await (this.shared = logs.get(this.prefix)!).load();
-    const report = (err: unknown): void => {
+    const report = async (p: Pending, err: unknown): Promise<void> => {
       const { code, message } = asError(err);
-      if (code !== 'closed') port.onError(new SottoError(code, `an entry that was queued before the restart has failed (${message})`));
+      if (code !== 'closed') port.onError(new SottoError(code, `the entry ${base64url(await p.id!)}, which was queued before the restart, has failed (${message})`));
     };
     for (const [name, record] of left) {
       const { body } = record as { body: Bytes };
       const p = Object.assign(newPending(body), { name, inherited: true });
-      this.inherited = p.stored.catch(report);
+      this.inherited = p.stored.catch((err: unknown) => report(p, err));
       this.push(p);
     }
   }
@@ -108,14 +108,19 @@ export class Writer {
     return { id: await p.id!, stored: p.stored };
   }
 
-  /** Withdraws the unconfirmed entries with the given ids if it can, and waits for their end. */
-  async cancel(ids: Bytes[]): Promise<void> {
+  /** Withdraws the unconfirmed entries with the given ids if it can. It returns the ids whose items a relay may have, once those entries have ended. */
+  async cancel(ids: Bytes[]): Promise<Bytes[]> {
+    let rest = ids;
     await Promise.allSettled([...this.queue].map(async (p) => {
       const own = await p.id!;
       if (!ids.some((id) => equal(id, own))) return;
       this.withdraw(p);
-      await p.stored;
+      if (p.sealed || p.inherited) return p.stored;
+      rest = rest.filter((id) => !equal(id, own));
+      p.reject(new SottoError('aborted', 'the entry was deleted before it was sent'));
+      return p.saved;
     }));
+    return rest;
   }
 
   /** Makes the next entry the writer's first. */
