@@ -112,7 +112,7 @@ func (l *logAccess) View(ctx context.Context, link *exchange.Link, owner crypto.
 	if !v.HasKey() {
 		return nil, v.err
 	}
-	return &extension.View{Has: v.Has, Admins: v.Roster.Admins, Keys: v.LogKeys, Current: v.logKey, Err: v.err}, nil
+	return &extension.View{Has: v.Has, Admins: v.Roster.Admins, Removed: v.Ledger.Removed, Keys: v.LogKeys, Current: v.logKey, Err: v.err}, nil
 }
 
 // compare compares the rosters. A member without the key block cannot tell a removal from a relay that has lost

@@ -27,12 +27,12 @@ var (
 // get an Entry with Deleted set for each. The author, the owner and the admins may delete an entry; others get a
 // [*client.RefusedError]. Deleting it again succeeds.
 //
-// Delete waits while the client is offline, except for an entry that this Log has not sent yet: that is withdrawn
-// at once, its Wait fails with [context.Canceled], and readers get nothing. With a relay of an earlier release,
-// the error is [errors.ErrUnsupported].
+// Delete waits while the client is offline, except for an entry that was posted through this Log and is still unsent: that
+// is withdrawn at once, its Wait fails with [context.Canceled], and readers get nothing. Call Delete again if it was
+// interrupted. With a relay of an earlier release, the error is [errors.ErrUnsupported].
 //
-// The relay finds most entries directly. Delete has to read the log back to those of former members and of earlier
-// releases, and all of it for one that is gone or was deleted before, so pass many IDs in one call.
+// The relay finds most entries directly. Delete has to read the log back to those of earlier releases, or of members who
+// left before this client joined, and all of it for one that is gone, so pass many IDs in one call.
 func (l *Log) Delete(ctx context.Context, ids ...string) error {
 	if l.id.Kind() != logs.KindFeed {
 		return errNotFeed
@@ -55,10 +55,15 @@ func (l *Log) Delete(ctx context.Context, ids ...string) error {
 			_ = p.wait(ctx) // if it has failed, it is not found
 		}
 	}
-	members := append(l.group.Members(), l.group.Owner())
+	var members []crypto.PublicKey // present and former ones
 	err := l.reading(ctx, func(ctx context.Context, link *exchange.Link) error {
-		if err := l.mayDelete(ctx, link, all); err != nil {
+		view, err := l.mayDelete(ctx, link, all)
+		if err != nil {
 			return err
+		}
+		members = append(l.group.Members(), l.group.Owner())
+		for _, removal := range view.Removed {
+			members = append(members, removal.Key)
 		}
 		return l.lookUpAll(ctx, link, members, all)
 	})
@@ -71,26 +76,26 @@ func (l *Log) Delete(ctx context.Context, ids ...string) error {
 	return l.announce(ctx, all)
 }
 
-func (l *Log) mayDelete(ctx context.Context, link *exchange.Link, all []*deletion) error {
+func (l *Log) mayDelete(ctx context.Context, link *exchange.Link, all []*deletion) (*extension.View, error) {
 	self := l.parts.Identity.Public()
 	view, err := l.writableView(ctx, link, nil)
 	switch {
 	case err != nil:
-		return err
+		return nil, err
 	case !slices.Contains(link.Features, logs.DeleteFeature):
-		return errCannotDelete
+		return nil, errCannotDelete
 	case view.Admins.Has(self) || !slices.ContainsFunc(all, func(d *deletion) bool { return !d.id.isBy(self) }):
-		return nil
+		return view, nil
 	}
 	// The client may just have become an admin.
 	reply, err := link.Call(ctx, newFrame(frame.TypeRead, (&logs.Read{Log: l.id, Mode: logs.Check}).Append(nil)))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if view, err = l.writableView(ctx, link, &reply.Roster); err == nil && !view.Admins.Has(self) {
-		return errNotAuthor
+		return nil, errNotAuthor
 	}
-	return err
+	return view, err
 }
 
 // announce sends the deletions that are still needed, and returns the first error.
@@ -100,7 +105,7 @@ func (l *Log) announce(ctx context.Context, all []*deletion) (first error) {
 		for first == nil && (len(d.copies) > 0 || !d.announced) {
 			var p *pending
 			n := min(len(d.copies), logs.MaxReplacements)
-			if p, first = l.writer.post(ctx, nil, &deletion{id: d.id, copies: d.copies[:n]}); first == nil {
+			if p, first = l.writer.post(ctx, nil, slices.Concat(d.id[:], slices.Concat(d.copies[:n]...))); first == nil {
 				notices = append(notices, p)
 			}
 			d.copies, d.announced = d.copies[n:], true
@@ -118,37 +123,46 @@ func (l *Log) announce(ctx context.Context, all []*deletion) (first error) {
 type deletion struct {
 	id        entryID
 	found     bool
-	announced bool      // the log has a notice after its last copy
-	copies    []*record // those that the relay can replace, without their items
+	announced bool     // the log has a notice after its last copy
+	copies    [][]byte // those that the relay can replace; see copySize
 }
+
+// A copy of an entry is described by anchor ‖ author ‖ head ‖ the link of its predecessor, or zeros.
+const copySize = logs.AnchorSize + len(crypto.PublicKey{}) + entryHeadSize + linkSize
 
 func (d *deletion) add(r *record) {
 	if d.found = true; !r.final {
-		r.items, r.previous = nil, slices.Clone(r.previous) // which frees the plaintext
-		d.copies = append(d.copies, r)
+		b := append(r.anchor.Append(make([]byte, 0, copySize)), r.author[:]...)[:copySize]
+		r.head.put(b[copySize-linkSize-entryHeadSize:])
+		copy(b[copySize-linkSize:], r.previous)
+		d.copies = append(d.copies, b)
 	}
 }
 
-// seal returns the DELETE frame, given the frame, body and trailer that an APPEND of its notice would have.
-func (d *deletion) seal(l *Log, v *extension.View, notice *frame.Brep, body []byte, t trailer) *frame.Brep {
-	self, header := l.parts.Identity.Public(), logs.Header{Log: l.id}
-	notice.ID[0] ^= 0xff // so that it is no repeat if another client has sent its record from the Store, which lacks the deletion
+// sealDeletion returns the DELETE frame for an entry's ID followed by its copies, given the frame, body and trailer
+// that an APPEND of the notice would have.
+func (l *Log) sealDeletion(v *extension.View, target []byte, notice *frame.Brep, body []byte, t trailer) *frame.Brep {
+	self, header, id := l.parts.Identity.Public(), logs.Header{Log: l.id}, entryID(target)
 	var admins []byte
-	if !d.id.isBy(self) && self != v.Admins.Owner {
+	if !id.isBy(self) && self != v.Admins.Owner {
 		admins = v.Admins.Encode()
 	}
-	t[fieldDeletes], t[fieldAdmins] = d.id[:], admins
+	t[fieldDeletes], t[fieldAdmins] = id[:], admins
 	payload := logs.Delete{Notice: sealInto(notice, l.parts.Identity, v, header, body, t).Append(nil)}
-	for _, r := range d.copies {
-		head, t := r.head, trailer{fieldPrevious: r.previous, fieldAdmins: admins}
-		if r.author != self { // readers of earlier releases take all of these for one entry of the admin's
-			t[fieldReplaces] = replacesField(r.author, &head)
-			head.run, head.number = [8]byte{}, 1
+	for b := range slices.Chunk(target[len(id):], copySize) {
+		anchor, author := logs.DecodeAnchor(b), crypto.PublicKey(b[logs.AnchorSize:])
+		body, previous := slices.Clone(b[logs.AnchorSize+len(author):][:entryHeadSize]), b[copySize-linkSize:]
+		t := trailer{fieldAdmins: admins}
+		if decodeLink(previous).number != 0 {
+			t[fieldPrevious] = previous
 		}
-		body := make([]byte, entryHeadSize)
-		head.put(body)
-		f := sealInto(&frame.Brep{Type: frame.TypeAppend, ID: r.anchor.ID}, l.parts.Identity, v, header, body, t)
-		payload.Replacements = append(payload.Replacements, logs.Entry{Seq: r.anchor.Seq, Frame: f.Append(nil)})
+		if author != self { // readers of earlier releases take all of these for one entry of the admin's
+			head := decodeLink(body)
+			t[fieldReplaces] = replacesField(author, &head)
+			copy(body, []byte{11: 1}) // the run zero, and the number 1
+		}
+		f := sealInto(&frame.Brep{Type: frame.TypeAppend, ID: anchor.ID}, l.parts.Identity, v, header, body, t)
+		payload.Replacements = append(payload.Replacements, logs.Entry{Seq: anchor.Seq, Frame: f.Append(nil)})
 	}
 	return &frame.Brep{Type: frame.TypeDelete, ID: notice.ID, Sender: self, Payload: payload.Append(nil)}
 }

@@ -66,9 +66,8 @@ func TestDelete(t *testing.T) {
 				had := w.expect(anns, Cursor{}, secret+" kept").Cursor()
 
 				deleter := map[string]*Log{"author": bobs, "owner": anns, "admin": cats}[by]
-				require.NoError(w, deleter.Delete(ctx, id))
-				assert.Zero(w, w.secretsStored())
 				require.NoError(w, deleter.Delete(ctx, id, id))
+				assert.Zero(w, w.secretsStored())
 				w.followed(live, secret+" kept DELETED")
 				notice := w.expect(anns, had, "DELETED")
 				assert.Equal(w, id, notice.Deleted)
@@ -97,22 +96,31 @@ func TestResendDoesNotUndoADeletion(t *testing.T) {
 	})
 }
 
-func TestDeletionWhoseRecordAnotherClientSends(t *testing.T) {
-	inWorld(t, nil, func(w *world) {
-		log, live := w.bob.open(nil), w.follow(w.ann.open(nil))
-		id, _ := parseEntryID(log.id, w.post(log, secret))
-		next := id
-		next[idRunAt-1]++
-		w.forge(log, func(v *extension.View) *frame.Brep {
-			body := make([]byte, entryHeadSize)
-			(&entryHead{run: [8]byte(id[idRunAt:]), number: 2}).put(body)
-			f := &frame.Brep{Type: frame.TypeAppend, ID: [16]byte(next[idFrameAt:])}
-			return sealInto(f, w.bob.identity, v, logs.Header{Log: log.id}, body, trailer{})
+func TestDeletionSurvivesARestart(t *testing.T) {
+	for _, stored := range []bool{false, true} {
+		inWorld(t, nil, func(w *world) {
+			anns, bobs := w.ann.open(nil), w.bob.open(nil)
+			w.write(anns, "1")
+			d := &deletion{}
+			d.id, _ = parseEntryID(bobs.id, w.post(bobs, secret))
+			require.NoError(w, bobs.search(w.Context(), nil, []*deletion{d}))
+			w.bob.network.Set(relaytest.Faults{BlackHole: !stored}, relaytest.Faults{BlackHole: true})
+			go bobs.announce(w.Context(), []*deletion{d})
+			synctest.Wait()
+			_, err := bobs.Post(w.Context(), []byte("2"))
+			require.NoError(w, err)
+			synctest.Wait()
+			plugIn := w.bob.unplug()
+			w.bob.Close()
+			w.bob.network.Set(relaytest.Faults{}, relaytest.Faults{})
+			plugIn()
+
+			w.post(w.bob.connect().open(nil), "3")
+			assert.Zero(w, w.secretsStored())
+			w.expect(anns, Cursor{}, "1 DELETED 2 3")
+			assert.Equal(w, []string{"3", "2", "1"}, w.pages(anns, 1))
 		})
-		require.NoError(w, log.Delete(w.Context(), id.String()))
-		assert.Zero(w, w.secretsStored())
-		w.followed(live, secret+" DELETED")
-	})
+	}
 }
 
 func TestDeleteFindsAllCopiesOfAReleasedWriter(t *testing.T) {
@@ -174,6 +182,14 @@ func TestDeleteAndTheEndNeedNoOtherEntries(t *testing.T) {
 		require.NoError(w, bobs.Delete(ctx, own, others))
 		assert.Less(w, w.bob.downloaded.Load()-before, int64(3000))
 		w.expect(bobs, end.Cursor(), "DELETED DELETED")
+
+		cat := w.member()
+		spam := w.post(cat.open(nil), "spam")
+		require.NoError(w, w.ann.group().Remove(ctx, cat.key()))
+		w.post(anns, secret)
+		before = w.bob.downloaded.Load()
+		require.NoError(w, bobs.Delete(ctx, spam, own))
+		assert.Less(w, w.bob.downloaded.Load()-before, int64(len(secret)))
 		assert.Empty(w, w.bob.dropped)
 	})
 }
@@ -284,9 +300,10 @@ func TestDeletingAgainFindsHiddenCopies(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		w.copySecret(bobs, 1)
-		for range 2 {
-			require.NoError(w, anns.Delete(w.Context(), id.String()))
-		}
+		require.NoError(w, anns.Delete(w.Context(), id.String()))
+		w.write(anns, "1")
+		assert.Equal(w, []string{"1", ""}, w.pages(anns, 1))
+		require.NoError(w, anns.Delete(w.Context(), id.String()))
 		assert.Zero(w, w.secretsStored())
 	})
 }
@@ -303,7 +320,7 @@ func TestNoticeBeforeItsEntryDoesNotCount(t *testing.T) {
 		d := &deletion{id: id} // replaces the entry, but announces another
 		d.id[idRunAt-1]++
 		for r := range bobs.backward(w.Context(), endOfLog, 1, &err) {
-			d.copies = []*record{r}
+			d.add(r)
 			break
 		}
 		require.NoError(w, bobs.announce(w.Context(), []*deletion{d}))

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -325,7 +326,7 @@ func simulate(r *rand.Rand) (all []*record) {
 func readInPages(r *rand.Rand, log logs.ID, records []*record) (entries []*Entry, end Cursor) {
 	var later []stamp
 	for len(records) > 0 {
-		s := selection{live: map[entryID]bool{}}
+		s := selection{live: map[entryID]bool{}, deleted: new(sync.Map)}
 		for n := 1 + r.IntN(100); n > 0 && len(records) > 0; n-- {
 			s.add(records[len(records)-1], len(records) == 1)
 			records = records[:len(records)-1]

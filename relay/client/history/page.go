@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 )
@@ -22,15 +23,16 @@ type Page struct {
 
 	log        *Log
 	cursor     Cursor
-	before     uint64  // the seq up to which the earlier page goes, or zero
-	unverified []stamp // of this page and later ones, in order; their predecessors must be in earlier pages
+	before     uint64    // the seq up to which the earlier page goes, or zero
+	deleted    *sync.Map // the IDs in the notices of this page and those around it
+	unverified []stamp   // of this page and later ones, in order; their predecessors must be in earlier pages
 }
 
 // Latest returns the last n entries of a feed, where n is 0 to 10,000. To follow the log from there, pass the
 // page's cursor to Read. It waits and fails as Read does. A relay of an earlier release sends the whole log
 // for each page.
 func (l *Log) Latest(ctx context.Context, n int) (*Page, error) {
-	return l.page(ctx, n, logs.Anchor{Seq: endOfLog}, nil)
+	return l.page(ctx, n, logs.Anchor{Seq: endOfLog}, nil, new(sync.Map))
 }
 
 // UpTo returns the last n entries before a cursor. For the cursor of an entry, they end with that entry.
@@ -38,19 +40,19 @@ func (l *Log) UpTo(ctx context.Context, at Cursor, n int) (*Page, error) {
 	if err := l.check(at); err != nil {
 		return nil, err
 	}
-	return l.page(ctx, n, at.anchor, nil)
+	return l.page(ctx, n, at.anchor, nil, new(sync.Map))
 }
 
 // Earlier returns the n entries before the page.
 func (p *Page) Earlier(ctx context.Context, n int) (*Page, error) {
-	return p.log.page(ctx, n, logs.Anchor{Seq: p.before}, p.unverified)
+	return p.log.page(ctx, n, logs.Anchor{Seq: p.before}, p.unverified, p.deleted)
 }
 
 // Cursor returns the position after the page.
 func (p *Page) Cursor() Cursor { return p.cursor }
 
 // page returns the n entries up to an anchor. If that has no ID, its seq is only a bound.
-func (l *Log) page(ctx context.Context, n int, last logs.Anchor, later []stamp) (*Page, error) {
+func (l *Log) page(ctx context.Context, n int, last logs.Anchor, later []stamp, deleted *sync.Map) (*Page, error) {
 	switch {
 	case l.id.Kind() != logs.KindFeed:
 		return nil, errNotFeed
@@ -59,7 +61,7 @@ func (l *Log) page(ctx context.Context, n int, last logs.Anchor, later []stamp) 
 	case last.Seq == 0:
 		return &Page{log: l}, nil
 	}
-	s := selection{live: make(map[entryID]bool), deleted: make(map[entryID]bool)}
+	s := selection{live: make(map[entryID]bool), deleted: deleted}
 	var err error
 	for r, isOldest := range l.backward(ctx, last.Seq, n, &err) {
 		if s.add(r, isOldest); len(s.live) >= n {
@@ -83,24 +85,26 @@ func (l *Log) page(ctx context.Context, n int, last logs.Anchor, later []stamp) 
 
 // A selection collects the records of a page. It does no I/O.
 type selection struct {
-	records       []*record // the latest first
-	more          bool
-	live, deleted map[entryID]bool
+	records []*record // the latest first
+	more    bool
+	live    map[entryID]bool
+	deleted *sync.Map
 }
 
-// add takes the record before the others. A relay may have sent an entry just before it was deleted.
+// add takes the record before the others. A relay may have sent an entry just before it was deleted,
+// and its author may have stored copies.
 func (s *selection) add(r *record, isOldest bool) {
 	s.records, s.more = append(s.records, r), !isOldest
 	if r.deletes != (entryID{}) {
-		s.deleted[r.deletes] = true
+		s.deleted.Store(r.deletes, nil)
 		delete(s.live, r.deletes)
-	} else if len(r.items) > 0 && !s.deleted[r.id] {
+	} else if _, deleted := s.deleted.Load(r.id); len(r.items) > 0 && !deleted {
 		s.live[r.id] = true
 	}
 }
 
 func (s *selection) page(log logs.ID, last logs.Anchor, later []stamp) *Page {
-	p := &Page{More: s.more}
+	p := &Page{More: s.more, deleted: s.deleted}
 	q := newSequencer(log, Cursor{progress: progress{partial: s.more}})
 	q.anyStart = s.more
 	read := make(map[runName]uint32) // the last numbers, also of the runs that the cursor forgets

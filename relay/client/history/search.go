@@ -38,7 +38,7 @@ func (l *Log) lookUpAll(ctx context.Context, link *exchange.Link, members []cryp
 	return nil
 }
 
-// lookUp adds the relay's entry to a deletion if it is the only copy, which one that was resent or deleted before need not be.
+// lookUp adds the relay's entry to a deletion unless it was resent, in which case it need not be the only copy.
 func (l *Log) lookUp(ctx context.Context, link *exchange.Link, author crypto.PublicKey, d *deletion) error {
 	q := logs.Read{Log: l.id, Mode: logs.Find, After: logs.Anchor{ID: [16]byte(d.id[idFrameAt:])}, Sender: author}
 	reply, err := link.Call(ctx, newFrame(frame.TypeRead, q.Append(nil)))
@@ -49,7 +49,7 @@ func (l *Log) lookUp(ctx context.Context, link *exchange.Link, author crypto.Pub
 	if err != nil {
 		return err
 	}
-	if r := (&opener{log: l.id, view: view}).record(&verifyAll(reply.Entries)[0]); r.id == d.id && r.head.fresh && !r.final {
+	if r := (&opener{log: l.id, view: view}).record(&verifyAll(reply.Entries)[0]); r.id == d.id && r.head.fresh {
 		d.add(r)
 	}
 	return nil

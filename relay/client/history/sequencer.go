@@ -54,8 +54,7 @@ func (s *sequencer) take(r *record) *Entry {
 	}
 
 	v := c.judge(r.stamp)
-	isReread := r.anchor.Seq <= s.reread.seq
-	if isReread {
+	if r.anchor.Seq <= s.reread.seq {
 		if last, _ := c.last(r.stamp.run); v == suspect || last == 0 && r.stamp.time < s.reread.before {
 			v = repeated
 		}
@@ -63,6 +62,8 @@ func (s *sequencer) take(r *record) *Entry {
 		v = repeated
 	}
 	switch v {
+	case repeated:
+		return nil
 	case afterGap, suspect:
 		s.gap, c.partial = true, c.partial || isFirst
 	case unverified:
@@ -70,15 +71,13 @@ func (s *sequencer) take(r *record) *Entry {
 			s.unverified(r.stamp)
 		}
 	}
-	if v != repeated {
-		c.progress, s.latest = c.after(r.stamp.position, s.isFeed), r.head.time
-	}
+	c.progress, s.latest = c.after(r.stamp.position, s.isFeed), r.head.time
 
 	e := &Entry{From: r.signer, Time: r.head.time, Former: r.former}
 	switch {
-	case r.deletes != entryID{} && (v != repeated || !isReread): // see deletion.seal
+	case r.deletes != entryID{}:
 		e.Deleted = r.deletes.String()
-	case len(r.items) > 0 && v != repeated:
+	case len(r.items) > 0:
 		e.ID, e.Items = r.id.String(), r.items
 	default:
 		return nil

@@ -53,13 +53,23 @@ type writer struct {
 type pending struct {
 	store.Append
 	id        entryID
-	deletion  *deletion      // nil unless it is a notice
 	recorded  bool           // it may be sent
 	inherited bool           // from an earlier client
 	link      *exchange.Link // on which it was last sent
 
 	done chan struct{}
 	err  error // set before done is closed
+}
+
+// flagNotice marks the body of a pending entry in which the target of a deletion takes the place of items. It is never sent.
+const flagNotice = 0x80
+
+// target returns what a notice deletes, as sealDeletion takes it. It is empty for other entries, and once withdrawn.
+func (p *pending) target() []byte {
+	if b := p.Body[entryHeadSize:]; p.Body[linkSize]&flagNotice != 0 && len(b)%copySize == len(entryID{}) {
+		return b
+	}
+	return nil
 }
 
 // end gives the entry its result, unless it has one. The caller holds writer.mu.
@@ -107,16 +117,19 @@ func newWriter(l *Log) *writer {
 }
 
 // post queues an entry, or the notice of a deletion.
-func (w *writer) post(ctx context.Context, items [][]byte, d *deletion) (*pending, error) {
+func (w *writer) post(ctx context.Context, items [][]byte, target []byte) (*pending, error) {
 	size := entryHeadSize
 	for _, item := range items {
 		if size += 4 + len(item); size > maxBody {
 			return nil, fmt.Errorf("%w: the items of an entry must have less than 4 MiB together", client.ErrTooLarge)
 		}
 	}
-	p := &pending{Append: store.Append{Body: make([]byte, entryHeadSize, size)}, deletion: d, done: make(chan struct{})}
+	p := &pending{Append: store.Append{Body: make([]byte, entryHeadSize, size)}, done: make(chan struct{})}
 	for _, item := range items {
 		p.Body = appendField(p.Body, item)
+	}
+	if p.Body = append(p.Body, target...); target != nil {
+		p.Body[linkSize] = flagNotice
 	}
 	if err := w.enqueue(ctx, p); err != nil {
 		return nil, err
@@ -164,7 +177,9 @@ func (w *writer) add(p *pending) (bool, error) {
 		w.number = 0
 	}
 	w.number++
+	flags := p.Body[linkSize]
 	(&entryHead{run: w.run, number: w.number, time: time.Now()}).put(p.Body)
+	p.Body[linkSize] = flags
 	p.Number = w.log.parts.Appends.Next()
 	w.push(p)
 	return true, nil
@@ -193,7 +208,7 @@ func (w *writer) withdraw(p *pending, result error) (unsent bool) {
 	w.update(func() {
 		if unsent = p.recorded && p.link == nil && slices.Contains(w.queue, p); unsent {
 			w.bytes -= len(p.Body) - entryHeadSize
-			p.Body, p.deletion, p.recorded = slices.Clone(p.Body[:entryHeadSize]), nil, false
+			p.Body, p.recorded = slices.Clone(p.Body[:entryHeadSize]), false
 			if signal(w.room); result != nil {
 				p.end(result)
 			}
@@ -325,12 +340,12 @@ func (w *writer) transmit(link *exchange.Link, t *transmission) error {
 	head.put(body)
 
 	f, after := &frame.Brep{Type: frame.TypeAppend, ID: [16]byte(p.id[idFrameAt:])}, trailer{fieldPrevious: t.previous}
-	if p.deletion == nil {
+	if target := p.target(); target == nil {
 		sealInto(f, l.parts.Identity, view, logs.Header{Log: l.id}, body, after)
 	} else if !slices.Contains(link.Features, logs.DeleteFeature) {
 		return errCannotDelete
 	} else {
-		f = p.deletion.seal(l, view, f, body, after)
+		f = l.sealDeletion(view, target, f, body[:entryHeadSize], after)
 	}
 	return link.Send(link.Context, f, func(r *logs.Reply) { w.settle(p, &r.Roster, refusal(r)) })
 }

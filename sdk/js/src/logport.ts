@@ -43,7 +43,7 @@ export interface LogLink {
 /** A roster and its keys. It is not modified. */
 export interface RosterView {
   readonly epoch: number;
-  /** The owner, and then the members. */
+  /** The owner, the members, and the former members that the client knows of. */
   readonly keys: Key[];
   /** The signed list of admins. */
   readonly admins: Bytes;

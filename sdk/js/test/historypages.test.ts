@@ -89,7 +89,7 @@ test('an author or an admin deletes an entry for everybody', async (t) => {
   await live.has('own spam kept');
   await assert.rejects(bobs.delete([own, kept]), { code: 'denied' });
   await bobs.delete(own);
-  await anns.delete([spam, own]);
+  await anns.delete([spam, spam]);
 
   w.bob.client.disconnect();
   const unsent = await bobs.post('unsent');
@@ -195,6 +195,7 @@ test('an admin can delete all copies of an entry, wherever its author has put th
   const id = base64url(await forgedID(w.bob, 1));
   await anns.delete(id);
   await expect(anns, '', 'hidden DELETED DELETED');
+  assert.deepEqual((await (await anns.latest(0)).earlier(1)).entries, []);
   await anns.delete(id);
   await expect(anns, '', 'DELETED DELETED DELETED');
 });
@@ -255,4 +256,33 @@ test('deleting and starting at the end download no other entries, and a new admi
   assert.ok(bytes < 20_000, `${bytes} bytes`);
   await expect(bobs, end.cursor, 'DELETED DELETED');
   assert.deepEqual(w.bob.errors, []);
+
+  const cat = await w.member();
+  const spam = await post(await open(cat), 'spam');
+  await bobs.latest(0);
+  await w.ann.client.expel(w.ann.group, cat.client.key);
+  await bobs.latest(0);
+  bytes = 0;
+  await bobs.delete([spam, ids[0]!]);
+  assert.ok(bytes < 20_000, `${bytes} bytes`);
+});
+
+test('a deletion whose confirmation is lost is resent as the same entry', async (t) => {
+  const w = await World.start(t);
+  const [anns, bobs] = [await open(w.ann), await open(w.bob)];
+  await post(anns, '1');
+  const [live, id] = [follow(anns), await post(bobs, 'secret')];
+  await live.has('1 secret');
+  w.bob.tamper = (frame) => (frame[2] === Type.logReply && frame.length < 200 ? undefined : frame); // only the lookup is answered
+  const deleting = assert.rejects(bobs.delete(id), { code: 'closed' });
+  await live.has('1 secret DELETED');
+  await bobs.post('2');
+  await live.has('1 secret DELETED 2');
+  await w.bob.client.close();
+  await deleting;
+  const records = await w.bob.options.storage!.list('append/');
+  assert.deepEqual(records.map(([, record]) => 'deletion' in (record as object)), [true, false]);
+  await post(await open(await w.person(w.bob.options)), '3');
+  await expect(anns, '', '1 DELETED 2 3');
+  assert.deepEqual(await pages(anns, 1), ['3', '2', '1']);
 });

@@ -55,9 +55,10 @@ type Rosters interface {
 
 // A View is a group's members and log keys. It is not modified.
 type View struct {
-	Has    func(crypto.PublicKey) bool // reports whether a key is the owner or a member
-	Admins roster.Admins
-	Keys   roster.LogKeys
+	Has     func(crypto.PublicKey) bool // reports whether a key is the owner or a member
+	Admins  roster.Admins
+	Removed []roster.Removal // as far as the client knows
+	Keys    roster.LogKeys
 
 	Current roster.EpochKey // to write with
 	Err     error           // why the client must not write, or nil

@@ -95,7 +95,7 @@ export function viewOf(s: State): RosterView {
   return {
     epoch: s.roster!.epoch,
     get keys() {
-      return [s.roster!.owner, ...s.roster!.members.keys()];
+      return [s.roster!.owner, ...s.roster!.members.keys(), ...s.ledger.removed.map((r) => r.key)];
     },
     admins: s.roster!.admins.encoded,
     isAdmin: (key) => isAdminOf(s.roster!, key),

@@ -1,14 +1,14 @@
 // Finds the entries that are to be deleted, and makes the frames for that (spec logs.md, "Deleting").
 
-import { base64url, type Bytes, concat, equal, hex, u32, u64, view } from '../bytes.js';
+import { base64url, type Bytes, concat, equal, hex, isZero, u32, u64, view } from '../bytes.js';
 import { type Identity, keyBytes } from '../crypto/identity.js';
 import { SottoError } from '../errors.js';
 import type { LogLink, RosterView } from '../logport.js';
 import { untilAborted } from '../outbox.js';
 import { encodeFrame, type Frame, newFrame, Type } from '../wire/frame.js';
 import { backward, endOfLog } from './backward.js';
-import { Mode, readFrame, seal, type Trailer } from './frames.js';
-import { frameID, isBy } from './id.js';
+import { entryHeadSize, linkSize, Mode, readFrame, seal, type Trailer } from './frames.js';
+import { frameID, idSize, isBy } from './id.js';
 import { openRecord, type RecordEntry } from './record.js';
 import type { Source } from './source.js';
 
@@ -18,19 +18,22 @@ const maxCopies = 16; // in one frame
 const concurrentLookups = 16;
 
 /** What has been found of an entry. */
-export interface Deletion {
+interface Deletion {
   id: Bytes;
   found: boolean;
   announced: boolean; // the log has a notice after its last copy
-  copies: (Pick<RecordEntry, 'author' | 'head' | 'previous'> & { anchor: Bytes })[]; // those that the relay can replace
+  copies: Bytes[]; // those that the relay can replace
 }
+
+/** A copy of an entry is described by anchor ‖ author ‖ head ‖ the link of its predecessor, or zeros. */
+const copySize = 24 + 32 + entryHeadSize + linkSize;
 
 export function checkCanDelete(link: LogLink): void {
   if (!link.offers('delete')) throw new SottoError('unsupported-version', 'the relay cannot delete entries; it needs a newer version of sotto');
 }
 
-/** Checks that the client may delete the entries, and returns the deletions that are still needed. */
-export async function findDeletions(source: Source, ids: Bytes[], signal: AbortSignal): Promise<Deletion[]> {
+/** Checks that the client may delete the entries, and returns the targets that are still needed, as `sealDeletion` takes them. */
+export async function findDeletions(source: Source, ids: Bytes[], signal: AbortSignal): Promise<Bytes[]> {
   const all = new Map(ids.map((id): [string, Deletion] => [base64url(id), { id, found: false, announced: false, copies: [] }]));
   const roster = await source.port.retry(async (link) => {
     const current = await checkAllowed(source, link, ids, signal);
@@ -49,7 +52,7 @@ export async function findDeletions(source: Source, ids: Bytes[], signal: AbortS
   }
   return [...all.values()].flatMap((d) => {
     const length = Math.ceil(d.copies.length / maxCopies) || (d.announced ? 0 : 1);
-    return Array.from({ length }, (_, i) => ({ ...d, copies: d.copies.slice(i * maxCopies, (i + 1) * maxCopies) }));
+    return Array.from({ length }, (_, i) => concat(d.id, ...d.copies.slice(i * maxCopies, (i + 1) * maxCopies)));
   });
 }
 
@@ -69,7 +72,7 @@ async function authorOf(id: Bytes, roster: RosterView): Promise<Bytes | undefine
   return keys[(await Promise.all(keys.map((key) => isBy(id, key)))).indexOf(true)];
 }
 
-/** Adds the relay's entry to a deletion if it is the only copy, which one that was resent or deleted before need not be. */
+/** Adds the relay's entry to a deletion unless it was resent, in which case it need not be the only copy. */
 async function lookUp(source: Source, link: LogLink, roster: RosterView, d: Deletion, signal: AbortSignal): Promise<void> {
   const author = await authorOf(d.id, roster);
   if (author === undefined) return;
@@ -77,12 +80,12 @@ async function lookUp(source: Source, link: LogLink, roster: RosterView, d: Dele
   const { entries: [stored], roster: seen } = await link.call({ ...read, payload: concat(read.payload, author) }, signal);
   if (stored === undefined) return; // after a refusal, the search finds the entry or the cause
   const { entry, anchor } = await openRecord(await untilAborted(source.view(link, seen), signal), source.id, stored);
-  if (entry?.id === base64url(d.id) && entry.stamp.fresh && !entry.final && !d.found) addCopy(d, entry, anchor);
+  if (entry?.id === base64url(d.id) && entry.stamp.fresh && !d.found) addCopy(d, entry, anchor);
 }
 
 function addCopy(d: Deletion, { author, head, previous, final }: RecordEntry, anchor: Bytes): void {
   d.found = true;
-  if (!final) d.copies.push({ anchor, author, head, previous });
+  if (!final) d.copies.push(concat(anchor, author, head, previous ?? new Uint8Array(linkSize)));
 }
 
 /** Fills in the targets. It returns true if it has found that the log is empty, or has lost its first entries. */
@@ -114,13 +117,16 @@ function noteNumber(lowest: Map<string, number>, entry: RecordEntry | undefined)
   if (lowest.has(run)) lowest.set(run, Math.min(lowest.get(run)!, entry!.stamp.number));
 }
 
-/** Returns the DELETE frame, given the frame id, body and trailer that an APPEND of its notice would have. */
-export async function sealDeletion(self: Identity, roster: RosterView, log: Bytes, d: Deletion, id: Bytes, body: Bytes, trailer: Trailer): Promise<Frame> {
-  const admins = self.key === roster.keys[0] || (await isBy(d.id, self.public)) ? undefined : roster.admins;
-  id[0]! ^= 0xff; // so that it is no repeat if another tab has sent its record from the storage, which lacks the deletion
+/** Returns the DELETE frame for an entry's id followed by its copies, given the frame id, body and trailer that an APPEND of the notice would have. */
+export async function sealDeletion(self: Identity, roster: RosterView, log: Bytes, target: Bytes, id: Bytes, body: Bytes, trailer: Trailer): Promise<Frame> {
+  const deletes = target.slice(0, idSize);
+  const admins = self.key === roster.keys[0] || (await isBy(deletes, self.public)) ? undefined : roster.admins;
   const part = (seq: Bytes, f: Frame): Bytes => concat(seq, u32(encodeFrame(f).length), encodeFrame(f));
-  const parts = [part(u64(0n), await seal(self, roster, log, body, { id, trailer: { ...trailer, deletes: d.id, admins } }))];
-  for (const { anchor, author, head, previous } of d.copies) {
+  const parts = [part(u64(0n), await seal(self, roster, log, body, { id, trailer: { ...trailer, deletes, admins } }))];
+  for (let at = idSize; at + copySize <= target.length; at += copySize) {
+    const copy = target.subarray(at, at + copySize);
+    const [anchor, author, head, link] = [copy.slice(0, 24), copy.slice(24, 56), copy.slice(56, -linkSize), copy.slice(-linkSize)];
+    const previous = isZero(link) ? undefined : link;
     // Readers of earlier releases take all of an admin's replacements for one entry.
     const replaces = equal(author, self.public) ? undefined : concat(author, head.subarray(0, 12));
     const empty = replaces ? concat(u64(0n), u32(1), head.subarray(12)) : head;

@@ -3,7 +3,7 @@
 import { base64url, type Bytes, concat, equal, fromBase64url, hex, sha256, utf8 } from '../bytes.js';
 import { malformed } from '../errors.js';
 
-const idSize = 30;
+export const idSize = 30;
 
 /** Returns the name of the run with which a body, or a link to one, begins. */
 export async function nameRun(author: Bytes, link: Bytes): Promise<Bytes> {

@@ -141,11 +141,11 @@ export class Log {
    * with `deleted` for each. It rejects with `denied` unless this client is the author, the owner or an admin, with
    * `not-found` for an unknown id, and with `unsupported-version` at a relay of an earlier release. Deleting again succeeds.
    *
-   * It waits while the client is offline, except for an entry that this log has not sent yet: that is withdrawn at once, its
-   * `stored` rejects with `aborted`, and readers get nothing.
+   * It waits while the client is offline, except for an entry that was posted through this log and is still unsent: that is
+   * withdrawn at once, its `stored` rejects with `aborted`, and readers get nothing. Call it again if it was interrupted.
    *
-   * The relay finds most entries directly. It has to read the log back to those of former members and of earlier releases, and
-   * all of it for one that is gone or was deleted before, so pass many ids in one call.
+   * The relay finds most entries directly. It has to read the log back to those of earlier releases, or of members who left
+   * before this client joined, and all of it for one that is gone, so pass many ids in one call.
    */
   async delete(ids: string | string[], signal?: AbortSignal): Promise<void> {
     checkFeed(this.#source);

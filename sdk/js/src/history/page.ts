@@ -28,6 +28,8 @@ export interface PageEnd {
   anchor?: Bytes;
   /** The entries of later pages whose predecessors must be in this or an earlier one, in order. */
   unverified?: Stamp[];
+  /** The ids in the notices of the pages around it. */
+  deleted?: Set<string>;
 }
 
 /** Returns the last n entries up to `end`. `ready` waits until the log may be read, and returns the signal that ends that. */
@@ -38,13 +40,13 @@ export async function readPage(
   check('the number of entries', n, aCount);
   checkSignal(signal);
   const records: LogRecord[] = []; // the latest first
-  const [live, deleted] = [new Set<string>(), new Set<string>()];
+  const [live, deleted] = [new Set<string>(), end.deleted ?? new Set<string>()];
   let more = false;
   for await (const [r, isOldest] of end.seq === 0n ? [] : backward(source, end.seq, n, await ready(signal))) {
     records.push(r);
     if (n > 0) reportDropped(source, r);
     more = !isOldest;
-    if (r.entry?.deletes !== undefined) { // a relay may have sent the entry just before it was deleted
+    if (r.entry?.deletes !== undefined) { // a relay may have sent the entry just before it was deleted, and its author may have stored copies
       deleted.add(r.entry.deletes);
       live.delete(r.entry.deletes);
     } else if (r.entry?.items.length && !deleted.has(r.entry.id)) {
@@ -54,7 +56,7 @@ export async function readPage(
   }
   const { entries, cursor, unverified } = assemble(source.id, records, live, more, end);
   const page = (rest: PageEnd): Page => ({
-    entries: n === 0 && records[0] ? [] : entries, cursor, more: rest.seq !== 0n, earlier: (count, stop) => readPage(source, ready, rest, count, stop),
+    entries: n === 0 && records[0] ? [] : entries, cursor, more: rest.seq !== 0n, earlier: (count, stop) => readPage(source, ready, { ...rest, deleted }, count, stop),
   });
   if (n === 0 && records[0]) return page({ seq: records[0].seq, unverified: end.unverified ?? [] }); // the record only serves as the anchor
   return page({ seq: more ? records.at(-1)!.seq - 1n : 0n, unverified });

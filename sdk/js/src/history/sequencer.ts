@@ -64,12 +64,11 @@ export class Sequencer {
     [this.cursor, this.lost] = [this.cursor.withAnchor(anchor), false];
     if (entry === undefined) return undefined;
 
+    if (!this.count(entry.stamp, isFirst, seq <= this.reread.seq, isAnchor)) return undefined;
+    this.latest = entry.time.getTime();
     const content = { from: signer, time: entry.time, former };
-    const isReread = seq <= this.reread.seq;
-    const isNew = this.count(entry.stamp, isFirst, isReread, isAnchor);
-    if (isNew) this.latest = entry.time.getTime();
-    if (entry.deletes !== undefined && (isNew || !isReread)) return { ...content, deleted: entry.deletes }; // see sealDeletion
-    return isNew && entry.items.length > 0 ? { ...content, id: entry.id, items: entry.items } : undefined;
+    if (entry.deletes !== undefined) return { ...content, deleted: entry.deletes };
+    return entry.items.length > 0 ? { ...content, id: entry.id, items: entry.items } : undefined;
   }
 
   /** Adds an entry to the cursor's progress and returns true, unless it has been read before. */

@@ -3,7 +3,7 @@ import { asError, SottoError } from '../errors.js';
 import type { LogLink, LogPort, RosterView } from '../logport.js';
 import { untilAborted } from '../outbox.js';
 import { type Frame, maxPayload } from '../wire/frame.js';
-import { checkCanDelete, type Deletion, sealDeletion } from './deletion.js';
+import { checkCanDelete, sealDeletion } from './deletion.js';
 import { encodeItems, entryHeadSize, linkSize, seal, setEntryFlags, setEntryHead, startsRun } from './frames.js';
 import { entryID, frameID, nameRun } from './id.js';
 import { LastEntry } from './lastentry.js';
@@ -20,7 +20,7 @@ interface Pending {
   reject(err: unknown): void;
   onQueued?(): void;
   id?: Promise<Bytes>; // once it is queued
-  deletion?: Deletion | undefined; // if it is a notice
+  deletion?: Bytes | undefined; // the target, if it is a notice
   name?: string; // in the storage
   inherited?: boolean; // from an earlier client
   saved?: Promise<void>; // the latest write to it
@@ -75,15 +75,15 @@ export class Writer {
       if (code !== 'closed') port.onError(new SottoError(code, `the entry ${base64url(await p.id!)}, which was queued before the restart, has failed (${message})`));
     };
     for (const [name, record] of left) {
-      const { body } = record as { body: Bytes };
-      const p = Object.assign(newPending(body), { name, inherited: true });
+      const { body, deletion } = record as { body: Bytes; deletion?: Bytes };
+      const p = Object.assign(newPending(body), { name, deletion, inherited: true });
       this.inherited = p.stored.catch((err: unknown) => report(p, err));
       this.push(p);
     }
   }
 
   /** Appends an entry, or the notice of a deletion. */
-  async append(items: Bytes[], signal?: AbortSignal, deletion?: Deletion): Promise<void> {
+  async append(items: Bytes[], signal?: AbortSignal, deletion?: Bytes): Promise<void> {
     const p = this.prepare(items, signal);
     p.deletion = deletion;
     this.admit();
@@ -175,10 +175,10 @@ export class Writer {
 
   /** Writes an entry to the storage, or deletes it there. If that fails, the entry is sent all the same. */
   private save(p: Pending, keep = true): void {
-    const { name, body } = p;
+    const { name, body, deletion } = p;
     const { storage, onError } = this.source.port;
     if (name === undefined) return;
-    const write = (): Promise<void> => (keep ? storage.set(name, { version: 1, body }) : storage.delete(name));
+    const write = (): Promise<void> => (keep ? storage.set(name, deletion ? { version: 2, body, deletion } : { version: 1, body }) : storage.delete(name));
     p.saved = (p.saved?.then(write) ?? write()).catch((err: unknown) => onError(asError(err)));
   }
 
