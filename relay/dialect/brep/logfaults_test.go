@@ -291,7 +291,7 @@ func TestRestoredAndImportedLogs(t *testing.T) {
 	lost := anchorAt(owner.all(document, anchorAt(e[2]))[0])
 	backup := open(backupDir)
 
-	// The snapshot's anchor has another seq after an import. Readers drop the entry that they get again.
+	// The snapshot's anchor has another seq after the import of a673ede. Readers drop the entry that they get again.
 	imported := func(t *testing.T, r *rig) {
 		member := r.logPeer(groupMember)
 		require.Equal(t, "AB b c", member.words(document))
@@ -315,7 +315,9 @@ func TestRestoredAndImportedLogs(t *testing.T) {
 		t.Cleanup(func() { _ = pg.Close() })
 		_, _, err = pg.Import(t.Context(), backup)
 		require.NoError(t, err)
-		imported(t, newRig(t, withLogs(nil, func(s *relay.Server) { s.Cluster = pg })))
+		member := newRig(t, withLogs(nil, func(s *relay.Server) { s.Cluster = pg })).logPeer(groupMember)
+		require.Equal(t, "AB c", member.words(document))
+		require.Equal(t, e[2:], member.all(document, anchorAt(e[1])), "the entries keep their numbers")
 	})
 	t.Run("restore", func(t *testing.T) {
 		r := newRig(t, withLogs(backup.Inbox(), nil))
