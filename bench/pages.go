@@ -4,9 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"path/filepath"
 	"slices"
 	"time"
 
+	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/testenv/pgtest"
 	"github.com/sotto-relay/sotto/relay/client/history"
 )
@@ -29,7 +31,9 @@ func inPostgres(t *trial) ([]string, error) {
 		return nil, err
 	}
 	t.cleanup(stop)
-	return []string{"--cluster", server.URL(), "--identity", "relay.key"}, nil
+	key := filepath.Join(t.dir, "relay.key")
+	_, err = crypto.LoadOrCreateIdentity(key)
+	return []string{"--cluster", server.URL(), "--identity", key}, err
 }
 
 // withFeed returns a measurement that fills a feed with logEntries, or shortLog, and passes measure its group.
