@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"math"
+	"math/bits"
 	"slices"
 )
 
@@ -73,9 +74,11 @@ func (r Record) scaled(room int64) (result Record) {
 	if len(r) == 0 {
 		return nil
 	}
-	ratio := float64(room) / float64(r.Room())
+	total := uint64(r.Room())
 	for _, p := range r[1:] {
-		result = result.plus(p.Source, int64(float64(p.Bytes)*ratio))
+		hi, lo := bits.Mul64(uint64(p.Bytes), uint64(max(room, 0)))
+		share, _ := bits.Div64(hi, lo, total)
+		result = result.plus(p.Source, int64(share))
 	}
 	return result.plus(r[0].Source, room-result.Room())
 }
