@@ -119,7 +119,11 @@ func TestReaderSlowsSender(t *testing.T) {
 				var senders sync.WaitGroup
 				for i := range c.senders {
 					alice := r.client(testenv.NumberedIdentity(byte(i+1)), countFailures(&failed))
-					senders.Go(func() { sendJobs(t, alice, bob, 0, c.jobs, c.size, options...) })
+					// A sender holds letters back only once a receipt has shown that the recipient is present. Before
+					// that, a burst can overrun a small quota, and a refused letter fails if a later one is accepted.
+					sendJobs(t, alice, bob, 0, 1, c.size, options...)
+					time.Sleep(100 * time.Millisecond)
+					senders.Go(func() { sendJobs(t, alice, bob, 1, c.jobs, c.size, options...) })
 					time.Sleep(time.Second)
 					start := time.Now()
 					send(t, alice, carol, "not held up")
