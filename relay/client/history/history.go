@@ -123,6 +123,7 @@ func (l *Log) Append(ctx context.Context, items ...[]byte) error {
 
 // Post is like Append, but returns as soon as the entry is queued, also while the client is offline. It waits
 // only while 256 entries or 8 MiB are unconfirmed. Afterwards ctx has no effect; Delete withdraws the entry.
+// A reader on another goroutine may get the entry before Post has returned.
 func (l *Log) Post(ctx context.Context, items ...[]byte) (*Pending, error) {
 	p, err := l.writer.post(ctx, items, nil)
 	if err != nil {

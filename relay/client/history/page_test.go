@@ -122,6 +122,16 @@ type chatModel struct {
 	deleted map[string]bool
 }
 
+// agree checks that the writer and all readers, in any order, have the same text for an ID.
+func (m *chatModel) agree(w *world, id, text string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if known, ok := m.text[id]; ok {
+		assert.Equal(w, known, text)
+	}
+	m.text[id] = text
+}
+
 // act lets a writer post and delete entries, and restart now and then.
 func (m *chatModel) act(w *world, p *person, r *rand.Rand, steps int) {
 	log := p.open(nil)
@@ -149,8 +159,9 @@ func (m *chatModel) act(w *world, p *person, r *rand.Rand, steps int) {
 			text := fmt.Sprintf("%.4s-%d", p.key(), i)
 			pending, err := log.Post(w.Context(), []byte(text))
 			assert.NoError(w, err)
+			m.agree(w, pending.ID, text)
 			m.mu.Lock()
-			own, m.posted, m.text[pending.ID] = append(own, pending.ID), append(m.posted, pending.ID), text
+			own, m.posted = append(own, pending.ID), append(m.posted, pending.ID)
 			m.mu.Unlock()
 		}
 	}
@@ -170,9 +181,7 @@ func (s *screen) show(w *world, m *chatModel, entries ...*Entry) {
 		}
 		if e.ID != "" {
 			s.ids = append(s.ids, e.ID)
-			m.mu.Lock()
-			assert.Equal(w, m.text[e.ID], string(e.Items[0]))
-			m.mu.Unlock()
+			m.agree(w, e.ID, string(e.Items[0]))
 		}
 	}
 }

@@ -181,7 +181,11 @@ func TestDocumentAtAFullShareWantsASnapshot(t *testing.T) {
 		}
 		require.Zero(t, time.Since(start), "not only when it is half expired")
 		writer.refused(frame.CodeQuota, writer.entry(document, strings.Repeat("x", largeEntry)))
-		reader.silent(read) // it is asked only once a minute
+		synctest.Wait()
+		reader.call(reader.logFrame(frame.TypeRead))
+		for _, later := range reader.replies[read.ID] { // the last entries may have followed the request
+			require.Zero(t, later.Flags&logs.SnapshotWanted, "it is asked only once a minute")
+		}
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -37,6 +38,7 @@ func TestAbandonedTransfersYieldToAnySender(t *testing.T) {
 		time.Sleep(abandonedAfter)
 		require.NoError(t, eve.sendFile(t.Context(), b.key, source("late", content(2))))
 		require.Equal(t, []string{"hidden", "hidden", "late"}, b.saved())
+		synctest.Wait()
 		e := b.events[len(b.events)-2]
 		require.ErrorIs(t, e.Err, ErrStalled)
 		require.Equal(t, testenv.NumberedIdentity(2).Public(), e.From, "the idlest of those that make room for a stranger")
