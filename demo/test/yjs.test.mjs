@@ -72,7 +72,9 @@ test('the last edits in a tab that is closed or reloaded offline are sent by the
       for (const letter of 'typing ') await new Promise((resolve) => setTimeout(resolve, 0, text.insert(text.length, letter)));
       text.insert(text.length, how);
       if (how === 'reload') location.reload();
-    }, leave);
+    }, leave).catch((err) => {
+      if (leave !== 'reload' || !/context was destroyed/.test(err.message)) throw err; // the reload can overtake the result
+    });
     await (leave === 'close' ? page.close() : page.waitForFunction(() => !window.app));
     want += `typing ${leave}`;
     page = await come(profile);
