@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/filelock"
 	"github.com/sotto-relay/sotto/internal/files"
@@ -199,5 +200,11 @@ func (t *Target) removeStage(name string, lock *filelock.Lock) (err error) {
 	if err != nil {
 		return err
 	}
-	return t.root.RemoveAll(name)
+	// FUSE learns late that a file was closed, and until then keeps it under a hidden name.
+	for tries := 1; ; tries++ {
+		if err = t.root.RemoveAll(name); err == nil || tries == 10 {
+			return err
+		}
+		time.Sleep(20 * time.Millisecond)
+	}
 }
