@@ -24,7 +24,7 @@ var allowed = []struct {
 	packages []string
 	imports  []string
 }{
-	{[]string{"frame", "crypto/internal/curve", "transport", "inbox", "pubsub", "demo", "internal/"}, nil},
+	{[]string{"frame", "crypto/internal/curve", "transport", "inbox", "pubsub", "blob", "demo", "internal/"}, nil},
 	{[]string{"crypto"}, []string{"crypto/internal/curve"}},
 	{[]string{"internal/statelock"}, []string{"inbox"}},
 	{[]string{"internal/testenv"}, []string{"crypto"}},
