@@ -35,6 +35,8 @@ var allowed = []struct {
 	{[]string{"transport/ws", "transport/tcp", "transport/udp", "transport/pipe", "transport/transporttest",
 		"transport/proxyproto", "transport/certs"}, []string{"transport"}},
 	{[]string{"inbox/disk", "cluster", "inbox/inboxtest"}, []string{"inbox"}},
+	{[]string{"inbox/disk", "blob/blobtest", "blob/s3"}, []string{"blob"}},
+	{[]string{"blob", "blob/s3", "blob/internal/names"}, []string{"blob/internal/names"}},
 	// transport/pipe is for Server.Dial: it imports the standard library alone.
 	{[]string{"relay"}, []string{"transport", "transport/pipe", "inbox", "pubsub", "relay/msg", "relay/internal/"}},
 	{[]string{"relay/msg"}, []string{"inbox"}},
