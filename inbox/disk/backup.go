@@ -18,6 +18,8 @@ import (
 // file system, the two share their immutable files through hard links. None of these has the former data
 // of an entry that was replaced before the call.
 //
+// The segments of [DB.Files] are copied after the database. Those that are deleted meanwhile may be missing.
+//
 // After an error, dir is removed. If the process ends during the call, Open refuses the copy. A
 // failure of the destination does not affect the store.
 func (db *DB) Backup(ctx context.Context, dir string) (err error) {
@@ -57,10 +59,14 @@ func (db *DB) Backup(ctx context.Context, dir string) (err error) {
 		err = db.checkpoint(target.ctx, fsys.PathJoin(dir, dbName))
 	}
 	if err == nil {
+		err = db.files().backup(target.ctx, fsys.PathJoin(dir, filesName))
+	}
+	if err == nil {
 		err = db.newMarker(stateReady).write(fsys, dir) // the version may have risen meanwhile
 	}
 	if err != nil {
 		_ = fsys.RemoveAll(fsys.PathJoin(dir, dbName)) // first, so that the marker warns until the end
+		_ = fsys.RemoveAll(fsys.PathJoin(dir, filesName))
 		_ = fsys.RemoveAll(dir)
 	}
 	return err

@@ -101,6 +101,8 @@ type DB struct {
 	committer *committer
 	space     *spaceManager
 
+	files func() *fileStore // creates it on the first call
+
 	version   atomic.Int32  // as in the marker
 	migration sync.Once     // runs migrate
 	scrubbed  time.Duration // when scrubIfDue last started a scrub; owned by the committer

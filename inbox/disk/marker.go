@@ -18,6 +18,7 @@ import (
 //	STORE   the marker: four lines that say whose directory this is
 //	SYNCED  the watermark
 //	db      Pebble's own
+//	files   a blob.Dir, once a file has been stored
 //
 //	sotto store
 //	version 1 | 2
@@ -29,6 +30,7 @@ import (
 const (
 	markerName = "STORE"
 	dbName     = "db"
+	filesName  = "files"
 	magic      = "sotto store"
 )
 

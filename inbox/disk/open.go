@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -47,6 +48,7 @@ func Open(dir string, o *Options) (*DB, error) {
 	db.engine = newEngine(dir, &db.o, db.shut)
 	db.committer = newCommitter(db.engine, &db.catalog, &db.clock)
 	db.space = &spaceManager{engine: db.engine, catalog: &db.catalog, clock: &db.clock, o: &db.o}
+	db.files = sync.OnceValue(func() *fileStore { return newFileStore(dir, &db.o) })
 	if err := db.open(); err != nil {
 		l.release()
 		return nil, err
