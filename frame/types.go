@@ -80,6 +80,9 @@ const (
 	TypeErase    Type = 0x34
 	TypeLogReply Type = 0x35
 	TypeDelete   Type = 0x36
+
+	TypeFile      Type = 0x37
+	TypeFileReply Type = 0x38
 )
 
 // Forms of a brep message that a relay holds: whether flags and id are those of an

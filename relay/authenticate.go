@@ -46,6 +46,9 @@ type Permit struct {
 	// Logs, if nil, allows reading and writing logs only if Topics and Groups are nil too.
 	Logs *LogPermissions
 
+	// Files, if nil, allows reading and writing stored files only if Topics, Groups and Logs are nil too.
+	Files *FilePermissions
+
 	// TokenID, if not empty, lets operators ban the token alone; see [Ban]. It must not reveal the token.
 	TokenID string
 }

@@ -68,6 +68,16 @@ type Limits struct {
 	LogBytes   int64
 	LogTTL     time.Duration
 
+	// FileBytes limits the content of one stored file, and FileTTL is the longest that one is kept.
+	// Defaults 2 GiB and 90 days.
+	FileBytes int64
+	FileTTL   time.Duration
+
+	// FileStoreBytes limits all stored files together. By default they get half of the disk space that is free
+	// or theirs, or 64 GiB if Server.Files is no blob.Gauge. If it is not durable, they get a sixteenth of the
+	// memory limit, up to 1 GiB.
+	FileStoreBytes int64
+
 	// Aliases is how many names of groups may be aliases at a time (Port.Move).
 	// Default 100,000.
 	Aliases int
@@ -89,7 +99,7 @@ type Limits struct {
 
 	// Unmetered lifts MessageRate, ByteRate, PublicationRate, SourceConnections, ConnectRate,
 	// Groups, Subscriptions and Matches of all dialects, except where Dialects sets them, and one
-	// source's share of the room for logs. All other limits remain.
+	// source's share of the room for logs and files. All other limits remain.
 	Unmetered bool
 
 	// Dialects override the defaults of dialects, by name.
@@ -195,6 +205,8 @@ func (l Limits) WithDefaults() Limits {
 	def(&l.LogEntries, 100_000)
 	def(&l.LogBytes, 64<<20)
 	def(&l.LogTTL, 90*24*time.Hour)
+	def(&l.FileBytes, 2<<30)
+	def(&l.FileTTL, 90*24*time.Hour)
 	def(&l.Aliases, 100_000)
 	def(&l.PurgeInterval, time.Minute)
 	def(&l.HookTimeout, 5*time.Second)

@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"net/netip"
 	"time"
 
 	"github.com/sotto-relay/sotto/internal/budget"
@@ -44,7 +45,7 @@ func (s *Server) memoryUsage(yield func(*Port, admit.Usage) bool) {
 		u := admit.Usage{
 			Source: p.source, Waited: incoming.Waited(), Overdrawn: incoming.Overdrawn(),
 			Queued: int64(max(queue.HeldBytes-queue.PageBytes-budget.Exempt, 0)),
-			Pages:  int64(queue.PageBytes), PagesWanted: queue.PageBytes > 0 && s.logs.Pages.Wanted(p.source),
+			Pages:  int64(queue.PageBytes), PagesWanted: queue.PageBytes > 0 && s.pagesWanted(p.source),
 		}
 		if !p.reader.paused.Load() {
 			u.Incoming = incoming.Held()
@@ -53,6 +54,10 @@ func (s *Server) memoryUsage(yield func(*Port, admit.Usage) bool) {
 			return
 		}
 	}
+}
+
+func (s *Server) pagesWanted(source netip.Prefix) bool {
+	return s.logs.Pages.Wanted(source) || s.logs.Files != nil && s.logs.Files.Downloads.Wanted(source)
 }
 
 func (s *Server) tierChanged(from, to admit.Tier, memory float64, delay time.Duration) {

@@ -25,6 +25,15 @@ func (c logConn) Permissions() (read, write bool) {
 	return unrestricted, unrestricted
 }
 
+func (c logConn) FilePermissions() (read, write bool) {
+	permit := c.auth.current()
+	if permit.Files != nil {
+		return permit.Files.Read, permit.Files.Write
+	}
+	unrestricted := permit.Topics == nil && permit.Groups == nil && permit.Logs == nil
+	return unrestricted, unrestricted
+}
+
 func (c logConn) AskToRead(log Address) error {
 	if r := c.port().askToJoin(c.server.Policy.Join, log); r != nil {
 		return r

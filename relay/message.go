@@ -21,6 +21,7 @@ const (
 	RealmMailbox Realm = 4 // addresses are Ed25519 keys, 32 bytes
 	RealmNative  Realm = 5 // groups, topics and games of sessions whose addresses are of RealmBrep
 	RealmLog     Realm = 6 // the logs and rosters of groups; names are the 32-byte ids of docs/spec/logs.md
+	RealmFile    Realm = 7 // stored files, only in calls of the Policy; names are the 16-byte ids of docs/spec/files.md
 )
 
 // A Message is a message in a dialect's wire format, with its routing metadata. Its fields are

@@ -27,7 +27,9 @@ type Policy struct {
 
 	// Send is called for each direct message, Publish for each message to a group or topic,
 	// Join for each group joined, and Subscribe for each topic filter. In RealmLog, Join is
-	// called for each read of a log or roster, and Publish for each change.
+	// called for each read of a log or roster, and Publish for each change. In RealmFile, Join is
+	// called for each part of a stored file that is read. Publish is called when an upload begins, with
+	// a Size of zero if that is unknown, when it ends, and with a Size of zero for erasing.
 	//
 	// Send is also called, with a Size of zero, when a session starts watching whether To is online.
 	//

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sotto-relay/sotto/blob"
 	"github.com/sotto-relay/sotto/cluster"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/budget"
@@ -44,6 +45,10 @@ type Server struct {
 	// State stores the dialects' data about keys, and the retained values of topics. If nil,
 	// a bounded in-memory store is used.
 	State State
+
+	// Files holds the contents of stored files (docs/spec/files.md), whose records are in the State. If nil,
+	// they are refused. It should be durable if and only if the State is, and all nodes of a Cluster need the same.
+	Files blob.Store
 
 	// Limits bounds the resources that connections can use. The zero value has safe
 	// defaults.
@@ -84,6 +89,7 @@ type Server struct {
 	// address, "LogSpace" and "LogSourceSpace" for the room that all logs and those of one source
 	// may take, "LogReads" for the fixed limit on a session's reads, and "LogReadMemory" and
 	// "LogSourceReads" for the memory that all reads and those of one source may take.
+	// "FileSourceSpace" stands for one source's share of the room for stored files.
 	// dialect may be empty if the limit is server-wide.
 	//
 	// It may be called concurrently and under locks, so it must return quickly and must not call
@@ -170,6 +176,7 @@ func (s *Server) build() {
 	})
 	s.bans.server = s
 	s.buildLogs()
+	s.buildFiles()
 	s.backend = newBackend(s)
 	s.backend.node.start()
 }
@@ -187,6 +194,9 @@ func (s *Server) begin() error {
 			s.tasks.Repeat(s.limits.PurgeInterval, func(time.Duration) { s.router.Purge() })
 			s.tasks.Repeat(time.Minute, func(time.Duration) { (*clusterEvents)(s).WakeLogs() })
 			s.tasks.Repeat(time.Minute, s.sweepLogSpace)
+		}
+		if files := s.logs.Files; files != nil {
+			s.tasks.Repeat(s.limits.PurgeInterval, func(time.Duration) { files.Clean() })
 		}
 	})
 	return nil
@@ -229,6 +239,9 @@ func (s *Server) Shutdown(ctx context.Context) error {
 		s.Mesh.Stop()
 	}
 	s.groups.Stop()
+	if s.logs.Files != nil {
+		s.logs.Files.Stop()
+	}
 	s.tasks.Wait()
 	s.waker.Stop(ctx)
 	s.backend.node.stop()

@@ -9,8 +9,8 @@ import (
 )
 
 var (
-	errPermissions    = unauthenticated(`the claim "sotto" must have only lists of topic filters, "publish" and "subscribe", and of names, "rooms", "games", "blind" and "logs"`)
-	errLogPermissions = unauthenticated(`the list "logs" of the claim "sotto" may have only "read" and "write"`)
+	errPermissions = unauthenticated(`the claim "sotto" must have only lists of topic filters, "publish" and "subscribe", and of names, "rooms", "games", "blind", "logs" and "files"`)
+	errUses        = unauthenticated(`the lists "logs" and "files" of the claim "sotto" may have only "read" and "write"`)
 )
 
 // permissionLists returns the lists of the claim "sotto" by name, or nil if there is no such claim.
@@ -64,11 +64,15 @@ func restrict(permit *relay.Permit, claims object, denyUnlisted bool) error {
 			invalid = slices.ContainsFunc(list, isNoFilter)
 		case "rooms", "games", "blind":
 			invalid, restrictsGroups = slices.Contains(list, ""), true
-		case "logs":
+		case "logs", "files":
 			if slices.ContainsFunc(list, func(use string) bool { return use != "read" && use != "write" }) {
-				return errLogPermissions
+				return errUses
 			}
-			permit.Logs = &relay.LogPermissions{Read: slices.Contains(list, "read"), Write: slices.Contains(list, "write")}
+			if read, write := slices.Contains(list, "read"), slices.Contains(list, "write"); name == "logs" {
+				permit.Logs = &relay.LogPermissions{Read: read, Write: write}
+			} else {
+				permit.Files = &relay.FilePermissions{Read: read, Write: write}
+			}
 		default:
 			invalid = true
 		}

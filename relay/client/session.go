@@ -283,6 +283,8 @@ func (s *session) read(ctx context.Context) error {
 			s.subs.Deliver(&f)
 		case f.Type == frame.TypeLogReply:
 			s.link.Deliver(&f)
+		case f.Type == frame.TypeFileReply:
+			s.link.DeliverFile(&f)
 		case f.Type == frame.TypeNodeInfo:
 			s.relays.learn(s.conn, f.Payload)
 		case f.Type == frame.TypeError:

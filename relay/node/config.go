@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/sotto-relay/sotto/blob"
 	"github.com/sotto-relay/sotto/cluster"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
@@ -25,7 +26,8 @@ import (
 
 // A Store holds the messages and the state of a relay. *disk.DB implements it.
 //
-// The readiness check also uses the methods Err() error and Full() bool, if the Store has them.
+// The readiness check also uses the methods Err() error and Full() bool, if the Store has them. For
+// the method Files() blob.Store, see Config.Files.
 type Store interface {
 	Inbox() inbox.Store // must not be nil
 	State() inbox.State // if nil, state is kept in memory
@@ -54,6 +56,11 @@ type Config struct {
 	// Identity: the first one records its public key, and New refuses any other. The caller closes
 	// the Cluster after the Node has shut down.
 	Cluster cluster.Cluster
+
+	// Files holds the contents of stored files. If nil, that is the result of the Store's method Files, or
+	// memory if the Store is not durable. Otherwise, as in a Cluster, the relay then has no stored files; use a
+	// store of package blob/s3. Brep.NoFiles turns them off.
+	Files blob.Store
 
 	// Durable declares that the Store's inbox survives a crash. It is needed only for an inbox
 	// that is no [inbox.DurabilityReporter], and is an error if the inbox reports otherwise.
@@ -159,12 +166,23 @@ func (c Config) withDefaults() Config {
 	if c.Cluster != nil {
 		c.Keepalive = cmp.Or(c.Keepalive, 4*time.Second)
 	}
+	if c.Files == nil {
+		if store, ok := c.Store.(interface{ Files() blob.Store }); ok {
+			c.Files = store.Files()
+		} else if c.Cluster == nil && !c.hasDurableState() {
+			c.Files = new(blob.Memory)
+		}
+	}
 	if c.Remedy == nil {
 		c.Remedy = defaultRemedy
 	}
 	c.Logger = cmp.Or(c.Logger, slog.Default())
 	c.DrainTimeout = cmp.Or(c.DrainTimeout, 30*time.Second)
 	return c
+}
+
+func (c *Config) hasDurableState() bool {
+	return c.Cluster != nil || c.Store.State() != nil && inbox.IsDurable(c.Store.Inbox(), c.Durable)
 }
 
 // checkCluster refuses what cannot be combined with a cluster. c does not have its defaults yet.
@@ -192,6 +210,8 @@ func (c *Config) checkFields() error {
 		return errors.New("Config.Store has no inbox")
 	case c.Durable && !inbox.IsDurable(store, true):
 		return errors.New("Config.Durable is set, but the inbox does not survive a crash; use a Store such as that of package inbox/disk")
+	case c.Files != nil && c.Files.Durable() && !c.hasDurableState():
+		return errors.New("Config.Files is durable, but a restart would lose the records of its files; use a durable Store or a Cluster")
 	case c.Mailbox.Strict && c.Contacts == nil:
 		return errors.New("Config.Mailbox.Strict requires Config.Contacts")
 	case c.Brep.RequireV2 && len(c.ForgetV2) > 0:

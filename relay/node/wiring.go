@@ -85,8 +85,8 @@ func withLinkLimits(l relay.Limits, defaultMessageBytes int) relay.Limits {
 // newServer returns the server of a derived Config, and its mesh or nil.
 func newServer(c *Config) (*relay.Server, *mesh.Mesh) {
 	srv := &relay.Server{
-		Cluster: c.Cluster,
-		Limits:  c.Limits, Policy: c.Policy, Wake: c.Wake, Trace: c.Trace, OnLimit: c.OnLimit, Logger: c.Logger,
+		Cluster: c.Cluster, Files: c.Files,
+		Limits: c.Limits, Policy: c.Policy, Wake: c.Wake, Trace: c.Trace, OnLimit: c.OnLimit, Logger: c.Logger,
 	}
 	if c.Access != nil {
 		srv.Authenticate = c.Access.Authenticate

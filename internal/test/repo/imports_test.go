@@ -50,6 +50,13 @@ var allowed = []struct {
 	{[]string{"relay/dialect/brep"}, []string{"relay/internal/loghost", "relay/dialect/brep/internal/logstore"}},
 	{[]string{"relay/dialect/brep/internal/logstore"},
 		[]string{"relay", "frame", "inbox", "crypto", "relay/internal/loghost", "relay/internal/membership", "relay/internal/sendq"}},
+	{[]string{"relay", "relay/node", "relay/internal/filestore", "relay/dialect/brep/internal/filesession"}, []string{"blob"}},
+	{[]string{"relay/internal/loghost", "relay/dialect/brep/internal/filesession"}, []string{"relay/internal/filestore"}},
+	{[]string{"relay/dialect/brep"}, []string{"relay/dialect/brep/internal/filesession"}},
+	{[]string{"relay/dialect/brep/internal/filesession"},
+		[]string{"relay", "frame", "inbox", "crypto", "relay/internal/loghost", "relay/internal/logsource"}},
+	{[]string{"internal/wire/fileframe"}, []string{"frame"}},
+	{[]string{"relay/client/files"}, []string{"frame", "crypto", "relay/client", "relay/client/internal/exchange", "relay/client/internal/extension"}},
 	{[]string{"relay/access"}, []string{"relay", "relay/policy", "crypto", "pubsub"}},
 	{[]string{"relay/admin"}, []string{"relay", "inbox", "cluster", "crypto", "frame"}},
 	{[]string{"relay/node"}, []string{"relay/admin"}},
@@ -163,7 +170,8 @@ func init() {
 	linked["relay/dialect/brep/internal/logstore"] = linked["relay/dialect/brep"]
 	linked["relay/client/channel"], linked["relay/client/channel/internal/routing"] = linked["relay/client"], linked["relay/client"]
 	linked["relay/client/channel/direct"] = append([]string{"filippo.io/edwards25519", "golang.org/x/time"}, linked["internal/stun"]...)
-	linked["relay/client/history"] = linked["relay/client"]
+	linked["relay/client/history"], linked["relay/client/files"] = linked["relay/client"], linked["relay/client"]
+	linked["relay/dialect/brep/internal/filesession"] = linked["relay/dialect/brep"]
 	linked["relay/client/pairing"] = append([]string{"github.com/gtank/ristretto255"}, linked["relay/client"]...)
 	linked["relay/client/dial"] = slices.Concat(linked["relay/client"], linked["transport/ws"])
 	for _, part := range []string{"brepconn", "internal/store", "internal/groups", "internal/e2ee", "internal/transfer", "internal/outbox", "internal/subscription", "internal/endpoint", "internal/exchange", "internal/extension", "channel/internal/protocol"} {

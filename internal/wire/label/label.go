@@ -33,6 +33,8 @@ const (
 	ChannelKeys    = "sotto channel v1\x00"
 	ChannelService = "sotto channel service v1\x00"
 	EntryID        = "sotto entry id v1\x00"
+	FileHash       = "sotto file hash v1\x00"
+	FileID         = "sotto file id v1\x00"
 	Fingerprint    = "sotto words v1\x00"
 	Group          = "sotto group v1\x00"
 	JSONProof      = "sotto json proof v1\x00"

@@ -40,6 +40,10 @@ type Dialect struct {
 	// no effect on a server without one.
 	Logs bool
 
+	// NoFiles turns off stored files (spec files.md), which are otherwise offered if the server has a store
+	// for them. Those that it has expire unread.
+	NoFiles bool
+
 	// InUse selects what happens when a key that is already connected logs in again. By
 	// default the newer session takes over (spec brep.md, "Data frames").
 	InUse relay.InUse

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/wire/fileframe"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay"
 )
@@ -208,6 +209,9 @@ func (h requestHandler) capabilities(_ context.Context, q *request) error {
 	}
 	if h.listsGroups() {
 		c.Features = append(c.Features, logs.GroupsFeature)
+	}
+	if h.keepsFiles() {
+		c.Features = append(c.Features, fileframe.Feature)
 	}
 	h.respond(q, c.Append(nil))
 	return nil

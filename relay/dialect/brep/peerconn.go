@@ -39,6 +39,11 @@ func (c *peerConn) keepsLogs() bool {
 	return c.dialect.Logs && server.Inbox != nil
 }
 
+func (c *peerConn) keepsFiles() bool {
+	server, _ := loghost.Of(c.port)
+	return !c.dialect.NoFiles && server.Files != nil
+}
+
 // logSession may be called only during Receive, and only if keepsLogs.
 func (c *peerConn) logSession() *logstore.Session {
 	if c.logs == nil {

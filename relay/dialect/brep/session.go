@@ -9,6 +9,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/dialect/brep/internal/filesession"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -30,6 +31,8 @@ type session struct {
 	msg       relay.Message // the one that is being sent, so that none is allocated
 	peers     *peerSet      // nil unless this is a secondary session
 	unwatch   func()        // ends what servers began; nil: nothing
+
+	files *filesession.Session // nil until the peer uses stored files
 }
 
 var (
@@ -94,6 +97,8 @@ func (s *session) receiveExtended(ctx context.Context, f *frame.Brep, msg []byte
 		return s.skip(f.Payload)
 	case frame.TypeAppend, frame.TypeSnapshot, frame.TypeRoster, frame.TypeRead, frame.TypeErase, frame.TypeDelete:
 		s.receiveLog(f, msg)
+	case frame.TypeFile:
+		s.receiveFile(f)
 	default:
 		s.port.Ignored("unknown type")
 	}
@@ -107,6 +112,18 @@ func (s *session) receiveLog(f *frame.Brep, msg []byte) {
 		return
 	}
 	s.logSession().Receive(f, msg)
+}
+
+// receiveFile handles the frames of spec files.md.
+func (s *session) receiveFile(f *frame.Brep) {
+	if !s.keepsFiles() {
+		s.port.Ignored("unknown type")
+		return
+	}
+	if s.files == nil {
+		s.files = filesession.New(s.port, s.dialect.Identity)
+	}
+	s.files.Receive(f)
 }
 
 // handler returns the handler of the session's requests.

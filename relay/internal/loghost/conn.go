@@ -15,8 +15,9 @@ type Conn interface {
 	Source() netip.Prefix
 	Limited(limit string)
 
-	// Permissions returns what the session's token allows.
+	// These return what the session's token allows for logs, and for stored files.
 	Permissions() (read, write bool)
+	FilePermissions() (read, write bool)
 
 	// These may be called only during Receive. The first two return the refusal of the policy, if any.
 	// Wait stops reading from the peer until ready can be received from, and fails if the connection ends.

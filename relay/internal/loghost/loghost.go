@@ -1,5 +1,5 @@
-// Package loghost is what the core offers to the part of the brep dialect that keeps logs (spec logs.md).
-// It gives that part access to a relay.Port without adding to the Port's methods.
+// Package loghost is what the core offers to the parts of the brep dialect that serve logs (spec logs.md)
+// and stored files. It gives them access to a relay.Port without adding to the Port's methods.
 package loghost
 
 import (
@@ -9,6 +9,7 @@ import (
 
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/budget"
+	"github.com/sotto-relay/sotto/relay/internal/filestore"
 	"github.com/sotto-relay/sotto/relay/internal/logspace"
 	"github.com/sotto-relay/sotto/relay/internal/tasks"
 )
@@ -33,6 +34,8 @@ type Server struct {
 	// wait for their connections. They leave a quarter to other traffic.
 	Loads, Pages *budget.Pool
 
+	Files *Files // nil if the server stores no files
+
 	Clustered    bool // other nodes write to the Inbox too
 	LimitSources bool // strangers are admitted
 
@@ -47,6 +50,15 @@ type Server struct {
 	// What has happened because all room for logs was taken, or a source's share of it.
 	RoomFull, ShareFull Shortage
 	StoreFull           atomic.Int64 // writes that the store itself has refused
+}
+
+// Files holds what the sessions need to serve stored files.
+type Files struct {
+	*filestore.Keeper
+
+	// The parts of the transit budget for segments that are being received or stored, for replies that are being
+	// loaded or wait for their connections, and for the requests themselves. Logs do not use these, so a slow blob store cannot delay them.
+	Uploads, Downloads, Requests *budget.Pool
 }
 
 // A Shortage counts the effects of a limit.

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
@@ -39,6 +40,26 @@ type Link struct {
 	Write func(context.Context, *frame.Brep) error
 
 	handlers sync.Map // from a frame's ID to its Handler
+	files    atomic.Value
+}
+
+// A FileReceiver is what package files keeps for a connection. Receive gets the FILE_REPLY frames. It must neither
+// block nor retain them.
+type FileReceiver interface{ Receive(*frame.Brep) }
+
+// Files returns the connection's FileReceiver, which the first call creates.
+func (l *Link) Files(create func() FileReceiver) FileReceiver {
+	if l.files.Load() == nil {
+		l.files.CompareAndSwap(nil, create())
+	}
+	return l.files.Load().(FileReceiver)
+}
+
+// DeliverFile passes on a FILE_REPLY frame.
+func (l *Link) DeliverFile(f *frame.Brep) {
+	if r, ok := l.files.Load().(FileReceiver); ok {
+		r.Receive(f)
+	}
 }
 
 // Send sends a frame that has a random ID. Until the last reply or a call of Forget, h gets the

@@ -1,0 +1,104 @@
+package files
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/wire/fileframe"
+	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
+	"github.com/sotto-relay/sotto/relay/client/internal/extension"
+)
+
+// storePatience is how long a request is repeated after the relay's store has first failed.
+const storePatience = 30 * time.Second
+
+// A remote is the relay of a file, across a client's connections.
+type remote struct {
+	links *exchange.Table
+	key   crypto.PublicKey
+}
+
+// connectedRelay returns the relay that the client is connected to, or will be next.
+func connectedRelay(ctx context.Context, c *client.Client) (remote, error) {
+	links := extension.PartsOf(c).Links
+	link, err := links.Link(ctx)
+	if err != nil {
+		return remote{}, err
+	}
+	return remote{links, link.Relay}, nil
+}
+
+// do calls f until it neither loses its connection nor gets a temporary refusal.
+func (r remote) do(ctx context.Context, f func(context.Context, *conn) error) error {
+	var failedAt time.Time
+	for pause := 100 * time.Millisecond; ; pause = min(2*pause, 5*time.Second) {
+		err := r.links.Retry(ctx, func(link *exchange.Link) error { return r.try(ctx, link, f) })
+		refusal, ok := errors.AsType[*client.RefusedError](err)
+		switch {
+		case !ok || refusal.Code != frame.CodeOverloaded && refusal.Code != frame.CodeInternal:
+			return err
+		case refusal.Code == frame.CodeOverloaded:
+		case failedAt.IsZero():
+			failedAt = time.Now()
+		case time.Since(failedAt) >= storePatience:
+			return err
+		}
+		select {
+		case <-time.After(pause/2 + rand.N(pause/2)):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+func (r remote) try(ctx context.Context, link *exchange.Link, f func(context.Context, *conn) error) error {
+	switch {
+	case link.Relay != r.key:
+		return ErrOtherRelay
+	case !slices.Contains(link.Features, fileframe.Feature):
+		return ErrUnsupported
+	}
+	linkCtx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(link.Context, func() { cancel(exchange.ErrDisconnected) })()
+	err := f(linkCtx, connOf(link))
+	if err != nil && ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return err
+}
+
+func (r remote) ask(ctx context.Context, request fileframe.Request) (result []byte, err error) {
+	err = r.do(ctx, func(ctx context.Context, c *conn) (err error) {
+		result, err = c.ask(ctx, &request)
+		return err
+	})
+	return result, err
+}
+
+// windows returns copies of the present connection's windows.
+func (r remote) windows() (up, down *window) {
+	if link := r.links.Current(); link != nil {
+		return connOf(link).up.get(), connOf(link).down.get()
+	}
+	return &window{size: minWindow}, &window{size: minWindow}
+}
+
+// Erase makes a file unreadable at once. The relay then deletes it. Erasing it again is no error, but for a file
+// that has expired, or is at another relay, the error wraps [ErrNotFound].
+func Erase(ctx context.Context, c *client.Client, token Token) error {
+	if token == (Token{}) {
+		return errors.New("files: the reference has no token; only the result of Put, or its StringWithToken, can erase a file")
+	}
+	relay, err := connectedRelay(ctx, c)
+	if err == nil {
+		_, err = relay.ask(ctx, fileframe.Request{Op: fileframe.Erase, File: token})
+	}
+	return err
+}

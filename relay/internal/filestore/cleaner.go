@@ -1,0 +1,204 @@
+package filestore
+
+import (
+	"context"
+	"encoding/hex"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/sotto-relay/sotto/internal/wire/fileframe"
+)
+
+const (
+	maxQueued   = 1 << 14 // files that wait for their deletion; the next pass finds any others
+	maxDeleters = 4
+	deleteBatch = 1000
+	deleteTime  = 10 * time.Minute // for one file
+	sweepEvery  = 24 * time.Hour
+	sweepTime   = time.Hour
+)
+
+// A cleaner counts the records, and deletes what has expired, was erased or has no record. Counting never
+// waits for the blob store, so quotas stay correct while that is down.
+type cleaner struct {
+	records *table
+	failed  func(error)
+	ctx     context.Context
+	stop    context.CancelFunc
+
+	counting  chan struct{} // a lock, which guards nextCount
+	counted   atomic.Bool
+	nextCount time.Time
+
+	mu        sync.Mutex
+	queued    map[fileframe.ID]struct{}
+	deleters  int
+	nextSweep time.Time
+}
+
+func newCleaner(records *table, failed func(error)) *cleaner {
+	c := &cleaner{records: records, counting: make(chan struct{}, 1), queued: make(map[fileframe.ID]struct{})}
+	c.ctx, c.stop = context.WithCancel(context.Background())
+	c.failed = func(err error) {
+		if err != nil && c.ctx.Err() == nil {
+			failed(err)
+		}
+	}
+	return c
+}
+
+// awaitCount returns when the records have been counted at least once.
+func (c *cleaner) awaitCount(ctx context.Context) error {
+	if c.counted.Load() {
+		return nil
+	}
+	return c.count(ctx, func() bool { return !c.counted.Load() })
+}
+
+// count counts the records if that is due, and queues the files that need cleaning.
+func (c *cleaner) count(ctx context.Context, isDue func() bool) error {
+	select {
+	case c.counting <- struct{}{}:
+		defer func() { <-c.counting }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if !isDue() {
+		return nil
+	}
+	began := time.Now()
+	var due []fileframe.ID // cleaning them during the scan would distort its result
+	err := c.records.scan(c.ctx, func(id fileframe.ID, r record) {
+		if r.needsCleaning() && len(due) < maxQueued {
+			due = append(due, id)
+		}
+	})
+	if err == nil {
+		c.nextCount = began.Add(100 * time.Since(began))
+		c.counted.Store(true)
+	}
+	c.add(due...)
+	return err
+}
+
+// pass implements Keeper.Clean.
+func (c *cleaner) pass() {
+	if err := c.count(c.ctx, func() bool { return !time.Now().Before(c.nextCount) }); err != nil {
+		c.failed(err)
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if time.Now().Before(c.nextSweep) {
+		return
+	}
+	c.nextSweep = time.Now().Add(sweepEvery)
+	c.records.config.Tasks.Go(func() { c.failed(c.sweep()) })
+}
+
+// add queues files for cleaning.
+func (c *cleaner) add(ids ...fileframe.ID) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, id := range ids {
+		if len(c.queued) < maxQueued {
+			c.queued[id] = struct{}{}
+		}
+		if tasks := c.records.config.Tasks; c.deleters < maxDeleters && tasks.Begin() {
+			c.deleters++
+			go func() {
+				defer tasks.End()
+				for id, ok := c.next(); ok; id, ok = c.next() {
+					c.failed(c.clean(id))
+				}
+			}()
+		}
+	}
+}
+
+// next takes a file from the queue. If there is none, the deleter must end.
+func (c *cleaner) next() (id fileframe.ID, ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for id := range c.queued {
+		delete(c.queued, id)
+		return id, true
+	}
+	c.deleters--
+	return id, false
+}
+
+// clean deletes the segments of a file that is gone, and then its record, unless the id has to stay taken.
+func (c *cleaner) clean(id fileframe.ID) error {
+	ctx, cancel := context.WithTimeout(c.ctx, deleteTime)
+	defer cancel()
+	old, err := c.records.get(ctx, id)
+	if err != nil || !old.needsCleaning() {
+		return err
+	}
+	if err := c.deleteSegments(ctx, old.folderOf(id), func(string) bool { return true }); err != nil {
+		return err
+	}
+	_, err = c.records.update(ctx, id, func(r *record) error {
+		switch {
+		case *r != old:
+		case r.is(erased):
+			r.size = 0
+		default:
+			r.stage = absent
+		}
+		return nil
+	})
+	return err
+}
+
+// sweep deletes the segments in this relay's folder that belong to no file. A crash can leave those, and so does
+// restoring the database.
+func (c *cleaner) sweep() error {
+	ctx, cancel := context.WithTimeout(c.ctx, sweepTime)
+	defer cancel()
+	folder, ok, err := readFolder(ctx, c.records.config.State)
+	if !ok || err != nil {
+		return err
+	}
+	var last fileframe.ID // segments of one file usually follow each other
+	var known, orphaned bool
+	return c.deleteSegments(ctx, hex.EncodeToString(folder[:]), func(name string) bool {
+		parts := strings.Split(name, "/")
+		id, err := hex.DecodeString(parts[1])
+		if err != nil || len(parts) != 3 || len(id) != len(last) {
+			return false
+		}
+		if !known || fileframe.ID(id) != last {
+			r, err := c.records.get(ctx, fileframe.ID(id))
+			last, known, orphaned = fileframe.ID(id), true, err == nil && r.isGone()
+		}
+		return orphaned
+	})
+}
+
+// deleteSegments deletes the segments in a folder for which selects returns true.
+func (c *cleaner) deleteSegments(ctx context.Context, folder string, selects func(name string) bool) error {
+	store := c.records.config.Store
+	var names []string
+	for s, err := range store.List(ctx, folder) {
+		if err != nil {
+			return err
+		}
+		if selects(s.Name) {
+			names = append(names, s.Name)
+		}
+		if len(names) == deleteBatch {
+			if err := store.Delete(ctx, names); err != nil {
+				return err
+			}
+			names = names[:0]
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return store.Delete(ctx, names)
+}
