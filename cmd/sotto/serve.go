@@ -84,6 +84,7 @@ func parseServe(cmd *cli.Context) (o serve.Options, err error) {
 		STUN:           input.Token(cmd.String("stun")),
 		UDPTrusted:     cmd.StringSlice("udp-trusted"),
 		Keepalive:      cmd.Duration("keepalive"),
+		FileLinks:      cmd.Bool("file-links"),
 
 		Data:       cmd.String("data"),
 		Quarantine: cmd.Bool("quarantine"),

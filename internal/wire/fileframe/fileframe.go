@@ -14,6 +14,9 @@ import (
 // Feature is what a relay that stores files lists in its capabilities.
 const Feature = "files"
 
+// LinksFeature is listed by a relay that also serves the download page.
+const LinksFeature = "file-links"
+
 // Sizes in bytes.
 const (
 	HeaderSize      = 1024

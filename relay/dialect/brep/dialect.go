@@ -44,6 +44,9 @@ type Dialect struct {
 	// for them. Those that it has expire unread.
 	NoFiles bool
 
+	// FileLinks tells clients that this host has a download page for stored files, below the relay's URL at file/.
+	FileLinks bool
+
 	// InUse selects what happens when a key that is already connected logs in again. By
 	// default the newer session takes over (spec brep.md, "Data frames").
 	InUse relay.InUse

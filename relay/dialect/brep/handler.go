@@ -212,6 +212,9 @@ func (h requestHandler) capabilities(_ context.Context, q *request) error {
 	}
 	if h.keepsFiles() {
 		c.Features = append(c.Features, fileframe.Feature)
+		if h.dialect.FileLinks {
+			c.Features = append(c.Features, fileframe.LinksFeature)
+		}
 	}
 	h.respond(q, c.Append(nil))
 	return nil

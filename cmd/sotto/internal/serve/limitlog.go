@@ -81,6 +81,10 @@ func (k limitKey) describe() (name, remedy string) {
 		return "log-read-memory", "open reads of logs may take a sixteenth of the memory; give the relay more (GOMEMLIMIT)"
 	case "LogSourceReads":
 		return "log-source-reads", "one source may take half of the free memory for reads of logs; give the relay more (GOMEMLIMIT); behind a reverse proxy, set --trusted-proxy"
+	case "FileStoreBytes":
+		return "file-store-bytes", "add disk space or raise --limit file-store-bytes, or see sotto admin files list"
+	case "FileSourceSpace":
+		return "file-source-space", "one source may take a third of the free room for files; see sotto admin files list, or raise --limit file-store-bytes; behind a reverse proxy, set --trusted-proxy"
 	case "Inbox":
 		return "storage-full", "raise --limit store-bytes; with --data, also check --limit store-messages and the free disk space"
 	}

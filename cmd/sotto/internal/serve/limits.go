@@ -32,6 +32,8 @@ type Limits struct {
 
 	storeBytes, storeReserve int64
 	storeMessages            int
+
+	noFiles bool // file-ttl is 0
 }
 
 func newLimits() *Limits {
@@ -103,6 +105,12 @@ func checkBursts(l relay.Limits) error {
 }
 
 func (l *Limits) set(name, value string) error {
+	if name == "file-ttl" {
+		ttl, err := input.Duration(value)
+		if l.noFiles = err == nil && ttl == 0; l.noFiles {
+			return nil
+		}
+	}
 	for _, t := range limitTable() {
 		if t.name != name {
 			continue
@@ -180,7 +188,7 @@ func (l *limit) value(of *Limits) string {
 	switch {
 	case value.Kind() == reflect.Bool:
 		return strconv.FormatBool(value.Bool())
-	case value.IsZero() && strings.HasPrefix(l.name, "store-"):
+	case value.IsZero() && strings.Contains(l.name, "store-"):
 		return "auto"
 	case value.IsZero():
 		return "none"

@@ -21,7 +21,7 @@ func (s *Service) nodeConfig(id *crypto.Identity, res *resources) (node.Config, 
 		SealedOnly: s.SealedOnly, Advertise: s.mesh.advertise, ForgetV2: s.forgetV2, Mesh: s.meshConfig(res),
 		Origins: s.origins, TrustedProxies: s.proxies, ProxyProtocol: s.ProxyProtocol,
 		NoLogs: s.NoLogs,
-		Brep:   brep.Dialect{RequireV2: s.RequireV2, PresenceQueries: s.presence, InUse: s.brepInUse},
+		Brep:   brep.Dialect{RequireV2: s.RequireV2, PresenceQueries: s.presence, InUse: s.brepInUse, NoFiles: s.limits.noFiles, FileLinks: s.FileLinks},
 		JSON:   s.limits.json, Blind: s.limits.blind, Mailbox: mailbox.Options{Strict: s.ContactsStrict}, UDP: s.limits.datagram,
 		Limits: s.limits.Relay, Logger: s.Log, Remedy: dialectRemedy, AdminSocket: s.AdminSocket, Keepalive: s.Keepalive,
 		DrainTimeout: max(s.Drain, 1), // zero would mean the default

@@ -38,6 +38,7 @@ type Options struct {
 	TLSCert, TLSKey string
 	Demo            bool
 	DemoRelays      []string
+	FileLinks       bool
 	Origins         []string
 	TrustedProxies  []string
 	ProxyProtocol   bool
@@ -183,6 +184,8 @@ func (s *Service) checkFiles() error {
 	switch {
 	case s.WakeSecretFile != "" && s.WakeURL == "":
 		return errors.New("--wake-secret-file requires --wake-url")
+	case s.FileLinks && s.limits.noFiles:
+		return errors.New("--file-links cannot be combined with --limit file-ttl=0, which turns files off")
 	case s.Quarantine && s.Data == "":
 		return errors.New("--quarantine requires --data DIR")
 	case s.Data == "" && (s.limits.storeMessages > 0 || s.limits.storeReserve > 0):
