@@ -129,6 +129,24 @@ groups:
           summary: "{{ $labels.instance }} has refused writes to the logs of groups ({{ $labels.reason }})"
           description: The store, the room for logs or the share of one source is full. See sotto admin logs list --by source.
 
+  - name: sotto-files
+    rules:
+      - alert: SottoFilesFilling
+        expr: sotto_file_room_used_bytes / sotto_file_room_bytes > 0.8
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Stored files at {{ $labels.instance }} have filled 80% of their room"
+          description: Uploads are refused when it is full. Add disk space or raise --limit file-store-bytes, or see sotto admin files list.
+
+      - alert: SottoFileStoreFailing
+        expr: increase(sotto_file_failures_total[5m]) > 0
+        for: 6m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} cannot access stored files"
+          description: Check its disk or the bucket of --files; the relay's log has the cause.
+
   - name: sotto-certificates
     rules:
       - alert: SottoCertificateExpiring

@@ -120,6 +120,27 @@ func adminCommand() *cli.Command {
 				Action: adminAction((*manage.Admin).EraseLog),
 			}},
 		}, {
+			Name: "files", Summary: "list or erase stored files",
+			Examples: []cli.Example{
+				{Comment: "Show how much room stored files take.", Line: "sotto admin files list --admin admin.sock"},
+			},
+			Commands: []*cli.Command{{
+				Name: "list", Aliases: []string{"ls"}, Summary: "add up the stored files, in total and by source",
+				Examples: []cli.Example{
+					{Comment: "Show the ten network addresses that have stored the most.", Line: "sotto admin files list --max 10 --admin admin.sock"},
+				},
+				Flags:  []cli.Flag{maxFlag},
+				Action: adminAction((*manage.Admin).ListFiles),
+			}, {
+				Name: "erase", Summary: "erase a reported file, or all files of a source", ArgsUsage: "LINK",
+				Examples: []cli.Example{
+					{Comment: "Erase what one address has uploaded.", Line: "sotto admin files erase source:203.0.113.7 --admin admin.sock"},
+				},
+				Description: "LINK is a link or a reference; the file's key in it is not passed to the relay. source:ADDRESS, or a\n" +
+					"source as list prints it, stands for all of its files. Sources are recorded only on a public relay.",
+				Action: adminAction((*manage.Admin).EraseFiles),
+			}},
+		}, {
 			Name: "top", Summary: "show live rates, drops by reason, and the limits that are being hit",
 			Examples: []cli.Example{
 				{Comment: "Show a new report every second.", Line: "sotto admin top --admin admin.sock"},

@@ -51,10 +51,10 @@ func TestDoctor(t *testing.T) {
 	cert := newCert(t, t.TempDir(), "relay", 365*24*time.Hour)
 	r := runRelay(t, "--listen", "wss://127.0.0.1:0"+cert.params(), "--listen", "tcp://127.0.0.1:0", "--listen", "tls://localhost:0"+cert.params())
 	for i, want := range []string{
-		"name connect tls clock ready login key live inbox request ack card topic logs stun close",
-		"name connect tls expiry clock ready login key live inbox request ack card topic logs stun close",
-		"name connect tls login key live inbox request ack card topic logs stun close",
-		"name connect tls expiry login key live inbox request ack card topic logs stun close",
+		"name connect tls clock ready login key live inbox request ack card topic logs files stun close",
+		"name connect tls expiry clock ready login key live inbox request ack card topic logs files stun close",
+		"name connect tls login key live inbox request ack card topic logs files stun close",
+		"name connect tls expiry login key live inbox request ack card topic logs files stun close",
 	} {
 		url := r.ready.Listeners[i].URL
 		args := []string{"--relay-key", r.key, url}

@@ -167,6 +167,7 @@ func TestMemberIsRemovedOnAFullDisk(t *testing.T) {
 			if filler == "another program" {
 				_, found := doctor(t, r.url)
 				assert.Equal(t, "FAIL", found["logs"].Status)
+				assert.Equal(t, "FAIL", found["files"].Status)
 			}
 
 			require.NoError(t, group.Remove(ctx, bob.Public()))

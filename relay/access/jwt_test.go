@@ -107,6 +107,11 @@ func TestJWTClaims(t *testing.T) {
 		permit, err = check(plain, year2100+`,"sotto":{"logs":[`+list+`]}`)
 		require.NoError(t, err)
 		assert.Equal(t, &want, permit.Logs)
+		assert.Nil(t, permit.Files)
+		permit, err = check(plain, year2100+`,"sotto":{"files":[`+list+`]}`)
+		require.NoError(t, err)
+		assert.Equal(t, (*relay.FilePermissions)(&want), permit.Files)
+		assert.Nil(t, permit.Logs)
 	}
 
 	for _, c := range []struct {

@@ -18,7 +18,7 @@ type Backupper interface {
 }
 
 // Backup writes the relay's identity to dir/identity and a copy of its store to dir/store, which is the
-// layout of sotto serve --data. The copy has every message, retained value and ban that was stored before
+// layout of sotto serve --data. The copy has every message, file, retained value and ban that was stored before
 // the call. dir must be empty or absent; after an error, it is left as it was. If the process ends
 // during the call, disk.Open refuses dir/store.
 func (a *Admin) Backup(ctx context.Context, dir string) (err error) {

@@ -71,6 +71,16 @@ func (c Client) Purge(ctx context.Context, to relay.Address) (deleted int, err e
 	return call[int](ctx, c, "purge", to)
 }
 
+// Files calls [Admin.Files].
+func (c Client) Files(ctx context.Context, n int) (FileList, error) {
+	return call[FileList](ctx, c, "files", n)
+}
+
+// EraseFiles calls [Admin.EraseFiles].
+func (c Client) EraseFiles(ctx context.Context, what string) (ErasedFiles, error) {
+	return call[ErasedFiles](ctx, c, "erase-files", what)
+}
+
 // Logs calls [Admin.Logs].
 func (c Client) Logs(ctx context.Context, n int) (LogList, error) {
 	return call[LogList](ctx, c, "logs", n)

@@ -40,6 +40,8 @@ func (a *Admin) handler() http.Handler {
 	route(mux, "logs", a.Logs)
 	route(mux, "log-totals", a.LogTotals)
 	route(mux, "erase-log", a.EraseLog)
+	route(mux, "files", a.Files)
+	route(mux, "erase-files", a.EraseFiles)
 	route(mux, "sample", func(ctx context.Context, _ struct{}) (Sample, error) { return a.Sample(ctx) })
 	route(mux, "backup", func(ctx context.Context, dir []byte) (struct{}, error) { // a path need not be UTF-8
 		if !filepath.IsAbs(string(dir)) {

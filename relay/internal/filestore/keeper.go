@@ -248,9 +248,9 @@ func (k *Keeper) Read(ctx context.Context, id fileframe.ID, offset int64, buf []
 	return errLost
 }
 
-// Erase makes a file unreadable and returns its quota. Its segments are deleted in the background. Erasing
-// it again is no error, but erasing a file that is unknown or has expired is.
-func (k *Keeper) Erase(ctx context.Context, id fileframe.ID) error {
+// Erase makes a file unreadable, frees its quota, and returns its source. Its segments are deleted in the
+// background. Erasing it again is no error, but erasing a file that is unknown or has expired is.
+func (k *Keeper) Erase(ctx context.Context, id fileframe.ID) (Source, error) {
 	r, err := k.records.update(ctx, id, func(r *record) error {
 		switch {
 		case r.is(uploading): // it has no reference yet, so its id need not stay taken
@@ -265,7 +265,24 @@ func (k *Keeper) Erase(ctx context.Context, id fileframe.ID) error {
 	if err == nil && r.needsCleaning() {
 		k.cleaner.add(id)
 	}
-	return err
+	return r.source, err
+}
+
+// EraseSource erases the files of a source, and returns how many it has erased.
+func (k *Keeper) EraseSource(ctx context.Context, source Source) (n int, err error) {
+	for item, err := range k.config.State.Range(ctx, recordBucket, "") {
+		if err != nil {
+			return n, err
+		}
+		if id, r, err := decodeItem(item); err != nil || r.source != source || r.isGone() {
+			continue
+		} else if _, err := k.Erase(ctx, id); err == nil {
+			n++
+		} else if err != ErrNotFound {
+			return n, err
+		}
+	}
+	return n, nil
 }
 
 // Totals returns the usage of all files, and their limit in bytes. In a cluster, what other nodes have

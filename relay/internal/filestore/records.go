@@ -68,19 +68,27 @@ func (t *table) scan(ctx context.Context, visit func(fileframe.ID, record)) erro
 			if err != nil {
 				return err
 			}
-			r, err := decodeRecord(item.Value)
-			if err != nil || len(item.Key) != len(fileframe.ID{}) {
+			id, r, err := decodeItem(item)
+			if err != nil {
 				unreadable++
 				continue
 			}
 			counted.add(r.source, r.usage())
-			visit(fileframe.ID([]byte(item.Key)), r)
+			visit(id, r)
 		}
 		if unreadable > 0 {
 			t.config.Log.Warn("the records of some files are damaged or of a later release; those files are kept, but cannot be read", "files", unreadable)
 		}
 		return nil
 	})
+}
+
+func decodeItem(item inbox.Item) (id fileframe.ID, r record, err error) {
+	if len(item.Key) != len(id) {
+		return id, r, errRecord
+	}
+	r, err = decodeRecord(item.Value)
+	return fileframe.ID([]byte(item.Key)), r, err
 }
 
 // readFolder returns the folder of this relay's segments. It has none before its first upload.

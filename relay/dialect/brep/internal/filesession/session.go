@@ -157,7 +157,10 @@ func (s *Session) serve(r *request) {
 			return err
 		})
 	case fileframe.Erase:
-		err = s.call(func(ctx context.Context) error { return s.files.Erase(ctx, r.file) })
+		err = s.call(func(ctx context.Context) error {
+			_, err := s.files.Erase(ctx, r.file)
+			return err
+		})
 	case fileframe.Read:
 		if err = s.read(r); err == nil {
 			return

@@ -1,0 +1,126 @@
+package files
+
+import (
+	"bytes"
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/wire/fileframe"
+	"github.com/sotto-relay/sotto/relay/client/internal/extension"
+	"github.com/sotto-relay/sotto/relay/relaytest"
+)
+
+// The tests in this file send requests that Put and Open never would.
+
+func (p *person) conn() *conn { return connOf(extension.PartsOf(p.Client).Links.Current()) }
+
+func (p *person) ask(r fileframe.Request) error {
+	_, err := p.conn().ask(p.w.Context(), &r)
+	return err
+}
+
+func (p *person) storeSegment(token Token, index int64, data []byte) error {
+	return p.conn().store(p.w.Context(), &fileframe.Request{Op: fileframe.Segment, File: token, Offset: index * fileframe.SegmentSize, Length: len(data)}, data)
+}
+
+func TestTokenOfACompleteFileOnlyErases(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		ann := w.person(1)
+		ref := ann.put([]byte("hello"))
+		token := ref.Token()
+		create := fileframe.Request{Op: fileframe.Create, File: token}
+		requireRefusal(w, ann.ask(create), frame.CodeDenied, "cannot be written again")
+		requireRefusal(w, ann.storeSegment(token, 0, []byte("other")), frame.CodeDenied, "")
+		requireRefusal(w, ann.storeSegment(token, 1, []byte("more")), frame.CodeDenied, "")
+		requireRefusal(w, ann.ask(fileframe.Request{Op: fileframe.Finish, File: token, Size: 5}), frame.CodeDenied, "")
+		ann.expect(ref, []byte("hello"))
+
+		require.NoError(w, Erase(w.Context(), ann.Client, token))
+		w.restart(89 * day)
+		requireRefusal(w, w.person(1).ask(create), frame.CodeDenied, "")
+	})
+}
+
+func TestSegmentsAreWrittenOnce(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		ann, token := w.person(1), Token{1}
+		assert.ErrorIs(w, ann.storeSegment(token, 0, []byte("early")), ErrNotFound)
+		require.NoError(w, ann.ask(fileframe.Request{Op: fileframe.Create, File: token}))
+		require.NoError(w, ann.storeSegment(token, 0, []byte("first")))
+		require.NoError(w, ann.storeSegment(token, 0, []byte("again")))
+		stored := make([]byte, 5)
+		require.NoError(w, w.store.Get(w.Context(), w.segments()[0], 0, stored))
+		assert.Equal(w, "first", string(stored))
+
+		finish := fileframe.Request{Op: fileframe.Finish, File: token, Size: 4}
+		assert.ErrorIs(w, ann.ask(finish), ErrNotFound, "it would count less than it has")
+		require.NoError(w, ann.storeSegment(token, 2, []byte("beyond")))
+		finish.Size = 5
+		assert.ErrorIs(w, ann.ask(finish), ErrNotFound)
+	})
+}
+
+func TestSegmentDoesNotOutliveAnErasure(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		ann, token := w.person(1), Token{1}
+		require.NoError(w, ann.ask(fileframe.Request{Op: fileframe.Create, File: token}))
+		erased := make(chan struct{})
+		w.store.setFault(func(context.Context) error { <-erased; return nil })
+		go func() {
+			synctest.Wait()
+			assert.NoError(w, Erase(w.Context(), ann.Client, token))
+			synctest.Wait()
+			close(erased)
+		}()
+		assert.ErrorIs(w, ann.storeSegment(token, 0, []byte("late")), ErrNotFound)
+		assert.Empty(w, w.segments())
+	})
+}
+
+func TestDataBeyondItsSegment(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		ann, token := w.person(1), Token{1}
+		require.NoError(w, ann.ask(fileframe.Request{Op: fileframe.Create, File: token}))
+		err := ann.conn().store(w.Context(), &fileframe.Request{Op: fileframe.Segment, File: token, Length: 3}, []byte("four"))
+		requireRefusal(w, err, frame.CodeMalformed, "beyond its length")
+		assert.Empty(w, w.segments())
+	})
+}
+
+// A peer that announces segments and sends nothing, or asks and never reads, must not keep the relay's memory.
+func TestStalledPeersYield(t *testing.T) {
+	inWorld(t, func(w *world) { w.limits.TransitBytes = 16 * mib }, func(w *world) {
+		ann, content := w.person(1), w.content(2*mib)
+		ref := ann.put(content)
+		var calls []*call
+		for host := range byte(4) {
+			p, token := w.person(1+host), Token{1, host}
+			require.NoError(w, p.ask(fileframe.Request{Op: fileframe.Create, File: token}))
+			for i := range int64(40) {
+				request := &fileframe.Request{Op: fileframe.Segment, File: token, Offset: i % 2 * fileframe.SegmentSize, Length: fileframe.SegmentSize}
+				calls = append(calls, p.conn().start(w.Context(), request, nil))
+			}
+			p = w.person(1 + host)
+			p.network.Set(relaytest.Faults{}, relaytest.Faults{Stall: true})
+			for range 10 {
+				p.conn().start(w.Context(), &fileframe.Request{Op: fileframe.Read, File: ref.ref.ID, Length: fileframe.SegmentSize}, nil)
+			}
+		}
+		synctest.Wait()
+		requireRefusal(w, context.Cause(calls[39].ctx), frame.CodeOverloaded, "too many")
+
+		bob, began := w.person(9), time.Now()
+		own, err := Put(w.Context(), bob.Client, bytes.NewReader(content), nil)
+		require.NoError(w, err)
+		w.Log(time.Since(began))
+		assert.Less(w, time.Since(began), 30*time.Second)
+		bob.expect(own, content)
+		w.Log(time.Since(began))
+	})
+}
