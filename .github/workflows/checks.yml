@@ -32,6 +32,10 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: 20
+      - uses: mamba-org/setup-micromamba@v2 # .ci/run installs SeaweedFS with it
+        if: matrix.stage == 'test' || matrix.stage == 'race'
+        with:
+          init-shell: none
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: bash .ci/run ${{ matrix.stage }}
 

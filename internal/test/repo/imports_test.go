@@ -141,6 +141,13 @@ var linked = map[string][]string{
 		"filippo.io/edwards25519", "github.com/klauspost/compress", "github.com/nats-io/nats.go",
 		"github.com/nats-io/nkeys", "github.com/nats-io/nuid", "golang.org/x/crypto", "golang.org/x/sys",
 	},
+	"blob/s3": {
+		"github.com/cespare/xxhash/v2", "github.com/dustin/go-humanize", "github.com/google/uuid", "github.com/klauspost/compress",
+		"github.com/klauspost/cpuid/v2", "github.com/klauspost/crc32", "github.com/minio/crc64nvme", "github.com/minio/md5-simd",
+		"github.com/minio/minio-go/v7", "github.com/philhofer/fwd", "github.com/rs/xid", "github.com/tinylib/msgp",
+		"github.com/zeebo/xxh3", "go.yaml.in/yaml/v3", "golang.org/x/crypto", "golang.org/x/net",
+		"golang.org/x/sys", "golang.org/x/text", "gopkg.in/ini.v1",
+	},
 	"cluster/postgres": {
 		"github.com/jackc/pgpassfile", "github.com/jackc/pgservicefile", "github.com/jackc/pgx/v5",
 		"github.com/jackc/puddle/v2", "golang.org/x/sync", "golang.org/x/text",
@@ -192,6 +199,7 @@ var owners = map[string]string{
 	"golang.org/x/sys":                 "transport/udp relay/client/channel/direct cmd/sotto/internal/archive",
 	"github.com/nats-io/nats.go":       "cluster/nats",
 	"github.com/jackc/pgx/v5":          "cluster/postgres",
+	"github.com/minio/minio-go/v7":     "blob/s3 internal/testenv/s3test",
 	"github.com/go-jose/go-jose/v4":    "relay/access",
 	"github.com/pires/go-proxyproto":   "transport/proxyproto",
 	"golang.org/x/term":                "internal/terminal",
