@@ -1,5 +1,5 @@
 // Measures what a page loads for each import, minified and gzipped, and fails if that is more
-// than the README says, or if a page loads logs or pairing code that it has not imported.
+// than the README says, or if a page loads code for logs, pairing or stored files that it has not imported.
 
 import { readFileSync } from 'node:fs';
 import { gzipSync } from 'node:zlib';
@@ -11,6 +11,7 @@ const imports = {
   'the same with `Channels`': `${client} export * from './src/channel/index.ts';`,
   'the same with pairing by a code': `${client} export * from './src/pairing/index.ts';`,
   'the same with `openLog`': `${client} export * from './src/history/index.ts';`,
+  'the same with `putFile` and `openFile`': `${client} export * from './src/files/index.ts';`,
   'the same with `SottoProvider`, without Yjs itself': `${client} export * from './src/yjs/index.ts';`,
   'the same with `fingerprint`': `${client} export { fingerprint } from './src/index.ts';`,
   '`JsonClient`': "export * from './src/json/index.ts';",
@@ -29,7 +30,7 @@ for (const [name, contents] of Object.entries(imports)) {
     console.error(`the README says ${stated} KiB; make it smaller, or correct the README`);
     process.exitCode = 1;
   }
-  for (const optional of [/src\/(history|yjs)\//, /src\/pairing\//]) {
+  for (const optional of [/src\/(history|yjs)\//, /src\/pairing\//, /src\/files\//]) {
     const unwanted = !optional.test(contents) && Object.keys(metafile.inputs).find((path) => optional.test(path));
     if (!unwanted) continue;
     console.error(`this must not import ${unwanted}`);

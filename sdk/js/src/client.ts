@@ -668,6 +668,7 @@ export class Client extends Emitter<ClientEvents> {
         case Type.roomMessage:
           return await this.publications.receive(f);
         case Type.logReply:
+        case Type.fileReply:
           return this.links.receive(f);
         case Type.nodeInfo:
           return await this.known.discover(decodeServers(f.payload) ?? []);

@@ -13,7 +13,7 @@ export type RelayCode = Exclude<(typeof relayCodes)[number], ''> | `code-${numbe
  * The error codes that only the client produces.
  *
  * - `weak-key`: a key has small order, is not canonical, or is not on the curve
- * - `unopened`: decryption failed
+ * - `unopened`: decryption failed, or a stored file does not match its reference
  * - `unknown-key`: the message needs a key or cipher suite that its recipient does not have
  * - `key-mismatch`: the key of the relay, or of a json peer, differs from the pinned or remembered one
  * - `legacy-relay`: the relay supports only handshake v1, which is not allowed

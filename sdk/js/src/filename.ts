@@ -29,7 +29,7 @@ export function localName(name: string, windows = isWindows()): string {
 }
 
 /** Converts a name, shortening it before its extension until the result is short enough. */
-function fit(name: string, convert: (name: string) => string): string {
+export function fit(name: string, convert: (name: string) => string): string {
   const extension = /\.[^.]{1,32}$/u.exec(name)?.[0] ?? '';
   const stem = Array.from(name.slice(0, name.length - extension.length)).slice(0, maxBytes);
   for (;;) {

@@ -1,4 +1,4 @@
-// Sends the frames of spec logs.md, and routes the relay's replies to their senders.
+// Sends the frames of spec logs.md and files.md, and routes the relay's replies to their senders.
 
 import { type Bytes, hex, view } from './bytes.js';
 import { limitOf } from './capabilities.js';
@@ -35,6 +35,8 @@ export const disconnected = (): SottoError => new SottoError('disconnected', 'th
 class Link implements LogLink {
   readonly signal: AbortSignal;
   readonly relay: Key | undefined;
+  readonly maxPayload: number;
+  onFileReply?: (f: Frame) => void;
   private readonly handlers = new Map<string, (reply: LogReply) => void>();
   private readonly calls = new Set<(err: SottoError) => void>();
   private readonly turns = new Turns();
@@ -42,6 +44,7 @@ class Link implements LogLink {
   constructor(private readonly login: Login, private readonly pacer: Pacer) {
     this.signal = login.signal;
     this.relay = login.session.relay.key;
+    this.maxPayload = Math.min(limitOf(login.capabilities, 'message_bytes'), maxPayload);
     this.signal.addEventListener('abort', () => {
       for (const reject of this.calls) reject(disconnected());
     });
@@ -53,15 +56,19 @@ class Link implements LogLink {
   }
 
   async send(f: Frame, onReply?: (reply: LogReply) => void): Promise<void> {
-    const { session, capabilities } = this.login;
     if (!this.offers('logs')) {
       throw new SottoError('unsupported-version', 'the relay keeps no rosters or logs; it needs a newer version of sotto, with logs turned on');
     }
-    const limit = Math.min(limitOf(capabilities, 'message_bytes'), maxPayload);
+    const limit = this.maxPayload;
     if (f.payload.length > limit) throw new SottoError('too-large', `the frame has ${f.payload.length} bytes, and the relay accepts ${limit}`);
     if (onReply !== undefined) this.handlers.set(hex(f.id), onReply);
+    await this.write(f);
+  }
+
+  async write(f: Frame): Promise<void> {
+    const { session } = this.login;
     await this.turns.run('', async () => {
-      await this.pacer.wait(f.payload.length, this.signal, f.type !== Type.append);
+      await this.pacer.wait(f.payload.length, this.signal, f.type !== Type.append && f.type !== Type.file);
       while (session.buffered > maxBuffered) await sleep(20, this.signal);
       this.signal.throwIfAborted();
       session.send(f);
@@ -88,6 +95,7 @@ class Link implements LogLink {
   }
 
   receive(f: Frame): void {
+    if (f.type === Type.fileReply) return this.onFileReply?.(f);
     const handler = this.handlers.get(hex(f.id));
     if (handler === undefined) return;
     let reply: LogReply;
@@ -116,7 +124,7 @@ export class LogLinks {
     return this.link;
   }
 
-  /** Takes a LOG_REPLY. */
+  /** Takes a LOG_REPLY or a FILE_REPLY. */
   receive(f: Frame): void {
     this.link?.receive(f);
   }

@@ -1,4 +1,4 @@
-// The boundary between a client and its logs, which are a separate entry point (spec logs.md).
+// The boundary between a client and its logs and stored files, which are separate entry points (spec logs.md and files.md).
 // Nothing here outlives a connection: callers repeat on the next LogLink what was not answered.
 
 import type { Bytes } from './bytes.js';
@@ -27,6 +27,12 @@ export interface LogLink {
   readonly signal: AbortSignal;
   /** The relay's key, unless it is a legacy relay. */
   readonly relay?: Key;
+  /** The size of the largest payload that the relay accepts. */
+  readonly maxPayload: number;
+  /** Gets the FILE_REPLY frames. */
+  onFileReply?: (f: Frame) => void;
+  /** Sends a frame at the relay's pace and in the order of the calls. Rejects with `disconnected`. */
+  write(f: Frame): Promise<void>;
   /** Reports whether the relay lists a feature in its capabilities. */
   offers(feature: string): boolean;
   /**

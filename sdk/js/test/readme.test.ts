@@ -66,6 +66,14 @@ test('the example of pairing does what it says', async (t) => {
   assert.match((await runExample(t, 'Pairing by a code', { ann, ben })).join(), new RegExp(`^\\d{4}-[a-z]+-[a-z]+,${ann.key},hello$`));
 });
 
+test('the example of stored files does what it says', async (t) => {
+  const client = await newClient(relay);
+  t.after(() => client.close());
+  const [photo, img] = [new File(['pixels'], 'cat.png', { type: 'image/png' }), { src: '' }];
+  assert.deepEqual(await runExample(t, 'Stored files', { client, photo, img }), ['cat.png has 6 bytes']);
+  assert.equal(await (await fetch(img.src)).text(), 'pixels');
+});
+
 test('the examples of the guide on history do what it says', async (t) => {
   const code = [...readFileSync(new URL('../../docs/history.md', sdk), 'utf8').matchAll(/```js\n([^]*?)```/g)].map((block) => block[1]).join('');
   const lines = code.replaceAll(/'@sotto-relay\/client\/(\w+)'/g, "'../src/$1/index.js'").split('\n');

@@ -6,6 +6,7 @@ import { inspect } from 'node:util';
 import { reactive, ref } from '@vue/reactivity';
 import * as Y from 'yjs';
 import { allowAll, Channels } from '../src/channel/index.js';
+import { eraseFile, openFile, putFile } from '../src/files/index.js';
 import { Identity, type Letter, MemoryStorage } from '../src/index.js';
 import { JsonClient } from '../src/json/index.js';
 import { FileStorage } from '../src/node/index.js';
@@ -48,6 +49,10 @@ for (const [name, held] of Object.entries(holders)) {
     const [dialed, accepted] = held(await Promise.all([held(new Channels(ann)).dial(eve.key, 'echo'), listener.accept()]));
     await dialed.send(Uint8Array.of(7));
     assert.deepEqual([...(await accepted.receive())!], [7]);
+
+    const stored = held(await putFile(ann, held(new File(['milk'], 'list')), held({ ttl: 60_000 })));
+    assert.equal(await (await held(await openFile(eve, stored)).blob()).text(), 'milk');
+    await eraseFile(ann, stored.token!);
 
     const invitation = invite(ann);
     assert.equal(held(invitation).code.toString(), invitation.code.toString());

@@ -50,6 +50,8 @@ export const Type = {
   erase: 0x34,
   delete: 0x36,
   logReply: 0x35,
+  file: 0x37,
+  fileReply: 0x38,
 } as const;
 
 /** Header flags (spec native.md, "Header fields"). */

@@ -1,5 +1,5 @@
-// Peer is the Go side of channelgo.test.ts and groupgo.test.ts. Its arguments are the URL of a relay and
-// the only key that it allows. It prints its own key, and runs until its standard input ends.
+// Peer is the Go side of channelgo.test.ts, groupgo.test.ts and putfile.test.ts. Its arguments are the URL of a
+// relay and the only key that it allows. It prints its own key, and runs until its standard input ends.
 package main
 
 import (
@@ -63,6 +63,10 @@ func (p peer) handle(ctx context.Context, from crypto.PublicKey, request []byte)
 		return []byte(argument), nil
 	case "group":
 		return group(ctx, p.client, argument)
+	case "put":
+		return putFile(ctx, p.client, argument)
+	case "open":
+		return openFile(ctx, p.client, argument)
 	case "deadline":
 		if deadline, ok := ctx.Deadline(); ok {
 			return []byte(time.Until(deadline).Round(10 * time.Minute).String()), nil

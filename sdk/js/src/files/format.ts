@@ -1,0 +1,77 @@
+// The sizes, the header and the cryptography of a stored file (spec files.md, "Format").
+
+import { sha256 as sha256Now } from '@noble/hashes/sha2.js';
+import { type Bytes, concat, own, sha256, u16, u64, utf8, view } from '../bytes.js';
+import { malformed, SottoError } from '../errors.js';
+
+export const headerSize = 1024;
+export const chunkSize = 64 << 10;
+export const tagSize = 16;
+export const sealedChunkSize = chunkSize + tagSize;
+export const segmentChunks = 16;
+export const segmentSize = segmentChunks * sealedChunkSize;
+/** The limit for any size, offset or time. */
+export const maxNumber = 2 ** 48 - 1;
+
+const maxName = 765;
+const maxType = 255;
+
+export const damaged = (): SottoError =>
+  new SottoError('unopened', 'the file does not match its reference; it was damaged or altered, so ask for it again');
+
+/** Returns the size of the plaintext. It does not use `padme`, which is limited to 32 bits. */
+export function paddedSize(content: number): number {
+  const n = headerSize + content;
+  const exponent = n.toString(2).length - 1;
+  const step = 2 ** (exponent - exponent.toString(2).length);
+  return Math.ceil(n / step) * step;
+}
+
+export const chunkCount = (content: number): number => Math.ceil(paddedSize(content) / chunkSize);
+
+/** Returns what the relay stores for content of the given size. */
+export const sealedSize = (content: number): number => paddedSize(content) + chunkCount(content) * tagSize;
+
+export function encodeHeader(name: string, type: string): Bytes {
+  const [n, t, header] = [utf8(name), utf8(type), new Uint8Array(headerSize)];
+  if (n.length > maxName || t.length > maxType) throw malformed(`the name and the type of a file may have at most ${maxName} and ${maxType} bytes`);
+  header.set(concat(u16(n.length), n, Uint8Array.of(t.length), t));
+  return header;
+}
+
+/** Decodes the start of the first chunk. */
+export function decodeHeader(b: Bytes): { name: string; type: string } {
+  const n = view(b).getUint16(0);
+  if (n > maxName) throw damaged();
+  const text = (at: number, length: number) => new TextDecoder('utf-8', { ignoreBOM: true }).decode(b.subarray(at, at + length));
+  return { name: text(2, n), type: text(3 + n, b[2 + n]!) };
+}
+
+export const idOf = (token: Bytes): Bytes => sha256Now(concat(utf8('sotto file id v1\0'), token)).slice(0, 16);
+
+export const initialHash = (): Bytes => own(sha256Now(utf8('sotto file hash v1\0')));
+
+export const extendHash = (hash: Bytes, chunk: Chunk): Bytes => own(sha256Now(concat(hash, chunk.digest)));
+
+/** A chunk that has been sealed or opened, with the hash of its plaintext. */
+export interface Chunk {
+  bytes: Bytes;
+  digest: Bytes;
+}
+
+export const importKey = (key: Bytes): Promise<CryptoKey> => crypto.subtle.importKey('raw', key, 'AES-GCM', false, ['encrypt', 'decrypt']);
+
+const gcm = (index: number, last: boolean): AesGcmParams =>
+  ({ name: 'AES-GCM', iv: concat(new Uint8Array(3), u64(BigInt(index)), Uint8Array.of(Number(last))) });
+
+export async function sealChunk(key: CryptoKey, index: number, last: boolean, text: Bytes): Promise<Chunk> {
+  const [sealed, digest] = await Promise.all([crypto.subtle.encrypt(gcm(index, last), key, text), sha256(text)]);
+  return { bytes: new Uint8Array(sealed), digest };
+}
+
+export async function openChunk(key: CryptoKey, index: number, last: boolean, sealed: Bytes): Promise<Chunk> {
+  const text = await crypto.subtle.decrypt(gcm(index, last), key, sealed).catch(() => undefined);
+  if (text === undefined) throw damaged();
+  const bytes = new Uint8Array(text);
+  return { bytes, digest: await sha256(bytes) };
+}
