@@ -14,11 +14,11 @@ import (
 
 // This file has the flags of the commands that make or redeem a code, and the functions that read them.
 
-// inviteFlags returns the flags of a command that makes a code.
-func inviteFlags() []cli.Flag {
+// inviteFlags returns the flags of a command that makes a code. expireUsage extends the help of --expire.
+func inviteFlags(expireUsage string) []cli.Flag {
 	return []cli.Flag{
 		cli.Bool("qr", "also show the code as a QR code"),
-		cli.Duration("expire", 10*time.Minute, "give up if nobody has used the code after this `TIME`"),
+		cli.Duration("expire", 10*time.Minute, "give up if nobody has used the code after this `TIME`"+expireUsage),
 	}
 }
 
@@ -43,10 +43,13 @@ func parseCode(args ...string) (*pairing.Code, error) {
 
 // misplacedCode returns an error if the arguments of a command that takes no code are one.
 func misplacedCode(args []string) error {
-	if _, err := pairing.ParseCode(strings.Join(args, " ")); err != nil {
-		return nil
+	if _, err := pairing.ParseCode(strings.Join(args, " ")); err == nil {
+		return errors.New("that is a code: give it to sotto get to receive files or text, or to sotto pair to add a contact")
 	}
-	return errors.New("that is a code: give it to sotto get to receive files or text, or to sotto pair to add a contact")
+	if _, _, err := share.ParseLink(strings.Join(args, " ")); err == nil {
+		return errors.New("that is a link: give it to sotto get to receive its files")
+	}
+	return nil
 }
 
 // parseMeeting reads the flags of a command that redeems code or, if that is nil, makes one. The relay is

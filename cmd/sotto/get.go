@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
@@ -16,19 +17,21 @@ import (
 func getCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "get",
-		Summary:   "receive what sotto share offers under a code",
-		ArgsUsage: "[CODE]",
+		Summary:   "receive what sotto share offers under a code or a link",
+		ArgsUsage: "[CODE | LINK]",
 		Examples: []cli.Example{
 			{Comment: "See what is offered, and save it in the current folder.", Line: "sotto get 4821-harbor-corn@relay.example.org"},
 			{Comment: "Save it in the folder received, without a question.", Line: "sotto get 4821-harbor-corn --yes --dir received"},
 			{Comment: "Write a folder as a tar archive, and keep the code out of the process list.", Line: "SOTTO_CODE=4821-harbor-corn sotto get --yes --stdout > photos.tar"},
+			{Comment: "Paste a code or a link when asked for it.", Line: "sotto get"},
 		},
 		Description: "Shows the names and sizes that the other side offers, and asks whether to save them. Text is printed. " +
 			"Nothing is overwritten: a name that is taken gets a number.\n\n" +
 			"The files appear when all of them are on disk, and the exit code is then 0. It is 3 if some entries had to be left out. " +
 			"A transfer that fails is kept in a hidden folder, and continues when both commands are repeated.\n\n" +
 			"Without CODE, it is taken from SOTTO_CODE, or else from standard input. " +
-			"The relay is the one after the @ of the code, unless there is none or --relay is given.",
+			"The relay is the one after the @ of the code, unless there is none or --relay is given.\n\n" +
+			"A LINK of sotto share --link takes the place of CODE, and names its relay too. Repeat the command to continue its download.",
 		Flags: transferFlags(
 			cli.Bool("yes", "accept the offer without asking").Alias("y").NoEnv(),
 			cli.String("dir", "", "save in `DIR`, created when needed (default: the current folder)"),
@@ -69,7 +72,7 @@ func getAction(cmd *cli.Context) (func(context.Context) error, error) {
 func readCode(ctx context.Context, con *console.Console, lines <-chan console.Line) ([]string, error) {
 	for {
 		if terminal.Is(con.Stdin) {
-			fmt.Fprint(con.Stderr, "Code: ")
+			fmt.Fprint(con.Stderr, "Code or link: ")
 		}
 		select {
 		case <-ctx.Done():
@@ -88,6 +91,12 @@ func readCode(ctx context.Context, con *console.Console, lines <-chan console.Li
 func parseGet(cmd *cli.Context, o *share.GetOptions, args []string) error {
 	code, err := parseCode(args...)
 	if err != nil {
+		relay, ref, linkErr := share.ParseLink(pastedCommand.ReplaceAllString(strings.Join(args, " "), ""))
+		if linkErr == nil {
+			return parseDownload(cmd, o, relay, ref)
+		} else if linkErr != share.ErrNoLink {
+			return linkErr
+		}
 		return err
 	}
 	if o.Options, err = parseMeeting(cmd, code, true); err != nil {

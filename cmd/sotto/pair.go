@@ -28,7 +28,7 @@ func pairCommand() *cli.Command {
 			cli.String("name", "", "your `NAME` for the other side (default: the one that it suggests, or words of its fingerprint)").NoEnv(), // SOTTO_NAME belongs to send
 			cli.String("as", "", "suggest this `NAME` for yourself"),
 			peerTimeoutFlag(),
-		}, inviteFlags()...)...),
+		}, inviteFlags("")...)...),
 		Action: cli.Do(parsePair, contact.Pair),
 	}
 }

@@ -275,7 +275,7 @@ func TestSendOverQuota(t *testing.T) {
 	_, to := person(t)
 	film, _ := large(t, 5<<20)
 	send := start(t, "send", "--relay", r.url, to, film)
-	send.wants(&send.errOut, "exceeds the relay's quota.*must be online")
+	send.wants(&send.errOut, "exceeds the relay's quota.*must be online.*sotto share --link")
 	photo, _ := large(t, 3<<20)
 	got := start(t, "send", "--relay", r.url, to, photo, photo).exits(cli.ExitFailed)
 	assert.Contains(t, got.errOut, "stores no more from you")

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -18,25 +19,43 @@ import (
 func shareCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "share",
-		Summary:   "send files, folders or text to whoever has a short code",
+		Summary:   "send files, folders or text to whoever has a short code or a link",
 		ArgsUsage: "PATH…",
 		Examples: []cli.Example{
 			{Comment: "Print the command with which the other side gets a file and a folder.", Line: "sotto share report.pdf photos/"},
 			{Comment: "Do the same on the local network, without a relay.", Line: "sotto share --local photos/"},
+			{Comment: "Leave a file at the relay for three days, and print its link.", Line: "sotto share --link --expire 3d video.mp4"},
 		},
 		Description: "Prints a code for sotto get, waits for the other side, and sends over a channel that is encrypted end to end. " +
-			"The code can be tried once. The PATH - is standard input. Links within a folder are sent as links.\n\n" +
+			"The code can be tried once. The PATH - is standard input. Symbolic links within a folder are sent as such.\n\n" +
 			"The transfer continues after a lost connection or a restart of the relay. If it fails, repeat both commands to send the rest. " +
-			"The exit code is 0 only when the other side has everything on disk, and 3 if it has all but the entries that are named.",
-		Flags: transferFlags(append(inviteFlags(),
+			"The exit code is 0 only when the other side has everything on disk, and 3 if it has all but the entries that are named.\n\n" +
+			"With --link, the other side need not be online. The relay keeps the files, encrypted, and whoever has the link can fetch them " +
+			"with sotto get, or with a browser if the relay offers that. Only the link goes to standard output.",
+		Flags: transferFlags(append(inviteFlags("; with --link, keep the files so long, and by default for 7d"),
+			cli.Bool("link", "upload to the relay, print a link, and exit").NoEnv(),
+			cli.Bool("once", "with --link, have the reader erase the files after downloading them").NoEnv(),
+			cli.String("revoke", "", "erase the files of a link, given the private `CODE` that --link has printed").NoEnv(),
 			messageFlag(),
 			cli.Repeatable("exclude", "leave out what matches this `PATTERN`, such as '*.tmp', node_modules or docs/old").NoEnv(),
 			cli.Bool("local", "run a relay in this process, for a receiver on the same network"),
 			cli.String("listen", "", "with --local, listen on this `ADDRESS`: HOST:PORT, a host or a port (default: a free port on all addresses)").NoEnv(), // SOTTO_LISTEN belongs to serve
 			cli.Verbatim("name", "send the only PATH under this `NAME` (default: its own name, or stdin for -)").Rare().NoEnv(),
 		)...),
-		Action: cli.Do(parseShare, share.Send),
+		Action: shareAction,
 	}
+}
+
+func shareAction(cmd *cli.Context) (func(context.Context) error, error) {
+	switch {
+	case cmd.Given("revoke"):
+		return revokeAction(cmd)
+	case cmd.Bool("link"):
+		return uploadAction(cmd)
+	case cmd.Bool("once"):
+		return nil, errors.New("--once requires --link; a code works only once in any case")
+	}
+	return cli.Do(parseShare, share.Send)(cmd)
 }
 
 // transferFlags returns a command's own flags, and those that share and get have in common.
@@ -48,7 +67,7 @@ func transferFlags(own ...cli.Flag) []cli.Flag {
 
 func parseShare(cmd *cli.Context) (_ *share.SendOptions, err error) {
 	o := &share.SendOptions{Paths: cmd.Args().Slice(), Name: cmd.String("name"), Text: cmd.String("message")}
-	o.Local = cmd.Bool("local") && (cmd.Given("local") || !cmd.Given("relay"))
+	o.Local = cmd.Bool("local") && !cmd.Bool("link") && (cmd.Given("local") || !cmd.Given("relay"))
 	switch {
 	case len(o.Paths) == 0 && o.Text == "":
 		return nil, errors.New("there is nothing to share: give files or folders, - for standard input, or text with -m")

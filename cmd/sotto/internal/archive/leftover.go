@@ -66,6 +66,9 @@ func (s *Stage) Leftovers(names [][]byte) (found []*Leftover) {
 		l.Names = content.Names
 		l.Others = slices.DeleteFunc(slices.Clone(l.Names), func(name []byte) bool { return offered[string(name)] })
 		l.Matches = len(l.Others) < len(l.Names)
+		if content.Link != "" || s.link != "" {
+			l.Others, l.Matches = nil, content.Link == s.link
+		}
 		lock := filelock.New(filepath.Join(l.Path, lockFile))
 		switch locked, err := lock.TryLock(); {
 		case !locked:
@@ -73,6 +76,8 @@ func (s *Stage) Leftovers(names [][]byte) (found []*Leftover) {
 		case len(l.Names) == 0:
 			_ = t.removeStage(l.name, lock) // the next transfer tries again
 			continue
+		case l.Matches && s.link != "":
+			l.lock, l.Size = lock, t.downloaded(l.name)
 		case l.Matches:
 			l.lock = lock
 			l.measure()
@@ -91,7 +96,7 @@ func (l *Leftover) readIndex() (content index, ok bool) {
 		return index{}, false
 	}
 	data, err := l.target.root.ReadFile(filepath.Join(l.name, indexFile))
-	ok = err == nil && json.Unmarshal(data, &content) == nil && content.Version == indexVersion
+	ok = err == nil && json.Unmarshal(data, &content) == nil && (content.Version == indexVersion || content.Version == linkIndexVersion && content.Link != "")
 	return content, ok
 }
 

@@ -23,13 +23,17 @@ const (
 	treeDir     = "new"        // the entries of the current transfer
 	keptDir     = "kept"       // the files of earlier transfers
 
-	indexVersion = 1
+	downloadFile = "download" // the content of a link, as far as it has arrived
+
+	indexVersion     = 1
+	linkIndexVersion = 2 // so that releases without links leave such a stage alone
 )
 
 // An index says what a stage is for.
 type index struct {
 	Version int      `json:"version"`
-	Names   [][]byte `json:"names"` // of the items that can be resumed
+	Names   [][]byte `json:"names"`          // of the items that can be resumed
+	Link    string   `json:"link,omitempty"` // its fingerprint
 }
 
 // A Stage is a hidden directory within a Target, in which entries are stored until all have arrived. Call
@@ -40,6 +44,7 @@ type Stage struct {
 	lock   *filelock.Lock
 	handle *os.File // opened first, so that a sync reports every later write error
 	tree   *Tree    // set by Begin
+	link   string   // see SetLink
 }
 
 // NewStage creates a Stage.
@@ -65,7 +70,11 @@ func (s *Stage) Path() string { return s.target.path(s.name) }
 
 func (s *Stage) writeIndex(names [][]byte) error {
 	file := filepath.Join(s.name, indexFile)
-	data, _ := json.Marshal(index{indexVersion, names}) // it cannot fail
+	content := index{indexVersion, names, s.link}
+	if s.link != "" {
+		content.Version = linkIndexVersion
+	}
+	data, _ := json.Marshal(content) // it cannot fail
 	if err := s.target.root.WriteFile(file+".new", data, 0o600); err != nil {
 		return err
 	}
@@ -164,6 +173,9 @@ func (s *Stage) Commit(ready func() error) (saved []Saved, err error) {
 
 // Holds reports whether the stage has anything of this transfer, and of an earlier one, that a later one could use.
 func (s *Stage) Holds() (own, earlier bool) {
+	if s.link != "" {
+		return s.target.downloaded(s.name) > 0, false
+	}
 	if s.tree == nil {
 		return false, false
 	}
@@ -191,7 +203,7 @@ func (s *Stage) close() {
 
 // removeStage removes the index late, so that a later transfer finishes the job if this process is killed.
 func (t *Target) removeStage(name string, lock *filelock.Lock) (err error) {
-	for _, part := range []string{treeDir, keptDir, indexFile} {
+	for _, part := range []string{treeDir, keptDir, downloadFile, indexFile} {
 		if err == nil {
 			err = t.root.RemoveAll(filepath.Join(name, part))
 		}

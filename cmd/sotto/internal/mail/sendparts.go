@@ -11,11 +11,15 @@ import (
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
+	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
 // storeDelay is how long SendOrStoreFile waits for the recipient before it stores a file.
 const storeDelay = 3 * time.Second
+
+// linkAdvice ends a message about a file that cannot wait for its recipient.
+const linkAdvice = "; for an absent recipient, upload it with sotto share --link, and send the link"
 
 // sendParts sends a file that does not fit into one message, and prints its receipt.
 func (s *sender) sendParts(ctx context.Context, c *client.Client, it item) error {
@@ -52,7 +56,7 @@ func (s *sender) sendParts(ctx context.Context, c *client.Client, it item) error
 func (s *sender) transmit(ctx context.Context, c *client.Client, it item, f *os.File, id [16]byte) (err error) {
 	offerTime := s.Timeout
 	if sealed := it.size + it.size/25; s.quota > 0 && sealed > s.quota {
-		s.Console.Warnf("note: %s (%s, plus padding) exceeds the relay's quota of %s per sender (its limit brep-inbox-sender-bytes), so it cannot wait there, and the recipient must be online meanwhile (sotto recv --follow)",
+		s.Console.Warnf("note: %s (%s, plus padding) exceeds the relay's quota of %s per sender (its limit brep-inbox-sender-bytes), so it cannot wait there, and the recipient must be online meanwhile (sotto recv --follow)"+linkAdvice,
 			it.name, console.InUnits(it.size), console.InUnits(s.quota))
 	} else if s.Until != client.Read {
 		offerTime += storeDelay
@@ -87,7 +91,7 @@ func (s *sender) transmit(ctx context.Context, c *client.Client, it item, f *os.
 
 // explainParts says why a transfer has failed, if it has.
 func (s *sender) explainParts(ctx context.Context, it item, err error) error {
-	switch {
+	switch refused, _ := errors.AsType[*client.RefusedError](err); {
 	case err == nil:
 		return nil
 	case errors.Is(err, client.ErrFileRefused), errors.Is(err, client.ErrFileCancelled):
@@ -96,10 +100,12 @@ func (s *sender) explainParts(ctx context.Context, it item, err error) error {
 		return fmt.Errorf("%s changed while it was being sent, so the transfer was cancelled; send it again when nothing writes to it, or send a copy", it.name)
 	case errors.As(err, new(*fs.PathError)):
 		return fmt.Errorf("the transfer of %s was cancelled: %w; send it again when it can be read", it.name, err)
-	case errors.As(err, new(*client.RefusedError)):
+	case refused != nil && (refused.Code == frame.CodeQuota || refused.Code == frame.CodeInboxFull):
+		return fmt.Errorf("%s: %w"+linkAdvice, it.name, account.ExplainDelivery(err))
+	case refused != nil:
 		return fmt.Errorf("%s: %w", it.name, s.Explain(ctx, account.ExplainDelivery(err)))
 	case account.TimedOut(ctx) && s.Status().Lost == nil:
-		return fmt.Errorf("%s makes no progress: the recipient must be online (sotto recv --follow) if the relay cannot store the file, if either runs an older version, or with --until read", it.name)
+		return fmt.Errorf("%s makes no progress: the recipient must be online (sotto recv --follow) if the relay cannot store the file, if either runs an older version, or with --until read"+linkAdvice, it.name)
 	}
 	return fmt.Errorf("%s: %w", it.name, s.Explain(ctx, account.ExplainDelivery(err)))
 }

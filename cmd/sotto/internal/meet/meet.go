@@ -128,7 +128,7 @@ func (o *Options) announce(code, purpose string) (err error) {
 		_, err = fmt.Fprintf(out, "On the other side, run:\n\n    %s\n\n", command)
 	}
 	if err == nil && o.QR {
-		err = writeQR(out, code)
+		err = WriteQR(out, code)
 	}
 	return err
 }

@@ -15,9 +15,9 @@ import (
 // quietZone is the width of the light margin that scanners need, in modules.
 const quietZone = 4
 
-// writeQR draws text as a QR code, with two rows of modules in each line. The light modules are drawn,
+// WriteQR draws text as a QR code, with two rows of modules in each line. The light modules are drawn,
 // which suits a dark background. On a terminal it sets those colors.
-func writeQR(w io.Writer, text string) error {
+func WriteQR(w io.Writer, text string) error {
 	code, err := qr.Encode(text, qr.L, qr.Auto)
 	if err != nil {
 		return fmt.Errorf("--qr: %w", err)

@@ -22,20 +22,29 @@ const maxListed = 20
 // maxQuestions bounds how often the question is repeated, since a script may give the same answer for ever.
 const maxQuestions = 10
 
+var errDeclined = errors.New("the offer was declined")
+
 // decide shows an offer, and returns nil if it is accepted.
 func (r *receiver) decide(ctx context.Context, o *offer) error {
 	if err := r.showOffer(o); err != nil {
 		return err
 	}
-	if err := r.destination.prepare(o); err != nil || r.Yes {
+	if err := r.destination.prepare(o); err != nil {
 		return err
 	}
-	lines := r.Input
-	if lines == nil {
-		lines = r.Console.Lines(ctx)
+	return r.consent(ctx)
+}
+
+// consent returns nil if the user accepts what has been shown.
+func (r *receiver) consent(ctx context.Context) error {
+	if r.Yes {
+		return nil
+	}
+	if r.Input == nil {
+		r.Input = r.Console.Lines(ctx)
 	}
 	for range maxQuestions {
-		answer, answered := r.ask(ctx, lines)
+		answer, answered := r.ask(ctx, r.Input)
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
@@ -46,7 +55,7 @@ func (r *receiver) decide(ctx context.Context, o *offer) error {
 		case "y", "yes":
 			return nil
 		case "n", "no":
-			return errors.New("the offer was declined")
+			return errDeclined
 		}
 		fmt.Fprintln(r.Console.Stderr, "Answer y or n.")
 	}

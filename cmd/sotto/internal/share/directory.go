@@ -17,7 +17,8 @@ type directory struct {
 	console *console.Console
 	path    string
 	target  *archive.Target
-	asked   bool // before the offer is accepted
+	asked   bool   // before the offer is accepted
+	link    string // the fingerprint of the link that is fetched; empty for a code
 
 	offer     *offer
 	stage     *archive.Stage      // nil before prepare and after close
@@ -33,16 +34,27 @@ func (d *directory) prepare(o *offer) (err error) {
 		return &slipError{fmt.Sprintf("the folder is not writable (%v)", errors.Unwrap(err)), "choose another with --dir"}
 	}
 	d.offer = o
-	room := o.room() - d.findLeftovers()
+	d.stage.SetLink(d.link)
+	return d.checkRoom(o.room()-d.findLeftovers(), o.holes())
+}
+
+func (d *directory) checkRoom(room, holes int64) error {
 	free, known := files.FreeSpace(d.path)
-	if holes := o.holes(); known && holes > 0 && room+holes > free && !d.stage.KeepsHoles() {
+	if known && holes > 0 && room+holes > free && !d.stage.KeepsHoles() {
 		room += holes
 	}
 	if known && room > free {
-		return &toldError{fmt.Errorf("no space on the disk of %s: the offer needs %s, and %s are free; free some space there or choose another --dir, and ask for a new code",
-			d.path, console.InUnits(room), console.InUnits(free)), "the disk is too full for this offer"}
+		return &toldError{fmt.Errorf("no space on the disk of %s: the offer needs %s, and %s are free; free some space there or choose another --dir, and %s",
+			d.path, console.InUnits(room), console.InUnits(free), d.wording("ask for a new code", "run this again")), "the disk is too full for this offer"}
 	}
 	return nil
+}
+
+func (d *directory) wording(forCode, forLink string) string {
+	if d.link != "" {
+		return forLink
+	}
+	return forCode
 }
 
 // findLeftovers tells the user of other transfers in the folder, and returns the room of what can be resumed.
@@ -56,7 +68,8 @@ func (d *directory) findLeftovers() (kept int64) {
 			d.leftovers = append(d.leftovers, l)
 			if o.Format >= formatRecords && l.Size > 0 {
 				kept += l.Size + l.Files*archive.PageSize
-				d.console.Warnf("%s of %s arrived earlier; what the other side confirms is not sent again", console.InUnits(l.Size), names)
+				d.console.Warnf("%s of %s arrived earlier; %s", console.InUnits(l.Size), names,
+					d.wording("what the other side confirms is not sent again", "the download continues from there"))
 			}
 			if len(l.Others) > 0 {
 				d.console.Warnf("accepting discards what has arrived of %s, which this offer lacks; to keep that, have it shared too", listNames(l.Others))
@@ -100,11 +113,28 @@ func (d *directory) place() string {
 }
 
 func (d *directory) begin(_ *link, announce func(notice) error) (archive.Sink, error) {
-	if d.busy && d.asked { // the user may have ended it meanwhile
+	d.lookAgain()
+	return d.beginTree(d.offer.resumable(), d.offer, announce)
+}
+
+// lookAgain finds a leftover whose transfer the user has ended since the question.
+func (d *directory) lookAgain() {
+	if d.busy && d.asked {
 		d.findLeftovers()
 	}
-	_, entries := d.offer.totals()
-	tree, err := d.stage.Begin(d.offer.resumable(), entries, d.leftovers)
+}
+
+// openDownload returns the file for the content of the link, with what has arrived earlier.
+func (d *directory) openDownload() (*os.File, error) {
+	d.lookAgain()
+	defer d.releaseLeftovers()
+	return d.stage.OpenDownload(d.offer.resumable(), d.leftovers)
+}
+
+// beginTree returns the sink for the entries of o. names are what a later transfer can resume.
+func (d *directory) beginTree(names [][]byte, o *offer, announce func(notice) error) (archive.Sink, error) {
+	_, entries := o.totals()
+	tree, err := d.stage.Begin(names, entries, d.leftovers)
 	if err != nil {
 		return nil, err
 	}
@@ -123,7 +153,8 @@ func (d *directory) close(failed bool) {
 	// A sender of the tar format cannot resume, but its failure must not cost what another one has sent.
 	if hasData, hasEarlier := d.stage.Holds(); failed && (hasEarlier || hasData && d.offer.Format >= formatRecords) {
 		d.stage.Leave()
-		d.console.Warnf("what has arrived is kept in %s; to continue, repeat both commands with a new code; to discard it, delete that folder", d.stage.Path())
+		d.console.Warnf("what has arrived is kept in %s; to continue, repeat %s; to discard it, delete that folder",
+			d.stage.Path(), d.wording("both commands with a new code", "this command"))
 	} else if err := d.stage.Remove(); err != nil {
 		d.console.Warnf("cannot remove %s: %v; delete that folder", d.stage.Path(), err)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/meet"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/channel"
+	"github.com/sotto-relay/sotto/relay/client/files"
 )
 
 // GetOptions holds the arguments of sotto get.
@@ -20,6 +21,9 @@ type GetOptions struct {
 	Dir    string
 	Stdout bool // write to standard output instead of Dir
 	Yes    bool
+
+	Ref           *files.Ref // of a link; nil for a code
+	RelayFromLink bool       // the Account's URL is the part of that link before file/
 
 	// Input has the lines of standard input if the code was read from there, and is otherwise nil.
 	Input <-chan console.Line
@@ -47,7 +51,7 @@ type slipError struct{ reason, remedy string }
 
 func (e *slipError) Error() string { return e.reason }
 
-// Get redeems a code, and returns nil when all that is offered is on disk.
+// Get redeems a code or fetches a link, and returns nil when all that is offered is on disk.
 func Get(ctx context.Context, o *GetOptions) error {
 	ctx, stop := o.Console.UntilHangUp(ctx, 0)
 	defer stop()
@@ -59,6 +63,9 @@ func Get(ctx context.Context, o *GetOptions) error {
 		}
 		defer target.Close()
 		r.destination = &directory{console: o.Console, path: o.Dir, target: target, asked: !o.Yes}
+	}
+	if o.Ref != nil {
+		return r.download(ctx)
 	}
 	notices := &noticeBoard{Options: o.Options}
 	err := o.Run(ctx, meet.PurposeShare, func(ctx context.Context, c *client.Client, ch *channel.Channel) error {
@@ -131,10 +138,14 @@ func (r *receiver) transfer(c *client.Client, l *link) error {
 	reportPath(r.Options, l)
 	reportStream(r.Console, o, streamed)
 	r.showSaved(o, saved, streamed)
+	r.showIncomplete(l)
+	return nil
+}
+
+func (r *receiver) showIncomplete(l *link) {
 	if r.JSON && l.notices.missing.Load() > 0 {
 		_ = console.WriteJSON(r.Console.Stdout, map[string]any{"type": "incomplete", "size": l.done.Load()}) // the exit code tells it too
 	}
-	return nil
 }
 
 // receive accepts the offer, and passes the content to the sink. It returns the size of the stream.

@@ -64,7 +64,7 @@ func (e *toldError) Unwrap() error { return e.error }
 type laterError struct{ toldError }
 
 // A link carries the messages of one transfer. It reads all the time, so a side learns of the other's
-// failure whatever it is waiting for.
+// failure whatever it is waiting for. For a stored file, it has only ctx, the counters and the notices.
 type link struct {
 	ch       *channel.Channel
 	ctx      context.Context // ends with an interrupt, the channel or the other side; see its cause

@@ -25,7 +25,10 @@ func startMeter(o *meet.Options, c *client.Client, l *link, offer *offer, change
 	var running sync.WaitGroup
 	running.Go(func() {
 		progress := console.Progress{Console: o.Console, JSON: o.JSON}
-		title, size, peer, start := offer.title(), offer.size(), l.ch.Peer().String(), time.Now()
+		title, size, peer, start := offer.title(), offer.size(), "", time.Now()
+		if l.ch != nil {
+			peer = l.ch.Peer().String()
+		}
 		for last := int64(0); sleep(ctx, meterInterval); {
 			done := l.done.Load()
 			if done != last {
@@ -70,7 +73,7 @@ func watchRate(ctx context.Context, a *account.Account, c *client.Client, l *lin
 		}
 	}
 	remedy := "its operator can raise brep-byte-rate"
-	if !a.Direct {
+	if !a.Direct && l.ch != nil {
 		remedy += ", and --direct on both sides can bypass the relay"
 	}
 	a.Console.Warnf("the relay limits this transfer to %s/s; %s", console.InUnits(int64(limit)), remedy)

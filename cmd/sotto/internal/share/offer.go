@@ -1,5 +1,6 @@
 // Package share implements sotto share and sotto get, which move files, folders and text over a channel
-// between two sides that have met by a code. docs/spec/share.md describes the protocol.
+// between two sides that have met by a code, or through a file that the relay stores behind a link.
+// docs/spec/share.md describes the protocol.
 package share
 
 import (
@@ -25,6 +26,8 @@ const (
 	kindFile   = "file"
 	kindFolder = "folder"
 	kindStream = "stream" // a file of unknown size
+
+	kindArchive = "archive" // the content of a link that is to be unpacked; never in a sender's offer
 )
 
 // An offer announces what the sender has. Its names and text are bytes, since they need not be UTF-8.
@@ -53,6 +56,14 @@ func parseOffer(data []byte) (*offer, error) {
 	case err != nil, o.Version != offerVersion, len(o.Text) == 0 && len(o.Items) == 0:
 		return nil, errors.New("the offer is malformed")
 	}
+	if err := o.check(); err != nil {
+		return nil, err
+	}
+	return o, nil
+}
+
+// check returns an error unless all items are valid.
+func (o *offer) check() error {
 	var total int64
 	names := make(map[string]bool)
 	for i, it := range o.Items {
@@ -61,11 +72,11 @@ func parseOffer(data []byte) (*offer, error) {
 		total += it.Size + it.Entries*archive.PageSize
 		if !archive.IsName(name) || len(name) > maxName || names[name] || !knownKind ||
 			it.Holes < 0 || it.Size < it.Holes || it.Entries < 1 || it.Entries > maxTotal/archive.PageSize || max(it.Size, total) > maxTotal {
-			return nil, fmt.Errorf("the offer has an invalid item, %.200q", name)
+			return fmt.Errorf("the offer has an invalid item, %.200q", name)
 		}
 		names[name] = true
 	}
-	return o, nil
+	return nil
 }
 
 // maxName is the length of the longest name on any common file system: 255 UTF-16 units, in UTF-8.
@@ -94,7 +105,12 @@ func (o *offer) holes() (holes int64) {
 	return holes
 }
 
-func (it item) room() int64 { return it.Size - it.Holes + it.Entries*archive.PageSize }
+func (it item) room() int64 {
+	if it.Kind == kindArchive { // it lies beside its entries until they are complete
+		return 2 * it.Size
+	}
+	return it.Size - it.Holes + it.Entries*archive.PageSize
+}
 
 // resumable returns the names of the items that are not a stream.
 func (o *offer) resumable() (names [][]byte) {
@@ -143,6 +159,8 @@ func (it item) String() string {
 	switch it.Kind {
 	case kindStream:
 		return name + " (unknown size)"
+	case kindArchive:
+		return fmt.Sprintf("%s (an archive of %s)", name, console.InUnits(it.Size))
 	case kindFolder:
 		return fmt.Sprintf("%s/ (%s%s, entries: %d)", name, console.InUnits(it.room()), holes, it.Entries-1)
 	}

@@ -86,7 +86,7 @@ func (s *sender) transfer(c *client.Client, l *link) error {
 		return err
 	}
 	if !s.JSON {
-		s.report("", "sending "+s.offer.title(), -1)
+		report(s.Options, "", "sending "+s.offer.title(), -1)
 	}
 	stop := startMeter(s.Options, c, l, &s.offer, func(int64) {})
 	var streamed int64
@@ -110,9 +110,9 @@ func (s *sender) transfer(c *client.Client, l *link) error {
 	reportPath(s.Options, l)
 	reportStream(s.Console, &s.offer, streamed)
 	if l.notices.missing.Load() == 0 {
-		s.report("done", "the other side has received "+s.offer.title(), l.done.Load())
+		report(s.Options, "done", "the other side has received "+s.offer.title(), l.done.Load())
 	} else {
-		s.report("incomplete", "the other side has received a part of "+s.offer.title(), l.done.Load())
+		report(s.Options, "incomplete", "the other side has received a part of "+s.offer.title(), l.done.Load())
 	}
 	return nil
 }
@@ -126,10 +126,10 @@ func (s *sender) propose(l *link) error {
 	if err := l.send(message...); err != nil {
 		return err
 	}
-	s.report("connected", "the other side is connected; waiting for it to accept", -1)
+	report(s.Options, "connected", "the other side is connected; waiting for it to accept", -1)
 	body, err := l.expect(msgAccept)
 	if peer, ok := errors.AsType[*peerError](err); ok && peer.later && len(s.offer.Items) > 0 { // a text alone needs no answer
-		s.report("waiting", fmt.Sprintf("the other side could not answer (%.*q); waiting again with the same code", maxReason, peer.reason), -1)
+		report(s.Options, "waiting", fmt.Sprintf("the other side could not answer (%.*q); waiting again with the same code", maxReason, peer.reason), -1)
 		return meet.ErrWaitAgain
 	}
 	if err != nil {
@@ -153,15 +153,15 @@ func tooOld(n notice) error {
 }
 
 // report prints a step of the transfer. size is left out if it is negative.
-func (s *sender) report(step, text string, size int64) {
+func report(o *meet.Options, step, text string, size int64) {
 	line := map[string]any{"type": step}
 	if size >= 0 {
 		line["size"] = size
 	}
-	if s.JSON {
-		_ = console.WriteJSON(s.Console.Stdout, line) // the transfer does not depend on it
+	if o.JSON {
+		_ = console.WriteJSON(o.Console.Stdout, line) // the transfer does not depend on it
 	} else {
-		fmt.Fprintln(s.Console.Stdout, console.Printable(text))
+		fmt.Fprintln(o.Console.Stdout, console.Printable(text))
 	}
 }
 
@@ -232,7 +232,15 @@ func (w *linkWatcher) Add(e *archive.Entry) error {
 
 // sendStream sends each read at once, since the next may take long. It returns the size.
 func (s *sender) sendStream(ctx context.Context, w *contentWriter, file string) (int64, error) {
-	source := s.Console.Stdin
+	return copyStream(ctx, s.Console, func(b []byte) error {
+		_, err := w.Write(b)
+		return cmp.Or(err, w.flush())
+	}, file)
+}
+
+// copyStream passes each read of a file, or of standard input for "-", to write. It returns the size.
+func copyStream(ctx context.Context, con *console.Console, write writerFunc, file string) (int64, error) {
+	source := con.Stdin
 	if file != "-" {
 		f, err := os.Open(file)
 		if err != nil {
@@ -241,15 +249,11 @@ func (s *sender) sendStream(ctx context.Context, w *contentWriter, file string) 
 		defer f.Close()
 		source = f
 	}
-	flushing := writerFunc(func(b []byte) error {
-		_, err := w.Write(b)
-		return cmp.Or(err, w.flush())
-	})
-	size, err := io.CopyBuffer(flushing, struct{ io.Reader }{source}, make([]byte, chunkSize)) // a file would use a smaller buffer
+	size, err := io.CopyBuffer(write, struct{ io.Reader }{source}, make([]byte, chunkSize)) // a file would use a smaller buffer
 	if err != nil {
 		return 0, explainRead(err)
 	}
-	return size, s.Console.ConfirmEnd(ctx)
+	return size, con.ConfirmEnd(ctx)
 }
 
 // explainRead explains an error of the file system.
