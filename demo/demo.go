@@ -5,6 +5,8 @@
 // dist, which is embedded. It loads nothing from elsewhere, and connects only to the relay
 // that serves it, whose brep dialect it expects at /brep beside Path, and to the relays
 // given to NewHandler.
+//
+// The package also has the page on which browsers download stored files; see FileHandler.
 package demo
 
 import (
@@ -14,7 +16,6 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
-	"io/fs"
 	"net/http"
 	"path"
 	"slices"
@@ -57,22 +58,27 @@ func NewHandler(relays ...string) (http.Handler, error) {
 		}
 	}
 	list, _ := json.Marshal(urls) // strings always encode
-	h := &handler{
-		policy: fmt.Sprintf(policy, strings.Join(sources, " ")),
-		files:  map[string]file{"relays.json": newFile(list)},
-	}
-	_ = fs.WalkDir(dist, "dist", func(name string, d fs.DirEntry, _ error) error { // what is embedded can be read
-		if content, err := dist.ReadFile(name); err == nil {
-			h.files[strings.TrimPrefix(name, "dist/")] = newFile(content)
-		}
-		return nil
-	})
+	h := newHandler(Path, "dist", fmt.Sprintf(policy, strings.Join(sources, " ")))
+	h.files["relays.json"] = newFile(list)
 	return h, nil
 }
 
+// A handler serves the files of one page.
 type handler struct {
+	path   string
 	policy string
-	files  map[string]file // by name below Path
+	files  map[string]file // by name below path
+}
+
+func newHandler(path, dir, policy string) *handler {
+	h := &handler{path: path, policy: policy, files: make(map[string]file)}
+	entries, _ := dist.ReadDir(dir) // what is embedded can be read
+	for _, e := range entries {
+		if content, err := dist.ReadFile(dir + "/" + e.Name()); err == nil { // not a directory
+			h.files[e.Name()] = newFile(content)
+		}
+	}
+	return h
 }
 
 type file struct {
@@ -92,9 +98,9 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	dir, name := path.Split(r.URL.Path)
-	if "/"+name+"/" == Path {
+	if "/"+name+"/" == h.path {
 		w.Header().Set("Content-Type", "text/html; charset=utf-8")
-		w.Header().Set("Location", "."+Path) // http.Redirect would make it absolute
+		w.Header().Set("Location", "."+h.path) // http.Redirect would make it absolute
 		w.WriteHeader(http.StatusFound)
 		return
 	}
@@ -102,7 +108,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		name = "index.html"
 	}
 	f, ok := h.files[name]
-	if !ok || !strings.HasSuffix(dir, Path) {
+	if !ok || !strings.HasSuffix(dir, h.path) {
 		http.NotFound(w, r)
 		return
 	}

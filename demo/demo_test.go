@@ -1,7 +1,6 @@
 package demo_test
 
 import (
-	"io/fs"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -24,22 +23,23 @@ func ask(method, path string, header ...string) *http.Response {
 		r.Header.Set(header[i], header[i+1])
 	}
 	w := httptest.NewRecorder()
-	demo.Handler().ServeHTTP(w, r)
+	demo.FileHandler(demo.Handler()).ServeHTTP(w, r)
 	return w.Result()
 }
 
 // files are those that are served, by name, as they are in the repository.
-func files(t *testing.T) map[string]string {
+func files(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	all := make(map[string]string)
-	require.NoError(t, fs.WalkDir(os.DirFS("dist"), ".", func(path string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() {
-			return err
+	entries, err := os.ReadDir(dir)
+	require.NoError(t, err)
+	for _, e := range entries {
+		if !e.IsDir() {
+			content, err := os.ReadFile(dir + "/" + e.Name())
+			require.NoError(t, err)
+			all[e.Name()] = string(content)
 		}
-		content, err := os.ReadFile("dist/" + path)
-		all[path] = string(content)
-		return err
-	}))
+	}
 	return all
 }
 
@@ -64,6 +64,11 @@ func TestHandler(t *testing.T) {
 		{"GET", "/demo//app.js", 404, "text/plain; charset=utf-8"},
 		{"GET", "/app.js", 404, "text/plain; charset=utf-8"},
 		{"GET", "/", 404, "text/plain; charset=utf-8"},
+		{"GET", "/a/file/", 200, "text/html; charset=utf-8"},
+		{"GET", "/a/file", 302, "text/html; charset=utf-8"},
+		{"GET", "/file/app.js", 200, "text/javascript; charset=utf-8"},
+		{"GET", "/file/sdk.js", 404, "text/plain; charset=utf-8"},
+		{"GET", "/profile/", 404, "text/plain; charset=utf-8"},
 		{"POST", "/demo/", 405, "text/plain; charset=utf-8"},
 	} {
 		resp := ask(c.method, c.path)
@@ -78,18 +83,24 @@ func TestHandler(t *testing.T) {
 // TestPolicy holds that each file comes with the policy, word by word: what it leaves
 // out is allowed.
 func TestPolicy(t *testing.T) {
+	checkPolicy(t, demo.Path, "dist", "'self' data: blob:")
+	checkPolicy(t, demo.FilePath, "dist/file", "'self'")
+	assert.Contains(t, ask("GET", demo.FilePath).Header.Get("X-Robots-Tag"), "noindex")
+}
+
+func checkPolicy(t *testing.T, path, dir, images string) {
 	want := map[string]string{
 		"default-src": "'none'", "script-src": "'self'", "style-src": "'self'", "connect-src": "'self'",
-		"img-src": "'self' data: blob:", "base-uri": "'none'", "form-action": "'none'", "frame-ancestors": "'none'",
+		"img-src": images, "base-uri": "'none'", "form-action": "'none'", "frame-ancestors": "'none'",
 		"require-trusted-types-for": "'script'", "trusted-types": "'none'",
 	}
-	all := files(t)
+	all := files(t, dir)
 	require.Contains(t, all, "index.html")
 	for name := range all {
 		if name == "index.html" {
 			name = ""
 		}
-		header := ask("GET", demo.Path+name).Header
+		header := ask("GET", path+name).Header
 		require.Len(t, header.Values("Content-Security-Policy"), 1)
 		got := make(map[string]string)
 		for directive := range strings.SplitSeq(header.Get("Content-Security-Policy"), ";") {
@@ -109,7 +120,12 @@ func TestPolicy(t *testing.T) {
 // TestPage holds that the page has no script and no style of its own, and names nothing
 // that is elsewhere or is not there.
 func TestPage(t *testing.T) {
-	all := files(t)
+	checkPage(t, "dist")
+	checkPage(t, "dist/file")
+}
+
+func checkPage(t *testing.T, dir string) {
+	all := files(t, dir)
 	page := all["index.html"]
 	assert.Len(t, regexp.MustCompile(`<script`).FindAllString(page, -1), 1)
 	assert.Contains(t, page, `<script type="module" src="app.js"></script>`)

@@ -200,7 +200,7 @@ func parseNetwork(flag, raw string) (netip.Prefix, error) {
 // loadListener loads the files of an endpoint, and adds them to those that SIGHUP reloads.
 func (s *Service) loadListener(e *endpoint, res *resources) (l node.Listener, err error) {
 	l = node.Listener{URL: (&url.URL{Scheme: e.scheme, Host: e.host}).String(), Dialect: e.dialect, SharePort: e.samePort}
-	site := pages{demo: s.demo}
+	site := pages{demo: s.demo, fileLinks: s.FileLinks}
 	if e.page != "" {
 		if site.page, err = loadPage(e.page); err != nil {
 			return l, err

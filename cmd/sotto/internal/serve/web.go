@@ -14,29 +14,46 @@ import (
 
 // pages are what browsers see on a WebSocket listener.
 type pages struct {
-	page *page        // at /; may be nil
-	demo http.Handler // may be nil
+	page      *page        // at /; may be nil
+	demo      http.Handler // may be nil
+	fileLinks bool
 }
 
 // before returns a handler that serves the pages, and passes all other requests to relay. Like
 // the relay's routes, the pages are found below any prefix.
 func (p pages) before(relay http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	var site http.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		dir, _ := path.Split(r.URL.Path)
 		switch {
-		case httpconn.WantsWebSocket(r) || r.Method != http.MethodGet && r.Method != http.MethodHead:
-			relay.ServeHTTP(w, r)
 		case p.demo != nil && (strings.HasSuffix(dir, demo.Path) || strings.HasSuffix(r.URL.Path+"/", demo.Path)):
-			p.demo.ServeHTTP(&progressWriter{ResponseWriter: w}, r)
+			p.demo.ServeHTTP(w, r)
 		case p.page != nil && isRoot(r.URL.Path):
-			p.page.ServeHTTP(&progressWriter{ResponseWriter: w}, r)
+			p.page.ServeHTTP(w, r)
 		case p.demo != nil && isRoot(r.URL.Path):
 			w.Header().Set("Location", "."+demo.Path) // http.Redirect would make it absolute
 			w.WriteHeader(http.StatusFound)
+		case isFileLink(r):
+			http.Error(w, "This relay has no download page. The command \"sotto get LINK\" fetches the file.", http.StatusNotFound)
 		default:
-			relay.ServeHTTP(w, r)
+			relay.ServeHTTP(w.(*progressWriter).ResponseWriter, r) // the relay sets its own deadlines
 		}
 	})
+	if p.fileLinks {
+		site = demo.FileHandler(site)
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if httpconn.WantsWebSocket(r) || r.Method != http.MethodGet && r.Method != http.MethodHead {
+			relay.ServeHTTP(w, r)
+		} else {
+			site.ServeHTTP(&progressWriter{ResponseWriter: w}, r)
+		}
+	})
+}
+
+// isFileLink reports whether r asks for the download page, and not for the root of a relay whose prefix ends like it.
+func isFileLink(r *http.Request) bool {
+	prefix := strings.TrimSuffix(r.Header.Get("X-Forwarded-Prefix"), "/")
+	return strings.HasSuffix(r.URL.Path, demo.FilePath) && r.URL.Path != prefix+"/"
 }
 
 // isRoot reports whether a path may be the relay's root below some prefix.

@@ -1,0 +1,169 @@
+// The download page (spec files.md, "The download page"). It may share its origin with the demo's identity, so it
+// never shows a file, and never gives one a type that a browser would show.
+
+import { eraseFile, type FileRef, openFile, parseRef } from '../../../sdk/js/src/files/index.js';
+import { Client, Identity, type SottoError } from '../../../sdk/js/src/index.js';
+import { byID } from '../dom.js';
+import { messageOf, size } from '../text.js';
+import { date, explain, explainLink, tooLarge } from './problems.js';
+import { canSave, chooseTarget, removeOldCopies, type Target } from './targets.js';
+
+const controls = ['access', 'download', 'transfer', 'erase'] as const;
+
+/** Shows a state: what has happened, and the one control that goes on from there. */
+function show(state: { status?: string; problem?: string; control?: (typeof controls)[number] }): void {
+  byID('status').textContent = state.status ?? '';
+  byID('problem').textContent = state.problem ?? '';
+  for (const id of controls) byID(id).hidden = id !== state.control;
+}
+
+function askForToken(problem: string): Promise<string> {
+  show({ problem, control: 'access' });
+  const input = byID<HTMLInputElement>('token');
+  input.focus();
+  return new Promise((resolve) => byID('access').addEventListener('submit', (e) => {
+    e.preventDefault();
+    resolve(input.value);
+    input.value = '';
+  }, { once: true }));
+}
+
+/** Logs in, with a token if the relay wants one, and returns the file's name. */
+async function connect(ref: FileRef, identity: Identity): Promise<{ client: Client; name: string }> {
+  const url = new URL('../brep', location.href).href; // beside the page, also behind a proxy that has a path
+  for (let token: string | undefined; ;) {
+    show({ status: 'Looking for the file…' });
+    const client = new Client({ url, relay: ref.relay, identity, secondary: true, token, backoff: { max: 5000 } });
+    client.on('connected', () => {
+      byID('offline').textContent = '';
+      client.erase().catch(() => undefined); // or each visit would leave a card at the relay
+    });
+    client.on('disconnected', ({ retryIn }) => {
+      byID('offline').textContent = retryIn === undefined ? '' : 'The relay cannot be reached. Check your connection; this page keeps trying.';
+    });
+    try {
+      await client.connect();
+      const { name, stream } = await openFile(client, ref);
+      await stream.cancel();
+      // Invisible characters and long gaps could hide the extension.
+      return { client, name: name.replace(/(?!\p{Join_Control})\p{Cf}/gu, '').replace(/[\s\u2800\u3164]+/g, ' ').trim() || 'file' };
+    } catch (err) {
+      await client.close();
+      if (!['not-authenticated', 'denied'].includes((err as SottoError).code)) throw err;
+    }
+    token = await askForToken(token === undefined
+      ? 'This relay is private. Enter an access token from its operator.'
+      : 'This relay does not accept that token for downloads. It may be mistyped, expired or revoked; enter another one.');
+  }
+}
+
+const warnOfLeaving = (e: Event): void => e.preventDefault();
+
+class Download {
+  private stop: AbortController | undefined;
+
+  constructor(private readonly client: Client, private readonly ref: FileRef, private readonly name: string) {
+    byID('download').addEventListener('click', () => void this.run());
+    byID('cancel').addEventListener('click', () => this.stop?.abort());
+    byID('erase').addEventListener('click', () => void this.erase());
+  }
+
+  private async run(): Promise<void> {
+    const { signal } = (this.stop = new AbortController());
+    let target: Target | undefined;
+    show({ status: 'Choose where to save the file.' });
+    addEventListener('beforeunload', warnOfLeaving);
+    try {
+      target = await chooseTarget(this.name, this.ref.size);
+      if (target === undefined) return this.offerAgain({});
+      await this.transfer(target, signal);
+      if (target.content) await this.handOver(await target.content());
+      else if (this.ref.token) await this.erase();
+      else show({ status: 'The file was verified and saved.' });
+    } catch (err) {
+      await target?.stream.abort().catch(() => undefined);
+      const rest = await target?.discard?.().catch(() => ' An empty file may be left; delete it.') ?? '';
+      this.offerAgain(signal.aborted ? { status: `The download was cancelled.${rest}` } : { problem: explain(err, this.ref) + rest });
+    } finally {
+      removeEventListener('beforeunload', warnOfLeaving);
+    }
+  }
+
+  private offerAgain(state: { status?: string; problem?: string }): void {
+    show({ ...state, control: 'download' });
+    byID('download').focus();
+  }
+
+  private async transfer(target: Target, signal: AbortSignal): Promise<void> {
+    const total = this.ref.size;
+    let drawn = -Infinity;
+    const onProgress = (done: number): void => {
+      if (done < total && performance.now() - drawn < 100) return;
+      drawn = performance.now();
+      byID<HTMLProgressElement>('progress').value = done / (total || 1);
+      byID('amount').textContent = `${size(done)} of ${size(total)}`;
+    };
+    onProgress(0);
+    show({ status: 'Downloading. Keep this page open.', control: 'transfer' });
+    byID('cancel').focus();
+    const { stream } = await openFile(this.client, this.ref, { signal, onProgress });
+    await stream.pipeTo(target.stream);
+  }
+
+  /** Lets the browser save the content. The page cannot know whether it does, so only the user can have the file erased. */
+  private async handOver(content: Blob): Promise<void> {
+    await content.slice(-1).arrayBuffer(); // a Blob for which the browser had no room fails only when it is read
+    const link = byID<HTMLAnchorElement>('again');
+    link.href = URL.createObjectURL(new Blob([content], { type: 'application/octet-stream' }));
+    link.download = this.name;
+    link.hidden = false;
+    link.click();
+    show({ status: 'The file was verified and handed to your browser. Look for it in your downloads.', control: this.ref.token ? 'erase' : undefined });
+  }
+
+  private async erase(): Promise<void> {
+    show({ status: 'The file was saved. Erasing it from the relay…' });
+    try {
+      await eraseFile(this.client, this.ref, { signal: AbortSignal.timeout(15_000) });
+    } catch (err) {
+      const why = err instanceof DOMException ? 'The relay does not answer.' : `(${messageOf(err)})`;
+      const problem = `The file was saved, but could not be erased, so the link may still work. ${why}`;
+      if ((err as SottoError).code !== 'not-found') return show({ problem, control: 'erase' });
+    }
+    byID('once').hidden = true;
+    show({ status: 'The file was verified and saved, and is erased from the relay. This link no longer works.' });
+  }
+
+  offer(): void {
+    const { ref } = this;
+    byID('name').textContent = this.name;
+    byID('facts').textContent = `${size(ref.size)} · available until ${date(ref.expires)}`;
+    byID('facts').hidden = false;
+    byID('once').hidden = ref.token === undefined;
+    show(canSave(ref.size) ? { control: 'download' } : { problem: tooLarge });
+  }
+}
+
+async function start(): Promise<void> {
+  addEventListener('hashchange', () => location.reload());
+  let ref: FileRef;
+  try {
+    ref = parseRef(location.hash);
+  } catch (err) {
+    return show({ problem: explainLink(err) });
+  }
+  const identity = await Identity.generate().catch(() => undefined); // it is never stored
+  if (identity === undefined) {
+    const remedy = isSecureContext ? 'This browser is too old to decrypt the file. Use a current one' : 'Browsers decrypt files only on pages from https://. Use such a link';
+    return show({ problem: `${remedy}, or fetch the file with the command “sotto get LINK”.` });
+  }
+  removeOldCopies().catch(() => undefined); // there are none, or the browser has no such storage
+  try {
+    const { client, name } = await connect(ref, identity);
+    new Download(client, ref, name).offer();
+  } catch (err) {
+    show({ problem: explain(err, ref) });
+  }
+}
+
+void start();
