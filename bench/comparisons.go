@@ -22,6 +22,7 @@ type table struct {
 var (
 	clientTable  = &table{"clients", "What a client gets", "clients", "NATS"}
 	shareTable   = &table{"share", "Sharing beside other baselines", "", "baseline"}
+	fileTable    = &table{"files", "Stored files", "", "baseline"}
 	routingTable = &table{"routing", "What the relay routes", "server", "NATS"}
 	memoryTable  = &table{"memory", "Memory of an idle connection", "", "NATS"}
 	logTable     = &table{"logs", "Logs beside JetStream", "server", "NATS"}
@@ -31,7 +32,7 @@ var (
 	groupTable   = &table{"groups", "What membership costs", "", ""}
 	directTable  = &table{"", "Direct paths", "", "relay"}
 
-	tables = []*table{clientTable, shareTable, directTable, routingTable, memoryTable, logTable, logCostTable, pageTable, peakTable, groupTable}
+	tables = []*table{clientTable, shareTable, fileTable, directTable, routingTable, memoryTable, logTable, logCostTable, pageTable, peakTable, groupTable}
 )
 
 const latencyUnit = "µs, lower is better"
@@ -110,6 +111,26 @@ var comparisons = []comparison{
 	}},
 	{shareTable, "files/s", released(shareSmallFiles), []row{
 		{"share, 10,000 small files, against " + release, shareSmallFiles},
+	}},
+
+	{fileTable, "MB/s", shareLargeFile, []row{
+		{"stored file, upload of 1 GiB", withLink(1, uploadRate)},
+		{"stored file, download of 1 GiB", withLink(1, downloadRate)},
+	}},
+	{fileTable, "bytes", nil, []row{
+		{"stored file, written to disk for each byte", withLink(1, bytesWritten)},
+	}},
+	{fileTable, "MiB", withLink(16, relayMemory), []row{
+		{"stored file, the relay's memory", withLink(1, relayMemory)},
+	}},
+	{fileTable, "MiB", withLink(16, programMemory), []row{
+		{"stored file, the program's memory", withLink(1, programMemory)},
+	}},
+	{fileTable, "ms", chatBesideUploads(0), []row{
+		{"stored file, a chat beside four uploads", chatBesideUploads(4)},
+	}},
+	{fileTable, "ms", nil, []row{
+		{"stored file, a chat behind its own upload", chatBehindUpload},
 	}},
 
 	// An eighth of the file with an eighth of the default burst has the same rate as the whole.
