@@ -31,7 +31,18 @@ func connectedRelay(ctx context.Context, c *client.Client) (remote, error) {
 	if err != nil {
 		return remote{}, err
 	}
-	return remote{links, link.Relay}, nil
+	r := remote{links, link.Relay}
+	return r, r.check(link)
+}
+
+func (r remote) check(link *exchange.Link) error {
+	switch {
+	case link.Relay != r.key:
+		return ErrOtherRelay
+	case !slices.Contains(link.Features, fileframe.Feature):
+		return ErrUnsupported
+	}
+	return nil
 }
 
 // do calls f until it neither loses its connection nor gets a temporary refusal.
@@ -58,11 +69,8 @@ func (r remote) do(ctx context.Context, f func(context.Context, *conn) error) er
 }
 
 func (r remote) try(ctx context.Context, link *exchange.Link, f func(context.Context, *conn) error) error {
-	switch {
-	case link.Relay != r.key:
-		return ErrOtherRelay
-	case !slices.Contains(link.Features, fileframe.Feature):
-		return ErrUnsupported
+	if err := r.check(link); err != nil {
+		return err
 	}
 	linkCtx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

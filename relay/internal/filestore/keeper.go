@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/blob"
+	"github.com/sotto-relay/sotto/cluster"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/wire/fileframe"
 	"github.com/sotto-relay/sotto/relay/internal/tasks"
@@ -76,6 +77,9 @@ func (k *Keeper) Stop() { k.cleaner.stop() }
 
 // Failed counts a failure of a store, and logs it at most once a minute.
 func (k *Keeper) Failed(err error) {
+	if errors.Is(err, cluster.ErrUnavailable) {
+		return // the node reports that itself
+	}
 	k.Failures.Add(1)
 	if now, last := time.Now().Unix(), k.warned.Load(); now-last >= 60 && k.warned.CompareAndSwap(last, now) {
 		k.config.Log.Warn("cannot access stored files; check the disk or the bucket that has them", "err", err)
