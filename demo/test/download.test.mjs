@@ -122,7 +122,7 @@ describe('stored files', { skip: !existsSync(browser), timeout: 300_000 }, () =>
   });
 
   test('a chosen file is removed after a cancel or a full disk, and the link is used up only by a success', async (t) => {
-    const ref = await put(300_000, { once: true });
+    const ref = await put(3_300_000, { once: true }); // it cannot be complete while the first write waits
     const page = await visit(t, ref, fakePicker);
     await page.evaluate(() => void (window.onWrite = () => new Promise((resolve) => (window.proceed = resolve))));
     await click(page, 'Download');
@@ -142,7 +142,7 @@ describe('stored files', { skip: !existsSync(browser), timeout: 300_000 }, () =>
     await page.evaluate(() => delete window.onWrite);
     await click(page, 'Download');
     await sees(page, 'is erased from the relay. This link');
-    assert.deepEqual([await picked(page), await exists(ref)], [[['report.pdf', content(300_000).toString('base64')]], false]);
+    assert.deepEqual([await picked(page), await exists(ref)], [[['report.pdf', content(3_300_000).toString('base64')]], false]);
   });
 
   test('bad links are explained, and a file that fails its check is not saved', async (t) => {

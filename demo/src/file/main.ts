@@ -6,7 +6,7 @@ import { Client, Identity, type SottoError } from '../../../sdk/js/src/index.js'
 import { byID } from '../dom.js';
 import { messageOf, size } from '../text.js';
 import { date, explain, explainLink, tooLarge } from './problems.js';
-import { canSave, chooseTarget, removeOldCopies, type Target } from './targets.js';
+import { canSave, chooseTarget, joinParts, removeOldCopies, type Target } from './targets.js';
 
 const controls = ['access', 'download', 'transfer', 'erase'] as const;
 
@@ -107,7 +107,7 @@ class Download {
     show({ status: 'Downloading. Keep this page open.', control: 'transfer' });
     byID('cancel').focus();
     const { stream } = await openFile(this.client, this.ref, { signal, onProgress });
-    await stream.pipeTo(target.stream);
+    await stream.pipeThrough(joinParts()).pipeTo(target.stream, { signal });
   }
 
   /** Lets the browser save the content. The page cannot know whether it does, so only the user can have the file erased. */

@@ -46,6 +46,22 @@ export async function chooseTarget(name: string, size: number): Promise<Target |
   }
 }
 
+/** Joins parts into about 1 MiB each, because every write to a file costs the browser a round trip between processes. */
+export function joinParts(): TransformStream<Uint8Array, Uint8Array<ArrayBuffer>> {
+  let [joined, size] = [new Uint8Array(0), 0];
+  return new TransformStream({
+    transform(part, controller) {
+      if (size + part.length > joined.length) {
+        if (size > 0) controller.enqueue(joined.subarray(0, size));
+        [joined, size] = [new Uint8Array(Math.max(part.length, 1 << 20)), 0];
+      }
+      joined.set(part, size);
+      size += part.length;
+    },
+    flush: (controller) => controller.enqueue(joined.subarray(0, size)),
+  });
+}
+
 function inMemory(): Target {
   const parts: Blob[] = [];
   return { stream: new WritableStream({ write: (part) => void parts.push(new Blob([part])) }), content: async () => new Blob(parts) };
