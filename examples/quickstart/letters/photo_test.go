@@ -18,7 +18,7 @@ func Example_photo() {
 
 	team, err := alice.NewGroup(ctx)
 	check(err)
-	album, err := history.Open(ctx, team, "chat", nil)
+	album, err := history.Open(ctx, team, "album", nil)
 	check(err)
 	photo, err := os.Open("photo.jpg")
 	check(err)

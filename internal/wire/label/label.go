@@ -39,6 +39,7 @@ const (
 	Group          = "sotto group v1\x00"
 	JSONProof      = "sotto json proof v1\x00"
 	KeyFrame       = "sotto key frame v1\x00"
+	LinkDownload   = "sotto get link v1\x00"
 	Log            = "sotto log v1\x00"
 	LogKey         = "sotto log key v1\x00"
 	MailboxFloor   = "sotto floor v1\x00"

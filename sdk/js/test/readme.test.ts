@@ -82,9 +82,11 @@ test('the examples of the guide on history do what it says', async (t) => {
   const [client, friend] = [await newClient(relay), await newClient(relay)];
   t.after(() => Promise.all([client.close(), friend.close()]));
   t.after(() => rmSync(dir, { recursive: true }));
-  writeFileSync(`${dir}/main.mjs`, `${imports}\nexport default async (client, friend, console) => {${body}};`);
+  writeFileSync(`${dir}/main.mjs`, `${imports}\nexport default async (client, friend, console, photo, img) => {${body}};`);
   const said: string[] = [];
   const note = (...words: string[]) => said.push(words.join(' '));
-  for (let run = 0; run < 2; run++) await (await import(`${dir}/main.mjs`)).default(client, friend.key, { log: note, error: note });
+  const [photo, img] = [new Blob(['pixels']), { src: '' }];
+  for (let run = 0; run < 2; run++) await (await import(`${dir}/main.mjs`)).default(client, friend.key, { log: note, error: note }, photo, img);
+  assert.equal(await (await fetch(img.src)).text(), 'pixels');
   assert.deepEqual(said, [`${client.key} hi, all`, 'milk', `${client.key} hi, all`, `${client.key} hi, all`, 'milkmilk']);
 });

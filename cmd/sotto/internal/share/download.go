@@ -16,6 +16,7 @@ import (
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/archive"
 	local "github.com/sotto-relay/sotto/internal/files"
+	"github.com/sotto-relay/sotto/internal/wire/label"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/files"
 	"github.com/sotto-relay/sotto/transport"
@@ -38,7 +39,7 @@ type downloader struct {
 func (r *receiver) download(ctx context.Context) (err error) {
 	d := &downloader{receiver: r, notices: &noticeBoard{Options: r.Options}}
 	if d.directory, _ = r.destination.(*directory); d.directory != nil {
-		d.directory.link = fmt.Sprintf("%.16x", sha256.Sum256([]byte("sotto get link v1\x00"+r.Ref.String())))
+		d.directory.link = fmt.Sprintf("%.16x", sha256.Sum256([]byte(label.LinkDownload+r.Ref.String())))
 	}
 	urls := []*url.URL{r.URL}
 	if r.RelayFromLink && r.IsWeb() {
