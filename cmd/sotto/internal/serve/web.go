@@ -29,11 +29,11 @@ func (p pages) before(relay http.Handler) http.Handler {
 			p.demo.ServeHTTP(w, r)
 		case p.page != nil && isRoot(r.URL.Path):
 			p.page.ServeHTTP(w, r)
+		case isFileLink(r):
+			http.Error(w, "This relay has no download page. The command \"sotto get LINK\" fetches the file.", http.StatusNotFound)
 		case p.demo != nil && isRoot(r.URL.Path):
 			w.Header().Set("Location", "."+demo.Path) // http.Redirect would make it absolute
 			w.WriteHeader(http.StatusFound)
-		case isFileLink(r):
-			http.Error(w, "This relay has no download page. The command \"sotto get LINK\" fetches the file.", http.StatusNotFound)
 		default:
 			relay.ServeHTTP(w.(*progressWriter).ResponseWriter, r) // the relay sets its own deadlines
 		}

@@ -53,7 +53,8 @@ func TestDownloadPageLeavesOtherRoutesAlone(t *testing.T) {
 		{pages{}, "/file/", "/file", 200, "the relay"},
 		{pages{}, "/file/app.js", "", 200, "the relay"},
 		{pages{page: own}, "/file/", "", 200, "the operator's page"},
-		{pages{demo: says("demo")}, "/file/", "", 302, "./demo/"},
+		{pages{demo: says("demo")}, "/file/", "", 404, "sotto get LINK"},
+		{pages{demo: says("demo")}, "/file/", "/file", 302, "./demo/"},
 	} {
 		r, w := httptest.NewRequest("GET", c.path, nil), httptest.NewRecorder()
 		r.Header.Set("X-Forwarded-Prefix", c.prefix)
