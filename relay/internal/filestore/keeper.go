@@ -255,7 +255,25 @@ func (k *Keeper) Read(ctx context.Context, id fileframe.ID, offset int64, buf []
 // Erase makes a file unreadable, frees its quota, and returns its source. Its segments are deleted in the
 // background. Erasing it again is no error, but erasing a file that is unknown or has expired is.
 func (k *Keeper) Erase(ctx context.Context, id fileframe.ID) (Source, error) {
-	r, err := k.records.update(ctx, id, func(r *record) error {
+	r, err := k.markErased(ctx, id)
+	if errors.Is(err, inbox.ErrStorageFull) {
+		// The disk has no room even for the record, so the segments go first. The State notices that with a delay.
+		if err := k.cleaner.deleteSegments(ctx, r.folderOf(id), func(string) bool { return true }); err != nil {
+			return r.source, err
+		}
+		for tries := 10; tries > 0 && errors.Is(err, inbox.ErrStorageFull); tries-- {
+			time.Sleep(100 * time.Millisecond)
+			r, err = k.markErased(ctx, id)
+		}
+	}
+	if err == nil && r.needsCleaning() {
+		k.cleaner.add(id)
+	}
+	return r.source, err
+}
+
+func (k *Keeper) markErased(ctx context.Context, id fileframe.ID) (record, error) {
+	return k.records.update(ctx, id, func(r *record) error {
 		switch {
 		case r.is(uploading): // it has no reference yet, so its id need not stay taken
 			r.stage, r.expires = erased, 0
@@ -266,10 +284,6 @@ func (k *Keeper) Erase(ctx context.Context, id fileframe.ID) (Source, error) {
 		}
 		return nil
 	})
-	if err == nil && r.needsCleaning() {
-		k.cleaner.add(id)
-	}
-	return r.source, err
 }
 
 // EraseSource erases the files of a source, and returns how many it has erased.
