@@ -16,6 +16,7 @@ ARG VERSION
 RUN CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags="-s -w -X main.release=$VERSION" -o /sotto ./cmd/sotto
 RUN mkdir -p /data/cache
 
+# It has the CA certificates that --files, --jwks and ACME need.
 FROM gcr.io/distroless/static-debian12:nonroot
 COPY --from=build /sotto /sotto
 COPY --from=build --chown=65532:65532 /data /var/lib/sotto

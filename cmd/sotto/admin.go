@@ -155,7 +155,7 @@ func adminCommand() *cli.Command {
 			Examples: []cli.Example{
 				{Comment: "Back up a relay that runs with --data.", Line: "sotto admin backup relay-backup --admin admin.sock"},
 			},
-			Description: "DIR must be new or empty. The relay's process writes it, and keeps serving meanwhile.",
+			Description: "DIR must be new or empty. The relay's process writes it, and keeps serving meanwhile.\nThe bucket of serve --files is not included.",
 			Action:      adminAction((*manage.Admin).Backup),
 		}},
 	}

@@ -64,7 +64,7 @@ func TestAdminFiles(t *testing.T) {
 		assert.Contains(t, string(metrics), "\nsotto_file_"+line+"\n")
 	}
 	backup := t.TempDir()
-	o.output("backup", backup)
+	assert.Contains(t, o.output("backup", backup), "the backup is complete")
 
 	link := "https://relay.example/file/#" + refs[0].String()
 	cut := o.run("files", "erase", link[:100])
@@ -86,6 +86,25 @@ func TestAdminFiles(t *testing.T) {
 	restored, err := io.ReadAll(f)
 	require.NoError(t, err)
 	assert.True(t, bytes.Equal(content, restored))
+}
+
+func TestFilesFlagIsChecked(t *testing.T) {
+	t.Parallel()
+	const bucket = "s3://key:secret@files?endpoint=http://127.0.0.1:1" // refused before any request
+	data := filepath.Join(t.TempDir(), "data")
+	identity, _ := person(t)
+	for want, args := range map[string][]string{
+		"--files requires --data DIR or --cluster URL":      {"--files", bucket},
+		"--files: s3: the URL must not contain credentials": {"--files", bucket, "--data", data},
+		"--files: s3: the URL must have the form s3://":     {"--files", "/var/files", "--data", data},
+		"--file-links requires --files":                     {"--file-links", "--cluster", "postgres://127.0.0.1:1/sotto", "--identity", identity},
+	} {
+		got := sotto(t, append([]string{"serve"}, args...)...)
+		assert.NotZero(t, got.code)
+		assert.Contains(t, got.errOut, want)
+		assert.NotContains(t, got.errOut, "secret")
+	}
+	assert.NoDirExists(t, data)
 }
 
 func TestFilesCanBeTurnedOff(t *testing.T) {

@@ -87,6 +87,7 @@ func parseServe(cmd *cli.Context) (o serve.Options, err error) {
 		FileLinks:      cmd.Bool("file-links"),
 
 		Data:       cmd.String("data"),
+		Files:      input.Token(cmd.String("files")),
 		Quarantine: cmd.Bool("quarantine"),
 		Identity:   cmd.String("identity"),
 

@@ -17,6 +17,7 @@ x-node: &node
   environment:
     SOTTO_CLUSTER: postgres://sotto:${POSTGRES_PASSWORD:?set it in .env}@postgres/sotto
     SOTTO_CLUSTER_NATS: nats://nats:4222 # optional
+    # Stored files need a bucket: add SOTTO_FILES, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
   restart: unless-stopped
   stop_grace_period: 35s
   depends_on:

@@ -59,7 +59,7 @@ type Config struct {
 
 	// Files holds the contents of stored files. If nil, that is the result of the Store's method Files, or
 	// memory if the Store is not durable. Otherwise, as in a Cluster, the relay then has no stored files; use a
-	// store of package blob/s3. Brep.NoFiles turns them off.
+	// store of package blob/s3. Backups do not include a store that is set here. Brep.NoFiles turns files off.
 	Files blob.Store
 
 	// Durable declares that the Store's inbox survives a crash. It is needed only for an inbox

@@ -89,13 +89,20 @@ func ClusterImport(ctx context.Context, o *ClusterOptions) error {
 	if result.Key == "" {
 		identity = "the file that the relay used as --identity"
 	}
-	return o.print(result, fmt.Sprintf("%d messages and %d values imported; start each node with %s", result.Messages, result.Values, identity))
+	text := fmt.Sprintf("%d messages and %d values imported; start each node with %s", result.Messages, result.Values, identity)
+	if result.FilesToCopy = serve.LocalFiles(o.Dir); result.FilesToCopy != "" {
+		text += "\nstored files were not imported; copy the contents of " + console.Printable(result.FilesToCopy) +
+			" into the prefix of a bucket, and start each node with --files s3://BUCKET/PREFIX"
+	}
+	return o.print(result, text)
 }
 
 type importResult struct {
 	Messages int    `json:"messages"`
 	Values   int    `json:"values"`
 	Key      string `json:"key,omitempty"` // empty if the directory has no identity
+
+	FilesToCopy string `json:"files_to_copy,omitempty"` // the directory of stored files, if there are any
 }
 
 // importRelay copies the store in a directory of --data, and the public key of its identity.

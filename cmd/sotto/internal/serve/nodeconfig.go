@@ -17,7 +17,7 @@ import (
 // nodeConfig translates the options, and loads the files of the listeners and of a private relay.
 func (s *Service) nodeConfig(id *crypto.Identity, res *resources) (node.Config, error) {
 	c := node.Config{
-		Identity: id, Store: res.store, Cluster: res.cluster, Contacts: res.contacts, Version: s.Version,
+		Identity: id, Store: res.store, Files: res.files, Cluster: res.cluster, Contacts: res.contacts, Version: s.Version,
 		SealedOnly: s.SealedOnly, Advertise: s.mesh.advertise, ForgetV2: s.forgetV2, Mesh: s.meshConfig(res),
 		Origins: s.origins, TrustedProxies: s.proxies, ProxyProtocol: s.ProxyProtocol,
 		NoLogs: s.NoLogs,

@@ -48,6 +48,7 @@ type Options struct {
 
 	// Storage.
 	Data       string
+	Files      string // a URL
 	Quarantine bool
 	Identity   string
 	Cluster    Cluster
@@ -186,6 +187,10 @@ func (s *Service) checkFiles() error {
 		return errors.New("--wake-secret-file requires --wake-url")
 	case s.FileLinks && s.limits.noFiles:
 		return errors.New("--file-links cannot be combined with --limit file-ttl=0, which turns files off")
+	case s.FileLinks && s.Cluster.URL != "" && s.Files == "":
+		return errors.New("--file-links requires --files s3://BUCKET in a cluster, which otherwise has no stored files")
+	case s.Files != "" && s.Data == "" && s.Cluster.URL == "":
+		return errors.New("--files requires --data DIR or --cluster URL, where the records of the files are kept")
 	case s.Quarantine && s.Data == "":
 		return errors.New("--quarantine requires --data DIR")
 	case s.Data == "" && (s.limits.storeMessages > 0 || s.limits.storeReserve > 0):

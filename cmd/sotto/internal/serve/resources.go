@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/sotto-relay/sotto/blob"
 	"github.com/sotto-relay/sotto/cluster"
 	"github.com/sotto-relay/sotto/cluster/nats"
 	"github.com/sotto-relay/sotto/cluster/postgres"
@@ -26,6 +27,7 @@ import (
 // resources are the stores, files and cluster connections that a relay has open.
 type resources struct {
 	store    node.Store      // nil in a cluster
+	files    blob.Store      // nil without --files
 	cluster  cluster.Cluster // the carrier if there is one, otherwise the database; nil without --cluster
 	database *postgres.DB
 	carrier  *nats.Cluster
@@ -47,6 +49,9 @@ func (s *Service) openResources(ctx context.Context) (_ *resources, err error) {
 			_ = res.close()
 		}
 	}()
+	if err := s.openFiles(ctx, res); err != nil {
+		return nil, err
+	}
 	if err := s.openStore(res); err != nil {
 		return nil, err
 	}
