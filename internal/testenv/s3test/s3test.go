@@ -38,6 +38,7 @@ type Server struct {
 	Endpoint string // http://127.0.0.1:port
 
 	t   testing.TB
+	log string    // a file
 	cmd *exec.Cmd // nil once it is stopped
 }
 
@@ -61,6 +62,14 @@ func (s *Server) URL(prefix string) string {
 
 // Start starts a server, and waits until it stores objects. That can take 15 seconds, so it calls testenv.Long.
 func Start(t testing.TB) *Server {
+	t.Helper()
+	s := Launch(t)
+	s.AwaitReady()
+	return s
+}
+
+// Launch is like Start, but does not wait. Call it before t.Parallel, and AwaitReady afterwards.
+func Launch(t testing.TB) *Server {
 	t.Helper()
 	testenv.Long(t)
 	program, err := exec.LookPath("weed")
@@ -96,22 +105,26 @@ func Start(t testing.TB) *Server {
 	cmd.Env = []string{"HOME=" + dir, "TMPDIR=" + dir, "WEED_MASTER_VOLUME_GROWTH_COPY_1=1"} // none of the user's settings or proxies
 	endWithParent(cmd)
 	require.NoError(t, cmd.Start())
-	s := &Server{Endpoint: "http://" + addr, t: t, cmd: cmd}
+	s := &Server{Endpoint: "http://" + addr, t: t, log: log.Name(), cmd: cmd}
 	t.Cleanup(s.Stop)
+	return s
+}
 
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+// AwaitReady waits until the server stores objects.
+func (s *Server) AwaitReady() {
+	s.t.Helper()
+	ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
 	defer cancel()
 	// Version 4.18 takes one object, and then no other until it is 15 seconds old.
 	for _, step := range [][3]string{{"PUT", "", ""}, {"PUT", "/ready", "x"}, {"PUT", "/ready", "y"}, {"DELETE", "/ready", ""}} {
 		for !s.request(ctx, step[0], step[1], step[2]) {
 			if ctx.Err() != nil {
-				text, _ := os.ReadFile(log.Name())
-				t.Fatalf("weed did not become ready:\n%s", text)
+				text, _ := os.ReadFile(s.log)
+				s.t.Fatalf("weed did not become ready:\n%s", text)
 			}
 			time.Sleep(20 * time.Millisecond)
 		}
 	}
-	return s
 }
 
 // request reports whether a request for a path in Bucket has succeeded.

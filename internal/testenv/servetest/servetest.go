@@ -33,6 +33,9 @@ const Patience = time.Minute
 
 var Quiet = slog.New(slog.DiscardHandler)
 
+// Env is the whole environment of each relay. Only TestMain may change it.
+var Env = []string{}
+
 // buildDir holds the program. Main removes it.
 var buildDir string
 
@@ -113,7 +116,7 @@ func (p *Process) URL() string { return "ws://" + p.Addr }
 
 func (p *Process) Start() {
 	p.cmd = exec.Command(p.path, p.Args...)
-	p.cmd.Env, p.cmd.Stderr = []string{}, &p.log
+	p.cmd.Env, p.cmd.Stderr = Env, &p.log
 	require.NoError(p.t, p.cmd.Start())
 	p.AwaitReady()
 }

@@ -11,6 +11,9 @@ tests:
       - { series: 'sotto_messages_dropped_total{instance="a",reason="slow"}', values: 0+300x70 }
       - { series: 'sotto_messages_dropped_total{instance="a",reason="repeat"}', values: 0+9000x70 }
       - { series: 'sotto_wakeups_total{instance="a",result="reported"}', values: 0+10x70 }
+      - { series: 'sotto_file_room_used_bytes{instance="a"}', values: 70x70 }
+      - { series: 'sotto_file_room_bytes{instance="a"}', values: 100x70 }
+      - { series: 'sotto_file_failures_total{instance="a"}', values: 0x50 3x19 }
       - { series: 'sotto_certificate_expiry_timestamp_seconds{instance="a",certificate="c"}', values: 2592000x70 }
     promql_expr_test:
       - { expr: 'count_over_time(ALERTS{alertstate="firing"}[70m])', eval_time: 70m, exp_samples: [] }
@@ -30,6 +33,9 @@ tests:
       - { series: 'sotto_log_room_used_bytes{instance="a"}', values: 90x70 }
       - { series: 'sotto_log_room_bytes{instance="a"}', values: 100x70 }
       - { series: 'sotto_log_refused_total{instance="a",reason="source"}', values: 0x65 1x5 }
+      - { series: 'sotto_file_room_used_bytes{instance="a"}', values: 90x70 }
+      - { series: 'sotto_file_room_bytes{instance="a"}', values: 100x70 }
+      - { series: 'sotto_file_failures_total{instance="a"}', values: 0+1x70 }
       - { series: 'sotto_cluster_joined{instance="a"}', values: 0x70 }
       - { series: 'sotto_mesh_links{instance="a"}', values: 0x70 }
       - { series: 'sotto_certificate_expiry_timestamp_seconds{instance="a",certificate="next week"}', values: 604800x70 }
@@ -50,6 +56,8 @@ tests:
           - { labels: '{alertname="SottoLogsFull"}', value: 1 }
           - { labels: '{alertname="SottoLogsFilling"}', value: 1 }
           - { labels: '{alertname="SottoLogWritesRefused"}', value: 1 }
+          - { labels: '{alertname="SottoFilesFilling"}', value: 1 }
+          - { labels: '{alertname="SottoFileStoreFailing"}', value: 1 }
           - { labels: '{alertname="SottoClusterNodeOut"}', value: 1 }
           - { labels: '{alertname="SottoMeshIsolated"}', value: 1 }
           - { labels: '{alertname="SottoCertificateExpiring",certificate="next week"}', value: 1 }
