@@ -34,9 +34,6 @@ type Config struct {
 	Store    Backupper
 	Identity *crypto.Identity
 
-	// SeparateFiles says that the contents of stored files are not in Store, so that backups omit them.
-	SeparateFiles bool
-
 	// Limits, if not nil, returns how often each limit has been hit. See relay.Server.OnLimit.
 	Limits func() []LimitCount
 }

@@ -104,22 +104,11 @@ func (c Client) Sample(ctx context.Context) (Sample, error) {
 // Backup calls [Admin.Backup]. dir is relative to the caller's working directory, but the relay's process
 // writes it.
 func (c Client) Backup(ctx context.Context, dir string) error {
-	_, err := c.WriteBackup(ctx, dir)
-	return err
-}
-
-// A BackupResult describes a backup that has been written.
-type BackupResult struct {
-	OmitsFiles bool // see Config.SeparateFiles
-}
-
-// WriteBackup is like Backup, but also reports what the backup lacks.
-func (c Client) WriteBackup(ctx context.Context, dir string) (BackupResult, error) {
 	dir, err := filepath.Abs(dir)
-	if err != nil {
-		return BackupResult{}, err
+	if err == nil {
+		_, err = call[struct{}](ctx, c, "backup", []byte(dir))
 	}
-	return call[BackupResult](ctx, c, "backup", []byte(dir))
+	return err
 }
 
 func call[Out any](ctx context.Context, c Client, name string, in any) (out Out, err error) {

@@ -43,11 +43,11 @@ func (a *Admin) handler() http.Handler {
 	route(mux, "files", a.Files)
 	route(mux, "erase-files", a.EraseFiles)
 	route(mux, "sample", func(ctx context.Context, _ struct{}) (Sample, error) { return a.Sample(ctx) })
-	route(mux, "backup", func(ctx context.Context, dir []byte) (BackupResult, error) { // a path need not be UTF-8
+	route(mux, "backup", func(ctx context.Context, dir []byte) (struct{}, error) { // a path need not be UTF-8
 		if !filepath.IsAbs(string(dir)) {
-			return BackupResult{}, errors.New("the backup directory must be an absolute path")
+			return struct{}{}, errors.New("the backup directory must be an absolute path")
 		}
-		return BackupResult{OmitsFiles: a.config.SeparateFiles}, a.Backup(ctx, string(dir))
+		return struct{}{}, a.Backup(ctx, string(dir))
 	})
 	return mux
 }

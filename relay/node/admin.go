@@ -18,9 +18,9 @@ func openAdminSocket(c *Config) (*admin.Socket, error) {
 }
 
 // startAdmin is called once the Node has its server and listeners.
-func (n *Node) startAdmin(c *Config, hits *limitHits, separateFiles bool) {
+func (n *Node) startAdmin(c *Config, hits *limitHits) {
 	store, _ := c.Store.(admin.Backupper)
-	n.admin = admin.New(admin.Config{Server: n.srv, Store: store, Identity: c.Identity, SeparateFiles: separateFiles, Limits: func() []admin.LimitCount {
+	n.admin = admin.New(admin.Config{Server: n.srv, Store: store, Identity: c.Identity, Limits: func() []admin.LimitCount {
 		counts := hits.list()
 		for _, l := range n.UDPListeners() { // which drop datagrams before the server sees them
 			stats := l.Stats()

@@ -43,7 +43,7 @@ type Node struct {
 // is dialling its peers. It fails if the relay cannot join Config.Cluster. The caller must end the
 // Node with Run, Shutdown or Close.
 func New(c Config) (*Node, error) {
-	conflict, separateFiles := c.checkCluster(), c.Files != nil
+	conflict := c.checkCluster()
 	c = c.withDefaults()
 	if err := cmp.Or(conflict, c.check()); err != nil {
 		return nil, fmt.Errorf("node: %w", err)
@@ -79,7 +79,7 @@ func New(c Config) (*Node, error) {
 	for _, l := range listeners {
 		n.start("the listener "+l.String(), e.prepare(l))
 	}
-	n.startAdmin(&c, limitHits, separateFiles)
+	n.startAdmin(&c, limitHits)
 	return n, nil
 }
 

@@ -127,7 +127,7 @@ func (b bucket) move(t *testing.T) {
 	defer os.RemoveAll(sockets)
 	socket, backup := filepath.Join(sockets, "admin"), t.TempDir()
 	relay = servetest.Serve(t, "--data", data, "--files", b.URL("moved"), "--admin", socket)
-	assert.Contains(t, string(operator.run("admin", "backup", backup, "--admin", socket)), "does not include the stored files")
+	assert.Contains(t, string(operator.run("admin", "backup", backup, "--admin", socket)), "back up that bucket separately")
 	assert.NotContains(t, relay.Stop(), advice)
 	file.download(t, userAt(t, servetest.Serve(t, "--data", backup, "--files", b.URL("moved")).Addr), nil)
 }

@@ -339,21 +339,14 @@ func (a *Admin) Backup(ctx context.Context) error {
 		return UsageError{errors.New("DIR must not be empty")}
 	}
 	dir, err := filepath.Abs(console.ArgumentPath(*a.Arg))
+	if err == nil {
+		err = a.Relay.Backup(ctx, dir)
+	}
 	if err != nil {
 		return err
-	}
-	result, err := a.Relay.WriteBackup(ctx, dir)
-	if err != nil {
-		return err
-	}
-	restore := "run sotto serve --data " + console.ShellWord(dir)
-	text := "the backup is complete; to restore it, " + restore
-	if result.OmitsFiles {
-		text = "the backup is written, but does not include the stored files in the bucket of --files; back that up separately\n" +
-			"to restore it, stop this relay, and " + restore + " with the same --files; to only try it, leave out --files"
 	}
 	return a.print(struct {
-		Dir        string `json:"dir"`
-		OmitsFiles bool   `json:"omits_files,omitempty"`
-	}{dir, result.OmitsFiles}, text)
+		Dir string `json:"dir"`
+	}{dir}, "the backup is complete; to restore it, run sotto serve --data "+console.ShellWord(dir)+
+		"\nif the relay runs with --files, back up that bucket separately")
 }
