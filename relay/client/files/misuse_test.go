@@ -3,6 +3,9 @@ package files
 import (
 	"bytes"
 	"context"
+	"io"
+	"iter"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,8 +13,10 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/sotto-relay/sotto/blob"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/wire/fileframe"
+	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client/internal/extension"
 	"github.com/sotto-relay/sotto/relay/relaytest"
 )
@@ -123,4 +128,79 @@ func TestStalledPeersYield(t *testing.T) {
 		bob.expect(own, content)
 		w.Log(time.Since(began))
 	})
+}
+
+// A slowStore calls afterList when a listing has been made, and beforePut when a Put can no longer be cancelled.
+type slowStore struct {
+	*faultyStore
+	beforePut func(size int)
+	afterList func()
+}
+
+func (s slowStore) Put(ctx context.Context, name string, data []byte) error {
+	s.beforePut(len(data))
+	return s.faultyStore.Put(context.WithoutCancel(ctx), name, data)
+}
+
+func (s slowStore) List(ctx context.Context, folder string) iter.Seq2[blob.Segment, error] {
+	return func(yield func(blob.Segment, error) bool) {
+		s.faultyStore.List(ctx, folder)(yield)
+		s.afterList()
+	}
+}
+
+// A large segment that is under way must not stay in the store when the record no longer counts it.
+func TestSegmentsInFlightCannotEvadeTheQuota(t *testing.T) {
+	token, large := Token{1}, make([]byte, fileframe.SegmentSize)
+	create := fileframe.Request{Op: fileframe.Create, File: token, Size: 1}
+	finish := fileframe.Request{Op: fileframe.Finish, File: token, Size: 1}
+	erase := fileframe.Request{Op: fileframe.Erase, File: token}
+	for name, c := range map[string]struct {
+		index    int64
+		requests []fileframe.Request
+		hangUp   bool
+		onList   bool // the segment lands between FINISH's listing and its change of the record
+	}{
+		"replaces the last segment": {requests: []fileframe.Request{finish}},
+		"erased and created again":  {requests: []fileframe.Request{erase, create}},
+		"erased, and hung up":       {index: 1, requests: []fileframe.Request{erase}, hangUp: true},
+		"finished, and hung up":     {index: 1, requests: []fileframe.Request{finish}, hangUp: true},
+		"lands during FINISH":       {index: 1, requests: []fileframe.Request{finish}, onList: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var land func()
+			inWorld(t, func(w *world) {
+				landed := make(chan struct{})
+				land = sync.OnceFunc(func() { close(landed); time.Sleep(time.Second) })
+				store := slowStore{w.store, func(size int) {
+					if size == len(large) {
+						<-landed
+					}
+				}, func() {
+					if c.onList {
+						land()
+					}
+				}}
+				w.configure = func(s *relay.Server) { s.Files = store }
+			}, func(w *world) {
+				ann, other := w.person(1), w.person(1)
+				require.NoError(w, ann.ask(create))
+				go func() { _ = other.storeSegment(token, c.index, large) }()
+				time.Sleep(time.Second)
+				require.NoError(w, ann.storeSegment(token, 0, []byte{1}))
+				for _, r := range c.requests {
+					_ = ann.ask(r)
+					synctest.Wait()
+				}
+				if c.hangUp {
+					other.Close()
+					synctest.Wait()
+				}
+				land()
+				for _, name := range w.segments() {
+					assert.ErrorIs(w, w.store.Get(w.Context(), name, 0, make([]byte, 2)), io.ErrUnexpectedEOF, name)
+				}
+			})
+		})
+	}
 }

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/sotto-relay/sotto/blob"
 	"github.com/sotto-relay/sotto/internal/wire/fileframe"
 )
 
@@ -138,7 +139,7 @@ func (c *cleaner) clean(id fileframe.ID) error {
 	if err != nil || !old.needsCleaning() {
 		return err
 	}
-	if err := c.deleteSegments(ctx, old.folderOf(id), func(string) bool { return true }); err != nil {
+	if err := c.deleteSegments(ctx, old.folderOf(id), func(blob.Segment) bool { return true }); err != nil {
 		return err
 	}
 	_, err = c.records.update(ctx, id, func(r *record) error {
@@ -165,8 +166,8 @@ func (c *cleaner) sweep() error {
 	}
 	var last fileframe.ID // segments of one file usually follow each other
 	var known, orphaned bool
-	return c.deleteSegments(ctx, hex.EncodeToString(folder[:]), func(name string) bool {
-		parts := strings.Split(name, "/")
+	return c.deleteSegments(ctx, hex.EncodeToString(folder[:]), func(s blob.Segment) bool {
+		parts := strings.Split(s.Name, "/")
 		id, err := hex.DecodeString(parts[1])
 		if err != nil || len(parts) != 3 || len(id) != len(last) {
 			return false
@@ -180,14 +181,14 @@ func (c *cleaner) sweep() error {
 }
 
 // deleteSegments deletes the segments in a folder for which selects returns true.
-func (c *cleaner) deleteSegments(ctx context.Context, folder string, selects func(name string) bool) error {
+func (c *cleaner) deleteSegments(ctx context.Context, folder string, selects func(blob.Segment) bool) error {
 	store := c.records.config.Store
 	var names []string
 	for s, err := range store.List(ctx, folder) {
 		if err != nil {
 			return err
 		}
-		if selects(s.Name) {
+		if selects(s) {
 			names = append(names, s.Name)
 		}
 		if len(names) == deleteBatch {

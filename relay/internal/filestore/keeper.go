@@ -38,6 +38,7 @@ const (
 	abandonAfter = 24 * time.Hour
 	renewAfter   = time.Hour // how often an upload's expiry is moved
 	minStep      = 4 << 20   // by which an upload's record runs ahead, so that few segments need to change it
+	settleTime   = 30 * time.Second
 )
 
 // ErrNotFound is the refusal for a file that cannot be read or erased.
@@ -157,24 +158,33 @@ func (k *Keeper) Write(ctx context.Context, id fileframe.ID, offset int64, data 
 	if err != nil {
 		return err
 	}
-	if !r.is(uploading) || offset+int64(len(data)) > r.size { // the latter if it has been erased and created again
+	end := offset + int64(len(data))
+	if !r.is(uploading) || end > r.size { // the latter if it has been erased and created again
 		return errNoUpload
 	}
 	store, name := k.config.Store, r.segmentAt(id, offset)
 	if err := store.Get(ctx, name, 0, make([]byte, 1)); !errors.Is(err, blob.ErrNotFound) {
 		return err
 	}
+	ctx, cancel := k.settling()
+	defer cancel()
 	if err := store.Put(ctx, name, data); err != nil {
 		return err
 	}
 	k.Uploaded.Add(int64(len(data)))
 	// An erasure that has begun meanwhile may have missed this segment, and so may Finish.
-	if r, err = k.records.get(ctx, id); err == nil && (r.isGone() || offset >= r.size) {
+	if r, err = k.records.get(ctx, id); err == nil && (r.isGone() || end > r.size) {
 		if err = store.Delete(ctx, []string{name}); err == nil {
 			return errNoUpload
 		}
 	}
 	return err
+}
+
+// settling returns the context for work that keeps the store within the quotas. A peer must not be able to
+// cancel that by hanging up.
+func (k *Keeper) settling() (context.Context, context.CancelFunc) {
+	return context.WithTimeout(k.cleaner.ctx, settleTime)
 }
 
 // Finish completes an upload, and returns when the file expires, in Unix seconds. ttl is in seconds too.
@@ -190,6 +200,8 @@ func (k *Keeper) Finish(ctx context.Context, id fileframe.ID, size, ttl int64) (
 		ttl = longest
 	}
 	checked := r.is(uploading)
+	ctx, cancel := k.settling()
+	defer cancel()
 	r, err = k.records.update(ctx, id, func(r *record) error {
 		switch {
 		case r.is(complete) && r.size == size:
@@ -202,7 +214,11 @@ func (k *Keeper) Finish(ctx context.Context, id fileframe.ID, size, ttl int64) (
 		}
 		return errNoUpload
 	})
-	return r.expires, err
+	if err != nil {
+		return 0, err
+	}
+	// A Write may have ended between the check and the update, when the record still covered its segment.
+	return r.expires, k.cleaner.deleteSegments(ctx, r.folderOf(id), func(s blob.Segment) bool { return !isPart(s, size) })
 }
 
 // checkSegments verifies that a folder has all segments of a file of the given size, and no others.
@@ -212,8 +228,7 @@ func (k *Keeper) checkSegments(ctx context.Context, folder string, size int64) e
 		if err != nil {
 			return err
 		}
-		index, err := strconv.ParseInt(path.Base(s.Name), 10, 32)
-		if err != nil || s.Size != min(size-index*fileframe.SegmentSize, fileframe.SegmentSize) {
+		if !isPart(s, size) {
 			return errNoUpload
 		}
 		missing -= s.Size
@@ -222,6 +237,12 @@ func (k *Keeper) checkSegments(ctx context.Context, folder string, size int64) e
 		return errNoUpload
 	}
 	return nil
+}
+
+// isPart reports whether a file of the given size has a segment of this index and length.
+func isPart(s blob.Segment, size int64) bool {
+	index, err := strconv.ParseInt(path.Base(s.Name), 10, 32)
+	return err == nil && s.Size == min(size-index*fileframe.SegmentSize, fileframe.SegmentSize)
 }
 
 // Read fills buf from one segment of a complete file.
@@ -258,7 +279,7 @@ func (k *Keeper) Erase(ctx context.Context, id fileframe.ID) (Source, error) {
 	r, err := k.markErased(ctx, id)
 	if errors.Is(err, inbox.ErrStorageFull) {
 		// The disk has no room even for the record, so the segments go first. The State notices that with a delay.
-		if err := k.cleaner.deleteSegments(ctx, r.folderOf(id), func(string) bool { return true }); err != nil {
+		if err := k.cleaner.deleteSegments(ctx, r.folderOf(id), func(blob.Segment) bool { return true }); err != nil {
 			return r.source, err
 		}
 		for tries := 10; tries > 0 && errors.Is(err, inbox.ErrStorageFull); tries-- {
