@@ -156,6 +156,24 @@ func TestManyTransfersShareLittleMemory(t *testing.T) {
 	})
 }
 
+// Each of these clients is too slow to keep memory that another waits for, and there is not enough for all.
+func TestSlowUploadsDoNotDisplaceEachOtherForever(t *testing.T) {
+	inWorld(t, func(w *world) { w.limits.TransitBytes = 2 * mib }, func(w *world) {
+		ctx, cancel := context.WithTimeout(w.Context(), time.Hour)
+		defer cancel()
+		var all sync.WaitGroup
+		for host := range byte(4) {
+			p, content := w.person(1+host), w.content(300_000)
+			p.network.Set(relaytest.Faults{Bandwidth: 2000}, relaytest.Faults{})
+			all.Go(func() {
+				_, err := Put(ctx, p.Client, bytes.NewReader(content), nil)
+				assert.NoError(w, err)
+			})
+		}
+		all.Wait()
+	})
+}
+
 func TestResume(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		ann, content := w.person(1), w.content(2*mib-fileframe.HeaderSize)

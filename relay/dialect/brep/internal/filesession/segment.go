@@ -1,10 +1,12 @@
 package filesession
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/budget"
 	"github.com/sotto-relay/sotto/internal/wire/fileframe"
 	"github.com/sotto-relay/sotto/relay"
 )
@@ -71,9 +73,9 @@ func (s *Session) store(r *request) error {
 	if err := s.call(func(ctx context.Context) error { return s.files.Reserve(ctx, r.file, r.Offset+int64(r.Length)) }); err != nil {
 		return err
 	}
-	hold, err := s.files.Uploads.Hold(g.ctx, s.conn.Source(), nil, r.Length)
+	hold, err := s.holdMemory(g, r.Length)
 	if err != nil {
-		return errAbandoned
+		return err
 	}
 	defer hold.Release()
 	buffer := make([]byte, 0, r.Length)
@@ -81,14 +83,39 @@ func (s *Session) store(r *request) error {
 	g.data = buffer
 	g.mu.Unlock()
 	s.answer(r.id, fileframe.Reply{})
+	began := time.Now()
 	if err := s.awaitData(g); err != nil {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.firstSlow, s.lastSlow = cmp.Or(s.firstSlow, time.Now()), time.Now()
 		return err
 	}
 	data := g.received()
 	if len(data) < r.Length {
 		return errAbandoned
 	}
+	if time.Since(began) <= time.Duration(r.Length)*progressInterval/minProgress {
+		s.mu.Lock()
+		s.firstSlow, s.lastSlow = time.Time{}, time.Time{}
+		s.mu.Unlock()
+	}
 	return s.call(func(ctx context.Context) error { return s.files.Write(ctx, r.file, r.Offset, data) })
+}
+
+// holdMemory reserves the memory for a segment. Waiting for it displaces slow segments, so slow sessions that
+// waited would displace each other forever. For as long again as it has been slow, a session takes only what is free.
+func (s *Session) holdMemory(g *segment, size int) (hold budget.Hold, err error) {
+	s.mu.Lock()
+	yields := time.Since(s.lastSlow) < s.lastSlow.Sub(s.firstSlow)
+	s.mu.Unlock()
+	if yields {
+		if hold, err = s.files.Uploads.TryHold(s.conn.Source(), nil, size); err != nil {
+			return hold, errBusy
+		}
+	} else if hold, err = s.files.Uploads.Hold(g.ctx, s.conn.Source(), nil, size); err != nil {
+		return hold, errAbandoned
+	}
+	return hold, nil
 }
 
 // awaitData waits until a segment wants no more DATA, unless that comes too slowly.

@@ -49,6 +49,9 @@ type Session struct {
 
 	mu       sync.Mutex
 	requests map[[16]byte]*request
+
+	// When the first and the last segment were refused as too slow, since one arrived quickly enough.
+	firstSlow, lastSlow time.Time
 }
 
 // A request is a frame that has no last reply yet.
