@@ -177,8 +177,8 @@ func (c *conn) store(ctx context.Context, r *fileframe.Request, data []byte) err
 	})
 	defer c.forget(k)
 	defer c.up.update(func(w *window) {
-		for _, p := range pieces {
-			w.inFlight -= p.size
+		for _, p := range pieces { // these get no replies, from which the window could learn that it is too large
+			w.inFlight, w.size = w.inFlight-p.size, minWindow
 		}
 		w.requests, pieces = w.requests-1, nil
 	})

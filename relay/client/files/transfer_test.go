@@ -174,6 +174,20 @@ func TestSlowUploadsDoNotDisplaceEachOtherForever(t *testing.T) {
 	})
 }
 
+// The window then holds minutes of DATA, so the relay gives up on segments whose DATA waits behind that.
+func TestUploadSurvivesALinkThatTurnsSlow(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		ann, link := w.person(1), relaytest.Faults{Bandwidth: 8 * mib, Delay: 50 * time.Millisecond, Buffer: 4 * mib}
+		ann.network.Set(link, link)
+		link.Bandwidth = 4000
+		time.AfterFunc(900*time.Millisecond, func() { ann.network.Set(link, link) })
+		ctx, cancel := context.WithTimeout(w.Context(), 2*time.Hour)
+		defer cancel()
+		_, err := Put(ctx, ann.Client, bytes.NewReader(w.content(8*mib)), nil)
+		assert.NoError(w, err)
+	})
+}
+
 func TestResume(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		ann, content := w.person(1), w.content(2*mib-fileframe.HeaderSize)
