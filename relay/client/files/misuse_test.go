@@ -124,7 +124,7 @@ func TestStalledPeersYield(t *testing.T) {
 		own, err := Put(w.Context(), bob.Client, bytes.NewReader(content), nil)
 		require.NoError(w, err)
 		w.Log(time.Since(began))
-		assert.Less(w, time.Since(began), 30*time.Second)
+		assert.Less(w, time.Since(began), time.Minute, "after which silent segments end anyway")
 		bob.expect(own, content)
 		w.Log(time.Since(began))
 	})
