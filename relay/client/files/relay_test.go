@@ -338,3 +338,26 @@ func TestCluster(t *testing.T) {
 		elsewhere.put(content)
 	})
 }
+
+func TestShareHoldsAcrossNodes(t *testing.T) {
+	inWorld(t, func(w *world) {
+		db := clustertest.New()
+		w.limits.FileStoreBytes = 9 * mib
+		w.configure = func(s *relay.Server) { s.Cluster = db.Node() }
+	}, func(w *world) {
+		var atNodes []*person
+		for range 4 {
+			w.start()
+			p := w.person(1)
+			p.put(nil) // the node has now counted the files
+			atNodes = append(atNodes, p)
+		}
+		stored := 0
+		for _, p := range atNodes {
+			for _, err := p.tryPut(make([]byte, 100_000)); err == nil; _, err = p.tryPut(make([]byte, 100_000)) {
+				stored += 100_000
+			}
+		}
+		assert.InDelta(w, 3*mib, stored, mib/2)
+	})
+}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/blob"
+	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/wire/fileframe"
 )
 
@@ -50,12 +51,18 @@ func newCleaner(records *table, failed func(error)) *cleaner {
 	return c
 }
 
-// awaitCount returns when the records have been counted at least once.
-func (c *cleaner) awaitCount(ctx context.Context) error {
-	if c.counted.Load() {
+// awaitCount returns when the count is recent enough for a source to add more bytes. Other nodes of a cluster may have
+// admitted the same source meanwhile, so each adds only a small part of the room before it counts again.
+func (c *cleaner) awaitCount(ctx context.Context, source Source, more int64) error {
+	config, ledger := c.records.config, &c.records.ledger
+	_, shared := config.State.(inbox.SharedState)
+	isDue := func() bool {
+		return !c.counted.Load() || shared && source != Source{} && ledger.addedRecently(source)+more > config.room(ledger.total().Bytes).limit/64
+	}
+	if !isDue() {
 		return nil
 	}
-	return c.count(ctx, func() bool { return !c.counted.Load() })
+	return c.count(ctx, isDue)
 }
 
 // count counts the records if that is due, and queues the files that need cleaning.
@@ -78,8 +85,8 @@ func (c *cleaner) count(ctx context.Context, isDue func() bool) error {
 	})
 	if err == nil {
 		c.nextCount = began.Add(100 * time.Since(began))
-		c.counted.Store(true)
 	}
+	c.counted.Store(err == nil)
 	c.add(due...)
 	return err
 }

@@ -92,7 +92,7 @@ func (k *Keeper) Create(ctx context.Context, id fileframe.ID, source Source, siz
 	if err := k.config.checkSize(size); err != nil {
 		return err
 	}
-	if err := k.cleaner.awaitCount(ctx); err != nil {
+	if err := k.cleaner.awaitCount(ctx, source, size); err != nil {
 		return err
 	}
 	folder, err := k.records.folder(ctx)
@@ -119,13 +119,14 @@ func (k *Keeper) Reserve(ctx context.Context, id fileframe.ID, size int64) error
 	}
 	expires := time.Now().Add(abandonAfter)
 	covers := func(r record) bool { return size <= r.size && r.expires > expires.Add(-renewAfter).Unix() }
-	if r, err := k.records.get(ctx, id); err != nil || r.is(uploading) && covers(r) {
+	old, err := k.records.get(ctx, id)
+	if err != nil || old.is(uploading) && covers(old) {
 		return err
 	}
-	if err := k.cleaner.awaitCount(ctx); err != nil {
+	if err := k.cleaner.awaitCount(ctx, old.source, size-old.size); err != nil {
 		return err
 	}
-	_, err := k.records.update(ctx, id, func(r *record) error {
+	_, err = k.records.update(ctx, id, func(r *record) error {
 		if !r.is(uploading) || covers(*r) {
 			return checkUploading(*r)
 		}
@@ -327,7 +328,7 @@ func (k *Keeper) EraseSource(ctx context.Context, source Source) (n int, err err
 // Totals returns the usage of all files, and their limit in bytes. In a cluster, what other nodes have
 // changed shows after the next pass.
 func (k *Keeper) Totals(ctx context.Context) (total Usage, limit int64, err error) {
-	err = k.cleaner.awaitCount(ctx)
+	err = k.cleaner.awaitCount(ctx, Source{}, 0)
 	total = k.records.ledger.total()
 	left, _ := k.config.room(total.Bytes).left(total.Bytes, 0)
 	return total, total.Bytes + left, err

@@ -42,7 +42,7 @@ func (t *tally) add(source Source, change Usage) {
 type ledger struct {
 	mu      sync.Mutex
 	current tally
-	recent  *tally // what has been added while a count is in progress, or nil
+	recent  tally // what has been added since the last count began
 }
 
 // change applies a change if check, which may be nil, accepts the present usage of all files and of the source.
@@ -54,7 +54,7 @@ func (l *ledger) change(source Source, change Usage, check func(total, own int64
 			return err
 		}
 	}
-	if l.current.add(source, change); l.recent != nil && change.Bytes > 0 {
+	if l.current.add(source, change); change.Bytes > 0 {
 		l.recent.add(source, change)
 	}
 	return nil
@@ -64,7 +64,7 @@ func (l *ledger) change(source Source, change Usage, check func(total, own int64
 // twice until the next time. Its calls must not overlap.
 func (l *ledger) recount(count func(*tally) error) error {
 	l.mu.Lock()
-	l.recent = new(tally)
+	l.recent = tally{}
 	l.mu.Unlock()
 	var counted tally
 	err := count(&counted)
@@ -77,8 +77,14 @@ func (l *ledger) recount(count func(*tally) error) error {
 		}
 		l.current = tally{total, counted.sources}
 	}
-	l.recent = nil
 	return err
+}
+
+// addedRecently returns the bytes that a source has added at this node since the last count began.
+func (l *ledger) addedRecently(source Source) int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.recent.sources[source].Bytes
 }
 
 func (l *ledger) total() Usage {

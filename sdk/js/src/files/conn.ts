@@ -128,7 +128,7 @@ export class Conn {
       }
     };
     return this.segments.run(signal, () => this.call(signal, send).finally(() => {
-      for (const piece of pieces.splice(0)) this.up.inFlight -= piece.size;
+      for (const piece of pieces.splice(0)) this.up.unanswered(piece.size);
       this.dataRoom.admit();
     }));
   }

@@ -22,6 +22,12 @@ export class Window {
     this.inFlight -= n;
   }
 
+  /** Accounts for DATA that will get no reply, from which the window could have learned that it is too large. */
+  unanswered(n: number): void {
+    this.inFlight -= n;
+    this.size = minWindow;
+  }
+
   get hasRoom(): boolean {
     return this.inFlight < this.size;
   }
