@@ -27,6 +27,6 @@ func (s *Server) buildFiles() {
 			Store: s.Files, State: s.State, Tasks: s.tasks, Log: s.log,
 			FileBytes: s.limits.FileBytes, StoreBytes: max(s.limits.FileStoreBytes, 0), TTL: s.limits.FileTTL,
 		}),
-		Uploads: pool(4), Downloads: pool(8), Requests: pool(16),
+		Uploads: pool(4), SlowUploads: pool(4), Downloads: pool(8), Requests: pool(16),
 	}
 }

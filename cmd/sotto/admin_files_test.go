@@ -65,6 +65,7 @@ func TestAdminFiles(t *testing.T) {
 	}
 	backup := t.TempDir()
 	assert.Contains(t, o.output("backup", backup), "the backup is complete")
+	assert.Contains(t, sotto(t, "inbox", "check", backup).out, "stored files are not checked")
 
 	link := "https://relay.example/file/#" + refs[0].String()
 	cut := o.run("files", "erase", link[:100])
@@ -73,6 +74,7 @@ func TestAdminFiles(t *testing.T) {
 	erased := o.run("files", "erase", link)
 	assert.Equal(t, "1 files deleted\n", erased.out)
 	assert.Regexp(t, "uploaded by source:[0-9a-f]{16}", erased.errOut)
+	assert.EqualValues(t, 0, o.object("files", "erase", link)["deleted"])
 	_, err = files.Open(t.Context(), c, refs[0])
 	assert.ErrorIs(t, err, files.ErrNotFound)
 	assert.Equal(t, "ok", filesCheck().Status)

@@ -48,6 +48,7 @@ func simulateFiles(t *testing.T, test func(t *testing.T, ann, bob *user, segment
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
 		srv := &relay.Server{Inbox: inbox.NewMemory(nil), Files: blob.NewDir(dir), Logger: slog.New(slog.DiscardHandler)}
+		srv.Limits.TransitBytes = 8 << 20 // for one slow upload at a time
 		t.Cleanup(func() {
 			_ = srv.Close()
 			time.Sleep(time.Minute) // for connections that linger
@@ -161,6 +162,17 @@ func TestLinkWaitsForSlowPeopleButNotForRelay(t *testing.T) {
 		bob.succeeds("get", printed.Link, "--yes")
 		bob.has("stdin", data)
 		assert.Equal(t, []string{"stdin"}, bob.files())
+	})
+}
+
+func TestUploadWaitsForItsTurn(t *testing.T) {
+	simulateFiles(t, func(t *testing.T, ann, bob *user, _ func() int) {
+		path, _ := large(t, 1<<20)
+		ann.net.Set(relaytest.Faults{Bandwidth: 16_000}, relaytest.Faults{})
+		bob.net.Set(relaytest.Faults{Bandwidth: 16_000}, relaytest.Faults{})
+		first, second := ann.start("", "share", "--link", path, "--timeout", "20s"), bob.start("", "share", "--link", path, "--timeout", "20s")
+		first.exits(0)
+		second.exits(0)
 	})
 }
 

@@ -75,6 +75,7 @@ func (a *Admin) EraseFiles(ctx context.Context, what string) (erased ErasedFiles
 		return erased, err
 	}
 	var source filestore.Source
+	var again bool
 	if strings.HasPrefix(what, sourcePrefix) {
 		if what, err = a.parseHolder(what); err != nil {
 			return erased, err
@@ -85,9 +86,9 @@ func (a *Admin) EraseFiles(ctx context.Context, what string) (erased ErasedFiles
 		}
 	} else if id, notHex := hex.DecodeString(what); notHex != nil || len(id) != len(fileframe.ID{}) {
 		return erased, errors.New("expected the 32 hexadecimal digits of a file's id, or source: and an address")
-	} else if source, err = keeper.Erase(ctx, fileframe.ID(id)); errors.Is(err, filestore.ErrNotFound) {
+	} else if source, again, err = keeper.Erase(ctx, fileframe.ID(id)); errors.Is(err, filestore.ErrNotFound) {
 		return erased, errors.New("the relay does not have this file; it has expired, or is stored at another relay")
-	} else if err == nil {
+	} else if err == nil && !again {
 		erased.Files = 1
 	}
 	if source != (filestore.Source{}) {

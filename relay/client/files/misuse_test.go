@@ -123,10 +123,8 @@ func TestStalledPeersYield(t *testing.T) {
 		bob, began := w.person(9), time.Now()
 		own, err := Put(w.Context(), bob.Client, bytes.NewReader(content), nil)
 		require.NoError(w, err)
-		w.Log(time.Since(began))
-		assert.Less(w, time.Since(began), time.Minute, "after which silent segments end anyway")
+		assert.Less(w, time.Since(began), 30*time.Second)
 		bob.expect(own, content)
-		w.Log(time.Since(began))
 	})
 }
 

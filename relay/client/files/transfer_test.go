@@ -119,7 +119,6 @@ func TestTransfersLeaveRoomOnASlowLink(t *testing.T) {
 				time.Sleep(100 * time.Millisecond)
 			}
 			usage := float64(files*size) / bandwidth / (<-took).Seconds()
-			w.Log(name, slowest, usage)
 			assert.Less(w, slowest, 900*time.Millisecond, name)
 			assert.Greater(w, usage, 0.8, name)
 		}
@@ -133,11 +132,9 @@ func TestTransfersFillALongLink(t *testing.T) {
 		ann.network.Set(link, link)
 		began := time.Now()
 		ref := ann.put(content)
-		w.Log(time.Since(began))
 		assert.Less(w, time.Since(began), 5*time.Second)
 		began = time.Now()
 		ann.expect(ref, content)
-		w.Log(time.Since(began))
 		assert.Less(w, time.Since(began), 5*time.Second)
 	})
 }
@@ -324,4 +321,28 @@ func FuzzHeader(f *testing.F) {
 		used := 3 + len(name) + len(mediaType)
 		assert.Equal(t, header[:used], again[:used])
 	})
+}
+
+func TestSlowUploadsDoNotHoldUpOthers(t *testing.T) {
+	for name, hostOf := range map[string]func(int) byte{"one address": func(int) byte { return 1 }, "many": func(i int) byte { return byte(1 + i) }} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(w *world) { w.limits.TransitBytes = 16 * mib }, func(w *world) {
+				content, slow := w.content(mib-fileframe.HeaderSize), relaytest.Faults{Bandwidth: 16_000}
+				var uploads sync.WaitGroup
+				for i := range 10 {
+					p := w.person(hostOf(i))
+					p.network.Set(slow, slow)
+					uploads.Go(func() { p.put(content) })
+				}
+				time.Sleep(15 * time.Second)
+				fast, phone, began := w.person(1), w.person(1), time.Now()
+				fast.put(content)
+				assert.Less(w, time.Since(began), time.Second)
+				phone.network.Set(slow, slow)
+				phone.put(content[:80_000])
+				assert.Less(w, time.Since(began), 10*time.Second)
+				uploads.Wait()
+			})
+		})
+	}
 }

@@ -275,37 +275,34 @@ func (k *Keeper) Read(ctx context.Context, id fileframe.ID, offset int64, buf []
 }
 
 // Erase makes a file unreadable, frees its quota, and returns its source. Its segments are deleted in the
-// background. Erasing it again is no error, but erasing a file that is unknown or has expired is.
-func (k *Keeper) Erase(ctx context.Context, id fileframe.ID) (Source, error) {
-	r, err := k.markErased(ctx, id)
-	if errors.Is(err, inbox.ErrStorageFull) {
-		// The disk has no room even for the record, so the segments go first. The State notices that with a delay.
-		if err := k.cleaner.deleteSegments(ctx, r.folderOf(id), func(blob.Segment) bool { return true }); err != nil {
-			return r.source, err
-		}
-		for tries := 10; tries > 0 && errors.Is(err, inbox.ErrStorageFull); tries-- {
-			time.Sleep(100 * time.Millisecond)
-			r, err = k.markErased(ctx, id)
-		}
-	}
-	if err == nil && r.needsCleaning() {
-		k.cleaner.add(id)
-	}
-	return r.source, err
-}
-
-func (k *Keeper) markErased(ctx context.Context, id fileframe.ID) (record, error) {
-	return k.records.update(ctx, id, func(r *record) error {
-		switch {
+// background. If it was erased before, again is true. Erasing a file that is unknown or has expired is an error.
+func (k *Keeper) Erase(ctx context.Context, id fileframe.ID) (_ Source, again bool, err error) {
+	mark := func(r *record) error {
+		switch again = r.is(erased); {
 		case r.is(uploading): // it has no reference yet, so its id need not stay taken
 			r.stage, r.expires = erased, 0
-		case r.is(complete), r.is(erased):
+		case r.is(complete), again:
 			r.stage = erased
 		default:
 			return ErrNotFound
 		}
 		return nil
-	})
+	}
+	r, err := k.records.update(ctx, id, mark)
+	if errors.Is(err, inbox.ErrStorageFull) {
+		// The disk has no room even for the record, so the segments go first. The State notices that with a delay.
+		if err := k.cleaner.deleteSegments(ctx, r.folderOf(id), func(blob.Segment) bool { return true }); err != nil {
+			return r.source, false, err
+		}
+		for tries := 10; tries > 0 && errors.Is(err, inbox.ErrStorageFull); tries-- {
+			time.Sleep(100 * time.Millisecond)
+			r, err = k.records.update(ctx, id, mark)
+		}
+	}
+	if err == nil && r.needsCleaning() {
+		k.cleaner.add(id)
+	}
+	return r.source, again, err
 }
 
 // EraseSource erases the files of a source, and returns how many it has erased.
@@ -316,7 +313,7 @@ func (k *Keeper) EraseSource(ctx context.Context, source Source) (n int, err err
 		}
 		if id, r, err := decodeItem(item); err != nil || r.source != source || r.isGone() {
 			continue
-		} else if _, err := k.Erase(ctx, id); err == nil {
+		} else if _, _, err := k.Erase(ctx, id); err == nil {
 			n++
 		} else if err != ErrNotFound {
 			return n, err

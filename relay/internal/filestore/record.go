@@ -70,8 +70,8 @@ func (r record) needsCleaning() bool {
 	return r.stage != absent && r.isGone() && !(r.is(erased) && r.size == 0)
 }
 
-// recordCost stands for a file's record, directory and last block. It also bounds the number of files.
-const recordCost = 16 << 10
+// These bound the number of records. The first also stands for a file's directory and its last block.
+const recordCost, erasedCost = 16 << 10, 1 << 10
 
 // usage returns what the file counts against the quotas. Segments that are being deleted do not count.
 func (r record) usage() Usage {
@@ -79,7 +79,7 @@ func (r record) usage() Usage {
 	case absent:
 		return Usage{}
 	case erased:
-		return Usage{Bytes: recordCost}
+		return Usage{Bytes: erasedCost}
 	}
 	return Usage{Files: 1, Bytes: recordCost + r.size}
 }

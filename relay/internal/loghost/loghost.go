@@ -58,7 +58,7 @@ type Files struct {
 
 	// The parts of the transit budget for segments that are being received or stored, for replies that are being
 	// loaded or wait for their connections, and for the requests themselves. Logs do not use these, so a slow blob store cannot delay them.
-	Uploads, Downloads, Requests *budget.Pool
+	Uploads, SlowUploads, Downloads, Requests *budget.Pool
 }
 
 // A Shortage counts the effects of a limit.

@@ -51,6 +51,16 @@ func (w *Watchdog) Allow(limit time.Duration) {
 	w.limit, w.waited, w.retries = limit, 0, 0
 }
 
+// Answered records that the relay is alive, although it has not completed the step. That does not count once the
+// step has lost too many connections.
+func (w *Watchdog) Answered() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.retries <= maxRetries {
+		w.waited = 0
+	}
+}
+
 // run cancels ctx when the time is used up. It returns when ctx is done.
 func (w *Watchdog) run(ctx context.Context, cancel context.CancelCauseFunc) {
 	for NextPoll(ctx) {

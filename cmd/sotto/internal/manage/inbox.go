@@ -113,13 +113,17 @@ func (s *Store) Check(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	text := fmt.Sprintf("%d messages of %d bytes and %d values are intact", c.Messages, c.Bytes, c.Values)
+	if serve.LocalFiles(s.Data) != "" {
+		text += "; the contents of stored files are not checked, since only their readers can verify them"
+	}
 	err = s.print(struct {
 		Messages int      `json:"messages"`
 		Bytes    int64    `json:"bytes"`
 		Values   int      `json:"values"`
 		Damaged  []string `json:"damaged,omitempty"`
 	}{c.Messages, c.Bytes, c.Values, c.Damaged},
-		strings.Join(append([]string{fmt.Sprintf("%d messages of %d bytes and %d values are intact", c.Messages, c.Bytes, c.Values)}, c.Damaged...), "\n"))
+		strings.Join(append([]string{text}, c.Damaged...), "\n"))
 	if err == nil && len(c.Damaged) > 0 {
 		err = errors.New("the store is damaged: restore a backup, or start serve with --quarantine")
 	}

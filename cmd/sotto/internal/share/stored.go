@@ -40,6 +40,24 @@ func runStored(ctx context.Context, o *meet.Options, do func(context.Context, *c
 	})
 }
 
+// awaitTurns keeps --timeout from ending a transfer that waits for its turn at a relay that still answers.
+func awaitTurns(ctx context.Context, o *meet.Options, c *client.Client) (stop func()) {
+	ctx, stop = context.WithCancel(ctx)
+	go func() {
+		for {
+			select {
+			case <-time.After(o.Timeout / 4):
+			case <-ctx.Done():
+				return
+			}
+			if _, err := c.Capabilities(ctx); err == nil {
+				o.Watchdog.Answered()
+			}
+		}
+	}()
+	return stop
+}
+
 type readerFunc func([]byte) (int, error)
 
 func (f readerFunc) Read(b []byte) (int, error) { return f(b) }

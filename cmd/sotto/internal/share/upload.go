@@ -87,6 +87,7 @@ func (u *uploader) put(ctx context.Context, c *client.Client) (files.Ref, error)
 	defer r.Close()
 	defer context.AfterFunc(ctx, func() { w.CloseWithError(ctx.Err()) })() // a read of standard input cannot be interrupted
 	go func() { w.CloseWithError(u.produce(ctx, w, options.Type == archiveType)) }()
+	defer awaitTurns(ctx, u.Options, c)()
 	l := &link{ctx: ctx}
 	stop := startMeter(u.Options, c, l, &u.offer, func(int64) {})
 	ref, err := files.Put(ctx, c, estimated{watched(u.Options, l, r, untimed, u.Timeout), atLeast}, options)

@@ -1,7 +1,6 @@
 package filesession
 
 import (
-	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -11,11 +10,13 @@ import (
 	"github.com/sotto-relay/sotto/relay"
 )
 
-// While others wait for its memory, a segment must grow by minProgress in each progressInterval.
+// A segment that would take longer than quickTime to arrive is slow. It has its memory in a pool of its own, so
+// that quick ones never wait for it.
 const (
-	minProgress      = 16 << 10
-	progressInterval = 5 * time.Second
-	maxSilence       = time.Minute
+	quickTime   = 8 * time.Second
+	judgeEvery  = 2 * time.Second
+	underWay    = 16 << 10 // an allowance for the DATA that has partly arrived
+	minProgress = 32 << 10 // in each minute
 )
 
 var (
@@ -73,9 +74,14 @@ func (s *Session) store(r *request) error {
 	if err := s.call(func(ctx context.Context) error { return s.files.Reserve(ctx, r.file, r.Offset+int64(r.Length)) }); err != nil {
 		return err
 	}
-	hold, err := s.holdMemory(g, r.Length)
+	slowAbove := s.slowAbove.Load()
+	slow, pool := slowAbove > 0 && int64(r.Length) >= slowAbove, s.files.Uploads
+	if slow {
+		pool = s.files.SlowUploads
+	}
+	hold, err := pool.Hold(g.ctx, s.conn.Source(), nil, r.Length)
 	if err != nil {
-		return err
+		return errAbandoned
 	}
 	defer hold.Release()
 	buffer := make([]byte, 0, r.Length)
@@ -83,58 +89,44 @@ func (s *Session) store(r *request) error {
 	g.data = buffer
 	g.mu.Unlock()
 	s.answer(r.id, fileframe.Reply{})
-	began := time.Now()
-	if err := s.awaitData(g); err != nil {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.firstSlow, s.lastSlow = cmp.Or(s.firstSlow, time.Now()), time.Now()
+	if err := s.awaitData(g, &hold, slow); err != nil {
 		return err
 	}
 	data := g.received()
 	if len(data) < r.Length {
 		return errAbandoned
 	}
-	if time.Since(began) <= time.Duration(r.Length)*progressInterval/minProgress {
-		s.mu.Lock()
-		s.firstSlow, s.lastSlow = time.Time{}, time.Time{}
-		s.mu.Unlock()
-	}
 	return s.call(func(ctx context.Context) error { return s.files.Write(ctx, r.file, r.Offset, data) })
 }
 
-// holdMemory reserves the memory for a segment. Waiting for it displaces slow segments, so slow sessions that
-// waited would displace each other forever. For as long again as it has been slow, a session takes only what is free.
-func (s *Session) holdMemory(g *segment, size int) (hold budget.Hold, err error) {
-	s.mu.Lock()
-	yields := time.Since(s.lastSlow) < s.lastSlow.Sub(s.firstSlow)
-	s.mu.Unlock()
-	if yields {
-		if hold, err = s.files.Uploads.TryHold(s.conn.Source(), nil, size); err != nil {
-			return hold, errBusy
-		}
-	} else if hold, err = s.files.Uploads.Hold(g.ctx, s.conn.Source(), nil, size); err != nil {
-		return hold, errAbandoned
-	}
-	return hold, nil
-}
-
-// awaitData waits until a segment wants no more DATA, unless that comes too slowly.
-func (s *Session) awaitData(g *segment) error {
-	ticker := time.NewTicker(progressInterval)
+// awaitData waits until a segment wants no more DATA. If it turns out to be slow, it moves its hold to the pool for those.
+func (s *Session) awaitData(g *segment, hold *budget.Hold, slow bool) error {
+	ticker := time.NewTicker(judgeEvery)
 	defer ticker.Stop()
-	for before, grown := 0, time.Now(); ; {
+	began := time.Now()
+	for checked, sizeThen := began, 0; ; {
 		select {
 		case <-g.ctx.Done():
+			if slow && time.Since(began) <= quickTime {
+				s.slowAbove.Store(0)
+			}
 			return nil
 		case <-ticker.C:
 		}
 		size := len(g.received())
-		if size > before {
-			grown = time.Now()
+		if inQuickTime := int64(size+underWay) * int64(quickTime) / int64(time.Since(began)); !slow && inQuickTime < int64(hold.Size()) {
+			s.slowAbove.Store(inQuickTime + 1)
+			moved, err := s.files.SlowUploads.TryHold(s.conn.Source(), nil, hold.Size())
+			if err != nil {
+				return errSlow // when it is repeated, it waits for its turn there
+			}
+			hold.Release()
+			*hold, slow = moved, true
 		}
-		if time.Since(grown) >= maxSilence || size-before < minProgress && s.files.Uploads.Wanted(s.conn.Source()) {
+		if size >= sizeThen+minProgress {
+			checked, sizeThen = time.Now(), size
+		} else if time.Since(checked) >= time.Minute {
 			return errSlow
 		}
-		before = size
 	}
 }

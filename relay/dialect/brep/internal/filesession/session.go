@@ -8,6 +8,7 @@ import (
 	"errors"
 	"math"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/sotto-relay/sotto/blob"
@@ -47,11 +48,10 @@ type Session struct {
 	source filestore.Source
 	loads  chan struct{} // a semaphore
 
+	slowAbove atomic.Int64 // the length from which segments are expected to be slow, or zero
+
 	mu       sync.Mutex
 	requests map[[16]byte]*request
-
-	// When the first and the last segment were refused as too slow, since one arrived quickly enough.
-	firstSlow, lastSlow time.Time
 }
 
 // A request is a frame that has no last reply yet.
@@ -161,7 +161,7 @@ func (s *Session) serve(r *request) {
 		})
 	case fileframe.Erase:
 		err = s.call(func(ctx context.Context) error {
-			_, err := s.files.Erase(ctx, r.file)
+			_, _, err := s.files.Erase(ctx, r.file)
 			return err
 		})
 	case fileframe.Read:
