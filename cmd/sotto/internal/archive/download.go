@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"io"
 	"os"
 	"path/filepath"
 )
@@ -30,6 +31,20 @@ func (s *Stage) OpenDownload(names [][]byte, leftovers []*Leftover) (*os.File, e
 		}
 	}
 	return root.OpenFile(file, os.O_RDWR|os.O_CREATE, 0o666)
+}
+
+// WriterAt returns a writer that continues a download at an offset, and leaves little for the final sync.
+func WriterAt(download *os.File, offset int64) io.Writer {
+	return &downloadWriter{outFile{file: download, offset: offset, flushed: offset}}
+}
+
+type downloadWriter struct{ outFile }
+
+func (w *downloadWriter) Write(b []byte) (int, error) {
+	if err := w.write(b); err != nil {
+		return 0, err
+	}
+	return len(b), nil
 }
 
 // AddDownload makes the download, which must have been synced, an entry at the top of the tree.

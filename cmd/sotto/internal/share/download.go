@@ -168,7 +168,7 @@ func (d *downloader) resume(l *link, f *os.File) (resumed bool, err error) {
 		return false, err
 	}
 	l.done.Store(used)
-	return used > 0, d.copyTo(l, io.NewOffsetWriter(f, used))
+	return used > 0, d.copyTo(l, archive.WriterAt(f, used))
 }
 
 // fromStart reads f until ctx ends.
