@@ -30,7 +30,7 @@ type Store interface {
 	Put(ctx context.Context, name string, data []byte) error
 
 	// Get fills buf, which is not empty, with the bytes of a segment from offset on. If the segment
-	// ends earlier, the error wraps io.ErrUnexpectedEOF.
+	// ends earlier, and only then, the error wraps io.ErrUnexpectedEOF.
 	Get(ctx context.Context, name string, offset int64, buf []byte) error
 
 	// List yields the segments whose names begin with folder and a slash, in any order. Those that are put or

@@ -18,9 +18,7 @@ func (s *Server) buildFiles() {
 		return
 	}
 	pool := func(divisor int64) *budget.Pool {
-		return s.transit.NewPool(budget.PoolOptions{
-			Limit: s.limits.TransitBytes / divisor, LimitSources: s.logs.LimitSources, OnWait: func() { s.limited("", "TransitBytes") },
-		})
+		return s.transit.NewPool(budget.PoolOptions{Limit: s.limits.TransitBytes / divisor, LimitSources: s.logs.LimitSources})
 	}
 	s.logs.Files = &loghost.Files{
 		Keeper: filestore.New(filestore.Config{

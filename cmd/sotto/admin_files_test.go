@@ -6,7 +6,9 @@ import (
 	"bytes"
 	"io"
 	"io/fs"
+	"log/slog"
 	"net/http"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -23,7 +25,7 @@ import (
 )
 
 func fileClient(t *testing.T, url string) *client.Client {
-	c, err := dial.Connect(t.Context(), url, testenv.Identity(t), nil)
+	c, err := dial.Connect(t.Context(), url, testenv.Identity(t), &dial.Options{Configure: func(c *client.Config) { c.Logger = slog.New(slog.DiscardHandler) }})
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = c.Close() })
 	return c
@@ -65,7 +67,7 @@ func TestAdminFiles(t *testing.T) {
 	}
 	backup := t.TempDir()
 	assert.Contains(t, o.output("backup", backup), "the backup is complete")
-	assert.Contains(t, sotto(t, "inbox", "check", backup).out, "stored files are not checked")
+	assert.Contains(t, sotto(t, "inbox", "check", backup).out, "3 of 3 stored files are complete")
 
 	link := "https://relay.example/file/#" + refs[0].String()
 	cut := o.run("files", "erase", link[:100])
@@ -88,6 +90,26 @@ func TestAdminFiles(t *testing.T) {
 	restored, err := io.ReadAll(f)
 	require.NoError(t, err)
 	assert.True(t, bytes.Equal(content, restored))
+}
+
+func TestCheckFindsIncompleteFiles(t *testing.T) {
+	t.Parallel()
+	o, backup := newOperator(t), t.TempDir()
+	c := fileClient(t, runRelay(t, "--admin", o.socket, "--data", t.TempDir()).url)
+	ref, err := files.Put(t.Context(), c, strings.NewReader("hello"), nil)
+	require.NoError(t, err)
+	o.output("backup", backup)
+	segments, _ := filepath.Glob(filepath.Join(backup, "store", "files", "*", "*", "0"))
+	require.Len(t, segments, 1)
+	require.NoError(t, os.Truncate(segments[0], 100)) // and the relay's, which is the same file
+	_, err = files.Open(t.Context(), c, ref)
+	assert.ErrorContains(t, err, "has lost a part")
+	checked := sotto(t, "inbox", "check", backup)
+	assert.Contains(t, checked.out, "0 of 1 stored files")
+	assert.NotZero(t, checked.code)
+
+	require.NoError(t, os.RemoveAll(filepath.Join(backup, "store", "files")))
+	assert.Contains(t, sotto(t, "inbox", "check", backup).out, "1 stored files are not in this directory")
 }
 
 func TestFilesFlagIsChecked(t *testing.T) {

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sotto-relay/sotto/blob"
+	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/wire/fileframe"
 	"github.com/sotto-relay/sotto/relay/internal/filestore"
 	"github.com/sotto-relay/sotto/relay/internal/loghost"
@@ -59,6 +61,12 @@ func (a *Admin) Files(ctx context.Context, n int) (FileList, error) {
 	}
 	slices.SortFunc(sources, func(x, y FileSource) int { return cmp.Or(cmp.Compare(y.Bytes, x.Bytes), cmp.Compare(x.ID, y.ID)) })
 	return FileList{total.Files, total.Bytes, room, first(sources, n), len(sources)}, err
+}
+
+// CheckFiles counts the stored files that have all of their segments with the right sizes, and those that do not,
+// in the stores of a relay that is not running. Only a file's readers can verify its bytes.
+func CheckFiles(ctx context.Context, state inbox.State, files blob.Store) (whole, damaged int, err error) {
+	return filestore.Check(ctx, state, files)
 }
 
 // ErasedFiles is the result of [Admin.EraseFiles].

@@ -50,7 +50,7 @@ var allowed = []struct {
 	{[]string{"relay/dialect/brep"}, []string{"relay/internal/loghost", "relay/dialect/brep/internal/logstore"}},
 	{[]string{"relay/dialect/brep/internal/logstore"},
 		[]string{"relay", "frame", "inbox", "crypto", "relay/internal/loghost", "relay/internal/membership", "relay/internal/sendq"}},
-	{[]string{"relay", "relay/node", "relay/internal/filestore", "relay/dialect/brep/internal/filesession"}, []string{"blob"}},
+	{[]string{"relay", "relay/node", "relay/admin", "relay/internal/filestore", "relay/dialect/brep/internal/filesession"}, []string{"blob"}},
 	{[]string{"relay/internal/loghost", "relay/admin", "relay/dialect/brep/internal/filesession"}, []string{"relay/internal/filestore"}},
 	{[]string{"relay/dialect/brep"}, []string{"relay/dialect/brep/internal/filesession"}},
 	{[]string{"relay/dialect/brep/internal/filesession"},

@@ -7,6 +7,7 @@ package filestore
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"path"
@@ -192,7 +193,7 @@ func (k *Keeper) settling() (context.Context, context.CancelFunc) {
 func (k *Keeper) Finish(ctx context.Context, id fileframe.ID, size, ttl int64) (expires int64, err error) {
 	r, err := k.records.get(ctx, id)
 	if err == nil && r.is(uploading) {
-		err = k.checkSegments(ctx, r.folderOf(id), size)
+		err = checkSegments(ctx, k.config.Store, r.folderOf(id), size)
 	}
 	if err != nil {
 		return 0, err
@@ -223,9 +224,9 @@ func (k *Keeper) Finish(ctx context.Context, id fileframe.ID, size, ttl int64) (
 }
 
 // checkSegments verifies that a folder has all segments of a file of the given size, and no others.
-func (k *Keeper) checkSegments(ctx context.Context, folder string, size int64) error {
+func checkSegments(ctx context.Context, store blob.Store, folder string, size int64) error {
 	missing := size
-	for s, err := range k.config.Store.List(ctx, folder) {
+	for s, err := range store.List(ctx, folder) {
 		if err != nil {
 			return err
 		}
@@ -267,10 +268,7 @@ func (k *Keeper) Read(ctx context.Context, id fileframe.ID, offset int64, buf []
 	if r, again := k.records.get(ctx, id); again == nil && r.isGone() {
 		return ErrNotFound
 	}
-	if !errors.Is(err, blob.ErrNotFound) {
-		return err // it may be a cut connection to the store
-	}
-	k.Failed(err)
+	k.Failed(fmt.Errorf("the segment %s is missing or too short: %w", r.segmentAt(id, offset), err))
 	return errLost
 }
 

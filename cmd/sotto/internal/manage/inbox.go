@@ -10,6 +10,7 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/serve"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/inbox/disk"
+	"github.com/sotto-relay/sotto/relay/admin"
 )
 
 // Store holds the arguments of sotto inbox. Each subcommand is a method, to be passed to Run.
@@ -114,16 +115,29 @@ func (s *Store) Check(ctx context.Context) error {
 		return err
 	}
 	text := fmt.Sprintf("%d messages of %d bytes and %d values are intact", c.Messages, c.Bytes, c.Values)
-	if serve.LocalFiles(s.Data) != "" {
-		text += "; the contents of stored files are not checked, since only their readers can verify them"
+	var whole, damaged int
+	if len(c.Damaged) == 0 { // or the records may be unreadable
+		if whole, damaged, err = admin.CheckFiles(ctx, s.disk.State(), s.disk.Files()); err != nil {
+			return err
+		}
+	}
+	elsewhere := damaged > 0 && serve.LocalFiles(s.Data) == ""
+	if elsewhere {
+		text += fmt.Sprintf("\n%d stored files are not in this directory; they are lost unless the relay keeps them in the bucket of --files", damaged)
+	} else if whole+damaged > 0 {
+		text += fmt.Sprintf("\n%d of %d stored files are complete; only their readers can verify the bytes", whole, whole+damaged)
 	}
 	err = s.print(struct {
-		Messages int      `json:"messages"`
-		Bytes    int64    `json:"bytes"`
-		Values   int      `json:"values"`
-		Damaged  []string `json:"damaged,omitempty"`
-	}{c.Messages, c.Bytes, c.Values, c.Damaged},
-		strings.Join(append([]string{text}, c.Damaged...), "\n"))
+		Messages     int      `json:"messages"`
+		Bytes        int64    `json:"bytes"`
+		Values       int      `json:"values"`
+		Files        int      `json:"files,omitempty"`
+		MissingFiles int      `json:"missing_files,omitempty"`
+		Damaged      []string `json:"damaged,omitempty"`
+	}{c.Messages, c.Bytes, c.Values, whole, damaged, c.Damaged}, strings.Join(append([]string{text}, c.Damaged...), "\n"))
+	if err == nil && damaged > 0 && !elsewhere {
+		return errors.New("some stored files are incomplete, and cannot be read; restore them from a backup if they matter")
+	}
 	if err == nil && len(c.Damaged) > 0 {
 		err = errors.New("the store is damaged: restore a backup, or start serve with --quarantine")
 	}

@@ -79,7 +79,7 @@ func (s *Session) store(r *request) error {
 	if slow {
 		pool = s.files.SlowUploads
 	}
-	hold, err := pool.Hold(g.ctx, s.conn.Source(), nil, r.Length)
+	hold, err := s.hold(g.ctx, pool, r.Length)
 	if err != nil {
 		return errAbandoned
 	}

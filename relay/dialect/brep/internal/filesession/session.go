@@ -201,6 +201,12 @@ var limits = map[relay.Code]string{
 	relay.CodeTooLarge: "FileBytes", relay.CodeStorageFull: "FileStoreBytes", relay.CodeQuota: "FileSourceSpace",
 }
 
+// hold waits for memory. Transfers take turns all the time, so only a long wait is reported to the operator.
+func (s *Session) hold(ctx context.Context, pool *budget.Pool, size int) (budget.Hold, error) {
+	defer time.AfterFunc(5*time.Second, func() { s.conn.Limited("TransitBytes") }).Stop()
+	return pool.Hold(ctx, s.conn.Source(), nil, size)
+}
+
 // read answers a READ, unless it returns an error.
 func (s *Session) read(r *request) error {
 	ctx := s.conn.Context()
@@ -213,7 +219,7 @@ func (s *Session) read(r *request) error {
 	if !s.conn.WaitForRoom() {
 		return ctx.Err()
 	}
-	hold, err := s.files.Downloads.Hold(ctx, s.conn.Source(), nil, r.Length)
+	hold, err := s.hold(ctx, s.files.Downloads, r.Length)
 	if err != nil {
 		return err
 	}
