@@ -96,11 +96,12 @@ func (s *session) linkedServers(n frame.NodeInfo) frame.NodeInfo {
 	if s.dialect.Mesh == nil {
 		return n
 	}
-	if s.unwatch != nil {
-		s.unwatch()
+	parts := s.parts()
+	if parts.unwatch != nil {
+		parts.unwatch()
 	}
 	var linked []frame.ServerInfo
-	linked, s.unwatch = s.dialect.Mesh.Servers(func(address string) {
+	linked, parts.unwatch = s.dialect.Mesh.Servers(func(address string) {
 		_ = s.replyNodeInfo(frame.NodeInfo{Subtype: frame.NodeInfoAddServer, Address: address})
 	})
 	n.Servers = append(n.Servers, linked...)

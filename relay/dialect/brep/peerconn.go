@@ -5,19 +5,46 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/ratelimit/fairshare"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/dialect/brep/internal/filesession"
 	"github.com/sotto-relay/sotto/relay/dialect/brep/internal/logstore"
 	"github.com/sotto-relay/sotto/relay/internal/loghost"
 	"github.com/sotto-relay/sotto/transport"
 )
 
 // A peerConn is the part of a session that its requestHandler may use too: who the peer is, and how to
-// reply to it. Except for logs, its fields do not change after the handshake.
+// reply to it. Except for optional, its fields do not change after the handshake.
 type peerConn struct {
 	dialect Dialect
 	port    *relay.Port
 	key     crypto.PublicKey
 	common  *common
-	logs    *logstore.Session // nil until the peer uses logs; see logSession
+
+	optional *optionalParts // nil until parts is called
+}
+
+// optionalParts are what many sessions never need. They are kept apart so that an idle session stays small.
+// Each is nil until it is used.
+type optionalParts struct {
+	logs    *logstore.Session
+	files   *filesession.Session
+	unwatch func() // ends what linkedServers began
+}
+
+// parts may be called only during Receive.
+func (c *peerConn) parts() *optionalParts {
+	if c.optional == nil {
+		c.optional = new(optionalParts)
+	}
+	return c.optional
+}
+
+func (p *optionalParts) close() {
+	if p.logs != nil {
+		p.logs.Close()
+	}
+	if p.unwatch != nil {
+		p.unwatch()
+	}
 }
 
 // reply sends a frame from the relay itself. The payload is copied.
@@ -46,12 +73,13 @@ func (c *peerConn) keepsFiles() bool {
 
 // logSession may be called only during Receive, and only if keepsLogs.
 func (c *peerConn) logSession() *logstore.Session {
-	if c.logs == nil {
+	parts := c.parts()
+	if parts.logs == nil {
 		// Every client must be able to read what is stored, even if this relay accepts larger frames.
 		maxFrame := min(c.port.Limits().MessageBytes, c.dialect.Limits().MessageBytes)
-		c.logs = logstore.NewSession(c.port, c.dialect.Identity, c.key, maxFrame)
+		parts.logs = logstore.NewSession(c.port, c.dialect.Identity, c.key, maxFrame)
 	}
-	return c.logs
+	return parts.logs
 }
 
 // mayAdd reports whether the session's source may add an item of the given size to a table that

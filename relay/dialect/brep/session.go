@@ -30,9 +30,6 @@ type session struct {
 	sent      *sent         // by the peer, before; nil in a legacy session
 	msg       relay.Message // the one that is being sent, so that none is allocated
 	peers     *peerSet      // nil unless this is a secondary session
-	unwatch   func()        // ends what servers began; nil: nothing
-
-	files *filesession.Session // nil until the peer uses stored files
 }
 
 var (
@@ -120,10 +117,11 @@ func (s *session) receiveFile(f *frame.Brep) {
 		s.port.Ignored("unknown type")
 		return
 	}
-	if s.files == nil {
-		s.files = filesession.New(s.port, s.dialect.Identity)
+	parts := s.parts()
+	if parts.files == nil {
+		parts.files = filesession.New(s.port, s.dialect.Identity)
 	}
-	s.files.Receive(f)
+	parts.files.Receive(f)
 }
 
 // handler returns the handler of the session's requests.
@@ -262,17 +260,14 @@ func refusal(err error) error {
 // Close tells the peer of an extended session why it ends.
 func (s *session) Close(err error) {
 	s.keepalive.stop()
-	if s.logs != nil {
-		s.logs.Close()
+	if s.optional != nil {
+		s.optional.close()
 	}
 	if s.sent != nil {
 		if s.peers == nil {
 			s.sent.consumers.Add(-1)
 		}
 		s.common.memory.leave(s.sent)
-	}
-	if s.unwatch != nil {
-		s.unwatch()
 	}
 	r := relay.AsRefusal(err)
 	switch {
