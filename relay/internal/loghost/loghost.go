@@ -31,7 +31,7 @@ type Server struct {
 	Space func() *logspace.Space
 
 	// The parts of the transit budget for entries that are being read from the Inbox, and for pages that
-	// wait for their connections. They leave a quarter to other traffic.
+	// wait for their connections. They leave a quarter to files and other traffic.
 	Loads, Pages *budget.Pool
 
 	Files *Files // nil if the server stores no files
