@@ -37,6 +37,7 @@ const (
 	FileID         = "sotto file id v1\x00"
 	Fingerprint    = "sotto words v1\x00"
 	Group          = "sotto group v1\x00"
+	Invitation     = "sotto invitation v1\x00"
 	JSONProof      = "sotto json proof v1\x00"
 	KeyFrame       = "sotto key frame v1\x00"
 	LinkDownload   = "sotto get link v1\x00"
