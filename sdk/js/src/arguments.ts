@@ -43,7 +43,7 @@ export function checkConfiguration(options: ClientOptions): void {
 }
 
 export function checkSend(options: SendOptions): void {
-  checkOptions(options, { protection: orFalsy(aProtection), until: aStatus, ephemeral: aFlag, signal: aSignal });
+  checkOptions(options, { protection: orFalsy(aProtection), until: aStatus, ephemeral: aFlag, quiet: aFlag, signal: aSignal });
 }
 
 export function checkSendFile(file: Blob, options: SendFileOptions): void {

@@ -159,7 +159,7 @@ export class Client extends Emitter<ClientEvents> {
     });
     this.groupKeys = new Groups({
       identity, storage, prefix: of('group'), accept: options.acceptGroup ? (...args) => options.acceptGroup!(...args) : undefined,
-      send: (to, content, id, toIdentity) => this.sender.send(to, content, { until: 'queued' }, { id: id && Promise.resolve(id), toIdentity }),
+      send: (to, content, { id, toIdentity, quiet }) => this.sender.send(to, content, { until: 'queued', quiet }, { id: id && Promise.resolve(id), toIdentity }),
       seal: (to, content, id) => this.sender.sealed(to, content, id),
       open: async (f) => (await this.receiver.decrypt(f)).content,
       expireCard: (key) => this.contacts.expire(key),

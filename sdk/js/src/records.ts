@@ -68,7 +68,7 @@ interface Format {
 
 /** The formats, by the first level of a record's name. */
 const formats: Record<string, Format> = {
-  append: { check: object({ version: (v) => v === 1 || v === 2, body: bytes(), deletion: optional(bytes()) }) },
+  append: { check: object({ version: (v) => v === 1 || v === 2 || v === 3, body: bytes(), deletion: optional(bytes()), quiet: optional(isBoolean) }) },
   card: { check: object({ card: isCard, secret: bytes(64) }) },
   contact: { check: object({ floor: bytes(8), card: optional(isCard) }), unpin: 'forgetCard' },
   edits: { check: object({ version: (v) => v === 1, update: bytes(), authors: listOf(isNumber) }) },

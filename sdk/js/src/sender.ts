@@ -21,7 +21,7 @@ import type { Requests } from './requests.js';
 import { SendQueues } from './sendqueues.js';
 import type { Session } from './session.js';
 import { isRunning } from './waitbudget.js';
-import { Flag, type Frame, isLetter, maxPayload, newFrame, Type } from './wire/frame.js';
+import { Flag, type Frame, isLetter, markQuiet, maxPayload, newFrame, Type } from './wire/frame.js';
 import {
   ackToSign, decodeError, decodeReceipt, encodePublication, frameToSign, ReceiptStatus,
 } from './wire/payload.js';
@@ -44,6 +44,8 @@ export interface SendOptions {
    * Its status does not go beyond `handed`.
    */
   ephemeral?: boolean;
+  /** The message causes no push notification. The relay sees this mark. */
+  quiet?: boolean;
   /** Aborting ends the wait and stops retransmission. The message may still arrive. */
   signal?: AbortSignal;
 }
@@ -104,7 +106,8 @@ export class Sender {
     const queued = this.queues.run(isControl(content) ? `controls ${to}` : to, async (turn) => {
       await pauseIfBusy();
       o.signal?.throwIfAborted();
-      const { frame, sealing } = await this.prepare(to, recipient, content, o, how);
+      const id = markQuiet((await how.id) ?? newID(), o.quiet ?? isControl(content));
+      const { frame, sealing } = await this.prepare(to, recipient, content, markID(id, true), o, how);
       const reported = content.type <= ContentType.file;
       if (reported && isLasting(frame)) {
         const tooSlow = await this.lanes.admit(to, frame.payload.length, turn, o.signal);
@@ -142,15 +145,14 @@ export class Sender {
 
   /** Returns a content as a frame with a given id, without sending it. */
   async sealed(to: Key, content: Content, id: Bytes): Promise<Frame> {
-    const { frame } = await this.prepare(to, checkedKeyBytes(to), content, {}, { id: Promise.resolve(id) });
+    const { frame } = await this.prepare(to, checkedKeyBytes(to), content, markID(id, true), {}, {});
     return { ...frame, flags: 0, sender: this.options.identity.public };
   }
 
   /** Makes the frame, once for all times that it is sent. */
   private async prepare(
-    to: Key, recipient: Bytes, content: Content, o: SendOptions, how: Handling,
+    to: Key, recipient: Bytes, content: Content, id: Bytes, o: SendOptions, how: Handling,
   ): Promise<{ frame: Frame; sealing?: Sealing }> {
-    const id = markID((await how.id) ?? newID(), true);
     const frame = (type: number, fields: Partial<Frame>) => ({
       frame: checkSize(newFrame(type, { flags: flagsOf(o, how), id: markID(id, type === Type.sealed), ...fields })),
     });

@@ -224,7 +224,8 @@ export class Sending {
     });
     this.flight++;
     const store = this.mode === 'storing' || (this.mode === 'storable' && index === 0);
-    void this.send(this.to, content, { signal, until: store ? 'stored' : 'handed' }, { watch: (p) => this.watch(index, p) })
+    const quiet = index > 0 || this.probing;
+    void this.send(this.to, content, { signal, quiet, until: store ? 'stored' : 'handed' }, { watch: (p) => this.watch(index, p) })
       .then(() => (this.pauses = 0), (err: unknown) => this.refused(index, asError(err), signal))
       .finally(() => {
         this.flight--;

@@ -72,3 +72,15 @@ export async function fingerprintOf(view: RosterView, epoch: number): Promise<st
   const key = await view.readKeys(epoch)[0]!;
   return hex(new Uint8Array(await crypto.subtle.encrypt({ name: 'AES-GCM', iv: new Uint8Array(12) }, key, new Uint8Array(0))));
 }
+
+/** Returns a WebSocket class, and the frames that have been sent through it. */
+export function recorded(): { WebSocket: WebSocketClass; sent: Frame[] } {
+  const sent: Frame[] = [];
+  class Recording extends Socket {
+    override send(data: Uint8Array): void {
+      sent.push(decodeFrame(new Uint8Array(data)));
+      super.send(data);
+    }
+  }
+  return { WebSocket: Recording as unknown as WebSocketClass, sent };
+}

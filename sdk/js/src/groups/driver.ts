@@ -38,7 +38,8 @@ export interface Surroundings {
   rosters: Rosters;
   consent: Consent;
   current(): { env: Env; link: LogLink | undefined; secondary: boolean };
-  send(group: GroupName, address: Bytes, letters: Letter[]): Promise<Failure[]>;
+  /** Sends quietly, except for the first letter that tells one of the newcomers, who is then deleted from the set. */
+  send(group: GroupName, address: Bytes, letters: Letter[], newcomers: Set<Key>): Promise<Failure[]>;
   /** Shows a stored group to the application. It is awaited before anybody is told. `cause` is undefined for another tab's change. */
   show(group: GroupName, snapshot: Snapshot, cause?: Event): Promise<void>;
   onStored(group: GroupName): void;
@@ -59,6 +60,7 @@ export class Driver {
   private token = 0;
   private decision: Promise<boolean> | undefined; // that the machine waits for
   private keyLetter: Letter | undefined; // the latest, which may wait for that decision
+  private readonly newcomers = new Set<Key>(); // whom this client is adding, and has yet to tell
   private timer: ReturnType<typeof setTimeout> | undefined;
   private closed: SottoError | undefined;
 
@@ -162,10 +164,17 @@ export class Driver {
     const { wake } = outputs.at(-1)!;
     this.wakeIn(wake === 0 ? undefined : wake - env.now);
     const effects = outputs.flatMap((o) => o.effects);
+    for (const effect of effects) if (effect.type === 'sign') this.noteNewcomers(effect.draft.members);
     // A roster that is not hosted needs no relay. It is made under the lock, so that another tab cannot come between.
     const local = effects.find((e) => e.type === 'sign' && e.draft.relay === undefined);
     for (const effect of effects) if (effect !== local) this.perform(effect, link!);
     if (local?.type === 'sign') await this.step(await this.around.rosters.sign(this.name!, local));
+  }
+
+  private noteNewcomers(drafted: ReadonlyMap<Key, number>): void {
+    const members = new Set(this.machine.state?.members);
+    for (const key of this.newcomers) if (!drafted.has(key)) this.newcomers.delete(key);
+    for (const key of drafted.keys()) if (!members.has(key)) this.newcomers.add(key);
   }
 
   /** Asks the application if the machine wants that, and returns the decision if it is known at once. */
@@ -202,7 +211,7 @@ export class Driver {
       case 'submit':
         return this.answer(rosters.submit(link, effect));
       case 'send':
-        return this.answer(send(this.name!, this.address, effect.letters).then((failures) => ({ type: 'sent', failures })));
+        return this.answer(send(this.name!, this.address, effect.letters, this.newcomers).then((failures) => ({ type: 'sent', failures })));
       case 'done':
         this.pending.get(effect.token)?.(effect);
         return void this.pending.delete(effect.token);

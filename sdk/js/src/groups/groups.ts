@@ -15,7 +15,7 @@ import { type AcceptGroup, Consent } from './consent.js';
 import { Driver, type Surroundings } from './driver.js';
 import { forEachMember } from './each.js';
 import type { Group } from './group.js';
-import { decodeLetter, encodeLetter } from './letters.js';
+import { decodeLetter, encodeLetter, mayInvite } from './letters.js';
 import { decodeGroupList } from './list.js';
 import { LogAccess } from './logaccess.js';
 import { Login } from './login.js';
@@ -37,7 +37,7 @@ export interface GroupsOptions extends GroupTableOptions, Omit<RostersOptions, '
   prefix: string; // of names in the storage
   accept: AcceptGroup | undefined;
   /** Queues a content, sealed. With `toIdentity` it needs no card. */
-  send(to: Key, content: Content, id: Bytes | undefined, toIdentity: boolean): Promise<unknown>;
+  send(to: Key, content: Content, how: { id?: Bytes | undefined; toIdentity?: boolean; quiet: boolean }): Promise<unknown>;
   ask(verb: string, fields: Answer, signal: AbortSignal): Promise<Answer>;
   /** Clears the retained value of a topic, given by its name on the wire. */
   clear(name: string): Promise<void>;
@@ -71,7 +71,7 @@ export class Groups {
       self: this.self, storage, prefix, consent: this.consent,
       rosters: new Rosters({ ...options, latestTime: () => this.login.latestTime() }),
       current: () => ({ env: this.login.env(), link: this.login.link, secondary: options.isSecondary() }),
-      send: (group, address, letters) => this.send(group, address, letters),
+      send: (...args) => this.send(...args),
       show: (group, snapshot, cause) => this.table.show(group, snapshot, cause),
       onStored: (group) => this.channel?.postMessage(formatGroupName(group)),
       onIdle: (address) => this.drivers.delete(hex(address)),
@@ -242,7 +242,7 @@ export class Groups {
     return f(driver);
   }
 
-  private send({ owner }: GroupName, address: Bytes, letters: Letter[]): Promise<Failure[]> {
+  private send({ owner }: GroupName, address: Bytes, letters: Letter[], newcomers: Set<Key>): Promise<Failure[]> {
     const byPeer = new Map<Key, Letter[]>();
     for (const l of letters) byPeer.set(l.peer, [...(byPeer.get(l.peer) ?? []), l]);
     return forEachMember([...byPeer.keys()], async (to) => {
@@ -251,7 +251,9 @@ export class Groups {
         const { content, id } = encodeLetter(l, owner, address);
         if (l.kind === 'supply') await this.options.expireCard(to); // it has probably lost the keys of its last one
         if (l.kind === 'needKeySignal' || l.kind === 'askSignal') await this.options.login(); // the answer is sealed to our card
-        await this.options.send(to, content, id, l.kind === 'evidence').catch((err: unknown) => failures.push(err));
+        const invites = newcomers.has(to) && mayInvite(l);
+        await this.options.send(to, content, { id, toIdentity: l.kind === 'evidence', quiet: !invites })
+          .then(() => invites && newcomers.delete(to), (err: unknown) => failures.push(err));
       }
       if (failures.length > 0) throw failures[0];
     });

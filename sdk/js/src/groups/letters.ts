@@ -1,6 +1,6 @@
 // The encoding of the letters about groups (spec groups.md). Markers are in message ids, which released clients ignore.
 
-import { type Bytes, concat, equal, hex, isZero, random, utf8 } from '../bytes.js';
+import { type Bytes, concat, equal, hex, isZero, random, u32, utf8, view } from '../bytes.js';
 import { type Content, ContentType } from '../crypto/content.js';
 import { decodeControl, encodeControl } from '../crypto/filepart.js';
 import { GroupKey } from '../crypto/group.js';
@@ -14,6 +14,17 @@ const rosterMarker = utf8('rost');
 const signalMarker = utf8('grup');
 const signals: SignalKind[] = ['askSignal', 'changedSignal', 'removedSignal', 'leaveSignal', 'hostSignal', 'needKeySignal'];
 const keySize = 52;
+
+/** The markers leave a signal's id only four bytes, in which random numbers would collide. */
+let signalCount: number | undefined;
+
+function signalID(kind: SignalKind): Bytes {
+  signalCount = ((signalCount ?? view(random(4)).getUint32(0)) + 1) >>> 0;
+  return concat(signalMarker, Uint8Array.of(signals.indexOf(kind) + 1), u32(signalCount), random(7));
+}
+
+/** Reports whether a letter can be the first that tells a key of being added. */
+export const mayInvite = ({ kind }: Letter): boolean => kind === 'keyLetter' || kind === 'rosterLetter' || kind === 'changedSignal';
 
 function signalOf(id: Bytes, { type, data }: Content): SignalKind | undefined {
   return type === ContentType.fileControl && data[16] === 2 && equal(id.subarray(0, 4), signalMarker) ? signals[id[4]! - 1] : undefined;
@@ -36,10 +47,7 @@ export function encodeLetter(l: Letter, owner: Key, address: Bytes): { content: 
     case 'evidence':
       return { content: { type, data: encodeEvidence(l.roster!, l.removals!) } };
     default:
-      return {
-        content: encodeControl({ op: 'have', transfer: address, have: l.epoch! }),
-        id: concat(signalMarker, Uint8Array.of(signals.indexOf(l.kind) + 1), random(11)),
-      };
+      return { content: encodeControl({ op: 'have', transfer: address, have: l.epoch! }), id: signalID(l.kind) };
   }
 }
 

@@ -17,7 +17,7 @@ import { type Page, readPage } from './page.js';
 import { Reader } from './reader.js';
 import type { Entry } from './sequencer.js';
 import { checkAccess, checkFeed, isFeed, Kind, type Source } from './source.js';
-import { Writer } from './writer.js';
+import { type AppendOptions, Writer } from './writer.js';
 
 export interface LogOptions {
   /**
@@ -121,18 +121,16 @@ export class Log {
    * An abort withdraws the entry, unless it is already on its way. If the client or the page is closed first, the entry
    * waits in the client's storage, and the next `openLog` sends it. Either way, readers get it at most once.
    */
-  async append(items: string | Uint8Array | (string | Uint8Array)[], signal?: AbortSignal): Promise<void> {
-    checkSignal(signal);
-    return this.#writer.append(itemsIn(items), signal);
+  async append(items: string | Uint8Array | (string | Uint8Array)[], options?: AbortSignal | AppendOptions): Promise<void> {
+    return this.#writer.append(itemsIn(items), optionsIn(options));
   }
 
   /**
    * Like `append`, but resolves as soon as the entry is queued, also while the client is offline. It waits only while
    * 256 entries or 8 MiB are unconfirmed. Afterwards the signal has no effect; `delete` withdraws the entry.
    */
-  async post(items: string | Uint8Array | (string | Uint8Array)[], signal?: AbortSignal): Promise<Pending> {
-    checkSignal(signal);
-    const { id, stored } = await this.#writer.post(itemsIn(items), signal);
+  async post(items: string | Uint8Array | (string | Uint8Array)[], options?: AbortSignal | AppendOptions): Promise<Pending> {
+    const { id, stored } = await this.#writer.post(itemsIn(items), optionsIn(options));
     return { id: base64url(id), stored };
   }
 
@@ -157,7 +155,7 @@ export class Log {
     const sent = await untilAborted(this.#writer.cancel(parsed), signal);
     if (sent.length === 0) return;
     const deletions = await findDeletions(this.#source, sent, await this.#ready(signal));
-    await Promise.all(deletions.map((d) => this.#writer.append([], signal, d)));
+    await Promise.all(deletions.map((d) => this.#writer.append([], { signal }, d)));
   }
 
   /**
@@ -234,6 +232,12 @@ export class Log {
 }
 
 const itemsIn = (items: string | Uint8Array | (string | Uint8Array)[]): Bytes[] => [items].flat().map((item) => bytesIn('an item', item));
+
+function optionsIn(options: AbortSignal | AppendOptions | undefined): AppendOptions {
+  if (optional(aSignal).test(options)) return { signal: options as AbortSignal | undefined };
+  checkOptions(options, { quiet: aBoolean, signal: aSignal });
+  return options as AppendOptions;
+}
 
 function bytesIn(name: string, value: string | Uint8Array): Bytes {
   return typeof value === 'string' ? utf8(value) : copyBytes(name, value, 'a string or a Uint8Array (use JSON.stringify for other values)');

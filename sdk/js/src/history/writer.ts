@@ -2,7 +2,7 @@ import { base64url, type Bytes, equal, hex, random } from '../bytes.js';
 import { asError, SottoError } from '../errors.js';
 import type { LogLink, LogPort, RosterView } from '../logport.js';
 import { untilAborted } from '../outbox.js';
-import { type Frame, maxPayload } from '../wire/frame.js';
+import { Flag, type Frame, maxPayload } from '../wire/frame.js';
 import { checkCanDelete, sealDeletion } from './deletion.js';
 import { encodeItems, entryHeadSize, linkSize, seal, setEntryFlags, setEntryHead, startsRun } from './frames.js';
 import { entryID, frameID, nameRun } from './id.js';
@@ -13,8 +13,16 @@ import { checkAccess, checkConnected, type Source, Wakeup } from './source.js';
 /** A writer has at most this many bytes in unconfirmed entries. */
 const windowBytes = 8 << 20;
 
+/** The options of `Log.append` and `Log.post`. */
+export interface AppendOptions {
+  /** The entry causes no push notification. The relay sees this mark. */
+  quiet?: boolean;
+  signal?: AbortSignal;
+}
+
 interface Pending {
   body: Bytes;
+  quiet?: boolean;
   stored: Promise<void>;
   resolve(): void;
   reject(err: unknown): void;
@@ -75,16 +83,16 @@ export class Writer {
       if (code !== 'closed') port.onError(new SottoError(code, `the entry ${base64url(await p.id!)}, which was queued before the restart, has failed (${message})`));
     };
     for (const [name, record] of left) {
-      const { body, deletion } = record as { body: Bytes; deletion?: Bytes };
-      const p = Object.assign(newPending(body), { name, deletion, inherited: true });
+      const { body, deletion, quiet } = record as Pick<Pending, 'body' | 'deletion' | 'quiet'>;
+      const p = Object.assign(newPending(body), { name, deletion, quiet, inherited: true });
       this.inherited = p.stored.catch((err: unknown) => report(p, err));
       this.push(p);
     }
   }
 
   /** Appends an entry, or the notice of a deletion. */
-  async append(items: Bytes[], signal?: AbortSignal, deletion?: Bytes): Promise<void> {
-    const p = this.prepare(items, signal);
+  async append(items: Bytes[], { quiet, signal }: AppendOptions, deletion?: Bytes): Promise<void> {
+    const p = this.prepare(items, quiet, signal);
     p.deletion = deletion;
     this.admit();
     try {
@@ -94,8 +102,8 @@ export class Writer {
     }
   }
 
-  async post(items: Bytes[], signal?: AbortSignal): Promise<{ id: Bytes; stored: Promise<void> }> {
-    const p = this.prepare(items, signal);
+  async post(items: Bytes[], { quiet, signal }: AppendOptions): Promise<{ id: Bytes; stored: Promise<void> }> {
+    const p = this.prepare(items, quiet, signal);
     const queued = new Promise<void>((resolve) => (p.onQueued = resolve));
     this.admit();
     try {
@@ -130,12 +138,13 @@ export class Writer {
   }
 
   /** Returns a new entry, which waits for room. */
-  private prepare(items: Bytes[], signal?: AbortSignal): Pending {
+  private prepare(items: Bytes[], quiet?: boolean, signal?: AbortSignal): Pending {
     signal?.throwIfAborted();
     const stopped = this.source.port.stopped();
     if (stopped !== undefined) throw stopped;
     const p = newPending(encodeItems(items));
     if (p.body.length > maxPayload) throw new SottoError('too-large', 'the items of an entry must have less than 4 MiB together');
+    p.quiet = quiet;
     this.waiting.add(p);
     return p;
   }
@@ -175,10 +184,11 @@ export class Writer {
 
   /** Writes an entry to the storage, or deletes it there. If that fails, the entry is sent all the same. */
   private save(p: Pending, keep = true): void {
-    const { name, body, deletion } = p;
+    const { name, body, deletion, quiet } = p;
     const { storage, onError } = this.source.port;
     if (name === undefined) return;
-    const write = (): Promise<void> => (keep ? storage.set(name, deletion ? { version: 2, body, deletion } : { version: 1, body }) : storage.delete(name));
+    const record = deletion ? { version: 2, body, deletion } : quiet ? { version: 3, body, quiet: true } : { version: 1, body };
+    const write = (): Promise<void> => (keep ? storage.set(name, record) : storage.delete(name));
     p.saved = (p.saved?.then(write) ?? write()).catch((err: unknown) => onError(asError(err)));
   }
 
@@ -236,7 +246,8 @@ export class Writer {
     setEntryFlags(body, foundEmpty && startsRun(body), !p.sealed && !p.inherited);
     p.sealed = true;
     const id = frameID(await p.id!);
-    if (p.deletion === undefined) return seal(identity, roster, log, body, { id, trailer });
+    const flags = p.quiet || body.length === entryHeadSize ? Flag.quiet : 0;
+    if (p.deletion === undefined) return { ...(await seal(identity, roster, log, body, { id, trailer })), flags };
     checkCanDelete(link);
     return sealDeletion(identity, roster, log, p.deletion, id, body, trailer);
   }

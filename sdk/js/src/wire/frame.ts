@@ -11,7 +11,7 @@
 //       24    32  sender, an Ed25519 public key
 //       56    64  signature, Ed25519, or zero
 
-import { type Bytes, concat, own, u32, view } from '../bytes.js';
+import { type Bytes, concat, equal, own, u32, view } from '../bytes.js';
 import { SottoError, malformed } from '../errors.js';
 
 export const headerSize = 120;
@@ -60,6 +60,7 @@ export const Flag = {
   ephemeral: 1 << 1, // never to be stored
   retain: 1 << 2, // to be retained, or sent because it was
   secondary: 1 << 2, // of a direct message: from a secondary session or, if ephemeral, a reply to one
+  quiet: 1 << 2, // of an APPEND: it causes no push
   storeFirst: 1 << 3, // passes through the inbox even if the recipient is online
   errorID: 1 << 0, // of an ERROR: the payload ends with an id
   recipientConnected: 1 << 0, // of a RECEIPT
@@ -123,6 +124,21 @@ export function isLetter(type: number): boolean {
 /** Reports whether a letter is from a secondary session, which only replies reach. */
 export function wantsReply(f: Frame): boolean {
   return (f.flags & (Flag.secondary | Flag.ephemeral)) === Flag.secondary;
+}
+
+const quietMarker = Uint8Array.of(0x73, 0x68, 0x68); // "shh"
+
+/** Reports whether a direct message with this id causes no push (spec push.md, "Quiet frames"). */
+export function isQuiet(id: Bytes): boolean {
+  return equal(id.subarray(9, 12), quietMarker);
+}
+
+/** Returns a copy of id with the marker of a quiet message, or without one that it has by chance. */
+export function markQuiet(id: Bytes, quiet: boolean): Bytes {
+  const marked = id.slice();
+  if (quiet) marked.set(quietMarker, 9);
+  else if (isQuiet(id)) marked[9] = 0;
+  return marked;
 }
 
 export function isStoredFirst(f: Frame): boolean {

@@ -23,7 +23,7 @@ export class Appender {
 
   /** Appends one entry at a time, because readers would take an entry that follows a refused one for a gap. */
   async append(...items: Uint8Array[]): Promise<void> {
-    await this.turns.run('', () => this.log.append(items, this.signal));
+    await this.turns.run('', () => this.log.append(items, { quiet: true, signal: this.signal }));
     this.confirmed++;
   }
 
