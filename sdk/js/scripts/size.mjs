@@ -14,6 +14,8 @@ const imports = {
   'the same with `putFile` and `openFile`': `${client} export * from './src/files/index.ts';`,
   'the same with `SottoProvider`, without Yjs itself': `${client} export * from './src/yjs/index.ts';`,
   'the same with `fingerprint`': `${client} export { fingerprint } from './src/index.ts';`,
+  'the same with `enablePush`': `${client} export { disablePush, enablePush, resumePush, updatePush } from './src/push/index.ts';`,
+  '`handlePush`, with a storage': "export { IndexedDBStorage } from './src/index.ts'; export { handlePush } from './src/push/index.ts';",
   '`JsonClient`': "export * from './src/json/index.ts';",
 };
 const rows = readFileSync('README.md', 'utf8').split('\n');
@@ -30,7 +32,12 @@ for (const [name, contents] of Object.entries(imports)) {
     console.error(`the README says ${stated} KiB; make it smaller, or correct the README`);
     process.exitCode = 1;
   }
-  for (const optional of [/src\/(history|yjs)\//, /src\/pairing\//, /src\/files\//]) {
+  const bundled = Object.entries(Object.values(metafile.outputs)[0].inputs).filter(([, { bytesInOutput }]) => bytesInOutput > 0).map(([path]) => path);
+  if (contents.includes('handlePush') && bundled.some((path) => /src\/(client|connection|session|tabs)\.ts/.test(path))) {
+    console.error('a service worker must load nothing that connects or takes locks');
+    process.exitCode = 1;
+  }
+  for (const optional of [/src\/(history|yjs|push)\//, /src\/pairing\//, /src\/files\//]) {
     const unwanted = !optional.test(contents) && Object.keys(metafile.inputs).find((path) => optional.test(path));
     if (!unwanted) continue;
     console.error(`this must not import ${unwanted}`);

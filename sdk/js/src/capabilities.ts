@@ -31,7 +31,7 @@ export function knowsPresence({ features }: Answer): boolean {
 export class Capabilities {
   /** How far the local clock is ahead of the relay's at least, in ms. */
   skew = 0;
-  private answer: Answer = {};
+  answer: Answer = {};
   private setKnown!: () => void;
   private readonly known = new Promise<void>((resolve) => (this.setKnown = resolve));
 

@@ -59,7 +59,8 @@ export class Client extends Emitter<ClientEvents> {
   readonly logPort: LogPort;
   private readonly storage: Storage;
   private readonly connection: Connection;
-  private readonly requests: Requests;
+  /** @internal */
+  readonly requests: Requests;
   private readonly keyring: Keyring;
   private readonly contacts: Contacts;
   private readonly inbox: Inbox;
@@ -73,8 +74,10 @@ export class Client extends Emitter<ClientEvents> {
   private readonly receiver: Receiver;
   private readonly role: Role;
   private readonly pacer = new Pacer();
-  private readonly links = new LogLinks(this.pacer);
-  private readonly relay = new Capabilities((answer) => this.adopt(answer));
+  /** @internal */
+  readonly links = new LogLinks(this.pacer);
+  /** @internal */
+  readonly relay = new Capabilities((answer) => this.adopt(answer));
   private readonly groupKeys: Groups;
   private readonly filesOut: FileSender;
   private readonly filesIn: FileReceiver;

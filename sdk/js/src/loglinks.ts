@@ -113,7 +113,7 @@ class Link implements LogLink {
 export class LogLinks {
   /** Why the client has stopped. */
   error: SottoError | undefined;
-  private link: Link | undefined; // the latest, which may have ended
+  link: Link | undefined; // the latest, which may have ended
   private readonly waiting = new Set<() => void>();
 
   constructor(private readonly pacer: Pacer) {}

@@ -75,6 +75,12 @@ const formats: Record<string, Format> = {
   group: { check: (v) => isGroup(v) || isEarlierGroup(v) },
   json: { check: bytes(32), unpin: 'forget' },
   outbox: { check: object({ frame: bytes(), made: isNumber, reported: optional(isBoolean), resealedTo: optional(isString) }) },
+  push: {
+    check: object({
+      version: (v) => v === 1, title: isString, url: isString, muted: listOf(isString),
+      logs: listOf(object({ id: bytes(32), group: isString, name: isString, document: isBoolean })),
+    }),
+  },
   relay: { check: (v) => typeof v === 'string' && /^[0-9a-f]{64}$/.test(v), unpin: 'forgetRelay' },
   seen: { check: isNumber, dispensable: true },
   servers: {

@@ -71,7 +71,7 @@ export async function openLog(client: Client, group: Group, name: string, option
   const writer = new Writer(source, source.port.storage.persistent);
   await writer.resume();
   const overflow = Array.from({ length: options.document ? overflowLogs : 0 }, (_, i) => i);
-  return new Log(source, writer, () => Promise.all(overflow.map((i) => logID(group, name, true, i))));
+  return new Log(source, writer, () => Promise.all(overflow.map((i) => logID(group, name, true, i))), { group: group.name, name, document: options.document });
 }
 
 /** @internal Opens a document for a caller that reads it at once, and that keeps its unconfirmed entries itself. */
@@ -100,9 +100,12 @@ export class Log {
   readonly #source: Source;
   readonly #writer: Writer;
   readonly #overflowIDs: () => Promise<Bytes[]>;
+  /** @internal The arguments of `openLog`. */
+  readonly place: { group: string; name: string; document?: boolean } | undefined;
 
   /** @internal */
-  constructor(source: Source, writer: Writer, overflowIDs = async (): Promise<Bytes[]> => []) {
+  constructor(source: Source, writer: Writer, overflowIDs = async (): Promise<Bytes[]> => [], place?: Log['place']) {
+    this.place = place;
     this.#source = source;
     this.#writer = writer;
     this.#overflowIDs = overflowIDs;

@@ -1,0 +1,122 @@
+// Verifies and opens the frame in a push, with the keys that the page has stored (spec push.md, "The push").
+
+import { type Bytes, equal, fromBase64url, fromUTF8, hex } from '../bytes.js';
+import { type Content, ContentType } from '../crypto/content.js';
+import { decodePart } from '../crypto/filepart.js';
+import type { Identity, Key } from '../crypto/identity.js';
+import { groupAddress } from '../crypto/roster.js';
+import { localName } from '../filename.js';
+import { decodeLetter, isAboutGroup, mayInvite } from '../groups/letters.js';
+import { viewOf } from '../groups/logaccess.js';
+import { isHosted, isJoined, type State } from '../groups/machine/state.js';
+import { formatGroupName, parseGroupName } from '../groups/name.js';
+import { decodeRecord, type GroupRecord } from '../groups/record.js';
+import { openRecord } from '../history/record.js';
+import { Keyring } from '../keyring.js';
+import { type Letter, letterOf, openFrame } from '../letter.js';
+import { Requests } from '../requests.js';
+import type { Storage } from '../storage.js';
+import { decodeFrame, type Frame, isLetter, Type } from '../wire/frame.js';
+import { decodeSealed } from '../wire/payload.js';
+import type { PushRecord } from './record.js';
+
+/** What a verified frame says. `group` is as in `group.name`. Names are the sender's text. */
+type PushContent =
+  /** A sealed or signed letter. `text` is undefined unless its type is `text`. */
+  | { kind: 'letter'; letter: Letter; text: string | undefined }
+  /** An entry by a present member. `log` is the name of its log, and `text` is its first item if that is UTF-8. */
+  | { kind: 'entry'; group: string; log: string; id: string; items: Bytes[]; text: string | undefined }
+  /** An invitation to a group that the page has not joined. Only its owner's names the group. */
+  | { kind: 'invitation'; group: string | undefined; text?: undefined }
+  /** The offer of a file. It carries the first 16 KiB, so only that of a tiny file fits into a push. */
+  | { kind: 'file'; name: string; size: number; text?: undefined };
+
+/** A message that `from` has signed for this identity, or for one of its groups. */
+export type PushMessage = PushContent & {
+  from: Key;
+  /** How many messages, from all chats, the push stands for, of which this is the latest. It is the relay's word. */
+  count: number;
+};
+
+/** What the relay says about a message that cannot be opened. None of it is verified. */
+export interface PushHint {
+  count: number;
+  claimedFrom: Key | undefined;
+  /** The names of an entry's group and log, if that is among the subscribed ones. */
+  claimedGroup: string | undefined;
+  claimedLog: string | undefined;
+}
+
+/** The `data` of a push, unchecked. */
+export type PushData = Record<string, unknown>;
+
+export function hintOf({ count, from, log }: PushData, record?: PushRecord): PushHint {
+  const listed = record?.logs.find(({ id }) => hex(id) === log);
+  return {
+    count: Number.isSafeInteger(count) && (count as number) > 0 ? (count as number) : 1,
+    claimedFrom: typeof from === 'string' && /^[0-9a-f]{64}$/.test(from) ? from : undefined,
+    claimedGroup: listed?.group, claimedLog: listed?.name,
+  };
+}
+
+/** Opens the pushes for one identity. It only reads the storage. */
+export class Opener {
+  constructor(private readonly identity: Identity, private readonly storage: Storage, private readonly record: PushRecord | undefined) {}
+
+  /** Returns undefined, or rejects, unless the push has an authentic message for the user. */
+  async open(data: PushData): Promise<PushMessage | undefined> {
+    const encoded = typeof data.frame === 'string' ? fromBase64url(data.frame) : undefined;
+    if (encoded === undefined) return undefined;
+    const f = decodeFrame(encoded);
+    const content = await (isLetter(f.type) ? this.openLetter(f) : this.openEntry(f, encoded));
+    return content && { ...content, from: hex(f.sender), count: hintOf(data).count };
+  }
+
+  private async openLetter(f: Frame): Promise<PushContent | undefined> {
+    const { identity, storage } = this;
+    // A secondary keyring makes and erases no cards.
+    const keyring = new Keyring(identity, storage, `card/${identity.key}/`, new Requests(() => undefined), () => undefined, { secondary: true });
+    const opened = await openFrame(identity, f.type === Type.sealed ? await keyring.openKeys(decodeSealed(f.payload).keyID) : [], f);
+    const { content, protection } = opened;
+    if (protection !== 'sealed' && protection !== 'signed') return undefined;
+    if (content.type <= ContentType.file) {
+      const letter = letterOf(f, opened);
+      return { kind: 'letter', letter, text: letter.type === 'text' ? letter.text : undefined };
+    }
+    if (isAboutGroup(f.id, content)) return this.openInvitation(f, content);
+    const header = content.type === ContentType.filePart ? decodePart(content.data).header : undefined;
+    return header && { kind: 'file', name: localName(header.name), size: header.size };
+  }
+
+  private async openInvitation(f: Frame, content: Content): Promise<PushContent | undefined> {
+    const { letter, group } = await decodeLetter(hex(f.sender), f.id, content);
+    if (!mayInvite(letter)) return undefined;
+    const isAddress = group instanceof Uint8Array;
+    if (await this.hasJoined(isAddress ? group : await groupAddress(group.owner, group.id))) return undefined;
+    return { kind: 'invitation', group: !isAddress && group.owner === letter.peer ? formatGroupName(group) : undefined };
+  }
+
+  private async hasJoined(address: Bytes): Promise<boolean> {
+    const prefix = `group/${this.identity.key}/`;
+    for (const [place] of await this.storage.list(prefix)) {
+      const { owner, id } = parseGroupName(place.slice(prefix.length));
+      if (equal(await groupAddress(owner, id), address)) return isJoined(await this.stateOf(place.slice(prefix.length)));
+    }
+    return false;
+  }
+
+  private async openEntry(f: Frame, frame: Bytes): Promise<PushContent | undefined> {
+    const log = this.record?.logs.find(({ id }) => equal(id, f.payload.subarray(0, id.length)));
+    if (f.type !== Type.append || log === undefined) return undefined;
+    const state = await this.stateOf(log.group);
+    if (!isJoined(state) || !isHosted(state)) return undefined;
+    const { entry, error, former } = await openRecord(viewOf(state!), log.id, { seq: 0n, frame });
+    if (error !== undefined || former || !entry?.items.length) return undefined;
+    return { kind: 'entry', group: log.group, log: log.name, id: entry.id, items: entry.items, text: fromUTF8(entry.items[0]!) };
+  }
+
+  private async stateOf(group: string): Promise<State | undefined> {
+    const record = (await this.storage.get(`group/${this.identity.key}/${group}`)) as GroupRecord | undefined;
+    return record && decodeRecord(record, parseGroupName(group).owner);
+  }
+}

@@ -1,0 +1,16 @@
+// What the user has asked to be notified of, as the storage has it. The page writes it, and the worker reads it.
+
+import type { Bytes } from '../bytes.js';
+import type { Key } from '../crypto/identity.js';
+
+export interface PushRecord {
+  version: 1;
+  title: string;
+  url: string;
+  logs: { id: Bytes; group: string; name: string; document: boolean }[];
+  muted: Key[];
+}
+
+export const defaultTitle = 'New message';
+
+export const recordName = (self: Key): string => `push/${self}`;

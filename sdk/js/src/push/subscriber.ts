@@ -1,0 +1,119 @@
+// Keeps the stored choice, the browser's subscription and the relay's in step (spec push.md, "Subscribing").
+
+import { base64url, concat, equal, fromBase64url } from '../bytes.js';
+import type { Client } from '../client.js';
+import { keyBytes } from '../crypto/identity.js';
+import { asError, SottoError } from '../errors.js';
+import { disconnected } from '../loglinks.js';
+import type { LogLink } from '../logport.js';
+import { untilAborted } from '../outbox.js';
+import { type Answer, textField } from '../requests.js';
+import { exclusively } from '../tabs.js';
+import { defaultTitle, type PushRecord, recordName } from './record.js';
+
+/** How long a change waits for another tab, which may be frozen. */
+const patience = 10_000;
+
+export const permission = (): NotificationPermission | undefined => globalThis.Notification?.permission;
+
+export const noPush = (): SottoError => new SottoError('unsupported-version', 'the relay sends no notifications; its operator turns them on with sotto serve --push-contact');
+
+export class Subscriber {
+  /** Why the latest renewal has failed. */
+  error: SottoError | undefined;
+  private readonly name: string;
+
+  constructor(private readonly client: Client, public registration: ServiceWorkerRegistration) {
+    this.name = recordName(client.key);
+    client.on('connected', () => client.logPort.retry(() => this.renew()).catch(() => undefined)); // it waits for the capabilities
+  }
+
+  async load(): Promise<PushRecord | undefined> {
+    return (await this.client.logPort.storage.get(this.name)) as PushRecord | undefined;
+  }
+
+  /** Waits for a connection, and stores the choice once the relay has accepted it. */
+  enable(choice: Partial<PushRecord>, signal?: AbortSignal): Promise<void> {
+    return this.client.logPort.retry((link) => untilAborted(this.inTurn(async () => {
+      const record: PushRecord = { version: 1, title: defaultTitle, url: this.registration.scope, logs: [], muted: [], ...(await this.load()), ...choice };
+      await this.put(record, link, signal);
+      await this.client.logPort.storage.set(this.name, record);
+    }), signal), signal);
+  }
+
+  /** Changes a stored choice. Without a connection, the next login tells the relay. The choice is a promise so that calls keep their order. */
+  update(chosen: Promise<Partial<PushRecord>>, signal?: AbortSignal): Promise<void> {
+    return this.inTurn(async () => {
+      const [stored, choice] = [await this.load(), await chosen];
+      if (stored === undefined) return;
+      if (permission() === 'granted') await this.ifOnline((link) => this.put({ ...stored, ...choice }, link, signal));
+      await this.client.logPort.storage.set(this.name, { ...stored, ...choice });
+    });
+  }
+
+  /** Repeats the stored choice. A failure is an `error` event. */
+  renew(): Promise<void> {
+    return this.inTurn(async () => {
+      const stored = await this.load();
+      if (stored !== undefined && permission() === 'granted') await this.ifOnline((link) => this.put(stored, link));
+    }).catch((err: unknown) => {
+      if (asError(err).code !== 'closed') this.client.logPort.onError((this.error = asError(err)));
+    });
+  }
+
+  /** A relay that is not told learns from the push service that the endpoint is gone. */
+  disable(): Promise<void> {
+    return this.inTurn(async () => {
+      await (await this.registration.pushManager?.getSubscription())?.unsubscribe();
+      await this.client.logPort.storage.delete(this.name);
+      this.error = undefined;
+      await this.ifOnline((link) => this.ask(link, 'delete_push')).catch(() => undefined);
+    });
+  }
+
+  private inTurn(f: () => Promise<void>): Promise<void> {
+    return exclusively(this.name, f, patience);
+  }
+
+  /** Calls f if there is a connection, and gives up when that ends. */
+  private async ifOnline(f: (link: LogLink) => Promise<unknown>): Promise<void> {
+    const { link } = this.client.links;
+    if (link === undefined || link.signal.aborted) return;
+    await f(link).catch((err: unknown) => link.signal.aborted || Promise.reject(err));
+  }
+
+  private ask(link: LogLink, verb: string, fields: Answer = {}, signal = link.signal): Promise<Answer> {
+    return this.client.requests.ask(verb, fields, AbortSignal.any([link.signal, signal])).catch((err: unknown) => {
+      throw link.signal.aborted ? disconnected() : err;
+    });
+  }
+
+  /** Gives the relay the browser's subscription, or a fresh one if that is for another key or has expired. */
+  private async put(record: PushRecord, link: LogLink, signal?: AbortSignal): Promise<void> {
+    signal?.throwIfAborted();
+    const key = link.offers('push') ? fromBase64url(textField(this.client.relay.answer, 'push_key')) : undefined;
+    if (key === undefined) throw noPush();
+    const submit = (subscription: PushSubscription) => this.submit(subscription, record, link, signal);
+    const existing = await this.registration.pushManager.getSubscription();
+    const isForRelay = existing !== null && equal(new Uint8Array(existing.options.applicationServerKey ?? []), key);
+    if (isForRelay && (await submit(existing).then(() => true, (err: unknown) => asError(err).code === 'expired' ? false : Promise.reject(err)))) return;
+    await existing?.unsubscribe();
+    const fresh = await this.registration.pushManager.subscribe({ userVisibleOnly: true, applicationServerKey: key }).catch((err: unknown) => {
+      throw new SottoError('denied', `the browser could not subscribe at its push service (${asError(err).message}); check its settings, and leave private browsing`);
+    });
+    await submit(fresh).catch(async (err: unknown) => {
+      if (asError(err).byRelay) await fresh.unsubscribe();
+      throw err;
+    });
+  }
+
+  private async submit(subscription: PushSubscription, { title, url, logs, muted }: PushRecord, link: LogLink, signal?: AbortSignal): Promise<void> {
+    const { endpoint, keys } = subscription.toJSON();
+    const fields = { endpoint, p256dh: keys?.p256dh, auth: keys?.auth, title, url, logs: base64url(concat(...logs.map((log) => log.id))), muted: base64url(concat(...muted.map(keyBytes))) };
+    await this.ask(link, 'put_push', fields, signal).catch((err: unknown) => {
+      if (asError(err).code !== 'denied') throw err;
+      throw new SottoError('denied', `the relay refuses this browser's push service (${asError(err).message.replace('denied: ', '')})`, true);
+    });
+    this.error = undefined;
+  }
+}

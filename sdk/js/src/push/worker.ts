@@ -1,0 +1,110 @@
+// The service worker's part: one notification for each push, and its click.
+
+import { aFunction, aStorage, aString, check, checkOptions } from '../check.js';
+import { loadIdentity } from '../identitystore.js';
+import { Records } from '../records.js';
+import type { Storage } from '../storage.js';
+import { hintOf, Opener, type PushData, type PushHint, type PushMessage } from './open.js';
+import { defaultTitle, type PushRecord, recordName } from './record.js';
+
+/** The options of `showNotification`, with the title, and what a click opens. Both default to those of `enablePush`. */
+export interface PushNotification extends Omit<NotificationOptions, 'data'> {
+  title?: string | undefined;
+  /** It may be relative to the registration's scope. */
+  url?: string | undefined;
+}
+
+type Shown = PushNotification | undefined;
+
+export interface HandlePushOptions {
+  /** The page's storage, usually `new IndexedDBStorage()`. It is only read. */
+  storage: Storage;
+  /** The name under which the identity is stored. Default: "identity". */
+  identityName?: string;
+  /** Chooses the notification for a verified message. If it throws, or has not answered 5 s after the push, only the title is shown. */
+  show(message: PushMessage): Shown | Promise<Shown>;
+  /** Likewise for a message that is too long for a push, whose key the page has not stored yet, or that is invalid. */
+  fallback?(hint: PushHint): Shown | Promise<Shown>;
+}
+
+/** What is used of a service worker's globals and events, whose types cannot be loaded beside those of a page. */
+interface Scope {
+  registration: ServiceWorkerRegistration;
+  clients: { matchAll(options: object): Promise<Page[]>; openWindow(url: string): Promise<unknown> };
+  addEventListener(type: string, listener: (event: WorkerEvent) => void): void;
+}
+
+interface Page {
+  url: string;
+  focus(): Promise<unknown>;
+  postMessage(message: unknown): void;
+}
+
+interface WorkerEvent {
+  data?: { json(): unknown } | null;
+  notification?: Notification | null;
+  waitUntil(work: Promise<unknown>): void;
+}
+
+const patience = 5000;
+
+const ignore = (): undefined => undefined;
+
+/**
+ * Shows a notification for every push, whatever it contains, because browsers end a subscription whose pushes show
+ * nothing. A click focuses an open page and tells its `onNotificationClick`, or else opens the URL. Call it once, at
+ * the top level of the service worker. It never connects, and the page later receives the message as usual.
+ */
+export function handlePush(options: HandlePushOptions): void {
+  checkOptions(options, { identityName: aString, fallback: aFunction });
+  check('the option storage', options.storage, aStorage);
+  check('the option show', options.show, aFunction);
+  const scope = globalThis as unknown as Scope;
+  scope.addEventListener('push', (event) => event.waitUntil(notify(scope, options, event)));
+  scope.addEventListener('notificationclick', (event) => event.waitUntil(click(scope, event.notification!)));
+}
+
+async function notify({ registration }: Scope, options: HandlePushOptions, event: WorkerEvent): Promise<void> {
+  const { tag, data } = notificationIn(event);
+  // The title and the URL in the push are the relay's word, so the stored ones are used.
+  const plain = { title: defaultTitle, url: registration.scope, tag: typeof tag === 'string' ? tag : undefined };
+  const choose = async (): Promise<Shown> => {
+    const storage = new Records(options.storage, ignore);
+    const identity = await loadIdentity(options.storage, options.identityName);
+    const record = identity && ((await storage.get(recordName(identity.key))) as PushRecord | undefined);
+    if (record) Object.assign(plain, { title: record.title, url: record.url });
+    const message = identity && (await new Opener(identity, storage, record).open(data).catch(ignore));
+    return message ? options.show(message) : options.fallback?.(hintOf(data, record));
+  };
+  const show = async ({ title, url, ...others }: PushNotification = {}): Promise<void> => {
+    const target = new URL(url ?? plain.url, registration.scope).href;
+    // A browser that has parsed the push itself wants `navigate`, and opens that without a click event.
+    const how = { ...others, tag: others.tag ?? plain.tag, data: { sotto: 'click', url: target }, ...(event.notification && { navigate: target }) };
+    await registration.showNotification(title || plain.title, how);
+  };
+  let timer: ReturnType<typeof setTimeout> | undefined;
+  const late = new Promise<undefined>((resolve) => (timer = setTimeout(() => resolve(undefined), patience)));
+  await Promise.race([choose(), late]).finally(() => clearTimeout(timer)).then(show).catch((err: unknown) => {
+    console.error('sotto: showing only the title of a notification:', err);
+    return show();
+  });
+}
+
+function notificationIn(event: WorkerEvent): { tag?: unknown; data: PushData } {
+  try {
+    const { tag, data } = event.notification ?? (event.data!.json() as { notification: Notification }).notification;
+    return { tag, data: data.sotto === 1 ? data : {} };
+  } catch {
+    return { data: {} };
+  }
+}
+
+async function click({ clients, registration }: Scope, notification: Notification): Promise<void> {
+  const { data } = notification;
+  if (data?.sotto !== 'click') return; // the application has shown it
+  notification.close();
+  const pages = await clients.matchAll({ type: 'window', includeUncontrolled: true });
+  const page = pages.find(({ url }) => url.startsWith(registration.scope)); // the most recently focused comes first
+  page?.postMessage(data);
+  await (page?.focus() ?? clients.openWindow(data.url));
+}
