@@ -71,8 +71,8 @@ type Config struct {
 	// invitation, and after each login if the group is hosted. Beyond 256 open calls, or 64 for one inviter,
 	// invitations are refused.
 	//
-	// The Client does not ask about a group that it owns, has joined, or whose log is being opened. If
-	// AcceptGroup and Groups are nil, it joins no other.
+	// The Client does not ask about a group that it owns, has joined or asked to join, or whose log is being
+	// opened. If AcceptGroup and Groups are nil, it joins no other.
 	AcceptGroup func(ctx context.Context, i Invitation) bool
 
 	// Groups reports whether to join a group, like AcceptGroup, and is asked first. It is called for one
@@ -261,6 +261,10 @@ type Trace struct {
 	// receipt is treated as Handed.
 	BadReceipt func(to crypto.PublicKey, id [16]byte)
 
+	// JoinRequest is called when the Client has added somebody who had one of its links (see [Group.NewLink]),
+	// or with admitted false, when a request has begun to wait for approval.
+	JoinRequest func(r JoinRequest, admitted bool)
+
 	// StoreFailed is called for errors of Config.Store in background work; Send and New return
 	// theirs. It is also called for entries that cannot be decoded. Such entries are kept,
 	// since a newer version may have written them.
@@ -370,6 +374,9 @@ func (t *Trace) withDefaults(logger *slog.Logger) *Trace {
 	}
 	if full.BadReceipt == nil {
 		full.BadReceipt = func(crypto.PublicKey, [16]byte) {}
+	}
+	if full.JoinRequest == nil {
+		full.JoinRequest = func(JoinRequest, bool) {}
 	}
 	if full.StoreFailed == nil {
 		full.StoreFailed = func(error) {}

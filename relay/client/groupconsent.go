@@ -35,6 +35,7 @@ type groupConsent struct {
 	life  context.Context
 	cfg   *Config
 	count *counters
+	joins *joiner
 
 	mu      sync.Mutex
 	granted map[groupName]int        // see grant
@@ -43,7 +44,9 @@ type groupConsent struct {
 }
 
 // isPossible reports whether the application may accept an invitation.
-func (c *groupConsent) isPossible() bool { return c.cfg.Groups != nil || c.cfg.AcceptGroup != nil }
+func (c *groupConsent) isPossible() bool {
+	return c.cfg.Groups != nil || c.cfg.AcceptGroup != nil || c.joins.hasAny.Load()
+}
 
 // grant consents to joining a group that the application is using, until the result is called.
 func (c *groupConsent) grant(n groupName) (end func()) {
@@ -67,7 +70,7 @@ func (c *groupConsent) decide(i Invitation, later func(func()), answer func(grou
 	c.mu.Unlock()
 	why := errGroupUnasked
 	switch {
-	case isGranted || c.cfg.Groups != nil && c.cfg.Groups(i.Owner, i.ID):
+	case isGranted || c.joins.wants(groupName{i.Owner, i.ID}) || c.cfg.Groups != nil && c.cfg.Groups(i.Owner, i.ID):
 		return true, true
 	case c.cfg.AcceptGroup == nil:
 	case !c.reserve(i.From, 1):

@@ -20,6 +20,8 @@ import (
 // storeRetry is how long a group rests after its state could not be stored.
 const storeRetry = 10 * time.Second
 
+var errNewEpoch = errors.New("client: the group has changed while a request to join was being handled; try again")
+
 // A groupDriver feeds events to the machines of a Client's groups, stores their states, and then has their
 // effects performed. It makes no decisions of its own, and is safe for concurrent use.
 type groupDriver struct {
@@ -33,6 +35,7 @@ type groupDriver struct {
 	rosters   *rosterService
 	mail      *groupMailer
 	consent   *groupConsent
+	departed  func(n groupName, from uint32, s *groups.State) // see linkDesk.departed
 
 	// stepping is the lock of the fields below. It is held while waiting for the Store, but never for the relay.
 	stepping chan struct{}
@@ -50,7 +53,16 @@ type runningGroup struct {
 	pending map[int]func(groups.Done) // by token
 	timer   *time.Timer               // may be nil
 
+	admitting *admission // may be nil
+
 	handlers atomic.Int32 // that are in call, and so wait for the group's letters to be queued
+}
+
+// An admission is a call of Add that must not follow a removal, as it would if it were repeated after one.
+type admission struct {
+	token int
+	key   crypto.PublicKey
+	epoch uint32
 }
 
 func (g *runningGroup) name() groupName { return groupName{g.Owner, g.ID} }
@@ -93,6 +105,7 @@ func (d *groupDriver) step(g *runningGroup, e groups.Event) {
 		return // it was discarded while this event was on its way
 	}
 	d.env.Now, d.env.RelayNow = d.table.now().UnixMilli(), d.clock.millis()
+	before, wasLeaving := g.State, g.IsRemovingLeaver()
 	out := g.Step(d.env, e)
 	for _, effect := range out.Effects { // a quick decision is stored before the invitation is acknowledged
 		if ask, ok := effect.(groups.Decide); ok {
@@ -107,6 +120,9 @@ func (d *groupDriver) step(g *runningGroup, e groups.Event) {
 			d.restart(g, err)
 			return
 		}
+	}
+	if wasLeaving && isCommit(e) && g.State.Epoch() > before.Epoch() && (g.State.Roster == nil || g.State.Roster.Signer == g.Self) {
+		d.departed(g.name(), before.Epoch(), g.State)
 	}
 	if g.State != nil {
 		var synced *exchange.Link
@@ -126,6 +142,15 @@ func (d *groupDriver) step(g *runningGroup, e groups.Event) {
 	} else if g.State == nil && g.IsIdle() {
 		delete(d.running, g.address)
 	}
+}
+
+// isCommit reports whether an event can complete a change of the Client's own.
+func isCommit(e groups.Event) bool {
+	switch e.(type) {
+	case groups.Signed, groups.Submitted:
+		return true
+	}
+	return false
 }
 
 func (d *groupDriver) store(ctx context.Context, n groupName, s *groups.State) error {
@@ -168,6 +193,10 @@ func (d *groupDriver) perform(g *runningGroup, effect groups.Effect) {
 	case groups.Fetch:
 		d.tasks.start(func() { answer(d.rosters.fetch(link, g.address, e)) })
 	case groups.Sign:
+		if a := g.admitting; a != nil && g.pending[a.token] != nil && a.epoch != e.Draft.Epoch && slices.Contains(e.Renew, a.key) {
+			d.tasks.start(func() { answer(groups.Signed{Err: errNewEpoch}) })
+			return
+		}
 		d.tasks.start(func() { answer(d.rosters.sign(d.life, e)) })
 	case groups.Submit:
 		d.tasks.start(func() { answer(groups.Submitted{Err: submitRoster(link, e.Roster, e.Repair)}) })
@@ -200,6 +229,15 @@ func (d *groupDriver) request(g *runningGroup, event func(token int) groups.Even
 
 // call runs an operation to its end. The error includes those of members that could not be told.
 func (d *groupDriver) call(ctx context.Context, n groupName, op groups.Op, keys []crypto.PublicKey) error {
+	return d.callWith(ctx, n, op, keys, nil)
+}
+
+// admit adds a key, but fails with errNewEpoch unless the group is still in an epoch. Its calls must not overlap.
+func (d *groupDriver) admit(ctx context.Context, n groupName, key crypto.PublicKey, epoch uint32) error {
+	return d.callWith(ctx, n, groups.Add, []crypto.PublicKey{key}, &admission{key: key, epoch: epoch})
+}
+
+func (d *groupDriver) callWith(ctx context.Context, n groupName, op groups.Op, keys []crypto.PublicKey, a *admission) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -215,7 +253,12 @@ func (d *groupDriver) call(ctx context.Context, n groupName, op groups.Op, keys 
 		if fromHandler {
 			g.handlers.Add(1)
 		}
-		call := func(token int) groups.Event { return groups.Call{Token: token, Op: op, Keys: slices.Clone(keys)} }
+		call := func(token int) groups.Event {
+			if a != nil {
+				a.token, g.admitting = token, a
+			}
+			return groups.Call{Token: token, Op: op, Keys: slices.Clone(keys)}
+		}
 		token = d.request(g, call, func(done groups.Done) { result <- done })
 	})
 	if err != nil {

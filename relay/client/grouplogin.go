@@ -113,6 +113,14 @@ func (c *relayClock) millis() int64 {
 	return 0
 }
 
+// now returns the relay's time, or the local one if no relay has told it.
+func (c *relayClock) now() time.Time {
+	if millis := c.millis(); millis > 0 {
+		return time.UnixMilli(millis)
+	}
+	return c.local()
+}
+
 // latest returns the latest time that it may be, so that a roster that the relay accepts is not refused.
 func (c *relayClock) latest() time.Time {
 	return time.UnixMilli(max(c.local().UnixMilli(), c.millis())).Add(time.Minute)

@@ -9,8 +9,8 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/files"
-	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
+	"github.com/sotto-relay/sotto/relay/client/internal/invite"
 )
 
 // A Letter is an incoming message that has been decrypted and verified to the extent that
@@ -114,7 +114,7 @@ func openLetter(keys *e2ee.Keyring, f *frame.Brep) (*Letter, error) {
 	switch {
 	case err != nil:
 		return nil, err
-	case c.Type > roster.ContentType: // only SEALED can carry the types above File
+	case c.Type > invite.ContentType: // only SEALED can carry the types above File
 		return nil, errContentType
 	}
 	l := &Letter{From: f.Sender, ID: f.ID, Type: c.Type, Data: c.Data, Protection: Protection(protection)}

@@ -80,7 +80,7 @@ func TestDropped(t *testing.T) {
 		"changed":                   {edit(sealed(t, alice, self, 1, text), flip), crypto.ErrSignature},
 		"unsigned seal":             {edit(sealed(t, alice, self, 1, text), unsign), crypto.ErrSignature},
 		"short":                     {edit(sealed(t, alice, self, 1, text), short), crypto.ErrMalformed},
-		"a type of later":           {sealed(t, alice, self, 1, crypto.Content{Type: 9, Data: []byte("part")}), errContentType},
+		"a type of later":           {sealed(t, alice, self, 1, crypto.Content{Type: 10, Data: []byte("part")}), errContentType},
 		"weak sender":               {edit(sealed(t, alice, self, 1, text), func(f *frame.Brep) { f.Sender = [32]byte{1} }), crypto.ErrWeakKey},
 		"as encrypted":              {edit(sealed(t, alice, self, 1, text), func(f *frame.Brep) { f.Type = frame.TypeEncryptedData }), crypto.ErrSignature},
 		"signed, forged":            {edit(signed(t, alice, self, text), forge), crypto.ErrSignature},

@@ -8,6 +8,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
+	"github.com/sotto-relay/sotto/relay/client/internal/invite"
 	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
 )
 
@@ -53,6 +54,10 @@ func (r *receiver) receive(s *brepconn.Client, f *frame.Brep, at time.Time) {
 	a.frame.Payload = nil
 	if l.Type == noticeType {
 		r.notices.receive(a)
+		return
+	}
+	if l.Type == invite.ContentType {
+		r.groups.desk.receive(a)
 		return
 	}
 	if r.groups.incoming.receive(a) {

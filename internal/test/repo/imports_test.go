@@ -74,7 +74,8 @@ var allowed = []struct {
 	{[]string{"relay/dialect/brep"}, []string{"relay/client/brepconn"}},
 	{[]string{"relay/client"}, []string{"frame", "transport", "inbox", "pubsub", "crypto", "handshake", "relay/client/brepconn", "relay/client/internal/"}},
 	{[]string{"relay/client/internal/groups"}, []string{"crypto", "relay/client/internal/exchange"}},
-	{[]string{"relay/client/internal/store"}, []string{"frame", "crypto", "inbox", "relay/client/internal/groups"}},
+	{[]string{"relay/client/internal/store"}, []string{"frame", "crypto", "inbox", "relay/client/internal/groups", "relay/client/internal/invite"}},
+	{[]string{"relay/client/internal/invite"}, []string{"crypto", "relay/client/internal/groups"}},
 	{[]string{"relay/client/internal/e2ee", "relay/client/internal/transfer", "relay/client/internal/outbox"}, []string{"frame", "crypto", "relay/client/internal/store"}},
 	{[]string{"relay/client/internal/request"}, []string{"frame"}},
 	{[]string{"relay/client/internal/subscription"}, []string{"frame", "crypto", "pubsub", "relay/client/internal/request"}},
@@ -181,7 +182,7 @@ func init() {
 	linked["relay/dialect/brep/internal/filesession"] = linked["relay/dialect/brep"]
 	linked["relay/client/pairing"] = append([]string{"github.com/gtank/ristretto255"}, linked["relay/client"]...)
 	linked["relay/client/dial"] = slices.Concat(linked["relay/client"], linked["transport/ws"])
-	for _, part := range []string{"brepconn", "internal/store", "internal/groups", "internal/e2ee", "internal/transfer", "internal/outbox", "internal/subscription", "internal/endpoint", "internal/exchange", "internal/extension", "channel/internal/protocol"} {
+	for _, part := range []string{"brepconn", "internal/store", "internal/groups", "internal/invite", "internal/e2ee", "internal/transfer", "internal/outbox", "internal/subscription", "internal/endpoint", "internal/exchange", "internal/extension", "channel/internal/protocol"} {
 		linked["relay/client/"+part] = linked["crypto"]
 	}
 	linked["internal/brepstore"], linked["internal/wire/roster"] = linked["crypto"], linked["crypto"]

@@ -2,7 +2,7 @@
 // layout and version of each record. Records that were written by a release must stay readable.
 //
 // A record that cannot be decoded is reported and kept, since a newer version may have written
-// it. Only the journal, the groups and the appends have a version. The other records predate that rule,
+// it. Only the journal, the groups, the appends and the invitations have a version. The other records predate that rule,
 // so a new layout for one of them needs a new bucket. Integers are big-endian.
 //
 // Types are safe for concurrent use unless their comment says otherwise. No lock is held while
@@ -32,6 +32,8 @@ const (
 	GroupsBucket   = "client/groups/"   // encrypted
 	AppendsBucket  = "client/appends/"  // encrypted
 	WrittenBucket  = "client/written/"  // encrypted
+
+	InvitationsBucket = "client/invitations/" // encrypted
 )
 
 // Timeout bounds each background operation, and thus how long a client takes to close.

@@ -1,0 +1,124 @@
+// Package invite has the formats and the decisions of invitation links (spec invitations.md). It does no I/O.
+package invite
+
+import (
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire/label"
+)
+
+// MaxText is the most bytes of a name or a URL.
+const MaxText = 255
+
+const (
+	version      = 1
+	flagApproval = 1
+	headSize     = 1 + 32 + 32 + 16 + 32 + 16 + 4 + 1
+	sumSize      = 4
+)
+
+// ErrInvalid is wrapped by the errors of ParseLink.
+var ErrInvalid = errors.New("client: invalid invitation link")
+
+var (
+	relayURL = regexp.MustCompile(`^((wss?|tcp|tls)://[!-~]+)?$`)
+	fragment = regexp.MustCompile(`#join=([\w-]*)`)
+)
+
+// A Secret proves that somebody has a link.
+type Secret [16]byte
+
+// ID returns the id of the secret's link.
+func (s Secret) ID() [8]byte {
+	sum := sha256.Sum256(append([]byte(label.Invitation), s[:]...))
+	return [8]byte(sum[:])
+}
+
+// A Link is what a newcomer is given.
+type Link struct {
+	RelayKey, Owner, Maker crypto.PublicKey
+	Group                  crypto.GroupID
+	Secret                 Secret
+	Expires                uint32 // in seconds since 1970
+	Approval               bool
+	Relay, Name            string
+}
+
+// IsName reports whether s can be the name of a group or a newcomer.
+func IsName(s string) bool { return len(s) <= MaxText && utf8.ValidString(s) }
+
+// IsRelay reports whether s can be the URL in a link.
+func IsRelay(s string) bool { return len(s) <= MaxText && relayURL.MatchString(s) }
+
+// Text returns the link as a URL of page, or as a bare value if that is empty. The name and the relay must be valid.
+func (l *Link) Text(page string) string {
+	b := slices.Concat([]byte{version}, l.RelayKey[:], l.Owner[:], l.Group[:], l.Maker[:], l.Secret[:])
+	if b = append(binary.BigEndian.AppendUint32(b, l.Expires), 0); l.Approval {
+		b[len(b)-1] = flagApproval
+	}
+	for _, s := range []string{l.Relay, l.Name} {
+		b = append(append(b, byte(len(s))), s...)
+	}
+	if page != "" {
+		page += "#join="
+	}
+	sum := sha256.Sum256(b)
+	return page + base64.RawURLEncoding.EncodeToString(append(b, sum[:sumSize]...))
+}
+
+// DemoPage returns the URL of a relay's demo, or "" if the relay's URL is not that of a WebSocket.
+func DemoPage(relay string) string {
+	rest, ok := strings.CutPrefix(relay, "ws")
+	if !ok {
+		return ""
+	}
+	return "http" + strings.TrimSuffix(strings.TrimSuffix(rest, "/"), "/brep") + "/demo/"
+}
+
+// ParseLink reads the result of Text. Its errors do not quote the text.
+func ParseLink(text string) (*Link, error) {
+	text = strings.Join(strings.Fields(text), "") // mail programs break long lines
+	if m := fragment.FindStringSubmatch(text); m != nil {
+		text = m[1]
+	} else if strings.Contains(text, "/") || text == "" {
+		return nil, fmt.Errorf("%w: it lacks the part that begins with #join=; copy the whole link", ErrInvalid)
+	}
+	damaged := fmt.Errorf("%w: it is incomplete or damaged; copy the whole link, or ask for a new one", ErrInvalid)
+	b, err := base64.RawURLEncoding.Strict().DecodeString(text)
+	if err != nil || len(b) <= sumSize {
+		return nil, damaged
+	}
+	b, check := b[:len(b)-sumSize], b[len(b)-sumSize:]
+	switch sum := sha256.Sum256(b); {
+	case !slices.Equal(sum[:sumSize], check):
+		return nil, damaged
+	case b[0] != version:
+		return nil, fmt.Errorf("%w: it was made by a newer version; update this program", ErrInvalid)
+	case len(b) < headSize:
+		return nil, damaged
+	}
+	l := &Link{
+		RelayKey: crypto.PublicKey(b[1:]), Owner: crypto.PublicKey(b[33:]), Group: crypto.GroupID(b[65:]), Maker: crypto.PublicKey(b[81:]),
+		Secret: Secret(b[113:]), Expires: binary.BigEndian.Uint32(b[129:]), Approval: b[133]&flagApproval != 0,
+	}
+	b = b[headSize:]
+	for _, s := range []*string{&l.Relay, &l.Name} {
+		if len(b) == 0 || len(b) <= int(b[0]) {
+			return nil, damaged
+		}
+		*s, b = string(b[1:1+int(b[0])]), b[1+int(b[0]):]
+	}
+	if len(b) > 0 || !IsRelay(l.Relay) || !IsName(l.Name) || l.Owner.Check() != nil || l.Maker.Check() != nil {
+		return nil, damaged
+	}
+	return l, nil
+}

@@ -1,0 +1,143 @@
+package invite
+
+import (
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire/roster"
+	"github.com/sotto-relay/sotto/relay/client/internal/groups"
+)
+
+const day = 24 * time.Hour
+
+// Limits of a link.
+const (
+	DefaultLifetime = 7 * day
+	MaxLifetime     = 365 * day
+	MaxUses         = 1000
+	MaxDepartures   = 1024
+	MaxDelay        = 7 * day // for which the relay's word on the time of a request counts
+
+	maxUncounted = 256      // keys that wait or were declined
+	grace        = 30 * day // after the expiry, until both sides forget the link
+)
+
+// A Verdict is the decision on a request. The refusals have the numbers of their reasons.
+type Verdict uint8
+
+const (
+	UsedUp Verdict = iota + 1
+	Expired
+	Revoked
+	Declined
+	Full
+
+	Admit
+	Hold   // for approval
+	Ignore // the newcomer asks again
+)
+
+// IsRefusal reports whether the newcomer is told of v.
+func (v Verdict) IsRefusal() bool { return v >= UsedUp && v <= Full }
+
+// Terms are what the maker stores of a link. Only Revoked ever changes.
+type Terms struct {
+	Link
+	Page          string
+	Uses          int
+	Epoch, Admins uint32 // the group's epoch and admin serial when the link was made
+	Revoked       bool
+}
+
+// An Applicant is a key that has presented a link.
+type Applicant struct {
+	Name  string
+	Nonce Nonce
+	Asked time.Time
+
+	Waiting  bool // for approval, or after that to be added
+	Counted  bool // it has one of the uses
+	Declined bool
+}
+
+// An Offer is a link with all that has happened to it.
+type Offer struct {
+	Terms
+	Applicants map[crypto.PublicKey]Applicant
+	Departures map[uint32]uint32 // the epoch that followed another only because a member left
+}
+
+// Used returns the number of uses that are taken.
+func (o *Offer) Used() (n int) {
+	for _, a := range o.Applicants {
+		if a.Counted {
+			n++
+		}
+	}
+	return n
+}
+
+// LastEpoch returns the latest epoch in which the link holds.
+func (o *Offer) LastEpoch() uint32 {
+	epoch := o.Epoch
+	for o.Departures[epoch] > epoch {
+		epoch = o.Departures[epoch]
+	}
+	return epoch
+}
+
+// HasEnded reports whether the link was revoked, or may have seen a removal or its maker's demotion.
+func (o *Offer) HasEnded(s *groups.State) bool {
+	return o.Revoked || !s.IsJoined() || !s.IsAdmin(o.Maker) || s.Epoch() > o.LastEpoch() ||
+		o.Maker != o.Owner && s.Roster.Admins.Serial > o.Admins+1
+}
+
+// Judge decides on a request that was made at the time asked, for a group in the state s.
+func (o *Offer) Judge(s *groups.State, key crypto.PublicKey, asked time.Time, isApproved bool) Verdict {
+	a, isKnown := o.Applicants[key]
+	switch {
+	case o.HasEnded(s):
+		return Revoked
+	case a.Declined:
+		return Declined
+	case asked.After(o.Expiry()) && !a.Waiting:
+		return Expired
+	case !a.Counted && o.Used() >= o.Uses:
+		return UsedUp
+	case s.IsHosted() && len(s.Members) >= roster.MaxMembers && !s.Has(key):
+		return Full
+	case a.Counted || !o.Approval || isApproved:
+		return Admit
+	case !isKnown && len(o.Applicants)-o.Used() >= maxUncounted:
+		return Ignore
+	}
+	return Hold
+}
+
+// Expiry returns when the link expires.
+func (l *Link) Expiry() time.Time { return time.Unix(int64(l.Expires), 0) }
+
+// IsForgotten reports whether the link has expired so long ago that nobody asks or answers any more.
+func (l *Link) IsForgotten(now time.Time) bool { return now.After(l.Expiry().Add(grace)) }
+
+// A Join is what a newcomer stores of its request.
+type Join struct {
+	Link    Link
+	Name    string
+	Nonce   Nonce
+	Made    time.Time
+	Refusal Verdict // zero while it waits
+}
+
+// Request returns the letter to the link's maker.
+func (j *Join) Request() Letter {
+	return Letter{Kind: Request, Owner: j.Link.Owner, Group: j.Link.Group, Nonce: j.Nonce, Secret: j.Link.Secret, Name: j.Name}
+}
+
+// NextRepeat returns when to repeat the request. last is when this client has done so, or zero.
+func (j *Join) NextRepeat(last time.Time) time.Time {
+	if last.IsZero() {
+		return j.Made.Add(time.Minute)
+	}
+	return last.Add(min(max(3*last.Sub(j.Made), time.Minute), day))
+}

@@ -1,0 +1,289 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/internal/wire/roster"
+	"github.com/sotto-relay/sotto/relay/client/internal/groups"
+	"github.com/sotto-relay/sotto/relay/client/internal/invite"
+	"github.com/sotto-relay/sotto/relay/client/internal/store"
+)
+
+// withHost runs f with the owner of a hosted group.
+func withHost(t *testing.T, f func(*testing.T, *teammate)) {
+	withRelay(t, true, func(t *testing.T, _ *rig, owner *teammate) {
+		require.NoError(t, owner.change(t.Context(), groups.Host))
+		f(t, owner)
+	})
+}
+
+func withoutHost(t *testing.T, f func(*testing.T, *teammate)) {
+	bubble(t, func(t *testing.T, r *rig) { f(t, newOwner(t, r)) })
+}
+
+func (m *teammate) newLink(t *testing.T, o LinkOptions) *Link {
+	t.Helper()
+	link, err := m.NewLink(t.Context(), o)
+	require.NoError(t, err)
+	return link
+}
+
+// ask starts a client that accepts no invitations, and has it present a link.
+func (m *teammate) ask(t *testing.T, seed byte, link *Link) *teammate {
+	t.Helper()
+	newcomer := m.meet(seed, func(c *Config) { c.Groups = nil })
+	_, err := newcomer.JoinGroup(t.Context(), link, "Newcomer")
+	require.NoError(t, err)
+	quiesce()
+	return newcomer
+}
+
+// outcome waits a little for the result of a request, and returns context.DeadlineExceeded if there is none.
+func (m *teammate) outcome(t *testing.T) error {
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	defer cancel()
+	_, err := (&PendingJoin{group: m.Group}).Wait(ctx)
+	return err
+}
+
+func (m *teammate) pendingJoins(t *testing.T) []*PendingJoin {
+	all, err := m.PendingJoins(t.Context())
+	require.NoError(t, err)
+	return all
+}
+
+func TestLinkWhileNobodyIsOnlineTogether(t *testing.T) {
+	for name, with := range map[string]func(*testing.T, func(*testing.T, *teammate)){"hosted": withHost, "not hosted": withoutHost} {
+		t.Run(name, func(t *testing.T) {
+			with(t, func(t *testing.T, owner *teammate) {
+				link := owner.newLink(t, LinkOptions{Name: "Team", Lifetime: time.Minute})
+				require.NoError(t, owner.Close())
+				bob, carol := owner.ask(t, 2, link), owner.ask(t, 3, link)
+				require.NoError(t, carol.Close())
+				time.Sleep(20 * time.Minute) // with three repeats
+				bob.start()
+				require.Equal(t, "Team", bob.pendingJoins(t)[0].Link.Name)
+				require.NoError(t, bob.Close())
+
+				var quiet []bool
+				var admitted []crypto.PublicKey
+				owner.set = allOf(filterIncoming(func(f *frame.Brep) bool {
+					if f.Type == frame.TypeSealed && f.Sender == bob.key && f.Flags&frame.FlagEphemeral == 0 {
+						quiet = append(quiet, string(f.ID[9:12]) == "shh")
+						require.Less(t, len(f.Append(nil)), 1500-invite.MaxText)
+					}
+					return true
+				}), func(c *Config) {
+					c.Trace = &Trace{JoinRequest: func(r JoinRequest, _ bool) { admitted = append(admitted, r.From) }}
+				})
+				owner.start()
+				require.NoError(t, owner.Close())
+				require.Equal(t, []bool{false, true}, quiet, "the inbox has the request and one repeat")
+				require.Equal(t, keysOf(bob), admitted, "it asked before the expiry")
+
+				bob.start()
+				require.NoError(t, bob.outcome(t))
+				require.Empty(t, bob.pendingJoins(t))
+				carol.start()
+				carol.start()
+				require.ErrorIs(t, carol.pendingJoins(t)[0].Err, ErrLinkUsedUp)
+				require.NoError(t, carol.pendingJoins(t)[0].Cancel(t.Context()))
+				require.ErrorIs(t, carol.outcome(t), ErrJoinCanceled)
+				_, err := carol.JoinGroup(t.Context(), link, "")
+				require.ErrorIs(t, err, ErrLinkExpired)
+			})
+		})
+	}
+}
+
+func TestLinkRefusals(t *testing.T) {
+	withHost(t, func(t *testing.T, owner *teammate) {
+		alter := func(link *Link, f func(*invite.Link)) *Link {
+			l, _ := invite.ParseLink(link.URL())
+			f(l)
+			return linkOf(l, "")
+		}
+		link := owner.newLink(t, LinkOptions{Lifetime: time.Second})
+		bob := owner.ask(t, 2, alter(link, func(l *invite.Link) { l.Secret[0]++; l.Expires += 3600 }))
+		require.ErrorIs(t, bob.outcome(t), context.DeadlineExceeded, "a wrong secret gets no answer")
+		requests, err := bob.groups.joins.stored.Joins(t.Context())
+		require.NoError(t, err)
+		for _, forger := range []struct {
+			*teammate
+			invite.Nonce
+		}{{owner.meet(3), requests[0].Nonce}, {owner, invite.Nonce{}}} {
+			refusal := invite.Letter{Kind: invite.Refusal, Owner: owner.key, Group: owner.ID(), Nonce: forger.Nonce, Reason: invite.Declined}
+			_, err = forger.sender.sendToIdentity(t.Context(), bob.key, nil, refusal.Content())
+			require.NoError(t, err)
+		}
+		require.ErrorIs(t, bob.outcome(t), context.DeadlineExceeded, "only the maker answers, and only this request")
+
+		_, err = bob.JoinGroup(t.Context(), alter(link, func(l *invite.Link) { l.RelayKey = bob.key }), "")
+		require.ErrorIs(t, err, ErrLinkRelay)
+		require.ErrorIs(t, owner.ask(t, 4, alter(link, func(l *invite.Link) { l.Expires += 3600 })).outcome(t), ErrLinkExpired)
+
+		link = owner.newLink(t, LinkOptions{})
+		require.ErrorIs(t, owner.RevokeLink(t.Context(), "other"), errNoLink)
+		require.NoError(t, owner.RevokeLink(t.Context(), link.ID))
+		require.ErrorIs(t, owner.ask(t, 5, link).outcome(t), ErrLinkRevoked)
+		links, err := owner.Links(t.Context())
+		require.NoError(t, err)
+		require.Equal(t, []error{ErrLinkExpired, ErrLinkRevoked}, []error{links[0].Err, links[1].Err})
+		require.Empty(t, owner.Members())
+		_, err = owner.invite(t, 6).NewLink(t.Context(), LinkOptions{})
+		require.ErrorIs(t, err, ErrNotOwner)
+
+		full := *owner.state()
+		full.Members = make([]crypto.PublicKey, roster.MaxMembers)
+		offer := invite.Offer{Terms: invite.Terms{Link: invite.Link{Owner: owner.key, Maker: owner.key}, Uses: 1, Epoch: full.Epoch()}}
+		require.Equal(t, invite.Full, offer.Judge(&full, bob.key, time.Time{}, false))
+	})
+}
+
+func TestLinkApproval(t *testing.T) {
+	withHost(t, func(t *testing.T, owner *teammate) {
+		link := owner.newLink(t, LinkOptions{Approval: true})
+		bob, carol, dave := owner.ask(t, 2, link), owner.ask(t, 3, link), owner.ask(t, 4, link)
+		time.Sleep(2 * time.Minute)
+		owner.start()
+		waiting, err := owner.JoinRequests(t.Context())
+		require.NoError(t, err)
+		require.Len(t, waiting, 3)
+		require.Equal(t, JoinRequest{owner.key, owner.ID(), link.ID, bob.key, "Newcomer", waiting[0].Time}, waiting[0])
+		require.Empty(t, owner.Members())
+
+		require.NoError(t, owner.Decline(t.Context(), bob.key))
+		require.ErrorIs(t, bob.outcome(t), ErrJoinDeclined)
+		_, err = bob.JoinGroup(t.Context(), link, "again")
+		require.NoError(t, err)
+		require.ErrorIs(t, bob.outcome(t), ErrJoinDeclined)
+		require.ErrorIs(t, owner.Approve(t.Context(), bob.key), errNoRequest)
+		require.NoError(t, owner.Approve(t.Context(), carol.key))
+		require.NoError(t, carol.outcome(t))
+		require.ErrorIs(t, owner.Approve(t.Context(), dave.key), ErrLinkUsedUp)
+		require.ErrorIs(t, dave.outcome(t), ErrLinkUsedUp)
+		require.Equal(t, keysOf(carol), owner.Members())
+	})
+}
+
+func TestWhatEndsALink(t *testing.T) {
+	type team struct{ owner, admin, member *teammate }
+	for name, c := range map[string]struct {
+		do   func(context.Context, *testing.T, team) error
+		want error
+	}{
+		"leaving": {func(ctx context.Context, _ *testing.T, m team) error { return m.member.Leave(ctx) }, nil},
+		"a removal that is passed off as leaving": {func(ctx context.Context, t *testing.T, m team) error {
+			from := m.owner.state().Epoch()
+			require.NoError(t, m.owner.Remove(ctx, m.member.key))
+			departure := invite.Letter{Kind: invite.Departure, Owner: m.owner.key, Group: m.owner.ID(), From: from, To: m.owner.state().Epoch()}
+			_, err := m.member.sender.sendToIdentity(ctx, m.admin.key, nil, departure.Content())
+			return errors.Join(err, m.member.Leave(ctx))
+		}, ErrLinkRevoked},
+		"demotion": {func(ctx context.Context, _ *testing.T, m team) error { return m.owner.SetAdmins(ctx) }, ErrLinkRevoked},
+		"demotion for a while": {func(ctx context.Context, _ *testing.T, m team) error {
+			return errors.Join(m.owner.SetAdmins(ctx), m.owner.SetAdmins(ctx, m.admin.key))
+		}, ErrLinkRevoked},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withHost(t, func(t *testing.T, owner *teammate) {
+				m := team{owner, owner.invite(t, 2), nil}
+				require.NoError(t, owner.SetAdmins(t.Context(), m.admin.key))
+				m.member = owner.invite(t, 3, ignoreSignals)
+				link, owners := m.admin.newLink(t, LinkOptions{}), owner.newLink(t, LinkOptions{})
+				require.NoError(t, m.admin.Close())
+				newcomer := owner.ask(t, 4, link) // ahead of any departure
+				require.NoError(t, c.do(t.Context(), t, m))
+				quiesce()
+				m.admin.start()
+				require.Equal(t, c.want, newcomer.outcome(t))
+				if !strings.HasPrefix(name, "demotion") {
+					require.Equal(t, c.want, owner.ask(t, 5, owners).outcome(t))
+				}
+			})
+		})
+	}
+}
+
+// A hookedState calls a function before each Put, which may make it fail.
+type hookedState struct {
+	inbox.State
+	beforePut func(bucket string) error
+}
+
+func (s hookedState) Put(ctx context.Context, bucket, key string, value []byte) error {
+	if err := s.beforePut(bucket); err != nil {
+		return err
+	}
+	return s.State.Put(ctx, bucket, key, value)
+}
+
+func TestLinkSurvivesACrashAfterCounting(t *testing.T) {
+	withoutHost(t, func(t *testing.T, owner *teammate) {
+		link, good := owner.newLink(t, LinkOptions{}), owner.store
+		owner.store = hookedState{good, func(bucket string) error {
+			if strings.HasPrefix(bucket, store.GroupsBucket) {
+				return inbox.ErrStorageFull
+			}
+			return nil
+		}}
+		owner.start()
+		bob := owner.ask(t, 2, link)
+		require.NoError(t, bob.Close()) // so that nothing is repeated
+		require.Empty(t, owner.Members())
+		owner.store = good
+		owner.start()
+		require.Equal(t, keysOf(bob), owner.Members())
+	})
+}
+
+// A member that keeps asking must not come back through a request that was decided just before its removal.
+func TestAdmissionDoesNotFollowARemoval(t *testing.T) {
+	withHost(t, func(t *testing.T, owner *teammate) {
+		admin, eve := owner.invite(t, 2), owner.invite(t, 3)
+		require.NoError(t, owner.SetAdmins(t.Context(), admin.key))
+		link := admin.newLink(t, LinkOptions{})
+		var removed atomic.Bool
+		admin.store = hookedState{admin.store, func(bucket string) error {
+			if strings.HasPrefix(bucket, store.InvitationsBucket) && !removed.Swap(true) {
+				return owner.Remove(t.Context(), eve.key)
+			}
+			return nil
+		}}
+		admin.start()
+		require.ErrorIs(t, owner.ask(t, 4, link).outcome(t), ErrLinkRevoked)
+		require.Equal(t, keysOf(admin), owner.Members())
+	})
+}
+
+func TestLinksOfAnotherProcess(t *testing.T) {
+	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+		secondary := func(m *teammate) *Client {
+			return r.client(m.id, func(c *Config) { c.Store, c.Secondary = m.store, true })
+		}
+		g, err := secondary(owner).NewGroup(t.Context())
+		require.NoError(t, err)
+		require.NoError(t, g.change(t.Context(), groups.Host))
+		link, err := g.NewLink(t.Context(), LinkOptions{})
+		require.NoError(t, err)
+		bob := owner.meet(2, func(c *Config) { c.Groups = nil })
+		request, err := secondary(bob).JoinGroup(t.Context(), link, "Bob")
+		require.NoError(t, err)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		joined, err := request.Wait(ctx)
+		require.NoError(t, err)
+		require.Equal(t, []crypto.PublicKey{testenv.NumberedIdentity(2).Public()}, joined.Members())
+	})
+}
