@@ -14,6 +14,7 @@ const imports = {
   'the same with `putFile` and `openFile`': `${client} export * from './src/files/index.ts';`,
   'the same with `SottoProvider`, without Yjs itself': `${client} export * from './src/yjs/index.ts';`,
   'the same with `fingerprint`': `${client} export { fingerprint } from './src/index.ts';`,
+  'the same with `Links`': `${client} export * from './src/links/index.ts';`,
   'the same with `enablePush`': `${client} export { disablePush, enablePush, resumePush, updatePush } from './src/push/index.ts';`,
   '`handlePush`, with a storage': "export { IndexedDBStorage } from './src/index.ts'; export { handlePush } from './src/push/index.ts';",
   '`JsonClient`': "export * from './src/json/index.ts';",
@@ -37,7 +38,7 @@ for (const [name, contents] of Object.entries(imports)) {
     console.error('a service worker must load nothing that connects or takes locks');
     process.exitCode = 1;
   }
-  for (const optional of [/src\/(history|yjs|push)\//, /src\/pairing\//, /src\/files\//]) {
+  for (const optional of [/src\/(history|yjs|push)\//, /src\/pairing\//, /src\/files\//, /src\/(links|push)\//]) {
     const unwanted = !optional.test(contents) && Object.keys(metafile.inputs).find((path) => optional.test(path));
     if (!unwanted) continue;
     console.error(`this must not import ${unwanted}`);

@@ -14,7 +14,7 @@ import { Emitter, type Off } from './events.js';
 import { FileReceiver } from './filereceive.js';
 import { FileSender } from './filesend.js';
 import type { Group } from './groups/group.js';
-import { Groups } from './groups/groups.js';
+import { Groups, type LinkUser } from './groups/groups.js';
 import { formatGroupName, type GroupName, parseGroupName } from './groups/name.js';
 import { type GroupTopics, topicsOf } from './groups/topics.js';
 import { Inbox } from './inbox.js';
@@ -78,7 +78,8 @@ export class Client extends Emitter<ClientEvents> {
   readonly links = new LogLinks(this.pacer);
   /** @internal */
   readonly relay = new Capabilities((answer) => this.adopt(answer));
-  private readonly groupKeys: Groups;
+  /** @internal */
+  readonly groupKeys: Groups;
   private readonly filesOut: FileSender;
   private readonly filesIn: FileReceiver;
   private readonly known: Servers;
@@ -130,7 +131,7 @@ export class Client extends Emitter<ClientEvents> {
     this.inbox = new Inbox({
       storage, prefix: of('seen'), onError,
       acks: this.acks, role: this.role,
-      looksAhead: () => options.acceptFile !== undefined || options.acceptGroup !== undefined || this.groups.length > 0,
+      looksAhead: () => options.acceptFile !== undefined || this.groupKeys.consent.isPossible || this.groups.length > 0,
       open: (f, secondary) => this.receiver.open(f, secondary),
       deliver: (delivery, opened) => this.receiver.deliver(delivery, opened),
     });
@@ -605,6 +606,12 @@ export class Client extends Emitter<ClientEvents> {
     const payload = encodeAddServer(readURL(url));
     await this.connect(signal);
     this.session?.send(newFrame(Type.nodeInfo, { payload }));
+  }
+
+  /** @internal Connects invitation links, and fetches the letters about them that came too early. */
+  useLinks(links: LinkUser): void {
+    this.groupKeys.links = links;
+    if (this.groupKeys.hasSkipped) this.connection.reconnect();
   }
 
   /** A session begins. */

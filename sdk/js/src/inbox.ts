@@ -276,9 +276,9 @@ async function keyOf(f: Frame): Promise<string> {
   return hex(f.sender) + hex(digest.subarray(0, 16));
 }
 
-/** A notice of discarding is never a duplicate, because a transfer id can be reused. */
+/** A notice of discarding is never a duplicate, because a transfer id can be reused. Nor is a letter about links, whose repeats share an id. */
 function isRepeatable({ content }: Opened): boolean {
-  return content.type === ContentType.notice && decodeNotice(content.data).reason === 'discarded';
+  return content.type === ContentType.link || (content.type === ContentType.notice && decodeNotice(content.data).reason === 'discarded');
 }
 
 /**
@@ -286,7 +286,7 @@ function isRepeatable({ content }: Opened): boolean {
  * the user, and a listener for a file.
  */
 function laneOf(f: Frame, { content }: Opened): string {
-  if (isAboutGroup(f.id, content)) return 'groups';
+  if (isAboutGroup(f.id, content) || content.type === ContentType.link) return 'groups';
   switch (content.type) {
     case ContentType.filePart:
       // Nor does an offer hold up the parts of its own file, which wait only briefly for the decision.

@@ -1,5 +1,6 @@
 // Opens incoming messages and passes each to the part of the client that handles its content.
 
+import { isKept } from './acks.js';
 import { type Bytes, equal, fromUTF8, hex } from './bytes.js';
 import { ContentType, isControl } from './crypto/content.js';
 import { decodeControl, decodePart } from './crypto/filepart.js';
@@ -68,7 +69,7 @@ export class Receiver {
       return this.unreadable(f, 'was sealed to a key that this client does not have, and stays at the relay; ' +
         'read it on the device that used this identity before, or wait for the sender, who is asked to send it again');
     }
-    if (opened.content.type > ContentType.roster) return this.unreadable(f, 'has an unknown content type; upgrade this client to read it');
+    if (opened.content.type > ContentType.link) return this.unreadable(f, 'has an unknown content type; upgrade this client to read it');
     // Malformed content would be left at the relay if it were found only on delivery.
     validators[opened.content.type]?.(opened.content.data);
     return opened;
@@ -112,6 +113,8 @@ export class Receiver {
         if (control.op === 'have') filesIn.hearReason(from, control.transfer, control.have);
         return;
       }
+      case ContentType.link:
+        return isKept(delivery.frame) ? groups.receiveForLinks(delivery, data) : undefined;
       case ContentType.notice: {
         const notice = decodeNotice(data);
         if (notice.reason === 'discarded' && filesOut.discarded(from, notice.id)) return;

@@ -58,6 +58,15 @@ const isGroup = object({
   endedAdmins: isNumber,
 });
 
+const linkTerms = object({
+  name: isString, group: isString, relay: isString, relayKey: isString, maker: isString, expires: isNumber, approval: isBoolean, secret: bytes(16),
+});
+
+const isLink = object({
+  version: (v) => v === 1, terms: linkTerms, page: optional(isString), uses: isNumber, epoch: isNumber, admins: isNumber, revoked: isBoolean,
+  applicants: listOf(object({ key: isString, name: isString, nonce: bytes(8), asked: isNumber, waiting: isBoolean, counted: isBoolean, declined: isBoolean })),
+});
+
 interface Format {
   check: Check;
   /** For a pinned key, the method that removes it. An unreadable pin must not look like a first contact. */
@@ -71,9 +80,12 @@ const formats: Record<string, Format> = {
   append: { check: object({ version: (v) => v === 1 || v === 2 || v === 3, body: bytes(), deletion: optional(bytes()), quiet: optional(isBoolean) }) },
   card: { check: object({ card: isCard, secret: bytes(64) }) },
   contact: { check: object({ floor: bytes(8), card: optional(isCard) }), unpin: 'forgetCard' },
+  departures: { check: object({ version: (v) => v === 1, departures: listOf(object({ from: isNumber, to: isNumber })) }) },
   edits: { check: object({ version: (v) => v === 1, update: bytes(), authors: listOf(isNumber) }) },
   group: { check: (v) => isGroup(v) || isEarlierGroup(v) },
+  join: { check: object({ version: (v) => v === 1, terms: linkTerms, name: isString, nonce: bytes(8), made: isNumber, refusal: optional(isString) }) },
   json: { check: bytes(32), unpin: 'forget' },
+  link: { check: isLink },
   outbox: { check: object({ frame: bytes(), made: isNumber, reported: optional(isBoolean), resealedTo: optional(isString) }) },
   push: {
     check: object({

@@ -3,7 +3,8 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Bytes, concat, u16, u32, u64, utf8 } from '../src/bytes.js';
+import { createHash } from 'node:crypto';
+import { base64url, type Bytes, concat, u16, u32, u64, utf8 } from '../src/bytes.js';
 import { ContentType, decodeContent, encodeContent } from '../src/crypto/content.js';
 import { decodeControl, decodePart, encodeControl, encodePart } from '../src/crypto/filepart.js';
 import { GroupKey } from '../src/crypto/group.js';
@@ -16,6 +17,7 @@ import { SottoError } from '../src/errors.js';
 import { decodeLetter, encodeLetter } from '../src/groups/letters.js';
 import { decodeGroupList } from '../src/groups/list.js';
 import { parseGroupName } from '../src/groups/name.js';
+import { decodeLink, decodeLinkLetter, encodeLink, encodeLinkLetter } from '../src/links/format.js';
 import { decodeLogReply } from '../src/loglinks.js';
 import { formatPairing, parsePairing } from '../src/pairing.js';
 import { decodeContact, encodeContact } from '../src/pairing/contact.js';
@@ -37,6 +39,9 @@ interface Decoder {
   /** Returns the bytes that must be the ones decoded, if there is one way to write it. */
   encode?(b: Bytes): Bytes | undefined;
 }
+
+const linkOf = (b: Bytes) => base64url(concat(Uint8Array.of(1), b, createHash('sha256').update(Uint8Array.of(1)).update(b).digest().subarray(0, 4)));
+const keyBytes = Buffer.from(key, 'hex');
 
 const decoders: Record<string, Decoder> = {
   receipt: {
@@ -118,6 +123,20 @@ const decoders: Record<string, Decoder> = {
     decode: (b) => {
       const printed = String(parseCode(new TextDecoder().decode(b)));
       assert.match(printed, /^[\w@.:/%-]+$/);
+    },
+  },
+  link: { // without the version and the checksum
+    tries: 2000,
+    seeds: [concat(keyBytes, keyBytes, id, keyBytes, id, u32(7), utf8('\x01\x06ws://a\x02é'))],
+    decode: (b) => decodeLink(linkOf(b)),
+    encode: (b) => void assert.ok(b[132]! > 1 || encodeLink(decodeLink(linkOf(b)), '') === linkOf(b)), // other flags are ignored
+  },
+  linkLetter: {
+    seeds: [concat(id, id, utf8('é')), new Uint8Array(9), new Uint8Array(8)].map((rest, i) => concat(Uint8Array.of(i + 1), keyBytes, id, rest)),
+    decode: decodeLinkLetter,
+    encode: (b) => {
+      const letter = decodeLinkLetter(b);
+      return letter.kind === 'request' ? encodeLinkLetter(letter).data : undefined;
     },
   },
   contact: {

@@ -6,6 +6,8 @@ import { base64url, hex, utf8 } from '../src/bytes.js';
 import { keyBytes } from '../src/crypto/identity.js';
 import { openLog } from '../src/history/index.js';
 import { type Client, loadOrCreateIdentity } from '../src/index.js';
+import { decodeLink, encodeLink } from '../src/links/format.js';
+import { Links } from '../src/links/index.js';
 import { readChoice } from '../src/push/choice.js';
 import { encodeFrame, type Frame, isLetter, isQuiet, Type } from '../src/wire/frame.js';
 import { agree, recorded } from './groupsetup.js';
@@ -108,6 +110,23 @@ test('it recognizes invitations, and opens the entries of present members', asyn
     title: 'Stored', tag: 't', data: { sotto: 'click', url: `${scope}#all` },
   });
   assert.deepEqual([worker.messages, worker.hints.at(-1)], [[], { count: 2, claimedFrom: undefined, claimedGroup: group.name, claimedLog: 'chat' }]);
+});
+
+test('it recognizes a request to join only by a stored secret, and a refusal only by its request', async () => {
+  const [{ client: ann, last }, { client: bob, worker }] = [await sender(), await subscriber()];
+  const [anns, bobs] = [new Links(ann), new Links(bob)];
+  await bob.connect();
+  const [group, other] = [await bob.createGroup(), await ann.createGroup()];
+  const [link, revoked] = [await bobs.create(group), await anns.create(other)];
+  await anns.revoke(other, revoked.id);
+  const [refusal, request] = [await last(bobs.join(revoked)), await last(anns.join(link, { name: 'Ann' }))];
+  await bob.close();
+  for (const f of [refusal, request]) await worker.push(pushOf(f));
+  assert.deepEqual(worker.messages.splice(0), [
+    { kind: 'joinRefusal', group: other.name, reason: 'revoked', from: ann.key, count: 2 }, { kind: 'joinRequest', group: group.name, name: 'Ann', from: ann.key, count: 2 },
+  ]);
+  const guessed = encodeLink({ ...decodeLink(link.url), group: `${bob.key}/${'0'.repeat(32)}` });
+  assert.equal((await worker.push(pushOf(await last(anns.join(guessed))))).title, 'New message');
 });
 
 test('it shows a notification whatever fails', async (t) => {

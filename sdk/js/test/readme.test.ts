@@ -66,6 +66,12 @@ test('the example of pairing does what it says', async (t) => {
   assert.match((await runExample(t, 'Pairing by a code', { ann, ben })).join(), new RegExp(`^\\d{4}-[a-z]+-[a-z]+,${ann.key},hello$`));
 });
 
+test('the example of invitation links does what it says', async (t) => {
+  const [ann, ben] = [await newClient(relay), await newClient(relay)];
+  t.after(() => Promise.all([ann.close(), ben.close()]));
+  assert.deepEqual(await runExample(t, 'Invitation links', { ann, ben }), [`joined Team of ${ann.key}`]);
+});
+
 test('the example of stored files does what it says', async (t) => {
   const client = await newClient(relay);
   t.after(() => client.close());

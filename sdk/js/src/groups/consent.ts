@@ -16,11 +16,14 @@ export class Consent {
   private readonly open: Key[] = []; // inviters
   private readonly turns = new Turns();
 
-  constructor(private readonly accept: AcceptGroup | undefined, private readonly onError: (err: unknown) => void) {}
+  /** `hasAsked` reports whether a request to join waits for a group, or for any. */
+  constructor(
+    private readonly accept: AcceptGroup | undefined, private readonly onError: (err: unknown) => void, private readonly hasAsked: (group?: string) => boolean,
+  ) {}
 
   /** Whether the application may accept an invitation. */
   get isPossible(): boolean {
-    return this.accept !== undefined;
+    return this.accept !== undefined || this.hasAsked();
   }
 
   /** Consents to joining a group while the application uses it in f. */
@@ -41,7 +44,7 @@ export class Consent {
 
   /** Returns the decision, at once if possible. It reports a refusal, and never fails. */
   decide(group: GroupName, inviter: Key): boolean | Promise<boolean> {
-    if (this.granted.includes(formatGroupName(group))) return true;
+    if (this.granted.includes(formatGroupName(group)) || this.hasAsked(formatGroupName(group))) return true;
     const fail = (err: unknown) => {
       this.onError(err);
       return false;

@@ -9,9 +9,9 @@ import { exclusively } from '../tabs.js';
 import { Turns } from '../turns.js';
 import type { Consent } from './consent.js';
 import { nameOf } from './letters.js';
-import type { Call, Done, Effect, Env, Event, Failure, Letter, Received } from './machine/events.js';
+import type { Call, Done, Effect, Env, Event, Failure, Letter, Received, Sign } from './machine/events.js';
 import { Machine } from './machine/machine.js';
-import { isJoined, keyEpoch, type State } from './machine/state.js';
+import { epoch, isJoined, keyEpoch, type State } from './machine/state.js';
 import { formatGroupName, type GroupName } from './name.js';
 import { decodeRecord, encodeRecord, type GroupRecord } from './record.js';
 import type { Rosters } from './rosters.js';
@@ -30,6 +30,12 @@ export interface Snapshot {
   synced: LogLink | undefined;
 }
 
+/** The condition of an addition that must not follow a removal. It fails with the error unless the group stays in the epoch. */
+export interface Admission {
+  epoch: number;
+  error: SottoError;
+}
+
 /** What the drivers of a client share. */
 export interface Surroundings {
   self: Key;
@@ -43,6 +49,8 @@ export interface Surroundings {
   /** Shows a stored group to the application. It is awaited before anybody is told. `cause` is undefined for another tab's change. */
   show(group: GroupName, snapshot: Snapshot, cause?: Event): Promise<void>;
   onStored(group: GroupName): void;
+  /** This client has replaced the epoch `from` only because a member left. It is awaited before the state is shown, and must not reject. */
+  onDeparture(group: GroupName, from: number, state: State): Promise<void>;
   /** The group is unknown and waits for nothing, so the driver can be dropped. */
   onIdle(address: Bytes): void;
   onError(err: SottoError): void;
@@ -57,6 +65,7 @@ export class Driver {
   private readonly turns = new Turns();
   private queued = 0;
   private readonly pending = new Map<number, (done: Done) => void>(); // by token
+  private readonly admissions = new Set<Admission & { key: Key }>();
   private token = 0;
   private decision: Promise<boolean> | undefined; // that the machine waits for
   private keyLetter: Letter | undefined; // the latest, which may wait for that decision
@@ -84,6 +93,13 @@ export class Driver {
         if (this.pending.has(token)) await this.step({ ...event, token });
       });
     });
+  }
+
+  /** Adds a key on a condition. */
+  admit(key: Key, admission: Admission): Promise<Done> {
+    const open = { ...admission, key };
+    this.admissions.add(open);
+    return this.request({ type: 'call', op: 'add', keys: [key] }).finally(() => this.admissions.delete(open));
   }
 
   /** Shows what another tab has stored. That tab performs the effects, so only a machine that may be new gets a tick. */
@@ -154,27 +170,36 @@ export class Driver {
     if (this.closed) return;
     const [m, { env, link, secondary }] = [this.machine, this.around.current()];
     m.secondary = secondary;
+    const leftIn = m.isRemovingLeaver() && (event.type === 'signed' || event.type === 'submitted') ? epoch(m.state) : Infinity;
     const outputs = [m.step(env, event)];
     const accept = this.decide(outputs[0]!.effects);
     if (accept !== undefined) outputs.push(m.step(env, { type: 'decided', accept })); // stored before the invitation is acknowledged
     const rosterless = this.isRosterless(event);
     if (m.state !== undefined && (outputs.some((o) => o.store) || rosterless !== this.stored?.rosterless)) await this.store(m.state, rosterless);
+    await this.noteDeparture(leftIn);
     this.shown = { released: m.holding() ? undefined : env.login, synced: m.inSync() ? link : undefined };
     await this.show(event);
     const { wake } = outputs.at(-1)!;
     this.wakeIn(wake === 0 ? undefined : wake - env.now);
     const effects = outputs.flatMap((o) => o.effects);
-    for (const effect of effects) if (effect.type === 'sign') this.noteNewcomers(effect.draft.members);
     // A roster that is not hosted needs no relay. It is made under the lock, so that another tab cannot come between.
     const local = effects.find((e) => e.type === 'sign' && e.draft.relay === undefined);
     for (const effect of effects) if (effect !== local) this.perform(effect, link!);
-    if (local?.type === 'sign') await this.step(await this.around.rosters.sign(this.name!, local));
+    if (local?.type === 'sign') await this.step(await this.sign(local));
   }
 
-  private noteNewcomers(drafted: ReadonlyMap<Key, number>): void {
-    const members = new Set(this.machine.state?.members);
+  private async noteDeparture(from: number): Promise<void> {
+    const { state, self } = this.machine;
+    if (epoch(state) > from && (state!.roster?.signer ?? self) === self) await this.around.onDeparture(this.name!, from, state!);
+  }
+
+  private async sign(effect: Sign): Promise<Event> {
+    const overtaken = [...this.admissions].find((a) => a.epoch !== effect.draft.epoch && effect.renew.includes(a.key));
+    if (overtaken) return { type: 'signed', logKeys: [], unsealed: [], err: overtaken.error };
+    const [members, drafted] = [new Set(this.machine.state?.members), effect.draft.members];
     for (const key of this.newcomers) if (!drafted.has(key)) this.newcomers.delete(key);
     for (const key of drafted.keys()) if (!members.has(key)) this.newcomers.add(key);
+    return this.around.rosters.sign(this.name!, effect);
   }
 
   /** Asks the application if the machine wants that, and returns the decision if it is known at once. */
@@ -207,7 +232,7 @@ export class Driver {
           return fetched;
         }));
       case 'sign':
-        return this.answer(rosters.sign(this.name!, effect));
+        return this.answer(this.sign(effect));
       case 'submit':
         return this.answer(rosters.submit(link, effect));
       case 'send':

@@ -1,26 +1,27 @@
 // A client's groups. It passes calls, letters and logins to the driver of the group that they concern.
 
-import { type Bytes, hex, random } from '../bytes.js';
+import { type Bytes, hex, random, u32 } from '../bytes.js';
 import type { Content } from '../crypto/content.js';
 import { checkedKeyBytes, type Key } from '../crypto/identity.js';
 import { logKeyOf } from '../crypto/logkeys.js';
 import { checkEpoch, groupAddress } from '../crypto/roster.js';
 import { asError, SottoError } from '../errors.js';
+import type { Delivery } from '../inbox.js';
 import type { LogLink, RosterView } from '../logport.js';
 import type { Answer } from '../requests.js';
 import type { Storage } from '../storage.js';
 import { tabChannel } from '../tabs.js';
 import { Turns } from '../turns.js';
 import { type AcceptGroup, Consent } from './consent.js';
-import { Driver, type Surroundings } from './driver.js';
+import { type Admission, Driver, type Surroundings } from './driver.js';
 import { forEachMember } from './each.js';
 import type { Group } from './group.js';
-import { decodeLetter, encodeLetter, mayInvite } from './letters.js';
+import { decodeLetter, departureKind, encodeLetter, linkContent, mayInvite } from './letters.js';
 import { decodeGroupList } from './list.js';
 import { LogAccess } from './logaccess.js';
 import { Login } from './login.js';
-import type { Event, Failure, Letter, Op } from './machine/events.js';
-import { epoch, isAdmin, isHosted } from './machine/state.js';
+import type { Call, Done, Event, Failure, Letter, Op } from './machine/events.js';
+import { admins, epoch, isAdmin, isHosted, type State } from './machine/state.js';
 import { formatGroupName, type GroupName, parseGroupName } from './name.js';
 import type { GroupRecord } from './record.js';
 import { Rosters, type RostersOptions } from './rosters.js';
@@ -47,11 +48,25 @@ export interface GroupsOptions extends GroupTableOptions, Omit<RostersOptions, '
   onError(err: SottoError): void;
 }
 
+/** What a client needs of the entry point for invitation links. Groups are given by their names. */
+export interface LinkUser {
+  /** Resolves once `wants` knows the stored requests. */
+  loaded: Promise<void>;
+  /** Reports whether a request to join waits for a group, or for any. */
+  wants(group?: string): boolean;
+  receive(delivery: Delivery, data: Bytes): Promise<void>;
+  /** This client has replaced an epoch only because a member left. */
+  departed(group: string, from: number, to: number): Promise<void>;
+}
+
 export class Groups {
+  links: LinkUser | undefined;
+  /** A letter about links was left at the relay, because `links` was not set. */
+  hasSkipped = false;
   readonly table: GroupTable;
   private readonly self: Key;
-  private readonly login = new Login();
-  private readonly consent: Consent;
+  readonly login = new Login();
+  readonly consent: Consent;
   private readonly logs: LogAccess;
   private readonly around: Surroundings;
   private readonly drivers = new Map<string, Driver>(); // by address
@@ -61,11 +76,11 @@ export class Groups {
   private channel: BroadcastChannel | undefined; // names the groups that another tab has changed
   private closed: SottoError | undefined;
 
-  constructor(private readonly options: GroupsOptions) {
+  constructor(readonly options: GroupsOptions) {
     const { storage, prefix } = options;
     this.self = options.identity.key;
     this.table = new GroupTable(options);
-    this.consent = new Consent(options.accept, (err) => options.onError(asError(err)));
+    this.consent = new Consent(options.accept, (err) => options.onError(asError(err)), (group) => this.links?.wants(group) ?? false);
     this.logs = new LogAccess(this.self, this.table, (group, op) => this.call(group, op));
     this.around = {
       self: this.self, storage, prefix, consent: this.consent,
@@ -74,6 +89,7 @@ export class Groups {
       send: (...args) => this.send(...args),
       show: (group, snapshot, cause) => this.table.show(group, snapshot, cause),
       onStored: (group) => this.channel?.postMessage(formatGroupName(group)),
+      onDeparture: (...args) => this.announceDeparture(...args),
       onIdle: (address) => this.drivers.delete(hex(address)),
       onError: (err) => this.report(err),
     };
@@ -98,6 +114,7 @@ export class Groups {
       }).catch(report);
     }
     this.table.quiet = false;
+    await this.links?.loaded;
   }
 
   close(err: SottoError): void {
@@ -223,9 +240,35 @@ export class Groups {
     if (err !== undefined) throw err;
   }
 
+  /** Takes a letter about invitation links. A client that does not use them leaves it at the relay, unless it is a departure. */
+  async receiveForLinks(delivery: Delivery, data: Bytes): Promise<void> {
+    delivery.proceed?.();
+    if (this.links !== undefined || data[0] === departureKind) return this.links?.receive(delivery, data);
+    this.hasSkipped = true;
+    return delivery.settle('skip');
+  }
+
+  /** Lets the links of this client and of the other admins outlast an epoch (spec invitations.md, "When links end"). */
+  private async announceDeparture(group: GroupName, from: number, state: State): Promise<void> {
+    const report = (err: unknown) => this.report(err);
+    await this.links?.departed(formatGroupName(group), from, epoch(state)).catch(report);
+    const departure = linkContent(departureKind, group, u32(from), u32(epoch(state)));
+    for (const admin of [...admins(state), group.owner]) if (admin !== this.self) this.options.send(admin, departure, { toIdentity: true, quiet: true }).catch(report);
+  }
+
+  /** Runs an operation without consenting to join the group. An admission is the condition for adding one key. */
+  request(group: GroupName, call: Pick<Call, 'op' | 'keys'>, admission?: Admission): Promise<Done> {
+    return this.withDriver(group, (driver) => (admission ? driver.admit(call.keys[0]!, admission) : driver.request({ type: 'call', ...call })));
+  }
+
+  /** Shows what another tab has stored of a group. */
+  reload(group: GroupName): Promise<void> {
+    return this.withDriver(group, (driver) => driver.reload());
+  }
+
   /** Runs an operation to its end. Members that could not be told are reported, unless they are the ones being added. */
   private async call(group: GroupName, op: Op, keys: Key[] = []): Promise<void> {
-    const { err, failures } = await this.consent.grant(group, () => this.withDriver(group, (driver) => driver.request({ type: 'call', op, keys })));
+    const { err, failures } = await this.consent.grant(group, () => this.request(group, { op, keys }));
     const fatal = err ?? failures.find((f) => (op === 'add' && keys.includes(f.peer)) || op === 'leave' || f.err.code === 'closed')?.err;
     for (const failure of failures) if (failure.err !== fatal) this.report(failure.err);
     if (fatal !== undefined) throw fatal;
@@ -260,7 +303,7 @@ export class Groups {
   }
 
   /** Reports an error of work that nobody waits for, unless the next call that needs the roster will report it. */
-  private report(err: unknown): void {
+  report(err: unknown): void {
     const error = asError(err);
     if (!['closed', 'disconnected', 'not-here', 'not-in-room', 'unsupported-version'].includes(error.code)) this.options.onError(error);
   }

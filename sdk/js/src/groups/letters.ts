@@ -1,6 +1,6 @@
 // The encoding of the letters about groups (spec groups.md). Markers are in message ids, which released clients ignore.
 
-import { type Bytes, concat, equal, hex, isZero, random, u32, utf8, view } from '../bytes.js';
+import { type Bytes, concat, equal, fromHex, hex, isZero, random, u32, utf8, view } from '../bytes.js';
 import { type Content, ContentType } from '../crypto/content.js';
 import { decodeControl, encodeControl } from '../crypto/filepart.js';
 import { GroupKey } from '../crypto/group.js';
@@ -72,5 +72,12 @@ export async function decodeLetter(peer: Key, id: Bytes, content: Content): Prom
   if (key.id !== roster.group) throw malformed('its key is for another group');
   return { letter: { kind: 'rosterLetter', peer, key, roster }, group: nameOf(roster) };
 }
+
+/** Returns a letter about invitation links (spec invitations.md, "Letters"). */
+export function linkContent(kind: number, { owner, id }: GroupName, ...fields: Bytes[]): Content {
+  return { type: ContentType.link, data: concat(Uint8Array.of(kind), keyBytes(owner), fromHex(id, 16)!, ...fields) };
+}
+
+export const departureKind = 3;
 
 export const nameOf = ({ owner, group }: SignedRoster): GroupName => ({ owner, id: group });

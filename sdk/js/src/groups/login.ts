@@ -42,6 +42,11 @@ export class Login {
     return Math.max(Date.now(), this.relayNow()) + 60_000;
   }
 
+  /** Returns the relay's time, or the local one if no relay has told it. */
+  now(): number {
+    return this.relayNow() || Date.now();
+  }
+
   private relayNow(): number {
     return this.offset === undefined ? 0 : Math.floor(this.offset + performance.now());
   }

@@ -14,6 +14,8 @@ import { decodeRecord, type GroupRecord } from '../groups/record.js';
 import { openRecord } from '../history/record.js';
 import { Keyring } from '../keyring.js';
 import { type Letter, letterOf, openFrame } from '../letter.js';
+import { decodeLinkLetter, type LinkLetter } from '../links/format.js';
+import { findOffer, type Join, joinName, type Refusal } from '../links/rules.js';
 import { Requests } from '../requests.js';
 import type { Storage } from '../storage.js';
 import { decodeFrame, type Frame, isLetter, Type } from '../wire/frame.js';
@@ -29,7 +31,11 @@ type PushContent =
   /** An invitation to a group that the page has not joined. Only its owner's names the group. */
   | { kind: 'invitation'; group: string | undefined; text?: undefined }
   /** The offer of a file. It carries the first 16 KiB, so only that of a tiny file fits into a push. */
-  | { kind: 'file'; name: string; size: number; text?: undefined };
+  | { kind: 'file'; name: string; size: number; text?: undefined }
+  /** A request to join by a link that this identity has made and not revoked. The page answers it when it is next open. */
+  | { kind: 'joinRequest'; group: string; name: string; text?: undefined }
+  /** The refusal of this identity's request to join. */
+  | { kind: 'joinRefusal'; group: string; reason: Refusal; text?: undefined };
 
 /** A message that `from` has signed for this identity, or for one of its groups. */
 export type PushMessage = PushContent & {
@@ -84,6 +90,7 @@ export class Opener {
       return { kind: 'letter', letter, text: letter.type === 'text' ? letter.text : undefined };
     }
     if (isAboutGroup(f.id, content)) return this.openInvitation(f, content);
+    if (content.type === ContentType.link) return this.openLinkLetter(hex(f.sender), decodeLinkLetter(content.data));
     const header = content.type === ContentType.filePart ? decodePart(content.data).header : undefined;
     return header && { kind: 'file', name: localName(header.name), size: header.size };
   }
@@ -94,6 +101,13 @@ export class Opener {
     const isAddress = group instanceof Uint8Array;
     if (await this.hasJoined(isAddress ? group : await groupAddress(group.owner, group.id))) return undefined;
     return { kind: 'invitation', group: !isAddress && group.owner === letter.peer ? formatGroupName(group) : undefined };
+  }
+
+  private async openLinkLetter(from: Key, l: LinkLetter): Promise<PushContent | undefined> {
+    const [{ storage, identity: { key } }, { group }] = [this, l];
+    if (l.kind === 'request') return (await findOffer(storage, key, l))?.revoked === false ? { kind: 'joinRequest', group, name: l.name } : undefined;
+    const join = (await storage.get(joinName(key, group))) as Join | undefined;
+    return l.kind === 'refusal' && join?.terms.maker === from && equal(join.nonce, l.nonce) ? { kind: 'joinRefusal', group, reason: l.reason } : undefined;
   }
 
   private async hasJoined(address: Bytes): Promise<boolean> {

@@ -5,6 +5,7 @@
 // Each step first records its event, and then starts whatever the result calls for. Nothing is remembered as "the next
 // thing to do", so a machine that is rebuilt from its stored State after a crash carries on.
 
+import { isSameRoster } from '../../crypto/roster.js';
 import type { SottoError } from '../../errors.js';
 import { call, finish, isLetter, repair, serveCall, signed, submitted } from './change.js';
 import { fetch, fetched, late, listed, serveCompare } from './compare.js';
@@ -15,7 +16,7 @@ import type { Env, Event, Output } from './events.js';
 import { decided, receive, serveLetter } from './letters.js';
 import { post, sent, tell } from './mail.js';
 import { remind } from './remind.js';
-import { has, isAdmin, isJoined } from './state.js';
+import { has, isAdmin, isJoined, needsRepair } from './state.js';
 
 /** One client's side of one group. */
 export class Machine extends Core {
@@ -48,6 +49,11 @@ export class Machine extends Core {
   /** Reports whether the machine waits for `decided`. */
   isDeciding(): boolean {
     return this.invite.deciding === true;
+  }
+
+  /** Reports whether the roster that is being signed or submitted only follows a member's leaving. */
+  isRemovingLeaver(): boolean {
+    return this.job?.call?.op === 'removeLeaver' && isSameRoster(this.job.sign!.base, this.state!.roster) && !needsRepair(this.state!);
   }
 
   private record(e: Event): void {

@@ -15,6 +15,11 @@ func group(ctx context.Context, c *client.Client, command string) ([]byte, error
 	if verb == "create" {
 		must(c.NewGroup(ctx))
 	}
+	if verb == "join" {
+		if _, err := must(c.JoinGroup(ctx, must(client.ParseLink(argument)), "Zoë")).Wait(ctx); err != nil {
+			return nil, err
+		}
+	}
 	if len(c.Groups()) == 0 {
 		return []byte("none"), nil
 	}
@@ -27,6 +32,8 @@ func group(ctx context.Context, c *client.Client, command string) ([]byte, error
 		err = g.Remove(ctx, must(crypto.ParsePublicKey(argument)))
 	case "admin":
 		err = g.SetAdmins(ctx, must(crypto.ParsePublicKey(argument)))
+	case "link":
+		return []byte(must(g.NewLink(ctx, client.LinkOptions{Name: argument})).URL()), nil
 	case "leave":
 		err = g.Leave(ctx)
 	}

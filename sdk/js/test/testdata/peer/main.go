@@ -1,5 +1,5 @@
-// Peer is the Go side of channelgo.test.ts, groupgo.test.ts and putfile.test.ts. Its arguments are the URL of a
-// relay and the only key that it allows. It prints its own key, and runs until its standard input ends.
+// Peer is the Go side of channelgo.test.ts, groupgo.test.ts, links.test.ts and putfile.test.ts. Its arguments are
+// the URL of a relay and the only key that it allows. It prints its own key, and runs until its standard input ends.
 package main
 
 import (

@@ -1,0 +1,109 @@
+// The formats of invitation links and their letters (spec invitations.md).
+
+import { sha256 } from '@noble/hashes/sha2.js';
+import { base64url, type Bytes, concat, equal, fromBase64url, fromHex, fromUTF8, hex, u32, utf8, view } from '../bytes.js';
+import { aString, check } from '../check.js';
+import type { Content } from '../crypto/content.js';
+import { checkedKeyBytes, type Key, keyBytes } from '../crypto/identity.js';
+import { malformed, SottoError } from '../errors.js';
+import { linkContent } from '../groups/letters.js';
+import { formatGroupName, parseGroupName } from '../groups/name.js';
+
+/** An invitation to a group. Anybody can make one with any fields, so ask the user before joining. */
+export interface Link {
+  /** The text to give to newcomers. It has the secret, so inspecting or copying the object leaves it out. */
+  readonly url: string;
+  /** Identifies the link among those of its maker. It is not secret. */
+  readonly id: string;
+  /** The group's name for people, as the maker gives it. It is untrusted text. */
+  readonly name: string;
+  /** As in `group.name`. */
+  readonly group: string;
+  /** The relay's URL, which may be empty. */
+  readonly relay: string;
+  readonly relayKey: Key;
+  /** The owner or an admin, whose client answers the requests. */
+  readonly maker: Key;
+  readonly expires: Date;
+  /** Whether the maker decides on each request. */
+  readonly approval: boolean;
+}
+
+export type Terms = Omit<Link, 'url' | 'id'> & { secret: Bytes };
+
+/** The refusals, in the order of their numbers. */
+export const refusals = ['used-up', 'expired', 'revoked', 'declined', 'full'] as const;
+
+export type LinkLetter = { group: string } & (
+  | { kind: 'request'; nonce: Bytes; secret: Bytes; name: string }
+  | { kind: 'refusal'; nonce: Bytes; reason: (typeof refusals)[number] }
+  | { kind: 'departure'; from: number; to: number });
+
+export const isRelayURL = (url: string): boolean => url.length <= 255 && /^((wss?|tcp|tls):\/\/[!-~]+)?$/.test(url);
+
+export const linkID = (secret: Bytes): string => hex(sha256(concat(utf8('sotto invitation v1\x00'), secret)).subarray(0, 8));
+
+const groupAt = (b: Bytes, at: number): string => formatGroupName({ owner: hex(b.subarray(at, at + 32)), id: hex(b.subarray(at + 32, at + 48)) });
+
+const demoPage = (relay: string): string => (relay.startsWith('ws') ? `http${relay.slice(2).replace(/\/$/, '').replace(/\/brep$/, '')}/demo/` : '');
+
+/** Returns the text of a link whose name and relay are valid. */
+export function encodeLink(t: Terms, page = demoPage(t.relay)): string {
+  const { owner, id } = parseGroupName(t.group);
+  const b = concat(
+    Uint8Array.of(1), keyBytes(t.relayKey), keyBytes(owner), fromHex(id, 16)!, keyBytes(t.maker), t.secret, u32(t.expires.getTime() / 1000),
+    Uint8Array.of(t.approval ? 1 : 0), ...[t.relay, t.name].map(utf8).flatMap((text) => [Uint8Array.of(text.length), text]),
+  );
+  return (page && `${page}#join=`) + base64url(concat(b, sha256(b).subarray(0, 4)));
+}
+
+const damaged = (): SottoError => malformed('the invitation link is incomplete or damaged; copy the whole link, or ask for a new one');
+
+export function decodeLink(given: string): Terms {
+  const text = given.replace(/\s/g, ''); // mail programs break long lines
+  const value = /#join=([\w-]*)/.exec(text)?.[1];
+  if (value === undefined && (text === '' || text.includes('/'))) throw malformed('the invitation link lacks the part that begins with #join=; copy the whole link');
+  const all = fromBase64url(value ?? text);
+  if (all === undefined || all.length <= 4 || !equal(sha256(all.subarray(0, -4)).subarray(0, 4), all.subarray(-4))) throw damaged();
+  if (all[0] !== 1) throw new SottoError('unsupported-version', 'the invitation link was made by a newer version; upgrade this client');
+  const b = all.subarray(0, -4);
+  const nameAt = 135 + (b[134] ?? Infinity);
+  if (b[nameAt] !== b.length - nameAt - 1) throw damaged();
+  const [relay, name] = [fromUTF8(b.subarray(135, nameAt)), fromUTF8(b.subarray(nameAt + 1))];
+  if (relay === undefined || !isRelayURL(relay) || name === undefined) throw damaged();
+  const [relayKey, owner, maker] = [1, 33, 81].map((at) => hex(b.subarray(at, at + 32))) as [Key, Key, Key];
+  try {
+    for (const key of [owner, maker]) checkedKeyBytes(key);
+  } catch {
+    throw damaged();
+  }
+  return { name, group: groupAt(b, 33), relay, relayKey, maker, expires: new Date(view(b).getUint32(129) * 1000), approval: (b[133]! & 1) !== 0, secret: b.slice(113, 129) };
+}
+
+export function linkOf(terms: Terms, page?: string): Link {
+  const { secret, ...fields } = terms;
+  return Object.defineProperty({ id: linkID(secret), ...fields }, 'url', { value: encodeLink(terms, page) }) as Link;
+}
+
+/**
+ * Reads any URL with the fragment of a link, such as `location.href`, or that fragment's value alone. It throws
+ * `malformed`, or `unsupported-version` for a newer format.
+ */
+export function parseLink(text: string): Link {
+  check('the link', text, aString);
+  return linkOf(decodeLink(text));
+}
+
+export function encodeLinkLetter(l: Exclude<LinkLetter, { kind: 'departure' }>): Content {
+  const group = parseGroupName(l.group);
+  return l.kind === 'request' ? linkContent(1, group, l.nonce, l.secret, utf8(l.name)) : linkContent(2, group, l.nonce, Uint8Array.of(refusals.indexOf(l.reason) + 1));
+}
+
+export function decodeLinkLetter(b: Bytes): LinkLetter {
+  const [group, rest] = [groupAt(b, 1), b.subarray(49)];
+  const [nonce, name] = [rest.slice(0, 8), rest.length >= 24 && rest.length <= 24 + 255 ? fromUTF8(rest.subarray(24)) : undefined];
+  if (b[0] === 1 && name !== undefined) return { kind: 'request', group, nonce, secret: rest.slice(8, 24), name };
+  if (b[0] === 2 && rest.length === 9) return { kind: 'refusal', group, nonce, reason: refusals[rest[8]! - 1] ?? 'revoked' };
+  if (b[0] === 3 && rest.length === 8) return { kind: 'departure', group, from: view(rest).getUint32(0), to: view(rest).getUint32(4) };
+  throw malformed('invalid message about an invitation link');
+}

@@ -1,0 +1,156 @@
+// Keeps and repeats this identity's requests to join (spec invitations.md, "The newcomer").
+
+import { concat, equal, hex, random } from '../bytes.js';
+import type { Client } from '../client.js';
+import type { Key } from '../crypto/identity.js';
+import { SottoError } from '../errors.js';
+import type { Group } from '../groups/group.js';
+import { day, hasKey, hour, isJoined, minute } from '../groups/machine/state.js';
+import { parseGroupName } from '../groups/name.js';
+import { untilAborted } from '../outbox.js';
+import { exclusively } from '../tabs.js';
+import { compare } from './desk.js';
+import { encodeLinkLetter, type Link, type LinkLetter, linkOf, type Terms } from './format.js';
+import { isForgotten, type Join, JoinError, joinName, termsOf } from './rules.js';
+
+/** This identity's request to join a group. */
+export interface PendingJoin {
+  link: Link;
+  /** The refusal, if one had come when this object was returned. */
+  error: JoinError | undefined;
+  /** Resolves when the client has the group's key. It rejects with a JoinError, with `cancelled`, or when the client stops. The request outlasts the signal. */
+  wait(signal?: AbortSignal): Promise<Group>;
+  /** Forgets the request, or its refusal. The maker is not told. If it still adds this client, that is an invitation like any other. */
+  cancel(): Promise<void>;
+}
+
+export class Joiner {
+  /** By group, as the storage had them at the latest review. Undefined before the first. */
+  private joins: Map<string, Join> | undefined;
+  private readonly repeated = new Map<string, number>(); // when, by nonce
+  private readonly waiting = new Set<() => void>();
+  private timer: ReturnType<typeof setTimeout> | undefined;
+
+  constructor(private readonly client: Client, private readonly on: { joined(group: Group): void; refused(join: PendingJoin): void; change(): void }) {}
+
+  /** Reports whether a request waits for a group, or for any. */
+  wants(group?: string): boolean {
+    return [...(this.joins?.values() ?? [])].some((j) => j.refusal === undefined && (group ?? j.terms.group) === j.terms.group);
+  }
+
+  async list(): Promise<PendingJoin[]> {
+    await this.review();
+    return [...this.joins!.values()].map((j) => this.pendingOf(j));
+  }
+
+  async begin(terms: Terms, name: string, signal?: AbortSignal): Promise<PendingJoin> {
+    const { client } = this;
+    const relay = await client.logPort.retry(async (link) => link.relay, signal);
+    if (relay !== terms.relayKey) throw new SottoError('not-here', `the invitation link is for another relay, whose key is ${terms.relayKey}; connect to the one that it names`);
+    const join: Join = { version: 1, terms: { ...terms, expires: terms.expires.getTime() }, name, nonce: random(8), made: client.groupKeys.login.now() };
+    // It may have been removed while it was away.
+    if (isJoined(this.stateOf(terms.group)) && hasKey(await compare(client, terms.group, signal))) return this.pendingOf(join);
+    if (join.made > join.terms.expires) throw new JoinError('expired');
+    await this.change(() => client.logPort.storage.set(joinName(client.key, terms.group), join));
+    await this.send(join, false);
+    return this.pendingOf(join);
+  }
+
+  takeRefusal(from: Key, { group, nonce, reason }: LinkLetter & { kind: 'refusal' }): Promise<void> {
+    const [{ storage }, name] = [this.client.logPort, joinName(this.client.key, group)];
+    return this.review(async () => {
+      const join = (await storage.get(name)) as Join | undefined;
+      if (join?.terms.maker !== from || !equal(join.nonce, nonce)) return false;
+      await storage.set(name, { ...join, refusal: reason });
+      return true;
+    });
+  }
+
+  private change(f: () => Promise<void>): Promise<void> {
+    return this.review(() => f().then(() => true));
+  }
+
+  /** Makes an edit, which reports whether it has changed anything. Then it reads the requests, tells of news, and does what is due. */
+  review(edit?: () => Promise<boolean>): Promise<void> {
+    const [{ storage }, prefix] = [this.client.logPort, joinName(this.client.key, '')];
+    return exclusively(prefix, async () => {
+      let isChanged = await edit?.();
+      const joins = new Map<string, Join>();
+      for (const [name, stored] of (await storage.list(prefix)) as [string, Join][]) {
+        const hasJoined = hasKey(this.stateOf(stored.terms.group));
+        const join: Join = !stored.refusal && isForgotten(stored, this.client.groupKeys.login.now()) ? { ...stored, refusal: 'expired' } : stored;
+        if (hasJoined || join !== stored) await (hasJoined ? storage.delete(name) : storage.set(name, join));
+        if (!hasJoined) joins.set(join.terms.group, join);
+        isChanged ||= hasJoined || join !== stored;
+      }
+      await this.adopt(joins);
+      if (isChanged) this.on.change();
+    });
+  }
+
+  private async adopt(joins: Map<string, Join>): Promise<void> {
+    const before = [...(this.joins ?? [])];
+    // Another tab may have stored the group, and then deleted the request.
+    for (const [group] of before) if (!joins.has(group)) await this.client.groupKeys.reload(parseGroupName(group));
+    this.joins = joins;
+    for (const [group, old] of before) {
+      const join = joins.get(group);
+      if (join === undefined && hasKey(this.stateOf(group))) this.on.joined(this.client.group(group));
+      if (join?.refusal && !old.refusal) this.on.refused(this.pendingOf(join));
+      if (join === undefined || !equal(join.nonce, old.nonce)) this.repeated.delete(hex(old.nonce));
+    }
+    this.wake();
+  }
+
+  /** Ends the waits that are over, and repeats the requests that are due. */
+  wake(): void {
+    for (const f of this.waiting) f();
+    clearTimeout(this.timer);
+    if (!this.client.connected || this.client.secondary || !this.wants()) return;
+    const now = this.client.groupKeys.login.now();
+    const pauses = [...this.joins!.values()].filter((join) => !join.refusal).map((join) => {
+      if (now >= this.nextRepeat(join)) {
+        this.repeated.set(hex(join.nonce), now);
+        this.send(join, true).catch(() => undefined); // it is repeated again
+      }
+      return this.nextRepeat(join) - now;
+    });
+    this.timer = setTimeout(() => void this.review().catch((err: unknown) => this.client.groupKeys.report(err)), Math.min(hour, ...pauses));
+  }
+
+  private nextRepeat({ nonce, made }: Join): number {
+    const last = this.repeated.get(hex(nonce)) ?? made;
+    return last + Math.min(Math.max(3 * (last - made), minute), day);
+  }
+
+  /** All repeats have one id, so that an inbox holds only one of them. */
+  private send({ terms: { maker, group, secret }, nonce, name }: Join, isRepeat: boolean): Promise<unknown> {
+    const id = isRepeat ? concat(nonce, new Uint8Array(8)) : undefined;
+    return this.client.groupKeys.options.send(maker, encodeLinkLetter({ kind: 'request', group, nonce, secret, name }), { id, toIdentity: true, quiet: isRepeat });
+  }
+
+  private stateOf(group: string) {
+    return this.client.groupKeys.table.get(parseGroupName(group))?.state;
+  }
+
+  private pendingOf(join: Join): PendingJoin {
+    const [{ client }, { group }] = [this, join.terms];
+    return {
+      link: linkOf(termsOf(join)), error: join.refusal && new JoinError(join.refusal),
+      wait: (signal) => this.wait(group, signal),
+      cancel: () => this.change(() => client.logPort.storage.delete(joinName(client.key, group))),
+    };
+  }
+
+  private async wait(group: string, signal?: AbortSignal): Promise<Group> {
+    while (!hasKey(this.stateOf(group))) {
+      const [join, stopped] = [this.joins?.get(group), this.client.logPort.stopped()];
+      if (join === undefined) throw new SottoError('cancelled', 'the request to join was cancelled');
+      if (join.refusal) throw new JoinError(join.refusal);
+      if (stopped) throw stopped;
+      let wake!: () => void;
+      await untilAborted(new Promise<void>((resolve) => this.waiting.add((wake = resolve))), signal).finally(() => this.waiting.delete(wake));
+    }
+    return this.client.group(group);
+  }
+}

@@ -1,0 +1,228 @@
+// Invitation links, as the application uses them.
+
+import { type Bytes, hex, random, utf8 } from '../bytes.js';
+import { aBoolean, aGroup, aSignal, aString, check, checkOptions, type Rule, withMethod } from '../check.js';
+import type { Client } from '../client.js';
+import { isWellFormed } from '../crypto/content.js';
+import type { Key } from '../crypto/identity.js';
+import { malformed, SottoError } from '../errors.js';
+import { Emitter } from '../events.js';
+import type { Group } from '../groups/group.js';
+import { groupError } from '../groups/machine/errors.js';
+import { day, epoch, errorOf, has, isAdmin } from '../groups/machine/state.js';
+import type { Delivery } from '../inbox.js';
+import { readKey, readURL } from '../input.js';
+import { sleep } from '../pacer.js';
+import { tabChannel } from '../tabs.js';
+import { Turns } from '../turns.js';
+import { compare, Desk, idOf, InDoubt, requestOf } from './desk.js';
+import { decodeLink, decodeLinkLetter, isRelayURL, type Link, linkOf } from './format.js';
+import { Joiner, type PendingJoin } from './joiner.js';
+import { hasEnded, JoinError, type JoinRequest, judge, type Offer, type Refusal, termsOf, used } from './rules.js';
+
+/** The terms of a link. By default it admits one key within 7 days. */
+export interface LinkOptions {
+  /** The group's name for the newcomer, in at most 255 bytes. */
+  name?: string;
+  /** In ms, and at most 365 days. */
+  lifetime?: number;
+  /** How many keys may join, at most 1,000. */
+  uses?: number;
+  /** Requests wait for `approve`. */
+  approval?: boolean;
+  /** The URL at which newcomers reach the relay. Default: the client's. Its user and query are left out. */
+  relay?: string;
+  /** The URL that the link opens, without a fragment. Default: the relay's demo. */
+  page?: string;
+  signal?: AbortSignal;
+}
+
+/** A link that this identity has made, as far as the client knows. */
+export interface LinkStatus {
+  link: Link;
+  uses: number;
+  used: number;
+  status: 'open' | 'used-up' | 'expired' | 'revoked';
+}
+
+export interface LinkEvents {
+  /** A request has begun to wait for approval. Only the tab that receives letters emits it. */
+  request: JoinRequest;
+  /** This client has added somebody who had one of its links. */
+  admitted: JoinRequest;
+  /** A group that this identity has asked to join has arrived. */
+  joined: Group;
+  /** A request of this identity has failed with `error`. It stays in `pending` until it is cancelled. */
+  refused: PendingJoin;
+  /** What `list`, `requests` or `pending` return may have changed, also through another tab. */
+  change: undefined;
+  /** A listener has failed. It is also an `error` event of the client. */
+  error: Error;
+}
+
+/** How long a request waits for a departure that may be behind it in the inbox. */
+const departureWait = 3000;
+
+const aName: Rule = { wanted: 'a well-formed string of at most 255 bytes', test: (v) => typeof v === 'string' && isWellFormed(v) && utf8(v).length <= 255 };
+const aLifetime: Rule = { wanted: 'a positive number of ms, and at most 365 days', test: (v) => typeof v === 'number' && v > 0 && v <= 365 * day };
+const aCount: Rule = { wanted: 'an integer from 1 to 1,000', test: (v) => Number.isInteger(v) && (v as number) >= 1 && (v as number) <= 1000 };
+const aPage: Rule = { wanted: 'an absolute URL without a fragment', test: (v) => typeof v === 'string' && URL.canParse(v) && !/[#\s]/.test(v) };
+
+const noRequest = (): SottoError => new SottoError('not-found', 'no request of that key waits for approval; links.requests lists them');
+
+/**
+ * A client's invitation links, and its requests to join by those of others. Make one for each client, before `connect`
+ * and at every start, since it answers and repeats requests in the background. Both are kept in the client's storage,
+ * so neither side has to be online when the other is.
+ */
+export class Links extends Emitter<LinkEvents> {
+  private readonly desk: Desk;
+  private readonly joiner: Joiner;
+  private readonly turns = new Turns();
+  private readonly stopped = new AbortController();
+
+  constructor(private readonly client: Client) {
+    super();
+    check('the client', client?.logPort, withMethod('retry', 'a Client'));
+    if (client.groupKeys.links !== undefined) throw malformed('the client already has a Links; use that one');
+    let channel = tabChannel(`link/${client.key}/`);
+    const change = (): void => {
+      channel?.postMessage(null);
+      this.emit('change', undefined);
+    };
+    this.desk = new Desk(client, { change, request: (r, admitted) => this.emit(admitted ? 'admitted' : 'request', r) });
+    this.joiner = new Joiner(client, { change, joined: (group) => this.emit('joined', group), refused: (join) => this.emit('refused', join) });
+    const review = (): Promise<void> => this.joiner.review().catch((err: unknown) => client.groupKeys.report(err));
+    channel?.addEventListener('message', () => void review().then(() => this.emit('change', undefined)));
+    this.on('error', (err) => client.groupKeys.report(err));
+    client.on('connected', review);
+    client.on('group', review);
+    for (const event of ['groupMembers', 'groupRemoved'] as const) client.on(event, () => this.emit('change', undefined));
+    client.on('disconnected', ({ error, retryIn }) => {
+      this.joiner.wake();
+      if (retryIn !== undefined) return;
+      this.stopped.abort(error);
+      channel?.close();
+      channel = undefined;
+    });
+    client.useLinks({
+      loaded: review(), wants: (group) => this.joiner.wants(group), receive: (delivery, data) => this.receive(delivery, data),
+      departed: (group, from, to) => this.desk.outlast(group, from, to),
+    });
+  }
+
+  /**
+   * Makes a link, and waits for the relay. It rejects with `denied` unless this client is the owner or an admin. Removing any
+   * member ends all earlier links of the group, and so does the maker's demotion. A member's own leaving does not.
+   */
+  async create(group: Group, options: LinkOptions = {}): Promise<Link> {
+    check('the group', group, aGroup);
+    checkOptions(options, { name: aName, lifetime: aLifetime, uses: aCount, approval: aBoolean, relay: aString, page: aPage, signal: aSignal });
+    const { client } = this;
+    const relay = readURL(options.relay ?? client.server.url).replace(/\?.*/s, '').replace(/\/\/[^/]*@/, '//'); // the rest may hold a token
+    if (!isRelayURL(relay)) throw malformed("the relay's URL in a link must have at most 255 ASCII characters; set the option relay");
+    const state = await compare(client, group.name, options.signal);
+    const err = errorOf(state) ?? (isAdmin(state, client.key) ? undefined : groupError('notOwner'));
+    if (err !== undefined) throw err;
+    const relayKey = await client.logPort.retry(async (link) => link.relay, options.signal);
+    if (relayKey === undefined) throw new SottoError('legacy-session', 'the relay supports only handshake v1, which carries no invitations; use a sotto relay');
+    const expires = Math.ceil((client.groupKeys.login.now() + (options.lifetime ?? 7 * day)) / 1000) * 1000;
+    const offer: Offer = {
+      version: 1, terms: { name: options.name ?? '', group: group.name, relay, relayKey, maker: client.key, expires, approval: options.approval ?? false, secret: random(16) },
+      page: options.page ?? undefined, uses: options.uses ?? 1, epoch: epoch(state), admins: state!.roster?.admins.serial ?? 0, revoked: false, applicants: [],
+    };
+    await this.desk.offers(); // which forgets old ones
+    await this.desk.save(offer);
+    return linkOf(termsOf(offer), offer.page);
+  }
+
+  /** Returns the links that this identity has made for a group, in the order of their expiry. Each is forgotten 30 days after that. */
+  async list(group: Group): Promise<LinkStatus[]> {
+    const [offers, standing] = [await this.offersOf(group), await this.desk.standing(group.name)];
+    return offers.map((o) => {
+      const verdict = judge(o, standing, { key: '', asked: this.client.groupKeys.login.now() });
+      const status = verdict === 'used-up' || verdict === 'expired' || verdict === 'revoked' ? verdict : 'open';
+      return { link: linkOf(termsOf(o), o.page), uses: o.uses, used: used(o), status };
+    });
+  }
+
+  /** Ends the link with an id. Those who have joined stay, and those who wait for approval are refused. */
+  async revoke(group: Group, id: string): Promise<void> {
+    const offer = (await this.offersOf(group)).find((o) => idOf(o) === id);
+    if (offer === undefined) throw new SottoError('not-found', 'this identity has made no link with that id for the group; links.list has them');
+    const applicants = await this.desk.withOffer(offer, (o) => this.desk.save({ ...o, revoked: true }).then(() => o.applicants));
+    for (const { key, waiting } of applicants) if (waiting) await this.desk.settle(offer, key, 'revoked');
+  }
+
+  /** Returns the requests that wait for this identity's approval, in a group or in all, the oldest first. A link holds up to 256. */
+  async requests(group?: Group): Promise<JoinRequest[]> {
+    const all: JoinRequest[] = [];
+    for (const o of await (group === undefined ? this.desk.offers() : this.offersOf(group))) {
+      const standing = await this.desk.standing(o.terms.group);
+      if (!hasEnded(o, standing)) all.push(...o.applicants.filter((a) => a.waiting && !has(standing.state, a.key)).map((a) => requestOf(o, a)));
+    }
+    all.sort((a, b) => a.time.getTime() - b.time.getTime());
+    return all;
+  }
+
+  /** Adds a key whose request waits. If the link has ended or is used up by now, or the group is full, it refuses the request, and rejects with that JoinError. */
+  async approve(group: Group, key: Key): Promise<void> {
+    const [offers, newcomer] = [await this.offersOf(group), readKey(key)];
+    await compare(this.client, group.name);
+    let refusal: Refusal | undefined;
+    for (const offer of offers) { // under another link, the key may fare better
+      const verdict = await this.desk.settle(offer, newcomer, 'admit');
+      if (verdict === 'admit') return;
+      refusal = (verdict as Refusal | undefined) ?? refusal;
+    }
+    throw refusal ? new JoinError(refusal) : noRequest();
+  }
+
+  /** Refuses a request that waits. The key cannot use that link again. */
+  async decline(group: Group, key: Key): Promise<void> {
+    const [offers, newcomer] = [await this.offersOf(group), readKey(key)];
+    if (!(await Promise.all(offers.map((offer) => this.desk.settle(offer, newcomer, 'declined')))).includes('declined')) throw noRequest();
+  }
+
+  /**
+   * Asks a link's maker to add this client, which then accepts the group without `acceptGroup`. The option `name` tells the
+   * maker who asks. It waits for the relay, but not for the maker, and replaces any earlier request for the group. A member
+   * sends nothing. It rejects with `not-here` if the link is for another relay, and with a JoinError if it has expired.
+   */
+  async join(link: Link | string, options: { name?: string; signal?: AbortSignal } = {}): Promise<PendingJoin> {
+    const text = typeof link === 'string' ? link : link?.url;
+    check('the link', text, { ...aString, wanted: 'a string, or a Link from parseLink' });
+    checkOptions(options, { name: aName, signal: aSignal });
+    return this.joiner.begin(decodeLink(text), options.name ?? '', options.signal);
+  }
+
+  /** Returns this identity's requests that wait, and those that were refused and have not been cancelled. */
+  pending(): Promise<PendingJoin[]> {
+    return this.joiner.list();
+  }
+
+  private offersOf(group: Group): Promise<Offer[]> {
+    check('the group', group, aGroup);
+    return this.desk.offers(group.name);
+  }
+
+  /** Handles letters in order. One that fails stays at the relay for the next login. */
+  private async receive({ frame, settle }: Delivery, data: Bytes): Promise<void> {
+    const from = hex(frame.sender);
+    let letter: ReturnType<typeof decodeLinkLetter>;
+    try {
+      letter = decodeLinkLetter(data);
+    } catch (err) {
+      this.client.groupKeys.report(err);
+      return settle('discard');
+    }
+    const handle = (isSecondTry: boolean): Promise<void> => this.turns.run('', () => {
+      if (letter.kind === 'refusal') return this.joiner.takeRefusal(from, letter);
+      return letter.kind === 'departure' ? this.desk.takeDeparture(from, letter) : this.desk.takeRequest(from, letter, frame.time!, isSecondTry);
+    });
+    await handle(false).catch((err: unknown) => (err instanceof InDoubt ? sleep(departureWait, this.stopped.signal).then(() => handle(true)) : Promise.reject(err))).catch((err: unknown) => {
+      this.client.groupKeys.report(err);
+      return settle('skip');
+    });
+  }
+}

@@ -1,0 +1,125 @@
+// What is stored about links, and the decision on a request (spec invitations.md, "The maker").
+
+import { type Bytes, equal } from '../bytes.js';
+import type { Key } from '../crypto/identity.js';
+import { maxMembers } from '../crypto/roster.js';
+import { SottoError } from '../errors.js';
+import { day, epoch, has, isAdmin, isHosted, isJoined, type State } from '../groups/machine/state.js';
+import type { Storage } from '../storage.js';
+import { linkID, type refusals, type Terms } from './format.js';
+
+/** Why a request to join has failed. A link counts as `revoked` also after a removal, or its maker's demotion. */
+export type Refusal = (typeof refusals)[number];
+
+const errors = {
+  'used-up': ['quota', 'the invitation link has been used up; ask for a new one'],
+  expired: ['expired', 'the invitation link has expired; ask for a new one'],
+  revoked: ['denied', 'the invitation link was revoked, or has ended because a member was removed or its maker is no admin any more; ask for a new one'],
+  declined: ['denied', 'the request to join was declined'],
+  full: ['quota', 'the group is full; an admin must remove a member first'],
+} as const;
+
+/** The refusal of a request to join. */
+export class JoinError extends SottoError {
+  constructor(readonly reason: Refusal) {
+    super(errors[reason][0], errors[reason][1]);
+  }
+}
+
+/** Somebody's wish to join a group by a link of this identity. */
+export interface JoinRequest {
+  /** As in `group.name`. */
+  group: string;
+  /** The id of the link. */
+  link: string;
+  from: Key;
+  /** Untrusted text, which the newcomer has chosen. */
+  name: string;
+  time: Date;
+}
+
+/** A key that has presented a link. */
+export interface Applicant {
+  key: Key;
+  name: string;
+  nonce: Bytes;
+  asked: number;
+  /** For approval, or after that to be added. */
+  waiting: boolean;
+  /** It has one of the uses. */
+  counted: boolean;
+  declined: boolean;
+}
+
+type StoredTerms = Omit<Terms, 'expires'> & { expires: number };
+
+/** What the maker stores of a link. */
+export interface Offer {
+  version: 1;
+  terms: StoredTerms;
+  page?: string | undefined;
+  uses: number;
+  /** The group's epoch and admin serial when the link was made. */
+  epoch: number;
+  admins: number;
+  revoked: boolean;
+  applicants: Applicant[];
+}
+
+/** What a newcomer stores of its request. */
+export interface Join {
+  version: 1;
+  terms: StoredTerms;
+  name: string;
+  nonce: Bytes;
+  made: number;
+  refusal?: Refusal;
+}
+
+/** A group's state, and its epochs that followed another only because a member left. */
+export interface Standing {
+  state: State | undefined;
+  departures: { from: number; to: number }[];
+}
+
+export const offerName = (self: Key, id: string): string => `link/${self}/${id}`;
+export const joinName = (self: Key, group: string): string => `join/${self}/${group}`;
+
+export const termsOf = ({ terms }: Offer | Join): Terms => ({ ...terms, expires: new Date(terms.expires) });
+
+/** Returns the link that a request presents, if this identity has made it. */
+export async function findOffer(storage: Storage, self: Key, { group, secret }: { group: string; secret: Bytes }): Promise<Offer | undefined> {
+  const offer = (await storage.get(offerName(self, linkID(secret)))) as Offer | undefined;
+  return offer?.terms.group === group && equal(offer.terms.secret, secret) ? offer : undefined;
+}
+
+/** Reports whether a link has expired so long ago that nobody asks or answers any more. */
+export const isForgotten = ({ terms }: Offer | Join, now: number): boolean => now > terms.expires + 30 * day;
+
+export const used = (o: Offer): number => o.applicants.filter((a) => a.counted).length;
+
+/** Returns the latest epoch in which a link holds. The departures are in the order of their epochs. */
+export const lastEpoch = (o: Offer, { departures }: Standing): number => departures.reduce((last, d) => (d.from === last ? d.to : last), o.epoch);
+
+/** Reports whether a link was revoked, or may have seen a removal or its maker's demotion. */
+export function hasEnded(o: Offer, standing: Standing): boolean {
+  const [s, { maker }] = [standing.state, o.terms];
+  return o.revoked || !isJoined(s) || !isAdmin(s, maker) || epoch(s) > lastEpoch(o, standing) || (maker !== s!.owner && s!.roster!.admins.serial > o.admins + 1);
+}
+
+/** After `ignore`, the newcomer asks again. */
+export type Verdict = Refusal | 'admit' | 'hold' | 'ignore';
+
+/** How many keys that wait or were declined a link holds. */
+const maxUncounted = 256;
+
+export function judge(o: Offer, standing: Standing, a: Pick<Applicant, 'key' | 'asked'> & Partial<Applicant>, isApproved = false): Verdict {
+  const s = standing.state;
+  if (hasEnded(o, standing)) return 'revoked';
+  if (a.declined) return 'declined';
+  if (a.asked > o.terms.expires && !a.waiting) return 'expired';
+  if (!a.counted && used(o) >= o.uses) return 'used-up';
+  if (isHosted(s) && s!.members.length >= maxMembers && !has(s, a.key)) return 'full';
+  if (a.counted || !o.terms.approval || isApproved) return 'admit';
+  return !a.waiting && o.applicants.length - used(o) >= maxUncounted ? 'ignore' : 'hold';
+}
