@@ -19,7 +19,7 @@ type fileLink struct {
 var partStatus = [...]Status{transfer.Handed: Handed, transfer.Stored: Stored, transfer.Read: Read}
 
 func (l fileLink) SendPart(ctx context.Context, to crypto.PublicKey, part crypto.Content, o transfer.PartOptions) (transfer.Sent, error) {
-	m, err := l.s.prepare(ctx, to, Content{Content: part}, sendOptions{idPrefix: string(o.IDPrefix), until: partStatus[o.Until]})
+	m, err := l.s.prepare(ctx, to, Content{Content: part}, sendOptions{idPrefix: string(o.IDPrefix), until: partStatus[o.Until], quiet: o.Quiet})
 	if o.After != nil {
 		<-o.After // the call before this one returns when ctx is done
 	}

@@ -20,7 +20,7 @@ import (
 
 // post sends any letter about a group.
 func (m *teammate) post(n groupName, l groups.Letter) {
-	m.groups.driver.mail.send(context.Background(), n, []groups.Letter{l})
+	m.groups.driver.mail.send(context.Background(), n, []groups.Letter{l}, nil)
 }
 
 func TestAdminCannotSignRosterWithoutHost(t *testing.T) {

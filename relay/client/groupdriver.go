@@ -52,6 +52,7 @@ type runningGroup struct {
 	address logs.Group
 	pending map[int]func(groups.Done) // by token
 	timer   *time.Timer               // may be nil
+	adding  map[crypto.PublicKey]bool // keys that a call adds, until they are told
 
 	admitting *admission // may be nil
 
@@ -66,6 +67,18 @@ type admission struct {
 }
 
 func (g *runningGroup) name() groupName { return groupName{g.Owner, g.ID} }
+
+// takeNewcomers returns the keys that the letters tell of being added.
+func (g *runningGroup) takeNewcomers(letters []groups.Letter) map[crypto.PublicKey]bool {
+	newcomers := make(map[crypto.PublicKey]bool)
+	for _, l := range letters {
+		if g.adding[l.Peer] && (l.Kind == groups.KeyLetter || l.Kind == groups.RosterLetter || l.Kind == groups.ChangedSignal) {
+			newcomers[l.Peer] = true
+			delete(g.adding, l.Peer)
+		}
+	}
+	return newcomers
+}
 
 // locked calls f under the lock, unless ctx or the Client has ended.
 func (d *groupDriver) locked(ctx context.Context, f func()) error {
@@ -89,7 +102,7 @@ func (d *groupDriver) locked(ctx context.Context, f func()) error {
 func (d *groupDriver) group(address logs.Group, n groupName) *runningGroup {
 	g := d.running[address]
 	if g == nil {
-		g = &runningGroup{address: address, pending: make(map[int]func(groups.Done))}
+		g = &runningGroup{address: address, pending: make(map[int]func(groups.Done)), adding: make(map[crypto.PublicKey]bool)}
 		g.Self, g.Secondary, g.State = d.table.self, d.secondary, d.table.get(n).State
 		d.running[address] = g
 	}
@@ -201,7 +214,10 @@ func (d *groupDriver) perform(g *runningGroup, effect groups.Effect) {
 	case groups.Submit:
 		d.tasks.start(func() { answer(groups.Submitted{Err: submitRoster(link, e.Roster, e.Repair)}) })
 	case groups.Send:
-		d.tasks.start(func() { answer(groups.Sent{Failures: d.mail.send(withHandlers(d.life, &g.handlers), n, e.Letters)}) })
+		newcomers := g.takeNewcomers(e.Letters)
+		d.tasks.start(func() {
+			answer(groups.Sent{Failures: d.mail.send(withHandlers(d.life, &g.handlers), n, e.Letters, newcomers)})
+		})
 	case groups.Done:
 		if done := g.pending[e.Token]; done != nil {
 			delete(g.pending, e.Token)
@@ -252,6 +268,11 @@ func (d *groupDriver) callWith(ctx context.Context, n groupName, op groups.Op, k
 		}
 		if fromHandler {
 			g.handlers.Add(1)
+		}
+		if op == groups.Add {
+			for _, key := range keys {
+				g.adding[key] = true
+			}
 		}
 		call := func(token int) groups.Event {
 			if a != nil {

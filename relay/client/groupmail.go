@@ -21,15 +21,16 @@ type groupMailer struct {
 	cards  *cardPublisher
 }
 
-// send queues letters, and returns the recipients for which that has failed.
-func (m *groupMailer) send(ctx context.Context, n groupName, letters []groups.Letter) []groups.Failure {
+// send queues letters, and returns the recipients for which that has failed. Only the first letter to
+// a newcomer causes a push.
+func (m *groupMailer) send(ctx context.Context, n groupName, letters []groups.Letter, newcomers map[crypto.PublicKey]bool) []groups.Failure {
 	byPeer := make(map[crypto.PublicKey][]groups.Letter)
 	for _, l := range letters {
 		byPeer[l.Peer] = append(byPeer[l.Peer], l)
 	}
 	return forEachMember(slices.Collect(maps.Keys(byPeer)), func(to crypto.PublicKey) (failure error) {
-		for _, l := range byPeer[to] { // a signal needs no card, so it may succeed after a key has failed
-			if err := m.sendOne(ctx, n, l); failure == nil {
+		for i, l := range byPeer[to] { // a signal needs no card, so it may succeed after a key has failed
+			if err := m.sendOne(ctx, n, l, i > 0 || !newcomers[to]); failure == nil {
 				failure = err
 			}
 		}
@@ -37,8 +38,8 @@ func (m *groupMailer) send(ctx context.Context, n groupName, letters []groups.Le
 	})
 }
 
-func (m *groupMailer) sendOne(ctx context.Context, n groupName, l groups.Letter) error {
-	o := sendOptions{noWait: true}
+func (m *groupMailer) sendOne(ctx context.Context, n groupName, l groups.Letter, quiet bool) error {
+	o := sendOptions{noWait: true, quiet: quiet}
 	var content crypto.Content
 	switch l.Kind {
 	case groups.KeyLetter:
@@ -51,14 +52,14 @@ func (m *groupMailer) sendOne(ctx context.Context, n groupName, l groups.Letter)
 		m.sender.sealer.Contacts.Expire(ctx, l.Peer) // it has probably lost the keys of its last card
 		content = roster.Supply(l.Key, n.owner)
 	case groups.Evidence:
-		_, err := m.sender.sendToIdentity(ctx, l.Peer, nil, roster.Evidence(l.Roster, l.Removals))
+		_, err := m.sender.sendToIdentity(ctx, l.Peer, newMessageID("", quiet), roster.Evidence(l.Roster, l.Removals))
 		return err
 	case groups.NeedKeySignal, groups.AskSignal:
 		m.cards.awaitFirst(ctx, m.sender.life) // the answer is sealed to our card, and is not repeated soon
 		fallthrough
 	default:
 		idPrefix, content := roster.Signal{Kind: roster.SignalKind(l.Kind), Group: n.address(), Epoch: l.Epoch}.Encode()
-		sent, err := m.sender.sendToIdentity(ctx, l.Peer, idPrefix, content)
+		sent, err := m.sender.sendToIdentity(ctx, l.Peer, newMessageID(string(idPrefix), quiet), content)
 		if err == nil && l.Kind == groups.LeaveSignal { // the program may exit next
 			m.sender.flush(sent)
 		}

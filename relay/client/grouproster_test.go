@@ -210,7 +210,7 @@ func TestSignalsWithoutAuthority(t *testing.T) {
 	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		bob, carol, dave, stranger := owner.inviteAdmin(t, 2), owner.inviteAdmin(t, 3), owner.invite(t, 4), owner.meet(5)
 		signal := func(from, to *teammate, kind roster.SignalKind) {
-			require.Empty(t, from.groups.driver.mail.send(t.Context(), owner.name, []groups.Letter{{Kind: groups.Kind(kind), Peer: to.key, Epoch: 2}}))
+			require.Empty(t, from.groups.driver.mail.send(t.Context(), owner.name, []groups.Letter{{Kind: groups.Kind(kind), Peer: to.key, Epoch: 2}}, nil))
 		}
 		signal(dave, bob, roster.Removed)
 		signal(bob, carol, roster.Removed)

@@ -58,7 +58,7 @@ func (j *joiner) begin(ctx context.Context, r *invite.Join) error {
 	if err := j.change(ctx, func() error { j.hasAny.Store(true); return j.stored.PutJoin(ctx, r) }); err != nil {
 		return err
 	}
-	sent, err := j.sender.sendToIdentity(ctx, r.Link.Maker, nil, r.Request().Content())
+	sent, err := j.sender.sendToIdentity(ctx, r.Link.Maker, newMessageID("", false), r.Request().Content())
 	if err == nil {
 		j.sender.flush(sent)
 	}
@@ -147,7 +147,7 @@ func (j *joiner) review(repeated map[invite.Nonce]time.Time) time.Duration {
 		if !now.Before(r.NextRepeat(repeated[r.Nonce])) {
 			repeated[r.Nonce] = now
 			// This fails if the previous repeat is still in the outbox, which is as good.
-			_, _ = j.sender.sendToIdentity(j.life, r.Link.Maker, quietPrefix(r.Nonce), r.Request().Content())
+			_, _ = j.sender.sendToIdentity(j.life, r.Link.Maker, newMessageID(string(r.Nonce[:])+"\x00", true), r.Request().Content())
 		}
 		pause = min(pause, r.NextRepeat(repeated[r.Nonce]).Sub(now))
 	}

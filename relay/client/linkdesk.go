@@ -174,7 +174,7 @@ func (d *linkDesk) admit(ctx context.Context, o *invite.Offer, s *groups.State, 
 // refuse tells a key why it is not added, and ends its wait for approval.
 func (d *linkDesk) refuse(ctx context.Context, o *invite.Offer, key crypto.PublicKey, a invite.Applicant, v invite.Verdict) error {
 	refusal := invite.Letter{Kind: invite.Refusal, Owner: o.Owner, Group: o.Group, Nonce: a.Nonce, Reason: v}
-	sent, err := d.sender.sendToIdentity(ctx, key, nil, refusal.Content())
+	sent, err := d.sender.sendToIdentity(ctx, key, newMessageID("", false), refusal.Content())
 	if err != nil {
 		return err
 	}
@@ -251,7 +251,7 @@ func (d *linkDesk) departed(n groupName, from uint32, s *groups.State) {
 	d.driver.tasks.start(func() {
 		for _, admin := range append(slices.Clone(s.Admins()), n.owner) {
 			if admin != d.driver.table.self {
-				_, err := d.sender.sendToIdentity(life, admin, quietPrefix(randomNonce()), departure.Content())
+				_, err := d.sender.sendToIdentity(life, admin, newMessageID("", true), departure.Content())
 				d.driver.report(err)
 			}
 		}
@@ -262,6 +262,3 @@ func randomNonce() invite.Nonce {
 	id := randomID()
 	return invite.Nonce(id[:])
 }
-
-// quietPrefix returns all of a quiet message's ID but the marker.
-func quietPrefix(n invite.Nonce) []byte { return append(n[:], "\x00shh"...) }

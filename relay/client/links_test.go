@@ -124,7 +124,7 @@ func TestLinkRefusals(t *testing.T) {
 			invite.Nonce
 		}{{owner.meet(3), requests[0].Nonce}, {owner, invite.Nonce{}}} {
 			refusal := invite.Letter{Kind: invite.Refusal, Owner: owner.key, Group: owner.ID(), Nonce: forger.Nonce, Reason: invite.Declined}
-			_, err = forger.sender.sendToIdentity(t.Context(), bob.key, nil, refusal.Content())
+			_, err = forger.sender.sendToIdentity(t.Context(), bob.key, newMessageID("", false), refusal.Content())
 			require.NoError(t, err)
 		}
 		require.ErrorIs(t, bob.outcome(t), context.DeadlineExceeded, "only the maker answers, and only this request")
@@ -188,7 +188,7 @@ func TestWhatEndsALink(t *testing.T) {
 			from := m.owner.state().Epoch()
 			require.NoError(t, m.owner.Remove(ctx, m.member.key))
 			departure := invite.Letter{Kind: invite.Departure, Owner: m.owner.key, Group: m.owner.ID(), From: from, To: m.owner.state().Epoch()}
-			_, err := m.member.sender.sendToIdentity(ctx, m.admin.key, nil, departure.Content())
+			_, err := m.member.sender.sendToIdentity(ctx, m.admin.key, newMessageID("", false), departure.Content())
 			return errors.Join(err, m.member.Leave(ctx))
 		}, ErrLinkRevoked},
 		"demotion": {func(ctx context.Context, _ *testing.T, m team) error { return m.owner.SetAdmins(ctx) }, ErrLinkRevoked},

@@ -51,6 +51,7 @@ type sendOptions struct {
 	frameType frame.Type // zero: sealed
 	ephemeral bool
 	noWait    bool
+	quiet     bool
 	until     Status
 	retain    bool
 	idPrefix  string // the rest of the ID is random
@@ -79,6 +80,9 @@ func Clear() SendOption {
 // Ephemeral tells the relay never to store the message. If the recipient is offline, it is
 // refused with frame.CodeNotHere.
 func Ephemeral() SendOption { return func(o *sendOptions) { o.ephemeral = true } }
+
+// Quiet tells the relay not to send a push notification for the message. The mark is part of its ID.
+func Quiet() SendOption { return func(o *sendOptions) { o.quiet = true } }
 
 // NoWait makes Send return with Queued as soon as the message is in the outbox, and in the
 // Store if there is one. Send still blocks while the outbox is full or the recipient is

@@ -6,8 +6,11 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
+	"encoding/binary"
 	"fmt"
+	mathrand "math/rand/v2"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -86,8 +89,7 @@ func (s *sender) prepare(ctx context.Context, to crypto.PublicKey, content Conte
 	if err := to.Check(); err != nil {
 		return nil, fmt.Errorf("client: recipient: %w", err)
 	}
-	f := frame.Brep{Type: o.frameType, Flags: frame.FlagReceipt, ID: wire.MarkSealed(randomID()), Sender: s.cfg.Identity.Public()}
-	copy(f.ID[:], o.idPrefix)
+	f := frame.Brep{Type: o.frameType, Flags: frame.FlagReceipt, ID: newMessageID(o.idPrefix, o.quiet), Sender: s.cfg.Identity.Public()}
 	if o.ephemeral {
 		f.Flags |= frame.FlagEphemeral
 	}
@@ -172,10 +174,25 @@ func randomID() (id [16]byte) {
 	return id
 }
 
+// newMessageID returns the ID of a sealed message, which begins with prefix.
+func newMessageID(prefix string, quiet bool) [16]byte {
+	id := randomID()
+	if quiet && prefix != "" { // so few bytes are left that random ones could repeat
+		binary.BigEndian.PutUint64(id[1:], idCounterStart+idCounter.Add(1))
+	}
+	copy(id[:], prefix)
+	return wire.MarkSealed(wire.MarkQuiet(id, quiet))
+}
+
+var (
+	idCounter      atomic.Uint64
+	idCounterStart = mathrand.Uint64()
+)
+
 // sendControl queues a file control or a notice. It is sealed to the key derived from the
 // recipient's identity, because the session that needs it may have no card keys.
 func (s *sender) sendControl(ctx context.Context, to transfer.Peer, id [16]byte, content crypto.Content) (*outbox.Message, error) {
-	f := frame.Brep{Flags: frame.FlagReceipt, ID: wire.MarkSealed(id), Sender: s.cfg.Identity.Public()}
+	f := frame.Brep{Flags: frame.FlagReceipt, ID: wire.MarkSealed(wire.MarkQuiet(id, true)), Sender: s.cfg.Identity.Public()}
 	if to.Secondary {
 		f.Flags |= frame.FlagsReply
 	}
@@ -191,9 +208,8 @@ func (s *sender) sendControl(ctx context.Context, to transfer.Peer, id [16]byte,
 
 // sendToIdentity queues a message about a group that holds no key. It is sealed like a control, so it needs
 // no card, but is kept in the Store like a letter.
-func (s *sender) sendToIdentity(ctx context.Context, to crypto.PublicKey, idPrefix []byte, content crypto.Content) (*outbox.Message, error) {
-	f := frame.Brep{Flags: frame.FlagReceipt, ID: wire.MarkSealed(randomID()), Sender: s.cfg.Identity.Public()}
-	copy(f.ID[:], idPrefix)
+func (s *sender) sendToIdentity(ctx context.Context, to crypto.PublicKey, id [16]byte, content crypto.Content) (*outbox.Message, error) {
+	f := frame.Brep{Flags: frame.FlagReceipt, ID: id, Sender: s.cfg.Identity.Public()}
 	if err := s.sealer.SealToIdentity(&f, to, content); err != nil {
 		return nil, err
 	}

@@ -9,6 +9,9 @@ const (
 	FlagAdmin                // its signer was the owner or an admin at that time
 )
 
+// FlagQuiet is the header flag of an APPEND that causes no push. It is not stored.
+const FlagQuiet = 1 << 2
+
 // MaxReplacements limits the entries that one DELETE replaces. They are copies that a writer has resent.
 const MaxReplacements = 16
 

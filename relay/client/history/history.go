@@ -114,7 +114,7 @@ func (l *Log) checkAccess(ctx context.Context, link *exchange.Link) error {
 // program ends first, the entry waits in the client's Store, and the next Open of this log sends it. Either
 // way, readers get it at most once.
 func (l *Log) Append(ctx context.Context, items ...[]byte) error {
-	p, err := l.writer.post(ctx, items, nil)
+	p, err := l.writer.post(ctx, items, nil, 0)
 	if err != nil {
 		return err
 	}
@@ -125,7 +125,16 @@ func (l *Log) Append(ctx context.Context, items ...[]byte) error {
 // only while 256 entries or 8 MiB are unconfirmed. Afterwards ctx has no effect; Delete withdraws the entry.
 // A reader on another goroutine may get the entry before Post has returned.
 func (l *Log) Post(ctx context.Context, items ...[]byte) (*Pending, error) {
-	p, err := l.writer.post(ctx, items, nil)
+	return l.post(ctx, items, 0)
+}
+
+// PostQuiet is like Post, but the relay sends no push notification for the entry.
+func (l *Log) PostQuiet(ctx context.Context, items ...[]byte) (*Pending, error) {
+	return l.post(ctx, items, flagQuiet)
+}
+
+func (l *Log) post(ctx context.Context, items [][]byte, flags byte) (*Pending, error) {
+	p, err := l.writer.post(ctx, items, nil, flags)
 	if err != nil {
 		return nil, err
 	}

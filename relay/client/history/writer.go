@@ -64,6 +64,9 @@ type pending struct {
 // flagNotice marks the body of a pending entry in which the target of a deletion takes the place of items. It is never sent.
 const flagNotice = 0x80
 
+// flagQuiet marks the body of a pending entry that must cause no push. It is sent as a flag of the frame.
+const flagQuiet = 0x40
+
 // target returns what a notice deletes, as sealDeletion takes it. It is empty for other entries, and once withdrawn.
 func (p *pending) target() []byte {
 	if b := p.Body[entryHeadSize:]; p.Body[linkSize]&flagNotice != 0 && len(b)%copySize == len(entryID{}) {
@@ -117,7 +120,7 @@ func newWriter(l *Log) *writer {
 }
 
 // post queues an entry, or the notice of a deletion.
-func (w *writer) post(ctx context.Context, items [][]byte, target []byte) (*pending, error) {
+func (w *writer) post(ctx context.Context, items [][]byte, target []byte, flags byte) (*pending, error) {
 	size := entryHeadSize
 	for _, item := range items {
 		if size += 4 + len(item); size > maxBody {
@@ -128,9 +131,8 @@ func (w *writer) post(ctx context.Context, items [][]byte, target []byte) (*pend
 	for _, item := range items {
 		p.Body = appendField(p.Body, item)
 	}
-	if p.Body = append(p.Body, target...); target != nil {
-		p.Body[linkSize] = flagNotice
-	}
+	p.Body[linkSize] = flags
+	p.Body = append(p.Body, target...)
 	if err := w.enqueue(ctx, p); err != nil {
 		return nil, err
 	}
@@ -341,6 +343,9 @@ func (w *writer) transmit(link *exchange.Link, t *transmission) error {
 
 	f, after := &frame.Brep{Type: frame.TypeAppend, ID: [16]byte(p.id[idFrameAt:])}, trailer{fieldPrevious: t.previous}
 	if target := p.target(); target == nil {
+		if len(body) == entryHeadSize || p.Body[linkSize]&flagQuiet != 0 {
+			f.Flags = logs.FlagQuiet
+		}
 		sealInto(f, l.parts.Identity, view, logs.Header{Log: l.id}, body, after)
 	} else if !slices.Contains(link.Features, logs.DeleteFeature) {
 		return errCannotDelete

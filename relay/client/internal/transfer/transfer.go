@@ -68,6 +68,7 @@ type Link interface {
 type PartOptions struct {
 	IDPrefix   []byte // the start of the message's ID; the rest is random
 	Until      Receipt
+	Quiet      bool // it causes no push
 	StoreFirst bool // have the relay store it even if the recipient is online
 
 	// After, if not nil, is closed when it is this part's turn. SendPart seals the part at once,

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -230,7 +231,7 @@ func (u *upload) sendNext(ctx context.Context) error {
 		free()
 		return err
 	}
-	o := PartOptions{IDPrefix: u.idPrefix(index), After: u.queued}
+	o := PartOptions{IDPrefix: u.idPrefix(index), Quiet: index > 0, After: u.queued}
 	if u.deposit != nil {
 		o.Until, o.StoreFirst = Stored, index == 0 || u.deposit.active
 	} else if index == 0 && u.link.IsSecondary() {
@@ -299,7 +300,7 @@ func (u *upload) remind(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	sent, err := u.link.SendPart(ctx, u.to, offer, PartOptions{IDPrefix: u.idPrefix(0), Until: Read, After: u.queued})
+	sent, err := u.link.SendPart(ctx, u.to, offer, PartOptions{IDPrefix: u.idPrefix(0), Quiet: true, Until: Read, After: u.queued})
 	if err != nil {
 		return err
 	}
@@ -324,8 +325,10 @@ func (u *upload) idPrefix(index int64) []byte {
 		return prefix
 	}
 	u.repeatable = index
-	sum := sha256.Sum256(fmt.Appendf(nil, "%x %x %d", u.source.Transfer, u.sum, index))
-	return slices.Concat(prefix, sum[:12])
+	sum := sha256.Sum256(fmt.Appendf(nil, "%x %x 0", u.source.Transfer, u.sum))
+	id := slices.Concat(prefix, sum[:12])
+	binary.BigEndian.PutUint32(id[4:], binary.BigEndian.Uint32(id[4:])+uint32(index)) // the markers leave no room for a hash of each part
+	return id
 }
 
 // readPart returns the content of a part. Its data is read directly behind its encoded head.
