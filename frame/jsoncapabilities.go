@@ -21,6 +21,9 @@ type Capabilities struct {
 	// STUNPort, if not zero, is the TCP port at which the relay's host answers STUN Binding requests.
 	// Only brep reports it.
 	STUNPort int `json:"stun_port,omitempty"`
+
+	// PushKey is the relay's VAPID key in base64url, if it has the feature "push". Only brep reports it.
+	PushKey string `json:"push_key,omitempty"`
 }
 
 // CapabilitiesLimits are the limits that a client may want to know. Zero stands

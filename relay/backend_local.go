@@ -29,6 +29,7 @@ func (n localNode) start() {
 		}
 	}
 	s.bans.loadOrRetry()
+	s.loadPush()
 }
 
 func (n localNode) drain(ctx context.Context) error { return n.server.Drain(ctx) }

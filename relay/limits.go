@@ -78,6 +78,10 @@ type Limits struct {
 	// memory limit, up to 1 GiB.
 	FileStoreBytes int64
 
+	// PushBytes limits the memory for push subscriptions, of which each takes about 3 KiB. Default 1 GiB,
+	// but a Server defaults to no more than a sixteenth of the memory limit.
+	PushBytes int64
+
 	// Aliases is how many names of groups may be aliases at a time (Port.Move).
 	// Default 100,000.
 	Aliases int
@@ -207,6 +211,7 @@ func (l Limits) WithDefaults() Limits {
 	def(&l.LogTTL, 90*24*time.Hour)
 	def(&l.FileBytes, 2<<30)
 	def(&l.FileTTL, 90*24*time.Hour)
+	def(&l.PushBytes, 1<<30)
 	def(&l.Aliases, 100_000)
 	def(&l.PurgeInterval, time.Minute)
 	def(&l.HookTimeout, 5*time.Second)
@@ -224,6 +229,7 @@ func (l Limits) fitMemory() Limits {
 	def(&l.RetainedBytes, memlimit.Share(8, ceiling.RetainedBytes))
 	def(&l.TransitBytes, memlimit.Share(8, ceiling.TransitBytes))
 	def(&l.StateBytes, memlimit.Share(16, ceiling.StateBytes))
+	def(&l.PushBytes, memlimit.Share(16, ceiling.PushBytes))
 	return l
 }
 

@@ -41,7 +41,7 @@ func (s *Server) buildLogs() {
 	l.Context, l.Inbox, l.State, l.Tasks = s.ctx, s.Inbox, s.State, s.tasks
 	l.Clustered, l.LimitSources = s.Cluster != nil, s.Authenticate == nil && !s.limits.Unmetered
 	l.Entries, l.Bytes, l.TTL = s.limits.LogEntries, s.limits.LogBytes, s.limits.LogTTL
-	l.Space = s.logSpace
+	l.Space, l.Appending = s.logSpace, s.notifyWhenAppended
 	l.Loads = s.transit.NewPool(budget.PoolOptions{Limit: s.limits.TransitBytes / 4, LimitSources: l.LimitSources})
 	l.Pages = s.transit.NewPool(budget.PoolOptions{
 		Limit: s.limits.TransitBytes / 2, LimitSources: l.LimitSources, OnWait: func() { s.limited("", "TransitBytes") },

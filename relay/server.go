@@ -79,6 +79,13 @@ type Server struct {
 	// is done. See docs/spec/wake.md.
 	Wake func(context.Context, Address) error
 
+	// WakeForEntries has Wake called for the absent members of a group too, when one of its logs has a new entry.
+	WakeForEntries bool
+
+	// Push, if not nil, lets the clients of brep subscribe to Web Push notifications. It needs an Inbox.
+	// All nodes of a Cluster need the same. See package webpush.
+	Push Pusher
+
 	// Trace, if not nil, receives connection and load events.
 	Trace *Trace
 
@@ -171,12 +178,14 @@ func (s *Server) build() {
 		Context: s.ctx, Inbox: s.Inbox, State: s.State, Remote: s.remote, Extension: s.extension,
 		Ledger: &s.ledger, Budget: s.transit, Tasks: s.tasks, Log: s.log, Broadcast: broadcast, LogRealm: RealmLog,
 		Unattended: func(a Address, sender delivery.Sender) { s.waker.Stored(a, fairshare.SourceOf(sender)) },
+		Storing:    s.pushWhenStored,
 		FlushBytes: s.limits.FlushBytes, AckTimeout: s.limits.AckTimeout,
 		TakeoverBurst: s.limits.TakeoverBurst, TakeoverInterval: s.limits.TakeoverInterval,
 	})
 	s.bans.server = s
 	s.buildLogs()
 	s.buildFiles()
+	s.buildPush()
 	s.backend = newBackend(s)
 	s.backend.node.start()
 }
@@ -194,6 +203,9 @@ func (s *Server) begin() error {
 			s.tasks.Repeat(s.limits.PurgeInterval, func(time.Duration) { s.router.Purge() })
 			s.tasks.Repeat(time.Minute, func(time.Duration) { (*clusterEvents)(s).WakeLogs() })
 			s.tasks.Repeat(time.Minute, s.sweepLogSpace)
+		}
+		if p := s.logs.Push; p != nil {
+			s.tasks.Repeat(time.Hour, func(time.Duration) { p.Sweep() })
 		}
 		if files := s.logs.Files; files != nil {
 			s.tasks.Repeat(s.limits.PurgeInterval, func(time.Duration) { files.Clean() })
@@ -244,6 +256,9 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	}
 	s.tasks.Wait()
 	s.waker.Stop(ctx)
+	if s.logs.Push != nil {
+		s.logs.Push.Stop(ctx)
+	}
 	s.backend.node.stop()
 	s.cancel()
 	return err

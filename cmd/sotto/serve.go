@@ -10,6 +10,7 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/serve"
 	"github.com/sotto-relay/sotto/internal/input"
+	"github.com/sotto-relay/sotto/relay/webpush"
 )
 
 func serveCommand() *cli.Command {
@@ -121,6 +122,8 @@ func parseServe(cmd *cli.Context) (o serve.Options, err error) {
 		Drain:          cmd.Duration("drain"),
 		WakeURL:        cmd.String("wake-url"),
 		WakeSecretFile: cmd.String("wake-secret-file"),
+		WakeForEntries: cmd.Bool("wake-entries"),
+		Push:           webpush.Options{Contact: input.Token(cmd.String("push-contact")), Allow: cmd.StringSlice("push-allow")},
 	}
 	if cmd.IsSet("listen") {
 		o.Listen = cmd.StringSlice("listen")

@@ -29,8 +29,13 @@ func NewEndpoint(rawURL string, timeout time.Duration) (*Endpoint, error) {
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" {
 		return nil, errors.New("expected https://HOST/PATH or http://HOST/PATH")
 	}
+	return NewEndpointWith(u, timeout, nil), nil
+}
+
+// NewEndpointWith is like NewEndpoint for a URL that has been checked. transport may be nil.
+func NewEndpointWith(u *url.URL, timeout time.Duration, transport http.RoundTripper) *Endpoint {
 	stay := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	return &Endpoint{url: u, client: http.Client{Timeout: timeout, CheckRedirect: stay}}, nil
+	return &Endpoint{url: u, client: http.Client{Timeout: timeout, CheckRedirect: stay, Transport: transport}}
 }
 
 // Host returns the part of the URL that may be logged.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/relay/client/internal/endpoint"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 	"github.com/sotto-relay/sotto/relay/client/internal/extension"
@@ -134,7 +135,8 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 	if c.groups, err = openGroups(ctx, c, groups, s, keys); err != nil {
 		return nil, err
 	}
-	parts.Rosters = c.groups.logs
+	parts.Rosters, parts.Request = c.groups.logs, c.requests.Do
+	parts.OpenLetter = func(f *frame.Brep) any { return openPushed(keys, f) }
 	in.ahead.logger = cfg.Logger
 	in.ahead.isWanted = func() bool { return cfg.Files.accepts() || c.groups.expectsKeys() }
 	c.saved = newSavedFiles(cfg.Logger)

@@ -112,7 +112,18 @@ func (l *logAccess) View(ctx context.Context, link *exchange.Link, owner crypto.
 	if !v.HasKey() {
 		return nil, v.err
 	}
-	return &extension.View{Has: v.Has, Admins: v.Roster.Admins, Removed: v.Ledger.Removed, Keys: v.LogKeys, Current: v.logKey, Err: v.err}, nil
+	return v.forLogs(), nil
+}
+
+func (l *logAccess) Stored(owner crypto.PublicKey, id crypto.GroupID) *extension.View {
+	if v := l.driver.table.get(groupName{owner, id}); v.IsHosted() && v.HasKey() {
+		return v.forLogs()
+	}
+	return nil
+}
+
+func (v *groupView) forLogs() *extension.View {
+	return &extension.View{Has: v.Has, Admins: v.Roster.Admins, Removed: v.Ledger.Removed, Keys: v.LogKeys, Current: v.logKey, Err: v.err}
 }
 
 // compare compares the rosters. A member without the key block cannot tell a removal from a relay that has lost

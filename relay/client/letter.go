@@ -128,5 +128,18 @@ func openLetter(keys *e2ee.Keyring, f *frame.Brep) (*Letter, error) {
 	return l, nil
 }
 
+// openPushed implements extension.Parts.OpenLetter.
+func openPushed(keys *e2ee.Keyring, f *frame.Brep) any {
+	if !isLetter(f.Type) {
+		return nil
+	}
+	l, err := openLetter(keys, f)
+	if err != nil || l.Type > crypto.File {
+		return nil
+	}
+	l.Time = time.Now()
+	return l
+}
+
 // isFile reports whether a letter belongs to a file transfer, and is not for the application.
 func isFile(l *Letter) bool { return l.Type == crypto.FilePart || l.Type == crypto.FileControl }

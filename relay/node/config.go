@@ -119,12 +119,14 @@ type Config struct {
 
 	// These are the fields of the same names in [relay.Server]. Messages from other relays are
 	// stored under the inbox limits of brep.
-	Limits  relay.Limits
-	Policy  relay.Policy
-	Wake    func(context.Context, relay.Address) error
-	Trace   *relay.Trace
-	OnLimit func(dialect, limit string)
-	Logger  *slog.Logger
+	Limits         relay.Limits
+	Policy         relay.Policy
+	Wake           func(context.Context, relay.Address) error
+	WakeForEntries bool
+	Push           relay.Pusher
+	Trace          *relay.Trace
+	OnLimit        func(dialect, limit string)
+	Logger         *slog.Logger
 
 	// AdminSocket, if not empty, is the path of a Unix socket for sotto admin. Only the user that runs
 	// the relay can open it. See docs/access.md.

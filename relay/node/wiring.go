@@ -85,7 +85,7 @@ func withLinkLimits(l relay.Limits, defaultMessageBytes int) relay.Limits {
 // newServer returns the server of a derived Config, and its mesh or nil.
 func newServer(c *Config) (*relay.Server, *mesh.Mesh) {
 	srv := &relay.Server{
-		Cluster: c.Cluster, Files: c.Files,
+		Cluster: c.Cluster, Files: c.Files, Push: c.Push, WakeForEntries: c.WakeForEntries,
 		Limits: c.Limits, Policy: c.Policy, Wake: c.Wake, Trace: c.Trace, OnLimit: c.OnLimit, Logger: c.Logger,
 	}
 	if c.Access != nil {

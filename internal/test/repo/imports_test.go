@@ -60,7 +60,11 @@ var allowed = []struct {
 	{[]string{"relay/access"}, []string{"relay", "relay/policy", "crypto", "pubsub"}},
 	{[]string{"relay/admin"}, []string{"relay", "inbox", "cluster", "crypto", "frame"}},
 	{[]string{"relay/node"}, []string{"relay/admin"}},
-	{[]string{"relay/webhook"}, []string{"relay", "crypto"}},
+	{[]string{"relay/webhook", "relay/webpush"}, []string{"relay", "crypto"}},
+	{[]string{"relay/webpush", "relay/internal/clustered", "relay/internal/loghost", "relay/dialect/brep"}, []string{"relay/internal/push"}},
+	{[]string{"relay/dialect/brep"}, []string{"relay/internal/logsource"}},
+	{[]string{"relay/client/push"}, []string{"frame", "crypto", "relay/client", "relay/client/history", "relay/client/internal/extension"}},
+	{[]string{"relay/client/internal/extension"}, []string{"frame"}},
 	{[]string{"relay/dialect/blind/audit"}, []string{"frame"}},
 	{[]string{"relay/dialect/blind"}, []string{"relay", "frame", "transport", "inbox", "relay/dialect/blind/audit"}},
 	{[]string{"relay/dialect/brep", "relay/dialect/jsonmsg", "relay/dialect/mailbox", "relay/policy", "mesh"},
@@ -174,6 +178,8 @@ func init() {
 	linked["relay/internal/clustered"], linked["relay/internal/wake"] = linked["relay"], linked["relay"]
 	linked["relay/webhook"], linked["relay/admin"] = linked["relay/policy"], linked["relay/policy"]
 	linked["relay/access"] = append([]string{"github.com/go-jose/go-jose/v4"}, linked["relay/policy"]...)
+	linked["relay/webpush"], linked["relay/internal/push"], linked["relay/client/push"] = linked["relay/policy"], linked["relay"], linked["relay/client"]
+	linked["relay/internal/loghost"] = linked["relay"]
 	linked["relay/internal/logsource"] = linked["crypto"]
 	linked["relay/dialect/brep/internal/logstore"] = linked["relay/dialect/brep"]
 	linked["relay/client/channel"], linked["relay/client/channel/internal/routing"] = linked["relay/client"], linked["relay/client"]

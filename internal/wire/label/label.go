@@ -22,6 +22,8 @@ const (
 	HandshakeToken  = "sotto handshake v2 token\x00"
 	LogSource       = "sotto log source v1\x00"
 	Mailbox         = "sotto mailbox v2\x00"
+	PushReceiver    = "sotto push receiver v1\x00"
+	PushKey         = "sotto push key v1\x00"
 	Roster          = "sotto roster v1\x00"
 	Webhook         = "sotto-wake-v1-" // begins a Webhook-Id header, so it cannot end in a zero byte
 )

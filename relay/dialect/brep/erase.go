@@ -8,7 +8,7 @@ import (
 
 // erase removes what the relay keeps of the session's identity: what waits in its
 // inbox, its card, the values that it has published to be retained, its lists of
-// blocked keys and contacts, and which groups it has used. What fails does not keep the rest.
+// blocked keys and contacts, its push subscription, and which groups it has used. What fails does not keep the rest.
 func (h requestHandler) erase(ctx context.Context, q *request) error {
 	return h.locked(ctx, func(ctx context.Context) error { return h.eraseLocked(ctx, q) })
 }
@@ -23,6 +23,7 @@ func (h requestHandler) eraseLocked(ctx context.Context, q *request) error {
 		h.common.blocks.clear(ctx, state, h.key),
 		h.common.contacts.clear(ctx, state, h.key),
 		h.eraseGroupUse(ctx),
+		h.erasePush(ctx),
 	} {
 		if err == nil {
 			err = e

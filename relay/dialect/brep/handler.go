@@ -9,6 +9,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/wire/fileframe"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/internal/wire/pushwire"
 	"github.com/sotto-relay/sotto/relay"
 )
 
@@ -77,6 +78,10 @@ func methodFor(verb string) func(requestHandler, context.Context, *request) erro
 		return requestHandler.listGroups
 	case logs.RoomVerb:
 		return requestHandler.logRoom
+	case pushwire.PutVerb:
+		return requestHandler.putPush
+	case pushwire.DeleteVerb:
+		return requestHandler.deletePush
 	case "erase":
 		return requestHandler.erase
 	}
@@ -215,6 +220,9 @@ func (h requestHandler) capabilities(_ context.Context, q *request) error {
 		if h.dialect.FileLinks {
 			c.Features = append(c.Features, fileframe.LinksFeature)
 		}
+	}
+	if p := h.pushes(); p != nil {
+		c.Features, c.PushKey = append(c.Features, pushwire.Feature), p.Sender.PublicKey()
 	}
 	h.respond(q, c.Append(nil))
 	return nil

@@ -36,16 +36,17 @@ func instead(err error, quota *relay.Refusal) error {
 
 // A request is a REQUEST: an object of spec json.md with a number.
 type request struct {
-	in     frame.Object
-	verb   string
-	number int64
+	payload []byte
+	in      frame.Object
+	verb    string
+	number  int64
 }
 
 func readRequest(payload []byte) (*request, error) {
 	if len(payload) > frame.MaxRequest {
 		return nil, errTooLong
 	}
-	q := new(request)
+	q := &request{payload: payload}
 	if q.in.Parse(payload) != nil {
 		return nil, errNoRequest
 	}

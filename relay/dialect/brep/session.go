@@ -88,6 +88,7 @@ func (s *session) receiveExtended(ctx context.Context, f *frame.Brep, msg []byte
 		s.reply(frame.TypePong, 0, f.Payload)
 	case frame.TypePong:
 		s.life.confirm(f.Payload)
+		s.confirmPush(f.Payload)
 	case frame.TypeAck:
 		return s.acknowledge(f.Payload)
 	case frame.TypeSkip:
@@ -240,6 +241,7 @@ func (s *session) authenticate(ctx context.Context, f *frame.Brep) error {
 	}
 	s.rememberLogin(ctx)
 	if peer.Version == 2 {
+		s.connectPush(ctx)
 		s.watchLife()
 		if s.dialect.Keepalive > 0 {
 			s.keepalive = startKeepalive(s)
@@ -260,6 +262,9 @@ func refusal(err error) error {
 // Close tells the peer of an extended session why it ends.
 func (s *session) Close(err error) {
 	s.keepalive.stop()
+	if p := s.pushes(); p != nil {
+		p.Disconnect(s.key, s)
+	}
 	if s.optional != nil {
 		s.optional.close()
 	}

@@ -32,6 +32,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/internal/fanout"
 	"github.com/sotto-relay/sotto/relay/internal/ledger"
 	"github.com/sotto-relay/sotto/relay/internal/membership"
+	"github.com/sotto-relay/sotto/relay/internal/push"
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
 	"github.com/sotto-relay/sotto/relay/msg"
 )
@@ -85,6 +86,10 @@ type Server interface {
 
 	// WatchBans loads the bans, and follows their changes until the membership ends.
 	WatchBans(context.Context, *membership.Membership) error
+
+	// WatchPush does the same for push subscriptions. NotifyPush takes what Pushes.Forward has sent, and must not block.
+	WatchPush(context.Context, *membership.Membership) error
+	NotifyPush(to push.Key, m *push.Message, count int)
 
 	// Observer returns nil, or the function that must be told which local members of a group in the
 	// realm a publication from another node has reached. It must not block.
@@ -196,6 +201,9 @@ func (n *Node) load(p *Parts) error {
 		return err
 	}
 	if err := p.Membership.Surveys.Enroll(); err != nil {
+		return err
+	}
+	if err := n.config.Server.WatchPush(n.ctx, p.Membership); err != nil {
 		return err
 	}
 	return n.config.Server.WatchBans(n.ctx, p.Membership)

@@ -40,6 +40,7 @@ type Parts struct {
 	Presence   *Presence
 	Games      *Games
 	Kicks      *Kicks
+	Pushes     *Pushes
 	wakeMarks  *wake.LocalMarks
 }
 
@@ -60,6 +61,7 @@ func newParts(n *Node, member cluster.Member) *Parts {
 	p.Presence = newPresence(e)
 	p.Games = newGames(e)
 	p.Kicks = newKicks(e)
+	p.Pushes = newPushes(e, p.Locations)
 	p.wakeMarks = newWakeMarks(e)
 	return p
 }

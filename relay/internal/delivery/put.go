@@ -38,7 +38,8 @@ func (r *Router) store(e *envelope, reason offerResult) msg.Outcome {
 	}
 	rc.beginPut(p.ordered)
 	quota := r.QuotaFor(e.Message, e.origin.Quota.Quota)
-	entry, done := rc.newEntry(e.Message, e.meta.Received, e.origin.Quota.TTL), p.done
+	entry := rc.newEntry(e.Message, e.meta.Received, e.origin.Quota.TTL)
+	done := r.reporting(entry, p.done)
 	if e.StoreFirst {
 		done = replaceDuplicate(rc, entry, quota, done)
 	}
@@ -49,6 +50,23 @@ func (r *Router) store(e *envelope, reason offerResult) msg.Outcome {
 		return p.receipt.Outcome
 	}
 	return pending
+}
+
+// reporting returns the callback for the put of e, which serves Config.Storing and then calls done.
+func (r *Router) reporting(e *inbox.Entry, done func(inbox.Result)) func(inbox.Result) {
+	if r.config.Storing == nil {
+		return done
+	}
+	stored := r.config.Storing(e)
+	if stored == nil {
+		return done
+	}
+	return func(result inbox.Result) {
+		if result.Err == nil && !result.Repeat {
+			stored()
+		}
+		done(result)
+	}
 }
 
 // A put is a new message on its way into the inbox.

@@ -65,10 +65,11 @@ func (rc *recipient) putBack(s *Session, left []sendq.Leftover) {
 			quota = rc.router.QuotaFor(&l.Message, s.Quota.Quota)
 		}
 		rc.retain()
-		config.Inbox.Put(config.Context, rc.newEntry(&l.Message, l.Received, s.Quota.TTL), quota, func(result inbox.Result) {
+		entry := rc.newEntry(&l.Message, l.Received, s.Quota.TTL)
+		config.Inbox.Put(config.Context, entry, quota, rc.router.reporting(entry, func(result inbox.Result) {
 			defer rc.release()
 			rc.putBackDone(s, &l, result)
-		})
+		}))
 	}
 }
 

@@ -67,6 +67,10 @@ type Config struct {
 	// must not block. The sender is nil for mail that has returned from a session.
 	Unattended func(msg.Address, Sender)
 
+	// Storing, if not nil, is called before a message is put into the inbox. Unless its result is nil, that is
+	// called once the message has been stored for the first time. Neither may block.
+	Storing func(*inbox.Entry) (stored func())
+
 	LogRealm msg.Realm // if not zero, its entries are no messages, and expire unnoticed
 
 	// See relay.Limits.

@@ -28,10 +28,10 @@ func (r *Router) Post(m *msg.Message, origin *Origin, received time.Time, put Pu
 	}
 	rc := r.recipients.acquire(m.To)
 	entry := rc.newEntry(m, r.sinceStart(received), origin.Quota.TTL)
-	finish := func(result inbox.Result) {
+	finish := r.reporting(entry, func(result inbox.Result) {
 		rc.release()
 		done(r.countPut(result, origin.Sender))
-	}
+	})
 	if m.StoreFirst {
 		finish = replaceDuplicate(rc, entry, r.QuotaFor(m, origin.Quota.Quota), finish)
 	}

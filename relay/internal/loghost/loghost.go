@@ -1,9 +1,10 @@
-// Package loghost is what the core offers to the parts of the brep dialect that serve logs (spec logs.md)
-// and stored files. It gives them access to a relay.Port without adding to the Port's methods.
+// Package loghost is what the core offers to the parts of the brep dialect that serve logs (spec logs.md),
+// stored files and pushes. It gives them access to a relay.Port without adding to the Port's methods.
 package loghost
 
 import (
 	"context"
+	"iter"
 	"sync/atomic"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/budget"
 	"github.com/sotto-relay/sotto/relay/internal/filestore"
 	"github.com/sotto-relay/sotto/relay/internal/logspace"
+	"github.com/sotto-relay/sotto/relay/internal/push"
 	"github.com/sotto-relay/sotto/relay/internal/tasks"
 )
 
@@ -34,7 +36,12 @@ type Server struct {
 	// wait for their connections. They leave a quarter to files and other traffic.
 	Loads, Pages *budget.Pool
 
-	Files *Files // nil if the server stores no files
+	Files *Files          // nil if the server stores no files
+	Push  *push.Scheduler // nil if it sends no pushes
+
+	// Appending is called before an entry that is not quiet is stored. Unless its result is nil, that must
+	// be called afterwards, so that absent members are told. Neither blocks.
+	Appending func(log, author [32]byte, id [16]byte, frame []byte) (stored func(members iter.Seq[[32]byte]))
 
 	Clustered    bool // other nodes write to the Inbox too
 	LimitSources bool // strangers are admitted

@@ -43,7 +43,8 @@ const (
 	kindQuestion Kind = 15 // see Surveys
 	kindAnswer   Kind = 16
 
-	KindLog Kind = 17 // a log or roster has changed
+	KindLog  Kind = 17 // a log or roster has changed
+	KindPush Kind = 18 // a message needs a push, unless its recipient's session answers
 )
 
 // A Record is one message on the bus.

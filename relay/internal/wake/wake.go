@@ -78,6 +78,7 @@ type check struct {
 	address    msg.Address
 	since, due time.Time
 	source     netip.Prefix // of the mail, if it is known
+	entry      bool         // a log of the address has a new entry, so no mail is needed
 }
 
 // New returns a Waker, which runs goroutines only while it has work.
@@ -92,7 +93,14 @@ func New(config Config) *Waker {
 }
 
 // Stored reports that mail from a source has been stored for a, which had no session to take it.
-func (w *Waker) Stored(a msg.Address, source netip.Prefix) { w.enqueue(a, time.Time{}, source) }
+func (w *Waker) Stored(a msg.Address, source netip.Prefix) { w.enqueue(a, time.Time{}, source, false) }
+
+// Appended reports a new entry in a log of one of a's groups.
+func (w *Waker) Appended(a msg.Address) {
+	if w != nil && !w.config.Marks.Has(a) {
+		w.enqueue(a, time.Time{}, netip.Prefix{}, true)
+	}
+}
 
 // Arrived reports that a has logged in, or has collected mail in another way.
 func (w *Waker) Arrived(a msg.Address) {
@@ -115,10 +123,10 @@ func (w *Waker) Left(a msg.Address, began time.Time) {
 		w.config.Marks.Clear(a)
 	}
 	// Mail from just before the login counts too, because its check found the recipient connected.
-	w.enqueue(a, began.Add(-delay), netip.Prefix{})
+	w.enqueue(a, began.Add(-delay), netip.Prefix{}, false)
 }
 
-func (w *Waker) enqueue(a msg.Address, since time.Time, source netip.Prefix) {
+func (w *Waker) enqueue(a msg.Address, since time.Time, source netip.Prefix, entry bool) {
 	if w == nil {
 		return
 	}
@@ -130,14 +138,14 @@ func (w *Waker) enqueue(a msg.Address, since time.Time, source netip.Prefix) {
 	}
 	switch c := w.waiting[a]; {
 	case c != nil:
-		if since.Before(c.since) {
+		if c.entry = c.entry || entry; since.Before(c.since) {
 			c.since = since
 		}
 	case w.resting.Has(a, time.Now()):
 	case w.stopped || len(*queue) == maxWaiting:
 		w.Dropped.Add(1)
 	default:
-		c = &check{address: owned(a), since: since, due: time.Now().Add(delay), source: source}
+		c = &check{address: owned(a), since: since, due: time.Now().Add(delay), source: source, entry: entry}
 		*queue, w.waiting[c.address] = append(*queue, c), c
 		if queue == &w.queue {
 			w.ahead[source]++
@@ -194,7 +202,7 @@ func (w *Waker) next() *check {
 
 func (w *Waker) run(c *check) {
 	marks, a := w.config.Marks, c.address
-	if marks.Has(a) || !w.hasMail(c) || w.config.Online(a) || !marks.Set(a) {
+	if marks.Has(a) || !c.entry && !w.hasMail(c) || w.config.Online(a) || !marks.Set(a) {
 		return
 	}
 	err := w.callHook(a)
@@ -253,7 +261,7 @@ func (w *Waker) checkLater(c *check, after time.Duration) {
 		w.mu.Lock()
 		delete(w.later, c.address)
 		w.mu.Unlock()
-		w.enqueue(c.address, c.since, netip.Prefix{})
+		w.enqueue(c.address, c.since, netip.Prefix{}, c.entry)
 	})
 }
 

@@ -221,6 +221,7 @@ var limitTests = map[string]string{
 	"file-bytes":                      "relay/client/files/TestLimitsRefuseAtOnce",
 	"file-ttl":                        "relay/client/files/TestExpiry",
 	"file-store-bytes":                "relay/client/files/TestLimitsRefuseAtOnce relay/client/files/TestOneSourceCannotFillTheRoom",
+	"push-bytes":                      "relay/webpush/TestSourcesShareTheTable",
 	"log-ttl":                         "relay/dialect/brep/TestLogsExpire",
 	"retained-values":                 "relay/TestRetainedCaps",
 	"retained-bytes":                  "relay/TestRetainedCaps",

@@ -64,6 +64,7 @@ func (s *Service) newMetricsServer(n *node.Node, res *resources) *http.Server {
 	registry.MustRegister(metrics.New(n.Server()), metrics.NewMesh(n.Mesh()), metrics.NewUDP(n.UDPListeners()...),
 		metrics.NewCluster(n.Server()), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	registry.MustRegister(metrics.NewBuild(s.Version), metrics.NewWake(n.Server()), metrics.NewLogs(n.Server()), metrics.NewFiles(n.Server()))
+	registry.MustRegister(metrics.NewPush(n.Server()))
 	for _, c := range res.collectors {
 		// Listeners may share a certificate.
 		if err := registry.Register(c); err != nil && !errors.As(err, new(prometheus.AlreadyRegisteredError)) {

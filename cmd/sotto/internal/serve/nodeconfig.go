@@ -3,6 +3,7 @@ package serve
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -12,6 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/dialect/mailbox"
 	"github.com/sotto-relay/sotto/relay/node"
 	"github.com/sotto-relay/sotto/relay/webhook"
+	"github.com/sotto-relay/sotto/relay/webpush"
 )
 
 // nodeConfig translates the options, and loads the files of the listeners and of a private relay.
@@ -41,12 +43,23 @@ func (s *Service) nodeConfig(id *crypto.Identity, res *resources) (node.Config, 
 		if err != nil {
 			return c, err
 		}
-		c.Wake = sender.Wake
+		c.Wake, c.WakeForEntries = sender.Wake, s.WakeForEntries
+	}
+	if s.Push.Contact != "" {
+		var err error
+		if c.Push, err = webpush.New(id, s.Push); err != nil {
+			return c, fmt.Errorf("check --push-contact and --push-allow: %w", errors.Unwrap(err))
+		}
+		if localContact.MatchString(s.Push.Contact) {
+			s.Log.Warn("Apple's push service refuses a contact at localhost, so Safari gets no notifications; give --push-contact a public address")
+		}
 	}
 	c.Reloaders = res.reloaders
 	err := s.configureAccess(&c)
 	return c, err
 }
+
+var localContact = regexp.MustCompile(`(?i)[@./]localhost([:/?]|$)`)
 
 func (s *Service) newWebhook(id *crypto.Identity) (*webhook.Sender, error) {
 	sender, err := webhook.New(s.WakeURL, id)

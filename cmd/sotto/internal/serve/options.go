@@ -23,6 +23,7 @@ import (
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/access"
 	"github.com/sotto-relay/sotto/relay/dialect/blind"
+	"github.com/sotto-relay/sotto/relay/webpush"
 )
 
 // Options holds the arguments of sotto serve. Each field is named after its flag, whose help
@@ -75,6 +76,8 @@ type Options struct {
 	Metrics                 string
 	Drain                   time.Duration
 	WakeURL, WakeSecretFile string // the URL may contain a secret
+	WakeForEntries          bool
+	Push                    webpush.Options
 }
 
 // A Service is a relay whose options have been checked.
@@ -185,6 +188,10 @@ func (s *Service) checkFiles() error {
 	switch {
 	case s.WakeSecretFile != "" && s.WakeURL == "":
 		return errors.New("--wake-secret-file requires --wake-url")
+	case s.WakeForEntries && s.WakeURL == "":
+		return errors.New("--wake-entries requires --wake-url")
+	case len(s.Push.Allow) > 0 && s.Push.Contact == "":
+		return errors.New("--push-allow requires --push-contact")
 	case s.FileLinks && s.limits.noFiles:
 		return errors.New("--file-links cannot be combined with --limit file-ttl=0, which turns files off")
 	case s.FileLinks && s.Cluster.URL != "" && s.Files == "":

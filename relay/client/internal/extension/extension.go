@@ -11,6 +11,7 @@ import (
 	"log/slog"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client/internal/endpoint"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
@@ -29,9 +30,19 @@ type Parts struct {
 	// IsOffline reports whether the client is running but not logged in.
 	IsOffline func() bool
 
+	// Request sends a REQUEST, and waits for its response.
+	Request func(ctx context.Context, body []byte) (*frame.Response, error)
+
+	// OpenLetter returns the *client.Letter in a frame, or nil unless that is valid and meant for the application.
+	OpenLetter func(*frame.Brep) any
+
 	// Drop counts and reports something invalid that was discarded.
 	Drop func(from crypto.PublicKey, why error)
 }
+
+// LogOf returns the id of a *history.Log, and a function that returns the *history.Entry in a frame, or nil.
+// Package history sets it.
+var LogOf func(log any) (id [32]byte, open func(*frame.Brep) any)
 
 // Rosters is what logs need of a client's groups. It is safe for concurrent use.
 //
@@ -47,6 +58,9 @@ type Rosters interface {
 	// Host makes sure that the relay has the group's roster. The owner submits it; a member asks the
 	// owner to, and waits. A client that does not know the group fetches its roster and joins.
 	Host(ctx context.Context, link *exchange.Link, owner crypto.PublicKey, id crypto.GroupID) error
+
+	// Stored returns the view that the client has without asking the relay, or nil.
+	Stored(owner crypto.PublicKey, id crypto.GroupID) *View
 
 	// View returns the current view of a hosted group. It first compares rosters with the relay,
 	// unless that has been done on this link and seen is nil or the id of the client's roster.

@@ -2,6 +2,7 @@ package logstore
 
 import (
 	"errors"
+	"iter"
 	"sync"
 	"time"
 
@@ -39,6 +40,7 @@ type pendingAppend struct {
 	address inbox.Address
 	cost    int // in the windows
 	result  inbox.Result
+	notify  func(members iter.Seq[[32]byte]) // may be nil
 }
 
 // append starts to store an entry. Unless it returns an error, the reply follows after the commit.
@@ -57,6 +59,9 @@ func (s *Session) append(f *frame.Brep, encoded []byte) (*group, error) {
 	e := newEntry(h.Log, s.key, withFlags(encoded, 0), time.Now().Add(k.TTL))
 	e.ID = f.ID
 	p := &pendingAppend{session: s, group: g, id: f.ID, address: e.To, cost: len(encoded) + appendOverhead}
+	if f.Flags&logs.FlagQuiet == 0 {
+		p.notify = k.Appending(h.Log, s.key, f.ID, e.Data)
+	}
 	quota := k.quotaOf(h.Log)
 	priority := exemptIf(k.isAnchor(&h, len(encoded)))
 	if k.space.Take(h.Log, len(encoded)) {
@@ -172,6 +177,9 @@ func (a *appender) run() {
 		clear(changed)
 		f.Release()
 		for _, p := range batch {
+			if p.notify != nil && p.result.Err == nil && !p.result.Repeat {
+				p.notify(p.group.members)
+			}
 			p.session.appending.Release(p.cost)
 			a.pending.Release(p.cost)
 			p.session.keeper.Tasks.End()

@@ -242,3 +242,16 @@ func (g *group) renew(ctx context.Context, r *storedRoster) error {
 		return err
 	})
 }
+
+// members yields the owner and the members of the latest roster that is known.
+func (g *group) members(yield func([32]byte) bool) {
+	r := g.roster.Load()
+	if r == nil || !yield(r.Admins.Owner) {
+		return
+	}
+	for _, m := range r.Members {
+		if !yield(m.Key) {
+			return
+		}
+	}
+}

@@ -1,0 +1,94 @@
+// Package pushwire has the formats of Web Push that relays and clients share (docs/spec/push.md).
+package pushwire
+
+import (
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+)
+
+// Names in capabilities and requests.
+const (
+	Feature    = "push"
+	PutVerb    = "put_push"
+	DeleteVerb = "delete_push"
+)
+
+// Limits of a put_push.
+const (
+	MaxEndpoint = 2048
+	MaxLogs     = 1024
+	MaxMuted    = 256
+	MaxTitle    = 64
+	MaxURL      = 256
+)
+
+// Bytes is a binary field, which JSON has in base64url without padding.
+type Bytes []byte
+
+// MarshalText implements encoding.TextMarshaler.
+func (b Bytes) MarshalText() ([]byte, error) { return base64.RawURLEncoding.AppendEncode(nil, b), nil }
+
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (b *Bytes) UnmarshalText(text []byte) (err error) {
+	*b, err = base64.RawURLEncoding.AppendDecode(nil, text)
+	return err
+}
+
+// A Put holds the fields of a put_push.
+type Put struct {
+	Endpoint string `json:"endpoint"`
+	P256DH   Bytes  `json:"p256dh"`
+	Auth     Bytes  `json:"auth"`
+	Logs     Bytes  `json:"logs,omitempty"`
+	Muted    Bytes  `json:"muted,omitempty"`
+	Title    string `json:"title,omitempty"`
+	URL      string `json:"url,omitempty"`
+}
+
+// DecodePut checks the types and lengths of a request's fields. Its errors quote none of them.
+func DecodePut(request []byte) (*Put, error) {
+	p := new(Put)
+	switch err := json.Unmarshal(request, p); {
+	case err != nil:
+		return nil, errors.New("all fields must be strings, and p256dh, auth, logs and muted must be base64url without padding")
+	case p.Endpoint == "" || len(p.Endpoint) > MaxEndpoint:
+		return nil, errors.New("endpoint must have 1 to 2,048 bytes")
+	case len(p.Auth) != AuthSize:
+		return nil, errors.New("auth must have 16 bytes")
+	case len(p.Logs)%32 != 0 || len(p.Logs) > 32*MaxLogs:
+		return nil, errors.New("logs must be at most 1,024 ids of 32 bytes")
+	case len(p.Muted)%32 != 0 || len(p.Muted) > 32*MaxMuted:
+		return nil, errors.New("muted must be at most 256 keys of 32 bytes")
+	case len(p.Title) > MaxTitle:
+		return nil, errors.New("title must have at most 64 bytes")
+	case len(p.URL) > MaxURL:
+		return nil, errors.New("url must have at most 256 bytes")
+	}
+	return p, nil
+}
+
+// A Push is the plaintext of a push, in the form of a declarative push message.
+type Push struct {
+	WebPush      int          `json:"web_push"` // 8030
+	Mutable      bool         `json:"mutable"`
+	Notification Notification `json:"notification"`
+}
+
+// A Notification is what a browser shows if the service worker does not replace it.
+type Notification struct {
+	Title    string `json:"title"`
+	Navigate string `json:"navigate,omitempty"`
+	Tag      Bytes  `json:"tag"`
+	Data     Data   `json:"data"`
+}
+
+// Data is the part of a push that is meant for sotto's clients. Keys and the log's id are in hex.
+type Data struct {
+	Version int    `json:"sotto"` // 1
+	To      string `json:"to"`
+	From    string `json:"from"`
+	Log     string `json:"log,omitempty"`
+	Count   int    `json:"count"`
+	Frame   Bytes  `json:"frame,omitempty"`
+}

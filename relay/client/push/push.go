@@ -1,0 +1,121 @@
+// Package push has a relay send Web Push messages for a Go client that is not connected, for example
+// through UnifiedPush on Android, and opens them.
+//
+// Call [Subscribe] whenever the program starts, and whenever its endpoint or its logs change. Pass each push to [Open].
+// A program that runs only for that should set StartOffline and Secondary in its client.Config, so that it takes no letters.
+// Everything that was pushed is also delivered as usual.
+package push
+
+import (
+	"context"
+	"crypto/ecdh"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/wire/label"
+	"github.com/sotto-relay/sotto/internal/wire/pushwire"
+	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/history"
+	"github.com/sotto-relay/sotto/relay/client/internal/extension"
+)
+
+// ErrUnsupported means that the relay sends no pushes.
+var ErrUnsupported = errors.New("push: the relay sends no pushes; its operator can start it with --push-contact")
+
+// A Subscription says where pushes go, and for what. All letters cause one, unless they are quiet or muted.
+type Subscription struct {
+	Endpoint string // from the push service, which may want the PushKey of Client.Capabilities for it
+
+	Logs  []*history.Log     // up to 1,024, whose entries cause pushes
+	Muted []crypto.PublicKey // up to 256 senders, whose letters cause none
+
+	// P256DH and Auth are needed only if the platform decrypts pushes with keys of its own.
+	// By default the keys are derived from the client's identity.
+	P256DH, Auth []byte
+}
+
+// Subscribe replaces the subscription of the client's identity, which lasts until 90 days after its last login. It waits
+// while the client is offline. A [*client.RefusedError] with frame.CodeExpired means that the program needs a new endpoint.
+func Subscribe(ctx context.Context, c *client.Client, s Subscription) error {
+	parts := extension.PartsOf(c)
+	put := pushwire.Put{Endpoint: s.Endpoint, P256DH: s.P256DH, Auth: s.Auth}
+	if s.P256DH == nil && s.Auth == nil {
+		key, auth := keysOf(parts.Identity)
+		put.P256DH, put.Auth = key.PublicKey().Bytes(), auth
+	}
+	for _, log := range s.Logs {
+		id, _ := extension.LogOf(log)
+		put.Logs = append(put.Logs, id[:]...)
+	}
+	for _, key := range s.Muted {
+		put.Muted = append(put.Muted, key[:]...)
+	}
+	body, _ := json.Marshal(struct { // all its fields can be encoded
+		Verb string `json:"t"`
+		pushwire.Put
+	}{pushwire.PutVerb, put})
+	if _, err := pushwire.DecodePut(body); err != nil {
+		return fmt.Errorf("push: %w", err)
+	}
+	return request(ctx, parts, body)
+}
+
+// Unsubscribe removes the subscription, if there is one.
+func Unsubscribe(ctx context.Context, c *client.Client) error {
+	return request(ctx, extension.PartsOf(c), []byte(`{"t":"`+pushwire.DeleteVerb+`"}`))
+}
+
+func request(ctx context.Context, parts *extension.Parts, body []byte) error {
+	_, err := parts.Request(ctx, body)
+	if refused, ok := errors.AsType[*client.RefusedError](err); ok && refused.Code == frame.CodeUnknownVerb {
+		return ErrUnsupported
+	}
+	return err
+}
+
+func keysOf(id *crypto.Identity) (key *ecdh.PrivateKey, auth []byte) {
+	return pushwire.DeriveKeys(id.Sign([]byte(label.PushReceiver)))
+}
+
+// A Message is what a push says. Letter and Entry are both nil if the message did not fit, is not for the
+// application, as an invitation is, or cannot be verified and opened with the keys that the client has.
+type Message struct {
+	Count int // how many messages the push stands for, of which this is the latest
+
+	Letter *client.Letter
+	Entry  *history.Entry // with ID, From, Time and Items only
+	Log    *history.Log   // of Entry
+}
+
+// Open reads the body of a push, or its plaintext if the platform has decrypted it. It does not use the connection, and
+// changes nothing. Entries are opened if they belong to one of logs.
+func Open(c *client.Client, body []byte, logs ...*history.Log) (_ *Message, err error) {
+	parts := extension.PartsOf(c)
+	if len(body) == pushwire.BodySize { // no plaintext is that long
+		key, auth := keysOf(parts.Identity)
+		if body, err = pushwire.Decrypt(key, auth, body); err != nil {
+			return nil, fmt.Errorf("push: %w", err)
+		}
+	}
+	var p pushwire.Push
+	data := &p.Notification.Data
+	if json.Unmarshal(body, &p) != nil || data.Version != 1 || data.To != parts.Identity.Public().String() {
+		return nil, errors.New("push: the body is not a relay's push for this identity")
+	}
+	m := &Message{Count: max(1, data.Count)}
+	f, err := frame.DecodeBrep(data.Frame)
+	if err != nil {
+		return m, nil
+	}
+	m.Letter, _ = parts.OpenLetter(&f).(*client.Letter)
+	for _, log := range logs {
+		_, open := extension.LogOf(log)
+		if entry, ok := open(&f).(*history.Entry); ok {
+			m.Entry, m.Log = entry, log
+		}
+	}
+	return m, nil
+}

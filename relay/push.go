@@ -1,0 +1,92 @@
+package relay
+
+import (
+	"bytes"
+	"context"
+	"iter"
+	"time"
+
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/wire"
+	"github.com/sotto-relay/sotto/relay/internal/membership"
+	"github.com/sotto-relay/sotto/relay/internal/push"
+)
+
+// A Pusher sends Web Push notifications for a [Server]. Only package webpush can make one.
+type Pusher = push.Sender
+
+func (s *Server) buildPush() {
+	if s.Push == nil || s.Inbox == nil {
+		return
+	}
+	s.logs.Push = push.NewScheduler(push.Config{
+		Table: push.NewTable(s.State, s.limits.PushBytes, s.log), Sender: s.Push,
+		Banned: func(key push.Key) bool { return s.admission.Bans().HasAddress(bannedAs(KeyAddress(key))) },
+		Forward: func(to push.Key, m *push.Message, count int) bool {
+			parts, _ := s.clusterParts()
+			return parts != nil && parts.Pushes.Forward(KeyAddress(to), m, count)
+		},
+	})
+}
+
+// loadPush reads the subscriptions of a single server.
+func (s *Server) loadPush() {
+	if s.logs.Push == nil {
+		return
+	}
+	if err := s.logs.Push.Table.Load(s.ctx, nil); err != nil {
+		s.log.Error("cannot read the push subscriptions from the state store; some keys get no pushes until they log in", "err", err)
+	}
+}
+
+// WatchPush loads the subscriptions for a new membership, and follows their changes.
+func (e *clusterEvents) WatchPush(ctx context.Context, m *membership.Membership) error {
+	if e.logs.Push == nil {
+		return nil
+	}
+	return e.logs.Push.Table.Load(ctx, m.Watches.Watch)
+}
+
+func (e *clusterEvents) NotifyPush(to push.Key, m *push.Message, count int) {
+	if e.logs.Push != nil {
+		e.logs.Push.Notify(to, m, count)
+	}
+}
+
+// pushWhenStored implements delivery.Config.Storing. Letters to a connected key are stored too, if it does not acknowledge them.
+func (s *Server) pushWhenStored(e *inbox.Entry) (stored func()) {
+	const idOffset = 8 // in a frame of brep, whose id may differ from that of its entry
+	p, keySize := s.logs.Push, len(push.Key{})
+	if p == nil || e.To.Realm != RealmBrep || len(e.To.Name) != keySize || len(e.From.Name) != keySize || len(e.Data) < idOffset+len(e.ID) {
+		return nil
+	}
+	to, from := push.Key([]byte(e.To.Name)), push.Key([]byte(e.From.Name))
+	if wire.IsQuiet(ID(e.Data[idOffset:])) || !p.Wants(to, from) {
+		return nil
+	}
+	m := push.NewMessage(from, ID(e.Data[idOffset:]), e.Data, e.Stored)
+	return func() { p.Notify(to, m, 1) }
+}
+
+// notifyWhenAppended implements loghost.Server.Appending.
+func (s *Server) notifyWhenAppended(log [32]byte, author push.Key, id [16]byte, frame []byte) (stored func(members iter.Seq[push.Key])) {
+	var m *push.Message
+	if p := s.logs.Push; p != nil && p.Table.Lists(log) {
+		m = push.NewMessage(author, id, frame, time.Now())
+		m.Log = bytes.Clone(log[:])
+	} else if !s.WakeForEntries {
+		return nil
+	}
+	return func(members iter.Seq[push.Key]) {
+		if m != nil {
+			s.logs.Push.NotifyMembers(members, m)
+		}
+		if s.WakeForEntries {
+			for key := range members {
+				if key != author {
+					s.waker.Appended(KeyAddress(key))
+				}
+			}
+		}
+	}
+}

@@ -1,0 +1,152 @@
+// Package webpush lets a relay send Web Push notifications (RFC 8030, 8291 and 8292) to browsers and to
+// UnifiedPush apps:
+//
+//	config.Push, err = webpush.New(config.Identity, webpush.Options{Contact: "mailto:ops@example.org"})
+//
+// A push carries the message as its author has sealed it. See docs/notifications.md.
+package webpush
+
+import (
+	"bytes"
+	"context"
+	"crypto/ecdh"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/httpconn"
+	"github.com/sotto-relay/sotto/internal/wire/pushwire"
+	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/internal/push"
+)
+
+// Options configure a relay's pushes.
+type Options struct {
+	// Contact is a mailto: or https: URL at which push services can reach the operator. It is required.
+	// Apple's service refuses one at localhost.
+	Contact string
+
+	// Allow lists endpoints, as HOST:PORT, that may have any address and may use http. All others need
+	// https, port 443 and a public address.
+	Allow []string
+}
+
+const (
+	requestTimeout = 10 * time.Second
+	defaultTitle   = "New message"
+	keepSeconds    = "604800" // how long a service keeps a push for a device that is off; an inbox does the same
+)
+
+type sender struct {
+	vapid     *vapid
+	guard     *guard
+	transport *http.Transport
+}
+
+// New returns the value for the field Push of a relay.Server or a node.Config. Its VAPID key is derived from
+// the relay's identity.
+func New(identity *crypto.Identity, o Options) (relay.Pusher, error) {
+	if identity == nil {
+		return nil, errors.New("webpush: the relay's identity is required")
+	}
+	v, err := newVAPID(identity, o.Contact)
+	if err != nil {
+		return nil, fmt.Errorf("webpush: %w", err)
+	}
+	g, err := newGuard(o.Allow)
+	if err != nil {
+		return nil, fmt.Errorf("webpush: %w", err)
+	}
+	transport := &http.Transport{ // without a proxy, which the guard could not see through
+		DialContext: g.dialContext, ForceAttemptHTTP2: true, TLSHandshakeTimeout: requestTimeout, DisableCompression: true,
+		MaxIdleConns: 64, MaxIdleConnsPerHost: 48, IdleConnTimeout: time.Minute, MaxResponseHeaderBytes: 16 << 10,
+	}
+	return &sender{v, g, transport}, nil
+}
+
+func (s *sender) PublicKey() string { return s.vapid.publicKey }
+
+func (s *sender) Check(sub *push.Subscription) error {
+	if _, err := ecdh.P256().NewPublicKey(sub.P256DH); err != nil {
+		return errors.New("p256dh must be an uncompressed P-256 point")
+	}
+	if sub.URL != "" && parseWebURL(sub.URL) == nil {
+		return errors.New("url must be an http or https URL")
+	}
+	endpoint := parseWebURL(sub.Endpoint)
+	if endpoint == nil {
+		return errors.New("endpoint must be an https URL without a user name")
+	}
+	return s.guard.check(endpoint)
+}
+
+func parseWebURL(s string) *url.URL {
+	u, err := url.Parse(s)
+	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Hostname() == "" || u.User != nil {
+		return nil
+	}
+	return u
+}
+
+func (s *sender) Send(ctx context.Context, sub *push.Subscription, to push.Key, m *push.Message, count int) error {
+	if err := s.Check(sub); err != nil { // the operator may have withdrawn an exception
+		return &push.Refusal{Err: err}
+	}
+	receiver, _ := ecdh.P256().NewPublicKey(sub.P256DH)
+	body, err := pushwire.Encrypt(receiver, sub.Auth, plaintext(sub, to, m, count))
+	if err != nil {
+		return err
+	}
+	u := parseWebURL(sub.Endpoint)
+	authorization, err := s.vapid.authorization(u, time.Now())
+	if err != nil {
+		return err
+	}
+	response, err := httpconn.NewEndpointWith(u, requestTimeout, s.transport).Do(ctx, http.MethodPost, http.Header{
+		"Authorization": {authorization}, "Content-Encoding": {"aes128gcm"}, "Content-Type": {"application/octet-stream"},
+		"Ttl": {keepSeconds}, "Urgency": {"high"},
+	}, body)
+	if status, ok := errors.AsType[*httpconn.StatusError](err); ok {
+		return &push.Refusal{Err: err, Status: status.Code, Temporary: status.IsTemporary(), RetryAfter: status.RetryAfter}
+	} else if errors.Is(err, push.ErrForbidden) {
+		return &push.Refusal{Err: err}
+	} else if err != nil {
+		return err
+	}
+	_, _ = io.CopyN(io.Discard, response, 4<<10) // so that the connection can be used again
+	_ = response.Close()
+	return nil
+}
+
+// plaintext leaves out the frame if it does not fit. The rest always does.
+func plaintext(sub *push.Subscription, to push.Key, m *push.Message, count int) []byte {
+	tag := sha256.Sum256(slices.Concat(m.From[:], m.ID[:]))
+	p := pushwire.Push{WebPush: 8030, Mutable: true, Notification: pushwire.Notification{
+		Title: sub.Title, Navigate: sub.URL, Tag: tag[:12],
+		Data: pushwire.Data{
+			Version: 1, To: hex.EncodeToString(to[:]), From: hex.EncodeToString(m.From[:]), Log: hex.EncodeToString(m.Log),
+			Count: count, Frame: m.Frame,
+		},
+	}}
+	if sub.Title == "" {
+		p.Notification.Title = defaultTitle
+	}
+	for {
+		var b bytes.Buffer
+		encoder := json.NewEncoder(&b)
+		encoder.SetEscapeHTML(false)
+		_ = encoder.Encode(p) // all its fields can be encoded
+		if b.Len() <= pushwire.MaxPlaintext || p.Notification.Data.Frame == nil {
+			return b.Bytes()
+		}
+		p.Notification.Data.Frame = nil
+	}
+}
