@@ -36,7 +36,7 @@ export function checkConfiguration(options: ClientOptions): void {
   checkClientOptions(options);
   check('the option url', options.url, aServerList);
   checkOptions(options, {
-    secondary: aFlag, visible: aFlag, allowLegacy: aFlag,
+    secondary: aFlag, visible: aFlag, allowLegacy: aFlag, lateReceipts: aFlag,
     x25519: aFunction, acceptFile: orFalsy(aFunction), acceptGroup: orFalsy(aFunction),
   });
   checkOptions(options.pending || {}, { messages: anAmount, bytes: anAmount }, 'pending');

@@ -1,6 +1,7 @@
 import { Acks } from './acks.js';
 import { aSerial, checkConfiguration, checkGroupOption, checkSend, checkSendFile } from './arguments.js';
 import { keepAttached } from './attach.js';
+import { fromHex } from './bytes.js';
 import { Capabilities, knowsPresence, knowsSkipping } from './capabilities.js';
 import { ChannelPort, isChannelFrame, type Login } from './channelport.js';
 import { aBoolean, aFunction, aGroup, aList, aString, check, checkSignal, optional } from './check.js';
@@ -11,13 +12,14 @@ import type { Names } from './crypto/group.js';
 import type { Key } from './crypto/identity.js';
 import { asError, malformed, SottoError } from './errors.js';
 import { Emitter, type Off } from './events.js';
-import { FileReceiver } from './filereceive.js';
+import { type FileProgress, FileReceiver } from './filereceive.js';
 import { FileSender } from './filesend.js';
 import type { Group } from './groups/group.js';
 import { Groups, type LinkUser } from './groups/groups.js';
 import { formatGroupName, type GroupName, parseGroupName } from './groups/name.js';
 import { type GroupTopics, topicsOf } from './groups/topics.js';
 import { Inbox } from './inbox.js';
+import { LateReceipts } from './latereceipts.js';
 import { readKey, readURL } from './input.js';
 import { Keyring } from './keyring.js';
 import { type Body, contentOf, type Letter } from './letter.js';
@@ -82,6 +84,7 @@ export class Client extends Emitter<ClientEvents> {
   readonly groupKeys: Groups;
   private readonly filesOut: FileSender;
   private readonly filesIn: FileReceiver;
+  private readonly lateReceipts: LateReceipts | undefined;
   private readonly known: Servers;
   private readonly listening: (() => void)[] = []; // wait for a listener of messages
   private running: Promise<SottoError> | undefined;
@@ -156,7 +159,12 @@ export class Client extends Emitter<ClientEvents> {
       const room = await this.relay.fileRoom();
       return { room: room > 0 && (await this.contacts.takesStoredFiles(to, signal)) ? room : 0, secondary: this.secondary };
     });
-    this.filesIn = new FileReceiver(send, options.acceptFile ?? (() => 'later'), (p) => this.emit('file', p), {
+    const lateReceipts = (this.lateReceipts = options.lateReceipts ? new LateReceipts(this.sender) : undefined);
+    const onFile = (p: FileProgress) => {
+      if (p.whole) lateReceipts?.send(p.from, fromHex(p.transfer, 16)!);
+      this.emit('file', p);
+    };
+    this.filesIn = new FileReceiver(send, options.acceptFile ?? (() => 'later'), onFile, {
       room: () => this.relay.fileRoom(),
       refetch: () => this.connection.reconnect(),
       dropped: (from, transfer, reply) => notices.send(from, transfer, 'discarded', reply),
@@ -190,6 +198,7 @@ export class Client extends Emitter<ClientEvents> {
     };
     this.receiver = new Receiver({
       identity, notices, onError, keyring: this.keyring, filesIn: this.filesIn, filesOut: this.filesOut, groups: this.groupKeys,
+      lateReceipts, onLateReceipt: (to, id) => this.emit('receipt', { id, to, status: 'read' }),
       hasSent: (id) => this.outbox.find(id) !== undefined,
       onLetter: (letter) => this.deliver(letter),
       onUnreadable: (message) => this.warn('unreadable', message, message.error),
@@ -638,6 +647,7 @@ export class Client extends Emitter<ClientEvents> {
     this.outbox.removeOld();
     this.outbox.rewind();
     this.filesIn.rewind();
+    this.lateReceipts?.rewind();
     this.sender.write(session, signal).catch((err: unknown) => {
       if (!signal.aborted) this.emit('error', asError(err));
     });

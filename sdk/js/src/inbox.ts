@@ -38,6 +38,8 @@ export type Outcome = 'take' | 'skip' | 'discard';
 export interface Delivery {
   key: string; // what repeats have in common; '' for none
   frame: Frame; // the header only
+  /** The letter has waited at the relay. */
+  waited?: boolean;
   /** Answers the relay. A skipped letter may be taken or discarded later. */
   settle(outcome: Outcome): Promise<void>;
   /** Lets the next letter about a group be handed over, while this one waits for the relay. */
@@ -168,14 +170,14 @@ export class Inbox {
   }
 
   /** Copies the header, so that a skipped letter does not keep its payload in memory. */
-  private arrival(key: string, { type, flags, id, sender, time = Date.now() }: Frame, session: Session): Arrival {
-    const frame = newFrame(type, { flags, id: id.slice(), sender: sender.slice(), time });
+  private arrival(key: string, { type, flags, id, sender, time }: Frame, session: Session): Arrival {
+    const frame = newFrame(type, { flags, id: id.slice(), sender: sender.slice(), time: time ?? Date.now() });
     const settle = (outcome: Outcome) => {
       const done = this.settle(a, outcome).finally(() => this.settling.delete(done));
       this.settling.add(done);
       return done;
     };
-    const a: Arrival = { key, frame, session, settle };
+    const a: Arrival = { key, frame, session, settle, waited: time !== undefined };
     return a;
   }
 

@@ -39,6 +39,11 @@ export interface ClientOptions {
   secondary?: boolean;
   /** Lets others at the relay see that this identity is online, and in which of their rooms. Default: false. */
   visible?: boolean;
+  /**
+   * Confirms files, and sealed letters that have waited at the relay, with a small message of their own. Unlike the relay's
+   * receipt, it waits for a sender who is away. Default: false.
+   */
+  lateReceipts?: boolean;
   /** The WebSocket class. Default: the global one, which Node has from version 22 on. */
   WebSocket?: WebSocketClass;
   /**
@@ -96,7 +101,10 @@ export interface ClientEvents {
    * resolved. If one fails, the message is redelivered after the next login.
    */
   message: Letter;
-  /** The status of an outgoing message advanced. This includes pending messages restored from the storage. */
+  /**
+   * The status of an outgoing message advanced. This includes pending messages restored from the storage. With a
+   * recipient's `lateReceipts`, `read` may come twice, and its id may be that of a file or of an earlier run's message.
+   */
   receipt: Receipt;
   /**
    * The relay refused a message, it expired, or the recipient cannot read it (`unknown-key`) or

@@ -15,6 +15,7 @@ import { isAboutGroup } from './groups/letters.js';
 import { reasonOf } from './groups/machine/errors.js';
 import type { Delivery } from './inbox.js';
 import type { Keyring } from './keyring.js';
+import { type LateReceipts, lateReceiptIn } from './latereceipts.js';
 import { type Letter, letterOf, openFrame, type Opened } from './letter.js';
 import type { Notices } from './notices.js';
 import { type Frame, Type, wantsReply } from './wire/frame.js';
@@ -38,9 +39,11 @@ export interface ReceiverOptions {
   filesIn: FileReceiver;
   filesOut: FileSender;
   groups: Groups;
+  lateReceipts: LateReceipts | undefined;
   /** Reports whether this client has sent the message with this id. */
   hasSent(id: Bytes): boolean;
   onLetter(letter: Letter): Promise<void>;
+  onLateReceipt(from: Key, id: string): void;
   onUnreadable(message: Unreadable): void;
   onError(err: SottoError): void;
 }
@@ -108,6 +111,8 @@ export class Receiver {
         return filesIn.part(from, decodePart(data), delivery);
       case ContentType.fileControl: {
         const control = decodeControl(data);
+        const taken = lateReceiptIn(control);
+        if (taken !== undefined) return this.options.onLateReceipt(from, taken);
         filesOut.hear(from, control);
         if (control.op === 'cancel') filesIn.cancelled(from, control.transfer);
         if (control.op === 'have') filesIn.hearReason(from, control.transfer, control.have);
@@ -144,6 +149,7 @@ export class Receiver {
       if (choice === 'discard' && letter.protection === 'sealed') {
         this.options.notices.send(letter.from, delivery.frame.id, 'discarded', wantsReply(delivery.frame));
       }
+      if (choice === 'take' && letter.protection === 'sealed' && delivery.waited) this.options.lateReceipts?.send(letter.from, delivery.frame.id);
       await delivery.settle(choice);
     } finally {
       this.choices.delete(letter);

@@ -67,6 +67,8 @@ export interface Handling {
   reply?: boolean;
   /** Seals it to the key derived from the recipient's identity, which needs no card. */
   toIdentity?: boolean;
+  /** Trusts even a relay without a disk with it. Default: only for a notice. */
+  expendable?: boolean;
   /** Default: random. */
   id?: Promise<Bytes>;
   /** Called when the status or the error changes, also after `send` has resolved. */
@@ -114,7 +116,7 @@ export class Sender {
         if (tooSlow !== undefined && isRunning(turn.caller)) throw tooSlow;
       }
       const added = await this.options.outbox.add(frame, how.keep ?? isLasting(frame), o.signal, {
-        sealing, reported, expendable: content.type === ContentType.notice,
+        sealing, reported, expendable: how.expendable ?? content.type === ContentType.notice,
       }, () => this.lanes.waitForRoom(turn, o.signal));
       const letter = this.lanes.track(added);
       if (letter !== undefined && o.until !== 'queued') letter.awaitedBy = turn.caller;

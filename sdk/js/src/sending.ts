@@ -1,7 +1,7 @@
 // The flow control of one outgoing file (spec native.md, "Files").
 
 import { onAbort } from './abort.js';
-import type { Bytes } from './bytes.js';
+import { type Bytes, hex } from './bytes.js';
 import type { Content } from './crypto/content.js';
 import { encodePart, type FileControl, Layout } from './crypto/filepart.js';
 import type { Key } from './crypto/identity.js';
@@ -16,8 +16,8 @@ export interface SendFileOptions {
   name?: string;
   /** Called with the number of bytes that the recipient has confirmed, and the total. */
   onProgress?(done: number, size: number): void;
-  /** Called when the whole file has been left at the relay, because the recipient did not answer. */
-  onStored?(): void;
+  /** Called when the whole file has been left at the relay, because the recipient did not answer. A late receipt will have this id. */
+  onStored?(id: string): void;
   /** With `stored`, `sendFile` also resolves at that point. Default: `read`, when the recipient has the file. */
   until?: 'stored' | 'read';
   /** An abort cancels the transfer. */
@@ -158,7 +158,7 @@ export class Sending {
         if (this.have === this.layout.parts - 1) return;
         if (this.mode === 'storing' && this.isRestStored()) {
           this.mode = 'stored';
-          o.onStored?.();
+          o.onStored?.(hex(this.transfer));
           if (o.until === 'stored') return;
         } else if (this.next <= this.limit && this.flight < window) {
           await this.part(this.next++, signal);
