@@ -1,1 +1,1 @@
-import{K as o,N as t,a as r}from"./chunk-7A3UYXHG.js";import"./chunk-VNIIPROE.js";import{oa as e}from"./chunk-YMONMWUH.js";export{r as CallError,o as Channels,t as Client,e as Identity};
+import{a as r,d as o,g as t}from"./chunk-WSOQH3RN.js";import"./chunk-4HOZ5ZXC.js";import"./chunk-VC63MP3T.js";import{oa as e}from"./chunk-FZCTQRWQ.js";export{r as CallError,o as Channels,t as Client,e as Identity};

@@ -140,6 +140,7 @@ export class App {
       url, identity, storage, backoff: { min: 300, max: 5000 }, acceptFile: (o) => this.chat.offered(o),
       acceptGroup: (owner, id) => this.groups.accepts(owner, id),
       token: (relay) => this.tokens.get(relay),
+      lateReceipts: true,
       secondary: false, // the page itself runs in one tab at a time
     }));
     this.channels = new Channels(client);
@@ -149,6 +150,7 @@ export class App {
       this.relay = relay;
       log.add(`connected to ${relay.url}${relay.firstContact ? ', for the first time' : ''}`);
       this.setLink('connected');
+      for (const { key } of this.book.list()) this.chat.sendWaiting(key);
     });
     client.on('disconnected', ({ error, retryIn }) => {
       if (client !== this.client || retryIn === Infinity) return;

@@ -9,6 +9,8 @@ export interface Contact {
   known: boolean;
   unread: number;
   last: number; // when something was said, ms since 1970
+  /** How many old entries have made room for new ones. */
+  dropped?: number;
 }
 
 /** How far a message or file has come. */
@@ -17,6 +19,8 @@ export type Progress = 'sending' | Status | 'received' | 'offered' | 'running' |
 export interface Entry {
   /** Of what has come in, with the sender's key before it: whoever sends may choose any. */
   id: string;
+  /** The id by which receipts name an entry of ours. Earlier versions of the page put it in `id`. */
+  sentAs?: string;
   mine: boolean;
   at: number; // ms since 1970
   kind: 'text' | 'json' | 'file';
@@ -25,10 +29,16 @@ export interface Entry {
   done?: number; // likewise: how much of it has come
   progress: Progress;
   /** What is to be said about it: an error, or that it was not sealed. */
-  note?: string;
+  note?: string | undefined;
+  /** It is ours, and not to be sealed. */
+  signed?: boolean;
 }
 
-const mostEntries = { contact: 300, stranger: 20 };
+/** Larger files are neither taken nor kept: they are collected in memory. */
+export const mostFileBytes = 256 << 20;
+
+/** A conversation keeps so many messages, and as many files. */
+const mostEntries = { contact: 1000, stranger: 100 };
 const mostContacts = 500;
 
 export class Book {
@@ -64,7 +74,7 @@ export class Book {
     for (const [name, value] of await this.storage.list(`${prefix}${key}/`)) {
       const id = name.slice(prefix.length);
       if (!isStoredFile(value)) continue; // it may be from a newer version
-      if (talk.some((e) => e.id === id && (e.progress === 'done' || e.progress === 'offered'))) this.files.set(id, value.blob);
+      if (talk.some((e) => e.id === id && (e.mine || e.progress === 'done' || e.progress === 'offered'))) this.files.set(id, value.blob);
       else await this.storage.delete(name);
     }
   }
@@ -90,6 +100,12 @@ export class Book {
   /** Says whether there is a place for somebody: strangers make room, contacts don't. */
   hasPlaceFor(key: Key): boolean {
     return this.contacts.has(key) || this.contacts.size < mostContacts || this.stranger !== undefined;
+  }
+
+  /** Says whether another entry could displace one that is unread. */
+  isFull(key: Key): boolean {
+    const c = this.contacts.get(key);
+    return c !== undefined && c.unread >= limitOf(c);
   }
 
   async add(key: Key, name: string): Promise<void> {
@@ -122,15 +138,18 @@ export class Book {
     const talk = this.talks.get(key)!;
     const i = talk.findIndex((t) => t.id === e.id);
     if (i >= 0) {
-      talk[i] = e;
+      Object.assign(talk[i]!, { ...e, note: e.note });
+      await this.saveTalk(key);
     } else {
-      talk.push(e);
-      const old = talk.splice(0, talk.length - mostEntries[c.known ? 'contact' : 'stranger']);
-      c.last = e.at;
+      const alike = talk.filter((t) => (t.kind === 'file') === (e.kind === 'file'));
+      const old = alike.slice(0, Math.max(0, alike.length + 1 - limitOf(c)));
+      for (const t of old) talk.splice(talk.indexOf(t), 1);
+      if (old.length > 0) c.dropped = (c.dropped ?? 0) + old.length;
+      talk.splice(e.mine ? talk.length : 1 + talk.findLastIndex((t) => t.mine || precedes(t, e)), 0, e);
+      c.last = talk.length === 1 ? e.at : Math.max(c.last, e.at);
       if (!e.mine) c.unread++;
-      await Promise.all([this.saveContact(c), ...old.map(({ id }) => this.deleteFile(id))]);
+      await Promise.all([this.saveContact(c), this.saveTalk(key), ...old.map(({ id }) => this.deleteFile(id))]);
     }
-    await this.saveTalk(key);
   }
 
   /** Stores a file, and then its entry. Both survive a reload once it has resolved. */
@@ -195,12 +214,21 @@ export class Book {
   }
 }
 
+function limitOf(c: Contact): number {
+  return mostEntries[c.known ? 'contact' : 'stranger'];
+}
+
+/** The client hands messages over in order, and files beside them. So only a file's place depends on times, which may be a second off. */
+function precedes(known: Entry, next: Entry): boolean {
+  return next.kind === 'file' ? known.at <= next.at : known.kind !== 'file' || known.at < next.at;
+}
+
 function isContact(value: unknown): value is Contact {
   const c = value as Partial<Contact> | null;
   return typeof c?.key === 'string' && typeof c.name === 'string' && typeof c.last === 'number' && !('version' in c);
 }
 
-function isStoredFile(value: unknown): value is { blob: Blob } {
+export function isStoredFile(value: unknown): value is { blob: Blob } {
   const file = value as { version?: unknown; blob?: unknown } | null | undefined;
   return file?.version === 1 && file.blob instanceof Blob;
 }

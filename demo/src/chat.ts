@@ -1,11 +1,12 @@
 // What is said with contacts: messages and files on their way, and how far they are.
 
 import type { Body, Client, FileOffer, FileProgress, Key, Letter, Receipt } from '../../sdk/js/src/index.js';
-import type { Book, Entry, Progress } from './book.js';
+import { type Book, type Entry, mostFileBytes, type Progress } from './book.js';
+import { seemsPhoto } from './photos.js';
 import { messageOf, plainName, shortKey, size } from './text.js';
 
-/** Larger files are not offered to the user: they are collected in memory. */
-const mostBytes = 256 << 20;
+/** So many files go to one contact at a time. Its client refuses a fifth. */
+const mostAtOnce = 3;
 
 /** A signed file travels in one message, together with its name and signature. */
 const mostSignedBytes = (4 << 20) - 1024;
@@ -32,9 +33,10 @@ export class Chat {
 
   /** Takes a message of somebody's. It is kept when this returns. */
   async receive(m: Letter): Promise<void> {
+    if (!this.hasRoom(m.from)) return this.client().skip(m);
     const sealed = m.protection === 'sealed' || m.protection === 'encrypted';
     const entry: Entry = {
-      id: idOf(m.from, m.id), mine: false, at: Date.now(), kind: 'text', text: '', progress: 'received',
+      id: idOf(m.from, m.id), mine: false, at: m.time.getTime(), kind: 'text', text: '', progress: 'received',
       ...(!sealed && { note: `not sealed (${m.protection}): relays could read it` }),
       ...(m.suite === 2 && { note: classicalNote }),
     };
@@ -50,6 +52,13 @@ export class Chat {
       if (text.length > mostText) entry.note = `truncated from ${size(m.bytes.length)}`;
     }
     await this.book.put(m.from, entry);
+  }
+
+  /** Returns whether a conversation can take more without losing something unread, and otherwise tells the user. */
+  private hasRoom(from: Key): boolean {
+    if (!this.book.isFull(from)) return true;
+    this.alert(`More messages from ${this.book.get(from)!.name || shortKey(from)} are waiting at the relay. Read the conversation, then reload the page.`);
+    return false;
   }
 
   /** Stores a stranger's file that came in one message, until the user accepts or refuses it. */
@@ -90,47 +99,75 @@ export class Chat {
 
   /** Sends a text or a JSON value. */
   async say(to: Key, kind: 'text' | 'json', text: string, signed: boolean): Promise<void> {
-    const body: Body = kind === 'json' ? { json: JSON.parse(text) as unknown } : text;
-    const entry: Entry = {
-      id: crypto.randomUUID(), mine: true, at: Date.now(), kind, text: (kind === 'json' ? pretty(text) : text).slice(0, mostText), progress: 'sending',
-      ...(signed && { note: signedNote }),
-    };
+    const body = bodyOf(kind, text);
+    const entry = newEntry(to, kind, (kind === 'json' ? pretty(text) : text).slice(0, mostText), signed);
     await this.book.put(to, entry);
-    void this.deliver(to, entry, body, signed);
+    void this.deliver(to, entry, body);
   }
 
-  /** Sends a file as one signed message, which MERK-BREP clients can read. */
-  async sendSignedFile(to: Key, file: File): Promise<void> {
-    if (file.size > mostSignedBytes) throw new Error('A signed file must be smaller than 4 MiB. Untick “signed only” to send it encrypted.');
-    const body = { name: file.name, bytes: new Uint8Array(await file.arrayBuffer()) };
-    const entry: Entry = {
-      id: crypto.randomUUID(), mine: true, at: Date.now(), kind: 'file', text: plainName(file.name), size: file.size, progress: 'sending', note: signedNote,
-    };
+  /** Sends a file, and keeps it until it has arrived. A signed one travels in one message, which MERK-BREP clients can read. */
+  async sendFile(to: Key, file: File, signed: boolean): Promise<void> {
+    if (signed && file.size > mostSignedBytes) throw new Error('A signed file must be smaller than 4 MiB. Untick “signed only” to send it encrypted.');
+    const entry = { ...newEntry(to, 'file', plainName(file.name), signed), size: file.size };
     await this.book.put(to, entry);
-    await this.deliver(to, entry, body, true);
+    if (file.size <= mostFileBytes) await this.book.putFile(to, entry, file).catch(() => undefined);
+    if (!this.book.files.has(entry.id)) this.book.files.set(entry.id, file); // it lasts for this visit
+    this.sendWaiting(to);
   }
 
-  private async deliver(to: Key, entry: Entry, body: Body, signed: boolean): Promise<void> {
-    const local = entry.id;
+  /** Starts the files that wait, also since an earlier visit. A recipient takes only a few at a time. */
+  sendWaiting(to: Key): void {
+    const talk = this.book.talk(to);
+    for (const e of talk.filter((t) => t.mine && t.kind === 'file' && (t.progress === 'sending' || t.progress === 'running'))) {
+      const file = this.book.files.get(e.id);
+      const running = talk.filter((t) => this.sending.has(t.id) && t.progress !== 'stored').length;
+      if (!this.client().connected || file === undefined || running >= mostAtOnce) return;
+      if (!this.sending.has(e.id)) void this.transfer(to, e, file);
+    }
+  }
+
+  /** Says whether an entry has failed, and all of its content is still here. */
+  canRetry(e: Entry): boolean {
+    return e.mine && e.progress === 'failed' && (e.kind === 'file' ? this.book.files.has(e.id) : e.text.length < mostText);
+  }
+
+  async retry(to: Key, e: Entry): Promise<void> {
+    await this.book.change(to, e.id, () => ({ progress: 'sending', done: 0, note: e.signed ? signedNote : undefined }));
+    if (e.kind === 'file') this.sendWaiting(to);
+    else await this.deliver(to, e, bodyOf(e.kind, e.text));
+  }
+
+  private async deliver(to: Key, entry: Entry, body: Body): Promise<void> {
     try {
-      const { id, status, suite } = await this.client().send(to, body, { until: 'queued', protection: signed ? 'signed' : 'sealed' });
-      await this.book.change(to, local, () => ({ id, progress: status, ...(suite === 2 && { note: classicalNote }) }));
+      const { id, status, suite } = await this.client().send(to, body, { until: 'queued', protection: entry.signed ? 'signed' : 'sealed' });
+      await this.book.change(to, entry.id, () => ({ sentAs: id, progress: status, ...(suite === 2 && { note: classicalNote }) }));
       const early = this.early.get(id);
       if (early !== undefined) await this.receipt(early);
     } catch (err) {
-      await this.book.change(to, local, () => ({ progress: 'failed', note: messageOf(err) }));
+      await this.book.change(to, entry.id, () => ({ progress: 'failed', note: messageOf(err) }));
     }
   }
 
   async receipt(r: Receipt): Promise<void> {
-    if (!this.book.talk(r.to).some((e) => e.id === r.id)) {
+    const entry = this.entryOf(r);
+    if (entry === undefined) {
       this.early.set(r.id, r);
       if (this.early.size > 256) this.early.delete(this.early.keys().next().value!);
       return;
     }
     this.early.delete(r.id);
-    await this.book.change(r.to, r.id, (e) => (steps.indexOf(r.status) > steps.indexOf(e.progress) ? { progress: r.status } : {}));
-    if (r.status === 'stored') await this.warnIfLegacy(r.to, r.id);
+    if (steps.indexOf(r.status) > steps.indexOf(entry.progress)) await this.advance(r.to, entry, r.status);
+    if (r.status === 'stored') await this.warnIfLegacy(r.to, entry.id);
+  }
+
+  /** Of the files that have arrived, only photos are kept, for their previews. */
+  private async advance(to: Key, e: Entry, progress: Progress): Promise<void> {
+    await this.book.change(to, e.id, () => ({ progress, ...(e.progress === 'failed' && { note: undefined }) }));
+    if (progress === 'read' && e.kind === 'file' && !seemsPhoto({ name: e.text, size: e.size! })) await this.book.deleteFile(e.id);
+  }
+
+  private entryOf(r: Receipt): Entry | undefined {
+    return this.book.talk(r.to).findLast((e) => (e.sentAs ?? e.id) === r.id);
   }
 
   /** Explains why a sealed message stays at the relay, if the reason is the recipient's client. */
@@ -142,46 +179,55 @@ export class Chat {
 
   /** Marks a message as failed, and returns whether a conversation has it. */
   async refused(r: Receipt & { error: Error }): Promise<boolean> {
-    await this.book.change(r.to, r.id, () => ({ progress: 'failed', note: r.error.message }));
-    return this.book.talk(r.to).some((e) => e.id === r.id);
+    const entry = this.entryOf(r);
+    if (entry !== undefined) await this.book.change(r.to, entry.id, () => ({ progress: 'failed', note: r.error.message }));
+    return entry !== undefined;
   }
 
   /** Offers a file, and sends it once it is accepted. Without an answer it is left at the relay. */
-  async sendFile(to: Key, file: File): Promise<void> {
-    const id = crypto.randomUUID();
+  private async transfer(to: Key, e: Entry, file: Blob): Promise<void> {
+    const { id, text: name } = e;
     const stop = new AbortController();
     this.sending.set(id, { to, stop });
-    await this.book.put(to, {
-      id, mine: true, at: Date.now(), kind: 'file', text: plainName(file.name), size: file.size, done: 0, progress: 'running',
-    });
     try {
+      if (e.signed) return await this.deliver(to, e, { name, bytes: new Uint8Array(await file.arrayBuffer()) });
+      await this.book.change(to, id, () => ({ progress: 'running', done: 0 }));
       await this.client().sendFile(to, file, {
-        signal: stop.signal,
-        onStored: () => void this.book.change(to, id, () => ({ progress: 'stored' })),
+        name, signal: stop.signal,
+        onStored: (sentAs) => void this.book.change(to, id, () => ({ sentAs, progress: 'stored' })).then(() => this.sendWaiting(to)),
         onProgress: (done) => void this.book.change(to, id, () => ({ done }), false),
       });
-      await this.book.change(to, id, () => ({ done: file.size, progress: 'read' }));
+      await this.advance(to, e, 'read');
     } catch (err) {
       await this.book.change(to, id, () => ({ progress: 'failed', note: stop.signal.aborted ? 'cancelled' : messageOf(err) }));
     } finally {
       this.sending.delete(id);
+      this.sendWaiting(to);
     }
   }
 
-  isSending(id: string): boolean {
-    return this.sending.has(id);
+  canCancel(e: Entry): boolean {
+    return e.kind === 'file' && !e.signed && (e.progress === 'sending' || (this.sending.has(e.id) && (e.progress === 'running' || e.progress === 'stored')));
   }
 
-  /** Asks the user about a file. */
+  async cancel(to: Key, e: Entry): Promise<void> {
+    this.sending.get(e.id)?.stop.abort();
+    await this.book.change(to, e.id, () => ({ progress: 'failed', note: 'cancelled' }));
+  }
+
+  /** Asks the user about a file, unless it is a contact's photo. */
   async offered(o: FileOffer): Promise<false | 'later' | WritableStream<Uint8Array>> {
     const entry: Entry = {
-      id: idOf(o.from, o.transfer), mine: false, at: Date.now(), kind: 'file', text: plainName(o.name), size: o.size, done: 0, progress: 'offered',
+      id: idOf(o.from, o.transfer), mine: false, at: o.time!.getTime(), kind: 'file', text: plainName(o.name), size: o.size, done: 0, progress: 'offered',
     };
-    if (o.size > mostBytes) {
-      await this.book.put(o.from, { ...entry, progress: 'failed', note: `this page takes files of up to ${size(mostBytes)}; ask for a smaller one` });
+    if (!this.hasRoom(o.from)) return 'later';
+    if (o.size > mostFileBytes) {
+      await this.book.put(o.from, { ...entry, progress: 'failed', note: `this page takes files of up to ${size(mostFileBytes)}; ask for a smaller one` });
       return false;
     }
-    if (!this.book.get(o.from)?.known && !this.announceStranger(o.from)) return 'later';
+    const known = this.book.get(o.from)?.known;
+    if (known && seemsPhoto(o)) return this.book.put(o.from, { ...entry, progress: 'running' }).then(() => this.sink(o.from, entry));
+    if (!known && !this.announceStranger(o.from)) return 'later';
     const answer = new Promise<boolean>((resolve) => this.offers.set(entry.id, resolve));
     await this.book.put(o.from, entry);
     return (await answer) && this.sink(o.from, entry);
@@ -210,11 +256,10 @@ export class Chat {
     }), ended);
   }
 
-  /** Accepts an offer, or refuses it; or gives up a file that we send. */
+  /** Accepts an offer, or refuses it. */
   answer(id: string, accept: boolean): void {
     this.offers.get(id)?.(accept);
     this.offers.delete(id);
-    if (!accept) this.sending.get(id)?.stop.abort();
   }
 
   /** Refuses what a contact offers, and gives up what is on its way there: nobody could do so later. */
@@ -222,6 +267,14 @@ export class Chat {
     for (const id of this.offers.keys()) if (id.startsWith(`${who}/`)) this.answer(id, false);
     for (const { to, stop } of this.sending.values()) if (to === who) stop.abort();
   }
+}
+
+function newEntry(to: Key, kind: Entry['kind'], text: string, signed: boolean): Entry {
+  return { id: idOf(to, crypto.randomUUID()), mine: true, at: Date.now(), kind, text, progress: 'sending', ...(signed && { signed, note: signedNote }) };
+}
+
+function bodyOf(kind: 'text' | 'json', text: string): Body {
+  return kind === 'json' ? { json: JSON.parse(text) as unknown } : text;
 }
 
 function idOf(from: Key, id: string): string {

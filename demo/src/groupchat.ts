@@ -1,54 +1,21 @@
 // The conversation of one group. Its log has JSON objects with the writer's `name`, the group's
-// `title` and a message's `text`. Every entry repeats the names, because a newcomer reads only the
-// latest entries. Any other item is shown as plain text.
+// `title`, and a message's `text` and `file`. Every entry repeats the names, because a newcomer reads
+// only the latest entries. Any other item is shown as plain text.
 
 import { type Entry, type Log, openLog, type Page } from '../../sdk/js/src/history/index.js';
 import type { Client, Group, Key, Storage } from '../../sdk/js/src/index.js';
+import { GroupFiles, readAttachment } from './groupfiles.js';
+import type { GroupRecord, Line } from './grouprecord.js';
 import type { Note } from './note.js';
+import { Outgoing } from './outgoing.js';
 import { serial } from './serial.js';
 import { cutName, messageOf } from './text.js';
 
 export const chatLog = 'chat';
 export const noteLog = 'notes';
 
-const most = { lines: 1000, keptText: 300_000, text: 4000, unsent: 100, items: 100, itemBytes: 32 << 10 };
+const most = { lines: 1000, keptText: 300_000, text: 4000, items: 100, itemBytes: 32 << 10 };
 const pageSize = 50;
-
-export interface Line {
-  /** Names the line in this browser. */
-  id: string;
-  /** The id of its entry in the log, once that is known. */
-  entry?: string | undefined;
-  /** Empty for a line that marks a gap. */
-  from: Key;
-  at: number; // ms since 1970
-  text: string;
-  /** Why the relay did not store it. */
-  error?: string;
-}
-
-/** What the browser stores of a group. */
-export interface GroupRecord {
-  /** In version 1, lines have no `entry`. */
-  version: 1 | 2;
-  title: string;
-  /** The title is another member's word, which the owner's replaces. */
-  secondhand?: boolean;
-  names: Record<Key, string>;
-  lines: Line[];
-  /** The user's messages that have not come back from the log. */
-  unsent: Line[];
-  cursor: string;
-  unread: number;
-  last: number; // the latest activity, ms since 1970
-  /** The log may have messages before the first line. */
-  shortened?: boolean;
-  removed?: boolean;
-  /** The user has looked at the group. Until then, a stranger's group is not told the user's name. */
-  opened?: boolean;
-  /** The note has edits that the relay may lack. */
-  noteUnsent?: boolean;
-}
 
 export interface GroupsOptions {
   storage: Storage;
@@ -64,17 +31,9 @@ export interface GroupHost {
   readonly options: GroupsOptions;
   /** What the user is called in groups. */
   readonly name: string;
+  place(what: 'groupfile', id: string): string;
   read(what: 'note', id: string): Promise<unknown>;
   write(what: 'group' | 'note', chat: GroupChat, value: unknown): Promise<void>;
-}
-
-export function newRecord(title: string): GroupRecord {
-  return { version: 2, title, names: {}, lines: [], unsent: [], cursor: '', unread: 0, last: Date.now() };
-}
-
-export function isGroupRecord(value: unknown): value is GroupRecord {
-  const r = value as Partial<GroupRecord> | null;
-  return (r?.version === 1 || r?.version === 2) && Array.isArray(r.lines) && Array.isArray(r.unsent);
 }
 
 /** Says why a group's log cannot be used. */
@@ -89,6 +48,8 @@ export function explain(err: unknown): string {
 
 export class GroupChat {
   readonly owner: Key;
+  readonly files: GroupFiles;
+  readonly outgoing: Outgoing;
   /** Undefined until the client has connected. */
   group: Group | undefined;
   /** Why the log is not being read. */
@@ -106,21 +67,26 @@ export class GroupChat {
   private spare = 0; // so many lines beyond the limits are shown, but not stored
   private readonly deleted = new Set<string>(); // for pages that are on their way
   private told: string | undefined; // the name that was last appended
-  private readonly sending = new Set<Line>();
   private note: Promise<Note> | undefined;
 
   /** Shows and stores the record. */
-  readonly changed = serial(() => {
+  readonly changed = serial(async () => {
     const { record } = this;
     this.shorten();
     record.cursor = this.cursor;
     this.groups.options.onChange();
     const lines = record.lines.slice(excess(record.lines));
-    return this.groups.write('group', this, { ...record, lines, shortened: record.shortened || lines.length < record.lines.length });
+    await this.groups.write('group', this, { ...record, lines, shortened: record.shortened || lines.length < record.lines.length });
+    await this.files.keepOnly(this.fileIDs);
   });
 
   constructor(readonly groups: GroupHost, readonly id: string, readonly record: GroupRecord) {
+    const { storage, client, onChange } = groups.options;
     this.owner = id.split('/')[0]!;
+    this.files = new GroupFiles(storage, groups.place('groupfile', `${id}/`), client, onChange);
+    this.outgoing = new Outgoing(record, this.files, {
+      log: () => this.log, encode: (line) => this.encode(line), explain, changed: this.changed,
+    });
   }
 
   get title(): string {
@@ -130,6 +96,16 @@ export class GroupChat {
   /** The owner and the other members. */
   get members(): Key[] {
     return this.group === undefined || this.record.removed ? [] : [this.owner, ...this.group.members];
+  }
+
+  /** The user is the owner or an admin. */
+  get isAdmin(): boolean {
+    return !this.record.removed && (this.owner === this.self || this.group?.admins.includes(this.self) === true);
+  }
+
+  /** What `files` calls the files of all lines. */
+  get fileIDs(): Set<string> {
+    return new Set([...this.record.lines, ...this.record.unsent].flatMap((line) => (line.file ? [line.file.ref || line.id] : [])));
   }
 
   get canMove(): boolean {
@@ -208,40 +184,18 @@ export class GroupChat {
   }
 
   say(text: string): void {
-    const { record } = this;
     if (text.length > most.text) throw new Error(`A message can have ${most.text} characters, and this one has ${text.length}. Split it, or put it in the note.`);
-    if (record.unsent.length >= most.unsent) throw new Error('Too many messages are not sent yet. Wait for the relay, or discard those that failed.');
-    record.last = Date.now();
-    const line = { id: crypto.randomUUID(), from: this.self, at: record.last, text };
-    record.unsent.push(line);
-    this.send(line);
+    this.outgoing.add(this.self, text);
   }
 
-  /** Appends an unsent message, or leaves that to the reader when it has caught up. */
-  send(line: Line): void {
-    delete line.error;
-    this.changed();
-    if (this.log === undefined || this.sending.has(line)) return;
-    this.sending.add(line);
-    delete line.entry;
-    this.log.post(this.encode(line.text)).then(({ id, stored }) => {
-      line.entry = id;
-      this.changed();
-      return stored;
-    }).catch((err: unknown) => {
-      this.sending.delete(line);
-      line.error = explain(err);
-      this.changed();
-    });
+  canDelete(line: Line): boolean {
+    return line.entry !== undefined && !this.record.removed && (line.from === this.self || this.isAdmin);
   }
 
-  /** Takes a message off the unsent ones. */
-  discard(id: string): void {
-    const { unsent } = this.record;
-    const i = unsent.findIndex((line) => line.id === id);
-    if (i < 0) return;
-    this.sending.delete(unsent.splice(i, 1)[0]!);
-    this.changed();
+  /** Deletes the entry of a line for everybody. The line goes when the log says so. */
+  async delete(line: Line): Promise<void> {
+    if (this.log === undefined || !this.groups.options.client().connected) throw new Error('There is no connection to the relay. Try again when it is back.');
+    await this.log.delete(line.entry!);
   }
 
   /** Tells the group the user's name, if it has another. */
@@ -272,9 +226,9 @@ export class GroupChat {
     return note;
   }
 
-  private encode(text?: string): string {
+  private encode(line?: Line): string {
     this.told = this.groups.name;
-    return JSON.stringify({ name: this.told, title: this.record.title, text });
+    return JSON.stringify({ name: this.told, title: this.record.title, text: line?.text, file: line?.file });
   }
 
   private async read(group: Group, signal: AbortSignal): Promise<void> {
@@ -314,7 +268,7 @@ export class GroupChat {
   /** Sends what has waited. Whatever an earlier visit did get stored has been read by now. */
   private caughtUp(log: Log): void {
     this.log = log;
-    for (const line of this.record.unsent) if (line.error === undefined) this.send(line);
+    this.outgoing.flush();
     this.updateName();
     if (this.note !== undefined || this.record.noteUnsent) this.openNote().catch(() => undefined); // its view shows the error
   }
@@ -332,7 +286,7 @@ export class GroupChat {
       record.lines.push({ ...line, id: sent?.id ?? line.id });
       record.last = Math.max(record.last, line.at);
       if (line.from !== this.self) record.unread++;
-      if (sent !== undefined) this.discard(sent.id);
+      if (sent !== undefined) this.outgoing.arrived(sent, entry.id);
     }
     if (record.lines.length > 2 * most.lines + this.spare) this.shorten();
   }
@@ -360,22 +314,21 @@ export class GroupChat {
     const theirs = record.lines.filter((line) => line.from !== '' && line.from !== this.self);
     record.unread -= theirs.filter((line, i) => line.entry === id && theirs.length - i <= record.unread).length;
     record.lines = record.lines.filter((line) => line.entry !== id);
-    const sent = record.unsent.find((line) => line.entry === id);
-    if (sent !== undefined) this.discard(sent.id);
+    this.outgoing.deleted(id);
   }
 
   /** Returns the messages of an entry, and notes its names. Only the latest entry replaces names that are known. */
   private linesOf({ id, from, time, items }: Entry, isLatest: boolean): Line[] {
     const { record } = this;
     return items.slice(0, most.items).flatMap((item) => {
-      const { name, title, text } = parse(new TextDecoder().decode(item.subarray(0, most.itemBytes)));
+      const { name, title, text, file } = parse(new TextDecoder().decode(item.subarray(0, most.itemBytes)));
       if (typeof name === 'string' && (isLatest || record.names[from] === undefined)) record.names[from] = cutName(name);
       if (typeof title === 'string' && title !== '' && (record.title === '' || (from === this.owner && (isLatest || record.secondhand)))) {
         [record.title, record.secondhand] = [cutName(title), from !== this.owner];
       }
       if (typeof text !== 'string' || text === '') return [];
       return {
-        id: crypto.randomUUID(), entry: id, from,
+        id: crypto.randomUUID(), entry: id, from, file: readAttachment(file),
         at: time.getTime() < Date.now() ? time.getTime() : Date.now(),
         text: text.length > most.text ? `${[...text.slice(0, most.text)].slice(0, -1).join('')}…` : text,
       };
@@ -400,7 +353,8 @@ function newGap(): Line {
 
 /** Reports whether a line whose entry is unknown can be the one that was read. */
 function mayBe(line: Line, read: Line): boolean {
-  return line.entry === undefined && line.from === read.from && line.text === read.text && line.at <= read.at;
+  return line.entry === undefined && line.from === read.from && line.text === read.text && line.at <= read.at &&
+    (line.file === undefined || line.file.ref === read.file?.ref);
 }
 
 /** Returns how many of the oldest lines are beyond the limits. */

@@ -2,7 +2,8 @@
 
 import { openLog } from '../../sdk/js/src/history/index.js';
 import type { Client, Group, Key } from '../../sdk/js/src/index.js';
-import { chatLog, explain, GroupChat, type GroupHost, type GroupRecord, type GroupsOptions, isGroupRecord, newRecord, noteLog } from './groupchat.js';
+import { chatLog, explain, GroupChat, type GroupHost, type GroupsOptions, noteLog } from './groupchat.js';
+import { type GroupRecord, isGroupRecord, newRecord } from './grouprecord.js';
 import { cutName, messageOf, shortKey } from './text.js';
 
 const mostGroups = { all: 50, fromStrangers: 8, fromOneStranger: 2 };
@@ -24,6 +25,7 @@ export class Groups implements GroupHost {
       if (isGroupRecord(record)) this.add(place.slice(prefix.length), record);
       else this.unreadable.add(place.slice(prefix.length));
     }
+    for (const chat of this.chats.values()) await chat.files.load(chat.fileIDs);
   }
 
   /** Follows the groups of a new client. */
@@ -106,6 +108,7 @@ export class Groups implements GroupHost {
     this.chats.delete(chat.id);
     chat.stop();
     this.options.onChange();
+    await chat.files.keepOnly(new Set());
     for (const what of ['note', 'group']) await this.options.storage.delete(this.place(what, chat.id));
   }
 
@@ -145,7 +148,7 @@ export class Groups implements GroupHost {
     return client;
   }
 
-  private place(what: string, id: string): string {
+  place(what: string, id: string): string {
     return `demo/${what}/${this.options.self}/${id}`;
   }
 }

@@ -112,15 +112,13 @@ function show(app: App): void {
       else a.removeAttribute('aria-current');
     }
     if (main.firstElementChild !== view.element) main.replaceChildren(view.element);
-    document.title = `${view.title} · sotto`;
     if (shown !== view) shown?.hide?.();
     view.show?.(codeLink ?? rest);
     codeLink = undefined;
     if (shown !== undefined && !main.contains(document.activeElement)) main.focus({ preventScroll: true });
     shown = view;
+    showUnread();
   };
-  addEventListener('hashchange', route);
-  route();
 
   byID('alerts').after(new AccessForm(app).element);
   const link = byID('link');
@@ -132,17 +130,21 @@ function show(app: App): void {
     if (app.link === 'ended') link.append(' ', mend(app));
   };
   const showUnread = (): void => {
+    let total = 0;
     for (const [name, list] of Object.entries({ chats: app.book.list(), groups: app.groups.list().map((g) => g.record) })) {
       const a = links.get(name)!;
       a.querySelector('.unread')?.remove();
-      const mark = unreadMark(list.reduce((sum, c) => sum + c.unread, 0));
-      if (mark) a.append(mark);
+      const count = list.reduce((sum, c) => sum + c.unread, 0);
+      if (count > 0) a.append(unreadMark(count) as HTMLElement);
+      total += count;
     }
+    document.title = `${total > 0 ? `(${total}) ` : ''}${shown?.title} · sotto`;
   };
   app.watch({ link: showLink, talk: showUnread, groups: showUnread, alert: showAlert });
   if (app.book.unreadable.size + app.groups.unreadable.size > 0) showAlert('book', 'Some conversations are damaged or from a newer version of this page. They were left unchanged.');
   showLink();
-  showUnread();
+  addEventListener('hashchange', route);
+  route();
 }
 
 /** What can be done about a client that has ended. */

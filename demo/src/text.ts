@@ -13,10 +13,14 @@ export function size(bytes: number): string {
   return `${(bytes / unit[0]).toFixed(1)} ${unit[1]}`;
 }
 
+const formats = {
+  today: new Intl.DateTimeFormat([], { timeStyle: 'short' }), earlier: new Intl.DateTimeFormat([], { dateStyle: 'short', timeStyle: 'short' }),
+};
+
 export function time(ms: number): string {
   const at = new Date(ms);
   const today = new Date().toDateString() === at.toDateString();
-  return at.toLocaleString([], today ? { timeStyle: 'short' } : { dateStyle: 'short', timeStyle: 'short' });
+  return formats[today ? 'today' : 'earlier'].format(at);
 }
 
 /** A hue for somebody, from the key. */

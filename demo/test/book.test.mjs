@@ -52,15 +52,29 @@ test('a page that another one has taken over from keeps nothing and takes nothin
   assert.equal(next.get('ann').unread, 2);
 });
 
-test('a file goes with the message that it came with', async () => {
+test('messages displace only messages, and files only files, and what goes is counted', async () => {
   const storage = { get: async () => undefined, set: async () => {}, delete: async () => {}, list: async () => [] };
   const book = new Book(storage, 'me', () => {});
+  const put = (id, kind) => book.put('ann', { id: `ann/${id}`, mine: false, at: 1, kind, text: 'x', size: 1, progress: 'done' });
   await book.add('ann', 'Ann');
-  for (let n = 0; n <= 300; n++) {
-    book.files.set(`ann/${n}`, new Blob(['x']));
-    await book.put('ann', { id: `ann/${n}`, mine: false, at: 1, kind: 'file', text: 'x', size: 1, progress: 'done' });
+  book.files.set('ann/photo', new Blob(['x']));
+  await put('photo', 'file');
+  for (let n = 0; n < 999; n++) await put(n, 'text');
+  assert.equal(book.isFull('ann'), true);
+  await book.seen('ann');
+  assert.equal(book.isFull('ann'), false);
+  for (let n = 999; n < 1005; n++) await put(n, 'text');
+  assert.deepEqual([book.talk('ann').length, book.get('ann').dropped, book.files.size], [1001, 5, 1]);
+  for (let n = 0; n < 1000; n++) await put(`file${n}`, 'file');
+  assert.deepEqual([book.talk('ann').length, book.get('ann').dropped, book.files.size], [2000, 6, 0]);
+});
+
+test('a message goes before a file that has overtaken it, but not before one of ours', async () => {
+  const book = new Book({ set: async () => {} }, 'me', () => {});
+  for (const [id, at, kind, mine] of [['ours', 9, 'text', true], ['file', 2, 'file'], ['first', 2, 'text'], ['second', 1, 'text'], ['last', 3, 'text']]) {
+    await book.put('ann', { id, mine, at, kind, text: '', progress: 'received' });
   }
-  assert.deepEqual([book.talk('ann').length, book.files.size, book.files.has('ann/0')], [300, 300, false]);
+  assert.deepEqual(book.talk('ann').map((e) => e.id), ['ours', 'first', 'second', 'file', 'last']);
 });
 
 test('a conversation in an unknown format is reported and kept', async () => {

@@ -102,6 +102,7 @@ test('two pages chat sealed, and see that it has arrived', { skip }, async () =>
   await ann.sees('hello Ann');
   await ben.sees('hello Ann', 'received');
   assert.equal(await ann.page.getByLabel('as JSON').isVisible(), false);
+  await ann.click('Details');
   await ann.page.getByText('Developer options', { exact: true }).click();
   await ann.page.getByLabel('as JSON').check();
   await ann.say('{"move": [1, 2]}');
@@ -188,6 +189,7 @@ test('a file that is not wanted is refused, and one from a stranger is offered t
   await ann.sees('unwanted.txt', 'failed');
   await ann.page.setInputFiles('#pick', file('forgotten.txt'));
   await ben.page.getByRole('button', { name: 'Refuse forgotten.txt' }).waitFor();
+  await ben.click('Details');
   await ben.page.getByRole('button', { name: 'Remove' }).click(); // and who could refuse it then?
   await ann.sees('forgotten.txt', 'failed');
   await ben.add(ann, wide('Ann'));
@@ -411,12 +413,12 @@ describe('side by side', { concurrency: true }, () => {
 });
 
 test('a long conversation stays in order and inside the window', { skip }, async () => {
-  await ann.go(`chats/${relay.key}`); // a stranger, with whom 20 messages are kept
+  await ann.go(`chats/${relay.key}`);
   const texts = Array.from({ length: 22 }, (_, i) => `line ${i}`);
   for (const t of texts) await ann.say(t);
   await ann.sees(texts.at(-1));
   const overflow = await ann.page.evaluate(() => document.documentElement.scrollHeight - innerHeight);
-  assert.deepEqual([overflow, await ann.page.locator('.said').allTextContents()], [0, texts.slice(-20)]);
+  assert.deepEqual([overflow, await ann.page.locator('.said').allTextContents()], [0, texts]);
 });
 
 test('a second tab asks before it takes over, and the first returns when it closes', { skip }, async () => {

@@ -62,6 +62,7 @@ describe('received files', { skip: !existsSync(browser) }, () => {
   });
 
   test("a stranger's signed file can be accepted after a reload, and is deleted with the conversation", async () => {
+    await ann.click('Details');
     await ann.page.getByText('Developer options', { exact: true }).click();
     await ann.page.getByLabel('signed only').check();
     await ann.page.getByText('what you send is not encrypted').waitFor();

@@ -2,14 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
-import { createRequire } from 'node:module';
-import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { fileURLToPath, pathToFileURL } from 'node:url';
-import { build } from 'esbuild';
-import { auditPage, browser, buildSotto, launch, Person, Relay, scratch } from './kit.mjs';
-
-const WebSocket = createRequire(new URL('../../sdk/js/', import.meta.url))('ws');
+import { auditPage, browser, buildSotto, launch, loadSDK, Person, programAt, Relay } from './kit.mjs';
 
 describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, () => {
   const phone = { viewport: { width: 360, height: 740 }, isMobile: true, hasTouch: true, colorScheme: 'dark' };
@@ -53,20 +47,7 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
     await ann.page.getByRole('list', { name: 'Members' }).getByText(short(who)).waitFor();
   }
 
-  /** Disconnects a page from the relay. It connects again when it is reloaded. */
-  async function disconnect(p, then) {
-    await p.go('relay');
-    await click(p, 'Disconnect');
-    await p.go(then);
-  }
-
-  /** Returns a client that is not the page. */
-  async function program(t) {
-    const client = new sdk.Client({ url: relay.url, WebSocket, identity: await sdk.Identity.generate(), acceptGroup: () => true });
-    t.after(() => client.close());
-    await client.connect();
-    return client;
-  }
+  const program = (t) => programAt(t, sdk, relay);
 
   test('a contact who is added sees the group, its name and the earlier messages', async () => {
     await ann.add(ben, 'Benjamin');
@@ -83,7 +64,8 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
 
     await ben.page.getByRole('link', { name: 'Groups 1 unread' }).click();
     await ben.page.getByRole('link', { name: title }).click();
-    await ben.sees('before <i>Ben</i>', `Ann ${short(ann)}`);
+    await ben.sees('before <i>Ben</i>', 'Ann');
+    assert.equal(await ben.page.getByRole('log').getByText(short(ann)).count(), 0);
     await shows(ben, 'is not one of your contacts');
     await ben.page.getByRole('link', { name: 'Groups', exact: true }).waitFor();
   });
@@ -99,8 +81,9 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
       await p.say(`I am ${p.key}`);
       await ann.sees(`I am ${p.key}`, `somebody ${short(p)}`);
       await callSelf(p, 'Sam'.padEnd(40, 'W'));
-      await ann.sees(`I am ${p.key}`, `WW ${short(p)}`);
+      await ann.sees(`I am ${p.key}`, 'WW');
     }
+    for (const p of [ben, cat]) await ann.sees(`I am ${p.key}`, `WW ${short(p)}`);
   });
 
   test('every pane is accessible, and fits a phone', async () => {
@@ -114,7 +97,7 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
   });
 
   test('messages to and from a member who is offline arrive once, across a reload', async () => {
-    await disconnect(ben, path);
+    await ben.disconnect(path);
     await ben.say('from the tunnel');
     await ben.sees('from the tunnel', 'waiting for the relay');
     await ann.say('where is Ben?');
@@ -157,7 +140,7 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
   });
 
   test('offline edits of the note survive a reload, and are sent without opening it', async () => {
-    await disconnect(cat, `${path}/note`);
+    await cat.disconnect(`${path}/note`);
     await select(cat, 0);
     await cat.page.keyboard.insertText('offline ');
     await shows(cat, 'only in this browser');
@@ -168,7 +151,7 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
   });
 
   test('a removed member is told, keeps what it has, and can be added again', async () => {
-    await disconnect(cat, path);
+    await cat.disconnect(path);
     await cat.say('too late');
     await ann.go(`${path}/members`);
     await ann.page.getByRole('button', { name: short(cat) }).click();
@@ -206,7 +189,7 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
     for (let i = 0; i < 11; i++) await log.append(Array(5000).fill('spam'));
     const claim = JSON.stringify({ name: `\u202e${'E'.repeat(999)}`, title: 'Mine', text: 'claim' });
     await log.append([claim, 'null', '{"name":"\\u202eEve","text":{}}', 'y'.repeat(1 << 20), 'the end']);
-    await ann.sees('the end', `Eve ${short(eve)}`);
+    await ann.sees('the end', 'Eve');
     const lines = await said(ann);
     assert.equal(lines.length, 1000);
     assert.deepEqual(lines.slice(-5), ['spam', 'claim', 'null', `${'y'.repeat(3999)}…`, 'the end']);
@@ -342,11 +325,3 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
     assert.deepEqual([ann, ben, cat].flatMap((p) => p.faults), []);
   });
 });
-
-/** Returns the SDK with its history and Yjs packages. */
-async function loadSDK() {
-  const contents = "export * from './src/index.ts'; export * from './src/history/index.ts'; export * from './src/yjs/index.ts'; export { Doc } from 'yjs';";
-  const outfile = join(scratch(), 'sdk.mjs');
-  await build({ stdin: { contents, resolveDir: fileURLToPath(new URL('../../sdk/js', import.meta.url)) }, bundle: true, format: 'esm', outfile });
-  return import(pathToFileURL(outfile));
-}

@@ -8,7 +8,9 @@ import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
-import { fileURLToPath } from 'node:url';
+import { fileURLToPath, pathToFileURL } from 'node:url';
+import { crc32, deflateSync } from 'node:zlib';
+import { build } from 'esbuild';
 import { chromium } from 'playwright-core';
 import decodeQR from 'qr/decode.js';
 
@@ -173,6 +175,17 @@ export class Person {
     await this.page.getByRole('heading', { name }).waitFor();
   }
 
+  click(name) {
+    return this.page.getByRole('button', { name, exact: true }).click();
+  }
+
+  /** Disconnects from the relay until the next reload, and shows a page of the application. */
+  async disconnect(then) {
+    await this.go('relay');
+    await this.click('Disconnect');
+    await this.go(then);
+  }
+
   async say(text) {
     await this.page.getByLabel('Message', { exact: true }).fill(text);
     await this.page.keyboard.press('Enter');
@@ -182,6 +195,32 @@ export class Person {
   async sees(text, state = '') {
     await this.page.locator('.messages li').filter({ hasText: text }).filter({ hasText: state }).first().waitFor();
   }
+}
+
+/** Returns the SDK with its optional packages, for clients that are not the page. */
+export async function loadSDK() {
+  const contents = `${['', 'history/', 'files/', 'yjs/'].map((dir) => `export * from './src/${dir}index.ts';`).join('')} export { Doc } from 'yjs';`;
+  const outfile = join(scratch(), 'sdk.mjs');
+  await build({ stdin: { contents, resolveDir: join(root, 'sdk/js') }, bundle: true, format: 'esm', outfile });
+  return import(pathToFileURL(outfile));
+}
+
+/** Returns a connected client that is not the page, and closes it when the test ends. */
+export async function programAt(t, sdk, relay) {
+  const WebSocket = createRequire(join(root, 'sdk/js/'))('ws');
+  const client = new sdk.Client({ url: relay.url, WebSocket, identity: await sdk.Identity.generate(), acceptGroup: () => true });
+  t.after(() => client.close());
+  await client.connect();
+  return client;
+}
+
+/** Returns a black PNG. */
+export function png(side = 400) {
+  const u32 = (n) => Buffer.from(Uint32Array.of(n).buffer).reverse();
+  const chunk = (type, data) => [u32(data.length), Buffer.from(type), data, u32(crc32(data, crc32(type)))];
+  const head = Buffer.concat([u32(side), u32(side), Buffer.of(8, 0, 0, 0, 0)]);
+  const rows = deflateSync(Buffer.alloc(side * (side + 1)));
+  return Buffer.concat([Buffer.from('89504e470d0a1a0a', 'hex'), ...chunk('IHDR', head), ...chunk('IDAT', rows), ...chunk('IEND', Buffer.alloc(0))]);
 }
 
 /** Returns what a QR code made of squares says. */

@@ -9,7 +9,7 @@ import { scratch } from './kit.mjs';
 
 const outfile = join(scratch(), 'names.mjs');
 await build({ entryPoints: [fileURLToPath(new URL('../src/names.ts', import.meta.url))], outfile, format: 'esm', bundle: true });
-const { nameFromSuggestion } = await import(outfile);
+const { nameFromSuggestion, withAlikeNames } = await import(outfile);
 
 const key = 'ab'.repeat(32);
 const contacts = ['Ann', 'Bill Moore', 'Alexandra Konstantinova', '李明', '🦊', ''].map((name, i) => ({ key: String(i).repeat(64), name }));
@@ -25,4 +25,9 @@ test('a suggestion does not pass for another contact', () => {
   for (const name of ['Ann', 'ANN', 'Ann.', 'A\u200dnn', 'Аnn', 'Ａnn', 'Ánn', 'BiII M00re', 'Alexandra Konstantinovna', '李明', '🦊', '555555…5555']) {
     assert.equal(nameFor(name), `Contact ababab: ${name}`);
   }
+});
+
+test('only blank names and those that look alike need a key beside them', () => {
+  const people = [['a', 'Alice'], ['a', 'alice'], ['b', 'Bob'], ['c', 'B0b'], ['d', '\u3164'], ['e', '🦊'], ['f', '🐻']];
+  assert.deepEqual([...withAlikeNames(people)], ['b', 'c', 'd']);
 });

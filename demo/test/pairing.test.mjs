@@ -84,6 +84,7 @@ test('a scanned code pairs once the user agrees, and both sides show names', opt
 
 test('a contact can be renamed, and no suggestion replaces or copies its name', options, async () => {
   ann.answer = 'Benjamin';
+  await click(ann, 'Details');
   await click(ann, 'Rename');
   await talksTo(ann, 'Benjamin');
   await ann.page.reload();

@@ -77,6 +77,7 @@ test('signed text, JSON and files are exchanged with a v1 client', options, asyn
   await ann.go(`chats/${merk.key}`);
   await ann.say('sealed');
   await ann.sees('sealed', 'send it as “signed only”');
+  await ann.click('Details');
   await ann.page.getByText('Developer options', { exact: true }).click();
   await ann.page.getByLabel('signed only').check();
   await ann.say('hello');
@@ -96,7 +97,7 @@ test('signed text, JSON and files are exchanged with a v1 client', options, asyn
   const accept = ann.page.getByRole('button', { name: 'Accept a.txt' });
   assert.equal(await accept.count(), 8);
   await accept.last().click();
-  await ann.page.getByRole('link', { name: 'Save a.txt' }).waitFor();
+  await ann.page.locator('.theirs').getByRole('link', { name: 'Save a.txt' }).waitFor();
 });
 
 test('an allowed relay can be used, and another one is explained', options, async () => {

@@ -6,6 +6,8 @@ import { readKey } from '../../../sdk/js/src/input.js';
 import type { App } from '../app.js';
 import type { Contact } from '../book.js';
 import { h } from '../dom.js';
+import type { GroupChat } from '../groupchat.js';
+import { withAlikeNames } from '../names.js';
 import { probablySameRelay, sameRelay } from '../relays.js';
 import { hue, shortKey } from '../text.js';
 
@@ -19,11 +21,23 @@ export function avatar(c: { key: Key; name: string }): HTMLElement {
   return e;
 }
 
-/** A name that somebody has chosen, with the key that tells namesakes apart. */
-export function author(key: Key, name: string, mine: boolean): HTMLElement {
-  const e = h('span', { class: 'who small' }, h('bdi', {}, mine ? 'You' : name || 'somebody'), ' ', h('span', { class: 'muted mono' }, mine ? '' : shortKey(key)));
+/** A name that somebody has chosen, with a part of the key if that is needed to tell namesakes apart. */
+export function author(key: Key, name: string, mine: boolean, withKey = true): HTMLElement {
+  const e = h('span', { class: 'who small' }, h('bdi', {}, mine ? 'You' : name || 'somebody'), ' ', h('span', { class: 'muted mono' }, mine || !withKey ? '' : shortKey(key)));
   e.style.setProperty('--hue', String(hue(key) * 30));
   return e;
+}
+
+/** Returns a function that says which members of a group could be mistaken for another member, a contact or the user. */
+export function namesakes(app: App, chat: GroupChat): () => Set<Key> {
+  let [known, result] = ['', new Set<Key>()];
+  return () => {
+    const contacts = app.book.list().filter((c) => c.name !== '').map((c): [Key, string] => [c.key, c.name]);
+    const people: [Key, string][] = [...Object.entries(chat.record.names), ...contacts.toSorted(), [app.key, 'You']];
+    const state = JSON.stringify(people);
+    if (state !== known) [known, result] = [state, withAlikeNames(people)];
+    return result;
+  };
 }
 
 /** Reads another person's key, pairing string or link. Returns nothing if the user takes a step back. */

@@ -28,7 +28,7 @@ export class GroupView {
   constructor(private readonly app: App, readonly chat: GroupChat) {
     const tab = (path: string, label: string) => h('a', { href: `#/groups/${chat.id}${path}`, class: 'button quiet' }, label);
     this.tabs = { chat: tab('', 'Chat'), note: tab('/note', 'Note'), members: tab('/members', 'Members') };
-    this.messages = new MessagesView(chat);
+    this.messages = new MessagesView(app, chat);
     this.members = new MembersView(app, chat);
     const name = h('input', { id: 'my-name', required: true, autocomplete: 'nickname', maxlength: 40, value: app.groups.name });
     this.naming = h('form', { class: 'banner composer-row', submit: (e: Event) => this.rename(e, name.value) },
@@ -54,6 +54,7 @@ export class GroupView {
   close(): void {
     this.pane = undefined;
     this.note?.close();
+    this.messages.close();
   }
 
   draw(): void {

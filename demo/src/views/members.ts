@@ -1,11 +1,11 @@
-// The members of a group. Its owner can add and remove them.
+// The members of a group. Its owner and admins can add and remove them.
 
 import type { Key } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
 import { announce, button, h, refill } from '../dom.js';
 import { explain, type GroupChat } from '../groupchat.js';
 import { shortKey } from '../text.js';
-import { author, avatar, nameOf, readContact } from './contact.js';
+import { author, avatar, nameOf, namesakes, readContact } from './contact.js';
 
 export class MembersView {
   readonly element: HTMLElement;
@@ -14,9 +14,11 @@ export class MembersView {
   private readonly contacts = h('ul', { class: 'people', 'aria-label': 'Contacts to add' });
   private readonly who = h('input', { id: 'member-key', required: true, autocomplete: 'off', spellcheck: 'false' });
   private readonly problem = h('p', { class: 'problem', role: 'alert' });
+  private readonly namesakes: () => Set<Key>;
   private drawn = '';
 
   constructor(private readonly app: App, private readonly chat: GroupChat) {
+    this.namesakes = namesakes(app, chat);
     this.element = h('div', { class: 'pane stack', tabindex: 0, role: 'group', 'aria-label': 'People' }, this.count, this.members, this.problem,
       chat.owner !== app.key ? h('p', { class: 'muted small' }, 'Only the owner can add and remove people.')
         : h('form', { class: 'stack', submit: (e: Event) => this.addByLink(e) },
@@ -44,7 +46,8 @@ export class MembersView {
     const { app, chat } = this;
     const contact = app.book.get(key);
     const name = chat.record.names[key] || contact?.name || '';
-    const label = `${name} ${shortKey(key)}`.trim();
+    const withKey = name === '' || this.namesakes().has(key);
+    const label = withKey ? `${name} ${shortKey(key)}`.trim() : name;
     const facts = [key === app.key && 'you', key === chat.owner && 'owner', contact?.known && `your contact ${contact.name}`];
     const remove = async (): Promise<void> => {
       if (!confirm(`Remove ${label} from the group? They keep what they have already received.`)) return;
@@ -52,7 +55,7 @@ export class MembersView {
       announce('Member removed');
     };
     return h('li', {}, avatar({ key, name }),
-      h('span', { class: 'grow' }, author(key, name, false), h('span', { class: 'muted small clip' }, facts.filter(Boolean).join(' · '))),
+      h('span', { class: 'grow' }, author(key, name, false, withKey), h('span', { class: 'muted small clip' }, facts.filter(Boolean).join(' · '))),
       chat.owner === app.key && key !== app.key &&
         button('Remove', () => this.attempt(remove), { class: 'quiet', 'aria-label': `Remove ${label}`, 'data-key': key }),
     );

@@ -1,9 +1,13 @@
 // The messages of a group.
 
+import type { Key } from '../../../sdk/js/src/index.js';
+import type { App } from '../app.js';
 import { button, h, submitOnEnter } from '../dom.js';
-import type { GroupChat, Line } from '../groupchat.js';
-import { messageOf, time } from '../text.js';
-import { author } from './contact.js';
+import { explain, type GroupChat } from '../groupchat.js';
+import type { Line } from '../grouprecord.js';
+import { size, time } from '../text.js';
+import { author, namesakes } from './contact.js';
+import { EndKeeper, filePicker, FileView, said } from './parts.js';
 
 export class MessagesView {
   readonly element: HTMLElement;
@@ -16,22 +20,39 @@ export class MessagesView {
   private readonly scroll = h('div', { class: 'messages', role: 'log', 'aria-label': 'Group messages', tabindex: 0, scroll: () => this.loadNearTop() }, this.list);
   private readonly text = h('textarea', { id: 'say', rows: 1, 'aria-label': 'Message', placeholder: 'Message', keydown: submitOnEnter });
   private readonly problem = h('p', { class: 'problem', role: 'alert' });
-  private readonly form = h('form', { class: 'composer', submit: (e: Event) => this.say(e) },
-    this.problem, h('div', { class: 'composer-row' }, this.text, h('button', { class: 'primary' }, 'Send')));
+  private readonly form = h('form', { class: 'composer', submit: (e: Event) => this.say(e) }, this.problem);
+  private readonly end = new EndKeeper(this.scroll);
+  private readonly namesakes: () => Set<Key>;
+  /** Fetches photos when they come into sight. */
+  private readonly sight = new IntersectionObserver((changes) => {
+    const seen = new Set(changes.filter((c) => c.isIntersecting).map((c) => c.target));
+    for (const { element, line: { file } } of [...this.rows.values()].toReversed()) if (file?.ref && seen.has(element)) this.chat.files.fetch(file, false);
+  }, { root: this.scroll, rootMargin: '200px' });
 
-  constructor(private readonly chat: GroupChat) {
+  constructor(app: App, private readonly chat: GroupChat) {
+    this.namesakes = namesakes(app, chat);
     this.element = h('div', { class: 'pane' }, this.scroll, this.form);
+    const picker = filePicker(this.element, (file) => this.attempt(() => {
+      chat.outgoing.addFile(app.key, file);
+      this.end.toEnd();
+    }));
+    this.form.append(h('div', { class: 'composer-row' }, ...picker, this.text, h('button', { class: 'primary' }, 'Send')));
+  }
+
+  close(): void {
+    for (const row of this.rows.values()) this.drop(row);
   }
 
   shown(): void {
-    this.toEnd();
+    this.end.toEnd();
     this.loadNearTop();
     if (matchMedia('(hover: hover)').matches) this.text.focus();
   }
 
   draw(): void {
     const { lines, unsent, removed } = this.chat.record;
-    const { scrollHeight, scrollTop, clientHeight } = this.scroll;
+    const alike = this.namesakes();
+    this.end.keep();
     this.form.hidden = removed === true && this.text.value === '';
     const rows = new Map<string, Row>();
     const all = [...lines, ...unsent];
@@ -43,11 +64,12 @@ export class MessagesView {
     if (this.status.textContent !== status) this.status.textContent = status;
     this.retry.hidden = this.chat.pageProblem === '' || !this.chat.isCurrent;
     for (const [i, line] of all.entries()) {
-      const row = this.rows.get(line.id) ?? new Row(this.chat, line);
-      row.draw(line, i < lines.length);
+      const row = this.rows.get(line.id) ?? new Row(this.chat, line, (action) => this.attempt(action));
+      if (line.file !== undefined) this.sight.observe(row.element);
+      row.draw(line, i < lines.length, alike.has(line.from));
       rows.set(line.id, row);
     }
-    for (const [id, row] of this.rows) if (!rows.has(id)) row.element.remove();
+    for (const [id, row] of this.rows) if (!rows.has(id)) this.drop(row);
     this.rows = rows;
     let next = this.head.nextElementSibling;
     for (const { element } of rows.values()) {
@@ -55,7 +77,7 @@ export class MessagesView {
       else this.list.insertBefore(element, next);
     }
     const moved = (anchor?.getBoundingClientRect().top ?? 0) - top;
-    if (scrollHeight - scrollTop - clientHeight < 60) this.toEnd();
+    if (this.end.atEnd) this.end.toEnd();
     else if (Math.abs(moved) >= 1) this.scroll.scrollTop += moved;
     this.loadNearTop();
   }
@@ -78,48 +100,89 @@ export class MessagesView {
     e.preventDefault();
     const text = this.text.value.trim();
     if (text === '') return;
-    try {
+    void this.attempt(() => {
       this.chat.say(text);
-      this.problem.textContent = this.text.value = '';
-      this.toEnd();
+      this.text.value = '';
+      this.end.toEnd();
+    });
+  }
+
+  private async attempt(action: () => unknown): Promise<void> {
+    this.problem.textContent = '';
+    try {
+      await action();
     } catch (err) {
-      this.problem.textContent = messageOf(err);
+      this.problem.textContent = explain(err);
     }
   }
 
-  private toEnd(): void {
-    this.scroll.scrollTop = this.scroll.scrollHeight;
+  private drop(row: Row): void {
+    this.sight.unobserve(row.element);
+    row.element.remove();
+    void row.file?.show(undefined);
   }
 }
 
-/** A message or a gap. */
+/** A message, a file or a gap. */
 class Row {
   readonly element: HTMLElement;
+  readonly file: FileView | undefined;
   private readonly who = h('p');
-  private readonly meta = h('p', { class: 'meta small' });
+  private readonly state = h('span');
+  private readonly deleter = button('Delete', () => this.attempt(() => this.delete()), { class: 'plain delete' });
   private readonly actions = h('span', { class: 'actions' });
+  private readonly mine: boolean;
   private name: string | undefined;
-  private state: string | undefined;
+  private labels = '';
+  private sent: string | undefined; // the time, which is slow to format
 
-  constructor(private readonly chat: GroupChat, { from, text }: Line) {
-    this.element = from === ''
+  constructor(private readonly chat: GroupChat, public line: Line, private readonly attempt: (action: () => unknown) => unknown) {
+    this.mine = line.from === chat.groups.options.self;
+    this.file = line.file && new FileView(line.file.name);
+    this.element = line.from === ''
       ? h('li', { class: 'note small muted' }, 'Some messages may be missing here: they have expired, or the relay has lost them.')
-      : h('li', { class: from === chat.groups.options.self ? 'mine' : 'theirs' }, this.who, h('p', { class: 'said' }, text), this.actions, this.meta);
+      : h('li', { class: this.mine ? 'mine' : 'theirs' },
+        this.who, this.file?.element ?? said(line.text), this.actions, h('p', { class: 'meta small' }, this.state, ' ', this.deleter));
   }
 
-  draw(line: Line, isStored: boolean): void {
+  draw(line: Line, isStored: boolean, hasNamesake: boolean): void {
     const { chat } = this;
+    this.line = line;
     const name = chat.record.names[line.from] ?? '';
-    if (name !== this.name) this.who.replaceChildren(author(line.from, (this.name = name), line.from === chat.groups.options.self));
+    if (`${hasNamesake}${name}` !== this.name) this.who.replaceChildren(author(line.from, name, this.mine, hasNamesake || name === ''));
+    this.name = `${hasNamesake}${name}`;
     const error = isStored ? undefined : chat.record.removed ? 'you are no longer a member' : line.error;
-    const state = isStored ? '' : error === undefined ? 'waiting for the relay…' : `not sent: ${error}`;
-    if (state === this.state) return;
-    this.state = state;
+    const actions: Record<string, () => void> = {};
+    if (error !== undefined && !chat.record.removed) {
+      Object.assign(actions, { 'Send again': () => chat.outgoing.retry(line), Discard: () => chat.outgoing.discard(line) });
+    }
+    const state = isStored ? (this.sent ??= time(line.at)) : error === undefined ? 'waiting for the relay…' : `not sent: ${error}`;
+    const text = line.file === undefined ? state : this.drawFile(state, actions);
+    if (this.state.textContent !== text) this.state.textContent = text;
+    this.state.classList.toggle('bad', error !== undefined);
     this.element.classList.toggle('unsent', !isStored);
-    this.meta.classList.toggle('bad', error !== undefined);
-    this.meta.textContent = state || time(line.at);
-    this.actions.replaceChildren(...(error === undefined || chat.record.removed ? [] : [
-      button('Send again', () => chat.send(line), { class: 'quiet' }), button('Discard', () => chat.discard(line.id), { class: 'quiet' }),
-    ]));
+    this.deleter.hidden = !isStored || !chat.canDelete(line);
+    if (Object.keys(actions).join() === this.labels) return;
+    this.labels = Object.keys(actions).join();
+    this.actions.replaceChildren(...Object.entries(actions).map(([label, click]) => button(label, click, { class: 'quiet' })));
+  }
+
+  /** Adds what can be done with the file, and returns what is to be said about it. */
+  private drawFile(state: string, actions: Record<string, () => void>): string {
+    const { chat, line } = this;
+    const file = line.file!;
+    const { blob, done, problem, lost } = chat.files.state(file.ref || line.id);
+    void this.file!.show(blob);
+    this.file!.progress(done && done / file.size);
+    if (file.ref === '' && actions.Discard === undefined) actions.Cancel = () => chat.outgoing.discard(line);
+    if (file.ref !== '' && blob === undefined && done === undefined && !lost) actions.Download = () => chat.files.fetch(file, true);
+    if (done && file.ref === '') return `${size(done)} of ${size(file.size)} uploaded`;
+    return [size(file.size), problem, state].filter(Boolean).join(' · ');
+  }
+
+  private async delete(): Promise<void> {
+    const { chat, line } = this;
+    const count = chat.record.lines.filter((other) => other.entry === line.entry).length;
+    if (confirm(count > 1 ? `Delete the ${count} messages that were posted together, for everybody?` : 'Delete this message for everybody?')) await chat.delete(line);
   }
 }

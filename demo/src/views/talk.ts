@@ -4,54 +4,49 @@ import { fingerprint, type Key } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
 import type { Entry } from '../book.js';
 import { announce, button, coalesced, copyButton, h, submitOnEnter } from '../dom.js';
-import { icon } from '../icons.js';
 import { cutName, messageOf, shortKey, size, time } from '../text.js';
 import { avatar, nameOf } from './contact.js';
+import { EndKeeper, filePicker, FileView, said } from './parts.js';
 
 const words: Record<Entry['progress'], string> = {
-  sending: 'preparing…', queued: 'waiting for the relay…', written: 'sent', stored: '✓ stored by the relay', handed: '✓ delivered',
-  read: '✓✓ received', received: '', offered: 'offered to you', running: 'in progress', done: 'complete', failed: 'failed',
+  sending: 'waiting to be sent…', queued: 'waiting for the relay…', written: 'sent', stored: '✓ stored by the relay', handed: '✓ delivered',
+  read: '✓✓ received', received: '', offered: 'offered to you', running: 'in progress', done: '', failed: 'failed',
 };
 
 export class TalkView {
   readonly element: HTMLElement;
-  private readonly rows = new Map<string, Row>();
-  private readonly list = h('ol');
+  private readonly rows = new Map<Entry, Row>();
+  private readonly start = h('li', { class: 'note small muted' });
+  private readonly list = h('ol', {}, this.start);
   private readonly scroll = h('div', { class: 'messages', role: 'log', 'aria-label': 'Messages', tabindex: 0 }, this.list);
+  private readonly end = new EndKeeper(this.scroll);
   private readonly head = h('div', { class: 'talk-head' });
-  private readonly text: HTMLTextAreaElement;
-  private readonly asJSON: HTMLInputElement;
+  private readonly details = h('div', { class: 'banner stack small', id: 'details', hidden: true });
+  private readonly opener = button('Details', () => this.toggleDetails(), { class: 'quiet', 'aria-expanded': 'false', 'aria-controls': 'details' });
+  private readonly actions = h('p', { class: 'actions' });
+  private readonly text = h('textarea', { id: 'say', rows: 1, 'aria-label': 'Message', placeholder: 'Message', keydown: submitOnEnter });
+  private readonly asJSON = h('input', { type: 'checkbox', id: 'as-json' });
   private readonly signed = h('input', { type: 'checkbox', id: 'signed' });
-  private readonly switches: HTMLElement;
   private readonly unsealed = h('p', { class: 'small bad', hidden: true }, '“Signed only” is on: what you send is not encrypted.');
   private readonly problem = h('p', { class: 'problem', role: 'alert' });
   private readonly unwatch: () => void;
 
   constructor(private readonly app: App, readonly who: Key) {
-    this.text = h('textarea', { id: 'say', rows: 1, 'aria-label': 'Message', placeholder: 'Message', keydown: submitOnEnter });
-    this.asJSON = h('input', { type: 'checkbox', id: 'as-json' });
-    const picker = h('input', { type: 'file', id: 'pick', class: 'unseen', multiple: true, change: () => {
-      this.sendFiles(picker.files);
-      picker.value = '';
-    } });
-    const form = h('form', { class: 'composer', submit: (e: Event) => this.say(e) },
-      this.problem, this.unsealed,
-      h('div', { class: 'composer-row' },
-        picker, h('label', { for: 'pick', class: 'button quiet', title: 'Send files' }, icon('clip'), h('span', { class: 'unseen' }, 'Send files')),
-        this.text,
-        h('button', { class: 'primary' }, 'Send')),
-      h('p', { class: 'small muted right wide-only' }, 'Drop files here to send them'),
+    const fingerprintWords = h('strong', { class: 'words' }, '…');
+    void fingerprint(who).then((w) => (fingerprintWords.textContent = w));
+    this.details.append(
+      this.actions,
+      h('p', {}, 'Fingerprint, to compare with theirs under “Me”: ', fingerprintWords),
+      h('p', { class: 'copy-row' }, h('span', { class: 'mono' }, who), copyButton('key', () => who)),
+      h('details', { change: () => (this.unsealed.hidden = !this.signed.checked) },
+        h('summary', {}, 'Developer options'),
+        h('p', { class: 'composer-row' },
+          this.asJSON, h('label', { for: 'as-json' }, 'as JSON'),
+          this.signed, h('label', { for: 'signed', title: 'For MERK-BREP users. Relays can read such messages.' }, 'signed only (not encrypted)'))),
     );
-    this.switches = h('details', { change: () => (this.unsealed.hidden = !this.signed.checked) },
-      h('summary', {}, 'Developer options'),
-      h('p', { class: 'composer-row' },
-        this.asJSON, h('label', { for: 'as-json' }, 'as JSON'),
-        this.signed, h('label', { for: 'signed', title: 'For MERK-BREP users. Relays can read such messages.' }, 'signed only (not encrypted)')),
-    );
-    this.element = h('section', {
-      class: 'talk card', 'aria-label': 'Conversation',
-      dragover: (e: DragEvent) => this.drag(e, true), dragleave: (e: DragEvent) => this.drag(e, false), drop: (e: DragEvent) => this.drop(e),
-    }, this.head, this.scroll, form);
+    this.element = h('section', { class: 'talk card', 'aria-label': 'Conversation' }, this.head, this.details, this.scroll);
+    this.element.append(h('form', { class: 'composer', submit: (e: Event) => this.say(e) }, this.problem, this.unsealed,
+      h('div', { class: 'composer-row' }, ...filePicker(this.element, (file) => this.sendFile(file)), this.text, h('button', { class: 'primary' }, 'Send'))));
     const redraw = coalesced(() => this.draw());
     this.unwatch = app.watch({ talk: (key) => key === who && redraw() });
     this.draw();
@@ -59,8 +54,8 @@ export class TalkView {
 
   /** The talk is to be seen. */
   shown(): void {
-    void this.app.book.seen(this.who);
-    this.toEnd();
+    if (document.visibilityState === 'visible') void this.app.book.seen(this.who);
+    this.end.toEnd();
     if (matchMedia('(hover: hover)').matches) this.text.focus();
   }
 
@@ -72,29 +67,20 @@ export class TalkView {
   private draw(): void {
     const { book } = this.app;
     this.drawHead();
-    const entries = book.talk(this.who);
-    const { scrollHeight, scrollTop, clientHeight } = this.scroll;
-    const atEnd = scrollHeight - scrollTop - clientHeight < 60;
-    const kept = new Set<Row>();
-    // An entry that we send gets another id once the relay is to know it; its place stays.
+    const dropped = book.get(this.who)?.dropped;
+    const start = dropped ? `To save space, this browser has deleted the oldest messages or files: ${dropped} so far.` : '';
+    if (this.start.textContent !== start) this.start.textContent = start;
+    const entries = new Set(book.talk(this.who));
+    for (const [e, row] of this.rows) if (!entries.has(e) && this.rows.delete(e)) row.close();
+    let previous: Element = this.start;
     for (const e of entries) {
-      let row = this.rows.get(e.id) ?? [...this.rows.values()].find((r) => r.entry === e);
-      if (row === undefined) {
-        row = new Row(this.app, e);
-        this.list.append(row.element);
-      }
-      this.rows.set(e.id, row);
-      row.draw(e);
-      kept.add(row);
+      const row = this.rows.get(e) ?? new Row(this.app, this.who, e);
+      this.rows.set(e, row);
+      row.draw();
+      if (previous.nextElementSibling !== row.element) previous.after(row.element);
+      previous = row.element;
     }
-    for (const [id, row] of this.rows) {
-      if (kept.has(row) && row.entry.id === id) continue;
-      this.rows.delete(id);
-      if (kept.has(row)) continue;
-      row.close();
-      row.element.remove();
-    }
-    if (atEnd) this.toEnd();
+    this.end.keep();
     if (this.element.isConnected && document.visibilityState === 'visible') void book.seen(this.who);
   }
 
@@ -103,27 +89,24 @@ export class TalkView {
     const state = `${c.name}/${c.known}`;
     if (this.head.dataset.state === state) return;
     this.head.dataset.state = state;
-    const check = h('details', {},
-      h('summary', {}, 'Verify key'),
-      h('p', {}, 'Fingerprint: ', h('strong', { class: 'words' }, '…')),
-      h('p', { class: 'mono' }, this.who, ' ', copyButton('key', () => this.who)),
-    );
-    void fingerprint(this.who).then((w) => (check.querySelector('.words')!.textContent = w));
     this.head.replaceChildren(
       h('a', { href: '#/chats', class: 'button quiet back', 'aria-label': 'Back to the list' }, '‹'),
-      avatar(c), h('h2', { class: 'grow clip' }, nameOf(c)),
-      c.known
-        ? button('Remove', () => this.remove(), { class: 'quiet' })
-        : h('span', {}, button('Add', () => this.app.book.add(this.who, ''), { class: 'primary' }), ' ', button('Block', () => this.block(), { class: 'quiet' })),
-      h('div', { class: 'grow-row small' }, check, this.switches, c.known && button('Rename', () => this.rename(), { class: 'plain' })),
+      avatar(c), h('h2', { class: 'grow clip' }, nameOf(c)), this.opener,
+      c.known ? '' : h('span', {}, button('Add', () => this.app.book.add(this.who, ''), { class: 'primary' }), ' ', button('Block', () => this.block(), { class: 'quiet' })),
     );
+    this.actions.replaceChildren(...(c.known ? [button('Rename', () => this.rename(), { class: 'quiet' }), button('Remove', () => this.remove(), { class: 'quiet' })] : []));
+  }
+
+  private toggleDetails(): void {
+    this.details.hidden = !this.details.hidden;
+    this.opener.ariaExpanded = String(!this.details.hidden);
   }
 
   private async rename(): Promise<void> {
     const name = cutName(prompt('What do you want to call this contact?', this.app.book.get(this.who)?.name) ?? '');
     if (name === '') return;
     await this.app.book.add(this.who, name).catch((err: unknown) => (this.problem.textContent = messageOf(err)));
-    this.head.querySelector<HTMLElement>('.plain')?.focus(); // the head was drawn again
+    this.actions.querySelector('button')?.focus(); // it was drawn again
   }
 
   private async remove(): Promise<void> {
@@ -154,35 +137,17 @@ export class TalkView {
     try {
       await this.app.chat.say(this.who, this.asJSON.checked ? 'json' : 'text', text, this.signed.checked);
       this.problem.textContent = '';
-      this.toEnd();
+      this.end.toEnd();
     } catch (err) {
       this.text.value ||= text;
       this.problem.textContent = err instanceof SyntaxError ? `Invalid JSON: ${err.message}` : messageOf(err);
     }
   }
 
-  private drag(e: DragEvent, over: boolean): void {
-    if (!e.dataTransfer?.types.includes('Files')) return;
-    e.preventDefault();
-    this.element.classList.toggle('drop', over);
-  }
-
-  private drop(e: DragEvent): void {
-    this.drag(e, false);
-    this.sendFiles(e.dataTransfer?.files);
-  }
-
-  private sendFiles(files: FileList | null | undefined): void {
-    for (const f of files ?? []) {
-      const sent = this.signed.checked ? this.app.chat.sendSignedFile(this.who, f) : this.app.chat.sendFile(this.who, f);
-      sent.catch((err: unknown) => (this.problem.textContent = messageOf(err)));
-      announce(`Offered ${f.name}`);
-    }
-    this.toEnd();
-  }
-
-  private toEnd(): void {
-    this.scroll.scrollTop = this.scroll.scrollHeight;
+  private sendFile(file: File): void {
+    this.app.chat.sendFile(this.who, file, this.signed.checked).catch((err: unknown) => (this.problem.textContent = messageOf(err)));
+    announce(`Offered ${file.name}`);
+    this.end.toEnd();
   }
 }
 
@@ -190,62 +155,46 @@ export class TalkView {
 class Row {
   readonly element: HTMLElement;
   private readonly state = h('span', { class: 'state' });
-  private readonly bar = h('progress', { max: 1, value: 0 });
   private readonly actions = h('span', { class: 'actions' });
+  private readonly file: FileView | undefined;
   private drawn = '';
-  private url: string | undefined; // of the file
 
-  constructor(private readonly app: App, public entry: Entry) {
+  constructor(private readonly app: App, private readonly who: Key, private readonly entry: Entry) {
     const { kind, text } = entry;
-    const body = kind === 'json' ? h('pre', { tabindex: 0 }, text) : h('p', { class: 'said' }, kind === 'file' && icon('file'), text);
+    this.file = kind === 'file' ? new FileView(text) : undefined;
     this.element = h('li', { class: entry.mine ? 'mine' : 'theirs' },
       h('span', { class: 'unseen' }, entry.mine ? 'You: ' : 'Received: '),
-      body, kind === 'file' && this.bar, this.actions,
+      this.file?.element ?? (kind === 'json' ? h('pre', { tabindex: 0 }, text) : said(text)), this.actions,
       h('p', { class: 'meta small' }, h('time', { datetime: new Date(entry.at).toISOString() }, time(entry.at)), ' ', this.state),
     );
   }
 
-  draw(e: Entry): void {
-    this.entry = e;
-    const { progress } = e;
-    const amount = e.kind !== 'file' ? '' : progress === 'running' ? `${size(e.done ?? 0)} of ${size(e.size!)}` : size(e.size!);
-    this.state.textContent = [amount, words[progress], e.note].filter(Boolean).join(' · ');
-    this.state.classList.toggle('bad', progress === 'failed');
-    if (e.kind !== 'file') return;
-    this.bar.value = e.size! > 0 ? (e.done ?? 0) / e.size! : 1;
-    this.bar.hidden = progress !== 'running';
-    this.bar.setAttribute('aria-label', `${e.text} transferred`);
+  draw(): void {
+    const { progress, note, done = 0, size: total = 0, id, mine } = this.entry;
+    void this.file?.show(mine || progress === 'done' ? this.app.book.files.get(id) : undefined);
+    this.file?.progress(progress === 'running' ? done / total : undefined);
+    const amount = this.file && (progress === 'running' ? `${size(done)} of ${size(total)}` : size(total));
+    const state = [amount, words[progress], note].filter(Boolean).join(' · ');
+    if (this.state.textContent !== state) this.state.textContent = state;
     if (progress === this.drawn) return;
     this.drawn = progress;
-    this.actions.replaceChildren(...this.actionsOf(e));
+    this.state.classList.toggle('bad', progress === 'failed');
+    this.actions.replaceChildren(...this.actionsOf(this.entry));
   }
 
-  /** Lets go of the file. */
   close(): void {
-    if (this.url !== undefined) URL.revokeObjectURL(this.url);
-    this.url = undefined;
+    this.element.remove();
+    void this.file?.show(undefined);
   }
 
   private actionsOf(e: Entry): HTMLElement[] {
-    const answer = (label: string, accept: boolean, how: string) =>
-      button(label, () => this.app.chat.answer(e.id, accept), { class: how, 'aria-label': `${label} ${e.text}` });
-    if (e.progress === 'offered') return [answer('Accept', true, 'primary'), answer('Refuse', false, 'quiet')];
-    if (e.mine && this.app.chat.isSending(e.id) && (e.progress === 'running' || e.progress === 'stored')) return [answer('Cancel', false, 'quiet')];
-    if (e.mine || e.progress !== 'done') return [];
-    const blob = this.app.book.files.get(e.id);
-    if (blob === undefined) return [h('span', { class: 'small muted' }, 'This file is not stored in this browser; ask the sender to send it again.')];
-    const type = imageType(e.text);
-    this.close();
-    const url = (this.url = URL.createObjectURL(type === undefined ? blob : new Blob([blob], { type })));
-    return [
-      ...(type === undefined ? [] : [h('img', { src: url, alt: e.text, class: 'preview' })]),
-      h('a', { href: url, download: e.text, class: 'button primary' }, 'Save', h('span', { class: 'unseen' }, ` ${e.text}`)),
-    ];
+    const { chat, book } = this.app;
+    const action = (label: string, click: () => unknown, how = 'quiet') =>
+      button(label, click, { class: how, 'aria-label': this.file && `${label} ${e.text}` });
+    if (e.progress === 'offered') return [action('Accept', () => chat.answer(e.id, true), 'primary'), action('Refuse', () => chat.answer(e.id, false))];
+    if (chat.canCancel(e)) return [action('Cancel', () => chat.cancel(this.who, e))];
+    if (chat.canRetry(e)) return [action('Send again', () => chat.retry(this.who, e))];
+    if (e.progress !== 'done' || book.files.has(e.id)) return [];
+    return [h('span', { class: 'small muted' }, 'This file is not stored in this browser; ask the sender to send it again.')];
   }
-}
-
-/** Returns the type of images that are shown: of formats without scripts. */
-function imageType(name: string): string | undefined {
-  const end = /\.(png|jpe?g|gif|webp)$/i.exec(name)?.[1]!.toLowerCase();
-  return end && `image/${end === 'jpg' ? 'jpeg' : end}`;
 }

@@ -1,0 +1,135 @@
+// The files of one group. The relay stores them; the browser keeps photos, and whatever is not uploaded yet.
+
+import { eraseFile, openFile, parseRef, putFile } from '../../sdk/js/src/files/index.js';
+import type { Client, Storage } from '../../sdk/js/src/index.js';
+import { isStoredFile, mostFileBytes } from './book.js';
+import { seemsPhoto } from './photos.js';
+import { messageOf, plainName, size } from './text.js';
+
+export interface Attachment {
+  /** Empty until the file is uploaded. */
+  ref: string;
+  name: string;
+  size: number;
+  type: string;
+}
+
+/** What is known about a file during this visit. */
+export interface FileState {
+  blob?: Blob | undefined;
+  /** The bytes that have been transferred, while it is waiting for a transfer or in one. */
+  done?: number | undefined;
+  problem?: string | undefined;
+  /** Trying again will not help. */
+  lost?: boolean;
+  stop: AbortController;
+}
+
+export class GroupFiles {
+  /** By reference, or by the id of the line until it has one. The stored records are named alike. */
+  private readonly states = new Map<string, FileState>();
+  private automatic = Promise.resolve(); // these downloads run one at a time
+
+  constructor(
+    private readonly storage: Storage, private readonly prefix: string, private readonly client: () => Client, private readonly onChange: () => void,
+  ) {}
+
+  /** Reads the stored files that are wanted, and deletes the others. */
+  async load(wanted: Set<string>): Promise<void> {
+    for (const [name, value] of await this.storage.list(this.prefix)) {
+      if (isStoredFile(value)) this.state(name.slice(this.prefix.length)).blob = value.blob;
+    }
+    await this.keepOnly(wanted);
+  }
+
+  state(id: string): FileState {
+    if (!this.states.has(id)) this.states.set(id, { stop: new AbortController() });
+    return this.states.get(id)!;
+  }
+
+  /** Ends the transfers of all other files, and deletes them from the browser. */
+  async keepOnly(wanted: Set<string>): Promise<void> {
+    await Promise.all([...this.states].filter(([id]) => !wanted.has(id)).map(([id, state]) => {
+      state.stop.abort();
+      this.states.delete(id);
+      return this.storage.delete(this.prefix + id).catch(() => undefined); // the next visit tries again
+    }));
+  }
+
+  /** Holds a file. If the browser cannot store it, it lasts for this visit. */
+  async keep(id: string, blob: Blob): Promise<void> {
+    this.state(id).blob = blob;
+    await this.storage.set(this.prefix + id, { version: 1, blob }).catch(() => undefined);
+  }
+
+  /** Uploads the file of a line, and returns its reference with the token that erases it. */
+  async upload(id: string, file: Attachment): Promise<string> {
+    const state = this.state(id);
+    const { blob, stop: { signal } } = state;
+    if (blob === undefined) throw new Error('the browser has not kept this file; discard it, and pick it again');
+    try {
+      const ref = await putFile(this.client(), blob, { name: file.name, type: file.type, signal, onProgress: this.reporter(state) });
+      file.ref = String(ref);
+      if (seemsPhoto(file)) void this.keep(file.ref, blob);
+      return ref.toStringWithToken();
+    } finally {
+      state.done = undefined;
+    }
+  }
+
+  /** Erases an upload, and returns false if that should be tried again later. */
+  erase(refWithToken: string): Promise<boolean> {
+    return eraseFile(this.client(), refWithToken).then(() => true, (err: unknown) => isLost(err));
+  }
+
+  /** Downloads a file. Without the user's request, that happens only for photos, and only once. */
+  fetch(file: Attachment, requested: boolean): void {
+    const state = this.state(file.ref);
+    if (state.blob !== undefined || state.done !== undefined) return;
+    if (!requested && (!seemsPhoto(file) || state.problem !== undefined)) return;
+    [state.done, state.problem] = [0, undefined];
+    if (requested) void this.download(file, state);
+    else this.automatic = this.automatic.then(() => this.download(file, state));
+    this.onChange();
+  }
+
+  private async download(file: Attachment, state: FileState): Promise<void> {
+    try {
+      if (file.size > mostFileBytes) throw new Error(`this page takes files of up to ${size(mostFileBytes)}`);
+      const stored = await openFile(this.client(), file.ref, { signal: state.stop.signal, onProgress: this.reporter(state) });
+      state.blob = await stored.blob();
+      if (seemsPhoto(file) && !state.stop.signal.aborted) await this.keep(file.ref, state.blob);
+    } catch (err) {
+      state.lost = isLost(err) || file.size > mostFileBytes;
+      state.problem = isLost(err) ? 'this file has expired or was erased; ask its sender to send it again' : messageOf(err);
+    }
+    state.done = undefined;
+    this.onChange();
+  }
+
+  /** Returns a function that notes progress, and shows it in steps of 2%. */
+  private reporter(state: FileState): (done: number, total?: number) => void {
+    state.done = 0;
+    return (done, total = 0) => {
+      if (done - (state.done ?? 0) < total / 50) return;
+      state.done = done;
+      this.onChange();
+    };
+  }
+}
+
+/** Reads the `file` of an item. The size is that of the reference, which a download cannot exceed. */
+export function readAttachment(value: unknown): Attachment | undefined {
+  const { ref, name, type } = (value ?? {}) as Record<string, unknown>;
+  if (typeof ref !== 'string' || typeof name !== 'string') return undefined;
+  try {
+    const parsed = parseRef(ref);
+    return { ref: String(parsed), name: plainName(name).slice(0, 255) || 'file', size: parsed.size, type: typeof type === 'string' ? type.slice(0, 255) : '' };
+  } catch {
+    return undefined; // the item's text stands in for it
+  }
+}
+
+function isLost(err: unknown): boolean {
+  return (err as { code?: string }).code === 'not-found';
+}

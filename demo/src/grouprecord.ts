@@ -1,0 +1,55 @@
+// What the browser stores of a group.
+
+import type { Key } from '../../sdk/js/src/index.js';
+import type { Attachment } from './groupfiles.js';
+
+export interface Line {
+  /** Names the line in this browser. */
+  id: string;
+  /** The id of its entry in the log, once that is known. */
+  entry?: string | undefined;
+  /** Empty for a line that marks a gap. */
+  from: Key;
+  at: number; // ms since 1970
+  text: string;
+  file?: Attachment | undefined;
+  /** For an unsent line, the reference that erases its file. */
+  upload?: string;
+  /** Why the relay did not store it. */
+  error?: string;
+}
+
+export interface GroupRecord {
+  /** In version 1, lines have no `entry`. */
+  version: 1 | 2;
+  title: string;
+  /** The title is another member's word, which the owner's replaces. */
+  secondhand?: boolean;
+  names: Record<Key, string>;
+  lines: Line[];
+  /** The user's messages that have not come back from the log. */
+  unsent: Line[];
+  cursor: string;
+  unread: number;
+  last: number; // the latest activity, ms since 1970
+  /** The log may have messages before the first line. */
+  shortened?: boolean;
+  removed?: boolean;
+  /** The user has looked at the group. Until then, a stranger's group is not told the user's name. */
+  opened?: boolean;
+  /** The note has edits that the relay may lack. */
+  noteUnsent?: boolean;
+  /** The references that erase the user's files, by the ids of their entries. */
+  uploads?: Record<string, string>;
+  /** Those whose messages are gone, until the relay has erased the files. */
+  toErase?: string[];
+}
+
+export function newRecord(title: string): GroupRecord {
+  return { version: 2, title, names: {}, lines: [], unsent: [], cursor: '', unread: 0, last: Date.now() };
+}
+
+export function isGroupRecord(value: unknown): value is GroupRecord {
+  const r = value as Partial<GroupRecord> | null;
+  return (r?.version === 1 || r?.version === 2) && Array.isArray(r.lines) && Array.isArray(r.unsent);
+}

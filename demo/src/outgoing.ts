@@ -1,0 +1,123 @@
+// The user's messages and files on their way to a group, and the erasing of those files.
+
+import { parseRef } from '../../sdk/js/src/files/index.js';
+import type { Log } from '../../sdk/js/src/history/index.js';
+import type { Key } from '../../sdk/js/src/index.js';
+import { mostFileBytes } from './book.js';
+import type { GroupFiles } from './groupfiles.js';
+import type { GroupRecord, Line } from './grouprecord.js';
+import { mostPhotoBytes } from './photos.js';
+import { serial } from './serial.js';
+import { plainName, size } from './text.js';
+
+const mostUnsent = 100;
+
+export interface OutgoingHost {
+  /** Returns the log once the reader has caught up. */
+  log(): Log | undefined;
+  encode(line: Line): string;
+  explain(err: unknown): string;
+  changed(): void;
+}
+
+export class Outgoing {
+  private readonly sending = new Set<Line>();
+
+  private readonly erase = serial(async () => {
+    const { record } = this;
+    for (const ref of record.toErase ?? []) {
+      if (await this.files.erase(ref)) record.toErase = record.toErase!.filter((other) => other !== ref);
+      this.host.changed();
+    }
+  });
+
+  constructor(private readonly record: GroupRecord, private readonly files: GroupFiles, private readonly host: OutgoingHost) {}
+
+  add(from: Key, text: string, file?: File): void {
+    const { record } = this;
+    if (record.unsent.length >= mostUnsent) throw new Error('Too many messages are not sent yet. Wait for the relay, or discard those that failed.');
+    record.last = Date.now();
+    const line: Line = { id: crypto.randomUUID(), from, at: record.last, text };
+    if (file !== undefined) {
+      line.file = { ref: '', name: plainName(file.name), size: file.size, type: file.type };
+      void this.files.keep(line.id, file);
+    }
+    record.unsent.push(line);
+    this.flush();
+  }
+
+  addFile(from: Key, file: File): void {
+    if (file.size > mostFileBytes) throw new Error(`A file in a group can have ${size(mostFileBytes)}, and ${file.name} has ${size(file.size)}.`);
+    this.add(from, `[File: ${plainName(file.name)}]`, file);
+  }
+
+  /** Sends what waits, in order, if the reader has caught up. Only the upload of a large file lets later lines pass. */
+  flush(): void {
+    this.host.changed();
+    if (this.host.log() === undefined) return;
+    this.erase();
+    for (const line of this.record.unsent.filter((l) => l.error === undefined)) {
+      if (!this.sending.has(line)) void this.send(line);
+      if (line.file?.ref === '' && line.file.size <= mostPhotoBytes) return;
+    }
+  }
+
+  retry(line: Line): void {
+    delete line.error;
+    this.flush();
+  }
+
+  discard(line: Line): void {
+    this.remove(line);
+    this.giveUp(line.upload);
+  }
+
+  /** Takes the news that an unsent line is in the log. */
+  arrived(line: Line, entry: string): void {
+    this.remove(line);
+    if (line.upload === undefined) return;
+    const unexpired = Object.entries(this.record.uploads ?? {}).filter(([, ref]) => parseRef(ref).expires > Date.now());
+    this.record.uploads = { ...Object.fromEntries(unexpired), [entry]: line.upload };
+  }
+
+  /** Takes the news that somebody has deleted an entry. */
+  deleted(entry: string): void {
+    const { unsent, uploads = {} } = this.record;
+    const line = unsent.find((l) => l.entry === entry);
+    if (line !== undefined) this.discard(line);
+    if (!Object.hasOwn(uploads, entry)) return;
+    const upload = uploads[entry];
+    delete uploads[entry];
+    this.giveUp(upload);
+  }
+
+  private async send(line: Line): Promise<void> {
+    this.sending.add(line);
+    delete line.entry;
+    try {
+      if (line.file?.ref === '') {
+        line.upload = await this.files.upload(line.id, line.file);
+        this.sending.delete(line);
+        return this.record.unsent.includes(line) ? this.flush() : this.giveUp(line.upload);
+      }
+      const { id, stored } = await this.host.log()!.post(this.host.encode(line));
+      line.entry = id;
+      this.host.changed();
+      await stored;
+    } catch (err) {
+      this.sending.delete(line);
+      line.error = this.host.explain(err);
+      this.flush();
+    }
+  }
+
+  private remove(line: Line): void {
+    this.record.unsent = this.record.unsent.filter((other) => other !== line);
+    this.sending.delete(line);
+  }
+
+  private giveUp(upload: string | undefined): void {
+    if (upload !== undefined) this.record.toErase = [...(this.record.toErase ?? []), upload];
+    this.flush();
+  }
+}

@@ -1,0 +1,95 @@
+// What conversations and groups have in common: their scrolling, texts and files.
+
+import { h } from '../dom.js';
+import { icon } from '../icons.js';
+import { typedByContent } from '../photos.js';
+
+/** Keeps a list at its end while pictures load and messages arrive, until the user scrolls up. */
+export class EndKeeper {
+  atEnd = true;
+  private top = 0;
+
+  constructor(private readonly scroll: HTMLElement) {
+    scroll.addEventListener('scroll', () => this.look());
+    const observer = new ResizeObserver(() => this.keep());
+    for (const e of [scroll, scroll.firstElementChild!]) observer.observe(e);
+  }
+
+  toEnd(): void {
+    this.scroll.scrollTop = this.scroll.scrollHeight;
+    [this.atEnd, this.top] = [true, this.scroll.scrollTop];
+  }
+
+  keep(): void {
+    this.look();
+    if (this.atEnd) this.toEnd();
+  }
+
+  /** The distance from the end also grows by itself, so only a move upwards counts as leaving it. */
+  private look(): void {
+    const { scrollHeight, scrollTop, clientHeight } = this.scroll;
+    const distance = scrollHeight - scrollTop - clientHeight;
+    if (scrollTop !== this.top) this.atEnd = scrollTop > this.top ? this.atEnd || distance < 60 : distance < 2;
+    this.top = scrollTop;
+  }
+}
+
+/** A message's text, in which http and https addresses are links. */
+export function said(text: string): HTMLElement {
+  const parts = text.split(/(\bhttps?:\/\/(?:[^\s\p{C}<>"()]*\([^\s\p{C}<>"()]*\))*(?:[^\s\p{C}<>"()]*[^\s\p{C}<>"().,:;!?'’”\]])?)/iu);
+  return h('p', { class: 'said' }, ...parts.map((part, i) =>
+    (i % 2 === 1 && URL.canParse(part) ? h('a', { href: part, target: '_blank', rel: 'noopener noreferrer', dir: 'ltr' }, part) : part)));
+}
+
+/** The name of a file and, once the content is there, a preview and a link that saves it. */
+export class FileView {
+  readonly element: HTMLElement;
+  private readonly name: HTMLElement;
+  private readonly bar: HTMLProgressElement;
+  private blob: Blob | undefined;
+  private url = '';
+
+  constructor(private readonly fileName: string) {
+    this.name = h('p', { class: 'said' }, icon('file'), fileName);
+    this.bar = h('progress', { hidden: true, 'aria-label': `${fileName} transferred` });
+    this.element = h('div', {}, this.name, this.bar);
+  }
+
+  /** Shows the fraction that has been transferred, or no bar without one. */
+  progress(fraction: number | undefined): void {
+    this.bar.hidden = fraction === undefined;
+    this.bar.value = fraction || 0;
+  }
+
+  async show(blob: Blob | undefined): Promise<void> {
+    if (blob === this.blob) return;
+    this.blob = blob;
+    const typed = blob && (await typedByContent(blob).catch(() => undefined)); // the user may have moved it since picking it
+    if (blob !== this.blob) return;
+    URL.revokeObjectURL(this.url);
+    this.element.querySelector('img')?.remove();
+    if (typed === undefined) return this.name.replaceChildren(icon('file'), this.fileName);
+    this.url = URL.createObjectURL(typed);
+    this.name.replaceChildren(h('a', { href: this.url, download: this.fileName, 'aria-label': `Save ${this.fileName}` }, icon('save'), this.fileName));
+    if (!typed.type.startsWith('image/')) return;
+    const image: HTMLElement = h('img', { src: this.url, alt: this.fileName, class: 'preview', error: () => image.remove() });
+    this.element.prepend(image);
+  }
+}
+
+/** Returns the button that picks files. They can also be dropped on `area`. */
+export function filePicker(area: HTMLElement, send: (file: File) => unknown): HTMLElement[] {
+  const picker = h('input', { type: 'file', id: 'pick', class: 'unseen', multiple: true, change: () => {
+    for (const file of picker.files ?? []) send(file);
+    picker.value = '';
+  } });
+  for (const type of ['dragover', 'dragleave', 'drop'] as const) {
+    area.addEventListener(type, (e) => {
+      if (!e.dataTransfer?.types.includes('Files')) return;
+      e.preventDefault();
+      area.classList.toggle('drop', type === 'dragover');
+      if (type === 'drop') for (const file of e.dataTransfer.files) send(file);
+    });
+  }
+  return [picker, h('label', { for: 'pick', class: 'button quiet', title: 'Send files' }, icon('clip'), h('span', { class: 'unseen' }, 'Send files'))];
+}

@@ -1,0 +1,152 @@
+// Backlogs, photos and files, in conversations and in groups.
+
+import assert from 'node:assert/strict';
+import { existsSync, readFileSync } from 'node:fs';
+import { after, before, describe, test } from 'node:test';
+import { auditPage, browser, buildSotto, launch, loadSDK, Person, png, programAt, Relay } from './kit.mjs';
+
+const said = (p) => p.page.locator('.said').allTextContents();
+const row = (p, text) => p.page.locator('.messages li').filter({ hasText: text });
+const pick = (p, name, buffer = png()) => p.page.setInputFiles('#pick', { name, mimeType: 'image/png', buffer });
+const previews = (p, n) => p.page.waitForFunction((want) => [...document.querySelectorAll('.preview')].filter((i) => i.naturalWidth > 0).length === want, n);
+
+/** Returns how far the messages are from their end, after the next two frames. */
+const distanceFromEnd = (p) => p.page.locator('.messages').evaluate(async (e) => {
+  for (let i = 0; i < 2; i++) await new Promise(requestAnimationFrame);
+  return Math.round(e.scrollHeight - e.scrollTop - e.clientHeight);
+});
+
+describe('the messenger', { skip: !existsSync(browser) && `there is no ${browser}` }, () => {
+  let chromium, relay, sdk, alice, bob;
+
+  before(async () => {
+    relay = new Relay(buildSotto());
+    [chromium, sdk] = await Promise.all([launch(), loadSDK(), relay.start()]);
+    [alice, bob] = await Promise.all([Person.come(chromium, relay), Person.come(chromium, relay)]);
+    await Promise.all([alice.add(bob, 'Bob'), bob.add(alice, 'Alice')]);
+  });
+
+  after(async () => {
+    await chromium?.close();
+    await relay?.stop();
+  });
+
+  async function groupOf(owner, ...people) {
+    const group = await owner.createGroup();
+    const log = await sdk.openLog(owner, group, 'chat');
+    await log.append(JSON.stringify({ name: 'Owner', title: 'Team' }));
+    await owner.invite(group, people.map((p) => p.key));
+    for (const p of people) {
+      await p.go('groups');
+      await p.page.locator(`[data-key="${group.name}"]`).click();
+    }
+    return { group, log, path: `groups/${group.name}` };
+  }
+
+  test('a backlog arrives whole, in order and with its times, and a chat with photos stays at its end', async (t) => {
+    const carol = await programAt(t, sdk, relay);
+    await bob.add(carol, 'Carol');
+    await bob.disconnect('chats');
+    const texts = Array.from({ length: 25 }, (_, i) => `<${i}>`);
+    const photos = ['a.png', 'b.png', 'c.png'];
+    const send = (list) => Promise.all(list.map((text) => carol.send(bob.key, text, { until: 'stored' })));
+    await send(texts.slice(0, 20));
+    await Promise.all(photos.map((name) => carol.sendFile(bob.key, new Blob([png()]), { name, until: 'stored' })));
+    await send(texts.slice(20));
+    const sent = Date.now();
+    await bob.page.reload();
+    await bob.page.waitForFunction(() => document.title === '(28) Chats · sotto');
+    await bob.go(`chats/${carol.key}`);
+    await previews(bob, 3);
+    await bob.page.reload();
+    await previews(bob, 3);
+    assert.deepEqual((await said(bob)).map((text) => text.replace(/.\.png/, 'photo')), texts.toSpliced(20, 0, 'photo', 'photo', 'photo'));
+    assert.ok(Date.parse(await row(bob, '<0>').locator('time').getAttribute('datetime')) <= sent, 'it has the time of its arrival');
+    assert.equal(await distanceFromEnd(bob), 0);
+    await carol.send(bob.key, 'see https://example.org/a_(b)?c=1, not javascript:alert(1) or http://.');
+    await bob.sees('see https');
+    assert.equal(await distanceFromEnd(bob), 0);
+    assert.deepEqual(await row(bob, 'see https').getByRole('link').evaluateAll((all) => all.map((a) => [a.href, a.rel])),
+      [['https://example.org/a_(b)?c=1', 'noopener noreferrer']]);
+  });
+
+  test('what was sent offline goes out after a reload, and is confirmed although its sender is away', async () => {
+    await bob.disconnect(`chats/${alice.key}`);
+    await alice.say('are you there?');
+    await alice.sees('are you there?', 'stored by the relay');
+    await alice.disconnect(`chats/${bob.key}`);
+    await pick(alice, 'tunnel.png');
+    await previews(alice, 1);
+    await alice.page.reload();
+    await alice.sees('tunnel.png', 'stored by the relay');
+    await alice.disconnect(`chats/${bob.key}`);
+    await bob.page.reload();
+    await previews(bob, 1);
+    await bob.say('yes');
+    await bob.sees('yes', 'stored by the relay');
+    await alice.page.reload();
+    for (const text of ['are you there?', 'tunnel.png']) await alice.sees(text, '✓✓');
+    await previews(alice, 1);
+  });
+
+  test('a refused file can be sent again, and only raster images are previewed', async () => {
+    await pick(alice, 'scan.dat');
+    await bob.click('Refuse scan.dat');
+    await alice.click('Send again scan.dat');
+    await bob.click('Accept scan.dat');
+    await pick(alice, 'vector.png', Buffer.from('<svg xmlns="http://www.w3.org/2000/svg" width="9" height="9"/>'));
+    await bob.page.getByRole('link', { name: 'Save vector.png' }).waitFor();
+    await previews(bob, 2);
+    assert.deepEqual(await bob.page.locator('.preview').evaluateAll((all) => all.map((i) => i.alt)), ['tunnel.png', 'scan.dat']);
+  });
+
+  test('a group gets photos that were sent offline in order, and stays at its end', async (t) => {
+    const owner = await programAt(t, sdk, relay);
+    const { log, path } = await groupOf(owner, alice, bob);
+    await alice.disconnect(path);
+    await alice.say('before');
+    for (const name of ['a.png', 'b.png', 'c.png']) await pick(alice, name);
+    await alice.say('after');
+    await previews(alice, 3);
+    await alice.page.reload();
+    await bob.sees('after');
+    await previews(bob, 3);
+    assert.deepEqual(await said(bob), ['before', 'a.png', 'b.png', 'c.png', 'after']);
+    await bob.page.reload();
+    await previews(bob, 3);
+    assert.equal(await distanceFromEnd(bob), 0);
+    await auditPage(bob, 'a group with photos');
+
+    const { text, file } = JSON.parse((await log.latest(2)).entries[0].texts[0]);
+    assert.deepEqual([text, file], ['[File: c.png]', { ref: file.ref, name: 'c.png', size: png().length, type: 'image/png' }]);
+    assert.equal(sdk.parseRef(file.ref).token, undefined);
+    assert.equal(await row(bob, 'c.png').getByRole('button', { name: 'Delete' }).count(), 0);
+    await row(alice, 'after').getByRole('button', { name: 'Delete' }).click();
+    await row(bob, 'after').waitFor({ state: 'detached' });
+    await log.delete((await log.latest(9)).entries.find((e) => e.texts[0]?.includes('c.png')).id);
+    await previews(bob, 2);
+    while (await sdk.openFile(owner, file.ref).then((f) => f.blob(), (err) => assert.equal(err.code, 'not-found'))); // until Alice's page has erased it
+  });
+
+  test('a group fetches only photos by itself, explains a lost file, and lets an admin delete', async (t) => {
+    const owner = await programAt(t, sdk, relay);
+    const { group, log } = await groupOf(owner, bob);
+    const post = (name, ref) => log.append(JSON.stringify({ name: 'Owner', text: `[File: ${name}]`, file: { ref, name, size: 1, type: '' } }));
+    const [notes, huge, gone] = await Promise.all([Buffer.from('notes'), Buffer.alloc((10 << 20) + 1), png()].map((b) => sdk.putFile(owner, b)));
+    await sdk.eraseFile(owner, gone);
+    for (const [name, ref] of Object.entries({ 'notes.txt': notes, 'huge.png': huge, 'gone.png': gone, 'bad.png': 'junk' })) await post(name, ref);
+    await bob.sees('gone.png', 'expired or was erased');
+    await bob.sees('[File: bad.png]');
+    assert.equal(await bob.page.getByRole('button', { name: 'Download' }).count(), 2);
+    await row(bob, 'notes.txt').getByRole('button', { name: 'Download' }).click();
+    const [download] = await Promise.all([bob.page.waitForEvent('download'), bob.page.getByRole('link', { name: 'Save notes.txt' }).click()]);
+    assert.equal(readFileSync(await download.path(), 'utf8'), 'notes');
+    await owner.setAdmins(group, [bob.key]);
+    await row(bob, 'huge.png').getByRole('button', { name: 'Delete' }).click();
+    await row(bob, 'huge.png').waitFor({ state: 'detached' });
+  });
+
+  test('no page had a fault', () => {
+    assert.deepEqual([...alice.faults, ...bob.faults], []);
+  });
+});
