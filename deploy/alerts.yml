@@ -97,6 +97,13 @@ groups:
           summary: "{{ $labels.instance }} drops more than 1% of its messages"
           description: Recipients read too slowly or lose their connections. See sotto admin top.
 
+      - alert: SottoPushesFailing
+        expr: increase(sotto_pushes_total{result="failed"}[15m]) > ignoring (result) (10 + increase(sotto_pushes_total{result="sent"}[15m]))
+        labels: { severity: warning }
+        annotations:
+          summary: "Most pushes of {{ $labels.instance }} fail"
+          description: The messages are kept. Check --push-contact and that the relay can make https requests; its log names the hosts.
+
       - alert: SottoWakeupsFailing
         expr: increase(sotto_wakeups_total{result=~"failed|dropped"}[15m]) > 0
         labels: { severity: warning }

@@ -69,10 +69,10 @@ func (h requestHandler) putPush(ctx context.Context, q *request) error {
 	if server.LimitSources && h.port.Source().IsValid() {
 		source = logsource.Of(h.dialect.Identity, h.port.Source())
 	}
-	mayRead, _ := conn.Permissions()
-	logs := slices.DeleteFunc(split(put.Logs), func(id [32]byte) bool { // a push would get around the refusal of a READ
-		return !mayRead || conn.AskToRead(relay.Address{Realm: relay.RealmLog, Name: string(id[:])}) != nil
-	})
+	logs, err := readableLogs(conn, split(put.Logs))
+	if err != nil {
+		return err
+	}
 	switch err := p.Table.Put(ctx, h.key, s, logs, split(put.Muted), source); {
 	case errors.Is(err, push.ErrGone):
 		return &relay.Refusal{Code: relay.CodeExpired, Reason: err.Error()}
@@ -83,6 +83,22 @@ func (h requestHandler) putPush(ctx context.Context, q *request) error {
 		return h.stateRefusal(err)
 	}
 	return h.done(q)
+}
+
+// readableLogs leaves out the logs that the session may not read, since their pushes would get around that.
+func readableLogs(conn loghost.Conn, ids [][32]byte) (readable [][32]byte, _ error) {
+	if mayRead, _ := conn.Permissions(); !mayRead {
+		return nil, nil
+	}
+	for _, id := range ids {
+		switch err := conn.AskToRead(relay.Address{Realm: relay.RealmLog, Name: string(id[:])}); {
+		case err == nil:
+			readable = append(readable, id)
+		case relay.AsRefusal(err).Code != relay.CodeDenied: // the policy has failed
+			return nil, err
+		}
+	}
+	return readable, nil
 }
 
 func split(joined []byte) (ids [][32]byte) {

@@ -11,6 +11,8 @@ tests:
       - { series: 'sotto_messages_dropped_total{instance="a",reason="slow"}', values: 0+300x70 }
       - { series: 'sotto_messages_dropped_total{instance="a",reason="repeat"}', values: 0+9000x70 }
       - { series: 'sotto_wakeups_total{instance="a",result="reported"}', values: 0+10x70 }
+      - { series: 'sotto_pushes_total{instance="a",result="sent"}', values: 0+10x70 }
+      - { series: 'sotto_pushes_total{instance="a",result="failed"}', values: 0+5x70 }
       - { series: 'sotto_file_room_used_bytes{instance="a"}', values: 70x70 }
       - { series: 'sotto_file_room_bytes{instance="a"}', values: 100x70 }
       - { series: 'sotto_file_failures_total{instance="a"}', values: 0x50 3x19 }
@@ -29,6 +31,8 @@ tests:
       - { series: 'sotto_messages_dropped_total{instance="a",reason="evicted"}', values: 0x65 1x5 }
       - { series: 'sotto_limit_hits_total{instance="a",dialect="brep",limit="brep-rate"}', values: 0+60x70 }
       - { series: 'sotto_wakeups_total{instance="a",result="failed"}', values: 0x65 1x5 }
+      - { series: 'sotto_pushes_total{instance="a",result="sent"}', values: 0x70 }
+      - { series: 'sotto_pushes_total{instance="a",result="failed"}', values: 0+5x70 }
       - { series: 'sotto_log_full{instance="a"}', values: 1x70 }
       - { series: 'sotto_log_room_used_bytes{instance="a"}', values: 90x70 }
       - { series: 'sotto_log_room_bytes{instance="a"}', values: 100x70 }
@@ -52,6 +56,7 @@ tests:
           - { labels: '{alertname="SottoLiveMessagesDropped"}', value: 1 }
           - { labels: '{alertname="SottoStoredMessagesLost"}', value: 1 }
           - { labels: '{alertname="SottoLimitHit"}', value: 1 }
+          - { labels: '{alertname="SottoPushesFailing"}', value: 1 }
           - { labels: '{alertname="SottoWakeupsFailing"}', value: 1 }
           - { labels: '{alertname="SottoLogsFull"}', value: 1 }
           - { labels: '{alertname="SottoLogsFilling"}', value: 1 }
