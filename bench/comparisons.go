@@ -23,6 +23,7 @@ var (
 	clientTable  = &table{"clients", "What a client gets", "clients", "NATS"}
 	shareTable   = &table{"share", "Sharing beside other baselines", "", "baseline"}
 	fileTable    = &table{"files", "Stored files", "", "baseline"}
+	pushTable    = &table{"push", "Notifications", "", "baseline"}
 	routingTable = &table{"routing", "What the relay routes", "server", "NATS"}
 	memoryTable  = &table{"memory", "Memory of an idle connection", "", "NATS"}
 	logTable     = &table{"logs", "Logs beside JetStream", "server", "NATS"}
@@ -32,7 +33,7 @@ var (
 	groupTable   = &table{"groups", "What membership costs", "", ""}
 	directTable  = &table{"", "Direct paths", "", "relay"}
 
-	tables = []*table{clientTable, shareTable, fileTable, directTable, routingTable, memoryTable, logTable, logCostTable, pageTable, peakTable, groupTable}
+	tables = []*table{clientTable, shareTable, fileTable, pushTable, directTable, routingTable, memoryTable, logTable, logCostTable, pageTable, peakTable, groupTable}
 )
 
 const latencyUnit = "µs, lower is better"
@@ -131,6 +132,17 @@ var comparisons = []comparison{
 	}},
 	{fileTable, "ms", nil, []row{
 		{"stored file, a chat behind its own upload", chatBehindUpload},
+	}},
+
+	{pushTable, "ms", pushToAbsent(0), []row{
+		{"push, the first of 250", pushToAbsent(1)},
+		{"push, all 250", pushToAbsent(250)},
+	}},
+	{pushTable, "entries/s", appends(openLog), []row{
+		{"push, appends without subscribers", appends(openLogWithPush)},
+	}},
+	{pushTable, "ms", nil, []row{
+		{"push, to a silent connection", pushToSilent},
 	}},
 
 	// An eighth of the file with an eighth of the default burst has the same rate as the whole.

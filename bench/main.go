@@ -51,6 +51,8 @@ type settings struct {
 
 	chatMessages int // whose delays are measured beside uploads
 
+	silence time.Duration // how long a silent connection lasts; zero closes it instead
+
 	logEntries  int // in the longest log that is read
 	logWriters  int
 	liveReaders int
@@ -83,7 +85,7 @@ func main() {
 func parseFlags(args []string) (*settings, error) {
 	s := &settings{warmUp: 300 * time.Millisecond, settle: 1500 * time.Millisecond, fileSize: 48 << 20, shareSize: 1 << 30, shareFiles: 10_000,
 		logEntries: 100_000, logWriters: 64, liveReaders: subscribers, historyEntries: 5_000_000, groupMembers: 250, groups: 500,
-		crowd: 200, postSize: 4_000_000, shareText: 200_000_000, release: release, chatMessages: 500}
+		crowd: 200, postSize: 4_000_000, shareText: 200_000_000, release: release, chatMessages: 500, silence: 2 * time.Minute}
 	flags := flag.NewFlagSet("bench", flag.ExitOnError)
 	filter := flags.String("run", "", "measure only the rows whose names match this `regexp`, such as fan-out")
 	flags.IntVar(&s.rounds, "rounds", 5, "how often to measure each row")
