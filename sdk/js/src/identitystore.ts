@@ -25,6 +25,13 @@ export async function saveIdentity(storage: Storage, identity: Identity, name = 
   return storage.add(name, await toRecord(storage, identity));
 }
 
+/** Stores an identity in place of the one under a name, which is lost. Ask the user first, and close its client. */
+export async function replaceIdentity(storage: Storage, identity: Identity, name = 'identity'): Promise<void> {
+  check('the storage', storage, aStorage);
+  check('the identity', identity, anIdentity);
+  await storage.set(name, await toRecord(storage, identity));
+}
+
 /** Returns the identity kept under a name, or undefined if there is none. An unreadable one is an `identity` error. */
 export async function loadIdentity(storage: Storage, name = 'identity'): Promise<Identity | undefined> {
   checkWebCrypto(); // or a stored identity would seem damaged

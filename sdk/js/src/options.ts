@@ -120,6 +120,8 @@ export interface ClientEvents {
   file: FileProgress;
   /** A group's owner or an admin sent its key: an accepted invitation, or the start of a new epoch. Or the group has moved. */
   group: Group;
+  /** This client belongs to a group whose key it lacks, as after a recovery. `group` follows once another member has been online. */
+  groupWaiting: Group;
   /** A group's members or admins have changed. */
   groupMembers: Group;
   /** This client was removed from a group, or has left it. Each of its subscriptions and rooms ends with an `error` event. */

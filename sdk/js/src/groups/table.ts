@@ -5,13 +5,13 @@ import { untilAborted } from '../outbox.js';
 import type { Snapshot } from './driver.js';
 import { Group } from './group.js';
 import type { Event } from './machine/events.js';
-import { hasEnded, latest, type State } from './machine/state.js';
+import { hasEnded, isHosted, latest, type State } from './machine/state.js';
 import { formatGroupName, type GroupName } from './name.js';
 
 export interface GroupTableOptions {
   /** Called when a group's keys have changed, or its publications need no longer wait. It is awaited before anybody is told. */
   onEpoch(group: Group): Promise<void>;
-  emit(event: 'group' | 'groupMembers' | 'groupRemoved', group: Group): void;
+  emit(event: 'group' | 'groupWaiting' | 'groupMembers' | 'groupRemoved', group: Group): void;
 }
 
 export class GroupTable {
@@ -64,7 +64,9 @@ export class GroupTable {
 
   private async update(group: Group, state: State, cause?: Event): Promise<void> {
     const before = { key: latest(group.state), people: this.listed.has(group.name) ? peopleOf(group) : '/', relay: relayOf(group) };
+    const isNew = group.state?.roster === undefined;
     const key = latest((group.state = state));
+    if (key === undefined && isNew && isHosted(state)) this.options.emit('groupWaiting', group);
     if (key !== undefined) this.listed.set(group.name, group);
     await this.options.onEpoch(group);
     if (this.quiet || !this.listed.has(group.name)) return;

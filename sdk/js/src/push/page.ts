@@ -6,7 +6,9 @@ import type { Key } from '../crypto/identity.js';
 import { malformed, SottoError } from '../errors.js';
 import type { Off } from '../events.js';
 import { type PushLog, type PushOptions, readChoice } from './choice.js';
+import { defaultTitle } from './record.js';
 import { noPush, permission, Subscriber } from './subscriber.js';
+import type { PushNotification } from './worker.js';
 
 /** The state of this identity's notifications in this browser. */
 export interface PushState {
@@ -87,6 +89,11 @@ export async function pushState(client: Client, registration: ServiceWorkerRegis
   if (permission() === 'denied') return { status: 'blocked', ...lists };
   if (record === undefined || permission() !== 'granted') return { status: 'off', ...lists };
   return subscriber.error ? { status: 'failed', error: subscriber.error, ...lists } : { status: 'on', ...lists };
+}
+
+/** Shows a notification whose click works like that of a push. It is for a hidden page, which gets no pushes while it is connected. */
+export function notify(registration: ServiceWorkerRegistration, { title, url = '', ...others }: PushNotification): Promise<void> {
+  return registration.showNotification(title || defaultTitle, { ...others, data: { sotto: 'click', url: new URL(url, registration.scope).href } });
 }
 
 /** Calls f with the URL of a notification whose click has focused this page. If no page is open, the click opens that URL. */
