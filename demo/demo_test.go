@@ -1,6 +1,7 @@
 package demo_test
 
 import (
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -54,6 +55,7 @@ func TestHandler(t *testing.T) {
 		{"GET", "/demo/app.js", 200, "text/javascript; charset=utf-8"},
 		{"GET", "/demo/app.css", 200, "text/css; charset=utf-8"},
 		{"GET", "/demo/icon.svg", 200, "image/svg+xml"},
+		{"GET", "/demo/manifest.json", 200, "application/json"},
 		{"GET", "/demo", 302, "text/html; charset=utf-8"},
 		{"GET", "/a/b/demo", 302, "text/html; charset=utf-8"},
 		{"GET", "/a/b/demo/app.css", 200, "text/css; charset=utf-8"},
@@ -83,17 +85,20 @@ func TestHandler(t *testing.T) {
 // TestPolicy holds that each file comes with the policy, word by word: what it leaves
 // out is allowed.
 func TestPolicy(t *testing.T) {
-	checkPolicy(t, demo.Path, "dist", "'self' data: blob:")
-	checkPolicy(t, demo.FilePath, "dist/file", "'self'")
+	checkPolicy(t, demo.Path, "dist", map[string]string{
+		"img-src": "'self' data: blob:", "manifest-src": "'self'", "worker-src": "'self'", "trusted-types": "worker",
+	})
+	checkPolicy(t, demo.FilePath, "dist/file", nil)
 	assert.Contains(t, ask("GET", demo.FilePath).Header.Get("X-Robots-Tag"), "noindex")
 }
 
-func checkPolicy(t *testing.T, path, dir, images string) {
+func checkPolicy(t *testing.T, path, dir string, differences map[string]string) {
 	want := map[string]string{
 		"default-src": "'none'", "script-src": "'self'", "style-src": "'self'", "connect-src": "'self'",
-		"img-src": images, "base-uri": "'none'", "form-action": "'none'", "frame-ancestors": "'none'",
+		"img-src": "'self'", "base-uri": "'none'", "form-action": "'none'", "frame-ancestors": "'none'",
 		"require-trusted-types-for": "'script'", "trusted-types": "'none'",
 	}
+	maps.Copy(want, differences)
 	all := files(t, dir)
 	require.Contains(t, all, "index.html")
 	for name := range all {

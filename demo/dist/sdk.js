@@ -1,1 +1,1 @@
-import{a as r,d as o,g as t}from"./chunk-WSOQH3RN.js";import"./chunk-4HOZ5ZXC.js";import"./chunk-VC63MP3T.js";import{oa as e}from"./chunk-FZCTQRWQ.js";export{r as CallError,o as Channels,t as Client,e as Identity};
+import{a as r,d as o,m as t}from"./chunk-OLXHPPXX.js";import"./chunk-KSQ2TLLV.js";import"./chunk-6PAYQOG5.js";import{pa as e}from"./chunk-C475RHT2.js";export{r as CallError,o as Channels,t as Client,e as Identity};

@@ -1,12 +1,13 @@
 // The application without its pages: one client, and what belongs to it.
 
 import { Channels } from '../../sdk/js/src/channel/index.js';
-import { Client, IndexedDBStorage, type Key, loadOrCreateIdentity, type Identity, type Pairing, type RelayInfo } from '../../sdk/js/src/index.js';
+import { Client, IndexedDBStorage, type Key, loadOrCreateIdentity, type Identity, type Pairing, type RelayInfo, replaceIdentity } from '../../sdk/js/src/index.js';
 import { Blocks } from './blocks.js';
 import { Book } from './book.js';
 import { Chat } from './chat.js';
 import { isPlay, type Play, type Sent, Tables } from './games/table.js';
-import { Groups } from './groups.js';
+import { Groups, restoredPlace } from './groups.js';
+import { Invites } from './invites.js';
 import { Log } from './log.js';
 import { AllowedRelays, sameRelay } from './relays.js';
 import { messageOf, shortKey } from './text.js';
@@ -37,6 +38,7 @@ export class App {
   readonly blocks: Blocks;
   readonly chat: Chat;
   readonly groups: Groups;
+  readonly invites: Invites;
   readonly tables: Tables;
   readonly tokens: Tokens;
   private readonly watchers = new Set<Partial<Watcher>>();
@@ -53,6 +55,7 @@ export class App {
       storage, self: key, client: () => this.client, isContact: (who) => this.book.get(who)?.known === true,
       onChange: () => this.tell('groups'), alert: (text) => this.tell('alert', 'group', text),
     });
+    this.invites = new Invites(this.groups);
     this.tables = new Tables({
       self: key,
       find: (game, signal) => this.client.findMatch(`sotto-demo/${game}`, signal),
@@ -62,7 +65,7 @@ export class App {
 
   static async open(url: string): Promise<App> {
     const storage = new IndexedDBStorage();
-    const app = new App(await AllowedRelays.load(url), storage, await loadOrCreateIdentity(storage));
+    const app = new App(await AllowedRelays.load(url), storage, await loadOrCreateIdentity(storage, { extractable: true }));
     await app.book.load();
     await app.groups.load();
     app.chat.restoreOffers();
@@ -145,6 +148,7 @@ export class App {
     }));
     this.channels = new Channels(client);
     this.groups.listen(client);
+    this.invites.listen(client);
     this.setLink('connecting');
     client.on('connected', (relay) => {
       this.relay = relay;
@@ -196,6 +200,13 @@ export class App {
     await this.client.close();
   }
 
+  /** Ends the client, and stores a restored identity in place of this one. The page must then be reloaded. */
+  async become(identity: Identity): Promise<void> {
+    await this.storage.set(restoredPlace(identity.key), Date.now());
+    await replaceIdentity(this.storage, identity);
+    await this.close();
+  }
+
   /** Trusts whatever key the relay has now: after a relay was set up anew. */
   async trustAnew(): Promise<void> {
     await this.client.forgetRelay(this.url);
@@ -204,7 +215,7 @@ export class App {
 
   private async sendPlay(to: Key, play: Play, fleeting: boolean): Promise<Sent> {
     try {
-      await this.client.send(to, { json: play }, fleeting ? { ephemeral: true } : {});
+      await this.client.send(to, { json: play }, { ephemeral: fleeting, quiet: true });
       return 'taken';
     } catch (err) {
       if (!fleeting) this.log.add(`a move was not sent: ${messageOf(err)}`, true);

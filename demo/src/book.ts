@@ -9,6 +9,7 @@ export interface Contact {
   known: boolean;
   unread: number;
   last: number; // when something was said, ms since 1970
+  muted?: boolean;
   /** How many old entries have made room for new ones. */
   dropped?: number;
 }
@@ -122,6 +123,10 @@ export class Book {
     await Promise.all([...files.map((id) => this.deleteFile(id)), this.storage.delete(this.place('contact', key))]);
     await this.storage.delete(this.place('talk', key));
     this.onChange(key);
+  }
+
+  async mute(key: Key, muted: boolean): Promise<void> {
+    await this.saveContact(Object.assign(this.ensure(key), { muted }));
   }
 
   async seen(key: Key): Promise<void> {

@@ -80,6 +80,12 @@ export function refill(list: HTMLElement, children: HTMLElement[]): void {
   if (focused !== undefined) list.querySelector<HTMLElement>(`[data-key="${focused}"]`)?.focus();
 }
 
+/** A button that mutes a chat, and the function that shows its state. */
+export function muteButton(isMuted: () => boolean | undefined, mute: (muted: boolean) => unknown): [HTMLElement, () => void] {
+  const b = button('Mute', () => mute(!isMuted()), { class: 'quiet' });
+  return [b, () => void (b.textContent = isMuted() ? 'Unmute' : 'Mute')];
+}
+
 /** The number of unread messages, or nothing if there are none. */
 export function unreadMark(n: number): HTMLElement | false {
   return n > 0 && h('span', { class: 'unread' }, String(n), h('span', { class: 'unseen' }, ' unread'));

@@ -5,7 +5,7 @@
 import { type Entry, type Log, openLog, type Page } from '../../sdk/js/src/history/index.js';
 import type { Client, Group, Key, Storage } from '../../sdk/js/src/index.js';
 import { GroupFiles, readAttachment } from './groupfiles.js';
-import type { GroupRecord, Line } from './grouprecord.js';
+import { type GroupRecord, type Line, parseItem } from './grouprecord.js';
 import type { Note } from './note.js';
 import { Outgoing } from './outgoing.js';
 import { serial } from './serial.js';
@@ -32,6 +32,7 @@ export interface GroupHost {
   /** What the user is called in groups. */
   readonly name: string;
   place(what: 'groupfile', id: string): string;
+  recallName(name: string | undefined): void;
   read(what: 'note', id: string): Promise<unknown>;
   write(what: 'group' | 'note', chat: GroupChat, value: unknown): Promise<void>;
 }
@@ -56,6 +57,8 @@ export class GroupChat {
   problem = '';
   /** Why earlier messages could not be loaded. */
   pageProblem = '';
+  /** This browser lacks the group's key. */
+  waiting = false;
   /** The user is leaving, and needs no notice of the removal. */
   leaving = false;
   private elsewhere = false; // the problem is that the group is at another relay
@@ -129,7 +132,7 @@ export class GroupChat {
   follow(group: Group): void {
     if (group === this.group && this.reading !== undefined) return;
     this.stop();
-    [this.group, this.problem, this.pageProblem, this.reading] = [group, '', '', new AbortController()];
+    [this.group, this.problem, this.pageProblem, this.reading, this.waiting] = [group, '', '', new AbortController(), false];
     const { signal } = this.reading;
     this.read(group, signal).catch((err: unknown) => {
       if (signal.aborted) return;
@@ -150,7 +153,14 @@ export class GroupChat {
   removed(): void {
     this.stop();
     if (!this.record.removed && !this.leaving) this.groups.options.alert(`You are no longer a member of the group “${this.title}”.`);
-    this.record.removed = true;
+    [this.record.removed, this.waiting] = [true, false];
+    this.changed();
+  }
+
+  /** Notes that the user has asked to join, under a title that the owner's replaces. */
+  joinedByLink(title: string): void {
+    Object.assign(this.record, { opened: true, byLink: true }, this.record.title === '' && { title, secondhand: true });
+    this.updateName();
     this.changed();
   }
 
@@ -206,7 +216,7 @@ export class GroupChat {
 
   /** Appends an entry without a message. After a failure, the next entry makes up for it. */
   introduce(): void {
-    this.log?.append(this.encode()).catch(() => undefined);
+    this.log?.append(this.encode(), { quiet: true }).catch(() => undefined);
   }
 
   /** Returns the group's note, which stays in step from then on. Yjs is loaded with the first one. */
@@ -268,6 +278,7 @@ export class GroupChat {
   /** Sends what has waited. Whatever an earlier visit did get stored has been read by now. */
   private caughtUp(log: Log): void {
     this.log = log;
+    this.groups.recallName(this.record.names[this.self]);
     this.outgoing.flush();
     this.updateName();
     if (this.note !== undefined || this.record.noteUnsent) this.openNote().catch(() => undefined); // its view shows the error
@@ -321,7 +332,7 @@ export class GroupChat {
   private linesOf({ id, from, time, items }: Entry, isLatest: boolean): Line[] {
     const { record } = this;
     return items.slice(0, most.items).flatMap((item) => {
-      const { name, title, text, file } = parse(new TextDecoder().decode(item.subarray(0, most.itemBytes)));
+      const { name, title, text, file } = parseItem(new TextDecoder().decode(item.subarray(0, most.itemBytes)));
       if (typeof name === 'string' && (isLatest || record.names[from] === undefined)) record.names[from] = cutName(name);
       if (typeof title === 'string' && title !== '' && (record.title === '' || (from === this.owner && (isLatest || record.secondhand)))) {
         [record.title, record.secondhand] = [cutName(title), from !== this.owner];
@@ -361,13 +372,4 @@ function mayBe(line: Line, read: Line): boolean {
 function excess(lines: Line[]): number {
   let size = 0;
   return 1 + lines.findLastIndex((line, i) => (size += line.text.length) > most.keptText || lines.length - i > most.lines);
-}
-
-function parse(item: string): Record<string, unknown> {
-  try {
-    const value = JSON.parse(item) as Record<string, unknown>;
-    return typeof value.name === 'string' ? value : { text: item };
-  } catch {
-    return { text: item };
-  }
 }

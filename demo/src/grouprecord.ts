@@ -35,6 +35,9 @@ export interface GroupRecord {
   /** The log may have messages before the first line. */
   shortened?: boolean;
   removed?: boolean;
+  muted?: boolean;
+  /** The user has asked to join. */
+  byLink?: boolean;
   /** The user has looked at the group. Until then, a stranger's group is not told the user's name. */
   opened?: boolean;
   /** The note has edits that the relay may lack. */
@@ -52,4 +55,14 @@ export function newRecord(title: string): GroupRecord {
 export function isGroupRecord(value: unknown): value is GroupRecord {
   const r = value as Partial<GroupRecord> | null;
   return (r?.version === 1 || r?.version === 2) && Array.isArray(r.lines) && Array.isArray(r.unsent);
+}
+
+/** Returns the unchecked fields of an item of the log. */
+export function parseItem(item: string): Record<string, unknown> {
+  try {
+    const value = JSON.parse(item) as Record<string, unknown>;
+    return typeof value.name === 'string' ? value : { text: item };
+  } catch {
+    return { text: item };
+  }
 }

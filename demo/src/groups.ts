@@ -8,18 +8,24 @@ import { cutName, messageOf, shortKey } from './text.js';
 
 const mostGroups = { all: 50, fromStrangers: 8, fromOneStranger: 2 };
 
+const restoringTime = 24 * 3600 * 1000;
+
+export const restoredPlace = (self: Key): string => `demo/restored-v1/${self}`;
+
 export class Groups implements GroupHost {
   name = '';
   /** The groups whose stored records are in an unknown format. Those records are left unchanged. */
   readonly unreadable = new Set<string>();
   private readonly chats = new Map<string, GroupChat>();
   private closed = false;
+  private restored = 0; // when a recovery key brought the identity here, ms since 1970
 
   constructor(readonly options: GroupsOptions) {}
 
   async load(): Promise<void> {
     const name = await this.read('name', '');
     if (typeof name === 'string') this.name = name;
+    this.restored = Number((await this.options.storage.get(restoredPlace(this.options.self))) ?? 0);
     const prefix = this.place('group', '');
     for (const [place, record] of await this.options.storage.list(prefix)) {
       if (isGroupRecord(record)) this.add(place.slice(prefix.length), record);
@@ -34,9 +40,15 @@ export class Groups implements GroupHost {
       // An owned group without a record is still being created.
       for (const group of client.groups) if (group.owner !== client.key || this.chats.has(group.name)) this.follow(group);
       const current = new Set(client.groups.map((group) => group.name));
-      for (const chat of this.chats.values()) if (!current.has(chat.id)) chat.removed(); // the page may have closed before storing that
+      for (const chat of this.chats.values()) if (!current.has(chat.id) && !chat.waiting) chat.removed(); // the page may have closed before storing that
     });
     client.on('group', (group) => this.follow(group));
+    client.on('groupWaiting', (group) => {
+      if (this.unreadable.has(group.name)) return;
+      const chat = this.chats.get(group.name) ?? this.add(group.name, newRecord(''));
+      [chat.group, chat.waiting, chat.record.removed] = [group, true, false];
+      chat.changed();
+    });
     client.on('groupMembers', () => this.options.onChange());
     client.on('groupRemoved', (group) => this.chats.get(group.name)?.removed());
   }
@@ -55,20 +67,24 @@ export class Groups implements GroupHost {
     return this.chats.get(id);
   }
 
-  /** Decides on an invitation. */
+  /** Decides on an invitation. A restored identity's groups arrive as invitations too, and it has no contacts yet. */
   accepts(owner: Key, id: string): boolean {
     const { self, isContact, alert } = this.options;
     const strange = this.list().filter((c) => c.owner !== self && !isContact(c.owner));
-    const isWelcome = isContact(owner) ||
+    const isWelcome = isContact(owner) || Date.now() - this.restored < restoringTime ||
       (strange.length < mostGroups.fromStrangers && strange.filter((c) => c.owner === owner).length < mostGroups.fromOneStranger);
     if (this.chats.has(`${owner}/${id}`) || (isWelcome && this.chats.size < mostGroups.all)) return true;
     alert(`An invitation to a group of ${shortKey(owner)} was refused. ${isWelcome ? 'Leave some groups' : 'Add its owner as a contact'}, and ask to be added again.`);
     return false;
   }
 
+  checkRoom(): void {
+    if (this.chats.size >= mostGroups.all) throw new Error(`You can be in ${mostGroups.all} groups. Leave one first.`);
+  }
+
   async create(title: string): Promise<GroupChat> {
     if (title === '') throw new Error('Enter a name for the group.');
-    if (this.chats.size >= mostGroups.all) throw new Error(`You can be in ${mostGroups.all} groups. Leave one first.`);
+    this.checkRoom();
     const client = this.connectedClient();
     const group = await client.createGroup();
     await openLog(client, group, chatLog).catch(async (err: unknown) => {
@@ -97,10 +113,10 @@ export class Groups implements GroupHost {
   /** Leaves a group, and deletes it from this browser. When the owner leaves, the group ends for everybody. */
   async leave(chat: GroupChat): Promise<void> {
     const client = chat.record.removed ? this.options.client() : this.connectedClient();
-    const group = client.groups.find((g) => g.name === chat.id);
+    const group = chat.waiting ? chat.group : client.groups.find((g) => g.name === chat.id);
     chat.leaving = true;
     try {
-      if (group?.owner === client.key) await dissolve(client, group);
+      if (group?.owner === client.key) await dissolve(client, group, !chat.waiting);
       if (group !== undefined) await client.leaveGroup(group);
     } finally {
       chat.leaving = false;
@@ -117,6 +133,11 @@ export class Groups implements GroupHost {
     for (const chat of this.chats.values()) chat.updateName();
     this.options.onChange();
     await this.options.storage.set(this.place('name', ''), this.name);
+  }
+
+  /** Takes the name that a restored identity had in a group, unless the user has one. */
+  recallName(name: string | undefined): void {
+    if (name && this.name === '' && this.restored > 0) this.rename(name).catch(() => undefined); // it is recalled again
   }
 
   read(what: 'name' | 'note', id: string): Promise<unknown> {
@@ -142,7 +163,7 @@ export class Groups implements GroupHost {
     return chat;
   }
 
-  private connectedClient(): Client {
+  connectedClient(): Client {
     const client = this.options.client();
     if (!client.connected) throw new Error('There is no connection to the relay. Try again when it is back.');
     return client;
@@ -153,9 +174,10 @@ export class Groups implements GroupHost {
   }
 }
 
-/** Removes all members of a group, and erases its logs. */
-async function dissolve(client: Client, group: Group): Promise<void> {
+/** Removes all members of a group, and erases its logs, which cannot be opened without its key. */
+async function dissolve(client: Client, group: Group, hasKey: boolean): Promise<void> {
   for (const key of group.members) await client.expel(group, key);
+  if (!hasKey) return;
   await (await openLog(client, group, chatLog)).erase();
   await (await openLog(client, group, noteLog, { document: true })).erase();
 }

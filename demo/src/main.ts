@@ -3,12 +3,14 @@
 import { App } from './app.js';
 import { announce, button, byID, h, unreadMark } from './dom.js';
 import { type Icon, icon } from './icons.js';
+import { Notifier } from './notifier.js';
 import { messageOf } from './text.js';
 import { AccessForm } from './views/access.js';
 import { showAlert } from './views/alerts.js';
 import { ChatsView } from './views/chats.js';
 import { GamesView } from './views/games.js';
 import { GroupsView } from './views/groups.js';
+import { holdLink } from './views/join.js';
 import { MeView } from './views/me.js';
 import { codeFragment } from './views/pairing.js';
 import { RelayView } from './views/relay.js';
@@ -30,16 +32,21 @@ const main = byID('main');
 /** The fragment of a link with a code, until the page has shown it. */
 let codeLink: string | undefined;
 
-/** Takes a code out of the address bar and the history at once, even in a tab that cannot use it yet. */
-function hideCode(): void {
-  if (!location.hash.startsWith(codeFragment)) return;
-  codeLink = location.hash.slice(1);
+/** Takes a code or an invitation out of the address bar and the history at once, even in a tab that cannot use it yet. */
+function hideSecret(): void {
+  const { hash } = location;
+  if (hash.startsWith('#join=')) {
+    history.replaceState(null, '', '#/groups');
+    holdLink(hash);
+  }
+  if (!hash.startsWith(codeFragment)) return;
+  codeLink = hash.slice(1);
   history.replaceState(null, '', '#/chats');
 }
 
 async function start(): Promise<void> {
-  hideCode();
-  addEventListener('hashchange', hideCode);
+  hideSecret();
+  addEventListener('hashchange', hideSecret);
   if (!('subtle' in crypto) || !('locks' in navigator)) {
     return fail('Open this page over https:// or on localhost. Browsers offer their encryption functions only there.');
   }
@@ -91,7 +98,7 @@ async function alone(f: (taken: Promise<void>) => Promise<void>): Promise<void> 
 function show(app: App): void {
   const views: Record<string, View> = {
     chats: new ChatsView(app), groups: new GroupsView(app), rooms: new RoomsView(app), games: new GamesView(app),
-    me: new MeView(app), relay: new RelayView(app),
+    me: new MeView(app, new Notifier(app)), relay: new RelayView(app),
   };
   const links = new Map<string, HTMLAnchorElement>();
   byID('pages').replaceChildren(
@@ -131,10 +138,11 @@ function show(app: App): void {
   };
   const showUnread = (): void => {
     let total = 0;
-    for (const [name, list] of Object.entries({ chats: app.book.list(), groups: app.groups.list().map((g) => g.record) })) {
+    const groups = app.groups.list().flatMap(({ id, record }) => [record, { unread: app.invites.requestsFor(id).length, muted: false }]);
+    for (const [name, list] of Object.entries({ chats: app.book.list(), groups })) {
       const a = links.get(name)!;
       a.querySelector('.unread')?.remove();
-      const count = list.reduce((sum, c) => sum + c.unread, 0);
+      const count = list.reduce((sum, c) => sum + (c.muted ? 0 : c.unread), 0);
       if (count > 0) a.append(unreadMark(count) as HTMLElement);
       total += count;
     }

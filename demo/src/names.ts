@@ -9,6 +9,10 @@ const visibleLetters = 12;
 /** White space, and what looks like it. */
 const blanks = /[\s\u2800\u115f\u1160\u3164\uffa0]+/g;
 
+export function nameOf(c: { key: Key; name: string; known: boolean }): string {
+  return (c.name || shortKey(c.key)) + (c.known ? '' : ' (stranger)');
+}
+
 /** Returns the name that somebody has suggested. If it is blank or looks like that of another contact, a part of the key comes first. */
 export function nameFromSuggestion(key: Key, suggestion: string, contacts: { key: Key; name: string }[]): string {
   const name = cutName(suggestion.replace(blanks, ' '));

@@ -41,3 +41,8 @@ export function plainName(name: string): string {
 export function messageOf(err: unknown): string {
   return err instanceof Error ? err.message : String(err);
 }
+
+/** Returns an error as a sentence, without its code. */
+export function sentenceOf(err: unknown): string {
+  return `${messageOf(err).replace(/^(?:[a-z-]+: )?(.)/, (_, first: string) => first.toUpperCase())}.`.replace(/([?.])\.$/, '$1');
+}

@@ -4,9 +4,10 @@ import type { Key } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
 import type { Contact } from '../book.js';
 import { announce, coalesced, h, refill, unreadMark } from '../dom.js';
+import { nameOf } from '../names.js';
 import { cutName, messageOf, time } from '../text.js';
 import { blockedCard } from './blocked.js';
-import { avatar, nameOf, readContact } from './contact.js';
+import { avatar, readContact } from './contact.js';
 import { addPeer, codeIn, explainPairing, OwnName, redeem } from './pairing.js';
 import { TalkView } from './talk.js';
 
@@ -147,7 +148,7 @@ export class ChatsView {
         h('span', { class: 'name clip' }, nameOf(c)),
         h('span', { class: 'muted small clip' }, last === undefined ? 'No messages yet' : (last.mine ? 'You: ' : '') + last.text)),
       h('span', { class: 'aside' },
-        h('span', { class: 'muted small' }, time(c.last)),
+        h('span', { class: 'muted small' }, c.muted && 'muted · ', time(c.last)),
         unreadMark(c.unread)),
     );
     return h('li', {}, a);

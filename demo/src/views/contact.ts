@@ -4,16 +4,11 @@ import { checkedKeyBytes } from '../../../sdk/js/src/crypto/identity.js';
 import { type Key, type Pairing, parsePairing } from '../../../sdk/js/src/index.js';
 import { readKey } from '../../../sdk/js/src/input.js';
 import type { App } from '../app.js';
-import type { Contact } from '../book.js';
 import { h } from '../dom.js';
 import type { GroupChat } from '../groupchat.js';
 import { withAlikeNames } from '../names.js';
 import { probablySameRelay, sameRelay } from '../relays.js';
 import { hue, shortKey } from '../text.js';
-
-export function nameOf(c: Contact): string {
-  return (c.name || shortKey(c.key)) + (c.known ? '' : ' (stranger)');
-}
 
 export function avatar(c: { key: Key; name: string }): HTMLElement {
   const e = h('span', { class: 'avatar', 'aria-hidden': 'true' }, Array.from(c.name || c.key)[0]!.toUpperCase());

@@ -1,7 +1,7 @@
 // One group: its head, and the choice between its messages, note and members.
 
 import type { App } from '../app.js';
-import { announce, button, h, unreadMark } from '../dom.js';
+import { announce, button, h, muteButton, unreadMark } from '../dom.js';
 import { explain, type GroupChat } from '../groupchat.js';
 import { messageOf, shortKey } from '../text.js';
 import { MembersView } from './members.js';
@@ -12,6 +12,10 @@ export class GroupView {
   readonly element: HTMLElement;
   private readonly title = h('h2', { class: 'grow clip' });
   private readonly leaver = button('Leave', () => this.leave(), { class: 'quiet' });
+  private readonly muter = muteButton(() => this.chat.record.muted, (muted) => {
+    this.chat.record.muted = muted;
+    this.chat.changed();
+  });
   private readonly tabs: Record<'chat' | 'note' | 'members', HTMLElement>;
   private readonly notice = h('span', { role: 'status' });
   private readonly retry = button('Try again', () => this.chat.follow(this.chat.group!), { class: 'quiet' });
@@ -35,7 +39,7 @@ export class GroupView {
       h('label', { for: 'my-name' }, 'Your name'), name, h('button', { class: 'quiet' }, 'Save'));
     this.element = h('section', { class: 'talk card', 'aria-label': 'Group' },
       h('div', { class: 'talk-head' },
-        h('a', { href: '#/groups', class: 'button quiet back', 'aria-label': 'Back to the list' }, '‹'), this.title, this.leaver,
+        h('a', { href: '#/groups', class: 'button quiet back', 'aria-label': 'Back to the list' }, '‹'), this.title, this.muter[0], this.leaver,
         h('div', { class: 'tabs' }, ...Object.values(this.tabs))),
       this.banner, this.problem, this.naming, this.place,
     );
@@ -59,14 +63,14 @@ export class GroupView {
 
   draw(): void {
     const { app, chat, pane } = this;
-    const { removed, unread, lines } = chat.record;
+    const { removed, unread } = chat.record;
     if (pane === 'chat' && document.visibilityState === 'visible') chat.seen();
     this.title.textContent = chat.title;
     this.leaver.textContent = removed ? 'Delete' : 'Leave';
     this.tabs.chat.replaceChildren('Chat', unreadMark(pane === 'chat' ? 0 : unread) || '');
-    const isStrange = chat.owner !== app.key && !app.book.get(chat.owner)?.known && !lines.some((line) => line.from === app.key);
-    const notice = removed ? 'You are no longer a member of this group. What you have received stays here until you delete it.'
-      : chat.problem || (isStrange ? `The owner of this group, ${shortKey(chat.owner)}, is not one of your contacts.` : '');
+    this.tabs.members.replaceChildren('Members', unreadMark(app.invites.requestsFor(chat.id).length) || '');
+    this.muter[1]();
+    const notice = this.describe();
     if (this.notice.textContent !== notice) this.notice.textContent = notice;
     this.banner.hidden = notice === '';
     this.banner.classList.toggle('bad', removed || chat.problem !== '');
@@ -74,6 +78,18 @@ export class GroupView {
     this.mover.hidden = !chat.canMove;
     this.naming.hidden = removed === true || pane === 'note' || (pane === 'chat' && app.groups.name !== '');
     if (pane !== undefined) ({ chat: this.messages, note: this.note, members: this.members })[pane]?.draw();
+  }
+
+  private describe(): string {
+    const { app, chat } = this;
+    const { removed, lines, byLink } = chat.record;
+    if (removed) return 'You are no longer a member of this group. What you have received stays here until you delete it.';
+    if (chat.waiting) {
+      return 'This browser lacks the group’s key, which the relay does not have either. ' + (chat.members.length > 1
+        ? 'The name and the messages appear once another member has been online.' : 'Only another member could give it back, and this group has none.');
+    }
+    const isStrange = chat.owner !== app.key && !byLink && !app.book.get(chat.owner)?.known && !lines.some((line) => line.from === app.key);
+    return chat.problem || (isStrange ? `The owner of this group, ${shortKey(chat.owner)}, is not one of your contacts.` : '');
   }
 
   private async showNote(): Promise<void> {

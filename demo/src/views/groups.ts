@@ -6,17 +6,19 @@ import type { GroupChat } from '../groupchat.js';
 import { cutName, messageOf, time } from '../text.js';
 import { avatar } from './contact.js';
 import { GroupView } from './group.js';
+import { holdLink, JoinView } from './join.js';
 
 export class GroupsView {
   readonly title = 'Groups';
   readonly icon = 'groups';
   readonly element: HTMLElement;
   private readonly list = h('ul', { class: 'contacts' });
-  private readonly empty = h('p', { class: 'muted' }, 'No groups yet. Create one, or give your pairing link from “Me” to someone who can add you to theirs.');
+  private readonly empty = h('p', { class: 'muted' }, 'No groups yet. Create one, or open an invitation link.');
   private readonly hint = h('p', { class: 'muted hint' }, 'Select or create a group.');
   private readonly place = h('div', { class: 'talk-place' }, this.hint);
   private readonly name = h('input', { id: 'group-name', required: true, autocomplete: 'off', maxlength: 40 });
   private readonly problem = h('p', { class: 'problem', role: 'alert' });
+  private readonly joins: JoinView;
   private open: GroupView | undefined;
   private creating = false;
 
@@ -28,7 +30,18 @@ export class GroupsView {
       this.problem,
       h('button', { class: 'primary' }, 'Create'),
     );
-    this.element = h('div', { class: 'chats' }, h('div', { class: 'side stack' }, h('h1', {}, 'Groups'), this.empty, this.list, form), this.place);
+    this.joins = new JoinView(app);
+    const link = h('input', { required: true, autocomplete: 'off', 'aria-label': 'Link to open' }); // an installed page may not get links
+    const open = (e: Event): void => {
+      e.preventDefault();
+      holdLink(link.value);
+      link.value = '';
+      this.joins.draw();
+      this.joins.element.querySelector<HTMLElement>('input, button')?.focus();
+    };
+    const opener = h('details', {}, h('summary', {}, 'Paste an invitation link'), h('form', { class: 'composer-row', submit: open }, link, h('button', { class: 'quiet' }, 'Open')));
+    this.element = h('div', { class: 'chats' },
+      h('div', { class: 'side stack' }, h('h1', {}, 'Groups'), this.joins.element, this.empty, this.list, form, opener), this.place);
     const redraw = coalesced(() => this.element.isConnected && this.draw());
     app.watch({ groups: redraw, talk: redraw });
     document.addEventListener('visibilitychange', redraw);
@@ -66,18 +79,21 @@ export class GroupsView {
     const chats = this.app.groups.list();
     this.empty.hidden = chats.length > 0;
     refill(this.list, chats.map((chat) => this.row(chat)));
+    this.joins.draw();
     this.open?.draw();
   }
 
   private row(chat: GroupChat): HTMLElement {
-    const { lines, unsent, removed, last, unread } = chat.record;
+    const { lines, unsent, removed, last, unread, muted } = chat.record;
+    const requests = this.app.invites.requestsFor(chat.id).length;
+    const state = removed ? 'You are no longer a member' : chat.waiting ? 'Waiting for another member' : requests > 0 && 'Somebody asks to join';
     const latest = (unsent.at(-1) ?? lines.findLast((line) => line.from !== ''))?.text.slice(0, 100) ?? 'No messages yet';
     return h('li', {}, h('a', { href: `#/groups/${chat.id}`, 'data-key': chat.id, 'aria-current': chat === this.open?.chat && 'true' },
       avatar({ key: chat.id.split('/')[1]!, name: chat.title }),
       h('span', { class: 'grow' },
         h('span', { class: 'name clip' }, chat.title),
-        h('span', { class: 'muted small clip' }, removed ? 'You are no longer a member' : latest)),
-      h('span', { class: 'aside' }, h('span', { class: 'muted small' }, time(last)), unreadMark(unread)),
+        h('span', { class: 'muted small clip' }, state || latest)),
+      h('span', { class: 'aside' }, h('span', { class: 'muted small' }, muted && 'muted · ', time(last)), unreadMark(unread + requests)),
     ));
   }
 }

@@ -3,25 +3,29 @@
 import { fingerprint, formatPairing } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
 import { copyRow, h } from '../dom.js';
+import type { Notifier } from '../notifier.js';
 import { InvitationView } from './invitation.js';
 import { qr } from './qr.js';
+import { notificationsCard, RecoveryCard } from './settings.js';
 
 export class MeView {
   readonly title = 'Me';
   readonly icon = 'me';
   readonly element: HTMLElement;
   private readonly invitation: InvitationView;
+  private readonly recovery: RecoveryCard;
   private readonly code = h('div', { class: 'qr', id: 'link-qr' });
   private readonly link = h('output', { class: 'mono', id: 'pairing-link' });
   private readonly pairing = h('output', { class: 'mono', id: 'pairing' });
 
-  constructor(private readonly app: App) {
+  constructor(private readonly app: App, notifier: Notifier) {
     const words = h('strong', { class: 'words' }, '…');
     void fingerprint(app.key).then((w) => (words.textContent = w));
     this.invitation = new InvitationView(app);
+    this.recovery = new RecoveryCard(app, notifier);
     this.element = h('div', { class: 'columns' },
       h('h1', {}, 'Me'),
-      this.invitation.element,
+      h('div', { class: 'stack' }, notificationsCard(notifier), this.invitation.element),
       h('div', { class: 'stack' },
         h('section', { class: 'card stack' },
           h('h2', {}, 'If they are offline'),
@@ -34,8 +38,8 @@ export class MeView {
           h('h2', {}, 'Your key'),
           copyRow('Key', h('output', { class: 'mono', id: 'my-key' }, app.key), 'key'),
           h('p', {}, 'Fingerprint, for your contacts to verify: ', words),
-          h('p', { class: 'muted small' }, 'Your private key is stored in this browser, where scripts cannot read it. If you clear the browser’s data, you lose this identity permanently.'),
         ),
+        this.recovery.element,
       ),
     );
     app.watch({ link: () => void this.draw() });
@@ -48,6 +52,7 @@ export class MeView {
 
   hide(): void {
     this.invitation.hide();
+    this.recovery.hide();
   }
 
   private async draw(): Promise<void> {

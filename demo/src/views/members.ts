@@ -4,8 +4,10 @@ import type { Key } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
 import { announce, button, h, refill } from '../dom.js';
 import { explain, type GroupChat } from '../groupchat.js';
+import { nameOf } from '../names.js';
 import { shortKey } from '../text.js';
-import { author, avatar, nameOf, namesakes, readContact } from './contact.js';
+import { author, avatar, namesakes, readContact } from './contact.js';
+import { LinksView } from './links.js';
 
 export class MembersView {
   readonly element: HTMLElement;
@@ -15,24 +17,29 @@ export class MembersView {
   private readonly who = h('input', { id: 'member-key', required: true, autocomplete: 'off', spellcheck: 'false' });
   private readonly problem = h('p', { class: 'problem', role: 'alert' });
   private readonly namesakes: () => Set<Key>;
+  private readonly others = h('p', { class: 'muted small' }, 'Only the owner and admins can add and remove people.');
+  private readonly links: LinksView;
+  private readonly tools: HTMLElement;
   private drawn = '';
 
   constructor(private readonly app: App, private readonly chat: GroupChat) {
     this.namesakes = namesakes(app, chat);
-    this.element = h('div', { class: 'pane stack', tabindex: 0, role: 'group', 'aria-label': 'People' }, this.count, this.members, this.problem,
-      chat.owner !== app.key ? h('p', { class: 'muted small' }, 'Only the owner can add and remove people.')
-        : h('form', { class: 'stack', submit: (e: Event) => this.addByLink(e) },
-          h('h3', {}, 'Add people'), this.contacts,
-          h('label', { for: 'member-key' }, 'Pairing link or key'),
-          h('div', { class: 'composer-row' }, this.who, h('button', { class: 'primary' }, 'Add')),
-          h('p', { class: 'muted small' }, 'People find their link under “Me”. They will see the earlier messages and the note.')),
-    );
+    this.links = new LinksView(app, chat, (change) => this.attempt(change));
+    this.tools = h('div', { class: 'stack' }, this.links.element,
+      h('form', { class: 'stack', submit: (e: Event) => this.addByLink(e) },
+        h('h3', {}, 'Add people directly'), this.contacts,
+        h('label', { for: 'member-key' }, 'Pairing link or key'),
+        h('div', { class: 'composer-row' }, this.who, h('button', { class: 'quiet' }, 'Add'))));
+    this.element = h('div', { class: 'pane stack', tabindex: 0, role: 'group', 'aria-label': 'People' },
+      this.links.requests, this.count, this.members, this.problem, this.others, this.tools);
   }
 
   draw(): void {
-    const { members, record } = this.chat;
+    const { members, record, isAdmin, group } = this.chat;
+    [this.tools.hidden, this.others.hidden] = [!isAdmin, isAdmin];
+    void this.links.draw();
     const contacts = this.app.book.list().filter((c) => c.known);
-    const state = JSON.stringify([members, record.names, contacts.map((c) => [c.key, c.name])]);
+    const state = JSON.stringify([members, group?.admins, record.names, contacts.map((c) => [c.key, c.name])]);
     if (state === this.drawn) return;
     this.drawn = state;
     this.count.textContent = members.length === 0 ? 'The members are not known' : `${members.length} ${members.length === 1 ? 'member' : 'members'}`;
@@ -48,7 +55,8 @@ export class MembersView {
     const name = chat.record.names[key] || contact?.name || '';
     const withKey = name === '' || this.namesakes().has(key);
     const label = withKey ? `${name} ${shortKey(key)}`.trim() : name;
-    const facts = [key === app.key && 'you', key === chat.owner && 'owner', contact?.known && `your contact ${contact.name}`];
+    const isAdmin = chat.group?.admins.includes(key);
+    const facts = [key === app.key && 'you', key === chat.owner && 'owner', isAdmin && 'admin', contact?.known && `your contact ${contact.name}`];
     const remove = async (): Promise<void> => {
       if (!confirm(`Remove ${label} from the group? They keep what they have already received.`)) return;
       await app.groups.expel(chat, key);
@@ -56,7 +64,7 @@ export class MembersView {
     };
     return h('li', {}, avatar({ key, name }),
       h('span', { class: 'grow' }, author(key, name, false, withKey), h('span', { class: 'muted small clip' }, facts.filter(Boolean).join(' · '))),
-      chat.owner === app.key && key !== app.key &&
+      key !== chat.owner && (chat.owner === app.key || (chat.isAdmin && !isAdmin)) &&
         button('Remove', () => this.attempt(remove), { class: 'quiet', 'aria-label': `Remove ${label}`, 'data-key': key }),
     );
   }
@@ -77,7 +85,7 @@ export class MembersView {
     announce('Member added');
   }
 
-  private async attempt(change: () => Promise<void>): Promise<void> {
+  private async attempt(change: () => Promise<unknown>): Promise<void> {
     this.problem.textContent = '';
     try {
       await change();

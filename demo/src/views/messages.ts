@@ -85,6 +85,7 @@ export class MessagesView {
   /** Says what comes before the first line. */
   private describeStart(): string {
     const { record, problem, pageProblem, isCurrent } = this.chat;
+    if (this.chat.waiting) return '';
     if (!record.shortened && (isCurrent || record.cursor !== '')) return 'This is the start of the history.';
     if (record.removed || problem !== '') return 'Earlier messages cannot be loaded.';
     if (!isCurrent) return 'Waiting for the relay…';

@@ -7,7 +7,7 @@ import type { App } from '../app.js';
 import { h } from '../dom.js';
 import { nameFromSuggestion } from '../names.js';
 import { probablySameRelay } from '../relays.js';
-import { cutName, messageOf } from '../text.js';
+import { cutName, messageOf, sentenceOf } from '../text.js';
 import { acceptPairing } from './contact.js';
 
 export const purpose = 'contact';
@@ -70,5 +70,5 @@ export async function addPeer(app: App, channel: Channel, ownName: string, given
 /** Returns an error of pairing as a sentence. */
 export function explainPairing(err: unknown): string {
   if (err instanceof PurposeError) return 'This code is not for adding a contact. If it is from sotto share, use it with sotto get.';
-  return `${messageOf(err).replace(/^(?:[a-z-]+: )?(.)/, (_, first: string) => first.toUpperCase())}.`.replace('?.', '?');
+  return sentenceOf(err);
 }

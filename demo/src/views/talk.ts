@@ -3,9 +3,10 @@
 import { fingerprint, type Key } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
 import type { Entry } from '../book.js';
-import { announce, button, coalesced, copyButton, h, submitOnEnter } from '../dom.js';
+import { announce, button, coalesced, copyButton, h, muteButton, submitOnEnter } from '../dom.js';
+import { nameOf } from '../names.js';
 import { cutName, messageOf, shortKey, size, time } from '../text.js';
-import { avatar, nameOf } from './contact.js';
+import { avatar } from './contact.js';
 import { EndKeeper, filePicker, FileView, said } from './parts.js';
 
 const words: Record<Entry['progress'], string> = {
@@ -24,6 +25,7 @@ export class TalkView {
   private readonly details = h('div', { class: 'banner stack small', id: 'details', hidden: true });
   private readonly opener = button('Details', () => this.toggleDetails(), { class: 'quiet', 'aria-expanded': 'false', 'aria-controls': 'details' });
   private readonly actions = h('p', { class: 'actions' });
+  private readonly muter = muteButton(() => this.app.book.get(this.who)?.muted, (muted) => this.app.book.mute(this.who, muted));
   private readonly text = h('textarea', { id: 'say', rows: 1, 'aria-label': 'Message', placeholder: 'Message', keydown: submitOnEnter });
   private readonly asJSON = h('input', { type: 'checkbox', id: 'as-json' });
   private readonly signed = h('input', { type: 'checkbox', id: 'signed' });
@@ -67,6 +69,7 @@ export class TalkView {
   private draw(): void {
     const { book } = this.app;
     this.drawHead();
+    this.muter[1]();
     const dropped = book.get(this.who)?.dropped;
     const start = dropped ? `To save space, this browser has deleted the oldest messages or files: ${dropped} so far.` : '';
     if (this.start.textContent !== start) this.start.textContent = start;
@@ -94,7 +97,7 @@ export class TalkView {
       avatar(c), h('h2', { class: 'grow clip' }, nameOf(c)), this.opener,
       c.known ? '' : h('span', {}, button('Add', () => this.app.book.add(this.who, ''), { class: 'primary' }), ' ', button('Block', () => this.block(), { class: 'quiet' })),
     );
-    this.actions.replaceChildren(...(c.known ? [button('Rename', () => this.rename(), { class: 'quiet' }), button('Remove', () => this.remove(), { class: 'quiet' })] : []));
+    this.actions.replaceChildren(...(c.known ? [button('Rename', () => this.rename(), { class: 'quiet' }), button('Remove', () => this.remove(), { class: 'quiet' })] : []), this.muter[0]);
   }
 
   private toggleDetails(): void {

@@ -1,0 +1,26 @@
+// What notifications say, whether the service worker or a hidden page shows them.
+
+import type { Key } from '../../sdk/js/src/index.js';
+import type { PushNotification } from '../../sdk/js/src/push/index.js';
+import type { GroupRecord } from './grouprecord.js';
+import { nameOf, withAlikeNames } from './names.js';
+import { cutName, shortKey } from './text.js';
+
+/** A chat has one notification, which the next replaces. */
+function notice(url: string, title: string, body: string): PushNotification {
+  return { url, title, body: body.slice(0, 500), tag: url, icon: 'icon-192.png', ...{ renotify: true } };
+}
+
+export function contactNotice(c: { key: Key; name: string; known: boolean }, text: string): PushNotification {
+  return notice(`#/chats/${c.key}`, nameOf(c), text);
+}
+
+export function groupNotice(id: string, record: GroupRecord | undefined, from: Key, text: string): PushNotification {
+  const name = record?.names[from] ?? '';
+  const who = name === '' || withAlikeNames(Object.entries(record!.names)).has(from) ? `${name} ${shortKey(from)}`.trim() : name;
+  return notice(`#/groups/${id}`, record?.title || 'Unnamed group', `${who}: ${text}`);
+}
+
+export function requestNotice(id: string, record: GroupRecord | undefined, name: string): PushNotification {
+  return notice(`#/groups/${id}/members`, record?.title || 'Unnamed group', `${cutName(name) || 'Somebody'} asks to join.`);
+}

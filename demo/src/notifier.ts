@@ -1,0 +1,116 @@
+// The page's part of notifications: the service worker, the subscription, and those that a hidden page shows itself.
+
+import type { Client } from '../../sdk/js/src/index.js';
+import {
+  disablePush, enablePush, notify, onNotificationClick, type PushNotification, type PushOptions, type PushState, pushState, resumePush, updatePush,
+} from '../../sdk/js/src/push/index.js';
+import type { App } from './app.js';
+import { chatLog } from './groupchat.js';
+import { contactNotice, groupNotice, requestNotice } from './notices.js';
+import { serial } from './serial.js';
+import { messageOf } from './text.js';
+
+declare const trustedTypes: { createPolicy(name: string, rules: object): { createScriptURL(url: string): string } } | undefined;
+
+export class Notifier {
+  /** Undefined until it is known. */
+  status: PushState['status'] | undefined;
+  problem = '';
+  onChange = (): void => {};
+  registration: ServiceWorkerRegistration | undefined;
+  private client: Client | undefined; // whose subscription has been resumed
+  private told = ''; // the choice that the subscription has
+  private unread: Map<string, number>;
+
+  /** Keeps the subscription in step with the groups and what is muted. */
+  readonly refresh = serial(async () => {
+    const { registration, app: { client } } = this;
+    if (registration === undefined) return;
+    try {
+      if (client !== this.client) await resumePush((this.client = client), registration);
+      const choice = this.choice();
+      if (JSON.stringify(choice) !== this.told) {
+        this.told = JSON.stringify(choice);
+        await updatePush(client, registration, choice);
+        this.problem = '';
+      }
+      const { status, error } = await pushState(client, registration);
+      if (this.status === 'failed' || error) this.problem = error?.message ?? '';
+      this.status = status;
+    } catch (err) {
+      this.problem = messageOf(err);
+    }
+    this.onChange();
+  });
+
+  /** The relay pushes nothing to a page that is connected. */
+  private readonly tell = serial(async () => {
+    const [before, chats] = [this.unread, this.chats()];
+    this.unread = new Map(chats.map(([id, count]) => [id, count]));
+    if (!document.hidden || (this.status !== 'on' && this.status !== 'failed')) return;
+    for (const [id, count, notice] of chats) {
+      if (count > (before.get(id) ?? 0)) await notify(this.registration!, notice()).catch((err: unknown) => this.app.log.add(messageOf(err), true));
+    }
+  });
+
+  constructor(private readonly app: App) {
+    this.unread = new Map(this.chats().map(([id, count]) => [id, count]));
+    const changed = (): void => {
+      this.tell();
+      if (JSON.stringify(this.choice()) !== this.told) this.refresh();
+    };
+    app.watch({ talk: changed, groups: changed, link: () => {
+      if (this.problem !== '') this.told = ''; // so that it is tried again
+      this.refresh();
+    } });
+    this.register().catch((err: unknown) => {
+      app.log.add(`the page has no service worker: ${messageOf(err)}`, true);
+      this.status = 'unsupported';
+      this.onChange();
+    });
+  }
+
+  /** Call it directly from a click, or Safari does not ask the user. */
+  async turn(on: boolean): Promise<void> {
+    const { app: { client }, registration } = this;
+    this.problem = '';
+    try {
+      if (on && !client.connected) throw new Error('there is no connection to the relay; try again when it is back');
+      await (on ? enablePush(client, registration!, this.choice()) : registration && disablePush(client, registration));
+    } catch (err) {
+      this.problem = messageOf(err);
+    }
+    if (registration) this.status = (await pushState(client, registration)).status;
+  }
+
+  private async register(): Promise<void> {
+    // The page's policy allows this one source of script URLs.
+    const policy = typeof trustedTypes === 'undefined' ? undefined : trustedTypes.createPolicy('worker', { createScriptURL: () => 'worker.js' });
+    await navigator.serviceWorker.register(policy?.createScriptURL('') ?? 'worker.js');
+    onNotificationClick((url) => (location.hash = new URL(url).hash));
+    this.registration = await navigator.serviceWorker.ready;
+    this.refresh();
+  }
+
+  private choice(): PushOptions {
+    const groups = this.app.groups.list().filter(({ record }) => !record.removed && !record.muted).map(({ id }) => id);
+    const muted = this.app.book.list().filter((c) => c.muted).map((c) => c.key);
+    return { logs: groups.toSorted().map((group) => ({ group, name: chatLog })), muted: muted.toSorted() };
+  }
+
+  /** Returns what can notify: an id, a count that rises with each cause, and the notification for the latest. Muted chats never rise. */
+  private chats(): [string, number, () => PushNotification][] {
+    const { book, groups, invites, key } = this.app;
+    type Chat = ReturnType<Notifier['chats']>[number];
+    return [
+      ...book.list().map((c): Chat => [c.key, c.muted ? -1 : c.unread, () => contactNotice(c, book.talk(c.key).findLast((e) => !e.mine)?.text ?? '')]),
+      ...groups.list().flatMap(({ id, record }): Chat[] => [
+        [id, record.muted ? -1 : record.unread, () => {
+          const line = record.lines.findLast(({ from }) => from !== '' && from !== key);
+          return groupNotice(id, record, line?.from ?? '', line?.text ?? '');
+        }],
+        [`${id}/requests`, invites.requestsFor(id).length, () => requestNotice(id, record, invites.requestsFor(id).at(-1)?.name ?? '')],
+      ]),
+    ];
+  }
+}

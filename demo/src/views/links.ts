@@ -1,0 +1,67 @@
+// A group's invitation links, as its owner or an admin manages them, and the requests that wait for approval.
+
+import type { JoinRequest, LinkStatus } from '../../../sdk/js/src/links/index.js';
+import type { App } from '../app.js';
+import { button, copyButton, h, refill } from '../dom.js';
+import type { GroupChat } from '../groupchat.js';
+import { cutName, shortKey, time } from '../text.js';
+import { author } from './contact.js';
+import { qr } from './qr.js';
+
+const day = 24 * 3600 * 1000;
+
+export class LinksView {
+  readonly element: HTMLElement;
+  readonly requests = h('ul', { class: 'people', 'aria-label': 'Requests to join' });
+  private readonly list = h('ul', { class: 'stack links', 'aria-label': 'Invitation links' });
+  private revision = -1;
+  private listed = '';
+
+  constructor(private readonly app: App, private readonly chat: GroupChat, private readonly attempt: (change: () => Promise<unknown>) => unknown) {
+    const select = (label: string, options: [number, string][]) => h('select', { 'aria-label': label }, ...options.map(([value, text]) => h('option', { value }, text)));
+    const uses = select('Who may use it', [[1, 'One person'], [10, '10 people'], [100, '100 people']]);
+    const days = select('How long it lasts', [[7, '7 days'], [1, '1 day'], [30, '30 days']]);
+    const approval = h('input', { type: 'checkbox', id: 'approval' });
+    const make = () => {
+      app.groups.connectedClient();
+      const page = location.origin + location.pathname;
+      return app.invites.links.create(chat.group!, { name: chat.record.title, uses: +uses.value, lifetime: +days.value * day, approval: approval.checked, page });
+    };
+    this.element = h('div', { class: 'stack' }, h('h3', {}, 'Invite by link'),
+      h('p', { class: 'actions' }, uses, days, h('span', { class: 'composer-row' }, approval, h('label', { for: 'approval' }, 'Ask me first')),
+        button('Make a link', () => attempt(make), { class: 'primary' })),
+      h('p', { class: 'muted small' }, 'People get in when this page is next open, and see the earlier messages. Removing a member ends all links.'),
+      this.list);
+  }
+
+  async draw(): Promise<void> {
+    const { app: { invites }, chat } = this;
+    if (this.revision === invites.revision || chat.group === undefined) return;
+    this.revision = invites.revision;
+    refill(this.requests, invites.requestsFor(chat.id).map((r) => this.request(r)));
+    const links = await invites.links.list(chat.group).catch(() => []); // Invites reports a failing storage
+    const listed = JSON.stringify(links.map((l) => [l.link.id, l.used, l.status]));
+    if (listed !== this.listed) refill(this.list, links.toReversed().toSorted((a, b) => +(b.status === 'open') - +(a.status === 'open')).map((l) => this.link(l)));
+    this.listed = listed;
+  }
+
+  private request({ from, name }: JoinRequest): HTMLElement {
+    const decide = (label: string, how: 'approve' | 'decline') => button(label, () => this.attempt(() => {
+      this.app.groups.connectedClient();
+      return this.app.invites.links[how](this.chat.group!, from);
+    }), { class: how === 'approve' ? 'primary' : 'quiet', 'aria-label': `${label} ${cutName(name)} ${shortKey(from)}`, 'data-key': how + from });
+    return h('li', {}, h('span', { class: 'grow' }, author(from, cutName(name), false), h('span', { class: 'muted small clip' }, 'asks to join')),
+      decide('Approve', 'approve'), decide('Decline', 'decline'));
+  }
+
+  private link({ link, uses, used, status }: LinkStatus): HTMLElement {
+    const state = { open: `until ${time(link.expires.getTime())}`, 'used-up': 'used up', expired: 'expired', revoked: 'revoked or ended' }[status];
+    const facts = h('p', { class: 'muted small' }, `${used} of ${uses} used · ${link.approval ? 'with approval · ' : ''}${state}`);
+    if (status !== 'open') return h('li', {}, facts);
+    const revoke = () => this.attempt(() => this.app.invites.links.revoke(this.chat.group!, link.id));
+    return h('li', {},
+      h('div', { class: 'composer-row' }, h('output', { class: 'mono clip grow', 'aria-label': 'Invitation link' }, link.url),
+        copyButton('invitation link', () => link.url), button('Revoke', revoke, { class: 'quiet', 'data-key': link.id })),
+      facts, h('details', { class: 'small' }, h('summary', {}, 'QR code'), h('div', { class: 'qr' }, qr(link.url, 'QR code of the invitation link'))));
+  }
+}

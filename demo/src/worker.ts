@@ -1,0 +1,81 @@
+// The service worker: it serves the page's own files while the relay does not, and shows pushes.
+
+import { IndexedDBStorage, type Key, loadIdentity } from '../../sdk/js/src/index.js';
+import { handlePush, type PushMessage, type PushNotification } from '../../sdk/js/src/push/index.js';
+import { type GroupRecord, parseItem } from './grouprecord.js';
+import { contactNotice, groupNotice, requestNotice } from './notices.js';
+import { cutName } from './text.js';
+
+/** The build defines it. A new digest makes this a new worker, which browsers install by themselves. */
+declare const release: { digest: string; files: string[] };
+
+/** What is used of a worker's globals, whose types cannot be loaded beside those of a page. */
+declare const self: {
+  registration: ServiceWorkerRegistration;
+  skipWaiting(): Promise<void>;
+  addEventListener(type: string, listener: (e: { request: Request; waitUntil(p: Promise<unknown>): void; respondWith(p: Promise<Response>): void }) => void): void;
+};
+
+const { scope } = self.registration;
+const cacheName = `${scope} ${release.digest}`;
+const relayList = new URL('relays.json', scope).href;
+const own = [relayList, ...release.files.map((name) => new URL(name, scope).href)];
+
+/** How long the network has before the stored copy is used, in ms. */
+const patience = 3000;
+
+self.addEventListener('install', (e) => e.waitUntil(caches.open(cacheName).then(async (cache) => {
+  await Promise.all([cache.addAll(own.slice(1)), cache.add(relayList).catch(() => undefined)]); // a plain web server has no such list
+  await self.skipWaiting();
+})));
+
+self.addEventListener('activate', (e) => e.waitUntil(caches.keys().then((names) =>
+  Promise.all(names.filter((name) => name.startsWith(`${scope} `) && name !== cacheName).map((name) => caches.delete(name))))));
+
+self.addEventListener('fetch', (e) => {
+  const url = e.request.url.replace(/[?#].*/, '').replace(/\/$/, '/index.html');
+  if (e.request.method === 'GET' && own.includes(url)) e.respondWith(respond(e.request, url));
+});
+
+/** The network comes first, so a new release applies at once. */
+async function respond(request: Request, url: string): Promise<Response> {
+  const fresh = fetch(request);
+  const answer = await Promise.race([fresh.catch(() => undefined), new Promise<undefined>((resolve) => setTimeout(resolve, patience))]);
+  // A page of the stored release may ask for a chunk that the relay no longer has.
+  if (answer === undefined || answer.status >= 500 || (answer.status === 404 && request.mode !== 'navigate')) return (await caches.match(url, { cacheName })) ?? fresh;
+  if (url === relayList && answer.ok && (await caches.has(cacheName))) await (await caches.open(cacheName)).put(url, answer.clone());
+  return answer;
+}
+
+const storage = new IndexedDBStorage();
+
+async function read<T>(what: 'contact' | 'group', id: string): Promise<T | undefined> {
+  return (await storage.get(`demo/${what}/${(await loadIdentity(storage))!.key}/${id}`)) as T | undefined;
+}
+
+async function fromContact(key: Key, text: string): Promise<PushNotification> {
+  return contactNotice((await read('contact', key)) ?? { key, name: '', known: false }, text);
+}
+
+async function describe(m: PushMessage): Promise<PushNotification> {
+  if (m.kind === 'letter') return fromContact(m.from, m.text ?? m.letter.name ?? 'New message');
+  if (m.kind === 'file') return fromContact(m.from, m.name);
+  if (m.kind === 'invitation') return { title: 'You were added to a group', url: '#/groups' };
+  if (m.kind === 'joinRefusal') return { title: 'Your request to join a group was refused', url: '#/groups' };
+  const record = await read<GroupRecord>('group', m.group);
+  if (m.kind === 'joinRequest') return requestNotice(m.group, record, m.name);
+  const { name, text } = parseItem(new TextDecoder().decode(m.items.at(-1)));
+  if (record !== undefined && typeof name === 'string') record.names[m.from] = cutName(name);
+  return groupNotice(m.group, record, m.from, typeof text === 'string' ? text : 'is in the group');
+}
+
+const withCount = (notice: PushNotification, count: number): PushNotification =>
+  (count > 1 ? { ...notice, body: `${notice.body ?? ''}\n(the latest of ${count} messages)`.trim() } : notice);
+
+handlePush({
+  storage,
+  show: async (m) => withCount(await describe(m), m.count),
+  // The sender is only the relay's word here, so it is not named. It decides where a click leads.
+  fallback: ({ claimedGroup, claimedFrom, count }) =>
+    withCount({ url: claimedGroup ? `#/groups/${claimedGroup}` : `#/chats/${claimedFrom ?? ''}`, icon: 'icon-192.png' }, count),
+});
