@@ -171,6 +171,7 @@ func (p *person) trySubscribe(s push.Subscription) error {
 	if s.Endpoint == "" {
 		s.Endpoint = p.endpoint
 	}
+	defer synctest.Wait() // for the other node to hear of it
 	return push.Subscribe(p.w.Context(), p.Client, s)
 }
 

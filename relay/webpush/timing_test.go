@@ -166,7 +166,7 @@ func TestShutdownSendsWhatWaits(t *testing.T) {
 		}
 		ann.logOut()
 		w.restart()
-		require.Equal(w, shown{"6", 2}, bob.pushes(0)[5])
+		require.Equal(w, []shown{{"6", 2}}, bob.pushes(0)[5:])
 	})
 }
 
