@@ -1,7 +1,6 @@
 // The senders whom the user has blocked. Each relay enforces its own list, but does not show it.
 
-import type { Client, Key, Storage } from '../../sdk/js/src/index.js';
-import { addressOf } from '../../sdk/js/src/trust.js';
+import { type Client, type Key, normalizeRelayURL, type Storage } from '../../sdk/js/src/index.js';
 
 export class Blocks {
   constructor(private readonly storage: Storage, private readonly client: () => Client, private readonly onChange: () => void) {}
@@ -32,6 +31,6 @@ export class Blocks {
 
   private get prefix(): string {
     const { key, server } = this.client();
-    return `demo/blocked/${key}/${encodeURIComponent(addressOf(server.url))}/`;
+    return `demo/blocked/${key}/${encodeURIComponent(normalizeRelayURL(server.url))}/`;
   }
 }

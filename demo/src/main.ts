@@ -118,7 +118,10 @@ function show(app: App): void {
       if (views[n] === view) a.setAttribute('aria-current', 'page');
       else a.removeAttribute('aria-current');
     }
-    if (main.firstElementChild !== view.element) main.replaceChildren(view.element);
+    if (main.firstElementChild !== view.element) {
+      main.replaceChildren(view.element);
+      main.scrollTop = 0;
+    }
     if (shown !== view) shown?.hide?.();
     view.show?.(codeLink ?? rest);
     codeLink = undefined;

@@ -1,10 +1,9 @@
 // The relays that the page's Content-Security-Policy lets it use.
 
-import { isLoopback, readURL, unwrap } from '../../sdk/js/src/input.js';
-import { addressOf } from '../../sdk/js/src/trust.js';
+import { normalizeRelayURL, parseRelayURL } from '../../sdk/js/src/index.js';
 
 export function sameRelay(a: string, b: string): boolean {
-  return addressOf(a) === addressOf(b);
+  return normalizeRelayURL(a) === normalizeRelayURL(b);
 }
 
 /** Like sameRelay, but also ignores a final /brep, and which name the loopback host has. It must not decide where a token goes. */
@@ -13,8 +12,8 @@ export function probablySameRelay(a: string, b: string): boolean {
 }
 
 function withoutAliases(address: string): string {
-  const url = new URL(addressOf(address));
-  if (isLoopback(url.hostname)) url.hostname = 'localhost';
+  const url = new URL(normalizeRelayURL(address));
+  if (/^(\[::1\]|127(\.\d+){3})$/.test(url.hostname)) url.hostname = 'localhost';
   url.pathname = url.pathname.replace(/\/brep$/, '');
   return url.href;
 }
@@ -37,14 +36,14 @@ export class AllowedRelays {
   objection(url: string): string | undefined {
     if (this.atOriginOf(url) !== undefined) return undefined;
     return `This page is not allowed to connect to ${new URL(url).origin}. Ask its operator to run sotto serve with ` +
-      `--demo-relay ${addressOf(url)}, or open that relay’s own page.`;
+      `--demo-relay ${normalizeRelayURL(url)}, or open that relay’s own page.`;
   }
 
   /** Reads the address of a relay or of its demo page. It throws unless the relay is allowed. */
   read(text: string): string {
-    const typed = unwrap(text).split('#')[0]!;
+    const typed = text.replace(/#[^"'`>”’]*/, '').trim();
     const byHost = this.urls.find((url) => new URL(url).host === typed.toLowerCase().replace(/\/$/, ''));
-    const url = byHost ?? readURL(typed).replace(/(?<!\/)\/demo(\/(index\.html)?)?$/, '/');
+    const url = byHost ?? parseRelayURL(typed).replace(/(?<!\/)\/demo(\/(index\.html)?)?$/, '/');
     const objection = this.objection(url);
     if (objection !== undefined) throw new Error(objection);
     const named = this.urls.find((other) => sameRelay(other, url) || sameRelay(other, `${url}/brep`));

@@ -1,7 +1,6 @@
 // The access tokens for private relays. Each is kept for the relay that it was entered for.
 
-import type { Storage } from '../../sdk/js/src/index.js';
-import { addressOf } from '../../sdk/js/src/trust.js';
+import { normalizeRelayURL, type Storage } from '../../sdk/js/src/index.js';
 
 export class Tokens {
   constructor(private readonly storage: Storage) {}
@@ -17,5 +16,5 @@ export class Tokens {
 }
 
 function nameOf(url: string): string {
-  return `demo/token-v1/${addressOf(url)}`;
+  return `demo/token-v1/${normalizeRelayURL(url)}`;
 }

@@ -86,6 +86,15 @@ describe('the application', { skip: !existsSync(browser) && `there is no ${brows
     await old.context.close();
     owner.disconnect();
 
+    fresh.key = await fresh.page.evaluate(async () => { // an identity as earlier releases made it
+      const identity = await (await import('./sdk.js')).Identity.generate();
+      const result = (request) => new Promise((resolve) => request.addEventListener('success', () => resolve(request.result)));
+      const change = (await result(indexedDB.open('sotto'))).transaction('values', 'readwrite');
+      change.objectStore('values').put(identity.toKeys(), 'identity');
+      return new Promise((resolve) => change.addEventListener('complete', () => resolve(identity.key)));
+    });
+    await fresh.page.reload();
+    await fresh.page.getByText('cannot be exported').waitFor();
     const restore = async (text) => {
       await fresh.page.getByLabel('Saved recovery key').fill(text);
       await fresh.click('Restore');

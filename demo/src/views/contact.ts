@@ -1,8 +1,6 @@
 // How a contact is entered, and shown in lists and conversations.
 
-import { checkedKeyBytes } from '../../../sdk/js/src/crypto/identity.js';
-import { type Key, type Pairing, parsePairing } from '../../../sdk/js/src/index.js';
-import { readKey } from '../../../sdk/js/src/input.js';
+import { type Key, type Pairing, parseKey, parsePairing } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
 import { h } from '../dom.js';
 import type { GroupChat } from '../groupchat.js';
@@ -43,10 +41,7 @@ export async function readContact(app: App, text: string): Promise<Key | undefin
 }
 
 async function readAnyKey(app: App, text: string): Promise<Key | undefined> {
-  if (!/[g-wyz]/i.test(text)) { // nothing but a key, possibly with 0x
-    checkedKeyBytes(readKey(text));
-    return readKey(text);
-  }
+  if (!/[g-wyz]/i.test(text)) return parseKey(text); // nothing but a key, possibly with 0x
   return acceptPairing(app, parsePairing(text));
 }
 

@@ -56,7 +56,7 @@ export class RecoveryCard {
   private async show(): Promise<void> {
     const key = await formatRecoveryKey(this.app.identity);
     const save = h('a', { class: 'button quiet', href: `data:text/plain,${key}%0A`, download: 'sotto-recovery-key.txt' }, 'Save as a file');
-    this.shown.replaceChildren(copyRow('Your recovery key', h('output', { class: 'mono' }, key), 'recovery key'), save);
+    this.shown.replaceChildren(copyRow('Your recovery key', h('output', { class: 'mono', id: 'recovery-key' }, key), 'recovery key'), save);
     save.focus();
   }
 

@@ -168,7 +168,7 @@ class Row {
     this.element = h('li', { class: entry.mine ? 'mine' : 'theirs' },
       h('span', { class: 'unseen' }, entry.mine ? 'You: ' : 'Received: '),
       this.file?.element ?? (kind === 'json' ? h('pre', { tabindex: 0 }, text) : said(text)), this.actions,
-      h('p', { class: 'meta small' }, h('time', { datetime: new Date(entry.at).toISOString() }, time(entry.at)), ' ', this.state),
+      h('p', { class: 'meta small' }, h('time', { datetime: new Date(entry.at).toISOString() }, time(entry.at)), this.state),
     );
   }
 
@@ -177,7 +177,7 @@ class Row {
     void this.file?.show(mine || progress === 'done' ? this.app.book.files.get(id) : undefined);
     this.file?.progress(progress === 'running' ? done / total : undefined);
     const amount = this.file && (progress === 'running' ? `${size(done)} of ${size(total)}` : size(total));
-    const state = [amount, words[progress], note].filter(Boolean).join(' · ');
+    const state = [amount, words[progress], note].filter(Boolean).map((part) => ` · ${part}`).join('');
     if (this.state.textContent !== state) this.state.textContent = state;
     if (progress === this.drawn) return;
     this.drawn = progress;

@@ -2,6 +2,8 @@ export { Client } from './client.js';
 export type { ClientEvents, ClientOptions } from './options.js';
 export { fingerprint } from './crypto/fingerprint.js';
 export { Identity, type IdentityKeys, type Key } from './crypto/identity.js';
+export { parseKey, readURL as parseRelayURL } from './input.js';
+export { addressOf as normalizeRelayURL } from './trust.js';
 export { formatPairing, type Pairing, parsePairing } from './pairing.js';
 export { type OwnCode, type RelayCode, SottoError } from './errors.js';
 export type { Off } from './events.js';

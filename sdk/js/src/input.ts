@@ -1,6 +1,6 @@
 // Keys and URLs as people type and paste them. What comes from the wire is parsed strictly elsewhere.
 
-import type { Key } from './crypto/identity.js';
+import { checkedKeyBytes, type Key } from './crypto/identity.js';
 import { malformed } from './errors.js';
 
 /** Removes invisible characters, and the white space, quotes or angle brackets around a value. */
@@ -12,6 +12,13 @@ export function unwrap(text: string): string {
 export function readKey(text: string): Key {
   const key = unwrap(text).toLowerCase().replace(/^0x|[\s:-]/g, '');
   if (!/^[0-9a-f]{64}$/.test(key)) throw malformed('a key must have 64 hexadecimal digits; copy exactly one whole key');
+  return key;
+}
+
+/** Reads a key as people type it, and throws `malformed` or `weak-key` unless somebody can hold it. */
+export function parseKey(text: string): Key {
+  const key = readKey(text);
+  checkedKeyBytes(key);
   return key;
 }
 
