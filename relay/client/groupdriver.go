@@ -52,7 +52,7 @@ type runningGroup struct {
 	address logs.Group
 	pending map[int]func(groups.Done) // by token
 	timer   *time.Timer               // may be nil
-	adding  map[crypto.PublicKey]bool // keys that a call adds, until they are told
+	adding  map[crypto.PublicKey]bool // new keys that the Client adds, until they are told
 
 	admitting *admission // may be nil
 
@@ -210,6 +210,11 @@ func (d *groupDriver) perform(g *runningGroup, effect groups.Effect) {
 			d.tasks.start(func() { answer(groups.Signed{Err: errNewEpoch}) })
 			return
 		}
+		for _, key := range e.Renew {
+			if !g.State.Has(key) {
+				g.adding[key] = true
+			}
+		}
 		d.tasks.start(func() { answer(d.rosters.sign(d.life, e)) })
 	case groups.Submit:
 		d.tasks.start(func() { answer(groups.Submitted{Err: submitRoster(link, e.Roster, e.Repair)}) })
@@ -268,11 +273,6 @@ func (d *groupDriver) callWith(ctx context.Context, n groupName, op groups.Op, k
 		}
 		if fromHandler {
 			g.handlers.Add(1)
-		}
-		if op == groups.Add {
-			for _, key := range keys {
-				g.adding[key] = true
-			}
 		}
 		call := func(token int) groups.Event {
 			if a != nil {

@@ -112,6 +112,7 @@ func TestLinkOptions(t *testing.T) {
 	for _, o := range []LinkOptions{
 		{Name: "\xff"}, {Name: strings.Repeat("a", 256)}, {Lifetime: -1}, {Lifetime: 366 * 24 * time.Hour}, {Uses: -1}, {Uses: 1001},
 		{Page: "/app"}, {Page: "https://app.example/#x"}, {Relay: "relay.example"}, {Relay: "?"},
+		{Relay: "wss://relay.example/100%?access_token=x"},
 	} {
 		_, err := o.terms("relay", time.Now())
 		require.Error(t, err, "%+v", o)

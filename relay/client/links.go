@@ -75,6 +75,8 @@ func (o LinkOptions) terms(address string, now time.Time) (*invite.Terms, error)
 	relay := cmp.Or(o.Relay, address)
 	if u, err := url.Parse(relay); err == nil { // the rest may hold a token
 		relay = (&url.URL{Scheme: strings.Replace(u.Scheme, "http", "ws", 1), Host: u.Host, Path: u.Path}).String()
+	} else {
+		relay = ""
 	}
 	switch page, err := url.Parse(o.Page); {
 	case !invite.IsName(o.Name):

@@ -76,6 +76,10 @@ func TestEntriesPushToAbsentMembers(t *testing.T) {
 		for i, p := range []*person{ann, bob, cat, unlisted, removed, banned} {
 			require.Empty(w, p.requests(time.Minute), i)
 		}
+
+		cat.post("from the other node")
+		require.Equal(w, []shown{{"from the other node", 1}}, ann.pushes(0), "the owner counts once")
+		require.Empty(w, removed.requests(time.Minute))
 	})
 }
 
@@ -86,6 +90,7 @@ func TestOnlyTheInvitationAndTheOfferPush(t *testing.T) {
 		bob.logOut()
 		require.NoError(w, g.Add(w.Context(), cat.key))
 		require.Equal(w, []shown{{"", 1}}, cat.pushes(time.Hour))
+		require.NoError(w, g.Add(w.Context(), cat.key), "as for a repeated request to join")
 		require.NoError(w, g.SetAdmins(w.Context(), bob.key))
 		require.NoError(w, g.Remove(w.Context(), cat.key))
 		require.Empty(w, cat.pushes(time.Hour))
