@@ -216,7 +216,7 @@ func TestTemporaryFailuresDelayOnlyTheirEndpoint(t *testing.T) {
 		require.Len(w, cat.requests(0), 1)
 		require.Len(w, bob.requests(119*time.Second), 1)
 		bob.answerWith(status(http.StatusServiceUnavailable))
-		require.Len(w, bob.requests(10*time.Second), 2)
+		require.Len(w, bob.requests(20*time.Second), 2)
 		bob.answerWith(nil)
 		require.Equal(w, []shown{{"2", 2}}, bob.pushes(time.Hour))
 	})

@@ -68,6 +68,7 @@ func New(identity *crypto.Identity, o Options) (relay.Pusher, error) {
 	transport := &http.Transport{ // without a proxy, which the guard could not see through
 		DialContext: g.dialContext, ForceAttemptHTTP2: true, TLSHandshakeTimeout: requestTimeout, DisableCompression: true,
 		MaxIdleConns: 64, MaxIdleConnsPerHost: 48, IdleConnTimeout: time.Minute, MaxResponseHeaderBytes: 16 << 10,
+		HTTP2: &http.HTTP2Config{SendPingTimeout: 30 * time.Second, PingTimeout: requestTimeout}, // to notice a dead connection
 	}
 	return &sender{v, g, transport}, nil
 }

@@ -94,19 +94,20 @@ func (b *backlog) next(now time.Time, endpoint string, connected bool) (action, 
 // subscription must get, if any.
 func (b *backlog) finish(n uint64, err error, now time.Time) (state string) {
 	refusal, refused := errors.AsType[*Refusal](err)
+	throttled := refused && refusal.Status == 429
+	if throttled {
+		b.pausedUntil = now.Add(max(refusal.RetryAfter, interval))
+	}
 	switch {
 	case err == nil:
 		b.paidUntil, b.refusals = later(b.paidUntil, now).Add(interval), 0
 	case refused && (refusal.Status == 404 || refusal.Status == 410):
 		state = gone
-	case refused && refusal.Status == 429:
-		b.pausedUntil = now.Add(max(refusal.RetryAfter, interval))
-		return ""
 	case (!refused || refusal.Temporary) && b.attempts < maxAttempts-1:
-		b.pausedUntil = now.Add(2 * time.Second << (3 * b.attempts))
+		b.pausedUntil = later(b.pausedUntil, now.Add(2*time.Second<<(3*b.attempts)))
 		b.attempts++
 		return ""
-	case refused: // the relay's own network being down suspends nobody
+	case refused && !throttled: // neither the relay's own network nor its rate suspends anybody
 		if b.refusals++; b.refusals == maxRefusals {
 			state, b.refusals = suspended, 0
 		}

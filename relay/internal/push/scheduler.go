@@ -179,7 +179,9 @@ func (s *Scheduler) request(key Key, sub *subscriber, r *record) {
 			defer s.mu.Unlock()
 			s.gates.leave(q)
 			sub.busy = false
-			s.step(key, sub)
+			if s.step(key, sub); s.stopped && sub.total > n {
+				s.flush(key, sub)
+			}
 		})
 	})
 	s.gates.enter(q)
@@ -219,6 +221,13 @@ func (s *Scheduler) send(key Key, sub *subscriber, r *record, m *Message, n uint
 	}
 }
 
+// flush sends a subscriber's last push before a shutdown. The caller holds mu.
+func (s *Scheduler) flush(key Key, sub *subscriber) {
+	if r := s.Table.get(key); r != nil && r.State == "" && !sub.busy && sub.count() > 0 && time.Now().After(sub.pausedUntil) {
+		s.request(key, sub, r)
+	}
+}
+
 // Sweep renews the subscriptions of connected keys, deletes expired ones, and forgets their backlogs.
 func (s *Scheduler) Sweep() {
 	s.mu.Lock()
@@ -237,9 +246,8 @@ func (s *Scheduler) Stop(ctx context.Context) {
 	wasStopped := s.stopped
 	s.stopped = true
 	for key, sub := range s.subscribers {
-		s.step(key, sub)
-		if r := s.Table.get(key); !wasStopped && !sub.busy && sub.count() > 0 && r != nil && time.Now().After(sub.pausedUntil) {
-			s.request(key, sub, r)
+		if s.step(key, sub); !wasStopped {
+			s.flush(key, sub)
 		}
 	}
 	s.mu.Unlock()

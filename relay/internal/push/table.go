@@ -8,8 +8,10 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net/url"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -53,7 +55,7 @@ func decodeRecord(value []byte) (*record, error) {
 		return nil, errors.New("it is damaged, or was written by a later release")
 	}
 	if u, err := url.Parse(r.Endpoint); err == nil {
-		r.host = u.Host
+		r.host = strings.TrimSuffix(strings.ToLower(u.Hostname()), ".") // one gate for all spellings
 	}
 	return r, nil
 }
@@ -100,14 +102,25 @@ type Table struct {
 
 // NewTable returns an empty table that may take limit bytes of memory.
 func NewTable(state inbox.State, limit int64, log *slog.Logger) *Table {
-	return &Table{state: state, limit: limit, log: log}
+	return &Table{state: state, limit: limit, log: log, records: make(map[Key]*record), listed: make(map[uint64]int), sources: make(map[Source]int64)}
 }
 
 // Load replaces the records with those of the State. If that is shared, they then follow the changes of all nodes.
-func (t *Table) Load(ctx context.Context, watch func(context.Context, string, func(inbox.Item, bool)) error) error {
-	t.mu.Lock()
-	t.records, t.listed, t.used, t.sources = make(map[Key]*record), make(map[uint64]int), 0, make(map[Source]int64)
-	t.mu.Unlock()
+// The old records stay until it has succeeded, since a waiting push is dropped if its key has none.
+func (t *Table) Load(ctx context.Context, watch func(context.Context, string, func(inbox.Item, bool)) error) (err error) {
+	t.mu.RLock()
+	old := maps.Clone(t.records)
+	t.mu.RUnlock()
+	defer func() {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		for key, r := range old {
+			if err == nil && t.records[key] == r {
+				t.count(r, -1)
+				delete(t.records, key)
+			}
+		}
+	}()
 	if watch != nil {
 		return watch(ctx, Bucket, t.apply)
 	}
