@@ -44,7 +44,9 @@ func TestLinkVector(t *testing.T) {
 		parsed, err := ParseLink(text)
 		require.NoError(t, err)
 		require.Equal(t, &Link{v.ID, v.Name, v.Relay, l.RelayKey, l.Owner, l.Group, l.Maker, time.Unix(int64(v.Expires), 0), true, &v.Text}, parsed)
-		require.NotContains(t, fmt.Sprintf("%v %+v %#v %s", parsed, *parsed, parsed, any(parsed)), value[140:170])
+		for _, verb := range []string{"%v", "%+v", "%#v", "%s"} {
+			require.NotContains(t, fmt.Sprintf(verb, parsed)+fmt.Sprintf(verb, *parsed), value[140:170])
+		}
 	}
 	j := invite.Join{Link: l, Name: v.Newcomer, Nonce: invite.Nonce(unhex(t, v.Nonce))}
 	for encoded, letter := range map[string]invite.Letter{
