@@ -205,7 +205,7 @@ func (s *Server) begin() error {
 			s.tasks.Repeat(time.Minute, s.sweepLogSpace)
 		}
 		if p := s.logs.Push; p != nil {
-			s.tasks.Repeat(time.Hour, func(time.Duration) { p.Sweep() })
+			s.tasks.Repeat(s.limits.PurgeInterval, func(time.Duration) { p.Sweep() })
 		}
 		if files := s.logs.Files; files != nil {
 			s.tasks.Repeat(s.limits.PurgeInterval, func(time.Duration) { files.Clean() })

@@ -141,7 +141,7 @@ func TestSilentConnectionGetsPushWithin15Seconds(t *testing.T) {
 
 func TestSubscriptionLasts90DaysAfterLogin(t *testing.T) {
 	const day = 24 * time.Hour
-	inWorld(t, false, func(s *relay.Server) { s.Limits.PurgeInterval = day }, func(w *world) {
+	inWorld(t, false, nil, func(w *world) {
 		bob, cat := w.person(0).subscribe().logOut(), w.person(0).subscribe().logOut()
 		sleep := func(d time.Duration) { // a running server would take long to get through its timers
 			_ = w.nodes[0].Shutdown(w.Context())
