@@ -114,6 +114,10 @@ type Config struct {
 	// its relay has none.
 	Secondary bool
 
+	// GroupsOnly makes a Client that is not secondary handle only the letters about groups, such as keys and
+	// requests to join. It leaves all others at the relay, for the next login. See also [Client.SyncGroups].
+	GroupsOnly bool
+
 	// Visible lets others see that this Identity is online, and in which of their rooms it is. See
 	// [Client.SetVisible].
 	Visible bool

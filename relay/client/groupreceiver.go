@@ -10,6 +10,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client/internal/groups"
+	"github.com/sotto-relay/sotto/relay/client/internal/invite"
 )
 
 var errSignalUnkept = errors.New("client: received an ephemeral message about a group")
@@ -18,6 +19,12 @@ var errSignalUnkept = errors.New("client: received an ephemeral message about a 
 type groupReceiver struct {
 	driver *groupDriver
 	count  *counters
+}
+
+// isAboutGroups reports whether a letter is for a groupReceiver or a linkDesk.
+func isAboutGroups(l *Letter) bool {
+	_, isSignal := roster.ParseSignal(l.ID, crypto.Content{Type: l.Type, Data: l.Data})
+	return isSignal || l.Type == crypto.GroupKeys || l.Type == roster.ContentType || l.Type == invite.ContentType
 }
 
 // receive handles a letter about a group, and reports whether it was one. Duplicates do no harm.

@@ -69,6 +69,9 @@ func (c *Client) JoinGroup(ctx context.Context, link *Link, name string) (*Pendi
 	case j.Made.After(l.Expiry()):
 		return nil, ErrLinkExpired
 	}
+	if s := c.groups.table.get(p.group.name).State; s != nil {
+		j.Left = s.Ended
+	}
 	if err := c.groups.joins.begin(ctx, j); err != nil {
 		return nil, err
 	}

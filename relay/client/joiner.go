@@ -58,7 +58,7 @@ func (j *joiner) begin(ctx context.Context, r *invite.Join) error {
 	if err := j.change(ctx, func() error { j.hasAny.Store(true); return j.stored.PutJoin(ctx, r) }); err != nil {
 		return err
 	}
-	sent, err := j.sender.sendToIdentity(ctx, r.Link.Maker, newMessageID("", false), r.Request().Content())
+	sent, err := j.sender.sendToIdentity(ctx, r.Link.Maker, newMessageID(invite.Marker, false), r.Request().Content())
 	if err == nil {
 		j.sender.flush(sent)
 	}
@@ -128,7 +128,7 @@ func (j *joiner) review(repeated map[invite.Nonce]time.Time) time.Duration {
 	j.hasAny.Store(len(all) > 0 || err != nil)
 	var waiting []*invite.Join
 	for _, r := range all {
-		if j.table.get(groupName{r.Link.Owner, r.Link.Group}).IsJoined() {
+		if v := j.table.get(groupName{r.Link.Owner, r.Link.Group}); v.IsJoined() && v.Epoch() > r.Left { // another process may have left
 			j.report(j.stored.DeleteJoin(j.life, r.Link.Owner, r.Link.Group))
 		} else if j.refusal(r) == nil {
 			waiting = append(waiting, r)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -18,7 +19,10 @@ import (
 // departureWait is how long a request waits for a departure that may be behind it in the inbox.
 const departureWait = 3 * time.Second
 
-var errInDoubt = errors.New("client: the link may have ended")
+var (
+	errInDoubt = errors.New("client: the link may have ended")
+	errNotOurs = errors.New("client: the link may be in a Store that this Client lacks")
+)
 
 // A linkDesk answers the letters about invitation links (spec invitations.md, "The maker"). It is safe for
 // concurrent use.
@@ -30,6 +34,7 @@ type linkDesk struct {
 	joins   *joiner
 	count   *counters
 	letters chan *deskLetter // holds more than the relay's window
+	open    atomic.Int32     // letters that are queued or being handled, and departures that are being sent
 	turn    chan struct{}    // a lock, held from reading a link until the decision is carried out
 }
 
@@ -49,6 +54,7 @@ func (d *linkDesk) receive(a *arrival) {
 	case !a.kept:
 		d.count.drop(a.letter.From, errSignalUnkept)
 	default:
+		d.open.Add(1)
 		d.queue(&deskLetter{arrival: a, Letter: l})
 	}
 }
@@ -58,6 +64,7 @@ func (d *linkDesk) queue(l *deskLetter) {
 	case d.letters <- l:
 	default:
 		l.skip()
+		d.open.Add(-1)
 	}
 }
 
@@ -72,10 +79,14 @@ func (d *linkDesk) run() {
 			case !l.isSecondTry && (err == errInDoubt || err == errNewEpoch):
 				l.isSecondTry = true
 				time.AfterFunc(departureWait, func() { d.queue(l) })
+				continue
+			case err == errNotOurs || d.driver.life.reason() != nil:
+				l.skip()
 			default:
-				d.driver.report(err)
+				d.count.drop(l.letter.From, err)
 				l.skip()
 			}
+			d.open.Add(-1)
 		case <-d.driver.life.Done():
 			return
 		}
@@ -102,7 +113,9 @@ func (d *linkDesk) handle(l *deskLetter) error {
 
 // answer decides on a request, and carries that out.
 func (d *linkDesk) answer(ctx context.Context, n groupName, l *deskLetter) error {
-	if o, err := d.stored.Offer(ctx, l.Secret); o == nil || n != (groupName{o.Owner, o.Group}) {
+	if o, err := d.stored.Offer(ctx, l.Secret); o == nil && d.sender.cfg.Store == nil {
+		return errNotOurs
+	} else if o == nil || n != (groupName{o.Owner, o.Group}) {
 		return err
 	}
 	s, err := d.compare(ctx, n)
@@ -174,7 +187,7 @@ func (d *linkDesk) admit(ctx context.Context, o *invite.Offer, s *groups.State, 
 // refuse tells a key why it is not added, and ends its wait for approval.
 func (d *linkDesk) refuse(ctx context.Context, o *invite.Offer, key crypto.PublicKey, a invite.Applicant, v invite.Verdict) error {
 	refusal := invite.Letter{Kind: invite.Refusal, Owner: o.Owner, Group: o.Group, Nonce: a.Nonce, Reason: v}
-	sent, err := d.sender.sendToIdentity(ctx, key, newMessageID("", false), refusal.Content())
+	sent, err := d.sender.sendToIdentity(ctx, key, newMessageID(invite.Marker, false), refusal.Content())
 	if err != nil {
 		return err
 	}
@@ -248,7 +261,9 @@ func (d *linkDesk) departed(n groupName, from uint32, s *groups.State) {
 	life := d.driver.life
 	d.driver.report(d.outlast(life, n, from, s.Epoch()))
 	departure := invite.Letter{Kind: invite.Departure, Owner: n.owner, Group: n.id, From: from, To: s.Epoch()}
+	d.open.Add(1)
 	d.driver.tasks.start(func() {
+		defer d.open.Add(-1)
 		for _, admin := range append(slices.Clone(s.Admins()), n.owner) {
 			if admin != d.driver.table.self {
 				_, err := d.sender.sendToIdentity(life, admin, newMessageID("", true), departure.Content())

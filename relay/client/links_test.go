@@ -287,3 +287,27 @@ func TestLinksOfAnotherProcess(t *testing.T) {
 		require.Equal(t, []crypto.PublicKey{testenv.NumberedIdentity(2).Public()}, joined.Members())
 	})
 }
+
+func TestGroupsOnly(t *testing.T) {
+	withHost(t, func(t *testing.T, owner *teammate) {
+		link := owner.newLink(t, LinkOptions{})
+		secondary := owner.r.client(owner.id, func(c *Config) { c.Secondary = true })
+		require.False(t, secondary.LacksPrimary(t.Context()))
+		require.NoError(t, owner.Close())
+		bob := owner.meet(2)
+		for range windowLetters + 1 {
+			send(t, bob.Client, owner.id, "other mail")
+		}
+		_, err := bob.JoinGroup(t.Context(), link, "")
+		require.NoError(t, err)
+		require.True(t, secondary.LacksPrimary(t.Context()))
+
+		brief := owner.r.client(owner.id, func(c *Config) { c.Store, c.GroupsOnly = owner.store, true })
+		require.NoError(t, brief.SyncGroups(t.Context()))
+		require.NoError(t, brief.Close())
+		require.Zero(t, brief.Stats().Letters)
+		require.NoError(t, bob.outcome(t))
+		owner.start()
+		require.GreaterOrEqual(t, owner.Stats().Letters, uint64(windowLetters))
+	})
+}

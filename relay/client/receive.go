@@ -37,6 +37,9 @@ func (r *receiver) receive(s *brepconn.Client, f *frame.Brep, at time.Time) {
 	case r.cfg.Secondary && (err != nil || !isControl(l.Type)):
 		s.Skip(f) // it is for the primary session
 		return
+	case r.cfg.GroupsOnly && (err != nil || !isAboutGroups(l)):
+		s.Skip(f)
+		return
 	case errors.Is(err, ErrUnreadable):
 		r.receiveUnreadable(s, f, err)
 		return

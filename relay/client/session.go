@@ -93,7 +93,9 @@ func (s *session) run(ctx context.Context, started func()) error {
 		wg.Go(func() { s.cards.offer(ctx) })
 	default:
 		wg.Go(func() { s.cards.keepPublished(ctx) })
-		wg.Go(func() { s.keepAttached(ctx) })
+		if !s.cfg.GroupsOnly { // which must not draw the other mail to this relay
+			wg.Go(func() { s.keepAttached(ctx) })
+		}
 	}
 	err := s.read(ctx)
 	cancel()

@@ -10,6 +10,9 @@ import (
 // ContentType is that of a Letter.
 const ContentType crypto.ContentType = 9
 
+// Marker begins the ids of first requests and refusals, so that a program can tell their receipts from those of its own letters.
+const Marker = "join"
+
 // A Kind is that of a Letter.
 type Kind uint8
 

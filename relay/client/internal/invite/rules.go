@@ -126,6 +126,7 @@ type Join struct {
 	Name    string
 	Nonce   Nonce
 	Made    time.Time
+	Left    uint32  // the last epoch of an earlier membership, or zero
 	Refusal Verdict // zero while it waits
 }
 
