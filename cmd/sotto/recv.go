@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/group"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/mail"
 	"github.com/sotto-relay/sotto/internal/input"
 )
@@ -27,7 +28,8 @@ func recvCommand() *cli.Command {
 			"Files are saved in --dir and never overwrite existing ones. Their size is checked\n" +
 			"against --max-file before anything is written. The next recv resumes incomplete files.\n\n" +
 			"Mail that cannot be saved or read stays at the relay without holding up the rest, and\n" +
-			"the exit code is 1 unless --follow is given. --discard deletes such mail instead.",
+			"the exit code is 1 unless --follow is given. --discard deletes such mail instead.\n\n" +
+			"It also admits those who have your links to groups; see sotto group --help.",
 		Flags: clientFlags(
 			cli.Bool("follow", "keep receiving and reconnecting until interrupted, or until another recv takes over"),
 			cli.Bool("discard", "delete mail that cannot be saved or read from the relay, and incomplete files from --dir").Rare(),
@@ -57,11 +59,12 @@ func parseRecv(cmd *cli.Context) (*mail.RecvOptions, error) {
 		Book:    book(cmd),
 		Follow:  cmd.Bool("follow"),
 		Discard: cmd.Bool("discard"),
-		Dir:     cmd.String("dir"),
+		Folder:  mail.Folder{Dir: cmd.String("dir")},
 		Idle:    cmd.Duration("idle"),
 		Timeout: cmd.Duration("timeout"),
 		JSON:    cmd.Bool("json"),
 	}
+	group.Attend(a, o.Book, true)
 	if o.MaxFile, err = input.Size(cmd.String("max-file")); err != nil {
 		return nil, fmt.Errorf("--max-file: %w", err)
 	}

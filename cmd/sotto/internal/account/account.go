@@ -39,6 +39,8 @@ type Account struct {
 	Contacts    map[crypto.PublicKey]crypto.X25519Key // the encryption keys of MERK-BREP users
 	Receiver    *Receiver                             // nil for a secondary session, which leaves the inbox to recv
 	OnPublished func(client.Receipt, error)           // gets the results of publications with NoWait; may be nil
+	Configure   func(*client.Config)                  // has the last word; may be nil
+	IsHelper    bool                                  // another account of the command warns about the connection
 
 	// Connect sets these.
 	Key      crypto.PublicKey // of the identity; zero if that is Temporary

@@ -169,7 +169,7 @@ func FuzzUserFiles(f *testing.F) {
 			return
 		}
 		_, _ = parseSettings(file)
-		name := cleanName(suggestion)
+		name := CleanName(suggestion)
 		if name == "" {
 			return
 		}

@@ -99,7 +99,7 @@ func (b *Book) SavePeer(ctx context.Context, peer Contact, suggestion string) (n
 			name = peer.Name
 		default:
 			words := strings.Join(strings.Fields(peer.Key.Fingerprint())[:2], "-")
-			name = unusedName(others, cmp.Or(cleanName(peer.Name), cleanName(suggestion), words))
+			name = unusedName(others, cmp.Or(CleanName(peer.Name), CleanName(suggestion), words))
 		}
 		f.set(line, name, peer.KeyText())
 		return nil

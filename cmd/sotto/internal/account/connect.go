@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,6 +14,8 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
+	"github.com/sotto-relay/sotto/internal/wire"
+	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -78,6 +81,16 @@ func (a *Account) Connect(ctx context.Context, cancel context.CancelCauseFunc, p
 		config.Files, config.DiscardUnreadable = r.Files, r.DiscardUnreadable
 	}
 	config.BackoffMax = a.BackoffMax
+	if a.IsHelper {
+		config.Trace.ClockSkew, config.Trace.Unencrypted = nil, nil
+	}
+	if a.Configure != nil {
+		a.Configure(config)
+	}
+	unlock := func() {}
+	if a.Receiver != nil && a.StateDir != "" {
+		unlock = a.announceReceiver(ctx)
+	}
 	notice := time.AfterFunc(quietDial, func() {
 		if a.IfUnreachable != "" && a.conns.isUnanswered() {
 			a.Console.Warnf("%s does not answer, still trying; %s", a.Address, a.IfUnreachable)
@@ -86,11 +99,13 @@ func (a *Account) Connect(ctx context.Context, cancel context.CancelCauseFunc, p
 	c, err := client.New(ctx, config)
 	notice.Stop()
 	if err != nil {
+		unlock()
 		closeStore()
 		return nil, nil, a.Explain(ctx, err)
 	}
 	return c, func() {
 		_ = c.Close()
+		unlock()
 		closeStore()
 	}, nil
 }
@@ -187,7 +202,9 @@ func (a *Account) trace(cancel context.CancelCauseFunc, persist func(error) bool
 				a.Console.Warnf("an earlier message to %s has failed (id %x): %v", a.Who(to), r.ID, ExplainDelivery(err))
 				return
 			}
-			a.Console.Warnf("an earlier message to %s is now %v", a.Who(to), r.Status)
+			if !isHousekeeping(r.ID) {
+				a.Console.Warnf("an earlier message to %s is now %v", a.Who(to), r.Status)
+			}
 		},
 		Revoked: func(to crypto.PublicKey, r client.Receipt, err error) {
 			if key := KeyOfMail(to, r.ID); lastRevoked.Swap(key) == key {
@@ -199,6 +216,11 @@ func (a *Account) trace(cancel context.CancelCauseFunc, persist func(error) bool
 			a.Console.Warnf("cannot save state in %s: %v; check the free space and permissions", a.StateDir, err)
 		},
 	}
+}
+
+// isHousekeeping reports whether a message is the client's own, and not the user's (spec groups.md, "Telling members").
+func isHousekeeping(id [16]byte) bool {
+	return wire.IsQuiet(id) || slices.Contains([]string{roster.Marker, "grup", "join"}, string(id[:4]))
 }
 
 // isUnauthorized reports whether an HTTP status 401 or 403 is final. It is not for a client that has got

@@ -6,6 +6,7 @@ import (
 	"net"
 	"sync"
 
+	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/internal/deadline"
 	"github.com/sotto-relay/sotto/transport"
@@ -25,8 +26,9 @@ type connTracker struct {
 type ConnStatus struct {
 	read, written int64 // bytes on all connections so far
 	Logins        int
-	Durable       bool  // the relay's inbox survives a restart
-	Lost          error // why there is no connection; nil after a login
+	Durable       bool             // the relay's inbox survives a restart
+	RelayKey      crypto.PublicKey // at the latest login
+	Lost          error            // why there is no connection; nil after a login
 }
 
 // Traffic returns the bytes read and written.
@@ -56,6 +58,7 @@ func (t *connTracker) connected(r handshake.Relay) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.past.Logins++
+	t.past.RelayKey = r.Key
 	t.past.Durable, t.past.Lost = r.Features&handshake.FeatureDurable != 0, nil
 }
 

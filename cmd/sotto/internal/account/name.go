@@ -54,6 +54,9 @@ func isInvisible(r rune) bool {
 	return unicode.In(r, unicode.Other_Default_Ignorable_Code_Point, unicode.Variation_Selector) || r == '\u2800'
 }
 
+// IsSameName reports whether two names differ at most in case and in their Unicode form.
+func IsSameName(a, b string) bool { return foldName(a) == foldName(b) }
+
 // foldName returns the same string for names that differ only in case or in their Unicode form.
 func foldName(name string) string {
 	return strings.Map(func(r rune) rune {
@@ -81,9 +84,9 @@ func outline(name string) string {
 	}, norm.NFKD.String(foldName(name))))
 }
 
-// cleanName makes a valid name of a stranger's text, with room for a number. It may return "".
+// CleanName makes a valid name of a stranger's text, with room for a number. It may return "".
 // Parentheses are removed, since they could imitate the address that follows a name in the output.
-func cleanName(text string) string {
+func CleanName(text string) string {
 	runes := []rune(strings.Join(strings.FieldsFunc(text, func(r rune) bool { return !canBeInName(r) || strings.ContainsRune(" ()", r) }), " "))
 	text = strings.TrimLeftFunc(string(runes[:min(len(runes), maxName-len("-999999"))]), func(r rune) bool { return !canBeginName(r) })
 	name, _ := ParseName(text)

@@ -16,8 +16,8 @@ import (
 var credentials = regexp.MustCompile(`(?is):/*(.+@)|(password\s*=.+)`)
 
 // tokenInArgument captures a token wherever it was put: after a name that ends in "token=" or "token:", after
-// "Bearer", or in the shape of a JWT. It also captures the reference in the link to a stored file.
-var tokenInArgument = regexp.MustCompile(`(?i:token[=:])([^&]+)|(?i:\bbearer\s+)(\S+)|(eyJ[\w-]+\.[\w-]+\.[\w-]*)|/file/#([\w-]+)`)
+// "Bearer", or in the shape of a JWT. It also captures the secret in the link to a stored file or a group.
+var tokenInArgument = regexp.MustCompile(`(?i:token[=:])([^&]+)|(?i:\bbearer\s+)(\S+)|(eyJ[\w-]+\.[\w-]+\.[\w-]*)|(?:/file/#|#join=)([\w-]+)`)
 
 // secretFlag matches --token and --header, with the value if it is in the same argument.
 var secretFlag = regexp.MustCompile(`(?s)^--?(token|header)(?:[=\s](.*))?$`)

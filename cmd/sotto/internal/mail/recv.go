@@ -1,6 +1,7 @@
 package mail
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/hex"
@@ -30,8 +31,7 @@ type RecvOptions struct {
 	*account.Account
 	Book            *account.Book
 	Follow, Discard bool
-	Dir             string // empty for the default
-	MaxFile, MaxDir int64  // in bytes
+	Folder          // its Dir is empty for the default
 	Idle, Timeout   time.Duration
 	JSON            bool
 }
@@ -41,7 +41,6 @@ func Recv(ctx context.Context, o *RecvOptions) error { return (&receiver{RecvOpt
 
 type receiver struct {
 	*RecvOptions
-	dirErr    error // why there is no default directory
 	downloads downloads
 	left      leftovers
 	handled   atomic.Uint64 // letters
@@ -58,7 +57,10 @@ func (r *receiver) run(ctx context.Context) error {
 		Unreadable: r.reportUnreadable, DiscardUnreadable: r.Discard,
 	}
 	if r.Follow {
-		err := r.RunUntilInterrupted(ctx, r.handleLetters)
+		err := r.RunUntilInterrupted(ctx, r.follow)
+		if err == errNewState {
+			err = r.RunUntilInterrupted(ctx, r.follow)
+		}
 		if r.Status().Logins > 0 {
 			r.settlePartials()
 		}
@@ -72,6 +74,27 @@ func (r *receiver) run(ctx context.Context) error {
 		r.settlePartials()
 	}
 	return cmp.Or(err, r.downloads.outputErr, r.unfinished())
+}
+
+var errNewState = errors.New("the identity has a state directory now")
+
+// follow is handleLetters, but ends with errNewState if another command creates the state directory, which has the
+// keys and links that are needed from then on.
+func (r *receiver) follow(ctx context.Context, c *client.Client) error {
+	if r.StateDir != "" {
+		return r.handleLetters(ctx, c)
+	}
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	go func() {
+		if r.AwaitNewState(ctx) {
+			stop(errNewState)
+		}
+	}()
+	if err := r.handleLetters(ctx, c); context.Cause(ctx) != errNewState || err != console.ErrInterrupted {
+		return err
+	}
+	return errNewState
 }
 
 // unfinished describes the mail that was not received, if any. The client must be closed.
@@ -105,6 +128,9 @@ func (r *receiver) drain(ctx context.Context, c *client.Client) error {
 	if err == nil && r.Discard && r.downloads.cancelOpen(c) { // their senders have fallen silent
 		err = r.awaitIdle(ctx, c)
 	}
+	if err == nil && len(c.Groups()) > 0 {
+		err = c.SyncGroups(ctx)
+	}
 	stop()
 	if handling := <-ended; !errors.Is(handling, console.ErrInterrupted) {
 		return handling
@@ -126,7 +152,7 @@ func (r *receiver) handleLetters(ctx context.Context, c *client.Client) error {
 func (r *receiver) handleLetter(l *client.Letter) (err error) {
 	path := ""
 	if l.Type == crypto.File {
-		path, err = r.save(l)
+		path, err = r.Save(context.Background(), l.Name, int64(len(l.Data)), bytes.NewReader(l.Data))
 	}
 	switch {
 	case err != nil && r.Discard:

@@ -29,7 +29,7 @@ func TestSaveNew(t *testing.T) {
 		{strings.Repeat("é", 127), strings.Repeat("é", 127)},
 		{strings.Repeat("é", 127), strings.Repeat("é", 125) + " (2)"},
 	} {
-		got, err := saveNew(dir, c.name, []byte(c.want))
+		got, err := saveNew(dir, c.name, strings.NewReader(c.want))
 		require.NoError(t, err)
 		require.Equal(t, c.want, got)
 		data, err := os.ReadFile(filepath.Join(dir, got))
@@ -38,12 +38,12 @@ func TestSaveNew(t *testing.T) {
 	}
 	victim := filepath.Join(outside, "victim")
 	require.NoError(t, os.Symlink(victim, filepath.Join(dir, "link")))
-	got, err := saveNew(dir, "link", []byte("x"))
+	got, err := saveNew(dir, "link", strings.NewReader("x"))
 	require.NoError(t, err)
 	assert.Equal(t, "link (2)", got)
 	_, err = os.Lstat(victim)
 	assert.ErrorIs(t, err, os.ErrNotExist)
-	_, err = saveNew(dir, "../escape", nil)
+	_, err = saveNew(dir, "../escape", strings.NewReader(""))
 	assert.Error(t, err)
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -13,6 +14,14 @@ import (
 	"github.com/sotto-relay/sotto/internal/files"
 	"github.com/sotto-relay/sotto/relay/client"
 )
+
+// A Folder is where received files are saved.
+type Folder struct {
+	Dir             string
+	MaxFile, MaxDir int64 // in bytes
+
+	dirErr error // why there is no default directory
+}
 
 // findDir sets the default directory for files. If there is none, that is an error only once a file
 // arrives.
@@ -39,7 +48,7 @@ func (e limitError) Error() string { return string(e) }
 func (limitError) Unwrap() error { return client.ErrFileLimit }
 
 // checkRoom returns nil if a file is within the limits and the directory is ready for it.
-func (r *receiver) checkRoom(ctx context.Context, o client.FileOffer) error {
+func (r *Folder) checkRoom(ctx context.Context, o client.FileOffer) error {
 	overMaxDir := limitError(fmt.Sprintf("%s would be larger than --max-dir (%s); move files away or raise that limit", r.Dir, console.InUnits(r.MaxDir)))
 	switch {
 	case r.dirErr != nil:
@@ -87,19 +96,19 @@ func (r *receiver) whyUnsaved(err error) (cause string, isOurs bool) {
 	return err.Error(), false
 }
 
-// save writes a received file if it is within the limits, and returns its path.
-func (r *receiver) save(l *client.Letter) (string, error) {
-	offer := client.FileOffer{From: l.From, Name: l.Name, Size: int64(len(l.Data))}
-	if err := r.checkRoom(context.Background(), offer); err != nil {
+// Save writes a file under a local name or a numbered variant, and returns its path. If the file
+// exceeds a limit, the error wraps client.ErrFileLimit.
+func (r *Folder) Save(ctx context.Context, name string, size int64, content io.Reader) (string, error) {
+	if err := r.checkRoom(ctx, client.FileOffer{Name: name, Size: size}); err != nil {
 		return "", err
 	}
-	name, err := saveNew(r.Dir, l.Name, l.Data)
+	name, err := saveNew(r.Dir, name, content)
 	return filepath.Join(r.Dir, name), err
 }
 
 // saveNew durably writes a new file into dir, and nothing outside of it, under name or a numbered
 // variant. The file gets that name only when it is complete.
-func saveNew(dir, name string, data []byte) (string, error) {
+func saveNew(dir, name string, content io.Reader) (string, error) {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return "", err
@@ -109,7 +118,7 @@ func saveNew(dir, name string, data []byte) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	_, err = f.Write(data)
+	_, err = io.Copy(f, content)
 	if err = cmp.Or(err, files.Sync(f), f.Close()); err == nil {
 		name, err = files.RenameUnused(root, filepath.Base(f.Name()), name)
 	}

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"time"
 
@@ -22,6 +23,10 @@ const (
 	pollInterval = 2 * time.Millisecond
 	maxWait      = time.Minute
 )
+
+// appendsPrefix begins the bucket of unconfirmed entries of logs, which Put discards. Processes would give their
+// entries the same numbers, and a post that has been reported as failed must not be sent later.
+const appendsPrefix = "client/appends/"
 
 // A Store lets several processes use one directory as the Store of their clients.
 //
@@ -117,6 +122,9 @@ func (s *Store) Get(ctx context.Context, bucket, key string) (value []byte, ok b
 
 // Put implements inbox.State.
 func (s *Store) Put(ctx context.Context, bucket, key string, value []byte) error {
+	if strings.HasPrefix(bucket, appendsPrefix) {
+		return nil
+	}
 	return s.use(ctx, func(db inbox.State) error { return db.Put(ctx, s.outbox.bucket(bucket), key, value) })
 }
 

@@ -1,0 +1,223 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/group"
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/input"
+	"github.com/sotto-relay/sotto/relay/client"
+)
+
+type work = func(context.Context) error
+
+func groupCommand() *cli.Command {
+	example := func(comment, args string) []cli.Example {
+		return []cli.Example{{Comment: comment, Line: "sotto group " + args}}
+	}
+	create, invite := example("Make a group.", "create team"), example("Print a link that admits one person.", "invite team")
+	list := groupAction(0, 0, func(cmd *cli.Context, o *group.Options) (work, error) {
+		return func(ctx context.Context) error { return group.List(ctx, o, hasOwnRelay(cmd)) }, nil
+	})
+	return &cli.Command{
+		Name:     "group",
+		Aliases:  []string{"groups"},
+		Summary:  "create and join groups, and manage their members",
+		Examples: slices.Concat(create, invite),
+		Description: "A group has an encrypted chat that the relay keeps, for sotto post, sotto read and the demo.\n" +
+			"GROUP is its name in sotto group list. Commands connect to its relay unless --relay is given.\n\n" +
+			"Requests to join are handled by sotto recv or, if that is not running, by any of these\n" +
+			"commands, which leave other mail alone. They all keep state, as with --state.",
+		Flags:  clientFlags(timeoutFlag()),
+		Action: list,
+		Commands: []*cli.Command{{
+			Name: "create", Summary: "make a group, of which you are the owner", ArgsUsage: "TITLE", Examples: create,
+			Flags:  []cli.Flag{asFlag()},
+			Action: groupAction(1, 1, parseGroupCreate),
+		}, {
+			Name: "list", Aliases: []string{"ls"}, Summary: "list your groups, requests to join and invitations",
+			Examples: example("Show your groups.", "list"), Action: list,
+		}, {
+			Name: "invite", Summary: "print an invitation link, or add contacts", ArgsUsage: "GROUP [KEY…]",
+			Examples: slices.Concat(invite, example("Add the user whose address or name is $KEY.", `invite team "$KEY"`)),
+			Description: "Whoever has the link can give it to sotto group join, or open it in a browser if the relay\n" +
+				"runs with --demo. Removing any member ends all earlier links.\n\n" +
+				"A user who is added by KEY joins at once if you are among their contacts, and is asked otherwise.",
+			Flags: []cli.Flag{
+				cli.Int("uses", 1, "admit up to this `NUMBER` of people, at most 1000"),
+				cli.Duration("expire", defaultLinkLifetime, "end the link after this `TIME`, at most 365 days").NoEnv(), // SOTTO_EXPIRE belongs to share
+				cli.Bool("approval", "admit nobody without sotto group approve"),
+				cli.String("page", "", "`URL` of the page that the link opens (default: the relay's demo)").Rare(),
+			},
+			Action: groupAction(1, -1, parseGroupInvite),
+		}, {
+			Name: "links", Summary: "list the links that you have made", ArgsUsage: "GROUP",
+			Examples: example("Show the links and their IDs.", "links team"), Action: groupAction(1, 1, parseGroupLinks),
+		}, {
+			Name: "revoke", Summary: "end a link, given itself or its ID", ArgsUsage: "GROUP LINK",
+			Examples: example("End the link with this ID.", "revoke team 5f0c2a9e41d7b386"), Action: groupAction(2, 2, parseGroupLinks),
+		}, {
+			Name: "approve", Summary: "admit somebody who waits for approval", ArgsUsage: "GROUP WHO",
+			Examples: example("Admit a user whom sotto group members shows as waiting.", "approve team 1a2b3c4d"), Action: groupDecision(true),
+		}, {
+			Name: "decline", Summary: "refuse somebody who waits for approval", ArgsUsage: "GROUP WHO",
+			Examples: example("Refuse a user whom sotto group members shows as waiting.", "decline team 1a2b3c4d"), Action: groupDecision(false),
+		}, {
+			Name: "join", Summary: "join a group by a link, or accept an invitation", ArgsUsage: "LINK",
+			Examples: example("Accept a stranger's invitation; a link in quotes works the same way.", `join "$KEY/000102030405060708090a0b0c0d0e0f" --as Bob`),
+			Description: "LINK is an invitation link, or the OWNER/ID of a group to which you have been added.\n" +
+				"If the link's maker does not answer within 3 seconds, the command prints \"waiting\" and\n" +
+				"succeeds. The request is kept and repeated, and sotto group leave withdraws it.",
+			Flags:  []cli.Flag{asFlag(), cli.Bool("wait", "wait until the request is answered")},
+			Action: groupAction(1, 1, parseGroupJoin),
+		}, {
+			Name: "members", Summary: "list the members, and those who wait for your approval", ArgsUsage: "GROUP",
+			Examples: example("Show who is in the group.", "members team"),
+			Action: groupAction(1, 1, func(_ *cli.Context, o *group.Options) (work, error) {
+				return func(ctx context.Context) error { return group.Members(ctx, o) }, nil
+			}),
+		}, {
+			Name: "remove", Aliases: []string{"rm"}, Summary: "remove a member, which ends all earlier links", ArgsUsage: "GROUP WHO",
+			Examples:    example("Remove the contact bob.", "remove team bob"),
+			Description: "WHO is a contact, an address, or at least the first 8 digits of one.",
+			Action: groupAction(2, 2, func(cmd *cli.Context, o *group.Options) (work, error) {
+				return func(ctx context.Context) error { return group.Remove(ctx, o, cmd.Args().Get(1)) }, nil
+			}),
+		}, {
+			Name: "leave", Summary: "leave a group, or withdraw a request to join", ArgsUsage: "GROUP",
+			Examples: example("Leave the group.", "leave team"),
+			Flags:    []cli.Flag{cli.Bool("forget", "only free the name of a group whose relay is gone, and tell nobody").NoEnv().Rare()},
+			Action: groupAction(1, 1, func(cmd *cli.Context, o *group.Options) (work, error) {
+				if cmd.Bool("forget") {
+					return func(context.Context) error { return group.Forget(o) }, nil
+				}
+				return func(ctx context.Context) error { return group.Leave(ctx, o) }, nil
+			}),
+		}},
+	}
+}
+
+func asFlag() cli.Flag {
+	return cli.String("as", "", "your `NAME` in the group, which is remembered (default: none)")
+}
+
+// groupAction reads what the commands for groups share, and has parse read the rest. A negative most means any number
+// of arguments.
+func groupAction(least, most int, parse func(*cli.Context, *group.Options) (work, error)) cli.Action {
+	return func(cmd *cli.Context) (_ work, err error) {
+		if n := cmd.NArg(); n < least {
+			return nil, fmt.Errorf("%s is missing", strings.Fields(cmd.ArgsUsage)[n])
+		} else if most >= 0 && n > most {
+			return nil, fmt.Errorf("%s takes %s; put a name with spaces in quotes", cmd.Name, cmp.Or(cmd.ArgsUsage, "no arguments"))
+		}
+		o := &group.Options{
+			Account: func(relay string, key crypto.PublicKey) (*account.Account, error) {
+				return parseGroupAccount(cmd, relay, key)
+			},
+			Console: cmd.Console, Identity: cmd.String("identity"), Book: book(cmd), JSON: cmd.Bool("json"),
+		}
+		if strings.HasPrefix(cmd.ArgsUsage, "GROUP") {
+			if o.Group, err = account.ParseName(cmd.Args().First()); err != nil {
+				if _, _, notFull := client.ParseGroupName(cmd.Args().First()); notFull != nil {
+					return nil, fmt.Errorf("GROUP must be a name from sotto group list: %w", err)
+				}
+				o.Group = strings.TrimSpace(cmd.Args().First())
+			}
+		}
+		if as := cmd.String("as"); as != "" {
+			if o.As, err = account.ParseName(as); err != nil {
+				return nil, fmt.Errorf("--as: %w", err)
+			}
+		}
+		if o.Timeout, err = timeout(cmd); err != nil {
+			return nil, err
+		} else if _, err = parseAccount(cmd); err != nil {
+			return nil, err
+		}
+		return parse(cmd, o)
+	}
+}
+
+// parseGroupAccount implements group.Options.Account. The user's own URL for a relay is the one that gets the token.
+func parseGroupAccount(cmd *cli.Context, relay string, key crypto.PublicKey) (*account.Account, error) {
+	a, err := parseAccount(cmd)
+	if err != nil || relay == "" || cmd.Given("relay") || a.IsAt(relay) || a.ExpectsKey(key) {
+		return a, err
+	} else if _, err = account.ParseRemote("the group's relay", relay, ""); err != nil {
+		return nil, err
+	} else if a, err = parseAccountAt(cmd, relay, true); err == nil && !cmd.Given("relay-key") {
+		a.Source, a.RelayKey, a.KeySource, a.AnyRelayKey = "the group's relay", &key, account.KeyInLink, true
+	}
+	return a, err
+}
+
+func parseGroupCreate(cmd *cli.Context, o *group.Options) (work, error) {
+	name, err := account.ParseName(cmd.Args().First())
+	if err != nil {
+		return nil, fmt.Errorf("TITLE: %w", err)
+	}
+	return func(ctx context.Context) error { return group.Create(ctx, o, name) }, nil
+}
+
+func parseGroupInvite(cmd *cli.Context, o *group.Options) (work, error) {
+	var contacts []account.Contact
+	for _, text := range cmd.Args().Tail() {
+		c, err := o.Book.Resolve(text)
+		if err != nil {
+			return nil, fmt.Errorf("KEY: %w", err)
+		}
+		contacts = append(contacts, c)
+	}
+	terms := client.LinkOptions{Lifetime: cmd.Duration("expire"), Uses: cmd.Int("uses"), Approval: cmd.Bool("approval"), Page: cmd.String("page")}
+	switch {
+	case len(contacts) > 0 && slices.ContainsFunc([]string{"uses", "expire", "approval", "page"}, cmd.Given):
+		return nil, errors.New("--uses, --expire, --approval and --page describe a link, and cannot be used with KEY")
+	case len(contacts) > 0:
+		return func(ctx context.Context) error { return group.Add(ctx, o, contacts) }, nil
+	case terms.Uses < 1 || terms.Uses > 1000:
+		return nil, errors.New("--uses must be between 1 and 1000")
+	case terms.Lifetime <= 0 || terms.Lifetime > 365*24*time.Hour:
+		return nil, errors.New("--expire must be greater than 0, and at most 365 days")
+	}
+	return func(ctx context.Context) error { return group.Invite(ctx, o, terms) }, nil
+}
+
+var linkID = regexp.MustCompile(`^[0-9a-f]{16}$`)
+
+func parseGroupLinks(cmd *cli.Context, o *group.Options) (work, error) {
+	text := input.Unquote(cmd.Args().Get(1))
+	id := strings.ToLower(text)
+	if link, err := client.ParseLink(text); err == nil {
+		id = link.ID
+	} else if cmd.NArg() > 1 && !linkID.MatchString(id) {
+		return nil, errors.New("LINK must be a whole link, or its ID from sotto group links")
+	}
+	return func(ctx context.Context) error { return group.Links(ctx, o, id) }, nil
+}
+
+func groupDecision(approve bool) cli.Action {
+	return groupAction(2, 2, func(cmd *cli.Context, o *group.Options) (work, error) {
+		return func(ctx context.Context) error { return group.Decide(ctx, o, cmd.Args().Get(1), approve) }, nil
+	})
+}
+
+func parseGroupJoin(cmd *cli.Context, o *group.Options) (work, error) {
+	text := input.Unquote(cmd.Args().First())
+	if owner, id, err := client.ParseGroupName(text); err == nil {
+		return func(ctx context.Context) error { return group.Accept(ctx, o, owner, id) }, nil
+	}
+	link, err := client.ParseLink(text)
+	if err != nil {
+		return nil, errors.New(strings.TrimPrefix(err.Error(), "client: "))
+	}
+	return func(ctx context.Context) error { return group.Join(ctx, o, link, cmd.Bool("wait")) }, nil
+}

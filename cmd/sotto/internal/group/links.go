@@ -1,0 +1,174 @@
+package group
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/relay/client"
+)
+
+// answerWait is how long join waits for an answer, unless it is asked to wait for good.
+const answerWait = 3 * time.Second
+
+const minuteLayout = "2006-01-02 15:04"
+
+var linkStatus = map[error]string{nil: "open", client.ErrLinkUsedUp: "used up", client.ErrLinkExpired: "expired", client.ErrLinkRevoked: "ended"}
+
+// A linkResult is the JSON form of a link.
+type linkResult struct {
+	Link     string    `json:"link,omitempty"` // only when it is made
+	ID       string    `json:"id"`
+	Status   string    `json:"status"`
+	Expires  time.Time `json:"expires"`
+	Uses     int       `json:"uses"`
+	Used     int       `json:"used"`
+	Approval bool      `json:"approval"`
+}
+
+func (s *session) printLink(l client.LinkStatus) error {
+	return s.print(linkResult{"", l.ID, linkStatus[l.Err], l.Expires.UTC(), l.Uses, l.Used, l.Approval},
+		"%s: %s, %d of %d uses taken, until %s", l.ID, linkStatus[l.Err], l.Used, l.Uses, l.Expires.Format(minuteLayout))
+}
+
+// Invite makes a link, and prints it.
+func Invite(ctx context.Context, o *Options, terms client.LinkOptions) error {
+	return o.run(ctx, func(ctx context.Context, s *session) error {
+		if _, err := s.open(ctx); err != nil {
+			return err
+		}
+		terms.Name = s.record.Title
+		l, err := s.group.NewLink(ctx, terms)
+		if err != nil {
+			return err
+		}
+		s.Console.Warnf("link %s admits up to %d until %s; newcomers are let in when you next run sotto recv, post, read or group", l.ID, terms.Uses, l.Expires.Format(minuteLayout))
+		if s.account.IsLoopback() {
+			s.Console.Warnf("the link works only on this machine, because the relay's address is %s", s.account.Address)
+		}
+		return s.print(linkResult{l.URL(), l.ID, linkStatus[nil], l.Expires.UTC(), terms.Uses, 0, l.Approval}, "%s", l.URL())
+	})
+}
+
+// Links prints the links that the user has made. If revoke is not empty, it ends the link with that ID, and prints only that.
+func Links(ctx context.Context, o *Options, revoke string) error {
+	return o.run(ctx, func(ctx context.Context, s *session) error {
+		if _, err := s.open(ctx); err != nil {
+			return err
+		}
+		links, err := s.group.Links(ctx)
+		if err == nil && revoke != "" {
+			if links = slices.DeleteFunc(links, func(l client.LinkStatus) bool { return l.ID != revoke }); len(links) == 0 {
+				return fmt.Errorf("you have made no link %s for this group; sotto group links %s shows yours", revoke, s.name())
+			}
+			links[0].Err, err = client.ErrLinkRevoked, s.group.RevokeLink(ctx, revoke)
+		}
+		for _, l := range links {
+			if err == nil {
+				err = s.printLink(l)
+			}
+		}
+		return err
+	})
+}
+
+// Decide approves or declines a request to join.
+func Decide(ctx context.Context, o *Options, newcomer string, approve bool) error {
+	return o.run(ctx, func(ctx context.Context, s *session) error {
+		if _, err := s.open(ctx); err != nil {
+			return err
+		}
+		requests, err := s.group.JoinRequests(ctx)
+		if err != nil {
+			return err
+		}
+		var keys []crypto.PublicKey
+		names := make(map[crypto.PublicKey]string)
+		for _, r := range requests {
+			if _, again := names[r.From]; !again {
+				keys, names[r.From] = append(keys, r.From), r.Name
+			}
+		}
+		key, err := s.choose(newcomer, "waiting for your approval", keys)
+		if err != nil {
+			return err
+		}
+		decide, status := s.group.Decline, "declined"
+		if approve {
+			decide, status = s.group.Approve, "admitted"
+		}
+		if err := decide(ctx, key); errors.Is(err, client.ErrLinkUsedUp) {
+			return errors.New("the request was refused, because its link is used up; make another with sotto group invite")
+		} else if err != nil {
+			return err
+		}
+		return s.printMember(key, names[key], status)
+	})
+}
+
+// Join presents a link. Unless wait is set, it returns soon even if there is no answer.
+func Join(ctx context.Context, o *Options, link *client.Link, wait bool) error {
+	s, err := o.newSession()
+	if err != nil {
+		return err
+	}
+	s.relay, s.relayKey, s.staysOpen = link.Relay, link.RelayKey, true
+	return s.run(ctx, func(ctx context.Context, s *session) error {
+		join, err := s.client.JoinGroup(ctx, link, s.As)
+		if err != nil {
+			return err
+		}
+		if s.record, err = s.shelf.add(s.account, link.Owner, link.Group, link.Name, s.As); err != nil {
+			return err
+		}
+		for s.group == nil {
+			s.account.Watchdog.Allow(answerWait + s.Timeout)
+			brief, cancel := context.WithTimeout(ctx, answerWait)
+			s.group, err = join.Wait(brief)
+			cancel()
+			switch {
+			case err != nil && (brief.Err() != context.DeadlineExceeded || ctx.Err() != nil):
+				return cmp.Or(ctx.Err(), err)
+			case err != nil && !wait:
+				s.Console.Warnf("the request is kept until the link's maker answers; sotto group list shows the result")
+				return s.printGroup(s.record, "waiting", "")
+			}
+		}
+		return s.arrive(ctx)
+	})
+}
+
+// Accept joins a group to which the user has been added.
+func Accept(ctx context.Context, o *Options, owner crypto.PublicKey, id crypto.GroupID) error {
+	return o.run(ctx, func(ctx context.Context, s *session) error {
+		s.group = s.client.Group(owner, id)
+		brief, cancel := context.WithTimeout(ctx, titleWait)
+		defer cancel()
+		title, err := titleOf(brief, s.group)
+		if err != nil && brief.Err() != nil && ctx.Err() == nil {
+			return fmt.Errorf("the relay at %s lists you in no such group; check OWNER/ID and --relay, or ask for an invitation", s.account.Address)
+		} else if err != nil {
+			return err
+		}
+		if s.record, err = s.shelf.add(s.account, owner, id, title, s.As); err != nil {
+			return err
+		}
+		return s.arrive(ctx)
+	})
+}
+
+// arrive completes a join.
+func (s *session) arrive(ctx context.Context) error {
+	log, err := s.open(ctx)
+	if err == nil && s.record.As != "" {
+		err = s.introduce(ctx, log)
+	}
+	if err != nil {
+		return err
+	}
+	return s.printGroup(s.record, roleOf(s.group, s.client.Key()), "")
+}

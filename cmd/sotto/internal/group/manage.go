@@ -1,0 +1,251 @@
+package group
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/history"
+)
+
+// A groupResult is the JSON form of a group.
+type groupResult struct {
+	Name   string `json:"name"`
+	Title  string `json:"title"`
+	Group  string `json:"group"`
+	Relay  string `json:"relay"`
+	Status string `json:"status"`
+	Reason string `json:"reason,omitempty"`
+}
+
+func (o *Options) printGroup(r *record, status, reason string) error {
+	line := r.Name
+	if r.Title != r.Name && r.Title != "" {
+		line += fmt.Sprintf(" (%q)", r.Title)
+	}
+	if line += ": " + status; reason != "" {
+		line += ": " + reason
+	}
+	return o.print(groupResult{r.Name, r.Title, r.Group, r.Relay, status, reason}, "%s", line)
+}
+
+// Create makes a group with a name that no other group of the user has.
+func Create(ctx context.Context, o *Options, name string) error {
+	return o.run(ctx, func(ctx context.Context, s *session) (err error) {
+		if err := s.recordNewGroups(ctx); err != nil {
+			return err
+		} else if r, _ := s.shelf.find(name); r != nil {
+			return fmt.Errorf("you have a group %q already; choose another name, or give that one up with sotto group leave", r.Name)
+		}
+		if s.group, err = s.client.NewGroup(ctx); err != nil {
+			return err
+		}
+		log, err := history.Open(ctx, s.group, chatLog, nil)
+		if s.record = (&record{Title: name, As: s.As}); err == nil {
+			err = s.introduce(ctx, log)
+		}
+		if err == nil {
+			s.record, err = s.shelf.add(s.account, s.group.Owner(), s.group.ID(), name, s.As)
+		}
+		if err != nil {
+			brief, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+			defer cancel()
+			_ = s.group.Leave(brief) // or it would appear without a name
+			return err
+		}
+		return s.printGroup(s.record, "created", "")
+	})
+}
+
+// List prints the user's groups and requests to join. It visits each of their relays, and the user's own if that
+// was chosen or there is no other.
+func List(ctx context.Context, o *Options, hasOwnRelay bool) error {
+	first, err := o.newSession()
+	if err != nil {
+		return err
+	}
+	known, problem := first.shelf.all()
+	if hasOwnRelay || len(known) == 0 {
+		known = slices.Insert(known, 0, new(record))
+	}
+	visited := make(map[string]bool)
+	for _, r := range known {
+		s := &session{Options: o, shelf: first.shelf, relay: r.Relay, relayKey: r.RelayKey, isListing: true}
+		a, err := s.newAccount()
+		if err == nil && !visited[a.Address] {
+			visited[a.Address] = true
+			err = s.run(ctx, listHere)
+		}
+		problem = cmp.Or(problem, err)
+	}
+	return problem
+}
+
+// listHere prints the groups at the session's relay.
+func listHere(ctx context.Context, s *session) error {
+	if err := s.recordNewGroups(ctx); err != nil {
+		return err
+	}
+	all, problem := s.shelf.all()
+	if len(all) == 0 && problem == nil {
+		s.Console.Warnf("you have no groups; make one with sotto group create TITLE")
+	}
+	for _, r := range all {
+		if a, err := s.Account(r.Relay, r.RelayKey); err != nil || a.Address != s.account.Address {
+			continue
+		}
+		g, reason := s.client.Group(r.owner, r.id), ""
+		status := roleOf(g, s.client.Key())
+		switch join, err := s.pendingJoin(ctx, r); {
+		case err != nil:
+			return err
+		case join != nil && join.Err != nil:
+			status, reason = "refused", withoutPackage(join.Err)
+		case errors.Is(g.Err(), client.ErrRemoved) && join == nil:
+			status = "removed"
+		case errors.Is(g.Err(), client.ErrNoGroupKey):
+			status = "waiting"
+		}
+		if err := s.printGroup(r, status, reason); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func roleOf(g *client.Group, key crypto.PublicKey) string {
+	switch {
+	case key == g.Owner():
+		return "owner"
+	case slices.Contains(g.Admins(), key):
+		return "admin"
+	}
+	return "member"
+}
+
+func (s *session) printMember(key crypto.PublicKey, name, status string) error {
+	return s.print(struct {
+		Address string `json:"address"`
+		Contact string `json:"contact,omitempty"`
+		Name    string `json:"name,omitempty"`
+		Status  string `json:"status"`
+	}{key.String(), s.Book.ByKey(key).Name, name, status}, "%s: %s", who(s.Book, key, name), status)
+}
+
+// Members prints the members, and those who wait for the user's approval.
+func Members(ctx context.Context, o *Options) error {
+	return o.run(ctx, func(ctx context.Context, s *session) error {
+		log, err := s.open(ctx)
+		if err != nil {
+			return err
+		}
+		names, _, err := latestNames(ctx, log, s.group.Owner())
+		if err != nil {
+			return err
+		}
+		requests, err := s.group.JoinRequests(ctx)
+		for _, key := range append([]crypto.PublicKey{s.group.Owner()}, s.group.Members()...) {
+			err = cmp.Or(err, s.printMember(key, names[key], roleOf(s.group, key)))
+		}
+		for _, r := range requests {
+			err = cmp.Or(err, s.printMember(r.From, r.Name, "waiting"))
+		}
+		return err
+	})
+}
+
+// choose returns the key among some that text names, as a contact, an address or at least 8 digits of one.
+func (s *session) choose(text, what string, keys []crypto.PublicKey) (crypto.PublicKey, error) {
+	contact, err := s.Book.Resolve(text)
+	keys = slices.DeleteFunc(keys, func(k crypto.PublicKey) bool {
+		return (err != nil || k != contact.Key) && (len(text) < 8 || !strings.HasPrefix(k.String(), strings.ToLower(text)))
+	})
+	switch keys = slices.Compact(keys); len(keys) {
+	case 0:
+		return crypto.PublicKey{}, fmt.Errorf("%q is not %s; give a contact, or an address that sotto group members %s shows", text, what, s.name())
+	case 1:
+		return keys[0], nil
+	}
+	return crypto.PublicKey{}, fmt.Errorf("several addresses begin with %s; give the whole one from sotto group members %s --json", text, s.name())
+}
+
+// Add adds users by their addresses.
+func Add(ctx context.Context, o *Options, contacts []account.Contact) error {
+	return o.run(ctx, func(ctx context.Context, s *session) error {
+		log, err := s.open(ctx)
+		if err == nil {
+			err = s.introduce(ctx, log) // from which they learn the title
+		}
+		for _, c := range contacts {
+			if s.account.Watchdog.Reset(); err == nil {
+				err = s.group.Add(ctx, c.Key)
+			}
+			if err == nil {
+				err = s.printMember(c.Key, "", "invited")
+			}
+		}
+		return err
+	})
+}
+
+// Remove removes a member.
+func Remove(ctx context.Context, o *Options, member string) error {
+	return o.run(ctx, func(ctx context.Context, s *session) error {
+		if _, err := s.open(ctx); err != nil {
+			return err
+		}
+		key, err := s.choose(member, "a member that can be removed", s.group.Members())
+		if err != nil {
+			return err
+		} else if err := s.group.Remove(ctx, key); err != nil {
+			return err
+		}
+		s.Console.Warnf("all earlier invitation links of %s have ended", s.name())
+		return s.printMember(key, "", "removed")
+	})
+}
+
+// Leave leaves a group, or withdraws the request to join it, and forgets it.
+func Leave(ctx context.Context, o *Options) error {
+	return o.run(ctx, func(ctx context.Context, s *session) error {
+		join, err := s.pendingJoin(ctx, s.record)
+		switch {
+		case err != nil:
+		case join != nil:
+			err = join.Cancel(ctx)
+		case s.group.Owner() == s.client.Key() && len(s.group.Members()) > 0:
+			err = errors.New("the owner can leave only as the last member; remove the others first with sotto group remove")
+		default:
+			if err = s.group.Leave(ctx); errors.Is(err, client.ErrNoGroupKey) { // it has never arrived
+				err = nil
+			}
+		}
+		if err != nil {
+			return err
+		}
+		return s.forget("left")
+	})
+}
+
+// Forget forgets the name of a group, without its relay.
+func Forget(o *Options) error {
+	s, err := o.newSession()
+	if err != nil || s.record == nil {
+		return cmp.Or(err, o.noGroup())
+	}
+	return s.forget("forgotten")
+}
+
+func (s *session) forget(status string) error {
+	if err := s.shelf.remove(s.record); err != nil {
+		return err
+	}
+	return s.printGroup(s.record, status, "")
+}

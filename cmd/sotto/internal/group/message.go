@@ -1,0 +1,101 @@
+package group
+
+import (
+	"context"
+	"encoding/json"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/history"
+)
+
+// This file implements spec chat.md.
+
+const (
+	chatLog     = "chat"
+	maxItem     = 32 << 10
+	maxItems    = 100 // of an entry
+	namesWindow = 200 // the latest entries, in which names and the title are looked for
+)
+
+// A message is an item of the chat. One without a text only introduces its writer.
+type message struct {
+	Name  string      `json:"name"`
+	Title string      `json:"title"`
+	Text  string      `json:"text,omitempty"`
+	File  *attachment `json:"file,omitempty"`
+}
+
+type attachment struct {
+	Ref  string `json:"ref"`
+	Name string `json:"name"`
+	Size int64  `json:"size"`
+	Type string `json:"type"`
+}
+
+// parseMessage decodes an item. Unlike a struct, a map keeps the case of the keys, and the fields beside an invalid one.
+func parseMessage(item []byte) (m message) {
+	item = item[:min(len(item), maxItem)]
+	var fields map[string]any
+	_ = json.Unmarshal(item, &fields) // it is plain text then
+	name, ok := fields["name"].(string)
+	if !ok {
+		return message{Text: string(item)}
+	}
+	text := func(of map[string]any, key string) string { s, _ := of[key].(string); return s }
+	m = message{Name: name, Title: text(fields, "title"), Text: text(fields, "text")}
+	if file, _ := fields["file"].(map[string]any); text(file, "ref") != "" {
+		m.File = &attachment{Ref: text(file, "ref"), Name: text(file, "name"), Type: text(file, "type")}
+	}
+	return m
+}
+
+func messagesOf(e *history.Entry) (all []message) {
+	for _, item := range e.Items[:min(len(e.Items), maxItems)] {
+		all = append(all, parseMessage(item))
+	}
+	return all
+}
+
+func (s *session) encode(text string, file *attachment) []byte {
+	b, _ := json.Marshal(message{s.record.As, s.record.Title, text, file}) // it cannot fail
+	return b
+}
+
+// introduce tells the members the user's name and the group's title.
+func (s *session) introduce(ctx context.Context, log *history.Log) error {
+	p, err := log.PostQuiet(ctx, s.encode("", nil))
+	if err != nil {
+		return err
+	}
+	return p.Wait(ctx)
+}
+
+// latestNames returns what the recent writers call themselves, and the title, for which the owner's word counts most.
+func latestNames(ctx context.Context, log *history.Log, owner crypto.PublicKey) (names map[crypto.PublicKey]string, title string, _ error) {
+	page, err := log.Latest(ctx, namesWindow)
+	if err != nil {
+		return nil, "", err
+	}
+	names = make(map[crypto.PublicKey]string)
+	for _, e := range page.Entries {
+		for _, m := range messagesOf(e) {
+			if m.Name != "" {
+				names[e.From] = m.Name
+			}
+			if m.Title != "" && len(m.Title) <= 255 && (title == "" || e.From == owner) {
+				title = m.Title
+			}
+		}
+	}
+	return names, title, nil
+}
+
+func titleOf(ctx context.Context, g *client.Group) (string, error) {
+	log, err := history.Open(ctx, g, chatLog, nil)
+	if err != nil {
+		return "", err
+	}
+	_, title, err := latestNames(ctx, log, g.Owner())
+	return title, err
+}

@@ -1,0 +1,219 @@
+package group
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/mail"
+	disk "github.com/sotto-relay/sotto/internal/files"
+	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/files"
+	"github.com/sotto-relay/sotto/relay/client/history"
+)
+
+const (
+	positionSuffix = ".position" // of a file with the text of a history.Cursor, which has a version
+	saveEvery      = 256         // entries
+)
+
+// ReadOptions holds the arguments of sotto read.
+type ReadOptions struct {
+	*Options
+	Last   int // negative to start at the remembered position
+	Follow bool
+	Files  mail.Folder // without a Dir, files are not saved
+}
+
+type reader struct {
+	*session
+	folder   mail.Folder
+	position history.Cursor
+	keeps    bool // the position is remembered
+	unsaved  int  // entries since it was last written
+	missed   int  // files that could not be saved
+}
+
+// A line is the JSON form of a message, a file, a deletion or a gap.
+type line struct {
+	Type    string      `json:"type"`
+	ID      string      `json:"id,omitempty"`
+	From    string      `json:"from,omitempty"`
+	Contact string      `json:"contact,omitempty"`
+	Name    string      `json:"name,omitempty"`
+	Former  bool        `json:"former,omitempty"`
+	Time    time.Time   `json:"time,omitzero"`
+	Text    string      `json:"text,omitempty"`
+	File    *attachment `json:"file,omitempty"`
+	Path    string      `json:"path,omitempty"`
+	Error   string      `json:"error,omitempty"`
+}
+
+// Read prints a group's messages.
+func Read(ctx context.Context, o *ReadOptions) error {
+	s, err := o.newSession()
+	if err != nil {
+		return err
+	}
+	s.staysOpen, s.isEndless = o.Follow, o.Follow
+	r := &reader{session: s, folder: o.Files}
+	err = s.run(ctx, func(ctx context.Context, s *session) error {
+		log, err := s.open(ctx)
+		if err == nil {
+			err = r.start(ctx, log, o.Last)
+		}
+		if err != nil || o.Last >= 0 && !o.Follow {
+			return err
+		}
+		for e, err := range log.Read(ctx, r.position) {
+			if err == nil {
+				err = r.show(ctx, e, 0)
+			}
+			if err != nil {
+				return err
+			}
+			if r.position, r.unsaved = e.Cursor(), r.unsaved+1; e.CaughtUp || r.unsaved >= saveEvery {
+				if err := r.savePosition(); err != nil || e.CaughtUp && !o.Follow {
+					return err
+				}
+			}
+		}
+		return nil
+	})
+	if err = cmp.Or(err, r.savePosition()); err == nil && r.missed > 0 && !o.Follow {
+		return fmt.Errorf("%w: files that were not saved: %d", console.ErrIncomplete, r.missed)
+	}
+	return err
+}
+
+// start finds the position, and prints the last messages before it if last is not negative. A look back leaves a
+// remembered position alone, because another reader may rely on it.
+func (r *reader) start(ctx context.Context, log *history.Log, last int) error {
+	path := r.shelf.path(r.record.Group, positionSuffix)
+	text, err := os.ReadFile(path)
+	switch r.keeps = last < 0 || errors.Is(err, fs.ErrNotExist); {
+	case last >= 0:
+		return r.showLast(ctx, log, last)
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case err == nil && r.position.UnmarshalText(text) != nil:
+		return fmt.Errorf("the position in %s is damaged or was written by a newer version; delete the file to read from the start", path)
+	}
+	return err
+}
+
+func (r *reader) savePosition() error {
+	if !r.keeps || r.unsaved == 0 {
+		return nil
+	}
+	if f := r.Console.StdoutFile; f != nil {
+		if err := disk.Sync(f); err != nil {
+			return err
+		}
+	}
+	text, _ := r.position.MarshalText() // it cannot fail
+	r.unsaved = 0
+	return r.shelf.write(r.record, positionSuffix, text)
+}
+
+// showLast prints the last n messages. An entry may hold none, or several.
+func (r *reader) showLast(ctx context.Context, log *history.Log, n int) error {
+	latest, err := log.Latest(ctx, n)
+	var entries []*history.Entry // the newest first
+	for page := latest; err == nil; page, err = page.Earlier(ctx, max(n, 50)) {
+		for _, e := range slices.Backward(page.Entries) {
+			if n > 0 {
+				entries, n = append(entries, e), n-len(spoken(e))
+			}
+		}
+		if r.account.Watchdog.Reset(); n <= 0 || !page.More {
+			break
+		}
+	}
+	for _, e := range slices.Backward(entries) {
+		if err == nil {
+			err, n = r.show(ctx, e, max(-n, 0)), 0
+		}
+	}
+	if err == nil {
+		r.position, r.unsaved = latest.Cursor(), 1
+	}
+	return err
+}
+
+// spoken returns the messages of an entry that are not introductions.
+func spoken(e *history.Entry) []message {
+	return slices.DeleteFunc(messagesOf(e), func(m message) bool { return m.Text == "" && m.File == nil })
+}
+
+// show prints an entry, except for its first skip messages.
+func (r *reader) show(ctx context.Context, e *history.Entry, skip int) (err error) {
+	defer r.account.Watchdog.Reset()
+	if e.Gap {
+		err = r.print(line{Type: "gap"}, "gap: messages may be missing here, because they have expired or the relay has lost them")
+	}
+	base := line{From: e.From.String(), Contact: r.Book.ByKey(e.From).Name, Former: e.Former, Time: e.Time.UTC()}
+	if l := base; err == nil && e.Deleted != "" {
+		l.Type, l.ID = "deleted", e.Deleted
+		err = r.printLine(e, l, " has deleted an earlier message")
+	}
+	for _, m := range spoken(e)[skip:] {
+		l := base
+		l.Type, l.ID, l.Name, l.Text = "text", e.ID, m.Name, m.Text
+		text := ": " + console.Indented(m.Text)
+		if err == nil && m.File != nil {
+			l.Type, l.Text, l.File = "file", "", m.File
+			text, err = r.takeFile(ctx, &l)
+		}
+		if err == nil {
+			err = r.printLine(e, l, text)
+		}
+	}
+	return err
+}
+
+func (r *reader) printLine(e *history.Entry, l line, text string) error {
+	if r.JSON {
+		return r.print(l, "")
+	}
+	from := console.Printable(who(r.Book, e.From, l.Name))
+	if l.Former {
+		from += " [former member]"
+	}
+	_, err := fmt.Fprintf(r.Console.Stdout, "%s %s%s\n", e.Time.Local().Format(minuteLayout), from, text)
+	return err
+}
+
+// takeFile saves a file if there is a folder, and describes it. A fault of the file itself is only noted in l. After
+// any other, the position stays before it.
+func (r *reader) takeFile(ctx context.Context, l *line) (description string, _ error) {
+	ref, err := files.ParseRef(l.File.Ref)
+	isFinal := err != nil
+	if l.File.Size = ref.Size(); err == nil && r.folder.Dir != "" {
+		var f *files.File
+		if f, err = files.Open(ctx, r.client, ref); err == nil {
+			defer f.Close()
+			l.Path, err = r.folder.Save(ctx, disk.LocalName(l.File.Name), f.Size, f)
+		}
+		isFinal = slices.ContainsFunc([]error{files.ErrNotFound, files.ErrDamaged, files.ErrOtherRelay, client.ErrFileLimit}, func(target error) bool { return errors.Is(err, target) })
+	}
+	result := "; --dir saves it"
+	switch {
+	case isFinal:
+		if l.Error = withoutPackage(err); r.folder.Dir != "" {
+			r.missed++
+		}
+		result = ", not saved: " + l.Error
+	case err != nil:
+		return "", err
+	case l.Path != "":
+		result = ", saved as " + l.Path
+	}
+	return console.Printable(fmt.Sprintf(" has posted the file %q of %d bytes%s", l.File.Name, l.File.Size, result)), nil
+}
