@@ -86,9 +86,10 @@ export class Notifier {
   private async register(): Promise<void> {
     // The page's policy allows this one source of script URLs.
     const policy = typeof trustedTypes === 'undefined' ? undefined : trustedTypes.createPolicy('worker', { createScriptURL: () => 'worker.js' });
-    await navigator.serviceWorker.register(policy?.createScriptURL('') ?? 'worker.js');
+    const { serviceWorker } = navigator;
+    const registered = serviceWorker.register(policy?.createScriptURL('') ?? 'worker.js');
     onNotificationClick((url) => (location.hash = new URL(url).hash));
-    this.registration = await navigator.serviceWorker.ready;
+    this.registration = await Promise.race([serviceWorker.ready, registered.then(() => serviceWorker.ready)]); // an earlier worker will do
     this.refresh();
   }
 

@@ -447,7 +447,7 @@ test('every control is reached with the Tab key, has a name, and shows that it h
       getSelection().removeAllRanges();
     });
     const missed = await ann.page.evaluate(() => {
-      window.missed = new Set([...document.querySelectorAll('a[href], button, input, textarea, summary, [tabindex="0"]')].filter((e) => e.checkVisibility()));
+      window.missed = new Set([...document.querySelectorAll('a[href], button, input, textarea, summary, [tabindex="0"]')].filter((e) => e.checkVisibility() && !e.disabled));
       return window.missed.size;
     });
     assert.ok(missed > 5);

@@ -85,7 +85,7 @@ export class GroupView {
     const { removed, lines, byLink } = chat.record;
     if (removed) return 'You are no longer a member of this group. What you have received stays here until you delete it.';
     if (chat.waiting) {
-      return 'This browser lacks the group’s key, which the relay does not have either. ' + (chat.members.length > 1
+      return 'This browser lacks the group’s key, which the relay does not know. ' + (chat.members.length > 1
         ? 'The name and the messages appear once another member has been online.' : 'Only another member could give it back, and this group has none.');
     }
     const isStrange = chat.owner !== app.key && !byLink && !app.book.get(chat.owner)?.known && !lines.some((line) => line.from === app.key);

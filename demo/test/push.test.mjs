@@ -1,0 +1,228 @@
+// Invitation links and notifications, with a push service on loopback. No browser subscribes for real.
+
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { after, before, describe, test } from 'node:test';
+import { setTimeout as wait } from 'node:timers/promises';
+import { fileURLToPath, pathToFileURL } from 'node:url';
+import { promisify } from 'node:util';
+import { build } from 'esbuild';
+import { auditPage, browser, buildSotto, launch, loadSDK, Person, programAt, readQR, Relay, scratch } from './kit.mjs';
+
+/** The headless shell has no notifications, so there the test sees only what the worker asks it to show. */
+const isShell = /headless.shell/.test(browser);
+
+async function until(f) {
+  for (const end = Date.now() + 90_000; Date.now() < end; await wait(20)) if (await f()) return;
+  assert.fail(`still false: ${f}`);
+}
+
+/** Runs in every page. It replaces the browser's subscription with the mock's, and notes the page's own notifications. */
+function replaceSubscriptions() {
+  const current = () => {
+    const { made, key } = JSON.parse(localStorage.push ?? '{}');
+    return made ? { toJSON: () => made, options: { applicationServerKey: Uint8Array.from(key).buffer }, unsubscribe: async () => delete localStorage.push } : null;
+  };
+  if (!globalThis.PushManager) return;
+  PushManager.prototype.getSubscription = async () => current();
+  PushManager.prototype.subscribe = async ({ applicationServerKey }) => {
+    localStorage.push = JSON.stringify({ made: await subscribeAtMock([...applicationServerKey]), key: [...applicationServerKey] });
+    return current();
+  };
+  Object.defineProperty(Notification, 'permission', { value: 'granted' });
+  ServiceWorkerRegistration.prototype.showNotification = async (title, how) => void (globalThis.shown ??= []).push({ title, ...how });
+}
+
+const shows = (p, text) => p.page.locator('#main').getByText(text).filter({ visible: true }).first().waitFor();
+
+async function joinAs(p, link, name) {
+  await p.page.goto(link);
+  await p.page.getByLabel('Your name').first().fill(name);
+  await p.connected();
+  assert.equal(new URL(p.page.url()).hash, '#/groups');
+  await p.click('Join');
+}
+
+/** Waits until the page has stored a subscription to so many logs, which it does once the relay has it. */
+function subscribed(p, logs) {
+  return until(async () => logs === await p.page.evaluate(async (key) => {
+    const result = (request) => new Promise((resolve) => request.addEventListener('success', () => resolve(request.result)));
+    return (await result((await result(indexedDB.open('sotto'))).transaction('values').objectStore('values').get(`push/${key}`)))?.logs.length;
+  }, p.key));
+}
+
+async function turnOn(p, logs) {
+  await p.go('me');
+  await p.page.getByRole('switch').check();
+  await subscribed(p, logs);
+}
+
+/** Returns a function that wakes a person's service worker with a push, and resolves to the notification's title and body. */
+async function pushReceiver(p, origin) {
+  const page = await p.context.newPage();
+  await page.goto(`${origin}/demo/licenses.txt`);
+  const cdp = await p.context.newCDPSession(page);
+  const next = (event, matches) => new Promise((resolve) => cdp.on(event, (e) => matches(e) && resolve(e)));
+  const registered = next('ServiceWorker.workerRegistrationUpdated', (e) => e.registrations.length > 0);
+  await cdp.send('ServiceWorker.enable');
+  const [{ registrationId }] = (await registered).registrations;
+  return async ({ plaintext }) => {
+    const deliver = () => cdp.send('ServiceWorker.deliverPushMessage', { origin, registrationId, data: plaintext });
+    if (isShell) {
+      const [worker] = p.context.serviceWorkers();
+      await worker.evaluate(() => void (self.shown = new Promise((resolve) => (registration.showNotification = async (title, { body }) => resolve([[title, body]])))));
+      return deliver().then(() => worker.evaluate(() => self.shown));
+    }
+    await cdp.send('BackgroundService.setRecording', { shouldRecord: true, service: 'notifications' });
+    await cdp.send('BackgroundService.startObserving', { service: 'notifications' });
+    await cdp.send('ServiceWorker.stopAllWorkers');
+    await Promise.all([next('BackgroundService.backgroundServiceEventReceived', (e) => /displayed/.test(e.backgroundServiceEvent.eventName)), deliver()]);
+    return page.evaluate(async () => (await (await navigator.serviceWorker.ready).getNotifications()).map((n) => [n.title, n.body]));
+  };
+}
+
+describe('links and notifications', { skip: !existsSync(browser) && `there is no ${browser}` }, () => {
+  let chromium, relay, service, sdk;
+
+  before(async () => {
+    const outfile = join(scratch(), 'service.mjs');
+    const entry = new URL('../../sdk/js/test/pushservice.ts', import.meta.url);
+    await build({ entryPoints: [fileURLToPath(entry)], outfile, format: 'esm', define: { 'import.meta.url': JSON.stringify(entry.href) } });
+    service = await (await import(pathToFileURL(outfile))).PushService.start();
+    relay = new Relay(buildSotto(), ['--push-contact', 'mailto:ops@example.org', '--push-allow', service.host]);
+    [chromium, sdk] = await Promise.all([launch(), loadSDK(), relay.start()]);
+  });
+
+  after(async () => {
+    await chromium?.close();
+    await relay?.stop();
+    service?.close();
+  });
+
+  async function come() {
+    const made = {};
+    const p = await Person.come(chromium, relay, { permissions: ['notifications'] }, async (context) => {
+      await context.exposeFunction('subscribeAtMock', (key) => Object.assign(made, service.subscribe(Uint8Array.from(key)), made.replacement));
+      await context.addInitScript(replaceSubscriptions);
+    });
+    return Object.assign(p, { made, pushes: () => service.pushes.filter(({ endpoint }) => endpoint === made.endpoint) });
+  }
+
+  test('a newcomer joins the program’s group by a link, and is notified while the page is closed', async (t) => {
+    const home = scratch();
+    const sotto = async (args, input = '') => {
+      const env = { PATH: process.env.PATH, HOME: home, XDG_CONFIG_HOME: home, SOTTO_RELAY: `ws://127.0.0.1:${relay.port}` };
+      const run = promisify(execFile)(relay.program, args, { env, timeout: 120_000 });
+      run.child.stdin.end(input);
+      return (await run).stdout;
+    };
+    await sotto(['group', 'create', 'team', '--as', 'Alice']);
+    const [link] = /http\S+/.exec(await sotto(['group', 'invite', 'team']));
+    const [bob, carol] = await Promise.all([come(), programAt(t, sdk, relay)]);
+    await bob.page.goto(link.slice(0, -4));
+    await shows(bob, 'This link does not work');
+    await joinAs(bob, link, 'Bob');
+    await shows(bob, 'Waiting to join “team”');
+    await bob.page.reload();
+    await shows(bob, 'Waiting to join “team”');
+    await until(async () => (await sotto(['group', 'members', 'team'])).includes(bob.key.slice(0, 8)));
+    await bob.sees('start of the history');
+
+    await bob.go('me');
+    bob.made.replacement = { endpoint: 'ftp://127.0.0.1/' };
+    await bob.page.getByRole('switch').click();
+    await bob.page.getByRole('alert').getByText(/endpoint|push service/i).waitFor();
+    assert.equal(await bob.page.getByRole('switch').isChecked(), false);
+    delete bob.made.replacement;
+    await turnOn(bob, 1);
+    const receive = await pushReceiver(bob, new URL(relay.url).origin);
+    await bob.disconnect('chats');
+    await bob.page.close();
+    const text = 'done with the nightly build';
+    await sotto(['post', 'team'], `${text}\n`);
+    await until(() => bob.pushes().length > 0);
+    const [push] = bob.pushes();
+    assert.deepEqual(await receive(push), [['team', `Alice: ${text}`]]);
+    const files = readdirSync(relay.data, { recursive: true, withFileTypes: true }).filter((e) => e.isFile()).map((e) => readFileSync(join(e.parentPath, e.name)));
+    for (const seen of [push.body, push.plaintext, JSON.stringify(push.headers), ...files]) assert.ok(!seen.includes('nightly'));
+
+    await carol.send(bob.key, 'a letter', { until: 'stored' });
+    const group = await carol.createGroup();
+    await (await sdk.openLog(carol, group, 'chat')).append(JSON.stringify({ name: 'Carol', title: 'Second' }));
+    await carol.invite(group, bob.key);
+    await until(() => bob.pushes().length === 3);
+    await bob.open();
+    await shows(bob, 'a letter');
+    await bob.go('groups');
+    for (const name of [text, 'Second']) await shows(bob, name);
+
+    await subscribed(bob, 2);
+    await bob.disconnect('chats');
+    await sotto(['group', 'remove', 'team', bob.key]);
+    await sotto(['post', 'team', '-m', 'without Bob']);
+    await (await sdk.openLog(carol, group, 'chat')).append('a group that was joined later');
+    await until(() => bob.pushes().length > 3);
+    assert.deepEqual(bob.pushes().slice(3).map((p) => JSON.parse(p.plaintext).notification.data).map((d) => [d.from, d.count]), [[carol.key, 1]]);
+    assert.deepEqual([service.errors, bob.faults], [[], []]);
+  });
+
+  test('a page approves and revokes, notifies while it is hidden unless a chat is muted, and follows a click', async () => {
+    const [alice, bob] = await Promise.all([come(), come()]);
+    await turnOn(alice, 0);
+    await alice.go('groups');
+    await alice.page.getByLabel('Group name').fill('Hikers');
+    await alice.click('Create');
+    await alice.page.getByLabel('Ask me first').check();
+    const makeLink = async () => {
+      await alice.click('Make a link');
+      return alice.page.getByRole('status', { name: 'Invitation link' }).textContent();
+    };
+    const revoked = await makeLink();
+    await alice.click('Revoke');
+    await shows(alice, 'revoked');
+    await joinAs(bob, revoked, 'Bob');
+    await shows(bob, 'You cannot join “Hikers”');
+    const link = await makeLink();
+    const svg = alice.page.locator('.qr svg');
+    assert.equal(readQR(await svg.locator('path').getAttribute('d'), +(await svg.getAttribute('viewBox')).split(' ')[2]), link);
+    await joinAs(bob, link, 'Bob');
+    await shows(alice, 'asks to join');
+    await auditPage(alice, 'links and requests');
+    await alice.page.getByRole('button', { name: 'Approve Bob' }).click();
+    await bob.say('hello');
+    await alice.page.getByRole('link', { name: 'Groups 1 unread' }).waitFor();
+
+    await subscribed(alice, 1);
+    await alice.click('Mute');
+    await subscribed(alice, 0);
+    await alice.go('chats');
+    await alice.page.evaluate(() => Object.defineProperty(document, 'hidden', { value: true }));
+    const group = new URL(bob.page.url()).hash;
+    await bob.say('muted');
+    await alice.go('groups');
+    await shows(alice, 'Hikers');
+    await alice.page.locator('.contacts .unread').getByText('2').waitFor();
+    await bob.add(alice, 'Alice');
+    await bob.say('direct');
+    await alice.page.waitForFunction(() => globalThis.shown);
+    assert.equal(await alice.page.title(), '(1) Groups · sotto');
+    const shown = await alice.page.evaluate(() => globalThis.shown);
+    assert.deepEqual(shown.map((n) => n.body), ['direct']);
+    await alice.context.serviceWorkers()[0].evaluate((data) => {
+      dispatchEvent(Object.assign(new Event('notificationclick'), { notification: { data, close() {} }, waitUntil: (p) => p.catch(() => undefined) }));
+    }, shown[0].data);
+    await alice.sees('direct');
+
+    await alice.disconnect('chats');
+    await bob.go(group.slice(2));
+    await bob.say('muted too');
+    await bob.sees('muted too', /\d:\d\d/);
+    await bob.go(`chats/${alice.key}`);
+    await bob.say('pushed');
+    await until(() => alice.pushes().length > 0);
+    assert.deepEqual(alice.pushes().map((p) => JSON.parse(p.plaintext).notification.data.log), [undefined]);
+    assert.deepEqual([...alice.faults, ...bob.faults], []);
+  });
+});
