@@ -5,7 +5,7 @@ import { existsSync } from 'node:fs';
 import { after, before, describe, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
-import { auditPage, browser, buildSotto, launch, Person, Relay } from './kit.mjs';
+import { auditPage, browser, buildSotto, launch, Person, Relay, scratch } from './kit.mjs';
 
 let chromium, relay, sdk;
 
@@ -54,6 +54,23 @@ describe('in Chromium', { skip: !existsSync(browser) }, () => {
   after(async () => {
     await chromium?.close();
     await relay?.stop();
+  });
+
+  test('IndexedDBStorage reads a value that Chromium keeps in a file of its own', async (t) => {
+    const profile = await launch(scratch()); // other contexts keep everything in memory
+    t.after(() => profile.close());
+    const page = await profile.newPage();
+    await page.goto(`${relay.url}demo/licenses.txt`);
+    await page.evaluate(sdk);
+    const lengths = await page.evaluate(async () => {
+      const storage = new sotto.IndexedDBStorage();
+      const random = () => crypto.getRandomValues(new Uint8Array(60_000)); // so that it cannot be compressed
+      await storage.set('large', [random(), random(), random()]);
+      const failure = new Promise((_, reject) => addEventListener('error', ({ error }) => reject(error)));
+      const values = await Promise.race([failure, Promise.all([storage.get('large'), storage.list('large').then(([[, value]]) => value)])]);
+      return values.map((value) => value.length);
+    });
+    assert.deepEqual(lengths, [3, 3]);
   });
 
   test('on plain http the SDK says that it needs https', async () => {

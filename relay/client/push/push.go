@@ -2,7 +2,7 @@
 // through UnifiedPush on Android, and opens them.
 //
 // Call [Subscribe] whenever the program starts, and whenever its endpoint or its logs change. Pass each push to [Open].
-// If no Client is running then, start one with StartOffline and Secondary in its Config, so that it takes no letters.
+// If no Client is running then, start one with StartOffline and Secondary in its Config, so that it neither waits for the relay nor takes letters.
 // Everything that was pushed is also delivered as usual.
 package push
 

@@ -177,7 +177,9 @@ export class IndexedDBStorage implements Storage {
     return new Promise((resolve, reject) => {
       const tx = db.transaction('values', mode, { durability: 'strict' });
       const request = ask(tx.objectStore('values'));
-      tx.oncomplete = () => resolve(request.result);
+      const finish = (): void => resolve(request.result);
+      // After `commit`, Chromium can report the end before it has loaded a large value.
+      tx.oncomplete = () => (request.readyState === 'done' ? finish() : Object.assign(request, { onsuccess: finish, onerror: () => reject(request.error) }));
       tx.onabort = () => reject(tx.error ?? request.error);
       tx.commit?.(); // or a tab that is frozen now would block the others
     });
