@@ -16,6 +16,8 @@ export interface SendFileOptions {
   name?: string;
   /** Called with the number of bytes that the recipient has confirmed, and the total. */
   onProgress?(done: number, size: number): void;
+  /** Called once, when the relay has taken the offer. A message that is sent afterwards cannot overtake it. */
+  onOffered?(): void;
   /** Called when the whole file has been left at the relay, because the recipient did not answer. A late receipt will have this id. */
   onStored?(id: string): void;
   /** With `stored`, `sendFile` also resolves at that point. Default: `read`, when the recipient has the file. */
@@ -72,6 +74,7 @@ export class Sending {
   /** Why the receiver is about to cancel the transfer. */
   reason: number | undefined;
   private readonly layout: Layout;
+  private offered = false; // the relay has taken a part
   private accepted = false;
   private have = -1; // the latest part that the receiver has
   private most = -1; // the highest that was
@@ -147,10 +150,15 @@ export class Sending {
   async run(o: SendFileOptions, signal: AbortSignal): Promise<void> {
     const unwatch = onAbort(signal, () => this.wake?.());
     let told = -1;
+    let toldOffer = false;
     try {
       for (;;) {
         signal.throwIfAborted();
         if (this.error !== undefined) throw this.error;
+        if (!toldOffer && (this.offered || this.accepted)) {
+          toldOffer = true;
+          o.onOffered?.();
+        }
         if (this.most > told) {
           told = this.most;
           o.onProgress?.(this.layout.offset(told + 1), this.file.size);
@@ -226,7 +234,7 @@ export class Sending {
     const store = this.mode === 'storing' || (this.mode === 'storable' && index === 0);
     const quiet = index > 0 || this.probing;
     void this.send(this.to, content, { signal, quiet, until: store ? 'stored' : 'handed' }, { watch: (p) => this.watch(index, p) })
-      .then(() => (this.pauses = 0), (err: unknown) => this.refused(index, asError(err), signal))
+      .then(() => ([this.pauses, this.offered] = [0, true]), (err: unknown) => this.refused(index, asError(err), signal))
       .finally(() => {
         this.flight--;
         this.wake?.();
