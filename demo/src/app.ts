@@ -52,7 +52,7 @@ export class App {
     this.chat = new Chat(this.book, () => this.client, (text) => this.tell('alert', 'file', text));
     this.blocks = new Blocks(storage, () => this.client, () => this.tell('blocks'));
     this.groups = new Groups({
-      storage, self: key, client: () => this.client, isContact: (who) => this.book.get(who)?.known === true,
+      storage, self: key, client: () => this.client, settled: () => this.settled(), isContact: (who) => this.book.get(who)?.known === true,
       onChange: () => this.tell('groups'), alert: (text) => this.tell('alert', 'group', text),
     });
     this.invites = new Invites(this.groups);
@@ -97,6 +97,12 @@ export class App {
   watch(w: Partial<Watcher>): () => void {
     this.watchers.add(w);
     return () => void this.watchers.delete(w);
+  }
+
+  /** Resolves once the page is no longer "connecting". */
+  private async settled(): Promise<void> {
+    let unwatch!: () => void;
+    while (this.link === 'connecting') await new Promise<void>((link) => (unwatch = this.watch({ link }))).then(() => unwatch());
   }
 
   connect(): void {

@@ -33,6 +33,8 @@ export interface Entry {
   note?: string | undefined;
   /** It is ours, and not to be sealed. */
   signed?: boolean;
+  /** The whole text of a message of ours, until it is given to the client. */
+  held?: string | undefined;
 }
 
 /** Larger files are neither taken nor kept: they are collected in memory. */
@@ -129,10 +131,11 @@ export class Book {
     await this.saveContact(Object.assign(this.ensure(key), { muted }));
   }
 
-  async seen(key: Key): Promise<void> {
+  /** Notes that the user has seen all but the last few entries. */
+  async seen(key: Key, left = 0): Promise<void> {
     const c = this.contacts.get(key);
-    if (!c?.unread) return;
-    c.unread = 0;
+    if (c === undefined || c.unread <= left) return;
+    c.unread = left;
     await this.saveContact(c);
   }
 
@@ -179,6 +182,15 @@ export class Book {
     Object.assign(e, f(e));
     if (keep) await this.saveTalk(key);
     else this.onChange(key);
+  }
+
+  /** Moves an entry behind the last later one that has overtaken it. */
+  async moveBehind(key: Key, e: Entry, hasOvertaken: (other: Entry) => boolean): Promise<void> {
+    const talk = this.talk(key);
+    const [from, to] = [talk.indexOf(e), talk.findLastIndex(hasOvertaken)];
+    if (from < 0 || to <= from) return;
+    talk.splice(to, 0, ...talk.splice(from, 1));
+    await this.saveTalk(key);
   }
 
   private ensure(key: Key): Contact {
@@ -244,6 +256,6 @@ function isTalk(value: unknown): value is Entry[] {
 
 /** What was going on when the page ended does not go on. */
 function interrupted(e: Entry): Entry {
-  if (!['sending', 'offered', 'running'].includes(e.progress)) return e;
+  if (e.held !== undefined || !['sending', 'offered', 'running'].includes(e.progress)) return e;
   return { ...e, progress: 'failed', note: 'interrupted' };
 }

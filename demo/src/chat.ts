@@ -8,6 +8,9 @@ import { messageOf, plainName, shortKey, size } from './text.js';
 /** So many files go to one contact at a time. Its client refuses a fifth. */
 const mostAtOnce = 3;
 
+/** How long later messages wait for the offer of a file while there is a connection, in ms. */
+const offerPatience = 8000;
+
 /** A signed file travels in one message, together with its name and signature. */
 const mostSignedBytes = (4 << 20) - 1024;
 
@@ -27,6 +30,8 @@ const steps: Progress[] = ['sending', 'queued', 'written', 'handed', 'stored', '
 export class Chat {
   private readonly offers = new Map<string, (accept: boolean) => void>();
   private readonly sending = new Map<string, { to: Key; stop: AbortController }>();
+  /** Later messages wait for a file until it is `offered` or `overdue`. */
+  private readonly turns = new WeakMap<Entry, 'awaited' | 'overdue' | 'offered'>();
   private readonly early = new Map<string, Receipt>(); // that came before the id was known
 
   constructor(private readonly book: Book, private readonly client: () => Client, private readonly alert: (text: string) => void) {}
@@ -99,10 +104,14 @@ export class Chat {
 
   /** Sends a text or a JSON value. */
   async say(to: Key, kind: 'text' | 'json', text: string, signed: boolean): Promise<void> {
-    const body = bodyOf(kind, text);
     const entry = newEntry(to, kind, (kind === 'json' ? pretty(text) : text).slice(0, mostText), signed);
-    await this.book.put(to, entry);
-    void this.deliver(to, entry, body);
+    bodyOf(kind, text); // it throws for invalid JSON
+    entry.held = text;
+    await this.book.put(to, entry).catch((err: unknown) => {
+      entry.held = undefined; // the user gets the text back
+      throw err;
+    });
+    this.sendWaiting(to);
   }
 
   /** Sends a file, and keeps it until it has arrived. A signed one travels in one message, which MERK-BREP clients can read. */
@@ -115,15 +124,34 @@ export class Chat {
     this.sendWaiting(to);
   }
 
-  /** Starts the files that wait, also since an earlier visit. A recipient takes only a few at a time. */
+  /** Sends what waits, in order, also since an earlier visit. A recipient takes only a few files at a time. */
   sendWaiting(to: Key): void {
+    const { connected } = this.client();
     const talk = this.book.talk(to);
-    for (const e of talk.filter((t) => t.mine && t.kind === 'file' && (t.progress === 'sending' || t.progress === 'running'))) {
-      const file = this.book.files.get(e.id);
-      const running = talk.filter((t) => this.sending.has(t.id) && t.progress !== 'stored').length;
-      if (!this.client().connected || file === undefined || running >= mostAtOnce) return;
-      if (!this.sending.has(e.id)) void this.transfer(to, e, file);
+    const waiting = talk.filter((t) => t.mine && (t.progress === 'sending' || t.progress === 'running'));
+    for (const e of waiting) if (connected && e.kind === 'file' && !this.turns.has(e)) this.awaitOffer(to, e);
+    for (const e of waiting) {
+      const { held } = e;
+      if (e.kind === 'file') {
+        const file = this.book.files.get(e.id);
+        const running = talk.filter((t) => this.sending.has(t.id) && t.progress !== 'stored').length;
+        if (connected && file !== undefined && running < mostAtOnce && !this.sending.has(e.id)) void this.transfer(to, e, file);
+        if ((this.turns.get(e) ?? 'awaited') === 'awaited') return;
+      } else if (held !== undefined) {
+        this.book.change(to, e.id, () => ({ held: undefined })).catch(() => undefined); // deliver stores the entry again
+        void this.deliver(to, e, bodyOf(e.kind, held));
+      }
     }
+  }
+
+  private awaitOffer(to: Key, e: Entry): void {
+    this.turns.set(e, 'awaited');
+    setTimeout(() => {
+      if (this.turns.get(e) !== 'awaited') return;
+      if (this.client().connected) this.turns.set(e, 'overdue');
+      else this.turns.delete(e); // the wait starts again with the next connection
+      this.sendWaiting(to);
+    }, offerPatience);
   }
 
   /** Says whether an entry has failed, and all of its content is still here. */
@@ -132,6 +160,7 @@ export class Chat {
   }
 
   async retry(to: Key, e: Entry): Promise<void> {
+    this.turns.delete(e);
     await this.book.change(to, e.id, () => ({ progress: 'sending', done: 0, note: e.signed ? signedNote : undefined }));
     if (e.kind === 'file') this.sendWaiting(to);
     else await this.deliver(to, e, bodyOf(e.kind, e.text));
@@ -194,6 +223,7 @@ export class Chat {
       await this.book.change(to, id, () => ({ progress: 'running', done: 0 }));
       await this.client().sendFile(to, file, {
         name, signal: stop.signal,
+        onOffered: () => setTimeout(() => this.offerTaken(to, e), 2), // the recipient orders by the relay's time, which is in whole ms
         onStored: (sentAs) => void this.book.change(to, id, () => ({ sentAs, progress: 'stored' })).then(() => this.sendWaiting(to)),
         onProgress: (done) => void this.book.change(to, id, () => ({ done }), false),
       });
@@ -206,6 +236,13 @@ export class Chat {
     }
   }
 
+  /** Lets later messages go. If some have gone already, the file takes the place that it has for the recipient. */
+  private offerTaken(to: Key, e: Entry): void {
+    void this.book.moveBehind(to, e, (t) => t.mine && t.progress !== 'failed' && (t.kind === 'file' ? this.turns.get(t) === 'offered' : t.held === undefined));
+    this.turns.set(e, 'offered');
+    this.sendWaiting(to);
+  }
+
   canCancel(e: Entry): boolean {
     return e.kind === 'file' && !e.signed && (e.progress === 'sending' || (this.sending.has(e.id) && (e.progress === 'running' || e.progress === 'stored')));
   }
@@ -213,6 +250,7 @@ export class Chat {
   async cancel(to: Key, e: Entry): Promise<void> {
     this.sending.get(e.id)?.stop.abort();
     await this.book.change(to, e.id, () => ({ progress: 'failed', note: 'cancelled' }));
+    this.sendWaiting(to);
   }
 
   /** Asks the user about a file, unless it is a contact's photo. */

@@ -21,6 +21,8 @@ export interface GroupsOptions {
   storage: Storage;
   self: Key;
   client(): Client;
+  /** Waits for the outcome of the first attempt to connect. */
+  settled(): Promise<void>;
   isContact(key: Key): boolean;
   onChange(): void;
   alert(text: string): void;
@@ -32,6 +34,7 @@ export interface GroupHost {
   /** What the user is called in groups. */
   readonly name: string;
   place(what: 'groupfile', id: string): string;
+  connectedClient(): Promise<Client>;
   recallName(name: string | undefined): void;
   read(what: 'note', id: string): Promise<unknown>;
   write(what: 'group' | 'note', chat: GroupChat, value: unknown): Promise<void>;
@@ -164,10 +167,10 @@ export class GroupChat {
     this.changed();
   }
 
-  /** Notes that the user is looking at the messages. */
-  seen(): void {
-    if (this.record.opened && this.record.unread === 0) return;
-    Object.assign(this.record, { opened: true, unread: 0 });
+  /** Notes that the user is looking at the messages, and has seen all but the last few. */
+  seen(left: number): void {
+    if (this.record.opened && this.record.unread <= left) return;
+    Object.assign(this.record, { opened: true, unread: left });
     this.updateName();
     this.changed();
   }
@@ -204,8 +207,8 @@ export class GroupChat {
 
   /** Deletes the entry of a line for everybody. The line goes when the log says so. */
   async delete(line: Line): Promise<void> {
-    if (this.log === undefined || !this.groups.options.client().connected) throw new Error('There is no connection to the relay. Try again when it is back.');
-    await this.log.delete(line.entry!);
+    const client = await this.groups.connectedClient();
+    await (this.log ?? (await openLog(client, this.group!, chatLog))).delete(line.entry!);
   }
 
   /** Tells the group the user's name, if it has another. */

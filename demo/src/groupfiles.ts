@@ -83,14 +83,13 @@ export class GroupFiles {
   }
 
   /** Downloads a file. Without the user's request, that happens only for photos, and only once. */
-  fetch(file: Attachment, requested: boolean): void {
+  async fetch(file: Attachment, requested: boolean): Promise<void> {
     const state = this.state(file.ref);
     if (state.blob !== undefined || state.done !== undefined) return;
     if (!requested && (!seemsPhoto(file) || state.problem !== undefined)) return;
     [state.done, state.problem] = [0, undefined];
-    if (requested) void this.download(file, state);
-    else this.automatic = this.automatic.then(() => this.download(file, state));
     this.onChange();
+    await (requested ? this.download(file, state) : (this.automatic = this.automatic.then(() => this.download(file, state))));
   }
 
   private async download(file: Attachment, state: FileState): Promise<void> {

@@ -85,7 +85,7 @@ export class Groups implements GroupHost {
   async create(title: string): Promise<GroupChat> {
     if (title === '') throw new Error('Enter a name for the group.');
     this.checkRoom();
-    const client = this.connectedClient();
+    const client = await this.connectedClient();
     const group = await client.createGroup();
     await openLog(client, group, chatLog).catch(async (err: unknown) => {
       await client.leaveGroup(group);
@@ -97,22 +97,22 @@ export class Groups implements GroupHost {
   }
 
   async invite(chat: GroupChat, key: Key): Promise<void> {
-    await this.connectedClient().invite(chat.group!, key);
+    await (await this.connectedClient()).invite(chat.group!, key);
     chat.introduce(); // so that the newcomer has the title from the owner
   }
 
   async move(chat: GroupChat): Promise<void> {
-    await this.connectedClient().moveGroup(chat.group!);
+    await (await this.connectedClient()).moveGroup(chat.group!);
     chat.follow(chat.group!);
   }
 
   async expel(chat: GroupChat, key: Key): Promise<void> {
-    await this.connectedClient().expel(chat.group!, key);
+    await (await this.connectedClient()).expel(chat.group!, key);
   }
 
   /** Leaves a group, and deletes it from this browser. When the owner leaves, the group ends for everybody. */
   async leave(chat: GroupChat): Promise<void> {
-    const client = chat.record.removed ? this.options.client() : this.connectedClient();
+    const client = chat.record.removed ? this.options.client() : await this.connectedClient();
     const group = chat.waiting ? chat.group : client.groups.find((g) => g.name === chat.id);
     chat.leaving = true;
     try {
@@ -163,7 +163,8 @@ export class Groups implements GroupHost {
     return chat;
   }
 
-  connectedClient(): Client {
+  async connectedClient(): Promise<Client> {
+    await this.options.settled();
     const client = this.options.client();
     if (!client.connected) throw new Error('There is no connection to the relay. Try again when it is back.');
     return client;

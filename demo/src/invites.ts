@@ -45,11 +45,9 @@ export class Invites {
     return this.requests.filter((r) => r.group === group);
   }
 
-  async join(link: Link, name: string): Promise<void> {
+  async join(link: Link, signal: AbortSignal): Promise<void> {
     this.groups.checkRoom();
-    this.groups.connectedClient();
-    await this.groups.rename(name);
-    await this.links.join(link, { name: this.groups.name.toWellFormed() }).catch((err: unknown) => {
+    await this.links.join(link, { name: this.groups.name.toWellFormed(), signal }).catch((err: unknown) => {
       if ((err as { code?: string }).code !== 'not-here') throw err;
       throw new Error(`This invitation is for another relay, ${link.relay || link.relayKey}. Select that one under “Relay”, or open the link on its own page.`);
     });

@@ -21,6 +21,12 @@ export function nameFromSuggestion(key: Key, suggestion: string, contacts: { key
   return contacts.some((c) => c.key !== key && looksAlike(outline(name), outline(c.name || shortKey(c.key)))) ? cutName(`${byKey}: ${name}`) : name;
 }
 
+/** Returns the name that somebody else has chosen, in a form that cannot pass for the user. */
+export function apartFromUser(name: string, ownName: string): string {
+  const isAlike = ['You', ownName].some((own) => own !== '' && looksAlike(outline(name), outline(own)));
+  return isAlike ? `Somebody called “${name}”` : name;
+}
+
 /** Returns the keys whose names are blank, or look like that of another key. A key may be listed with several names. */
 export function withAlikeNames(people: [Key, string][]): Set<Key> {
   const all = people.map(([key, name]) => ({ key, isBlank: !/[\p{L}\p{N}\p{S}]/u.test(name.replace(blanks, '')), letters: outline(name) }));

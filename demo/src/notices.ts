@@ -3,7 +3,7 @@
 import type { Key } from '../../sdk/js/src/index.js';
 import type { PushNotification } from '../../sdk/js/src/push/index.js';
 import type { GroupRecord } from './grouprecord.js';
-import { nameOf, withAlikeNames } from './names.js';
+import { apartFromUser, nameOf, withAlikeNames } from './names.js';
 import { cutName, shortKey } from './text.js';
 
 /** A chat has one notification, which the next replaces. */
@@ -16,7 +16,7 @@ export function contactNotice(c: { key: Key; name: string; known: boolean }, tex
 }
 
 export function groupNotice(id: string, record: GroupRecord | undefined, from: Key, text: string): PushNotification {
-  const name = record?.names[from] ?? '';
+  const name = apartFromUser(record?.names[from] ?? '', ''); // the user's own name is among the record's
   const who = name === '' || withAlikeNames(Object.entries(record!.names)).has(from) ? `${name} ${shortKey(from)}`.trim() : name;
   return notice(`#/groups/${id}`, record?.title || 'Unnamed group', `${who}: ${text}`);
 }

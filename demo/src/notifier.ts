@@ -75,7 +75,7 @@ export class Notifier {
     const { app: { client }, registration } = this;
     this.problem = '';
     try {
-      if (on && !client.connected) throw new Error('there is no connection to the relay; try again when it is back');
+      if (on && !client.connected && this.app.link !== 'connecting') throw new Error('there is no connection to the relay; try again when it is back');
       await (on ? enablePush(client, registration!, this.choice()) : registration && disablePush(client, registration));
     } catch (err) {
       this.problem = messageOf(err);

@@ -1,10 +1,11 @@
 // The service worker: it serves the page's own files while the relay does not, and shows pushes.
 
 import { IndexedDBStorage, type Key, loadIdentity } from '../../sdk/js/src/index.js';
-import { handlePush, type PushMessage, type PushNotification } from '../../sdk/js/src/push/index.js';
+import { handlePush, type PushHint, type PushMessage, type PushNotification } from '../../sdk/js/src/push/index.js';
+import type { Contact } from './book.js';
 import { type GroupRecord, parseItem } from './grouprecord.js';
 import { contactNotice, groupNotice, requestNotice } from './notices.js';
-import { cutName } from './text.js';
+import { cutName, shortKey } from './text.js';
 
 /** The build defines it. A new digest makes this a new worker, which browsers install by themselves. */
 declare const release: { digest: string; files: string[] };
@@ -69,13 +70,22 @@ async function describe(m: PushMessage): Promise<PushNotification> {
   return groupNotice(m.group, record, m.from, typeof text === 'string' ? text : 'is in the group');
 }
 
+/** Describes a push that cannot be opened, such as a photo's. Its origin is only the relay's word. */
+async function guess({ claimedGroup, claimedFrom }: PushHint): Promise<PushNotification> {
+  const icon = 'icon-192.png';
+  if (claimedGroup) {
+    const title = (await read<GroupRecord>('group', claimedGroup))?.title;
+    return { icon, url: `#/groups/${claimedGroup}`, body: title ? `Probably in “${title}”` : '' };
+  }
+  const contact = claimedFrom ? await read<Contact>('contact', claimedFrom) : undefined;
+  return { icon, url: `#/chats/${claimedFrom ?? ''}`, body: contact?.known ? `Probably from ${contact.name || shortKey(contact.key)}` : '' };
+}
+
 const withCount = (notice: PushNotification, count: number): PushNotification =>
   (count > 1 ? { ...notice, body: `${notice.body ?? ''}\n(the latest of ${count} messages)`.trim() } : notice);
 
 handlePush({
   storage,
   show: async (m) => withCount(await describe(m), m.count),
-  // The sender is only the relay's word here, so it is not named. It decides where a click leads.
-  fallback: ({ claimedGroup, claimedFrom, count }) =>
-    withCount({ url: claimedGroup ? `#/groups/${claimedGroup}` : `#/chats/${claimedFrom ?? ''}`, icon: 'icon-192.png' }, count),
+  fallback: async (hint) => withCount(await guess(hint), hint.count),
 });

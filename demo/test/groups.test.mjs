@@ -223,7 +223,7 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
     assert.equal(await cat.page.locator('.contacts li').count(), 2);
   });
 
-  test('a group opens at its end, loads earlier pages in place, and forgets deleted messages', async (t) => {
+  test('a group opens at its first unread message, loads earlier pages in place, and forgets deleted messages', async (t) => {
     let onPage; // if set, it gets the next page of the log, as a function that delivers it
     const [eve, bob, dan] = await Promise.all([program(t), program(t), Person.come(chromium, relay, {}, (context) => context.routeWebSocket(/./, (ws) => {
       ws.connectToServer().onMessage((m) => (onPage && m.length > 10_000 ? onPage(() => ws.send(m)) : ws.send(m)));
@@ -240,13 +240,16 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
     await dan.page.getByRole('link', { name: 'Groups 50 unread' }).waitFor();
     await log.delete(posted[100].id);
     await dan.page.getByRole('link', { name: 'Groups 49 unread' }).click();
+    const held = new Promise((resolve) => (onPage = resolve));
     await dan.page.getByRole('link', { name: 'Hearsay' }).click();
     await dan.sees('<139>');
     assert.deepEqual(await said(dan), texts.slice(90).filter((text) => text !== '<100>'));
     const list = dan.page.getByRole('log', { name: 'Group messages' });
+    assert.equal(await list.locator('.divider + li .said').textContent(), '<90>');
+    assert.ok(Math.abs((await list.locator('.divider').boundingBox()).y - (await list.boundingBox()).y) < 2);
+    await dan.page.getByRole('button', { name: /Jump to the end \(\d+ unread/ }).click();
     assert.ok(await list.evaluate((e) => e.scrollHeight - e.scrollTop - e.clientHeight < 2));
 
-    const held = new Promise((resolve) => (onPage = resolve));
     await list.press('Home');
     const deliver = await held;
     onPage = undefined;

@@ -16,6 +16,10 @@ const distanceFromEnd = (p) => p.page.locator('.messages').evaluate(async (e) =>
   return Math.round(e.scrollHeight - e.scrollTop - e.clientHeight);
 });
 
+/** Returns the message after the divider, if that is at the top of the list. */
+const firstUnread = (p) => p.page.locator('.divider').evaluate((e) =>
+  Math.abs(e.getBoundingClientRect().top - e.closest('.messages').getBoundingClientRect().top) < 2 && e.nextElementSibling.querySelector('.said').textContent);
+
 describe('the messenger', { skip: !existsSync(browser) && `there is no ${browser}` }, () => {
   let chromium, relay, sdk, alice, bob;
 
@@ -43,7 +47,7 @@ describe('the messenger', { skip: !existsSync(browser) && `there is no ${browser
     return { group, log, path: `groups/${group.name}` };
   }
 
-  test('a backlog arrives whole, in order and with its times, and a chat with photos stays at its end', async (t) => {
+  test('a backlog arrives whole, in order and with its times, opens at its first unread message, and then stays at its end', async (t) => {
     const carol = await programAt(t, sdk, relay);
     await bob.add(carol, 'Carol');
     await bob.disconnect('chats');
@@ -58,6 +62,12 @@ describe('the messenger', { skip: !existsSync(browser) && `there is no ${browser
     await bob.page.waitForFunction(() => document.title === '(28) Chats · sotto');
     await bob.go(`chats/${carol.key}`);
     await previews(bob, 3);
+    assert.equal(await firstUnread(bob), '<0>');
+    const left = Number(/\d+/.exec(await bob.page.title()));
+    assert.ok(left > 0 && left < 28, `${left} are unread`);
+    await carol.send(bob.key, texts[texts.push('out of sight') - 1]);
+    await bob.click(`Jump to the end (${left + 1} unread)`);
+    await bob.page.waitForFunction(() => document.title === 'Chats · sotto');
     await bob.page.reload();
     await previews(bob, 3);
     assert.deepEqual((await said(bob)).map((text) => text.replace(/.\.png/, 'photo')), texts.toSpliced(20, 0, 'photo', 'photo', 'photo'));
@@ -70,18 +80,23 @@ describe('the messenger', { skip: !existsSync(browser) && `there is no ${browser
       [['https://example.org/a_(b)?c=1', 'noopener noreferrer']]);
   });
 
-  test('what was sent offline goes out after a reload, and is confirmed although its sender is away', async () => {
+  test('what was sent offline goes out in order after a reload, and is confirmed although its sender is away', async () => {
     await bob.disconnect(`chats/${alice.key}`);
     await alice.say('are you there?');
     await alice.sees('are you there?', 'stored by the relay');
     await alice.disconnect(`chats/${bob.key}`);
+    await alice.say('look');
     await pick(alice, 'tunnel.png');
+    await alice.say('do you like it?');
     await previews(alice, 1);
+    await alice.sees('do you like it?');
     await alice.page.reload();
     await alice.sees('tunnel.png', 'stored by the relay');
     await alice.disconnect(`chats/${bob.key}`);
     await bob.page.reload();
     await previews(bob, 1);
+    await bob.sees('do you like it?');
+    for (const p of [alice, bob]) assert.deepEqual(await said(p), ['are you there?', 'look', 'tunnel.png', 'do you like it?']);
     await bob.say('yes');
     await bob.sees('yes', 'stored by the relay');
     await alice.page.reload();
@@ -91,9 +106,12 @@ describe('the messenger', { skip: !existsSync(browser) && `there is no ${browser
 
   test('a refused file can be sent again, and only raster images are previewed', async () => {
     await pick(alice, 'scan.dat');
+    await alice.say('no hurry');
+    await bob.sees('no hurry');
     await bob.click('Refuse scan.dat');
     await alice.click('Send again scan.dat');
     await bob.click('Accept scan.dat');
+    await alice.page.locator('.messages li:last-child').getByText('scan.dat').waitFor();
     await pick(alice, 'vector.png', Buffer.from('<svg xmlns="http://www.w3.org/2000/svg" width="9" height="9"/>'));
     await bob.page.getByRole('link', { name: 'Save vector.png' }).waitFor();
     await previews(bob, 2);
@@ -126,6 +144,15 @@ describe('the messenger', { skip: !existsSync(browser) && `there is no ${browser
     await log.delete((await log.latest(9)).entries.find((e) => e.texts[0]?.includes('c.png')).id);
     await previews(bob, 2);
     while (await sdk.openFile(owner, file.ref).then((f) => f.blob(), (err) => assert.equal(err.code, 'not-found'))); // until Alice's page has erased it
+
+    await alice.disconnect(path);
+    await pick(alice, 'large.bin', Buffer.alloc((10 << 20) + 1));
+    await alice.say('overtaking');
+    await alice.click('Reconnect');
+    for (const p of [alice, bob]) {
+      await p.sees('large.bin', /\d:\d\d/);
+      assert.deepEqual((await said(p)).slice(-2), ['overtaking', 'large.bin']);
+    }
   });
 
   test('a group fetches only photos by itself, explains a lost file, and lets an admin delete', async (t) => {
@@ -138,12 +165,30 @@ describe('the messenger', { skip: !existsSync(browser) && `there is no ${browser
     await bob.sees('gone.png', 'expired or was erased');
     await bob.sees('[File: bad.png]');
     assert.equal(await bob.page.getByRole('button', { name: 'Download' }).count(), 2);
-    await row(bob, 'notes.txt').getByRole('button', { name: 'Download' }).click();
-    const [download] = await Promise.all([bob.page.waitForEvent('download'), bob.page.getByRole('link', { name: 'Save notes.txt' }).click()]);
+    const [download] = await Promise.all([bob.page.waitForEvent('download'), row(bob, 'notes.txt').getByRole('button', { name: 'Download' }).click()]);
     assert.equal(readFileSync(await download.path(), 'utf8'), 'notes');
     await owner.setAdmins(group, [bob.key]);
     await row(bob, 'huge.png').getByRole('button', { name: 'Delete' }).click();
     await row(bob, 'huge.png').waitFor({ state: 'detached' });
+  });
+
+  test('a member who writes directly goes by its name in the group, which cannot pass for the user', async (t) => {
+    const owner = await programAt(t, sdk, relay);
+    const { log } = await groupOf(owner, bob);
+    await bob.page.getByLabel('Your name').fill('Bob');
+    await bob.click('Save');
+    for (const name of ['You', 'B0b']) {
+      await log.append(JSON.stringify({ name, text: 'it is me' }));
+      await bob.sees('it is me', `Somebody called “${name}”`);
+    }
+    await owner.send(bob.key, 'psst');
+    await bob.go('chats');
+    await bob.page.getByRole('link', { name: `Contact ${owner.key.slice(0, 6)}: B0b (stranger)` }).click();
+    await log.append(JSON.stringify({ name: 'Olga' }));
+    await bob.page.getByRole('heading', { name: 'Olga (stranger)' }).waitFor();
+    bob.answer = 'Olga from work';
+    await bob.page.getByRole('region', { name: 'Conversation' }).getByRole('button', { name: 'Add' }).click();
+    await bob.page.getByRole('heading', { name: 'Olga from work', exact: true }).waitFor();
   });
 
   test('no page had a fault', () => {

@@ -123,8 +123,29 @@ describe('links and notifications', { skip: !existsSync(browser) && `there is no
     const [bob, carol] = await Promise.all([come(), programAt(t, sdk, relay)]);
     await bob.page.goto(link.slice(0, -4));
     await shows(bob, 'This link does not work');
-    await joinAs(bob, link, 'Bob');
+    await bob.page.clock.setFixedTime(Date.now() + 8 * 24 * 3600_000);
+    await bob.page.goto(link);
+    await shows(bob, 'has expired');
+    await bob.click('Dismiss');
+    await bob.page.clock.setSystemTime(Date.now());
+
+    let admit;
+    const admitted = new Promise((resolve) => (admit = resolve));
+    await bob.page.routeWebSocket(/./, (ws) => admitted.then(() => ws.connectToServer()));
+    await bob.page.goto(link);
+    await bob.page.reload();
+    await bob.page.getByLabel('Your name').fill('Bob');
+    await bob.click('Join');
+    await shows(bob, 'once the relay answers');
+    await bob.page.reload();
+    await shows(bob, 'once the relay answers');
+    await bob.page.getByLabel('Group name').fill('Early');
+    await bob.click('Create');
+    assert.equal(await bob.page.locator('#link').textContent(), 'connecting');
+    admit();
+    await bob.click('Leave');
     await shows(bob, 'Waiting to join “team”');
+    await bob.page.waitForURL(/#\/groups$/);
     await bob.page.reload();
     await shows(bob, 'Waiting to join “team”');
     await until(async () => (await sotto(['group', 'members', 'team'])).includes(bob.key.slice(0, 8)));
@@ -145,6 +166,9 @@ describe('links and notifications', { skip: !existsSync(browser) && `there is no
     await until(() => bob.pushes().length > 0);
     const [push] = bob.pushes();
     assert.deepEqual(await receive(push), [['team', `Alice: ${text}`]]);
+    const unopened = JSON.parse(push.plaintext);
+    delete unopened.notification.data.frame;
+    assert.ok((await receive({ plaintext: JSON.stringify(unopened) })).some(([, body]) => body === 'Probably in “team”'));
     const files = readdirSync(relay.data, { recursive: true, withFileTypes: true }).filter((e) => e.isFile()).map((e) => readFileSync(join(e.parentPath, e.name)));
     for (const seen of [push.body, push.plaintext, JSON.stringify(push.headers), ...files]) assert.ok(!seen.includes('nightly'));
 
@@ -223,6 +247,11 @@ describe('links and notifications', { skip: !existsSync(browser) && `there is no
     await bob.say('pushed');
     await until(() => alice.pushes().length > 0);
     assert.deepEqual(alice.pushes().map((p) => JSON.parse(p.plaintext).notification.data.log), [undefined]);
+    await alice.add(bob, 'Robert');
+    await bob.page.setInputFiles('#pick', { name: 'photo.png', mimeType: 'image/png', buffer: Buffer.alloc(20_000) });
+    await until(() => alice.pushes().length > 1);
+    const receive = await pushReceiver(alice, new URL(relay.url).origin);
+    assert.match((await receive(alice.pushes()[1]))[0][1], /^Probably from Robert/);
     assert.deepEqual([...alice.faults, ...bob.faults], []);
   });
 });

@@ -7,7 +7,7 @@ import { announce, coalesced, h, refill, unreadMark } from '../dom.js';
 import { nameOf } from '../names.js';
 import { cutName, messageOf, time } from '../text.js';
 import { blockedCard } from './blocked.js';
-import { avatar, readContact } from './contact.js';
+import { avatar, readContact, suggestionFor } from './contact.js';
 import { addPeer, codeIn, explainPairing, OwnName, redeem } from './pairing.js';
 import { TalkView } from './talk.js';
 
@@ -44,10 +44,8 @@ export class ChatsView {
     this.side = h('div', { class: 'side stack' }, h('h1', {}, 'Chats'), this.empty, this.list, form, blockedCard(app));
     this.element = h('div', { class: 'chats' }, this.side, this.place);
     const redraw = coalesced(() => this.draw());
-    app.watch({ talk: redraw });
-    document.addEventListener('visibilitychange', () => {
-      if (document.visibilityState === 'visible' && this.talk?.element.isConnected) void app.book.seen(this.talk.who);
-    });
+    app.watch({ talk: redraw, groups: () => this.element.isConnected && redraw() });
+    document.addEventListener('visibilitychange', () => this.talk?.position.keep());
     this.draw();
   }
 
@@ -142,10 +140,11 @@ export class ChatsView {
 
   private row(c: Contact): HTMLElement {
     const last = this.app.book.talk(c.key).at(-1);
+    const named = { ...c, name: c.name || (suggestionFor(this.app, c.key)?.name ?? '') };
     const a = h('a', { href: `#/chats/${c.key}`, 'data-key': c.key, 'aria-current': c.key === this.talk?.who && 'true' },
-      avatar(c),
+      avatar(named),
       h('span', { class: 'grow' },
-        h('span', { class: 'name clip' }, nameOf(c)),
+        h('span', { class: 'name clip' }, nameOf(named)),
         h('span', { class: 'muted small clip' }, last === undefined ? 'No messages yet' : (last.mine ? 'You: ' : '') + last.text)),
       h('span', { class: 'aside' },
         h('span', { class: 'muted small' }, c.muted && 'muted · ', time(c.last)),

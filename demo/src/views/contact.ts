@@ -4,7 +4,7 @@ import { type Key, type Pairing, parseKey, parsePairing } from '../../../sdk/js/
 import type { App } from '../app.js';
 import { h } from '../dom.js';
 import type { GroupChat } from '../groupchat.js';
-import { withAlikeNames } from '../names.js';
+import { nameFromSuggestion, withAlikeNames } from '../names.js';
 import { probablySameRelay, sameRelay } from '../relays.js';
 import { hue, shortKey } from '../text.js';
 
@@ -26,11 +26,20 @@ export function namesakes(app: App, chat: GroupChat): () => Set<Key> {
   let [known, result] = ['', new Set<Key>()];
   return () => {
     const contacts = app.book.list().filter((c) => c.name !== '').map((c): [Key, string] => [c.key, c.name]);
-    const people: [Key, string][] = [...Object.entries(chat.record.names), ...contacts.toSorted(), [app.key, 'You']];
+    const people: [Key, string][] = [...Object.entries(chat.record.names), ...contacts.toSorted(), [app.key, 'You'], [app.key, app.groups.name]];
     const state = JSON.stringify(people);
     if (state !== known) [known, result] = [state, withAlikeNames(people)];
     return result;
   };
+}
+
+/** Returns the name that somebody uses in a group with the user, unless it is a contact, and that group's title. */
+export function suggestionFor(app: App, key: Key): { name: string; group: string } | undefined {
+  const chat = app.book.get(key)?.known ? undefined : app.groups.list().find(({ record }) => !record.removed && record.names[key]);
+  if (chat === undefined) return undefined;
+  const { names } = chat.record;
+  const others = [...Object.entries(names), [app.key, 'You'], [app.key, app.groups.name]].map(([other, name]) => ({ key: other!, name: name! }));
+  return { name: nameFromSuggestion(key, names[key]!, [...app.book.list(), ...others]), group: chat.title };
 }
 
 /** Reads another person's key, pairing string or link. Returns nothing if the user takes a step back. */

@@ -49,10 +49,10 @@ export class GroupView {
     this.pane = pane === 'note' || pane === 'members' ? pane : 'chat';
     for (const [name, tab] of Object.entries(this.tabs)) tab.ariaCurrent = name === this.pane ? 'true' : null;
     this.problem.textContent = '';
-    this.draw();
-    if (this.pane === 'note') return void this.showNote();
-    this.place.replaceChildren((this.pane === 'chat' ? this.messages : this.members).element);
+    if (this.pane === 'note') void this.showNote();
+    else this.place.replaceChildren((this.pane === 'chat' ? this.messages : this.members).element);
     if (this.pane === 'chat') this.messages.shown();
+    this.draw();
   }
 
   close(): void {
@@ -64,7 +64,6 @@ export class GroupView {
   draw(): void {
     const { app, chat, pane } = this;
     const { removed, unread } = chat.record;
-    if (pane === 'chat' && document.visibilityState === 'visible') chat.seen();
     this.title.textContent = chat.title;
     this.leaver.textContent = removed ? 'Delete' : 'Leave';
     this.tabs.chat.replaceChildren('Chat', unreadMark(pane === 'chat' ? 0 : unread) || '');

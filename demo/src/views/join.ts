@@ -1,14 +1,18 @@
 // The newcomer's side of invitation links: the question before joining, and the requests that wait or were refused.
 
-import { type Link, parseLink, type PendingJoin } from '../../../sdk/js/src/links/index.js';
+import { JoinError, type Link, parseLink, type PendingJoin } from '../../../sdk/js/src/links/index.js';
 import type { App } from '../app.js';
 import { button, h } from '../dom.js';
 import { cutName, sentenceOf, shortKey } from '../text.js';
 
 const place = 'sotto-demo/join';
 
+/** It is set from the click on Join until the client has stored the request. */
+const agreedPlace = 'sotto-demo/join-agreed';
+
 /** Keeps a link for this tab until the user has answered, also across a reload. */
 export function holdLink(text: string): void {
+  if (text !== sessionStorage.getItem(place)) sessionStorage.removeItem(agreedPlace);
   sessionStorage.setItem(place, text);
 }
 
@@ -16,17 +20,29 @@ export class JoinView {
   readonly element: HTMLElement;
   private readonly question = h('div', { class: 'stack' });
   private readonly list = h('div', { class: 'stack', role: 'status' });
+  private readonly problem = h('p', { class: 'problem', role: 'alert' });
+  private readonly status = h('p', { class: 'muted small', role: 'status' });
+  private link: Link | undefined; // that the question is about
+  private joining: AbortController | undefined;
   private shown: string | null = null;
   private pending: PendingJoin[] = [];
 
   constructor(private readonly app: App) {
     this.element = h('div', { class: 'stack joins' }, this.question, this.list);
+    app.watch({ link: () => this.draw() });
   }
 
   draw(): void {
     const text = sessionStorage.getItem(place);
-    if (text !== this.shown) this.question.replaceChildren(...(text === null ? [] : [this.ask(text)]));
-    this.shown = text;
+    if (text !== this.shown) {
+      this.joining?.abort();
+      [this.shown, this.link, this.joining, this.problem.textContent] = [text, undefined, undefined, ''];
+      this.question.replaceChildren(...(text === null ? [] : [this.ask(text)]));
+    }
+    const hasAgreed = sessionStorage.getItem(agreedPlace) !== null;
+    const status = hasAgreed ? 'Your request will be sent once the relay answers. Keep this page open until then.' : '';
+    if (this.status.textContent !== status) this.status.textContent = status;
+    if (hasAgreed && this.link !== undefined && this.joining === undefined && this.app.link === 'connected') void this.join(this.link);
     const { pending } = this.app.invites;
     if (pending === this.pending) return;
     const joined = this.pending.find(({ link }) => this.isMember(link) && !pending.some((p) => p.link.group === link.group));
@@ -40,20 +56,24 @@ export class JoinView {
   }
 
   private ask(text: string): HTMLElement {
-    const problem = h('p', { class: 'problem', role: 'alert' });
+    const { problem, app: { groups } } = this;
     let link: Link;
     try {
       link = parseLink(text);
+      const record = groups.get(link.group)?.record;
+      if (link.expires.getTime() < Date.now() && (record === undefined || record.removed)) throw new JoinError('expired');
     } catch (err) {
       problem.textContent = sentenceOf(err);
       return h('section', { class: 'card stack' }, h('h2', {}, 'This link does not work'), problem, button('Dismiss', () => this.forget(), { class: 'quiet' }));
     }
-    const name = h('input', { id: 'join-as', required: true, autocomplete: 'nickname', maxlength: 40, value: this.app.groups.name });
+    this.link = link;
+    const name = h('input', { id: 'join-as', required: true, autocomplete: 'nickname', maxlength: 40, value: groups.name });
     const submit = (e: Event): void => {
       e.preventDefault();
-      this.app.invites.join(link, name.value).then(() => {
-        this.forget();
-        if (this.isMember(link)) location.hash = `#/groups/${link.group}`;
+      problem.textContent = '';
+      groups.rename(name.value).then(() => {
+        if (sessionStorage.getItem(place) === text) sessionStorage.setItem(agreedPlace, '');
+        this.draw();
       }, (err: unknown) => (problem.textContent = sentenceOf(err)));
     };
     const maker = this.app.book.get(link.maker);
@@ -61,8 +81,22 @@ export class JoinView {
       h('h2', {}, `Join ${titleOf(link)}?`),
       h('p', { class: 'muted small' }, `The link says that it is from ${maker?.known ? `your contact ${maker.name || shortKey(link.maker)}` : 'somebody who is not a contact'}. ` +
         'Anybody can make one with any name. The members will see your name and key.'),
-      h('label', { for: 'join-as' }, 'Your name'), name, problem,
+      h('label', { for: 'join-as' }, 'Your name'), name, problem, this.status,
       h('p', { class: 'actions' }, h('button', { class: 'primary' }, 'Join'), button('Not now', () => this.forget(), { class: 'quiet' })));
+  }
+
+  private async join(link: Link): Promise<void> {
+    const { signal } = (this.joining = new AbortController());
+    try {
+      await this.app.invites.join(link, signal);
+      if (!signal.aborted) this.forget();
+      if (this.isMember(link)) location.hash = `#/groups/${link.group}`;
+    } catch (err) {
+      if (signal.aborted) return;
+      sessionStorage.removeItem(agreedPlace);
+      [this.joining, this.problem.textContent] = [undefined, sentenceOf(err)];
+      this.draw();
+    }
   }
 
   private isMember(link: Link): boolean {
@@ -70,7 +104,7 @@ export class JoinView {
   }
 
   private forget(): void {
-    sessionStorage.removeItem(place);
+    for (const name of [place, agreedPlace]) sessionStorage.removeItem(name);
     this.draw();
   }
 }

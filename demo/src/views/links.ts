@@ -4,6 +4,7 @@ import type { JoinRequest, LinkStatus } from '../../../sdk/js/src/links/index.js
 import type { App } from '../app.js';
 import { button, copyButton, h, refill } from '../dom.js';
 import type { GroupChat } from '../groupchat.js';
+import { apartFromUser } from '../names.js';
 import { cutName, shortKey, time } from '../text.js';
 import { author } from './contact.js';
 import { qr } from './qr.js';
@@ -22,8 +23,8 @@ export class LinksView {
     const uses = select('Who may use it', [[1, 'One person'], [10, '10 people'], [100, '100 people']]);
     const days = select('How long it lasts', [[7, '7 days'], [1, '1 day'], [30, '30 days']]);
     const approval = h('input', { type: 'checkbox', id: 'approval' });
-    const make = () => {
-      app.groups.connectedClient();
+    const make = async () => {
+      await app.groups.connectedClient();
       const page = location.origin + location.pathname;
       return app.invites.links.create(chat.group!, { name: chat.record.title, uses: +uses.value, lifetime: +days.value * day, approval: approval.checked, page });
     };
@@ -46,11 +47,11 @@ export class LinksView {
   }
 
   private request({ from, name }: JoinRequest): HTMLElement {
-    const decide = (label: string, how: 'approve' | 'decline') => button(label, () => this.attempt(() => {
-      this.app.groups.connectedClient();
+    const decide = (label: string, how: 'approve' | 'decline') => button(label, () => this.attempt(async () => {
+      await this.app.groups.connectedClient();
       return this.app.invites.links[how](this.chat.group!, from);
     }), { class: how === 'approve' ? 'primary' : 'quiet', 'aria-label': `${label} ${cutName(name)} ${shortKey(from)}`, 'data-key': how + from });
-    return h('li', {}, h('span', { class: 'grow' }, author(from, cutName(name), false), h('span', { class: 'muted small clip' }, 'asks to join')),
+    return h('li', {}, h('span', { class: 'grow' }, author(from, apartFromUser(cutName(name), this.app.groups.name), false), h('span', { class: 'muted small clip' }, 'asks to join')),
       decide('Approve', 'approve'), decide('Decline', 'decline'));
   }
 

@@ -4,7 +4,7 @@ import type { Key } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
 import { announce, button, h, refill } from '../dom.js';
 import { explain, type GroupChat } from '../groupchat.js';
-import { nameOf } from '../names.js';
+import { apartFromUser, nameOf } from '../names.js';
 import { shortKey } from '../text.js';
 import { author, avatar, namesakes, readContact } from './contact.js';
 import { LinksView } from './links.js';
@@ -63,7 +63,7 @@ export class MembersView {
       announce('Member removed');
     };
     return h('li', {}, avatar({ key, name }),
-      h('span', { class: 'grow' }, author(key, name, false, withKey), h('span', { class: 'muted small clip' }, facts.filter(Boolean).join(' · '))),
+      h('span', { class: 'grow' }, author(key, key === app.key ? name : apartFromUser(name, app.groups.name), false, withKey), h('span', { class: 'muted small clip' }, facts.filter(Boolean).join(' · '))),
       key !== chat.owner && (chat.owner === app.key || (chat.isAdmin && !isAdmin)) &&
         button('Remove', () => this.attempt(remove), { class: 'quiet', 'aria-label': `Remove ${label}`, 'data-key': key }),
     );

@@ -5,9 +5,11 @@ import type { App } from '../app.js';
 import { button, h, submitOnEnter } from '../dom.js';
 import { explain, type GroupChat } from '../groupchat.js';
 import type { Line } from '../grouprecord.js';
+import { apartFromUser } from '../names.js';
 import { size, time } from '../text.js';
 import { author, namesakes } from './contact.js';
-import { EndKeeper, filePicker, FileView, said } from './parts.js';
+import { filePicker, FileView, said, save } from './parts.js';
+import { lastOf, Position } from './position.js';
 
 export class MessagesView {
   readonly element: HTMLElement;
@@ -21,20 +23,26 @@ export class MessagesView {
   private readonly text = h('textarea', { id: 'say', rows: 1, 'aria-label': 'Message', placeholder: 'Message', keydown: submitOnEnter });
   private readonly problem = h('p', { class: 'problem', role: 'alert' });
   private readonly form = h('form', { class: 'composer', submit: (e: Event) => this.say(e) }, this.problem);
-  private readonly end = new EndKeeper(this.scroll);
+  private readonly position: Position = new Position(this.scroll, {
+    list: () => {
+      const { record: { lines, unread }, groups } = this.chat;
+      return lastOf(lines.filter(({ from }) => from !== '' && from !== groups.options.self), unread).map(({ id, at }) => ({ element: this.rows.get(id)?.element, at }));
+    },
+    seen: (left) => this.chat.seen(left),
+  });
   private readonly namesakes: () => Set<Key>;
   /** Fetches photos when they come into sight. */
   private readonly sight = new IntersectionObserver((changes) => {
     const seen = new Set(changes.filter((c) => c.isIntersecting).map((c) => c.target));
-    for (const { element, line: { file } } of [...this.rows.values()].toReversed()) if (file?.ref && seen.has(element)) this.chat.files.fetch(file, false);
+    for (const { element, line: { file } } of [...this.rows.values()].toReversed()) if (file?.ref && seen.has(element)) void this.chat.files.fetch(file, false);
   }, { root: this.scroll, rootMargin: '200px' });
 
   constructor(app: App, private readonly chat: GroupChat) {
     this.namesakes = namesakes(app, chat);
-    this.element = h('div', { class: 'pane' }, this.scroll, this.form);
+    this.element = h('div', { class: 'pane' }, this.scroll, this.position.element, this.form);
     const picker = filePicker(this.element, (file) => this.attempt(() => {
       chat.outgoing.addFile(app.key, file);
-      this.end.toEnd();
+      this.position.toEnd();
     }));
     this.form.append(h('div', { class: 'composer-row' }, ...picker, this.text, h('button', { class: 'primary' }, 'Send')));
   }
@@ -44,15 +52,15 @@ export class MessagesView {
   }
 
   shown(): void {
-    this.end.toEnd();
-    this.loadNearTop();
+    this.position.open();
+    this.draw();
     if (matchMedia('(hover: hover)').matches) this.text.focus();
   }
 
   draw(): void {
     const { lines, unsent, removed } = this.chat.record;
     const alike = this.namesakes();
-    this.end.keep();
+    this.position.look();
     this.form.hidden = removed === true && this.text.value === '';
     const rows = new Map<string, Row>();
     const all = [...lines, ...unsent];
@@ -71,14 +79,10 @@ export class MessagesView {
     }
     for (const [id, row] of this.rows) if (!rows.has(id)) this.drop(row);
     this.rows = rows;
-    let next = this.head.nextElementSibling;
-    for (const { element } of rows.values()) {
-      if (element === next) next = element.nextElementSibling;
-      else this.list.insertBefore(element, next);
-    }
+    this.position.arrange(this.head, [...rows.values()].map((row) => row.element));
     const moved = (anchor?.getBoundingClientRect().top ?? 0) - top;
-    if (this.end.atEnd) this.end.toEnd();
-    else if (Math.abs(moved) >= 1) this.scroll.scrollTop += moved;
+    if (!this.position.atEnd && Math.abs(moved) >= 1) this.scroll.scrollTop += moved;
+    this.position.keep();
     this.loadNearTop();
   }
 
@@ -104,7 +108,7 @@ export class MessagesView {
     void this.attempt(() => {
       this.chat.say(text);
       this.text.value = '';
-      this.end.toEnd();
+      this.position.toEnd();
     });
   }
 
@@ -149,7 +153,7 @@ class Row {
   draw(line: Line, isStored: boolean, hasNamesake: boolean): void {
     const { chat } = this;
     this.line = line;
-    const name = chat.record.names[line.from] ?? '';
+    const name = apartFromUser(chat.record.names[line.from] ?? '', chat.groups.name);
     if (`${hasNamesake}${name}` !== this.name) this.who.replaceChildren(author(line.from, name, this.mine, hasNamesake || name === ''));
     this.name = `${hasNamesake}${name}`;
     const error = isStored ? undefined : chat.record.removed ? 'you are no longer a member' : line.error;
@@ -176,9 +180,16 @@ class Row {
     void this.file!.show(blob);
     this.file!.progress(done && done / file.size);
     if (file.ref === '' && actions.Discard === undefined) actions.Cancel = () => chat.outgoing.discard(line);
-    if (file.ref !== '' && blob === undefined && done === undefined && !lost) actions.Download = () => chat.files.fetch(file, true);
+    if (file.ref !== '' && blob === undefined && done === undefined && !lost) actions.Download = () => this.attempt(() => this.download());
     if (done && file.ref === '') return `${size(done)} of ${size(file.size)} uploaded`;
     return [size(file.size), problem, state].filter(Boolean).join(' · ');
+  }
+
+  private async download(): Promise<void> {
+    const file = this.line.file!;
+    const state = this.chat.files.state(file.ref);
+    await this.chat.files.fetch(file, true);
+    if (state.blob !== undefined) await save(state.blob, file.name);
   }
 
   private async delete(): Promise<void> {

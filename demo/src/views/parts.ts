@@ -1,38 +1,8 @@
-// What conversations and groups have in common: their scrolling, texts and files.
+// What conversations and groups have in common: their texts and files.
 
 import { h } from '../dom.js';
 import { icon } from '../icons.js';
 import { typedByContent } from '../photos.js';
-
-/** Keeps a list at its end while pictures load and messages arrive, until the user scrolls up. */
-export class EndKeeper {
-  atEnd = true;
-  private top = 0;
-
-  constructor(private readonly scroll: HTMLElement) {
-    scroll.addEventListener('scroll', () => this.look());
-    const observer = new ResizeObserver(() => this.keep());
-    for (const e of [scroll, scroll.firstElementChild!]) observer.observe(e);
-  }
-
-  toEnd(): void {
-    this.scroll.scrollTop = this.scroll.scrollHeight;
-    [this.atEnd, this.top] = [true, this.scroll.scrollTop];
-  }
-
-  keep(): void {
-    this.look();
-    if (this.atEnd) this.toEnd();
-  }
-
-  /** The distance from the end also grows by itself, so only a move upwards counts as leaving it. */
-  private look(): void {
-    const { scrollHeight, scrollTop, clientHeight } = this.scroll;
-    const distance = scrollHeight - scrollTop - clientHeight;
-    if (scrollTop !== this.top) this.atEnd = scrollTop > this.top ? this.atEnd || distance < 60 : distance < 2;
-    this.top = scrollTop;
-  }
-}
 
 /** A message's text, in which http and https addresses are links. */
 export function said(text: string): HTMLElement {
@@ -75,6 +45,13 @@ export class FileView {
     const image: HTMLElement = h('img', { src: this.url, alt: this.fileName, class: 'preview', error: () => image.remove() });
     this.element.prepend(image);
   }
+}
+
+/** Has the browser save a file. */
+export async function save(blob: Blob, name: string): Promise<void> {
+  const href = URL.createObjectURL(await typedByContent(blob));
+  h('a', { href, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(href), 60_000); // some browsers read it only after asking the user
 }
 
 /** Returns the button that picks files. They can also be dropped on `area`. */

@@ -4,6 +4,7 @@
 import type { JoinedRoom, Key, Room } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
 import { announce, button, h } from '../dom.js';
+import { apartFromUser } from '../names.js';
 import { cutName, messageOf, time } from '../text.js';
 import { author } from './contact.js';
 
@@ -138,7 +139,7 @@ class RoomTalk {
   private line(from: Key, name: string, text: string, at = time(Date.now())): HTMLElement {
     const mine = from === this.app.key;
     const state = h('p', { class: 'meta small' }, at);
-    this.append(h('li', { class: mine ? 'mine' : 'theirs' }, author(from, name, mine), h('p', { class: 'said' }, text), state));
+    this.append(h('li', { class: mine ? 'mine' : 'theirs' }, author(from, apartFromUser(name, this.nick), mine), h('p', { class: 'said' }, text), state));
     return state;
   }
 

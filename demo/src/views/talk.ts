@@ -6,8 +6,9 @@ import type { Entry } from '../book.js';
 import { announce, button, coalesced, copyButton, h, muteButton, submitOnEnter } from '../dom.js';
 import { nameOf } from '../names.js';
 import { cutName, messageOf, shortKey, size, time } from '../text.js';
-import { avatar } from './contact.js';
-import { EndKeeper, filePicker, FileView, said } from './parts.js';
+import { avatar, suggestionFor } from './contact.js';
+import { filePicker, FileView, said } from './parts.js';
+import { lastOf, Position } from './position.js';
 
 const words: Record<Entry['progress'], string> = {
   sending: 'waiting to be sent…', queued: 'waiting for the relay…', written: 'sent', stored: '✓ stored by the relay', handed: '✓ delivered',
@@ -20,7 +21,10 @@ export class TalkView {
   private readonly start = h('li', { class: 'note small muted' });
   private readonly list = h('ol', {}, this.start);
   private readonly scroll = h('div', { class: 'messages', role: 'log', 'aria-label': 'Messages', tabindex: 0 }, this.list);
-  private readonly end = new EndKeeper(this.scroll);
+  readonly position: Position = new Position(this.scroll, {
+    list: () => lastOf(this.app.book.talk(this.who).filter((e) => !e.mine), this.app.book.get(this.who)?.unread ?? 0).map((e) => ({ element: this.rows.get(e)?.element, at: e.at })),
+    seen: (left) => void this.app.book.seen(this.who, left),
+  });
   private readonly head = h('div', { class: 'talk-head' });
   private readonly details = h('div', { class: 'banner stack small', id: 'details', hidden: true });
   private readonly opener = button('Details', () => this.toggleDetails(), { class: 'quiet', 'aria-expanded': 'false', 'aria-controls': 'details' });
@@ -46,18 +50,18 @@ export class TalkView {
           this.asJSON, h('label', { for: 'as-json' }, 'as JSON'),
           this.signed, h('label', { for: 'signed', title: 'For MERK-BREP users. Relays can read such messages.' }, 'signed only (not encrypted)'))),
     );
-    this.element = h('section', { class: 'talk card', 'aria-label': 'Conversation' }, this.head, this.details, this.scroll);
+    this.element = h('section', { class: 'talk card', 'aria-label': 'Conversation' }, this.head, this.details, this.scroll, this.position.element);
     this.element.append(h('form', { class: 'composer', submit: (e: Event) => this.say(e) }, this.problem, this.unsealed,
       h('div', { class: 'composer-row' }, ...filePicker(this.element, (file) => this.sendFile(file)), this.text, h('button', { class: 'primary' }, 'Send'))));
     const redraw = coalesced(() => this.draw());
-    this.unwatch = app.watch({ talk: (key) => key === who && redraw() });
+    this.unwatch = app.watch({ talk: (key) => key === who && redraw(), groups: () => this.drawHead() });
     this.draw();
   }
 
   /** The talk is to be seen. */
   shown(): void {
-    if (document.visibilityState === 'visible') void this.app.book.seen(this.who);
-    this.end.toEnd();
+    this.position.open();
+    this.position.keep();
     if (matchMedia('(hover: hover)').matches) this.text.focus();
   }
 
@@ -75,27 +79,27 @@ export class TalkView {
     if (this.start.textContent !== start) this.start.textContent = start;
     const entries = new Set(book.talk(this.who));
     for (const [e, row] of this.rows) if (!entries.has(e) && this.rows.delete(e)) row.close();
-    let previous: Element = this.start;
-    for (const e of entries) {
+    this.position.arrange(this.start, [...entries].map((e) => {
       const row = this.rows.get(e) ?? new Row(this.app, this.who, e);
       this.rows.set(e, row);
       row.draw();
-      if (previous.nextElementSibling !== row.element) previous.after(row.element);
-      previous = row.element;
-    }
-    this.end.keep();
-    if (this.element.isConnected && document.visibilityState === 'visible') void book.seen(this.who);
+      return row.element;
+    }));
+    this.position.keep();
   }
 
   private drawHead(): void {
-    const c = this.app.book.get(this.who) ?? { key: this.who, name: '', known: false, unread: 0, last: 0 };
-    const state = `${c.name}/${c.known}`;
+    const { name = '', known = false } = this.app.book.get(this.who) ?? {};
+    const suggestion = suggestionFor(this.app, this.who);
+    const c = { key: this.who, name: name || (suggestion?.name ?? ''), known };
+    const state = JSON.stringify([c, suggestion]);
     if (this.head.dataset.state === state) return;
     this.head.dataset.state = state;
     this.head.replaceChildren(
       h('a', { href: '#/chats', class: 'button quiet back', 'aria-label': 'Back to the list' }, '‹'),
       avatar(c), h('h2', { class: 'grow clip' }, nameOf(c)), this.opener,
-      c.known ? '' : h('span', {}, button('Add', () => this.app.book.add(this.who, ''), { class: 'primary' }), ' ', button('Block', () => this.block(), { class: 'quiet' })),
+      c.known ? '' : h('span', {}, button('Add', () => this.add(c.name), { class: 'primary' }), ' ', button('Block', () => this.block(), { class: 'quiet' })),
+      suggestion ? h('p', { class: 'source muted small' }, `${shortKey(c.key)} has chosen this name in the group “${suggestion.group}”.`) : '',
     );
     this.actions.replaceChildren(...(c.known ? [button('Rename', () => this.rename(), { class: 'quiet' }), button('Remove', () => this.remove(), { class: 'quiet' })] : []), this.muter[0]);
   }
@@ -103,6 +107,11 @@ export class TalkView {
   private toggleDetails(): void {
     this.details.hidden = !this.details.hidden;
     this.opener.ariaExpanded = String(!this.details.hidden);
+  }
+
+  private async add(suggestion: string): Promise<void> {
+    const name = prompt('What do you want to call this contact?', suggestion);
+    if (name !== null) await this.app.book.add(this.who, cutName(name) || suggestion).catch((err: unknown) => (this.problem.textContent = messageOf(err)));
   }
 
   private async rename(): Promise<void> {
@@ -140,7 +149,7 @@ export class TalkView {
     try {
       await this.app.chat.say(this.who, this.asJSON.checked ? 'json' : 'text', text, this.signed.checked);
       this.problem.textContent = '';
-      this.end.toEnd();
+      this.position.toEnd();
     } catch (err) {
       this.text.value ||= text;
       this.problem.textContent = err instanceof SyntaxError ? `Invalid JSON: ${err.message}` : messageOf(err);
@@ -150,7 +159,7 @@ export class TalkView {
   private sendFile(file: File): void {
     this.app.chat.sendFile(this.who, file, this.signed.checked).catch((err: unknown) => (this.problem.textContent = messageOf(err)));
     announce(`Offered ${file.name}`);
-    this.end.toEnd();
+    this.position.toEnd();
   }
 }
 
