@@ -96,19 +96,63 @@ func TestGroupByLink(t *testing.T) {
 	page, err := log.Latest(t.Context(), 1)
 	require.NoError(t, err)
 	assert.JSONEq(t, `{"name":"Ann","title":"team","text":"two"}`, string(page.Entries[0].Items[0]))
-	assert.Equal(t, []string{"one", "two"}, postsIn(t, ann.runs("read team --json").out))
+	ann.runs("read team --last 1")
+	assert.Equal(t, []string{"one", "two"}, postsIn(t, ann.runs("read team --json").out), "a first --last marks nothing as read")
+	assert.Contains(t, ann.runs("group members team").out, `"Cy 2J": member`)
 
 	regret, err := log.Post(t.Context(), []byte("regret"))
 	require.NoError(t, err)
 	require.NoError(t, regret.Wait(t.Context()))
 	require.NoError(t, log.Delete(t.Context(), regret.ID))
-	require.NoError(t, log.Append(t.Context(), []byte("plain"), []byte(`{"name":"Ann\": x","text":"a\u001b[2J\ngap"}`), []byte(`{"name":"Cy"}`)))
-	assert.Regexp(t, `^[-\d]+ [:\d]+ [0-9a-f]{8} "Ann x": a\\x1b\[2J\n    gap\n$`, ann.runs("read team --last 1").out)
-	assert.Equal(t, []string{"(deleted)", "plain", "a\x1b[2J\ngap"}, postsIn(t, ann.runs("read team --json").out), "--last leaves the position")
+	require.NoError(t, log.Append(t.Context(), []byte("plain"), []byte(`{"name":"Ann\": x","text":"a\u001b[2J\n\n \r\n\ngap"}`), []byte(`{"name":"Cy"}`)))
+	assert.Regexp(t, `^[-\d]+ [:\d]+ [0-9a-f]{8} "Ann x": a\\x1b\[2J\n    \n    gap\n$`, ann.runs("read team --last 1").out)
+	assert.Equal(t, []string{"(deleted)", "plain", "a\x1b[2J\n\n \r\n\ngap"}, postsIn(t, ann.runs("read team --json").out), "--last leaves the position")
 	assert.Empty(t, ann.runs("read team").out)
 
 	assert.Contains(t, bob.exits(cli.ExitUsage, "group join", link[:len(link)-9]).errOut, "incomplete or damaged")
 	assert.NotContains(t, bob.exits(cli.ExitUsage, "group", link).errOut, link[len(link)-150:])
+}
+
+func TestPostSkipsBadLines(t *testing.T) {
+	t.Parallel()
+	home(t)
+	ann := newMember(t, runRelay(t).url)
+	ann.runs("group create team")
+	got := sottoIn(t, "one\nb\xffd\n"+strings.Repeat("x", 40_000)+"\n"+strings.Repeat("x", 9<<20)+"\n\x00\ntwo", ann.env, "post", "team")
+	assert.Equal(t, cli.ExitIncomplete, got.code)
+	assert.Regexp(t, `line 2: it is not UTF-8.*\n.*line 3: .*32 KiB.*\n.*line 4: .*32 KiB.*\n.*line 5: .*\n.*2 stored.*skipped: 4\n$`, got.errOut)
+	assert.Equal(t, []string{"one", "two"}, postsIn(t, ann.runs("read team --json").out))
+}
+
+func TestPostWaitsOutAnOutage(t *testing.T) {
+	testenv.Long(t)
+	t.Parallel()
+	home(t)
+	data := t.TempDir()
+	relay := runRelay(t, "--data", data)
+	ann := newMember(t, relay.url)
+	ann.runs("group create team")
+	var posts []*running
+	var inputs []io.WriteCloser
+	for range 2 {
+		in, w := io.Pipe()
+		defer w.Close()
+		p := startWith(t, in, ann.env, "post", "team", "--json", "--timeout", "2s")
+		fmt.Fprintln(w, "before")
+		p.wants(&p.out, "stored")
+		posts, inputs = append(posts, p), append(inputs, w)
+	}
+	relay.end()
+	for i, p := range posts {
+		p.wants(&p.errOut, "retrying")
+		fmt.Fprint(inputs[i], strings.Repeat("during\n", 100))
+	}
+	inputs[1].Close()
+	posts[1].exits(cli.ExitFailed) // by now the other has waited for longer than --timeout
+	start(t, "serve", "--listen", relay.url, "--data", data)
+	posts[0].wants(&posts[0].out, `^(.*\n){101}$`)
+	inputs[0].Close()
+	posts[0].exits(0)
 }
 
 func TestGroupBesideRecv(t *testing.T) {
@@ -187,11 +231,11 @@ func TestGroupMembership(t *testing.T) {
 	saved, err := os.ReadFile(filepath.Join(dir, filepath.Base(file)))
 	require.NoError(t, err)
 	assert.Equal(t, data, saved)
-	got := startWith(t, io.MultiReader(strings.NewReader("good\n"), strings.NewReader("b\xffd\nlost\n")), bob.env, "post", "team").exits(cli.ExitFailed)
-	assert.Contains(t, got.errOut, "after 1 stored messages: line 2: it is not UTF-8")
+	bob.runs("post team -m good")
 
 	// A stranger's invitation needs consent, and a contact's cannot take over a name.
 	ann.runs("group invite team", cy.address)
+	assert.Regexp(t, `^[^\n]* invites you to a group; to accept[^\n]*\n$`, cy.runs("recv").errOut)
 	_, command, _ := strings.Cut(cy.runs("group list").errOut, "to accept, run sotto ")
 	command, _, _ = strings.Cut(command, "\n")
 	assert.Equal(t, "team: member\n", cy.runs(command).out)

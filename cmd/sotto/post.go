@@ -22,6 +22,9 @@ func postCommand() *cli.Command {
 		Description: "Posts the text of -m, and then each FILE. Without either, it posts each line of standard\n" +
 			"input as it arrives, except empty ones. A text is limited to 32 KiB. Files are stored at the\n" +
 			"relay, encrypted, for as long as it allows.\n\n" +
+			"A line that is too long or not UTF-8 is skipped with a warning; the exit code is then 3 if\n" +
+			"others were stored. If the connection is lost, post keeps reconnecting while standard input\n" +
+			"is open. --timeout applies once the input has ended, or 4096 lines are waiting.\n\n" +
 			"The exit code is 0 only if the relay has stored everything. What has failed is not sent later.",
 		Flags:  clientFlags(messageFlag(), asFlag(), timeoutFlag()),
 		Action: groupAction(1, -1, parsePost),

@@ -20,11 +20,12 @@ func readCommand() *cli.Command {
 			{Comment: "Print the last five messages and all later ones, for a script.", Line: "sotto read team --last 5 --follow --json"},
 		},
 		Description: "Prints the messages after the remembered position, at first all that the relay has, and\n" +
-			"remembers the new position. --last starts near the end instead, and leaves a remembered\n" +
-			"position as it is.\n\n" +
+			"remembers the new position. --last starts near the end instead, and marks nothing as read,\n" +
+			"even with --follow.\n\n" +
 			"Each message begins with its author's time, and a contact's name or a shortened address. A name\n" +
 			"in quotes is the author's own choice. Control characters are escaped and continuation lines\n" +
-			"are indented. A line that begins with 'gap' marks where messages may be missing.\n\n" +
+			"are indented. Several empty lines are shown as one, except with --json. A line that begins\n" +
+			"with 'gap' marks where messages may be missing.\n\n" +
 			"Files are saved only with --dir, and never overwrite existing ones. If one has expired or\n" +
 			"exceeds a limit, the exit code is 3 unless --follow is given.",
 		Flags: clientFlags(

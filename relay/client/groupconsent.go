@@ -72,6 +72,8 @@ func (c *groupConsent) decide(i Invitation, later func(func()), answer func(grou
 	switch {
 	case isGranted || c.joins.wants(groupName{i.Owner, i.ID}) || c.cfg.Groups != nil && c.cfg.Groups(i.Owner, i.ID):
 		return true, true
+	case c.cfg.AcceptGroup == nil && c.cfg.Secondary: // it gets no letters, so this roster has outlasted the call that fetched it
+		return false, true
 	case c.cfg.AcceptGroup == nil:
 	case !c.reserve(i.From, 1):
 		why = errInvitations

@@ -138,7 +138,8 @@ func (g *Group) NewLink(ctx context.Context, o LinkOptions) (*Link, error) {
 type LinkStatus struct {
 	*Link
 	Uses, Used int
-	Err        error // nil, ErrLinkUsedUp, ErrLinkExpired or ErrLinkRevoked, as far as the Client knows
+	Admitted   []JoinRequest // the requests that have taken the uses, in no order
+	Err        error         // nil, ErrLinkUsedUp, ErrLinkExpired or ErrLinkRevoked, as far as the Client knows
 }
 
 // Links returns the links that this identity has made for the group, in the order of their expiry. Each is
@@ -148,6 +149,11 @@ func (g *Group) Links(ctx context.Context) (all []LinkStatus, _ error) {
 	offers, err := g.parts.desk.offers(ctx, g.name)
 	for _, o := range offers {
 		status := LinkStatus{Link: linkOf(&o.Link, o.Page), Uses: o.Uses, Used: o.Used()}
+		for key, a := range o.Applicants {
+			if a.Counted {
+				status.Admitted = append(status.Admitted, requestOf(o, key, a))
+			}
+		}
 		if v := o.Judge(s, crypto.PublicKey{}, g.parts.driver.clock.now(), false); v != invite.Full {
 			status.Err = refusals[v]
 		}

@@ -311,3 +311,35 @@ func TestGroupsOnly(t *testing.T) {
 		require.GreaterOrEqual(t, owner.Stats().Letters, uint64(windowLetters))
 	})
 }
+
+func TestSecondaryReportsNoInvitationAfterAnAbandonedWait(t *testing.T) {
+	withHost(t, func(t *testing.T, owner *teammate) {
+		bob := owner.meet(2, func(c *Config) { c.Groups = nil })
+		var dropped atomic.Int32
+		var isSlow atomic.Bool
+		secondary := owner.r.client(bob.id, allOf(filterIncoming(func(*frame.Brep) bool {
+			if isSlow.Load() {
+				time.Sleep(time.Second)
+			}
+			return true
+		}), func(c *Config) {
+			c.Store, c.Secondary, c.Groups = bob.store, true, nil
+			c.Trace = &Trace{Dropped: func(crypto.PublicKey, error) { dropped.Add(1) }}
+		}))
+		request, err := secondary.JoinGroup(t.Context(), owner.newLink(t, LinkOptions{}), "")
+		require.NoError(t, err)
+		quiesce() // the primary joins, and forgets the request
+		isSlow.Store(true)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second/2)
+		defer cancel()
+		_, err = request.Wait(ctx)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		time.Sleep(10 * time.Second)
+		isSlow.Store(false)
+		require.Zero(t, dropped.Load())
+		ctx, cancel = context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		_, err = request.Wait(ctx)
+		require.NoError(t, err)
+	})
+}

@@ -182,6 +182,9 @@ func (a *Account) trace(cancel context.CancelCauseFunc, persist func(error) bool
 				a.Receiver.Unreadable(from, unreadable)
 				return
 			}
+			if errors.Is(why, client.ErrNoGroupKey) { // whose remedy is for programmers
+				why = errors.New("it is for a group whose key you do not have")
+			}
 			a.Console.Warnf("dropped a message that claims to be from %v: %v", from, why)
 		},
 		Card: func(contact crypto.PublicKey, why error) {

@@ -80,7 +80,10 @@ func (c *Console) ReadStdinUpTo(ctx context.Context, limit int) (string, error) 
 	return text, r.err
 }
 
-// A Line is a line of standard input, or the error that ended the input.
+// ErrLongLine stands for a line that Lines leaves out.
+var ErrLongLine = errors.New("a line is longer than 4 MiB; send it as a file with sotto send")
+
+// A Line is a line of standard input, ErrLongLine, or the error that ended the input.
 type Line struct {
 	Text string
 	Err  error
@@ -102,19 +105,27 @@ func (c *Console) Lines(ctx context.Context) <-chan Line {
 		defer close(lines)
 		s := bufio.NewScanner(c.Confirming(ctx, c.Stdin))
 		s.Buffer(nil, MaxMessage)
+		isSkipping := false // the rest of a long line
 		s.Split(func(data []byte, atEnd bool) (int, []byte, error) {
-			return bufio.ScanLines(data, atEnd && s.Err() == nil)
+			n, line, err := bufio.ScanLines(data, atEnd && s.Err() == nil)
+			if n == 0 && len(data) >= MaxMessage {
+				return len(data), data, nil
+			}
+			return n, line, err
 		})
 		for s.Scan() {
-			if !give(Line{Text: s.Text()}) {
+			l := Line{Text: s.Text()}
+			if len(l.Text) >= MaxMessage {
+				l = Line{Err: ErrLongLine}
+			}
+			if ctx.Err() != nil || !isSkipping && !give(l) {
 				return
 			}
+			isSkipping = l.Err != nil
 		}
 		switch err := s.Err(); {
 		case err == ErrInterrupted:
 			<-ctx.Done() // so that the caller sees the signal in one way only
-		case errors.Is(err, bufio.ErrTooLong):
-			give(Line{Err: errors.New("a line is longer than 4 MiB; send it as a file with sotto send")})
 		case err != nil:
 			give(Line{Err: err})
 		}

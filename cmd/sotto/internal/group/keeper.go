@@ -45,30 +45,23 @@ func Attend(a *account.Account, book *account.Book, all bool) {
 	}
 }
 
-// handleWaiting handles the letters about groups, unless another program does. It fails only if it cannot log in.
-func (s *session) handleWaiting(interrupt context.Context) error {
-	prober, err := s.newAccount()
-	if err != nil {
-		return err
-	}
-	prober.IsHelper = true
-	return prober.RunWithTimeout(interrupt, s.Timeout, false, func(ctx context.Context, c *client.Client) error {
-		err := s.keep(ctx, prober, c, func(ctx context.Context, a *account.Account, keeper *client.Client) error {
-			go func() { // much other mail may have to be passed over
-				for seen := int64(0); account.NextPoll(ctx); {
-					if traffic := a.Status().Traffic(); traffic-seen > keeperProgress {
-						seen = traffic
-						prober.Watchdog.Reset()
-					}
+// handleWaiting handles the letters about groups, unless another program does. c is a secondary session of the
+// account prober, and ctx ends with its --timeout.
+func (s *session) handleWaiting(interrupt, ctx context.Context, prober *account.Account, c *client.Client) {
+	err := s.keep(ctx, prober, c, func(ctx context.Context, a *account.Account, keeper *client.Client) error {
+		go func() { // much other mail may have to be passed over
+			for seen := int64(0); account.NextPoll(ctx); {
+				if traffic := a.Status().Traffic(); traffic-seen > keeperProgress {
+					seen = traffic
+					prober.Watchdog.Reset()
 				}
-			}()
-			return keeper.SyncGroups(ctx)
-		})
-		if err != nil && interrupt.Err() == nil && (ctx.Err() != nil || c.LacksPrimary(ctx)) { // otherwise recv has taken over
-			s.Console.Warnf("some requests to join may still be waiting: %v", withoutPackage(err))
-		}
-		return nil
+			}
+		}()
+		return keeper.SyncGroups(ctx)
 	})
+	if err != nil && interrupt.Err() == nil && (ctx.Err() != nil || c.LacksPrimary(ctx)) { // otherwise recv has taken over
+		s.Console.Warnf("some requests to join may still be waiting: %v", withoutPackage(err))
+	}
 }
 
 // keepHandling handles the letters about groups whenever no other program does, until ctx ends.

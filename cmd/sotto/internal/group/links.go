@@ -130,10 +130,19 @@ func Join(ctx context.Context, o *Options, link *client.Link, wait bool) error {
 			brief, cancel := context.WithTimeout(ctx, answerWait)
 			s.group, err = join.Wait(brief)
 			cancel()
-			switch {
-			case err != nil && (brief.Err() != context.DeadlineExceeded || ctx.Err() != nil):
+			if err == nil {
+				break
+			} else if brief.Err() != context.DeadlineExceeded || ctx.Err() != nil {
 				return cmp.Or(ctx.Err(), err)
-			case err != nil && !wait:
+			}
+			switch request, err := s.pendingJoin(ctx, s.record); {
+			case err != nil:
+				return err
+			case request == nil: // another session has the answer, and this one is still fetching the group
+				if s.group, err = join.Wait(ctx); err != nil {
+					return err
+				}
+			case !wait:
 				s.Console.Warnf("the request is kept until the link's maker answers; sotto group list shows the result")
 				return s.printGroup(s.record, "waiting", "")
 			}

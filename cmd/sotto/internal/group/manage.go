@@ -150,6 +150,15 @@ func Members(ctx context.Context, o *Options) error {
 		if err != nil {
 			return err
 		}
+		links, err := s.group.Links(ctx)
+		if err != nil {
+			return err
+		}
+		for _, l := range links {
+			for _, r := range l.Admitted {
+				names[r.From] = cmp.Or(names[r.From], r.Name)
+			}
+		}
 		requests, err := s.group.JoinRequests(ctx)
 		for _, key := range append([]crypto.PublicKey{s.group.Owner()}, s.group.Members()...) {
 			err = cmp.Or(err, s.printMember(key, names[key], roleOf(s.group, key)))

@@ -8,16 +8,22 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"time"
 	"unicode/utf8"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/relay/client/files"
 	"github.com/sotto-relay/sotto/relay/client/history"
 )
 
-// linesInFlight is how many lines are posted ahead of the relay's confirmations.
-const linesInFlight = 64
+const (
+	linesInFlight = 64   // posted ahead of the relay's confirmations
+	linesAhead    = 4096 // read ahead of those, so that the end of the input is noticed during an outage
+)
+
+var errTooLong = fmt.Errorf("a message is limited to %d KiB as JSON; post it as a file", maxItem>>10)
 
 // PostOptions holds the arguments of sotto post. Without a text or files, it posts the lines of standard input.
 type PostOptions struct {
@@ -60,6 +66,7 @@ func Post(interrupt context.Context, o *PostOptions) error {
 			return err
 		}
 	}
+	s.needsOnlyKey = true
 	p := &poster{session: s}
 	err = s.run(interrupt, func(ctx context.Context, s *session) (err error) {
 		if p.log, err = s.open(ctx); err != nil {
@@ -85,14 +92,6 @@ func Post(interrupt context.Context, o *PostOptions) error {
 	return s.print(nil, "%s: messages stored: %d", s.record.Name, p.stored)
 }
 
-func (p *poster) post(ctx context.Context, text string, file *attachment) (*history.Pending, error) {
-	item := p.encode(text, file)
-	if len(item) > maxItem {
-		return nil, fmt.Errorf("a message is limited to %d KiB as JSON; post it as a file", maxItem>>10)
-	}
-	return p.log.Post(ctx, item)
-}
-
 // confirm waits until the relay has stored an entry.
 func (p *poster) confirm(ctx context.Context, entry *history.Pending) error {
 	if err := entry.Wait(ctx); err != nil {
@@ -106,7 +105,11 @@ func (p *poster) confirm(ctx context.Context, entry *history.Pending) error {
 }
 
 func (p *poster) postNow(ctx context.Context, text string, file *attachment) error {
-	entry, err := p.post(ctx, text, file)
+	item := p.encode(text, file)
+	if len(item) > maxItem {
+		return errTooLong
+	}
+	entry, err := p.log.Post(ctx, item)
 	if err != nil {
 		return err
 	}
@@ -128,54 +131,87 @@ func (p *poster) postFile(ctx context.Context, path string) error {
 	return p.postNow(ctx, "[File: "+name+"]", &attachment{ref.String(), name, ref.Size(), mediaType})
 }
 
-// postLines posts each line of standard input as it arrives. A fault in the input is reported once the lines before
-// it are stored.
-func (p *poster) postLines(ctx context.Context) (inputErr error) {
+// postLines posts each line of standard input as it arrives. A fault in the input is reported once the other lines
+// are stored.
+func (p *poster) postLines(ctx context.Context) error {
+	var reading sync.WaitGroup
+	defer reading.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	var inputErr error // set before items is closed
+	items := make(chan []byte, linesAhead)
+	reading.Go(func() {
+		defer close(items)
+		inputErr = p.readLines(ctx, items)
+	})
 	var inFlight []*history.Pending
-	for lines, number := p.Console.Lines(ctx), 0; lines != nil || len(inFlight) > 0; {
-		if len(inFlight) > 0 && (lines == nil || len(inFlight) == linesInFlight) {
+	for isOpen := true; isOpen || len(inFlight) > 0; {
+		if len(inFlight) > 0 && (len(items) == 0 || len(inFlight) == linesInFlight) {
 			if err := p.confirm(ctx, inFlight[0]); err != nil {
 				return err
 			}
 			inFlight = inFlight[1:]
 			continue
 		}
+		var item []byte
+		if item, isOpen = <-items; isOpen {
+			entry, err := p.log.Post(ctx, item)
+			if err != nil {
+				return err
+			}
+			inFlight = append(inFlight, entry)
+		}
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	} else if p.stored == 0 && (inputErr == nil || errors.Is(inputErr, console.ErrIncomplete)) {
+		return errors.New("nothing was posted, because standard input has no usable text")
+	}
+	return inputErr
+}
+
+// readLines encodes the lines of standard input, and skips those that cannot be messages. It holds off --timeout for
+// as long as it waits for input.
+func (p *poster) readLines(ctx context.Context, items chan<- []byte) error {
+	lines, skipped := p.Console.Lines(ctx), 0
+	for number := 0; ; {
+		p.account.Watchdog.Reset()
+		var l console.Line
+		var ok bool
 		select {
-		case l, ok := <-lines:
-			p.account.Watchdog.Reset()
-			if number++; number == 1 {
-				l.Text = strings.TrimPrefix(l.Text, "\uFEFF")
-			}
-			if inputErr = l.Err; inputErr == nil && strings.TrimSpace(l.Text) != "" {
-				var entry *history.Pending
-				if inputErr = CheckText(l.Text); inputErr == nil {
-					entry, inputErr = p.post(ctx, l.Text, nil)
-				}
-				if inputErr == nil {
-					inFlight = append(inFlight, entry)
-				}
-			}
-			if inputErr != nil {
-				inputErr = fmt.Errorf("line %d: %w", number, inputErr)
-			}
-			if !ok || inputErr != nil {
-				lines = nil
-			}
+		case l, ok = <-lines:
 		case <-time.After(account.PollInterval):
-			p.account.Watchdog.Reset() // waiting for input does not count against --timeout
-			for ; len(inFlight) > 0; inFlight = inFlight[1:] {
-				if err := p.confirm(ctx, inFlight[0]); err != nil {
-					return err
-				}
-			}
+			continue
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		if number++; number == 1 {
+			l.Text = strings.TrimPrefix(l.Text, "\uFEFF")
+		}
+		switch {
+		case !ok && skipped > 0:
+			return fmt.Errorf("%w: lines that were skipped: %d", console.ErrIncomplete, skipped)
+		case !ok:
+			return nil
+		case l.Err != nil && l.Err != console.ErrLongLine:
+			return fmt.Errorf("line %d: %w", number, l.Err)
+		case l.Err == nil && strings.TrimSpace(l.Text) == "":
+			continue
+		}
+		item := p.encode(l.Text, nil)
+		err := CheckText(l.Text)
+		if l.Err != nil || len(item) > maxItem {
+			err = errTooLong
+		}
+		if err != nil {
+			p.Console.Warnf("skipped line %d: %v", number, err)
+			skipped++
+			continue
+		}
+		select {
+		case items <- item:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
-	if inputErr == nil && ctx.Err() != nil {
-		return ctx.Err()
-	} else if inputErr == nil && p.stored == 0 {
-		return errors.New("nothing was posted, because standard input has no text")
-	}
-	return inputErr
 }

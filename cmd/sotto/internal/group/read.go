@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"regexp"
 	"slices"
 	"time"
 
@@ -22,6 +23,8 @@ const (
 	positionSuffix = ".position" // of a file with the text of a history.Cursor, which has a version
 	saveEvery      = 256         // entries
 )
+
+var emptyLines = regexp.MustCompile(`\n[\s\pZ]*\n`)
 
 // ReadOptions holds the arguments of sotto read.
 type ReadOptions struct {
@@ -92,12 +95,12 @@ func Read(ctx context.Context, o *ReadOptions) error {
 	return err
 }
 
-// start finds the position, and prints the last messages before it if last is not negative. A look back leaves a
-// remembered position alone, because another reader may rely on it.
+// start finds the position, and prints the last messages before it if last is not negative. A look back leaves the
+// remembered position alone, because it passes over unread messages.
 func (r *reader) start(ctx context.Context, log *history.Log, last int) error {
 	path := r.shelf.path(r.record.Group, positionSuffix)
 	text, err := os.ReadFile(path)
-	switch r.keeps = last < 0 || errors.Is(err, fs.ErrNotExist); {
+	switch r.keeps = last < 0; {
 	case last >= 0:
 		return r.showLast(ctx, log, last)
 	case errors.Is(err, fs.ErrNotExist):
@@ -142,7 +145,7 @@ func (r *reader) showLast(ctx context.Context, log *history.Log, n int) error {
 		}
 	}
 	if err == nil {
-		r.position, r.unsaved = latest.Cursor(), 1
+		r.position = latest.Cursor()
 	}
 	return err
 }
@@ -166,7 +169,7 @@ func (r *reader) show(ctx context.Context, e *history.Entry, skip int) (err erro
 	for _, m := range spoken(e)[skip:] {
 		l := base
 		l.Type, l.ID, l.Name, l.Text = "text", e.ID, m.Name, m.Text
-		text := ": " + console.Indented(m.Text)
+		text := ": " + console.Indented(emptyLines.ReplaceAllString(m.Text, "\n\n"))
 		if err == nil && m.File != nil {
 			l.Type, l.Text, l.File = "file", "", m.File
 			text, err = r.takeFile(ctx, &l)

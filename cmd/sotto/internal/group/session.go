@@ -49,6 +49,8 @@ type session struct {
 	isEndless bool // it runs until it is interrupted
 	isListing bool // it reports strangers' invitations
 
+	needsOnlyKey bool // the state may be outdated, because the relay refuses an entry for old members, and the client then catches up
+
 	account *account.Account
 	client  *client.Client
 	group   *client.Group // of record
@@ -82,12 +84,10 @@ func (s *session) newAccount() (*account.Account, error) {
 	return a, err
 }
 
-// run handles the waiting letters, and then calls do with a client that starts from the resulting state.
+// run handles the waiting letters, and then calls do with a client that starts from the resulting state. If do
+// needs only the group's key and the first client has one, that saves a login.
 func (s *session) run(ctx context.Context, do func(context.Context, *session) error) (err error) {
 	if s.account, err = s.newAccount(); err != nil {
-		return err
-	}
-	if err := s.handleWaiting(ctx); err != nil && !s.isEndless {
 		return err
 	}
 	work := func(ctx context.Context, c *client.Client) error {
@@ -108,7 +108,23 @@ func (s *session) run(ctx context.Context, do func(context.Context, *session) er
 		}
 		return s.explain(ctx, err)
 	}
-	if s.isEndless {
+	isDone := false
+	err = s.account.RunWithTimeout(ctx, s.Timeout, false, func(limited context.Context, c *client.Client) error {
+		s.handleWaiting(ctx, limited, s.account, c)
+		if isDone = s.needsOnlyKey && s.record != nil && limited.Err() == nil && c.Group(s.record.owner, s.record.id).Err() == nil; !isDone {
+			return nil
+		}
+		s.account.Watchdog.Reset()
+		return work(limited, c)
+	})
+	if isDone || err != nil && !s.isEndless {
+		return err
+	}
+	hasWarned := s.account.Status().Logins > 0
+	if s.account, err = s.newAccount(); err != nil {
+		return err
+	}
+	if s.account.IsHelper = hasWarned; s.isEndless {
 		return s.account.RunUntilInterrupted(ctx, work)
 	}
 	return s.account.RunWithTimeout(ctx, s.Timeout, false, work)
