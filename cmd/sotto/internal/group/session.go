@@ -49,7 +49,7 @@ type session struct {
 	isEndless bool // it runs until it is interrupted
 	isListing bool // it reports strangers' invitations
 
-	needsOnlyKey bool // the state may be outdated, because the relay refuses an entry for old members, and the client then catches up
+	needsOnlyKey bool // its state may be outdated, since opening the chat compares that with the roster at the relay
 
 	account *account.Account
 	client  *client.Client
