@@ -125,6 +125,7 @@ func scrapeAllFeatures(t *testing.T) string {
 	dir := t.TempDir()
 	writeCertificate(t, dir)
 	single := servetest.Serve(t, "--data", dir+"/data", "--mesh", "closed", "--limit", "brep-connections=1", "--wake-url", "http://"+testenv.FreeAddress(t),
+		"--push-contact", "mailto:ops@example.org",
 		"--listen", "udp://127.0.0.1:0", "--listen", "wss://127.0.0.1:0?cert="+dir+"/cert.pem&key="+dir+"/key.pem")
 	servetest.Eventually(t, "a limit has been hit", func() bool {
 		if conn, err := ws.Dialer(single.URL(), nil)(t.Context()); err == nil {
