@@ -57,6 +57,13 @@ export class Position {
     }
   }
 
+  /** Moves the divider up to a new row that has arrived after later ones. */
+  include(row: Element): void {
+    if (this.first === undefined || !(row.compareDocumentPosition(this.first) & Node.DOCUMENT_POSITION_FOLLOWING)) return;
+    this.first = row;
+    row.before(this.divider);
+  }
+
   keep(): void {
     const { scroll, divider } = this;
     if (!this.inSight) return void (this.since = undefined);

@@ -79,12 +79,14 @@ export class TalkView {
     if (this.start.textContent !== start) this.start.textContent = start;
     const entries = new Set(book.talk(this.who));
     for (const [e, row] of this.rows) if (!entries.has(e) && this.rows.delete(e)) row.close();
+    const arrived = [...entries].filter((e) => !e.mine && !this.rows.has(e));
     this.position.arrange(this.start, [...entries].map((e) => {
       const row = this.rows.get(e) ?? new Row(this.app, this.who, e);
       this.rows.set(e, row);
       row.draw();
       return row.element;
     }));
+    for (const e of arrived) this.position.include(this.rows.get(e)!.element); // a file can come before earlier text
     this.position.keep();
   }
 

@@ -93,7 +93,7 @@ func Decide(ctx context.Context, o *Options, newcomer string, approve bool) erro
 				keys, names[r.From] = append(keys, r.From), r.Name
 			}
 		}
-		key, err := s.choose(newcomer, "waiting for your approval", keys)
+		key, err := s.choose(newcomer, "somebody who waits for your approval", keys)
 		if err != nil {
 			return err
 		}

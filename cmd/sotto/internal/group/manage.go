@@ -178,7 +178,7 @@ func (s *session) choose(text, what string, keys []crypto.PublicKey) (crypto.Pub
 	})
 	switch keys = slices.Compact(keys); len(keys) {
 	case 0:
-		return crypto.PublicKey{}, fmt.Errorf("%q is not %s; give a contact, or an address that sotto group members %s shows", text, what, s.name())
+		return crypto.PublicKey{}, fmt.Errorf("%q is not the contact or address of %s; anybody can take any name, so give the address that sotto group members %s shows", text, what, s.name())
 	case 1:
 		return keys[0], nil
 	}
