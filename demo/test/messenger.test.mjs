@@ -80,6 +80,19 @@ describe('the messenger', { skip: !existsSync(browser) && `there is no ${browser
       [['https://example.org/a_(b)?c=1', 'noopener noreferrer']]);
   });
 
+  test('the divider stays above text that is handed over after a later photo', async (t) => {
+    const carol = await programAt(t, sdk, relay);
+    await bob.add(carol, 'Cleo');
+    await bob.disconnect(`chats/${carol.key}`);
+    await carol.send(bob.key, 'before', { until: 'stored' });
+    await carol.sendFile(bob.key, new Blob([png()]), { name: 'a.png', until: 'stored' });
+    await carol.send(bob.key, 'after', { until: 'stored' });
+    await bob.page.reload();
+    await previews(bob, 1);
+    await bob.page.locator('.said', { hasText: 'after' }).waitFor();
+    assert.equal(await bob.page.locator('.divider + li .said').textContent(), 'before');
+  });
+
   test('what was sent offline goes out in order after a reload, and is confirmed although its sender is away', async () => {
     await bob.disconnect(`chats/${alice.key}`);
     await alice.say('are you there?');
