@@ -164,10 +164,12 @@ test('a download fetches nothing until it is read, reads ahead only a little, an
 });
 
 test('an altered file fails before the last of its content', async () => {
-  const [tap, size] = [await Tap.at(relay), 300_000];
+  const size = 300_000;
   const ref = await putFile(ann, content(size));
   const changed = (fields: object) => new FileRef({ ...decodeRef(ref), ...fields });
-  const refuses = async (what: Ref) => {
+  const refuses = async (what: Ref, alter?: Tap['onReply']) => {
+    const tap = await Tap.at(relay); // a shared one would still get the replies that an earlier download has requested ahead
+    tap.onReply = alter;
     let got = 0;
     await assert.rejects(openFile(tap.client, what, { onProgress: (done) => (got = done) }).then((file) => file.blob()), { code: 'unopened' });
     assert.ok(got < what.size);
@@ -175,10 +177,8 @@ test('an altered file fails before the last of its content', async () => {
   for (const fields of [{ hash: new Uint8Array(32) }, { key: new Uint8Array(32) }, { size: 130_048 }, { size: 2 * size }]) await refuses(changed(fields));
 
   let first: Uint8Array | undefined;
-  tap.onReply = (f) => f.payload.length === (first ??= f.payload.slice()).length && f.payload.set(first); // repeats a chunk
-  await refuses(ref);
-  tap.onReply = (f) => f.payload.length < 65_536 && f.payload[100]++;
-  await refuses(ref);
+  await refuses(ref, (f) => f.payload.length === (first ??= f.payload.slice()).length && f.payload.set(first)); // repeats a chunk
+  await refuses(ref, (f) => f.payload.length < 65_536 && f.payload[100]++);
 });
 
 test('transfers continue across cuts and a killed relay, and their progress only grows', async (t) => {
