@@ -221,7 +221,15 @@ func (d *groupDriver) perform(g *runningGroup, effect groups.Effect) {
 	case groups.Send:
 		newcomers := g.takeNewcomers(e.Letters)
 		d.tasks.start(func() {
-			answer(groups.Sent{Failures: d.mail.send(withHandlers(d.life, &g.handlers), n, e.Letters, newcomers)})
+			failures := d.mail.send(withHandlers(d.life, &g.handlers), n, e.Letters, newcomers)
+			_ = d.locked(d.life, func() {
+				for _, f := range failures {
+					if newcomers[f.Peer] { // the next attempt has to cause the push
+						g.adding[f.Peer] = true
+					}
+				}
+				d.step(g, groups.Sent{Failures: failures})
+			})
 		})
 	case groups.Done:
 		if done := g.pending[e.Token]; done != nil {

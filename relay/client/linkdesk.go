@@ -163,11 +163,9 @@ func (d *linkDesk) carryOut(ctx context.Context, o *invite.Offer, s *groups.Stat
 
 func (d *linkDesk) admit(ctx context.Context, o *invite.Offer, s *groups.State, key crypto.PublicKey, a invite.Applicant) error {
 	n := groupName{o.Owner, o.Group}
-	if !a.Counted {
-		a.Counted = true
-		if err := d.stored.PutApplicant(ctx, o, key, a); err != nil {
-			return err
-		}
+	a.Count()
+	if err := d.stored.PutApplicant(ctx, o, key, a); err != nil {
+		return err
 	}
 	err := d.driver.admit(ctx, n, key, o.LastEpoch())
 	if !d.driver.table.get(n).Has(key) || err == errNewEpoch {

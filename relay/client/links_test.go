@@ -14,7 +14,9 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/internal/wire"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
+	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client/internal/groups"
 	"github.com/sotto-relay/sotto/relay/client/internal/invite"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
@@ -309,6 +311,81 @@ func TestGroupsOnly(t *testing.T) {
 		require.NoError(t, bob.outcome(t))
 		owner.start()
 		require.GreaterOrEqual(t, owner.Stats().Letters, uint64(windowLetters))
+	})
+}
+
+func TestSyncGroupsWithAFullInbox(t *testing.T) {
+	withHost(t, func(t *testing.T, owner *teammate) {
+		link := owner.newLink(t, LinkOptions{})
+		require.NoError(t, owner.Close())
+		const letters = 3 * windowLetters
+		owner.r.limit(relay.DialectLimits{InboxMessages: letters, InboxPerSender: letters})
+		bob := owner.meet(2)
+		for range letters - 1 {
+			send(t, bob.Client, owner.id, "other mail")
+		}
+		_, err := bob.JoinGroup(t.Context(), link, "")
+		require.NoError(t, err)
+		require.NoError(t, bob.Close())
+		owner.r.limit(relay.DialectLimits{InboxMessages: letters / 2}) // so that taking the request makes no room
+
+		slow := filterIncoming(func(*frame.Brep) bool { time.Sleep(20 * time.Millisecond); return true })
+		brief := owner.r.client(owner.id, allOf(slow, func(c *Config) { c.Store, c.GroupsOnly = owner.store, true }))
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+		defer cancel()
+		require.NoError(t, brief.SyncGroups(ctx))
+		require.Equal(t, keysOf(bob), brief.Group(owner.Owner(), owner.ID()).Members())
+	})
+}
+
+func TestRepeatedRequestsCauseFewRosters(t *testing.T) {
+	withHost(t, func(t *testing.T, owner *teammate) {
+		link := owner.newLink(t, LinkOptions{})
+		eve := owner.ask(t, 2, link)
+		terms, err := invite.ParseLink(link.URL())
+		require.NoError(t, err)
+		request := (&invite.Join{Link: *terms}).Request().Content()
+		rostersAfter := func(requests int) (n int) {
+			for range requests {
+				before := owner.state().Roster.ID
+				_, err := eve.sender.sendToIdentity(t.Context(), owner.key, newMessageID(invite.Marker, false), request)
+				require.NoError(t, err)
+				if quiesce(); owner.state().Roster.ID != before {
+					n++
+				}
+			}
+			return n
+		}
+		require.Equal(t, 4, rostersAfter(8))
+		time.Sleep(time.Hour)
+		owner.start()
+		require.Equal(t, 1, rostersAfter(3))
+	})
+}
+
+func TestRetriedInvitationIsNotQuiet(t *testing.T) {
+	withHost(t, func(t *testing.T, owner *teammate) {
+		var isBroken atomic.Bool
+		owner.store = hookedState{owner.store, func(bucket string) error {
+			if isBroken.Load() && strings.HasPrefix(bucket, store.OutboxBucket) {
+				return inbox.ErrStorageFull
+			}
+			return nil
+		}}
+		owner.start()
+		var pushing atomic.Int32
+		bob := owner.meet(2, filterIncoming(func(f *frame.Brep) bool {
+			if f.Type == frame.TypeSealed && !wire.IsQuiet(f.ID) {
+				pushing.Add(1)
+			}
+			return true
+		}))
+		isBroken.Store(true)
+		require.Error(t, owner.Add(t.Context(), bob.key))
+		isBroken.Store(false)
+		time.Sleep(time.Hour)
+		requireTeam(t, owner, bob)
+		require.EqualValues(t, 1, pushing.Load())
 	})
 }
 

@@ -174,6 +174,20 @@ test('a request is repeated quietly, a wrong secret gets no answer, and only the
   await assert.rejects(cat.join(encodeLink({ ...brief, expires: terms.expires })), { reason: 'expired' });
 });
 
+test('a member that keeps asking causes only a few rosters', async () => {
+  const [ann, eve] = [await person(), await person()];
+  const group = await ann.client.createGroup();
+  const link = await ann.links.create(group);
+  await eve.join(link);
+  const request = encodeLinkLetter({ kind: 'request', group: group.name, nonce: random(8), secret: decodeLink(link.url).secret, name: '' });
+  const rosters = new Set<string>();
+  for (let i = 0; i < 8; i++) {
+    await (eve.client as unknown as { sender: Sender }).sender.send(ann.key, request, { until: 'read' });
+    rosters.add(hex(ann.client.groupKeys.table.get(parseGroupName(group.name))!.state.roster!.id));
+  }
+  assert.equal(rosters.size, 4);
+});
+
 test('Go and TypeScript admit and refuse each other, and believe a departure', async (t) => {
   const program = await buildPeer();
   const [go, go2, ann, bob, cat] = [await goClient(t, program, relay), await goClient(t, program, relay), await person(), await person(), await person()];

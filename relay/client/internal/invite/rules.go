@@ -20,6 +20,10 @@ const (
 
 	maxUncounted = 256      // keys that wait or were declined
 	grace        = 30 * day // after the expiry, until both sides forget the link
+
+	// A key that has a use is added so many times at once, and then once in admissionPause.
+	admissionBurst = 5
+	admissionPause = time.Hour
 )
 
 // A Verdict is the decision on a request. The refusals have the numbers of their reasons.
@@ -58,6 +62,16 @@ type Applicant struct {
 	Waiting  bool // for approval, or after that to be added
 	Counted  bool // it has one of the uses
 	Declined bool
+
+	Rested time.Time // when its additions so far no longer count against admissionBurst
+}
+
+// Count gives the key one of the uses, and notes that it is being added.
+func (a *Applicant) Count() {
+	if a.Rested.Before(a.Asked) {
+		a.Rested = a.Asked
+	}
+	a.Counted, a.Rested = true, a.Rested.Add(admissionPause)
 }
 
 // An Offer is a link with all that has happened to it.
@@ -106,6 +120,8 @@ func (o *Offer) Judge(s *groups.State, key crypto.PublicKey, asked time.Time, is
 		return UsedUp
 	case s.IsHosted() && len(s.Members) >= roster.MaxMembers && !s.Has(key):
 		return Full
+	case !a.Waiting && a.Rested.Sub(asked) > (admissionBurst-1)*admissionPause:
+		return Ignore
 	case a.Counted || !o.Approval || isApproved:
 		return Admit
 	case !isKnown && len(o.Applicants)-o.Used() >= maxUncounted:

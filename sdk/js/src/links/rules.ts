@@ -4,7 +4,7 @@ import { type Bytes, equal } from '../bytes.js';
 import type { Key } from '../crypto/identity.js';
 import { maxMembers } from '../crypto/roster.js';
 import { SottoError } from '../errors.js';
-import { day, epoch, has, isAdmin, isHosted, isJoined, type State } from '../groups/machine/state.js';
+import { day, epoch, has, hour, isAdmin, isHosted, isJoined, type State } from '../groups/machine/state.js';
 import type { Storage } from '../storage.js';
 import { linkID, type refusals, type Terms } from './format.js';
 
@@ -49,6 +49,8 @@ export interface Applicant {
   /** It has one of the uses. */
   counted: boolean;
   declined: boolean;
+  /** When its additions so far no longer count against `admissionBurst`. */
+  rested: number;
 }
 
 type StoredTerms = Omit<Terms, 'expires'> & { expires: number };
@@ -113,6 +115,12 @@ export type Verdict = Refusal | 'admit' | 'hold' | 'ignore';
 /** How many keys that wait or were declined a link holds. */
 const maxUncounted = 256;
 
+/** A key that has a use is added so many times at once, and then once an hour. */
+const admissionBurst = 5;
+
+/** Gives a key one of the uses, and notes that it is being added. */
+export const counted = (a: Applicant): Applicant => ({ ...a, counted: true, rested: Math.max(a.rested, a.asked) + hour });
+
 export function judge(o: Offer, standing: Standing, a: Pick<Applicant, 'key' | 'asked'> & Partial<Applicant>, isApproved = false): Verdict {
   const s = standing.state;
   if (hasEnded(o, standing)) return 'revoked';
@@ -120,6 +128,7 @@ export function judge(o: Offer, standing: Standing, a: Pick<Applicant, 'key' | '
   if (a.asked > o.terms.expires && !a.waiting) return 'expired';
   if (!a.counted && used(o) >= o.uses) return 'used-up';
   if (isHosted(s) && s!.members.length >= maxMembers && !has(s, a.key)) return 'full';
+  if (!a.waiting && (a.rested ?? 0) - a.asked > (admissionBurst - 1) * hour) return 'ignore';
   if (a.counted || !o.terms.approval || isApproved) return 'admit';
   return !a.waiting && o.applicants.length - used(o) >= maxUncounted ? 'ignore' : 'hold';
 }
