@@ -68,3 +68,13 @@ func TestClientsShareKeysButNotOutboxes(t *testing.T) {
 	defer exitThird()
 	require.Len(t, third.Pending(), 3)
 }
+
+// A deletion that waited for its turn, or for the disk, would fall ever further behind a fast sotto post.
+func TestStateDirTakesNoTurnForUnconfirmedEntries(t *testing.T) {
+	t.Parallel()
+	s := openStateDir(t, t.TempDir())
+	require.NoError(t, s.Close()) // so that any turn fails
+	require.NoError(t, s.Put(t.Context(), "client/appends/x", "key", nil))
+	require.NoError(t, s.Delete(t.Context(), "client/appends/x", "key"))
+	require.Error(t, s.Delete(t.Context(), "client/seen/x", "key"))
+}

@@ -24,7 +24,7 @@ const (
 	maxWait      = time.Minute
 )
 
-// appendsPrefix begins the bucket of unconfirmed entries of logs, which Put discards. Processes would give their
+// appendsPrefix begins the bucket of unconfirmed entries of logs, which is not kept. Processes would give their
 // entries the same numbers, and a post that has been reported as failed must not be sent later.
 const appendsPrefix = "client/appends/"
 
@@ -130,6 +130,9 @@ func (s *Store) Put(ctx context.Context, bucket, key string, value []byte) error
 
 // Delete implements inbox.State.
 func (s *Store) Delete(ctx context.Context, bucket, key string) error {
+	if strings.HasPrefix(bucket, appendsPrefix) {
+		return nil
+	}
 	return s.use(ctx, func(db inbox.State) error { return db.Delete(ctx, s.outbox.bucket(bucket), key) })
 }
 

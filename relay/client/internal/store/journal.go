@@ -131,6 +131,9 @@ func (j *Journal) startErasing() {
 func (j *Journal) eraseStale() {
 	for {
 		j.mu.Lock()
+		if j.ctx.Err() != nil { // Close has given up, and the last batch has reported that
+			j.stale = nil
+		}
 		keys := takeBatch(&j.stale)
 		j.erasing = len(keys) > 0
 		j.mu.Unlock()

@@ -94,16 +94,17 @@ func (b *bucket) tryPut(key string, value []byte) bool {
 	return err == nil
 }
 
-// tryDelete deletes records in batches, and reports the errors.
+// tryDelete deletes records in batches, and reports the first error.
 func (b *bucket) tryDelete(ctx context.Context, keys ...string) {
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
+	var failed sync.Once
 	for batch := range slices.Chunk(keys, batchSize) {
 		var deleting sync.WaitGroup
 		for _, key := range batch {
 			deleting.Go(func() {
 				if err := b.state.Delete(ctx, b.name, key); err != nil {
-					b.report(err)
+					failed.Do(func() { b.report(err) })
 				}
 			})
 		}

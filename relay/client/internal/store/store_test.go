@@ -1,6 +1,7 @@
 package store
 
 import (
+	"context"
 	"reflect"
 	"slices"
 	"testing"
@@ -267,5 +268,28 @@ func FuzzGroupState(f *testing.F) {
 		require.NoError(t, err)
 		require.Equal(t, encodeGroup(g), encodeGroup(again))
 		require.Equal(t, g.Retained, again.Retained)
+	})
+}
+
+// stalledState never completes a deletion.
+type stalledState struct{ inbox.State }
+
+func (stalledState) Delete(ctx context.Context, _, _ string) error {
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func TestAbandonedDeletionsAreReportedOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStore(t)
+		s.State = stalledState{s.State}
+		j, _, err := s.OpenJournal(t.Context())
+		require.NoError(t, err)
+		for range 10 * batchSize {
+			j.EraseSoon(j.Next())
+		}
+		time.Sleep(Timeout / 2)
+		j.Close()
+		require.Len(t, s.reported, 2, "one batch has timed out, and one was cancelled")
 	})
 }
