@@ -124,6 +124,19 @@ func TestPostSkipsBadLines(t *testing.T) {
 	assert.Equal(t, []string{"one", "two"}, postsIn(t, ann.runs("read team --json").out))
 }
 
+func TestLinkToAPrivateRelay(t *testing.T) {
+	t.Parallel()
+	home(t)
+	tokens := filepath.Join(t.TempDir(), "tokens")
+	require.NoError(t, os.WriteFile(tokens, []byte(memberToken[:40]), 0o600))
+	ann, bob := newMember(t, runRelay(t, "--tokens", tokens).url), newMember(t, "")
+	ann.env["SOTTO_TOKEN"] = memberToken[:40]
+	ann.runs("group create team")
+	invited := ann.runs("group invite team")
+	assert.Contains(t, invited.errOut, "the link has no token")
+	assert.Regexp(t, `give a token with --token\n$`, bob.exits(cli.ExitFailed, "group join", invited.out).errOut, "SOTTO_TOKEN would be withheld")
+}
+
 func TestPostWaitsOutAnOutage(t *testing.T) {
 	testenv.Long(t)
 	t.Parallel()

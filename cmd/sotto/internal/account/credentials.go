@@ -21,6 +21,7 @@ type credentials struct {
 	Token    string
 	Header   http.Header
 	withheld []string // environment variables that are set, but meant for another relay
+	foreign  bool     // such variables would be withheld
 }
 
 // A Credential is a token or a header as the user gave it.
@@ -44,6 +45,7 @@ func (r *Remote) OwnsEnvironment(envURL, remembered string, fromLink bool) bool 
 // SetToken sets the token of --token or SOTTO_TOKEN. inherits is the result of OwnsEnvironment.
 func (r *Remote) SetToken(c Credential, inherits bool) error {
 	name := "--token"
+	r.foreign = !inherits
 	if c.FromEnv {
 		if r.URL.Query().Has("access_token") {
 			return nil
@@ -133,7 +135,7 @@ func (r *Remote) Refusal(err error, keyRemedy string) (problem, remedy string) {
 	case closed.Code == frame.CodeNotAuthenticated:
 		problem = fmt.Sprintf("requires credentials (%q)", closed.Reason)
 		remedy = "give a token with --token"
-		if !slices.Contains(r.withheld, "SOTTO_TOKEN") {
+		if !r.foreign {
 			remedy += " or SOTTO_TOKEN"
 		}
 		if !strings.HasSuffix(closed.Reason, "; a token is required") { // which says that the relay lists no keys

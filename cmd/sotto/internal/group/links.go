@@ -50,6 +50,9 @@ func Invite(ctx context.Context, o *Options, terms client.LinkOptions) error {
 		if s.account.IsLoopback() {
 			s.Console.Warnf("the link works only on this machine, because the relay's address is %s", s.account.Address)
 		}
+		if s.account.HasToken() {
+			s.Console.Warnf("the link has no token for the relay; newcomers need one of their own")
+		}
 		return s.print(linkResult{l.URL(), l.ID, linkStatus[nil], l.Expires.UTC(), terms.Uses, 0, l.Approval}, "%s", l.URL())
 	})
 }
@@ -159,7 +162,7 @@ func Accept(ctx context.Context, o *Options, owner crypto.PublicKey, id crypto.G
 		defer cancel()
 		title, err := titleOf(brief, s.group)
 		if err != nil && brief.Err() != nil && ctx.Err() == nil {
-			return fmt.Errorf("the relay at %s lists you in no such group; check OWNER/ID and --relay, or ask for an invitation", s.account.Address)
+			return fmt.Errorf("the relay at %s lists you in no such group; if the group is at another one, ask its owner for the URL and give that with --relay", s.account.Address)
 		} else if err != nil {
 			return err
 		}
