@@ -258,6 +258,8 @@ export class Chat {
     const entry: Entry = {
       id: idOf(o.from, o.transfer), mine: false, at: o.time!.getTime(), kind: 'file', text: plainName(o.name), size: o.size, done: 0, progress: 'offered',
     };
+    // The relay delivers a stored file again if the page ended before acknowledging it.
+    if (this.book.files.has(entry.id)) return new WritableStream();
     if (!this.hasRoom(o.from)) return 'later';
     if (o.size > mostFileBytes) {
       await this.book.put(o.from, { ...entry, progress: 'failed', note: `this page takes files of up to ${size(mostFileBytes)}; ask for a smaller one` });
@@ -279,6 +281,7 @@ export class Chat {
       close: async () => {
         if (!this.book.talk(from).some((e) => e.id === entry.id)) throw new Error('the conversation no longer has this file');
         await this.book.putFile(from, { ...entry, done: entry.size!, progress: 'done' }, new Blob(pieces)).catch((err: unknown) => {
+          this.book.deleteFile(entry.id).catch(() => undefined); // the next visit tries again
           throw new Error(`the browser could not store it (${messageOf(err)}); free some space, for example by removing conversations`);
         });
       },
@@ -289,6 +292,7 @@ export class Chat {
     const id = idOf(p.from, p.transfer);
     const ended = p.whole || p.error !== undefined;
     if (ended) this.offers.delete(id);
+    if (this.book.files.has(id)) return; // its entry is final
     await this.book.change(p.from, id, (e) => ({
       done: p.done, progress: p.whole ? 'done' : p.error ? 'failed' : 'running', ...(p.error && { note: e.note ?? p.error.message }),
     }), ended);

@@ -46,6 +46,26 @@ describe('received files', { skip: !existsSync(browser) }, () => {
     assert.deepEqual(await saved('photo.png'), content(700_000));
   });
 
+  test('a file that the relay delivers again, as the page ended before acknowledging it, stays saved', async () => {
+    await ben.page.evaluate(() => {
+      const [{ put }, { send }, ack] = [IDBObjectStore.prototype, WebSocket.prototype, 0x17];
+      IDBObjectStore.prototype.put = function (value, name) {
+        return name.startsWith('seen/') ? this.get(name) : put.call(this, value, name);
+      };
+      WebSocket.prototype.send = function (frame) {
+        if (frame[2] !== ack) send.call(this, frame);
+      };
+    });
+    await pick('twice.png', content(700_000));
+    await click('Accept twice.png');
+    await ann.sees('twice.png', '✓✓');
+    await ben.page.reload();
+    await ann.say('after the file');
+    await ben.sees('after the file');
+    assert.equal(await ben.page.getByRole('button', { name: 'Accept twice.png' }).count(), 0);
+    assert.deepEqual(await saved('twice.png'), content(700_000));
+  });
+
   test('the sender does not see "received" if the browser cannot store the file', async () => {
     await ben.page.evaluate(() => {
       const { put } = IDBObjectStore.prototype;
@@ -74,7 +94,7 @@ describe('received files', { skip: !existsSync(browser) }, () => {
     await click('Refuse unwanted.png');
     await click('Accept signed.png');
     assert.deepEqual(await saved('signed.png'), content(2000));
-    assert.equal(await ben.page.evaluate(countStoredFiles), 2);
+    assert.equal(await ben.page.evaluate(countStoredFiles), 3);
     await click('Block');
     await ben.page.waitForURL(/#\/chats$/);
     assert.equal(await ben.page.evaluate(countStoredFiles), 0);
