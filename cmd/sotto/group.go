@@ -26,7 +26,8 @@ func groupCommand() *cli.Command {
 	}
 	create, invite := example("Make a group.", "create team"), example("Print a link that admits one person.", "invite team")
 	list := groupAction(0, 0, func(cmd *cli.Context, o *group.Options) (work, error) {
-		return func(ctx context.Context) error { return group.List(ctx, o, hasOwnRelay(cmd)) }, nil
+		hasCredentials := cmd.Given("token") || cmd.Given("header")
+		return func(ctx context.Context) error { return group.List(ctx, o, hasOwnRelay(cmd), hasCredentials) }, nil
 	})
 	return &cli.Command{
 		Name:     "group",

@@ -16,6 +16,7 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/dial"
 	"github.com/sotto-relay/sotto/relay/client/history"
@@ -134,7 +135,13 @@ func TestLinkToAPrivateRelay(t *testing.T) {
 	ann.runs("group create team")
 	invited := ann.runs("group invite team")
 	assert.Contains(t, invited.errOut, "the link has no token")
-	assert.Regexp(t, `give a token with --token\n$`, bob.exits(cli.ExitFailed, "group join", invited.out).errOut, "SOTTO_TOKEN would be withheld")
+	assert.Regexp(t, `--token, or in SOTTO_TOKEN together with SOTTO_RELAY=ws://\S+\n$`, bob.exits(cli.ExitFailed, "group join", invited.out).errOut)
+
+	other := startGuarded(t, relay.Policy{})
+	ann.runs("group create elsewhere --relay", other.ws)
+	other.requests()
+	assert.Contains(t, ann.exits(cli.ExitFailed, "group list --token", memberToken[:40]).errOut, "add --relay")
+	assert.Empty(t, other.requests())
 }
 
 func TestPostWaitsOutAnOutage(t *testing.T) {

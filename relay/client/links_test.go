@@ -360,6 +360,12 @@ func TestRepeatedRequestsCauseFewRosters(t *testing.T) {
 		time.Sleep(time.Hour)
 		owner.start()
 		require.Equal(t, 1, rostersAfter(3))
+
+		require.NoError(t, eve.Leave(t.Context()))
+		quiesce()
+		_, err = eve.JoinGroup(t.Context(), link, "")
+		require.NoError(t, err)
+		require.ErrorIs(t, eve.outcome(t), ErrLinkUsedUp)
 	})
 }
 

@@ -137,6 +137,8 @@ func (r *Remote) Refusal(err error, keyRemedy string) (problem, remedy string) {
 		remedy = "give a token with --token"
 		if !r.foreign {
 			remedy += " or SOTTO_TOKEN"
+		} else if len(r.withheld) == 0 {
+			remedy += ", or in SOTTO_TOKEN together with SOTTO_RELAY=" + r.Address
 		}
 		if !strings.HasSuffix(closed.Reason, "; a token is required") { // which says that the relay lists no keys
 			remedy += ", or " + keyRemedy
@@ -147,7 +149,7 @@ func (r *Remote) Refusal(err error, keyRemedy string) (problem, remedy string) {
 		return "", ""
 	}
 	if len(r.withheld) > 0 {
-		remedy = fmt.Sprintf("sotto withheld %s, which may be meant for another relay: set SOTTO_RELAY=%s if you trust this one, or else %s",
+		remedy = fmt.Sprintf("sotto withheld %s, which may be meant for another relay: set SOTTO_RELAY=%s if it is for this one, or else %s",
 			strings.Join(r.withheld, ", "), r.Address, remedy)
 	}
 	return problem, remedy

@@ -65,8 +65,8 @@ func Create(ctx context.Context, o *Options, name string) error {
 }
 
 // List prints the user's groups and requests to join. It visits each of their relays, and the user's own if that
-// was chosen or there is no other.
-func List(ctx context.Context, o *Options, hasOwnRelay bool) error {
+// was chosen or there is no other. hasCredentials says that the command line has some, which only one relay may see.
+func List(ctx context.Context, o *Options, hasOwnRelay, hasCredentials bool) error {
 	first, err := o.newSession()
 	if err != nil {
 		return err
@@ -75,15 +75,21 @@ func List(ctx context.Context, o *Options, hasOwnRelay bool) error {
 	if hasOwnRelay || len(known) == 0 {
 		known = slices.Insert(known, 0, new(record))
 	}
-	visited := make(map[string]bool)
+	var sessions []*session
+	seen := make(map[string]bool)
 	for _, r := range known {
 		s := &session{Options: o, shelf: first.shelf, relay: r.Relay, relayKey: r.RelayKey, isListing: true}
 		a, err := s.newAccount()
-		if err == nil && !visited[a.Address] {
-			visited[a.Address] = true
-			err = s.run(ctx, listHere)
+		if err == nil && !seen[a.Address] {
+			sessions, seen[a.Address] = append(sessions, s), true
 		}
 		problem = cmp.Or(problem, err)
+	}
+	if hasCredentials && len(sessions) > 1 {
+		return errors.New("you use several relays; add --relay with the one that --token or --header is for")
+	}
+	for _, s := range sessions {
+		problem = cmp.Or(problem, s.run(ctx, listHere))
 	}
 	return problem
 }

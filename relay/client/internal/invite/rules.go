@@ -121,7 +121,7 @@ func (o *Offer) Judge(s *groups.State, key crypto.PublicKey, asked time.Time, is
 	case s.IsHosted() && len(s.Members) >= roster.MaxMembers && !s.Has(key):
 		return Full
 	case !a.Waiting && a.Rested.Sub(asked) > (admissionBurst-1)*admissionPause:
-		return Ignore
+		return UsedUp
 	case a.Counted || !o.Approval || isApproved:
 		return Admit
 	case !isKnown && len(o.Applicants)-o.Used() >= maxUncounted:

@@ -128,7 +128,7 @@ export function judge(o: Offer, standing: Standing, a: Pick<Applicant, 'key' | '
   if (a.asked > o.terms.expires && !a.waiting) return 'expired';
   if (!a.counted && used(o) >= o.uses) return 'used-up';
   if (isHosted(s) && s!.members.length >= maxMembers && !has(s, a.key)) return 'full';
-  if (!a.waiting && (a.rested ?? 0) - a.asked > (admissionBurst - 1) * hour) return 'ignore';
+  if (!a.waiting && (a.rested ?? 0) - a.asked > (admissionBurst - 1) * hour) return 'used-up';
   if (a.counted || !o.terms.approval || isApproved) return 'admit';
   return !a.waiting && o.applicants.length - used(o) >= maxUncounted ? 'ignore' : 'hold';
 }
