@@ -53,7 +53,7 @@ func groupCommand() *cli.Command {
 			Description: "Whoever has the link can give it to sotto group join, or open it in a browser if the relay\n" +
 				"runs with --demo. Removing any member ends all earlier links.\n\n" +
 				"A user who is added by KEY joins with their next group command if you are among their contacts,\n" +
-				"and is asked otherwise. Users of another relay need a link, which names the group's relay.",
+				"and is asked otherwise. For a user of another relay, prefer a link, which names the group's relay.",
 			Flags: []cli.Flag{
 				cli.Int("uses", 1, "admit up to this `NUMBER` of people, at most 1000"),
 				cli.Duration("expire", defaultLinkLifetime, "end the link after this `TIME`, at most 365 days").NoEnv(), // SOTTO_EXPIRE belongs to share

@@ -163,9 +163,11 @@ func (d *linkDesk) carryOut(ctx context.Context, o *invite.Offer, s *groups.Stat
 
 func (d *linkDesk) admit(ctx context.Context, o *invite.Offer, s *groups.State, key crypto.PublicKey, a invite.Applicant) error {
 	n := groupName{o.Owner, o.Group}
-	a.Count()
-	if err := d.stored.PutApplicant(ctx, o, key, a); err != nil {
-		return err
+	if !a.Counted {
+		a.Counted = true
+		if err := d.stored.PutApplicant(ctx, o, key, a); err != nil {
+			return err
+		}
 	}
 	err := d.driver.admit(ctx, n, key, o.LastEpoch())
 	if !d.driver.table.get(n).Has(key) || err == errNewEpoch {
@@ -175,10 +177,7 @@ func (d *linkDesk) admit(ctx context.Context, o *invite.Offer, s *groups.State, 
 	if !s.Has(key) {
 		d.count.trace.JoinRequest(requestOf(o, key, a), true)
 	}
-	if !a.Waiting {
-		return nil
-	}
-	a.Waiting = false
+	a.NoteAddition()
 	return d.stored.PutApplicant(ctx, o, key, a)
 }
 

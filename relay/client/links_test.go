@@ -243,6 +243,9 @@ func TestLinkSurvivesACrashAfterCounting(t *testing.T) {
 		owner.start()
 		bob := owner.ask(t, 2, link)
 		require.NoError(t, bob.Close()) // so that nothing is repeated
+		for range 6 {                   // failed attempts do not count as additions
+			owner.start()
+		}
 		require.Empty(t, owner.Members())
 		owner.store = good
 		owner.start()

@@ -188,6 +188,21 @@ test('a member that keeps asking causes only a few rosters', async () => {
   assert.equal(rosters.size, 4);
 });
 
+test('failed attempts to add a key do not use up its link', async (t) => {
+  const [ann, bob] = [await person(), await person()];
+  const group = await ann.client.createGroup();
+  const link = await ann.links.create(group);
+  const { groupKeys } = ann.client;
+  const request = groupKeys.request.bind(groupKeys);
+  const failing = t.mock.method(groupKeys, 'request', (...args: Parameters<typeof request>) => (args[1].op === 'add' ? Promise.reject(new Error('the disk is full')) : request(...args)));
+  for (let i = 1; i <= 5; i++) {
+    await bob.links.join(link);
+    await until(() => ann.errors.length === i);
+  }
+  failing.mock.restore();
+  assert.equal((await bob.join(link)).name, group.name);
+});
+
 test('Go and TypeScript admit and refuse each other, and believe a departure', async (t) => {
   const program = await buildPeer();
   const [go, go2, ann, bob, cat] = [await goClient(t, program, relay), await goClient(t, program, relay), await person(), await person(), await person()];

@@ -21,7 +21,7 @@ type credentials struct {
 	Token    string
 	Header   http.Header
 	withheld []string // environment variables that are set, but meant for another relay
-	foreign  bool     // such variables would be withheld
+	foreign  bool     // the environment's credentials, set or not, are meant for another relay
 }
 
 // A Credential is a token or a header as the user gave it.

@@ -63,15 +63,16 @@ type Applicant struct {
 	Counted  bool // it has one of the uses
 	Declined bool
 
-	Rested time.Time // when its additions so far no longer count against admissionBurst
+	// Rested limits how often the key is added. Each addition moves it admissionPause further into the future.
+	Rested time.Time
 }
 
-// Count gives the key one of the uses, and notes that it is being added.
-func (a *Applicant) Count() {
+// NoteAddition records that the key has been added.
+func (a *Applicant) NoteAddition() {
 	if a.Rested.Before(a.Asked) {
 		a.Rested = a.Asked
 	}
-	a.Counted, a.Rested = true, a.Rested.Add(admissionPause)
+	a.Waiting, a.Rested = false, a.Rested.Add(admissionPause)
 }
 
 // An Offer is a link with all that has happened to it.

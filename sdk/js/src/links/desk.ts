@@ -9,7 +9,7 @@ import { parseGroupName } from '../groups/name.js';
 import type { Storage } from '../storage.js';
 import { exclusively } from '../tabs.js';
 import { encodeLinkLetter, linkID, type LinkLetter } from './format.js';
-import { type Applicant, counted, findOffer, isForgotten, type JoinRequest, judge, lastEpoch, type Offer, offerName, type Standing, type Verdict } from './rules.js';
+import { added, type Applicant, findOffer, isForgotten, type JoinRequest, judge, lastEpoch, type Offer, offerName, type Standing, type Verdict } from './rules.js';
 
 /** The relay's word on the time of a request counts for so long. */
 const maxDelay = 7 * day;
@@ -118,7 +118,7 @@ export class Desk {
       const [standing, known] = [await this.standing(o.terms.group), o.applicants.find((a) => a.key === key)];
       const [a, verdict] = f(o, standing, known) ?? [];
       if (a === undefined || verdict === undefined || verdict === 'ignore') return undefined;
-      if (verdict === 'admit') await this.put(o, counted(a));
+      if (verdict === 'admit') await this.put(o, { ...a, counted: true });
       else if (verdict === 'hold') await this.put(o, { ...a, waiting: true });
       else if (a.waiting) await this.put(o, { ...a, waiting: false, declined: verdict === 'declined' });
       return { a, verdict, wasListed: has(standing.state, key), inEpoch: lastEpoch(o, standing) };
@@ -145,6 +145,6 @@ export class Desk {
     const { err, failures } = await this.client.groupKeys.request(parseGroupName(offer.terms.group), { op: 'add', keys: [a.key] }, { epoch: inEpoch, error: new InDoubt() });
     if (err !== undefined) throw err;
     for (const failure of failures) this.client.groupKeys.report(failure.err); // the members are told again later
-    if (a.waiting) await this.withOffer(offer, (o) => this.put(o, { ...counted(a), waiting: false }));
+    await this.withOffer(offer, (o) => this.put(o, added(a)));
   }
 }

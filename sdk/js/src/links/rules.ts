@@ -49,7 +49,7 @@ export interface Applicant {
   /** It has one of the uses. */
   counted: boolean;
   declined: boolean;
-  /** When its additions so far no longer count against `admissionBurst`. */
+  /** Limits how often the key is added. Each addition moves this time an hour further into the future. */
   rested: number;
 }
 
@@ -118,8 +118,8 @@ const maxUncounted = 256;
 /** A key that has a use is added so many times at once, and then once an hour. */
 const admissionBurst = 5;
 
-/** Gives a key one of the uses, and notes that it is being added. */
-export const counted = (a: Applicant): Applicant => ({ ...a, counted: true, rested: Math.max(a.rested, a.asked) + hour });
+/** Returns the record of a key that has been added. */
+export const added = (a: Applicant): Applicant => ({ ...a, counted: true, waiting: false, rested: Math.max(a.rested, a.asked) + hour });
 
 export function judge(o: Offer, standing: Standing, a: Pick<Applicant, 'key' | 'asked'> & Partial<Applicant>, isApproved = false): Verdict {
   const s = standing.state;
