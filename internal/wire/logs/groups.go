@@ -22,7 +22,8 @@ const maxNextSize = 256
 type GroupRow struct {
 	Owner      [32]byte
 	ID, Roster [16]byte // of the group, and of its current roster
-	Used       bool     // the key owns the group or has used it; otherwise the row is an invitation
+	Used       bool     // the key owns the group or has used it; otherwise the row is an invitation, unless Left is set
+	Left       bool     // the key has left or refused the group
 }
 
 // GroupsRequest returns the request for the page after the one that had the given next, or for the first
@@ -42,7 +43,11 @@ func EncodeGroups(rows []GroupRow, next string) []byte {
 		if i > 0 {
 			b = append(b, ',')
 		}
-		b = fmt.Appendf(b, `{"owner":"%x","id":"%x","roster":"%x","used":%t}`, r.Owner[:], r.ID[:], r.Roster[:], r.Used)
+		b = fmt.Appendf(b, `{"owner":"%x","id":"%x","roster":"%x","used":%t`, r.Owner[:], r.ID[:], r.Roster[:], r.Used)
+		if r.Left {
+			b = append(b, `,"left":true`...)
+		}
+		b = append(b, '}')
 	}
 	if b = append(b, ']'); next != "" {
 		b = frame.AppendText(append(b, `,"next":`...), next)
@@ -73,6 +78,12 @@ func DecodeGroups(body []byte) (rows []GroupRow, next string, err error) {
 		}
 		if !ok {
 			return nil, "", invalidList(`row %d must have "owner" with 64 hexadecimal digits, "id" and "roster" with 32, and a boolean "used"`, len(rows)+1)
+		}
+		if row.Get("left") != nil {
+			r.Left, ok = row.Get("left").Bool()
+		}
+		if !ok {
+			return nil, "", invalidList(`"left" in row %d must be a boolean`, len(rows)+1)
 		}
 		rows = append(rows, r)
 	}

@@ -10,7 +10,11 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 )
 
-var someRows = []GroupRow{{[32]byte{0xab}, [16]byte{2}, [16]byte{3}, true}, {Owner: [32]byte{4}}}
+var someRows = []GroupRow{
+	{Owner: [32]byte{0xab}, ID: [16]byte{2}, Roster: [16]byte{3}, Used: true},
+	{Owner: [32]byte{4}},
+	{Owner: [32]byte{5}, Left: true},
+}
 
 func TestGroupsRequest(t *testing.T) {
 	assert.Equal(t, `{"t":"list_groups"}`, string(GroupsRequest("")))
@@ -23,6 +27,7 @@ func TestDecodeGroups(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, someRows, rows)
 	assert.Equal(t, "more", next)
+	assert.Equal(t, 1, strings.Count(valid, `"left"`))
 
 	for _, c := range []struct{ old, new, want string }{
 		{`{"t"`, `["t"`, "JSON object"},
@@ -37,6 +42,7 @@ func TestDecodeGroups(t *testing.T) {
 		{`"id":"02`, `"id":"0202`, "row 1"},
 		{`"roster"`, `"other"`, "row 1"},
 		{`false`, `0`, "row 2"},
+		{`"left":true`, `"left":1`, `"left" in row 3`},
 	} {
 		rows, _, err := DecodeGroups([]byte(strings.Replace(valid, c.old, c.new, 1)))
 		assert.ErrorContains(t, err, c.want, c.new)

@@ -118,13 +118,14 @@ func DecodeHeader(t frame.Type, b []byte) (h Header, encrypted []byte, err error
 type Mode uint8
 
 const (
-	Follow Mode = iota // the entries after the anchor
-	Stop               // the end of the read with this frame's id
-	Check              // only whether the log may be read, and whether it is empty
-	Part               // the roster, with only the reader's part of the key block
-	Watch              // like Follow, for a document, with replies that have the flag SnapshotChanged
-	Before             // for a feed, the last entries below the anchor's seq, in one reply
-	Find               // for a feed, the entry with the anchor's ID from Read.Sender
+	Follow     Mode = iota // the entries after the anchor
+	Stop                   // the end of the read with this frame's id
+	Check                  // only whether the log may be read, and whether it is empty
+	Part                   // the roster, with only the reader's part of the key block
+	Watch                  // like Follow, for a document, with replies that have the flag SnapshotChanged
+	Before                 // for a feed, the last entries below the anchor's seq, in one reply
+	Find                   // for a feed, the entry with the anchor's ID from Read.Sender
+	Invitation             // like Part, but without the earlier log keys, and without counting as use of the group
 )
 
 // A Read is the payload of a READ frame.
@@ -170,7 +171,7 @@ func (m Mode) appliesTo(id ID) bool {
 	switch m {
 	case Follow, Stop, Check:
 		return isRoster || id.IsLog()
-	case Part:
+	case Part, Invitation:
 		return isRoster
 	case Watch:
 		return id.Kind() == KindDocument

@@ -27,6 +27,16 @@ func TestSnapshotChangedIsEncodedAsAnEntry(t *testing.T) {
 	}
 }
 
+func TestInvitationIsOnlyForRosters(t *testing.T) {
+	read := Read{Log: Group{1}.Roster(), Mode: Invitation}
+	require.EqualValues(t, 7, read.Mode)
+	_, err := DecodeRead(read.Append(nil))
+	require.NoError(t, err)
+	read.Log[16] = byte(KindFeed)
+	_, err = DecodeRead(read.Append(nil))
+	require.ErrorIs(t, err, ErrMalformed)
+}
+
 // FuzzPayloads checks that what a decoder accepts is encoded as the same bytes.
 func FuzzPayloads(f *testing.F) {
 	log, anchor := ID{0: 7, 16: byte(KindDocument), 31: 9}, Anchor{5, [16]byte{6}}
