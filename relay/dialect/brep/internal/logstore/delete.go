@@ -114,6 +114,7 @@ func (s *Session) admitDeletion(f *frame.Brep) (*deletion, *group, error) {
 	if f.Sender != s.key {
 		return nil, nil, errSender
 	}
+	notice.Flags = f.Flags // logs.FlagCurrent is in the header of the DELETE
 	_, g, err := s.admitEntry(&notice, len(q.Notice))
 	if err == nil {
 		err = s.checkSize(len(q.Notice))

@@ -79,6 +79,7 @@ func (s *Session) snapshot(f *frame.Brep, encoded []byte) (*group, error) {
 		return g, err
 	}
 	k := s.keeper
+	encoded = withFlags(encoded, f.Flags&^logs.FlagCurrent)
 	return g, g.change(s.conn.Context(), func(ctx context.Context) error {
 		anchor, err := k.store.find(ctx, h.Log, h.Anchor)
 		if err != nil {
