@@ -1,6 +1,8 @@
 package relay
 
 import (
+	"math"
+
 	"github.com/sotto-relay/sotto/internal/budget"
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
 	"github.com/sotto-relay/sotto/transport"
@@ -15,6 +17,8 @@ func (c logConn) SharesPages() bool  { return c.queue.SharesPages() }
 func (c logConn) WaitForRoom() bool {
 	return c.queue.WaitForPageRoom(c.ctx, c.server.limits.FlushBytes)
 }
+
+func (c logConn) WaitForSmallRoom() bool { return c.queue.WaitForPageRoom(c.ctx, math.MaxInt) }
 
 func (c logConn) Permissions() (read, write bool) {
 	permit := c.auth.current()
@@ -36,6 +40,15 @@ func (c logConn) FilePermissions() (read, write bool) {
 
 func (c logConn) AskToRead(log Address) error {
 	if r := c.port().askToJoin(c.server.Policy.Join, log); r != nil {
+		return r
+	}
+	return nil
+}
+
+func (c logConn) CheckRead(log Address) error {
+	info := JoinInfo{Conn: c.port().Info(), From: c.Address(), Group: log}
+	r := consultFor(c.port(), c.server.Policy.Join, info)
+	if r != nil {
 		return r
 	}
 	return nil

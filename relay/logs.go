@@ -104,6 +104,12 @@ func (e *clusterEvents) WakeLog(a Address) {
 
 func (e *clusterEvents) WakeLogs() {
 	if k, ok := (*Server)(e).extension(RealmLog).(loghost.Keeper); ok {
+		k.AnnouncementsLost()
+	}
+}
+
+func (s *Server) wakeLogReaders(time.Duration) {
+	if k, ok := s.extension(RealmLog).(loghost.Keeper); ok {
 		k.WakeAll()
 	}
 }

@@ -201,7 +201,7 @@ func (s *Server) begin() error {
 		s.tasks.Repeat(loadInterval, s.checkLoad)
 		if s.Inbox != nil {
 			s.tasks.Repeat(s.limits.PurgeInterval, func(time.Duration) { s.router.Purge() })
-			s.tasks.Repeat(time.Minute, func(time.Duration) { (*clusterEvents)(s).WakeLogs() })
+			s.tasks.Repeat(time.Minute, s.wakeLogReaders)
 			s.tasks.Repeat(time.Minute, s.sweepLogSpace)
 		}
 		if p := s.logs.Push; p != nil {

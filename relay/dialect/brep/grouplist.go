@@ -14,7 +14,7 @@ import (
 // logFeatures returns the features of a relay that keeps logs, except for logs.GroupsFeature.
 func (c *peerConn) logFeatures() []string {
 	server, _ := loghost.Of(c.port)
-	return append([]string{logs.Feature, logs.SnapshotsFeature}, logstore.Features(server.Inbox)...)
+	return append([]string{logs.Feature, logs.SnapshotsFeature, logs.NoticesFeature}, logstore.Features(server.Inbox)...)
 }
 
 // listsGroups reports whether the relay has the feature logs.GroupsFeature.

@@ -169,6 +169,10 @@ func (h requestHandler) notifyMatch(n *relay.Notice) {
 }
 
 func (h requestHandler) capabilities(_ context.Context, q *request) error {
+	err := h.listenIfAsked(q)
+	if err != nil {
+		return err
+	}
 	l := h.port.Limits()
 	c := frame.Capabilities{
 		Version: h.dialect.Version, Dialect: h.dialect.Name(), Transports: h.dialect.Transports,

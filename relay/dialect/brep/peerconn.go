@@ -25,9 +25,10 @@ type peerConn struct {
 // optionalParts are what many sessions never need. They are kept apart so that an idle session stays small.
 // Each is nil until it is used.
 type optionalParts struct {
-	logs    *logstore.Session
-	files   *filesession.Session
-	unwatch func() // ends what linkedServers began
+	logs     *logstore.Session
+	listener *logstore.Listener
+	files    *filesession.Session
+	unwatch  func() // ends what linkedServers began
 }
 
 // parts may be called only during Receive.
@@ -41,6 +42,9 @@ func (c *peerConn) parts() *optionalParts {
 func (p *optionalParts) close() {
 	if p.logs != nil {
 		p.logs.Close()
+	}
+	if p.listener != nil {
+		p.listener.Close()
 	}
 	if p.unwatch != nil {
 		p.unwatch()

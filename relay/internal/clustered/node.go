@@ -80,7 +80,8 @@ type Server interface {
 	// Kick ends the selected local sessions.
 	Kick(*Kick)
 
-	// WakeLog reports that the entries of an address may have changed, and WakeLogs that any may have.
+	// WakeLog reports that the entries of an address may have changed. WakeLogs reports that any may have,
+	// because a node has gone.
 	WakeLog(msg.Address)
 	WakeLogs()
 

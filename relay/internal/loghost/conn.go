@@ -26,6 +26,9 @@ type Conn interface {
 	Wait(ready <-chan struct{}) error
 	Batch() uint32 // the same for frames that have arrived together
 
+	// CheckRead is AskToRead for something that the peer has not asked for. A refusal never ends the connection.
+	CheckRead(log inbox.Address) error
+
 	// Answer is Port.Reply. If f is not nil, the write is left to it.
 	Answer(frame []byte, f *sendq.Flusher)
 
@@ -35,6 +38,10 @@ type Conn interface {
 	SendPage(frame []byte)
 	SendHeldPage(prefix, body []byte, hold budget.Hold)
 	SharesPages() bool
+
+	// WaitForSmallRoom is WaitForRoom for a page of a few hundred bytes. It does not wait for the large pages,
+	// which a long read would keep replacing.
+	WaitForSmallRoom() bool
 
 	// StoreFailed must be told of an unexpected error of the store before the peer is.
 	StoreFailed(error)

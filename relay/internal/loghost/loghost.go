@@ -79,6 +79,10 @@ type Keeper interface {
 	// Wake reports that the entries of an address have changed. It does not block.
 	Wake(inbox.Address)
 
-	// WakeAll is Wake for every address. It is called once a minute, and when a node has gone.
+	// WakeAll has the readers of every address look for changes. It is called once a minute.
 	WakeAll()
+
+	// AnnouncementsLost reports that a node has gone, which may not have announced all its changes. It does
+	// not block.
+	AnnouncementsLost()
 }

@@ -9,10 +9,14 @@
 // To list a key's groups, the keeper has an index of all rosters in memory, which a scanner fills from the
 // store. Only the marks that say who has used a group are stored in addition to the rosters.
 //
+// A [Listener] sends a connection the notices of changed rosters, which the keeper's notifier derives from the
+// announcements of all nodes.
+//
 // Locks are taken in this order: group.changing and the cluster's lock, tail.filling, group.loading,
 // keeper.mu, Session.mu. The first three are held during calls of the store. A place in keeper.loads is taken
 // before all of them, and index.mu and scanner.mu are leaves. A read waits for the memory of a page before
-// all of them too, and for that of a load between tail.filling and group.loading.
+// all of them too, and for that of a load between tail.filling and group.loading. Under notifier.mu, only
+// Listener.mu is taken.
 package logstore
 
 import (
@@ -26,6 +30,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/ratelimit/fairshare"
 	"github.com/sotto-relay/sotto/internal/ttlcache"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/internal/loghost"
 )
 
@@ -37,6 +42,7 @@ type keeper struct {
 	appends  appender
 	cached   cacheBudget
 	readPool *budget.Pool // see readCharge
+	notifier *notifier
 
 	lister    inbox.Lister // nil if the store is none; groups cannot be listed then
 	index     *index
@@ -54,6 +60,12 @@ type keeper struct {
 
 var _ loghost.Keeper = (*keeper)(nil)
 
+// keeperOf returns the keeper of a port's server.
+func keeperOf(port *relay.Port) *keeper {
+	server, _ := loghost.Of(port)
+	return port.Shared(relay.RealmLog, func() any { return newKeeper(server) }).(*keeper)
+}
+
 func newKeeper(server *loghost.Server) *keeper {
 	k := &keeper{
 		Server: server, store: store{server.Inbox}, space: newSpace(server),
@@ -63,6 +75,7 @@ func newKeeper(server *loghost.Server) *keeper {
 	k.cramped = ttlcache.New[logs.ID, struct{}](1 << 14)
 	k.readPool = newReadPool(server.LimitSources)
 	k.cached.limit, k.unused.limit = int(memlimit.Share(32, 32<<20)), int(memlimit.Share(64, 256<<20))
+	k.notifier = newNotifier(k)
 	k.lister, _ = server.Inbox.(inbox.Lister)
 	k.scanner.keeper, k.scanner.announced = k, make(map[logs.Group]struct{})
 	return k
@@ -132,10 +145,16 @@ func (k *keeper) unfollow(r *read) {
 func (k *keeper) Wake(a inbox.Address) {
 	name, _ := a.Key()
 	id := logs.ID(name)
-	if id.Kind() == logs.KindRoster {
-		if k.index.invalidate(id.Group()); k.Clustered {
+	switch id.Kind() {
+	case logs.KindRoster:
+		k.index.invalidate(id.Group())
+		if k.Clustered {
 			k.scanner.announce(id.Group())
 		}
+		k.notifier.announce(id)
+	case kindRemoval:
+		k.notifier.announce(id)
+		return
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -171,6 +190,12 @@ func (k *keeper) WakeAll() {
 		}
 		g.wake()
 	}
+}
+
+// AnnouncementsLost implements loghost.Keeper.
+func (k *keeper) AnnouncementsLost() {
+	k.WakeAll()
+	k.notifier.announceLoss()
 }
 
 // A lock is a mutex whose waiters can give up.

@@ -67,9 +67,9 @@ type visit struct {
 
 // NewSession returns the session of a port whose peer has logged in with key. No reply exceeds maxFrame.
 func NewSession(port *relay.Port, identity *crypto.Identity, key crypto.PublicKey, maxFrame int) *Session {
-	server, conn := loghost.Of(port)
+	_, conn := loghost.Of(port)
 	return &Session{
-		keeper: port.Shared(relay.RealmLog, func() any { return newKeeper(server) }).(*keeper),
+		keeper: keeperOf(port),
 		conn:   conn, identity: identity, relay: identity.Public(), key: key, maxEntry: maxFrame - logs.ReplyOverhead,
 		visits: make(map[logs.Group]*visit), reads: make(map[[16]byte]*read),
 	}
@@ -216,7 +216,8 @@ func (s *Session) putRoster(f *frame.Brep, encoded []byte) (*group, error) {
 			}
 		}
 		err = s.replace(ctx, g, newEntry(id, s.key, encoded, s.keeper.rosterExpiry()), oldSize, priority)
-		if s.conn.Announce(addressOf(id)); err != nil { // it may have been stored nevertheless
+		s.announceRoster(old, r) // it may have been stored in spite of an error
+		if err != nil {
 			return err
 		}
 		_, err = g.current(ctx)
