@@ -124,21 +124,20 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 	if err != nil {
 		return nil, err
 	}
-	groups := newGroupTable(cfg, c.subs)
 
 	c.cards = newCardPublisher(cfg, keys, directory, &c.link.skew)
 	c.sender = &sender{
 		cfg: cfg, life: c.life, out: c.out, sealer: sealer, skew: &c.link.skew,
 		online: c.requests.Online, capabilities: c.Capabilities, attempted: c.link.attempted,
 	}
-	c.publisher = &publisher{identity: cfg.Identity, out: c.out, groups: groups}
-	if c.groups, err = openGroups(ctx, c, groups, s, keys); err != nil {
+	c.publisher = &publisher{identity: cfg.Identity, out: c.out}
+	if c.groups, err = openGroups(ctx, c, s, keys); err != nil {
 		return nil, err
 	}
-	parts.Rosters, parts.Request = c.groups.logs, c.requests.Do
+	parts.Rosters, parts.Request = c.groups.driver.Logs(), c.requests.Do
 	parts.OpenLetter = func(f *frame.Brep) any { return openPushed(keys, f) }
 	in.ahead.logger = cfg.Logger
-	in.ahead.isWanted = func() bool { return cfg.Files.accepts() || c.groups.expectsKeys() }
+	in.ahead.isWanted = func() bool { return cfg.Files.accepts() || c.groups.driver.ExpectsKeys() }
 	c.saved = newSavedFiles(cfg.Logger)
 	c.files = transfer.New(c.life, fileLink{c.sender, &c.link.promotion}, cfg.Files.toTransfer(c.saved), cfg.Logger)
 	c.consumer = &consumer{in: in, sender: c.sender}
@@ -207,7 +206,7 @@ func (c *Client) Key() crypto.PublicKey { return c.cfg.Identity.Public() }
 // a *handshake.KeyMismatchError or an error of Config.Trust. If the relay rejected the Client,
 // it is a *brepconn.RelayError whose Final method returns true, for example with
 // frame.CodeReplaced after a newer login with the same key.
-func (c *Client) Err() error { return c.life.reason() }
+func (c *Client) Err() error { return c.life.Reason() }
 
 // Done returns a channel that is closed when the Client has ended. Err then has the reason.
 func (c *Client) Done() <-chan struct{} { return c.life.Done() }
@@ -240,8 +239,8 @@ func newLifetime() *lifetime {
 // setReason reports whether err is the first reason.
 func (l *lifetime) setReason(err error) bool { return l.ended.CompareAndSwap(nil, &err) }
 
-// reason returns why the Client has ended, or nil.
-func (l *lifetime) reason() error {
+// Reason returns why the Client has ended, or nil.
+func (l *lifetime) Reason() error {
 	if err := l.ended.Load(); err != nil {
 		return *err
 	}

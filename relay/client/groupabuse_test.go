@@ -15,12 +15,13 @@ import (
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
+	"github.com/sotto-relay/sotto/relay/client/internal/groupdriver"
 	"github.com/sotto-relay/sotto/relay/client/internal/groups"
 )
 
 // post sends any letter about a group.
-func (m *teammate) post(n groupName, l groups.Letter) {
-	m.groups.driver.mail.send(context.Background(), n, []groups.Letter{l}, nil)
+func (m *teammate) post(n groupdriver.Name, l groups.Letter) {
+	m.groups.driver.Mail.Send(context.Background(), n, []groups.Letter{l})
 }
 
 func TestAdminCannotSignRosterWithoutHost(t *testing.T) {
@@ -142,7 +143,7 @@ func TestRefusedInvitationCostsLittle(t *testing.T) {
 			signed, err := roster.Sign(stranger.id, roster.Roster{Admins: roster.SignAdmins(stranger.id, randomID(), 1, nil), Serial: 1, Epoch: 1,
 				Relay: owner.links.Current().Relay, Members: []roster.Member{{Key: carol.key, Since: 1}}, KeyBlock: make([]byte, 400<<10)})
 			require.NoError(t, err)
-			require.NoError(t, submitRoster(stranger.links.Current(), signed, false))
+			require.NoError(t, stranger.groups.driver.Rosters.Submit(stranger.links.Current(), signed, false))
 		}
 		for range 2 {
 			got.Store(0)

@@ -16,6 +16,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
+	"github.com/sotto-relay/sotto/relay/client/internal/groupdriver"
 	"github.com/sotto-relay/sotto/relay/client/internal/groups"
 )
 
@@ -62,19 +63,19 @@ func TestAcceptGroupMayTakeLong(t *testing.T) {
 
 func TestOneInviterCannotCrowdOutOthers(t *testing.T) {
 	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
-		asked := make(chan Invitation, 2*maxInviterInvitations)
+		asked := make(chan Invitation, 2*groupdriver.MaxInviterInvitations)
 		carol, stranger := owner.meet(3, askUser(asked, nil)), owner.meet(4)
-		for range maxInviterInvitations + 5 {
+		for range groupdriver.MaxInviterInvitations + 5 {
 			g, err := stranger.NewGroup(t.Context())
 			require.NoError(t, err)
 			require.NoError(t, g.Add(t.Context(), carol.key))
 		}
 		time.Sleep(10 * time.Second)
-		require.Len(t, asked, maxInviterInvitations)
+		require.Len(t, asked, groupdriver.MaxInviterInvitations)
 		require.EqualValues(t, 5, carol.Stats().Dropped)
 		require.NoError(t, owner.Add(t.Context(), carol.key))
 		quiesce()
-		require.Len(t, asked, maxInviterInvitations+1)
+		require.Len(t, asked, groupdriver.MaxInviterInvitations+1)
 	})
 }
 
@@ -157,7 +158,7 @@ func TestKeyFromAnotherRosterOfTheEpoch(t *testing.T) {
 		require.NoError(t, owner.Remove(t.Context(), eve.key))
 		current := owner.state().Roster
 		refused.Epoch = current.Epoch
-		other := admin.groups.driver.rosters.sign(t.Context(), groups.Sign{Draft: refused, Base: &refused})
+		other := admin.groups.driver.Rosters.Sign(t.Context(), groups.Sign{Draft: refused, Base: &refused})
 		require.NoError(t, other.Err)
 		block, err := roster.ParseKeyBlock(other.Roster.KeyBlock)
 		require.NoError(t, err)

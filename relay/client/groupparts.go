@@ -2,31 +2,29 @@ package client
 
 import (
 	"context"
-	"sync"
+	"errors"
+	"sync/atomic"
 
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
-	"github.com/sotto-relay/sotto/relay/client/internal/groups"
+	"github.com/sotto-relay/sotto/relay/client/internal/groupdriver"
+	"github.com/sotto-relay/sotto/relay/client/internal/grouplinks"
+	"github.com/sotto-relay/sotto/relay/client/internal/grouptopics"
+	"github.com/sotto-relay/sotto/relay/client/internal/invite"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
-// groupParts are the parts of a Client that deal with groups. Each uses only those listed before it, and
-// all are safe for concurrent use.
+// groupParts are the parts of a Client that deal with groups. All are safe for concurrent use.
 type groupParts struct {
-	table    *groupTable
-	joins    *joiner
-	driver   *groupDriver
-	desk     *linkDesk
-	login    *groupLogin
-	incoming *groupReceiver
-	logs     *logAccess
-	keeper   *valueKeeper
-	cleaner  *nameCleaner
+	driver *groupdriver.Driver
+	table  *groupdriver.Table // of the driver
+	topics *grouptopics.Topics
+	links  grouplinks.Links
 }
 
-// openGroups loads the stored groups. It needs the Client's sender and publisher.
-func openGroups(ctx context.Context, c *Client, table *groupTable, s *store.Store, keys *e2ee.Keyring) (*groupParts, error) {
+// openGroups loads the stored groups. It needs the Client's sender, publisher and cards.
+func openGroups(ctx context.Context, c *Client, s *store.Store, keys *e2ee.Keyring) (*groupParts, error) {
 	stored, err := s.Groups()
 	if err != nil {
 		return nil, err
@@ -35,76 +33,104 @@ func openGroups(ctx context.Context, c *Client, table *groupTable, s *store.Stor
 	if err != nil {
 		return nil, err
 	}
-	requests, err := invitations.Joins(ctx)
+	app, life := &c.cfg, c.life
+	cfg := &groupdriver.Config{
+		Life: life, Client: groupSender{c.sender, c.cards},
+		Identity: app.Identity, Secondary: app.Secondary, Logger: app.Logger, Now: app.Now,
+		Stored: stored, Keys: keys, Sealer: c.sender.sealer, Requests: c.requests, Subscriptions: c.subs,
+		AcceptsAtOnce: app.Groups, Drop: c.count.drop,
+	}
+	if app.AcceptGroup != nil {
+		cfg.Accepts = func(n groupdriver.Name, inviter crypto.PublicKey) bool {
+			return app.AcceptGroup(life, Invitation{Owner: n.Owner, ID: n.ID, From: inviter})
+		}
+	}
+	driver := groupdriver.New(cfg)
+	links, err := grouplinks.New(ctx, &grouplinks.Config{
+		Config: cfg, Driver: driver, Connections: c.links, Invitations: invitations,
+		HasStore: app.Store != nil, Window: windowLetters,
+		Requested: func(r grouplinks.Request, admitted bool) { app.Trace.JoinRequest(JoinRequest(r), admitted) },
+	})
 	if err != nil {
 		return nil, err
 	}
-	clock := &relayClock{local: c.cfg.Now}
-	joins := &joiner{life: c.life, clock: clock, table: table, sender: c.sender, stored: invitations, turn: make(chan struct{}, 1)}
-	joins.hasAny.Store(len(requests) > 0)
-	joins.notify()
-	d := &groupDriver{
-		life: c.life, secondary: c.cfg.Secondary, logger: c.cfg.Logger, clock: clock, stored: stored, table: table, tasks: new(taskGroup),
-		rosters:  &rosterService{identity: c.cfg.Identity, keys: keys, sender: c.sender, clock: clock, slots: make(chan struct{}, maxFetches)},
-		mail:     &groupMailer{c.sender, c.cards},
-		consent:  &groupConsent{life: c.life, cfg: &c.cfg, count: c.count, joins: joins, granted: make(map[groupName]int), open: make(map[crypto.PublicKey]int)},
-		stepping: make(chan struct{}, 1), running: make(map[logs.Group]*runningGroup),
-	}
-	desk := &linkDesk{
-		driver: d, links: c.links, sender: c.sender, stored: invitations, joins: joins, count: c.count,
-		letters: make(chan *deskLetter, 2*windowLetters), turn: make(chan struct{}, 1),
-	}
-	d.departed = desk.departed
-	err = stored.Load(ctx, func(owner crypto.PublicKey, id crypto.GroupID, s *groups.State) {
-		n := groupName{owner, id}
-		table.show(n, s, false, nil)
-		d.group(n.address(), n)
-	})
-	return &groupParts{
-		table: table, joins: joins, driver: d, desk: desk,
-		login:    &groupLogin{driver: d, requests: c.requests},
-		incoming: &groupReceiver{driver: d, count: c.count},
-		logs:     &logAccess{driver: d},
-		keeper:   &valueKeeper{life: c.life, table: table, subs: c.subs, publisher: c.publisher, values: make(map[string]*keptValue)},
-		cleaner:  &nameCleaner{life: c.life, table: table, driver: d, publisher: c.publisher},
-	}, err
+	topics := grouptopics.New(driver, cfg, groupPublisher{c.publisher})
+	return &groupParts{driver: driver, table: driver.Table, topics: topics, links: links}, driver.Load(ctx, links)
 }
-
-// expectsKeys reports whether the Client has groups, or may be invited to one.
-func (p *groupParts) expectsKeys() bool { return p.driver.consent.isPossible() || !p.table.isEmpty() }
 
 // run resumes what an earlier Client has left undone, and returns when all work has stopped after the end of
 // this one.
 func (p *groupParts) run() {
-	p.driver.update(func() bool { return true })
-	p.driver.tasks.start(p.desk.run)
-	if !p.driver.secondary {
-		p.driver.tasks.start(p.joins.run)
+	p.driver.Start()
+	p.links.Start()
+	p.topics.Run()
+	p.driver.Wait()
+}
+
+// isAboutGroups reports whether a letter is for groupParts.receive.
+func isAboutGroups(l *Letter) bool {
+	return l.Type == invite.ContentType || groupdriver.IsAboutGroups(l.ID, crypto.Content{Type: l.Type, Data: l.Data})
+}
+
+func (p *groupParts) receive(a *arrival) {
+	l := a.letter
+	in := &groupdriver.Incoming{
+		Content: crypto.Content{Type: l.Type, Data: l.Data},
+		From:    l.From, ID: l.ID, Time: l.Time, Sealed: l.Protection == ProtectionSealed, Kept: a.kept,
+		Acknowledge: a.acknowledge, Skip: a.skip, Discard: func() { ackUnread(a.session, &a.frame) },
 	}
-	p.cleaner.clearOld()
-	p.driver.stopTimers()
-	p.driver.tasks.wait()
-	p.keeper.wait()
-}
-
-// A taskGroup runs goroutines until it is waited for.
-type taskGroup struct {
-	mu      sync.Mutex
-	closed  bool
-	running sync.WaitGroup
-}
-
-func (t *taskGroup) start(f func()) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if !t.closed {
-		t.running.Go(f)
+	if l.Type == invite.ContentType {
+		p.links.Receive(in)
+	} else {
+		p.driver.Receiver().Receive(in)
 	}
 }
 
-func (t *taskGroup) wait() {
-	t.mu.Lock()
-	t.closed = true
-	t.mu.Unlock()
-	t.running.Wait()
+// groupSender implements groupdriver.Client.
+type groupSender struct {
+	sender *sender
+	cards  *cardPublisher
 }
+
+func (g groupSender) Send(ctx context.Context, l groupdriver.Outgoing) error {
+	o := sendOptions{noWait: true, quiet: l.Quiet, idPrefix: l.IDPrefix}
+	_, err := g.sender.send(ctx, l.To, Content{Content: l.Content}, o)
+	return err
+}
+
+func (g groupSender) SendToIdentity(ctx context.Context, l groupdriver.Outgoing) (flush func(), err error) {
+	sent, err := g.sender.sendToIdentity(ctx, l.To, newMessageID(l.IDPrefix, l.Quiet), l.Content)
+	return func() { g.sender.flush(sent) }, err
+}
+
+func (g groupSender) AwaitCard(ctx context.Context) { g.cards.awaitFirst(ctx, g.sender.life) }
+
+func (groupSender) InHandler(ctx context.Context) bool { return inHandler(ctx) }
+
+func (groupSender) WithHandlers(ctx context.Context, waiting *atomic.Int32) context.Context {
+	return withHandlers(ctx, waiting)
+}
+
+func (groupSender) Refusal(code frame.Code, reason string) error { return &RefusedError{code, reason} }
+
+func (g groupSender) CardError(contact crypto.PublicKey, err error) error {
+	return cardError(contact, err, g.sender.skew)
+}
+
+// groupPublisher implements grouptopics.Publisher.
+type groupPublisher struct{ *publisher }
+
+func (p groupPublisher) Retain(ctx context.Context, topic string, data []byte) error {
+	_, err := p.enqueue(ctx, topicKey(topic), data, sendOptions{retain: true, noWait: true})
+	return err
+}
+
+func (p groupPublisher) Clear(ctx context.Context, topic string) (await func() error, err error) {
+	m, err := p.enqueue(ctx, topicKey(topic), nil, sendOptions{retain: true})
+	return func() error {
+		_, err := p.out.Await(ctx, m)
+		return err
+	}, err
+}
+
+func (groupPublisher) IsRefusal(err error) bool { return errors.As(err, new(*RefusedError)) }

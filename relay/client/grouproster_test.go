@@ -22,6 +22,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
+	"github.com/sotto-relay/sotto/relay/client/internal/groupdriver"
 	"github.com/sotto-relay/sotto/relay/client/internal/groups"
 )
 
@@ -76,7 +77,7 @@ func (m *teammate) backup(t *testing.T) (restore func()) {
 
 // rosterEntries returns what the relay stores of a group's roster.
 func (r *rig) rosterEntries(g *Group) (all []*inbox.Entry) {
-	id := g.name.address().Roster()
+	id := g.name.Address().Roster()
 	for e, err := range r.store.Entries(r.t.Context(), relay.Address{Realm: relay.RealmLog, Name: string(id[:])}, 0) {
 		require.NoError(r.t, err)
 		all = append(all, e)
@@ -210,7 +211,7 @@ func TestSignalsWithoutAuthority(t *testing.T) {
 	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		bob, carol, dave, stranger := owner.inviteAdmin(t, 2), owner.inviteAdmin(t, 3), owner.invite(t, 4), owner.meet(5)
 		signal := func(from, to *teammate, kind roster.SignalKind) {
-			require.Empty(t, from.groups.driver.mail.send(t.Context(), owner.name, []groups.Letter{{Kind: groups.Kind(kind), Peer: to.key, Epoch: 2}}, nil))
+			require.Empty(t, from.groups.driver.Mail.Send(t.Context(), owner.name, []groups.Letter{{Kind: groups.Kind(kind), Peer: to.key, Epoch: 2}}))
 		}
 		signal(dave, bob, roster.Removed)
 		signal(bob, carol, roster.Removed)
@@ -232,7 +233,7 @@ func TestUnwantedInvitationLeavesNothing(t *testing.T) {
 		require.NotZero(t, carol.Stats().Dropped)
 		require.Empty(t, carol.Groups())
 		require.Zero(t, r.inboxLen(carol.id))
-		require.Empty(t, carol.groups.driver.running, "a stranger must not take memory")
+		require.Zero(t, carol.groups.driver.Machines(), "a stranger must not take memory")
 	})
 }
 
@@ -240,7 +241,7 @@ func TestUnwantedInvitationLeavesNothing(t *testing.T) {
 func TestEphemeralSignalIsDropped(t *testing.T) {
 	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		bob := owner.invite(t, 2)
-		prefix, content := roster.Signal{Kind: roster.Leave, Group: owner.name.address(), Epoch: 1}.Encode()
+		prefix, content := roster.Signal{Kind: roster.Leave, Group: owner.name.Address(), Epoch: 1}.Encode()
 		_, err := bob.sender.send(t.Context(), owner.key, Content{Content: content}, sendOptions{ephemeral: true, idPrefix: string(prefix)})
 		require.NoError(t, err)
 		requireTeam(t, owner, bob)
@@ -377,7 +378,7 @@ func TestMemberRepairsRelay(t *testing.T) {
 		require.NoError(t, errors.Join(owner.Close(), bob.Close()))
 		for _, entries := range [][]*inbox.Entry{old, nil} {
 			r.restartWith(entries)
-			hosted := carol.groups.driver.rosters.fetch(carol.links.Current(), carol.name.address(), groups.Fetch{Whole: true})
+			hosted := carol.groups.driver.Rosters.Fetch(carol.links.Current(), carol.name.Address(), groups.Fetch{Whole: true})
 			require.NoError(t, hosted.Err)
 			require.Equal(t, bob.state().Roster.ID, hosted.Roster.ID)
 		}
@@ -458,7 +459,7 @@ func TestRelaySendsOlderOrInvalidRoster(t *testing.T) {
 			{forged, roster.ErrSignature},
 			{older[:100], roster.ErrMalformed},
 			{whole(owner.successor(t, twoDaysAhead)), roster.ErrEpoch},
-			{whole(owner.successor(t, func(r *roster.Roster) { r.Relay = carol.key })), errRelayRoster},
+			{whole(owner.successor(t, func(r *roster.Roster) { r.Relay = carol.key })), groupdriver.ErrRelayRoster},
 		} {
 			lie.Store(&c.payload)
 			require.ErrorIs(t, bob.Add(t.Context(), carol.key), c.want)
@@ -477,7 +478,7 @@ func TestRelayRefusesBadRosters(t *testing.T) {
 			"malformed roster":      &damaged,
 			"too-large":             bob.successor(t, func(r *roster.Roster) { r.KeyBlock = make([]byte, 1<<20) }),
 		} {
-			require.ErrorContains(t, submitRoster(bob.links.Current(), bad, true), want)
+			require.ErrorContains(t, bob.groups.driver.Rosters.Submit(bob.links.Current(), bad, true), want)
 		}
 		require.NoError(t, owner.Remove(t.Context(), bob.key))
 		requireTeam(t, owner)

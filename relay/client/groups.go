@@ -3,13 +3,13 @@ package client
 import (
 	"cmp"
 	"context"
-	"errors"
 	"iter"
 	"slices"
-	"sync"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/relay/client/internal/groupdriver"
 	"github.com/sotto-relay/sotto/relay/client/internal/groups"
+	"github.com/sotto-relay/sotto/relay/client/internal/grouptopics"
 )
 
 // Errors of group operations.
@@ -34,6 +34,16 @@ const (
 	NamesBlinded              // they see which topics share a prefix; wildcards only as the last level
 	NamesFlat                 // they see which levels are equal; + is allowed at any level
 )
+
+// An Invitation offers membership of a group. All its fields have been verified.
+type Invitation struct {
+	Owner crypto.PublicKey
+	ID    crypto.GroupID
+
+	// From is the owner or an admin: the one who added the Client, or if its letter was lost, the one who
+	// last changed the members.
+	From crypto.PublicKey
+}
 
 // A Group is a set of identities that share a secret key. The key encrypts publications to topics and
 // rooms and the logs of package history, and can blind topic names. The owner and its admins define
@@ -71,7 +81,7 @@ type Group struct {
 	sharedParts
 
 	parts *groupParts
-	name  groupName
+	name  groupdriver.Name
 
 	client *Client // for GroupTopics
 }
@@ -88,15 +98,15 @@ func (c *Client) NewGroup(ctx context.Context) (*Group, error) {
 // Group returns a handle for the group with the given owner and ID. Its key need not have
 // arrived yet (see [Group.Epoch]). Config.AcceptGroup decides which groups the Client joins.
 func (c *Client) Group(owner crypto.PublicKey, id crypto.GroupID) *Group {
-	return &Group{c.sharedParts, c.groups, groupName{owner, id}, c}
+	return &Group{c.sharedParts, c.groups, groupdriver.Name{Owner: owner, ID: id}, c}
 }
 
 // Groups returns the groups that the Client owns or has joined, ordered by owner and ID.
 func (c *Client) Groups() (all []*Group) {
-	names, _ := c.groups.table.names()
+	names, _ := c.groups.table.Names()
 	for _, n := range names {
-		if c.groups.table.get(n).IsJoined() {
-			all = append(all, c.Group(n.owner, n.id))
+		if c.groups.table.Get(n).IsJoined() {
+			all = append(all, c.Group(n.Owner, n.ID))
 		}
 	}
 	return all
@@ -107,12 +117,12 @@ func (c *Client) Groups() (all []*Group) {
 // long as it likes. The sequence ends with the error of ctx or of the Client.
 func (c *Client) JoinedGroups(ctx context.Context) iter.Seq2[*Group, error] {
 	return func(yield func(*Group, error) bool) {
-		yielded := make(map[groupName]int) // the membership
+		yielded := make(map[groupdriver.Name]int) // the membership
 		for {
-			names, changed := c.groups.table.names()
+			names, changed := c.groups.table.Names()
 			for _, n := range names {
-				if v := c.groups.table.get(n); v.HasKey() && yielded[n] != v.membership {
-					if yielded[n] = v.membership; !yield(c.Group(n.owner, n.id), nil) {
+				if v := c.groups.table.Get(n); v.HasKey() && yielded[n] != v.Membership {
+					if yielded[n] = v.Membership; !yield(c.Group(n.Owner, n.ID), nil) {
 						return
 					}
 				}
@@ -130,29 +140,29 @@ func (c *Client) JoinedGroups(ctx context.Context) iter.Seq2[*Group, error] {
 }
 
 // ID returns the group's ID, which is unique among the groups of its owner.
-func (g *Group) ID() crypto.GroupID { return g.name.id }
+func (g *Group) ID() crypto.GroupID { return g.name.ID }
 
 // Owner returns the public key of the group's owner.
-func (g *Group) Owner() crypto.PublicKey { return g.name.owner }
+func (g *Group) Owner() crypto.PublicKey { return g.name.Owner }
 
 // Epoch returns the number of the current epoch, or zero if the Client has no key. Numbers
 // increase, but are not consecutive. The channel is closed at the next change to any of the
 // Client's groups. After a new epoch, publish values retained under blinded names again;
 // subscriptions continue by themselves.
 func (g *Group) Epoch() (uint32, <-chan struct{}) {
-	v, changed := g.parts.table.watch(g.name)
+	v, changed := g.parts.table.Watch(g.name)
 	return v.KeyEpoch(), changed
 }
 
 // Err returns nil if the Client can write to the group. Otherwise it returns [ErrRemoved], [ErrNoGroupKey],
 // or an error that says what the owner or an admin has to repair, which they do when they connect. The
 // channel of [Group.Epoch] is closed when the result changes.
-func (g *Group) Err() error { return g.parts.table.get(g.name).err }
+func (g *Group) Err() error { return g.parts.table.Get(g.name).Err }
 
 // Members returns the members other than the owner. Only the owner knows them until the roster has
 // arrived, if the group has over 256 members, or if the owner's client is too old to keep a roster.
 func (g *Group) Members() []crypto.PublicKey {
-	s := g.parts.table.get(g.name).State
+	s := g.parts.table.Get(g.name).State
 	if s == nil {
 		return nil
 	} else if s.Roster == nil {
@@ -163,7 +173,7 @@ func (g *Group) Members() []crypto.PublicKey {
 
 // Admins returns the members that may add and remove others, in ascending order. The owner is not listed.
 func (g *Group) Admins() []crypto.PublicKey {
-	return slices.Clone(g.parts.table.get(g.name).Admins())
+	return slices.Clone(g.parts.table.Get(g.name).Admins())
 }
 
 // SetAdmins replaces the list of admins, who must be members. Only the owner may call it. A group with
@@ -190,7 +200,7 @@ func (g *Group) Add(ctx context.Context, members ...crypto.PublicKey) error {
 }
 
 func (g *Group) change(ctx context.Context, op groups.Op, keys ...crypto.PublicKey) error {
-	return g.parts.driver.call(ctx, g.name, op, keys)
+	return g.parts.driver.Call(ctx, g.name, groups.Call{Op: op, Keys: keys})
 }
 
 // Remove removes members, starts a new epoch, and sends its key to the remaining members. It
@@ -202,39 +212,7 @@ func (g *Group) change(ctx context.Context, op groups.Op, keys ...crypto.PublicK
 // members and epoch are unchanged, and Remove can be called again. If the relay refuses to
 // clear a value, the epoch starts anyway and the error wraps a [*RefusedError].
 func (g *Group) Remove(ctx context.Context, members ...crypto.PublicKey) error {
-	table, cleaner := g.parts.table, g.parts.cleaner
-	if len(table.retained(g.name)) > 0 && !table.get(g.name).IsAdmin(table.self) {
-		if _ = g.change(ctx, groups.Compare); !table.get(g.name).IsAdmin(table.self) { // so nothing may be cleared
-			return g.change(ctx, groups.Remove, members...)
-		}
-	}
-	unlock, err := table.lockNames(ctx)
-	if err != nil {
-		return err
-	}
-	unlock = sync.OnceFunc(unlock)
-	defer unlock()
-	cleared, refused, err := cleaner.clearRetained(ctx, table.retained(g.name))
-	if err == nil {
-		err = cleaner.forgetRetained(ctx, g.name, cleared)
-	}
-	if err != nil {
-		return err
-	}
-	before, changed := g.Epoch()
-	returned := make(chan struct{})
-	defer close(returned)
-	go func() { // unlocks at the new epoch, since telling the members may take much longer
-		defer unlock()
-		for epoch := before; epoch == before; epoch, changed = g.Epoch() {
-			select {
-			case <-changed:
-			case <-returned:
-				return
-			}
-		}
-	}()
-	return errors.Join(g.change(ctx, groups.Remove, members...), refused)
+	return g.parts.topics.Remove(ctx, g.name, groups.Call{Op: groups.Remove, Keys: members})
 }
 
 // Share sends the current key to all members, including those that already have it. It returns errors
@@ -266,4 +244,6 @@ func (g *Group) Writing(n Names) SendOption {
 	return func(o *sendOptions) { o.sealer = g.sealer(n) }
 }
 
-func (g *Group) sealer(n Names) *groupSealer { return &groupSealer{g.parts, g.name, n} }
+func (g *Group) sealer(n Names) *grouptopics.Sealer {
+	return g.parts.topics.Sealer(g.name, grouptopics.Names(n))
+}

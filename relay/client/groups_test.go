@@ -13,6 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/relay/client/internal/groupdriver"
 	"github.com/sotto-relay/sotto/relay/client/internal/groups"
 	"github.com/sotto-relay/sotto/relay/client/internal/subscription"
 )
@@ -106,7 +107,7 @@ func TestGroup(t *testing.T) {
 		require.ErrorIs(t, of(b).Share(t.Context()), ErrNotOwner)
 		_, err = e.Publish(t.Context(), "home/door", []byte("x"), of(e).Writing(NamesClear))
 		require.ErrorIs(t, err, ErrNoGroupKey)
-		forged := b.groups.table.all[groupName{alice.Public(), g.ID()}].Latest()
+		forged := b.groups.table.Get(groupdriver.Name{Owner: alice.Public(), ID: g.ID()}).Latest()
 		next, err := forged.Next(time.Now())
 		require.NoError(t, err)
 		for _, to := range []*crypto.Identity{alice, eve} {
@@ -116,7 +117,7 @@ func TestGroup(t *testing.T) {
 		synctest.Wait()
 		require.Equal(t, []uint32{second, second, 1, 0}, []uint32{epoch(a), epoch(b), epoch(c), epoch(e)})
 		require.Len(t, dropped, 1)
-		require.ErrorIs(t, dropped[0], errGroupUnasked)
+		require.ErrorIs(t, dropped[0], groupdriver.ErrUnasked)
 
 		require.NoError(t, a.Close())
 		a = r.client(alice, func(c *Config) { c.Store = store })
@@ -145,7 +146,7 @@ func TestGroupKeysTaken(t *testing.T) {
 		take := func(from crypto.PublicKey, k *crypto.GroupKey, as Protection) error {
 			return takeLetter(c, &Letter{From: from, Type: crypto.GroupKeys, Data: k.Content().Data, Protection: as})
 		}
-		name := groupName{owner, first.ID()}
+		name := groupdriver.Name{Owner: owner, ID: first.ID()}
 		require.NoError(t, take(owner, first, ProtectionSealed))
 		require.NoError(t, take(owner, first, ProtectionSealed), "again")
 		require.NoError(t, take(other, second, ProtectionSealed))
@@ -155,7 +156,7 @@ func TestGroupKeysTaken(t *testing.T) {
 		require.NoError(t, take(owner, second, ProtectionSealed))
 		require.ErrorIs(t, take(owner, another, ProtectionSealed), groups.ErrInvalidLetter, "for the same epoch")
 		require.ErrorIs(t, take(owner, first, ProtectionSealed), groups.ErrInvalidLetter, "an old one")
-		require.ErrorIs(t, takeLetter(c, &Letter{From: owner, Protection: ProtectionSealed, Data: []byte("x")}), groups.ErrInvalidLetter)
+		require.ErrorIs(t, takeLetter(c, &Letter{From: owner, Type: crypto.GroupKeys, Protection: ProtectionSealed, Data: []byte("x")}), groups.ErrInvalidLetter)
 
 		s := c.Group(owner, first.ID()).sealer(NamesClear)
 		old, err := first.Seal("t", crypto.Content{Data: []byte("old")})
@@ -171,7 +172,7 @@ func TestGroupKeysTaken(t *testing.T) {
 			require.NoError(t, err)
 			require.NoError(t, take(owner, key, ProtectionSealed))
 		}
-		state, kept := c.groups.table.get(name), storedGroups(t, c)[name]
+		state, kept := c.groups.table.Get(name), storedGroups(t, c)[name]
 		require.Len(t, state.Keys, groups.MaxKeys)
 		require.Len(t, kept.Keys, groups.MaxKeys)
 		for i, k := range state.Keys {
@@ -205,7 +206,7 @@ func TestGroupStoreRolledBack(t *testing.T) {
 		a = r.client(alice, set)
 		require.NoError(t, a.Group(alice.Public(), g.ID()).Remove(t.Context(), carol.Public()))
 		synctest.Wait()
-		require.True(t, b.groups.table.all[g.name].Latest().Equal(a.groups.table.all[g.name].Latest()))
+		require.True(t, b.groups.table.Get(g.name).Latest().Equal(a.groups.table.Get(g.name).Latest()))
 	})
 }
 

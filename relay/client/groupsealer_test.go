@@ -51,7 +51,7 @@ func TestRemovedMemberCannotWipeRetainedValue(t *testing.T) {
 		bob, carol := owner.invite(t, 2), owner.invite(t, 3, ignoreSignals)
 		write := func(m *teammate, text string) { retain(t, m.Client, m.Group, "door", text, NamesClear) }
 		newcomerGets := func() []string {
-			time.Sleep(3 * restorePause)
+			time.Sleep(3 * time.Second)
 			s := bob.listen(t, "door", NamesClear)
 			defer s.Close()
 			return words(told(t, s))

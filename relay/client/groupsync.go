@@ -33,7 +33,7 @@ func (c *Client) SyncGroups(ctx context.Context) error {
 			return err
 		}
 	}
-	for c.groups.desk.open.Load() > 0 || !c.groups.driver.isIdle() {
+	for !c.groups.links.IsIdle() || !c.groups.driver.IsIdle() {
 		if err := c.pause(ctx, syncPoll); err != nil {
 			return err
 		}
@@ -70,15 +70,4 @@ func (s *sender) passInbox(ctx context.Context) error {
 	}
 	_, err := s.post(ctx, &outbox.Message{To: self, Frame: f, Made: time.Now(), Until: outbox.Read, Awaited: true, Transient: true})
 	return err
-}
-
-// isIdle reports whether no group waits for the relay or the application.
-func (d *groupDriver) isIdle() (idle bool) {
-	_ = d.locked(d.life, func() {
-		idle = !d.env.Listing
-		for _, g := range d.running {
-			idle = idle && g.IsIdle()
-		}
-	})
-	return idle
 }

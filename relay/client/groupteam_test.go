@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -13,6 +14,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/relay/client/internal/groupdriver"
 	"github.com/sotto-relay/sotto/relay/client/internal/groups"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -72,7 +74,7 @@ func (m *teammate) start() {
 	quiesce()
 }
 
-func (m *teammate) state() *groups.State { return m.groups.table.get(m.name).State }
+func (m *teammate) state() *groups.State { return m.groups.table.Get(m.name).State }
 
 func (m *teammate) say(t *testing.T, topic, text string, n Names) {
 	t.Helper()
@@ -85,24 +87,36 @@ func (m *teammate) listen(t *testing.T, filter string, n Names) *Subscription {
 	return listen(t, m.Client, filter, m.Reading(n))
 }
 
-// takeLetter has c handle a letter about a group, and returns the result.
-func takeLetter(c *Client, l *Letter) error {
-	d, result := c.groups.driver, make(chan error, 1)
-	n, e, err := c.groups.incoming.decode(l)
-	if err != nil {
-		return err
+// takeLetter has c handle a letter about a group, and returns the error for which it was dropped, if any.
+func takeLetter(c *Client, l *Letter) (err error) {
+	c.count.trace.Dropped = func(_ crypto.PublicKey, why error) {
+		if why != groupdriver.ErrUnasked { // the letter is valid
+			err = why
+		}
 	}
-	_ = d.locked(c.life, func() {
-		d.request(d.group(n.address(), n), func(token int) groups.Event { e.Token = token; return e }, func(done groups.Done) { result <- done.Err })
+	settled := make(chan struct{})
+	settle := func() { close(settled) }
+	c.groups.driver.Receiver().Receive(&groupdriver.Incoming{
+		Content: crypto.Content{Type: l.Type, Data: l.Data}, From: l.From, Sealed: l.Protection == ProtectionSealed, Kept: true,
+		Acknowledge: settle, Discard: settle, Skip: settle,
 	})
-	return <-result
+	<-settled
+	return err
+}
+
+// oldNames returns the names of earlier epochs under which c has retained values for a group.
+func oldNames(c *Client, n groupdriver.Name) []groups.RetainedName {
+	v := c.groups.table.Get(n)
+	return slices.DeleteFunc(slices.Clone(v.Retained), func(r groups.RetainedName) bool { return r.Epoch == v.KeyEpoch() })
 }
 
 // storedGroups returns the groups in the Store of c.
-func storedGroups(t *testing.T, c *Client) map[groupName]*groups.State {
-	all := make(map[groupName]*groups.State)
-	require.NoError(t, c.groups.driver.stored.Load(t.Context(), func(owner crypto.PublicKey, id crypto.GroupID, s *groups.State) {
-		all[groupName{owner, id}] = s
+func storedGroups(t *testing.T, c *Client) map[groupdriver.Name]*groups.State {
+	all := make(map[groupdriver.Name]*groups.State)
+	stored, err := newStore(&c.cfg).Groups()
+	require.NoError(t, err)
+	require.NoError(t, stored.Load(t.Context(), func(owner crypto.PublicKey, id crypto.GroupID, s *groups.State) {
+		all[groupdriver.Name{Owner: owner, ID: id}] = s
 	}))
 	return all
 }

@@ -119,7 +119,7 @@ func TestLinkRefusals(t *testing.T) {
 		link := owner.newLink(t, LinkOptions{Lifetime: time.Second})
 		bob := owner.ask(t, 2, alter(link, func(l *invite.Link) { l.Secret[0]++; l.Expires += 3600 }))
 		require.ErrorIs(t, bob.outcome(t), context.DeadlineExceeded, "a wrong secret gets no answer")
-		requests, err := bob.groups.joins.stored.Joins(t.Context())
+		requests, err := bob.groups.links.Pending(t.Context())
 		require.NoError(t, err)
 		for _, forger := range []struct {
 			*teammate
@@ -136,7 +136,7 @@ func TestLinkRefusals(t *testing.T) {
 		require.ErrorIs(t, owner.ask(t, 4, alter(link, func(l *invite.Link) { l.Expires += 3600 })).outcome(t), ErrLinkExpired)
 
 		link = owner.newLink(t, LinkOptions{})
-		require.ErrorIs(t, owner.RevokeLink(t.Context(), "other"), errNoLink)
+		require.ErrorContains(t, owner.RevokeLink(t.Context(), "other"), "no link with that ID")
 		require.NoError(t, owner.RevokeLink(t.Context(), link.ID))
 		require.ErrorIs(t, owner.ask(t, 5, link).outcome(t), ErrLinkRevoked)
 		links, err := owner.Links(t.Context())
@@ -170,7 +170,7 @@ func TestLinkApproval(t *testing.T) {
 		_, err = bob.JoinGroup(t.Context(), link, "again")
 		require.NoError(t, err)
 		require.ErrorIs(t, bob.outcome(t), ErrJoinDeclined)
-		require.ErrorIs(t, owner.Approve(t.Context(), bob.key), errNoRequest)
+		require.ErrorContains(t, owner.Approve(t.Context(), bob.key), "no request of that key")
 		require.NoError(t, owner.Approve(t.Context(), carol.key))
 		require.NoError(t, carol.outcome(t))
 		require.ErrorIs(t, owner.Approve(t.Context(), dave.key), ErrLinkUsedUp)

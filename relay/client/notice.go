@@ -120,7 +120,7 @@ func (w *noticeWorker) unreadable(a *arrival) {
 		if card, _ := w.cards.keys.Current(); card != nil {
 			w.sender.sendNotice(to, notice{a.frame.ID, card})
 		}
-		if w.cfg.DiscardUnreadable && w.life.reason() == nil {
+		if w.cfg.DiscardUnreadable && w.life.Reason() == nil {
 			ackUnread(a.session, &a.frame)
 		}
 	})
@@ -160,7 +160,7 @@ func (w *noticeWorker) consume(a *arrival, n notice) {
 		<-changed
 	}
 	switch {
-	case w.life.reason() != nil:
+	case w.life.Reason() != nil:
 	case n.card == nil:
 		a.acknowledge() // not remembered: a file can be sent and refused again under the same ID
 	default:

@@ -27,16 +27,12 @@ type Publication struct {
 	Retained bool // a stored value rather than a live publication; see Subscribe
 }
 
-// A sealer hides the content of publications from relays, and possibly their names (spec native.md,
-// "Sealing"). It must be safe for concurrent use.
+// A sealer hides the content of publications from relays, and possibly their names. See grouptopics.Sealer.
 type sealer interface {
 	subscription.Opener
-
-	// seal returns the destination and data to publish in place of the given ones.
-	seal(to subscription.Key, data []byte) (subscription.Key, []byte, error)
-
-	// recordRetained is called with a name and its sealed or empty data, before they are published with Retain.
-	recordRetained(ctx context.Context, name string, data []byte) error
+	Seal(to subscription.Key, data []byte) (subscription.Key, []byte, error)
+	LockNames(context.Context) (unlock func(), err error)
+	RecordRetained(ctx context.Context, name string, data []byte) error
 }
 
 func topicKey(name string) subscription.Key {
@@ -87,7 +83,6 @@ func (s *stream) close() { s.subs.Unsubscribe(s.feed, ErrClosed) }
 type publisher struct {
 	identity *crypto.Identity
 	out      *outbox.Outbox
-	groups   *groupTable // for lockNames
 }
 
 // publish publishes to a topic or a room.
@@ -104,7 +99,7 @@ func (p *publisher) enqueue(ctx context.Context, to subscription.Key, data []byt
 		return nil, err
 	}
 	if o.retain && o.sealer != nil {
-		unlock, err := p.groups.lockNames(ctx)
+		unlock, err := o.sealer.LockNames(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -116,7 +111,7 @@ func (p *publisher) enqueue(ctx context.Context, to subscription.Key, data []byt
 	case o.retain && len(data) == 0: // the relay clears a value only if it sees no data
 		to, err = o.sealer.Name(to)
 	default:
-		to, data, err = o.sealer.seal(to, data)
+		to, data, err = o.sealer.Seal(to, data)
 	}
 	switch {
 	case err != nil:
@@ -127,7 +122,7 @@ func (p *publisher) enqueue(ctx context.Context, to subscription.Key, data []byt
 		return nil, ErrTooLarge
 	}
 	if o.retain && o.sealer != nil {
-		if err := o.sealer.recordRetained(ctx, to.Name, data); err != nil {
+		if err := o.sealer.RecordRetained(ctx, to.Name, data); err != nil {
 			return nil, err
 		}
 	}

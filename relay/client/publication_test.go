@@ -140,12 +140,13 @@ func (cipher) Name(k subscription.Key) (subscription.Key, error) {
 	return subscription.Key{Kind: k.Kind, Name: string(backwards([]byte(k.Name)))}, nil
 }
 
-func (c cipher) seal(to subscription.Key, data []byte) (subscription.Key, []byte, error) {
+func (c cipher) Seal(to subscription.Key, data []byte) (subscription.Key, []byte, error) {
 	k, err := c.Name(to)
 	return k, append([]byte("!"), backwards(data)...), err
 }
 
-func (cipher) recordRetained(context.Context, string, []byte) error { return nil }
+func (cipher) LockNames(context.Context) (func(), error)            { return func() {}, nil }
+func (cipher) RecordRetained(context.Context, string, []byte) error { return nil }
 func (cipher) FormerNames(subscription.Key) []subscription.Key      { return nil }
 func (cipher) Paused() bool                                         { return false }
 func (cipher) Late() func([]byte) bool                              { return nil }

@@ -8,7 +8,6 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
-	"github.com/sotto-relay/sotto/relay/client/internal/invite"
 	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
 )
 
@@ -59,11 +58,8 @@ func (r *receiver) receive(s *brepconn.Client, f *frame.Brep, at time.Time) {
 		r.notices.receive(a)
 		return
 	}
-	if l.Type == invite.ContentType {
-		r.groups.desk.receive(a)
-		return
-	}
-	if r.groups.incoming.receive(a) {
+	if isAboutGroups(l) {
+		r.groups.receive(a)
 		return
 	}
 	if isFile(l) {

@@ -145,11 +145,11 @@ func TestRekey(t *testing.T) {
 				require.Zero(t, c.subs.Size().Leaving)
 			}
 			for _, g := range []*Group{x.g, x.bg} {
-				state := g.parts.table.retained(g.name)
+				state := g.parts.table.Get(g.name).Retained
 				require.NotEmpty(t, state)
 				require.Greater(t, state[len(state)-1].Epoch, uint32(1))
 			}
-			require.Empty(t, x.b.groups.table.old(x.bg.name))
+			require.Empty(t, oldNames(x.b, x.bg.name))
 		})
 	}
 }
@@ -173,7 +173,7 @@ func TestRekeyOffline(t *testing.T) {
 		epoch, _ := x.g.Epoch()
 		require.Equal(t, uint32(1), epoch)
 		require.Len(t, x.g.Members(), 2)
-		require.Len(t, x.a.groups.table.retained(x.g.name), 1)
+		require.Len(t, x.a.groups.table.Get(x.g.name).Retained, 1)
 
 		r.start()
 		time.Sleep(time.Minute)
@@ -183,10 +183,10 @@ func TestRekeyOffline(t *testing.T) {
 		key, err := x.g.latest(t).Next(time.Now()) // as it comes to Bob, who loses the connection with that
 		require.NoError(t, err)
 		require.NoError(t, takeLetter(x.b, &Letter{From: x.alice.Public(), Type: crypto.GroupKeys, Data: key.Content().Data, Protection: ProtectionSealed}))
-		require.Len(t, x.b.groups.table.old(x.bg.name), 1)
+		require.Len(t, oldNames(x.b, x.bg.name), 1)
 		r.start()
 		time.Sleep(time.Minute)
-		require.Empty(t, x.b.groups.table.old(x.bg.name))
+		require.Empty(t, oldNames(x.b, x.bg.name))
 		require.Len(t, told(t, listen(t, x.eve, "#")), 1)
 		retain(t, x.b, x.bg, "b", "z", NamesBlinded)
 		said := words(told(t, bs))
@@ -196,7 +196,7 @@ func TestRekeyOffline(t *testing.T) {
 
 func (g *Group) latest(t *testing.T) *crypto.GroupKey {
 	t.Helper()
-	s := g.parts.table.get(g.name).State
+	s := g.parts.table.Get(g.name).State
 	require.NotNil(t, s)
 	return s.Latest()
 }
@@ -226,14 +226,14 @@ func TestRekeyRefused(t *testing.T) {
 			require.Greater(t, epoch, uint32(1))
 		}
 		require.Equal(t, []crypto.PublicKey{x.bob.Public()}, x.g.Members())
-		require.Len(t, x.a.groups.table.old(x.g.name), 1)
+		require.Len(t, oldNames(x.a, x.g.name), 1)
 
 		refuses.Store(false)
 		require.NoError(t, x.a.Close())
 		require.Len(t, told(t, listen(t, x.eve, "#")), 1)
 		x.start(r)
 		synctest.Wait()
-		require.Empty(t, x.a.groups.table.retained(x.g.name))
+		require.Empty(t, x.a.groups.table.Get(x.g.name).Retained)
 		require.Empty(t, told(t, listen(t, x.eve, "#")))
 	})
 }
@@ -247,7 +247,7 @@ func TestRekeyStored(t *testing.T) {
 		require.NoError(t, err)
 		retain(t, a, g, "home/doorbell", "x", NamesBlinded)
 		retain(t, a, g, "home/doorbell", "y", NamesBlinded)
-		first := a.groups.table.retained(g.name)
+		first := a.groups.table.Get(g.name).Retained
 		require.Len(t, first, 1)
 		for item, err := range store.Range(t.Context(), groupsBucket+a.cfg.Identity.Public().String(), "") {
 			require.NoError(t, err)
@@ -255,13 +255,13 @@ func TestRekeyStored(t *testing.T) {
 			require.NotContains(t, item.Key+string(item.Value), first[0].Name)
 		}
 		s := g.sealer(NamesBlinded)
-		for i := range maxRetainedNames {
-			to, data, err := s.seal(topicKey(fmt.Sprint(i)), []byte("x"))
+		for i := range 1024 {
+			to, data, err := s.Seal(topicKey(fmt.Sprint(i)), []byte("x"))
 			require.NoError(t, err)
-			require.NoError(t, s.recordRetained(t.Context(), to.Name, data))
+			require.NoError(t, s.RecordRetained(t.Context(), to.Name, data))
 		}
-		all := a.groups.table.retained(g.name)
-		require.Len(t, all, maxRetainedNames)
+		all := a.groups.table.Get(g.name).Retained
+		require.Len(t, all, 1024)
 		require.NotContains(t, all, first[0], "the oldest goes")
 		require.Equal(t, all, storedGroups(t, a)[g.name].Retained)
 	})

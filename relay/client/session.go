@@ -63,8 +63,8 @@ func (s *session) run(ctx context.Context, started func()) error {
 	s.out.Rewind(relay.Features&handshake.FeatureDurable != 0)
 	s.cfg.Logger.Debug("client: connected", "relay", relay.Key, "handshake", relay.Version)
 	s.cfg.Trace.Connected(relay)
-	s.receiver.groups.login.connecting()
-	defer s.receiver.groups.login.disconnected()
+	s.receiver.groups.driver.Login().Connecting()
+	defer s.receiver.groups.driver.Login().Disconnected()
 	restored := s.subs.Connect() // before New returns, or a Send could not look up a card
 	s.askCapabilities(ctx)
 	started()
@@ -134,7 +134,7 @@ func (s *session) askCapabilities(ctx context.Context) {
 		}
 		s.channels.Connect(link)
 		s.links.Connect(s.link)
-		s.receiver.groups.login.connected(s.link, listsGroups, relayTime)
+		s.receiver.groups.driver.Login().Connected(s.link, listsGroups, relayTime)
 	})
 }
 

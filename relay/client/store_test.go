@@ -19,6 +19,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/relay/client/internal/groupdriver"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
@@ -44,8 +45,8 @@ func TestJournalKnowsTheStatuses(t *testing.T) {
 }
 
 // groupRecord returns the bucket and the key under which a Client stores a group.
-func groupRecord(c *Client, n groupName) (bucket, key string) {
-	return groupsBucket + c.cfg.Identity.Public().String(), string(n.owner[:]) + string(n.id[:])
+func groupRecord(c *Client, n groupdriver.Name) (bucket, key string) {
+	return groupsBucket + c.cfg.Identity.Public().String(), string(n.Owner[:]) + string(n.ID[:])
 }
 
 // A slowState is durable after a while, and counts.

@@ -78,6 +78,15 @@ var allowed = []struct {
 	{[]string{"relay/dialect/brep"}, []string{"relay/client/brepconn"}},
 	{[]string{"relay/client"}, []string{"frame", "transport", "inbox", "pubsub", "crypto", "handshake", "relay/client/brepconn", "relay/client/internal/"}},
 	{[]string{"relay/client/internal/groups"}, []string{"crypto", "relay/client/internal/exchange"}},
+	{[]string{"relay/client/internal/groupdriver"}, []string{
+		"frame", "crypto", "relay/client/internal/groups", "relay/client/internal/store", "relay/client/internal/e2ee", "relay/client/internal/exchange",
+		"relay/client/internal/extension", "relay/client/internal/request", "relay/client/internal/subscription",
+	}},
+	{[]string{"relay/client/internal/grouptopics", "relay/client/internal/grouplinks"}, []string{
+		"crypto", "relay/client/internal/groups", "relay/client/internal/groupdriver", "relay/client/internal/store",
+	}},
+	{[]string{"relay/client/internal/grouptopics"}, []string{"relay/client/internal/subscription"}},
+	{[]string{"relay/client/internal/grouplinks"}, []string{"relay/client/internal/invite", "relay/client/internal/exchange"}},
 	{[]string{"relay/client/internal/store"}, []string{"frame", "crypto", "inbox", "relay/client/internal/groups", "relay/client/internal/invite"}},
 	{[]string{"relay/client/internal/invite"}, []string{"crypto", "relay/client/internal/groups"}},
 	{[]string{"relay/client/internal/e2ee", "relay/client/internal/transfer", "relay/client/internal/outbox"}, []string{"frame", "crypto", "relay/client/internal/store"}},
@@ -188,7 +197,7 @@ func init() {
 	linked["relay/dialect/brep/internal/filesession"] = linked["relay/dialect/brep"]
 	linked["relay/client/pairing"] = append([]string{"github.com/gtank/ristretto255"}, linked["relay/client"]...)
 	linked["relay/client/dial"] = slices.Concat(linked["relay/client"], linked["transport/ws"])
-	for _, part := range []string{"brepconn", "internal/store", "internal/groups", "internal/invite", "internal/e2ee", "internal/transfer", "internal/outbox", "internal/subscription", "internal/endpoint", "internal/exchange", "internal/extension", "channel/internal/protocol"} {
+	for _, part := range []string{"brepconn", "internal/store", "internal/groups", "internal/groupdriver", "internal/grouptopics", "internal/grouplinks", "internal/invite", "internal/e2ee", "internal/transfer", "internal/outbox", "internal/subscription", "internal/endpoint", "internal/exchange", "internal/extension", "channel/internal/protocol"} {
 		linked["relay/client/"+part] = linked["crypto"]
 	}
 	linked["internal/brepstore"], linked["internal/wire/roster"] = linked["crypto"], linked["crypto"]

@@ -19,7 +19,7 @@ type call struct {
 	token    int
 	op       Op
 	keys     []crypto.PublicKey
-	epoch    uint32 // in which a member has left
+	epoch    uint32 // in which a member has left, or to which an Add is tied
 	again    bool   // it had not acknowledged a second invitation by then
 	yielded  bool   // a leaving member has been queued before it
 	round    int    // of the comparison that it waits for, or zero
@@ -56,7 +56,7 @@ func (m *Machine) call(e Call) {
 	case (e.Op == SetAdmins || e.Op == Move) && !m.owns():
 		m.done(e.Token, ErrNotOwner)
 	default:
-		m.calls = append(m.calls, &call{token: e.Token, op: e.Op, keys: e.Keys})
+		m.calls = append(m.calls, &call{token: e.Token, op: e.Op, keys: e.Keys, epoch: e.Epoch})
 	}
 }
 
@@ -138,6 +138,8 @@ func (m *Machine) serveCall() bool {
 		m.finish(c, m.verdictError())
 	case c.op == removeLeaver && !s.HasKey(): // a new epoch would have to do without the earlier log keys
 		m.finish(c, ErrKeyLost)
+	case c.op == Add && c.epoch != 0 && (s.KeyEpoch() != c.epoch && s.HasKey() || s.needsRepair()):
+		m.finish(c, ErrNewEpoch)
 	default:
 		m.start(c, ch)
 	}
@@ -234,6 +236,7 @@ func (m *Machine) start(c *call, ch change) {
 	if ch.hosted && d.Key == nil {
 		m.edit().SignedEpoch = d.Draft.Epoch
 	}
+	m.mail.expectNewcomers(filter(ch.add, func(k crypto.PublicKey) bool { return !s.Has(k) }))
 	m.job = &job{login: m.sync.login, call: c, change: ch, sign: d}
 	m.emit(d)
 }
@@ -334,6 +337,9 @@ func (m *Machine) commit(j *job) {
 	} else {
 		s.Roster, s.Invited, s.Ledger = nil, nil, Ledger{Missed: e.Key.Epoch()}
 		s.addKey(e.Key, m.env.Now)
+	}
+	if j.call.op == removeLeaver && idOf(j.sign.Base) == idOf(before.Roster) && !before.needsRepair() {
+		m.emit(Departed{From: before.Epoch(), To: s.Epoch()})
 	}
 	m.announce(&before)
 	m.tell(j.sign.Renew, true)

@@ -22,6 +22,7 @@ var (
 	ErrBehind        = errors.New("client: the group's roster is outdated; the owner or an admin must connect to repair it")
 	ErrOtherRelay    = errors.New("client: the group's roster and logs are at a relay with another key; connect to that one, or if it is gone, have the owner call Group.Move")
 	ErrOutrun        = errors.New("client: other changes to the group kept coming first; try again")
+	ErrNewEpoch      = errors.New("client: the group has changed while a request to join was being handled; try again")
 	ErrTooLarge      = fmt.Errorf("client: a group with logs or admins can have at most %d members beside its owner", roster.MaxMembers)
 	ErrAdminUnlisted = errors.New("client: an admin must be a member of the group; add it first")
 	ErrRemovesOwner  = errors.New("client: the owner of a group cannot be removed")

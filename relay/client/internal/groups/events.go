@@ -41,6 +41,10 @@ type (
 		Token int
 		Op    Op
 		Keys  []crypto.PublicKey
+
+		// Epoch, unless it is zero, makes an Add fail with ErrNewEpoch if the group has left that epoch, or has to.
+		// The Add then cannot follow a removal, as it would if it were repeated after one.
+		Epoch uint32
 	}
 
 	// Cancel withdraws a Call, which may take effect all the same.
@@ -128,6 +132,7 @@ type Letter struct {
 	Marked   bool             // the sender of a KeyLetter keeps a roster
 	Roster   *roster.Roster   // of a RosterLetter or Evidence
 	Removals []roster.Removal // of Evidence
+	Push     bool             // of an outgoing letter: it is the first that tells a newcomer, and causes a push
 }
 
 // A Kind is that of a Letter. Signals have the number of their roster.SignalKind.
@@ -189,6 +194,10 @@ type (
 		Failures []Failure
 	}
 
+	// Departed reports that the client has started an epoch in which nobody was removed against their will, so
+	// invitation links may outlast it. It must be recorded before the new State is shown.
+	Departed struct{ From, To uint32 }
+
 	// Report is an error that no call returns.
 	Report struct{ Err error }
 )
@@ -213,10 +222,11 @@ func (Signed) event()    {}
 func (Submitted) event() {}
 func (Sent) event()      {}
 
-func (Fetch) effect()  {}
-func (Sign) effect()   {}
-func (Submit) effect() {}
-func (Send) effect()   {}
-func (Decide) effect() {}
-func (Done) effect()   {}
-func (Report) effect() {}
+func (Fetch) effect()    {}
+func (Sign) effect()     {}
+func (Submit) effect()   {}
+func (Send) effect()     {}
+func (Decide) effect()   {}
+func (Done) effect()     {}
+func (Departed) effect() {}
+func (Report) effect()   {}

@@ -131,12 +131,6 @@ func (m *Machine) IsIdle() bool {
 // IsDeciding reports whether the machine waits for Decided.
 func (m *Machine) IsDeciding() bool { return m.invite.deciding }
 
-// IsRemovingLeaver reports whether the roster that is being signed or submitted only follows a member's leaving.
-func (m *Machine) IsRemovingLeaver() bool {
-	j, s := m.job, m.State
-	return j != nil && j.call != nil && j.call.op == removeLeaver && idOf(j.sign.Base) == idOf(s.Roster) && !s.needsRepair()
-}
-
 func (m *Machine) owns() bool { return m.Owner == m.Self }
 
 // edit returns the State for modification. Its slices must be replaced, not changed.

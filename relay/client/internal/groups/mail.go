@@ -21,6 +21,9 @@ type mailQueue struct {
 	next    []Done             // calls that end with the next Send
 	current []Done             // and with the one in progress
 	helped  []help
+
+	newcomers []crypto.PublicKey // whom the client adds, until they are told
+	pushing   []crypto.PublicKey // those of them whom the Send in progress tells
 }
 
 type help struct {
@@ -35,6 +38,23 @@ func (q *mailQueue) add(l Letter) {
 }
 
 func (q *mailQueue) await(d Done) { q.next = append(q.next, d) }
+
+func (q *mailQueue) expectNewcomers(keys []crypto.PublicKey) {
+	q.newcomers = append(without(q.newcomers, keys), keys...)
+}
+
+// markPushes marks the first of the letters that tell each newcomer of being added.
+func (q *mailQueue) markPushes(letters []Letter) {
+	untold := setOf(q.newcomers)
+	for i, l := range letters {
+		if untold[l.Peer] && (l.Kind == KeyLetter || l.Kind == RosterLetter || l.Kind == ChangedSignal) {
+			letters[i].Push = true
+			q.pushing = append(q.pushing, l.Peer)
+			delete(untold, l.Peer)
+		}
+	}
+	q.newcomers = without(q.newcomers, q.pushing)
+}
 
 func (q *mailQueue) mayHelp(peer crypto.PublicKey, epoch uint32, now int64) bool {
 	return !slices.ContainsFunc(q.helped, func(h help) bool { return h.peer == peer && h.epoch == epoch && now-h.at < helpPause })
@@ -151,6 +171,7 @@ func (m *Machine) post() {
 		}
 	}
 	if q.busy = len(letters) > 0; q.busy {
+		q.markPushes(letters)
 		m.emit(Send{letters})
 	} else {
 		m.sent(nil)
@@ -162,6 +183,9 @@ func (m *Machine) sent(failures []Failure) {
 	q := &m.mail
 	told := setOf(q.sending)
 	for _, f := range failures {
+		if slices.Contains(q.pushing, f.Peer) { // the next attempt has to cause the push
+			q.expectNewcomers([]crypto.PublicKey{f.Peer})
+		}
 		isUntold := m.State != nil && slices.ContainsFunc(m.State.Untold, func(n Notice) bool { return n.Peer == f.Peer })
 		if !isUntold && m.owns() && m.State.Has(f.Peer) { // it had asked for the key
 			m.tell([]crypto.PublicKey{f.Peer}, false)
@@ -181,5 +205,5 @@ func (m *Machine) sent(failures []Failure) {
 		d.Failures = slices.Concat(d.Failures, failures)
 		m.emit(d)
 	}
-	q.busy, q.sending, q.current = false, nil, nil
+	q.busy, q.sending, q.current, q.pushing = false, nil, nil, nil
 }

@@ -97,7 +97,7 @@ var errorNames = map[error]string{
 	ErrNoKey: "ErrNoKey", ErrRemoved: "ErrRemoved", ErrNotOwner: "ErrNotOwner", ErrKeyLost: "ErrKeyLost", ErrNotHosted: "ErrNotHosted",
 	ErrBehind: "ErrBehind", ErrOtherRelay: "ErrOtherRelay", ErrOutrun: "ErrOutrun", ErrTooLarge: "ErrTooLarge", ErrAdminUnlisted: "ErrAdminUnlisted",
 	ErrRemovesOwner: "ErrRemovesOwner", ErrOwnerLeaves: "ErrOwnerLeaves", ErrSerialUsedUp: "ErrSerialUsedUp", ErrInvalidLetter: "ErrInvalidLetter",
-	ErrDisconnected: "ErrDisconnected", ErrUnsupported: "ErrUnsupported",
+	ErrDisconnected: "ErrDisconnected", ErrUnsupported: "ErrUnsupported", ErrNewEpoch: "ErrNewEpoch",
 }
 
 func (e *encoder) value(v reflect.Value) any {

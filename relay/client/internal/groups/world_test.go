@@ -242,7 +242,7 @@ func (w *world) call(c *client, op Op, keys []crypto.PublicKey, done func(Done))
 	if c.role != released {
 		token := w.next()
 		c.calls[token], c.machine.Owner, c.machine.ID = done, w.owner().key, groupID
-		w.step(c, Call{token, op, keys})
+		w.step(c, Call{Token: token, Op: op, Keys: keys})
 	}
 }
 

@@ -1,4 +1,4 @@
-package client
+package grouptopics
 
 import (
 	"bytes"
@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/relay/client/internal/groupdriver"
 	"github.com/sotto-relay/sotto/relay/client/internal/subscription"
 )
 
@@ -19,29 +20,30 @@ const (
 	restorePause  = time.Second
 )
 
-// A valueKeeper restores the values that the Client has retained for a group under clear names, when
+// A valueKeeper restores the values that the client has retained for a group under clear names, when
 // somebody who is not a member may have replaced them at the relay. It is safe for concurrent use.
 type valueKeeper struct {
 	life      context.Context
-	table     *groupTable
+	table     *groupdriver.Table
 	subs      *subscription.Set
-	publisher *publisher
+	naming    groupdriver.Lock // see Topics
+	publisher Publisher
 
 	mu       sync.Mutex
 	values   map[string]*keptValue // by topic
 	watching sync.WaitGroup
 }
 
-// A keptValue is the latest value that the Client has retained in a topic.
+// A keptValue is the latest value that the client has retained in a topic.
 type keptValue struct {
-	group  groupName
+	group  groupdriver.Name
 	sealed []byte
 	stop   context.CancelFunc // ends its watch
 }
 
 // record notes a value that is about to be retained. Empty data clears the topic. The caller holds
-// lockNames.
-func (k *valueKeeper) record(n groupName, topic string, sealed []byte) {
+// naming.
+func (k *valueKeeper) record(n groupdriver.Name, topic string, sealed []byte) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	v, keep := k.values[topic], len(sealed) > 0 && len(sealed) <= maxKeptBytes
@@ -72,12 +74,12 @@ func (k *valueKeeper) record(n groupName, topic string, sealed []byte) {
 	})
 }
 
-// awaitRemoval waits until a group has had a removal, and the Client knows who is left. It returns false
+// awaitRemoval waits until a group has had a removal, and the client knows who is left. It returns false
 // if ctx or the membership ends first.
-func (k *valueKeeper) awaitRemoval(ctx context.Context, n groupName) bool {
+func (k *valueKeeper) awaitRemoval(ctx context.Context, n groupdriver.Name) bool {
 	for {
-		s, changed := k.table.watch(n)
-		if s.HasEnded() || s.Epoch() > 1 && s.KnowsMembers(k.table.self) {
+		s, changed := k.table.Watch(n)
+		if s.HasEnded() || s.Epoch() > 1 && s.KnowsMembers(k.table.Self) {
 			return !s.HasEnded()
 		}
 		select {
@@ -94,12 +96,12 @@ func (k *valueKeeper) watch(ctx context.Context, topic string, v *keptValue) {
 	if err != nil {
 		return
 	}
-	defer k.subs.Unsubscribe(feed, ErrClosed)
-	var ours []byte   // the Client's value, if it is the last that a member has published
+	defer k.subs.Unsubscribe(feed, context.Canceled)
+	var ours []byte   // the client's value, if it is the last that a member has published
 	var due time.Time // for restoring that, or zero
 	for {
 		p, err := nextBefore(ctx, feed, due)
-		s := k.table.get(v.group)
+		s := k.table.Get(v.group)
 		switch {
 		case s.HasEnded():
 			return
@@ -109,11 +111,11 @@ func (k *valueKeeper) watch(ctx context.Context, topic string, v *keptValue) {
 		case err != nil:
 			return
 		case p.Gap:
-		case !s.Admits(k.table.self, p.From, nil):
+		case !s.Admits(k.table.Self, p.From, nil):
 			if ours != nil && due.IsZero() {
 				due = time.Now().Add(restorePause)
 			}
-		case p.From != k.table.self:
+		case p.From != k.table.Self:
 			ours, due = nil, time.Time{}
 		case k.isLatest(v, p.Data):
 			ours, due = p.Data, time.Time{}
@@ -137,19 +139,19 @@ func (k *valueKeeper) isLatest(v *keptValue, sealed []byte) bool {
 	return bytes.Equal(v.sealed, sealed)
 }
 
-// restore retains a value again, unless the Client has replaced it.
+// restore retains a value again, unless the client has replaced it.
 func (k *valueKeeper) restore(ctx context.Context, topic string, v *keptValue, sealed []byte) {
-	unlock, err := k.table.lockNames(ctx)
+	unlock, err := k.naming.Acquire(ctx)
 	if err != nil {
 		return
 	}
 	defer unlock()
 	if k.isLatest(v, sealed) {
-		_, _ = k.publisher.enqueue(ctx, topicKey(topic), sealed, sendOptions{retain: true, noWait: true})
+		_ = k.publisher.Retain(ctx, topic, sealed)
 	}
 }
 
-// wait waits for the goroutines, after the Client has ended.
+// wait waits for the goroutines, after the client has ended.
 func (k *valueKeeper) wait() {
 	k.mu.Lock() // so that record has either started its goroutine or will see the end
 	defer k.watching.Wait()

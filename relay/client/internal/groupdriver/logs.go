@@ -1,4 +1,4 @@
-package client
+package groupdriver
 
 import (
 	"context"
@@ -22,11 +22,14 @@ const (
 
 // logAccess implements extension.Rosters.
 type logAccess struct {
-	driver *groupDriver
+	driver *Driver
 
 	mu       sync.Mutex
 	compared []seenRoster // the latest that have caused a comparison
 }
+
+// Logs returns what logs need of the groups.
+func (d *Driver) Logs() extension.Rosters { return &logAccess{driver: d} }
 
 // A seenRoster is the ID of a roster that the relay has named on a link.
 type seenRoster struct {
@@ -35,50 +38,50 @@ type seenRoster struct {
 }
 
 func (l *logAccess) IsHosted(owner crypto.PublicKey, id crypto.GroupID) bool {
-	return l.driver.table.get(groupName{owner, id}).IsHosted()
+	return l.driver.Table.Get(Name{owner, id}).IsHosted()
 }
 
 func (l *logAccess) Ended(owner crypto.PublicKey, id crypto.GroupID) <-chan struct{} {
-	if v := l.driver.table.get(groupName{owner, id}); v.IsJoined() {
+	if v := l.driver.Table.Get(Name{owner, id}); v.IsJoined() {
 		return v.ended
 	}
 	return nil
 }
 
 func (l *logAccess) Host(ctx context.Context, link *exchange.Link, owner crypto.PublicKey, id crypto.GroupID) error {
-	n, table := groupName{owner, id}, l.driver.table
+	n, table := Name{owner, id}, l.driver.Table
 	defer l.driver.consent.grant(n)()
 	var patience <-chan time.Time
 	if _, ok := ctx.Deadline(); !ok {
 		patience = time.After(invitationWait)
 	}
 	for asked, askedAsMember := false, false; ; {
-		v, changed := table.watch(n)
+		v, changed := table.Watch(n)
 		_, err := l.View(ctx, link, owner, id, nil)
 		switch {
-		case err != nil && err == ctx.Err() && v.err == groups.ErrKeyLost:
-			err = v.err
+		case err != nil && err == ctx.Err() && v.Err == groups.ErrKeyLost:
+			err = v.Err
 		case err != groups.ErrNotHosted && err != groups.ErrKeyLost:
 			return err
 		case err == groups.ErrKeyLost:
-		case owner == table.self:
-			failed := l.driver.call(ctx, n, groups.Host, nil)
-			if !table.get(n).IsHosted() {
+		case owner == table.Self:
+			failed := l.driver.Call(ctx, n, groups.Call{Op: groups.Host})
+			if !table.Get(n).IsHosted() {
 				return failed
 			}
-			l.driver.report(failed) // to tell some members
+			l.driver.Report(failed) // to tell some members
 			_, err = l.View(ctx, link, owner, id, nil)
 			return err
 		case !asked || !askedAsMember && v.State != nil:
 			asked, askedAsMember = true, v.State != nil
-			if err := l.driver.call(ctx, n, groups.Host, nil); err != nil {
+			if err := l.driver.Call(ctx, n, groups.Call{Op: groups.Host}); err != nil {
 				return err
 			}
 		}
 		select {
 		case <-changed:
 		case <-patience:
-			if table.get(n).State == nil {
+			if table.Get(n).State == nil {
 				return err
 			}
 		case <-link.Context.Done():
@@ -87,7 +90,7 @@ func (l *logAccess) Host(ctx context.Context, link *exchange.Link, owner crypto.
 			switch {
 			case err == groups.ErrKeyLost:
 				return fmt.Errorf("%w: %w", err, ctx.Err())
-			case table.get(n).State == nil:
+			case table.Get(n).State == nil:
 				return fmt.Errorf("client: waiting to be added to the group; check its owner and ID, and for its first log, that the owner is online: %w", ctx.Err())
 			}
 			return fmt.Errorf("client: waiting for the group's owner to give the relay the roster: %w", ctx.Err())
@@ -96,8 +99,8 @@ func (l *logAccess) Host(ctx context.Context, link *exchange.Link, owner crypto.
 }
 
 func (l *logAccess) View(ctx context.Context, link *exchange.Link, owner crypto.PublicKey, id crypto.GroupID, seen *[16]byte) (*extension.View, error) {
-	n := groupName{owner, id}
-	v := l.driver.table.get(n)
+	n := Name{owner, id}
+	v := l.driver.Table.Get(n)
 	isCurrent := v.synced == link && v.IsHosted() && (seen == nil || *seen == v.Roster.ID || l.hasCompared(link, *seen))
 	for !isCurrent || !v.IsHosted() || v.LacksLogKeys && v.HasKey() { // a letter may overtake the comparison
 		if err := l.compare(ctx, link, n); err != nil {
@@ -105,33 +108,33 @@ func (l *logAccess) View(ctx context.Context, link *exchange.Link, owner crypto.
 		} else if link.Context.Err() != nil {
 			return nil, exchange.ErrDisconnected
 		}
-		if v, isCurrent = l.driver.table.get(n), true; seen != nil {
+		if v, isCurrent = l.driver.Table.Get(n), true; seen != nil {
 			l.noteCompared(link, *seen)
 		}
 	}
 	if !v.HasKey() {
-		return nil, v.err
+		return nil, v.Err
 	}
 	return v.forLogs(), nil
 }
 
 func (l *logAccess) Stored(owner crypto.PublicKey, id crypto.GroupID) *extension.View {
-	if v := l.driver.table.get(groupName{owner, id}); v.IsHosted() && v.HasKey() {
+	if v := l.driver.Table.Get(Name{owner, id}); v.IsHosted() && v.HasKey() {
 		return v.forLogs()
 	}
 	return nil
 }
 
-func (v *groupView) forLogs() *extension.View {
-	return &extension.View{Has: v.Has, Admins: v.Roster.Admins, Removed: v.Ledger.Removed, Keys: v.LogKeys, Current: v.logKey, Err: v.err}
+func (v *View) forLogs() *extension.View {
+	return &extension.View{Has: v.Has, Admins: v.Roster.Admins, Removed: v.Ledger.Removed, Keys: v.LogKeys, Current: v.logKey, Err: v.Err}
 }
 
 // compare compares the rosters. A member without the key block cannot tell a removal from a relay that has lost
 // the roster, so it waits a little for the signal or the repair.
-func (l *logAccess) compare(ctx context.Context, link *exchange.Link, n groupName) error {
+func (l *logAccess) compare(ctx context.Context, link *exchange.Link, n Name) error {
 	for waited := time.Duration(0); ; waited += repairPause {
-		err := l.driver.call(ctx, n, groups.Compare, nil)
-		if err != groups.ErrNotHosted || !l.driver.table.get(n).IsHosted() || waited >= repairWait {
+		err := l.driver.Call(ctx, n, groups.Call{Op: groups.Compare})
+		if err != groups.ErrNotHosted || !l.driver.Table.Get(n).IsHosted() || waited >= repairWait {
 			return err
 		}
 		select {

@@ -1,4 +1,4 @@
-package client
+package groupdriver
 
 import (
 	"context"
@@ -21,19 +21,19 @@ import (
 // maxFetches is how many rosters are fetched at a time.
 const maxFetches = 8
 
-var errRelayRoster = errors.New("client: the relay sent an invalid roster")
+// ErrRelayRoster is wrapped by the error of a Fetch whose reply is invalid.
+var ErrRelayRoster = errors.New("client: the relay sent an invalid roster")
 
-// A rosterService performs the effects that make, fetch and submit rosters. It is safe for concurrent use.
-type rosterService struct {
-	identity *crypto.Identity
-	keys     *e2ee.Keyring
-	sender   *sender
-	clock    *relayClock
-	slots    chan struct{} // one for each fetch
+// A RosterService performs the effects that make, fetch and submit rosters. It is safe for concurrent use.
+type RosterService struct {
+	cfg   *Config
+	clock *Clock
+	slots Lock // one for each fetch
 }
 
-func (s *rosterService) fetch(link *exchange.Link, address logs.Group, f groups.Fetch) groups.Fetched {
-	release, err := acquire(link.Context, s.slots)
+// Fetch performs that effect.
+func (s *RosterService) Fetch(link *exchange.Link, address logs.Group, f groups.Fetch) groups.Fetched {
+	release, err := s.slots.Acquire(link.Context)
 	if err != nil {
 		return groups.Fetched{Err: exchange.ErrDisconnected}
 	}
@@ -49,10 +49,12 @@ func (s *rosterService) fetch(link *exchange.Link, address logs.Group, f groups.
 	}
 	reply, err := callRelay(link, frame.TypeRead, read.Append(nil))
 	switch {
-	case isRefused(err, frame.CodeNotInRoom):
-		return groups.Fetched{}
 	case err != nil:
 		return groups.Fetched{Err: err}
+	case reply.Code == frame.CodeNotInRoom:
+		return groups.Fetched{}
+	case reply.Code != 0:
+		return groups.Fetched{Err: s.cfg.Client.Refusal(reply.Code, reply.Reason)}
 	case len(reply.Entries) == 0 && f.Have != nil && f.Whole:
 		return s.openBlock(f.Have, f.Candidates)
 	case len(reply.Entries) == 0:
@@ -64,11 +66,11 @@ func (s *rosterService) fetch(link *exchange.Link, address logs.Group, f groups.
 	}
 	switch {
 	case err != nil:
-		return groups.Fetched{Err: fmt.Errorf("%w: %w", errRelayRoster, err)}
+		return groups.Fetched{Err: fmt.Errorf("%w: %w", ErrRelayRoster, err)}
 	case r.Relay != link.Relay && f.Have == nil: // the relay has changed its identity
 		return groups.Fetched{}
-	case r.Address() != address || r.Relay != link.Relay || f.Whole && len(r.KeyBlock) == 0 || !r.Has(s.identity.Public()):
-		return groups.Fetched{Err: errRelayRoster}
+	case r.Address() != address || r.Relay != link.Relay || f.Whole && len(r.KeyBlock) == 0 || !r.Has(s.cfg.Identity.Public()):
+		return groups.Fetched{Err: ErrRelayRoster}
 	case f.Whole:
 		return s.openBlock(r, f.Candidates)
 	}
@@ -88,7 +90,7 @@ func parseRosterFrame(encoded []byte, whole bool) (r *roster.Roster, part *roste
 }
 
 // openBlock looks for the key that opens the whole block of r, which the roster's signature covers.
-func (s *rosterService) openBlock(r *roster.Roster, candidates []*crypto.GroupKey) groups.Fetched {
+func (s *RosterService) openBlock(r *roster.Roster, candidates []*crypto.GroupKey) groups.Fetched {
 	found := groups.Fetched{Roster: r}
 	block, err := roster.ParseKeyBlock(r.KeyBlock)
 	opens := func(key *crypto.GroupKey) bool {
@@ -100,14 +102,14 @@ func (s *rosterService) openBlock(r *roster.Roster, candidates []*crypto.GroupKe
 		return found.Complete
 	}
 	if err == nil && !slices.ContainsFunc(candidates, opens) {
-		opens(s.openFrame(block.Frames[s.identity.Public()]))
+		opens(s.openFrame(block.Frames[s.cfg.Identity.Public()]))
 	}
 	return found
 }
 
 // openPart takes the key from a part of a key block, if its frame vouches for it.
-func (s *rosterService) openPart(r *roster.Roster, part *roster.KeyBlock) groups.Fetched {
-	encoded := part.Frames[s.identity.Public()]
+func (s *RosterService) openPart(r *roster.Roster, part *roster.KeyBlock) groups.Fetched {
+	encoded := part.Frames[s.cfg.Identity.Public()]
 	if !vouches(encoded, r, r.FrameID()) {
 		return groups.Fetched{Roster: r}
 	}
@@ -128,12 +130,12 @@ func vouches(encoded []byte, r *roster.Roster, id [16]byte) bool {
 }
 
 // openFrame verifies a frame of a key block, and returns its group key, or nil.
-func (s *rosterService) openFrame(encoded []byte) *crypto.GroupKey {
+func (s *RosterService) openFrame(encoded []byte) *crypto.GroupKey {
 	f, err := frame.DecodeBrep(encoded)
 	if err != nil {
 		return nil
 	}
-	content, _, err := s.keys.Open(&f)
+	content, _, err := s.cfg.Keys.Open(&f)
 	if err != nil || content.Type != roster.ContentType {
 		return nil
 	}
@@ -145,7 +147,8 @@ func logKeyOf(key *crypto.GroupKey) roster.LogKeys {
 	return roster.LogKeys{{Epoch: key.Epoch(), Key: roster.DeriveLogKey(key)}}
 }
 
-func (s *rosterService) sign(ctx context.Context, e groups.Sign) (signed groups.Signed) {
+// Sign performs that effect.
+func (s *RosterService) Sign(ctx context.Context, e groups.Sign) (signed groups.Signed) {
 	r := e.Draft
 	if signed.Key = e.Key; e.Key == nil {
 		secret := make([]byte, 32)
@@ -158,21 +161,21 @@ func (s *rosterService) sign(ctx context.Context, e groups.Sign) (signed groups.
 		return signed
 	}
 	if e.Base == nil || e.Base.Admins.Serial != r.Admins.Serial {
-		r.Admins = roster.SignAdmins(s.identity, r.Admins.Group, r.Admins.Serial, r.Admins.Keys)
+		r.Admins = roster.SignAdmins(s.cfg.Identity, r.Admins.Group, r.Admins.Serial, r.Admins.Keys)
 	}
 	if r.IsHosted() {
 		r.KeyBlock, signed.Unsealed, signed.Err = s.sealBlock(ctx, &r, signed.Key, e)
 	}
 	if signed.Err == nil {
-		signed.Roster, signed.Err = roster.Sign(s.identity, r)
+		signed.Roster, signed.Err = roster.Sign(s.cfg.Identity, r)
 	}
 	return signed
 }
 
-// sealBlock returns the key block of r, and the members that have no frame in it. It fails if the Client
+// sealBlock returns the key block of r, and the members that have no frame in it. It fails if the client
 // lacks a frame for another reason than its card, since a crash could then lose the key.
-func (s *rosterService) sealBlock(ctx context.Context, r *roster.Roster, key *crypto.GroupKey, e groups.Sign) (_ []byte, unsealed []groups.Failure, fatal error) {
-	block, self, id := roster.NewKeyBlock(r.Address(), key, e.LogKeys), s.identity.Public(), r.FrameID()
+func (s *RosterService) sealBlock(ctx context.Context, r *roster.Roster, key *crypto.GroupKey, e groups.Sign) (_ []byte, unsealed []groups.Failure, fatal error) {
+	block, self, id := roster.NewKeyBlock(r.Address(), key, e.LogKeys), s.cfg.Identity.Public(), r.FrameID()
 	var reusable map[crypto.PublicKey][]byte
 	if e.Key != nil && e.Base != nil {
 		if old, err := roster.ParseKeyBlock(e.Base.KeyBlock); err == nil {
@@ -187,11 +190,11 @@ func (s *rosterService) sealBlock(ctx context.Context, r *roster.Roster, key *cr
 	unsealed = forEachMember(recipients, func(to crypto.PublicKey) (err error) {
 		encoded, renew := reusable[to], slices.Contains(e.Renew, to)
 		if renew {
-			s.sender.sealer.Contacts.Expire(ctx, to)
+			s.cfg.Sealer.Contacts.Expire(ctx, to)
 		}
 		if renew || reusable == nil || encoded != nil && !vouches(encoded, r, id) {
 			f := frame.Brep{ID: id, Sender: self}
-			if _, err = s.sender.sealer.Protect(ctx, &f, to, roster.Content(key, nil)); err == nil && f.Type == frame.TypeSealed {
+			if _, err = s.cfg.Sealer.Protect(ctx, &f, to, roster.Content(key, nil)); err == nil && f.Type == frame.TypeSealed {
 				encoded = f.Append(nil)
 			}
 		}
@@ -203,31 +206,34 @@ func (s *rosterService) sealBlock(ctx context.Context, r *roster.Roster, key *cr
 		if to == self && !e2ee.IsCardError(err) {
 			fatal = err
 		}
-		return cardError(to, err, s.sender.skew)
+		return s.cfg.Client.CardError(to, err)
 	})
 	return block.Encode(), unsealed, fatal
 }
 
-func submitRoster(link *exchange.Link, r *roster.Roster, repair bool) error {
+// Submit performs that effect.
+func (s *RosterService) Submit(link *exchange.Link, r *roster.Roster, repair bool) error {
 	payload := slices.Concat([]byte{0}, r.Encoded, r.KeyBlock)
 	if repair {
 		payload[0] = 1
 	}
-	_, err := callRelay(link, frame.TypeRoster, payload)
-	if isRefused(err, frame.CodeExpired) || isRefused(err, frame.CodeNotInRoom) {
+	reply, err := callRelay(link, frame.TypeRoster, payload)
+	switch {
+	case err != nil || reply.Code == 0:
+		return err
+	case reply.Code == frame.CodeExpired || reply.Code == frame.CodeNotInRoom:
 		return groups.ErrOutrun
 	}
-	return err
+	return s.cfg.Client.Refusal(reply.Code, reply.Reason)
 }
 
-// callRelay sends a frame and waits for the reply. A refusal is a *RefusedError.
+// callRelay sends a frame and waits for the reply, which may be a refusal.
 func callRelay(link *exchange.Link, t frame.Type, payload []byte) (*logs.Reply, error) {
-	reply, err := link.Call(link.Context, &frame.Brep{Type: t, ID: randomID(), Payload: payload})
-	switch {
-	case err != nil && link.Context.Err() != nil:
+	f := &frame.Brep{Type: t, Payload: payload}
+	_, _ = rand.Read(f.ID[:]) // never fails
+	reply, err := link.Call(link.Context, f)
+	if err != nil && link.Context.Err() != nil {
 		return nil, exchange.ErrDisconnected
-	case err == nil && reply.Code != 0:
-		return nil, &RefusedError{reply.Code, reply.Reason}
 	}
 	return reply, err
 }

@@ -1,0 +1,109 @@
+// Package groupdriver connects the state machines of package groups to a client. It verifies the letters and
+// rosters that come in, stores each state, and then performs the effects: it signs, seals, sends and asks the
+// application. Everything else reads immutable views from its [Table].
+//
+// Packages grouptopics and grouplinks build on it. None of the three knows package client.
+package groupdriver
+
+import (
+	"context"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
+	"github.com/sotto-relay/sotto/relay/client/internal/groups"
+	"github.com/sotto-relay/sotto/relay/client/internal/request"
+	"github.com/sotto-relay/sotto/relay/client/internal/store"
+	"github.com/sotto-relay/sotto/relay/client/internal/subscription"
+)
+
+// A Config has what a Driver needs of its client. It must not be changed.
+type Config struct {
+	Life      Lifetime
+	Client    Client
+	Identity  *crypto.Identity
+	Secondary bool
+	Logger    *slog.Logger
+	Now       func() time.Time
+
+	Stored        *store.Groups
+	Keys          *e2ee.Keyring
+	Sealer        *e2ee.Sealer
+	Requests      *request.Table
+	Subscriptions *subscription.Set
+
+	// These are the application's Config.AcceptGroup and Config.Groups. Each may be nil.
+	Accepts       func(n Name, inviter crypto.PublicKey) bool
+	AcceptsAtOnce func(owner crypto.PublicKey, id crypto.GroupID) bool
+
+	// Drop counts and reports a message that is discarded.
+	Drop func(from crypto.PublicKey, why error)
+}
+
+// A Lifetime is a context that lasts as long as the client.
+type Lifetime interface {
+	context.Context
+
+	// Reason returns why the client has ended, or nil. It is set shortly before the context is done.
+	Reason() error
+}
+
+// A Client sends letters, and makes the errors whose types package client declares. It is safe for concurrent use.
+type Client interface {
+	// Send queues a letter that is sealed to its recipient's card.
+	Send(context.Context, Outgoing) error
+
+	// SendToIdentity queues a letter that holds no key, and so needs no card. flush waits briefly for the relay
+	// to have it.
+	SendToIdentity(context.Context, Outgoing) (flush func(), err error)
+
+	// AwaitCard waits briefly for the relay to have the client's own card.
+	AwaitCard(context.Context)
+
+	// InHandler reports whether one of the application's letters stays unacknowledged until the caller returns.
+	// WithHandlers returns a context for which that holds while a count is positive.
+	InHandler(context.Context) bool
+	WithHandlers(context.Context, *atomic.Int32) context.Context
+
+	// Refusal returns a *client.RefusedError.
+	Refusal(code frame.Code, reason string) error
+
+	// CardError returns a *client.CardError if err is about a contact's card, and otherwise err.
+	CardError(contact crypto.PublicKey, err error) error
+}
+
+// Links is what a Driver needs to know of invitation links. Its methods may be called under the Driver's lock.
+type Links interface {
+	// HasRequests reports whether the client may have asked to join any group, and HasRequest whether it waits
+	// to be added to one.
+	HasRequests() bool
+	HasRequest(Name) bool
+
+	// Departed performs that effect, for a group that now has the given admins.
+	Departed(n Name, d groups.Departed, admins []crypto.PublicKey)
+}
+
+// An Outgoing is a letter to be sent.
+type Outgoing struct {
+	To       crypto.PublicKey
+	Content  crypto.Content
+	IDPrefix string // the rest of its ID is random
+	Quiet    bool   // it causes no push
+}
+
+// An Incoming is a letter that has been opened. Its receiver calls one of the functions.
+type Incoming struct {
+	crypto.Content
+	From   crypto.PublicKey
+	ID     [16]byte
+	Time   time.Time
+	Sealed bool
+	Kept   bool // the relay has it until it is acknowledged
+
+	Acknowledge func()
+	Discard     func() // acknowledges it without signing that it was read
+	Skip        func() // leaves it at the relay until the next login
+}

@@ -1,0 +1,355 @@
+package groupdriver
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
+	"github.com/sotto-relay/sotto/relay/client/internal/groups"
+	"github.com/sotto-relay/sotto/relay/client/internal/store"
+)
+
+// storeRetry is how long a group rests after its state could not be stored.
+const storeRetry = 10 * time.Second
+
+// A Driver feeds events to the machines of a client's groups, stores their states, and then has their effects
+// performed. It is safe for concurrent use.
+type Driver struct {
+	Table   *Table
+	Clock   *Clock
+	Tasks   *Tasks
+	Rosters *RosterService
+	Mail    *Mailer
+
+	cfg     *Config
+	life    Lifetime
+	consent *consent
+
+	// stepping is the lock of the fields below. It is held while waiting for the Store, but never for the relay.
+	stepping Lock
+	running  map[logs.Group]*runningGroup
+	env      groups.Env
+	link     *exchange.Link // while env.Status is Online
+	token    int            // the last one used
+	after    []func()       // to call once the lock is released
+}
+
+// New returns a Driver without groups. Load must be called next.
+func New(cfg *Config) *Driver {
+	clock := &Clock{local: cfg.Now}
+	return &Driver{
+		Table: newTable(cfg), Clock: clock, Tasks: new(Tasks),
+		cfg: cfg, life: cfg.Life,
+		Rosters:  &RosterService{cfg: cfg, clock: clock, slots: make(Lock, maxFetches)},
+		Mail:     &Mailer{cfg},
+		consent:  &consent{cfg: cfg, granted: make(map[Name]int), open: make(map[crypto.PublicKey]int)},
+		stepping: NewLock(),
+		running:  make(map[logs.Group]*runningGroup),
+	}
+}
+
+// Load reads the stored groups. From then on, the Driver consults links.
+func (d *Driver) Load(ctx context.Context, links Links) error {
+	d.consent.links = links
+	return d.cfg.Stored.Load(ctx, func(owner crypto.PublicKey, id crypto.GroupID, s *groups.State) {
+		n := Name{owner, id}
+		d.Table.show(n, s, false, nil)
+		d.group(n.Address(), n)
+	})
+}
+
+// Start resumes what an earlier client has left undone.
+func (d *Driver) Start() { d.update(func() bool { return true }) }
+
+// Wait returns when all work has stopped. It is called after the client has ended.
+func (d *Driver) Wait() {
+	unlock, _ := d.stepping.Acquire(context.Background())
+	for _, g := range d.running {
+		if g.timer != nil {
+			g.timer.Stop()
+		}
+	}
+	unlock()
+	d.Tasks.wait()
+}
+
+// ExpectsKeys reports whether the client has groups, or may be invited to one.
+func (d *Driver) ExpectsKeys() bool { return d.consent.isPossible() || !d.Table.isEmpty() }
+
+// IsIdle reports whether no group waits for the relay or the application.
+func (d *Driver) IsIdle() (idle bool) {
+	_ = d.locked(d.life, func() {
+		idle = !d.env.Listing
+		for _, g := range d.running {
+			idle = idle && g.IsIdle()
+		}
+	})
+	return idle
+}
+
+// Machines returns the number of machines in memory.
+func (d *Driver) Machines() (n int) {
+	_ = d.locked(d.life, func() { n = len(d.running) })
+	return n
+}
+
+// A runningGroup is a machine with what it waits for.
+type runningGroup struct {
+	groups.Machine
+	address logs.Group
+	pending map[int]func(groups.Done) // by token
+	timer   *time.Timer               // may be nil
+
+	handlers atomic.Int32 // that are in call, and so wait for the group's letters to be queued
+}
+
+func (g *runningGroup) name() Name { return Name{g.Owner, g.ID} }
+
+// locked calls f under the lock, unless ctx or the client has ended.
+func (d *Driver) locked(ctx context.Context, f func()) error {
+	unlock, err := d.stepping.Acquire(ctx)
+	if err != nil {
+		return cmp.Or(d.life.Reason(), err)
+	}
+	if err = d.life.Reason(); err == nil {
+		f()
+	}
+	after := d.after
+	d.after = nil
+	unlock()
+	for _, f := range after {
+		f()
+	}
+	return err
+}
+
+// group returns the machine for an address. n is zero if the name is unknown.
+func (d *Driver) group(address logs.Group, n Name) *runningGroup {
+	g := d.running[address]
+	if g == nil {
+		g = &runningGroup{address: address, pending: make(map[int]func(groups.Done))}
+		g.Self, g.Secondary, g.State = d.Table.Self, d.cfg.Secondary, d.Table.Get(n).State
+		d.running[address] = g
+	}
+	if n != (Name{}) {
+		g.Owner, g.ID = n.Owner, n.ID
+	}
+	return g
+}
+
+// step feeds an event to a machine. The caller holds the lock.
+func (d *Driver) step(g *runningGroup, e groups.Event) {
+	if d.running[g.address] != g {
+		return // it was discarded while this event was on its way
+	}
+	d.env.Now, d.env.RelayNow = d.Table.Now().UnixMilli(), d.Clock.millis()
+	out := g.Step(d.env, e)
+	for _, effect := range out.Effects { // a quick decision is stored before the invitation is acknowledged
+		if ask, ok := effect.(groups.Decide); ok {
+			if accept, ok := d.consent.decide(g.name(), ask.Inviter, d.later, d.answer(g)); ok {
+				more := g.Step(d.env, groups.Decided{Accept: accept})
+				out = groups.Output{Store: out.Store || more.Store, Effects: slices.Concat(out.Effects, more.Effects), Wake: more.Wake}
+			}
+		}
+	}
+	if out.Store {
+		if err := d.store(d.life, g.name(), g.State); err != nil {
+			d.restart(g, err)
+			return
+		}
+	}
+	for _, effect := range out.Effects {
+		if departed, ok := effect.(groups.Departed); ok {
+			d.consent.links.Departed(g.name(), departed, g.State.Admins())
+		}
+	}
+	if g.State != nil {
+		var synced *exchange.Link
+		if g.InSync() {
+			synced = d.link
+		}
+		d.Table.show(g.name(), g.State, g.Holding(), synced)
+	}
+	for _, effect := range out.Effects {
+		d.perform(g, effect)
+	}
+	if g.timer != nil {
+		g.timer.Stop()
+	}
+	if out.Wake != 0 {
+		d.wake(g, time.Duration(out.Wake-d.env.Now)*time.Millisecond)
+	} else if g.State == nil && g.IsIdle() {
+		delete(d.running, g.address)
+	}
+}
+
+func (d *Driver) store(ctx context.Context, n Name, s *groups.State) error {
+	ctx, cancel := context.WithTimeout(ctx, store.Timeout)
+	defer cancel()
+	return d.cfg.Stored.Put(ctx, n.Owner, n.ID, s)
+}
+
+// restart replaces a machine whose state could not be stored, as a crash would.
+func (d *Driver) restart(g *runningGroup, err error) {
+	for _, done := range g.pending {
+		d.later(func() { done(groups.Done{Err: cmp.Or(d.life.Reason(), err)}) })
+	}
+	if len(g.pending) == 0 {
+		d.Report(err)
+	}
+	delete(d.running, g.address)
+	if v := d.Table.Get(g.name()); v.State != nil {
+		d.Table.show(g.name(), v.State, v.Holding, nil)
+		d.wake(d.group(g.address, g.name()), storeRetry)
+	}
+}
+
+func (d *Driver) wake(g *runningGroup, after time.Duration) {
+	g.timer = time.AfterFunc(after, func() { d.answer(g)(groups.Tick{}) })
+}
+
+// answer returns a function that feeds an event to a machine. It takes the lock.
+func (d *Driver) answer(g *runningGroup) func(groups.Event) {
+	return func(e groups.Event) { _ = d.locked(d.life, func() { d.step(g, e) }) }
+}
+
+// later defers a call, which may run the application's code, until the lock is released.
+func (d *Driver) later(f func()) { d.after = append(d.after, f) }
+
+// perform starts an effect. The caller holds the lock.
+func (d *Driver) perform(g *runningGroup, effect groups.Effect) {
+	link, n, answer := d.link, g.name(), d.answer(g)
+	switch e := effect.(type) {
+	case groups.Fetch:
+		d.Tasks.Start(func() { answer(d.Rosters.Fetch(link, g.address, e)) })
+	case groups.Sign:
+		d.Tasks.Start(func() { answer(d.Rosters.Sign(d.life, e)) })
+	case groups.Submit:
+		d.Tasks.Start(func() { answer(groups.Submitted{Err: d.Rosters.Submit(link, e.Roster, e.Repair)}) })
+	case groups.Send:
+		ctx := d.cfg.Client.WithHandlers(d.life, &g.handlers)
+		d.Tasks.Start(func() { answer(groups.Sent{Failures: d.Mail.Send(ctx, n, e.Letters)}) })
+	case groups.Done:
+		if done := g.pending[e.Token]; done != nil {
+			delete(g.pending, e.Token)
+			d.later(func() { done(e) })
+		}
+	case groups.Report:
+		d.Report(e.Err)
+	}
+}
+
+// Report logs an error of background work.
+func (d *Driver) Report(err error) {
+	if err != nil && d.life.Reason() == nil && !errors.Is(err, exchange.ErrDisconnected) && !errors.Is(err, groups.ErrRemoved) {
+		d.cfg.Logger.Warn("client: could not bring a group up to date", "err", err)
+	}
+}
+
+// expect returns the token for an event that ends with a call of done. The caller holds the lock.
+func (d *Driver) expect(g *runningGroup, done func(groups.Done)) int {
+	d.token++
+	g.pending[d.token] = done
+	return d.token
+}
+
+// Call runs an operation to its end, and chooses its token. The error includes those of members that could not be told.
+func (d *Driver) Call(ctx context.Context, n Name, call groups.Call) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	defer d.consent.grant(n)()
+	var g *runningGroup
+	call.Keys = slices.Clone(call.Keys)
+	result, fromHandler := make(chan groups.Done, 1), d.cfg.Client.InHandler(ctx)
+	err := d.locked(ctx, func() {
+		if g = d.group(n.Address(), n); g.IsDeciding() {
+			d.step(g, groups.Decided{Accept: true})
+			g = d.group(n.Address(), n)
+		}
+		if fromHandler {
+			g.handlers.Add(1)
+		}
+		call.Token = d.expect(g, func(done groups.Done) { result <- done })
+		d.step(g, call)
+	})
+	if err != nil {
+		return err
+	}
+	if fromHandler {
+		defer g.handlers.Add(-1)
+	}
+	select {
+	case done := <-result:
+		return errorOf(done)
+	case <-d.life.Done():
+		return d.life.Reason()
+	case <-ctx.Done():
+	}
+	d.Tasks.Start(func() {
+		_ = d.locked(d.life, func() {
+			delete(g.pending, call.Token)
+			d.step(g, groups.Cancel{Token: call.Token})
+		})
+	})
+	return ctx.Err()
+}
+
+func errorOf(done groups.Done) error {
+	var all []error
+	for _, f := range done.Failures {
+		all = append(all, f.Err)
+	}
+	return cmp.Or(done.Err, errors.Join(all...))
+}
+
+// Prompt reports a member that writes under an old key, or with the client's own key, that it cannot open
+// a publication. It does so once in an epoch, and does not block.
+func (d *Driver) Prompt(n Name, v *View, who crypto.PublicKey) {
+	if !v.IsJoined() || who != d.Table.Self && !(v.IsAdmin(d.Table.Self) && v.Has(who)) {
+		return
+	} else if _, again := v.prompted.LoadOrStore(who, true); again {
+		return
+	}
+	var e groups.Event = groups.Outdated{Member: who}
+	if who == d.Table.Self {
+		e = groups.Late{}
+	}
+	d.Tasks.Start(func() { d.feed(n, e) })
+}
+
+func (d *Driver) feed(n Name, e groups.Event) {
+	_ = d.locked(d.life, func() { d.step(d.group(n.Address(), n), e) })
+}
+
+// EditRetained stores the result of edit, which may modify its argument, as a known group's retained names.
+func (d *Driver) EditRetained(ctx context.Context, n Name, edit func([]groups.RetainedName) []groups.RetainedName) (err error) {
+	ended := d.locked(ctx, func() {
+		g, v := d.group(n.Address(), n), d.Table.Get(n)
+		next := *g.State
+		next.Retained = edit(slices.Clone(next.Retained))
+		if err = d.store(ctx, n, &next); err == nil {
+			g.State = &next
+			d.Table.show(n, &next, v.Holding, v.synced)
+		}
+	})
+	return cmp.Or(ended, err)
+}
+
+// update changes the Env, and tells all machines. change returns false if there is nothing to tell.
+func (d *Driver) update(change func() bool) {
+	_ = d.locked(d.life, func() {
+		if change() {
+			for _, g := range slices.Collect(maps.Values(d.running)) {
+				d.step(g, groups.Tick{})
+			}
+		}
+	})
+}

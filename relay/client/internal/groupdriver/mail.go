@@ -1,0 +1,83 @@
+package groupdriver
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire/roster"
+	"github.com/sotto-relay/sotto/relay/client/internal/groups"
+)
+
+// maxSharing is how many members a key is sent to at a time, so that one whose card is slow to
+// arrive does not delay the others.
+const maxSharing = 64
+
+// A Mailer encodes and queues the letters about groups (spec groups.md, "Telling members").
+type Mailer struct{ cfg *Config }
+
+// Send queues letters, and returns the recipients for which that has failed.
+func (m *Mailer) Send(ctx context.Context, n Name, letters []groups.Letter) []groups.Failure {
+	byPeer := make(map[crypto.PublicKey][]groups.Letter)
+	for _, l := range letters {
+		byPeer[l.Peer] = append(byPeer[l.Peer], l)
+	}
+	return forEachMember(slices.Collect(maps.Keys(byPeer)), func(to crypto.PublicKey) (failure error) {
+		for _, l := range byPeer[to] { // a signal needs no card, so it may succeed after a key has failed
+			if err := m.sendOne(ctx, n, l); failure == nil {
+				failure = err
+			}
+		}
+		return failure
+	})
+}
+
+func (m *Mailer) sendOne(ctx context.Context, n Name, l groups.Letter) error {
+	client, out := m.cfg.Client, Outgoing{To: l.Peer, Quiet: !l.Push}
+	switch l.Kind {
+	case groups.KeyLetter:
+		out.Content = l.Key.Content()
+		if l.Marked {
+			out.IDPrefix = roster.Marker
+		}
+	case groups.RosterLetter:
+		out.Content = roster.Content(l.Key, l.Roster)
+	case groups.Supply:
+		m.cfg.Sealer.Contacts.Expire(ctx, l.Peer) // it has probably lost the keys of its last card
+		out.Content = roster.Supply(l.Key, n.Owner)
+	case groups.Evidence:
+		out.Content = roster.Evidence(l.Roster, l.Removals)
+		_, err := client.SendToIdentity(ctx, out)
+		return err
+	case groups.NeedKeySignal, groups.AskSignal:
+		client.AwaitCard(ctx) // the answer is sealed to our card, and is not repeated soon
+		fallthrough
+	default:
+		idPrefix, content := roster.Signal{Kind: roster.SignalKind(l.Kind), Group: n.Address(), Epoch: l.Epoch}.Encode()
+		out.IDPrefix, out.Content = string(idPrefix), content
+		flush, err := client.SendToIdentity(ctx, out)
+		if err == nil && l.Kind == groups.LeaveSignal { // the program may exit next
+			flush()
+		}
+		return err
+	}
+	return client.Send(ctx, out)
+}
+
+// forEachMember calls f concurrently, and returns the members for which it has failed.
+func forEachMember(members []crypto.PublicKey, f func(crypto.PublicKey) error) []groups.Failure {
+	var running sync.WaitGroup
+	slots := make(chan struct{}, maxSharing)
+	results := make([]groups.Failure, len(members))
+	for i, member := range members {
+		slots <- struct{}{}
+		running.Go(func() {
+			results[i] = groups.Failure{Peer: member, Err: f(member)}
+			<-slots
+		})
+	}
+	running.Wait()
+	return slices.DeleteFunc(results, func(r groups.Failure) bool { return r.Err == nil })
+}

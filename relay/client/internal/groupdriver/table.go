@@ -1,0 +1,120 @@
+package groupdriver
+
+import (
+	"bytes"
+	"cmp"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/internal/wire/roster"
+	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
+	"github.com/sotto-relay/sotto/relay/client/internal/groups"
+	"github.com/sotto-relay/sotto/relay/client/internal/subscription"
+)
+
+// A Name identifies a group. IDs are unique only per owner.
+type Name struct {
+	Owner crypto.PublicKey
+	ID    crypto.GroupID
+}
+
+// Address returns the name under which a relay knows the group.
+func (n Name) Address() logs.Group { return roster.Address(n.Owner, n.ID) }
+
+// A View is a group as its machine's latest step has left it. It is not modified, except for prompted.
+type View struct {
+	*groups.State // nil if the group is unknown
+
+	Err        error           // that of the State
+	logKey     roster.EpochKey // that of its latest key
+	Holding    bool            // publications must wait
+	synced     *exchange.Link  // on which the relay has the same roster; may be nil
+	Membership int             // counts the times that the client has joined
+	ended      chan struct{}   // closed when the latest membership ends; may be nil
+	prompted   *sync.Map       // the keys of Driver.Prompt, in this epoch and pause
+}
+
+var unknownGroup = &View{Err: groups.ErrNoKey}
+
+// A Table shows the groups of which the client is or was a member. It is safe for concurrent use.
+type Table struct {
+	Self crypto.PublicKey
+	Now  func() time.Time
+	subs *subscription.Set
+
+	mu      sync.Mutex
+	all     map[Name]*View
+	changed chan struct{} // closed and replaced when a State changes
+}
+
+func newTable(cfg *Config) *Table {
+	return &Table{
+		Self: cfg.Identity.Public(), Now: cfg.Now, subs: cfg.Subscriptions,
+		all: make(map[Name]*View), changed: make(chan struct{}),
+	}
+}
+
+// Watch returns a group, and a channel that is closed when any group changes.
+func (t *Table) Watch(n Name) (*View, <-chan struct{}) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return cmp.Or(t.all[n], unknownGroup), t.changed
+}
+
+// Get returns a group, whose State is nil if it is unknown.
+func (t *Table) Get(n Name) *View {
+	v, _ := t.Watch(n)
+	return v
+}
+
+// show replaces a group's view, and has the subscriptions follow. Its calls must not overlap.
+func (t *Table) show(n Name, s *groups.State, holding bool, synced *exchange.Link) {
+	old := t.Get(n)
+	v := &View{s, old.Err, old.logKey, holding, synced, old.Membership, old.ended, old.prompted}
+	if s != old.State {
+		v.Err = s.Err()
+	}
+	if key := s.Latest(); key != nil && key != old.Latest() {
+		v.logKey = logKeyOf(key)[0]
+	}
+	if s.IsJoined() && !old.IsJoined() {
+		v.Membership, v.ended = v.Membership+1, make(chan struct{})
+	} else if old.IsJoined() && !s.IsJoined() {
+		defer close(v.ended)
+	}
+	if v.prompted == nil || s.Epoch() != old.Epoch() || holding != old.Holding {
+		v.prompted = new(sync.Map)
+	}
+	t.mu.Lock()
+	if t.all[n] = v; s != old.State {
+		close(t.changed)
+		t.changed = make(chan struct{})
+	}
+	t.mu.Unlock()
+	if old.State == nil || s.Latest() != old.Latest() || s.Roster != old.Roster || s.HasKey() != old.HasKey() {
+		t.subs.Rename()
+	} else if old.Holding && !holding {
+		t.subs.Wake()
+	}
+}
+
+// Names returns the names of all groups in order, and a channel that is closed when any group changes.
+func (t *Table) Names() ([]Name, <-chan struct{}) {
+	t.mu.Lock()
+	all, changed := slices.Collect(maps.Keys(t.all)), t.changed
+	t.mu.Unlock()
+	slices.SortFunc(all, func(a, b Name) int {
+		return cmp.Or(bytes.Compare(a.Owner[:], b.Owner[:]), bytes.Compare(a.ID[:], b.ID[:]))
+	})
+	return all, changed
+}
+
+func (t *Table) isEmpty() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return len(t.all) == 0
+}

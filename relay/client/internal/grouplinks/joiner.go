@@ -1,0 +1,239 @@
+package grouplinks
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/relay/client/internal/groupdriver"
+	"github.com/sotto-relay/sotto/relay/client/internal/invite"
+	"github.com/sotto-relay/sotto/relay/client/internal/store"
+)
+
+// joinReview is how often a client looks for requests that another process has stored.
+const joinReview = time.Hour
+
+// A Joiner keeps the Client's requests to join (spec invitations.md, "The newcomer"). It is safe for concurrent use.
+type Joiner struct {
+	cfg    *Config
+	stored *store.Invitations
+
+	turn    groupdriver.Lock              // held while a request is changed
+	changed atomic.Pointer[chan struct{}] // closed and replaced after that
+	hasAny  atomic.Bool                   // there may be a request
+}
+
+// watch returns a channel that is closed when a request changes.
+func (j *Joiner) watch() <-chan struct{} { return *j.changed.Load() }
+
+func (j *Joiner) notify() {
+	if old := j.changed.Swap(new(make(chan struct{}))); old != nil {
+		close(*old)
+	}
+}
+
+func (j *Joiner) change(ctx context.Context, f func() error) error {
+	unlock, err := j.turn.Acquire(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	defer j.notify()
+	return f()
+}
+
+// Refusal returns why a request has failed, or nil.
+func (j *Joiner) Refusal(r *invite.Join) error {
+	if r.Refusal == 0 && r.Link.IsForgotten(j.cfg.Driver.Clock.Now()) {
+		return ErrExpired
+	}
+	return refusals[r.Refusal]
+}
+
+// Join stores a request and sends it, unless the client is a member. name is the newcomer's.
+func (j *Joiner) Join(ctx context.Context, l *invite.Link, name string) (*invite.Join, error) {
+	if !invite.IsName(name) {
+		return nil, ErrName
+	}
+	conn, err := j.cfg.Connections.Link(ctx)
+	if err != nil {
+		return nil, err
+	}
+	n, r := NameOf(l), &invite.Join{Link: *l, Name: name, Made: j.cfg.Driver.Clock.Now()}
+	_, _ = rand.Read(r.Nonce[:]) // never fails
+	if conn.Relay != l.RelayKey {
+		err = fmt.Errorf("%w, whose key is %v", ErrRelay, l.RelayKey)
+	} else if j.cfg.Driver.Table.Get(n).IsJoined() { // unless it was removed while it was away
+		_, err = j.cfg.compare(ctx, n)
+	}
+	s := j.cfg.Driver.Table.Get(n).State
+	switch {
+	case err != nil:
+		return nil, err
+	case s.IsJoined():
+		return r, nil
+	case r.Made.After(l.Expiry()):
+		return nil, ErrExpired
+	case s != nil:
+		r.Left = s.Ended
+	}
+	err = j.change(ctx, func() error {
+		j.hasAny.Store(true)
+		return j.stored.PutJoin(ctx, r)
+	})
+	if err != nil {
+		return nil, err
+	}
+	flush, err := j.cfg.Client.SendToIdentity(ctx, groupdriver.Outgoing{To: l.Maker, Content: r.Request().Content(), IDPrefix: invite.Marker})
+	if err != nil {
+		return nil, err
+	}
+	flush()
+	return r, nil
+}
+
+// Pending returns the requests for groups whose key the client lacks.
+func (j *Joiner) Pending(ctx context.Context) ([]*invite.Join, error) {
+	all, err := j.stored.Joins(ctx)
+	return slices.DeleteFunc(all, func(r *invite.Join) bool { return j.cfg.Driver.Table.Get(NameOf(&r.Link)).HasKey() }), err
+}
+
+// Wait returns nil as soon as the client has a group's key, and an error if the request ends otherwise.
+func (j *Joiner) Wait(ctx context.Context, n groupdriver.Name) error {
+	for {
+		answered := j.watch()
+		r, err := j.stored.Join(ctx, n.Owner, n.ID)
+		if r == nil && err == nil && j.cfg.Secondary && !j.cfg.Driver.Table.Get(n).IsJoined() { // another process may have joined
+			_, err = j.cfg.compare(ctx, n)
+		}
+		v, changed := j.cfg.Driver.Table.Watch(n)
+		switch {
+		case v.HasKey():
+			return nil
+		case err != nil:
+			return err
+		case v.IsJoined():
+		case r == nil:
+			return ErrCanceled
+		case j.Refusal(r) != nil:
+			return j.Refusal(r)
+		}
+		var poll <-chan time.Time
+		if j.cfg.Secondary {
+			poll = time.After(time.Second)
+		}
+		select {
+		case <-answered:
+		case <-changed:
+		case <-poll:
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-j.cfg.Life.Done():
+			return cmp.Or(j.cfg.Life.Reason(), j.cfg.Life.Err())
+		}
+	}
+}
+
+// Cancel forgets a request, or its refusal.
+func (j *Joiner) Cancel(ctx context.Context, n groupdriver.Name) error {
+	return j.change(ctx, func() error { return j.stored.DeleteJoin(ctx, n.Owner, n.ID) })
+}
+
+// refused stores a refusal, if it answers a request.
+func (j *Joiner) refused(ctx context.Context, from crypto.PublicKey, l invite.Letter) error {
+	return j.change(ctx, func() error {
+		r, err := j.stored.Join(ctx, l.Owner, l.Group)
+		if r == nil || r.Link.Maker != from || r.Nonce != l.Nonce {
+			return err
+		}
+		r.Refusal = l.Reason
+		return j.stored.PutJoin(ctx, r)
+	})
+}
+
+// HasRequests implements groupdriver.Links.
+func (j *Joiner) HasRequests() bool { return j.hasAny.Load() }
+
+// HasRequest implements groupdriver.Links.
+func (j *Joiner) HasRequest(n groupdriver.Name) bool {
+	ctx, cancel := context.WithTimeout(j.cfg.Life, store.Timeout)
+	defer cancel()
+	r, err := j.stored.Join(ctx, n.Owner, n.ID)
+	j.report(err)
+	if r == nil || j.Refusal(r) != nil {
+		return false
+	}
+	j.hasAny.Store(true)
+	j.notify() // run may not know of it
+	return true
+}
+
+func (j *Joiner) report(err error) {
+	if err != nil && j.cfg.Life.Reason() == nil {
+		j.stored.Report(err)
+	}
+}
+
+// run repeats the requests that wait, and forgets those that have succeeded, until the client ends.
+func (j *Joiner) run() {
+	repeated := make(map[invite.Nonce]time.Time)
+	for {
+		changed := j.watch()
+		_, joined := j.cfg.Driver.Table.Names()
+		pause := j.review(repeated)
+		if !j.hasAny.Load() {
+			joined = nil
+		}
+		select {
+		case <-changed:
+		case <-joined:
+		case <-time.After(pause):
+		case <-j.cfg.Life.Done():
+			return
+		}
+	}
+}
+
+// review does what is due, and returns the time until more is.
+func (j *Joiner) review(repeated map[invite.Nonce]time.Time) time.Duration {
+	unlock, err := j.turn.Acquire(j.cfg.Life)
+	if err != nil {
+		return joinReview
+	}
+	all, err := j.stored.Joins(j.cfg.Life)
+	j.report(err)
+	j.hasAny.Store(len(all) > 0 || err != nil)
+	var waiting []*invite.Join
+	for _, r := range all {
+		if v := j.cfg.Driver.Table.Get(NameOf(&r.Link)); v.IsJoined() && v.Epoch() > r.Left { // another process may have left
+			j.report(j.stored.DeleteJoin(j.cfg.Life, r.Link.Owner, r.Link.Group))
+		} else if j.Refusal(r) == nil {
+			waiting = append(waiting, r)
+		} else if r.Refusal == 0 {
+			r.Refusal = invite.Expired
+			j.report(j.stored.PutJoin(j.cfg.Life, r))
+			j.notify()
+		}
+	}
+	unlock()
+	if len(waiting) == 0 {
+		clear(repeated)
+	}
+	pause, now := joinReview, j.cfg.Driver.Clock.Now()
+	for _, r := range waiting {
+		if !now.Before(r.NextRepeat(repeated[r.Nonce])) {
+			repeated[r.Nonce] = now
+			// This fails if the previous repeat is still in the outbox, which is as good.
+			_, _ = j.cfg.Client.SendToIdentity(j.cfg.Life, groupdriver.Outgoing{
+				To: r.Link.Maker, Content: r.Request().Content(), IDPrefix: string(r.Nonce[:]) + "\x00", Quiet: true,
+			})
+		}
+		pause = min(pause, r.NextRepeat(repeated[r.Nonce]).Sub(now))
+	}
+	return pause
+}

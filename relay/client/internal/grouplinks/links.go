@@ -1,0 +1,100 @@
+// Package grouplinks carries out the decisions of package invite (spec invitations.md). A [Desk] is the side of a
+// link's maker, and a [Joiner] that of a newcomer. They cache nothing, since processes may share one Store.
+package grouplinks
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+
+	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
+	"github.com/sotto-relay/sotto/relay/client/internal/groupdriver"
+	"github.com/sotto-relay/sotto/relay/client/internal/groups"
+	"github.com/sotto-relay/sotto/relay/client/internal/invite"
+	"github.com/sotto-relay/sotto/relay/client/internal/store"
+)
+
+// Errors that package client exports.
+var (
+	ErrUsedUp   = errors.New("client: the invitation link has been used up; ask for a new one")
+	ErrExpired  = errors.New("client: the invitation link has expired; ask for a new one")
+	ErrRevoked  = errors.New("client: the invitation link was revoked, or has ended because a member was removed or its maker is no admin any more; ask for a new one")
+	ErrDeclined = errors.New("client: the request to join was declined")
+	ErrFull     = errors.New("client: the group is full; an admin must remove a member first")
+	ErrRelay    = errors.New("client: the invitation link is for another relay; connect to the one that it names")
+	ErrCanceled = errors.New("client: the request to join was canceled")
+)
+
+// ErrName is the error for an invalid name of a group or a newcomer.
+var ErrName = fmt.Errorf("client: a name must be valid UTF-8 of at most %d bytes", invite.MaxText)
+
+var refusals = map[invite.Verdict]error{
+	invite.UsedUp: ErrUsedUp, invite.Expired: ErrExpired, invite.Revoked: ErrRevoked,
+	invite.Declined: ErrDeclined, invite.Full: ErrFull,
+}
+
+// A Config has what Links needs of its client. It must not be changed.
+type Config struct {
+	*groupdriver.Config
+	Driver      *groupdriver.Driver
+	Connections *exchange.Table
+	Invitations *store.Invitations
+	HasStore    bool // Invitations outlasts the client
+	Window      int  // how many letters the relay delivers without an acknowledgement
+
+	// Requested is called when a key has been added, or has begun to wait for approval.
+	Requested func(r Request, admitted bool)
+}
+
+// compare returns a group's state after comparing it with the relay's. That is nil if the group is unknown.
+func (c *Config) compare(ctx context.Context, n groupdriver.Name) (s *groups.State, err error) {
+	err = c.Connections.Retry(ctx, func(*exchange.Link) error {
+		return c.Driver.Call(ctx, n, groups.Call{Op: groups.Compare})
+	})
+	s = c.Driver.Table.Get(n).State
+	if s.HasEnded() || !s.IsHosted() && (err == groups.ErrNotHosted || err == groups.ErrUnsupported) {
+		return s, nil
+	}
+	return s, err
+}
+
+// Links has both sides of a client's invitation links. It implements groupdriver.Links.
+type Links struct {
+	*Desk
+	*Joiner
+}
+
+// New reads the stored requests. Start must be called after the driver has been started.
+func New(ctx context.Context, cfg *Config) (Links, error) {
+	requests, err := cfg.Invitations.Joins(ctx)
+	if err != nil {
+		return Links{}, err
+	}
+	joiner := &Joiner{cfg: cfg, stored: cfg.Invitations, turn: groupdriver.NewLock()}
+	joiner.hasAny.Store(len(requests) > 0)
+	joiner.notify()
+	desk := &Desk{
+		cfg: cfg, driver: cfg.Driver, stored: cfg.Invitations, joins: joiner,
+		letters: make(chan *deskLetter, 2*cfg.Window), turn: groupdriver.NewLock(),
+	}
+	return Links{desk, joiner}, nil
+}
+
+// Start starts the goroutines, as tasks of the driver.
+func (l Links) Start() {
+	cfg := l.Desk.cfg
+	cfg.Driver.Tasks.Start(l.Desk.run)
+	if !cfg.Secondary {
+		cfg.Driver.Tasks.Start(l.Joiner.run)
+	}
+}
+
+// ID returns the text that identifies a link among those of its maker.
+func ID(l *invite.Link) string {
+	id := l.Secret.ID()
+	return hex.EncodeToString(id[:])
+}
+
+// NameOf returns the group to which a link invites.
+func NameOf(l *invite.Link) groupdriver.Name { return groupdriver.Name{Owner: l.Owner, ID: l.Group} }

@@ -1,0 +1,219 @@
+package grouplinks
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/relay/client/internal/groupdriver"
+	"github.com/sotto-relay/sotto/relay/client/internal/groups"
+	"github.com/sotto-relay/sotto/relay/client/internal/invite"
+)
+
+var (
+	errNoLink    = errors.New("client: this identity has made no link with that ID for the group; Group.Links lists them")
+	errNoRequest = errors.New("client: no request of that key waits for approval; Group.JoinRequests lists them")
+)
+
+// Options has the fields of client.LinkOptions.
+type Options struct {
+	Name     string
+	Lifetime time.Duration
+	Uses     int
+	Approval bool
+	Relay    string
+	Page     string
+}
+
+// terms checks the options, and fills in the defaults. address is that of the client's relay.
+func (o Options) terms(address string, now time.Time) (*invite.Terms, error) {
+	relay := cmp.Or(o.Relay, address)
+	if u, err := url.Parse(relay); err == nil { // the rest may hold a token
+		relay = (&url.URL{Scheme: strings.Replace(u.Scheme, "http", "ws", 1), Host: u.Host, Path: u.Path}).String()
+	} else {
+		relay = ""
+	}
+	switch page, err := url.Parse(o.Page); {
+	case !invite.IsName(o.Name):
+		return nil, ErrName
+	case o.Lifetime < 0 || o.Lifetime > invite.MaxLifetime:
+		return nil, errors.New("client: the lifetime of a link must be positive, and at most 365 days")
+	case o.Uses < 0 || o.Uses > invite.MaxUses:
+		return nil, fmt.Errorf("client: a link must have between 1 and %d uses", invite.MaxUses)
+	case o.Page != "" && (err != nil || !page.IsAbs() || strings.ContainsAny(o.Page, "# ")):
+		return nil, errors.New("client: the page of a link must be an absolute URL without a fragment")
+	case o.Relay != "" && (relay == "" || !invite.IsRelay(relay)):
+		return nil, fmt.Errorf("client: the relay of a link must be a ws, wss, tcp or tls URL of at most %d ASCII characters", invite.MaxText)
+	case !invite.IsRelay(relay):
+		relay = ""
+	}
+	var secret invite.Secret
+	_, _ = rand.Read(secret[:]) // never fails
+	expires := now.Add(cmp.Or(o.Lifetime, invite.DefaultLifetime) + time.Second - 1)
+	return &invite.Terms{
+		Link: invite.Link{Secret: secret, Expires: uint32(expires.Unix()), Approval: o.Approval, Relay: relay, Name: o.Name},
+		Page: cmp.Or(o.Page, invite.DemoPage(relay)), Uses: cmp.Or(o.Uses, 1),
+	}, nil
+}
+
+// A Request has the fields of client.JoinRequest.
+type Request struct {
+	Owner crypto.PublicKey
+	Group crypto.GroupID
+	Link  string
+	From  crypto.PublicKey
+	Name  string
+	Time  time.Time
+}
+
+func requestOf(o *invite.Offer, key crypto.PublicKey, a invite.Applicant) Request {
+	return Request{Owner: o.Owner, Group: o.Group, Link: ID(&o.Link), From: key, Name: a.Name, Time: a.Asked}
+}
+
+// A Status describes a link that the client has made.
+type Status struct {
+	*invite.Offer
+	Admitted []Request
+	Err      error // why it admits no more keys, or nil
+}
+
+// NewLink makes and stores a link. address is that of the client's relay.
+func (d *Desk) NewLink(ctx context.Context, n groupdriver.Name, o Options, address string) (*invite.Terms, error) {
+	conn, err := d.cfg.Connections.Link(ctx)
+	if err != nil {
+		return nil, err
+	}
+	t, err := o.terms(address, d.driver.Clock.Now())
+	if err != nil {
+		return nil, err
+	}
+	self := d.driver.Table.Self
+	s, err := d.cfg.compare(ctx, n)
+	switch {
+	case err != nil:
+		return nil, err
+	case s.Err() != nil:
+		return nil, s.Err()
+	case !s.IsAdmin(self):
+		return nil, groups.ErrNotOwner
+	case s.Roster != nil:
+		t.Admins = s.Roster.Admins.Serial
+	}
+	t.RelayKey, t.Maker = conn.Relay, self
+	t.Owner, t.Group, t.Epoch = n.Owner, n.ID, s.Epoch()
+	if _, err := d.offers(ctx, n); err != nil { // which forgets old ones
+		return nil, err
+	}
+	return t, d.stored.PutTerms(ctx, t)
+}
+
+// Statuses returns a group's links in the order of their expiry.
+func (d *Desk) Statuses(ctx context.Context, n groupdriver.Name) (all []Status, _ error) {
+	s := d.driver.Table.Get(n).State
+	offers, err := d.offers(ctx, n)
+	for _, o := range offers {
+		status := Status{Offer: o}
+		for key, a := range o.Applicants {
+			if a.Counted {
+				status.Admitted = append(status.Admitted, requestOf(o, key, a))
+			}
+		}
+		if v := o.Judge(s, crypto.PublicKey{}, d.driver.Clock.Now(), false); v != invite.Full {
+			status.Err = refusals[v]
+		}
+		all = append(all, status)
+	}
+	return all, err
+}
+
+// Revoke ends the link with an ID, and refuses those who wait for approval.
+func (d *Desk) Revoke(ctx context.Context, n groupdriver.Name, id string) error {
+	return d.withOffers(ctx, n, errNoLink, func(o *invite.Offer) (bool, error) {
+		if ID(&o.Link) != id {
+			return false, nil
+		}
+		o.Revoked = true
+		err := d.stored.PutTerms(ctx, &o.Terms)
+		for key, a := range o.Applicants {
+			if a.Waiting && err == nil {
+				err = d.refuse(ctx, o, key, a, invite.Revoked)
+			}
+		}
+		return true, err
+	})
+}
+
+// Waiting returns the requests that wait for approval, oldest first.
+func (d *Desk) Waiting(ctx context.Context, n groupdriver.Name) (all []Request, _ error) {
+	s := d.driver.Table.Get(n).State
+	offers, err := d.offers(ctx, n)
+	for _, o := range offers {
+		for key, a := range o.Applicants {
+			if a.Waiting && !o.HasEnded(s) && !s.Has(key) {
+				all = append(all, requestOf(o, key, a))
+			}
+		}
+	}
+	slices.SortFunc(all, func(a, b Request) int {
+		return cmp.Or(a.Time.Compare(b.Time), slices.Compare(a.From[:], b.From[:]))
+	})
+	return all, err
+}
+
+// Approve adds a key whose request waits, or refuses it and returns the reason.
+func (d *Desk) Approve(ctx context.Context, n groupdriver.Name, key crypto.PublicKey) error {
+	s, err := d.cfg.compare(ctx, n)
+	if err != nil {
+		return err
+	}
+	var refusal error // under another link, the key may fare better
+	err = d.withOffers(ctx, n, errNoRequest, func(o *invite.Offer) (bool, error) {
+		a := o.Applicants[key]
+		if !a.Waiting {
+			return false, nil
+		}
+		v := o.Judge(s, key, a.Asked, true)
+		refusal = refusals[v]
+		err := d.carryOut(ctx, o, s, key, a, v)
+		return err != nil || refusal == nil, err
+	})
+	return cmp.Or(refusal, err)
+}
+
+// Decline refuses a request that waits.
+func (d *Desk) Decline(ctx context.Context, n groupdriver.Name, key crypto.PublicKey) error {
+	missing := errNoRequest
+	err := d.withOffers(ctx, n, nil, func(o *invite.Offer) (_ bool, err error) {
+		if a := o.Applicants[key]; a.Waiting {
+			missing, err = nil, d.refuse(ctx, o, key, a, invite.Declined)
+		}
+		return err != nil, err
+	})
+	return cmp.Or(err, missing)
+}
+
+// withOffers calls f for a group's links, holding turn, until it is done. If it never is, the result is otherwise.
+func (d *Desk) withOffers(ctx context.Context, n groupdriver.Name, otherwise error, f func(*invite.Offer) (done bool, err error)) error {
+	unlock, err := d.turn.Acquire(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	offers, err := d.offers(ctx, n)
+	if err != nil {
+		return err
+	}
+	for _, o := range offers {
+		if done, err := f(o); done {
+			return err
+		}
+	}
+	return otherwise
+}
