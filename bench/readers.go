@@ -130,7 +130,7 @@ func gatherCrowd(t *trial, n int) (owner logPeer, members []logPeer, feed logs.I
 	}
 	r := roster.Roster{
 		Admins: roster.SignAdmins(t.users[0], crypto.GroupID{1}, 1, nil),
-		Serial: 1, Epoch: 1, Relay: owner.relay, KeyBlock: []byte("not read by the relay"),
+		Serial: 1, Epoch: 1, Relay: owner.relay, KeyBlock: make([]byte, 4),
 	}
 	for i := range n {
 		p, err := loginFrom(t, crowdHost, 2+i)

@@ -63,7 +63,7 @@ func TestAdminLogs(t *testing.T) {
 	r := runRelay(t, "--admin", o.socket, "--data", data, "--limit", "log-entries=2")
 	c := connectFrames(t, r.url, owner)
 	hosted, err := roster.Sign(owner, roster.Roster{
-		Admins: roster.SignAdmins(owner, crypto.GroupID{1}, 1, nil), Serial: 1, Epoch: 1, Relay: c.Relay().Key, KeyBlock: []byte{1},
+		Admins: roster.SignAdmins(owner, crypto.GroupID{1}, 1, nil), Serial: 1, Epoch: 1, Relay: c.Relay().Key, KeyBlock: make([]byte, 4),
 		Members: []roster.Member{{Key: crypto.PublicKey{7}}},
 	})
 	require.NoError(t, err)
@@ -113,7 +113,7 @@ func TestAdminLogs(t *testing.T) {
 // hostGroup presents the roster of a group with one more member, and returns the id of its feed.
 func (c frameClient) hostGroup(n byte) (feed logs.ID) {
 	hosted, err := roster.Sign(c.id, roster.Roster{
-		Admins: roster.SignAdmins(c.id, crypto.GroupID{n}, 1, nil), Serial: 1, Epoch: 1, Relay: c.Relay().Key, KeyBlock: []byte{1},
+		Admins: roster.SignAdmins(c.id, crypto.GroupID{n}, 1, nil), Serial: 1, Epoch: 1, Relay: c.Relay().Key, KeyBlock: make([]byte, 4),
 		Members: []roster.Member{{Key: crypto.PublicKey{7}}},
 	})
 	require.NoError(c.t, err)

@@ -17,9 +17,10 @@ type Parts struct {
 	block  *KeyBlock
 }
 
-// Split prepares the parts of a roster that has its key block. If that is invalid, their blocks are empty.
+// Split prepares the parts of a roster that has its key block. If that is invalid or too large, their
+// blocks are empty.
 func Split(r *Roster) *Parts {
-	block, err := ParseKeyBlock(r.KeyBlock)
+	block, err := r.CheckKeyBlock()
 	if err != nil {
 		block = new(KeyBlock)
 	}
@@ -28,13 +29,20 @@ func Split(r *Roster) *Parts {
 
 // For returns the ROSTER payload for a key whose READ has the given anchor.
 func (p *Parts) For(key crypto.PublicKey, anchor logs.Anchor) []byte {
-	var reduced KeyBlock
+	hasPrevious := anchor.ID != [16]byte{} && anchor.ID == p.roster.Previous
+	if hasPrevious || anchor.Seq == uint64(p.roster.Epoch) {
+		return p.WithoutLogKeys(key)
+	}
+	return p.encode(key, p.block.earlier)
+}
+
+// WithoutLogKeys returns the ROSTER payload for a key that does not need the earlier log keys.
+func (p *Parts) WithoutLogKeys(key crypto.PublicKey) []byte { return p.encode(key, nil) }
+
+func (p *Parts) encode(key crypto.PublicKey, earlier []byte) []byte {
+	reduced := KeyBlock{earlier: earlier}
 	if sealed, ok := p.block.Frames[key]; ok {
 		reduced.Frames = map[crypto.PublicKey][]byte{key: sealed}
-	}
-	hasPrevious := anchor.ID != [16]byte{} && anchor.ID == p.roster.Previous
-	if !hasPrevious && anchor.Seq != uint64(p.roster.Epoch) {
-		reduced.earlier = p.block.earlier
 	}
 	return slices.Concat([]byte{PartMarker}, p.roster.Encoded, reduced.Encode())
 }

@@ -8,7 +8,8 @@ import (
 
 // erase removes what the relay keeps of the session's identity: what waits in its
 // inbox, its card, the values that it has published to be retained, its lists of
-// blocked keys and contacts, its push subscription, and which groups it has used. What fails does not keep the rest.
+// blocked keys and contacts, its push subscription, and which groups it has used or left.
+// What fails does not keep the rest.
 func (h requestHandler) erase(ctx context.Context, q *request) error {
 	return h.locked(ctx, func(ctx context.Context) error { return h.eraseLocked(ctx, q) })
 }

@@ -11,13 +11,13 @@ import (
 	"github.com/sotto-relay/sotto/relay/internal/loghost"
 )
 
-// logFeatures returns the features of a relay that keeps logs, except for logs.GroupsFeature.
+// logFeatures returns the features of a relay that keeps logs, except for those of listsGroups.
 func (c *peerConn) logFeatures() []string {
 	server, _ := loghost.Of(c.port)
 	return append([]string{logs.Feature, logs.SnapshotsFeature, logs.NoticesFeature}, logstore.Features(server.Inbox)...)
 }
 
-// listsGroups reports whether the relay has the feature logs.GroupsFeature.
+// listsGroups reports whether the relay has the features logs.GroupsFeature and logs.LeavingFeature.
 func (c *peerConn) listsGroups() bool {
 	server, _ := loghost.Of(c.port)
 	_, ok := server.Inbox.(inbox.Lister)
@@ -35,7 +35,11 @@ func (h requestHandler) listGroups(_ context.Context, q *request) (err error) {
 			return err
 		}
 	}
-	rows, next, err := h.logSession().ListGroups(after, func(owner crypto.PublicKey) bool { return h.common.blocks.has(h.key, owner) })
+	rows, next, err := h.logSession().ListGroups(logstore.Listing{
+		After:    after,
+		WithLeft: h.getsNotices(), // other clients would take these rows for invitations
+		Blocked:  func(owner crypto.PublicKey) bool { return h.common.blocks.has(h.key, owner) },
+	})
 	if err == nil {
 		h.respond(q, logs.EncodeGroups(rows, next))
 	}
@@ -55,7 +59,7 @@ func (h requestHandler) logRoom(_ context.Context, q *request) error {
 	return err
 }
 
-// eraseGroupUse forgets which groups the session's key has used.
+// eraseGroupUse forgets which groups the session's key has used or left.
 func (h requestHandler) eraseGroupUse(ctx context.Context) error {
 	if !h.listsGroups() {
 		return nil

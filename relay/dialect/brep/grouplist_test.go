@@ -77,7 +77,7 @@ func (p *logPeer) invite(n int) (rosters []*roster.Roster) {
 }
 
 // storeUnannounced replaces a roster in the store, as a node does that crashes before its announcement.
-func storeUnannounced(t *testing.T, store inbox.Store, r *roster.Roster) {
+func storeUnannounced(t testing.TB, store inbox.Store, r *roster.Roster) {
 	id, done := r.Address().Roster(), make(chan error, 1)
 	f := frame.Brep{Type: frame.TypeRoster, Payload: slices.Concat([]byte{0}, r.Encoded, r.KeyBlock)}
 	to := inbox.Address{Realm: relay.RealmLog, Name: string(id[:])}

@@ -76,6 +76,10 @@ func methodFor(verb string) func(requestHandler, context.Context, *request) erro
 		return requestHandler.attach
 	case logs.GroupsVerb:
 		return requestHandler.listGroups
+	case logs.LeaveVerb:
+		return requestHandler.leaveGroup
+	case logs.HasLeftVerb:
+		return requestHandler.hasLeft
 	case logs.RoomVerb:
 		return requestHandler.logRoom
 	case pushwire.PutVerb:
@@ -217,7 +221,7 @@ func (h requestHandler) capabilities(_ context.Context, q *request) error {
 		c.Features = append(c.Features, h.logFeatures()...)
 	}
 	if h.listsGroups() {
-		c.Features = append(c.Features, logs.GroupsFeature)
+		c.Features = append(c.Features, logs.GroupsFeature, logs.LeavingFeature)
 	}
 	if h.keepsFiles() {
 		c.Features = append(c.Features, fileframe.Feature)

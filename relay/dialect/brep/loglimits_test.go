@@ -192,7 +192,7 @@ func TestPolicyAppliesToLogs(t *testing.T) {
 		for _, f := range []*frame.Brep{
 			owner.entry(document, "x"), owner.snapshot(logs.Anchor{}, "x"), owner.logFrame(frame.TypeErase, document[:]),
 			owner.readFrame(logs.Read{Log: document}),
-			owner.rosterFrame(signRoster(groupOwner, firstRoster, func(r *roster.Roster) { r.KeyBlock = make([]byte, 1000) }), false),
+			owner.rosterFrame(signRoster(groupOwner, firstRoster, func(r *roster.Roster) { r.KeyBlock = keyBlock(1000) }), false),
 		} {
 			require.Equal(t, denied.Reason, owner.refused(frame.CodeDenied, f).Reason)
 		}

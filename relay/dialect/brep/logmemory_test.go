@@ -8,6 +8,7 @@ import (
 	"net"
 	"runtime"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -212,7 +213,9 @@ func TestPagesWaitForTheBudget(t *testing.T) {
 				o.Admins, o.KeyBlock = roster.SignAdmins(groupOwner, crypto.GroupID{2, byte(i)}, 1, nil), make([]byte, 1_000_000)
 				o.Members = []roster.Member{{Key: crowdMember(i).Public(), Since: 1}, {Key: groupMember.Public(), Since: 1}}
 			})
-			return logs.Read{Log: signed.Address().Roster()}, r.put(r.owner.rosterFrame(signed, false))
+			storeUnannounced(r.t, r.store, signed) // only an earlier release accepts so large a block
+			stored := frame.Brep{Type: frame.TypeRoster, Payload: slices.Concat([]byte{0}, signed.Encoded, signed.KeyBlock)}
+			return logs.Read{Log: signed.Address().Roster()}, crc32.ChecksumIEEE(stored.Append(nil))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -2,6 +2,7 @@ package brep
 
 import (
 	"crypto/rand"
+	"encoding/binary"
 	"log/slog"
 	"strings"
 	"testing"
@@ -43,7 +44,7 @@ func logID(kind logs.Kind, name byte) logs.ID {
 func signRoster(signer *crypto.Identity, old *roster.Roster, change func(*roster.Roster)) *roster.Roster {
 	r := roster.Roster{
 		Admins: roster.SignAdmins(groupOwner, crypto.GroupID{1}, 1, []crypto.PublicKey{groupAdmin.Public()}),
-		Epoch:  1, Relay: testenv.NumberedIdentity(relaySeed).Public(), KeyBlock: []byte("keys"),
+		Epoch:  1, Relay: testenv.NumberedIdentity(relaySeed).Public(), KeyBlock: keyBlock(0),
 		Members: []roster.Member{{Key: groupAdmin.Public(), Since: 1}, {Key: groupMember.Public(), Since: 1}},
 	}
 	if old != nil {
@@ -58,6 +59,11 @@ func signRoster(signer *crypto.Identity, old *roster.Roster, change func(*roster
 		panic(err)
 	}
 	return signed
+}
+
+// keyBlock returns a key block without frames, whose encrypted log keys have the given size.
+func keyBlock(size int) []byte {
+	return append(binary.BigEndian.AppendUint32(nil, uint32(size)), make([]byte, size)...)
 }
 
 func removeMember(r *roster.Roster) {

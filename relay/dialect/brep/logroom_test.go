@@ -100,7 +100,7 @@ func TestLogsLeaveHalfOfTheStore(t *testing.T) {
 		used, _ = store.Fill(0)
 		require.InDelta(t, 0.499, used, 0.001)
 
-		grow := func(r *roster.Roster) { r.KeyBlock = make([]byte, 2000) }
+		grow := func(r *roster.Roster) { r.KeyBlock = keyBlock(2000) }
 		owner.refused(frame.CodeStorageFull, owner.rosterFrame(signRoster(groupOwner, firstRoster, grow), false))
 		second := signRoster(groupOwner, firstRoster, func(r *roster.Roster) { grow(r); removeMember(r) })
 		owner.must(owner.rosterFrame(second, false))

@@ -82,9 +82,7 @@ func addMemberAgain(r *roster.Roster) {
 	r.Members = append(r.Members, roster.Member{Key: groupMember.Public(), Since: r.Epoch})
 }
 
-func (r *rig) secondaryListener(id *crypto.Identity) *logPeer {
-	return newLogPeer(r.loginWith(id, frame.FlagLoginSecondary)).listen()
-}
+func (r *rig) secondaryLogPeer(id *crypto.Identity) *logPeer { return newLogPeer(r.secondary(id)) }
 
 func TestNoticesFollowTheRoster(t *testing.T) {
 	onEveryStore(t, relay.Limits{}, func(t *testing.T, a, b *rig) {
@@ -107,13 +105,13 @@ func TestWhoGetsNotices(t *testing.T) {
 	hookedBubble(t, func(t *testing.T, r *rig, owner *logPeer, _ *hookedStore) { // its store is no inbox.Lister
 		admin := r.logPeer(groupAdmin).listen().listen()
 		admin.request(fmt.Appendf(nil, `{"t":"block","key":"%s"}`, groupOwner.Public()))
-		listed := []*logPeer{admin, r.secondaryListener(groupAdmin), r.secondaryListener(groupOwner)}
-		removed := r.secondaryListener(groupMember)
+		listed := []*logPeer{admin, r.secondaryLogPeer(groupAdmin).listen(), r.secondaryLogPeer(groupOwner).listen()}
+		removed := r.secondaryLogPeer(groupMember).listen()
 		stranger := r.logPeer(groupOutcast).listen()
 		unasked := r.logPeer(groupMember)
 		unasked.request([]byte(`{"t":"capabilities","notices":false}`))
 		denied(t, frame.CodeMalformed, string(unasked.request([]byte(`{"t":"capabilities","notices":"yes"}`))))
-		require.NoError(t, r.secondaryListener(groupAdmin).Close())
+		require.NoError(t, r.secondaryLogPeer(groupAdmin).listen().Close())
 
 		second := owner.change(firstRoster, removeMember)
 		for _, p := range listed {
@@ -217,7 +215,7 @@ func TestNoticesInACluster(t *testing.T) {
 		b := newRig(t, withLogs(nil, func(s *relay.Server) { s.Cluster = db.Node() }))
 		a.host()
 		synctest.Wait()
-		member := b.secondaryListener(groupMember)
+		member := b.secondaryLogPeer(groupMember).listen()
 
 		// A node of an earlier release announces only the roster's address.
 		second := signRoster(groupOwner, firstRoster, nil)

@@ -26,13 +26,14 @@ const maxLinks = 2 * maxUsedGroups
 
 // A summary is what a listing needs to know of a stored roster.
 type summary struct {
-	logs.GroupRow // Used depends on the key, and is false in the index
+	logs.GroupRow // Used and Left depend on the key, and are false in the index
 	address       logs.Group
 	seq           uint64
 	size          int
 	expires       time.Time
 	source        netip.Prefix // that submitted it to this node, if known
 	hasMembers    bool
+	joinedIn      uint32 // depends on the key too; see storedRoster.joinedIn
 }
 
 func summarize(address logs.Group, r *storedRoster) summary {
@@ -70,7 +71,15 @@ type keyLinks struct{ links []link }
 // A link says that a roster names a key. It is void once the roster has been replaced.
 type link struct {
 	*indexedRoster
-	used bool // this node has seen the key use the group
+	joinedIn uint32
+	used     bool // this node has seen the key use the group
+}
+
+// describe returns the roster's summary with the key's epoch of joining.
+func (l *link) describe() summary {
+	s := l.summary
+	s.joinedIn = l.joinedIn
+	return s
 }
 
 func (k *keyLinks) find(address logs.Group) (int, bool) {
@@ -106,16 +115,16 @@ func (x *index) put(address logs.Group, r *storedRoster) {
 	}
 	v.partial = false
 	v.links++ // keeps it in the index until all keys are linked
-	x.link(r.Admins.Owner, v, old)
+	x.link(r.Admins.Owner, 0, v, old)
 	for _, m := range r.Members {
-		x.link(m.Key, v, old)
+		x.link(m.Key, r.joinedIn(m.Key), v, old)
 	}
 	x.release(v)
 	x.shrink()
 }
 
 // link makes key refer to v, which replaces old.
-func (x *index) link(key crypto.PublicKey, v, old *indexedRoster) {
+func (x *index) link(key crypto.PublicKey, joinedIn uint32, v, old *indexedRoster) {
 	k := x.linksOf(key)
 	if k == nil {
 		k = new(keyLinks)
@@ -125,10 +134,10 @@ func (x *index) link(key crypto.PublicKey, v, old *indexedRoster) {
 	v.links++
 	if i, found := k.find(v.address); found {
 		l := k.links[i]
-		k.links[i] = link{v, l.used && l.indexedRoster == old}
+		k.links[i] = link{indexedRoster: v, joinedIn: joinedIn, used: l.used && l.indexedRoster == old}
 		x.release(l.indexedRoster)
 	} else {
-		k.links = slices.Insert(k.links, i, link{indexedRoster: v})
+		k.links = slices.Insert(k.links, i, link{indexedRoster: v, joinedIn: joinedIn})
 		x.cost += linkCost
 	}
 	if len(k.links) > maxLinks {
@@ -202,7 +211,7 @@ func (x *index) summaries(key crypto.PublicKey, k *keyLinks) []summary {
 	x.dropLinks(k, func(l link) bool { return l.indexedRoster != x.rosters[l.address] })
 	all := make([]summary, len(k.links))
 	for i, l := range k.links {
-		all[i] = l.summary
+		all[i] = l.describe()
 		all[i].Used = l.used || l.Owner == key
 	}
 	return all
@@ -238,7 +247,7 @@ func (x *index) lookup(key crypto.PublicKey, address logs.Group) (summary, bool)
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if l := x.linkOf(key, address); l != nil && !l.stale && time.Now().Before(l.expires) {
-		return l.summary, true
+		return l.describe(), true
 	}
 	return summary{}, false
 }
@@ -284,6 +293,16 @@ func (x *index) setUsed(key crypto.PublicKey, address logs.Group) (known bool) {
 		known, l.used = l.used, true
 	}
 	return known
+}
+
+// unsetUsed undoes setUsed.
+func (x *index) unsetUsed(key crypto.PublicKey, address logs.Group) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	l := x.linkOf(key, address)
+	if l != nil {
+		l.used = false
+	}
 }
 
 // clearUsed undoes setUsed for all groups of a key.

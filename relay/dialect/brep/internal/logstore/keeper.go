@@ -7,7 +7,7 @@
 // rosters of the groups that were used last, and the tail of each log that is being read.
 //
 // To list a key's groups, the keeper has an index of all rosters in memory, which a scanner fills from the
-// store. Only the marks that say who has used a group are stored in addition to the rosters.
+// store. Only the marks that say who has used or left a group are stored in addition to the rosters.
 //
 // A [Listener] sends a connection the notices of changed rosters, which the keeper's notifier derives from the
 // announcements of all nodes.
@@ -22,6 +22,7 @@ package logstore
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
@@ -44,11 +45,12 @@ type keeper struct {
 	readPool *budget.Pool // see readCharge
 	notifier *notifier
 
-	lister    inbox.Lister // nil if the store is none; groups cannot be listed then
-	index     *index
-	scanner   scanner
-	loads     lock // has maxLoads places; see reload
-	markShare fairshare.Guard
+	lister     inbox.Lister // nil if the store is none; groups cannot be listed then
+	index      *index
+	scanner    scanner
+	loads      lock // has maxLoads places; see reload
+	markShare  fairshare.Guard
+	departures atomic.Uint64 // counts the marks of leaving that this node has stored; see markCheck
 
 	mu      sync.Mutex
 	groups  map[logs.Group]*group // those in use, and those in unused

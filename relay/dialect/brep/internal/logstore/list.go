@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/hex"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -17,14 +18,14 @@ const (
 	maxRowChecks  = 64              // at once; PostgreSQL answers concurrent reads with one statement
 
 	// Upper bounds for the size of a row, and of the rest of an answer.
-	rowBytes, answerBytes = 180, 128
+	rowBytes, answerBytes = 192, 128
 )
 
 var errAfter = &relay.Refusal{Code: relay.CodeMalformed, Reason: `invalid field: after; pass the "next" of the previous page`}
 
-// positionOf returns a text that sorts as the rows are listed: used groups first, then by address.
+// positionOf returns a text that sorts as the rows are listed: used and left groups first, then by address.
 func positionOf(s summary) string {
-	if s.Used {
+	if s.Used || s.Left {
 		return "0" + hex.EncodeToString(s.address[:])
 	}
 	return "1" + hex.EncodeToString(s.address[:])
@@ -38,20 +39,35 @@ func isPosition(text string) bool {
 	return err == nil
 }
 
-// ListGroups returns the page of the peer's groups after a position, which is empty for the first (spec
-// logs.md, "Listing groups"). It leaves out the invitations of blocked owners. The store must be an
+// A Listing selects a page of a key's groups.
+type Listing struct {
+	After    string // the position of the previous page's end, or empty
+	WithLeft bool   // include the groups that the key has left
+
+	// Blocked reports whether an owner's invitations are left out.
+	Blocked func(owner crypto.PublicKey) bool
+}
+
+func (q *Listing) omits(row logs.GroupRow) bool {
+	if row.Left {
+		return !q.WithLeft
+	}
+	return row == logs.GroupRow{} || !row.Used && q.Blocked(row.Owner)
+}
+
+// ListGroups returns a page of the peer's groups (spec logs.md, "Listing groups"). The store must be an
 // inbox.Lister. Calls must not overlap with those of Receive. The error is a *relay.Refusal.
-func (s *Session) ListGroups(after string, blocked func(owner crypto.PublicKey) bool) (rows []logs.GroupRow, next string, err error) {
-	if after != "" && !isPosition(after) {
+func (s *Session) ListGroups(q Listing) (rows []logs.GroupRow, next string, err error) {
+	if q.After != "" && !isPosition(q.After) {
 		return nil, "", errAfter
 	}
 	ctx := s.conn.Context()
 	s.awaitFirstScan(ctx)
-	page, err := s.candidates(ctx, blocked)
+	marks, err := s.keeper.marks(ctx, s.key)
 	if err != nil {
 		return nil, "", s.refusal(err)
 	}
-	page = slices.DeleteFunc(page, func(g summary) bool { return positionOf(g) <= after })
+	page := slices.DeleteFunc(s.candidates(marks, q.Blocked), func(g summary) bool { return positionOf(g) <= q.After })
 	if size := max(1, min(logs.MaxGroupRows, (s.maxEntry-answerBytes)/rowBytes)); len(page) > size {
 		page, next = page[:size], positionOf(page[size-1])
 	}
@@ -59,13 +75,14 @@ func (s *Session) ListGroups(after string, blocked func(owner crypto.PublicKey) 
 
 	rows = make([]logs.GroupRow, len(page))
 	err = inParallel(ctx, len(page), maxRowChecks, func(i int) (err error) {
-		rows[i], err = s.currentRow(ctx, page[i].address, page[i].Used)
+		g := page[i]
+		rows[i], err = s.currentRow(ctx, g.address, g.Used, marks[g.address])
 		return err
 	})
 	if err != nil {
 		return nil, "", s.refusal(err)
 	}
-	return slices.DeleteFunc(rows, func(r logs.GroupRow) bool { return r == logs.GroupRow{} }), next, nil
+	return slices.DeleteFunc(rows, q.omits), next, nil
 }
 
 func (s *Session) awaitFirstScan(ctx context.Context) {
@@ -81,21 +98,25 @@ func (s *Session) awaitFirstScan(ctx context.Context) {
 }
 
 // candidates returns the groups for all pages, in order. Only their addresses and Used are reliable.
-func (s *Session) candidates(ctx context.Context, blocked func(crypto.PublicKey) bool) ([]summary, error) {
-	marks, err := s.keeper.marks(ctx, s.key)
-	if err != nil {
-		return nil, err
-	}
+func (s *Session) candidates(marks map[logs.Group]mark, blocked func(crypto.PublicKey) bool) []summary {
 	all := s.keeper.index.ask(s.key)
+	unindexed := maps.Clone(marks)
+	for _, g := range all {
+		delete(unindexed, g.address)
+	}
+	for address := range unindexed { // the index may have forgotten the group
+		all = append(all, summary{address: address})
+	}
 	for i, g := range all {
-		all[i].Used = g.Used || marks[g.address]
-		delete(marks, g.address)
+		m, found := marks[g.address]
+		if found { // it overrides the index, which does not know that the key has left on another node
+			all[i].Used = m.isUse()
+			all[i].Left = m.hasLeft(g.joinedIn)
+		}
 	}
-	for address := range marks { // the index may have forgotten the group
-		all = append(all, summary{address: address, GroupRow: logs.GroupRow{Used: true}})
-	}
-	used, invitations := selectGroups(slices.DeleteFunc(all, func(g summary) bool { return !g.Used && blocked(g.Owner) }))
-	return append(used, invitations...), nil
+	all = slices.DeleteFunc(all, func(g summary) bool { return !g.Used && !g.Left && blocked(g.Owner) })
+	used, invitations := selectGroups(all)
+	return append(used, invitations...)
 }
 
 // currentRow returns the row of a group, or the zero row if its roster does not name the peer. It renews
@@ -103,7 +124,7 @@ func (s *Session) candidates(ctx context.Context, blocked func(crypto.PublicKey)
 //
 // All changes on a single server pass through its index. In a cluster, the announcement of a change may
 // arrive after its effects, so the store is asked for a later roster.
-func (s *Session) currentRow(ctx context.Context, address logs.Group, used bool) (logs.GroupRow, error) {
+func (s *Session) currentRow(ctx context.Context, address logs.Group, used bool, m mark) (logs.GroupRow, error) {
 	k := s.keeper
 	g, ok := k.index.lookup(s.key, address)
 	renew := used && g.hasMembers && k.needsRenewal(g.expires)
@@ -126,8 +147,10 @@ func (s *Session) currentRow(ctx context.Context, address logs.Group, used bool)
 			return logs.GroupRow{}, nil
 		}
 		g = summarize(address, r)
+		g.joinedIn = r.joinedIn(s.key)
 	}
 	g.Used = used
+	g.Left = m.hasLeft(g.joinedIn)
 	return g.GroupRow, nil
 }
 

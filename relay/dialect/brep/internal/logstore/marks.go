@@ -2,6 +2,7 @@ package logstore
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"strings"
 	"time"
@@ -9,85 +10,160 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/relay"
 )
 
-// A mark in the State says that a member has used a group. Its key is the member's key ‖ the group's
-// address, and its value is empty. Marks are not cached, so all nodes of a cluster see the same.
+// A mark in the State says that a member has used or left a group. Its key is the member's key ‖ the group's
+// address. Its value is empty for a use, and otherwise leftMarkVersion ‖ epoch u32. Listings read the marks from
+// the State, so all nodes of a cluster see the same.
 const (
 	marksBucket = "brep-used-groups-v1"
 	markSize    = len(crypto.PublicKey{}) + len(logs.Group{})
 
 	markSharePeriod = 24 * time.Hour // see fairshare.Guard.Allow
+
+	leftMarkVersion = 1
+
+	// maxMarks is more than can be listed, so that refused invitations do not hide the marks of used groups.
+	maxMarks = 4 * maxUsedGroups
 )
+
+var errMarkSpace = &relay.Refusal{Code: relay.CodeStorageFull, Reason: "the relay has no room to record this; try again later"}
 
 func markOf(key crypto.PublicKey, address logs.Group) string {
 	return string(key[:]) + string(address[:])
 }
 
-func parseMark(mark string) (key crypto.PublicKey, address logs.Group, ok bool) {
-	if len(mark) != markSize {
+func parseMark(name string) (key crypto.PublicKey, address logs.Group, ok bool) {
+	if len(name) != markSize {
 		return key, address, false
 	}
-	copy(address[:], mark[copy(key[:], mark):])
+	copy(address[:], name[copy(key[:], name):])
 	return key, address, true
 }
 
-// markUsed records that the peer has used a group that the session holds, and whose roster has admitted it.
-// Only the first use is written. If that fails, the index alone remembers it.
-func (s *Session) markUsed(g *group) {
-	k, h, r := s.keeper, s.visits[g.address], g.roster.Load()
-	if k.lister == nil || r == nil || r.Admins.Owner == s.key || h.marked == r.ID {
-		return
+// A mark is a decoded value of marksBucket.
+type mark struct {
+	leftIn uint32 // the epoch up to which the member has left, or zero if it has used the group
+}
+
+// decodeMark takes a value of an unknown version for a use, as earlier releases do, so that it is kept.
+func decodeMark(value []byte) mark {
+	if len(value) != 1+4 || value[0] != leftMarkVersion {
+		return mark{}
 	}
-	if h.marked = r.ID; k.index.setUsed(s.key, g.address) {
-		return
+	return mark{leftIn: binary.BigEndian.Uint32(value[1:])}
+}
+
+func (m mark) encode() []byte {
+	if m.isUse() {
+		return nil
 	}
-	ctx, mark := s.conn.Context(), markOf(s.key, g.address)
-	_, found, err := k.State.Get(ctx, marksBucket, mark)
-	if err == nil && !found {
+	return binary.BigEndian.AppendUint32([]byte{leftMarkVersion}, m.leftIn)
+}
+
+func (m mark) isUse() bool { return m.leftIn == 0 }
+
+// hasLeft reports whether a member that has joined in the given epoch has left since.
+func (m mark) hasLeft(joinedIn uint32) bool { return !m.isUse() && joinedIn <= m.leftIn }
+
+func (k *keeper) getMark(ctx context.Context, key crypto.PublicKey, address logs.Group) (m mark, found bool, err error) {
+	value, found, err := k.State.Get(ctx, marksBucket, markOf(key, address))
+	return decodeMark(value), found, err
+}
+
+// putMark stores a mark of the peer. Its source is charged for a new one.
+func (s *Session) putMark(address logs.Group, m mark, isNew bool) error {
+	k, value := s.keeper, m.encode()
+	if isNew {
 		k.scanner.want() // it also deletes the marks that are no longer needed
-		err = inbox.ErrStorageFull
-		if k.markShare.AllowIn(k.State, s.conn.Source(), len(marksBucket)+markSize, markSharePeriod) {
-			err = k.State.Put(ctx, marksBucket, mark, nil)
+		if !k.markShare.AllowIn(k.State, s.conn.Source(), len(marksBucket)+markSize+len(value), markSharePeriod) {
+			s.conn.Limited("StateBytes")
+			return errMarkSpace
 		}
 	}
+	err := k.State.Put(s.conn.Context(), marksBucket, markOf(s.key, address), value)
 	if errors.Is(err, inbox.ErrStorageFull) {
 		s.conn.Limited("StateBytes")
-	} else if err != nil {
+		return errMarkSpace
+	}
+	return err
+}
+
+// A markCheck says when a session has checked its mark. While it is the same, the mark need not be checked again.
+type markCheck struct {
+	roster     [16]byte
+	departures uint64 // see keeper.departures
+
+	// In a cluster, the key may have left on another node, whose announcement could arrive after the next use. So
+	// the mark is checked for each batch of frames, like the roster.
+	batch uint32
+}
+
+// markUsed records that the peer has used a group that the session holds, and whose roster has admitted it.
+// Only the first use, and the first after leaving, is written. If there is no room, the index alone remembers it.
+func (s *Session) markUsed(g *group) {
+	k, v, r := s.keeper, s.visits[g.address], g.roster.Load()
+	if k.lister == nil || r == nil || r.Admins.Owner == s.key {
+		return
+	}
+	check := markCheck{roster: r.ID, departures: k.departures.Load()}
+	if k.Clustered {
+		check.batch = v.batch
+	}
+	if v.marked == check {
+		return
+	}
+	v.marked = check
+	known := k.index.setUsed(s.key, g.address)
+	if known && !k.Clustered {
+		return
+	}
+	old, found, err := k.getMark(s.conn.Context(), s.key, g.address)
+	if err == nil && (!found || !old.isUse()) {
+		err = s.putMark(g.address, mark{}, !found)
+	}
+	if err == nil || !found && errors.Is(err, errMarkSpace) {
+		return
+	}
+	// The store may still say that the key has left, so the next use must try again.
+	v.marked = markCheck{}
+	k.index.unsetUsed(s.key, g.address)
+	if !errors.Is(err, errMarkSpace) {
 		s.conn.StoreFailed(err)
 	}
 }
 
-// marks returns the groups that a key has used, up to maxUsedGroups.
-func (k *keeper) marks(ctx context.Context, key crypto.PublicKey) (map[logs.Group]bool, error) {
-	used, prefix := make(map[logs.Group]bool), string(key[:])
+// marks returns the marks of a key, up to maxMarks.
+func (k *keeper) marks(ctx context.Context, key crypto.PublicKey) (map[logs.Group]mark, error) {
+	marks, prefix := make(map[logs.Group]mark), string(key[:])
 	for item, err := range k.State.Range(ctx, marksBucket, prefix) {
 		if err != nil {
 			return nil, err
 		}
-		if !strings.HasPrefix(item.Key, prefix) || len(used) == maxUsedGroups {
+		if !strings.HasPrefix(item.Key, prefix) || len(marks) == maxMarks {
 			break
 		}
 		if _, address, ok := parseMark(item.Key); ok {
-			used[address] = true
+			marks[address] = decodeMark(item.Value)
 		}
 	}
-	return used, nil
+	return marks, nil
 }
 
-// EraseMarks forgets which groups the peer has used.
+// EraseMarks forgets which groups the peer has used or left.
 func (s *Session) EraseMarks(ctx context.Context) error {
 	k := s.keeper
 	k.index.clearUsed(s.key)
 	for _, h := range s.visits {
-		h.marked = [16]byte{}
+		h.marked = markCheck{}
 	}
 	for {
-		used, err := k.marks(ctx, s.key)
-		if len(used) == 0 {
+		marks, err := k.marks(ctx, s.key)
+		if len(marks) == 0 {
 			return err
 		}
-		for address := range used {
+		for address := range marks {
 			if err := k.State.Delete(ctx, marksBucket, markOf(s.key, address)); err != nil {
 				return err
 			}

@@ -15,7 +15,7 @@ import (
 // splitLifetime is how long a splitRoster is cached. The online members all ask just after a change.
 const splitLifetime = time.Minute
 
-// A splitRoster is a stored ROSTER frame that is prepared for reads in the mode logs.Part.
+// A splitRoster is a stored ROSTER frame that is prepared for reads in the modes logs.Part and logs.Invitation.
 type splitRoster struct {
 	seq    uint64
 	id     [16]byte // of the frame
@@ -62,7 +62,12 @@ func (g *group) split(ctx context.Context, expected *storedRoster) (*splitRoster
 	return s, nil
 }
 
-func (s *splitRoster) partFor(key crypto.PublicKey, anchor logs.Anchor) logs.Entry {
-	f := frame.Brep{Type: frame.TypeRoster, ID: s.id, Sender: s.sender, Payload: s.parts.For(key, anchor)}
+func (s *splitRoster) partFor(r *read) logs.Entry {
+	f := frame.Brep{Type: frame.TypeRoster, ID: s.id, Sender: s.sender}
+	if r.mode == logs.Invitation {
+		f.Payload = s.parts.WithoutLogKeys(r.session.key)
+	} else {
+		f.Payload = s.parts.For(r.session.key, r.after)
+	}
 	return logs.Entry{Seq: s.seq, Frame: f.Append(nil)}
 }

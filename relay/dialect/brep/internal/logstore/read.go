@@ -45,11 +45,9 @@ func (s *Session) read(f *frame.Brep) (*group, error) {
 	if err := s.conn.AskToRead(addressOf(q.Log)); err != nil {
 		return g, err
 	}
-	if err := s.mayRead(g, q.Log); err != nil {
+	err = s.admitRead(g, &q)
+	if err != nil {
 		return g, err
-	}
-	if q.Log.IsLog() || q.After.ID != [16]byte{} { // otherwise the peer may only be looking at an invitation
-		s.markUsed(g)
 	}
 	switch {
 	case other != nil:
@@ -81,6 +79,21 @@ func (s *Session) read(f *frame.Brep) (*group, error) {
 	s.mu.Unlock()
 	s.schedule(r)
 	return g, nil
+}
+
+// admitRead checks a new read, and records it if it is a use of the group.
+func (s *Session) admitRead(g *group, q *logs.Read) error {
+	if q.Mode == logs.Invitation {
+		return s.mayReadInvitation(g)
+	}
+	err := s.mayRead(g, q.Log)
+	if err != nil {
+		return err
+	}
+	if q.Log.IsLog() || q.After.ID != [16]byte{} { // otherwise the peer may only be looking at an invitation
+		s.markUsed(g)
+	}
+	return nil
 }
 
 // mayRead consults the roster and the token.
@@ -173,12 +186,12 @@ func (r *read) fetchRoster(m *turnMemory) (*logs.Reply, error) {
 // rosterEntry returns the stored roster in the form that the read asks for, or the zero Entry if there is
 // none. It may be another one than expected.
 func (r *read) rosterEntry(ctx context.Context, expected *storedRoster) (logs.Entry, error) {
-	if r.mode == logs.Part {
+	if r.mode == logs.Part || r.mode == logs.Invitation {
 		whole, err := r.tail.group.split(ctx, expected)
 		if whole == nil {
 			return logs.Entry{}, err
 		}
-		return whole.partFor(r.session.key, r.after), nil
+		return whole.partFor(r), nil
 	}
 	e, err := r.tail.group.latest(ctx, r.tail.log)
 	if e == nil {

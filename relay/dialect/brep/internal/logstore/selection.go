@@ -18,17 +18,25 @@ const (
 
 // selectGroups returns those of a key's groups that are listed, each kind in the order of the addresses.
 //
+// Groups that the key has left count with the used ones, but never displace them.
+//
 // Sources take turns for the invitations, and the owners of each source do too, newest roster first. Many
 // rosters of one stranger therefore displace only each other.
 func selectGroups(all []summary) (used, invitations []summary) {
 	slices.SortFunc(all, func(a, b summary) int { return cmp.Or(b.expires.Compare(a.expires), byAddress(a, b)) })
+	var left []summary
 	for _, s := range all {
-		if !s.Used {
-			invitations = append(invitations, s)
-		} else if len(used) < maxUsedGroups {
+		switch {
+		case s.Used:
 			used = append(used, s)
+		case s.Left:
+			left = append(left, s)
+		default:
+			invitations = append(invitations, s)
 		}
 	}
+	used = append(used, left...)
+	used = used[:min(len(used), maxUsedGroups)]
 	invitations = takeTurns(invitations, func(s summary) ([32]byte, int) { return s.Owner, maxOwnerInvitations })
 	invitations = takeTurns(invitations, func(s summary) (netip.Prefix, int) {
 		if !s.source.IsValid() { // it stands for many

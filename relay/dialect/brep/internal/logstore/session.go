@@ -61,8 +61,8 @@ type Session struct {
 
 // A visit is what a session remembers of a group that it has used.
 type visit struct {
-	batch  uint32   // of frames, for which the roster has been checked
-	marked [16]byte // the ID of the roster under which markUsed was last called
+	batch  uint32    // of frames, for which the roster has been checked
+	marked markCheck // of the last call of markUsed
 }
 
 // NewSession returns the session of a port whose peer has logged in with key. No reply exceeds maxFrame.
@@ -197,6 +197,12 @@ func (s *Session) putRoster(f *frame.Brep, encoded []byte) (*group, error) {
 		return nil, errNoKeyBlock
 	case !r.Has(s.key):
 		return nil, errNotMember
+	}
+	_, err = r.CheckKeyBlock()
+	if errors.Is(err, roster.ErrBlockSize) {
+		return nil, &relay.Refusal{Code: relay.CodeTooLarge, Reason: err.Error()}
+	} else if err != nil {
+		return nil, &relay.Refusal{Code: relay.CodeMalformed, Reason: err.Error()}
 	}
 	g, id := s.hold(r.Address()), r.Address().Roster()
 	if err := s.mayWrite(id, len(encoded)); err != nil {
