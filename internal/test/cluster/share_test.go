@@ -169,7 +169,7 @@ func TestFileThatIsTooLargeForTheTargetIsLeftOut(t *testing.T) {
 }
 
 func TestReleasedShareAndGet(t *testing.T) {
-	compat.Each(t, []string{"a673ede"}, func(t *testing.T, released string) {
+	compat.Each(t, append([]string{"a673ede"}, compat.WithFiles...), func(t *testing.T, released string) {
 		relay, program := servetest.ServeWith(t, released, slowRelay...), servetest.Program(t)
 		for _, programs := range [][2]string{{released, program}, {program, released}} {
 			ann, bob := newPerson(t, programs[0]), newPerson(t, programs[1])
@@ -178,7 +178,20 @@ func TestReleasedShareAndGet(t *testing.T) {
 			startSharing(relay, ann, bob, "top", "-", "-m", "hello").exits(t, 0, 0)
 			bob.has("top/link", append(data, make([]byte, 1<<20)...))
 			bob.has("stdin", []byte("piped"))
+		}
 
+	})
+}
+
+// Release a673ede sends and receives tar archives, which cannot leave an entry out, or be resumed.
+func TestReleasedShareAndGetWithTar(t *testing.T) {
+	compat.Each(t, []string{"a673ede"}, func(t *testing.T, released string) {
+		relay, program := servetest.ServeWith(t, released, slowRelay...), servetest.Program(t)
+
+		// A missing answer ends the code.
+		for _, programs := range [][2]string{{released, program}, {program, released}} {
+			ann, bob := newPerson(t, programs[0]), newPerson(t, programs[1])
+			ann.withFolder(1 << 20)
 			s := startSharing(relay, ann, bob, "top")
 			s.get.Args = s.get.Args[:3] // without --yes
 			_, got := s.exits(t, 1, 1)

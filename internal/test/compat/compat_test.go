@@ -1,7 +1,6 @@
 package compat
 
 import (
-	"archive/zip"
 	"bytes"
 	"context"
 	"errors"
@@ -28,10 +27,7 @@ import (
 
 // unpack changes to a directory with a copy of what testdata/write_test.go wrote in a release.
 func unpack(t *testing.T, commit string) {
-	archive := must(zip.OpenReader("testdata/" + commit + ".zip"))
-	defer archive.Close()
-	t.Chdir(t.TempDir())
-	require.NoError(t, os.CopyFS(".", archive))
+	t.Chdir(Unpack(t, commit))
 }
 
 func TestReleasedData(t *testing.T) {

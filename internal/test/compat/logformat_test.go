@@ -42,7 +42,9 @@ func TestConversionOfReleasedLogs(t *testing.T) {
 			unpack(t, commit)
 			before := exported(t, &disk.Options{FS: fullDisk{vfs.Default}})
 			require.NotEmpty(t, before)
-			assert.Contains(t, string(must(os.ReadFile("relay/STORE"))), "version 1\n")
+			if slices.Contains(WithoutFiles, commit) { // later releases write version 2 themselves
+				assert.Contains(t, string(must(os.ReadFile("relay/STORE"))), "version 1\n")
+			}
 
 			assert.Equal(t, before, exported(t, nil))
 			version := "version 1\n"

@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"archive/zip"
 	"crypto/sha256"
 	"flag"
 	"fmt"
@@ -14,10 +15,29 @@ import (
 const First = "6ba59dc"
 
 // Commits lists the releases, oldest first.
-var Commits = []string{First, "fc6eaa5", "a673ede"}
+var Commits = []string{First, "fc6eaa5", "a673ede", "b8e068f6"}
 
 // WithLogs lists the releases that have hosted groups and their logs.
 var WithLogs = Commits[2:]
+
+// WithFiles lists the releases that have stored files, invitation links, pushes and resumed transfers, and
+// WithoutFiles the earlier ones.
+var WithFiles, WithoutFiles = Commits[3:], Commits[:3]
+
+// Unpack returns a directory with a copy of what tools/baseline has recorded for a release.
+func Unpack(t *testing.T, commit string) string {
+	// Tests run in the directory of their package, which is this one or a sibling.
+	archive, err := zip.OpenReader(filepath.Join("..", "compat", "testdata", commit+".zip"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer archive.Close()
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, archive); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
 
 var enabled = flag.Bool("release", false, "build the released programs from the Git history and test against them")
 

@@ -76,10 +76,13 @@ func newRig(t *testing.T, dir string, cfg mesh.Config) *rig {
 	return newRigOn(t, openStore(t, dir), cfg)
 }
 
-func newRigOn(t *testing.T, db *disk.DB, cfg mesh.Config) *rig {
+func newRigOn(t *testing.T, db *disk.DB, cfg mesh.Config, configure ...func(*relay.Server)) *rig {
 	cfg.State = db.State()
 	m := mesh.New(&cfg)
 	s := &relay.Server{Inbox: db.Inbox(), State: db.State(), Mesh: m}
+	for _, f := range configure {
+		f(s)
+	}
 	ended := make(chan error)
 	go func() { ended <- m.Run(context.Background(), s) }()
 	t.Cleanup(func() {

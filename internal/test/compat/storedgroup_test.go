@@ -29,14 +29,14 @@ func TestReleasedHostedGroup(t *testing.T) {
 					time.Sleep(time.Until(written) + time.Hour)
 					r := newRig(t, dir, mesh.Config{Identity: relayID, Admission: mesh.Open{}})
 					r.brep.Logs = true
-					checkHostedGroup(t, r)
+					checkHostedGroup(t, r, commit)
 				})
 			})
 		}
 	}
 }
 
-func checkHostedGroup(t *testing.T, r *rig) {
+func checkHostedGroup(t *testing.T, r *rig, commit string) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	owner, admin, member, removed := identity(10), identity(11), identity(12), identity(13)
@@ -44,7 +44,8 @@ func checkHostedGroup(t *testing.T, r *rig) {
 	for _, who := range []*crypto.Identity{owner, admin, member} {
 		rows := r.listGroups(who)
 		require.Len(t, rows, 1)
-		assert.Equal(t, logs.GroupRow{Owner: owner.Public(), ID: id, Roster: rows[0].Roster, Used: who == owner}, rows[0])
+		used := who == owner || commit != "a673ede" // which did not record who has used a group
+		assert.Equal(t, logs.GroupRow{Owner: owner.Public(), ID: id, Roster: rows[0].Roster, Used: used}, rows[0])
 	}
 	assert.Empty(t, r.listGroups(removed))
 

@@ -255,7 +255,7 @@ func TestOptIn(t *testing.T) {
 
 // The releases that have channels, and those of them that have direct paths. Without flags, none uses those.
 var (
-	withChannels    = []string{"fc6eaa5", "a673ede"}
+	withChannels    = compat.Commits[1:]
 	withDirectPaths = withChannels[1:]
 )
 

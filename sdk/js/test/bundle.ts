@@ -5,7 +5,12 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { build } from 'esbuild';
+import type * as files from '../src/files/index.js';
+import type * as history from '../src/history/index.js';
 import type * as sdk from '../src/index.js';
+import type * as links from '../src/links/index.js';
+import type * as node from '../src/node/index.js';
+import type * as push from '../src/push/index.js';
 import type * as yjs from '../src/yjs/index.js';
 import { scratch } from './relay.js';
 import { root } from './vectors.js';
@@ -35,6 +40,19 @@ export async function loadSDK(commit?: string): Promise<typeof sdk> {
   const file = join(scratch(), 'sdk.mjs');
   writeFileSync(file, await bundleSDK('esm', commit));
   return import(pathToFileURL(file).href);
+}
+
+export type FullSDK = typeof sdk & typeof files & typeof history & typeof links & typeof node & typeof push;
+
+/** Imports the SDK with stored files, logs, links, FileStorage and pushes. The first release with all of them is b8e068f6. */
+export async function loadFullSDK(commit?: string): Promise<FullSDK> {
+  const outfile = join(scratch(), 'sdk.mjs');
+  const contents = ['.', './files', './history', './links', './node', './push'].map((dir) => `export * from '${dir}/index.ts';`);
+  await build({
+    stdin: { contents: contents.join('\n'), resolveDir: sources(commit) },
+    bundle: true, format: 'esm', external: ['node:*'], outfile, nodePaths,
+  });
+  return import(pathToFileURL(outfile).href);
 }
 
 /** Imports a commit's SDK with its Yjs provider, which uses the same copy of Yjs as the tests. */

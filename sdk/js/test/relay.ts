@@ -51,10 +51,10 @@ export async function freePort(): Promise<number> {
 }
 
 /** Starts a relay on a port of its own, or on one of freePort, on which it can be started again. */
-export async function startRelay(args: string[] = [], port = 0): Promise<Relay> {
+export async function startRelay(args: string[] = [], port = 0, path = program): Promise<Relay> {
   const ready = join(scratch(), 'ready');
   const child: ChildProcess = spawn(
-    program,
+    path,
     ['serve', '--listen', `ws://127.0.0.1:${port}`, '--ready', ready, '--drain', '1s', ...(args.includes('--log-level') ? [] : ['--log-level', 'warn']), ...args],
     { stdio: ['ignore', 'ignore', 'inherit'] },
   );

@@ -22,16 +22,20 @@ import (
 	"github.com/sotto-relay/sotto/transport"
 )
 
-// These are replaced by hosted_test.go and later_test.go, in the releases that can compile them.
+// These are replaced by the other files of this directory, in the releases that can compile them.
 var (
-	writeHosted = func(*testing.T, *rig) {}
-	writeLater  = func(*testing.T, *rig) {}
+	writeServices  = func(*testing.T) {}
+	writeTransfers = func(*testing.T, string) {}
+	writeHosted    = func(*testing.T, *rig) {}
+	writeLater     = func(*testing.T, *rig) {}
 )
 
 // TestWrite writes release.zip. tools/baseline runs it in a checkout of the release.
 func TestWrite(t *testing.T) {
 	out := must(os.Create("release.zip"))
-	t.Chdir(t.TempDir())
+	dir := t.TempDir()
+	writeTransfers(t, dir) // builds the program, which needs the module's directory
+	t.Chdir(dir)
 	require.NoError(t, alice.Save("identity"))
 	require.NoError(t, handshake.NewFileTrust("known_relays").Remember("wss://relay.example", relayID.Public()))
 	require.NoError(t, jsonmsg.NewFilePins("pins").Remember("ann", crypto.X25519Key{9}))
@@ -54,6 +58,7 @@ func TestWrite(t *testing.T) {
 		writeHosted(t, r)
 		writeLater(t, r)
 	})
+	writeServices(t)
 	w := zip.NewWriter(out)
 	require.NoError(t, w.AddFS(os.DirFS(".")))
 	require.NoError(t, w.Close())
