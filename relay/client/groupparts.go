@@ -37,7 +37,8 @@ func openGroups(ctx context.Context, c *Client, s *store.Store, keys *e2ee.Keyri
 	cfg := &groupdriver.Config{
 		Life: life, Client: groupSender{c.sender, c.cards},
 		Identity: app.Identity, Secondary: app.Secondary, Logger: app.Logger, Now: app.Now,
-		Stored: stored, Keys: keys, Sealer: c.sender.sealer, Requests: c.requests, Subscriptions: c.subs,
+		Stored: stored, Keys: keys, Sealer: c.sender.sealer,
+		Connections: c.links, Requests: c.requests, Subscriptions: c.subs,
 		AcceptsAtOnce: app.Groups, Drop: c.count.drop,
 	}
 	if app.AcceptGroup != nil {
@@ -47,7 +48,7 @@ func openGroups(ctx context.Context, c *Client, s *store.Store, keys *e2ee.Keyri
 	}
 	driver := groupdriver.New(cfg)
 	links, err := grouplinks.New(ctx, &grouplinks.Config{
-		Config: cfg, Driver: driver, Connections: c.links, Invitations: invitations,
+		Config: cfg, Driver: driver, Invitations: invitations,
 		HasStore: app.Store != nil, Window: windowLetters,
 		Requested: func(r grouplinks.Request, admitted bool) { app.Trace.JoinRequest(JoinRequest(r), admitted) },
 	})

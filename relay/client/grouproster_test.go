@@ -323,7 +323,7 @@ func TestCrashBeforeTellingMembers(t *testing.T) {
 			require.NotContains(t, owner.Members(), carol.key)
 			require.NoError(t, owner.Close())
 			quiesce()
-			require.NoError(t, carol.Group.Err())
+			require.True(t, carol.state().IsJoined())
 			owner.store = store.State
 			owner.start()
 			requireTeam(t, owner, bob)

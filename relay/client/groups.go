@@ -55,7 +55,8 @@ type Invitation struct {
 // Any other group may grow larger, but then has no roster.
 //
 // Removing a member starts a new epoch with a new key. The removed member is told, but can still read
-// what others publish before they get that key. Publications under the keys of up to 7 earlier epochs
+// what others publish before they learn of that. In a hosted group, the relay tells all their sessions at once.
+// Publications under the keys of up to 7 earlier epochs
 // are accepted for 15 days, from current members only. A member without a roster (see [Group.Members])
 // cannot check that, and should check Publication.From.
 //
@@ -84,6 +85,8 @@ type Group struct {
 	name  groupdriver.Name
 
 	client *Client // for GroupTopics
+
+	acceptsLoss bool // see AcceptingLoss
 }
 
 // NewGroup creates a group with the Client as its owner and only member.
@@ -98,7 +101,7 @@ func (c *Client) NewGroup(ctx context.Context) (*Group, error) {
 // Group returns a handle for the group with the given owner and ID. Its key need not have
 // arrived yet (see [Group.Epoch]). Config.AcceptGroup decides which groups the Client joins.
 func (c *Client) Group(owner crypto.PublicKey, id crypto.GroupID) *Group {
-	return &Group{c.sharedParts, c.groups, groupdriver.Name{Owner: owner, ID: id}, c}
+	return &Group{sharedParts: c.sharedParts, parts: c.groups, name: groupdriver.Name{Owner: owner, ID: id}, client: c}
 }
 
 // Groups returns the groups that the Client owns or has joined, ordered by owner and ID.
@@ -183,10 +186,10 @@ func (g *Group) SetAdmins(ctx context.Context, admins ...crypto.PublicKey) error
 }
 
 // Add adds members and sends them the current key, which opens the group's logs but not publications of
-// earlier epochs. The owner and the admins may call it.
+// earlier epochs. The owner and the admins may call it. Adding a member that may have left starts a new epoch.
 //
-// It returns ErrNotOwner, ErrNoGroupKey, an error for an invalid key, an error of Config.Store, or errors
-// of [Client.Send] with NoWait, including that of a handler whose recipient is too slow. In the last case the
+// It returns ErrNotOwner, ErrNoGroupKey (see [Group.AcceptingLoss]), an error for an invalid key, an error of Config.Store, or
+// errors of [Client.Send] with NoWait, including that of a handler whose recipient is too slow. In the last case the
 // members have been added, and [Group.Share] retries the sending. For a hosted group it also fails if the relay
 // refuses the roster ([*RefusedError]), keeps no rosters or is not the group's. If ctx ends the wait for that
 // relay, the change may still take effect.
@@ -200,7 +203,23 @@ func (g *Group) Add(ctx context.Context, members ...crypto.PublicKey) error {
 }
 
 func (g *Group) change(ctx context.Context, op groups.Op, keys ...crypto.PublicKey) error {
-	return g.parts.driver.Call(ctx, g.name, groups.Call{Op: op, Keys: keys})
+	return g.parts.driver.Call(ctx, g.name, g.call(op, keys))
+}
+
+func (g *Group) call(op groups.Op, keys []crypto.PublicKey) groups.Call {
+	return groups.Call{Op: op, Keys: keys, AcceptsLoss: g.acceptsLoss}
+}
+
+// AcceptingLoss returns a handle for the same group whose changes go ahead although the Client lacks the current
+// key, as it does when it has only its identity and no other member has been online since. Such a change starts a new
+// epoch, and the entries whose keys the Client lacks are lost to it and to all later members, for good.
+//
+// On any other handle, a change of a hosted group waits 10 s for another member to supply the key, and then fails
+// with an error that wraps [ErrNoGroupKey]. A secondary Client cannot be given the key, and fails at once.
+func (g *Group) AcceptingLoss() *Group {
+	accepting := *g
+	accepting.acceptsLoss = true
+	return &accepting
 }
 
 // Remove removes members, starts a new epoch, and sends its key to the remaining members. It
@@ -212,7 +231,7 @@ func (g *Group) change(ctx context.Context, op groups.Op, keys ...crypto.PublicK
 // members and epoch are unchanged, and Remove can be called again. If the relay refuses to
 // clear a value, the epoch starts anyway and the error wraps a [*RefusedError].
 func (g *Group) Remove(ctx context.Context, members ...crypto.PublicKey) error {
-	return g.parts.topics.Remove(ctx, g.name, groups.Call{Op: groups.Remove, Keys: members})
+	return g.parts.topics.Remove(ctx, g.name, g.call(groups.Remove, members))
 }
 
 // Share sends the current key to all members, including those that already have it. It returns errors
@@ -227,6 +246,12 @@ func (g *Group) Move(ctx context.Context) error { return g.change(ctx, groups.Mo
 // Leave forgets the group's keys, and asks the owner and the admins to remove the Client. The first of
 // them to be online does so, but only the owner removes an admin. An owner whose client keeps no rosters
 // ignores the request. The owner can leave only when no other member is left, which ends the group for good.
+//
+// Leave also refuses an invitation for good, for example from within Config.AcceptGroup; only the owner is told.
+// The error is ErrNoGroupKey if the Client has neither the group nor an invitation, or needs a connection to find one.
+//
+// The relay of a hosted group remembers the leaving, so that none of the identity's devices is asked about the group
+// until it is added again, or opens one of its logs.
 func (g *Group) Leave(ctx context.Context) error { return g.change(ctx, groups.Leave) }
 
 // Reading makes a subscription or room behave as described at [GroupTopics.Subscribe]. In a room, it also

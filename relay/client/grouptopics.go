@@ -22,6 +22,9 @@ func (g *Group) Topics(n Names) *GroupTopics { return &GroupTopics{g, n} }
 // Publish is like [Client.Publish], but seals the data. If the Client lacks the group's key, it publishes nothing
 // and returns an error that wraps [ErrNoGroupKey]. Empty data is not sealed, because the relay has to recognize
 // it to clear a retained value.
+//
+// After a login or the relay's notice of a removal, it first waits until the Client has the current roster. Only with
+// [NoWait] while offline does it seal under a key that may be outdated.
 func (t *GroupTopics) Publish(ctx context.Context, topic string, data []byte, options ...SendOption) (Receipt, error) {
 	return t.group.client.Publish(ctx, topic, data, append(slices.Clip(options), t.group.Writing(t.names))...)
 }

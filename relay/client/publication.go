@@ -30,6 +30,7 @@ type Publication struct {
 // A sealer hides the content of publications from relays, and possibly their names. See grouptopics.Sealer.
 type sealer interface {
 	subscription.Opener
+	AwaitKey(ctx context.Context, mayBeOffline bool) error
 	Seal(to subscription.Key, data []byte) (subscription.Key, []byte, error)
 	LockNames(context.Context) (unlock func(), err error)
 	RecordRetained(ctx context.Context, name string, data []byte) error
@@ -97,6 +98,11 @@ func (p *publisher) publish(ctx context.Context, to subscription.Key, data []byt
 func (p *publisher) enqueue(ctx context.Context, to subscription.Key, data []byte, o sendOptions) (*outbox.Message, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
+	}
+	if o.sealer != nil {
+		if err := o.sealer.AwaitKey(ctx, o.noWait); err != nil {
+			return nil, err
+		}
 	}
 	if o.retain && o.sealer != nil {
 		unlock, err := o.sealer.LockNames(ctx)

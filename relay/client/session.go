@@ -106,20 +106,22 @@ func (s *session) run(ctx context.Context, started func()) error {
 
 func (s *session) isLegacy() bool { return s.conn.Relay().Version == 1 }
 
+// firstRequest also asks for notices of rosters (spec logs.md, "Notices").
+const firstRequest = `{"t":"capabilities","notices":true}`
+
 // askCapabilities queues the first request of a connection. The answer is handled by the goroutine
 // that reads, so a wrong clock is known before it makes a later request fail.
 func (s *session) askCapabilities(ctx context.Context) {
 	asked := s.cfg.Now()
 	s.link = &exchange.Link{Context: ctx, Relay: s.conn.Relay().Key, Write: s.write}
-	_, _ = s.requests.Post([]byte(capabilitiesRequest), func(r *frame.Response, err error) {
+	_, _ = s.requests.Post([]byte(firstRequest), func(r *frame.Response, err error) {
 		link := &endpoint.Link{Context: ctx, Send: s.sendChannelFrame, Probe: s.conn.Probe, LetterBytes: s.out.BytesInFlight}
 		if d, ok := s.transport.Value(netconn.Dialed{}).(*netconn.Dialed); ok {
 			link.Dialed = *d
 		}
-		var listsGroups bool
 		var relayTime int64
 		if caps, err := parseCapabilities(r, err); err == nil {
-			listsGroups, relayTime = slices.Contains(caps.Features, logs.GroupsFeature), caps.Time
+			relayTime = caps.Time
 			s.pacer.adopt(caps)
 			s.conn.ExpectKeepalive(time.Duration(min(caps.KeepaliveMillis, 30_000)) * time.Millisecond)
 			s.out.SetQuota(quotaOf(caps))
@@ -134,7 +136,7 @@ func (s *session) askCapabilities(ctx context.Context) {
 		}
 		s.channels.Connect(link)
 		s.links.Connect(s.link)
-		s.receiver.groups.driver.Login().Connected(s.link, listsGroups, relayTime)
+		s.receiver.groups.driver.Login().Connected(s.link, relayTime)
 	})
 }
 
@@ -303,6 +305,8 @@ func (s *session) handleResponse(payload []byte) {
 	r, err := frame.DecodeResponse(bytes.Clone(payload))
 	switch {
 	case err != nil: // it may be from a newer protocol
+	case r.Req == 0 && r.Type == logs.NoticeEvent:
+		s.receiver.groups.driver.Login().Notice(r.Payload)
 	case r.Req == 0:
 		s.subs.Notify(r)
 	case r.Refused:

@@ -83,10 +83,10 @@ var allowed = []struct {
 		"relay/client/internal/extension", "relay/client/internal/request", "relay/client/internal/subscription",
 	}},
 	{[]string{"relay/client/internal/grouptopics", "relay/client/internal/grouplinks"}, []string{
-		"crypto", "relay/client/internal/groups", "relay/client/internal/groupdriver", "relay/client/internal/store",
+		"crypto", "relay/client/internal/groups", "relay/client/internal/groupdriver", "relay/client/internal/store", "relay/client/internal/exchange",
 	}},
 	{[]string{"relay/client/internal/grouptopics"}, []string{"relay/client/internal/subscription"}},
-	{[]string{"relay/client/internal/grouplinks"}, []string{"relay/client/internal/invite", "relay/client/internal/exchange"}},
+	{[]string{"relay/client/internal/grouplinks"}, []string{"relay/client/internal/invite"}},
 	{[]string{"relay/client/internal/store"}, []string{"frame", "crypto", "inbox", "relay/client/internal/groups", "relay/client/internal/invite"}},
 	{[]string{"relay/client/internal/invite"}, []string{"crypto", "relay/client/internal/groups"}},
 	{[]string{"relay/client/internal/e2ee", "relay/client/internal/transfer", "relay/client/internal/outbox"}, []string{"frame", "crypto", "relay/client/internal/store"}},

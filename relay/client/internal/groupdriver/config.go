@@ -14,6 +14,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
+	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 	"github.com/sotto-relay/sotto/relay/client/internal/groups"
 	"github.com/sotto-relay/sotto/relay/client/internal/request"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
@@ -32,6 +33,7 @@ type Config struct {
 	Stored        *store.Groups
 	Keys          *e2ee.Keyring
 	Sealer        *e2ee.Sealer
+	Connections   *exchange.Table
 	Requests      *request.Table
 	Subscriptions *subscription.Set
 

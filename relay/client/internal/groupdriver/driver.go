@@ -28,9 +28,10 @@ type Driver struct {
 	Rosters *RosterService
 	Mail    *Mailer
 
-	cfg     *Config
-	life    Lifetime
-	consent *consent
+	cfg         *Config
+	life        Lifetime
+	consent     *consent
+	invitations *invitationQueue
 
 	// stepping is the lock of the fields below. It is held while waiting for the Store, but never for the relay.
 	stepping Lock
@@ -47,11 +48,12 @@ func New(cfg *Config) *Driver {
 	return &Driver{
 		Table: newTable(cfg), Clock: clock, Tasks: new(Tasks),
 		cfg: cfg, life: cfg.Life,
-		Rosters:  &RosterService{cfg: cfg, clock: clock, slots: make(Lock, maxFetches)},
-		Mail:     &Mailer{cfg},
-		consent:  &consent{cfg: cfg, granted: make(map[Name]int), open: make(map[crypto.PublicKey]int)},
-		stepping: NewLock(),
-		running:  make(map[logs.Group]*runningGroup),
+		Rosters:     &RosterService{cfg: cfg, clock: clock, slots: make(Lock, maxFetches)},
+		Mail:        &Mailer{cfg},
+		consent:     &consent{cfg: cfg, granted: make(map[Name]int), open: make(map[crypto.PublicKey]int)},
+		invitations: newInvitationQueue(),
+		stepping:    NewLock(),
+		running:     make(map[logs.Group]*runningGroup),
 	}
 }
 
@@ -60,13 +62,16 @@ func (d *Driver) Load(ctx context.Context, links Links) error {
 	d.consent.links = links
 	return d.cfg.Stored.Load(ctx, func(owner crypto.PublicKey, id crypto.GroupID, s *groups.State) {
 		n := Name{owner, id}
-		d.Table.show(n, s, false, nil)
+		d.Table.show(n, s, status{err: s.Err()})
 		d.group(n.Address(), n)
 	})
 }
 
 // Start resumes what an earlier client has left undone.
-func (d *Driver) Start() { d.update(func() bool { return true }) }
+func (d *Driver) Start() {
+	d.update(func() bool { return true })
+	d.Tasks.Start(func() { d.invitations.run(d.life, d.resumeInvitation) })
+}
 
 // Wait returns when all work has stopped. It is called after the client has ended.
 func (d *Driver) Wait() {
@@ -106,6 +111,7 @@ type runningGroup struct {
 	address logs.Group
 	pending map[int]func(groups.Done) // by token
 	timer   *time.Timer               // may be nil
+	cost    int                       // of fetching its invitation, which is refunded if the client joins
 
 	handlers atomic.Int32 // that are in call, and so wait for the group's letters to be queued
 }
@@ -171,11 +177,11 @@ func (d *Driver) step(g *runningGroup, e groups.Event) {
 		}
 	}
 	if g.State != nil {
-		var synced *exchange.Link
-		if g.InSync() {
-			synced = d.link
-		}
-		d.Table.show(g.name(), g.State, g.Holding(), synced)
+		d.show(g)
+	}
+	if g.State.IsJoined() && g.cost > 0 {
+		d.invitations.charge(-g.cost)
+		g.cost = 0
 	}
 	for _, effect := range out.Effects {
 		d.perform(g, effect)
@@ -188,6 +194,14 @@ func (d *Driver) step(g *runningGroup, e groups.Event) {
 	} else if g.State == nil && g.IsIdle() {
 		delete(d.running, g.address)
 	}
+}
+
+func (d *Driver) show(g *runningGroup) {
+	now := status{err: g.Err(), holding: g.Holding()}
+	if g.InSync() {
+		now.synced = d.link
+	}
+	d.Table.show(g.name(), g.State, now)
 }
 
 func (d *Driver) store(ctx context.Context, n Name, s *groups.State) error {
@@ -206,7 +220,7 @@ func (d *Driver) restart(g *runningGroup, err error) {
 	}
 	delete(d.running, g.address)
 	if v := d.Table.Get(g.name()); v.State != nil {
-		d.Table.show(g.name(), v.State, v.Holding, nil)
+		d.Table.show(g.name(), v.State, status{err: v.Err, holding: v.Holding})
 		d.wake(d.group(g.address, g.name()), storeRetry)
 	}
 }
@@ -228,14 +242,24 @@ func (d *Driver) perform(g *runningGroup, effect groups.Effect) {
 	link, n, answer := d.link, g.name(), d.answer(g)
 	switch e := effect.(type) {
 	case groups.Fetch:
-		d.Tasks.Start(func() { answer(d.Rosters.Fetch(link, g.address, e)) })
+		if e.Invitation {
+			d.Tasks.Start(func() { d.fetchInvitation(link, g, n, e) })
+		} else {
+			d.Tasks.Start(func() { answer(d.Rosters.Fetch(link, g.address, e)) })
+		}
 	case groups.Sign:
 		d.Tasks.Start(func() { answer(d.Rosters.Sign(d.life, e)) })
 	case groups.Submit:
 		d.Tasks.Start(func() { answer(groups.Submitted{Err: d.Rosters.Submit(link, e.Roster, e.Repair)}) })
 	case groups.Send:
 		ctx := d.cfg.Client.WithHandlers(d.life, &g.handlers)
-		d.Tasks.Start(func() { answer(groups.Sent{Failures: d.Mail.Send(ctx, n, e.Letters)}) })
+		d.Tasks.Start(func() {
+			failures := d.Mail.Send(ctx, n, e.Letters)
+			if e.Left != 0 && link != nil {
+				d.Rosters.leave(link, g.address, e.Left)
+			}
+			answer(groups.Sent{Failures: failures})
+		})
 	case groups.Done:
 		if done := g.pending[e.Token]; done != nil {
 			delete(g.pending, e.Token)
@@ -244,6 +268,35 @@ func (d *Driver) perform(g *runningGroup, effect groups.Effect) {
 	case groups.Report:
 		d.Report(e.Err)
 	}
+}
+
+// fetchInvitation answers a Fetch of an invitation within the allowance for those. n is zero if the name is unknown.
+func (d *Driver) fetchInvitation(link *exchange.Link, g *runningGroup, n Name, f groups.Fetch) {
+	release, err := d.invitations.slots.Acquire(link.Context)
+	if err != nil {
+		d.answer(g)(groups.Fetched{Err: exchange.ErrDisconnected})
+		return
+	}
+	defer release()
+	var fetched groups.Fetched
+	var cost int
+	if d.consent.links.HasRequests() && d.consent.links.HasRequest(n) || !d.invitations.postpone(g.address) {
+		fetched, cost = d.Rosters.fetch(link, g.address, f)
+		d.invitations.charge(cost)
+	}
+	_ = d.locked(d.life, func() {
+		g.cost += cost
+		d.step(g, fetched)
+	})
+}
+
+// resumeInvitation has a group's invitation fetched after it was postponed.
+func (d *Driver) resumeInvitation(address logs.Group) {
+	_ = d.locked(d.life, func() {
+		if g := d.running[address]; d.link != nil && d.consent.isPossible() && (g == nil || !g.State.IsJoined()) {
+			d.step(d.group(address, Name{}), groups.Listed{})
+		}
+	})
 }
 
 // Report logs an error of background work.
@@ -265,15 +318,14 @@ func (d *Driver) Call(ctx context.Context, n Name, call groups.Call) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	defer d.consent.grant(n)()
+	if call.Op != groups.Leave {
+		defer d.consent.grant(n)()
+	}
 	var g *runningGroup
 	call.Keys = slices.Clone(call.Keys)
 	result, fromHandler := make(chan groups.Done, 1), d.cfg.Client.InHandler(ctx)
 	err := d.locked(ctx, func() {
-		if g = d.group(n.Address(), n); g.IsDeciding() {
-			d.step(g, groups.Decided{Accept: true})
-			g = d.group(n.Address(), n)
-		}
+		g = d.group(n.Address(), n)
 		if fromHandler {
 			g.handlers.Add(1)
 		}
@@ -332,12 +384,12 @@ func (d *Driver) feed(n Name, e groups.Event) {
 // EditRetained stores the result of edit, which may modify its argument, as a known group's retained names.
 func (d *Driver) EditRetained(ctx context.Context, n Name, edit func([]groups.RetainedName) []groups.RetainedName) (err error) {
 	ended := d.locked(ctx, func() {
-		g, v := d.group(n.Address(), n), d.Table.Get(n)
+		g := d.group(n.Address(), n)
 		next := *g.State
 		next.Retained = edit(slices.Clone(next.Retained))
 		if err = d.store(ctx, n, &next); err == nil {
 			g.State = &next
-			d.Table.show(n, &next, v.Holding, v.synced)
+			d.show(g)
 		}
 	})
 	return cmp.Or(ended, err)

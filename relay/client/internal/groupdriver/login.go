@@ -2,7 +2,11 @@ package groupdriver
 
 import (
 	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
 
+	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 	"github.com/sotto-relay/sotto/relay/client/internal/groups"
@@ -29,14 +33,19 @@ func (l Login) Connecting() {
 }
 
 // Connected is called when the relay has said what it can do. relayTime is in milliseconds, or zero.
-func (l Login) Connected(link *exchange.Link, hasList bool, relayTime int64) {
-	d, lists := l.driver, hasList && link.Supported && !l.driver.cfg.Secondary
+func (l Login) Connected(link *exchange.Link, relayTime int64) {
+	d, hasList := l.driver, slices.Contains(link.Features, logs.GroupsFeature)
+	lists := hasList && link.Supported && !d.cfg.Secondary
 	d.Clock.set(relayTime)
 	d.update(func() bool {
 		if link.Context.Err() != nil {
 			return false
 		}
-		d.env, d.link = groups.Env{Login: d.env.Login, Status: groups.Online, Relay: link.Relay, Logs: link.Supported, Parts: hasList, Listing: lists}, link
+		d.link = link
+		d.env = groups.Env{
+			Login: d.env.Login, Status: groups.Online, Relay: link.Relay,
+			Logs: link.Supported, Parts: hasList, Leaving: slices.Contains(link.Features, logs.LeavingFeature), Listing: lists,
+		}
 		return true
 	})
 	if lists {
@@ -61,6 +70,26 @@ func (l Login) Disconnected() {
 	})
 }
 
+// Notice takes the relay's notice of a roster. It is called by the goroutine that reads from the connection, so
+// the publications that follow are held back by the time that they are read.
+func (l Login) Notice(body []byte) {
+	d := l.driver
+	notice, err := logs.DecodeNotice(body)
+	if err != nil {
+		d.cfg.Drop(crypto.PublicKey{}, fmt.Errorf("client: %w", err))
+		return
+	}
+	_ = d.locked(d.life, func() {
+		if notice == (logs.Notice{}) {
+			for _, g := range slices.Collect(maps.Values(d.running)) {
+				d.step(g, groups.Noticed{})
+			}
+		} else if g := d.running[notice.Group]; g != nil {
+			d.step(g, groups.Noticed{Roster: notice.Roster, Epoch: notice.Epoch, Removed: notice.Roster == [16]byte{}})
+		}
+	})
+}
+
 // list passes each row of the relay's list to its group, unless that is an invitation that cannot be accepted.
 func (l Login) list(link *exchange.Link) error {
 	d, after := l.driver, ""
@@ -73,11 +102,13 @@ func (l Login) list(link *exchange.Link) error {
 		if err != nil {
 			return fmt.Errorf("listing the Client's groups: %w", err)
 		}
+		// If not all invitations can be fetched, a short session must not always leave out the same.
+		rand.Shuffle(len(rows), func(i, j int) { rows[i], rows[j] = rows[j], rows[i] })
 		for _, row := range rows {
 			n := Name{row.Owner, row.ID}
 			_ = d.locked(link.Context, func() {
 				if d.link == link && (d.Table.Get(n).State != nil || n.Owner == d.Table.Self || d.consent.isPossible()) {
-					d.step(d.group(n.Address(), n), groups.Listed{Roster: row.Roster, Used: row.Used})
+					d.step(d.group(n.Address(), n), groups.Listed{Roster: row.Roster, Used: row.Used, Left: row.Left})
 				}
 			})
 		}

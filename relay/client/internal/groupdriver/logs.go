@@ -112,7 +112,7 @@ func (l *logAccess) View(ctx context.Context, link *exchange.Link, owner crypto.
 			l.noteCompared(link, *seen)
 		}
 	}
-	if !v.HasKey() {
+	if !v.HasKey() || v.Err == groups.ErrRemoved {
 		return nil, v.Err
 	}
 	return v.forLogs(), nil

@@ -33,14 +33,22 @@ type RosterService struct {
 
 // Fetch performs that effect.
 func (s *RosterService) Fetch(link *exchange.Link, address logs.Group, f groups.Fetch) groups.Fetched {
+	fetched, _ := s.fetch(link, address, f)
+	return fetched
+}
+
+// fetch is Fetch, and also returns the bytes that it has cost.
+func (s *RosterService) fetch(link *exchange.Link, address logs.Group, f groups.Fetch) (fetched groups.Fetched, cost int) {
 	release, err := s.slots.Acquire(link.Context)
 	if err != nil {
-		return groups.Fetched{Err: exchange.ErrDisconnected}
+		return groups.Fetched{Err: exchange.ErrDisconnected}, 0
 	}
 	defer release()
 	read := logs.Read{Log: address.Roster(), Mode: logs.Part}
 	if f.Whole {
 		read.Mode = logs.Follow
+	} else if f.Invitation && slices.Contains(link.Features, logs.LeavingFeature) {
+		read.Mode = logs.Invitation
 	}
 	if f.Have != nil {
 		read.After = logs.Anchor{Seq: uint64(f.Have.Epoch), ID: f.Have.ID}
@@ -48,9 +56,56 @@ func (s *RosterService) Fetch(link *exchange.Link, address logs.Group, f groups.
 		read.After.ID[0] = 1 // any but zero counts as use of the group
 	}
 	reply, err := callRelay(link, frame.TypeRead, read.Append(nil))
+	if err != nil {
+		return groups.Fetched{Err: err}, 0
+	}
+	cost = fetchOverhead
+	for _, e := range reply.Entries {
+		cost += len(e.Frame)
+	}
+	fetched = s.open(link, address, f, reply)
+	if r := fetched.Roster; r != nil && r.IsAdmin(s.cfg.Identity.Public()) {
+		fetched.Left, fetched.Err = s.whoHasLeft(link, r, f.Adding)
+	}
+	return fetched, cost
+}
+
+// whoHasLeft asks the relay which of some keys have left a group, although its roster lists them.
+func (s *RosterService) whoHasLeft(link *exchange.Link, r *roster.Roster, keys []crypto.PublicKey) (left []crypto.PublicKey, _ error) {
+	var mu sync.Mutex
+	listed := slices.DeleteFunc(slices.Clone(keys), func(k crypto.PublicKey) bool { return !r.Has(k) || k == r.Admins.Owner })
+	failures := forEachMember(listed, func(k crypto.PublicKey) error {
+		answer, err := s.cfg.Requests.Do(link.Context, logs.HasLeftRequest(r.Address(), k))
+		if err != nil {
+			return err
+		}
+		hasLeft, err := logs.DecodeHasLeft(answer.Payload)
+		if hasLeft {
+			mu.Lock()
+			defer mu.Unlock()
+			left = append(left, k)
+		}
+		return err
+	})
 	switch {
-	case err != nil:
-		return groups.Fetched{Err: err}
+	case len(failures) == 0:
+		return left, nil
+	case link.Context.Err() != nil:
+		return nil, exchange.ErrDisconnected
+	}
+	return nil, fmt.Errorf("client: asking the relay whether a member has left: %w", failures[0].Err)
+}
+
+// leave tells the relay that the client has left a group. If that fails, the next login repeats it.
+func (s *RosterService) leave(link *exchange.Link, address logs.Group, epoch uint32) {
+	if _, err := s.cfg.Requests.Do(link.Context, logs.LeaveRequest(address, epoch)); err != nil {
+		s.cfg.Logger.Debug("client: the relay has not recorded that a group was left", "err", err) // it may have no roster
+	}
+}
+
+// open verifies the reply to a Fetch, and takes the keys from it.
+func (s *RosterService) open(link *exchange.Link, address logs.Group, f groups.Fetch, reply *logs.Reply) groups.Fetched {
+	switch {
 	case reply.Code == frame.CodeNotInRoom:
 		return groups.Fetched{}
 	case reply.Code != 0:
@@ -103,6 +158,9 @@ func (s *RosterService) openBlock(r *roster.Roster, candidates []*crypto.GroupKe
 	}
 	if err == nil && !slices.ContainsFunc(candidates, opens) {
 		opens(s.openFrame(block.Frames[s.cfg.Identity.Public()]))
+	}
+	if !found.Complete {
+		found.Withheld = err != nil || len(block.Frames) == 0 || len(block.Frames) == 1 && block.Frames[r.Signer] != nil
 	}
 	return found
 }

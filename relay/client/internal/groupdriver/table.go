@@ -29,7 +29,8 @@ func (n Name) Address() logs.Group { return roster.Address(n.Owner, n.ID) }
 type View struct {
 	*groups.State // nil if the group is unknown
 
-	Err        error           // that of the State
+	Err        error           // see groups.Machine.Err
+	released   chan struct{}   // closed when Holding ends
 	logKey     roster.EpochKey // that of its latest key
 	Holding    bool            // publications must wait
 	synced     *exchange.Link  // on which the relay has the same roster; may be nil
@@ -40,6 +41,9 @@ type View struct {
 
 var unknownGroup = &View{Err: groups.ErrNoKey}
 
+// Released returns a channel that is closed when publications need not wait any more. It is valid only while Holding is set.
+func (v *View) Released() <-chan struct{} { return v.released }
+
 // A Table shows the groups of which the client is or was a member. It is safe for concurrent use.
 type Table struct {
 	Self crypto.PublicKey
@@ -48,7 +52,7 @@ type Table struct {
 
 	mu      sync.Mutex
 	all     map[Name]*View
-	changed chan struct{} // closed and replaced when a State changes
+	changed chan struct{} // closed and replaced when a State changes, or the relay reports a removal
 }
 
 func newTable(cfg *Config) *Table {
@@ -71,12 +75,23 @@ func (t *Table) Get(n Name) *View {
 	return v
 }
 
+// A status is what a machine knows of a group beyond its State. See View.
+type status struct {
+	err     error
+	holding bool
+	synced  *exchange.Link
+}
+
 // show replaces a group's view, and has the subscriptions follow. Its calls must not overlap.
-func (t *Table) show(n Name, s *groups.State, holding bool, synced *exchange.Link) {
+func (t *Table) show(n Name, s *groups.State, now status) {
 	old := t.Get(n)
-	v := &View{s, old.Err, old.logKey, holding, synced, old.Membership, old.ended, old.prompted}
-	if s != old.State {
-		v.Err = s.Err()
+	v := new(*old)
+	v.State, v.Err, v.Holding, v.synced = s, now.err, now.holding, now.synced
+	isChanged := s != old.State || (v.Err == groups.ErrRemoved) != (old.Err == groups.ErrRemoved)
+	if v.Holding && !old.Holding {
+		v.released = make(chan struct{})
+	} else if old.Holding && !v.Holding {
+		defer close(v.released)
 	}
 	if key := s.Latest(); key != nil && key != old.Latest() {
 		v.logKey = logKeyOf(key)[0]
@@ -86,18 +101,19 @@ func (t *Table) show(n Name, s *groups.State, holding bool, synced *exchange.Lin
 	} else if old.IsJoined() && !s.IsJoined() {
 		defer close(v.ended)
 	}
-	if v.prompted == nil || s.Epoch() != old.Epoch() || holding != old.Holding {
+	if v.prompted == nil || s.Epoch() != old.Epoch() || v.Holding != old.Holding {
 		v.prompted = new(sync.Map)
 	}
 	t.mu.Lock()
-	if t.all[n] = v; s != old.State {
+	t.all[n] = v
+	if isChanged {
 		close(t.changed)
 		t.changed = make(chan struct{})
 	}
 	t.mu.Unlock()
 	if old.State == nil || s.Latest() != old.Latest() || s.Roster != old.Roster || s.HasKey() != old.HasKey() {
 		t.subs.Rename()
-	} else if old.Holding && !holding {
+	} else if old.Holding && !v.Holding || v.Err == groups.ErrRemoved && isChanged {
 		t.subs.Wake()
 	}
 }

@@ -38,7 +38,6 @@ var refusals = map[invite.Verdict]error{
 type Config struct {
 	*groupdriver.Config
 	Driver      *groupdriver.Driver
-	Connections *exchange.Table
 	Invitations *store.Invitations
 	HasStore    bool // Invitations outlasts the client
 	Window      int  // how many letters the relay delivers without an acknowledgement

@@ -14,6 +14,9 @@ const (
 	maxRepairAttempts = 2
 )
 
+// keyWait is how long a change waits for another member to supply the current key.
+const keyWait = 10 * second
+
 // A call is a change that the application or a letter has asked for.
 type call struct {
 	token    int
@@ -24,6 +27,9 @@ type call struct {
 	yielded  bool   // a leaving member has been queued before it
 	round    int    // of the comparison that it waits for, or zero
 	attempts int    // that the relay has refused
+
+	acceptsLoss bool
+	waitsSince  int64 // for the current key, or zero
 }
 
 func (c *call) isLetter() bool { return c.op == removeLeaver || c.op == hostOnRequest }
@@ -32,6 +38,7 @@ func (c *call) isLetter() bool { return c.op == removeLeaver || c.op == hostOnRe
 type job struct {
 	login int
 	fetch Fetch
+	had   [16]byte // the client's roster when the fetch began
 
 	call   *call // nil if the client presents its own roster
 	change change
@@ -40,12 +47,15 @@ type job struct {
 }
 
 func (m *Machine) call(e Call) {
+	if m.invite.deciding && e.Op != Leave { // an application that uses a group wants to be in it
+		m.decided(true)
+	}
 	s := m.State
 	switch {
 	case e.Op == Compare && m.env.Status == Offline:
 		m.done(e.Token, ErrDisconnected)
 	case e.Op == Compare:
-		m.waiting = append(m.waiting, waiter{token: e.Token, round: m.sync.retry()})
+		m.waiting = append(m.waiting, waiter{token: e.Token, op: Compare, round: m.sync.retry()})
 	case e.Op == Leave:
 		m.leave(e.Token)
 	case e.Op == Host && !m.owns():
@@ -56,27 +66,7 @@ func (m *Machine) call(e Call) {
 	case (e.Op == SetAdmins || e.Op == Move) && !m.owns():
 		m.done(e.Token, ErrNotOwner)
 	default:
-		m.calls = append(m.calls, &call{token: e.Token, op: e.Op, keys: e.Keys, epoch: e.Epoch})
-	}
-}
-
-// leave ends the membership. The notices of the ended state become signals.
-func (m *Machine) leave(token int) {
-	s := m.State
-	switch {
-	case s == nil:
-		m.done(token, ErrNoKey)
-	case s.HasEnded():
-		m.done(token, nil)
-	case m.owns() && len(s.Members) > 0:
-		m.done(token, ErrOwnerLeaves)
-	default:
-		m.replace(s.ended())
-		if m.owns() {
-			m.State.Untold = s.Untold // former members
-		}
-		m.tell(append(slices.Clone(s.Admins()), m.Owner), false)
-		m.mail.await(Done{Token: token})
+		m.calls = append(m.calls, &call{token: e.Token, op: e.Op, keys: e.Keys, epoch: e.Epoch, acceptsLoss: e.AcceptsLoss})
 	}
 }
 
@@ -128,7 +118,7 @@ func (m *Machine) serveCall() bool {
 		}
 	}
 	ch, isNeeded := m.changeFor(c)
-	ch.hosted = hosted
+	ch.hosted, ch.mayRekey = hosted, ch.mayRekey || c.acceptsLoss
 	switch v := m.sync.verdict; {
 	case !isNeeded:
 		m.finish(c, nil)
@@ -138,7 +128,9 @@ func (m *Machine) serveCall() bool {
 		m.finish(c, m.verdictError())
 	case c.op == removeLeaver && !s.HasKey(): // a new epoch would have to do without the earlier log keys
 		m.finish(c, ErrKeyLost)
-	case c.op == Add && c.epoch != 0 && (s.KeyEpoch() != c.epoch && s.HasKey() || s.needsRepair()):
+	case s.IsHosted() && !s.HasKey() && !c.acceptsLoss && !m.oustsWithholder(ch):
+		return m.awaitKey(c)
+	case c.op == Add && c.epoch != 0 && (s.KeyEpoch() != c.epoch || s.needsRepair()):
 		m.finish(c, ErrNewEpoch)
 	default:
 		m.start(c, ch)
@@ -146,12 +138,50 @@ func (m *Machine) serveCall() bool {
 	return true
 }
 
+// awaitKey lets a call wait for the current key, which remind asks the members for. Without it, a new epoch would
+// have to do without the earlier log keys. It reports whether the call has ended.
+func (m *Machine) awaitKey(c *call) bool {
+	for _, queued := range m.calls { // so that their waits do not add up
+		if queued.waitsSince == 0 || queued.waitsSince > m.env.Now { // or the clock has been set back
+			queued.waitsSince = m.env.Now
+		}
+	}
+	if !m.Secondary && m.env.Now < c.waitsSince+keyWait { // the key comes by letter
+		return false
+	}
+	m.finish(c, ErrLosesLogs)
+	return true
+}
+
+// oustsWithholder reports whether a change takes the rights of an admin who has given the current key to nobody
+// else. Waiting for that key would only let the admin delay its removal.
+func (m *Machine) oustsWithholder(ch change) bool {
+	signer := m.State.Roster.Signer
+	isOusted := slices.Contains(ch.remove, signer) || ch.setsAdmins && !slices.Contains(ch.admins, signer)
+	return m.sync.withheld && isOusted && signer != m.Owner && len(m.State.LogKeys) > 0
+}
+
+// keyDeadline returns when a call stops waiting for the current key, or zero.
+func (m *Machine) keyDeadline() int64 {
+	if len(m.calls) == 0 || m.calls[0].waitsSince == 0 || m.calls[0].waitsSince+keyWait <= m.env.Now {
+		return 0
+	}
+	return m.calls[0].waitsSince + keyWait
+}
+
+// mayHaveLeft reports whether a listed key may have left, and so returns only if it joins in a later epoch. The relay
+// knows that, unless it or the key's client is of an earlier release. An admin also acts on a member's signal
+// before it adds the key, but not on that of another admin.
+func (m *Machine) mayHaveLeft(k crypto.PublicKey) bool {
+	return slices.Contains(m.sync.left, k) || !m.owns() && k != m.Self && slices.Contains(m.State.Admins(), k)
+}
+
 // changeFor returns what a call means for the present roster, if anything.
 func (m *Machine) changeFor(c *call) (_ change, isNeeded bool) {
 	s := m.State
 	switch c.op {
 	case Add:
-		return change{add: c.keys}, true
+		return change{add: c.keys, rekey: slices.ContainsFunc(c.keys, m.mayHaveLeft)}, true
 	case Remove:
 		return change{remove: c.keys, rekey: true}, true
 	case SetAdmins:
@@ -207,6 +237,9 @@ func (m *Machine) repair() bool {
 	case !isAdmin:
 		return false
 	}
+	if s.IsHosted() && !s.HasKey() && c.verdict != missing { // the relay's logs need the log keys
+		return false
+	}
 	m.start(&call{op: repair, attempts: c.repairs}, change{mayRekey: true, hosted: s.IsHosted() || c.verdict == behind})
 	return true
 }
@@ -260,6 +293,13 @@ func (m *Machine) signed(j *job, e Signed) {
 		m.job = j
 		m.emit(Submit{e.Roster, overrules || m.sync.verdict == behind || s.IsHosted() && m.sync.verdict != same})
 	}
+}
+
+func rosterOf(s *State) *roster.Roster {
+	if s == nil {
+		return nil
+	}
+	return s.Roster
 }
 
 func idOf(r *roster.Roster) (id [16]byte) {
@@ -338,7 +378,8 @@ func (m *Machine) commit(j *job) {
 		s.Roster, s.Invited, s.Ledger = nil, nil, Ledger{Missed: e.Key.Epoch()}
 		s.addKey(e.Key, m.env.Now)
 	}
-	if j.call.op == removeLeaver && idOf(j.sign.Base) == idOf(before.Roster) && !before.needsRepair() {
+	isVoluntary := j.call.op == removeLeaver || j.call.op == Add
+	if isVoluntary && s.Epoch() > before.Epoch() && idOf(j.sign.Base) == idOf(before.Roster) && !before.needsRepair() {
 		m.emit(Departed{From: before.Epoch(), To: s.Epoch()})
 	}
 	m.announce(&before)

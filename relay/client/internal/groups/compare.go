@@ -33,11 +33,21 @@ type comparison struct {
 	checked   bool // publications need not wait
 	checkAt   int  // the first fetch that can set checked
 	verdict   verdict
-	theirs    *roster.Roster // if the verdict is behind; it may also be set if that is elsewhere
-	err       error          // if it is failed
-	whole     bool           // the next fetch needs the whole key block
-	presented bool           // the relay has refused the client's roster
-	repairs   int            // that have failed
+	theirs    *roster.Roster     // if the verdict is behind; it may also be set if that is elsewhere
+	err       error              // if it is failed
+	whole     bool               // the next fetch needs the whole key block
+	presented bool               // the relay has refused the client's roster
+	repairs   int                // that have failed
+	failedAt  int64              // when a fetch last did
+	isUsed    bool               // the relay has listed the group as one that the client's key uses
+	left      []crypto.PublicKey // see Fetched.Left
+	withheld  bool               // see Fetched.Withheld
+
+	// The relay's notices also apply to one connection.
+	freshAt    int  // the first fetch that has begun after the latest notice of another epoch, or zero
+	answered   int  // the latest fetch whose roster has been taken in
+	isDropped  bool // the latest notice was of the client's removal
+	isUnlisted bool // and a fetch has confirmed that
 }
 
 func (c *comparison) reset(login int) {
@@ -73,6 +83,9 @@ func (c *comparison) conclude(v verdict, err error) {
 	c.checked = c.checked || c.finished >= c.checkAt
 }
 
+// isStale reports whether the relay has given notice of an epoch that the client has not looked at.
+func (c *comparison) isStale() bool { return c.answered < c.freshAt }
+
 // isDisputed reports whether the relay has a roster that the admins should know to be outdated.
 func (c *comparison) isDisputed() bool {
 	return c.verdict == behind || c.verdict == missing && c.presented || c.verdict == elsewhere && c.theirs != nil
@@ -81,17 +94,21 @@ func (c *comparison) isDisputed() bool {
 // has reports whether there is a verdict from the fetch with a given number or a later one.
 func (c *comparison) has(round int) bool { return c.verdict != unknown && c.finished >= round }
 
-// A waiter is a letter or a call of Compare that needs a fresh verdict.
+// A waiter is a letter, or a call of Compare or Leave, that needs a fresh verdict.
 type waiter struct {
 	token  int
-	letter Letter // its Kind is zero for a call
+	op     Op // zero for a letter
+	letter Letter
 	round  int
 }
 
 // listed takes the relay's list in place of a comparison, if it shows nothing new.
 func (m *Machine) listed(e Listed) {
+	m.sync.isUsed = e.Used
 	switch s := m.State; {
 	case s.HasEnded() && m.owns():
+	case e.Left && !s.IsJoined():
+		m.repeatLeaving()
 	case !s.IsHosted() || s.Roster.ID != e.Roster || s.Roster.Relay != m.env.Relay || !e.Used || !s.HasKey() || s.LacksLogKeys || m.lacksBlock():
 		m.sync.request()
 	case m.sync.verdict == unknown && m.sync.finished >= m.sync.needed:
@@ -136,6 +153,7 @@ func (m *Machine) fetch() bool {
 		return false
 	}
 	if c.started++; !m.env.Logs {
+		c.answered = c.started
 		c.conclude(failed, ErrUnsupported)
 		return true
 	}
@@ -151,7 +169,15 @@ func (m *Machine) fetch() bool {
 			f.Candidates = append(f.Candidates, w.letter.Key)
 		}
 	}
-	c.verdict, m.job = unknown, &job{login: c.login, fetch: f}
+	isAsked := slices.ContainsFunc(m.waiting, func(w waiter) bool { return w.op != 0 })
+	for _, call := range m.calls {
+		isAsked = isAsked || !call.isLetter()
+		if call.op == Add && m.env.Leaving {
+			f.Adding = append(f.Adding, without(call.keys, f.Adding)...)
+		}
+	}
+	f.Invitation = !f.Joined && !m.owns() && !c.isUsed && !isAsked
+	c.verdict, m.job = unknown, &job{login: c.login, fetch: f, had: idOf(rosterOf(s))}
 	m.emit(f)
 	return true
 }
@@ -159,10 +185,12 @@ func (m *Machine) fetch() bool {
 // fetched concludes a comparison, unless another fetch has to complete it.
 func (m *Machine) fetched(j *job, e Fetched) {
 	r, c := e.Roster, &m.sync
+	wasOvertaken := j.had != idOf(rosterOf(m.State))
 	switch {
 	case j.login != c.login || c.lost:
 		return
 	case e.Err != nil:
+		c.failedAt = m.env.Now
 		c.conclude(failed, e.Err)
 		m.emit(Report{e.Err})
 		return
@@ -174,6 +202,13 @@ func (m *Machine) fetched(j *job, e Fetched) {
 	default:
 		m.takeRoster(e)
 	}
+	if wasOvertaken && m.State.IsJoined() && idOf(r) != idOf(m.State.Roster) {
+		c.whole = false // a letter has brought a roster that the relay may have got after it answered, so ask again
+		return
+	}
+	c.answered, c.left = c.started, e.Left
+	c.withheld = e.Withheld && idOf(r) == idOf(rosterOf(m.State))
+	m.confirmRemoval(r != nil)
 	switch s := m.State; {
 	case !s.IsJoined() || !s.IsHosted() && r == nil:
 		c.conclude(missing, nil)
@@ -186,6 +221,9 @@ func (m *Machine) fetched(j *job, e Fetched) {
 		c.conclude(behind, nil)
 		if c.theirs = r; s.IsAdmin(m.Self) {
 			m.edit().Ledger = s.Ledger.merge(s.Roster, r, s.Ledger.departures(s.Roster, r))
+			if s.IsAdmin(r.Signer) { // the repair's key block must open the relay's logs
+				m.State.LogKeys = s.LogKeys.With(e.LogKeys)
+			}
 		}
 	case j.fetch.Whole && s.LacksLogKeys && s.HasKey() && !slices.Contains(j.fetch.Candidates, s.Latest()):
 		c.checked, c.whole = true, true // the key has come meanwhile
@@ -194,7 +232,7 @@ func (m *Machine) fetched(j *job, e Fetched) {
 			m.edit().LacksLogKeys = false
 		}
 	case m.lacksBlock() || s.LacksLogKeys || !s.HasKey():
-		c.checked, c.whole = true, j.fetch.Have == nil
+		c.checked, c.whole = true, j.fetch.Have == nil && !j.fetch.Invitation
 	default:
 		c.conclude(same, nil)
 	}
@@ -208,7 +246,8 @@ func (m *Machine) takeRoster(e Fetched) {
 		if i := slices.IndexFunc(m.waiting, func(w waiter) bool { return w.letter.Kind == ChangedSignal && r.IsAdmin(w.letter.Peer) }); i >= 0 {
 			inviter = m.waiting[i].letter.Peer
 		}
-		if !m.join(Fetched{withoutBlock(r), e.Key, last(e.LogKeys, 1), false, nil}, inviter, r) { // a stranger must not cost much
+		offer := Fetched{Roster: withoutBlock(r), Key: e.Key, LogKeys: last(e.LogKeys, 1)} // a stranger must not cost much
+		if !m.join(offer, inviter, r) {
 			return
 		}
 	}
@@ -237,7 +276,7 @@ func (m *Machine) adopt(r *roster.Roster, key *crypto.GroupKey, logKeys roster.L
 // verdictError returns nil if the relay has the client's roster, and otherwise why it has not.
 func (m *Machine) verdictError() error {
 	switch v := m.sync.verdict; {
-	case m.State.HasEnded():
+	case m.State.HasEnded(), m.sync.isUnlisted:
 		return ErrRemoved
 	case v == failed:
 		return m.sync.err
@@ -255,7 +294,7 @@ func (m *Machine) verdictError() error {
 
 // serveCompare answers a call of Compare whose verdict has come.
 func (m *Machine) serveCompare() bool {
-	w, ok := m.takeWaiter(func(w waiter) bool { return w.letter.Kind == 0 })
+	w, ok := m.takeWaiter(func(w waiter) bool { return w.op == Compare })
 	if ok {
 		m.done(w.token, m.verdictError())
 	}

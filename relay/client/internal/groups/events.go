@@ -17,6 +17,7 @@ type Env struct {
 	Relay   crypto.PublicKey
 	Logs    bool // the relay keeps rosters
 	Parts   bool // it can send a part of a key block
+	Leaving bool // it remembers who has left
 	Listing bool // its list of the client's groups is on its way
 }
 
@@ -45,6 +46,10 @@ type (
 		// Epoch, unless it is zero, makes an Add fail with ErrNewEpoch if the group has left that epoch, or has to.
 		// The Add then cannot follow a removal, as it would if it were repeated after one.
 		Epoch uint32
+
+		// AcceptsLoss lets a change start an epoch although the client lacks the current key. The log keys that it
+		// does not have are then lost to it, and to all newcomers.
+		AcceptsLoss bool
 	}
 
 	// Cancel withdraws a Call, which may take effect all the same.
@@ -61,6 +66,14 @@ type (
 	Listed struct {
 		Roster [16]byte
 		Used   bool
+		Left   bool // the relay remembers that the client's key has left
+	}
+
+	// Noticed is the relay's notice of a new roster. If all fields are zero, any roster may have changed.
+	Noticed struct {
+		Roster  [16]byte
+		Epoch   uint32
+		Removed bool // the roster lacks the client, so the other fields are zero
 	}
 
 	// Late reports a publication that cannot be opened yet.
@@ -74,10 +87,12 @@ type (
 
 	// Fetched answers Fetch.
 	Fetched struct {
-		Roster   *roster.Roster   // nil if the relay has none that lists the client
-		Key      *crypto.GroupKey // nil unless it is known to belong to Roster
-		LogKeys  roster.LogKeys   // that of Key last
-		Complete bool             // LogKeys includes the earlier ones
+		Roster   *roster.Roster     // nil if the relay has none that lists the client
+		Key      *crypto.GroupKey   // nil unless it is known to belong to Roster
+		LogKeys  roster.LogKeys     // that of Key last
+		Complete bool               // LogKeys includes the earlier ones
+		Withheld bool               // the whole key block gives the key to nobody but its signer
+		Left     []crypto.PublicKey // those of Fetch.Adding that Roster lists although they have left
 		Err      error
 	}
 
@@ -108,7 +123,7 @@ const (
 	Share
 	Host // the owner gives the relay the roster; a member asks the owner to
 	Move
-	Leave
+	Leave   // or refuse an invitation
 	Compare // with the relay's roster, which is repaired if need be
 
 	repair       // only what is due anyway
@@ -164,6 +179,11 @@ type (
 		Whole      bool               // with the whole key block
 		Joined     bool               // the client is a member, not merely invited
 		Candidates []*crypto.GroupKey // to try on a whole block, if the client's frame does not open
+		Adding     []crypto.PublicKey // to ask the relay whether they have left
+
+		// Invitation says that the application has not asked for the group. The answer may have no roster if the
+		// key has left, or if such fetches have cost too much; the driver then reports the group as Listed later.
+		Invitation bool
 	}
 
 	// Sign makes a roster, and its key block if it is hosted.
@@ -182,7 +202,10 @@ type (
 	}
 
 	// Send queues letters. Those to the same peer keep their order.
-	Send struct{ Letters []Letter }
+	Send struct {
+		Letters []Letter
+		Left    uint32 // unless it is zero, the relay is told that the client has left in this epoch
+	}
 
 	// Decide asks the application whether to join the group.
 	Decide struct{ Inviter crypto.PublicKey }
@@ -214,6 +237,7 @@ func (Call) event()      {}
 func (Cancel) event()    {}
 func (Received) event()  {}
 func (Listed) event()    {}
+func (Noticed) event()   {}
 func (Late) event()      {}
 func (Outdated) event()  {}
 func (Decided) event()   {}

@@ -25,7 +25,14 @@ func (m *Machine) join(offer Event, inviter crypto.PublicKey, r *roster.Roster) 
 	if s.HasEnded() && r != nil && !s.mayRejoin(m.Self, r) {
 		if !m.owns() && !m.Secondary {
 			m.signal(m.Owner, LeaveSignal) // the first may have been lost
+			if r.IsHosted() {
+				m.tellRelay()
+			}
 		}
+		return false
+	}
+	if m.isRefusing() && !i.accepted {
+		m.refuse(offer)
 		return false
 	}
 	if i.accepted || m.owns() {
@@ -108,7 +115,7 @@ func (m *Machine) queueLeaver(e Received) {
 }
 
 func (m *Machine) await(e Received) {
-	m.waiting = append(m.waiting, waiter{e.Token, e.Letter, m.sync.request()})
+	m.waiting = append(m.waiting, waiter{token: e.Token, letter: e.Letter, round: m.sync.request()})
 }
 
 // takeLetter handles a letter that needs no comparison.
@@ -222,7 +229,7 @@ func (m *Machine) answerAsk(token int, l Letter) {
 
 // serveLetter handles a letter whose comparison has ended, and reports whether there was one.
 func (m *Machine) serveLetter() bool {
-	w, ok := m.takeWaiter(func(w waiter) bool { return w.letter.Kind != 0 })
+	w, ok := m.takeWaiter(func(w waiter) bool { return w.op == 0 })
 	if !ok {
 		return false
 	}
@@ -247,8 +254,9 @@ func (m *Machine) serveLetter() bool {
 	return true
 }
 
+// maySupply reports whether a key may be given the current key. The owner always may, since it needs that for a repair.
 func (m *Machine) maySupply(peer crypto.PublicKey) bool {
-	return m.State.Err() == nil && m.State.Has(peer)
+	return m.State.Err() == nil && m.State.Has(peer) || peer == m.Owner && m.State.HasKey()
 }
 
 // takeEvidence learns from a roster that a member has shown. The next roster then makes up for what the

@@ -39,3 +39,13 @@ func keysOf(members []roster.Member) []crypto.PublicKey {
 	}
 	return keys
 }
+
+// earliest returns the earliest of the times that are not zero, or zero.
+func earliest(times ...int64) (first int64) {
+	for _, t := range times {
+		if first == 0 || t != 0 && t < first {
+			first = t
+		}
+	}
+	return first
+}

@@ -52,6 +52,8 @@ func (m *Machine) Step(env Env, event Event) Output {
 		m.receive(e)
 	case Listed:
 		m.listed(e)
+	case Noticed:
+		m.noticed(e)
 	case Late:
 		m.late()
 	case Outdated:
@@ -71,7 +73,7 @@ func (m *Machine) Step(env Env, event Event) Output {
 	}
 	for m.job == nil && m.advance() {
 	}
-	wake := m.remind()
+	wake := earliest(m.recheck(), m.remind(), m.keyDeadline())
 	m.post()
 	return Output{m.edited, m.effects, wake}
 }
@@ -79,7 +81,7 @@ func (m *Machine) Step(env Env, event Event) Output {
 // advance takes the most urgent step that needs no answer first, and reports whether there was one. Calls
 // come before comparisons, or an admin could delay its own removal with a stream of changes.
 func (m *Machine) advance() bool {
-	return m.serveLetter() || m.serveCall() || m.repair() || !m.invite.deciding && m.serveCompare() || m.fetch()
+	return m.serveLetter() || m.serveLeave() || m.serveCall() || m.repair() || !m.invite.deciding && m.serveCompare() || m.fetch()
 }
 
 // enter notes a change of the connection. Letters that are not done are delivered again on the next one.
@@ -115,21 +117,27 @@ func (m *Machine) takeJob(err error) (j *job) {
 }
 
 // Holding reports whether publications must wait, because the client may have missed a removal while it was
-// offline.
+// offline, or the relay has given notice of one.
 func (m *Machine) Holding() bool {
-	return m.State.IsJoined() && m.State.Roster != nil && !m.sync.checked
+	return m.State.IsJoined() && m.State.Roster != nil && (!m.sync.checked || m.sync.isStale())
+}
+
+// Err is State.Err, but also ErrRemoved while the relay says that the client has been taken off the roster. That is
+// no proof, so the keys are kept.
+func (m *Machine) Err() error {
+	if m.sync.isUnlisted && m.State.IsJoined() {
+		return ErrRemoved
+	}
+	return m.State.Err()
 }
 
 // InSync reports whether the relay had the client's roster when they were last compared on this connection.
-func (m *Machine) InSync() bool { return m.sync.verdict == same }
+func (m *Machine) InSync() bool { return m.sync.verdict == same && !m.sync.isStale() }
 
 // IsIdle reports whether the machine waits for nothing. One without a State can then be discarded.
 func (m *Machine) IsIdle() bool {
 	return m.job == nil && len(m.calls)+len(m.waiting) == 0 && !m.invite.deciding && !m.mail.busy
 }
-
-// IsDeciding reports whether the machine waits for Decided.
-func (m *Machine) IsDeciding() bool { return m.invite.deciding }
 
 func (m *Machine) owns() bool { return m.Owner == m.Self }
 

@@ -16,6 +16,7 @@ type mailQueue struct {
 	busy    bool               // a Send is in progress
 	active  bool               // a secondary client has made a change, and so has members to tell
 	letters []Letter           // for the next Send
+	left    uint32             // likewise
 	sending []crypto.PublicKey // whose notices the Send in progress settles
 	failing []crypto.PublicKey // whose notices wait for the next retry
 	next    []Done             // calls that end with the next Send
@@ -146,7 +147,7 @@ func (m *Machine) lettersFor(n Notice, mayShare bool) (letters []Letter, ok bool
 	if n.WithKey && (!hasAsked || isInvited) || s.Roster == nil {
 		letters = append(letters, Letter{Kind: KeyLetter, Peer: to, Key: s.Latest(), Marked: s.Roster != nil})
 	}
-	if hasAsked {
+	if hasAsked && (isInvited || s.Roster.Signer == m.Self) { // members fetch an admin's roster from the relay
 		letters = append(letters, Letter{Kind: RosterLetter, Peer: to, Key: s.Latest(), Roster: s.Roster})
 	} else if s.IsHosted() {
 		letters = append(letters, signal(ChangedSignal)...)
@@ -170,9 +171,11 @@ func (m *Machine) post() {
 			}
 		}
 	}
-	if q.busy = len(letters) > 0; q.busy {
+	q.busy = len(letters) > 0 || q.left != 0
+	if q.busy {
 		q.markPushes(letters)
-		m.emit(Send{letters})
+		m.emit(Send{Letters: letters, Left: q.left})
+		q.left = 0
 	} else {
 		m.sent(nil)
 	}

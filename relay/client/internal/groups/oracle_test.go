@@ -21,11 +21,12 @@ type oracle struct {
 	removals  []*removal
 	additions []*signedRoster // made by a call that adds keys or names admins
 	knows     map[*client][]*removal
-	atLogin   map[*client]*roster.Roster // the honest relay's
+	atLogin   map[*client]*roster.Roster // the honest relay's, or that of its latest notice
 	lastBlock map[*client]int64          // when it last fetched a whole one
 
 	missedArrival []crypto.PublicKey // of which a client does not know the roster, at a relay that has lost some
 	fighter       *client            // answers each of the owner's changes with one of its own
+	toldOfRemoval map[*client]int    // the login in which a session has had the notice of its own
 	wasHostile    bool
 	lostRosters   bool // the relay has been emptied, restored or replaced
 	lostStorage   bool
@@ -112,6 +113,11 @@ func (o *oracle) signed(c *client, e Sign, signed Signed) {
 	}
 	if s := c.machine.State; s.IsHosted() && (!s.HasKey() || s.LacksLogKeys) {
 		o.rekeyedBlind = true
+		theirs := c.machine.sync.theirs
+		isLoss := !s.HasKey() && len(o.w.blocks[s.Roster.ID].frames) > 0 || theirs != nil && len(without(o.w.blocks[theirs.ID].logKeys, e.LogKeys)) > 0 && s.IsAdmin(theirs.Signer)
+		if isLoss && !j.call.acceptsLoss && c.machine.sync.verdict != missing && !o.wasHostile { // an emptied relay has no logs
+			fail(6, "%v signs a key block without the log keys", c.key)
+		}
 	}
 }
 
@@ -148,7 +154,30 @@ func (o *oracle) connecting(c *client) {
 	}
 }
 
-func (o *oracle) crashed(c *client) { o.atLogin[c] = nil }
+func (o *oracle) crashed(c *client) { o.atLogin[c], o.toldOfRemoval[c] = nil, 0 }
+
+// noticing is called before a session gets the notice e of the roster r.
+func (o *oracle) noticing(c *client, r *roster.Roster, e Noticed) {
+	o.toldOfRemoval[c] = 0
+	switch {
+	case o.w.relay.hostile || !c.stored.IsHosted():
+	case e.Removed:
+		o.toldOfRemoval[c] = c.env.Login
+	case r.Epoch > c.stored.Roster.Epoch && r.Signer != c.key:
+		o.atLogin[c] = r
+	}
+}
+
+// checkResult fails if a call ends with an error that only a fault of the relay or of a storage can explain.
+func (o *oracle) checkResult(c *client, err error) {
+	if o.wasHostile || o.lostRosters || o.lostStorage {
+		return
+	}
+	r, s := o.w.relay.current, c.machine.State
+	if err == ErrBehind || err == ErrNotHosted && s.IsHosted() && idOf(r) == s.Roster.ID {
+		fail(8, "a call of %v fails although nothing is wrong: %v", c.key, err)
+	}
+}
 
 // stepped checks a client after a step.
 func (o *oracle) stepped(c *client, before *State, e Event, out Output) {
@@ -192,7 +221,7 @@ func (o *oracle) stepped(c *client, before *State, e Event, out Output) {
 	for _, effect := range out.Effects {
 		f, isFetch := effect.(Fetch)
 		if isFetch && f.Whole && f.Have == nil && o.w.relay.lists && len(s.Members) > smallGroup && !s.IsAdmin(c.key) && !o.wasHostile && !o.lostStorage && !o.lostRosters {
-			if o.w.now-o.lastBlock[c] < hour && !o.faults {
+			if o.w.now-o.lastBlock[c] < hour && !o.faults && o.fighter == nil {
 				fail(7, "%v downloads whole key blocks too often", c.key)
 			}
 			o.lastBlock[c] = o.w.now
@@ -233,6 +262,10 @@ func (o *oracle) fight(c *client) {
 		e.Draft.Serial = math.MaxUint32
 	}
 	signed := w.sign(o.fighter.key, e)
+	if e.Key == nil && w.chance(30) {
+		clear(w.blocks[signed.Roster.ID].frames)
+		o.rekeyedBlind = true
+	}
 	o.record(e, signed, nil)
 	w.note("%v fights with %v", o.fighter.key, signed.Roster)
 	if w.submit(signed.Roster, false) == nil {

@@ -18,7 +18,6 @@ func (m *Machine) remind() (wake int64) {
 	if m.Secondary || m.env.Status != Online || !s.IsJoined() || m.job != nil || !c.checked || c.finished < c.needed {
 		return 0
 	}
-	isDue := func(at int64) bool { return now >= at || at-now > 2*day } // or the clock was wrong
 	isAdmin, isUnsettled := s.IsAdmin(m.Self), s.IsHosted() && (c.isDisputed() || c.verdict == missing || c.verdict == failed && c.err != ErrUnsupported)
 	isInviting := !s.IsHosted() && len(s.Invited) > 0
 	switch {
@@ -26,9 +25,9 @@ func (m *Machine) remind() (wake int64) {
 		if s.RetryAt != 0 {
 			m.edit().schedule(0, 0)
 		}
-	case isDue(s.RetryAt):
+	case m.isDue(s.RetryAt):
 		isRepeat := s.RetryAt != 0
-		m.edit().schedule(now, min(max(4*s.RetryPause, firstPause), day))
+		m.edit().postpone(now)
 		m.mail.failing = nil
 		if isInviting {
 			for _, i := range s.Invited {
@@ -39,7 +38,7 @@ func (m *Machine) remind() (wake int64) {
 			c.retry()
 		}
 	}
-	if s.BlockDue != 0 && c.verdict == same && isDue(s.BlockDue) {
+	if s.BlockDue != 0 && c.verdict == same && m.isDue(s.BlockDue) {
 		m.edit().BlockDue, c.whole = now+day, true
 		c.request()
 	}
@@ -51,6 +50,9 @@ func (m *Machine) remind() (wake int64) {
 	}
 	return s.RetryAt
 }
+
+// isDue reports whether a time has come, or was chosen under a wrong clock.
+func (m *Machine) isDue(at int64) bool { return m.env.Now >= at || at-m.env.Now > 2*day }
 
 // hasten shortens the pause before the next retry, because a new roster may need other answers.
 func (m *Machine) hasten() {

@@ -55,7 +55,10 @@ func simulate(seed uint64, trace *trace) (problem string) {
 	for range 5 + w.IntN(25) {
 		s.act()
 		for range pick(w, []int{0, 2, 8, 30, 200}) {
-			w.work()
+			if !w.work() {
+				s.checkSessions()
+				break
+			}
 		}
 		w.now += pick(w, []int64{0, 0, 0, second, minute, 2 * hour})
 	}
@@ -67,27 +70,32 @@ func simulate(seed uint64, trace *trace) (problem string) {
 // A scenario makes calls and faults at random, and then checks where they have led.
 type scenario struct {
 	*world
-	faults []func(*client) // those that this run has
-	calls  []*madeCall
-	liedTo []crypto.PublicKey // by the fighter, who may be an admin again when they hear it
+	faults      []func(*client) // those that this run has
+	calls       []*madeCall
+	acceptsLoss bool               // in the calls that it makes
+	liedTo      []crypto.PublicKey // by the fighter, who may be an admin again when they hear it
 }
 
 type madeCall struct {
-	by     *client
-	op     Op
-	keys   []crypto.PublicKey
-	start  int // in the order of all starts and ends
-	end    int
-	result *signedRoster // the caller's roster if it has succeeded
-	isCalm bool          // no letter or answer was on its way at the start
+	by           *client
+	op           Op
+	keys         []crypto.PublicKey
+	start        int // in the order of all starts and ends
+	end          int
+	result       *signedRoster // the caller's roster if it has succeeded
+	wasInvited   bool          // at the start, its caller was not a member
+	knowsLeaving bool          // at the start of an Add, its caller could tell that the key may have left
+	isCalm       bool          // no letter or answer was on its way at the start
 }
 
 func newScenario(w *world) *scenario {
 	s := &scenario{world: w}
-	w.relay = relay{key: crypto.PublicKey{255}, lists: w.chance(85)}
+	w.relay = relay{key: crypto.PublicKey{255}, lists: w.chance(85), left: make(map[crypto.PublicKey]uint32)}
+	w.relay.notifies = w.relay.lists && w.chance(80)
 	w.oracle = oracle{
 		w: w, rosters: make(map[[16]byte]*signedRoster), holders: make(map[*crypto.GroupKey][]crypto.PublicKey),
 		knows: make(map[*client][]*removal), atLogin: make(map[*client]*roster.Roster), lastBlock: make(map[*client]int64),
+		toldOfRemoval: make(map[*client]int),
 	}
 	var members []crypto.PublicKey
 	for i := range 3 + w.IntN(6) {
@@ -118,7 +126,11 @@ func newScenario(w *world) *scenario {
 		s.call(w.owner(), SetAdmins, filter(members, func(k crypto.PublicKey) bool { return k == keyNumber(2) || k == keyNumber(3) })...)
 	}
 	s.settle()
-	for _, fault := range []func(*client){s.loseLetters, s.restoreRelay, s.turnHostile, s.loseStorage, s.restoreStorage, s.fight, s.replaceRelay} {
+	for range w.IntN(3) {
+		w.seconds = append(w.seconds, &client{key: w.clients[w.IntN(3)].key, secondary: true})
+		s.restartSecondary(w.seconds[len(w.seconds)-1])
+	}
+	for _, fault := range []func(*client){s.loseLetters, s.blockOwner, s.restoreRelay, s.turnHostile, s.loseStorage, s.restoreStorage, s.fight, s.replaceRelay} {
 		if w.chance(30) {
 			s.faults = append(s.faults, fault)
 		}
@@ -131,8 +143,13 @@ func (s *scenario) call(c *client, op Op, keys ...crypto.PublicKey) *madeCall {
 	made := &madeCall{by: c, op: op, keys: keys, start: s.next(), isCalm: !slices.ContainsFunc(s.clients, func(c *client) bool {
 		return len(c.tasks)+len(c.inbox)+len(c.outbox) > 0
 	})}
+	made.wasInvited = !c.stored.IsJoined()
+	if r := s.relay.current; op == Add && r != nil && len(keys) == 1 && c.stored.IsHosted() {
+		made.knowsLeaving = s.hasLeft(keys[0]) || c.key != s.owner().key && r.IsAdmin(keys[0])
+	}
 	s.calls = append(s.calls, made)
-	s.world.call(c, op, keys, func(d Done) {
+	s.world.call(c, Call{Op: op, Keys: keys, AcceptsLoss: s.acceptsLoss}, func(d Done) {
+		s.oracle.checkResult(c, d.Err)
 		if made.end = s.next(); d.Err == nil && c.machine.State.IsJoined() {
 			made.result = s.oracle.rosters[idOf(c.machine.State.Roster)]
 		}
@@ -144,7 +161,15 @@ func (s *scenario) call(c *client, op Op, keys ...crypto.PublicKey) *madeCall {
 func (s *scenario) act() {
 	c, other := pick(s.world, s.clients), pick(s.world, s.clients[1:])
 	admin := pick(s.world, []*client{s.clients[0], s.clients[0], s.clients[1], s.clients[2]})
-	switch n := s.IntN(100); {
+	switch n := s.IntN(115); {
+	case n >= 108 && len(s.seconds) > 0:
+		s.useSecondary(pick(s.world, s.seconds))
+	case n >= 104:
+		s.changeTwice(c, other)
+	case n >= 100:
+		s.call(other, Leave)
+		s.settle()
+		s.call(admin, Add, other.key)
 	case n < 15:
 		s.call(admin, Add, other.key)
 	case n < 30:
@@ -174,6 +199,45 @@ func (s *scenario) act() {
 	}
 }
 
+// restartSecondary starts a secondary session with what the primary one has stored.
+func (s *scenario) restartSecondary(c *client) {
+	primary := s.find(c.key)
+	c.stored, c.card, c.outbox = primary.stored, primary.card, nil
+	s.oracle.knows[c] = s.oracle.knows[primary]
+	s.crash(c)
+	s.connect(c)
+}
+
+func (s *scenario) useSecondary(c *client) {
+	switch s.IntN(4) {
+	case 0:
+		s.restartSecondary(c)
+	case 1:
+		s.connect(c)
+	case 2:
+		s.step(c, Late{})
+	default:
+		s.call(c, Compare)
+	}
+}
+
+// changeTwice has the owner make two changes in a row, while a busy member keeps comparing.
+func (s *scenario) changeTwice(busy, other *client) {
+	s.call(s.owner(), Remove, other.key)
+	s.call(s.owner(), Add, other.key)
+	for range 4 {
+		s.call(busy, Compare)
+		for range s.IntN(30) {
+			s.work()
+		}
+	}
+}
+
+func (s *scenario) blockOwner(c *client) {
+	s.note("%v blocks the owner", c.key)
+	c.blocks, s.oracle.lostLetters = s.owner(), true
+}
+
 func (s *scenario) loseLetters(c *client) {
 	s.note("the letters of %v expire", c.key)
 	c.inbox, s.oracle.lostLetters = nil, true
@@ -183,7 +247,8 @@ func (s *scenario) loseLetters(c *client) {
 func (s *scenario) restartRelay(r *roster.Roster) {
 	s.note("the relay restarts with %v", r)
 	s.relay.current, s.oracle.lostRosters, s.oracle.lostLetters = r, true, true
-	for _, c := range s.clients {
+	clear(s.relay.left)
+	for _, c := range s.sessions() {
 		c.inbox, s.oracle.atLogin[c] = nil, nil
 		if s.disconnect(c); s.chance(60) {
 			s.connect(c)
@@ -233,8 +298,12 @@ func (s *scenario) fight(*client) {
 	}
 	s.oracle.fighter, s.oracle.faults = fighter, false
 	s.connect(owner)
+	s.acceptsLoss = !owner.stored.HasKey()
 	removal := s.call(owner, Remove, fighter.key)
-	s.settle()
+	s.acceptsLoss = false
+	for s.settle(); removal.end == 0 && owner.wake != 0; s.settle() { // earlier calls may wait for the key
+		s.now += keyWait
+	}
 	if removal.result == nil || s.relay.current.Has(fighter.key) && !s.oracle.lostRosters && !s.oracle.wasHostile && !s.oracle.lostStorage && !s.wasAddedSince(fighter.key, 0) {
 		fail(2, "the owner cannot remove %v", fighter.key)
 	}
@@ -263,7 +332,7 @@ func (s *scenario) heal() {
 	s.oracle.faults, s.relay.hostile = false, false
 	for range 2 {
 		for _, c := range s.clients {
-			c.refuses = false
+			c.refuses, c.blocks = false, nil
 			s.connect(c)
 		}
 		s.settle()
@@ -275,6 +344,31 @@ func (s *scenario) heal() {
 			s.now += pause
 		}
 		s.settle()
+		if state := s.owner().stored; state.IsHosted() && !state.HasKey() { // nobody has supplied it
+			s.acceptsLoss = true
+			s.call(s.owner(), Move)
+			s.call(s.owner(), Share)
+			s.acceptsLoss = false
+			s.settle()
+		}
+	}
+}
+
+// checkSessions checks, when all are at rest, that each online session knows of the relay's roster.
+func (s *scenario) checkSessions() {
+	r := s.relay.current
+	if !s.relay.notifies || r == nil || r.Relay != s.relay.key || s.oracle.wasHostile {
+		return
+	}
+	for _, c := range s.sessions() {
+		m := c.machine
+		switch {
+		case c.role == released || c.env.Status != Online || !c.stored.IsJoined() || !c.stored.IsHosted() || m.Holding():
+		case r.Has(c.key) && order(c.stored.Roster, r) < 0:
+			fail(4, "%v is online with %v, and the relay has %v", c.key, c.stored.Roster, r)
+		case !r.Has(c.key) && s.oracle.toldOfRemoval[c] == c.env.Login && m.Err() != ErrRemoved:
+			fail(4, "%v has not learned of its own removal", c.key)
+		}
 	}
 }
 
@@ -370,7 +464,8 @@ func (s *scenario) mayBeLost(add *madeCall, final *signedRoster) bool {
 		switch {
 		case c.op == Remove && slices.Contains(c.keys, k) && (!isEarlier || o.lostRosters):
 			return true
-		case c.op == Leave && c.by.key == k && (c.start > add.start || !c.isCalm || o.lostLetters || !add.isCalm && len(add.result.Admins.Keys) > 0):
+		case c.op == Leave && c.by.key == k && isEarlier && add.knowsLeaving && !o.lostRosters:
+		case c.op == Leave && c.by.key == k && (!isEarlier && c.wasInvited || c.start > add.start || !c.isCalm || o.lostLetters || !add.isCalm && len(add.result.Admins.Keys) > 0):
 			return true
 		case (c.op == SetAdmins && !slices.Contains(c.keys, add.by.key) || c.op == Remove && slices.Contains(c.keys, add.by.key) || c.op == Leave && c.by == add.by) && add.by != s.owner():
 			return true

@@ -280,6 +280,9 @@ func (s *State) setMembers(members []crypto.PublicKey) {
 // schedule sets the next retry to a pause after a time.
 func (s *State) schedule(after, pause int64) { s.RetryAt, s.RetryPause = after+pause, pause }
 
+// postpone schedules the next retry after a longer pause than the last.
+func (s *State) postpone(now int64) { s.schedule(now, min(max(4*s.RetryPause, firstPause), day)) }
+
 // ended returns the state of a former member, which still has its retained values to clear.
 func (s *State) ended() *State {
 	return &State{Owner: s.Owner, Ended: max(1, s.Epoch()), Retained: s.Retained}

@@ -61,7 +61,7 @@ func (t *trace) step(c *client, named bool, e Event, out Output) {
 		return
 	}
 	m := c.machine
-	line := map[string]any{"step": c.key, "named": named, "env": c.env, "event": e, "output": out, "holding": m.Holding(), "inSync": m.InSync(), "err": m.State.Err()}
+	line := map[string]any{"step": c.key, "named": named, "env": c.env, "event": e, "output": out, "holding": m.Holding(), "inSync": m.InSync(), "err": m.Err()}
 	if out.Store {
 		line["state"] = m.State
 	}
@@ -97,7 +97,7 @@ var errorNames = map[error]string{
 	ErrNoKey: "ErrNoKey", ErrRemoved: "ErrRemoved", ErrNotOwner: "ErrNotOwner", ErrKeyLost: "ErrKeyLost", ErrNotHosted: "ErrNotHosted",
 	ErrBehind: "ErrBehind", ErrOtherRelay: "ErrOtherRelay", ErrOutrun: "ErrOutrun", ErrTooLarge: "ErrTooLarge", ErrAdminUnlisted: "ErrAdminUnlisted",
 	ErrRemovesOwner: "ErrRemovesOwner", ErrOwnerLeaves: "ErrOwnerLeaves", ErrSerialUsedUp: "ErrSerialUsedUp", ErrInvalidLetter: "ErrInvalidLetter",
-	ErrDisconnected: "ErrDisconnected", ErrUnsupported: "ErrUnsupported", ErrNewEpoch: "ErrNewEpoch",
+	ErrDisconnected: "ErrDisconnected", ErrUnsupported: "ErrUnsupported", ErrNewEpoch: "ErrNewEpoch", ErrLosesLogs: "ErrLosesLogs",
 }
 
 func (e *encoder) value(v reflect.Value) any {

@@ -25,6 +25,7 @@ type world struct {
 	*rand.Rand
 	now     int64
 	clients []*client
+	seconds []*client // secondary sessions, whose keys are those of clients
 	relay   relay
 	blocks  map[[16]byte]*block // by roster
 	serial  int                 // of the last key, roster or token
@@ -34,12 +35,14 @@ type world struct {
 }
 
 type relay struct {
-	key     crypto.PublicKey
-	lists   bool // it has the list of groups, and sends parts
-	hostile bool
-	current *roster.Roster
-	past    []*roster.Roster // that it has had
-	offered []*roster.Roster // including those that it has refused
+	key      crypto.PublicKey
+	lists    bool // it has the list of groups, and sends parts
+	notifies bool // it also sends notices, and remembers who has left
+	left     map[crypto.PublicKey]uint32
+	hostile  bool
+	current  *roster.Roster
+	past     []*roster.Roster // that it has had
+	offered  []*roster.Roster // including those that it has refused
 }
 
 type block struct {
@@ -75,6 +78,10 @@ type client struct {
 	wake    int64
 	refuses bool
 
+	secondary bool
+	blocks    *client        // whose letters it does not get; may be nil
+	notice    *roster.Roster // the latest of which the relay has yet to tell it
+
 	tasks  []func() // answers that the driver owes the machine
 	outbox []letter
 	inbox  []*letter
@@ -96,6 +103,8 @@ type letter struct {
 }
 
 func (w *world) owner() *client { return w.clients[0] }
+
+func (w *world) sessions() []*client { return slices.Concat(w.clients, w.seconds) }
 
 func (w *world) find(k crypto.PublicKey) *client {
 	if i := slices.IndexFunc(w.clients, func(c *client) bool { return c.key == k }); i >= 0 {
@@ -121,7 +130,7 @@ func pick[T any](w *world, list []T) T { return list[w.IntN(len(list))] }
 
 // start gives a client a new machine with its stored state.
 func (w *world) start(c *client) {
-	c.machine = &Machine{Self: c.key, State: c.stored}
+	c.machine = &Machine{Self: c.key, Secondary: c.secondary, State: c.stored}
 	if c.stored != nil {
 		c.machine.Owner, c.machine.ID = w.owner().key, groupID
 	}
@@ -218,7 +227,12 @@ func (w *world) perform(c *client, effect Effect) {
 		later(func() { answer(signed) })
 	case Send:
 		w.oracle.sending(c, e.Letters)
-		later(func() { answer(Sent{w.queue(c, e.Letters)}) })
+		later(func() {
+			if r := w.relay.current; e.Left != 0 && isConnected() && r != nil && r.Has(c.key) {
+				w.relay.left[c.key] = min(e.Left, r.Epoch)
+			}
+			answer(Sent{w.queue(c, e.Letters)})
+		})
 	case Decide:
 		later(func() { answer(Decided{!c.refuses}) })
 	case Done:
@@ -238,11 +252,11 @@ func (w *world) runTask(c *client) {
 	task()
 }
 
-func (w *world) call(c *client, op Op, keys []crypto.PublicKey, done func(Done)) {
+func (w *world) call(c *client, call Call, done func(Done)) {
 	if c.role != released {
-		token := w.next()
-		c.calls[token], c.machine.Owner, c.machine.ID = done, w.owner().key, groupID
-		w.step(c, Call{Token: token, Op: op, Keys: keys})
+		call.Token = w.next()
+		c.calls[call.Token], c.machine.Owner, c.machine.ID = done, w.owner().key, groupID
+		w.step(c, call)
 	}
 }
 
@@ -251,6 +265,7 @@ func (w *world) connect(c *client) {
 		l.delivered = false
 	}
 	c.env = Env{Login: c.env.Login + 1, Status: Connecting, RelayNow: c.env.RelayNow}
+	c.notice = nil
 	m, login := c.machine, c.env.Login
 	w.oracle.connecting(c)
 	onThisConnection := func(f func()) {
@@ -261,11 +276,14 @@ func (w *world) connect(c *client) {
 		})
 	}
 	onThisConnection(func() {
-		c.env = Env{Login: login, Status: Online, RelayNow: w.now, Relay: w.relay.key, Logs: true, Parts: w.relay.lists, Listing: w.relay.lists}
+		c.env = Env{
+			Login: login, Status: Online, RelayNow: w.now, Relay: w.relay.key,
+			Logs: true, Parts: w.relay.lists, Leaving: w.relay.notifies, Listing: w.relay.lists && !c.secondary,
+		}
 		onThisConnection(func() {
 			if r := w.shownTo(c); r != nil && c.env.Listing {
 				m.Owner, m.ID = w.owner().key, groupID
-				w.step(c, Listed{r.ID, !w.chance(10)})
+				w.step(c, Listed{Roster: r.ID, Used: !w.hasLeft(c.key) && !w.chance(10), Left: w.hasLeft(c.key)})
 			}
 			c.env.Listing = false
 			w.step(c, Tick{})
@@ -292,10 +310,57 @@ func (w *world) shownTo(c *client) *roster.Roster {
 	return r
 }
 
+// hasLeft reports whether the relay remembers that a listed key has left.
+func (w *world) hasLeft(k crypto.PublicKey) bool {
+	r, epoch := w.relay.current, w.relay.left[k]
+	if r == nil || epoch == 0 {
+		return false
+	}
+	m, listed := r.Member(k)
+	return listed && since(m, r) <= epoch
+}
+
+// notify has the relay tell the sessions concerned of its new roster. old may be nil.
+func (w *world) notify(old *roster.Roster) {
+	r := w.relay.current
+	for _, c := range w.sessions() {
+		if w.relay.notifies && c.env.Status != Offline && (r.Has(c.key) || old != nil && old.Has(c.key)) {
+			c.notice = r
+		}
+	}
+}
+
+// deliverNotice gives a session its notice. Some are lost in an overflow, which the relay reports instead.
+func (w *world) deliverNotice(c *client) {
+	r, e := c.notice, Noticed{Removed: true}
+	c.notice = nil
+	if c.stored.IsHosted() && w.chance(5) {
+		e = Noticed{}
+	} else if r.Has(c.key) {
+		e = Noticed{Roster: r.ID, Epoch: r.Epoch}
+	}
+	w.oracle.noticing(c, r, e)
+	w.step(c, e)
+}
+
 // fetch does what the relay and the driver do for a Fetch.
 func (w *world) fetch(c *client, f Fetch) Fetched {
+	if w.oracle.faults && c.machine != nil && c.machine.sync.isStale() && w.chance(3) {
+		return Fetched{Err: errors.New("the store has failed")}
+	}
+	fetched := w.read(c, f)
+	if fetched.Roster != nil {
+		if f.Joined {
+			delete(w.relay.left, c.key)
+		}
+		fetched.Left = filter(f.Adding, w.hasLeft)
+	}
+	return fetched
+}
+
+func (w *world) read(c *client, f Fetch) Fetched {
 	r := w.shownTo(c)
-	if r == nil || r.Relay != w.relay.key {
+	if r == nil || r.Relay != w.relay.key || f.Invitation && w.hasLeft(c.key) {
 		w.oracle.atLogin[c] = nil // it has asked, and there is nothing to see
 		return Fetched{}
 	}
@@ -305,7 +370,7 @@ func (w *world) fetch(c *client, f Fetch) Fetched {
 		if sealed.key != nil && sealed.card == c.card || slices.Contains(f.Candidates, b.key) {
 			return Fetched{Roster: r, Key: b.key, LogKeys: b.logKeys, Complete: true}
 		}
-		return Fetched{Roster: r}
+		return Fetched{Roster: r, Withheld: len(b.frames) == 0}
 	} else if isSame {
 		return Fetched{Roster: f.Have}
 	}
@@ -315,7 +380,7 @@ func (w *world) fetch(c *client, f Fetch) Fetched {
 	part := Fetched{Roster: withoutBlock(r)}
 	if sealed.key != nil && sealed.card == c.card && sealed.key.Epoch() == r.Epoch && r.IsAdmin(sealed.sender) && sealed.id == r.FrameID() {
 		part.Key, part.LogKeys = sealed.key, logKeyOf(sealed.key)
-		if sealed.key == b.key && (f.Have == nil || f.Have.ID != r.Previous && f.Have.Epoch != r.Epoch) {
+		if sealed.key == b.key && !f.Invitation && (f.Have == nil || f.Have.ID != r.Previous && f.Have.Epoch != r.Epoch) {
 			part.LogKeys, part.Complete = b.logKeys, true
 		}
 	}
@@ -340,7 +405,9 @@ func (w *world) submit(r *roster.Roster, repair bool) error {
 		return ErrOutrun
 	}
 	w.oracle.published(r)
+	old := relay.current
 	relay.current, relay.past = r, append(relay.past, r)
+	w.notify(old)
 	return nil
 }
 
@@ -398,7 +465,9 @@ func (w *world) queue(c *client, letters []Letter) (failures []Failure) {
 
 func (w *world) flush(c *client) {
 	for _, l := range c.outbox {
-		l.to.inbox = append(l.to.inbox, &l)
+		if l.to.blocks == nil || l.to.blocks.key != c.key {
+			l.to.inbox = append(l.to.inbox, &l)
+		}
 	}
 	c.outbox = nil
 }
@@ -439,9 +508,12 @@ func (w *world) deliver(c *client) bool {
 
 // work lets one client do the next thing that it has to, and reports whether any had something.
 func (w *world) work() bool {
-	first := w.IntN(len(w.clients))
-	for i := range w.clients {
-		switch c := w.clients[(first+i)%len(w.clients)]; {
+	sessions := w.sessions()
+	first := w.IntN(len(sessions))
+	for i := range sessions {
+		switch c := sessions[(first+i)%len(sessions)]; {
+		case c.notice != nil && c.env.Status != Offline && (len(c.tasks) == 0 || w.chance(30)):
+			w.deliverNotice(c)
 		case len(c.outbox) > 0 && c.env.Status != Offline:
 			w.flush(c)
 		case (len(c.tasks) == 0 || w.chance(50)) && w.deliver(c):

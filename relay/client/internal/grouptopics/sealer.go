@@ -87,11 +87,42 @@ func (s *Sealer) FormerNames(k subscription.Key) (names []subscription.Key) {
 }
 
 func (s *Sealer) Paused() bool {
+	return s.promptedView().Holding
+}
+
+// promptedView is view for a caller that needs the rosters compared. A secondary client does that only when it must.
+func (s *Sealer) promptedView() *groupdriver.View {
 	v := s.view()
-	if v.Holding && s.topics.secondary { // which compares rosters only when it must
+	if v.Holding && s.topics.secondary {
 		s.topics.driver.Prompt(s.group, v, s.topics.driver.Table.Self)
 	}
-	return v.Holding
+	return v
+}
+
+// AwaitKey waits while the client is finding out whether it has missed a removal, so that the next publication is
+// not sealed under a key that a removed member has. With mayBeOffline, it does not wait for a connection.
+func (s *Sealer) AwaitKey(ctx context.Context, mayBeOffline bool) error {
+	for {
+		link := s.topics.connections.Current()
+		v := s.promptedView()
+		switch {
+		case link == nil && (mayBeOffline || !v.IsHosted() || v.Err != nil):
+			return nil
+		case link == nil:
+			if _, err := s.topics.connections.Link(ctx); err != nil {
+				return err
+			}
+		case !v.Holding:
+			return nil
+		default:
+			select {
+			case <-v.Released():
+			case <-link.Context.Done():
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+		}
+	}
 }
 
 func (s *Sealer) Late() func([]byte) bool {
@@ -107,7 +138,7 @@ func (s *Sealer) Late() func([]byte) bool {
 }
 
 func (s *Sealer) Err() error {
-	if s.view().HasEnded() {
+	if s.view().Err == groups.ErrRemoved {
 		return groups.ErrRemoved
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"sync"
 
+	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 	"github.com/sotto-relay/sotto/relay/client/internal/groupdriver"
 	"github.com/sotto-relay/sotto/relay/client/internal/groups"
 	"github.com/sotto-relay/sotto/relay/client/internal/subscription"
@@ -27,10 +28,11 @@ type Publisher interface {
 
 // Topics is what the topics of a client's groups share. It is safe for concurrent use.
 type Topics struct {
-	driver    *groupdriver.Driver
-	secondary bool
-	keeper    *valueKeeper
-	cleaner   *nameCleaner
+	driver      *groupdriver.Driver
+	connections *exchange.Table
+	secondary   bool
+	keeper      *valueKeeper
+	cleaner     *nameCleaner
 
 	// naming serializes retained publications with changes of epoch. A removal holds it from clearing the old
 	// names until the new key is in place, so that nothing is retained under an old name afterwards.
@@ -41,7 +43,7 @@ type Topics struct {
 func New(d *groupdriver.Driver, cfg *groupdriver.Config, p Publisher) *Topics {
 	naming := groupdriver.NewLock()
 	return &Topics{
-		driver: d, secondary: cfg.Secondary, naming: naming,
+		driver: d, connections: cfg.Connections, secondary: cfg.Secondary, naming: naming,
 		keeper: &valueKeeper{
 			life: cfg.Life, table: d.Table, naming: naming, subs: cfg.Subscriptions, publisher: p,
 			values: make(map[string]*keptValue),
