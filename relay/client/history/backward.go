@@ -22,14 +22,14 @@ const (
 var errBatch = errors.New("history: the relay sent other entries than were asked for")
 
 // backward yields the records up to a seq, the latest first, and says of each whether it is the log's oldest.
-// It expects that about n are needed; with zero, they may serve only as anchors. If it fails, it sets *err.
-func (l *Log) backward(ctx context.Context, upTo uint64, n int, err *error) iter.Seq2[*record, bool] {
+// It expects that about n are needed; with zero, they may serve only as anchors. If it fails, or w does, it sets *err.
+func (l *Log) backward(ctx context.Context, w *walk, upTo uint64, n int, err *error) iter.Seq2[*record, bool] {
 	return func(yield func(r *record, isOldest bool) bool) {
 		b := new(batch)
 		for n = min(n, maxBatch); len(b.entries) > 0 || !b.atStart; n = min(2*n, maxBatch) {
 			if len(b.entries) == 0 {
 				*err = l.reading(ctx, func(ctx context.Context, link *exchange.Link) error {
-					b = &batch{upTo: upTo}
+					b = &batch{upTo: upTo, scanned: walk{limits: l.limits}}
 					return l.fetch(ctx, link, b, n)
 				})
 				if *err != nil {
@@ -39,7 +39,10 @@ func (l *Log) backward(ctx context.Context, upTo uint64, n int, err *error) iter
 			rest := max(0, len(b.entries)-max(n, 1))
 			o := &opener{log: l.id, view: b.view}
 			for i, f := range slices.Backward(verifyAll(b.entries[rest:])) {
-				if upTo = f.seq - 1; !yield(o.record(&f), b.atStart && rest+i == 0) {
+				upTo = f.seq - 1
+				r := o.record(&f)
+				*err = w.pass(r)
+				if *err != nil || !yield(r, b.atStart && rest+i == 0) {
 					return
 				}
 			}
@@ -55,8 +58,10 @@ type batch struct {
 	atStart bool         // the log has no earlier one
 	view    *extension.View
 
-	after logs.Anchor // see consumer
-	bytes int
+	// These are for a log that has to be read from its start.
+	after   logs.Anchor // see consumer
+	bytes   int
+	scanned walk
 }
 
 // fetch fills a batch, with n entries if the relay can select them.
@@ -105,7 +110,7 @@ func (b *batch) isPlausible() bool {
 
 func (b *batch) anchor() logs.Anchor { return b.after }
 
-func (b *batch) loseAnchor() { *b = batch{upTo: b.upTo, atStart: true} }
+func (b *batch) loseAnchor() { *b = batch{upTo: b.upTo, atStart: true, scanned: b.scanned} }
 
 func (b *batch) readPage(_ context.Context, view *extension.View, page *logs.Reply) error {
 	b.view = view
@@ -114,6 +119,10 @@ func (b *batch) readPage(_ context.Context, view *extension.View, page *logs.Rep
 			return errStopped
 		} else if e.Seq <= b.after.Seq {
 			return errBatch
+		}
+		err := b.scanned.count(len(e.Frame))
+		if err != nil {
+			return err
 		}
 		b.after = logs.Anchor{Seq: e.Seq, ID: [16]byte(e.Frame[frame.BrepIDOffset:])}
 		for b.entries, b.bytes = append(b.entries, e), b.bytes+len(e.Frame); b.bytes > maxBatchBytes; {

@@ -21,7 +21,8 @@ const (
 var errCursor = errors.New("history: the cursor is damaged or from a newer release; read from the zero Cursor instead")
 
 // A Cursor is a position in a log. The zero Cursor is the start. It is immutable and holds no secret. It marshals as
-// text of about 500 bytes, and 55 more for each writer. That of a document also grows with its sessions, up to 28 KB.
+// text of about 500 bytes, and 55 more for each writer, or up to 3 KB more after many sessions have written at once.
+// That of a document grows with all its sessions, up to 28 KB.
 type Cursor struct {
 	log    logTag
 	anchor logs.Anchor

@@ -27,7 +27,7 @@ var (
 // get an Entry with Deleted set for each. The author, the owner and the admins may delete an entry; others get a
 // [*client.RefusedError]. Deleting it again succeeds.
 //
-// Delete waits while the client is offline, except for an entry that was posted through this Log and is still unsent: that
+// Delete waits while the client is offline, except for an entry that was posted through this client and is still unsent: that
 // is withdrawn at once, its Wait fails with [context.Canceled], and readers get nothing. Call Delete again if it was
 // interrupted. With a relay of an earlier release, the error is [errors.ErrUnsupported].
 //

@@ -319,7 +319,7 @@ func TestNoticeBeforeItsEntryDoesNotCount(t *testing.T) {
 		var err error
 		d := &deletion{id: id} // replaces the entry, but announces another
 		d.id[idRunAt-1]++
-		for r := range bobs.backward(w.Context(), endOfLog, 1, &err) {
+		for r := range bobs.backward(w.Context(), &walk{limits: defaultLimits}, endOfLog, 1, &err) {
 			d.add(r)
 			break
 		}

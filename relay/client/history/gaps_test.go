@@ -88,7 +88,7 @@ type modelWriter struct {
 }
 
 func (m *model) write(w *modelWriter, newRun bool) stamp {
-	m.now += 10
+	m.now += burstTime
 	s := stamp{position: w.last, previous: w.last, fresh: true}
 	if newRun || s.number == 0 {
 		m.runs++
@@ -205,7 +205,8 @@ func TestRestoreRepeatsNothingOld(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		bobs := w.bob.open(nil)
 		for range spareRuns + 3 {
-			w.post(w.ann.open(nil), "old")
+			time.Sleep(burstTime * time.Millisecond)
+			w.post(w.ann.reopen(), "old")
 		}
 		require.NoError(w, bobs.Delete(w.Context(), w.post(bobs, "deleted")))
 		backup := w.store.backup(w.T)
@@ -289,7 +290,7 @@ func TestForgottenRuns(t *testing.T) {
 	t.Run("the clock is set back", func(t *testing.T) {
 		for _, hasStore := range []bool{false, true} {
 			m, a, _ := start()
-			m.now, a.hasStore = 1e6, hasStore
+			m.now, a.hasStore = 1e8, hasStore
 			for i := range 4 * spareRuns {
 				if i == 2*spareRuns {
 					m.now = 0
@@ -305,6 +306,7 @@ func TestForgottenRuns(t *testing.T) {
 // simulate returns the records of authors who each have three writers with one store.
 func simulate(r *rand.Rand) (all []*record) {
 	m, authors := new(model), 1+r.IntN(12)
+	pace := r.Uint64N(burstTime)
 	writers, stored := make([]modelWriter, 3*authors), make([]position, authors)
 	for seq := range uint64(300) {
 		i := r.IntN(len(writers))
@@ -312,6 +314,7 @@ func simulate(r *rand.Rand) (all []*record) {
 		if restarts {
 			*w = modelWriter{author: byte(i / 3), hasStore: i/3%4 != 3, last: stored[i/3]}
 		}
+		m.now -= min(m.now, pace) // so that runs are forgotten early or late
 		s := m.write(w, restarts)
 		stored[i/3] = s.position
 		all = append(all, &record{
@@ -326,13 +329,13 @@ func simulate(r *rand.Rand) (all []*record) {
 func readInPages(r *rand.Rand, log logs.ID, records []*record) (entries []*Entry, end Cursor) {
 	var later []stamp
 	for len(records) > 0 {
-		s := selection{live: map[entryID]bool{}, deleted: new(sync.Map)}
+		s := newSelection(new(sync.Map))
 		for n := 1 + r.IntN(100); n > 0 && len(records) > 0; n-- {
 			s.add(records[len(records)-1], len(records) == 1)
 			records = records[:len(records)-1]
 		}
 		p := s.page(log, logs.Anchor{}, later)
-		if entries, later = append(p.Entries, entries...), p.unverified; end.isZero() {
+		if entries, later = append(p.Entries, entries...), p.trail.unverified; end.isZero() {
 			end = p.cursor
 		}
 	}

@@ -49,6 +49,7 @@ type Log struct {
 	group  *client.Group
 	parts  *extension.Parts
 	writer *writer
+	limits readLimits
 
 	checked    atomic.Bool // see checkAccess
 	foundEmpty atomic.Bool // no entry has been seen since that found the log empty
@@ -61,6 +62,8 @@ type Log struct {
 //
 // Open joins a group that lists the client. It waits to be added until the deadline of ctx, or for 10 s if
 // there is none.
+//
+// A client's calls for the same log share one queue of entries, so a service may call Open for each request.
 func Open(ctx context.Context, group *client.Group, name string, o *Options) (*Log, error) {
 	if len(name) < 1 || len(name) > 255 || !utf8.ValidString(name) {
 		return nil, errors.New("history: the name of a log must be 1 to 255 bytes of UTF-8")
@@ -69,7 +72,8 @@ func Open(ctx context.Context, group *client.Group, name string, o *Options) (*L
 	if o != nil && o.Document {
 		kind = logs.KindDocument
 	}
-	l := &Log{id: logID(roster.Address(group.Owner(), group.ID()), kind, name), name: name, group: group, parts: extension.PartsOf(group)}
+	id := logID(roster.Address(group.Owner(), group.ID()), kind, name)
+	l := &Log{id: id, name: name, group: group, parts: extension.PartsOf(group), limits: defaultLimits}
 
 	if !l.parts.IsOffline() || !l.parts.Rosters.IsHosted(group.Owner(), group.ID()) {
 		err := l.parts.Links.Retry(ctx, func(link *exchange.Link) error {
@@ -82,8 +86,7 @@ func Open(ctx context.Context, group *client.Group, name string, o *Options) (*L
 			return nil, err
 		}
 	}
-	l.writer = newWriter(l)
-	return l, nil
+	return openLogsOf(l.parts).share(l), nil
 }
 
 func logID(address logs.Group, kind logs.Kind, name string) logs.ID {

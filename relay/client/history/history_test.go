@@ -74,7 +74,7 @@ func TestErasingADocumentErasesItsParts(t *testing.T) {
 		before := stored()
 		w.write(log, "text")
 		for i := range byte(2) {
-			part := w.ann.open(document)
+			part := &Log{id: log.id, group: log.group, parts: log.parts}
 			sum := sha256.Sum256(slices.Concat([]byte("sotto log v1\x00"), log.id[:17], []byte("notes"), []byte{0xff, i}))
 			copy(part.id[17:], sum[:])
 			part.writer = newWriter(part)
@@ -236,7 +236,7 @@ func TestFullFeed(t *testing.T) {
 		w.write(log, "1")
 		cursor := w.expect(log, Cursor{}, "1").Cursor()
 		for _, word := range []string{"2", "3", "4"} {
-			w.write(w.bob.open(nil), word) // each is the first of its run
+			w.write(w.bob.reopen(), word) // each is the first of its run
 		}
 		w.expect(log, cursor, "GAP 2 3 4")
 		w.expect(log, Cursor{}, "GAP 2 3 4")

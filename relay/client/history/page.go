@@ -21,18 +21,26 @@ type Page struct {
 
 	More bool // the log goes further back, so Earlier may find entries
 
-	log        *Log
-	cursor     Cursor
-	before     uint64    // the seq up to which the earlier page goes, or zero
+	log    *Log
+	cursor Cursor
+	before uint64 // the seq up to which the earlier page goes, or zero
+	trail  trail
+}
+
+// A trail is what a page passes on to the one before it.
+type trail struct {
 	deleted    *sync.Map // the IDs in the notices of this page and those around it
 	unverified []stamp   // of this page and later ones, in order; their predecessors must be in earlier pages
+	walk       walk
 }
+
+func (l *Log) newTrail() trail { return trail{deleted: new(sync.Map), walk: walk{limits: l.limits}} }
 
 // Latest returns the last n entries of a feed, where n is 0 to 10,000. To follow the log from there, pass the
 // page's cursor to Read. It waits and fails as Read does. A relay of an earlier release sends the whole log
-// for each page.
+// for each page. It fails if it has to pass over 131,072 entries that it cannot show, or over 1 GiB.
 func (l *Log) Latest(ctx context.Context, n int) (*Page, error) {
-	return l.page(ctx, n, logs.Anchor{Seq: endOfLog}, nil, new(sync.Map))
+	return l.page(ctx, n, logs.Anchor{Seq: endOfLog}, l.newTrail())
 }
 
 // UpTo returns the last n entries before a cursor. For the cursor of an entry, they end with that entry.
@@ -40,19 +48,19 @@ func (l *Log) UpTo(ctx context.Context, at Cursor, n int) (*Page, error) {
 	if err := l.check(at); err != nil {
 		return nil, err
 	}
-	return l.page(ctx, n, at.anchor, nil, new(sync.Map))
+	return l.page(ctx, n, at.anchor, l.newTrail())
 }
 
 // Earlier returns the n entries before the page.
 func (p *Page) Earlier(ctx context.Context, n int) (*Page, error) {
-	return p.log.page(ctx, n, logs.Anchor{Seq: p.before}, p.unverified, p.deleted)
+	return p.log.page(ctx, n, logs.Anchor{Seq: p.before}, p.trail)
 }
 
 // Cursor returns the position after the page.
 func (p *Page) Cursor() Cursor { return p.cursor }
 
 // page returns the n entries up to an anchor. If that has no ID, its seq is only a bound.
-func (l *Log) page(ctx context.Context, n int, last logs.Anchor, later []stamp, deleted *sync.Map) (*Page, error) {
+func (l *Log) page(ctx context.Context, n int, last logs.Anchor, t trail) (*Page, error) {
 	switch {
 	case l.id.Kind() != logs.KindFeed:
 		return nil, errNotFeed
@@ -61,10 +69,12 @@ func (l *Log) page(ctx context.Context, n int, last logs.Anchor, later []stamp, 
 	case last.Seq == 0:
 		return &Page{log: l}, nil
 	}
-	s := selection{live: make(map[entryID]bool), deleted: deleted}
+	s := newSelection(t.deleted)
 	var err error
-	for r, isOldest := range l.backward(ctx, last.Seq, n, &err) {
-		if s.add(r, isOldest); len(s.live) >= n {
+	for r, isOldest := range l.backward(ctx, &t.walk, last.Seq, n, &err) {
+		s.add(r, isOldest)
+		err = t.walk.checkHeld(len(s.records) - len(s.live))
+		if err != nil || len(s.live) >= n {
 			break
 		}
 	}
@@ -76,47 +86,98 @@ func (l *Log) page(ctx context.Context, n int, last logs.Anchor, later []stamp, 
 			l.parts.Drop(r.signer, r.err)
 		}
 	}
-	p := s.page(l.id, last, later)
-	if p.log = l; n == 0 && len(s.records) > 0 { // the record only serves as the anchor
-		p.Entries, p.More, p.before, p.unverified = nil, true, s.records[0].anchor.Seq, later
+	p := s.page(l.id, last, t.unverified)
+	if n == 0 && len(s.records) > 0 { // the record only serves as the anchor
+		p.Entries = nil
+		p.More = true
+		p.before = s.records[0].anchor.Seq
+		p.trail.unverified = t.unverified
+	} else if p.before != 0 && slices.ContainsFunc(p.Entries, func(e *Entry) bool { return e.Gap }) {
+		s.preceding, err = l.lookBack(ctx, p.before)
+		if err != nil {
+			return nil, err
+		}
+		p = s.page(l.id, last, t.unverified)
 	}
+	p.log = l
+	p.trail.walk = t.walk.next()
 	return p, nil
 }
 
-// A selection collects the records of a page. It does no I/O.
+// lookBack returns the last few entries up to a seq. A cursor goes by times to tell whether a predecessor should be in
+// its page, and writers that post at once can have one just before it that is younger than some within.
+func (l *Log) lookBack(ctx context.Context, upTo uint64) (found map[counter]bool, err error) {
+	found = make(map[counter]bool)
+	w := walk{limits: l.limits}
+	for r := range l.backward(ctx, &w, upTo, burstRuns, &err) {
+		if r.isValid() {
+			found[r.stamp.counter] = true
+		}
+		if w.entries == burstRuns {
+			break
+		}
+	}
+	return found, err
+}
+
+// A selection collects the records of a page. Only the oldest copy of an entry that is not deleted keeps its items.
+// It does no I/O.
 type selection struct {
-	records []*record // the latest first
-	more    bool
-	live    map[entryID]bool
-	deleted *sync.Map
+	records   []*record // the latest first
+	more      bool
+	live      map[entryID]*record // those with items
+	deleted   *sync.Map
+	preceding map[counter]bool // see sequencer
+}
+
+func newSelection(deleted *sync.Map) *selection {
+	return &selection{live: make(map[entryID]*record), deleted: deleted}
 }
 
 // add takes the record before the others. A relay may have sent an entry just before it was deleted,
 // and its author may have stored copies.
 func (s *selection) add(r *record, isOldest bool) {
-	s.records, s.more = append(s.records, r), !isOldest
-	if r.deletes != (entryID{}) {
+	s.records = append(s.records, r)
+	s.more = !isOldest
+	_, isDeleted := s.deleted.Load(r.id)
+	switch {
+	case r.deletes != entryID{}:
 		s.deleted.Store(r.deletes, nil)
-		delete(s.live, r.deletes)
-	} else if _, deleted := s.deleted.Load(r.id); len(r.items) > 0 && !deleted {
-		s.live[r.id] = true
+		s.omit(r.deletes)
+		r.items = nil
+	case isDeleted || len(r.items) == 0:
+		r.items = nil
+	default:
+		s.omit(r.id)
+		s.live[r.id] = r
+	}
+}
+
+// omit drops the items that the selection has for an ID.
+func (s *selection) omit(id entryID) {
+	r := s.live[id]
+	if r != nil {
+		r.items = nil
+		delete(s.live, id)
 	}
 }
 
 func (s *selection) page(log logs.ID, last logs.Anchor, later []stamp) *Page {
-	p := &Page{More: s.more, deleted: s.deleted}
+	p := &Page{More: s.more, trail: trail{deleted: s.deleted}}
 	q := newSequencer(log, Cursor{progress: progress{partial: s.more}})
 	q.anyStart = s.more
+	q.preceding = s.preceding
 	read := make(map[runName]uint32) // the last numbers, also of the runs that the cursor forgets
 	q.unverified = func(e stamp) {
 		if needed := e.needs(); read[needed.run] == 0 && q.cursor.partial {
-			p.unverified = append(p.unverified, e)
+			p.trail.unverified = append(p.trail.unverified, e)
 		} else if read[needed.run] < needed.number {
 			q.gap = true
 		}
 	}
 	for _, r := range slices.Backward(s.records) {
-		if e := q.take(r); e != nil && e.ID != "" && s.live[r.id] {
+		e := q.take(r)
+		if e != nil && e.ID != "" {
 			p.Entries = append(p.Entries, q.finish(e))
 		}
 		read[r.stamp.run] = max(read[r.stamp.run], r.stamp.number)
@@ -129,7 +190,7 @@ func (s *selection) page(log logs.ID, last logs.Anchor, later []stamp) *Page {
 		}
 		q.gap = q.gap || last.ID != [16]byte{} && last != s.records[0].anchor
 		for _, e := range later {
-			if q.cursor.judge(e) == afterGap {
+			if q.judge(e) == afterGap {
 				q.gap = true
 			} else {
 				q.unverified(e)
@@ -139,6 +200,7 @@ func (s *selection) page(log logs.ID, last logs.Anchor, later []stamp) *Page {
 	if q.gap {
 		p.Entries = append(p.Entries, q.finish(new(Entry)))
 	}
-	p.cursor, p.unverified = q.cursor, p.unverified[:min(len(p.unverified), maxRuns)]
+	p.cursor = q.cursor
+	p.trail.unverified = p.trail.unverified[:min(len(p.trail.unverified), maxRuns)]
 	return p
 }

@@ -275,7 +275,7 @@ type plainStore struct{ inbox.Store }
 func TestPageOmitsAnEntryThatCameWithItsNotice(t *testing.T) {
 	entry, notice := &record{id: entryID{1}, items: [][]byte{nil}}, &record{deletes: entryID{1}}
 	for _, records := range [][]*record{{entry, notice}, {notice, entry}} {
-		s := selection{live: map[entryID]bool{}, deleted: new(sync.Map)}
+		s := newSelection(new(sync.Map))
 		for _, r := range records {
 			s.add(r, false)
 		}

@@ -14,6 +14,11 @@ const (
 	maxRecent = 512
 	spareRuns = 8 // recent runs beyond one for each author
 
+	// Processes that post at once reach the relay in another order than that of their times, and an entry that is older
+	// than a forgotten run looks like a repeat. So a feed has more spare runs while they are young.
+	burstRuns = 64
+	burstTime = 10 * 1000 // ms
+
 	// A feed's cursor has older runs only if it was saved in version 1. It drops so many for each new run.
 	olderRunsDropped = 4
 	olderRunsKept    = 16
@@ -161,9 +166,13 @@ func (p progress) after(next position, isFeed bool) progress {
 	}
 
 	p.older = slices.DeleteFunc(slices.Clone(p.older), func(c counter) bool { return c.run == next.run })
-	if i := surplus(recent); i >= 0 {
-		gone := recent[i]
-		p.recent = slices.Delete(recent, i, i+1)
+	for {
+		i := surplus(p.recent, isFeed)
+		if i < 0 {
+			break
+		}
+		gone := p.recent[i]
+		p.recent = slices.Delete(p.recent, i, i+1)
 		switch j := slices.IndexFunc(p.recent, func(q position) bool { return q.author == gone.author }); {
 		case !isFeed:
 			p.older = slices.Insert(p.older, 0, gone.counter)
@@ -184,7 +193,7 @@ func (p progress) after(next position, isFeed bool) progress {
 }
 
 // surplus returns the index of the position that has to go, or -1.
-func surplus(recent []position) int {
+func surplus(recent []position, isFeed bool) int {
 	runs, most := make(map[authorTag]int, len(recent)), 0
 	index := -1
 	for i, p := range recent {
@@ -192,7 +201,11 @@ func surplus(recent []position) int {
 			most, index = runs[p.author], i
 		}
 	}
-	if len(recent) <= min(len(runs)+spareRuns, maxRecent) {
+	spare := spareRuns
+	if isFeed && recent[index].time+burstTime > recent[0].time {
+		spare = burstRuns
+	}
+	if len(recent) <= min(len(runs)+spare, maxRecent) {
 		return -1
 	}
 	return index

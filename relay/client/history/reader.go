@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"iter"
@@ -13,7 +14,12 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/internal/extension"
 )
 
-var errStopped = errors.New("the loop has ended")
+const maxStalls = 64 // replies in a row
+
+var (
+	errStopped = errors.New("the loop has ended")
+	errStalled = errors.New("history: the relay keeps replying without getting further in the log")
+)
 
 // Read yields the entries after a cursor, and then new ones as they are stored, across reconnects. Between
 // entries with Gap set, each arrives once and in its writer's order. Invalid entries are dropped, and
@@ -21,13 +27,13 @@ var errStopped = errors.New("the loop has ended")
 // it gets an entry with CaughtUp set, which has no items if nothing was new. By then it has also got the
 // entries that Open found unsent in the Store.
 //
-// The sequence ends with an error: that of ctx or the client, a refusal, client.ErrRemoved, or
-// client.ErrNoGroupKey.
+// The sequence ends with an error: that of ctx or the client, a refusal, client.ErrRemoved,
+// client.ErrNoGroupKey, or one that says that the relay goes on without sending anything new.
 func (l *Log) Read(ctx context.Context, from Cursor) iter.Seq2[*Entry, error] {
 	return func(yield func(*Entry, error) bool) {
 		err := l.check(from)
 		if err == nil {
-			r := &reader{log: l, sequencer: newSequencer(l.id, from), yield: yield}
+			r := &reader{log: l, sequencer: newSequencer(l.id, from), yield: yield, skipped: walk{limits: l.limits}}
 			err = l.reading(ctx, r.readOn)
 		}
 		if err != errStopped {
@@ -79,6 +85,7 @@ func (l *Log) feed(ctx context.Context, link *exchange.Link, c consumer) error {
 	}
 	pages, err := follow(ctx, link, l.id, c.anchor())
 	defer func() { pages.stop(l.id) }()
+	var stalls stallCounter
 	for repaired := false; err == nil; {
 		var page *logs.Reply
 		if page, err = pages.next(ctx); err != nil {
@@ -88,7 +95,10 @@ func (l *Log) feed(ctx context.Context, link *exchange.Link, c consumer) error {
 		if view, err = l.view(ctx, link, &page.Roster); err != nil {
 			break
 		}
+		stalls.add(page)
 		switch {
+		case stalls.count > maxStalls:
+			return errStalled
 		case page.Code == frame.CodeNotFound && c.anchor() != logs.Anchor{}:
 			c.loseAnchor()
 		case page.Code == frame.CodeNotInRoom && !repaired: // view has presented the roster
@@ -106,11 +116,39 @@ func (l *Log) feed(ctx context.Context, link *exchange.Link, c consumer) error {
 	return err
 }
 
+// A stallCounter counts the replies on one connection since the last that got further in the log.
+type stallCounter struct {
+	highest uint64 // seq
+	count   int
+}
+
+func (s *stallCounter) add(page *logs.Reply) {
+	var seq uint64
+	if n := len(page.Entries); n > 0 {
+		last := page.Entries[n-1]
+		f, _ := frame.DecodeBrep(last.Frame)
+		if f.Type != frame.TypeSnapshot { // whose seq says nothing about those of entries
+			seq = last.Seq
+		}
+	}
+	switch {
+	case seq > s.highest:
+		s.highest = seq
+		s.count = 0
+	case len(page.Entries) == 0 && page.Flags&(logs.CaughtUp|logs.Last) == logs.CaughtUp:
+		// An idle reader gets any number of these.
+	default:
+		s.count++
+	}
+}
+
 // A reader is the state of one call of Read.
 type reader struct {
 	*sequencer
 	log   *Log
 	yield func(*Entry, error) bool
+
+	skipped walk // since the last entry that was certainly new
 
 	caughtUp bool // that has been reported on this connection
 	wanted   bool // a snapshot is due when the reader has next caught up
@@ -130,12 +168,21 @@ func (r *reader) readPage(ctx context.Context, view *extension.View, page *logs.
 	o := &opener{log: r.log.id, view: view}
 	for _, stored := range verifyAll(page.Entries) {
 		var e *Entry
-		var err error
+		var err, endless error
 		if stored.Type == frame.TypeSnapshot && r.cursor.anchor == (logs.Anchor{}) {
 			e, err = r.takeSnapshot(o, &stored)
+			endless = r.skipped.count(stored.size)
 		} else {
 			record := o.record(&stored)
 			e, err = r.take(record), record.err
+			if e != nil && !r.gap {
+				r.skipped = walk{limits: r.log.limits}
+			} else {
+				endless = r.skipped.pass(record)
+			}
+		}
+		if endless != nil {
+			return cmp.Or(r.emit(last), endless)
 		}
 		if err != nil {
 			r.log.parts.Drop(stored.Sender, err)

@@ -3,6 +3,7 @@ package history
 import (
 	"encoding/binary"
 	"errors"
+	"slices"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
@@ -17,6 +18,7 @@ const replacesSize = len(crypto.PublicKey{}) + 8 + 4
 // A record is a stored APPEND frame that has been opened and checked.
 type record struct {
 	anchor logs.Anchor
+	size   int // of the frame
 	signer crypto.PublicKey
 	former bool
 	err    error // what is wrong with it; unless stamp has a number, the rest is unset
@@ -34,7 +36,8 @@ type record struct {
 func (r *record) isValid() bool { return r.stamp.number != 0 }
 
 func (o *opener) record(f *storedFrame) *record {
-	r := &record{anchor: logs.Anchor{Seq: f.seq, ID: f.ID}, signer: f.Sender, author: f.Sender, former: !o.view.Has(f.Sender)}
+	anchor := logs.Anchor{Seq: f.seq, ID: f.ID}
+	r := &record{anchor: anchor, size: f.size, signer: f.Sender, author: f.Sender, former: !o.view.Has(f.Sender)}
 	_, body, padding, err := o.open(f)
 	if err == nil && f.Type != frame.TypeAppend {
 		err = errMalformed
@@ -62,13 +65,14 @@ func (o *opener) record(f *storedFrame) *record {
 	}
 	// Otherwise a member could store items that no admin can delete.
 	if r.final = f.Flags&logs.FlagDeletion != 0; r.final && len(r.items) > 0 {
-		return &record{anchor: r.anchor, signer: r.signer, err: errMalformed}
+		return &record{anchor: r.anchor, size: r.size, signer: r.signer, err: errMalformed}
 	}
 
 	r.stamp = stamp{position: r.head.position(r.author), fresh: r.head.fresh}
 	if b := t[fieldPrevious]; len(b) == linkSize {
 		previous := decodeLink(b)
-		r.previous, r.stamp.previous = b, position{counter: counter{r.stamp.run, previous.number}, time: millis(previous.time)}
+		r.previous = slices.Clone(b) // or it would keep the whole plaintext in memory
+		r.stamp.previous = position{counter: counter{r.stamp.run, previous.number}, time: millis(previous.time)}
 		if previous.run != r.head.run {
 			r.stamp.previous.run = nameRun(r.author, previous.run)
 		}

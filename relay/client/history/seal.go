@@ -44,6 +44,7 @@ func associatedData(f *frame.Brep, header []byte) []byte {
 type storedFrame struct {
 	frame.Brep
 	seq    uint64
+	size   int
 	signed bool
 }
 
@@ -56,7 +57,7 @@ func verifyAll(entries []logs.Entry) []storedFrame {
 		for i := next.Add(1) - 1; i < int64(len(entries)); i = next.Add(1) - 1 {
 			f, _ := frame.DecodeBrep(entries[i].Frame) // open rejects the zero frame
 			err := crypto.VerifyFrame(f.Sender, uint8(f.Type), f.ID, f.Payload, &f.Signature)
-			frames[i] = storedFrame{f, entries[i].Seq, err == nil}
+			frames[i] = storedFrame{Brep: f, seq: entries[i].Seq, size: len(entries[i].Frame), signed: err == nil}
 		}
 	}
 	var others sync.WaitGroup

@@ -64,8 +64,11 @@ func (l *Log) search(ctx context.Context, members []crypto.PublicKey, all []*del
 	for _, d := range all {
 		s.targets[d.id], s.lowest[d.id.run()] = d, math.MaxUint32
 	}
-	for r, isOldest := range l.backward(ctx, endOfLog, 2*searchMargin, &err) {
-		if s.add(r, isOldest); s.isComplete() {
+	w := walk{limits: l.limits}
+	for r, isOldest := range l.backward(ctx, &w, endOfLog, 2*searchMargin, &err) {
+		s.add(r, isOldest)
+		err = w.checkHeld(s.copies)
+		if err != nil || s.isComplete() {
 			break
 		}
 	}
@@ -87,6 +90,7 @@ type search struct {
 	targets map[entryID]*deletion
 	lowest  map[runPrefix]uint32 // the lowest number seen of each target's run
 	found   int
+	copies  int    // of all targets
 	oldest  uint64 // the time of the oldest one found
 	older   int    // how many records in a row were older than that
 	trimmed bool   // the log is empty, or has lost its first entries
@@ -114,6 +118,7 @@ func (s *search) add(r *record, isOldest bool) {
 		}
 	}
 	d.add(r)
+	s.copies++
 	s.older = 0
 }
 

@@ -19,6 +19,9 @@ type sequencer struct {
 
 	// unverified, if not nil, gets the entries whose predecessors could not be checked.
 	unverified func(stamp)
+
+	// preceding has entries that were found just before the first record, if the records are those of a page.
+	preceding map[counter]bool
 }
 
 // A reread describes what a restored relay may send again after an anchor was lost.
@@ -42,6 +45,15 @@ func (s *sequencer) loseAnchor() {
 	s.cursor.anchor, s.cursor.partial, s.lost = logs.Anchor{}, true, true
 }
 
+// judge is the cursor's verdict, unless that misses an entry that is known to precede.
+func (s *sequencer) judge(e stamp) verdict {
+	v := s.cursor.judge(e)
+	if v == afterGap && s.preceding[e.needs()] {
+		return unverified
+	}
+	return v
+}
+
 // take moves the cursor past a record. It returns nil if there is nothing to yield.
 func (s *sequencer) take(r *record) *Entry {
 	c := &s.cursor
@@ -53,7 +65,7 @@ func (s *sequencer) take(r *record) *Entry {
 		return nil
 	}
 
-	v := c.judge(r.stamp)
+	v := s.judge(r.stamp)
 	if r.anchor.Seq <= s.reread.seq {
 		if last, _ := c.last(r.stamp.run); v == suspect || last == 0 && r.stamp.time < s.reread.before {
 			v = repeated

@@ -9,6 +9,7 @@ package extension
 import (
 	"context"
 	"log/slog"
+	"sync/atomic"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
@@ -38,6 +39,9 @@ type Parts struct {
 
 	// Drop counts and reports something invalid that was discarded.
 	Drop func(from crypto.PublicKey, why error)
+
+	// Logs holds the client's open logs. Only package history uses it, and sets it once.
+	Logs atomic.Value
 }
 
 // LogOf returns the id of a *history.Log, and a function that returns the *history.Entry in a frame, or nil.
