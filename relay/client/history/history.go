@@ -216,17 +216,29 @@ func (l *Log) writableView(ctx context.Context, link *exchange.Link, seen *[16]b
 	return v, v.Err
 }
 
-// call sends a frame, on one connection after another, until the relay replies.
+// call sends a frame, on one connection after another, until the relay replies. It builds a snapshot again if the relay
+// has a later epoch.
 func (l *Log) call(ctx context.Context, build func(*extension.View) *frame.Brep) (reply *logs.Reply, err error) {
 	err = l.parts.Links.Retry(ctx, func(link *exchange.Link) error {
-		v, err := l.writableView(ctx, link, nil)
-		if err != nil {
-			return err
+		var refused *outdated
+		for {
+			v, err := l.sealingView(ctx, link, nil, refused)
+			if err != nil {
+				return err
+			}
+			f := build(v)
+			if f.Type == frame.TypeSnapshot {
+				f.Flags |= currentFlag(link)
+			}
+			reply, err = link.Call(ctx, f)
+			if err != nil {
+				return err
+			}
+			refused = outdatedBy(link, reply, v.Current.Epoch)
+			if refused == nil {
+				return refusal(reply)
+			}
 		}
-		if reply, err = link.Call(ctx, build(v)); err != nil {
-			return err
-		}
-		return refusal(reply)
 	})
 	return reply, err
 }

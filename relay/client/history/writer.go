@@ -11,8 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/sotto-relay/sotto/frame"
-	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
@@ -47,6 +45,10 @@ type writer struct {
 	number  uint32    // the last one used; zero means that the next entry starts a run
 	last    []byte    // the link of the last entry that the relay has confirmed, or nil
 	seen    *[16]byte // the roster that the latest reply has named, until it has been compared
+
+	// All entries that are on their way have the same epoch, so the relay stores none after one that it finds outdated.
+	epoch uint32
+	held  *exchange.Link // on which nothing is sent until all of those have been answered
 }
 
 // A pending entry is guarded by writer.mu.
@@ -55,7 +57,9 @@ type pending struct {
 	id        entryID
 	recorded  bool           // it may be sent
 	inherited bool           // from an earlier client
-	link      *exchange.Link // on which it was last sent
+	sent      bool           // a relay may have it
+	link      *exchange.Link // on which it is being sent, or was last
+	outdated  *outdated      // the refusal on that link, if it is to be sealed again
 
 	done chan struct{}
 	err  error // set before done is closed
@@ -208,7 +212,8 @@ func (w *writer) record(p *pending) {
 // If result is not nil, the entry ends with that at once.
 func (w *writer) withdraw(p *pending, result error) (unsent bool) {
 	w.update(func() {
-		if unsent = p.recorded && p.link == nil && slices.Contains(w.queue, p); unsent {
+		unsent = p.recorded && !p.sent && p.link == nil && slices.Contains(w.queue, p)
+		if unsent {
 			w.bytes -= len(p.Body) - entryHeadSize
 			p.Body, p.recorded = slices.Clone(p.Body[:entryHeadSize]), false
 			if signal(w.room); result != nil {
@@ -236,14 +241,18 @@ func (w *writer) cancel(id entryID) bool {
 func (w *writer) reject(p *pending, err error) {
 	var isFollowed bool
 	w.update(func() {
-		if i := slices.Index(w.queue, p); i >= 0 && i < len(w.queue)-1 && p.err == nil {
-			isFollowed, p.err, p.link = true, err, nil
+		i := slices.Index(w.queue, p)
+		isFollowed = i >= 0 && i < len(w.queue)-1 && p.err == nil
+		if isFollowed {
+			p.err = err
+			p.link = nil
+			p.sent = false
+		} else {
+			w.settle(p, nil, err)
 		}
 	})
 	if isFollowed {
 		w.withdraw(p, nil)
-	} else {
-		w.settle(p, nil, err)
 	}
 }
 
@@ -273,145 +282,39 @@ func (w *writer) update(f func()) {
 	signal(w.wake)
 }
 
-// send runs until no entry is left, or the client ends. Its entries then stay in the Store.
-func (w *writer) send() {
-	if err := w.log.parts.Links.Retry(context.Background(), w.sendOn); err != nil {
-		w.update(func() {
-			for _, p := range w.queue {
-				p.end(err)
-			}
-			w.queue, w.ended = nil, err
-			signal(w.room)
-		})
-	}
-}
-
-func (w *writer) sendOn(link *exchange.Link) error {
-	for {
-		t, idle := w.next(link)
-		switch {
-		case idle:
-			return nil
-		case t == nil:
-			select {
-			case <-w.wake:
-				continue
-			case <-link.Context.Done():
-				return exchange.ErrDisconnected
-			}
-		}
-		err := w.transmit(link, t)
-		switch {
-		case link.Context.Err() != nil || errors.Is(err, exchange.ErrDisconnected):
-			return exchange.ErrDisconnected
-		case errors.Is(err, client.ErrClosed):
-			return err
-		case errors.Is(err, client.ErrTooLarge), err == errCannotDelete:
-			w.reject(t.entry, err)
-		case err != nil:
-			for _, p := range w.recorded() { // the later ones would follow a gap
+// failAll ends the entries that may be sent, since those after a failed one would follow a gap.
+func (w *writer) failAll(err error) {
+	w.update(func() {
+		for _, p := range slices.Clone(w.queue) {
+			if p.recorded {
 				w.settle(p, nil, err)
 			}
 		}
-	}
-}
-
-// A transmission is an entry on its way to the relay.
-type transmission struct {
-	entry    *pending
-	previous []byte // see fieldPrevious
-	fresh    bool
-	seen     *[16]byte
-}
-
-// transmit seals an entry and sends it. Its body no longer changes, since it cannot be withdrawn.
-func (w *writer) transmit(link *exchange.Link, t *transmission) error {
-	l, p := w.log, t.entry
-	body, head := slices.Clone(p.Body), decodeLink(p.Body)
-	if head.number == 1 && l.foundEmpty.Load() {
-		l.checked.Store(false) // others may have written since
-	}
-	view, err := l.writableView(link.Context, link, t.seen)
-	if err == nil {
-		err = l.checkAccess(link.Context, link)
-	}
-	if err != nil {
-		return err
-	}
-	head.foundEmpty, head.fresh = head.number == 1 && l.foundEmpty.Load(), t.fresh
-	head.put(body)
-
-	f, after := &frame.Brep{Type: frame.TypeAppend, ID: [16]byte(p.id[idFrameAt:])}, trailer{fieldPrevious: t.previous}
-	if target := p.target(); target == nil {
-		if len(body) == entryHeadSize || p.Body[linkSize]&flagQuiet != 0 {
-			f.Flags = logs.FlagQuiet
-		}
-		sealInto(f, l.parts.Identity, view, logs.Header{Log: l.id}, body, after)
-	} else if !slices.Contains(link.Features, logs.DeleteFeature) {
-		return errCannotDelete
-	} else {
-		f = l.sealDeletion(view, target, f, body[:entryHeadSize], after)
-	}
-	return link.Send(link.Context, f, func(r *logs.Reply) { w.settle(p, &r.Roster, refusal(r)) })
-}
-
-// next returns the next entry to send on link, or nil if there is none yet. If idle is true, the goroutine
-// must end.
-func (w *writer) next(link *exchange.Link) (t *transmission, idle bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	i := slices.IndexFunc(w.queue, func(p *pending) bool { return p.link != link })
-	if i < 0 || !w.queue[i].recorded {
-		w.running = len(w.queue) > 0
-		return nil, !w.running
-	}
-	p := w.queue[i]
-	t = &transmission{entry: p, previous: w.previous(i), fresh: p.link == nil && !p.inherited, seen: w.seen}
-	p.link, w.seen = link, nil
-	return t, false
-}
-
-// previous returns the link of the entry that precedes one in the queue, or nil. That entry must be in the log
-// before it, so a run does not name an unconfirmed entry of a run that has failed. The caller holds mu.
-func (w *writer) previous(i int) []byte {
-	startsRun := decodeLink(w.queue[i].Body).number == 1
-	if i > 0 && (!startsRun || w.queue[i-1].inherited) {
-		return slices.Clone(w.queue[i-1].Body[:linkSize])
-	}
-	if stored := w.log.parts.Appends.Last(w.log.id); len(stored) == linkSize && (startsRun || w.last == nil) {
-		return stored
-	}
-	return w.last
-}
-
-func (w *writer) recorded() []*pending {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(w.queue), func(p *pending) bool { return !p.recorded })
-}
-
-// settle ends an entry, unless it has already failed. roster is nil unless the relay has replied.
-func (w *writer) settle(p *pending, roster *[16]byte, err error) {
-	w.update(func() {
-		i := slices.Index(w.queue, p)
-		if i < 0 {
-			return
-		}
-		w.queue, w.bytes, w.seen = slices.Delete(w.queue, i, i+1), w.bytes-len(p.Body), roster
-		if err != nil {
-			w.number = 0
-		} else {
-			w.last = slices.Clone(p.Body[:linkSize])
-			w.log.parts.Appends.SetLast(w.log.id, w.last)
-			w.log.foundEmpty.Store(false)
-		}
-		// An entry of an earlier client that has not reached the relay is left for the next one.
-		if !p.inherited || roster != nil || errors.Is(err, client.ErrTooLarge) || errors.Is(err, client.ErrRemoved) {
-			w.log.parts.Appends.Erase(p.Number)
-		}
-		signal(w.room)
-		p.end(err)
 	})
+}
+
+// settle ends an entry, unless it has already failed. roster is nil unless the relay has replied. The caller holds mu.
+func (w *writer) settle(p *pending, roster *[16]byte, err error) {
+	i := slices.Index(w.queue, p)
+	if i < 0 {
+		return
+	}
+	w.queue = slices.Delete(w.queue, i, i+1)
+	w.bytes -= len(p.Body)
+	w.seen = roster
+	if err != nil {
+		w.number = 0
+	} else {
+		w.last = slices.Clone(p.Body[:linkSize])
+		w.log.parts.Appends.SetLast(w.log.id, w.last)
+		w.log.foundEmpty.Store(false)
+	}
+	// An entry of an earlier client that has not reached the relay is left for the next one.
+	if !p.inherited || roster != nil || errors.Is(err, client.ErrTooLarge) || errors.Is(err, client.ErrRemoved) {
+		w.log.parts.Appends.Erase(p.Number)
+	}
+	signal(w.room)
+	p.end(err)
 }
 
 // signal wakes the reader of a channel with a capacity of one, without blocking.

@@ -1,0 +1,195 @@
+package history
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
+)
+
+// send is the writer's goroutine. It runs until no entry is left, or the client ends. Its entries then stay in the Store.
+func (w *writer) send() {
+	err := w.log.parts.Links.Retry(context.Background(), w.sendOn)
+	if err == nil {
+		return
+	}
+	w.update(func() {
+		for _, p := range w.queue {
+			p.end(err)
+		}
+		w.queue = nil
+		w.ended = err
+		signal(w.room)
+	})
+}
+
+func (w *writer) sendOn(link *exchange.Link) error {
+	for {
+		t, idle := w.next(link)
+		switch {
+		case idle:
+			return nil
+		case t == nil:
+			select {
+			case <-w.wake:
+				continue
+			case <-link.Context.Done():
+				return exchange.ErrDisconnected
+			}
+		}
+		err := w.transmit(link, t)
+		switch {
+		case link.Context.Err() != nil || errors.Is(err, exchange.ErrDisconnected):
+			return exchange.ErrDisconnected
+		case errors.Is(err, client.ErrClosed):
+			return err
+		case errors.Is(err, client.ErrTooLarge), err == errCannotDelete:
+			w.reject(t.entry, err)
+		case err != nil:
+			w.failAll(err)
+		}
+	}
+}
+
+// A transmission is an entry on its way to the relay.
+type transmission struct {
+	entry    *pending
+	previous []byte // see fieldPrevious
+	fresh    bool
+	seen     *[16]byte
+	outdated *outdated // nil unless this is the first entry after such a refusal
+}
+
+// next returns the next entry to send on link, or nil if there is none yet. If idle is true, the goroutine
+// must end.
+func (w *writer) next(link *exchange.Link) (t *transmission, idle bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	var refusal *outdated
+	if w.held == link {
+		if slices.ContainsFunc(w.queue, func(p *pending) bool { return p.link == link && p.outdated == nil }) {
+			return nil, false
+		}
+		refusal = w.release()
+	}
+	i := slices.IndexFunc(w.queue, func(p *pending) bool { return p.link != link })
+	if i < 0 || !w.queue[i].recorded {
+		w.running = len(w.queue) > 0
+		return nil, !w.running
+	}
+	p := w.queue[i]
+	t = &transmission{entry: p, previous: w.previous(i), fresh: !p.sent && !p.inherited, seen: w.seen, outdated: refusal}
+	p.link = link
+	p.outdated = nil
+	w.seen = nil
+	return t, false
+}
+
+// release lets the outdated entries be sent again, and returns the last of their refusals, or nil. The caller holds mu.
+func (w *writer) release() (last *outdated) {
+	for _, p := range w.queue {
+		if p.link == w.held {
+			last = p.outdated
+			p.link = nil
+			p.outdated = nil
+		}
+	}
+	w.held = nil
+	return last
+}
+
+// previous returns the link of the entry that precedes one in the queue, or nil. That entry must be in the log
+// before it, so a run does not name an unconfirmed entry of a run that has failed. The caller holds mu.
+func (w *writer) previous(i int) []byte {
+	startsRun := decodeLink(w.queue[i].Body).number == 1
+	if i > 0 && (!startsRun || w.queue[i-1].inherited) {
+		return slices.Clone(w.queue[i-1].Body[:linkSize])
+	}
+	if stored := w.log.parts.Appends.Last(w.log.id); len(stored) == linkSize && (startsRun || w.last == nil) {
+		return stored
+	}
+	return w.last
+}
+
+// transmit seals an entry and sends it. Its body no longer changes, since it cannot be withdrawn.
+func (w *writer) transmit(link *exchange.Link, t *transmission) error {
+	l, p := w.log, t.entry
+	body, head := slices.Clone(p.Body), decodeLink(p.Body)
+	if head.number == 1 && l.foundEmpty.Load() {
+		l.checked.Store(false) // others may have written since
+	}
+	view, err := l.sealingView(link.Context, link, t.seen, t.outdated)
+	if err == nil {
+		err = l.checkAccess(link.Context, link)
+	}
+	if err != nil {
+		return err
+	}
+	if !w.begin(link, p, view.Current.Epoch) {
+		return nil
+	}
+	head.foundEmpty = head.number == 1 && l.foundEmpty.Load()
+	head.fresh = t.fresh
+	head.put(body)
+
+	f, after := &frame.Brep{Type: frame.TypeAppend, ID: [16]byte(p.id[idFrameAt:])}, trailer{fieldPrevious: t.previous}
+	target := p.target()
+	switch {
+	case target == nil:
+		if len(body) == entryHeadSize || p.Body[linkSize]&flagQuiet != 0 {
+			f.Flags = logs.FlagQuiet
+		}
+		sealInto(f, l.parts.Identity, view, logs.Header{Log: l.id}, body, after)
+	case !slices.Contains(link.Features, logs.DeleteFeature):
+		return errCannotDelete
+	default:
+		f = l.sealDeletion(view, target, f, body[:entryHeadSize], after)
+	}
+	f.Flags |= currentFlag(link)
+	return link.Send(link.Context, f, func(r *logs.Reply) { w.answer(link, p, r) })
+}
+
+// begin reports whether an entry may be sent under an epoch now. If not, next returns it again later.
+func (w *writer) begin(link *exchange.Link, p *pending, epoch uint32) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if epoch != w.epoch && slices.Index(w.queue, p) > 0 {
+		w.held = link
+		p.link = nil
+		return false
+	}
+	w.epoch = epoch
+	p.sent = true
+	return true
+}
+
+// answer takes the relay's reply to an entry.
+func (w *writer) answer(link *exchange.Link, p *pending, r *logs.Reply) {
+	w.update(func() {
+		i := slices.Index(w.queue, p)
+		if i < 0 {
+			return
+		}
+		refused := outdatedBy(link, r, w.epoch)
+		if refused != nil {
+			if link.Context.Err() == nil { // otherwise the next link sends it anyway
+				p.outdated = refused
+				w.held = link
+			}
+			return
+		}
+		if r.Code == 0 && w.held == link {
+			// No honest relay stores an entry after an outdated one. Readers would now drop that as a repeat.
+			for _, earlier := range slices.Clone(w.queue[:i]) {
+				if earlier.outdated != nil {
+					w.settle(earlier, &r.Roster, refusal(earlier.outdated.reply))
+				}
+			}
+		}
+		w.settle(p, &r.Roster, refusal(r))
+	})
+}
