@@ -11,7 +11,7 @@ import { type Pacer, sleep } from './pacer.js';
 import { refusal } from './refusal.js';
 import { maxBuffered } from './sender.js';
 import { Turns } from './turns.js';
-import { type Frame, maxPayload, Type } from './wire/frame.js';
+import { type Frame, headerSize, maxPayload, Type } from './wire/frame.js';
 
 export function decodeLogReply(b: Bytes): LogReply {
   if (b.length < 19) throw malformed("the relay's reply is truncated");
@@ -22,6 +22,7 @@ export function decodeLogReply(b: Bytes): LogReply {
   for (let at = 19; at < b.length;) {
     const end = at + 12 > b.length ? Infinity : at + 12 + v.getUint32(at + 8);
     if (end > b.length) throw malformed("an entry in the relay's reply is truncated");
+    if ((flags & 8) === 0 && end - at - 12 < headerSize) throw malformed("an entry in the relay's reply is too short for a frame");
     reply.entries.push({ seq: v.getBigUint64(at), frame: b.subarray(at + 12, end) });
     at = end;
   }

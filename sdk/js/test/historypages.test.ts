@@ -7,7 +7,7 @@ import { seal, type Trailer } from '../src/history/frames.js';
 import { entryID, nameRun } from '../src/history/id.js';
 import { type Log, openLog, type Page } from '../src/history/index.js';
 import { logID } from '../src/history/log.js';
-import { advance, judge, type Progress, type Stamp } from '../src/history/progress.js';
+import { advance, burstRuns, judge, type Progress, type Stamp } from '../src/history/progress.js';
 import { encodeFrame, type Frame, newFrame, Type } from '../src/wire/frame.js';
 import { type Person, World } from './historykit.js';
 import { describe, expect, follow, numbered, open, post, submit, write } from './logkit.js';
@@ -21,9 +21,10 @@ async function pages(log: Log, n: number): Promise<string[]> {
   return all.map(describePage);
 }
 
-/** Seals an entry of the run zero, as a member could. */
-async function forge(p: Person, number: number, item?: string, trailer: Trailer = {}): Promise<Frame> {
+/** Seals an entry, by default of the run zero, as a member could. */
+async function forge(p: Person, number: number, item?: string, trailer: Trailer = {}, run = 0): Promise<Frame> {
   const [port, log, body] = [p.client.logPort, await logID(p.group, 'notes', false), numbered(number, item ?? '')];
+  body[7] = run;
   return port.retry(async (link) => seal(port.identity, await port.view(link, p.group), log, item ? body : body.slice(0, 21), { trailer }));
 }
 
@@ -148,7 +149,7 @@ test("an omission between a writer's sessions is a gap, and so is a snapshot tha
 
 test('runs that a cursor has forgotten', () => {
   const entry = (run: string, number: number, time: number, previous?: Stamp): Stamp => ({ run, number, time, author: 'ann', fresh: true, ...(previous && { previous }) });
-  const crowd = Array.from({ length: 16 }, (_, i): Stamp => ({ run: `other ${i}`, number: 1, time: 0, author: String(i >> 1), fresh: true }));
+  const crowd = Array.from({ length: 16 }, (_, i): Stamp => ({ run: `other ${i}`, number: 1, time: 60_000, author: String(i >> 1), fresh: true }));
   const after = (...read: Stamp[]) => [...read, ...crowd].reduce<Progress>((p, s) => advance(p, s, true), { recent: [], older: [], claimed: 0, partial: false });
   const a1 = entry('a', 1, 10);
   const [a2, b1] = [entry('a', 2, 30, a1), entry('b', 1, 20, a1)];
@@ -166,15 +167,18 @@ test('pages check a writer whose run their cursor has forgotten', async (t) => {
   const [daemon, bobs] = [await open(w.ann), await open(w.bob)];
   await write(daemon, '1 2');
   const omitted = Buffer.from(fromBase64url(await post(daemon, '3'))!.subarray(6, 22));
-  for (let i = 0; i < 10; i++) await post(await open(w.ann), 's');
+  await wait(2);
+  const sessions = burstRuns + 2;
+  for (let run = 1; run <= sessions; run++) await submit(w.ann, await forge(w.ann, 1, 's', {}, run));
+  const others = 's '.repeat(sessions);
   await post(daemon, '4');
-  assert.deepEqual(await pages(bobs, 13), ['2 3 s s s s s s s s s s 4', '1']);
+  assert.deepEqual(await pages(bobs, sessions + 3), [`2 3 ${others}4`, '1']);
   w.bob.tamper = (frame) => {
     const at = frame.indexOf(omitted);
     if (at >= 0) frame[at + 60]! ^= 1; // within its signature
     return frame;
   };
-  assert.deepEqual(await pages(bobs, 13), ['1 2 GAP s s s s s s s s s s GAP 4']);
+  assert.deepEqual(await pages(bobs, sessions + 3), [`1 2 ${others}GAP 4`]);
 });
 
 test('a queued entry that is too large leaves no gap', async (t) => {

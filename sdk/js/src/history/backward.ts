@@ -9,6 +9,7 @@ import { Mode, readFrame } from './frames.js';
 import { type LogRecord, openRecord } from './record.js';
 import { Follower } from './replies.js';
 import type { Source } from './source.js';
+import { Walk } from './walk.js';
 
 /** As the bound of a batch. The next seq is zero, which means the same to a relay. */
 export const endOfLog = 2n ** 64n - 1n;
@@ -25,8 +26,13 @@ interface Batch {
 
 const unasked = (): Error => malformed('the relay sent other entries than were asked for');
 
-/** Yields the records up to a seq, the latest first, and says of each whether it is the log's oldest. It expects that about n are needed; with zero, they may serve only as anchors. */
-export async function* backward(source: Source, upTo: bigint, n: number, signal: AbortSignal): AsyncGenerator<[LogRecord, boolean], void> {
+/**
+ * Yields the records up to a seq, the latest first, and says of each whether it is the log's oldest. It expects that about n
+ * are needed; with zero, they may serve only as anchors. It throws when the walk does.
+ */
+export async function* backward(
+  source: Source, walk: Walk, upTo: bigint, n: number, signal: AbortSignal,
+): AsyncGenerator<[LogRecord, boolean], void> {
   let batch: Batch | undefined;
   for (n = Math.min(n, maxBatch); !batch?.atStart || batch.entries.length > 0; n = Math.min(2 * n, maxBatch)) {
     if (!batch?.entries.length) {
@@ -37,6 +43,7 @@ export async function* backward(source: Source, upTo: bigint, n: number, signal:
     const records = await Promise.all(entries.splice(-Math.max(n, 1)).map((stored) => openRecord(roster, source.id, stored)));
     for (let r = records.pop(); r !== undefined; r = records.pop()) {
       upTo = r.seq - 1n;
+      walk.pass(r);
       yield [r, atStart && entries.length + records.length === 0];
     }
   }
@@ -60,6 +67,7 @@ async function select(source: Source, link: LogLink, upTo: bigint, n: number, si
 async function scan(source: Source, link: LogLink, upTo: bigint, signal: AbortSignal): Promise<Batch> {
   const follower = new Follower(source, link, Mode.follow, signal);
   const start = (): { entries: Batch['entries']; atStart: boolean; anchor: Bytes; bytes: number } => ({ entries: [], atStart: true, anchor: noAnchor, bytes: 0 });
+  const scanned = new Walk();
   try {
     for (let b = start(); ;) {
       const next = await follower.next(b.anchor);
@@ -71,6 +79,7 @@ async function scan(source: Source, link: LogLink, upTo: bigint, signal: AbortSi
       for (const e of page.entries) {
         if (e.seq > upTo) return { ...b, roster };
         if (e.seq <= (b.entries.at(-1)?.seq ?? 0n)) throw unasked();
+        scanned.count(e.frame.length);
         b.entries.push(e);
         b.anchor = concat(u64(e.seq), e.frame.subarray(8, 24));
         for (b.bytes += e.frame.length; b.bytes > maxBatchBytes; b.atStart = false) b.bytes -= b.entries.shift()!.frame.length;

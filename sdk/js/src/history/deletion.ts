@@ -11,6 +11,7 @@ import { entryHeadSize, linkSize, Mode, readFrame, seal, type Trailer } from './
 import { frameID, idSize, isBy } from './id.js';
 import { openRecord, type RecordEntry } from './record.js';
 import type { Source } from './source.js';
+import { checkHeld, Walk } from './walk.js';
 
 /** How many older entries in a row end the search for copies of an entry. Writers of earlier releases can store one twice. */
 const searchMargin = 32;
@@ -91,8 +92,9 @@ function addCopy(d: Deletion, { author, head, previous, final }: RecordEntry, an
 /** Fills in the targets. It returns true if it has found that the log is empty, or has lost its first entries. */
 async function search(source: Source, targets: Map<string, Deletion>, lowest: Map<string, number>, signal: AbortSignal): Promise<boolean> {
   let [missing, oldest, older] = [targets.size, Infinity, 0];
+  let copies = 0; // of all targets
   let again = false; // a target was deleted before, so its author may have hidden a copy beyond the margin
-  for await (const [{ entry, anchor }, isOldest] of backward(source, endOfLog, 2 * searchMargin, signal)) {
+  for await (const [{ entry, anchor }, isOldest] of backward(source, new Walk(), endOfLog, 2 * searchMargin, signal)) {
     const [announced, d] = [targets.get(entry?.deletes ?? ''), targets.get(entry?.id ?? '')];
     noteNumber(lowest, entry);
     if (announced?.found === false) again = announced.announced = true;
@@ -100,6 +102,8 @@ async function search(source: Source, targets: Map<string, Deletion>, lowest: Ma
       if (!d.found) missing--;
       [oldest, older] = [Math.min(oldest, entry.stamp.time), 0];
       addCopy(d, entry, anchor);
+      copies++;
+      checkHeld(copies);
     } else {
       older = (entry?.stamp.time ?? 0) >= oldest ? 0 : older + 1;
     }

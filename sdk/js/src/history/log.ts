@@ -11,11 +11,13 @@ import { encodeFrame, type Frame, newFrame, Type } from '../wire/frame.js';
 import { endOfLog } from './backward.js';
 import { Cursor } from './cursor.js';
 import { findDeletions } from './deletion.js';
+import { markCurrent, type Outdated, outdatedBy, sealingView } from './epoch.js';
 import { encodeSnapshot, seal, snapshotID } from './frames.js';
 import { parseID } from './id.js';
 import { type Page, readPage } from './page.js';
 import { Reader } from './reader.js';
 import type { Entry } from './sequencer.js';
+import { sharedWriter } from './shared.js';
 import { checkAccess, checkFeed, isFeed, Kind, type Source } from './source.js';
 import { type AppendOptions, Writer } from './writer.js';
 
@@ -63,15 +65,17 @@ export async function logID(group: Group, name: string, document: boolean, overf
  * online. After that, it also works offline. A relay without logs rejects with `unsupported-version`.
  *
  * It joins a group from `client.group` that lists this client, without asking `acceptGroup`, and waits up to 10 s for its key.
+ *
+ * A client's calls for the same log share one queue of entries, so a service may call it for each request.
  */
 export async function openLog(client: Client, group: Group, name: string, options: LogOptions = {}): Promise<Log> {
   checkLog(client, group, name);
   checkOptions(options, { document: aBoolean, signal: aSignal });
   const source = await connect(client.logPort, group, await logID(group, name, options.document ?? false), options.signal, checkAccess);
-  const writer = new Writer(source, source.port.storage.persistent);
-  await writer.resume();
+  const writer = await sharedWriter(source);
   const overflow = Array.from({ length: options.document ? overflowLogs : 0 }, (_, i) => i);
-  return new Log(source, writer, () => Promise.all(overflow.map((i) => logID(group, name, true, i))), { group: group.name, name, document: options.document });
+  const overflowIDs = (): Promise<Bytes[]> => Promise.all(overflow.map((i) => logID(group, name, true, i)));
+  return new Log(writer.source, writer, overflowIDs, { group: group.name, name, document: options.document });
 }
 
 /** @internal Opens a document for a caller that reads it at once, and that keeps its unconfirmed entries itself. */
@@ -142,7 +146,7 @@ export class Log {
    * with `deleted` for each. It rejects with `denied` unless this client is the author, the owner or an admin, with
    * `not-found` for an unknown id, and with `unsupported-version` at a relay of an earlier release. Deleting again succeeds.
    *
-   * It waits while the client is offline, except for an entry that was posted through this log and is still unsent: that is
+   * It waits while the client is offline, except for an entry that was posted through this client and is still unsent: that is
    * withdrawn at once, its `stored` rejects with `aborted`, and readers get nothing. Call it again if it was interrupted.
    *
    * The relay finds most entries directly. It has to read the log back to those of earlier releases, or of members who left
@@ -164,6 +168,7 @@ export class Log {
   /**
    * Returns the last n entries of a feed, where n is 0 to 10,000. To follow the log from there, pass the page's cursor to
    * `read`. It waits and rejects as `read` does. A relay of an earlier release sends the whole log for each page.
+   * It rejects with `malformed` if it has to pass over 131,072 entries that it cannot show, or over 1 GiB.
    */
   latest(n: number, signal?: AbortSignal): Promise<Page> {
     return readPage(this.#source, this.#ready, { seq: endOfLog }, n, signal);
@@ -189,8 +194,8 @@ export class Log {
    * events of the client. When the reader has caught up, at first and after a reconnect, it gets an entry with
    * `caughtUp`, which has no items if nothing was new. By then it has also got the entries that `openLog` found unsent.
    *
-   * It ends by throwing: `not-in-room` after a removal, `unknown-key` until an admin invites this client again, the
-   * reason why the client has stopped, or that of the signal.
+   * It ends by throwing: `not-in-room` after a removal, `unknown-key` until an admin invites this client again,
+   * `malformed` if the relay goes on without sending anything new, the reason why the client has stopped, or that of the signal.
    */
   read(cursor?: string | null, signal?: AbortSignal): AsyncGenerator<Entry, void> {
     return this.watch(cursor, signal);
@@ -246,11 +251,19 @@ function bytesIn(name: string, value: string | Uint8Array): Bytes {
   return typeof value === 'string' ? utf8(value) : copyBytes(name, value, 'a string or a Uint8Array (use JSON.stringify for other values)');
 }
 
-/** Sends a frame, on one connection after another, until the relay replies. */
+/**
+ * Sends a frame, on one connection after another, until the relay replies. It builds a snapshot again if the relay has a
+ * later epoch.
+ */
 function call(source: Source, build: (roster: RosterView) => Promise<Frame>, signal?: AbortSignal): Promise<LogReply> {
   return source.port.retry(async (link) => {
-    const reply = await link.call(await build(await source.view(link)), signal);
-    if (reply.error !== undefined) throw reply.error;
-    return reply;
+    for (let refused: Outdated | undefined; ;) {
+      const roster = await sealingView(source, link, undefined, refused);
+      const frame = await build(roster);
+      const reply = await link.call(frame.type === Type.snapshot ? markCurrent(link, frame) : frame, signal);
+      if (reply.error === undefined) return reply;
+      refused = outdatedBy(link, reply, roster.epoch);
+      if (refused === undefined) throw reply.error;
+    }
   }, signal);
 }

@@ -2,10 +2,11 @@ import { type Bytes, equal } from '../bytes.js';
 import { check, checkSignal, type Rule } from '../check.js';
 import { backward, endOfLog } from './backward.js';
 import { Cursor } from './cursor.js';
-import { judge, maxRuns, type Stamp } from './progress.js';
+import { burstRuns, type Counter, maxRuns, needs, type Stamp } from './progress.js';
 import type { LogRecord } from './record.js';
-import { type Entry, Sequencer } from './sequencer.js';
+import { type BareRecord, type Entry, Sequencer } from './sequencer.js';
 import { checkFeed, reportDropped, type Source } from './source.js';
+import { checkHeld, Walk } from './walk.js';
 
 /** A part of a feed. */
 export interface Page {
@@ -30,6 +31,8 @@ export interface PageEnd {
   unverified?: Stamp[];
   /** The ids in the notices of the pages around it. */
   deleted?: Set<string>;
+  /** That of the page after it. */
+  walk?: Walk;
 }
 
 /** Returns the last n entries up to `end`. `ready` waits until the log may be read, and returns the signal that ends that. */
@@ -39,44 +42,97 @@ export async function readPage(
   checkFeed(source);
   check('the number of entries', n, aCount);
   checkSignal(signal);
-  const records: LogRecord[] = []; // the latest first
-  const [live, deleted] = [new Set<string>(), end.deleted ?? new Set<string>()];
-  let more = false;
-  for await (const [r, isOldest] of end.seq === 0n ? [] : backward(source, end.seq, n, await ready(signal))) {
-    records.push(r);
+  const walk = end.walk?.next() ?? new Walk();
+  const selection = new Selection(end.deleted ?? new Set());
+  const { records, live, deleted } = selection;
+  for await (const [r, isOldest] of end.seq === 0n ? [] : backward(source, walk, end.seq, n, await ready(signal))) {
     if (n > 0) reportDropped(source, r);
-    more = !isOldest;
-    if (r.entry?.deletes !== undefined) { // a relay may have sent the entry just before it was deleted, and its author may have stored copies
-      deleted.add(r.entry.deletes);
-      live.delete(r.entry.deletes);
-    } else if (r.entry?.items.length && !deleted.has(r.entry.id)) {
-      live.add(r.entry.id);
-    }
+    selection.add(r, isOldest);
+    checkHeld(records.length - live.size);
     if (live.size >= n) break;
   }
-  const { entries, cursor, unverified } = assemble(source.id, records, live, more, end);
-  const page = (rest: PageEnd): Page => ({
-    entries: n === 0 && records[0] ? [] : entries, cursor, more: rest.seq !== 0n, earlier: (count, stop) => readPage(source, ready, { ...rest, deleted }, count, stop),
-  });
-  if (n === 0 && records[0]) return page({ seq: records[0].seq, unverified: end.unverified ?? [] }); // the record only serves as the anchor
-  return page({ seq: more ? records.at(-1)!.seq - 1n : 0n, unverified });
+  let content = assemble(source.id, selection, end);
+  let before = selection.more ? records.at(-1)!.seq - 1n : 0n;
+  if (n === 0 && records[0]) { // the record only serves as the anchor
+    content = { entries: [], cursor: content.cursor, unverified: end.unverified ?? [] };
+    before = records[0].seq;
+  } else if (before !== 0n && content.entries.some((e) => e.gap)) {
+    selection.preceding = await lookBack(source, before, await ready(signal));
+    content = assemble(source.id, selection, end);
+  }
+  const { entries, cursor, unverified } = content;
+  const rest: PageEnd = { seq: before, unverified, deleted, walk };
+  return { entries, cursor, more: before !== 0n, earlier: (count, stop) => readPage(source, ready, rest, count, stop) };
+}
+
+/**
+ * Returns the last few entries up to a seq. A cursor goes by times to tell whether a predecessor should be in its page,
+ * and writers that post at once can have one just before it that is younger than some within.
+ */
+async function lookBack(source: Source, upTo: bigint, signal: AbortSignal): Promise<Counter[]> {
+  const found: Counter[] = [];
+  const walk = new Walk();
+  for await (const [{ entry }] of backward(source, walk, upTo, burstRuns, signal)) {
+    if (entry !== undefined) found.push(entry.stamp);
+    if (walk.entries === burstRuns) break;
+  }
+  return found;
+}
+
+/** Collects the records of a page, without their frames. Only the oldest copy of an entry that is not deleted keeps its items. */
+class Selection {
+  readonly records: BareRecord[] = []; // the latest first
+  readonly live = new Map<string, { items: Bytes[] }>(); // the entries with items
+  more = false;
+  preceding: Counter[] = []; // see Sequencer
+
+  constructor(readonly deleted: Set<string>) {}
+
+  /**
+   * Takes the record before the others. A relay may have sent an entry just before it was deleted, and its author may have
+   * stored copies.
+   */
+  add({ seq, anchor, signer, former, entry }: LogRecord, isOldest: boolean): void {
+    const record: BareRecord = { seq, anchor, signer, former };
+    this.records.push(record);
+    this.more = !isOldest;
+    if (entry === undefined) return;
+    const { id, stamp, time, foundEmpty, deletes } = entry;
+    record.entry = { id, stamp, time, foundEmpty, deletes, items: [] };
+    if (deletes !== undefined) {
+      this.deleted.add(deletes);
+      this.omit(deletes);
+    } else if (entry.items.length > 0 && !this.deleted.has(id)) {
+      this.omit(id);
+      record.entry.items = entry.items;
+      this.live.set(id, record.entry);
+    }
+  }
+
+  private omit(id: string): void {
+    const entry = this.live.get(id);
+    if (entry !== undefined) entry.items = [];
+    this.live.delete(id);
+  }
 }
 
 /** Checks the records of a page forwards. */
-function assemble(log: Bytes, records: LogRecord[], live: Set<string>, more: boolean, end: PageEnd): { entries: Entry[]; cursor: string; unverified: Stamp[] } {
+function assemble(log: Bytes, selection: Selection, end: PageEnd): { entries: Entry[]; cursor: string; unverified: Stamp[] } {
+  const { records, more } = selection;
   const entries: Entry[] = [];
   const unverified: Stamp[] = [];
   const read = new Map<string, number>(); // the last numbers, also of the runs that the cursor forgets
   const verify = (s: Stamp): void => {
-    const needed = s.number > 1 ? { run: s.run, number: s.number - 1 } : s.previous!;
+    const needed = needs(s)!;
     if (!read.has(needed.run) && sequence.cursor.progress.partial) unverified.push(s);
     else if ((read.get(needed.run) ?? 0) < needed.number) sequence.gap = true;
   };
   const sequence = new Sequencer(new Cursor(log).with({ partial: more }), true, verify);
   sequence.anyStart = more;
+  sequence.preceding = selection.preceding;
   for (let i = records.length - 1; i >= 0; i--) {
     const content = sequence.take(records[i]!);
-    if (content?.id !== undefined && live.has(content.id)) entries.push(sequence.finish(content));
+    if (content?.id !== undefined) entries.push(sequence.finish(content));
     const stamp = records[i]!.entry?.stamp;
     if (stamp) read.set(stamp.run, Math.max(read.get(stamp.run) ?? 0, stamp.number));
   }
@@ -85,7 +141,7 @@ function assemble(log: Bytes, records: LogRecord[], live: Set<string>, more: boo
   } else {
     sequence.gap ||= end.anchor !== undefined && !equal(end.anchor, records[0].anchor);
     for (const s of end.unverified ?? []) {
-      if (judge(sequence.cursor.progress, s) === 'afterGap') sequence.gap = true;
+      if (sequence.judge(s) === 'afterGap') sequence.gap = true;
       else verify(s);
     }
   }

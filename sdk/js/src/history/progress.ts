@@ -4,6 +4,11 @@ export const maxRuns = 1024; // in all
 export const maxRecent = 512;
 const spareRuns = 8; // recent runs beyond one for each author
 
+// Processes that post at once reach the relay in another order than that of their times, and an entry that is older
+// than a forgotten run looks like a repeat. So a feed has more spare runs while they are young.
+export const burstRuns = 64;
+const burstTime = 10_000; // ms
+
 // A feed's cursor has older runs only if it was saved in version 1. It drops so many for each new run.
 const olderRunsDropped = 4;
 const olderRunsKept = 16;
@@ -43,6 +48,11 @@ export interface Progress {
 }
 
 export type Verdict = 'inOrder' | 'unverified' | 'afterGap' | 'repeated' | 'suspect';
+
+/** Returns the entry that must precede one whose run is unknown to its reader. */
+export function needs(s: Stamp): Counter | undefined {
+  return s.number > 1 ? { run: s.run, number: s.number - 1 } : s.previous;
+}
 
 /** Returns the last number that was read of a run, or zero. */
 export function lastOf(p: Progress, run: string): number {
@@ -91,7 +101,8 @@ export function advance(p: Progress, { run, number, author, time }: Stamp, isFee
 
   const older = p.older.filter((c) => c.run !== run);
   let { partial } = p;
-  for (const gone of recent.splice(surplus(recent), 1)) {
+  for (let at = surplus(recent, isFeed); at >= 0; at = surplus(recent, isFeed)) {
+    const gone = recent.splice(at, 1)[0]!;
     const i = recent.findIndex((c) => c.author === gone.author);
     if (!isFeed) older.unshift({ run: gone.run, number: gone.number });
     else if (i < 0) partial = true;
@@ -101,8 +112,8 @@ export function advance(p: Progress, { run, number, author, time }: Stamp, isFee
   return { recent, older: older.slice(0, keep), claimed: p.claimed, partial: partial || older.length > keep };
 }
 
-/** Returns the index of the position that has to go, or their number if none has to. */
-function surplus(recent: Position[]): number {
+/** Returns the index of the position that has to go, or -1. */
+function surplus(recent: Position[], isFeed: boolean): number {
   const runs = new Map<string, number>();
   let [most, index] = [0, 0];
   for (const [i, { author }] of recent.entries()) {
@@ -110,7 +121,8 @@ function surplus(recent: Position[]): number {
     runs.set(author, n);
     if (n >= most) [most, index] = [n, i];
   }
-  return recent.length <= Math.min(runs.size + spareRuns, maxRecent) ? recent.length : index;
+  const spare = isFeed && recent[index]!.time + burstTime > recent[0]!.time ? burstRuns : spareRuns;
+  return recent.length <= Math.min(runs.size + spare, maxRecent) ? -1 : index;
 }
 
 /** Reports whether all that was read up to `other` is in a snapshot with the progress `p`. */

@@ -9,6 +9,7 @@ import { type LogRecord, openRecord } from './record.js';
 import { Follower } from './replies.js';
 import { type Content, type Entry, Sequencer } from './sequencer.js';
 import { isFeed, reportDropped, type Source } from './source.js';
+import { Walk } from './walk.js';
 
 /** By the items of an entry, which stay the same array when its flags are set. */
 const epochs = new WeakMap<Bytes[], number>();
@@ -25,6 +26,7 @@ export class Reader {
   private readonly sequence: Sequencer;
   private caughtUp = false; // that has been reported on this connection
   private wanted = false; // a snapshot is due when the reader has next caught up
+  private skipped = new Walk(); // since the last entry that was certainly new
   private lastSnapshot: Promise<Bytes> = Promise.resolve(new Uint8Array(16)); // the id of the last one that was read
 
   constructor(
@@ -69,6 +71,8 @@ export class Reader {
       const isSnapshot = r.frame.type === Type.snapshot;
       if (isSnapshot && this.onNewSnapshot) this.lastSnapshot = snapshotID(page.entries[i]!.frame);
       const content = isSnapshot && !sequence.cursor.isAnchored ? this.takeSnapshot(r) : this.take(r);
+      if (content === undefined || isSnapshot || sequence.gap) this.skipped.pass(r);
+      else this.skipped = new Walk();
       if (content === undefined) continue;
       if (r.former && content.items) epochs.set(content.items, view(r.frame.payload).getUint32(source.id.length));
       entries.push(sequence.finish(content));

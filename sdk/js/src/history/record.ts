@@ -16,6 +16,7 @@ const flagAdmin = 2;
 
 export interface LogRecord {
   frame: Frame;
+  size: number; // of the frame
   seq: bigint;
   anchor: Bytes;
   signer: Key;
@@ -57,7 +58,7 @@ export async function openRecord(roster: RosterView, log: Bytes, { seq, frame: s
     content = { error: asError(err) };
   }
   const signer = hex(frame.sender);
-  return { frame, seq, anchor: concat(u64(seq), frame.id), signer, former: !roster.has(signer), ...content };
+  return { frame, size: stored.length, seq, anchor: concat(u64(seq), frame.id), signer, former: !roster.has(signer), ...content };
 }
 
 async function openEntry(roster: RosterView, log: Bytes, f: Frame, body: Bytes, t: Trailer): Promise<Partial<LogRecord>> {

@@ -2,12 +2,13 @@ import { type Bytes, isZero } from '../bytes.js';
 import { malformed } from '../errors.js';
 import type { LogLink, LogReply, RosterView } from '../logport.js';
 import { untilAborted } from '../outbox.js';
-import { type Frame, headerSize } from '../wire/frame.js';
+import { type Frame, headerSize, Type, typeOffset } from '../wire/frame.js';
 import { noAnchor } from './cursor.js';
 import { credit, Mode, readFrame } from './frames.js';
 import { checkConnected, type Source, Wakeup } from './source.js';
 
 const maxBuffered = credit + (8 << 20); // a relay may exceed the credit by one entry
+const maxStalls = 64; // replies in a row
 
 const sizeOf = (page: LogReply): number => page.entries.reduce((size, e) => size + e.frame.length, headerSize);
 
@@ -15,6 +16,8 @@ const sizeOf = (page: LogReply): number => page.entries.reduce((size, e) => size
 export class Follower {
   private replies: Replies | undefined;
   private repaired = false;
+  private highest = 0n; // seq
+  private stalls = 0; // replies since the last that got further in the log
 
   constructor(private readonly source: Source, readonly link: LogLink, private readonly mode: number, private readonly signal?: AbortSignal) {}
 
@@ -27,6 +30,7 @@ export class Follower {
       const page = await this.replies.next(signal);
       const roster = await untilAborted(source.view(link, page.roster), signal);
       if (page.last) this.replies = undefined;
+      this.checkProgress(page);
       if (page.error?.code === 'not-found' && !isZero(anchor)) return undefined;
       if (page.error !== undefined && (page.error.code !== 'not-in-room' || this.repaired)) throw page.error;
       this.repaired = page.error !== undefined; // view has presented the roster
@@ -36,6 +40,20 @@ export class Follower {
 
   stop(): void {
     this.replies?.stop();
+  }
+
+  private checkProgress(page: LogReply): void {
+    const last = page.entries.at(-1);
+    // The seq of a snapshot says nothing about those of entries.
+    if (last !== undefined && last.seq > this.highest && last.frame[typeOffset] !== Type.snapshot) {
+      this.highest = last.seq;
+      this.stalls = 0;
+      return;
+    }
+    // An idle reader gets any number of these.
+    if (last === undefined && !page.last && (page.caughtUp || page.snapshotID !== undefined)) return;
+    this.stalls++;
+    if (this.stalls > maxStalls) throw malformed('the relay keeps replying without getting further in the log');
   }
 }
 

@@ -1,8 +1,8 @@
 import { type Bytes, equal, view } from '../bytes.js';
 import type { Key } from '../crypto/identity.js';
 import { type Cursor, noAnchor } from './cursor.js';
-import { advance, judge, lastOf, type Stamp } from './progress.js';
-import type { LogRecord } from './record.js';
+import { advance, type Counter, judge, lastOf, needs, type Stamp, type Verdict } from './progress.js';
+import type { LogRecord, RecordEntry } from './record.js';
 
 /** What one call of `append`, `post`, `delete` or `snapshot` has stored. An entry without items only carries flags, or `deleted`. */
 export interface Entry {
@@ -15,7 +15,10 @@ export interface Entry {
   items: Bytes[];
   /** The items as text, with invalid UTF-8 replaced by U+FFFD. */
   readonly texts: string[];
-  /** The position after this entry. It holds no secret. It has about 500 characters and 55 for each writer; for a document, up to 28 KB. */
+  /**
+   * The position after this entry. It holds no secret. It has about 500 characters and 55 for each writer, or up to 3 KB more
+   * after many sessions have written at once; for a document, up to 28 KB.
+   */
   readonly cursor: string;
   /** The id of an entry that `from` has deleted, or empty. Remove that entry, if you have it. */
   deleted: string;
@@ -33,12 +36,18 @@ export interface Entry {
 
 export type Content = Partial<Pick<Entry, 'id' | 'from' | 'time' | 'items' | 'deleted' | 'snapshot' | 'former'>>;
 
+/** What a sequencer needs of a record. */
+export interface BareRecord extends Pick<LogRecord, 'seq' | 'anchor' | 'signer' | 'former'> {
+  entry?: Pick<RecordEntry, 'id' | 'stamp' | 'time' | 'foundEmpty' | 'items' | 'deletes'>;
+}
+
 /** Moves a cursor through records. It drops repeats and notes gaps, and does no I/O. */
 export class Sequencer {
   gap = false; // the next entry has to report one
   lost = false; // the anchor was gone, and nothing has been read since
   anyStart = false; // the first entry need not begin the log: that was empty, or this is a page
   latest = 0; // the time of the last entry that was read
+  preceding: Counter[] = []; // entries that were found just before the first record, if the records are those of a page
   /** What a restored relay may send again: up to the seq of a lost anchor, and if the cursor was partial, before a time. */
   private reread = { seq: 0n, before: 0 };
 
@@ -58,7 +67,7 @@ export class Sequencer {
   }
 
   /** Moves the cursor past a record. It returns undefined if there is nothing to yield. */
-  take({ entry, seq, anchor, signer, former }: LogRecord): Content | undefined {
+  take({ entry, seq, anchor, signer, former }: BareRecord): Content | undefined {
     const [isFirst, isAnchor] = [!this.cursor.isAnchored, equal(this.cursor.anchor.subarray(8), anchor.subarray(8))];
     if (this.lost || (isFirst && !this.anyStart && !entry?.foundEmpty)) this.noteGap(true);
     [this.cursor, this.lost] = [this.cursor.withAnchor(anchor), false];
@@ -71,10 +80,18 @@ export class Sequencer {
     return entry.items.length > 0 ? { ...content, id: entry.id, items: entry.items } : undefined;
   }
 
+  /** Returns the cursor's verdict, unless that misses an entry that is known to precede. */
+  judge(stamp: Stamp): Verdict {
+    const verdict = judge(this.cursor.progress, stamp);
+    if (verdict !== 'afterGap') return verdict;
+    const needed = needs(stamp);
+    return this.preceding.some((c) => c.run === needed?.run && c.number === needed.number) ? 'unverified' : verdict;
+  }
+
   /** Adds an entry to the cursor's progress and returns true, unless it has been read before. */
   private count(stamp: Stamp, isFirst: boolean, isReread: boolean, isAnchor: boolean): boolean {
     const { progress } = this.cursor;
-    const verdict = judge(progress, stamp);
+    const verdict = this.judge(stamp);
     const wasRead = isReread
       ? verdict === 'suspect' || (lastOf(progress, stamp.run) === 0 && stamp.time < this.reread.before)
       : verdict === 'suspect' && isAnchor; // a snapshot's own, which an import has renumbered

@@ -1,9 +1,10 @@
 import { base64url, type Bytes, equal, hex, random } from '../bytes.js';
 import { asError, SottoError } from '../errors.js';
-import type { LogLink, LogPort, RosterView } from '../logport.js';
+import type { LogLink, LogPort, LogReply, RosterView } from '../logport.js';
 import { untilAborted } from '../outbox.js';
 import { Flag, type Frame, maxPayload } from '../wire/frame.js';
 import { checkCanDelete, sealDeletion } from './deletion.js';
+import { markCurrent, type Outdated, outdatedBy, sealingView } from './epoch.js';
 import { encodeItems, entryHeadSize, linkSize, seal, setEntryFlags, setEntryHead, startsRun } from './frames.js';
 import { entryID, frameID, nameRun } from './id.js';
 import { LastEntry } from './lastentry.js';
@@ -35,6 +36,7 @@ interface Pending {
   sealed?: boolean; // it may have been sent, and can no longer be withdrawn
   rejection?: unknown; // why it cannot be sent as it was
   link?: LogLink; // on which it was last sent
+  outdated?: Outdated; // the refusal on that link, if it is to be sealed again
 }
 
 function newPending(body: Bytes): Pending {
@@ -64,15 +66,29 @@ export class Writer {
   private seen: Bytes | undefined; // the roster that the latest reply has named
   private last: Bytes | undefined; // the link of the last entry that the relay has confirmed
   private shared: LastEntry | undefined; // the same for all writers of this client, if it stores entries
+  private resuming: Promise<void> | undefined;
+
+  // All entries that are on their way have the same epoch, so the relay stores none after one that it finds outdated.
+  private epoch = 0;
+  private held: LogLink | undefined; // on which nothing is sent until all of those have been answered
 
   /** Unless `stores` is true, new entries are kept only in memory. */
-  constructor(private readonly source: Source, private readonly stores: boolean) {
+  constructor(readonly source: Source, private readonly stores: boolean) {
     this.prefix = `append/${source.port.identity.key}/${hex(source.id)}/`;
   }
 
-  /** Queues the entries that an earlier client has left. If another tab still sends them too, readers drop the duplicates. */
-  async resume(): Promise<void> {
+  /** Queues the entries that an earlier client has left, once. If another tab still sends them too, readers drop the duplicates. */
+  resume(): Promise<void> {
+    this.resuming ??= this.load().catch((err: unknown) => {
+      this.resuming = undefined; // the storage may work at the next call
+      throw err;
+    });
+    return this.resuming;
+  }
+
+  private async load(): Promise<void> {
     const { port } = this.source;
+    if (!port.storage.persistent) return;
     const logs = resumed.get(port) ?? new Map<string, LastEntry>();
     const isFirst = !logs.has(this.prefix);
     if (isFirst) resumed.set(port, logs.set(this.prefix, new LastEntry(port, this.source.id)));
@@ -209,24 +225,44 @@ export class Writer {
   private async sendOn(link: LogLink): Promise<void> {
     while (this.queue.size > 0) {
       checkConnected(link);
-      const p = [...this.queue].find((q) => q.link !== link);
+      const isHeld = this.held === link;
+      const isWaiting = isHeld && [...this.queue].some((q) => q.link === link && q.outdated === undefined);
+      const refused = isHeld && !isWaiting ? this.release() : undefined;
+      const p = isWaiting ? undefined : [...this.queue].find((q) => q.link !== link);
       if (p === undefined) await this.wakeup.wait(link.signal);
-      else await this.transmit(link, p);
+      else await this.transmit(link, p, refused);
     }
   }
 
-  private async transmit(link: LogLink, p: Pending): Promise<void> {
+  /** Lets the outdated entries be sent again, and returns the last of their refusals. */
+  private release(): Outdated | undefined {
+    let last: Outdated | undefined;
+    for (const p of this.queue) {
+      if (p.link !== this.held) continue;
+      last = p.outdated;
+      p.link = undefined;
+    }
+    this.held = undefined;
+    return last;
+  }
+
+  /** `refused` is set for the first entry after a refusal of the epoch. */
+  private async transmit(link: LogLink, p: Pending, refused?: Outdated): Promise<void> {
     const { seen } = this;
     this.seen = undefined;
+    p.outdated = undefined;
     try {
       await p.saved;
-      const roster = await this.source.view(link, seen);
+      const roster = await sealingView(this.source, link, seen, refused);
       if (this.source.foundEmpty && startsRun(p.body)) this.source.foundEmpty = undefined; // others may have written since
       if (this.source.foundEmpty === undefined) await checkAccess(this.source, link);
-      await link.send(await this.seal(link, roster, p), (reply) => {
-        this.seen = reply.roster;
-        this.settle(p, reply.error);
-      });
+      if (roster.epoch !== this.epoch && [...this.queue].indexOf(p) > 0) {
+        this.held = link;
+        return;
+      }
+      this.epoch = roster.epoch;
+      const frame = await this.seal(link, roster, p);
+      await link.send(markCurrent(link, frame), (reply) => this.answer(link, p, reply));
       p.link = link;
     } catch (err) {
       checkConnected(link);
@@ -238,6 +274,26 @@ export class Writer {
         this.settle(q, err);
       }
     }
+  }
+
+  /** Takes the relay's reply to an entry. */
+  private answer(link: LogLink, p: Pending, reply: LogReply): void {
+    if (!this.queue.has(p)) return;
+    this.seen = reply.roster;
+    p.outdated = outdatedBy(link, reply, this.epoch);
+    if (p.outdated !== undefined) {
+      this.held = link;
+      this.wakeup.notify();
+      return;
+    }
+    if (reply.error === undefined && this.held === link) {
+      // No honest relay stores an entry after an outdated one. Readers would now drop that as a repeat.
+      for (const earlier of this.queue) {
+        if (earlier === p) break;
+        if (earlier.outdated !== undefined) this.settle(earlier, earlier.outdated.reply.error);
+      }
+    }
+    this.settle(p, reply.error);
   }
 
   private async seal(link: LogLink, roster: RosterView, p: Pending): Promise<Frame> {

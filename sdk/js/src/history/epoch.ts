@@ -1,0 +1,35 @@
+// Sealing again what a relay refuses because the group has a later epoch (spec logs.md, "Entries").
+
+import type { Bytes } from '../bytes.js';
+import { SottoError } from '../errors.js';
+import type { LogLink, LogReply, RosterView } from '../logport.js';
+import type { Frame } from '../wire/frame.js';
+import type { Source } from './source.js';
+
+/** The header flag of a frame whose sender can seal it again. The relay does not store it. */
+const flagCurrent = 1 << 3;
+
+/** The refusal of a frame because of its epoch. */
+export interface Outdated {
+  epoch: number;
+  reply: LogReply;
+}
+
+/** Returns the frame with the flag that has a relay refuse an earlier epoch, if it can. */
+export function markCurrent(link: LogLink, f: Frame): Frame {
+  return link.offers('notices') ? { ...f, flags: f.flags | flagCurrent } : f;
+}
+
+/** Returns undefined unless a reply asks for a frame to be sealed again. */
+export function outdatedBy(link: LogLink, reply: LogReply, epoch: number): Outdated | undefined {
+  return reply.error?.code === 'expired' && link.offers('notices') ? { epoch, reply } : undefined;
+}
+
+/** Returns the roster to seal with. After a refusal it insists on a later epoch, so that a relay cannot keep a writer in a loop. */
+export async function sealingView(source: Source, link: LogLink, seen?: Bytes, refused?: Outdated): Promise<RosterView> {
+  const roster = await source.view(link, refused?.reply.roster ?? seen);
+  if (refused !== undefined && roster.epoch <= refused.epoch) {
+    throw new SottoError('expired', "the relay refuses the group's epoch, but has no roster with a later one");
+  }
+  return roster;
+}
