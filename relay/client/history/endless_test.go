@@ -68,7 +68,8 @@ func (s *script) entry(number uint32, t trailer, items ...[]byte) []byte {
 	}
 	(&entryHead{number: number, time: time.Now()}).put(body)
 	t[fieldPrevious] = body[:linkSize]
-	return sealInto(newFrame(frame.TypeAppend, nil), s.log.parts.Identity, s.view, logs.Header{Log: s.log.id}, body, t).Append(nil)
+	f := newFrame(frame.TypeAppend, nil)
+	return sealInto(f, s.log.parts.Identity, s.view, logs.Header{Log: s.log.id}, body, t).Append(nil)
 }
 
 func (s *script) id(number uint32) entryID {
@@ -196,7 +197,8 @@ func TestCopiesAndDeletionsWithinTheLimits(t *testing.T) {
 			seq := min(q.After.Seq-1, 61)
 			stored := s.entry(22+uint32(seq%2), trailer{}, []byte{'2' + byte(seq%2)})
 			if seq == 1 {
-				return logs.Reply{Flags: logs.CaughtUp, Entries: []logs.Entry{{Seq: 1, Frame: s.entry(1, trailer{}, []byte("1"))}}}
+				stored = s.entry(1, trailer{}, []byte("1"))
+				return logs.Reply{Flags: logs.CaughtUp, Entries: []logs.Entry{{Seq: 1, Frame: stored}}}
 			}
 			if seq <= 21 {
 				id := s.id(1000)

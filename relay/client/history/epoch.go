@@ -40,7 +40,8 @@ func (l *Log) sealingView(ctx context.Context, link *exchange.Link, seen *[16]by
 	}
 	v, err := l.writableView(ctx, link, &refused.reply.Roster)
 	if err == nil && v.Current.Epoch <= refused.epoch {
-		return nil, fmt.Errorf("history: the relay refuses the group's epoch, but has no roster with a later one: %w", refusal(refused.reply))
+		cause := refusal(refused.reply)
+		return nil, fmt.Errorf("history: the relay refuses the group's epoch, but has no roster with a later one: %w", cause)
 	}
 	return v, err
 }

@@ -22,7 +22,7 @@ export function decodeLogReply(b: Bytes): LogReply {
   for (let at = 19; at < b.length;) {
     const end = at + 12 > b.length ? Infinity : at + 12 + v.getUint32(at + 8);
     if (end > b.length) throw malformed("an entry in the relay's reply is truncated");
-    if ((flags & 8) === 0 && end - at - 12 < headerSize) throw malformed("an entry in the relay's reply is too short for a frame");
+    if ((flags & 8) === 0 && end - at - 12 < headerSize) throw malformed("an entry in the relay's reply is too short");
     reply.entries.push({ seq: v.getBigUint64(at), frame: b.subarray(at + 12, end) });
     at = end;
   }

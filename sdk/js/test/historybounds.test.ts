@@ -43,8 +43,8 @@ async function scripted(p: Person, features: string[], answer: Answer): Promise<
     send: async (f: Frame, onReply?: (reply: LogReply) => void) => onReply?.(await call(f)),
   } as unknown as LogLink;
   const logPort = {
-    identity: port.identity, storage: port.storage, isOffline: () => false, onError: () => undefined, host: async () => undefined,
-    ending: () => link.signal, view: async () => roster, retry: (f: (link: LogLink) => unknown) => f(link),
+    identity: port.identity, storage: port.storage, isOffline: () => false, onError: () => undefined,
+    host: async () => undefined, ending: () => link.signal, view: async () => roster, retry: (f: (link: LogLink) => unknown) => f(link),
   };
   return openLog({ logPort } as unknown as Client, p.group, 'notes');
 }
@@ -66,7 +66,9 @@ async function author(p: Person) {
     return b;
   };
   const idOf = async (b: Bytes) => entryID(log, await nameRun(port.identity.public, b), b);
-  const frame = async (b: Bytes, trailer: Trailer = {}) => seal(port.identity, roster, log, b, { id: frameID(await idOf(b)), trailer });
+  const frame = async (b: Bytes, trailer: Trailer = {}) => {
+    return seal(port.identity, roster, log, b, { id: frameID(await idOf(b)), trailer });
+  };
   return {
     log, body, frame,
     id: (number: number) => idOf(body(number, [])),
@@ -90,6 +92,7 @@ test('every way of reading ends against a relay that goes on for ever', async (t
 
   const item = [utf8('item')];
   const same = { entries: [{ seq: 5n, frame: await a.stored(1, item) }] };
+  const gone = { error: new SottoError('not-found', 'the anchor is gone') };
   const relays: Record<string, Answer> = {
     repeats: endless(async () => same.entries[0]!.frame),
     cycles: endless((seq) => a.stored(1 + (seq % 5), item)),
@@ -98,7 +101,7 @@ test('every way of reading ends against a relay that goes on for ever', async (t
     deleted: endless(async (seq) => a.stored(seq, [], { deletes: await a.id(seq - 1) })),
     'no entry': async () => ({}),
     'same seq': async () => same,
-    'loses each anchor': async (mode, seq) => (mode === Mode.follow && seq !== 0n ? { error: new SottoError('not-found', 'gone') } : same),
+    'loses each anchor': async (mode, seq) => (mode === Mode.follow && seq !== 0n ? gone : same),
   };
   const ways: Record<string, (log: Log) => Promise<unknown>> = {
     latest: (log) => log.latest(50),
@@ -111,7 +114,8 @@ test('every way of reading ends against a relay that goes on for ever', async (t
     for (const [way, read] of Object.entries(ways)) {
       if (relay === 'deleted' && way === 'read') continue; // each notice is news to the application
       for (const features of [['delete', 'pages'], ['delete']]) {
-        await assert.rejects(read(await scripted(w.ann, features, answer)), { code: 'malformed', message: /the relay/ }, `${relay}, ${way}, ${features}`);
+        const log = await scripted(w.ann, features, answer);
+        await assert.rejects(read(log), { code: 'malformed', message: /the relay/ }, `${relay}, ${way}, ${features}`);
       }
     }
   }
@@ -212,10 +216,10 @@ test('processes that post at once leave no gap, but an omitted one does', async 
 });
 
 test('a cursor shrinks after a burst', () => {
-  const burst = Array.from({ length: 200 }, (_, i): Stamp => ({ run: String(i), number: 1, time: 1, author: 'ann', fresh: true }));
+  const burst = Array.from({ length: 200 }, (_, i): Stamp => ({ run: `${i}`, number: 1, time: 1, author: 'a', fresh: true }));
   let progress = burst.reduce<Progress>((p, s) => advance(p, s, true), { recent: [], older: [], claimed: 0, partial: false });
   assert.equal(progress.recent.length, 1 + 64);
-  progress = advance(progress, { run: 'later', number: 1, time: 10_001, author: 'ann', fresh: true }, true);
+  progress = advance(progress, { run: 'later', number: 1, time: 10_001, author: 'a', fresh: true }, true);
   assert.equal(progress.recent.length, 1 + 8);
   for (const s of burst) assert.match(judge(progress, s), /repeated|suspect/);
 });

@@ -106,7 +106,9 @@ test('against a scripted relay', async (t) => {
   const real = await port.retry((link) => port.view(link, w.ann.group));
   const id: Bytes = await logID(w.ann.group, 'notes', true);
   const expired = new SottoError('expired', 'the group has a later epoch');
-  const replyWith = (error?: SottoError): LogReply => ({ last: true, caughtUp: false, snapshotWanted: false, roster: new Uint8Array(16), entries: [], error });
+  const replyWith = (error?: SottoError): LogReply => ({
+    last: true, caughtUp: false, snapshotWanted: false, roster: new Uint8Array(16), entries: [], error,
+  });
 
   function scripted() {
     const s = { epoch: 0, sent: [] as string[], replies: [] as ((reply: LogReply) => void)[] };

@@ -19,7 +19,8 @@ after(() => closeClients().then(() => relay.stop()));
 const isLoud = (f: Frame): boolean => Buffer.from(f.id).toString('latin1', 9, 12) !== 'shh';
 const letters = (sent: Frame[]): Frame[] => sent.filter((f) => isLetter(f.type));
 const loudTo = (sent: Frame[]): string[] => letters(sent).filter(isLoud).map((f) => hex(f.payload.subarray(0, 32)));
-const entries = (sent: Frame[]): boolean[] => sent.splice(0).filter((f) => f.type === Type.append).map((f) => f.flags === Flag.quiet);
+const isQuiet = (f: Frame): boolean => (f.flags & Flag.quiet) !== 0;
+const entries = (sent: Frame[]): boolean[] => sent.splice(0).filter((f) => f.type === Type.append).map(isQuiet);
 
 test('letters are quiet on request, and notices and all of a file but its offer always', async () => {
   const [a, b] = [recorded(), recorded()];

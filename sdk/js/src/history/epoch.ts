@@ -25,7 +25,7 @@ export function outdatedBy(link: LogLink, reply: LogReply, epoch: number): Outda
   return reply.error?.code === 'expired' && link.offers('notices') ? { epoch, reply } : undefined;
 }
 
-/** Returns the roster to seal with. After a refusal it insists on a later epoch, so that a relay cannot keep a writer in a loop. */
+/** Returns the roster to seal with. After a refusal it insists on a later epoch, or a relay could keep a writer in a loop. */
 export async function sealingView(source: Source, link: LogLink, seen?: Bytes, refused?: Outdated): Promise<RosterView> {
   const roster = await source.view(link, refused?.reply.roster ?? seen);
   if (refused !== undefined && roster.epoch <= refused.epoch) {

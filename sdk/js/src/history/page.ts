@@ -79,7 +79,7 @@ async function lookBack(source: Source, upTo: bigint, signal: AbortSignal): Prom
   return found;
 }
 
-/** Collects the records of a page, without their frames. Only the oldest copy of an entry that is not deleted keeps its items. */
+/** Collects the records of a page, without their frames. Only the oldest copy of a live entry keeps its items. */
 class Selection {
   readonly records: BareRecord[] = []; // the latest first
   readonly live = new Map<string, { items: Bytes[] }>(); // the entries with items

@@ -58,7 +58,8 @@ export async function openRecord(roster: RosterView, log: Bytes, { seq, frame: s
     content = { error: asError(err) };
   }
   const signer = hex(frame.sender);
-  return { frame, size: stored.length, seq, anchor: concat(u64(seq), frame.id), signer, former: !roster.has(signer), ...content };
+  const anchor = concat(u64(seq), frame.id);
+  return { frame, size: stored.length, seq, anchor, signer, former: !roster.has(signer), ...content };
 }
 
 async function openEntry(roster: RosterView, log: Bytes, f: Frame, body: Bytes, t: Trailer): Promise<Partial<LogRecord>> {

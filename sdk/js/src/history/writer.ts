@@ -77,7 +77,7 @@ export class Writer {
     this.prefix = `append/${source.port.identity.key}/${hex(source.id)}/`;
   }
 
-  /** Queues the entries that an earlier client has left, once. If another tab still sends them too, readers drop the duplicates. */
+  /** Queues the entries that an earlier client has left, once. If another tab sends them too, readers drop the copies. */
   resume(): Promise<void> {
     this.resuming ??= this.load().catch((err: unknown) => {
       this.resuming = undefined; // the storage may work at the next call
