@@ -22,9 +22,10 @@ import (
 // services is a relay and its clients, with what testdata/services_test.go wrote.
 type services struct {
 	*rig
-	ctx   context.Context
-	state inbox.State
-	link  *client.Link // has one use left
+	ctx    context.Context
+	state  inbox.State
+	pushes <-chan []byte
+	link   *client.Link // has one use left
 }
 
 // withServices runs a test for the store and for the backup of each release.
@@ -34,15 +35,17 @@ func withServices(t *testing.T, test func(*testing.T, *services)) {
 			t.Run(commit+"/"+dir, func(t *testing.T) {
 				unpack(t, commit)
 				t.Chdir("services")
+				pushes := servePushes(t) // any message to the subscriber causes one
 				synctest.Test(t, func(t *testing.T) {
 					time.Sleep(time.Until(written) + time.Hour)
 					ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 					defer cancel()
 					test(t, &services{
-						rig:   newServiceRig(t, dir),
-						ctx:   ctx,
-						state: openStore(t, "clients").State(),
-						link:  must(client.ParseLink(string(must(os.ReadFile("link"))))),
+						rig:    newServiceRig(t, dir),
+						ctx:    ctx,
+						pushes: pushes,
+						state:  openStore(t, "clients").State(),
+						link:   must(client.ParseLink(string(must(os.ReadFile("link"))))),
 					})
 				})
 			})
@@ -132,13 +135,12 @@ func TestReleasedRequestsToJoin(t *testing.T) {
 }
 
 func TestReleasedPushSubscription(t *testing.T) {
-	bodies := servePushes(t)
 	withServices(t, func(t *testing.T, s *services) {
 		pushed := func(want int) (body []byte) {
 			time.Sleep(5 * time.Minute)
-			require.Len(t, bodies, want)
+			require.Len(t, s.pushes, want)
 			for range want {
-				body = <-bodies
+				body = <-s.pushes
 			}
 			return body
 		}
