@@ -42,7 +42,8 @@ func init() {
 		link := must(command("sender", sotto, "share", "--relay", relay.URL(), "--link", "--expire", ttl, "film").Output())
 		_, ref, _ := strings.Cut(strings.TrimSpace(string(link)), "#")
 		require.NoError(t, os.WriteFile(filepath.Join(dir, "ref"), []byte(ref), 0o600))
-		limited := command("by-link", "/bin/sh", "-c", `ulimit -f 280 && exec "$@"`, "sh", sotto, "get", "--yes", strings.TrimSpace(string(link)))
+		const script = `ulimit -f 280 && exec "$@"`
+		limited := command("by-link", "/bin/sh", "-c", script, "sh", sotto, "get", "--yes", strings.TrimSpace(string(link)))
 		require.Error(t, limited.Run())
 
 		// The transfer waits for the end of a stream, which follows the file.
