@@ -42,6 +42,7 @@ func TestEveryRow(t *testing.T) {
 	s.release = "" // building it would take longer than all rows
 	s.logEntries, s.logWriters, s.liveReaders, s.historyEntries = 100, 4, 4, 1000
 	s.groupMembers, s.groups = 4, 4
+	s.invitations = 4
 	s.crowd, s.postSize, s.chatMessages, s.silence = 5, 140_000, 5, 0
 	t.Setenv("SOTTO_LIMIT", "invalid") // must not reach the relay
 	var out strings.Builder

@@ -268,6 +268,7 @@ var comparisons = []comparison{
 
 	{groupTable, "KB", nil, []row{
 		{"group of 250, a member's download for one change", changeDownload},
+		{"group invitations, what a stranger's 512 add to a login", strangersRosters},
 	}},
 	{groupTable, "requests", nil, []row{
 		{"group member's login with 500 unchanged groups", loginRequests},

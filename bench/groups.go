@@ -3,12 +3,15 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/history"
 	"github.com/sotto-relay/sotto/transport"
@@ -17,6 +20,7 @@ import (
 // A meter counts a client's traffic.
 type meter struct {
 	downloaded atomic.Int64 // bytes of frames, without those of the transport
+	uploaded   atomic.Int64 // likewise
 	requests   atomic.Int64 // REQUEST and READ frames
 }
 
@@ -53,6 +57,7 @@ func (c meteredConn) Read() (transport.Kind, []byte, error) {
 
 func (c meteredConn) Write(kind transport.Kind, messages [][]byte) (int, error) {
 	for _, b := range messages {
+		c.meter.uploaded.Add(int64(len(b)))
 		if f, err := frame.DecodeBrep(b); err == nil && (f.Type == frame.TypeRequest || f.Type == frame.TypeRead) {
 			c.meter.requests.Add(1)
 		}
@@ -167,4 +172,153 @@ func loginRequests(t *trial) (sample, error) {
 		return sample{}, fmt.Errorf("the member has %d of its %d groups", n, t.groups)
 	}
 	return sample{value: float64(second.requests.Load())}, nil
+}
+
+// strangersRosters measures the KB, in both directions, that one stranger's rosters add to the login of a victim who
+// refuses all invitations. The relay has default limits.
+func strangersRosters(t *trial) (sample, error) {
+	if err := startSotto(t, "tcp", "brep", "--data", "data"); err != nil {
+		return sample{}, err
+	}
+	victim := t.users[0]
+	store := inbox.NewMemoryState(nil)
+	login := func() (traffic int64, err error) {
+		var m meter
+		c, err := sottoClients{noExtraCard: true, configure: func(c *client.Config) {
+			m.attach(c)
+			c.AcceptGroup = func(context.Context, client.Invitation) bool { return false }
+			c.Store = store
+		}}.connect(t, victim)
+		if err != nil {
+			return 0, err
+		}
+		defer c.Close()
+		err = c.SyncGroups(t.ctx)
+		m.awaitSilence(t)
+		return m.downloaded.Load() + m.uploaded.Load(), err
+	}
+	if _, err := login(); err != nil { // only the first one publishes a card
+		return sample{}, err
+	}
+	undisturbed, err := login()
+	if err != nil {
+		return sample{}, err
+	}
+	if err := storeInvitations(t, victim); err != nil {
+		return sample{}, err
+	}
+	listed, err := countListedGroups(t, 0)
+	if err != nil {
+		return sample{}, err
+	}
+	if listed != t.invitations {
+		return sample{}, fmt.Errorf("the relay lists %d of the stranger's %d rosters", listed, t.invitations)
+	}
+	disturbed, err := login()
+	return sample{value: float64(disturbed-undisturbed) / 1000}, err
+}
+
+const (
+	invitationsPerOwner = 256  // that a relay lists for one key
+	earlierLogKeys      = 1023 // in the largest key block
+)
+
+// storeInvitations stores rosters that list the victim, all from one address. Their owners are the users from 1 on.
+func storeInvitations(t *trial, victim *crypto.Identity) error {
+	members := []crypto.PublicKey{victim.Public()}
+	for len(members) < roster.MaxMembers {
+		id, err := crypto.GenerateIdentity()
+		if err != nil {
+			return err
+		}
+		members = append(members, id.Public())
+	}
+	// The victim's frames have the size of those that are sealed to a card.
+	cardKeys, err := victim.CardKeys(1)
+	if err != nil {
+		return err
+	}
+	card, err := crypto.NewCard(victim, 1, time.Now(), time.Now().Add(time.Hour), cardKeys)
+	if err != nil {
+		return err
+	}
+
+	var owner logPeer
+	for i := range t.invitations {
+		user := 1 + i/invitationsPerOwner
+		if i%invitationsPerOwner == 0 {
+			if owner, err = loginFrom(t, ownerHost, user); err != nil {
+				return err
+			}
+		}
+		r, err := largestRoster(t.users[user], owner.relay, members, card.SealKey(crypto.SuiteXWing))
+		if err != nil {
+			return err
+		}
+		if err := owner.call(frame.TypeRoster, slices.Concat([]byte{0}, r.Encoded, r.KeyBlock)); err != nil {
+			return fmt.Errorf("roster %d: %w", i+1, err)
+		}
+	}
+	return nil
+}
+
+// largestRoster returns the hosted roster of a new group in which all members are admins, with a full key block.
+func largestRoster(
+	owner *crypto.Identity, relay crypto.PublicKey, members []crypto.PublicKey, victim *crypto.SealKey,
+) (*roster.Roster, error) {
+	first, err := crypto.NewGroup()
+	if err != nil {
+		return nil, err
+	}
+	key, err := first.Next(time.Now())
+	if err != nil {
+		return nil, err
+	}
+	r := roster.Roster{Admins: roster.SignAdmins(owner, key.ID(), 1, members), Serial: 1, Epoch: key.Epoch(), Relay: relay}
+	for _, member := range members {
+		r.Members = append(r.Members, roster.Member{Key: member, Since: 1})
+	}
+	earlier := make(roster.LogKeys, earlierLogKeys)
+	for i := range earlier {
+		earlier[i].Epoch = uint32(1 + i)
+	}
+	block := roster.NewKeyBlock(r.Address(), key, earlier)
+
+	f := frame.Brep{Type: frame.TypeSealed, ID: r.FrameID(), Sender: owner.Public()}
+	f.Payload, f.Signature, err = crypto.Seal(owner, victim, f.ID, roster.Content(key, nil))
+	if err != nil {
+		return nil, err
+	}
+	// Nobody opens the other frames, so they differ from the victim's only in the recipient, which begins the payload.
+	for _, to := range append(slices.Clone(members), owner.Public()) {
+		copy(f.Payload, to[:])
+		block.Frames[to] = f.Append(nil)
+	}
+	r.KeyBlock = block.Encode()
+	return roster.Sign(owner, r)
+}
+
+// countListedGroups returns how many groups the relay lists for a user.
+func countListedGroups(t *trial, user int) (count int, err error) {
+	p, err := loginFrom(t, crowdHost, user)
+	if err != nil {
+		return 0, err
+	}
+	defer p.conn.Close()
+	for after := ""; ; {
+		p.write(&frame.Brep{Type: frame.TypeRequest, Payload: frame.AppendRequest(nil, 1, logs.GroupsRequest(after))})
+		b, err := p.exchange(splitBrep)
+		for err == nil && frame.Type(b[frame.BrepTypeOffset]) != frame.TypeResponse {
+			b, err = p.next(splitBrep)
+		}
+		if err != nil {
+			return 0, err
+		}
+		rows, next, err := logs.DecodeGroups(b[frame.BrepHeaderSize:])
+		count += len(rows)
+		if err != nil || next == "" {
+			return count, err
+		}
+		after = next
+	}
 }
