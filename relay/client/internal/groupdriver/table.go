@@ -87,7 +87,7 @@ func (t *Table) show(n Name, s *groups.State, now status) {
 	old := t.Get(n)
 	v := new(*old)
 	v.State, v.Err, v.Holding, v.synced = s, now.err, now.holding, now.synced
-	isChanged := s != old.State || (v.Err == groups.ErrRemoved) != (old.Err == groups.ErrRemoved)
+	removalChanged := (v.Err == groups.ErrRemoved) != (old.Err == groups.ErrRemoved)
 	if v.Holding && !old.Holding {
 		v.released = make(chan struct{})
 	} else if old.Holding && !v.Holding {
@@ -106,14 +106,14 @@ func (t *Table) show(n Name, s *groups.State, now status) {
 	}
 	t.mu.Lock()
 	t.all[n] = v
-	if isChanged {
+	if s != old.State || removalChanged {
 		close(t.changed)
 		t.changed = make(chan struct{})
 	}
 	t.mu.Unlock()
-	if old.State == nil || s.Latest() != old.Latest() || s.Roster != old.Roster || s.HasKey() != old.HasKey() {
+	if old.State == nil || s.Latest() != old.Latest() || s.Roster != old.Roster || s.HasKey() != old.HasKey() || removalChanged {
 		t.subs.Rename()
-	} else if old.Holding && !v.Holding || v.Err == groups.ErrRemoved && isChanged {
+	} else if old.Holding && !v.Holding {
 		t.subs.Wake()
 	}
 }
