@@ -34,7 +34,7 @@ var (
 	errNoKeyBlock   = &relay.Refusal{Code: relay.CodeMalformed, Reason: "the roster lacks its key block"}
 	errNotSuccessor = &relay.Refusal{Code: relay.CodeExpired, Reason: "the roster is not the successor of the relay's; fetch that, and repeat the change"}
 	errEpoch        = &relay.Refusal{Code: relay.CodeExpired, Reason: "the epoch is newer than that of the relay's roster; present the newer roster"}
-	errEarlierEpoch = &relay.Refusal{Code: relay.CodeExpired, Reason: "the group has a later epoch; fetch the roster, and seal again"}
+	errEarlierEpoch = &relay.Refusal{Code: relay.CodeExpired, Reason: "the epoch is outdated; fetch the roster, and seal again"}
 	errAnchorGone   = &relay.Refusal{Code: relay.CodeNotFound, Reason: "the cursor's entry is gone: it has expired, or a later snapshot has replaced it"}
 	errDocumentFull = &relay.Refusal{Code: relay.CodeInboxFull, Reason: "the document is full; make a snapshot"}
 	errReadID       = &relay.Refusal{Code: relay.CodeMalformed, Reason: "another read has this id"}
