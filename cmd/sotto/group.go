@@ -91,11 +91,15 @@ func groupCommand() *cli.Command {
 			Name: "remove", Aliases: []string{"rm"}, Summary: "remove a member, which ends all earlier links", ArgsUsage: "GROUP WHO",
 			Examples:    example("Remove the contact bob.", "remove team bob"),
 			Description: "WHO is a contact, an address, or at least the first 8 digits of one.",
+			Flags: []cli.Flag{
+				cli.Bool("accept-loss", "go ahead without the group's key, and lose its history for you and all newcomers").NoEnv().Rare(),
+			},
 			Action: groupAction(2, 2, func(cmd *cli.Context, o *group.Options) (work, error) {
-				return func(ctx context.Context) error { return group.Remove(ctx, o, cmd.Args().Get(1)) }, nil
+				member, acceptsLoss := cmd.Args().Get(1), cmd.Bool("accept-loss")
+				return func(ctx context.Context) error { return group.Remove(ctx, o, member, acceptsLoss) }, nil
 			}),
 		}, {
-			Name: "leave", Summary: "leave a group, or withdraw a request to join", ArgsUsage: "GROUP",
+			Name: "leave", Summary: "leave a group, refuse an invitation, or withdraw a request to join", ArgsUsage: "GROUP",
 			Examples: example("Leave the group.", "leave team"),
 			Flags:    []cli.Flag{cli.Bool("forget", "only free the name of a group whose relay is gone, and tell nobody").NoEnv().Rare()},
 			Action: groupAction(1, 1, func(cmd *cli.Context, o *group.Options) (work, error) {

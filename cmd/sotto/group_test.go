@@ -255,7 +255,7 @@ func TestGroupMembership(t *testing.T) {
 
 	// A stranger's invitation needs consent, and a contact's cannot take over a name.
 	ann.runs("group invite team", cy.address)
-	assert.Regexp(t, `^[^\n]* invites you to a group; to accept[^\n]*\n$`, cy.runs("recv").errOut)
+	assert.Regexp(t, `^[^\n]* invites you to a group; to accept[^\n]*\n[^\n]*to refuse[^\n]*\n$`, cy.runs("recv").errOut)
 	_, command, _ := strings.Cut(cy.runs("group list").errOut, "to accept, run sotto ")
 	command, _, _ = strings.Cut(command, "\n")
 	assert.Equal(t, "team: member\n", cy.runs(command).out)
@@ -276,4 +276,21 @@ func TestGroupMembership(t *testing.T) {
 	assert.Contains(t, ann.runs("group links team").out, ": ended")
 	assert.Contains(t, ann.runs("group revoke team", ann.link("")).out, ": ended")
 	assert.Equal(t, ann.address[:8]+": owner\n", ann.runs("group members team").out)
+}
+
+func TestGroupRefusal(t *testing.T) {
+	testenv.Long(t)
+	t.Parallel()
+	home(t)
+	url := runRelay(t).url
+	ann, bob := newMember(t, url), newMember(t, url)
+	ann.runs("group create team")
+	ann.runs("group invite team", bob.address)
+	_, command, found := strings.Cut(bob.runs("group list").errOut, "to refuse, run sotto ")
+	require.True(t, found)
+	command, _, _ = strings.Cut(command, "\n")
+	assert.Contains(t, bob.runs(command).out, ": left")
+	assert.NotContains(t, bob.runs("group list").errOut, "invites you")
+	assert.Equal(t, ann.address[:8]+": owner\n", ann.runs("group members team").out)
+	assert.Contains(t, bob.exits(cli.ExitFailed, "group leave", ann.address+"/"+strings.Repeat("0", 32)).errOut, "no such group")
 }

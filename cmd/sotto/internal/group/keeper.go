@@ -39,6 +39,7 @@ func Attend(a *account.Account, book *account.Book, all bool) {
 			}
 			if _, again := reported.LoadOrStore(i.From, true); all && !again {
 				a.Console.Warnf("%s invites you to a group; to accept, run sotto group join %s", from.Short(), group)
+				a.Console.Warnf("to refuse, run sotto group leave %s", group)
 			}
 			return false
 		}

@@ -210,11 +210,21 @@ func Add(ctx context.Context, o *Options, contacts []account.Contact) error {
 	})
 }
 
-// Remove removes a member.
-func Remove(ctx context.Context, o *Options, member string) error {
-	return o.run(ctx, func(ctx context.Context, s *session) error {
-		if _, err := s.open(ctx); err != nil {
-			return err
+// Remove removes a member. With acceptsLoss, it does so even if the group's key is missing.
+func Remove(ctx context.Context, o *Options, member string, acceptsLoss bool) error {
+	return o.runUnnamed(ctx, func(ctx context.Context, s *session) error {
+		lacksKey := len(s.group.Members()) > 0 && errors.Is(s.group.Err(), client.ErrNoGroupKey)
+		if lacksKey && !acceptsLoss {
+			return errors.New("the group's key has not arrived, and a removal without it would lose the group's history; " +
+				"try again when another member has been online, or add --accept-loss")
+		}
+		if !lacksKey {
+			if _, err := s.open(ctx); err != nil {
+				return err
+			}
+		}
+		if acceptsLoss {
+			s.group = s.group.AcceptingLoss()
 		}
 		key, err := s.choose(member, "a member that can be removed", s.group.Members())
 		if err != nil {
@@ -227,9 +237,9 @@ func Remove(ctx context.Context, o *Options, member string) error {
 	})
 }
 
-// Leave leaves a group, or withdraws the request to join it, and forgets it.
+// Leave leaves a group, refuses an invitation to it or withdraws the request to join it, and forgets it.
 func Leave(ctx context.Context, o *Options) error {
-	return o.run(ctx, func(ctx context.Context, s *session) error {
+	return o.runUnnamed(ctx, func(ctx context.Context, s *session) error {
 		join, err := s.pendingJoin(ctx, s.record)
 		switch {
 		case err != nil:
@@ -238,12 +248,16 @@ func Leave(ctx context.Context, o *Options) error {
 		case s.group.Owner() == s.client.Key() && len(s.group.Members()) > 0:
 			err = errors.New("the owner can leave only as the last member; remove the others first with sotto group remove")
 		default:
-			if err = s.group.Leave(ctx); errors.Is(err, client.ErrNoGroupKey) { // it has never arrived
-				err = nil
-			}
+			err = s.group.Leave(ctx)
 		}
-		if err != nil {
+		isNamed, isUnknown := s.record.Version != 0, errors.Is(err, client.ErrNoGroupKey)
+		switch {
+		case isUnknown && !isNamed:
+			return fmt.Errorf("the relay at %s lists you in no such group", s.account.Address)
+		case err != nil && !isUnknown: // a named group may never have arrived
 			return err
+		case !isNamed:
+			return s.printGroup(s.record, "left", "")
 		}
 		return s.forget("left")
 	})

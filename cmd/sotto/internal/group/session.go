@@ -49,6 +49,7 @@ type session struct {
 	isEndless bool // it runs until it is interrupted
 	isListing bool // it reports strangers' invitations
 
+	takesUnnamed bool // Options.Group may be the OWNER/ID of a group without a record
 	needsOnlyKey bool // its state may be outdated, since opening the chat compares that with the roster at the relay
 
 	account *account.Account
@@ -73,6 +74,16 @@ func (o *Options) run(ctx context.Context, do func(context.Context, *session) er
 	if err != nil {
 		return err
 	}
+	return s.run(ctx, do)
+}
+
+// runUnnamed is run for a command that also takes a group whose title the user could not read.
+func (o *Options) runUnnamed(ctx context.Context, do func(context.Context, *session) error) error {
+	s, err := o.newSession()
+	if err != nil {
+		return err
+	}
+	s.takesUnnamed = true
 	return s.run(ctx, do)
 }
 
@@ -138,6 +149,10 @@ func (s *session) findGroup(ctx context.Context) (err error) {
 		if err = s.recordNewGroups(ctx); err == nil {
 			s.record, err = s.shelf.find(s.Group)
 		}
+	}
+	if owner, id, invalid := client.ParseGroupName(s.Group); s.record == nil && invalid == nil && s.takesUnnamed {
+		name := fullName(owner, id)
+		s.record = &record{Group: name, Name: name, Relay: s.account.Address, owner: owner, id: id}
 	}
 	if s.record == nil {
 		return cmp.Or(err, s.noGroup())
