@@ -139,7 +139,7 @@ func TestRefusedInvitationCostsLittle(t *testing.T) {
 		var got atomic.Int64
 		carol := owner.meet(3, filterIncoming(func(f *frame.Brep) bool { got.Add(int64(len(f.Payload))); return true }))
 		stranger := owner.meet(4)
-		block := append([]byte{0, 0, 8, 0}, make([]byte, 2048)...) // the relay accepts only a block that parses
+		block := append([]byte{0, 0, 128, 0}, make([]byte, 32<<10)...) // the relay accepts only a block that parses
 		for range 5 {
 			signed, err := roster.Sign(stranger.id, roster.Roster{Admins: roster.SignAdmins(stranger.id, randomID(), 1, nil), Serial: 1, Epoch: 1,
 				Relay: owner.links.Current().Relay, Members: []roster.Member{{Key: carol.key, Since: 1}}, KeyBlock: block})
