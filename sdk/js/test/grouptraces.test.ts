@@ -5,9 +5,8 @@
 
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { createReadStream } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { createInterface } from 'node:readline';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { type Bytes, concat, hex, isZero, u16, u32, view } from '../src/bytes.js';
@@ -17,7 +16,7 @@ import { SottoError } from '../src/errors.js';
 import { groupError, reasonOf } from '../src/groups/machine/errors.js';
 import type { Event } from '../src/groups/machine/events.js';
 import { Machine } from '../src/groups/machine/machine.js';
-import { errorOf, type State } from '../src/groups/machine/state.js';
+import type { State } from '../src/groups/machine/state.js';
 import { scratch } from './relay.js';
 import { bytes, root } from './vectors.js';
 
@@ -50,6 +49,7 @@ class Decoder {
       epoch: 0, removals: [], ...e.letter, kind: constants.kind![e.letter.kind], key: this.key(e.letter.key), roster: this.roster(e.letter.roster),
     };
     const failures = (list: any[] = []) => list.map((f) => ({ ...f, err: this.error(f.err) }));
+    if (e.type === 'Noticed') return { ...e, type: 'noticed', roster: e.roster && idOf(e.roster) };
     return {
       keys: [], token: 0, accept: false, ...e, type: lower(e.type), op: constants.op![e.op], letter, key: this.key(e.key), logKeys: this.logKeys(e.logKeys),
       roster: e.type === 'Listed' ? idOf(e.roster) : this.roster(e.roster), err: this.error(e.err), failures: failures(e.failures), unsealed: failures(e.unsealed),
@@ -112,25 +112,47 @@ function withoutNames(output: any): unknown {
   return output;
 }
 
-test('the machine does what that of Go does', async () => {
+/**
+ * Returns the numbered lines of a trace. Sessions of one key can be told apart only if the lines have the fields `session` and
+ * `secondary`. Without those, a simulation is left out from its first secondary session on.
+ */
+function* linesOf(file: string): Generator<[number, any]> {
+  const texts = readFileSync(file, 'utf8').trimEnd().split('\n');
+  const at = (i: number) => JSON.parse(texts[i] ?? '{}');
+  const isFresh = (line: any) => line.start !== undefined && !line.state;
+  let isSkipping = false;
+  for (let i = 0; i < texts.length; i++) {
+    const line = at(i);
+    if (line.start && line.session === undefined) {
+      const next = at(i + 2); // a new machine gets a tick, and a secondary one then connects at once
+      if (isFresh(line) && isFresh(at(i + 3)) && line.start === at(0).start) isSkipping = false;
+      else if (next.step === line.start && next.env.status === 1 && (line.state || at(i - 1).env?.status !== 1)) isSkipping = true;
+    }
+    if (!isSkipping) yield [i + 1, line];
+  }
+}
+
+test('the machine does what that of Go does', (t) => {
   const file = process.env.GROUP_TRACES ?? join(scratch(), 'traces');
   if (!process.env.GROUP_TRACES) execFileSync('go', ['test', './relay/client/internal/groups', '-run', 'TestTraces', '-traces', file], { cwd: fileURLToPath(root) });
   const [decoder, machines] = [new Decoder(), new Map<string, Machine>()];
-  let [number, steps, owner] = [0, 0, ''];
-  for await (const text of createInterface({ input: createReadStream(file) })) {
-    const line = JSON.parse(text);
-    number++;
+  let [steps, owner] = [0, ''];
+  for (const [number, line] of linesOf(file)) {
     if (line.roster) decoder.define(line.roster);
-    if (line.start) machines.set(line.start, Object.assign(new Machine(line.start), { state: decoder.state(line.state) }));
+    if (line.start) {
+      const fields = { state: decoder.state(line.state), secondary: line.secondary === true };
+      machines.set(line.session ?? line.start, Object.assign(new Machine(line.start), fields));
+    }
     owner ||= line.start ?? ''; // the owner starts first
     if (!line.step) continue;
-    const m = machines.get(line.step)!;
+    const m = machines.get(line.session ?? line.step)!;
     if (line.named) m.owner = owner;
     const output = m.step({ now: 0, relayNow: 0, login: 0, ...line.env, status: constants.status![line.env.status ?? 0] }, decoder.event(line.event));
-    const got = [encode(output) ?? {}, output.store ? encode(m.state) : undefined, m.holding(), m.inSync(), encode(errorOf(m.state)) ?? null];
+    const got = [encode(output) ?? {}, output.store ? encode(m.state) : undefined, m.holding(), m.inSync(), encode(m.error()) ?? null];
     const wanted = [withoutNames(line.output), line.state, line.holding, line.inSync, line.err];
     assert.deepEqual([`line ${number}`, line.event, ...got], [`line ${number}`, line.event, ...wanted]);
     steps++;
   }
+  t.diagnostic(`${steps} steps`);
   assert.ok(steps > 10_000, `only ${steps} steps`);
 });

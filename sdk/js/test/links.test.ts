@@ -7,7 +7,7 @@ import { inspect } from 'node:util';
 import { hex, random, u32 } from '../src/bytes.js';
 import { linkContent } from '../src/groups/letters.js';
 import { openLog } from '../src/history/index.js';
-import { type ClientOptions, Identity, parseGroupName, SottoError } from '../src/index.js';
+import { type ClientOptions, Identity, parseGroupName } from '../src/index.js';
 import { decodeLink, decodeLinkLetter, encodeLink, encodeLinkLetter } from '../src/links/format.js';
 import { type Link, type LinkEvents, Links, parseLink } from '../src/links/index.js';
 import { type Join, joinName } from '../src/links/rules.js';
@@ -133,8 +133,7 @@ test("a removal ends all admins' links, and a member's leaving does not", async 
   await until(() => dan.client.groups.length === 0);
   for (const to of [ann.key, bob.key]) await eve.client.groupKeys.options.send(to, linkContent(3, group, u32(epoch), u32(group.epoch)), { quiet: true });
   await Promise.all([assert.rejects(dan.join(anns), { reason: 'revoked' }), assert.rejects(cat.join(bobs), { reason: 'revoked' })]);
-  const error = new SottoError('expired', 'overtaken');
-  assert.equal((await ann.client.groupKeys.request(group, { op: 'add', keys: [dan.key] }, { epoch, error })).err, error);
+  assert.equal((await ann.client.groupKeys.request(group, { op: 'add', keys: [dan.key], epoch })).err?.code, 'expired');
   await openLog(dan.client, await dan.join(await ann.links.create(group)), 'chat');
 });
 

@@ -46,7 +46,8 @@ async function forge(from: Client, to: Client, kind: SignalKind, group: Group, e
 /** Returns the roster that the relay shows a client. */
 async function rosterAtRelay(client: Client, group: Group) {
   const [address, { rosters }] = [await groupAddress(group.owner, group.id), client['groupKeys']['around']];
-  return (await client.logPort.retry((link) => rosters.fetch(link, address, { type: 'fetch', whole: true, joined: true, candidates: [] }))).roster;
+  const fetch = { type: 'fetch' as const, whole: true, joined: true, candidates: [], adding: [], invitation: false };
+  return (await client.logPort.retry((link) => rosters.fetch(link, address, fetch))).roster;
 }
 
 /** Returns a group whose first member is an admin. */

@@ -9,9 +9,9 @@ import { exclusively } from '../tabs.js';
 import { Turns } from '../turns.js';
 import type { Consent } from './consent.js';
 import { nameOf } from './letters.js';
-import type { Call, Done, Effect, Env, Event, Failure, Letter, Received, Sign } from './machine/events.js';
+import type { Call, Departed, Done, Effect, Env, Event, Failure, Letter, Received, Send } from './machine/events.js';
 import { Machine } from './machine/machine.js';
-import { epoch, isJoined, keyEpoch, type State } from './machine/state.js';
+import { isJoined, keyEpoch, type State } from './machine/state.js';
 import { formatGroupName, type GroupName } from './name.js';
 import { decodeRecord, encodeRecord, type GroupRecord } from './record.js';
 import type { Rosters } from './rosters.js';
@@ -30,12 +30,6 @@ export interface Snapshot {
   synced: LogLink | undefined;
 }
 
-/** The condition of an addition that must not follow a removal. It fails with the error unless the group stays in the epoch. */
-export interface Admission {
-  epoch: number;
-  error: SottoError;
-}
-
 /** What the drivers of a client share. */
 export interface Surroundings {
   self: Key;
@@ -44,13 +38,13 @@ export interface Surroundings {
   rosters: Rosters;
   consent: Consent;
   current(): { env: Env; link: LogLink | undefined; secondary: boolean };
-  /** Sends quietly, except for the first letter that tells one of the newcomers, who is then deleted from the set. */
-  send(group: GroupName, address: Bytes, letters: Letter[], newcomers: Set<Key>): Promise<Failure[]>;
+  /** Queues letters, and returns the recipients for which that has failed. */
+  send(group: GroupName, address: Bytes, letters: Letter[]): Promise<Failure[]>;
   /** Shows a stored group to the application. It is awaited before anybody is told. `cause` is undefined for another tab's change. */
   show(group: GroupName, snapshot: Snapshot, cause?: Event): Promise<void>;
   onStored(group: GroupName): void;
-  /** This client has replaced the epoch `from` only because a member left. It is awaited before the state is shown, and must not reject. */
-  onDeparture(group: GroupName, from: number, state: State): Promise<void>;
+  /** It is awaited before the state is shown, and must not reject. */
+  onDeparture(group: GroupName, departed: Departed, state: State): Promise<void>;
   /** The group is unknown and waits for nothing, so the driver can be dropped. */
   onIdle(address: Bytes): void;
   onError(err: SottoError): void;
@@ -65,11 +59,9 @@ export class Driver {
   private readonly turns = new Turns();
   private queued = 0;
   private readonly pending = new Map<number, (done: Done) => void>(); // by token
-  private readonly admissions = new Set<Admission & { key: Key }>();
   private token = 0;
   private decision: Promise<boolean> | undefined; // that the machine waits for
   private keyLetter: Letter | undefined; // the latest, which may wait for that decision
-  private readonly newcomers = new Set<Key>(); // whom this client is adding, and has yet to tell
   private timer: ReturnType<typeof setTimeout> | undefined;
   private closed: SottoError | undefined;
 
@@ -82,24 +74,16 @@ export class Driver {
     return this.inTurn(async () => (link?.signal.aborted ? undefined : this.step(event)));
   }
 
-  /** Queues an event that ends with Done. A call accepts an invitation on which the application has yet to decide. */
+  /** Queues an event that ends with Done. */
   request(event: Omit<Call, 'token'> | Omit<Received, 'token'>): Promise<Done> {
     const token = ++this.token;
     return new Promise((resolve) => {
       if (this.closed) return resolve({ type: 'done', token, err: this.closed, failures: [] });
       this.pending.set(token, resolve);
       void this.inTurn(async () => {
-        if (event.type === 'call' && this.machine.isDeciding()) await this.step({ type: 'decided', accept: true });
         if (this.pending.has(token)) await this.step({ ...event, token });
       });
     });
-  }
-
-  /** Adds a key on a condition. */
-  admit(key: Key, admission: Admission): Promise<Done> {
-    const open = { ...admission, key };
-    this.admissions.add(open);
-    return this.request({ type: 'call', op: 'add', keys: [key] }).finally(() => this.admissions.delete(open));
   }
 
   /** Shows what another tab has stored. That tab performs the effects, so only a machine that may be new gets a tick. */
@@ -170,36 +154,21 @@ export class Driver {
     if (this.closed) return;
     const [m, { env, link, secondary }] = [this.machine, this.around.current()];
     m.secondary = secondary;
-    const leftIn = m.isRemovingLeaver() && (event.type === 'signed' || event.type === 'submitted') ? epoch(m.state) : Infinity;
     const outputs = [m.step(env, event)];
     const accept = this.decide(outputs[0]!.effects);
     if (accept !== undefined) outputs.push(m.step(env, { type: 'decided', accept })); // stored before the invitation is acknowledged
     const rosterless = this.isRosterless(event);
     if (m.state !== undefined && (outputs.some((o) => o.store) || rosterless !== this.stored?.rosterless)) await this.store(m.state, rosterless);
-    await this.noteDeparture(leftIn);
+    const effects = outputs.flatMap((o) => o.effects);
+    for (const effect of effects) if (effect.type === 'departed') await this.around.onDeparture(this.name!, effect, m.state!);
     this.shown = { released: m.holding() ? undefined : env.login, synced: m.inSync() ? link : undefined };
     await this.show(event);
     const { wake } = outputs.at(-1)!;
     this.wakeIn(wake === 0 ? undefined : wake - env.now);
-    const effects = outputs.flatMap((o) => o.effects);
     // A roster that is not hosted needs no relay. It is made under the lock, so that another tab cannot come between.
     const local = effects.find((e) => e.type === 'sign' && e.draft.relay === undefined);
     for (const effect of effects) if (effect !== local) this.perform(effect, link!);
-    if (local?.type === 'sign') await this.step(await this.sign(local));
-  }
-
-  private async noteDeparture(from: number): Promise<void> {
-    const { state, self } = this.machine;
-    if (epoch(state) > from && (state!.roster?.signer ?? self) === self) await this.around.onDeparture(this.name!, from, state!);
-  }
-
-  private async sign(effect: Sign): Promise<Event> {
-    const overtaken = [...this.admissions].find((a) => a.epoch !== effect.draft.epoch && effect.renew.includes(a.key));
-    if (overtaken) return { type: 'signed', logKeys: [], unsealed: [], err: overtaken.error };
-    const [members, drafted] = [new Set(this.machine.state?.members), effect.draft.members];
-    for (const key of this.newcomers) if (!drafted.has(key)) this.newcomers.delete(key);
-    for (const key of drafted.keys()) if (!members.has(key)) this.newcomers.add(key);
-    return this.around.rosters.sign(this.name!, effect);
+    if (local?.type === 'sign') await this.step(await this.around.rosters.sign(this.name!, local));
   }
 
   /** Asks the application if the machine wants that, and returns the decision if it is known at once. */
@@ -209,7 +178,7 @@ export class Driver {
     if (typeof decision !== 'object') return decision;
     this.decision = decision;
     void decision.then((accept) => this.inTurn(async () => {
-      if (this.decision === decision && this.machine.isDeciding()) await this.step({ type: 'decided', accept });
+      if (this.decision === decision) await this.step({ type: 'decided', accept });
     }));
     return undefined;
   }
@@ -224,7 +193,7 @@ export class Driver {
   }
 
   private perform(effect: Effect, link: LogLink): void {
-    const { rosters, send, onError } = this.around;
+    const { rosters, onError } = this.around;
     switch (effect.type) {
       case 'fetch':
         return this.answer(rosters.fetch(link, this.address, effect).then((fetched) => {
@@ -232,17 +201,22 @@ export class Driver {
           return fetched;
         }));
       case 'sign':
-        return this.answer(this.sign(effect));
+        return this.answer(rosters.sign(this.name!, effect));
       case 'submit':
         return this.answer(rosters.submit(link, effect));
       case 'send':
-        return this.answer(send(this.name!, this.address, effect.letters, this.newcomers).then((failures) => ({ type: 'sent', failures })));
+        return this.answer(this.send(effect));
       case 'done':
         this.pending.get(effect.token)?.(effect);
         return void this.pending.delete(effect.token);
       case 'report':
         return onError(effect.err);
     }
+  }
+
+  private async send({ letters }: Send): Promise<Event> {
+    const failures = await this.around.send(this.name!, this.address, letters);
+    return { type: 'sent', failures };
   }
 
   /** Feeds the answer to an effect, unless the machine has been replaced by then. */
@@ -261,6 +235,7 @@ export class Driver {
     if (this.closed) return;
     if (this.pending.size === 0) this.around.onError(err);
     this.failPending(err);
+    this.decision = undefined;
     this.machine = new Machine(this.around.self);
     this.machine.state = this.stored?.state;
     if (this.stored !== undefined) this.wakeIn(storeRetry);

@@ -13,14 +13,14 @@ import type { Storage } from '../storage.js';
 import { tabChannel } from '../tabs.js';
 import { Turns } from '../turns.js';
 import { type AcceptGroup, Consent } from './consent.js';
-import { type Admission, Driver, type Surroundings } from './driver.js';
+import { Driver, type Surroundings } from './driver.js';
 import { forEachMember } from './each.js';
 import type { Group } from './group.js';
-import { decodeLetter, departureKind, encodeLetter, linkContent, mayInvite } from './letters.js';
+import { decodeLetter, departureKind, encodeLetter, linkContent } from './letters.js';
 import { decodeGroupList } from './list.js';
 import { LogAccess } from './logaccess.js';
 import { Login } from './login.js';
-import type { Call, Done, Event, Failure, Letter, Op } from './machine/events.js';
+import type { Call, Departed, Done, Event, Failure, Letter, Op } from './machine/events.js';
 import { admins, epoch, isAdmin, isHosted, type State } from './machine/state.js';
 import { formatGroupName, type GroupName, parseGroupName } from './name.js';
 import type { GroupRecord } from './record.js';
@@ -249,16 +249,16 @@ export class Groups {
   }
 
   /** Lets the links of this client and of the other admins outlast an epoch (spec invitations.md, "When links end"). */
-  private async announceDeparture(group: GroupName, from: number, state: State): Promise<void> {
+  private async announceDeparture(group: GroupName, { from, to }: Departed, state: State): Promise<void> {
     const report = (err: unknown) => this.report(err);
-    await this.links?.departed(formatGroupName(group), from, epoch(state)).catch(report);
-    const departure = linkContent(departureKind, group, u32(from), u32(epoch(state)));
+    await this.links?.departed(formatGroupName(group), from, to).catch(report);
+    const departure = linkContent(departureKind, group, u32(from), u32(to));
     for (const admin of [...admins(state), group.owner]) if (admin !== this.self) this.options.send(admin, departure, { toIdentity: true, quiet: true }).catch(report);
   }
 
-  /** Runs an operation without consenting to join the group. An admission is the condition for adding one key. */
-  request(group: GroupName, call: Pick<Call, 'op' | 'keys'>, admission?: Admission): Promise<Done> {
-    return this.withDriver(group, (driver) => (admission ? driver.admit(call.keys[0]!, admission) : driver.request({ type: 'call', ...call })));
+  /** Runs an operation without consenting to join the group. */
+  request(group: GroupName, call: Omit<Call, 'type' | 'token'>): Promise<Done> {
+    return this.withDriver(group, (driver) => driver.request({ type: 'call', ...call }));
   }
 
   /** Shows what another tab has stored of a group. */
@@ -285,7 +285,7 @@ export class Groups {
     return f(driver);
   }
 
-  private send({ owner }: GroupName, address: Bytes, letters: Letter[], newcomers: Set<Key>): Promise<Failure[]> {
+  private send({ owner }: GroupName, address: Bytes, letters: Letter[]): Promise<Failure[]> {
     const byPeer = new Map<Key, Letter[]>();
     for (const l of letters) byPeer.set(l.peer, [...(byPeer.get(l.peer) ?? []), l]);
     return forEachMember([...byPeer.keys()], async (to) => {
@@ -294,9 +294,8 @@ export class Groups {
         const { content, id } = encodeLetter(l, owner, address);
         if (l.kind === 'supply') await this.options.expireCard(to); // it has probably lost the keys of its last one
         if (l.kind === 'needKeySignal' || l.kind === 'askSignal') await this.options.login(); // the answer is sealed to our card
-        const invites = newcomers.has(to) && mayInvite(l);
-        await this.options.send(to, content, { id, toIdentity: l.kind === 'evidence', quiet: !invites })
-          .then(() => invites && newcomers.delete(to), (err: unknown) => failures.push(err));
+        const how = { id, toIdentity: l.kind === 'evidence', quiet: !l.push };
+        await this.options.send(to, content, how).catch((err: unknown) => failures.push(err));
       }
       if (failures.length > 0) throw failures[0];
     });

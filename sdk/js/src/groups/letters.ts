@@ -23,9 +23,6 @@ function signalID(kind: SignalKind): Bytes {
   return concat(signalMarker, Uint8Array.of(signals.indexOf(kind) + 1), u32(signalCount), random(7));
 }
 
-/** Reports whether a letter can be the first that tells a key of being added. */
-export const mayInvite = ({ kind }: Letter): boolean => kind === 'keyLetter' || kind === 'rosterLetter' || kind === 'changedSignal';
-
 function signalOf(id: Bytes, { type, data }: Content): SignalKind | undefined {
   return type === ContentType.fileControl && data[16] === 2 && equal(id.subarray(0, 4), signalMarker) ? signals[id[4]! - 1] : undefined;
 }

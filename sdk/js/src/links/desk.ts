@@ -142,7 +142,9 @@ export class Desk {
 
   /** Adds a key, unless the group has left the epoch in which that was decided. */
   private async admit(offer: Offer, a: Applicant, inEpoch: number): Promise<void> {
-    const { err, failures } = await this.client.groupKeys.request(parseGroupName(offer.terms.group), { op: 'add', keys: [a.key] }, { epoch: inEpoch, error: new InDoubt() });
+    const group = parseGroupName(offer.terms.group);
+    const { err, failures } = await this.client.groupKeys.request(group, { op: 'add', keys: [a.key], epoch: inEpoch });
+    if (reasonOf(err) === 'newEpoch') throw new InDoubt();
     if (err !== undefined) throw err;
     for (const failure of failures) this.client.groupKeys.report(failure.err); // the members are told again later
     await this.withOffer(offer, (o) => this.put(o, added(a)));

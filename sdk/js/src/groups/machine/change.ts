@@ -1,18 +1,22 @@
 // Changes to the roster, from the call to the relay's answer.
 
+import type { Key } from '../../crypto/identity.js';
 import { isSameRoster, maxMembers, replaces } from '../../crypto/roster.js';
 import { SottoError } from '../../errors.js';
 import { verdictError } from './compare.js';
-import type { Core, Job, QueuedCall } from './core.js';
+import { type Core, isLetter, type Job, type QueuedCall } from './core.js';
 import { type Change, draft } from './draft.js';
 import { groupError, reasonOf } from './errors.js';
 import type { Call, Signed } from './events.js';
+import { awaitKey, needsKey } from './keywait.js';
+import { leave } from './leave.js';
 import { emptyLedger, newcomers, withRemoval } from './ledger.js';
+import { decided } from './letters.js';
 import { without } from './lists.js';
-import { announce, firstPause, signal, tell } from './mail.js';
+import { announce, signal, tell } from './mail.js';
 import {
-  accepts, addKey, admins, adoptRoster, ended, epoch, has, hasEnded, hasKey, isAdmin, isHosted, isInvitedAgain, isJoined, joinedIn, needsRepair, newState,
-  schedule, setMembers, type State,
+  accepts, addKey, admins, adoptRoster, epoch, firstPause, has, hasEnded, hasKey, isAdmin, isHosted, isInvitedAgain, isJoined,
+  joinedIn, keyEpoch, needsRepair, newState, schedule, setMembers, type State,
 } from './state.js';
 
 // How often a change is submitted while others keep coming first, and how often at a relay that lacks the client's roster,
@@ -20,12 +24,12 @@ import {
 const maxAttempts = 32;
 const maxRepairAttempts = 2;
 
-export const isLetter = (c: QueuedCall): boolean => c.op === 'removeLeaver' || c.op === 'hostOnRequest';
-
-export function call(m: Core, { token, op, keys }: Call): void {
+export function call(m: Core, e: Call): void {
+  const { token, op, keys } = e;
+  if (m.invite.deciding && op !== 'leave') decided(m, true); // an application that uses a group wants to be in it
   if (op === 'compare') {
     if (m.env.status === 'offline') m.done(token, groupError('disconnected'));
-    else m.waiting.push({ token, round: m.sync.retry() });
+    else m.waiting.push({ token, op, round: m.sync.retry() });
   } else if (op === 'leave') {
     leave(m, token);
   } else if (op === 'host' && !m.owns()) {
@@ -35,19 +39,8 @@ export function call(m: Core, { token, op, keys }: Call): void {
   } else if ((op === 'setAdmins' || op === 'move') && !m.owns()) {
     m.done(token, groupError('notOwner'));
   } else {
-    m.calls.push({ token, op, keys, round: 0, attempts: 0 });
+    m.calls.push({ token, op, keys, epoch: e.epoch, acceptsLoss: e.acceptsLoss, round: 0, attempts: 0 });
   }
-}
-
-/** Ends the membership. The notices of the ended state become signals. */
-function leave(m: Core, token: number): void {
-  const s = m.state;
-  if (s === undefined) return m.done(token, groupError('noKey'));
-  if (hasEnded(s)) return m.done(token);
-  if (m.owns() && s.members.length > 0) return m.done(token, groupError('ownerLeaves'));
-  m.replace({ ...ended(s), untold: m.owns() ? s.untold : [] }); // the owner still tells former members
-  tell(m, [...admins(s), m.owner], false);
-  m.mail.await(token);
 }
 
 /** Returns undefined if the client is the owner or an admin, as far as it knows. */
@@ -71,13 +64,27 @@ export function serveCall(m: Core): boolean {
   }
   const hosted = needsHost(m, c);
   if (!isReady(m, c, hosted)) return false;
-  const [change, { verdict }] = [changeFor(m, c), m.sync];
-  if (change === undefined) finish(m, c);
-  else if (mayChange(m)) finish(m, c, mayChange(m));
-  else if (hosted && (verdict === 'failed' || (verdict === 'elsewhere' && c.op !== 'move'))) finish(m, c, verdictError(m));
-  else if (c.op === 'removeLeaver' && !hasKey(m.state)) finish(m, c, groupError('keyLost')); // a new epoch would lack the earlier log keys
-  else start(m, c, { ...change, hosted });
+  const change = changeFor(m, c);
+  if (change === undefined) {
+    finish(m, c);
+    return true;
+  }
+  const err = obstacleTo(m, c, change, hosted);
+  if (reasonOf(err) === 'losesLogs' && awaitKey(m, c)) return false;
+  if (err !== undefined) finish(m, c, err);
+  else start(m, c, { ...change, hosted, mayRekey: change.mayRekey || c.acceptsLoss });
   return true;
+}
+
+/** Returns why a change cannot be made now, if it cannot. */
+function obstacleTo(m: Core, c: QueuedCall, change: Change, hosted: boolean): SottoError | undefined {
+  const [s, { verdict }] = [m.state!, m.sync];
+  if (mayChange(m)) return mayChange(m);
+  if (hosted && (verdict === 'failed' || (verdict === 'elsewhere' && c.op !== 'move'))) return verdictError(m);
+  if (c.op === 'removeLeaver' && !hasKey(s)) return groupError('keyLost'); // a new epoch would lack the earlier log keys
+  if (needsKey(m, c, change)) return groupError('losesLogs');
+  if (c.op === 'add' && c.epoch && (keyEpoch(s) !== c.epoch || needsRepair(s))) return groupError('newEpoch');
+  return undefined;
 }
 
 function needsHost(m: Core, { op, keys }: QueuedCall): boolean {
@@ -97,11 +104,20 @@ function isReady(m: Core, c: QueuedCall, hosted: boolean): boolean {
   return m.sync.has(c.round);
 }
 
+/**
+ * Reports whether a listed key may have left, and so returns only if it joins in a later epoch. The relay knows that, unless it
+ * or the key's client is of an earlier release. An admin also acts on a member's signal before it adds the key, but not on
+ * that of another admin.
+ */
+function mayHaveLeft(m: Core, key: Key): boolean {
+  return m.sync.left.includes(key) || (!m.owns() && key !== m.self && admins(m.state).includes(key));
+}
+
 /** Returns what a call means for the present roster, if anything. */
 function changeFor(m: Core, c: QueuedCall): Change | undefined {
   switch (c.op) {
     case 'add':
-      return { add: c.keys };
+      return { add: c.keys, rekey: c.keys.some((key) => mayHaveLeft(m, key)) };
     case 'remove':
       return { remove: c.keys, rekey: true };
     case 'setAdmins':
@@ -148,6 +164,7 @@ export function repair(m: Core): boolean {
     }
     if (!mayRepair) return false;
   }
+  if (isHosted(s) && !hasKey(s) && c.verdict !== 'missing') return false; // the relay's logs need the log keys
   start(m, { token: 0, op: 'repair', keys: [], round: 0, attempts: c.repairs }, { mayRekey: true, hosted: isHosted(s) || c.verdict === 'behind' });
   return true;
 }
@@ -169,6 +186,7 @@ function start(m: Core, c: QueuedCall, change: Change): void {
   if (sign instanceof SottoError) return finish(m, c, sign);
   if (change.hosted && m.owns() && sign.draft.admins.serial > s.signedAdmins) m.edit().signedAdmins = sign.draft.admins.serial;
   if (change.hosted && sign.key === undefined) m.edit().signedEpoch = sign.draft.epoch;
+  m.mail.expectNewcomers(change.add?.filter((key) => !has(s, key)) ?? []);
   m.job = { login: m.sync.login, call: c, change, sign };
   m.emit(sign);
 }
@@ -253,6 +271,10 @@ function commit(m: Core, j: Job): void {
   } else {
     adoptRoster(s, m.self, e.roster, e.key, e.logKeys, m.env.now);
     s.lacksLogKeys = false;
+  }
+  const isVoluntary = c.op === 'removeLeaver' || c.op === 'add';
+  if (isVoluntary && epoch(s) > epoch(before) && isSameRoster(j.sign!.base, before.roster) && !needsRepair(before)) {
+    m.emit({ type: 'departed', from: epoch(before), to: epoch(s) });
   }
   announce(m, before);
   tell(m, j.sign!.renew, true);

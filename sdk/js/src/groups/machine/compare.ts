@@ -5,13 +5,16 @@ import type { GroupKey } from '../../crypto/group.js';
 import { type LogKeys, withLogKeys } from '../../crypto/logkeys.js';
 import { isAdminOf, isSameRoster, type SignedRoster, withoutBlock } from '../../crypto/roster.js';
 import type { SottoError } from '../../errors.js';
-import type { Core, Job, Waiter } from './core.js';
+import { type Core, isLetter, type Job } from './core.js';
 import { groupError } from './errors.js';
 import type { Fetch, Fetched, Listed } from './events.js';
 import { join } from './invitation.js';
+import { repeatLeaving } from './leave.js';
 import { departures, merge } from './ledger.js';
-import { announce, firstPause, signal } from './mail.js';
-import { accepts, adoptRoster, hasEnded, hasKey, isAdmin, isHosted, isJoined, keepsKey, latest, schedule } from './state.js';
+import { announce, signal } from './mail.js';
+import {
+  accepts, adoptRoster, firstPause, hasEnded, hasKey, isAdmin, isHosted, isJoined, keepsKey, latest, schedule,
+} from './state.js';
 
 /** The most members for which a whole key block costs so little that everybody fetches it. */
 const smallGroup = 8;
@@ -19,8 +22,10 @@ const smallGroup = 8;
 /** Takes the relay's list in place of a comparison, if it shows nothing new. */
 export function listed(m: Core, e: Listed): void {
   const [s, c] = [m.state!, m.sync];
+  c.isUsed = e.used === true;
   if (hasEnded(s) && m.owns()) return;
-  const isSame = isHosted(s) && equal(s.roster!.id, e.roster) && s.roster!.relay === m.env.relay;
+  if (e.left && !isJoined(s)) return repeatLeaving(m);
+  const isSame = isHosted(s) && e.roster !== undefined && equal(s.roster!.id, e.roster) && s.roster!.relay === m.env.relay;
   if (!isSame || !e.used || !hasKey(s) || s.lacksLogKeys || lacksBlock(m)) c.request();
   else if (c.verdict === 'unknown' && c.finished >= c.needed) c.conclude('same');
 }
@@ -57,11 +62,12 @@ export function fetch(m: Core): boolean {
   if (c.finished >= c.needed) return false;
   c.started++;
   if (!m.env.logs) {
+    c.answered = c.started;
     c.conclude('failed', groupError('unsupported'));
     return true;
   }
   c.verdict = 'unknown';
-  m.job = { login: c.login, fetch: fetchFor(m, isHere) };
+  m.job = { login: c.login, fetch: fetchFor(m, isHere), had: s?.roster };
   m.emit(m.job.fetch!);
   return true;
 }
@@ -71,14 +77,19 @@ function fetchFor(m: Core, isHere: boolean): Fetch {
   const whole = m.sync.whole || wantsBlock(m) || (isHere && !hasKey(s));
   const suffices = isHere && (whole ? s.roster!.keyBlock.length > 0 : !s.lacksLogKeys);
   const candidates = [latest(s), ...m.waiting.map((w) => w.letter?.key)].filter((key) => key !== undefined);
-  return { type: 'fetch', whole, joined: isJoined(s), have: suffices ? s.roster : undefined, candidates };
+  const adding = m.env.leaving ? [...new Set(m.calls.flatMap((c) => (c.op === 'add' ? c.keys : [])))] : [];
+  const isAsked = m.waiting.some((w) => w.op !== undefined) || m.calls.some((c) => !isLetter(c));
+  const invitation = !isJoined(s) && !m.owns() && !m.sync.isUsed && !isAsked;
+  return { type: 'fetch', whole, joined: isJoined(s), have: suffices ? s.roster : undefined, candidates, adding, invitation };
 }
 
 /** Concludes a comparison, unless another fetch has to complete it. */
 export function fetched(m: Core, j: Job, e: Fetched): void {
   const [r, c] = [e.roster, m.sync];
+  const wasOvertaken = !isSameRoster(j.had, m.state?.roster);
   if (j.login !== c.login || c.lost) return;
   if (e.err !== undefined) {
+    c.failedAt = m.env.now;
     c.conclude('failed', e.err);
     return m.emit({ type: 'report', err: e.err });
   }
@@ -89,11 +100,34 @@ export function fetched(m: Core, j: Job, e: Fetched): void {
     }
     takeRoster(m, e);
   }
-  judge(m, j.fetch!, r);
+  const isSame = isSameRoster(r, m.state?.roster);
+  if (wasOvertaken && isJoined(m.state) && !isSame) {
+    c.whole = false; // a letter has brought a roster that the relay may have got after it answered, so ask again
+    return;
+  }
+  c.answered = c.started;
+  c.left = e.left ?? [];
+  c.withheld = e.withheld === true && isSame;
+  confirmRemoval(m, r !== undefined);
+  judge(m, j.fetch!, e);
+}
+
+/**
+ * Notes whether the relay still lacks the client after giving notice of its removal. The remover's signal is probably on its
+ * way then, so the client neither presents its roster nor shows it to the admins yet.
+ */
+function confirmRemoval(m: Core, isListed: boolean): void {
+  const c = m.sync;
+  const wasUnlisted = c.isUnlisted;
+  c.isUnlisted = c.isDropped && !isListed && isJoined(m.state) && isHosted(m.state);
+  if (isListed && !c.isStale()) c.isDropped = false;
+  if (!c.isUnlisted || wasUnlisted) return;
+  c.presented = true;
+  if (!m.secondary) schedule(m.edit(), m.env.now, firstPause);
 }
 
 /** Gives the verdict on the relay's roster r. */
-function judge(m: Core, f: Fetch, r: SignedRoster | undefined): void {
+function judge(m: Core, f: Fetch, { roster: r, logKeys }: Fetched): void {
   const [s, c] = [m.state!, m.sync];
   if (!isJoined(s) || (!isHosted(s) && r === undefined)) return c.conclude('missing');
   const own = s.roster!;
@@ -102,13 +136,13 @@ function judge(m: Core, f: Fetch, r: SignedRoster | undefined): void {
     return c.conclude('elsewhere');
   }
   if (r === undefined) return c.conclude('missing');
-  if (!isSameRoster(r, own)) {
-    c.conclude('behind');
-    c.theirs = r;
-    if (isAdmin(s, m.self)) m.edit().ledger = merge(s.ledger, own, r, departures(s.ledger, own, r));
-  } else {
-    judgeKeys(m, f);
-  }
+  if (isSameRoster(r, own)) return judgeKeys(m, f);
+  c.conclude('behind');
+  c.theirs = r;
+  if (!isAdmin(s, m.self)) return;
+  m.edit().ledger = merge(s.ledger, own, r, departures(s.ledger, own, r));
+  // The repair's key block must open the relay's logs.
+  if (isAdmin(s, r.signer)) m.edit().logKeys = withLogKeys(s.logKeys, logKeys);
 }
 
 /** Concludes that the rosters are the same, unless another fetch can bring keys that the client lacks. */
@@ -121,7 +155,7 @@ function judgeKeys(m: Core, f: Fetch): void {
     if (s.lacksLogKeys && hasKey(s)) m.edit().lacksLogKeys = false; // there are no more to be had
   } else if (lacksBlock(m) || s.lacksLogKeys || !hasKey(s)) {
     c.checked = true;
-    c.whole = f.have === undefined;
+    c.whole = f.have === undefined && !f.invitation;
   } else {
     c.conclude('same');
   }
@@ -164,7 +198,7 @@ function hasten(m: Core): void {
 /** Returns undefined if the relay has the client's roster, and otherwise why it has not. */
 export function verdictError(m: Core): SottoError | undefined {
   const c = m.sync;
-  if (hasEnded(m.state)) return groupError('removed');
+  if (hasEnded(m.state) || c.isUnlisted) return groupError('removed');
   switch (c.verdict) {
     case 'failed':
       return c.err;
@@ -181,13 +215,7 @@ export function verdictError(m: Core): SottoError | undefined {
 
 /** Answers a call of `compare` whose verdict has come. */
 export function serveCompare(m: Core): boolean {
-  const w = takeWaiter(m, ({ letter }) => letter === undefined);
+  const w = m.takeWaiter(({ op }) => op === 'compare');
   if (w !== undefined) m.done(w.token, verdictError(m));
   return w !== undefined;
-}
-
-/** Removes and returns the first waiter of a sort whose verdict has come. */
-export function takeWaiter(m: Core, isWanted: (w: Waiter) => boolean): Waiter | undefined {
-  const i = m.waiting.findIndex((w) => isWanted(w) && m.sync.has(w.round));
-  return i < 0 ? undefined : m.waiting.splice(i, 1)[0];
 }

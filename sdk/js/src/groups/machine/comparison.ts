@@ -1,5 +1,6 @@
 // What is known of the relay's roster.
 
+import type { Key } from '../../crypto/identity.js';
 import type { SignedRoster } from '../../crypto/roster.js';
 import type { SottoError } from '../../errors.js';
 
@@ -30,6 +31,23 @@ export class Comparison {
   presented = false;
   /** How many have failed. */
   repairs = 0;
+  /** When a fetch last failed. */
+  failedAt = 0;
+  /** The relay has listed the group as one that the client's key uses. */
+  isUsed = false;
+  /** See Fetched. */
+  left: Key[] = [];
+  withheld = false;
+
+  // The relay's notices also apply to one connection.
+  /** The first fetch that has begun after the latest notice of another epoch, or zero. */
+  freshAt = 0;
+  /** The latest fetch whose roster has been taken in. */
+  answered = 0;
+  /** The latest notice was of the client's removal. */
+  isDropped = false;
+  /** A fetch has confirmed that. */
+  isUnlisted = false;
 
   constructor(readonly login: number, public started: number) {
     this.finished = this.needed = started;
@@ -66,6 +84,11 @@ export class Comparison {
     this.verdict = verdict;
     this.err = err;
     this.whole = false;
+  }
+
+  /** Reports whether the relay has given notice of an epoch that the client has not looked at. */
+  isStale(): boolean {
+    return this.answered < this.freshAt;
   }
 
   /** Reports whether the relay has a roster that the admins should know to be outdated. */

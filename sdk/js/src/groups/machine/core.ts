@@ -1,6 +1,7 @@
 // The data of a Machine, on which its rules work. Only the State is stored; the rest is volatile.
 
 import type { Key } from '../../crypto/identity.js';
+import type { SignedRoster } from '../../crypto/roster.js';
 import type { SottoError } from '../../errors.js';
 import { Comparison } from './comparison.js';
 import type { Change } from './draft.js';
@@ -13,7 +14,7 @@ export interface QueuedCall {
   token: number;
   op: Op | 'repair' | 'removeLeaver' | 'hostOnRequest';
   keys: Key[];
-  /** In which a member has left. */
+  /** In which a member has left, or to which an `add` is tied. */
   epoch?: number;
   /** It had not acknowledged a second invitation by then. */
   again?: boolean;
@@ -23,21 +24,29 @@ export interface QueuedCall {
   round: number;
   /** That the relay has refused. */
   attempts: number;
+  acceptsLoss?: boolean;
+  /** When it began to wait for the current key. */
+  waitsSince?: number;
 }
+
+export const isLetter = (c: QueuedCall): boolean => c.op === 'removeLeaver' || c.op === 'hostOnRequest';
 
 /** A request to the driver. It has a fetch, or a call with its change, or neither if the client presents its own roster. */
 export interface Job {
   login: number;
   fetch?: Fetch;
+  /** The client's roster when the fetch began. */
+  had?: SignedRoster;
   call?: QueuedCall;
   change?: Change;
   sign?: Sign;
   signed?: Signed;
 }
 
-/** A letter, or else a call of `compare`, that needs a fresh verdict. */
+/** A letter, or else a call, that needs a fresh verdict. */
 export interface Waiter {
   token: number;
+  op?: 'compare' | 'leave';
   letter?: Letter;
   round: number;
 }
@@ -94,6 +103,12 @@ export class Core {
   replace(s: State): void {
     this.state = s;
     this.edited = true;
+  }
+
+  /** Removes and returns the first waiter of a sort whose verdict has come. */
+  takeWaiter(isWanted: (w: Waiter) => boolean): Waiter | undefined {
+    const i = this.waiting.findIndex((w) => isWanted(w) && this.sync.has(w.round));
+    return i < 0 ? undefined : this.waiting.splice(i, 1)[0];
   }
 
   emit(effect: Effect): void {

@@ -22,11 +22,16 @@ export interface Env {
   logs?: boolean;
   /** It can send a part of a key block. */
   parts?: boolean;
+  /** It remembers who has left. */
+  leaving?: boolean;
   /** Its list of the client's groups is on its way. */
   listing?: boolean;
 }
 
-/** With `host`, the owner gives the relay the roster, and a member asks the owner to. `compare` also repairs the relay's roster. */
+/**
+ * With `host`, the owner gives the relay the roster, and a member asks the owner to. `leave` also refuses an invitation, and
+ * `compare` also repairs the relay's roster.
+ */
 export type Op = 'create' | 'add' | 'remove' | 'setAdmins' | 'share' | 'host' | 'move' | 'leave' | 'compare';
 
 /** A member that could not be given something. */
@@ -52,6 +57,8 @@ export interface Letter {
   roster?: SignedRoster;
   /** Of evidence. */
   removals?: Removal[];
+  /** Of an outgoing letter: it is the first that tells a newcomer, and causes a push. */
+  push?: boolean;
 }
 
 /** A request of the application. It is answered by Done. */
@@ -60,6 +67,16 @@ export interface Call {
   token: number;
   op: Op;
   keys: Key[];
+  /**
+   * Makes an `add` fail with `newEpoch` if the group has left this epoch, or has to. It then cannot follow a removal, as it
+   * would if it were repeated after one.
+   */
+  epoch?: number;
+  /**
+   * Lets a change start an epoch although the client lacks the current key. The log keys that it does not have are then lost
+   * to it, and to all newcomers.
+   */
+  acceptsLoss?: boolean;
 }
 
 /** An authentic letter. It is answered by Done. */
@@ -74,8 +91,20 @@ export interface Received {
 /** The group's row in the relay's list. */
 export interface Listed {
   type: 'listed';
-  roster: Bytes;
-  used: boolean;
+  /** Undefined if an invitation that was postponed is due. */
+  roster?: Bytes;
+  used?: boolean;
+  /** The relay remembers that the client's key has left. */
+  left?: boolean;
+}
+
+/** The relay's notice of a new roster. Without any of the optional fields, any roster may have changed. */
+export interface Noticed {
+  type: 'noticed';
+  roster?: Bytes;
+  epoch?: number;
+  /** The roster lacks the client, so the other fields are not set. */
+  removed?: boolean;
 }
 
 export interface Fetched {
@@ -88,6 +117,10 @@ export interface Fetched {
   logKeys: LogKeys;
   /** The log keys include the earlier ones. */
   complete?: boolean;
+  /** The whole key block gives the key to nobody but its signer. */
+  withheld?: boolean;
+  /** Those of the Fetch's `adding` that the roster lists although they have left. */
+  left?: Key[];
   err?: SottoError;
 }
 
@@ -104,7 +137,7 @@ export interface Signed {
 }
 
 export type Event =
-  | Call | Received | Listed | Fetched | Signed
+  | Call | Received | Listed | Noticed | Fetched | Signed
   | { type: 'tick' } // the Env has changed, or the time to wake has come
   | { type: 'cancel'; token: number } // withdraws a Call, which may take effect all the same
   | { type: 'late' } // a publication cannot be opened yet
@@ -123,6 +156,13 @@ export interface Fetch {
   joined: boolean;
   /** To try on a whole block, if the client's frame does not open. */
   candidates: GroupKey[];
+  /** To ask the relay whether they have left. */
+  adding: Key[];
+  /**
+   * The application has not asked for the group. The answer may have no roster if the key has left, or if such fetches have
+   * cost too much; the driver then reports the group as `listed` later.
+   */
+  invitation: boolean;
 }
 
 /** Makes a roster, and its key block if it is hosted. */
@@ -146,6 +186,24 @@ export interface Submit {
   repair: boolean;
 }
 
+/** Queues letters. Those to the same peer keep their order. */
+export interface Send {
+  type: 'send';
+  letters: Letter[];
+  /** Unless it is zero, the relay is told that the client has left in this epoch. */
+  left: number;
+}
+
+/**
+ * The client has started an epoch in which nobody was removed against their will, so invitation links may outlast it. That
+ * must be recorded before the new State is shown.
+ */
+export interface Departed {
+  type: 'departed';
+  from: number;
+  to: number;
+}
+
 /** Ends a Call or a Received. Without an error, a change has been made in spite of the failures. */
 export interface Done {
   type: 'done';
@@ -159,8 +217,7 @@ export interface Done {
  * connection is lost, the answer's error is `disconnected`.
  */
 export type Effect =
-  | Fetch | Sign | Submit | Done
-  | { type: 'send'; letters: Letter[] } // those to the same peer keep their order
+  | Fetch | Sign | Submit | Send | Departed | Done
   | { type: 'decide'; inviter: Key } // asks the application whether to join
   | { type: 'report'; err: SottoError }; // an error that no call returns
 

@@ -4,6 +4,7 @@ import type { Key } from '../../crypto/identity.js';
 import type { SignedRoster } from '../../crypto/roster.js';
 import type { Core, Invitation } from './core.js';
 import type { Fetched, Received } from './events.js';
+import { isRefusing, refuse, tellRelay } from './leave.js';
 import { signal } from './mail.js';
 import { hasEnded, mayRejoin, newState } from './state.js';
 
@@ -21,7 +22,14 @@ export function keepOffer(i: Invitation, offer: Received | Fetched): void {
 export function join(m: Core, offer: Received | Fetched, inviter: Key, r?: SignedRoster): boolean {
   const [s, i] = [m.state, m.invite];
   if (hasEnded(s) && r !== undefined && !mayRejoin(s!, m.self, r)) {
-    if (!m.owns() && !m.secondary) signal(m, m.owner, 'leaveSignal'); // the first may have been lost
+    if (!m.owns() && !m.secondary) {
+      signal(m, m.owner, 'leaveSignal'); // the first may have been lost
+      if (r.relay) tellRelay(m);
+    }
+    return false;
+  }
+  if (isRefusing(m) && !i.accepted) {
+    refuse(m, offer);
     return false;
   }
   if (i.accepted || m.owns()) {

@@ -2,7 +2,7 @@
 
 import { isOn, isSameRoster } from '../../crypto/roster.js';
 import type { SottoError } from '../../errors.js';
-import { adopt, takeRoster, takeWaiter } from './compare.js';
+import { adopt, takeRoster } from './compare.js';
 import type { Core } from './core.js';
 import { groupError, reasonOf } from './errors.js';
 import type { Letter, Received } from './events.js';
@@ -143,7 +143,7 @@ function answerAsk(m: Core, token: number, l: Letter): void {
 
 /** Handles a letter whose comparison has ended, and reports whether there was one. */
 export function serveLetter(m: Core): boolean {
-  const w = takeWaiter(m, ({ letter }) => letter !== undefined);
+  const w = m.takeWaiter(({ letter }) => letter !== undefined);
   if (w === undefined) return false;
   const err = m.sync.verdict === 'failed' && reasonOf(m.sync.err) !== 'unsupported' ? m.sync.err : undefined;
   const [l, isUsable] = [w.letter!, err === undefined && isJoined(m.state)];

@@ -5,18 +5,21 @@
 // Each step first records its event, and then starts whatever the result calls for. Nothing is remembered as "the next
 // thing to do", so a machine that is rebuilt from its stored State after a crash carries on.
 
-import { isSameRoster } from '../../crypto/roster.js';
 import type { SottoError } from '../../errors.js';
-import { call, finish, isLetter, repair, serveCall, signed, submitted } from './change.js';
+import { call, finish, repair, serveCall, signed, submitted } from './change.js';
 import { fetch, fetched, late, listed, serveCompare } from './compare.js';
 import { Comparison } from './comparison.js';
-import { Core, type Job } from './core.js';
+import { Core, isLetter, type Job } from './core.js';
 import { groupError, reasonOf } from './errors.js';
 import type { Env, Event, Output } from './events.js';
+import { keyDeadline } from './keywait.js';
+import { serveLeave } from './leave.js';
 import { decided, receive, serveLetter } from './letters.js';
+import { earliest } from './lists.js';
 import { post, sent, tell } from './mail.js';
+import { noticed, recheck } from './notice.js';
 import { remind } from './remind.js';
-import { has, isAdmin, isJoined, needsRepair } from './state.js';
+import { errorOf, has, isAdmin, isJoined } from './state.js';
 
 /** One client's side of one group. */
 export class Machine extends Core {
@@ -26,34 +29,40 @@ export class Machine extends Core {
     this.enter(env);
     this.record(event);
     while (this.job === undefined && this.advance());
-    const wake = remind(this);
+    const wake = earliest(recheck(this), remind(this), keyDeadline(this));
     post(this);
     return { store: this.edited, effects: this.effects, wake };
   }
 
-  /** Reports whether publications must wait, because the client may have missed a removal while it was offline. */
+  /**
+   * Reports whether publications must wait, because the client may have missed a removal while it was offline, or the relay
+   * has given notice of one.
+   */
   holding(): boolean {
-    return isJoined(this.state) && this.state!.roster !== undefined && !this.sync.checked;
+    return isJoined(this.state) && this.state!.roster !== undefined && (!this.sync.checked || this.sync.isStale());
+  }
+
+  /**
+   * Like errorOf, but also returns `removed` while the relay says that the client has been taken off the roster. That is no
+   * proof, so the keys are kept.
+   */
+  error(): SottoError | undefined {
+    return this.isUnlisted() ? groupError('removed') : errorOf(this.state);
+  }
+
+  /** Reports whether the client is removed only by the relay's word. */
+  isUnlisted(): boolean {
+    return this.sync.isUnlisted && isJoined(this.state);
   }
 
   /** Reports whether the relay had the client's roster when they were last compared on this connection. */
   inSync(): boolean {
-    return this.sync.verdict === 'same';
+    return this.sync.verdict === 'same' && !this.sync.isStale();
   }
 
   /** Reports whether the machine waits for nothing. One without a State can then be discarded. */
   isIdle(): boolean {
     return this.job === undefined && this.calls.length + this.waiting.length === 0 && !this.invite.deciding && !this.mail.busy;
-  }
-
-  /** Reports whether the machine waits for `decided`. */
-  isDeciding(): boolean {
-    return this.invite.deciding === true;
-  }
-
-  /** Reports whether the roster that is being signed or submitted only follows a member's leaving. */
-  isRemovingLeaver(): boolean {
-    return this.job?.call?.op === 'removeLeaver' && isSameRoster(this.job.sign!.base, this.state!.roster) && !needsRepair(this.state!);
   }
 
   private record(e: Event): void {
@@ -68,6 +77,8 @@ export class Machine extends Core {
         return receive(this, e);
       case 'listed':
         return listed(this, e);
+      case 'noticed':
+        return noticed(this, e);
       case 'late':
         return late(this);
       case 'outdated':
@@ -91,7 +102,8 @@ export class Machine extends Core {
    * or an admin could delay its own removal with a stream of changes.
    */
   private advance(): boolean {
-    return serveLetter(this) || serveCall(this) || repair(this) || (!this.invite.deciding && serveCompare(this)) || fetch(this);
+    if (serveLetter(this) || serveLeave(this) || serveCall(this) || repair(this)) return true;
+    return (!this.invite.deciding && serveCompare(this)) || fetch(this);
   }
 
   /** Notes a change of the connection. Letters that are not done are delivered again on the next one. */

@@ -6,10 +6,7 @@ import type { Core } from './core.js';
 import type { Failure, Letter, SignalKind } from './events.js';
 import { removedAt, shownBy } from './ledger.js';
 import { without } from './lists.js';
-import { epoch, errorOf, has, hasEnded, isAdmin, isHosted, latest, minute, needsRepair, type Notice, type State } from './state.js';
-
-/** What others have not answered is repeated after this, and then after four times as long each time, up to a day. */
-export const firstPause = minute;
+import { epoch, errorOf, has, hasEnded, hasKey, isAdmin, isHosted, latest, needsRepair, type Notice, type State } from './state.js';
 
 export function signal(m: Core, to: Key, kind: SignalKind): void {
   m.mail.add(signalOf(m.state!, to, kind));
@@ -22,7 +19,10 @@ export function show(m: Core, peer: Key, roster: SignedRoster): void {
   m.mail.add({ kind: 'evidence', peer, roster, removals: shownBy(m.state!.ledger, roster) });
 }
 
-export const maySupply = (m: Core, peer: Key): boolean => errorOf(m.state) === undefined && has(m.state, peer);
+/** Reports whether a key may be given the current key. The owner always may, since it needs that for a repair. */
+export function maySupply(m: Core, peer: Key): boolean {
+  return (errorOf(m.state) === undefined && has(m.state, peer)) || (peer === m.owner && hasKey(m.state));
+}
 
 /** Notes that some keys must be told how the group stands. */
 export function tell(m: Core, keys: Key[], withKey: boolean): void {
@@ -67,7 +67,8 @@ function lettersFor(m: Core, { peer, withKey }: Notice, mayShare: boolean): Lett
   const hasAsked = roster !== undefined && s.asked.includes(peer);
   const isInvited = s.invited.some((i) => i.peer === peer);
   if ((withKey && (!hasAsked || isInvited)) || roster === undefined) letters.push({ kind: 'keyLetter', peer, key, marked: roster !== undefined });
-  if (hasAsked) letters.push({ kind: 'rosterLetter', peer, key, roster });
+  // Members fetch an admin's roster from the relay.
+  if (hasAsked && (isInvited || roster.signer === m.self)) letters.push({ kind: 'rosterLetter', peer, key, roster });
   else if (isHosted(s)) letters.push(signalOf(s, peer, 'changedSignal'));
   return letters;
 }
@@ -87,9 +88,10 @@ export function post(m: Core): void {
       q.sending.push(n.peer);
     }
   }
-  q.busy = letters.length > 0;
-  if (q.busy) m.emit({ type: 'send', letters });
-  else sent(m, []);
+  q.busy = letters.length > 0 || q.left !== 0;
+  if (!q.busy) return sent(m, []);
+  m.emit({ type: 'send', letters: q.withPushes(letters), left: q.left });
+  q.left = 0;
 }
 
 /** Settles the notices of a send, and ends the calls that have waited for it. */
@@ -97,6 +99,7 @@ export function sent(m: Core, failures: Failure[]): void {
   const q = m.mail;
   const told = new Set(q.sending);
   for (const { peer, err } of failures) {
+    if (q.pushing.includes(peer)) q.expectNewcomers([peer]); // the next attempt has to cause the push
     const hadAsked = m.owns() && !m.state?.untold.some((n) => n.peer === peer); // for the key
     if (hadAsked && has(m.state, peer)) tell(m, [peer], false);
     if (told.delete(peer) || hadAsked) q.failing.push(peer);
@@ -107,5 +110,8 @@ export function sent(m: Core, failures: Failure[]): void {
     s.untold = s.untold.filter((n) => !told.has(n.peer));
   }
   for (const done of q.current) m.emit({ ...done, failures: [...done.failures, ...failures] });
-  [q.busy, q.sending, q.current] = [false, [], []];
+  q.busy = false;
+  q.sending = [];
+  q.current = [];
+  q.pushing = [];
 }

@@ -6,6 +6,9 @@ import { minute } from './state.js';
 /** A member is given what it asks for once in an epoch, and again after this. */
 const helpPause = 10 * minute;
 
+/** Reports whether a letter can be the first that tells a key of being added. */
+export const mayInvite = ({ kind }: Letter): boolean => kind === 'keyLetter' || kind === 'rosterLetter' || kind === 'changedSignal';
+
 /**
  * Outgoing letters. Those about changes are derived from the State's `untold`, so that they survive a crash. All others are
  * repeated by some other rule if they are lost.
@@ -17,6 +20,8 @@ export class MailQueue {
   active = false;
   /** For the next send. */
   letters: Letter[] = [];
+  /** Also for the next send: the epoch in which the client has left, or zero. */
+  left = 0;
   /** Whose notices the send in progress settles. */
   sending: Key[] = [];
   /** Whose notices wait for the next retry. */
@@ -24,6 +29,10 @@ export class MailQueue {
   /** The calls that end with the next send, and with the one in progress. */
   next: Done[] = [];
   current: Done[] = [];
+  /** The newcomers whom the send in progress tells. */
+  pushing: Key[] = [];
+  /** Whom the client adds, until they are told. */
+  private readonly newcomers = new Set<Key>();
   private helped: { peer: Key; epoch: number; at: number }[] = [];
 
   /** Queues a letter, in place of an earlier one like it. */
@@ -33,6 +42,20 @@ export class MailQueue {
 
   await(token: number, failures: Failure[] = []): void {
     this.next.push({ type: 'done', token, failures });
+  }
+
+  expectNewcomers(keys: Key[]): void {
+    for (const key of keys) this.newcomers.add(key);
+  }
+
+  /** Returns the letters, with a mark on the first that tells each newcomer of being added. */
+  withPushes(letters: Letter[]): Letter[] {
+    return letters.map((l) => {
+      if (!mayInvite(l) || !this.newcomers.has(l.peer)) return l;
+      this.newcomers.delete(l.peer);
+      this.pushing.push(l.peer);
+      return { ...l, push: true };
+    });
   }
 
   mayHelp(peer: Key, current: number, now: number): boolean {

@@ -5,11 +5,10 @@ import type { Core } from './core.js';
 import { reasonOf } from './errors.js';
 import { conflicts, outranks, shownBy } from './ledger.js';
 import { without } from './lists.js';
-import { firstPause, show, signal, tell } from './mail.js';
-import { admins, day, errorOf, has, hasKey, isAdmin, isHosted, isJoined, needsRepair, schedule, type State } from './state.js';
-
-/** A time that is far ahead was set under a wrong clock. */
-const isDue = (at: number, now: number): boolean => now >= at || at - now > 2 * day;
+import { show, signal, tell } from './mail.js';
+import {
+  admins, day, errorOf, has, hasKey, isAdmin, isDue, isHosted, isJoined, needsRepair, postpone, schedule, type State,
+} from './state.js';
 
 /** Repeats what others have not answered, and fetches a key block that is due. It returns when it next has something to do, or zero. */
 export function remind(m: Core): number {
@@ -42,7 +41,7 @@ function retry(m: Core): void {
   }
   if (!isDue(s.retryAt, m.env.now)) return;
   const isRepeat = s.retryAt !== 0;
-  schedule(m.edit(), m.env.now, Math.min(Math.max(4 * s.retryPause, firstPause), day));
+  postpone(m.edit(), m.env.now);
   m.mail.failing = [];
   if (isInviting(s)) tell(m, s.invited.map((i) => i.peer), true);
   askOthers(m);

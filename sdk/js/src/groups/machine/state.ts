@@ -194,11 +194,22 @@ export function setMembers(s: State, members: Key[]): void {
   s.invited = s.invited.filter(({ peer }) => set.has(peer));
 }
 
+/** What others have not answered is repeated after this, and then after four times as long each time, up to a day. */
+export const firstPause = minute;
+
 /** Sets the next retry to a pause after a time. */
 export function schedule(s: State, after: number, pause: number): void {
   s.retryAt = after + pause;
   s.retryPause = pause;
 }
+
+/** Schedules the next retry after a longer pause than the last. */
+export function postpone(s: State, now: number): void {
+  schedule(s, now, Math.min(Math.max(4 * s.retryPause, firstPause), day));
+}
+
+/** Reports whether a time has come, or was chosen under a wrong clock. */
+export const isDue = (at: number, now: number): boolean => now >= at || at - now > 2 * day;
 
 /** Returns the state of a former member, which still has its retained values to clear. */
 export const ended = (s: State): State => ({ ...newState(s.owner), ended: Math.max(1, epoch(s)), retained: s.retained });
