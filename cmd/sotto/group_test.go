@@ -294,3 +294,18 @@ func TestGroupRefusal(t *testing.T) {
 	assert.Equal(t, ann.address[:8]+": owner\n", ann.runs("group members team").out)
 	assert.Contains(t, bob.exits(cli.ExitFailed, "group leave", ann.address+"/"+strings.Repeat("0", 32)).errOut, "no such group")
 }
+
+func TestGroupRemoveWithoutKey(t *testing.T) {
+	testenv.Long(t)
+	t.Parallel()
+	home(t)
+	url := runRelay(t).url
+	ann, bob := newMember(t, url), newMember(t, url)
+	var team struct{ Group string }
+	require.NoError(t, json.Unmarshal([]byte(ann.runs("group create team --json").out), &team))
+	ann.runs("group invite team", bob.address)
+	require.NoError(t, os.RemoveAll(ann.env["SOTTO_IDENTITY"]+".state"))
+
+	assert.Contains(t, ann.exits(cli.ExitFailed, "group remove", team.Group, bob.address).errOut, "add --accept-loss")
+	assert.Contains(t, ann.runs("group remove --accept-loss", team.Group, bob.address).out, ": removed")
+}

@@ -167,9 +167,7 @@ func (s *scenario) act() {
 	case n >= 104:
 		s.changeTwice(c, other)
 	case n >= 100:
-		s.call(other, Leave)
-		s.settle()
-		s.call(admin, Add, other.key)
+		s.leaveAndReturn(admin, other)
 	case n < 15:
 		s.call(admin, Add, other.key)
 	case n < 30:
@@ -218,6 +216,25 @@ func (s *scenario) useSecondary(c *client) {
 		s.step(c, Late{})
 	default:
 		s.call(c, Compare)
+	}
+}
+
+// leaveAndReturn has a member leave, possibly while the owner is away, and then has it added again.
+func (s *scenario) leaveAndReturn(admin, member *client) {
+	if admin != s.owner() && s.chance(70) {
+		s.disconnect(s.owner())
+	}
+	s.call(member, Leave)
+	s.settle()
+	left := member.stored
+	add := s.call(admin, Add, member.key)
+	s.settle()
+	o := &s.oracle
+	if add.result == nil || !add.knowsLeaving || !left.HasEnded() || o.wasHostile || o.lostRosters || o.lostStorage {
+		return
+	}
+	if add.result.Has(member.key) && !left.mayRejoin(member.key, add.result.Roster) {
+		fail(6, "%v was added again, and cannot return", member.key)
 	}
 }
 
