@@ -113,12 +113,18 @@ func TestRemovedSecondaryIsTold(t *testing.T) {
 		sub := s.listen(t, "news", NamesClear)
 		_, changed := s.Epoch()
 		require.NoError(t, owner.Remove(t.Context(), carol.key))
-		<-changed
 		quiesce()
 		require.ErrorIs(t, s.Group.Err(), ErrRemoved)
+		select {
+		case <-changed:
+		default:
+			t.Error("the channel of Epoch is still open")
+		}
 		_, err := s.Topics(NamesClear).Publish(t.Context(), "news", []byte("x"))
 		require.ErrorIs(t, err, ErrRemoved)
-		for _, err = range sub.Messages(t.Context()) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		for _, err = range sub.Messages(ctx) {
 		}
 		require.ErrorIs(t, err, ErrRemoved)
 
