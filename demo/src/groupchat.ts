@@ -40,10 +40,13 @@ export interface GroupHost {
   write(what: 'group' | 'note', chat: GroupChat, value: unknown): Promise<void>;
 }
 
-/** Says why a group's log cannot be used. */
+/** Says why a group's log cannot be used, or its members cannot be changed. */
 export function explain(err: unknown): string {
   const { code } = err as { code?: string };
   if (code === 'not-here') return 'This group is at another relay. Select that one under “Relay”. If it is gone, the group’s owner can move the group here.';
+  if (code === 'unknown-key' && /acceptLoss/.test(messageOf(err))) {
+    return 'This browser lacks the group’s key, so the change would lose its history. Try again when another member is online.';
+  }
   if (code === 'unsupported-version' && /relay/.test(messageOf(err))) {
     return 'This relay keeps no group history, so groups do not work here. Its operator can upgrade it, or start it without --no-logs.';
   }

@@ -177,7 +177,7 @@ export class Groups implements GroupHost {
 
 /** Removes all members of a group, and erases its logs, which cannot be opened without its key. */
 async function dissolve(client: Client, group: Group, hasKey: boolean): Promise<void> {
-  for (const key of group.members) await client.expel(group, key);
+  for (const key of group.members) await client.expel(group, key, { acceptLoss: true }); // the history ends anyway
   if (!hasKey) return;
   await (await openLog(client, group, chatLog)).erase();
   await (await openLog(client, group, noteLog, { document: true })).erase();

@@ -1,9 +1,11 @@
 // The checks for the arguments of a Client's methods.
 
 import {
-  aFlag, aFunction, aGroup, anAmount, aSignal, aString, check, checkClientOptions, checkOptions, oneOf, orFalsy, type Rule,
+  aBoolean, aFlag, aFunction, aGroup, anAmount, aSignal, aString, check, checkClientOptions, checkOptions, oneOf, orFalsy,
+  type Rule,
 } from './check.js';
 import { malformed } from './errors.js';
+import type { ChangeOptions, Group } from './groups/group.js';
 import type { ClientOptions } from './options.js';
 import { statuses } from './outbox.js';
 import type { GroupOption } from './publications.js';
@@ -52,6 +54,13 @@ export function checkSendFile(file: Blob, options: SendFileOptions): void {
   const until = { ...aStatus, wanted: oneOf('stored', 'read').wanted };
   checkOptions(options, { until, onProgress: aFunction, onOffered: aFunction, onStored: aFunction, signal: aSignal });
   check('the option name', options.name ?? (file as File).name, { ...aString, wanted: 'a string, unless the file is a File' });
+}
+
+/** Checks the arguments that all changes of a group have, and returns whether the caller accepts a loss of history. */
+export function checkChange(group: Group, options: ChangeOptions): boolean {
+  check('the group', group, aGroup);
+  checkOptions(options, { acceptLoss: aBoolean });
+  return options.acceptLoss === true;
 }
 
 export function checkGroupOption(how: GroupOption): void {

@@ -37,7 +37,7 @@ export class Capabilities {
 
   constructor(private readonly onAnswer: (answer: Answer) => void) {}
 
-  /** Returns the request to send right after a login. */
+  /** Returns the first request after a login, which also asks for notices of rosters. */
   request(): Ask {
     const asked = Date.now();
     const settle = (answer: Answer = {}) => {
@@ -48,7 +48,7 @@ export class Capabilities {
       this.setKnown();
       this.onAnswer(answer);
     };
-    return { verb: 'capabilities', fields: {}, settle };
+    return { verb: 'capabilities', fields: { notices: true }, settle };
   }
 
   /** Releases those who wait for an answer that will not come. */

@@ -1,5 +1,5 @@
 import { Acks } from './acks.js';
-import { aSerial, checkConfiguration, checkGroupOption, checkSend, checkSendFile } from './arguments.js';
+import { aSerial, checkChange, checkConfiguration, checkGroupOption, checkSend, checkSendFile } from './arguments.js';
 import { keepAttached } from './attach.js';
 import { fromHex } from './bytes.js';
 import { Capabilities, knowsPresence, knowsSkipping } from './capabilities.js';
@@ -14,7 +14,7 @@ import { asError, malformed, SottoError } from './errors.js';
 import { Emitter, type Off } from './events.js';
 import { type FileProgress, FileReceiver } from './filereceive.js';
 import { FileSender } from './filesend.js';
-import type { Group } from './groups/group.js';
+import type { ChangeOptions, Group } from './groups/group.js';
 import { Groups, type LinkUser } from './groups/groups.js';
 import { formatGroupName, type GroupName, parseGroupName } from './groups/name.js';
 import { type GroupTopics, topicsOf } from './groups/topics.js';
@@ -143,6 +143,7 @@ export class Client extends Emitter<ClientEvents> {
       publish: (type, flags, prepare) => this.sender.publish(type, flags, prepare),
       retains: (group, name) => this.groupKeys.retains(group, name),
       isHolding: (group) => this.groupKeys.isHolding(group),
+      awaitKey: (group) => this.groupKeys.awaitKey(group),
       onLaterKey: (group) => this.groupKeys.askForKey(group),
       onOlderKey: (group, writer) => this.groupKeys.tellAgain(group, writer),
       onGap: (gap) => this.emit('gap', gap),
@@ -381,9 +382,9 @@ export class Client extends Emitter<ClientEvents> {
    * the owner or an admin. In a group with logs or admins, changes wait for the group's relay, and there can be
    * 256 members.
    */
-  async invite(group: Group, members: Key | Key[]): Promise<void> {
-    check('the group', group, aGroup);
-    return this.groupKeys.change(group, 'add', [members].flat().map(readKey));
+  async invite(group: Group, members: Key | Key[], options: ChangeOptions = {}): Promise<void> {
+    const acceptsLoss = checkChange(group, options);
+    return this.groupKeys.change(group, 'add', [members].flat().map(readKey), acceptsLoss);
   }
 
   /**
@@ -394,19 +395,19 @@ export class Client extends Emitter<ClientEvents> {
    * (the latest 1,024), waiting for the relay if there are any. A failure to clear is an `error`
    * event. Values retained by other members are not cleared.
    */
-  async expel(group: Group, member: Key): Promise<void> {
-    check('the group', group, aGroup);
-    return this.groupKeys.change(group, 'remove', [readKey(member)]);
+  async expel(group: Group, member: Key, options: ChangeOptions = {}): Promise<void> {
+    const acceptsLoss = checkChange(group, options);
+    return this.groupKeys.change(group, 'remove', [readKey(member)], acceptsLoss);
   }
 
   /**
    * Chooses the members that may invite and remove others. Rejects with `denied` unless this client is
    * the owner. From then on the relay keeps the list of members, and so learns it.
    */
-  async setAdmins(group: Group, admins: Key[]): Promise<void> {
-    check('the group', group, aGroup);
+  async setAdmins(group: Group, admins: Key[], options: ChangeOptions = {}): Promise<void> {
+    const acceptsLoss = checkChange(group, options);
     check('the admins', admins, aList);
-    return this.groupKeys.change(group, 'setAdmins', admins.map(readKey));
+    return this.groupKeys.change(group, 'setAdmins', admins.map(readKey), acceptsLoss);
   }
 
   /**
@@ -414,14 +415,19 @@ export class Client extends Emitter<ClientEvents> {
    * identity. Only the owner may. Members follow when they connect there. Logs are not copied, and admins' changes that
    * the owner has not heard of are lost.
    */
-  async moveGroup(group: Group): Promise<void> {
-    check('the group', group, aGroup);
-    return this.groupKeys.change(group, 'move');
+  async moveGroup(group: Group, options: ChangeOptions = {}): Promise<void> {
+    const acceptsLoss = checkChange(group, options);
+    return this.groupKeys.change(group, 'move', [], acceptsLoss);
   }
 
   /**
    * Forgets a group's keys, and asks its owner and admins to remove this client. Rejects with
    * `denied` for an owner that has not removed all members.
+   *
+   * It also refuses an invitation for good: `await client.leaveGroup(client.group({ owner, id }))`, for example within
+   * `acceptGroup`. It rejects with `unknown-key` if there is neither a group nor an invitation, or it needs a connection to
+   * find one. The relay of a group with logs or admins remembers the leaving, so that none of the identity's devices is
+   * asked about the group until it is invited again, or opens one of its logs.
    */
   async leaveGroup(group: Group): Promise<void> {
     check('the group', group, aGroup);
@@ -444,7 +450,8 @@ export class Client extends Emitter<ClientEvents> {
 
   /**
    * Publishes to a topic, in the order of the calls, and resolves on the relay's receipt. With
-   * `retain` the relay keeps the value for later subscribers, and an empty body clears it.
+   * `retain` the relay keeps the value for later subscribers, and an empty body clears it. A group's
+   * publication, and those after it, wait while the client finds out whether it has missed a removal.
    */
   async publish(topic: string, body: string | Uint8Array, options: GroupOption & { retain?: boolean }): Promise<void> {
     check('the topic', topic, aString);
@@ -638,7 +645,8 @@ export class Client extends Emitter<ClientEvents> {
       this.emit('insecure', { url });
     }
     this.requests.connect(session, [
-      ...this.visibility.restore(), this.relay.request(), ...this.publications.rejoin(), ...this.watches.restore(), ...this.matches.again(),
+      this.relay.request(), ...this.visibility.restore(), ...this.publications.rejoin(), ...this.watches.restore(),
+      ...this.matches.again(),
     ]);
     if (session.legacy) {
       this.forgetPresence();
@@ -701,6 +709,7 @@ export class Client extends Emitter<ClientEvents> {
   private notice(notice: Answer): void {
     if (notice.t === 'gap') this.publications.gap(notice.topic);
     else if (notice.t === 'roster') this.publications.roster(notice);
+    else if (notice.t === 'roster_changed') this.groupKeys.notice(notice);
     else if (notice.t === 'presence') this.watches.apply(notice);
     else this.matches.take(notice);
   }

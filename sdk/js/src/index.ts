@@ -9,7 +9,7 @@ export { type OwnCode, type RelayCode, SottoError } from './errors.js';
 export type { Off } from './events.js';
 export type { AcceptFile, FileOffer, FileProgress } from './filereceive.js';
 export type { SendFileOptions } from './sending.js';
-export type { Group } from './groups/group.js';
+export type { ChangeOptions, Group } from './groups/group.js';
 export { type GroupName, parseGroupName } from './groups/name.js';
 export type { GroupTopics } from './groups/topics.js';
 export type { Names } from './crypto/group.js';

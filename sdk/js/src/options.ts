@@ -71,7 +71,8 @@ export interface ClientOptions {
    * Decides whether to accept an invitation to a group. Default: refuse all. The inviter is the owner or an admin: the one
    * who added this client, or if its letter was lost, the one who last changed the members. A promise may take long, and holds
    * up nothing else; beyond 256 open decisions, or 64 for one inviter, invitations are refused. A refusal is not final:
-   * the invitation comes again, at the next login or when the owner repeats it.
+   * the invitation comes again, at the next login or when the owner repeats it. To refuse for good, first
+   * `await client.leaveGroup(client.group({ owner, id }))`.
    */
   acceptGroup?(owner: Key, id: string, inviter: Key): boolean | Promise<boolean>;
   /**
@@ -124,7 +125,10 @@ export interface ClientEvents {
   groupWaiting: Group;
   /** A group's members or admins have changed. */
   groupMembers: Group;
-  /** This client was removed from a group, or has left it. Each of its subscriptions and rooms ends with an `error` event. */
+  /**
+   * This client was removed from a group, or has left it. Each of its subscriptions and rooms ends with an `error` event. If
+   * only the relay has said so, the keys stay in the storage, and `group` follows with a new Group if it lists the client again.
+   */
   groupRemoved: Group;
   /** Publications may have been missed, because of a reconnect, a group's new epoch, or because the relay dropped them. */
   gap: Gap;

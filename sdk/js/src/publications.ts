@@ -118,6 +118,8 @@ export interface PublicationsOptions {
   retains(group: Group, name: string): Promise<void>;
   /** Reports whether a group's publications must wait for a comparison of rosters. */
   isHolding(group: Group): boolean;
+  /** Resolves when a publication for the group may be sealed. */
+  awaitKey(group: Group): Promise<void>;
   /** Called when somebody has published under a key that this client lacks. */
   onLaterKey(group: Group): void;
   /** Called when a member has published under an older key. */
@@ -294,6 +296,7 @@ export class Publications {
   async publish(topic: string, body: string | Uint8Array, how: GroupOption & { retain?: boolean }): Promise<void> {
     const content = bytesOf(how.retain ? body ?? null : body);
     await this.options.publish(Type.publish, how.retain ? Flag.retain : 0, async () => {
+      if (how.group) await this.options.awaitKey(how.group);
       const name = await wireName(topic, how, false);
       if (how.retain && how.group && name !== topic && content.length > 0) await this.options.retains(how.group, name);
       const value = content.length === 0 ? content : await sealed(name, content, how);
@@ -329,7 +332,10 @@ export class Publications {
       send: async (body) => {
         if (this.rooms.get(name) !== joined) throw new SottoError('not-in-room', name);
         const content = bytesOf(body);
-        await this.options.publish(Type.roomSend, 0, async () => [name, await sealed(name, content, how)]);
+        await this.options.publish(Type.roomSend, 0, async () => {
+          if (how.group) await this.options.awaitKey(how.group);
+          return [name, await sealed(name, content, how)];
+        });
       },
       leave: async () => {
         if (this.rooms.get(name) !== joined) return;

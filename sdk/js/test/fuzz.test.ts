@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createHash } from 'node:crypto';
-import { base64url, type Bytes, concat, u16, u32, u64, utf8 } from '../src/bytes.js';
+import { base64url, type Bytes, concat, hex, u16, u32, u64, utf8 } from '../src/bytes.js';
 import { ContentType, decodeContent, encodeContent } from '../src/crypto/content.js';
 import { decodeControl, decodePart, encodeControl, encodePart } from '../src/crypto/filepart.js';
 import { GroupKey } from '../src/crypto/group.js';
@@ -14,9 +14,11 @@ import { decodeLogKeys, encodeLogKeys } from '../src/crypto/logkeys.js';
 import { decodeKeyBlock, decodeRoster, decodeRosterPart, encodeEvidence, encodeKeyBlock, signAdmins, signRoster } from '../src/crypto/roster.js';
 import { unpad } from '../src/crypto/seal.js';
 import { SottoError } from '../src/errors.js';
+import { decodeHasLeft } from '../src/groups/leaving.js';
 import { decodeLetter, encodeLetter } from '../src/groups/letters.js';
 import { decodeGroupList } from '../src/groups/list.js';
 import { parseGroupName } from '../src/groups/name.js';
+import { decodeRosterNotice } from '../src/groups/notice.js';
 import { decodeLink, decodeLinkLetter, encodeLink, encodeLinkLetter } from '../src/links/format.js';
 import { decodeLogReply } from '../src/loglinks.js';
 import { formatPairing, parsePairing } from '../src/pairing.js';
@@ -42,6 +44,11 @@ interface Decoder {
 
 const linkOf = (b: Bytes) => base64url(concat(Uint8Array.of(1), b, createHash('sha256').update(Uint8Array.of(1)).update(b).digest().subarray(0, 4)));
 const keyBytes = Buffer.from(key, 'hex');
+
+/** Makes the fields of a JSON object. Each byte chooses the value of one, and zero the valid one. */
+function fieldsBy(b: Bytes, ...more: unknown[]): (i: number, valid: unknown) => unknown {
+  return (i, valid) => [valid, undefined, null, 7, '', 'zz', [], {}, ...more][(b[i] ?? 0) % (8 + more.length)];
+}
 
 const decoders: Record<string, Decoder> = {
   receipt: {
@@ -96,12 +103,29 @@ const decoders: Record<string, Decoder> = {
   logKeys: { seeds: [encodeLogKeys([1, 7].map((epoch) => ({ epoch, key: concat(id, id) })))], decode: (b) => decodeLogKeys(b) },
   groupName: { seeds: [utf8(`${key}/${'0f'.repeat(16)}`)], decode: (b) => parseGroupName(new TextDecoder().decode(b)) },
   groupList: {
-    seeds: [new Uint8Array(6)], // each byte chooses the value of a field, and zero the valid one
+    seeds: [new Uint8Array(8)],
     decode: (b) => {
-      const field = (i: number, valid: unknown) => [valid, undefined, null, 7, '', 'zz', [], {}][(b[i] ?? 0) % 8];
+      const field = fieldsBy(b);
       const row = { owner: field(0, key), id: field(1, '0f'.repeat(16)), roster: field(2, '1e'.repeat(16)), used: field(3, true) };
-      decodeGroupList({ groups: field(4, [row, field(6, row)]), next: field(5, 'x') });
+      const second = field(6, { ...row, left: field(7, true) });
+      const { rows } = decodeGroupList({ groups: field(4, [row, second]), next: field(5, 'x') });
+      for (const { left } of rows) assert.equal(typeof left, 'boolean');
     },
+  },
+  rosterNotice: {
+    seeds: [Uint8Array.of(0, 0, 0), Uint8Array.of(0, 1, 1), Uint8Array.of(1, 1, 1)],
+    decode: (b) => {
+      const field = fieldsBy(b, '00'.repeat(16), 0, -1, 1.5, 2 ** 32);
+      const notice = { group: field(0, '0f'.repeat(16)), roster: field(1, '1e'.repeat(16)), epoch: field(2, 7) };
+      const { address, event } = decodeRosterNotice(notice);
+      assert.deepEqual({ group: address && hex(address), roster: event.roster && hex(event.roster), epoch: event.epoch }, notice);
+      assert.ok(event.roster === undefined ? event.epoch === undefined : event.epoch === 7 && address?.[0] === 0x0f);
+      assert.equal(event.removed === true, address !== undefined && event.roster === undefined);
+    },
+  },
+  hasLeft: {
+    seeds: [new Uint8Array(2)],
+    decode: (b) => assert.equal(decodeHasLeft({ t: fieldsBy(b)(0, 'has_left'), left: fieldsBy(b)(1, true) }), true),
   },
   logReply: {
     seeds: [concat(Uint8Array.of(3), id, u16(0), u64(1n), u32(2), utf8('é'), u64(2n), u32(0)), concat(Uint8Array.of(1), id, u16(7), utf8('é'))],

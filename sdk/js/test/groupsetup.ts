@@ -34,13 +34,16 @@ export function filtered(filter: (f: Frame, pass: (f: Frame) => void) => void): 
   } as unknown as WebSocketClass;
 }
 
-/** Returns a WebSocket class that holds back sealed letters between `start` and `stop`. */
+/** Reports whether a frame is the relay's notice of a roster. */
+export const isNotice = (f: Frame): boolean => f.type === Type.response && Buffer.from(f.payload).includes('roster_changed');
+
+/** Returns a WebSocket class that holds back sealed letters and notices of rosters between `start` and `stop`. */
 export function withoutLetters() {
   let holding = false;
   const held: (() => void)[] = [];
   return {
     held,
-    WebSocket: filtered((f, pass) => (holding && f.type === Type.sealed ? held.push(() => pass(f)) : pass(f))),
+    WebSocket: filtered((f, pass) => (holding && (f.type === Type.sealed || isNotice(f)) ? held.push(() => pass(f)) : pass(f))),
     start: () => (holding = true),
     stop: () => {
       holding = false;

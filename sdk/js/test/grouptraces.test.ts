@@ -125,8 +125,9 @@ function* linesOf(file: string): Generator<[number, any]> {
     const line = at(i);
     if (line.start && line.session === undefined) {
       const next = at(i + 2); // a new machine gets a tick, and a secondary one then connects at once
+      const connects = next.step === line.start && next.env.status === 1;
       if (isFresh(line) && isFresh(at(i + 3)) && line.start === at(0).start) isSkipping = false;
-      else if (next.step === line.start && next.env.status === 1 && (line.state || at(i - 1).env?.status !== 1)) isSkipping = true;
+      else if (connects && (line.state || at(i - 1).env?.status !== 1)) isSkipping = true;
     }
     if (!isSkipping) yield [i + 1, line];
   }

@@ -42,15 +42,23 @@ export class Consent {
     return this.turns.run('', step);
   }
 
-  /** Returns the decision, at once if possible. It reports a refusal, and never fails. */
-  decide(group: GroupName, inviter: Key): boolean | Promise<boolean> {
-    if (this.granted.includes(formatGroupName(group)) || this.hasAsked(formatGroupName(group))) return true;
+  /** Reports whether the application has asked to join a group by a link. */
+  isRequested(group: GroupName): boolean {
+    return this.hasAsked(formatGroupName(group));
+  }
+
+  /** Returns the decision, at once if possible, and never fails. It reports a refusal, unless `isFinal` holds by then. */
+  decide(group: GroupName, inviter: Key, isFinal: () => boolean): boolean | Promise<boolean> {
+    if (this.granted.includes(formatGroupName(group)) || this.isRequested(group)) return true;
     const fail = (err: unknown) => {
       this.onError(err);
       return false;
     };
     const refuse = (why: string) => fail(new SottoError('denied', `refused an invitation from ${inviter}; ${why}`));
-    const judge = (answer: unknown) => Boolean(answer) || refuse('the option acceptGroup must accept it when it comes again');
+    const judge = (answer: unknown) => {
+      if (answer || isFinal()) return Boolean(answer);
+      return refuse('the option acceptGroup must accept it when it comes again');
+    };
     if (this.open.length >= maxOpen || this.open.filter((key) => key === inviter).length >= maxOpenForInviter) {
       return refuse('too many calls of acceptGroup have not finished');
     }

@@ -8,10 +8,13 @@ import type { Storage } from '../storage.js';
 import { exclusively } from '../tabs.js';
 import { Turns } from '../turns.js';
 import type { Consent } from './consent.js';
+import type { Invitations } from './invitations.js';
 import { nameOf } from './letters.js';
-import type { Call, Departed, Done, Effect, Env, Event, Failure, Letter, Received, Send } from './machine/events.js';
+import type {
+  Call, Departed, Done, Effect, Env, Event, Failure, Fetch, Fetched, Letter, Noticed, Received, Send,
+} from './machine/events.js';
 import { Machine } from './machine/machine.js';
-import { isJoined, keyEpoch, type State } from './machine/state.js';
+import { ended, isJoined, keyEpoch, type State } from './machine/state.js';
 import { formatGroupName, type GroupName } from './name.js';
 import { decodeRecord, encodeRecord, type GroupRecord } from './record.js';
 import type { Rosters } from './rosters.js';
@@ -21,6 +24,7 @@ const storeRetry = 10_000;
 
 /** A group as a step has left it. */
 export interface Snapshot {
+  /** While the relay says that the client has been removed, this has ended, although the stored one keeps its keys. */
   state: State;
   /** The owner's last key letter showed that it keeps no roster. */
   rosterless: boolean;
@@ -37,9 +41,14 @@ export interface Surroundings {
   prefix: string; // of names in the storage
   rosters: Rosters;
   consent: Consent;
+  invitations: Invitations;
   current(): { env: Env; link: LogLink | undefined; secondary: boolean };
   /** Queues letters, and returns the recipients for which that has failed. */
   send(group: GroupName, address: Bytes, letters: Letter[]): Promise<Failure[]>;
+  /** Tells the relay that the client has left a group. It must not reject. */
+  leave(link: LogLink, address: Bytes, epoch: number): Promise<void>;
+  /** Makes a group's publications wait, at once and until it is shown again. */
+  hold(group: GroupName): void;
   /** Shows a stored group to the application. It is awaited before anybody is told. `cause` is undefined for another tab's change. */
   show(group: GroupName, snapshot: Snapshot, cause?: Event): Promise<void>;
   onStored(group: GroupName): void;
@@ -62,6 +71,10 @@ export class Driver {
   private token = 0;
   private decision: Promise<boolean> | undefined; // that the machine waits for
   private keyLetter: Letter | undefined; // the latest, which may wait for that decision
+  private hasRefused = false; // the application has called leaveGroup since it was last asked
+  private notices: Noticed[] = []; // for the next step
+  private unlistedAt: number | undefined; // the latest login, while the relay's word of a removal stands
+  private cost = 0; // of fetching the invitation, which is refunded if the client joins
   private timer: ReturnType<typeof setTimeout> | undefined;
   private closed: SottoError | undefined;
 
@@ -74,9 +87,23 @@ export class Driver {
     return this.inTurn(async () => (link?.signal.aborted ? undefined : this.step(event)));
   }
 
+  /**
+   * Takes the relay's notice. Publications wait from now on, so the connection need not wait for the step, which another tab
+   * or the storage may delay.
+   */
+  notice(event: Noticed): void {
+    const isQueued = this.notices.length > 0;
+    const isGeneral = (e: Noticed) => e.roster === undefined && !e.removed;
+    // The last notice of each sort says all that matters, so a relay cannot make the list grow.
+    this.notices = [...this.notices.filter((e) => isGeneral(e) !== isGeneral(event)), event];
+    if (this.name !== undefined) this.around.hold(this.name);
+    if (!isQueued) void this.feed({ type: 'tick' });
+  }
+
   /** Queues an event that ends with Done. */
   request(event: Omit<Call, 'token'> | Omit<Received, 'token'>): Promise<Done> {
     const token = ++this.token;
+    if (event.type === 'call' && event.op === 'leave') this.hasRefused = true;
     return new Promise((resolve) => {
       if (this.closed) return resolve({ type: 'done', token, err: this.closed, failures: [] });
       this.pending.set(token, resolve);
@@ -147,20 +174,25 @@ export class Driver {
   }
 
   private async show(cause?: Event): Promise<void> {
-    if (this.stored !== undefined && !this.closed) await this.around.show(this.name!, { ...this.stored, ...this.shown }, cause);
+    if (this.stored === undefined || this.closed) return;
+    const snapshot = { ...this.stored, ...this.shown };
+    if (this.notices.length > 0) snapshot.released = undefined;
+    if (this.unlistedAt !== undefined && isJoined(snapshot.state)) snapshot.state = ended(snapshot.state);
+    await this.around.show(this.name!, snapshot, cause);
   }
 
   private async step(event: Event): Promise<void> {
     if (this.closed) return;
     const [m, { env, link, secondary }] = [this.machine, this.around.current()];
     m.secondary = secondary;
-    const outputs = [m.step(env, event)];
-    const accept = this.decide(outputs[0]!.effects);
+    const outputs = [...this.takeDue(env), event].map((e) => m.step(env, e));
+    const accept = this.decide(outputs.at(-1)!.effects);
     if (accept !== undefined) outputs.push(m.step(env, { type: 'decided', accept })); // stored before the invitation is acknowledged
     const rosterless = this.isRosterless(event);
     if (m.state !== undefined && (outputs.some((o) => o.store) || rosterless !== this.stored?.rosterless)) await this.store(m.state, rosterless);
     const effects = outputs.flatMap((o) => o.effects);
     for (const effect of effects) if (effect.type === 'departed') await this.around.onDeparture(this.name!, effect, m.state!);
+    this.noteMembership(env);
     this.shown = { released: m.holding() ? undefined : env.login, synced: m.inSync() ? link : undefined };
     await this.show(event);
     const { wake } = outputs.at(-1)!;
@@ -171,10 +203,30 @@ export class Driver {
     if (local?.type === 'sign') await this.step(await this.around.rosters.sign(this.name!, local));
   }
 
+  /** Returns the events that precede the next one. */
+  private takeDue({ login }: Env): Event[] {
+    const due: Event[] = this.notices.splice(0);
+    // Otherwise a secondary client would not find out that it has been added again while it was offline.
+    if (this.unlistedAt !== undefined && this.unlistedAt !== login) due.push({ type: 'late' });
+    return due;
+  }
+
+  private noteMembership({ login }: Env): void {
+    const m = this.machine;
+    // The machine forgets the relay's word with the connection, but the application must not see the group return for that.
+    const staysUnlisted = this.unlistedAt !== undefined && isJoined(m.state) && !m.inSync();
+    this.unlistedAt = m.isUnlisted() || staysUnlisted ? login : undefined;
+    if (this.cost === 0 || !isJoined(m.state)) return;
+    this.around.invitations.charge(-this.cost);
+    this.cost = 0;
+  }
+
   /** Asks the application if the machine wants that, and returns the decision if it is known at once. */
   private decide(effects: Effect[]): boolean | undefined {
     const ask = effects.find((e) => e.type === 'decide');
-    const decision = ask && this.around.consent.decide(this.name!, ask.inviter);
+    if (ask === undefined) return undefined;
+    this.hasRefused = false;
+    const decision = this.around.consent.decide(this.name!, ask.inviter, () => this.hasRefused);
     if (typeof decision !== 'object') return decision;
     this.decision = decision;
     void decision.then((accept) => this.inTurn(async () => {
@@ -196,16 +248,13 @@ export class Driver {
     const { rosters, onError } = this.around;
     switch (effect.type) {
       case 'fetch':
-        return this.answer(rosters.fetch(link, this.address, effect).then((fetched) => {
-          this.name ??= fetched.roster && nameOf(fetched.roster);
-          return fetched;
-        }));
+        return effect.invitation ? this.fetchInvitation(link, effect) : this.answer(this.fetch(link, effect));
       case 'sign':
         return this.answer(rosters.sign(this.name!, effect));
       case 'submit':
         return this.answer(rosters.submit(link, effect));
       case 'send':
-        return this.answer(this.send(effect));
+        return this.answer(this.send(link, effect));
       case 'done':
         this.pending.get(effect.token)?.(effect);
         return void this.pending.delete(effect.token);
@@ -214,15 +263,41 @@ export class Driver {
     }
   }
 
-  private async send({ letters }: Send): Promise<Event> {
+  private async fetch(link: LogLink, f: Fetch, onCost?: (bytes: number) => void): Promise<Fetched> {
+    const fetched = await this.around.rosters.fetch(link, this.address, f, onCost);
+    this.name ??= fetched.roster && nameOf(fetched.roster);
+    return fetched;
+  }
+
+  /** Answers the fetch of an invitation within the allowance for those. Its turn includes the step, which may bring a refund. */
+  private fetchInvitation(link: LogLink, f: Fetch): void {
+    const { machine } = this;
+    const { consent, invitations } = this.around;
+    const charge = (bytes: number) => {
+      this.cost += bytes;
+      invitations.charge(bytes);
+    };
+    void invitations.inTurn(async () => {
+      const isExempt = link.signal.aborted || (this.name !== undefined && consent.isRequested(this.name));
+      const isPostponed = !isExempt && invitations.postpone(this.address);
+      await this.feedTo(machine, isPostponed ? { type: 'fetched', logKeys: [] } : await this.fetch(link, f, charge));
+    });
+  }
+
+  private async send(link: LogLink | undefined, { letters, left }: Send): Promise<Event> {
     const failures = await this.around.send(this.name!, this.address, letters);
+    if (left !== 0 && link !== undefined) await this.around.leave(link, this.address, left);
     return { type: 'sent', failures };
   }
 
-  /** Feeds the answer to an effect, unless the machine has been replaced by then. */
   private answer(answer: Promise<Event>): void {
     const { machine } = this;
-    void answer.then((event) => this.inTurn(async () => (this.machine === machine ? this.step(event) : undefined)));
+    void answer.then((event) => this.feedTo(machine, event));
+  }
+
+  /** Feeds the answer to an effect, unless the machine has been replaced by then. */
+  private feedTo(machine: Machine, event: Event): Promise<void> {
+    return this.inTurn(async () => (this.machine === machine ? this.step(event) : undefined));
   }
 
   private wakeIn(ms: number | undefined): void {

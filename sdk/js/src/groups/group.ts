@@ -1,5 +1,4 @@
-// The application's handle for a group, which shows what its machine has stored. A relay's word about the membership
-// counts for nothing.
+// The application's handle for a group, which shows what its machine has stored.
 
 import type { Bytes } from '../bytes.js';
 import type { GroupKey, Names } from '../crypto/group.js';
@@ -10,6 +9,18 @@ import { formatGroupName } from './name.js';
 
 export function notAMember(consequence = 'ask its owner or an admin for an invitation'): SottoError {
   return new SottoError('not-in-room', `this client is no longer a member of the group; ${consequence}`);
+}
+
+/** The options of `invite`, `expel`, `setAdmins` and `moveGroup`. */
+export interface ChangeOptions {
+  /**
+   * Lets the change go ahead although this client lacks the current key, as it does when it has only its identity and no other
+   * member has been online since. The entries of logs whose keys it lacks are then lost to it and to all later members, for good.
+   *
+   * Otherwise, a change of a group with logs or admins waits 10 s for another member to supply the key, and then rejects with
+   * `unknown-key`. A secondary client cannot be given the key, and rejects at once.
+   */
+  acceptLoss?: boolean;
 }
 
 /** A set of clients that share a key for sealed topics and rooms. Its owner and admins control the membership. */

@@ -16,13 +16,16 @@ import { type AcceptGroup, Consent } from './consent.js';
 import { Driver, type Surroundings } from './driver.js';
 import { forEachMember } from './each.js';
 import type { Group } from './group.js';
+import { Invitations } from './invitations.js';
+import { recordLeaving } from './leaving.js';
 import { decodeLetter, departureKind, encodeLetter, linkContent } from './letters.js';
-import { decodeGroupList } from './list.js';
+import { decodeGroupList, shuffled } from './list.js';
 import { LogAccess } from './logaccess.js';
 import { Login } from './login.js';
 import type { Call, Departed, Done, Event, Failure, Letter, Op } from './machine/events.js';
-import { admins, epoch, isAdmin, isHosted, type State } from './machine/state.js';
+import { admins, epoch, errorOf, isAdmin, isHosted, type State } from './machine/state.js';
 import { formatGroupName, type GroupName, parseGroupName } from './name.js';
+import { decodeRosterNotice } from './notice.js';
 import type { GroupRecord } from './record.js';
 import { Rosters, type RostersOptions } from './rosters.js';
 import { GroupTable, type GroupTableOptions } from './table.js';
@@ -39,7 +42,6 @@ export interface GroupsOptions extends GroupTableOptions, Omit<RostersOptions, '
   accept: AcceptGroup | undefined;
   /** Queues a content, sealed. With `toIdentity` it needs no card. */
   send(to: Key, content: Content, how: { id?: Bytes | undefined; toIdentity?: boolean; quiet: boolean }): Promise<unknown>;
-  ask(verb: string, fields: Answer, signal: AbortSignal): Promise<Answer>;
   /** Clears the retained value of a topic, given by its name on the wire. */
   clear(name: string): Promise<void>;
   isSecondary(): boolean;
@@ -68,6 +70,8 @@ export class Groups {
   readonly login = new Login();
   readonly consent: Consent;
   private readonly logs: LogAccess;
+  private readonly invitations = new Invitations((address) => this.resumeInvitation(address));
+  private readonly life = new AbortController();
   private readonly around: Surroundings;
   private readonly drivers = new Map<string, Driver>(); // by address
   private readonly turns = new Turns(); // keeps calls in order while their addresses are computed
@@ -83,10 +87,12 @@ export class Groups {
     this.consent = new Consent(options.accept, (err) => options.onError(asError(err)), (group) => this.links?.wants(group) ?? false);
     this.logs = new LogAccess(this.self, this.table, (group, op) => this.call(group, op));
     this.around = {
-      self: this.self, storage, prefix, consent: this.consent,
+      self: this.self, storage, prefix, consent: this.consent, invitations: this.invitations,
       rosters: new Rosters({ ...options, latestTime: () => this.login.latestTime() }),
       current: () => ({ env: this.login.env(), link: this.login.link, secondary: options.isSecondary() }),
       send: (...args) => this.send(...args),
+      leave: (...args) => recordLeaving(options.ask, ...args),
+      hold: (group) => this.table.hold(group),
       show: (group, snapshot, cause) => this.table.show(group, snapshot, cause),
       onStored: (group) => this.channel?.postMessage(formatGroupName(group)),
       onDeparture: (...args) => this.announceDeparture(...args),
@@ -119,6 +125,8 @@ export class Groups {
 
   close(err: SottoError): void {
     this.closed = err;
+    this.life.abort(err);
+    this.invitations.clear();
     this.channel?.close();
     this.channel = undefined;
     for (const driver of this.drivers.values()) driver.close(err);
@@ -127,7 +135,10 @@ export class Groups {
   /** A session has begun, and lasts until the signal is aborted. */
   connecting(signal: AbortSignal): void {
     this.login.begin(signal);
-    signal.addEventListener('abort', () => this.tick());
+    signal.addEventListener('abort', () => {
+      this.invitations.clear();
+      this.tick();
+    });
   }
 
   /** The relay has said what it can do. */
@@ -147,9 +158,24 @@ export class Groups {
     for (let page = 0, after: string | undefined; page < maxListPages; page++) {
       const { rows, next } = decodeGroupList(await this.options.ask('list_groups', { after }, link.signal));
       const wanted = rows.filter((row) => this.table.get(row) !== undefined || row.owner === this.self || this.consent.isPossible);
-      await Promise.all(wanted.map(({ owner, id, roster, used }) => this.withDriver({ owner, id }, (driver) => driver.feed({ type: 'listed', roster, used }, link))));
+      await Promise.all(shuffled(wanted).map(({ owner, id, ...row }) =>
+        this.withDriver({ owner, id }, (driver) => driver.feed({ type: 'listed', ...row }, link))));
       if ((after = next) === undefined) return;
     }
+  }
+
+  /** Has an invitation fetched after it was postponed. */
+  private resumeInvitation(address: Bytes): void {
+    const { link } = this.login;
+    if (link === undefined || !this.consent.isPossible) return;
+    this.withDriver(address, (driver) => driver.feed({ type: 'listed' }, link)).catch((err: unknown) => this.report(err));
+  }
+
+  /** Takes the event `roster_changed`, and throws if it is invalid. The publications that follow it are held back. */
+  notice(notice: Answer): void {
+    const { address, event } = decodeRosterNotice(notice);
+    if (address !== undefined) return this.drivers.get(hex(address))?.notice(event);
+    for (const driver of this.drivers.values()) driver.notice(event);
   }
 
   private tick(): void {
@@ -164,11 +190,11 @@ export class Groups {
   }
 
   /** Runs an operation on one of this client's handles. */
-  async change(group: Group, op: Op, keys: Key[] = []): Promise<void> {
+  async change(group: Group, op: Op, keys: Key[] = [], acceptsLoss = false): Promise<void> {
     if (!this.table.isCurrent(group)) throw new SottoError('denied', "the group is not among this client's groups");
     if (op === 'add') for (const key of keys) checkedKeyBytes(key);
     if (op === 'remove') await this.clearRetained(group, keys[0]!);
-    return this.call(group, op, [...new Set(keys)]);
+    return this.call(group, op, [...new Set(keys)], acceptsLoss);
   }
 
   /** Clears the values that this client has retained under blinded names, unless it may not remove the member. */
@@ -194,6 +220,17 @@ export class Groups {
     // A secondary client compares rosters only when it must.
     if (holding && isHosted(group.state) && this.options.isSecondary()) this.prompt(group, 'holding', { type: 'late' });
     return holding;
+  }
+
+  /**
+   * Waits while the client is finding out whether it has missed a removal, so that the next publication is not sealed under a
+   * key that a removed member has. For a hosted group, that takes a connection.
+   */
+  awaitKey(group: Group): Promise<void> {
+    return this.table.until(() => {
+      if (this.login.env().status === 'online') return !this.isHolding(group);
+      return !isHosted(group.state) || errorOf(group.state) !== undefined;
+    }, this.life.signal);
   }
 
   /** Tries to get the key of a later epoch, under which somebody has published. */
@@ -267,8 +304,9 @@ export class Groups {
   }
 
   /** Runs an operation to its end. Members that could not be told are reported, unless they are the ones being added. */
-  private async call(group: GroupName, op: Op, keys: Key[] = []): Promise<void> {
-    const { err, failures } = await this.consent.grant(group, () => this.request(group, { op, keys }));
+  private async call(group: GroupName, op: Op, keys: Key[] = [], acceptsLoss = false): Promise<void> {
+    const request = () => this.request(group, { op, keys, acceptsLoss });
+    const { err, failures } = await (op === 'leave' ? request() : this.consent.grant(group, request));
     const fatal = err ?? failures.find((f) => (op === 'add' && keys.includes(f.peer)) || op === 'leave' || f.err.code === 'closed')?.err;
     for (const failure of failures) if (failure.err !== fatal) this.report(failure.err);
     if (fatal !== undefined) throw fatal;

@@ -11,12 +11,18 @@ const maxNext = 256;
 export interface Row extends GroupName {
   /** The id of the current roster. */
   roster: Bytes;
-  /** The key owns the group or has used it. Otherwise the row is an invitation. */
+  /** The key owns the group or has used it. Otherwise the row is an invitation, unless it has left. */
   used: boolean;
+  /** The key has left or refused the group. */
+  left: boolean;
 }
 
 const invalid = (why: string) => malformed(`the relay sent an invalid list of groups: ${why}; tell its operator`);
-const bytesIn = (text: unknown, size: number) => (typeof text === 'string' ? fromHex(text.toLowerCase(), size) : undefined);
+
+/** Returns the bytes of a field in hex, or undefined if it is anything else. */
+export function bytesIn(field: unknown, size: number): Bytes | undefined {
+  return typeof field === 'string' ? fromHex(field.toLowerCase(), size) : undefined;
+}
 
 /** Decodes one page. The last one has no `next`. */
 export function decodeGroupList({ groups, next }: Answer): { rows: Row[]; next?: string } {
@@ -24,8 +30,17 @@ export function decodeGroupList({ groups, next }: Answer): { rows: Row[]; next?:
   if (next !== undefined && (typeof next !== 'string' || next === '' || next.length > maxNext)) throw invalid(`"next" must be a string of 1 to ${maxNext} bytes`);
   const rows = groups.map((row: Answer | null, i) => {
     const [owner, id, roster, used] = [bytesIn(row?.owner, 32), bytesIn(row?.id, 16), bytesIn(row?.roster, 16), row?.used];
-    if (owner && id && roster && typeof used === 'boolean') return { owner: hex(owner), id: hex(id), roster, used };
+    const left = row?.left === undefined ? false : row.left;
+    if (typeof left !== 'boolean') throw invalid(`"left" in row ${i + 1} must be a boolean`);
+    if (owner && id && roster && typeof used === 'boolean') return { owner: hex(owner), id: hex(id), roster, used, left };
     throw invalid(`row ${i + 1} must have "owner" with 64 hexadecimal digits, "id" and "roster" with 32, and a boolean "used"`);
   });
   return { rows, next };
+}
+
+/** Returns rows in a random order. If not all invitations can be fetched, a short session must not always leave out the same. */
+export function shuffled(rows: Row[]): Row[] {
+  const ranked = rows.map((row) => ({ row, rank: Math.random() }));
+  ranked.sort((a, b) => a.rank - b.rank);
+  return ranked.map(({ row }) => row);
 }

@@ -34,7 +34,10 @@ export class Login {
     const base = { now: Date.now(), relayNow: this.relayNow(), login: this.count };
     if (this.signal?.aborted !== false) return { ...base, status: 'offline' };
     if (link === undefined) return { ...base, status: 'connecting' };
-    return { ...base, status: 'online', relay: link.relay, logs: features.includes('logs'), parts: features.includes('groups'), listing };
+    return {
+      ...base, status: 'online', relay: link.relay, listing,
+      logs: features.includes('logs'), parts: features.includes('groups'), leaving: features.includes('leaving'),
+    };
   }
 
   /** Returns the latest time that it may be, so that a roster that the relay accepts is not refused. */

@@ -10,21 +10,26 @@ import {
   signAdmins, type SignedRoster, signRoster,
 } from '../crypto/roster.js';
 import { asError, malformed, SottoError } from '../errors.js';
-import type { LogLink } from '../logport.js';
+import type { LogLink, LogReply } from '../logport.js';
 import { Turns } from '../turns.js';
 import { decodeFrame, encodeFrame, type Frame, headerSize, newFrame, Type } from '../wire/frame.js';
 import { forEachMember } from './each.js';
+import { type AskRelay, whoHasLeft } from './leaving.js';
 import { groupError } from './machine/errors.js';
 import type { Event, Failure, Fetch, Fetched, Sign, Signed, Submit } from './machine/events.js';
 import type { GroupName } from './name.js';
 
-const Mode = { whole: 0, part: 3 } as const;
+const Mode = { whole: 0, part: 3, invitation: 7 } as const;
 
 /** How many rosters are fetched at a time, at most. */
 const maxFetches = 8;
 
+/** The bytes of a fetch's request, and of its reply's header. */
+const fetchOverhead = 400;
+
 export interface RostersOptions {
   identity: Identity;
+  ask: AskRelay;
   /** Returns a content as a frame, without sending it. */
   seal(to: Key, content: Content, id: Bytes): Promise<Frame>;
   open(f: Frame): Promise<Content>;
@@ -34,7 +39,7 @@ export interface RostersOptions {
   latestTime(): number;
 }
 
-type Found = Pick<Fetched, 'roster' | 'key' | 'complete'> & Partial<Pick<Fetched, 'logKeys'>>;
+type Found = Pick<Fetched, 'roster' | 'key' | 'complete' | 'withheld' | 'left'> & Partial<Pick<Fetched, 'logKeys'>>;
 
 /** None of the methods rejects: an error is part of the answer. */
 export class Rosters {
@@ -42,8 +47,14 @@ export class Rosters {
 
   constructor(private readonly options: RostersOptions) {}
 
-  async fetch(link: LogLink, address: Bytes, f: Fetch): Promise<Fetched> {
-    const found = await this.fetches.run(String(address[0]! % maxFetches), () => this.read(link, address, f)).catch((err: unknown) => ({ err: errorFor(err) }));
+  /** onCost is told how many bytes the fetch has moved. */
+  async fetch(link: LogLink, address: Bytes, f: Fetch, onCost?: (bytes: number) => void): Promise<Fetched> {
+    const found = await this.fetches.run(String(address[0]! % maxFetches), async () => {
+      const reply = await this.read(link, address, f);
+      onCost?.(reply.entries.reduce((sum, { frame }) => sum + frame.length, fetchOverhead));
+      const opened = await this.open(link, address, f, reply);
+      return { ...opened, left: await this.leaversOf(link, address, opened.roster, f.adding) };
+    }).catch((err: unknown) => ({ err: errorFor(err) }));
     return { type: 'fetched', logKeys: [], ...found };
   }
 
@@ -68,10 +79,21 @@ export class Rosters {
     }
   }
 
-  private async read(link: LogLink, address: Bytes, { have, whole, joined, candidates }: Fetch): Promise<Found> {
+  private async leaversOf(link: LogLink, address: Bytes, roster: SignedRoster | undefined, keys: Key[]): Promise<Key[]> {
+    if (roster === undefined || !isAdminOf(roster, this.options.identity.key)) return [];
+    return whoHasLeft(this.options.ask, link, address, keys.filter((key) => roster.members.has(key)));
+  }
+
+  private read(link: LogLink, address: Bytes, { have, whole, joined, invitation }: Fetch): Promise<LogReply> {
+    const partMode = invitation && link.offers('leaving') ? Mode.invitation : Mode.part;
     const anchor = have ? concat(u64(BigInt(have.epoch)), have.id) : new Uint8Array(24).fill(Number(joined), 8, 9); // any id but zero counts as use
-    const payload = concat(address, new Uint8Array(16), Uint8Array.of(whole ? Mode.whole : Mode.part), anchor, u32(1 << 20));
-    const { error, entries } = await link.call(newFrame(Type.read, { id: newID(), payload }));
+    const payload = concat(address, new Uint8Array(16), Uint8Array.of(whole ? Mode.whole : partMode), anchor, u32(1 << 20));
+    return link.call(newFrame(Type.read, { id: newID(), payload }));
+  }
+
+  /** Verifies the reply to a fetch, and takes the keys from it. */
+  private async open(link: LogLink, address: Bytes, { have, whole, candidates }: Fetch, reply: LogReply): Promise<Found> {
+    const { error, entries } = reply;
     if (error?.code === 'not-in-room') return {};
     if (error !== undefined) throw error;
     if (entries.length === 0) return have && whole ? this.openBlock(have, address, candidates) : { roster: have };
@@ -97,7 +119,8 @@ export class Rosters {
       const found = await tryKey(key);
       if (found !== undefined) return found;
     }
-    return (await tryKey(await this.openFrame(this.frameIn(block)))) ?? { roster };
+    const own = await this.openFrame(this.frameIn(block));
+    return (await tryKey(own)) ?? { roster, withheld: block.frames.every((frame) => recipientOf(frame) === roster.signer) };
   }
 
   /** Takes the key from a part of a key block, if its frame vouches for it. */

@@ -53,11 +53,17 @@ export class GroupTable {
   }
 
   /** See Surroundings. */
+  hold(name: GroupName): void {
+    const snapshot = this.get(name);
+    if (snapshot !== undefined) this.snapshots.set(formatGroupName(name), { ...snapshot, released: undefined });
+  }
+
+  /** See Surroundings. */
   async show(name: GroupName, next: Snapshot, cause?: Event): Promise<void> {
     const [group, old] = [this.handle(name), this.get(name)];
     this.snapshots.set(group.name, next);
     if (hasEnded(next.state)) this.end(group, next.state);
-    else if (next.state !== old?.state) await this.update(group, next.state, cause);
+    else if (next.state !== old?.state) await this.update(group, next.state, hasEnded(old?.state) ? undefined : cause);
     else if (next.released !== old.released) await this.options.onEpoch(group);
     for (const wake of this.waiting) wake();
   }

@@ -6,7 +6,9 @@ import type { Core } from './core.js';
 import type { Failure, Letter, SignalKind } from './events.js';
 import { removedAt, shownBy } from './ledger.js';
 import { without } from './lists.js';
-import { epoch, errorOf, has, hasEnded, hasKey, isAdmin, isHosted, latest, needsRepair, type Notice, type State } from './state.js';
+import {
+  epoch, errorOf, has, hasEnded, hasKey, isAdmin, isHosted, latest, needsRepair, type Notice, type State,
+} from './state.js';
 
 export function signal(m: Core, to: Key, kind: SignalKind): void {
   m.mail.add(signalOf(m.state!, to, kind));

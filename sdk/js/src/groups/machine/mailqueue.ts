@@ -7,7 +7,9 @@ import { minute } from './state.js';
 const helpPause = 10 * minute;
 
 /** Reports whether a letter can be the first that tells a key of being added. */
-export const mayInvite = ({ kind }: Letter): boolean => kind === 'keyLetter' || kind === 'rosterLetter' || kind === 'changedSignal';
+export function mayInvite({ kind }: Letter): boolean {
+  return kind === 'keyLetter' || kind === 'rosterLetter' || kind === 'changedSignal';
+}
 
 /**
  * Outgoing letters. Those about changes are derived from the State's `untold`, so that they survive a crash. All others are
