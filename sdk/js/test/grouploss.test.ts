@@ -9,7 +9,7 @@ import { openLog } from '../src/history/index.js';
 import type { Key } from '../src/index.js';
 import { filtered } from './groupsetup.js';
 import { copyOf, type Mate, Team } from './groupteam.js';
-import { Disk } from './helpers.js';
+import { collect, Disk } from './helpers.js';
 import { closeClients, startRelay, until } from './relay.js';
 
 const relay = await startRelay();
@@ -153,10 +153,11 @@ test('the owner of a group without a host removes a key that refuses', async () 
       return false;
     },
   });
+  const joined = collect(carol.client, 'group');
   const group = await client.createGroup();
   await client.invite(group, carol.key);
   await until(() => group.members.length === 0);
-  assert.deepEqual(carol.client.groups, []);
+  assert.deepEqual(joined, [], 'refusing is not consenting');
 });
 
 /** Stores rosters of the largest size that list a key, with as many log keys as a block may have. */
