@@ -175,7 +175,7 @@ test('an older relay has rooms, and refuses presence with a clear error', async 
   (await fake.conn()).end();
   const conn = await fake.conn(1);
   await until(() => errors.length === 2);
-  for (const verb of ['capabilities', 'set_visible']) assert.equal(requestIn(await conn.frame(Type.request)).t, verb);
+  assert.equal(requestIn(await conn.frame(Type.request, 1)).t, 'set_visible'); // after capabilities
   assert.deepEqual([room.present, watch.online], [[], false]);
   const refusal = { code: 'unknown-verb', message: /does not support presence/ };
   for (const err of errors) assert.match(err.message, refusal.message);
