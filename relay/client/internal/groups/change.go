@@ -128,7 +128,7 @@ func (m *Machine) serveCall() bool {
 		m.finish(c, m.verdictError())
 	case c.op == removeLeaver && !s.HasKey(): // a new epoch would have to do without the earlier log keys
 		m.finish(c, ErrKeyLost)
-	case s.IsHosted() && !s.HasKey() && !c.acceptsLoss && !m.oustsWithholder(ch):
+	case m.wouldLoseLogs() && !c.acceptsLoss && !m.oustsWithholder(ch):
 		return m.awaitKey(c)
 	case c.op == Add && c.epoch != 0 && (s.KeyEpoch() != c.epoch || s.needsRepair()):
 		m.finish(c, ErrNewEpoch)
@@ -138,8 +138,14 @@ func (m *Machine) serveCall() bool {
 	return true
 }
 
-// awaitKey lets a call wait for the current key, which remind asks the members for. Without it, a new epoch would
-// have to do without the earlier log keys. It reports whether the call has ended.
+// wouldLoseLogs reports whether a key block of the client's would lack log keys that the relay's logs need: it has not
+// opened the block of its own roster, or at a restored relay, neither that nor the relay's.
+func (m *Machine) wouldLoseLogs() bool {
+	s, c := m.State, &m.sync
+	return s.IsHosted() && (!s.HasKey() || s.LacksLogKeys && c.verdict == behind && len(s.LogKeys.Of(c.theirs.Epoch)) == 0)
+}
+
+// awaitKey lets a call wait for the current key, which remind asks the members for. It reports whether the call has ended.
 func (m *Machine) awaitKey(c *call) bool {
 	for _, queued := range m.calls { // so that their waits do not add up
 		if queued.waitsSince == 0 || queued.waitsSince > m.env.Now { // or the clock has been set back
@@ -237,7 +243,7 @@ func (m *Machine) repair() bool {
 	case !isAdmin:
 		return false
 	}
-	if s.IsHosted() && !s.HasKey() && c.verdict != missing { // the relay's logs need the log keys
+	if m.wouldLoseLogs() && c.verdict != missing { // otherwise the relay has no logs
 		return false
 	}
 	m.start(&call{op: repair, attempts: c.repairs}, change{mayRekey: true, hosted: s.IsHosted() || c.verdict == behind})

@@ -142,12 +142,13 @@ func (l Ledger) follow(old, r *roster.Roster, isAdmin bool) Ledger {
 		return l.settle(r)
 	}
 	for _, m := range old.Members {
-		if r.Has(m.Key) {
+		// A removal that is known keeps its epoch, and with that its witnesses, which may outlast the signer of r.
+		if r.Has(m.Key) || l.isRemoved(m.Key, since(m, old)) {
 			continue
 		}
 		if a := l.additionOf(m, old); isSuccessor || !isOvertaken(a, r) {
 			l = l.withRemoval(m.Key, r.Epoch)
-		} else if isAdmin && !l.isRemoved(a.Key, a.Since) {
+		} else if isAdmin {
 			l.Overtaken = append(slices.Clip(l.Overtaken), a)
 		}
 	}

@@ -37,7 +37,8 @@ type oracle struct {
 type signedRoster struct {
 	*roster.Roster
 	parent *signedRoster
-	added  []crypto.PublicKey
+
+	added, removed []crypto.PublicKey // by the call that has made it
 }
 
 type removal struct {
@@ -66,7 +67,7 @@ func (r *signedRoster) descendsFrom(ancestor *signedRoster) bool {
 func (o *oracle) stands(x *removal) bool {
 	for _, r := range o.additions {
 		isNewList := r.parent == nil || r.Admins.Serial != r.parent.Admins.Serial
-		wasKnown := x.by.descendsFrom(r) || r.Signer == x.by.Signer && slices.Compare(r.ID[:], x.by.ID[:]) < 0 && !o.lostStorage
+		wasKnown := x.by.descendsFrom(r) || r.Signer == x.by.Signer && slices.Contains(x.by.removed, x.key) && slices.Compare(r.ID[:], x.by.ID[:]) < 0 && !o.lostStorage
 		switch {
 		case wasKnown:
 		case slices.Contains(r.added, x.key), isNewList && r.IsAdmin(x.key):
@@ -82,10 +83,10 @@ func (o *oracle) hasRemoved(c *client, k crypto.PublicKey) bool {
 	return slices.ContainsFunc(o.knows[c], func(x *removal) bool { return x.key == k && o.stands(x) })
 }
 
-func (o *oracle) record(e Sign, signed Signed, added []crypto.PublicKey) {
-	r := &signedRoster{signed.Roster, o.rosters[idOf(e.Base)], added}
+func (o *oracle) record(e Sign, signed Signed, ch change) {
+	r := &signedRoster{signed.Roster, o.rosters[idOf(e.Base)], ch.add, ch.remove}
 	o.rosters[r.ID] = r
-	if len(added) > 0 || r.parent != nil && r.Admins.Serial != r.parent.Admins.Serial {
+	if len(ch.add) > 0 || r.parent != nil && r.Admins.Serial != r.parent.Admins.Serial {
 		o.additions = append(o.additions, r)
 	}
 	for _, k := range keysOf(r.Members) {
@@ -102,7 +103,7 @@ func (o *oracle) record(e Sign, signed Signed, added []crypto.PublicKey) {
 
 func (o *oracle) signed(c *client, e Sign, signed Signed) {
 	j := c.machine.job
-	o.record(e, signed, j.change.add)
+	o.record(e, signed, j.change)
 	for _, m := range signed.Roster.Members {
 		if o.hasRemoved(c, m.Key) {
 			fail(1, "%v lists %v, whose removal it knows of", c.key, m.Key)
@@ -266,7 +267,7 @@ func (o *oracle) fight(c *client) {
 		clear(w.blocks[signed.Roster.ID].frames)
 		o.rekeyedBlind = true
 	}
-	o.record(e, signed, nil)
+	o.record(e, signed, change{})
 	w.note("%v fights with %v", o.fighter.key, signed.Roster)
 	if w.submit(signed.Roster, false) == nil {
 		for _, to := range w.clients {

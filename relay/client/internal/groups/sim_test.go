@@ -361,7 +361,7 @@ func (s *scenario) heal() {
 			s.now += pause
 		}
 		s.settle()
-		if state := s.owner().stored; state.IsHosted() && !state.HasKey() { // nobody has supplied it
+		if state := s.owner().stored; state.IsHosted() && (!state.HasKey() || state.LacksLogKeys) { // nobody has supplied them
 			s.acceptsLoss = true
 			s.call(s.owner(), Move)
 			s.call(s.owner(), Share)
@@ -446,6 +446,7 @@ func (s *scenario) checkMembers(final *signedRoster) {
 	for _, c := range s.clients {
 		switch state := c.stored; {
 		case !final.Has(c.key):
+		case state == nil && s.hasLeft(c.key): // and has lost its signal with its storage
 		case c.role == released:
 			if !o.lostLetters && !o.lostStorage && !o.wasHostile && !s.wasFoughtOver(c) && c.releasedKey != key {
 				fail(4, "the released client %v has %v", c.key, c.releasedKey)
