@@ -289,7 +289,7 @@ func TestGroupRefusal(t *testing.T) {
 	_, command, found := strings.Cut(bob.runs("group list").errOut, "to refuse, run sotto ")
 	require.True(t, found)
 	command, _, _ = strings.Cut(command, "\n")
-	assert.Contains(t, bob.runs(command).out, ": left")
+	assert.Contains(t, bob.runs(command).out, ": declined")
 	assert.NotContains(t, bob.runs("group list").errOut, "invites you")
 	assert.Equal(t, ann.address[:8]+": owner\n", ann.runs("group members team").out)
 	assert.Contains(t, bob.exits(cli.ExitFailed, "group leave", ann.address+"/"+strings.Repeat("0", 32)).errOut, "no such group")
@@ -306,6 +306,8 @@ func TestGroupRemoveWithoutKey(t *testing.T) {
 	ann.runs("group invite team", bob.address)
 	require.NoError(t, os.RemoveAll(ann.env["SOTTO_IDENTITY"]+".state"))
 
+	assert.Equal(t, team.Group+": waiting\n", ann.runs("group list").out)
 	assert.Contains(t, ann.exits(cli.ExitFailed, "group remove", team.Group, bob.address).errOut, "add --accept-loss")
 	assert.Contains(t, ann.runs("group remove --accept-loss", team.Group, bob.address).out, ": removed")
+	assert.NotContains(t, ann.runs("group list").errOut, "claims to be")
 }

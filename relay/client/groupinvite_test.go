@@ -188,7 +188,7 @@ func TestMemberFetchesTheWholeBlockLater(t *testing.T) {
 
 func TestSecondaryComparesBeforePublications(t *testing.T) {
 	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
-		bob, eve := owner.inviteAdmin(t, 2), owner.invite(t, 3, ignoreLetters)
+		bob, eve := owner.inviteAdmin(t, 2), owner.invite(t, 3, ignoreLetters, ignoreSignals)
 		require.NoError(t, eve.change(t.Context(), groups.Compare))
 		require.NoError(t, bob.Close())
 		retain(t, owner.Client, owner.Group, "door/a", "shut", NamesClear)

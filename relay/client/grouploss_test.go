@@ -55,6 +55,16 @@ func TestChangeWaitsForKey(t *testing.T) {
 	})
 }
 
+func TestKeyIsSuppliedAgain(t *testing.T) {
+	withRecoveredOwner(t, func(t *testing.T, owner, bob, carol *teammate, logKeys roster.LogKeys) {
+		bob.start()
+		require.NoError(t, owner.Group.Err())
+		owner.store = inbox.NewMemoryState(nil)
+		owner.start()
+		require.NoError(t, owner.Remove(t.Context(), carol.key))
+	})
+}
+
 func TestChangeAcceptingLoss(t *testing.T) {
 	withRecoveredOwner(t, func(t *testing.T, owner, bob, carol *teammate, logKeys roster.LogKeys) {
 		require.NoError(t, owner.AcceptingLoss().Remove(t.Context(), carol.key))
@@ -204,6 +214,21 @@ func TestInvitationsArePaced(t *testing.T) {
 
 		time.Sleep(time.Hour)
 		require.EqualValues(t, invitations, asked.Load())
+	})
+}
+
+func TestFriendsInvitationIsFetchedFirst(t *testing.T) {
+	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+		carol, stranger := owner.meet(3), owner.meet(4)
+		require.NoError(t, carol.Close())
+		owner.invitations(t, 1, carol.key)
+		time.Sleep(time.Second)
+		stranger.invitations(t, 40, carol.key)
+		for range 3 { // devices
+			carol.store = inbox.NewMemoryState(nil)
+			carol.start()
+			require.Len(t, carol.Groups(), 1)
+		}
 	})
 }
 

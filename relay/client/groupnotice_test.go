@@ -18,9 +18,6 @@ func isNotice(f *frame.Brep) bool {
 	return f.Type == frame.TypeResponse && bytes.Contains(f.Payload, []byte(logs.NoticeEvent))
 }
 
-// deaf makes a member keep using its keys when it is removed, as a hostile one does.
-var deaf = allOf(ignoreSignals, filterIncoming(func(f *frame.Brep) bool { return !isNotice(f) }))
-
 // secondary starts a secondary session of m with the same Store.
 func (m *teammate) secondary(options ...func(*Config)) *teammate {
 	other := &teammate{r: m.r, id: m.id, store: m.store, Group: m.Group}
@@ -62,7 +59,7 @@ func TestRemovalReachesEverySession(t *testing.T) {
 		for _, listsGroups := range []bool{false, true} {
 			t.Run(name, func(t *testing.T) {
 				withRelay(t, listsGroups, func(t *testing.T, r *rig, owner *teammate) {
-					bob, eve := owner.inviteAdmin(t, 2), owner.invite(t, 3, deaf)
+					bob, eve := owner.inviteAdmin(t, 2), owner.invite(t, 3, ignoreSignals)
 					s := session(t, owner, bob)
 					heard, overheard := s.listen(t, "eve", NamesClear), eve.listen(t, "news", NamesClear)
 					s.say(t, "news", "before", NamesClear)
@@ -86,7 +83,7 @@ func TestFirstPublicationWaitsForTheRoster(t *testing.T) {
 	for name, isSecondary := range map[string]bool{"primary": false, "secondary": true} {
 		t.Run(name, func(t *testing.T) {
 			withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
-				bob, eve := owner.inviteAdmin(t, 2), owner.invite(t, 3, deaf)
+				bob, eve := owner.inviteAdmin(t, 2), owner.invite(t, 3, ignoreSignals)
 				require.NoError(t, bob.Block(t.Context(), owner.key))
 				require.NoError(t, bob.Close())
 				heard, overheard := owner.listen(t, "news", NamesClear), eve.listen(t, "news", NamesClear)

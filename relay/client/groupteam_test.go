@@ -167,9 +167,9 @@ func filterIncoming(pass func(*frame.Brep) bool) func(*Config) {
 	}
 }
 
-// ignoreSignals makes a member keep its keys when it is removed, as a released or hostile one does.
+// ignoreSignals makes a member go on using its keys when it is removed, as a released or hostile one does.
 var ignoreSignals = filterIncoming(func(f *frame.Brep) bool {
-	return f.Type != frame.TypeSealed || !strings.HasPrefix(string(f.ID[:]), "grup")
+	return !isNotice(f) && (f.Type != frame.TypeSealed || !strings.HasPrefix(string(f.ID[:]), "grup"))
 })
 
 func allOf(options ...func(*Config)) func(*Config) {

@@ -3,6 +3,7 @@ package logs
 import (
 	"encoding/hex"
 	"fmt"
+	"strconv"
 
 	"github.com/sotto-relay/sotto/frame"
 )
@@ -24,6 +25,7 @@ type GroupRow struct {
 	ID, Roster [16]byte // of the group, and of its current roster
 	Used       bool     // the key owns the group or has used it; otherwise the row is an invitation, unless Left is set
 	Left       bool     // the key has left or refused the group
+	Rank       int      // an invitation's place, from 1, when sources and owners take turns; zero if unknown
 }
 
 // GroupsRequest returns the request for the page after the one that had the given next, or for the first
@@ -46,6 +48,9 @@ func EncodeGroups(rows []GroupRow, next string) []byte {
 		b = fmt.Appendf(b, `{"owner":"%x","id":"%x","roster":"%x","used":%t`, r.Owner[:], r.ID[:], r.Roster[:], r.Used)
 		if r.Left {
 			b = append(b, `,"left":true`...)
+		}
+		if r.Rank > 0 {
+			b = fmt.Appendf(b, `,"rank":%d`, r.Rank)
 		}
 		b = append(b, '}')
 	}
@@ -84,6 +89,12 @@ func DecodeGroups(body []byte) (rows []GroupRow, next string, err error) {
 		}
 		if !ok {
 			return nil, "", invalidList(`"left" in row %d must be a boolean`, len(rows)+1)
+		}
+		if v := row.Get("rank"); v != nil {
+			r.Rank, err = strconv.Atoi(string(v))
+			if err != nil || r.Rank < 1 {
+				return nil, "", invalidList(`"rank" in row %d must be a positive integer`, len(rows)+1)
+			}
 		}
 		rows = append(rows, r)
 	}

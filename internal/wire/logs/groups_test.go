@@ -12,7 +12,7 @@ import (
 
 var someRows = []GroupRow{
 	{Owner: [32]byte{0xab}, ID: [16]byte{2}, Roster: [16]byte{3}, Used: true},
-	{Owner: [32]byte{4}},
+	{Owner: [32]byte{4}, Rank: 7},
 	{Owner: [32]byte{5}, Left: true},
 }
 
@@ -42,6 +42,7 @@ func TestDecodeGroups(t *testing.T) {
 		{`"id":"02`, `"id":"0202`, "row 1"},
 		{`"roster"`, `"other"`, "row 1"},
 		{`false`, `0`, "row 2"},
+		{`"rank":7`, `"rank":0`, `"rank" in row 2`},
 		{`"left":true`, `"left":1`, `"left" in row 3`},
 	} {
 		rows, _, err := DecodeGroups([]byte(strings.Replace(valid, c.old, c.new, 1)))

@@ -12,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/wire"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/internal/extension"
 )
 
@@ -98,5 +99,14 @@ func (o *opener) open(f *storedFrame) (h logs.Header, body, padding []byte, err 
 			return h, body, padding, err
 		}
 	}
+	if len(o.aeads) == 0 {
+		return h, nil, nil, missingKeyError{}
+	}
 	return h, nil, nil, errKey
 }
+
+// A missingKeyError is errKey for an epoch of which the client has no key, as after a change that has lost the history.
+type missingKeyError struct{}
+
+func (missingKeyError) Error() string   { return errKey.Error() }
+func (missingKeyError) Unwrap() []error { return []error{errKey, client.ErrNoGroupKey} }

@@ -37,7 +37,7 @@ func (h requestHandler) listGroups(_ context.Context, q *request) (err error) {
 	}
 	rows, next, err := h.logSession().ListGroups(logstore.Listing{
 		After:    after,
-		WithLeft: h.getsNotices(), // other clients would take these rows for invitations
+		Extended: h.getsNotices(), // other clients would take the rows of left groups for invitations
 		Blocked:  func(owner crypto.PublicKey) bool { return h.common.blocks.has(h.key, owner) },
 	})
 	if err == nil {

@@ -103,13 +103,13 @@ const decoders: Record<string, Decoder> = {
   logKeys: { seeds: [encodeLogKeys([1, 7].map((epoch) => ({ epoch, key: concat(id, id) })))], decode: (b) => decodeLogKeys(b) },
   groupName: { seeds: [utf8(`${key}/${'0f'.repeat(16)}`)], decode: (b) => parseGroupName(new TextDecoder().decode(b)) },
   groupList: {
-    seeds: [new Uint8Array(8)],
+    seeds: [new Uint8Array(9)],
     decode: (b) => {
       const field = fieldsBy(b);
       const row = { owner: field(0, key), id: field(1, '0f'.repeat(16)), roster: field(2, '1e'.repeat(16)), used: field(3, true) };
-      const second = field(6, { ...row, left: field(7, true) });
+      const second = field(6, { ...row, left: field(7, true), rank: field(8, 1) });
       const { rows } = decodeGroupList({ groups: field(4, [row, second]), next: field(5, 'x') });
-      for (const { left } of rows) assert.equal(typeof left, 'boolean');
+      for (const { left, rank } of rows) assert.ok(typeof left === 'boolean' && Number.isInteger(rank));
     },
   },
   rosterNotice: {

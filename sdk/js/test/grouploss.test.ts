@@ -209,6 +209,21 @@ test("a stranger's rosters cost little at a login, and a new invitation goes bef
   assert.ok(asked - before < 10, `${asked - before} invitations came first`);
 });
 
+test("a friend's stored invitation is fetched before a stranger's many", async () => {
+  const team = await Team.start(relay);
+  const away = await team.stranger();
+  await away.client.close();
+  await storeInvitations(team.owner, 1, away.key);
+  await storeInvitations(await team.stranger(), 30, away.key);
+  for (let login = 0; login < 3; login++) {
+    const asked: Key[] = [];
+    const carol = await away.again({ acceptGroup: (owner) => asked.push(owner) < 0 });
+    await until(() => asked.length >= 4 && carol.client.groupKeys['drivers'].size === 0);
+    assert.ok(asked.includes(team.owner.key));
+    await carol.client.close();
+  }
+});
+
 test('invitations that are accepted are not paced', async () => {
   const team = await Team.start(relay);
   const away = await team.stranger();

@@ -112,41 +112,21 @@ function withoutNames(output: any): unknown {
   return output;
 }
 
-/**
- * Returns the numbered lines of a trace. Sessions of one key can be told apart only if the lines have the fields `session` and
- * `secondary`. Without those, a simulation is left out from its first secondary session on.
- */
-function* linesOf(file: string): Generator<[number, any]> {
-  const texts = readFileSync(file, 'utf8').trimEnd().split('\n');
-  const at = (i: number) => JSON.parse(texts[i] ?? '{}');
-  const isFresh = (line: any) => line.start !== undefined && !line.state;
-  let isSkipping = false;
-  for (let i = 0; i < texts.length; i++) {
-    const line = at(i);
-    if (line.start && line.session === undefined) {
-      const next = at(i + 2); // a new machine gets a tick, and a secondary one then connects at once
-      const connects = next.step === line.start && next.env.status === 1;
-      if (isFresh(line) && isFresh(at(i + 3)) && line.start === at(0).start) isSkipping = false;
-      else if (connects && (line.state || at(i - 1).env?.status !== 1)) isSkipping = true;
-    }
-    if (!isSkipping) yield [i + 1, line];
-  }
-}
-
 test('the machine does what that of Go does', (t) => {
   const file = process.env.GROUP_TRACES ?? join(scratch(), 'traces');
   if (!process.env.GROUP_TRACES) execFileSync('go', ['test', './relay/client/internal/groups', '-run', 'TestTraces', '-traces', file], { cwd: fileURLToPath(root) });
   const [decoder, machines] = [new Decoder(), new Map<string, Machine>()];
   let [steps, owner] = [0, ''];
-  for (const [number, line] of linesOf(file)) {
+  for (const [i, text] of readFileSync(file, 'utf8').trimEnd().split('\n').entries()) {
+    const [number, line] = [i + 1, JSON.parse(text)];
     if (line.roster) decoder.define(line.roster);
     if (line.start) {
       const fields = { state: decoder.state(line.state), secondary: line.secondary === true };
-      machines.set(line.session ?? line.start, Object.assign(new Machine(line.start), fields));
+      machines.set(line.session, Object.assign(new Machine(line.start), fields));
     }
     owner ||= line.start ?? ''; // the owner starts first
     if (!line.step) continue;
-    const m = machines.get(line.session ?? line.step)!;
+    const m = machines.get(line.session)!;
     if (line.named) m.owner = owner;
     const output = m.step({ now: 0, relayNow: 0, login: 0, ...line.env, status: constants.status![line.env.status ?? 0] }, decoder.event(line.event));
     const got = [encode(output) ?? {}, output.store ? encode(m.state) : undefined, m.holding(), m.inSync(), encode(m.error()) ?? null];

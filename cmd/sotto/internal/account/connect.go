@@ -149,6 +149,7 @@ func RelayLimits(ctx context.Context, c *client.Client) (frame.CapabilitiesLimit
 // trace returns the hooks that report the client's events to the user.
 func (a *Account) trace(cancel context.CancelCauseFunc, persist func(error) bool) *client.Trace {
 	var lastRevoked, lastCause atomic.Value
+	warnOfGroupKey := sync.OnceFunc(func() { a.Console.Warnf("skipped messages that need a group key that you do not have") })
 	return &client.Trace{
 		Connected: func(r handshake.Relay) {
 			a.conns.connected(r)
@@ -183,7 +184,8 @@ func (a *Account) trace(cancel context.CancelCauseFunc, persist func(error) bool
 				return
 			}
 			if errors.Is(why, client.ErrNoGroupKey) { // whose remedy is for programmers
-				why = errors.New("it is for a group whose key you do not have")
+				warnOfGroupKey()
+				return
 			}
 			a.Console.Warnf("dropped a message that claims to be from %v: %v", from, why)
 		},

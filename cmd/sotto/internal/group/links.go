@@ -161,7 +161,10 @@ func Accept(ctx context.Context, o *Options, owner crypto.PublicKey, id crypto.G
 		brief, cancel := context.WithTimeout(ctx, titleWait)
 		defer cancel()
 		title, err := titleOf(brief, s.group)
-		if err != nil && brief.Err() != nil && ctx.Err() == nil {
+		if err != nil && lacksKey(s.group) && ctx.Err() == nil {
+			return errors.New("you have joined, but the group's key has not arrived; " +
+				"run sotto group list when another member has been online, which completes the join")
+		} else if err != nil && brief.Err() != nil && ctx.Err() == nil {
 			return fmt.Errorf("the relay at %s lists you in no such group; if the group is at another one, ask its owner for the URL and give that with --relay", s.account.Address)
 		} else if err != nil {
 			return err

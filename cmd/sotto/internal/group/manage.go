@@ -100,6 +100,11 @@ func listHere(ctx context.Context, s *session) error {
 		return err
 	}
 	all, problem := s.shelf.all()
+	for _, g := range s.client.Groups() { // whose titles cannot be read yet
+		if r, _ := s.shelf.find(g.String()); r == nil && lacksKey(g) {
+			all = append(all, s.unnamed(g.Owner(), g.ID()))
+		}
+	}
 	if len(all) == 0 && problem == nil {
 		s.Console.Warnf("you have no groups; make one with sotto group create TITLE")
 	}
@@ -124,6 +129,11 @@ func listHere(ctx context.Context, s *session) error {
 		}
 	}
 	return nil
+}
+
+// lacksKey reports whether the user is in a group with others, one of whom has yet to supply its key.
+func lacksKey(g *client.Group) bool {
+	return len(g.Members()) > 0 && errors.Is(g.Err(), client.ErrNoGroupKey) && !errors.Is(g.Err(), client.ErrRemoved)
 }
 
 func roleOf(g *client.Group, key crypto.PublicKey) string {
@@ -213,12 +223,11 @@ func Add(ctx context.Context, o *Options, contacts []account.Contact) error {
 // Remove removes a member. With acceptsLoss, it does so even if the group's key is missing.
 func Remove(ctx context.Context, o *Options, member string, acceptsLoss bool) error {
 	return o.runUnnamed(ctx, func(ctx context.Context, s *session) error {
-		lacksKey := len(s.group.Members()) > 0 && errors.Is(s.group.Err(), client.ErrNoGroupKey)
-		if lacksKey && !acceptsLoss {
+		if lacksKey(s.group) && !acceptsLoss {
 			return errors.New("the group's key has not arrived, and a removal without it would lose the group's history; " +
 				"try again when another member has been online, or add --accept-loss")
 		}
-		if !lacksKey {
+		if !lacksKey(s.group) {
 			if _, err := s.open(ctx); err != nil {
 				return err
 			}
@@ -240,6 +249,10 @@ func Remove(ctx context.Context, o *Options, member string, acceptsLoss bool) er
 // Leave leaves a group, refuses an invitation to it or withdraws the request to join it, and forgets it.
 func Leave(ctx context.Context, o *Options) error {
 	return o.runUnnamed(ctx, func(ctx context.Context, s *session) error {
+		status := "left"
+		if len(s.group.Members()) == 0 {
+			status = "declined" // if it has no name either
+		}
 		join, err := s.pendingJoin(ctx, s.record)
 		switch {
 		case err != nil:
@@ -257,7 +270,7 @@ func Leave(ctx context.Context, o *Options) error {
 		case err != nil && !isUnknown: // a named group may never have arrived
 			return err
 		case !isNamed:
-			return s.printGroup(s.record, "left", "")
+			return s.printGroup(s.record, status, "")
 		}
 		return s.forget("left")
 	})

@@ -151,8 +151,7 @@ func (s *session) findGroup(ctx context.Context) (err error) {
 		}
 	}
 	if owner, id, invalid := client.ParseGroupName(s.Group); s.record == nil && invalid == nil && s.takesUnnamed {
-		name := fullName(owner, id)
-		s.record = &record{Group: name, Name: name, Relay: s.account.Address, owner: owner, id: id}
+		s.record = s.unnamed(owner, id)
 	}
 	if s.record == nil {
 		return cmp.Or(err, s.noGroup())
@@ -162,6 +161,12 @@ func (s *session) findGroup(ctx context.Context) (err error) {
 		s.record, err = s.shelf.add(s.account, s.record.owner, s.record.id, "", s.As)
 	}
 	return err
+}
+
+// unnamed returns a record that is not stored, for a group at the session's relay.
+func (s *session) unnamed(owner crypto.PublicKey, id crypto.GroupID) *record {
+	name := fullName(owner, id)
+	return &record{Group: name, Name: name, Relay: s.account.Address, owner: owner, id: id}
 }
 
 func (o *Options) noGroup() error {

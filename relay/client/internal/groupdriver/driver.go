@@ -44,14 +44,14 @@ type Driver struct {
 
 // New returns a Driver without groups. Load must be called next.
 func New(cfg *Config) *Driver {
-	clock := &Clock{local: cfg.Now}
+	clock, tasks := &Clock{local: cfg.Now}, new(Tasks)
 	return &Driver{
-		Table: newTable(cfg), Clock: clock, Tasks: new(Tasks),
+		Table: newTable(cfg), Clock: clock, Tasks: tasks,
 		cfg: cfg, life: cfg.Life,
 		Rosters:     &RosterService{cfg: cfg, clock: clock, slots: make(Lock, maxFetches)},
 		Mail:        &Mailer{cfg},
 		consent:     &consent{cfg: cfg, granted: make(map[Name]int), open: make(map[crypto.PublicKey]int)},
-		invitations: newInvitationQueue(),
+		invitations: newInvitationQueue(tasks),
 		stepping:    NewLock(),
 		running:     make(map[logs.Group]*runningGroup),
 	}
@@ -112,6 +112,7 @@ type runningGroup struct {
 	pending map[int]func(groups.Done) // by token
 	timer   *time.Timer               // may be nil
 	cost    int                       // of fetching its invitation, which is refunded if the client joins
+	rank    int                       // of that invitation
 
 	handlers atomic.Int32 // that are in call, and so wait for the group's letters to be queued
 }
@@ -243,7 +244,8 @@ func (d *Driver) perform(g *runningGroup, effect groups.Effect) {
 	switch e := effect.(type) {
 	case groups.Fetch:
 		if e.Invitation {
-			d.Tasks.Start(func() { d.fetchInvitation(link, g, n, e) })
+			next := invitation{address: g.address, rank: g.rank}
+			d.invitations.inTurn(func() { d.fetchInvitation(link, g, n, next, e) })
 		} else {
 			d.Tasks.Start(func() { answer(d.Rosters.Fetch(link, g.address, e)) })
 		}
@@ -271,16 +273,14 @@ func (d *Driver) perform(g *runningGroup, effect groups.Effect) {
 }
 
 // fetchInvitation answers a Fetch of an invitation within the allowance for those. n is zero if the name is unknown.
-func (d *Driver) fetchInvitation(link *exchange.Link, g *runningGroup, n Name, f groups.Fetch) {
-	release, err := d.invitations.slots.Acquire(link.Context)
-	if err != nil {
+func (d *Driver) fetchInvitation(link *exchange.Link, g *runningGroup, n Name, next invitation, f groups.Fetch) {
+	if link.Context.Err() != nil {
 		d.answer(g)(groups.Fetched{Err: exchange.ErrDisconnected})
 		return
 	}
-	defer release()
 	var fetched groups.Fetched
 	var cost int
-	if d.consent.links.HasRequests() && d.consent.links.HasRequest(n) || !d.invitations.postpone(g.address) {
+	if d.consent.links.HasRequests() && d.consent.links.HasRequest(n) || !d.invitations.postpone(next) {
 		fetched, cost = d.Rosters.fetch(link, g.address, f)
 		d.invitations.charge(cost)
 	}
@@ -291,10 +291,12 @@ func (d *Driver) fetchInvitation(link *exchange.Link, g *runningGroup, n Name, f
 }
 
 // resumeInvitation has a group's invitation fetched after it was postponed.
-func (d *Driver) resumeInvitation(address logs.Group) {
+func (d *Driver) resumeInvitation(next invitation) {
 	_ = d.locked(d.life, func() {
-		if g := d.running[address]; d.link != nil && d.consent.isPossible() && (g == nil || !g.State.IsJoined()) {
-			d.step(d.group(address, Name{}), groups.Listed{})
+		if g := d.running[next.address]; d.link != nil && d.consent.isPossible() && (g == nil || !g.State.IsJoined()) {
+			g = d.group(next.address, Name{})
+			g.rank = next.rank
+			d.step(g, groups.Listed{})
 		}
 	})
 }

@@ -1,6 +1,7 @@
 package groupdriver
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -23,17 +24,50 @@ const (
 
 // An invitationQueue paces the fetches of invitations. It is safe for concurrent use.
 type invitationQueue struct {
-	slots Lock
+	tasks *Tasks
 	woken chan struct{} // with a capacity of one
 
 	mu        sync.Mutex
+	fetches   []func() // that wait for their turn; at most one for each group
+	workers   int
 	spent     int // of the allowance, at the time since
 	since     time.Time
-	postponed []logs.Group // the latest last
+	postponed []invitation // the next first
 }
 
-func newInvitationQueue() *invitationQueue {
-	return &invitationQueue{slots: make(Lock, maxInvitationFetches), woken: make(chan struct{}, 1)}
+// An invitation is a group to be fetched. Those of lower rank come first.
+type invitation struct {
+	address logs.Group
+	rank    int // see logs.GroupRow; zero if a signal has reported it
+}
+
+func newInvitationQueue(tasks *Tasks) *invitationQueue {
+	return &invitationQueue{tasks: tasks, woken: make(chan struct{}, 1)}
+}
+
+// inTurn calls fetch on another goroutine, after the earlier fetches have begun.
+func (q *invitationQueue) inTurn(fetch func()) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.fetches = append(q.fetches, fetch)
+	if q.workers < maxInvitationFetches {
+		q.workers++
+		q.tasks.Start(q.work)
+	}
+}
+
+func (q *invitationQueue) work() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for len(q.fetches) > 0 {
+		fetch := q.fetches[0]
+		q.fetches = q.fetches[1:]
+		q.mu.Unlock()
+		fetch()
+		q.mu.Lock()
+	}
+	q.fetches = nil
+	q.workers--
 }
 
 // charge adds to what has been spent. A negative size is a refund.
@@ -61,29 +95,34 @@ func (q *invitationQueue) wake() {
 	}
 }
 
-// postpone reports whether the allowance is used up, and in that case remembers a group for later.
-func (q *invitationQueue) postpone(address logs.Group) bool {
+// postpone reports whether the allowance is used up, and in that case remembers an invitation for later. It goes
+// before others of its rank, so that a new one need not wait for a stranger's old ones.
+func (q *invitationQueue) postpone(next invitation) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.wait() <= 0 {
 		return false
 	}
-	others := slices.DeleteFunc(q.postponed, func(a logs.Group) bool { return a == address })
-	q.postponed = append(others[max(0, len(others)+1-maxPostponed):], address)
+	if i := slices.IndexFunc(q.postponed, func(p invitation) bool { return p.address == next.address }); i >= 0 {
+		next.rank = cmp.Or(next.rank, q.postponed[i].rank)
+		q.postponed = slices.Delete(q.postponed, i, i+1)
+	}
+	at, _ := slices.BinarySearchFunc(q.postponed, next.rank, func(p invitation, rank int) int { return cmp.Compare(p.rank, rank) })
+	q.postponed = slices.Insert(q.postponed, at, next)
+	q.postponed = q.postponed[:min(len(q.postponed), maxPostponed)]
 	q.wake()
 	return true
 }
 
-// run calls resume for the postponed groups as the allowance permits, until ctx ends. The latest comes first, so
-// that a new invitation need not wait for a stranger's old ones.
-func (q *invitationQueue) run(ctx context.Context, resume func(logs.Group)) {
+// run calls resume for the postponed groups as the allowance permits, until ctx ends.
+func (q *invitationQueue) run(ctx context.Context, resume func(invitation)) {
 	for {
-		address, wait, ok := q.next()
+		next, wait, ok := q.next()
 		var due <-chan time.Time
 		woken := q.woken
 		switch {
 		case ok:
-			resume(address)
+			resume(next)
 			due, woken = time.After(resumePause), nil // its fetch has yet to be charged
 		case wait > 0:
 			due = time.After(wait)
@@ -98,16 +137,15 @@ func (q *invitationQueue) run(ctx context.Context, resume func(logs.Group)) {
 }
 
 // next takes the group whose turn it is. Otherwise it returns the time until then, which is zero if there is none.
-func (q *invitationQueue) next() (address logs.Group, wait time.Duration, ok bool) {
+func (q *invitationQueue) next() (next invitation, wait time.Duration, ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	last := len(q.postponed) - 1
-	if last < 0 {
-		return address, 0, false
+	if len(q.postponed) == 0 {
+		return next, 0, false
 	}
 	if wait := q.wait(); wait > 0 {
-		return address, wait, false
+		return next, wait, false
 	}
-	address, q.postponed = q.postponed[last], q.postponed[:last]
-	return address, 0, true
+	next, q.postponed = q.postponed[0], q.postponed[1:]
+	return next, 0, true
 }

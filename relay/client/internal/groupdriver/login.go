@@ -1,6 +1,7 @@
 package groupdriver
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -90,11 +91,12 @@ func (l Login) Notice(body []byte) {
 	})
 }
 
-// list passes each row of the relay's list to its group, unless that is an invitation that cannot be accepted.
+// list passes the rows of the relay's list to their groups. Invitations come last, in the order of their ranks.
 func (l Login) list(link *exchange.Link) error {
-	d, after := l.driver, ""
+	var invitations []logs.GroupRow
+	after := ""
 	for range maxListPages {
-		answer, err := d.cfg.Requests.Do(link.Context, logs.GroupsRequest(after))
+		answer, err := l.driver.cfg.Requests.Do(link.Context, logs.GroupsRequest(after))
 		var rows []logs.GroupRow
 		if err == nil {
 			rows, after, err = logs.DecodeGroups(answer.Payload)
@@ -102,19 +104,34 @@ func (l Login) list(link *exchange.Link) error {
 		if err != nil {
 			return fmt.Errorf("listing the Client's groups: %w", err)
 		}
-		// If not all invitations can be fetched, a short session must not always leave out the same.
-		rand.Shuffle(len(rows), func(i, j int) { rows[i], rows[j] = rows[j], rows[i] })
 		for _, row := range rows {
-			n := Name{row.Owner, row.ID}
-			_ = d.locked(link.Context, func() {
-				if d.link == link && (d.Table.Get(n).State != nil || n.Owner == d.Table.Self || d.consent.isPossible()) {
-					d.step(d.group(n.Address(), n), groups.Listed{Roster: row.Roster, Used: row.Used, Left: row.Left})
-				}
-			})
+			if row.Used || row.Left {
+				l.pass(link, row)
+			} else {
+				invitations = append(invitations, row)
+			}
 		}
 		if after == "" {
 			break
 		}
 	}
+	// An earlier relay tells no ranks, and a short session must not always leave out the same invitations.
+	rand.Shuffle(len(invitations), func(i, j int) { invitations[i], invitations[j] = invitations[j], invitations[i] })
+	slices.SortStableFunc(invitations, func(a, b logs.GroupRow) int { return cmp.Compare(a.Rank, b.Rank) })
+	for _, row := range invitations {
+		l.pass(link, row)
+	}
 	return nil
+}
+
+// pass passes a row to its group, unless it is an invitation that cannot be accepted.
+func (l Login) pass(link *exchange.Link, row logs.GroupRow) {
+	d, n := l.driver, Name{row.Owner, row.ID}
+	_ = d.locked(link.Context, func() {
+		if d.link == link && (d.Table.Get(n).State != nil || n.Owner == d.Table.Self || d.consent.isPossible()) {
+			g := d.group(n.Address(), n)
+			g.rank = row.Rank
+			d.step(g, groups.Listed{Roster: row.Roster, Used: row.Used, Left: row.Left})
+		}
+	})
 }

@@ -7,8 +7,11 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 )
 
-// A member is given what it asks for once in an epoch, and again after helpPause.
-const helpPause = 10 * minute
+// A member is given what it asks for so many times in an epoch, and again after helpPause.
+const (
+	helpBurst = 3
+	helpPause = 10 * minute
+)
 
 // A mailQueue tracks outgoing letters. Those about changes are derived from State.Untold, so that they
 // survive a crash. All others are repeated by some other rule if they are lost.
@@ -58,7 +61,8 @@ func (q *mailQueue) markPushes(letters []Letter) {
 }
 
 func (q *mailQueue) mayHelp(peer crypto.PublicKey, epoch uint32, now int64) bool {
-	return !slices.ContainsFunc(q.helped, func(h help) bool { return h.peer == peer && h.epoch == epoch && now-h.at < helpPause })
+	recent := filter(q.helped, func(h help) bool { return h.peer == peer && h.epoch == epoch && now-h.at < helpPause })
+	return len(recent) < helpBurst
 }
 
 func (q *mailQueue) help(peer crypto.PublicKey, epoch uint32, now int64) {

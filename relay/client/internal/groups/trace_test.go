@@ -21,8 +21,8 @@ var traceFile = flag.String("traces", "", "write the steps of the simulations to
 // TestTraces writes one JSON object on each line:
 //
 //	{"roster": {…}}                                           defines a roster, which later lines name by its id
-//	{"start": client, "state": …}                             replaces a client's machine
-//	{"step": client, "named": …, "env": …, "event": …, "output": …, "state": …, "holding": …, "inSync": …, "err": …}
+//	{"start": client, "session": …, "secondary": …, "state": …}  replaces a session's machine
+//	{"step": client, "session": …, "named": …, "env": …, "event": …, "output": …, "state": …, "holding": …, "inSync": …, "err": …}
 //
 // named says whether the machine has the group's owner and ID before the step, and state is present if
 // output.store is. Values have the names of the Go fields with a lower-case initial, and zero values are
@@ -50,9 +50,11 @@ type trace struct {
 	defined map[[16]byte]bool
 }
 
+func sessionOf(c *client) string { return fmt.Sprintf("%p", c) }
+
 func (t *trace) start(c *client) {
 	if t != nil {
-		t.write(map[string]any{"start": c.key, "state": c.stored})
+		t.write(map[string]any{"start": c.key, "session": sessionOf(c), "secondary": c.secondary, "state": c.stored})
 	}
 }
 
@@ -61,7 +63,10 @@ func (t *trace) step(c *client, named bool, e Event, out Output) {
 		return
 	}
 	m := c.machine
-	line := map[string]any{"step": c.key, "named": named, "env": c.env, "event": e, "output": out, "holding": m.Holding(), "inSync": m.InSync(), "err": m.Err()}
+	line := map[string]any{
+		"step": c.key, "session": sessionOf(c), "named": named, "env": c.env, "event": e, "output": out,
+		"holding": m.Holding(), "inSync": m.InSync(), "err": m.Err(),
+	}
 	if out.Store {
 		line["state"] = m.State
 	}

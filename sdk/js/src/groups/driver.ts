@@ -75,6 +75,7 @@ export class Driver {
   private notices: Noticed[] = []; // for the next step
   private unlistedAt: number | undefined; // the latest login, while the relay's word of a removal stands
   private cost = 0; // of fetching the invitation, which is refunded if the client joins
+  private rank = 0; // of that invitation
   private timer: ReturnType<typeof setTimeout> | undefined;
   private closed: SottoError | undefined;
 
@@ -85,6 +86,12 @@ export class Driver {
   /** Queues an event, and resolves when its step is over. It never rejects. With a link, the event is dropped if that ends first. */
   feed(event: Event, link?: LogLink): Promise<void> {
     return this.inTurn(async () => (link?.signal.aborted ? undefined : this.step(event)));
+  }
+
+  /** Feeds a row of the relay's list, with its rank among the invitations. */
+  feedListed(event: Event, rank: number, link: LogLink): Promise<void> {
+    this.rank = rank;
+    return this.feed(event, link);
   }
 
   /**
@@ -279,7 +286,7 @@ export class Driver {
     };
     void invitations.inTurn(async () => {
       const isExempt = link.signal.aborted || (this.name !== undefined && consent.isRequested(this.name));
-      const isPostponed = !isExempt && invitations.postpone(this.address);
+      const isPostponed = !isExempt && invitations.postpone({ address: this.address, rank: this.rank });
       await this.feedTo(machine, isPostponed ? { type: 'fetched', logKeys: [] } : await this.fetch(link, f, charge));
     });
   }

@@ -16,10 +16,10 @@ import { type AcceptGroup, Consent } from './consent.js';
 import { Driver, type Surroundings } from './driver.js';
 import { forEachMember } from './each.js';
 import type { Group } from './group.js';
-import { Invitations } from './invitations.js';
+import { type Invitation, Invitations } from './invitations.js';
 import { recordLeaving } from './leaving.js';
 import { decodeLetter, departureKind, encodeLetter, linkContent } from './letters.js';
-import { decodeGroupList, shuffled } from './list.js';
+import { byRank, decodeGroupList, type Row } from './list.js';
 import { LogAccess } from './logaccess.js';
 import { Login } from './login.js';
 import type { Call, Departed, Done, Event, Failure, Letter, Op } from './machine/events.js';
@@ -70,7 +70,7 @@ export class Groups {
   readonly login = new Login();
   readonly consent: Consent;
   private readonly logs: LogAccess;
-  private readonly invitations = new Invitations((address) => this.resumeInvitation(address));
+  private readonly invitations = new Invitations((invitation) => this.resumeInvitation(invitation));
   private readonly life = new AbortController();
   private readonly around: Surroundings;
   private readonly drivers = new Map<string, Driver>(); // by address
@@ -153,22 +153,27 @@ export class Groups {
     });
   }
 
-  /** Passes each row of the relay's list to its group, unless that is an invitation that cannot be accepted. */
+  /** Passes the rows of the relay's list to their groups. Invitations come last, unless none can be accepted. */
   private async list(link: LogLink): Promise<void> {
+    const pass = ({ owner, id, rank, ...row }: Row) =>
+      this.withDriver({ owner, id }, (driver) => driver.feedListed({ type: 'listed', ...row }, rank, link));
+    const invitations: Row[] = [];
     for (let page = 0, after: string | undefined; page < maxListPages; page++) {
       const { rows, next } = decodeGroupList(await this.options.ask('list_groups', { after }, link.signal));
       const wanted = rows.filter((row) => this.table.get(row) !== undefined || row.owner === this.self || this.consent.isPossible);
-      await Promise.all(shuffled(wanted).map(({ owner, id, ...row }) =>
-        this.withDriver({ owner, id }, (driver) => driver.feed({ type: 'listed', ...row }, link))));
-      if ((after = next) === undefined) return;
+      invitations.push(...wanted.filter((row) => !row.used && !row.left));
+      await Promise.all(wanted.filter((row) => row.used || row.left).map(pass));
+      after = next;
+      if (after === undefined) break;
     }
+    await Promise.all(byRank(invitations).map(pass));
   }
 
   /** Has an invitation fetched after it was postponed. */
-  private resumeInvitation(address: Bytes): void {
+  private resumeInvitation({ address, rank }: Invitation): void {
     const { link } = this.login;
     if (link === undefined || !this.consent.isPossible) return;
-    this.withDriver(address, (driver) => driver.feed({ type: 'listed' }, link)).catch((err: unknown) => this.report(err));
+    this.withDriver(address, (driver) => driver.feedListed({ type: 'listed' }, rank, link)).catch((err: unknown) => this.report(err));
   }
 
   /** Takes the event `roster_changed`, and throws if it is invalid. The publications that follow it are held back. */

@@ -13,17 +13,23 @@ const maxPostponed = 1024;
 /** The time between resumed fetches, in ms, in which the earlier one can be charged. */
 const resumePause = 10;
 
+/** A group to be fetched. Those of lower rank come first; it is zero if a signal has reported the group. */
+export interface Invitation {
+  address: Bytes;
+  rank: number;
+}
+
 /** Paces the fetches of invitations. */
 export class Invitations {
   private readonly turns = new Turns();
   private started = 0;
   private spent = 0; // of the allowance, at the time `since`
   private since = 0;
-  private postponed: Bytes[] = []; // addresses, the latest last
+  private postponed: Invitation[] = []; // the next first
   private timer: ReturnType<typeof setTimeout> | undefined;
 
   /** `resume` is called for a postponed group when the allowance permits. */
-  constructor(private readonly resume: (address: Bytes) => void) {}
+  constructor(private readonly resume: (invitation: Invitation) => void) {}
 
   /** Runs a fetch when there is a slot for it. */
   inTurn(f: () => Promise<void>): Promise<void> {
@@ -37,11 +43,16 @@ export class Invitations {
     this.schedule();
   }
 
-  /** Reports whether the allowance is used up, and in that case remembers a group for later. */
-  postpone(address: Bytes): boolean {
+  /**
+   * Reports whether the allowance is used up, and in that case remembers an invitation for later. It goes before others of its
+   * rank, so that a new one need not wait for a stranger's old ones.
+   */
+  postpone({ address, rank }: Invitation): boolean {
     if (this.wait() <= 0) return false;
-    const others = this.postponed.filter((other) => !equal(other, address));
-    this.postponed = [...others, address].slice(-maxPostponed);
+    const earlier = this.postponed.find((other) => equal(other.address, address));
+    const all = [{ address, rank: rank || (earlier?.rank ?? 0) }, ...this.postponed.filter((other) => other !== earlier)];
+    all.sort((a, b) => a.rank - b.rank);
+    this.postponed = all.slice(0, maxPostponed);
     this.schedule();
     return true;
   }
@@ -65,8 +76,7 @@ export class Invitations {
     clearTimeout(this.timer);
     if (this.postponed.length === 0) return;
     this.timer = setTimeout(() => {
-      // The latest comes first, so that a new invitation need not wait for a stranger's old ones.
-      if (this.wait() <= 0) this.resume(this.postponed.pop()!);
+      if (this.wait() <= 0) this.resume(this.postponed.shift()!);
       this.schedule();
     }, Math.max(this.wait(), resumePause));
   }

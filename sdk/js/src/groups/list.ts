@@ -15,6 +15,8 @@ export interface Row extends GroupName {
   used: boolean;
   /** The key has left or refused the group. */
   left: boolean;
+  /** An invitation's place, from 1, when sources and owners take turns. It is zero if unknown. */
+  rank: number;
 }
 
 const invalid = (why: string) => malformed(`the relay sent an invalid list of groups: ${why}; tell its operator`);
@@ -32,15 +34,23 @@ export function decodeGroupList({ groups, next }: Answer): { rows: Row[]; next?:
     const [owner, id, roster, used] = [bytesIn(row?.owner, 32), bytesIn(row?.id, 16), bytesIn(row?.roster, 16), row?.used];
     const left = row?.left === undefined ? false : row.left;
     if (typeof left !== 'boolean') throw invalid(`"left" in row ${i + 1} must be a boolean`);
-    if (owner && id && roster && typeof used === 'boolean') return { owner: hex(owner), id: hex(id), roster, used, left };
+    const rank = row?.rank;
+    const isRank = typeof rank === 'number' && Number.isSafeInteger(rank) && rank > 0;
+    if (rank !== undefined && !isRank) throw invalid(`"rank" in row ${i + 1} must be a positive integer`);
+    if (owner && id && roster && typeof used === 'boolean') {
+      return { owner: hex(owner), id: hex(id), roster, used, left, rank: isRank ? rank : 0 };
+    }
     throw invalid(`row ${i + 1} must have "owner" with 64 hexadecimal digits, "id" and "roster" with 32, and a boolean "used"`);
   });
   return { rows, next };
 }
 
-/** Returns rows in a random order. If not all invitations can be fetched, a short session must not always leave out the same. */
-export function shuffled(rows: Row[]): Row[] {
-  const ranked = rows.map((row) => ({ row, rank: Math.random() }));
-  ranked.sort((a, b) => a.rank - b.rank);
-  return ranked.map(({ row }) => row);
+/**
+ * Returns invitations in the order of their ranks. An earlier relay tells none, and the order is then random, since a short
+ * session must not always leave out the same.
+ */
+export function byRank(rows: Row[]): Row[] {
+  const drawn = rows.map((row) => ({ row, lot: Math.random() }));
+  drawn.sort((a, b) => a.row.rank - b.row.rank || a.lot - b.lot);
+  return drawn.map(({ row }) => row);
 }

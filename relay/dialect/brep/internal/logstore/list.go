@@ -42,7 +42,7 @@ func isPosition(text string) bool {
 // A Listing selects a page of a key's groups.
 type Listing struct {
 	After    string // the position of the previous page's end, or empty
-	WithLeft bool   // include the groups that the key has left
+	Extended bool   // include the groups that the key has left, and the ranks of invitations
 
 	// Blocked reports whether an owner's invitations are left out.
 	Blocked func(owner crypto.PublicKey) bool
@@ -50,7 +50,7 @@ type Listing struct {
 
 func (q *Listing) omits(row logs.GroupRow) bool {
 	if row.Left {
-		return !q.WithLeft
+		return !q.Extended
 	}
 	return row == logs.GroupRow{} || !row.Used && q.Blocked(row.Owner)
 }
@@ -77,6 +77,9 @@ func (s *Session) ListGroups(q Listing) (rows []logs.GroupRow, next string, err 
 	err = inParallel(ctx, len(page), maxRowChecks, func(i int) (err error) {
 		g := page[i]
 		rows[i], err = s.currentRow(ctx, g.address, g.Used, marks[g.address])
+		if q.Extended && rows[i] != (logs.GroupRow{}) && !rows[i].Left {
+			rows[i].Rank = g.Rank
+		}
 		return err
 	})
 	if err != nil {
@@ -97,7 +100,7 @@ func (s *Session) awaitFirstScan(ctx context.Context) {
 	}
 }
 
-// candidates returns the groups for all pages, in order. Only their addresses and Used are reliable.
+// candidates returns the groups for all pages, in order. Only their addresses, Used and Rank are reliable.
 func (s *Session) candidates(marks map[logs.Group]mark, blocked func(crypto.PublicKey) bool) []summary {
 	all := s.keeper.index.ask(s.key)
 	unindexed := maps.Clone(marks)

@@ -45,6 +45,9 @@ func selectGroups(all []summary) (used, invitations []summary) {
 		return s.source, maxSourceInvitations
 	})
 	invitations = invitations[:min(len(invitations), maxInvitations)]
+	for i := range invitations {
+		invitations[i].Rank = i + 1
+	}
 	slices.SortFunc(used, byAddress)
 	slices.SortFunc(invitations, byAddress)
 	return used, invitations

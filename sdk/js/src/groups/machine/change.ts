@@ -8,7 +8,7 @@ import { type Core, isLetter, type Job, type QueuedCall } from './core.js';
 import { type Change, draft } from './draft.js';
 import { groupError, reasonOf } from './errors.js';
 import type { Call, Signed } from './events.js';
-import { awaitKey, needsKey } from './keywait.js';
+import { awaitKey, needsKey, wouldLoseLogs } from './keywait.js';
 import { leave } from './leave.js';
 import { emptyLedger, newcomers, withRemoval } from './ledger.js';
 import { decided } from './letters.js';
@@ -164,7 +164,7 @@ export function repair(m: Core): boolean {
     }
     if (!mayRepair) return false;
   }
-  if (isHosted(s) && !hasKey(s) && c.verdict !== 'missing') return false; // the relay's logs need the log keys
+  if (wouldLoseLogs(m) && c.verdict !== 'missing') return false; // otherwise the relay has no logs
   start(m, { token: 0, op: 'repair', keys: [], round: 0, attempts: c.repairs }, { mayRekey: true, hosted: isHosted(s) || c.verdict === 'behind' });
   return true;
 }

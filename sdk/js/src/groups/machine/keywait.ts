@@ -7,9 +7,19 @@ import { hasKey, isHosted } from './state.js';
 /** How long a change waits for another member to supply the key, in ms. */
 const keyWait = 10_000;
 
+/**
+ * Reports whether a key block of the client's would lack log keys that the relay's logs need: it has not opened the block of
+ * its own roster, or at a restored relay, neither that nor the relay's.
+ */
+export function wouldLoseLogs({ state, sync }: Core): boolean {
+  if (state === undefined || !isHosted(state)) return false;
+  if (!hasKey(state)) return true;
+  return state.lacksLogKeys && sync.verdict === 'behind' && !state.logKeys.some(({ epoch }) => epoch === sync.theirs?.epoch);
+}
+
 /** Reports whether a call must not go ahead, because it would lose the group's history. */
 export function needsKey(m: Core, c: QueuedCall, change: Change): boolean {
-  return isHosted(m.state) && !hasKey(m.state) && !c.acceptsLoss && !oustsWithholder(m, change);
+  return wouldLoseLogs(m) && !c.acceptsLoss && !oustsWithholder(m, change);
 }
 
 /** Lets a call wait for the key, which `remind` asks the members for. It reports whether the key may still come in time. */

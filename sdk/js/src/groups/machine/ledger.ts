@@ -91,10 +91,11 @@ export function follow(l: Ledger, old: SignedRoster | undefined, r: SignedRoster
   if (!isSuccessor && r.epoch !== old?.epoch) l = { ...l, missed: Math.max(l.missed, r.epoch) };
   if (old === undefined) return settle(l, r);
   for (const key of old.members.keys()) {
-    if (isOn(r, key)) continue;
+    // A removal that is known keeps its epoch, and with that its witnesses, which may outlast the signer of r.
+    if (isOn(r, key) || isRemoved(l, key, since(key, old))) continue;
     const a = additionOf(l, key, old);
     if (isSuccessor || !isOvertaken(a, r)) l = withRemoval(l, key, r.epoch);
-    else if (isAdmin && !isRemoved(l, key, a.since)) l = { ...l, overtaken: [...l.overtaken, a] };
+    else if (isAdmin) l = { ...l, overtaken: [...l.overtaken, a] };
   }
   const joined = l.joined.filter((a) => isOn(r, a.key));
   for (const key of r.members.keys()) {

@@ -3,7 +3,8 @@ import { isSameRoster } from '../../crypto/roster.js';
 import type { Done, Failure, Letter } from './events.js';
 import { minute } from './state.js';
 
-/** A member is given what it asks for once in an epoch, and again after this. */
+// A member is given what it asks for so many times in an epoch, and again after the pause.
+const helpBurst = 3;
 const helpPause = 10 * minute;
 
 /** Reports whether a letter can be the first that tells a key of being added. */
@@ -61,7 +62,7 @@ export class MailQueue {
   }
 
   mayHelp(peer: Key, current: number, now: number): boolean {
-    return !this.helped.some((h) => h.peer === peer && h.epoch === current && now - h.at < helpPause);
+    return this.helped.filter((h) => h.peer === peer && h.epoch === current && now - h.at < helpPause).length < helpBurst;
   }
 
   help(peer: Key, current: number, now: number): void {
