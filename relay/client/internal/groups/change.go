@@ -142,7 +142,13 @@ func (m *Machine) serveCall() bool {
 // opened the block of its own roster, or at a restored relay, neither that nor the relay's.
 func (m *Machine) wouldLoseLogs() bool {
 	s, c := m.State, &m.sync
-	return s.IsHosted() && (!s.HasKey() || s.LacksLogKeys && c.verdict == behind && len(s.LogKeys.Of(c.theirs.Epoch)) == 0)
+	switch {
+	case !s.IsHosted():
+		return false
+	case c.verdict == behind:
+		return (!s.HasKey() || s.LacksLogKeys) && len(s.LogKeys.Of(c.theirs.Epoch)) == 0
+	}
+	return !s.HasKey()
 }
 
 // awaitKey lets a call wait for the current key, which remind asks the members for. It reports whether the call has ended.

@@ -32,7 +32,7 @@ var mutants = []struct{ name, file, old, new string }{
 	{"3 a key block replaces the log keys", "state.go", "s.LogKeys = s.LogKeys.With(logKeys)", "s.LogKeys = logKeys"},
 	{"4 the relay's list is ignored", "machine.go", "m.listed(e)", "_ = e"},
 	{"4 notices are ignored", "machine.go", "m.noticed(e)", "_ = e"},
-	{"4 secondary sessions ignore notices", "notice.go", "if !s.IsJoined() && m.job == nil {", "if m.Secondary || !s.IsJoined() && m.job == nil {"},
+	{"4 secondary sessions ignore notices", "notice.go", "if !s.IsJoined() && (m.job", "if m.Secondary || !s.IsJoined() && (m.job"},
 	{"4 a removed session ignores its notice", "notice.go", "c.isDropped = e.Removed", "c.isDropped = false"},
 	{"4 an overflow of notices is ignored", "notice.go", "case e == Noticed{} && s.IsJoined() && !s.IsHosted():", "case e == Noticed{}:"},
 	{"4 invitations are not repeated", "remind.go", "isInviting := !s.IsHosted() &&", "isInviting := false &&"},

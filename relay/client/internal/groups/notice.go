@@ -7,7 +7,8 @@ const recheckPause = 5 * second
 // removed, so publications wait for the result.
 func (m *Machine) noticed(e Noticed) {
 	s, c := m.State, &m.sync
-	if !s.IsJoined() && m.job == nil { // invitations come by letter, or in the relay's list
+	// Invitations come by letter or in the relay's list, and accepting one has the rosters compared again.
+	if !s.IsJoined() && (m.job == nil || m.job.fetch.Invitation) {
 		return
 	}
 	if e != (Noticed{}) {

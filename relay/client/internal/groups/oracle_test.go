@@ -115,7 +115,10 @@ func (o *oracle) signed(c *client, e Sign, signed Signed) {
 	if s := c.machine.State; s.IsHosted() && (!s.HasKey() || s.LacksLogKeys) {
 		o.rekeyedBlind = true
 		theirs := c.machine.sync.theirs
-		isLoss := !s.HasKey() && len(o.w.blocks[s.Roster.ID].frames) > 0 || theirs != nil && len(without(o.w.blocks[theirs.ID].logKeys, e.LogKeys)) > 0 && s.IsAdmin(theirs.Signer)
+		isLoss := !s.HasKey() && len(o.w.blocks[s.Roster.ID].frames) > 0
+		if c.machine.sync.verdict == behind { // a restored relay has no later entries
+			isLoss = len(without(o.w.blocks[theirs.ID].logKeys, e.LogKeys)) > 0 && s.IsAdmin(theirs.Signer)
+		}
 		if isLoss && !j.call.acceptsLoss && c.machine.sync.verdict != missing && !o.wasHostile { // an emptied relay has no logs
 			fail(6, "%v signs a key block without the log keys", c.key)
 		}

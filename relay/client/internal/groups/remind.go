@@ -71,7 +71,8 @@ func (m *Machine) askOthers() {
 			}
 		}
 	}
-	if m.owns() || s.IsAdmin(m.Self) && c.verdict != elsewhere || s.Roster == nil {
+	mayRepair := s.IsAdmin(m.Self) && c.verdict != elsewhere && !m.wouldLoseLogs()
+	if m.owns() || mayRepair || s.Roster == nil {
 		return
 	}
 	if !s.IsHosted() {

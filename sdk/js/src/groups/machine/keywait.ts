@@ -13,8 +13,8 @@ const keyWait = 10_000;
  */
 export function wouldLoseLogs({ state, sync }: Core): boolean {
   if (state === undefined || !isHosted(state)) return false;
-  if (!hasKey(state)) return true;
-  return state.lacksLogKeys && sync.verdict === 'behind' && !state.logKeys.some(({ epoch }) => epoch === sync.theirs?.epoch);
+  if (sync.verdict !== 'behind') return !hasKey(state);
+  return (!hasKey(state) || state.lacksLogKeys) && !state.logKeys.some(({ epoch }) => epoch === sync.theirs?.epoch);
 }
 
 /** Reports whether a call must not go ahead, because it would lose the group's history. */

@@ -16,7 +16,8 @@ const recheckPause = 5000;
  */
 export function noticed(m: Core, e: Noticed): void {
   const [s, c] = [m.state, m.sync];
-  if (!isJoined(s) && m.job === undefined) return; // invitations come by letter, or in the relay's list
+  // Invitations come by letter or in the relay's list, and accepting one has the rosters compared again.
+  if (!isJoined(s) && (m.job === undefined || m.job.fetch?.invitation)) return;
   const isGeneral = e.roster === undefined && !e.removed;
   if (!isGeneral) c.isDropped = e.removed === true;
   if (isGeneral && isJoined(s) && !isHosted(s)) return;

@@ -3,6 +3,7 @@
 import { fetch } from './compare.js';
 import type { Core } from './core.js';
 import { reasonOf } from './errors.js';
+import { wouldLoseLogs } from './keywait.js';
 import { conflicts, outranks, shownBy } from './ledger.js';
 import { without } from './lists.js';
 import { show, signal, tell } from './mail.js';
@@ -55,7 +56,8 @@ function askOthers(m: Core): void {
   if (isHosted(s) && c.verdict === 'same' && !hasKey(s)) {
     for (const key of [...s.members, m.owner]) if (key !== m.self && has(s, key)) signal(m, key, 'needKeySignal');
   }
-  if (m.owns() || (isAdmin(s, m.self) && c.verdict !== 'elsewhere') || roster === undefined) return;
+  const mayRepair = isAdmin(s, m.self) && c.verdict !== 'elsewhere' && !wouldLoseLogs(m);
+  if (m.owns() || mayRepair || roster === undefined) return;
   if (!isHosted(s)) signal(m, m.owner, 'askSignal');
   const listed = conflicts(ledger, roster);
   const shown = ledger.witnesses.filter((w) => outranks(w, roster) || shownBy(ledger, w).some(({ key }) => listed.includes(key)));
