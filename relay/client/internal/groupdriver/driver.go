@@ -272,35 +272,6 @@ func (d *Driver) perform(g *runningGroup, effect groups.Effect) {
 	}
 }
 
-// fetchInvitation answers a Fetch of an invitation within the allowance for those. n is zero if the name is unknown.
-func (d *Driver) fetchInvitation(link *exchange.Link, g *runningGroup, n Name, next invitation, f groups.Fetch) {
-	if link.Context.Err() != nil {
-		d.answer(g)(groups.Fetched{Err: exchange.ErrDisconnected})
-		return
-	}
-	var fetched groups.Fetched
-	var cost int
-	if d.consent.links.HasRequests() && d.consent.links.HasRequest(n) || !d.invitations.postpone(next) {
-		fetched, cost = d.Rosters.fetch(link, g.address, f)
-		d.invitations.charge(cost)
-	}
-	_ = d.locked(d.life, func() {
-		g.cost += cost
-		d.step(g, fetched)
-	})
-}
-
-// resumeInvitation has a group's invitation fetched after it was postponed.
-func (d *Driver) resumeInvitation(next invitation) {
-	_ = d.locked(d.life, func() {
-		if g := d.running[next.address]; d.link != nil && d.consent.isPossible() && (g == nil || !g.State.IsJoined()) {
-			g = d.group(next.address, Name{})
-			g.rank = next.rank
-			d.step(g, groups.Listed{})
-		}
-	})
-}
-
 // Report logs an error of background work.
 func (d *Driver) Report(err error) {
 	if err != nil && d.life.Reason() == nil && !errors.Is(err, exchange.ErrDisconnected) && !errors.Is(err, groups.ErrRemoved) {

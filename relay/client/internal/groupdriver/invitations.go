@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
+	"github.com/sotto-relay/sotto/relay/client/internal/groups"
 )
 
 // Anybody can put any key on a roster, so fetching the rosters of invitations has an allowance (spec groups.md,
@@ -148,4 +150,33 @@ func (q *invitationQueue) next() (next invitation, wait time.Duration, ok bool) 
 	}
 	next, q.postponed = q.postponed[0], q.postponed[1:]
 	return next, 0, true
+}
+
+// fetchInvitation answers a Fetch of an invitation within the allowance for those. n is zero if the name is unknown.
+func (d *Driver) fetchInvitation(link *exchange.Link, g *runningGroup, n Name, next invitation, f groups.Fetch) {
+	if link.Context.Err() != nil {
+		d.answer(g)(groups.Fetched{Err: exchange.ErrDisconnected})
+		return
+	}
+	var fetched groups.Fetched
+	var cost int
+	if d.consent.links.HasRequests() && d.consent.links.HasRequest(n) || !d.invitations.postpone(next) {
+		fetched, cost = d.Rosters.fetch(link, g.address, f)
+		d.invitations.charge(cost)
+	}
+	_ = d.locked(d.life, func() {
+		g.cost += cost
+		d.step(g, fetched)
+	})
+}
+
+// resumeInvitation has a group's invitation fetched after it was postponed.
+func (d *Driver) resumeInvitation(next invitation) {
+	_ = d.locked(d.life, func() {
+		if g := d.running[next.address]; d.link != nil && d.consent.isPossible() && (g == nil || !g.State.IsJoined()) {
+			g = d.group(next.address, Name{})
+			g.rank = next.rank
+			d.step(g, groups.Listed{})
+		}
+	})
 }

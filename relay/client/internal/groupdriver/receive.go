@@ -42,7 +42,8 @@ func (r Receiver) Receive(l *Incoming) {
 	case signal.Kind < roster.Ask || signal.Kind > roster.NeedKey: // of a later release
 		l.Acknowledge()
 	default:
-		r.deliver(l, signal.Group, Name{}, groups.Received{Letter: groups.Letter{Kind: groups.Kind(signal.Kind), Peer: l.From, Epoch: signal.Epoch}})
+		letter := groups.Letter{Kind: groups.Kind(signal.Kind), Peer: l.From, Epoch: signal.Epoch}
+		r.deliver(l, signal.Group, Name{}, groups.Received{Letter: letter})
 	}
 }
 
@@ -110,7 +111,10 @@ func (r Receiver) settle(l *Incoming, err error) {
 	if r.driver.life.Reason() == nil && err != groups.ErrDisconnected {
 		r.driver.cfg.Drop(l.From, err)
 	}
-	final := []error{groups.ErrInvalidLetter, groups.ErrTooLarge, groups.ErrOtherRelay, groups.ErrUnsupported, ErrRelayRoster, groups.ErrNotOwner, groups.ErrNoKey}
+	final := []error{
+		groups.ErrInvalidLetter, groups.ErrTooLarge, groups.ErrOtherRelay, groups.ErrUnsupported,
+		ErrRelayRoster, groups.ErrNotOwner, groups.ErrNoKey,
+	}
 	if err != groups.ErrKeyLost && slices.ContainsFunc(final, func(target error) bool { return errors.Is(err, target) }) {
 		l.Discard()
 	} else {

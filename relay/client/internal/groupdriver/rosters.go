@@ -71,7 +71,8 @@ func (s *RosterService) fetch(link *exchange.Link, address logs.Group, f groups.
 }
 
 // whoHasLeft asks the relay which of some keys have left a group, although its roster lists them.
-func (s *RosterService) whoHasLeft(link *exchange.Link, r *roster.Roster, keys []crypto.PublicKey) (left []crypto.PublicKey, _ error) {
+func (s *RosterService) whoHasLeft(link *exchange.Link, r *roster.Roster, keys []crypto.PublicKey) ([]crypto.PublicKey, error) {
+	var left []crypto.PublicKey
 	var mu sync.Mutex
 	listed := slices.DeleteFunc(slices.Clone(keys), func(k crypto.PublicKey) bool { return !r.Has(k) || k == r.Admins.Owner })
 	failures := forEachMember(listed, func(k crypto.PublicKey) error {

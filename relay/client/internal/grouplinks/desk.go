@@ -185,7 +185,8 @@ func (d *Desk) admit(ctx context.Context, o *invite.Offer, s *groups.State, key 
 // refuse tells a key why it is not added, and ends its wait for approval.
 func (d *Desk) refuse(ctx context.Context, o *invite.Offer, key crypto.PublicKey, a invite.Applicant, v invite.Verdict) error {
 	refusal := invite.Letter{Kind: invite.Refusal, Owner: o.Owner, Group: o.Group, Nonce: a.Nonce, Reason: v}
-	flush, err := d.cfg.Client.SendToIdentity(ctx, groupdriver.Outgoing{To: key, Content: refusal.Content(), IDPrefix: invite.Marker})
+	letter := groupdriver.Outgoing{To: key, Content: refusal.Content(), IDPrefix: invite.Marker}
+	flush, err := d.cfg.Client.SendToIdentity(ctx, letter)
 	if err != nil {
 		return err
 	}

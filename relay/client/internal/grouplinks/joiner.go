@@ -89,7 +89,8 @@ func (j *Joiner) Join(ctx context.Context, l *invite.Link, name string) (*invite
 	if err != nil {
 		return nil, err
 	}
-	flush, err := j.cfg.Client.SendToIdentity(ctx, groupdriver.Outgoing{To: l.Maker, Content: r.Request().Content(), IDPrefix: invite.Marker})
+	letter := groupdriver.Outgoing{To: l.Maker, Content: r.Request().Content(), IDPrefix: invite.Marker}
+	flush, err := j.cfg.Client.SendToIdentity(ctx, letter)
 	if err != nil {
 		return nil, err
 	}

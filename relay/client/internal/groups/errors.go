@@ -17,8 +17,9 @@ var (
 	ErrNotOwner       = errors.New("client: only the owner of a group can change it; admins may add and remove other members")
 
 	ErrKeyLost   error = noKeyError("client: the group's current key has not arrived; any other member supplies it when it is online, but not to a secondary session")
-	ErrLosesLogs error = noKeyError("client: the group's current key has not arrived, and a change without it would lose the group's history; " +
-		"try again in a primary session when another member has been online, or use Group.AcceptingLoss")
+	ErrLosesLogs error = noKeyError("client: the group's current key has not arrived, and a change without it " +
+		"would lose the group's history; try again in a primary session when another member has been online, " +
+		"or use Group.AcceptingLoss")
 	ErrNotHosted error = noKeyError("client: the relay has no roster of this group that lists the Client; the owner or an admin must add it, or connect to restore the roster")
 
 	ErrBehind        = errors.New("client: the group's roster is outdated; the owner or an admin must connect to repair it")
