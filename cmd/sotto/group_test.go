@@ -306,8 +306,26 @@ func TestGroupRemoveWithoutKey(t *testing.T) {
 	ann.runs("group invite team", bob.address)
 	require.NoError(t, os.RemoveAll(ann.env["SOTTO_IDENTITY"]+".state"))
 
-	assert.Equal(t, team.Group+": waiting\n", ann.runs("group list").out)
+	assert.Contains(t, ann.runs("group list").out, team.Group+": waiting: the group's key has not arrived")
+	assert.Contains(t, ann.runs("group members", team.Group).out, bob.address[:8]+": member")
+	assert.Contains(t, ann.exits(cli.ExitFailed, "post -m hi", team.Group).errOut, "key has not arrived")
 	assert.Contains(t, ann.exits(cli.ExitFailed, "group remove", team.Group, bob.address).errOut, "add --accept-loss")
 	assert.Contains(t, ann.runs("group remove --accept-loss", team.Group, bob.address).out, ": removed")
 	assert.NotContains(t, ann.runs("group list").errOut, "claims to be")
+}
+
+func TestGroupListGetsKeyFromMember(t *testing.T) {
+	testenv.Long(t)
+	t.Parallel()
+	home(t)
+	url := runRelay(t).url
+	ann, bob := newMember(t, url), newMember(t, url)
+	ann.runs("group create team")
+	ann.runs("group invite team", bob.address)
+	bob.runs("contact add ann", ann.address)
+	bob.runs("group list")
+	require.NoError(t, os.RemoveAll(ann.env["SOTTO_IDENTITY"]+".state"))
+	listing := ann.start("group", "list")
+	bob.start("read", "team", "--follow") // so that the key comes late
+	assert.Equal(t, "team: owner\n", listing.exits(0).out)
 }

@@ -12,7 +12,10 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
+	"github.com/sotto-relay/sotto/relay/client/internal/groupdriver"
+	"github.com/sotto-relay/sotto/relay/client/internal/groups"
 )
 
 // withRecoveredOwner runs f with an owner that has only its identity, and two members who are offline. logKeys are
@@ -186,6 +189,15 @@ func (m *teammate) invitations(t *testing.T, n int, victim crypto.PublicKey) {
 	}
 }
 
+// listed returns the first page of the relay's list of groups.
+func (m *teammate) listed(t *testing.T) []logs.GroupRow {
+	answer, err := m.requests.Do(t.Context(), logs.GroupsRequest(""))
+	require.NoError(t, err)
+	rows, _, err := logs.DecodeGroups(answer.Payload)
+	require.NoError(t, err)
+	return rows
+}
+
 func TestInvitationsArePaced(t *testing.T) {
 	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
 		const invitations = 30
@@ -224,6 +236,10 @@ func TestFriendsInvitationIsFetchedFirst(t *testing.T) {
 		owner.invitations(t, 1, carol.key)
 		time.Sleep(time.Second)
 		stranger.invitations(t, 40, carol.key)
+		for _, g := range stranger.listed(t) { // these signals arrive before the list
+			stranger.post(groupdriver.Name{Owner: g.Owner, ID: g.ID}, groups.Letter{Kind: groups.ChangedSignal, Peer: carol.key})
+		}
+		quiesce()
 		for range 3 { // devices
 			carol.store = inbox.NewMemoryState(nil)
 			carol.start()

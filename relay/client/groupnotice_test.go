@@ -131,6 +131,18 @@ func TestRemovedSecondaryIsTold(t *testing.T) {
 	})
 }
 
+func TestSessionLearnsOfRemovalAfterLogin(t *testing.T) {
+	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
+		require.NoError(t, owner.inviteAdmin(t, 2).Close()) // or he would tell her
+		carol := owner.invite(t, 3)
+		require.NoError(t, carol.Block(t.Context(), owner.key))
+		require.NoError(t, carol.Close())
+		require.NoError(t, owner.Remove(t.Context(), carol.key))
+		carol.start()
+		require.ErrorIs(t, carol.Group.Err(), ErrRemoved)
+	})
+}
+
 func TestFalseNoticesChangeNothing(t *testing.T) {
 	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
 		var forged atomic.Pointer[[]byte]

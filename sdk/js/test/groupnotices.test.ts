@@ -124,6 +124,18 @@ test('a publication that waits for the roster ends with the client', async () =>
   await ended;
 });
 
+test('a secondary session that was removed while it was offline is told when it next uses the group', async () => {
+  const team = await Team.start(relay);
+  const carol = await team.member();
+  await carol.client.close();
+  await team.owner.client.expel(team.owner.group, carol.key);
+  const { client, group } = await carol.again({ secondary: true });
+  const removals = collect(client, 'groupRemoved');
+  await client.topics(group).publish('news', 'x').catch(() => {});
+  await until(() => removals.length === 1);
+  await assert.rejects(client.topics(group).publish('news', 'x'), { code: 'not-in-room' });
+});
+
 test('a removed secondary session is told, keeps its keys, and recovers when it is listed again', async () => {
   const team = await Team.start(relay);
   const { owner } = team;

@@ -14,6 +14,7 @@ import (
 
 const (
 	keeperPause    = 3 * time.Second // after which a command that stays open checks again whether recv has ended
+	supplyWait     = 5 * time.Second // see awaitKeys
 	keeperProgress = 16 << 10        // bytes that restart --timeout
 )
 
@@ -58,10 +59,33 @@ func (s *session) handleWaiting(interrupt, ctx context.Context, prober *account.
 				}
 			}
 		}()
-		return keeper.SyncGroups(ctx)
+		if err := keeper.SyncGroups(ctx); err != nil {
+			return err
+		}
+		s.awaitKeys(ctx, keeper)
+		return nil
 	})
 	if err != nil && interrupt.Err() == nil && (ctx.Err() != nil || c.LacksPrimary(ctx)) { // otherwise recv has taken over
 		s.Console.Warnf("some requests to join may still be waiting: %v", withoutPackage(err))
+	}
+}
+
+// awaitKeys gives members who are online a moment to supply the keys that the command may need. Only the primary
+// session c can receive them.
+func (s *session) awaitKeys(ctx context.Context, c *client.Client) {
+	ctx, cancel := context.WithTimeout(ctx, supplyWait)
+	defer cancel()
+	for _, g := range c.Groups() {
+		if s.record != nil && s.record.Group != g.String() {
+			continue
+		}
+		for _, changed := g.Epoch(); lacksKey(g); _, changed = g.Epoch() {
+			select {
+			case <-changed:
+			case <-ctx.Done():
+				return
+			}
+		}
 	}
 }
 

@@ -123,6 +123,9 @@ func listHere(ctx context.Context, s *session) error {
 			status = "removed"
 		case errors.Is(g.Err(), client.ErrNoGroupKey):
 			status = "waiting"
+			if lacksKey(g) {
+				reason = keyIsMissing
+			}
 		}
 		if err := s.printGroup(r, status, reason); err != nil {
 			return err
@@ -158,11 +161,7 @@ func (s *session) printMember(key crypto.PublicKey, name, status string) error {
 // Members prints the members, and those who wait for the user's approval.
 func Members(ctx context.Context, o *Options) error {
 	return o.run(ctx, func(ctx context.Context, s *session) error {
-		log, err := s.open(ctx)
-		if err != nil {
-			return err
-		}
-		names, _, err := latestNames(ctx, log, s.group.Owner())
+		names, err := s.memberNames(ctx)
 		if err != nil {
 			return err
 		}
@@ -184,6 +183,19 @@ func Members(ctx context.Context, o *Options) error {
 		}
 		return err
 	})
+}
+
+// memberNames returns the names that members have given in the chat, or none if its key is missing.
+func (s *session) memberNames(ctx context.Context) (map[crypto.PublicKey]string, error) {
+	if lacksKey(s.group) {
+		return make(map[crypto.PublicKey]string), nil
+	}
+	log, err := s.open(ctx)
+	if err != nil {
+		return nil, err
+	}
+	names, _, err := latestNames(ctx, log, s.group.Owner())
+	return names, err
 }
 
 // choose returns the key among some that text names, as a contact, an address or at least 8 digits of one.
@@ -222,7 +234,7 @@ func Add(ctx context.Context, o *Options, contacts []account.Contact) error {
 
 // Remove removes a member. With acceptsLoss, it does so even if the group's key is missing.
 func Remove(ctx context.Context, o *Options, member string, acceptsLoss bool) error {
-	return o.runUnnamed(ctx, func(ctx context.Context, s *session) error {
+	return o.run(ctx, func(ctx context.Context, s *session) error {
 		if lacksKey(s.group) && !acceptsLoss {
 			return errors.New("the group's key has not arrived, and a removal without it would lose the group's history; " +
 				"try again when another member has been online, or add --accept-loss")

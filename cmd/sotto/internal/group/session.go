@@ -20,6 +20,8 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/history"
 )
 
+const keyIsMissing = "the group's key has not arrived; try again while another member is online"
+
 // titleWait is how long to look for the title of a group that is new here.
 const titleWait = 5 * time.Second
 
@@ -77,7 +79,7 @@ func (o *Options) run(ctx context.Context, do func(context.Context, *session) er
 	return s.run(ctx, do)
 }
 
-// runUnnamed is run for a command that also takes a group whose title the user could not read.
+// runUnnamed is run for a command that also takes the OWNER/ID of a group that the user has not joined.
 func (o *Options) runUnnamed(ctx context.Context, do func(context.Context, *session) error) error {
 	s, err := o.newSession()
 	if err != nil {
@@ -150,14 +152,16 @@ func (s *session) findGroup(ctx context.Context) (err error) {
 			s.record, err = s.shelf.find(s.Group)
 		}
 	}
-	if owner, id, invalid := client.ParseGroupName(s.Group); s.record == nil && invalid == nil && s.takesUnnamed {
-		s.record = s.unnamed(owner, id)
+	if owner, id, invalid := client.ParseGroupName(s.Group); s.record == nil && invalid == nil {
+		if s.takesUnnamed || lacksKey(s.client.Group(owner, id)) {
+			s.record = s.unnamed(owner, id)
+		}
 	}
 	if s.record == nil {
 		return cmp.Or(err, s.noGroup())
 	}
 	s.group = s.client.Group(s.record.owner, s.record.id)
-	if s.As != "" && s.As != s.record.As {
+	if s.As != "" && s.As != s.record.As && s.record.Version != 0 {
 		s.record, err = s.shelf.add(s.account, s.record.owner, s.record.id, "", s.As)
 	}
 	return err
@@ -176,7 +180,7 @@ func (o *Options) noGroup() error {
 // recordNewGroups names the groups that the identity has joined by an invitation, or has on another machine.
 func (s *session) recordNewGroups(ctx context.Context) error {
 	for _, g := range s.client.Groups() {
-		if r, err := s.shelf.find(g.String()); r != nil || err != nil {
+		if r, err := s.shelf.find(g.String()); r != nil || err != nil || lacksKey(g) {
 			continue
 		}
 		s.account.Watchdog.Reset()
@@ -202,6 +206,9 @@ func (s *session) open(ctx context.Context) (*history.Log, error) {
 	}
 	if errors.Is(s.group.Err(), client.ErrRemoved) {
 		return nil, client.ErrRemoved
+	}
+	if s.record.Version == 0 && lacksKey(s.group) {
+		return nil, errors.New(keyIsMissing)
 	}
 	return history.Open(ctx, s.group, chatLog, nil)
 }

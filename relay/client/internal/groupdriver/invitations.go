@@ -20,6 +20,7 @@ const (
 	fetchOverhead   = 400      // bytes of the request, and of the reply's header
 
 	maxInvitationFetches = 4    // at a time; each may overdraw the allowance
+	exemptRanks          = 4    // rows that are always fetched, since a stranger's signals may have used up the allowance
 	maxPostponed         = 1024 // the next login lists the others again
 	resumePause          = 10 * time.Millisecond
 )
@@ -102,7 +103,7 @@ func (q *invitationQueue) wake() {
 func (q *invitationQueue) postpone(next invitation) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.wait() <= 0 {
+	if q.wait() <= 0 || next.rank > 0 && next.rank <= exemptRanks {
 		return false
 	}
 	if i := slices.IndexFunc(q.postponed, func(p invitation) bool { return p.address == next.address }); i >= 0 {

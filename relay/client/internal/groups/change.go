@@ -312,6 +312,7 @@ func (m *Machine) presented(err error) {
 	case c.verdict == unknown: // a letter has brought another roster
 	case err == ErrOutrun:
 		c.presented = true
+		c.isDropped = c.isDropped || c.verdict == missing // the relay has a later roster without the client
 		c.doubt()
 	case err != nil:
 		c.conclude(failed, err)

@@ -46,7 +46,7 @@ type comparison struct {
 	// The relay's notices also apply to one connection.
 	freshAt    int  // the first fetch that has begun after the latest notice of another epoch, or zero
 	answered   int  // the latest fetch whose roster has been taken in
-	isDropped  bool // the latest notice was of the client's removal
+	isDropped  bool // the latest notice, or the refusal of its roster, has reported the client's removal
 	isUnlisted bool // and a fetch has confirmed that
 }
 

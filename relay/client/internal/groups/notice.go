@@ -25,15 +25,15 @@ func (m *Machine) noticed(e Noticed) {
 	}
 }
 
-// confirmRemoval notes whether the relay still lacks the client after giving notice of its removal. The remover's
-// signal is probably on its way then, so the client neither presents its roster nor shows it to the admins yet.
+// confirmRemoval notes whether the relay still lacks the client after it has reported a removal. After a notice, the
+// remover's signal is probably on its way, so the client neither presents its roster nor shows it to the admins yet.
 func (m *Machine) confirmRemoval(isListed bool) {
 	c, was := &m.sync, m.sync.isUnlisted
 	c.isUnlisted = c.isDropped && !isListed && m.State.IsJoined() && m.State.IsHosted()
 	if isListed && !c.isStale() {
 		c.isDropped = false
 	}
-	if c.isUnlisted && !was {
+	if c.isUnlisted && !was && !c.presented {
 		c.presented = true
 		if !m.Secondary {
 			m.edit().schedule(m.env.Now, firstPause)

@@ -39,6 +39,7 @@ type signedRoster struct {
 	parent *signedRoster
 
 	added, removed []crypto.PublicKey // by the call that has made it
+	bySecondary    bool
 }
 
 type removal struct {
@@ -84,7 +85,7 @@ func (o *oracle) hasRemoved(c *client, k crypto.PublicKey) bool {
 }
 
 func (o *oracle) record(e Sign, signed Signed, ch change) {
-	r := &signedRoster{signed.Roster, o.rosters[idOf(e.Base)], ch.add, ch.remove}
+	r := &signedRoster{Roster: signed.Roster, parent: o.rosters[idOf(e.Base)], added: ch.add, removed: ch.remove}
 	o.rosters[r.ID] = r
 	if len(ch.add) > 0 || r.parent != nil && r.Admins.Serial != r.parent.Admins.Serial {
 		o.additions = append(o.additions, r)
@@ -104,6 +105,7 @@ func (o *oracle) record(e Sign, signed Signed, ch change) {
 func (o *oracle) signed(c *client, e Sign, signed Signed) {
 	j := c.machine.job
 	o.record(e, signed, j.change)
+	o.rosters[signed.Roster.ID].bySecondary = c.secondary
 	for _, m := range signed.Roster.Members {
 		if o.hasRemoved(c, m.Key) {
 			fail(1, "%v lists %v, whose removal it knows of", c.key, m.Key)

@@ -496,7 +496,7 @@ func (s *scenario) mayBeLost(add *madeCall, final *signedRoster) bool {
 	}
 	member, _ := added.Member(k)
 	for _, r := range o.rosters {
-		if !r.descendsFrom(added) && !r.Has(k) && (r.Serial > added.Serial || slices.Contains(o.missedArrival, k)) && r.Epoch > member.Since && r.IsHosted() && r.Signer != add.by.key {
+		if !r.descendsFrom(added) && !r.Has(k) && (r.Serial > added.Serial || !added.IsHosted() && r.bySecondary || slices.Contains(o.missedArrival, k)) && r.Epoch > member.Since && r.IsHosted() && (r.Signer != add.by.key || r.bySecondary) {
 			return true
 		}
 	}

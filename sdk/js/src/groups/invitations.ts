@@ -8,6 +8,8 @@ const burst = 64 << 10; // bytes
 const rate = 1024 / 1000; // bytes a ms
 /** How many fetches run at a time. Each may overdraw the allowance. */
 const maxFetches = 4;
+/** So many rows are always fetched, since a stranger's signals may have used up the allowance. */
+const exemptRanks = 4;
 /** The next login lists the others again. */
 const maxPostponed = 1024;
 /** The time between resumed fetches, in ms, in which the earlier one can be charged. */
@@ -48,7 +50,7 @@ export class Invitations {
    * rank, so that a new one need not wait for a stranger's old ones.
    */
   postpone({ address, rank }: Invitation): boolean {
-    if (this.wait() <= 0) return false;
+    if (this.wait() <= 0 || (rank > 0 && rank <= exemptRanks)) return false;
     const earlier = this.postponed.find((other) => equal(other.address, address));
     const all = [{ address, rank: rank || (earlier?.rank ?? 0) }, ...this.postponed.filter((other) => other !== earlier)];
     all.sort((a, b) => a.rank - b.rank);

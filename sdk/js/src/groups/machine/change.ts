@@ -242,6 +242,7 @@ function presented(m: Core, err: SottoError | undefined): void {
   if (c.verdict === 'unknown') return; // a letter has brought another roster
   if (reasonOf(err) === 'outrun') {
     c.presented = true;
+    c.isDropped ||= c.verdict === 'missing'; // the relay has a later roster without the client
     return c.doubt();
   }
   if (err !== undefined) {

@@ -121,7 +121,7 @@ function confirmRemoval(m: Core, isListed: boolean): void {
   const wasUnlisted = c.isUnlisted;
   c.isUnlisted = c.isDropped && !isListed && isJoined(m.state) && isHosted(m.state);
   if (isListed && !c.isStale()) c.isDropped = false;
-  if (!c.isUnlisted || wasUnlisted) return;
+  if (!c.isUnlisted || wasUnlisted || c.presented) return;
   c.presented = true;
   if (!m.secondary) schedule(m.edit(), m.env.now, firstPause);
 }
