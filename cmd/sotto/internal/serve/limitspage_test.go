@@ -232,6 +232,8 @@ var limitTests = map[string]string{
 	"[groups listed](../spec/logs.md#listing-groups) for one key": "relay/dialect/brep/TestInvitationsAreLimitedBySource",
 	"index of groups; cache of rosters":                           "relay/dialect/brep/internal/logstore/TestIndexStaysWithinItsBudget",
 
+	"groups with a [notice](../spec/logs.md#notices) that waits for one connection": "relay/dialect/brep/TestTooManyPendingNoticesBecomeOne",
+
 	"HTTP request headers":                            "relay/node/TestWebServerBoundsRequests internal/test/adversary/TestSlowLoris",
 	"whole HTTP request":                              "relay/node/TestWebServerBoundsRequests",
 	"receiving one WebSocket or TCP message":          "transport/ws/TestMinimumRate transport/tcp/TestMessageTimeout",
