@@ -56,6 +56,9 @@ func newOvertakenConn(conn transport.Conn, delay time.Duration) transport.Conn {
 	return c
 }
 
+// SetReadLimit does nothing, because it must not overlap with the reading that is always in progress.
+func (overtakenConn) SetReadLimit(int) {}
+
 func (c overtakenConn) Read() (transport.Kind, []byte, error) {
 	select {
 	case b := <-c.frames:
