@@ -127,6 +127,7 @@ test('a publication that waits for the roster ends with the client', async () =>
 test('a secondary session that was removed while it was offline is told when it next uses the group', async () => {
   const team = await Team.start(relay);
   const carol = await team.member();
+  await openLog(carol.client, carol.group, 'chat'); // a letter brings no key block, and she needs that to present her roster
   await carol.client.close();
   await team.owner.client.expel(team.owner.group, carol.key);
   const { client, group } = await carol.again({ secondary: true });
