@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -329,9 +330,18 @@ func TestCloseMidway(t *testing.T) {
 	c := dialWire(t, serve(t, false, nil, Handler(transport.HandlerFunc(func(c transport.Conn) { accepted <- c }), nil)))
 	s := <-accepted
 	body := bytes.Repeat([]byte{'x'}, 64<<20)
-	n, err := s.(transport.TryWriter).TryWrite(transport.Binary, [][]byte{body})
-	require.NoError(t, err)
-	require.Zero(t, n)
+	begun := make(chan error, 1)
+	go func() {
+		_, err := c.r.Peek(11)
+		begun <- err
+	}()
+	for len(begun) == 0 { // TryWrite may also write nothing at all
+		n, err := s.(transport.TryWriter).TryWrite(transport.Binary, [][]byte{body})
+		require.NoError(t, err)
+		require.Zero(t, n)
+		runtime.Gosched()
+	}
+	require.NoError(t, <-begun)
 	require.NoError(t, s.Close(transport.CloseGoingAway, ""))
 	got, err := io.ReadAll(c.r)
 	require.NoError(t, err)
