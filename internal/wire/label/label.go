@@ -20,6 +20,7 @@ const (
 	HandshakeClient = "sotto handshake v2 client\x00"
 	HandshakeRelay  = "sotto handshake v2 relay\x00"
 	HandshakeToken  = "sotto handshake v2 token\x00"
+	LastingCard     = "sotto lasting card v1\x00"
 	LogSource       = "sotto log source v1\x00"
 	Mailbox         = "sotto mailbox v2\x00"
 	PushReceiver    = "sotto push receiver v1\x00"
@@ -42,6 +43,7 @@ const (
 	Invitation     = "sotto invitation v1\x00"
 	JSONProof      = "sotto json proof v1\x00"
 	KeyFrame       = "sotto key frame v1\x00"
+	LastingKey     = "sotto lasting key v1\x00"
 	LinkDownload   = "sotto get link v1\x00"
 	Log            = "sotto log v1\x00"
 	LogKey         = "sotto log key v1\x00"
@@ -56,6 +58,10 @@ const (
 	TopicKey       = "sotto topic key v1\x00"
 	Vault          = "sotto vault v1\x00"
 )
+
+// LastingKeyID is the key ID of every lasting card. An identity has only one, and a constant lets the signer of a key
+// block see which of its frames are sealed to such a card.
+const LastingKeyID = "lasting1"
 
 // reserved matches the form of a label rather than the list, so that it covers those of later
 // releases. The mailbox's older proofs have no label (spec mailbox.md).

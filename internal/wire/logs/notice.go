@@ -16,6 +16,9 @@ const NoticesFeature = "notices"
 // refuses such a frame if its epoch is below the roster's. The flag is not stored.
 const FlagCurrent = 1 << 3
 
+// FlagBased is the header flag of a ROSTER whose ID begins with the serial of the list of admins on which it is based.
+const FlagBased = 1 << 3
+
 // NoticeEvent is the type of the event that carries a Notice.
 const NoticeEvent = "roster_changed"
 

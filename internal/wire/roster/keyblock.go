@@ -92,3 +92,13 @@ func ParseKeyBlock(b []byte) (*KeyBlock, error) {
 	}
 	return k, nil
 }
+
+// IsLasting reports whether a frame of a key block is sealed to its recipient's lasting card.
+func IsLasting(encoded []byte) bool {
+	f, err := frame.DecodeBrep(encoded)
+	if err != nil {
+		return false
+	}
+	sealed, err := frame.DecodeSealed(f.Payload)
+	return err == nil && string(sealed.KeyID[:]) == label.LastingKeyID
+}

@@ -98,6 +98,7 @@ const (
 	Leave
 	Host
 	NeedKey
+	NeedFrame
 )
 
 const signalMarker = "grup"

@@ -220,6 +220,12 @@ func (r *Roster) Replaces(old *Roster, repair bool) bool {
 	return r.Previous == old.ID || repair && (r.Admins.Serial > old.Admins.Serial || r.Serial-old.Serial >= 2)
 }
 
+// Overrules reports whether r, which the owner has based on the list of admins with the given serial, may replace old
+// without being its successor. It may overtake an admin, but not another of the owner's own sessions.
+func (r *Roster) Overrules(old *Roster, basis uint32) bool {
+	return r.Previous == old.ID || old.Admins.Serial == basis && old.Signer != old.Admins.Owner
+}
+
 func compareKeys(a, b crypto.PublicKey) int { return bytes.Compare(a[:], b[:]) }
 
 // A reader takes fields from a buffer. Once it has failed, it returns zeros.

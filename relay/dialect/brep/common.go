@@ -20,6 +20,7 @@ type common struct {
 	// What the state store keeps.
 	blocks, contacts                       *keyLists
 	cards, storedFiles, v2Keys, legacyKeys table
+	lastingCards                           table
 	stateShare                             fairshare.Guard
 }
 
@@ -32,10 +33,11 @@ var (
 func (s *session) newCommon() any {
 	return &common{
 		memory: newMemory(), blocks: newBlocks(), contacts: newContacts(),
-		cards:       table{bucket: cardsBucket, kept: keptCards, expires: true},
-		storedFiles: table{bucket: storedFilesBucket, kept: keptCards, expires: true},
-		v2Keys:      table{bucket: v2Bucket, kept: keptV2Keys},
-		legacyKeys:  table{bucket: brepstore.LegacyBucket, kept: keptV2Keys},
+		cards:        table{bucket: cardsBucket, kept: keptCards, expires: true},
+		lastingCards: table{bucket: lastingBucket, kept: keptCards},
+		storedFiles:  table{bucket: storedFilesBucket, kept: keptCards, expires: true},
+		v2Keys:       table{bucket: v2Bucket, kept: keptV2Keys},
+		legacyKeys:   table{bucket: brepstore.LegacyBucket, kept: keptV2Keys},
 	}
 }
 

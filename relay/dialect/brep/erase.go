@@ -7,7 +7,7 @@ import (
 )
 
 // erase removes what the relay keeps of the session's identity: what waits in its
-// inbox, its card, the values that it has published to be retained, its lists of
+// inbox, its cards, the values that it has published to be retained, its lists of
 // blocked keys and contacts, its push subscription, and which groups it has used or left.
 // What fails does not keep the rest.
 func (h requestHandler) erase(ctx context.Context, q *request) error {
@@ -20,6 +20,7 @@ func (h requestHandler) eraseLocked(ctx context.Context, q *request) error {
 	h.port.EraseRetained()
 	for _, e := range []error{
 		state.Delete(ctx, cardsBucket, string(h.key[:])),
+		state.Delete(ctx, lastingBucket, string(h.key[:])),
 		state.Delete(ctx, storedFilesBucket, string(h.key[:])),
 		h.common.blocks.clear(ctx, state, h.key),
 		h.common.contacts.clear(ctx, state, h.key),

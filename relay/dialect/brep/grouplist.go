@@ -14,7 +14,8 @@ import (
 // logFeatures returns the features of a relay that keeps logs, except for those of listsGroups.
 func (c *peerConn) logFeatures() []string {
 	server, _ := loghost.Of(c.port)
-	return append([]string{logs.Feature, logs.SnapshotsFeature, logs.NoticesFeature}, logstore.Features(server.Inbox)...)
+	features := []string{logs.Feature, logs.SnapshotsFeature, logs.NoticesFeature, logs.LastingFeature}
+	return append(features, logstore.Features(server.Inbox)...)
 }
 
 // listsGroups reports whether the relay has the features logs.GroupsFeature and logs.LeavingFeature.

@@ -56,6 +56,10 @@ func methodFor(verb string) func(requestHandler, context.Context, *request) erro
 		return requestHandler.putCard
 	case "get_card":
 		return requestHandler.getCard
+	case logs.PutLastingVerb:
+		return requestHandler.putLastingCard
+	case logs.GetLastingVerb:
+		return requestHandler.getLastingCards
 	case "block", "unblock", "reserve", "unreserve":
 		return requestHandler.changeList
 	case "is_blocked":

@@ -2,6 +2,7 @@ package logstore
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"math"
 	"sync"
@@ -215,6 +216,8 @@ func (s *Session) putRoster(f *frame.Brep, encoded []byte) (*group, error) {
 		case err != nil || old != nil && old.ID == r.ID:
 			return err
 		case old != nil && !r.Replaces(&old.Roster, repair):
+			return errNotSuccessor
+		case old != nil && f.Flags&logs.FlagBased != 0 && !r.Overrules(&old.Roster, binary.BigEndian.Uint32(f.ID[:])):
 			return errNotSuccessor
 		case old != nil:
 			if oldSize = old.size; len(r.Members) < len(old.Members) {
