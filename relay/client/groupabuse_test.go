@@ -144,7 +144,7 @@ func TestRefusedInvitationCostsLittle(t *testing.T) {
 			signed, err := roster.Sign(stranger.id, roster.Roster{Admins: roster.SignAdmins(stranger.id, randomID(), 1, nil), Serial: 1, Epoch: 1,
 				Relay: owner.links.Current().Relay, Members: []roster.Member{{Key: carol.key, Since: 1}}, KeyBlock: block})
 			require.NoError(t, err)
-			require.NoError(t, stranger.groups.driver.Rosters.Submit(stranger.links.Current(), signed, false))
+			require.NoError(t, stranger.groups.driver.Rosters.Submit(stranger.links.Current(), groups.Submit{Roster: signed}))
 		}
 		for range 2 {
 			got.Store(0)

@@ -158,7 +158,7 @@ func TestKeyFromAnotherRosterOfTheEpoch(t *testing.T) {
 		require.NoError(t, owner.Remove(t.Context(), eve.key))
 		current := owner.state().Roster
 		refused.Epoch = current.Epoch
-		other := admin.groups.driver.Rosters.Sign(t.Context(), groups.Sign{Draft: refused, Base: &refused})
+		other := admin.groups.driver.Rosters.Sign(t.Context(), nil, groups.Sign{Draft: refused, Base: &refused})
 		require.NoError(t, other.Err)
 		block, err := roster.ParseKeyBlock(other.Roster.KeyBlock)
 		require.NoError(t, err)

@@ -12,20 +12,23 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client/internal/groupdriver"
 	"github.com/sotto-relay/sotto/relay/client/internal/groups"
 )
 
-// withRecoveredOwner runs f with an owner that has only its identity, and two members who are offline. logKeys are
-// those that the group had.
+// withRecoveredOwner runs f with an owner that has only its identity, and two members who are offline. The last change
+// was by an admin who did not know the owner's lasting card. logKeys are those that the group had.
 func withRecoveredOwner(t *testing.T, f func(t *testing.T, owner, bob, carol *teammate, logKeys roster.LogKeys)) {
 	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
-		bob, carol := owner.inviteAdmin(t, 2), owner.invite(t, 3)
-		require.NoError(t, owner.Remove(t.Context(), owner.invite(t, 4).key))
+		r.withholdLastingCards(true)
+		bob, carol, dave := owner.inviteAdmin(t, 2), owner.invite(t, 3), owner.invite(t, 4)
+		require.NoError(t, owner.Close())
+		require.NoError(t, bob.Remove(t.Context(), dave.key))
 		quiesce()
-		logKeys := owner.state().LogKeys
+		logKeys := bob.state().LogKeys
 		require.Len(t, logKeys, 2)
 		require.NoError(t, bob.Close())
 		require.NoError(t, carol.Close())
@@ -62,6 +65,8 @@ func TestKeyIsSuppliedAgain(t *testing.T) {
 	withRecoveredOwner(t, func(t *testing.T, owner, bob, carol *teammate, logKeys roster.LogKeys) {
 		bob.start()
 		require.NoError(t, owner.Group.Err())
+		require.NoError(t, owner.Close())
+		require.NoError(t, bob.Remove(t.Context(), testenv.NumberedIdentity(9).Public()))
 		owner.store = inbox.NewMemoryState(nil)
 		owner.start()
 		require.NoError(t, owner.Remove(t.Context(), carol.key))
@@ -71,9 +76,9 @@ func TestKeyIsSuppliedAgain(t *testing.T) {
 func TestChangeAcceptingLoss(t *testing.T) {
 	withRecoveredOwner(t, func(t *testing.T, owner, bob, carol *teammate, logKeys roster.LogKeys) {
 		require.NoError(t, owner.AcceptingLoss().Remove(t.Context(), carol.key))
+		require.Len(t, owner.state().LogKeys, 1)
 		bob.start()
 		requireTeam(t, owner, bob)
-		require.Len(t, owner.state().LogKeys, 1)
 	})
 }
 
@@ -185,7 +190,7 @@ func (m *teammate) invitations(t *testing.T, n int, victim crypto.PublicKey) {
 		draft.KeyBlock = roster.NewKeyBlock(draft.Address(), key, logKeys).Encode()
 		signed, err := roster.Sign(m.id, draft)
 		require.NoError(t, err)
-		require.NoError(t, m.groups.driver.Rosters.Submit(m.links.Current(), signed, false))
+		require.NoError(t, m.groups.driver.Rosters.Submit(m.links.Current(), groups.Submit{Roster: signed}))
 	}
 }
 

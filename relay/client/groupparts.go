@@ -33,11 +33,15 @@ func openGroups(ctx context.Context, c *Client, s *store.Store, keys *e2ee.Keyri
 	if err != nil {
 		return nil, err
 	}
+	cards, err := s.LastingCards()
+	if err != nil {
+		return nil, err
+	}
 	app, life := &c.cfg, c.life
 	cfg := &groupdriver.Config{
 		Life: life, Client: groupSender{c.sender, c.cards},
 		Identity: app.Identity, Secondary: app.Secondary, Logger: app.Logger, Now: app.Now,
-		Stored: stored, Keys: keys, Sealer: c.sender.sealer,
+		Stored: stored, LastingCards: cards, Keys: keys, Sealer: c.sender.sealer,
 		Connections: c.links, Requests: c.requests, Subscriptions: c.subs,
 		AcceptsAtOnce: app.Groups, Drop: c.count.drop,
 	}
@@ -46,7 +50,10 @@ func openGroups(ctx context.Context, c *Client, s *store.Store, keys *e2ee.Keyri
 			return app.AcceptGroup(life, Invitation{Owner: n.Owner, ID: n.ID, From: inviter})
 		}
 	}
-	driver := groupdriver.New(cfg)
+	driver, err := groupdriver.New(cfg)
+	if err != nil {
+		return nil, err
+	}
 	links, err := grouplinks.New(ctx, &grouplinks.Config{
 		Config: cfg, Driver: driver, Invitations: invitations,
 		HasStore: app.Store != nil, Window: windowLetters,

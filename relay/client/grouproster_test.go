@@ -38,7 +38,7 @@ func withRelay(t *testing.T, listsGroups bool, f func(t *testing.T, r *rig, owne
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
-		r.dialect.Logs, r.state, r.listsGroups = true, inbox.NewMemoryState(nil), listsGroups
+		r.dialect.Logs, r.state, r.listsGroups = true, &withholdingState{State: inbox.NewMemoryState(nil)}, listsGroups
 		f(t, r, newOwner(t, r.start()))
 	})
 }
@@ -478,7 +478,7 @@ func TestRelayRefusesBadRosters(t *testing.T) {
 			"malformed roster":      &damaged,
 			"too-large":             bob.successor(t, func(r *roster.Roster) { r.KeyBlock = make([]byte, 1<<20) }),
 		} {
-			require.ErrorContains(t, bob.groups.driver.Rosters.Submit(bob.links.Current(), bad, true), want)
+			require.ErrorContains(t, bob.groups.driver.Rosters.Submit(bob.links.Current(), groups.Submit{Roster: bad, Repair: true}), want)
 		}
 		require.NoError(t, owner.Remove(t.Context(), bob.key))
 		requireTeam(t, owner)
@@ -497,6 +497,7 @@ func TestLetterWithEpochFarAhead(t *testing.T) {
 
 func TestMemberSuppliesLostKey(t *testing.T) {
 	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+		r.withholdLastingCards(true)
 		bob, carol := owner.inviteAdmin(t, 2), owner.invite(t, 3)
 		require.NoError(t, errors.Join(owner.Close(), bob.Close()))
 		carol.store = inbox.NewMemoryState(nil)

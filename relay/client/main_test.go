@@ -307,7 +307,7 @@ func (c *fakeConn) answerOwn(request []byte) bool {
 		c.answer(frame.AppendResponse(nil, q.Number, frame.AppendDone(nil, q.Verb)))
 	case "get_card":
 		c.answer(frame.AppendRefusal(nil, q.Number, frame.CodeNotFound, ""))
-	case "attach", "capabilities":
+	case "attach", "capabilities", "put_lasting_card":
 		c.answer(frame.AppendRefusal(nil, q.Number, frame.CodeUnknownVerb, ""))
 	default:
 		return false

@@ -123,7 +123,7 @@ func TestSendRefuses(t *testing.T) {
 		}
 		_, err := a.Send(t.Context(), bob, Raw(make([]byte, maxPayload-32)), Clear())
 		require.NoError(t, err, "the largest")
-		require.Equal(t, uint64(7), r.server.Stats().Messages, "the login, capabilities twice, two about cards, an attachment, and the one that was sent")
+		require.Equal(t, uint64(8), r.server.Stats().Messages, "the login, capabilities twice, three about cards, an attachment, and the one that was sent")
 	})
 }
 

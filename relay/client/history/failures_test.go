@@ -2,7 +2,6 @@ package history
 
 import (
 	"bytes"
-	"context"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -104,14 +103,7 @@ func TestLostCardKeys(t *testing.T) {
 		w.bob.Close()
 		w.bob.state = inbox.NewMemoryState(nil)
 		w.ann.Close()
-		ctx, cancel := context.WithTimeout(w.Context(), time.Minute)
-		defer cancel()
-		_, err := Open(ctx, w.bob.connect().group(), "notes", nil)
-		require.ErrorIs(w, err, client.ErrNoGroupKey)
-		require.ErrorContains(w, err, "any other member supplies it")
-
-		w.ann.connect()
-		w.expect(w.bob.open(nil), Cursor{}, "1")
+		w.expect(w.bob.connect().open(nil), Cursor{}, "1")
 	})
 }
 

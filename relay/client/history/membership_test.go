@@ -168,8 +168,13 @@ func (s *spy) keys() (groupKeys []*crypto.GroupKey, logKeys []roster.LogKey) {
 			sealed = append(sealed, hers)
 		}
 	}
+	_, lasting, err := s.identity.LastingCard()
+	require.NoError(s.w, err)
 	for _, f := range sealed {
 		content, _, err := s.keyring.Open(&f)
+		if err != nil {
+			content, err = crypto.OpenSealed(f.Sender, f.ID, &f.Signature, f.Payload, lasting)
+		}
 		require.NoError(s.w, err)
 		if content.Type != crypto.GroupKeys && content.Type != roster.ContentType {
 			continue

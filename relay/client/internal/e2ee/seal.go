@@ -62,6 +62,11 @@ func (s *Sealer) SealToCard(f *frame.Brep, card *crypto.Card, content crypto.Con
 	return s.report(f, card.Identity(), crypto.SuiteXWing, s.seal(f, card.SealKey(crypto.SuiteXWing), content))
 }
 
+// SealToLastingCard makes f a SEALED frame for a key block.
+func (s *Sealer) SealToLastingCard(f *frame.Brep, card *crypto.LastingCard, content crypto.Content) error {
+	return s.report(f, card.Identity(), crypto.SuiteXWing, s.seal(f, card.SealKey(), content))
+}
+
 // report calls Sealed unless sealing has failed with err, which it returns.
 func (s *Sealer) report(f *frame.Brep, to crypto.PublicKey, suite crypto.Suite, err error) error {
 	if err == nil && s.Sealed != nil {

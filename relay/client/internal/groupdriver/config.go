@@ -31,6 +31,7 @@ type Config struct {
 	Now       func() time.Time
 
 	Stored        *store.Groups
+	LastingCards  *store.LastingCards
 	Keys          *e2ee.Keyring
 	Sealer        *e2ee.Sealer
 	Connections   *exchange.Table

@@ -32,6 +32,7 @@ type Driver struct {
 	life        Lifetime
 	consent     *consent
 	invitations *invitationQueue
+	resealer    *resealer
 
 	// stepping is the lock of the fields below. It is held while waiting for the Store, but never for the relay.
 	stepping Lock
@@ -43,18 +44,25 @@ type Driver struct {
 }
 
 // New returns a Driver without groups. Load must be called next.
-func New(cfg *Config) *Driver {
-	clock, tasks := &Clock{local: cfg.Now}, new(Tasks)
-	return &Driver{
+func New(cfg *Config) (*Driver, error) {
+	own, key, err := cfg.Identity.LastingCard()
+	if err != nil {
+		return nil, err
+	}
+	clock, tasks, cards := &Clock{local: cfg.Now}, new(Tasks), &lastingCards{cfg, own, key}
+	d := &Driver{
 		Table: newTable(cfg), Clock: clock, Tasks: tasks,
 		cfg: cfg, life: cfg.Life,
-		Rosters:     &RosterService{cfg: cfg, clock: clock, slots: make(Lock, maxFetches)},
+		Rosters:     &RosterService{cfg: cfg, clock: clock, cards: cards, slots: make(Lock, maxFetches)},
 		Mail:        &Mailer{cfg},
 		consent:     &consent{cfg: cfg, granted: make(map[Name]int), open: make(map[crypto.PublicKey]int)},
 		invitations: newInvitationQueue(tasks),
 		stepping:    NewLock(),
 		running:     make(map[logs.Group]*runningGroup),
 	}
+	d.resealer = newResealer(d, cards)
+	d.Rosters.needsFrame = d.resealer.ask
+	return d, nil
 }
 
 // Load reads the stored groups. From then on, the Driver consults links.
@@ -91,7 +99,7 @@ func (d *Driver) ExpectsKeys() bool { return d.consent.isPossible() || !d.Table.
 // IsIdle reports whether no group waits for the relay or the application.
 func (d *Driver) IsIdle() (idle bool) {
 	_ = d.locked(d.life, func() {
-		idle = !d.env.Listing
+		idle = !d.env.Listing && d.resealer.isIdle()
 		for _, g := range d.running {
 			idle = idle && g.IsIdle()
 		}
@@ -250,9 +258,9 @@ func (d *Driver) perform(g *runningGroup, effect groups.Effect) {
 			d.Tasks.Start(func() { answer(d.Rosters.Fetch(link, g.address, e)) })
 		}
 	case groups.Sign:
-		d.Tasks.Start(func() { answer(d.Rosters.Sign(d.life, e)) })
+		d.Tasks.Start(func() { answer(d.Rosters.Sign(d.life, link, e)) })
 	case groups.Submit:
-		d.Tasks.Start(func() { answer(groups.Submitted{Err: d.Rosters.Submit(link, e.Roster, e.Repair)}) })
+		d.Tasks.Start(func() { answer(groups.Submitted{Err: d.Rosters.Submit(link, e)}) })
 	case groups.Send:
 		ctx := d.cfg.Client.WithHandlers(d.life, &g.handlers)
 		d.Tasks.Start(func() {

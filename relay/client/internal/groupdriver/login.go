@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 	"github.com/sotto-relay/sotto/relay/client/internal/groups"
@@ -33,6 +34,17 @@ func (l Login) Connecting() {
 	})
 }
 
+// PublishCard queues the request that stores the client's lasting card. It is called before the session's other card
+// is published, whose confirmation thus covers both.
+func (l Login) PublishCard(relay crypto.PublicKey) {
+	d := l.driver
+	_, _ = d.cfg.Requests.Post(logs.PutLastingRequest(d.Rosters.cards.own.Bytes()), func(r *frame.Response, err error) {
+		if err == nil && logs.IsLastingNew(r.Payload) {
+			d.resealer.askAll(relay)
+		}
+	})
+}
+
 // Connected is called when the relay has said what it can do. relayTime is in milliseconds, or zero.
 func (l Login) Connected(link *exchange.Link, relayTime int64) {
 	d, hasList := l.driver, slices.Contains(link.Features, logs.GroupsFeature)
@@ -54,6 +66,7 @@ func (l Login) Connected(link *exchange.Link, relayTime int64) {
 			if err := l.list(link); link.Context.Err() == nil {
 				d.Report(err)
 			}
+			d.resealer.start(link)
 			d.update(func() bool {
 				d.env.Listing = d.env.Listing && d.link != link
 				return d.link == link

@@ -39,12 +39,25 @@ func (r Receiver) Receive(l *Incoming) {
 		}
 	case r.driver.cfg.Secondary:
 		l.Skip()
+	case signal.Kind == roster.NeedFrame:
+		r.requestFrame(signal.Group, l.From)
+		l.Acknowledge()
 	case signal.Kind < roster.Ask || signal.Kind > roster.NeedKey: // of a later release
 		l.Acknowledge()
 	default:
 		letter := groups.Letter{Kind: groups.Kind(signal.Kind), Peer: l.From, Epoch: signal.Epoch}
 		r.deliver(l, signal.Group, Name{}, groups.Received{Letter: letter})
 	}
+}
+
+func (r Receiver) requestFrame(address logs.Group, member crypto.PublicKey) {
+	d := r.driver
+	_ = d.locked(d.life, func() {
+		if g := d.running[address]; g != nil {
+			n := g.name()
+			d.later(func() { d.resealer.requested(n, member) })
+		}
+	})
 }
 
 // decode decodes a letter that is not a signal.

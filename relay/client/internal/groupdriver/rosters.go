@@ -13,7 +13,6 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
-	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 	"github.com/sotto-relay/sotto/relay/client/internal/groups"
 )
@@ -28,7 +27,12 @@ var ErrRelayRoster = errors.New("client: the relay sent an invalid roster")
 type RosterService struct {
 	cfg   *Config
 	clock *Clock
+	cards *lastingCards
 	slots Lock // one for each fetch
+
+	// needsFrame is called with a new roster of a group that the client uses, if its frame there is not sealed to its
+	// lasting card, although the relay keeps those.
+	needsFrame func(*roster.Roster)
 }
 
 // Fetch performs that effect.
@@ -55,7 +59,7 @@ func (s *RosterService) fetch(link *exchange.Link, address logs.Group, f groups.
 	} else if f.Joined {
 		read.After.ID[0] = 1 // any but zero counts as use of the group
 	}
-	reply, err := callRelay(link, frame.TypeRead, read.Append(nil))
+	reply, err := callRelay(link, newFrame(frame.TypeRead, read.Append(nil)))
 	if err != nil {
 		return groups.Fetched{Err: err}, 0
 	}
@@ -127,10 +131,22 @@ func (s *RosterService) open(link *exchange.Link, address logs.Group, f groups.F
 		return groups.Fetched{}
 	case r.Address() != address || r.Relay != link.Relay || f.Whole && len(r.KeyBlock) == 0 || !r.Has(s.cfg.Identity.Public()):
 		return groups.Fetched{Err: ErrRelayRoster}
-	case f.Whole:
+	}
+	if f.Joined && slices.Contains(link.Features, logs.LastingFeature) && !s.hasLastingFrame(r, part) {
+		s.needsFrame(r)
+	}
+	if f.Whole {
 		return s.openBlock(r, f.Candidates)
 	}
 	return s.openPart(r, part)
+}
+
+// hasLastingFrame looks at the client's frame in a part of the key block of r, or if that is nil, in the whole block.
+func (s *RosterService) hasLastingFrame(r *roster.Roster, block *roster.KeyBlock) bool {
+	if block == nil {
+		block, _ = roster.ParseKeyBlock(r.KeyBlock)
+	}
+	return block != nil && roster.IsLasting(block.Frames[s.cfg.Identity.Public()])
 }
 
 func parseRosterFrame(encoded []byte, whole bool) (r *roster.Roster, part *roster.KeyBlock, err error) {
@@ -194,7 +210,12 @@ func (s *RosterService) openFrame(encoded []byte) *crypto.GroupKey {
 	if err != nil {
 		return nil
 	}
-	content, _, err := s.cfg.Keys.Open(&f)
+	var content crypto.Content
+	if roster.IsLasting(encoded) {
+		content, err = crypto.OpenSealed(f.Sender, f.ID, &f.Signature, f.Payload, s.cards.key)
+	} else {
+		content, _, err = s.cfg.Keys.Open(&f)
+	}
 	if err != nil || content.Type != roster.ContentType {
 		return nil
 	}
@@ -206,8 +227,8 @@ func logKeyOf(key *crypto.GroupKey) roster.LogKeys {
 	return roster.LogKeys{{Epoch: key.Epoch(), Key: roster.DeriveLogKey(key)}}
 }
 
-// Sign performs that effect.
-func (s *RosterService) Sign(ctx context.Context, e groups.Sign) (signed groups.Signed) {
+// Sign performs that effect. link may be nil.
+func (s *RosterService) Sign(ctx context.Context, link *exchange.Link, e groups.Sign) (signed groups.Signed) {
 	r := e.Draft
 	if signed.Key = e.Key; e.Key == nil {
 		secret := make([]byte, 32)
@@ -223,7 +244,7 @@ func (s *RosterService) Sign(ctx context.Context, e groups.Sign) (signed groups.
 		r.Admins = roster.SignAdmins(s.cfg.Identity, r.Admins.Group, r.Admins.Serial, r.Admins.Keys)
 	}
 	if r.IsHosted() {
-		r.KeyBlock, signed.Unsealed, signed.Err = s.sealBlock(ctx, &r, signed.Key, e)
+		r.KeyBlock, signed.Unsealed, signed.Err = s.sealBlock(ctx, link, &r, signed.Key, e)
 	}
 	if signed.Err == nil {
 		signed.Roster, signed.Err = roster.Sign(s.cfg.Identity, r)
@@ -231,9 +252,11 @@ func (s *RosterService) Sign(ctx context.Context, e groups.Sign) (signed groups.
 	return signed
 }
 
-// sealBlock returns the key block of r, and the members that have no frame in it. It fails if the client
-// lacks a frame for another reason than its card, since a crash could then lose the key.
-func (s *RosterService) sealBlock(ctx context.Context, r *roster.Roster, key *crypto.GroupKey, e groups.Sign) (_ []byte, unsealed []groups.Failure, fatal error) {
+// sealBlock returns the key block of r, and the members that have no frame in it. It fails if the client lacks a
+// frame itself, since a crash could then lose the key.
+func (s *RosterService) sealBlock(ctx context.Context, link *exchange.Link, r *roster.Roster, key *crypto.GroupKey, e groups.Sign) (
+	_ []byte, unsealed []groups.Failure, fatal error,
+) {
 	block, self, id := roster.NewKeyBlock(r.Address(), key, e.LogKeys), s.cfg.Identity.Public(), r.FrameID()
 	var reusable map[crypto.PublicKey][]byte
 	if e.Key != nil && e.Base != nil {
@@ -241,28 +264,39 @@ func (s *RosterService) sealBlock(ctx context.Context, r *roster.Roster, key *cr
 			reusable = old.Frames
 		}
 	}
-	recipients := []crypto.PublicKey{r.Admins.Owner}
-	for _, m := range r.Members {
-		recipients = append(recipients, m.Key)
-	}
-	var mu sync.Mutex
-	unsealed = forEachMember(recipients, func(to crypto.PublicKey) (err error) {
-		encoded, renew := reusable[to], slices.Contains(e.Renew, to)
-		if renew {
-			s.cfg.Sealer.Contacts.Expire(ctx, to)
-		}
-		if renew || reusable == nil || encoded != nil && !vouches(encoded, r, id) {
-			f := frame.Brep{ID: id, Sender: self}
-			if _, err = s.cfg.Sealer.Protect(ctx, &f, to, roster.Content(key, nil)); err == nil && f.Type == frame.TypeSealed {
-				encoded = f.Append(nil)
-			}
-		}
-		mu.Lock()
-		defer mu.Unlock()
+	var stale, ordinary []crypto.PublicKey // the latter get a new frame only if a lasting card is at hand
+	for _, to := range recipientsOf(r) {
+		encoded := reusable[to]
 		if encoded != nil {
 			block.Frames[to] = encoded
 		}
-		if to == self && !e2ee.IsCardError(err) {
+		if slices.Contains(e.Renew, to) || reusable == nil || encoded != nil && !vouches(encoded, r, id) {
+			stale = append(stale, to)
+		} else if !roster.IsLasting(encoded) {
+			ordinary = append(ordinary, to)
+		}
+	}
+	cards := s.cards.find(ctx, link, stale)
+	for to, card := range s.cards.known(ctx, ordinary) {
+		cards[to], stale = card, append(stale, to)
+	}
+	var mu sync.Mutex
+	unsealed = forEachMember(stale, func(to crypto.PublicKey) (err error) {
+		if slices.Contains(e.Renew, to) {
+			s.cfg.Sealer.Contacts.Expire(ctx, to)
+		}
+		f := frame.Brep{ID: id, Sender: self}
+		if cards[to] != nil {
+			err = s.cfg.Sealer.SealToLastingCard(&f, cards[to], roster.Content(key, nil))
+		} else {
+			_, err = s.cfg.Sealer.Protect(ctx, &f, to, roster.Content(key, nil))
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		if err == nil && f.Type == frame.TypeSealed {
+			block.Frames[to] = f.Append(nil)
+		}
+		if to == self {
 			fatal = err
 		}
 		return s.cfg.Client.CardError(to, err)
@@ -270,13 +304,26 @@ func (s *RosterService) sealBlock(ctx context.Context, r *roster.Roster, key *cr
 	return block.Encode(), unsealed, fatal
 }
 
-// Submit performs that effect.
-func (s *RosterService) Submit(link *exchange.Link, r *roster.Roster, repair bool) error {
-	payload := slices.Concat([]byte{0}, r.Encoded, r.KeyBlock)
-	if repair {
-		payload[0] = 1
+// recipientsOf returns the owner and the members of r.
+func recipientsOf(r *roster.Roster) []crypto.PublicKey {
+	recipients := []crypto.PublicKey{r.Admins.Owner}
+	for _, m := range r.Members {
+		recipients = append(recipients, m.Key)
 	}
-	reply, err := callRelay(link, frame.TypeRoster, payload)
+	return recipients
+}
+
+// Submit performs that effect.
+func (s *RosterService) Submit(link *exchange.Link, e groups.Submit) error {
+	f := newFrame(frame.TypeRoster, slices.Concat([]byte{0}, e.Roster.Encoded, e.Roster.KeyBlock))
+	if e.Repair {
+		f.Payload[0] = 1
+	}
+	if e.Basis != 0 {
+		f.Flags = logs.FlagBased
+		binary.BigEndian.PutUint32(f.ID[:], e.Basis)
+	}
+	reply, err := callRelay(link, f)
 	switch {
 	case err != nil || reply.Code == 0:
 		return err
@@ -286,10 +333,14 @@ func (s *RosterService) Submit(link *exchange.Link, r *roster.Roster, repair boo
 	return s.cfg.Client.Refusal(reply.Code, reply.Reason)
 }
 
-// callRelay sends a frame and waits for the reply, which may be a refusal.
-func callRelay(link *exchange.Link, t frame.Type, payload []byte) (*logs.Reply, error) {
+func newFrame(t frame.Type, payload []byte) *frame.Brep {
 	f := &frame.Brep{Type: t, Payload: payload}
 	_, _ = rand.Read(f.ID[:]) // never fails
+	return f
+}
+
+// callRelay sends a frame and waits for the reply, which may be a refusal.
+func callRelay(link *exchange.Link, f *frame.Brep) (*logs.Reply, error) {
 	reply, err := link.Call(link.Context, f)
 	if err != nil && link.Context.Err() != nil {
 		return nil, exchange.ErrDisconnected

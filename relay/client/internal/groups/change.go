@@ -25,6 +25,7 @@ type call struct {
 	round    int    // of the comparison that it waits for, or zero
 	attempts int    // that the relay has refused
 
+	roster      [16]byte // of a Reseal
 	acceptsLoss bool
 	waitsSince  int64 // for the current key, or zero
 }
@@ -63,7 +64,8 @@ func (m *Machine) call(e Call) {
 	case (e.Op == SetAdmins || e.Op == Move) && !m.owns():
 		m.done(e.Token, ErrNotOwner)
 	default:
-		m.calls = append(m.calls, &call{token: e.Token, op: e.Op, keys: e.Keys, epoch: e.Epoch, acceptsLoss: e.AcceptsLoss})
+		c := &call{token: e.Token, op: e.Op, keys: e.Keys, epoch: e.Epoch, roster: e.Roster, acceptsLoss: e.AcceptsLoss}
+		m.calls = append(m.calls, c)
 	}
 }
 
@@ -154,6 +156,8 @@ func (m *Machine) changeFor(c *call) (_ change, isNeeded bool) {
 		return change{admins: c.keys, setsAdmins: true, mayRekey: true}, true
 	case Share:
 		return change{share: true}, true
+	case Reseal:
+		return change{}, s.IsHosted() && s.Roster.ID == c.roster && s.Err() == nil && !s.needsRepair() && m.sync.verdict == same
 	case Host:
 		return change{}, !s.IsHosted()
 	case Move:
@@ -198,7 +202,7 @@ func (m *Machine) repair() bool {
 		return false
 	case m.mayPresent():
 		m.job = &job{login: c.login}
-		m.emit(Submit{s.Roster, true})
+		m.emit(Submit{Roster: s.Roster, Repair: true})
 		return true
 	case !isAdmin:
 		return false
@@ -235,6 +239,9 @@ func (m *Machine) start(c *call, ch change) {
 	if ch.hosted && d.Key == nil {
 		m.edit().SignedEpoch = d.Draft.Epoch
 	}
+	if ch.hosted {
+		m.edit().SignedSerial = d.Draft.Serial
+	}
 	m.mail.expectNewcomers(filter(ch.add, func(k crypto.PublicKey) bool { return !s.Has(k) }))
 	m.job = &job{login: m.sync.login, call: c, change: ch, sign: d}
 	m.emit(d)
@@ -253,12 +260,25 @@ func (m *Machine) signed(j *job, e Signed) {
 	case !j.change.hosted:
 		m.commit(j)
 	case j.login == m.sync.login && m.env.Status == Online:
-		// The owner's new list of admins need not follow the relay's roster, so no admin can outrun it. The first
-		// attempt does follow it, so as not to overtake an admin that merely happens to be making a change.
-		overrules := j.call.attempts > 0 && j.sign.Base != nil && e.Roster.Admins.Serial > j.sign.Base.Admins.Serial
 		m.job = j
-		m.emit(Submit{e.Roster, overrules || m.sync.verdict == behind || s.IsHosted() && m.sync.verdict != same})
+		m.emit(m.submission(j))
 	}
+}
+
+// submission returns how a roster that has been signed is submitted.
+func (m *Machine) submission(j *job) Submit {
+	r, base := j.signed.Roster, j.sign.Base
+	if m.sync.verdict == behind || m.State.IsHosted() && m.sync.verdict != same {
+		return Submit{Roster: r, Repair: true}
+	}
+	// The owner's new list of admins need not follow the relay's roster, so no admin can outrun it. It does follow it
+	// at the first attempt, so as not to overtake an admin that merely happens to be making a change, and if it was
+	// another of the owner's devices that came first.
+	overrules := j.call.attempts > 0 && base != nil && r.Admins.Serial > base.Admins.Serial && base.Signer != m.Owner
+	if overrules {
+		return Submit{Roster: r, Repair: true, Basis: base.Admins.Serial}
+	}
+	return Submit{Roster: r}
 }
 
 func rosterOf(s *State) *roster.Roster {

@@ -220,7 +220,7 @@ func (m *Machine) fetched(j *job, e Fetched) {
 	case r.ID != s.Roster.ID:
 		c.conclude(behind, nil)
 		if c.theirs = r; s.IsAdmin(m.Self) {
-			m.edit().Ledger = s.Ledger.merge(s.Roster, r, s.Ledger.departures(s.Roster, r))
+			m.edit().Ledger = s.Ledger.merge(m.Self, s.Roster, r, s.Ledger.departures(s.Roster, r))
 			if s.IsAdmin(r.Signer) { // the repair's key block must open the relay's logs
 				m.State.LogKeys = s.LogKeys.With(e.LogKeys)
 			}
@@ -270,7 +270,9 @@ func (m *Machine) adopt(r *roster.Roster, key *crypto.GroupKey, logKeys roster.L
 		m.sync.presented = false
 		m.hasten()
 	}
-	m.announce(&before)
+	if m.isToAnnounce(&before, r) {
+		m.announce(&before)
+	}
 }
 
 // verdictError returns nil if the relay has the client's roster, and otherwise why it has not.

@@ -75,7 +75,7 @@ func draft(s *State, self crypto.PublicKey, id crypto.GroupID, c change, env Env
 	if s.needsRepair() {
 		serial++ // see State.adopt
 	}
-	admins := without(old.Admins.Keys, c.remove)
+	admins := without(old.Admins.Keys, slices.Concat(c.remove, without(s.Ledger.conflicts(old), c.add)))
 	if c.setsAdmins {
 		admins = without(c.admins, []crypto.PublicKey{s.Owner})
 	}

@@ -50,6 +50,9 @@ type (
 		// AcceptsLoss lets a change start an epoch although the client lacks the current key. The log keys that it
 		// does not have are then lost to it, and to all newcomers.
 		AcceptsLoss bool
+
+		// Roster is the one whose key block a Reseal is to replace. The call does nothing if there is another by then.
+		Roster [16]byte
 	}
 
 	// Cancel withdraws a Call, which may take effect all the same.
@@ -75,6 +78,9 @@ type (
 		Epoch   uint32
 		Removed bool // the roster lacks the client, so the other fields are zero
 	}
+
+	// Recorded is what the identity's devices have recorded about the group.
+	Recorded struct{ Membership Membership }
 
 	// Late reports a publication that cannot be opened yet.
 	Late struct{}
@@ -125,6 +131,7 @@ const (
 	Move
 	Leave   // or refuse an invitation
 	Compare // with the relay's roster, which is repaired if need be
+	Reseal  // the key block, to the lasting cards that the driver has found
 
 	repair       // only what is due anyway
 	removeLeaver // for a LeaveSignal
@@ -199,6 +206,10 @@ type (
 	Submit struct {
 		Roster *roster.Roster
 		Repair bool
+
+		// Basis, unless it is zero, is the admin serial on which the owner has based a repair. The relay refuses it if
+		// another of the owner's sessions has made a change meanwhile.
+		Basis uint32
 	}
 
 	// Send queues letters. Those to the same peer keep their order.
@@ -238,6 +249,7 @@ func (Cancel) event()    {}
 func (Received) event()  {}
 func (Listed) event()    {}
 func (Noticed) event()   {}
+func (Recorded) event()  {}
 func (Late) event()      {}
 func (Outdated) event()  {}
 func (Decided) event()   {}

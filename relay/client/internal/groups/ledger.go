@@ -129,8 +129,9 @@ func (l Ledger) withRemoval(k crypto.PublicKey, epoch uint32) Ledger {
 	return l
 }
 
-// follow returns the ledger after the client has replaced the roster old, which may be nil, by r.
-func (l Ledger) follow(old, r *roster.Roster, isAdmin bool) Ledger {
+// follow returns the ledger after the client self has replaced the roster old, which may be nil, by r.
+func (l Ledger) follow(self crypto.PublicKey, old, r *roster.Roster) Ledger {
+	isAdmin := r.IsAdmin(self)
 	isSuccessor := old != nil && r.Previous == old.ID
 	l.Overtaken = filter(l.Overtaken, func(a Addition) bool {
 		return isAdmin && !r.Has(a.Key) && old != nil && (r.Epoch == old.Epoch || isSuccessor && r.IsAdmin(a.By))
@@ -139,7 +140,7 @@ func (l Ledger) follow(old, r *roster.Roster, isAdmin bool) Ledger {
 		l.Missed = max(l.Missed, r.Epoch)
 	}
 	if old == nil {
-		return l.settle(r)
+		return l.settle(self, r)
 	}
 	for _, m := range old.Members {
 		// A removal that is known keeps its epoch, and with that its witnesses, which may outlast the signer of r.
@@ -158,7 +159,7 @@ func (l Ledger) follow(old, r *roster.Roster, isAdmin bool) Ledger {
 			l.Joined = append(l.Joined, Addition{m.Key, since(m, r), r.Serial, r.Signer})
 		}
 	}
-	return l.settle(r, old)
+	return l.settle(self, r, old)
 }
 
 // additionOf returns what is known of the arrival of a member of r. Its Serial may be zero.
@@ -198,9 +199,9 @@ func (l Ledger) departures(r, other *roster.Roster) (found []roster.Removal) {
 	return found
 }
 
-// merge returns the ledger of an admin with the roster r, who has been shown another one with some removals.
+// merge returns the ledger of the admin self with the roster r, who has been shown another one with some removals.
 // It learns nothing unless the owner or a current admin has signed that.
-func (l Ledger) merge(r, other *roster.Roster, removals []roster.Removal) Ledger {
+func (l Ledger) merge(self crypto.PublicKey, r, other *roster.Roster, removals []roster.Removal) Ledger {
 	if !r.IsAdmin(other.Signer) {
 		return l
 	}
@@ -214,17 +215,20 @@ func (l Ledger) merge(r, other *roster.Roster, removals []roster.Removal) Ledger
 			l.Overtaken = append(slices.Clip(l.Overtaken), a)
 		}
 	}
-	return l.settle(r, other)
+	return l.settle(self, r, other)
 }
 
 // settle drops the removals that no longer apply under the roster r, and the witnesses that are not needed.
-func (l Ledger) settle(r *roster.Roster, seen ...*roster.Roster) Ledger {
+func (l Ledger) settle(self crypto.PublicKey, r *roster.Roster, seen ...*roster.Roster) Ledger {
 	all := slices.Concat([]*roster.Roster{r}, seen, l.Witnesses)
 	valid := filter(all, func(w *roster.Roster) bool { return r.IsAdmin(w.Signer) })
 	l.Removed = filter(l.Removed, func(removal roster.Removal) bool {
 		shows := func(w *roster.Roster) bool { return bearsOut(w, removal) }
 		m, listed := r.Member(removal.Key)
-		isBack := r.IsAdmin(removal.Key) || listed && since(m, r) >= removal.Epoch
+		// The owner's list of admins outweighs a removal, unless another of its own devices had not heard of that.
+		byOwner := slices.ContainsFunc(valid, func(w *roster.Roster) bool { return w.Signer == self && shows(w) })
+		isAppointed := r.IsAdmin(removal.Key) && (self != r.Admins.Owner || removal.Key == self || !byOwner)
+		isBack := isAppointed || listed && since(m, r) >= removal.Epoch
 		isOverruled := slices.ContainsFunc(all, shows) && !slices.ContainsFunc(valid, shows) // by the remover's demotion
 		return !isBack && !isOverruled
 	})

@@ -273,7 +273,7 @@ func (m *Machine) takeEvidence(l Letter) {
 		if !s.Has(l.Peer) { // a roster that has overtaken an addition would pass for a removal
 			l.Removals = nil
 		}
-		m.edit().Ledger = s.Ledger.merge(s.Roster, r, l.Removals)
+		m.edit().Ledger = s.Ledger.merge(m.Self, s.Roster, r, l.Removals)
 		m.sync.presented, m.sync.repairs = false, 0
 	}
 	if s = m.State; s.IsAdmin(m.Self) && !s.needsRepair() && m.mail.mayHelp(l.Peer, s.Epoch(), m.env.Now) {

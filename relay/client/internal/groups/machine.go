@@ -54,6 +54,8 @@ func (m *Machine) Step(env Env, event Event) Output {
 		m.listed(e)
 	case Noticed:
 		m.noticed(e)
+	case Recorded:
+		m.recorded(e)
 	case Late:
 		m.late()
 	case Outdated:

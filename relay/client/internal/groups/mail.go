@@ -102,6 +102,15 @@ func (m *Machine) tell(peers []crypto.PublicKey, withKey bool) {
 	m.mail.active, m.mail.sending, m.mail.failing = true, without(m.mail.sending, peers), without(m.mail.failing, peers)
 }
 
+// isToAnnounce reports whether the client has to tell anybody of a roster that it has adopted. It need not if another
+// device of its identity has signed that, or if it has only just got the group.
+func (m *Machine) isToAnnounce(before *State, r *roster.Roster) bool {
+	if !r.IsHosted() {
+		return true
+	}
+	return before.Roster != nil && (r.Signer != m.Self || r.Serial == before.SignedSerial)
+}
+
 // announce notes who must be told of the difference from an earlier state. That is the duty of whoever has
 // signed the roster, and of the owner, from whom alone released members take keys.
 func (m *Machine) announce(before *State) {

@@ -44,6 +44,11 @@ var mutants = []struct{ name, file, old, new string }{
 	{"6 the relay is not asked who has left", "change.go", "slices.Contains(m.sync.left, k) ||", ""},
 	{"6 an admin who has left is added in the same epoch", "change.go", " || !m.owns() && k != m.Self && slices.Contains(m.State.Admins(), k)", ""},
 	{"6 the local clock decides the epoch", "draft.go", "min(env.Now, env.RelayNow)", "env.Now"},
+	{"6 the owner overrules its other device", "change.go", ", Basis: base.Admins.Serial}", "}"},
+	{"4 a device does not follow another into the group", "membership.go", "case s.IsJoined() || !merged.IsActive() || m.Secondary:", "case true:"},
+	{"4 a device does not follow another out of the group", "membership.go", "case s.IsJoined() && !merged.IsActive():", "case s.IsJoined() && !merged.IsActive() && m.owns():"},
+	{"5 a key block is not sealed again", "change.go", "return change{}, s.IsHosted() && s.Roster.ID == c.roster", "return change{}, false && s.Roster.ID == c.roster"},
+	{"7 a new device announces the roster", "mail.go", "return before.Roster != nil && (r.Signer != m.Self || r.Serial == before.SignedSerial)", "return true"},
 	{"7 members fetch whole blocks", "compare.go", "len(s.Members) <= smallGroup", "true"},
 	{"8 an answer that a letter has overtaken counts", "compare.go", "if wasOvertaken && m.State", "if false && wasOvertaken && m.State"},
 }

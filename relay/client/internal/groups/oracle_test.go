@@ -27,6 +27,7 @@ type oracle struct {
 	missedArrival []crypto.PublicKey // of which a client does not know the roster, at a relay that has lost some
 	fighter       *client            // answers each of the owner's changes with one of its own
 	toldOfRemoval map[*client]int    // the login in which a session has had the notice of its own
+	lettersSent   int
 	wasHostile    bool
 	lostRosters   bool // the relay has been emptied, restored or replaced
 	lostStorage   bool
@@ -40,6 +41,7 @@ type signedRoster struct {
 
 	added, removed []crypto.PublicKey // by the call that has made it
 	bySecondary    bool
+	device         *client // that has signed it, or nil
 }
 
 type removal struct {
@@ -68,7 +70,7 @@ func (r *signedRoster) descendsFrom(ancestor *signedRoster) bool {
 func (o *oracle) stands(x *removal) bool {
 	for _, r := range o.additions {
 		isNewList := r.parent == nil || r.Admins.Serial != r.parent.Admins.Serial
-		wasKnown := x.by.descendsFrom(r) || r.Signer == x.by.Signer && slices.Contains(x.by.removed, x.key) && slices.Compare(r.ID[:], x.by.ID[:]) < 0 && !o.lostStorage
+		wasKnown := x.by.descendsFrom(r) || r.Signer == x.by.Signer && r.device == x.by.device && slices.Contains(x.by.removed, x.key) && slices.Compare(r.ID[:], x.by.ID[:]) < 0 && !o.lostStorage
 		switch {
 		case wasKnown:
 		case slices.Contains(r.added, x.key), isNewList && r.IsAdmin(x.key):
@@ -105,7 +107,10 @@ func (o *oracle) record(e Sign, signed Signed, ch change) {
 func (o *oracle) signed(c *client, e Sign, signed Signed) {
 	j := c.machine.job
 	o.record(e, signed, j.change)
-	o.rosters[signed.Roster.ID].bySecondary = c.secondary
+	o.rosters[signed.Roster.ID].bySecondary, o.rosters[signed.Roster.ID].device = c.secondary, c
+	if c.secondary {
+		o.rosters[signed.Roster.ID].device = o.w.find(c.key)
+	}
 	for _, m := range signed.Roster.Members {
 		if o.hasRemoved(c, m.Key) {
 			fail(1, "%v lists %v, whose removal it knows of", c.key, m.Key)
@@ -141,6 +146,7 @@ func (o *oracle) published(r *roster.Roster) {
 }
 
 func (o *oracle) sending(c *client, letters []Letter) {
+	o.lettersSent += len(letters)
 	for _, l := range letters {
 		if l.Key == nil {
 			continue
@@ -274,7 +280,7 @@ func (o *oracle) fight(c *client) {
 	}
 	o.record(e, signed, change{})
 	w.note("%v fights with %v", o.fighter.key, signed.Roster)
-	if w.submit(signed.Roster, false) == nil {
+	if w.submit(Submit{Roster: signed.Roster}) == nil {
 		for _, to := range w.clients {
 			w.queue(o.fighter, []Letter{{Kind: ChangedSignal, Peer: to.key}})
 		}

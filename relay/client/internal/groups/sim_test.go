@@ -92,6 +92,9 @@ func newScenario(w *world) *scenario {
 	s := &scenario{world: w}
 	w.relay = relay{key: crypto.PublicKey{255}, lists: w.chance(85), left: make(map[crypto.PublicKey]uint32)}
 	w.relay.notifies = w.relay.lists && w.chance(80)
+	if w.relay.notifies && w.chance(70) {
+		w.records = make(map[crypto.PublicKey]Membership)
+	}
 	w.oracle = oracle{
 		w: w, rosters: make(map[[16]byte]*signedRoster), holders: make(map[*crypto.GroupKey][]crypto.PublicKey),
 		knows: make(map[*client][]*removal), atLogin: make(map[*client]*roster.Roster), lastBlock: make(map[*client]int64),
@@ -103,6 +106,7 @@ func newScenario(w *world) *scenario {
 		if i > 2 && w.chance(30) {
 			c.role = pick(w, []role{stubborn, released})
 		}
+		c.lasting = w.records != nil && c.role != released && w.chance(60)
 		if w.chance(10) {
 			c.skew = pick(w, []int64{-365 * day, 365 * day})
 		}
@@ -130,6 +134,11 @@ func newScenario(w *world) *scenario {
 		w.seconds = append(w.seconds, &client{key: w.clients[w.IntN(3)].key, secondary: true})
 		s.restartSecondary(w.seconds[len(w.seconds)-1])
 	}
+	if w.records != nil && w.owner().stored.IsHosted() {
+		for range w.IntN(4) {
+			s.addDevice(pick(w, []*client{w.clients[0], w.clients[0], w.clients[1], w.clients[2]}))
+		}
+	}
 	for _, fault := range []func(*client){s.loseLetters, s.blockOwner, s.restoreRelay, s.turnHostile, s.loseStorage, s.restoreStorage, s.fight, s.replaceRelay} {
 		if w.chance(30) {
 			s.faults = append(s.faults, fault)
@@ -140,7 +149,7 @@ func newScenario(w *world) *scenario {
 }
 
 func (s *scenario) call(c *client, op Op, keys ...crypto.PublicKey) *madeCall {
-	made := &madeCall{by: c, op: op, keys: keys, start: s.next(), isCalm: !slices.ContainsFunc(s.clients, func(c *client) bool {
+	made := &madeCall{by: c, op: op, keys: keys, start: s.next(), isCalm: !slices.ContainsFunc(s.allDevices(), func(c *client) bool {
 		return len(c.tasks)+len(c.inbox)+len(c.outbox) > 0
 	})}
 	made.wasInvited = !c.stored.IsJoined()
@@ -159,9 +168,14 @@ func (s *scenario) call(c *client, op Op, keys ...crypto.PublicKey) *madeCall {
 
 // act makes one call or fault.
 func (s *scenario) act() {
-	c, other := pick(s.world, s.clients), pick(s.world, s.clients[1:])
-	admin := pick(s.world, []*client{s.clients[0], s.clients[0], s.clients[1], s.clients[2]})
-	switch n := s.IntN(115); {
+	c, other := pick(s.world, s.allDevices()), s.anyDevice(pick(s.world, s.clients[1:]))
+	admin := s.anyDevice(pick(s.world, []*client{s.clients[0], s.clients[0], s.clients[1], s.clients[2]}))
+	switch n := s.IntN(125); {
+	case n >= 120:
+		s.changeAdminsAtOnce(other)
+	case n >= 115:
+		s.find(other.key).lasting = s.records != nil && other.role != released
+		s.reseal(admin)
 	case n >= 108 && len(s.seconds) > 0:
 		s.useSecondary(pick(s.world, s.seconds))
 	case n >= 104:
@@ -173,7 +187,7 @@ func (s *scenario) act() {
 	case n < 30:
 		s.call(admin, Remove, other.key)
 	case n < 35:
-		s.call(s.owner(), SetAdmins, filter([]crypto.PublicKey{keyNumber(2), keyNumber(3)}, func(crypto.PublicKey) bool { return s.chance(60) })...)
+		s.call(s.anyDevice(s.owner()), SetAdmins, filter([]crypto.PublicKey{keyNumber(2), keyNumber(3)}, func(crypto.PublicKey) bool { return s.chance(60) })...)
 	case n < 39:
 		if s.call(other, Leave); s.chance(50) {
 			s.call(admin, Add, other.key)
@@ -195,6 +209,35 @@ func (s *scenario) act() {
 	default:
 		pick(s.world, s.faults)(c)
 	}
+}
+
+// addDevice starts another device of a client's identity, without storage.
+func (s *scenario) addDevice(first *client) {
+	first.lasting = true
+	s.reseal(s.owner())
+	s.settle()
+	c := &client{key: first.key, card: first.card}
+	s.devices = append(s.devices, c)
+	s.start(c)
+	s.connect(c)
+	before := s.oracle.lettersSent
+	s.settle()
+	if s.oracle.lettersSent != before {
+		fail(7, "a new device of %v has caused letters", c.key)
+	}
+}
+
+func (s *scenario) reseal(c *client) {
+	s.world.call(c, Call{Op: Reseal, Roster: idOf(rosterOf(c.stored))}, func(Done) {})
+}
+
+// changeAdminsAtOnce has two of the owner's devices each remove an admin, while they and the admins make other changes.
+func (s *scenario) changeAdminsAtOnce(other *client) {
+	phone, laptop := s.owner(), s.anyDevice(s.owner())
+	s.call(s.clients[1], Share)
+	s.call(phone, Remove, keyNumber(2))
+	s.call(laptop, Add, other.key)
+	s.call(laptop, Remove, keyNumber(3))
 }
 
 // restartSecondary starts a secondary session with what the primary one has stored.
@@ -221,7 +264,7 @@ func (s *scenario) useSecondary(c *client) {
 
 // leaveAndReturn has a member leave, possibly while the owner is away, and then has it added again.
 func (s *scenario) leaveAndReturn(admin, member *client) {
-	if admin != s.owner() && s.chance(70) {
+	if admin.key != s.owner().key && s.chance(70) {
 		s.disconnect(s.owner())
 	}
 	s.call(member, Leave)
@@ -230,7 +273,7 @@ func (s *scenario) leaveAndReturn(admin, member *client) {
 	add := s.call(admin, Add, member.key)
 	s.settle()
 	o := &s.oracle
-	if add.result == nil || !add.knowsLeaving || !left.HasEnded() || o.wasHostile || o.lostRosters || o.lostStorage {
+	if add.result == nil || admin.key == member.key || !add.knowsLeaving || !left.HasEnded() || o.wasHostile || o.lostRosters || o.lostStorage {
 		return
 	}
 	if add.result.Has(member.key) && !left.mayRejoin(member.key, add.result.Roster) {
@@ -257,7 +300,7 @@ func (s *scenario) blockOwner(c *client) {
 
 func (s *scenario) loseLetters(c *client) {
 	s.note("the letters of %v expire", c.key)
-	c.inbox, s.oracle.lostLetters = nil, true
+	s.find(c.key).inbox, s.oracle.lostLetters = nil, true
 }
 
 // restartRelay restarts the relay with a roster, which may be nil. Most clients reconnect.
@@ -293,7 +336,12 @@ func (s *scenario) turnHostile(*client) {
 
 func (s *scenario) loseStorage(c *client) {
 	if c.role != released {
-		c.card++
+		card := s.next()
+		for _, d := range s.allDevices() {
+			if d.key == c.key {
+				d.card = card
+			}
+		}
 	}
 	c.backup = backup{}
 	s.restoreStorage(c)
@@ -348,13 +396,16 @@ func (s *scenario) heal() {
 	s.note("the faults end")
 	s.oracle.faults, s.relay.hostile = false, false
 	for range 2 {
-		for _, c := range s.clients {
+		for _, c := range s.allDevices() {
 			c.refuses, c.blocks = false, nil
 			s.connect(c)
 		}
 		s.settle()
-		if r := s.owner().stored; r.IsHosted() && r.Roster.Relay != s.relay.key {
-			s.call(s.owner(), Move)
+		for _, c := range s.allDevices() { // one device may have moved the group from an outdated roster
+			if c.key == s.owner().key && c.stored.IsHosted() && c.stored.Roster.Relay != s.relay.key {
+				s.call(c, Move)
+				s.settle()
+			}
 		}
 		for _, pause := range []int64{minute, day} {
 			s.settle()
@@ -366,6 +417,12 @@ func (s *scenario) heal() {
 			s.call(s.owner(), Move)
 			s.call(s.owner(), Share)
 			s.acceptsLoss = false
+			s.settle()
+		}
+	}
+	for _, c := range s.allDevices() {
+		if c.key == s.owner().key && c.stored == nil { // nobody tells it that another device has moved the group
+			s.connect(c)
 			s.settle()
 		}
 	}
@@ -392,7 +449,7 @@ func (s *scenario) checkSessions() {
 // checkOutcome checks the rules that hold once the faults have ended.
 func (s *scenario) checkOutcome() {
 	o, state := &s.oracle, s.owner().stored
-	for _, c := range s.clients {
+	for _, c := range s.allDevices() {
 		if len(c.calls) > 0 && (!c.stored.IsHosted() || c.stored.Roster.Relay == s.relay.key) {
 			fail(6, "a call of %v never ends", c.key)
 		}
@@ -408,7 +465,7 @@ func (s *scenario) checkOutcome() {
 		fail(4, "the relay has %v, and the owner %v", s.relay.current, final.Roster)
 	}
 	s.checkMembers(final)
-	for _, c := range s.clients {
+	for _, c := range s.allDevices() {
 		for _, x := range o.knows[c] {
 			if final.Has(c.key) && final.Has(x.key) && o.stands(x) && s.isReachable(c, final) {
 				fail(1, "%v is back, although %v knows of its removal", x.key, c.key)
@@ -420,6 +477,12 @@ func (s *scenario) checkOutcome() {
 			fail(6, "%v was added, and is missing", add.keys[0])
 		}
 	}
+	for _, removal := range s.calls {
+		if removal.op == Remove && removal.result != nil && final.Has(removal.keys[0]) && !s.mayBeUndone(removal) {
+			fail(6, "%v was removed by the owner, and is back", removal.keys[0])
+		}
+	}
+	s.checkRecovery(final)
 }
 
 // isReachable reports whether a listed client has had a chance to learn the final roster.
@@ -443,9 +506,12 @@ func (s *scenario) checkMembers(final *signedRoster) {
 		return // all who had the key have lost it
 	}
 	key := s.owner().stored.Latest()
-	for _, c := range s.clients {
+	for _, c := range s.allDevices() {
 		switch state := c.stored; {
 		case !final.Has(c.key):
+			if s.find(c.key).stored.HasEnded() && state.IsJoined() && state.IsHosted() && s.hasRecorded(c.key) {
+				fail(4, "a device of %v has not followed another out of the group", c.key)
+			}
 		case state == nil && s.hasLeft(c.key): // and has lost its signal with its storage
 		case c.role == released:
 			if !o.lostLetters && !o.lostStorage && !o.wasHostile && !s.wasFoughtOver(c) && c.releasedKey != key {
@@ -463,6 +529,33 @@ func (s *scenario) checkMembers(final *signedRoster) {
 				}
 			}
 		}
+	}
+}
+
+func (s *scenario) hasRecorded(k crypto.PublicKey) bool {
+	recorded, ok := s.records[k]
+	return ok && recorded.Since <= s.find(k).stored.Ended && !s.oracle.lostStorage
+}
+
+// checkRecovery checks that an identity is enough to get the group back, with nobody else online.
+func (s *scenario) checkRecovery(final *signedRoster) {
+	c := pick(s.world, s.clients)
+	if !final.IsHosted() || !final.Has(c.key) || c.stored.Err() != nil || s.owner().stored.Err() != nil || c.role == released || s.records == nil {
+		return
+	}
+	c.lasting = true
+	s.reseal(s.owner())
+	s.settle()
+	for _, other := range s.sessions() {
+		s.disconnect(other)
+	}
+	had := s.blocks[s.relay.current.ID].logKeys
+	s.loseStorage(c)
+	c.refuses = true
+	s.connect(c)
+	s.settle()
+	if c.stored.Err() != nil || len(without(had, c.stored.LogKeys)) > 0 {
+		fail(5, "%v has not got the group back by itself: %v", c.key, c.stored)
 	}
 }
 
@@ -485,7 +578,7 @@ func (s *scenario) mayBeLost(add *madeCall, final *signedRoster) bool {
 		case c.op == Leave && c.by.key == k && isEarlier && add.knowsLeaving && !o.lostRosters:
 		case c.op == Leave && c.by.key == k && (!isEarlier && c.wasInvited || c.start > add.start || !c.isCalm || o.lostLetters || !add.isCalm && len(add.result.Admins.Keys) > 0):
 			return true
-		case (c.op == SetAdmins && !slices.Contains(c.keys, add.by.key) || c.op == Remove && slices.Contains(c.keys, add.by.key) || c.op == Leave && c.by == add.by) && add.by != s.owner():
+		case (c.op == SetAdmins && !slices.Contains(c.keys, add.by.key) || c.op == Remove && slices.Contains(c.keys, add.by.key) || c.op == Leave && c.by.key == add.by.key) && add.by.key != s.owner().key:
 			return true
 		}
 	}
@@ -496,11 +589,22 @@ func (s *scenario) mayBeLost(add *madeCall, final *signedRoster) bool {
 	}
 	member, _ := added.Member(k)
 	for _, r := range o.rosters {
-		if !r.descendsFrom(added) && !r.Has(k) && (r.Serial > added.Serial || !added.IsHosted() && r.bySecondary || slices.Contains(o.missedArrival, k)) && r.Epoch > member.Since && r.IsHosted() && (r.Signer != add.by.key || r.bySecondary) {
+		if !r.descendsFrom(added) && !r.Has(k) && (r.Serial > added.Serial || !added.IsHosted() && r.bySecondary || slices.Contains(o.missedArrival, k)) && r.Epoch > member.Since && r.IsHosted() && (r.device != add.by || r.bySecondary) {
 			return true
 		}
 	}
 	return false
+}
+
+// mayBeUndone reports whether a successful removal has a reason to have had no lasting effect.
+func (s *scenario) mayBeUndone(removal *madeCall) bool {
+	o := &s.oracle
+	if removal.by.key != s.owner().key || o.wasHostile || o.lostStorage {
+		return true
+	}
+	return slices.ContainsFunc(s.calls, func(c *madeCall) bool {
+		return c.op == Add && slices.Contains(c.keys, removal.keys[0]) && (c.end == 0 || c.end > removal.start)
+	})
 }
 
 func describeAll(values []any) []any {

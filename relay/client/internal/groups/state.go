@@ -39,6 +39,9 @@ type State struct {
 	// The highest numbers that this client has signed. The relay may keep a roster that it has refused.
 	SignedAdmins, SignedEpoch uint32
 
+	// The serial of the last hosted roster that this client has signed. It tells that from those of other devices.
+	SignedSerial uint32
+
 	Untold  []Notice
 	Asked   []crypto.PublicKey // members that get a RosterLetter from this client, the owner
 	Invited []Invitation       // by this client, the owner
@@ -221,7 +224,7 @@ func (s *State) accepts(r *roster.Roster) bool { return s.Roster == nil || order
 func (s *State) adopt(self crypto.PublicKey, r *roster.Roster, key *crypto.GroupKey, logKeys roster.LogKeys, now int64) {
 	old, keepsKey := s.Roster, s.keepsKey(r)
 	if old == nil || old.ID != r.ID {
-		s.Ledger = s.Ledger.follow(old, r, r.IsAdmin(self))
+		s.Ledger = s.Ledger.follow(self, old, r)
 		s.Roster = r
 		s.setMembers(keysOf(r.Members))
 		// A repair skips a serial, because its block may have the log keys of another fork.
@@ -291,8 +294,7 @@ func (s *State) ended() *State {
 // mayRejoin reports whether a roster that lists the former member self shows a new membership.
 func (s *State) mayRejoin(self crypto.PublicKey, r *roster.Roster) bool {
 	m, _ := r.Member(self)
-	overruled := s.EndedAdmins > 0 && r.Admins.Serial > s.EndedAdmins // the owner has overtaken the removal
-	return self != s.Owner && (since(m, r) > s.Ended || overruled)
+	return self != s.Owner && Membership{since(m, r), r.Admins.Serial, s.Ended, s.EndedAdmins}.IsActive()
 }
 
 // Upgrade completes a State that an earlier release has stored, with its removed keys and whether it may have
@@ -305,7 +307,7 @@ func (s *State) Upgrade(removed []crypto.PublicKey, untold bool) {
 		s.Ledger = s.Ledger.withRemoval(k, s.Epoch())
 	}
 	if s.Ledger.Missed = s.Epoch(); s.Roster != nil {
-		s.Ledger, s.LacksLogKeys = s.Ledger.settle(s.Roster), s.IsHosted() && len(s.Roster.KeyBlock) == 0
+		s.Ledger, s.LacksLogKeys = s.Ledger.settle(crypto.PublicKey{}, s.Roster), s.IsHosted() && len(s.Roster.KeyBlock) == 0
 	}
 	if untold {
 		for _, k := range slices.Concat(s.Members, without(removed, s.Members)) {

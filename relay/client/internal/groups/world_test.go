@@ -25,6 +25,8 @@ type world struct {
 	*rand.Rand
 	now     int64
 	clients []*client
+	devices []*client // further devices of some clients, each with a storage of its own
+	records map[crypto.PublicKey]Membership
 	seconds []*client // secondary sessions, whose keys are those of clients
 	relay   relay
 	blocks  map[[16]byte]*block // by roster
@@ -58,6 +60,13 @@ type sealedKey struct {
 	card   int
 }
 
+// lastingCard stands for the card that all devices of an identity can open.
+const lastingCard = -1
+
+func (k sealedKey) opensFor(c *client) bool {
+	return k.key != nil && (k.card == c.card || k.card == lastingCard)
+}
+
 type role uint8
 
 const (
@@ -77,6 +86,12 @@ type client struct {
 	card    int // changes when the storage is lost
 	wake    int64
 	refuses bool
+
+	// These apply to the whole identity, and are set at its first device.
+	lasting bool    // its lasting card is known
+	reader  *client // the device that has last been given its letters
+
+	recorded *Membership // what the machine was last told of the identity's record, on this connection
 
 	secondary bool
 	blocks    *client        // whose letters it does not get; may be nil
@@ -104,7 +119,15 @@ type letter struct {
 
 func (w *world) owner() *client { return w.clients[0] }
 
-func (w *world) sessions() []*client { return slices.Concat(w.clients, w.seconds) }
+func (w *world) sessions() []*client { return slices.Concat(w.clients, w.devices, w.seconds) }
+
+// allDevices returns the sessions that have a storage of their own.
+func (w *world) allDevices() []*client { return slices.Concat(w.clients, w.devices) }
+
+// anyDevice returns one of the devices of a client's identity.
+func (w *world) anyDevice(c *client) *client {
+	return pick(w, filter(w.allDevices(), func(d *client) bool { return d.key == c.key }))
+}
 
 func (w *world) find(k crypto.PublicKey) *client {
 	if i := slices.IndexFunc(w.clients, func(c *client) bool { return c.key == k }); i >= 0 {
@@ -219,7 +242,7 @@ func (w *world) perform(c *client, effect Effect) {
 	case Submit:
 		ask(func() Event {
 			w.oracle.fight(c)
-			return Submitted{w.submit(e.Roster, e.Repair)}
+			return Submitted{w.submit(e)}
 		}, Submitted{ErrDisconnected})
 	case Sign:
 		signed := w.sign(c.key, e)
@@ -234,7 +257,10 @@ func (w *world) perform(c *client, effect Effect) {
 			answer(Sent{w.queue(c, e.Letters)})
 		})
 	case Decide:
-		later(func() { answer(Decided{!c.refuses}) })
+		later(func() {
+			recorded, isRecorded := w.records[c.key]
+			answer(Decided{!c.refuses || isRecorded && recorded.Merge(c.stored.Membership(c.key)).IsActive()})
+		})
 	case Done:
 		done := c.calls[e.Token]
 		if done == nil {
@@ -261,9 +287,10 @@ func (w *world) call(c *client, call Call, done func(Done)) {
 }
 
 func (w *world) connect(c *client) {
-	for _, l := range c.inbox {
-		l.delivered = false
+	if first := w.find(c.key); first.reader == c {
+		first.reader = nil
 	}
+	c.recorded = nil
 	c.env = Env{Login: c.env.Login + 1, Status: Connecting, RelayNow: c.env.RelayNow}
 	c.notice = nil
 	m, login := c.machine, c.env.Login
@@ -367,7 +394,7 @@ func (w *world) read(c *client, f Fetch) Fetched {
 	b, isSame := w.blocks[r.ID], f.Have != nil && f.Have.ID == r.ID
 	sealed := b.frames[c.key]
 	if f.Whole {
-		if sealed.key != nil && sealed.card == c.card || slices.Contains(f.Candidates, b.key) {
+		if sealed.opensFor(c) || slices.Contains(f.Candidates, b.key) {
 			return Fetched{Roster: r, Key: b.key, LogKeys: b.logKeys, Complete: true}
 		}
 		return Fetched{Roster: r, Withheld: len(b.frames) == 0}
@@ -378,7 +405,7 @@ func (w *world) read(c *client, f Fetch) Fetched {
 		sealed = w.blocks[pick(w, last(w.relay.offered, 4)).ID].frames[c.key]
 	}
 	part := Fetched{Roster: withoutBlock(r)}
-	if sealed.key != nil && sealed.card == c.card && sealed.key.Epoch() == r.Epoch && r.IsAdmin(sealed.sender) && sealed.id == r.FrameID() {
+	if sealed.opensFor(c) && sealed.key.Epoch() == r.Epoch && r.IsAdmin(sealed.sender) && sealed.id == r.FrameID() {
 		part.Key, part.LogKeys = sealed.key, logKeyOf(sealed.key)
 		if sealed.key == b.key && !f.Invitation && (f.Have == nil || f.Have.ID != r.Previous && f.Have.Epoch != r.Epoch) {
 			part.LogKeys, part.Complete = b.logKeys, true
@@ -387,8 +414,8 @@ func (w *world) read(c *client, f Fetch) Fetched {
 	return part
 }
 
-func (w *world) submit(r *roster.Roster, repair bool) error {
-	relay := &w.relay
+func (w *world) submit(e Submit) error {
+	r, relay := e.Roster, &w.relay
 	relay.offered = append(relay.offered, r)
 	if relay.hostile {
 		w.oracle.published(r)
@@ -401,7 +428,9 @@ func (w *world) submit(r *roster.Roster, repair bool) error {
 		return nil
 	case r.CheckEpoch(timeOf(w.now)) != nil:
 		return roster.ErrEpoch
-	case old != nil && !r.Replaces(old, repair):
+	case old != nil && !r.Replaces(old, e.Repair):
+		return ErrOutrun
+	case old != nil && e.Basis != 0 && relay.notifies && !r.Overrules(old, e.Basis):
 		return ErrOutrun
 	}
 	w.oracle.published(r)
@@ -430,6 +459,10 @@ func (w *world) sign(signer crypto.PublicKey, e Sign) Signed {
 				continue
 			}
 			b.frames[c.key] = sealedKey{key, signer, id, c.card}
+			if c.lasting {
+				b.frames[c.key] = sealedKey{key, signer, id, lastingCard}
+				continue
+			}
 			if old := w.blocks[idOf(e.Base)]; e.Key != nil && old != nil && old.frames[c.key].id == id && r.IsAdmin(old.frames[c.key].sender) && !slices.Contains(e.Renew, c.key) {
 				b.frames[c.key] = old.frames[c.key]
 			}
@@ -474,13 +507,23 @@ func (w *world) flush(c *client) {
 
 // deliver gives a client its next letter, and reports whether there was one.
 func (w *world) deliver(c *client) bool {
-	i := slices.IndexFunc(c.inbox, func(l *letter) bool { return !l.delivered })
-	if i < 0 || c.env.Status == Offline {
+	first := w.find(c.key)
+	if c.secondary || c.env.Status == Offline {
 		return false
 	}
-	l := c.inbox[i]
+	if first.reader == nil || first.reader.env.Status == Offline {
+		first.reader = c
+		for _, l := range first.inbox {
+			l.delivered = false
+		}
+	}
+	i := slices.IndexFunc(first.inbox, func(l *letter) bool { return !l.delivered })
+	if i < 0 || first.reader != c {
+		return false
+	}
+	l := first.inbox[i]
 	l.delivered = true
-	acknowledge := func() { c.inbox = without(c.inbox, []*letter{l}) }
+	acknowledge := func() { first.inbox = without(first.inbox, []*letter{l}) }
 	switch {
 	case l.Key != nil && l.card != c.card, c.role == stubborn && l.Kind == RemovedSignal:
 		acknowledge()
@@ -506,6 +549,29 @@ func (w *world) deliver(c *client) bool {
 	return true
 }
 
+// syncRecord does what a driver does with the identity's record of groups, and reports whether anything was due.
+func (w *world) syncRecord(c *client) bool {
+	if w.records == nil || c.env.Status != Online || c.role == released {
+		return false
+	}
+	recorded, isRecorded := w.records[c.key]
+	merged := recorded.Merge(c.stored.Membership(c.key))
+	switch {
+	case !isRecorded && !c.stored.IsHosted():
+		return false
+	case !isRecorded || merged.IsActive() != recorded.IsActive():
+		w.records[c.key] = merged
+	case merged.IsActive() == c.stored.IsJoined(), merged.IsActive() && c.recorded != nil && *c.recorded == recorded:
+		return false
+	case !merged.IsActive() || !c.secondary:
+		c.recorded, c.machine.Owner, c.machine.ID = &recorded, w.owner().key, groupID
+		w.step(c, Recorded{recorded})
+	default:
+		return false
+	}
+	return true
+}
+
 // work lets one client do the next thing that it has to, and reports whether any had something.
 func (w *world) work() bool {
 	sessions := w.sessions()
@@ -517,6 +583,7 @@ func (w *world) work() bool {
 		case len(c.outbox) > 0 && c.env.Status != Offline:
 			w.flush(c)
 		case (len(c.tasks) == 0 || w.chance(50)) && w.deliver(c):
+		case (len(c.tasks) == 0 || w.chance(30)) && w.syncRecord(c):
 		case len(c.tasks) > 0:
 			w.runTask(c)
 		case c.wake != 0 && c.wake <= w.now+c.skew:

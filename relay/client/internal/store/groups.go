@@ -13,9 +13,9 @@ import (
 // A record of a group has the key owner 32 ‖ group ID 16. In its value, a list is count u32 ‖ items, bytes are
 // length u32 ‖ bytes, times are u64 in milliseconds, and other numbers u32:
 //
-//	version   00 03
+//	version   00 04
 //	head      ended ‖ ended admins ‖ signed admins ‖ signed epoch ‖ missed ‖ unconfirmed u8 ‖ lacks log keys u8 ‖
-//	          block due ‖ retry at ‖ retry pause
+//	          block due ‖ retry at ‖ retry pause ‖ signed serial
 //	bytes     the roster and its key block; the log keys
 //	lists     removed: key ‖ epoch; witnesses: bytes; joined, and overtaken: key ‖ since ‖ serial ‖ signer;
 //	          untold, and invited: key ‖ flag u8; asked: key
@@ -25,9 +25,9 @@ import (
 //
 // Version 1 begins with the keys, whose count is never zero there. Before them, version 2 has 00 02 ‖ ended ‖
 // untold u8, and as bytes the roster and its key block, the log keys, the keys that have asked, and those that
-// were removed.
+// were removed. Version 3 lacks the signed serial.
 const (
-	groupVersion  = 3
+	groupVersion  = 4
 	groupNameSize = 32 + 16
 	groupKeySize  = 52
 )
@@ -67,6 +67,7 @@ func encodeGroup(g *groups.State) []byte {
 	w.flag(g.Unconfirmed)
 	w.flag(g.LacksLogKeys)
 	w.time(g.BlockDue, g.RetryAt, g.RetryPause)
+	w.uint32(g.SignedSerial)
 	w.roster(g.Roster)
 	w.bytes(g.LogKeys.Append(nil))
 	addition := func(a groups.Addition) { w.key(a.Key); w.uint32(a.Since, a.Serial); w.key(a.By) }
@@ -99,8 +100,8 @@ func decodeGroup(owner crypto.PublicKey, b []byte) (*groups.State, error) {
 	var untold bool
 	var removed []crypto.PublicKey
 	switch {
-	case version == groupVersion:
-		decodeGroupHead(g, r)
+	case version == 3 || version == groupVersion:
+		decodeGroupHead(g, r, version)
 	case version == 2:
 		g.Ended, untold, g.Roster, g.LogKeys = r.uint32(), r.flag(), r.roster(), r.logKeys()
 		g.Asked, removed = splitKeys(r.bytes()), splitKeys(r.bytes())
@@ -120,16 +121,19 @@ func decodeGroup(owner crypto.PublicKey, b []byte) (*groups.State, error) {
 	if r.failed {
 		return nil, ErrRecord
 	}
-	if version < groupVersion {
+	if version < 3 {
 		g.Upgrade(removed, untold)
 	}
 	return g, nil
 }
 
-func decodeGroupHead(g *groups.State, r *recordReader) {
+func decodeGroupHead(g *groups.State, r *recordReader, version int) {
 	g.Ended, g.EndedAdmins, g.SignedAdmins, g.SignedEpoch, g.Ledger.Missed = r.uint32(), r.uint32(), r.uint32(), r.uint32(), r.uint32()
 	g.Unconfirmed, g.LacksLogKeys = r.flag(), r.flag()
 	g.BlockDue, g.RetryAt, g.RetryPause = r.time(), r.time(), r.time()
+	if version > 3 {
+		g.SignedSerial = r.uint32()
+	}
 	g.Roster, g.LogKeys = r.roster(), r.logKeys()
 	addition := func() groups.Addition {
 		return groups.Addition{Key: r.key(), Since: r.uint32(), Serial: r.uint32(), By: r.key()}

@@ -245,8 +245,9 @@ func FuzzGroupState(f *testing.F) {
 	*g = groups.State{
 		Owner: g.Owner, Members: []crypto.PublicKey{member}, Roster: signed, Keys: g.Keys, Unconfirmed: true,
 		LogKeys: roster.LogKeys{{Epoch: 1, Key: roster.LogKey{2}}}, LacksLogKeys: true, BlockDue: 3, SignedAdmins: 4, SignedEpoch: 5,
-		Ledger: groups.Ledger{Removed: []roster.Removal{{Key: member, Epoch: 6}}, Missed: 7, Witnesses: []*roster.Roster{signed}, Joined: added, Overtaken: added},
-		Untold: []groups.Notice{{Peer: member, WithKey: true}}, Asked: []crypto.PublicKey{member}, Invited: []groups.Invitation{{Peer: member, Again: true}},
+		SignedSerial: 12,
+		Ledger:       groups.Ledger{Removed: []roster.Removal{{Key: member, Epoch: 6}}, Missed: 7, Witnesses: []*roster.Roster{signed}, Joined: added, Overtaken: added},
+		Untold:       []groups.Notice{{Peer: member, WithKey: true}}, Asked: []crypto.PublicKey{member}, Invited: []groups.Invitation{{Peer: member, Again: true}},
 		RetryAt: 8, RetryPause: 9, Ended: 10, EndedAdmins: 11, Retained: []groups.RetainedName{{Epoch: 1, Name: "abc"}, {Epoch: 2}},
 	}
 	for field, value := range reflect.ValueOf(*g).Fields() {

@@ -1,0 +1,205 @@
+package client
+
+import (
+	"context"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/wire/roster"
+	"github.com/sotto-relay/sotto/relay/client/internal/groups"
+	"github.com/sotto-relay/sotto/transport"
+)
+
+// A withholdingState lets a relay deny that it has lasting cards.
+type withholdingState struct {
+	inbox.State
+	withholds atomic.Bool
+}
+
+func (s *withholdingState) Get(ctx context.Context, bucket, key string) ([]byte, bool, error) {
+	if s.withholds.Load() && strings.Contains(bucket, "lasting") {
+		return nil, false, nil
+	}
+	return s.State.Get(ctx, bucket, key)
+}
+
+func (r *rig) withholdLastingCards(withholds bool) {
+	r.state.(*withholdingState).withholds.Store(withholds)
+}
+
+// device starts another client with the identity of m, and an empty Store of its own. It accepts no invitations.
+func (m *teammate) device(options ...func(*Config)) *teammate {
+	other := &teammate{r: m.r, id: m.id, store: inbox.NewMemoryState(nil), Group: m.Group}
+	other.set = allOf(func(c *Config) { c.Groups = nil }, allOf(options...))
+	other.start()
+	return other
+}
+
+// beforeRosters has a function called before a client submits a roster.
+func beforeRosters(hook func()) func(*Config) {
+	return func(c *Config) {
+		dial := c.Dial
+		c.Dial = func(ctx context.Context) (transport.Conn, error) {
+			conn, err := dial(ctx)
+			return rosterHookConn{conn, hook}, err
+		}
+	}
+}
+
+type rosterHookConn struct {
+	transport.Conn
+	hook func()
+}
+
+func (c rosterHookConn) Write(k transport.Kind, msgs [][]byte) (int, error) {
+	for _, b := range msgs {
+		if f, err := frame.DecodeBrep(b); err == nil && f.Type == frame.TypeRoster {
+			c.hook()
+		}
+	}
+	return c.Conn.Write(k, msgs)
+}
+
+func acceptAll(c *Config) { c.Groups = func(crypto.PublicKey, crypto.GroupID) bool { return true } }
+
+func (m *teammate) host(t *testing.T) {
+	require.NoError(t, m.change(t.Context(), groups.Host))
+	quiesce()
+}
+
+// hasLastingFrame reports whether the key block that m has is sealed to the lasting card of a member.
+func (m *teammate) hasLastingFrame(t *testing.T, member *teammate) bool {
+	block, err := roster.ParseKeyBlock(m.state().Roster.KeyBlock)
+	require.NoError(t, err)
+	return roster.IsLasting(block.Frames[member.key])
+}
+
+func TestOwnerRecoversGroupWithoutMembers(t *testing.T) {
+	withRelay(t, true, func(t *testing.T, r *rig, phone *teammate) {
+		phone.host(t)
+		require.NoError(t, phone.Close())
+		laptop := phone.device()
+		require.NoError(t, laptop.Group.Err())
+		require.Equal(t, phone.state().LogKeys, laptop.state().LogKeys)
+	})
+}
+
+func TestMemberRecoversAloneAfterRemovals(t *testing.T) {
+	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+		bob, carol := owner.inviteAdmin(t, 2), owner.invite(t, 3)
+		require.NoError(t, carol.Close())
+		for seed, remover := range []*teammate{owner, bob, bob} {
+			leaver := owner.invite(t, byte(10+seed))
+			require.NoError(t, remover.Remove(t.Context(), leaver.key))
+			require.NoError(t, leaver.Close())
+		}
+		quiesce()
+		require.NoError(t, owner.Close())
+		require.NoError(t, bob.Close())
+		laptop := carol.device(acceptAll)
+		require.NoError(t, laptop.Group.Err())
+		require.Len(t, laptop.state().LogKeys, 4)
+	})
+}
+
+func TestKeyBlockIsSealedAgainOnRequest(t *testing.T) {
+	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+		r.withholdLastingCards(true)
+		bob, carol := owner.invite(t, 2), owner.invite(t, 3)
+		owner.host(t)
+		time.Sleep(2 * time.Minute)
+		require.False(t, owner.hasLastingFrame(t, bob))
+		before := owner.state().Roster
+
+		r.withholdLastingCards(false)
+		require.NoError(t, r.state.Delete(t.Context(), "brep-lasting-cards-v1", string(bob.key[:])))
+		bob.start() // as after an upgrade
+		require.True(t, owner.hasLastingFrame(t, bob))
+		require.True(t, owner.hasLastingFrame(t, carol))
+		time.Sleep(time.Hour)
+		require.Equal(t, before.ID, owner.state().Roster.Previous, "one roster serves all")
+		require.Equal(t, before.Epoch, owner.state().Roster.Epoch)
+		requireTeam(t, owner, bob, carol)
+	})
+}
+
+func TestKeyBlockIsSealedAgainAtAdminsLogin(t *testing.T) {
+	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+		r.withholdLastingCards(true)
+		bob, carol := owner.inviteAdmin(t, 2), owner.invite(t, 3)
+		time.Sleep(2 * time.Minute)
+		require.NoError(t, owner.Close())
+		require.NoError(t, carol.Close())
+		require.False(t, bob.hasLastingFrame(t, carol))
+		r.withholdLastingCards(false)
+		bob.start()
+		require.NoError(t, bob.Close())
+		require.NoError(t, carol.device(acceptAll).Group.Err())
+	})
+}
+
+func TestSignerKeepsLastingCards(t *testing.T) {
+	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+		bob, carol := owner.inviteAdmin(t, 2), owner.invite(t, 3)
+		r.withholdLastingCards(true)
+		owner.start()
+		require.NoError(t, owner.Remove(t.Context(), carol.key))
+		require.True(t, owner.hasLastingFrame(t, bob))
+	})
+}
+
+func TestNewSessionOfOwnerSendsNoLetters(t *testing.T) {
+	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+		var letters atomic.Int32
+		counting := filterIncoming(func(f *frame.Brep) bool {
+			if f.Type == frame.TypeSealed {
+				letters.Add(1)
+			}
+			return true
+		})
+		bob, carol := owner.inviteAdmin(t, 2, counting), owner.invite(t, 3, counting)
+		require.NoError(t, bob.Remove(t.Context(), owner.invite(t, 4).key))
+		quiesce()
+		letters.Store(0)
+		job := owner.device(func(c *Config) { c.Secondary, c.Store = true, nil })
+		require.NoError(t, job.change(t.Context(), groups.Compare))
+		job.say(t, "t", "hello", NamesClear)
+		quiesce()
+		require.Zero(t, letters.Load())
+
+		require.NoError(t, owner.Add(t.Context(), carol.key))
+		quiesce()
+		byOne := letters.Swap(0)
+		require.NoError(t, job.Close())
+		require.NoError(t, owner.Add(t.Context(), carol.key))
+		quiesce()
+		require.Equal(t, letters.Load(), byOne, "the job has not repeated the announcement")
+	})
+}
+
+// The phone's first attempt is outrun by an admin. The laptop's removal comes between its second fetch and its roster.
+func TestOwnerDoesNotOverruleItsOtherDevice(t *testing.T) {
+	withRelay(t, true, func(t *testing.T, r *rig, laptop *teammate) {
+		bob, carol, dave := laptop.inviteAdmin(t, 2), laptop.inviteAdmin(t, 3), laptop.invite(t, 4)
+		rivals := make(chan func() error, 2)
+		rivals <- func() error { return bob.Add(t.Context(), dave.key) }
+		rivals <- func() error { return laptop.Remove(t.Context(), carol.key) }
+		phone := laptop.device(func(c *Config) { c.Secondary = true }, beforeRosters(func() {
+			if len(rivals) > 0 {
+				assert.NoError(t, (<-rivals)())
+			}
+		}))
+		require.NoError(t, phone.Remove(t.Context(), bob.key))
+		require.Equal(t, keysOf(dave), phone.Members())
+		require.Empty(t, phone.Admins())
+		requireTeam(t, laptop, dave)
+	})
+}

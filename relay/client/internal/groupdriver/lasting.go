@@ -1,0 +1,89 @@
+package groupdriver
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
+)
+
+// lastingCards finds the cards to which key blocks are sealed (spec groups.md, "Lasting cards"). It is safe for
+// concurrent use.
+type lastingCards struct {
+	cfg *Config
+	own *crypto.LastingCard
+	key *crypto.OpenKey // of own
+}
+
+// A cardSet has the cards of some members, and no entry for those without one.
+type cardSet map[crypto.PublicKey]*crypto.LastingCard
+
+// known returns the cards that the client has of some keys.
+func (l *lastingCards) known(ctx context.Context, keys []crypto.PublicKey) cardSet {
+	found := make(cardSet)
+	for _, k := range keys {
+		if k == l.own.Identity() {
+			found[k] = l.own
+			continue
+		}
+		card, err := l.cfg.LastingCards.Get(ctx, k)
+		if err != nil && ctx.Err() == nil {
+			l.cfg.LastingCards.Report(err)
+		}
+		if card != nil {
+			found[k] = card
+		}
+	}
+	return found
+}
+
+// find is known, but asks the relay for the missing cards, and stores them. A failure only leaves cards out, since
+// the relay could as well withhold them. link may be nil.
+func (l *lastingCards) find(ctx context.Context, link *exchange.Link, keys []crypto.PublicKey) cardSet {
+	found := l.known(ctx, keys)
+	if link == nil || !slices.Contains(link.Features, logs.LastingFeature) {
+		return found
+	}
+	missing := slices.DeleteFunc(slices.Clone(keys), func(k crypto.PublicKey) bool { return found[k] != nil })
+	for batch := range slices.Chunk(missing, logs.MaxLastingKeys) {
+		cards, err := l.fetch(link, batch)
+		if err != nil {
+			l.cfg.Logger.Debug("client: could not look up lasting cards", "err", err)
+			break
+		}
+		var storing sync.WaitGroup // concurrently, so that they share one disk write
+		for _, card := range cards {
+			found[card.Identity()] = card
+			storing.Go(func() { l.keep(ctx, card) })
+		}
+		storing.Wait()
+	}
+	return found
+}
+
+// fetch returns the valid cards that the relay has of some keys.
+func (l *lastingCards) fetch(link *exchange.Link, keys []crypto.PublicKey) ([]*crypto.LastingCard, error) {
+	answer, err := l.cfg.Requests.Do(link.Context, logs.GetLastingRequest(keys))
+	if err != nil {
+		return nil, err
+	}
+	encoded, err := logs.DecodeLastingCards(answer.Payload)
+	var cards []*crypto.LastingCard
+	for _, b := range encoded {
+		card, invalid := crypto.ParseLastingCard(b)
+		if invalid == nil && slices.Contains(keys, card.Identity()) {
+			cards = append(cards, card)
+		}
+	}
+	return cards, err
+}
+
+func (l *lastingCards) keep(ctx context.Context, card *crypto.LastingCard) {
+	err := l.cfg.LastingCards.Put(ctx, card)
+	if err != nil && ctx.Err() == nil {
+		l.cfg.LastingCards.Report(err)
+	}
+}
