@@ -30,6 +30,7 @@ func (n localNode) start() {
 	}
 	s.bans.loadOrRetry()
 	s.loadPush()
+	s.loadRecords()
 }
 
 func (n localNode) drain(ctx context.Context) error { return n.server.Drain(ctx) }

@@ -82,6 +82,10 @@ type Limits struct {
 	// but a Server defaults to no more than a sixteenth of the memory limit.
 	PushBytes int64
 
+	// RecordBytes limits the records of all identities in the State (docs/spec/records.md). Default 1 GiB, but a Server
+	// defaults to no more than a quarter of the memory limit or, with a State in memory, of StateBytes.
+	RecordBytes int64
+
 	// Aliases is how many names of groups may be aliases at a time (Port.Move).
 	// Default 100,000.
 	Aliases int
@@ -212,6 +216,7 @@ func (l Limits) WithDefaults() Limits {
 	def(&l.FileBytes, 2<<30)
 	def(&l.FileTTL, 90*24*time.Hour)
 	def(&l.PushBytes, 1<<30)
+	def(&l.RecordBytes, 1<<30)
 	def(&l.Aliases, 100_000)
 	def(&l.PurgeInterval, time.Minute)
 	def(&l.HookTimeout, 5*time.Second)
@@ -230,6 +235,7 @@ func (l Limits) fitMemory() Limits {
 	def(&l.TransitBytes, memlimit.Share(8, ceiling.TransitBytes))
 	def(&l.StateBytes, memlimit.Share(16, ceiling.StateBytes))
 	def(&l.PushBytes, memlimit.Share(16, ceiling.PushBytes))
+	def(&l.RecordBytes, memlimit.Share(4, ceiling.RecordBytes))
 	return l
 }
 

@@ -186,6 +186,7 @@ func (s *Server) build() {
 	s.buildLogs()
 	s.buildFiles()
 	s.buildPush()
+	s.buildRecords()
 	s.backend = newBackend(s)
 	s.backend.node.start()
 }
@@ -199,6 +200,7 @@ func (s *Server) begin() error {
 	}
 	s.startOnce.Do(func() {
 		s.tasks.Repeat(loadInterval, s.checkLoad)
+		s.tasks.Repeat(recordSweepInterval, s.sweepRecords)
 		if s.Inbox != nil {
 			s.tasks.Repeat(s.limits.PurgeInterval, func(time.Duration) { s.router.Purge() })
 			s.tasks.Repeat(time.Minute, s.wakeLogReaders)

@@ -12,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 	"github.com/sotto-relay/sotto/relay/client/internal/extension"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
+	"github.com/sotto-relay/sotto/relay/client/internal/records"
 	"github.com/sotto-relay/sotto/relay/client/internal/request"
 	"github.com/sotto-relay/sotto/relay/client/internal/subscription"
 	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
@@ -32,6 +33,7 @@ type Client struct {
 	subs     *subscription.Set
 	channels *endpoint.Table
 	links    *exchange.Table
+	records  *records.Table
 	files    *transfer.Manager
 	saved    *savedFiles
 	turns    fileTurns
@@ -131,6 +133,10 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 		online: c.requests.Online, capabilities: c.Capabilities, attempted: c.link.attempted,
 	}
 	c.publisher = &publisher{identity: cfg.Identity, out: c.out}
+	c.records, err = openRecords(ctx, c, s)
+	if err != nil {
+		return nil, err
+	}
 	if c.groups, err = openGroups(ctx, c, s, keys); err != nil {
 		return nil, err
 	}
@@ -161,6 +167,7 @@ func (c *Client) run() {
 	var background sync.WaitGroup
 	background.Go(func() { c.cards.keys.Run(c.life) })
 	background.Go(c.files.Run)
+	background.Go(c.records.Run)
 	background.Go(c.receiver.notices.run)
 	background.Go(c.groups.run)
 	defer func() {
@@ -173,7 +180,7 @@ func (c *Client) run() {
 	}()
 	c.end(c.link.run(c.life, session{
 		out: c.out, requests: c.requests, subs: c.subs, channels: c.channels, links: c.links, files: c.files, cards: c.cards,
-		receiver: c.receiver, receipts: &receiptHandler{cfg: &c.cfg, out: c.out},
+		records: c.records, receiver: c.receiver, receipts: &receiptHandler{cfg: &c.cfg, out: c.out},
 	}))
 }
 

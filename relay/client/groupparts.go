@@ -42,7 +42,7 @@ func openGroups(ctx context.Context, c *Client, s *store.Store, keys *e2ee.Keyri
 		Life: life, Client: groupSender{c.sender, c.cards},
 		Identity: app.Identity, Secondary: app.Secondary, Logger: app.Logger, Now: app.Now,
 		Stored: stored, LastingCards: cards, Keys: keys, Sealer: c.sender.sealer,
-		Connections: c.links, Requests: c.requests, Subscriptions: c.subs,
+		Connections: c.links, Requests: c.requests, Subscriptions: c.subs, Records: c.records,
 		AcceptsAtOnce: app.Groups, Drop: c.count.drop,
 	}
 	if app.AcceptGroup != nil {

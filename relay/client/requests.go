@@ -43,9 +43,9 @@ func (c *Client) Unreserve(ctx context.Context, contact crypto.PublicKey) error 
 	return err
 }
 
-// Erase makes the relay delete this identity's inbox, card, retained values, blocks and contacts. It
+// Erase makes the relay delete this identity's inbox, card, retained values, blocks, contacts and records. It
 // is meant for leaving a relay. Contacts find no card until the Client publishes one again, as
-// it does at each login.
+// it does at each login. A device that has copies of the records restores them likewise.
 func (c *Client) Erase(ctx context.Context) error {
 	_, err := c.requests.Do(ctx, []byte(`{"t":"erase"}`))
 	return err

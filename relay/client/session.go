@@ -18,10 +18,12 @@ import (
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/internal/netconn"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/internal/wire/recordwire"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/client/internal/endpoint"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
+	"github.com/sotto-relay/sotto/relay/client/internal/records"
 	"github.com/sotto-relay/sotto/relay/client/internal/request"
 	"github.com/sotto-relay/sotto/relay/client/internal/subscription"
 	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
@@ -38,6 +40,7 @@ type session struct {
 	subs     *subscription.Set
 	channels *endpoint.Table
 	links    *exchange.Table
+	records  *records.Table
 	files    *transfer.Manager
 	cards    *cardPublisher
 	receiver *receiver
@@ -308,6 +311,8 @@ func (s *session) handleResponse(payload []byte) {
 	case err != nil: // it may be from a newer protocol
 	case r.Req == 0 && r.Type == logs.NoticeEvent:
 		s.receiver.groups.driver.Login().Notice(r.Payload)
+	case r.Req == 0 && r.Type == recordwire.NoticeEvent:
+		s.records.Notice()
 	case r.Req == 0:
 		s.subs.Notify(r)
 	case r.Refused:

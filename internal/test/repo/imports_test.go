@@ -63,6 +63,11 @@ var allowed = []struct {
 	{[]string{"relay/webhook", "relay/webpush"}, []string{"relay", "crypto"}},
 	{[]string{"relay/webpush", "relay/internal/clustered", "relay/internal/loghost", "relay/dialect/brep"}, []string{"relay/internal/push"}},
 	{[]string{"relay/dialect/brep"}, []string{"relay/internal/logsource"}},
+	{[]string{"relay/internal/loghost", "relay/dialect/brep"}, []string{"relay/internal/recordstore"}},
+	{[]string{"relay/client/internal/records"}, []string{
+		"frame", "crypto", "relay/client/internal/exchange", "relay/client/internal/request", "relay/client/internal/store",
+	}},
+	{[]string{"relay/client/internal/groupdriver", "relay/client/internal/grouplinks"}, []string{"relay/client/internal/records"}},
 	{[]string{"relay/client/push"}, []string{"frame", "crypto", "relay/client", "relay/client/history", "relay/client/internal/extension"}},
 	{[]string{"relay/client/internal/extension"}, []string{"frame"}},
 	{[]string{"relay/dialect/blind/audit"}, []string{"frame"}},
@@ -190,6 +195,7 @@ func init() {
 	linked["relay/webpush"], linked["relay/internal/push"], linked["relay/client/push"] = linked["relay/policy"], linked["relay"], linked["relay/client"]
 	linked["relay/internal/loghost"] = linked["relay"]
 	linked["relay/internal/logsource"] = linked["crypto"]
+	linked["relay/client/internal/records"] = linked["crypto"]
 	linked["relay/dialect/brep/internal/logstore"] = linked["relay/dialect/brep"]
 	linked["relay/client/channel"], linked["relay/client/channel/internal/routing"] = linked["relay/client"], linked["relay/client"]
 	linked["relay/client/channel/direct"] = append([]string{"filippo.io/edwards25519", "golang.org/x/time"}, linked["internal/stun"]...)

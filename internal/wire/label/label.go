@@ -51,6 +51,8 @@ const (
 	Notice         = "sotto notice v1\x00"
 	Pairing        = "sotto pairing v1\x00"
 	PairingConfirm = "sotto pairing confirm v1\x00"
+	RecordID       = "sotto record id v1\x00"
+	RecordKey      = "sotto record key v1\x00"
 	Run            = "sotto run v1\x00"
 	Seal           = "sotto seal v1\x00"
 	SharedKey      = "sotto shared key v1\x00"

@@ -8,13 +8,14 @@ import (
 
 // erase removes what the relay keeps of the session's identity: what waits in its
 // inbox, its cards, the values that it has published to be retained, its lists of
-// blocked keys and contacts, its push subscription, and which groups it has used or left.
+// blocked keys and contacts, its push subscription, its records, and which groups it has used or left.
 // What fails does not keep the rest.
 func (h requestHandler) erase(ctx context.Context, q *request) error {
-	return h.locked(ctx, func(ctx context.Context) error { return h.eraseLocked(ctx, q) })
+	recordsErr := h.records().Erase(ctx, h.key) // takes a lock of its own
+	return h.locked(ctx, func(ctx context.Context) error { return h.eraseLocked(ctx, q, recordsErr) })
 }
 
-func (h requestHandler) eraseLocked(ctx context.Context, q *request) error {
+func (h requestHandler) eraseLocked(ctx context.Context, q *request, recordsErr error) error {
 	state := h.port.State()
 	_, err := h.port.EraseInbox(ctx)
 	h.port.EraseRetained()
@@ -26,6 +27,7 @@ func (h requestHandler) eraseLocked(ctx context.Context, q *request) error {
 		h.common.contacts.clear(ctx, state, h.key),
 		h.eraseGroupUse(ctx),
 		h.erasePush(ctx),
+		recordsErr,
 	} {
 		if err == nil {
 			err = e

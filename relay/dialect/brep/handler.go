@@ -10,6 +10,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/fileframe"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/internal/wire/pushwire"
+	"github.com/sotto-relay/sotto/internal/wire/recordwire"
 	"github.com/sotto-relay/sotto/relay"
 )
 
@@ -90,6 +91,12 @@ func methodFor(verb string) func(requestHandler, context.Context, *request) erro
 		return requestHandler.putPush
 	case pushwire.DeleteVerb:
 		return requestHandler.deletePush
+	case recordwire.ListVerb:
+		return requestHandler.listRecords
+	case recordwire.GetVerb:
+		return requestHandler.getRecord
+	case recordwire.PutVerb:
+		return requestHandler.putRecord
 	case "erase":
 		return requestHandler.erase
 	}
@@ -215,6 +222,7 @@ func (h requestHandler) capabilities(_ context.Context, q *request) error {
 	if l.PublicationRate > 0 {
 		c.Limits.PublicationsPerSecond, c.Limits.PublicationBurst = l.PublicationRate, l.PublicationBurst
 	}
+	c.Features = append(c.Features, recordwire.Feature)
 	if h.dialect.Mesh != nil {
 		c.Features = append(c.Features, "mesh")
 	}

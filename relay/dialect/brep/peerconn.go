@@ -28,6 +28,7 @@ type optionalParts struct {
 	logs     *logstore.Session
 	listener *logstore.Listener
 	files    *filesession.Session
+	records  *recordListener
 	unwatch  func() // ends what linkedServers began
 }
 
@@ -45,6 +46,9 @@ func (p *optionalParts) close() {
 	}
 	if p.listener != nil {
 		p.listener.Close()
+	}
+	if p.records != nil {
+		p.records.stop()
 	}
 	if p.unwatch != nil {
 		p.unwatch()

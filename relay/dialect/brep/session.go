@@ -242,6 +242,7 @@ func (s *session) authenticate(ctx context.Context, f *frame.Brep) error {
 	s.rememberLogin(ctx)
 	if peer.Version == 2 {
 		s.connectPush(ctx)
+		s.renewRecords(ctx)
 		s.watchLife()
 		if s.dialect.Keepalive > 0 {
 			s.keepalive = startKeepalive(s)

@@ -92,6 +92,9 @@ type Server interface {
 	WatchPush(context.Context, *membership.Membership) error
 	NotifyPush(to push.Key, m *push.Message, count int)
 
+	// WatchRecords is like WatchBans, for the records of identities.
+	WatchRecords(context.Context, *membership.Membership) error
+
 	// Observer returns nil, or the function that must be told which local members of a group in the
 	// realm a publication from another node has reached. It must not block.
 	Observer(msg.Realm) func(*msg.Message, []*fanout.Member)
@@ -205,6 +208,10 @@ func (n *Node) load(p *Parts) error {
 		return err
 	}
 	if err := n.config.Server.WatchPush(n.ctx, p.Membership); err != nil {
+		return err
+	}
+	err := n.config.Server.WatchRecords(n.ctx, p.Membership)
+	if err != nil {
 		return err
 	}
 	return n.config.Server.WatchBans(n.ctx, p.Membership)

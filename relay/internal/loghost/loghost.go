@@ -13,6 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/internal/filestore"
 	"github.com/sotto-relay/sotto/relay/internal/logspace"
 	"github.com/sotto-relay/sotto/relay/internal/push"
+	"github.com/sotto-relay/sotto/relay/internal/recordstore"
 	"github.com/sotto-relay/sotto/relay/internal/tasks"
 )
 
@@ -38,6 +39,8 @@ type Server struct {
 
 	Files *Files          // nil if the server stores no files
 	Push  *push.Scheduler // nil if it sends no pushes
+
+	Records *recordstore.Table
 
 	// Appending is called before an entry that is not quiet is stored. Unless its result is nil, that must
 	// be called afterwards, so that absent members are told. Neither blocks.

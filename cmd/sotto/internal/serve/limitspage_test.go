@@ -222,6 +222,7 @@ var limitTests = map[string]string{
 	"file-ttl":                        "relay/client/files/TestExpiry",
 	"file-store-bytes":                "relay/client/files/TestLimitsRefuseAtOnce relay/client/files/TestOneSourceCannotFillTheRoom",
 	"push-bytes":                      "relay/webpush/TestSourcesShareTheTable",
+	"record-bytes":                    "relay/dialect/brep/TestSourcesShareTheRoomForRecords",
 	"log-ttl":                         "relay/dialect/brep/TestLogsExpire",
 	"retained-values":                 "relay/TestRetainedCaps",
 	"retained-bytes":                  "relay/TestRetainedCaps",

@@ -16,6 +16,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 	"github.com/sotto-relay/sotto/relay/client/internal/groups"
+	"github.com/sotto-relay/sotto/relay/client/internal/records"
 	"github.com/sotto-relay/sotto/relay/client/internal/request"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 	"github.com/sotto-relay/sotto/relay/client/internal/subscription"
@@ -37,6 +38,7 @@ type Config struct {
 	Connections   *exchange.Table
 	Requests      *request.Table
 	Subscriptions *subscription.Set
+	Records       *records.Table
 
 	// These are the application's Config.AcceptGroup and Config.Groups. Each may be nil.
 	Accepts       func(n Name, inviter crypto.PublicKey) bool

@@ -1,0 +1,46 @@
+package relay
+
+import (
+	"context"
+	"time"
+
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/relay/internal/membership"
+	"github.com/sotto-relay/sotto/relay/internal/recordstore"
+)
+
+// The brep dialect serves the records of identities (spec records.md). This file has the core's side.
+
+// recordSweepInterval is long, because records last for a year and a sweep looks at every key.
+const recordSweepInterval = time.Hour
+
+func (s *Server) buildRecords() {
+	limit := s.limits.RecordBytes
+	switch s.State.(type) {
+	case defaultState, *inbox.MemoryState:
+		if s.Limits.RecordBytes <= 0 {
+			limit = min(limit, s.limits.StateBytes/4)
+		}
+	}
+	s.logs.Records = recordstore.NewTable(s.State, limit, s.log)
+}
+
+// loadRecords reads the indexes of a single server.
+func (s *Server) loadRecords() {
+	err := s.logs.Records.Load(s.ctx, nil)
+	if err != nil {
+		s.log.Error("cannot read all records of identities from the state store; some do not count against their limit", "err", err)
+	}
+}
+
+// WatchRecords loads the indexes for a new membership, and follows their changes.
+func (e *clusterEvents) WatchRecords(ctx context.Context, m *membership.Membership) error {
+	return e.logs.Records.Load(ctx, m.Watches.Watch)
+}
+
+func (s *Server) sweepRecords(time.Duration) {
+	err := s.logs.Records.Sweep(s.ctx)
+	if err != nil {
+		s.log.Debug("cannot delete expired records", "err", err) // the store reports its failures
+	}
+}
