@@ -67,6 +67,7 @@ func testRecordsOfTwoSessions(t *testing.T, a, b *rig) {
 	require.True(t, isStored(phone.putRecord(1, 0, 1, 10)))
 	require.True(t, isStored(phone.putRecord(1, 1, 2, 20)))
 	require.True(t, isStored(phone.putRecord(1, 1, 2, 20)), "a repeated request")
+	time.Sleep(time.Second)
 	require.Equal(t, recordsChanged, laptop.response())
 	laptop.nothing() // until it lists the records again
 	require.Equal(t, map[recordwire.ID]recordwire.Version{{1}: {2}}, laptop.listRecords())
@@ -78,12 +79,14 @@ func testRecordsOfTwoSessions(t *testing.T, a, b *rig) {
 	require.True(t, isStored(laptop.putRecord(2, 0, 1, 10)))
 	require.Equal(t, recordsChanged, phone.response())
 	require.True(t, isStored(laptop.putRecord(2, 1, 0, 0)))
+	time.Sleep(time.Second) // for the change to reach the other node
 	require.Len(t, phone.listRecords(), 1)
 	require.Equal(t, 1, countItems(t, a.server.State, recordstore.DataBucket))
 
 	require.Contains(t, phone.ask(`{"t":"erase","req":1}`), `"ok":true`)
 	require.Empty(t, laptop.listRecords())
 	require.Zero(t, countItems(t, a.server.State, recordstore.DataBucket))
+	time.Sleep(time.Second)
 	_, used := loghost.OfServer(b.server).Records.Totals()
 	require.Zero(t, used)
 }
