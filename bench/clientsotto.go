@@ -9,11 +9,13 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/inbox/disk"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/channel"
 	"github.com/sotto-relay/sotto/relay/client/dial"
 	"github.com/sotto-relay/sotto/relay/client/history"
+	"github.com/sotto-relay/sotto/relay/client/state"
 )
 
 const service = "bench"
@@ -21,11 +23,21 @@ const service = "bench"
 // sottoClients selects how the relay and the two clients differ from their defaults.
 type sottoClients struct {
 	defaultLimits bool // otherwise the relay runs with --limits off
-	diskStore     bool
 	secondary     bool
 	noExtraCard   bool // do not call PublishCard, which sends a request of its own
 
-	configure func(*client.Config) // may be nil
+	openStore func(dir string) (inbox.State, error) // nil for no Store
+	configure func(*client.Config)                  // may be nil
+}
+
+func stateStore(dir string) (inbox.State, error) { return state.Open(dir) }
+
+func diskStore(dir string) (inbox.State, error) {
+	db, err := disk.Open(dir, nil)
+	if err != nil {
+		return nil, err
+	}
+	return db.State(), nil
 }
 
 // A sottoPair uses relay/client. Its messages travel in a channel.
@@ -81,13 +93,13 @@ func (o sottoClients) connect(t *trial, id *crypto.Identity) (*client.Client, er
 		Disconnected: func(err error, _ time.Duration) { t.fail(fmt.Errorf("disconnected: %w", err)) },
 		StoreFailed:  t.fail,
 	}
-	if o.diskStore {
-		store, err := disk.Open(filepath.Join(t.dir, id.String()), nil)
+	if o.openStore != nil {
+		store, err := o.openStore(filepath.Join(t.dir, id.String()))
 		if err != nil {
 			return nil, err
 		}
 		t.cleanup(func() { store.Close() })
-		config.Store = store.State()
+		config.Store = store
 	}
 	if o.configure != nil {
 		o.configure(config)

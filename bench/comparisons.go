@@ -31,9 +31,13 @@ var (
 	pageTable    = &table{"pages", "Reading a feed from its end", "", "baseline"}
 	peakTable    = &table{"peaks", "Readers on a small relay", "", "limit"}
 	groupTable   = &table{"groups", "What membership costs", "", ""}
+	storeTable   = &table{"", "The client's store", "clients", "inbox/disk"}
 	directTable  = &table{"", "Direct paths", "", "relay"}
 
-	tables = []*table{clientTable, shareTable, fileTable, pushTable, directTable, routingTable, memoryTable, logTable, logCostTable, pageTable, peakTable, groupTable}
+	tables = []*table{
+		clientTable, storeTable, shareTable, fileTable, pushTable, directTable,
+		routingTable, memoryTable, logTable, logCostTable, pageTable, peakTable, groupTable,
+	}
 )
 
 const latencyUnit = "µs, lower is better"
@@ -71,7 +75,7 @@ var highLimits = []string{
 var comparisons = []comparison{
 	{clientTable, "messages/s", messages(openNATS), []row{
 		{"letters", messages(sottoClients{}.openLetters)},
-		{"letters, disk Store", messages(sottoClients{diskStore: true}.openLetters)},
+		{"letters, disk Store", messages(sottoClients{openStore: stateStore}.openLetters)},
 		{"channel messages", messages(sottoClients{}.open)},
 		{"channel messages, default limits", messages(sottoClients{defaultLimits: true}.open)},
 		{"publications", messages(sottoClients{}.openTopic)},
@@ -90,6 +94,10 @@ var comparisons = []comparison{
 	}},
 	{clientTable, "MB/s", natsLargeFile, []row{
 		{"share, 1 GiB", shareLargeFile},
+	}},
+
+	{storeTable, "messages/s", messages(sottoClients{openStore: diskStore}.openLetters), []row{
+		{"store, letters", messages(sottoClients{openStore: stateStore}.openLetters)},
 	}},
 
 	{shareTable, "files/s", tarSmallFiles, []row{

@@ -2,7 +2,9 @@ package files
 
 import (
 	"errors"
+	"io/fs"
 	"os"
+	"path/filepath"
 	"syscall"
 )
 
@@ -13,4 +15,21 @@ func Sync(f *os.File) error {
 		return nil
 	}
 	return err
+}
+
+// MakeDir creates a directory and its missing parents with mode 0700, and syncs the parent of each that it creates.
+func MakeDir(dir string) error {
+	dir = filepath.Clean(dir)
+	parent := filepath.Dir(dir)
+	_, err := os.Stat(dir)
+	if !errors.Is(err, fs.ErrNotExist) || parent == dir {
+		return os.MkdirAll(dir, 0o700) // which reports anything other than a directory
+	}
+	if err := MakeDir(parent); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil { // another process may have created it meanwhile
+		return err
+	}
+	return SyncDir(parent)
 }

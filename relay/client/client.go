@@ -114,7 +114,7 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 		if err := c.out.Restore(ctx, s); err != nil {
 			return nil, err
 		}
-		if parts.Appends, err = s.OpenAppends(ctx); err != nil {
+		if parts.Appends, err = s.OpenAppends(ctx, !cfg.ForgetEntries); err != nil {
 			return nil, err
 		}
 		if in.seen, err = s.OpenSeen(ctx, cfg.Remembered); err != nil {

@@ -153,13 +153,20 @@ type Config struct {
 	// Store persists the Identity's pending messages, the IDs of consumed letters and
 	// completed files, its card keys, its groups, and its contacts' cards. Keys are encrypted
 	// with a key derived from the Identity. A Store extends the delivery guarantees across
-	// crashes of the program (see the package comment). Use the State method of a disk.DB
-	// (package inbox/disk). If nil, this state is kept in memory.
+	// crashes of the program (see the package comment). Use state.Open (package
+	// relay/client/state), or the State method of a disk.DB (package inbox/disk). If nil, this
+	// state is kept in memory.
 	//
 	// The caller closes the Store after the Client is closed and all letter handlers have
 	// returned. Two Clients with the same Identity must not use a Store at the same time: each
-	// would send the other's messages.
+	// would send the other's messages. They can share a directory, also across processes, if each
+	// has its own result of state.Open.
 	Store inbox.State
+
+	// ForgetEntries keeps unconfirmed log entries (package history) out of the Store, so that no
+	// later Client sends them. It suits a program that reports such an entry as failed when it
+	// exits, and saves a disk write for each entry.
+	ForgetEntries bool
 
 	// PendingMessages and PendingBytes limit the messages that have no receipt yet. Send
 	// blocks at the limit, but a single message may exceed PendingBytes. The defaults are 256

@@ -88,7 +88,7 @@ func ExampleConcurrently() {
 }
 
 // A program that notes a message while there is no network and ends, and is started
-// again. The store would be that of disk.Open(directory, nil) (package inbox/disk).
+// again. The store would be that of state.Open(directory) (package relay/client/state).
 func ExampleConfig_store() {
 	ctx := context.Background()
 	dial, me, friend := startRelay(), newIdentity(), newIdentity()

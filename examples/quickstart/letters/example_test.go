@@ -13,11 +13,11 @@ import (
 	"testing"
 
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/inbox/disk"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/channel"
 	"github.com/sotto-relay/sotto/relay/client/channel/direct"
 	"github.com/sotto-relay/sotto/relay/client/pairing"
+	"github.com/sotto-relay/sotto/relay/client/state"
 	"github.com/sotto-relay/sotto/relay/node"
 )
 
@@ -207,10 +207,10 @@ func Example_store() {
 	defer startRelay().Close()
 	ctx := context.Background()
 
-	db, err := disk.Open("erin-state", nil)
+	store, err := state.Open("erin-state")
 	check(err)
-	defer db.Close()
-	erin := connect(ctx, "erin.key", func(c *client.Config) { c.Store = db.State() })
+	defer store.Close()
+	erin := connect(ctx, "erin.key", func(c *client.Config) { c.Store = store })
 	defer erin.Close()
 
 	receipt, err := erin.Send(ctx, erin.Key(), client.Text("hello"), client.Until(client.Stored))

@@ -93,6 +93,7 @@ var allowed = []struct {
 	{[]string{"relay/client/internal/grouptopics"}, []string{"relay/client/internal/subscription"}},
 	{[]string{"relay/client/internal/grouplinks"}, []string{"relay/client/internal/invite"}},
 	{[]string{"relay/client/internal/store"}, []string{"frame", "crypto", "inbox", "relay/client/internal/groups", "relay/client/internal/invite"}},
+	{[]string{"relay/client/state"}, []string{"inbox", "relay/client/internal/store"}},
 	{[]string{"relay/client/internal/invite"}, []string{"crypto", "relay/client/internal/groups"}},
 	{[]string{"relay/client/internal/e2ee", "relay/client/internal/transfer", "relay/client/internal/outbox"}, []string{"frame", "crypto", "relay/client/internal/store"}},
 	{[]string{"relay/client/internal/request"}, []string{"frame"}},
@@ -202,6 +203,7 @@ func init() {
 	linked["relay/client/history"], linked["relay/client/files"] = linked["relay/client"], linked["relay/client"]
 	linked["relay/dialect/brep/internal/filesession"] = linked["relay/dialect/brep"]
 	linked["relay/client/pairing"] = append([]string{"github.com/gtank/ristretto255"}, linked["relay/client"]...)
+	linked["relay/client/state"] = append([]string{"github.com/gofrs/flock", "golang.org/x/sys"}, linked["crypto"]...)
 	linked["relay/client/dial"] = slices.Concat(linked["relay/client"], linked["transport/ws"])
 	for _, part := range []string{"brepconn", "internal/store", "internal/groups", "internal/groupdriver", "internal/grouptopics", "internal/grouplinks", "internal/invite", "internal/e2ee", "internal/transfer", "internal/outbox", "internal/subscription", "internal/endpoint", "internal/exchange", "internal/extension", "channel/internal/protocol"} {
 		linked["relay/client/"+part] = linked["crypto"]
@@ -227,7 +229,7 @@ var owners = map[string]string{
 	"golang.org/x/term":                "internal/terminal",
 	"github.com/gtank/ristretto255":    "relay/client/pairing",
 	"github.com/pion/stun/v4":          "internal/stun",
-	"github.com/gofrs/flock":           "cmd/sotto/internal/filelock",
+	"github.com/gofrs/flock":           "cmd/sotto/internal/filelock relay/client/state",
 	"github.com/klauspost/compress":    "cmd/sotto/internal/share",
 	"github.com/urfave/cli/v3":         "cmd/sotto/internal/cli",
 	"github.com/boombuler/barcode":     "cmd/sotto/internal/meet",
@@ -344,6 +346,22 @@ func TestClientDoesNotLinkTheServer(t *testing.T) {
 	require.Contains(t, deps, module+"relay/client/brepconn")
 	assert.NotContains(t, deps, module+"relay")
 	assert.NotContains(t, deps, module+"relay/dialect/brep")
+}
+
+// The README's client imports these packages. The count includes sotto itself.
+func TestClientWithStoreLinksFewModules(t *testing.T) {
+	t.Parallel()
+	packages, all := list(t)
+	modules := make(map[string]bool)
+	for _, name := range []string{"crypto", "relay/client", "relay/client/dial", "relay/client/state"} {
+		for _, dep := range packages[name].Deps {
+			if m := all[dep].Module; m != nil {
+				modules[m.Path] = true
+			}
+		}
+	}
+	assert.Contains(t, modules, "github.com/gofrs/flock")
+	assert.LessOrEqual(t, len(modules), 12, "%v", modules)
 }
 
 func TestDirectPathsAreLinkedOnlyOnRequest(t *testing.T) {

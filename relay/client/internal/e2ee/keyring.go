@@ -264,7 +264,10 @@ func (r *Keyring) renew(ctx context.Context, above uint64) error {
 	if err != nil {
 		return err
 	}
-	if err := r.stored.Put(ctx, card, keys); err != nil {
+	err = r.stored.Put(ctx, card, keys)
+	if errors.Is(err, store.ErrCardExists) {
+		return r.load(ctx) // that card is as new as ours
+	} else if err != nil {
 		return err
 	}
 	r.add(own)

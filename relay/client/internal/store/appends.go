@@ -27,24 +27,25 @@ type Appends struct {
 	bucket  *encryptedBucket
 	journal *Journal // numbers and erases the records
 	written *written
+	keeps   bool // Put writes entries
 
 	mu     sync.Mutex
 	found  map[logs.ID][]Append // left by an earlier client, and not yet taken
 	closed atomic.Bool          // set under mu
 }
 
-// OpenAppends loads the entries that an earlier client has left.
-func (s *Store) OpenAppends(ctx context.Context) (*Appends, error) {
+// OpenAppends loads the entries that an earlier client has left. New ones are written only if keep is set.
+func (s *Store) OpenAppends(ctx context.Context, keep bool) (*Appends, error) {
 	b, err := s.encryptedBucket(AppendsBucket)
 	if err != nil {
 		return nil, err
 	}
-	a := &Appends{bucket: b, journal: &Journal{bucket: b.plain}, found: make(map[logs.ID][]Append)}
+	a := &Appends{bucket: b, journal: &Journal{bucket: b.plain}, keeps: keep, found: make(map[logs.ID][]Append)}
 	last, err := loadAppends(ctx, b, func(log logs.ID, e Append) { a.found[log] = append(a.found[log], e) })
 	if err != nil {
 		return nil, err
 	}
-	a.journal.last.Store(last)
+	a.journal.last.Store(startNumber(last))
 	if a.written, err = s.openWritten(ctx); err != nil {
 		return nil, err
 	}
@@ -74,7 +75,7 @@ func (a *Appends) Next() uint64 {
 
 // Put writes an entry, or reports the error. After Close it does nothing.
 func (a *Appends) Put(log logs.ID, e Append) {
-	if a != nil && !a.closed.Load() {
+	if a != nil && a.keeps && !a.closed.Load() {
 		putAppend(a.bucket, log, e)
 	}
 }

@@ -76,6 +76,7 @@ func (s *Store) OpenJournal(ctx context.Context) (*Journal, []Entry, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+	j.last.Store(startNumber(j.last.Load()))
 	j.ctx, j.cancel = context.WithCancel(context.Background())
 	return j, entries, nil
 }

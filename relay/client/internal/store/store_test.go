@@ -80,14 +80,14 @@ func TestJournalKeepsOrderAndSkipsUnknownVersions(t *testing.T) {
 	j.Close()
 	newer := want[0].encode()
 	newer[0] = journalVersion + 1
-	s.put(t, OutboxBucket, numberKey(1000), newer)
+	s.put(t, OutboxBucket, numberKey(1<<63), newer)
 
 	j, got, err := s.OpenJournal(t.Context())
 	require.NoError(t, err)
 	defer j.Close()
 	require.Equal(t, want, got)
 	require.Equal(t, []error{ErrRecord}, s.reported)
-	require.EqualValues(t, 1001, j.Next(), "the newer record is not overwritten")
+	require.Equal(t, uint64(1<<63+1), j.Next(), "the newer record is not overwritten")
 }
 
 // FuzzJournal checks that every record that decodes is encoded to the same bytes.

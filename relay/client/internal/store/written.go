@@ -9,7 +9,8 @@ import (
 )
 
 // written holds a short description of the last confirmed entry of each log. Its records have the format of
-// an append's, and are numbered in the order in which the logs were first written to.
+// an append's, and are numbered in the order in which the logs were first written to. Processes share them:
+// if two have each made a record for a log, the higher number is used from then on.
 type written struct {
 	bucket *encryptedBucket
 
@@ -26,6 +27,7 @@ func (s *Store) openWritten(ctx context.Context) (*written, error) {
 	}
 	w := &written{bucket: b, records: make(map[logs.ID]Append), unsaved: make(map[logs.ID]Append)}
 	w.last, err = loadAppends(ctx, b, func(log logs.ID, e Append) { w.records[log] = e })
+	w.last = startNumber(w.last)
 	return w, err
 }
 
