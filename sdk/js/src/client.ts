@@ -171,7 +171,8 @@ export class Client extends Emitter<ClientEvents> {
       dropped: (from, transfer, reply) => notices.send(from, transfer, 'discarded', reply),
     });
     this.groupKeys = new Groups({
-      identity, storage, prefix: of('group'), accept: options.acceptGroup ? (...args) => options.acceptGroup!(...args) : undefined,
+      identity, storage, prefix: of('group'), cardPrefix: of('lasting'),
+      accept: options.acceptGroup ? (...args) => options.acceptGroup!(...args) : undefined,
       send: (to, content, { id, toIdentity, quiet }) => this.sender.send(to, content, { until: 'queued', quiet }, { id: id && Promise.resolve(id), toIdentity }),
       seal: (to, content, id) => this.sender.sealed(to, content, id),
       open: async (f) => (await this.receiver.decrypt(f)).content,
@@ -667,7 +668,8 @@ export class Client extends Emitter<ClientEvents> {
       );
     }
     // Until the relay has the card, messages to this client would not be post-quantum.
-    this.login = (session.legacy ? Promise.resolve() : this.keyring.announce(signal)).then(() => {
+    const announce = () => Promise.all([this.keyring.announce(signal), this.groupKeys.publishCard(session.relay.key, signal)]);
+    this.login = (session.legacy ? Promise.resolve() : announce()).then(() => {
       if (signal.aborted) return;
       this.login = undefined;
       this.emit('connected', { ...session.relay, url });

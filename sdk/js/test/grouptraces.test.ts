@@ -23,7 +23,7 @@ import { bytes, root } from './vectors.js';
 /** The names of Go's constants, by value. */
 const constants: Record<string, string[]> = {
   status: ['offline', 'connecting', 'online'],
-  op: ['', 'create', 'add', 'remove', 'setAdmins', 'share', 'host', 'move', 'leave', 'compare'],
+  op: ['', 'create', 'add', 'remove', 'setAdmins', 'share', 'host', 'move', 'leave', 'compare', 'reseal'],
   kind: ['', 'askSignal', 'changedSignal', 'removedSignal', 'leaveSignal', 'hostSignal', 'needKeySignal', 'keyLetter', 'rosterLetter', 'supply', 'evidence'],
 };
 
@@ -50,9 +50,10 @@ class Decoder {
     };
     const failures = (list: any[] = []) => list.map((f) => ({ ...f, err: this.error(f.err) }));
     if (e.type === 'Noticed') return { ...e, type: 'noticed', roster: e.roster && idOf(e.roster) };
+    if (e.type === 'Recorded') return { type: 'recorded', membership: { since: 0, admins: 0, ended: 0, endedAdmins: 0, ...e.membership } };
     return {
       keys: [], token: 0, accept: false, ...e, type: lower(e.type), op: constants.op![e.op], letter, key: this.key(e.key), logKeys: this.logKeys(e.logKeys),
-      roster: e.type === 'Listed' ? idOf(e.roster) : this.roster(e.roster), err: this.error(e.err), failures: failures(e.failures), unsealed: failures(e.unsealed),
+      roster: e.type === 'Listed' || e.type === 'Call' ? idOf(e.roster) : this.roster(e.roster), err: this.error(e.err), failures: failures(e.failures), unsealed: failures(e.unsealed),
     };
   }
 
@@ -61,7 +62,7 @@ class Decoder {
     const { witnesses = [], joined = [], overtaken = [], ...ledger } = s.ledger ?? {};
     const [additions, zeros] = [(list: any[]) => list.map((a) => ({ since: 0, serial: 0, ...a })), { ended: 0, endedAdmins: 0, retryAt: 0, retryPause: 0 }];
     return {
-      members: [], untold: [], asked: [], invited: [], retained: [], blockDue: 0, signedAdmins: 0, signedEpoch: 0, ...zeros, ...s,
+      members: [], untold: [], asked: [], invited: [], retained: [], blockDue: 0, signedAdmins: 0, signedEpoch: 0, signedSerial: 0, ...zeros, ...s,
       roster: this.roster(s.roster), logKeys: this.logKeys(s.logKeys), keys: (s.keys ?? []).map((k: any) => ({ key: this.key(k.key), replaced: k.replaced ?? 0 })),
       ledger: { removed: [], missed: 0, ...ledger, witnesses: witnesses.map((w: string) => this.roster(w)), joined: additions(joined), overtaken: additions(overtaken) },
     };

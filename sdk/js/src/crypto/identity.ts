@@ -127,6 +127,12 @@ export class Identity {
     return new Uint8Array(await crypto.subtle.deriveBits(how, this.#keys.seed, 512));
   }
 
+  /** @internal Derives the X-Wing seed of the lasting card. */
+  async lastingSeed(): Promise<Bytes> {
+    const how = { name: 'HKDF', hash: 'SHA-256', salt: new Uint8Array(0), info: utf8('sotto lasting key v1\x00') };
+    return new Uint8Array(await crypto.subtle.deriveBits(how, this.#keys.seed, 256));
+  }
+
   /**
    * Returns the identity, including its secret keys, in the file format of `sotto --identity
    * FILE`. Rejects with `identity` if it is not extractable.

@@ -207,7 +207,7 @@ export class Driver {
     // A roster that is not hosted needs no relay. It is made under the lock, so that another tab cannot come between.
     const local = effects.find((e) => e.type === 'sign' && e.draft.relay === undefined);
     for (const effect of effects) if (effect !== local) this.perform(effect, link!);
-    if (local?.type === 'sign') await this.step(await this.around.rosters.sign(this.name!, local));
+    if (local?.type === 'sign') await this.step(await this.around.rosters.sign(link, this.name!, local));
   }
 
   /** Returns the events that precede the next one. */
@@ -257,7 +257,7 @@ export class Driver {
       case 'fetch':
         return effect.invitation ? this.fetchInvitation(link, effect) : this.answer(this.fetch(link, effect));
       case 'sign':
-        return this.answer(rosters.sign(this.name!, effect));
+        return this.answer(rosters.sign(link, this.name!, effect));
       case 'submit':
         return this.answer(rosters.submit(link, effect));
       case 'send':

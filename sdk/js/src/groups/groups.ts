@@ -4,12 +4,12 @@ import { type Bytes, hex, random, u32 } from '../bytes.js';
 import type { Content } from '../crypto/content.js';
 import { checkedKeyBytes, type Key } from '../crypto/identity.js';
 import { logKeyOf } from '../crypto/logkeys.js';
-import { checkEpoch, groupAddress } from '../crypto/roster.js';
+import { checkEpoch, groupAddress, type SignedRoster } from '../crypto/roster.js';
 import { asError, SottoError } from '../errors.js';
 import type { Delivery } from '../inbox.js';
 import type { LogLink, RosterView } from '../logport.js';
+import { sleep } from '../pacer.js';
 import type { Answer } from '../requests.js';
-import type { Storage } from '../storage.js';
 import { tabChannel } from '../tabs.js';
 import { Turns } from '../turns.js';
 import { type AcceptGroup, Consent } from './consent.js';
@@ -17,6 +17,7 @@ import { Driver, type Surroundings } from './driver.js';
 import { forEachMember } from './each.js';
 import type { Group } from './group.js';
 import { type Invitation, Invitations } from './invitations.js';
+import { LastingCards, type LastingCardsOptions } from './lasting.js';
 import { recordLeaving } from './leaving.js';
 import { decodeLetter, departureKind, encodeLetter, linkContent } from './letters.js';
 import { byRank, decodeGroupList, type Row } from './list.js';
@@ -27,17 +28,21 @@ import { admins, epoch, errorOf, isAdmin, isHosted, type State } from './machine
 import { formatGroupName, type GroupName, parseGroupName } from './name.js';
 import { decodeRosterNotice } from './notice.js';
 import type { GroupRecord } from './record.js';
+import { Resealer } from './reseal.js';
 import { Rosters, type RostersOptions } from './rosters.js';
 import { GroupTable, type GroupTableOptions } from './table.js';
 
 /** The most names with retained values that are remembered for a group. */
 const keptNames = 1024;
 
+/** How long a login waits for the relay's answer about the lasting card. */
+const cardPatience = 5000;
+
 /** Ends a list of groups that a relay would continue for ever. */
 const maxListPages = 64;
 
-export interface GroupsOptions extends GroupTableOptions, Omit<RostersOptions, 'latestTime'> {
-  storage: Storage;
+export interface GroupsOptions extends GroupTableOptions, LastingCardsOptions,
+  Omit<RostersOptions, 'latestTime' | 'cards' | 'needsFrame'> {
   prefix: string; // of names in the storage
   accept: AcceptGroup | undefined;
   /** Queues a content, sealed. With `toIdentity` it needs no card. */
@@ -71,6 +76,8 @@ export class Groups {
   readonly consent: Consent;
   private readonly logs: LogAccess;
   private readonly invitations = new Invitations((invitation) => this.resumeInvitation(invitation));
+  private readonly cards: LastingCards;
+  private readonly resealer: Resealer;
   private readonly life = new AbortController();
   private readonly around: Surroundings;
   private readonly drivers = new Map<string, Driver>(); // by address
@@ -86,9 +93,17 @@ export class Groups {
     this.table = new GroupTable(options);
     this.consent = new Consent(options.accept, (err) => options.onError(asError(err)), (group) => this.links?.wants(group) ?? false);
     this.logs = new LogAccess(this.self, this.table, (group, op) => this.call(group, op));
+    this.cards = new LastingCards(options);
+    this.resealer = new Resealer({
+      self: this.self, table: this.table, cards: this.cards, isSecondary: () => options.isSecondary(),
+      reseal: (group, roster) => this.request(group, { op: 'reseal', keys: [], roster }),
+      signal: (roster) => void this.askForFrame(roster).catch((err: unknown) => this.report(err)),
+    });
     this.around = {
       self: this.self, storage, prefix, consent: this.consent, invitations: this.invitations,
-      rosters: new Rosters({ ...options, latestTime: () => this.login.latestTime() }),
+      rosters: new Rosters({
+        ...options, cards: this.cards, latestTime: () => this.login.latestTime(), needsFrame: (roster) => this.resealer.ask(roster),
+      }),
       current: () => ({ env: this.login.env(), link: this.login.link, secondary: options.isSecondary() }),
       send: (...args) => this.send(...args),
       leave: (...args) => recordLeaving(options.ask, ...args),
@@ -141,6 +156,20 @@ export class Groups {
     });
   }
 
+  /** Gives the relay the client's lasting card, and waits briefly for the answer. It never rejects. */
+  async publishCard(relay: Key | undefined, signal: AbortSignal): Promise<void> {
+    const answered = new AbortController();
+    void this.cards.publish(signal).then((isNew) => isNew && this.resealer.askAll(relay))
+      .catch((err: unknown) => this.report(err)).finally(() => answered.abort());
+    await sleep(cardPatience, answered.signal).catch(() => undefined);
+  }
+
+  private async askForFrame({ owner, group: id, admins: { keys }, epoch }: SignedRoster): Promise<void> {
+    const letters = [owner, ...keys].map((peer): Letter => ({ kind: 'needFrameSignal', peer, epoch }));
+    const [failure] = await this.send({ owner, id }, await groupAddress(owner, id), letters);
+    if (failure !== undefined) throw failure.err;
+  }
+
   /** The relay has said what it can do. */
   connected(link: LogLink, capabilities: Answer): void {
     const lists = this.login.complete(link, capabilities, this.options.isSecondary());
@@ -150,6 +179,7 @@ export class Groups {
       if (link.signal.aborted) return;
       this.login.listing = false;
       this.tick();
+      this.resealer.run(link).catch((err: unknown) => this.report(err));
     });
   }
 
@@ -273,6 +303,10 @@ export class Groups {
     }).catch((err: unknown) => {
       throw new SottoError('denied', `ignored a letter about a group from ${from}: ${asError(err).message}`);
     });
+    if (letter.kind === 'needFrameSignal') {
+      const name = this.drivers.get(hex(group as Bytes))?.name;
+      return name && this.resealer.requested(name, from);
+    }
     const logKeys = letter.kind === 'rosterLetter' ? await logKeyOf(letter.key!) : [];
     const { err, failures } = await this.withDriver(group, (driver) => {
       onQueued?.();

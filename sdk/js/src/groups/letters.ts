@@ -12,7 +12,9 @@ import type { GroupName } from './name.js';
 
 const rosterMarker = utf8('rost');
 const signalMarker = utf8('grup');
-const signals: SignalKind[] = ['askSignal', 'changedSignal', 'removedSignal', 'leaveSignal', 'hostSignal', 'needKeySignal'];
+const signals: SignalKind[] = [
+  'askSignal', 'changedSignal', 'removedSignal', 'leaveSignal', 'hostSignal', 'needKeySignal', 'needFrameSignal',
+];
 const keySize = 52;
 
 /** The markers leave a signal's id only four bytes, in which random numbers would collide. */

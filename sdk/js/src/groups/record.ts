@@ -28,8 +28,9 @@ interface Version2 extends Common {
   untold?: { to: Key; key: boolean }[];
 }
 
-interface Version3 extends Common, Omit<State, keyof Common | 'owner' | 'ledger'> {
+interface Version3 extends Common, Omit<State, keyof Common | 'owner' | 'ledger' | 'signedSerial'> {
   version: 3;
+  signedSerial?: number;
   /** Random. It tells whether another tab has written the record. */
   revision: number;
   ledger: Omit<Ledger, 'witnesses'> & { witnesses: Bytes[] };
@@ -59,7 +60,8 @@ export async function decodeRecord(record: GroupRecord, owner: Key, known?: Sign
   };
   if (record.version === 3) {
     const { version: _version, revision: _revision, rosterless: _rosterless, ledger, ...plain } = record;
-    return { ...plain, ...common, ledger: { ...ledger, witnesses: await Promise.all(ledger.witnesses.map((w) => decodeRoster(w))) } };
+    const witnesses = await Promise.all(ledger.witnesses.map((w) => decodeRoster(w)));
+    return { signedSerial: 0, ...plain, ...common, ledger: { ...ledger, witnesses } };
   }
   const s = { ...newState(owner), ...common, asked: record.informed ?? [], untold: (record.untold ?? []).map((u) => ({ peer: u.to, withKey: u.key })) };
   upgrade(s, record.removed ?? []);

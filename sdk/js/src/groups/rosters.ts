@@ -1,25 +1,31 @@
 // Performs the effects that fetch, sign and submit rosters.
 
-import { type Bytes, concat, equal, hex, u32, u64 } from '../bytes.js';
+import { type Bytes, concat, equal, hex, random, u32, u64 } from '../bytes.js';
 import { type Content, ContentType } from '../crypto/content.js';
 import { GroupKey } from '../crypto/group.js';
 import { type Identity, type Key, newID } from '../crypto/identity.js';
+import { isLasting, lastingSealKey } from '../crypto/lastingcard.js';
 import { logKeyOf, openLogKeys, sealLogKeys } from '../crypto/logkeys.js';
 import {
   checkEpoch, decodeKeyBlock, decodeRoster, decodeRosterPart, encodeKeyBlock, frameID, groupAddress, isAdminOf, isOn, type KeyBlock, maxMembers,
   signAdmins, type SignedRoster, signRoster,
 } from '../crypto/roster.js';
+import { openSealed, seal as sealTo } from '../crypto/seal.js';
 import { asError, malformed, SottoError } from '../errors.js';
 import type { LogLink, LogReply } from '../logport.js';
 import { Turns } from '../turns.js';
 import { decodeFrame, encodeFrame, type Frame, headerSize, newFrame, Type } from '../wire/frame.js';
 import { forEachMember } from './each.js';
+import type { LastingCards } from './lasting.js';
 import { type AskRelay, whoHasLeft } from './leaving.js';
 import { groupError } from './machine/errors.js';
 import type { Event, Failure, Fetch, Fetched, Sign, Signed, Submit } from './machine/events.js';
 import type { GroupName } from './name.js';
 
 const Mode = { whole: 0, part: 3, invitation: 7 } as const;
+
+/** The header flag of a ROSTER whose id begins with the admin serial on which it is based. */
+const basedFlag = 1 << 3;
 
 /** How many rosters are fetched at a time, at most. */
 const maxFetches = 8;
@@ -37,6 +43,12 @@ export interface RostersOptions {
   expireCard(key: Key): Promise<void>;
   /** Returns the latest time that it may be, in ms. */
   latestTime(): number;
+  cards: LastingCards;
+  /**
+   * Is called with a new roster of a group that the client uses, if its frame there is not sealed to its lasting card, although
+   * the relay keeps those.
+   */
+  needsFrame(roster: SignedRoster): void;
 }
 
 type Found = Pick<Fetched, 'roster' | 'key' | 'complete' | 'withheld' | 'left'> & Partial<Pick<Fetched, 'logKeys'>>;
@@ -58,13 +70,14 @@ export class Rosters {
     return { type: 'fetched', logKeys: [], ...found };
   }
 
-  async submit(link: LogLink, { roster, repair }: Submit): Promise<Event> {
+  async submit(link: LogLink, { roster, repair, basis }: Submit): Promise<Event> {
     const payload = concat(Uint8Array.of(repair ? 1 : 0), roster.encoded, roster.keyBlock);
-    const err = await link.call(newFrame(Type.roster, { id: newID(), payload })).then((reply) => reply.error, errorFor);
+    const header = basis ? { flags: basedFlag, id: concat(u32(basis), random(12)) } : { id: newID() };
+    const err = await link.call(newFrame(Type.roster, { ...header, payload })).then((reply) => reply.error, errorFor);
     return { type: 'submitted', err: err?.code === 'expired' || err?.code === 'not-in-room' ? groupError('outrun') : err };
   }
 
-  async sign(group: GroupName, sign: Sign): Promise<Signed> {
+  async sign(link: LogLink | undefined, group: GroupName, sign: Sign): Promise<Signed> {
     const { identity } = this.options;
     const { draft, base } = sign;
     try {
@@ -72,7 +85,7 @@ export class Rosters {
       const signed: Signed = { type: 'signed', key, logKeys: await logKeyOf(key), unsealed: [] };
       if (draft.members.size > maxMembers) return signed;
       const admins = base?.admins.serial === draft.admins.serial ? base.admins : await signAdmins(identity, group.id, draft.admins.serial, draft.admins.keys);
-      const { keyBlock, unsealed } = draft.relay ? await this.sealBlock(group, key, sign) : { keyBlock: new Uint8Array(0), unsealed: [] };
+      const { keyBlock, unsealed } = draft.relay ? await this.sealBlock(link, group, key, sign) : { keyBlock: new Uint8Array(0), unsealed: [] };
       return { ...signed, unsealed, roster: await signRoster(identity, { ...draft, admins, keyBlock }) };
     } catch (err) {
       return { type: 'signed', logKeys: [], unsealed: [], err: asError(err) };
@@ -92,7 +105,7 @@ export class Rosters {
   }
 
   /** Verifies the reply to a fetch, and takes the keys from it. */
-  private async open(link: LogLink, address: Bytes, { have, whole, candidates }: Fetch, reply: LogReply): Promise<Found> {
+  private async open(link: LogLink, address: Bytes, { have, whole, joined, candidates }: Fetch, reply: LogReply): Promise<Found> {
     const { error, entries } = reply;
     if (error?.code === 'not-in-room') return {};
     if (error !== undefined) throw error;
@@ -105,6 +118,7 @@ export class Rosters {
     if (!fits || (whole && roster.keyBlock.length === 0)) {
       throw malformed('the relay sent a roster that is incomplete, or for another group, relay or member; tell its operator');
     }
+    if (joined && link.offers('lasting_cards') && !isLasting(this.frameIn(part ?? blockOf(roster)))) this.options.needsFrame(roster);
     return part === undefined ? this.openBlock(roster, address, candidates) : this.openPart(roster, address, part);
   }
 
@@ -139,28 +153,47 @@ export class Rosters {
   /** Verifies a frame of a key block, and returns its group key. */
   private async openFrame(frame: Bytes | undefined): Promise<GroupKey | undefined> {
     try {
-      const content = frame && (await this.options.open(decodeFrame(frame)));
-      return content?.type === ContentType.roster ? new GroupKey(content.data) : undefined;
+      if (frame === undefined) return undefined;
+      const content = await (isLasting(frame) ? this.openLasting(decodeFrame(frame)) : this.options.open(decodeFrame(frame)));
+      return content.type === ContentType.roster ? new GroupKey(content.data) : undefined;
     } catch (err) {
       if (err instanceof SottoError) return undefined; // another member may supply the key
       throw err;
     }
   }
 
-  /** It fails if this client lacks a frame for another reason than its card, since a crash could then lose the key. */
-  private async sealBlock(group: GroupName, key: GroupKey, sign: Sign): Promise<{ keyBlock: Bytes; unsealed: Failure[] }> {
-    const { identity, seal, expireCard } = this.options;
+  private async openLasting(f: Frame): Promise<Content> {
+    const { identity, cards } = this.options;
+    return openSealed(identity.public, f.sender, f.id, f.signature, f.payload, [(await cards.own).key]);
+  }
+
+  private async sealLasting(card: Bytes, content: Content, id: Bytes): Promise<Frame> {
+    const { identity } = this.options;
+    return newFrame(Type.sealed, { id, sender: identity.public, ...(await sealTo(identity, lastingSealKey(card), id, content)) });
+  }
+
+  /** It fails if this client lacks a frame itself, since a crash could then lose the key. */
+  private async sealBlock(
+    link: LogLink | undefined, group: GroupName, key: GroupKey, sign: Sign,
+  ): Promise<{ keyBlock: Bytes; unsealed: Failure[] }> {
+    const { identity, seal, expireCard, cards } = this.options;
     const [id, renewed] = [await frameID(group.id, sign.draft), new Set(sign.renew)];
     const isAdmin = (k: Key) => k === group.owner || sign.draft.admins.keys.includes(k);
-    const reusable = new Map(sign.key && sign.base ? blockOf(sign.base).frames.map((f) => [recipientOf(f), f]) : []);
-    const frames = new Map([group.owner, ...sign.draft.members.keys()].map((to) => [to, reusable.get(to)]));
-    const unsealed = await forEachMember([...frames.keys()], async (to) => {
+    const reusable = sign.key && sign.base ? framesOf(sign.base) : new Map<Key, Bytes>();
+    const recipients = [group.owner, ...sign.draft.members.keys()];
+    const frames = new Map(recipients.map((to) => [to, reusable.get(to)]));
+    const isStale = (to: Key) => renewed.has(to) || reusable.size === 0 || (reusable.has(to) && !vouches(reusable.get(to), isAdmin, id));
+    const stale = recipients.filter(isStale);
+    // The others get a new frame only if a lasting card is at hand.
+    const ordinary = recipients.filter((to) => !isStale(to) && !isLasting(reusable.get(to)));
+    const lasting = new Map([...(await cards.find(link, stale)), ...(await cards.known(ordinary))]);
+    const content = { type: ContentType.roster, data: key.encode() };
+    const unsealed = await forEachMember([...new Set([...stale, ...lasting.keys()])], async (to) => {
       if (renewed.has(to)) await expireCard(to);
-      else if (reusable.size > 0 && (!reusable.has(to) || vouches(reusable.get(to), isAdmin, id))) return;
-      const frame = await seal(to, { type: ContentType.roster, data: key.encode() }, id);
+      const frame = await (lasting.has(to) ? this.sealLasting(lasting.get(to)!, content, id) : seal(to, content, id));
       if (frame.type === Type.sealed) frames.set(to, encodeFrame(frame));
     });
-    const fatal = unsealed.find(({ peer, err }) => peer === identity.key && err.code !== 'card');
+    const fatal = unsealed.find(({ peer }) => peer === identity.key);
     if (fatal !== undefined) throw fatal.err;
     const earlier = await sealLogKeys(key, await groupAddress(group.owner, group.id), sign.logKeys);
     return { keyBlock: encodeKeyBlock({ earlier, frames: [...frames.values()].filter((f) => f !== undefined) }), unsealed };
@@ -172,6 +205,9 @@ const errorFor = (err: unknown): SottoError => (asError(err).code === 'disconnec
 const belongsTo = (key: GroupKey | undefined, roster: SignedRoster): key is GroupKey => key?.id === roster.group && key.epoch === roster.epoch;
 
 const recipientOf = (frame: Bytes): Key => hex(frame.subarray(headerSize, headerSize + 32));
+
+/** Returns the frames of a roster's key block, by recipient. */
+export const framesOf = (roster: SignedRoster): Map<Key, Bytes> => new Map(blockOf(roster).frames.map((f) => [recipientOf(f), f]));
 
 /** Returns a roster's key block, or an empty one if that is missing or invalid. */
 function blockOf(roster: SignedRoster): KeyBlock {

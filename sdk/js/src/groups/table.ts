@@ -6,7 +6,7 @@ import type { Snapshot } from './driver.js';
 import { Group } from './group.js';
 import type { Event } from './machine/events.js';
 import { hasEnded, isHosted, latest, type State } from './machine/state.js';
-import { formatGroupName, type GroupName } from './name.js';
+import { formatGroupName, type GroupName, parseGroupName } from './name.js';
 
 export interface GroupTableOptions {
   /** Called when a group's keys have changed, or its publications need no longer wait. It is awaited before anybody is told. */
@@ -42,6 +42,11 @@ export class GroupTable {
 
   get(group: GroupName): Snapshot | undefined {
     return this.snapshots.get(formatGroupName(group));
+  }
+
+  /** Returns all groups that the client has or had. */
+  states(): [GroupName, State][] {
+    return [...this.snapshots].map(([name, { state }]) => [parseGroupName(name), state]);
   }
 
   /** Waits until a condition on the groups holds. */

@@ -1,5 +1,6 @@
 // Changes to the roster, from the call to the relay's answer.
 
+import { type Bytes, equal } from '../../bytes.js';
 import type { Key } from '../../crypto/identity.js';
 import { isSameRoster, maxMembers, replaces } from '../../crypto/roster.js';
 import { SottoError } from '../../errors.js';
@@ -7,7 +8,7 @@ import { verdictError } from './compare.js';
 import { type Core, isLetter, type Job, type QueuedCall } from './core.js';
 import { type Change, draft } from './draft.js';
 import { groupError, reasonOf } from './errors.js';
-import type { Call, Signed } from './events.js';
+import type { Call, Signed, Submit } from './events.js';
 import { awaitKey, needsKey, wouldLoseLogs } from './keywait.js';
 import { leave } from './leave.js';
 import { emptyLedger, newcomers, withRemoval } from './ledger.js';
@@ -15,8 +16,8 @@ import { decided } from './letters.js';
 import { without } from './lists.js';
 import { announce, signal, tell } from './mail.js';
 import {
-  accepts, addKey, admins, adoptRoster, epoch, firstPause, has, hasEnded, hasKey, isAdmin, isHosted, isInvitedAgain, isJoined,
-  joinedIn, keyEpoch, needsRepair, newState, schedule, setMembers, type State,
+  accepts, addKey, admins, adoptRoster, epoch, errorOf, firstPause, has, hasEnded, hasKey, isAdmin, isHosted, isInvitedAgain,
+  isJoined, joinedIn, keyEpoch, needsRepair, newState, schedule, setMembers, type State,
 } from './state.js';
 
 // How often a change is submitted while others keep coming first, and how often at a relay that lacks the client's roster,
@@ -39,7 +40,7 @@ export function call(m: Core, e: Call): void {
   } else if ((op === 'setAdmins' || op === 'move') && !m.owns()) {
     m.done(token, groupError('notOwner'));
   } else {
-    m.calls.push({ token, op, keys, epoch: e.epoch, acceptsLoss: e.acceptsLoss, round: 0, attempts: 0 });
+    m.calls.push({ token, op, keys, epoch: e.epoch, roster: e.roster, acceptsLoss: e.acceptsLoss, round: 0, attempts: 0 });
   }
 }
 
@@ -124,6 +125,8 @@ function changeFor(m: Core, c: QueuedCall): Change | undefined {
       return { admins: c.keys, mayRekey: true };
     case 'share':
       return { share: true };
+    case 'reseal':
+      return mayReseal(m, c.roster) ? {} : undefined;
     case 'host':
       return isHosted(m.state) ? undefined : {};
     case 'move':
@@ -131,6 +134,11 @@ function changeFor(m: Core, c: QueuedCall): Change | undefined {
     default:
       return changeForLetter(m, c);
   }
+}
+
+function mayReseal({ state: s, sync }: Core, roster: Bytes | undefined): boolean {
+  const isCurrent = isHosted(s) && roster !== undefined && equal(s!.roster!.id, roster) && sync.verdict === 'same';
+  return isCurrent && errorOf(s) === undefined && !needsRepair(s!);
 }
 
 function changeForLetter(m: Core, c: QueuedCall): Change | undefined {
@@ -186,6 +194,7 @@ function start(m: Core, c: QueuedCall, change: Change): void {
   if (sign instanceof SottoError) return finish(m, c, sign);
   if (change.hosted && m.owns() && sign.draft.admins.serial > s.signedAdmins) m.edit().signedAdmins = sign.draft.admins.serial;
   if (change.hosted && sign.key === undefined) m.edit().signedEpoch = sign.draft.epoch;
+  if (change.hosted) m.edit().signedSerial = sign.draft.serial;
   m.mail.expectNewcomers(change.add?.filter((key) => !has(s, key)) ?? []);
   m.job = { login: m.sync.login, call: c, change, sign };
   m.emit(sign);
@@ -203,11 +212,21 @@ export function signed(m: Core, j: Job, e: Signed): void {
   if (!isJoined(s) || !isSameRoster(s!.roster, base)) return;
   if (!j.change!.hosted) return commit(m, j);
   if (j.login !== m.sync.login || m.env.status !== 'online') return;
-  // The owner's new list of admins need not follow the relay's roster, so no admin can outrun it. The first attempt does
-  // follow it, so as not to overtake an admin that merely happens to be making a change.
-  const overrules = c.attempts > 0 && base !== undefined && e.roster!.admins.serial > base.admins.serial;
   m.job = j;
-  m.emit({ type: 'submit', roster: e.roster!, repair: overrules || m.sync.verdict === 'behind' || (isHosted(s) && m.sync.verdict !== 'same') });
+  m.emit(submission(m, j));
+}
+
+/** Returns how a roster that has been signed is submitted. */
+function submission(m: Core, j: Job): Submit {
+  const [roster, { base }, { verdict }] = [j.signed!.roster!, j.sign!, m.sync];
+  if (verdict === 'behind' || (isHosted(m.state) && verdict !== 'same')) return { type: 'submit', roster, repair: true };
+  // The owner's new list of admins need not follow the relay's roster, so no admin can outrun it. It does follow it at the
+  // first attempt, so as not to overtake an admin that merely happens to be making a change, and if it was another of the
+  // owner's devices that came first.
+  if (j.call!.attempts > 0 && base !== undefined && roster.admins.serial > base.admins.serial && base.signer !== m.owner) {
+    return { type: 'submit', roster, repair: true, basis: base.admins.serial };
+  }
+  return { type: 'submit', roster, repair: false };
 }
 
 /** Takes the relay's answer. If that was lost, the next comparison shows what has happened. */

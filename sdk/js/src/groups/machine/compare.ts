@@ -11,7 +11,7 @@ import type { Fetch, Fetched, Listed } from './events.js';
 import { join } from './invitation.js';
 import { repeatLeaving } from './leave.js';
 import { departures, merge } from './ledger.js';
-import { announce, signal } from './mail.js';
+import { announce, isToAnnounce, signal } from './mail.js';
 import {
   accepts, adoptRoster, firstPause, hasEnded, hasKey, isAdmin, isHosted, isJoined, keepsKey, latest, schedule,
 } from './state.js';
@@ -140,7 +140,7 @@ function judge(m: Core, f: Fetch, { roster: r, logKeys }: Fetched): void {
   c.conclude('behind');
   c.theirs = r;
   if (!isAdmin(s, m.self)) return;
-  m.edit().ledger = merge(s.ledger, own, r, departures(s.ledger, own, r));
+  m.edit().ledger = merge(s.ledger, m.self, own, r, departures(s.ledger, own, r));
   // The repair's key block must open the relay's logs.
   if (isAdmin(s, r.signer)) m.edit().logKeys = withLogKeys(s.logKeys, logKeys);
 }
@@ -186,7 +186,7 @@ export function adopt(m: Core, r: SignedRoster, key: GroupKey | undefined, logKe
     m.sync.presented = false;
     hasten(m);
   }
-  announce(m, before);
+  if (isToAnnounce(m, before, r)) announce(m, before);
 }
 
 /** Shortens the pause before the next retry, because a new roster may need other answers. */

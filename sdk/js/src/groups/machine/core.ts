@@ -1,5 +1,6 @@
 // The data of a Machine, on which its rules work. Only the State is stored; the rest is volatile.
 
+import type { Bytes } from '../../bytes.js';
 import type { Key } from '../../crypto/identity.js';
 import type { SignedRoster } from '../../crypto/roster.js';
 import type { SottoError } from '../../errors.js';
@@ -25,6 +26,8 @@ export interface QueuedCall {
   /** That the relay has refused. */
   attempts: number;
   acceptsLoss?: boolean;
+  /** Of a `reseal`. */
+  roster?: Bytes;
   /** When it began to wait for the current key. */
   waitsSince?: number;
 }

@@ -5,7 +5,7 @@ import { maxEpochLead, maxMembers, ownerEpochLead } from '../../crypto/roster.js
 import { SottoError } from '../../errors.js';
 import { epochError, groupError } from './errors.js';
 import type { Env, Sign } from './events.js';
-import { isRemoved, restartSerial } from './ledger.js';
+import { conflicts, isRemoved, restartSerial } from './ledger.js';
 import { without } from './lists.js';
 import { admins as adminsOf, errorOf, floor, hasKey, isAdmin, keyEpoch, latest, listed, needsRepair, type State } from './state.js';
 
@@ -62,7 +62,8 @@ function numbersAfter(s: State, self: Key, c: Change, members: Map<Key, number>)
   const old = { serial: s.roster?.admins.serial ?? 0, keys: adminsOf(s) };
   const rivals = s.ledger.witnesses.filter((w) => w.admins.serial === old.serial).map((w) => w.serial);
   const serial = Math.max(s.roster?.serial ?? 0, ...rivals) + (needsRepair(s) ? 2 : 1); // see replaceRoster
-  const keys = c.admins === undefined ? without(old.keys, c.remove ?? []) : without(c.admins, [s.owner]);
+  const removed = [...(c.remove ?? []), ...without(s.roster ? conflicts(s.ledger, s.roster) : [], c.add ?? [])];
+  const keys = c.admins === undefined ? without(old.keys, removed) : without(c.admins, [s.owner]);
   const isSameList = without(keys, old.keys).length + without(old.keys, keys).length === 0;
   if (keys.some((key) => !members.has(key))) return groupError('adminUnlisted');
   if (s.roster !== undefined && isSameList && !c.move && serial <= maxUint32 && s.signedAdmins <= old.serial) return { admins: old, serial };

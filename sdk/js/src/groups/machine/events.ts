@@ -6,6 +6,7 @@ import type { Key } from '../../crypto/identity.js';
 import type { LogKeys } from '../../crypto/logkeys.js';
 import type { Draft, Removal, SignedRoster } from '../../crypto/roster.js';
 import type { SottoError } from '../../errors.js';
+import type { Membership } from './state.js';
 
 /** The client's surroundings at the time of an event. */
 export interface Env {
@@ -30,9 +31,9 @@ export interface Env {
 
 /**
  * With `host`, the owner gives the relay the roster, and a member asks the owner to. `leave` also refuses an invitation, and
- * `compare` also repairs the relay's roster.
+ * `compare` also repairs the relay's roster. `reseal` seals the key block to the lasting cards that the driver has found.
  */
-export type Op = 'create' | 'add' | 'remove' | 'setAdmins' | 'share' | 'host' | 'move' | 'leave' | 'compare';
+export type Op = 'create' | 'add' | 'remove' | 'setAdmins' | 'share' | 'host' | 'move' | 'leave' | 'compare' | 'reseal';
 
 /** A member that could not be given something. */
 export interface Failure {
@@ -40,7 +41,9 @@ export interface Failure {
   err: SottoError;
 }
 
-export type SignalKind = 'askSignal' | 'changedSignal' | 'removedSignal' | 'leaveSignal' | 'hostSignal' | 'needKeySignal';
+/** The last of these is the matter of the Resealer, and never reaches a machine. */
+export type SignalKind =
+  'askSignal' | 'changedSignal' | 'removedSignal' | 'leaveSignal' | 'hostSignal' | 'needKeySignal' | 'needFrameSignal';
 
 /** A message between two clients about the group. A `supply` answers a `needKeySignal`. */
 export interface Letter {
@@ -77,6 +80,8 @@ export interface Call {
    * to it, and to all newcomers.
    */
   acceptsLoss?: boolean;
+  /** The id of the roster whose key block a `reseal` is to replace. The call does nothing if there is another by then. */
+  roster?: Bytes;
 }
 
 /** An authentic letter. It is answered by Done. */
@@ -140,6 +145,7 @@ export type Event =
   | Call | Received | Listed | Noticed | Fetched | Signed
   | { type: 'tick' } // the Env has changed, or the time to wake has come
   | { type: 'cancel'; token: number } // withdraws a Call, which may take effect all the same
+  | { type: 'recorded'; membership: Membership } // by the identity's devices
   | { type: 'late' } // a publication cannot be opened yet
   | { type: 'outdated'; member: Key } // it has published under an old key
   | { type: 'decided'; accept: boolean }
@@ -184,6 +190,11 @@ export interface Submit {
   type: 'submit';
   roster: SignedRoster;
   repair: boolean;
+  /**
+   * The admin serial on which the owner has based a repair. The relay refuses it if another of the owner's sessions has made a
+   * change meanwhile.
+   */
+  basis?: number;
 }
 
 /** Queues letters. Those to the same peer keep their order. */

@@ -84,12 +84,13 @@ export function withRemoval(l: Ledger, key: Key, epoch: number): Ledger {
   return removed.length > maxRemovals ? { ...l, missed: Math.max(l.missed, removed[0]!.epoch), removed: removed.slice(1) } : { ...l, removed };
 }
 
-/** Returns the ledger after the client has replaced the roster old by r. */
-export function follow(l: Ledger, old: SignedRoster | undefined, r: SignedRoster, isAdmin: boolean): Ledger {
+/** Returns the ledger after the client self has replaced the roster old by r. */
+export function follow(l: Ledger, self: Key, old: SignedRoster | undefined, r: SignedRoster): Ledger {
+  const isAdmin = isAdminOf(r, self);
   const isSuccessor = old !== undefined && equal(r.previous, old.id);
   l = { ...l, overtaken: l.overtaken.filter((a) => isAdmin && !isOn(r, a.key) && (r.epoch === old?.epoch || (isSuccessor && isAdminOf(r, a.by)))) };
   if (!isSuccessor && r.epoch !== old?.epoch) l = { ...l, missed: Math.max(l.missed, r.epoch) };
-  if (old === undefined) return settle(l, r);
+  if (old === undefined) return settle(l, self, r);
   for (const key of old.members.keys()) {
     // A removal that is known keeps its epoch, and with that its witnesses, which may outlast the signer of r.
     if (isOn(r, key) || isRemoved(l, key, since(key, old))) continue;
@@ -101,7 +102,7 @@ export function follow(l: Ledger, old: SignedRoster | undefined, r: SignedRoster
   for (const key of r.members.keys()) {
     if (isSuccessor && r.relay && r.serial < restartSerial && !isOn(old, key)) joined.push({ key, since: since(key, r), serial: r.serial, by: r.signer });
   }
-  return settle({ ...l, joined }, r, old);
+  return settle({ ...l, joined }, self, r, old);
 }
 
 /** Returns what is known of the arrival of a member of r. Its serial may be zero. */
@@ -125,10 +126,10 @@ export function departures(l: Ledger, r: SignedRoster, other: SignedRoster): Rem
 }
 
 /**
- * Returns the ledger of an admin with the roster r, who has been shown another one with some removals. It learns nothing
+ * Returns the ledger of the admin self with the roster r, who has been shown another one with some removals. It learns nothing
  * unless the owner or a current admin has signed that.
  */
-export function merge(l: Ledger, r: SignedRoster, other: SignedRoster, removals: Removal[]): Ledger {
+export function merge(l: Ledger, self: Key, r: SignedRoster, other: SignedRoster, removals: Removal[]): Ledger {
   if (!isAdminOf(r, other.signer)) return l;
   for (const removal of removals) {
     const { key, epoch } = removal;
@@ -136,16 +137,19 @@ export function merge(l: Ledger, r: SignedRoster, other: SignedRoster, removals:
   }
   const overtaken = [...l.overtaken];
   for (const a of newcomers(l, r, other)) if (overtaken.length < maxMembers && !overtaken.some((b) => a.key === b.key)) overtaken.push(a);
-  return settle({ ...l, overtaken }, r, other);
+  return settle({ ...l, overtaken }, self, r, other);
 }
 
 /** Drops the removals that no longer apply under the roster r, and the witnesses that are not needed. */
-export function settle(l: Ledger, r: SignedRoster, ...seen: SignedRoster[]): Ledger {
+export function settle(l: Ledger, self: Key | undefined, r: SignedRoster, ...seen: SignedRoster[]): Ledger {
   const all = [r, ...seen, ...l.witnesses];
   const valid = all.filter((w) => isAdminOf(r, w.signer));
   const removed = l.removed.filter((removal) => {
     const shows = (w: SignedRoster) => bearsOut(w, removal);
-    const isBack = isAdminOf(r, removal.key) || (r.members.has(removal.key) && since(removal.key, r) >= removal.epoch);
+    // The owner's list of admins outweighs a removal, unless another of its own devices had not heard of that.
+    const byOwner = valid.some((w) => w.signer === self && shows(w));
+    const isAppointed = isAdminOf(r, removal.key) && (self !== r.owner || removal.key === self || !byOwner);
+    const isBack = isAppointed || (r.members.has(removal.key) && since(removal.key, r) >= removal.epoch);
     const isOverruled = all.some(shows) && !valid.some(shows); // by the remover's demotion
     return !isBack && !isOverruled;
   });

@@ -177,7 +177,8 @@ function takeEvidence(m: Core, l: Letter): void {
     adopt(m, r, undefined, []);
     m.sync.doubt();
   } else if (isAdmin(s, m.self)) {
-    m.edit().ledger = merge(s.ledger, s.roster, r, has(s, l.peer) ? l.removals! : []); // or a roster that has overtaken an addition would pass for a removal
+    const removals = has(s, l.peer) ? l.removals! : []; // or a roster that has overtaken an addition would pass for a removal
+    m.edit().ledger = merge(s.ledger, m.self, s.roster, r, removals);
     m.sync.presented = false;
     m.sync.repairs = 0;
   }

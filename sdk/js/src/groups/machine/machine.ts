@@ -17,6 +17,7 @@ import { serveLeave } from './leave.js';
 import { decided, receive, serveLetter } from './letters.js';
 import { earliest } from './lists.js';
 import { post, sent, tell } from './mail.js';
+import { recorded } from './membership.js';
 import { noticed, recheck } from './notice.js';
 import { remind } from './remind.js';
 import { errorOf, has, isAdmin, isJoined } from './state.js';
@@ -79,6 +80,8 @@ export class Machine extends Core {
         return listed(this, e);
       case 'noticed':
         return noticed(this, e);
+      case 'recorded':
+        return recorded(this, e.membership);
       case 'late':
         return late(this);
       case 'outdated':

@@ -40,6 +40,14 @@ export function tell(m: Core, keys: Key[], withKey: boolean): void {
 }
 
 /**
+ * Reports whether the client has to tell anybody of a roster that it has adopted. It need not if another device of its identity
+ * has signed that, or if it has only just got the group.
+ */
+export function isToAnnounce(m: Core, before: State, r: SignedRoster): boolean {
+  return r.relay === undefined || (before.roster !== undefined && (r.signer !== m.self || r.serial === before.signedSerial));
+}
+
+/**
  * Notes who must be told of the difference from an earlier state. That is the duty of whoever has signed the roster, and of
  * the owner, from whom alone released members take keys.
  */

@@ -4,7 +4,7 @@ import { equal } from '../../bytes.js';
 import type { GroupKey } from '../../crypto/group.js';
 import type { Key } from '../../crypto/identity.js';
 import { type LogKeys, withLogKeys } from '../../crypto/logkeys.js';
-import { isAdminOf, type SignedRoster } from '../../crypto/roster.js';
+import type { SignedRoster } from '../../crypto/roster.js';
 import type { SottoError } from '../../errors.js';
 import { conflictError, groupError } from './errors.js';
 import { conflicts, emptyLedger, follow, isRemoved, type Ledger, ledgerEpoch, ledgerNeedsRepair, order, settle, since, withRemoval } from './ledger.js';
@@ -37,6 +37,8 @@ export interface State {
   /** The highest numbers that this client has signed. The relay may keep a roster that it has refused. */
   signedAdmins: number;
   signedEpoch: number;
+  /** The serial of the last hosted roster that this client has signed. It tells that from those of other devices. */
+  signedSerial: number;
   untold: Notice[];
   /** The members that get a roster letter from this client, the owner. */
   asked: Key[];
@@ -63,7 +65,8 @@ type Known = State | undefined;
 
 export function newState(owner: Key): State {
   return {
-    owner, members: [], keys: [], unconfirmed: false, logKeys: [], lacksLogKeys: false, blockDue: 0, ledger: emptyLedger, signedAdmins: 0, signedEpoch: 0,
+    owner, members: [], keys: [], unconfirmed: false, logKeys: [], lacksLogKeys: false, blockDue: 0, ledger: emptyLedger,
+    signedAdmins: 0, signedEpoch: 0, signedSerial: 0,
     untold: [], asked: [], invited: [], retryAt: 0, retryPause: 0, ended: 0, endedAdmins: 0, retained: [],
   };
 }
@@ -162,7 +165,7 @@ export function adoptRoster(s: State, self: Key, r: SignedRoster, key: GroupKey 
 
 function replaceRoster(s: State, self: Key, r: SignedRoster, hasSameKey: boolean): void {
   const old = s.roster;
-  s.ledger = follow(s.ledger, old, r, isAdminOf(r, self));
+  s.ledger = follow(s.ledger, self, old, r);
   s.roster = r;
   setMembers(s, [...r.members.keys()]);
   // A repair skips a serial, because its block may have the log keys of another fork.
@@ -216,8 +219,23 @@ export const ended = (s: State): State => ({ ...newState(s.owner), ended: Math.m
 
 /** Reports whether a roster that lists the former member self shows a new membership. */
 export function mayRejoin(s: State, self: Key, r: SignedRoster): boolean {
-  const overruled = s.endedAdmins > 0 && r.admins.serial > s.endedAdmins; // the owner has overtaken the removal
-  return self !== s.owner && (since(self, r) > s.ended || overruled);
+  return self !== s.owner && isActive({ since: since(self, r), admins: r.admins.serial, ended: s.ended, endedAdmins: s.endedAdmins });
+}
+
+/** What an identity's devices know of its membership. The numbers only grow, so they can be merged in any order. */
+export interface Membership {
+  /** The latest membership that a device has accepted: its epoch of joining, and an admin serial that it has reached. */
+  since: number;
+  admins: number;
+  /** The latest membership that has ended, as in a State. */
+  ended: number;
+  endedAdmins: number;
+}
+
+/** Reports whether the accepted membership is later than the one that has ended. */
+export function isActive(m: Membership): boolean {
+  const isOverruled = m.endedAdmins > 0 && m.admins > m.endedAdmins; // the owner has overtaken the removal
+  return m.ended === 0 || m.since > m.ended || isOverruled;
 }
 
 /** Completes a State that an earlier release has stored. Removals had no epoch then, and get that of the latest key. */
@@ -226,6 +244,6 @@ export function upgrade(s: State, removed: Key[]): void {
   for (const key of removed) s.ledger = withRemoval(s.ledger, key, epoch(s));
   s.ledger = { ...s.ledger, missed: epoch(s) };
   if (s.roster === undefined) return;
-  s.ledger = settle(s.ledger, s.roster);
+  s.ledger = settle(s.ledger, undefined, s.roster);
   s.lacksLogKeys = isHosted(s) && s.roster.keyBlock.length === 0;
 }

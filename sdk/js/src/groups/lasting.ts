@@ -1,0 +1,79 @@
+// Finds the cards to which key blocks are sealed (spec groups.md, "Lasting cards").
+
+import { base64, type Bytes, fromBase64, hex } from '../bytes.js';
+import type { Identity, Key } from '../crypto/identity.js';
+import { lastingCardSize, lastingSealKey, newLastingCard, verifyLastingCard } from '../crypto/lastingcard.js';
+import type { OpenKey } from '../crypto/seal.js';
+import type { LogLink } from '../logport.js';
+import type { Storage } from '../storage.js';
+import type { AskRelay } from './leaving.js';
+
+/** The most keys in one request. */
+const batchSize = 32;
+
+export interface LastingCardsOptions {
+  identity: Identity;
+  storage: Storage;
+  /** Of the cards' names in the storage. */
+  cardPrefix: string;
+  ask: AskRelay;
+}
+
+/** No method rejects. A failure only leaves cards out, since the relay could as well withhold them. */
+export class LastingCards {
+  private made: Promise<{ card: Bytes; key: OpenKey }> | undefined;
+
+  constructor(private readonly options: LastingCardsOptions) {}
+
+  /** The client's own card. */
+  get own(): Promise<{ card: Bytes; key: OpenKey }> {
+    return (this.made ??= newLastingCard(this.options.identity));
+  }
+
+  /** Stores the client's card at the relay, and reports whether that did not have it. */
+  async publish(signal: AbortSignal): Promise<boolean> {
+    const { card } = await this.own;
+    const answer = await this.options.ask('put_lasting_card', { card: base64(card) }, signal).catch(() => undefined);
+    return answer?.new === true;
+  }
+
+  /** Returns the cards that the client has of some keys. */
+  async known(keys: Key[]): Promise<Map<Key, Bytes>> {
+    const { identity, storage, cardPrefix } = this.options;
+    const found = new Map<Key, Bytes>();
+    await Promise.all(keys.map(async (key) => {
+      const stored = key === identity.key ? this.own : (storage.get(cardPrefix + key) as Promise<{ card: Bytes } | undefined>);
+      const card = (await stored.catch(() => undefined))?.card;
+      if (card !== undefined) found.set(key, card);
+    }));
+    return found;
+  }
+
+  /** Like `known`, but asks the relay for the missing cards, and stores them. */
+  async find(link: LogLink | undefined, keys: Key[]): Promise<Map<Key, Bytes>> {
+    const { storage, cardPrefix } = this.options;
+    const found = await this.known(keys);
+    if (!link?.offers('lasting_cards')) return found;
+    const missing = keys.filter((key) => !found.has(key));
+    for (let i = 0; i < missing.length; i += batchSize) {
+      const cards = await this.fetch(link, missing.slice(i, i + batchSize)).catch(() => undefined);
+      if (cards === undefined) break;
+      for (const [key, card] of cards) found.set(key, card);
+      await Promise.allSettled([...cards].map(([key, card]) => storage.set(cardPrefix + key, { version: 1, card })));
+    }
+    return found;
+  }
+
+  /** Returns the valid cards that the relay has of some keys. */
+  private async fetch(link: LogLink, keys: Key[]): Promise<Map<Key, Bytes>> {
+    const { cards } = await this.options.ask('get_lasting_cards', { keys: keys.join('') }, link.signal);
+    const joined = fromBase64(String(cards)) ?? new Uint8Array(0);
+    const valid = new Map<Key, Bytes>();
+    for (let at = 0; at < Math.min(joined.length, keys.length * lastingCardSize); at += lastingCardSize) {
+      const card = joined.slice(at, at + lastingCardSize);
+      const owner = hex(lastingSealKey(card).owner);
+      if (keys.includes(owner)) await verifyLastingCard(card).then(() => valid.set(owner, card), () => undefined);
+    }
+    return valid;
+  }
+}
