@@ -203,3 +203,37 @@ func TestOwnerDoesNotOverruleItsOtherDevice(t *testing.T) {
 		requireTeam(t, laptop, dave)
 	})
 }
+
+func TestStrangersGroupIsNotJoinedByAnyDevice(t *testing.T) {
+	withRelay(t, true, func(t *testing.T, r *rig, stranger *teammate) {
+		stranger.host(t)
+		phone := stranger.invite(t, 2, func(c *Config) { c.Groups = nil })
+		laptop := phone.device()
+		require.Empty(t, laptop.Groups())
+		accepted, err := laptop.AcceptedGroups(t.Context())
+		require.NoError(t, err)
+		require.Empty(t, accepted)
+		require.ErrorIs(t, laptop.SetAlias(t.Context(), "team"), ErrNoGroupKey)
+	})
+}
+
+func TestJobFindsGroupByAlias(t *testing.T) {
+	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+		require.ErrorContains(t, owner.SetAlias(t.Context(), "mine"), "hosted")
+		owner.host(t)
+		phone := owner.invite(t, 2)
+		require.NoError(t, phone.SetAlias(t.Context(), "first"))
+		require.NoError(t, phone.SetAlias(t.Context(), "team"))
+		require.Error(t, phone.SetAlias(t.Context(), "\xff"))
+
+		r.state = &withholdingState{State: inbox.NewMemoryState(nil)} // the phone restores the record
+		r.restartWith(r.rosterEntries(owner.Group))
+		job := phone.device(func(c *Config) { c.Secondary, c.Store = true, nil })
+		accepted, err := job.AcceptedGroups(t.Context())
+		require.NoError(t, err)
+		require.Len(t, accepted, 1)
+		require.Equal(t, "team", accepted[0].Alias)
+		require.Equal(t, owner.Group.String(), accepted[0].Group.String())
+		require.Empty(t, job.Groups(), "it fetches only what it uses")
+	})
+}

@@ -38,6 +38,7 @@ func (c *Client) SyncGroups(ctx context.Context) error {
 			return err
 		}
 	}
+	c.groups.driver.Accepted.Settle(ctx)
 	for range syncFlush / syncPoll {
 		if !slices.ContainsFunc(c.Pending(), func(p Pending) bool { return p.Status == Queued }) {
 			break

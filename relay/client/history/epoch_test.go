@@ -21,9 +21,11 @@ import (
 	"github.com/sotto-relay/sotto/relay/relaytest"
 )
 
-// withoutNotices keeps a client from hearing of changes to rosters.
+// withoutNotices keeps a client from hearing of changes to rosters, also through its other sessions.
 func withoutNotices(c *client.Config) {
-	tap(c, func(frame.Brep) {}, func(f frame.Brep, _ int) bool { return !bytes.Contains(f.Payload, []byte(logs.NoticeEvent)) })
+	tap(c, func(frame.Brep) {}, func(f frame.Brep, _ int) bool {
+		return !bytes.Contains(f.Payload, []byte(logs.NoticeEvent)) && !bytes.Contains(f.Payload, []byte("record_changed"))
+	})
 }
 
 // removeUnnoticed removes a member, and returns the new epoch.

@@ -22,8 +22,9 @@ var (
 
 // A consent finds out whether the application wants to join a group. It is safe for concurrent use.
 type consent struct {
-	cfg   *Config
-	links Links
+	cfg      *Config
+	links    Links
+	accepted *Accepted
 
 	mu      sync.Mutex
 	granted map[Name]int             // see grant
@@ -58,7 +59,7 @@ func (c *consent) decide(n Name, inviter crypto.PublicKey, later func(func()), a
 	c.mu.Unlock()
 	why := ErrUnasked
 	switch {
-	case isGranted || c.links.HasRequest(n) || c.cfg.AcceptsAtOnce != nil && c.cfg.AcceptsAtOnce(n.Owner, n.ID):
+	case isGranted, c.links.HasRequest(n), c.accepted.includes(n), c.cfg.AcceptsAtOnce != nil && c.cfg.AcceptsAtOnce(n.Owner, n.ID):
 		return true, true
 	case c.cfg.Accepts == nil && c.cfg.Secondary: // it gets no letters, so this roster has outlasted the call that fetched it
 		return false, true

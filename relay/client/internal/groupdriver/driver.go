@@ -22,11 +22,12 @@ const storeRetry = 10 * time.Second
 // A Driver feeds events to the machines of a client's groups, stores their states, and then has their effects
 // performed. It is safe for concurrent use.
 type Driver struct {
-	Table   *Table
-	Clock   *Clock
-	Tasks   *Tasks
-	Rosters *RosterService
-	Mail    *Mailer
+	Table    *Table
+	Clock    *Clock
+	Tasks    *Tasks
+	Rosters  *RosterService
+	Mail     *Mailer
+	Accepted *Accepted
 
 	cfg         *Config
 	life        Lifetime
@@ -60,6 +61,8 @@ func New(cfg *Config) (*Driver, error) {
 		stepping:    NewLock(),
 		running:     make(map[logs.Group]*runningGroup),
 	}
+	d.Accepted = newAccepted(d)
+	d.consent.accepted = d.Accepted
 	d.resealer = newResealer(d, cards)
 	d.Rosters.needsFrame = d.resealer.ask
 	return d, nil
@@ -78,6 +81,7 @@ func (d *Driver) Load(ctx context.Context, links Links) error {
 // Start resumes what an earlier client has left undone.
 func (d *Driver) Start() {
 	d.update(func() bool { return true })
+	d.Tasks.Start(d.Accepted.run)
 	d.Tasks.Start(func() { d.invitations.run(d.life, d.resumeInvitation) })
 }
 
@@ -299,7 +303,9 @@ func (d *Driver) Call(ctx context.Context, n Name, call groups.Call) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	if call.Op != groups.Leave {
+	if call.Op == groups.Leave {
+		defer d.Accepted.Settle(ctx) // the program may exit next
+	} else {
 		defer d.consent.grant(n)()
 	}
 	var g *runningGroup

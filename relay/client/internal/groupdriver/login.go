@@ -117,6 +117,9 @@ func (l Login) list(link *exchange.Link) error {
 		if err != nil {
 			return fmt.Errorf("listing the Client's groups: %w", err)
 		}
+		if slices.ContainsFunc(rows, l.mayBeAccepted) {
+			l.driver.Accepted.refresh(link.Context)
+		}
 		for _, row := range rows {
 			if row.Used || row.Left {
 				l.pass(link, row)
@@ -137,11 +140,18 @@ func (l Login) list(link *exchange.Link) error {
 	return nil
 }
 
+// mayBeAccepted reports whether a row is for a group that only another device may have joined.
+func (l Login) mayBeAccepted(row logs.GroupRow) bool {
+	return !row.Left && !l.driver.Table.Get(Name{row.Owner, row.ID}).IsJoined()
+}
+
 // pass passes a row to its group, unless it is an invitation that cannot be accepted.
 func (l Login) pass(link *exchange.Link, row logs.GroupRow) {
 	d, n := l.driver, Name{row.Owner, row.ID}
 	_ = d.locked(link.Context, func() {
-		if d.link == link && (d.Table.Get(n).State != nil || n.Owner == d.Table.Self || d.consent.isPossible()) {
+		isKnown := d.Table.Get(n).State != nil || n.Owner == d.Table.Self || d.Accepted.includes(n)
+		if d.link == link && (isKnown || d.consent.isPossible()) {
+			row.Used = row.Used || !row.Left && d.Accepted.includes(n) && !d.Table.Get(n).IsJoined() // so it is no invitation
 			g := d.group(n.Address(), n)
 			g.rank = row.Rank
 			d.step(g, groups.Listed{Roster: row.Roster, Used: row.Used, Left: row.Left})

@@ -1,7 +1,6 @@
 package groupdriver
 
 import (
-	"bytes"
 	"cmp"
 	"maps"
 	"slices"
@@ -123,9 +122,7 @@ func (t *Table) Names() ([]Name, <-chan struct{}) {
 	t.mu.Lock()
 	all, changed := slices.Collect(maps.Keys(t.all)), t.changed
 	t.mu.Unlock()
-	slices.SortFunc(all, func(a, b Name) int {
-		return cmp.Or(bytes.Compare(a.Owner[:], b.Owner[:]), bytes.Compare(a.ID[:], b.ID[:]))
-	})
+	slices.SortFunc(all, compareNames)
 	return all, changed
 }
 

@@ -1,0 +1,40 @@
+package client
+
+import (
+	"context"
+	"fmt"
+	"unicode/utf8"
+
+	"github.com/sotto-relay/sotto/relay/client/internal/groupdriver"
+)
+
+// An AcceptedGroup is a hosted group that one of the identity's devices has made or joined.
+type AcceptedGroup struct {
+	Group *Group
+
+	// Alias is the name that the user has given it, or empty. Unlike a title, no other member can choose it.
+	Alias string
+}
+
+// AcceptedGroups returns the hosted groups that the identity has on any of its devices, ordered by owner and ID. The
+// Client need not have fetched them yet; opening a log does that. It waits for a connection, and fails with
+// [ErrNoRecords] at a relay of an earlier release.
+func (c *Client) AcceptedGroups(ctx context.Context) ([]AcceptedGroup, error) {
+	listed, err := c.groups.driver.Accepted.List(ctx)
+	var all []AcceptedGroup
+	for _, g := range listed {
+		all = append(all, AcceptedGroup{c.Group(g.Owner, g.ID), g.Alias})
+	}
+	return all, err
+}
+
+// SetAlias gives a hosted group a name of up to 255 bytes, which only the identity's own devices see, in
+// [Client.AcceptedGroups]. Names need not be unique, and an empty one removes the alias. It returns when the relay has
+// stored the change. The errors are those of [Client.UpdateRecord], and [ErrNoGroupKey] for a group that the
+// identity has not joined.
+func (g *Group) SetAlias(ctx context.Context, alias string) error {
+	if len(alias) > groupdriver.MaxAlias || !utf8.ValidString(alias) {
+		return fmt.Errorf("client: an alias must be valid UTF-8 of at most %d bytes", groupdriver.MaxAlias)
+	}
+	return g.parts.driver.Accepted.SetAlias(ctx, g.name, alias)
+}

@@ -1,0 +1,211 @@
+package groupdriver
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/sotto-relay/sotto/relay/client/internal/groups"
+	"github.com/sotto-relay/sotto/relay/client/internal/records"
+)
+
+// acceptedRetry is the pause after the record of groups could not be written.
+const acceptedRetry = time.Minute
+
+// ErrAliasUnhosted is the reason why a group cannot be given an alias.
+var ErrAliasUnhosted = errors.New("client: only a hosted group can have an alias; open one of its logs first")
+
+// Accepted keeps the client's groups and the identity's record of them in step, so that each of its devices follows the
+// others into and out of groups (spec groups.md, "Several devices"). It is safe for concurrent use.
+type Accepted struct {
+	driver  *Driver
+	records *records.Table
+	needed  chan struct{} // closed when the identity may have hosted groups
+	need    func()
+
+	mu      sync.Mutex
+	data    []byte         // the latest copy of the record
+	decoded acceptedRecord // of data; never modified
+}
+
+func newAccepted(d *Driver) *Accepted {
+	a := &Accepted{driver: d, records: d.cfg.Records, needed: make(chan struct{})}
+	a.need = sync.OnceFunc(func() { close(a.needed) })
+	a.records.SetMerge(acceptedName, mergeAccepted)
+	return a
+}
+
+// current returns the device's copy of the record. One that cannot be decoded counts as empty.
+func (a *Accepted) current() acceptedRecord {
+	data := a.records.Cached(acceptedName)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if !bytes.Equal(data, a.data) {
+		a.data = data
+		a.decoded, _ = decodeAccepted(data)
+	}
+	return a.decoded
+}
+
+// includes reports whether one of the identity's devices has accepted a group, and none has left it since.
+func (a *Accepted) includes(n Name) bool {
+	g, ok := a.current()[n]
+	return ok && g.Merge(a.own(n)).IsActive()
+}
+
+func (a *Accepted) own(n Name) groups.Membership {
+	return a.driver.Table.Get(n).State.Membership(a.driver.Table.Self)
+}
+
+// refresh gets what other devices have recorded. If that fails, the application is asked about their groups.
+func (a *Accepted) refresh(ctx context.Context) {
+	a.need()
+	_ = a.records.Refresh(ctx)
+}
+
+// run follows the changes of the groups and of the record, until the client ends.
+func (a *Accepted) run() {
+	life, table := a.driver.life, a.driver.Table
+	seen := a.current()
+	if len(seen) > 0 {
+		a.need()
+	}
+	var recordChanged <-chan struct{}
+	for needed := a.needed; ; {
+		_, groupsChanged := table.Names()
+		if needed == nil {
+			_, recordChanged = a.records.Watch(acceptedName)
+		}
+		seen = a.follow(seen)
+		err := a.flush(life)
+		var retry <-chan time.Time
+		if err != nil && life.Err() == nil {
+			a.driver.cfg.Logger.Warn("client: the identity's other devices have not been told of a change of its groups", "err", err)
+			retry, groupsChanged = time.After(acceptedRetry), nil
+		}
+		select {
+		case <-needed:
+			needed = nil
+		case <-groupsChanged:
+		case <-recordChanged:
+		case <-retry:
+		case <-life.Done():
+			return
+		}
+	}
+}
+
+// follow tells the machines of the groups that other devices have left, or have joined since an earlier copy of the
+// record. It returns the present one.
+func (a *Accepted) follow(before acceptedRecord) acceptedRecord {
+	d, now := a.driver, a.current()
+	for n, g := range now {
+		old, wasKnown := before[n]
+		isActive, isJoined := a.includes(n), d.Table.Get(n).IsJoined()
+		isNew := !wasKnown || old.Membership != g.Membership
+		if isJoined && !isActive || !isJoined && isActive && isNew && !d.cfg.Secondary {
+			d.feed(n, groups.Recorded{Membership: g.Membership})
+		}
+	}
+	return now
+}
+
+// addOwn adds the groups that this device has joined or left to a record. It reports whether there were any.
+func (a *Accepted) addOwn(r acceptedRecord, add func(Name, acceptedGroup)) (found bool) {
+	names, _ := a.driver.Table.Names()
+	for _, n := range names {
+		g, isRecorded := r[n]
+		wasActive := g.IsActive()
+		g.Membership = g.Merge(a.own(n))
+		if isRecorded && g.IsActive() != wasActive || !isRecorded && a.driver.Table.Get(n).IsHosted() {
+			add(n, g)
+			found = true
+		}
+	}
+	return found
+}
+
+// Settle waits until what this device has joined or left is recorded, unless there is no connection. After a failure,
+// that is repeated in the background.
+func (a *Accepted) Settle(ctx context.Context) {
+	link := a.driver.cfg.Connections.Current()
+	if link == nil {
+		return
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(link.Context, cancel)()
+	_ = a.flush(ctx)
+}
+
+// flush records the groups that this device has joined or left. If there are any, it waits for a connection. A relay
+// without records is no error.
+func (a *Accepted) flush(ctx context.Context) error {
+	if !a.addOwn(a.current(), func(Name, acceptedGroup) {}) {
+		return nil
+	}
+	err := a.update(ctx, func(acceptedRecord) error { return nil })
+	if errors.Is(err, records.ErrUnsupported) {
+		return nil
+	}
+	return err
+}
+
+func (a *Accepted) update(ctx context.Context, change func(acceptedRecord) error) error {
+	a.need()
+	return a.records.Update(ctx, acceptedName, func(old []byte) ([]byte, error) {
+		r, err := decodeAccepted(old)
+		if err != nil {
+			return nil, err
+		}
+		a.addOwn(r, func(n Name, g acceptedGroup) { r[n] = g })
+		err = change(r)
+		return r.encodeWithin(), err
+	})
+}
+
+// SetAlias names a group on all of the identity's devices.
+func (a *Accepted) SetAlias(ctx context.Context, n Name, alias string) error {
+	return a.update(ctx, func(r acceptedRecord) error {
+		g, ok := r[n]
+		switch {
+		case !ok && a.driver.Table.Get(n).IsJoined():
+			return ErrAliasUnhosted
+		case !ok:
+			return groups.ErrNoKey
+		case g.alias != alias:
+			g.alias, g.aliasSerial = alias, g.aliasSerial+1
+			r[n] = g
+		}
+		return nil
+	})
+}
+
+// An Alias is a group that the identity has accepted, with the name that its user has given it, if any.
+type Alias struct {
+	Name
+	Alias string
+}
+
+// List returns the groups that the identity has accepted and not left, in order.
+func (a *Accepted) List(ctx context.Context) ([]Alias, error) {
+	a.need()
+	err := a.records.Refresh(ctx)
+	if err != nil {
+		return nil, err
+	}
+	r, err := decodeAccepted(a.records.Cached(acceptedName))
+	if err != nil {
+		return nil, err
+	}
+	a.addOwn(r, func(n Name, g acceptedGroup) { r[n] = g })
+	var all []Alias
+	for _, n := range r.names() {
+		if r[n].IsActive() {
+			all = append(all, Alias{n, r[n].alias})
+		}
+	}
+	return all, nil
+}
