@@ -211,8 +211,8 @@ func (g *Group) call(op groups.Op, keys []crypto.PublicKey) groups.Call {
 }
 
 // AcceptingLoss returns a handle for the same group whose changes go ahead although the Client lacks the current
-// key, as it does when it has only its identity and no other member has been online since. Such a change starts a new
-// epoch, and the entries whose keys the Client lacks are lost to it and to all later members, for good.
+// key, as a new device does if the relay or an admin is of an earlier release, and no other member is online. Such a
+// change starts a new epoch, and the entries whose keys the Client lacks are lost to it and to all later members, for good.
 //
 // On any other handle, a change of a hosted group waits 10 s for another member to supply the key, and then fails
 // with an error that wraps [ErrNoGroupKey]. A secondary Client cannot be given the key, and fails at once.

@@ -16,6 +16,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/internal/wire/recordwire"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 	"github.com/sotto-relay/sotto/relay/relaytest"
@@ -24,7 +25,7 @@ import (
 // withoutNotices keeps a client from hearing of changes to rosters, also through its other sessions.
 func withoutNotices(c *client.Config) {
 	tap(c, func(frame.Brep) {}, func(f frame.Brep, _ int) bool {
-		return !bytes.Contains(f.Payload, []byte(logs.NoticeEvent)) && !bytes.Contains(f.Payload, []byte("record_changed"))
+		return !bytes.Contains(f.Payload, []byte(logs.NoticeEvent)) && !bytes.Contains(f.Payload, []byte(recordwire.NoticeEvent))
 	})
 }
 

@@ -16,7 +16,8 @@ var (
 	ErrRemoved  error = noKeyError("client: no longer a member of this group; the owner or an admin can add the Client again")
 	ErrNotOwner       = errors.New("client: only the owner of a group can change it; admins may add and remove other members")
 
-	ErrKeyLost   error = noKeyError("client: the group's current key has not arrived; any other member supplies it when it is online, but not to a secondary session")
+	ErrKeyLost error = noKeyError("client: the group's current key has not arrived; any other member supplies it when it is online, " +
+		"but not to a secondary session; to do without that, upgrade the relay and the clients of the owner and the admins")
 	ErrLosesLogs error = noKeyError("client: the group's current key has not arrived, and a change without it " +
 		"would lose the group's history; try again in a primary session when another member has been online, " +
 		"or use Group.AcceptingLoss")
