@@ -121,6 +121,8 @@ const (
 	FlagLoginSmallFrames = 1 << 2
 	FlagLoginToken       = 1 << 3
 	FlagLoginWaited      = 1 << 4
+	FlagLoginStandby     = 1 << 5
+	FlagLoginYielding    = 1 << 6
 )
 
 // MaxReply is the size of the largest direct message that a secondary session receives, header

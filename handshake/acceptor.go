@@ -17,6 +17,8 @@ type AcceptorConfig struct {
 
 	// AllowSecondary grants a secondary session to v2 clients that ask for one.
 	AllowSecondary bool
+	// AllowStandby grants a standby session, which is a kind of secondary one, to v2 clients that ask for one.
+	AllowStandby bool
 	// RequestToken asks v2 clients that offer an access token for it. See [Acceptor.Token].
 	RequestToken bool
 	// RequireV2 refuses v1 clients.
@@ -146,6 +148,10 @@ func (a *Acceptor) admitClient(x *exchange, flags uint8) *frame.Brep {
 	if a.cfg.AllowSecondary && flags&frame.FlagLoginSecondary != 0 {
 		a.peer.Secondary = true
 		features |= FeatureSecondary
+	}
+	if a.cfg.AllowStandby && flags&frame.FlagLoginStandby != 0 {
+		a.peer.Secondary = true
+		features |= FeatureSecondary | FeatureStandby
 	}
 	return x.confirm(a.cfg.Identity, features)
 }

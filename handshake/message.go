@@ -56,6 +56,10 @@ const FeatureMeshCards uint32 = 1 << 2
 // from other relays (spec mesh.md, "Channels").
 const FeatureMeshChannels uint32 = 1 << 3
 
+// FeatureStandby is a feature bit of the confirmation: the client asked for a standby session and got
+// one. FeatureSecondary is then set too.
+const FeatureStandby uint32 = 1 << 4
+
 // A challenge is the 32 random bytes that start an exchange. It is public once
 // it has been sent.
 type challenge [challengeSize]byte

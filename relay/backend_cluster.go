@@ -87,6 +87,10 @@ func (clusterClaims) strengthen(p *Port, strength uint8) error {
 	return p.clustered.Claims.Strengthen(p.clustered, strength)
 }
 
+func (clusterClaims) claimRole(p *Port) error {
+	return p.checkCluster(p.clustered.Claims.ClaimRole(p.clustered))
+}
+
 func (clusterClaims) setUnproven(p *Port, unproven bool) {
 	p.clustered.Claims.SetUnproven(p.clustered, unproven)
 }

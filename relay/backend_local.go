@@ -61,6 +61,7 @@ func (localClaims) strengthen(p *Port, strength uint8) error {
 	return nil
 }
 
+func (localClaims) claimRole(p *Port) error              { return p.recipient.ClaimRole() }
 func (localClaims) setUnproven(*Port, bool)              {}
 func (localClaims) setBound(*Port, Endpoint, bool) error { return nil }
 func (localClaims) release(*Port)                        {}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sotto-relay/sotto/relay/internal/delivery"
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
+	"github.com/sotto-relay/sotto/relay/internal/standby"
 )
 
 // A login holds the terms on which a session has its address.
@@ -77,6 +78,8 @@ func (p *Port) Claim(c Claim) (err error) {
 // attach carries out a claim that the policy has granted. With moves, the session has another
 // address.
 func (p *Port) attach(c *Claim, moves bool, grant Grant) error {
+	standbyRank := p.standbyRank(c)
+	c.Acks = c.Acks || standbyRank != standby.None
 	p.queue.SetOptions(sendq.Options{Acks: c.Acks, MessageBytes: c.MessageBytes, Announce: c.Announce, Stamp: c.Stamp})
 	if c.Unproven {
 		p.Unproven(0)
@@ -85,6 +88,7 @@ func (p *Port) attach(c *Claim, moves bool, grant Grant) error {
 		Address: c.Address, Greeting: c.Greeting, Kind: c.Kind, Confirm: c.Confirm,
 		Rank: p.identity.id, Latest: c.Latest || moves, Weak: c.Weak, Strength: c.Strength,
 		Reject: c.InUse == Reject, Share: c.InUse == Share, Secondary: c.Secondary, Unproven: c.Unproven,
+		Standby: standbyRank,
 	}
 	if claim.Latest {
 		claim.Rank = p.server.conns.sequence.Add(1)
@@ -126,7 +130,8 @@ func (p *Port) attached(c *Claim, grant Grant) {
 	s := p.server
 	p.x25519Key.Store(provenKey(c))
 	p.login.weak, p.login.acks, p.login.token = c.Weak, c.Acks, c.Token
-	if p.login.secondary = c.Secondary; !c.Secondary {
+	p.login.secondary = c.Secondary && p.standbyRank(c) == standby.None // a key with a standby session is online
+	if !p.login.secondary {
 		s.waker.Arrived(c.Address)
 	}
 	p.applyGrant(grant)

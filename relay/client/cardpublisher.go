@@ -10,6 +10,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 	"github.com/sotto-relay/sotto/relay/client/internal/request"
 )
@@ -88,15 +89,46 @@ func (p *cardPublisher) publish(ctx context.Context) error {
 	return e2ee.ErrSuperseded
 }
 
-// offer publishes a card for a secondary session if the relay has none. It is the derived
-// card, which the primary session can open wherever it runs.
-func (p *cardPublisher) offer(ctx context.Context) {
-	defer p.markTried()
-	card := p.keys.CurrentDerived()
-	_, err := p.directory.GetCard(ctx, p.cfg.Identity.Public())
-	if card != nil && errors.Is(err, e2ee.ErrNoCard) {
-		_ = p.put(ctx, card) // without it, contacts use suite 2
+// checkInterval is the longest time between the checks of keepValid.
+const checkInterval = 24 * time.Hour
+
+// keepValid is keepPublished for a session that does not read letters. It publishes only derived cards, which the
+// primary session can open wherever it runs, and leaves a valid card with random keys alone.
+func (p *cardPublisher) keepValid(ctx context.Context) {
+	for {
+		wait, err := p.renewDerived(ctx)
+		p.markTried()
+		if ctx.Err() != nil {
+			return
+		}
+		if err != nil { // without a card, contacts use suite 2
+			p.cfg.Logger.Debug("client: cannot check or renew the card at the relay", "err", err)
+			wait = republishDelay
+		}
+		if isRefused(err, frame.CodeUnknownVerb) || !retry.Sleep(ctx, wait) {
+			return
+		}
 	}
+}
+
+// renewDerived publishes a derived card if one is due, and returns when to check again.
+func (p *cardPublisher) renewDerived(ctx context.Context) (wait time.Duration, _ error) {
+	var theirs *crypto.Card
+	encoded, err := p.directory.GetCard(ctx, p.cfg.Identity.Public())
+	if err == nil {
+		theirs, err = crypto.ParseCard(encoded)
+	}
+	if err != nil && !errors.Is(err, e2ee.ErrNoCard) {
+		return 0, err
+	}
+	card, err := p.keys.Renewal(theirs)
+	switch {
+	case err != nil:
+		return 0, err
+	case card != nil:
+		return checkInterval, p.put(ctx, card)
+	}
+	return min(checkInterval, theirs.NotAfter().Sub(p.cfg.Now())+time.Second), nil
 }
 
 // republishDelay is the time between attempts to publish a card that the relay has refused.
@@ -107,7 +139,8 @@ func (p *cardPublisher) keepPublished(ctx context.Context) {
 	for {
 		_, renewed := p.keys.Current()
 		err := p.publish(ctx)
-		if p.markTried(); ctx.Err() != nil {
+		p.markTried()
+		if ctx.Err() != nil {
 			return
 		}
 		again := time.NewTimer(republishDelay)

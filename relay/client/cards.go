@@ -19,10 +19,15 @@ func (c *Client) Pairing() crypto.Pairing {
 }
 
 // PublishCard returns once the relay holds a card whose keys this Client has, waiting for a
-// connection if necessary. That can change the result of [Client.Pairing]. Unless it is
-// secondary, the Client also publishes its card in the background, but until that has happened, a
+// connection if necessary. That can change the result of [Client.Pairing]. If it reads
+// letters, the Client also publishes its card in the background, but until that has happened, a
 // contact who relies on Pairing gets a [*CardError].
-func (c *Client) PublishCard(ctx context.Context) error { return c.cards.publish(ctx) }
+func (c *Client) PublishCard(ctx context.Context) error {
+	if err := c.cards.keys.Issue(ctx); err != nil {
+		return fmt.Errorf("client: cannot issue a card: %w", err)
+	}
+	return c.cards.publish(ctx)
+}
 
 // Pair records that p.Key has a card with a serial of at least p.Card. From then on, sealing a
 // message to that contact fails without such a card, even at first contact. A zero serial has

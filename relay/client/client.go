@@ -132,6 +132,7 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 		cfg: cfg, life: c.life, out: c.out, sealer: sealer, skew: &c.link.skew,
 		online: c.requests.Online, capabilities: c.Capabilities, attempted: c.link.attempted,
 	}
+	c.link.promotion.sender = c.sender
 	c.publisher = &publisher{identity: cfg.Identity, out: c.out}
 	c.records, err = openRecords(ctx, c, s)
 	if err != nil {

@@ -115,8 +115,25 @@ type Config struct {
 	// its relay has none.
 	Secondary bool
 
+	// Standby makes this the primary session of the Identity whenever there is no other, and a secondary
+	// one otherwise. It ends no other Client, and stays connected when one without this option logs in.
+	// Letters go only to the Client that has the role; see [Client.IsPrimary] and [Client.ClaimPrimary].
+	// When it loses the role, its unconsumed letters go to the successor, which may therefore also get the
+	// one that is being handled.
+	//
+	// At an earlier relay, the Client asks every 5 to 10 s whether there is a primary session, and logs in
+	// again if there is none. It then ends one that has logged in at that very moment.
+	Standby bool
+
+	// SharedIdentity says that other devices use the Identity too. It implies Standby, unless Secondary is
+	// set. The Client publishes only cards that are derived from the Identity, so whichever device gets a
+	// letter can open it, and letters have no forward secrecy. It still opens what was sealed to the cards
+	// in its Store. Set it on every device.
+	SharedIdentity bool
+
 	// GroupsOnly makes a Client that is not secondary handle only the letters about groups, such as keys and
 	// requests to join. It leaves all others at the relay, for the next login. See also [Client.SyncGroups].
+	// With Standby, it leaves the primary role to any Client that reads letters.
 	GroupsOnly bool
 
 	// Visible lets others see that this Identity is online, and in which of their rooms it is. See
@@ -227,6 +244,10 @@ type Trace struct {
 	// instead.
 	Disconnected func(err error, retryIn time.Duration)
 
+	// Primary is called when the result of [Client.IsPrimary] has changed, which includes the end of a
+	// connection.
+	Primary func(primary bool)
+
 	// FirstContact is called with a relay's authenticated key if no key was pinned or known
 	// for it. This is the time to compare fingerprints.
 	FirstContact func(crypto.PublicKey)
@@ -291,6 +312,8 @@ func (c *Config) check() error {
 		return errors.New("client: Config.Dial or Config.Relays is required")
 	case c.Dial == nil && c.Relay != nil:
 		return errors.New("client: Config.Relay pins only the relay of Config.Dial; set Key in each of Config.Relays")
+	case c.Secondary && c.Standby:
+		return errors.New("client: set either Config.Secondary or Config.Standby, not both")
 	case c.Token != "" && c.Credential != nil:
 		return errors.New("client: set either Config.Token or Config.Credential, not both")
 	case c.Token != "" && c.Dial == nil:
@@ -329,6 +352,7 @@ func (c Config) withDefaults() Config {
 	if c.Logger == nil {
 		c.Logger = slog.Default()
 	}
+	c.Standby = c.Standby || c.SharedIdentity && !c.Secondary
 	orDefault(&c.BackoffMin, 500*time.Millisecond)
 	orDefault(&c.BackoffMax, 30*time.Second)
 	orDefault(&c.PendingMessages, 256)
@@ -339,6 +363,9 @@ func (c Config) withDefaults() Config {
 	c.Trace = c.Trace.withDefaults(c.Logger)
 	return c
 }
+
+// readsLetters reports whether the application gets letters while the session is the primary one.
+func (c *Config) readsLetters() bool { return !c.Secondary && !c.GroupsOnly }
 
 func (c *Config) backoff() retry.Backoff { return retry.Backoff{Min: c.BackoffMin, Max: c.BackoffMax} }
 
@@ -359,6 +386,9 @@ func (t *Trace) withDefaults(logger *slog.Logger) *Trace {
 	}
 	if full.Disconnected == nil {
 		full.Disconnected = func(error, time.Duration) {}
+	}
+	if full.Primary == nil {
+		full.Primary = func(bool) {}
 	}
 	if full.FirstContact == nil {
 		full.FirstContact = func(crypto.PublicKey) {}

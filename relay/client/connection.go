@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/frame"
-	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
@@ -25,9 +24,10 @@ type reconnector struct {
 	pacer     *pacer
 	skew      skew
 	promotion promotion
+	role      *roleState
 
 	attempted chan struct{}         // closed when the first login has succeeded or failed
-	online    chan struct{}         // closed at the first login
+	online    chan struct{}         // closed at the first login whose role is known
 	last      atomic.Pointer[error] // why the latest attempt or session ended
 
 	// Owned by run.
@@ -38,7 +38,7 @@ type reconnector struct {
 func newReconnector(cfg *Config, out *outbox.Outbox) *reconnector {
 	r := &reconnector{
 		cfg: cfg, connector: &connector{cfg: cfg, relays: newRelayList(cfg)}, out: out, pacer: newPacer(cfg),
-		attempted: make(chan struct{}), online: make(chan struct{}),
+		role: newRoleState(cfg), attempted: make(chan struct{}), online: make(chan struct{}),
 	}
 	r.markAttempted = sync.OnceFunc(func() { close(r.attempted) })
 	r.markOnline = sync.OnceFunc(func() { close(r.online) })
@@ -59,8 +59,8 @@ func (r *reconnector) run(ctx context.Context, template session) error {
 		if err == nil {
 			result.Connected = time.Now()
 			err = r.serve(ctx, conn, template)
-			if transfer := r.promotion.take(); transfer != nil && ctx.Err() == nil {
-				err = r.servePromoted(ctx, transfer, redirect, template)
+			if until := r.promotion.take(); until != nil && ctx.Err() == nil {
+				err = r.servePromoted(ctx, until, redirect, template)
 			}
 			// The token has expired, or its permissions have changed. The next login decides.
 			hasToken := r.cfg.Credential != nil || r.cfg.Token != ""
@@ -86,27 +86,39 @@ func (r *reconnector) serve(ctx context.Context, conn *brepconn.Client, s sessio
 	s.transport = r.connector.latest()
 	s.conn, s.renewAt, s.askLimit, s.skewed = conn, r.connector.renewAt, r.askLimit, make(chan struct{}, 1)
 	ctx, end := context.WithCancelCause(ctx)
-	var attaching sync.WaitGroup
-	err := s.run(ctx, func() {
-		switch {
-		case conn.Relay().Features&handshake.FeatureSecondary != 0:
-			r.promotion.watch(end)
-		case r.cfg.Secondary && !s.isLegacy(): // it was promoted, or the relay has no secondary sessions
-			attaching.Go(func() { s.keepAttached(ctx) })
-		}
+	granted := r.connector.role
+	s.role, s.receiver.isSecondary = r.role, granted == roleSecondary
+	settle := func() {
+		r.role.set(granted)
 		r.markOnline()
+	}
+	var probing sync.WaitGroup
+	err := s.run(ctx, func() {
+		promotable := granted == roleSecondary && !s.isStandby()
+		if promotable {
+			r.promotion.watch(end)
+		}
+		if promotable && r.cfg.Standby {
+			probing.Go(func() { r.promotion.standBy(ctx, settle) })
+		} else {
+			settle()
+		}
 		r.markAttempted()
 	})
 	r.promotion.watch(nil)
 	end(nil)
-	attaching.Wait()
+	probing.Wait()
+	if r.cfg.Standby {
+		s.receiver.in.surrender() // another session may get these letters now
+	}
+	r.role.set(roleUnknown)
 	r.askLimit = r.askLimit || closedWith(err, frame.CodeTooLarge)
 	return err
 }
 
-// servePromoted runs a primary session until shortly after a transfer has ended, or until another
-// program takes over.
-func (r *reconnector) servePromoted(ctx, transfer context.Context, redirect *destination, template session) error {
+// servePromoted runs a promoted session. It ends shortly after until is done, or when another
+// program takes over at an earlier relay.
+func (r *reconnector) servePromoted(ctx, until context.Context, redirect *destination, template session) error {
 	r.cfg.Trace.Disconnected(errPromoted, 0)
 	r.connector.promote = true
 	conn, err := r.connector.connect(ctx, redirect)
@@ -115,7 +127,7 @@ func (r *reconnector) servePromoted(ctx, transfer context.Context, redirect *des
 	}
 	ctx, end := context.WithCancel(ctx)
 	defer end()
-	defer context.AfterFunc(transfer, func() { time.AfterFunc(promotionGrace, end) })()
+	defer context.AfterFunc(until, func() { time.AfterFunc(promotionGrace, end) })()
 	if err = r.serve(ctx, conn, template); ctx.Err() != nil || closedWith(err, frame.CodeReplaced) {
 		return errDemoted
 	}

@@ -28,9 +28,10 @@ const maxIncoming = 128 << 20
 type connector struct {
 	cfg     *Config
 	relays  *relayList
-	warned  bool      // about an unencrypted connection
-	renewAt time.Time // when to renew the latest token; zero means never
-	promote bool      // log in as the primary session despite Config.Secondary
+	warned  bool        // about an unencrypted connection
+	renewAt time.Time   // when to renew the latest token; zero means never
+	promote bool        // see promotion.go
+	role    sessionRole // that the relay has given the latest session
 
 	mu   sync.Mutex
 	conn transport.Conn // the latest one
@@ -92,7 +93,8 @@ func (c *connector) login(ctx context.Context, to Relay) (*brepconn.Client, erro
 	c.warn(conn)
 	session, err := brepconn.Connect(ctx, conn, &brepconn.ClientOptions{
 		Identity: c.cfg.Identity, Expect: expect, AllowLegacy: c.cfg.AllowLegacy,
-		PingInterval: c.cfg.PingInterval, ManualAck: true, Secondary: c.cfg.Secondary && !c.promote,
+		PingInterval: c.cfg.PingInterval, ManualAck: true,
+		Secondary: (c.cfg.Secondary || c.cfg.Standby) && !c.promote, Standby: c.cfg.Standby || c.promote, Yielding: !c.cfg.readsLetters(),
 		SmallFrames: !c.cfg.LargeLetters, Waited: true, Token: transport.TokenOf(ctx),
 	})
 	if err != nil {
@@ -108,6 +110,15 @@ func (c *connector) login(ctx context.Context, to Relay) (*brepconn.Client, erro
 		}
 		c.cfg.Logger.Info("client: first contact with the relay", "key", r.Key)
 		c.cfg.Trace.FirstContact(r.Key)
+	}
+	features := session.Relay().Features
+	c.role = roleOf(features&handshake.FeatureSecondary == 0)
+	if features&handshake.FeatureStandby != 0 {
+		c.role, err = receiveRole(ctx, session)
+		if err != nil {
+			_ = session.Close()
+			return nil, err
+		}
 	}
 	return session, nil
 }

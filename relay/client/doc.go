@@ -105,7 +105,8 @@
 // # Several processes
 //
 // One Client of an identity receives its letters; a newer login ends the older one. Up to 64
-// more can run beside it with Config.Secondary, to send, publish and subscribe.
+// more can run beside it with Config.Secondary, to send, publish and subscribe. Devices that
+// take turns at receiving set Config.SharedIdentity.
 //
 // # Topics, rooms and matches
 //

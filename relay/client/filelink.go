@@ -41,11 +41,7 @@ func (l fileLink) SendDiscarded(to transfer.Peer, id [16]byte) {
 
 func (l fileLink) IsSecondary() bool { return l.s.cfg.Secondary }
 
-func (l fileLink) Promote(ctx context.Context) {
-	if l.promotion.isPossible() && l.s.lacksPrimary(ctx) {
-		l.promotion.request(ctx)
-	}
-}
+func (l fileLink) Promote(ctx context.Context) { l.promotion.try(ctx, ctx) }
 
 // A sentMessage implements transfer.Sent.
 type sentMessage struct {

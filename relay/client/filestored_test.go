@@ -170,7 +170,7 @@ func TestNoStoredFileForOlderClient(t *testing.T) {
 		r.storeFile(bob, content(part))
 
 		older := r.client(bob, secondary)
-		card := base64.StdEncoding.EncodeToString(older.cards.keys.CurrentDerived().Bytes())
+		card := base64.StdEncoding.EncodeToString(derivedCard(t, bob).Bytes())
 		_, err := older.requests.Do(t.Context(), request.Body("put_card", "card", card))
 		require.NoError(t, err)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

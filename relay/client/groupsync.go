@@ -17,21 +17,17 @@ const (
 )
 
 // LacksPrimary reports whether the relay confirms that only secondary sessions of this identity are logged in.
-// A secondary Client can then start one with Config.GroupsOnly, and displace nobody. It returns false after any error.
+// It returns false after any error. To act on the answer without a race, use Config.Standby instead.
 func (c *Client) LacksPrimary(ctx context.Context) bool { return c.sender.lacksPrimary(ctx) }
 
 // SyncGroups waits until the Client has handled the letters about groups that wait at the relay, such as
 // requests to join, and has no work on its groups in progress. It then waits up to 2 s for the relay to have
 // the resulting letters. A program that runs briefly calls it before Close.
+//
+// A Client that is not the primary one, or loses that role meanwhile, does not wait for letters.
 func (c *Client) SyncGroups(ctx context.Context) error {
-	for !c.cfg.Secondary {
-		if err := c.sender.passInbox(ctx); err == nil || isRefused(err, frame.CodeDenied) { // a policy may forbid the signal
-			break
-		} else if !isFull(err) {
-			return err
-		} else if err := c.pause(ctx, syncRetry); err != nil {
-			return err
-		}
+	if err := c.syncLetters(ctx); err != nil {
+		return err
 	}
 	for !c.groups.links.IsIdle() || !c.groups.driver.IsIdle() {
 		if err := c.pause(ctx, syncPoll); err != nil {
@@ -47,6 +43,45 @@ func (c *Client) SyncGroups(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// syncLetters returns when the waiting letters have arrived, or go to another session.
+func (c *Client) syncLetters(ctx context.Context) error {
+	switch {
+	case c.cfg.Secondary:
+		return nil
+	case !c.cfg.Standby:
+		return c.awaitLetters(ctx)
+	}
+	for {
+		current, changed, err := c.link.role.await(ctx, c.life)
+		if err != nil || current != rolePrimary {
+			return err
+		}
+		during, cancel := untilClosed(ctx, changed)
+		err = c.awaitLetters(during)
+		interrupted := err != nil && during.Err() != nil && ctx.Err() == nil
+		cancel()
+		if !interrupted {
+			return err
+		}
+	}
+}
+
+// awaitLetters is passInbox, repeated while the inbox is full.
+func (c *Client) awaitLetters(ctx context.Context) error {
+	for {
+		err := c.sender.passInbox(ctx)
+		switch {
+		case err == nil || isRefused(err, frame.CodeDenied): // a policy may forbid the signal
+			return nil
+		case !isFull(err):
+			return err
+		}
+		if err := c.pause(ctx, syncRetry); err != nil {
+			return err
+		}
+	}
 }
 
 func (c *Client) pause(ctx context.Context, d time.Duration) error {

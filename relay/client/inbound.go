@@ -27,6 +27,9 @@ type arrival struct {
 	keyed  bool // key is valid
 	kept   bool // the relay has it until it is acknowledged
 
+	overheard bool // the session does not read letters, so a notice may be about another Client's message
+	returned  bool // the relay took it back with the primary role while it was being handled
+
 	queued time.Time // when it arrived
 	passed bool      // it was skipped, and so is outside the relay's window; see lookahead.go
 
@@ -116,10 +119,11 @@ func (q *inbound) classify(k store.LetterKey, f *frame.Brep, s *brepconn.Client)
 	switch {
 	case a == nil:
 		return isNew
-	case a.session == s || a.frame.ID != f.ID:
+	case a.session == s && !a.returned || a.frame.ID != f.ID:
 		return isSpare
 	}
-	if a.session = s; a.passed {
+	a.session, a.returned = s, false
+	if a.passed {
 		a.skip()
 	}
 	return isHeld
@@ -252,6 +256,10 @@ func (q *inbound) putBack(a *arrival) {
 	if q.closed != nil && a.kept {
 		return
 	}
+	if a.returned {
+		delete(q.unread, a.key)
+		return
+	}
 	q.queue = slices.Insert(q.queue, 0, a)
 	q.account(a, 1)
 	q.wake()
@@ -265,6 +273,23 @@ func (q *inbound) forget(a *arrival) *brepconn.Client {
 		delete(q.unread, a.key)
 	}
 	return a.session
+}
+
+// surrender drops the letters that the relay has taken back, because the session has lost the primary role.
+func (q *inbound) surrender() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.queue = slices.DeleteFunc(q.queue, func(a *arrival) bool {
+		if a.kept {
+			q.account(a, -1)
+			delete(q.unread, a.key)
+		}
+		return a.kept
+	})
+	for _, a := range q.unread {
+		a.returned = a.kept
+	}
+	signal(q.taken)
 }
 
 // close ends the queue, and drops the letters that the relay will deliver again.

@@ -182,7 +182,7 @@ func (r *rig) client(id *crypto.Identity, set func(*Config)) *Client {
 // testKeyring returns the keys of an identity without a Store.
 func testKeyring(t testing.TB, id *crypto.Identity) *e2ee.Keyring {
 	t.Helper()
-	keys, err := e2ee.NewKeyring(t.Context(), id, nil, slog.New(slog.DiscardHandler), time.Now)
+	keys, err := e2ee.NewKeyring(t.Context(), id, nil, e2ee.Random, slog.New(slog.DiscardHandler), time.Now)
 	require.NoError(t, err)
 	return keys
 }

@@ -139,8 +139,8 @@ func (w *noticeWorker) receive(a *arrival) {
 		if a.keyed && w.in.dropDuplicate(a.session, &a.frame, a.key) { // of one that was queued before it
 			return
 		}
-		switch known := w.handle(ctx, from, n); {
-		case !a.kept, w.cfg.Secondary && !known:
+		switch known := w.handle(ctx, from, n, a.overheard); {
+		case !a.kept, a.overheard && !known:
 			a.skip()
 		case w.out.Unconfirmed(n.id) == nil:
 			w.consume(a, n)
@@ -170,7 +170,7 @@ func (w *noticeWorker) consume(a *arrival, n notice) {
 
 // handle seals the message of a notice again or reports its failure. It reports whether the
 // message is one of this Client's.
-func (w *noticeWorker) handle(ctx context.Context, from crypto.PublicKey, n notice) (known bool) {
+func (w *noticeWorker) handle(ctx context.Context, from crypto.PublicKey, n notice, overheard bool) (known bool) {
 	why := ErrDiscarded
 	if n.card != nil {
 		why = ErrUnreadable
@@ -193,7 +193,7 @@ func (w *noticeWorker) handle(ctx context.Context, from crypto.PublicKey, n noti
 		return true
 	}
 	known = w.out.ForgetOriginal(from, n.id)
-	if known || !w.cfg.Secondary {
+	if known || !overheard {
 		w.cfg.Logger.Debug("client: a stored message was not read", "to", from, "err", why)
 		w.cfg.Trace.Revoked(from, Receipt{n.id, Stored}, why)
 	}

@@ -22,6 +22,8 @@ type receiver struct {
 	groups  *groupParts
 	files   *transfer.Manager
 	notices *noticeWorker
+
+	isSecondary bool // the role in which the session gets the next frame
 }
 
 // receive opens a frame and passes the letter on. A forged or malformed frame is acknowledged, or
@@ -33,11 +35,8 @@ func (r *receiver) receive(s *brepconn.Client, f *frame.Brep, at time.Time) {
 	}
 	l, err := openLetter(r.keys, f)
 	switch {
-	case r.cfg.Secondary && (err != nil || !isControl(l.Type)):
-		s.Skip(f) // it is for the primary session
-		return
-	case r.cfg.GroupsOnly && (err != nil || !isAboutGroups(l)):
-		s.Skip(f)
+	case !r.takesAll() && (err != nil || !r.takes(l)):
+		s.Skip(f) // it is for a primary session that reads letters
 		return
 	case errors.Is(err, ErrUnreadable):
 		r.receiveUnreadable(s, f, err)
@@ -50,7 +49,7 @@ func (r *receiver) receive(s *brepconn.Client, f *frame.Brep, at time.Time) {
 	l.Time = at
 	extended := s.Relay().Version > 1
 	a := &arrival{
-		letter: l, key: k, keyed: ok, session: s, frame: *f,
+		letter: l, key: k, keyed: ok, session: s, frame: *f, overheard: !r.takesAll(),
 		kept: extended && f.ID != [16]byte{} && f.Flags&frame.FlagEphemeral == 0,
 	}
 	a.frame.Payload = nil
@@ -71,6 +70,19 @@ func (r *receiver) receive(s *brepconn.Client, f *frame.Brep, at time.Time) {
 		return
 	}
 	r.count.letters.Add(1)
+}
+
+func (r *receiver) takesAll() bool { return !r.isSecondary && r.cfg.readsLetters() }
+
+// takes selects the letters for a session that does not take all.
+func (r *receiver) takes(l *Letter) bool {
+	switch {
+	case r.cfg.Secondary:
+		return isControl(l.Type)
+	case isAboutGroups(l):
+		return !r.isSecondary
+	}
+	return r.cfg.Standby && isControl(l.Type) // which may answer its own messages, in either role
 }
 
 // receiveUnreadable leaves a message to whoever has its key, and tells the user and the sender.
@@ -98,7 +110,7 @@ func ackUnread(s *brepconn.Client, f *frame.Brep) {
 // receiveFile passes a file part or control to the transfers, which detect duplicates themselves.
 func (r *receiver) receiveFile(a *arrival) {
 	err := errUnkept
-	if a.kept || r.cfg.Secondary {
+	if a.kept || r.cfg.Secondary || r.cfg.Standby {
 		err = r.files.Take(&transfer.Message{Session: a.session, Header: a.frame, Time: a.letter.Time}, crypto.Content{Type: a.letter.Type, Data: a.letter.Data})
 	}
 	if err != nil {

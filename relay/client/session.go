@@ -19,6 +19,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/netconn"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/internal/wire/recordwire"
+	"github.com/sotto-relay/sotto/internal/wire/role"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/client/internal/endpoint"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
@@ -48,6 +49,7 @@ type session struct {
 	pacer    *pacer
 	skew     *skew
 	relays   *relayList
+	role     *roleState
 
 	transport transport.Conn // beneath conn
 	conn      *brepconn.Client
@@ -90,16 +92,11 @@ func (s *session) run(ctx context.Context, started func()) error {
 		case <-ctx.Done():
 		}
 	})
-	switch {
-	case s.isLegacy():
-	case s.cfg.Secondary:
-		s.files.Reconnected()
-		wg.Go(func() { s.cards.offer(ctx) })
-	default:
-		wg.Go(func() { s.cards.keepPublished(ctx) })
-		if !s.cfg.GroupsOnly { // which must not draw the other mail to this relay
-			wg.Go(func() { s.keepAttached(ctx) })
+	if !s.isLegacy() {
+		if s.cfg.Secondary || s.cfg.Standby {
+			s.files.Reconnected()
 		}
+		wg.Go(func() { s.followRole(ctx) })
 	}
 	err := s.read(ctx)
 	cancel()
@@ -109,6 +106,8 @@ func (s *session) run(ctx context.Context, started func()) error {
 }
 
 func (s *session) isLegacy() bool { return s.conn.Relay().Version == 1 }
+
+func (s *session) isStandby() bool { return s.conn.Relay().Features&handshake.FeatureStandby != 0 }
 
 // firstRequest also asks for notices of rosters (spec logs.md, "Notices").
 const firstRequest = `{"t":"capabilities","notices":true}`
@@ -233,7 +232,8 @@ func (s *session) writeMessages(ctx context.Context) {
 		if _, ok := s.out.Recipient(f.ID); !ok { // it has ended during the wait
 			continue
 		}
-		f.Flags |= sessionFlags(m, s.conn.Relay().Features)
+		current, _ := s.role.get()
+		f.Flags |= sessionFlags(m, s.conn.Relay().Features, current)
 		if s.conn.Send(ctx, &f) != nil {
 			return
 		}
@@ -243,14 +243,14 @@ func (s *session) writeMessages(ctx context.Context) {
 	}
 }
 
-// sessionFlags returns the flags of a message that depend on the features of the session.
-func sessionFlags(m *outbox.Message, features uint32) (flags uint8) {
+// sessionFlags returns the flags of a message that depend on the features and the role of the session.
+func sessionFlags(m *outbox.Message, features uint32, current sessionRole) (flags uint8) {
 	// What a relay stores only in memory is resent until it is read. The recipient of an unsealed
 	// message may be a legacy client, which would never say so and would see every copy.
 	if m.StoreFirst && (m.Frame.Type == frame.TypeSealed || features&handshake.FeatureDurable != 0) {
 		flags |= frame.FlagStore
 	}
-	if features&handshake.FeatureSecondary != 0 && !m.IsEphemeral() {
+	if features&handshake.FeatureSecondary != 0 && current != rolePrimary && !m.IsEphemeral() {
 		flags |= frame.FlagSecondary
 	}
 	return flags
@@ -313,6 +313,8 @@ func (s *session) handleResponse(payload []byte) {
 		s.receiver.groups.driver.Login().Notice(r.Payload)
 	case r.Req == 0 && r.Type == recordwire.NoticeEvent:
 		s.records.Notice()
+	case r.Req == 0 && r.Type == role.NoticeEvent:
+		s.changeRole(r.Payload)
 	case r.Req == 0:
 		s.subs.Notify(r)
 	case r.Refused:

@@ -30,7 +30,14 @@ func openKeys(ctx context.Context, cfg *Config, s *store.Store, directory e2ee.D
 			return nil, nil, err
 		}
 	}
-	keys, err := e2ee.NewKeyring(ctx, cfg.Identity, cards, cfg.Logger, cfg.Now)
+	issuing := e2ee.Random
+	switch {
+	case cfg.SharedIdentity:
+		issuing = e2ee.Derived
+	case !cfg.readsLetters():
+		issuing = e2ee.RandomOnDemand
+	}
+	keys, err := e2ee.NewKeyring(ctx, cfg.Identity, cards, issuing, cfg.Logger, cfg.Now)
 	if err != nil {
 		return nil, nil, err
 	}

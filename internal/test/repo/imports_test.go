@@ -44,6 +44,7 @@ var allowed = []struct {
 	{[]string{"relay/internal/delivery", "relay/internal/fanout", "relay/internal/membership"}, []string{"relay/internal/sendq"}},
 	{[]string{"relay/internal/clustered"}, []string{"relay/internal/sendq", "relay/internal/delivery", "relay/internal/fanout", "relay/internal/membership", "relay/internal/wake"}},
 	{[]string{"relay/internal/loghost"}, []string{"relay/internal/sendq", "relay/internal/logspace"}},
+	{[]string{"relay/internal/delivery", "relay/internal/clustered", "relay/dialect/brep"}, []string{"relay/internal/standby"}},
 	{[]string{"relay/internal/logsource"}, []string{"crypto", "relay/internal/logspace"}},
 	{[]string{"relay/admin", "relay/dialect/brep/internal/logstore"}, []string{"relay/internal/logsource"}},
 	{[]string{"relay/admin", "relay/metrics", "relay/dialect/brep/internal/logstore"}, []string{"relay/internal/loghost", "relay/internal/logspace"}},

@@ -51,6 +51,12 @@ type ClientOptions struct {
 	// "Secondary sessions"). If the relay grants it, Client.Relay has handshake.FeatureSecondary.
 	Secondary bool
 
+	// Standby asks for a session that is the primary one whenever there is no other (spec native.md,
+	// "Standby sessions"). If the relay grants it, Client.Relay has handshake.FeatureStandby. Set Secondary
+	// too, or an earlier relay treats the login as an ordinary one. With Yielding, the session leaves
+	// the role to standby sessions without that option.
+	Standby, Yielding bool
+
 	// SmallFrames asks the relay to keep messages with more than 4 MiB of payload in the inbox. A
 	// message over the connection's read limit cannot be acknowledged, and would hold up others.
 	SmallFrames bool
@@ -193,6 +199,12 @@ func (o *ClientOptions) loginFlags() (flags uint8) {
 	}
 	if o.Waited {
 		flags |= frame.FlagLoginWaited
+	}
+	if o.Standby {
+		flags |= frame.FlagLoginStandby
+	}
+	if o.Standby && o.Yielding {
+		flags |= frame.FlagLoginYielding
 	}
 	return flags
 }

@@ -138,6 +138,7 @@ func (d Dialect) NewSession(p *relay.Port) (relay.Session, error) {
 		AllowV1:   s.allowV1,
 
 		AllowSecondary: true,
+		AllowStandby:   true,
 		RequestToken:   p.Info().Value(transport.TokenKey) == nil,
 	}
 	if p.Durable(d.Durable) {

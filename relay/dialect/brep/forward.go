@@ -20,8 +20,8 @@ func (s *session) forward(f *frame.Brep, msg []byte) error {
 	if len(f.Payload) < recipientSize {
 		return errShort
 	}
-	if s.peers != nil {
-		s.peers.add(f.Payload[:recipientSize])
+	if s.secondary != nil {
+		s.secondary.peers.add(f.Payload[:recipientSize])
 	}
 	if s.sent != nil && f.ID != (relay.ID{}) { // otherwise it can neither be a repeat nor be repeated
 		s.sent.turn.Lock()

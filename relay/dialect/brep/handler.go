@@ -11,6 +11,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/internal/wire/pushwire"
 	"github.com/sotto-relay/sotto/internal/wire/recordwire"
+	"github.com/sotto-relay/sotto/internal/wire/role"
 	"github.com/sotto-relay/sotto/relay"
 )
 
@@ -21,7 +22,8 @@ import (
 type requestHandler struct {
 	*peerConn
 	state     *requestState
-	secondary bool // the session does not consume the inbox
+	secondary bool // the session does not consume the inbox at present
+	standby   bool
 }
 
 // A requestState is what a session's requestHandler remembers between calls. It may be used only during
@@ -77,6 +79,8 @@ func methodFor(verb string) func(requestHandler, context.Context, *request) erro
 		return requestHandler.bind
 	case "unbind":
 		return requestHandler.unbind
+	case role.ClaimVerb:
+		return requestHandler.claimPrimary
 	case "attach":
 		return requestHandler.attach
 	case logs.GroupsVerb:

@@ -41,7 +41,7 @@ func (s *session) connectPush(ctx context.Context) {
 	if p == nil {
 		return
 	}
-	if s.peers == nil {
+	if s.secondary == nil {
 		p.Connect(s.key, s)
 	}
 	if err := p.Table.Renew(ctx, s.key); err != nil {

@@ -90,7 +90,7 @@ func (s *session) report(id relay.ID, flags uint8, o outcome, later bool) {
 		case asks != nil:
 			to = asks
 		case later:
-			if n, ok := x.find(id); ok && x.history.detail(n).owner != s.owner() {
+			if n, ok := x.find(id); ok && !s.follows(x.history.detail(n)) {
 				return // another session of this key sent it
 			}
 		}

@@ -2,10 +2,17 @@ package brep
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/relay"
 )
+
+// A secondaryState is what only secondary and standby sessions need.
+type secondaryState struct {
+	peers   peerSet
+	hasRole atomic.Bool // a standby session is the primary one
+}
 
 const maxPeers = 1024
 
@@ -38,13 +45,19 @@ func (p *peerSet) has(key string) bool {
 func (s *session) Observes(m *relay.Message) bool {
 	m.Flags |= frame.FlagEphemeral
 	return len(m.Data) >= frame.BrepHeaderSize && len(m.Data) <= frame.MaxReply &&
-		typeOf(m.Data) == frame.TypeSealed && s.peers.has(m.From.Name)
+		typeOf(m.Data) == frame.TypeSealed && s.secondary.peers.has(m.From.Name)
 }
 
 // owner returns the value of detail.owner for the messages of this session.
 func (s *session) owner() uint32 {
-	if s.peers == nil {
+	if s.secondary == nil {
 		return 0
 	}
 	return s.number
+}
+
+// follows reports whether the session is told the later outcomes of a message. Those of a primary session's
+// messages also go to its successor, which may be the same client after a reconnect.
+func (s *session) follows(d detail) bool {
+	return d.owner == s.owner() || s.isPrimary() && (d.owner == 0 || d.hadRole)
 }

@@ -58,6 +58,8 @@ type detail struct {
 	told   uint32   // the number of the session that knows that it was refused at the door
 	owner  uint32   // the number of the secondary session that sent it last; zero for a primary one
 	code   relay.Code
+
+	hadRole bool // the owner was a standby session with the primary role
 }
 
 // forgotten is the status of an entry that no longer counts.
@@ -69,7 +71,7 @@ func (x *sent) recall(m *frame.Brep, s *session) (original outcome, duplicate bo
 	h, id, content := &x.history, x.hashID(m.ID), x.hashContent(m)
 	if n, ok := x.findHash(id); ok && h.entry(n).content == content {
 		if status, d := h.entry(n).status, h.detail(n); d.told == 0 || d.told != s.number {
-			d.owner = s.owner()
+			d.owner, d.hadRole = s.owner(), s.hasRole()
 			if d.told != 0 {
 				d.told = s.number
 			}
@@ -85,7 +87,7 @@ func (x *sent) recall(m *frame.Brep, s *session) (original outcome, duplicate bo
 	}
 	n := h.add(entry{id: id, content: content, tick: uint8(x.memory.tick.Load())})
 	if owner := s.owner(); owner != 0 {
-		h.setDetail(n, detail{owner: owner})
+		h.setDetail(n, detail{owner: owner, hadRole: s.hasRole()})
 	}
 	return outcome{}, false
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // A session is the relay's side of one connection. It runs the handshake and routes messages, and
-// leaves REQUEST frames to a requestHandler. After the handshake peerConn, form, sent, number and peers
+// leaves REQUEST frames to a requestHandler. After the handshake peerConn, form, sent, number and secondary
 // do not change, and Settled and Notify read no more than those, except for the answer to a find_match.
 type session struct {
 	peerConn
@@ -22,14 +22,14 @@ type session struct {
 
 	acceptor  *handshake.Acceptor // nil once the peer is authenticated
 	form      uint8
-	options   uint8         // the flags of the client's answer in the handshake
-	heard     bool          // a frame has arrived; see life
-	number    uint32        // in the memory; zero in a legacy session
-	life      *life         // nil unless the relay sends PINGs
-	keepalive *keepalive    // nil without Dialect.Keepalive
-	sent      *sent         // by the peer, before; nil in a legacy session
-	msg       relay.Message // the one that is being sent, so that none is allocated
-	peers     *peerSet      // nil unless this is a secondary session
+	options   uint8           // the flags of the client's answer in the handshake
+	heard     bool            // a frame has arrived; see life
+	number    uint32          // in the memory; zero in a legacy session
+	life      *life           // nil unless the relay sends PINGs
+	keepalive *keepalive      // nil without Dialect.Keepalive
+	sent      *sent           // by the peer, before; nil in a legacy session
+	msg       relay.Message   // the one that is being sent, so that none is allocated
+	secondary *secondaryState // nil unless this is a secondary or standby session
 }
 
 var (
@@ -127,7 +127,7 @@ func (s *session) receiveFile(f *frame.Brep) {
 
 // handler returns the handler of the session's requests.
 func (s *session) handler() requestHandler {
-	return requestHandler{peerConn: &s.peerConn, state: &s.requests, secondary: s.peers != nil}
+	return requestHandler{peerConn: &s.peerConn, state: &s.requests, secondary: !s.isPrimary(), standby: s.isStandby()}
 }
 
 // acknowledge takes the acknowledgements of messages that the peer was sent.
@@ -220,7 +220,7 @@ func (s *session) authenticate(ctx context.Context, f *frame.Brep) error {
 		Token:    token,
 	}
 	if peer.Secondary {
-		claim.Secondary, s.peers = true, new(peerSet)
+		claim.Secondary, s.secondary = true, new(secondaryState)
 	} else {
 		claim.Acks, claim.InUse = peer.Version == 2, s.dialect.InUse
 	}
@@ -230,7 +230,7 @@ func (s *session) authenticate(ctx context.Context, f *frame.Brep) error {
 	if peer.Version == 2 && s.options&frame.FlagLoginIncoming != 0 {
 		claim.Announce = s.announce
 	}
-	if claim.Acks && s.options&frame.FlagLoginWaited != 0 {
+	if (claim.Acks || s.isStandby()) && s.options&frame.FlagLoginWaited != 0 {
 		claim.Stamp = s.stamp
 	}
 	if peer.Version == 2 && s.options&frame.FlagLoginSmallFrames != 0 {
@@ -270,7 +270,7 @@ func (s *session) Close(err error) {
 		s.optional.close()
 	}
 	if s.sent != nil {
-		if s.peers == nil {
+		if s.secondary == nil {
 			s.sent.consumers.Add(-1)
 		}
 		s.common.memory.leave(s.sent)

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/sotto-relay/sotto/relay/internal/delivery"
+	"github.com/sotto-relay/sotto/relay/internal/standby"
 	"github.com/sotto-relay/sotto/relay/msg"
 )
 
@@ -13,9 +14,11 @@ type claim struct {
 	session *Session
 	address msg.Address
 	id      uint64
+	standby standby.Rank
 	saving  atomic.Bool // a write of Session.unproven is due
 
-	// The flags are only ever set, so it is harmless to apply an outdated list of logins.
+	// The flags are only ever set, so it is harmless to apply an outdated list of logins. The exception
+	// is consumes for a standby session; see Claims.reconcile.
 	mu       sync.Mutex
 	decided  chan struct{} // closed when waiting ends; nil afterwards
 	attached bool          // the local router has the session
@@ -35,6 +38,11 @@ func (cl *claim) decide(consumes, replaced bool) {
 		cl.session.Recipient.Promote()
 	}
 	cl.consumes, cl.replaced = cl.consumes || consumes, cl.replaced || replaced
+	cl.endWait()
+}
+
+// endWait closes decided, if anybody waits for it. The caller holds mu.
+func (cl *claim) endWait() {
 	if cl.decided != nil {
 		close(cl.decided)
 		cl.decided = nil

@@ -1,6 +1,7 @@
 package clustered
 
 import (
+	"context"
 	"slices"
 	"sync"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"github.com/sotto-relay/sotto/cluster"
 	"github.com/sotto-relay/sotto/relay/internal/delivery"
 	"github.com/sotto-relay/sotto/relay/internal/membership"
+	"github.com/sotto-relay/sotto/relay/internal/standby"
 	"github.com/sotto-relay/sotto/relay/msg"
 )
 
@@ -51,7 +53,7 @@ func sessionsOf(a msg.Address) cluster.Set { return cluster.Set{Kind: cluster.Se
 // the claim has been accepted. Then attach is called to carry out c locally.
 func (cs *Claims) Claim(s *Session, c *delivery.Claim, vacate func(), attach func() error) error {
 	decided := make(chan struct{})
-	next := &claim{session: s, address: owned(c.Address), id: cs.rowIDs.Add(1), decided: decided}
+	next := &claim{session: s, address: owned(c.Address), id: cs.rowIDs.Add(1), standby: c.Standby, decided: decided}
 	if err := cs.add(next, c); err != nil {
 		return err
 	}
@@ -98,14 +100,16 @@ var errOrderUnknown = &msg.Refusal{Code: msg.CodeOverloaded, Reason: "another lo
 const maxAttempts = 3
 
 func (cs *Claims) tryToAdd(cl *claim, c *delivery.Claim, opened time.Time) error {
-	own := &login{node: cs.self, id: cl.id, secondary: c.Secondary}
+	own := &login{node: cs.self, id: cl.id, secondary: c.Secondary, standby: c.Standby}
 	own.Standing = delivery.Standing{Weak: c.Weak, Strength: c.Strength, Unproven: cl.session.unproven.Load()}
 	// Nodes do not compare their clocks. They subtract the connection's age from the database's time,
 	// which was read at some moment between two measurements of that age.
 	ageBefore := time.Since(opened)
 	var refusal *msg.Refusal
 	err := cs.update(cl.address, func(all logins, now time.Time) (changed logins) {
-		own.opened = now.Add(-time.Since(opened)).UnixNano()
+		if c.Standby == standby.None { // to nodes of earlier releases, a standby login must look older than any other
+			own.opened = now.Add(-time.Since(opened)).UnixNano()
+		}
 		if changed, refusal = cs.contest(cl.session, c, own, all, now, now.Add(-ageBefore)); refusal != nil {
 			return nil
 		}
@@ -125,8 +129,13 @@ func (cs *Claims) contest(s *Session, c *delivery.Claim, own *login, all logins,
 	case c.Secondary && all.secondaries() >= delivery.MaxSecondaries:
 		s.Member.Conn.Limited("SecondarySessions")
 		return nil, delivery.TooManySecondaries()
+	case c.Standby != standby.None && append(all, own).isNext(own):
+		return all.giveRole(own), nil
 	case c.Secondary || holder == nil:
 		return nil, nil
+	case holder.standby != standby.None:
+		holder.replaced = true
+		return logins{holder}, delivery.StandbyRefuses(c)
 	case !c.Share && openedBy.UnixNano() < holder.opened:
 		return nil, delivery.Replaced()
 	}
@@ -162,8 +171,7 @@ func (cs *Claims) update(a msg.Address, change func(all logins, now time.Time) (
 		return c
 	})
 	if err == nil {
-		cs.locations.forget(a)
-		cs.apply(a, all)
+		cs.changed(a, all)
 	}
 	return err
 }
@@ -265,8 +273,7 @@ func (cs *Claims) remove(cl *claim) {
 		return cluster.Change{Delete: []cluster.Row{{Node: cs.self, ID: cl.id}}, Event: membership.Changed(sessionsOf(cl.address))}
 	})
 	if err == nil {
-		cs.locations.forget(cl.address)
-		cs.apply(cl.address, rest)
+		cs.changed(cl.address, rest)
 	}
 }
 
@@ -286,17 +293,40 @@ func (cs *Claims) local(a msg.Address) []*claim {
 	return cs.claims[a]
 }
 
-func (cs *Claims) refresh(a msg.Address) {
-	if rows, err := cs.sets.Rows(sessionsOf(a)); err == nil {
-		cs.apply(a, decodeLogins(rows))
+// changed is called with the logins of an address after this node has updated them.
+func (cs *Claims) changed(a msg.Address, all logins) {
+	cs.locations.forget(a)
+	cs.apply(a, all)
+	if slices.ContainsFunc(cs.local(a), (*claim).isStandby) {
+		cs.sets.Later(sessionsOf(a), cs.refresh)
 	}
 }
 
-// apply brings the local sessions of an address into line with its logins.
+// refresh reads the logins of an address, and brings all its local sessions into line with them.
+func (cs *Claims) refresh(a msg.Address) {
+	unlock, err := cs.sets.Lock(context.Background(), sessionsOf(a))
+	if err != nil {
+		return
+	}
+	defer unlock()
+	rows, err := cs.sets.Rows(sessionsOf(a))
+	if err != nil {
+		return
+	}
+	all := decodeLogins(rows)
+	cs.apply(a, all)
+	for _, cl := range cs.local(a) {
+		if cl.isStandby() {
+			cs.reconcile(cl, all)
+		}
+	}
+}
+
+// apply brings the local sessions of an address into line with its logins, except for standby sessions.
 func (cs *Claims) apply(a msg.Address, all logins) {
 	for _, cl := range cs.local(a) {
 		switch own := all.find(cs.self, cl.id); {
-		case own == nil:
+		case own == nil || cl.isStandby():
 		case own.replaced || own.secondary || !all.handingOver():
 			cl.decide(own == all.consumer(), own.replaced)
 		}

@@ -7,6 +7,7 @@ import (
 	"github.com/sotto-relay/sotto/cluster"
 	"github.com/sotto-relay/sotto/relay/internal/delivery"
 	"github.com/sotto-relay/sotto/relay/internal/membership"
+	"github.com/sotto-relay/sotto/relay/internal/standby"
 	"github.com/sotto-relay/sotto/relay/msg"
 )
 
@@ -16,12 +17,13 @@ type login struct {
 	node      cluster.NodeID
 	id        uint64
 	secondary bool
+	standby   standby.Rank
 
 	delivery.Standing
 	opened    int64 // no later than the start of its connection
 	takeovers int64 // when the limit on takeovers will have recovered completely
 	tookOver  bool  // it is the consumer even if older sessions share the address
-	replaced  bool  // its node must close it; this is never undone
+	replaced  bool  // its node must close it, or make it secondary if it is a standby login
 	endpoints []binding
 }
 
@@ -36,6 +38,9 @@ func (l *login) row() cluster.Row {
 	for _, e := range l.endpoints {
 		b = b.ID(e.endpoint).Uint(uint64(e.since))
 	}
+	if l.standby != standby.None {
+		b = b.Uint(uint64(l.standby))
+	}
 	return cluster.Row{Node: l.node, ID: l.id, Passive: l.secondary, Value: b}
 }
 
@@ -49,6 +54,7 @@ func decodeLogin(row cluster.Row) *login {
 	for n := d.Uint(); n > 0 && d.OK(); n-- {
 		l.endpoints = append(l.endpoints, binding{d.ID(), int64(d.Uint())})
 	}
+	l.standby = standby.Rank(d.Uint()) // None if the row ends here
 	return l
 }
 
@@ -98,9 +104,13 @@ func (all logins) handingOver() bool {
 	return slices.ContainsFunc(all, func(l *login) bool { return l.replaced })
 }
 
+// isLeaving reports whether the session is about to be closed.
+func (l *login) isLeaving() bool { return l.replaced && l.standby == standby.None }
+
+// secondaries counts the secondary logins, and the standby ones in either role.
 func (all logins) secondaries() (n int) {
 	for _, l := range all {
-		if l.secondary {
+		if l.secondary || l.standby != standby.None {
 			n++
 		}
 	}
@@ -121,7 +131,7 @@ func (all logins) replaceWeaker(strength uint8) (changed logins) {
 func (all logins) copyNodes() (nodes []cluster.NodeID) {
 	consumer := all.consumer()
 	for _, l := range all {
-		if l != consumer && !l.replaced && !slices.Contains(nodes, l.node) {
+		if l != consumer && !l.isLeaving() && !slices.Contains(nodes, l.node) {
 			nodes = append(nodes, l.node)
 		}
 	}
@@ -133,7 +143,7 @@ func (all logins) holder(e msg.Endpoint) (holder *login) {
 	var since int64
 	for _, l := range all {
 		for _, b := range l.endpoints {
-			if b.endpoint == e && b.since >= since && !l.replaced {
+			if b.endpoint == e && b.since >= since && !l.isLeaving() {
 				holder, since = l, b.since
 			}
 		}

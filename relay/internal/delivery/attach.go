@@ -6,12 +6,13 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
+	"github.com/sotto-relay/sotto/relay/internal/standby"
 	"github.com/sotto-relay/sotto/relay/msg"
 	"github.com/sotto-relay/sotto/transport"
 	"golang.org/x/time/rate"
 )
 
-// MaxSecondaries limits the secondary sessions of one address.
+// MaxSecondaries limits the secondary sessions of one address. Standby sessions count in either role.
 const MaxSecondaries = 64
 
 // Errors that are wrapped in the refusal of a claim.
@@ -50,6 +51,8 @@ type Claim struct {
 
 	Reject, Share, Secondary, Unproven bool
 
+	Standby standby.Rank // requires Secondary
+
 	// Granted means that the servers which share the inbox have decided the claim. It replaces
 	// nobody, and the session only gets copies until it is promoted, unless Consumes is set.
 	Granted, Consumes bool
@@ -62,6 +65,7 @@ type standing struct {
 	rank     uint64
 	weak     bool
 	strength uint8
+	standby  standby.Rank
 }
 
 // A Standing describes the session that consumes an inbox, on whichever server it is.
@@ -89,6 +93,8 @@ func (rc *recipient) contest(s *Session, c *Claim) *msg.Refusal {
 	switch {
 	case holder == nil || c.Secondary || c.Granted:
 		return nil
+	case holder.isStandby():
+		return StandbyRefuses(c)
 	case !c.Latest && c.Rank < holder.standing.rank:
 		// The network or the policy delayed this login, and its client has connected again since.
 		return Replaced()
@@ -97,6 +103,14 @@ func (rc *recipient) contest(s *Session, c *Claim) *msg.Refusal {
 	if refusal := held.Refuses(c); refusal != nil || c.Share || c.counted {
 		return refusal
 	}
+	return rc.countTakeover(s)
+}
+
+// StandbyRefuses returns the reason why c cannot take the role from a standby session, or nil.
+func StandbyRefuses(c *Claim) *msg.Refusal { return Standing{}.Refuses(&Claim{Weak: c.Weak}) }
+
+// countTakeover applies the limit on takeovers to s. The caller holds mu.
+func (rc *recipient) countTakeover(s *Session) *msg.Refusal {
 	config := &rc.router.config
 	if rc.takeovers == nil {
 		rc.takeovers = rate.NewLimiter(rate.Every(config.TakeoverInterval), config.TakeoverBurst)
@@ -109,10 +123,15 @@ func (rc *recipient) contest(s *Session, c *Claim) *msg.Refusal {
 }
 
 // attach adds s to the recipient. If s replaces a session, that one's queue is halted, its messages
-// return to the inbox, and it is returned.
+// return to the inbox, and it is returned. A standby session only loses the role.
 func (rc *recipient) attach(s *Session, c *Claim) (replaced *Session, err error) {
+	if c.Standby != standby.None {
+		return nil, rc.attachStandby(s, c)
+	}
 	if c.Secondary {
-		return nil, rc.attachSecondary(s, c)
+		rc.mu.Lock()
+		defer rc.mu.Unlock()
+		return nil, rc.addSecondary(s, c)
 	}
 	router := rc.router
 	confirm := confirmation{call: c.Confirm}
@@ -123,9 +142,7 @@ func (rc *recipient) attach(s *Session, c *Claim) (replaced *Session, err error)
 	}
 	rc.order.Lock()
 	defer rc.order.Unlock()
-	if remote := router.config.Remote(); remote != nil && !rc.online() {
-		remote.Comes(rc.addr) // before the inbox is read
-	}
+	rc.prepareRemote()
 
 	rc.mu.Lock()
 	if refusal := rc.contest(s, c); refusal != nil {
@@ -134,7 +151,7 @@ func (rc *recipient) attach(s *Session, c *Claim) (replaced *Session, err error)
 	}
 	s.standing = standing{rank: c.Rank, weak: c.Weak, strength: c.Strength}
 	flush := s.greet(c)
-	shares := rc.consumer != nil && c.Share
+	shares := rc.consumer != nil && !rc.consumer.isStandby() && c.Share
 	if c.Granted {
 		shares = !c.Consumes
 	}
@@ -142,11 +159,16 @@ func (rc *recipient) attach(s *Session, c *Claim) (replaced *Session, err error)
 	if shares || c.Unproven || !rc.hasInbox() {
 		confirm.send()
 	}
-	handover := false
-	if shares {
+	handover, previous := false, rc.consumer
+	var surrendered []sendq.Leftover
+	switch {
+	case shares:
 		rc.sharers = append(rc.sharers, s)
-	} else {
-		replaced = rc.consumer
+	case previous.isStandby():
+		surrendered = rc.demote()
+		handover = rc.setConsumer(s, confirm)
+	default:
+		replaced = previous
 		handover = rc.setConsumer(s, confirm)
 	}
 	rc.mu.Unlock()
@@ -157,14 +179,25 @@ func (rc *recipient) attach(s *Session, c *Claim) (replaced *Session, err error)
 	if replaced != nil {
 		rc.returnToInbox(replaced, replaced.queue.Halt())
 	}
+	rc.returnToInbox(previous, surrendered)
 	rc.endHandover(handover)
 	return replaced, nil
 }
 
-func (rc *recipient) attachSecondary(s *Session, c *Claim) error {
-	rc.mu.Lock()
-	defer rc.mu.Unlock()
-	if len(rc.secondaries) >= MaxSecondaries {
+// prepareRemote must be called before a new consumer reads the inbox. The caller holds order.
+func (rc *recipient) prepareRemote() {
+	if remote := rc.router.config.Remote(); remote != nil && !rc.online() {
+		remote.Comes(rc.addr)
+	}
+}
+
+// addSecondary adds s to the secondary sessions, if there is room. The caller holds mu.
+func (rc *recipient) addSecondary(s *Session, c *Claim) error {
+	n := len(rc.secondaries)
+	if rc.consumer.isStandby() {
+		n++
+	}
+	if n >= MaxSecondaries {
 		s.conn.Limited("SecondarySessions")
 		return TooManySecondaries()
 	}
@@ -195,8 +228,8 @@ func (rc *recipient) endHandover(begun bool) {
 	}
 }
 
-// remove removes s, if it is still attached. The first sharer succeeds a consumer, unless other
-// servers have a say in that. The result and the locks are those of setConsumer.
+// remove removes s, if it is still attached. The first sharer succeeds a consumer, or else a standby
+// session does, unless other servers have a say in that. The result and the locks are those of setConsumer.
 func (rc *recipient) remove(s *Session) (handover bool) {
 	isS := func(other *Session) bool { return other == s }
 	rc.sharers = slices.DeleteFunc(rc.sharers, isS)
@@ -204,11 +237,17 @@ func (rc *recipient) remove(s *Session) (handover bool) {
 	if rc.consumer != s {
 		return false
 	}
-	var successor *Session
-	if len(rc.sharers) > 0 && !rc.router.isShared() {
-		successor = rc.sharers[0]
-		rc.sharers = slices.Delete(rc.sharers, 0, 1)
+	if s.isStandby() {
+		s.conn.RoleChanged(false) // the peer is not told, since the connection is ending
 	}
+	if rc.router.isShared() {
+		return rc.setConsumer(nil, confirmation{})
+	}
+	if len(rc.sharers) == 0 {
+		return rc.promote(rc.nextStandby())
+	}
+	successor := rc.sharers[0]
+	rc.sharers = slices.Delete(rc.sharers, 0, 1)
 	return rc.setConsumer(successor, confirmation{})
 }
 

@@ -219,13 +219,13 @@ func (b *backlogReader) queueEntry(e *inbox.Entry) bool {
 
 func (b *backlogReader) push(m *msg.Message, meta sendq.Meta) sendq.Result {
 	rc, queue := b.recipient, b.session.queue
-	if s := queue.Status(); s.Bytes-s.WildcardBytes >= rc.router.config.FlushBytes {
-		return sendq.Full
-	}
 	rc.mu.Lock()
 	defer rc.mu.Unlock()
 	if rc.flow.generation != b.generation {
 		return sendq.Stopped
+	}
+	if s := queue.Status(); s.Bytes-s.WildcardBytes >= rc.router.config.FlushBytes {
+		return sendq.Full
 	}
 	return queue.PushDirect(m, meta)
 }

@@ -26,6 +26,7 @@
 //   - When a session changes its address, its queued messages return to the old inbox, and the reader
 //     of the new address waits for that of the old one to end.
 //   - Secondary sessions are outside the rule. They get notices, and copies that may be dropped.
+//   - A standby session that loses the role returns its messages like one that is replaced.
 //
 // The chaos, claim and window tests of package relay check the rule over a slow store.
 package delivery

@@ -57,6 +57,7 @@ func login(t *testing.T, r *Router, acks bool) *client {
 func (c *client) Limited(string)                    {}
 func (c *client) Settled(msg.Receipt)               {}
 func (c *client) Notify(msg.Notice, *sendq.Flusher) {}
+func (c *client) RoleChanged(bool) []byte           { return nil }
 func (c *client) Observes(*msg.Message) bool        { return false }
 func (c *client) End(error)                         { close(c.ended) }
 func (c *client) Ended() <-chan struct{}            { return c.ended }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/sotto-relay/sotto/relay/internal/ledger"
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
+	"github.com/sotto-relay/sotto/relay/internal/standby"
 	"github.com/sotto-relay/sotto/relay/msg"
 )
 
@@ -15,7 +16,8 @@ import (
 type Conn interface {
 	Limited(limit string)
 	Notify(n msg.Notice, f *sendq.Flusher)
-	Observes(*msg.Message) bool // see relay.Observer
+	Observes(*msg.Message) bool               // see relay.Observer
+	RoleChanged(primary bool) (notice []byte) // see standby.Session
 	End(error)
 	Ended() <-chan struct{}
 }
@@ -92,7 +94,7 @@ func (s *Session) Attach(c *Claim, attached func()) error {
 	}
 	s.recipient.Store(rc)
 	attached()
-	if remote := s.router.config.Remote(); remote != nil && !c.Secondary {
+	if remote := s.router.config.Remote(); remote != nil && (!c.Secondary || c.Standby != standby.None && rc.online()) {
 		remote.Came(rc.addr)
 	}
 	if replaced != nil {

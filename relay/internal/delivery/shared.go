@@ -131,7 +131,7 @@ func (s *Session) Evict() {
 }
 
 // ReaderDone returns a channel that is closed once the entries that were delivered to the session
-// have been deleted, or nil if it has never consumed an inbox. It must have left its address.
+// have been deleted, or nil if it has never consumed an inbox. It must no longer be the consumer.
 func (s *Session) ReaderDone() <-chan struct{} {
 	if done := s.readerDone.Load(); done != nil {
 		return *done

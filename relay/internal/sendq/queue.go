@@ -284,9 +284,21 @@ func (q *Queue) setIdle() {
 	q.wakeWaiters()
 }
 
-// finish ends a slot that has been written and, if required, acknowledged. It returns 1 if the
-// slot was the only place where the relay held a message, and otherwise 0.
+// finish ends a slot that has been written and, if required, acknowledged. The result is that of
+// recordDelivery.
 func (q *Queue) finish(s *slot) (delivered int) {
+	delivered = q.recordDelivery(s)
+	if s.shared != nil {
+		s.shared.release()
+		s.shared = nil
+	}
+	s.class = finished
+	return delivered
+}
+
+// recordDelivery notes that the peer has the message of a slot. It returns 1 if the slot was the only
+// place where the relay held it, and otherwise 0.
+func (q *Queue) recordDelivery(s *slot) (delivered int) {
 	switch {
 	case s.skipped: // the inbox has it
 	case s.isDirect() && s.seq != 0:
@@ -300,10 +312,5 @@ func (q *Queue) finish(s *slot) (delivered int) {
 	case s.isDirect() || s.isPublished():
 		delivered = 1
 	}
-	if s.shared != nil {
-		s.shared.release()
-		s.shared = nil
-	}
-	s.class = finished
 	return delivered
 }

@@ -1,6 +1,8 @@
 package e2ee
 
 import (
+	"bytes"
+	"crypto/ed25519"
 	"encoding/binary"
 	"iter"
 	"time"
@@ -62,17 +64,32 @@ func (r *Keyring) derive(now time.Time) error {
 	return nil
 }
 
-// CurrentDerived returns the newest derived card, or nil.
-func (r *Keyring) CurrentDerived() *crypto.Card {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if len(r.derived) == 0 {
-		return nil
-	}
-	return r.derived[len(r.derived)-1].card
+// isDerived reports whether a card of our identity has derived keys. It ignores the signature, which some
+// platforms randomize.
+func (r *Keyring) isDerived(card *crypto.Card) bool {
+	const signed = crypto.CardSize - ed25519.SignatureSize
+	own, err := periodAt(r.identity, card.NotBefore()).card(card.Serial())
+	return err == nil && bytes.Equal(own.card.Bytes()[:signed], card.Bytes()[:signed])
 }
 
-// reissue is Supersede without a store. It adopts theirs if that has derived keys, and otherwise
+// Renewal returns the derived card that should replace the one at the relay, which may be nil. It returns nil if
+// theirs has not expired, unless it is a derived card of an earlier period.
+func (r *Keyring) Renewal(theirs *crypto.Card) (*crypto.Card, error) {
+	now := r.now()
+	current := periodAt(r.identity, now)
+	var serial uint64
+	if theirs != nil && theirs.Identity() == r.identity.Public() {
+		isOutdated := theirs.NotBefore().Before(current.start()) && r.isDerived(theirs)
+		if !isOutdated && !now.After(theirs.NotAfter()) {
+			return nil, nil
+		}
+		serial = theirs.Serial() + 1
+	}
+	own, err := current.card(serial)
+	return own.card, err
+}
+
+// reissue is Supersede for derived cards. It adopts theirs if that has derived keys, and otherwise
 // issues the current derived card under a higher serial.
 func (r *Keyring) reissue(theirs *crypto.Card) error {
 	now := r.now()
@@ -82,7 +99,9 @@ func (r *Keyring) reissue(theirs *crypto.Card) error {
 		if err != nil {
 			return err
 		}
-		r.logger.Warn("client: replacing a card whose keys are in a Store; new mail has no forward secrecy until a Client with a Store logs in")
+		if r.issuing != Derived {
+			r.logger.Warn("client: replacing a card whose keys are in a Store; new mail has no forward secrecy until a Client with a Store logs in")
+		}
 	}
 	r.update(func() { r.reissued = &own })
 	return nil

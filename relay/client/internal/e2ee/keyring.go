@@ -49,6 +49,15 @@ func (o ownCard) isObsolete(now time.Time) bool {
 	return now.After(o.card.NotAfter().Add(KeyRetention))
 }
 
+// Issuing says which cards a Keyring with a store issues. It opens what is sealed to stored cards in any case.
+type Issuing uint8
+
+const (
+	Random         Issuing = iota
+	RandomOnDemand         // only in Issue and Supersede, for a client that does not publish them by itself
+	Derived                // as without a store
+)
+
 // A Keyring issues and renews the identity's cards, and opens what is sealed to them.
 //
 // With a store, card keys are random and are eventually erased, which gives forward secrecy.
@@ -58,6 +67,7 @@ func (o ownCard) isObsolete(now time.Time) bool {
 type Keyring struct {
 	identity    *crypto.Identity
 	identityKey *crypto.OpenKey // for senders who know no card
+	issuing     Issuing
 	logger      *slog.Logger
 	now         func() time.Time
 	wake        chan struct{} // tells Run that a card was published
@@ -79,13 +89,15 @@ type Keyring struct {
 
 // NewKeyring returns a Keyring with the stored cards, and issues one if necessary. stored may
 // be nil.
-func NewKeyring(ctx context.Context, id *crypto.Identity, stored *store.Cards, logger *slog.Logger, now func() time.Time) (*Keyring, error) {
+func NewKeyring(
+	ctx context.Context, id *crypto.Identity, stored *store.Cards, issuing Issuing, logger *slog.Logger, now func() time.Time,
+) (*Keyring, error) {
 	identityKey, err := id.OpenKey()
 	if err != nil {
 		return nil, err
 	}
 	r := &Keyring{
-		identity: id, identityKey: identityKey, stored: stored, logger: logger, now: now,
+		identity: id, identityKey: identityKey, stored: stored, issuing: issuing, logger: logger, now: now,
 		wake: make(chan struct{}, 1), changing: make(chan struct{}, 1),
 		open: []*crypto.OpenKey{identityKey}, renewed: make(chan struct{}),
 	}
@@ -105,6 +117,20 @@ func (r *Keyring) Current() (*crypto.Card, <-chan struct{}) {
 	defer r.mu.Unlock()
 	return r.newest(), r.renewed
 }
+
+// Issue makes sure that the current card is fit to be published. Only RandomOnDemand needs that.
+func (r *Keyring) Issue(ctx context.Context) error {
+	if r.stored == nil || r.issuing != RandomOnDemand {
+		return nil
+	}
+	defer r.lock()()
+	if err := r.load(ctx); err != nil || r.isFresh(r.now()) {
+		return err
+	}
+	return r.renew(ctx, 0)
+}
+
+func (r *Keyring) usesRandom() bool { return r.stored != nil && r.issuing != Derived }
 
 // Published records that the relay has accepted a card, which allows old keys to be erased.
 func (r *Keyring) Published(card *crypto.Card) {
@@ -127,7 +153,7 @@ func (r *Keyring) Supersede(ctx context.Context, theirs *crypto.Card) error {
 	switch ours, _ := r.Current(); {
 	case ours != nil && (ours.KeyID() == theirs.KeyID() || ours.Serial() > theirs.Serial()):
 		return nil
-	case r.stored == nil:
+	case !r.usesRandom():
 		return r.reissue(theirs)
 	case len(r.random) >= maxCards:
 		return ErrSuperseded
@@ -204,7 +230,7 @@ func (r *Keyring) maintain(ctx context.Context) error {
 	if err := r.derive(now); err != nil || r.stored == nil {
 		return err
 	}
-	if !r.isFresh(now) {
+	if r.issuing == Random && !r.isFresh(now) {
 		if err := r.renew(ctx, 0); err != nil {
 			return err
 		}
@@ -309,7 +335,7 @@ func (r *Keyring) newest() *crypto.Card {
 		return r.reissued.card
 	}
 	cards := r.derived
-	if r.stored != nil {
+	if r.usesRandom() && (r.issuing == Random || len(r.random) > 0) {
 		cards = r.random
 	}
 	if len(cards) == 0 {

@@ -38,7 +38,7 @@ func testRing(t testing.TB, id *crypto.Identity, state inbox.State) *Keyring {
 		cards, err = testStore(t, id, state).Cards()
 		require.NoError(t, err)
 	}
-	r, err := NewKeyring(t.Context(), id, cards, slog.New(slog.DiscardHandler), time.Now)
+	r, err := NewKeyring(t.Context(), id, cards, Random, slog.New(slog.DiscardHandler), time.Now)
 	require.NoError(t, err)
 	return r
 }

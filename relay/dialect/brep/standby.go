@@ -1,0 +1,61 @@
+package brep
+
+import (
+	"context"
+
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/wire/role"
+	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/internal/standby"
+)
+
+var _ standby.Session = (*session)(nil)
+
+var errNotStandby = &relay.Refusal{Code: relay.CodeDenied, Reason: "only a standby session can claim the primary role"}
+
+// StandbyRank implements standby.Session.
+func (s *session) StandbyRank() standby.Rank {
+	switch {
+	case s.form != formExtended || s.options&frame.FlagLoginStandby == 0:
+		return standby.None
+	case s.options&frame.FlagLoginYielding != 0:
+		return standby.Yielding
+	}
+	return standby.Reading
+}
+
+func (s *session) isStandby() bool { return s.StandbyRank() != standby.None }
+
+// hasRole and isPrimary may be called from any goroutine.
+func (s *session) hasRole() bool   { return s.secondary != nil && s.secondary.hasRole.Load() }
+func (s *session) isPrimary() bool { return s.secondary == nil || s.hasRole() }
+
+// RoleChanged implements standby.Session.
+func (s *session) RoleChanged(primary bool) (notice []byte) {
+	switch had, pushes := s.secondary.hasRole.Swap(primary), s.pushes(); {
+	case primary && !had:
+		s.sent.consumers.Add(1)
+		if pushes != nil {
+			pushes.Connect(s.key, s)
+		}
+	case had && !primary:
+		s.sent.consumers.Add(-1)
+		if pushes != nil {
+			pushes.Disconnect(s.key, s)
+		}
+	}
+	f := frame.Brep{Type: frame.TypeResponse, Sender: s.dialect.Identity.Public(), Payload: role.Notice(primary)}
+	return f.Append(nil)
+}
+
+func (h requestHandler) claimPrimary(_ context.Context, q *request) error {
+	switch {
+	case h.standby:
+		if err := standby.ClaimRole(h.port); err != nil {
+			return err
+		}
+	case h.secondary:
+		return errNotStandby
+	}
+	return h.done(q)
+}

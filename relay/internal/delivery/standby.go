@@ -1,0 +1,171 @@
+package delivery
+
+import (
+	"slices"
+
+	"github.com/sotto-relay/sotto/relay/internal/sendq"
+	"github.com/sotto-relay/sotto/relay/internal/standby"
+	"github.com/sotto-relay/sotto/relay/msg"
+	"github.com/sotto-relay/sotto/transport"
+)
+
+// This file moves standby sessions between recipient.secondaries and recipient.consumer. Losing the role is
+// like being replaced, except that the session's queue is not halted.
+
+// RoleRefusal returns the reason why a standby session cannot claim the role from a consumer, or nil.
+func RoleRefusal(claimant, consumer standby.Rank) *msg.Refusal {
+	switch {
+	case consumer == standby.None:
+		return &msg.Refusal{Code: msg.CodeDenied, Reason: "this key has a primary session that is not a standby one; close that first"}
+	case claimant < consumer:
+		return &msg.Refusal{Code: msg.CodeDenied, Reason: "the primary session reads letters, and this session does not"}
+	}
+	return nil
+}
+
+// isStandby may be called on nil. The caller holds the recipient's lock.
+func (s *Session) isStandby() bool { return s != nil && s.standing.standby != standby.None }
+
+// announceRole tells the dialect and the peer. The caller holds the recipient's lock, which puts the notice in
+// order with the messages.
+func (s *Session) announceRole(primary bool) {
+	switch s.queue.PushControl(transport.Binary, s.conn.RoleChanged(primary)) {
+	case sendq.NeedsFlush:
+		go s.queue.Flush()
+	case sendq.Full:
+		s.conn.Limited("ControlBytes")
+		s.conn.End(&msg.Refusal{Code: msg.CodeOverloaded, Reason: "too many unread replies"})
+	}
+}
+
+func (rc *recipient) attachStandby(s *Session, c *Claim) error {
+	rc.order.Lock()
+	defer rc.order.Unlock()
+	if c.Consumes || !c.Granted {
+		rc.prepareRemote()
+	}
+	rc.mu.Lock()
+	if err := rc.addSecondary(s, c); err != nil {
+		rc.mu.Unlock()
+		return err
+	}
+	s.standing = standing{standby: c.Standby}
+	takesRole := c.Consumes
+	if !c.Granted {
+		takesRole = rc.consumer == nil || rc.consumer.isStandby() && rc.consumer.standing.standby < c.Standby
+	}
+	if !takesRole {
+		s.announceRole(false)
+		rc.mu.Unlock()
+		return nil
+	}
+	finish := rc.passRole(s)
+	rc.mu.Unlock()
+	finish()
+	return nil
+}
+
+// nextStandby returns the session that gets the role when it is free, or nil. Among those of the highest rank, it
+// is the one that logged in or lost the role last. The caller holds mu.
+func (rc *recipient) nextStandby() (next *Session) {
+	for _, s := range rc.secondaries {
+		if s.isStandby() && (next == nil || s.standing.standby >= next.standing.standby) {
+			next = s
+		}
+	}
+	return next
+}
+
+// passRole takes the role from the standby session that has it, if any, and gives it to next, which may be nil.
+// The caller holds order and mu, and calls finish after unlocking mu.
+func (rc *recipient) passRole(next *Session) (finish func()) {
+	previous := rc.consumer
+	var left []sendq.Leftover
+	if previous != nil {
+		left = rc.demote()
+	}
+	handover := rc.promote(next)
+	return func() {
+		rc.returnToInbox(previous, left)
+		rc.endHandover(handover)
+	}
+}
+
+// demote makes the consumer a secondary session, and returns the messages that must go back to the inbox. The
+// caller holds order and mu, and calls setConsumer next.
+func (rc *recipient) demote() []sendq.Leftover {
+	s := rc.consumer
+	left := s.queue.Surrender()
+	rc.secondaries = append(rc.secondaries, s)
+	s.announceRole(false)
+	return left
+}
+
+// promote is setConsumer for a standby session, or nil.
+func (rc *recipient) promote(s *Session) (handover bool) {
+	if s != nil {
+		rc.secondaries = slices.DeleteFunc(rc.secondaries, func(other *Session) bool { return other == s })
+		s.announceRole(true)
+	}
+	return rc.setConsumer(s, confirmation{})
+}
+
+// ClaimRole gives the role to a standby session of a server that does not share its inbox.
+func (s *Session) ClaimRole() error {
+	rc := s.recipient.Load()
+	rc.order.Lock()
+	defer rc.order.Unlock()
+	rc.mu.Lock()
+	if rc.consumer == s {
+		rc.mu.Unlock()
+		return nil
+	}
+	refusal := RoleRefusal(s.standing.standby, rc.consumer.standing.standby) // the role is never free while s waits for it
+	if refusal == nil {
+		refusal = rc.countTakeover(s)
+	}
+	if refusal != nil {
+		rc.mu.Unlock()
+		return refusal
+	}
+	finish := rc.passRole(s)
+	rc.mu.Unlock()
+	finish()
+	return nil
+}
+
+// SetRole carries out what the servers that share the inbox have decided about a standby session. It may be
+// called from any goroutine, and does nothing if the session has closed.
+func (s *Session) SetRole(primary bool) {
+	rc := s.recipient.Load()
+	changed := rc.setRole(s, primary)
+	switch remote := s.router.config.Remote(); {
+	case remote == nil || !changed:
+	case primary:
+		remote.Came(rc.addr)
+	default:
+		remote.Went(rc.addr)
+	}
+}
+
+func (rc *recipient) setRole(s *Session, primary bool) (changed bool) {
+	rc.order.Lock()
+	defer rc.order.Unlock()
+	if primary {
+		rc.prepareRemote()
+	}
+	rc.mu.Lock()
+	var finish func()
+	switch {
+	case primary && slices.Contains(rc.secondaries, s):
+		finish = rc.passRole(s)
+	case !primary && rc.consumer == s:
+		finish = rc.passRole(nil)
+	default:
+		rc.mu.Unlock()
+		return false
+	}
+	rc.mu.Unlock()
+	finish()
+	return true
+}
