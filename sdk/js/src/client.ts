@@ -18,6 +18,8 @@ import type { ChangeOptions, Group } from './groups/group.js';
 import { Groups, type LinkUser } from './groups/groups.js';
 import { formatGroupName, type GroupName, parseGroupName } from './groups/name.js';
 import { type GroupTopics, topicsOf } from './groups/topics.js';
+import { IdentityRecords } from './identityrecords/application.js';
+import { RecordTable } from './identityrecords/table.js';
 import { Inbox } from './inbox.js';
 import { LateReceipts } from './latereceipts.js';
 import { readKey, readURL } from './input.js';
@@ -55,6 +57,10 @@ import { decodeServers, encodeAddServer, requestServers } from './wire/nodeinfo.
  * wait for a connection.
  */
 export class Client extends Emitter<ClientEvents> {
+  /** What this identity's devices share. */
+  readonly records: IdentityRecords;
+  /** @internal */
+  readonly recordTable: RecordTable;
   /** @internal */
   readonly channelPort: ChannelPort;
   /** @internal */
@@ -112,6 +118,8 @@ export class Client extends Emitter<ClientEvents> {
     this.known = new Servers(servers, storage, () => this.emit('serversChanged', this.servers));
     this.role = new Role(`sotto/${of('primary')}${addressOf(this.known.selected.url)}`, options.secondary, storage.persistent);
     this.requests = new Requests((notice) => this.notice(notice));
+    this.recordTable = new RecordTable({ identity, storage, links: this.links, requests: this.requests, onError });
+    this.records = new IdentityRecords(this.recordTable, onError);
     this.channelPort = new ChannelPort(identity, this.requests, this.pacer, onError);
     this.keyring = new Keyring(identity, storage, of('card'), this.requests, onError, this.role);
     this.contacts = new Contacts({
@@ -283,6 +291,7 @@ export class Client extends Emitter<ClientEvents> {
       await Promise.all([this.inbox.load(), this.outbox.read()]).catch((err: unknown) => this.emit('error', asError(err)));
     };
     await this.role.start(takeOver, () => this.connection.reconnect());
+    await this.recordTable.load();
     await Promise.all([this.known.load(), this.inbox.load(), this.outbox.load(), this.groupKeys.load()]);
   }
 
@@ -524,8 +533,8 @@ export class Client extends Emitter<ClientEvents> {
   }
 
   /**
-   * Asks the relay to erase this identity's inbox, card, retained values, blocks and contacts. The
-   * client publishes its card again at the next login, or within an hour.
+   * Asks the relay to erase this identity's inbox, card, retained values, blocks, contacts and records. The
+   * client publishes its card again at the next login, or within an hour. Devices restore the records from their copies.
    */
   async erase(): Promise<void> {
     await this.requests.ask('erase');
@@ -680,6 +689,7 @@ export class Client extends Emitter<ClientEvents> {
   private loggedIn(login: Login): void {
     this.channelPort.loggedIn(login);
     this.groupKeys.connected(this.links.loggedIn(login), login.capabilities);
+    this.recordTable.notice();
   }
 
   /** Takes a frame. One that is malformed is passed over and told: it may be somebody else's. */
@@ -712,6 +722,7 @@ export class Client extends Emitter<ClientEvents> {
     if (notice.t === 'gap') this.publications.gap(notice.topic);
     else if (notice.t === 'roster') this.publications.roster(notice);
     else if (notice.t === 'roster_changed') this.groupKeys.notice(notice);
+    else if (notice.t === 'records_changed') this.recordTable.notice();
     else if (notice.t === 'presence') this.watches.apply(notice);
     else this.matches.take(notice);
   }

@@ -15,6 +15,7 @@ export type { GroupTopics } from './groups/topics.js';
 export type { Names } from './crypto/group.js';
 export type { Suite } from './crypto/seal.js';
 export type { RelayInfo } from './handshake.js';
+export type { IdentityRecords, RecordChange, RecordEvents, RecordOptions } from './identityrecords/application.js';
 export { type Body, type FileBody, type JSONBody, Letter, type Protection } from './letter.js';
 export type { Status } from './outbox.js';
 export type { Presence, Watch } from './presence.js';
