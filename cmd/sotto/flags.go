@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"math"
@@ -227,7 +226,7 @@ func parseAccountAt(cmd *cli.Context, url string, fromLink bool) (*account.Accou
 	}
 	a := &account.Account{
 		Remote: r, Console: cmd.Console, IdentityFile: cmd.String("identity"), KnownRelays: cmd.String("known-relays"),
-		KeepState: cmd.Bool("state"), OpenState: openState,
+		KeepState: cmd.Bool("state"), OpenState: statedir.Open,
 	}
 	if a.RelayKey, err = parseRelayKey(cmd, r); err != nil {
 		return nil, err
@@ -303,5 +302,3 @@ var anyLength = pubsub.Limits{Bytes: math.MaxUint16, Levels: math.MaxUint16}
 func parseReport(cmd *cli.Context) manage.Report {
 	return manage.Report{Out: cmd.Console.Stdout, JSON: cmd.Bool("json"), Book: book(cmd)}
 }
-
-func openState(dir string) (account.State, error) { return statedir.Open(context.Background(), dir) }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/statedir"
 )
 
 func idCommand() *cli.Command {
@@ -56,7 +57,7 @@ func parseID(cmd *cli.Context) (o *account.IDOptions, err error) {
 	}
 	o = &account.IDOptions{Pairing: cmd.Bool("pairing"), JSON: cmd.Bool("json")}
 	if !o.Pairing {
-		o.Account = &account.Account{Console: cmd.Console, IdentityFile: cmd.String("identity"), OpenState: openState}
+		o.Account = &account.Account{Console: cmd.Console, IdentityFile: cmd.String("identity"), OpenState: statedir.Open}
 		return o, nil
 	}
 	switch o.Account, err = parseAccount(cmd); {

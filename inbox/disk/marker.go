@@ -34,7 +34,8 @@ const (
 	magic      = "sotto store"
 )
 
-// A store has the lowest version that describes all that it has ever held.
+// A store has the lowest version that describes all that it has ever held. Version 1000 is taken: the program
+// uses it to keep earlier releases out of an identity's state directory.
 const (
 	versionFirst = 1
 	versionLogs  = 2 // adds the keys of logcodec.go

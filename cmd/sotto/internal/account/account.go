@@ -4,11 +4,13 @@
 package account
 
 import (
+	"context"
 	"sync/atomic"
 	"time"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -32,7 +34,8 @@ type Account struct {
 
 	IfUnreachable string // advice for a relay that cannot be reached; empty for the usual
 
-	OpenState func(dir string) (State, error) // required unless Temporary is set; passed in so that this package links no database
+	// OpenState is required unless Temporary is set. It is passed in so that this package links no database.
+	OpenState func(ctx context.Context, dir string) (inbox.State, error)
 
 	Dial        transport.Dialer                      // if not nil, it replaces the network
 	BackoffMax  time.Duration                         // zero for the client's default

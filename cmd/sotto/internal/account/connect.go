@@ -57,7 +57,7 @@ func (a *Account) Connect(ctx context.Context, cancel context.CancelCauseFunc, p
 	}
 	closeStore := func() {}
 	if !a.Temporary {
-		if config.Store, closeStore, err = a.openState(); err != nil {
+		if config.Store, closeStore, err = a.openState(ctx); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -70,6 +70,7 @@ func (a *Account) Connect(ctx context.Context, cancel context.CancelCauseFunc, p
 		config.Trust = readOnlyTrust{config.Trust}
 	}
 	config.StartOffline = offline && a.StateDir != ""
+	config.ForgetEntries = true // a post that has been reported as failed must not be sent later
 	config.Secondary, config.LargeLetters = a.Receiver == nil, a.Receiver != nil
 	config.Logger = slog.New(slog.DiscardHandler) // the trace tells the user
 	config.Trace = a.trace(cancel, persist)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"slices"
@@ -19,14 +18,8 @@ import (
 // read what was sealed to them.
 const StateSuffix = ".state"
 
-// A State is an open state directory.
-type State interface {
-	inbox.State
-	io.Closer
-}
-
 // openState opens the identity's state directory if it exists, or if KeepState is set.
-func (a *Account) openState() (_ inbox.State, closeIt func(), err error) {
+func (a *Account) openState(ctx context.Context) (_ inbox.State, closeIt func(), err error) {
 	file, err := IdentityPath(a.Console, a.IdentityFile)
 	if err != nil {
 		return nil, nil, err
@@ -35,7 +28,7 @@ func (a *Account) openState() (_ inbox.State, closeIt func(), err error) {
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) && !a.KeepState {
 		return nil, func() {}, nil
 	}
-	db, err := a.OpenState(dir)
+	db, err := a.OpenState(ctx, dir)
 	if err != nil {
 		return nil, nil, fmt.Errorf("cannot open the identity's state directory: %w", err)
 	}
