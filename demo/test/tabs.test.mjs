@@ -1,6 +1,7 @@
 // The SDK at default settings in several tabs of a real Chromium, and the demo's warnings.
 
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { after, before, describe, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
@@ -14,7 +15,7 @@ async function openTab(context, options = {}) {
   const page = await context.newPage();
   await page.goto(`${relay.url}demo/licenses.txt`);
   await page.evaluate(sdk);
-  await page.evaluate(async ({ json, oldRelay }) => {
+  await page.evaluate(async ({ json, oldRelay, sharedIdentity }) => {
     class WithoutLoginOptions extends WebSocket {
       send(frame) {
         super.send(frame[2] === 1 ? frame.with(3, 0) : frame);
@@ -23,6 +24,7 @@ async function openTab(context, options = {}) {
     const storage = new sotto.IndexedDBStorage();
     window.client = new (json ? sotto.JsonClient : sotto.Client)({
       url: `ws://${location.host}/${json ? 'json' : 'brep'}`, storage, identity: await sotto.loadOrCreateIdentity(storage),
+      ...(sharedIdentity && { sharedIdentity }),
       ...(oldRelay && { WebSocket: WithoutLoginOptions }),
     });
     window.events = [];
@@ -99,6 +101,37 @@ describe('in Chromium', { skip: !existsSync(browser) }, () => {
     await first.close();
     await second.evaluate(() => client.send(client.key, 'two'));
     await expectEvents(second, 'connected', 'two');
+  });
+
+  test('with a shared identity, the leading tab has the role for its browser', async () => {
+    const context = await chromium.newContext();
+    const first = await openTab(context, { sharedIdentity: true });
+    await expectEvents(first, 'connected');
+    const second = await openTab(context, { sharedIdentity: true });
+    await expectEvents(second, 'connected');
+    await second.evaluate(async () => {
+      const identity = await sotto.loadOrCreateIdentity(new sotto.IndexedDBStorage());
+      window.otherDevice = new sotto.Client({ url: client.server.url, identity, sharedIdentity: true, secondary: false });
+      await otherDevice.connect();
+      await otherDevice.claimPrimary();
+    });
+    await expectEvents(first, 'connected');
+    assert.equal(await first.evaluate(() => client.secondary), true);
+
+    await second.evaluate(() => client.claimPrimary());
+    await expectEvents(first, 'connected');
+    await second.evaluate(() => client.send(client.key, 'one', { until: 'read' }));
+    await expectEvents(first, 'one');
+
+    // The session of a suspended tab stays open, and would keep the role.
+    const cdp = await context.newCDPSession(first);
+    await cdp.send('Debugger.enable');
+    const paused = once(cdp, 'Debugger.paused');
+    cdp.send('Runtime.evaluate', { expression: 'debugger' }).catch(() => undefined);
+    await paused;
+    await second.evaluate(() => client.send(client.key, 'two', { until: 'read' }));
+    assert.deepEqual(await second.evaluate(() => [client.secondary, events.filter((e) => e !== 'connected')]), [false, ['two']]);
+    await context.close();
   });
 
   test('with a relay that has no secondary sessions, the second tab waits', async () => {

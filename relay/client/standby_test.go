@@ -168,17 +168,20 @@ func TestRoleChangesKeepLetters(t *testing.T) {
 				read = max(read, n+1)
 				mu.Unlock()
 				time.Sleep(time.Millisecond)
+				if n%200 == 0 {
+					time.Sleep(15 * time.Second) // so that the relay stores copies of the window
+				}
 				return nil
 			})
 		}
 		for i := range letters {
 			send(t, bob, alice, strconv.Itoa(i), NoWait(), Signed())
 			if random.IntN(40) == 0 {
-				time.Sleep(time.Duration(random.IntN(30)) * time.Millisecond)
+				time.Sleep([]time.Duration{0, 20 * time.Millisecond, 12 * time.Second}[random.IntN(3)])
 				require.NoError(t, devices[random.IntN(2)].ClaimPrimary(t.Context()))
 			}
 		}
-		time.Sleep(time.Minute)
+		time.Sleep(5 * time.Minute)
 		mu.Lock()
 		defer mu.Unlock()
 		require.Equal(t, letters, read)

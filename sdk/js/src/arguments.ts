@@ -38,10 +38,11 @@ export function checkConfiguration(options: ClientOptions): void {
   checkClientOptions(options);
   check('the option url', options.url, aServerList);
   checkOptions(options, {
-    secondary: aFlag, visible: aFlag, allowLegacy: aFlag, lateReceipts: aFlag,
+    secondary: aFlag, standby: aFlag, sharedIdentity: aFlag, visible: aFlag, allowLegacy: aFlag, lateReceipts: aFlag,
     x25519: aFunction, acceptFile: orFalsy(aFunction), acceptGroup: orFalsy(aFunction),
   });
   checkOptions(options.pending || {}, { messages: anAmount, bytes: anAmount }, 'pending');
+  if (options.secondary && options.standby) throw malformed('set either the option secondary or standby, not both');
 }
 
 export function checkSend(options: SendOptions): void {

@@ -43,6 +43,7 @@ import { type Receipt, receiptOf, Sender, type SendOptions } from './sender.js';
 import type { SendFileOptions, SendPart } from './sending.js';
 import { isPrivate, type Server, Servers } from './servers.js';
 import type { Session, WebSocketClass } from './session.js';
+import { standBy } from './standby.js';
 import { MemoryStorage, type Storage } from './storage.js';
 import { addressOf, forgetKey } from './trust.js';
 import { type Frame, isLetter, newFrame, Type } from './wire/frame.js';
@@ -98,6 +99,9 @@ export class Client extends Emitter<ClientEvents> {
   private sessionSignal: AbortSignal | undefined;
   private login: Promise<void> | undefined; // pending until the session's card is published
   private warned = false;
+  private readonly standby: boolean;
+  private lacksRole = false; // as a standby client, in its latest session
+  private duties = new AbortController(); // ends what the client does for its present role
 
   readonly #options: ClientOptions; // with a token, shown by no inspection
 
@@ -117,11 +121,13 @@ export class Client extends Emitter<ClientEvents> {
       : options.url;
     this.known = new Servers(servers, storage, () => this.emit('serversChanged', this.servers));
     this.role = new Role(`sotto/${of('primary')}${addressOf(this.known.selected.url)}`, options.secondary, storage.persistent);
+    this.standby = Boolean(options.standby || options.sharedIdentity);
+    this.role.onClaim = () => this.claimPrimary();
     this.requests = new Requests((notice) => this.notice(notice));
     this.recordTable = new RecordTable({ identity, storage, links: this.links, requests: this.requests, onError });
     this.records = new IdentityRecords(this.recordTable, onError);
     this.channelPort = new ChannelPort(identity, this.requests, this.pacer, onError);
-    this.keyring = new Keyring(identity, storage, of('card'), this.requests, onError, this.role);
+    this.keyring = new Keyring(identity, storage, of('card'), this.requests, onError, this, options.sharedIdentity);
     this.contacts = new Contacts({
       storage, prefix: of('contact'), requests: this.requests, onError,
       online: () => this.connection.online(),
@@ -166,7 +172,8 @@ export class Client extends Emitter<ClientEvents> {
     const send: SendPart = (to, content, o = {}, how = {}) => this.sender.send(to, content, o, { ...how, keep: false });
     this.filesOut = new FileSender(send, async (to, signal) => {
       const room = await this.relay.fileRoom();
-      return { room: room > 0 && (await this.contacts.takesStoredFiles(to, signal)) ? room : 0, secondary: this.secondary };
+      const secondary = this.secondary || this.standby; // an answer can be lost when the role changes
+      return { room: room > 0 && (await this.contacts.takesStoredFiles(to, signal)) ? room : 0, secondary };
     });
     const lateReceipts = (this.lateReceipts = options.lateReceipts ? new LateReceipts(this.sender) : undefined);
     const onFile = (p: FileProgress) => {
@@ -186,7 +193,7 @@ export class Client extends Emitter<ClientEvents> {
       open: async (f) => (await this.receiver.decrypt(f)).content,
       expireCard: (key) => this.contacts.expire(key),
       ask: (verb, fields, signal) => this.requests.ask(verb, fields, signal),
-      isSecondary: () => this.secondary,
+      isSecondary: () => this.role.secondary,
       login: () => this.login,
       clear: (name) => this.publish(name, '', { clear: true, retain: true }),
       onEpoch: (group) => this.publications.followEpoch(group),
@@ -214,11 +221,12 @@ export class Client extends Emitter<ClientEvents> {
       onUnreadable: (message) => this.warn('unreadable', message, message.error),
     });
     this.connection = new Connection({
-      identity, storage, credentials, servers: this.known, role: this.role,
+      identity, storage, credentials, servers: this.known, role: this.role, asksStandby: this.standby,
       allowLegacy: options.allowLegacy ?? false,
       retry: new Retry(options.backoff?.min, options.backoff?.max),
       onFrame: (f, session) => this.receive(f, session),
       onPace: (fast) => this.requests.tell('set_pace', { fast }), // an older relay refuses it
+      onRole: (session) => this.changeRole(session),
       onUp: (session, signal) => this.up(session, signal),
       onDown: (error, retryIn) => this.emit('disconnected', { error, retryIn }),
     });
@@ -236,7 +244,27 @@ export class Client extends Emitter<ClientEvents> {
 
   /** Whether the client is secondary at the moment. A change is followed by a `connected` event. */
   get secondary(): boolean {
-    return this.role.secondary;
+    return this.role.secondary || this.lacksRole;
+  }
+
+  /**
+   * Takes the primary role from another client with the option `standby`, which stays connected. Call it when a person turns
+   * to this device. In a further tab of a browser, it gives the role to the tab that receives messages there.
+   *
+   * It rejects with `denied` if the primary session is not a standby one, with `overloaded` if the role has been claimed
+   * too often, and with `unknown-verb` if the relay is too old.
+   */
+  async claimPrimary(): Promise<void> {
+    if (this.#options.secondary) throw malformed('a client with the option secondary cannot become primary; set standby instead');
+    await this.connection.online(); // by then the tabs have settled their roles
+    if (this.role.secondary) return this.role.claimThroughPrimaryTab();
+    try {
+      await this.requests.ask('claim_primary');
+    } catch (err) {
+      const { code } = asError(err);
+      if (code !== 'unknown-verb' && code !== 'legacy-session') throw err;
+      if (this.secondary) throw new SottoError(code, 'this relay cannot pass on the primary role; upgrade it, or close the other session', true);
+    }
   }
 
   /**
@@ -648,6 +676,7 @@ export class Client extends Emitter<ClientEvents> {
     signal.addEventListener('abort', () => {
       this.session = undefined;
       this.requests.disconnect();
+      if (this.standby) this.inbox.surrender();
     });
     const { url } = this.known.selected;
     if (!this.warned && !isPrivate(url)) {
@@ -671,18 +700,40 @@ export class Client extends Emitter<ClientEvents> {
     });
     session.send(newFrame(Type.nodeInfo, { payload: requestServers }));
     if (session.legacy) this.relay.giveUp();
+    if (this.standby && this.role.hasStolenLock && session.secondary) this.requests.tell('claim_primary', {});
+    this.role.hasStolenLock = false;
+    this.assumeRole(session, [
+      session.legacy ? undefined : this.groupKeys.publishCard(session.relay.key, signal),
+      session.mustProbe ? standBy(this.sender, this.key, () => this.connection.promote(), signal) : undefined,
+    ]);
+  }
+
+  /** A standby session has got or lost the primary role. */
+  private changeRole(session: Session): void {
+    if (session.secondary) this.inbox.surrender();
+    else this.filesIn.rewind();
+    if (session === this.session) this.assumeRole(session); // otherwise `up` is yet to come, or the session is ending
+  }
+
+  /** Does what the session's role calls for, and emits `connected` once the card is published and any steps of a login are done. */
+  private assumeRole(session: Session, loginSteps?: unknown[]): void {
+    this.duties.abort();
+    this.duties = new AbortController();
+    const signal = AbortSignal.any([this.duties.signal, this.sessionSignal!]);
+    const { url } = this.known.selected;
+    this.lacksRole = this.standby && !this.role.secondary && session.secondary;
     if (session.relay.key !== undefined && !session.secondary) {
       void keepAttached(
         this.#options.identity, session.relay.key, this.requests, (err) => this.emit('error', err), signal, this.relay,
       );
     }
     // Until the relay has the card, messages to this client would not be post-quantum.
-    const announce = () => Promise.all([this.keyring.announce(signal), this.groupKeys.publishCard(session.relay.key, signal)]);
-    this.login = (session.legacy ? Promise.resolve() : announce()).then(() => {
+    const ready = (session.legacy ? Promise.resolve() : Promise.all([this.keyring.announce(signal), ...loginSteps ?? []])).then(() => {
       if (signal.aborted) return;
       this.login = undefined;
       this.emit('connected', { ...session.relay, url });
     });
+    if (loginSteps !== undefined || this.login !== undefined) this.login = ready;
   }
 
   /** The capabilities of a session are known. */

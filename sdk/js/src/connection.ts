@@ -9,7 +9,7 @@ import { untilAborted } from './outbox.js';
 import type { Retry } from './retry.js';
 import type { Role } from './role.js';
 import type { Server, Servers } from './servers.js';
-import { Session, type WebSocketClass } from './session.js';
+import { Session, type SessionOptions, type WebSocketClass } from './session.js';
 import { isFinal, SessionEnd } from './sessionend.js';
 import type { Storage } from './storage.js';
 import type { Frame } from './wire/frame.js';
@@ -22,8 +22,11 @@ export interface ConnectionOptions {
   allowLegacy: boolean;
   retry: Retry;
   role: Role;
+  /** Whether the client asks for a standby session, unless `role` makes it secondary. */
+  asksStandby: boolean;
   onFrame(f: Frame, session: Session): Promise<void>;
   onPace(fast: boolean): void;
+  onRole(session: Session): void;
   /** A session begins. It ends when the signal is aborted. */
   onUp(session: Session, signal: AbortSignal): void;
   /** There is no session, and another attempt is made after so many ms, or none. */
@@ -37,6 +40,7 @@ export class Connection {
   private loggedIn: AbortSignal | undefined; // of the latest session
   private firstAttempt: Promise<void> | undefined;
   private paused: { over: Promise<void>; end(): void } | undefined;
+  private promoting = false; // see promote
   private attempted: (() => void) | undefined;
 
   constructor(private readonly options: ConnectionOptions) {}
@@ -73,7 +77,9 @@ export class Connection {
         continue;
       }
       const start = Date.now();
-      const { up, end } = await this.connect();
+      const promoted = this.promoting;
+      this.promoting = false;
+      const { up, end } = await this.connect(promoted);
       if (this.life.signal.aborted) break;
       this.attempted?.();
       if (end === standingBy) {
@@ -81,7 +87,8 @@ export class Connection {
         await untilAborted(Promise.resolve(role.promotion), this.life.signal);
         continue;
       }
-      if (await this.mustStop(end.reason, up)) return withRemedy(end.reason);
+      const demoted = promoted && end.reason.code === 'replaced';
+      if (!demoted && (await this.mustStop(end.reason, up))) return withRemedy(end.reason);
       await this.follow(end.elsewhere);
       if (end === reconnecting) {
         retry.reset();
@@ -112,8 +119,15 @@ export class Connection {
 
   /** Ends the present session, and connects again at once. */
   reconnect(): void {
+    this.promoting = false;
     this.session?.abort(reconnecting);
     this.options.retry.hurry();
+  }
+
+  /** Logs in again as the primary session of a relay that has no standby sessions. It holds for one attempt. */
+  promote(): void {
+    this.reconnect();
+    this.promoting = true;
   }
 
   /** Ends the present session, and begins no other until `resume`. */
@@ -130,7 +144,7 @@ export class Connection {
   }
 
   /** Has one session. */
-  private async connect(): Promise<{ up: boolean; end: SessionEnd }> {
+  private async connect(promoted: boolean): Promise<{ up: boolean; end: SessionEnd }> {
     const { options } = this;
     const ended = (this.session = new AbortController());
     let up = false;
@@ -144,6 +158,7 @@ export class Connection {
         WebSocket: await untilAborted(this.socketClassFor(server), ended.signal),
         ...(expect && { expect }),
         secondary: options.role.secondary,
+        standby: this.standbyOption(promoted),
         download: this.download,
         signal: ended.signal,
       });
@@ -164,6 +179,11 @@ export class Connection {
     } finally {
       ended.abort(new SottoError('disconnected', 'the connection has ended'));
     }
+  }
+
+  private standbyOption(promoted: boolean): SessionOptions['standby'] {
+    if (!this.options.asksStandby || this.options.role.secondary) return undefined;
+    return promoted ? 'promoted' : 'plain';
   }
 
   private async socketClassFor({ url }: Server): Promise<WebSocketClass> {

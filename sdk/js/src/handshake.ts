@@ -15,7 +15,7 @@ import { type Frame, newFrame, Type } from './wire/frame.js';
 const roleClient = Uint8Array.of(0);
 
 /** The flags of the answer (spec native.md, "Login options"). */
-export const LoginOption = { secondary: 1 << 0, incoming: 1 << 1, waited: 1 << 4 } as const;
+export const LoginOption = { secondary: 1 << 0, incoming: 1 << 1, waited: 1 << 4, standby: 1 << 5 } as const;
 
 /** What the handshake established about the relay. */
 export interface RelayInfo {
@@ -48,6 +48,8 @@ export class Handshake {
   relay?: RelayInfo;
   /** Whether the relay has confirmed a secondary session. */
   secondary = false;
+  /** Whether it has confirmed a standby session, which is a kind of secondary one. */
+  standby = false;
 
   private step: 'challenge' | 'v1' | { relay: Bytes; challenge: Bytes; nonce: Bytes } = 'challenge';
 
@@ -103,6 +105,7 @@ export class Handshake {
       throw new SottoError('bad-signature', 'the confirmation is not signed by the relay');
     }
     this.secondary = (view(features).getUint32(0) & 2) !== 0;
+    this.standby = (view(features).getUint32(0) & 16) !== 0;
     return {
       key: hex(x.relay),
       version: 2,

@@ -49,6 +49,14 @@ export interface Delivery {
 interface Arrival extends Delivery {
   session: Session; // where it came, the last time
   outcome?: Outcome;
+  returned?: boolean; // the relay took it back with the primary role while it was being handled
+}
+
+/** A letter that waits in a lane. */
+interface Job {
+  run(): Promise<void>;
+  /** Forgets the letter, if the relay keeps it. */
+  drop?: (() => void) | undefined;
 }
 
 export interface InboxOptions {
@@ -71,7 +79,7 @@ export class Inbox {
   private readonly unread = new Map<string, Arrival>();
   private waiting = 0; // letters, with those that have no key
   private waitingBytes = 0;
-  private readonly lanes = new Map<string, (() => Promise<void>)[]>();
+  private readonly lanes = new Map<string, Job[]>();
   readonly ahead = new LookAhead<Arrival>(
     () => this.options.looksAhead(),
     (a) => this.options.acks.skip(a.frame, a.session),
@@ -99,7 +107,8 @@ export class Inbox {
     const before = this.unread.get(key);
     if (before !== undefined) {
       // The relay holds it twice, and one hold is left to each.
-      if (before.session === session) return acks.add(unsigned(frame), session);
+      if (before.session === session && !before.returned) return acks.add(unsigned(frame), session);
+      before.returned = false;
       before.session = session; // acknowledged there, when it is taken
       return this.ahead.again(before);
     }
@@ -124,21 +133,40 @@ export class Inbox {
     const lane = laneOf(frame, opened);
     if (lane === 'application' && isKept(frame)) this.ahead.add(a, length);
     const contested = role.contested && !session.secondary && a.key !== '' && isKept(frame);
+    const release = () => {
+      this.ahead.remove(a);
+      this.waiting--;
+      this.waitingBytes -= length;
+    };
+    const forget = () => {
+      this.unread.delete(a.key);
+      release();
+    };
+    const drop = isKept(frame) ? forget : undefined;
     const handle = async () => {
       if (!contested) await this.hand(a, opened);
       else if (!(await role.alone(key, () => this.handUnlessTaken(a, opened)))) {
         // A frozen tab is in the middle of it. Later letters go ahead.
-        return void role.untilFree(key).then(() => this.queue(lane, handle));
+        return void role.untilFree(key).then(() => this.queue(lane, { run: handle, drop }));
       }
-      this.ahead.remove(a);
-      this.waiting--;
-      this.waitingBytes -= length;
+      release();
     };
     const untilProceeding = () => new Promise<void>((resolve) => {
       a.proceed = resolve;
       void handle().finally(resolve);
     });
-    this.queue(lane, lane === 'groups' ? untilProceeding : handle);
+    this.queue(lane, { run: lane === 'groups' ? untilProceeding : handle, drop });
+  }
+
+  /** Drops the letters that have not been handed over, because the relay may now give them to another session. */
+  surrender(): void {
+    for (const jobs of this.lanes.values()) {
+      for (const job of jobs.splice(0)) {
+        if (job.drop === undefined) jobs.push(job);
+        else job.drop();
+      }
+    }
+    for (const a of this.unread.values()) a.returned = true;
   }
 
   private get isFull(): boolean {
@@ -220,17 +248,17 @@ export class Inbox {
     }
   }
 
-  private queue(lane: string, f: () => Promise<void>): void {
+  private queue(lane: string, job: Job): void {
     const waiting = this.lanes.get(lane);
     if (waiting !== undefined) {
-      waiting.push(f);
+      waiting.push(job);
       return;
     }
-    const todo = [f];
+    const todo = [job];
     this.lanes.set(lane, todo);
     void (async () => {
       for (let next; !this.closed && (next = todo.shift()) !== undefined; ) {
-        await next();
+        await next.run();
         await pauseIfBusy();
       }
       this.lanes.delete(lane);

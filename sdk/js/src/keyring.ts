@@ -59,6 +59,7 @@ export class Keyring {
     private readonly identity: Identity, private readonly storage: Storage, private readonly prefix: string,
     private readonly requests: Requests, private readonly onError: (err: SottoError) => void,
     private readonly role: { readonly secondary: boolean } = { secondary: false },
+    private readonly sharedIdentity = false, // only derived cards are published
   ) {
     this.derivedKey = derivedOpenKey(identity);
   }
@@ -103,7 +104,8 @@ export class Keyring {
 
   private get current(): Card {
     const usable = (card?: Card) => (card !== undefined && isValid(card, Date.now()) ? card : undefined);
-    const own = usable(this.stored.at(-1)?.card) ?? this.derived[0]!.card;
+    const random = this.sharedIdentity ? undefined : usable(this.stored.at(-1)?.card);
+    const own = random ?? this.derived[0]!.card;
     const adopted = usable(this.adopted);
     return adopted !== undefined && adopted.serial >= own.serial ? adopted : own;
   }
@@ -123,8 +125,8 @@ export class Keyring {
   }
 
   private async publish(): Promise<void> {
-    if (this.role.secondary && (await this.fetch()) !== undefined) return;
-    const offered = this.current;
+    const offered = this.role.secondary ? this.renewalOf(await this.fetch()) : this.current;
+    if (offered === undefined) return;
     try {
       await this.put(offered);
     } catch (err) {
@@ -135,6 +137,18 @@ export class Keyring {
       await this.inTurn(() => this.supersede(published));
       await this.put(this.current);
     }
+  }
+
+  /** Returns the card with which a secondary client replaces the one at the relay, if any. */
+  private renewalOf(published: Card | undefined): Card | undefined {
+    if (published === undefined) return this.current;
+    const { card } = this.derived[0]!;
+    const isOutdated = this.isDerived(published) && published.notBefore < card.notBefore;
+    return isOutdated || published.notAfter < Date.now() ? card : undefined;
+  }
+
+  private isDerived(other: Card): boolean {
+    return this.derived.some(({ card }) => equal(card.xwing, other.xwing) && equal(card.x25519, other.x25519));
   }
 
   private async put(card: Card): Promise<void> {
@@ -156,10 +170,9 @@ export class Keyring {
   /** Adopts the card of another holder of the identity if its keys are here, and otherwise makes a newer one. */
   private async supersede(other: Card): Promise<void> {
     if (this.current.serial > other.serial) return; // done after an earlier login
-    const held = this.derived.some(({ card }) => equal(card.xwing, other.xwing) && equal(card.x25519, other.x25519));
-    if (held && isFresh(other, Date.now())) {
+    if (this.isDerived(other) && isFresh(other, Date.now())) {
       this.adopted = other;
-    } else if (this.storage.persistent) {
+    } else if (this.storage.persistent && !this.sharedIdentity) {
       await this.renew(other.serial);
     } else {
       const { notBefore, notAfter } = this.derived[0]!.card;
@@ -176,6 +189,7 @@ export class Keyring {
       await this.load();
       if (this.role.secondary) return;
       await this.erase(Date.now());
+      if (this.sharedIdentity) return;
       const newest = this.stored.at(-1)?.card;
       if (newest === undefined || !isFresh(newest, Date.now())) await this.renew(newest?.serial ?? 0n);
     });

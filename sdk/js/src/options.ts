@@ -37,6 +37,18 @@ export interface ClientOptions {
    * another running browser tab uses the same identity and relay. With false it takes over.
    */
   secondary?: boolean;
+  /**
+   * Makes the client primary whenever the identity has no other primary session at the relay, and secondary otherwise. It
+   * replaces nobody, and stays connected when another client takes the role; see `claimPrimary`. Messages that it has not
+   * acknowledged then go to that client, including one whose listener is running. Default: false.
+   */
+  standby?: boolean;
+  /**
+   * Says that other devices use this identity too, and implies `standby`. Whichever device gets a message can open it, because
+   * the client publishes only keys that are derived from the identity. Messages to it then have no forward secrecy. Set it on
+   * every device. Default: false.
+   */
+  sharedIdentity?: boolean;
   /** Lets others at the relay see that this identity is online, and in which of their rooms. Default: false. */
   visible?: boolean;
   /**
@@ -86,7 +98,7 @@ export interface ClientOptions {
 
 /** The events of a Client, and the values passed to their listeners. */
 export interface ClientEvents {
-  /** The client has logged in and published its card, for the first time or after a reconnect. */
+  /** The client has logged in and published its card, for the first time, after a reconnect, or after `secondary` has changed. */
   connected: RelayInfo & { url: string };
   /**
    * A connection ended or an attempt failed. The next attempt follows in `retryIn` ms. If that

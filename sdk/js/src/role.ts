@@ -1,3 +1,5 @@
+import { hex, random } from './bytes.js';
+import { asError, SottoError } from './errors.js';
 import { sleep } from './pacer.js';
 import { hold, isAnyHeld, isFrozen, onFreeze, tabChannel, tabID, tabsAt, untilFree } from './tabs.js';
 
@@ -8,6 +10,16 @@ const askTime = 1500;
 /** For so many ms the browser's word holds that this tab is primary. It takes far longer to lose the role unawares. */
 const confirmTime = 50;
 
+/** How long a tab waits for the primary tab to claim the role at the relay, in ms. */
+const claimTime = 10_000;
+
+/** What tabs tell one another about such a claim. The answer has an error unless it has succeeded. */
+interface ClaimMessage {
+  claim?: string;
+  claimed?: string;
+  error?: Pick<SottoError, 'code' | 'message' | 'byRelay'>;
+}
+
 /**
  * Decides whether a client is primary or secondary. Unless the application has chosen, the tab
  * that holds a lock is primary, and the others wait for it in turn.
@@ -15,6 +27,8 @@ const confirmTime = 50;
  * A frozen tab keeps its locks. So a tab gives the lock up when it is told that it will be frozen,
  * and the others take it from one that has stopped answering. Tabs of earlier versions never
  * lose it, because on waking they would handle the messages in their socket a second time.
+ *
+ * With the option standby, the primary tab is only the one that asks the relay for the role.
  */
 export class Role {
   secondary: boolean;
@@ -22,6 +36,10 @@ export class Role {
   promotion: Promise<void> | undefined;
   /** Whether another tab may have noted messages in the storage since `start`. */
   hadRival = false;
+  /** Set when this tab takes the lock from a frozen one, whose session may still have the role at the relay. */
+  hasStolenLock = false;
+  /** Claims the role at the relay on behalf of another tab. */
+  onClaim: (() => Promise<void>) | undefined;
   private readonly life = new AbortController();
   private turn = new AbortController(); // ends holding the lock, or waiting for it
   private tab: string | undefined; // this one's id, if the lock decides the role
@@ -102,6 +120,38 @@ export class Role {
     return this.knownTabs.some((id) => !before.includes(id));
   }
 
+  /** Has the primary tab claim the role at the relay. */
+  async claimThroughPrimaryTab(): Promise<void> {
+    const [holder] = await tabsAt(this.lock, 'held');
+    const channel = tabChannel(`${this.lock}/tab/${holder}`)!;
+    const claim = hex(random(16));
+    const done = new AbortController();
+    try {
+      const answer = await new Promise<ClaimMessage>((resolve, reject) => {
+        channel.addEventListener('message', ({ data }) => (data as ClaimMessage).claimed === claim && resolve(data as ClaimMessage));
+        channel.postMessage({ claim });
+        const silent = new SottoError('timeout', 'the tab that receives messages has not answered; try again, or close that tab');
+        sleep(claimTime, AbortSignal.any([done.signal, this.life.signal])).then(() => reject(silent), () => reject(new SottoError('closed', 'closed')));
+      });
+      if (answer.error !== undefined) throw new SottoError(answer.error.code, answer.error.message, answer.error.byRelay);
+    } finally {
+      done.abort();
+      channel.close();
+    }
+  }
+
+  private async answerClaim({ claim }: ClaimMessage, channel: BroadcastChannel): Promise<void> {
+    if (claim === undefined || this.secondary || isFrozen()) return;
+    const answer: ClaimMessage = { claimed: claim };
+    try {
+      await this.onClaim?.();
+    } catch (err) {
+      const { code, message, byRelay } = asError(err);
+      answer.error = { code, message, byRelay };
+    }
+    if (!this.life.signal.aborted) channel.postMessage(answer);
+  }
+
   close(): void {
     this.life.abort();
   }
@@ -111,6 +161,7 @@ export class Role {
     const name = `${this.lock}/tab/${this.tab}`;
     const channel = tabChannel(name)!;
     channel.addEventListener('message', ({ data }) => data === 'ask' && !isFrozen() && channel.postMessage('answer'));
+    channel.addEventListener('message', ({ data }) => void this.answerClaim(data as ClaimMessage, channel));
     await hold(name, { mode: 'shared' }, this.life.signal);
     if (this.life.signal.aborted) channel.close();
     this.life.signal.addEventListener('abort', () => channel.close());
@@ -151,6 +202,7 @@ export class Role {
     await this.prepare();
     if (signal.aborted) return;
     this.secondary = false;
+    this.hasStolenLock = options.steal === true;
     this.promotion = undefined;
     this.knownTabs = [];
     this.promoted();

@@ -9,6 +9,7 @@ import { Heartbeat } from './heartbeat.js';
 import { Intake } from './intake.js';
 import { pauseIfBusy, resumeIfStarved } from './pause.js';
 import { closeError, dialError, SessionEnd, sessionEnd } from './sessionend.js';
+import { roleIn } from './standby.js';
 import { Watchdog } from './watchdog.js';
 import { decodeFrame, encodeFrame, type Frame, headerSize, isLetter, newFrame, Type } from './wire/frame.js';
 
@@ -32,11 +33,15 @@ export interface SessionOptions {
   expect?: Bytes;
   allowLegacy: boolean;
   secondary?: boolean;
+  /** Asks for a standby session. A promoted one is an ordinary primary session if the relay does not know the option. */
+  standby?: 'plain' | 'promoted' | undefined;
   download?: Download;
   /** Called for each frame after the handshake but PINGs, one at a time, in order. What it throws ends the session. */
   onFrame(f: Frame, session: Session): void | Promise<void>;
   /** Called when the client begins or ceases to keep up with publications. */
   onPace?(fast: boolean): void;
+  /** Called when a standby session gets or loses the primary role, in order with the frames. */
+  onRole?(session: Session): void;
   signal: AbortSignal; // ends the session
 }
 
@@ -83,13 +88,14 @@ export class Session {
   private watchdog: Watchdog | undefined; // likewise
   private openedAt = 0;
   private waited = 0; // since when the next frame has waited at the relay, if WAITED has said so
+  private hasRole: boolean | undefined; // of a standby session, once the relay has told it
   private readonly handshake: Handshake;
   private readonly stopTimers: () => void;
   private setReady!: () => void;
   private setEnded!: (end: SessionEnd) => void;
 
   constructor(private readonly options: SessionOptions) {
-    this.handshake = new Handshake({ ...options, flags: LoginOption.incoming | LoginOption.waited | (options.secondary ? LoginOption.secondary : 0) });
+    this.handshake = new Handshake({ ...options, flags: loginOptions(options) });
     this.download = options.download ?? new Download();
     this.download.begin();
     this.ended = new Promise((resolve) => (this.setEnded = resolve));
@@ -130,14 +136,19 @@ export class Session {
     return this.relay.version === 1;
   }
 
-  /** Whether the client asked for a secondary session, and so must leave letters alone. */
+  /** Whether the session must leave letters alone: the client asked for that, or it is a standby one without the role. */
   get secondary(): boolean {
-    return this.options.secondary === true;
+    return this.options.secondary === true || (this.handshake.secondary && this.hasRole !== true);
   }
 
   /** Whether the relay granted it. An older relay makes every session the primary one. */
   get confirmedSecondary(): boolean {
     return this.secondary && this.handshake.secondary;
+  }
+
+  /** Whether the client asked for a standby session, and the relay has made it a plain secondary one. */
+  get mustProbe(): boolean {
+    return this.options.standby !== undefined && this.handshake.secondary && !this.handshake.standby;
   }
 
   /** Bytes that were sent and have not left. */
@@ -236,14 +247,12 @@ export class Session {
     this.last = sessionEnd(f);
     if (this.relay === undefined) {
       if (this.last !== undefined) return; // a refusal, which the end of the connection follows
-      const answer = await this.handshake.receive(f);
-      if (answer !== undefined) this.write(answer);
-      if (this.handshake.relay !== undefined) {
-        this.relay = this.handshake.relay;
-        if (!this.legacy && this.closed === undefined) this.startHeartbeat();
-        this.setReady();
-      }
-      return;
+      return this.logIn(f);
+    }
+    const hasRole = this.roleIn(f);
+    if (hasRole !== undefined) {
+      this.hasRole = hasRole;
+      return this.options.onRole?.(this);
     }
     if (f.type === Type.handshake) throw malformed('the relay sent a handshake message after the handshake');
     if (this.legacy && f.type > Type.encryptedData) throw malformed('the relay sent an extended frame in a legacy session');
@@ -263,6 +272,26 @@ export class Session {
       this.waited = 0;
       await this.options.onFrame(f, this);
     }
+  }
+
+  /** Takes a frame of the handshake, or the notice with which a standby session begins. */
+  private async logIn(f: Frame): Promise<void> {
+    const { handshake } = this;
+    if (handshake.relay === undefined) {
+      const answer = await handshake.receive(f);
+      if (answer !== undefined) this.write(answer);
+      if (handshake.relay === undefined || handshake.standby) return;
+    } else {
+      this.hasRole = this.roleIn(f);
+      if (this.hasRole === undefined) throw malformed('the relay granted a standby session, but did not tell its role');
+    }
+    this.relay = handshake.relay;
+    if (!this.legacy && this.closed === undefined) this.startHeartbeat();
+    this.setReady();
+  }
+
+  private roleIn(f: Frame): boolean | undefined {
+    return this.handshake.standby && f.type === Type.response ? roleIn(f.payload) : undefined;
   }
 
   private startHeartbeat(): void {
@@ -299,4 +328,11 @@ export class Session {
   private settle(): void {
     if (this.closed !== undefined && !this.reading) this.setEnded(this.end ?? this.last ?? this.closed);
   }
+}
+
+function loginOptions({ secondary, standby }: SessionOptions): number {
+  let flags = LoginOption.incoming | LoginOption.waited;
+  if (secondary || standby === 'plain') flags |= LoginOption.secondary;
+  if (standby !== undefined) flags |= LoginOption.standby;
+  return flags;
 }

@@ -1,0 +1,160 @@
+// Several devices of one identity, each with a storage that lasts.
+
+import assert from 'node:assert/strict';
+import { after, afterEach, before, mock, test } from 'node:test';
+import { base64 } from '../src/bytes.js';
+import { type Client, type ClientOptions, Identity, MemoryStorage, SottoError } from '../src/index.js';
+import { Keyring } from '../src/keyring.js';
+import type { Requests } from '../src/requests.js';
+import { collect, Disk } from './helpers.js';
+import { closeClients, idleClient, newClient, type Relay, startRelay, until } from './relay.js';
+import { releasedProgram } from './releasedprograms.js';
+
+let relay: Relay;
+before(async () => (relay = await startRelay()));
+after(() => relay.stop());
+afterEach(closeClients);
+
+/** Connects a device, and records what happens to it. */
+async function device(identity: Identity, options: Partial<ClientOptions> = { sharedIdentity: true }, at = relay) {
+  const client = idleClient(at, { identity, storage: new Disk(), ...options });
+  const roles: string[] = [];
+  client.on('connected', () => roles.push(client.secondary ? 'secondary' : 'primary'));
+  const events = { roles, errors: collect(client, 'error'), drops: collect(client, 'disconnected') };
+  await client.connect();
+  return Object.assign(client, events);
+}
+
+/** Sends a letter, and checks that it is the next one that a client reads. */
+async function reaches(from: Client, to: Client, text: string): Promise<void> {
+  const texts: string[] = [];
+  const off = to.on('message', (m) => texts.push(m.text));
+  await from.send(to.key, text, { until: 'read' });
+  off();
+  assert.deepEqual(texts, [text]);
+}
+
+test('devices take turns at the primary role, and stay connected', async () => {
+  const [alice, bob] = [await Identity.generate(), await newClient(relay)];
+  const [phone, laptop] = [await device(alice), await device(alice)];
+  await reaches(bob, phone, 'one');
+  await laptop.claimPrimary();
+  assert.equal(laptop.secondary, false);
+  await reaches(bob, laptop, 'two');
+  await until(() => laptop.roles.length === 2);
+
+  const ordinary = await newClient(relay, { identity: alice });
+  await reaches(bob, ordinary, 'three');
+  await assert.rejects(phone.claimPrimary(), { code: 'denied' });
+  await until(() => laptop.roles.length === 3);
+  await ordinary.close();
+  await reaches(bob, laptop, 'four');
+  await until(() => laptop.roles.length === 4 && phone.roles.length === 2);
+  assert.deepEqual([phone.roles, laptop.roles], [['primary', 'secondary'], ['secondary', 'primary', 'secondary', 'primary']]);
+  assert.deepEqual([phone.errors, phone.drops, laptop.errors, laptop.drops].flat(), []);
+});
+
+test('unread letters follow the role in order, and the one being handled is not acknowledged early', async () => {
+  const [alice, bob] = [await Identity.generate(), await newClient(relay)];
+  const [phone, laptop] = [await device(alice), await device(alice)];
+  const [onPhone, receipts] = [[] as string[], collect(bob, 'receipt')];
+  let release!: () => void;
+  const released = new Promise<void>((resolve) => (release = resolve));
+  phone.on('message', async (m) => {
+    onPhone.push(m.text);
+    await released;
+  });
+  const texts = Array.from({ length: 20 }, (_, i) => String(i));
+  for (const text of texts) await bob.send(alice.key, text);
+  await until(() => onPhone.length === 1);
+  await laptop.claimPrimary();
+  await phone.claimPrimary();
+  await phone.capabilities(); // by now the letters have come again
+  const onLaptop = collect(laptop, 'message');
+  await laptop.claimPrimary();
+  await until(() => receipts.filter((r) => r.status === 'read').length === texts.length);
+  assert.deepEqual(onLaptop.map((m) => m.text), texts);
+
+  await phone.capabilities();
+  release();
+  await phone.claimPrimary();
+  await bob.send(alice.key, 'last', { until: 'read' });
+  assert.deepEqual(onPhone, ['0', 'last']);
+});
+
+test('a shared identity opens what was sealed to its stored card, and replaces that card', async () => {
+  const [alice, bob, storage] = [await Identity.generate(), await newClient(relay), new Disk()];
+  await (await device(alice, { storage })).close();
+  const read = bob.send(alice.key, 'to random keys', { until: 'read' });
+  const phone = await device(alice, { storage, sharedIdentity: true });
+  const letters = collect(phone, 'message');
+  await read;
+  assert.equal(letters[0]!.text, 'to random keys');
+  const laptop = await device(alice);
+  await laptop.claimPrimary();
+  await reaches(await newClient(relay), laptop, 'to derived keys');
+  assert.deepEqual(laptop.errors, []);
+});
+
+test('a file is sent while the role moves', async () => {
+  const alice = await Identity.generate();
+  const [phone, laptop] = [await device(alice), await device(alice)];
+  for (const claimant of [laptop, phone]) {
+    const acceptFile = async () => {
+      await claimant.claimPrimary();
+      return true;
+    };
+    const bob = await newClient(relay, { acceptFile });
+    await phone.sendFile(bob.key, new Blob([new Uint8Array(600_000)]), { name: 'file', until: 'read' });
+  }
+});
+
+test('at the relay of b8e068f6, a device replaces nobody and takes over later', async (t) => {
+  const old = await startRelay([], 0, await releasedProgram('b8e068f6'));
+  t.after(() => old.stop());
+  const [alice, bob] = [await Identity.generate(), await newClient(old)];
+  const [phone, laptop] = [await device(alice, undefined, old), await device(alice, undefined, old)];
+  assert.deepEqual([phone.roles, laptop.roles], [['primary'], ['secondary']]);
+  await phone.claimPrimary();
+  await assert.rejects(laptop.claimPrimary(), /upgrade it/);
+  await reaches(bob, phone, 'one');
+  await laptop.close();
+
+  const ordinary = await newClient(old, { identity: alice });
+  await until(() => phone.roles.length === 2);
+  await reaches(bob, ordinary, 'two');
+  await ordinary.close();
+  await reaches(bob, phone, 'three');
+  assert.deepEqual(phone.roles, ['primary', 'secondary', 'primary']);
+});
+
+test('secondary excludes standby', async () => {
+  const identity = await Identity.generate();
+  assert.throws(() => idleClient(relay, { identity, secondary: true, standby: true }), /not both/);
+  await assert.rejects(idleClient(relay, { identity, secondary: true }).claimPrimary(), /set standby/);
+});
+
+test('a secondary client renews a derived card, and leaves a valid one with random keys', async (t) => {
+  const identity = await Identity.generate();
+  let now = Date.now();
+  mock.method(Date, 'now', () => now);
+  t.after(() => mock.restoreAll());
+  let published: unknown;
+  const ask = async (verb: string, { card }: { card?: string }) => {
+    if (verb === 'put_card') published = card;
+    if (published === undefined) throw new SottoError('not-found', 'no card');
+    return { card: published };
+  };
+  const announce = async (storage: MemoryStorage, secondary: boolean) => {
+    const keyring = new Keyring(identity, storage, 'card/', { ask } as unknown as Requests, assert.fail, { secondary });
+    await keyring.announce();
+    keyring.close();
+    return base64((await keyring.announced()).encoded);
+  };
+  const random = await announce(new Disk(), false);
+  for (let month = 1; month <= 6; month++) {
+    now += 31 * 24 * 3600 * 1000;
+    const derived = await announce(new MemoryStorage(), true);
+    assert.equal(published, month < 3 ? random : derived);
+  }
+});
