@@ -1,6 +1,6 @@
 // One connection to a relay, from the handshake to its end.
 
-import { type Bytes, random, view } from './bytes.js';
+import { type Bytes, fromUTF8, random, view } from './bytes.js';
 import type { Identity } from './crypto/identity.js';
 import { Download } from './download.js';
 import { asError, malformed, SottoError } from './errors.js';
@@ -9,7 +9,6 @@ import { Heartbeat } from './heartbeat.js';
 import { Intake } from './intake.js';
 import { pauseIfBusy, resumeIfStarved } from './pause.js';
 import { closeError, dialError, SessionEnd, sessionEnd } from './sessionend.js';
-import { roleIn } from './standby.js';
 import { Watchdog } from './watchdog.js';
 import { decodeFrame, encodeFrame, type Frame, headerSize, isLetter, newFrame, Type } from './wire/frame.js';
 
@@ -51,6 +50,7 @@ const maxUnread = 64 << 20; // bytes that came and were not looked at
 const maxUnsent = 64 << 20; // bytes that the relay has not taken: we send much less before we wait
 const messageCost = 512; // bytes that a message takes beside its own
 const pingSize = 8;
+const maxRoleNotice = 256; // bytes; longer responses are not parsed twice
 const unannounced = 64 << 10; // a relay sends smaller frames without INCOMING
 
 /**
@@ -335,4 +335,15 @@ function loginOptions({ secondary, standby }: SessionOptions): number {
   if (secondary || standby === 'plain') flags |= LoginOption.secondary;
   if (standby !== undefined) flags |= LoginOption.standby;
   return flags;
+}
+
+/** Returns whether a notice gives the session the primary role, or undefined for any other response. */
+function roleIn(payload: Bytes): boolean | undefined {
+  if (payload.length > maxRoleNotice) return undefined;
+  try {
+    const { t, primary } = JSON.parse(fromUTF8(payload) ?? '') as Record<string, unknown>;
+    return t === 'role' && typeof primary === 'boolean' ? primary : undefined;
+  } catch {
+    return undefined;
+  }
 }

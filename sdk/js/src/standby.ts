@@ -1,6 +1,6 @@
-// Standby sessions (spec native.md, "Standby sessions"): the relay's notices, and what replaces them at an earlier relay.
+// What stands in for a standby session at a relay that has none (spec native.md, "At an earlier relay").
 
-import { type Bytes, fromUTF8, random } from './bytes.js';
+import { random } from './bytes.js';
 import { encodeControl } from './crypto/filepart.js';
 import type { Key } from './crypto/identity.js';
 import { asError } from './errors.js';
@@ -9,20 +9,6 @@ import type { Sender } from './sender.js';
 
 /** The least time between two probes, and how long one may take, in ms. */
 const probeTime = 5000;
-
-/** Longer responses are not parsed twice. */
-const maxNoticeSize = 256;
-
-/** Returns whether a notice gives the session the primary role, or undefined for any other response. */
-export function roleIn(payload: Bytes): boolean | undefined {
-  if (payload.length > maxNoticeSize) return undefined;
-  try {
-    const { t, primary } = JSON.parse(fromUTF8(payload) ?? '') as Record<string, unknown>;
-    return t === 'role' && typeof primary === 'boolean' ? primary : undefined;
-  } catch {
-    return undefined;
-  }
-}
 
 /**
  * Probes a relay without standby sessions until the signal is aborted, or the identity has no primary session there. Then it
