@@ -65,7 +65,7 @@ func TestInterruptedWrite(t *testing.T) {
 	t.Parallel()
 	before, after := sampleLogs(t)
 	frame := after[len(before):]
-	dir := t.TempDir()
+	dir := fastDir(t)
 	for n := range len(frame) + 1 {
 		for _, padding := range [][]byte{nil, make([]byte, 100)} {
 			setLog(t, dir, slices.Concat(before, frame[:n], padding))

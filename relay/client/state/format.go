@@ -140,7 +140,8 @@ func decodeChanges(b []byte) (changes []change, ok bool) {
 			}
 			fields[i], b = b[n:][:length], b[n:][length:]
 		}
-		changes = append(changes, change{kind: kind, bucket: bucketID{string(fields[0]), slot}, key: string(fields[1]), value: fields[2]})
+		bucket := bucketID{string(fields[0]), slot}
+		changes = append(changes, change{kind: kind, bucket: bucket, key: string(fields[1]), value: fields[2]})
 	}
 	return changes, len(changes) > 0
 }

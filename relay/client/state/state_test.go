@@ -62,9 +62,19 @@ func readLog(t testing.TB, dir string) []byte {
 	return b
 }
 
+// fastDir returns a temporary directory, in memory if possible, for a test that syncs thousands of times.
+func fastDir(t *testing.T) string {
+	dir, err := os.MkdirTemp("/dev/shm", "sotto-state")
+	if err != nil {
+		return t.TempDir()
+	}
+	t.Cleanup(func() { assert.NoError(t, os.RemoveAll(dir)) })
+	return dir
+}
+
 func TestConformance(t *testing.T) {
 	t.Parallel()
-	inboxtest.TestState(t, func(t *testing.T) inbox.State { return open(t, filepath.Join(t.TempDir(), "new", "folders")) },
+	inboxtest.TestState(t, func(t *testing.T) inbox.State { return open(t, filepath.Join(fastDir(t), "new", "folders")) },
 		&inboxtest.Options{ReopenState: func(t *testing.T, s inbox.State) inbox.State {
 			require.NoError(t, s.Close())
 			return open(t, s.(*Store).slots.dir)
