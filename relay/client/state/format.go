@@ -147,6 +147,6 @@ func decodeChanges(b []byte) (changes []change, ok bool) {
 }
 
 func damaged(format string, args ...any) error {
-	return fmt.Errorf("%w: %s; restore the directory from a backup, or move it away to start without its keys and unsent messages",
+	return fmt.Errorf("%w: %s; restore the directory from a backup, or move it away to start without its keys and outbox",
 		ErrDamaged, fmt.Sprintf(format, args...))
 }

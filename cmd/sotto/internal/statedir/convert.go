@@ -65,7 +65,7 @@ func checkUnused(dir string) error {
 			return err
 		}
 		if !unused {
-			return fmt.Errorf("an earlier version of sotto is still using %s; end that process, so that this version can convert it", dir)
+			return fmt.Errorf("an earlier version of sotto is still using %s; end that process and try again", dir)
 		}
 		if err := lock.Unlock(); err != nil {
 			return err

@@ -171,7 +171,8 @@ func TestKilledProcessesLoseNoLetter(t *testing.T) {
 	for round := range kills / processes / killsPerProcess {
 		t.Run(fmt.Sprint(round), func(t *testing.T) {
 			relay, err := node.New(node.Config{
-				Identity: testenv.Identity(t), Listeners: []node.Listener{{URL: "ws://127.0.0.1:0"}}, Logger: slog.New(slog.DiscardHandler),
+				Identity: testenv.Identity(t), Listeners: []node.Listener{{URL: "ws://127.0.0.1:0"}},
+				Logger: slog.New(slog.DiscardHandler),
 			})
 			require.NoError(t, err)
 			defer relay.Close()
@@ -189,7 +190,8 @@ func TestKilledProcessesLoseNoLetter(t *testing.T) {
 						lines, delay = 2+random.IntN(lettersPerRun), random.Int64N(int64(time.Millisecond))
 					}
 					target := []string{url, offline}[p%2]
-					killing.Go(func() { accepted[p] = killSender(t, dir, target, fmt.Sprint(run, "-", p), lines, time.Duration(delay)) })
+					name := fmt.Sprint(run, "-", p)
+					killing.Go(func() { accepted[p] = killSender(t, dir, target, name, lines, time.Duration(delay)) })
 				}
 				killing.Wait()
 				t.Logf("staged: %t, marked: %t", exists(dir, stagedName), hasMarker(dir))
