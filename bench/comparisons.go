@@ -32,11 +32,12 @@ var (
 	peakTable    = &table{"peaks", "Readers on a small relay", "", "limit"}
 	groupTable   = &table{"groups", "What membership costs", "", ""}
 	storeTable   = &table{"", "The client's store", "clients", "inbox/disk"}
+	deviceTable  = &table{"devices", "Devices and scripts", "", "baseline"}
 	directTable  = &table{"", "Direct paths", "", "relay"}
 
 	tables = []*table{
 		clientTable, storeTable, shareTable, fileTable, pushTable, directTable,
-		routingTable, memoryTable, logTable, logCostTable, pageTable, peakTable, groupTable,
+		routingTable, memoryTable, logTable, logCostTable, pageTable, peakTable, groupTable, deviceTable,
 	}
 )
 
@@ -280,6 +281,10 @@ var comparisons = []comparison{
 	}},
 	{groupTable, "requests", nil, []row{
 		{"group member's login with 500 unchanged groups", loginRequests},
+	}},
+
+	{deviceTable, "ms", deviceStart(false), []row{
+		{"device, a new one with 100 groups", deviceStart(true)},
 	}},
 }
 

@@ -61,6 +61,7 @@ type settings struct {
 
 	groupMembers int // beside the owner, in the group that is changed
 	groups       int // of the member that logs in
+	deviceGroups int // of the member whose device catches up
 	invitations  int // that a stranger stores for one key
 
 	crowd    int // members who download the same posts
@@ -85,7 +86,8 @@ func main() {
 
 func parseFlags(args []string) (*settings, error) {
 	s := &settings{warmUp: 300 * time.Millisecond, settle: 1500 * time.Millisecond, fileSize: 48 << 20, shareSize: 1 << 30, shareFiles: 10_000,
-		logEntries: 100_000, logWriters: 64, liveReaders: subscribers, historyEntries: 5_000_000, groupMembers: 250, groups: 500,
+		logEntries: 100_000, logWriters: 64, liveReaders: subscribers, historyEntries: 5_000_000,
+		groupMembers: 250, groups: 500, deviceGroups: 100,
 		crowd: 200, postSize: 4_000_000, shareText: 200_000_000, release: release, chatMessages: 500, silence: 2 * time.Minute,
 		invitations: 512}
 	flags := flag.NewFlagSet("bench", flag.ExitOnError)
