@@ -7,12 +7,15 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/relay/client/internal/groups"
 	"github.com/sotto-relay/sotto/relay/client/internal/records"
 )
 
-// acceptedRetry is the pause after the record of groups could not be written.
-const acceptedRetry = time.Minute
+const (
+	acceptedPause = 20 * time.Millisecond // in which changes of many groups collect
+	acceptedRetry = time.Minute           // after the record could not be written
+)
 
 // ErrAliasUnhosted is the reason why a group cannot be given an alias.
 var ErrAliasUnhosted = errors.New("client: only a hosted group can have an alias; open one of its logs first")
@@ -80,20 +83,21 @@ func (a *Accepted) run() {
 		}
 		seen = a.follow(seen)
 		err := a.flush(life)
-		var retry <-chan time.Time
+		var again <-chan time.Time
 		if err != nil && life.Err() == nil {
 			a.driver.cfg.Logger.Warn("client: the identity's other devices have not been told of a change of its groups", "err", err)
-			retry, groupsChanged = time.After(acceptedRetry), nil
+			again, groupsChanged = time.After(acceptedRetry), nil
 		}
 		select {
 		case <-needed:
 			needed = nil
 		case <-groupsChanged:
 		case <-recordChanged:
-		case <-retry:
+		case <-again:
 		case <-life.Done():
 			return
 		}
+		retry.Sleep(life, acceptedPause)
 	}
 }
 
@@ -103,7 +107,7 @@ func (a *Accepted) follow(before acceptedRecord) acceptedRecord {
 	d, now := a.driver, a.current()
 	for n, g := range now {
 		old, wasKnown := before[n]
-		isActive, isJoined := a.includes(n), d.Table.Get(n).IsJoined()
+		isActive, isJoined := g.Merge(a.own(n)).IsActive(), d.Table.Get(n).IsJoined()
 		isNew := !wasKnown || old.Membership != g.Membership
 		if isJoined && !isActive || !isJoined && isActive && isNew && !d.cfg.Secondary {
 			d.feed(n, groups.Recorded{Membership: g.Membership})

@@ -123,6 +123,7 @@ type runningGroup struct {
 	address logs.Group
 	pending map[int]func(groups.Done) // by token
 	timer   *time.Timer               // may be nil
+	storing chan struct{}             // closed when storeSoon has ended; may be nil
 	cost    int                       // of fetching its invitation, which is refunded if the client joins
 	rank    int                       // of that invitation
 
@@ -178,8 +179,10 @@ func (d *Driver) step(g *runningGroup, e groups.Event) {
 			}
 		}
 	}
-	if out.Store {
-		if err := d.store(d.life, g.name(), g.State); err != nil {
+	if fetched, _ := e.(groups.Fetched); out.Store && fetched.Recorded && d.Table.Get(g.name()).State == nil {
+		d.storeSoon(g)
+	} else if out.Store {
+		if err := d.store(d.life, g, g.State); err != nil {
 			d.restart(g, err)
 			return
 		}
@@ -217,7 +220,25 @@ func (d *Driver) show(g *runningGroup) {
 	d.Table.show(g.name(), g.State, now)
 }
 
-func (d *Driver) store(ctx context.Context, n Name, s *groups.State) error {
+func (d *Driver) store(ctx context.Context, g *runningGroup, s *groups.State) error {
+	if g.storing != nil {
+		<-g.storing
+	}
+	return d.put(ctx, g.name(), s)
+}
+
+// storeSoon stores the first state of a group that another device has accepted, without waiting. If that is lost, the
+// relay supplies it again. The many groups of a new device thus share disk writes.
+func (d *Driver) storeSoon(g *runningGroup) {
+	n, s, done := g.name(), g.State, make(chan struct{})
+	g.storing = done
+	d.Tasks.Start(func() {
+		defer close(done)
+		d.Report(d.put(context.WithoutCancel(d.life), n, s))
+	})
+}
+
+func (d *Driver) put(ctx context.Context, n Name, s *groups.State) error {
 	ctx, cancel := context.WithTimeout(ctx, store.Timeout)
 	defer cancel()
 	return d.cfg.Stored.Put(ctx, n.Owner, n.ID, s)
@@ -259,7 +280,13 @@ func (d *Driver) perform(g *runningGroup, effect groups.Effect) {
 			next := invitation{address: g.address, rank: g.rank}
 			d.invitations.inTurn(func() { d.fetchInvitation(link, g, n, next, e) })
 		} else {
-			d.Tasks.Start(func() { answer(d.Rosters.Fetch(link, g.address, e)) })
+			d.Tasks.Start(func() {
+				fetched := d.Rosters.Fetch(link, g.address, e)
+				if r := fetched.Roster; r != nil && !e.Joined {
+					fetched.Recorded = d.Accepted.includes(Name{r.Admins.Owner, r.Admins.Group})
+				}
+				answer(fetched)
+			})
 		}
 	case groups.Sign:
 		d.Tasks.Start(func() { answer(d.Rosters.Sign(d.life, link, e)) })
@@ -374,7 +401,7 @@ func (d *Driver) EditRetained(ctx context.Context, n Name, edit func([]groups.Re
 		g := d.group(n.Address(), n)
 		next := *g.State
 		next.Retained = edit(slices.Clone(next.Retained))
-		if err = d.store(ctx, n, &next); err == nil {
+		if err = d.store(ctx, g, &next); err == nil {
 			g.State = &next
 			d.show(g)
 		}

@@ -231,6 +231,8 @@ func (m *Machine) fetched(j *job, e Fetched) {
 		if c.conclude(same, nil); s.LacksLogKeys && s.HasKey() { // there are no more to be had
 			m.edit().LacksLogKeys = false
 		}
+	case e.Recorded && !j.fetch.Joined && s.HasKey() && !s.LacksLogKeys && !s.IsAdmin(m.Self):
+		c.conclude(same, nil) // a new device may have many groups to fetch, so the whole block waits until it is due
 	case m.lacksBlock() || s.LacksLogKeys || !s.HasKey():
 		c.checked, c.whole = true, j.fetch.Have == nil && !j.fetch.Invitation
 	default:
@@ -247,7 +249,9 @@ func (m *Machine) takeRoster(e Fetched) {
 			inviter = m.waiting[i].letter.Peer
 		}
 		offer := Fetched{Roster: withoutBlock(r), Key: e.Key, LogKeys: last(e.LogKeys, 1)} // a stranger must not cost much
-		if !m.join(offer, inviter, r) {
+		if e.Recorded && m.State == nil && !m.invite.deciding && !m.isRefusing() {
+			m.replace(&State{Owner: m.Owner})
+		} else if !m.join(offer, inviter, r) {
 			return
 		}
 	}

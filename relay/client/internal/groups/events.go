@@ -100,6 +100,9 @@ type (
 		Withheld bool               // the whole key block gives the key to nobody but its signer
 		Left     []crypto.PublicKey // those of Fetch.Adding that Roster lists although they have left
 		Err      error
+
+		// Recorded says that another of the identity's devices has accepted the group, so the application is not asked.
+		Recorded bool
 	}
 
 	// Signed answers Sign.

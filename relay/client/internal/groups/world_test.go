@@ -257,10 +257,7 @@ func (w *world) perform(c *client, effect Effect) {
 			answer(Sent{w.queue(c, e.Letters)})
 		})
 	case Decide:
-		later(func() {
-			recorded, isRecorded := w.records[c.key]
-			answer(Decided{!c.refuses || isRecorded && recorded.Merge(c.stored.Membership(c.key)).IsActive()})
-		})
+		later(func() { answer(Decided{!c.refuses || w.isAccepted(c)}) })
 	case Done:
 		done := c.calls[e.Token]
 		if done == nil {
@@ -381,6 +378,7 @@ func (w *world) fetch(c *client, f Fetch) Fetched {
 			delete(w.relay.left, c.key)
 		}
 		fetched.Left = filter(f.Adding, w.hasLeft)
+		fetched.Recorded = !f.Joined && !f.Invitation && w.isAccepted(c)
 	}
 	return fetched
 }
@@ -547,6 +545,12 @@ func (w *world) deliver(c *client) bool {
 		w.step(c, e)
 	}
 	return true
+}
+
+// isAccepted reports whether the identity's record has the group.
+func (w *world) isAccepted(c *client) bool {
+	recorded, isRecorded := w.records[c.key]
+	return isRecorded && recorded.Merge(c.stored.Membership(c.key)).IsActive()
 }
 
 // syncRecord does what a driver does with the identity's record of groups, and reports whether anything was due.

@@ -127,7 +127,7 @@ function confirmRemoval(m: Core, isListed: boolean): void {
 }
 
 /** Gives the verdict on the relay's roster r. */
-function judge(m: Core, f: Fetch, { roster: r, logKeys }: Fetched): void {
+function judge(m: Core, f: Fetch, { roster: r, logKeys, recorded = false }: Fetched): void {
   const [s, c] = [m.state!, m.sync];
   if (!isJoined(s) || (!isHosted(s) && r === undefined)) return c.conclude('missing');
   const own = s.roster!;
@@ -136,7 +136,7 @@ function judge(m: Core, f: Fetch, { roster: r, logKeys }: Fetched): void {
     return c.conclude('elsewhere');
   }
   if (r === undefined) return c.conclude('missing');
-  if (isSameRoster(r, own)) return judgeKeys(m, f);
+  if (isSameRoster(r, own)) return judgeKeys(m, f, recorded);
   c.conclude('behind');
   c.theirs = r;
   if (!isAdmin(s, m.self)) return;
@@ -146,13 +146,15 @@ function judge(m: Core, f: Fetch, { roster: r, logKeys }: Fetched): void {
 }
 
 /** Concludes that the rosters are the same, unless another fetch can bring keys that the client lacks. */
-function judgeKeys(m: Core, f: Fetch): void {
+function judgeKeys(m: Core, f: Fetch, isRecorded: boolean): void {
   const [s, c] = [m.state!, m.sync];
   if (f.whole && s.lacksLogKeys && hasKey(s) && !f.candidates.some((key) => key.equals(latest(s)))) {
     c.checked = c.whole = true; // the key has come meanwhile
   } else if (f.whole) {
     c.conclude('same');
     if (s.lacksLogKeys && hasKey(s)) m.edit().lacksLogKeys = false; // there are no more to be had
+  } else if (isRecorded && !f.joined && hasKey(s) && !s.lacksLogKeys && !isAdmin(s, m.self)) {
+    c.conclude('same'); // a new device may have many groups to fetch, so the whole block waits until it is due
   } else if (lacksBlock(m) || s.lacksLogKeys || !hasKey(s)) {
     c.checked = true;
     c.whole = f.have === undefined && !f.invitation;
@@ -169,7 +171,8 @@ export function takeRoster(m: Core, e: Fetched): void {
   if (!isJoined(m.state)) {
     const invitation = m.waiting.find(({ letter }) => letter?.kind === 'changedSignal' && isAdminOf(r, letter.peer));
     const offer = { ...e, roster: withoutBlock(r), logKeys: e.logKeys.slice(-1), complete: false }; // a stranger must not cost much
-    if (!join(m, offer, invitation?.letter!.peer ?? r.signer, r)) return;
+    if (e.recorded && m.state === undefined && !m.invite.deciding && !isRefusing(m)) m.replace(newState(m.owner));
+    else if (!join(m, offer, invitation?.letter!.peer ?? r.signer, r)) return;
   }
   adopt(m, r, e.key, e.logKeys);
   if (e.complete && m.state!.lacksLogKeys) m.edit().lacksLogKeys = false;

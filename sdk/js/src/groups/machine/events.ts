@@ -126,6 +126,8 @@ export interface Fetched {
   withheld?: boolean;
   /** Those of the Fetch's `adding` that the roster lists although they have left. */
   left?: Key[];
+  /** Another of the identity's devices has accepted the group, so the application is not asked. */
+  recorded?: boolean;
   err?: SottoError;
 }
 
