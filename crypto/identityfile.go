@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -60,6 +61,18 @@ func LoadSharedIdentity(path string, warn func(fs.FileMode)) (*Identity, error) 
 	}
 	return id, nil
 }
+
+// ParseIdentity reads the text of an identity file, for example from a store of secrets. Its line breaks may have been
+// replaced by spaces. The error quotes nothing of the text.
+func ParseIdentity(text string) (*Identity, error) {
+	id, err := parseIdentity([]byte(joinedField.ReplaceAllString(text, "\n$1")))
+	if err != nil {
+		return nil, fmt.Errorf("the text of the identity is invalid: %w", err)
+	}
+	return id, nil
+}
+
+var joinedField = regexp.MustCompile(`(?: |\\n)((?:ed25519|x25519)-[a-z]+ )`)
 
 // Save writes the identity to a new file that only its owner can read. The file
 // appears complete and synced to disk, or not at all. If there is one already,

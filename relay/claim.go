@@ -58,6 +58,10 @@ type Claim struct {
 	// Larger ones stay in the inbox for another session, as with [ErrUnfit].
 	MessageBytes int
 
+	// Selects, if not nil, reports whether the peer wants a direct message. Others stay in the inbox
+	// likewise. It runs under locks, and must neither use the Port nor keep the message.
+	Selects func(*Message) bool
+
 	// Token is passed to Policy.Claim. If empty, the session's current token is used,
 	// initially the one presented with the connection.
 	Token string

@@ -80,7 +80,9 @@ func (p *Port) Claim(c Claim) (err error) {
 func (p *Port) attach(c *Claim, moves bool, grant Grant) error {
 	standbyRank := p.standbyRank(c)
 	c.Acks = c.Acks || standbyRank != standby.None
-	p.queue.SetOptions(sendq.Options{Acks: c.Acks, MessageBytes: c.MessageBytes, Announce: c.Announce, Stamp: c.Stamp})
+	p.queue.SetOptions(sendq.Options{
+		Acks: c.Acks, MessageBytes: c.MessageBytes, Selects: c.Selects, Announce: c.Announce, Stamp: c.Stamp,
+	})
 	if c.Unproven {
 		p.Unproven(0)
 	}

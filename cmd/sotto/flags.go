@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"strings"
 	"sync"
 	"time"
 	"unicode/utf8"
@@ -228,10 +229,30 @@ func parseAccountAt(cmd *cli.Context, url string, fromLink bool) (*account.Accou
 		Remote: r, Console: cmd.Console, IdentityFile: cmd.String("identity"), KnownRelays: cmd.String("known-relays"),
 		KeepState: cmd.Bool("state"), OpenState: statedir.Open,
 	}
+	if a.Identity, err = parseIdentityKey(cmd); err != nil {
+		return nil, err
+	}
 	if a.RelayKey, err = parseRelayKey(cmd, r); err != nil {
 		return nil, err
 	}
 	return a, nil
+}
+
+// parseIdentityKey returns the identity in SOTTO_IDENTITY_KEY, or nil if that is empty or --identity is given. It has no
+// flag, because other users of the machine can see a command line.
+func parseIdentityKey(cmd *cli.Context) (*crypto.Identity, error) {
+	text, _ := cmd.Console.LookupEnv("SOTTO_IDENTITY_KEY")
+	if strings.TrimSpace(text) == "" || cmd.Given("identity") {
+		return nil, nil
+	}
+	if cmd.String("identity") != "" {
+		return nil, errors.New("both SOTTO_IDENTITY and SOTTO_IDENTITY_KEY are set; unset one of them")
+	}
+	id, err := crypto.ParseIdentity(text)
+	if err != nil {
+		return nil, errors.New("SOTTO_IDENTITY_KEY is not a complete identity; set it to the whole content of the identity file")
+	}
+	return id, nil
 }
 
 // book returns the user's contacts.

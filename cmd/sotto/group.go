@@ -129,7 +129,7 @@ func groupAction(least, most int, parse func(*cli.Context, *group.Options) (work
 			Account: func(relay string, key crypto.PublicKey) (*account.Account, error) {
 				return parseGroupAccount(cmd, relay, key)
 			},
-			Console: cmd.Console, Identity: cmd.String("identity"), Book: book(cmd), JSON: cmd.Bool("json"),
+			Console: cmd.Console, Book: book(cmd), JSON: cmd.Bool("json"),
 		}
 		if strings.HasPrefix(cmd.ArgsUsage, "GROUP") {
 			if o.Group, err = account.ParseName(cmd.Args().First()); err != nil {

@@ -28,7 +28,8 @@ func idCommand() *cli.Command {
 			"file. From then on all commands use it. Messages without a receipt are\n" +
 			"resent by the next command, messages are not shown twice, the cards of contacts are\n" +
 			"remembered, and old decryption keys are erased. Keep the directory with the identity:\n" +
-			"without it, messages sealed to its keys cannot be read.",
+			"without it, messages sealed to its keys cannot be read.\n\n" +
+			"A job without a file can have the file's content in SOTTO_IDENTITY_KEY. It keeps no state.",
 		Flags:  idFlags(),
 		Action: cli.Do(parseID, account.ShowID),
 	}
@@ -58,7 +59,8 @@ func parseID(cmd *cli.Context) (o *account.IDOptions, err error) {
 	o = &account.IDOptions{Pairing: cmd.Bool("pairing"), JSON: cmd.Bool("json")}
 	if !o.Pairing {
 		o.Account = &account.Account{Console: cmd.Console, IdentityFile: cmd.String("identity"), OpenState: statedir.Open}
-		return o, nil
+		o.Identity, err = parseIdentityKey(cmd)
+		return o, err
 	}
 	switch o.Account, err = parseAccount(cmd); {
 	case err != nil:

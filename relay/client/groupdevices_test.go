@@ -2,7 +2,10 @@ package client
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -235,5 +238,71 @@ func TestJobFindsGroupByAlias(t *testing.T) {
 		require.Equal(t, "team", accepted[0].Alias)
 		require.Equal(t, owner.Group.String(), accepted[0].Group.String())
 		require.Empty(t, job.Groups(), "it fetches only what it uses")
+	})
+}
+
+func TestDeviceFollowsIntoAndOutOfGroup(t *testing.T) {
+	exits := map[string]func(owner, phone *teammate) error{
+		"leaves":     func(_, phone *teammate) error { return phone.Leave(context.Background()) },
+		"is removed": func(owner, phone *teammate) error { return owner.Remove(context.Background(), phone.key) },
+		"leaves, owner away": func(owner, phone *teammate) error {
+			return errors.Join(owner.Close(), phone.Leave(context.Background()))
+		},
+	}
+	for name, exit := range exits {
+		for _, isOnline := range []bool{true, false} {
+			t.Run(fmt.Sprint(name, ", online: ", isOnline), func(t *testing.T) {
+				withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+					owner.host(t)
+					phone := owner.meet(2, shared)
+					laptop := phone.device(shared)
+					whileLaptopMayBeOff := func(act func() error) {
+						if !isOnline {
+							require.NoError(t, laptop.Close())
+							defer laptop.start()
+						}
+						require.NoError(t, act())
+						time.Sleep(time.Second)
+					}
+					whileLaptopMayBeOff(func() error { return owner.Add(t.Context(), phone.key) })
+					requireTeam(t, owner, laptop)
+
+					whileLaptopMayBeOff(func() error { return exit(owner, phone) })
+					require.True(t, laptop.state().HasEnded())
+					require.Empty(t, laptop.Groups())
+					require.Empty(t, laptop.device(shared, acceptAll).Groups(), "a third device is not invited either")
+
+					owner.start()
+					require.NoError(t, owner.Add(t.Context(), phone.key))
+					time.Sleep(time.Second)
+					requireTeam(t, owner, laptop)
+				})
+			})
+		}
+	}
+}
+
+func TestTwoDevicesChangeAtOnce(t *testing.T) {
+	withRelay(t, true, func(t *testing.T, r *rig, phone *teammate) {
+		phone.set = shared
+		phone.start()
+		bob, carol, dave, eve := phone.inviteAdmin(t, 2), phone.inviteAdmin(t, 3), phone.invite(t, 4), phone.invite(t, 5)
+		frank, grace := phone.meet(6), phone.meet(7)
+		laptop := phone.device(shared)
+		var calls sync.WaitGroup
+		for _, change := range []func() error{
+			func() error { return phone.Remove(t.Context(), bob.key) },
+			func() error { return phone.Add(t.Context(), frank.key) },
+			func() error { return laptop.Add(t.Context(), grace.key) },
+			func() error { return laptop.Remove(t.Context(), carol.key) },
+			func() error { return laptop.Remove(t.Context(), dave.key) },
+		} {
+			calls.Go(func() { assert.NoError(t, change()) })
+		}
+		calls.Wait()
+		requireTeam(t, phone, eve, frank, grace)
+		requireTeam(t, laptop, eve, frank, grace)
+		require.Empty(t, eve.Admins())
+		require.NoError(t, errors.Join(phone.Client.Err(), laptop.Client.Err()))
 	})
 }

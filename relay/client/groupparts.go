@@ -40,7 +40,8 @@ func openGroups(ctx context.Context, c *Client, s *store.Store, keys *e2ee.Keyri
 	app, life := &c.cfg, c.life
 	cfg := &groupdriver.Config{
 		Life: life, Client: groupSender{c.sender, c.cards},
-		Identity: app.Identity, Secondary: app.Secondary, Logger: app.Logger, Now: app.Now,
+		Identity: app.Identity, Secondary: app.Secondary, Shared: app.Standby && !app.GroupsOnly,
+		Logger: app.Logger, Now: app.Now,
 		Stored: stored, LastingCards: cards, Keys: keys, Sealer: c.sender.sealer,
 		Connections: c.links, Requests: c.requests, Subscriptions: c.subs, Records: c.records,
 		AcceptsAtOnce: app.Groups, Drop: c.count.drop,

@@ -29,8 +29,8 @@ func (c *Client) SyncGroups(ctx context.Context) error {
 	if err := c.syncLetters(ctx); err != nil {
 		return err
 	}
-	for !c.groups.links.IsIdle() || !c.groups.driver.IsIdle() {
-		if err := c.pause(ctx, syncPoll); err != nil {
+	for pause := syncPoll / 64; !c.groups.links.IsIdle() || !c.groups.driver.IsIdle(); pause = min(2*pause, syncPoll) {
+		if err := c.pause(ctx, pause); err != nil {
 			return err
 		}
 	}

@@ -553,3 +553,31 @@ func TestJobsKeepACardValid(t *testing.T) {
 		}
 	}
 }
+
+func TestGroupsOnlySessionIsNotSentOtherLetters(t *testing.T) {
+	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+		owner.host(t)
+		link := owner.newLink(t, LinkOptions{})
+		require.NoError(t, owner.Close())
+		stranger := r.client(testenv.NumberedIdentity(9), nil)
+		for range 3 {
+			send(t, stranger, owner.id, "spam", Until(Stored))
+		}
+		newcomer := owner.ask(t, 2, link)
+
+		var fromStranger atomic.Int32
+		owner.set = allOf(standby, groupsOnly, filterIncoming(func(f *frame.Brep) bool {
+			if f.Sender == stranger.Key() {
+				fromStranger.Add(1)
+			}
+			return true
+		}))
+		owner.start()
+		require.NoError(t, newcomer.outcome(t))
+		require.Zero(t, fromStranger.Load())
+
+		owner.set = allOf()
+		owner.start()
+		require.Equal(t, "spam", string(next(t, owner.Client).Data))
+	})
+}

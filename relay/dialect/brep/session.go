@@ -10,6 +10,7 @@ import (
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/dialect/brep/internal/filesession"
+	"github.com/sotto-relay/sotto/relay/internal/standby"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -235,6 +236,9 @@ func (s *session) authenticate(ctx context.Context, f *frame.Brep) error {
 	}
 	if peer.Version == 2 && s.options&frame.FlagLoginSmallFrames != 0 {
 		claim.MessageBytes = s.dialect.Limits().MessageBytes // the default, whatever this relay accepts
+	}
+	if s.StandbyRank() == standby.Yielding {
+		claim.Selects = mayBeAboutGroups
 	}
 	if err := s.port.Claim(claim); err != nil {
 		return err

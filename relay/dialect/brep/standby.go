@@ -1,10 +1,13 @@
 package brep
 
 import (
+	"bytes"
 	"context"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/wire"
 	"github.com/sotto-relay/sotto/internal/wire/role"
+	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/internal/standby"
 )
@@ -58,4 +61,17 @@ func (h requestHandler) claimPrimary(_ context.Context, q *request) error {
 		return errNotStandby
 	}
 	return h.done(q)
+}
+
+// maxGroupLetter is more than the size of any letter about a group. The largest has a roster and as many removals.
+const maxGroupLetter = 32 << 10
+
+// mayBeAboutGroups selects the letters for a yielding session, which would have to download the others only to skip them.
+func mayBeAboutGroups(m *relay.Message) bool {
+	if len(m.Data) > maxGroupLetter {
+		return false
+	}
+	_, sealed, ok := decodeSealedFrame(m.Data)
+	isForIdentity := sealed.KeyID == [8]byte{} // as signals, requests to join and controls are
+	return ok && (isForIdentity || wire.IsQuiet(m.ID) || bytes.HasPrefix(m.ID[:], []byte(roster.Marker)))
 }

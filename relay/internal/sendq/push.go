@@ -55,7 +55,7 @@ func (q *Queue) push(c class, m *msg.Message, meta Meta) Result {
 	if q.unproven && meta.Seq != 0 && !q.stopped {
 		return NoCredit
 	}
-	if c == direct && q.maxMessage > 0 && len(m.Data) > q.maxMessage {
+	if c == direct && (q.maxMessage > 0 && len(m.Data) > q.maxMessage || q.selects != nil && !q.selects(m)) {
 		return Unfit
 	}
 	if r := q.reserve(c, len(m.Data)); r != Pushed {

@@ -87,6 +87,7 @@ type Queue struct {
 	fairIsNext  bool // the fair queue has waited for a turn of the slots
 	credit      int
 	maxMessage  int // see Options
+	selects     func(*msg.Message) bool
 	announce    func(int) []byte
 	stamp       func([]byte, time.Time) []byte
 
@@ -133,6 +134,7 @@ func (q *Queue) SetForm(form uint8) { q.form = form }
 type Options struct {
 	Acks         bool
 	MessageBytes int
+	Selects      func(*msg.Message) bool
 	Announce     func(bytes int) []byte
 	Stamp        func(buf []byte, accepted time.Time) []byte
 }
@@ -143,7 +145,7 @@ func (q *Queue) SetOptions(o Options) {
 	defer q.mu.Unlock()
 	q.window.enabled = o.Acks
 	q.window.maxMessages, q.window.maxBytes = q.config.WindowMessages, q.config.WindowBytes
-	q.maxMessage, q.announce, q.stamp = o.MessageBytes, o.Announce, o.Stamp
+	q.maxMessage, q.selects, q.announce, q.stamp = o.MessageBytes, o.Selects, o.Announce, o.Stamp
 }
 
 // SetCredit sets whether the peer's network address is unproven. An unproven peer is sent no inbox

@@ -24,8 +24,10 @@ type Account struct {
 	Console      *console.Console
 	RelayKey     *crypto.PublicKey // if nil, the key in KnownRelays is required, or learned
 	IdentityFile string            // empty for the default
+	Identity     *crypto.Identity  // if not nil, it takes the place of IdentityFile, and there is no state directory
 	KnownRelays  string            // a file; empty for the default
 	KeepState    bool              // create the state directory if it is missing
+	MayLackState bool              // do without the state directory if it cannot be written
 	Temporary    bool              // use a new identity that exists only in memory, instead of IdentityFile
 	AnyRelayKey  bool              // neither look up nor remember the relay's key; RelayKey still applies
 	NoNewRelays  bool              // check a key in KnownRelays, but add none
@@ -43,7 +45,6 @@ type Account struct {
 	Receiver    *Receiver                             // nil for a secondary session, which leaves the inbox to recv
 	OnPublished func(client.Receipt, error)           // gets the results of publications with NoWait; may be nil
 	Configure   func(*client.Config)                  // has the last word; may be nil
-	IsHelper    bool                                  // another account of the command warns about the connection
 
 	// Connect sets these.
 	Key      crypto.PublicKey // of the identity; zero if that is Temporary

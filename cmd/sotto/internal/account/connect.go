@@ -82,15 +82,8 @@ func (a *Account) Connect(ctx context.Context, cancel context.CancelCauseFunc, p
 		config.Files, config.DiscardUnreadable = r.Files, r.DiscardUnreadable
 	}
 	config.BackoffMax = a.BackoffMax
-	if a.IsHelper {
-		config.Trace.ClockSkew, config.Trace.Unencrypted = nil, nil
-	}
 	if a.Configure != nil {
 		a.Configure(config)
-	}
-	unlock := func() {}
-	if a.Receiver != nil && a.StateDir != "" {
-		unlock = a.announceReceiver(ctx)
 	}
 	notice := time.AfterFunc(quietDial, func() {
 		if a.IfUnreachable != "" && a.conns.isUnanswered() {
@@ -100,13 +93,11 @@ func (a *Account) Connect(ctx context.Context, cancel context.CancelCauseFunc, p
 	c, err := client.New(ctx, config)
 	notice.Stop()
 	if err != nil {
-		unlock()
 		closeStore()
 		return nil, nil, a.Explain(ctx, err)
 	}
 	return c, func() {
 		_ = c.Close()
-		unlock()
 		closeStore()
 	}, nil
 }

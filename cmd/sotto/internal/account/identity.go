@@ -32,11 +32,7 @@ func ShowID(ctx context.Context, o *IDOptions) error {
 		}
 		pairing = p.String()
 	}
-	file, err := IdentityPath(o.Console, o.IdentityFile)
-	if err != nil {
-		return err
-	}
-	id, err := crypto.LoadOrCreateIdentity(file)
+	id, file, err := o.loadOrCreate()
 	if err != nil {
 		return err
 	}
@@ -58,6 +54,18 @@ func ShowID(ctx context.Context, o *IDOptions) error {
 	return err
 }
 
+func (o *IDOptions) loadOrCreate() (id *crypto.Identity, file string, err error) {
+	if o.Identity != nil {
+		return o.Identity, "", nil
+	}
+	file, err = IdentityPath(o.Console, o.IdentityFile)
+	if err != nil {
+		return nil, "", err
+	}
+	id, err = crypto.LoadOrCreateIdentity(file)
+	return id, file, err
+}
+
 // IdentityPath returns file, or the default one.
 func IdentityPath(con *console.Console, file string) (string, error) {
 	if file != "" {
@@ -76,6 +84,9 @@ func IdentityPath(con *console.Console, file string) (string, error) {
 // loadIdentity loads the account's identity. It creates a missing one only at the default path,
 // because a missing file that the user has named is more likely a typo.
 func (a *Account) loadIdentity() (*crypto.Identity, error) {
+	if a.Identity != nil {
+		return a.Identity, nil
+	}
 	file, err := IdentityPath(a.Console, a.IdentityFile)
 	if err != nil {
 		return nil, err

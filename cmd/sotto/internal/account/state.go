@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
@@ -18,17 +19,34 @@ import (
 // read what was sealed to them.
 const StateSuffix = ".state"
 
+// StatePath returns the identity's state directory, which need not exist. It is empty for an identity without a file.
+func (a *Account) StatePath() (string, error) {
+	if a.Identity != nil {
+		return "", nil
+	}
+	file, err := IdentityPath(a.Console, a.IdentityFile)
+	return file + StateSuffix, err
+}
+
 // openState opens the identity's state directory if it exists, or if KeepState is set.
 func (a *Account) openState(ctx context.Context) (_ inbox.State, closeIt func(), err error) {
-	file, err := IdentityPath(a.Console, a.IdentityFile)
-	if err != nil {
+	dir, err := a.StatePath()
+	switch {
+	case err != nil:
 		return nil, nil, err
+	case dir == "" && a.KeepState && !a.MayLackState:
+		return nil, nil, errors.New("this command keeps state next to the identity's file, and SOTTO_IDENTITY_KEY has none; " +
+			"save the identity in a file, and name that with --identity")
+	case dir == "":
+		return nil, func() {}, nil
 	}
-	dir := file + StateSuffix
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) && !a.KeepState {
 		return nil, func() {}, nil
 	}
 	db, err := a.OpenState(ctx, dir)
+	if a.MayLackState && (errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS)) {
+		return nil, func() {}, nil
+	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("cannot open the identity's state directory: %w", err)
 	}
@@ -38,6 +56,22 @@ func (a *Account) openState(ctx context.Context) (_ inbox.State, closeIt func(),
 			a.Console.Warnf("cannot save state in %s: %v; check the free space and permissions", dir, err)
 		}
 	}, nil
+}
+
+// AwaitNewState reports whether another command creates the state directory before ctx ends. The account must
+// have connected without one.
+func (a *Account) AwaitNewState(ctx context.Context) bool {
+	dir, _ := a.StatePath() // the identity has been loaded from there
+	for {
+		select {
+		case <-ctx.Done():
+			return false
+		case <-time.After(time.Second):
+		}
+		if _, err := os.Stat(dir); err == nil {
+			return true
+		}
+	}
 }
 
 // A KeptError means that no receipt arrived in time, and that the message is kept in the state

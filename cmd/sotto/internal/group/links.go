@@ -119,13 +119,13 @@ func Join(ctx context.Context, o *Options, link *client.Link, wait bool) error {
 	if err != nil {
 		return err
 	}
-	s.relay, s.relayKey, s.staysOpen = link.Relay, link.RelayKey, true
+	s.relay, s.relayKey = link.Relay, link.RelayKey
 	return s.run(ctx, func(ctx context.Context, s *session) error {
 		join, err := s.client.JoinGroup(ctx, link, s.As)
 		if err != nil {
 			return err
 		}
-		if s.record, err = s.shelf.add(s.account, link.Owner, link.Group, link.Name, s.As); err != nil {
+		if s.record, err = s.shelf.add(s.account, link.Owner, link.Group, naming{title: link.Name, as: s.As}); err != nil {
 			return err
 		}
 		for s.group == nil {
@@ -169,7 +169,7 @@ func Accept(ctx context.Context, o *Options, owner crypto.PublicKey, id crypto.G
 		} else if err != nil {
 			return err
 		}
-		if s.record, err = s.shelf.add(s.account, owner, id, title, s.As); err != nil {
+		if s.record, err = s.shelf.add(s.account, owner, id, naming{title: title, as: s.As}); err != nil {
 			return err
 		}
 		return s.arrive(ctx)

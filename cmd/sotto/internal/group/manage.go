@@ -52,7 +52,7 @@ func Create(ctx context.Context, o *Options, name string) error {
 			err = s.introduce(ctx, log)
 		}
 		if err == nil {
-			s.record, err = s.shelf.add(s.account, s.group.Owner(), s.group.ID(), name, s.As)
+			s.record, err = s.shelf.add(s.account, s.group.Owner(), s.group.ID(), naming{title: name, as: s.As})
 		}
 		if err != nil {
 			brief, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
@@ -78,8 +78,8 @@ func List(ctx context.Context, o *Options, hasOwnRelay, hasCredentials bool) err
 	var sessions []*session
 	seen := make(map[string]bool)
 	for _, r := range known {
-		s := &session{Options: o, shelf: first.shelf, relay: r.Relay, relayKey: r.RelayKey, isListing: true}
-		a, err := s.newAccount()
+		s := &session{Options: o, shelf: first.shelf, relay: r.Relay, relayKey: r.RelayKey, isListing: true, mayLackState: true}
+		a, err := s.Account(s.relay, s.relayKey)
 		if err == nil && !seen[a.Address] {
 			sessions, seen[a.Address] = append(sessions, s), true
 		}
@@ -113,6 +113,9 @@ func listHere(ctx context.Context, s *session) error {
 			continue
 		}
 		g, reason := s.client.Group(r.owner, r.id), ""
+		if !s.hasState() {
+			s.fetch(ctx, g)
+		}
 		status := roleOf(g, s.client.Key())
 		switch join, err := s.pendingJoin(ctx, r); {
 		case err != nil:
@@ -132,6 +135,14 @@ func listHere(ctx context.Context, s *session) error {
 		}
 	}
 	return nil
+}
+
+// fetch gets a group from the relay, for a client that has none stored. The group's state shows whether that has worked.
+func (s *session) fetch(ctx context.Context, g *client.Group) {
+	s.account.Watchdog.Reset()
+	ctx, cancel := context.WithTimeout(ctx, titleWait)
+	defer cancel()
+	_, _ = history.Open(ctx, g, chatLog, nil)
 }
 
 // lacksKey reports whether the user is in a group with others, one of whom has yet to supply its key.
@@ -160,7 +171,12 @@ func (s *session) printMember(key crypto.PublicKey, name, status string) error {
 
 // Members prints the members, and those who wait for the user's approval.
 func Members(ctx context.Context, o *Options) error {
-	return o.run(ctx, func(ctx context.Context, s *session) error {
+	s, err := o.newSession()
+	if err != nil {
+		return err
+	}
+	s.mayLackState = true
+	return s.run(ctx, func(ctx context.Context, s *session) error {
 		names, err := s.memberNames(ctx)
 		if err != nil {
 			return err

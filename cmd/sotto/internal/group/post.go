@@ -61,17 +61,18 @@ func Post(interrupt context.Context, o *PostOptions) error {
 			return fmt.Errorf("%q is a folder; post its files, or an archive of it", path)
 		}
 	}
-	if s.staysOpen = o.Text == "" && len(o.Files) == 0; s.staysOpen {
+	readsLines := o.Text == "" && len(o.Files) == 0
+	if readsLines {
 		if err := o.Console.CheckStdin(); err != nil {
 			return err
 		}
 	}
-	s.needsOnlyKey = true
+	s.isAboutChat, s.mayLackState = true, true
 	p := &poster{session: s}
 	err = s.run(interrupt, func(ctx context.Context, s *session) (err error) {
 		if p.log, err = s.open(ctx); err != nil {
 			return err
-		} else if s.staysOpen {
+		} else if readsLines {
 			return p.postLines(ctx)
 		} else if o.Text != "" {
 			err = p.postNow(ctx, o.Text, nil)

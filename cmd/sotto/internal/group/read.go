@@ -64,7 +64,7 @@ func Read(ctx context.Context, o *ReadOptions) error {
 	if err != nil {
 		return err
 	}
-	s.staysOpen, s.isEndless = o.Follow, o.Follow
+	s.isAboutChat, s.isEndless, s.mayLackState = true, o.Follow, o.Last >= 0
 	r := &reader{session: s, folder: o.Files}
 	err = s.run(ctx, func(ctx context.Context, s *session) error {
 		log, err := s.open(ctx)

@@ -42,16 +42,20 @@ func fullName(owner crypto.PublicKey, id crypto.GroupID) string {
 
 // A shelf is the directory of an identity's records and reading positions. Each file is replaced atomically.
 type shelf struct {
-	dir     string
-	console *console.Console
+	dir        string    // empty for an identity without a file
+	isReadOnly bool      // what is added goes to unsaved
+	unsaved    []*record // these take the place of stored ones
 }
 
-func shelfOf(a *account.Account) (shelf, error) {
-	file, err := account.IdentityPath(a.Console, a.IdentityFile)
-	return shelf{filepath.Join(file+account.StateSuffix, "groups"), a.Console}, err
+func shelfOf(a *account.Account) *shelf {
+	dir, err := a.StatePath()
+	if dir == "" || err != nil { // which loading the identity reports
+		return &shelf{}
+	}
+	return &shelf{dir: filepath.Join(dir, "groups")}
 }
 
-func (s shelf) path(group, suffix string) string {
+func (s *shelf) path(group, suffix string) string {
 	return filepath.Join(s.dir, strings.Replace(group, "/", "-", 1)+suffix)
 }
 
@@ -69,7 +73,7 @@ func readRecord(path string) (r *record, err error) {
 }
 
 // all returns the records that can be read, by name, and the errors of the others.
-func (s shelf) all() (all []*record, problem error) {
+func (s *shelf) all() (all []*record, problem error) {
 	entries, err := os.ReadDir(s.dir)
 	if !errors.Is(err, fs.ErrNotExist) {
 		problem = err
@@ -83,12 +87,15 @@ func (s shelf) all() (all []*record, problem error) {
 			problem = err
 		}
 	}
+	for _, r := range s.unsaved {
+		all = append(slices.DeleteFunc(all, func(o *record) bool { return o.Group == r.Group }), r)
+	}
 	slices.SortFunc(all, func(a, b *record) int { return cmp.Compare(a.Name, b.Name) })
 	return all, problem
 }
 
 // find returns the record with a name or an OWNER/ID, or nil.
-func (s shelf) find(name string) (*record, error) {
+func (s *shelf) find(name string) (*record, error) {
 	all, problem := s.all()
 	all = slices.DeleteFunc(all, func(r *record) bool { return !account.IsSameName(r.Name, name) && !strings.EqualFold(r.Group, name) })
 	switch len(all) {
@@ -97,35 +104,57 @@ func (s shelf) find(name string) (*record, error) {
 	case 1:
 		return all[0], nil
 	}
-	return nil, fmt.Errorf("several groups are called %q; give one's OWNER/ID from sotto group list --json", name)
+	return nil, errSameName(name)
 }
 
-// add stores the record of a group at the relay of a, under an unused name that is made of its title. If there
-// is one already, it keeps its names.
-func (s shelf) add(a *account.Account, owner crypto.PublicKey, id crypto.GroupID, title, as string) (*record, error) {
-	r := &record{recordVersion, fullName(owner, id), "", title, as, a.Address, a.Status().RelayKey, owner, id}
-	switch old, err := readRecord(s.path(r.Group, ".json")); {
-	case err == nil:
-		r.Name, r.Title, r.As = old.Name, cmp.Or(old.Title, title), cmp.Or(as, old.As)
-	case !errors.Is(err, fs.ErrNotExist):
+func errSameName(name string) error {
+	return fmt.Errorf("several groups are called %q; give one's OWNER/ID from sotto group list --json", name)
+}
+
+// A naming has what is known of a group's names. Each may be empty.
+type naming struct {
+	alias string // that the user has given it on another machine
+	title string
+	as    string // the user's name in the group
+}
+
+// add stores the record of a group at the relay of a. If there is one already, it keeps its names.
+func (s *shelf) add(a *account.Account, owner crypto.PublicKey, id crypto.GroupID, n naming) (*record, error) {
+	r := &record{recordVersion, fullName(owner, id), "", n.title, n.as, a.Address, a.Status().RelayKey, owner, id}
+	all, _ := s.all()
+	if i := slices.IndexFunc(all, func(o *record) bool { return o.Group == r.Group }); i >= 0 {
+		r.Name, r.Title, r.As = all[i].Name, cmp.Or(all[i].Title, n.title), cmp.Or(n.as, all[i].As)
+	} else if _, err := readRecord(s.path(r.Group, ".json")); s.dir != "" && !errors.Is(err, fs.ErrNotExist) && err != nil {
 		return nil, err
-	default:
-		all, _ := s.all()
-		base := cmp.Or(account.CleanName(title), "group")
-		if name, err := account.ParseName(title); err == nil && owner == a.Key {
-			r.Name = name
-		} else {
-			r.Name = base
-		}
-		for n := 2; slices.ContainsFunc(all, func(o *record) bool { return account.IsSameName(o.Name, r.Name) }); n++ {
-			r.Name = fmt.Sprintf("%s-%d", base, n)
-		}
+	} else {
+		r.Name = s.newName(r, n.alias, owner == a.Key, all)
+	}
+	if s.isReadOnly {
+		s.unsaved = append(s.unsaved, r)
+		return r, nil
 	}
 	b, _ := json.Marshal(r) // it cannot fail
 	return r, s.write(r, ".json", b)
 }
 
-func (s shelf) write(r *record, suffix string, content []byte) error {
+// newName returns a name that none of the other records has. It is made of the alias, or else of the title, which any member
+// may have chosen. That is only safe if the user sees the result and it stays, so it takes a shelf that can be written.
+func (s *shelf) newName(r *record, alias string, isOwn bool, others []*record) string {
+	if alias == "" && s.isReadOnly {
+		return r.Group
+	}
+	base := cmp.Or(account.CleanName(alias), account.CleanName(r.Title), "group")
+	name, err := account.ParseName(cmp.Or(alias, r.Title))
+	if err != nil || alias == "" && !isOwn {
+		name = base
+	}
+	for n := 2; slices.ContainsFunc(others, func(o *record) bool { return account.IsSameName(o.Name, name) }); n++ {
+		name = fmt.Sprintf("%s-%d", base, n)
+	}
+	return name
+}
+
+func (s *shelf) write(r *record, suffix string, content []byte) error {
 	err := os.MkdirAll(s.dir, 0o700)
 	if err == nil {
 		err = files.WriteAtomic(s.path(r.Group, suffix), content)
@@ -136,13 +165,13 @@ func (s shelf) write(r *record, suffix string, content []byte) error {
 	return nil
 }
 
-func (s shelf) remove(r *record) error {
+func (s *shelf) remove(r *record) error {
 	_ = os.Remove(s.path(r.Group, positionSuffix)) // there may be none
 	return os.Remove(s.path(r.Group, ".json"))
 }
 
 // nameOf returns how to name a group in a command.
-func (s shelf) nameOf(owner crypto.PublicKey, id crypto.GroupID) string {
+func (s *shelf) nameOf(owner crypto.PublicKey, id crypto.GroupID) string {
 	if r, err := readRecord(s.path(fullName(owner, id), ".json")); err == nil {
 		return console.ShellWord(r.Name)
 	}

@@ -1,7 +1,7 @@
 // Package group implements sotto group, post and read.
 //
-// Each command works in a secondary session, so that recv neither ends it nor is ended by it. Such a session gets
-// no letters. If the identity has no other, a short primary session therefore handles those about groups; see keeper.go.
+// Each command has one client and one login, which neither ends recv nor is ended by it. If the identity has no other
+// primary session, it also handles the letters about groups; see letters.go.
 package group
 
 import (
@@ -10,7 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
@@ -20,49 +19,52 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/history"
 )
 
-const keyIsMissing = "the group's key has not arrived; try again while another member is online"
-
-// titleWait is how long to look for the title of a group that is new here.
-const titleWait = 5 * time.Second
+const keyIsMissing = "the group's key has not arrived; try again while another member is online, " +
+	"or have the relay, the owner and the admins upgrade sotto, after which the identity is enough"
 
 // Options holds the arguments that all commands of this package have.
 type Options struct {
 	// Account returns a new account at a group's relay or, if relay is empty, at the user's own.
 	Account func(relay string, key crypto.PublicKey) (*account.Account, error)
 
-	Console  *console.Console
-	Identity string // a file; empty for the default
-	Book     *account.Book
-	Group    string // a name or an OWNER/ID; empty if the command takes none
-	As       string // the user's name in the group; empty for the remembered one
-	JSON     bool
-	Timeout  time.Duration
+	Console *console.Console
+	Book    *account.Book
+	Group   string // a name or an OWNER/ID; empty if the command takes none
+	As      string // the user's name in the group; empty for the remembered one
+	JSON    bool
+	Timeout time.Duration
 }
 
 // A session is one run of a command.
 type session struct {
 	*Options
-	shelf    shelf
+	shelf    *shelf
 	relay    string // see Options.Account
 	relayKey crypto.PublicKey
 	record   *record // of Options.Group
 
-	staysOpen bool // it may run for long, and handles letters meanwhile
 	isEndless bool // it runs until it is interrupted
 	isListing bool // it reports strangers' invitations
 
 	takesUnnamed bool // Options.Group may be the OWNER/ID of a group without a record
-	needsOnlyKey bool // its state may be outdated, since opening the chat compares that with the roster at the relay
+	isAboutChat  bool // it only posts or reads, and opening the chat brings the group up to date
+	mayLackState bool // it also works where nothing can be written
 
 	account *account.Account
 	client  *client.Client
 	group   *client.Group // of record
+
+	lacksAliases bool // the relay is of an earlier release
 }
 
 func (o *Options) newSession() (s *session, err error) {
-	s = &session{Options: o}
-	if s.shelf, err = shelfOf(&account.Account{Console: o.Console, IdentityFile: o.Identity}); err != nil || o.Group == "" {
-		return s, err
+	own, err := o.Account("", crypto.PublicKey{})
+	if err != nil {
+		return nil, err
+	}
+	s = &session{Options: o, shelf: shelfOf(own)}
+	if o.Group == "" {
+		return s, nil
 	}
 	if s.record, err = s.shelf.find(o.Group); s.record != nil {
 		s.relay, s.relayKey = s.record.Relay, s.record.RelayKey
@@ -89,112 +91,56 @@ func (o *Options) runUnnamed(ctx context.Context, do func(context.Context, *sess
 	return s.run(ctx, do)
 }
 
-func (s *session) newAccount() (*account.Account, error) {
-	a, err := s.Account(s.relay, s.relayKey)
-	if err == nil {
-		a.KeepState = true
-	}
-	return a, err
-}
+func (s *session) hasState() bool { return s.account.StateDir != "" }
 
-// run handles the waiting letters, and then calls do with a client that starts from the resulting state. If do
-// needs only the group's key and the first client has one, that saves a login.
+// run logs in, and calls do.
 func (s *session) run(ctx context.Context, do func(context.Context, *session) error) (err error) {
-	if s.account, err = s.newAccount(); err != nil {
+	if s.account, err = s.Account(s.relay, s.relayKey); err != nil {
 		return err
 	}
+	s.account.KeepState, s.account.MayLackState = true, s.mayLackState
+	s.configure()
 	work := func(ctx context.Context, c *client.Client) error {
-		s.client = c
-		if s.staysOpen {
-			var keeping sync.WaitGroup
-			defer keeping.Wait()
-			ctx, stop := context.WithCancel(ctx)
-			defer stop()
-			keeping.Go(func() { s.keepHandling(ctx) })
-		}
-		err := s.findGroup(ctx)
-		if err == nil {
-			err = do(ctx, s)
-		}
-		if err == nil {
-			_ = c.SyncGroups(ctx) // what is left, the next command sends
-		}
-		return s.explain(ctx, err)
+		s.client, s.shelf.isReadOnly = c, !s.hasState()
+		return s.explain(ctx, s.work(ctx, do))
 	}
-	isDone := false
-	err = s.account.RunWithTimeout(ctx, s.Timeout, false, func(limited context.Context, c *client.Client) error {
-		s.handleWaiting(ctx, limited, s.account, c)
-		if isDone = s.needsOnlyKey && s.record != nil && limited.Err() == nil && c.Group(s.record.owner, s.record.id).Err() == nil; !isDone {
-			return nil
-		}
-		s.account.Watchdog.Reset()
-		return work(limited, c)
-	})
-	if isDone || err != nil && !s.isEndless {
-		return err
-	}
-	hasWarned := s.account.Status().Logins > 0
-	if s.account, err = s.newAccount(); err != nil {
-		return err
-	}
-	if s.account.IsHelper = hasWarned; s.isEndless {
+	if s.isEndless {
 		return s.account.RunUntilInterrupted(ctx, work)
 	}
 	return s.account.RunWithTimeout(ctx, s.Timeout, false, work)
 }
 
-func (s *session) findGroup(ctx context.Context) (err error) {
-	if s.Group == "" {
-		return nil
+// work handles the waiting letters, and calls do. That need not wait for them if it only uses the chat of a group that
+// the user is in.
+func (s *session) work(ctx context.Context, do func(context.Context, *session) error) error {
+	err := s.findAlias(ctx)
+	if err != nil {
+		return err
 	}
-	if s.record == nil {
-		if err = s.recordNewGroups(ctx); err == nil {
-			s.record, err = s.shelf.find(s.Group)
+	findAndDo := func() error {
+		err := s.findGroup(ctx)
+		if err == nil {
+			err = do(ctx, s)
 		}
-	}
-	if owner, id, invalid := client.ParseGroupName(s.Group); s.record == nil && invalid == nil {
-		if s.takesUnnamed || lacksKey(s.client.Group(owner, id)) {
-			s.record = s.unnamed(owner, id)
+		if err == nil {
+			s.storeAliases(ctx)
 		}
+		return err
 	}
-	if s.record == nil {
-		return cmp.Or(err, s.noGroup())
+	if s.isAboutChat && s.record != nil && s.client.Group(s.record.owner, s.record.id).Err() == nil {
+		return s.handleMeanwhile(ctx, findAndDo)
 	}
-	s.group = s.client.Group(s.record.owner, s.record.id)
-	if s.As != "" && s.As != s.record.As && s.record.Version != 0 {
-		s.record, err = s.shelf.add(s.account, s.record.owner, s.record.id, "", s.As)
+	err = s.handleWaiting(ctx)
+	if err != nil {
+		return err
+	}
+	s.awaitKeys(ctx)
+	s.account.Watchdog.Reset()
+	err = findAndDo()
+	if err == nil {
+		_ = s.client.SyncGroups(ctx) // what is left, the next command sends
 	}
 	return err
-}
-
-// unnamed returns a record that is not stored, for a group at the session's relay.
-func (s *session) unnamed(owner crypto.PublicKey, id crypto.GroupID) *record {
-	name := fullName(owner, id)
-	return &record{Group: name, Name: name, Relay: s.account.Address, owner: owner, id: id}
-}
-
-func (o *Options) noGroup() error {
-	return fmt.Errorf("you have no group %q; sotto group list shows yours, and sotto group create or join adds one", o.Group)
-}
-
-// recordNewGroups names the groups that the identity has joined by an invitation, or has on another machine.
-func (s *session) recordNewGroups(ctx context.Context) error {
-	for _, g := range s.client.Groups() {
-		if r, err := s.shelf.find(g.String()); r != nil || err != nil || lacksKey(g) {
-			continue
-		}
-		s.account.Watchdog.Reset()
-		brief, cancel := context.WithTimeout(ctx, titleWait)
-		title, err := titleOf(brief, g)
-		cancel()
-		if err != nil { // it is at another relay, or has no chat
-			continue
-		}
-		if _, err := s.shelf.add(s.account, g.Owner(), g.ID(), title, ""); err != nil {
-			return err
-		}
-	}
-	return ctx.Err()
 }
 
 // open returns the group's chat, after comparing its members with the relay's list.

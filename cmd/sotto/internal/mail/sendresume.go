@@ -22,6 +22,9 @@ const transfersSuffix = ".transfers"
 // cannot resume.
 func (s *sender) transferID(path string, info os.FileInfo) (id [16]byte, finished func()) {
 	_, _ = rand.Read(id[:]) // never fails
+	if s.Identity != nil {
+		return id, func() {}
+	}
 	identity, err := account.IdentityPath(s.Console, s.IdentityFile)
 	if err == nil {
 		path, err = filepath.Abs(path)

@@ -72,7 +72,7 @@ func (a *Accepted) refresh(ctx context.Context) {
 func (a *Accepted) run() {
 	life, table := a.driver.life, a.driver.Table
 	seen := a.current()
-	if len(seen) > 0 {
+	if len(seen) > 0 || a.driver.cfg.Shared {
 		a.need()
 	}
 	var recordChanged <-chan struct{}

@@ -28,6 +28,7 @@ type Config struct {
 	Client    Client
 	Identity  *crypto.Identity
 	Secondary bool
+	Shared    bool // other devices of the identity are likely to be online
 	Logger    *slog.Logger
 	Now       func() time.Time
 

@@ -127,7 +127,7 @@ func (l Login) list(link *exchange.Link) error {
 				invitations = append(invitations, row)
 			}
 		}
-		if after == "" {
+		if after == "" || len(invitations) > 0 && !l.driver.consent.isPossible() { // only invitations follow
 			break
 		}
 	}

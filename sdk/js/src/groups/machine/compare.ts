@@ -9,11 +9,11 @@ import { type Core, isLetter, type Job } from './core.js';
 import { groupError } from './errors.js';
 import type { Fetch, Fetched, Listed } from './events.js';
 import { join } from './invitation.js';
-import { repeatLeaving } from './leave.js';
+import { isRefusing, repeatLeaving } from './leave.js';
 import { departures, merge } from './ledger.js';
 import { announce, isToAnnounce, signal } from './mail.js';
 import {
-  accepts, adoptRoster, firstPause, hasEnded, hasKey, isAdmin, isHosted, isJoined, keepsKey, latest, schedule,
+  accepts, adoptRoster, firstPause, hasEnded, hasKey, isAdmin, isHosted, isJoined, keepsKey, latest, newState, schedule,
 } from './state.js';
 
 /** The most members for which a whole key block costs so little that everybody fetches it. */
