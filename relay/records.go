@@ -29,7 +29,7 @@ func (s *Server) buildRecords() {
 func (s *Server) loadRecords() {
 	err := s.logs.Records.Load(s.ctx, nil)
 	if err != nil {
-		s.log.Error("cannot read all records of identities from the state store; some do not count against their limit", "err", err)
+		s.log.Error("cannot read all records from the state store; some do not count against their limit", "err", err)
 	}
 }
 

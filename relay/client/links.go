@@ -60,8 +60,9 @@ type LinkOptions struct {
 }
 
 // NewLink makes a link with which others can ask to join; see [Client.JoinGroup]. The owner and the admins may call
-// it, and it waits for a connection. The link is kept in Config.Store, and whichever Client then has that Store and
-// is not secondary answers the requests, also those that came while it was offline.
+// it, and it waits for a connection. The link is kept in Config.Store and in the identity's records at the relay.
+// Whichever of the identity's Clients is not secondary answers the requests, also those that came while it was offline.
+// If the relay cannot keep the link, only a Client with this Store does; see [LinkStatus].
 //
 // Removing any member ends all earlier links of the group, and so does the maker's demotion. A member's own leaving does not.
 func (g *Group) NewLink(ctx context.Context, o LinkOptions) (*Link, error) {
@@ -76,8 +77,9 @@ func (g *Group) NewLink(ctx context.Context, o LinkOptions) (*Link, error) {
 type LinkStatus struct {
 	*Link
 	Uses, Used int
-	Admitted   []JoinRequest // the requests that have taken the uses, in no order
+	Admitted   []JoinRequest // the requests that have taken the uses, in no order; may lack some that other devices answered
 	Err        error         // nil, ErrLinkUsedUp, ErrLinkExpired or ErrLinkRevoked, as far as the Client knows
+	Shared     bool          // the relay has the link in the identity's records, so that all its devices can answer it
 }
 
 // Links returns the links that this identity has made for the group, in the order of their expiry. Each is
@@ -86,12 +88,15 @@ func (g *Group) Links(ctx context.Context) (all []LinkStatus, _ error) {
 	statuses, err := g.parts.links.Statuses(ctx, g.name)
 	for _, s := range statuses {
 		link := linkOf(&s.Link, s.Page)
-		all = append(all, LinkStatus{Link: link, Uses: s.Uses, Used: s.Used(), Admitted: joinRequestsOf(s.Admitted), Err: s.Err})
+		all = append(all, LinkStatus{
+			Link: link, Uses: s.Uses, Used: s.Used(), Admitted: joinRequestsOf(s.Admitted), Err: s.Err, Shared: s.Shared,
+		})
 	}
 	return all, err
 }
 
 // RevokeLink ends the link with an ID. Those who have joined stay, and those who wait for approval are refused.
+// If other devices have the link, it waits for a connection.
 func (g *Group) RevokeLink(ctx context.Context, id string) error {
 	return g.parts.links.Revoke(ctx, g.name, id)
 }

@@ -102,11 +102,12 @@ func (c recordTapConn) Read() (transport.Kind, []byte, error) {
 
 func TestConcurrentUpdatesOfARecord(t *testing.T) {
 	bubble(t, func(t *testing.T, r *rig) {
+		count := func(old []byte) ([]byte, error) { return append(old, 'x'), nil }
 		var writers sync.WaitGroup
 		for _, c := range []*Client{r.recordDevice(nil), r.recordDevice(nil), r.recordDevice(nil)} {
 			writers.Go(func() {
 				for range 10 {
-					assert.NoError(t, c.UpdateRecord(t.Context(), "count", func(old []byte) ([]byte, error) { return append(old, 'x'), nil }))
+					assert.NoError(t, c.UpdateRecord(t.Context(), "count", count))
 				}
 			})
 		}
@@ -183,7 +184,8 @@ func TestDivergedRecordsAreMerged(t *testing.T) {
 		}
 		add := func(c *Client, letter string) {
 			c.records.SetMerge("set", union)
-			require.NoError(t, c.records.Update(t.Context(), "set", func(old []byte) ([]byte, error) { return union(old, []byte(letter)) }))
+			change := func(old []byte) ([]byte, error) { return union(old, []byte(letter)) }
+			require.NoError(t, c.records.Update(t.Context(), "set", change))
 		}
 		var tap recordTap
 		phone := r.recordDevice(nil, tap.option)

@@ -32,7 +32,7 @@ var (
 	ErrConflict = errors.New("the record has another version")
 	ErrQuota    = errors.New("a key can have at most 64 records, with 256 KiB in all")
 	ErrFull     = errors.New("the relay has no room for more records; its operator can raise the limit record-bytes")
-	ErrShare    = errors.New("this network address has used its share of the room for records; the operator can raise record-bytes")
+	ErrShare    = errors.New("this address has used its share of the room for records; the operator can raise record-bytes")
 )
 
 // A Table holds the records of all keys. It is safe for concurrent use, after Load has been called.

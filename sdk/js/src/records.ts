@@ -65,7 +65,11 @@ const linkTerms = object({
 
 const isLink = object({
   version: (v) => v === 1, terms: linkTerms, page: optional(isString), uses: isNumber, epoch: isNumber, admins: isNumber, revoked: isBoolean,
-  applicants: listOf(object({ key: isString, name: isString, nonce: bytes(8), asked: isNumber, waiting: isBoolean, counted: isBoolean, declined: isBoolean, rested: isNumber })),
+  copied: optional(isBoolean),
+  applicants: listOf(object({
+    key: isString, name: isString, nonce: bytes(8), asked: isNumber, waiting: isBoolean, counted: isBoolean, declined: isBoolean,
+    rested: isNumber, revision: optional(isNumber),
+  })),
 });
 
 interface Format {

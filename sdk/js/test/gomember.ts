@@ -8,17 +8,18 @@ import { Channels } from '../src/channel/index.js';
 import type { Client } from '../src/index.js';
 import { newClient, type Relay, startPeer } from './relay.js';
 
-export async function goClient(t: TestContext, program: string, relay: Relay) {
+export async function goClient(t: TestContext, program: string, relay: Relay, ...seed: string[]) {
   const caller = await newClient(relay);
   const channels = new Channels(caller, { dialWait: 60_000 });
-  const { key, stop } = await startPeer(program, relay, caller.key);
+  const { key, stop } = await startPeer(program, relay, caller.key, ...seed);
   t.after(stop);
-  const run = async (command: string) => fromUTF8(await channels.call(key, 'calls', `group ${command}`))!;
+  const call = async (command: string) => fromUTF8(await channels.call(key, 'calls', command))!;
+  const run = (command: string) => call(`group ${command}`);
   /** Waits until it has the same group as a client, or none. */
   const agreeWith = async (client?: Client) => {
     const wanted = (g = client?.groups[0]) => (g ? `epoch ${g.epoch}, ${g.members.length} members, admins [${g.admins.join(' ')}]` : client ? '' : 'none');
     for (let n = 0; n < 1000 && (await run('show')) !== wanted(); n++) await wait(20);
     assert.equal(await run('show'), wanted());
   };
-  return { key, run, agreeWith };
+  return { key, call, run, agreeWith };
 }

@@ -17,7 +17,8 @@ let relay: Relay;
 before(async () => void (relay = await startRelay()));
 after(() => closeClients().then(() => relay.stop()));
 
-const device = (identity: Identity, options: Partial<ClientOptions> = {}) => newClient(relay, { identity, secondary: true, ...options });
+const device = (identity: Identity, options: Partial<ClientOptions> = {}) =>
+  newClient(relay, { identity, secondary: true, ...options });
 const set = (client: Client, name: string, text: string) => client.records.update(name, () => utf8(text));
 const textOf = (data: Bytes | undefined) => data && fromUTF8(data);
 

@@ -85,7 +85,7 @@ test('neither side has to be online with the other, and a link has only its uses
   await pending!.cancel();
   await assert.rejects(pending!.wait(), { code: 'cancelled' });
   assert.deepEqual([pending!.error!.reason, (await bob.join(link)).name], ['used-up', link.group]);
-  assert.deepEqual(await ann.links.list(ann.client.groups[0]!), [{ link, uses: 1, used: 1, status: 'used-up' }]);
+  assert.deepEqual(await ann.links.list(ann.client.groups[0]!), [{ link, uses: 1, used: 1, status: 'used-up', shared: true }]);
   assert.deepEqual([ann, bob, cat].flatMap((p) => p.errors), []);
 });
 

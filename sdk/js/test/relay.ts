@@ -135,8 +135,8 @@ export async function buildPeer(): Promise<string> {
 }
 
 /** Starts that program, which takes calls from one key. */
-export async function startPeer(path: string, relay: Relay, caller: string): Promise<{ key: string; stop(): void }> {
-  const peer = spawn(path, [relay.url, caller], { stdio: ['pipe', 'pipe', 'inherit'] });
+export async function startPeer(path: string, relay: Relay, caller: string, ...seed: string[]): Promise<{ key: string; stop(): void }> {
+  const peer = spawn(path, [relay.url, caller, ...seed], { stdio: ['pipe', 'pipe', 'inherit'] });
   return { key: String(await once(peer.stdout, 'data')).trim(), stop: () => void peer.stdin.end() };
 }
 

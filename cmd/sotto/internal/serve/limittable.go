@@ -168,7 +168,8 @@ func commonLimits() []limit {
 		{"file-store-bytes", "bytes of stored files in total; by default half of the disk with --data, 64 GiB with --files, or else a sixteenth of the memory up to 1 GiB", func(l *Limits) any { return &l.Relay.FileStoreBytes }},
 		{"push-bytes", "memory for push subscriptions, of which each takes about 3 KiB; by default at most a sixteenth of the memory", func(l *Limits) any { return &l.Relay.PushBytes }},
 		{
-			"record-bytes", "room for the records of all identities; by default at most a quarter of the memory, or a 64th without --data",
+			"record-bytes",
+			"room for the records of all identities; by default at most a quarter of the memory, or a 64th without --data",
 			func(l *Limits) any { return &l.Relay.RecordBytes },
 		},
 		{"aliases", "rotated routing keys that lead to others", func(l *Limits) any { return &l.Relay.Aliases }},

@@ -13,15 +13,22 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/internal/groupdriver"
 	"github.com/sotto-relay/sotto/relay/client/internal/groups"
 	"github.com/sotto-relay/sotto/relay/client/internal/invite"
-	"github.com/sotto-relay/sotto/relay/client/internal/store"
+	"github.com/sotto-relay/sotto/relay/client/internal/records"
 )
 
-// departureWait is how long a request waits for a departure that may be behind it in the inbox.
-const departureWait = 3 * time.Second
+const (
+	// departureWait is how long a request waits for a departure that may be behind it in the inbox, or that
+	// another device has yet to write to the record.
+	departureWait = 3 * time.Second
+
+	// lookupPause is the least time between two requests to the relay that strangers' letters can cause.
+	lookupPause = time.Second
+)
 
 var (
-	errInDoubt = errors.New("client: the link may have ended")
-	errNotOurs = errors.New("client: the link may be in a Store that this Client lacks")
+	errInDoubt  = errors.New("client: the link may have ended")
+	errNotOurs  = errors.New("client: the link or its group may be in a Store that this Client lacks")
+	errTooEarly = errors.New("client: the letter must wait for the next look at the identity's records")
 )
 
 // A Desk answers the letters about invitation links (spec invitations.md, "The maker"). It is safe for
@@ -29,11 +36,16 @@ var (
 type Desk struct {
 	cfg     *Config
 	driver  *groupdriver.Driver
-	stored  *store.Invitations
+	book    *book
 	joins   *Joiner
 	letters chan *deskLetter // holds more than the relay's window
 	open    atomic.Int32     // letters that are queued or being handled, and departures that are being sent
 	turn    groupdriver.Lock // held from reading a link until the decision is carried out
+
+	// A lookup fetches the identity's records for the letters that arrived before it began. Lookups are numbered from one.
+	lookups      atomic.Uint64 // how many have begun
+	lastLookup   uint64        // the last that succeeded; only run uses this and the next field
+	lookupsAfter time.Time     // when the next may begin
 }
 
 // IsIdle reports whether no letter is being handled or sent.
@@ -42,6 +54,7 @@ func (d *Desk) IsIdle() bool { return d.open.Load() == 0 }
 type deskLetter struct {
 	in *groupdriver.Incoming
 	invite.Letter
+	lookups     uint64 // Desk.lookups at its arrival
 	isSecondTry bool
 }
 
@@ -56,7 +69,7 @@ func (d *Desk) Receive(in *groupdriver.Incoming) {
 		d.cfg.Drop(in.From, groupdriver.ErrUnkept)
 	default:
 		d.open.Add(1)
-		d.queue(&deskLetter{in: in, Letter: l})
+		d.queue(&deskLetter{in: in, Letter: l, lookups: d.lookups.Load()})
 	}
 }
 
@@ -77,6 +90,9 @@ func (d *Desk) run() {
 			switch err := d.handle(l); {
 			case err == nil:
 				l.in.Acknowledge()
+			case err == errTooEarly:
+				time.AfterFunc(time.Until(d.lookupsAfter), func() { d.queue(l) })
+				continue
 			case !l.isSecondTry && (err == errInDoubt || err == groups.ErrNewEpoch):
 				l.isSecondTry = true
 				time.AfterFunc(departureWait, func() { d.queue(l) })
@@ -102,7 +118,12 @@ func (d *Desk) handle(l *deskLetter) error {
 	case invite.Refusal:
 		return d.joins.refused(ctx, from, l.Letter)
 	}
-	if offers, err := d.offers(ctx, n); len(offers) == 0 {
+	err := d.lookUp(ctx, l)
+	if err != nil {
+		return err
+	}
+	offers, err := d.book.offers(ctx, n)
+	if len(offers) == 0 {
 		return err
 	}
 	s, err := d.cfg.compare(ctx, n)
@@ -112,64 +133,109 @@ func (d *Desk) handle(l *deskLetter) error {
 	return d.outlast(ctx, n, l.From, l.To)
 }
 
+// lookUp makes sure that the device has all links that were in the identity's record when a letter arrived.
+func (d *Desk) lookUp(ctx context.Context, l *deskLetter) error {
+	if d.lastLookup > l.lookups {
+		return nil
+	}
+	if time.Now().Before(d.lookupsAfter) {
+		return errTooEarly
+	}
+	number := d.lookups.Add(1)
+	err := d.cfg.Records.Sync(ctx)
+	if !errors.Is(err, records.ErrUnsupported) {
+		d.lookupsAfter = time.Now().Add(lookupPause)
+	}
+	if err != nil && !cannotShare(err) {
+		return err
+	}
+	d.lastLookup = number
+	return nil
+}
+
+// presented returns the link that a request presents, or nil.
+func (d *Desk) presented(ctx context.Context, l *deskLetter) (*invite.Offer, error) {
+	o, err := d.book.find(ctx, l.Secret)
+	if o != nil || err != nil {
+		return o, err
+	}
+	err = d.lookUp(ctx, l)
+	if err != nil {
+		return nil, err
+	}
+	if d.book.isShared(l.Secret) {
+		return d.book.find(ctx, l.Secret)
+	}
+	if !d.cfg.HasStore {
+		return nil, errNotOurs
+	}
+	return nil, nil
+}
+
+// A decision is a verdict that has been made durable.
+type decision struct {
+	verdict   invite.Verdict
+	key       crypto.PublicKey
+	applicant invite.Applicant // before the verdict
+}
+
 // answer decides on a request, and carries that out.
 func (d *Desk) answer(ctx context.Context, n groupdriver.Name, l *deskLetter) error {
-	if o, err := d.stored.Offer(ctx, l.Secret); o == nil && !d.cfg.HasStore {
-		return errNotOurs
-	} else if o == nil || n != NameOf(&o.Link) {
+	o, err := d.presented(ctx, l)
+	if o == nil || n != NameOf(&o.Link) {
 		return err
 	}
 	s, err := d.cfg.compare(ctx, n)
 	if err != nil {
 		return err
 	}
+	if o.IsAheadOf(s) {
+		return errNotOurs
+	}
 	unlock, err := d.turn.Acquire(ctx)
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	o, err := d.stored.Offer(ctx, l.Secret) // after the state, so that it has the departures that led to that
-	if o == nil {
+	key := l.in.From
+	asked := d.driver.Clock.Now().Add(-min(time.Since(l.in.Time), invite.MaxDelay))
+	var decided decision
+	// The link is read after the state, so that it has the departures that led to that.
+	o, err = d.book.change(ctx, l.Secret, func(o *invite.Offer) error {
+		if !l.isSecondTry && !o.Revoked && s.Epoch() > o.LastEpoch() && (len(s.Admins()) > 0 || o.Shared) {
+			return errInDoubt
+		}
+		a := o.Applicants[key]
+		a.Name, a.Nonce = l.Name, l.Nonce
+		if !a.Waiting {
+			a.Asked = asked
+		}
+		decided = decision{verdict: o.Judge(s, key, a.Asked, false), key: key, applicant: a}
+		o.Apply(decided.verdict, s, key, a)
+		return nil
+	})
+	if err != nil {
 		return err
 	}
-	if !l.isSecondTry && !o.Revoked && s.Epoch() > o.LastEpoch() && len(s.Admins()) > 0 {
-		return errInDoubt
-	}
-	key := l.in.From
-	a := o.Applicants[key]
-	if a.Name, a.Nonce = l.Name, l.Nonce; !a.Waiting {
-		a.Asked = d.driver.Clock.Now().Add(-min(time.Since(l.in.Time), invite.MaxDelay))
-	}
-	return d.carryOut(ctx, o, s, key, a, o.Judge(s, key, a.Asked, false))
+	return d.carryOut(ctx, o, s, decided)
 }
 
-// carryOut makes a verdict durable. The caller holds turn.
-func (d *Desk) carryOut(ctx context.Context, o *invite.Offer, s *groups.State, key crypto.PublicKey, a invite.Applicant, v invite.Verdict) error {
-	switch {
+// carryOut acts on a decision. After a crash, the repeated request gets the same one. The caller holds turn.
+func (d *Desk) carryOut(ctx context.Context, o *invite.Offer, s *groups.State, decided decision) error {
+	key, a := decided.key, decided.applicant
+	switch v := decided.verdict; {
 	case v == invite.Admit:
 		return d.admit(ctx, o, s, key, a)
-	case v == invite.Hold:
-		isNew := !a.Waiting
-		a.Waiting = true
-		err := d.stored.PutApplicant(ctx, o, key, a)
-		if err == nil && isNew {
-			d.cfg.Requested(requestOf(o, key, a), false)
-		}
-		return err
-	case v == invite.Ignore, s.Has(key): // a refusal could overtake the member's invitation
-		return nil
+	case v == invite.Hold && !a.Waiting:
+		d.cfg.Requested(requestOf(o, key, a), false)
+	case v.IsRefusal() && !s.Has(key): // a refusal could overtake a member's invitation
+		return d.refuse(ctx, o, key, a, v)
 	}
-	return d.refuse(ctx, o, key, a, v)
+	return nil
 }
 
 func (d *Desk) admit(ctx context.Context, o *invite.Offer, s *groups.State, key crypto.PublicKey, a invite.Applicant) error {
 	n := NameOf(&o.Link)
-	if !a.Counted {
-		a.Counted = true
-		if err := d.stored.PutApplicant(ctx, o, key, a); err != nil {
-			return err
-		}
-	}
 	err := d.driver.Call(ctx, n, groups.Call{Op: groups.Add, Keys: []crypto.PublicKey{key}, Epoch: o.LastEpoch()})
 	if !d.driver.Table.Get(n).Has(key) || err == groups.ErrNewEpoch {
 		return cmp.Or(err, groups.ErrNewEpoch)
@@ -178,11 +244,16 @@ func (d *Desk) admit(ctx context.Context, o *invite.Offer, s *groups.State, key 
 	if !s.Has(key) {
 		d.cfg.Requested(requestOf(o, key, a), true)
 	}
+	a.Counted = true
 	a.NoteAddition()
-	return d.stored.PutApplicant(ctx, o, key, a)
+	_, err = d.book.change(ctx, o.Secret, func(o *invite.Offer) error {
+		o.Put(key, a)
+		return nil
+	})
+	return err
 }
 
-// refuse tells a key why it is not added, and ends its wait for approval.
+// refuse tells a key why it is not added.
 func (d *Desk) refuse(ctx context.Context, o *invite.Offer, key crypto.PublicKey, a invite.Applicant, v invite.Verdict) error {
 	refusal := invite.Letter{Kind: invite.Refusal, Owner: o.Owner, Group: o.Group, Nonce: a.Nonce, Reason: v}
 	letter := groupdriver.Outgoing{To: key, Content: refusal.Content(), IDPrefix: invite.Marker}
@@ -190,45 +261,26 @@ func (d *Desk) refuse(ctx context.Context, o *invite.Offer, key crypto.PublicKey
 	if err != nil {
 		return err
 	}
-	defer flush()
-	if !a.Waiting {
-		return nil
-	} else if a.Waiting, a.Declined = false, v == invite.Declined; a.Declined || a.Counted {
-		return d.stored.PutApplicant(ctx, o, key, a)
-	}
-	return d.stored.DeleteApplicant(ctx, o, key)
+	flush()
+	return nil
 }
 
-// offers returns a group's links in the order of their expiry, and forgets the old ones of all groups.
-func (d *Desk) offers(ctx context.Context, n groupdriver.Name) (found []*invite.Offer, _ error) {
-	all, err := d.stored.Offers(ctx)
-	for _, o := range all {
-		if o.IsForgotten(d.driver.Clock.Now()) {
-			d.stored.Forget(ctx, o)
-		} else if n == NameOf(&o.Link) {
-			found = append(found, o)
-		}
-	}
-	slices.SortStableFunc(found, func(a, b *invite.Offer) int { return cmp.Compare(a.Expires, b.Expires) })
-	return found, err
-}
-
-// outlast lets a group's links hold beyond an epoch that has ended because a member left.
+// outlast lets a group's links hold, on all devices, beyond an epoch that has ended because a member left.
 func (d *Desk) outlast(ctx context.Context, n groupdriver.Name, from, to uint32) error {
-	ctx, cancel := context.WithTimeout(ctx, store.Timeout)
-	defer cancel()
-	offers, err := d.offers(ctx, n)
-	for _, o := range offers {
-		if err == nil && o.Epoch <= from && from < to && !o.Revoked && len(o.Departures) < invite.MaxDepartures {
-			err = d.stored.PutDeparture(ctx, o, from, to)
-		}
+	err := d.cfg.Records.Sync(ctx)
+	if err != nil && !cannotShare(err) {
+		return err
 	}
-	return err
+	err = d.book.outlast(ctx, n, from, to)
+	if err != nil {
+		return err
+	}
+	return d.book.share(ctx)
 }
 
 // Departed implements groupdriver.Links. It moves the client's own links to the new epoch, and tells the admins.
 func (d *Desk) Departed(n groupdriver.Name, e groups.Departed, admins []crypto.PublicKey) {
-	d.driver.Report(d.outlast(d.cfg.Life, n, e.From, e.To))
+	d.driver.Report(d.book.outlast(d.cfg.Life, n, e.From, e.To)) // at once, for the requests that this device is deciding
 	departure := invite.Letter{Kind: invite.Departure, Owner: n.Owner, Group: n.ID, From: e.From, To: e.To}
 	d.open.Add(1)
 	d.driver.Tasks.Start(func() {
@@ -239,5 +291,6 @@ func (d *Desk) Departed(n groupdriver.Name, e groups.Departed, admins []crypto.P
 				d.driver.Report(err)
 			}
 		}
+		d.driver.Report(d.outlast(d.cfg.Life, n, e.From, e.To))
 	})
 }

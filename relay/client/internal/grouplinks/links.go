@@ -1,5 +1,5 @@
 // Package grouplinks carries out the decisions of package invite (spec invitations.md). A [Desk] is the side of a
-// link's maker, and a [Joiner] that of a newcomer. They cache nothing, since processes may share one Store.
+// link's maker, and a [Joiner] that of a newcomer. They cache nothing of the Store, since processes may share one.
 package grouplinks
 
 import (
@@ -74,7 +74,7 @@ func New(ctx context.Context, cfg *Config) (Links, error) {
 	joiner.hasAny.Store(len(requests) > 0)
 	joiner.notify()
 	desk := &Desk{
-		cfg: cfg, driver: cfg.Driver, stored: cfg.Invitations, joins: joiner,
+		cfg: cfg, driver: cfg.Driver, book: newBook(cfg), joins: joiner,
 		letters: make(chan *deskLetter, 2*cfg.Window), turn: groupdriver.NewLock(),
 	}
 	return Links{desk, joiner}, nil
@@ -84,6 +84,7 @@ func New(ctx context.Context, cfg *Config) (Links, error) {
 func (l Links) Start() {
 	cfg := l.Desk.cfg
 	cfg.Driver.Tasks.Start(l.Desk.run)
+	cfg.Driver.Tasks.Start(l.Desk.book.run)
 	if !cfg.Secondary {
 		cfg.Driver.Tasks.Start(l.Joiner.run)
 	}

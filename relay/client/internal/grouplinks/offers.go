@@ -20,6 +20,7 @@ import (
 var (
 	errNoLink    = errors.New("client: this identity has made no link with that ID for the group; Group.Links lists them")
 	errNoRequest = errors.New("client: no request of that key waits for approval; Group.JoinRequests lists them")
+	errNoGroup   = errors.New("client: this device lacks the current state of the group; use the device that made the link")
 )
 
 // Options has the fields of client.LinkOptions.
@@ -108,16 +109,24 @@ func (d *Desk) NewLink(ctx context.Context, n groupdriver.Name, o Options, addre
 	}
 	t.RelayKey, t.Maker = conn.Relay, self
 	t.Owner, t.Group, t.Epoch = n.Owner, n.ID, s.Epoch()
-	if _, err := d.offers(ctx, n); err != nil { // which forgets old ones
+	err = d.book.stored.PutTerms(ctx, t)
+	if err != nil {
 		return nil, err
 	}
-	return t, d.stored.PutTerms(ctx, t)
+	err = d.book.share(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if !d.book.isShared(t.Secret) && d.cfg.Records.CheckSupport(ctx) == nil {
+		d.cfg.Logger.Warn("client: the identity's records have no room for the new link, so only this device can answer it")
+	}
+	return t, nil
 }
 
 // Statuses returns a group's links in the order of their expiry.
 func (d *Desk) Statuses(ctx context.Context, n groupdriver.Name) (all []Status, _ error) {
 	s := d.driver.Table.Get(n).State
-	offers, err := d.offers(ctx, n)
+	offers, err := d.book.currentOffers(ctx, n)
 	for _, o := range offers {
 		status := Status{Offer: o}
 		for key, a := range o.Applicants {
@@ -125,8 +134,13 @@ func (d *Desk) Statuses(ctx context.Context, n groupdriver.Name) (all []Status, 
 				status.Admitted = append(status.Admitted, requestOf(o, key, a))
 			}
 		}
-		if v := o.Judge(s, crypto.PublicKey{}, d.driver.Clock.Now(), false); v != invite.Full {
-			status.Err = refusals[v]
+		switch {
+		case o.IsKnownToHaveEnded(s):
+			status.Err = ErrRevoked
+		case d.driver.Clock.Now().After(o.Expiry()):
+			status.Err = ErrExpired
+		case o.Used() >= o.Uses:
+			status.Err = ErrUsedUp
 		}
 		all = append(all, status)
 	}
@@ -140,23 +154,50 @@ func (d *Desk) Revoke(ctx context.Context, n groupdriver.Name, id string) error 
 			return false, nil
 		}
 		o.Revoked = true
-		err := d.stored.PutTerms(ctx, &o.Terms)
+		err := d.book.stored.PutTerms(ctx, &o.Terms) // first, so that it reaches the relay later if it cannot now
+		if err != nil {
+			return true, err
+		}
+		return true, d.finishRevoking(ctx, o.Secret)
+	})
+}
+
+// finishRevoking tells the relay of a revocation that is in the Store, and refuses the waiting keys.
+func (d *Desk) finishRevoking(ctx context.Context, secret invite.Secret) error {
+	waiting := make(map[crypto.PublicKey]invite.Applicant)
+	o, err := d.book.change(ctx, secret, func(o *invite.Offer) error {
+		clear(waiting)
 		for key, a := range o.Applicants {
-			if a.Waiting && err == nil {
-				err = d.refuse(ctx, o, key, a, invite.Revoked)
+			if a.Waiting {
+				waiting[key] = a
+				a.Waiting = false
+				o.Put(key, a)
 			}
 		}
-		return true, err
+		return nil
 	})
+	if err == nil && o.Copied && o.Shared && !d.book.isRevokedForAll(secret) {
+		err = cmp.Or(d.cfg.Records.CheckSupport(ctx), errNoRoom)
+	}
+	if err != nil {
+		return fmt.Errorf("client: the link is revoked on this device, but other devices have not been told yet: %w", err)
+	}
+	for key, a := range waiting {
+		err = d.refuse(ctx, o, key, a, invite.Revoked)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Waiting returns the requests that wait for approval, oldest first.
 func (d *Desk) Waiting(ctx context.Context, n groupdriver.Name) (all []Request, _ error) {
 	s := d.driver.Table.Get(n).State
-	offers, err := d.offers(ctx, n)
+	offers, err := d.book.currentOffers(ctx, n)
 	for _, o := range offers {
 		for key, a := range o.Applicants {
-			if a.Waiting && !o.HasEnded(s) && !s.Has(key) {
+			if a.Waiting && !o.IsKnownToHaveEnded(s) && !s.Has(key) {
 				all = append(all, requestOf(o, key, a))
 			}
 		}
@@ -175,13 +216,27 @@ func (d *Desk) Approve(ctx context.Context, n groupdriver.Name, key crypto.Publi
 	}
 	var refusal error // under another link, the key may fare better
 	err = d.withOffers(ctx, n, errNoRequest, func(o *invite.Offer) (bool, error) {
-		a := o.Applicants[key]
-		if !a.Waiting {
+		if !o.Applicants[key].Waiting {
 			return false, nil
 		}
-		v := o.Judge(s, key, a.Asked, true)
-		refusal = refusals[v]
-		err := d.carryOut(ctx, o, s, key, a, v)
+		if o.IsAheadOf(s) {
+			return true, errNoGroup
+		}
+		var decided decision
+		o, err := d.book.change(ctx, o.Secret, func(o *invite.Offer) error {
+			a := o.Applicants[key]
+			if !a.Waiting { // another device has decided
+				return errNoRequest
+			}
+			decided = decision{verdict: o.Judge(s, key, a.Asked, true), key: key, applicant: a}
+			o.Apply(decided.verdict, s, key, a)
+			return nil
+		})
+		if err != nil {
+			return true, err
+		}
+		refusal = refusals[decided.verdict]
+		err = d.carryOut(ctx, o, s, decided)
 		return err != nil || refusal == nil, err
 	})
 	return cmp.Or(refusal, err)
@@ -191,12 +246,28 @@ func (d *Desk) Approve(ctx context.Context, n groupdriver.Name, key crypto.Publi
 func (d *Desk) Decline(ctx context.Context, n groupdriver.Name, key crypto.PublicKey) error {
 	missing := errNoRequest
 	err := d.withOffers(ctx, n, nil, func(o *invite.Offer) (_ bool, err error) {
-		if a := o.Applicants[key]; a.Waiting {
-			missing, err = nil, d.refuse(ctx, o, key, a, invite.Declined)
+		if o.Applicants[key].Waiting {
+			missing, err = nil, d.decline(ctx, o.Secret, key)
 		}
 		return err != nil, err
 	})
 	return cmp.Or(err, missing)
+}
+
+func (d *Desk) decline(ctx context.Context, secret invite.Secret, key crypto.PublicKey) error {
+	o, err := d.book.change(ctx, secret, func(o *invite.Offer) error {
+		a := o.Applicants[key]
+		if !a.Waiting && !a.Declined { // another device has decided
+			return errNoRequest
+		}
+		a.Waiting, a.Declined = false, true
+		o.Put(key, a)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return d.refuse(ctx, o, key, o.Applicants[key], invite.Declined)
 }
 
 // withOffers calls f for a group's links, holding turn, until it is done. If it never is, the result is otherwise.
@@ -206,7 +277,7 @@ func (d *Desk) withOffers(ctx context.Context, n groupdriver.Name, otherwise err
 		return err
 	}
 	defer unlock()
-	offers, err := d.offers(ctx, n)
+	offers, err := d.book.currentOffers(ctx, n)
 	if err != nil {
 		return err
 	}

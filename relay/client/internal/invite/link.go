@@ -59,15 +59,20 @@ func IsName(s string) bool { return len(s) <= MaxText && utf8.ValidString(s) }
 // IsRelay reports whether s can be the URL in a link.
 func IsRelay(s string) bool { return len(s) <= MaxText && relayURL.MatchString(s) }
 
-// Text returns the link as a URL of page, or as a bare value if that is empty. The name and the relay must be valid.
-func (l *Link) Text(page string) string {
+// encode returns the link without its checksum.
+func (l *Link) encode() []byte {
 	b := slices.Concat([]byte{version}, l.RelayKey[:], l.Owner[:], l.Group[:], l.Maker[:], l.Secret[:])
-	if b = append(binary.BigEndian.AppendUint32(b, l.Expires), 0); l.Approval {
-		b[len(b)-1] = flagApproval
-	}
+	b = binary.BigEndian.AppendUint32(b, l.Expires)
+	b = append(b, flagIf(l.Approval, flagApproval))
 	for _, s := range []string{l.Relay, l.Name} {
 		b = append(append(b, byte(len(s))), s...)
 	}
+	return b
+}
+
+// Text returns the link as a URL of page, or as a bare value if that is empty. The name and the relay must be valid.
+func (l *Link) Text(page string) string {
+	b := l.encode()
 	if page != "" {
 		page += "#join="
 	}
@@ -103,8 +108,18 @@ func ParseLink(text string) (*Link, error) {
 		return nil, damaged
 	case b[0] != version:
 		return nil, fmt.Errorf("%w: it was made by a newer version; update this program", ErrInvalid)
-	case len(b) < headSize:
+	}
+	l := decodeLink(b)
+	if l == nil {
 		return nil, damaged
+	}
+	return l, nil
+}
+
+// decodeLink is the inverse of encode. It returns nil for invalid input.
+func decodeLink(b []byte) *Link {
+	if len(b) < headSize || b[0] != version {
+		return nil
 	}
 	l := &Link{
 		RelayKey: crypto.PublicKey(b[1:]), Owner: crypto.PublicKey(b[33:]), Group: crypto.GroupID(b[65:]), Maker: crypto.PublicKey(b[81:]),
@@ -113,12 +128,12 @@ func ParseLink(text string) (*Link, error) {
 	b = b[headSize:]
 	for _, s := range []*string{&l.Relay, &l.Name} {
 		if len(b) == 0 || len(b) <= int(b[0]) {
-			return nil, damaged
+			return nil
 		}
 		*s, b = string(b[1:1+int(b[0])]), b[1+int(b[0]):]
 	}
 	if len(b) > 0 || !IsRelay(l.Relay) || !IsName(l.Name) || l.Owner.Check() != nil || l.Maker.Check() != nil {
-		return nil, damaged
+		return nil
 	}
-	return l, nil
+	return l
 }

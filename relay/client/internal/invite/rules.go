@@ -1,6 +1,7 @@
 package invite
 
 import (
+	"maps"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -51,6 +52,7 @@ type Terms struct {
 	Uses          int
 	Epoch, Admins uint32 // the group's epoch and admin serial when the link was made
 	Revoked       bool
+	Copied        bool `json:",omitempty"` // another device of the identity made the link
 }
 
 // An Applicant is a key that has presented a link.
@@ -65,7 +67,12 @@ type Applicant struct {
 
 	// Rested limits how often the key is added. Each addition moves it admissionPause further into the future.
 	Rested time.Time
+
+	// Revision counts the changes, so that devices can tell which of them has the latest.
+	Revision uint32 `json:",omitempty"`
 }
+
+func (a Applicant) isUncounted() bool { return !a.Counted && (a.Waiting || a.Declined) }
 
 // NoteAddition records that the key has been added.
 func (a *Applicant) NoteAddition() {
@@ -80,16 +87,71 @@ type Offer struct {
 	Terms
 	Applicants map[crypto.PublicKey]Applicant
 	Departures map[uint32]uint32 // the epoch that followed another only because a member left
+
+	Taken  int  // the uses according to the identity's record, which may lack some of their applicants
+	Shared bool // the link is in that record
+}
+
+// NewOffer returns a link that nobody has presented.
+func NewOffer(t Terms) *Offer {
+	return &Offer{Terms: t, Applicants: make(map[crypto.PublicKey]Applicant), Departures: make(map[uint32]uint32)}
+}
+
+// Clone returns a deep copy.
+func (o *Offer) Clone() *Offer {
+	clone := *o
+	clone.Applicants = maps.Clone(o.Applicants)
+	clone.Departures = maps.Clone(o.Departures)
+	return &clone
 }
 
 // Used returns the number of uses that are taken.
-func (o *Offer) Used() (n int) {
+func (o *Offer) Used() int {
+	return max(o.Taken, o.count(func(a Applicant) bool { return a.Counted }))
+}
+
+func (o *Offer) count(matches func(Applicant) bool) (n int) {
 	for _, a := range o.Applicants {
-		if a.Counted {
+		if matches(a) {
 			n++
 		}
 	}
 	return n
+}
+
+// Put records a change of an applicant, and takes a use if it has gained one.
+func (o *Offer) Put(key crypto.PublicKey, a Applicant) {
+	old := o.Applicants[key]
+	a.Revision = old.Revision
+	if a == old {
+		return
+	}
+	if a.Counted && !old.Counted {
+		o.Taken = o.Used() + 1
+	}
+	a.Revision++
+	o.Applicants[key] = a
+}
+
+// Apply records a verdict on a key's request, for a group in the state s.
+func (o *Offer) Apply(v Verdict, s *groups.State, key crypto.PublicKey, a Applicant) {
+	switch {
+	case v == Admit && !a.Counted:
+		a.Counted = true
+	case v == Hold:
+		a.Waiting = true
+	case v.IsRefusal() && a.Waiting && !s.Has(key):
+		a.Waiting = false
+	default:
+		return
+	}
+	o.Put(key, a)
+}
+
+// IsAheadOf reports whether another device made the link for a group, or an epoch, that the state s lacks.
+// This device cannot decide on it then.
+func (o *Offer) IsAheadOf(s *groups.State) bool {
+	return o.Copied && (s == nil || max(s.Epoch(), s.Ended) < o.Epoch)
 }
 
 // LastEpoch returns the latest epoch in which the link holds.
@@ -107,9 +169,14 @@ func (o *Offer) HasEnded(s *groups.State) bool {
 		o.Maker != o.Owner && s.Roster.Admins.Serial > o.Admins+1
 }
 
+// IsKnownToHaveEnded is HasEnded for a device that may lack the state of the link's group.
+func (o *Offer) IsKnownToHaveEnded(s *groups.State) bool {
+	return o.Revoked || !o.IsAheadOf(s) && o.HasEnded(s)
+}
+
 // Judge decides on a request that was made at the time asked, for a group in the state s.
 func (o *Offer) Judge(s *groups.State, key crypto.PublicKey, asked time.Time, isApproved bool) Verdict {
-	a, isKnown := o.Applicants[key]
+	a := o.Applicants[key]
 	switch {
 	case o.HasEnded(s):
 		return Revoked
@@ -125,7 +192,7 @@ func (o *Offer) Judge(s *groups.State, key crypto.PublicKey, asked time.Time, is
 		return UsedUp
 	case a.Counted || !o.Approval || isApproved:
 		return Admit
-	case !isKnown && len(o.Applicants)-o.Used() >= maxUncounted:
+	case !a.Waiting && o.count(Applicant.isUncounted) >= maxUncounted:
 		return Ignore
 	}
 	return Hold

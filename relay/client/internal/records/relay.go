@@ -16,7 +16,7 @@ const requestNumberSize = 32
 
 var (
 	// ErrUnsupported means that the relay keeps no records.
-	ErrUnsupported = errors.New("client: the relay keeps no records for an identity's devices; upgrade the relay to a newer version of sotto")
+	ErrUnsupported = errors.New("client: the relay keeps no records of identities; upgrade it to a newer version of sotto")
 
 	// ErrFull is wrapped by every *FullError.
 	ErrFull = errors.New("client: there is no room for the record")

@@ -87,7 +87,7 @@ func (s *Invitations) offers(ctx context.Context, prefix string) (all []*invite.
 	err = s.each(ctx, prefix, func(key string, decode func(any) bool) (ok bool) {
 		switch rest, isPart := strings.CutPrefix(key, current); {
 		case len(key) == linkKeySize:
-			o = &invite.Offer{Applicants: make(map[crypto.PublicKey]invite.Applicant), Departures: make(map[uint32]uint32)}
+			o = invite.NewOffer(invite.Terms{})
 			all, current, ok = append(all, o), key, decode(&o.Terms)
 		case o == nil || !isPart:
 			return true
@@ -121,11 +121,6 @@ func (s *Invitations) PutDeparture(ctx context.Context, o *invite.Offer, from, t
 // PutApplicant writes what is known of a key that has presented a link.
 func (s *Invitations) PutApplicant(ctx context.Context, o *invite.Offer, key crypto.PublicKey, a invite.Applicant) error {
 	return s.write(ctx, linkKey(o.Secret)+string(key[:]), a)
-}
-
-// DeleteApplicant forgets a key that has presented a link.
-func (s *Invitations) DeleteApplicant(ctx context.Context, o *invite.Offer, key crypto.PublicKey) error {
-	return s.delete(ctx, linkKey(o.Secret)+string(key[:]))
 }
 
 // Forget deletes a link with all its records, and reports the errors.

@@ -94,7 +94,8 @@ export class IdentityRecords extends Emitter<RecordEvents> {
   private checkRoom(name: string, size: number): void {
     const others = this.table.allCached(prefix).filter((copy) => copy.name !== name);
     if (others.length >= maxRecords || others.reduce((total, { data }) => total + data.length, size) > maxTotal) {
-      throw new SottoError('quota', `an identity can have ${maxRecords} records with ${maxTotal} bytes in all; delete or shorten one`);
+      const limits = `an identity can have ${maxRecords} records with ${maxTotal} bytes in all`;
+      throw new SottoError('quota', `${limits}; delete or shorten one`);
     }
   }
 }

@@ -17,7 +17,11 @@ export class Copies {
   readonly listeners = new Set<(name: string) => void>();
   private readonly byID = new Map<string, Copy>();
 
-  constructor(private readonly storage: Storage, private readonly prefix: string, private readonly report: (err: unknown) => void) {}
+  constructor(
+    private readonly storage: Storage,
+    private readonly prefix: string,
+    private readonly report: (err: unknown) => void,
+  ) {}
 
   async load(sealer: RecordSealer): Promise<void> {
     for (const [place, stored] of (await this.storage.list(this.prefix)) as [string, StoredCopy][]) {

@@ -46,7 +46,7 @@ export function decodePlaintext(b: Bytes): { name: string; data: Bytes } {
     const end = dataAt + view(b).getUint32(dataAt - 4);
     if (name !== undefined && end <= b.length) return { name, data: b.slice(dataAt, end) };
   }
-  throw new SottoError('unsupported-version', 'a record of this identity was written by a newer version of sotto; upgrade this client');
+  throw new SottoError('unsupported-version', 'a record was written by a newer version of sotto; upgrade this client');
 }
 
 /** Encrypts and decrypts the records of one identity. */

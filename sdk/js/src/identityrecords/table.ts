@@ -45,7 +45,7 @@ export class NoRoom extends SottoError {
 /** The relay is of an earlier release. */
 export class NoRecords extends SottoError {
   constructor() {
-    super('unsupported-version', "the relay keeps no records for an identity's devices; upgrade the relay to a newer version of sotto");
+    super('unsupported-version', 'the relay keeps no records of identities; upgrade the relay to a newer version of sotto');
   }
 }
 
@@ -162,7 +162,9 @@ export class RecordTable {
     return this.withTurn(signal, (turn) => repeatOnConflict(turn, async () => {
       const old = await this.current(turn, name);
       const data = await change(old?.data ?? none);
-      if (data.length > maxData) throw new SottoError('too-large', `a record can have ${maxData} bytes, and this one has ${data.length}`);
+      if (data.length > maxData) {
+        throw new SottoError('too-large', `a record can have ${maxData} bytes, and this one has ${data.length}`);
+      }
       const next = equal(data, old?.data ?? none) ? old : await this.sealer.seal(name, data, old);
       if (next === undefined || next.version === this.slots.get(next.id)?.version) return;
       await this.makeRoom(turn, next.id);
@@ -285,7 +287,8 @@ export class RecordTable {
   /** Removes the oldest deletion from the relay, if a new record would be one too many. */
   private async makeRoom(turn: Turn, id: string): Promise<void> {
     if (this.slots.has(id) || this.slots.size < maxRecords) return;
-    const deletions = this.copies.all().filter((copy) => copy.data.length === 0 && copy.version === this.slots.get(copy.id)?.version);
+    const deletions = this.copies.all()
+      .filter((copy) => copy.data.length === 0 && copy.version === this.slots.get(copy.id)?.version);
     deletions.sort((a, b) => Number(timeOf(a) - timeOf(b)));
     const [oldest] = deletions;
     if (oldest === undefined) return;
@@ -299,10 +302,12 @@ export class RecordTable {
     const capacity = capacityOf(name, old?.size ?? 0);
     const data = base64url(sealed);
     if (data.length + requestOverhead > turn.link.maxPayload) { // the relay would close the connection
-      throw new NoRoom(new SottoError('too-large', `the relay accepts requests of up to ${turn.link.maxPayload} bytes`), capacity);
+      const cause = new SottoError('too-large', `the relay accepts requests of up to ${turn.link.maxPayload} bytes`);
+      throw new NoRoom(cause, capacity);
     }
     await this.ask(turn, 'put_record', { id, replaces: old?.version, version, data }).catch((err: unknown) => {
-      throw err instanceof SottoError && err.byRelay && ['quota', 'storage-full'].includes(err.code) ? new NoRoom(err, capacity) : err;
+      const isFull = err instanceof SottoError && err.byRelay && ['quota', 'storage-full'].includes(err.code);
+      throw isFull ? new NoRoom(err, capacity) : err;
     });
     this.slots.set(id, { version, size: sealed.length });
   }

@@ -1,19 +1,18 @@
-// Keeps this identity's links, and answers the requests that present them (spec invitations.md, "The maker").
+// Answers the requests that present this identity's links (spec invitations.md, "The maker").
 
 import type { Client } from '../client.js';
 import type { Key } from '../crypto/identity.js';
 import { SottoError } from '../errors.js';
 import { reasonOf } from '../groups/machine/errors.js';
-import { admins, day, epoch, has, hasEnded, isAdmin, isHosted, type State } from '../groups/machine/state.js';
+import { admins, epoch, has, hasEnded, isAdmin, isHosted, type State } from '../groups/machine/state.js';
 import { parseGroupName } from '../groups/name.js';
-import type { Storage } from '../storage.js';
-import { exclusively } from '../tabs.js';
-import { encodeLinkLetter, linkID, type LinkLetter } from './format.js';
-import { added, type Applicant, findOffer, isForgotten, type JoinRequest, judge, lastEpoch, type Offer, offerName, type Standing, type Verdict } from './rules.js';
-
-/** The relay's word on the time of a request counts for so long. */
-const maxDelay = 7 * day;
-const maxDepartures = 1024;
+import type { Book } from './book.js';
+import { encodeLinkLetter, type LinkLetter } from './format.js';
+import { idOf } from './record.js';
+import {
+  added, type Applicant, applicantOf, isAhead, type JoinRequest, judge, maxDelay, type Offer, type Refusal, type Verdict,
+  withApplicant,
+} from './rules.js';
 
 /** A decision may differ once a departure has arrived, or the group's epoch has settled. */
 export class InDoubt extends SottoError {
@@ -22,7 +21,12 @@ export class InDoubt extends SottoError {
   }
 }
 
-export const idOf = (o: Offer): string => linkID(o.terms.secret);
+/** Another device made the link, and this one lacks its group. */
+export class LacksGroup extends SottoError {
+  constructor() {
+    super('not-in-room', 'this device lacks the current state of the group; use the device that made the link');
+  }
+}
 
 export const requestOf = (o: Offer, a: Applicant): JoinRequest => ({ group: o.terms.group, link: idOf(o), from: a.key, name: a.name, time: new Date(a.asked) });
 
@@ -37,107 +41,98 @@ export async function compare(client: Client, group: string, signal?: AbortSigna
   }, signal);
 }
 
+type Decide = (o: Offer, state: State | undefined, known: Applicant | undefined) => [Applicant, Verdict] | undefined;
+
 export class Desk {
-  private readonly storage: Storage;
+  constructor(
+    private readonly client: Client,
+    private readonly book: Book,
+    private readonly onRequest: (r: JoinRequest, admitted: boolean) => void,
+  ) {}
 
-  constructor(private readonly client: Client, private readonly on: { request(r: JoinRequest, admitted: boolean): void; change(): void }) {
-    this.storage = client.logPort.storage;
-  }
-
-  /** Returns the links of a group, or of all, in the order of their expiry. It forgets the old ones. */
-  async offers(group?: string): Promise<Offer[]> {
-    const all = ((await this.storage.list(offerName(this.client.key, ''))) as [string, Offer][]).map(([, o]) => o);
-    const kept = all.filter((o) => !isForgotten(o, this.client.groupKeys.login.now()));
-    for (const o of all.filter((other) => !kept.includes(other))) {
-      if (!kept.some(({ terms }) => terms.group === o.terms.group)) await this.storage.delete(this.departuresName(o.terms.group));
-      await this.storage.delete(offerName(this.client.key, idOf(o)));
-    }
-    kept.sort((a, b) => a.terms.expires - b.terms.expires);
-    return kept.filter((o) => group === undefined || o.terms.group === group);
-  }
-
-  async save(o: Offer): Promise<void> {
-    await this.storage.set(offerName(this.client.key, idOf(o)), o);
-    this.on.change();
-  }
-
-  /** Calls f with the stored form of a link, while no other tab can change it. f must not wait for the relay. */
-  withOffer<T>(offer: Offer, f: (stored: Offer) => Promise<T>): Promise<T> {
-    return exclusively(offerName(this.client.key, idOf(offer)), async () => f((await findOffer(this.storage, this.client.key, offer.terms)) ?? { ...offer, revoked: true }));
-  }
-
-  /** Reads the departures after the state, so that it has those that led to that. */
-  async standing(group: string): Promise<Standing> {
-    const state = this.client.groupKeys.table.get(parseGroupName(group))?.state;
-    return { state, departures: ((await this.storage.get(this.departuresName(group))) as Standing | undefined)?.departures ?? [] };
-  }
-
-  private departuresName(group: string): string {
-    return `departures/${this.client.key}/${group}`;
-  }
-
-  /** Lets a group's links hold beyond an epoch that has ended because a member left. */
-  outlast(group: string, from: number, to: number): Promise<void> {
-    return exclusively(this.departuresName(group), async () => {
-      const earliest = Math.min(...(await this.offers(group)).filter((o) => !o.revoked).map((o) => o.epoch));
-      if (from < earliest || from >= to) return;
-      const departures = [...(await this.standing(group)).departures.filter((d) => d.from >= earliest && d.from !== from), { from, to }];
-      departures.sort((a, b) => a.from - b.from);
-      await this.storage.set(this.departuresName(group), { version: 1, departures: departures.slice(-maxDepartures) });
-      this.on.change();
-    });
+  stateOf(group: string): State | undefined {
+    return this.client.groupKeys.table.get(parseGroupName(group))?.state;
   }
 
   async takeDeparture(sender: Key, { group, from, to }: LinkLetter & { kind: 'departure' }): Promise<void> {
-    if ((await this.offers(group)).length === 0) return;
+    if ((await this.book.offers(group)).length === 0) return;
     const state = await compare(this.client, group);
-    if (isAdmin(state, sender) && to <= epoch(state)) await this.outlast(group, from, to);
+    if (!isAdmin(state, sender) || to > epoch(state)) return;
+    await this.book.outlast(group, from, to);
+    await this.book.share();
   }
 
-  /** Decides on a request that the relay accepted at a time by the local clock, and carries that out. */
-  async takeRequest(key: Key, request: LinkLetter & { kind: 'request' }, time: number, isSecondTry: boolean): Promise<void> {
-    const offer = await findOffer(this.storage, this.client.key, request);
-    if (offer === undefined) return;
+  /**
+   * Decides on a request that the relay accepted at a time by the local clock, and carries that out. It returns false if this
+   * device does not know the link.
+   */
+  async takeRequest(key: Key, request: LinkLetter & { kind: 'request' }, time: number, isSecondTry: boolean): Promise<boolean> {
+    const offer = await this.book.find(request);
+    if (offer === undefined) return false;
     await compare(this.client, request.group);
-    await this.decide(offer, key, (o, standing, known) => {
-      if (!isSecondTry && !o.revoked && epoch(standing.state) > lastEpoch(o, standing) && admins(standing.state).length > 0) throw new InDoubt();
-      const asked = known?.waiting ? known.asked : this.client.groupKeys.login.now() - Math.min(Date.now() - time, maxDelay);
-      const a = { key, waiting: false, counted: false, declined: false, rested: 0, ...known, name: request.name, nonce: request.nonce, asked };
-      return [a, judge(o, standing, a)];
+    const now = Math.floor(this.client.groupKeys.login.now() - Math.min(Date.now() - time, maxDelay));
+    await this.decide(offer, key, (o, state, known) => {
+      if (isAhead(o, state)) throw new LacksGroup();
+      if (!isSecondTry && !o.revoked && epoch(state) > o.lastEpoch && (admins(state).length > 0 || o.shared)) throw new InDoubt();
+      const a = {
+        key, waiting: false, counted: false, declined: false, rested: 0, ...known,
+        name: request.name, nonce: request.nonce, asked: known?.waiting ? known.asked : now,
+      };
+      return [a, judge(o, state, a)];
+    });
+    return true;
+  }
+
+  /** Approves or declines a request that waits. It returns undefined if there is none. */
+  async settle(offer: Offer, key: Key, wish: 'admit' | 'declined'): Promise<Verdict | undefined> {
+    if (!applicantOf(offer, key)?.waiting) return undefined;
+    return this.decide(offer, key, (o, state, a) => {
+      if (!a?.waiting) return undefined;
+      if (wish === 'declined') return [a, wish];
+      if (isAhead(o, state)) throw new LacksGroup();
+      return [a, judge(o, state, a, true)];
     });
   }
 
-  /** Approves or refuses a request that waits. It returns undefined if there is none. */
-  settle(offer: Offer, key: Key, wish: 'admit' | 'declined' | 'revoked'): Promise<Verdict | undefined> {
-    return this.decide(offer, key, (o, standing, a) => (a?.waiting ? [a, wish === 'admit' ? judge(o, standing, a, true) : wish] : undefined));
+  /** Ends a link, and refuses those who wait for approval. */
+  async revoke(offer: Offer): Promise<void> {
+    await this.book.save({ ...offer, revoked: true }, []); // first, so that it reaches the relay later if it cannot now
+    let waiting: Applicant[] = [];
+    await this.book.change(offer, (o) => {
+      waiting = o.applicants.filter((a) => a.waiting);
+      return waiting.reduce((changed, a) => withApplicant(changed, { ...a, waiting: false }), o);
+    });
+    this.book.checkRevokedForAll(offer);
+    const state = this.stateOf(offer.terms.group);
+    for (const a of waiting) if (!has(state, a.key)) await this.refuse(offer, a, 'revoked');
   }
 
   /** Stores a verdict before acting on it. After a crash, the repeated request gets the same. */
-  private async decide(offer: Offer, key: Key, f: (o: Offer, standing: Standing, known?: Applicant) => [Applicant, Verdict] | undefined): Promise<Verdict | undefined> {
-    const decision = await this.withOffer(offer, async (o) => {
-      const [standing, known] = [await this.standing(o.terms.group), o.applicants.find((a) => a.key === key)];
-      const [a, verdict] = f(o, standing, known) ?? [];
-      if (a === undefined || verdict === undefined || verdict === 'ignore') return undefined;
-      if (verdict === 'admit') await this.put(o, { ...a, counted: true });
-      else if (verdict === 'hold') await this.put(o, { ...a, waiting: true });
-      else if (a.waiting) await this.put(o, { ...a, waiting: false, declined: verdict === 'declined' });
-      return { a, verdict, wasListed: has(standing.state, key), inEpoch: lastEpoch(o, standing) };
+  private async decide(offer: Offer, key: Key, f: Decide): Promise<Verdict | undefined> {
+    const state = this.stateOf(offer.terms.group); // before the link, which then has the departures that led to it
+    let decision: ReturnType<Decide>;
+    const { lastEpoch } = await this.book.change(offer, (o) => {
+      decision = f(o, state, applicantOf(o, key));
+      return decision === undefined ? o : withVerdict(o, ...decision);
     });
     if (decision === undefined) return undefined;
-    const { a, verdict, wasListed, inEpoch } = decision;
+    const [a, verdict] = decision;
+    const wasListed = has(state, key);
+    if (verdict === 'ignore') return undefined;
     if (verdict === 'admit') {
-      await this.admit(offer, a, inEpoch);
-      if (!wasListed) this.on.request(requestOf(offer, a), true);
+      await this.admit(offer, a, lastEpoch);
+      if (!wasListed) this.onRequest(requestOf(offer, a), true);
     } else if (verdict === 'hold') {
-      if (!a.waiting) this.on.request(requestOf(offer, a), false);
+      if (!a.waiting) this.onRequest(requestOf(offer, a), false);
     } else if (!wasListed) { // a refusal could overtake a member's invitation
-      await this.client.groupKeys.options.send(key, encodeLinkLetter({ kind: 'refusal', group: offer.terms.group, nonce: a.nonce, reason: verdict }), { toIdentity: true, quiet: false });
+      await this.refuse(offer, a, verdict);
     }
     return verdict;
   }
 
-  private put(o: Offer, a: Applicant): Promise<void> {
-    return this.save({ ...o, applicants: [...o.applicants.filter(({ key }) => key !== a.key), ...(a.waiting || a.counted || a.declined ? [a] : [])] });
+  private async refuse(offer: Offer, { key, nonce }: Applicant, reason: Refusal): Promise<void> {
+    const letter = encodeLinkLetter({ kind: 'refusal', group: offer.terms.group, nonce, reason });
+    await this.client.groupKeys.options.send(key, letter, { toIdentity: true, quiet: false });
   }
 
   /** Adds a key, unless the group has left the epoch in which that was decided. */
@@ -147,6 +142,12 @@ export class Desk {
     if (reasonOf(err) === 'newEpoch') throw new InDoubt();
     if (err !== undefined) throw err;
     for (const failure of failures) this.client.groupKeys.report(failure.err); // the members are told again later
-    await this.withOffer(offer, (o) => this.put(o, added(a)));
+    await this.book.change(offer, (o) => withApplicant(o, added(a)));
   }
+}
+
+function withVerdict(o: Offer, a: Applicant, verdict: Verdict): Offer {
+  if (verdict === 'admit') return a.counted ? o : withApplicant(o, { ...a, counted: true });
+  if (verdict === 'hold') return withApplicant(o, { ...a, waiting: true });
+  return a.waiting ? withApplicant(o, { ...a, waiting: false, declined: verdict === 'declined' }) : o;
 }

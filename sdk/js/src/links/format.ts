@@ -45,15 +45,21 @@ export const linkID = (secret: Bytes): string => hex(sha256(concat(utf8('sotto i
 
 const groupAt = (b: Bytes, at: number): string => formatGroupName({ owner: hex(b.subarray(at, at + 32)), id: hex(b.subarray(at + 32, at + 48)) });
 
-const demoPage = (relay: string): string => (relay.startsWith('ws') ? `http${relay.slice(2).replace(/\/$/, '').replace(/\/brep$/, '')}/demo/` : '');
+export const demoPage = (relay: string): string =>
+  (relay.startsWith('ws') ? `http${relay.slice(2).replace(/\/$/, '').replace(/\/brep$/, '')}/demo/` : '');
 
-/** Returns the text of a link whose name and relay are valid. */
-export function encodeLink(t: Terms, page = demoPage(t.relay)): string {
+/** Returns a link without its checksum. Its name and relay must be valid. */
+export function encodeTerms(t: Terms): Bytes {
   const { owner, id } = parseGroupName(t.group);
-  const b = concat(
+  return concat(
     Uint8Array.of(1), keyBytes(t.relayKey), keyBytes(owner), fromHex(id, 16)!, keyBytes(t.maker), t.secret, u32(t.expires.getTime() / 1000),
     Uint8Array.of(t.approval ? 1 : 0), ...[t.relay, t.name].map(utf8).flatMap((text) => [Uint8Array.of(text.length), text]),
   );
+}
+
+/** Returns the text of a link. */
+export function encodeLink(t: Terms, page = demoPage(t.relay)): string {
+  const b = encodeTerms(t);
   return (page && `${page}#join=`) + base64url(concat(b, sha256(b).subarray(0, 4)));
 }
 
@@ -65,8 +71,13 @@ export function decodeLink(given: string): Terms {
   if (value === undefined && (text === '' || text.includes('/'))) throw malformed('the invitation link lacks the part that begins with #join=; copy the whole link');
   const all = fromBase64url(value ?? text);
   if (all === undefined || all.length <= 4 || !equal(sha256(all.subarray(0, -4)).subarray(0, 4), all.subarray(-4))) throw damaged();
-  if (all[0] !== 1) throw new SottoError('unsupported-version', 'the invitation link was made by a newer version; upgrade this client');
-  const b = all.subarray(0, -4);
+  return decodeTerms(all.subarray(0, -4));
+}
+
+export function decodeTerms(b: Bytes): Terms {
+  if (b[0] !== 1) {
+    throw new SottoError('unsupported-version', 'the invitation link was made by a newer version; upgrade this client');
+  }
   const nameAt = 135 + (b[134] ?? Infinity);
   if (b[nameAt] !== b.length - nameAt - 1) throw damaged();
   const [relay, name] = [fromUTF8(b.subarray(135, nameAt)), fromUTF8(b.subarray(nameAt + 1))];

@@ -15,10 +15,14 @@ import { readKey, readURL } from '../input.js';
 import { sleep } from '../pacer.js';
 import { tabChannel } from '../tabs.js';
 import { Turns } from '../turns.js';
-import { compare, Desk, idOf, InDoubt, requestOf } from './desk.js';
-import { decodeLink, decodeLinkLetter, isRelayURL, type Link, linkOf } from './format.js';
+import { Book } from './book.js';
+import { compare, Desk, InDoubt, LacksGroup, requestOf } from './desk.js';
+import { decodeLink, decodeLinkLetter, isRelayURL, type Link, type LinkLetter, linkOf } from './format.js';
 import { Joiner, type PendingJoin } from './joiner.js';
-import { hasEnded, JoinError, type JoinRequest, judge, type Offer, type Refusal, termsOf, used } from './rules.js';
+import { idOf } from './record.js';
+import {
+  isKnownToHaveEnded, JoinError, type JoinRequest, type Offer, type Refusal, type StoredOffer, termsOf, used,
+} from './rules.js';
 
 /** The terms of a link. By default it admits one key within 7 days. */
 export interface LinkOptions {
@@ -43,6 +47,8 @@ export interface LinkStatus {
   uses: number;
   used: number;
   status: 'open' | 'used-up' | 'expired' | 'revoked';
+  /** The relay has the link in the identity's records, so that all its devices can answer it. */
+  shared: boolean;
 }
 
 export interface LinkEvents {
@@ -54,13 +60,13 @@ export interface LinkEvents {
   joined: Group;
   /** A request of this identity has failed with `error`. It stays in `pending` until it is cancelled. */
   refused: PendingJoin;
-  /** What `list`, `requests` or `pending` return may have changed, also through another tab. */
+  /** What `list`, `requests` or `pending` return may have changed, also through another tab or device. */
   change: undefined;
   /** A listener has failed. It is also an `error` event of the client. */
   error: Error;
 }
 
-/** How long a request waits for a departure that may be behind it in the inbox. */
+/** How long a request waits for a departure that may be behind it in the inbox, or that another device has yet to write. */
 const departureWait = 3000;
 
 const aName: Rule = { wanted: 'a well-formed string of at most 255 bytes', test: (v) => typeof v === 'string' && isWellFormed(v) && utf8(v).length <= 255 };
@@ -73,9 +79,10 @@ const noRequest = (): SottoError => new SottoError('not-found', 'no request of t
 /**
  * A client's invitation links, and its requests to join by those of others. Make one for each client, before `connect`
  * and at every start, since it answers and repeats requests in the background. Both are kept in the client's storage,
- * so neither side has to be online when the other is.
+ * so neither side has to be online when the other is. Links are also kept in the identity's records, for its other devices.
  */
 export class Links extends Emitter<LinkEvents> {
+  private readonly book: Book;
   private readonly desk: Desk;
   private readonly joiner: Joiner;
   private readonly turns = new Turns();
@@ -90,12 +97,15 @@ export class Links extends Emitter<LinkEvents> {
       channel?.postMessage(null);
       this.emit('change', undefined);
     };
-    this.desk = new Desk(client, { change, request: (r, admitted) => this.emit(admitted ? 'admitted' : 'request', r) });
+    this.book = new Book(client, change, this.stopped.signal);
+    this.desk = new Desk(client, this.book, (r, admitted) => this.emit(admitted ? 'admitted' : 'request', r));
     this.joiner = new Joiner(client, { change, joined: (group) => this.emit('joined', group), refused: (join) => this.emit('refused', join) });
     const review = (): Promise<void> => this.joiner.review().catch((err: unknown) => client.groupKeys.report(err));
     channel?.addEventListener('message', () => void review().then(() => this.emit('change', undefined)));
     this.on('error', (err) => client.groupKeys.report(err));
     client.on('connected', review);
+    client.on('connected', () => this.book.inBackground(this.book.share()));
+    if (client.connected) this.book.inBackground(this.book.share());
     client.on('group', review);
     for (const event of ['groupMembers', 'groupRemoved'] as const) client.on(event, () => this.emit('change', undefined));
     client.on('disconnected', ({ error, retryIn }) => {
@@ -107,7 +117,7 @@ export class Links extends Emitter<LinkEvents> {
     });
     client.useLinks({
       loaded: review(), wants: (group) => this.joiner.wants(group), receive: (delivery, data) => this.receive(delivery, data),
-      departed: (group, from, to) => this.desk.outlast(group, from, to),
+      departed: (group, from, to) => this.book.takeOwnDeparture(group, from, to),
     });
   }
 
@@ -127,39 +137,46 @@ export class Links extends Emitter<LinkEvents> {
     const relayKey = await client.logPort.retry(async (link) => link.relay, options.signal);
     if (relayKey === undefined) throw new SottoError('legacy-session', 'the relay supports only handshake v1, which carries no invitations; use a sotto relay');
     const expires = Math.ceil((client.groupKeys.login.now() + (options.lifetime ?? 7 * day)) / 1000) * 1000;
-    const offer: Offer = {
+    const offer: StoredOffer = {
       version: 1, terms: { name: options.name ?? '', group: group.name, relay, relayKey, maker: client.key, expires, approval: options.approval ?? false, secret: random(16) },
       page: options.page ?? undefined, uses: options.uses ?? 1, epoch: epoch(state), admins: state!.roster?.admins.serial ?? 0, revoked: false, applicants: [],
     };
-    await this.desk.offers(); // which forgets old ones
-    await this.desk.save(offer);
+    await this.book.save(offer, []);
+    await this.book.share(options.signal);
     return linkOf(termsOf(offer), offer.page);
   }
 
   /** Returns the links that this identity has made for a group, in the order of their expiry. Each is forgotten 30 days after that. */
   async list(group: Group): Promise<LinkStatus[]> {
-    const [offers, standing] = [await this.offersOf(group), await this.desk.standing(group.name)];
-    return offers.map((o) => {
-      const verdict = judge(o, standing, { key: '', asked: this.client.groupKeys.login.now() });
-      const status = verdict === 'used-up' || verdict === 'expired' || verdict === 'revoked' ? verdict : 'open';
-      return { link: linkOf(termsOf(o), o.page), uses: o.uses, used: used(o), status };
-    });
+    const offers = await this.offersOf(group);
+    const state = this.desk.stateOf(group.name);
+    const statusOf = (o: Offer): LinkStatus['status'] => {
+      if (isKnownToHaveEnded(o, state)) return 'revoked';
+      if (this.client.groupKeys.login.now() > o.terms.expires) return 'expired';
+      return used(o) >= o.uses ? 'used-up' : 'open';
+    };
+    return offers.map((o) => ({
+      link: linkOf(termsOf(o), o.page), uses: o.uses, used: used(o), status: statusOf(o), shared: o.shared,
+    }));
   }
 
-  /** Ends the link with an id. Those who have joined stay, and those who wait for approval are refused. */
+  /**
+   * Ends the link with an id. Those who have joined stay, and those who wait for approval are refused. If other devices have
+   * the link, it waits for the relay.
+   */
   async revoke(group: Group, id: string): Promise<void> {
     const offer = (await this.offersOf(group)).find((o) => idOf(o) === id);
     if (offer === undefined) throw new SottoError('not-found', 'this identity has made no link with that id for the group; links.list has them');
-    const applicants = await this.desk.withOffer(offer, (o) => this.desk.save({ ...o, revoked: true }).then(() => o.applicants));
-    for (const { key, waiting } of applicants) if (waiting) await this.desk.settle(offer, key, 'revoked');
+    await this.desk.revoke(offer);
   }
 
   /** Returns the requests that wait for this identity's approval, in a group or in all, the oldest first. A link holds up to 256. */
   async requests(group?: Group): Promise<JoinRequest[]> {
     const all: JoinRequest[] = [];
-    for (const o of await (group === undefined ? this.desk.offers() : this.offersOf(group))) {
-      const standing = await this.desk.standing(o.terms.group);
-      if (!hasEnded(o, standing)) all.push(...o.applicants.filter((a) => a.waiting && !has(standing.state, a.key)).map((a) => requestOf(o, a)));
+    for (const o of await (group === undefined ? this.book.currentOffers() : this.offersOf(group))) {
+      const state = this.desk.stateOf(o.terms.group);
+      if (isKnownToHaveEnded(o, state)) continue;
+      all.push(...o.applicants.filter((a) => a.waiting && !has(state, a.key)).map((a) => requestOf(o, a)));
     }
     all.sort((a, b) => a.time.getTime() - b.time.getTime());
     return all;
@@ -203,26 +220,42 @@ export class Links extends Emitter<LinkEvents> {
 
   private offersOf(group: Group): Promise<Offer[]> {
     check('the group', group, aGroup);
-    return this.desk.offers(group.name);
+    return this.book.currentOffers(group.name);
   }
 
   /** Handles letters in order. One that fails stays at the relay for the next login. */
   private async receive({ frame, settle }: Delivery, data: Bytes): Promise<void> {
     const from = hex(frame.sender);
-    let letter: ReturnType<typeof decodeLinkLetter>;
+    let letter: LinkLetter;
     try {
       letter = decodeLinkLetter(data);
     } catch (err) {
       this.client.groupKeys.report(err);
       return settle('discard');
     }
-    const handle = (isSecondTry: boolean): Promise<void> => this.turns.run('', () => {
-      if (letter.kind === 'refusal') return this.joiner.takeRefusal(from, letter);
-      return letter.kind === 'departure' ? this.desk.takeDeparture(from, letter) : this.desk.takeRequest(from, letter, frame.time!, isSecondTry);
-    });
-    await handle(false).catch((err: unknown) => (err instanceof InDoubt ? sleep(departureWait, this.stopped.signal).then(() => handle(true)) : Promise.reject(err))).catch((err: unknown) => {
-      this.client.groupKeys.report(err);
-      return settle('skip');
-    });
+    try {
+      await this.handle(from, letter, frame.time!);
+    } catch (err) {
+      if (!(err instanceof LacksGroup)) this.client.groupKeys.report(err);
+      await settle('skip');
+    }
+  }
+
+  private async handle(from: Key, letter: LinkLetter, time: number): Promise<void> {
+    if (letter.kind === 'refusal') return this.turns.run('', () => this.joiner.takeRefusal(from, letter));
+    if (letter.kind === 'departure') {
+      await this.book.lookUp();
+      return this.turns.run('', () => this.desk.takeDeparture(from, letter));
+    }
+    const take = (isSecondTry: boolean) => this.turns.run('', () => this.desk.takeRequest(from, letter, time, isSecondTry));
+    try {
+      if (await take(false)) return;
+      await this.book.lookUp();
+      await take(false);
+    } catch (err) {
+      if (!(err instanceof InDoubt)) throw err;
+      await sleep(departureWait, this.stopped.signal);
+      await take(true);
+    }
   }
 }

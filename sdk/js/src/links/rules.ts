@@ -51,12 +51,14 @@ export interface Applicant {
   declined: boolean;
   /** Limits how often the key is added. Each addition moves this time an hour further into the future. */
   rested: number;
+  /** Counts the changes, so that devices can tell which of them has the latest. Earlier releases have none. */
+  revision?: number;
 }
 
 type StoredTerms = Omit<Terms, 'expires'> & { expires: number };
 
 /** What the maker stores of a link. */
-export interface Offer {
+export interface StoredOffer {
   version: 1;
   terms: StoredTerms;
   page?: string | undefined;
@@ -66,6 +68,18 @@ export interface Offer {
   admins: number;
   revoked: boolean;
   applicants: Applicant[];
+  /** Another device of the identity made the link. */
+  copied?: boolean;
+}
+
+/** A link with all that the identity's devices know of it. */
+export interface Offer extends StoredOffer {
+  /** The uses according to the identity's record, which may lack some of their applicants. */
+  taken: number;
+  /** The latest epoch in which the link holds. */
+  lastEpoch: number;
+  /** The link is in the identity's record. */
+  shared: boolean;
 }
 
 /** What a newcomer stores of its request. */
@@ -78,36 +92,66 @@ export interface Join {
   refusal?: Refusal;
 }
 
-/** A group's state, and its epochs that followed another only because a member left. */
-export interface Standing {
-  state: State | undefined;
-  departures: { from: number; to: number }[];
+/** An epoch that followed another only because a member left. */
+export interface Departure {
+  from: number;
+  to: number;
 }
+
+/** The relay's word on the time of a request counts for so long. */
+export const maxDelay = 7 * day;
 
 export const offerName = (self: Key, id: string): string => `link/${self}/${id}`;
 export const joinName = (self: Key, group: string): string => `join/${self}/${group}`;
 
-export const termsOf = ({ terms }: Offer | Join): Terms => ({ ...terms, expires: new Date(terms.expires) });
+export const termsOf = ({ terms }: StoredOffer | Join): Terms => ({ ...terms, expires: new Date(terms.expires) });
 
-/** Returns the link that a request presents, if this identity has made it. */
-export async function findOffer(storage: Storage, self: Key, { group, secret }: { group: string; secret: Bytes }): Promise<Offer | undefined> {
-  const offer = (await storage.get(offerName(self, linkID(secret)))) as Offer | undefined;
+/** Returns the link that a request presents, if it is in the storage. */
+export async function findOffer(
+  storage: Storage, self: Key, { group, secret }: { group: string; secret: Bytes },
+): Promise<StoredOffer | undefined> {
+  const offer = (await storage.get(offerName(self, linkID(secret)))) as StoredOffer | undefined;
   return offer?.terms.group === group && equal(offer.terms.secret, secret) ? offer : undefined;
 }
 
 /** Reports whether a link has expired so long ago that nobody asks or answers any more. */
-export const isForgotten = ({ terms }: Offer | Join, now: number): boolean => now > terms.expires + 30 * day;
+export const isForgotten = ({ terms }: StoredOffer | Join, now: number): boolean => now > terms.expires + 30 * day;
 
-export const used = (o: Offer): number => o.applicants.filter((a) => a.counted).length;
+export const used = (o: Offer): number => Math.max(o.taken, o.applicants.filter((a) => a.counted).length);
 
-/** Returns the latest epoch in which a link holds. The departures are in the order of their epochs. */
-export const lastEpoch = (o: Offer, { departures }: Standing): number => departures.reduce((last, d) => (d.from === last ? d.to : last), o.epoch);
+export const applicantOf = (o: StoredOffer, key: Key): Applicant | undefined => o.applicants.find((a) => a.key === key);
+
+/** Returns the link with a changed applicant, and with a use taken if that has gained one. */
+export function withApplicant(o: Offer, a: Applicant): Offer {
+  const old = applicantOf(o, a.key);
+  const fields = ['name', 'asked', 'waiting', 'counted', 'declined', 'rested'] as const;
+  if (old !== undefined && equal(old.nonce, a.nonce) && fields.every((field) => old[field] === a[field])) return o;
+  return {
+    ...o,
+    taken: used(o) + (a.counted && !old?.counted ? 1 : 0),
+    applicants: [...o.applicants.filter((other) => other !== old), { ...a, revision: (old?.revision ?? 0) + 1 }],
+  };
+}
+
+/** Lets a link outlast its group's departures, which are in the order of their epochs. */
+export function withDepartures(o: Offer, departures: Departure[]): Offer {
+  const follow = (first: number): number => departures.reduce((last, d) => (d.from === last ? d.to : last), first);
+  return { ...o, lastEpoch: Math.max(follow(o.epoch), follow(o.lastEpoch)) };
+}
+
+/** Reports whether another device made the link for a group, or an epoch, that this one lacks. It cannot decide on it then. */
+export const isAhead = (o: Offer, s: State | undefined): boolean =>
+  o.copied === true && Math.max(epoch(s), s?.ended ?? 0) < o.epoch;
 
 /** Reports whether a link was revoked, or may have seen a removal or its maker's demotion. */
-export function hasEnded(o: Offer, standing: Standing): boolean {
-  const [s, { maker }] = [standing.state, o.terms];
-  return o.revoked || !isJoined(s) || !isAdmin(s, maker) || epoch(s) > lastEpoch(o, standing) || (maker !== s!.owner && s!.roster!.admins.serial > o.admins + 1);
+function hasEnded(o: Offer, s: State | undefined): boolean {
+  const { maker } = o.terms;
+  if (o.revoked || !isJoined(s) || !isAdmin(s, maker) || epoch(s) > o.lastEpoch) return true;
+  return maker !== s!.owner && s!.roster!.admins.serial > o.admins + 1;
 }
+
+/** Is `hasEnded` for a device that may lack the state of the link's group. */
+export const isKnownToHaveEnded = (o: Offer, s: State | undefined): boolean => o.revoked || (!isAhead(o, s) && hasEnded(o, s));
 
 /** After `ignore`, the newcomer asks again. */
 export type Verdict = Refusal | 'admit' | 'hold' | 'ignore';
@@ -121,14 +165,14 @@ const admissionBurst = 5;
 /** Returns the record of a key that has been added. */
 export const added = (a: Applicant): Applicant => ({ ...a, counted: true, waiting: false, rested: Math.max(a.rested, a.asked) + hour });
 
-export function judge(o: Offer, standing: Standing, a: Pick<Applicant, 'key' | 'asked'> & Partial<Applicant>, isApproved = false): Verdict {
-  const s = standing.state;
-  if (hasEnded(o, standing)) return 'revoked';
+export function judge(o: Offer, s: State | undefined, a: Applicant, isApproved = false): Verdict {
+  if (hasEnded(o, s)) return 'revoked';
   if (a.declined) return 'declined';
   if (a.asked > o.terms.expires && !a.waiting) return 'expired';
   if (!a.counted && used(o) >= o.uses) return 'used-up';
   if (isHosted(s) && s!.members.length >= maxMembers && !has(s, a.key)) return 'full';
-  if (!a.waiting && (a.rested ?? 0) - a.asked > (admissionBurst - 1) * hour) return 'used-up';
+  if (!a.waiting && a.rested - a.asked > (admissionBurst - 1) * hour) return 'used-up';
   if (a.counted || !o.terms.approval || isApproved) return 'admit';
-  return !a.waiting && o.applicants.length - used(o) >= maxUncounted ? 'ignore' : 'hold';
+  const uncounted = o.applicants.filter((other) => !other.counted && (other.waiting || other.declined));
+  return !a.waiting && uncounted.length >= maxUncounted ? 'ignore' : 'hold';
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -34,6 +35,13 @@ func group(ctx context.Context, c *client.Client, command string) ([]byte, error
 		err = g.SetAdmins(ctx, must(crypto.ParsePublicKey(argument)))
 	case "link":
 		return []byte(must(g.NewLink(ctx, client.LinkOptions{Name: argument})).URL()), nil
+	case "links":
+		var states []string
+		for _, l := range must(g.Links(ctx)) {
+			states = append(states, fmt.Sprintf("%s used %d, open %t", l.Name, l.Used, l.Err == nil))
+		}
+		slices.Sort(states)
+		return []byte(strings.Join(states, "; ")), nil
 	case "leave":
 		err = g.Leave(ctx)
 	}

@@ -1,9 +1,11 @@
 // Peer is the Go side of channelgo.test.ts, groupgo.test.ts, links.test.ts and putfile.test.ts. Its arguments are
-// the URL of a relay and the only key that it allows. It prints its own key, and runs until its standard input ends.
+// the URL of a relay and the only key that it allows, and optionally its seed in hex. It prints its own key,
+// and runs until its standard input ends.
 package main
 
 import (
 	"context"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -25,6 +27,9 @@ func main() {
 	slog.SetLogLoggerLevel(slog.LevelError)
 	ctx := context.Background()
 	id := must(crypto.GenerateIdentity())
+	if len(os.Args) > 3 {
+		id = must(crypto.IdentityFromSeed(must(hex.DecodeString(os.Args[3]))))
+	}
 	allow := channel.Allow(must(crypto.ParsePublicKey(os.Args[2])))
 	config := must(dial.Config(os.Args[1], id, nil))
 	config.AcceptGroup = func(context.Context, client.Invitation) bool { return true }
@@ -61,6 +66,12 @@ func (p peer) handle(ctx context.Context, from crypto.PublicKey, request []byte)
 	switch verb {
 	case "echo":
 		return []byte(argument), nil
+	case "record": // appends the argument to a record, and returns the result
+		err := p.client.UpdateRecord(ctx, "notes", func(old []byte) ([]byte, error) { return append(old, argument...), nil })
+		if err != nil {
+			return nil, err
+		}
+		return p.client.ReadRecord(ctx, "notes")
 	case "group":
 		return group(ctx, p.client, argument)
 	case "put":
