@@ -235,6 +235,8 @@ var limitTests = map[string]string{
 
 	"groups with a [notice](../spec/logs.md#notices) that waits for one connection": "relay/dialect/brep/TestTooManyPendingNoticesBecomeOne",
 
+	"[records](../spec/records.md#limits) of one key": "relay/dialect/brep/TestLimitsOfOneKeysRecords",
+
 	"HTTP request headers":                            "relay/node/TestWebServerBoundsRequests internal/test/adversary/TestSlowLoris",
 	"whole HTTP request":                              "relay/node/TestWebServerBoundsRequests",
 	"receiving one WebSocket or TCP message":          "transport/ws/TestMinimumRate transport/tcp/TestMessageTimeout",
