@@ -18,7 +18,7 @@ import type { ChangeOptions, Group } from './groups/group.js';
 import { Groups, type LinkUser } from './groups/groups.js';
 import { formatGroupName, type GroupName, parseGroupName } from './groups/name.js';
 import { type GroupTopics, topicsOf } from './groups/topics.js';
-import { IdentityRecords } from './identityrecords/application.js';
+import { IdentityRecords, type RecordOptions } from './identityrecords/application.js';
 import { RecordTable } from './identityrecords/table.js';
 import { Inbox } from './inbox.js';
 import { LateReceipts } from './latereceipts.js';
@@ -186,7 +186,7 @@ export class Client extends Emitter<ClientEvents> {
       dropped: (from, transfer, reply) => notices.send(from, transfer, 'discarded', reply),
     });
     this.groupKeys = new Groups({
-      identity, storage, prefix: of('group'), cardPrefix: of('lasting'),
+      identity, storage, prefix: of('group'), cardPrefix: of('lasting'), records: this.recordTable, isShared: this.standby,
       accept: options.acceptGroup ? (...args) => options.acceptGroup!(...args) : undefined,
       send: (to, content, { id, toIdentity, quiet }) => this.sender.send(to, content, { until: 'queued', quiet }, { id: id && Promise.resolve(id), toIdentity }),
       seal: (to, content, id) => this.sender.sealed(to, content, id),
@@ -470,6 +470,26 @@ export class Client extends Emitter<ClientEvents> {
   async leaveGroup(group: Group): Promise<void> {
     check('the group', group, aGroup);
     return this.groupKeys.change(group, 'leave');
+  }
+
+  /**
+   * Returns the hosted groups that the identity has on any of its devices, with the aliases that its user has given them.
+   * The client need not have fetched them yet; opening a log does that. It waits for a connection, and rejects with
+   * `unsupported-version` at a relay of an earlier release.
+   */
+  async acceptedGroups(options: RecordOptions = {}): Promise<{ group: Group; alias: string }[]> {
+    const listed = await this.groupKeys.accepted.list(options.signal);
+    return listed.map(([name, alias]) => ({ group: this.group(name), alias }));
+  }
+
+  /**
+   * Gives a hosted group a name of up to 255 bytes, which only the identity's own devices see, in `acceptedGroups`. An empty
+   * one removes the alias. It resolves when the relay has stored the change.
+   */
+  async setGroupAlias(group: Group, alias: string, options: RecordOptions = {}): Promise<void> {
+    check('the group', group, aGroup);
+    check('the alias', alias, aString);
+    return this.groupKeys.accepted.setAlias(group, alias, options.signal);
   }
 
   /**

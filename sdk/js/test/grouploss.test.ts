@@ -7,7 +7,7 @@ import { hex, random } from '../src/bytes.js';
 import { encodeKeyBlock, signAdmins, signRoster } from '../src/crypto/roster.js';
 import { openLog } from '../src/history/index.js';
 import type { Key } from '../src/index.js';
-import { filtered } from './groupsetup.js';
+import { filtered, withoutLastingCards } from './groupsetup.js';
 import { copyOf, type Mate, Team } from './groupteam.js';
 import { collect, Disk } from './helpers.js';
 import { closeClients, startRelay, until } from './relay.js';
@@ -18,15 +18,20 @@ after(() => relay.stop());
 
 const losesHistory = { code: 'unknown-key', message: /acceptLoss: true/ };
 
-/** Returns a team whose owner has only its identity, and whose members are offline. Its log has an entry of an earlier epoch. */
+/**
+ * Returns a team whose owner has only its identity, and whose members are offline. Its log has an entry of an earlier epoch.
+ * The last change was by an admin who did not know the owner's lasting card.
+ */
 async function withRecoveredOwner(): Promise<{ team: Team; carol: Mate }> {
   const team = await Team.start(relay);
   const { owner, admin } = team;
   const carol = await team.member();
   await (await openLog(owner.client, owner.group, 'chat')).append('first');
-  await owner.client.expel(owner.group, relay.key);
-  await until(() => admin.group.epoch === owner.group.epoch);
-  for (const { client } of [owner, admin, carol]) await client.close();
+  for (const { client } of [owner, admin]) await client.close();
+  const earlier = await admin.again({ WebSocket: withoutLastingCards });
+  await earlier.client.expel(earlier.group, relay.key);
+  await until(() => carol.group.epoch === earlier.group.epoch);
+  for (const { client } of [earlier, carol]) await client.close();
   team.owner = await owner.again({ storage: new Disk() });
   await until(() => team.owner.group.members.length === 2);
   return { team, carol };

@@ -34,6 +34,12 @@ export function filtered(filter: (f: Frame, pass: (f: Frame) => void) => void): 
   } as unknown as WebSocketClass;
 }
 
+/** Hides that the relay keeps lasting cards, so that a client seals key blocks as earlier releases do. */
+export const withoutLastingCards = filtered((f, pass) => {
+  const hidden = () => new Uint8Array(Buffer.from(Buffer.from(f.payload).toString().replace('"lasting_cards"', '"other"')));
+  pass(f.type === Type.response ? { ...f, payload: hidden() } : f);
+});
+
 /** Reports whether a frame is the relay's notice of a roster. */
 export const isNotice = (f: Frame): boolean => f.type === Type.response && Buffer.from(f.payload).includes('roster_changed');
 

@@ -7,6 +7,9 @@ import { ContentType } from '../src/crypto/content.js';
 import { Groups, type GroupsOptions } from '../src/groups/groups.js';
 import { type Client, type ClientEvents, type ClientOptions, type Identity, MemoryStorage, type Storage } from '../src/index.js';
 import { type Frame, Type } from '../src/wire/frame.js';
+import { RecordTable } from '../src/identityrecords/table.js';
+import { LogLinks } from '../src/loglinks.js';
+import { Requests } from '../src/requests.js';
 import { type Behaviour, FakeRelay } from './fakerelay.js';
 
 /** A storage that claims to last, so that cards get random keys. */
@@ -61,7 +64,9 @@ export async function settled(holds: () => boolean): Promise<void> {
 
 /** Returns the groups of a client that has no relay, and whose letters go nowhere. */
 export function offlineGroups(identity: Identity, storage: Storage, options: Partial<GroupsOptions> = {}): Groups {
+  const records = new RecordTable({ identity, storage, links: new LogLinks(), requests: new Requests(() => {}), onError: assert.fail });
   return new Groups({
+    records, isShared: false, cardPrefix: 'lasting/',
     identity, storage, prefix: 'group/', accept: () => true, seal: () => assert.fail(), open: () => assert.fail(), ask: () => assert.fail(),
     send: async () => {}, expireCard: async () => {}, clear: async () => {}, isSecondary: () => false, login: () => undefined, onEpoch: async () => {}, emit() {},
     onError: assert.fail, ...options,

@@ -184,7 +184,7 @@ test('a restored or emptied relay is a gap', async (t) => {
   await live.has('1 2 GAP 3 GAP 4');
 });
 
-test('a member without its card keys reads again after an invitation', async (t) => {
+test('a member without its card keys reads with its identity alone', async (t) => {
   const w = await World.start(t);
   const log = await open(w.ann);
   await write(log, '1');
@@ -195,10 +195,6 @@ test('a member without its card keys reads again after an invitation', async (t)
   const copy = new Disk();
   for (const [name, value] of await storage!.list('group/')) await copy.set(name, value);
   const bob = await w.person({ identity, storage: copy });
-  await assert.rejects(open(bob), { code: 'unknown-key' });
-  await w.ann.client.connect();
-  await w.ann.client.invite(w.ann.group, bob.client.key);
-  await until(() => bob.group.epoch === w.ann.group.epoch);
   await expect(await open(bob), '', '1');
 });
 

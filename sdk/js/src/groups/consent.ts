@@ -16,9 +16,13 @@ export class Consent {
   private readonly open: Key[] = []; // inviters
   private readonly turns = new Turns();
 
-  /** `hasAsked` reports whether a request to join waits for a group, or for any. */
+  /**
+   * `hasAsked` reports whether a request to join waits for a group, or for any. `isRecorded` reports whether another of
+   * the identity's devices has accepted one.
+   */
   constructor(
     private readonly accept: AcceptGroup | undefined, private readonly onError: (err: unknown) => void, private readonly hasAsked: (group?: string) => boolean,
+    readonly isRecorded: (group: GroupName) => boolean,
   ) {}
 
   /** Whether the application may accept an invitation. */
@@ -49,7 +53,7 @@ export class Consent {
 
   /** Returns the decision, at once if possible, and never fails. It reports a refusal, unless `isFinal` holds by then. */
   decide(group: GroupName, inviter: Key, isFinal: () => boolean): boolean | Promise<boolean> {
-    if (this.granted.includes(formatGroupName(group)) || this.isRequested(group)) return true;
+    if (this.granted.includes(formatGroupName(group)) || this.isRequested(group) || this.isRecorded(group)) return true;
     const fail = (err: unknown) => {
       this.onError(err);
       return false;

@@ -26,6 +26,7 @@ const storeRetry = 10_000;
 export interface Snapshot {
   /** While the relay says that the client has been removed, this has ended, although the stored one keeps its keys. */
   state: State;
+  stored: State;
   /** The owner's last key letter showed that it keeps no roster. */
   rosterless: boolean;
   /** The login after which the machine has stopped holding publications. */
@@ -182,7 +183,7 @@ export class Driver {
 
   private async show(cause?: Event): Promise<void> {
     if (this.stored === undefined || this.closed) return;
-    const snapshot = { ...this.stored, ...this.shown };
+    const snapshot = { ...this.stored, stored: this.stored.state, ...this.shown };
     if (this.notices.length > 0) snapshot.released = undefined;
     if (this.unlistedAt !== undefined && isJoined(snapshot.state)) snapshot.state = ended(snapshot.state);
     await this.around.show(this.name!, snapshot, cause);
@@ -273,7 +274,8 @@ export class Driver {
   private async fetch(link: LogLink, f: Fetch, onCost?: (bytes: number) => void): Promise<Fetched> {
     const fetched = await this.around.rosters.fetch(link, this.address, f, onCost);
     this.name ??= fetched.roster && nameOf(fetched.roster);
-    return fetched;
+    const recorded = fetched.roster !== undefined && !f.joined && !f.invitation && this.around.consent.isRecorded(this.name!);
+    return { ...fetched, recorded };
   }
 
   /** Answers the fetch of an invitation within the allowance for those. Its turn includes the step, which may bring a refund. */

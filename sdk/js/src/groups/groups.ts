@@ -6,12 +6,14 @@ import { checkedKeyBytes, type Key } from '../crypto/identity.js';
 import { logKeyOf } from '../crypto/logkeys.js';
 import { checkEpoch, groupAddress, type SignedRoster } from '../crypto/roster.js';
 import { asError, SottoError } from '../errors.js';
+import type { RecordTable } from '../identityrecords/table.js';
 import type { Delivery } from '../inbox.js';
 import type { LogLink, RosterView } from '../logport.js';
 import { sleep } from '../pacer.js';
 import type { Answer } from '../requests.js';
 import { tabChannel } from '../tabs.js';
 import { Turns } from '../turns.js';
+import { Accepted } from './accepted.js';
 import { type AcceptGroup, Consent } from './consent.js';
 import { Driver, type Surroundings } from './driver.js';
 import { forEachMember } from './each.js';
@@ -24,7 +26,7 @@ import { byRank, decodeGroupList, type Row } from './list.js';
 import { LogAccess } from './logaccess.js';
 import { Login } from './login.js';
 import type { Call, Departed, Done, Event, Failure, Letter, Op } from './machine/events.js';
-import { admins, epoch, errorOf, isAdmin, isHosted, type State } from './machine/state.js';
+import { admins, epoch, errorOf, isAdmin, isHosted, isJoined, type State } from './machine/state.js';
 import { formatGroupName, type GroupName, parseGroupName } from './name.js';
 import { decodeRosterNotice } from './notice.js';
 import type { GroupRecord } from './record.js';
@@ -44,6 +46,9 @@ const maxListPages = 64;
 export interface GroupsOptions extends GroupTableOptions, LastingCardsOptions,
   Omit<RostersOptions, 'latestTime' | 'cards' | 'needsFrame'> {
   prefix: string; // of names in the storage
+  records: RecordTable;
+  /** Other devices of the identity are likely to be online. */
+  isShared: boolean;
   accept: AcceptGroup | undefined;
   /** Queues a content, sealed. With `toIdentity` it needs no card. */
   send(to: Key, content: Content, how: { id?: Bytes | undefined; toIdentity?: boolean; quiet: boolean }): Promise<unknown>;
@@ -74,6 +79,7 @@ export class Groups {
   private readonly self: Key;
   readonly login = new Login();
   readonly consent: Consent;
+  readonly accepted: Accepted;
   private readonly logs: LogAccess;
   private readonly invitations = new Invitations((invitation) => this.resumeInvitation(invitation));
   private readonly cards: LastingCards;
@@ -91,7 +97,15 @@ export class Groups {
     const { storage, prefix } = options;
     this.self = options.identity.key;
     this.table = new GroupTable(options);
-    this.consent = new Consent(options.accept, (err) => options.onError(asError(err)), (group) => this.links?.wants(group) ?? false);
+    this.accepted = new Accepted({
+      self: this.self, table: this.table, records: options.records, life: this.life.signal, isSecondary: () => options.isSecondary(),
+      feed: (group, membership) => this.withDriver(group, (driver) => driver.feed({ type: 'recorded', membership })),
+      onError: (err) => this.report(err),
+    });
+    this.consent = new Consent(
+      options.accept, (err) => options.onError(asError(err)), (group) => this.links?.wants(group) ?? false,
+      (group) => this.accepted.includes(group),
+    );
     this.logs = new LogAccess(this.self, this.table, (group, op) => this.call(group, op));
     this.cards = new LastingCards(options);
     this.resealer = new Resealer({
@@ -108,7 +122,7 @@ export class Groups {
       send: (...args) => this.send(...args),
       leave: (...args) => recordLeaving(options.ask, ...args),
       hold: (group) => this.table.hold(group),
-      show: (group, snapshot, cause) => this.table.show(group, snapshot, cause),
+      show: (group, snapshot, cause) => this.table.show(group, snapshot, cause).finally(() => this.accepted.wake()),
       onStored: (group) => this.channel?.postMessage(formatGroupName(group)),
       onDeparture: (...args) => this.announceDeparture(...args),
       onIdle: (address) => this.drivers.delete(hex(address)),
@@ -135,6 +149,9 @@ export class Groups {
       }).catch(report);
     }
     this.table.quiet = false;
+    await this.options.records.load();
+    if (this.options.isShared) this.options.records.use();
+    this.accepted.start();
     await this.links?.loaded;
   }
 
@@ -190,7 +207,11 @@ export class Groups {
     const invitations: Row[] = [];
     for (let page = 0, after: string | undefined; page < maxListPages; page++) {
       const { rows, next } = decodeGroupList(await this.options.ask('list_groups', { after }, link.signal));
-      const wanted = rows.filter((row) => this.table.get(row) !== undefined || row.owner === this.self || this.consent.isPossible);
+      if (page === 0 && rows.length + this.table.states().length > 0) await this.accepted.refresh(link.signal);
+      const isKnown = (row: Row) => this.table.get(row) !== undefined || row.owner === this.self || this.accepted.includes(row);
+      const wanted = rows.filter((row) => isKnown(row) || this.consent.isPossible);
+      // What another device has accepted is no invitation.
+      for (const row of wanted) row.used ||= !row.left && this.accepted.includes(row) && !isJoined(this.table.get(row)?.stored);
       invitations.push(...wanted.filter((row) => !row.used && !row.left));
       await Promise.all(wanted.filter((row) => row.used || row.left).map(pass));
       after = next;
@@ -303,17 +324,20 @@ export class Groups {
     }).catch((err: unknown) => {
       throw new SottoError('denied', `ignored a letter about a group from ${from}: ${asError(err).message}`);
     });
-    if (letter.kind === 'needFrameSignal') {
-      const name = this.drivers.get(hex(group as Bytes))?.name;
-      return name && this.resealer.requested(name, from);
-    }
+    if (letter.kind === 'needFrameSignal') return this.requestFrame(group as Bytes, from);
     const logKeys = letter.kind === 'rosterLetter' ? await logKeyOf(letter.key!) : [];
     const { err, failures } = await this.withDriver(group, (driver) => {
       onQueued?.();
       return driver.request({ type: 'received', letter, logKeys });
     });
     for (const failure of failures) this.report(failure.err);
+    if (letter.kind === 'needKeySignal') this.requestFrame(group as Bytes, from); // its other devices would need the key too
     if (err !== undefined) throw err;
+  }
+
+  private requestFrame(address: Bytes, member: Key): void {
+    const name = this.drivers.get(hex(address))?.name;
+    if (name !== undefined) this.resealer.requested(name, member);
   }
 
   /** Takes a letter about invitation links. A client that does not use them leaves it at the relay, unless it is a departure. */
@@ -349,6 +373,9 @@ export class Groups {
     const fatal = err ?? failures.find((f) => (op === 'add' && keys.includes(f.peer)) || op === 'leave' || f.err.code === 'closed')?.err;
     for (const failure of failures) if (failure.err !== fatal) this.report(failure.err);
     if (fatal !== undefined) throw fatal;
+    // The page may be closed next. After a failure, this is repeated in the background.
+    const { link } = this.login;
+    if (op === 'leave' && link?.signal.aborted === false) await this.accepted.flush(link.signal).catch(() => undefined);
   }
 
   /** Calls f with the driver for a name or an address. An idle driver may be dropped, so f must use it at once. */

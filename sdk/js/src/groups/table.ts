@@ -46,7 +46,7 @@ export class GroupTable {
 
   /** Returns all groups that the client has or had. */
   states(): [GroupName, State][] {
-    return [...this.snapshots].map(([name, { state }]) => [parseGroupName(name), state]);
+    return [...this.snapshots].map(([name, { stored }]) => [parseGroupName(name), stored]);
   }
 
   /** Waits until a condition on the groups holds. */

@@ -9,7 +9,9 @@ import { ended, hasEnded, isActive, isJoined, joinedIn, type Membership, type St
 /** Returns what two devices know together. */
 export function mergeMemberships(a: Membership, b: Membership): Membership {
   const later = b.ended > a.ended ? b : a;
-  const merged = { ...later, since: Math.max(a.since, b.since), admins: Math.max(a.admins, b.admins) };
+  const merged = {
+    since: Math.max(a.since, b.since), admins: Math.max(a.admins, b.admins), ended: later.ended, endedAdmins: later.endedAdmins,
+  };
   if (a.ended !== b.ended) return merged;
   const isFinal = a.endedAdmins === 0 || b.endedAdmins === 0; // nobody can overrule that
   return { ...merged, endedAdmins: isFinal ? 0 : Math.max(a.endedAdmins, b.endedAdmins) };

@@ -1,0 +1,168 @@
+// Keeps the client's groups and the identity's record of them in step, so that each of its devices follows the others into
+// and out of groups (spec groups.md, "Several devices").
+
+import { type Bytes, utf8 } from '../bytes.js';
+import type { Key } from '../crypto/identity.js';
+import { malformed, SottoError } from '../errors.js';
+import { NoRecords, type RecordTable } from '../identityrecords/table.js';
+import { sleep } from '../pacer.js';
+import { type AcceptedRecord, decodeAccepted, emptyEntry, encodeAccepted, type Entry, mergeAccepted } from './acceptedrecord.js';
+import { membershipOf, mergeMemberships } from './machine/membership.js';
+import { isActive, isHosted, isJoined, type Membership } from './machine/state.js';
+import { formatGroupName, type GroupName, parseGroupName } from './name.js';
+import type { GroupTable } from './table.js';
+
+const recordName = 'groups';
+const maxAlias = 255;
+
+/** The pause in which changes of many groups collect, and the one after the record could not be written. */
+const collectPause = 20;
+const failurePause = 60_000;
+
+export interface AcceptedOptions {
+  self: Key;
+  table: GroupTable;
+  records: RecordTable;
+  life: AbortSignal;
+  isSecondary(): boolean;
+  /** Passes what the devices have recorded to a group's machine. */
+  feed(group: GroupName, membership: Membership): Promise<void>;
+  onError(err: unknown): void;
+}
+
+export class Accepted {
+  private copy: { data: Bytes; record: AcceptedRecord } | undefined;
+  private followed: AcceptedRecord | undefined;
+  private isDue = false;
+  private isRunning = false;
+
+  constructor(private readonly options: AcceptedOptions) {
+    options.records.merges.set(recordName, mergeAccepted);
+    options.records.onChange((name) => name === recordName && this.wake());
+  }
+
+  /** Reports whether one of the identity's devices has accepted a group, and none has left it since. */
+  includes(group: GroupName): boolean {
+    const entry = this.current().get(formatGroupName(group));
+    return entry !== undefined && isActive(this.withOwn(group, entry));
+  }
+
+  /** Notes the groups that the record has at the start, which the relay's list will bring. */
+  start(): void {
+    this.followed ??= this.current();
+    this.wake();
+  }
+
+  /** Must be called when a group has changed. */
+  wake(): void {
+    this.isDue = true;
+    if (!this.isRunning && this.followed !== undefined) void this.run();
+  }
+
+  /**
+   * Gets what other devices have recorded, and ends the memberships that they have ended. If that fails, the application is
+   * asked about their groups.
+   */
+  async refresh(signal: AbortSignal): Promise<void> {
+    await this.options.records.refresh(signal).catch(() => undefined);
+    await this.follow(this.current());
+  }
+
+  /** Records the groups that this device has joined or left. If there are any, it waits for a connection. */
+  async flush(signal: AbortSignal): Promise<void> {
+    if (!this.addOwn(new Map(this.current()))) return;
+    await this.update(() => undefined, signal).catch((err: unknown) => {
+      if (!(err instanceof NoRecords)) throw err;
+    });
+  }
+
+  /** Names a group on all of the identity's devices. */
+  async setAlias(group: GroupName, alias: string, signal?: AbortSignal): Promise<void> {
+    if (utf8(alias).length > maxAlias) throw malformed(`an alias can have at most ${maxAlias} bytes`);
+    const name = formatGroupName(group);
+    await this.update((record) => {
+      const entry = record.get(name);
+      if (entry === undefined) throw new SottoError('denied', 'only a hosted group that you have joined can have an alias; open one of its logs first');
+      if (entry.alias !== alias) record.set(name, { ...entry, alias, aliasSerial: entry.aliasSerial + 1 });
+    }, signal);
+  }
+
+  /** Returns the names and aliases of the groups that the identity has accepted and not left, in order. */
+  async list(signal?: AbortSignal): Promise<[name: string, alias: string][]> {
+    await this.options.records.refresh(signal);
+    const record = decodeAccepted(this.options.records.cached(recordName));
+    this.addOwn(record);
+    return [...record.keys()].sort().filter((name) => isActive(record.get(name)!)).map((name) => [name, record.get(name)!.alias]);
+  }
+
+  /** Returns the device's copy of the record. One that cannot be decoded counts as empty. */
+  private current(): AcceptedRecord {
+    const data = this.options.records.cached(recordName);
+    if (this.copy?.data !== data) {
+      this.copy = { data, record: new Map() };
+      try {
+        this.copy.record = decodeAccepted(data);
+      } catch {
+        // The next write reports it.
+      }
+    }
+    return this.copy.record;
+  }
+
+  private withOwn(group: GroupName, entry: Entry): Entry {
+    return { ...entry, ...mergeMemberships(entry, membershipOf(this.options.table.get(group)?.stored, this.options.self)) };
+  }
+
+  private async run(): Promise<void> {
+    const { life, onError } = this.options;
+    this.isRunning = true;
+    while (this.isDue && !life.aborted) {
+      this.isDue = false;
+      let pause = collectPause;
+      try {
+        const before = this.followed!;
+        this.followed = this.current();
+        await this.follow(before);
+        await this.flush(life);
+      } catch (err) {
+        if (!life.aborted) onError(err);
+        [pause, this.isDue] = [failurePause, true];
+      }
+      await sleep(pause, life).catch(() => undefined);
+    }
+    this.isRunning = false;
+  }
+
+  /** Tells the machines of the groups that other devices have left, or have joined since an earlier copy of the record. */
+  private async follow(before: AcceptedRecord): Promise<void> {
+    const { table, isSecondary, feed } = this.options;
+    await Promise.all([...this.current()].map(([name, entry]) => {
+      const [group, old] = [parseGroupName(name), before.get(name)];
+      const [isAccepted, hasJoined] = [isActive(this.withOwn(group, entry)), isJoined(table.get(group)?.stored)];
+      const isNew = old === undefined || old.since !== entry.since || old.admins !== entry.admins;
+      return (hasJoined ? !isAccepted : isAccepted && isNew && !isSecondary()) ? feed(group, entry) : undefined;
+    }));
+  }
+
+  /** Adds the groups that this device has joined or left to a record, and reports whether there were any. */
+  private addOwn(record: AcceptedRecord): boolean {
+    let found = false;
+    for (const [group, state] of this.options.table.states()) {
+      const old = record.get(formatGroupName(group));
+      const entry = this.withOwn(group, old ?? emptyEntry);
+      if (old === undefined ? !isHosted(state) : isActive(entry) === isActive(old)) continue;
+      record.set(formatGroupName(group), entry);
+      found = true;
+    }
+    return found;
+  }
+
+  private update(change: (record: AcceptedRecord) => void, signal?: AbortSignal): Promise<void> {
+    return this.options.records.update(recordName, (old) => {
+      const record = decodeAccepted(old);
+      this.addOwn(record);
+      change(record);
+      return encodeAccepted(record);
+    }, signal);
+  }
+}

@@ -1,0 +1,135 @@
+// One identity in a group on several devices, each with a storage of its own (spec groups.md, "Several devices").
+
+import assert from 'node:assert/strict';
+import { after, afterEach, test } from 'node:test';
+import { setTimeout as wait } from 'node:timers/promises';
+import { fromHex, hex, sha256 } from '../src/bytes.js';
+import { isLasting, newLastingCard } from '../src/crypto/lastingcard.js';
+import { decodeAccepted, encodeAccepted } from '../src/groups/acceptedrecord.js';
+import { framesOf } from '../src/groups/rosters.js';
+import { openLog } from '../src/history/index.js';
+import { type ClientOptions, Identity, MemoryStorage } from '../src/index.js';
+import { Type } from '../src/wire/frame.js';
+import { filtered, withoutLastingCards } from './groupsetup.js';
+import { type Mate, Team } from './groupteam.js';
+import { collect, Disk } from './helpers.js';
+import { closeClients, startRelay, until } from './relay.js';
+
+const relay = await startRelay();
+afterEach(closeClients);
+after(() => relay.stop());
+
+const shared = { sharedIdentity: true };
+
+/** Starts another device of the same identity, which accepts no invitations. */
+const deviceOf = (mate: Mate, options: Partial<ClientOptions> = {}) => mate.again({ storage: new Disk(), acceptGroup: undefined, ...options });
+
+async function post({ client, group }: Mate, text: string): Promise<void> {
+  await (await openLog(client, group, 'chat')).append(text);
+}
+
+async function textsOf({ client, group }: Mate): Promise<string[]> {
+  const { entries } = await (await openLog(client, group, 'chat')).latest(10);
+  return entries.flatMap((e) => e.texts);
+}
+
+test('the lasting card and the record of groups are those of Go', async () => {
+  const { card } = await newLastingCard(await Identity.fromSeed(new Uint8Array(32).fill(1)));
+  assert.equal(hex(await sha256(card)), '8b31cee0c1a90cdf94104e02717a09d27da33933c4baa07ecc81303d44c496f1');
+  const encoded = `01${'00'.repeat(33)}01${'00'.repeat(14)}ac02020100030374c3a9`;
+  const record = decodeAccepted(fromHex(encoded, encoded.length / 2)!);
+  assert.deepEqual([...record.values()], [{ since: 300, admins: 2, ended: 1, endedAdmins: 0, aliasSerial: 3, alias: 'té' }]);
+  assert.equal(hex(encodeAccepted(record)), encoded);
+  for (let length = 2; length < encoded.length / 2; length++) {
+    assert.throws(() => decodeAccepted(fromHex(encoded.slice(0, 2 * length), length)!), { code: 'unsupported-version' });
+  }
+});
+
+test('an owner recovers a group without members', async () => {
+  const { owner } = await Team.start(relay);
+  const notes = await owner.client.createGroup();
+  await (await openLog(owner.client, notes, 'notes')).append('milk');
+  await owner.client.close();
+  const { client } = await deviceOf(owner);
+  await until(() => client.groups.length === 2);
+  const { entries } = await (await openLog(client, client.group(notes.name), 'notes')).latest(1);
+  assert.deepEqual(entries[0]!.texts, ['milk']);
+});
+
+test('a member recovers alone after three removals', async () => {
+  const team = await Team.start(relay);
+  const carol = await team.member();
+  await carol.client.setGroupAlias(carol.group, 'team');
+  await carol.client.close();
+  for (const [i, remover] of [team.owner, team.admin, team.admin].entries()) {
+    await post(remover, String(i));
+    await remover.client.expel(remover.group, (await team.member()).key);
+  }
+  await closeClients();
+  const laptop = await deviceOf(carol);
+  await until(() => laptop.client.groups.length === 1);
+  assert.deepEqual(await textsOf(laptop), ['0', '1', '2']);
+});
+
+test('two devices make changes at once, and all take effect', async () => {
+  const team = await Team.start(relay);
+  const [carol, dave, eve, frank] = [await team.member(), await team.member(), await team.stranger(), await team.stranger()];
+  await team.owner.client.setAdmins(team.owner.group, [team.admin.key, carol.key]);
+  await team.owner.client.close();
+  const [phone, laptop] = [await team.owner.again(shared), await deviceOf(team.owner, shared)];
+  const lost = [collect(phone.client, 'disconnected'), collect(laptop.client, 'disconnected')];
+  await until(() => laptop.client.groups.length === 1);
+  await Promise.all([
+    phone.client.expel(phone.group, team.admin.key), phone.client.invite(phone.group, eve.key), post(phone, 'phone'),
+    laptop.client.invite(laptop.group, frank.key), laptop.client.expel(laptop.group, carol.key), post(laptop, 'laptop'),
+  ]);
+  const members = [dave.key, eve.key, frank.key].sort().join();
+  await until(() => [phone, laptop, dave].every(({ group }) => [...group.members].sort().join() === members));
+  assert.deepEqual((await textsOf(dave)).sort(), ['laptop', 'phone']);
+  assert.deepEqual([dave.group.admins, lost], [[], [[], []]]);
+});
+
+for (const exit of ['leaves', 'is removed']) {
+  test(`a device follows another that joins and ${exit}`, async () => {
+    const team = await Team.start(relay);
+    const phone = await team.stranger(shared);
+    const [laptop, storage] = [await deviceOf(phone, shared), new Disk()];
+    await team.owner.client.invite(team.owner.group, phone.key);
+    await until(() => laptop.client.groups.length === 1);
+    const tablet = await deviceOf(phone, { ...shared, storage });
+    await until(() => tablet.client.groups.length === 1);
+    await tablet.client.close();
+
+    if (exit === 'leaves') for (const { client } of [team.owner, team.admin]) await client.close();
+    await (exit === 'leaves' ? phone.client.leaveGroup(phone.group) : team.owner.client.expel(team.owner.group, phone.key));
+    await until(() => laptop.client.groups.length === 0);
+    await until(() => [phone, laptop].every(({ client, group }) => !client.groupKeys.accepted.includes(group)));
+    const { client } = await tablet.again();
+    await until(() => client.groups.length === 0);
+  });
+}
+
+test("a job finds a group by its alias, and the owner's sends no letters", async () => {
+  const team = await Team.start(relay);
+  let letters = 0;
+  await team.member({ WebSocket: filtered((f, pass) => pass((letters += Number(f.type === Type.sealed), f))) });
+  await team.owner.client.setGroupAlias(team.owner.group, 'team');
+  await wait(100);
+  letters = 0;
+  const job = await deviceOf(team.owner, { secondary: true, storage: new MemoryStorage() });
+  const accepted = await job.client.acceptedGroups();
+  assert.deepEqual(accepted.map(({ group, alias }) => [group.name, alias]), [[team.owner.group.name, 'team']]);
+  await post(job, 'built');
+  assert.deepEqual([await textsOf(team.admin), letters, team.owner.client.connected], [['built'], 0, true]);
+});
+
+test('a member gets a frame for its lasting card after an earlier admin has made a change', async () => {
+  const team = await Team.start(relay);
+  const carol = await team.member();
+  await team.admin.client.close();
+  const earlier = await team.admin.again({ WebSocket: withoutLastingCards });
+  await earlier.client.expel(earlier.group, relay.key);
+  const { epoch } = earlier.group;
+  await until(() => carol.group.epoch === epoch && isLasting(framesOf(carol.group.state!.roster!).get(carol.key)));
+  assert.equal(carol.group.state!.roster!.signer, team.owner.key);
+});
