@@ -1,7 +1,10 @@
 package main
 
 import (
+	"bytes"
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -15,11 +18,13 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/dial"
 	"github.com/sotto-relay/sotto/relay/client/history"
+	"github.com/sotto-relay/sotto/transport"
 )
 
 // A member runs commands with an identity of its own.
@@ -295,22 +300,56 @@ func TestGroupRefusal(t *testing.T) {
 	assert.Contains(t, bob.exits(cli.ExitFailed, "group leave", ann.address+"/"+strings.Repeat("0", 32)).errOut, "no such group")
 }
 
+// withoutLastingCards keeps a client from looking up lasting cards, like an admin of an earlier release.
+type withoutLastingCards struct{ transport.Conn }
+
+func (c withoutLastingCards) Write(kind transport.Kind, messages [][]byte) (int, error) {
+	for i, b := range messages {
+		messages[i] = bytes.Replace(b, []byte("get_lasting_cards"), []byte("get_unknown_cards"), 1)
+	}
+	return c.Conn.Write(kind, messages)
+}
+
+// ownerWithoutKey returns the owner of a group whose key an admin has sealed to a card on the owner's other machine.
+func ownerWithoutKey(t *testing.T, url string) (ann, bob *member, group string) {
+	ann, bob = newMember(t, url), newMember(t, url)
+	connect := func(m *member, store inbox.State) *client.Client {
+		id, err := crypto.LoadIdentity(m.env["SOTTO_IDENTITY"])
+		require.NoError(t, err)
+		config, err := dial.Config(url, id, nil)
+		require.NoError(t, err)
+		plain := config.Dial
+		config.Store, config.Dial = store, func(ctx context.Context) (transport.Conn, error) {
+			conn, err := plain(ctx)
+			return withoutLastingCards{conn}, err
+		}
+		c, err := client.New(t.Context(), config)
+		require.NoError(t, err)
+		t.Cleanup(func() { _ = c.Close() })
+		return c
+	}
+	admin, owner := connect(bob, nil), connect(ann, inbox.NewMemoryState(nil))
+	g, err := owner.NewGroup(t.Context())
+	require.NoError(t, err)
+	require.NoError(t, errors.Join(g.Add(t.Context(), admin.Key()), g.SetAdmins(t.Context(), admin.Key()), owner.Close()))
+	admins := admin.Group(g.Owner(), g.ID())
+	require.NoError(t, admins.Remove(t.Context(), testenv.Identity(t).Public()))
+	log, err := history.Open(t.Context(), admins, "chat", nil)
+	require.NoError(t, err)
+	require.NoError(t, errors.Join(log.Append(t.Context(), []byte(`{"title":"team"}`)), admin.SyncGroups(t.Context()), admin.Close()))
+	return ann, bob, g.String()
+}
+
 func TestGroupRemoveWithoutKey(t *testing.T) {
 	testenv.Long(t)
 	t.Parallel()
 	home(t)
-	url := runRelay(t).url
-	ann, bob := newMember(t, url), newMember(t, url)
-	var team struct{ Group string }
-	require.NoError(t, json.Unmarshal([]byte(ann.runs("group create team --json").out), &team))
-	ann.runs("group invite team", bob.address)
-	require.NoError(t, os.RemoveAll(ann.env["SOTTO_IDENTITY"]+".state"))
-
-	assert.Contains(t, ann.runs("group list").out, team.Group+": waiting: the group's key has not arrived")
-	assert.Contains(t, ann.runs("group members", team.Group).out, bob.address[:8]+": member")
-	assert.Contains(t, ann.exits(cli.ExitFailed, "post -m hi", team.Group).errOut, "key has not arrived")
-	assert.Contains(t, ann.exits(cli.ExitFailed, "group remove", team.Group, bob.address).errOut, "add --accept-loss")
-	assert.Contains(t, ann.runs("group remove --accept-loss", team.Group, bob.address).out, ": removed")
+	ann, bob, team := ownerWithoutKey(t, runRelay(t).url)
+	assert.Regexp(t, team+": waiting: the group's key has not arrived.* upgrade", ann.runs("group list").out)
+	assert.Contains(t, ann.runs("group members", team).out, bob.address[:8]+": admin")
+	assert.Contains(t, ann.exits(cli.ExitFailed, "post -m hi", team).errOut, "key has not arrived")
+	assert.Contains(t, ann.exits(cli.ExitFailed, "group remove", team, bob.address).errOut, "add --accept-loss")
+	assert.Contains(t, ann.runs("group remove --accept-loss", team, bob.address).out, ": removed")
 	assert.NotContains(t, ann.runs("group list").errOut, "claims to be")
 }
 
@@ -318,14 +357,8 @@ func TestGroupListGetsKeyFromMember(t *testing.T) {
 	testenv.Long(t)
 	t.Parallel()
 	home(t)
-	url := runRelay(t).url
-	ann, bob := newMember(t, url), newMember(t, url)
-	ann.runs("group create team")
-	ann.runs("group invite team", bob.address)
-	bob.runs("contact add ann", ann.address)
-	bob.runs("group list")
-	require.NoError(t, os.RemoveAll(ann.env["SOTTO_IDENTITY"]+".state"))
+	ann, bob, team := ownerWithoutKey(t, runRelay(t).url)
 	listing := ann.start("group", "list")
-	bob.start("read", "team", "--follow") // so that the key comes late
+	bob.start("read", team, "--follow") // so that the key comes late
 	assert.Equal(t, "team: owner\n", listing.exits(0).out)
 }

@@ -131,6 +131,24 @@ func (p *cardPublisher) renewDerived(ctx context.Context) (wait time.Duration, _
 	return min(checkInterval, theirs.NotAfter().Sub(p.cfg.Now())+time.Second), nil
 }
 
+// makeReadable replaces the card at the relay with a derived one, if its keys are on another device. A session that does
+// not read letters does that only when it needs a group's key from another member.
+func (p *cardPublisher) makeReadable(ctx context.Context) error {
+	encoded, err := p.directory.GetCard(ctx, p.cfg.Identity.Public())
+	if err != nil {
+		return err
+	}
+	theirs, err := crypto.ParseCard(encoded)
+	if err != nil {
+		return err
+	}
+	card, err := p.keys.Replacement(theirs)
+	if card == nil {
+		return err
+	}
+	return p.put(ctx, card)
+}
+
 // republishDelay is the time between attempts to publish a card that the relay has refused.
 const republishDelay = 10 * time.Minute
 

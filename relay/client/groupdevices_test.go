@@ -306,3 +306,13 @@ func TestTwoDevicesChangeAtOnce(t *testing.T) {
 		require.NoError(t, errors.Join(phone.Client.Err(), laptop.Client.Err()))
 	})
 }
+
+func TestBriefSessionGetsKeyThatWasSealedToAnotherDevice(t *testing.T) {
+	withRecoveredOwner(t, func(t *testing.T, phone, bob, carol *teammate, _ roster.LogKeys) {
+		require.NoError(t, phone.Close())
+		script := phone.device(standby, groupsOnly)
+		require.ErrorIs(t, script.Group.Err(), ErrNoGroupKey)
+		carol.start()
+		require.NoError(t, script.Group.Err())
+	})
+}

@@ -39,7 +39,7 @@ func openGroups(ctx context.Context, c *Client, s *store.Store, keys *e2ee.Keyri
 	}
 	app, life := &c.cfg, c.life
 	cfg := &groupdriver.Config{
-		Life: life, Client: groupSender{c.sender, c.cards},
+		Life: life, Client: groupSender{c.sender, c.cards, c.link.role},
 		Identity: app.Identity, Secondary: app.Secondary, Shared: app.Standby && !app.GroupsOnly,
 		Logger: app.Logger, Now: app.Now,
 		Stored: stored, LastingCards: cards, Keys: keys, Sealer: c.sender.sealer,
@@ -99,6 +99,7 @@ func (p *groupParts) receive(a *arrival) {
 type groupSender struct {
 	sender *sender
 	cards  *cardPublisher
+	role   *roleState
 }
 
 func (g groupSender) Send(ctx context.Context, l groupdriver.Outgoing) error {
@@ -113,6 +114,20 @@ func (g groupSender) SendToIdentity(ctx context.Context, l groupdriver.Outgoing)
 }
 
 func (g groupSender) AwaitCard(ctx context.Context) { g.cards.awaitFirst(ctx, g.sender.life) }
+
+func (g groupSender) PrepareForKey(ctx context.Context) {
+	g.AwaitCard(ctx)
+	current, _ := g.role.get()
+	if current != rolePrimary || !g.cards.cfg.GroupsOnly {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, cardPatience)
+	defer cancel()
+	err := g.cards.makeReadable(ctx)
+	if err != nil {
+		g.cards.cfg.Logger.Debug("client: cannot make sure that a group's key can be opened when it comes", "err", err)
+	}
+}
 
 func (groupSender) InHandler(ctx context.Context) bool { return inHandler(ctx) }
 

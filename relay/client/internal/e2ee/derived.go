@@ -5,6 +5,7 @@ import (
 	"crypto/ed25519"
 	"encoding/binary"
 	"iter"
+	"slices"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -86,6 +87,18 @@ func (r *Keyring) Renewal(theirs *crypto.Card) (*crypto.Card, error) {
 		serial = theirs.Serial() + 1
 	}
 	own, err := current.card(serial)
+	return own.card, err
+}
+
+// Replacement returns a derived card to replace the one at the relay, or nil if this client can open what is sealed to that.
+func (r *Keyring) Replacement(theirs *crypto.Card) (*crypto.Card, error) {
+	r.mu.Lock()
+	isStored := slices.ContainsFunc(r.random, func(own ownCard) bool { return own.card.KeyID() == theirs.KeyID() })
+	r.mu.Unlock()
+	if isStored || theirs.Identity() != r.identity.Public() || r.isDerived(theirs) {
+		return nil, nil
+	}
+	own, err := periodAt(r.identity, r.now()).card(theirs.Serial() + 1)
 	return own.card, err
 }
 

@@ -62,10 +62,12 @@ func (a *Accepted) own(n Name) groups.Membership {
 	return a.driver.Table.Get(n).State.Membership(a.driver.Table.Self)
 }
 
-// refresh gets what other devices have recorded. If that fails, the application is asked about their groups.
+// refresh gets what other devices have recorded, and ends the memberships that they have ended. If that fails, the
+// application is asked about their groups.
 func (a *Accepted) refresh(ctx context.Context) {
 	a.need()
 	_ = a.records.Refresh(ctx)
+	a.follow(a.current())
 }
 
 // run follows the changes of the groups and of the record, until the client ends.

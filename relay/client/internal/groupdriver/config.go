@@ -69,6 +69,9 @@ type Client interface {
 	// AwaitCard waits briefly for the relay to have the client's own card.
 	AwaitCard(context.Context)
 
+	// PrepareForKey is AwaitCard, and also replaces a card whose keys only another device has.
+	PrepareForKey(context.Context)
+
 	// InHandler reports whether one of the application's letters stays unacknowledged until the caller returns.
 	// WithHandlers returns a context for which that holds while a count is positive.
 	InHandler(context.Context) bool

@@ -108,7 +108,7 @@ func (l Login) Notice(body []byte) {
 func (l Login) list(link *exchange.Link) error {
 	var invitations []logs.GroupRow
 	after := ""
-	for range maxListPages {
+	for page := range maxListPages {
 		answer, err := l.driver.cfg.Requests.Do(link.Context, logs.GroupsRequest(after))
 		var rows []logs.GroupRow
 		if err == nil {
@@ -117,7 +117,7 @@ func (l Login) list(link *exchange.Link) error {
 		if err != nil {
 			return fmt.Errorf("listing the Client's groups: %w", err)
 		}
-		if slices.ContainsFunc(rows, l.mayBeAccepted) {
+		if page == 0 && (len(rows) > 0 || !l.driver.Table.isEmpty()) {
 			l.driver.Accepted.refresh(link.Context)
 		}
 		for _, row := range rows {
@@ -138,11 +138,6 @@ func (l Login) list(link *exchange.Link) error {
 		l.pass(link, row)
 	}
 	return nil
-}
-
-// mayBeAccepted reports whether a row is for a group that only another device may have joined.
-func (l Login) mayBeAccepted(row logs.GroupRow) bool {
-	return !row.Left && !l.driver.Table.Get(Name{row.Owner, row.ID}).IsJoined()
 }
 
 // pass passes a row to its group, unless it is an invitation that cannot be accepted.

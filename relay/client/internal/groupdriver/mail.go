@@ -20,6 +20,9 @@ type Mailer struct{ cfg *Config }
 
 // Send queues letters, and returns the recipients for which that has failed.
 func (m *Mailer) Send(ctx context.Context, n Name, letters []groups.Letter) []groups.Failure {
+	if slices.ContainsFunc(letters, func(l groups.Letter) bool { return l.Kind == groups.NeedKeySignal }) {
+		m.cfg.Client.PrepareForKey(ctx) // the answers are sealed to our card, and are not repeated soon
+	}
 	byPeer := make(map[crypto.PublicKey][]groups.Letter)
 	for _, l := range letters {
 		byPeer[l.Peer] = append(byPeer[l.Peer], l)
@@ -51,7 +54,7 @@ func (m *Mailer) sendOne(ctx context.Context, n Name, l groups.Letter) error {
 		out.Content = roster.Evidence(l.Roster, l.Removals)
 		_, err := client.SendToIdentity(ctx, out)
 		return err
-	case groups.NeedKeySignal, groups.AskSignal:
+	case groups.AskSignal:
 		client.AwaitCard(ctx) // the answer is sealed to our card, and is not repeated soon
 		fallthrough
 	default:

@@ -109,6 +109,9 @@ func (r Receiver) deliver(l *Incoming, address logs.Group, n Name, e groups.Rece
 		e.Token = d.expect(running, func(done groups.Done) {
 			d.Report(errorOf(groups.Done{Failures: done.Failures}))
 			r.settle(l, done.Err)
+			if e.Letter.Kind == groups.NeedKeySignal { // the sender's other devices would need it too
+				r.requestFrame(address, l.From)
+			}
 		})
 		d.step(running, e)
 	})
