@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"os/exec"
 	"regexp"
 	"slices"
 	"strings"
@@ -32,12 +33,13 @@ var (
 	peakTable    = &table{"peaks", "Readers on a small relay", "", "limit"}
 	groupTable   = &table{"groups", "What membership costs", "", ""}
 	storeTable   = &table{"", "The client's store", "clients", "inbox/disk"}
-	deviceTable  = &table{"devices", "Devices and scripts", "", "baseline"}
+	deviceTable  = &table{"", "Devices and scripts", "", "baseline"}
+	ntfyTable    = &table{"", "Posting from a script", "", "ntfy"}
 	directTable  = &table{"", "Direct paths", "", "relay"}
 
 	tables = []*table{
 		clientTable, storeTable, shareTable, fileTable, pushTable, directTable,
-		routingTable, memoryTable, logTable, logCostTable, pageTable, peakTable, groupTable, deviceTable,
+		routingTable, memoryTable, logTable, logCostTable, pageTable, peakTable, groupTable, deviceTable, ntfyTable,
 	}
 )
 
@@ -286,6 +288,12 @@ var comparisons = []comparison{
 	{deviceTable, "ms", deviceStart(false), []row{
 		{"device, a new one with 100 groups", deviceStart(true)},
 	}},
+	{deviceTable, "ms", timePosts(sottoPoster, postsInTurn), []row{
+		{"post, 24 at once", timePosts(sottoPoster, postsAtOnce)},
+	}},
+	{ntfyTable, "ms", timePosts(ntfyPoster, eachPost), []row{
+		{"post, one message", timePosts(sottoPoster, eachPost)},
+	}},
 }
 
 // selectRows returns the comparisons with only the rows that match filter, and that can run here.
@@ -309,6 +317,12 @@ func selectRows(filter *regexp.Regexp) ([]comparison, error) {
 
 // withoutUnavailable drops the direct paths if there are no network namespaces, and says so.
 func withoutUnavailable(selected []comparison) []comparison {
+	isNtfy := func(c comparison) bool { return c.table == ntfyTable }
+	_, err := exec.LookPath("ntfy")
+	if err != nil && slices.ContainsFunc(selected, isNtfy) {
+		log.Print("skipping the row that is compared with ntfy, which is not in the PATH")
+		selected = slices.DeleteFunc(selected, isNtfy)
+	}
 	isDirect := func(c comparison) bool { return c.table == directTable }
 	if !slices.ContainsFunc(selected, isDirect) {
 		return selected

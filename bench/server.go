@@ -121,7 +121,10 @@ func startNATS(t *trial, scheme, config string) error {
 
 // command returns a process that lives in the trial's directory, and is killed when the trial ends.
 func (t *trial) command(program string, args ...string) *exec.Cmd {
-	cmd := exec.CommandContext(t.ctx, programPath(filepath.Join(t.programs, t.commit), program), args...)
+	if !filepath.IsAbs(program) {
+		program = programPath(filepath.Join(t.programs, t.commit), program)
+	}
+	cmd := exec.CommandContext(t.ctx, program, args...)
 	cmd.Dir = t.dir
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool {
 		name, _, _ := strings.Cut(strings.ToUpper(v), "=")

@@ -336,7 +336,7 @@ func ownerWithoutKey(t *testing.T, url string) (ann, bob *member, group string) 
 	require.NoError(t, admins.Remove(t.Context(), testenv.Identity(t).Public()))
 	log, err := history.Open(t.Context(), admins, "chat", nil)
 	require.NoError(t, err)
-	require.NoError(t, errors.Join(log.Append(t.Context(), []byte(`{"title":"team"}`)), admin.SyncGroups(t.Context()), admin.Close()))
+	require.NoError(t, errors.Join(log.Append(t.Context(), []byte(`{"name":"Bob","title":"team"}`)), admin.SyncGroups(t.Context()), admin.Close()))
 	return ann, bob, g.String()
 }
 

@@ -9,6 +9,7 @@ import { type Client, type ClientEvents, type ClientOptions, type Identity, Memo
 import { type Frame, Type } from '../src/wire/frame.js';
 import { RecordTable } from '../src/identityrecords/table.js';
 import { LogLinks } from '../src/loglinks.js';
+import { Pacer } from '../src/pacer.js';
 import { Requests } from '../src/requests.js';
 import { type Behaviour, FakeRelay } from './fakerelay.js';
 
@@ -64,7 +65,7 @@ export async function settled(holds: () => boolean): Promise<void> {
 
 /** Returns the groups of a client that has no relay, and whose letters go nowhere. */
 export function offlineGroups(identity: Identity, storage: Storage, options: Partial<GroupsOptions> = {}): Groups {
-  const records = new RecordTable({ identity, storage, links: new LogLinks(), requests: new Requests(() => {}), onError: assert.fail });
+  const records = new RecordTable({ identity, storage, links: new LogLinks(new Pacer()), requests: new Requests(() => {}), onError: assert.fail });
   return new Groups({
     records, isShared: false, cardPrefix: 'lasting/',
     identity, storage, prefix: 'group/', accept: () => true, seal: () => assert.fail(), open: () => assert.fail(), ask: () => assert.fail(),
