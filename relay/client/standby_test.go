@@ -263,7 +263,7 @@ func (r *racer) run(s *site, id *crypto.Identity, isStandby bool) {
 
 func TestStandbyRaces(t *testing.T) {
 	atEachSite(t, nil, func(t *testing.T, s *site) {
-		races := 1000
+		races := 1500 // of which 1,000 have an ordinary primary session
 		if testenv.Quick() {
 			races = 60
 		}
@@ -279,12 +279,12 @@ func TestStandbyRaces(t *testing.T) {
 			return indexes
 		}
 		for race := range races {
-			racers := make([]racer, 4)
+			racers, onlyStandby := make([]racer, 4), race%3 == 0
 			for i := range racers {
 				i = (i + race) % len(racers)
-				go racers[i].run(s, alice, i > 0 || race%3 == 0)
+				go racers[i].run(s, alice, i > 0 || onlyStandby)
 			}
-			if race%3 == 0 {
+			if onlyStandby {
 				require.Len(t, holders(racers), 1)
 			} else {
 				require.Equal(t, []int{0}, holders(racers))
@@ -294,7 +294,7 @@ func TestStandbyRaces(t *testing.T) {
 			for i := range racers {
 				_ = racers[i].Close()
 			}
-			synctest.Wait()
+			time.Sleep(time.Second) // for the limit on new connections
 		}
 	})
 }
@@ -504,8 +504,8 @@ func TestSharedIdentityOpensStoredCards(t *testing.T) {
 		phone, laptop := s.device(alice, shared, sameStore), s.device(alice, shared)
 		require.Equal(t, "to random keys", next(t, phone).Text())
 		synctest.Wait()
-		require.NoError(t, laptop.ClaimPrimary(t.Context()))
 		send(t, s.device(testenv.NumberedIdentity(3)), alice, "to derived keys")
+		require.NoError(t, laptop.ClaimPrimary(t.Context()))
 		require.Equal(t, "to derived keys", next(t, laptop).Text())
 		require.Zero(t, laptop.Stats().Dropped)
 	})

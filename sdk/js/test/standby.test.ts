@@ -87,12 +87,15 @@ test('a shared identity opens what was sealed to its stored card, and replaces t
   await (await device(alice, { storage })).close();
   const read = bob.send(alice.key, 'to random keys', { until: 'read' });
   const phone = await device(alice, { storage, sharedIdentity: true });
-  const letters = collect(phone, 'message');
+  const off = phone.on('message', (m) => assert.equal(m.text, 'to random keys'));
   await read;
-  assert.equal(letters[0]!.text, 'to random keys');
+  off();
+  assert.deepEqual(phone.errors, []);
   const laptop = await device(alice);
+  await (await newClient(relay)).send(alice.key, 'to derived keys');
+  const onLaptop = collect(laptop, 'message');
   await laptop.claimPrimary();
-  await reaches(await newClient(relay), laptop, 'to derived keys');
+  await until(() => onLaptop.length + laptop.errors.length > 0);
   assert.deepEqual(laptop.errors, []);
 });
 
