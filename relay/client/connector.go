@@ -94,7 +94,8 @@ func (c *connector) login(ctx context.Context, to Relay) (*brepconn.Client, erro
 	session, err := brepconn.Connect(ctx, conn, &brepconn.ClientOptions{
 		Identity: c.cfg.Identity, Expect: expect, AllowLegacy: c.cfg.AllowLegacy,
 		PingInterval: c.cfg.PingInterval, ManualAck: true,
-		Secondary: (c.cfg.Secondary || c.cfg.Standby) && !c.promote, Standby: c.cfg.Standby || c.promote, Yielding: !c.cfg.readsLetters(),
+		Secondary: (c.cfg.Secondary || c.cfg.Standby) && !c.promote,
+		Standby: c.cfg.Standby || c.promote, Yielding: !c.cfg.readsLetters(),
 		SmallFrames: !c.cfg.LargeLetters, Waited: true, Token: transport.TokenOf(ctx),
 	})
 	if err != nil {

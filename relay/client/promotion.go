@@ -29,7 +29,7 @@ const (
 )
 
 var (
-	errPromoted = errors.New("client: logging in again as the primary session, because the relay or a file's recipient is an older version")
+	errPromoted = errors.New("client: logging in again, because the relay or the recipient of a file is an older version")
 	errDemoted  = errors.New("client: logging in as an additional session again")
 )
 

@@ -523,7 +523,8 @@ func (s readOnlyState) Put(_ context.Context, bucket, _ string, _ []byte) error 
 }
 
 func TestJobsKeepACardValid(t *testing.T) {
-	for name, job := range map[string]func(*Config){"secondary": secondary, "groups only": groupsOnly, "standby": allOf(standby, groupsOnly)} {
+	jobs := map[string]func(*Config){"secondary": secondary, "groups only": groupsOnly, "standby": allOf(standby, groupsOnly)}
+	for name, job := range jobs {
 		for _, hasStore := range []bool{false, true} {
 			t.Run(fmt.Sprint(name, ", store ", hasStore), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {

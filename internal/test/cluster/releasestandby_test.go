@@ -21,8 +21,9 @@ import (
 
 // device logs in with a Store of its own if it shares the identity. Otherwise it has none, so all cards are derived.
 func device(t *testing.T, id *crypto.Identity, at *servetest.Process, shared bool) *client.Client {
-	cfg := &client.Config{Identity: id, Dial: balanced(0, []*servetest.Process{at}), SharedIdentity: shared, Logger: slog.New(slog.DiscardHandler)}
+	cfg := &client.Config{Identity: id, Dial: balanced(0, []*servetest.Process{at}), Logger: slog.New(slog.DiscardHandler)}
 	if shared {
+		cfg.SharedIdentity = true
 		cfg.Store = inbox.NewMemoryState(nil)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), servetest.Patience)
@@ -45,8 +46,9 @@ func reaches(t *testing.T, from, to *client.Client, text string) {
 	}()
 	for letter, err := range to.Messages(ctx) {
 		require.NoError(t, err)
-		require.Equal(t, text, letter.Text())
-		break
+		if letter.Text() == text { // a killed node may not have deleted the one before
+			break
+		}
 	}
 	require.NoError(t, <-sent)
 }

@@ -135,7 +135,8 @@ type spy struct {
 func (w *watchedWorld) spy() *spy {
 	s := &spy{person: &person{w: w.world, identity: testenv.Identity(w), network: relaytest.NewNetwork(w, 1)}, world: w}
 	var err error
-	s.keyring, err = e2ee.NewKeyring(w.Context(), s.identity, nil, e2ee.Random, quiet, time.Now) // without a Store, her client derives the same keys
+	// Without a Store, her client derives the same keys.
+	s.keyring, err = e2ee.NewKeyring(w.Context(), s.identity, nil, e2ee.Random, quiet, time.Now)
 	require.NoError(w, err)
 	removed, _ := roster.Signal{Kind: roster.Removed}.Encode()
 	s.connect(func(c *client.Config) {

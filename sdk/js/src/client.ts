@@ -263,7 +263,8 @@ export class Client extends Emitter<ClientEvents> {
     } catch (err) {
       const { code } = asError(err);
       if (code !== 'unknown-verb' && code !== 'legacy-session') throw err;
-      if (this.secondary) throw new SottoError(code, 'this relay cannot pass on the primary role; upgrade it, or close the other session', true);
+      if (!this.secondary) return;
+      throw new SottoError(code, 'this relay cannot pass on the primary role; upgrade it, or close the other session', true);
     }
   }
 
@@ -735,7 +736,7 @@ export class Client extends Emitter<ClientEvents> {
     if (session === this.session) this.assumeRole(session); // otherwise `up` is yet to come, or the session is ending
   }
 
-  /** Does what the session's role calls for, and emits `connected` once the card is published and any steps of a login are done. */
+  /** Does what the session's role calls for, and emits `connected` after the card and any steps of a login. */
   private assumeRole(session: Session, loginSteps?: unknown[]): void {
     this.duties.abort();
     this.duties = new AbortController();
@@ -748,7 +749,8 @@ export class Client extends Emitter<ClientEvents> {
       );
     }
     // Until the relay has the card, messages to this client would not be post-quantum.
-    const ready = (session.legacy ? Promise.resolve() : Promise.all([this.keyring.announce(signal), ...loginSteps ?? []])).then(() => {
+    const announced = session.legacy ? undefined : this.keyring.announce(signal);
+    const ready = Promise.all([announced, ...loginSteps ?? []]).then(() => {
       if (signal.aborted) return;
       this.login = undefined;
       this.emit('connected', { ...session.relay, url });

@@ -128,10 +128,11 @@ export class Role {
     const done = new AbortController();
     try {
       const answer = await new Promise<ClaimMessage>((resolve, reject) => {
-        channel.addEventListener('message', ({ data }) => (data as ClaimMessage).claimed === claim && resolve(data as ClaimMessage));
+        channel.addEventListener('message', ({ data }: MessageEvent<ClaimMessage>) => data.claimed === claim && resolve(data));
         channel.postMessage({ claim });
         const silent = new SottoError('timeout', 'the tab that receives messages has not answered; try again, or close that tab');
-        sleep(claimTime, AbortSignal.any([done.signal, this.life.signal])).then(() => reject(silent), () => reject(new SottoError('closed', 'closed')));
+        const signal = AbortSignal.any([done.signal, this.life.signal]);
+        sleep(claimTime, signal).then(() => reject(silent), () => reject(new SottoError('closed', 'closed')));
       });
       if (answer.error !== undefined) throw new SottoError(answer.error.code, answer.error.message, answer.error.byRelay);
     } finally {

@@ -23,8 +23,9 @@ export async function standBy(sender: Sender, self: Key, promote: () => void, si
 /** Asks with an ephemeral message to the identity itself, which concerns no transfer. */
 async function lacksPrimary(sender: Sender, self: Key, session: AbortSignal): Promise<boolean> {
   const signal = AbortSignal.any([session, AbortSignal.timeout(probeTime)]);
+  const probe = encodeControl({ op: 'accept', transfer: random(16) });
   try {
-    await sender.send(self, encodeControl({ op: 'accept', transfer: random(16) }), { ephemeral: true, signal }, { toIdentity: true });
+    await sender.send(self, probe, { ephemeral: true, signal }, { toIdentity: true });
     return false;
   } catch (err) {
     return asError(err).code === 'not-here' && !session.aborted;

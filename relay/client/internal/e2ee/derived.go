@@ -113,7 +113,8 @@ func (r *Keyring) reissue(theirs *crypto.Card) error {
 			return err
 		}
 		if r.issuing != Derived {
-			r.logger.Warn("client: replacing a card whose keys are in a Store; new mail has no forward secrecy until a Client with a Store logs in")
+			r.logger.Warn("client: replacing a card whose keys are in a Store; " +
+				"new mail has no forward secrecy until a Client with a Store logs in")
 		}
 	}
 	r.update(func() { r.reissued = &own })
