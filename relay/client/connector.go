@@ -95,7 +95,7 @@ func (c *connector) login(ctx context.Context, to Relay) (*brepconn.Client, erro
 		Identity: c.cfg.Identity, Expect: expect, AllowLegacy: c.cfg.AllowLegacy,
 		PingInterval: c.cfg.PingInterval, ManualAck: true,
 		Secondary: (c.cfg.Secondary || c.cfg.Standby) && !c.promote,
-		Standby: c.cfg.Standby || c.promote, Yielding: !c.cfg.readsLetters(),
+		Standby:   c.cfg.Standby || c.promote, Yielding: !c.cfg.readsLetters(),
 		SmallFrames: !c.cfg.LargeLetters, Waited: true, Token: transport.TokenOf(ctx),
 	})
 	if err != nil {
