@@ -316,3 +316,23 @@ func TestBriefSessionGetsKeyThatWasSealedToAnotherDevice(t *testing.T) {
 		require.NoError(t, script.Group.Err())
 	})
 }
+
+// Nobody but the job logs in, so only it can keep the roster and the record from expiring.
+func TestJobRunsForAYear(t *testing.T) {
+	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+		owner.host(t)
+		phone := owner.invite(t, 2)
+		require.NoError(t, phone.SetAlias(t.Context(), "team"))
+		require.NoError(t, errors.Join(owner.Close(), phone.Close()))
+		for range 13 {
+			r.skip(30 * 24 * time.Hour)
+			job := phone.device(func(c *Config) { c.Secondary, c.Store = true, nil })
+			accepted, err := job.AcceptedGroups(t.Context())
+			require.NoError(t, err)
+			require.Len(t, accepted, 1)
+			require.NoError(t, job.change(t.Context(), groups.Compare))
+			require.NoError(t, job.Group.Err())
+			require.NoError(t, job.Close())
+		}
+	})
+}

@@ -235,6 +235,7 @@ type process struct {
 	name   string // for messages
 	in     io.Writer
 	out    *bufio.Scanner
+	quit   func()
 }
 
 // try gives the client a command, and returns its answer or error.
@@ -282,18 +283,23 @@ type team struct {
 // launch starts a client, which is not yet a member.
 func (m *team) launch(program string) *process {
 	m.started++
-	p := &process{T: m.T, number: 100 + m.started}
+	return m.launchAs(program, 100+m.started)
+}
+
+func (m *team) launchAs(program string, number byte) *process {
+	p := &process{T: m.T, number: number}
 	p.name = fmt.Sprintf("client %d (%s)", p.number, filepath.Base(program))
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	cmd := exec.CommandContext(ctx, program, m.address, fmt.Sprint(p.number))
 	cmd.Stderr = m.Output()
 	in, out := must(cmd.StdinPipe()), must(cmd.StdoutPipe())
 	require.NoError(m, cmd.Start())
-	m.Cleanup(func() {
+	p.quit = sync.OnceFunc(func() {
 		defer cancel()
 		_ = in.Close()
 		require.NoError(m, cmd.Wait())
 	})
+	m.Cleanup(p.quit)
 	p.in, p.out = in, bufio.NewScanner(out)
 	require.True(m, p.out.Scan(), "%s did not log in", p.name)
 	return p
@@ -411,5 +417,42 @@ func TestReleaseAsHostOfGroup(t *testing.T) {
 		current := currentPeer(t)
 		m := &team{host: newHost(t, program), programs: [2]string{current, current}}
 		m.run(current, current)
+	})
+}
+
+// changeDevice has a member move to another device with an empty storage, while the owner is online.
+func (m *team) changeDevice(owner, first, second string) {
+	m.owner = m.launch(owner)
+	m.id = m.owner.do("create")
+	m.owner.do("append", "one")
+	phone := m.add(m.owner, first)[0]
+	phone.await("read", "one")
+	m.owner.do("remove", m.add(m.owner, owner)[0].number)
+	m.owner.do("append", "two")
+	phone.await("read", "one two")
+	phone.quit()
+
+	laptop := m.launchAs(second, phone.number)
+	laptop.do("open", m.owner.number, m.id)
+	laptop.await("read", "one two")
+	laptop.do("append", "three")
+	m.owner.await("read", "one two three")
+}
+
+func TestReleaseBesideASecondDevice(t *testing.T) {
+	withLists := Commits[3:]
+	each(t, withLists, hostedPeerSource, func(t *testing.T, released string) {
+		current := currentPeer(t)
+		for name, programs := range map[string][3]string{
+			"as owner":         {released, current, current},
+			"as first device":  {current, released, current},
+			"as second device": {current, current, released},
+		} {
+			t.Run(name, func(t *testing.T) { (&team{host: newHost(t, "")}).changeDevice(programs[0], programs[1], programs[2]) })
+		}
+	})
+	Each(t, withLists, func(t *testing.T, relay string) {
+		current := currentPeer(t)
+		(&team{host: newHost(t, relay)}).changeDevice(current, current, current)
 	})
 }
