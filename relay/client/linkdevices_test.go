@@ -3,10 +3,10 @@ package client
 import (
 	"context"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/inbox"
@@ -45,7 +45,8 @@ func TestAnotherDeviceAnswersALink(t *testing.T) {
 func TestTwoDevicesApproveOneUseAtOnce(t *testing.T) {
 	withHost(t, func(t *testing.T, phone *teammate) {
 		link := phone.newLink(t, LinkOptions{Approval: true})
-		laptop := phone.device(beSecondary)
+		var tap recordTap
+		laptop := phone.device(beSecondary, tap.option)
 		bob, carol, dave := phone.ask(t, 2, link), phone.ask(t, 3, link), phone.ask(t, 4, link)
 		require.NoError(t, laptop.Decline(t.Context(), dave.key))
 		require.ErrorIs(t, dave.outcome(t), ErrJoinDeclined)
@@ -53,13 +54,11 @@ func TestTwoDevicesApproveOneUseAtOnce(t *testing.T) {
 		require.NoError(t, err)
 		require.Len(t, waiting, 2)
 
-		var results [2]error
-		var approving sync.WaitGroup
-		approving.Go(func() { results[0] = phone.Approve(t.Context(), bob.key) })
-		approving.Go(func() { results[1] = laptop.Approve(t.Context(), carol.key) })
-		approving.Wait()
-		require.ElementsMatch(t, []error{nil, ErrLinkUsedUp}, results[:])
-		require.Equal(t, results[:], []error{bob.outcome(t), carol.outcome(t)})
+		// The laptop has found the use free when the phone takes it.
+		tap.beforePut.Store(new(func() { assert.NoError(t, phone.Approve(t.Context(), bob.key)) }))
+		require.ErrorIs(t, laptop.Approve(t.Context(), carol.key), ErrLinkUsedUp)
+		require.NoError(t, bob.outcome(t))
+		require.ErrorIs(t, carol.outcome(t), ErrLinkUsedUp)
 	})
 }
 

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -65,6 +64,8 @@ func readRecord(t *testing.T, c *Client, name string) string {
 type recordTap struct {
 	requests atomic.Int32
 	isOld    atomic.Bool
+
+	beforePut atomic.Pointer[func()] // called once, before the next put_record is sent
 }
 
 func (tap *recordTap) option(c *Config) {
@@ -88,6 +89,12 @@ func (c recordTapConn) Write(k transport.Kind, msgs [][]byte) (int, error) {
 		if frame.Type(msg[frame.BrepTypeOffset]) == frame.TypeRequest && bytes.Contains(msg, []byte(`_record`)) {
 			c.tap.requests.Add(1)
 		}
+		if bytes.Contains(msg, []byte(`"put_record"`)) {
+			hook := c.tap.beforePut.Swap(nil)
+			if hook != nil {
+				(*hook)()
+			}
+		}
 	}
 	return c.Conn.Write(k, msgs)
 }
@@ -102,17 +109,15 @@ func (c recordTapConn) Read() (transport.Kind, []byte, error) {
 
 func TestConcurrentUpdatesOfARecord(t *testing.T) {
 	bubble(t, func(t *testing.T, r *rig) {
-		count := func(old []byte) ([]byte, error) { return append(old, 'x'), nil }
-		var writers sync.WaitGroup
-		for _, c := range []*Client{r.recordDevice(nil), r.recordDevice(nil), r.recordDevice(nil)} {
-			writers.Go(func() {
-				for range 10 {
-					assert.NoError(t, c.UpdateRecord(t.Context(), "count", count))
-				}
-			})
+		appendTo := func(c *Client, letter byte) {
+			change := func(old []byte) ([]byte, error) { return append(old, letter), nil }
+			assert.NoError(t, c.UpdateRecord(t.Context(), "list", change))
 		}
-		writers.Wait()
-		require.Len(t, readRecord(t, r.recordDevice(nil), "count"), 30)
+		var tap recordTap
+		phone, laptop := r.recordDevice(nil, tap.option), r.recordDevice(nil)
+		tap.beforePut.Store(new(func() { appendTo(laptop, 'a') }))
+		appendTo(phone, 'b')
+		require.Equal(t, "ab", readRecord(t, r.recordDevice(nil), "list"))
 	})
 }
 
