@@ -31,8 +31,9 @@ type reconnector struct {
 	last      atomic.Pointer[error] // why the latest attempt or session ended
 
 	// Owned by run.
-	markAttempted, markOnline func() // close the channels once
-	askLimit                  bool   // a relay has closed a connection with CodeTooLarge
+	markAttempted, markOnline func()    // close the channels once
+	askLimit                  bool      // a relay has closed a connection with CodeTooLarge
+	heldRole                  time.Time // when the latest session ended, if it had the primary role as a standby one
 }
 
 func newReconnector(cfg *Config, out *outbox.Outbox) *reconnector {
@@ -94,6 +95,9 @@ func (r *reconnector) serve(ctx context.Context, conn *brepconn.Client, s sessio
 	}
 	var probing sync.WaitGroup
 	err := s.run(ctx, func() {
+		if granted == roleSecondary && s.isStandby() && time.Since(r.heldRole) < reclaimTime {
+			_, _ = s.requests.Post(claimRequest(), nil) // the relay may not have noticed that the former connection is dead
+		}
 		promotable := granted == roleSecondary && !s.isStandby()
 		if promotable {
 			r.promotion.watch(end)
@@ -110,6 +114,10 @@ func (r *reconnector) serve(ctx context.Context, conn *brepconn.Client, s sessio
 	probing.Wait()
 	if r.cfg.Standby {
 		s.receiver.in.surrender() // another session may get these letters now
+	}
+	r.heldRole = time.Time{}
+	if last, _ := r.role.get(); last == rolePrimary && r.cfg.Standby && r.cfg.readsLetters() {
+		r.heldRole = time.Now()
 	}
 	r.role.set(roleUnknown)
 	r.askLimit = r.askLimit || closedWith(err, frame.CodeTooLarge)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/wire/role"
@@ -33,7 +34,7 @@ func (c *Client) ClaimPrimary(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	_, err = c.requests.Do(ctx, fmt.Appendf(nil, `{"t":%q}`, role.ClaimVerb))
+	_, err = c.requests.Do(ctx, claimRequest())
 	switch {
 	case !isRefused(err, frame.CodeUnknownVerb) && !errors.Is(err, ErrLegacySession):
 		return err
@@ -42,6 +43,11 @@ func (c *Client) ClaimPrimary(ctx context.Context) error {
 	}
 	return fmt.Errorf("client: this relay cannot pass on the primary role; upgrade it, or close the other session: %w", err)
 }
+
+// reclaimTime is for how long a Client that has lost its connection takes the primary role back when it has a new one.
+const reclaimTime = 2 * time.Minute
+
+func claimRequest() []byte { return fmt.Appendf(nil, `{"t":%q}`, role.ClaimVerb) }
 
 // A sessionRole is what the relay takes the current session for.
 type sessionRole uint8

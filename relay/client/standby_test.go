@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"math/rand/v2"
 	"strconv"
@@ -580,5 +581,43 @@ func TestGroupsOnlySessionIsNotSentOtherLetters(t *testing.T) {
 		owner.set = allOf()
 		owner.start()
 		require.Equal(t, "spam", string(next(t, owner.Client).Data))
+	})
+}
+
+// A lingeringConn ends for the client without the relay noticing, as when a phone changes its network.
+type lingeringConn struct {
+	transport.Conn
+	isDead *atomic.Bool
+}
+
+func (c lingeringConn) Read() (transport.Kind, []byte, error) {
+	kind, b, err := c.Conn.Read()
+	if c.isDead.Load() {
+		return 0, nil, io.ErrUnexpectedEOF
+	}
+	return kind, b, err
+}
+
+func (c lingeringConn) Close(uint16, string) error { return nil }
+
+func TestRoleIsReclaimedFromADeadConnection(t *testing.T) {
+	atEachSite(t, nil, func(t *testing.T, s *site) {
+		id := testenv.NumberedIdentity(1)
+		var isDead, isDialled atomic.Bool
+		phone := s.device(id, shared, func(c *Config) {
+			c.Dial = func(ctx context.Context) (transport.Conn, error) {
+				conn, err := s.dial(ctx)
+				if !isDialled.Swap(true) {
+					conn = lingeringConn{conn, &isDead}
+				}
+				return conn, err
+			}
+		})
+		friend := s.device(testenv.NumberedIdentity(2))
+		isDead.Store(true)
+		send(t, friend, id, "hello", NoWait())
+		time.Sleep(time.Second)
+		requireRoles(t, []bool{true}, phone)
+		require.Equal(t, "hello", string(next(t, phone).Data))
 	})
 }

@@ -43,7 +43,7 @@ import { type Receipt, receiptOf, Sender, type SendOptions } from './sender.js';
 import type { SendFileOptions, SendPart } from './sending.js';
 import { isPrivate, type Server, Servers } from './servers.js';
 import type { Session, WebSocketClass } from './session.js';
-import { standBy } from './standby.js';
+import { reclaimTime, standBy } from './standby.js';
 import { MemoryStorage, type Storage } from './storage.js';
 import { addressOf, forgetKey } from './trust.js';
 import { type Frame, isLetter, newFrame, Type } from './wire/frame.js';
@@ -101,6 +101,7 @@ export class Client extends Emitter<ClientEvents> {
   private warned = false;
   private readonly standby: boolean;
   private lacksRole = false; // as a standby client, in its latest session
+  private heldRoleAt = -Infinity; // when the latest session ended, if it was the primary one
   private duties = new AbortController(); // ends what the client does for its present role
 
   readonly #options: ClientOptions; // with a token, shown by no inspection
@@ -698,6 +699,7 @@ export class Client extends Emitter<ClientEvents> {
       this.session = undefined;
       this.requests.disconnect();
       if (this.standby) this.inbox.surrender();
+      this.heldRoleAt = session.secondary ? -Infinity : performance.now();
     });
     const { url } = this.known.selected;
     if (!this.warned && !isPrivate(url)) {
@@ -721,7 +723,9 @@ export class Client extends Emitter<ClientEvents> {
     });
     session.send(newFrame(Type.nodeInfo, { payload: requestServers }));
     if (session.legacy) this.relay.giveUp();
-    if (this.standby && this.role.hasStolenLock && session.secondary) this.requests.tell('claim_primary', {});
+    // The relay may not have noticed that the connection of another tab, or this client's former one, is dead.
+    const reclaims = this.role.hasStolenLock || (!this.role.secondary && performance.now() - this.heldRoleAt < reclaimTime);
+    if (this.standby && reclaims && session.secondary) this.requests.tell('claim_primary', {});
     this.role.hasStolenLock = false;
     this.assumeRole(session, [
       session.legacy ? undefined : this.groupKeys.publishCard(session.relay.key, signal),

@@ -7,6 +7,9 @@ import { asError } from './errors.js';
 import { sleep } from './pacer.js';
 import type { Sender } from './sender.js';
 
+/** For so many ms, a client that has lost its connection takes the primary role back when it has a new one. */
+export const reclaimTime = 120_000;
+
 /** The least time between two probes, and how long one may take, in ms. */
 const probeTime = 5000;
 

@@ -158,6 +158,8 @@ export class FakeRelay {
     if (t === 'put_card') {
       this.cards.set(hex(f.sender), Uint8Array.from(atob(card!), (x) => x.charCodeAt(0)));
       conn.respond(f, {});
+    } else if (t === 'put_lasting_card') {
+      conn.respond(f, {});
     } else if (t === 'get_card' && this.cards.has(key!)) {
       conn.respond(f, { card: base64(this.cards.get(key!)!) });
     } else if (t === 'get_card') {

@@ -181,8 +181,8 @@ export class Groups {
     await sleep(cardPatience, answered.signal).catch(() => undefined);
   }
 
-  private async askForFrame({ owner, group: id, admins: { keys }, epoch }: SignedRoster): Promise<void> {
-    const letters = [owner, ...keys].map((peer): Letter => ({ kind: 'needFrameSignal', peer, epoch }));
+  private async askForFrame({ owner, group: id, admins: { keys }, epoch: current }: SignedRoster): Promise<void> {
+    const letters = [owner, ...keys].map((peer): Letter => ({ kind: 'needFrameSignal', peer, epoch: current }));
     const [failure] = await this.send({ owner, id }, await groupAddress(owner, id), letters);
     if (failure !== undefined) throw failure.err;
   }
