@@ -72,6 +72,9 @@ func ParseIdentity(text string) (*Identity, error) {
 	return id, nil
 }
 
+// FormatIdentity returns the text of an identity's file, which includes its secret keys.
+func FormatIdentity(id *Identity) string { return string(id.text()) }
+
 var joinedField = regexp.MustCompile(`(?: |\\n)((?:ed25519|x25519)-[a-z]+ )`)
 
 // Save writes the identity to a new file that only its owner can read. The file

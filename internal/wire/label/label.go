@@ -35,6 +35,7 @@ const (
 	CardKeys       = "sotto card keys v1\x00"
 	ChannelKeys    = "sotto channel v1\x00"
 	ChannelService = "sotto channel service v1\x00"
+	DeviceWords    = "sotto device words v1\x00"
 	EntryID        = "sotto entry id v1\x00"
 	FileHash       = "sotto file hash v1\x00"
 	FileID         = "sotto file id v1\x00"
@@ -53,6 +54,7 @@ const (
 	PairingConfirm = "sotto pairing confirm v1\x00"
 	RecordID       = "sotto record id v1\x00"
 	RecordKey      = "sotto record key v1\x00"
+	RecoveryKey    = "sotto-recovery-v1\x00" // of a checksum; it is also how the key begins
 	Run            = "sotto run v1\x00"
 	Seal           = "sotto seal v1\x00"
 	SharedKey      = "sotto shared key v1\x00"
