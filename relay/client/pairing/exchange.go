@@ -138,6 +138,14 @@ func (e *exchange) confirm() {
 	}
 }
 
+// words returns what the users of both sides can compare, once the exchange is confirmed. There are six, because a joiner
+// that knows the code chooses its share last, and can try many.
+func (e *exchange) words() string {
+	mac := hmac.New(sha512.New, e.key)
+	mac.Write([]byte(label.DeviceWords))
+	return crypto.PublicKey(mac.Sum(nil)).Fingerprint()
+}
+
 // tag returns what a side sends to prove that it has the key.
 func (e *exchange) tag(of role) []byte {
 	mac := hmac.New(sha512.New, e.key)

@@ -5,6 +5,8 @@
 // [Join], at the same relay and with another identity. Each gets a channel whose Peer is the other's
 // key. To write to each other later, they can call [ExchangeContacts].
 //
+// [OfferIdentity] and [ReceiveIdentity] use such a code to give a person's new device the identity of an old one.
+//
 // A code allows one attempt, so somebody who guesses succeeds about once in two million codes. After
 // [ErrWrongCode], make a new code, and do not do so in a loop without a person who notices the failures.
 //
@@ -130,14 +132,18 @@ func (i *Invitation) Renew() error {
 // It fails with [ErrWrongCode], [ErrNotFound], a [*PurposeError], ctx.Err(), or an error of the client
 // or its relay.
 func Join(ctx context.Context, c *client.Client, code Code, o *Options) (*channel.Channel, error) {
-	if code.words[0] == "" {
-		return nil, errors.New("pairing: Join requires a Code from ParseCode")
-	}
-	s, err := newSide(c, joiner, code, o, defaultSearch)
+	s, err := newJoiner(c, code, o)
 	if err != nil {
 		return nil, err
 	}
 	return s.run(ctx)
+}
+
+func newJoiner(c *client.Client, code Code, o *Options) (*side, error) {
+	if code.words[0] == "" {
+		return nil, errors.New("pairing: Join requires a Code from ParseCode")
+	}
+	return newSide(c, joiner, code, o, defaultSearch)
 }
 
 func newSide(c *client.Client, r role, code Code, o *Options, defaultTimeout time.Duration) (*side, error) {

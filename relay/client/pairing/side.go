@@ -37,7 +37,8 @@ type side struct {
 	verified func(crypto.PublicKey) // may be nil
 	deadline time.Time              // of the search
 
-	unreached error // the latest failure to reach a matched peer
+	unreached error  // the latest failure to reach a matched peer
+	words     string // of the latest exchange that has succeeded
 }
 
 // run returns a channel that owns its Mux.
@@ -83,6 +84,7 @@ func (s *side) round(ctx context.Context, mux *channel.Mux) (*channel.Channel, e
 	}
 	switch _, isPurpose := errors.AsType[*PurposeError](err); {
 	case err == nil:
+		s.words = e.words()
 		if dials && s.verified != nil {
 			s.verified(peer)
 		}
