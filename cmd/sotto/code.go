@@ -27,7 +27,7 @@ func peerTimeoutFlag() cli.Flag {
 }
 
 // pastedCommand matches what surrounds a code in the line that the other side has printed.
-var pastedCommand = regexp.MustCompile(`(?i)^\s*sotto\s+(get|pair)\s+|\s+--direct\s*$`)
+var pastedCommand = regexp.MustCompile(`(?i)^\s*sotto\s+(get|pair|devices?\s+join)\s+|\s+--direct\s*$`)
 
 // parseCode reads its arguments as one code, since people type spaces for its dashes.
 func parseCode(args ...string) (*pairing.Code, error) {
@@ -44,12 +44,13 @@ func parseCode(args ...string) (*pairing.Code, error) {
 // misplacedCode returns an error if the arguments of a command that takes no code are one.
 func misplacedCode(args []string) error {
 	if _, err := pairing.ParseCode(strings.Join(args, " ")); err == nil {
-		return errors.New("that is a code: give it to sotto get to receive files or text, or to sotto pair to add a contact")
+		return errors.New("that is a code: give it to sotto get to receive files or text, or to sotto pair to add a contact, " +
+			"or to sotto device join if it is from sotto device link")
 	}
 	if _, _, err := share.ParseLink(strings.Join(args, " ")); err == nil {
 		return errors.New("that is a link: give it to sotto get to receive its files")
 	}
-	return nil
+	return misplacedRecoveryKey(args)
 }
 
 // parseMeeting reads the flags of a command that redeems code or, if that is nil, makes one. The relay is

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"regexp"
 	"strings"
 	"sync"
 	"time"
@@ -28,8 +29,8 @@ func clientFlags(own ...cli.Flag) []cli.Flag {
 	return append(own,
 		relayFlag(),
 		tokenFlag(),
-		identityFlag("your identity `FILE` (default: sotto/identity in the user's configuration directory)"),
-		cli.Bool("json", "print JSON, one value per line"),
+		ownIdentityFlag(),
+		jsonFlag(),
 		cli.Bool("state", "keep persistent state in a directory next to the identity file; see sotto id --help").Rare(),
 		relayKeyFlag(),
 		caFlag(),
@@ -49,6 +50,12 @@ func relayFlag() cli.Flag {
 func identityFlag(usage string) cli.Flag {
 	return cli.String("identity", "", usage).Companion(account.StateSuffix)
 }
+
+func ownIdentityFlag() cli.Flag {
+	return identityFlag("your identity `FILE` (default: sotto/identity in the user's configuration directory)")
+}
+
+func jsonFlag() cli.Flag { return cli.Bool("json", "print JSON, one value per line") }
 
 func tokenFlag() cli.Flag {
 	return cli.Secret("token", "access `TOKEN` for a private relay; prefer SOTTO_TOKEN, because other users of this machine can see a command line")
@@ -241,19 +248,39 @@ func parseAccountAt(cmd *cli.Context, url string, fromLink bool) (*account.Accou
 // parseIdentityKey returns the identity in SOTTO_IDENTITY_KEY, or nil if that is empty or --identity is given. It has no
 // flag, because other users of the machine can see a command line.
 func parseIdentityKey(cmd *cli.Context) (*crypto.Identity, error) {
-	text, _ := cmd.Console.LookupEnv("SOTTO_IDENTITY_KEY")
-	if strings.TrimSpace(text) == "" || cmd.Given("identity") {
+	text := identityKeyText(cmd)
+	if text == "" {
 		return nil, nil
 	}
 	if cmd.String("identity") != "" {
 		return nil, errors.New("both SOTTO_IDENTITY and SOTTO_IDENTITY_KEY are set; unset one of them")
 	}
 	id, err := crypto.ParseIdentity(text)
+	if err == nil {
+		return id, nil
+	}
+	if !isRecoveryKey(text) {
+		return nil, errors.New("SOTTO_IDENTITY_KEY is not a complete identity; " +
+			"set it to the whole content of the identity file, or to a recovery key")
+	}
+	id, err = crypto.ParseRecoveryKey(text)
 	if err != nil {
-		return nil, errors.New("SOTTO_IDENTITY_KEY is not a complete identity; set it to the whole content of the identity file")
+		return nil, fmt.Errorf("SOTTO_IDENTITY_KEY: %w", err)
 	}
 	return id, nil
 }
+
+// identityKeyText returns the value of SOTTO_IDENTITY_KEY, unless --identity overrides it.
+func identityKeyText(cmd *cli.Context) string {
+	text, _ := cmd.Console.LookupEnv("SOTTO_IDENTITY_KEY")
+	if cmd.Given("identity") {
+		return ""
+	}
+	return strings.TrimSpace(text)
+}
+
+// isRecoveryKey reports whether a text is meant as a recovery key, even if it is damaged.
+var isRecoveryKey = regexp.MustCompile(`(?i)sotto\PL*recovery\PL*v`).MatchString
 
 // book returns the user's contacts.
 func book(cmd *cli.Context) *account.Book { return &account.Book{Console: cmd.Console} }

@@ -29,7 +29,7 @@ func idCommand() *cli.Command {
 			"resent by the next command, messages are not shown twice, the cards of contacts are\n" +
 			"remembered, and old decryption keys are erased. Keep the directory with the identity:\n" +
 			"without it, messages sealed to its keys cannot be read.\n\n" +
-			"A job without a file can have the file's content in SOTTO_IDENTITY_KEY. It keeps no state.",
+			"A job without a file can have the file's content, or a recovery key, in SOTTO_IDENTITY_KEY. It keeps no state.",
 		Flags:  idFlags(),
 		Action: cli.Do(parseID, account.ShowID),
 	}

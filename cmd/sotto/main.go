@@ -42,7 +42,8 @@ func rootCommand() *cli.Command {
 		NoCommand: misplacedCode,
 		Commands: slices.Concat(
 			cli.CommandGroup("For users", idCommand(), shareCommand(), getCommand(), sendCommand(), recvCommand(), groupCommand(), postCommand(), readCommand(),
-				chatCommand(), pairCommand(), contactCommand(), useCommand(), blockCommand(), unblockCommand(), reserveCommand(), unreserveCommand(), completionCommand()),
+				chatCommand(), pairCommand(), contactCommand(), deviceCommand(), useCommand(),
+				blockCommand(), unblockCommand(), reserveCommand(), unreserveCommand(), completionCommand()),
 			cli.CommandGroup("For scripts and services", pubCommand(), subCommand(), exposeCommand(), connectCommand()),
 			cli.CommandGroup("For operators of a relay", serveCommand(), tokenCommand(), adminCommand(), inboxCommand(),
 				clusterCommand(), meshCommand(), doctorCommand(), benchCommand()),

@@ -29,6 +29,8 @@ func recvCommand() *cli.Command {
 			"against --max-file before anything is written. The next recv resumes incomplete files.\n\n" +
 			"Mail that cannot be saved or read stays at the relay without holding up the rest, and\n" +
 			"the exit code is 1 unless --follow is given. --discard deletes such mail instead.\n\n" +
+			"If your identity is on several devices, the recv that started last gets the mail, and the\n" +
+			"others keep running; see sotto device shared --help.\n\n" +
 			"It also admits those who have your links to groups; see sotto group --help.",
 		Flags: clientFlags(
 			cli.Bool("follow", "keep receiving and reconnecting until interrupted, or until another recv takes over"),

@@ -49,6 +49,7 @@ type Account struct {
 	// Connect sets these.
 	Key      crypto.PublicKey // of the identity; zero if that is Temporary
 	StateDir string           // empty if there is none
+	Shared   bool             // what IsShared reported
 
 	Watchdog Watchdog // runs only within RunWithTimeout
 
@@ -79,4 +80,5 @@ type Receiver struct {
 	Files             *client.FilePolicy
 	Unreadable        func(from crypto.PublicKey, why *client.UnreadableError)
 	DiscardUnreadable bool
+	RoleChanged       func() // the session has become the primary one, or has ceased to be
 }

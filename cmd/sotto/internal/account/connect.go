@@ -72,6 +72,8 @@ func (a *Account) Connect(ctx context.Context, cancel context.CancelCauseFunc, p
 	config.StartOffline = offline && a.StateDir != ""
 	config.ForgetEntries = true // a post that has been reported as failed must not be sent later
 	config.Secondary, config.LargeLetters = a.Receiver == nil, a.Receiver != nil
+	a.Shared = a.IsShared()
+	config.SharedIdentity = a.Shared
 	config.Logger = slog.New(slog.DiscardHandler) // the trace tells the user
 	config.Trace = a.trace(cancel, persist)
 	config.Contacts = func(to crypto.PublicKey) (crypto.X25519Key, bool) {
@@ -80,6 +82,7 @@ func (a *Account) Connect(ctx context.Context, cancel context.CancelCauseFunc, p
 	}
 	if r := a.Receiver; r != nil {
 		config.Files, config.DiscardUnreadable = r.Files, r.DiscardUnreadable
+		config.Trace.Primary = func(bool) { r.RoleChanged() }
 	}
 	config.BackoffMax = a.BackoffMax
 	if a.Configure != nil {

@@ -33,6 +33,14 @@ func (r *Remote) rejectedRemedy(err error) string {
 	return "check the scheme and path in " + r.Source + ", and any proxy, --token, --header or --ca; run sotto doctor URL for details"
 }
 
+// A refusedLogin explains why a private relay has not let the account in.
+type refusedLogin struct{ error }
+
+func (e refusedLogin) Unwrap() error { return e.error }
+
+// IsRefusedLogin reports whether an error from Explain means that a private relay has not let the account in.
+func IsRefusedLogin(err error) bool { return errors.As(err, new(refusedLogin)) }
+
 // Explain says what err means for the user, and what to do.
 func (a *Account) Explain(ctx context.Context, err error) error {
 	var (
@@ -53,7 +61,7 @@ func (a *Account) Explain(ctx context.Context, err error) error {
 		err = cause
 	}
 	if refusal := a.ExplainRefusal(err, a.keyRemedy()); refusal != nil {
-		return refusal
+		return refusedLogin{refusal}
 	}
 	status := a.Status()
 	switch lost := status.Lost; {

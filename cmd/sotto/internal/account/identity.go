@@ -45,9 +45,13 @@ func ShowID(ctx context.Context, o *IDOptions) error {
 			File        string `json:"file"`
 			Pairing     string `json:"pairing,omitempty"`
 			X25519      string `json:"x25519"`
-		}{key.String(), key.Fingerprint(), file, pairing, x25519})
+			Shared      bool   `json:"shared,omitempty"`
+		}{key.String(), key.Fingerprint(), file, pairing, x25519, o.IsShared()})
 	}
 	_, err = fmt.Fprintf(o.Console.Stdout, "address      %v\nfingerprint  %s\nfile         %s\nx25519       %s\n", key, key.Fingerprint(), console.Printable(file), x25519)
+	if o.IsShared() && err == nil {
+		_, err = fmt.Fprintln(o.Console.Stdout, "shared       with other devices")
+	}
 	if pairing != "" && err == nil {
 		_, err = fmt.Fprintf(o.Console.Stdout, "pairing      %s\n", pairing)
 	}

@@ -58,9 +58,9 @@ func (a *Account) openState(ctx context.Context) (_ inbox.State, closeIt func(),
 	}, nil
 }
 
-// AwaitNewState reports whether another command creates the state directory before ctx ends. The account must
-// have connected without one.
-func (a *Account) AwaitNewState(ctx context.Context) bool {
+// AwaitChange reports whether, before ctx ends, another command creates the state directory that the account has connected
+// without, or changes whether the identity is shared.
+func (a *Account) AwaitChange(ctx context.Context) bool {
 	dir, _ := a.StatePath() // the identity has been loaded from there
 	for {
 		select {
@@ -68,7 +68,8 @@ func (a *Account) AwaitNewState(ctx context.Context) bool {
 			return false
 		case <-time.After(time.Second):
 		}
-		if _, err := os.Stat(dir); err == nil {
+		_, err := os.Stat(dir)
+		if err == nil && a.StateDir == "" || a.IsShared() != a.Shared {
 			return true
 		}
 	}

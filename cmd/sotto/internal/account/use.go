@@ -1,6 +1,7 @@
 package account
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"path/filepath"
@@ -121,6 +122,39 @@ func (o *UseOptions) addRelay(ctx context.Context, values map[string]string) err
 	if err != nil {
 		return err
 	}
+	return a.describeRelay(values)
+}
+
+// AdoptRelay makes the relay at which the account has logged in the default, unless the user has chosen another. envURL is
+// the value of SOTTO_RELAY. It tells the user what it has done, or what is left to do.
+func (a *Account) AdoptRelay(ctx context.Context, envURL string) {
+	saved, err := ReadSettings(a.Console)
+	switch chosen := cmp.Or(envURL, saved.Relay); {
+	case err != nil:
+	case envURL != "" && !a.IsAt(envURL):
+		a.Console.Warnf("SOTTO_RELAY names another relay than that of the other device; to use that, unset it and run: %s", a.UseCommand())
+		return
+	case chosen != "" && !a.IsAt(chosen):
+		a.Console.Warnf("you have chosen another relay than that of the other device; to use that, run: %s", a.UseCommand())
+		return
+	case saved.Relay != "":
+		return
+	default:
+		values := map[string]string{"relay-key": "", "ca": ""}
+		err = a.describeRelay(values)
+		if err == nil {
+			err = writeSettings(ctx, a.Console, values)
+		}
+	}
+	if err != nil {
+		a.Console.Warnf("warning: the relay was not remembered: %v; then run: %s", err, a.UseCommand())
+		return
+	}
+	a.Console.Warnf("commands use the relay at %s from now on; sotto use changes that", a.Address)
+}
+
+// describeRelay adds the settings that lead to the account's relay to values.
+func (a *Account) describeRelay(values map[string]string) (err error) {
 	url, query := *a.URL, a.URL.Query()
 	query.Del("access_token")
 	url.RawQuery = query.Encode()
@@ -134,7 +168,7 @@ func (o *UseOptions) addRelay(ctx context.Context, values map[string]string) err
 		}
 	}
 	if len(a.Secrets()) > 0 {
-		o.Console.Warnf("tokens and headers are not remembered; other commands need them in SOTTO_TOKEN and SOTTO_HEADER")
+		a.Console.Warnf("tokens and headers are not remembered; other commands need them in SOTTO_TOKEN and SOTTO_HEADER")
 	}
 	return nil
 }

@@ -45,20 +45,23 @@ type receiver struct {
 	left      leftovers
 	handled   atomic.Uint64 // letters
 
+	roleChanges chan struct{}
+
 	introducing sync.Mutex                // letters and large files are shown by different goroutines
 	introduced  map[crypto.PublicKey]bool // senders whose full address was shown
 }
 
 func (r *receiver) run(ctx context.Context) error {
 	r.findDir()
+	r.roleChanges = make(chan struct{}, 1)
 	r.downloads.progress = console.Progress{Console: r.Console, JSON: r.JSON}
 	r.Receiver = &account.Receiver{
 		Files:      &client.FilePolicy{Accept: r.accept, Event: r.handleFileEvent, PerSender: maxTransfersPerSender, Transfers: maxTransfers, DiscardUnsaved: r.Discard},
-		Unreadable: r.reportUnreadable, DiscardUnreadable: r.Discard,
+		Unreadable: r.reportUnreadable, DiscardUnreadable: r.Discard, RoleChanged: r.roleChanged,
 	}
 	if r.Follow {
 		err := r.RunUntilInterrupted(ctx, r.follow)
-		if err == errNewState {
+		for err == errChanged {
 			err = r.RunUntilInterrupted(ctx, r.follow)
 		}
 		if r.Status().Logins > 0 {
@@ -76,25 +79,25 @@ func (r *receiver) run(ctx context.Context) error {
 	return cmp.Or(err, r.downloads.outputErr, r.unfinished())
 }
 
-var errNewState = errors.New("the identity has a state directory now")
+var errChanged = errors.New("another command has changed how the identity is used")
 
-// follow is handleLetters, but ends with errNewState if another command creates the state directory, which has the
-// keys and links that are needed from then on.
+// follow is handleLetters, but ends with errChanged if another command creates the state directory, which has the
+// keys and links that are needed from then on, or changes whether the identity is shared.
 func (r *receiver) follow(ctx context.Context, c *client.Client) error {
-	if r.StateDir != "" {
-		return r.handleLetters(ctx, c)
-	}
+	var watching sync.WaitGroup
+	defer watching.Wait()
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	go func() {
-		if r.AwaitNewState(ctx) {
-			stop(errNewState)
+	watching.Go(func() { r.followRole(ctx, c) })
+	watching.Go(func() {
+		if r.AwaitChange(ctx) {
+			stop(errChanged)
 		}
-	}()
-	if err := r.handleLetters(ctx, c); context.Cause(ctx) != errNewState || err != console.ErrInterrupted {
+	})
+	if err := r.handleLetters(ctx, c); context.Cause(ctx) != errChanged || err != console.ErrInterrupted {
 		return err
 	}
-	return errNewState
+	return errChanged
 }
 
 // unfinished describes the mail that was not received, if any. The client must be closed.
@@ -117,6 +120,8 @@ func (r *receiver) unfinished() error {
 
 // drain shows letters until no more are coming.
 func (r *receiver) drain(ctx context.Context, c *client.Client) error {
+	var watching sync.WaitGroup
+	defer watching.Wait()
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	ended := make(chan error, 1)
@@ -124,7 +129,11 @@ func (r *receiver) drain(ctx context.Context, c *client.Client) error {
 		ended <- r.handleLetters(ctx, c)
 		stop()
 	}()
-	err := r.awaitIdle(ctx, c)
+	err := r.claim(ctx, c)
+	if err == nil {
+		watching.Go(func() { r.reportLoss(ctx, c) })
+		err = r.awaitIdle(ctx, c)
+	}
 	if err == nil && r.Discard && r.downloads.cancelOpen(c) { // their senders have fallen silent
 		err = r.awaitIdle(ctx, c)
 	}

@@ -1,4 +1,4 @@
-// Package meet brings two commands together by a short code, for sotto share, get and pair. One side
+// Package meet brings two commands together by a short code, for sotto share, get, pair and device. One side
 // announces a code and the other redeems it. Each then has a channel to the other.
 package meet
 
@@ -22,7 +22,11 @@ import (
 const PurposeShare = "share"
 
 // redeemers maps a purpose to the command that redeems its codes.
-var redeemers = map[string]string{PurposeShare: "sotto get", pairing.PurposeContact: "sotto pair"}
+var redeemers = map[string]string{
+	PurposeShare:           "sotto get",
+	pairing.PurposeContact: "sotto pair",
+	pairing.PurposeDevice:  "sotto device join",
+}
 
 // maxBackoff is the longest wait before a reconnect. Somebody is waiting at the other end.
 const maxBackoff = 3 * time.Second
@@ -49,6 +53,11 @@ type Options struct {
 // reconnects as needed, and stays open until do has returned, even after an interrupt. do should close
 // the channel. Its error is explained if it is one of the channel or the client.
 func (o *Options) Run(ctx context.Context, purpose string, do func(context.Context, *client.Client, *channel.Channel) error) error {
+	return o.RunClient(ctx, func(ctx context.Context, c *client.Client) error { return o.meet(ctx, c, purpose, do) })
+}
+
+// RunClient is like Run, but leaves it to do to make or redeem the code.
+func (o *Options) RunClient(ctx context.Context, do func(context.Context, *client.Client) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	o.BackoffMax = maxBackoff
@@ -59,7 +68,7 @@ func (o *Options) Run(ctx context.Context, purpose string, do func(context.Conte
 		return err
 	}
 	defer closeClient()
-	return o.explain(ctx, o.meet(ctx, c, purpose, do))
+	return o.explain(ctx, do(ctx, c))
 }
 
 // ErrWaitAgain is the result of the function given to Run if the code that it has made is to stay valid.
@@ -77,9 +86,10 @@ func (o *Options) meet(ctx context.Context, c *client.Client, purpose string, do
 		Verified: func(key crypto.PublicKey) { verified.Store(key) },
 	}
 	if o.Code != nil {
-		notice := time.AfterFunc(quietSearch, func() { o.Console.Warnf("looking for the other side at %s", o.Address) })
+		found := o.NoticeSearch()
 		ch, err := pairing.Join(ctx, c, *o.Code, options)
-		if notice.Stop(); err != nil {
+		found()
+		if err != nil {
 			return err
 		}
 		return do(ctx, c, ch)
@@ -89,7 +99,7 @@ func (o *Options) meet(ctx context.Context, c *client.Client, purpose string, do
 	if err != nil {
 		return err
 	}
-	if err := o.announce(invitation.Code().String(), purpose); err != nil {
+	if err := o.Announce(invitation.Code().String(), purpose); err != nil {
 		return err
 	}
 	for {
@@ -106,8 +116,14 @@ func (o *Options) meet(ctx context.Context, c *client.Client, purpose string, do
 	}
 }
 
-// announce prints the command for the other side.
-func (o *Options) announce(code, purpose string) (err error) {
+// NoticeSearch tells the user that the command is looking for the other side, unless found is called soon.
+func (o *Options) NoticeSearch() (found func()) {
+	notice := time.AfterFunc(quietSearch, func() { o.Console.Warnf("looking for the other side at %s", o.Address) })
+	return func() { notice.Stop() }
+}
+
+// Announce prints the command for the other side.
+func (o *Options) Announce(code, purpose string) (err error) {
 	command, out := o.WithDirect(redeemers[purpose]+" "+code), o.Console.RawStdout
 	if o.IsLoopback() {
 		remedy := cmp.Or(o.LoopbackRemedy, "choose one that both sides reach with --relay or sotto use")

@@ -1,0 +1,46 @@
+package account
+
+import (
+	"fmt"
+	"os"
+
+	"github.com/sotto-relay/sotto/internal/files"
+)
+
+// sharedSuffix is appended to the name of an identity file to name the file whose presence says that other devices use the
+// identity too. It is not in the state directory, since an identity need not have one.
+const sharedSuffix = ".shared"
+
+const sharedContent = "sotto shared identity v1\nOther devices use this identity too. See sotto device shared --help.\n"
+
+// IsShared reports whether other devices use the account's identity too. One without a file is a copy, so they do.
+func (a *Account) IsShared() bool {
+	if a.Temporary {
+		return false
+	}
+	if a.Identity != nil {
+		return true
+	}
+	file, err := IdentityPath(a.Console, a.IdentityFile)
+	return err == nil && exists(file+sharedSuffix)
+}
+
+// SetShared remembers whether other devices use the identity in a file.
+func SetShared(file string, shared bool) (err error) {
+	switch marker := file + sharedSuffix; {
+	case shared == exists(marker):
+	case shared:
+		err = files.WriteAtomic(marker, []byte(sharedContent))
+	default:
+		err = os.Remove(marker)
+	}
+	if err != nil {
+		return fmt.Errorf("cannot remember whether the identity is shared: %w; check the free space and permissions", err)
+	}
+	return nil
+}
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
+}

@@ -1,0 +1,110 @@
+package device
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/input"
+	"github.com/sotto-relay/sotto/internal/terminal"
+)
+
+// PrintRecoveryKey prints the identity as a recovery key.
+func PrintRecoveryKey(_ context.Context, o *Options) error {
+	id, _, err := o.existingIdentity()
+	if err != nil {
+		return err
+	}
+	text, err := crypto.FormatRecoveryKey(id)
+	if err != nil {
+		return err
+	}
+	o.Console.Warnf("whoever has this key can be you for good, and read the history of your groups; keep it somewhere safe")
+	return o.print(map[string]any{"address": id.Public(), "recovery_key": text}, text)
+}
+
+// Restore reads a recovery key, and stores its identity.
+func Restore(ctx context.Context, o *Options) error {
+	read := o.readPipedKey
+	if terminal.Is(o.Console.Stdin) {
+		read = o.readTypedKey
+	}
+	text, err := read(ctx)
+	if err != nil {
+		return err
+	}
+	if input.Trim(text) == "" {
+		return errors.New("no recovery key was given; type it at the prompt, or pipe it into the command")
+	}
+	id, err := crypto.ParseRecoveryKey(text)
+	if err != nil {
+		return err
+	}
+	slot, err := account.OpenSlot(o.Console, o.IdentityFile)
+	if err != nil {
+		return err
+	}
+	if !slot.Holds(id) {
+		if err := o.allowReplacing(ctx, slot); err != nil {
+			return err
+		}
+	}
+	kept, err := slot.Put(id)
+	if err != nil {
+		return err
+	}
+	if saved, _ := account.ReadSettings(o.Console); saved.Relay == "" {
+		o.Console.Warnf("a recovery key names no relay; to find your groups, choose theirs with sotto use URL")
+	}
+	return o.printStored("restored", id.Public(), slot, kept)
+}
+
+// readPipedKey returns standard input without comments, in whichever encoding an editor has saved it.
+func (o *Options) readPipedKey(ctx context.Context) (string, error) {
+	const limit = 64 << 10
+	var data []byte
+	done := make(chan error, 1)
+	go func() { // a read cannot be interrupted
+		var err error
+		data, err = io.ReadAll(io.LimitReader(o.Console.Stdin, limit+1))
+		done <- err
+	}()
+	select {
+	case <-ctx.Done():
+		return "", console.ErrInterrupted
+	case err := <-done:
+		if err != nil {
+			return "", fmt.Errorf("cannot read standard input: %w", err)
+		}
+	}
+	text, err := input.Decode(data)
+	if err != nil || len(data) > limit {
+		return "", errors.New("standard input is not a recovery key, which is one line of text")
+	}
+	var key strings.Builder
+	for line := range input.Lines(text) {
+		key.WriteString(line.Text)
+	}
+	return key.String(), nil
+}
+
+// readTypedKey reads further lines while the key is too short, so that the rest of a wrapped one does not go to the shell.
+func (o *Options) readTypedKey(ctx context.Context) (string, error) {
+	const keyLength = len("sottorecoveryv1") + 72
+	var key string
+	for prompt := "Recovery key: "; ; prompt = "The rest of it, or Enter: " {
+		line, err := o.readLine(ctx, prompt)
+		if err != nil && err != io.EOF {
+			return "", err
+		}
+		key += line
+		if input.Trim(line) == "" || len(strings.Join(input.Fields(strings.ReplaceAll(key, "-", "")), "")) >= keyLength {
+			return key, nil
+		}
+	}
+}
