@@ -92,9 +92,10 @@ export class GoClient {
   /** Starts a command, whose process the result has too. */
   start(command: string, ...args: string[]): PromiseWithChild<{ stdout: string; stderr: string }> {
     const files = ['--identity', join(this.dir, 'identity')];
-    if (command !== 'id') files.push('--relay', this.relay.url, '--known-relays', join(this.dir, 'relays'));
+    const isOffline = ['id', 'device restore', 'device recovery-key'].includes(command);
+    if (!isOffline) files.push('--relay', this.relay.url, '--known-relays', join(this.dir, 'relays'));
     const env = { ...process.env, XDG_CONFIG_HOME: this.dir, HOME: this.dir };
-    return promisify(execFile)(program, [command, ...files, ...args], { env, timeout: 120_000 });
+    return promisify(execFile)(program, [...command.split(' '), ...files, ...args], { env, timeout: 120_000 });
   }
 
   /** Receives until so many lines are shown, and returns what is. */

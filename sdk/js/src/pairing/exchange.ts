@@ -47,6 +47,8 @@ export class Exchange {
   spent = false;
   /** Whether the peer has proved that it knows the code. */
   done = false;
+  /** What the words of a device link are made from. It is set before `done`. */
+  digest: Uint8Array = new Uint8Array();
   #next: ((message: Bytes) => Uint8Array | undefined) | undefined = (message) => this.#readHello(message);
   readonly #secret: Bytes;
 
@@ -82,13 +84,15 @@ export class Exchange {
 
   #readShare(cpace: CPace, share: Bytes): Uint8Array {
     this.spent = true;
-    const tags = tagsOf(cpace.finish(share, false));
+    const tags = derive(cpace.finish(share, false));
+    this.digest = tags.digest;
     this.#next = (confirmation) => void this.#verify(confirmation, tags.inviter);
     return concat(cpace.share, tags.joiner);
   }
 
   #readAnswer(cpace: CPace, answer: Bytes): Uint8Array {
-    const tags = tagsOf(cpace.finish(answer.subarray(0, shareSize), true));
+    const tags = derive(cpace.finish(answer.subarray(0, shareSize), true));
+    this.digest = tags.digest;
     this.#verify(answer.subarray(shareSize), tags.joiner);
     return tags.inviter;
   }
@@ -99,11 +103,12 @@ export class Exchange {
   }
 }
 
-/** Returns both tags, and erases the key. */
-function tagsOf(key: Uint8Array | undefined): { inviter: Uint8Array; joiner: Uint8Array } {
+/** Returns both tags and the digest, and erases the key. */
+function derive(key: Uint8Array | undefined): { inviter: Uint8Array; joiner: Uint8Array; digest: Uint8Array } {
   if (key === undefined) throw wrongCode();
   const tag = (role: Role): Uint8Array => hmac(sha512, key, concat(utf8('sotto pairing confirm v1\x00'), Uint8Array.of(role))).slice(0, tagSize);
-  const tags = { inviter: tag(Role.inviter), joiner: tag(Role.joiner) };
+  const digest = hmac(sha512, key, utf8('sotto device words v1\x00')).slice(0, 32);
+  const tags = { inviter: tag(Role.inviter), joiner: tag(Role.joiner), digest };
   key.fill(0);
   return tags;
 }

@@ -2,5 +2,9 @@
 
 export { type Code, parseCode } from './code.js';
 export { type Contact, exchangeContacts } from './contact.js';
+export {
+  devicePurpose, type Offer, offerIdentity, type OfferOptions, receiveIdentity, type ReceiveOptions, UnconfirmedError,
+} from './device.js';
 export { PurposeError } from './exchange.js';
+export type { Confirm, Question } from './handover.js';
 export { type Invitation, invite, type InviteOptions, join, type JoinOptions, type PairingOptions } from './meeting.js';

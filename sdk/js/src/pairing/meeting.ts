@@ -1,9 +1,10 @@
 // Finds the other holder of a code at the relay, and runs the exchange with it.
 
-import { utf8 } from '../bytes.js';
+import { hex, utf8 } from '../bytes.js';
 import { type Channel, Channels } from '../channel/index.js';
 import { anAmount, aSignal, aString, check, checkOptions, checkSignal, withMethod } from '../check.js';
 import type { Client } from '../client.js';
+import { fingerprint } from '../crypto/fingerprint.js';
 import { type Key, keyBytes } from '../crypto/identity.js';
 import { asError, malformed, SottoError } from '../errors.js';
 import { untilAborted } from '../outbox.js';
@@ -41,6 +42,13 @@ export interface Invitation {
   wait(signal?: AbortSignal): Promise<Channel>;
 }
 
+/** @internal The result of a meeting. */
+export interface Met {
+  channel: Channel;
+  /** Six words that are the same for both sides. */
+  words: string;
+}
+
 // Times in ms.
 const inviteTimeout = 600_000;
 const joinTimeout = 15_000;
@@ -54,11 +62,19 @@ const defaultChannels = new WeakMap<Client, Channels>();
 
 /** Makes a code. It can be redeemed only while the invitation's `wait` runs. */
 export function invite(client: Client, options: InviteOptions = {}): Invitation {
+  const { code, expires, wait } = prepareInvitation(client, options);
+  return { code, expires, wait: async (signal) => (await wait(signal)).channel };
+}
+
+/** @internal Like `invite`, but its `wait` also resolves to the words. */
+export function prepareInvitation(
+  client: Client, options: InviteOptions,
+): { code: Code; expires: number; wait(signal?: AbortSignal): Promise<Met> } {
   checkOptions(options, { relay: aString });
   const code = newCode(options.relay);
   let meeting: Meeting | undefined = new Meeting(client, Role.inviter, code, options);
   const expires = Date.now() + (options.timeout || inviteTimeout);
-  const wait = async (signal?: AbortSignal): Promise<Channel> => {
+  const wait = async (signal?: AbortSignal): Promise<Met> => {
     checkSignal(signal);
     const unused = meeting;
     meeting = undefined;
@@ -74,6 +90,11 @@ export function invite(client: Client, options: InviteOptions = {}): Invitation 
  * and with `not-found` if nobody waits with that number and purpose.
  */
 export async function join(client: Client, code: Code | string, options: JoinOptions = {}): Promise<Channel> {
+  return (await meetInviter(client, code, options)).channel;
+}
+
+/** @internal Like `join`, but it also resolves to the words. */
+export async function meetInviter(client: Client, code: Code | string, options: JoinOptions): Promise<Met> {
   checkOptions(options, { signal: aSignal });
   const meeting = new Meeting(client, Role.joiner, code instanceof Code ? code : parseCode(code), options);
   return meeting.run(options.timeout || joinTimeout, options.signal);
@@ -96,12 +117,12 @@ class Meeting {
   }
 
   /** Runs rounds until one of them pairs or uses up the code. The timeout does not interrupt a round that has a match. */
-  async run(timeout: number, signal: AbortSignal | undefined): Promise<Channel> {
+  async run(timeout: number, signal: AbortSignal | undefined): Promise<Met> {
     const searching = new Deadline(timeout, signal);
     try {
       for (;;) {
-        const channel = await this.round(searching.signal, signal);
-        if (channel !== undefined) return channel;
+        const met = await this.round(searching.signal, signal);
+        if (met !== undefined) return met;
         await sleep(Math.random() * maxPause, searching.signal);
       }
     } catch (err) {
@@ -119,7 +140,7 @@ class Meeting {
   }
 
   /** Meets one peer. It resolves to undefined if another round should follow. */
-  private async round(searching: AbortSignal, signal: AbortSignal | undefined): Promise<Channel | undefined> {
+  private async round(searching: AbortSignal, signal: AbortSignal | undefined): Promise<Met | undefined> {
     let admit!: (peer: Key | undefined) => void;
     const admitted = new Promise<Key | undefined>((resolve) => (admit = resolve));
     // A dial may arrive before our notice of the match. A new listener holds no channel of an earlier round.
@@ -148,7 +169,7 @@ class Meeting {
     }
   }
 
-  private async attempt(open: (limit: AbortSignal) => Promise<Channel>, signal: AbortSignal | undefined): Promise<Channel | undefined> {
+  private async attempt(open: (limit: AbortSignal) => Promise<Channel>, signal: AbortSignal | undefined): Promise<Met | undefined> {
     const deadline = new Deadline(helloTimeout, signal);
     let channel: Channel | undefined;
     let exchange: Exchange | undefined;
@@ -161,7 +182,7 @@ class Meeting {
       while (!exchange.done) await step(exchange, channel, deadline.signal);
       // READY keeps an inviter that ends at once from losing CONFIRM, which would look like a wrong code.
       await (this.party.role === Role.joiner ? channel.send(Uint8Array.of(1), deadline.signal) : channel.receive(deadline.signal));
-      return channel;
+      return { channel, words: await fingerprint(hex(exchange.digest)) };
     } catch (err) {
       // The joiner needs our HELLO to report the purpose, and an abort could overtake it.
       if (err instanceof PurposeError) await untilAborted(channel!.close(), deadline.signal).catch(() => undefined);
