@@ -56,6 +56,9 @@ type claimBackend interface {
 	setUnproven(p *Port, unproven bool)
 	setBound(p *Port, e Endpoint, bound bool) error
 
+	// setDevice tells the other nodes, if any, for which device the session holds back pushes.
+	setDevice(p *Port, device [16]byte) error
+
 	// release is called when the connection has ended and returned its messages to the inbox.
 	release(p *Port)
 }

@@ -99,6 +99,10 @@ func (clusterClaims) setBound(p *Port, e Endpoint, bound bool) error {
 	return p.clustered.Claims.SetBound(p.clustered, e, bound)
 }
 
+func (clusterClaims) setDevice(p *Port, device [16]byte) error {
+	return p.clustered.Claims.SetDevice(p.clustered, device)
+}
+
 func (clusterClaims) release(p *Port) { p.clustered.Claims.Release(p.clustered) }
 
 type clusterMail struct{ server *Server }

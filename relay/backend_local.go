@@ -64,6 +64,7 @@ func (localClaims) strengthen(p *Port, strength uint8) error {
 func (localClaims) claimRole(p *Port) error              { return p.recipient.ClaimRole() }
 func (localClaims) setUnproven(*Port, bool)              {}
 func (localClaims) setBound(*Port, Endpoint, bool) error { return nil }
+func (localClaims) setDevice(*Port, [16]byte) error      { return nil }
 func (localClaims) release(*Port)                        {}
 
 type localMail struct{ server *Server }

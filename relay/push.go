@@ -22,11 +22,26 @@ func (s *Server) buildPush() {
 	s.logs.Push = push.NewScheduler(push.Config{
 		Table: push.NewTable(s.State, s.limits.PushBytes, s.log), Sender: s.Push,
 		Banned: func(key push.Key) bool { return s.admission.Bans().HasAddress(bannedAs(KeyAddress(key))) },
-		Forward: func(to push.Key, m *push.Message, count int) bool {
+		Forward: func(to push.Key, device push.Device, m *push.Message, count int) bool {
 			parts, _ := s.clusterParts()
-			return parts != nil && parts.Pushes.Forward(KeyAddress(to), m, count)
+			return parts != nil && parts.Pushes.Forward(KeyAddress(to), device, m, count)
+		},
+		ReadsElsewhere: func(key push.Key) bool {
+			parts, _ := s.clusterParts()
+			return parts != nil && parts.Pushes.ReadsElsewhere(KeyAddress(key))
+		},
+		IsStored: func(ctx context.Context, to push.Key, seq uint64) bool {
+			for e, err := range s.Inbox.Entries(ctx, KeyAddress(to), seq) {
+				return err != nil || e.Seq == seq
+			}
+			return false
 		},
 	})
+}
+
+// AnnounceDevice implements loghost.Conn.
+func (c logConn) AnnounceDevice(device push.Device) error {
+	return c.server.backend.claims.setDevice(c.port(), device)
 }
 
 // loadPush reads the subscriptions of a single server.
@@ -47,14 +62,14 @@ func (e *clusterEvents) WatchPush(ctx context.Context, m *membership.Membership)
 	return e.logs.Push.Table.Load(ctx, m.Watches.Watch)
 }
 
-func (e *clusterEvents) NotifyPush(to push.Key, m *push.Message, count int) {
+func (e *clusterEvents) NotifyPush(to push.Key, device push.Device, m *push.Message, count int) {
 	if e.logs.Push != nil {
-		e.logs.Push.Notify(to, m, count)
+		e.logs.Push.NotifyForwarded(to, device, m, count)
 	}
 }
 
 // pushWhenStored implements delivery.Config.Storing. Letters to a connected key are stored too, if it does not acknowledge them.
-func (s *Server) pushWhenStored(e *inbox.Entry) (stored func()) {
+func (s *Server) pushWhenStored(e *inbox.Entry) (stored func(seq uint64)) {
 	const idOffset = 8 // in a frame of brep, whose id may differ from that of its entry
 	p, keySize := s.logs.Push, len(push.Key{})
 	if p == nil || e.To.Realm != RealmBrep || len(e.To.Name) != keySize || len(e.From.Name) != keySize || len(e.Data) < idOffset+len(e.ID) {
@@ -65,7 +80,7 @@ func (s *Server) pushWhenStored(e *inbox.Entry) (stored func()) {
 		return nil
 	}
 	m := push.NewMessage(from, ID(e.Data[idOffset:]), e.Data, e.Stored)
-	return func() { p.Notify(to, m, 1) }
+	return func(seq uint64) { p.NotifyLetter(to, m, seq) }
 }
 
 // notifyWhenAppended implements loghost.Server.Appending.

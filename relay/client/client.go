@@ -97,6 +97,7 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 	c.channels = endpoint.NewTable(c.requests, cfg.Identity, cfg.Logger)
 	c.links = exchange.NewTable()
 	parts := &extension.Parts{Identity: cfg.Identity, Endpoints: c.channels, Links: c.links, Logger: cfg.Logger, Drop: c.count.drop}
+	parts.Standby = cfg.Standby
 	parts.IsOffline = func() bool { return c.life.Err() == nil && !c.requests.Online() }
 	c.sharedParts = extension.Hold(parts)
 	c.out = newOutbox(cfg, c.channels.InUse, c.requests.Online)
@@ -118,6 +119,12 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 			return nil, err
 		}
 		if in.seen, err = s.OpenSeen(ctx, cfg.Remembered); err != nil {
+			return nil, err
+		}
+	}
+	if cfg.Store != nil || cfg.Standby {
+		parts.Device, err = s.OpenDevice(ctx)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -181,6 +188,7 @@ func (c *Client) run() {
 	}()
 	c.end(c.link.run(c.life, session{
 		out: c.out, requests: c.requests, subs: c.subs, channels: c.channels, links: c.links, files: c.files, cards: c.cards,
+		device:  extension.PartsOf(c).Device,
 		records: c.records, receiver: c.receiver, receipts: &receiptHandler{cfg: &c.cfg, out: c.out},
 	}))
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/base64"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -26,6 +27,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 	"github.com/sotto-relay/sotto/relay/client/internal/records"
 	"github.com/sotto-relay/sotto/relay/client/internal/request"
+	"github.com/sotto-relay/sotto/relay/client/internal/store"
 	"github.com/sotto-relay/sotto/relay/client/internal/subscription"
 	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
 	"github.com/sotto-relay/sotto/transport"
@@ -42,6 +44,7 @@ type session struct {
 	channels *endpoint.Table
 	links    *exchange.Table
 	records  *records.Table
+	device   *store.Device // may be nil
 	files    *transfer.Manager
 	cards    *cardPublisher
 	receiver *receiver
@@ -109,15 +112,22 @@ func (s *session) isLegacy() bool { return s.conn.Relay().Version == 1 }
 
 func (s *session) isStandby() bool { return s.conn.Relay().Features&handshake.FeatureStandby != 0 }
 
-// firstRequest also asks for notices of rosters (spec logs.md, "Notices").
-const firstRequest = `{"t":"capabilities","notices":true}`
+// firstRequest also asks for notices of rosters (spec logs.md, "Notices"), and names the device whose pushes the
+// session holds back (spec push.md, "Devices").
+func (s *session) firstRequest() []byte {
+	request := []byte(`{"t":"capabilities","notices":true`)
+	if id := s.device.Sender().Device; id != nil && s.cfg.readsLetters() {
+		request = fmt.Appendf(request, `,"device":%q`, base64.RawURLEncoding.EncodeToString(id))
+	}
+	return append(request, '}')
+}
 
 // askCapabilities queues the first request of a connection. The answer is handled by the goroutine
 // that reads, so a wrong clock is known before it makes a later request fail.
 func (s *session) askCapabilities(ctx context.Context) {
 	asked := s.cfg.Now()
 	s.link = &exchange.Link{Context: ctx, Relay: s.conn.Relay().Key, Write: s.write}
-	_, _ = s.requests.Post([]byte(firstRequest), func(r *frame.Response, err error) {
+	_, _ = s.requests.Post(s.firstRequest(), func(r *frame.Response, err error) {
 		link := &endpoint.Link{Context: ctx, Send: s.sendChannelFrame, Probe: s.conn.Probe, LetterBytes: s.out.BytesInFlight}
 		if d, ok := s.transport.Value(netconn.Dialed{}).(*netconn.Dialed); ok {
 			link.Dialed = *d

@@ -134,8 +134,9 @@ type addressedConn struct {
 
 func (c addressedConn) RemoteAddr() net.Addr { return c.remote }
 
-func (w *world) person(host byte) *person {
-	identity := testenv.Identity(w)
+func (w *world) person(host byte) *person { return w.offlinePerson(testenv.Identity(w), host).logIn() }
+
+func (w *world) offlinePerson(identity *crypto.Identity, host byte) *person {
 	w.people++
 	p := &person{w: w, key: identity.Public(), network: relaytest.NewNetwork(w, 1), host: host, node: w.people % len(w.nodes)}
 	p.endpoint = "http://push.test/" + p.key.String()
@@ -149,7 +150,7 @@ func (w *world) person(host byte) *person {
 		go func() { _ = node.ServeConn(context.Background(), far, brep.Dialect{Identity: w.identity, Logs: true}) }()
 		return near, nil
 	})
-	return p.logIn()
+	return p
 }
 
 func (p *person) logIn() *person {

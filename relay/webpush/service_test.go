@@ -297,7 +297,17 @@ func TestStoredFormat(t *testing.T) {
 			bob.endpoint, encode(key.PublicKey().Bytes()), encode(auth), time.Now().Unix())
 		require.NoError(w, w.state.Put(w.Context(), "brep-push-v1", string(bob.key[:]), []byte(record)))
 		require.NoError(w, w.state.Put(w.Context(), "brep-push-v1", string(cat.key[:]), []byte(`{"v":2}`)))
+		dan := w.person(0).logOut()
+		key, auth = pushwire.DeriveKeys(dan.config.Identity.Sign([]byte(label.PushReceiver)))
+		record = fmt.Sprintf(`{"v":1,"devices":[{"endpoint":%q,"p256dh":%q,"auth":%q,"logs":[7],"renewed":%d,`+
+			`"device":[1,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0],"slot":3}],"logs":{"listed":[7],"removed":[8]}}`,
+			dan.endpoint, encode(key.PublicKey().Bytes()), encode(auth), time.Now().Unix())
+		require.NoError(w, w.state.Put(w.Context(), "brep-push-v1", string(dan.key[:])+"d", []byte(record)))
+		require.NoError(w, w.state.Put(w.Context(), "brep-push-v1", string(cat.key[:])+"d", []byte(`{"v":2}`)))
 		w.restart()
+		require.Error(w, cat.logIn().trySubscribe(push.Subscription{}), "it would replace what a later release has written")
+		w.person(0).send(dan, "stored")
+		require.Equal(w, []shown{{"stored", 1}}, dan.pushes(0))
 		w.person(0).send(bob, "stored")
 		require.Equal(w, []shown{{"stored", 1}}, bob.pushes(2*time.Hour))
 		_, kept, err := w.state.Get(w.Context(), "brep-push-v1", string(cat.key[:]))

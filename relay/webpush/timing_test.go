@@ -157,7 +157,7 @@ func TestSubscriptionLasts90DaysAfterLogin(t *testing.T) {
 		ann.send(cat, "expired")
 		require.Len(w, bob.requests(0), 1)
 		require.Empty(w, cat.requests(0))
-		_, stored, err := w.state.Get(w.Context(), "brep-push-v1", string(cat.key[:]))
+		_, stored, err := w.state.Get(w.Context(), "brep-push-v1", string(cat.key[:])+"d")
 		require.NoError(w, err)
 		require.False(w, stored)
 	})

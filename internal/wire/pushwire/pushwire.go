@@ -2,6 +2,7 @@
 package pushwire
 
 import (
+	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -23,6 +24,12 @@ const (
 	MaxURL      = 256
 )
 
+// MaxDevices is the number of devices of one key that can have a subscription.
+const MaxDevices = 8
+
+// DeviceSize is the length of a device's id.
+const DeviceSize = 16
+
 // Bytes is a binary field, which JSON has in base64url without padding.
 type Bytes []byte
 
@@ -37,6 +44,7 @@ func (b *Bytes) UnmarshalText(text []byte) (err error) {
 
 // A Put holds the fields of a put_push.
 type Put struct {
+	Device   Bytes  `json:"device,omitempty"`
 	Endpoint string `json:"endpoint"`
 	P256DH   Bytes  `json:"p256dh"`
 	Auth     Bytes  `json:"auth"`
@@ -51,7 +59,9 @@ func DecodePut(request []byte) (*Put, error) {
 	p := new(Put)
 	switch err := json.Unmarshal(request, p); {
 	case err != nil:
-		return nil, errors.New("all fields must be strings, and p256dh, auth, logs and muted must be base64url without padding")
+		return nil, errors.New("all fields must be strings, and device, p256dh, auth, logs and muted must be base64url without padding")
+	case !isDevice(p.Device):
+		return nil, errDevice
 	case p.Endpoint == "" || len(p.Endpoint) > MaxEndpoint:
 		return nil, errors.New("endpoint must have 1 to 2,048 bytes")
 	case len(p.Auth) != AuthSize:
@@ -66,6 +76,33 @@ func DecodePut(request []byte) (*Put, error) {
 		return nil, errors.New("url must have at most 256 bytes")
 	}
 	return p, nil
+}
+
+// A Sender holds the fields by which capabilities and delete_push name the device that sends them.
+type Sender struct {
+	Device       Bytes `json:"device,omitempty"`
+	EndpointHash Bytes `json:"endpoint_hash,omitempty"` // SHA-256; only in delete_push
+}
+
+// DecodeSender checks the types and lengths of those fields.
+func DecodeSender(request []byte) (*Sender, error) {
+	s := new(Sender)
+	switch err := json.Unmarshal(request, s); {
+	case err != nil:
+		return nil, errors.New("device and endpoint_hash must be base64url without padding")
+	case !isDevice(s.Device):
+		return nil, errDevice
+	case len(s.EndpointHash) != 0 && len(s.EndpointHash) != sha256.Size:
+		return nil, errors.New("endpoint_hash must have 32 bytes")
+	}
+	return s, nil
+}
+
+var errDevice = errors.New("device must have 16 bytes, which are not all zero")
+
+// isDevice also accepts an absent field.
+func isDevice(id Bytes) bool {
+	return len(id) == 0 || len(id) == DeviceSize && [DeviceSize]byte(id) != [DeviceSize]byte{}
 }
 
 // A Push is the plaintext of a push, in the form of a declarative push message.

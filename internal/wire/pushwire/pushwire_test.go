@@ -53,6 +53,21 @@ func FuzzDecrypt(f *testing.F) {
 	})
 }
 
+func FuzzDecodeSender(f *testing.F) {
+	f.Add([]byte(`{"device":"AQAAAAAAAAAAAAAAAAAAAA"}`))
+	f.Add([]byte(`{"device":"AAAAAAAAAAAAAAAAAAAAAA"}`))
+	f.Add([]byte(`{"device":"AQ","endpoint_hash":"AQ"}`))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		s, err := DecodeSender(b)
+		if err != nil {
+			return
+		}
+		require.Contains(t, []int{0, DeviceSize}, len(s.Device))
+		require.NotEqual(t, make(Bytes, DeviceSize), s.Device)
+		require.Contains(t, []int{0, 32}, len(s.EndpointHash))
+	})
+}
+
 func FuzzDecodePut(f *testing.F) {
 	f.Add([]byte(`{"endpoint":"https://push.example/1","p256dh":"BA","auth":"AAAAAAAAAAAAAAAAAAAAAA","title":"x"}`))
 	f.Add([]byte(`{"endpoint":"e","auth":"AAAAAAAAAAAAAAAAAAAAAA","logs":"AA"}`))

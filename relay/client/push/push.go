@@ -37,8 +37,13 @@ type Subscription struct {
 	P256DH, Auth []byte
 }
 
-// Subscribe replaces the subscription of the client's identity, which lasts until 90 days after its last login. It waits
+// Subscribe replaces the subscription of this device, which lasts until 90 days after its last login. It waits
 // while the client is offline. A [*client.RefusedError] with frame.CodeExpired means that the program needs a new endpoint.
+//
+// A device is a Config.Store, and eight of an identity can subscribe. They share Logs and Muted: what a call adds or drops,
+// compared with this device's previous call, is added or dropped for all. Without a Store, a Client with Config.Standby
+// is a new device each time, and one without names no device, as in release b8e068f6. A relay of that release keeps one
+// subscription for the identity.
 func Subscribe(ctx context.Context, c *client.Client, s Subscription) error {
 	parts := extension.PartsOf(c)
 	put := pushwire.Put{Endpoint: s.Endpoint, P256DH: s.P256DH, Auth: s.Auth}
@@ -53,19 +58,40 @@ func Subscribe(ctx context.Context, c *client.Client, s Subscription) error {
 	for _, key := range s.Muted {
 		put.Muted = append(put.Muted, key[:]...)
 	}
+	if _, err := pushwire.DecodePut(encodePut(put)); err != nil {
+		return fmt.Errorf("push: %w", err)
+	}
+	if parts.Device != nil {
+		id, err := parts.Device.SetEndpoint(ctx, s.Endpoint)
+		if err != nil {
+			return fmt.Errorf("push: %w", err)
+		}
+		put.Device = id
+	}
+	return request(ctx, parts, encodePut(put))
+}
+
+func encodePut(put pushwire.Put) []byte {
 	body, _ := json.Marshal(struct { // all its fields can be encoded
 		Verb string `json:"t"`
 		pushwire.Put
 	}{pushwire.PutVerb, put})
-	if _, err := pushwire.DecodePut(body); err != nil {
-		return fmt.Errorf("push: %w", err)
-	}
-	return request(ctx, parts, body)
+	return body
 }
 
-// Unsubscribe removes the subscription, if there is one.
+// Unsubscribe removes this device's subscription, if there is one. If the device has not subscribed since release
+// b8e068f6, it removes the subscription that names no device, except with Config.Standby, where that may be another's.
 func Unsubscribe(ctx context.Context, c *client.Client) error {
-	return request(ctx, extension.PartsOf(c), []byte(`{"t":"`+pushwire.DeleteVerb+`"}`))
+	parts := extension.PartsOf(c)
+	sender := parts.Device.Sender()
+	if sender.Device == nil && parts.Standby {
+		return nil
+	}
+	body, _ := json.Marshal(struct { // all its fields can be encoded
+		Verb string `json:"t"`
+		pushwire.Sender
+	}{pushwire.DeleteVerb, sender})
+	return request(ctx, parts, body)
 }
 
 func request(ctx context.Context, parts *extension.Parts, body []byte) error {

@@ -24,6 +24,7 @@ type requestHandler struct {
 	state     *requestState
 	secondary bool // the session does not consume the inbox at present
 	standby   bool
+	reader    *session // nil unless the session can hold back pushes
 }
 
 // A requestState is what a session's requestHandler remembers between calls. It may be used only during
@@ -187,7 +188,10 @@ func (h requestHandler) notifyMatch(n *relay.Notice) {
 	}
 }
 
-func (h requestHandler) capabilities(_ context.Context, q *request) error {
+func (h requestHandler) capabilities(ctx context.Context, q *request) error {
+	if err := h.greetDevice(ctx, q); err != nil {
+		return err
+	}
 	err := h.listenIfAsked(q)
 	if err != nil {
 		return err

@@ -29,7 +29,8 @@ type optionalParts struct {
 	listener *logstore.Listener
 	files    *filesession.Session
 	records  *recordListener
-	unwatch  func() // ends what linkedServers began
+	unwatch  func()   // ends what linkedServers began
+	device   [16]byte // for which the session holds back pushes, or zero
 }
 
 // parts may be called only during Receive.

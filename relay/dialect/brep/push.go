@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"log/slog"
 	"slices"
 
 	"github.com/sotto-relay/sotto/frame"
@@ -12,6 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/internal/loghost"
 	"github.com/sotto-relay/sotto/relay/internal/logsource"
 	"github.com/sotto-relay/sotto/relay/internal/push"
+	"github.com/sotto-relay/sotto/relay/internal/standby"
 )
 
 // pushPing marks the payloads of the PINGs that decide on a push. Those of life are far smaller.
@@ -28,6 +30,9 @@ func (s *session) Ping(n uint64) {
 	s.reply(frame.TypePing, 0, binary.BigEndian.AppendUint64(nil, pushPing|n))
 }
 
+// IsStandby implements push.Session.
+func (s *session) IsStandby() bool { return s.isStandby() }
+
 // confirmPush takes the payload of a PONG.
 func (s *session) confirmPush(payload []byte) {
 	if len(payload) == pingSize && binary.BigEndian.Uint64(payload)&pushPing != 0 && s.pushes() != nil {
@@ -42,11 +47,53 @@ func (s *session) connectPush(ctx context.Context) {
 		return
 	}
 	if s.secondary == nil {
-		p.Connect(s.key, s)
+		p.SetPrimary(s.key, s, true)
 	}
-	if err := p.Table.Renew(ctx, s.key); err != nil {
+	if err := p.Table.Renew(ctx, s.key, push.Device{}); err != nil {
 		s.stateFailed(err)
 	}
+}
+
+// readsLetters reports whether the session reads letters whenever it is the primary one. No other holds back pushes.
+func (s *session) readsLetters() bool {
+	return s.secondary == nil || s.StandbyRank() == standby.Reading
+}
+
+// deviceOf takes a field that has been checked, and returns zero if that is absent.
+func deviceOf(field []byte) (device push.Device) {
+	copy(device[:], field)
+	return device
+}
+
+// setDevice makes the session hold back the pushes of a device.
+func (h requestHandler) setDevice(device push.Device) error {
+	if h.reader == nil || device == (push.Device{}) || device == h.parts().device {
+		return nil
+	}
+	_, conn := loghost.Of(h.port)
+	if err := conn.AnnounceDevice(device); err != nil {
+		return err
+	}
+	h.parts().device = device
+	h.pushes().SetDevice(h.key, h.reader, device)
+	return nil
+}
+
+// greetDevice handles the field device of a request for capabilities.
+func (h requestHandler) greetDevice(ctx context.Context, q *request) error {
+	p := h.pushes()
+	if p == nil || !q.in.Get("device").IsString() {
+		return nil
+	}
+	sender, err := pushwire.DecodeSender(q.payload)
+	if err != nil {
+		return &relay.Refusal{Code: relay.CodeMalformed, Reason: err.Error()}
+	}
+	device := deviceOf(sender.Device)
+	if err := p.Table.Renew(ctx, h.key, device); err != nil {
+		h.stateFailed(err)
+	}
+	return h.setDevice(device)
 }
 
 func (h requestHandler) putPush(ctx context.Context, q *request) error {
@@ -73,14 +120,24 @@ func (h requestHandler) putPush(ctx context.Context, q *request) error {
 	if err != nil {
 		return err
 	}
-	switch err := p.Table.Put(ctx, h.key, s, logs, split(put.Muted), source); {
+	mayRead, _ := conn.Permissions()
+	device := deviceOf(put.Device)
+	err = p.Table.Put(ctx, h.key, &push.Put{
+		Subscription: s, Device: device, Logs: logs, Muted: split(put.Muted), NoLogs: !mayRead, Source: source,
+	})
+	switch {
 	case errors.Is(err, push.ErrGone):
 		return &relay.Refusal{Code: relay.CodeExpired, Reason: err.Error()}
 	case errors.Is(err, push.ErrFull):
 		h.port.Limited("PushBytes")
 		return &relay.Refusal{Code: relay.CodeQuota, Reason: err.Error()}
+	case errors.Is(err, push.ErrListsFull):
+		return &relay.Refusal{Code: relay.CodeQuota, Reason: err.Error()}
 	case err != nil:
 		return h.stateRefusal(err)
+	}
+	if err := h.setDevice(device); err != nil {
+		return err
 	}
 	return h.done(q)
 }
@@ -109,16 +166,22 @@ func split(joined []byte) (ids [][32]byte) {
 }
 
 func (h requestHandler) deletePush(ctx context.Context, q *request) error {
-	if err := h.erasePush(ctx); err != nil {
+	sender, err := pushwire.DecodeSender(q.payload)
+	if err != nil {
+		return &relay.Refusal{Code: relay.CodeMalformed, Reason: err.Error()}
+	}
+	if err := h.pushTable().Delete(ctx, h.key, deviceOf(sender.Device), sender.EndpointHash); err != nil {
 		return h.stateRefusal(err)
 	}
 	return h.done(q)
 }
 
-// erasePush also removes a subscription from the time when the relay sent pushes.
-func (h requestHandler) erasePush(ctx context.Context) error {
+func (h requestHandler) erasePush(ctx context.Context) error { return h.pushTable().Erase(ctx, h.key) }
+
+// pushTable returns a table that can also remove subscriptions from the time when the relay sent pushes.
+func (h requestHandler) pushTable() *push.Table {
 	if p := h.pushes(); p != nil {
-		return p.Table.Delete(ctx, h.key)
+		return p.Table
 	}
-	return h.port.State().Delete(ctx, push.Bucket, string(h.key[:]))
+	return push.NewTable(h.port.State(), 0, slog.New(slog.DiscardHandler))
 }

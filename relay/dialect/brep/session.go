@@ -128,7 +128,11 @@ func (s *session) receiveFile(f *frame.Brep) {
 
 // handler returns the handler of the session's requests.
 func (s *session) handler() requestHandler {
-	return requestHandler{peerConn: &s.peerConn, state: &s.requests, secondary: !s.isPrimary(), standby: s.isStandby()}
+	h := requestHandler{peerConn: &s.peerConn, state: &s.requests, secondary: !s.isPrimary(), standby: s.isStandby()}
+	if s.form == formExtended && s.readsLetters() {
+		h.reader = s
+	}
+	return h
 }
 
 // acknowledge takes the acknowledgements of messages that the peer was sent.

@@ -35,17 +35,15 @@ func (s *session) isPrimary() bool { return s.secondary == nil || s.hasRole() }
 
 // RoleChanged implements standby.Session.
 func (s *session) RoleChanged(primary bool) (notice []byte) {
-	switch had, pushes := s.secondary.hasRole.Swap(primary), s.pushes(); {
+	had := s.secondary.hasRole.Swap(primary)
+	switch {
 	case primary && !had:
 		s.sent.consumers.Add(1)
-		if pushes != nil {
-			pushes.Connect(s.key, s)
-		}
 	case had && !primary:
 		s.sent.consumers.Add(-1)
-		if pushes != nil {
-			pushes.Disconnect(s.key, s)
-		}
+	}
+	if pushes := s.pushes(); pushes != nil && s.readsLetters() {
+		pushes.SetPrimary(s.key, s, primary)
 	}
 	f := frame.Brep{Type: frame.TypeResponse, Sender: s.dialect.Identity.Public(), Payload: role.Notice(primary)}
 	return f.Append(nil)

@@ -228,6 +228,18 @@ func (cs *Claims) SetBound(s *Session, e msg.Endpoint, bound bool) error {
 	})
 }
 
+// SetDevice announces the device for which the session holds back pushes.
+func (cs *Claims) SetDevice(s *Session, device [16]byte) error {
+	cl := s.claim.Load()
+	if cl == nil {
+		return nil
+	}
+	return cs.edit(cl, func(own *login, _ logins, _ time.Time) logins {
+		own.device = device
+		return nil
+	})
+}
+
 // Release gives up the address of a session that the local router has closed.
 func (cs *Claims) Release(s *Session) {
 	if cl := s.claim.Swap(nil); cl != nil {

@@ -18,6 +18,7 @@ type login struct {
 	id        uint64
 	secondary bool
 	standby   standby.Rank
+	device    [16]byte // for which it holds back pushes, or zero
 
 	delivery.Standing
 	opened    int64 // no later than the start of its connection
@@ -38,8 +39,8 @@ func (l *login) row() cluster.Row {
 	for _, e := range l.endpoints {
 		b = b.ID(e.endpoint).Uint(uint64(e.since))
 	}
-	if l.standby != standby.None {
-		b = b.Uint(uint64(l.standby))
+	if l.standby != standby.None || l.device != [16]byte{} {
+		b = b.Uint(uint64(l.standby)).ID(l.device)
 	}
 	return cluster.Row{Node: l.node, ID: l.id, Passive: l.secondary, Value: b}
 }
@@ -55,6 +56,7 @@ func decodeLogin(row cluster.Row) *login {
 		l.endpoints = append(l.endpoints, binding{d.ID(), int64(d.Uint())})
 	}
 	l.standby = standby.Rank(d.Uint()) // None if the row ends here
+	l.device = d.ID()                  // likewise zero
 	return l
 }
 
@@ -97,6 +99,24 @@ func (all logins) consumer() (consumer *login) {
 		}
 	}
 	return consumer
+}
+
+// reader returns the consumer, unless that leaves the letters in the inbox.
+func (all logins) reader() *login {
+	if consumer := all.consumer(); consumer != nil && consumer.standby != standby.Yielding {
+		return consumer
+	}
+	return nil
+}
+
+// ofDevice returns the latest session of a device, or nil.
+func (all logins) ofDevice(device [16]byte) *login {
+	for _, l := range slices.Backward(all) {
+		if l.device == device && !l.isLeaving() {
+			return l
+		}
+	}
+	return nil
 }
 
 // handingOver reports whether a replaced session has not left yet.

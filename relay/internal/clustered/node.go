@@ -90,7 +90,7 @@ type Server interface {
 
 	// WatchPush does the same for push subscriptions. NotifyPush takes what Pushes.Forward has sent, and must not block.
 	WatchPush(context.Context, *membership.Membership) error
-	NotifyPush(to push.Key, m *push.Message, count int)
+	NotifyPush(to push.Key, device push.Device, m *push.Message, count int)
 
 	// WatchRecords is like WatchBans, for the records of identities.
 	WatchRecords(context.Context, *membership.Membership) error

@@ -19,23 +19,44 @@ type Pushes struct {
 func newPushes(e *env, locations *Locations) *Pushes {
 	e.bus.Handle(membership.KindPush, func(in *membership.Incoming) {
 		to, from, count, waited := in.Bytes(), in.Bytes(), in.Uint(), time.Duration(in.Uint())
-		m := &push.Message{ID: in.ID(), Log: bytes.Clone(in.Bytes()), Frame: bytes.Clone(in.Bytes()), Accepted: time.Now().Add(-waited), Forwarded: true}
+		m := &push.Message{ID: in.ID(), Accepted: time.Now().Add(-waited), Forwarded: true}
+		if log := in.Bytes(); len(log) > 0 {
+			m.Log = bytes.Clone(log)
+		}
+		m.Frame = bytes.Clone(in.Bytes())
 		if in.OK() && len(to) == len(push.Key{}) && len(from) == len(to) {
 			m.From = push.Key(from)
-			e.Server.NotifyPush(push.Key(to), m, int(count))
+			device := in.ID() // zero if the body ends here, as it does in release b8e068f6
+			e.Server.NotifyPush(push.Key(to), device, m, int(count))
 		}
 	})
 	return &Pushes{e, locations}
 }
 
-// Forward implements push.Config.Forward.
-func (p *Pushes) Forward(to msg.Address, m *push.Message, count int) bool {
-	all, _ := p.locations.find(to, func(all logins) bool { return all.consumer() != nil })
-	consumer := all.consumer()
-	if consumer == nil || consumer.node == p.self {
+// Forward implements push.Config.Forward. Messages for a device reach only nodes that know devices, since no other announces one.
+func (p *Pushes) Forward(to msg.Address, device push.Device, m *push.Message, count int) bool {
+	choose := logins.reader
+	if device != (push.Device{}) {
+		choose = func(all logins) *login { return all.ofDevice(device) }
+	}
+	holder := p.findElsewhere(to, choose)
+	if holder == nil {
 		return false
 	}
 	body := membership.Body{}.Text(to.Name).Bytes(m.From[:]).Uint(uint64(count)).Uint(uint64(max(0, time.Since(m.Accepted))))
-	p.bus.SendOrDrop(consumer.node, membership.Record{Kind: membership.KindPush, Body: body.ID(m.ID).Bytes(m.Log).Bytes(m.Frame)})
+	body = body.ID(m.ID).Bytes(m.Log).Bytes(m.Frame).ID(device)
+	p.bus.SendOrDrop(holder.node, membership.Record{Kind: membership.KindPush, Body: body})
 	return true
+}
+
+// ReadsElsewhere implements push.Config.ReadsElsewhere.
+func (p *Pushes) ReadsElsewhere(a msg.Address) bool { return p.findElsewhere(a, logins.reader) != nil }
+
+// findElsewhere returns the chosen session of an address if another node has it, and otherwise nil.
+func (p *Pushes) findElsewhere(a msg.Address, choose func(logins) *login) *login {
+	all, _ := p.locations.find(a, func(all logins) bool { return choose(all) != nil })
+	if l := choose(all); l != nil && l.node != p.self {
+		return l
+	}
+	return nil
 }

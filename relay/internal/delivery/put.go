@@ -63,7 +63,7 @@ func (r *Router) reporting(e *inbox.Entry, done func(inbox.Result)) func(inbox.R
 	}
 	return func(result inbox.Result) {
 		if result.Err == nil && !result.Repeat {
-			stored()
+			stored(result.Seq)
 		}
 		done(result)
 	}

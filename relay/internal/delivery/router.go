@@ -70,7 +70,7 @@ type Config struct {
 
 	// Storing, if not nil, is called before a message is put into the inbox. Unless its result is nil, that is
 	// called once the message has been stored for the first time. Neither may block.
-	Storing func(*inbox.Entry) (stored func())
+	Storing func(*inbox.Entry) (stored func(seq uint64))
 
 	LogRealm msg.Realm // if not zero, its entries are no messages, and expire unnoticed
 

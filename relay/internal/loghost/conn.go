@@ -19,6 +19,9 @@ type Conn interface {
 	Permissions() (read, write bool)
 	FilePermissions() (read, write bool)
 
+	// AnnounceDevice tells the other nodes for which device the session holds back pushes. It may be called only during Receive.
+	AnnounceDevice(device [16]byte) error
+
 	// These may be called only during Receive. The first two return the refusal of the policy, if any.
 	// Wait stops reading from the peer until ready can be received from, and fails if the connection ends.
 	AskToRead(log inbox.Address) error

@@ -1,7 +1,7 @@
 // Package push keeps the Web Push subscriptions of keys, and decides when each gets a push (docs/spec/push.md).
 //
 // A Table holds the subscriptions. A Scheduler is told of every stored letter and entry, and keeps the latest
-// one for each subscriber until that has been pushed, or a session of the subscriber has answered a PING that
+// one for each subscription until that has been pushed, or a session of its device has answered a PING that
 // followed it. Encryption and HTTP are left to a Sender, so that the core links no cryptography.
 package push
 
@@ -64,4 +64,6 @@ var (
 	ErrForbidden = errors.New("the relay pushes only to https endpoints on port 443 of public addresses; its operator can name exceptions with --push-allow")
 	ErrGone      = errors.New("the push service no longer knows this endpoint; subscribe again to get a new one")
 	ErrFull      = errors.New("the relay has no room for another push subscription from this network address")
+
+	ErrListsFull = errors.New("the devices of this identity list more than 1,024 logs or 256 muted keys together; remove some")
 )

@@ -67,11 +67,16 @@ func TestBacklogKeepsItsPromises(t *testing.T) {
 
 func FuzzRecord(f *testing.F) {
 	f.Add([]byte(`{"v":1,"endpoint":"https://push.example/","logs":[1,1,2],"muted":[3],"source":[1,0,0,0,0,0,0,0],"renewed":1}`))
+	f.Add([]byte(`{"v":1,"devices":[{"slot":1,"logs":[1]},{"slot":2}],"logs":{"listed":[1],"removed":[2]}}`))
+	f.Add([]byte(`{"v":1,"devices":[{"slot":1},null]}`))
 	f.Fuzz(func(t *testing.T, value []byte) {
-		table, item := NewTable(nil, 1<<20, slog.New(slog.DiscardHandler)), inbox.Item{Key: string(make([]byte, 32)), Value: value}
-		table.apply(item, false)
-		table.apply(item, false)
-		table.apply(inbox.Item{Key: item.Key}, true)
-		require.Zero(t, int(table.used)+len(table.records)+len(table.listed)+len(table.sources))
+		table := NewTable(nil, 1<<20, slog.New(slog.DiscardHandler))
+		for _, p := range placesOf(Key{}) {
+			item := inbox.Item{Key: p.stateKey(), Value: value}
+			table.apply(item, false)
+			table.apply(item, false)
+			table.apply(inbox.Item{Key: item.Key}, true)
+		}
+		require.Zero(t, int(table.used)+table.Len()+len(table.entries)+len(table.listed)+len(table.sources))
 	})
 }

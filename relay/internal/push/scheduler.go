@@ -5,22 +5,28 @@ import (
 	"context"
 	"iter"
 	"maps"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/time/rate"
+
+	"github.com/sotto-relay/sotto/internal/wire/pushwire"
 )
 
 // stopTime is how long a shutdown waits for the last pushes.
 const stopTime = 2 * time.Second
 
-// A Session is the primary session of a key.
-type Session interface {
-	// Ping sends a PING. The session passes n to Scheduler.Answered when the PONG arrives.
-	Ping(n uint64)
+// slots is the number of subscriptions that a key can have: one for each device, and one that names none.
+const slots = pushwire.MaxDevices + 1
+
+// A Target names a subscription. Slot 0 has the one without a device.
+type Target struct {
+	Key  Key
+	Slot uint8
 }
+
+func (to Target) place() place { return place{to.Key, to.Slot != 0} }
 
 // Config holds what a Scheduler depends on.
 type Config struct {
@@ -28,8 +34,15 @@ type Config struct {
 	Sender Sender
 	Banned func(Key) bool
 
-	// Forward passes messages to the node that has a key's primary session. It returns false if no other node has it.
-	Forward func(to Key, m *Message, count int) bool
+	// Forward passes messages to the node that has a device's session or, without a device, the key's primary session.
+	// It returns false if no other node has that.
+	Forward func(to Key, device Device, m *Message, count int) bool
+
+	// ReadsElsewhere reports whether another node has a primary session of a key that reads letters.
+	ReadsElsewhere func(Key) bool
+
+	// IsStored reports whether a letter is still in a key's inbox. If in doubt, it returns true.
+	IsStored func(ctx context.Context, to Key, seq uint64) bool
 }
 
 // A Scheduler is safe for concurrent use. Only Sweep and Stop block. Its lock is a leaf, except for that of the Table.
@@ -43,21 +56,29 @@ type Scheduler struct {
 	warnings *rate.Limiter
 
 	mu          sync.Mutex
-	sessions    map[Key]Session
-	subscribers map[Key]*subscriber
+	sessions    sessions
+	letters     map[place]*heldLetters
+	subscribers map[Target]*subscriber
 	gates       gates
 	stopped     bool
 }
 
 type subscriber struct {
 	backlog
-	timer *time.Timer // may be nil
-	busy  bool        // a request is waiting or running
+	holder Session     // as of the last step; may be nil
+	timer  *time.Timer // may be nil
+	busy   bool        // a request is waiting or running
 }
 
 // NewScheduler returns a Scheduler, which runs goroutines only while it has work.
 func NewScheduler(config Config) *Scheduler {
-	s := &Scheduler{Config: config, sessions: make(map[Key]Session), subscribers: make(map[Key]*subscriber), gates: make(gates)}
+	s := &Scheduler{
+		Config:      config,
+		sessions:    sessions{primary: make(map[Key]Session), named: make(map[Key][]namedSession)},
+		letters:     make(map[place]*heldLetters),
+		subscribers: make(map[Target]*subscriber),
+		gates:       make(gates),
+	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.warnings = rate.NewLimiter(rate.Every(time.Minute), 3)
 	return s
@@ -72,83 +93,66 @@ func NewMessage(from Key, id [16]byte, frame []byte, accepted time.Time) *Messag
 	return m
 }
 
-// Wants reports whether a key gets pushes for the letters of a sender.
-func (s *Scheduler) Wants(to, from Key) bool {
-	r := s.Table.get(to)
-	return r != nil && r.State == "" && !contains(r.Muted, from[:])
-}
-
-// Notify reports count messages for a key, of which m is the latest.
-func (s *Scheduler) Notify(to Key, m *Message, count int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.stopped {
-		return
-	}
-	sub := s.subscribers[to]
-	if sub == nil {
-		sub = new(subscriber)
-		s.subscribers[to] = sub
-	}
-	wasEmpty := sub.count() == 0
-	if sub.add(m, count, time.Now()); wasEmpty {
-		s.step(to, sub)
+// NotifyForwarded takes what another node has passed to Config.Forward.
+func (s *Scheduler) NotifyForwarded(key Key, device Device, m *Message, count int) {
+	if r := s.Table.get(place{key, device != Device{}}).ofDevice(device); r != nil {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.notify(key, r, m, count)
 	}
 }
 
 // NotifyMembers reports an entry to those members who have listed its log, except its author.
 func (s *Scheduler) NotifyMembers(members iter.Seq[Key], m *Message) {
 	for key := range members {
-		if r := s.Table.get(key); r != nil && r.State == "" && key != m.From && contains(r.Logs, m.Log) {
-			s.Notify(key, m, 1)
+		for _, p := range placesOf(key) {
+			if key != m.From && s.Table.get(p).wants(m) {
+				s.mu.Lock()
+				s.notifyPlace(p, m, 1)
+				s.mu.Unlock()
+			}
 		}
 	}
 }
 
-// Connect registers a key's new primary session.
-func (s *Scheduler) Connect(key Key, session Session) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.sessions[key] = session
-	s.sessionChanged(key)
-}
-
-// Disconnect undoes Connect, unless another session has taken over.
-func (s *Scheduler) Disconnect(key Key, session Session) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.sessions[key] == session {
-		delete(s.sessions, key)
-		s.sessionChanged(key)
+// notifyPlace adds count messages, of which m is the latest, to the backlogs that want m. The caller holds mu.
+func (s *Scheduler) notifyPlace(p place, m *Message, count int) {
+	for _, r := range s.Table.recipients(p, m) {
+		s.notify(p.key, r, m, count)
 	}
 }
 
-func (s *Scheduler) sessionChanged(key Key) {
-	if sub := s.subscribers[key]; sub != nil {
-		sub.sessionChanged(time.Now())
-		s.step(key, sub)
+func (s *Scheduler) notify(key Key, r *record, m *Message, count int) {
+	if s.stopped {
+		return
 	}
-}
-
-// Answered reports the PONG for a call of Session.Ping.
-func (s *Scheduler) Answered(key Key, n uint64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if sub := s.subscribers[key]; sub != nil {
-		sub.settle(n, time.Now())
-		s.step(key, sub)
+	to := Target{key, r.Slot}
+	sub := s.subscribers[to]
+	if sub == nil {
+		sub = &subscriber{holder: s.holder(key, r)}
+		s.subscribers[to] = sub
+	}
+	wasEmpty := sub.count() == 0
+	sub.add(m, count, time.Now())
+	if wasEmpty {
+		s.step(to, sub)
 	}
 }
 
 // step does what is due for a subscriber, and sets its timer. The caller holds mu.
-func (s *Scheduler) step(key Key, sub *subscriber) {
+func (s *Scheduler) step(to Target, sub *subscriber) {
 	if sub.timer != nil {
 		sub.timer.Stop()
+	}
+	now, r := time.Now(), s.Table.record(to)
+	session := s.holder(to.Key, r)
+	if session != sub.holder {
+		sub.holder = session
+		sub.sessionChanged(now)
 	}
 	if sub.busy || sub.count() == 0 || s.stopped {
 		return
 	}
-	now, r, session := time.Now(), s.Table.get(key), s.sessions[key]
 	if r == nil || r.State != "" {
 		sub.settle(sub.total, now)
 		return
@@ -158,29 +162,29 @@ func (s *Scheduler) step(key Key, sub *subscriber) {
 		sub.timer = time.AfterFunc(until.Sub(now), func() {
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			s.step(key, sub)
+			s.step(to, sub)
 		})
 	case ping:
-		n := sub.total
+		n := uint64(to.Slot)<<slotShift | sub.total
 		s.running.Go(func() { session.Ping(n) })
-		s.step(key, sub)
+		s.step(to, sub)
 	case send:
-		s.request(key, sub, r)
+		s.request(to, sub, r)
 	}
 }
 
-func (s *Scheduler) request(key Key, sub *subscriber, r *record) {
+func (s *Scheduler) request(to Target, sub *subscriber, r *record) {
 	var q *request
 	sub.busy, q = true, newRequest(r, func() {
 		m, n, count := sub.latest, sub.total, sub.count() // more may have come while it waited
 		s.running.Go(func() {
-			s.send(key, sub, r, m, n, count)
+			s.send(to, sub, r, m, n, count)
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			s.gates.leave(q)
 			sub.busy = false
-			if s.step(key, sub); s.stopped && sub.total > n {
-				s.flush(key, sub)
+			if s.step(to, sub); s.stopped && sub.total > n {
+				s.flush(to, sub)
 			}
 		})
 	})
@@ -188,17 +192,17 @@ func (s *Scheduler) request(key Key, sub *subscriber, r *record) {
 }
 
 // send pushes the first n messages of a subscriber, of which count are not settled.
-func (s *Scheduler) send(key Key, sub *subscriber, r *record, m *Message, n uint64, count int) {
-	if current := s.Table.get(key); count == 0 || current == nil || current.Endpoint != r.Endpoint {
+func (s *Scheduler) send(to Target, sub *subscriber, r *record, m *Message, n uint64, count int) {
+	if current := s.Table.record(to); count == 0 || current == nil || current.Endpoint != r.Endpoint {
 		return // things have changed while the request waited
 	}
-	if s.ctx.Err() != nil || s.Banned(key) || !m.Forwarded && s.Forward(key, m, count) {
+	if s.ctx.Err() != nil || s.Banned(to.Key) || !m.Forwarded && s.Forward(to.Key, r.Device, m, count) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		sub.settle(n, time.Now())
 		return
 	}
-	err := s.Sender.Send(s.ctx, &r.Subscription, key, m, count)
+	err := s.Sender.Send(s.ctx, &r.Subscription, to.Key, m, count)
 	s.mu.Lock()
 	state := sub.finish(n, err, time.Now())
 	s.mu.Unlock()
@@ -213,29 +217,39 @@ func (s *Scheduler) send(key Key, sub *subscriber, r *record, m *Message, n uint
 		}
 	}
 	if state != "" {
-		_ = s.Table.edit(s.ctx, key, func(current *record) { // after a failure, the next push tries again
-			if current.Endpoint == r.Endpoint {
-				current.State = state
-			}
-		})
+		_ = s.Table.setState(s.ctx, to, r.Endpoint, state) // after a failure, the next push tries again
 	}
 }
 
 // flush sends a subscriber's last push before a shutdown. The caller holds mu.
-func (s *Scheduler) flush(key Key, sub *subscriber) {
-	if r := s.Table.get(key); r != nil && r.State == "" && !sub.busy && sub.count() > 0 && time.Now().After(sub.pausedUntil) {
-		s.request(key, sub, r)
+func (s *Scheduler) flush(to Target, sub *subscriber) {
+	if r := s.Table.record(to); r != nil && r.State == "" && !sub.busy && sub.count() > 0 && time.Now().After(sub.pausedUntil) {
+		s.request(to, sub, r)
 	}
 }
 
-// Sweep renews the subscriptions of connected keys, deletes expired ones, and forgets their backlogs.
+// Sweep renews the subscriptions of connected clients, deletes expired ones, and forgets their backlogs.
 func (s *Scheduler) Sweep() {
+	type client struct {
+		key    Key
+		device Device
+	}
+	var connected []client
 	s.mu.Lock()
-	connected := slices.Collect(maps.Keys(s.sessions))
-	maps.DeleteFunc(s.subscribers, func(key Key, sub *subscriber) bool { return !sub.busy && sub.count() == 0 && s.Table.get(key) == nil })
+	for key := range s.sessions.primary {
+		connected = append(connected, client{key: key})
+	}
+	for key, named := range s.sessions.named {
+		for _, n := range named {
+			connected = append(connected, client{key, n.device})
+		}
+	}
+	maps.DeleteFunc(s.subscribers, func(to Target, sub *subscriber) bool {
+		return !sub.busy && sub.count() == 0 && s.Table.record(to) == nil
+	})
 	s.mu.Unlock()
-	for _, key := range connected {
-		_ = s.Table.Renew(s.ctx, key) // the store reports its failures, and the next sweep tries again
+	for _, c := range connected {
+		_ = s.Table.Renew(s.ctx, c.key, c.device) // the store reports its failures, and the next sweep tries again
 	}
 	_ = s.Table.deleteExpired(s.ctx)
 }
@@ -244,10 +258,11 @@ func (s *Scheduler) Sweep() {
 func (s *Scheduler) Stop(ctx context.Context) {
 	s.mu.Lock()
 	wasStopped := s.stopped
+	s.releaseLetters()
 	s.stopped = true
-	for key, sub := range s.subscribers {
-		if s.step(key, sub); !wasStopped {
-			s.flush(key, sub)
+	for to, sub := range s.subscribers {
+		if s.step(to, sub); !wasStopped {
+			s.flush(to, sub)
 		}
 	}
 	s.mu.Unlock()

@@ -3,15 +3,12 @@ package push
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
-	"encoding/json"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
-	"net/url"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -19,72 +16,13 @@ import (
 	"github.com/sotto-relay/sotto/internal/statelock"
 )
 
-// Bucket has a record in JSON for each subscriber's key.
+// Bucket has up to two items in JSON for each subscriber's key; see place.
 const Bucket = "brep-push-v1"
 
 const (
 	lifetime  = 90 * 24 * time.Hour // after the last login
 	renewStep = 24 * time.Hour      // a login that would gain less writes nothing
 )
-
-// The states of a record that gets no pushes.
-const (
-	suspended = "suspended" // until the next login
-	gone      = "gone"      // until it has another endpoint
-)
-
-// A Source is the pseudonym of a network address. Zero has no limit of its own.
-type Source = [8]byte
-
-// A record is not modified once it is in a Table.
-type record struct {
-	Version int `json:"v"`
-	Subscription
-	Logs    []uint64 `json:"logs,omitempty"`  // sorted digests
-	Muted   []uint64 `json:"muted,omitempty"` // likewise
-	Source  Source   `json:"source"`
-	Renewed int64    `json:"renewed"` // Unix time
-	State   string   `json:"state,omitempty"`
-
-	host string
-}
-
-func decodeRecord(value []byte) (*record, error) {
-	r := new(record)
-	if err := json.Unmarshal(value, r); err != nil || r.Version != 1 {
-		return nil, errors.New("it is damaged, or was written by a later release")
-	}
-	if u, err := url.Parse(r.Endpoint); err == nil {
-		r.host = strings.TrimSuffix(strings.ToLower(u.Hostname()), ".") // one gate for all spellings
-	}
-	return r, nil
-}
-
-// cost estimates the memory for a record, which may be nil, and for a message that waits for it.
-func (r *record) cost() int64 {
-	if r == nil {
-		return 0
-	}
-	return int64(MaxFrame + 800 + len(r.Endpoint) + len(r.Title) + len(r.URL) + 32*len(r.Logs) + 8*len(r.Muted))
-}
-
-func (r *record) age() time.Duration { return time.Since(time.Unix(r.Renewed, 0)) }
-
-// digest shortens a log's id or a key. Both ends of those are hashes or random.
-func digest(id []byte) uint64 { return binary.BigEndian.Uint64(id) ^ binary.BigEndian.Uint64(id[24:]) }
-
-func digests(ids [][32]byte) (sorted []uint64) {
-	for _, id := range ids {
-		sorted = append(sorted, digest(id[:]))
-	}
-	slices.Sort(sorted)
-	return slices.Compact(sorted)
-}
-
-func contains(sorted []uint64, id []byte) bool {
-	_, ok := slices.BinarySearch(sorted, digest(id))
-	return ok
-}
 
 // A Table holds all subscriptions in memory, and writes them to a State. It is safe for concurrent use.
 type Table struct {
@@ -93,31 +31,35 @@ type Table struct {
 	log   *slog.Logger
 	locks statelock.Locks
 
-	mu      sync.RWMutex
-	records map[Key]*record
-	listed  map[uint64]int // how many records list each log
-	used    int64
-	sources map[Source]int64
+	mu            sync.RWMutex
+	entries       map[place]*entry
+	listed        map[uint64]int // how many entries list each log
+	subscriptions int
+	used          int64
+	sources       map[Source]int64
 }
 
 // NewTable returns an empty table that may take limit bytes of memory.
 func NewTable(state inbox.State, limit int64, log *slog.Logger) *Table {
-	return &Table{state: state, limit: limit, log: log, records: make(map[Key]*record), listed: make(map[uint64]int), sources: make(map[Source]int64)}
+	return &Table{
+		state: state, limit: limit, log: log,
+		entries: make(map[place]*entry), listed: make(map[uint64]int), sources: make(map[Source]int64),
+	}
 }
 
-// Load replaces the records with those of the State. If that is shared, they then follow the changes of all nodes.
-// The old records stay until it has succeeded, since a waiting push is dropped if its key has none.
+// Load replaces the entries with those of the State. If that is shared, they then follow the changes of all nodes.
+// The old entries stay until it has succeeded, since a waiting push is dropped if its key has none.
 func (t *Table) Load(ctx context.Context, watch func(context.Context, string, func(inbox.Item, bool)) error) (err error) {
 	t.mu.RLock()
-	old := maps.Clone(t.records)
+	old := maps.Clone(t.entries)
 	t.mu.RUnlock()
 	defer func() {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		for key, r := range old {
-			if err == nil && t.records[key] == r {
-				t.count(r, -1)
-				delete(t.records, key)
+		for p, e := range old {
+			if err == nil && t.entries[p] == e {
+				t.count(e, -1)
+				delete(t.entries, p)
 			}
 		}
 	}()
@@ -134,33 +76,37 @@ func (t *Table) Load(ctx context.Context, watch func(context.Context, string, fu
 }
 
 func (t *Table) apply(item inbox.Item, deleted bool) {
-	if len(item.Key) != len(Key{}) {
+	p, ok := parsePlace(item.Key)
+	if !ok {
 		return
 	}
-	key := Key([]byte(item.Key))
-	r, err := decodeRecord(item.Value)
+	e, err := decodeEntry(p, item.Value)
 	if err != nil && !deleted {
-		t.log.Warn("cannot read a push subscription; it is kept, but gets no pushes", "key", fmt.Sprintf("%x", key), "err", err)
+		t.log.Warn("cannot read a push subscription; it is kept, but gets no pushes", "key", fmt.Sprintf("%x", p.key), "err", err)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if old := t.records[key]; old != nil {
+	if old := t.entries[p]; old != nil {
 		t.count(old, -1)
-		delete(t.records, key)
+		delete(t.entries, p)
 	}
-	if r != nil && !deleted {
-		t.count(r, 1)
-		t.records[key] = r
+	if e != nil && !deleted {
+		t.count(e, 1)
+		t.entries[p] = e
 	}
 }
 
-func (t *Table) count(r *record, sign int) {
-	t.used += int64(sign) * r.cost()
-	if t.sources[r.Source] += int64(sign) * r.cost(); t.sources[r.Source] == 0 {
-		delete(t.sources, r.Source)
+func (t *Table) count(e *entry, sign int) {
+	cost := int64(sign) * e.cost()
+	t.subscriptions += sign * len(e.Records)
+	t.used += cost
+	t.sources[e.Source] += cost
+	if t.sources[e.Source] == 0 {
+		delete(t.sources, e.Source)
 	}
-	for _, log := range r.Logs {
-		if t.listed[log] += sign; t.listed[log] == 0 {
+	for _, log := range e.Logs.Listed {
+		t.listed[log] += sign
+		if t.listed[log] == 0 {
 			delete(t.listed, log)
 		}
 	}
@@ -170,13 +116,36 @@ func (t *Table) count(r *record, sign int) {
 func (t *Table) Len() int {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	return len(t.records)
+	return t.subscriptions
 }
 
-func (t *Table) get(key Key) *record {
+func (t *Table) get(p place) *entry {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	return t.records[key]
+	return t.entries[p]
+}
+
+// record returns the subscription in a slot, or nil.
+func (t *Table) record(to Target) *record { return t.get(to.place()).inSlot(to.Slot) }
+
+// recipients returns the subscriptions in a place that get a push for m.
+func (t *Table) recipients(p place, m *Message) (all []*record) {
+	e := t.get(p)
+	if !e.wants(m) {
+		return nil
+	}
+	var unnamed *entry
+	if p.named {
+		unnamed = t.get(place{key: p.key})
+	}
+	for _, r := range e.Records {
+		// A device that has since subscribed through an earlier client or node must not get each push twice.
+		isReplaced := unnamed.withEndpoint(r.Endpoint) != nil
+		if r.State == "" && !isReplaced && (m.Log == nil || !r.NoLogs) {
+			all = append(all, r)
+		}
+	}
+	return all
 }
 
 // Lists reports whether any subscriber wants the entries of a log.
@@ -186,73 +155,166 @@ func (t *Table) Lists(log [32]byte) bool {
 	return t.listed[digest(log[:])] > 0
 }
 
-// Put replaces a key's subscription. It fails with ErrGone, ErrFull or an error of the State.
-func (t *Table) Put(ctx context.Context, key Key, s Subscription, logs, muted [][32]byte, source Source) error {
-	return t.change(ctx, key, func(old *record) (*record, error) {
-		r := &record{Version: 1, Subscription: s, Logs: digests(logs), Muted: digests(muted), Source: source, Renewed: time.Now().Unix()}
-		if old != nil && old.State == gone && old.Endpoint == s.Endpoint {
-			return nil, ErrGone
+// A Put is a client's request for pushes.
+type Put struct {
+	Subscription
+	Device      Device
+	Logs, Muted [][32]byte
+	NoLogs      bool // the session may not read logs
+	Source      Source
+}
+
+// Put replaces the subscription of a device, and any other of the key with the same endpoint. Without a device, it replaces
+// only the subscription that names none. It fails with ErrGone, ErrFull, ErrListsFull or an error of the State.
+func (t *Table) Put(ctx context.Context, key Key, put *Put) error {
+	r := &record{
+		Subscription: put.Subscription, Device: put.Device, Logs: digests(put.Logs), Muted: digests(put.Muted),
+		Source: put.Source, Renewed: time.Now().Unix(),
+	}
+	return t.change(ctx, key, func(s *stored) error {
+		for _, e := range []*entry{s.unnamed, s.named} {
+			if same := e.withEndpoint(r.Endpoint); same != nil && same.State == gone {
+				return ErrGone
+			}
 		}
-		if old != nil && old.age() < renewStep {
-			r.Renewed = old.Renewed
+		if r.Device == (Device{}) {
+			return t.putUnnamed(s, r)
 		}
-		if r.cost() <= old.cost() {
-			r.Source = old.Source
-		} else if !t.hasRoom(r, old) {
-			return nil, ErrFull
-		}
-		return r, nil
+		r.NoLogs = put.NoLogs
+		return t.putNamed(s, r)
 	})
 }
 
-// hasRoom gives each source a third of what the others have left, or one subscription.
-func (t *Table) hasRoom(r, old *record) bool {
+func (t *Table) putUnnamed(s *stored, r *record) error {
+	r.Version = 1
+	if old := s.unnamed.inSlot(0); old != nil && old.age() < renewStep {
+		r.Renewed = old.Renewed
+	}
+	next := unnamedEntry(r)
+	if next.cost() <= s.unnamed.cost() {
+		r.Source = s.unnamed.Source
+	} else if !t.hasRoom(next, s.unnamed) {
+		return ErrFull
+	}
+	s.unnamed = next
+	return nil
+}
+
+func (t *Table) putNamed(s *stored, r *record) error {
+	if s.unreadable {
+		return errUnreadable
+	}
+	source, old := r.Source, s.named.ofDevice(r.Device)
+	if old != nil && old.age() < renewStep {
+		r.Renewed = old.Renewed
+	}
+	if old != nil && old.Endpoint == r.Endpoint {
+		r.Source = old.Source // so that a login from another network writes nothing
+	}
+	next, err := s.named.withDevice(r)
+	if err != nil {
+		return err
+	}
+	var upgraded *entry
+	if s.unnamed.withEndpoint(r.Endpoint) != nil {
+		upgraded, s.unnamed = s.unnamed, nil
+	}
+	next.Source = source
+	if next.cost() <= s.named.cost() {
+		next.Source = s.named.Source
+	} else if !t.hasRoom(next, s.named, upgraded) {
+		return ErrFull
+	}
+	s.named = next
+	return nil
+}
+
+// hasRoom gives each source a third of what the others have left, or one subscription. Replaced entries may be nil.
+func (t *Table) hasRoom(e *entry, replaced ...*entry) bool {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	own := t.sources[r.Source]
-	if old != nil && old.Source == r.Source {
-		own -= old.cost()
+	used, own := t.used, t.sources[e.Source]
+	for _, old := range replaced {
+		used -= old.cost()
+		if old != nil && old.Source == e.Source {
+			own -= old.cost()
+		}
 	}
-	left := t.limit - (t.used - old.cost() - own)
-	if own > 0 && r.Source != (Source{}) {
+	left := t.limit - (used - own)
+	if (own > 0 || len(e.Records) > 1) && e.Source != (Source{}) {
 		left /= 3
 	}
-	return own+r.cost() <= left
+	return own+e.cost() <= left
 }
 
-// Delete removes a key's subscription, if it has one.
-func (t *Table) Delete(ctx context.Context, key Key) error {
-	return t.locks.Do(ctx, t.state, Bucket, string(key[:]), func(ctx context.Context) error { return t.write(ctx, key, nil) })
-}
-
-// Renew is called at each login. It extends the key's subscription, and ends a suspension.
-func (t *Table) Renew(ctx context.Context, key Key) error {
-	if r := t.get(key); r == nil || r.State != suspended && r.age() < renewStep {
+// Delete removes the subscription of a device, or the one that names none. The latter is also removed if it has the
+// device's endpoint, or one with the given SHA-256.
+func (t *Table) Delete(ctx context.Context, key Key, device Device, endpointHash []byte) error {
+	return t.change(ctx, key, func(s *stored) error {
+		own := s.named.ofDevice(device)
+		s.named = s.named.without(func(r *record) bool { return r == own })
+		s.unnamed = s.unnamed.without(func(r *record) bool {
+			hash := sha256.Sum256([]byte(r.Endpoint))
+			return device == Device{} || own != nil && own.Endpoint == r.Endpoint || bytes.Equal(hash[:], endpointHash)
+		})
 		return nil
-	}
-	return t.edit(ctx, key, func(r *record) {
-		if r.Renewed = time.Now().Unix(); r.State == suspended {
-			r.State = ""
-		}
 	})
 }
 
-// deleteExpired removes the subscriptions of keys that have not logged in for too long.
+// Erase removes all subscriptions of a key, including unreadable ones.
+func (t *Table) Erase(ctx context.Context, key Key) error {
+	return t.locks.Do(ctx, t.state, Bucket, string(key[:]), func(ctx context.Context) error {
+		return errors.Join(t.write(ctx, place{key, false}, nil), t.write(ctx, place{key, true}, nil))
+	})
+}
+
+// Renew extends the subscription of a device, or the one that names none, and ends a suspension. It is called at each login.
+func (t *Table) Renew(ctx context.Context, key Key, device Device) error {
+	p := place{key, device != Device{}}
+	if r := t.get(p).ofDevice(device); r == nil || r.State != suspended && r.age() < renewStep {
+		return nil
+	}
+	return t.change(ctx, key, func(s *stored) error {
+		e := s.at(p)
+		old := (*e).ofDevice(device)
+		if old == nil {
+			return nil
+		}
+		renewed := *old
+		renewed.Renewed = time.Now().Unix()
+		if renewed.State == suspended {
+			renewed.State = ""
+		}
+		*e = (*e).without(func(r *record) bool { return r == old })
+		(*e).Records = append((*e).Records, &renewed)
+		return nil
+	})
+}
+
+// setState sets the state of a subscription, if that still has the endpoint.
+func (t *Table) setState(ctx context.Context, to Target, endpoint, state string) error {
+	return t.change(ctx, to.Key, func(s *stored) error {
+		if r := (*s.at(to.place())).withEndpoint(endpoint); r != nil {
+			r.State = state
+		}
+		return nil
+	})
+}
+
+// deleteExpired removes the subscriptions that have not been renewed for too long.
 func (t *Table) deleteExpired(ctx context.Context) error {
 	var expired []Key
 	t.mu.RLock()
-	for key, r := range t.records {
-		if r.age() > lifetime {
-			expired = append(expired, key)
+	for p, e := range t.entries {
+		if slices.ContainsFunc(e.Records, (*record).isExpired) {
+			expired = append(expired, p.key)
 		}
 	}
 	t.mu.RUnlock()
 	for _, key := range expired {
-		err := t.change(ctx, key, func(r *record) (*record, error) {
-			if r != nil && r.age() > lifetime {
-				return nil, nil
-			}
-			return r, nil
+		err := t.change(ctx, key, func(s *stored) error {
+			s.unnamed, s.named = s.unnamed.without((*record).isExpired), s.named.without((*record).isExpired)
+			return nil
 		})
 		if err != nil {
 			return err
@@ -261,42 +323,52 @@ func (t *Table) deleteExpired(ctx context.Context) error {
 	return nil
 }
 
-// edit stores a changed copy of a key's record, if it has one.
-func (t *Table) edit(ctx context.Context, key Key, f func(*record)) error {
-	return t.change(ctx, key, func(r *record) (*record, error) {
-		if r != nil {
-			r = new(*r)
-			f(r)
-		}
-		return r, nil
-	})
+// stored holds a key's entries as they were just read from the State, so they may be modified. Nil stands for none.
+type stored struct {
+	unnamed, named *entry
+	unreadable     bool // the named entry exists, and must be kept
 }
 
-// change replaces a key's record with the result of f, and writes nothing if that is the same. Nil stands for none.
-func (t *Table) change(ctx context.Context, key Key, f func(*record) (*record, error)) error {
+func (s *stored) at(p place) **entry {
+	if p.named {
+		return &s.named
+	}
+	return &s.unnamed
+}
+
+// change lets f edit a key's entries, and writes those that differ afterwards.
+func (t *Table) change(ctx context.Context, key Key, f func(*stored) error) error {
 	return t.locks.Do(ctx, t.state, Bucket, string(key[:]), func(ctx context.Context) error {
-		before, _, err := t.state.Get(ctx, Bucket, string(key[:])) // another node's change may not have arrived yet
-		if err != nil {
+		var s stored
+		before := make(map[place][]byte)
+		for _, p := range placesOf(key) {
+			value, found, err := t.state.Get(ctx, Bucket, p.stateKey()) // another node's change may not have arrived yet
+			if err != nil {
+				return err
+			}
+			e, err := decodeEntry(p, value)
+			s.unreadable = p.named && found && err != nil
+			*s.at(p), before[p] = e, e.encode(p)
+		}
+		if err := f(&s); err != nil {
 			return err
 		}
-		old, _ := decodeRecord(before)
-		r, err := f(old)
-		if err != nil || r == old {
-			return err
+		// The named entry comes first, so that a failure leaves a device that is being upgraded with a subscription.
+		for _, p := range []place{{key, true}, {key, false}} {
+			after := (*s.at(p)).encode(p)
+			if bytes.Equal(before[p], after) && (after == nil || t.get(p) != nil) {
+				continue
+			}
+			if err := t.write(ctx, p, after); err != nil {
+				return err
+			}
 		}
-		var after []byte
-		if r != nil {
-			after, _ = json.Marshal(r) // all its fields can be encoded
-		}
-		if bytes.Equal(before, after) && t.get(key) != nil {
-			return nil
-		}
-		return t.write(ctx, key, after)
+		return nil
 	})
 }
 
-func (t *Table) write(ctx context.Context, key Key, value []byte) (err error) {
-	item := inbox.Item{Key: string(key[:]), Value: value}
+func (t *Table) write(ctx context.Context, p place, value []byte) (err error) {
+	item := inbox.Item{Key: p.stateKey(), Value: value}
 	if value == nil {
 		err = t.state.Delete(ctx, Bucket, item.Key)
 	} else {

@@ -26,7 +26,11 @@ type Parts struct {
 	Links     *exchange.Table
 	Rosters   Rosters
 	Appends   *store.Appends // nil without a Store
+	Device    *store.Device  // nil with neither a Store nor Standby
 	Logger    *slog.Logger
+
+	// Standby is Config.Standby, which suggests that the identity has other devices.
+	Standby bool
 
 	// IsOffline reports whether the client is running but not logged in.
 	IsOffline func() bool

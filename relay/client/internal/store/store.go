@@ -6,7 +6,7 @@
 // so a new layout for one of them needs a new bucket. Integers are big-endian.
 //
 // Types are safe for concurrent use unless their comment says otherwise. No lock is held while
-// the underlying inbox.State is called, except the one that orders the writes of [Seen].
+// the underlying inbox.State is called, except those that order the writes of [Seen] and [Device].
 package store
 
 import (
