@@ -147,7 +147,7 @@ func ReceiveIdentity(
 		if err := store(id); err != nil {
 			return err
 		}
-		_ = h.send(context.WithoutCancel(ctx), kindStored, "") // the old device reports it if this does not arrive
+		_ = ch.Send(context.WithoutCancel(ctx), []byte{kindStored}) // the old device reports it if this does not arrive
 		return nil
 	})
 }

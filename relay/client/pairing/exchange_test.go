@@ -21,6 +21,7 @@ type exchangeVector struct {
 	JoinerScalar  string `json:"joiner_scalar"`
 	InviterHello  string `json:"inviter_hello"`
 	JoinerHello   string `json:"joiner_hello"`
+	DeviceWords   string `json:"device_words"`
 }
 
 // sides returns the inviter and the joiner of a vector, before their first message.
@@ -70,6 +71,7 @@ func TestExchangeVectors(t *testing.T) {
 		for _, e := range []*exchange{a, b} {
 			assert.Equal(t, confirmed, e.state)
 			assert.Equal(t, vectors.Unhex(t, v.ISK), e.key)
+			assert.Equal(t, v.DeviceWords, e.words())
 		}
 	}
 }

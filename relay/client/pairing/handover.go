@@ -1,7 +1,6 @@
 package pairing
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -89,7 +88,8 @@ func (h *handover) ask(ctx context.Context, confirm Confirm, q Question) error {
 func (h *handover) send(ctx context.Context, kind byte, body string) error {
 	err := h.ch.Send(ctx, append([]byte{kind}, body...))
 	if err != nil {
-		return cmp.Or(context.Cause(ctx), err)
+		<-ctx.Done() // the channel has ended, and read finds out whether the peer declined before that
+		return context.Cause(ctx)
 	}
 	return nil
 }

@@ -39,17 +39,19 @@ export class Handover {
   private unread: Bytes | undefined; // the sides take turns, so there is at most one
   private wake = (): void => undefined;
   private isDeclined = false;
+  private readonly reading: Promise<void>;
 
-  private constructor(private readonly met: Met) {}
+  private constructor(private readonly met: Met, signal: AbortSignal) {
+    this.reading = this.read(signal).catch((err: unknown) => {
+      this.ended.abort(err);
+      this.wake();
+    });
+  }
 
   /** Calls `steps`, and then ends the channel. */
   static async run<T>(met: Met, signal: AbortSignal | undefined, steps: (handover: Handover) => Promise<T>): Promise<T> {
-    const handover = new Handover(met);
     const deadline = new Deadline(timeout, signal);
-    handover.read(deadline.signal).catch((err: unknown) => {
-      handover.ended.abort(err);
-      handover.wake();
-    });
+    const handover = new Handover(met, deadline.signal);
     const close = () => met.channel.close().catch(() => undefined); // it waits for our last message to arrive
     try {
       const result = await steps(handover);
@@ -90,7 +92,12 @@ export class Handover {
 
   async send(kind: number, body = ''): Promise<void> {
     if (kind !== Kind.stored) this.ended.signal.throwIfAborted(); // what is stored stays so, whatever has happened since
-    await this.met.channel.send(concat(Uint8Array.of(kind), utf8(body)));
+    try {
+      await this.met.channel.send(concat(Uint8Array.of(kind), utf8(body)));
+    } catch (err) {
+      await this.reading; // the channel has ended, but the peer may have declined before that
+      throw this.ended.signal.reason ?? err;
+    }
   }
 
   /** Resolves to the body of the next message, which must be of this kind. */
