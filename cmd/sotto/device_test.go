@@ -189,3 +189,26 @@ func TestRecvOnTwoDevices(t *testing.T) {
 	first.wants(&first.out, "four")
 	assert.Equal(t, 1, strings.Count(first.errOut.String(), "another device"))
 }
+
+func TestDeviceLinkAtPrivateRelays(t *testing.T) {
+	t.Parallel()
+	home(t)
+	const token = "a-token-that-is-long-enough-for-the-relay"
+	oldFile, address := person(t)
+	listedFile, listed := person(t)
+	relay := runRelay(t, "--allow", fileWith(t, address+"\n"+listed), "--tokens", fileWith(t, token))
+	old := environment{"SOTTO_IDENTITY": oldFile, "SOTTO_RELAY": relay.url}
+
+	link, code := offerLink(t, old)
+	file := filepath.Join(home(t), "identity")
+	assert.Contains(t, sottoIn(t, "", environment{"SOTTO_TOKEN": token}, "device", "join", "--yes", code).errOut, "SOTTO_TOKEN",
+		"the variable is not meant for a relay that a code names")
+	assert.Contains(t, succeeds(t, nil, "device", "join", "--yes", "--token", token, code).errOut, "tokens and headers are not remembered")
+	link.exits(0)
+	assert.Equal(t, address, addressIn(t, file))
+
+	link, code = offerLink(t, old)
+	succeeds(t, nil, "device", "join", "--yes", "--replace", "--identity", listedFile, code)
+	link.exits(0)
+	assert.Equal(t, address, addressIn(t, listedFile))
+}
