@@ -4,6 +4,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { after, before, test, type TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { WebSocket } from 'ws';
+import { Identity } from '../src/index.js';
 import { newClient, type Relay, scratch, startRelay } from './relay.js';
 
 const sdk = new URL('../../', import.meta.url);
@@ -64,6 +65,14 @@ test('the example of pairing does what it says', async (t) => {
   const [ann, ben] = [await newClient(relay), await newClient(relay)];
   t.after(() => Promise.all([ann.close(), ben.close()]));
   assert.match((await runExample(t, 'Pairing by a code', { ann, ben })).join(), new RegExp(`^\\d{4}-[a-z]+-[a-z]+,${ann.key},hello$`));
+});
+
+test('the example of linking a device does what it says', async (t) => {
+  const client = await newClient(relay, { identity: await Identity.generate({ extractable: true }) });
+  const temporary = await newClient(relay);
+  t.after(() => Promise.all([client.close(), temporary.close()]));
+  const said = await runExample(t, 'Linking a device', { client, temporary, askUser: () => true, store: async () => undefined });
+  assert.equal(said[1], client.key);
 });
 
 test('the example of invitation links does what it says', async (t) => {
