@@ -2,6 +2,7 @@
 package pushwire
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
@@ -23,9 +24,6 @@ const (
 	MaxTitle    = 64
 	MaxURL      = 256
 )
-
-// MaxDevices is the number of devices of one key that can have a subscription.
-const MaxDevices = 8
 
 // DeviceSize is the length of a device's id.
 const DeviceSize = 16
@@ -82,6 +80,12 @@ func DecodePut(request []byte) (*Put, error) {
 type Sender struct {
 	Device       Bytes `json:"device,omitempty"`
 	EndpointHash Bytes `json:"endpoint_hash,omitempty"` // SHA-256; only in delete_push
+}
+
+// HasEndpoint reports whether EndpointHash is that of an endpoint.
+func (s *Sender) HasEndpoint(endpoint string) bool {
+	hash := sha256.Sum256([]byte(endpoint))
+	return bytes.Equal(hash[:], s.EndpointHash)
 }
 
 // DecodeSender checks the types and lengths of those fields.

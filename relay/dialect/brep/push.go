@@ -170,7 +170,7 @@ func (h requestHandler) deletePush(ctx context.Context, q *request) error {
 	if err != nil {
 		return &relay.Refusal{Code: relay.CodeMalformed, Reason: err.Error()}
 	}
-	if err := h.pushTable().Delete(ctx, h.key, deviceOf(sender.Device), sender.EndpointHash); err != nil {
+	if err := h.pushTable().Delete(ctx, h.key, deviceOf(sender.Device), sender.HasEndpoint); err != nil {
 		return h.stateRefusal(err)
 	}
 	return h.done(q)

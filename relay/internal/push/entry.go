@@ -7,8 +7,15 @@ import (
 	"slices"
 	"strings"
 	"time"
+)
 
-	"github.com/sotto-relay/sotto/internal/wire/pushwire"
+// maxDevices is the number of devices of one key that can have a subscription.
+const maxDevices = 8
+
+// The limits of the shared lists are those of one request. Package pushwire has them too, but links cryptography.
+const (
+	maxLogs  = 1024
+	maxMuted = 256
 )
 
 // A Device is the id that a client has chosen for its storage. Zero stands for a client that names none.
@@ -38,7 +45,7 @@ type record struct {
 	Device Device `json:"device,omitzero"`
 	NoLogs bool   `json:"no_logs,omitempty"` // its token does not let it read the logs that other devices have listed
 
-	// Slot is 1 to MaxDevices for a device, and otherwise zero. The rate of pushes is limited for each slot, so
+	// Slot is 1 to maxDevices for a device, and otherwise zero. The rate of pushes is limited for each slot, so
 	// a key gains nothing by making up devices.
 	Slot uint8 `json:"slot,omitempty"`
 
@@ -107,7 +114,7 @@ func decodeEntry(p place, value []byte) (*entry, error) {
 		return nil, errUnreadable
 	}
 	for _, r := range e.Records {
-		if r == nil || r.Slot > pushwire.MaxDevices || (r.Slot != 0) != p.named || e.inSlot(r.Slot) != r {
+		if r == nil || r.Slot > maxDevices || (r.Slot != 0) != p.named || e.inSlot(r.Slot) != r {
 			return nil, errUnreadable
 		}
 		if u, err := url.Parse(r.Endpoint); err == nil {
@@ -190,7 +197,7 @@ func (e *entry) withDevice(r *record) (*entry, error) {
 	if previous == nil && len(next.records()) == 0 { // a sole device that has lost its storage starts afresh
 		next = &entry{Version: 1}
 	}
-	if len(next.Records) == pushwire.MaxDevices {
+	if len(next.Records) == maxDevices {
 		oldest := max(0, slices.IndexFunc(next.Records, func(other *record) bool { return other.State == gone }))
 		next.Records = slices.Delete(next.Records, oldest, oldest+1)
 	}
@@ -213,8 +220,8 @@ func (e *entry) withDevice(r *record) (*entry, error) {
 	for _, device := range next.Records {
 		logs, muted = append(logs, device.Logs...), append(muted, device.Muted...)
 	}
-	next.Logs, next.Muted = next.Logs.trimmed(pushwire.MaxLogs, logs), next.Muted.trimmed(pushwire.MaxMuted, muted)
-	if len(next.Logs.Listed) > pushwire.MaxLogs || len(next.Muted.Listed) > pushwire.MaxMuted {
+	next.Logs, next.Muted = next.Logs.trimmed(maxLogs, logs), next.Muted.trimmed(maxMuted, muted)
+	if len(next.Logs.Listed) > maxLogs || len(next.Muted.Listed) > maxMuted {
 		return nil, ErrListsFull
 	}
 	return next, nil

@@ -10,15 +10,13 @@ import (
 	"time"
 
 	"golang.org/x/time/rate"
-
-	"github.com/sotto-relay/sotto/internal/wire/pushwire"
 )
 
 // stopTime is how long a shutdown waits for the last pushes.
 const stopTime = 2 * time.Second
 
 // slots is the number of subscriptions that a key can have: one for each device, and one that names none.
-const slots = pushwire.MaxDevices + 1
+const slots = maxDevices + 1
 
 // A Target names a subscription. Slot 0 has the one without a device.
 type Target struct {

@@ -3,7 +3,6 @@ package push
 import (
 	"bytes"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -248,14 +247,13 @@ func (t *Table) hasRoom(e *entry, replaced ...*entry) bool {
 }
 
 // Delete removes the subscription of a device, or the one that names none. The latter is also removed if it has the
-// device's endpoint, or one with the given SHA-256.
-func (t *Table) Delete(ctx context.Context, key Key, device Device, endpointHash []byte) error {
+// device's endpoint, or one for which isOwn returns true.
+func (t *Table) Delete(ctx context.Context, key Key, device Device, isOwn func(endpoint string) bool) error {
 	return t.change(ctx, key, func(s *stored) error {
 		own := s.named.ofDevice(device)
 		s.named = s.named.without(func(r *record) bool { return r == own })
 		s.unnamed = s.unnamed.without(func(r *record) bool {
-			hash := sha256.Sum256([]byte(r.Endpoint))
-			return device == Device{} || own != nil && own.Endpoint == r.Endpoint || bytes.Equal(hash[:], endpointHash)
+			return device == Device{} || own != nil && own.Endpoint == r.Endpoint || isOwn(r.Endpoint)
 		})
 		return nil
 	})
