@@ -99,6 +99,7 @@ const formats: Record<string, Format> = {
       logs: listOf(object({ id: bytes(32), group: isString, name: isString, document: isBoolean })),
     }),
   },
+  pushdevice: { check: object({ version: (v) => v === 1, id: bytes(16) }) },
   record: { check: object({ version: (v) => v === 1, recordVersion: isString, sealed: bytes() }) },
   relay: { check: (v) => typeof v === 'string' && /^[0-9a-f]{64}$/.test(v), unpin: 'forgetRelay' },
   seen: { check: isNumber, dispensable: true },

@@ -40,7 +40,8 @@ test('the choice survives a reload, and is renewed after each login, afresh if n
   const enabled = enablePush(client, registration, { title: 'Hi', logs: [...logs, ...logs] });
   assert.equal(user.asked, 1, 'it asks before any await');
   await enabled;
-  const { logs: ids, req: _req, ...fields } = state.requests.shift()!;
+  const { logs: ids, device, req: _req, ...fields } = state.requests.shift()!;
+  assert.equal(device!.length, 22);
   assert.deepEqual([fields, ids!.length], [{ t: 'put_push', endpoint: 'endpoint 1', p256dh: 'p', auth: 'a', title: 'Hi', url: scope, muted: '' }, 43]);
   await client.close();
 
@@ -53,9 +54,9 @@ test('the choice survives a reload, and is renewed after each login, afresh if n
     await until(() => !client.connected);
     await client.connect();
     await until(() => state.requests.length === requests);
-    return state.requests.splice(0).map((r) => [r.endpoint, r.title, r.logs, r.muted]);
+    return state.requests.splice(0).map((r) => [r.device, r.endpoint, r.title, r.logs, r.muted]);
   };
-  const put = (n: number) => [`endpoint ${n}`, 'Hi', ids, base64url(keyBytes(client.key))];
+  const put = (n: number) => [device, `endpoint ${n}`, 'Hi', ids, base64url(keyBytes(client.key))];
   assert.deepEqual(await logIn(1), [put(1)]);
   state.refusals = ['expired'];
   assert.deepEqual(await logIn(2), [put(1), put(2)]);
@@ -68,6 +69,7 @@ test('the choice survives a reload, and is renewed after each login, afresh if n
   assert.equal((await resumePush(client, registration)).status, 'on');
 
   await disablePush(client, registration);
+  assert.equal(state.requests.at(-1)!.device, device);
   assert.deepEqual([state.requests.at(-1)!.t, endpoint(), await resumePush(client, registration)], ['delete_push', undefined, { status: 'off', logs: [], muted: [] }]);
 });
 

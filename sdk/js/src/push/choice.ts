@@ -16,7 +16,10 @@ export interface PushLog {
   document?: boolean;
 }
 
-/** An option that is left out keeps its stored value. A list replaces the stored one. */
+/**
+ * An option that is left out keeps its stored value. A list replaces this device's stored one, and what that adds or
+ * drops is added or dropped for all devices of the identity.
+ */
 export interface PushOptions {
   /** Shown for a message that cannot be opened. It has at most 64 bytes, and is "New message" at first. The relay learns it. */
   title?: string;

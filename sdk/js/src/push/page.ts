@@ -19,7 +19,7 @@ export interface PushState {
    */
   status: 'on' | 'off' | 'blocked' | 'unsupported' | 'failed';
   error?: SottoError;
-  /** The stored lists, which are empty unless notifications have been turned on. */
+  /** This device's stored lists, which are empty unless notifications have been turned on. */
   logs: PushLog[];
   muted: Key[];
 }
@@ -75,7 +75,7 @@ export async function updatePush(client: Client, registration: ServiceWorkerRegi
   await subscriber.update(readChoice(client, options, registration.scope), options.signal);
 }
 
-/** Ends the browser's subscription, and forgets the options. It also works while the client is offline. */
+/** Ends this browser's subscription, but no other, and forgets the options. It also works while the client is offline. */
 export async function disablePush(client: Client, registration: ServiceWorkerRegistration): Promise<void> {
   await subscriberOf(client, registration).disable();
 }

@@ -1,6 +1,6 @@
 // Keeps the stored choice, the browser's subscription and the relay's in step (spec push.md, "Subscribing").
 
-import { base64url, concat, equal, fromBase64url } from '../bytes.js';
+import { base64url, type Bytes, concat, equal, fromBase64url, random } from '../bytes.js';
 import type { Client } from '../client.js';
 import { keyBytes } from '../crypto/identity.js';
 import { asError, SottoError } from '../errors.js';
@@ -18,13 +18,21 @@ export const permission = (): NotificationPermission | undefined => globalThis.N
 
 export const noPush = (): SottoError => new SottoError('unsupported-version', 'the relay sends no notifications; its operator turns them on with sotto serve --push-contact');
 
+/** The id that tells this storage's subscription from those of the identity's other devices. It outlasts `disablePush`. */
+interface DeviceRecord {
+  version: 1;
+  id: Bytes;
+}
+
 export class Subscriber {
   /** Why the latest renewal has failed. */
   error: SottoError | undefined;
   private readonly name: string;
+  private readonly deviceName: string;
 
   constructor(private readonly client: Client, public registration: ServiceWorkerRegistration) {
     this.name = recordName(client.key);
+    this.deviceName = `pushdevice/${client.key}`;
     client.on('connected', () => client.logPort.retry(() => this.renew()).catch(() => undefined)); // it waits for the capabilities
   }
 
@@ -65,10 +73,27 @@ export class Subscriber {
   disable(): Promise<void> {
     return this.inTurn(async () => {
       await (await this.registration.pushManager?.getSubscription())?.unsubscribe();
+      const [stored, device] = [await this.load(), await this.loadDevice()];
       await this.client.logPort.storage.delete(this.name);
       this.error = undefined;
-      await this.ifOnline((link) => this.ask(link, 'delete_push')).catch(() => undefined);
+      // Only an earlier release stores a choice without a device. Otherwise the subscription that names none is another's.
+      if (stored === undefined && device === undefined) return;
+      await this.ifOnline((link) => this.ask(link, 'delete_push', { device })).catch(() => undefined);
     });
+  }
+
+  private async loadDevice(): Promise<string | undefined> {
+    const record = (await this.client.logPort.storage.get(this.deviceName)) as DeviceRecord | undefined;
+    return record && base64url(record.id);
+  }
+
+  private async loadOrCreateDevice(): Promise<string> {
+    const stored = await this.loadDevice();
+    if (stored !== undefined) return stored;
+    await this.client.logPort.storage.add(this.deviceName, { version: 1, id: random(16) } satisfies DeviceRecord);
+    const device = await this.loadDevice(); // another tab may have been first
+    if (device !== undefined) return device;
+    throw new SottoError('unsupported-version', `the stored record ${this.deviceName} cannot be read; upgrade the client, or delete it`);
   }
 
   private inTurn(f: () => Promise<void>): Promise<void> {
@@ -109,7 +134,10 @@ export class Subscriber {
 
   private async submit(subscription: PushSubscription, { title, url, logs, muted }: PushRecord, link: LogLink, signal?: AbortSignal): Promise<void> {
     const { endpoint, keys } = subscription.toJSON();
-    const fields = { endpoint, p256dh: keys?.p256dh, auth: keys?.auth, title, url, logs: base64url(concat(...logs.map((log) => log.id))), muted: base64url(concat(...muted.map(keyBytes))) };
+    const fields = {
+      device: await this.loadOrCreateDevice(), endpoint, p256dh: keys?.p256dh, auth: keys?.auth, title, url,
+      logs: base64url(concat(...logs.map((log) => log.id))), muted: base64url(concat(...muted.map(keyBytes))),
+    };
     await this.ask(link, 'put_push', fields, signal).catch((err: unknown) => {
       if (asError(err).code !== 'denied') throw err;
       throw new SottoError('denied', `the relay refuses this browser's push service (${asError(err).message.replace('denied: ', '')})`, true);

@@ -23,7 +23,7 @@ export interface HandlePushOptions {
   identityName?: string;
   /** Chooses the notification for a verified message. If it throws, or has not answered 5 s after the push, only the title is shown. */
   show(message: PushMessage): Shown | Promise<Shown>;
-  /** Likewise for a message that is too long for a push, whose key the page has not stored yet, or that is invalid. */
+  /** Likewise for a message that is too long for a push, whose key or log the page has not stored yet, or that is invalid. */
   fallback?(hint: PushHint): Shown | Promise<Shown>;
 }
 
