@@ -8,7 +8,7 @@ import (
 
 // erase removes what the relay keeps of the session's identity: what waits in its
 // inbox, its cards, the values that it has published to be retained, its lists of
-// blocked keys and contacts, its push subscription, its records, and which groups it has used or left.
+// blocked keys and contacts, its push subscriptions, its records, and which groups it has used or left.
 // What fails does not keep the rest.
 func (h requestHandler) erase(ctx context.Context, q *request) error {
 	recordsErr := h.records().Erase(ctx, h.key) // takes a lock of its own
