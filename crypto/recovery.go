@@ -23,7 +23,7 @@ const recoveryPrefix = "sotto-recovery-v1"
 // It fails for an identity with a separate X25519 key; use [FormatIdentity] for that.
 func FormatRecoveryKey(id *Identity) (string, error) {
 	if id.separate != nil {
-		return "", errors.New("a recovery key has no room for this identity's separate X25519 key; keep a copy of the identity file instead")
+		return "", errors.New("a recovery key has no room for a separate X25519 key; keep a copy of the identity file instead")
 	}
 	seed, text := id.key().Seed(), recoveryPrefix
 	for group := range slices.Chunk(slices.Concat(seed, recoveryChecksum(seed)), 4) {
@@ -50,7 +50,8 @@ func ParseRecoveryKey(text string) (*Identity, error) {
 	}
 	const seedSize, checksumSize = 32, 4
 	b, err := hex.DecodeString(rest[1:])
-	if err != nil || len(b) != seedSize+checksumSize || subtle.ConstantTimeCompare(b[seedSize:], recoveryChecksum(b[:seedSize])) != 1 {
+	isComplete := err == nil && len(b) == seedSize+checksumSize
+	if !isComplete || subtle.ConstantTimeCompare(b[seedSize:], recoveryChecksum(b[:seedSize])) != 1 {
 		return nil, recoveryError("the recovery key is incomplete or mistyped; copy all of it again, and nothing else")
 	}
 	id, err := IdentityFromSeed(b[:seedSize])

@@ -43,7 +43,8 @@ func startOnTerminal(t *testing.T, args ...string) *onTerminal {
 func (p *onTerminal) shows(pattern string) string {
 	p.t.Helper()
 	re := regexp.MustCompile(pattern)
-	require.Eventually(p.t, func() bool { return re.MatchString(p.screen.String()) }, wait, tick, "want %s in:\n%s", pattern, &p.screen)
+	isShown := func() bool { return re.MatchString(p.screen.String()) }
+	require.Eventually(p.t, isShown, wait, tick, "want %s in:\n%s", pattern, &p.screen)
 	groups := re.FindStringSubmatch(p.screen.String())
 	return groups[len(groups)-1]
 }

@@ -203,7 +203,8 @@ func TestDeviceLinkAtPrivateRelays(t *testing.T) {
 	file := filepath.Join(home(t), "identity")
 	assert.Contains(t, sottoIn(t, "", environment{"SOTTO_TOKEN": token}, "device", "join", "--yes", code).errOut, "SOTTO_TOKEN",
 		"the variable is not meant for a relay that a code names")
-	assert.Contains(t, succeeds(t, nil, "device", "join", "--yes", "--token", token, code).errOut, "tokens and headers are not remembered")
+	joined := succeeds(t, nil, "device", "join", "--yes", "--token", token, code)
+	assert.Contains(t, joined.errOut, "tokens and headers are not remembered")
 	link.exits(0)
 	assert.Equal(t, address, addressIn(t, file))
 

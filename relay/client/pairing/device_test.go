@@ -170,11 +170,13 @@ func TestOldDeviceSucceedsOnlyOnceTheIdentityIsStored(t *testing.T) {
 	inPair(t, func(t *testing.T, p *relaytest.Pair) {
 		full := errors.New("the disk is full")
 		code, old := offer(t, p.Alice, agree)
-		assert.Equal(t, full, ReceiveIdentity(t.Context(), p.Bob.Client, code, agree, func(*crypto.Identity) error { return full }, nil))
+		fail := func(*crypto.Identity) error { return full }
+		assert.Equal(t, full, ReceiveIdentity(t.Context(), p.Bob.Client, code, agree, fail, nil))
 		assert.ErrorIs(t, <-old, ErrUnconfirmed)
 
 		code, old = offer(t, p.Alice, agree)
-		assert.NoError(t, ReceiveIdentity(t.Context(), p.Bob.Client, code, agree, func(*crypto.Identity) error { return p.Bob.Close() }, nil))
+		disconnect := func(*crypto.Identity) error { return p.Bob.Close() }
+		assert.NoError(t, ReceiveIdentity(t.Context(), p.Bob.Client, code, agree, disconnect, nil))
 		assert.ErrorIs(t, <-old, ErrUnconfirmed, "the connection has ended before the report")
 	})
 }

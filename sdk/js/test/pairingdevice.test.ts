@@ -49,9 +49,10 @@ test('both devices show the same words, and the old one succeeds after the new o
   const { identity, old, fresh } = await devices();
   const asked: Question[] = [];
   let stored: Identity | undefined;
+  const keep = async (id: Identity): Promise<void> => void (stored = id);
   const [code, handing] = offer(old, recording(asked));
   const [received] = await Promise.all([
-    receiveIdentity(fresh, String(code), { confirm: recording(asked), extractable: true, store: async (id) => void (stored = id) }),
+    receiveIdentity(fresh, String(code), { confirm: recording(asked), extractable: true, store: keep }),
     handing.then(() => assert.ok(stored)),
   ]);
   assert.equal(await received.export(), await identity.export());
@@ -108,7 +109,8 @@ test('the old device learns that an identity was sent, but not reported as store
   const { old, fresh } = await devices();
   for (const failing of [async () => false, () => Promise.reject(new Error('full'))]) {
     const [code, handing] = offer(old, agree);
-    await Promise.all([assert.rejects(handing, UnconfirmedError), assert.rejects(receiveIdentity(fresh, code, { confirm: agree, store: failing }))]);
+    const receiving = receiveIdentity(fresh, code, { confirm: agree, store: failing });
+    await Promise.all([assert.rejects(handing, UnconfirmedError), assert.rejects(receiving)]);
   }
   const [code, handing] = offer(old, agree);
   await Promise.all([

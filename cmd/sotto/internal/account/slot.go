@@ -29,8 +29,8 @@ func OpenSlot(con *console.Console, file string) (*Slot, error) {
 	if info, err := os.Stat(file); err == nil && !info.Mode().IsRegular() {
 		return nil, fmt.Errorf("%s is not a regular file; give --identity the name of a file", file)
 	}
-	if !canWriteIn(filepath.Dir(file)) {
-		return nil, fmt.Errorf("no file can be created in %s; check the permissions, or choose another file with --identity", filepath.Dir(file))
+	if dir := filepath.Dir(file); !canWriteIn(dir) {
+		return nil, fmt.Errorf("no file can be created in %s; check the permissions, or choose another file with --identity", dir)
 	}
 	s := &Slot{File: file, IsTaken: exists(file)}
 	s.Current, _ = crypto.LoadIdentity(file) // a damaged file is a reason to restore one

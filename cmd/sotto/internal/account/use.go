@@ -132,7 +132,7 @@ func (a *Account) AdoptRelay(ctx context.Context, envURL string) {
 	switch chosen := cmp.Or(envURL, saved.Relay); {
 	case err != nil:
 	case envURL != "" && !a.IsAt(envURL):
-		a.Console.Warnf("SOTTO_RELAY names another relay than that of the other device; to use that, unset it and run: %s", a.UseCommand())
+		a.Console.Warnf("SOTTO_RELAY is not the relay of the other device; to use that, unset it and run: %s", a.UseCommand())
 		return
 	case chosen != "" && !a.IsAt(chosen):
 		a.Console.Warnf("you have chosen another relay than that of the other device; to use that, run: %s", a.UseCommand())

@@ -96,7 +96,7 @@ export async function receiveIdentity(client: Client, code: Code | string, optio
     await handover.send(Kind.accept);
     const identity = await decodeIdentity(fromUTF8(await handover.receive(Kind.identity)) ?? '', met.channel.peer, extractable);
     const stored = await store(identity);
-    if (stored === false) throw new SottoError('identity', 'the identity was not stored; to replace another, use replaceIdentity');
+    if (stored === false) throw new SottoError('identity', 'the identity was not stored; use replaceIdentity to replace one');
     await handover.send(Kind.stored).catch(() => undefined); // the old device reports it if this does not arrive
     return identity;
   });

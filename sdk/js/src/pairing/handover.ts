@@ -30,7 +30,8 @@ export const Kind = { accept: 1, identity: 2, stored: 3, decline: 4 } as const;
 
 const timeout = 600_000; // in ms; it includes the time that the users take to answer
 
-const declined = (where: string) => new SottoError('cancelled', `linking was declined on ${where}, and the identity was not sent`);
+const declined = (where: string) =>
+  new SottoError('cancelled', `linking was declined on ${where}, and the identity was not sent`);
 const unexpected = () => malformed('the other device has sent an unexpected message');
 
 /** @internal It reads ahead, so that a user is not left with a question that the other side has made pointless. */
@@ -83,7 +84,8 @@ export class Handover {
   /** Resolves if the user agrees while the peer is still there. */
   async ask(confirm: Confirm, warning: string, identity: Key): Promise<void> {
     const { signal } = this.ended;
-    const answer = await untilAborted<unknown>(Promise.resolve(confirm({ words: this.met.words, warning, identity, signal })), signal);
+    const asking = Promise.resolve(confirm({ words: this.met.words, warning, identity, signal }));
+    const answer: unknown = await untilAborted(asking, signal);
     if (answer === true) return;
     this.isDeclined = true;
     await this.send(Kind.decline).catch(() => undefined); // the peer then sees the channel end

@@ -169,7 +169,7 @@ class Meeting {
     }
   }
 
-  private async attempt(open: (limit: AbortSignal) => Promise<Channel>, signal: AbortSignal | undefined): Promise<Met | undefined> {
+  private async attempt(open: (limit: AbortSignal) => Promise<Channel>, signal?: AbortSignal): Promise<Met | undefined> {
     const deadline = new Deadline(helloTimeout, signal);
     let channel: Channel | undefined;
     let exchange: Exchange | undefined;
