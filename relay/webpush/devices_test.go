@@ -99,6 +99,7 @@ func TestNinthDeviceReplacesTheOneRenewedLongestAgo(t *testing.T) {
 		ann.send(devices[0], "one is gone")
 		counts(devices...)
 		devices[1].logIn().subscribe().logOut()
+		ann.logOut()
 		w.restart()
 		w.person(0).send(devices[0], "a dead endpoint makes room first")
 		require.Equal(w, []int{1, 1, 1, 1, 1, 0, 1, 1, 1}, counts(devices...))
@@ -255,7 +256,7 @@ func TestShutdownSendsHeldLetters(t *testing.T) {
 		phone := laptop.device().subscribe().logOut()
 		ann.send(laptop, "unread", client.Until(client.Stored))
 		require.Empty(w, phone.requests(0))
-		w.restart()
+		require.NoError(w, w.nodes[0].Shutdown(w.Context()))
 		require.Equal(w, []shown{{"unread", 1}}, phone.pushes(0))
 	})
 }
