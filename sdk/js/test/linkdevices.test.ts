@@ -99,7 +99,7 @@ test('links work with an earlier relay, and move into the record after its upgra
 });
 
 test('a relay that has no room counts the uses of a shared link, and leaves new links to their device', async (t) => {
-  const small = await startRelay(['--limit', 'record-bytes=1700']);
+  const small = await startRelay(['--limit', 'record-bytes=2370']); // for the record of groups, and one link
   t.after(() => small.stop());
   const phone = await device({}, small);
   const shared = await hostedLink(phone, { uses: 2, name: 'n'.repeat(200) });

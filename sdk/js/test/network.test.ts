@@ -105,7 +105,7 @@ test('with a relay that announces nothing, each silent death lengthens the timeo
 
 test('a card lookup waits behind a large message', async (t) => {
   mockTime();
-  const { relay, client } = await withFakeRelay(t, { onFrame: (f) => requestIn(f).t !== 'put_card' });
+  const { relay, client } = await withFakeRelay(t, { onFrame: (f) => !['put_card', 'put_lasting_card'].includes(requestIn(f).t as string) });
   const bob = await Identity.generate();
   await client.connect();
   const conn = await relay.conn();
