@@ -486,7 +486,7 @@ export class Client extends Emitter<ClientEvents> {
 
   /**
    * Gives a hosted group a name of up to 255 bytes, which only the identity's own devices see, in `acceptedGroups`. An empty
-   * one removes the alias. It resolves when the relay has stored the change.
+   * one removes the alias. It resolves when the relay has stored the change, and rejects with `denied` if another group has it.
    */
   async setGroupAlias(group: Group, alias: string, options: RecordOptions = {}): Promise<void> {
     check('the group', group, aGroup);

@@ -9,6 +9,7 @@ import { decodeAccepted, encodeAccepted } from '../src/groups/acceptedrecord.js'
 import { framesOf } from '../src/groups/rosters.js';
 import { openLog } from '../src/history/index.js';
 import { type ClientOptions, Identity, MemoryStorage } from '../src/index.js';
+import { Links } from '../src/links/index.js';
 import { Type } from '../src/wire/frame.js';
 import { filtered, withoutLastingCards } from './groupsetup.js';
 import { type Mate, Team } from './groupteam.js';
@@ -132,4 +133,15 @@ test('a member gets a frame for its lasting card after an earlier admin has made
   const { epoch } = earlier.group;
   await until(() => carol.group.epoch === epoch && isLasting(framesOf(carol.group.state!.roster!).get(carol.key)));
   assert.equal(carol.group.state!.roster!.signer, team.owner.key);
+});
+
+test('a device joins by a link while another gets the letters', async () => {
+  const team = await Team.start(relay);
+  const { owner } = team;
+  const laptop = await team.stranger({ ...shared, acceptGroup: undefined });
+  const phone = await deviceOf(laptop, shared);
+  assert.ok(phone.client.secondary);
+  const link = await new Links(owner.client).create(owner.group);
+  await (await new Links(phone.client).join(link)).wait();
+  await until(() => laptop.client.groups.length === 1);
 });

@@ -13,7 +13,7 @@ import { latest } from '../src/groups/machine/state.js';
 import { type Client, type ClientOptions, type Group, Identity, loadOrCreateIdentity, MemoryStorage, type SottoError } from '../src/index.js';
 import { FileStorage } from '../src/node/index.js';
 import { encodeFrame, newFrame, Type } from '../src/wire/frame.js';
-import { addMembers, agree, filtered, groupOf, logKeyOf, viewOf, withoutLetters } from './groupsetup.js';
+import { addMembers, agree, filtered, groupOf, logKeyOf, viewOf, withoutLastingCards, withoutLetters } from './groupsetup.js';
 import { collect, Disk, offlineGroups, turn } from './helpers.js';
 import { closeClients, freePort, idleClient, newClient, type Relay, scratch, startRelay, until } from './relay.js';
 
@@ -320,8 +320,8 @@ test('an admin that crashes after the relay has accepted its change tells the me
   await agree(again, bob!);
 });
 
-test('a member that has lost its card keys has no key until another member is online', async () => {
-  const options = await own();
+test('a member without a lasting card that has lost its card keys has no key until another member is online', async () => {
+  const options = { ...(await own()), WebSocket: withoutLastingCards };
   const { owner, group, members: [ann, bob] } = await withAdmin(relay, {}, options);
   await bob!.close();
   await ann!.expel(ann!.groups[0]!, relay.key);

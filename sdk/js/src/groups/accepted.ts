@@ -82,8 +82,14 @@ export class Accepted {
     const name = formatGroupName(group);
     await this.update((record) => {
       const entry = record.get(name);
-      if (entry === undefined) throw new SottoError('denied', 'only a hosted group that you have joined can have an alias; open one of its logs first');
-      if (entry.alias !== alias) record.set(name, { ...entry, alias, aliasSerial: entry.aliasSerial + 1 });
+      if (entry === undefined) {
+        throw new SottoError('denied', 'only a hosted group that you have joined can have an alias; open one of its logs first');
+      }
+      if (entry.alias === alias) return;
+      if (alias !== '' && [...record.values()].some((other) => other.alias === alias && isActive(other))) {
+        throw new SottoError('denied', "another of the identity's groups has this alias; choose a different one");
+      }
+      record.set(name, { ...entry, alias, aliasSerial: entry.aliasSerial + 1 });
     }, signal);
   }
 

@@ -1,6 +1,6 @@
 // A client's groups. It passes calls, letters and logins to the driver of the group that they concern.
 
-import { type Bytes, hex, random, u32 } from '../bytes.js';
+import { type Bytes, equal, hex, random, u32 } from '../bytes.js';
 import type { Content } from '../crypto/content.js';
 import { checkedKeyBytes, type Key } from '../crypto/identity.js';
 import { logKeyOf } from '../crypto/logkeys.js';
@@ -66,6 +66,8 @@ export interface LinkUser {
   loaded: Promise<void>;
   /** Reports whether a request to join waits for a group, or for any. */
   wants(group?: string): boolean;
+  /** Returns the groups that `wants` holds for. */
+  wanted(): string[];
   receive(delivery: Delivery, data: Bytes): Promise<void>;
   /** This client has replaced an epoch only because a member left. */
   departed(group: string, from: number, to: number): Promise<void>;
@@ -230,8 +232,17 @@ export class Groups {
   /** Takes the event `roster_changed`, and throws if it is invalid. The publications that follow it are held back. */
   notice(notice: Answer): void {
     const { address, event } = decodeRosterNotice(notice);
-    if (address !== undefined) return this.drivers.get(hex(address))?.notice(event);
-    for (const driver of this.drivers.values()) driver.notice(event);
+    if (address === undefined) return this.drivers.forEach((driver) => driver.notice(event));
+    this.drivers.get(hex(address))?.notice(event);
+    if (!event.removed) this.noticeAdmission(address).catch((err: unknown) => this.report(err));
+  }
+
+  /** Fetches a group that the client has asked to join and that now lists it. The invitation may go to another device. */
+  private async noticeAdmission(address: Bytes): Promise<void> {
+    for (const group of (this.links?.wanted() ?? []).map(parseGroupName)) {
+      const isAdmitted = equal(await groupAddress(group.owner, group.id), address) && !isJoined(this.table.get(group)?.stored);
+      if (isAdmitted) await this.withDriver(group, (driver) => driver.feed({ type: 'listed' }));
+    }
   }
 
   private tick(): void {

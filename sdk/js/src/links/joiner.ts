@@ -35,7 +35,12 @@ export class Joiner {
 
   /** Reports whether a request waits for a group, or for any. */
   wants(group?: string): boolean {
-    return [...(this.joins?.values() ?? [])].some((j) => j.refusal === undefined && (group ?? j.terms.group) === j.terms.group);
+    return this.wanted().some((name) => (group ?? name) === name);
+  }
+
+  /** Returns the groups for which a request waits. */
+  wanted(): string[] {
+    return [...(this.joins?.values() ?? [])].filter((join) => join.refusal === undefined).map((join) => join.terms.group);
   }
 
   async list(): Promise<PendingJoin[]> {
@@ -106,7 +111,7 @@ export class Joiner {
   wake(): void {
     for (const f of this.waiting) f();
     clearTimeout(this.timer);
-    if (!this.client.connected || this.client.secondary || !this.wants()) return;
+    if (!this.client.connected || this.client.groupKeys.options.isSecondary() || !this.wants()) return;
     const now = this.client.groupKeys.login.now();
     const pauses = [...this.joins!.values()].filter((join) => !join.refusal).map((join) => {
       if (now >= this.nextRepeat(join)) {

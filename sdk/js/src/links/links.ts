@@ -116,7 +116,8 @@ export class Links extends Emitter<LinkEvents> {
       channel = undefined;
     });
     client.useLinks({
-      loaded: review(), wants: (group) => this.joiner.wants(group), receive: (delivery, data) => this.receive(delivery, data),
+      loaded: review(), wants: (group) => this.joiner.wants(group), wanted: () => this.joiner.wanted(),
+      receive: (delivery, data) => this.receive(delivery, data),
       departed: (group, from, to) => this.book.takeOwnDeparture(group, from, to),
     });
   }
