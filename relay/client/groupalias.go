@@ -8,6 +8,9 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/internal/groupdriver"
 )
 
+// ErrAliasTaken means that another of the identity's groups has the alias.
+var ErrAliasTaken = groupdriver.ErrAliasTaken
+
 // An AcceptedGroup is a hosted group that one of the identity's devices has made or joined.
 type AcceptedGroup struct {
 	Group *Group
@@ -29,9 +32,9 @@ func (c *Client) AcceptedGroups(ctx context.Context) ([]AcceptedGroup, error) {
 }
 
 // SetAlias gives a hosted group a name of up to 255 bytes, which only the identity's own devices see, in
-// [Client.AcceptedGroups]. Names need not be unique, and an empty one removes the alias. It returns when the relay has
-// stored the change. The errors are those of [Client.UpdateRecord], and [ErrNoGroupKey] for a group that the
-// identity has not joined.
+// [Client.AcceptedGroups]. An empty one removes the alias. It returns when the relay has stored the change. The
+// errors are [ErrAliasTaken], [ErrNoGroupKey] for a group that the identity has not joined, and those of
+// [Client.UpdateRecord].
 func (g *Group) SetAlias(ctx context.Context, alias string) error {
 	if len(alias) > groupdriver.MaxAlias || !utf8.ValidString(alias) {
 		return fmt.Errorf("client: an alias must be valid UTF-8 of at most %d bytes", groupdriver.MaxAlias)

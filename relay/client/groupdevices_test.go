@@ -228,6 +228,11 @@ func TestJobFindsGroupByAlias(t *testing.T) {
 		require.NoError(t, phone.SetAlias(t.Context(), "first"))
 		require.NoError(t, phone.SetAlias(t.Context(), "team"))
 		require.Error(t, phone.SetAlias(t.Context(), "\xff"))
+		other, err := phone.NewGroup(t.Context())
+		require.NoError(t, err)
+		require.NoError(t, other.change(t.Context(), groups.Host))
+		require.ErrorIs(t, other.SetAlias(t.Context(), "team"), ErrAliasTaken)
+		require.NoError(t, other.Leave(t.Context()))
 
 		r.state = &withholdingState{State: inbox.NewMemoryState(nil)} // the phone restores the record
 		r.restartWith(r.rosterEntries(owner.Group))
@@ -334,5 +339,19 @@ func TestJobRunsForAYear(t *testing.T) {
 			require.NoError(t, job.Group.Err())
 			require.NoError(t, job.Close())
 		}
+	})
+}
+
+func TestJoiningByLinkWhileAnotherDeviceGetsTheLetters(t *testing.T) {
+	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+		owner.host(t)
+		laptop := owner.meet(2, shared, func(c *Config) { c.Groups = nil })
+		phone := laptop.device(shared)
+		require.True(t, laptop.IsPrimary())
+		_, err := phone.JoinGroup(t.Context(), owner.newLink(t, LinkOptions{}), "Pat")
+		require.NoError(t, err)
+		require.NoError(t, phone.outcome(t))
+		time.Sleep(time.Second)
+		requireTeam(t, owner, laptop)
 	})
 }

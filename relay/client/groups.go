@@ -250,8 +250,7 @@ func (g *Group) Move(ctx context.Context) error { return g.change(ctx, groups.Mo
 // Leave also refuses an invitation for good, for example from within Config.AcceptGroup; only the owner is told.
 // The error is ErrNoGroupKey if the Client has neither the group nor an invitation, or needs a connection to find one.
 //
-// The relay of a hosted group remembers the leaving, so that none of the identity's devices is asked about the group
-// until it is added again, or opens one of its logs.
+// All devices of the identity leave a hosted group together, and none is asked about it until the key is added again.
 func (g *Group) Leave(ctx context.Context) error { return g.change(ctx, groups.Leave) }
 
 // Reading makes a subscription or room behave as described at [GroupTopics.Subscribe]. In a room, it also

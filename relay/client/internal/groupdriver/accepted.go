@@ -17,8 +17,11 @@ const (
 	acceptedRetry = time.Minute           // after the record could not be written
 )
 
-// ErrAliasUnhosted is the reason why a group cannot be given an alias.
-var ErrAliasUnhosted = errors.New("client: only a hosted group can have an alias; open one of its logs first")
+// The reasons why a group cannot be given an alias.
+var (
+	ErrAliasTaken    = errors.New("client: another of the identity's groups has this alias; choose a different one")
+	errAliasUnhosted = errors.New("client: only a hosted group can have an alias; open one of its logs first")
+)
 
 // Accepted keeps the client's groups and the identity's record of them in step, so that each of its devices follows the
 // others into and out of groups (spec groups.md, "Several devices"). It is safe for concurrent use.
@@ -178,10 +181,13 @@ func (a *Accepted) SetAlias(ctx context.Context, n Name, alias string) error {
 		g, ok := r[n]
 		switch {
 		case !ok && a.driver.Table.Get(n).IsJoined():
-			return ErrAliasUnhosted
+			return errAliasUnhosted
 		case !ok:
 			return groups.ErrNoKey
-		case g.alias != alias:
+		case g.alias == alias:
+		case r.hasAlias(alias):
+			return ErrAliasTaken
+		default:
 			g.alias, g.aliasSerial = alias, g.aliasSerial+1
 			r[n] = g
 		}

@@ -53,6 +53,16 @@ func compareNames(a, b Name) int {
 
 func (r acceptedRecord) names() []Name { return slices.SortedFunc(maps.Keys(r), compareNames) }
 
+// hasAlias reports whether a group that is still accepted has an alias.
+func (r acceptedRecord) hasAlias(alias string) bool {
+	for _, g := range r {
+		if alias != "" && g.alias == alias && g.IsActive() {
+			return true
+		}
+	}
+	return false
+}
+
 func (r acceptedRecord) encode() []byte {
 	b := []byte{acceptedVersion}
 	for _, n := range r.names() {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 	"github.com/sotto-relay/sotto/relay/client/internal/groups"
@@ -90,6 +91,9 @@ type Links interface {
 	// to be added to one.
 	HasRequests() bool
 	HasRequest(Name) bool
+
+	// RequestFor returns the group with an address, if the client has asked to join it.
+	RequestFor(logs.Group) (Name, bool)
 
 	// Departed performs that effect, for a group that now has the given admins.
 	Departed(n Name, d groups.Departed, admins []crypto.PublicKey)

@@ -174,9 +174,13 @@ func (d *Driver) step(g *runningGroup, e groups.Event) {
 	for _, effect := range out.Effects { // a quick decision is stored before the invitation is acknowledged
 		if ask, ok := effect.(groups.Decide); ok {
 			if accept, ok := d.consent.decide(g.name(), ask.Inviter, d.later, d.answer(g)); ok {
-				more := g.Step(d.env, groups.Decided{Accept: accept})
-				out = groups.Output{Store: out.Store || more.Store, Effects: slices.Concat(out.Effects, more.Effects), Wake: more.Wake}
+				out = combine(out, g.Step(d.env, groups.Decided{Accept: accept}))
 			}
+		}
+	}
+	if g.State.IsJoined() && !d.Table.Get(g.name()).IsJoined() { // another device may have left what this one is joining
+		if recorded, ok := d.Accepted.current()[g.name()]; ok {
+			out = combine(out, g.Step(d.env, groups.Recorded{Membership: recorded.Membership}))
 		}
 	}
 	if fetched, _ := e.(groups.Fetched); out.Store && fetched.Recorded && d.Table.Get(g.name()).State == nil {
@@ -210,6 +214,11 @@ func (d *Driver) step(g *runningGroup, e groups.Event) {
 	} else if g.State == nil && g.IsIdle() {
 		delete(d.running, g.address)
 	}
+}
+
+// combine returns the output of two steps in a row.
+func combine(first, second groups.Output) groups.Output {
+	return groups.Output{Store: first.Store || second.Store, Effects: slices.Concat(first.Effects, second.Effects), Wake: second.Wake}
 }
 
 func (d *Driver) show(g *runningGroup) {

@@ -101,7 +101,20 @@ func (l Login) Notice(body []byte) {
 		} else if g := d.running[notice.Group]; g != nil {
 			d.step(g, groups.Noticed{Roster: notice.Roster, Epoch: notice.Epoch, Removed: notice.Roster == [16]byte{}})
 		}
+		l.noticeAdmission(notice)
 	})
+}
+
+// noticeAdmission fetches a group that the client has asked to join, when its roster begins to list the client. The letter
+// that says so may go to another device. The caller holds the lock.
+func (l Login) noticeAdmission(notice logs.Notice) {
+	d := l.driver
+	if g := d.running[notice.Group]; notice.Roster == [16]byte{} || g != nil && g.State.IsJoined() {
+		return
+	}
+	if n, ok := d.consent.links.RequestFor(notice.Group); ok {
+		d.step(d.group(notice.Group, n), groups.Listed{Roster: notice.Roster})
+	}
 }
 
 // list passes the rows of the relay's list to their groups. Invitations come last, in the order of their ranks.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay/client/internal/groupdriver"
 	"github.com/sotto-relay/sotto/relay/client/internal/invite"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
@@ -172,6 +173,23 @@ func (j *Joiner) HasRequest(n groupdriver.Name) bool {
 	j.hasAny.Store(true)
 	j.notify() // run may not know of it
 	return true
+}
+
+// RequestFor implements groupdriver.Links.
+func (j *Joiner) RequestFor(address logs.Group) (groupdriver.Name, bool) {
+	if !j.HasRequests() {
+		return groupdriver.Name{}, false
+	}
+	ctx, cancel := context.WithTimeout(j.cfg.Life, store.Timeout)
+	defer cancel()
+	requests, err := j.stored.Joins(ctx)
+	j.report(err)
+	for _, r := range requests {
+		if n := NameOf(&r.Link); n.Address() == address {
+			return n, true
+		}
+	}
+	return groupdriver.Name{}, false
 }
 
 func (j *Joiner) report(err error) {
