@@ -249,7 +249,9 @@ func parseAccountAt(cmd *cli.Context, url string, fromLink bool) (*account.Accou
 // flag, because other users of the machine can see a command line.
 func parseIdentityKey(cmd *cli.Context) (*crypto.Identity, error) {
 	text := identityKeyText(cmd)
-	if text == "" {
+	if _, isSet := cmd.Console.LookupEnv("SOTTO_IDENTITY_KEY"); text == "" && isSet && cmd.String("identity") == "" {
+		return nil, errors.New("SOTTO_IDENTITY_KEY is set, but empty; check the secret that it comes from, or unset it")
+	} else if text == "" {
 		return nil, nil
 	}
 	if cmd.String("identity") != "" {

@@ -101,12 +101,17 @@ func groupCommand() *cli.Command {
 		}, {
 			Name: "leave", Summary: "leave a group, refuse an invitation, or withdraw a request to join", ArgsUsage: "GROUP",
 			Examples: example("Leave the group.", "leave team"),
-			Flags:    []cli.Flag{cli.Bool("forget", "only free the name of a group whose relay is gone, and tell nobody").NoEnv().Rare()},
+			Description: "All your devices leave the group. The owner can leave only as the last member, which ends the\n" +
+				"group for good: its messages cannot be read again.",
+			Flags: []cli.Flag{
+				cli.Bool("yes", "end a group that you own, although other devices share your identity").NoEnv(),
+				cli.Bool("forget", "only free the name of a group whose relay is gone, and tell nobody").NoEnv().Rare(),
+			},
 			Action: groupAction(1, 1, func(cmd *cli.Context, o *group.Options) (work, error) {
 				if cmd.Bool("forget") {
 					return func(context.Context) error { return group.Forget(o) }, nil
 				}
-				return func(ctx context.Context) error { return group.Leave(ctx, o) }, nil
+				return func(ctx context.Context) error { return group.Leave(ctx, o, cmd.Bool("yes")) }, nil
 			}),
 		}},
 	}

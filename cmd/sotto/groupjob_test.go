@@ -44,7 +44,7 @@ func teamOfTwo(t *testing.T) (ann, bob *member, group string) {
 	var team struct{ Group string }
 	require.NoError(t, json.Unmarshal([]byte(ann.runs("group create team --json").out), &team))
 	ann.runs("group invite team", bob.address)
-	bob.runs("group join", team.Group)
+	bob.runs("group join --as Bob", team.Group)
 	return ann, bob, team.Group
 }
 
@@ -64,6 +64,10 @@ func TestJobWithTheIdentityAlone(t *testing.T) {
 	assert.Zero(t, recv.end())
 	assert.Empty(t, recv.errOut.String())
 
+	job.runs("post team -m unsigned")
+	assert.Contains(t, ann.runs("read team --last 1").out, `"Bob": unsigned`)
+	job.env["SOTTO_IDENTITY_KEY"] = ""
+	assert.Contains(t, job.exits(cli.ExitUsage, "post team -m hi").errOut, "is set, but empty")
 	job.env["SOTTO_IDENTITY_KEY"] = strings.ReplaceAll(bob.identityText(), "\n", " ")
 	job.runs("post team -m flattened")
 	job.env["SOTTO_IDENTITY_KEY"] = bob.identityText()[:150]
@@ -111,4 +115,30 @@ func TestPostFromAReadOnlyDirectory(t *testing.T) {
 	defer os.Chmod(dir, 0o700)
 	job.runs("post team -m built")
 	assert.Contains(t, job.runs("read team --last 1").out, "built")
+}
+
+func TestOwnerEndsAGroupOnAllDevices(t *testing.T) {
+	t.Parallel()
+	home(t)
+	ann := newMember(t, runRelay(t).url)
+	var notes struct{ Group string }
+	require.NoError(t, json.Unmarshal([]byte(ann.runs("group create notes --json").out), &notes))
+	ann.runs("device shared on")
+	assert.Contains(t, ann.exits(cli.ExitFailed, "group leave notes").errOut, "add --yes")
+	ann.job().runs("post notes -m kept")
+	ann.runs("group leave notes --yes")
+	assert.Contains(t, ann.job().exits(cli.ExitFailed, "post -m lost", notes.Group).errOut, "no longer a member")
+}
+
+func TestANameMeansOneGroupOnAllMachines(t *testing.T) {
+	t.Parallel()
+	home(t)
+	phone := newMember(t, runRelay(t).url)
+	laptop := phone.otherMachine()
+	for _, create := range []*running{phone.start("group", "create", "dup"), laptop.start("group", "create", "dup")} {
+		create.wait() // the later one may find the name taken
+	}
+	list := phone.runs("group list --json").out
+	assert.Equal(t, list, laptop.runs("group list --json").out)
+	assert.Equal(t, list, phone.job().runs("group list --json").out)
 }

@@ -175,6 +175,11 @@ func startDialing(ctx context.Context, t *testing.T, dial transport.Dialer, stdi
 // end interrupts the program and returns its exit code.
 func (r *running) end() int {
 	r.cancel()
+	return r.wait()
+}
+
+// wait returns the program's exit code when it has one.
+func (r *running) wait() int {
 	code := <-r.done
 	r.done <- code
 	return code

@@ -160,7 +160,7 @@ func Accept(ctx context.Context, o *Options, owner crypto.PublicKey, id crypto.G
 		s.group = s.client.Group(owner, id)
 		brief, cancel := context.WithTimeout(ctx, titleWait)
 		defer cancel()
-		title, err := titleOf(brief, s.group)
+		names, err := namesIn(brief, s.group, s.client.Key())
 		if err != nil && lacksKey(s.group) && ctx.Err() == nil {
 			return errors.New("you have joined, but the group's key has not arrived; " +
 				"run sotto group list when another member has been online, which completes the join")
@@ -169,7 +169,7 @@ func Accept(ctx context.Context, o *Options, owner crypto.PublicKey, id crypto.G
 		} else if err != nil {
 			return err
 		}
-		if s.record, err = s.shelf.add(s.account, owner, id, naming{title: title, as: s.As}); err != nil {
+		if s.record, err = s.shelf.add(s.account, owner, id, naming{title: names.title, as: cmp.Or(s.As, names.as)}); err != nil {
 			return err
 		}
 		return s.arrive(ctx)
@@ -181,6 +181,9 @@ func (s *session) arrive(ctx context.Context) error {
 	log, err := s.open(ctx)
 	if err == nil && s.record.As != "" {
 		err = s.introduce(ctx, log)
+	}
+	if err == nil {
+		err = s.shareName(ctx)
 	}
 	if err != nil {
 		return err

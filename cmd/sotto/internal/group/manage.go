@@ -60,6 +60,9 @@ func Create(ctx context.Context, o *Options, name string) error {
 			_ = s.group.Leave(brief) // or it would appear without a name
 			return err
 		}
+		if err := s.shareName(ctx); err != nil {
+			return err
+		}
 		return s.printGroup(s.record, "created", "")
 	})
 }
@@ -128,6 +131,8 @@ func listHere(ctx context.Context, s *session) error {
 			status = "waiting"
 			if lacksKey(g) {
 				reason = keyIsMissing
+			} else if !s.hasState() { // it has been joined, and the relay does not list the user any more
+				status = "removed"
 			}
 		}
 		if err := s.printGroup(r, status, reason); err != nil {
@@ -140,7 +145,7 @@ func listHere(ctx context.Context, s *session) error {
 // fetch gets a group from the relay, for a client that has none stored. The group's state shows whether that has worked.
 func (s *session) fetch(ctx context.Context, g *client.Group) {
 	s.account.Watchdog.Reset()
-	ctx, cancel := context.WithTimeout(ctx, titleWait)
+	ctx, cancel := s.untilSilent(ctx)
 	defer cancel()
 	_, _ = history.Open(ctx, g, chatLog, nil)
 }
@@ -210,8 +215,12 @@ func (s *session) memberNames(ctx context.Context) (map[crypto.PublicKey]string,
 	if err != nil {
 		return nil, err
 	}
-	names, _, err := latestNames(ctx, log, s.group.Owner())
-	return names, err
+	page, err := log.Latest(ctx, namesWindow)
+	if err != nil {
+		return nil, err
+	}
+	names, _ := namesOf(page, s.group.Owner())
+	return names, nil
 }
 
 // choose returns the key among some that text names, as a contact, an address or at least 8 digits of one.
@@ -274,8 +283,9 @@ func Remove(ctx context.Context, o *Options, member string, acceptsLoss bool) er
 	})
 }
 
-// Leave leaves a group, refuses an invitation to it or withdraws the request to join it, and forgets it.
-func Leave(ctx context.Context, o *Options) error {
+// Leave leaves a group, refuses an invitation to it or withdraws the request to join it, and forgets it. The owner of
+// a shared identity must confirm that.
+func Leave(ctx context.Context, o *Options, isConfirmed bool) error {
 	return o.runUnnamed(ctx, func(ctx context.Context, s *session) error {
 		status := "left"
 		if len(s.group.Members()) == 0 {
@@ -288,6 +298,9 @@ func Leave(ctx context.Context, o *Options) error {
 			err = join.Cancel(ctx)
 		case s.group.Owner() == s.client.Key() && len(s.group.Members()) > 0:
 			err = errors.New("the owner can leave only as the last member; remove the others first with sotto group remove")
+		case s.group.Owner() == s.client.Key() && s.group.Err() == nil && s.account.IsShared() && !isConfirmed:
+			err = errors.New("you are this group's last member, so leaving ends it for good, on all your devices, " +
+				"and its messages cannot be read again; to do that, add --yes")
 		default:
 			err = s.group.Leave(ctx)
 		}

@@ -71,12 +71,8 @@ func (s *session) introduce(ctx context.Context, log *history.Log) error {
 	return p.Wait(ctx)
 }
 
-// latestNames returns what the recent writers call themselves, and the title, for which the owner's word counts most.
-func latestNames(ctx context.Context, log *history.Log, owner crypto.PublicKey) (names map[crypto.PublicKey]string, title string, _ error) {
-	page, err := log.Latest(ctx, namesWindow)
-	if err != nil {
-		return nil, "", err
-	}
+// namesOf returns what the writers on a page call themselves, and the title, for which the owner's word counts most.
+func namesOf(page *history.Page, owner crypto.PublicKey) (names map[crypto.PublicKey]string, title string) {
 	names = make(map[crypto.PublicKey]string)
 	for _, e := range page.Entries {
 		for _, m := range messagesOf(e) {
@@ -88,14 +84,28 @@ func latestNames(ctx context.Context, log *history.Log, owner crypto.PublicKey) 
 			}
 		}
 	}
-	return names, title, nil
+	return names, title
 }
 
-func titleOf(ctx context.Context, g *client.Group) (string, error) {
+// namesIn returns a group's title, and the name with which the user has last introduced itself there. The names on its
+// other posts may be those of jobs.
+func namesIn(ctx context.Context, g *client.Group, user crypto.PublicKey) (naming, error) {
 	log, err := history.Open(ctx, g, chatLog, nil)
 	if err != nil {
-		return "", err
+		return naming{}, err
 	}
-	_, title, err := latestNames(ctx, log, g.Owner())
-	return title, err
+	page, err := log.Latest(ctx, namesWindow)
+	if err != nil {
+		return naming{}, err
+	}
+	var n naming
+	_, n.title = namesOf(page, g.Owner())
+	for _, e := range page.Entries {
+		for _, m := range messagesOf(e) {
+			if e.From == user && m.Name != "" && m.Text == "" && m.File == nil {
+				n.as = m.Name
+			}
+		}
+	}
+	return n, nil
 }

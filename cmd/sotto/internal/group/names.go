@@ -6,18 +6,23 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
 // This file finds the group that a command names. A name is kept on the shelf of the machine on which the user has joined the
 // group, and as its alias at the relay, where the identity's other machines find it.
 
-// titleWait is how long to look for the title of a group that is new here.
-const titleWait = 5 * time.Second
+const (
+	titleWait     = 5 * time.Second // for the title of a group that is new here
+	silentTraffic = 1 << 10         // bytes that heartbeats may move in that time
+	lookupsAtOnce = 16
+)
 
 // findAlias looks for Options.Group among the aliases, unless it is on the shelf.
 func (s *session) findAlias(ctx context.Context) error {
@@ -32,9 +37,10 @@ func (s *session) findAlias(ctx context.Context) error {
 	case len(accepted) > 1:
 		return errSameName(s.Group)
 	}
-	s.record, err = s.shelf.find(accepted[0].Group.String())
+	g := accepted[0].Group
+	s.record, err = s.shelf.find(g.String())
 	if s.record == nil && err == nil {
-		s.record, err = s.recordGroup(ctx, accepted[0].Group, accepted[0].Alias)
+		s.record, err = s.shelf.add(s.account, g.Owner(), g.ID(), *s.lookUpNames(ctx, accepted[0]))
 	}
 	return err
 }
@@ -107,35 +113,75 @@ func (s *session) recordNewGroups(ctx context.Context) error {
 	}
 	// The user's own names come first, so that no title can take one of them.
 	slices.SortStableFunc(all, func(a, b client.AcceptedGroup) int { return cmp.Compare(len(b.Alias), len(a.Alias)) })
-	known, _ := s.shelf.all()
-	for _, a := range all {
-		if slices.ContainsFunc(known, func(r *record) bool { return r.Group == a.Group.String() }) || lacksKey(a.Group) {
+	known, problem := s.shelf.all()
+	if problem != nil && s.hasState() { // an unreadable record may be of any of these groups
+		return nil
+	}
+	isKnown := make(map[string]bool)
+	for _, r := range known {
+		isKnown[r.Group] = true
+	}
+	all = slices.DeleteFunc(all, func(a client.AcceptedGroup) bool {
+		wasKnown := isKnown[a.Group.String()]
+		isKnown[a.Group.String()] = true
+		isUnlisted := s.hasState() && errors.Is(a.Group.Err(), client.ErrNoGroupKey)
+		return wasKnown || isUnlisted || lacksKey(a.Group)
+	})
+	found := make([]*naming, len(all))
+	inParallel(len(all), func(i int) { found[i] = s.lookUpNames(ctx, all[i]) })
+	for i, n := range found {
+		if n == nil {
 			continue
 		}
-		if r, err := s.shelf.find(a.Group.String()); r != nil || err != nil {
-			continue
-		}
-		if s.hasState() && errors.Is(a.Group.Err(), client.ErrNoGroupKey) { // the relay has not listed it
-			continue
-		}
-		if _, err := s.recordGroup(ctx, a.Group, a.Alias); err != nil {
+		_, err = s.shelf.add(s.account, all[i].Group.Owner(), all[i].Group.ID(), *n)
+		if err != nil {
 			return err
 		}
 	}
 	return ctx.Err()
 }
 
-// recordGroup puts a group on the shelf, under its alias or else its title. It returns nil for one that has neither, because
-// it is at another relay or has no chat.
-func (s *session) recordGroup(ctx context.Context, g *client.Group, alias string) (*record, error) {
-	s.account.Watchdog.Reset()
-	brief, cancel := context.WithTimeout(ctx, titleWait)
-	defer cancel()
-	title, err := titleOf(brief, g)
-	if err != nil && alias == "" {
-		return nil, nil
+// inParallel calls do for each number below n, several at a time, so that their round trips overlap.
+func inParallel(n int, do func(i int)) {
+	var running sync.WaitGroup
+	slots := make(chan struct{}, lookupsAtOnce)
+	for i := range n {
+		slots <- struct{}{}
+		running.Go(func() {
+			do(i)
+			<-slots
+		})
 	}
-	return s.shelf.add(s.account, g.Owner(), g.ID(), naming{alias: alias, title: title})
+	running.Wait()
+}
+
+// lookUpNames returns the names of a group, or nil if it has none, because it is at another relay or has no chat.
+func (s *session) lookUpNames(ctx context.Context, a client.AcceptedGroup) *naming {
+	defer s.account.Watchdog.Reset()
+	ctx, cancel := s.untilSilent(ctx)
+	defer cancel()
+	n, err := namesIn(ctx, a.Group, s.client.Key())
+	if err != nil && a.Alias == "" {
+		return nil
+	}
+	n.alias = a.Alias
+	return &n
+}
+
+// untilSilent returns a context that ends when the connection has moved next to nothing for titleWait. On a slow link, an
+// answer may take much longer than that.
+func (s *session) untilSilent(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	go func() {
+		defer cancel()
+		for {
+			before := s.account.Status().Traffic()
+			if !retry.Sleep(ctx, titleWait) || s.account.Status().Traffic()-before < silentTraffic {
+				return
+			}
+		}
+	}()
+	return ctx, cancel
 }
 
 // storeAliases gives the relay the names of the groups that have no alias yet. The next command repeats what fails.
@@ -149,8 +195,46 @@ func (s *session) storeAliases(ctx context.Context) {
 			continue
 		}
 		r, err := readRecord(s.shelf.path(a.Group.String(), ".json"))
-		if err == nil && a.Group.SetAlias(ctx, r.Name) != nil {
+		if err != nil {
+			continue
+		}
+		_, err = s.storeAlias(ctx, a.Group, r.Name)
+		if err != nil {
 			return
 		}
 	}
+}
+
+// storeAlias gives a group a name as its alias, with a number if another machine has taken that, and returns the alias.
+func (s *session) storeAlias(ctx context.Context, g *client.Group, name string) (string, error) {
+	base := cmp.Or(account.CleanName(name), "group")
+	for number := 2; ; number++ {
+		accepted, err := s.client.AcceptedGroups(ctx)
+		if err != nil {
+			return "", err
+		}
+		if !slices.ContainsFunc(accepted, func(a client.AcceptedGroup) bool {
+			return a.Group.String() != g.String() && account.IsSameName(a.Alias, name)
+		}) {
+			err = g.SetAlias(ctx, name)
+			if !errors.Is(err, client.ErrAliasTaken) {
+				return name, err
+			}
+		}
+		name = fmt.Sprintf("%s-%d", base, number)
+	}
+}
+
+// shareName makes sure that the name of a group that the user has just made or joined means the same on all machines. No
+// script uses it yet, so it can still change.
+func (s *session) shareName(ctx context.Context) error {
+	alias, err := s.storeAlias(ctx, s.group, s.record.Name)
+	if err != nil || alias == s.record.Name {
+		return nil // storeAliases tries again
+	}
+	if other, _ := s.shelf.find(alias); other != nil {
+		return nil
+	}
+	s.record.Name = alias
+	return s.shelf.save(s.record)
 }

@@ -133,8 +133,12 @@ func (s *shelf) add(a *account.Account, owner crypto.PublicKey, id crypto.GroupI
 		s.unsaved = append(s.unsaved, r)
 		return r, nil
 	}
+	return r, s.save(r)
+}
+
+func (s *shelf) save(r *record) error {
 	b, _ := json.Marshal(r) // it cannot fail
-	return r, s.write(r, ".json", b)
+	return s.write(r, ".json", b)
 }
 
 // newName returns a name that none of the other records has. It is made of the alias, or else of the title, which any member

@@ -177,7 +177,8 @@ func (s *session) explain(ctx context.Context, err error) error {
 	case err == nil, errors.Is(err, console.ErrIncomplete):
 		return err
 	case errors.Is(err, client.ErrRemoved):
-		return errors.New("you are no longer a member of this group; ask for a new invitation, or forget the group with sotto group leave")
+		return errors.New("you are no longer a member of this group, because you were removed or have left it on another device; " +
+			"ask for a new invitation, or forget the group with sotto group leave")
 	case errors.Is(err, client.ErrNotOwner):
 		return errors.New("only the group's owner and admins can do that; sotto group members shows who they are")
 	case errors.Is(err, client.ErrNoGroupKey):
