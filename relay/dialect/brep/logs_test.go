@@ -2,6 +2,7 @@ package brep
 
 import (
 	"context"
+	"encoding/binary"
 	"fmt"
 	"strings"
 	"testing"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
@@ -147,6 +149,25 @@ func TestRosterSuccession(t *testing.T) {
 		entries, _, err := a.server.LogTotals(t.Context())
 		require.NoError(t, err)
 		require.Equal(t, 2, entries, "one roster and one entry")
+	})
+}
+
+func TestOwnerOverrulesAnAdminButNotItsOtherDevice(t *testing.T) {
+	withoutAdmins := func(r *roster.Roster) { r.Admins = roster.SignAdmins(groupOwner, crypto.GroupID{1}, 2, nil) }
+	onEveryStore(t, relay.Limits{}, func(t *testing.T, a, b *rig) {
+		owner, admin := a.host(), b.logPeer(groupAdmin)
+		overrule := func() *frame.Brep {
+			f := owner.rosterFrame(signRoster(groupOwner, firstRoster, withoutAdmins), true)
+			f.Flags |= logs.FlagBased
+			binary.BigEndian.PutUint32(f.ID[:], firstRoster.Admins.Serial)
+			return f
+		}
+		byOtherDevice := signRoster(groupOwner, firstRoster, nil)
+		owner.must(owner.rosterFrame(byOtherDevice, false))
+		owner.refused(frame.CodeExpired, overrule())
+
+		admin.must(admin.rosterFrame(signRoster(groupAdmin, byOtherDevice, nil), false))
+		owner.must(overrule())
 	})
 }
 

@@ -145,6 +145,16 @@ func (o *oracle) published(r *roster.Roster) {
 	}
 }
 
+// replaces checks that the owner's devices do not overtake each other at a relay that has lost nothing.
+func (o *oracle) replaces(r, old *roster.Roster) {
+	if old == nil || r.Previous == old.ID || !o.w.relay.notifies || o.wasHostile || o.lostRosters || o.lostStorage {
+		return
+	}
+	if old.Signer == r.Signer && o.rosters[old.ID].device != o.rosters[r.ID].device {
+		fail(6, "%v overtakes a change that it has made on another device", r.Signer)
+	}
+}
+
 func (o *oracle) sending(c *client, letters []Letter) {
 	o.lettersSent += len(letters)
 	for _, l := range letters {

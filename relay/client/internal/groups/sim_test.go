@@ -231,13 +231,32 @@ func (s *scenario) reseal(c *client) {
 	s.world.call(c, Call{Op: Reseal, Roster: idOf(rosterOf(c.stored))}, func(Done) {})
 }
 
-// changeAdminsAtOnce has two of the owner's devices each remove an admin, while they and the admins make other changes.
+// changeAdminsAtOnce has one of the owner's devices remove an admin, who outruns the first attempt. Another of them makes
+// changes during the second attempt.
 func (s *scenario) changeAdminsAtOnce(other *client) {
-	phone, laptop := s.owner(), s.anyDevice(s.owner())
-	s.call(s.clients[1], Share)
-	s.call(phone, Remove, keyNumber(2))
-	s.call(laptop, Add, other.key)
-	s.call(laptop, Remove, keyNumber(3))
+	phone, laptop, admin := s.owner(), s.anyDevice(s.owner()), s.clients[1]
+	runAlone := func(c *client, isDone func() bool) {
+		for len(c.tasks) > 0 && !isDone() {
+			s.runTask(c)
+		}
+	}
+	never := func() bool { return false }
+	hasSigned := func(attempts int) func() bool {
+		return func() bool {
+			j := phone.machine.job
+			return j != nil && j.call != nil && j.call.attempts >= attempts && j.signed.Roster != nil
+		}
+	}
+	s.call(phone, Remove, admin.key)
+	runAlone(phone, hasSigned(0))
+	s.call(admin, pick(s.world, []Op{Add, Remove}), other.key)
+	runAlone(admin, never)
+	runAlone(phone, hasSigned(1))
+	s.call(laptop, pick(s.world, []Op{Add, Remove}), other.key)
+	if s.chance(50) {
+		s.call(laptop, Remove, keyNumber(3))
+	}
+	runAlone(laptop, never)
 }
 
 // restartSecondary starts a secondary session with what the primary one has stored.
@@ -575,7 +594,11 @@ func (s *scenario) mayBeLost(add *madeCall, final *signedRoster) bool {
 		switch {
 		case c.op == Remove && slices.Contains(c.keys, k) && (!isEarlier || o.lostRosters):
 			return true
+		case c.op == Remove && slices.Contains(c.keys, k) && c.result != nil && !c.result.IsHosted() && !add.result.descendsFrom(c.result):
+			return true // the owner did not know that the relay had accepted its first roster, and a removal outweighs a fork
 		case c.op == Leave && c.by.key == k && isEarlier && add.knowsLeaving && !o.lostRosters:
+		case c.op == Leave && c.by.key == k && !isEarlier && !add.isCalm: // its signal was still on the way
+			return true
 		case c.op == Leave && c.by.key == k && (!isEarlier && c.wasInvited || c.start > add.start || !c.isCalm || o.lostLetters || !add.isCalm && len(add.result.Admins.Keys) > 0):
 			return true
 		case (c.op == SetAdmins && !slices.Contains(c.keys, add.by.key) || c.op == Remove && slices.Contains(c.keys, add.by.key) || c.op == Leave && c.by.key == add.by.key) && add.by.key != s.owner().key:

@@ -433,6 +433,7 @@ func (w *world) submit(e Submit) error {
 	}
 	w.oracle.published(r)
 	old := relay.current
+	w.oracle.replaces(r, old)
 	relay.current, relay.past = r, append(relay.past, r)
 	w.notify(old)
 	return nil
