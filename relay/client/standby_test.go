@@ -616,8 +616,54 @@ func TestRoleIsReclaimedFromADeadConnection(t *testing.T) {
 		friend := s.device(testenv.NumberedIdentity(2))
 		isDead.Store(true)
 		send(t, friend, id, "hello", NoWait())
-		time.Sleep(time.Second)
+		time.Sleep(3 * time.Second) // the relay waits for the dead connection to acknowledge the letter
 		requireRoles(t, []bool{true}, phone)
 		require.Equal(t, "hello", string(next(t, phone).Data))
+	})
+}
+
+func TestClaimRepeatsNoLetterThatIsBeingHandled(t *testing.T) {
+	atEachSite(t, nil, func(t *testing.T, s *site) {
+		const letters = 100
+		id := testenv.NumberedIdentity(1)
+		received := make(chan string, 2*letters)
+		var devices []*Client
+		for range 2 {
+			c, err := s.tryDevice(id, shared)
+			require.NoError(t, err)
+			devices = append(devices, c)
+			go func() {
+				for m, err := range c.Messages(t.Context()) {
+					if err != nil {
+						return
+					}
+					received <- string(m.Data)
+					time.Sleep(40 * time.Millisecond)
+				}
+			}()
+		}
+		friend, err := s.tryDevice(testenv.NumberedIdentity(2))
+		require.NoError(t, err)
+		var claims sync.WaitGroup
+		claims.Go(func() {
+			for turn := range 8 {
+				time.Sleep(333 * time.Millisecond)
+				assert.NoError(t, devices[(turn+1)%2].ClaimPrimary(t.Context()))
+			}
+		})
+		var sent []string
+		for i := range letters {
+			sent = append(sent, strconv.Itoa(i))
+			_, err = friend.Send(t.Context(), id.Public(), Text(sent[i]), NoWait())
+			require.NoError(t, err)
+			time.Sleep(35 * time.Millisecond)
+		}
+		claims.Wait()
+		time.Sleep(time.Minute)
+		var got []string
+		for len(received) > 0 {
+			got = append(got, <-received)
+		}
+		require.Equal(t, sent, got)
 	})
 }

@@ -76,6 +76,10 @@ func (cs *Claims) reconcile(cl *claim, all logins) {
 
 // yield takes the role from a session, and lets its successor begin once the acknowledged entries are deleted.
 func (cs *Claims) yield(cl *claim) {
+	if cl.isConsumer() {
+		end := cl.session.Recipient.Drain()
+		defer end()
+	}
 	cl.setRole(false)
 	if done := cl.session.Recipient.ReaderDone(); done != nil && cs.patient().Wait(done) != nil {
 		return

@@ -5,11 +5,12 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
 	"github.com/sotto-relay/sotto/relay/internal/standby"
 	"github.com/sotto-relay/sotto/relay/msg"
 	"github.com/sotto-relay/sotto/transport"
-	"golang.org/x/time/rate"
 )
 
 // MaxSecondaries limits the secondary sessions of one address. Standby sessions count in either role.

@@ -5,9 +5,10 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"golang.org/x/time/rate"
+
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
 	"github.com/sotto-relay/sotto/relay/msg"
-	"golang.org/x/time/rate"
 )
 
 // A recipient is where all messages for one address meet. It exists while the address has a

@@ -1,7 +1,9 @@
 package delivery
 
 import (
+	"context"
 	"slices"
+	"time"
 
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
 	"github.com/sotto-relay/sotto/relay/internal/standby"
@@ -11,6 +13,9 @@ import (
 
 // This file moves standby sessions between recipient.secondaries and recipient.consumer. Losing the role is
 // like being replaced, except that the session's queue is not halted.
+
+// drainTime is how long a session that is about to lose the role has to acknowledge the letters that it was sent.
+const drainTime = 2 * time.Second
 
 // RoleRefusal returns the reason why a standby session cannot claim the role from a consumer, or nil.
 func RoleRefusal(claimant, consumer standby.Rank) *msg.Refusal {
@@ -110,20 +115,39 @@ func (rc *recipient) promote(s *Session) (handover bool) {
 	return rc.setConsumer(s, confirmation{})
 }
 
+// Drain prepares a standby session for losing the role, so that its successor does not get the letters that it is handling.
+// New ones go to the inbox until end is called. It may be called from any goroutine.
+func (s *Session) Drain() (end func()) {
+	config := &s.router.config
+	if config.Inbox == nil {
+		return func() {}
+	}
+	ctx, cancel := context.WithTimeout(config.Context, drainTime)
+	defer cancel()
+	return s.queue.Drain(ctx)
+}
+
 // ClaimRole gives the role to a standby session of a server that does not share its inbox.
 func (s *Session) ClaimRole() error {
 	rc := s.recipient.Load()
+	holder, refusal := rc.admitRoleClaim(s)
+	switch {
+	case refusal != nil:
+		return refusal
+	case holder == s:
+		return nil
+	}
+	end := holder.Drain()
+	defer end()
+
 	rc.order.Lock()
 	defer rc.order.Unlock()
 	rc.mu.Lock()
-	if rc.consumer == s {
+	if rc.consumer == s { // the holder has gone
 		rc.mu.Unlock()
 		return nil
 	}
-	refusal := RoleRefusal(s.standing.standby, rc.consumer.standing.standby) // the role is never free while s waits for it
-	if refusal == nil {
-		refusal = rc.countTakeover(s)
-	}
+	refusal = RoleRefusal(s.standing.standby, rc.consumer.standing.standby) // another session may have the role by now
 	if refusal != nil {
 		rc.mu.Unlock()
 		return refusal
@@ -132,6 +156,21 @@ func (s *Session) ClaimRole() error {
 	rc.mu.Unlock()
 	finish()
 	return nil
+}
+
+// admitRoleClaim returns the session that has the role, and the reason why s cannot take it, if any.
+func (rc *recipient) admitRoleClaim(s *Session) (holder *Session, refusal *msg.Refusal) {
+	rc.mu.Lock()
+	defer rc.mu.Unlock()
+	holder = rc.consumer // the role is never free while s waits for it
+	if holder == s {
+		return s, nil
+	}
+	refusal = RoleRefusal(s.standing.standby, holder.standing.standby)
+	if refusal == nil {
+		refusal = rc.countTakeover(s)
+	}
+	return holder, refusal
 }
 
 // SetRole carries out what the servers that share the inbox have decided about a standby session. It may be

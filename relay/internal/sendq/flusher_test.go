@@ -4,8 +4,9 @@ import (
 	"runtime"
 	"testing"
 
-	"github.com/sotto-relay/sotto/relay/internal/ledger"
 	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/relay/internal/ledger"
 )
 
 // However the queues are divided among goroutines, all have been written when Release returns.

@@ -58,6 +58,9 @@ func (q *Queue) push(c class, m *msg.Message, meta Meta) Result {
 	if c == direct && (q.maxMessage > 0 && len(m.Data) > q.maxMessage || q.selects != nil && !q.selects(m)) {
 		return Unfit
 	}
+	if c == direct && q.drains > 0 && !m.Ephemeral && !q.stopped {
+		return Full
+	}
 	if r := q.reserve(c, len(m.Data)); r != Pushed {
 		return r
 	}

@@ -86,6 +86,7 @@ type Queue struct {
 	shortTurns  bool // see ExpectFair
 	fairIsNext  bool // the fair queue has waited for a turn of the slots
 	credit      int
+	drains      int // calls of Drain that have not been ended
 	maxMessage  int // see Options
 	selects     func(*msg.Message) bool
 	announce    func(int) []byte

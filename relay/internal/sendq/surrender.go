@@ -1,10 +1,26 @@
 package sendq
 
 import (
+	"context"
 	"slices"
 
 	"github.com/sotto-relay/sotto/relay/internal/ledger"
 )
+
+// Drain makes the queue count as full for direct messages that can be stored, until end is called. It waits until the
+// peer has acknowledged the earlier ones, or ctx is done.
+func (q *Queue) Drain(ctx context.Context) (end func()) {
+	q.mu.Lock()
+	q.drains++
+	q.mu.Unlock()
+	q.waitWhile(ctx, func() bool { return !q.stopped && (q.window.messages > 0 || q.usage.slots > 0 || q.state == active) })
+	return func() {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		q.drains--
+		q.wakeWaiters()
+	}
+}
 
 // Surrender is Halt for a session that stays connected: it gives up all direct messages except ephemeral ones, and
 // returns, in order, those that were nowhere else. A batch that is being written is completed, but the queue no
