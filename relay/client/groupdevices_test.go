@@ -355,3 +355,29 @@ func TestJoiningByLinkWhileAnotherDeviceGetsTheLetters(t *testing.T) {
 		requireTeam(t, owner, laptop)
 	})
 }
+
+func TestAnotherDeviceFinishesAJoinByLink(t *testing.T) {
+	for _, isCanceled := range []bool{false, true} {
+		withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+			owner.host(t)
+			link := owner.newLink(t, LinkOptions{})
+			laptop := owner.meet(2, shared, func(c *Config) { c.Groups = nil })
+			phone := laptop.device(shared)
+			require.NoError(t, owner.Close())
+			join, err := phone.JoinGroup(t.Context(), link, "Pat")
+			require.NoError(t, err)
+			accepted, err := laptop.AcceptedGroups(t.Context())
+			require.NoError(t, err)
+			require.Empty(t, accepted)
+			if isCanceled {
+				require.NoError(t, join.Cancel(t.Context()))
+			}
+			time.Sleep(time.Second)
+			require.NoError(t, phone.Close())
+			owner.start()
+			time.Sleep(time.Minute)
+			require.Contains(t, owner.Members(), laptop.Key())
+			require.Equal(t, isCanceled, len(laptop.Groups()) == 0)
+		})
+	}
+}

@@ -57,8 +57,37 @@ func (a *Accepted) current() acceptedRecord {
 
 // includes reports whether one of the identity's devices has accepted a group, and none has left it since.
 func (a *Accepted) includes(n Name) bool {
-	g, ok := a.current()[n]
-	return ok && g.Merge(a.own(n)).IsActive()
+	g := a.current()[n]
+	return g.wasJoined() && g.Merge(a.own(n)).IsActive()
+}
+
+// isRequested reports whether one of the identity's devices has asked to join a group, and still waits.
+func (a *Accepted) isRequested(n Name) bool { return a.current()[n].isRequested() }
+
+func (a *Accepted) hasRequests() bool {
+	for _, g := range a.current() {
+		if g.isRequested() {
+			return true
+		}
+	}
+	return false
+}
+
+// SetRequested tells the other devices that this one has asked to join a group, or waits no longer. Whichever of them gets
+// the invitation then accepts it. If this fails, only the device that has asked does.
+func (a *Accepted) SetRequested(ctx context.Context, n Name, isRequested bool) {
+	if !isRequested && !a.isRequested(n) {
+		return
+	}
+	ctx, cancel := a.whileConnected(ctx)
+	defer cancel()
+	_ = a.update(ctx, func(r acceptedRecord) error {
+		if g := r[n]; g.isRequested() != isRequested {
+			g.requests++
+			r[n] = g
+		}
+		return nil
+	})
 }
 
 func (a *Accepted) own(n Name) groups.Membership {
@@ -111,9 +140,11 @@ func (a *Accepted) run() {
 func (a *Accepted) follow(before acceptedRecord) acceptedRecord {
 	d, now := a.driver, a.current()
 	for n, g := range now {
-		old, wasKnown := before[n]
+		if !g.wasJoined() {
+			continue
+		}
 		isActive, isJoined := g.Merge(a.own(n)).IsActive(), d.Table.Get(n).IsJoined()
-		isNew := !wasKnown || old.Membership != g.Membership
+		isNew := before[n].Membership != g.Membership
 		if isJoined && !isActive || !isJoined && isActive && isNew && !d.cfg.Secondary {
 			d.feed(n, groups.Recorded{Membership: g.Membership})
 		}
@@ -125,10 +156,15 @@ func (a *Accepted) follow(before acceptedRecord) acceptedRecord {
 func (a *Accepted) addOwn(r acceptedRecord, add func(Name, acceptedGroup)) (found bool) {
 	names, _ := a.driver.Table.Names()
 	for _, n := range names {
-		g, isRecorded := r[n]
-		wasActive := g.IsActive()
-		g.Membership = g.Merge(a.own(n))
-		if isRecorded && g.IsActive() != wasActive || !isRecorded && a.driver.Table.Get(n).IsHosted() {
+		old, view := r[n], a.driver.Table.Get(n)
+		g, merged := old, old.Merge(a.own(n))
+		if old.wasJoined() && merged.IsActive() != old.IsActive() || !old.wasJoined() && view.IsHosted() {
+			g.Membership = merged
+		}
+		if g.isRequested() && view.IsJoined() && merged.IsActive() {
+			g.requests++
+		}
+		if g != old {
 			add(n, g)
 			found = true
 		}
@@ -139,14 +175,24 @@ func (a *Accepted) addOwn(r acceptedRecord, add func(Name, acceptedGroup)) (foun
 // Settle waits until what this device has joined or left is recorded, unless there is no connection. After a failure,
 // that is repeated in the background.
 func (a *Accepted) Settle(ctx context.Context) {
+	ctx, cancel := a.whileConnected(ctx)
+	defer cancel()
+	_ = a.flush(ctx)
+}
+
+// whileConnected returns a context that ends with the present connection, or at once if there is none.
+func (a *Accepted) whileConnected(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
 	link := a.driver.cfg.Connections.Current()
 	if link == nil {
-		return
+		cancel()
+		return ctx, cancel
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	defer context.AfterFunc(link.Context, cancel)()
-	_ = a.flush(ctx)
+	stop := context.AfterFunc(link.Context, cancel)
+	return ctx, func() {
+		stop()
+		cancel()
+	}
 }
 
 // flush records the groups that this device has joined or left. If there are any, it waits for a connection. A relay
@@ -178,11 +224,11 @@ func (a *Accepted) update(ctx context.Context, change func(acceptedRecord) error
 // SetAlias names a group on all of the identity's devices.
 func (a *Accepted) SetAlias(ctx context.Context, n Name, alias string) error {
 	return a.update(ctx, func(r acceptedRecord) error {
-		g, ok := r[n]
+		g := r[n]
 		switch {
-		case !ok && a.driver.Table.Get(n).IsJoined():
+		case !g.wasJoined() && a.driver.Table.Get(n).IsJoined():
 			return errAliasUnhosted
-		case !ok:
+		case !g.wasJoined():
 			return groups.ErrNoKey
 		case g.alias == alias:
 		case r.hasAlias(alias):
@@ -215,7 +261,7 @@ func (a *Accepted) List(ctx context.Context) ([]Alias, error) {
 	a.addOwn(r, func(n Name, g acceptedGroup) { r[n] = g })
 	var all []Alias
 	for _, n := range r.names() {
-		if r[n].IsActive() {
+		if r[n].isAccepted() {
 			all = append(all, Alias{n, r[n].alias})
 		}
 	}

@@ -30,21 +30,27 @@ type acceptedGroup struct {
 	groups.Membership
 	alias       string
 	aliasSerial uint32 // counts the changes of alias
+	requests    uint32 // counts the beginnings and ends of requests to join, so it is odd during one
 }
+
+// wasJoined reports whether a device has been a member. Otherwise one has only asked to join.
+func (g acceptedGroup) wasJoined() bool   { return g.Membership != groups.Membership{} }
+func (g acceptedGroup) isAccepted() bool  { return g.wasJoined() && g.IsActive() }
+func (g acceptedGroup) isRequested() bool { return g.requests%2 == 1 }
 
 func (g acceptedGroup) merge(other acceptedGroup) acceptedGroup {
 	if cmp.Or(cmp.Compare(other.aliasSerial, g.aliasSerial), cmp.Compare(other.alias, g.alias)) > 0 {
 		g.alias, g.aliasSerial = other.alias, other.aliasSerial
 	}
-	g.Membership = g.Merge(other.Membership)
+	g.Membership, g.requests = g.Merge(other.Membership), max(g.requests, other.requests)
 	return g
 }
 
 func (g *acceptedGroup) numbers() []*uint32 {
-	return []*uint32{&g.Since, &g.Admins, &g.Ended, &g.EndedAdmins, &g.aliasSerial}
+	return []*uint32{&g.Since, &g.Admins, &g.Ended, &g.EndedAdmins, &g.aliasSerial, &g.requests}
 }
 
-// An acceptedRecord has the hosted groups that one of an identity's devices has joined.
+// An acceptedRecord has the hosted groups that one of an identity's devices has joined, and those that one has asked to join.
 type acceptedRecord map[Name]acceptedGroup
 
 func compareNames(a, b Name) int {
@@ -56,7 +62,7 @@ func (r acceptedRecord) names() []Name { return slices.SortedFunc(maps.Keys(r), 
 // hasAlias reports whether a group that is still accepted has an alias.
 func (r acceptedRecord) hasAlias(alias string) bool {
 	for _, g := range r {
-		if alias != "" && g.alias == alias && g.IsActive() {
+		if alias != "" && g.alias == alias && g.isAccepted() {
 			return true
 		}
 	}
@@ -85,7 +91,7 @@ func (r acceptedRecord) encodeWithin() []byte {
 		return encoded
 	}
 	importance := func(n Name) uint64 {
-		if r[n].IsActive() {
+		if r[n].isAccepted() || r[n].isRequested() {
 			return math.MaxUint32 + 1
 		}
 		return uint64(r[n].Ended)
@@ -93,7 +99,7 @@ func (r acceptedRecord) encodeWithin() []byte {
 	names, kept := r.names(), maps.Clone(r)
 	slices.SortStableFunc(names, func(a, b Name) int { return cmp.Compare(importance(a), importance(b)) })
 	for _, n := range names {
-		if excess > 0 && (!r[n].IsActive() || r[n].alias == "") {
+		if excess > 0 && (!r[n].isAccepted() || r[n].alias == "") {
 			excess -= len(acceptedRecord{n: r[n]}.encode()) - 1
 			delete(kept, n)
 		}

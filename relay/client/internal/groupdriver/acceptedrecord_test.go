@@ -16,19 +16,19 @@ func nameNumber(n int) Name { return Name{ID: crypto.GroupID{byte(n >> 8), byte(
 
 // The SDK's tests have the same bytes.
 func TestAcceptedRecordFormat(t *testing.T) {
-	r := acceptedRecord{nameNumber(1): {groups.Membership{Since: 300, Admins: 2, Ended: 1, EndedAdmins: 0}, "té", 3}}
-	require.Equal(t, "01"+strings.Repeat("00", 33)+"01"+strings.Repeat("00", 14)+"ac0202010003"+"0374c3a9", hex.EncodeToString(r.encode()))
+	r := acceptedRecord{nameNumber(1): {groups.Membership{Since: 300, Admins: 2, Ended: 1, EndedAdmins: 0}, "té", 3, 4}}
+	require.Equal(t, "01"+strings.Repeat("00", 33)+"01"+strings.Repeat("00", 14)+"ac020201000304"+"0374c3a9", hex.EncodeToString(r.encode()))
 	_, err := decodeAccepted([]byte{2})
 	require.ErrorContains(t, err, "newer version")
 }
 
 func TestAcceptedRecordsMerge(t *testing.T) {
 	phone := acceptedRecord{
-		nameNumber(1): {groups.Membership{Since: 1, Ended: 5}, "old", 1},
+		nameNumber(1): {groups.Membership{Since: 1, Ended: 5}, "old", 1, 3},
 		nameNumber(2): {Membership: groups.Membership{Since: 1}},
 	}
-	laptop := acceptedRecord{nameNumber(1): {groups.Membership{Since: 1}, "new", 2}}
-	want := acceptedRecord{nameNumber(1): {groups.Membership{Since: 1, Ended: 5}, "new", 2}, nameNumber(2): phone[nameNumber(2)]}
+	laptop := acceptedRecord{nameNumber(1): {groups.Membership{Since: 1}, "new", 2, 2}}
+	want := acceptedRecord{nameNumber(1): {groups.Membership{Since: 1, Ended: 5}, "new", 2, 3}, nameNumber(2): phone[nameNumber(2)]}
 	for _, pair := range [][2]acceptedRecord{{phone, laptop}, {laptop, phone}} {
 		merged, err := mergeAccepted(pair[0].encode(), pair[1].encode())
 		require.NoError(t, err)
@@ -37,7 +37,10 @@ func TestAcceptedRecordsMerge(t *testing.T) {
 }
 
 func TestFullAcceptedRecordKeepsAliases(t *testing.T) {
-	r := acceptedRecord{nameNumber(0): {alias: "team", aliasSerial: 1}, nameNumber(5000): {Membership: groups.Membership{Ended: 9}}}
+	r := acceptedRecord{
+		nameNumber(0):    {Membership: groups.Membership{Since: 1}, alias: "team", aliasSerial: 1},
+		nameNumber(5000): {Membership: groups.Membership{Ended: 9}},
+	}
 	for n := 1; n < 1000; n++ {
 		r[nameNumber(n)] = acceptedGroup{Membership: groups.Membership{Since: 1_800_000_000}}
 	}
@@ -45,13 +48,13 @@ func TestFullAcceptedRecordKeepsAliases(t *testing.T) {
 	require.LessOrEqual(t, len(encoded), records.MaxData)
 	kept, err := decodeAccepted(encoded)
 	require.NoError(t, err)
-	require.Greater(t, len(kept), 680)
+	require.Greater(t, len(kept), 670)
 	require.Contains(t, kept, nameNumber(0))
 	require.NotContains(t, kept, nameNumber(5000))
 }
 
 func FuzzAcceptedRecord(f *testing.F) {
-	f.Add(acceptedRecord{nameNumber(1): {groups.Membership{Since: 300, Ended: 1}, "team", 3}}.encode())
+	f.Add(acceptedRecord{nameNumber(1): {groups.Membership{Since: 300, Ended: 1}, "team", 3, 1}}.encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r, err := decodeAccepted(b)
 		if err != nil {

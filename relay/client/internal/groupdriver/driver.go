@@ -179,7 +179,7 @@ func (d *Driver) step(g *runningGroup, e groups.Event) {
 		}
 	}
 	if g.State.IsJoined() && !d.Table.Get(g.name()).IsJoined() { // another device may have left what this one is joining
-		if recorded, ok := d.Accepted.current()[g.name()]; ok {
+		if recorded := d.Accepted.current()[g.name()]; recorded.wasJoined() {
 			out = combine(out, g.Step(d.env, groups.Recorded{Membership: recorded.Membership}))
 		}
 	}

@@ -90,6 +90,7 @@ func (j *Joiner) Join(ctx context.Context, l *invite.Link, name string) (*invite
 	if err != nil {
 		return nil, err
 	}
+	j.cfg.Driver.Accepted.SetRequested(ctx, n, true)
 	letter := groupdriver.Outgoing{To: l.Maker, Content: r.Request().Content(), IDPrefix: invite.Marker}
 	flush, err := j.cfg.Client.SendToIdentity(ctx, letter)
 	if err != nil {
@@ -143,6 +144,7 @@ func (j *Joiner) Wait(ctx context.Context, n groupdriver.Name) error {
 
 // Cancel forgets a request, or its refusal.
 func (j *Joiner) Cancel(ctx context.Context, n groupdriver.Name) error {
+	defer j.cfg.Driver.Accepted.SetRequested(ctx, n, false)
 	return j.change(ctx, func() error { return j.stored.DeleteJoin(ctx, n.Owner, n.ID) })
 }
 
