@@ -271,7 +271,7 @@ export class Client extends Emitter<ClientEvents> {
 
   /**
    * Starts the client and resolves once it is logged in and has published its card, for which it
-   * gives the relay 5 s. Failed attempts are retried, so it rejects only on a permanent error, such
+   * gives the relay 5 s. A new device also waits for the groups of its identity. Failed attempts are retried, so it rejects only on a permanent error, such
    * as `denied` or `key-mismatch`. Aborting the signal ends the wait but does not stop the client.
    */
   async connect(signal?: AbortSignal): Promise<void> {
@@ -729,6 +729,7 @@ export class Client extends Emitter<ClientEvents> {
     this.role.hasStolenLock = false;
     this.assumeRole(session, [
       session.legacy ? undefined : this.groupKeys.publishCard(session.relay.key, signal),
+      session.legacy ? undefined : this.groupKeys.catchUp.wait(signal),
       session.mustProbe ? standBy(this.sender, this.key, () => this.connection.promote(), signal) : undefined,
     ]);
   }

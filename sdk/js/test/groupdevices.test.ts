@@ -14,7 +14,7 @@ import { Type } from '../src/wire/frame.js';
 import { filtered, withoutLastingCards } from './groupsetup.js';
 import { type Mate, Team } from './groupteam.js';
 import { collect, Disk } from './helpers.js';
-import { closeClients, startRelay, until } from './relay.js';
+import { closeClients, newClient, startRelay, until } from './relay.js';
 
 const relay = await startRelay();
 afterEach(closeClients);
@@ -37,9 +37,9 @@ async function textsOf({ client, group }: Mate): Promise<string[]> {
 test('the lasting card and the record of groups are those of Go', async () => {
   const { card } = await newLastingCard(await Identity.fromSeed(new Uint8Array(32).fill(1)));
   assert.equal(hex(await sha256(card)), '8b31cee0c1a90cdf94104e02717a09d27da33933c4baa07ecc81303d44c496f1');
-  const encoded = `01${'00'.repeat(33)}01${'00'.repeat(14)}ac02020100030374c3a9`;
+  const encoded = `01${'00'.repeat(33)}01${'00'.repeat(14)}ac0202010003040374c3a9`;
   const record = decodeAccepted(fromHex(encoded, encoded.length / 2)!);
-  assert.deepEqual([...record.values()], [{ since: 300, admins: 2, ended: 1, endedAdmins: 0, aliasSerial: 3, alias: 'té' }]);
+  assert.deepEqual([...record.values()], [{ since: 300, admins: 2, ended: 1, endedAdmins: 0, aliasSerial: 3, requests: 4, alias: 'té' }]);
   assert.equal(hex(encodeAccepted(record)), encoded);
   for (let length = 2; length < encoded.length / 2; length++) {
     assert.throws(() => decodeAccepted(fromHex(encoded.slice(0, 2 * length), length)!), { code: 'unsupported-version' });
@@ -144,4 +144,28 @@ test('a device joins by a link while another gets the letters', async () => {
   const link = await new Links(owner.client).create(owner.group);
   await (await new Links(phone.client).join(link)).wait();
   await until(() => laptop.client.groups.length === 1);
+});
+
+test('another device finishes a join by a link', async () => {
+  const team = await Team.start(relay);
+  const laptop = await team.stranger({ ...shared, acceptGroup: undefined });
+  const phone = await deviceOf(laptop, shared);
+  const link = await new Links(team.owner.client).create(team.owner.group);
+  team.owner.client.disconnect();
+  await new Links(phone.client).join(link);
+  assert.deepEqual(await laptop.client.acceptedGroups(), []);
+  await phone.client.close();
+  await team.owner.client.connect();
+  await until(() => laptop.client.groups.length === 1);
+});
+
+test('a new device has its groups when it is connected', async () => {
+  const team = await Team.start(relay);
+  const carol = await team.member();
+  await carol.client.acceptedGroups();
+  for (const mate of [team.owner, carol]) {
+    await mate.client.close();
+    const client = await newClient(relay, { identity: mate.client.logPort.identity });
+    assert.deepEqual(client.groups.map(String), [String(team.owner.group)]);
+  }
 });

@@ -322,7 +322,7 @@ test('an admin that crashes after the relay has accepted its change tells the me
 
 test('a member without a lasting card that has lost its card keys has no key until another member is online', async () => {
   const options = { ...(await own()), WebSocket: withoutLastingCards };
-  const { owner, group, members: [ann, bob] } = await withAdmin(relay, {}, options);
+  const { owner, group, members: [ann, bob] } = await withAdmin(relay, { WebSocket: withoutLastingCards }, options);
   await bob!.close();
   await ann!.expel(ann!.groups[0]!, relay.key);
   await agree(owner, ann!);

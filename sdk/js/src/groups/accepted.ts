@@ -6,7 +6,9 @@ import type { Key } from '../crypto/identity.js';
 import { malformed, SottoError } from '../errors.js';
 import { NoRecords, type RecordTable } from '../identityrecords/table.js';
 import { sleep } from '../pacer.js';
-import { type AcceptedRecord, decodeAccepted, emptyEntry, encodeAccepted, type Entry, mergeAccepted } from './acceptedrecord.js';
+import {
+  type AcceptedRecord, decodeAccepted, emptyEntry, encodeAccepted, type Entry, isAccepted, isRequested, mergeAccepted, wasJoined,
+} from './acceptedrecord.js';
 import { membershipOf, mergeMemberships } from './machine/membership.js';
 import { isActive, isHosted, isJoined, type Membership } from './machine/state.js';
 import { formatGroupName, type GroupName, parseGroupName } from './name.js';
@@ -43,8 +45,26 @@ export class Accepted {
 
   /** Reports whether one of the identity's devices has accepted a group, and none has left it since. */
   includes(group: GroupName): boolean {
-    const entry = this.current().get(formatGroupName(group));
-    return entry !== undefined && isActive(this.withOwn(group, entry));
+    const entry = this.current().get(formatGroupName(group)) ?? emptyEntry;
+    return wasJoined(entry) && isActive(this.withOwn(group, entry));
+  }
+
+  /** Reports whether one of the identity's devices still waits to join a group, or any. */
+  hasRequest(name?: string): boolean {
+    const record = this.current();
+    return name === undefined ? [...record.values()].some(isRequested) : isRequested(record.get(name) ?? emptyEntry);
+  }
+
+  /**
+   * Tells the other devices that this one has asked to join a group, or waits no longer. Whichever of them gets the invitation
+   * then accepts it. If this fails, only the device that has asked does.
+   */
+  async setRequested(name: string, waits: boolean, signal: AbortSignal): Promise<void> {
+    if (!waits && !this.hasRequest(name)) return;
+    await this.update((record) => {
+      const entry = record.get(name) ?? emptyEntry;
+      if (isRequested(entry) !== waits) record.set(name, { ...entry, requests: entry.requests + 1 });
+    }, signal).catch(() => undefined);
   }
 
   /** Notes the groups that the record has at the start, which the relay's list will bring. */
@@ -81,12 +101,12 @@ export class Accepted {
     if (utf8(alias).length > maxAlias) throw malformed(`an alias can have at most ${maxAlias} bytes`);
     const name = formatGroupName(group);
     await this.update((record) => {
-      const entry = record.get(name);
-      if (entry === undefined) {
-        throw new SottoError('denied', 'only a hosted group that you have joined can have an alias; open one of its logs first');
+      const entry = record.get(name) ?? emptyEntry;
+      if (!wasJoined(entry)) {
+        throw new SottoError('denied', 'only a group with logs that you have joined can have an alias; open one of its logs first');
       }
       if (entry.alias === alias) return;
-      if (alias !== '' && [...record.values()].some((other) => other.alias === alias && isActive(other))) {
+      if (alias !== '' && [...record.values()].some((other) => other.alias === alias && isAccepted(other))) {
         throw new SottoError('denied', "another of the identity's groups has this alias; choose a different one");
       }
       record.set(name, { ...entry, alias, aliasSerial: entry.aliasSerial + 1 });
@@ -98,7 +118,7 @@ export class Accepted {
     await this.options.records.refresh(signal);
     const record = decodeAccepted(this.options.records.cached(recordName));
     this.addOwn(record);
-    return [...record.keys()].sort().filter((name) => isActive(record.get(name)!)).map((name) => [name, record.get(name)!.alias]);
+    return [...record.keys()].sort().filter((name) => isAccepted(record.get(name)!)).map((name) => [name, record.get(name)!.alias]);
   }
 
   /** Returns the device's copy of the record. One that cannot be decoded counts as empty. */
@@ -142,11 +162,11 @@ export class Accepted {
   /** Tells the machines of the groups that other devices have left, or have joined since an earlier copy of the record. */
   private async follow(before: AcceptedRecord): Promise<void> {
     const { table, isSecondary, feed } = this.options;
-    await Promise.all([...this.current()].map(([name, entry]) => {
+    await Promise.all([...this.current()].filter(([, entry]) => wasJoined(entry)).map(([name, entry]) => {
       const [group, old] = [parseGroupName(name), before.get(name)];
-      const [isAccepted, hasJoined] = [isActive(this.withOwn(group, entry)), isJoined(table.get(group)?.stored)];
+      const [isMember, hasJoined] = [isActive(this.withOwn(group, entry)), isJoined(table.get(group)?.stored)];
       const isNew = old === undefined || old.since !== entry.since || old.admins !== entry.admins;
-      return (hasJoined ? !isAccepted : isAccepted && isNew && !isSecondary()) ? feed(group, entry) : undefined;
+      return (hasJoined ? !isMember : isMember && isNew && !isSecondary()) ? feed(group, entry) : undefined;
     }));
   }
 
@@ -154,9 +174,11 @@ export class Accepted {
   private addOwn(record: AcceptedRecord): boolean {
     let found = false;
     for (const [group, state] of this.options.table.states()) {
-      const old = record.get(formatGroupName(group));
-      const entry = this.withOwn(group, old ?? emptyEntry);
-      if (old === undefined ? !isHosted(state) : isActive(entry) === isActive(old)) continue;
+      const old = record.get(formatGroupName(group)) ?? emptyEntry;
+      const merged = this.withOwn(group, old);
+      let entry = (wasJoined(old) ? isActive(merged) !== isActive(old) : isHosted(state)) ? merged : old;
+      if (isRequested(entry) && isJoined(state) && isActive(merged)) entry = { ...entry, requests: entry.requests + 1 };
+      if (entry === old) continue;
       record.set(formatGroupName(group), entry);
       found = true;
     }

@@ -11,16 +11,23 @@ export interface Entry extends Membership {
   alias: string;
   /** Counts the changes of the alias. */
   aliasSerial: number;
+  /** Counts the beginnings and ends of requests to join, so it is odd during one. */
+  requests: number;
 }
 
-/** The hosted groups that one of an identity's devices has joined, by name. */
+/** Reports whether a device has been a member. Otherwise one has only asked to join. */
+export const wasJoined = (entry: Entry): boolean => entry.since + entry.admins + entry.ended + entry.endedAdmins > 0;
+export const isAccepted = (entry: Entry): boolean => wasJoined(entry) && isActive(entry);
+export const isRequested = (entry: Entry): boolean => entry.requests % 2 === 1;
+
+/** The hosted groups that one of an identity's devices has joined, and those that one has asked to join, by name. */
 export type AcceptedRecord = Map<string, Entry>;
 
-export const emptyEntry: Entry = { since: 0, admins: 0, ended: 0, endedAdmins: 0, aliasSerial: 0, alias: '' };
+export const emptyEntry: Entry = { since: 0, admins: 0, ended: 0, endedAdmins: 0, aliasSerial: 0, requests: 0, alias: '' };
 
 const version = 1;
 const nameSize = 32 + 16;
-const numbers = ['since', 'admins', 'ended', 'endedAdmins', 'aliasSerial'] as const;
+const numbers = ['since', 'admins', 'ended', 'endedAdmins', 'aliasSerial', 'requests'] as const;
 
 function encodeEntry(name: string, entry: Entry): Bytes {
   const { owner, id } = parseGroupName(name);
@@ -42,9 +49,12 @@ export function encodeAccepted(record: AcceptedRecord): Bytes {
   const names = [...record.keys()].sort();
   const encoded = new Map(names.map((name) => [name, encodeEntry(name, record.get(name)!)]));
   let excess = [...encoded.values()].reduce((sum, { length }) => sum + length, 1) - maxData;
-  const importance = (name: string) => (isActive(record.get(name)!) ? 2 ** 32 : record.get(name)!.ended);
+  const importance = (name: string) => {
+    const entry = record.get(name)!;
+    return isAccepted(entry) || isRequested(entry) ? 2 ** 32 : entry.ended;
+  };
   for (const name of excess > 0 ? names.sort((a, b) => importance(a) - importance(b)) : []) {
-    if (excess <= 0 || (isActive(record.get(name)!) && record.get(name)!.alias !== '')) continue;
+    if (excess <= 0 || (isAccepted(record.get(name)!) && record.get(name)!.alias !== '')) continue;
     excess -= encoded.get(name)!.length;
     encoded.delete(name);
   }
@@ -84,7 +94,7 @@ export function decodeAccepted(b: Bytes): AcceptedRecord {
 function mergeEntries(a: Entry, b: Entry): Entry {
   const isLater = b.aliasSerial === a.aliasSerial ? hex(utf8(b.alias)) > hex(utf8(a.alias)) : b.aliasSerial > a.aliasSerial;
   const { alias, aliasSerial } = isLater ? b : a;
-  return { ...mergeMemberships(a, b), alias, aliasSerial };
+  return { ...mergeMemberships(a, b), alias, aliasSerial, requests: Math.max(a.requests, b.requests) };
 }
 
 /** The record's Merge. */

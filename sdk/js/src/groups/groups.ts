@@ -14,6 +14,7 @@ import type { Answer } from '../requests.js';
 import { tabChannel } from '../tabs.js';
 import { Turns } from '../turns.js';
 import { Accepted } from './accepted.js';
+import { CatchUp } from './catchup.js';
 import { type AcceptGroup, Consent } from './consent.js';
 import { Driver, type Surroundings } from './driver.js';
 import { forEachMember } from './each.js';
@@ -82,6 +83,7 @@ export class Groups {
   readonly login = new Login();
   readonly consent: Consent;
   readonly accepted: Accepted;
+  readonly catchUp: CatchUp;
   private readonly logs: LogAccess;
   private readonly invitations = new Invitations((invitation) => this.resumeInvitation(invitation));
   private readonly cards: LastingCards;
@@ -99,13 +101,15 @@ export class Groups {
     const { storage, prefix } = options;
     this.self = options.identity.key;
     this.table = new GroupTable(options);
+    this.catchUp = new CatchUp(this.table);
     this.accepted = new Accepted({
       self: this.self, table: this.table, records: options.records, life: this.life.signal, isSecondary: () => options.isSecondary(),
       feed: (group, membership) => this.withDriver(group, (driver) => driver.feed({ type: 'recorded', membership })),
       onError: (err) => this.report(err),
     });
     this.consent = new Consent(
-      options.accept, (err) => options.onError(asError(err)), (group) => this.links?.wants(group) ?? false,
+      options.accept, (err) => options.onError(asError(err)),
+      (group) => this.links?.wants(group) || this.accepted.hasRequest(group),
       (group) => this.accepted.includes(group),
     );
     this.logs = new LogAccess(this.self, this.table, (group, op) => this.call(group, op));
@@ -193,9 +197,10 @@ export class Groups {
   connected(link: LogLink, capabilities: Answer): void {
     const lists = this.login.complete(link, capabilities, this.options.isSecondary());
     this.tick();
-    if (!lists) return;
+    if (!lists) return this.catchUp.listed([]);
     void this.list(link).catch((err: unknown) => link.signal.aborted || this.options.onError(asError(err))).then(() => {
       if (link.signal.aborted) return;
+      this.catchUp.listed([]); // in case the list has failed
       this.login.listing = false;
       this.tick();
       this.resealer.run(link).catch((err: unknown) => this.report(err));
@@ -207,6 +212,7 @@ export class Groups {
     const pass = ({ owner, id, rank, ...row }: Row) =>
       this.withDriver({ owner, id }, (driver) => driver.feedListed({ type: 'listed', ...row }, rank, link));
     const invitations: Row[] = [];
+    const accepted: Row[] = [];
     for (let page = 0, after: string | undefined; page < maxListPages; page++) {
       const { rows, next } = decodeGroupList(await this.options.ask('list_groups', { after }, link.signal));
       if (page === 0 && rows.length + this.table.states().length > 0) await this.accepted.refresh(link.signal);
@@ -214,11 +220,13 @@ export class Groups {
       const wanted = rows.filter((row) => isKnown(row) || this.consent.isPossible);
       // What another device has accepted is no invitation.
       for (const row of wanted) row.used ||= !row.left && this.accepted.includes(row) && !isJoined(this.table.get(row)?.stored);
+      accepted.push(...wanted.filter((row) => !row.left && this.accepted.includes(row)));
       invitations.push(...wanted.filter((row) => !row.used && !row.left));
       await Promise.all(wanted.filter((row) => row.used || row.left).map(pass));
       after = next;
       if (after === undefined) break;
     }
+    this.catchUp.listed(accepted);
     await Promise.all(byRank(invitations).map(pass));
   }
 

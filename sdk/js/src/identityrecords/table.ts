@@ -96,7 +96,9 @@ export class RecordTable {
 
   constructor(private readonly options: RecordTableOptions) {
     this.sealer = new RecordSealer(options.identity);
-    this.copies = new Copies(options.storage, `record/${options.identity.key}/`, (err) => options.onError(asError(err)));
+    this.copies = new Copies(options.storage, `record/${options.identity.key}/`, (err) => {
+      if (options.links.error === undefined) options.onError(asError(err)); // after the client, its storage may have been closed
+    });
   }
 
   /** Reads the device's copies, unless that has been done. */

@@ -57,8 +57,15 @@ export class Joiner {
     if (isJoined(this.stateOf(terms.group)) && hasKey(await compare(client, terms.group, signal))) return this.pendingOf(join);
     if (join.made > join.terms.expires) throw new JoinError('expired');
     await this.change(() => client.logPort.storage.set(joinName(client.key, terms.group), join));
+    await this.share(terms.group, true, signal);
     await this.send(join, false);
     return this.pendingOf(join);
+  }
+
+  /** Tells the identity's other devices whether this one waits to join a group, unless there is no connection. */
+  private async share(group: string, waits: boolean, signal?: AbortSignal): Promise<void> {
+    const { login: { link }, accepted } = this.client.groupKeys;
+    if (link !== undefined) await accepted.setRequested(group, waits, signal ? AbortSignal.any([signal, link.signal]) : link.signal);
   }
 
   takeRefusal(from: Key, { group, nonce, reason }: LinkLetter & { kind: 'refusal' }): Promise<void> {
@@ -143,7 +150,10 @@ export class Joiner {
     return {
       link: linkOf(termsOf(join)), error: join.refusal && new JoinError(join.refusal),
       wait: (signal) => this.wait(group, signal),
-      cancel: () => this.change(() => client.logPort.storage.delete(joinName(client.key, group))),
+      cancel: async () => {
+        await this.change(() => client.logPort.storage.delete(joinName(client.key, group)));
+        await this.share(group, false);
+      },
     };
   }
 

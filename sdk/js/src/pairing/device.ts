@@ -28,7 +28,10 @@ export interface ReceiveOptions extends Omit<JoinOptions, 'purpose'> {
    * resolves to false, as `saveIdentity` does if there is an identity already. Ask the user before you replace one.
    */
   store(identity: Identity): Promise<void | boolean>;
-  /** Whether the identity can be exported, and so be linked on or kept in a Storage without `holdsKeys`. Default: false. */
+  /**
+   * Whether the identity can be exported, and so be linked on or kept in a Storage without `holdsKeys`. Default: false where
+   * there is IndexedDB, and otherwise true.
+   */
   extractable?: boolean;
 }
 
@@ -88,7 +91,7 @@ export function offerIdentity(client: Client, options: OfferOptions): Offer {
 export async function receiveIdentity(client: Client, code: Code | string, options: ReceiveOptions): Promise<Identity> {
   checkArguments(client, options);
   checkOptions(options, { extractable: aFlag, signal: aSignal });
-  const { confirm, store, extractable = false, signal } = options;
+  const { confirm, store, extractable = typeof indexedDB === 'undefined', signal } = options;
   check('the option store', store, aFunction);
   const met = await meetInviter(client, readCode(code), { ...options, purpose: devicePurpose });
   return Handover.run(met, signal, async (handover) => {

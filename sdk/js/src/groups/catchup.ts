@@ -1,0 +1,49 @@
+// Lets a new device wait at its login for the groups that its identity has on others. An application that found none there
+// might make new ones.
+
+import { untilAborted } from '../outbox.js';
+import { sleep } from '../pacer.js';
+import type { GroupName } from './name.js';
+import type { GroupTable } from './table.js';
+
+/** How long it waits for the relay's list, and then for each further group. */
+const patience = 5000;
+
+export class CatchUp {
+  private isDone = false;
+  private onListed: ((groups: GroupName[]) => void) | undefined;
+
+  constructor(private readonly table: GroupTable) {}
+
+  /** Takes the groups of the relay's list that one of the identity's devices has accepted. */
+  listed(groups: GroupName[]): void {
+    this.onListed?.(groups);
+  }
+
+  /** Waits for those groups, unless the client has any stored or has waited before. It never rejects. */
+  async wait(signal: AbortSignal): Promise<void> {
+    if (this.isDone || this.table.states().length > 0) return;
+    const list = new Promise<GroupName[]>((resolve) => (this.onListed = resolve));
+    try {
+      let missing = await patiently((limit) => untilAborted(list, limit), signal);
+      while (missing.length > 0) {
+        const waited = missing;
+        await patiently((limit) => this.table.until(() => waited.some((group) => this.table.get(group)), limit), signal);
+        missing = waited.filter((group) => !this.table.get(group));
+      }
+    } catch {
+      // The event `group` reports the others when they arrive.
+    }
+    this.isDone ||= !signal.aborted;
+  }
+}
+
+async function patiently<T>(wait: (limit: AbortSignal) => Promise<T>, signal: AbortSignal): Promise<T> {
+  const over = new AbortController();
+  sleep(patience, over.signal).then(() => over.abort(), () => undefined);
+  try {
+    return await wait(AbortSignal.any([signal, over.signal]));
+  } finally {
+    over.abort();
+  }
+}
