@@ -142,3 +142,17 @@ func TestANameMeansOneGroupOnAllMachines(t *testing.T) {
 	assert.Equal(t, list, laptop.runs("group list --json").out)
 	assert.Equal(t, list, phone.job().runs("group list --json").out)
 }
+
+func TestANameFollowsTheGroupThatReplacesIt(t *testing.T) {
+	t.Parallel()
+	home(t)
+	phone := newMember(t, runRelay(t).url)
+	laptop := phone.otherMachine()
+	phone.runs("group create team")
+	laptop.runs("post team -m first")
+	phone.runs("group leave team --yes")
+	phone.runs("group create team")
+	laptop.runs("post team -m second")
+	assert.Contains(t, phone.runs("read team").out, "second")
+	assert.Contains(t, laptop.runs("group list").out, "old-team")
+}

@@ -179,7 +179,7 @@ func (a *Account) explainLoginTimeout(err, lost error) error {
 // keyRemedy says how to get in at a relay that admits only listed keys.
 func (a *Account) keyRemedy() string {
 	if a.Key == (crypto.PublicKey{}) {
-		return "give --identity the file of a key that the relay allows"
+		return "ask the relay's operator to allow the key that sotto id shows, or give --identity the file of an allowed one"
 	}
 	return fmt.Sprintf("ask the relay's operator to allow your key, %v", a.Key)
 }

@@ -24,12 +24,18 @@ const (
 	lookupsAtOnce = 16
 )
 
-// findAlias looks for Options.Group among the aliases, unless it is on the shelf.
+// findAlias looks for Options.Group among the aliases, unless the shelf has it and is right.
 func (s *session) findAlias(ctx context.Context) error {
-	if s.Group == "" || s.record != nil {
+	if s.Group == "" {
 		return nil
 	}
 	accepted, err := s.acceptedGroups(ctx)
+	if s.record != nil {
+		s.record, _ = s.shelf.find(s.Group)
+	}
+	if s.record != nil {
+		return nil
+	}
 	accepted = slices.DeleteFunc(accepted, func(a client.AcceptedGroup) bool { return !account.IsSameName(a.Alias, s.Group) })
 	switch {
 	case err != nil || len(accepted) == 0:
@@ -52,7 +58,32 @@ func (s *session) acceptedGroups(ctx context.Context) ([]client.AcceptedGroup, e
 	if s.lacksAliases {
 		return nil, nil
 	}
-	return accepted, err
+	if err != nil {
+		return nil, err
+	}
+	return accepted, s.releaseNames(accepted)
+}
+
+// releaseNames renames the groups that the user is not in, if another machine has since given their names to other groups.
+func (s *session) releaseNames(accepted []client.AcceptedGroup) error {
+	isAccepted := make(map[string]bool)
+	for _, a := range accepted {
+		isAccepted[a.Group.String()] = true
+	}
+	records, _ := s.shelf.all()
+	for _, r := range records {
+		if isAccepted[r.Group] || r.RelayKey != s.account.Status().RelayKey {
+			continue
+		}
+		if slices.ContainsFunc(accepted, func(a client.AcceptedGroup) bool { return account.IsSameName(a.Alias, r.Name) }) {
+			r.Name = s.shelf.newName(r, "old-"+r.Name, false, records)
+			err := s.shelf.save(r)
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // findGroup sets the session's group, after naming those that are new here if necessary.

@@ -129,14 +129,14 @@ func (s *shelf) add(a *account.Account, owner crypto.PublicKey, id crypto.GroupI
 	} else {
 		r.Name = s.newName(r, n.alias, owner == a.Key, all)
 	}
-	if s.isReadOnly {
-		s.unsaved = append(s.unsaved, r)
-		return r, nil
-	}
 	return r, s.save(r)
 }
 
 func (s *shelf) save(r *record) error {
+	if s.isReadOnly {
+		s.unsaved = append(s.unsaved, r)
+		return nil
+	}
 	b, _ := json.Marshal(r) // it cannot fail
 	return s.write(r, ".json", b)
 }
