@@ -52,7 +52,7 @@ func TestSlowPeer(t *testing.T) {
 			simulate(t, func(t *testing.T, ann, bob *user) {
 				map[string]*user{"sender": ann, "recipient": bob}[c.slow].throttle(0)
 				path, data := large(t, c.size)
-				recv := bob.start("", "recv", "--idle=15s")
+				recv := bob.start("", "recv", "--idle=16s") // a slow sender needs 10 s for its login and the first part
 				time.Sleep(5 * time.Second)
 				ann.succeeds("send", "--until", c.until, bob.address, path)
 				recv.exits(0)

@@ -403,11 +403,11 @@ func TestSecondaryReportsNoInvitationAfterAnAbandonedWait(t *testing.T) {
 		bob := owner.meet(2, func(c *Config) { c.Groups = nil })
 		var dropped atomic.Int32
 		var isSlow atomic.Bool
-		secondary := owner.r.client(bob.id, allOf(filterIncoming(func(*frame.Brep) bool {
+		secondary := owner.r.client(bob.id, allOf(filterIncoming(func(f *frame.Brep) bool {
 			if isSlow.Load() {
 				time.Sleep(time.Second)
 			}
-			return true
+			return !isNotice(f) // which would end the wait early
 		}), func(c *Config) {
 			c.Store, c.Secondary, c.Groups = bob.store, true, nil
 			c.Trace = &Trace{Dropped: func(crypto.PublicKey, error) { dropped.Add(1) }}

@@ -116,8 +116,9 @@ func TestForgedLetters(t *testing.T) {
 			for range 3 {
 				_ = put(c, genuine.Append(nil))
 			}
-			_ = put(c, sealed(t, "last", 2).Append(nil))
-			_, _, _ = c.Read()
+			for err := put(c, sealed(t, "last", 2).Append(nil)); err == nil; {
+				_, _, err = c.Read()
+			}
 		}
 		c, err := e.client(t.Context(), nil)
 		require.NoError(t, err)

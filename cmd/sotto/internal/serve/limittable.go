@@ -166,7 +166,7 @@ func commonLimits() []limit {
 		{"file-bytes", "size of one stored file", func(l *Limits) any { return &l.Relay.FileBytes }},
 		{"file-ttl", "the longest that a file is stored; 0 turns files off, and lets the stored ones expire unread", func(l *Limits) any { return &l.Relay.FileTTL }},
 		{"file-store-bytes", "bytes of stored files in total; by default half of the disk with --data, 64 GiB with --files, or else a sixteenth of the memory up to 1 GiB", func(l *Limits) any { return &l.Relay.FileStoreBytes }},
-		{"push-bytes", "memory for push subscriptions, of which each takes about 3 KiB; by default at most a sixteenth of the memory", func(l *Limits) any { return &l.Relay.PushBytes }},
+		{"push-bytes", "memory for push subscriptions, of which each takes about 3 KiB, for up to eight devices of a key; by default at most a sixteenth of the memory", func(l *Limits) any { return &l.Relay.PushBytes }},
 		{
 			"record-bytes",
 			"room for the records of all identities; by default at most a quarter of the memory, or a 64th without --data",
