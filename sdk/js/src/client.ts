@@ -728,8 +728,8 @@ export class Client extends Emitter<ClientEvents> {
     if (this.standby && reclaims && session.secondary) this.requests.tell('claim_primary', {});
     this.role.hasStolenLock = false;
     this.assumeRole(session, [
-      session.legacy ? undefined : this.groupKeys.publishCard(session.relay.key, signal),
-      session.legacy ? undefined : this.groupKeys.catchUp.wait(signal),
+      // The answer about the card follows the capabilities, which say whether the relay lists groups.
+      session.legacy ? undefined : this.groupKeys.publishCard(session.relay.key, signal).then(() => this.groupKeys.catchUp.wait(signal)),
       session.mustProbe ? standBy(this.sender, this.key, () => this.connection.promote(), signal) : undefined,
     ]);
   }

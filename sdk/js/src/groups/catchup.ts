@@ -11,19 +11,26 @@ const patience = 5000;
 
 export class CatchUp {
   private isDone = false;
+  private list: Promise<GroupName[]> | undefined;
   private onListed: ((groups: GroupName[]) => void) | undefined;
 
   constructor(private readonly table: GroupTable) {}
+
+  /** Notes that the client is reading the relay's list. One that has groups stored does not wait for it. */
+  expectList(): void {
+    if (this.list === undefined && this.table.states().length > 0) this.isDone = true;
+    this.list = new Promise((resolve) => (this.onListed = resolve));
+  }
 
   /** Takes the groups of the relay's list that one of the identity's devices has accepted. */
   listed(groups: GroupName[]): void {
     this.onListed?.(groups);
   }
 
-  /** Waits for those groups, unless the client has any stored or has waited before. It never rejects. */
+  /** Waits for those groups, unless the client expects no list or has waited before. It never rejects. */
   async wait(signal: AbortSignal): Promise<void> {
-    if (this.isDone || this.table.states().length > 0) return;
-    const list = new Promise<GroupName[]>((resolve) => (this.onListed = resolve));
+    const { list } = this;
+    if (this.isDone || list === undefined) return;
     try {
       let missing = await patiently((limit) => untilAborted(list, limit), signal);
       while (missing.length > 0) {

@@ -197,7 +197,8 @@ export class Groups {
   connected(link: LogLink, capabilities: Answer): void {
     const lists = this.login.complete(link, capabilities, this.options.isSecondary());
     this.tick();
-    if (!lists) return this.catchUp.listed([]);
+    if (!lists) return;
+    this.catchUp.expectList();
     void this.list(link).catch((err: unknown) => link.signal.aborted || this.options.onError(asError(err))).then(() => {
       if (link.signal.aborted) return;
       this.catchUp.listed([]); // in case the list has failed
