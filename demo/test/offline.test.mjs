@@ -60,7 +60,7 @@ describe('the application', { skip: !existsSync(browser) && `there is no ${brows
     await page.close();
   });
 
-  test('a recovery key brings the groups to a new browser, once another member is online', async (t) => {
+  test('a recovery key brings the groups to a new browser, with no other member online', async (t) => {
     const [old, fresh, owner] = await Promise.all([Person.come(chromium, relay), Person.come(chromium, relay), programAt(t, sdk, relay)]);
     await old.page.getByText('This relay sends no notifications').waitFor();
     await old.click('Show my recovery key');
@@ -109,12 +109,6 @@ describe('the application', { skip: !existsSync(browser) && `there is no ${brows
     fresh.agrees = true;
     await fresh.page.getByText('Restore an identity').click();
     await restore(key);
-    await fresh.page.getByText('Waiting for another member').nth(3).waitFor();
-    await fresh.page.reload();
-    await fresh.connected();
-    await fresh.page.getByText('Waiting for another member').nth(3).click();
-    await fresh.page.getByText('once another member has been online').waitFor();
-    await owner.connect();
     for (const text of ['hello One', 'hello Two', 'hello Three', 'mine']) await fresh.page.getByRole('link', { name: text }).waitFor();
     assert.equal(await fresh.keyOf(), old.key);
     assert.equal(await fresh.page.getByLabel('Your name').inputValue(), 'Alice');
