@@ -242,7 +242,7 @@ func (s *session) authenticate(ctx context.Context, f *frame.Brep) error {
 		claim.MessageBytes = s.dialect.Limits().MessageBytes // the default, whatever this relay accepts
 	}
 	if s.StandbyRank() == standby.Yielding {
-		claim.Selects = mayBeAboutGroups
+		claim.Selects = s.selectsWhileYielding
 	}
 	if err := s.port.Claim(claim); err != nil {
 		return err
