@@ -381,3 +381,20 @@ func TestAnotherDeviceFinishesAJoinByLink(t *testing.T) {
 		})
 	}
 }
+
+func TestRefusedRequestIsNoConsent(t *testing.T) {
+	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+		owner.host(t)
+		link := owner.newLink(t, LinkOptions{})
+		require.NoError(t, owner.RevokeLink(t.Context(), link.ID))
+		phone := owner.meet(2, shared, func(c *Config) { c.Groups = nil })
+		join, err := phone.JoinGroup(t.Context(), link, "Pat")
+		require.NoError(t, err)
+		_, err = join.Wait(t.Context())
+		require.Error(t, err)
+		time.Sleep(time.Second)
+		require.NoError(t, owner.Add(t.Context(), phone.Key()))
+		time.Sleep(time.Minute)
+		require.Empty(t, phone.Groups())
+	})
+}

@@ -181,7 +181,8 @@ func (s *Scheduler) request(to Target, sub *subscriber, r *record) {
 			defer s.mu.Unlock()
 			s.gates.leave(q)
 			sub.busy = false
-			if s.step(to, sub); s.stopped && sub.total > n {
+			s.step(to, sub)
+			if s.stopped && sub.total > n {
 				s.flush(to, sub)
 			}
 		})
@@ -259,7 +260,8 @@ func (s *Scheduler) Stop(ctx context.Context) {
 	s.releaseLetters()
 	s.stopped = true
 	for to, sub := range s.subscribers {
-		if s.step(to, sub); !wasStopped {
+		s.step(to, sub)
+		if !wasStopped {
 			s.flush(to, sub)
 		}
 	}

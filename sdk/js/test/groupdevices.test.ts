@@ -169,3 +169,13 @@ test('a new device has its groups when it is connected', async () => {
     assert.deepEqual(client.groups.map(String), [String(team.owner.group)]);
   }
 });
+
+test('a refused request to join is no consent to a later invitation', async () => {
+  const team = await Team.start(relay);
+  const { client } = await team.stranger({ ...shared, acceptGroup: undefined });
+  const links = new Links(team.owner.client);
+  const link = await links.create(team.owner.group);
+  await links.revoke(team.owner.group, link.id);
+  await assert.rejects((await new Links(client).join(link)).wait());
+  await until(() => !client.groupKeys.consent.isPossible);
+});

@@ -242,6 +242,11 @@ func (j *Joiner) review(repeated map[invite.Nonce]time.Time) time.Duration {
 		}
 	}
 	unlock()
+	for _, r := range all {
+		if r.Refusal != 0 { // a later invitation needs the user's consent again, on every device
+			j.cfg.Driver.Accepted.SetRequested(j.cfg.Life, NameOf(&r.Link), false)
+		}
+	}
 	if len(waiting) == 0 {
 		clear(repeated)
 	}

@@ -105,6 +105,8 @@ export class Joiner {
     // Another tab may have stored the group, and then deleted the request.
     for (const [group] of before) if (!joins.has(group)) await this.client.groupKeys.reload(parseGroupName(group));
     this.joins = joins;
+    // A later invitation needs the user's consent again, on every device.
+    for (const [group, join] of joins) if (join.refusal) void this.share(group, false);
     for (const [group, old] of before) {
       const join = joins.get(group);
       if (join === undefined && hasKey(this.stateOf(group))) this.on.joined(this.client.group(group));
