@@ -2,7 +2,7 @@ package inbox
 
 // A DurabilityReporter is a Store that knows whether its entries survive a crash. A relay tells
 // senders so, and they discard their copy of a message once a durable store has it. A Store that
-// wraps another should forward this method.
+// wraps another should forward this method, as [Wrap] does.
 type DurabilityReporter interface {
 	Durable() bool
 }
@@ -10,7 +10,7 @@ type DurabilityReporter interface {
 // IsDurable reports whether the entries of s survive a crash. If s is no [DurabilityReporter], it
 // returns declared. A nil Store is not durable.
 func IsDurable(s Store, declared bool) bool {
-	if r, ok := s.(DurabilityReporter); ok {
+	if r, ok := As[DurabilityReporter](s); ok {
 		return r.Durable()
 	}
 	return s != nil && declared

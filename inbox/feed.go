@@ -6,11 +6,7 @@ import (
 	"slices"
 )
 
-// PageBefore returns the last entries whose Seq is below before, oldest first, and reports whether there are
-// earlier ones. It skips what Entries skips. The page has at most limit entries and maxBytes of Data, but at
-// least one entry if there is any. Its cost does not depend on the length of the inbox.
-//
-// A relay whose store has this method lets clients read a group's feed from its end.
+// PageBefore implements [BackwardReader].
 func (m *Memory) PageBefore(ctx context.Context, to Address, before uint64, limit, maxBytes int) (page []*Entry, more bool, err error) {
 	s, err := m.lock(ctx, to)
 	if err != nil {
@@ -36,14 +32,7 @@ func (m *Memory) PageBefore(ctx context.Context, to Address, before uint64, limi
 	return page, more, nil
 }
 
-// PutAndReplace is Put with a result instead of a callback. If e is stored, and is no repeat, the same atomic
-// step gives the Data and Flags of each replacement to the entry of e.To that has its Seq and ID. All else about
-// that entry stays. q applies to the inbox as it was before.
-//
-// An entry is replaced at most once: one whose Flags are not zero is left alone, and those of a replacement must
-// not be zero. Replacements must have different numbers, and at most 32 KiB of Data each.
-//
-// A relay whose store has this method lets clients delete entries of a group's feed.
+// PutAndReplace implements [Rewriter].
 func (m *Memory) PutAndReplace(ctx context.Context, e *Entry, q Quota, replacements []*Entry) Result {
 	return m.put(ctx, e, q, replacements)
 }

@@ -100,8 +100,7 @@ func NewMemory(o *MemoryOptions) *Memory {
 	return m
 }
 
-// Fill returns the fraction of MaxBytes that is in use, and that an entry of the given size would
-// add. A relay rations the last part of a store that has this method among network addresses.
+// Fill implements [Gauge].
 func (m *Memory) Fill(size int) (used, added float64) {
 	return float64(m.used.Load()) / float64(m.max), float64(size+entryOverhead) / float64(m.max)
 }
@@ -295,14 +294,12 @@ func (m *Memory) Totals(ctx context.Context) (messages int, bytes int64, err err
 	return m.sum(ctx, (*shard).Sum)
 }
 
-// RealmTotals is Totals for the recipients in one realm. In a store that has this method and Capacity,
-// a relay keeps half of the room free of logs.
+// RealmTotals implements [Meter].
 func (m *Memory) RealmTotals(ctx context.Context, r Realm) (messages int, bytes int64, err error) {
 	return m.sum(ctx, func(s *shard) (int, int64) { return s.RealmSum(r) })
 }
 
-// Capacity returns how many entries and bytes the store can hold, and how many bytes an entry takes in
-// addition to its Data. It does not wait for a network.
+// Capacity implements [Meter].
 func (m *Memory) Capacity() (messages int, bytes int64, overhead int) {
 	return math.MaxInt, m.max, entryOverhead
 }

@@ -63,7 +63,7 @@ func NewMemoryState(o *MemoryOptions) *MemoryState {
 	return &MemoryState{max: o.maxBytes(16), buckets: make(map[string]*sorted)}
 }
 
-// Fill is like [Memory.Fill].
+// Fill implements [Gauge].
 func (m *MemoryState) Fill(size int) (used, added float64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

@@ -76,13 +76,13 @@ func (db *DB) monitor(stop <-chan struct{}) {
 	}
 }
 
-// Fill is like inbox.Memory.Fill.
+// Fill implements [inbox.Gauge].
 func (s store) Fill(size int) (used, added float64) {
 	limit := float64(s.db.inboxUsage.limit)
 	return float64(s.db.inboxUsage.used.Load()) / limit, float64(size+rowOverhead) / limit
 }
 
-// Capacity is like inbox.Memory.Capacity.
+// Capacity implements [inbox.Meter].
 func (s store) Capacity() (messages int, bytes int64, overhead int) {
 	return math.MaxInt, s.db.inboxUsage.limit, rowOverhead
 }

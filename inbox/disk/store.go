@@ -318,11 +318,11 @@ func (s store) Addressees(ctx context.Context) ([]inbox.Address, error) {
 	return s.catalog.addressees(), nil
 }
 
-// Fill is like inbox.Memory.Fill, for the nearest of the store's limits and the size of the disk. It
+// Fill implements [inbox.Gauge], for the nearest of the store's limits and the size of the disk. It
 // returns zeros below four fifths of that, so that senders do not usually wait for the catalog's lock.
 func (s store) Fill(size int) (used, added float64) { return s.space.fill(size) }
 
-// RealmTotals is like inbox.Memory.RealmTotals.
+// RealmTotals implements [inbox.Meter].
 func (s store) RealmTotals(ctx context.Context, r inbox.Realm) (messages int, bytes int64, err error) {
 	if err := s.engine.check(ctx); err != nil {
 		return 0, 0, err
@@ -336,7 +336,7 @@ func (s store) RealmTotals(ctx context.Context, r inbox.Realm) (messages int, by
 	return messages, bytes, nil
 }
 
-// Capacity is like inbox.Memory.Capacity. It takes the size of the disk into account.
+// Capacity implements [inbox.Meter]. It takes the size of the disk into account.
 func (s store) Capacity() (messages int, bytes int64, overhead int) {
 	return s.space.o.MaxMessages, s.space.capacity(), entryOverhead
 }
