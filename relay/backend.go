@@ -52,7 +52,7 @@ type claimBackend interface {
 	claim(p *Port, c *delivery.Claim, moves bool, attach func() error) error
 
 	strengthen(p *Port, strength uint8) error
-	claimRole(p *Port) error // see standby.ClaimRole
+	claimRole(p *Port) error // see host.Conn
 	setUnproven(p *Port, unproven bool)
 	setBound(p *Port, e Endpoint, bound bool) error
 

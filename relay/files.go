@@ -3,7 +3,7 @@ package relay
 import (
 	"github.com/sotto-relay/sotto/internal/budget"
 	"github.com/sotto-relay/sotto/relay/internal/filestore"
-	"github.com/sotto-relay/sotto/relay/internal/loghost"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 )
 
 // FilePermissions says what a peer may do with stored files. It also needs a file's reference or token.
@@ -18,9 +18,9 @@ func (s *Server) buildFiles() {
 		return
 	}
 	pool := func(divisor int64) *budget.Pool {
-		return s.transit.NewPool(budget.PoolOptions{Limit: s.limits.TransitBytes / divisor, LimitSources: s.logs.LimitSources})
+		return s.transit.NewPool(budget.PoolOptions{Limit: s.limits.TransitBytes / divisor, LimitSources: s.host.LimitSources})
 	}
-	s.logs.Files = &loghost.Files{
+	s.host.Files = &host.Files{
 		Keeper: filestore.New(filestore.Config{
 			Store: s.Files, State: s.State, Tasks: s.tasks, Log: s.log,
 			FileBytes: s.limits.FileBytes, StoreBytes: max(s.limits.FileStoreBytes, 0), TTL: s.limits.FileTTL,

@@ -57,7 +57,7 @@ func (s *Server) memoryUsage(yield func(*Port, admit.Usage) bool) {
 }
 
 func (s *Server) pagesWanted(source netip.Prefix) bool {
-	return s.logs.Pages.Wanted(source) || s.logs.Files != nil && s.logs.Files.Downloads.Wanted(source)
+	return s.host.Pages.Wanted(source) || s.host.Files != nil && s.host.Files.Downloads.Wanted(source)
 }
 
 func (s *Server) tierChanged(from, to admit.Tier, memory float64, delay time.Duration) {

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/internal/budget"
-	"github.com/sotto-relay/sotto/relay/internal/loghost"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 	"github.com/sotto-relay/sotto/relay/internal/logspace"
 )
 
@@ -24,20 +24,8 @@ type LogStats struct {
 	Reads     int    // in progress, including those that wait for new entries
 }
 
-func init() {
-	loghost.Of = func(port any) (*loghost.Server, loghost.Conn) {
-		p := port.(*Port)
-		return &p.server.logs, logConn{p.events()}
-	}
-	loghost.OfServer = func(server any) *loghost.Server {
-		s := server.(*Server)
-		s.init()
-		return &s.logs
-	}
-}
-
 func (s *Server) buildLogs() {
-	l := &s.logs // LogStats may be reading its counters
+	l := &s.host // LogStats may be reading its counters
 	l.Context, l.Inbox, l.State, l.Tasks = s.ctx, s.Inbox, s.State, s.tasks
 	l.Clustered, l.LimitSources = s.Cluster != nil, s.Authenticate == nil && !s.limits.Unmetered
 	l.Entries, l.Bytes, l.TTL = s.limits.LogEntries, s.limits.LogBytes, s.limits.LogTTL
@@ -70,7 +58,7 @@ func (s *Server) sweepLogSpace(time.Duration) {
 
 // LogStats returns the counters for logs. It may be called at any time.
 func (s *Server) LogStats() LogStats {
-	return LogStats{uint64(s.logs.Appended.Load()), uint64(s.logs.Snapshots.Load()), int(s.logs.Reads.Load())}
+	return LogStats{uint64(s.host.Appended.Load()), uint64(s.host.Snapshots.Load()), int(s.host.Reads.Load())}
 }
 
 // LogTotals returns the number and size of the entries, snapshots and rosters in the Inbox, including
@@ -97,19 +85,19 @@ func (s *Server) announceLog(a Address) {
 }
 
 func (e *clusterEvents) WakeLog(a Address) {
-	if k, ok := (*Server)(e).extension(RealmLog).(loghost.Keeper); ok {
+	if k, ok := (*Server)(e).extension(RealmLog).(host.Keeper); ok {
 		k.Wake(a)
 	}
 }
 
 func (e *clusterEvents) WakeLogs() {
-	if k, ok := (*Server)(e).extension(RealmLog).(loghost.Keeper); ok {
+	if k, ok := (*Server)(e).extension(RealmLog).(host.Keeper); ok {
 		k.AnnouncementsLost()
 	}
 }
 
 func (s *Server) wakeLogReaders(time.Duration) {
-	if k, ok := s.extension(RealmLog).(loghost.Keeper); ok {
+	if k, ok := s.extension(RealmLog).(host.Keeper); ok {
 		k.WakeAll()
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/internal/clustered"
 	"github.com/sotto-relay/sotto/relay/internal/delivery"
 	"github.com/sotto-relay/sotto/relay/internal/fanout"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -34,6 +35,7 @@ type Port struct {
 	gate     *admit.Gate     // that admitted the connection
 	ctx      context.Context // done when the connection begins to end
 	cancel   context.CancelFunc
+	portHandle
 
 	// Changed only by the serialized calls.
 	binding *binding
@@ -61,6 +63,7 @@ type Port struct {
 
 func newPort(s *Server, c transport.Conn, b *binding, id *identity, source netip.Prefix, gate *admit.Gate, parts *clustered.Parts) *Port {
 	p := &Port{server: s, conn: c, identity: id, source: source, gate: gate, binding: b}
+	p.portHandle = host.NewPortHandle(hostConn{p.events()})
 	p.ctx, p.cancel = context.WithCancel(hostContext(c))
 	p.login.token, _ = c.Value(transport.TokenKey).(string)
 	p.queue.Init(c, &b.queue, p.events())

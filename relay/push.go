@@ -19,7 +19,7 @@ func (s *Server) buildPush() {
 	if s.Push == nil || s.Inbox == nil {
 		return
 	}
-	s.logs.Push = push.NewScheduler(push.Config{
+	s.host.Push = push.NewScheduler(push.Config{
 		Table: push.NewTable(s.State, s.limits.PushBytes, s.log), Sender: s.Push,
 		Banned: func(key push.Key) bool { return s.admission.Bans().HasAddress(bannedAs(KeyAddress(key))) },
 		Forward: func(to push.Key, device push.Device, m *push.Message, count int) bool {
@@ -39,39 +39,39 @@ func (s *Server) buildPush() {
 	})
 }
 
-// AnnounceDevice implements loghost.Conn.
-func (c logConn) AnnounceDevice(device push.Device) error {
+// AnnounceDevice implements host.Conn.
+func (c hostConn) AnnounceDevice(device push.Device) error {
 	return c.server.backend.claims.setDevice(c.port(), device)
 }
 
 // loadPush reads the subscriptions of a single server.
 func (s *Server) loadPush() {
-	if s.logs.Push == nil {
+	if s.host.Push == nil {
 		return
 	}
-	if err := s.logs.Push.Table.Load(s.ctx, nil); err != nil {
+	if err := s.host.Push.Table.Load(s.ctx, nil); err != nil {
 		s.log.Error("cannot read the push subscriptions from the state store; some keys get no pushes until they log in", "err", err)
 	}
 }
 
 // WatchPush loads the subscriptions for a new membership, and follows their changes.
 func (e *clusterEvents) WatchPush(ctx context.Context, m *membership.Membership) error {
-	if e.logs.Push == nil {
+	if e.host.Push == nil {
 		return nil
 	}
-	return e.logs.Push.Table.Load(ctx, m.Watches.Watch)
+	return e.host.Push.Table.Load(ctx, m.Watches.Watch)
 }
 
 func (e *clusterEvents) NotifyPush(to push.Key, device push.Device, m *push.Message, count int) {
-	if e.logs.Push != nil {
-		e.logs.Push.NotifyForwarded(to, device, m, count)
+	if e.host.Push != nil {
+		e.host.Push.NotifyForwarded(to, device, m, count)
 	}
 }
 
 // pushWhenStored implements delivery.Config.Storing. Letters to a connected key are stored too, if it does not acknowledge them.
 func (s *Server) pushWhenStored(e *inbox.Entry) (stored func(seq uint64)) {
 	const idOffset = 8 // in a frame of brep, whose id may differ from that of its entry
-	p, keySize := s.logs.Push, len(push.Key{})
+	p, keySize := s.host.Push, len(push.Key{})
 	if p == nil || e.To.Realm != RealmBrep || len(e.To.Name) != keySize || len(e.From.Name) != keySize || len(e.Data) < idOffset+len(e.ID) {
 		return nil
 	}
@@ -83,10 +83,10 @@ func (s *Server) pushWhenStored(e *inbox.Entry) (stored func(seq uint64)) {
 	return func(seq uint64) { p.NotifyLetter(to, m, seq) }
 }
 
-// notifyWhenAppended implements loghost.Server.Appending.
+// notifyWhenAppended implements host.Server.Appending.
 func (s *Server) notifyWhenAppended(log [32]byte, author push.Key, id [16]byte, frame []byte) (stored func(members iter.Seq[push.Key])) {
 	var m *push.Message
-	if p := s.logs.Push; p != nil && p.Table.Lists(log) {
+	if p := s.host.Push; p != nil && p.Table.Lists(log) {
 		m = push.NewMessage(author, id, frame, time.Now())
 		m.Log = bytes.Clone(log[:])
 	} else if !s.WakeForEntries {
@@ -94,7 +94,7 @@ func (s *Server) notifyWhenAppended(log [32]byte, author push.Key, id [16]byte, 
 	}
 	return func(members iter.Seq[push.Key]) {
 		if m != nil {
-			s.logs.Push.NotifyMembers(members, m)
+			s.host.Push.NotifyMembers(members, m)
 		}
 		if s.WakeForEntries {
 			for key := range members {

@@ -22,12 +22,12 @@ func (s *Server) buildRecords() {
 			limit = min(limit, s.limits.StateBytes/4)
 		}
 	}
-	s.logs.Records = recordstore.NewTable(s.State, limit, s.log)
+	s.host.Records = recordstore.NewTable(s.State, limit, s.log)
 }
 
 // loadRecords reads the indexes of a single server.
 func (s *Server) loadRecords() {
-	err := s.logs.Records.Load(s.ctx, nil)
+	err := s.host.Records.Load(s.ctx, nil)
 	if err != nil {
 		s.log.Error("cannot read all records from the state store; some do not count against their limit", "err", err)
 	}
@@ -35,11 +35,11 @@ func (s *Server) loadRecords() {
 
 // WatchRecords loads the indexes for a new membership, and follows their changes.
 func (e *clusterEvents) WatchRecords(ctx context.Context, m *membership.Membership) error {
-	return e.logs.Records.Load(ctx, m.Watches.Watch)
+	return e.host.Records.Load(ctx, m.Watches.Watch)
 }
 
 func (s *Server) sweepRecords(time.Duration) {
-	err := s.logs.Records.Sweep(s.ctx)
+	err := s.host.Records.Sweep(s.ctx)
 	if err != nil {
 		s.log.Debug("cannot delete expired records", "err", err) // the store reports its failures
 	}

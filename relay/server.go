@@ -19,8 +19,8 @@ import (
 	"github.com/sotto-relay/sotto/relay/internal/delivery"
 	"github.com/sotto-relay/sotto/relay/internal/endpoint"
 	"github.com/sotto-relay/sotto/relay/internal/fanout"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 	"github.com/sotto-relay/sotto/relay/internal/ledger"
-	"github.com/sotto-relay/sotto/relay/internal/loghost"
 	"github.com/sotto-relay/sotto/relay/internal/tasks"
 	"github.com/sotto-relay/sotto/relay/internal/wake"
 )
@@ -137,7 +137,9 @@ type Server struct {
 	node      *clustered.Node // nil without a Cluster
 	waker     *wake.Waker     // nil without Wake
 	bans      bans
-	logs      loghost.Server
+	host      host.Server // what other packages of the relay may use
+
+	serverHandle // leads to host
 }
 
 // init builds the parts. It starts nothing, except that it joins the Cluster.
@@ -183,6 +185,7 @@ func (s *Server) build() {
 		TakeoverBurst: s.limits.TakeoverBurst, TakeoverInterval: s.limits.TakeoverInterval,
 	})
 	s.bans.server = s
+	s.serverHandle = host.NewServerHandle(&s.host)
 	s.buildLogs()
 	s.buildFiles()
 	s.buildPush()
@@ -206,10 +209,10 @@ func (s *Server) begin() error {
 			s.tasks.Repeat(time.Minute, s.wakeLogReaders)
 			s.tasks.Repeat(time.Minute, s.sweepLogSpace)
 		}
-		if p := s.logs.Push; p != nil {
+		if p := s.host.Push; p != nil {
 			s.tasks.Repeat(s.limits.PurgeInterval, func(time.Duration) { p.Sweep() })
 		}
-		if files := s.logs.Files; files != nil {
+		if files := s.host.Files; files != nil {
 			s.tasks.Repeat(s.limits.PurgeInterval, func(time.Duration) { files.Clean() })
 		}
 	})
@@ -253,13 +256,13 @@ func (s *Server) Shutdown(ctx context.Context) error {
 		s.Mesh.Stop()
 	}
 	s.groups.Stop()
-	if s.logs.Files != nil {
-		s.logs.Files.Stop()
+	if s.host.Files != nil {
+		s.host.Files.Stop()
 	}
 	s.tasks.Wait()
 	s.waker.Stop(ctx)
-	if s.logs.Push != nil {
-		s.logs.Push.Stop(ctx)
+	if s.host.Push != nil {
+		s.host.Push.Stop(ctx)
 	}
 	s.backend.node.stop()
 	s.cancel()

@@ -2,13 +2,6 @@ package relay
 
 import "github.com/sotto-relay/sotto/relay/internal/standby"
 
-func init() {
-	standby.ClaimRole = func(port any) error {
-		p := port.(*Port)
-		return p.server.backend.claims.claimRole(p)
-	}
-}
-
 // standbyRank returns the rank that a claim gives the session.
 func (p *Port) standbyRank(c *Claim) standby.Rank {
 	if s, ok := p.session.(standby.Session); ok && c.Secondary {

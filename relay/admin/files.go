@@ -14,7 +14,7 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/wire/fileframe"
 	"github.com/sotto-relay/sotto/relay/internal/filestore"
-	"github.com/sotto-relay/sotto/relay/internal/loghost"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 	"github.com/sotto-relay/sotto/relay/internal/logspace"
 )
 
@@ -36,7 +36,7 @@ type FileSource struct {
 }
 
 func (a *Admin) fileKeeper() (*filestore.Keeper, error) {
-	if files := loghost.OfServer(a.srv).Files; files != nil {
+	if files := host.OfServer(a.srv).Files; files != nil {
 		return files.Keeper, nil
 	}
 	return nil, errors.New("the relay has no store for files; a cluster needs --files")

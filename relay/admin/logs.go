@@ -15,7 +15,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay"
-	"github.com/sotto-relay/sotto/relay/internal/loghost"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 )
 
 // A Log describes a log or the roster of a group. Its name is not known to the relay.
@@ -148,7 +148,7 @@ func (a *Admin) EraseLog(ctx context.Context, id string) (deleted int, err error
 			if deleted += n; err != nil {
 				return deleted, err
 			}
-			_ = loghost.OfServer(a.srv).Space().Release(ctx, part)
+			_ = host.OfServer(a.srv).Space().Release(ctx, part)
 		}
 	}
 	return deleted, nil

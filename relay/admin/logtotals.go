@@ -15,7 +15,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay"
-	"github.com/sotto-relay/sotto/relay/internal/loghost"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 	"github.com/sotto-relay/sotto/relay/internal/logsource"
 	"github.com/sotto-relay/sotto/relay/internal/logspace"
 )
@@ -103,7 +103,7 @@ func (a *Admin) divideByOwner(ctx context.Context, all map[logs.ID]Log) (shares 
 }
 
 func (a *Admin) divideBySource(ctx context.Context, all map[logs.ID]Log) (shares []logShare, err error) {
-	records, err := loghost.OfServer(a.srv).Space().Records(ctx)
+	records, err := host.OfServer(a.srv).Space().Records(ctx)
 	for id := range all {
 		parts := records[id]
 		if id.Kind() == logs.KindDocument {

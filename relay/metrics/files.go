@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/sotto-relay/sotto/relay"
-	"github.com/sotto-relay/sotto/relay/internal/loghost"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 )
 
 // NewFiles returns the collector of the sotto_file_* metrics. It reports nothing for a server without Files.
@@ -34,7 +34,7 @@ func (c fileCollector) Describe(ch chan<- *prometheus.Desc) {
 }
 
 func (c fileCollector) Collect(ch chan<- prometheus.Metric) {
-	files := loghost.OfServer(c.server).Files
+	files := host.OfServer(c.server).Files
 	if files == nil {
 		return
 	}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay"
-	"github.com/sotto-relay/sotto/relay/internal/loghost"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 	"github.com/sotto-relay/sotto/relay/internal/logspace"
 )
 
@@ -56,17 +56,17 @@ func (c logCollector) Collect(ch chan<- prometheus.Metric) {
 		ch <- prometheus.MustNewConstMetric(c.bytes, prometheus.GaugeValue, float64(bytes))
 		c.collectRoom(ctx, ch)
 	}
-	host := loghost.OfServer(c.server)
-	ch <- prometheus.MustNewConstMetric(c.deletions, prometheus.CounterValue, float64(host.Deletions.Load()))
-	ch <- prometheus.MustNewConstMetric(c.refused, prometheus.CounterValue, float64(host.StoreFull.Load()), "store")
-	for reason, s := range map[string]*loghost.Shortage{"room": &host.RoomFull, "source": &host.ShareFull} {
+	parts := host.OfServer(c.server)
+	ch <- prometheus.MustNewConstMetric(c.deletions, prometheus.CounterValue, float64(parts.Deletions.Load()))
+	ch <- prometheus.MustNewConstMetric(c.refused, prometheus.CounterValue, float64(parts.StoreFull.Load()), "store")
+	for reason, s := range map[string]*host.Shortage{"room": &parts.RoomFull, "source": &parts.ShareFull} {
 		ch <- prometheus.MustNewConstMetric(c.refused, prometheus.CounterValue, float64(s.Refused.Load()), reason)
 		ch <- prometheus.MustNewConstMetric(c.dropped, prometheus.CounterValue, float64(s.Dropped.Load()), reason)
 	}
 }
 
 func (c logCollector) collectRoom(ctx context.Context, ch chan<- prometheus.Metric) {
-	u, err := loghost.OfServer(c.server).Space().Usage(ctx, logspace.Source{})
+	u, err := host.OfServer(c.server).Space().Usage(ctx, logspace.Source{})
 	if err != nil || u.Capacity == 0 {
 		return
 	}

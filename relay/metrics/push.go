@@ -6,12 +6,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/sotto-relay/sotto/relay"
-	"github.com/sotto-relay/sotto/relay/internal/loghost"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 )
 
 // NewPush returns the collector of the sotto_push* metrics. If s sends no pushes, it collects nothing.
 func NewPush(s *relay.Server) prometheus.Collector {
-	p := loghost.OfServer(s).Push
+	p := host.OfServer(s).Push
 	if p == nil {
 		return group{}
 	}

@@ -4,12 +4,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/sotto-relay/sotto/relay"
-	"github.com/sotto-relay/sotto/relay/internal/loghost"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 )
 
 // NewRecords returns the collector of the sotto_record_* metrics.
 func NewRecords(s *relay.Server) prometheus.Collector {
-	table := loghost.OfServer(s).Records
+	table := host.OfServer(s).Records
 	return group{
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "sotto_record_keys",

@@ -43,28 +43,28 @@ var allowed = []struct {
 	{[]string{"relay/internal/"}, []string{"transport", "inbox", "pubsub", "relay/msg", "relay/internal/ledger", "relay/internal/tasks"}},
 	{[]string{"relay/internal/delivery", "relay/internal/fanout", "relay/internal/membership"}, []string{"relay/internal/sendq"}},
 	{[]string{"relay/internal/clustered"}, []string{"relay/internal/sendq", "relay/internal/delivery", "relay/internal/fanout", "relay/internal/membership", "relay/internal/wake"}},
-	{[]string{"relay/internal/loghost"}, []string{"relay/internal/sendq", "relay/internal/logspace"}},
+	{[]string{"relay/internal/host"}, []string{"relay/internal/sendq", "relay/internal/logspace"}},
 	{[]string{"relay/internal/delivery", "relay/internal/clustered", "relay/dialect/brep"}, []string{"relay/internal/standby"}},
 	{[]string{"relay/internal/logsource"}, []string{"crypto", "relay/internal/logspace"}},
 	{[]string{"relay/admin", "relay/dialect/brep/internal/logstore"}, []string{"relay/internal/logsource"}},
-	{[]string{"relay/admin", "relay/metrics", "relay/dialect/brep/internal/logstore"}, []string{"relay/internal/loghost", "relay/internal/logspace"}},
-	{[]string{"relay/dialect/brep"}, []string{"relay/internal/loghost", "relay/dialect/brep/internal/logstore"}},
+	{[]string{"relay/admin", "relay/metrics", "relay/dialect/brep/internal/logstore"}, []string{"relay/internal/host", "relay/internal/logspace"}},
+	{[]string{"relay/dialect/brep"}, []string{"relay/internal/host", "relay/dialect/brep/internal/logstore"}},
 	{[]string{"relay/dialect/brep/internal/logstore"},
-		[]string{"relay", "frame", "inbox", "crypto", "relay/internal/loghost", "relay/internal/membership", "relay/internal/sendq"}},
+		[]string{"relay", "frame", "inbox", "crypto", "relay/internal/host", "relay/internal/membership", "relay/internal/sendq"}},
 	{[]string{"relay", "relay/node", "relay/admin", "relay/internal/filestore", "relay/dialect/brep/internal/filesession"}, []string{"blob"}},
-	{[]string{"relay/internal/loghost", "relay/admin", "relay/dialect/brep/internal/filesession"}, []string{"relay/internal/filestore"}},
+	{[]string{"relay/internal/host", "relay/admin", "relay/dialect/brep/internal/filesession"}, []string{"relay/internal/filestore"}},
 	{[]string{"relay/dialect/brep"}, []string{"relay/dialect/brep/internal/filesession"}},
 	{[]string{"relay/dialect/brep/internal/filesession"},
-		[]string{"relay", "frame", "inbox", "crypto", "relay/internal/loghost", "relay/internal/logsource"}},
+		[]string{"relay", "frame", "inbox", "crypto", "relay/internal/host", "relay/internal/logsource"}},
 	{[]string{"internal/wire/fileframe"}, []string{"frame"}},
 	{[]string{"relay/client/files"}, []string{"frame", "crypto", "relay/client", "relay/client/internal/exchange", "relay/client/internal/extension"}},
 	{[]string{"relay/access"}, []string{"relay", "relay/policy", "crypto", "pubsub"}},
 	{[]string{"relay/admin"}, []string{"relay", "inbox", "cluster", "crypto", "frame"}},
 	{[]string{"relay/node"}, []string{"relay/admin"}},
 	{[]string{"relay/webhook", "relay/webpush"}, []string{"relay", "crypto"}},
-	{[]string{"relay/webpush", "relay/internal/clustered", "relay/internal/loghost", "relay/dialect/brep"}, []string{"relay/internal/push"}},
+	{[]string{"relay/webpush", "relay/internal/clustered", "relay/internal/host", "relay/dialect/brep"}, []string{"relay/internal/push"}},
 	{[]string{"relay/dialect/brep"}, []string{"relay/internal/logsource"}},
-	{[]string{"relay/internal/loghost", "relay/dialect/brep"}, []string{"relay/internal/recordstore"}},
+	{[]string{"relay/internal/host", "relay/dialect/brep"}, []string{"relay/internal/recordstore"}},
 	{[]string{"relay/client/internal/records"}, []string{
 		"frame", "crypto", "relay/client/internal/exchange", "relay/client/internal/request", "relay/client/internal/store",
 	}},
@@ -195,7 +195,7 @@ func init() {
 	linked["relay/webhook"], linked["relay/admin"] = linked["relay/policy"], linked["relay/policy"]
 	linked["relay/access"] = append([]string{"github.com/go-jose/go-jose/v4"}, linked["relay/policy"]...)
 	linked["relay/webpush"], linked["relay/internal/push"], linked["relay/client/push"] = linked["relay/policy"], linked["relay"], linked["relay/client"]
-	linked["relay/internal/loghost"] = linked["relay"]
+	linked["relay/internal/host"] = linked["relay"]
 	linked["relay/internal/logsource"] = linked["crypto"]
 	linked["relay/client/internal/records"] = linked["crypto"]
 	linked["relay/dialect/brep/internal/logstore"] = linked["relay/dialect/brep"]

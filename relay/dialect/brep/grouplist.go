@@ -8,19 +8,19 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay/dialect/brep/internal/logstore"
-	"github.com/sotto-relay/sotto/relay/internal/loghost"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 )
 
 // logFeatures returns the features of a relay that keeps logs, except for those of listsGroups.
 func (c *peerConn) logFeatures() []string {
-	server, _ := loghost.Of(c.port)
+	server, _ := host.Of(c.port)
 	features := []string{logs.Feature, logs.SnapshotsFeature, logs.NoticesFeature, logs.LastingFeature}
 	return append(features, logstore.Features(server.Inbox)...)
 }
 
 // listsGroups reports whether the relay has the features logs.GroupsFeature and logs.LeavingFeature.
 func (c *peerConn) listsGroups() bool {
-	server, _ := loghost.Of(c.port)
+	server, _ := host.Of(c.port)
 	_, ok := server.Inbox.(inbox.Lister)
 	return ok && c.keepsLogs()
 }

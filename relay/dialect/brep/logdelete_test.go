@@ -15,7 +15,7 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay"
-	"github.com/sotto-relay/sotto/relay/internal/loghost"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 )
 
 // replacement returns what takes the place of an entry of the feed.
@@ -338,9 +338,9 @@ func TestShortPageKeepsTheLatestEntries(t *testing.T) {
 		r := &smallRelay{rig: newRig(t, withLogs(inbox.NewMemory(nil), func(s *relay.Server) { s.Limits.Unmetered = true }))}
 		owner := r.host()
 		owner.number(feed, 1000, 1, 100)
-		host := loghost.OfServer(r.server)
+		pages := host.OfServer(r.server).Pages
 		for size := 1 << 30; size > 0; {
-			if hold, err := host.Pages.TryHold(netip.Prefix{}, nil, size); err == nil {
+			if hold, err := pages.TryHold(netip.Prefix{}, nil, size); err == nil {
 				defer hold.Release()
 			} else {
 				size /= 2

@@ -22,7 +22,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay"
-	"github.com/sotto-relay/sotto/relay/internal/loghost"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 )
 
 var removalNotice = logs.Notice{Group: firstRoster.Address()}
@@ -193,7 +193,7 @@ func TestTooManyPendingNoticesBecomeOne(t *testing.T) {
 
 // announce announces an address of the realm of logs, as another node would.
 func (r *rig) announce(id logs.ID) {
-	_, conn := loghost.Of(r.session(0).port)
+	_, conn := host.Of(r.session(0).port)
 	conn.Announce(relay.Address{Realm: relay.RealmLog, Name: string(id[:])})
 }
 

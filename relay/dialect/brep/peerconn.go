@@ -7,7 +7,7 @@ import (
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/dialect/brep/internal/filesession"
 	"github.com/sotto-relay/sotto/relay/dialect/brep/internal/logstore"
-	"github.com/sotto-relay/sotto/relay/internal/loghost"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -71,12 +71,12 @@ func (c *peerConn) replyError(id relay.ID, code relay.Code, sentence string) {
 }
 
 func (c *peerConn) keepsLogs() bool {
-	server, _ := loghost.Of(c.port)
+	server, _ := host.Of(c.port)
 	return c.dialect.Logs && server.Inbox != nil
 }
 
 func (c *peerConn) keepsFiles() bool {
-	server, _ := loghost.Of(c.port)
+	server, _ := host.Of(c.port)
 	return !c.dialect.NoFiles && server.Files != nil
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/wire/pushwire"
 	"github.com/sotto-relay/sotto/relay"
-	"github.com/sotto-relay/sotto/relay/internal/loghost"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 	"github.com/sotto-relay/sotto/relay/internal/logsource"
 	"github.com/sotto-relay/sotto/relay/internal/push"
 	"github.com/sotto-relay/sotto/relay/internal/standby"
@@ -21,7 +21,7 @@ const pushPing = 1 << 63
 
 // pushes returns nil if the server sends none.
 func (c *peerConn) pushes() *push.Scheduler {
-	server, _ := loghost.Of(c.port)
+	server, _ := host.Of(c.port)
 	return server.Push
 }
 
@@ -70,7 +70,7 @@ func (h requestHandler) setDevice(device push.Device) error {
 	if h.reader == nil || device == (push.Device{}) || device == h.parts().device {
 		return nil
 	}
-	_, conn := loghost.Of(h.port)
+	_, conn := host.Of(h.port)
 	if err := conn.AnnounceDevice(device); err != nil {
 		return err
 	}
@@ -111,7 +111,7 @@ func (h requestHandler) putPush(ctx context.Context, q *request) error {
 	} else if err != nil {
 		return &relay.Refusal{Code: relay.CodeMalformed, Reason: err.Error()}
 	}
-	server, conn := loghost.Of(h.port)
+	server, conn := host.Of(h.port)
 	var source push.Source
 	if server.LimitSources && h.port.Source().IsValid() {
 		source = logsource.Of(h.dialect.Identity, h.port.Source())
@@ -143,7 +143,7 @@ func (h requestHandler) putPush(ctx context.Context, q *request) error {
 }
 
 // readableLogs leaves out the logs that the session may not read, since their pushes would get around that.
-func readableLogs(conn loghost.Conn, ids [][32]byte) (readable [][32]byte, _ error) {
+func readableLogs(conn host.Conn, ids [][32]byte) (readable [][32]byte, _ error) {
 	if mayRead, _ := conn.Permissions(); !mayRead {
 		return nil, nil
 	}

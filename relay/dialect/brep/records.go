@@ -7,7 +7,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/wire/recordwire"
 	"github.com/sotto-relay/sotto/relay"
-	"github.com/sotto-relay/sotto/relay/internal/loghost"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 	"github.com/sotto-relay/sotto/relay/internal/logsource"
 	"github.com/sotto-relay/sotto/relay/internal/recordstore"
 )
@@ -15,7 +15,7 @@ import (
 // This file implements spec records.md, "Requests".
 
 func (c *peerConn) records() *recordstore.Table {
-	server, _ := loghost.Of(c.port)
+	server, _ := host.Of(c.port)
 	return server.Records
 }
 
@@ -35,7 +35,7 @@ func (c *peerConn) listenForRecords() {
 		parts.records.told.Store(false)
 		return
 	}
-	server, conn := loghost.Of(c.port)
+	server, conn := host.Of(c.port)
 	l := new(recordListener)
 	l.Changed = func() {
 		if l.told.Swap(true) || !server.Tasks.Begin() {
@@ -115,7 +115,7 @@ func (h requestHandler) recordWriter() recordstore.Writer {
 		}
 		return allowed
 	}
-	server, _ := loghost.Of(h.port)
+	server, _ := host.Of(h.port)
 	if server.LimitSources && source.IsValid() {
 		w.Source = logsource.Of(h.dialect.Identity, source)
 	}

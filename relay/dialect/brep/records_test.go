@@ -13,7 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/wire/recordwire"
-	"github.com/sotto-relay/sotto/relay/internal/loghost"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 	"github.com/sotto-relay/sotto/relay/internal/recordstore"
 )
 
@@ -87,7 +87,7 @@ func testRecordsOfTwoSessions(t *testing.T, a, b *rig) {
 	require.Empty(t, laptop.listRecords())
 	require.Zero(t, countItems(t, a.server.State, recordstore.DataBucket))
 	time.Sleep(time.Second)
-	_, used := loghost.OfServer(b.server).Records.Totals()
+	_, used := host.OfServer(b.server).Records.Totals()
 	require.Zero(t, used)
 }
 

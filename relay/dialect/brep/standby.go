@@ -9,6 +9,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/role"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 	"github.com/sotto-relay/sotto/relay/internal/standby"
 )
 
@@ -52,7 +53,9 @@ func (s *session) RoleChanged(primary bool) (notice []byte) {
 func (h requestHandler) claimPrimary(_ context.Context, q *request) error {
 	switch {
 	case h.standby:
-		if err := standby.ClaimRole(h.port); err != nil {
+		_, conn := host.Of(h.port)
+		err := conn.ClaimRole()
+		if err != nil {
 			return err
 		}
 	case h.secondary:

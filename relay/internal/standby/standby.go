@@ -25,7 +25,3 @@ type Session interface {
 	// goroutine, and must not use the Port.
 	RoleChanged(primary bool) (notice []byte)
 }
-
-// ClaimRole gives the role to the standby session of a *relay.Port, and returns when the peer's notice has been
-// queued. It may be called only during Receive. Package relay sets it.
-var ClaimRole func(port any) error

@@ -20,7 +20,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/fileref"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/internal/filestore"
-	"github.com/sotto-relay/sotto/relay/internal/loghost"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 	"github.com/sotto-relay/sotto/relay/internal/logsource"
 )
 
@@ -41,9 +41,9 @@ var (
 
 // A Session answers the file frames of one connection. Its requests end with the connection.
 type Session struct {
-	server *loghost.Server
-	files  *loghost.Files
-	conn   loghost.Conn
+	server *host.Server
+	files  *host.Files
+	conn   host.Conn
 	relay  crypto.PublicKey
 	source filestore.Source
 	loads  chan struct{} // a semaphore
@@ -65,7 +65,7 @@ type request struct {
 
 // New returns the session of a port, given the relay's identity.
 func New(port *relay.Port, identity *crypto.Identity) *Session {
-	server, conn := loghost.Of(port)
+	server, conn := host.Of(port)
 	s := &Session{
 		server: server, files: server.Files, conn: conn, relay: identity.Public(),
 		loads: make(chan struct{}, maxLoads), requests: make(map[[16]byte]*request),

@@ -32,12 +32,12 @@ import (
 	"github.com/sotto-relay/sotto/internal/ttlcache"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay"
-	"github.com/sotto-relay/sotto/relay/internal/loghost"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 )
 
 // A keeper is what the sessions of a server share. It is safe for concurrent use.
 type keeper struct {
-	*loghost.Server
+	*host.Server
 	store    store
 	space    *space
 	appends  appender
@@ -60,15 +60,15 @@ type keeper struct {
 	splits  *ttlcache.Cache[splitKey, *splitRoster]
 }
 
-var _ loghost.Keeper = (*keeper)(nil)
+var _ host.Keeper = (*keeper)(nil)
 
 // keeperOf returns the keeper of a port's server.
 func keeperOf(port *relay.Port) *keeper {
-	server, _ := loghost.Of(port)
+	server, _ := host.Of(port)
 	return port.Shared(relay.RealmLog, func() any { return newKeeper(server) }).(*keeper)
 }
 
-func newKeeper(server *loghost.Server) *keeper {
+func newKeeper(server *host.Server) *keeper {
 	k := &keeper{
 		Server: server, store: store{server.Inbox}, space: newSpace(server),
 		groups: make(map[logs.Group]*group), asked: ttlcache.New[logs.ID, bool](1 << 14),
@@ -143,7 +143,7 @@ func (k *keeper) unfollow(r *read) {
 	k.Reads.Add(-1)
 }
 
-// Wake implements loghost.Keeper.
+// Wake implements host.Keeper.
 func (k *keeper) Wake(a inbox.Address) {
 	name, _ := a.Key()
 	id := logs.ID(name)
@@ -177,7 +177,7 @@ func (k *keeper) Wake(a inbox.Address) {
 	}
 }
 
-// WakeAll implements loghost.Keeper. It makes idle readers renew their rosters, notice what has expired,
+// WakeAll implements host.Keeper. It makes idle readers renew their rosters, notice what has expired,
 // and get requests for snapshots. It also starts a scan that is due.
 func (k *keeper) WakeAll() {
 	k.scanner.startIfDue()
@@ -194,7 +194,7 @@ func (k *keeper) WakeAll() {
 	}
 }
 
-// AnnouncementsLost implements loghost.Keeper.
+// AnnouncementsLost implements host.Keeper.
 func (k *keeper) AnnouncementsLost() {
 	k.WakeAll()
 	k.notifier.announceLoss()

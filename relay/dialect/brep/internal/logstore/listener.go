@@ -8,7 +8,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay"
-	"github.com/sotto-relay/sotto/relay/internal/loghost"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 )
 
 // maxPendingNotices is for how many groups a Listener keeps notices before the zero Notice replaces them.
@@ -18,7 +18,7 @@ const maxPendingNotices = 256
 // have one, so it is small, and has a goroutine only while notices are pending. It is safe for concurrent use.
 type Listener struct {
 	keeper   *keeper
-	conn     loghost.Conn
+	conn     host.Conn
 	identity *crypto.Identity // the relay's
 	key      crypto.PublicKey
 
@@ -29,7 +29,7 @@ type Listener struct {
 
 // Listen has notices sent to a port whose peer has logged in with key, until Close is called.
 func Listen(port *relay.Port, identity *crypto.Identity, key crypto.PublicKey) *Listener {
-	_, conn := loghost.Of(port)
+	_, conn := host.Of(port)
 	l := &Listener{keeper: keeperOf(port), conn: conn, identity: identity, key: key}
 	l.keeper.notifier.add(l)
 	return l

@@ -14,7 +14,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay"
-	"github.com/sotto-relay/sotto/relay/internal/loghost"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 	"github.com/sotto-relay/sotto/relay/internal/logspace"
 	"github.com/sotto-relay/sotto/relay/internal/membership"
 )
@@ -44,7 +44,7 @@ var (
 // A Session answers the log frames of one connection. The calls of Receive and Close must not overlap.
 type Session struct {
 	keeper     *keeper
-	conn       loghost.Conn
+	conn       host.Conn
 	identity   *crypto.Identity // the relay's
 	relay, key crypto.PublicKey
 	maxEntry   int // the largest frame that fits into a reply
@@ -68,7 +68,7 @@ type visit struct {
 
 // NewSession returns the session of a port whose peer has logged in with key. No reply exceeds maxFrame.
 func NewSession(port *relay.Port, identity *crypto.Identity, key crypto.PublicKey, maxFrame int) *Session {
-	_, conn := loghost.Of(port)
+	_, conn := host.Of(port)
 	return &Session{
 		keeper: keeperOf(port),
 		conn:   conn, identity: identity, relay: identity.Public(), key: key, maxEntry: maxFrame - logs.ReplyOverhead,

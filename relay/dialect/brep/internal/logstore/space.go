@@ -7,14 +7,14 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay"
-	"github.com/sotto-relay/sotto/relay/internal/loghost"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 	"github.com/sotto-relay/sotto/relay/internal/logsource"
 	"github.com/sotto-relay/sotto/relay/internal/logspace"
 )
 
 type space = logspace.Space
 
-func newSpace(server *loghost.Server) *space { return server.Space() }
+func newSpace(server *host.Server) *space { return server.Space() }
 
 var (
 	errLogSpace = &relay.Refusal{Code: relay.CodeStorageFull,
@@ -38,7 +38,7 @@ func (s *Session) admit(w logspace.Write, store func(logspace.Verdict) error) er
 }
 
 // shortage reports the limit of a Verdict to the operator, and returns its counters and its refusal.
-func (s *Session) shortage(v logspace.Verdict) (*loghost.Shortage, error) {
+func (s *Session) shortage(v logspace.Verdict) (*host.Shortage, error) {
 	if errors.Is(v.Short, logspace.ErrSourceFull) {
 		s.conn.Limited("LogSourceSpace")
 		return &s.keeper.ShareFull, errSourceSpace

@@ -1,6 +1,7 @@
-// Package loghost is what the core offers to the parts of the brep dialect that serve logs (spec logs.md),
-// stored files and pushes. It gives them access to a relay.Port without adding to the Port's methods.
-package loghost
+// Package host is what the core offers to the other packages of the relay beyond its public API: the parts with
+// which the brep dialect serves logs, stored files, pushes, records and standby sessions, and which node, admin and
+// metrics configure and inspect. [Of] finds them from a relay.Port, and [OfServer] from a relay.Server.
+package host
 
 import (
 	"context"
@@ -17,13 +18,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/internal/tasks"
 )
 
-// Of returns the server and the connection of a *relay.Port. Package relay sets it.
-var Of func(port any) (*Server, Conn)
-
-// OfServer returns the Server of a *relay.Server, which need not have been started. Package relay sets it.
-var OfServer func(server any) *Server
-
-// A Server holds the parts of a relay.Server that logs need. It does not change, except for the counters.
+// A Server holds the parts of a relay.Server that it shares. It does not change, except for the counters.
 type Server struct {
 	Context context.Context // ends after the tasks
 	Inbox   inbox.Store     // nil if the server stores nothing

@@ -4,23 +4,34 @@ import (
 	"math"
 
 	"github.com/sotto-relay/sotto/internal/budget"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
 	"github.com/sotto-relay/sotto/transport"
 )
 
-// logConn implements loghost.Conn.
-type logConn struct{ *portEvents }
+// A Port and a Server embed these, so that host.Of and host.OfServer accept them. The aliases keep the embedded
+// fields unexported.
+type (
+	portHandle   = host.PortHandle
+	serverHandle = host.ServerHandle
+)
 
-func (c logConn) Batch() uint32      { return c.reader.batches }
-func (c logConn) Announce(a Address) { c.server.announceLog(a) }
-func (c logConn) SharesPages() bool  { return c.queue.SharesPages() }
-func (c logConn) WaitForRoom() bool {
+// hostConn implements host.Conn.
+type hostConn struct{ *portEvents }
+
+func (c hostConn) Server() *host.Server { return &c.server.host }
+func (c hostConn) Batch() uint32        { return c.reader.batches }
+func (c hostConn) Announce(a Address)   { c.server.announceLog(a) }
+func (c hostConn) SharesPages() bool    { return c.queue.SharesPages() }
+func (c hostConn) WaitForRoom() bool {
 	return c.queue.WaitForPageRoom(c.ctx, c.server.limits.FlushBytes)
 }
 
-func (c logConn) WaitForSmallRoom() bool { return c.queue.WaitForPageRoom(c.ctx, math.MaxInt) }
+func (c hostConn) WaitForSmallRoom() bool { return c.queue.WaitForPageRoom(c.ctx, math.MaxInt) }
 
-func (c logConn) Permissions() (read, write bool) {
+func (c hostConn) ClaimRole() error { return c.server.backend.claims.claimRole(c.port()) }
+
+func (c hostConn) Permissions() (read, write bool) {
 	permit := c.auth.current()
 	if permit.Logs != nil {
 		return permit.Logs.Read, permit.Logs.Write
@@ -29,7 +40,7 @@ func (c logConn) Permissions() (read, write bool) {
 	return unrestricted, unrestricted
 }
 
-func (c logConn) FilePermissions() (read, write bool) {
+func (c hostConn) FilePermissions() (read, write bool) {
 	permit := c.auth.current()
 	if permit.Files != nil {
 		return permit.Files.Read, permit.Files.Write
@@ -38,14 +49,14 @@ func (c logConn) FilePermissions() (read, write bool) {
 	return unrestricted, unrestricted
 }
 
-func (c logConn) AskToRead(log Address) error {
+func (c hostConn) AskToRead(log Address) error {
 	if r := c.port().askToJoin(c.server.Policy.Join, log); r != nil {
 		return r
 	}
 	return nil
 }
 
-func (c logConn) CheckRead(log Address) error {
+func (c hostConn) CheckRead(log Address) error {
 	info := JoinInfo{Conn: c.port().Info(), From: c.Address(), Group: log}
 	r := consultFor(c.port(), c.server.Policy.Join, info)
 	if r != nil {
@@ -54,7 +65,7 @@ func (c logConn) CheckRead(log Address) error {
 	return nil
 }
 
-func (c logConn) AskToWrite(log Address, size int) error {
+func (c hostConn) AskToWrite(log Address, size int) error {
 	if hook := c.server.Policy.Publish; hook != nil {
 		if r := ask(c.port(), hook, SendInfo{Conn: c.port().Info(), From: c.Address(), To: log, Size: size}); r != nil {
 			return r
@@ -63,20 +74,20 @@ func (c logConn) AskToWrite(log Address, size int) error {
 	return nil
 }
 
-func (c logConn) Answer(frame []byte, f *sendq.Flusher) {
+func (c hostConn) Answer(frame []byte, f *sendq.Flusher) {
 	if f == nil {
 		f = &c.flusher
 	}
 	c.port().reply(transport.Binary, frame, f)
 }
 
-func (c logConn) SendPage(frame []byte) {
+func (c hostConn) SendPage(frame []byte) {
 	if !c.muted.Load() && c.queue.PushPage(frame) == sendq.NeedsFlush {
 		c.queue.Flush()
 	}
 }
 
-func (c logConn) SendHeldPage(prefix, body []byte, hold budget.Hold) {
+func (c hostConn) SendHeldPage(prefix, body []byte, hold budget.Hold) {
 	if c.muted.Load() {
 		hold.Release()
 	} else if c.queue.PushHeldPage(prefix, body, hold) == sendq.NeedsFlush {
@@ -84,7 +95,7 @@ func (c logConn) SendHeldPage(prefix, body []byte, hold budget.Hold) {
 	}
 }
 
-func (c logConn) StoreFailed(err error) {
+func (c hostConn) StoreFailed(err error) {
 	if _ = c.port().checkCluster(err); c.ctx.Err() == nil && c.port().clusterLost() == nil {
 		c.port().Ignored("log store failed")
 		c.server.log.Debug("cannot access a log", "err", err) // any member can repeat it

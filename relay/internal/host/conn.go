@@ -1,4 +1,4 @@
-package loghost
+package host
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 
 // A Conn is a connection. Unless a method says otherwise, it may be called from any goroutine.
 type Conn interface {
+	Server() *Server
 	Context() context.Context // done when the connection begins to end
 	Source() netip.Prefix
 	Limited(limit string)
@@ -18,6 +19,10 @@ type Conn interface {
 	// These return what the session's token allows for logs, and for stored files.
 	Permissions() (read, write bool)
 	FilePermissions() (read, write bool)
+
+	// ClaimRole gives the role to a standby session (see package standby), and returns when the peer's notice has been
+	// queued. It may be called only during Receive.
+	ClaimRole() error
 
 	// AnnounceDevice tells the other nodes for which device the session holds back pushes. It may be called only during Receive.
 	AnnounceDevice(device [16]byte) error
