@@ -101,7 +101,7 @@ func (m *Mesh) start(ctx context.Context, srv *relay.Server, saved *savedState) 
 
 // restoreMail announces the mail that was stored before Run. Kept reports later mail.
 func (m *Mesh) restoreMail(ctx context.Context, store inbox.Store) {
-	lister, ok := store.(inbox.Lister)
+	lister, ok := inbox.As[inbox.Lister](store)
 	if !ok {
 		return
 	}

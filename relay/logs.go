@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/budget"
 	"github.com/sotto-relay/sotto/relay/internal/host"
 	"github.com/sotto-relay/sotto/relay/internal/logspace"
@@ -62,15 +63,15 @@ func (s *Server) LogStats() LogStats {
 }
 
 // LogTotals returns the number and size of the entries, snapshots and rosters in the Inbox, including
-// expired ones that have not been purged. They are zero if the store lacks the method RealmTotals of
-// [inbox.Memory]; its logs then count as messages that were found at the start.
+// expired ones that have not been purged. They are zero if the store is no [inbox.Meter];
+// its logs then count as messages that were found at the start.
 func (s *Server) LogTotals(ctx context.Context) (entries int, bytes int64, err error) {
 	s.init()
 	return s.logTotals(ctx)
 }
 
 func (s *Server) logTotals(ctx context.Context) (entries int, bytes int64, err error) {
-	if m, ok := s.Inbox.(logspace.Meter); ok {
+	if m, ok := inbox.As[inbox.Meter](s.Inbox); ok {
 		return m.RealmTotals(ctx, RealmLog)
 	}
 	return 0, 0, nil

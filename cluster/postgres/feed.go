@@ -26,7 +26,7 @@ const readBefore = `
 		WINDOW w AS (ORDER BY seq DESC ROWS UNBOUNDED PRECEDING)
 	) page ORDER BY seq DESC`
 
-// PageBefore is like inbox.Memory.PageBefore. A page may be shorter than its limits allow.
+// PageBefore implements [inbox.BackwardReader]. A page may be shorter than its limits allow.
 func (st store) PageBefore(ctx context.Context, to inbox.Address, before uint64, limit, maxBytes int) (page []*inbox.Entry, more bool, err error) {
 	db, s, key := st.db, st.db.session(), addressKey(to)
 	page, err = collect(ctx, s, &db.lookups, func(row pgx.CollectableRow) (*inbox.Entry, error) {
@@ -58,7 +58,7 @@ type rewrite struct {
 	replacements []inbox.Entry
 }
 
-// PutAndReplace is like inbox.Memory.PutAndReplace. It keeps no order with puts that have not completed.
+// PutAndReplace implements [inbox.Rewriter]. It keeps no order with puts that have not completed.
 func (st store) PutAndReplace(ctx context.Context, e *inbox.Entry, q inbox.Quota, replacements []*inbox.Entry) inbox.Result {
 	own := func(e *inbox.Entry) inbox.Entry {
 		c := *e

@@ -195,7 +195,7 @@ func (st store) Totals(ctx context.Context) (int, int64, error) {
 	return st.db.sums(ctx, &st.db.scans, selectTotals)
 }
 
-// RealmTotals is like inbox.Memory.RealmTotals.
+// RealmTotals implements [inbox.Meter].
 func (st store) RealmTotals(ctx context.Context, r inbox.Realm) (int, int64, error) {
 	first := addressKey(inbox.Address{Realm: r})
 	end := append([]byte{byte(r)}, bytes.Repeat([]byte{255}, maxPlainName+2)...) // longer than any key

@@ -18,7 +18,6 @@ import (
 
 	"github.com/sotto-relay/sotto/cluster"
 	"github.com/sotto-relay/sotto/inbox"
-	"github.com/sotto-relay/sotto/internal/ratelimit/fairshare"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/pgtest"
 )
@@ -401,7 +400,7 @@ func TestMaxBytes(t *testing.T) {
 	ctx, large := t.Context(), &inbox.Entry{To: ann, ID: inbox.ID{1}, Data: make([]byte, 8000)}
 	seq := mustPut(t, db.Inbox(), large)
 	assert.True(t, db.Full())
-	used, added := db.Inbox().(fairshare.Gauge).Fill(4000)
+	used, added := db.Inbox().(inbox.Gauge).Fill(4000)
 	assert.InDeltaSlice(t, []float64{1, 0.5}, []float64{used, added}, 0.1)
 	assert.Equal(t, inbox.ErrStorageFull, putOne(db.Inbox(), &inbox.Entry{To: ben}, inbox.Quota{}).Err)
 	assert.True(t, putOne(db.Inbox(), large, inbox.Quota{}).Repeat)

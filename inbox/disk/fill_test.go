@@ -9,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/inbox"
-	"github.com/sotto-relay/sotto/internal/ratelimit/fairshare"
 	"github.com/sotto-relay/sotto/internal/testenv"
 )
 
@@ -23,7 +22,7 @@ func TestFill(t *testing.T) {
 	} {
 		o.tune = quiet
 		db := reopen(t, o)
-		gauge, data := db.Inbox().(fairshare.Gauge), string(make([]byte, 100<<10))
+		gauge, data := db.Inbox().(inbox.Gauge), string(make([]byte, 100<<10))
 		used, _ := gauge.Fill(0)
 		assert.Zero(t, used, name)
 		for used < 0.9 {

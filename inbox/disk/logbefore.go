@@ -10,7 +10,7 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 )
 
-// PageBefore is like inbox.Memory.PageBefore. Like Entries, it returns only what is durable.
+// PageBefore implements [inbox.BackwardReader]. Like Entries, it returns only what is durable.
 func (s store) PageBefore(ctx context.Context, to inbox.Address, before uint64, limit, maxBytes int) (page []*inbox.Entry, more bool, err error) {
 	if err := s.engine.check(ctx); err != nil || before == 0 {
 		return nil, false, err

@@ -24,7 +24,7 @@ const (
 
 var errNotLog = errors.New("disk: only the entries of logs can be replaced")
 
-// PutAndReplace is like inbox.Memory.PutAndReplace, but only for logs. After an error, all of it may still take effect.
+// PutAndReplace implements [inbox.Rewriter], but only for logs. After an error, all of it may still take effect.
 func (s store) PutAndReplace(ctx context.Context, e *inbox.Entry, q inbox.Quota, replacements []*inbox.Entry) inbox.Result {
 	if _, isLog := logOf(e.To); !isLog {
 		return inbox.Result{Err: errNotLog}

@@ -71,7 +71,7 @@ func (a *Admin) erase(ctx context.Context, to relay.Address) (deleted int, err e
 }
 
 func (a *Admin) inspector() (inbox.Inspector, error) {
-	store, ok := a.srv.Inbox.(inbox.Inspector)
+	store, ok := inbox.As[inbox.Inspector](a.srv.Inbox)
 	if !ok {
 		return nil, errors.New("the relay's store cannot list its contents; it must implement inbox.Inspector")
 	}

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/ttlcache"
 )
 
@@ -52,15 +53,9 @@ func (g *Guard) Allow(source netip.Prefix, used, cost float64, period time.Durat
 	return true
 }
 
-// A Gauge is a store that knows how full it is. Fill returns the arguments of [Guard.Allow] for an
-// entry of the given size. It must not wait for I/O.
-type Gauge interface {
-	Fill(size int) (used, cost float64)
-}
-
-// AllowIn is Allow for a store, which is not rationed unless it is a [Gauge].
+// AllowIn is Allow for a store, which is not rationed unless it is an [inbox.Gauge].
 func (g *Guard) AllowIn(store any, source netip.Prefix, size int, period time.Duration) bool {
-	gauge, ok := store.(Gauge)
+	gauge, ok := store.(inbox.Gauge)
 	if !ok {
 		return true
 	}

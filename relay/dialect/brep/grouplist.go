@@ -21,7 +21,7 @@ func (c *peerConn) logFeatures() []string {
 // listsGroups reports whether the relay has the features logs.GroupsFeature and logs.LeavingFeature.
 func (c *peerConn) listsGroups() bool {
 	server, _ := host.Of(c.port)
-	_, ok := server.Inbox.(inbox.Lister)
+	_, ok := inbox.As[inbox.Lister](server.Inbox)
 	return ok && c.keepsLogs()
 }
 

@@ -199,8 +199,8 @@ func TestFeaturesFollowTheStore(t *testing.T) {
 		require.Contains(t, capabilities(a.host()), `"pages","delete"`)
 	})
 	hookedBubble(t, func(t *testing.T, _ *rig, owner *logPeer, _ *hookedStore) {
-		require.NotRegexp(t, `"pages"|"delete"`, capabilities(owner))
-		owner.refused(frame.CodeMalformed, owner.beforeFrame(0, 1))
+		require.Contains(t, capabilities(owner), `"pages"`)
+		require.NotRegexp(t, `"delete"[],]`, capabilities(owner))
 		owner.refused(frame.CodeDenied, owner.deletion("notice"))
 	})
 }

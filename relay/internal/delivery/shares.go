@@ -15,7 +15,8 @@ const storePeriod = time.Hour
 
 // hasShare reports whether the source of a sender may store m, and charges it.
 func (r *Router) hasShare(sender Sender, m *msg.Message) bool {
-	return r.storeShare.AllowIn(r.config.Inbox, fairshare.SourceOf(sender), len(m.Data), storePeriod)
+	gauge, _ := inbox.As[inbox.Gauge](r.config.Inbox)
+	return r.storeShare.AllowIn(gauge, fairshare.SourceOf(sender), len(m.Data), storePeriod)
 }
 
 // A reserver knows whether a recipient has reserved room for contacts, and whether a sender is one.

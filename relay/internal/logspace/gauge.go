@@ -10,13 +10,6 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 )
 
-// A Meter is an inbox.Store that can be shared out between realms. The stores of this module are Meters.
-// See inbox.Memory for the methods.
-type Meter interface {
-	RealmTotals(context.Context, inbox.Realm) (messages int, bytes int64, err error)
-	Capacity() (messages int, bytes int64, overhead int)
-}
-
 // A logMeter limits the number of logs instead of the number of their entries.
 type logMeter interface{ Logs() (n, limit int) }
 
@@ -39,7 +32,8 @@ func (r reading) cost(entries int, bytes int64) int64 { return bytes + int64(ent
 
 // A gauge caches the store's last reading, and adds what has been given out since. It is safe for concurrent use.
 type gauge struct {
-	meter   Meter
+	meter   inbox.Meter
+	logs    logMeter // nil if the store is none
 	realm   inbox.Realm
 	reading locks
 
@@ -68,8 +62,8 @@ func (g *gauge) read(ctx context.Context) (reading, error) {
 	}
 	maxEntries, maxBytes, overhead := g.meter.Capacity()
 	r := reading{rules: rules{total: maxBytes / 2, parts: int(memlimit.Share(4<<10, 1<<22))}, overhead: int64(overhead + nameBytes)}
-	if m, ok := g.meter.(logMeter); ok {
-		_, limit := m.Logs()
+	if g.logs != nil {
+		_, limit := g.logs.Logs()
 		r.parts = min(r.parts, limit)
 	} else { // so that the limit on bytes implies the one on entries
 		r.overhead = max(r.overhead, maxBytes/int64(max(1, maxEntries)))
@@ -90,11 +84,10 @@ func (g *gauge) cached() (r reading, due bool) {
 
 // atLogLimit reports whether the store refuses another log.
 func (g *gauge) atLogLimit() bool {
-	m, ok := g.meter.(logMeter)
-	if !ok {
+	if g.logs == nil {
 		return false
 	}
-	n, limit := m.Logs()
+	n, limit := g.logs.Logs()
 	return n >= limit
 }
 

@@ -36,7 +36,7 @@ type Config struct {
 	Log     *slog.Logger
 }
 
-// A Space shares out the room for logs. If the store is no [Meter], it limits nothing. It is safe for
+// A Space shares out the room for logs. If the store is no [inbox.Meter], it limits nothing. It is safe for
 // concurrent use.
 type Space struct {
 	config Config
@@ -54,9 +54,10 @@ type credit struct{ left, overhead, recorded int64 }
 
 // New returns a Space, which reads its records when they are first needed.
 func New(c Config) *Space {
-	meter, _ := c.Inbox.(Meter)
+	meter, _ := inbox.As[inbox.Meter](c.Inbox)
+	logMeter, _ := inbox.As[logMeter](c.Inbox)
 	return &Space{
-		config: c, gauge: gauge{meter: meter, realm: c.Realm}, credits: ttlcache.New[logs.ID, *credit](maxCredits),
+		config: c, gauge: gauge{meter: meter, logs: logMeter, realm: c.Realm}, credits: ttlcache.New[logs.ID, *credit](maxCredits),
 		ledger: ledger{state: c.State, log: c.Log, records: make(map[logs.ID]Record), sources: make(map[Source]holding)},
 	}
 }
@@ -310,7 +311,7 @@ func (s *Space) Usage(ctx context.Context, source Source) (Usage, error) {
 	}
 	u := Usage{Used: max(r.used, all.bytes), Capacity: r.total}
 	u.All = fill(u.Used, r.ordinary(), r.total, all.parts >= r.parts || s.gauge.atLogLimit())
-	if store, ok := s.config.Inbox.(fairshare.Gauge); ok {
+	if store, ok := inbox.As[inbox.Gauge](s.config.Inbox); ok {
 		if used, added := store.Fill(1 << 10); used+added > 1 { // of letters, or its disk of other files
 			u.All = logs.Full
 		}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -31,15 +32,10 @@ func (s store) seqOf(ctx context.Context, log logs.ID, sender crypto.PublicKey, 
 	return seq, err
 }
 
-// A backPager is a store that reads an inbox from its end. See inbox.Memory for the method.
-type backPager interface {
-	PageBefore(ctx context.Context, to inbox.Address, before uint64, limit, maxBytes int) (page []*inbox.Entry, more bool, err error)
-}
-
-// pageBefore returns the last entries below a seq. The store must be a backPager.
+// pageBefore returns the last entries below a seq.
 func (s store) pageBefore(ctx context.Context, id logs.ID, before uint64, limit int) (p page, err error) {
 	for p.backwards = true; len(p.entries) == 0 && !p.atEnd; {
-		entries, more, err := s.Store.(backPager).PageBefore(ctx, addressOf(id), before, limit, pageBytes)
+		entries, more, err := s.entriesBefore(ctx, id, before, limit)
 		if err != nil {
 			return page{}, err
 		}
@@ -51,6 +47,17 @@ func (s store) pageBefore(ctx context.Context, id logs.ID, before uint64, limit 
 		p.atEnd = !more
 	}
 	return p, nil
+}
+
+// entriesBefore is inbox.BackwardReader.PageBefore for any store.
+func (s store) entriesBefore(ctx context.Context, id logs.ID, before uint64, limit int) ([]*inbox.Entry, bool, error) {
+	if reader, ok := inbox.As[inbox.BackwardReader](s.Store); ok {
+		entries, more, err := reader.PageBefore(ctx, addressOf(id), before, limit, pageBytes)
+		if err != nil || !slices.ContainsFunc(entries, isGarbled) {
+			return entries, more, err
+		}
+	}
+	return s.scanBefore(ctx, id, before, limit)
 }
 
 // onlyPage returns the reply to a read in the mode logs.Before, or nil if that has to wait for memory.

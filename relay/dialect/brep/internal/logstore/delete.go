@@ -26,19 +26,15 @@ var (
 	errNotAuthor       = &relay.Refusal{Code: relay.CodeDenied, Reason: "only its author, the group's owner or an admin may delete an entry"}
 	errReplacementSize = &relay.Refusal{Code: relay.CodeTooLarge, Reason: "a replacement may have 512 bytes, or 9 KiB if it is an admin's"}
 	errNoDeletions     = &relay.Refusal{Code: relay.CodeDenied, Reason: "this relay's store cannot delete entries"}
+	errBypassed        = &relay.Refusal{
+		Code: relay.CodeDenied, Reason: "deleting would bypass the wrapper of this relay's store; make the wrapper with inbox.Wrap",
+	}
 )
 
-// A rewriter is a store that can replace entries. See inbox.Memory for the method.
-type rewriter interface {
-	PutAndReplace(ctx context.Context, e *inbox.Entry, q inbox.Quota, replacements []*inbox.Entry) inbox.Result
-}
-
-// Features returns the features of spec logs.md that depend on optional methods of the store.
+// Features returns the features of spec logs.md that a relay with this store has.
 func Features(s inbox.Store) (features []string) {
-	if _, ok := s.(backPager); ok {
-		features = append(features, logs.PagesFeature)
-	}
-	if _, ok := s.(rewriter); ok {
+	features = []string{logs.PagesFeature}
+	if _, ok := inbox.As[inbox.Rewriter](s); ok {
 		features = append(features, logs.DeleteFeature)
 	}
 	return features
@@ -57,7 +53,7 @@ type deletion struct {
 // delete handles a DELETE frame, and waits for the commit. Unless it returns an error, it sees to the reply.
 func (s *Session) delete(f *frame.Brep) (*group, error) {
 	k := s.keeper
-	store, ok := k.store.Store.(rewriter)
+	store, ok := inbox.As[inbox.Rewriter](k.store.Store)
 	if !ok {
 		return nil, errNoDeletions
 	}
@@ -68,13 +64,21 @@ func (s *Session) delete(f *frame.Brep) (*group, error) {
 	if err == nil {
 		err = s.findTargets(d)
 	}
+	if err == nil && len(d.replacements) > 0 {
+		err = k.store.checkNotBypassed(s.conn.Context(), d.log, d.replacements[0].Seq)
+	}
 	if err != nil {
 		return g, err
 	}
 	size := len(d.notice.Data)
 	p := &pendingAppend{session: s, group: g, id: f.ID, address: d.notice.To, cost: size + appendOverhead}
 	put := func(q inbox.Quota) inbox.Result {
-		r := store.PutAndReplace(k.Context, d.notice, q, d.replacements)
+		var r inbox.Result
+		if len(d.replacements) > 0 {
+			r = store.PutAndReplace(k.Context, d.notice, q, d.replacements)
+		} else {
+			r = k.store.putAndWait(k.Context, d.notice, q)
+		}
 		s.conn.Announce(addressOf(withKind(d.log, kindDeletion))) // it may have been stored in spite of an error
 		if r.Err == nil && !r.Repeat {
 			k.Deletions.Add(1)
@@ -177,6 +181,24 @@ func (s *Session) findTargets(d *deletion) error {
 	}
 	d.replacements = found
 	return nil
+}
+
+// checkNotBypassed refuses a deletion if the store's optional methods see another entry than Entries does. They then
+// belong to a store that a wrapper embeds, and PutAndReplace would write what the wrapper cannot read.
+func (s store) checkNotBypassed(ctx context.Context, id logs.ID, seq uint64) error {
+	reader, ok := inbox.As[inbox.BackwardReader](s.Store)
+	if !ok {
+		return nil
+	}
+	page, _, err := reader.PageBefore(ctx, addressOf(id), seq+1, 1, pageBytes)
+	if err != nil || len(page) == 0 || !isGarbled(page[0]) {
+		return err
+	}
+	e, err := s.first(ctx, id, page[0].Seq)
+	if e == nil || isGarbled(e) { // it is gone or damaged
+		return err
+	}
+	return errBypassed
 }
 
 // withFlags returns a frame with the given header flags. It does not change encoded.

@@ -78,7 +78,7 @@ func newKeeper(server *host.Server) *keeper {
 	k.readPool = newReadPool(server.LimitSources)
 	k.cached.limit, k.unused.limit = int(memlimit.Share(32, 32<<20)), int(memlimit.Share(64, 256<<20))
 	k.notifier = newNotifier(k)
-	k.lister, _ = server.Inbox.(inbox.Lister)
+	k.lister, _ = inbox.As[inbox.Lister](server.Inbox)
 	k.scanner.keeper, k.scanner.announced = k, make(map[logs.Group]struct{})
 	return k
 }

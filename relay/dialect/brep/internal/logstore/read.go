@@ -31,7 +31,7 @@ type read struct {
 // read handles a READ frame. Unless it returns an error, it sees to the replies.
 func (s *Session) read(f *frame.Brep) (*group, error) {
 	q, err := logs.DecodeRead(f.Payload)
-	if _, pages := s.keeper.store.Store.(backPager); err != nil || (q.Mode == logs.Before || q.Mode == logs.Find) && !pages {
+	if err != nil {
 		return nil, errMalformed
 	}
 	s.mu.Lock()

@@ -38,6 +38,13 @@ func entryOf(e *inbox.Entry) logs.Entry {
 	return logs.Entry{Seq: e.Seq, Frame: withFlags(e.Data, e.Flags)}
 }
 
+// isGarbled reports whether an entry is not the frame that was stored. It is damaged, or was read with an optional
+// method that bypasses a wrapper, as happens when one embeds a concrete store and decrypts only in Entries.
+func isGarbled(e *inbox.Entry) bool {
+	f, err := frame.DecodeBrep(e.Data)
+	return err != nil || e.ID != inbox.ID{} && f.ID != e.ID
+}
+
 func anchorOf(e logs.Entry) logs.Anchor {
 	return logs.Anchor{Seq: e.Seq, ID: [16]byte(e.Frame[frame.BrepIDOffset:])}
 }
@@ -73,10 +80,14 @@ func (s store) latest(ctx context.Context, id logs.ID, from uint64) (latest *inb
 
 // put stores an entry and waits for its commit.
 func (s store) put(ctx context.Context, e *inbox.Entry, q inbox.Quota) (seq uint64, err error) {
+	r := s.putAndWait(ctx, e, q)
+	return r.Seq, r.Err
+}
+
+func (s store) putAndWait(ctx context.Context, e *inbox.Entry, q inbox.Quota) inbox.Result {
 	done := make(chan inbox.Result, 1)
 	s.Put(ctx, e, q, func(r inbox.Result) { done <- r })
-	r := <-done
-	return r.Seq, r.Err
+	return <-done
 }
 
 // deleteBefore deletes the entries before a seq, oldest first, and returns their number.
@@ -134,7 +145,7 @@ type pager interface {
 // pageAfter returns the entries after an anchor, or the oldest ones for the zero anchor. If the anchor is
 // gone, it returns errAnchorGone.
 func (s store) pageAfter(ctx context.Context, id logs.ID, after logs.Anchor, credit int) (page, error) {
-	pager, ok := s.Store.(pager)
+	pager, ok := inbox.As[pager](s.Store)
 	if !ok {
 		return s.scanPage(ctx, id, after, credit)
 	}
@@ -147,7 +158,7 @@ func (s store) pageAfter(ctx context.Context, id logs.ID, after logs.Anchor, cre
 	}
 	p := page{next: after, atEnd: !more}
 	for _, e := range entries {
-		if len(e.Data) < frame.BrepHeaderSize { // damaged; only a scan gets past any number of these
+		if isGarbled(e) { // only a scan gets past any number of these
 			return s.scanPage(ctx, id, after, credit)
 		}
 		if !p.add(entryOf(e), credit) {
@@ -194,7 +205,7 @@ type replacer interface {
 
 // putReplacement is put for a full store, and for an entry that supersedes all others of its log.
 func (s store) putReplacement(ctx context.Context, e *inbox.Entry, urgent bool) (seq uint64, err error) {
-	r, ok := s.Store.(replacer)
+	r, ok := inbox.As[replacer](s.Store)
 	if !ok {
 		return s.put(ctx, e, inbox.Quota{Messages: 1, DropOldest: true})
 	}
