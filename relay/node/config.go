@@ -26,8 +26,13 @@ import (
 
 // A Store holds the messages and the state of a relay. *disk.DB implements it.
 //
-// The readiness check also uses the methods Err() error and Full() bool, if the Store has them. For
-// the method Files() blob.Store, see Config.Files.
+// A Node also uses these methods, if the Store has them. A wrapper keeps them by embedding the concrete type.
+//
+//	Files() blob.Store   see Config.Files
+//	Err() error          the readiness check fails while it is not nil
+//	Full() bool          the readiness check mentions it
+//	Dir() string         the line that the Node logs at its start names it
+//	Backup               see admin.Backupper
 type Store interface {
 	Inbox() inbox.Store // must not be nil
 	State() inbox.State // if nil, state is kept in memory
@@ -57,9 +62,10 @@ type Config struct {
 	// the Cluster after the Node has shut down.
 	Cluster cluster.Cluster
 
-	// Files holds the contents of stored files. If nil, that is the result of the Store's method Files, or
-	// memory if the Store is not durable. Otherwise, as in a Cluster, the relay then has no stored files; use a
-	// store of package blob/s3. Backups do not include a store that is set here. Brep.NoFiles turns files off.
+	// Files holds the contents of stored files. If nil, that is the result of the Store's method Files. A Store
+	// without it gets files in its State, by default up to 1 GiB, and New moves them out once there is a durable
+	// store for them. If messages are kept in memory, so are files. A Cluster has no stored files unless this is
+	// set; use package blob/s3. Backups do not include a store that is set here. Brep.NoFiles turns files off.
 	Files blob.Store
 
 	// Durable declares that the Store's inbox survives a crash. It is needed only for an inbox
@@ -168,13 +174,7 @@ func (c Config) withDefaults() Config {
 	if c.Cluster != nil {
 		c.Keepalive = cmp.Or(c.Keepalive, 4*time.Second)
 	}
-	if c.Files == nil {
-		if store, ok := c.Store.(interface{ Files() blob.Store }); ok {
-			c.Files = store.Files()
-		} else if c.Cluster == nil && !c.hasDurableState() {
-			c.Files = new(blob.Memory)
-		}
-	}
+	c.chooseFiles()
 	if c.Remedy == nil {
 		c.Remedy = defaultRemedy
 	}
@@ -201,7 +201,7 @@ func (c *Config) checkCluster() error {
 
 // check reports the first mistake in c, which has its defaults.
 func (c *Config) check() error {
-	return cmp.Or(c.checkFields(), c.checkDerived(), c.checkOrigins(), c.checkMesh(), c.checkLimits())
+	return cmp.Or(c.checkFields(), c.checkFiles(), c.checkDerived(), c.checkOrigins(), c.checkMesh(), c.checkLimits())
 }
 
 func (c *Config) checkFields() error {
@@ -212,8 +212,6 @@ func (c *Config) checkFields() error {
 		return errors.New("Config.Store has no inbox")
 	case c.Durable && !inbox.IsDurable(store, true):
 		return errors.New("Config.Durable is set, but the inbox does not survive a crash; use a Store such as that of package inbox/disk")
-	case c.Files != nil && c.Files.Durable() && !c.hasDurableState():
-		return errors.New("Config.Files is durable, but a restart would lose the records of its files; use a durable Store or a Cluster")
 	case c.Mailbox.Strict && c.Contacts == nil:
 		return errors.New("Config.Mailbox.Strict requires Config.Contacts")
 	case c.Brep.RequireV2 && len(c.ForgetV2) > 0:

@@ -41,7 +41,7 @@ func newEntrances(c *Config, srv *relay.Server, h *health) *entrances {
 // router returns the HTTP routes, with the dialect root at unnamed paths. The log calls it name.
 func (e *entrances) router(name, scheme, root string) *router {
 	c := e.config
-	dialects := map[string]relay.Dialect{"brep": c.Brep, "json": c.JSON, "blind": c.Blind}
+	dialects := c.dialects()
 	options := &ws.Options{Origins: c.Origins, TrustedProxies: c.TrustedProxies, Logger: c.Logger}
 	options.PingInterval = c.Keepalive
 	check := dialectCheck{hints: e.hints, name: name, scheme: scheme, dialect: root}

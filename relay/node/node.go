@@ -22,6 +22,7 @@ const requestTime = 5 * time.Second
 // A Node is a running relay. Its methods may be called concurrently.
 type Node struct {
 	srv          *relay.Server
+	dialects     map[string]relay.Dialect
 	mesh         *mesh.Mesh // nil if there is none
 	health       *health
 	mailbox      *mailboxRoute
@@ -44,9 +45,13 @@ type Node struct {
 // Node with Run, Shutdown or Close.
 func New(c Config) (*Node, error) {
 	conflict := c.checkCluster()
+	given := c
 	c = c.withDefaults()
 	if err := cmp.Or(conflict, c.check()); err != nil {
 		return nil, fmt.Errorf("node: %w", err)
+	}
+	if err := moveFilesFromState(&c); err != nil {
+		return nil, err
 	}
 	adminSocket, err := openAdminSocket(&c)
 	if err != nil {
@@ -63,6 +68,7 @@ func New(c Config) (*Node, error) {
 	n := &Node{listeners: listeners, adminSocket: adminSocket, drainTimeout: c.DrainTimeout, log: c.Logger}
 	limitHits := countLimitHits(&c)
 	n.srv, n.mesh = newServer(&c)
+	n.dialects = c.dialects()
 	n.reloaders = reloaders(&c, n.srv)
 	if err := prepareState(&c, n.srv); err != nil {
 		closeListeners(listeners)
@@ -80,6 +86,7 @@ func New(c Config) (*Node, error) {
 		n.start("the listener "+l.String(), e.prepare(l))
 	}
 	n.startAdmin(&c, limitHits)
+	c.logSummary(&given)
 	return n, nil
 }
 
@@ -110,7 +117,8 @@ func (n *Node) Handler() http.Handler { return n.handler }
 // failed.
 func (n *Node) Health() http.Handler { return n.health }
 
-// Server returns the core of the relay. Its fields must not be modified.
+// Server returns the core of the relay. Its fields must not be modified. To serve connections with the
+// Node's settings, use [Node.Serve] and [Node.Dialer] instead of the Server's methods.
 func (n *Node) Server() *relay.Server { return n.srv }
 
 // Mesh returns the relay's part of the mesh, or nil if Config.Mesh is nil. It is already running.

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sotto-relay/sotto/blob"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/relay"
@@ -19,7 +20,7 @@ import (
 // is said there.
 type PairOptions struct {
 	// Server is the relay, not in use yet, with its inbox, limits and policy. Nil:
-	// one with an inbox in memory and the default limits, which logs nothing.
+	// one with an inbox and files in memory and the default limits, which logs nothing.
 	Server *relay.Server
 
 	// Dialect is what it speaks. Without an Identity it gets a new one.
@@ -69,7 +70,7 @@ func NewPair(t testing.TB, o *PairOptions) *Pair {
 	}
 	p.Server, p.Dialect = p.options.Server, p.options.Dialect
 	if p.Server == nil {
-		p.Server = &relay.Server{Inbox: inbox.NewMemory(nil), Logger: slog.New(slog.DiscardHandler)}
+		p.Server = &relay.Server{Inbox: inbox.NewMemory(nil), Files: new(blob.Memory), Logger: slog.New(slog.DiscardHandler)}
 	}
 	if p.Dialect.Identity == nil {
 		p.Dialect.Identity = newIdentity(t)

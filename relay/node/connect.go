@@ -1,0 +1,56 @@
+package node
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/dialect/brep"
+	"github.com/sotto-relay/sotto/transport"
+)
+
+// Serve accepts the connections of a transport of your own, and speaks a dialect on them with the Node's
+// settings. dialect is "brep", which package client speaks, "json" or "blind". Sessions of brep are pinged, so the
+// transport need not detect a dead peer.
+//
+// Like [relay.Server.Serve], it always closes l and returns an error, which is [relay.ErrServerClosed] once the
+// Node shuts down.
+func (n *Node) Serve(l transport.Listener, dialect string) error {
+	d, err := n.dialect(dialect)
+	if err != nil {
+		_ = l.Close()
+		return err
+	}
+	if b, ok := d.(brep.Dialect); ok {
+		d = withPings(b)
+	}
+	return n.srv.Serve(l, d)
+}
+
+// Dialer returns a function that connects to the Node in memory, for client.Config.Dial. The connections are
+// served with the Node's settings. dialect is as for [Node.Serve].
+func (n *Node) Dialer(dialect string) transport.Dialer {
+	d, err := n.dialect(dialect)
+	return func(ctx context.Context) (transport.Conn, error) {
+		if err != nil {
+			return nil, fmt.Errorf("%w: %w", transport.ErrInvalidAddress, err)
+		}
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
+		return n.srv.Dial(d), nil
+	}
+}
+
+func (n *Node) dialect(name string) (relay.Dialect, error) {
+	d, ok := n.dialects[name]
+	if !ok {
+		return nil, fmt.Errorf("node: the dialect of a connection is brep, json or blind, not %q; Node.Handler serves the mailbox", name)
+	}
+	return d, nil
+}
+
+// dialects returns the dialects of a derived Config that have connections, by name.
+func (c *Config) dialects() map[string]relay.Dialect {
+	return map[string]relay.Dialect{"brep": c.Brep, "json": c.JSON, "blind": c.Blind}
+}
