@@ -3,29 +3,25 @@
 package app
 
 import (
-	"context"
 	"testing"
 	"testing/synctest"
 
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/inbox"
-	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client"
-	"github.com/sotto-relay/sotto/relay/dialect/brep"
-	"github.com/sotto-relay/sotto/transport"
+	"github.com/sotto-relay/sotto/relay/node"
 )
 
 func TestNoteToSelf(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		relayID, _ := crypto.GenerateIdentity()
-		server := &relay.Server{Inbox: inbox.NewMemory(nil)}
-		defer server.Close()
-		pipe := func(context.Context) (transport.Conn, error) {
-			return server.Dial(brep.Dialect{Identity: relayID}), nil
+		n, err := node.New(node.Config{Identity: relayID})
+		if err != nil {
+			t.Fatal(err)
 		}
+		defer n.Close()
 
 		me, _ := crypto.GenerateIdentity()
-		c, err := client.New(t.Context(), &client.Config{Identity: me, Dial: pipe})
+		c, err := client.New(t.Context(), &client.Config{Identity: me, Dial: n.Dialer("brep")})
 		if err != nil {
 			t.Fatal(err)
 		}
