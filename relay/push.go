@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
-	"github.com/sotto-relay/sotto/internal/wire"
 	"github.com/sotto-relay/sotto/relay/internal/membership"
 	"github.com/sotto-relay/sotto/relay/internal/push"
 )
@@ -70,17 +69,29 @@ func (e *clusterEvents) NotifyPush(to push.Key, device push.Device, m *push.Mess
 
 // pushWhenStored implements delivery.Config.Storing. Letters to a connected key are stored too, if it does not acknowledge them.
 func (s *Server) pushWhenStored(e *inbox.Entry) (stored func(seq uint64)) {
-	const idOffset = 8 // in a frame of brep, whose id may differ from that of its entry
-	p, keySize := s.host.Push, len(push.Key{})
-	if p == nil || e.To.Realm != RealmBrep || len(e.To.Name) != keySize || len(e.From.Name) != keySize || len(e.Data) < idOffset+len(e.ID) {
+	scheduler := s.host.Push
+	if scheduler == nil {
 		return nil
 	}
-	to, from := push.Key([]byte(e.To.Name)), push.Key([]byte(e.From.Name))
-	if wire.IsQuiet(ID(e.Data[idOffset:])) || !p.Wants(to, from) {
+	l, ok := s.readLetter(e)
+	if !ok || !scheduler.Wants(l.To, l.From) {
 		return nil
 	}
-	m := push.NewMessage(from, ID(e.Data[idOffset:]), e.Data, e.Stored)
-	return func(seq uint64) { p.NotifyLetter(to, m, seq) }
+	m := push.NewMessage(l.From, l.ID, e.Data, e.Stored)
+	return func(seq uint64) { scheduler.NotifyLetter(l.To, m, seq) }
+}
+
+// readLetter asks the Pusher about an entry, because letters can be stored before their dialect has had a session.
+// If the program has wrapped the Pusher, which hides that method, it asks the dialect.
+func (s *Server) readLetter(e *inbox.Entry) (l push.Letter, ok bool) {
+	reader, ok := s.Push.(push.LetterReader)
+	if !ok {
+		reader, ok = s.extension(e.To.Realm).(push.LetterReader)
+	}
+	if !ok {
+		return l, false
+	}
+	return reader.ReadLetter(e)
 }
 
 // notifyWhenAppended implements host.Server.Appending.

@@ -58,6 +58,9 @@ func (r *Request) Authenticate(ctx context.Context, a Address) error {
 // m.From.
 func (r *Request) Send(ctx context.Context, m *Message) (Outcome, error) {
 	s := r.server
+	if s.refusesCleartext(m) {
+		return s.refuse(errCleartext), nil
+	}
 	if hook := s.Policy.Send; hook != nil {
 		refusal := consult(ctx, s, r.identity.dialect, hook, r.identity.sendInfo(m))
 		if err := ctx.Err(); err != nil {

@@ -16,6 +16,9 @@ import (
 // The final outcome for a connected recipient is Delivered, followed by a NoticeStored.
 func (p *Port) Send(m *Message) Outcome {
 	m.From = p.Address()
+	if p.server.refusesCleartext(m) {
+		return p.server.refuse(errCleartext)
+	}
 	if hook := p.server.Policy.Send; hook != nil {
 		if r := ask(p, hook, p.identity.sendInfo(m)); r != nil {
 			return p.server.refuse(r)
@@ -56,9 +59,19 @@ func (p *Port) Keep(m *Message) Outcome {
 	return p.server.backend.mail.keep(p, m)
 }
 
+var errCleartext = &Refusal{Code: CodeDenied, Reason: "this relay accepts only encrypted messages"}
+
+// refusesCleartext reports whether m is not encrypted although the server's node requires that.
+func (s *Server) refusesCleartext(m *Message) bool {
+	return s.host.IsCleartext != nil && s.host.IsCleartext(m)
+}
+
 // askAboutArrival consults Policy.Send about a message from another relay. A refusal never ends the
 // link.
 func (p *Port) askAboutArrival(m *Message) *Refusal {
+	if p.server.refusesCleartext(m) {
+		return errCleartext
+	}
 	if hook := p.server.Policy.Send; hook != nil {
 		return consultFor(p, hook, p.identity.sendInfo(m))
 	}

@@ -80,7 +80,8 @@ type Config struct {
 	// nil, the mailbox is off.
 	Contacts mailbox.Contacts
 
-	// SealedOnly refuses unencrypted brep messages, from clients and from other relays.
+	// SealedOnly refuses unencrypted brep messages, from clients and from other relays. This holds for every
+	// dialect that [Node.Server] serves, but not for the program's own calls of [relay.Server.Deliver].
 	SealedOnly bool
 
 	// NoLogs turns off the logs and hosted rosters of groups. What is stored of them expires unread.

@@ -75,6 +75,7 @@ func New(c Config) (*Node, error) {
 		adminSocket.Close()
 		return nil, err
 	}
+	enforceSealedOnly(&c, n.srv)
 	n.alive, n.end = context.WithCancelCause(context.Background())
 	n.health = &health{load: n.srv.Load, joined: n.srv.Ready, bans: n.srv.CheckBans, store: c.Store}
 	e := newEntrances(&c, n.srv, n.health)

@@ -14,6 +14,8 @@ import (
 	"github.com/sotto-relay/sotto/internal/statelock"
 	"github.com/sotto-relay/sotto/mesh"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/internal/brepletter"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/sotto-relay/sotto/transport/ws"
 )
@@ -100,6 +102,13 @@ func newServer(c *Config) (*relay.Server, *mesh.Mesh) {
 	m := mesh.New(c.Mesh)
 	srv.Mesh, c.Brep.Mesh = m, m
 	return srv, m
+}
+
+// enforceSealedOnly extends Config.SealedOnly to the dialects that the program itself serves with srv.
+func enforceSealedOnly(c *Config, srv *relay.Server) {
+	if c.SealedOnly {
+		host.OfServer(srv).IsCleartext = brepletter.IsCleartext
+	}
 }
 
 // prepareState joins the cluster, if there is one, and makes the changes to the state that precede

@@ -25,6 +25,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/httpconn"
 	"github.com/sotto-relay/sotto/internal/wire/pushwire"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/internal/brepletter"
 	"github.com/sotto-relay/sotto/relay/internal/push"
 )
 
@@ -46,6 +47,8 @@ const (
 )
 
 type sender struct {
+	brepletter.Reader // tells the core which stored messages cause pushes
+
 	vapid     *vapid
 	guard     *guard
 	transport *http.Transport
@@ -70,7 +73,7 @@ func New(identity *crypto.Identity, o Options) (relay.Pusher, error) {
 		MaxIdleConns: 64, MaxIdleConnsPerHost: 48, IdleConnTimeout: time.Minute, MaxResponseHeaderBytes: 16 << 10,
 		HTTP2: &http.HTTP2Config{SendPingTimeout: 30 * time.Second, PingTimeout: requestTimeout}, // to notice a dead connection
 	}
-	return &sender{v, g, transport}, nil
+	return &sender{vapid: v, guard: g, transport: transport}, nil
 }
 
 func (s *sender) PublicKey() string { return s.vapid.publicKey }

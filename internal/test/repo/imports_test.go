@@ -63,6 +63,9 @@ var allowed = []struct {
 	{[]string{"relay/access"}, []string{"relay", "relay/policy", "crypto", "pubsub"}},
 	{[]string{"relay/admin"}, []string{"relay", "inbox", "cluster", "crypto", "frame"}},
 	{[]string{"relay/node"}, []string{"relay/admin"}},
+	{[]string{"relay/node"}, []string{"relay/internal/host"}},
+	{[]string{"relay/internal/brepletter"}, []string{"relay", "frame", "relay/internal/push"}},
+	{[]string{"relay/node", "relay/webpush", "relay/dialect/brep"}, []string{"relay/internal/brepletter"}},
 	{[]string{"relay/webhook", "relay/webpush"}, []string{"relay", "crypto"}},
 	{[]string{"relay/webpush", "relay/internal/clustered", "relay/internal/host", "relay/dialect/brep"}, []string{"relay/internal/push"}},
 	{[]string{"relay/dialect/brep"}, []string{"relay/internal/logsource"}},
@@ -197,7 +200,7 @@ func init() {
 	linked["relay/webhook"], linked["relay/admin"] = linked["relay/policy"], linked["relay/policy"]
 	linked["relay/access"] = append([]string{"github.com/go-jose/go-jose/v4"}, linked["relay/policy"]...)
 	linked["relay/webpush"], linked["relay/internal/push"], linked["relay/client/push"] = linked["relay/policy"], linked["relay"], linked["relay/client"]
-	linked["relay/internal/host"] = linked["relay"]
+	linked["relay/internal/host"], linked["relay/internal/brepletter"] = linked["relay"], linked["relay"]
 	linked["relay/internal/logsource"] = linked["crypto"]
 	linked["relay/client/internal/records"] = linked["crypto"]
 	linked["relay/dialect/brep/internal/logstore"] = linked["relay/dialect/brep"]

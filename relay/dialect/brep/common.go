@@ -9,11 +9,14 @@ import (
 	"github.com/sotto-relay/sotto/internal/ratelimit/fairshare"
 	"github.com/sotto-relay/sotto/internal/statelock"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/internal/brepletter"
 )
 
 // A common is what the sessions of a server have in common. It is shared under
 // their realm, and so is told of messages whose sender is away.
 type common struct {
+	brepletter.Reader // tells the core which stored messages cause pushes
+
 	memory *memory
 	locks  statelock.Locks // by key
 

@@ -9,6 +9,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -23,7 +24,8 @@ type Dialect struct {
 	RequireV2 bool
 
 	// SealedOnly refuses the unencrypted types DATA and SIGNED_DATA with CodeDenied. Refusals
-	// are counted; a legacy session is not notified. Publications are not affected.
+	// are counted; a legacy session is not notified. Publications are not affected. On the server
+	// of a node whose Config has SealedOnly, it counts as set.
 	SealedOnly bool
 
 	// Durable declares that the server's inbox survives a crash, which lets clients discard a
@@ -130,6 +132,10 @@ func (d Dialect) NewSession(p *relay.Port) (relay.Session, error) {
 		return nil, errNoIdentity
 	case len(d.Advertise) > 255 || !utf8.ValidString(d.Advertise):
 		return nil, errAdvertise
+	}
+	server, _ := host.Of(p)
+	if server.IsCleartext != nil {
+		d.SealedOnly = true
 	}
 	s := &session{peerConn: peerConn{dialect: d, port: p}}
 	cfg := &handshake.AcceptorConfig{

@@ -16,9 +16,11 @@ import (
 	"github.com/sotto-relay/sotto/relay/internal/push"
 	"github.com/sotto-relay/sotto/relay/internal/recordstore"
 	"github.com/sotto-relay/sotto/relay/internal/tasks"
+	"github.com/sotto-relay/sotto/relay/msg"
 )
 
-// A Server holds the parts of a relay.Server that it shares. It does not change, except for the counters.
+// A Server holds the parts of a relay.Server that it shares. It does not change once there are
+// connections, except for the counters.
 type Server struct {
 	Context context.Context // ends after the tasks
 	Inbox   inbox.Store     // nil if the server stores nothing
@@ -40,6 +42,10 @@ type Server struct {
 	// Appending is called before an entry that is not quiet is stored. Unless its result is nil, that must
 	// be called afterwards, so that absent members are told. Neither blocks.
 	Appending func(log, author [32]byte, id [16]byte, frame []byte) (stored func(members iter.Seq[[32]byte]))
+
+	// IsCleartext, if not nil, makes the server refuse the direct messages of peers for which it returns true,
+	// whatever their dialect allows. A node with SealedOnly sets it before the first connection.
+	IsCleartext func(*msg.Message) bool
 
 	Clustered    bool // other nodes write to the Inbox too
 	LimitSources bool // strangers are admitted

@@ -9,6 +9,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"github.com/sotto-relay/sotto/inbox"
 )
 
 // A Key is the public key of a subscriber or a sender.
@@ -47,6 +49,20 @@ type Sender interface {
 
 	// Send pushes the latest of count messages. The error is a *Refusal unless the network has failed.
 	Send(ctx context.Context, s *Subscription, to Key, m *Message, count int) error
+}
+
+// A Letter is what decides who gets a push for an entry of an inbox.
+type Letter struct {
+	To, From Key
+	ID       [16]byte
+}
+
+// A LetterReader knows the format of a dialect's stored messages. The Sender of package webpush is one, and so is
+// the value that the brep dialect shares under its realm.
+type LetterReader interface {
+	// ReadLetter returns false unless e is a letter that may cause a push. It is called concurrently, and
+	// neither blocks nor retains e.
+	ReadLetter(e *inbox.Entry) (l Letter, ok bool)
 }
 
 // A Refusal comes from a push service, or from the check of its address.
