@@ -22,6 +22,7 @@ import (
 // safe for concurrent use.
 type Client struct {
 	sharedParts
+	letterOpener
 
 	cfg   Config
 	life  *lifetime
@@ -47,9 +48,12 @@ type Client struct {
 	groups    *groupParts
 }
 
-// sharedParts lets packages such as channel reach into a Client. The alias keeps the embedded field
+// These let packages such as channel and push reach into a Client. The aliases keep the embedded fields
 // unexported.
-type sharedParts = extension.Holder
+type (
+	sharedParts  = extension.Holder
+	letterOpener = extension.Opener[Letter]
+)
 
 // New returns a Client after its first login, or immediately with Config.StartOffline. It
 // retries until ctx is done or a permanent error occurs (see [Client.Err]), so the relay need
@@ -98,7 +102,8 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 	c.links = exchange.NewTable()
 	parts := &extension.Parts{Identity: cfg.Identity, Endpoints: c.channels, Links: c.links, Logger: cfg.Logger, Drop: c.count.drop}
 	parts.Standby = cfg.Standby
-	parts.IsOffline = func() bool { return c.life.Err() == nil && !c.requests.Online() }
+	life, requests := c.life, c.requests
+	parts.IsOffline = func() bool { return life.Err() == nil && !requests.Online() }
 	c.sharedParts = extension.Hold(parts)
 	c.out = newOutbox(cfg, c.channels.InUse, c.requests.Online)
 	c.subs = subscription.NewSet(c.requests, cfg.Visible)
@@ -137,7 +142,7 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 	c.cards = newCardPublisher(cfg, keys, directory, &c.link.skew)
 	c.sender = &sender{
 		cfg: cfg, life: c.life, out: c.out, sealer: sealer, skew: &c.link.skew,
-		online: c.requests.Online, capabilities: c.Capabilities, attempted: c.link.attempted,
+		requests: c.requests, attempted: c.link.attempted,
 	}
 	c.link.promotion.sender = c.sender
 	c.publisher = &publisher{identity: cfg.Identity, out: c.out}
@@ -149,9 +154,10 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 		return nil, err
 	}
 	parts.Rosters, parts.Request = c.groups.driver.Logs(), c.requests.Do
-	parts.OpenLetter = func(f *frame.Brep) any { return openPushed(keys, f) }
+	c.letterOpener = extension.NewOpener(func(f *frame.Brep) *Letter { return openPushed(keys, f) })
 	in.ahead.logger = cfg.Logger
-	in.ahead.isWanted = func() bool { return cfg.Files.accepts() || c.groups.driver.ExpectsKeys() }
+	driver := c.groups.driver
+	in.ahead.isWanted = func() bool { return cfg.Files.accepts() || driver.ExpectsKeys() }
 	c.saved = newSavedFiles(cfg.Logger)
 	c.files = transfer.New(c.life, fileLink{c.sender, &c.link.promotion}, cfg.Files.toTransfer(c.saved), cfg.Logger)
 	c.consumer = &consumer{in: in, sender: c.sender}

@@ -128,8 +128,8 @@ func openLetter(keys *e2ee.Keyring, f *frame.Brep) (*Letter, error) {
 	return l, nil
 }
 
-// openPushed implements extension.Parts.OpenLetter.
-func openPushed(keys *e2ee.Keyring, f *frame.Brep) any {
+// openPushed returns the letter in the frame of a push, or nil unless that is valid and meant for the application.
+func openPushed(keys *e2ee.Keyring, f *frame.Brep) *Letter {
 	if !isLetter(f.Type) {
 		return nil
 	}

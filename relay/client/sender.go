@@ -19,6 +19,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/label"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
+	"github.com/sotto-relay/sotto/relay/client/internal/request"
 	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
 )
 
@@ -30,9 +31,8 @@ type sender struct {
 	sealer *e2ee.Sealer
 	skew   *skew
 
-	online       func() bool
-	capabilities func(context.Context) (*frame.Capabilities, error)
-	attempted    <-chan struct{} // closed when the first login has succeeded or failed
+	requests  *request.Table
+	attempted <-chan struct{} // closed when the first login has succeeded or failed
 }
 
 // send implements Client.Send.
@@ -110,10 +110,10 @@ func (s *sender) checkSize(ctx context.Context, to crypto.PublicKey, o sendOptio
 	if size <= maxPayload {
 		return nil
 	}
-	if _, manual := s.sealer.ManualKey(to); o.frameType == 0 && !manual || !s.online() {
+	if _, manual := s.sealer.ManualKey(to); o.frameType == 0 && !manual || !s.requests.Online() {
 		return ErrTooLarge
 	}
-	if caps, err := s.capabilities(ctx); err != nil || size > caps.Limits.MessageBytes {
+	if caps, err := getCapabilities(ctx, s.requests); err != nil || size > caps.Limits.MessageBytes {
 		return cmp.Or(ctx.Err(), ErrTooLarge)
 	}
 	return nil
@@ -231,7 +231,7 @@ func (s *sender) sendNotice(to transfer.Peer, n notice) *outbox.Message {
 // flush waits up to a second for the relay to have a control, since the program may exit next.
 // m may be nil.
 func (s *sender) flush(m *outbox.Message) {
-	if m == nil || !s.online() {
+	if m == nil || !s.requests.Online() {
 		return
 	}
 	select {

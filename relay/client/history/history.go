@@ -44,6 +44,9 @@ type Options struct {
 // A Log is a handle for one of a group's logs. It needs no closing, and is safe for concurrent use.
 // Its methods wait while the client is offline. A refusal by the relay is a [*client.RefusedError].
 type Log struct {
+	sharedID
+	entryOpener
+
 	id     logs.ID
 	name   string
 	group  *client.Group
@@ -74,6 +77,8 @@ func Open(ctx context.Context, group *client.Group, name string, o *Options) (*L
 	}
 	id := logID(roster.Address(group.Owner(), group.ID()), kind, name)
 	l := &Log{id: id, name: name, group: group, parts: extension.PartsOf(group), limits: defaultLimits}
+	l.sharedID = extension.HoldLog(id)
+	l.entryOpener = extension.NewOpener(l.openPushed)
 
 	if !l.parts.IsOffline() || !l.parts.Rosters.IsHosted(group.Owner(), group.ID()) {
 		err := l.parts.Links.Retry(ctx, func(link *exchange.Link) error {

@@ -6,12 +6,14 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/internal/extension"
 )
 
-func init() {
-	extension.LogOf = func(log any) ([32]byte, func(*frame.Brep) any) { return log.(*Log).id, log.(*Log).openPushed }
-}
+// A Log embeds these for package push. The aliases keep the embedded fields unexported.
+type (
+	sharedID    = extension.LogHolder
+	entryOpener = extension.Opener[Entry]
+)
 
-// openPushed returns the *Entry in a frame, or nil unless a member has written that to this log.
-func (l *Log) openPushed(f *frame.Brep) any {
+// openPushed returns the entry in a frame, or nil unless a member has written that to this log.
+func (l *Log) openPushed(f *frame.Brep) *Entry {
 	view := l.parts.Rosters.Stored(l.group.Owner(), l.group.ID())
 	if view == nil || f.Type != frame.TypeAppend {
 		return nil

@@ -52,7 +52,7 @@ func Subscribe(ctx context.Context, c *client.Client, s Subscription) error {
 		put.P256DH, put.Auth = key.PublicKey().Bytes(), auth
 	}
 	for _, log := range s.Logs {
-		id, _ := extension.LogOf(log)
+		id := extension.LogID(log)
 		put.Logs = append(put.Logs, id[:]...)
 	}
 	for _, key := range s.Muted {
@@ -136,10 +136,10 @@ func Open(c *client.Client, body []byte, logs ...*history.Log) (_ *Message, err 
 	if err != nil {
 		return m, nil
 	}
-	m.Letter, _ = parts.OpenLetter(&f).(*client.Letter)
+	m.Letter = extension.Open(c, &f)
 	for _, log := range logs {
-		_, open := extension.LogOf(log)
-		if entry, ok := open(&f).(*history.Entry); ok {
+		entry := extension.Open(log, &f)
+		if entry != nil {
 			m.Entry, m.Log = entry, log
 		}
 	}

@@ -3,7 +3,7 @@
 //
 // client.Client and client.Group embed a [Holder], whose only method is unexported. They therefore satisfy
 // the parameter of [PartsOf], and nothing new is visible outside relay/client. To share another part, add a
-// field to [Parts].
+// field to [Parts]. [Opener] and [LogHolder] are embedded in the same way.
 package extension
 
 import (
@@ -38,19 +38,12 @@ type Parts struct {
 	// Request sends a REQUEST, and waits for its response.
 	Request func(ctx context.Context, body []byte) (*frame.Response, error)
 
-	// OpenLetter returns the *client.Letter in a frame, or nil unless that is valid and meant for the application.
-	OpenLetter func(*frame.Brep) any
-
 	// Drop counts and reports something invalid that was discarded.
 	Drop func(from crypto.PublicKey, why error)
 
 	// Logs holds the client's open logs. Only package history uses it, and sets it once.
 	Logs atomic.Value
 }
-
-// LogOf returns the id of a *history.Log, and a function that returns the *history.Entry in a frame, or nil.
-// Package history sets it.
-var LogOf func(log any) (id [32]byte, open func(*frame.Brep) any)
 
 // Rosters is what logs need of a client's groups. It is safe for concurrent use.
 //
