@@ -24,6 +24,10 @@ type Capabilities struct {
 
 	// PushKey is the relay's VAPID key in base64url, if it has the feature "push". Only brep reports it.
 	PushKey string `json:"push_key,omitempty"`
+
+	// Unavailable maps each feature that the relay knows but does not offer to the reason. That is text for people, and
+	// not to be trusted. Only brep reports it (spec native.md, "Unavailable features").
+	Unavailable map[string]string `json:"unavailable,omitempty"`
 }
 
 // CapabilitiesLimits are the limits that a client may want to know. Zero stands

@@ -105,9 +105,9 @@ func TestAdminLogs(t *testing.T) {
 
 	const capabilities = `{"t":"capabilities","req":1}`
 	_, with := c.call(frame.TypeRequest, []byte(capabilities))
-	assert.Contains(t, string(with), `"logs"`)
+	assert.Contains(t, string(with), `"logs",`)
 	_, without := connectFrames(t, runRelay(t, "--no-logs").url, owner).call(frame.TypeRequest, []byte(capabilities))
-	assert.NotContains(t, string(without), `"logs"`)
+	assert.Contains(t, string(without), `"logs":"logs are turned off by --no-logs`)
 }
 
 // hostGroup presents the roster of a group with one more member, and returns the id of its feed.

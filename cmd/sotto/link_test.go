@@ -356,6 +356,7 @@ func TestLinkAtRelayWithoutFiles(t *testing.T) {
 	defer web.Close()
 	defer srv.Close()
 	link := web.URL + "/file/#" + (&fileref.Ref{Relay: id.Public()}).Encode()
-	assert.Contains(t, sotto(t, "share", "--link", "-", "--relay", web.URL).errOut, "stores no files")
-	assert.Contains(t, sotto(t, "get", link, "--dir", t.TempDir()).errOut, "stores no files")
+	const want = `stores no files.*it says "files are turned off`
+	assert.Regexp(t, want, sotto(t, "share", "--link", "-", "--relay", web.URL).errOut)
+	assert.Regexp(t, want, sotto(t, "get", link, "--dir", t.TempDir()).errOut)
 }

@@ -47,8 +47,8 @@ export function explain(err: unknown): string {
   if (code === 'unknown-key' && /acceptLoss/.test(messageOf(err))) {
     return 'This browser lacks the group’s key, so the change would lose its history. Try again when another member is online.';
   }
-  if (code === 'unsupported-version' && /relay/.test(messageOf(err))) {
-    return 'This relay keeps no group history, so groups do not work here. Its operator can upgrade it, or start it without --no-logs.';
+  if (code === 'unsupported-version' && /keeps no rosters/.test(messageOf(err))) {
+    return `This relay keeps no group history, so groups do not work here. Tell its operator: ${messageOf(err)}.`;
   }
   return messageOf(err);
 }

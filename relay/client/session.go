@@ -144,7 +144,7 @@ func (s *session) askCapabilities(ctx context.Context) {
 			if ip := netconn.AddrOf(s.transport.RemoteAddr()); ip.IsValid() && caps.STUNPort > 0 && caps.STUNPort <= math.MaxUint16 {
 				link.STUN = netip.AddrPortFrom(ip, uint16(caps.STUNPort))
 			}
-			s.link.Features = caps.Features
+			s.link.Features, s.link.Unavailable = caps.Features, caps.Unavailable
 			s.link.Supported, s.link.MaxPayload = slices.Contains(caps.Features, logs.Feature), min(link.MaxPayload, maxPayload)
 		}
 		s.channels.Connect(link)

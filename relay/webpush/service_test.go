@@ -127,7 +127,9 @@ func TestBadSubscriptionsChangeNothing(t *testing.T) {
 		require.Equal(w, []shown{{"still", 1}}, bob.pushes(0))
 	})
 	inWorld(t, false, func(s *relay.Server) { s.Push = nil }, func(w *world) {
-		require.ErrorIs(w, w.person(0).trySubscribe(push.Subscription{}), push.ErrUnsupported)
+		err := w.person(0).trySubscribe(push.Subscription{})
+		require.ErrorIs(w, err, push.ErrUnsupported)
+		require.ErrorContains(w, err, "node.Config.Push")
 	})
 }
 

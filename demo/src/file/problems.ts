@@ -34,7 +34,7 @@ export function explain(err: unknown, ref: FileRef): string {
     case 'not-authenticated': case 'denied':
       return 'This relay does not let you download the file. Ask its operator for access.';
     case 'unsupported-version':
-      return 'This relay does not offer stored files at the moment. Ask its operator.';
+      return `This relay does not offer stored files at the moment. Ask its operator. (${err.message})`;
     default:
       return `The relay could not deliver the file. Try again later. (${err.message})`;
   }

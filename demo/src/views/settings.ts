@@ -6,6 +6,8 @@ import { button, copyRow, h } from '../dom.js';
 import type { Notifier } from '../notifier.js';
 import { sentenceOf, shortKey } from '../text.js';
 
+const noPush = 'This relay sends no notifications. Its operator can start it with --push-contact, or set node.Config.Push.';
+
 export function notificationsCard(notifier: Notifier): HTMLElement {
   const [about, problem] = [h('p', { class: 'muted small', role: 'status' }), h('p', { class: 'problem small', role: 'alert' })];
   let turning = false;
@@ -22,7 +24,7 @@ export function notificationsCard(notifier: Notifier): HTMLElement {
     problem.textContent = notifier.problem && sentenceOf(notifier.problem);
     if (status === 'blocked') about.textContent = 'Notifications are blocked in the browser’s settings for this site.';
     else if (status !== 'unsupported') about.textContent = 'They also come while this page is closed. The relay and the browser’s push service cannot read them.';
-    else if (registration?.pushManager && 'Notification' in globalThis) about.textContent = 'This relay sends no notifications. Its operator can start it with --push-contact.';
+    else if (registration?.pushManager && 'Notification' in globalThis) about.textContent = noPush;
     else about.textContent = 'This browser has no notifications here. Leave private browsing or, on an iPhone, add the page to the Home Screen.';
   };
   notifier.onChange = draw;

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/unsupported"
 	"github.com/sotto-relay/sotto/internal/wire/fileref"
 )
 
@@ -25,8 +26,8 @@ var (
 	// ErrDamaged means that the file differs from what its reference says. What has been read must be discarded.
 	ErrDamaged = errors.New("files: the file does not match its reference; it was damaged or altered, so ask for it again")
 
-	// ErrUnsupported means that the relay stores no files.
-	ErrUnsupported = errors.New("files: the relay stores no files; it needs a newer version of sotto with files turned on, and in a cluster --files")
+	// ErrUnsupported means that the relay stores no files. Test for it with [errors.Is]; the error has the relay's reason.
+	ErrUnsupported = unsupported.New("files: the relay stores no files")
 
 	// ErrOtherRelay means that the client is connected to another relay than the one that has the file.
 	ErrOtherRelay = errors.New("files: the file is stored at another relay; connect to that one")

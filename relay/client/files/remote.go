@@ -40,7 +40,7 @@ func (r remote) check(link *exchange.Link) error {
 	case link.Relay != r.key:
 		return ErrOtherRelay
 	case !slices.Contains(link.Features, fileframe.Feature):
-		return ErrUnsupported
+		return link.Explain(fileframe.Feature, ErrUnsupported)
 	}
 	return nil
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/hex"
 	"encoding/json"
-	"errors"
 	"io"
 	"io/fs"
 	"strings"
@@ -300,7 +299,8 @@ func TestWrongRelays(t *testing.T) {
 		_, getErr := bob.tryGet(ref)
 		_, putErr := bob.tryPut(nil)
 		for _, err := range []error{getErr, putErr, Erase(w.Context(), bob.Client, ref.Token())} {
-			assert.True(w, errors.Is(err, ErrUnsupported), err)
+			assert.ErrorIs(w, err, ErrUnsupported)
+			assert.ErrorContains(w, err, "files are turned off")
 		}
 	})
 }

@@ -4,11 +4,11 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/unsupported"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
@@ -20,7 +20,7 @@ var ErrNotFound = errors.New("history: the log has no entry with this ID")
 
 var (
 	errNotAuthor    = &client.RefusedError{Code: frame.CodeDenied, Reason: "only an entry's author, the owner and the admins may delete it"}
-	errCannotDelete = fmt.Errorf("history: the relay cannot delete entries; it needs a newer version of sotto (%w)", errors.ErrUnsupported)
+	errCannotDelete = unsupported.New("history: the relay cannot delete entries")
 )
 
 // Delete deletes entries of a feed for everybody, and returns when the relay has dropped their content. Readers
@@ -29,7 +29,7 @@ var (
 //
 // Delete waits while the client is offline, except for an entry that was posted through this client and is still unsent: that
 // is withdrawn at once, its Wait fails with [context.Canceled], and readers get nothing. Call Delete again if it was
-// interrupted. With a relay of an earlier release, the error is [errors.ErrUnsupported].
+// interrupted. If the relay or its store cannot delete, the error matches [errors.ErrUnsupported], and says why.
 //
 // The relay finds most entries directly. Delete has to read the log back to those of earlier releases, or of members who
 // left before this client joined, and all of it for one that is gone, so pass many IDs in one call.
@@ -83,7 +83,7 @@ func (l *Log) mayDelete(ctx context.Context, link *exchange.Link, all []*deletio
 	case err != nil:
 		return nil, err
 	case !slices.Contains(link.Features, logs.DeleteFeature):
-		return nil, errCannotDelete
+		return nil, link.Explain(logs.DeleteFeature, errCannotDelete)
 	case view.Admins.Has(self) || !slices.ContainsFunc(all, func(d *deletion) bool { return !d.id.isBy(self) }):
 		return view, nil
 	}

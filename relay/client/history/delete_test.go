@@ -225,7 +225,9 @@ func TestBadDeletions(t *testing.T) {
 
 		w.plain = true
 		w.restart(w.store)
-		assert.ErrorIs(w, anns.Delete(ctx, id), errors.ErrUnsupported)
+		err = anns.Delete(ctx, id)
+		assert.ErrorIs(w, err, errors.ErrUnsupported)
+		assert.ErrorContains(w, err, "inbox.Rewriter")
 		w.expect(bobs, Cursor{}, "1")
 	})
 }

@@ -205,8 +205,8 @@ func TestRelayColludesWithRemovedMember(t *testing.T) {
 
 func TestWrongRelay(t *testing.T) {
 	for want, change := range map[string]func(*world){
-		ErrUnsupported.Error(): func(w *world) { w.dialect.Logs = false },
-		"another key":          func(w *world) { w.dialect.Identity = testenv.Identity(w) },
+		"logs are turned off": func(w *world) { w.dialect.Logs = false },
+		"another key":         func(w *world) { w.dialect.Identity = testenv.Identity(w) },
 	} {
 		inWorld(t, nil, func(w *world) {
 			log := w.ann.open(nil)

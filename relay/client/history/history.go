@@ -28,7 +28,7 @@ import (
 )
 
 var (
-	// ErrUnsupported means that the relay keeps no logs.
+	// ErrUnsupported means that the relay keeps no logs. Test for it with [errors.Is]; the error has the relay's reason.
 	ErrUnsupported = exchange.ErrUnsupported
 
 	// ErrFull means that a document has no room until a member makes a snapshot.

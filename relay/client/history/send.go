@@ -47,7 +47,7 @@ func (w *writer) sendOn(link *exchange.Link) error {
 			return exchange.ErrDisconnected
 		case errors.Is(err, client.ErrClosed):
 			return err
-		case errors.Is(err, client.ErrTooLarge), err == errCannotDelete:
+		case errors.Is(err, client.ErrTooLarge), errors.Is(err, errCannotDelete):
 			w.reject(t.entry, err)
 		case err != nil:
 			w.failAll(err)
@@ -145,7 +145,7 @@ func (w *writer) transmit(link *exchange.Link, t *transmission) error {
 		}
 		sealInto(f, l.parts.Identity, view, logs.Header{Log: l.id}, body, after)
 	case !slices.Contains(link.Features, logs.DeleteFeature):
-		return errCannotDelete
+		return link.Explain(logs.DeleteFeature, errCannotDelete)
 	default:
 		f = l.sealDeletion(view, target, f, body[:entryHeadSize], after)
 	}

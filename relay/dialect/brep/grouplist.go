@@ -5,30 +5,14 @@ import (
 	"encoding/json"
 
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay/dialect/brep/internal/logstore"
-	"github.com/sotto-relay/sotto/relay/internal/host"
 )
-
-// logFeatures returns the features of a relay that keeps logs, except for those of listsGroups.
-func (c *peerConn) logFeatures() []string {
-	server, _ := host.Of(c.port)
-	features := []string{logs.Feature, logs.SnapshotsFeature, logs.NoticesFeature, logs.LastingFeature}
-	return append(features, logstore.Features(server.Inbox)...)
-}
-
-// listsGroups reports whether the relay has the features logs.GroupsFeature and logs.LeavingFeature.
-func (c *peerConn) listsGroups() bool {
-	server, _ := host.Of(c.port)
-	_, ok := inbox.As[inbox.Lister](server.Inbox)
-	return ok && c.keepsLogs()
-}
 
 // listGroups implements spec logs.md, "Listing groups".
 func (h requestHandler) listGroups(_ context.Context, q *request) (err error) {
 	if !h.listsGroups() {
-		return errUnknownVerb
+		return unavailable(h.whyNoGroupList())
 	}
 	var after string
 	if q.in.Get("after") != nil {
@@ -50,7 +34,7 @@ func (h requestHandler) listGroups(_ context.Context, q *request) (err error) {
 // logRoom implements the request of spec logs.md, "Room".
 func (h requestHandler) logRoom(_ context.Context, q *request) error {
 	if !h.keepsLogs() {
-		return errUnknownVerb
+		return unavailable(h.whyNoLogs())
 	}
 	room, err := h.logSession().Room()
 	if err == nil {

@@ -334,13 +334,14 @@ func TestGroupListWithASlowOrFailingScan(t *testing.T) {
 }
 
 func TestGroupListNeedsAStoreThatLists(t *testing.T) {
-	const capabilities = `{"t":"capabilities"}`
 	hookedBubble(t, func(t *testing.T, r *rig, owner *logPeer, _ *hookedStore) {
-		assert.NotContains(t, string(owner.request([]byte(capabilities))), `"groups"`)
-		denied(t, frame.CodeUnknownVerb, string(owner.request(logs.GroupsRequest(""))))
+		assert.Contains(t, owner.whyUnavailable("groups"), "inbox.Lister")
+		refusal := string(owner.request(logs.GroupsRequest("")))
+		denied(t, frame.CodeUnknownVerb, refusal)
+		assert.Contains(t, refusal, "inbox.Lister")
 	})
 	logBubble(t, nil, func(t *testing.T, r *rig, owner *logPeer) {
-		assert.Contains(t, string(owner.request([]byte(capabilities))), `"groups"`)
+		assert.Empty(t, owner.whyUnavailable("groups"))
 		denied(t, frame.CodeMalformed, string(owner.request(logs.GroupsRequest("elsewhere"))))
 		denied(t, frame.CodeMalformed, string(owner.request([]byte(`{"t":"list_groups","after":1}`))))
 	})

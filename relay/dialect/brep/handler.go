@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/frame"
-	"github.com/sotto-relay/sotto/internal/wire/fileframe"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/internal/wire/pushwire"
 	"github.com/sotto-relay/sotto/internal/wire/recordwire"
@@ -199,7 +198,6 @@ func (h requestHandler) capabilities(ctx context.Context, q *request) error {
 	l := h.port.Limits()
 	c := frame.Capabilities{
 		Version: h.dialect.Version, Dialect: h.dialect.Name(), Transports: h.dialect.Transports,
-		Features: []string{"receipts", "matchmaking", "rooms", "topics", "retained", "cards", "blocks", "throttle", "presence", "channels"},
 		Limits: frame.CapabilitiesLimits{
 			MessageBytes:      l.MessageBytes - frame.BrepHeaderSize,
 			MessagesPerSecond: max(0, l.MessageRate),
@@ -230,27 +228,9 @@ func (h requestHandler) capabilities(ctx context.Context, q *request) error {
 	if l.PublicationRate > 0 {
 		c.Limits.PublicationsPerSecond, c.Limits.PublicationBurst = l.PublicationRate, l.PublicationBurst
 	}
-	c.Features = append(c.Features, recordwire.Feature)
-	if h.dialect.Mesh != nil {
-		c.Features = append(c.Features, "mesh")
-	}
-	if h.port.Durable(h.dialect.Durable) {
-		c.Features = append(c.Features, "durable")
-	}
-	if h.keepsLogs() {
-		c.Features = append(c.Features, h.logFeatures()...)
-	}
-	if h.listsGroups() {
-		c.Features = append(c.Features, logs.GroupsFeature, logs.LeavingFeature)
-	}
-	if h.keepsFiles() {
-		c.Features = append(c.Features, fileframe.Feature)
-		if h.dialect.FileLinks {
-			c.Features = append(c.Features, fileframe.LinksFeature)
-		}
-	}
+	h.listFeatures(&c)
 	if p := h.pushes(); p != nil {
-		c.Features, c.PushKey = append(c.Features, pushwire.Feature), p.Sender.PublicKey()
+		c.PushKey = p.Sender.PublicKey()
 	}
 	h.respond(q, c.Append(nil))
 	return nil

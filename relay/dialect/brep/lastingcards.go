@@ -25,7 +25,7 @@ const lastingBucket = "brep-lasting-cards-v1"
 // the signature, so this needs no lock.
 func (h requestHandler) putLastingCard(ctx context.Context, q *request) error {
 	if !h.keepsLogs() {
-		return errUnknownVerb
+		return unavailable(h.whyNoLogs())
 	}
 	text, err := q.text("card")
 	if err != nil {
@@ -75,7 +75,7 @@ func (h requestHandler) storeLastingCard(ctx context.Context, encoded []byte, kn
 // getLastingCards returns the lasting cards that the relay has of some keys.
 func (h requestHandler) getLastingCards(ctx context.Context, q *request) error {
 	if !h.keepsLogs() {
-		return errUnknownVerb
+		return unavailable(h.whyNoLogs())
 	}
 	keys, err := logs.DecodeGetLastingRequest(&q.in)
 	if err != nil {

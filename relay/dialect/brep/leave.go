@@ -11,7 +11,7 @@ import (
 
 func (h requestHandler) leaveGroup(_ context.Context, q *request) error {
 	if !h.listsGroups() {
-		return errUnknownVerb
+		return unavailable(h.whyNoGroupList())
 	}
 	group, epoch, err := logs.DecodeLeaveRequest(&q.in)
 	if err != nil {
@@ -26,7 +26,7 @@ func (h requestHandler) leaveGroup(_ context.Context, q *request) error {
 
 func (h requestHandler) hasLeft(_ context.Context, q *request) error {
 	if !h.listsGroups() {
-		return errUnknownVerb
+		return unavailable(h.whyNoGroupList())
 	}
 	group, key, err := logs.DecodeHasLeftRequest(&q.in)
 	if err != nil {

@@ -224,14 +224,13 @@ func TestLeavingAsksThePolicy(t *testing.T) {
 }
 
 func TestLeavingNeedsAStoreThatLists(t *testing.T) {
-	const capabilities = `{"t":"capabilities"}`
 	hookedBubble(t, func(t *testing.T, r *rig, owner *logPeer, _ *hookedStore) {
-		assert.NotContains(t, string(owner.request([]byte(capabilities))), `"leaving"`)
+		assert.NotEmpty(t, owner.whyUnavailable("leaving"))
 		denied(t, frame.CodeUnknownVerb, r.logPeer(groupMember).tryLeave(1))
 		denied(t, frame.CodeUnknownVerb, string(owner.request(logs.HasLeftRequest(firstRoster.Address(), groupMember.Public()))))
 	})
 	logBubble(t, nil, func(t *testing.T, r *rig, owner *logPeer) {
-		assert.Contains(t, string(owner.request([]byte(capabilities))), `"leaving"`)
+		assert.Empty(t, owner.whyUnavailable("leaving"))
 	})
 }
 

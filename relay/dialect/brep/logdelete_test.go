@@ -191,16 +191,14 @@ func TestInvalidDeletions(t *testing.T) {
 }
 
 func TestFeaturesFollowTheStore(t *testing.T) {
-	capabilities := func(p *logPeer) string {
-		p.send(p.frame(frame.TypeRequest, []byte(`{"t":"capabilities","req":1}`)))
-		return string(p.next().Payload)
-	}
 	onEveryStore(t, relay.Limits{}, func(t *testing.T, a, _ *rig) {
-		require.Contains(t, capabilities(a.host()), `"pages","delete"`)
+		owner := a.host()
+		require.Empty(t, owner.whyUnavailable("pages"))
+		require.Empty(t, owner.whyUnavailable("delete"))
 	})
 	hookedBubble(t, func(t *testing.T, _ *rig, owner *logPeer, _ *hookedStore) {
-		require.Contains(t, capabilities(owner), `"pages"`)
-		require.NotRegexp(t, `"delete"[],]`, capabilities(owner))
+		require.Empty(t, owner.whyUnavailable("pages"))
+		require.Contains(t, owner.whyUnavailable("delete"), "inbox.Rewriter")
 		owner.refused(frame.CodeDenied, owner.deletion("notice"))
 	})
 }

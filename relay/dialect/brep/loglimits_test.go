@@ -38,8 +38,9 @@ func TestLogsCanBeOff(t *testing.T) {
 			if require.Equal(t, c.want, in.Type == frame.TypeLogReply); c.want {
 				in = p.next()
 			}
-			require.Equal(t, c.want, strings.Contains(string(in.Payload), `"logs"`))
-			require.Equal(t, c.want, strings.Contains(string(in.Payload), `"snapshots"`))
+			require.Equal(t, frame.TypeResponse, in.Type)
+			require.Equal(t, c.want, p.whyUnavailable("logs") == "")
+			require.Equal(t, c.want, p.whyUnavailable("snapshots") == "")
 		})
 	}
 }

@@ -71,7 +71,7 @@ func (s *session) authenticateRelay(answer *frame.Brep, peer handshake.Peer) err
 // attach takes a statement of the client about where it is (spec mesh.md).
 func (h requestHandler) attach(_ context.Context, q *request) error {
 	if h.dialect.Mesh == nil {
-		return errUnknownVerb
+		return unavailable(reasonNoMesh)
 	}
 	if h.secondary {
 		return &relay.Refusal{Code: relay.CodeDenied, Reason: "a secondary session cannot attach"}

@@ -34,7 +34,7 @@ func noticeOf(r *roster.Roster) logs.Notice {
 // listen asks for notices.
 func (p *logPeer) listen() *logPeer {
 	p.t.Helper()
-	require.Contains(p.t, string(p.request([]byte(`{"t":"capabilities","notices":true}`))), `"notices"`)
+	require.Contains(p.t, string(p.request([]byte(`{"t":"capabilities","notices":true}`))), `"notices",`)
 	return p
 }
 
@@ -130,7 +130,7 @@ func TestRelayWithoutLogsIgnoresTheRequestForNotices(t *testing.T) {
 	bubble(t, nil, func(t *testing.T, r *rig) {
 		answer := string(r.logPeer(groupMember).request([]byte(`{"t":"capabilities","notices":true}`)))
 		assert.Contains(t, answer, `"features"`)
-		assert.NotContains(t, answer, `"notices"`)
+		assert.Contains(t, answer, `"notices":"it needs the feature logs"`)
 		assert.Nil(t, r.session(0).optional)
 	})
 }

@@ -7,7 +7,6 @@ import (
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/dialect/brep/internal/filesession"
 	"github.com/sotto-relay/sotto/relay/dialect/brep/internal/logstore"
-	"github.com/sotto-relay/sotto/relay/internal/host"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -68,16 +67,6 @@ func (c *peerConn) replyError(id relay.ID, code relay.Code, sentence string) {
 	e := frame.Error{Code: frame.Code(code), Sentence: sentence, ID: id}
 	var buf [256]byte
 	c.reply(frame.TypeError, e.Flags(), e.Append(buf[:0]))
-}
-
-func (c *peerConn) keepsLogs() bool {
-	server, _ := host.Of(c.port)
-	return c.dialect.Logs && server.Inbox != nil
-}
-
-func (c *peerConn) keepsFiles() bool {
-	server, _ := host.Of(c.port)
-	return !c.dialect.NoFiles && server.Files != nil
 }
 
 // logSession may be called only during Receive, and only if keepsLogs.

@@ -99,7 +99,7 @@ func (h requestHandler) greetDevice(ctx context.Context, q *request) error {
 func (h requestHandler) putPush(ctx context.Context, q *request) error {
 	p := h.pushes()
 	if p == nil {
-		return errUnknownVerb
+		return unavailable(reasonPushOff)
 	}
 	put, err := pushwire.DecodePut(q.payload)
 	if err != nil {

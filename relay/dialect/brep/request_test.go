@@ -29,7 +29,7 @@ func TestRequest(t *testing.T) {
 		{"verb in capitals", `{"t":"AUTH","token":"x","req":7}`, unknown, 0},
 		{"field in capitals", `{"T":"auth","token":"x","req":7}`, unknown, 0},
 		{"verb of no type", `{"t":7,"req":7}`, unknown, 0},
-		{"attach", `{"t":"attach","req":7}`, unknown, 0},
+		{"attach", `{"t":"attach","req":7}`, `{"req":7,"ok":false,"code":"unknown-verb","msg":"` + reasonNoMesh + `"}`, 0},
 		{"what has a frame of its own", `{"t":"send","to":"bob","req":7}`, unknown, 0},
 		{"largest number", `{"req":9223372036854775807}`, `{"req":9223372036854775807,"ok":false,"code":"unknown-verb","msg":"unknown-verb"}`, 0},
 		{"no number", `{"t":"auth"}`, "", frame.CodeMalformed},
@@ -132,6 +132,6 @@ func TestCapabilities(t *testing.T) {
 		}, got.Limits)
 	})
 	bubble(t, func(r *rig) { r.server.Limits = relay.MaxLimits() }, func(t *testing.T, r *rig) {
-		require.NotContains(t, r.login(testenv.NumberedIdentity(1), formExtended).ask(`{"t":"capabilities","req":3}`), "-", "zero stands for none")
+		require.NotContains(t, r.login(testenv.NumberedIdentity(1), formExtended).ask(`{"t":"capabilities","req":3}`), ":-", "zero stands for none")
 	})
 }

@@ -11,6 +11,7 @@ import { type Pacer, sleep } from './pacer.js';
 import { refusal } from './refusal.js';
 import { maxBuffered } from './sender.js';
 import { Turns } from './turns.js';
+import { unsupported, whyUnavailable } from './unsupported.js';
 import { type Frame, headerSize, maxPayload, Type } from './wire/frame.js';
 
 export function decodeLogReply(b: Bytes): LogReply {
@@ -56,10 +57,12 @@ class Link implements LogLink {
     return Array.isArray(features) && features.includes(feature);
   }
 
+  whyNot(feature: string): string {
+    return whyUnavailable(this.login.capabilities, feature);
+  }
+
   async send(f: Frame, onReply?: (reply: LogReply) => void): Promise<void> {
-    if (!this.offers('logs')) {
-      throw new SottoError('unsupported-version', 'the relay keeps no rosters or logs; it needs a newer version of sotto, with logs turned on');
-    }
+    if (!this.offers('logs')) throw unsupported('the relay keeps no rosters or logs', this.whyNot('logs'));
     const limit = this.maxPayload;
     if (f.payload.length > limit) throw new SottoError('too-large', `the frame has ${f.payload.length} bytes, and the relay accepts ${limit}`);
     if (onReply !== undefined) this.handlers.set(hex(f.id), onReply);

@@ -35,6 +35,8 @@ export interface LogLink {
   write(f: Frame): Promise<void>;
   /** Reports whether the relay lists a feature in its capabilities. */
   offers(feature: string): boolean;
+  /** Returns the relay's reason for not offering a feature, or ''. Pass it to `unsupported`. */
+  whyNot(feature: string): string;
   /**
    * Sends a frame that has a random id, at the relay's pace and in the order of the calls. Until the last reply or
    * a call of `forget`, onReply gets the replies. Rejects with `disconnected`, with `too-large`, or with

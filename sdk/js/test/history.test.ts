@@ -245,11 +245,11 @@ test('a relay without logs, or with another key, fails at once', async (t) => {
   const w = await World.start(t);
   const log = await open(w.ann);
   w.ann.client.disconnect();
-  const queued = assert.rejects(log.append('queued'), { code: 'unsupported-version' });
+  const queued = assert.rejects(log.append('queued'), { code: 'unsupported-version', message: /logs are turned off/ });
   await w.restart(w.data, '--no-logs');
   await w.ann.client.connect();
   await queued;
-  await assert.rejects(open(w.ann), { code: 'unsupported-version' });
+  await assert.rejects(open(w.ann), { code: 'unsupported-version', message: /logs are turned off/ });
 
   const other = await World.start(t);
   await w.ann.client.addServer(other.relay.url);

@@ -16,7 +16,8 @@ async function setUp(t: TestContext) {
   const relay = await FakeRelay.start({
     onFrame(f, conn) {
       const request = requestIn(f);
-      if (request.t === 'capabilities') conn.respond(f, state.key ? { features: ['push'], push_key: state.key } : {});
+      const capabilities = state.key ? { features: ['push'], push_key: state.key } : { unavailable: { push: 'by choice' } };
+      if (request.t === 'capabilities') conn.respond(f, capabilities);
       if (!request.t?.endsWith('_push')) return;
       state.requests.push(request);
       conn.respond(f, state.refusals.length > 0 ? { ok: false, code: state.refusals.shift() } : {});
@@ -100,6 +101,6 @@ test('a failure names its cause and changes nothing', async (t) => {
   await disablePush(client, registration);
   [state.key, user] = ['', fakeUser('granted')];
   await client.connect();
-  await fails({}, /unsupported-version: the relay sends no notifications/, 'unsupported');
+  await fails({}, /unsupported-version: the relay sends no notifications; it says "by choice"/, 'unsupported');
   assert.equal(user.asked, 0);
 });

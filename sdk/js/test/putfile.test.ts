@@ -235,7 +235,7 @@ test('limits, other relays and relays without files have their own codes', async
   await assert.rejects(putFile(full.client, content(2 * mib)), { code: 'quota' });
   assert.deepEqual([small.sent.length, full.sent.length], [1, 2]);
   await assert.rejects(putFile(small.client, pieces(content(2 * mib))), { code: 'too-large' });
-  await assert.rejects(putFile(off.client, content(1)), { code: 'unsupported-version' });
+  await assert.rejects(putFile(off.client, content(1)), { code: 'unsupported-version', message: /files are turned off/ });
   const ref = await putFile(ann, content(1));
   await assert.rejects(openFile(small.client, ref), { code: 'not-here' });
   await assert.rejects(eraseFile(small.client, ref), { code: 'not-here' });

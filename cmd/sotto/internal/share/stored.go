@@ -11,6 +11,7 @@ import (
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/meet"
+	"github.com/sotto-relay/sotto/internal/unsupported"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/files"
 )
@@ -31,7 +32,8 @@ func runStored(ctx context.Context, o *meet.Options, do func(context.Context, *c
 		case account.TimedOut(ctx):
 			return fmt.Errorf("no answer from %s within --timeout; check the network and the relay, and repeat the command", o.Address)
 		case errors.Is(err, files.ErrUnsupported):
-			return fmt.Errorf("the relay at %s stores no files, so links do not work there; its operator must upgrade it or turn files on; meanwhile, use sotto share with a code", o.Address)
+			return fmt.Errorf("the relay at %s stores no files, so links do not work there; %s; meanwhile, use sotto share with a code",
+				o.Address, unsupported.Cause(err))
 		case errors.Is(err, files.ErrDamaged), errors.Is(err, files.ErrNotFound), errors.Is(err, files.ErrOtherRelay):
 			return errors.New(strings.TrimPrefix(err.Error(), "files: "))
 		default:

@@ -17,6 +17,7 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/meet"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/input"
+	"github.com/sotto-relay/sotto/internal/unsupported"
 	"github.com/sotto-relay/sotto/internal/wire/fileframe"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/files"
@@ -60,10 +61,13 @@ func incompleteLink(n notice) error {
 
 func (u *uploader) run(ctx context.Context, c *client.Client) error {
 	relay, err := c.Capabilities(ctx)
-	if errors.As(err, new(*client.RefusedError)) || err == nil && !slices.Contains(relay.Features, fileframe.Feature) {
-		return files.ErrUnsupported // before standard input is used up
-	} else if err != nil {
+	switch { // before standard input is used up
+	case errors.As(err, new(*client.RefusedError)):
+		return files.ErrUnsupported
+	case err != nil:
 		return err
+	case !slices.Contains(relay.Features, fileframe.Feature):
+		return unsupported.WithReason(files.ErrUnsupported, relay.Unavailable[fileframe.Feature])
 	}
 	start := time.Now()
 	ref, err := u.put(ctx, c)

@@ -12,13 +12,14 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/unsupported"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay/client/internal/request"
 )
 
 var (
 	// ErrUnsupported means that the relay keeps no rosters and logs.
-	ErrUnsupported = errors.New("client: the relay keeps no rosters or logs; it needs a newer version of sotto, with logs turned on")
+	ErrUnsupported = unsupported.New("client: the relay keeps no rosters or logs")
 
 	// ErrDisconnected means that the connection of a Link has ended.
 	ErrDisconnected = errors.New("client: the connection to the relay was lost")
@@ -36,11 +37,19 @@ type Link struct {
 	MaxPayload int      // the relay's limit
 	Features   []string // from its capabilities
 
+	// Unavailable has the relay's reasons for the features that it does not offer.
+	Unavailable map[string]string
+
 	// Write sends a frame at the relay's pace.
 	Write func(context.Context, *frame.Brep) error
 
 	handlers sync.Map // from a frame's ID to its Handler
 	files    atomic.Value
+}
+
+// Explain adds the relay's reason for lacking a feature to sentinel, which is a result of unsupported.New.
+func (l *Link) Explain(feature string, sentinel error) error {
+	return unsupported.WithReason(sentinel, l.Unavailable[feature])
 }
 
 // A FileReceiver is what package files keeps for a connection. Receive gets the FILE_REPLY frames. It must neither
@@ -67,7 +76,7 @@ func (l *Link) DeliverFile(f *frame.Brep) {
 func (l *Link) Send(ctx context.Context, f *frame.Brep, h Handler) error {
 	switch {
 	case !l.Supported:
-		return ErrUnsupported
+		return l.Explain(logs.Feature, ErrUnsupported)
 	case len(f.Payload) > l.MaxPayload:
 		return fmt.Errorf("%w: it has %d bytes, and the relay accepts %d", request.ErrTooLarge, len(f.Payload), l.MaxPayload)
 	}

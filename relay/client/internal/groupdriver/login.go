@@ -58,6 +58,7 @@ func (l Login) Connected(link *exchange.Link, relayTime int64) {
 		d.env = groups.Env{
 			Login: d.env.Login, Status: groups.Online, Relay: link.Relay,
 			Logs: link.Supported, Parts: hasList, Leaving: slices.Contains(link.Features, logs.LeavingFeature), Listing: lists,
+			WhyNoLogs: link.Unavailable[logs.Feature],
 		}
 		return true
 	})

@@ -52,7 +52,7 @@ func (c *Config) compare(ctx context.Context, n groupdriver.Name) (s *groups.Sta
 		return c.Driver.Call(ctx, n, groups.Call{Op: groups.Compare})
 	})
 	s = c.Driver.Table.Get(n).State
-	if s.HasEnded() || !s.IsHosted() && (err == groups.ErrNotHosted || err == groups.ErrUnsupported) {
+	if s.HasEnded() || !s.IsHosted() && (err == groups.ErrNotHosted || errors.Is(err, groups.ErrUnsupported)) {
 		return s, nil
 	}
 	return s, err

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/unsupported"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 )
 
@@ -154,7 +155,7 @@ func (m *Machine) fetch() bool {
 	}
 	if c.started++; !m.env.Logs {
 		c.answered = c.started
-		c.conclude(failed, ErrUnsupported)
+		c.conclude(failed, unsupported.WithReason(ErrUnsupported, m.env.WhyNoLogs))
 		return true
 	}
 	f := Fetch{Whole: c.whole || m.wantsBlock() || isHere && !s.HasKey(), Joined: s.IsJoined()}

@@ -19,6 +19,8 @@ type Env struct {
 	Parts   bool // it can send a part of a key block
 	Leaving bool // it remembers who has left
 	Listing bool // its list of the client's groups is on its way
+
+	WhyNoLogs string // the relay's reason if Logs is false, or empty
 }
 
 // A Status is that of the connection.

@@ -1,6 +1,7 @@
 package groups
 
 import (
+	"errors"
 	"slices"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -42,7 +43,7 @@ func (m *Machine) serveLeave() bool {
 	case !ok:
 	case m.State.IsJoined(): // another call has accepted it
 		m.leave(w.token)
-	case m.sync.verdict == failed && m.sync.err != ErrUnsupported:
+	case m.sync.verdict == failed && !errors.Is(m.sync.err, ErrUnsupported):
 		m.endLeave(w.token, m.sync.err)
 	default:
 		m.endLeave(w.token, nil)

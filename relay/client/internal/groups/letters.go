@@ -1,6 +1,7 @@
 package groups
 
 import (
+	"errors"
 	"slices"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -233,7 +234,7 @@ func (m *Machine) serveLetter() bool {
 	if !ok {
 		return false
 	}
-	if m.sync.verdict == failed && m.sync.err != ErrUnsupported {
+	if m.sync.verdict == failed && !errors.Is(m.sync.err, ErrUnsupported) {
 		m.done(w.token, m.sync.err)
 		return true
 	}

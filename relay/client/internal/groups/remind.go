@@ -1,6 +1,7 @@
 package groups
 
 import (
+	"errors"
 	"slices"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -18,7 +19,8 @@ func (m *Machine) remind() (wake int64) {
 	if m.Secondary || m.env.Status != Online || !s.IsJoined() || m.job != nil || !c.checked || c.finished < c.needed {
 		return 0
 	}
-	isAdmin, isUnsettled := s.IsAdmin(m.Self), s.IsHosted() && (c.isDisputed() || c.verdict == missing || c.verdict == failed && c.err != ErrUnsupported)
+	hasFailed := c.verdict == failed && !errors.Is(c.err, ErrUnsupported)
+	isAdmin, isUnsettled := s.IsAdmin(m.Self), s.IsHosted() && (c.isDisputed() || c.verdict == missing || hasFailed)
 	isInviting := !s.IsHosted() && len(s.Invited) > 0
 	switch {
 	case !isUnsettled && !isInviting && s.Err() == nil && !(isAdmin && s.needsRepair()) && len(m.mail.failing) == 0:

@@ -10,6 +10,7 @@ import { unwrap } from '../input.js';
 import { disconnected } from '../loglinks.js';
 import type { LogLink, LogPort } from '../logport.js';
 import { sleep } from '../pacer.js';
+import { unsupported } from '../unsupported.js';
 import { Conn, encodeRequest, Op } from './conn.js';
 import { decodeRef, type FileRef } from './ref.js';
 import { childOf, over } from './waiting.js';
@@ -49,9 +50,7 @@ export class Remote {
 
   private async attempt<T>(link: LogLink, signal: AbortSignal, f: (conn: Conn, signal: AbortSignal) => Promise<T>): Promise<T> {
     if (link.relay !== (this.key ??= link.relay)) throw new SottoError('not-here', 'the file is stored at another relay; connect to that one');
-    if (!link.offers('files')) {
-      throw new SottoError('unsupported-version', 'the relay stores no files; it needs a newer version of sotto with files turned on, and in a cluster --files');
-    }
+    if (!link.offers('files')) throw unsupported('the relay stores no files', link.whyNot('files'));
     const life = childOf(signal);
     const unwatch = onAbort(link.signal, () => life.abort(disconnected()));
     try {

@@ -35,7 +35,7 @@ export class Login {
     if (this.signal?.aborted !== false) return { ...base, status: 'offline' };
     if (link === undefined) return { ...base, status: 'connecting' };
     return {
-      ...base, status: 'online', relay: link.relay, listing,
+      ...base, status: 'online', relay: link.relay, listing, whyNoLogs: link.whyNot('logs'),
       logs: features.includes('logs'), parts: features.includes('groups'), leaving: features.includes('leaving'),
     };
   }

@@ -5,6 +5,7 @@ import { type Identity, keyBytes } from '../crypto/identity.js';
 import { SottoError } from '../errors.js';
 import type { LogLink, RosterView } from '../logport.js';
 import { untilAborted } from '../outbox.js';
+import { unsupported } from '../unsupported.js';
 import { encodeFrame, type Frame, newFrame, Type } from '../wire/frame.js';
 import { backward, endOfLog } from './backward.js';
 import { entryHeadSize, linkSize, Mode, readFrame, seal, type Trailer } from './frames.js';
@@ -30,7 +31,7 @@ interface Deletion {
 const copySize = 24 + 32 + entryHeadSize + linkSize;
 
 export function checkCanDelete(link: LogLink): void {
-  if (!link.offers('delete')) throw new SottoError('unsupported-version', 'the relay cannot delete entries; it needs a newer version of sotto');
+  if (!link.offers('delete')) throw unsupported('the relay cannot delete entries', link.whyNot('delete'));
 }
 
 /** Checks that the client may delete the entries, and returns the targets that are still needed, as `sealDeletion` takes them. */

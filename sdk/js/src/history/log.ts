@@ -144,7 +144,7 @@ export class Log {
   /**
    * Deletes entries of a feed for everybody, and resolves when the relay has dropped their content. Readers get an entry
    * with `deleted` for each. It rejects with `denied` unless this client is the author, the owner or an admin, with
-   * `not-found` for an unknown id, and with `unsupported-version` at a relay of an earlier release. Deleting again succeeds.
+   * `not-found` for an unknown id, and with `unsupported-version` if the relay cannot delete. Deleting again succeeds.
    *
    * It waits while the client is offline, except for an entry that was posted through this client and is still unsent: that is
    * withdrawn at once, its `stored` rejects with `aborted`, and readers get nothing. Call it again if it was interrupted.

@@ -50,7 +50,7 @@ export async function enablePush(client: Client, registration: ServiceWorkerRegi
   const choice = readChoice(client, options, registration.scope);
   if (!hasPush(registration)) throw new SottoError('unsupported-version', 'this browser has no Web Push; on iOS, add the page to the Home Screen first');
   if (!client.logPort.storage.persistent) throw malformed("notifications need the client's option storage to be an IndexedDBStorage, which the service worker can read");
-  if (relayLacksPush(client)) throw noPush(); // so that the user is not asked in vain
+  if (relayLacksPush(client)) throw noPush(client.links.link); // so that the user is not asked in vain
   if (permission() !== 'granted' && (await Notification.requestPermission()) !== 'granted') {
     throw new SottoError('denied', "notifications are not permitted; allow them in the browser's settings for this site");
   }

@@ -9,6 +9,7 @@ import type { LogLink } from '../logport.js';
 import { untilAborted } from '../outbox.js';
 import { type Answer, textField } from '../requests.js';
 import { exclusively } from '../tabs.js';
+import { unsupported } from '../unsupported.js';
 import { defaultTitle, type PushRecord, recordName } from './record.js';
 
 /** How long a change waits for another tab, which may be frozen. */
@@ -16,7 +17,7 @@ const patience = 10_000;
 
 export const permission = (): NotificationPermission | undefined => globalThis.Notification?.permission;
 
-export const noPush = (): SottoError => new SottoError('unsupported-version', 'the relay sends no notifications; its operator turns them on with sotto serve --push-contact');
+export const noPush = (link?: LogLink): SottoError => unsupported('the relay sends no notifications', link?.whyNot('push'));
 
 /** The id that tells this storage's subscription from those of the identity's other devices. It outlasts `disablePush`. */
 interface DeviceRecord {
@@ -117,7 +118,7 @@ export class Subscriber {
   private async put(record: PushRecord, link: LogLink, signal?: AbortSignal): Promise<void> {
     signal?.throwIfAborted();
     const key = link.offers('push') ? fromBase64url(textField(this.client.relay.answer, 'push_key')) : undefined;
-    if (key === undefined) throw noPush();
+    if (key === undefined) throw noPush(link);
     const submit = (subscription: PushSubscription) => this.submit(subscription, record, link, signal);
     const existing = await this.registration.pushManager.getSubscription();
     const isForRelay = existing !== null && equal(new Uint8Array(existing.options.applicationServerKey ?? []), key);

@@ -25,20 +25,14 @@ const kindDeletion = 0x80 | logs.KindFeed
 var (
 	errNotAuthor       = &relay.Refusal{Code: relay.CodeDenied, Reason: "only its author, the group's owner or an admin may delete an entry"}
 	errReplacementSize = &relay.Refusal{Code: relay.CodeTooLarge, Reason: "a replacement may have 512 bytes, or 9 KiB if it is an admin's"}
-	errNoDeletions     = &relay.Refusal{Code: relay.CodeDenied, Reason: "this relay's store cannot delete entries"}
+	errNoDeletions     = &relay.Refusal{Code: relay.CodeDenied, Reason: ReasonNoDeletions}
 	errBypassed        = &relay.Refusal{
 		Code: relay.CodeDenied, Reason: "deleting would bypass the wrapper of this relay's store; make the wrapper with inbox.Wrap",
 	}
 )
 
-// Features returns the features of spec logs.md that a relay with this store has.
-func Features(s inbox.Store) (features []string) {
-	features = []string{logs.PagesFeature}
-	if _, ok := inbox.As[inbox.Rewriter](s); ok {
-		features = append(features, logs.DeleteFeature)
-	}
-	return features
-}
+// ReasonNoDeletions says why a relay lacks logs.DeleteFeature.
+const ReasonNoDeletions = "the store is no inbox.Rewriter; a wrapper keeps that interface if it is made with inbox.Wrap"
 
 // A deletion is a DELETE frame that has been admitted.
 type deletion struct {

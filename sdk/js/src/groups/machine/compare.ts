@@ -6,7 +6,7 @@ import { type LogKeys, withLogKeys } from '../../crypto/logkeys.js';
 import { isAdminOf, isSameRoster, type SignedRoster, withoutBlock } from '../../crypto/roster.js';
 import type { SottoError } from '../../errors.js';
 import { type Core, isLetter, type Job } from './core.js';
-import { groupError } from './errors.js';
+import { groupError, noLogsError } from './errors.js';
 import type { Fetch, Fetched, Listed } from './events.js';
 import { join } from './invitation.js';
 import { isRefusing, repeatLeaving } from './leave.js';
@@ -63,7 +63,7 @@ export function fetch(m: Core): boolean {
   c.started++;
   if (!m.env.logs) {
     c.answered = c.started;
-    c.conclude('failed', groupError('unsupported'));
+    c.conclude('failed', noLogsError(m.env.whyNoLogs));
     return true;
   }
   c.verdict = 'unknown';

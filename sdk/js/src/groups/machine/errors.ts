@@ -3,6 +3,7 @@
 import type { Key } from '../../crypto/identity.js';
 import { maxMembers } from '../../crypto/roster.js';
 import { SottoError } from '../../errors.js';
+import { unsupported } from '../../unsupported.js';
 
 const errors = {
   noKey: ['unknown-key', "this client lacks the group's key; ask the owner or an admin for an invitation, and accept it with the option acceptGroup"],
@@ -25,10 +26,9 @@ const errors = {
   serialUsedUp: ['denied', "the roster's serial cannot grow; the group's owner must make the next change"],
   invalidLetter: ['denied', "ignored a group key or roster that is outdated, or does not come from the group's owner"],
   disconnected: ['disconnected', 'the connection to the relay was lost'],
-  unsupported: ['unsupported-version', 'the relay keeps no rosters or logs; it needs a newer version of sotto, with logs turned on'],
 } as const;
 
-export type Reason = keyof typeof errors | 'conflict' | 'epoch';
+export type Reason = keyof typeof errors | 'conflict' | 'epoch' | 'unsupported';
 
 const reasons = new WeakMap<Error, Reason>();
 
@@ -44,6 +44,11 @@ export function reasonOf(error: Error | undefined): Reason | undefined {
 export function groupError(reason: keyof typeof errors): SottoError {
   const [code, message] = errors[reason];
   return withReason(reason, new SottoError(code, message));
+}
+
+/** The relay keeps no rosters. */
+export function noLogsError(whyNot: string | undefined): SottoError {
+  return withReason('unsupported', unsupported('the relay keeps no rosters or logs', whyNot));
 }
 
 /** The roster lists a key that the client knows to have been removed. */

@@ -21,6 +21,8 @@ export interface Env {
   relay?: Key;
   /** The relay keeps rosters. */
   logs?: boolean;
+  /** Its reason if it does not, or empty. */
+  whyNoLogs?: string;
   /** It can send a part of a key block. */
   parts?: boolean;
   /** It remembers who has left. */

@@ -1,0 +1,116 @@
+package brep
+
+import (
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/wire/fileframe"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/internal/wire/pushwire"
+	"github.com/sotto-relay/sotto/internal/wire/recordwire"
+	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/dialect/brep/internal/logstore"
+	"github.com/sotto-relay/sotto/relay/internal/host"
+)
+
+// Why a feature is unavailable (spec native.md, "Unavailable features"). Clients show these texts to their users. Each
+// names the setting of the program and that of the library, because the dialect does not know which of them runs it.
+const (
+	reasonLogsOff = "logs are turned off by --no-logs or node.Config.NoLogs; " +
+		"for a dialect that was built by hand, set brep.Dialect.Logs, or use Node.Dial or Node.Serve instead"
+	reasonNoInbox     = "logs need an inbox; set relay.Server.Inbox"
+	reasonNoLister    = "the store is no inbox.Lister; a wrapper keeps that interface if it is made with inbox.Wrap"
+	reasonFilesOff    = "files are turned off by --limit file-ttl=0 or brep.Dialect.NoFiles"
+	reasonNoFileStore = "there is no store for files; start a cluster with --files, or set node.Config.Files or relay.Server.Files"
+	reasonNoFilePage  = "there is no download page; start the relay with --file-links, or set brep.Dialect.FileLinks"
+	reasonPushOff     = "pushes are not set up; start the relay with --push-contact, or set node.Config.Push"
+	reasonNoMesh      = "there is no mesh; see --peer or node.Config.Mesh"
+	reasonNotDurable  = "the inbox is not durable; see --data or node.Config.Store"
+)
+
+// listFeatures fills in the features that the relay offers, and the reasons for the others.
+func (c *peerConn) listFeatures(answer *frame.Capabilities) {
+	answer.Unavailable = make(map[string]string)
+	add := func(feature, whyNot string) {
+		if whyNot == "" {
+			answer.Features = append(answer.Features, feature)
+		} else {
+			answer.Unavailable[feature] = whyNot
+		}
+	}
+	// A dependent feature only refers to the one that it needs, which keeps the answer short.
+	addDependent := func(feature, needs, whyNot string) {
+		if answer.Unavailable[needs] != "" {
+			whyNot = "it needs the feature " + needs
+		}
+		add(feature, whyNot)
+	}
+
+	answer.Features = []string{
+		"receipts", "matchmaking", "rooms", "topics", "retained", "cards", "blocks", "throttle", "presence", "channels",
+		recordwire.Feature,
+	}
+	add("mesh", unless(c.dialect.Mesh != nil, reasonNoMesh))
+	add("durable", unless(c.port.Durable(c.dialect.Durable), reasonNotDurable))
+	add(logs.Feature, c.whyNoLogs())
+	addDependent(logs.SnapshotsFeature, logs.Feature, "")
+	addDependent(logs.NoticesFeature, logs.Feature, "")
+	addDependent(logs.LastingFeature, logs.Feature, "")
+	addDependent(logs.PagesFeature, logs.Feature, "")
+	addDependent(logs.DeleteFeature, logs.Feature, c.whyNoDeletions())
+	addDependent(logs.GroupsFeature, logs.Feature, c.whyNoGroupList())
+	addDependent(logs.LeavingFeature, logs.GroupsFeature, "")
+	add(fileframe.Feature, c.whyNoFiles())
+	addDependent(fileframe.LinksFeature, fileframe.Feature, unless(c.dialect.FileLinks, reasonNoFilePage))
+	add(pushwire.Feature, unless(c.pushes() != nil, reasonPushOff))
+}
+
+func (c *peerConn) keepsLogs() bool   { return c.whyNoLogs() == "" }
+func (c *peerConn) listsGroups() bool { return c.whyNoGroupList() == "" }
+func (c *peerConn) keepsFiles() bool  { return c.whyNoFiles() == "" }
+
+func (c *peerConn) whyNoLogs() string {
+	if !c.dialect.Logs {
+		return reasonLogsOff
+	}
+	server, _ := host.Of(c.port)
+	return unless(server.Inbox != nil, reasonNoInbox)
+}
+
+func (c *peerConn) whyNoGroupList() string {
+	if !c.keepsLogs() {
+		return c.whyNoLogs()
+	}
+	server, _ := host.Of(c.port)
+	_, ok := inbox.As[inbox.Lister](server.Inbox)
+	return unless(ok, reasonNoLister)
+}
+
+func (c *peerConn) whyNoFiles() string {
+	if c.dialect.NoFiles {
+		return reasonFilesOff
+	}
+	server, _ := host.Of(c.port)
+	return unless(server.Files != nil, reasonNoFileStore)
+}
+
+func (c *peerConn) whyNoDeletions() string {
+	if !c.keepsLogs() {
+		return c.whyNoLogs()
+	}
+	server, _ := host.Of(c.port)
+	_, ok := inbox.As[inbox.Rewriter](server.Inbox)
+	return unless(ok, logstore.ReasonNoDeletions)
+}
+
+// unless returns reason, or "" if the feature is available.
+func unless(isAvailable bool, reason string) string {
+	if isAvailable {
+		return ""
+	}
+	return reason
+}
+
+// unavailable refuses the verb of a feature that is off. The code is that of a relay which does not know the verb.
+func unavailable(reason string) error {
+	return &relay.Refusal{Code: relay.CodeUnknownVerb, Reason: reason}
+}
