@@ -93,13 +93,18 @@ func newFile(content []byte) file {
 	return file{content, `"` + base64.RawURLEncoding.EncodeToString(sum[:]) + `"`}
 }
 
+// splitPath splits the path of a request, whose first slash http.StripPrefix may have taken.
+func splitPath(r *http.Request) (dir, name string) {
+	return path.Split("/" + strings.TrimPrefix(r.URL.Path, "/"))
+}
+
 func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		w.Header().Set("Allow", "GET, HEAD")
 		http.Error(w, "method not allowed; use GET or HEAD", http.StatusMethodNotAllowed)
 		return
 	}
-	dir, name := path.Split(r.URL.Path)
+	dir, name := splitPath(r)
 	if "/"+name+"/" == h.path {
 		w.Header().Set("Content-Type", "text/html; charset=utf-8")
 		w.Header().Set("Location", "."+h.path) // http.Redirect would make it absolute

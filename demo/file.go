@@ -2,7 +2,6 @@ package demo
 
 import (
 	"net/http"
-	"path"
 	"strings"
 )
 
@@ -19,7 +18,7 @@ const filePolicy = "default-src 'none'; script-src 'self'; style-src 'self'; con
 func FileHandler(next http.Handler) http.Handler {
 	h := newHandler(FilePath, "dist/file", filePolicy)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		dir, name := path.Split(r.URL.Path)
+		dir, name := splitPath(r)
 		_, isAsset := h.files[name]
 		if "/"+name+"/" != FilePath && !(strings.HasSuffix(dir, FilePath) && (isAsset || name == "")) {
 			next.ServeHTTP(w, r)

@@ -81,7 +81,8 @@ func TestDemo(t *testing.T) {
 		{"--demo", "/healthz", "ok"},
 		{"--demo --listen ws://127.0.0.1:0?page=" + file, "/", "our own page"},
 		{"--demo --listen ws://127.0.0.1:0?page=" + file, "/demo/", "<title>sotto</title>"},
-		{"--log-level=info", "/demo/", "Bad Request"},
+		{"--log-level=info", "/demo/", "start it with --demo"},
+		{"--demo", "/file/", "start it with --file-links"},
 	} {
 		r := runRelay(t, strings.Fields(c.flags)...)
 		_, body := request(t, "GET", "http"+strings.TrimPrefix(r.url, "ws")+c.path)

@@ -155,6 +155,8 @@ type Config struct {
 	// not spoken where it connected. It lets a program name its own settings instead of these.
 	// scheme is the listener's, and dialect is brep, json, blind, mailbox, or http for an HTTP
 	// request to a stream listener. The advice for mailbox is also sent to the client.
+	// With invitation-page or download-page in place of a dialect, the advice is shown to a browser
+	// that has opened a link whose page is not served.
 	Remedy func(scheme, dialect string) string
 }
 

@@ -46,7 +46,7 @@ func (e *entrances) router(name, scheme, root string) *router {
 	options.PingInterval = c.Keepalive
 	check := dialectCheck{hints: e.hints, name: name, scheme: scheme, dialect: root}
 	r := &router{
-		dialects: make(map[string]http.Handler), mailbox: e.mailbox, health: e.health,
+		dialects: make(map[string]http.Handler), mailbox: e.mailbox, health: e.health, pages: missingPages(scheme, c.Remedy),
 		root: root, atRoot: ws.Handler(check.handler(e.srv.Speak(dialects[root])), options),
 	}
 	for name, d := range dialects {

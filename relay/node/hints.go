@@ -93,6 +93,10 @@ func defaultRemedy(scheme, dialect string) string {
 	switch {
 	case dialect == "mailbox":
 		return "set Config.Contacts to enable it"
+	case dialect == invitationPage:
+		return `add mux.Handle(prefix+"/demo/", demo.Handler()) beside Node.Handler, or make links with a LinkOptions.Page of your own`
+	case dialect == downloadPage:
+		return "mount demo.FileHandler(node.Handler()) in place of Node.Handler, and set Config.Brep.FileLinks"
 	case dialect != "http" && (scheme == "ws" || scheme == "wss"):
 		return "add /" + dialect + " to the client's URL"
 	case dialect == "brep" || dialect == "json":

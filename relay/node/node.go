@@ -108,6 +108,7 @@ func (n *Node) start(name string, task func() error) {
 //	.../brep, .../json, .../blind   WebSocket, in that dialect
 //	.../relay/store and so on       the mailbox
 //	.../healthz, .../readyz         see [Node.Health]
+//	.../demo/, .../file/            how to use a link, unless package demo serves its page in front
 //
 // A WebSocket at any other path speaks brep.
 func (n *Node) Handler() http.Handler { return n.handler }

@@ -15,6 +15,7 @@ type router struct {
 	atRoot   http.Handler
 	mailbox  http.Handler
 	health   http.Handler
+	pages    map[string]http.Handler // see missingPages
 }
 
 const mailboxPath = "/relay/"
@@ -26,6 +27,7 @@ func (t *router) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	last, mailboxAt := path.Base(p), strings.LastIndex(p, mailboxPath)
 	isRead := r.Method == http.MethodGet || r.Method == http.MethodHead
+	isRoot := p == "/" || p == forwardedPrefix(r)+"/"
 	switch {
 	case t.dialects[last] != nil:
 		t.dialects[last].ServeHTTP(w, r)
@@ -33,9 +35,11 @@ func (t *router) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		t.atRoot.ServeHTTP(w, r)
 	case isRead && (last == "healthz" || last == "readyz"):
 		t.health.ServeHTTP(w, r)
+	case isRead && !isRoot && t.pages[last] != nil: // before the mailbox, since the prefix may be /relay/
+		t.pages[last].ServeHTTP(w, r)
 	case mailboxAt >= 0:
 		t.mailbox.ServeHTTP(w, forMailbox(r, p[mailboxAt:]))
-	case isRead && (p == "/" || p == forwardedPrefix(r)+"/"):
+	case isRead && isRoot:
 		answer(w, http.StatusOK, "This is a sotto relay: connect with a WebSocket client that speaks "+t.root+".")
 	default:
 		t.atRoot.ServeHTTP(w, r) // which refuses a request that is no upgrade

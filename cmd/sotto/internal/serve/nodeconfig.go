@@ -89,8 +89,13 @@ func (s *Service) newWebhook(id *crypto.Identity) (*webhook.Sender, error) {
 
 // dialectRemedy implements node.Config.Remedy.
 func dialectRemedy(scheme, dialect string) string {
-	if dialect == "mailbox" {
+	switch dialect {
+	case "mailbox":
 		return "start the relay with --preset crow, --contacts FILE or --contacts open"
+	case "invitation-page":
+		return "start it with --demo"
+	case "download-page":
+		return "start it with --file-links"
 	}
 	for name, p := range presets {
 		switch {

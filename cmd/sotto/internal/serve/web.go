@@ -29,9 +29,7 @@ func (p pages) before(relay http.Handler) http.Handler {
 			p.demo.ServeHTTP(w, r)
 		case p.page != nil && isRoot(r.URL.Path):
 			p.page.ServeHTTP(w, r)
-		case isFileLink(r):
-			http.Error(w, "This relay has no download page. The command \"sotto get LINK\" fetches the file.", http.StatusNotFound)
-		case p.demo != nil && isRoot(r.URL.Path):
+		case p.demo != nil && isRoot(r.URL.Path) && !isFileLink(r): // the relay explains such a link
 			w.Header().Set("Location", "."+demo.Path) // http.Redirect would make it absolute
 			w.WriteHeader(http.StatusFound)
 		default:

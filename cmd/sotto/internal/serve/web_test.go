@@ -49,11 +49,11 @@ func TestDownloadPageLeavesOtherRoutesAlone(t *testing.T) {
 		{pages{fileLinks: true}, "/a/file", "", 302, "./file/"},
 		{pages{fileLinks: true}, "/file/healthz", "", 200, "the relay"},
 		{pages{fileLinks: true, page: own}, "/", "", 200, "the operator's page"},
-		{pages{}, "/a/file/", "/a", 404, "sotto get LINK"},
+		{pages{}, "/a/file/", "/a", 200, "the relay"},
 		{pages{}, "/file/", "/file", 200, "the relay"},
 		{pages{}, "/file/app.js", "", 200, "the relay"},
 		{pages{page: own}, "/file/", "", 200, "the operator's page"},
-		{pages{demo: says("demo")}, "/file/", "", 404, "sotto get LINK"},
+		{pages{demo: says("demo")}, "/file/", "", 200, "the relay"},
 		{pages{demo: says("demo")}, "/file/", "/file", 302, "./demo/"},
 	} {
 		r, w := httptest.NewRequest("GET", c.path, nil), httptest.NewRecorder()
