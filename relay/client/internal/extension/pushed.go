@@ -4,12 +4,14 @@ import "github.com/sotto-relay/sotto/frame"
 
 // An Opener opens the frames that come in pushes. A client.Client embeds one for its letters, and a history.Log one
 // for its entries. Like a [Holder], it must have no exported fields or methods.
-type Opener[T any] struct{ open func(*frame.Brep) *T }
+type Opener[T any] struct {
+	open *func(*frame.Brep) *T // a pointer, so that a Log stays comparable as it was released
+}
 
 // NewOpener returns an Opener that calls open.
-func NewOpener[T any](open func(*frame.Brep) *T) Opener[T] { return Opener[T]{open} }
+func NewOpener[T any](open func(*frame.Brep) *T) Opener[T] { return Opener[T]{&open} }
 
-func (o *Opener[T]) openFrame(f *frame.Brep) *T { return o.open(f) }
+func (o *Opener[T]) openFrame(f *frame.Brep) *T { return (*o.open)(f) }
 
 // Open returns the letter for a *client.Client in f, or the entry of a *history.Log. It returns nil unless that is
 // valid and meant for the application.
