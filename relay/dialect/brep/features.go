@@ -16,7 +16,7 @@ import (
 // names the setting of the program and that of the library, because the dialect does not know which of them runs it.
 const (
 	reasonLogsOff = "logs are turned off by --no-logs or node.Config.NoLogs; " +
-		"for a dialect that was built by hand, set brep.Dialect.Logs, or use Node.Dial or Node.Serve instead"
+		"for a dialect that was built by hand, set brep.Dialect.Logs, or use Node.Dialer or Node.Serve instead"
 	reasonNoInbox     = "logs need an inbox; set relay.Server.Inbox"
 	reasonNoLister    = "the store is no inbox.Lister; a wrapper keeps that interface if it is made with inbox.Wrap"
 	reasonFilesOff    = "files are turned off by --limit file-ttl=0 or brep.Dialect.NoFiles"
