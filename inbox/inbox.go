@@ -21,7 +21,7 @@ type Realm uint8
 // An Address names a sender or a recipient within a realm. It is comparable.
 type Address struct {
 	Realm Realm
-	Name  string // opaque bytes: a 32-byte key, or UTF-8
+	Name  string // any bytes, such as a 32-byte key or UTF-8; may be empty
 }
 
 // An ID is the id of a message. The zero ID stands for none.
@@ -35,17 +35,21 @@ type Entry struct {
 	Flags    uint8  // defined by the dialect
 	Data     []byte // the encoded message, opaque
 
+	// A store may round times: they may come back up to a millisecond earlier or a microsecond later. They are
+	// after 1970. An Expires after the year 2200, which Time.UnixNano may not represent, may come back as any
+	// other time after that year.
 	Stored  time.Time // when the relay accepted it
 	Expires time.Time // not returned from this time on; zero means never
 
 	// Seq is the sequence number, assigned by the store and ignored by Put. It is at least 1,
 	// increases with each entry of a recipient, possibly with gaps, and is never reused while
-	// the store is open.
+	// the store is open. An entry never becomes visible after one of its recipient with a higher Seq.
 	Seq uint64
 }
 
 // A Quota limits the contents of one recipient's inbox. A zero field means no limit.
-// Expired entries do not count.
+// Expired entries do not count, and leased ones do. The limits of senders apply to the inboxes as they are before
+// DropOldest evicts anything.
 type Quota struct {
 	Messages  int   // entries
 	Bytes     int64 // sum of len(Data)
@@ -71,17 +75,19 @@ type Result struct {
 	// Seq is the entry's number, or for a repeat that of the entry still stored.
 	Seq uint64
 	// Repeat reports that nothing was stored because there already is an unexpired entry with
-	// the same recipient, sender and non-zero ID.
+	// the same recipient, sender and non-zero ID. A repeat is reported whatever the quota is, and evicts
+	// nothing: a relay looks up an ID by putting an entry that cannot fit.
 	Repeat bool
 	// Dropped are the entries that made room (Quota.DropOldest), oldest first.
 	// Their Data is nil.
 	Dropped []*Entry
-	// Expired lists expired entries that Put removed, even if it refused the new one. Their
-	// Data is nil. Purge will not report them.
+	// Expired lists the expired entries that Put removed, even if it refused the new one. It may remove those
+	// of the same recipient only, and need not remove any. Their Data is nil. Purge will not report them.
 	Expired []*Entry
 	// Err is nil if the entry is stored (durably, in a persistent store). Otherwise it is or
 	// wraps ErrInboxFull, ErrSenderQuota, ErrStorageFull, ErrExpired, ErrClosed, the context's
-	// error, or an error of the implementation.
+	// error, or an error of the implementation. If there are several reasons to refuse an entry, it may be any
+	// of them. A refused entry evicts nothing.
 	Err error
 }
 
@@ -96,21 +102,26 @@ var (
 
 // A Store holds the inboxes of all recipients. It is safe for concurrent use. Cancelling a
 // context stops the caller's wait, but an operation that has started may still take
-// effect.
+// effect. A call that does not have to wait may ignore its context.
+//
+// An entry stays, even after it has expired, until Put, Delete or Purge removes it and reports that. A relay counts
+// every message, and tells its sender when it is lost.
+//
+// Sequence numbers in arguments may come from clients, and have any value.
 type Store interface {
-	// Put queues an entry for storage and returns without waiting for I/O. It does not retain
-	// e or e.Data.
+	// Put queues an entry for storage and returns without waiting for I/O. It neither changes nor
+	// retains e or e.Data. If too much is queued, it refuses with ErrStorageFull.
 	//
-	// done is called exactly once, when the entry is durable or has been refused. It may be
+	// done is called exactly once, when the entry is durable and visible or has been refused. It may be
 	// called before Put returns and on any goroutine, and must not block. Puts for the same
-	// recipient take effect and complete in the order of the calls.
+	// recipient take effect in the order of the calls, and those that succeed complete in that order.
 	Put(ctx context.Context, e *Entry, q Quota, done func(Result))
 
 	// Entries yields the live entries of a recipient whose Seq is at least from,
-	// in order of Seq. Expired and leased ones are skipped. Entries put or
-	// deleted meanwhile may or may not be seen. A yielded entry belongs to the
-	// caller, except Data, which must not be changed. No lock is held while the
-	// body of the loop runs, which may call any method.
+	// in order of Seq. Leased ones are skipped, and so are expired ones, even if they expire during the loop.
+	// Entries put, leased or deleted meanwhile may or may not be seen, but a new one is not passed over in favor of a
+	// later one. A yielded entry belongs to the caller, except Data, which neither side may change. No lock is held
+	// while the body of the loop runs, which may call any method. An error ends the loop.
 	Entries(ctx context.Context, to Address, from uint64) iter.Seq2[*Entry, error]
 
 	// Delete removes entries by sequence number, including leased and expired ones, and
@@ -119,8 +130,8 @@ type Store interface {
 	Delete(ctx context.Context, to Address, seqs ...uint64) (int, error)
 
 	// Lease hides entries from Entries until the given time, a Release or a restart. It
-	// returns the numbers of the entries it leased, skipping those that are missing, expired
-	// or already leased. A lease does not delay expiry.
+	// returns the numbers of the entries it leased, in any order, skipping those that are missing, expired
+	// or already leased. A lease does not delay expiry. until may be rounded like the times of an Entry.
 	Lease(ctx context.Context, to Address, until time.Time, seqs ...uint64) ([]uint64, error)
 
 	// Release ends leases, so that Entries yields the entries again in their original order.
@@ -136,12 +147,12 @@ type Store interface {
 	Totals(ctx context.Context) (messages int, bytes int64, err error)
 
 	// Purge removes up to max expired entries and returns their number; if that is max, there
-	// may be more. If expired is not nil, it is called for each of them, with nil Data.
-	// Regardless of max, Purge delays other calls by at most a few milliseconds.
+	// may be more. max is positive. If expired is not nil, it is called for each of them, with nil Data, one at a
+	// time and before Purge returns. Regardless of max, Purge should delay other calls by at most a few milliseconds.
 	Purge(ctx context.Context, max int, expired func(*Entry)) (int, error)
 
 	// Close waits until pending writes are durable. Later calls of other methods fail with
-	// ErrClosed. Close may be called more than once.
+	// ErrClosed, or an error that wraps it. Close may be called more than once.
 	Close() error
 }
 

@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/inbox/inboxtest"
+	"github.com/sotto-relay/sotto/internal/testenv/storetest"
 )
 
 var (
@@ -27,6 +29,11 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func TestMemory(t *testing.T) {
 	inboxtest.TestStore(t, func(*testing.T) inbox.Store { return inbox.NewMemory(nil) }, &inboxtest.Options{SenderBytes: true})
+}
+
+func TestMemoryBeyondContract(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { storetest.Store(t, inbox.NewMemory(nil), time.Now, time.Sleep) })
+	storetest.State(t, inbox.NewMemoryState(nil))
 }
 
 func put(s inbox.Store, e *inbox.Entry, q inbox.Quota) (res inbox.Result) {

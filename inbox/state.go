@@ -10,12 +10,12 @@ import (
 
 // A State is a key-value store for the small values that a relay keeps in addition to
 // messages. Bucket names and keys are arbitrary bytes, compared bytewise. A bucket exists
-// as long as it has a key. A State is safe for concurrent use.
+// as long as it has a key. A State is safe for concurrent use, and treats contexts as a [Store] does.
 type State interface {
 	// Get returns a copy of a value. For a missing key, ok is false and err is nil.
 	Get(ctx context.Context, bucket, key string) (value []byte, ok bool, err error)
 
-	// Put stores a copy of value. In a persistent store, it is durable when Put returns nil.
+	// Put stores a copy of value, which may be empty. In a persistent store, it is durable when Put returns nil.
 	// If the store is full, Put changes nothing and returns ErrStorageFull.
 	Put(ctx context.Context, bucket, key string, value []byte) error
 
@@ -28,8 +28,8 @@ type State interface {
 	// runs, which may call any method. An error ends the loop.
 	Range(ctx context.Context, bucket, from string) iter.Seq2[Item, error]
 
-	// Close makes later calls of other methods fail with ErrClosed. It may be called more than
-	// once.
+	// Close makes later calls of other methods fail with ErrClosed, or an error that wraps it. It may be called
+	// more than once.
 	Close() error
 }
 

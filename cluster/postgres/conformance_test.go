@@ -10,6 +10,7 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/inbox/inboxtest"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/internal/testenv/storetest"
 )
 
 // A fakeClock stands still until it is advanced.
@@ -41,4 +42,13 @@ func TestStateConformance(t *testing.T) {
 		Clock:       new(fakeClock),
 		ReopenState: func(t *testing.T, s inbox.State) inbox.State { return reopen(t, s.(state).db).State() },
 	})
+}
+
+func TestBeyondContract(t *testing.T) {
+	testenv.Long(t)
+	t.Parallel()
+	clock := new(fakeClock)
+	db := openDB(t, Options{now: clock.Now})
+	storetest.State(t, db.State())
+	storetest.Store(t, db.Inbox(), clock.Now, clock.Advance)
 }

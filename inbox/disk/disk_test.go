@@ -3,6 +3,8 @@ package disk
 import (
 	"os"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -12,6 +14,7 @@ import (
 	"github.com/sotto-relay/sotto/inbox/inboxtest"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/race"
+	"github.com/sotto-relay/sotto/internal/testenv/storetest"
 )
 
 func TestMain(m *testing.M) {
@@ -58,6 +61,15 @@ func TestState(t *testing.T) {
 			require.NoError(t, s.Close())
 			return reopen(t, &s.(state).o).State()
 		},
+	})
+}
+
+func TestBeyondContract(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db := openMem(t)
+		defer db.Close()
+		storetest.State(t, db.State())
+		storetest.Store(t, db.Inbox(), time.Now, time.Sleep)
 	})
 }
 

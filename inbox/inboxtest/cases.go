@@ -2,6 +2,7 @@ package inboxtest
 
 import (
 	"context"
+	"errors"
 	"math"
 	"slices"
 	"strings"
@@ -10,13 +11,16 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 )
 
-var storeCases = []struct {
+type storeCase struct {
 	name string
 	run  func(*rig)
-}{
+}
+
+var storeCases = []storeCase{
 	{"empty", (*rig).empty},
 	{"fields and copies", (*rig).fields},
 	{"names", (*rig).names},
+	{"reused buffers", (*rig).reusedBuffers},
 	{"from a number", (*rig).from},
 	{"delete by exact numbers", (*rig).deletes},
 	{"numbers are not reused", (*rig).numbers},
@@ -25,18 +29,16 @@ var storeCases = []struct {
 	{"quotas of the specification", (*rig).specQuotas},
 	{"quotas of senders in all", (*rig).senderTotals},
 	{"repeats", (*rig).repeats},
+	{"repeats that fit no quota", (*rig).repeatsWithoutRoom},
 	{"leases", (*rig).leases},
 	{"expiry", (*rig).expiry},
 	{"expiry while iterating", (*rig).expiryMeanwhile},
 	{"expired entries and quotas", (*rig).expiredQuota},
-	{"extreme times", (*rig).extremeTimes},
+	{"range and precision of times", (*rig).times},
 	{"purge", (*rig).purges},
 	{"contexts", (*rig).contexts},
 	{"close", (*rig).closes},
 	{"reopen", (*rig).reopens},
-	{"addressees", (*rig).addressees},
-	{"feeds", (*rig).feeds},
-	{"inspection", (*rig).inspection},
 	{"quotas under concurrent putters", (*rig).totalAtOnce},
 	{"order of answers", (*rig).answers},
 	{"order under concurrent putters", (*rig).putters},
@@ -83,12 +85,24 @@ func (r *rig) fields() {
 	seq := r.store(bare)
 	got = r.list(carol, 0)
 	equal(r, "entries", len(got), 1)
-	sameEntry(r, got[0], &inbox.Entry{To: carol, Seq: seq})
-	if !got[0].Expires.IsZero() || !got[0].Stored.IsZero() {
-		r.Fatalf("zero times came back as %v and %v", got[0].Stored, got[0].Expires)
-	}
+	sameEntry(r, got[0], &inbox.Entry{To: carol, Stored: bare.Stored, Seq: seq})
 	r.count(carol, 1, 0)
 	r.totals(2, int64(len(want.Data)))
+}
+
+// reusedBuffers overwrites an entry and its data as soon as Put has returned, as a relay does.
+func (r *rig) reusedBuffers() {
+	want := &inbox.Entry{To: bob, From: alice, Data: []byte("data"), Stored: r.clock.Now()}
+	res := r.await(func(done func(inbox.Result)) {
+		e := *want
+		e.Data = slices.Clone(want.Data)
+		r.startPut(ctx, &e, inbox.Quota{}, done)
+		clear(e.Data)
+		e = inbox.Entry{}
+	})
+	r.check(res.Err)
+	want.Seq = res.Seq
+	r.sameEntries(r.list(bob, 0), []*inbox.Entry{want})
 }
 
 // names puts to names that a careless key encoding mixes up.
@@ -217,7 +231,7 @@ func (r *rig) quotas() {
 			sum += int64(size)
 		}
 		res := r.put(entry(c.size), c.q)
-		if res.Err != c.err {
+		if !errors.Is(res.Err, c.err) {
 			r.Fatalf("%s: got %v, want %v", c.name, res.Err, c.err)
 		}
 		sameSeqs(r, c.name+": dropped", seqsOf(res.Dropped), there[:c.dropped])
@@ -257,12 +271,12 @@ func (r *rig) specQuotas() {
 	for range 1_000 {
 		r.check(r.put(&inbox.Entry{To: carol, From: alice}, q).Err)
 	}
-	equal(r, "1,001st of a sender", r.put(&inbox.Entry{To: carol, From: alice}, q).Err, inbox.ErrSenderQuota)
+	r.isErr(r.put(&inbox.Entry{To: carol, From: alice}, q).Err, inbox.ErrSenderQuota)
 	r.check(r.put(&inbox.Entry{To: carol, From: bob}, q).Err)
 	r.check(r.put(&inbox.Entry{To: alice, From: alice}, q).Err)
 	r.delete(carol, 1, r.list(carol, 0)[0].Seq)
 	r.check(r.put(&inbox.Entry{To: carol, From: alice}, q).Err)
-	equal(r, "one more", r.put(&inbox.Entry{To: carol, From: alice}, q).Err, inbox.ErrSenderQuota)
+	r.isErr(r.put(&inbox.Entry{To: carol, From: alice}, q).Err, inbox.ErrSenderQuota)
 }
 
 func (r *rig) senderTotals() {
@@ -274,7 +288,7 @@ func (r *rig) senderTotals() {
 			e.Expires = r.clock.Now().Add(d)
 		}
 		res := r.put(e, q)
-		equal(r, "error", res.Err, want)
+		r.isErr(res.Err, want)
 		return res.Seq
 	}
 	put(alice, alice, 0, inbox.Quota{}, nil) // put without it, so not counted
@@ -295,7 +309,7 @@ func (r *rig) senderTotals() {
 	put(bob, alice, 0, inbox.Quota{SenderTotal: 4, Messages: 1}, inbox.ErrInboxFull)
 	put(bob, alice, 0, inbox.Quota{SenderTotal: 4}, nil)
 	put(bob, alice, 0, inbox.Quota{SenderTotal: 4}, inbox.ErrSenderQuota)
-	r.clock.Advance(time.Minute)
+	r.clock.Advance(time.Minute + mayBeLater)
 	put(bob, alice, 0, inbox.Quota{SenderTotal: 4}, nil)
 	put(bob, alice, 0, inbox.Quota{SenderTotal: 4}, inbox.ErrSenderQuota)
 	equal(r, "purged", len(r.purge(10)), 1)
@@ -308,10 +322,10 @@ func (r *rig) senderTotals() {
 	// A repeat is no other entry, and dropping makes room, but not for the one
 	// that drops.
 	id := &inbox.Entry{To: carol, From: carol, ID: inbox.ID{1}}
-	equal(r, "error", r.put(id, q).Err, nil)
-	equal(r, "error", r.put(id, inbox.Quota{SenderTotal: 1}).Repeat, true)
+	r.isErr(r.put(id, q).Err, nil)
+	equal(r, "repeat", r.put(id, inbox.Quota{SenderTotal: 1}).Repeat, true)
 	full := inbox.Quota{SenderTotal: 2, Messages: 1, DropOldest: true}
-	equal(r, "error", r.put(&inbox.Entry{To: carol, From: carol}, full).Err, inbox.ErrSenderQuota)
+	r.isErr(r.put(&inbox.Entry{To: carol, From: carol}, full).Err, inbox.ErrSenderQuota)
 	equal(r, "dropped", len(r.put(&inbox.Entry{To: carol, From: bob}, full).Dropped), 1)
 	put(carol, carol, 0, inbox.Quota{SenderTotal: 2}, nil)
 
@@ -328,11 +342,8 @@ func (r *rig) repeats() {
 	seq := r.store(e)
 	again := *e
 	again.Data = []byte("second")
-	for _, q := range []inbox.Quota{{}, {Messages: 1}, {Bytes: 1}, {PerSender: 1}, {Messages: 1, DropOldest: true}} {
-		res := r.put(&again, q)
-		if res.Err != nil || !res.Repeat || res.Seq != seq || len(res.Dropped) != 0 {
-			r.Fatalf("repeat under quota %+v: got %+v", q, res)
-		}
+	if res := r.put(&again, inbox.Quota{}); res.Err != nil || !res.Repeat || res.Seq != seq {
+		r.Fatalf("repeat of entry %d: got %+v", seq, res)
 	}
 	equal(r, "data", string(r.list(bob, 0)[0].Data), "first")
 	r.lease(time.Hour, []uint64{seq}, seq)
@@ -356,23 +367,42 @@ func (r *rig) repeats() {
 	r.check(r.put(&inbox.Entry{To: alice, From: bob}, inbox.Quota{Messages: 1, DropOldest: true}).Err)
 	e.Expires = r.clock.Now().Add(time.Second)
 	r.store(e)
-	r.clock.Advance(time.Second)
+	r.pass(e.Expires)
 	e.Expires = time.Time{}
 	r.store(e)
 	equal(r, "repeat", r.put(e, inbox.Quota{}).Repeat, true)
 }
 
+// repeatsWithoutRoom looks up IDs as a relay does for the logs of groups.
+func (r *rig) repeatsWithoutRoom() {
+	for _, to := range []inbox.Address{bob, feed} {
+		e := &inbox.Entry{To: to, From: alice, ID: inbox.ID{7}, Data: []byte("data")}
+		seq := r.store(e)
+		quotas := []inbox.Quota{{Bytes: 1}, {Messages: 1}, {PerSender: 1}, {SenderBytes: 1}, {Messages: 1, DropOldest: true}}
+		for _, q := range quotas {
+			res := r.put(e, q)
+			if res.Err != nil || !res.Repeat || res.Seq != seq || len(res.Dropped) != 0 {
+				r.Fatalf("a repeat must be reported even under the quota %+v: got %+v", q, res)
+			}
+		}
+		e.ID = inbox.ID{8}
+		r.isErr(r.put(e, inbox.Quota{Bytes: 1}).Err, inbox.ErrInboxFull)
+		r.has(to, seq)
+	}
+}
+
 func (r *rig) leases() {
 	s := r.fill(5)
-	r.lease(time.Minute, []uint64{s[1], s[3]}, s[1], s[3], s[3], 0, s[4]+1)
+	end := r.clock.Now().Add(time.Minute)
+	r.lease(time.Minute, []uint64{s[1], s[3]}, s[1], s[3], s[3], 0, s[4]+1, math.MaxUint64)
 	r.has(bob, s[0], s[2], s[4])
 	r.count(bob, 5, 5)
 	r.lease(time.Hour, []uint64{s[0]}, s[0], s[1], s[3])
-	r.check(r.s.Release(ctx, bob, s[3], s[3], s[2], 0))
+	r.check(r.s.Release(ctx, bob, s[3], s[3], s[2], 0, math.MaxUint64))
 	r.has(bob, s[2], s[3], s[4])
-	r.clock.Advance(time.Minute - 1)
+	r.advanceTo(end.Add(-time.Second))
 	r.has(bob, s[2], s[3], s[4])
-	r.clock.Advance(1)
+	r.pass(end)
 	r.has(bob, s[1], s[2], s[3], s[4])
 	r.lease(time.Minute, []uint64{s[1]}, s[1])
 	r.delete(bob, 1, s[1])
@@ -380,20 +410,20 @@ func (r *rig) leases() {
 	r.clock.Advance(time.Hour)
 	r.has(bob, s[0], s[2], s[3], s[4])
 
-	// A lease into the past has lapsed already, one into a far future has not.
-	r.lease(-time.Hour, []uint64{s[0]}, s[0])
-	got, err := r.s.Lease(ctx, bob, time.Time{}, s[2])
+	// A lease into the past has lapsed already, and the numbers of one recipient mean nothing for another.
+	r.lease(-time.Second, []uint64{s[0]}, s[0])
+	r.lease(time.Hour, []uint64{s[3]}, s[3])
+	got, err := r.s.Lease(ctx, carol, r.clock.Now().Add(time.Hour), s[2])
 	r.check(err)
-	sameSeqs(r, "leased", got, s[2:3])
-	got, err = r.s.Lease(ctx, bob, time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC), s[3])
-	r.check(err)
-	sameSeqs(r, "leased", got, s[3:4])
+	sameSeqs(r, "leased", got, nil)
+	r.check(r.s.Release(ctx, carol, s[3]))
+	r.delete(carol, 0, s[4])
 	r.has(bob, s[0], s[2], s[4])
 
 	// A leased entry expires.
 	seq := r.store(&inbox.Entry{To: bob, From: alice, Expires: r.clock.Now().Add(time.Second)})
 	r.lease(time.Hour, []uint64{seq}, seq)
-	r.clock.Advance(time.Second)
+	r.clock.Advance(2 * time.Second)
 	r.lease(time.Hour, nil, seq)
 	r.count(bob, 4, 4)
 	sameSeqs(r, "purged", seqsOf(r.purge(10)), []uint64{seq})
@@ -403,79 +433,83 @@ func (r *rig) leases() {
 	sameSeqs(r, "dropped, leased or not", seqsOf(res.Dropped), []uint64{s[0], s[2], s[3], s[4]})
 }
 
+// contexts allows a call to ignore an ended context, but not to hide that it has stopped early.
 func (r *rig) contexts() {
 	seqs := r.fill(3)
-	ended, cancel := context.WithCancel(ctx)
-	cancel()
-	answer := make(chan inbox.Result, 2)
-	r.s.Put(ended, &inbox.Entry{To: bob, From: alice}, inbox.Quota{}, func(res inbox.Result) { answer <- res })
-	r.isErr((<-answer).Err, context.Canceled)
-	for name, err := range r.all(ended) {
-		if err != context.Canceled {
+	running, cancel := context.WithCancel(ctx)
+	defer cancel()
+	for _, what := range []string{"that ends in the loop", "that has ended"} {
+		var got []uint64
+		var failure error
+		for e, err := range r.s.Entries(running, bob, 0) {
+			if failure != nil || len(got) > len(seqs) {
+				r.Fatalf("Entries with a context %s goes on after %v, %v", what, got, failure)
+			}
+			failure = err
+			if err == nil {
+				got = append(got, e.Seq)
+			}
+			cancel()
+		}
+		if failure != nil {
+			r.isErr(failure, context.Canceled)
+		} else {
+			sameSeqs(r, "entries without an error, with a context "+what, got, seqs)
+		}
+	}
+	for name, err := range r.callAll(running) {
+		if err != nil && !errors.Is(err, context.Canceled) {
 			r.Fatalf("%s with a context that has ended: %v", name, err)
 		}
 	}
 	r.has(bob, seqs...)
-
-	running, cancel := context.WithCancel(ctx)
-	defer cancel()
-	var got []error
-	for _, err := range r.s.Entries(running, bob, 0) {
-		got = append(got, err)
-		cancel()
-	}
-	equal(r, "iterations", len(got), 2)
-	r.isErr(got[1], context.Canceled)
 }
 
-// all calls everything but Put and Close.
-func (r *rig) all(ctx context.Context) map[string]error {
-	errs := make(map[string]error)
-	for _, err := range r.s.Entries(ctx, bob, 0) {
-		errs["Entries"] = err
+// callAll calls every method but Close for carol, and returns the errors.
+func (r *rig) callAll(ctx context.Context) map[string]error {
+	errs := map[string]error{"Entries": nil}
+	for _, errs["Entries"] = range r.s.Entries(ctx, carol, 0) {
+		break
 	}
-	_, errs["Delete"] = r.s.Delete(ctx, bob, 1)
-	_, errs["Lease"] = r.s.Lease(ctx, bob, r.clock.Now().Add(time.Hour), 1)
-	errs["Release"] = r.s.Release(ctx, bob, 1)
-	_, _, errs["Count"] = r.s.Count(ctx, bob)
+	_, errs["Delete"] = r.s.Delete(ctx, carol, 1)
+	_, errs["Lease"] = r.s.Lease(ctx, carol, r.clock.Now().Add(time.Hour), 1)
+	errs["Release"] = r.s.Release(ctx, carol, 1)
+	_, _, errs["Count"] = r.s.Count(ctx, carol)
 	_, _, errs["Totals"] = r.s.Totals(ctx)
 	_, errs["Purge"] = r.s.Purge(ctx, 1, nil)
+	errs["Put"] = r.await(func(done func(inbox.Result)) { r.startPut(ctx, &inbox.Entry{To: carol}, inbox.Quota{}, done) }).Err
 	return errs
 }
 
 func (r *rig) closes() {
 	r.fill(100)
 	n := 0
-	for _, err := range r.s.Entries(ctx, bob, 0) {
-		if n++; err != nil {
-			r.isErr(err, inbox.ErrClosed)
+	for range r.s.Entries(ctx, bob, 0) { // it may go on to the end, or fail
+		n++
+		if n > 101 {
+			r.Fatal("Entries does not end after Close")
 		}
 		r.check(r.s.Close())
 	}
-	if n > 101 {
-		r.Fatalf("%d iterations", n)
-	}
 	r.check(r.s.Close())
-	res := r.put(&inbox.Entry{To: bob, From: alice}, inbox.Quota{})
-	r.isErr(res.Err, inbox.ErrClosed)
-	for name, err := range r.all(ctx) {
-		if err != inbox.ErrClosed {
-			r.Fatalf("%s after Close: %v", name, err)
+	for name, err := range r.callAll(ctx) {
+		if !errors.Is(err, inbox.ErrClosed) {
+			r.Fatalf("%s after Close: got error %v, want %v", name, err, inbox.ErrClosed)
 		}
 	}
 }
 
 func (r *rig) reopens() {
 	if r.o.Reopen == nil {
-		r.Skip("nothing outlives Close")
+		r.Skip("Options.Reopen is nil, so persistence is not tested")
 	}
 	seqs := r.fill(5)
-	soon := r.store(&inbox.Entry{To: bob, From: alice, Expires: r.clock.Now().Add(time.Second)})
+	soon := r.store(&inbox.Entry{To: bob, From: alice, Expires: r.clock.Now().Add(time.Minute)})
 	r.lease(time.Hour, seqs[:2], seqs[:2]...)
 	r.delete(bob, 1, seqs[3])
 	r.s = r.o.Reopen(r.T, r.s)
 	r.has(bob, seqs[0], seqs[1], seqs[2], seqs[4], soon)
-	r.clock.Advance(time.Second)
+	r.clock.Advance(time.Minute + mayBeLater)
 	r.s = r.o.Reopen(r.T, r.s)
 	r.has(bob, seqs[0], seqs[1], seqs[2], seqs[4])
 	sameSeqs(r, "purged", seqsOf(r.purge(10)), []uint64{soon})

@@ -2,7 +2,9 @@ package inboxtest
 
 import (
 	"encoding/binary"
+	"errors"
 	"math/rand/v2"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -22,7 +24,7 @@ func (r *rig) answers() {
 	data := make([]byte, 4)
 	for i := range n {
 		binary.BigEndian.PutUint32(data, uint32(i))
-		r.s.Put(ctx, &inbox.Entry{To: bob, From: alice, Data: data}, inbox.Quota{}, func(res inbox.Result) {
+		r.startPut(ctx, &inbox.Entry{To: bob, From: alice, Data: data}, inbox.Quota{}, func(res inbox.Result) {
 			mu.Lock()
 			defer mu.Unlock()
 			defer wg.Done() // panics when called too often
@@ -44,7 +46,7 @@ func (r *rig) answers() {
 }
 
 // putters has senders put to the same recipients at once: what each sends
-// arrives in the order sent.
+// arrives in the order sent, and a reader that follows an inbox meanwhile misses nothing.
 func (r *rig) putters() {
 	const senders, each = 8, 200
 	to := []inbox.Address{alice, bob, carol}
@@ -55,7 +57,7 @@ func (r *rig) putters() {
 			from := inbox.Address{Name: string(rune('0' + i))}
 			for j := range each {
 				e := &inbox.Entry{To: to[j%len(to)], From: from, Data: binary.BigEndian.AppendUint32(nil, uint32(j))}
-				r.s.Put(ctx, e, inbox.Quota{}, func(res inbox.Result) {
+				r.startPut(ctx, e, inbox.Quota{}, func(res inbox.Result) {
 					defer answerWG.Done()
 					if res.Err != nil {
 						r.Error(res.Err)
@@ -64,8 +66,12 @@ func (r *rig) putters() {
 			}
 		})
 	}
+	var followed []uint64
+	senderWG.Go(func() { followed = r.follow(bob, 100) })
 	senderWG.Wait()
 	answerWG.Wait()
+	all := seqsOf(r.list(bob, 0))
+	sameSeqs(r, "entries that were read while they arrived", followed, all[:min(len(followed), len(all))])
 	for k, name := range to {
 		next := make(map[inbox.Address]int)
 		var last uint64
@@ -82,6 +88,22 @@ func (r *rig) putters() {
 	r.totals(senders*each, 4*senders*each)
 }
 
+// follow reads an inbox several times, each time from where it has stopped, as a relay does.
+func (r *rig) follow(to inbox.Address, times int) (seqs []uint64) {
+	next := uint64(0)
+	for range times {
+		for e, err := range r.s.Entries(ctx, to, next) {
+			if err != nil || len(seqs) == maxListed {
+				r.Errorf("Entries after %d entries: %v", len(seqs), err)
+				return seqs
+			}
+			seqs, next = append(seqs, e.Seq), e.Seq+1
+		}
+		runtime.Gosched()
+	}
+	return seqs
+}
+
 // totalAtOnce has one sender put to many recipients at once: as many as his
 // quota are stored, no more and no less.
 func (r *rig) totalAtOnce() {
@@ -93,13 +115,11 @@ func (r *rig) totalAtOnce() {
 		putting.Go(func() {
 			to := inbox.Address{Name: string(rune('a' + i))}
 			for range limit {
-				r.s.Put(ctx, &inbox.Entry{To: to, From: alice}, inbox.Quota{SenderTotal: limit}, func(res inbox.Result) {
+				r.startPut(ctx, &inbox.Entry{To: to, From: alice}, inbox.Quota{SenderTotal: limit}, func(res inbox.Result) {
 					defer answered.Done()
-					switch res.Err {
-					case nil:
+					if res.Err == nil {
 						stored.Add(1)
-					case inbox.ErrSenderQuota:
-					default:
+					} else if !errors.Is(res.Err, inbox.ErrSenderQuota) {
 						r.Error(res.Err)
 					}
 				})
@@ -139,17 +159,14 @@ func (r *rig) stress() {
 			}
 			q := inbox.Quota{Messages: 40, PerSender: 50, DropOldest: rnd.IntN(2) == 0}
 			answered.Add(1)
-			r.s.Put(ctx, e, q, func(res inbox.Result) {
+			r.startPut(ctx, e, q, func(res inbox.Result) {
 				defer answered.Done()
 				expired.Add(int64(len(res.Expired)))
 				dropped.Add(int64(len(res.Dropped)))
-				switch res.Err {
-				case nil:
-					if !res.Repeat {
-						stored.Add(1)
-					}
-				case inbox.ErrInboxFull, inbox.ErrSenderQuota, inbox.ErrExpired:
-				default:
+				if res.Err == nil && !res.Repeat {
+					stored.Add(1)
+				}
+				if res.Err != nil && !isOneOf(res.Err, inbox.ErrInboxFull, inbox.ErrSenderQuota, inbox.ErrExpired) {
 					r.Error(res.Err)
 				}
 			})
@@ -173,7 +190,7 @@ func (r *rig) stress() {
 		})
 	}
 	worker(200, func(rnd *rand.Rand, to inbox.Address) {
-		if _, err := r.s.Purge(ctx, rnd.IntN(20), func(*inbox.Entry) { expired.Add(1) }); err != nil {
+		if _, err := r.s.Purge(ctx, 1+rnd.IntN(20), func(*inbox.Entry) { expired.Add(1) }); err != nil {
 			r.Error(err)
 		}
 		if _, _, err := r.s.Count(ctx, to); err != nil {

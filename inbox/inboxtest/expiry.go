@@ -2,6 +2,7 @@ package inboxtest
 
 import (
 	"math"
+	"slices"
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
@@ -14,21 +15,21 @@ func (r *rig) until(d time.Duration) uint64 {
 }
 
 func (r *rig) expiry() {
-	head, never, late := r.until(time.Second), r.fill(1)[0], r.until(time.Minute)
-	bare := r.store(&inbox.Entry{To: bob, From: alice, Expires: r.clock.Now().Add(time.Second).Round(0)})
-	r.clock.Advance(time.Second - 1)
+	end := r.clock.Now().Add(time.Minute)
+	head := r.store(&inbox.Entry{To: bob, From: alice, Data: []byte("x"), Expires: end})
+	never, late := r.fill(1)[0], r.until(2*time.Minute)
+	bare := r.store(&inbox.Entry{To: bob, From: alice, Expires: end.Round(0)}) // without a monotonic reading
+	r.advanceTo(end.Add(-time.Second))
 	r.has(bob, head, never, late, bare)
 	equal(r, "purged", len(r.purge(10)), 0)
-	r.clock.Advance(1)
+	r.pass(end)
 	r.has(bob, never, late) // an expired head holds nothing up
 	r.count(bob, 2, 2)
 	r.totals(4, 3)
 	r.lease(time.Hour, nil, head, bare)
 	equal(r, "purged", len(r.purge(10)), 2)
 	r.totals(2, 2)
-	r.clock.Advance(time.Minute)
-	r.has(bob, never)
-	r.clock.Advance(1000 * time.Hour)
+	r.clock.Advance(time.Hour)
 	r.has(bob, never)
 	r.delete(bob, 1, late) // it is there until it is purged
 	equal(r, "purged", len(r.purge(10)), 0)
@@ -43,10 +44,13 @@ func (r *rig) expiryMeanwhile() {
 		r.check(err)
 		got = append(got, e.Seq)
 		if e.Seq == first {
-			r.clock.Advance(time.Second)
+			r.clock.Advance(2 * time.Second)
 		}
 		if e.Seq == second {
-			r.Fatal("handed out after its time")
+			r.Fatal("Entries has yielded an entry that expired during the loop")
+		}
+		if len(got) > 2 {
+			break
 		}
 	}
 	sameSeqs(r, "entries", got, []uint64{first, third})
@@ -57,8 +61,9 @@ func (r *rig) expiredQuota() {
 	e := &inbox.Entry{To: bob, From: alice, Data: []byte("x")}
 	gone := []uint64{r.until(time.Second), r.until(2 * time.Second)}
 	kept := r.until(time.Hour)
-	equal(r, "full", r.put(e, inbox.Quota{Messages: 3}).Err, inbox.ErrInboxFull)
-	r.clock.Advance(2 * time.Second)
+	elsewhere := r.store(&inbox.Entry{To: carol, From: alice, Expires: r.clock.Now().Add(time.Second)})
+	r.isErr(r.put(e, inbox.Quota{Messages: 3}).Err, inbox.ErrInboxFull)
+	r.clock.Advance(3 * time.Second)
 
 	q.DropOldest = true
 	var reported []uint64
@@ -69,56 +74,49 @@ func (r *rig) expiredQuota() {
 		reported = append(reported, seqsOf(res.Expired)...)
 		for _, e := range res.Expired {
 			if e.Data != nil || e.To != bob || e.From != alice {
-				r.Fatalf("expired %+v", e)
+				r.Fatalf("Result.Expired must have entries of the same recipient, without Data: got %+v", e)
 			}
 		}
 	}
-	equal(r, "one more of the sender", r.put(e, q).Err, inbox.ErrSenderQuota)
+	refused := r.put(e, q)
+	r.isErr(refused.Err, inbox.ErrSenderQuota)
 	r.count(bob, 3, 3)
-	reported = append(reported, seqsOf(r.purge(10))...)
+	r.delete(carol, 1, elsewhere)
+	reported = slices.Concat(reported, seqsOf(refused.Expired), seqsOf(r.purge(10)))
+	slices.Sort(reported)
 	sameSeqs(r, "expired, each reported once", reported, gone)
 	equal(r, "first entry", r.list(bob, 0)[0].Seq, kept)
 	r.totals(3, 3)
 }
 
-func (r *rig) extremeTimes() {
+func (r *rig) times() {
 	now := r.clock.Now()
-	var want []uint64
-	for _, c := range []struct {
-		name    string
-		expires time.Time
-		err     error
-	}{
-		{"zero", time.Time{}, nil},
-		{"now", now, inbox.ErrExpired},
-		{"a second ago", now.Add(-time.Second), inbox.ErrExpired},
-		{"long ago", time.Date(1, 1, 2, 0, 0, 0, 0, time.UTC), inbox.ErrExpired},
-		{"1970", time.Unix(0, 0), inbox.ErrExpired},
-		{"1970 as a negative ttl of everything", now.Add(math.MinInt64), inbox.ErrExpired},
-		{"the longest duration", now.Add(math.MaxInt64), nil},
-		{"the year 2262 and over", time.Unix(0, math.MaxInt64).Add(time.Second), nil},
-		{"the year 9999", time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC), nil},
+	var want []*inbox.Entry
+	for _, e := range []*inbox.Entry{
+		{Stored: time.Date(1971, 1, 1, 0, 0, 0, 0, time.UTC)},
+		{Stored: now.Add(-1), Expires: now.Add(time.Hour + 123_456_789)},
+		{Expires: now.Add(time.Hour).In(time.FixedZone("west", -5*3600))},
+		{Expires: distantFuture.Add(-time.Second)},
+		{Expires: now.Add(math.MaxInt64)},                        // the longest lifetime that can be configured
+		{Expires: now.Add(math.MaxInt64).Add(math.MaxInt64 / 4)}, // that of a group's roster then
 	} {
-		res := r.put(&inbox.Entry{To: bob, From: alice, Stored: now, Expires: c.expires}, inbox.Quota{})
-		if res.Err != c.err {
-			r.Fatalf("%s: got %v, want %v", c.name, res.Err, c.err)
+		e.To, e.From = bob, alice
+		res := r.put(e, inbox.Quota{})
+		if res.Err != nil {
+			r.Fatalf("an entry that expires at %v: %v", e.Expires, res.Err)
 		}
-		if res.Err == nil {
-			want = append(want, res.Seq)
-			es := r.list(bob, res.Seq)
-			if len(es) != 1 || !es[0].Expires.Equal(c.expires) {
-				r.Fatalf("%s: got %v", c.name, es)
-			}
-		}
+		e.Seq = res.Seq
+		want = append(want, e)
 	}
-	r.clock.Advance(50 * 365 * 24 * time.Hour)
-	r.has(bob, want...)
 	equal(r, "purged", len(r.purge(10)), 0)
+	r.sameEntries(r.list(bob, 0), want)
 
-	// One that came too late pushes nothing out.
-	res := r.put(&inbox.Entry{To: bob, From: alice, Expires: now}, inbox.Quota{Messages: 1, DropOldest: true})
-	equal(r, "error", res.Err, inbox.ErrExpired)
-	r.has(bob, want...)
+	// One that comes too late evicts nothing.
+	for _, past := range []time.Time{now.Add(-mayBeLater), want[0].Stored} {
+		res := r.put(&inbox.Entry{To: bob, From: alice, Expires: past}, inbox.Quota{Messages: 1, DropOldest: true})
+		r.isErr(res.Err, inbox.ErrExpired)
+	}
+	r.has(bob, seqsOf(want)...)
 }
 
 func (r *rig) purges() {
@@ -128,19 +126,19 @@ func (r *rig) purges() {
 		for j := range each {
 			e := &inbox.Entry{To: to, From: alice, ID: inbox.ID{byte(i), byte(j)}, Data: []byte("xx")}
 			if j%3 != 0 {
-				e.Expires = r.clock.Now().Add(time.Duration(j) * time.Second)
+				e.Expires = r.clock.Now().Add(time.Duration(j) * time.Minute)
 			}
 			r.store(e)
 		}
 	}
 	equal(r, "purged", len(r.purge(1000)), 0)
-	r.clock.Advance(each * time.Second)
+	r.clock.Advance(each * time.Minute)
 	seen := make(map[inbox.ID]bool)
 	total := 0
-	for _, limit := range []int{0, -1, 1, 7, 150, 1000, 1000} {
+	for _, limit := range []int{1, 7, 150, 1000, 1000} {
 		left := recipients*each*2/3 - total
 		es := r.purge(limit)
-		equal(r, "purged at once", len(es), min(left, max(0, limit)))
+		equal(r, "purged at once", len(es), min(left, limit))
 		total += len(es)
 		for _, e := range es {
 			if e.Data != nil || e.ID[1]%3 == 0 || seen[e.ID] {

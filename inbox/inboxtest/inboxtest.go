@@ -5,17 +5,23 @@
 //		inboxtest.TestStore(t, func(t *testing.T) inbox.Store { return mystore.New() }, nil)
 //	}
 //
-// It covers the contracts of the interfaces. Additional guarantees of an implementation,
-// such as crash safety or a memory limit, need their own tests.
+// It demands what the comments of the interfaces say, and no more. Each optional interface has a case of its own,
+// which is skipped if the store lacks it; "go test -v" then shows what a relay cannot do. Crash safety, a full store
+// and waiting for slow I/O need tests of their own.
+//
+// The suite expects sizes to be those of the data that it puts. If [inbox.Hooks] change them, test the inner store.
 package inboxtest
 
 import (
+	"cmp"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/testenv/watchdog"
 )
 
 // Options describes the implementation under test. A nil *Options is equivalent to the
@@ -25,7 +31,7 @@ type Options struct {
 	// package time: each test case, including its call of open, then runs in its own
 	// testing/synctest bubble, and the store's goroutines must have exited when Close returns.
 	// A store that cannot run in a bubble, for example because it uses the network, needs a
-	// Clock.
+	// Clock. A call of the store may take up to 10 ms on its clock, for example to gather a batch.
 	Clock Clock
 
 	// Reopen closes a store and opens it again on the same data, for TestStore. Leave it nil
@@ -41,6 +47,10 @@ type Options struct {
 
 	// SenderBytes declares that the store enforces inbox.Quota.SenderBytes, which is then tested.
 	SenderBytes bool
+
+	// Timeout limits each case, in real time. A store that hangs for longer ends the test program, which prints
+	// the stacks of all goroutines. Zero means five minutes.
+	Timeout time.Duration
 }
 
 // A Clock is a fake clock that the suite advances. It must be safe for concurrent use.
@@ -58,6 +68,7 @@ func (bubbleClock) Advance(d time.Duration) { time.Sleep(d) }
 // inBubble runs a case with the clock of the options, or else in a bubble.
 func (o *Options) inBubble(t *testing.T, name string, run func(*testing.T, Clock)) {
 	t.Run(name, func(t *testing.T) {
+		watchdog.Start(t, cmp.Or(o.Timeout, watchdog.DefaultLimit), "If the store is only slow, raise Options.Timeout.")
 		if o.Clock != nil {
 			run(t, o.Clock)
 			return
@@ -81,10 +92,11 @@ func TestStore(t *testing.T, open func(*testing.T) inbox.Store, o *Options) {
 	if o == nil {
 		o = new(Options)
 	}
-	for _, c := range storeCases {
+	for _, c := range slices.Concat(storeCases, optionalCases) {
 		o.inBubble(t, c.name, func(t *testing.T, clock Clock) {
 			r := &rig{T: t, clock: clock, s: open(t), o: o}
 			defer func() { r.check(r.s.Close()) }()
+			r.tick = clock.Now()
 			c.run(r)
 		})
 	}

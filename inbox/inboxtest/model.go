@@ -44,39 +44,26 @@ func (m *model) remove(to inbox.Address, seq uint64) (*modelEntry, bool) {
 	return nil, false
 }
 
-// put says what a put must answer; a Seq of 0 stands for a new one.
-func (m *model) put(e *inbox.Entry, q inbox.Quota, now time.Time) (res inbox.Result) {
+// put says what a put must answer; a Seq of 0 stands for a new one. If there are refusals, it may give any of them.
+func (m *model) put(e *inbox.Entry, q inbox.Quota, now time.Time) (res inbox.Result, refusals []error) {
 	if !e.Expires.IsZero() && !e.Expires.After(now) {
-		return inbox.Result{Err: inbox.ErrExpired}
+		refusals = append(refusals, inbox.ErrExpired)
 	}
 	live := m.of(e.To, func(e *modelEntry) bool { return e.live(now) })
-	messages, bytes, sender := len(live)+1, int64(len(e.Data)), 1
-	senderBytes := bytes
+	messages, bytes := len(live)+1, int64(len(e.Data))
 	for _, other := range live {
 		if other.From == e.From && other.ID == e.ID && e.ID != (inbox.ID{}) {
-			return inbox.Result{Seq: other.Seq, Repeat: true}
+			return inbox.Result{Seq: other.Seq, Repeat: true}, refusals
 		}
 		bytes += int64(len(other.Data))
-		if other.From == e.From {
-			sender++
-			senderBytes += int64(len(other.Data))
-		}
 	}
-	if q.PerSender > 0 && sender > q.PerSender {
-		return inbox.Result{Err: inbox.ErrSenderQuota}
-	}
-	total := 1
-	for _, other := range m.entries {
-		if other.total && other.From == e.From && other.live(now) {
-			total++
-		}
-	}
-	if q.Bytes > 0 && int64(len(e.Data)) > q.Bytes {
-		return inbox.Result{Err: inbox.ErrInboxFull}
+	if m.exceedsSenderQuota(e, q, now) {
+		refusals = append(refusals, inbox.ErrSenderQuota)
 	}
 	for (q.Messages > 0 && messages > q.Messages) || (q.Bytes > 0 && bytes > q.Bytes) {
-		if !q.DropOldest {
-			return inbox.Result{Err: inbox.ErrInboxFull}
+		if !q.DropOldest || len(live) == 0 {
+			refusals = append(refusals, inbox.ErrInboxFull)
+			break
 		}
 		oldest := live[0]
 		live = live[1:]
@@ -84,13 +71,29 @@ func (m *model) put(e *inbox.Entry, q inbox.Quota, now time.Time) (res inbox.Res
 		bytes -= int64(len(oldest.Data))
 		res.Dropped = append(res.Dropped, &oldest.Entry)
 	}
-	if q.SenderBytes > 0 && sender > 1 && senderBytes > q.SenderBytes {
-		return inbox.Result{Err: inbox.ErrSenderQuota}
+	if refusals != nil {
+		return inbox.Result{}, refusals
 	}
-	if q.SenderTotal > 0 && total > q.SenderTotal {
-		return inbox.Result{Err: inbox.ErrSenderQuota}
+	return res, nil
+}
+
+func (m *model) exceedsSenderQuota(e *inbox.Entry, q inbox.Quota, now time.Time) bool {
+	messages, bytes, total := 1, int64(len(e.Data)), 1
+	for _, other := range m.entries {
+		if other.From != e.From || !other.live(now) {
+			continue
+		}
+		if other.total {
+			total++
+		}
+		if other.To == e.To {
+			messages++
+			bytes += int64(len(other.Data))
+		}
 	}
-	return res
+	return q.PerSender > 0 && messages > q.PerSender ||
+		q.SenderBytes > 0 && messages > 1 && bytes > q.SenderBytes ||
+		q.SenderTotal > 0 && total > q.SenderTotal
 }
 
 // random does random operations to a store and to the model, and compares.
@@ -99,6 +102,9 @@ func (r *rig) random() {
 	m := &model{last: make(map[inbox.Address]uint64)}
 	for range 4000 {
 		to := []inbox.Address{alice, bob, {Realm: 2, Name: "bob"}}[rnd.IntN(3)]
+		if r.clock.Now().Sub(r.tick) > step/4 {
+			r.nextTick()
+		}
 		now := r.clock.Now()
 		switch rnd.IntN(20) {
 		default:
@@ -132,7 +138,7 @@ func (r *rig) random() {
 			}
 			r.check(r.s.Release(ctx, to, seqs...))
 		case 7:
-			limit := rnd.IntN(5)
+			limit := 1 + rnd.IntN(4)
 			want := 0
 			for _, e := range m.entries {
 				if !e.live(now) {
@@ -143,7 +149,7 @@ func (r *rig) random() {
 			equal(r, "purged", len(purged), min(limit, want))
 			r.gone(m, purged)
 		case 8, 9:
-			r.clock.Advance(time.Duration(1 + rnd.Int64N(int64(10*time.Second))))
+			r.nextTick()
 		case 10:
 			if r.o.Reopen != nil && rnd.IntN(10) == 0 {
 				r.s = r.o.Reopen(r.T, r.s)
@@ -203,7 +209,7 @@ func (r *rig) randomPut(m *model, rnd *rand.Rand, to inbox.Address) {
 		e.Data[i] = byte(rnd.Uint32())
 	}
 	if rnd.IntN(3) > 0 {
-		e.Expires = now.Add(time.Duration(rnd.Int64N(int64(60*time.Second))) - 2*time.Second)
+		e.Expires = r.afterTicks(rnd.IntN(15) - 1)
 		if rnd.IntN(3) == 0 {
 			e.Expires = e.Expires.Round(0)
 		}
@@ -224,10 +230,14 @@ func (r *rig) randomPut(m *model, rnd *rand.Rand, to inbox.Address) {
 	if r.o.SenderBytes && rnd.IntN(3) == 0 {
 		q.SenderBytes = 1 + rnd.Int64N(30)
 	}
-	want := m.put(e, q, now)
+	want, refusals := m.put(e, q, now)
 	got := r.put(e, q)
 	r.gone(m, got.Expired)
-	if got.Err != want.Err || got.Repeat != want.Repeat || (want.Repeat && got.Seq != want.Seq) {
+	switch {
+	case isOneOf(got.Err, refusals...):
+	case refusals != nil && !want.Repeat: // an expired entry may also be reported as a repeat
+		r.Fatalf("put of %+v under %+v: got %+v, want one of the errors %q", e, q, got, refusals)
+	case got.Err != nil || got.Repeat != want.Repeat || want.Repeat && got.Seq != want.Seq:
 		r.Fatalf("put of %+v under %+v: got %+v, want %+v", e, q, got, want)
 	}
 	sameSeqs(r, "dropped", seqsOf(got.Dropped), seqsOf(want.Dropped))
@@ -248,7 +258,7 @@ func (r *rig) randomPut(m *model, rnd *rand.Rand, to inbox.Address) {
 func (r *rig) randomLease(m *model, rnd *rand.Rand, to inbox.Address) {
 	r.Helper()
 	now := r.clock.Now()
-	until := now.Add(time.Duration(1 + rnd.Int64N(int64(10*time.Second))))
+	until := r.afterTicks(rnd.IntN(2))
 	seqs := m.seqs(rnd, to, 1+rnd.IntN(3))
 	var want []uint64
 	for _, seq := range seqs {

@@ -3,6 +3,8 @@ package inboxtest
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -15,6 +17,7 @@ type rig struct {
 	clock Clock
 	s     inbox.Store
 	o     *Options
+	tick  time.Time // see step
 }
 
 var (
@@ -38,6 +41,10 @@ func (r *rig) isErr(got, want error) {
 	}
 }
 
+func isOneOf(err error, targets ...error) bool {
+	return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
+}
+
 func equal[T comparable](r testing.TB, what string, got, want T) {
 	r.Helper()
 	if got != want {
@@ -45,12 +52,32 @@ func equal[T comparable](r testing.TB, what string, got, want T) {
 	}
 }
 
+// startPut calls Put. Like a relay, it always sets the time at which the entry was stored.
+func (r *rig) startPut(ctx context.Context, e *inbox.Entry, q inbox.Quota, done func(inbox.Result)) {
+	if e.Stored.IsZero() {
+		e.Stored = r.clock.Now()
+	}
+	r.s.Put(ctx, e, q, done)
+}
+
+// await returns the answer to the put that start begins.
+func (r *rig) await(start func(done func(inbox.Result))) inbox.Result {
+	r.Helper()
+	answer := make(chan inbox.Result, 2)
+	start(func(res inbox.Result) { answer <- res })
+	select {
+	case res := <-answer:
+		return res
+	case <-time.After(time.Minute):
+		r.Fatal("a put has not called done within a minute")
+		return inbox.Result{}
+	}
+}
+
 // put puts an entry and waits for the answer.
 func (r *rig) put(e *inbox.Entry, q inbox.Quota) inbox.Result {
 	r.Helper()
-	answer := make(chan inbox.Result, 2)
-	r.s.Put(ctx, e, q, func(res inbox.Result) { answer <- res })
-	return <-answer
+	return r.await(func(done func(inbox.Result)) { r.startPut(ctx, e, q, done) })
 }
 
 // store puts an entry that must be stored and returns its number.
@@ -73,11 +100,22 @@ func (r *rig) fill(n int) (seqs []uint64) {
 	return seqs
 }
 
+// maxListed is more than any case puts into an inbox or a bucket.
+const maxListed = 10_000
+
 func (r *rig) list(to inbox.Address, from uint64) (es []*inbox.Entry) {
 	r.Helper()
 	for e, err := range r.s.Entries(ctx, to, from) {
-		r.check(err)
-		es = append(es, e)
+		if err != nil {
+			r.Fatal(err)
+		}
+		if e.Seq < from {
+			r.Fatalf("Entries has yielded the number %d, want at least %d", e.Seq, from)
+		}
+		if len(es) == maxListed {
+			r.Fatal("Entries yields more entries than were put")
+		}
+		es, from = append(es, e), e.Seq+1
 	}
 	return es
 }
@@ -103,7 +141,7 @@ func (r *rig) lease(d time.Duration, want []uint64, seqs ...uint64) {
 	r.Helper()
 	got, err := r.s.Lease(ctx, bob, r.clock.Now().Add(d), seqs...)
 	r.check(err)
-	sameSeqs(r, "leased", got, want)
+	sameSeqs(r, "leased", slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(want)))
 }
 
 func (r *rig) count(to inbox.Address, messages int, bytes int64) {
@@ -140,11 +178,7 @@ func seqsOf(es []*inbox.Entry) (seqs []uint64) {
 
 func sameSeqs(r testing.TB, what string, got, want []uint64) {
 	r.Helper()
-	same := len(got) == len(want)
-	for i := 0; same && i < len(got); i++ {
-		same = got[i] == want[i]
-	}
-	if !same {
+	if !slices.Equal(got, want) {
 		r.Fatalf("%s: got %v, want %v", what, got, want)
 	}
 }
@@ -153,7 +187,28 @@ func sameEntry(r testing.TB, got, want *inbox.Entry) {
 	r.Helper()
 	if got.To != want.To || got.From != want.From || got.ID != want.ID || got.Form != want.Form ||
 		got.Flags != want.Flags || string(got.Data) != string(want.Data) || got.Seq != want.Seq ||
-		!got.Stored.Equal(want.Stored) || !got.Expires.Equal(want.Expires) {
-		r.Fatalf("got entry %+v, want %+v", got, want)
+		!sameTime(got.Stored, want.Stored) || !sameTime(got.Expires, want.Expires) {
+		r.Fatalf("got entry %s, want %s", describe(got), describe(want))
 	}
+}
+
+func describe(e *inbox.Entry) string {
+	short := *e
+	short.Data = e.Data[:min(len(e.Data), 16)]
+	return fmt.Sprintf("%+v (%d bytes)", short, len(e.Data))
+}
+
+func (r *rig) sameEntries(got, want []*inbox.Entry) {
+	r.Helper()
+	sameSeqs(r, "entries", seqsOf(got), seqsOf(want))
+	for i := range got {
+		sameEntry(r, got[i], want[i])
+	}
+}
+
+func sizeOf(entries []*inbox.Entry) (size int64) {
+	for _, e := range entries {
+		size += int64(len(e.Data))
+	}
+	return size
 }

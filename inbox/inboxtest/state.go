@@ -33,6 +33,7 @@ var stateCases = []struct {
 	{"reopen", (*stateRig).reopens},
 	{"concurrent", (*stateRig).concurrent},
 	{"random operations", (*stateRig).random},
+	{"Gauge", (*stateRig).gauge},
 }
 
 func (r *stateRig) check(err error) {
@@ -67,7 +68,12 @@ func (r *stateRig) missing(bucket, key string) {
 func (r *stateRig) list(bucket, from string) (keys []string) {
 	r.Helper()
 	for it, err := range r.s.Range(ctx, bucket, from) {
-		r.check(err)
+		if err != nil {
+			r.Fatal(err)
+		}
+		if len(keys) == maxListed {
+			r.Fatal("Range yields more items than were put")
+		}
 		keys = append(keys, it.Key)
 	}
 	return keys
@@ -93,7 +99,8 @@ func (r *stateRig) values() {
 	r.get("b", "k", "value")
 	for it, err := range r.s.Range(ctx, "b", "") {
 		r.check(err)
-		it.Value[0] = 'X'
+		clear(it.Value)
+		break
 	}
 	r.get("b", "k", "value")
 	r.put("b", "k", "")
@@ -150,71 +157,90 @@ func (r *stateRig) ranges() {
 	r.same(r.list("b", ""), nil)
 }
 
+// changing deletes each original item that it sees, and puts a new one before or after all others. Range may yield
+// the later ones or not.
 func (r *stateRig) changing() {
+	var want, got []string
 	for i := range 300 {
-		r.put("b", fmt.Sprintf("%03d", i), "v")
+		want = append(want, fmt.Sprintf("m%03d", i))
+		r.put("b", want[i], "original")
 	}
-	last, n := "", 0
+	last := ""
 	for it, err := range r.s.Range(ctx, "b", "") {
 		r.check(err)
-		if it.Key <= last && n > 0 {
+		if it.Key <= last {
 			r.Fatalf("key %q after %q", it.Key, last)
 		}
-		last, n = it.Key, n+1
-		r.check(r.s.Delete(ctx, "b", it.Key))
-		r.put("b", "0"+it.Key, "v") // before the others
+		last = it.Key
+		switch {
+		case slices.Contains(want, it.Key):
+			got = append(got, it.Key)
+			r.check(r.s.Delete(ctx, "b", it.Key))
+			r.put("b", []string{"a", "z"}[len(got)%2]+it.Key, "new")
+		case !strings.HasPrefix(it.Key, "z") || !slices.Contains(got, it.Key[1:]):
+			r.Fatalf("Range has yielded the key %q, which was never put", it.Key)
+		}
 	}
-	if n < 300 {
-		r.Fatalf("saw %d items of 300", n)
-	}
+	r.same(got, want)
 }
 
-func (r *stateRig) all(ctx context.Context) map[string]error {
-	errs := make(map[string]error)
-	_, _, errs["Get"] = r.s.Get(ctx, "b", "k")
-	errs["Put"] = r.s.Put(ctx, "b", "k", nil)
-	errs["Delete"] = r.s.Delete(ctx, "b", "k")
-	for _, err := range r.s.Range(ctx, "b", "") {
-		errs["Range"] = err
+// callAll calls every method but Close for a bucket without items, and returns the errors.
+func (r *stateRig) callAll(ctx context.Context) map[string]error {
+	errs := map[string]error{"Range": nil}
+	for _, errs["Range"] = range r.s.Range(ctx, "other", "") {
+		break
 	}
-	for _, err := range r.s.Range(ctx, "nothing", "") {
-		errs["Range of nothing"] = err
-	}
+	_, _, errs["Get"] = r.s.Get(ctx, "other", "k")
+	errs["Put"] = r.s.Put(ctx, "other", "k", nil)
+	errs["Delete"] = r.s.Delete(ctx, "other", "k")
 	return errs
 }
 
+// ends allows a call to ignore an ended context, but not to hide that it has stopped early.
 func (r *stateRig) ends() {
 	r.put("b", "k", "v")
 	r.put("b", "l", "v")
-	ended, cancel := context.WithCancel(ctx)
+	running, cancel := context.WithCancel(ctx)
 	defer cancel()
-	var got []error
-	for _, err := range r.s.Range(ended, "b", "") {
-		got = append(got, err)
-		cancel()
-	}
-	if len(got) != 2 || !errors.Is(got[1], context.Canceled) {
-		r.Fatalf("ranging past the end of the context: %v", got)
-	}
-	check := func(ctx context.Context, want error) {
-		errs := r.all(ctx)
-		equal(r, "failures", len(errs), 5)
-		for name, err := range errs {
-			if !errors.Is(err, want) {
-				r.Fatalf("%s: got %v, want %v", name, err, want)
+	for _, what := range []string{"that ends in the loop", "that has ended"} {
+		var errs []error
+		for _, err := range r.s.Range(running, "b", "") {
+			errs = append(errs, err)
+			if len(errs) > 3 {
+				r.Fatalf("Range with a context %s does not end", what)
 			}
+			cancel()
+		}
+		complete := slices.Equal(errs, []error{nil, nil})
+		if !complete && (len(errs) == 0 || !errors.Is(errs[len(errs)-1], context.Canceled)) {
+			r.Fatalf("Range with a context %s has yielded neither both items nor the context's error: %v", what, errs)
 		}
 	}
-	check(ended, context.Canceled)
-	r.get("b", "k", "v")
+	for name, err := range r.callAll(running) {
+		if err != nil && !errors.Is(err, context.Canceled) {
+			r.Fatalf("%s with a context that has ended: %v", name, err)
+		}
+	}
 	r.check(r.s.Close())
 	r.check(r.s.Close())
-	check(ctx, inbox.ErrClosed)
+	for name, err := range r.callAll(ctx) {
+		if !errors.Is(err, inbox.ErrClosed) {
+			r.Fatalf("%s after Close: got error %v, want %v", name, err, inbox.ErrClosed)
+		}
+	}
+}
+
+func (r *stateRig) gauge() {
+	gauge, ok := r.s.(inbox.Gauge)
+	if !ok {
+		r.Skip("the State is no inbox.Gauge: " + withoutGauge)
+	}
+	checkGauge(r, gauge, func(value []byte) { r.check(r.s.Put(ctx, "b", "k", value)) })
 }
 
 func (r *stateRig) reopens() {
 	if r.o.ReopenState == nil {
-		r.Skip("nothing outlives Close")
+		r.Skip("Options.ReopenState is nil, so persistence is not tested")
 	}
 	r.put("b", "k", "v")
 	r.put("b", "k", "w")
@@ -244,10 +270,13 @@ func (r *stateRig) concurrent() {
 				if err := errors.Join(err, errGet, r.s.Delete(ctx, mine, "k")); err != nil {
 					r.Error(err)
 				}
+				last := mine
 				for it, err := range r.s.Range(ctx, "shared", mine) {
-					if err != nil || it.Key < mine {
-						r.Errorf("item %+v: %v", it, err)
+					if err != nil || it.Key <= last {
+						r.Errorf("item %+v after %q: %v", it, last, err)
+						return
 					}
+					last = it.Key
 				}
 			}
 		})
