@@ -20,7 +20,8 @@ var (
 	ErrFull = errors.New("blob: the store is full")
 )
 
-// A Store is safe for concurrent use. Its methods return soon after their context is done.
+// A Store is safe for concurrent use. Its methods return soon after their context is done, with an error that wraps
+// the context's unless they have finished their work. A call sees the effects of all calls that have returned.
 //
 // A name consists of two or more elements of the characters 0-9 and a-z, separated by slashes. No name is
 // the folder of another.
@@ -33,11 +34,12 @@ type Store interface {
 	// ends earlier, and only then, the error wraps io.ErrUnexpectedEOF.
 	Get(ctx context.Context, name string, offset int64, buf []byte) error
 
-	// List yields the segments whose names begin with folder and a slash, in any order. Those that are put or
-	// deleted meanwhile may or may not be seen. The body of the loop may call any method. An error ends the loop.
+	// List yields the segments whose names begin with folder and a slash, each once and in any order. Those that
+	// are put or deleted meanwhile may or may not be seen. The body of the loop may call any method.
+	// An error ends the loop.
 	List(ctx context.Context, folder string) iter.Seq2[Segment, error]
 
-	// Delete removes up to 1,000 segments, and frees their space. A missing one is not an error.
+	// Delete removes from 1 to 1,000 segments, and frees their space. A missing one is not an error.
 	Delete(ctx context.Context, names []string) error
 
 	// Durable reports whether a segment survives a crash once Put has returned nil.

@@ -31,20 +31,21 @@ type Conn interface {
 	//
 	// ErrTooLarge reports a message that exceeded the read limit and was skipped; the Conn
 	// remains usable. This gives the caller a chance to answer. A message of more than four
-	// times the limit is not skipped: the next Read fails and the Conn is closed with
-	// CloseTooLarge.
+	// times the limit is reported in the same way, but not skipped: Write works until the next Read, which fails and
+	// closes the Conn with CloseTooLarge. A medium that cannot skip may treat every message over the limit so.
 	//
-	// If the peer closed the connection, the error is a *CloseError. If the peer disappeared,
-	// it is io.EOF, or io.ErrUnexpectedEOF within a message. After the Conn's own Close it may
-	// be any error. After the read deadline it is os.ErrDeadlineExceeded, and Read can be
-	// called again once there is a new deadline.
+	// If the peer closed the connection, the error is a *CloseError, or io.EOF on media without close codes. If the
+	// peer disappeared, it is io.EOF, or io.ErrUnexpectedEOF within a message. After that, and after the Conn's own
+	// Close, it may be any error but that of a deadline. After the read deadline it is os.ErrDeadlineExceeded,
+	// and Read can be called again once there is a new deadline.
 	Read() (Kind, []byte, error)
 
-	// Write writes messages of one kind, in order, and returns the number of messages that
+	// Write writes one or more messages of one kind, in order, and returns the number of messages that
 	// were written completely. It blocks until the medium accepts some data, but no longer. So
 	// n may be less than len(msgs), or even 0, without an error. The caller then calls Write
-	// again with msgs[n:], unchanged; the Conn remembers how much of msgs[n] it has written.
-	// Write does not retain msgs.
+	// again, beginning with the same bytes as msgs[n]; the Conn remembers how much of those it has written.
+	// Write does not retain msgs. A medium need not accept anything that the peer does not read, and must not
+	// accept an unlimited amount.
 	//
 	// If the write deadline passes before the medium has accepted any data, the error is
 	// os.ErrDeadlineExceeded, and the call can be repeated.
@@ -63,12 +64,13 @@ type Conn interface {
 
 	// Close closes the connection without waiting for the peer. On media that support it, the
 	// peer receives a close code (RFC 6455, section 7.4; 0 for none) and a reason of at most
-	// 123 bytes. Messages that are partially written are abandoned. Calls after the first have
-	// no effect.
+	// 123 bytes. Except over datagrams, messages that were written completely still reach a peer that reads
+	// promptly, even if its own have not been read. Those that are partially written are abandoned. Calls after the
+	// first have no effect. Callers ignore the error.
 	Close(code uint16, reason string) error
 
-	// RemoteAddr returns the address of the peer, or the one reported by a trusted proxy. It
-	// can be called after Close. The address of a session over datagrams can change.
+	// RemoteAddr returns the address of the peer, or the one reported by a trusted proxy. It is never
+	// nil, even after Close. The address of a session over datagrams can change.
 	RemoteAddr() net.Addr
 
 	// Value returns information from the medium, such as the TLS state or the HTTP request, or

@@ -5,7 +5,8 @@
 //		blobtest.TestStore(t, func(t *testing.T) blob.Store { return mystore.New() })
 //	}
 //
-// Durability and the behavior of a full store need tests of their own.
+// It demands what the comments of the interfaces say, and no more. A case that hangs for five minutes ends the
+// test program. Durability and the behavior of a full store need tests of their own.
 package blobtest
 
 import (
@@ -20,6 +21,7 @@ import (
 	"testing"
 
 	"github.com/sotto-relay/sotto/blob"
+	"github.com/sotto-relay/sotto/internal/testenv/watchdog"
 )
 
 // TestStore checks the contract of [blob.Store]. Each case calls open, which must return an empty store.
@@ -30,8 +32,12 @@ func TestStore(t *testing.T, open func(t *testing.T) blob.Store) {
 	}{
 		{"Get", testGet}, {"Replace", testReplace}, {"List", testList}, {"Delete", testDelete},
 		{"DeleteWhileListing", testDeleteWhileListing}, {"Concurrent", testConcurrent}, {"Canceled", testCanceled},
+		{"Gauge", testGauge},
 	} {
-		t.Run(c.name, func(t *testing.T) { c.run(rig{t, open(t)}) })
+		t.Run(c.name, func(t *testing.T) {
+			watchdog.Start(t, watchdog.DefaultLimit, "The body of a loop over List may call any method.")
+			c.run(rig{t, open(t)})
+		})
 	}
 }
 
@@ -72,13 +78,31 @@ func (r rig) delete(names ...string) {
 	r.expect("Delete", r.store.Delete(r.Context(), names), nil)
 }
 
+// list returns the sizes of the segments in a folder. It calls visit, if that is not nil, in the body of the loop.
+func (r rig) list(ctx context.Context, folder string, visit func(name string)) (map[string]int64, error) {
+	sizes := make(map[string]int64)
+	for s, err := range r.store.List(ctx, folder) {
+		if err != nil {
+			return sizes, err
+		}
+		if _, again := sizes[s.Name]; again {
+			return sizes, fmt.Errorf("%s is listed twice", s.Name)
+		}
+		if len(sizes) == 1000 {
+			return sizes, errors.New("more segments are listed than were put")
+		}
+		sizes[s.Name] = s.Size
+		if visit != nil {
+			visit(s.Name)
+		}
+	}
+	return sizes, nil
+}
+
 func (r rig) lists(folder string, want map[string]int64) {
 	r.Helper()
-	got := make(map[string]int64)
-	for s, err := range r.store.List(r.Context(), folder) {
-		r.expect("List "+folder, err, nil)
-		got[s.Name] += s.Size // so that a duplicate shows
-	}
+	got, err := r.list(r.Context(), folder, nil)
+	r.expect("List "+folder, err, nil)
 	if !maps.Equal(got, want) {
 		r.Errorf("List %s: got %v, want %v", folder, got, want)
 	}
@@ -124,7 +148,6 @@ func testList(r rig) {
 }
 
 func testDelete(r rig) {
-	r.delete()
 	r.delete("a/b/0")
 	r.put("a/b/0", []byte("x"))
 	r.put("a/b/1", []byte("y"))
@@ -135,7 +158,7 @@ func testDelete(r rig) {
 	r.delete(names...)
 	r.get("a/b/0", 0, 1, blob.ErrNotFound)
 	r.lists("a", map[string]int64{"a/b/1": 1})
-	r.delete("a/b/1", "a/b/1")
+	r.delete("a/b/1")
 	r.lists("a", nil)
 	r.put("a/b/0", []byte("z"))
 	r.holds("a/b/0", 0, []byte("z"))
@@ -145,10 +168,8 @@ func testDeleteWhileListing(r rig) {
 	for i := range 12 {
 		r.put(fmt.Sprintf("a/%d/%d", i/3, i), []byte("x"))
 	}
-	for s, err := range r.store.List(r.Context(), "a") {
-		r.expect("List", err, nil)
-		r.delete(s.Name)
-	}
+	_, err := r.list(r.Context(), "a", func(name string) { r.delete(name) })
+	r.expect("List", err, nil)
 	r.lists("a", nil)
 }
 
@@ -174,15 +195,44 @@ func testConcurrent(r rig) {
 	r.lists("a", nil)
 }
 
+// testCanceled allows a call to finish its work in spite of an ended context, but not to hide that it has not.
 func testCanceled(r rig) {
 	r.put("a/0", []byte("x"))
 	ctx, cancel := context.WithCancel(r.Context())
 	cancel()
-	r.expect("Put", r.store.Put(ctx, "a/1", []byte("x")), context.Canceled)
-	r.expect("Get", r.store.Get(ctx, "a/0", 0, make([]byte, 1)), context.Canceled)
-	r.expect("Delete", r.store.Delete(ctx, []string{"a/0"}), context.Canceled)
-	var last error
-	for _, last = range r.store.List(ctx, "a") {
+	finished := func(what string, err error) bool {
+		r.Helper()
+		if err != nil {
+			r.expect(what+" with an ended context", err, context.Canceled)
+		}
+		return err == nil
 	}
-	r.expect("List", last, context.Canceled) // or the caller would take the folder for empty
+	sizes, err := r.list(ctx, "a", nil)
+	if finished("List", err) && len(sizes) != 1 {
+		r.Errorf("List with an ended context has yielded %v and no error, so a relay would take that for the whole folder", sizes)
+	}
+	buf := make([]byte, 1)
+	err = r.store.Get(ctx, "a/0", 0, buf)
+	if finished("Get", err) && buf[0] != 'x' {
+		r.Error("Get with an ended context has returned neither the data nor an error")
+	}
+	err = r.store.Put(ctx, "a/1", []byte("y"))
+	if finished("Put", err) {
+		r.holds("a/1", 0, []byte("y"))
+	}
+	err = r.store.Delete(ctx, []string{"a/0"})
+	if finished("Delete", err) {
+		r.get("a/0", 0, 1, blob.ErrNotFound)
+	}
+}
+
+func testGauge(r rig) {
+	gauge, ok := r.store.(blob.Gauge)
+	if !ok {
+		r.Skip("the store is no blob.Gauge: a relay cannot refuse a file in advance because it would not fit")
+	}
+	r.put("a/0", []byte("x"))
+	if free, known := gauge.Free(); known && free < 0 {
+		r.Errorf("Free returns %d bytes; if the number is unknown, return false", free)
+	}
 }

@@ -2,6 +2,7 @@ package transporttest
 
 import (
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -18,8 +19,7 @@ func testReadDeadline(t *testing.T, traits Traits, a, b transport.Conn) {
 		}
 	}
 	b.SetReadDeadline(time.Now().Add(time.Hour))
-	mustSend(t, a, l)
-	mustRead(t, b, l)
+	transfer(t, a, b, l)
 
 	begin := time.Now()
 	b.SetReadDeadline(begin.Add(10 * time.Millisecond))
@@ -27,8 +27,7 @@ func testReadDeadline(t *testing.T, traits Traits, a, b transport.Conn) {
 		t.Fatalf("Read at the deadline: %v after %v", err, time.Since(begin))
 	}
 	b.SetReadDeadline(time.Time{})
-	mustSend(t, a, l)
-	mustRead(t, b, l)
+	transfer(t, a, b, l)
 
 	// A Read that waits heeds a deadline that is set later.
 	wait := start(func() error { return readFails(b) })
@@ -38,8 +37,7 @@ func testReadDeadline(t *testing.T, traits Traits, a, b transport.Conn) {
 		t.Fatalf("a pending Read at its deadline: %v", err)
 	}
 	b.SetReadDeadline(time.Time{})
-	mustSend(t, a, l)
-	mustRead(t, b, l)
+	transfer(t, a, b, l)
 }
 
 func testWriteDeadline(t *testing.T, traits Traits, a, b transport.Conn) {
@@ -49,8 +47,7 @@ func testWriteDeadline(t *testing.T, traits Traits, a, b transport.Conn) {
 		t.Fatalf("Write past the deadline: %d, %v", n, err)
 	}
 	a.SetWriteDeadline(time.Now().Add(time.Hour))
-	mustSend(t, a, l)
-	mustRead(t, b, l)
+	transfer(t, a, b, l)
 	a.SetWriteDeadline(time.Time{})
 
 	// A Write that waits heeds a deadline that is set later.
@@ -73,30 +70,36 @@ func testWriteDeadline(t *testing.T, traits Traits, a, b transport.Conn) {
 func testCloseCode(t *testing.T, traits Traits, a, b transport.Conn) {
 	const reason = "that was all"
 	l := traits.letter(transport.Binary, 1000)
-	mustSend(t, a, l, l, l)
-	mustSend(t, b, l, l) // input that nobody reads must not spoil it
-	if err := a.Close(transport.CloseGoingAway, reason); err != nil {
-		t.Errorf("Close: %v", err)
+	mustEnd := func(what string, err error) {
+		t.Helper()
+		if err == nil || isTimeout(err) {
+			t.Errorf("%s: %v", what, err)
+		}
 	}
-	if err := a.Close(transport.CloseNormal, "once more"); err != nil {
-		t.Errorf("second Close: %v", err)
-	}
+	defer ahead(t, func() error {
+		_ = sendLetters(b, l, l) // input that nobody reads must not spoil it
+		return nil
+	})()
+	defer b.Close(transport.CloseNormal, "")
+	wait := ahead(t, func() error {
+		defer a.Close(transport.CloseNormal, "once more")
+		defer a.Close(transport.CloseGoingAway, reason)
+		return sendLetters(a, l, l, l)
+	})
 	mustRead(t, b, l, l, l)
-	for range 3 {
-		if _, _, err := b.Read(); !traits.isClosed(err, transport.CloseGoingAway, reason) {
-			t.Errorf("Read after the peer has closed: %v", err)
-		}
+	if _, _, err := b.Read(); !traits.isClosed(err, transport.CloseGoingAway, reason) {
+		t.Errorf("Read after the peer has closed: %v", err)
 	}
-	if _, _, err := a.Read(); err == nil {
-		t.Error("Read after Close succeeds")
-	}
-	if _, err := a.Write(l.kind, [][]byte{l.body}); err == nil || isTimeout(err) {
-		t.Errorf("Write after Close: %v", err)
-	}
+	wait()
+	_, _, err := b.Read()
+	mustEnd("second Read after the peer has closed", err)
+	_, _, err = a.Read()
+	mustEnd("Read after Close", err)
+	_, err = a.Write(l.kind, [][]byte{l.body})
+	mustEnd("Write after Close", err)
 	if w, ok := a.(transport.TryWriter); ok {
-		if _, err := w.TryWrite(l.kind, [][]byte{l.body}); err == nil || isTimeout(err) {
-			t.Errorf("TryWrite after Close: %v", err)
-		}
+		_, err = w.TryWrite(l.kind, [][]byte{l.body})
+		mustEnd("TryWrite after Close", err)
 	}
 	a.SetReadDeadline(time.Time{})
 	a.SetWriteDeadline(time.Time{})
@@ -166,7 +169,9 @@ func testCloseConcurrently(t *testing.T, traits Traits, a, b transport.Conn) {
 // testCloseDuringTraffic closes one end while both send and read.
 func testCloseDuringTraffic(t *testing.T, traits Traits, a, b transport.Conn) {
 	l := traits.letter(transport.Binary, 500)
-	flow := make(chan struct{}, 1)
+	flowing := make(chan struct{})
+	var closing atomic.Bool
+	proceed := sync.OnceFunc(func() { close(flowing) })
 	run := func(c transport.Conn) []func() error {
 		return []func() error{
 			start(func() error {
@@ -177,26 +182,28 @@ func testCloseDuringTraffic(t *testing.T, traits Traits, a, b transport.Conn) {
 				}
 			}),
 			start(func() error {
+				defer proceed()
 				for i := 0; ; i++ {
 					k, body, err := c.Read()
 					if err != nil {
+						if !closing.Load() {
+							t.Errorf("Read before Close: %v", err)
+						}
 						return err
 					}
 					if k != l.kind || len(body) != len(l.body) {
 						t.Errorf("read kind %d and %d bytes", k, len(body))
 					}
 					if i == 100 {
-						select {
-						case flow <- struct{}{}:
-						default:
-						}
+						proceed()
 					}
 				}
 			}),
 		}
 	}
 	waits := append(run(a), run(b)...)
-	<-flow
+	<-flowing
+	closing.Store(true)
 	a.Close(transport.CloseGoingAway, "bye")
 	for _, wait := range waits {
 		// A message that was half written leaves no place for the code, and a

@@ -14,7 +14,8 @@ import (
 // tend to change, and expects them in order.
 func testMessages(t *testing.T, traits Traits, a, b transport.Conn) {
 	var letters []letter
-	for _, size := range []int{0, 1, 2, 124, 125, 126, 127, 128, 1023, 1024, 4095, 4096, 65534, 65535, 65536, 65537, 1 << 20, 5, 0} {
+	sizes := []int{0, 1, 2, 124, 125, 126, 127, 128, 1023, 1024, 4095, 4096, 65534, 65535, 65536, 65537, largestMessage, 5, 0}
+	for _, size := range sizes {
 		if size == 0 && traits.NoEmpty || size > 16<<10 && traits.Datagrams {
 			continue
 		}
@@ -31,9 +32,6 @@ func testMessages(t *testing.T, traits Traits, a, b transport.Conn) {
 	mustRead(t, b, letters...)
 	if err := wait(); err != nil {
 		t.Errorf("Write: %v", err)
-	}
-	if n, err := a.Write(transport.Binary, nil); n != 0 || err != nil {
-		t.Errorf("Write of no messages: %d, %v", n, err)
 	}
 }
 
@@ -106,30 +104,30 @@ func testRetain(t *testing.T, traits Traits, a, b transport.Conn) {
 // testValidity looks at what Read returned while more comes in.
 func testValidity(t *testing.T, traits Traits, a, b transport.Conn) {
 	first, second := traits.letter(transport.Binary, 300), traits.letter(transport.Binary, 301)
-	mustSend(t, a, first)
+	wait := sendAhead(t, a, first)
 	_, got, err := b.Read()
 	if err != nil {
 		t.Fatal(err)
 	}
-	mustSend(t, a, second)
-	mustSend(t, b, second)
-	mustRead(t, a, second)
+	wait()
+	wait = sendAhead(t, a, second)
+	transfer(t, b, a, second)
 	if !bytes.Equal(got, first.body) {
 		t.Error("what Read returned changed before the next Read")
 	}
 	mustRead(t, b, second)
+	wait()
 	b.SetReadDeadline(time.Now().Add(-time.Second))
 	b.Read()
 	b.SetReadDeadline(time.Time{})
-	mustSend(t, a, first)
-	mustRead(t, b, first)
+	transfer(t, a, b, first)
 }
 
 // testTryWrite fills the connection to a reader that is frozen, and thaws it.
 func testTryWrite(t *testing.T, traits Traits, a, b transport.Conn) {
 	w, ok := a.(transport.TryWriter)
 	if !ok {
-		t.Skip("not a TryWriter")
+		t.Skip("the Conn is no transport.TryWriter: a relay starts a goroutine whenever it writes to it")
 	}
 	const size, most = 50_000, 4000
 	template := traits.letter(transport.Binary, size)
@@ -185,12 +183,9 @@ func testTryWrite(t *testing.T, traits Traits, a, b transport.Conn) {
 
 // testResume lets Writes run into their deadlines and goes on where they ended.
 func testResume(t *testing.T, traits Traits, a, b transport.Conn) {
-	l := traits.letter(transport.Binary, 1<<20)
-	sent, calls, err := 0, 0, error(nil)
+	l := traits.letter(transport.Binary, largestMessage)
+	sent, err := 0, error(nil)
 	for sent < 200 && err == nil {
-		if calls++; calls > 2000 {
-			t.Fatal("Write returns without having waited")
-		}
 		a.SetWriteDeadline(time.Now().Add(10 * time.Millisecond))
 		var n int
 		n, err = a.Write(l.kind, [][]byte{l.body, l.body})
@@ -214,10 +209,10 @@ func testResume(t *testing.T, traits Traits, a, b transport.Conn) {
 func testDry(t *testing.T, traits Traits, a, b transport.Conn) {
 	c, ok := b.(transport.Batcher)
 	if !ok {
-		t.Skip("not a Batcher")
+		t.Skip("the Conn is no transport.Batcher: a relay forwards each message that it reads with a write of its own")
 	}
 	read, dry, early := 0, 0, false
-	ready := make(chan int, 1000)
+	ready, ended := make(chan int, 1000), make(chan struct{})
 	c.SetDry(func() {
 		dry++
 		ready <- read
@@ -225,6 +220,7 @@ func testDry(t *testing.T, traits Traits, a, b transport.Conn) {
 	const batches, size = 10, 5
 	l := traits.letter(transport.Binary, 100)
 	wait := start(func() error {
+		defer close(ended)
 		for range batches*size + 1 {
 			if _, _, err := b.Read(); err != nil {
 				return err
@@ -235,7 +231,11 @@ func testDry(t *testing.T, traits Traits, a, b transport.Conn) {
 	})
 	for i := range batches {
 		for read := -1; read < i*size; { // until all before has been read, and it is dry
-			read = <-ready
+			select {
+			case read = <-ready:
+			case <-ended:
+				t.Fatalf("dry was not called after %d messages: %v", i*size, wait())
+			}
 			early = early || read > i*size
 		}
 		mustSend(t, a, l, l, l, l, l)
@@ -258,15 +258,14 @@ func testReadLimit(t *testing.T, traits Traits, a, b transport.Conn) {
 	small := traits.letter(transport.Text, 10)
 	for _, size := range []int{limit + 1, 2 * limit, 4 * limit} {
 		largest := traits.letter(transport.Binary, limit)
-		mustSend(t, a, largest)
-		mustRead(t, b, largest)
-		mustSend(t, a, traits.letter(transport.Binary, size), small)
+		transfer(t, a, b, largest)
+		wait := sendAhead(t, a, traits.letter(transport.Binary, size), small)
 		if _, _, err := b.Read(); !errors.Is(err, transport.ErrTooLarge) {
 			t.Fatalf("Read of %d bytes: %v", size, err)
 		}
-		mustSend(t, b, small)
-		mustRead(t, a, small)
+		transfer(t, b, a, small)
 		mustRead(t, b, small)
+		wait()
 	}
 	size := 100 * limit
 	if traits.Datagrams {
@@ -284,13 +283,16 @@ func testReadLimit(t *testing.T, traits Traits, a, b transport.Conn) {
 func testReadLimitEnds(t *testing.T, traits Traits, a, b transport.Conn) {
 	const limit = 1000
 	b.SetReadLimit(limit)
-	mustSend(t, a, traits.letter(transport.Binary, 4*limit+1))
+	defer ahead(t, func() error {
+		_ = sendLetters(a, traits.letter(transport.Binary, 4*limit+1)) // the medium need not take all of it
+		return nil
+	})()
+	defer a.Close(transport.CloseNormal, "")
 	if _, _, err := b.Read(); !errors.Is(err, transport.ErrTooLarge) {
 		t.Fatalf("Read of more than four times the limit: %v", err)
 	}
 	last := traits.letter(transport.Binary, 10)
-	mustSend(t, b, last)
-	mustRead(t, a, last)
+	transfer(t, b, a, last)
 	for range 2 {
 		if _, _, err := b.Read(); err == nil || errors.Is(err, transport.ErrTooLarge) {
 			t.Errorf("Read goes on after that: %v", err)

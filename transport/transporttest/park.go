@@ -19,7 +19,7 @@ type parkingConn struct {
 func parking(t *testing.T, c transport.Conn, parked func()) parkingConn {
 	p, ok := c.(transport.Parker)
 	if !ok || !p.EnableParking() {
-		t.Skip("the connection cannot be parked")
+		t.Skip("the Conn is no transport.Parker, or cannot be parked: it keeps a goroutine while it is idle")
 	}
 	return parkingConn{c, p, parked}
 }
@@ -45,19 +45,22 @@ func (c parkingConn) Read() (transport.Kind, []byte, error) {
 func testPark(t *testing.T, traits Traits, a, b transport.Conn) {
 	small, large := traits.letter(transport.Text, 10), traits.letter(transport.Binary, 2000)
 	c := parking(t, b, func() {})
-	if err := send(a, large.kind, large.body, large.body, large.body); err != nil {
-		t.Fatal(err)
-	}
+	wait := ahead(t, func() error { return send(a, large.kind, large.body, large.body, large.body) })
 	for range 3 {
 		mustRead(t, c, large)
 		c.parker.EnableParking() // so that it need not wait for the quiet
 	}
+	wait()
+	parks := 0
 	c.parked = func() {
-		mustSend(t, b, small)
-		mustRead(t, a, small)
-		mustSend(t, a, small, large)
+		parks++
+		if parks == 1 { // it may be resumed without a reason, and parked again
+			transfer(t, b, a, small)
+			wait = sendAhead(t, a, small, large)
+		}
 	}
 	mustRead(t, c, small, large)
+	wait()
 }
 
 func testParkDeadline(t *testing.T, traits Traits, a, b transport.Conn) {
@@ -67,9 +70,8 @@ func testParkDeadline(t *testing.T, traits Traits, a, b transport.Conn) {
 	}
 	b.SetReadDeadline(time.Time{})
 	l := traits.letter(transport.Binary, 10)
-	mustSend(t, a, l)
 	c.parked = func() {}
-	mustRead(t, c, l)
+	transfer(t, a, c, l)
 }
 
 func testParkClose(t *testing.T, _ Traits, _, b transport.Conn) {

@@ -1,19 +1,21 @@
 // Package transporttest is the conformance suite of [transport.Conn]: what every
 // medium must do, and what it may claim to do besides.
 //
-// It imports nothing but package transport, so that a medium of one's own can be
-// tested with it. It does not test what a medium does with malformed input, nor
-// how a connection comes about.
+// It demands what the comments of package transport say, and no more. It depends only on this
+// module and the standard library. It does not test what a medium does with malformed input,
+// nor how a connection comes about.
 package transporttest
 
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"testing"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/testenv/watchdog"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -30,8 +32,8 @@ type Traits struct {
 }
 
 // Run tests a medium. dial returns the two ends of a new connection; Run closes
-// both. Every test runs in both directions. The connection must take 5 messages
-// or 5,000 bytes that nobody reads, and not 200 MB.
+// both. Every test runs in both directions. The connection must not take 200 MB that nobody
+// reads. A test that hangs for 20 seconds fails, and ends the test program if Close does not end it.
 func Run(t *testing.T, traits Traits, dial func(t *testing.T) (a, b transport.Conn)) {
 	const stream = true // not for datagrams
 	tests := []struct {
@@ -70,23 +72,28 @@ func Run(t *testing.T, traits Traits, dial func(t *testing.T) (a, b transport.Co
 				name = test.name + "/back"
 			}
 			t.Run(name, func(t *testing.T) {
+				watchdog.Start(t, 2*time.Minute, "Close must make all pending calls fail.")
 				a, b := dial(t)
+				a.SetReadLimit(largestMessage)
+				b.SetReadLimit(largestMessage)
 				if turned {
 					a, b = b, a
 				}
 				defer a.Close(transport.CloseNormal, "")
 				defer b.Close(transport.CloseNormal, "")
-				watchdog := time.AfterFunc(20*time.Second, func() {
+				closer := time.AfterFunc(20*time.Second, func() {
 					t.Error("the test hangs: closing the connection")
 					a.Close(transport.CloseNormal, "")
 					b.Close(transport.CloseNormal, "")
 				})
-				defer watchdog.Stop()
+				defer closer.Stop()
 				test.run(t, traits, a, b)
 			})
 		}
 	}
 }
+
+const largestMessage = 1 << 20
 
 // A letter is a message with its kind.
 type letter struct {
@@ -115,12 +122,52 @@ func send(c transport.Conn, k transport.Kind, msgs ...[]byte) error {
 	return nil
 }
 
-func mustSend(t *testing.T, c transport.Conn, letters ...letter) {
-	t.Helper()
+func sendLetters(c transport.Conn, letters ...letter) error {
 	for _, l := range letters {
 		if err := send(c, l.kind, l.body); err != nil {
-			t.Fatalf("Write of %d bytes: %v", len(l.body), err)
+			return fmt.Errorf("Write of %d bytes: %w", len(l.body), err)
 		}
+	}
+	return nil
+}
+
+// ahead starts f, which writes, and gives it a moment to finish. So a medium with buffers usually has the messages
+// before they are read, and one without does not hold the test up. The test must call wait.
+func ahead(t *testing.T, f func() error) (wait func()) {
+	finished := make(chan struct{})
+	result := start(func() error {
+		defer close(finished)
+		return f()
+	})
+	select {
+	case <-finished:
+	case <-time.After(5 * time.Millisecond):
+	}
+	return func() {
+		t.Helper()
+		if err := result(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func sendAhead(t *testing.T, c transport.Conn, letters ...letter) (wait func()) {
+	return ahead(t, func() error { return sendLetters(c, letters...) })
+}
+
+// transfer sends letters from one end, and expects them at the other.
+func transfer(t *testing.T, from, to transport.Conn, letters ...letter) {
+	t.Helper()
+	wait := sendAhead(t, from, letters...)
+	mustRead(t, to, letters...)
+	wait()
+}
+
+// mustSend is for a peer that is reading.
+func mustSend(t *testing.T, c transport.Conn, letters ...letter) {
+	t.Helper()
+	if err := sendLetters(c, letters...); err != nil {
+		t.Fatal(err)
 	}
 }
 
