@@ -20,7 +20,7 @@ const root = "../../.."
 // pages returns the Markdown files of the project, by path from the root.
 func pages(t *testing.T) map[string]string {
 	found := make(map[string]string)
-	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md", "sdk/js/*.md", "demo/*.md"} {
+	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md", "sdk/js/*.md", "demo/*.md", "examples/sqlite*/*.md"} {
 		files, err := filepath.Glob(filepath.Join(root, pattern))
 		require.NoError(t, err)
 		for _, f := range files {
