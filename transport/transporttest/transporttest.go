@@ -125,7 +125,7 @@ func send(c transport.Conn, k transport.Kind, msgs ...[]byte) error {
 func sendLetters(c transport.Conn, letters ...letter) error {
 	for _, l := range letters {
 		if err := send(c, l.kind, l.body); err != nil {
-			return fmt.Errorf("Write of %d bytes: %w", len(l.body), err)
+			return fmt.Errorf("writing %d bytes: %w", len(l.body), err)
 		}
 	}
 	return nil
