@@ -23,9 +23,12 @@ func NewServerHandle(s *Server) ServerHandle { return ServerHandle{s} }
 
 func (h *ServerHandle) hostServer() *Server { return h.server }
 
+// A serverHolder embeds a ServerHandle.
+type serverHolder interface{ hostServer() *Server }
+
 // A relayServer is a *relay.Server.
 type relayServer interface {
-	hostServer() *Server
+	serverHolder
 	Ready() error
 }
 
