@@ -1,0 +1,32 @@
+package pipe_test
+
+import (
+	"fmt"
+	"log"
+
+	"github.com/sotto-relay/sotto/transport"
+	"github.com/sotto-relay/sotto/transport/pipe"
+)
+
+func ExampleNew() {
+	a, b := pipe.New()
+	defer a.Close(transport.CloseNormal, "")
+	defer b.Close(transport.CloseNormal, "")
+
+	_, err := a.Write(transport.Binary, [][]byte{[]byte("one"), []byte("two")})
+	check(err)
+	for range 2 {
+		_, message, err := b.Read()
+		check(err)
+		fmt.Printf("%s\n", message)
+	}
+	// Output:
+	// one
+	// two
+}
+
+func check(err error) {
+	if err != nil {
+		log.Fatal(err)
+	}
+}
