@@ -16,6 +16,7 @@ type State interface {
 	Get(ctx context.Context, bucket, key string) (value []byte, ok bool, err error)
 
 	// Put stores a copy of value, which may be empty. In a persistent store, it is durable when Put returns nil.
+	// The largest values are the segments of files, of just over 1 MiB, if a node has no other place for them.
 	// If the store is full, Put changes nothing and returns ErrStorageFull.
 	Put(ctx context.Context, bucket, key string, value []byte) error
 

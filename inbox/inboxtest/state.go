@@ -107,7 +107,7 @@ func (r *stateRig) values() {
 	r.get("b", "k", "")
 	r.check(r.s.Put(ctx, "b", "k", nil))
 	r.get("b", "k", "")
-	large := strings.Repeat("large", 200_000)
+	large := strings.Repeat("large", 220_000)
 	r.put("b", "k", large)
 	r.get("b", "k", large)
 	r.missing("c", "k")
