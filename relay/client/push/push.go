@@ -15,7 +15,6 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
-	"github.com/sotto-relay/sotto/internal/unsupported"
 	"github.com/sotto-relay/sotto/internal/wire/label"
 	"github.com/sotto-relay/sotto/internal/wire/pushwire"
 	"github.com/sotto-relay/sotto/relay/client"
@@ -23,8 +22,8 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/internal/extension"
 )
 
-// ErrUnsupported means that the relay sends no pushes. Test for it with [errors.Is]; the error has the relay's reason.
-var ErrUnsupported = unsupported.New("push: the relay sends no pushes")
+// ErrUnsupported means that the relay sends no pushes.
+var ErrUnsupported = errors.New("push: the relay sends no pushes; its operator can start it with --push-contact, or set node.Config.Push")
 
 // A Subscription says where pushes go, and for what. All letters cause one, unless they are quiet or muted.
 type Subscription struct {
@@ -98,10 +97,7 @@ func Unsubscribe(ctx context.Context, c *client.Client) error {
 func request(ctx context.Context, parts *extension.Parts, body []byte) error {
 	_, err := parts.Request(ctx, body)
 	if refused, ok := errors.AsType[*client.RefusedError](err); ok && refused.Code == frame.CodeUnknownVerb {
-		if refused.Reason == refused.Code.String() { // what a relay sends in place of a reason
-			return ErrUnsupported
-		}
-		return unsupported.WithReason(ErrUnsupported, refused.Reason)
+		return ErrUnsupported
 	}
 	return err
 }

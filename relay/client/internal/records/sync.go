@@ -45,7 +45,7 @@ func (t *Table) Run() {
 		err = t.Refresh(life)
 		if err == nil || errors.Is(err, ErrUnsupported) {
 			failures = 0
-		} else if link.Context.Err() == nil {
+		} else if link.Context.Err() == nil && life.Err() == nil {
 			t.cfg.Logger.Warn("client: cannot compare the identity's records with the relay's; trying again later", "err", err)
 			again = time.After(backoff.Delay(failures))
 			failures++
