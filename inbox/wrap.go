@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"log/slog"
+	"sync/atomic"
 	"time"
 )
 
@@ -16,8 +18,12 @@ type Hooks struct {
 	// Encode is applied to the Data of every entry on its way into the store, and Decode on its way out. Set
 	// both or neither. They must not change or retain data. Quotas and totals count the encoded bytes.
 	//
-	// An error of Decode fails the read, and the entry is kept. To add Encode to a store that already has
-	// entries, Decode must recognize those and return them as they are.
+	// To add Encode to a store that already has entries, Decode must recognize those and return them as they are.
+	// Decode must stay for as long as the store has encoded ones.
+	//
+	// An entry for which Decode fails is kept until it expires. If it is a message, Entries passes over it, so that
+	// the recipient gets its other mail, and [slog.Default] gets a warning. If it is part of a group's log, the
+	// read fails, since a relay must not mistake an unreadable roster for a missing one.
 	Encode func(to Address, data []byte) []byte
 	Decode func(to Address, data []byte) ([]byte, error)
 }
@@ -44,7 +50,12 @@ func Wrap(s Store, h Hooks) Store {
 type wrapper struct {
 	inner Store
 	hooks Hooks
+
+	warned atomic.Int64 // when a message was last reported as skipped, in Unix seconds
 }
+
+// logRealm is relay.RealmLog.
+const logRealm = 6
 
 // A call is an observed call in progress.
 type call struct {
@@ -120,6 +131,10 @@ func (w *wrapper) Entries(ctx context.Context, to Address, from uint64) iter.Seq
 		for e, err := range w.inner.Entries(ctx, to, from) {
 			if err == nil {
 				err = w.decode(to, e)
+				if err != nil && to.Realm != logRealm {
+					w.reportSkipped(err)
+					continue
+				}
 			}
 			if err != nil {
 				yield(nil, c.end(err))
@@ -130,6 +145,14 @@ func (w *wrapper) Entries(ctx context.Context, to Address, from uint64) iter.Seq
 			}
 		}
 		_ = c.end(nil)
+	}
+}
+
+// reportSkipped warns at most once a minute.
+func (w *wrapper) reportSkipped(err error) {
+	now, last := time.Now().Unix(), w.warned.Load()
+	if now-last >= 60 && w.warned.CompareAndSwap(last, now) {
+		slog.Warn("inbox: a stored message cannot be decoded; it is kept, but not delivered", "err", err)
 	}
 }
 

@@ -4,13 +4,16 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"log/slog"
 	"math"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/inbox/inboxtest"
+	"github.com/sotto-relay/sotto/relay"
 )
 
 func inverted(_ inbox.Address, data []byte) []byte {
@@ -62,24 +65,6 @@ func putData(t *testing.T, s inbox.Store, to inbox.Address, data string) {
 	s.Put(t.Context(), &inbox.Entry{To: to, Data: []byte(data)}, inbox.Quota{}, func(r inbox.Result) { require.NoError(t, r.Err) })
 }
 
-func TestWrapKeepsAnEntryThatItCannotDecode(t *testing.T) {
-	memory, to, errKey := inbox.NewMemory(nil), inbox.Address{Name: "ann"}, errors.New("wrong key")
-	putData(t, memory, to, "hello")
-	var observed error
-	s := inbox.Wrap(memory, inbox.Hooks{
-		Observe: func(_ context.Context, c inbox.Call) { observed = c.Err },
-		Encode:  inverted,
-		Decode:  func(inbox.Address, []byte) ([]byte, error) { return nil, errKey },
-	})
-	for _, err := range s.Entries(t.Context(), to, 0) {
-		require.ErrorIs(t, err, errKey)
-	}
-	require.ErrorIs(t, observed, errKey)
-	n, _, err := memory.Count(t.Context(), to)
-	require.NoError(t, err)
-	require.Equal(t, 1, n)
-}
-
 func TestWrapLimitsAPageByItsDecodedSize(t *testing.T) {
 	to := inbox.Address{Name: "ann"}
 	s := inbox.Wrap(inbox.NewMemory(nil), inbox.Hooks{
@@ -95,4 +80,43 @@ func TestWrapLimitsAPageByItsDecodedSize(t *testing.T) {
 	require.True(t, more)
 	require.Len(t, page, 2)
 	require.Equal(t, "bbb", string(page[0].Data))
+}
+
+func TestWrapKeepsEntriesThatItCannotDecode(t *testing.T) {
+	var log bytes.Buffer
+	defer slog.SetDefault(slog.Default())
+	slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
+
+	memory, errKey := inbox.NewMemory(nil), errors.New("wrong key")
+	s := inbox.Wrap(memory, inbox.Hooks{
+		Encode: func(_ inbox.Address, data []byte) []byte { return append([]byte("+"), data...) },
+		Decode: func(_ inbox.Address, data []byte) ([]byte, error) {
+			if data[0] != '+' {
+				return nil, errKey
+			}
+			return data[1:], nil
+		},
+	})
+	// read returns the first result for an inbox in which a good entry follows two bad ones.
+	read := func(to inbox.Address) (*inbox.Entry, error) {
+		putData(t, memory, to, "bad")
+		putData(t, memory, to, "bad")
+		putData(t, s, to, "good")
+		for e, err := range s.Entries(t.Context(), to, 0) {
+			return e, err
+		}
+		return nil, errors.New("no entries")
+	}
+
+	letter, err := read(inbox.Address{Realm: relay.RealmBrep, Name: "ann"})
+	require.NoError(t, err)
+	require.Equal(t, "good", string(letter.Data))
+	require.Equal(t, 1, strings.Count(log.String(), "wrong key"))
+
+	_, err = read(inbox.Address{Realm: relay.RealmLog, Name: "roster"})
+	require.ErrorIs(t, err, errKey)
+
+	n, _, err := memory.Totals(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, 6, n)
 }

@@ -98,6 +98,6 @@ func (c hostConn) SendHeldPage(prefix, body []byte, hold budget.Hold) {
 func (c hostConn) StoreFailed(err error) {
 	if _ = c.port().checkCluster(err); c.ctx.Err() == nil && c.port().clusterLost() == nil {
 		c.port().Ignored("log store failed")
-		c.server.log.Debug("cannot access a log", "err", err) // any member can repeat it
+		c.server.host.StoreFailed(err)
 	}
 }

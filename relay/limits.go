@@ -75,7 +75,7 @@ type Limits struct {
 
 	// FileStoreBytes limits all stored files together. By default they get half of the disk space that is free
 	// or theirs, or 64 GiB if Server.Files is no blob.Gauge. If it is not durable, they get a sixteenth of the
-	// memory limit, up to 1 GiB. A node that keeps them in its State gives them 1 GiB.
+	// memory limit, up to 1 GiB. A node that keeps them in a durable State gives them 1 GiB.
 	FileStoreBytes int64
 
 	// PushBytes limits the memory for push subscriptions, of which each takes about 3 KiB. Default 1 GiB,

@@ -2,6 +2,7 @@ package relay
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
@@ -53,7 +54,7 @@ func (s *Server) logSpace() *logspace.Space {
 
 func (s *Server) sweepLogSpace(time.Duration) {
 	if err := s.logSpace().Sweep(s.ctx); err != nil {
-		s.log.Debug("cannot return the room of expired entries of logs", "err", err) // the store reports its failures
+		s.host.StoreFailed(fmt.Errorf("cannot return the room of expired entries of logs: %w", err))
 	}
 }
 

@@ -2,6 +2,7 @@ package relay
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
@@ -41,6 +42,6 @@ func (e *clusterEvents) WatchRecords(ctx context.Context, m *membership.Membersh
 func (s *Server) sweepRecords(time.Duration) {
 	err := s.host.Records.Sweep(s.ctx)
 	if err != nil {
-		s.log.Debug("cannot delete expired records", "err", err) // the store reports its failures
+		s.host.StoreFailed(fmt.Errorf("cannot delete expired records: %w", err))
 	}
 }

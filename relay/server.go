@@ -176,11 +176,12 @@ func (s *Server) build() {
 	}
 	s.topics = fanout.NewTopics(topics)
 	s.waker = s.newWaker(marks)
+	s.host.StoreFailed = newStoreLog(s.log).failed
 	s.router = delivery.New(delivery.Config{
 		Context: s.ctx, Inbox: s.Inbox, State: s.State, Remote: s.remote, Extension: s.extension,
 		Ledger: &s.ledger, Budget: s.transit, Tasks: s.tasks, Log: s.log, Broadcast: broadcast, LogRealm: RealmLog,
 		Unattended: func(a Address, sender delivery.Sender) { s.waker.Stored(a, fairshare.SourceOf(sender)) },
-		Storing:    s.pushWhenStored,
+		Storing:    s.pushWhenStored, StoreFailed: s.host.StoreFailed,
 		FlushBytes: s.limits.FlushBytes, AckTimeout: s.limits.AckTimeout,
 		TakeoverBurst: s.limits.TakeoverBurst, TakeoverInterval: s.limits.TakeoverInterval,
 	})

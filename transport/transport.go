@@ -112,6 +112,9 @@ type Parker interface {
 // A Progresser is a Conn that counts the bytes it has moved, including framing, control frames
 // and parts of messages. Written bytes have been accepted by the medium, and may still be in its
 // buffers. Any goroutine may call Progress at any time.
+//
+// Both ends use it to tell a slow peer from a dead one. Without it, a message that takes over a minute to arrive
+// looks like silence, and ends the connection.
 type Progresser interface {
 	Progress() (read, written int64)
 }

@@ -63,9 +63,11 @@ type Config struct {
 	Cluster cluster.Cluster
 
 	// Files holds the contents of stored files. If nil, that is the result of the Store's method Files. A Store
-	// without it gets files in its State, by default up to 1 GiB, and New moves them out once there is a durable
-	// store for them. If messages are kept in memory, so are files. A Cluster has no stored files unless this is
-	// set; use package blob/s3. Backups do not include a store that is set here. Brep.NoFiles turns files off.
+	// without it gets files in its State, by default up to 1 GiB if it is declared durable, and New moves them out
+	// once there is a durable store for them. Files are not moved between other stores. If messages are kept in
+	// memory, so are files. A Cluster has no stored files unless this is set; use package blob/s3.
+	//
+	// Backups do not include a store that is set here. Brep.NoFiles turns files off.
 	Files blob.Store
 
 	// Durable declares that the Store's inbox survives a crash. It is needed only for an inbox

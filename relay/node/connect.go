@@ -11,7 +11,7 @@ import (
 
 // Serve accepts the connections of a transport of your own, and speaks a dialect on them with the Node's
 // settings. dialect is "brep", which package client speaks, "json" or "blind". Sessions of brep are pinged, so the
-// transport need not detect a dead peer.
+// transport need not detect a dead peer. If it can be slow, it must be a [transport.Progresser].
 //
 // Like [relay.Server.Serve], it always closes l and returns an error, which is [relay.ErrServerClosed] once the
 // Node shuts down.

@@ -30,6 +30,7 @@ func ExampleNode_Serve() {
 	defer n.Close()
 
 	framing := brep.Dialect{}.Framing()
+	_ = os.Remove(dir + "/relay.sock") // after a crash
 	socket, err := net.Listen("unix", dir+"/relay.sock")
 	check(err)
 	go func() { log.Print(n.Serve(tcp.NewListener(socket, framing, nil), "brep")) }()

@@ -52,7 +52,7 @@ func (c *Config) checkFiles() error {
 		return nil
 	case c.Store.State() != nil && inbox.IsDurable(c.Store.Inbox(), true):
 		return errors.New("the store for files is durable, but the inbox does not say that it is; " +
-			"wrap it with inbox.Wrap, make it an inbox.DurabilityReporter, or set Config.Durable")
+			"set Config.Durable, make it an inbox.DurabilityReporter, or if it is a wrapper, make that with inbox.Wrap")
 	}
 	return errors.New("Config.Files is durable, but a restart would lose the records of its files; use a durable Store or a Cluster")
 }

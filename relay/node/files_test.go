@@ -69,13 +69,14 @@ func TestFilesMoveFromTheStateToTheirOwnStore(t *testing.T) {
 	require.NotContains(t, withClient(t, own, file.download), "segments=")
 }
 
-func TestAWrapperThatHidesEarlierFilesIsReported(t *testing.T) {
+func TestFilesInAnEarlierStoreAreReported(t *testing.T) {
 	t.Parallel()
 	db, id, file := openDisk(t), testenv.Identity(t), &storedFile{t: t}
 	withClient(t, Config{Identity: id, Store: db}, file.upload)
-	log := withClient(t, Config{Identity: id, Store: struct{ Store }{db}}, func(*client.Client) {})
-	require.Regexp(t, "level=WARN.*the files that were stored earlier", log)
-	withClient(t, Config{Identity: id, Store: db}, file.download)
+	for _, c := range []Config{{Store: struct{ Store }{db}}, {Store: db, Files: blob.NewDir(t.TempDir())}} {
+		require.Regexp(t, "level=WARN.*files that were stored earlier", withClient(t, c, func(*client.Client) {}))
+	}
+	require.NotContains(t, withClient(t, Config{Identity: id, Store: db}, file.download), "level=WARN")
 }
 
 func TestNoFilesInMemoryBesideDurableChats(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
+	"time"
 
 	"github.com/sotto-relay/sotto/blob"
 	"github.com/sotto-relay/sotto/inbox"
@@ -108,14 +109,14 @@ func (c *Config) missingFromStore() []string {
 	store := c.Store.Inbox()
 	isDurable, isUndeclared := inbox.IsDurable(store, c.Durable), !c.Durable && lacks[inbox.DurabilityReporter](store)
 	return describe([]gap{
-		{isUndeclared, "receipts that promise durability", "inbox.DurabilityReporter or Config.Durable"},
+		{isUndeclared, "receipts that promise durability, and most room for files", "inbox.DurabilityReporter or Config.Durable"},
 		{isDurable && c.hasStateInMemory(), "keeping cards, records, bans and files", "a durable result of Store.State"},
 		{!c.NoLogs && lacks[inbox.Rewriter](store), "deleting in groups", "inbox.Rewriter"},
 		{lacks[inbox.Lister](store), "listing and leaving groups, and a mesh's mail after a restart", "inbox.Lister"},
 		{!c.NoLogs && lacks[inbox.Meter](store), "a limit for all groups together", "inbox.Meter"},
 		{lacks[inbox.Gauge](store), "rationing a nearly full store", "inbox.Gauge"},
 		{lacks[inbox.Inspector](store), "the operator's lists of inboxes and logs", "inbox.Inspector"},
-		{c.hasFilesElsewhere(), "the files that were stored earlier", "the Store's method Files, or Config.Files, as it was then"},
+		{c.hasFilesElsewhere(), "files that were stored earlier", "they are not in this store for files; copy them there, or use the earlier one"},
 	}, true)
 }
 
@@ -124,9 +125,16 @@ func lacks[T any](s inbox.Store) bool {
 	return !ok
 }
 
-// hasFilesElsewhere reports whether files now go into a State that has records of others, as happens if the
-// wrapper of a Store hides its method Files.
+// sampleTime limits how long a slow bucket delays the start.
+const sampleTime = 2 * time.Second
+
+// hasFilesElsewhere reports whether the State has records of files that were put into another store. That happens if
+// Config.Files is changed, or if the wrapper of a Store hides its method Files. In a cluster, other nodes are erasing files.
 func (c *Config) hasFilesElsewhere() bool {
-	files, ok := c.Files.(*filestore.InState)
-	return ok && files.MissesFiles(context.Background())
+	if c.Files == nil || c.Cluster != nil || c.hasStateInMemory() {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), sampleTime)
+	defer cancel()
+	return filestore.MissesFiles(ctx, c.Store.State(), c.Files)
 }

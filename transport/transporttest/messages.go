@@ -123,6 +123,23 @@ func testValidity(t *testing.T, traits Traits, a, b transport.Conn) {
 	transfer(t, a, b, first)
 }
 
+func testProgress(t *testing.T, traits Traits, a, b transport.Conn) {
+	writer, writerCounts := a.(transport.Progresser)
+	reader, readerCounts := b.(transport.Progresser)
+	if !writerCounts || !readerCounts {
+		t.Skip("the Conn is no transport.Progresser: on a slow link, a message that takes over a minute ends the connection")
+	}
+	_, writtenBefore := writer.Progress()
+	readBefore, _ := reader.Progress()
+	transfer(t, a, b, traits.letter(transport.Binary, 10_000))
+	if _, written := writer.Progress(); written <= writtenBefore {
+		t.Errorf("Progress reports %d bytes written before a message, and %d after it", writtenBefore, written)
+	}
+	if read, _ := reader.Progress(); read <= readBefore {
+		t.Errorf("Progress reports %d bytes read before a message, and %d after it", readBefore, read)
+	}
+}
+
 // testTryWrite fills the connection to a reader that is frozen, and thaws it.
 func testTryWrite(t *testing.T, traits Traits, a, b transport.Conn) {
 	w, ok := a.(transport.TryWriter)

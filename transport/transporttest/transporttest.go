@@ -47,6 +47,7 @@ func Run(t *testing.T, traits Traits, dial func(t *testing.T) (a, b transport.Co
 		{"Retain", testRetain, !stream},
 		{"Validity", testValidity, !stream},
 		{"TryWrite", testTryWrite, stream},
+		{"Progress", testProgress, stream},
 		{"Resume", testResume, stream},
 		{"Dry", testDry, !stream},
 		{"ReadDeadline", testReadDeadline, !stream},

@@ -7,6 +7,7 @@ import (
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/dialect/brep/internal/filesession"
 	"github.com/sotto-relay/sotto/relay/dialect/brep/internal/logstore"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -99,5 +100,6 @@ func (c *peerConn) mayAdd(share *fairshare.Guard, n, limit, size int) bool {
 // can cause it by logging in.
 func (c *peerConn) stateFailed(err error) {
 	c.port.Ignored("state store failed")
-	c.port.Log().Debug("brep: state store", "err", err)
+	server, _ := host.Of(c.port)
+	server.StoreFailed(err)
 }

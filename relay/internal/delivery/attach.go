@@ -138,6 +138,7 @@ func (rc *recipient) attach(s *Session, c *Claim) (replaced *Session, err error)
 	confirm := confirmation{call: c.Confirm}
 	if c.Unproven && rc.hasInbox() {
 		if confirm.queued, _, err = router.config.Inbox.Count(router.config.Context, rc.addr); err != nil {
+			router.config.StoreFailed(err)
 			return nil, err
 		}
 	}

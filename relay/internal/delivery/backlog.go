@@ -109,6 +109,7 @@ func (b *backlogReader) readNew() {
 	}
 	b.next = max(b.next, lastCopy+1)
 	if err := b.queueEntries(); err != nil {
+		rc.router.config.StoreFailed(err)
 		b.session.conn.End(err)
 		b.awaitDetach()
 	}

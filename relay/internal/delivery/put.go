@@ -92,6 +92,7 @@ func (p *put) done(result inbox.Result) {
 
 // countPut accounts for the put of a new message, and returns its outcome.
 func (r *Router) countPut(result inbox.Result, sender Sender) msg.Outcome {
+	r.config.StoreFailed(result.Err)
 	r.countDisplaced(result)
 	sender.Limited(exceededLimit(result))
 	switch counts := r.config.Ledger; {

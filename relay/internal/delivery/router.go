@@ -56,6 +56,9 @@ type Config struct {
 	Tasks   *tasks.Group
 	Log     *slog.Logger
 
+	// StoreFailed is told the result of each put, and each error of a read. It does not block.
+	StoreFailed func(error)
+
 	// Extension returns the value that a dialect has registered for a realm, or nil. It may
 	// implement follower, replacer, reserver and idMapper.
 	Extension func(msg.Realm) any

@@ -26,7 +26,8 @@ var bob = msg.Address{Realm: 1, Name: "bob"}
 
 func newRouter(t *testing.T) *Router {
 	return New(Config{
-		Context: t.Context(), Inbox: inbox.NewMemory(nil), Ledger: new(ledger.Ledger), Tasks: tasks.NewGroup(),
+		StoreFailed: func(error) {},
+		Context:     t.Context(), Inbox: inbox.NewMemory(nil), Ledger: new(ledger.Ledger), Tasks: tasks.NewGroup(),
 		Budget: budget.New(1<<20, func() {}), Log: slog.Default(),
 		Remote: func() Remote { return nil }, Extension: func(msg.Realm) any { return nil },
 		FlushBytes: 1 << 10, AckTimeout: time.Hour, TakeoverBurst: 10, TakeoverInterval: time.Second,

@@ -170,18 +170,3 @@ func (s *InState) MoveTo(ctx context.Context, other blob.Store) (moved int, err 
 	}
 	return moved, nil
 }
-
-// MissesFiles reports whether the first complete file of the State's records has its segments somewhere else.
-// Failures of the State are reported when it is used.
-func (s *InState) MissesFiles(ctx context.Context) bool {
-	for item, err := range s.state.Range(ctx, recordBucket, "") {
-		if err != nil {
-			return false
-		}
-		id, r, err := decodeItem(item)
-		if err == nil && r.is(complete) {
-			return errors.Is(checkSegments(ctx, s, r.folderOf(id), r.size), errNoUpload)
-		}
-	}
-	return false
-}

@@ -27,6 +27,9 @@ type Server struct {
 	State   inbox.State
 	Tasks   *tasks.Group
 
+	// StoreFailed logs an error of the Inbox or the State, unless it is an ordinary refusal.
+	StoreFailed func(error)
+
 	// Space returns what shares out the Inbox. A node that loses its cluster gets a new one, and a new Keeper.
 	Space func() *logspace.Space
 
