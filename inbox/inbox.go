@@ -158,6 +158,7 @@ type Store interface {
 
 // A Lister is a Store that can list its recipients. A mesh uses it to find stored mail
 // after a restart; otherwise it learns of a recipient only when more mail arrives.
+// A relay uses it to find its groups; otherwise it keeps their addresses in its [State].
 type Lister interface {
 	// Addressees returns the recipients that have entries, in no order. Those whose
 	// entries have all expired may be among them.

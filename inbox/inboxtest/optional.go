@@ -18,7 +18,8 @@ var optionalCases = []storeCase{
 	optional[inbox.DurabilityReporter]("DurabilityReporter", (*rig).durability,
 		"the store is no inbox.DurabilityReporter: unless the relay is told that it is durable, senders must keep their copies"),
 	optional[inbox.Lister]("Lister", (*rig).addressees,
-		"the store is no inbox.Lister: after a restart, a mesh forwards stored mail only when more arrives for its recipient"),
+		"the store is no inbox.Lister: after a restart, a mesh forwards stored mail only when more arrives for its recipient, "+
+			"and a relay needs a durable State to list its groups"),
 	optional[inbox.Inspector]("Inspector", (*rig).inspection,
 		"the store is no inbox.Inspector: an operator cannot list or purge inboxes and logs"),
 	optional[inbox.BackwardReader]("BackwardReader", (*rig).backwardPages,

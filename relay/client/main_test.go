@@ -56,7 +56,7 @@ type rig struct {
 	t           testing.TB
 	dialect     brep.Dialect
 	store       inbox.Store // nil: none
-	listsGroups bool        // the store is not hidden behind its interface
+	listsGroups bool        // otherwise the relay acts like an earlier one, and its store has no optional methods
 	state       inbox.State // nil: each start has its own
 	limits      relay.Limits
 	policy      relay.Policy
@@ -157,7 +157,18 @@ func (r *rig) dial(context.Context) (transport.Conn, error) {
 	near, far := r.pipes.New()
 	r.conns = append(r.conns, near)
 	r.server.Speak(r.dialect).HandleConn(far)
+	if r.dialect.Logs && !r.listsGroups {
+		return filteredConn{near, hideGroupList}, nil
+	}
 	return near, nil
+}
+
+// hideGroupList removes the features for listing and leaving groups from a relay's capabilities.
+func hideGroupList(f *frame.Brep) bool {
+	if bytes.Contains(f.Payload, []byte(`"t":"capabilities"`)) {
+		f.Payload = bytes.Replace(f.Payload, []byte(`,"groups","leaving"`), nil, 1)
+	}
+	return true
 }
 
 func (r *rig) dialled() int {

@@ -112,7 +112,7 @@ func (c *Config) missingFromStore() []string {
 		{isUndeclared, "receipts that promise durability, and most room for files", "inbox.DurabilityReporter or Config.Durable"},
 		{isDurable && c.hasStateInMemory(), "keeping cards, records, bans and files", "a durable result of Store.State"},
 		{!c.NoLogs && lacks[inbox.Rewriter](store), "deleting in groups", "inbox.Rewriter"},
-		{lacks[inbox.Lister](store), "listing and leaving groups, and a mesh's mail after a restart", "inbox.Lister"},
+		{lacks[inbox.Lister](store), "a mesh's mail after a restart", "inbox.Lister"},
 		{!c.NoLogs && lacks[inbox.Meter](store), "a limit for all groups together", "inbox.Meter"},
 		{lacks[inbox.Gauge](store), "rationing a nearly full store", "inbox.Gauge"},
 		{lacks[inbox.Inspector](store), "the operator's lists of inboxes and logs", "inbox.Inspector"},

@@ -42,7 +42,7 @@ const posts = 25
 var quiet = slog.New(slog.DiscardHandler)
 
 // Run goes through letters, a group with paging and deletion, an attachment and a push, and checks after a
-// restart that all of it is still there.
+// restart that all of it is still there, and that new devices find the group.
 func Run(t *testing.T, store Store) {
 	w := newWorld(t, store)
 	aliceID, bobID := newIdentity(t), newIdentity(t)
@@ -93,7 +93,7 @@ func Run(t *testing.T, store Store) {
 	}
 
 	stop()
-	w.start()
+	stop = w.start()
 	bob = w.connect(bobID)
 	message, err := push.Open(bob, pushed)
 	require.NoError(t, err)
@@ -104,6 +104,15 @@ func Run(t *testing.T, store Store) {
 	texts, _ = w.pageBackwards(w.openChat(bob, group))
 	require.Equal(t, want, texts)
 	require.True(t, bytes.Equal(photo, w.download(bob, texts[len(texts)-1])), "the attachment has changed")
+
+	require.NoError(t, bob.Close())
+	stop()
+	w.start()
+	laptop := w.connectWith(bobID, nil)
+	require.Equal(t, group.ID(), w.firstGroup(laptop).ID())
+	texts, _ = w.pageBackwards(w.openChat(laptop, group))
+	require.Equal(t, want, texts)
+	require.Equal(t, group.ID(), w.firstGroup(w.connectWith(aliceID, nil)).ID())
 }
 
 // A world has what outlasts the relay's restarts.
@@ -170,7 +179,12 @@ func (w *world) connect(id *crypto.Identity) *client.Client {
 	if w.stores[id.Public()] == nil {
 		w.stores[id.Public()] = inbox.NewMemoryState(nil)
 	}
-	c, err := client.New(w.ctx, &client.Config{Identity: id, Dial: w.network.dial, Store: w.stores[id.Public()], Logger: quiet})
+	return w.connectWith(id, w.stores[id.Public()])
+}
+
+// connectWith logs in at the running relay. store may be nil.
+func (w *world) connectWith(id *crypto.Identity, store inbox.State) *client.Client {
+	c, err := client.New(w.ctx, &client.Config{Identity: id, Dial: w.network.dial, Store: store, Logger: quiet})
 	require.NoError(w.t, err)
 	w.t.Cleanup(func() { _ = c.Close() })
 	return c
@@ -188,6 +202,17 @@ func (w *world) receive(c *client.Client) string {
 	}
 	w.t.Fatal("no letter has arrived")
 	return ""
+}
+
+// firstGroup waits until a client has a group.
+func (w *world) firstGroup(c *client.Client) *client.Group {
+	ctx, cancel := context.WithTimeout(w.ctx, 20*time.Second)
+	defer cancel()
+	for g, err := range c.JoinedGroups(ctx) {
+		require.NoError(w.t, err, "the device has found no group")
+		return g
+	}
+	return nil
 }
 
 func (w *world) openChat(c *client.Client, g *client.Group) *history.Log {

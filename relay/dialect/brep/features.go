@@ -18,7 +18,6 @@ const (
 	reasonLogsOff = "logs are turned off by --no-logs or node.Config.NoLogs; " +
 		"for a dialect that was built by hand, set brep.Dialect.Logs, or use Node.Dialer or Node.Serve instead"
 	reasonNoInbox     = "logs need an inbox; set relay.Server.Inbox"
-	reasonNoLister    = "the store is no inbox.Lister; a wrapper keeps that interface if it is made with inbox.Wrap"
 	reasonFilesOff    = "files are turned off by --limit file-ttl=0 or brep.Dialect.NoFiles"
 	reasonNoFileStore = "there is no store for files; start a cluster with --files, or set node.Config.Files or relay.Server.Files"
 	reasonNoFilePage  = "there is no download page; start the relay with --file-links, or set brep.Dialect.FileLinks"
@@ -57,16 +56,15 @@ func (c *peerConn) listFeatures(answer *frame.Capabilities) {
 	addDependent(logs.LastingFeature, logs.Feature, "")
 	addDependent(logs.PagesFeature, logs.Feature, "")
 	addDependent(logs.DeleteFeature, logs.Feature, c.whyNoDeletions())
-	addDependent(logs.GroupsFeature, logs.Feature, c.whyNoGroupList())
-	addDependent(logs.LeavingFeature, logs.GroupsFeature, "")
+	addDependent(logs.GroupsFeature, logs.Feature, "")
+	addDependent(logs.LeavingFeature, logs.Feature, "")
 	add(fileframe.Feature, c.whyNoFiles())
 	addDependent(fileframe.LinksFeature, fileframe.Feature, unless(c.dialect.FileLinks, reasonNoFilePage))
 	add(pushwire.Feature, unless(c.pushes() != nil, reasonPushOff))
 }
 
-func (c *peerConn) keepsLogs() bool   { return c.whyNoLogs() == "" }
-func (c *peerConn) listsGroups() bool { return c.whyNoGroupList() == "" }
-func (c *peerConn) keepsFiles() bool  { return c.whyNoFiles() == "" }
+func (c *peerConn) keepsLogs() bool  { return c.whyNoLogs() == "" }
+func (c *peerConn) keepsFiles() bool { return c.whyNoFiles() == "" }
 
 func (c *peerConn) whyNoLogs() string {
 	if !c.dialect.Logs {
@@ -74,15 +72,6 @@ func (c *peerConn) whyNoLogs() string {
 	}
 	server, _ := host.Of(c.port)
 	return unless(server.Inbox != nil, reasonNoInbox)
-}
-
-func (c *peerConn) whyNoGroupList() string {
-	if !c.keepsLogs() {
-		return c.whyNoLogs()
-	}
-	server, _ := host.Of(c.port)
-	_, ok := inbox.As[inbox.Lister](server.Inbox)
-	return unless(ok, reasonNoLister)
 }
 
 func (c *peerConn) whyNoFiles() string {

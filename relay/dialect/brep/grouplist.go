@@ -11,8 +11,8 @@ import (
 
 // listGroups implements spec logs.md, "Listing groups".
 func (h requestHandler) listGroups(_ context.Context, q *request) (err error) {
-	if !h.listsGroups() {
-		return unavailable(h.whyNoGroupList())
+	if !h.keepsLogs() {
+		return unavailable(h.whyNoLogs())
 	}
 	var after string
 	if q.in.Get("after") != nil {
@@ -46,7 +46,7 @@ func (h requestHandler) logRoom(_ context.Context, q *request) error {
 
 // eraseGroupUse forgets which groups the session's key has used or left.
 func (h requestHandler) eraseGroupUse(ctx context.Context) error {
-	if !h.listsGroups() {
+	if !h.keepsLogs() {
 		return nil
 	}
 	return h.logSession().EraseMarks(ctx)

@@ -333,13 +333,7 @@ func TestGroupListWithASlowOrFailingScan(t *testing.T) {
 	})
 }
 
-func TestGroupListNeedsAStoreThatLists(t *testing.T) {
-	hookedBubble(t, func(t *testing.T, r *rig, owner *logPeer, _ *hookedStore) {
-		assert.Contains(t, owner.whyUnavailable("groups"), "inbox.Lister")
-		refusal := string(owner.request(logs.GroupsRequest("")))
-		denied(t, frame.CodeUnknownVerb, refusal)
-		assert.Contains(t, refusal, "inbox.Lister")
-	})
+func TestMalformedGroupListRequests(t *testing.T) {
 	logBubble(t, nil, func(t *testing.T, r *rig, owner *logPeer) {
 		assert.Empty(t, owner.whyUnavailable("groups"))
 		denied(t, frame.CodeMalformed, string(owner.request(logs.GroupsRequest("elsewhere"))))

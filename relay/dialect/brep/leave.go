@@ -10,8 +10,8 @@ import (
 // This file implements the requests of spec logs.md, "Leaving".
 
 func (h requestHandler) leaveGroup(_ context.Context, q *request) error {
-	if !h.listsGroups() {
-		return unavailable(h.whyNoGroupList())
+	if !h.keepsLogs() {
+		return unavailable(h.whyNoLogs())
 	}
 	group, epoch, err := logs.DecodeLeaveRequest(&q.in)
 	if err != nil {
@@ -25,8 +25,8 @@ func (h requestHandler) leaveGroup(_ context.Context, q *request) error {
 }
 
 func (h requestHandler) hasLeft(_ context.Context, q *request) error {
-	if !h.listsGroups() {
-		return unavailable(h.whyNoGroupList())
+	if !h.keepsLogs() {
+		return unavailable(h.whyNoLogs())
 	}
 	group, key, err := logs.DecodeHasLeftRequest(&q.in)
 	if err != nil {

@@ -223,17 +223,6 @@ func TestLeavingAsksThePolicy(t *testing.T) {
 	})
 }
 
-func TestLeavingNeedsAStoreThatLists(t *testing.T) {
-	hookedBubble(t, func(t *testing.T, r *rig, owner *logPeer, _ *hookedStore) {
-		assert.NotEmpty(t, owner.whyUnavailable("leaving"))
-		denied(t, frame.CodeUnknownVerb, r.logPeer(groupMember).tryLeave(1))
-		denied(t, frame.CodeUnknownVerb, string(owner.request(logs.HasLeftRequest(firstRoster.Address(), groupMember.Public()))))
-	})
-	logBubble(t, nil, func(t *testing.T, r *rig, owner *logPeer) {
-		assert.Empty(t, owner.whyUnavailable("leaving"))
-	})
-}
-
 // An unwritableState fails each Put with err, unless that is nil.
 type unwritableState struct {
 	inbox.State

@@ -102,7 +102,7 @@ func TestNoticesFollowTheRoster(t *testing.T) {
 }
 
 func TestWhoGetsNotices(t *testing.T) {
-	hookedBubble(t, func(t *testing.T, r *rig, owner *logPeer, _ *hookedStore) { // its store is no inbox.Lister
+	hookedBubble(t, func(t *testing.T, r *rig, owner *logPeer, _ *hookedStore) {
 		admin := r.logPeer(groupAdmin).listen().listen()
 		admin.request(fmt.Appendf(nil, `{"t":"block","key":"%s"}`, groupOwner.Public()))
 		listed := []*logPeer{admin, r.secondaryLogPeer(groupAdmin).listen(), r.secondaryLogPeer(groupOwner).listen()}

@@ -33,6 +33,7 @@ type group struct {
 	roster         atomic.Pointer[storedRoster] // nil if there is none
 	doubts, loaded atomic.Uint64                // the roster is current if they are equal
 	mayBeGone      atomic.Bool                  // it may have expired or been erased
+	cataloged      atomic.Bool                  // see Session.catalogUsed
 	renewAfter     atomic.Int64                 // Unix time; see renew
 }
 
@@ -118,6 +119,7 @@ func (g *group) load(ctx context.Context) error {
 		}
 		r.Encoded, r.KeyBlock = nil, nil
 		g.roster.Store(&storedRoster{*r, e.Seq, len(e.Data), e.Expires})
+		g.cataloged.Store(false)
 	case err == nil && old != nil && mayBeGone:
 		var n int
 		if n, _, err = g.keeper.store.Count(ctx, addressOf(id)); err == nil && n == 0 {

@@ -7,7 +7,8 @@
 // rosters of the groups that were used last, and the tail of each log that is being read.
 //
 // To list a key's groups, the keeper has an index of all rosters in memory, which a scanner fills from the
-// store. Only the marks that say who has used or left a group are stored in addition to the rosters.
+// store. Only the marks that say who has used or left a group are stored in addition to the rosters, and a
+// catalog of the groups if the store cannot list them.
 //
 // A [Listener] sends a connection the notices of changed rosters, which the keeper's notifier derives from the
 // announcements of all nodes.
@@ -45,11 +46,11 @@ type keeper struct {
 	readPool *budget.Pool // see readCharge
 	notifier *notifier
 
-	lister     inbox.Lister // nil if the store is none; groups cannot be listed then
+	lister     inbox.Lister // nil if the store is none; see catalogBucket
 	index      *index
 	scanner    scanner
 	loads      lock // has maxLoads places; see reload
-	markShare  fairshare.Guard
+	stateShare fairshare.Guard
 	departures atomic.Uint64 // counts the marks of leaving that this node has stored; see markCheck
 
 	mu      sync.Mutex

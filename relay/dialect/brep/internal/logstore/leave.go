@@ -25,8 +25,8 @@ func (r *storedRoster) joinedIn(key crypto.PublicKey) uint32 {
 	return m.Since
 }
 
-// Leave records that the peer has left a group, until it is added after the given epoch or uses the group. The
-// store must be an inbox.Lister. Calls must not overlap with those of Receive. The error is a *relay.Refusal.
+// Leave records that the peer has left a group, until it is added after the given epoch or uses the group.
+// Calls must not overlap with those of Receive. The error is a *relay.Refusal.
 func (s *Session) Leave(address logs.Group, epoch uint32) error {
 	r, err := s.lookAt(address)
 	if err == nil {

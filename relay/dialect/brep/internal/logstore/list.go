@@ -55,8 +55,8 @@ func (q *Listing) omits(row logs.GroupRow) bool {
 	return row == logs.GroupRow{} || !row.Used && q.Blocked(row.Owner)
 }
 
-// ListGroups returns a page of the peer's groups (spec logs.md, "Listing groups"). The store must be an
-// inbox.Lister. Calls must not overlap with those of Receive. The error is a *relay.Refusal.
+// ListGroups returns a page of the peer's groups (spec logs.md, "Listing groups").
+// Calls must not overlap with those of Receive. The error is a *relay.Refusal.
 func (s *Session) ListGroups(q Listing) (rows []logs.GroupRow, next string, err error) {
 	if q.After != "" && !isPosition(q.After) {
 		return nil, "", errAfter

@@ -28,7 +28,7 @@ const (
 	maxMarks = 4 * maxUsedGroups
 )
 
-var errMarkSpace = &relay.Refusal{Code: relay.CodeStorageFull, Reason: "the relay has no room to record this; try again later"}
+var errStateSpace = &relay.Refusal{Code: relay.CodeStorageFull, Reason: "the relay has no room to record this; try again later"}
 
 func markOf(key crypto.PublicKey, address logs.Group) string {
 	return string(key[:]) + string(address[:])
@@ -72,20 +72,25 @@ func (k *keeper) getMark(ctx context.Context, key crypto.PublicKey, address logs
 	return decodeMark(value), found, err
 }
 
-// putMark stores a mark of the peer. Its source is charged for a new one.
+// putMark stores a mark of the peer.
 func (s *Session) putMark(address logs.Group, m mark, isNew bool) error {
-	k, value := s.keeper, m.encode()
+	return s.putState(s.conn.Context(), marksBucket, markOf(s.key, address), m.encode(), isNew)
+}
+
+// putState stores a mark or a key of the catalog. The peer's source is charged for a new one.
+func (s *Session) putState(ctx context.Context, bucket, key string, value []byte, isNew bool) error {
+	k := s.keeper
 	if isNew {
-		k.scanner.want() // it also deletes the marks that are no longer needed
-		if !k.markShare.AllowIn(k.State, s.conn.Source(), len(marksBucket)+markSize+len(value), markSharePeriod) {
+		k.scanner.want() // it also deletes those that are no longer needed
+		if !k.stateShare.AllowIn(k.State, s.conn.Source(), len(bucket)+len(key)+len(value), markSharePeriod) {
 			s.conn.Limited("StateBytes")
-			return errMarkSpace
+			return errStateSpace
 		}
 	}
-	err := k.State.Put(s.conn.Context(), marksBucket, markOf(s.key, address), value)
+	err := k.State.Put(ctx, bucket, key, value)
 	if errors.Is(err, inbox.ErrStorageFull) {
 		s.conn.Limited("StateBytes")
-		return errMarkSpace
+		return errStateSpace
 	}
 	return err
 }
@@ -104,7 +109,11 @@ type markCheck struct {
 // Only the first use, and the first after leaving, is written. If there is no room, the index alone remembers it.
 func (s *Session) markUsed(g *group) {
 	k, v, r := s.keeper, s.visits[g.address], g.roster.Load()
-	if k.lister == nil || r == nil || r.Admins.Owner == s.key {
+	if r == nil {
+		return
+	}
+	s.catalogUsed(g)
+	if r.Admins.Owner == s.key {
 		return
 	}
 	check := markCheck{roster: r.ID, departures: k.departures.Load()}
@@ -123,13 +132,13 @@ func (s *Session) markUsed(g *group) {
 	if err == nil && (!found || !old.isUse()) {
 		err = s.putMark(g.address, mark{}, !found)
 	}
-	if err == nil || !found && errors.Is(err, errMarkSpace) {
+	if err == nil || !found && errors.Is(err, errStateSpace) {
 		return
 	}
 	// The store may still say that the key has left, so the next use must try again.
 	v.marked = markCheck{}
 	k.index.unsetUsed(s.key, g.address)
-	if !errors.Is(err, errMarkSpace) {
+	if !errors.Is(err, errStateSpace) {
 		s.conn.StoreFailed(err)
 	}
 }

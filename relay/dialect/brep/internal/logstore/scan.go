@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/internal/wire/logs"
-	"github.com/sotto-relay/sotto/relay"
 )
 
 const (
@@ -81,7 +80,7 @@ func (s *scanner) scan(ctx context.Context) {
 // readRosters compares the index with the store. It goes on after an error, and returns one of them.
 func (s *scanner) readRosters(ctx context.Context) error {
 	k := s.keeper
-	stored, err := k.lister.Addressees(ctx)
+	stored, err := k.storedGroups(ctx)
 	if err != nil {
 		return err
 	}
@@ -89,10 +88,8 @@ func (s *scanner) readRosters(ctx context.Context) error {
 	for _, address := range k.index.addresses() { // some may be gone
 		groups[address] = struct{}{}
 	}
-	for _, a := range stored {
-		if name, ok := a.Key(); ok && a.Realm == relay.RealmLog && logs.ID(name).Kind() == logs.KindRoster {
-			groups[logs.ID(name).Group()] = struct{}{}
-		}
+	for _, address := range stored {
+		groups[address] = struct{}{}
 	}
 	addresses := slices.Collect(maps.Keys(groups))
 	return inParallel(ctx, len(addresses), maxLoads/2, func(i int) error { return s.readRoster(ctx, addresses[i]) })
@@ -106,10 +103,14 @@ func (s *scanner) readRoster(ctx context.Context, address logs.Group) error {
 			return nil
 		}
 	}
-	if _, err := k.reload(ctx, address, nil); !errors.Is(err, errStoredRoster) {
-		return err
+	r, err := k.reload(ctx, address, nil)
+	switch {
+	case errors.Is(err, errStoredRoster):
+		return nil
+	case err == nil && r == nil:
+		return k.uncatalog(ctx, address)
 	}
-	return nil
+	return err
 }
 
 // announce reports that a node may have changed a roster. It does not block.

@@ -67,6 +67,12 @@ func (s *Session) replace(ctx context.Context, g *group, e *inbox.Entry, oldSize
 		if v.Short != nil {
 			return s.refuse(v)
 		}
+		if oldSize == 0 && w.Log.Kind() == logs.KindRoster {
+			err := s.catalog(ctx, g.address)
+			if err != nil {
+				return err
+			}
+		}
 		return g.replace(ctx, e, p)
 	})
 }
