@@ -203,7 +203,8 @@ func (c *Client) run() {
 // without a receipt fail with ErrClosed; if there is a Store, they remain in it (see
 // [Client.Send]). Close waits up to a second to flush frames and acknowledgements that were
 // already passed to the connection. Before that it closes each channel.Mux, which may take
-// up to six seconds.
+// up to six seconds. If the Client is connected and has just joined a group, Close also waits
+// up to a second to record that for the identity's other devices.
 //
 // Unconsumed letters stay at the relay. A letter that is being handled is delivered again even
 // if its handler succeeds after Close, unless it is recorded in the Store before the next
@@ -212,6 +213,7 @@ func (c *Client) run() {
 // Close may be called more than once. It returns nil after the Client's goroutines have
 // exited.
 func (c *Client) Close() error {
+	c.recordGroups()
 	c.channels.Close(ErrClosed)
 	c.channels.Wait() // channels need the connection to tell their peers
 	c.end(ErrClosed)

@@ -14,6 +14,8 @@ const (
 	syncPoll  = 10 * time.Millisecond
 	syncRetry = 500 * time.Millisecond // after the inbox was full
 	syncFlush = 2 * time.Second        // for letters to reach the relay
+
+	closeRecord = time.Second // for which Close waits for the identity's record of its groups
 )
 
 // LacksPrimary reports whether the relay confirms that only secondary sessions of this identity are logged in.
@@ -43,6 +45,14 @@ func (c *Client) SyncGroups(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// recordGroups is called by Close. The identity's record of its groups is written in the background, and without it,
+// the next device would take a group that was just joined for an invitation.
+func (c *Client) recordGroups() {
+	ctx, cancel := context.WithTimeout(c.life, closeRecord)
+	defer cancel()
+	c.groups.driver.Accepted.Settle(ctx)
 }
 
 // syncLetters returns when the waiting letters have arrived, or go to another session.

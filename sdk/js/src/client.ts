@@ -329,10 +329,12 @@ export class Client extends Emitter<ClientEvents> {
    * Stops the client permanently. Pending calls reject with `closed`. Pending messages stay in
    * the storage for the next client. Open channels are aborted. A letter whose listener has returned
    * is acknowledged first, so a listener should not await this. If there is a connection, unsaved edits of
-   * shared documents get 5 s to reach the relay.
+   * shared documents get 5 s to reach the relay, and a group that was just joined gets 1 s to be recorded
+   * for the other devices.
    */
   async close(): Promise<void> {
     if (this.logPort.beforeClose.size > 0) await Promise.all([...this.logPort.beforeClose].map((f) => f()));
+    if (this.groupKeys.accepted.isBehind) await this.groupKeys.settleRecord(AbortSignal.timeout(1000));
     if (this.inbox.busy) await this.inbox.finish();
     this.acks.flush();
     const closed = new SottoError('closed', 'closed');

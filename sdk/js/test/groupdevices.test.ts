@@ -57,6 +57,19 @@ test('an owner recovers a group without members', async () => {
   assert.deepEqual(entries[0]!.texts, ['milk']);
 });
 
+test('a member that closes right after opening a log finds the group on its next device', async () => {
+  const team = await Team.start(relay);
+  const isAboutRecords = (payload: Uint8Array) => Buffer.from(payload).includes('"list_records"');
+  const slowRecords = filtered((f, pass) => (isAboutRecords(f.payload) ? void setTimeout(pass, 100, f) : pass(f)));
+  const phone = await team.stranger({ acceptGroup: undefined, WebSocket: slowRecords });
+  await team.owner.client.invite(team.owner.group, phone.key);
+  await openLog(phone.client, phone.group, 'chat');
+  await phone.client.close();
+  const { client } = await deviceOf(phone);
+  assert.equal((await client.acceptedGroups()).length, 1);
+  await until(() => client.groups.length === 1);
+});
+
 test('a member recovers alone after three removals', async () => {
   const team = await Team.start(relay);
   const carol = await team.member();

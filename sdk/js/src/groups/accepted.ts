@@ -88,9 +88,14 @@ export class Accepted {
     await this.follow(this.current());
   }
 
+  /** Whether this device has joined or left a group that the record does not show yet. */
+  get isBehind(): boolean {
+    return this.addOwn(new Map(this.current()));
+  }
+
   /** Records the groups that this device has joined or left. If there are any, it waits for a connection. */
   async flush(signal: AbortSignal): Promise<void> {
-    if (!this.addOwn(new Map(this.current()))) return;
+    if (!this.isBehind) return;
     await this.update(() => undefined, signal).catch((err: unknown) => {
       if (!(err instanceof NoRecords)) throw err;
     });

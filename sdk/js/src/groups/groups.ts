@@ -394,8 +394,14 @@ export class Groups {
     for (const failure of failures) if (failure.err !== fatal) this.report(failure.err);
     if (fatal !== undefined) throw fatal;
     // The page may be closed next. After a failure, this is repeated in the background.
+    if (op === 'leave') await this.settleRecord();
+  }
+
+  /** Waits until what this device has joined or left is recorded, unless there is no connection. It never rejects. */
+  async settleRecord(...limits: AbortSignal[]): Promise<void> {
     const { link } = this.login;
-    if (op === 'leave' && link?.signal.aborted === false) await this.accepted.flush(link.signal).catch(() => undefined);
+    if (link?.signal.aborted !== false) return;
+    await this.accepted.flush(AbortSignal.any([link.signal, ...limits])).catch(() => undefined);
   }
 
   /** Calls f with the driver for a name or an address. An idle driver may be dropped, so f must use it at once. */
