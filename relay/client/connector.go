@@ -163,7 +163,8 @@ func (c *connector) warn(conn transport.Conn) {
 		return
 	}
 	c.warned = true
-	c.cfg.Logger.Warn("client: the connection to the relay is not encrypted; if it is, set Config.Encrypted", "remote", conn.RemoteAddr())
+	c.cfg.Logger.Warn("client: the connection to the relay is not encrypted; if it is, set Config.Encrypted",
+		"remote", conn.RemoteAddr())
 	c.cfg.Trace.Unencrypted(conn.RemoteAddr())
 }
 

@@ -45,7 +45,7 @@ func (n *Node) Dialer(dialect string) transport.Dialer {
 func (n *Node) dialect(name string) (relay.Dialect, error) {
 	d, ok := n.dialects[name]
 	if !ok {
-		return nil, fmt.Errorf("node: the dialect of a connection is brep, json or blind, not %q; Node.Handler serves the mailbox", name)
+		return nil, fmt.Errorf("node: the dialect must be brep, json or blind, not %q; Node.Handler serves the mailbox", name)
 	}
 	return d, nil
 }

@@ -23,7 +23,7 @@ import (
 )
 
 // ErrUnsupported means that the relay sends no pushes.
-var ErrUnsupported = errors.New("push: the relay sends no pushes; its operator can start it with --push-contact, or set node.Config.Push")
+var ErrUnsupported = errors.New("push: the relay sends no pushes; its operator can use --push-contact or node.Config.Push")
 
 // A Subscription says where pushes go, and for what. All letters cause one, unless they are quiet or muted.
 type Subscription struct {

@@ -37,8 +37,9 @@ func (s store) scanBefore(ctx context.Context, id logs.ID, before uint64, limit 
 }
 
 // lastBetween returns as many of the last entries from start up to end as fit into a page, and whether it has left any out.
-func (s store) lastBetween(ctx context.Context, id logs.ID, start, end uint64, limit int) (page []*inbox.Entry, more bool, err error) {
-	size := 0
+func (s store) lastBetween(ctx context.Context, id logs.ID, start, end uint64, limit int) ([]*inbox.Entry, bool, error) {
+	var page []*inbox.Entry
+	size, more := 0, false
 	for e, err := range s.Entries(ctx, addressOf(id), start) {
 		if err != nil {
 			return nil, false, err
