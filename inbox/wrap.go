@@ -2,6 +2,7 @@ package inbox
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"log/slog"
@@ -19,7 +20,7 @@ type Hooks struct {
 	// both or neither. They must not change or retain data. Quotas and totals count the encoded bytes.
 	//
 	// To add Encode to a store that already has entries, Decode must recognize those and return them as they are.
-	// Decode must stay for as long as the store has encoded ones.
+	// Decode must stay for as long as the store has encoded ones; see [CheckEncoding].
 	//
 	// An entry for which Decode fails is kept until it expires. If it is a message, Entries passes over it, so that
 	// the recipient gets its other mail, and [slog.Default] gets a warning. If it is part of a group's log, the
@@ -102,6 +103,8 @@ func (w *wrapper) encode(to Address, e *Entry) *Entry {
 	return &encoded
 }
 
+var errDecode = errors.New("inbox: Hooks.Decode failed")
+
 // decode changes entries that the inner store has returned.
 func (w *wrapper) decode(to Address, entries ...*Entry) error {
 	if w.hooks.Decode == nil {
@@ -110,7 +113,7 @@ func (w *wrapper) decode(to Address, entries ...*Entry) error {
 	for _, e := range entries {
 		data, err := w.hooks.Decode(to, e.Data)
 		if err != nil {
-			return fmt.Errorf("inbox: Hooks.Decode failed for entry %d: %w", e.Seq, err)
+			return fmt.Errorf("%w for entry %d: %w", errDecode, e.Seq, err)
 		}
 		e.Data = data
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 
 	"github.com/sotto-relay/sotto/blob"
 	"github.com/sotto-relay/sotto/inbox"
@@ -60,15 +61,13 @@ func (c *Config) checkFiles() error {
 // moveFilesFromState hands the files that the State has kept to a durable store that has been added since.
 func moveFilesFromState(c *Config) error {
 	_, stay := c.Files.(*filestore.InState)
-	if stay || c.Files == nil || !c.Files.Durable() || c.Cluster != nil {
+	if stay || c.Files == nil || !c.Files.Durable() {
 		return nil
 	}
-	moved, err := filestore.NewInState(c.Store.State(), true).MoveTo(context.Background(), c.Files)
+	announce := sync.OnceFunc(func() { c.Logger.Info("node: moving the files that the State has kept to the store for files") })
+	err := filestore.NewInState(c.Store.State(), true).MoveTo(context.Background(), c.Files, announce)
 	if err != nil {
 		return fmt.Errorf("node: cannot move the files that the State has kept to the store for files: %w", err)
-	}
-	if moved > 0 {
-		c.Logger.Info("node: moved the files that the State has kept to the store for files", "segments", moved)
 	}
 	return nil
 }

@@ -65,8 +65,8 @@ func TestFilesMoveFromTheStateToTheirOwnStore(t *testing.T) {
 	require.NotContains(t, withClient(t, Config{Identity: id, Store: withoutFiles}, file.download), "level=WARN")
 
 	own := Config{Identity: id, Store: withoutFiles, Files: blob.NewDir(t.TempDir())}
-	require.Contains(t, withClient(t, own, file.download), "segments=1")
-	require.NotContains(t, withClient(t, own, file.download), "segments=")
+	require.Contains(t, withClient(t, own, file.download), "moving the files")
+	require.NotContains(t, withClient(t, own, file.download), "moving the files")
 }
 
 func TestFilesInAnEarlierStoreAreReported(t *testing.T) {

@@ -50,7 +50,7 @@ func New(c Config) (*Node, error) {
 	if err := cmp.Or(conflict, c.check()); err != nil {
 		return nil, fmt.Errorf("node: %w", err)
 	}
-	if err := moveFilesFromState(&c); err != nil {
+	if err := prepareStore(&c); err != nil {
 		return nil, err
 	}
 	adminSocket, err := openAdminSocket(&c)

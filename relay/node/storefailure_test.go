@@ -102,3 +102,25 @@ func TestFailuresOfTheStoreAreLogged(t *testing.T) {
 		})
 	}
 }
+
+func TestNewRefusesAStoreWithoutItsWrapper(t *testing.T) {
+	t.Parallel()
+	db := openDisk(t)
+	hooks := inbox.Hooks{
+		Encode: func(_ inbox.Address, data []byte) []byte { return append([]byte("+"), data...) },
+		Decode: func(_ inbox.Address, data []byte) ([]byte, error) { return data[1:], nil },
+	}
+	wrapped := Config{Store: testStore{inbox.Wrap(db.Inbox(), hooks), db.State()}}
+	require.NoError(t, start(t, wrapped).Close())
+	_, err := New(Config{Identity: testenv.Identity(t), Store: db, Logger: quiet})
+	require.ErrorContains(t, err, "written with other hooks")
+
+	n := start(t, wrapped)
+	inboxes, err := n.Admin().Inboxes(t.Context(), 10)
+	require.NoError(t, err)
+	require.Empty(t, inboxes.Inboxes, "the sample is nobody's mail")
+	logs, err := n.Admin().Logs(t.Context(), 10)
+	require.NoError(t, err)
+	require.Empty(t, logs.Logs)
+	require.Zero(t, n.Server().Stats().Held)
+}

@@ -111,6 +111,19 @@ func enforceSealedOnly(c *Config, srv *relay.Server) {
 	}
 }
 
+// prepareStore does what must precede the server's first use of the Store.
+func prepareStore(c *Config) error {
+	if c.Cluster != nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	if err := inbox.CheckEncoding(ctx, c.Store.Inbox()); err != nil {
+		return fmt.Errorf("node: %w", err)
+	}
+	return moveFilesFromState(c)
+}
+
 // prepareState joins the cluster, if there is one, and makes the changes to the state that precede
 // the first connection. After an error, the server need not be closed.
 func prepareState(c *Config, srv *relay.Server) (err error) {

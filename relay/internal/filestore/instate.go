@@ -150,12 +150,13 @@ func (s *InState) Delete(ctx context.Context, names []string) error {
 	return nil
 }
 
-// MoveTo moves all segments to another store, and returns their number. It can be repeated after a failure.
-func (s *InState) MoveTo(ctx context.Context, other blob.Store) (moved int, err error) {
+// MoveTo moves all segments to another store, and calls moving before each. It can be repeated after a failure.
+func (s *InState) MoveTo(ctx context.Context, other blob.Store, moving func()) error {
 	for segment, err := range s.list(ctx, "") {
 		if err != nil {
-			return moved, err
+			return err
 		}
+		moving()
 		data, err := s.load(ctx, segment.Name)
 		if err == nil {
 			err = other.Put(ctx, segment.Name, data)
@@ -164,9 +165,8 @@ func (s *InState) MoveTo(ctx context.Context, other blob.Store) (moved int, err 
 			err = s.Delete(ctx, []string{segment.Name})
 		}
 		if err != nil {
-			return moved, err
+			return err
 		}
-		moved++
 	}
-	return moved, nil
+	return nil
 }

@@ -41,6 +41,8 @@ func (r room) left(total, own int64) (anybody, source int64) {
 func (c *Config) fits(source Source, more int64) func(total, own int64) error {
 	return func(total, own int64) error {
 		switch anybody, share := c.room(total).left(total, own); {
+		case more > anybody && c.StoreBytes == 0 && !c.Store.Durable():
+			return errLittleRoom
 		case more > anybody:
 			return errFull
 		case more > share && source != Source{}:
@@ -54,6 +56,12 @@ func (c *Config) fits(source Source, more int64) func(total, own int64) error {
 var errFull = &msg.Refusal{
 	Code:   msg.CodeStorageFull,
 	Reason: "the relay has no room for this file; try again later, or ask the operator to free disk space or raise file-store-bytes",
+}
+
+var errLittleRoom = &msg.Refusal{
+	Code: msg.CodeStorageFull,
+	Reason: "the relay has no room for this file, since it keeps few without a durable store; " +
+		"its operator can raise file-store-bytes, use --data, or set node.Config.Durable for a store that is durable",
 }
 
 // checkSize refuses a sealed size beyond the limit for one file.

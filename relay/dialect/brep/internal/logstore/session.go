@@ -299,7 +299,7 @@ func (s *Session) refusal(err error) (r *relay.Refusal) {
 		r = &relay.Refusal{Code: relay.CodeStorageFull}
 	default:
 		s.conn.StoreFailed(err)
-		r = &relay.Refusal{Code: relay.CodeInternal}
+		r = &relay.Refusal{Code: relay.CodeInternal, Reason: "the relay's store has failed; try again later"}
 	}
 	return r
 }
