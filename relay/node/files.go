@@ -64,9 +64,13 @@ func moveFilesFromState(c *Config) error {
 	if stay || c.Files == nil || !c.Files.Durable() {
 		return nil
 	}
-	announce := sync.OnceFunc(func() { c.Logger.Info("node: moving the files that the State has kept to the store for files") })
+	found := false
+	announce := sync.OnceFunc(func() {
+		found = true
+		c.Logger.Info("node: moving the files that the State has kept to the store for files")
+	})
 	err := filestore.NewInState(c.Store.State(), true).MoveTo(context.Background(), c.Files, announce)
-	if err != nil {
+	if err != nil && found { // a State that cannot be read at all does not prevent the start; the server reports it
 		return fmt.Errorf("node: cannot move the files that the State has kept to the store for files: %w", err)
 	}
 	return nil

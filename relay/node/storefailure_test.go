@@ -57,6 +57,22 @@ func (s faultyState) Put(ctx context.Context, bucket, key string, value []byte) 
 	return s.State.Put(ctx, bucket, key, value)
 }
 
+func (s faultyState) Range(ctx context.Context, bucket, from string) iter.Seq2[inbox.Item, error] {
+	if s.hits("State.Range") {
+		return func(yield func(inbox.Item, error) bool) { yield(inbox.Item{}, errDevice) }
+	}
+	return s.State.Range(ctx, bucket, from)
+}
+
+func TestNodeStartsWhileItsStateCannotBeRead(t *testing.T) {
+	t.Parallel()
+	db, f := openDisk(t), new(fault)
+	f.method.Store("State.Range")
+	n := start(t, Config{Store: testStore{db.Inbox(), faultyState{db.State(), f}}, Files: db.Files()})
+	status, _ := probe(n.Health(), "/healthz")
+	require.Equal(t, 200, status)
+}
+
 func TestFailuresOfTheStoreAreLogged(t *testing.T) {
 	type use func(context.Context, *client.Client) error
 	send := func(ctx context.Context, c *client.Client) error {
