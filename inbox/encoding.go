@@ -40,7 +40,13 @@ func CheckEncoding(ctx context.Context, s Store) error {
 	done := make(chan error, 1)
 	sample := &Entry{To: sampleAddress, From: sampleAddress, Data: []byte(sampleData), Stored: time.Now()}
 	s.Put(ctx, sample, Quota{Messages: 1, DropOldest: true}, func(r Result) { done <- r.Err })
-	if err := <-done; err != nil && !errors.Is(err, ErrStorageFull) { // a full store must still start, to be emptied
+	var err error
+	select {
+	case err = <-done:
+	case <-ctx.Done():
+		err = ctx.Err()
+	}
+	if err != nil && !errors.Is(err, ErrStorageFull) { // a full store must still start, to be emptied
 		return fmt.Errorf("inbox: cannot record the store's encoding: %w", err)
 	}
 	return nil

@@ -2,8 +2,11 @@ package inbox_test
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -47,4 +50,18 @@ func TestCheckEncoding(t *testing.T) {
 	require.NoError(t, check(inbox.Wrap(memory, withKeys("", "B"))), "the end of encoding")
 	require.NoError(t, check(memory))
 	require.Equal(t, 1, entries())
+}
+
+// A stuckStore never finishes a put.
+type stuckStore struct{ inbox.Store }
+
+func (stuckStore) Put(context.Context, *inbox.Entry, inbox.Quota, func(inbox.Result)) {}
+
+func TestCheckEncodingEndsWithItsContext(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		s := inbox.Wrap(stuckStore{inbox.NewMemory(nil)}, withKeys("A"))
+		require.ErrorIs(t, inbox.CheckEncoding(ctx, s), context.DeadlineExceeded)
+	})
 }
