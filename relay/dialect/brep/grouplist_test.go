@@ -25,12 +25,20 @@ import (
 	"github.com/sotto-relay/sotto/relay"
 )
 
+// request returns the answer to a request. A notice may come first, also of a change that another node made a moment before
+// the peer began to listen. It is kept for notice and notices.
 func (p *logPeer) request(body []byte) []byte {
 	p.t.Helper()
 	p.send(p.frame(frame.TypeRequest, frame.AppendRequest(nil, 1, body)))
-	f := p.next()
-	require.Equal(p.t, frame.TypeResponse, f.Type)
-	return f.Payload
+	for {
+		f := p.next()
+		require.Equal(p.t, frame.TypeResponse, f.Type)
+		n, err := logs.DecodeNotice(f.Payload)
+		if err != nil {
+			return f.Payload
+		}
+		p.earlyNotices = append(p.earlyNotices, n)
+	}
 }
 
 func (p *logPeer) pages() (pages [][]logs.GroupRow) {

@@ -132,6 +132,8 @@ type logPeer struct {
 	*peer
 	epoch   uint32
 	replies map[[16]byte][]logs.Reply
+
+	earlyNotices []logs.Notice // that have arrived before the answer to a request
 }
 
 func newLogPeer(p *peer) *logPeer {

@@ -40,6 +40,11 @@ func (p *logPeer) listen() *logPeer {
 
 func (p *logPeer) notice() logs.Notice {
 	p.t.Helper()
+	if len(p.earlyNotices) > 0 {
+		n := p.earlyNotices[0]
+		p.earlyNotices = p.earlyNotices[1:]
+		return n
+	}
 	f := p.next()
 	require.Equal(p.t, frame.TypeResponse, f.Type)
 	require.NotContains(p.t, string(f.Payload), `"req"`)
@@ -51,6 +56,7 @@ func (p *logPeer) notice() logs.Notice {
 // notices returns, in a bubble, the notices that are on their way. It skips other frames.
 func (p *logPeer) notices() (all []logs.Notice) {
 	p.t.Helper()
+	all, p.earlyNotices = p.earlyNotices, nil
 	for more := true; more; {
 		more = false
 		synctest.Wait()
