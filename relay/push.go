@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/wire"
 	"github.com/sotto-relay/sotto/relay/internal/membership"
 	"github.com/sotto-relay/sotto/relay/internal/push"
 )
@@ -89,9 +90,18 @@ func (s *Server) readLetter(e *inbox.Entry) (l push.Letter, ok bool) {
 		reader, ok = s.extension(e.To.Realm).(push.LetterReader)
 	}
 	if !ok {
-		return l, false
+		return letterOfEntry(e)
 	}
 	return reader.ReadLetter(e)
+}
+
+// letterOfEntry reads a letter without its frame. Until the dialect has had a session, this server stores
+// letters under their own IDs.
+func letterOfEntry(e *inbox.Entry) (l push.Letter, ok bool) {
+	to, toIsKey := e.To.Key()
+	from, fromIsKey := e.From.Key()
+	isLetter := e.To.Realm == RealmBrep && toIsKey && fromIsKey
+	return push.Letter{To: to, From: from, ID: e.ID}, isLetter && !wire.IsQuiet(e.ID)
 }
 
 // notifyWhenAppended implements host.Server.Appending.

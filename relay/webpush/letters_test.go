@@ -38,6 +38,8 @@ func (l transferringLink) NewSession(p *relay.Port) (relay.Session, error) {
 	return nil, errTransferred
 }
 
+func wrapPusher(s *relay.Server) { s.Push = struct{ relay.Pusher }{s.Push} }
+
 func TestLettersPushBeforeTheFirstSession(t *testing.T) {
 	ways := map[string]func(*world, *relay.Server, *relay.Message){
 		"Deliver": func(w *world, s *relay.Server, m *relay.Message) {
@@ -64,6 +66,13 @@ func TestLettersPushBeforeTheFirstSession(t *testing.T) {
 				check(w, w.nodes[0], bob)
 			})
 		})
+		t.Run(name+" with a wrapped Pusher", func(t *testing.T) {
+			inWorld(t, false, wrapPusher, func(w *world) {
+				bob := w.person(0).subscribe().logOut()
+				w.restart()
+				check(w, w.nodes[0], bob)
+			})
+		})
 		t.Run(name+" at another node", func(t *testing.T) {
 			inWorld(t, false, nil, func(w *world) {
 				db := clustertest.New()
@@ -78,8 +87,7 @@ func TestLettersPushBeforeTheFirstSession(t *testing.T) {
 }
 
 func TestWrappedPusherPushesLetters(t *testing.T) {
-	wrap := func(s *relay.Server) { s.Push = struct{ relay.Pusher }{s.Push} }
-	inWorld(t, false, wrap, func(w *world) {
+	inWorld(t, false, wrapPusher, func(w *world) {
 		ann, bob := w.person(0), w.person(0).subscribe().logOut()
 		ann.send(bob, "quiet", client.Quiet())
 		ann.send(bob, "hello")
