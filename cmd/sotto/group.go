@@ -137,15 +137,12 @@ func groupAction(least, most int, parse func(*cli.Context, *group.Options) (work
 			Console: cmd.Console, Book: book(cmd), JSON: cmd.Bool("json"),
 		}
 		if strings.HasPrefix(cmd.ArgsUsage, "GROUP") {
-			if o.Group, err = account.ParseName(cmd.Args().First()); err != nil {
-				if _, _, notFull := client.ParseGroupName(cmd.Args().First()); notFull != nil {
-					return nil, fmt.Errorf("GROUP must be a name from sotto group list: %w", err)
-				}
-				o.Group = strings.TrimSpace(cmd.Args().First())
+			if o.Group, err = group.ParseGroup(cmd.Args().First()); err != nil {
+				return nil, fmt.Errorf("GROUP must be a name from sotto group list: %w", err)
 			}
 		}
 		if as := cmd.String("as"); as != "" {
-			if o.As, err = account.ParseName(as); err != nil {
+			if o.As, err = group.ParseLabel(as); err != nil {
 				return nil, fmt.Errorf("--as: %w", err)
 			}
 		}
@@ -172,7 +169,7 @@ func parseGroupAccount(cmd *cli.Context, relay string, key crypto.PublicKey) (*a
 }
 
 func parseGroupCreate(cmd *cli.Context, o *group.Options) (work, error) {
-	name, err := account.ParseName(cmd.Args().First())
+	name, err := group.ParseTitle(cmd.Args().First())
 	if err != nil {
 		return nil, fmt.Errorf("TITLE: %w", err)
 	}

@@ -238,7 +238,7 @@ func (s *session) storeAliases(ctx context.Context) {
 
 // storeAlias gives a group a name as its alias, with a number if another machine has taken that, and returns the alias.
 func (s *session) storeAlias(ctx context.Context, g *client.Group, name string) (string, error) {
-	base := cmp.Or(account.CleanName(name), "group")
+	base := name
 	for number := 2; ; number++ {
 		accepted, err := s.client.AcceptedGroups(ctx)
 		if err != nil {
@@ -252,7 +252,7 @@ func (s *session) storeAlias(ctx context.Context, g *client.Group, name string) 
 				return name, err
 			}
 		}
-		name = fmt.Sprintf("%s-%d", base, number)
+		name = numbered(base, number)
 	}
 }
 

@@ -147,13 +147,13 @@ func (s *shelf) newName(r *record, alias string, isOwn bool, others []*record) s
 	if alias == "" && s.isReadOnly {
 		return r.Group
 	}
-	base := cmp.Or(account.CleanName(alias), account.CleanName(r.Title), "group")
-	name, err := account.ParseName(cmp.Or(alias, r.Title))
+	base, err := ParseTitle(cmp.Or(alias, r.Title))
 	if err != nil || alias == "" && !isOwn {
-		name = base
+		base = nameFromTitle(cmp.Or(alias, r.Title))
 	}
+	name := base
 	for n := 2; slices.ContainsFunc(others, func(o *record) bool { return account.IsSameName(o.Name, name) }); n++ {
-		name = fmt.Sprintf("%s-%d", base, n)
+		name = numbered(base, n)
 	}
 	return name
 }

@@ -211,8 +211,8 @@ func (o *Options) print(value any, format string, args ...any) error {
 // who names a user by its contact, or else by its address and the name that it has chosen.
 func who(book *account.Book, key crypto.PublicKey, name string) string {
 	c := book.ByKey(key)
-	if name = account.CleanName(name); c.Name != "" || name == "" {
+	if name = cleanLabel(name); c.Name != "" || name == "" {
 		return c.Short()
 	}
-	return fmt.Sprintf("%s %q", c.Short(), name)
+	return fmt.Sprintf(`%s "%s"`, c.Short(), name)
 }
