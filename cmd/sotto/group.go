@@ -158,6 +158,9 @@ func groupAction(least, most int, parse func(*cli.Context, *group.Options) (work
 // parseGroupAccount implements group.Options.Account. The user's own URL for a relay is the one that gets the token.
 func parseGroupAccount(cmd *cli.Context, relay string, key crypto.PublicKey) (*account.Account, error) {
 	a, err := parseAccount(cmd)
+	if err == nil && relay != "" && a.IsAt(relay) {
+		a.RecordedKey = &key
+	}
 	if err != nil || relay == "" || cmd.Given("relay") || a.IsAt(relay) || a.ExpectsKey(key) {
 		return a, err
 	} else if _, err = account.ParseRemote("the group's relay", relay, ""); err != nil {

@@ -140,7 +140,7 @@ func unwritable(path string, err error) error {
 	case scarce(err):
 		e.advice = "make room on the disk"
 	case errors.Is(err, syscall.EROFS):
-		e.advice = "it is mounted read-only: check whether the disk has failed"
+		e.advice = "it is mounted read-only: allow writing to it (in a systemd unit, with ReadWritePaths=)"
 	case errors.Is(err, syscall.EIO):
 		e.advice = "the disk has failed: repair or replace it"
 	case errors.Is(err, syscall.ENOTDIR), errors.Is(err, fs.ErrExist):

@@ -4,6 +4,7 @@ package files
 
 import (
 	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -15,8 +16,14 @@ import (
 // WriteAtomic replaces the file at path, or makes it, with mode 0600: whoever reads it
 // sees the old content or the new one, also after a crash. Once Write has
 // returned nil, the new content survives a power cut.
-func WriteAtomic(path string, content []byte) error {
-	if err := replace(path, content); err != nil {
+//
+// If root calls it, the file goes to the user among whose files it is; see [Give].
+func WriteAtomic(path string, content []byte) error { return Rewrite(path, content, nil) }
+
+// Rewrite is WriteAtomic for content that has parts of a file that was read. source describes that file, and is nil if it
+// was missing.
+func Rewrite(path string, content []byte, source fs.FileInfo) error {
+	if err := replace(path, content, source); err != nil {
 		return err
 	}
 	return SyncDir(filepath.Dir(path))
@@ -38,7 +45,7 @@ func SyncDir(dir string) error {
 	return err
 }
 
-func replace(path string, content []byte) (err error) {
+func replace(path string, content []byte, source fs.FileInfo) (err error) {
 	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*.tmp") // mode 0600
 	if err != nil {
 		return err
@@ -48,6 +55,7 @@ func replace(path string, content []byte) (err error) {
 			err = errors.Join(err, os.Remove(f.Name()))
 		}
 	}()
+	Give(f, path, source)
 	_, err = f.Write(content)
 	if err == nil {
 		err = f.Sync()

@@ -23,11 +23,16 @@ type Pins struct {
 
 // Read returns the text of the file, normalized by [input.Decode]. A missing file is empty.
 func (f *Pins) Read() (string, error) {
-	text, err := input.ReadFile(f.Path, f.MaxBytes)
+	text, _, err := f.read()
+	return text, err
+}
+
+func (f *Pins) read() (string, fs.FileInfo, error) {
+	text, info, err := input.ReadFileAndInfo(f.Path, f.MaxBytes)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return "", fmt.Errorf("%s: %w", f.Label, err)
+		return "", nil, fmt.Errorf("%s: %w", f.Label, err)
 	}
-	return text, nil
+	return text, info, nil
 }
 
 // Update durably replaces the text with the result of edit. It leaves the file untouched if
@@ -35,7 +40,7 @@ func (f *Pins) Read() (string, error) {
 func (f *Pins) Update(edit func(text string) (string, error)) error {
 	f.updating.Lock()
 	defer f.updating.Unlock()
-	before, err := f.Read()
+	before, source, err := f.read()
 	if err != nil {
 		return err
 	}
@@ -43,5 +48,5 @@ func (f *Pins) Update(edit func(text string) (string, error)) error {
 	if err != nil || after == before {
 		return err
 	}
-	return WriteAtomic(f.Path, []byte(after))
+	return Rewrite(f.Path, []byte(after), source)
 }

@@ -18,6 +18,7 @@ func Sync(f *os.File) error {
 }
 
 // MakeDir creates a directory and its missing parents with mode 0700, and syncs the parent of each that it creates.
+// If root calls it, they go to the user among whose files they are; see [Give].
 func MakeDir(dir string) error {
 	dir = filepath.Clean(dir)
 	parent := filepath.Dir(dir)
@@ -28,7 +29,10 @@ func MakeDir(dir string) error {
 	if err := MakeDir(parent); err != nil {
 		return err
 	}
-	if err := os.MkdirAll(dir, 0o700); err != nil { // another process may have created it meanwhile
+	err = os.Mkdir(dir, 0o700)
+	if err == nil {
+		giveDir(dir)
+	} else if err := os.MkdirAll(dir, 0o700); err != nil { // another process may have created it meanwhile
 		return err
 	}
 	return SyncDir(parent)

@@ -23,16 +23,27 @@ var ErrTooLarge = errors.New("file is too large")
 // ReadFile reads a text file of at most limit bytes and normalizes it with [Decode]. Errors name
 // the file.
 func ReadFile(path string, limit int64) (string, error) {
+	text, _, err := ReadFileAndInfo(path, limit)
+	return text, err
+}
+
+// ReadFileAndInfo is like [ReadFile], and also describes the file that it has read, whatever path names by then.
+func ReadFileAndInfo(path string, limit int64) (string, fs.FileInfo, error) {
 	var f *os.File
 	err := RetryBusy(func() (err error) {
 		f, err = os.Open(path)
 		return err
 	})
 	if err != nil {
-		return "", err
+		return "", nil, err
 	}
 	defer f.Close()
-	return read(f, limit)
+	info, err := f.Stat()
+	if err != nil {
+		return "", nil, err
+	}
+	text, err := read(f, limit)
+	return text, info, err
 }
 
 // ReadSecret is like [ReadFile], but refuses a file that other users can access. If groupAccess is

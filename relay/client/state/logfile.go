@@ -39,9 +39,10 @@ type logFile struct {
 	// been killed before it synced the directory. Owned by the writer.
 	durable uint64
 
-	mu    sync.Mutex
-	read  header // how far table reflects the file
-	table *table // nil until the file is first read
+	mu     sync.Mutex
+	read   header      // how far table reflects the file
+	table  *table      // nil until the file is first read
+	source fs.FileInfo // of the file from which table was read
 }
 
 // view calls f with the table, which f must not change or keep.
@@ -79,9 +80,13 @@ func (l *logFile) catchUp(f *os.File) error {
 	if h == l.read {
 		return nil
 	}
-	t, at := l.table, l.read
+	t, at, source := l.table, l.read, l.source
 	if t == nil || h.generation != at.generation || h.committed < at.committed {
 		t, at = newTable(), header{h.generation, headerSize}
+		source, err = f.Stat()
+		if err != nil {
+			return err
+		}
 	}
 	size, err := f.Seek(0, io.SeekEnd)
 	if err != nil {
@@ -101,7 +106,7 @@ func (l *logFile) catchUp(f *os.File) error {
 	for _, c := range changes {
 		t.apply(c)
 	}
-	l.table, l.read = t, h
+	l.table, l.read, l.source = t, h, source
 	return nil
 }
 
@@ -180,7 +185,7 @@ func (l *logFile) openForWriting() (*os.File, error) {
 	if err := files.SyncDir(filepath.Dir(dir)); err != nil {
 		return nil, err
 	}
-	if _, err := l.replace(nil); err != nil {
+	if _, err := l.replace(nil, nil); err != nil {
 		return nil, err
 	}
 	return os.OpenFile(l.path, os.O_RDWR, 0)
@@ -254,8 +259,9 @@ func (l *logFile) isWasteful(slack int64) bool {
 // compact rewrites the file without its deleted and replaced values. It follows a successful append.
 func (l *logFile) compact() error {
 	var content []change
-	l.view(func(t *table) { content = t.snapshot() })
-	h, err := l.replace(content)
+	var source fs.FileInfo
+	l.view(func(t *table) { content, source = t.snapshot(), l.source })
+	h, err := l.replace(content, source)
 	if err != nil {
 		return err
 	}
@@ -266,10 +272,16 @@ func (l *logFile) compact() error {
 	return nil
 }
 
-// replace atomically and durably replaces the file with one of a new generation.
-func (l *logFile) replace(content []change) (header, error) {
-	temporary := l.path + temporarySuffix // always the same, so that what a crash leaves is overwritten
-	h, err := writeLog(temporary, content)
+// replace atomically and durably replaces the file with one of a new generation. source is the file that has the content now.
+func (l *logFile) replace(content []change, source fs.FileInfo) (header, error) {
+	temporary := l.path + temporarySuffix // always the same, so that what a crash leaves is removed
+	_ = os.Remove(temporary)
+	f, err := os.OpenFile(temporary, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return header{}, err
+	}
+	files.Give(f, l.path, source)
+	h, err := writeLog(f, content)
 	if err == nil {
 		err = input.RetryBusy(func() error { return os.Rename(temporary, l.path) })
 	}
@@ -284,12 +296,8 @@ func (l *logFile) replace(content []change) (header, error) {
 	return h, nil
 }
 
-// writeLog writes and syncs a whole file.
-func writeLog(path string, content []change) (h header, err error) {
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return h, err
-	}
+// writeLog writes, syncs and closes an empty file.
+func writeLog(f *os.File, content []change) (h header, err error) {
 	defer func() { err = errors.Join(err, f.Close()) }()
 	h = header{generation: rand.Uint64(), committed: headerSize}
 	for changes := range slices.Chunk(content, changesPerFrame) {

@@ -11,6 +11,7 @@ import (
 	"github.com/gofrs/flock"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/files"
 )
 
 // slots gives a Store its own variant of each bucket that processes do not share. The variants are numbered from 1,
@@ -35,6 +36,7 @@ func newSlots(dir string) *slots { return &slots{dir: dir, claimed: make(map[str
 func (s *slots) tryLock(b bucketID) (*flock.Flock, error) {
 	hash := sha256.Sum256([]byte(b.name))
 	lock := flock.New(filepath.Join(s.dir, fmt.Sprintf("%x-%d.lock", hash[:8], b.slot)))
+	files.PrepareLock(lock.Path())
 	locked, err := lock.TryLock()
 	if err != nil {
 		return nil, fmt.Errorf("cannot lock %s: %w", lock.Path(), err)

@@ -15,6 +15,7 @@
 //
 // All values are also held in memory, so a Store suits the state of clients, but not that of a relay.
 // The directory must be on a local file system. To back it up, copy it; it may be in use meanwhile.
+// If root uses a directory of another user, the files that it creates there belong to that user.
 package state
 
 import (

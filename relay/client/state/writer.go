@@ -14,6 +14,7 @@ import (
 	"github.com/gofrs/flock"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/files"
 )
 
 const (
@@ -63,7 +64,9 @@ type writer struct {
 }
 
 func newWriter(dir string, log *logFile) *writer {
-	return &writer{log: log, lock: flock.New(filepath.Join(dir, writeLockName))}
+	path := filepath.Join(dir, writeLockName)
+	files.PrepareLock(path)
+	return &writer{log: log, lock: flock.New(path)}
 }
 
 func (w *writer) isClosed() bool { return w.closed.Load() }

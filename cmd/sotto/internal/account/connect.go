@@ -41,7 +41,10 @@ func (a *Account) Connect(ctx context.Context, cancel context.CancelCauseFunc, p
 		if a.NoNewRelays {
 			locate = FindKnownRelays
 		}
-		if a.KnownRelays, err = locate(a.Console, a.Address, a.IdentityFile); err != nil {
+		a.KnownRelays, err = locate(a.Console, a.Address, a.IdentityFile)
+		if errors.Is(err, errNoPlaceForKey) && a.MayLackState {
+			a.doWithoutKnownRelays()
+		} else if err != nil {
 			return nil, nil, err
 		}
 	}
@@ -213,7 +216,7 @@ func (a *Account) trace(cancel context.CancelCauseFunc, persist func(error) bool
 			a.Console.Warnf("a message to %s that was %v has failed after all (id %x): %v", a.Who(to), r.Status, r.ID, ExplainDelivery(err))
 		},
 		StoreFailed: func(err error) {
-			a.Console.Warnf("cannot save state in %s: %v; check the free space and permissions", a.StateDir, err)
+			a.Console.Warnf("cannot save state in %s: %v", a.StateDir, WithRemedy(err))
 		},
 	}
 }

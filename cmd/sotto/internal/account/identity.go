@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/files"
 )
 
 // IDOptions holds the arguments of sotto id.
@@ -66,8 +68,44 @@ func (o *IDOptions) loadOrCreate() (id *crypto.Identity, file string, err error)
 	if err != nil {
 		return nil, "", err
 	}
-	id, err = crypto.LoadOrCreateIdentity(file)
+	id, err = loadOrCreateIdentity(file)
 	return id, file, err
+}
+
+// loadOrCreateIdentity is crypto.LoadOrCreateIdentity with saveIdentity.
+func loadOrCreateIdentity(file string) (*crypto.Identity, error) {
+	id, err := crypto.LoadIdentity(file)
+	if !errors.Is(err, fs.ErrNotExist) {
+		return id, WithRemedy(err)
+	}
+	id, err = crypto.GenerateIdentity()
+	if err != nil {
+		return nil, err
+	}
+	err = saveIdentity(id, file, file)
+	if errors.Is(err, fs.ErrExist) { // another process was faster
+		return crypto.LoadIdentity(file)
+	}
+	return id, WithRemedy(err)
+}
+
+// saveIdentity saves id in a new file, whose name is to be final. If root does that in a user's directory, the user gets the file.
+func saveIdentity(id *crypto.Identity, file, final string) error {
+	err := id.Save(file)
+	if err != nil || os.Geteuid() != 0 {
+		return err
+	}
+	f, err := os.Open(file)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	want := crypto.FormatIdentity(id)
+	text, err := io.ReadAll(io.LimitReader(f, int64(len(want))+1))
+	if string(text) == want { // so it is still the file that was saved
+		files.Give(f, final, nil)
+	}
+	return err
 }
 
 // IdentityPath returns file, or the default one.
@@ -77,7 +115,7 @@ func IdentityPath(con *console.Console, file string) (string, error) {
 	}
 	file, err := con.ConfigFile("identity")
 	if err == nil {
-		err = os.MkdirAll(filepath.Dir(file), 0o700)
+		err = files.MakeDir(filepath.Dir(file))
 	}
 	if err != nil {
 		return "", fmt.Errorf("%w; choose a file with --identity", err)
@@ -97,12 +135,12 @@ func (a *Account) loadIdentity() (*crypto.Identity, error) {
 	}
 	id, err := crypto.LoadIdentity(file)
 	if !errors.Is(err, fs.ErrNotExist) {
-		return id, err
+		return id, WithRemedy(err)
 	}
 	if a.IdentityFile != "" {
 		return nil, fmt.Errorf("there is no identity file %s: correct --identity, or create it with sotto id --identity %[1]s", file)
 	}
-	if id, err = crypto.LoadOrCreateIdentity(file); err == nil {
+	if id, err = loadOrCreateIdentity(file); err == nil {
 		a.Console.Warnf("created your identity in %s; your address is %v", file, id)
 	}
 	return id, err

@@ -10,11 +10,15 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/handshake"
+	"github.com/sotto-relay/sotto/internal/files"
 )
 
 // knownSuffix is appended to the name of an identity file to remember relays next to it, if the
 // configuration directory cannot be used.
 const knownSuffix = ".known_relays"
+
+var errNoPlaceForKey = errors.New("there is no writable directory in which to remember the relay's key; " +
+	"give the key with --relay-key, or choose a file with --known-relays")
 
 // FindKnownRelays returns the default file that has the key of a relay, or "" if none has.
 // identity is the value of --identity. It creates nothing.
@@ -24,7 +28,7 @@ func FindKnownRelays(con *console.Console, address, identity string) (string, er
 		case key != nil:
 			return file, nil
 		case err != nil && !errors.Is(err, syscall.ENOTDIR): // as with HOME=/dev/null
-			return "", fmt.Errorf("%w; or choose another file with --known-relays", err)
+			return "", fmt.Errorf("%w; or choose another file with --known-relays", WithRemedy(err))
 		}
 	}
 	return "", nil
@@ -57,7 +61,17 @@ func placeKnownRelays(con *console.Console, address, identity string) (string, e
 			return file, nil
 		}
 	}
-	return "", errors.New("there is no writable directory in which to remember the relay's key; give the key with --relay-key, or choose a file with --known-relays")
+	return "", errNoPlaceForKey
+}
+
+// doWithoutKnownRelays lets a command go on although it can remember no relay's key.
+func (a *Account) doWithoutKnownRelays() {
+	if a.RecordedKey != nil {
+		a.RelayKey, a.KeySource = a.RecordedKey, KeyInLink
+		return
+	}
+	a.NoNewRelays = true
+	a.Console.Warnf("the relay's key is not checked, because %v", errNoPlaceForKey)
 }
 
 func defaultKnownRelays(con *console.Console, identity string) (files []string) {
@@ -72,7 +86,7 @@ func defaultKnownRelays(con *console.Console, identity string) (files []string) 
 
 // canWriteIn creates dir if it is missing, and reports whether files can be created in it.
 func canWriteIn(dir string) bool {
-	if os.MkdirAll(dir, 0o700) != nil {
+	if files.MakeDir(dir) != nil {
 		return false
 	}
 	f, err := os.CreateTemp(dir, ".sotto-*")

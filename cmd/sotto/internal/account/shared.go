@@ -35,7 +35,7 @@ func SetShared(file string, shared bool) (err error) {
 		err = os.Remove(marker)
 	}
 	if err != nil {
-		return fmt.Errorf("cannot remember whether the identity is shared: %w; check the free space and permissions", err)
+		return fmt.Errorf("cannot remember whether the identity is shared: %w", WithRemedy(err))
 	}
 	return nil
 }

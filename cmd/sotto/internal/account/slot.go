@@ -69,11 +69,11 @@ func (s *Slot) Put(id *crypto.Identity) (kept string, err error) {
 		return "", err
 	}
 	if !s.IsTaken {
-		return "", id.Save(s.File)
+		return "", saveIdentity(id, s.File, s.File)
 	}
 	// The file is replaced in one step, since another command would create a missing one.
 	staged := s.File + ".new-" + rand.Text()
-	if err := id.Save(staged); err != nil {
+	if err := saveIdentity(id, staged, s.File); err != nil {
 		return "", err
 	}
 	if err := os.Rename(staged, s.File); err != nil {

@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
@@ -45,16 +44,16 @@ func (a *Account) openState(ctx context.Context) (_ inbox.State, closeIt func(),
 		return nil, func() {}, nil
 	}
 	db, err := a.OpenState(ctx, dir)
-	if a.MayLackState && (errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS)) {
+	if a.MayLackState && IsUnwritable(err) {
 		return nil, func() {}, nil
 	}
 	if err != nil {
-		return nil, nil, fmt.Errorf("cannot open the identity's state directory: %w", err)
+		return nil, nil, fmt.Errorf("cannot open the identity's state directory: %w", WithRemedy(err))
 	}
 	a.StateDir = dir
 	return db, func() {
 		if err := db.Close(); err != nil {
-			a.Console.Warnf("cannot save state in %s: %v; check the free space and permissions", dir, err)
+			a.Console.Warnf("cannot save state in %s: %v", dir, WithRemedy(err))
 		}
 	}, nil
 }

@@ -32,6 +32,7 @@ type userFile struct {
 	entries    []input.Line // as read, without comments and the version
 	lines      []string     // all of them, each with its line end; set changes these
 	hasVersion bool
+	source     fs.FileInfo // nil if the file is missing
 }
 
 // readUserFile reads a file of the configuration directory. One that the user cannot have is empty.
@@ -43,11 +44,16 @@ func readUserFile(con *console.Console, name string) (*userFile, error) {
 	if _, err := os.Stat(path); err != nil { // also with HOME=/dev/null, or the HOME of another user
 		return &userFile{path: path}, nil
 	}
-	text, err := input.ReadFile(path, maxUserFile)
+	text, source, err := input.ReadFileAndInfo(path, maxUserFile)
+	if err != nil {
+		return nil, WithRemedy(err)
+	}
+	f, err := parseUserFile(path, text)
 	if err != nil {
 		return nil, err
 	}
-	return parseUserFile(path, text)
+	f.source = source
+	return f, nil
 }
 
 func parseUserFile(path, text string) (*userFile, error) {
@@ -98,13 +104,13 @@ func (f *userFile) remove(line input.Line) { f.lines[line.Number-1] = "" }
 func editUserFile(ctx context.Context, con *console.Console, name string, edit func(*userFile) error) error {
 	target, mode, err := writableTarget(con, name)
 	if err != nil {
-		return fmt.Errorf("cannot write your %s: %w; check the permissions, and HOME or XDG_CONFIG_HOME", name, err)
+		return fmt.Errorf("cannot write your %s: %w; also check HOME or XDG_CONFIG_HOME", name, WithRemedy(err))
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	lock := filelock.New(target + ".lock")
 	if _, err := lock.TryLockContext(ctx, 2*time.Millisecond); err != nil {
-		return fmt.Errorf("cannot lock %s: %w", target, err)
+		return fmt.Errorf("cannot lock %s: %w", target, WithRemedy(err))
 	}
 	defer lock.Unlock()
 	f, err := readUserFile(con, name)
@@ -122,8 +128,8 @@ func editUserFile(ctx context.Context, con *console.Console, name string, edit f
 	if !f.hasVersion {
 		after = "version = " + userFileVersion + "\n" + after
 	}
-	if err := files.WriteAtomic(target, []byte(after)); err != nil {
-		return fmt.Errorf("cannot write %s: %w", target, err)
+	if err := files.Rewrite(target, []byte(after), f.source); err != nil {
+		return fmt.Errorf("cannot write %s: %w", target, WithRemedy(err))
 	}
 	_ = os.Chmod(target, mode) // some file systems have no modes
 	return nil

@@ -62,7 +62,7 @@ func (s *shelf) path(group, suffix string) string {
 func readRecord(path string) (r *record, err error) {
 	b, err := os.ReadFile(path)
 	if err != nil {
-		return nil, err
+		return nil, account.WithRemedy(err)
 	}
 	if r = new(record); json.Unmarshal(b, r) == nil && r.Version == recordVersion {
 		if r.owner, r.id, err = client.ParseGroupName(r.Group); err == nil {
@@ -75,7 +75,7 @@ func readRecord(path string) (r *record, err error) {
 // all returns the records that can be read, by name, and the errors of the others.
 func (s *shelf) all() (all []*record, problem error) {
 	entries, err := os.ReadDir(s.dir)
-	if !errors.Is(err, fs.ErrNotExist) {
+	if !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission) { // a command that needs to write says so
 		problem = err
 	}
 	for _, e := range entries {
@@ -124,7 +124,7 @@ func (s *shelf) add(a *account.Account, owner crypto.PublicKey, id crypto.GroupI
 	all, _ := s.all()
 	if i := slices.IndexFunc(all, func(o *record) bool { return o.Group == r.Group }); i >= 0 {
 		r.Name, r.Title, r.As = all[i].Name, cmp.Or(all[i].Title, n.title), cmp.Or(n.as, all[i].As)
-	} else if _, err := readRecord(s.path(r.Group, ".json")); s.dir != "" && !errors.Is(err, fs.ErrNotExist) && err != nil {
+	} else if _, err := readRecord(s.path(r.Group, ".json")); !s.isReadOnly && !errors.Is(err, fs.ErrNotExist) && err != nil {
 		return nil, err
 	} else {
 		r.Name = s.newName(r, n.alias, owner == a.Key, all)
@@ -159,19 +159,19 @@ func (s *shelf) newName(r *record, alias string, isOwn bool, others []*record) s
 }
 
 func (s *shelf) write(r *record, suffix string, content []byte) error {
-	err := os.MkdirAll(s.dir, 0o700)
+	err := files.MakeDir(s.dir)
 	if err == nil {
 		err = files.WriteAtomic(s.path(r.Group, suffix), content)
 	}
 	if err != nil {
-		return fmt.Errorf("cannot save state in %s: %w; check the free space and permissions", s.dir, err)
+		return fmt.Errorf("cannot save state in %s: %w", s.dir, account.WithRemedy(err))
 	}
 	return nil
 }
 
 func (s *shelf) remove(r *record) error {
 	_ = os.Remove(s.path(r.Group, positionSuffix)) // there may be none
-	return os.Remove(s.path(r.Group, ".json"))
+	return account.WithRemedy(os.Remove(s.path(r.Group, ".json")))
 }
 
 // nameOf returns how to name a group in a command.

@@ -37,7 +37,7 @@ func (s *sender) transferID(path string, info os.FileInfo) (id [16]byte, finishe
 	record := filepath.Join(dir, fmt.Sprintf("%x.v1", sum[:16]))
 	if saved, err := os.ReadFile(record); err == nil && len(saved) == len(id) {
 		id = [16]byte(saved)
-	} else if os.MkdirAll(dir, 0o700) == nil {
+	} else if files.MakeDir(dir) == nil {
 		_ = files.WriteAtomic(record, id[:])
 	}
 	return id, func() { _ = os.Remove(record) }

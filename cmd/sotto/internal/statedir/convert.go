@@ -17,6 +17,7 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/filelock"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/inbox/disk"
+	"github.com/sotto-relay/sotto/internal/files"
 	"github.com/sotto-relay/sotto/relay/client/state"
 )
 
@@ -88,10 +89,22 @@ func stage(ctx context.Context, old *disk.DB, staged string) error {
 	if err := os.RemoveAll(staged); err != nil { // from an attempt after which the old store may have changed
 		return err
 	}
+	if ownsDatabase(filepath.Dir(staged)) { // otherwise a copy that root makes stays its own
+		if err := files.MakeDir(staged); err != nil {
+			return err
+		}
+	}
 	if err := c.write(ctx, staged); err != nil {
 		return err
 	}
 	return c.verify(ctx, staged)
+}
+
+// ownsDatabase reports whether the old store in dir belongs to the owner of dir, and is not a link to somebody else's.
+func ownsDatabase(dir string) bool {
+	outer, outerErr := os.Stat(dir)
+	inner, innerErr := os.Stat(filepath.Join(dir, databaseName))
+	return outerErr == nil && innerErr == nil && files.SameOwner(outer, inner)
 }
 
 // mergeOutboxes appends the numbered outboxes to the first one. A message can be in two, if a process was

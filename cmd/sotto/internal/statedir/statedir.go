@@ -52,6 +52,9 @@ func Open(ctx context.Context, dir string) (inbox.State, error) {
 			return nil, err
 		}
 	}
+	if err := files.MakeDir(filepath.Join(dir, storeName)); err != nil { // state.Open would leave it to root
+		return nil, err
+	}
 	s, err := state.Open(filepath.Join(dir, storeName))
 	if err != nil {
 		return nil, err
