@@ -1,0 +1,124 @@
+// Package output turns what programs print into plain text, for commands that send it to people.
+//
+// It converts other encodings to UTF-8, removes the escape sequences of terminals, and keeps of a progress line only what a
+// terminal would show in the end. Whatever is not clearly binary yields text.
+package output
+
+import (
+	"regexp"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"golang.org/x/text/encoding/charmap"
+)
+
+var (
+	// toLineStart matches the sequences with which progress bars return to the first column, as with a carriage return.
+	toLineStart = regexp.MustCompile(`\x1b\[[01]?G`)
+
+	// escapeSequence matches the sequences of ECMA-48, also one that the end of the line has cut.
+	escapeSequence = regexp.MustCompile(`\x1b(?:` +
+		`\[[0-?]*[ -/]*(?:[@-~]|$)` + // colours and movements
+		`|[\]PX^_][^\a\x1b]*(?:\a|\x1b\\)` + // titles and hyperlinks
+		`|[ -/]*[0-~]?)`)
+
+	nulls = regexp.MustCompile(`\x00+`)
+)
+
+// cleanLine returns the text of a line that has no line break.
+func cleanLine(line string) string {
+	if isPlain(line) {
+		return line
+	}
+	if strings.Count(line, "\x00")*3 >= len(line) { // UTF-16 that was appended to other text, or a hole in a log file
+		line = strings.ReplaceAll(strings.TrimPrefix(line, "\xff\xfe"), "\x00", "")
+	}
+	line = nulls.ReplaceAllString(repair(line), " ")
+	line = escapeSequence.ReplaceAllString(toLineStart.ReplaceAllString(line, "\r"), "")
+	visible := ""
+	for part := range strings.SplitSeq(line, "\r") {
+		if part = applyControls(part); strings.TrimSpace(part) != "" || strings.TrimSpace(visible) == "" {
+			visible = part
+		}
+	}
+	return visible
+}
+
+// isPlain reports whether a line is UTF-8 that needs no change.
+func isPlain(line string) bool {
+	return !strings.ContainsFunc(line, func(r rune) bool {
+		return unicode.IsControl(r) && r != '\t' || r == utf8.RuneError || r == byteOrderMark
+	})
+}
+
+const byteOrderMark = '\uFEFF'
+
+// applyControls carries out backspaces, drops what has no appearance, and replaces other control characters with spaces.
+func applyControls(text string) string {
+	var shown []rune
+	for _, r := range text {
+		switch {
+		case r == '\b':
+			shown = shown[:max(len(shown)-1, 0)]
+		case r == '\a', r == byteOrderMark:
+		case unicode.IsControl(r) && r != '\t':
+			shown = append(shown, ' ')
+		default:
+			shown = append(shown, r)
+		}
+	}
+	return string(shown)
+}
+
+// repair returns valid UTF-8. It reads stray bytes as Windows-1252, which includes Latin-1, except for the remains of a
+// character that head or tail has cut. Those become U+FFFD.
+func repair(line string) string {
+	if utf8.ValidString(line) {
+		return line
+	}
+	hasUTF8 := strings.ContainsFunc(line, func(r rune) bool { return r >= utf8.RuneSelf && r != utf8.RuneError })
+	var b strings.Builder
+	if hasUTF8 && !utf8.RuneStart(line[0]) {
+		b.WriteRune(utf8.RuneError)
+		for i := 1; i < utf8.UTFMax && !utf8.RuneStart(line[0]); i++ {
+			line = line[1:]
+		}
+	}
+	for line != "" {
+		r, size := utf8.DecodeRuneInString(line)
+		switch {
+		case r != utf8.RuneError || size > 1:
+		case !utf8.FullRuneInString(line) && (hasUTF8 || len(line) > 1 || isCommonLeadByte(line[0])):
+			size = len(line)
+		default:
+			r = charmap.Windows1252.DecodeByte(line[0])
+		}
+		b.WriteRune(r)
+		line = line[size:]
+	}
+	return b.String()
+}
+
+// isCommonLeadByte reports whether b often begins a character in UTF-8 (accents, punctuation and emoji), and rarely ends a
+// line in Latin-1.
+func isCommonLeadByte(b byte) bool { return b == 0xc2 || b == 0xc3 || b == 0xe2 || b == 0xf0 }
+
+// isBinary reports whether data is clearly not text in any encoding. About a tenth of the bytes of compressed data are control
+// characters that text does not use, and other formats have runs of zeros.
+func isBinary(data string) bool {
+	data = strings.TrimLeft(data, "\x00") // a log file that was truncated under its writer begins with a hole
+	if strings.Count(data, "\x00\x00")*8 > len(data) {
+		return true
+	}
+	if utf8.ValidString(data) && !strings.Contains(data, "\x00") {
+		return false
+	}
+	unusual := 0
+	for _, b := range []byte(data) {
+		if b > 0 && b < ' ' && !strings.ContainsRune("\a\b\t\n\v\f\r\x1b", rune(b)) {
+			unusual++
+		}
+	}
+	return unusual >= 2 && unusual*32 > len(data)
+}

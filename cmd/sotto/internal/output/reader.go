@@ -1,0 +1,143 @@
+package output
+
+import (
+	"bufio"
+	"bytes"
+	"io"
+	"strings"
+	"unicode/utf8"
+)
+
+const (
+	// MaxLine is the most bytes of input that one Line stands for. A longer line comes in parts.
+	MaxLine = 4 << 20
+
+	// shortestAfterBinary is the length of the first line that is taken for text after binary data. Shorter ones occur in it by chance.
+	shortestAfterBinary = 3
+)
+
+// A Line is a line of text.
+type Line struct {
+	Text  string // valid UTF-8 without control characters, except for tabs
+	Break string // "\n" or "\r\n"; empty at the end of the input, and if the line goes on in the next
+}
+
+// A Reader reads text, with a bounded amount of memory. Use either Next or Read.
+type Reader struct {
+	source  io.Reader
+	scanner *bufio.Scanner // nil before the first read
+
+	isInBinary bool
+	omitted    int
+
+	hasLineFeed bool
+	unread      string // see Read
+}
+
+// NewReader returns a Reader that reads from r only as far as it is asked to.
+func NewReader(r io.Reader) *Reader { return &Reader{source: r} }
+
+// Omitted returns the number of lines that were left out, because they are binary data within a text.
+func (r *Reader) Omitted() int { return r.omitted }
+
+// Next returns the next line, or io.EOF. If the input begins with binary data, the error is ErrBinary. A line that an error
+// has cut short is dropped.
+func (r *Reader) Next() (Line, error) {
+	if r.scanner == nil {
+		source, err := decoded(r.source)
+		if err != nil {
+			return Line{}, err
+		}
+		r.scanner = bufio.NewScanner(source)
+		r.scanner.Buffer(nil, MaxLine)
+		r.scanner.Split(r.split)
+	}
+	for r.scanner.Scan() {
+		l := cutBreak(r.scanner.Text())
+		if r.isInBinary {
+			text := escapeSequence.ReplaceAllString(l.Text, "")
+			r.isInBinary = len(text) < shortestAfterBinary || !isPlain(text)
+		} else {
+			r.isInBinary = isBinary(l.Text)
+		}
+		if !r.isInBinary {
+			l.Text = cleanLine(l.Text)
+			return l, nil
+		}
+		r.omitted++
+	}
+	if err := r.scanner.Err(); err != nil {
+		return Line{}, err
+	}
+	return Line{}, io.EOF
+}
+
+// split is a bufio.SplitFunc whose lines include their breaks.
+func (r *Reader) split(data []byte, atEnd bool) (advance int, line []byte, err error) {
+	end := bytes.IndexByte(data, '\n') + 1
+	switch {
+	case end > 0:
+		r.hasLineFeed = true
+	case len(data) >= MaxLine:
+		end = partLength(data)
+		if bytes.IndexByte(data[:end], '\r') >= 0 && isProgress(data) {
+			return bytes.LastIndexByte(data[:end], '\r') + 1, nil, nil // it has been overwritten
+		}
+	case !atEnd || len(data) == 0 || r.scanner.Err() != nil:
+		return 0, nil, nil
+	default:
+		end = len(data)
+	}
+	// In a text without any line feed, carriage returns end the lines.
+	if i := bytes.IndexByte(data[:end], '\r'); i >= 0 && !r.hasLineFeed && !isProgress(data) {
+		return i + 1, append(data[:i:i], '\n'), nil
+	}
+	return end, data[:end], nil
+}
+
+// isProgress reports whether the start of data has a percentage or an escape sequence.
+func isProgress(data []byte) bool {
+	return bytes.ContainsAny(data[:min(len(data), sampleBytes)], "%\x1b")
+}
+
+// partLength returns where to cut a full buffer, so that no character is split.
+func partLength(data []byte) int {
+	end := len(data) - 1
+	for end > len(data)-utf8.UTFMax && !utf8.RuneStart(data[end]) {
+		end--
+	}
+	return end
+}
+
+func cutBreak(line string) Line {
+	for _, lineBreak := range []string{"\r\n", "\n"} {
+		if text, found := strings.CutSuffix(line, lineBreak); found {
+			return Line{text, lineBreak}
+		}
+	}
+	return Line{Text: line}
+}
+
+// Read yields the lines with their breaks.
+func (r *Reader) Read(p []byte) (int, error) {
+	for r.unread == "" {
+		l, err := r.Next()
+		if err != nil {
+			return 0, err
+		}
+		r.unread = l.Text + l.Break
+	}
+	n := copy(p, r.unread)
+	r.unread = r.unread[n:]
+	return n, nil
+}
+
+// Text returns all of an input that is in memory. If any of it is binary, the error is ErrBinary.
+func Text(input string) (string, error) {
+	r := NewReader(strings.NewReader(input))
+	text, err := io.ReadAll(r)
+	if err == nil && r.Omitted() > 0 {
+		return "", ErrBinary
+	}
+	return string(text), err
+}
