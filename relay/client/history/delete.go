@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -55,23 +56,26 @@ func (l *Log) Delete(ctx context.Context, ids ...string) error {
 			_ = p.wait(ctx) // if it has failed, it is not found
 		}
 	}
-	var members []crypto.PublicKey // present and former ones
+	var members []crypto.PublicKey
 	err := l.reading(ctx, func(ctx context.Context, link *exchange.Link) error {
 		view, err := l.mayDelete(ctx, link, all)
 		if err != nil {
 			return err
 		}
-		members = append(l.group.Members(), l.group.Owner())
-		for _, removal := range view.Removed {
-			members = append(members, removal.Key)
-		}
+		members = l.everyMember(view)
 		return l.lookUpAll(ctx, link, members, all)
 	})
 	if err == nil {
-		err = l.search(ctx, members, slices.DeleteFunc(slices.Clone(all), func(d *deletion) bool { return d.found }))
+		err = l.search(ctx, slices.DeleteFunc(slices.Clone(all), func(d *deletion) bool { return d.found }))
 	}
 	if err != nil {
 		return err
+	}
+	for _, d := range all {
+		// Members may still have what the relay has dropped.
+		if !d.found && !d.announced && !(d.mayBeDropped && slices.ContainsFunc(members, d.id.isBy)) {
+			return fmt.Errorf("%w: %s", ErrNotFound, d.id)
+		}
 	}
 	return l.announce(ctx, all)
 }
@@ -125,13 +129,18 @@ type deletion struct {
 	found     bool
 	announced bool     // the log has a notice after its last copy
 	copies    [][]byte // those that the relay can replace; see copySize
+
+	first        logs.Anchor // of the oldest copy
+	mayBeDropped bool        // it was not found, and the log has lost entries among which it may have been
 }
 
 // A copy of an entry is described by anchor ‖ author ‖ head ‖ the link of its predecessor, or zeros.
 const copySize = logs.AnchorSize + len(crypto.PublicKey{}) + entryHeadSize + linkSize
 
+// add takes a copy that is older than the others.
 func (d *deletion) add(r *record) {
-	if d.found = true; !r.final {
+	d.found, d.first = true, r.anchor
+	if !r.final {
 		b := append(r.anchor.Append(make([]byte, 0, copySize)), r.author[:]...)[:copySize]
 		r.head.put(b[copySize-linkSize-entryHeadSize:])
 		copy(b[copySize-linkSize:], r.previous)

@@ -103,7 +103,7 @@ func TestDeletionSurvivesARestart(t *testing.T) {
 			w.write(anns, "1")
 			d := &deletion{}
 			d.id, _ = parseEntryID(bobs.id, w.post(bobs, secret))
-			require.NoError(w, bobs.search(w.Context(), nil, []*deletion{d}))
+			require.NoError(w, bobs.search(w.Context(), []*deletion{d}))
 			w.bob.network.Set(relaytest.Faults{BlackHole: !stored}, relaytest.Faults{BlackHole: true})
 			go bobs.announce(w.Context(), []*deletion{d})
 			synctest.Wait()

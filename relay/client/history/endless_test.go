@@ -24,6 +24,7 @@ type script struct {
 	log     *Log
 	view    *extension.View
 	replies int
+	sent    map[uint32][]byte // see replay
 }
 
 func (s *script) Ended(crypto.PublicKey, crypto.GroupID) <-chan struct{} { return nil }
@@ -35,6 +36,7 @@ func (s *script) View(context.Context, *exchange.Link, crypto.PublicKey, crypto.
 // scripted returns a script whose log has low limits, and whose relay answers each READ with one reply.
 func (w *world) scripted(features []string, answer func(*script, logs.Read) logs.Reply) *script {
 	s := &script{view: &extension.View{Has: func(crypto.PublicKey) bool { return true }}}
+	s.sent = make(map[uint32][]byte)
 	s.view.Keys = roster.LogKeys{s.view.Current}
 	link := &exchange.Link{Context: w.Context(), Supported: true, MaxPayload: maxBody, Features: features}
 	link.Write = func(_ context.Context, f *frame.Brep) error {
@@ -72,6 +74,14 @@ func (s *script) entry(number uint32, t trailer, items ...[]byte) []byte {
 	return sealInto(f, s.log.parts.Identity, s.view, logs.Header{Log: s.log.id}, body, t).Append(nil)
 }
 
+// replay is like entry, but returns the same frame each time, since a relay cannot sign another.
+func (s *script) replay(number uint32) []byte {
+	if s.sent[number] == nil {
+		s.sent[number] = s.entry(number, trailer{}, []byte("item"))
+	}
+	return s.sent[number]
+}
+
 func (s *script) id(number uint32) entryID {
 	head := entryHead{number: number}
 	return newEntryID(s.log.id, head.run, head.position(s.log.parts.Identity.Public()).counter)
@@ -89,10 +99,9 @@ func endless(entry func(s *script, seq uint32) []byte) func(*script, logs.Read) 
 }
 
 func TestEndlessRelay(t *testing.T) {
-	item := []byte("item")
 	relays := map[string]func(*script, logs.Read) logs.Reply{
-		"repeats":  endless(func(s *script, _ uint32) []byte { return s.entry(1, trailer{}, item) }),
-		"cycles":   endless(func(s *script, seq uint32) []byte { return s.entry(1+seq%5, trailer{}, item) }),
+		"repeats":  endless(func(s *script, _ uint32) []byte { return s.replay(1) }),
+		"cycles":   endless(func(s *script, seq uint32) []byte { return s.replay(1 + seq%5) }),
 		"invalid":  endless(func(*script, uint32) []byte { return newFrame(frame.TypeAppend, nil).Append(nil) }),
 		"empty":    endless(func(s *script, seq uint32) []byte { return s.entry(seq, trailer{}) }),
 		"no entry": func(*script, logs.Read) logs.Reply { return logs.Reply{} },
@@ -101,13 +110,13 @@ func TestEndlessRelay(t *testing.T) {
 			return s.entry(seq, trailer{fieldDeletes: id[:]})
 		}),
 		"same seq": func(s *script, _ logs.Read) logs.Reply {
-			return logs.Reply{Entries: []logs.Entry{{Seq: 5, Frame: s.entry(1, trailer{}, item)}}}
+			return logs.Reply{Entries: []logs.Entry{{Seq: 5, Frame: s.replay(1)}}}
 		},
 		"loses each anchor": func(s *script, q logs.Read) logs.Reply {
 			if q.Mode == logs.Follow && q.After.Seq != 0 {
 				return logs.Reply{Code: frame.CodeNotFound}
 			}
-			return logs.Reply{Entries: []logs.Entry{{Seq: 5, Frame: s.entry(1, trailer{}, item)}}}
+			return logs.Reply{Entries: []logs.Entry{{Seq: 5, Frame: s.replay(1)}}}
 		},
 	}
 	ways := map[string]func(context.Context, *script) error{
@@ -127,6 +136,10 @@ func TestEndlessRelay(t *testing.T) {
 			return err
 		},
 		"Delete": func(ctx context.Context, s *script) error { return s.log.Delete(ctx, s.id(1<<31).String()) },
+		"After": func(ctx context.Context, s *script) error {
+			_, err := s.log.After(ctx, s.id(1<<31).String())
+			return err
+		},
 		"Read": func(ctx context.Context, s *script) error {
 			for _, err := range s.log.Read(ctx, Cursor{}) {
 				if err != nil {
@@ -214,5 +227,18 @@ func TestCopiesAndDeletionsWithinTheLimits(t *testing.T) {
 			_, err = latest.Earlier(w.Context(), 1)
 			require.NoError(w, err)
 		}
+	})
+}
+
+func TestCopiesByAMemberStopNoReader(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		anns, bobs := w.ann.open(nil), w.bob.open(nil)
+		anns.limits.repeats = 5
+		for range 3 * anns.limits.repeats {
+			w.forge(bobs, func(v *extension.View) *frame.Brep { return numbered(bobs, v, 1, "spam") })
+		}
+		w.write(anns, "alert")
+		w.expect(anns, Cursor{}, "spam alert")
+		assert.Equal(w, []string{"spam alert"}, w.pages(anns, 50))
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
+	"github.com/sotto-relay/sotto/relay/client/internal/extension"
 )
 
 const concurrentLookups = 16
@@ -19,6 +20,53 @@ const concurrentLookups = 16
 // searchMargin is how many older entries in a row end the search for copies of an entry. Writers of earlier
 // releases can store one twice.
 const searchMargin = 32
+
+// After returns the position after an entry of a feed, given its ID, so that a program need only remember the last entry
+// that it has handled. The entry may have been deleted since. If it has expired, the result is the zero Cursor, from
+// which Read reports a gap. If the log cannot have had it, the error wraps [ErrNotFound].
+//
+// After waits and fails as Read does. It finds an entry as Delete does, so it may have to read the log back.
+func (l *Log) After(ctx context.Context, id string) (Cursor, error) {
+	if l.id.Kind() != logs.KindFeed {
+		return Cursor{}, errNotFeed
+	}
+	parsed, err := parseEntryID(l.id, id)
+	if err != nil {
+		return Cursor{}, err
+	}
+	target := &deletion{id: parsed}
+	err = l.reading(ctx, func(ctx context.Context, link *exchange.Link) error {
+		view, err := l.view(ctx, link, nil)
+		if err != nil || !slices.Contains(link.Features, logs.DeleteFeature) {
+			return err
+		}
+		return l.lookUpAll(ctx, link, l.everyMember(view), []*deletion{target})
+	})
+	if err == nil && !target.found {
+		err = l.search(ctx, []*deletion{target})
+	}
+	switch {
+	case err != nil, target.mayBeDropped:
+		return Cursor{}, err
+	case !target.found:
+		return Cursor{}, fmt.Errorf("%w: %s", ErrNotFound, parsed)
+	}
+	// With the entries before it, the cursor recognizes their later copies.
+	page, err := l.page(ctx, searchMargin, target.first, l.newTrail())
+	if err != nil {
+		return Cursor{}, err
+	}
+	return page.Cursor(), nil
+}
+
+// everyMember returns the present and former members, including the owner.
+func (l *Log) everyMember(view *extension.View) []crypto.PublicKey {
+	members := append(l.group.Members(), l.group.Owner())
+	for _, removal := range view.Removed {
+		members = append(members, removal.Key)
+	}
+	return members
+}
 
 // lookUpAll asks the relay for each entry that has not been found.
 func (l *Log) lookUpAll(ctx context.Context, link *exchange.Link, members []crypto.PublicKey, all []*deletion) error {
@@ -56,7 +104,7 @@ func (l *Log) lookUp(ctx context.Context, link *exchange.Link, author crypto.Pub
 }
 
 // search reads the log backwards for all copies of some entries.
-func (l *Log) search(ctx context.Context, members []crypto.PublicKey, all []*deletion) (err error) {
+func (l *Log) search(ctx context.Context, all []*deletion) (err error) {
 	if len(all) == 0 {
 		return nil
 	}
@@ -76,11 +124,8 @@ func (l *Log) search(ctx context.Context, members []crypto.PublicKey, all []*del
 		return err
 	}
 	for _, d := range all {
-		// Members may still have what the relay has dropped, which it does in the order of a run's numbers.
-		mayBeDropped := s.trimmed && s.lowest[d.id.run()] > d.id.number()
-		if !d.found && !d.announced && !(mayBeDropped && slices.ContainsFunc(members, d.id.isBy)) {
-			return fmt.Errorf("%w: %s", ErrNotFound, d.id)
-		}
+		// The relay drops entries in the order of a run's numbers.
+		d.mayBeDropped = !d.found && s.trimmed && s.lowest[d.id.run()] > d.id.number()
 	}
 	return nil
 }

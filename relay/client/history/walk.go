@@ -13,11 +13,11 @@ type readLimits struct {
 	entries int // that one walk passes
 	bytes   int // in those entries
 	held    int // records that a page or a search keeps
-	repeats int // copies of entries in a row
+	repeats int // frames in a row that the relay has sent before
 }
 
-// defaultLimits are all above what a log holds by default: 100,000 entries and 64 MiB. Only copies need not come near
-// that, since an honest writer stores at most a window of them after a restart.
+// defaultLimits are all above what a log holds by default: 100,000 entries and 64 MiB. Only repeats need not come near
+// that, since an honest relay stores a frame once. A member's copies of an entry are other frames, so they cannot stop a reader.
 var defaultLimits = readLimits{entries: 1 << 20, bytes: 1 << 30, held: 1 << 17, repeats: 16 * windowEntries}
 
 const maxRemembered = 1 << 14 // entries whose copies a walk recognizes
@@ -72,23 +72,30 @@ func (w *walk) next() walk {
 	return walk{limits: w.limits, repeats: w.repeats, seen: w.seen}
 }
 
-// seenIDs holds the seqs at which entries were first seen. Pages share it, so it is safe for concurrent use.
-type seenIDs struct {
-	mu   sync.Mutex
-	seqs map[entryID]uint64
+// A frameName tells the frames of a log apart. The author has signed both parts.
+type frameName struct {
+	entry entryID
+	frame [16]byte
 }
 
-// isCopy reports whether an entry has been seen at another place in the log.
+// seenIDs holds the seqs at which frames were first seen. Pages share it, so it is safe for concurrent use.
+type seenIDs struct {
+	mu   sync.Mutex
+	seqs map[frameName]uint64
+}
+
+// isCopy reports whether a frame has been seen at another place in the log.
 func (s *seenIDs) isCopy(r *record) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	seq, isKnown := s.seqs[r.id]
+	name := frameName{r.id, r.anchor.ID}
+	seq, isKnown := s.seqs[name]
 	if isKnown {
 		return seq != r.anchor.Seq
 	}
 	if s.seqs == nil || len(s.seqs) == maxRemembered {
-		s.seqs = make(map[entryID]uint64)
+		s.seqs = make(map[frameName]uint64)
 	}
-	s.seqs[r.id] = r.anchor.Seq
+	s.seqs[name] = r.anchor.Seq
 	return false
 }

@@ -92,10 +92,11 @@ test('every way of reading ends against a relay that goes on for ever', async (t
 
   const item = [utf8('item')];
   const same = { entries: [{ seq: 5n, frame: await a.stored(1, item) }] };
+  const cycle = await Promise.all([1, 2, 3, 4, 5].map((number) => a.stored(number, item)));
   const gone = { error: new SottoError('not-found', 'the anchor is gone') };
   const relays: Record<string, Answer> = {
     repeats: endless(async () => same.entries[0]!.frame),
-    cycles: endless((seq) => a.stored(1 + (seq % 5), item)),
+    cycles: endless(async (seq) => cycle[seq % cycle.length]!),
     invalid: endless(async () => encodeFrame(newFrame(Type.append))),
     empty: endless((seq) => a.stored(seq, [])),
     deleted: endless(async (seq) => a.stored(seq, [], { deletes: await a.id(seq - 1) })),

@@ -5,14 +5,14 @@ import { windowEntries } from './progress.js';
 import type { LogRecord } from './record.js';
 
 /**
- * These are all above what a log holds by default: 100,000 entries and 64 MiB. Only copies need not come near that, since
- * an honest writer stores at most a window of them after a restart.
+ * These are all above what a log holds by default: 100,000 entries and 64 MiB. Only repeats need not come near that, since
+ * an honest relay stores a frame once. A member's copies of an entry are other frames, so they cannot stop a reader.
  */
 export const limits = {
   entries: 1 << 20, // that one walk passes
   bytes: 1 << 30, // in those entries
   held: 1 << 17, // records that a page or a search keeps
-  repeats: 16 * windowEntries, // copies of entries in a row
+  repeats: 16 * windowEntries, // frames in a row that the relay has sent before
 };
 
 const maxRemembered = 1 << 14; // entries whose copies a walk recognizes
@@ -29,7 +29,7 @@ export class Walk {
   entries = 0;
   private bytes = 0;
   private repeats = 0; // in a row
-  private seen: Map<string, bigint> | undefined; // the seqs at which entries were first seen
+  private seen: Map<string, bigint> | undefined; // the seqs at which frames were first seen
 
   /** Counts an entry of a size, and throws if that is too much. */
   count(size: number): void {
@@ -41,8 +41,8 @@ export class Walk {
   }
 
   /** Like `count`, for an opened entry, which may also be one copy too many. */
-  pass({ entry, seq, size }: LogRecord): void {
-    if (entry !== undefined) this.repeats = this.isCopy(entry.id, seq) ? this.repeats + 1 : 0;
+  pass({ entry, frame, seq, size }: LogRecord): void {
+    if (entry !== undefined) this.repeats = this.isCopy(`${entry.id} ${frame.id.join()}`, seq) ? this.repeats + 1 : 0;
     if (this.repeats > limits.repeats) throw endless(`the last ${this.repeats} were copies of others`);
     this.count(size);
   }
@@ -55,7 +55,7 @@ export class Walk {
     return walk;
   }
 
-  /** Reports whether an entry has been seen at another place in the log. */
+  /** Reports whether a frame has been seen at another place in the log. */
   private isCopy(id: string, seq: bigint): boolean {
     this.seen ??= new Map();
     const first = this.seen.get(id);
