@@ -65,8 +65,6 @@ func headerFlag() cli.Flag {
 	return cli.Secrets("header", "add this `'NAME: VALUE'` to HTTP requests, for a proxy in front of the relay; may be repeated, and SOTTO_HEADER takes one per line").Rare()
 }
 
-func messageFlag() cli.Flag { return cli.Verbatim("message", "`TEXT` to send").Alias("m").Once() }
-
 func relayKeyFlag() cli.Flag {
 	return cli.String("relay-key", "", "require this relay key, in `HEX` (default: the key remembered for the relay)").Rare()
 }

@@ -119,17 +119,6 @@ func TestGroupByLink(t *testing.T) {
 	assert.NotContains(t, bob.exits(cli.ExitUsage, "group", link).errOut, link[len(link)-150:])
 }
 
-func TestPostSkipsBadLines(t *testing.T) {
-	t.Parallel()
-	home(t)
-	ann := newMember(t, runRelay(t).url)
-	ann.runs("group create team")
-	got := sottoIn(t, "one\nb\xffd\n"+strings.Repeat("x", 40_000)+"\n"+strings.Repeat("x", 9<<20)+"\n\x00\ntwo", ann.env, "post", "team")
-	assert.Equal(t, cli.ExitIncomplete, got.code)
-	assert.Regexp(t, `line 2: it is not UTF-8.*\n.*line 3: .*32 KiB.*\n.*line 4: .*32 KiB.*\n.*line 5: .*\n.*2 stored.*skipped: 4\n$`, got.errOut)
-	assert.Equal(t, []string{"one", "two"}, postsIn(t, ann.runs("read team --json").out))
-}
-
 func TestLinkToAPrivateRelay(t *testing.T) {
 	t.Parallel()
 	home(t)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/group"
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/output"
 )
 
 func postCommand() *cli.Command {
@@ -18,25 +19,58 @@ func postCommand() *cli.Command {
 		Examples: []cli.Example{
 			{Comment: "Post a text and a file.", Line: "sotto post team -m 'The minutes' minutes.pdf"},
 			{Comment: "Post each new line of a file.", Line: "tail -f app.log | sotto post team"},
+			{Comment: "Post a report as one message, if there is any.", Line: "cat errors.log | sotto post team --subject Errors --quiet"},
 		},
-		Description: "Posts the text of -m, and then each FILE. Without either, it posts each line of standard\n" +
-			"input as it arrives, except empty ones. A text is limited to 32 KiB. Files are stored at the\n" +
-			"relay, encrypted, for as long as it allows.\n\n" +
-			"A line that is too long or not UTF-8 is skipped with a warning; the exit code is then 3 if\n" +
-			"others were stored. If the connection is lost, post keeps reconnecting while standard input\n" +
-			"is open. --timeout applies once the input has ended, or 4096 lines are waiting.\n\n" +
+		Description: "Posts the text of -m, and then each FILE. Without either, it posts each line of standard " +
+			"input as it arrives, except empty ones. With -m - or --subject, all of that input is one message. " +
+			"The FILE - is standard input too. Files are stored at the relay, encrypted, for as long as it allows.\n\n" +
+			"Text is converted to UTF-8, without colours and overwritten progress lines. One of over 32 KiB is attached as a file. " +
+			"Binary data is refused or, within a text, left out; the exit code is then 3.\n\n" +
+			"If the relay is unreachable, post keeps trying while standard input is open. " +
+			"--timeout applies once the input has ended, or 4096 lines are waiting.\n\n" +
 			"The exit code is 0 only if the relay has stored everything. What has failed is not sent later.",
-		Flags:  clientFlags(messageFlag(), asFlag(), timeoutFlag()),
+		Flags: clientFlags(
+			messageFlag(),
+			cli.Verbatim("subject", "post one message that begins with this `TEXT`, followed by standard input").Once(),
+			cli.Bool("quiet", "print only failures, and post nothing if the text or standard input is empty").Alias("q"),
+			cli.Verbatim("name", "post the only FILE under this `NAME` (default: its own name, or stdin for -)").NoEnv(),
+			asFlag(), timeoutFlag(),
+		),
 		Action: groupAction(1, -1, parsePost),
 	}
 }
 
-func parsePost(cmd *cli.Context, shared *group.Options) (work, error) {
-	o := &group.PostOptions{Options: shared, Text: cmd.String("message"), Files: cmd.Args().Tail()}
-	if cmd.Given("message") && strings.TrimSpace(o.Text) == "" {
-		return nil, errors.New("the text of -m is empty")
-	} else if err := group.CheckText(o.Text); err != nil {
-		return nil, fmt.Errorf("-m: %w", err)
+func parsePost(cmd *cli.Context, shared *group.Options) (_ work, err error) {
+	o := &group.PostOptions{Options: shared, Name: cmd.String("name"), Quiet: cmd.Bool("quiet")}
+	o.Text, o.ReadsText = messageText(cmd)
+	o.Files, err = parseFiles(cmd.Args().Tail(), o.Name, o.ReadsText)
+	if err != nil {
+		return nil, err
 	}
-	return func(ctx context.Context) error { return group.Post(ctx, o) }, nil
+	if o.Subject, err = output.Text(cmd.String("subject")); err != nil {
+		return nil, fmt.Errorf("--subject: %w", err)
+	}
+	if o.Text, err = output.Text(o.Text); err != nil {
+		return nil, fmt.Errorf("-m: %w; post it as a file", err)
+	}
+	o.Subject = strings.TrimSpace(o.Subject)
+	if strings.TrimSpace(o.Text) == "" {
+		o.Text = ""
+	}
+	switch {
+	case o.Text != "" || o.ReadsText:
+	case cmd.Given("message") && o.Quiet:
+		return func(context.Context) error { return nil }, nil
+	case cmd.Given("message") && o.Subject == "":
+		return nil, errors.New("the text of -m is empty; with --quiet, that is no error")
+	case !cmd.Given("message") && len(o.Files) == 0:
+		o.ReadsText = cmd.IsSet("subject")
+		o.ReadsLines = !o.ReadsText
+	}
+	return func(ctx context.Context) error {
+		if o.Text != "" && !o.ReadsInput() {
+			defer cmd.Console.WarnOfUnreadInput("to post it below that text, use --subject instead of -m", o.Quiet)
+		}
+		return group.Post(ctx, o)
+	}, nil
 }

@@ -18,8 +18,8 @@ func pubCommand() *cli.Command {
 			{Comment: "Publish each new line of a file.", Line: "tail -f app.log | sotto pub logs/app --lines"},
 		},
 		Description: "Publishes a message to the current subscribers of TOPIC and waits for the relay's\n" +
-			"receipt. The message is TEXT, the value of -m, or standard input without its final\n" +
-			"newline. It is signed with your identity but not encrypted, so relays can read it.\n" +
+			"receipt. The message is TEXT or the value of -m. Without them, or for -, it is standard input\n" +
+			"without its final newline. It is signed with your identity but not encrypted, so relays can read it.\n" +
 			"With --retain it replaces the topic's retained value, which later subscribers receive.\n\n" +
 			"With --lines, each line of standard input is published as it arrives, in order and at\n" +
 			"the pace that the relay allows. Empty lines are skipped. A line that is refused or\n" +
@@ -57,6 +57,7 @@ func parsePub(cmd *cli.Context) (*mail.PubOptions, error) {
 		text := cmd.Args().Get(1)
 		o.Text = &text
 	}
+	isStdin := o.Text != nil && *o.Text == "-"
 	if cmd.Bool("clear-retained") {
 		if o.Text != nil {
 			return nil, errors.New("--clear-retained takes no text")
@@ -68,6 +69,9 @@ func parsePub(cmd *cli.Context) (*mail.PubOptions, error) {
 			return nil, errors.New("--lines reads standard input, and cannot be used with TEXT, -m or --clear-retained")
 		}
 		o.Lines = false // the command line overrides SOTTO_LINES
+	}
+	if isStdin {
+		o.Text = nil
 	}
 	o.Timeout, err = timeout(cmd)
 	return o, err

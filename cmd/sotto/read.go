@@ -20,8 +20,9 @@ func readCommand() *cli.Command {
 			{Comment: "Print the last five messages and all later ones, for a script.", Line: "sotto read team --last 5 --follow --json"},
 		},
 		Description: "Prints the messages after the remembered position, at first all that the relay has, and\n" +
-			"remembers the new position. --last starts near the end instead, and marks nothing as read,\n" +
-			"even with --follow.\n\n" +
+			"remembers the new position. --last and --after start elsewhere, and mark nothing as read,\n" +
+			"even with --follow. A script keeps a position of its own by storing the field resume of each\n" +
+			"line of --json that it has handled, and passing the last one to --after.\n\n" +
 			"Each message begins with its author's time, and a contact's name or a shortened address. A name\n" +
 			"in quotes is the author's own choice. Control characters are escaped and continuation lines\n" +
 			"are indented. Several empty lines are shown as one, except with --json. A line that begins\n" +
@@ -30,6 +31,7 @@ func readCommand() *cli.Command {
 			"exceeds a limit, the exit code is 3 unless --follow is given.",
 		Flags: clientFlags(
 			cli.Int("last", 0, "start with the last `NUMBER` of messages, at most 10000").DefaultText("the unread ones"),
+			cli.Verbatim("after", "start after the message with this `ID`, or at the beginning if that is empty").NoEnv().Once(),
 			cli.Bool("follow", "keep reading and reconnecting until interrupted"),
 			cli.String("dir", "", "save files in `DIR`, created when needed"),
 			cli.String("max-file", "1G", "maximum `SIZE` of a file, such as 500K or 20MB").Rare(),
@@ -46,6 +48,15 @@ func parseRead(cmd *cli.Context, shared *group.Options) (_ work, err error) {
 		return nil, errors.New("--last must be between 0 and 10000")
 	} else if !cmd.IsSet("last") {
 		o.Last = -1
+	}
+	if cmd.Given("after") {
+		if cmd.Given("last") {
+			return nil, errors.New("--after and --last cannot be used together")
+		}
+		o.Last = -1 // the command line overrides SOTTO_LAST
+		if o.After, err = group.ParsePosition(input.Unquote(cmd.String("after"))); err != nil {
+			return nil, fmt.Errorf("--after: %w", err)
+		}
 	}
 	o.Files.Dir = cmd.String("dir")
 	if o.Files.MaxFile, err = input.Size(cmd.String("max-file")); err != nil {

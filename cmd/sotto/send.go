@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/mail"
@@ -65,22 +63,15 @@ func parseSend(cmd *cli.Context) (*mail.SendOptions, error) {
 			}
 		}
 	}
-	o.Files = cmd.Args().Tail()
-	for i, path := range o.Files {
-		if path == "/dev/stdin" { // opening it fails for a socket, and rewinds a file
-			o.Files[i] = "-"
-		}
+	text, textIsStdin := messageText(cmd)
+	var err error
+	if o.Files, err = parseFiles(cmd.Args().Tail(), o.Name, textIsStdin); err != nil {
+		return nil, err
 	}
-	switch i := slices.Index(o.Files, "-"); {
-	case i >= 0 && slices.Contains(o.Files[i+1:], "-"):
-		return nil, errors.New("standard input (-) can be sent only once")
-	case o.Name != "" && len(o.Files) != 1:
-		return nil, errors.New("--name requires exactly one FILE, or - for standard input")
-	case strings.Contains(o.Name, "/") || o.Name == "." || o.Name == "..":
-		return nil, fmt.Errorf("--name must be a file name without a directory, not %q", o.Name)
+	if cmd.IsSet("message") && !textIsStdin {
+		o.Text = &text
 	}
-	o.Text = optional[string](cmd, "message")
-	o.Stdin = o.Text == nil && len(o.Files) == 0
+	o.Stdin = textIsStdin || o.Text == nil && len(o.Files) == 0
 	switch isClear, isSigned := cmd.Bool("clear"), cmd.Bool("signed"); {
 	case isClear && isSigned:
 		return nil, errors.New("--clear and --signed cannot be used together")
@@ -95,7 +86,6 @@ func parseSend(cmd *cli.Context) (*mail.SendOptions, error) {
 		return nil, err
 	}
 	o.Unsealed = len(o.Protection) > 0 || len(o.Contacts) > 0
-	var err error
 	o.Timeout, err = timeout(cmd)
 	return o, err
 }

@@ -133,7 +133,7 @@ func TestSendFails(t *testing.T) {
 		{"pinned key", "x", "--relay-key " + other, "has the key " + r.key + ", not the one in --relay-key"},
 		{"no text", "", "", "text is empty"},
 		{"only a newline", "\n", "", "text is empty"},
-		{"no UTF-8", "a\xff", "", "not UTF-8: send it as a file"},
+		{"binary", "\x1f\x8b\x08\x00\x03", "", "binary data; send it as a file"},
 		{"endless text", strings.Repeat("x", console.MaxMessage+2), "", "standard input is too large"},
 		{"no file", "", filepath.Join(dir, "none"), "cannot send: .*no such file"},
 		{"a device", "", os.DevNull, "not a regular file"},

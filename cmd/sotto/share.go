@@ -66,10 +66,13 @@ func transferFlags(own ...cli.Flag) []cli.Flag {
 }
 
 func parseShare(cmd *cli.Context) (_ *share.SendOptions, err error) {
-	o := &share.SendOptions{Paths: cmd.Args().Slice(), Name: cmd.String("name"), Text: cmd.String("message")}
+	o := &share.SendOptions{Paths: cmd.Args().Slice(), Name: cmd.String("name")}
+	o.Text, o.ReadsText = messageText(cmd)
 	o.Local = cmd.Bool("local") && !cmd.Bool("link") && (cmd.Given("local") || !cmd.Given("relay"))
 	switch {
-	case len(o.Paths) == 0 && o.Text == "":
+	case o.ReadsText && slices.Contains(o.Paths, "-"):
+		return nil, errStdinTwice
+	case len(o.Paths) == 0 && o.Text == "" && !o.ReadsText:
 		return nil, errors.New("there is nothing to share: give files or folders, - for standard input, or text with -m")
 	case o.Name != "" && len(o.Paths) != 1:
 		return nil, errors.New("--name requires exactly one PATH, or - for standard input")

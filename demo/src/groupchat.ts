@@ -347,7 +347,7 @@ export class GroupChat {
       return {
         id: crypto.randomUUID(), entry: id, from, file: readAttachment(file),
         at: time.getTime() < Date.now() ? time.getTime() : Date.now(),
-        text: text.length > most.text ? `${[...text.slice(0, most.text)].slice(0, -1).join('')}…` : text,
+        text,
       };
     });
   }

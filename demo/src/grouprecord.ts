@@ -66,3 +66,8 @@ export function parseItem(item: string): Record<string, unknown> {
     return { text: item };
   }
 }
+
+/** Reports whether a line's text only stands in for its file. */
+export function hasOnlyFile({ file, text }: Line): boolean {
+  return file !== undefined && text.startsWith('[File: ') && text.endsWith(']');
+}

@@ -177,12 +177,19 @@ describe('the messenger', { skip: !existsSync(browser) && `there is no ${browser
     for (const [name, ref] of Object.entries({ 'notes.txt': notes, 'huge.png': huge, 'gone.png': gone, 'bad.png': 'junk' })) await post(name, ref);
     await bob.sees('gone.png', 'expired or was erased');
     await bob.sees('[File: bad.png]');
+    assert.doesNotMatch(await row(bob, 'notes.txt').textContent(), /\[File/);
     assert.equal(await bob.page.getByRole('button', { name: 'Download' }).count(), 2);
     const [download] = await Promise.all([bob.page.waitForEvent('download'), row(bob, 'notes.txt').getByRole('button', { name: 'Download' }).click()]);
     assert.equal(readFileSync(await download.path(), 'utf8'), 'notes');
     await owner.setAdmins(group, [bob.key]);
     await row(bob, 'huge.png').getByRole('button', { name: 'Delete' }).click();
     await row(bob, 'huge.png').waitFor({ state: 'detached' });
+
+    const file = { ref: notes, name: 'message.txt', size: 1, type: '' };
+    await log.append(JSON.stringify({ name: 'Owner', text: 'The report begins…', file }));
+    await log.append(JSON.stringify({ name: 'Owner', text: `${'long '.repeat(2000)}the end` }));
+    await bob.sees('The report begins…', 'message.txt');
+    await bob.sees('long the end');
   });
 
   test('a member who writes directly goes by its name in the group, which cannot pass for the user', async (t) => {

@@ -4,7 +4,7 @@ import type { Key } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
 import { button, h, submitOnEnter } from '../dom.js';
 import { explain, type GroupChat } from '../groupchat.js';
-import type { Line } from '../grouprecord.js';
+import { hasOnlyFile, type Line } from '../grouprecord.js';
 import { apartFromUser } from '../names.js';
 import { size, time } from '../text.js';
 import { author, namesakes } from './contact.js';
@@ -147,7 +147,8 @@ class Row {
     this.element = line.from === ''
       ? h('li', { class: 'note small muted' }, 'Some messages may be missing here: they have expired, or the relay has lost them.')
       : h('li', { class: this.mine ? 'mine' : 'theirs' },
-        this.who, this.file?.element ?? said(line.text), this.actions, h('p', { class: 'meta small' }, this.state, ' ', this.deleter));
+        this.who, !hasOnlyFile(line) && said(line.text), this.file?.element, this.actions,
+        h('p', { class: 'meta small' }, this.state, ' ', this.deleter));
   }
 
   draw(line: Line, isStored: boolean, hasNamesake: boolean): void {

@@ -25,13 +25,13 @@ func TestAfter(t *testing.T) {
 		w.expectAfter(bobs, second, "3")
 		w.expectAfter(anns, third, "")
 
-		unwritten, err := parseEntryID(anns.id, third)
+		mistyped, err := parseEntryID(anns.id, third)
 		require.NoError(w, err)
-		unwritten[idRunAt-1]++
-		_, err = anns.After(w.Context(), unwritten.String())
-		assert.ErrorIs(w, err, ErrNotFound)
-		_, err = anns.After(w.Context(), third[1:])
-		assert.ErrorIs(w, err, errID)
+		mistyped[idRunAt]++
+		for _, id := range []string{mistyped.String(), third[1:]} {
+			_, err = anns.After(w.Context(), id)
+			assert.ErrorIs(w, err, ErrNotFound)
+		}
 	})
 }
 
@@ -53,6 +53,18 @@ func TestAfterAnExpiredEntry(t *testing.T) {
 		id := w.post(anns, "1")
 		w.write(anns, "2 3 4 5")
 		w.expectAfter(anns, id, "GAP 3 4 5")
+	})
+}
+
+func TestAfterAnEntryThatARestoreHasLost(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		anns := w.ann.open(nil)
+		w.write(anns, "1")
+		backup := w.store.backup(w.T)
+		id := w.post(anns, "2")
+		w.restart(backup)
+		w.write(w.bob.open(nil), "3")
+		w.expectAfter(anns, id, "GAP 1 3")
 	})
 }
 

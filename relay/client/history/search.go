@@ -22,8 +22,9 @@ const concurrentLookups = 16
 const searchMargin = 32
 
 // After returns the position after an entry of a feed, given its ID, so that a program need only remember the last entry
-// that it has handled. The entry may have been deleted since. If it has expired, the result is the zero Cursor, from
-// which Read reports a gap. If the log cannot have had it, the error wraps [ErrNotFound].
+// that it has handled. The entry may have been deleted since. If the relay does not have it any more, as after it has
+// expired or the group has moved, Read reports a gap at the result and goes on with the oldest entry. For an ID that no member
+// can have made for this log, the error wraps [ErrNotFound].
 //
 // After waits and fails as Read does. It finds an entry as Delete does, so it may have to read the log back.
 func (l *Log) After(ctx context.Context, id string) (Cursor, error) {
@@ -32,23 +33,32 @@ func (l *Log) After(ctx context.Context, id string) (Cursor, error) {
 	}
 	parsed, err := parseEntryID(l.id, id)
 	if err != nil {
-		return Cursor{}, err
+		return Cursor{}, fmt.Errorf("%w: %w", ErrNotFound, err)
 	}
-	target := &deletion{id: parsed}
+	target, isByMember := &deletion{id: parsed}, false
 	err = l.reading(ctx, func(ctx context.Context, link *exchange.Link) error {
 		view, err := l.view(ctx, link, nil)
-		if err != nil || !slices.Contains(link.Features, logs.DeleteFeature) {
+		if err != nil {
 			return err
 		}
-		return l.lookUpAll(ctx, link, l.everyMember(view), []*deletion{target})
+		members := l.everyMember(view)
+		isByMember = slices.ContainsFunc(members, parsed.isBy)
+		if !slices.Contains(link.Features, logs.DeleteFeature) {
+			return nil
+		}
+		return l.lookUpAll(ctx, link, members, []*deletion{target})
 	})
 	if err == nil && !target.found {
 		err = l.search(ctx, []*deletion{target})
 	}
 	switch {
-	case err != nil, target.mayBeDropped:
+	case err != nil:
 		return Cursor{}, err
-	case !target.found:
+	case target.found:
+	case isByMember || target.mayBeDropped:
+		lost := logs.Anchor{Seq: 1, ID: [16]byte(parsed[idFrameAt:])}
+		return Cursor{log: tagOf(l.id), anchor: lost}, nil
+	default:
 		return Cursor{}, fmt.Errorf("%w: %s", ErrNotFound, parsed)
 	}
 	// With the entries before it, the cursor recognizes their later copies.

@@ -21,19 +21,20 @@ const DefaultRelay = "ws://127.0.0.1:8080"
 // An Account is an identity at a relay. It serves one run of a command.
 type Account struct {
 	*Remote
-	Console      *console.Console
-	RelayKey     *crypto.PublicKey // if nil, the key in KnownRelays is required, or learned
-	RecordedKey  *crypto.PublicKey // for MayLackState: required if no file of known relays can take a key; may be nil
-	IdentityFile string            // empty for the default
-	Identity     *crypto.Identity  // if not nil, it takes the place of IdentityFile, and there is no state directory
-	KnownRelays  string            // a file; empty for the default
-	KeepState    bool              // create the state directory if it is missing
-	MayLackState bool              // do without the state directory if it cannot be written
-	Temporary    bool              // use a new identity that exists only in memory, instead of IdentityFile
-	AnyRelayKey  bool              // neither look up nor remember the relay's key; RelayKey still applies
-	NoNewRelays  bool              // check a key in KnownRelays, but add none
-	Direct       bool              // the user allows direct paths; see DirectPaths
-	Addressee    Contact           // whom the command is to reach, for messages; may be zero
+	Console       *console.Console
+	RelayKey      *crypto.PublicKey // if nil, the key in KnownRelays is required, or learned
+	RecordedKey   *crypto.PublicKey // for MayLackState: required if no file of known relays can take a key; may be nil
+	IdentityFile  string            // empty for the default
+	Identity      *crypto.Identity  // if not nil, it takes the place of IdentityFile, and there is no state directory
+	KnownRelays   string            // a file; empty for the default
+	KeepState     bool              // create the state directory if it is missing
+	MayLackState  bool              // do without the state directory if it cannot be written
+	WaitsForRelay bool              // a refused first connection is tried again within the timeout
+	Temporary     bool              // use a new identity that exists only in memory, instead of IdentityFile
+	AnyRelayKey   bool              // neither look up nor remember the relay's key; RelayKey still applies
+	NoNewRelays   bool              // check a key in KnownRelays, but add none
+	Direct        bool              // the user allows direct paths; see DirectPaths
+	Addressee     Contact           // whom the command is to reach, for messages; may be zero
 
 	IfUnreachable string // advice for a relay that cannot be reached; empty for the usual
 

@@ -265,7 +265,7 @@ func (a *Account) WorthRetrying(err error, offline bool) bool {
 	case errors.Is(err, transport.ErrRejected):
 		return false
 	}
-	return offline && a.StateDir != "" || !isNoRelay(err)
+	return a.WaitsForRelay || offline && a.StateDir != "" || !isNoRelay(err)
 }
 
 // isNoRelay reports whether a failed login suggests that no relay is at the address, as opposed to

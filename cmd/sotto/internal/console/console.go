@@ -32,6 +32,7 @@ type Console struct {
 	Dial          transport.Dialer // if not nil, it replaces the network for accounts in tests
 
 	status    statusLine
+	isMuted   atomic.Bool
 	question  atomic.Pointer[string] // on Stderr, and not yet answered
 	signalled chan os.Signal         // keeps the first signal to stop, and is never read; nil without UntilInterrupt
 }
@@ -73,6 +74,9 @@ func IsBrokenPipe(err error) bool {
 
 // Warnf writes a line for the user to standard error. The arguments may contain untrusted text.
 func (c *Console) Warnf(format string, args ...any) {
+	if c.isMuted.Load() {
+		return
+	}
 	c.ClearStatus()
 	line := "sotto: " + Printable(fmt.Sprintf(format, args...))
 	if c.IsTerminal && c.MayBeRaw {
@@ -83,6 +87,12 @@ func (c *Console) Warnf(format string, args ...any) {
 		line = "\n" + line + *question
 	}
 	fmt.Fprint(c.Stderr, line)
+}
+
+// Mute drops warnings until unmute is called.
+func (c *Console) Mute() (unmute func()) {
+	c.isMuted.Store(true)
+	return func() { c.isMuted.Store(false) }
 }
 
 // Ask writes a question to standard error. Warnf repeats it below each line until answered is called.

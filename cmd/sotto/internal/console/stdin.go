@@ -29,6 +29,15 @@ func (c *Console) CheckStdin() error {
 	return nil
 }
 
+// WarnOfUnreadInput warns if something is piped into a command that has its text from an argument. Reading it instead could wait
+// for ever, or take the input of a loop around the command. With isQuiet, a pipe that has brought nothing so far is no reason.
+func (c *Console) WarnOfUnreadInput(remedy string, isQuiet bool) {
+	state := terminal.PeekInput(c.Stdin)
+	if state == terminal.WaitingInput || state == terminal.PossibleInput && !isQuiet {
+		c.Warnf("warning: standard input is not read, because the text is an argument; %s, or else redirect it from %s", remedy, os.DevNull)
+	}
+}
+
 // Confirming returns a reader that fails instead of ending, if ConfirmEnd does at the end of r.
 func (c *Console) Confirming(ctx context.Context, r io.Reader) io.Reader {
 	return readerFunc(func(p []byte) (int, error) {
@@ -47,10 +56,20 @@ func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 // ReadStdin returns standard input without its final LF or CRLF. A read cannot be interrupted, so if
 // ctx ends first, the read continues until the program exits.
 func (c *Console) ReadStdin(ctx context.Context) (string, error) {
-	return c.ReadStdinUpTo(ctx, MaxMessage)
+	text, err := c.ReadStdinUpTo(ctx, MaxMessage)
+	return TrimLineBreak(text), err
 }
 
-// ReadStdinUpTo is like ReadStdin, with a limit in bytes instead of MaxMessage.
+// TrimLineBreak returns text without its final LF or CRLF.
+func TrimLineBreak(text string) string {
+	text, ended := strings.CutSuffix(text, "\n")
+	if ended {
+		text = strings.TrimSuffix(text, "\r")
+	}
+	return text
+}
+
+// ReadStdinUpTo is like ReadStdin, with a limit in bytes instead of MaxMessage, and keeps the final line break.
 func (c *Console) ReadStdinUpTo(ctx context.Context, limit int) (string, error) {
 	type result struct {
 		text []byte
@@ -73,11 +92,7 @@ func (c *Console) ReadStdinUpTo(ctx context.Context, limit int) (string, error) 
 	case len(r.text) > limit:
 		return "", TooLarge("standard input", limit)
 	}
-	text, ended := strings.CutSuffix(string(r.text), "\n")
-	if ended {
-		text = strings.TrimSuffix(text, "\r")
-	}
-	return text, r.err
+	return string(r.text), r.err
 }
 
 // ErrLongLine stands for a line that Lines leaves out.
@@ -133,7 +148,11 @@ func (c *Console) Lines(ctx context.Context) <-chan Line {
 	return lines
 }
 
+// ErrTooLarge is wrapped by the errors of TooLarge.
+var ErrTooLarge = errors.New("too large")
+
 // TooLarge returns the error for a text of more than limit bytes.
 func TooLarge(what string, limit int) error {
-	return fmt.Errorf("%s is too large: a text is limited to %d MiB, including padding; send it as a file (standard input with sotto send TO -)", what, limit>>20)
+	return fmt.Errorf("%s is %w: a text is limited to %d MiB, including padding; send it as a file (standard input with sotto send TO -)",
+		what, ErrTooLarge, limit>>20)
 }

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/sotto-relay/sotto/internal/escape"
@@ -42,6 +43,14 @@ func Indented(s string) string {
 
 // WriteJSON writes v as one line, with JSON escapes for the characters that Printable escapes.
 func WriteJSON(w io.Writer, v any) error { return json.NewEncoder(escape.JSONWriter(w)).Encode(v) }
+
+// JSONTime returns t in UTC, or the zero time if JSON cannot express its year. A peer can claim any time.
+func JSONTime(t time.Time) time.Time {
+	if t = t.UTC(); t.Year() < 0 || t.Year() > 9999 {
+		return time.Time{}
+	}
+	return t
+}
 
 var plainWord = regexp.MustCompile(`^[\w./:-]+$`)
 

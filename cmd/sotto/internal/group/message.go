@@ -1,8 +1,10 @@
 package group
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
+	"strings"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay/client"
@@ -58,8 +60,22 @@ func messagesOf(e *history.Entry) (all []message) {
 }
 
 func (s *session) encode(text string, file *attachment) []byte {
-	b, _ := json.Marshal(message{s.record.As, s.record.Title, text, file}) // it cannot fail
-	return b
+	var b bytes.Buffer
+	encoder := json.NewEncoder(&b)
+	encoder.SetEscapeHTML(false)                                         // or each angle bracket would take six bytes
+	_ = encoder.Encode(message{s.record.As, s.record.Title, text, file}) // it cannot fail
+	return bytes.TrimSuffix(b.Bytes(), []byte("\n"))
+}
+
+// placeholder returns the text of a message that has only a file.
+func placeholder(name string) string { return "[File: " + name + "]" }
+
+// caption returns the text of a message with a file, unless that is a placeholder.
+func (m message) caption() string {
+	if strings.HasPrefix(m.Text, "[File: ") && strings.HasSuffix(m.Text, "]") {
+		return ""
+	}
+	return m.Text
 }
 
 // introduce tells the members the user's name and the group's title.

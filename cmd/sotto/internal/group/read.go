@@ -9,10 +9,12 @@ import (
 	"os"
 	"regexp"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/mail"
+	"github.com/sotto-relay/sotto/frame"
 	disk "github.com/sotto-relay/sotto/internal/files"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/files"
@@ -29,7 +31,8 @@ var emptyLines = regexp.MustCompile(`\n[\s\pZ]*\n`)
 // ReadOptions holds the arguments of sotto read.
 type ReadOptions struct {
 	*Options
-	Last   int // negative to start at the remembered position
+	Last   int       // negative unless the command starts near the end
+	After  *Position // nil to start at the remembered position
 	Follow bool
 	Files  mail.Folder // without a Dir, files are not saved
 }
@@ -56,6 +59,7 @@ type line struct {
 	File    *attachment `json:"file,omitempty"`
 	Path    string      `json:"path,omitempty"`
 	Error   string      `json:"error,omitempty"`
+	Resume  string      `json:"resume"` // for --after, to go on after this line
 }
 
 // Read prints a group's messages.
@@ -64,12 +68,12 @@ func Read(ctx context.Context, o *ReadOptions) error {
 	if err != nil {
 		return err
 	}
-	s.isAboutChat, s.isEndless, s.mayLackState = true, o.Follow, o.Last >= 0
+	s.isAboutChat, s.isEndless, s.mayLackState = true, o.Follow, o.Last >= 0 || o.After != nil
 	r := &reader{session: s, folder: o.Files}
 	err = s.run(ctx, func(ctx context.Context, s *session) error {
 		log, err := s.open(ctx)
 		if err == nil {
-			err = r.start(ctx, log, o.Last)
+			err = r.start(ctx, log, o)
 		}
 		if err != nil || o.Last >= 0 && !o.Follow {
 			return err
@@ -95,14 +99,23 @@ func Read(ctx context.Context, o *ReadOptions) error {
 	return err
 }
 
-// start finds the position, and prints the last messages before it if last is not negative. A look back leaves the
-// remembered position alone, because it passes over unread messages.
-func (r *reader) start(ctx context.Context, log *history.Log, last int) error {
+// start finds the position, and prints the last messages before it if they are asked for. Any other start than the
+// remembered position leaves that alone, because it passes over unread messages.
+func (r *reader) start(ctx context.Context, log *history.Log, o *ReadOptions) (err error) {
+	switch {
+	case o.Last >= 0:
+		return r.showLast(ctx, log, o.Last)
+	case o.After != nil:
+		r.position, err = o.After.cursorIn(ctx, log)
+		if errors.Is(err, history.ErrNotFound) {
+			return fmt.Errorf("--after: %s has never had a message with this id; check the group, and copy the id from sotto read --json", r.name())
+		}
+		return err
+	}
+	r.keeps = true
 	path := r.shelf.path(r.record.Group, positionSuffix)
 	text, err := os.ReadFile(path)
-	switch r.keeps = last < 0; {
-	case last >= 0:
-		return r.showLast(ctx, log, last)
+	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	case err == nil && r.position.UnmarshalText(text) != nil:
@@ -142,6 +155,7 @@ func (r *reader) showLast(ctx context.Context, log *history.Log, n int) error {
 	for _, e := range slices.Backward(entries) {
 		if err == nil {
 			err, n = r.show(ctx, e, max(-n, 0)), 0
+			r.position = e.Cursor()
 		}
 	}
 	if err == nil {
@@ -155,30 +169,47 @@ func spoken(e *history.Entry) []message {
 	return slices.DeleteFunc(messagesOf(e), func(m message) bool { return m.Text == "" && m.File == nil })
 }
 
-// show prints an entry, except for its first skip messages.
+// show prints the entry that follows the position, except for its first skip messages. A reader that resumes at any but the
+// entry's last line gets all of the entry again.
 func (r *reader) show(ctx context.Context, e *history.Entry, skip int) (err error) {
 	defer r.account.Watchdog.Reset()
 	if e.Gap {
-		err = r.print(line{Type: "gap"}, "gap: messages may be missing here, because they have expired or the relay has lost them")
+		err = r.print(line{Type: "gap", Resume: resumeAt(r.position)},
+			"gap: messages may be missing here, because they have expired or the relay has lost them")
 	}
-	base := line{From: e.From.String(), Contact: r.Book.ByKey(e.From).Name, Former: e.Former, Time: e.Time.UTC()}
+	base := line{From: e.From.String(), Contact: r.Book.ByKey(e.From).Name, Former: e.Former, Time: console.JSONTime(e.Time)}
 	if l := base; err == nil && e.Deleted != "" {
-		l.Type, l.ID = "deleted", e.Deleted
+		l.Type, l.ID, l.Resume = "deleted", e.Deleted, resumeAt(e.Cursor())
 		err = r.printLine(e, l, " has deleted an earlier message")
 	}
-	for _, m := range spoken(e)[skip:] {
+	messages := spoken(e)[skip:]
+	for i, m := range messages {
 		l := base
-		l.Type, l.ID, l.Name, l.Text = "text", e.ID, m.Name, m.Text
-		text := ": " + console.Indented(emptyLines.ReplaceAllString(m.Text, "\n\n"))
-		if err == nil && m.File != nil {
-			l.Type, l.Text, l.File = "file", "", m.File
-			text, err = r.takeFile(ctx, &l)
+		l.ID, l.Name, l.Resume = e.ID, m.Name, e.ID
+		if i < len(messages)-1 {
+			l.Resume = resumeAt(r.position)
 		}
 		if err == nil {
-			err = r.printLine(e, l, text)
+			err = r.showMessage(ctx, e, l, m)
 		}
 	}
 	return err
+}
+
+func (r *reader) showMessage(ctx context.Context, e *history.Entry, l line, m message) (err error) {
+	l.Type, l.Text = "text", m.Text
+	var shown string
+	if m.File != nil {
+		l.Type, l.Text, l.File = "file", m.caption(), m.File
+		shown, err = r.takeFile(ctx, &l)
+		if err != nil {
+			return err
+		}
+	}
+	if l.Text != "" {
+		shown += ": " + console.Indented(emptyLines.ReplaceAllString(l.Text, "\n\n"))
+	}
+	return r.printLine(e, l, shown)
 }
 
 func (r *reader) printLine(e *history.Entry, l line, text string) error {
@@ -204,7 +235,7 @@ func (r *reader) takeFile(ctx context.Context, l *line) (description string, _ e
 			defer f.Close()
 			l.Path, err = r.folder.Save(ctx, disk.LocalName(l.File.Name), f.Size, f)
 		}
-		isFinal = slices.ContainsFunc([]error{files.ErrNotFound, files.ErrDamaged, files.ErrOtherRelay, client.ErrFileLimit}, func(target error) bool { return errors.Is(err, target) })
+		isFinal = isFaultOfFile(err)
 	}
 	result := "; --dir saves it"
 	switch {
@@ -219,4 +250,16 @@ func (r *reader) takeFile(ctx context.Context, l *line) (description string, _ e
 		result = ", saved as " + l.Path
 	}
 	return console.Printable(fmt.Sprintf(" has posted the file %q of %d bytes%s", l.File.Name, l.File.Size, result)), nil
+}
+
+// isFaultOfFile reports whether saving a file would fail again on every run. Any member can post such a file.
+func isFaultOfFile(err error) bool {
+	if refusal, ok := errors.AsType[*client.RefusedError](err); ok {
+		return refusal.Code != frame.CodeInternal && refusal.Code != frame.CodeOverloaded
+	}
+	faults := []error{
+		files.ErrNotFound, files.ErrDamaged, files.ErrOtherRelay, files.ErrUnsupported, client.ErrFileLimit,
+		syscall.EINVAL, syscall.EILSEQ, syscall.ENAMETOOLONG, // the file system does not allow its name
+	}
+	return slices.ContainsFunc(faults, func(fault error) bool { return errors.Is(err, fault) })
 }

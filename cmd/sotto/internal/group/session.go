@@ -93,10 +93,18 @@ func (o *Options) runUnnamed(ctx context.Context, do func(context.Context, *sess
 
 func (s *session) hasState() bool { return s.account.StateDir != "" }
 
+// findAccount sets the account at the session's relay.
+func (s *session) findAccount() (err error) {
+	s.account, err = s.Account(s.relay, s.relayKey)
+	return err
+}
+
 // run logs in, and calls do.
 func (s *session) run(ctx context.Context, do func(context.Context, *session) error) (err error) {
-	if s.account, err = s.Account(s.relay, s.relayKey); err != nil {
-		return err
+	if s.account == nil {
+		if err = s.findAccount(); err != nil {
+			return err
+		}
 	}
 	s.account.KeepState, s.account.MayLackState = true, s.mayLackState
 	s.configure()

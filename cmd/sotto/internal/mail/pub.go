@@ -34,6 +34,8 @@ func Publish(ctx context.Context, o *PubOptions) error {
 			return err
 		}
 		o.Text = &text
+	} else if *o.Text != "" {
+		defer o.Console.WarnOfUnreadInput("to publish it, leave that text out", false)
 	}
 	var options []client.SendOption
 	switch {

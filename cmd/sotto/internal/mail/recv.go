@@ -257,7 +257,7 @@ func newRecord(l *client.Letter, path string) *record {
 		Protection: l.Protection.String(),
 		Bytes:      len(l.Data),
 		Suite:      l.Suite,
-		Time:       l.Time.UTC().Truncate(time.Millisecond),
+		Time:       console.JSONTime(l.Time.Truncate(time.Millisecond)),
 	}
 	switch l.Type {
 	case crypto.File:

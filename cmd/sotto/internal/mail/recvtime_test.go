@@ -23,5 +23,6 @@ func TestTimeIsShown(t *testing.T) {
 	old := time.Date(2020, 3, 4, 5, 6, 7, 0, time.UTC)
 	require.Contains(t, show(old, false), " (2020-03-04 05:06): hi")
 	require.Contains(t, show(old, true), `"time":"2020-03-04T05:06:07Z"`)
+	require.NotContains(t, show(old.AddDate(50_000, 0, 0), true), `"time"`)
 	require.NotContains(t, show(time.Now(), false), " (20")
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -35,7 +36,12 @@ type SendOptions struct {
 }
 
 // Send sends the text and the files, and prints a receipt for each.
-func Send(ctx context.Context, o *SendOptions) error { return (&sender{SendOptions: o}).run(ctx) }
+func Send(ctx context.Context, o *SendOptions) error {
+	if o.Text != nil && !slices.Contains(o.Files, "-") {
+		defer o.Console.WarnOfUnreadInput("to send it as a file, add the argument -", false)
+	}
+	return (&sender{SendOptions: o}).run(ctx)
+}
 
 type sender struct {
 	*SendOptions

@@ -10,10 +10,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"unicode/utf8"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/archive"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/output"
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
@@ -96,13 +96,17 @@ func (s *sender) load(ctx context.Context) (items []item, _ error) {
 		s.Text = &text
 	}
 	if s.Text != nil {
-		switch {
-		case *s.Text == "":
-			return nil, errors.New("the text is empty, so nothing was sent; give text with -m or on standard input")
-		case !utf8.ValidString(*s.Text):
-			return nil, errors.New("the text is not UTF-8: send it as a file, with sotto send TO -")
+		text, err := output.TextIfGarbled(*s.Text)
+		if s.Stdin {
+			text = console.TrimLineBreak(text)
 		}
-		items = append(items, item{kind: "text", name: "the text", text: *s.Text})
+		switch {
+		case err != nil:
+			return nil, errors.New("the text is binary data; send it as a file, with sotto send TO -")
+		case text == "":
+			return nil, errors.New("the text is empty, so nothing was sent; give text with -m or on standard input")
+		}
+		items = append(items, item{kind: "text", name: "the text", text: text})
 	}
 	for _, path := range s.Files {
 		it, err := s.loadFile(ctx, console.ArgumentPath(path))

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"io"
+	"regexp"
 	"strings"
 	"unicode/utf8"
 )
@@ -140,4 +141,16 @@ func Text(input string) (string, error) {
 		return "", ErrBinary
 	}
 	return string(text), err
+}
+
+// garbled matches a colour, a progress line, or a zero byte of UTF-16.
+var garbled = regexp.MustCompile(`\x1b\[[0-9;:]*[mK]|\r[^\n]|\x00`)
+
+// TextIfGarbled is like Text, but leaves UTF-8 alone unless it was clearly printed for a terminal. It is for a text that may be
+// meant for another program.
+func TextIfGarbled(input string) (string, error) {
+	if utf8.ValidString(input) && (!strings.ContainsAny(input, "\x1b\r\x00") || !garbled.MatchString(input)) {
+		return input, nil
+	}
+	return Text(input)
 }

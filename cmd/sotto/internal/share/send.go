@@ -9,6 +9,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 
@@ -22,12 +23,13 @@ import (
 // SendOptions holds the arguments of sotto share.
 type SendOptions struct {
 	*meet.Options
-	Paths   []string // "-" is standard input
-	Exclude *archive.Patterns
-	Name    string // for the only path; empty for its own
-	Text    string
-	Local   bool   // embed a relay, and replace the Account with one at that relay
-	Listen  string // HOST:PORT of that relay; empty for a free port on the local network
+	Paths     []string // "-" is standard input
+	Exclude   *archive.Patterns
+	Name      string // for the only path; empty for its own
+	Text      string
+	ReadsText bool   // Text is standard input
+	Local     bool   // embed a relay, and replace the Account with one at that relay
+	Listen    string // HOST:PORT of that relay; empty for a free port on the local network
 }
 
 // A sender is one run of sotto share.
@@ -42,6 +44,9 @@ type sender struct {
 func Send(ctx context.Context, o *SendOptions) error {
 	ctx, stop := o.Console.UntilHangUp(ctx, 0)
 	defer stop()
+	if err := o.readText(ctx); err != nil {
+		return err
+	}
 	sources, err := findSources(o)
 	if err != nil {
 		return fmt.Errorf("cannot share: %w", err)
@@ -64,6 +69,27 @@ func Send(ctx context.Context, o *SendOptions) error {
 		return err
 	}
 	return notices.result()
+}
+
+// maxText is the most text from standard input that is offered. It leaves room for the paths.
+const maxText = 512 << 10
+
+// readText sets Text if that is standard input.
+func (o *SendOptions) readText(ctx context.Context) (err error) {
+	if !o.ReadsText {
+		if o.Text != "" && !slices.Contains(o.Paths, "-") {
+			o.Console.WarnOfUnreadInput("to share it as a file, add the argument -", false)
+		}
+		return nil
+	}
+	o.Text, err = o.Console.ReadStdin(ctx)
+	switch {
+	case len(o.Text) > maxText, errors.Is(err, console.ErrTooLarge):
+		return fmt.Errorf("a text is limited to %d KiB; share standard input as a file, with sotto share -", maxText>>10)
+	case err == nil && o.Text == "" && len(o.Paths) == 0:
+		return errors.New("there is nothing to share, because standard input is empty")
+	}
+	return err
 }
 
 // await returns the result of do, or returns early when ctx ends, since a read cannot be interrupted.

@@ -1,0 +1,65 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/dial"
+	"github.com/sotto-relay/sotto/relay/client/history"
+)
+
+// chatOf opens the chat of a group as a program with the member's identity does.
+func chatOf(m *member, group string) *history.Log {
+	id, err := crypto.LoadIdentity(m.env["SOTTO_IDENTITY"])
+	require.NoError(m.t, err)
+	c, err := dial.Connect(m.t.Context(), m.env["SOTTO_RELAY"], id, nil)
+	require.NoError(m.t, err)
+	m.t.Cleanup(func() { _ = c.Close() })
+	owner, groupID, err := client.ParseGroupName(group)
+	require.NoError(m.t, err)
+	log, err := history.Open(m.t.Context(), c.Group(owner, groupID), "chat", nil)
+	require.NoError(m.t, err)
+	return log
+}
+
+func TestReadResumesAtEachLine(t *testing.T) {
+	t.Parallel()
+	home(t)
+	ann, bob, team := teamOfTwo(t)
+	ann.pipes("one\ntwo\n", 0, "post team")
+	chat := chatOf(bob, team)
+	regret, err := chat.Post(t.Context(), []byte("regret"))
+	require.NoError(t, err)
+	require.NoError(t, chat.Append(t.Context(), []byte("first of two"), []byte("second of two")))
+	require.NoError(t, chat.Delete(t.Context(), regret.ID))
+	ann.runs("post team -m last")
+
+	job := ann.job()
+	after := func(position string) []string { return postsIn(t, job.runs("read team --json --after", position).out) }
+	all := []string{"one", "two", "first of two", "second of two", "(deleted)", "last"}
+	assert.Equal(t, all, after(""))
+	lines := job.reads("--after", "")
+	for i, next := range []int{1, 2, 2, 4, 5, 6} { // within an entry, it is repeated
+		assert.Equal(t, strings.Join(all[next:], ","), strings.Join(after(lines[i].Resume), ","), "after %s", all[i])
+	}
+	assert.Equal(t, all[1:], after(lines[0].ID+"\r\n"))
+	assert.Equal(t, all[2:], after(regret.ID))
+
+	ann.runs("read team --after", lines[1].ID)
+	assert.Equal(t, all, ann.newPosts(), "the shared position has not moved")
+	follow := job.start("read", "team", "--follow", "--after", lines[5].ID)
+	ann.runs("post team -m live")
+	follow.wants(&follow.out, `^[^\n]*: live\n$`)
+
+	ann.runs("group create other")
+	assert.Contains(t, ann.exits(cli.ExitFailed, "read other --after", lines[0].ID).errOut, "never had a message with this id")
+	assert.Contains(t, ann.exits(cli.ExitFailed, "read other --after", lines[4].Resume).errOut, "another")
+	ann.exits(cli.ExitUsage, "read team --after null")
+	ann.exits(cli.ExitUsage, "read team --last 1 --after", lines[0].ID)
+}

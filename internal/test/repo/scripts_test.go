@@ -1,0 +1,87 @@
+//go:build linux
+
+package repo
+
+import (
+	"os/exec"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/internal/testenv"
+)
+
+// scriptsSetup makes a group, and stand-ins for the programs around sotto.
+const scriptsSetup = `background sotto serve --data relay-data
+sotto group create team --as Ann >/dev/null
+mkdir bin && PATH=$PWD/bin:$PATH
+program() { printf '#!/bin/sh\n%s\n' "$2" >"bin/$1" && chmod +x "bin/$1"; }
+bare() { env -i PATH="$PATH" "$@"; }
+`
+
+// settingIn returns the rest of the line that begins with a pattern, in the guide's code block in a language.
+func settingIn(t *testing.T, language, pattern string) string {
+	match := regexp.MustCompile(`(?m)^ *` + pattern + `(.*)$`).FindStringSubmatch(snippet(t, "docs/cli.md", language))
+	require.NotNil(t, match, "%s: %s", language, pattern)
+	return match[1]
+}
+
+func shellWord(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
+
+// TestScriptExamples runs the commands that the guide gives for cron, systemd, a CI job and a bot, each in the
+// environment that it would have.
+func TestScriptExamples(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"bash", "jq"} {
+		requireTool(t, name)
+	}
+	programDir := t.TempDir()
+	require.NoError(t, testenv.Build(root+"/cmd/sotto", programDir))
+	run := func(t *testing.T, script string) string {
+		t.Parallel()
+		return (&walkthrough{script: scriptsSetup + script}).run(t, programDir)
+	}
+	const readAll = "\nsotto read team --json --after '' | jq -r '.name + \"|\" + .text'\n"
+
+	t.Run("cron", func(t *testing.T) {
+		command := settingIn(t, "cron", `[*\d]\S* \S+ \S+ \S+ \S+ `)
+		require.NotContains(t, command, "%", "cron would take it for a line break")
+		job := `bare HOME="$HOME" sh -c ` + shellWord(command) + " 2>&1\n"
+		script := "program check-disks true\n" + job + "program check-disks 'echo /srv; echo /home >&2'\n" + job + readAll
+		assert.Equal(t, "Ann|Disks are nearly full\n/srv\n/home\n", run(t, script))
+	})
+	t.Run("systemd", func(t *testing.T) {
+		require.Equal(t, "read-only", settingIn(t, "ini", "ProtectHome="))
+		command := `bare HOME="$HOME" ` + strings.ReplaceAll(settingIn(t, "ini", "ExecStart="), "%i", "backup.service")
+		readOnly := "chmod -R a-w .config; " + command + "; chmod -R u+w .config"
+		if exec.Command("unshare", "-rm", "true").Run() == nil {
+			mount := "mount --bind .config .config; mount -o remount,bind,ro .config; "
+			readOnly = "export -f bare; unshare -rm bash -ec " + shellWord(mount+command)
+		}
+		script := "program journalctl 'echo \"$2: no space left\"'\n" + readOnly + " 2>&1" + readAll
+		want := "team: messages stored: 1\nAnn|backup.service has failed\nbackup.service: no space left\n"
+		assert.Equal(t, want, run(t, script))
+	})
+	t.Run("CI", func(t *testing.T) {
+		assert.Equal(t, 1, strings.Count(snippet(t, "docs/cli.md", "yaml"), "secrets."))
+		values := map[string]string{
+			"SOTTO_IDENTITY_KEY": "$(sotto device recovery-key)", "SOTTO_RELAY": "$SOTTO_RELAY", "SOTTO_RELAY_KEY": "$(jq -r .key ready)",
+		}
+		script := "echo 'FAIL: TestX' >build.log\nbare GITHUB_RUN_ID=7"
+		for name, value := range values {
+			settingIn(t, "yaml", name+": ")
+			script += " " + name + `="` + value + `"`
+		}
+		script += " sh -c " + shellWord(settingIn(t, "yaml", "run: ")) + " 2>&1" + readAll
+		assert.Equal(t, "team: messages stored: 1\ndeploy[bot]|Build 7 has failed\nFAIL: TestX\n", run(t, script))
+	})
+	t.Run("bot", func(t *testing.T) {
+		bot := "sh -c " + shellWord(snippet(t, "docs/cli.md", "bash")) + " || echo died\n"
+		script := "seq 3 | sotto post team --quiet\n" +
+			"program handle 'jq -r .text | grep -v 2'\n" + bot + "program handle 'jq -r .text'\n" + bot + bot
+		assert.Equal(t, "1\ndied\n2\n3\n", run(t, script))
+	})
+}
