@@ -21,6 +21,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/sotto-relay/sotto/internal/httpconn"
 )
 
 // Path is where a Handler expects to be, below any prefix.
@@ -102,6 +104,9 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		w.Header().Set("Allow", "GET, HEAD")
 		http.Error(w, "method not allowed; use GET or HEAD", http.StatusMethodNotAllowed)
+		return
+	}
+	if httpconn.RestoreFragment(w, r) {
 		return
 	}
 	dir, name := splitPath(r)

@@ -3,6 +3,8 @@ package demo
 import (
 	"net/http"
 	"strings"
+
+	"github.com/sotto-relay/sotto/internal/httpconn"
 )
 
 // FilePath is where FileHandler serves the download page, below any prefix.
@@ -18,6 +20,9 @@ const filePolicy = "default-src 'none'; script-src 'self'; style-src 'self'; con
 func FileHandler(next http.Handler) http.Handler {
 	h := newHandler(FilePath, "dist/file", filePolicy)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if httpconn.RestoreFragment(w, r) {
+			return
+		}
 		dir, name := splitPath(r)
 		_, isAsset := h.files[name]
 		if "/"+name+"/" != FilePath && !(strings.HasSuffix(dir, FilePath) && (isAsset || name == "")) {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"regexp"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/meet"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/share"
+	"github.com/sotto-relay/sotto/internal/pasted"
 	"github.com/sotto-relay/sotto/relay/client/pairing"
 )
 
@@ -36,7 +38,7 @@ func parseCode(args ...string) (*pairing.Code, error) {
 	}
 	code, err := pairing.ParseCode(pastedCommand.ReplaceAllString(strings.Join(args, " "), ""))
 	if err != nil {
-		return nil, errors.New(strings.TrimPrefix(err.Error(), "pairing: "))
+		return nil, cmp.Or(pasted.Misplaced(strings.Join(args, " ")), errors.New(strings.TrimPrefix(err.Error(), "pairing: ")))
 	}
 	return &code, nil
 }
@@ -47,10 +49,7 @@ func misplacedCode(args []string) error {
 		return errors.New("that is a code: give it to sotto get to receive files or text, or to sotto pair to add a contact, " +
 			"or to sotto device join if it is from sotto device link")
 	}
-	if _, _, err := share.ParseLink(strings.Join(args, " ")); err == nil {
-		return errors.New("that is a link: give it to sotto get to receive its files")
-	}
-	return misplacedRecoveryKey(args)
+	return cmp.Or(pasted.Misplaced(strings.Join(args, " ")), misplacedRecoveryKey(args))
 }
 
 // parseMeeting reads the flags of a command that redeems code or, if that is nil, makes one. The relay is

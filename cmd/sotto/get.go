@@ -11,6 +11,7 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/share"
 	"github.com/sotto-relay/sotto/internal/input"
+	"github.com/sotto-relay/sotto/internal/pasted"
 	"github.com/sotto-relay/sotto/internal/terminal"
 )
 
@@ -61,6 +62,12 @@ func getAction(cmd *cli.Context) (func(context.Context) error, error) {
 		if err != nil {
 			return err
 		}
+		if _, notCode := parseCode(code...); notCode != nil && len(code) > 0 {
+			code[0], o.Input, err = readPaste(ctx, cmd.Console, code[0], o.Input)
+			if err != nil {
+				return err
+			}
+		}
 		if err := parseGet(cmd, o, code); err != nil {
 			return cli.Usage(err)
 		}
@@ -91,13 +98,18 @@ func readCode(ctx context.Context, con *console.Console, lines <-chan console.Li
 func parseGet(cmd *cli.Context, o *share.GetOptions, args []string) error {
 	code, err := parseCode(args...)
 	if err != nil {
-		relay, ref, linkErr := share.ParseLink(pastedCommand.ReplaceAllString(strings.Join(args, " "), ""))
-		if linkErr == nil {
-			return parseDownload(cmd, o, relay, ref)
-		} else if linkErr != share.ErrNoLink {
-			return linkErr
+		text := pastedCommand.ReplaceAllString(strings.Join(args, " "), "")
+		relay, ref, linkErr := share.ParseLink(text)
+		switch {
+		case linkErr == pasted.ErrNoLink:
+			return cmp.Or(misplacedPairing(text), err)
+		case linkErr != nil:
+			return cmp.Or(misplacedPairing(text), linkErr)
 		}
-		return err
+		if _, _, err := share.ParseLink(args[0]); err == nil && len(args) > 1 {
+			cmd.Console.Warnf("the arguments after the link are ignored; to choose a folder, use --dir")
+		}
+		return parseDownload(cmd, o, relay, ref)
 	}
 	if o.Options, err = parseMeeting(cmd, code, true); err != nil {
 		return err

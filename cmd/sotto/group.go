@@ -210,7 +210,7 @@ func parseGroupLinks(cmd *cli.Context, o *group.Options) (work, error) {
 	if link, err := client.ParseLink(text); err == nil {
 		id = link.ID
 	} else if cmd.NArg() > 1 && !linkID.MatchString(id) {
-		return nil, errors.New("LINK must be a whole link, or its ID from sotto group links")
+		return nil, explainLinkToRevoke(err)
 	}
 	return func(ctx context.Context) error { return group.Links(ctx, o, id) }, nil
 }
@@ -228,7 +228,7 @@ func parseGroupJoin(cmd *cli.Context, o *group.Options) (work, error) {
 	}
 	link, err := client.ParseLink(text)
 	if err != nil {
-		return nil, errors.New(strings.TrimPrefix(err.Error(), "client: "))
+		return nil, explainInvitation(text, err)
 	}
 	return func(ctx context.Context) error { return group.Join(ctx, o, link, cmd.Bool("wait")) }, nil
 }

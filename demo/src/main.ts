@@ -35,7 +35,7 @@ let codeLink: string | undefined;
 /** Takes a code or an invitation out of the address bar and the history at once, even in a tab that cannot use it yet. */
 function hideSecret(): void {
   const { hash } = location;
-  if (hash.startsWith('#join=')) {
+  if (/^#join(=|%3D)/i.test(hash)) {
     history.replaceState(null, '', '#/groups');
     holdLink(hash);
   }

@@ -35,7 +35,8 @@ func linkOf(l *invite.Link, page string) *Link {
 	return &Link{grouplinks.ID(l), l.Name, l.Relay, l.RelayKey, l.Owner, l.Group, l.Maker, l.Expiry(), l.Approval, &text}
 }
 
-// ParseLink reads any URL with the fragment of a link, or that fragment's value alone. Its errors do not quote text.
+// ParseLink reads any URL with the fragment of a link, or that fragment's value alone. It also finds one among other words,
+// in quoted lines, or inside the URL of a mail checker, and refuses a text with several. Its errors do not quote text.
 func ParseLink(text string) (*Link, error) {
 	l, err := invite.ParseLink(text)
 	if err != nil {

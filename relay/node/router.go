@@ -21,6 +21,9 @@ type router struct {
 const mailboxPath = "/relay/"
 
 func (t *router) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if httpconn.RestoreFragment(w, r) {
+		return
+	}
 	p := "/" + strings.TrimPrefix(r.URL.Path, "/") // StripPrefix may have taken the slash
 	if isMountPoint(r) {
 		p = "/" // even if the prefix ends like one of the routes

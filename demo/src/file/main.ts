@@ -148,7 +148,7 @@ async function start(): Promise<void> {
   addEventListener('hashchange', () => location.reload());
   let ref: FileRef;
   try {
-    ref = parseRef(/^#?[\w-]*/.exec(location.hash)![0]); // chat programs include the punctuation after a link
+    ref = parseRef(location.hash);
   } catch (err) {
     return show({ problem: explainLink(err) });
   }

@@ -13,6 +13,10 @@ export const date = (ms: number): string => new Date(ms).toLocaleString([], { da
 /** Explains an error of parseRef. */
 export function explainLink(err: unknown): string {
   if ((err as SottoError).code === 'unsupported-version') return 'This link is of a newer kind than this page knows. Fetch it with a current “sotto get LINK”.';
+  if (location.hash.startsWith('#join=')) {
+    return 'This is an invitation to a group, not a link to a file. Open it as it was sent, or give it to “sotto group join LINK”.';
+  }
+  if (messageOf(err).includes('several')) return 'The address contains several links. Open only one of them.';
   return 'This link is incomplete or damaged. Copy all of it again, including the long part after the # sign.';
 }
 

@@ -9,8 +9,8 @@ import (
 	"errors"
 	"hash/crc32"
 	"slices"
-	"strings"
 
+	"github.com/sotto-relay/sotto/internal/pasted"
 	"github.com/sotto-relay/sotto/internal/wire/fileframe"
 	"github.com/sotto-relay/sotto/internal/wire/label"
 )
@@ -38,7 +38,7 @@ const (
 
 var encoding = base64.RawURLEncoding.Strict()
 
-// The errors of Parse. They do not quote the text, which may contain a key.
+// The errors of Parse, beside those of package pasted. They do not quote the text, which may contain a key.
 var (
 	ErrInvalid = errors.New("the link or reference is incomplete or damaged; copy all of it again")
 	ErrVersion = errors.New("the link or reference is of a newer format; upgrade sotto")
@@ -55,13 +55,16 @@ func (r *Ref) Encode() string {
 	return encoding.EncodeToString(binary.BigEndian.AppendUint32(b, crc32.ChecksumIEEE(b)))
 }
 
-// Parse decodes a reference, or the one in a link.
+// Parse decodes the reference or link in pasted text.
 func Parse(text string) (Ref, error) {
-	text = strings.TrimSpace(text[strings.LastIndexByte(text, '#')+1:])
-	b, err := encoding.DecodeString(text)
-	if err != nil || len(b) < 5 || crc32.ChecksumIEEE(b[:len(b)-4]) != binary.BigEndian.Uint32(b[len(b)-4:]) {
+	link, err := pasted.Find(text, pasted.File)
+	if err == pasted.ErrNoLink || err == pasted.ErrDamaged {
 		return Ref{}, ErrInvalid
 	}
+	if err != nil {
+		return Ref{}, err
+	}
+	b, _ := encoding.DecodeString(link.Value) // Find has verified it
 	if b[0] > kindToken {
 		return Ref{}, ErrVersion
 	}

@@ -37,7 +37,8 @@ var (
 // the text of [Ref.String].
 type Ref struct{ ref fileref.Ref }
 
-// ParseRef decodes the text of a reference, or of a link that ends in one.
+// ParseRef decodes the text of a reference, or of a link that ends in one. It also finds one among other words, in quoted
+// lines, or inside the URL of a mail checker, and refuses a text with several.
 func ParseRef(text string) (Ref, error) {
 	ref, err := fileref.Parse(text)
 	if err != nil {

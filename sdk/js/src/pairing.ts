@@ -10,6 +10,7 @@ import { anObject, check } from './check.js';
 import { checkedKeyBytes, type Key } from './crypto/identity.js';
 import { malformed } from './errors.js';
 import { readKey, readURL, unwrap } from './input.js';
+import { unwrapURLs } from './unwrap.js';
 
 /**
  * A contact's key and relay. It is not secret, but anyone who can alter it in transit can
@@ -44,10 +45,28 @@ export function formatPairing(p: Pairing): string {
 }
 
 /**
- * Parses a pairing string, or a link of the demo that contains one. White space and the case of
- * the scheme and host do not matter. Throws `malformed` or `weak-key` if it is invalid.
+ * Parses a pairing string, or a link of the demo that contains one. White space, other words, a mail checker's
+ * URL around it and the case of the scheme and host do not matter.
+ * Throws `malformed` or `weak-key` if it is invalid.
  */
 export function parsePairing(text: string): Pairing {
+  try {
+    return parseAlone(text);
+  } catch (err) {
+    const [found, ...others] = pairingsIn(String(text));
+    if (others.length > 0) throw malformed('the text contains several different links; give only the one that you mean');
+    if (found === undefined) throw err;
+    return parseAlone(found);
+  }
+}
+
+/** Returns the different pairing strings among other words. */
+function pairingsIn(text: string): Set<string> {
+  const whole = /sotto:\/\/[\w-]{43}@[^?#@]+\?(?:relay=[\w-]{43}&)?(?:card=\d+&)?tls=[01](?!\d|&(?:relay|card|tls))/gi;
+  return new Set(unwrapURLs(text).replaceAll('&amp;', '&').match(whole));
+}
+
+function parseAlone(text: string): Pairing {
   text = unwrap(text).replace(/\s/g, '');
   const linked = /^(?!sotto:)[^#]*#add=(.*)$/i.exec(text)?.[1];
   if (linked !== undefined) text = linked.replace(/%([0-9a-f]{2})/gi, (_, code: string) => String.fromCharCode(parseInt(code, 16)));

@@ -21,7 +21,7 @@ import { parseGroupName } from '../src/groups/name.js';
 import { decodeRosterNotice } from '../src/groups/notice.js';
 import { decodeLink, decodeLinkLetter, encodeLink, encodeLinkLetter } from '../src/links/format.js';
 import { decodeLogReply } from '../src/loglinks.js';
-import { formatPairing, parsePairing } from '../src/pairing.js';
+import { formatPairing, parseExact } from '../src/pairing.js';
 import { decodeContact, encodeContact } from '../src/pairing/contact.js';
 import { parseCode } from '../src/pairing/index.js';
 import { decodeServers } from '../src/wire/nodeinfo.js';
@@ -134,11 +134,11 @@ const decoders: Record<string, Decoder> = {
   pairing: {
     tries: 2000, // keys are checked
     seeds: ['ws://a', 'wss://[::1]:8/x'].map((url) => utf8(formatPairing({ key, url, card: 7n }))),
-    decode: (b) => parsePairing(new TextDecoder().decode(b)),
+    decode: (b) => parseExact(new TextDecoder().decode(b)),
     encode: (b) => {
       const text = new TextDecoder().decode(b);
       const respelled = /[\s\p{Cf}\ufffd]|^[a-z]*[A-Z]|@[^/?]*[A-Z]/u.test(text); // white space and case are not kept
-      return respelled ? undefined : utf8(formatPairing(parsePairing(text)));
+      return respelled ? undefined : utf8(formatPairing(parseExact(text)));
     },
   },
   code: {

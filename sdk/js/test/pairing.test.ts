@@ -23,11 +23,11 @@ test('pairing strings are written in one way, and read back', () => {
 test('anything else is refused', () => {
   const weak = base64url(bytes('01' + '00'.repeat(31)));
   for (const bad of [
-    '', 'sotto://', `sotto://${k}@?tls=1`, `sotto://${k}@a`, `sotto://${k}@a?tls=2`, `sotto://${k}@a?tls=1&`,
+    '', 'sotto://', `sotto://${k}@?tls=1`, `sotto://${k}@a`, `sotto://${k}@a?tls=2`, `sotto://${k}@a?tls=1&relay=${r}`,
     `sotto://${k}@a?card=7&relay=${r}&tls=1`, `sotto://${k}@a?card=07&tls=1`, `sotto://${k}@a?card=0&tls=1`,
     `sotto://${k}@a?card=18446744073709551616&tls=1`, `sotto://${k}@a:0?tls=1`, `sotto://${k}@a:65536?tls=1`,
-    `sotto://${k}@a:?tls=1`, `sotto://${k}@a/../b?tls=1`, `sotto://${k}@a/%41?tls=1`, `sotto://${k}@[::1?tls=1`, `sotto://${k}@[::01]?tls=1`,
-    `sotto://${k}@a?tls=1#x`, `sotto://${k}x@a?tls=1`, `sotto://${k.slice(1)}@a?tls=1`, `sotto://${k}@a?x=1&tls=1`, `sotto://u@${k}@a?tls=1`,
+    `sotto://${k}@a:?tls=1`, `sotto://${k}@a/../b?tls=1`, `sotto://${k}@a/%20?tls=1`, `sotto://${k}@[::1?tls=1`, `sotto://${k}@[::01]?tls=1`,
+    `sotto://${k}@a?tls=10`, `sotto://${k}x@a?tls=1`, `sotto://${k.slice(1)}@a?tls=1`, `sotto://${k}@a?x=1&tls=1`, `sotto://u@${k}@a?tls=1`,
     `sotto://${k.slice(0, 42)}B@a?tls=1`, `sotto://${k}@${'a'.repeat(1024)}?tls=1`, `sotto://${k}@ü?tls=1`,
   ]) {
     assert.throws(() => parsePairing(bad), (e: { code: string }) => ['malformed', 'weak-key'].includes(e.code), bad);

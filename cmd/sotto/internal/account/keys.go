@@ -1,11 +1,14 @@
 package account
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/input"
+	"github.com/sotto-relay/sotto/internal/pasted"
 )
 
 // ParseKey reads an address, or the key of a relay.
@@ -25,7 +28,13 @@ func ParseContact(s string) (crypto.PublicKey, *crypto.Pairing, error) {
 	text, ok := input.Pairing(s)
 	if !ok {
 		key, err := ParseKey(s)
+		if err != nil {
+			err = cmp.Or(pasted.Misplaced(s), err)
+		}
 		return key, nil, err
+	}
+	if text == "" && strings.Count(input.Unwrap(s), "tls=") > 1 {
+		return crypto.PublicKey{}, nil, pasted.ErrSeveral
 	}
 	pairing, err := crypto.ParsePairing(text)
 	if err != nil {

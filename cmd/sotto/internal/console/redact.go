@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/sotto-relay/sotto/internal/input"
+	"github.com/sotto-relay/sotto/internal/pasted"
 )
 
 // credentials captures what may be a password: the text before the @ of a URL, however mistyped, or
@@ -18,6 +19,9 @@ var credentials = regexp.MustCompile(`(?is):/*(.+@)|(password\s*=.+)`)
 // tokenInArgument captures a token wherever it was put: after a name that ends in "token=" or "token:", after
 // "Bearer", or in the shape of a JWT. It also captures the secret in the link to a stored file or a group.
 var tokenInArgument = regexp.MustCompile(`(?i:token[=:])([^&]+)|(?i:\bbearer\s+)(\S+)|(eyJ[\w-]+\.[\w-]+\.[\w-]*)|(?:/file/#|#join=)([\w-]+)`)
+
+// partOfLink matches the pieces of the secret in a link that has been folded or wrapped.
+var partOfLink = regexp.MustCompile(`[\w-]{40,}`)
 
 // secretFlag matches --token and --header, with the value if it is in the same argument.
 var secretFlag = regexp.MustCompile(`(?s)^--?(token|header)(?:[=\s](.*))?$`)
@@ -53,6 +57,9 @@ func tokensIn(args []string) (secrets []string) {
 	for i, arg := range args {
 		for _, match := range tokenInArgument.FindAllStringSubmatch(arg, -1) {
 			secrets = append(secrets, cmp.Or(match[1:]...))
+		}
+		if pasted.Misplaced(arg) != nil {
+			secrets = append(secrets, partOfLink.FindAllString(arg, -1)...)
 		}
 		match := secretFlag.FindStringSubmatch(arg)
 		if match == nil {

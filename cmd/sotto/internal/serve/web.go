@@ -23,6 +23,9 @@ type pages struct {
 // the relay's routes, the pages are found below any prefix.
 func (p pages) before(relay http.Handler) http.Handler {
 	var site http.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if httpconn.RestoreFragment(w, r) {
+			return
+		}
 		dir, _ := path.Split(r.URL.Path)
 		switch {
 		case p.demo != nil && (strings.HasSuffix(dir, demo.Path) || strings.HasSuffix(r.URL.Path+"/", demo.Path)):

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/sotto-relay/sotto/internal/input"
+	"github.com/sotto-relay/sotto/internal/pasted"
 	"github.com/sotto-relay/sotto/internal/wire/fileref"
 	"github.com/sotto-relay/sotto/relay/client/files"
 )
@@ -35,28 +36,27 @@ func relayURLs(base *url.URL) []*url.URL {
 	return []*url.URL{base.JoinPath(dialectPath), base.JoinPath("/"), base}
 }
 
-// These patterns ignore the punctuation around what was pasted, and a query that a web site has added.
+// These patterns tell what a text without a whole link was meant to be.
 var (
-	pastedLink      = regexp.MustCompile(`(?i)((?:https?|wss?|tcp|tls)://[^#?]+?)/file/?(?:\?[^#]*)?(?:#|%23)([\w-]*)`)
-	pastedReference = regexp.MustCompile(`^\W*(A[\w-]{40,})\W*$`)
-	partOfLink      = regexp.MustCompile(`(?i)/file/|^\W*(https?|wss?|tcp|tls)://`)
+	partOfLink = regexp.MustCompile(`(?i)/file/|^\W*A[\w-]{40}`)
+	otherURL   = regexp.MustCompile(`(?i)^\W*(https?|wss?|tcp|tls)://`)
 )
 
-// ErrNoLink is the error of ParseLink for a text that does not resemble a link.
-var ErrNoLink = errors.New("not a link")
+var errOtherURL = errors.New("the URL is incomplete, or not a link of sotto share; copy all of it again, " +
+	"or ask for the original if a mail checker or a shortener has replaced it")
 
-// ParseLink reads a link, or a reference alone, whose relay is then empty. Its errors do not quote the text.
+// ParseLink finds a link in pasted text, or a reference alone, whose relay is then empty. It returns pasted.ErrNoLink
+// if nothing resembles a link. Its errors do not quote the text.
 func ParseLink(text string) (relay string, ref files.Ref, err error) {
-	text = strings.Join(input.Fields(text), "") // mail programs break long lines
-	if m := pastedLink.FindStringSubmatch(text); m != nil {
-		relay, text = m[1], m[2]
-	} else if m := pastedReference.FindStringSubmatch(text); m != nil {
-		text = m[1]
-	} else if partOfLink.MatchString(text) {
+	link, err := pasted.Find(text, pasted.File)
+	switch {
+	case err == pasted.ErrDamaged, err == pasted.ErrNoLink && partOfLink.MatchString(input.Unwrap(text)):
 		return "", ref, fileref.ErrInvalid
-	} else {
-		return "", ref, ErrNoLink
+	case err == pasted.ErrNoLink && otherURL.MatchString(text):
+		return "", ref, errOtherURL
+	case err != nil:
+		return "", ref, err
 	}
-	ref, err = files.ParseRef(text)
-	return relay, ref, errors.Unwrap(err)
+	ref, err = files.ParseRef(link.Value)
+	return link.Relay, ref, errors.Unwrap(err)
 }

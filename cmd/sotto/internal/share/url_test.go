@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/archive"
+	"github.com/sotto-relay/sotto/internal/pasted"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/wire/fileref"
 )
@@ -49,11 +50,11 @@ func TestParsePastedLink(t *testing.T) {
 	}
 	for n := len("https://"); n < len(link); n++ {
 		_, _, err := ParseLink(link[:n])
-		assert.Equal(t, fileref.ErrInvalid, err, n)
+		assert.ErrorContains(t, err, "incomplete", n)
 	}
 	for _, text := range []string{"", "4821-harbor-cron@wss://h", "hello"} {
 		_, _, err := ParseLink(text)
-		assert.Equal(t, ErrNoLink, err, text)
+		assert.Equal(t, pasted.ErrNoLink, err, text)
 	}
 }
 
@@ -63,7 +64,7 @@ func FuzzParseLink(f *testing.F) {
 		if relay, _, err := ParseLink(text); err == nil {
 			assert.NotContains(t, relay, "#")
 		} else {
-			assert.Contains(t, []error{ErrNoLink, fileref.ErrInvalid, fileref.ErrVersion}, err)
+			assert.NotContains(t, err.Error(), reference[:20])
 		}
 	})
 }

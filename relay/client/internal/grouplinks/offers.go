@@ -3,7 +3,6 @@ package grouplinks
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"net/url"
@@ -55,11 +54,9 @@ func (o Options) terms(address string, now time.Time) (*invite.Terms, error) {
 	case !invite.IsRelay(relay):
 		relay = ""
 	}
-	var secret invite.Secret
-	_, _ = rand.Read(secret[:]) // never fails
 	expires := now.Add(cmp.Or(o.Lifetime, invite.DefaultLifetime) + time.Second - 1)
 	return &invite.Terms{
-		Link: invite.Link{Secret: secret, Expires: uint32(expires.Unix()), Approval: o.Approval, Relay: relay, Name: o.Name},
+		Link: invite.Link{Expires: uint32(expires.Unix()), Approval: o.Approval, Relay: relay, Name: o.Name},
 		Page: cmp.Or(o.Page, invite.DemoPage(relay)), Uses: cmp.Or(o.Uses, 1),
 	}, nil
 }
@@ -109,6 +106,7 @@ func (d *Desk) NewLink(ctx context.Context, n groupdriver.Name, o Options, addre
 	}
 	t.RelayKey, t.Maker = conn.Relay, self
 	t.Owner, t.Group, t.Epoch = n.Owner, n.ID, s.Epoch()
+	t.DrawSecret()
 	err = d.book.stored.PutTerms(ctx, t)
 	if err != nil {
 		return nil, err

@@ -2,6 +2,7 @@
 package invite
 
 import (
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/binary"
@@ -13,6 +14,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/pasted"
 	"github.com/sotto-relay/sotto/internal/wire/label"
 )
 
@@ -29,10 +31,7 @@ const (
 // ErrInvalid is wrapped by the errors of ParseLink.
 var ErrInvalid = errors.New("client: invalid invitation link")
 
-var (
-	relayURL = regexp.MustCompile(`^((wss?|tcp|tls)://[!-~]+)?$`)
-	fragment = regexp.MustCompile(`#join=([\w-]*)`)
-)
+var relayURL = regexp.MustCompile(`^((wss?|tcp|tls)://[!-~]+)?$`)
 
 // A Secret proves that somebody has a link.
 type Secret [16]byte
@@ -80,6 +79,16 @@ func (l *Link) Text(page string) string {
 	return page + base64.RawURLEncoding.EncodeToString(append(b, sum[:sumSize]...))
 }
 
+// DrawSecret gives the link a new secret, with which its text ends in neither - nor _. All other fields must be set.
+func (l *Link) DrawSecret() {
+	for {
+		_, _ = rand.Read(l.Secret[:]) // never fails
+		if pasted.EndsSafely(l.Text("")) {
+			return
+		}
+	}
+}
+
 // DemoPage returns the URL of a relay's demo, or "" if the relay's URL is not that of a WebSocket.
 func DemoPage(relay string) string {
 	rest, ok := strings.CutPrefix(relay, "ws")
@@ -89,24 +98,21 @@ func DemoPage(relay string) string {
 	return "http" + strings.TrimSuffix(strings.TrimSuffix(rest, "/"), "/brep") + "/demo/"
 }
 
-// ParseLink reads the result of Text. Its errors do not quote the text.
+// ParseLink finds the result of Text in pasted text. Its errors do not quote the text.
 func ParseLink(text string) (*Link, error) {
-	text = strings.Join(strings.Fields(text), "") // mail programs break long lines
-	if m := fragment.FindStringSubmatch(text); m != nil {
-		text = m[1]
-	} else if strings.Contains(text, "/") || text == "" {
-		return nil, fmt.Errorf("%w: it lacks the part that begins with #join=; copy the whole link", ErrInvalid)
-	}
 	damaged := fmt.Errorf("%w: it is incomplete or damaged; copy the whole link, or ask for a new one", ErrInvalid)
-	b, err := base64.RawURLEncoding.Strict().DecodeString(text)
-	if err != nil || len(b) <= sumSize {
+	found, err := pasted.Find(text, pasted.Invitation)
+	switch {
+	case err == pasted.ErrNoLink && (strings.Contains(text, "/") || strings.TrimSpace(text) == ""):
+		return nil, fmt.Errorf("%w: it lacks the part that begins with #join=; copy the whole link", ErrInvalid)
+	case err == pasted.ErrNoLink, err == pasted.ErrDamaged:
 		return nil, damaged
+	case err != nil:
+		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
-	b, check := b[:len(b)-sumSize], b[len(b)-sumSize:]
-	switch sum := sha256.Sum256(b); {
-	case !slices.Equal(sum[:sumSize], check):
-		return nil, damaged
-	case b[0] != version:
+	b, _ := base64.RawURLEncoding.DecodeString(found.Value) // Find has verified it
+	b = b[:len(b)-sumSize]
+	if b[0] != version {
 		return nil, fmt.Errorf("%w: it was made by a newer version; update this program", ErrInvalid)
 	}
 	l := decodeLink(b)

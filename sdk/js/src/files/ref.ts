@@ -1,10 +1,10 @@
 // The references of stored files (spec files.md, "References and links").
 
-import { base64url, type Bytes, concat, fromBase64url, hex, isZero, u32, u64, view } from '../bytes.js';
+import { base64url, type Bytes, concat, hex, isZero, u32, u64, view } from '../bytes.js';
 import { check } from '../check.js';
 import type { Key } from '../crypto/identity.js';
 import { malformed, SottoError } from '../errors.js';
-import { unwrap } from '../input.js';
+import { crc32, findLink } from '../pasted.js';
 import { idOf, maxNumber } from './format.js';
 
 const kindID = 1;
@@ -21,15 +21,6 @@ export interface RefFields {
   expiry: number; // in Unix seconds
 }
 
-function crc32(b: Bytes): number {
-  let crc = ~0;
-  for (const x of b) {
-    crc ^= x;
-    for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (crc & 1 ? 0xedb88320 : 0);
-  }
-  return ~crc >>> 0;
-}
-
 function encodeRef(r: RefFields, token: Bytes | undefined): string {
   const b = concat(Uint8Array.of(token ? kindToken : kindID), r.relay, token ?? r.id, r.key, r.hash, u64(BigInt(r.size)), u64(BigInt(r.expiry)));
   return base64url(concat(b, u32(crc32(b))));
@@ -42,8 +33,8 @@ const invalid = (): SottoError => malformed('the link or reference is incomplete
 export function decodeRef(ref: FileRef | string): RefFields {
   const text = (ref as FileRef | undefined)?.toStringWithToken?.() ?? (ref as string);
   check('the reference', text, { wanted: 'a result of putFile or parseRef, or its text', test: (value) => typeof value === 'string' });
-  const b = fromBase64url(unwrap(text).split('#').at(-1)!.trim());
-  if (b === undefined || b.length < 5 || crc32(b.subarray(0, -4)) !== view(b).getUint32(b.length - 4)) throw invalid();
+  const b = findLink(text, 'file');
+  if (typeof b === 'string') throw invalid();
   if (b[0]! > kindToken) throw new SottoError('unsupported-version', 'the link or reference is of a newer format; upgrade the client');
   if (b[0] === 0 || b.length !== refSize) throw invalid();
   const [size, expiry] = [Number(view(b).getBigUint64(113)), Number(view(b).getBigUint64(121))];
@@ -98,7 +89,10 @@ export class FileRef {
   }
 }
 
-/** Decodes the text of a reference, or a link that ends in one. It throws `malformed`, or `unsupported-version` for a newer format. */
+/**
+ * Decodes the text of a reference, or a link that ends in one, also among other words, in quoted lines or inside the URL of a
+ * mail checker. It throws `malformed`, or `unsupported-version` for a newer format.
+ */
 export function parseRef(text: string): FileRef {
   return new FileRef(decodeRef(text));
 }

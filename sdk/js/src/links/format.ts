@@ -1,13 +1,14 @@
 // The formats of invitation links and their letters (spec invitations.md).
 
 import { sha256 } from '@noble/hashes/sha2.js';
-import { base64url, type Bytes, concat, equal, fromBase64url, fromHex, fromUTF8, hex, u32, utf8, view } from '../bytes.js';
+import { base64url, type Bytes, concat, fromHex, fromUTF8, hex, random, u32, utf8, view } from '../bytes.js';
 import { aString, check } from '../check.js';
 import type { Content } from '../crypto/content.js';
 import { checkedKeyBytes, type Key, keyBytes } from '../crypto/identity.js';
 import { malformed, SottoError } from '../errors.js';
 import { linkContent } from '../groups/letters.js';
 import { formatGroupName, parseGroupName } from '../groups/name.js';
+import { findLink } from '../pasted.js';
 
 /** An invitation to a group. Anybody can make one with any fields, so ask the user before joining. */
 export interface Link {
@@ -65,13 +66,21 @@ export function encodeLink(t: Terms, page = demoPage(t.relay)): string {
 
 const damaged = (): SottoError => malformed('the invitation link is incomplete or damaged; copy the whole link, or ask for a new one');
 
-export function decodeLink(given: string): Terms {
-  const text = given.replace(/\s/g, ''); // mail programs break long lines
-  const value = /#join=([\w-]*)/.exec(text)?.[1];
-  if (value === undefined && (text === '' || text.includes('/'))) throw malformed('the invitation link lacks the part that begins with #join=; copy the whole link');
-  const all = fromBase64url(value ?? text);
-  if (all === undefined || all.length <= 4 || !equal(sha256(all.subarray(0, -4)).subarray(0, 4), all.subarray(-4))) throw damaged();
-  return decodeTerms(all.subarray(0, -4));
+export function decodeLink(text: string): Terms {
+  const found = findLink(text, 'invitation');
+  if (found === 'none' && (text.trim() === '' || text.includes('/'))) {
+    throw malformed('the invitation link lacks the part that begins with #join=; copy the whole link');
+  }
+  if (typeof found === 'string') throw damaged();
+  return decodeTerms(found.subarray(0, -4));
+}
+
+/** Adds a new secret, with which the link ends in neither - nor _. Chat programs take those for punctuation. */
+export function withSecret(fields: Omit<Terms, 'secret'>): Terms {
+  for (;;) {
+    const terms = { ...fields, secret: random(16) };
+    if (!/[-_]$/.test(encodeLink(terms))) return terms;
+  }
 }
 
 export function decodeTerms(b: Bytes): Terms {
@@ -97,8 +106,9 @@ export function linkOf(terms: Terms, page?: string): Link {
 }
 
 /**
- * Reads any URL with the fragment of a link, such as `location.href`, or that fragment's value alone. It throws
- * `malformed`, or `unsupported-version` for a newer format.
+ * Reads any URL with the fragment of a link, such as `location.href`, or that fragment's value alone. It also finds
+ * one among other words, in quoted lines or inside the URL of a mail checker. It throws `malformed`,
+ * or `unsupported-version` for a newer format.
  */
 export function parseLink(text: string): Link {
   check('the link', text, aString);

@@ -1,6 +1,6 @@
 // Invitation links, as the application uses them.
 
-import { type Bytes, hex, random, utf8 } from '../bytes.js';
+import { type Bytes, hex, utf8 } from '../bytes.js';
 import { aBoolean, aGroup, aSignal, aString, check, checkOptions, type Rule, withMethod } from '../check.js';
 import type { Client } from '../client.js';
 import { isWellFormed } from '../crypto/content.js';
@@ -17,7 +17,7 @@ import { tabChannel } from '../tabs.js';
 import { Turns } from '../turns.js';
 import { Book } from './book.js';
 import { compare, Desk, InDoubt, LacksGroup, requestOf } from './desk.js';
-import { decodeLink, decodeLinkLetter, isRelayURL, type Link, type LinkLetter, linkOf } from './format.js';
+import { decodeLink, decodeLinkLetter, isRelayURL, type Link, type LinkLetter, linkOf, withSecret } from './format.js';
 import { Joiner, type PendingJoin } from './joiner.js';
 import { idOf } from './record.js';
 import {
@@ -138,8 +138,12 @@ export class Links extends Emitter<LinkEvents> {
     const relayKey = await client.logPort.retry(async (link) => link.relay, options.signal);
     if (relayKey === undefined) throw new SottoError('legacy-session', 'the relay supports only handshake v1, which carries no invitations; use a sotto relay');
     const expires = Math.ceil((client.groupKeys.login.now() + (options.lifetime ?? 7 * day)) / 1000) * 1000;
+    const terms = withSecret({
+      name: options.name ?? '', group: group.name, relay, relayKey, maker: client.key, expires: new Date(expires),
+      approval: options.approval ?? false,
+    });
     const offer: StoredOffer = {
-      version: 1, terms: { name: options.name ?? '', group: group.name, relay, relayKey, maker: client.key, expires, approval: options.approval ?? false, secret: random(16) },
+      version: 1, terms: { ...terms, expires },
       page: options.page ?? undefined, uses: options.uses ?? 1, epoch: epoch(state), admins: state!.roster?.admins.serial ?? 0, revoked: false, applicants: [],
     };
     await this.book.save(offer, []);
