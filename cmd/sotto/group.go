@@ -21,10 +21,7 @@ import (
 type work = func(context.Context) error
 
 func groupCommand() *cli.Command {
-	example := func(comment, args string) []cli.Example {
-		return []cli.Example{{Comment: comment, Line: "sotto group " + args}}
-	}
-	create, invite := example("Make a group.", "create team"), example("Print a link that admits one person.", "invite team")
+	create, invite := groupExample("Make a group.", "create team"), groupExample("Print a link that admits one person.", "invite team")
 	list := groupAction(0, 0, func(cmd *cli.Context, o *group.Options) (work, error) {
 		hasCredentials := cmd.Given("token") || cmd.Given("header")
 		return func(ctx context.Context) error { return group.List(ctx, o, hasOwnRelay(cmd), hasCredentials) }, nil
@@ -32,24 +29,25 @@ func groupCommand() *cli.Command {
 	return &cli.Command{
 		Name:     "group",
 		Aliases:  []string{"groups"},
-		Summary:  "create and join groups, and manage their members",
+		Summary:  "create and join groups, and manage their members and posts",
 		Examples: slices.Concat(create, invite),
 		Description: "A group has an encrypted chat that the relay keeps, for sotto post, sotto read and the demo.\n" +
-			"GROUP is its name in sotto group list. Commands connect to its relay unless --relay is given.\n\n" +
+			"GROUP is its name in sotto group list, in quotes if it has a space or a #. Commands connect\n" +
+			"to its relay unless --relay is given.\n\n" +
 			"Requests to join are handled by sotto recv or, if that is not running, by any of these\n" +
 			"commands, which leave other mail alone. They all keep state, as with --state.",
 		Flags:  clientFlags(timeoutFlag()),
 		Action: list,
-		Commands: []*cli.Command{{
+		Commands: append([]*cli.Command{{
 			Name: "create", Summary: "make a group, of which you are the owner", ArgsUsage: "TITLE", Examples: create,
 			Flags:  []cli.Flag{asFlag()},
 			Action: groupAction(1, 1, parseGroupCreate),
 		}, {
 			Name: "list", Aliases: []string{"ls"}, Summary: "list your groups, requests to join and invitations",
-			Examples: example("Show your groups.", "list"), Action: list,
+			Examples: groupExample("Show your groups.", "list"), Action: list,
 		}, {
 			Name: "invite", Summary: "print an invitation link, or add contacts", ArgsUsage: "GROUP [KEY…]",
-			Examples: slices.Concat(invite, example("Add the user whose address or name is $KEY.", `invite team "$KEY"`)),
+			Examples: slices.Concat(invite, groupExample("Add the user whose address or name is $KEY.", `invite team "$KEY"`)),
 			Description: "Whoever has the link can give it to sotto group join, or open it in a browser if the relay\n" +
 				"runs with --demo. Removing any member ends all earlier links.\n\n" +
 				"A user who is added by KEY joins with their next group command if you are among their contacts,\n" +
@@ -63,19 +61,19 @@ func groupCommand() *cli.Command {
 			Action: groupAction(1, -1, parseGroupInvite),
 		}, {
 			Name: "links", Summary: "list the links that you have made", ArgsUsage: "GROUP",
-			Examples: example("Show the links and their IDs.", "links team"), Action: groupAction(1, 1, parseGroupLinks),
+			Examples: groupExample("Show the links and their IDs.", "links team"), Action: groupAction(1, 1, parseGroupLinks),
 		}, {
 			Name: "revoke", Summary: "end a link, given itself or its ID", ArgsUsage: "GROUP LINK",
-			Examples: example("End the link with this ID.", "revoke team 5f0c2a9e41d7b386"), Action: groupAction(2, 2, parseGroupLinks),
+			Examples: groupExample("End the link with this ID.", "revoke team 5f0c2a9e41d7b386"), Action: groupAction(2, 2, parseGroupLinks),
 		}, {
 			Name: "approve", Summary: "admit somebody who waits for approval", ArgsUsage: "GROUP WHO",
-			Examples: example("Admit a user whom sotto group members shows as waiting.", "approve team 1a2b3c4d"), Action: groupDecision(true),
+			Examples: groupExample("Admit a user whom sotto group members shows as waiting.", "approve team 1a2b3c4d"), Action: groupDecision(true),
 		}, {
 			Name: "decline", Summary: "refuse somebody who waits for approval", ArgsUsage: "GROUP WHO",
-			Examples: example("Refuse a user whom sotto group members shows as waiting.", "decline team 1a2b3c4d"), Action: groupDecision(false),
+			Examples: groupExample("Refuse a user whom sotto group members shows as waiting.", "decline team 1a2b3c4d"), Action: groupDecision(false),
 		}, {
 			Name: "join", Summary: "join a group by a link, or accept an invitation", ArgsUsage: "LINK",
-			Examples: example("Accept a stranger's invitation; a link in quotes works the same way.", `join "$KEY/000102030405060708090a0b0c0d0e0f" --as Bob`),
+			Examples: groupExample("Accept a stranger's invitation; a link in quotes works the same way.", `join "$KEY/000102030405060708090a0b0c0d0e0f" --as Bob`),
 			Description: "LINK is an invitation link, or the OWNER/ID of a group to which you have been added.\n" +
 				"If the link's maker does not answer within 3 seconds, the command prints \"waiting\" and\n" +
 				"succeeds. The request is kept and repeated, and sotto group leave withdraws it.",
@@ -83,13 +81,13 @@ func groupCommand() *cli.Command {
 			Action: groupAction(1, 1, parseGroupJoin),
 		}, {
 			Name: "members", Summary: "list the members, and those who wait for your approval", ArgsUsage: "GROUP",
-			Examples: example("Show who is in the group.", "members team"),
+			Examples: groupExample("Show who is in the group.", "members team"),
 			Action: groupAction(1, 1, func(_ *cli.Context, o *group.Options) (work, error) {
 				return func(ctx context.Context) error { return group.Members(ctx, o) }, nil
 			}),
 		}, {
 			Name: "remove", Aliases: []string{"rm"}, Summary: "remove a member, which ends all earlier links", ArgsUsage: "GROUP WHO",
-			Examples:    example("Remove the contact bob.", "remove team bob"),
+			Examples:    groupExample("Remove the contact bob.", "remove team bob"),
 			Description: "WHO is a contact, an address, or at least the first 8 digits of one.",
 			Flags: []cli.Flag{
 				cli.Bool("accept-loss", "go ahead without the group's key, and lose its history for you and all newcomers").NoEnv().Rare(),
@@ -100,7 +98,7 @@ func groupCommand() *cli.Command {
 			}),
 		}, {
 			Name: "leave", Summary: "leave a group, refuse an invitation, or withdraw a request to join", ArgsUsage: "GROUP",
-			Examples: example("Leave the group.", "leave team"),
+			Examples: groupExample("Leave the group.", "leave team"),
 			Description: "All your devices leave the group. The owner can leave only as the last member, which ends the\n" +
 				"group for good: its messages cannot be read again.",
 			Flags: []cli.Flag{
@@ -113,8 +111,12 @@ func groupCommand() *cli.Command {
 				}
 				return func(ctx context.Context) error { return group.Leave(ctx, o, cmd.Bool("yes")) }, nil
 			}),
-		}},
+		}}, groupAdminCommands()...),
 	}
+}
+
+func groupExample(comment, args string) []cli.Example {
+	return []cli.Example{{Comment: comment, Line: "sotto group " + args}}
 }
 
 func asFlag() cli.Flag {
@@ -126,7 +128,7 @@ func asFlag() cli.Flag {
 func groupAction(least, most int, parse func(*cli.Context, *group.Options) (work, error)) cli.Action {
 	return func(cmd *cli.Context) (_ work, err error) {
 		if n := cmd.NArg(); n < least {
-			return nil, fmt.Errorf("%s is missing", strings.Fields(cmd.ArgsUsage)[n])
+			return nil, fmt.Errorf("%s is missing", strings.TrimSuffix(strings.Fields(cmd.ArgsUsage)[n], "…"))
 		} else if most >= 0 && n > most {
 			return nil, fmt.Errorf("%s takes %s; put a name with spaces in quotes", cmd.Name, cmp.Or(cmd.ArgsUsage, "no arguments"))
 		}

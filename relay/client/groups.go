@@ -23,6 +23,9 @@ var (
 	// ErrNotOwner means that the operation is reserved for the group's owner, or for the owner and
 	// the admins.
 	ErrNotOwner = groups.ErrNotOwner
+
+	// ErrGroupElsewhere means that a group is hosted by another relay than the Client's. See [Group.Move].
+	ErrGroupElsewhere = groups.ErrOtherRelay
 )
 
 // Names selects how much of a topic's name is hidden from relays

@@ -39,6 +39,7 @@ const (
 	EntryID        = "sotto entry id v1\x00"
 	FileHash       = "sotto file hash v1\x00"
 	FileID         = "sotto file id v1\x00"
+	FileToken      = "sotto file token v1\x00"
 	Fingerprint    = "sotto words v1\x00"
 	Group          = "sotto group v1\x00"
 	Invitation     = "sotto invitation v1\x00"

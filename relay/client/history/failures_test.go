@@ -231,7 +231,7 @@ func TestMove(t *testing.T) {
 		cy.Close()
 		w.dialect.Identity = testenv.Identity(w)
 		w.restart(newStore(w.T))
-		require.ErrorContains(w, bobs.Append(w.Context(), nil), "Group.Move")
+		require.ErrorIs(w, bobs.Append(w.Context(), nil), client.ErrGroupElsewhere)
 		require.ErrorIs(w, w.bob.group().Move(w.Context()), client.ErrNotOwner)
 
 		require.NoError(w, w.ann.group().Move(w.Context()))

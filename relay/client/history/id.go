@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"errors"
+	"fmt"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
@@ -18,9 +19,12 @@ const (
 	idRunAt   = idFrameAt + 16
 )
 
+// ErrInvalidID means that a text is not the ID of an entry, or is that of an entry in another log.
+var ErrInvalidID = errors.New("history: invalid ID")
+
 var (
-	errID      = errors.New("history: not the ID of an entry; pass Entry.ID or Pending.ID unchanged")
-	errOtherID = errors.New("history: the ID is that of an entry in another log")
+	errID      = fmt.Errorf("%w: not the ID of an entry; pass Entry.ID or Pending.ID unchanged", ErrInvalidID)
+	errOtherID = fmt.Errorf("%w: the ID is that of an entry in another log", ErrInvalidID)
 )
 
 // frameID returns the ID with which an entry is sent. It is the same after a restart, so the relay recognizes a

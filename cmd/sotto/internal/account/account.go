@@ -30,6 +30,7 @@ type Account struct {
 	KeepState     bool              // create the state directory if it is missing
 	MayLackState  bool              // do without the state directory if it cannot be written
 	WaitsForRelay bool              // a refused first connection is tried again within the timeout
+	NoState       bool              // leave the state directory alone
 	Temporary     bool              // use a new identity that exists only in memory, instead of IdentityFile
 	AnyRelayKey   bool              // neither look up nor remember the relay's key; RelayKey still applies
 	NoNewRelays   bool              // check a key in KnownRelays, but add none

@@ -59,7 +59,7 @@ func (a *Account) Connect(ctx context.Context, cancel context.CancelCauseFunc, p
 		config.Dial = a.Console.Dial
 	}
 	closeStore := func() {}
-	if !a.Temporary {
+	if !a.Temporary && !a.NoState {
 		if config.Store, closeStore, err = a.openState(ctx); err != nil {
 			return nil, nil, err
 		}

@@ -135,6 +135,9 @@ func (a *Account) whyDisconnected(err error) string {
 // KeyInLink is the KeySource of a key from the link to a stored file, which the user cannot replace.
 const KeyInLink = "the link"
 
+// KeyOfGroup is the KeySource of the key that a group's relay had when the user joined.
+const KeyOfGroup = "the group's record"
+
 // explainMismatch says why a relay may have another key than expected, and where to replace the old one.
 func (a *Account) explainMismatch(m *handshake.KeyMismatchError) error {
 	const causes = "it was restarted without its --data or --identity, or is another relay, or the connection is being intercepted. If its operator confirms the new key"
@@ -142,6 +145,9 @@ func (a *Account) explainMismatch(m *handshake.KeyMismatchError) error {
 	switch {
 	case a.KeySource == KeyInLink:
 		return fmt.Errorf("%s, not the one in the link: it is another relay, or was restarted without its --data, or the connection is being intercepted; check any --relay, or ask for a new link", problem)
+	case a.KeySource == KeyOfGroup:
+		return fmt.Errorf("%s, but the group's relay had %v: %s, the owner and then the members must run sotto group move GROUP %s",
+			problem, m.Want, causes, console.ShellWord(a.Address))
 	case to.Name != "" && to.Pairing != nil && to.Pairing.Relay == m.Want && a.KeySource == "":
 		remedy := fmt.Sprintf("run sotto pair again, or sotto contact add %s with their new pairing string (sotto id --pairing)", console.ShellWord(to.Name))
 		file := a.KnownRelays

@@ -67,7 +67,7 @@ func placeKnownRelays(con *console.Console, address, identity string) (string, e
 // doWithoutKnownRelays lets a command go on although it can remember no relay's key.
 func (a *Account) doWithoutKnownRelays() {
 	if a.RecordedKey != nil {
-		a.RelayKey, a.KeySource = a.RecordedKey, KeyInLink
+		a.RelayKey, a.KeySource = a.RecordedKey, KeyOfGroup
 		return
 	}
 	a.NoNewRelays = true

@@ -47,6 +47,9 @@ func Invite(ctx context.Context, o *Options, terms client.LinkOptions) error {
 			return err
 		}
 		s.Console.Warnf("link %s admits up to %d until %s; newcomers are let in when you next run sotto recv, post, read or group", l.ID, terms.Uses, l.Expires.Format(minuteLayout))
+		if terms.Page == "" {
+			s.checkPage(ctx, l.URL())
+		}
 		if s.account.IsLoopback() {
 			s.Console.Warnf("the link works only on this machine, because the relay's address is %s", s.account.Address)
 		}

@@ -63,6 +63,9 @@ func Create(ctx context.Context, o *Options, name string) error {
 		if err := s.shareName(ctx); err != nil {
 			return err
 		}
+		if !s.account.Status().Durable {
+			s.Console.Warnf("the relay runs without --data, so it forgets the group and its messages when it restarts")
+		}
 		return s.printGroup(s.record, "created", "")
 	})
 }

@@ -33,6 +33,8 @@ type attachment struct {
 	Name string `json:"name"`
 	Size int64  `json:"size"`
 	Type string `json:"type"`
+
+	Erase string `json:"erase,omitempty"` // see erase.go; parseMessage leaves it out
 }
 
 // parseMessage decodes an item. Unlike a struct, a map keeps the case of the keys, and the fields beside an invalid one.

@@ -41,3 +41,6 @@ func resumeAt(c history.Cursor) string {
 	text, _ := c.MarshalText() // it cannot fail
 	return string(text)
 }
+
+// IsPostID reports whether text has the form of a post's ID.
+func IsPostID(text string) bool { return entryID.MatchString(text) }

@@ -167,5 +167,5 @@ func (p *poster) attach(ctx context.Context, text string, o *files.Options, cont
 	if err != nil {
 		return err
 	}
-	return p.post(ctx, p.encode(text, &attachment{Ref: ref.String(), Name: o.Name, Size: ref.Size(), Type: o.Type}))
+	return p.post(ctx, p.encode(text, p.describeFile(ref, o.Name, o.Type)))
 }

@@ -44,15 +44,17 @@ type session struct {
 	record   *record // of Options.Group
 
 	isEndless bool // it runs until it is interrupted
+	isMoving  bool // its relay is the one that the group is to have
 	isListing bool // it reports strangers' invitations
 
 	takesUnnamed bool // Options.Group may be the OWNER/ID of a group without a record
 	isAboutChat  bool // it only posts or reads, and opening the chat brings the group up to date
 	mayLackState bool // it also works where nothing can be written
 
-	account *account.Account
-	client  *client.Client
-	group   *client.Group // of record
+	account  *account.Account
+	identity *crypto.Identity
+	client   *client.Client
+	group    *client.Group // of record
 
 	lacksAliases bool // the relay is of an earlier release
 }
@@ -96,6 +98,9 @@ func (s *session) hasState() bool { return s.account.StateDir != "" }
 // findAccount sets the account at the session's relay.
 func (s *session) findAccount() (err error) {
 	s.account, err = s.Account(s.relay, s.relayKey)
+	if err == nil && s.record != nil && s.account.KeySource == account.KeyInLink {
+		s.account.KeySource = account.KeyOfGroup
+	}
 	return err
 }
 
@@ -108,6 +113,7 @@ func (s *session) run(ctx context.Context, do func(context.Context, *session) er
 	}
 	s.account.KeepState, s.account.MayLackState = true, s.mayLackState
 	s.configure()
+	defer func() { err = s.withMoveHint(err) }()
 	work := func(ctx context.Context, c *client.Client) error {
 		s.client, s.shelf.isReadOnly = c, !s.hasState()
 		return s.explain(ctx, s.work(ctx, do))
@@ -164,7 +170,12 @@ func (s *session) open(ctx context.Context) (*history.Log, error) {
 	if s.record.Version == 0 && lacksKey(s.group) {
 		return nil, errors.New(keyIsMissing)
 	}
-	return history.Open(ctx, s.group, chatLog, nil)
+	log, err := history.Open(ctx, s.group, chatLog, nil)
+	status := s.account.Status()
+	if err == nil && status.Lost == nil && status.RelayKey != s.record.RelayKey { // the group has moved here
+		err = s.rememberRelay()
+	}
+	return log, err
 }
 
 func (s *session) pendingJoin(ctx context.Context, r *record) (*client.PendingJoin, error) {
@@ -187,6 +198,10 @@ func (s *session) explain(ctx context.Context, err error) error {
 	case errors.Is(err, client.ErrRemoved):
 		return errors.New("you are no longer a member of this group, because you were removed or have left it on another device; " +
 			"ask for a new invitation, or forget the group with sotto group leave")
+	case errors.Is(err, client.ErrGroupElsewhere):
+		return s.explainElsewhere()
+	case errors.Is(err, client.ErrNotOwner) && s.group != nil && roleOf(s.group, s.client.Key()) == "admin":
+		return errors.New("only the group's owner can do that; sotto group members shows who that is")
 	case errors.Is(err, client.ErrNotOwner):
 		return errors.New("only the group's owner and admins can do that; sotto group members shows who they are")
 	case errors.Is(err, client.ErrNoGroupKey):

@@ -1,14 +1,12 @@
 package probe
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"net"
 	"net/http"
 	"net/url"
@@ -153,50 +151,7 @@ func (d *doctor) checkExpiry(ctx context.Context) (status, text, advice string) 
 // get asks the relay for a path over HTTP.
 func (d *doctor) get(ctx context.Context, path string) (*http.Response, error) {
 	prefix := strings.TrimSuffix(strings.TrimSuffix(d.URL.Path, "/"), "/brep") // of a proxy
-	return d.request(ctx, url.URL{Path: prefix + path}, http.Header{})
-}
-
-// request sends a GET for the path and query of u, and returns the start of the response.
-func (d *doctor) request(ctx context.Context, u url.URL, header http.Header) (*http.Response, error) {
-	roots, err := d.Roots()
-	if err != nil {
-		return nil, err
-	}
-	u.Scheme, u.Host = "http", d.URL.Host
-	if d.IsTLS() {
-		u.Scheme = "https"
-	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
-	if err != nil {
-		return nil, err
-	}
-	maps.Copy(header, d.Header)
-	if d.Token != "" && header.Get("Authorization") == "" {
-		header.Set("Authorization", "Bearer "+d.Token)
-	}
-	r.Header, r.Host = header, cmp.Or(header.Get("Host"), r.Host)
-	web := &http.Client{
-		Transport: &http.Transport{
-			DialContext: func(_ context.Context, _, address string) (net.Conn, error) {
-				return ws.DialThrough(ctx, d.proxy, address)
-			},
-			DisableKeepAlives:      true,
-			MaxResponseHeaderBytes: 64 << 10,
-			TLSClientConfig:        &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12},
-		},
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-	}
-	resp, err := web.Do(r)
-	if err != nil {
-		return nil, err
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode == http.StatusSwitchingProtocols {
-		return resp, nil
-	}
-	body, err := io.ReadAll(io.LimitReader(resp.Body, 128))
-	resp.Body = io.NopCloser(strings.NewReader(string(body)))
-	return resp, err
+	return d.Get(ctx, url.URL{Path: prefix + path}, http.Header{})
 }
 
 // checkClock compares the clocks, because some signatures are valid for only 300 s (spec mailbox.md).
@@ -247,7 +202,7 @@ const upgradeAdvice = "a reverse proxy must pass the Upgrade and Connection head
 // dropsUpgrade reports whether a valid WebSocket request gets one of the answers that a relay
 // gives to a plain HTTP request.
 func (d *doctor) dropsUpgrade(ctx context.Context) bool {
-	resp, err := d.request(ctx, *d.URL, http.Header{
+	resp, err := d.Get(ctx, *d.URL, http.Header{
 		"Upgrade":               {"websocket"},
 		"Connection":            {"Upgrade"},
 		"Sec-Websocket-Version": {"13"},

@@ -10,7 +10,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 )
 
-// Errors of calls and letters. Package client exports the first three.
+// Errors of calls and letters. Package client exports some of them.
 var (
 	ErrNoKey          = errors.New("client: no key for this group; the owner or an admin must send it (Group.Add or Group.Share) and Config.AcceptGroup accept it; keys survive a restart only with Config.Store")
 	ErrRemoved  error = noKeyError("client: no longer a member of this group; the owner or an admin can add the Client again")
@@ -23,8 +23,9 @@ var (
 		"or use Group.AcceptingLoss")
 	ErrNotHosted error = noKeyError("client: the relay has no roster of this group that lists the Client; the owner or an admin must add it, or connect to restore the roster")
 
-	ErrBehind        = errors.New("client: the group's roster is outdated; the owner or an admin must connect to repair it")
-	ErrOtherRelay    = errors.New("client: the group's roster and logs are at a relay with another key; connect to that one, or if it is gone, have the owner call Group.Move")
+	ErrBehind     = errors.New("client: the group's roster is outdated; the owner or an admin must connect to repair it")
+	ErrOtherRelay = errors.New("client: the group's roster and logs are at a relay with another key; " +
+		"connect to that one, or if it is gone, have the owner move the group")
 	ErrOutrun        = errors.New("client: other changes to the group kept coming first; try again")
 	ErrNewEpoch      = errors.New("client: the group has changed while a request to join was being handled; try again")
 	ErrTooLarge      = fmt.Errorf("client: a group with logs or admins can have at most %d members beside its owner", roster.MaxMembers)
