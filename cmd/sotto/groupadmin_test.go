@@ -122,8 +122,8 @@ func TestDeletingACopyErasesNothing(t *testing.T) {
 func TestOperatorErases(t *testing.T) {
 	t.Parallel()
 	home(t)
-	data := t.TempDir()
-	ann := newMember(t, runRelay(t, "--data", data).url)
+	socket := filepath.Join(t.TempDir(), "admin")
+	ann := newMember(t, runRelay(t, "--admin", socket).url)
 	team := ann.runs("group create team --json").field(t, "group")
 	_, item, isStored := ann.postFile(team)
 	_, log := ann.chat(team)
@@ -131,7 +131,7 @@ func TestOperatorErases(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, post.Wait(t.Context()))
 	advice := ann.exits(cli.ExitIncomplete, "group delete team", post.ID).errOut
-	ann.env["SOTTO_DATA"] = data
+	ann.env["SOTTO_ADMIN"] = socket
 	ann.follow(advice, `admin files erase \S+`)
 	assert.False(t, isStored())
 }

@@ -36,7 +36,7 @@ func (a *Account) openState(ctx context.Context) (_ inbox.State, closeIt func(),
 	case dir == "" && a.KeepState && !a.MayLackState:
 		return nil, nil, errors.New("this command keeps state next to the identity's file, and SOTTO_IDENTITY_KEY has none; " +
 			"save the identity in a file, and name that with --identity. " +
-			"Without a file, post, read --last, read --after, group list and group members work")
+			"Without a file, post, read --last, read --after, and group list, members, posts and delete work")
 	case dir == "":
 		return nil, func() {}, nil
 	}
