@@ -52,7 +52,8 @@ export class App {
     this.chat = new Chat(this.book, () => this.client, (text) => this.tell('alert', 'file', text));
     this.blocks = new Blocks(storage, () => this.client, () => this.tell('blocks'));
     this.groups = new Groups({
-      storage, self: key, client: () => this.client, settled: () => this.settled(), isContact: (who) => this.book.get(who)?.known === true,
+      storage, identity, self: key, client: () => this.client, settled: () => this.settled(),
+      isContact: (who) => this.book.get(who)?.known === true,
       onChange: () => this.tell('groups'), alert: (text) => this.tell('alert', 'group', text),
     });
     this.invites = new Invites(this.groups);

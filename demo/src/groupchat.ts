@@ -3,7 +3,8 @@
 // only the latest entries. Any other item is shown as plain text.
 
 import { type Entry, type Log, openLog, type Page } from '../../sdk/js/src/history/index.js';
-import type { Client, Group, Key, Storage } from '../../sdk/js/src/index.js';
+import type { Client, Group, Identity, Key, Storage } from '../../sdk/js/src/index.js';
+import { findToken, hideToken, readHiddenToken } from './erasers.js';
 import { GroupFiles, readAttachment } from './groupfiles.js';
 import { type GroupRecord, type Line, parseItem } from './grouprecord.js';
 import type { Note } from './note.js';
@@ -19,6 +20,7 @@ const pageSize = 50;
 
 export interface GroupsOptions {
   storage: Storage;
+  identity: Identity;
   self: Key;
   client(): Client;
   /** Waits for the outcome of the first attempt to connect. */
@@ -95,6 +97,7 @@ export class GroupChat {
     this.files = new GroupFiles(storage, groups.place('groupfile', `${id}/`), client, onChange);
     this.outgoing = new Outgoing(record, this.files, {
       log: () => this.log, encode: (line) => this.encode(line), explain, changed: this.changed,
+      hideToken: (upload) => hideToken(groups.options.identity, upload, [this.owner, ...(this.group?.admins ?? [])]),
     });
   }
 
@@ -208,10 +211,16 @@ export class GroupChat {
     return line.entry !== undefined && !this.record.removed && (line.from === this.self || this.isAdmin);
   }
 
-  /** Deletes the entry of a line for everybody. The line goes when the log says so. */
+  /** Deletes the entry of a line for everybody, and erases its files. The line goes when the log says so. */
   async delete(line: Line): Promise<void> {
     const client = await this.groups.connectedClient();
+    const { identity, alert } = this.groups.options;
+    const isOwnUpload = Object.hasOwn(this.record.uploads ?? {}, line.entry!); // which is erased whoever deletes it
+    const withFiles = this.record.lines.filter((other) => other.entry === line.entry && other.file !== undefined && !isOwnUpload);
+    const tokens = await Promise.all(withFiles.map(({ from, file, erase }) => findToken(identity, from, file!.ref, erase)));
     await (this.log ?? (await openLog(client, this.group!, chatLog))).delete(line.entry!);
+    for (const token of tokens) this.outgoing.giveUp(token);
+    if (tokens.includes(undefined)) alert('The message is deleted, but you cannot erase its file. That may stay at the relay until it expires.');
   }
 
   /** Tells the group the user's name, if it has another. */
@@ -244,7 +253,8 @@ export class GroupChat {
 
   private encode(line?: Line): string {
     this.told = this.groups.name;
-    return JSON.stringify({ name: this.told, title: this.record.title, text: line?.text, file: line?.file });
+    const file = line?.file && { ...line.file, erase: line.erase };
+    return JSON.stringify({ name: this.told, title: this.record.title, text: line?.text, file });
   }
 
   private async read(group: Group, signal: AbortSignal): Promise<void> {
@@ -345,7 +355,7 @@ export class GroupChat {
       }
       if (typeof text !== 'string' || text === '') return [];
       return {
-        id: crypto.randomUUID(), entry: id, from, file: readAttachment(file),
+        id: crypto.randomUUID(), entry: id, from, file: readAttachment(file), erase: readHiddenToken(file),
         at: time.getTime() < Date.now() ? time.getTime() : Date.now(),
         text,
       };

@@ -13,6 +13,8 @@ export interface Line {
   at: number; // ms since 1970
   text: string;
   file?: Attachment | undefined;
+  /** The token of the file, hidden for those who may delete the line; see erasers.ts. */
+  erase?: string | undefined;
   /** For an unsent line, the reference that erases its file. */
   upload?: string;
   /** Why the relay did not store it. */
@@ -44,7 +46,7 @@ export interface GroupRecord {
   noteUnsent?: boolean;
   /** The references that erase the user's files, by the ids of their entries. */
   uploads?: Record<string, string>;
-  /** Those whose messages are gone, until the relay has erased the files. */
+  /** Those, or the tokens, whose messages are gone, until the relay has erased the files. */
   toErase?: string[];
 }
 

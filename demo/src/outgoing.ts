@@ -16,6 +16,7 @@ export interface OutgoingHost {
   /** Returns the log once the reader has caught up. */
   log(): Log | undefined;
   encode(line: Line): string;
+  hideToken(refWithToken: string): Promise<string>;
   explain(err: unknown): string;
   changed(): void;
 }
@@ -97,6 +98,7 @@ export class Outgoing {
     try {
       if (line.file?.ref === '') {
         line.upload = await this.files.upload(line.id, line.file);
+        line.erase = await this.host.hideToken(line.upload);
         this.sending.delete(line);
         return this.record.unsent.includes(line) ? this.flush() : this.giveUp(line.upload);
       }
@@ -116,7 +118,8 @@ export class Outgoing {
     this.sending.delete(line);
   }
 
-  private giveUp(upload: string | undefined): void {
+  /** Erases a file, given its token or a reference with that, as soon as the relay can be reached. */
+  giveUp(upload: string | undefined): void {
     if (upload !== undefined) this.record.toErase = [...(this.record.toErase ?? []), upload];
     this.flush();
   }

@@ -1,9 +1,10 @@
 // Backlogs, photos and files, in conversations and in groups.
 
 import assert from 'node:assert/strict';
-import { existsSync, readFileSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { after, before, describe, test } from 'node:test';
-import { auditPage, browser, buildSotto, launch, loadSDK, Person, png, programAt, Relay } from './kit.mjs';
+import { auditPage, browser, buildSotto, launch, loadSDK, Person, png, programAt, Relay, scratch } from './kit.mjs';
 
 const said = (p) => p.page.locator('.said').allTextContents();
 const row = (p, text) => p.page.locator('.messages li').filter({ hasText: text });
@@ -149,7 +150,7 @@ describe('the messenger', { skip: !existsSync(browser) && `there is no ${browser
     await auditPage(bob, 'a group with photos');
 
     const { text, file } = JSON.parse((await log.latest(2)).entries[0].texts[0]);
-    assert.deepEqual([text, file], ['[File: c.png]', { ref: file.ref, name: 'c.png', size: png().length, type: 'image/png' }]);
+    assert.deepEqual([text, file], ['[File: c.png]', { ref: file.ref, name: 'c.png', size: png().length, type: 'image/png', erase: file.erase }]);
     assert.equal(sdk.parseRef(file.ref).token, undefined);
     assert.equal(await row(bob, 'c.png').getByRole('button', { name: 'Delete' }).count(), 0);
     await row(alice, 'after').getByRole('button', { name: 'Delete' }).click();
@@ -190,6 +191,28 @@ describe('the messenger', { skip: !existsSync(browser) && `there is no ${browser
     await log.append(JSON.stringify({ name: 'Owner', text: `${'long '.repeat(2000)}the end` }));
     await bob.sees('The report begins…', 'message.txt');
     await bob.sees('long the end');
+  });
+
+  test('deleting a message erases a file that the program has posted, and the other way round', async (t) => {
+    const home = scratch();
+    const env = { HOME: home, XDG_CONFIG_HOME: home, SOTTO_RELAY: relay.url };
+    const sotto = (...args) => JSON.parse(execFileSync(relay.program, [...args, '--json'], { env, stdio: 'pipe' }));
+    const { group } = sotto('group', 'create', 'files');
+    sotto('group', 'invite', 'files', bob.key);
+    await bob.go('groups');
+    await bob.page.locator(`[data-key="${group}"]`).click();
+    await pick(bob, 'mine.png');
+    await bob.sees('mine.png', /\d:\d\d/);
+    const { id } = sotto('read', 'files', '--last', '1');
+    assert.equal(sotto('group', 'delete', 'files', id).files_erased, 1);
+
+    sotto('group', 'promote', 'files', bob.key);
+    writeFileSync(`${home}/report.txt`, 'secret');
+    sotto('post', 'files', `${home}/report.txt`);
+    const { file } = sotto('read', 'files', '--last', '1');
+    await row(bob, 'report.txt').getByRole('button', { name: 'Delete' }).click();
+    const stranger = await programAt(t, sdk, relay);
+    while (await sdk.openFile(stranger, file.ref).then((f) => f.blob(), (err) => assert.equal(err.code, 'not-found')));
   });
 
   test('a member who writes directly goes by its name in the group, which cannot pass for the user', async (t) => {
