@@ -9,6 +9,7 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/device"
 	"github.com/sotto-relay/sotto/internal/input"
+	"github.com/sotto-relay/sotto/internal/pasted"
 	"github.com/sotto-relay/sotto/relay/client/pairing"
 )
 
@@ -111,7 +112,7 @@ func parseDeviceLink(cmd *cli.Context) (*device.LinkOptions, error) {
 
 func parseDeviceJoin(cmd *cli.Context) (*device.LinkOptions, error) {
 	args := cmd.Args().Slice()
-	if err := cmp.Or(misplacedRecoveryKey(args), checkStorable(cmd)); err != nil {
+	if err := cmp.Or(pasted.Misplaced(strings.Join(args, " ")), misplacedRecoveryKey(args), checkStorable(cmd)); err != nil {
 		return nil, err
 	}
 	code, err := parseCode(args...)

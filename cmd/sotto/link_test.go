@@ -303,7 +303,7 @@ func TestLinkUsage(t *testing.T) {
 		"share --link --expire 0 f":          "greater than 0",
 		"share --revoke " + code + " --link": "with --link",
 		"share --revoke " + code + " f":      "takes only the code",
-		"share --revoke " + link:             "takes only the code",
+		"share --revoke " + link:             "no such link",
 		"share " + link:                      "give it to sotto get",
 		link:                                 "give it to sotto get",
 		"get " + link[:len(link)-1]:          "incomplete or damaged",

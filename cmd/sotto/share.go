@@ -35,7 +35,8 @@ func shareCommand() *cli.Command {
 		Flags: transferFlags(append(inviteFlags("; with --link, keep the files so long, and by default for 7d"),
 			cli.Bool("link", "upload to the relay, print a link, and exit").NoEnv(),
 			cli.Bool("once", "with --link, have the reader erase the files after downloading them").NoEnv(),
-			cli.String("revoke", "", "erase the files of a link, given the private `CODE` that --link has printed").NoEnv(),
+			cli.Bool("list", "list the links that you have made on this machine").NoEnv(),
+			cli.String("revoke", "", "erase the files of a link, given its private `CODE`, or the ID or link of one in --list").NoEnv(),
 			messageFlag(),
 			cli.Repeatable("exclude", "leave out what matches this `PATTERN`, such as '*.tmp', node_modules or docs/old").NoEnv(),
 			cli.Bool("local", "run a relay in this process, for a receiver on the same network"),
@@ -48,6 +49,8 @@ func shareCommand() *cli.Command {
 
 func shareAction(cmd *cli.Context) (func(context.Context) error, error) {
 	switch {
+	case cmd.Bool("list"):
+		return listAction(cmd)
 	case cmd.Given("revoke"):
 		return revokeAction(cmd)
 	case cmd.Bool("link"):

@@ -73,13 +73,22 @@ func findSources(o *SendOptions) (*sources, error) {
 	return s, nil
 }
 
+// A noSourceError says that an argument names no file, so that it may be meant as text.
+type noSourceError struct{ err error }
+
+func (e *noSourceError) Unwrap() error { return e.err }
+
+func (e *noSourceError) Error() string {
+	return e.err.Error() + "; the arguments are files or folders, and text goes after -m"
+}
+
 func kindOf(path string) (string, error) {
 	if path == "-" {
 		return kindStream, nil
 	}
 	switch info, err := os.Stat(path); {
 	case err != nil:
-		return "", fmt.Errorf("%w; the arguments are files or folders, and text goes after -m", err)
+		return "", &noSourceError{err}
 	case info.IsDir():
 		return kindFolder, nil
 	case info.Mode()&fs.ModeNamedPipe != 0, info.Mode().IsRegular() && archive.IsGenerated(path):

@@ -89,18 +89,6 @@ func erase(ctx context.Context, c *client.Client, ref files.Ref) error {
 	return errors.New("the relay does not answer")
 }
 
-func formatExpiry(ref files.Ref) string { return ref.Expires().Format("2006-01-02 15:04 MST") }
+const expiryLayout = "2006-01-02 15:04 MST"
 
-// Revoke erases the file of a link.
-func Revoke(ctx context.Context, o *meet.Options, token files.Token) error {
-	return runStored(ctx, o, func(ctx context.Context, c *client.Client) error {
-		switch err := files.Erase(ctx, c, token); {
-		case errors.Is(err, files.ErrNotFound):
-			return fmt.Errorf("the relay at %s has no file with this code: it has expired, or the code or --relay is wrong", o.Address)
-		case err != nil:
-			return err
-		}
-		report(o, "revoked", "the file is erased, and its link no longer works", -1)
-		return nil
-	})
-}
+func formatExpiry(ref files.Ref) string { return ref.Expires().Format(expiryLayout) }

@@ -39,6 +39,9 @@ type uploader struct {
 // Upload stores files at the relay, and prints their link. The link has either everything, or there is none.
 func Upload(ctx context.Context, o *UploadOptions) error {
 	sources, err := findSources(o.SendOptions)
+	if missing, ok := errors.AsType[*noSourceError](err); ok { // --link takes no -m
+		return fmt.Errorf("cannot share: %w; the arguments are files or folders; for a text, pipe it into sotto share --link -", missing.err)
+	}
 	if err != nil {
 		return fmt.Errorf("cannot share: %w", err)
 	}
@@ -74,14 +77,18 @@ func (u *uploader) run(ctx context.Context, c *client.Client) error {
 	if err != nil {
 		return err
 	}
+	id := u.keep(ctx, ref)
 	if err = ctx.Err(); err == nil {
-		err = u.print(ref)
+		err = u.print(ref, id)
 	}
 	if err != nil {
+		if id != "" {
+			forget(ctx, u.Console, ref.Token())
+		}
 		_ = erase(ctx, c, ref) // nobody has its key, and it expires in any case
 		return err
 	}
-	u.advise(ref, relay, time.UnixMilli(relay.Time).Add(time.Since(start)))
+	u.advise(ref, id, relay, time.UnixMilli(relay.Time).Add(time.Since(start)))
 	return nil
 }
 
@@ -185,15 +192,19 @@ func (u *uploader) revokeCommand(ref files.Ref) string {
 	return "sotto share --revoke " + ref.Token().String() + u.RevokeFlags
 }
 
-// print writes the link to standard output.
-func (u *uploader) print(ref files.Ref) (err error) {
+// print writes the link to standard output. id is its ID in the user's list, or empty.
+func (u *uploader) print(ref files.Ref, id string) (err error) {
 	url := formatLink(u.URL, ref.String())
 	if u.Once {
 		url = formatLink(u.URL, ref.StringWithToken())
 	}
 	if u.JSON {
-		err = console.WriteJSON(u.Console.Stdout, map[string]any{"type": "link", "link": url, "size": ref.Size(),
-			"expires": ref.Expires().UTC(), "code": ref.Token().String(), "revoke": u.revokeCommand(ref)})
+		line := map[string]any{"type": "link", "link": url, "size": ref.Size(),
+			"expires": ref.Expires().UTC(), "code": ref.Token().String(), "revoke": u.revokeCommand(ref)}
+		if id != "" {
+			line["id"] = id
+		}
+		err = console.WriteJSON(u.Console.Stdout, line)
 	} else {
 		_, err = fmt.Fprintln(u.Console.Stdout, url)
 	}
@@ -204,7 +215,7 @@ func (u *uploader) print(ref files.Ref) (err error) {
 }
 
 // advise says how long and for whom the link works. now is the time on the relay's clock.
-func (u *uploader) advise(ref files.Ref, relay *frame.Capabilities, now time.Time) {
+func (u *uploader) advise(ref files.Ref, id string, relay *frame.Capabilities, now time.Time) {
 	expiry := "the link expires on " + formatExpiry(ref)
 	if u.Once {
 		expiry += ", or when it has been downloaded"
@@ -221,6 +232,9 @@ func (u *uploader) advise(ref files.Ref, relay *frame.Capabilities, now time.Tim
 	}
 	if u.IsLoopback() {
 		u.Console.Warnf("the link works only on this machine, because its relay is at %s; choose one that others reach with --relay or sotto use", u.URL.Host)
+	}
+	if id != "" {
+		u.Console.Warnf("sotto share --list shows the link as %s; on this machine, that ID or the link can replace the code below", id)
 	}
 	u.Console.Warnf("to erase the file earlier, run this, and keep its code private: %s", u.revokeCommand(ref))
 }
