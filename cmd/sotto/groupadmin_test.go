@@ -206,3 +206,21 @@ func TestGroupWarnings(t *testing.T) {
 		assert.NotContains(t, bob.runs("group invite team --page https://chat.example/").errOut, "browser")
 	}
 }
+
+func TestGroupAdviceIsForUsers(t *testing.T) {
+	t.Parallel()
+	home(t)
+	failure := newMember(t, runRelay(t, "--no-logs").url).exits(cli.ExitFailed, "group create team").errOut
+	assert.Contains(t, failure, `turned off by --no-logs"`)
+
+	relay := runRelay(t)
+	ann := newMember(t, relay.url)
+	ann.runs("group create team")
+	ann.runs("post team", fileWith(t, "report"))
+	assert.Contains(t, ann.exits(cli.ExitFailed, "read team --dir", fileWith(t, "")).errOut, "choose another --dir")
+	assert.Contains(t, ann.runs("read team").out, "--last with --dir saves it")
+	relay.end()
+	delete(ann.env, "SOTTO_RELAY")
+	assert.Contains(t, ann.exits(cli.ExitFailed, "post team -m lost --timeout 100ms").errOut, "sotto doctor "+relay.url)
+	ann.follow(ann.exits(cli.ExitFailed, "group leave team").errOut, `group leave team --forget`)
+}

@@ -64,10 +64,10 @@ func TestRootDoesNotLockTheUserOut(t *testing.T) {
 	h := newHousehold(t)
 	_, address := person(t)
 	for _, line := range []string{"group create team", "post team -m one", "read team", "contact add bob " + address,
-		"contact rm bob", "use " + h.url, "device shared on"} {
+		"contact rm bob", "use " + h.url, "device shared on", "post team " + fileWith(t, "x"), "read team --dir sotto/files"} {
 		h.run(0, 0, line)
 	}
-	assert.Empty(t, filesOfRoot(t, h.home))
+	assert.Equal(t, []string{h.path("sotto/files/file")}, filesOfRoot(t, h.home))
 	h.run(otherUID, 0, "post team -m two")
 	assert.Contains(t, h.run(otherUID, 0, "read team"), "two")
 }

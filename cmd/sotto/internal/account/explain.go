@@ -96,9 +96,9 @@ func (a *Account) Explain(ctx context.Context, err error) error {
 	case errors.Is(err, context.DeadlineExceeded) && a.Receiver != nil:
 		return fmt.Errorf("no answer from %s within --timeout; mail may still be waiting, so run sotto recv again", a.Address)
 	case errors.Is(err, context.DeadlineExceeded) && lost != nil:
-		return fmt.Errorf("no connection to %s within --timeout: %w; anything sent may still have arrived; check the relay with sotto doctor, or raise --timeout", a.Address, lost)
+		return fmt.Errorf("no connection to %s within --timeout: %w; anything sent may still have arrived; %s", a.Address, lost, a.timeoutRemedy())
 	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Errorf("no answer from %s within --timeout; anything sent may still have arrived; check the relay with sotto doctor, or raise --timeout", a.Address)
+		return fmt.Errorf("no answer from %s within --timeout; anything sent may still have arrived; %s", a.Address, a.timeoutRemedy())
 	case errors.Is(err, context.Canceled):
 		return console.ErrInterrupted
 	case errors.As(err, &network) && a.usesProxy():
@@ -109,6 +109,13 @@ func (a *Account) Explain(ctx context.Context, err error) error {
 		return fmt.Errorf("cannot reach the relay at %s: %w; %s", a.Address, err, a.unreachableRemedy())
 	}
 	return err
+}
+
+func (a *Account) timeoutRemedy() string {
+	if a.KeySource == KeyOfGroup || a.KeySource == KeyInLink { // sotto doctor alone would check the user's own relay
+		return "check the relay with sotto doctor " + console.ShellWord(a.Address) + ", or raise --timeout"
+	}
+	return "check the relay with sotto doctor, or raise --timeout"
 }
 
 func (a *Account) unreachableRemedy() string {
@@ -170,7 +177,7 @@ func (a *Account) explainMismatch(m *handshake.KeyMismatchError) error {
 // explainLoginTimeout explains a timeout before the first login, when no message can have been sent.
 // lost is the error of the last attempt that ended, or nil.
 func (a *Account) explainLoginTimeout(err, lost error) error {
-	const remedy = "check the relay with sotto doctor, or raise --timeout"
+	remedy := a.timeoutRemedy()
 	switch {
 	case errors.Is(err, netconn.ErrNoChallenge), errors.Is(lost, netconn.ErrNoChallenge), a.conns.isSilent():
 		return fmt.Errorf("cannot log in at %s within --timeout: %w; %s", a.Address, netconn.ErrNoChallenge, netconn.NoChallengeRemedy(a.URL.Scheme))

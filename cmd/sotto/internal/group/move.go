@@ -116,5 +116,6 @@ func (s *session) withMoveHint(err error) error {
 		account.IsRefusedLogin(err) || errors.Is(err, console.ErrInterrupted) || !s.account.IsAt(s.record.Relay) {
 		return err
 	}
-	return fmt.Errorf("%w (if the group has a new relay, run sotto group move %s URL)", err, s.name())
+	return fmt.Errorf("%w (if the group has a new relay, run sotto group move %[2]s URL; "+
+		"if it is gone for good, sotto group leave %[2]s --forget)", err, s.name())
 }

@@ -94,7 +94,7 @@ func Read(ctx context.Context, o *ReadOptions) error {
 		return nil
 	})
 	if err = cmp.Or(err, r.savePosition()); err == nil && r.missed > 0 && !o.Follow {
-		return fmt.Errorf("%w: files that were not saved: %d", console.ErrIncomplete, r.missed)
+		return fmt.Errorf("%w: files that were not saved: %d; --last reads them again", console.ErrIncomplete, r.missed)
 	}
 	return err
 }
@@ -238,12 +238,17 @@ func (r *reader) takeFile(ctx context.Context, l *line) (description string, _ e
 		isFinal = isFaultOfFile(err)
 	}
 	result := "; --dir saves it"
+	if r.keeps { // the next read starts after it
+		result = "; --last with --dir saves it"
+	}
 	switch {
 	case isFinal:
 		if l.Error = withoutPackage(err); r.folder.Dir != "" {
 			r.missed++
 		}
 		result = ", not saved: " + l.Error
+	case errors.As(err, new(*fs.PathError)):
+		return "", fmt.Errorf("cannot save a file: %w; correct that, or choose another --dir", err)
 	case err != nil:
 		return "", err
 	case l.Path != "":

@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"time"
 
@@ -214,8 +215,12 @@ func (s *session) explain(ctx context.Context, err error) error {
 	return err
 }
 
+// libraryAdvice matches the end of a relay's reason, which names the settings of the library after those of the program.
+var libraryAdvice = regexp.MustCompile(`,? or (set )?(node|brep|relay)\.[A-Z][^"]*`)
+
+// withoutPackage returns the text of err without what only programmers need.
 func withoutPackage(err error) string {
-	text := err.Error()
+	text := libraryAdvice.ReplaceAllString(err.Error(), "")
 	for _, prefix := range []string{"client: ", "history: ", "files: "} {
 		text = strings.TrimPrefix(text, prefix)
 	}

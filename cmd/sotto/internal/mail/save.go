@@ -58,7 +58,7 @@ func (r *Folder) checkRoom(ctx context.Context, o client.FileOffer) error {
 	case r.MaxDir == 0:
 		return overMaxDir
 	}
-	if err := makeDir(r.Dir); err != nil {
+	if err := files.MakeDir(r.Dir); err != nil {
 		return err
 	}
 	_, err := client.SaveTo(r.Dir, client.SaveLimits{Size: r.MaxFile, Total: r.MaxDir, Files: maxDirFiles})(ctx, o)
@@ -127,13 +127,4 @@ func saveNew(dir, name string, content io.Reader) (string, error) {
 		return "", err
 	}
 	return name, files.SyncDir(dir)
-}
-
-// makeDir durably creates dir and its parents, unless they exist.
-func makeDir(dir string) error {
-	parent := filepath.Dir(filepath.Clean(dir))
-	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) || parent == dir {
-		return err
-	}
-	return cmp.Or(makeDir(parent), os.MkdirAll(dir, 0o700), files.SyncDir(parent))
 }
