@@ -66,7 +66,8 @@ func parseGroupDelete(cmd *cli.Context, o *group.Options) (work, error) {
 	for _, text := range cmd.Args().Tail() {
 		id := input.Token(text)
 		if !group.IsPostID(id) {
-			return nil, errors.New("ID must be the 40 characters that sotto group posts shows for a post; to end a group, use sotto group leave")
+			return nil, errors.New("ID must be the 40 characters that sotto group posts shows for a post; " +
+				"to end a group, use sotto group leave")
 		}
 		if !slices.Contains(ids, id) {
 			ids = append(ids, id)

@@ -17,7 +17,8 @@ async function maskOf(user: Identity, peer: Key, author: Key, fileID: Bytes): Pr
   const secret = await exchange(user.derived.private, toMontgomery(checkedKeyBytes(peer)));
   const key = await crypto.subtle.importKey('raw', secret, 'HKDF', false, ['deriveBits']);
   const info = concat(utf8('sotto file token v1\0'), checkedKeyBytes(author), fileID);
-  return new Uint8Array(await crypto.subtle.deriveBits({ name: 'HKDF', hash: 'SHA-256', salt: new Uint8Array(0), info }, key, 8 * tokenSize));
+  const how = { name: 'HKDF', hash: 'SHA-256', salt: new Uint8Array(0), info };
+  return new Uint8Array(await crypto.subtle.deriveBits(how, key, 8 * tokenSize));
 }
 
 const xor = (a: Bytes, b: Bytes): Bytes => a.map((byte, i) => byte ^ b[i]!);

@@ -89,7 +89,8 @@ func loadOrCreateIdentity(file string) (*crypto.Identity, error) {
 	return id, WithRemedy(err)
 }
 
-// saveIdentity saves id in a new file, whose name is to be final. If root does that in a user's directory, the user gets the file.
+// saveIdentity saves id in a new file, whose name is to be final. If root does that in a user's directory,
+// the user gets the file.
 func saveIdentity(id *crypto.Identity, file, final string) error {
 	err := id.Save(file)
 	if err != nil || os.Geteuid() != 0 {

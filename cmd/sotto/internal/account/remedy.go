@@ -20,10 +20,12 @@ func IsUnwritable(err error) bool {
 func WithRemedy(err error) error {
 	switch path := files.LeftByRoot(err); {
 	case path != "":
-		return fmt.Errorf("%w; it belongs to root, probably because sotto was run with sudo; take it back with sudo chown -hR %d %s",
+		return fmt.Errorf("%w; it belongs to root, probably because sotto was run with sudo; "+
+			"take it back with sudo chown -hR %d %s",
 			err, os.Geteuid(), console.ShellWord(path))
 	case errors.Is(err, syscall.EROFS):
-		return fmt.Errorf("%w; the folder is read-only here, so allow writing to it (in a systemd unit, with ReadWritePaths=)", err)
+		return fmt.Errorf("%w; the folder is read-only here, so allow writing to it "+
+			"(in a systemd unit, with ReadWritePaths=)", err)
 	case errors.Is(err, fs.ErrPermission):
 		return fmt.Errorf("%w; check the permissions", err)
 	case files.IsDiskFull(err):

@@ -16,7 +16,8 @@ func SetAdmin(ctx context.Context, o *Options, member string, isAdmin bool) erro
 			return err
 		}
 		if s.group.Owner() != s.client.Key() {
-			return fmt.Errorf("only the group's owner can appoint and demote admins; sotto group members %s shows who that is", s.name())
+			return fmt.Errorf("only the group's owner can appoint and demote admins; "+
+				"sotto group members %s shows who that is", s.name())
 		}
 		key, err := s.choose(member, "a member other than the owner", s.group.Members())
 		if err != nil {
