@@ -22,7 +22,7 @@ import (
 )
 
 // A released node keeps the subscription without a device, and leaves those of devices alone.
-func TestPushesBesideReleasedNode(t *testing.T) {
+func TestReleasedNodeBesidePushes(t *testing.T) {
 	compat.Each(t, []string{"b8e068f6"}, func(t *testing.T, released string) {
 		paths := make(chan string, 16)
 		service := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { paths <- r.URL.Path }))

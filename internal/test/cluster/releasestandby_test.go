@@ -53,7 +53,7 @@ func reaches(t *testing.T, from, to *client.Client, text string) {
 	require.NoError(t, <-sent)
 }
 
-func TestStandbyAtReleasedRelay(t *testing.T) {
+func TestReleasedRelayWithStandby(t *testing.T) {
 	compat.Each(t, compat.Commits[len(compat.Commits)-1:], func(t *testing.T, released string) {
 		relay, alice := servetest.ServeWith(t, released), testenv.Identity(t)
 		bob := device(t, testenv.Identity(t), relay, false)
@@ -72,7 +72,7 @@ func TestStandbyAtReleasedRelay(t *testing.T) {
 	})
 }
 
-func TestStandbyBesideReleasedNodes(t *testing.T) {
+func TestReleasedNodesBesideStandby(t *testing.T) {
 	compat.Each(t, compat.Commits[1:], func(t *testing.T, released string) {
 		identity := filepath.Join(t.TempDir(), "identity")
 		require.NoError(t, testenv.Identity(t).Save(identity))
