@@ -1,6 +1,7 @@
 package groups
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -12,13 +13,21 @@ import (
 	"testing"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 )
 
 var (
-	simulations = flag.Int("simulations", 2000, "how many simulations to run")
+	simulations = flag.Int("simulations", 0, "how many simulations to run; by default 500, or 2000 with -long")
 	firstSeed   = flag.Uint64("first", 1, "the seed of the first simulation; with -simulations 1, its steps are printed")
 )
+
+func simulationCount() int {
+	if testenv.Quick() {
+		return cmp.Or(*simulations, 500)
+	}
+	return cmp.Or(*simulations, 2000)
+}
 
 func TestSimulation(t *testing.T) {
 	before := debug.SetGCPercent(1000) // the heap is tiny
@@ -28,7 +37,7 @@ func TestSimulation(t *testing.T) {
 	for worker := range workers {
 		t.Run(fmt.Sprint(worker), func(t *testing.T) {
 			t.Parallel()
-			for i := worker; i < *simulations && !failed.Load(); i += workers {
+			for i := worker; i < simulationCount() && !failed.Load(); i += workers {
 				seed := *firstSeed + uint64(i)
 				if problem := simulate(seed, nil); problem != "" {
 					failed.Store(true)

@@ -36,7 +36,7 @@ func TestTraces(t *testing.T) {
 	f, err := os.Create(*traceFile)
 	require.NoError(t, err)
 	out := bufio.NewWriter(f)
-	for i := range min(*simulations, 200) {
+	for i := range min(simulationCount(), 200) {
 		problem := simulate(*firstSeed+uint64(i), &trace{out: out, defined: make(map[[16]byte]bool)})
 		require.Empty(t, problem)
 	}
