@@ -169,10 +169,10 @@ func TestRefusalRemovesTheKey(t *testing.T) {
 	})
 }
 
-// invitations has a stranger store rosters of the largest size that list a key.
-func (m *teammate) invitations(t *testing.T, n int, victim crypto.PublicKey) {
+// invitations has a stranger store n rosters that list a key, with key blocks of the largest size.
+func (m *teammate) invitations(t *testing.T, n, members int, victim crypto.PublicKey) {
 	keys := []crypto.PublicKey{victim}
-	for i := range roster.MaxMembers - 1 {
+	for i := range members - 1 {
 		keys = append(keys, crypto.PublicKey{1, byte(i)})
 	}
 	draft := roster.Roster{Serial: 1, Epoch: 2000, Relay: m.links.Current().Relay}
@@ -217,7 +217,7 @@ func TestInvitationsArePaced(t *testing.T) {
 				return false
 			}
 		})
-		stranger.invitations(t, invitations, carol.key)
+		stranger.invitations(t, invitations, roster.MaxMembers, carol.key)
 		got.Store(0)
 		carol.start()
 		require.NoError(t, carol.SyncGroups(t.Context()))
@@ -238,9 +238,9 @@ func TestFriendsInvitationIsFetchedFirst(t *testing.T) {
 	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
 		carol, stranger := owner.meet(3), owner.meet(4)
 		require.NoError(t, carol.Close())
-		owner.invitations(t, 1, carol.key)
+		owner.invitations(t, 1, roster.MaxMembers, carol.key)
 		time.Sleep(time.Second)
-		stranger.invitations(t, 40, carol.key)
+		stranger.invitations(t, 40, roster.MaxMembers, carol.key)
 		for _, g := range stranger.listed(t) { // these signals arrive before the list
 			stranger.post(groupdriver.Name{Owner: g.Owner, ID: g.ID}, groups.Letter{Kind: groups.ChangedSignal, Peer: carol.key})
 		}
@@ -256,7 +256,7 @@ func TestFriendsInvitationIsFetchedFirst(t *testing.T) {
 func TestAcceptedInvitationsAreNotPaced(t *testing.T) {
 	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
 		carol := owner.meet(3)
-		owner.invitations(t, 20, carol.key)
+		owner.invitations(t, 20, 1, carol.key) // their key blocks alone are ten times the allowance
 		carol.start()
 		require.Len(t, carol.Groups(), 20)
 	})
