@@ -233,7 +233,7 @@ func TestDamage(t *testing.T) {
 	testenv.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newSample(t)
-		next, step := some(t, 25)
+		next, step := sampleCases(t, 25)
 		i := 0
 		run := func(file, how string, spoiled func() vfs.FS) {
 			if i++; i-1 != next {

@@ -73,10 +73,10 @@ func TestBeyondContract(t *testing.T) {
 	})
 }
 
-// some returns where to begin and how far to step in a long list of cases. A quick run takes
+// sampleCases returns where to begin and how far to step in a long list of cases. A quick run takes
 // one case in the given number, chosen by TEST_SEED, or half as many under the race detector.
 // With -long it takes a third, and with -full all.
-func some(t *testing.T, one int) (begin, step int) {
+func sampleCases(t *testing.T, one int) (begin, step int) {
 	if *full {
 		return 0, 1
 	}

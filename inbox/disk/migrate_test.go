@@ -86,7 +86,7 @@ func migrationCuts(t *testing.T, mem *vfs.MemFS, begin, step int) []*vfs.MemFS {
 
 func TestMigrationSurvivesPowerCut(t *testing.T) {
 	testenv.Long(t)
-	begin, step := some(t, 8)
+	begin, step := sampleCases(t, 8)
 	synctest.Test(t, func(t *testing.T) {
 		mem := vfs.NewCrashableMem()
 		want := writeReleased(t, mem)

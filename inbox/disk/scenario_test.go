@@ -95,7 +95,7 @@ func verify(t *testing.T, fs vfs.FS, h *history, what string, i int64) {
 // synced is there, of the rest some pages are, others are not.
 func TestPowerCut(t *testing.T) {
 	n := recordChanges(t)
-	begin, step := some(t, 20)
+	begin, step := sampleCases(t, 20)
 	for i := int64(begin); i <= n; i += int64(step) {
 		synctest.Test(t, func(t *testing.T) {
 			mem := vfs.NewCrashableMem()
@@ -122,7 +122,7 @@ func TestPowerCut(t *testing.T) {
 // does not; what it has acknowledged is there, and it does not panic.
 func TestFailure(t *testing.T) {
 	n := recordChanges(t)
-	begin, step := some(t, 60)
+	begin, step := sampleCases(t, 60)
 	for _, errno := range []error{syscall.EIO, syscall.EROFS, &os.PathError{Op: "x", Path: "y", Err: syscall.EACCES}} {
 		for i := int64(begin); i <= n; i += int64(step) {
 			synctest.Test(t, func(t *testing.T) {
@@ -151,7 +151,7 @@ func TestFailure(t *testing.T) {
 // fail once it is open, and goes on by itself.
 func TestFull(t *testing.T) {
 	n := recordChanges(t)
-	begin, step := some(t, 40)
+	begin, step := sampleCases(t, 40)
 	for _, refusals := range []int64{1, 30} {
 		for i := int64(begin); i <= n; i += int64(step) {
 			synctest.Test(t, func(t *testing.T) {
