@@ -22,8 +22,8 @@ import (
 	"github.com/sotto-relay/sotto/relay"
 )
 
-// senderQuota is the relay's default for InboxPerSender, or less under the race detector.
-var senderQuota = lessInRace(1000)
+// senderQuota returns the relay's default for InboxPerSender, or less in a quick run.
+func senderQuota() int { return scaled(1000) }
 
 // A worker handles numbered jobs slowly, and checks each sender's order.
 type worker struct {
@@ -100,11 +100,11 @@ func TestReaderSlowsSender(t *testing.T) {
 		sealed        bool
 	}{
 		"default limits":   {senders: 1, jobs: few(3000), each: 5 * time.Millisecond, sealed: true},
-		"slow jobs":        {limits: relay.DialectLimits{InboxPerSender: senderQuota}, senders: 1, jobs: lessInRace(1600), each: 8 * time.Second},
+		"slow jobs":        {limits: relay.DialectLimits{InboxPerSender: senderQuota()}, senders: 1, jobs: scaled(1600), each: 8 * time.Second},
 		"large jobs":       {senders: 1, jobs: 24, size: 3 << 20, each: time.Second},
-		"small quota":      {limits: relay.DialectLimits{InboxPerSender: 5}, senders: 1, jobs: lessInRace(1600), each: time.Second},
-		"several senders":  {limits: relay.DialectLimits{InboxPerSender: senderQuota, InboxMessages: 4 * senderQuota}, senders: 6, jobs: lessInRace(1100), each: 100 * time.Millisecond},
-		"one letter a try": {limits: relay.DialectLimits{InboxPerSender: 1}, senders: 1, jobs: lessInRace(1400), each: time.Millisecond},
+		"small quota":      {limits: relay.DialectLimits{InboxPerSender: 5}, senders: 1, jobs: scaled(1600), each: time.Second},
+		"several senders":  {limits: relay.DialectLimits{InboxPerSender: senderQuota(), InboxMessages: 4 * senderQuota()}, senders: 6, jobs: scaled(1100), each: 100 * time.Millisecond},
+		"one letter a try": {limits: relay.DialectLimits{InboxPerSender: 1}, senders: 1, jobs: scaled(1400), each: time.Millisecond},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -210,7 +210,7 @@ func TestHandlersAnswerEachOther(t *testing.T) {
 	testenv.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		const hops = 3
-		quota := max(senderQuota, 400) // above windowLetters
+		quota := max(senderQuota(), 400) // above windowLetters
 		letters := quota * 3 / 2
 		r, ids := withQuota(t, relay.DialectLimits{InboxPerSender: quota}), []*crypto.Identity{testenv.NumberedIdentity(1), testenv.NumberedIdentity(2)}
 		var failed, finished atomic.Int32

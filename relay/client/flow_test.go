@@ -90,10 +90,7 @@ func TestBothCut(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	synctest.Test(t, func(t *testing.T) {
-		messages := 500
-		if testenv.Quick() {
-			messages = 200
-		}
+		const messages = 500
 		r := newRig(t)
 		r.limits = relay.MaxLimits()
 		r.start()
@@ -110,7 +107,7 @@ func TestBothCut(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 3))
 			for i := range messages {
 				send(t, a, bob, strconv.Itoa(i), Clear())
-				if random.IntN(messages/5) == 0 {
+				if random.IntN(100) == 0 {
 					r.stop()
 					time.Sleep(time.Second)
 					r.start()

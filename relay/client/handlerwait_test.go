@@ -28,9 +28,11 @@ type service struct {
 	failed []error
 }
 
-func withService(t *testing.T, options []SendOption, test func(*service)) {
+// withService runs a service at a relay that stores quota letters of one sender for one recipient.
+func withService(t *testing.T, quota int, options []SendOption, test func(*service)) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &service{rig: withQuota(t, relay.DialectLimits{InboxPerSender: senderQuota}), t: t, id: testenv.NumberedIdentity(100), sent: make(map[crypto.PublicKey]int)}
+		r := withQuota(t, relay.DialectLimits{InboxPerSender: quota})
+		s := &service{rig: r, t: t, id: testenv.NumberedIdentity(100), sent: make(map[crypto.PublicKey]int)}
 		c := s.client(s.id, nil)
 		go func() {
 			_ = c.Handle(t.Context(), func(ctx context.Context, l *Letter) error {
@@ -93,10 +95,10 @@ func (s *service) failures() []error {
 
 func TestTricklingReaderDoesNotStallAHandler(t *testing.T) {
 	testenv.Long(t)
-	withService(t, nil, func(s *service) {
+	withService(t, senderQuota(), nil, func(s *service) {
 		each := pace(time.Second)
 		slow, answers := s.user(1, each)
-		go sendJobs(s.t, slow, s.id, 0, senderQuota+500, 0, Clear())
+		go sendJobs(s.t, slow, s.id, 0, senderQuota()+500, 0, Clear())
 		assert.Less(s.t, s.latency(5), 3*time.Second)
 
 		go sendJobs(s.t, slow, s.id, 0, 100, 0, Clear())
@@ -108,14 +110,15 @@ func TestTricklingReaderDoesNotStallAHandler(t *testing.T) {
 			require.True(s.t, isRefused(err, frame.CodeQuota), err)
 			require.ErrorContains(s.t, err, "another goroutine")
 		}
-		assert.LessOrEqual(s.t, senderQuota+600-len(failed)-int(answers.Load()), senderQuota, "the relay could store all unread answers")
+		unread := senderQuota() + 600 - len(failed) - int(answers.Load())
+		assert.LessOrEqual(s.t, unread, senderQuota(), "the relay could store all unread answers")
 		each.Store(0)
 		time.Sleep(time.Minute)
-		assert.EqualValues(s.t, senderQuota+600-len(failed), answers.Load(), "exactly the answers that did not fail arrive")
+		assert.EqualValues(s.t, senderQuota()+600-len(failed), answers.Load(), "exactly the answers that did not fail arrive")
 
 		// Having caught up, the user is waited for again.
 		each.Store(int64(time.Millisecond))
-		sendJobs(s.t, slow, s.id, 0, 2*senderQuota, 0, Clear())
+		sendJobs(s.t, slow, s.id, 0, 2*senderQuota(), 0, Clear())
 		time.Sleep(time.Minute)
 		assert.Len(s.t, s.failures(), len(failed))
 	})
@@ -125,9 +128,9 @@ func TestTricklingReaderDoesNotStallOtherKindsOfSend(t *testing.T) {
 	testenv.Long(t)
 	for name, option := range map[string]SendOption{"NoWait": NoWait(), "until stored": Until(Stored)} {
 		t.Run(name, func(t *testing.T) {
-			withService(t, []SendOption{option}, func(s *service) {
+			withService(t, senderQuota(), []SendOption{option}, func(s *service) {
 				slow, _ := s.user(1, pace(time.Second))
-				go sendJobs(s.t, slow, s.id, 0, senderQuota+500, 0, Clear())
+				go sendJobs(s.t, slow, s.id, 0, senderQuota()+500, 0, Clear())
 				assert.Less(s.t, s.latency(5), 3*time.Second)
 			})
 		})
@@ -138,7 +141,7 @@ func TestTricklingReaderDoesNotStallOtherKindsOfSend(t *testing.T) {
 func TestSeveralKeysShareAHandlersWait(t *testing.T) {
 	testenv.Long(t)
 	skipInRace(t)
-	withService(t, nil, func(s *service) {
+	withService(t, 1000, nil, func(s *service) {
 		var keys []*Client
 		start := time.Now()
 		for n := range byte(8) {
@@ -165,7 +168,7 @@ func TestSeveralKeysShareAHandlersWait(t *testing.T) {
 // The first answer is refused, so the handler waits for a retry instead of for its turn.
 func TestFullInboxDoesNotStallAHandler(t *testing.T) {
 	skipInRace(t)
-	withService(t, nil, func(s *service) {
+	withService(t, 1000, nil, func(s *service) {
 		victim := testenv.NumberedIdentity(1)
 		for n := range byte(10) {
 			sendJobs(s.t, s.client(testenv.NumberedIdentity(n+2), nil), victim, 0, 1000, 0, Clear())
@@ -182,7 +185,7 @@ func TestFullInboxDoesNotStallAHandler(t *testing.T) {
 func TestFastReaderGetsEveryAnswer(t *testing.T) {
 	testenv.Long(t)
 	skipInRace(t)
-	withService(t, nil, func(s *service) {
+	withService(t, 1000, nil, func(s *service) {
 		fast, answers := s.user(1, pace(4*time.Millisecond))
 		sendJobs(s.t, fast, s.id, 0, 5000, 0, Clear())
 		time.Sleep(time.Minute)

@@ -124,9 +124,9 @@ func few(n int) int {
 	return n
 }
 
-// lessInRace returns n, or a fifth under the race detector. A test applies it both to a limit and to what exceeds it.
-func lessInRace(n int) int {
-	if race.Enabled {
+// scaled returns n, or a fifth in a quick run. A test applies it both to a limit and to what exceeds it.
+func scaled(n int) int {
+	if testenv.Quick() {
 		return n / 5
 	}
 	return n
