@@ -162,6 +162,10 @@ func (p streamPeer) download(read *frame.Brep, want ...uint32) {
 
 func TestReadersShareLargeEntries(t *testing.T) {
 	testenv.Long(t)
+	crowd := 40
+	if testenv.Quick() {
+		crowd = 16 // a copy for each would still exceed the budget of the two sources
+	}
 	for _, name := range []string{"live", "catching up"} {
 		t.Run(name, func(t *testing.T) {
 			withMemory(t, 512<<20, nil, func(t *testing.T, r *smallRelay) {
@@ -172,7 +176,7 @@ func TestReadersShareLargeEntries(t *testing.T) {
 					postTwo()
 				}
 				reads := make(map[streamPeer]*frame.Brep)
-				for i := range 40 {
+				for i := range crowd {
 					p := r.streamPeerAt(crowdMember(i), byte(i%2))
 					if reads[p] = p.follow(feed, logs.Anchor{}); name == "live" {
 						p.catchUp(reads[p])

@@ -163,15 +163,20 @@ func TestWildcardFloodSparesOtherTraffic(t *testing.T) {
 	bubble(t, func(r *rig) { r.server.Inbox = inbox.NewMemory(nil) }, func(t *testing.T, r *rig) {
 		p := r.extended(3)
 		l := listen(p[2], 0, time.Millisecond, "#", "exact")
-		flooded := make(chan time.Duration)
-		go func() { flooded <- p[0].publishNumbers("flood", 45_000) }()
+		publications, limit := 45_000, 6*time.Second
+		if testenv.Quick() {
+			publications, limit = 30_000, 4*time.Second
+		}
+		flooded := make(chan time.Duration, 1)
+		go func() { flooded <- p[0].publishNumbers("flood", publications) }()
 		time.Sleep(time.Second)
 		p[1].publishNumbers("exact", 100)
 		time.Sleep(time.Second)
 		for range 300 { // more than fit, so that some come from the inbox
 			p[1].data(p[2].id, "letter")
 		}
-		assert.Less(t, <-flooded, 6*time.Second)
+		assert.Empty(t, flooded, "the flood has ended before the letters were sent")
+		assert.Less(t, <-flooded, limit)
 		synctest.Wait()
 		assert.Equal(t, 300, l.letters)
 		time.Sleep(10 * time.Second)
