@@ -123,8 +123,13 @@ func TestReleasedClusterNodes(t *testing.T) {
 }
 
 // A file that needs parts crosses a link between any two versions, to a recipient who is online.
+// A quick run tries only the first and the latest release.
 func TestReleasedFiles(t *testing.T) {
-	compat.Each(t, compat.Commits, func(t *testing.T, old string) {
+	commits := compat.Commits
+	if testenv.Quick() {
+		commits = []string{compat.First, commits[len(commits)-1]}
+	}
+	compat.Each(t, commits, func(t *testing.T, old string) {
 		current := servetest.Program(t)
 		var all sync.WaitGroup // they mostly wait, so t.Parallel would run too few at once
 		for name, v := range map[string]versions{
