@@ -77,7 +77,7 @@ export function newCardSecret(): CardSecret {
 export async function newCard(
   self: Identity, serial: bigint, notBefore: number, notAfter: number, secret: CardSecret,
 ): Promise<Card> {
-  const x25519 = await importPair('X25519', secret.slice(0, 32), false);
+  const x25519 = await importPair('X25519', secret.slice(0, 32), true); // that saves an import; only the public half is used
   const xwing = await PrivateKey.fromSeed(secret.subarray(32));
   xwing.erase();
   const signed = concat(
