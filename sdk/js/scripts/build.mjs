@@ -1,4 +1,5 @@
 // Compiles the SDK into dist in the current directory. It is run by npm, which puts tsc on the path.
+// Its arguments go to tsc: an installation from git passes --noCheck, which gives the same files in a third of the time.
 
 import { execSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
@@ -6,7 +7,8 @@ import { relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 function compile(config, outDir) {
-  execSync(`tsc -p ${relative('.', fileURLToPath(new URL(`../${config}`, import.meta.url)))} --outDir ${outDir}`, { stdio: 'inherit' });
+  const project = relative('.', fileURLToPath(new URL(`../${config}`, import.meta.url)));
+  execSync(['tsc', '-p', project, '--outDir', outDir, ...process.argv.slice(2)].join(' '), { stdio: 'inherit' });
 }
 
 compile('tsconfig.json', 'dist');
