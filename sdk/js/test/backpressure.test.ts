@@ -13,9 +13,11 @@ let relay: Relay;
 let small: Relay;
 let tight: Relay;
 
+const quota = process.env.TEST_FULL_SIZE ? 1000 : 100;
+
 before(async () => {
-  relay = await startRelay(['--data', scratch()]);
   const limited = (...limits: string[]) => startRelay(['--data', scratch(), '--log-level', 'error', ...limits.flatMap((limit) => ['--limit', limit])]);
+  relay = await limited(`brep-inbox-per-sender=${quota}`);
   small = await limited('brep-inbox-per-sender=10', 'brep-inbox-messages=20', 'outbox-messages=2', 'window-messages=2');
   tight = await limited('brep-inbox-per-sender=64', 'outbox-messages=64', 'window-messages=16');
 });
@@ -38,16 +40,17 @@ function work(client: Client, ms: number): string[] {
   return done;
 }
 
-test('3,000 letters reach a slow listener in order, and delay no other recipient', async () => {
+test('letters far beyond the quota reach a slow listener in order, and delay no other recipient', async () => {
+  const letters = process.env.TEST_FULL_SIZE ? 3000 : 1200;
   const [alice, bob, carol] = [await newClient(relay), await newClient(relay), await newClient(relay)];
   const [done, refused] = [work(bob, 1), collect(alice, 'refused')];
-  const all = Promise.all(numbers(3000).map((job) => alice.send(bob.key, job, { ...clear, until: 'queued' })));
+  const all = Promise.all(numbers(letters).map((job) => alice.send(bob.key, job, { ...clear, until: 'queued' })));
   await until(() => done.length > 100);
   await alice.send(carol.key, 'hello');
-  assert.ok(done.length < 1900, 'the letter to carol has waited until the others were nearly sent');
+  assert.ok(done.length < letters - quota - 100, 'the letter to carol has waited until the others were nearly sent');
   await all;
-  await until(() => done.length + refused.length === 3000);
-  assert.deepEqual(done, numbers(3000));
+  await until(() => done.length + refused.length === letters);
+  assert.deepEqual(done, numbers(letters));
 });
 
 test('two listeners answer each other while both sides flood', async () => {

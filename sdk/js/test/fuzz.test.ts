@@ -34,8 +34,10 @@ const id = new Uint8Array(16).fill(7);
 const key = 'd75038a7c34714c9a4aa615644ab10c9d0645186700a4f977760614114afdf59';
 const header = { name: 'a.txt', size: 5, sha256: '0a'.repeat(32) };
 
+const defaultTries = process.env.TEST_FULL_SIZE ? 20_000 : 5000;
+
 interface Decoder {
-  tries?: number; // 20,000
+  tries?: number; // instead of defaultTries
   seeds: Bytes[];
   decode(b: Bytes): unknown;
   /** Returns the bytes that must be the ones decoded, if there is one way to write it. */
@@ -175,7 +177,7 @@ for (const [name, d] of Object.entries(decoders)) {
   test(name, (t) => {
     const random = seeded(t);
     let good = 0;
-    for (let i = 0; i < (d.tries ?? 20_000); i++) {
+    for (let i = 0; i < (d.tries ?? defaultTries); i++) {
       const seed = d.seeds[i % d.seeds.length]!;
       let b = seed.slice();
       if (i >= d.seeds.length) {

@@ -165,10 +165,10 @@ test('the owner of a group without a host removes a key that refuses', async () 
   assert.deepEqual(joined, [], 'refusing is not consenting');
 });
 
-/** Stores rosters of the largest size that list a key, with as many log keys as a block may have. */
-async function storeInvitations({ client }: Mate, count: number, victim: Key): Promise<void> {
+/** Stores rosters that list a key, by default of the largest size, with as many log keys as a block may have. */
+async function storeInvitations({ client }: Mate, count: number, victim: Key, members = 256): Promise<void> {
   const { identity } = client.logPort;
-  const keys = [victim, ...Array.from({ length: 255 }, () => hex(random(32)))];
+  const keys = [victim, ...Array.from({ length: members - 1 }, () => hex(random(32)))];
   keys.sort();
   const draft = {
     serial: 1, epoch: 2000, previous: new Uint8Array(16), relay: relay.key, members: new Map(keys.map((key) => [key, 1])),
@@ -233,7 +233,7 @@ test('invitations that are accepted are not paced', async () => {
   const team = await Team.start(relay);
   const away = await team.stranger();
   await away.client.close();
-  await storeInvitations(team.owner, 20, away.key);
+  await storeInvitations(team.owner, 20, away.key, 1); // their key blocks alone are ten times the allowance
   let asked = 0;
   await away.again({ acceptGroup: () => ++asked > 0 });
   await until(() => asked === 20);

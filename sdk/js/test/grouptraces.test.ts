@@ -115,7 +115,9 @@ function withoutNames(output: any): unknown {
 
 test('the machine does what that of Go does', (t) => {
   const file = process.env.GROUP_TRACES ?? join(scratch(), 'traces');
-  if (!process.env.GROUP_TRACES) execFileSync('go', ['test', './relay/client/internal/groups', '-run', 'TestTraces', '-traces', file], { cwd: fileURLToPath(root) });
+  const simulations = process.env.TEST_FULL_SIZE ? '200' : '60';
+  const record = ['test', '-vet=off', './relay/client/internal/groups', '-run', 'TestTraces', '-traces', file, '-simulations', simulations];
+  if (!process.env.GROUP_TRACES) execFileSync('go', record, { cwd: fileURLToPath(root) });
   const [decoder, machines] = [new Decoder(), new Map<string, Machine>()];
   let [steps, owner] = [0, ''];
   for (const [i, text] of readFileSync(file, 'utf8').trimEnd().split('\n').entries()) {

@@ -95,10 +95,11 @@ test('several keys cannot stall a listener by filling its outbox', async () => {
   assert.deepEqual([...failed, ...refused], []);
 });
 
-test('a fast reader gets all of 2,500 answers', async () => {
-  const { client, failed } = await newService(relay);
-  const fast = await newAsker(relay, client, 2500, 1);
-  await until(() => fast.answers + failed.length === 2500);
+test('a fast reader gets all answers, although they exceed the quota by 1,500', async () => {
+  const { client, failed } = await newService(modest);
+  const questions = quota + 1500;
+  const fast = await newAsker(modest, client, questions, 1);
+  await until(() => fast.answers + failed.length === questions);
   assert.deepEqual(failed, []);
 });
 

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
@@ -13,6 +13,7 @@ import { WebSocket as Socket } from 'ws';
 import { Client, type ClientOptions, Identity, type WebSocketClass } from '../src/index.js';
 
 const program = fileURLToPath(new URL('../sotto', import.meta.url));
+const repository = fileURLToPath(new URL('../../../..', import.meta.url));
 
 export const WebSocket = Socket as unknown as WebSocketClass;
 
@@ -128,11 +129,17 @@ export class GoClient {
   }
 }
 
-/** Builds the Go program in testdata/peer, and returns its path. */
-export async function buildPeer(): Promise<string> {
-  const path = join(scratch(), 'peer');
-  await promisify(execFile)('go', ['build', '-ldflags=-s -w', '-o', path, '.'], { cwd: fileURLToPath(new URL('../../test/testdata/peer', import.meta.url)) });
+/** Builds the Go program in a directory of the repository, and returns its path. */
+export async function buildProgram(directory: string): Promise<string> {
+  const path = join(scratch(), basename(directory));
+  // Linking takes seconds. Unlike go build, go run keeps the result in the build cache for the other test files.
+  await promisify(execFile)('go', ['run', '-exec', 'cp', '.', path], { cwd: join(repository, directory) });
   return path;
+}
+
+/** Builds the Go program in testdata/peer, and returns its path. */
+export function buildPeer(): Promise<string> {
+  return buildProgram('sdk/js/test/testdata/peer');
 }
 
 /** Starts that program, which takes calls from one key. */

@@ -7,7 +7,7 @@ import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { scratch } from './relay.js';
+import { buildProgram, scratch } from './relay.js';
 import { root } from './vectors.js';
 
 const run = promisify(execFile);
@@ -39,11 +39,7 @@ export function releasedProgram(commit: string): Promise<string> {
 
 /** Returns the path of the Go client hostedpeer, of a commit or of the working tree. */
 export async function buildHostedPeer(commit?: string): Promise<string> {
-  if (commit === undefined) {
-    const program = join(scratch(), 'hostedpeer');
-    await run('go', ['build', '-ldflags=-w', '-o', program, hostedPeer], { cwd });
-    return program;
-  }
+  if (commit === undefined) return buildProgram(hostedPeer);
   const source = readFileSync(join(cwd, hostedPeer, 'main.go'));
   const hash = createHash('sha256').update(source).digest('hex');
   return build(commit, `${commit}-${hash.slice(0, 16)}`, source);

@@ -16,12 +16,10 @@ test(`a group with clients of ${commit} survives additions, removals and a resto
   const oldRelay = { name: `the relay of ${commit}`, program: await releasedProgram(commit) };
   const newRelay = { name: 'the current relay', program: undefined };
 
-  // Every group has plain members of all kinds. By default, each kind is the owner at one relay and the admin at the other.
+  // Every group has plain members of all kinds. By default, each kind is the owner or the admin of one group.
   const some = [
-    { owner: oldGo, admin: newSDK, relay: newRelay },
     { owner: newSDK, admin: oldGo, relay: oldRelay },
     { owner: oldSDK, admin: newGo, relay: newRelay },
-    { owner: newGo, admin: oldSDK, relay: oldRelay },
   ];
   // At full size, all pairs of kinds take turns at the two relays.
   const all = kinds.flatMap((owner, i) => kinds.map((admin, j) => ({ owner, admin, relay: (i + j) % 2 ? oldRelay : newRelay })));

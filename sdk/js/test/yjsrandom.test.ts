@@ -11,7 +11,7 @@ import { World } from './historykit.js';
 import { seeded } from './seeded.js';
 import { edit } from './yjskit.js';
 
-const steps = Number(process.env.TEST_STEPS ?? 250);
+const steps = Number(process.env.TEST_STEPS ?? (process.env.TEST_FULL_SIZE ? 250 : 100));
 
 test('no edit is lost while members come and go and the relay restarts', async (t) => {
   const pick = seeded(t);
