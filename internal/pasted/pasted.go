@@ -60,6 +60,9 @@ const (
 	maxValue = 1024 // characters; the longest invitation has 867
 	sumSize  = 4
 
+	referenceBody = 129 // the bytes of a reference before its checksum
+	relayLengthAt = 134 // where an invitation has the length of its relay's URL, which that of its name follows
+
 	// maxBare bounds the work for values without a URL, which may overlap.
 	maxBare = 16
 )
@@ -162,7 +165,7 @@ func leadingRun(s string) string {
 func intactPrefix(run string) (Kind, string) {
 	encoding := base64.RawURLEncoding
 	b, _ := encoding.DecodeString(run[:len(run)/4*4]) // it has only valid characters; the rest is part of a checksum at best
-	for n := 1; n <= len(b); n++ {
+	for _, n := range bodySizes(b, len(run)) {
 		whole := n / 3 // groups of three bytes, which the checksum does not affect
 		for _, kind := range []Kind{File, Invitation} {
 			end := encoding.EncodeToString(slices.Concat(b[3*whole:n], kind.checksum(b[:n])))
@@ -172,6 +175,19 @@ func intactPrefix(run string) (Kind, string) {
 		}
 	}
 	return 0, ""
+}
+
+// bodySizes returns where a checksum may begin in b, the start of a run of so many characters: where the known formats have
+// it, or at the end of the run for a newer one. Trying every place would let a stranger's text take long.
+func bodySizes(b []byte, characters int) []int {
+	sizes := []int{referenceBody, characters*3/4 - sumSize}
+	if len(b) > relayLengthAt {
+		nameLengthAt := relayLengthAt + 1 + int(b[relayLengthAt])
+		if len(b) > nameLengthAt {
+			sizes = append(sizes, nameLengthAt+1+int(b[nameLengthAt]))
+		}
+	}
+	return slices.DeleteFunc(sizes, func(n int) bool { return n < 1 || n > len(b) })
 }
 
 // relayIn returns the relay of the file's link with which before ends, or "". That of a wrapped link is the innermost URL.

@@ -14,6 +14,12 @@ const maxValue = 1024;
 /** Bounds the work for values without a URL, which may overlap. */
 const maxBare = 16;
 
+/** The bytes of a reference before its checksum. */
+const referenceBody = 129;
+
+/** Where an invitation has the length of its relay's URL, which that of its name follows. */
+const relayLengthAt = 134;
+
 export function crc32(b: Bytes): number {
   let crc = ~0;
   for (const x of b) {
@@ -54,12 +60,22 @@ function candidates(text: string): Candidate[] {
 }
 
 /**
+ * Returns where a checksum may begin in the start of a run of so many characters: where the known formats have it, or at the
+ * end of the run for a newer one. Trying every place would let a stranger's text take long.
+ */
+function bodySizes(b: Bytes, characters: number): number[] {
+  const nameLengthAt = relayLengthAt + 1 + (b[relayLengthAt] ?? Infinity);
+  const invitationBody = nameLengthAt + 1 + (b[nameLengthAt] ?? Infinity);
+  return [referenceBody, Math.floor((characters * 3) / 4) - 4, invitationBody].filter((n) => n >= 1 && n <= b.length);
+}
+
+/**
  * Returns the beginning of a run that ends in the checksum of a kind. It restores any - and _ that are missing at the end
  * of the checksum, since chat programs take them for punctuation.
  */
 function intactPrefix(run: string): { kind: LinkKind; value: string } | undefined {
   const b = fromBase64url(run.slice(0, run.length - (run.length % 4)))!; // the rest is part of a checksum at best
-  for (let n = 1; n <= b.length; n++) {
+  for (const n of bodySizes(b, run.length)) {
     const body = b.subarray(0, n);
     const whole = Math.floor(n / 3); // groups of three bytes, which the checksum does not affect
     for (const kind of ['file', 'invitation'] as const) {
