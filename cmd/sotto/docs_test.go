@@ -23,6 +23,7 @@ func TestDocsNameFlags(t *testing.T) {
 		"--http2":  true, // of curl
 		"--full":   true, // of .ci/run
 		"--schema": true, // of pg_dump
+		"--unit":   true, // of journalctl
 		// of npm and gh
 		"--no-git-tag-version": true, "--access": true, "--notes": true,
 		// of the SDK's benchmark

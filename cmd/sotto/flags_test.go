@@ -70,7 +70,10 @@ func TestNoRepeatedFlagIsDroppedSilently(t *testing.T) {
 			}
 		}
 	})
-	unrepeatable := []string{"audit", "audit-log-path", "config", "contacts", "files", "jwks", "known-relays", "mesh-allow", "message", "wake-url"}
+	unrepeatable := []string{
+		"after", "audit", "audit-log-path", "config", "contacts", "files", "jwks", "known-relays", "mesh-allow", "message", "subject",
+		"wake-url",
+	}
 	assert.ElementsMatch(t, unrepeatable, slices.Compact(slices.Sorted(slices.Values(refused))))
 
 	_, warnings, err := parseOnly(t, []string{"serve"}, "limit", nil, "--limit", "a-b=1,c=2", "--limit", "A_B=3")

@@ -227,7 +227,7 @@ var owners = map[string]string{
 	"github.com/cockroachdb/pebble/v2": "inbox/disk",
 	"golang.org/x/net/proxy":           "transport/ws",
 	"golang.org/x/net/ipv4":            "transport/udp",
-	"golang.org/x/sys":                 "transport/udp relay/client/channel/direct cmd/sotto/internal/archive",
+	"golang.org/x/sys":                 "transport/udp relay/client/channel/direct cmd/sotto/internal/archive internal/terminal",
 	"github.com/nats-io/nats.go":       "cluster/nats",
 	"github.com/jackc/pgx/v5":          "cluster/postgres",
 	"github.com/minio/minio-go/v7":     "blob/s3 internal/testenv/s3test",
