@@ -27,7 +27,8 @@ type Appends struct {
 	bucket  *encryptedBucket
 	journal *Journal // numbers and erases the records
 	written *written
-	keeps   bool // Put writes entries
+	keeps   bool   // Put writes entries
+	start   uint64 // entries of this client have higher numbers
 
 	mu     sync.Mutex
 	found  map[logs.ID][]Append // left by an earlier client, and not yet taken
@@ -45,7 +46,8 @@ func (s *Store) OpenAppends(ctx context.Context, keep bool) (*Appends, error) {
 	if err != nil {
 		return nil, err
 	}
-	a.journal.last.Store(startNumber(last))
+	a.start = startNumber(last)
+	a.journal.last.Store(a.start)
 	if a.written, err = s.openWritten(ctx); err != nil {
 		return nil, err
 	}
@@ -87,8 +89,12 @@ func (a *Appends) Erase(number uint64) {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if !a.closed.Load() {
+	switch {
+	case a.closed.Load():
+	case a.keeps || number <= a.start:
 		a.journal.EraseSoon(number)
+	default: // it was never written
+		a.written.saveSoon()
 	}
 }
 

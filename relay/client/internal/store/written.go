@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"sync"
+	"time"
 
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 )
@@ -13,11 +14,13 @@ import (
 // if two have each made a record for a log, the higher number is used from then on.
 type written struct {
 	bucket *encryptedBucket
+	saving sync.Mutex // held by save, and taken before mu
 
 	mu      sync.Mutex
 	records map[logs.ID]Append
 	unsaved map[logs.ID]Append
-	last    uint64 // the highest number in use
+	last    uint64      // the highest number in use
+	timer   *time.Timer // for saveSoon; nil unless that is waiting
 }
 
 func (s *Store) openWritten(ctx context.Context) (*written, error) {
@@ -49,15 +52,30 @@ func (w *written) set(log logs.ID, entry []byte) {
 	w.unsaved[log] = w.records[log]
 }
 
-// save writes what has changed, and reports the errors. Its calls must not overlap.
-func (w *written) save() {
+// saveSoon calls save within eraseDelay.
+func (w *written) saveSoon() {
 	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.timer == nil {
+		w.timer = time.AfterFunc(eraseDelay, w.save)
+	}
+}
+
+// save writes what has changed, and reports the errors.
+func (w *written) save() {
+	w.saving.Lock()
+	defer w.saving.Unlock()
+	w.mu.Lock()
+	if w.timer != nil {
+		w.timer.Stop()
+		w.timer = nil
+	}
 	changed := maps.Clone(w.unsaved)
 	clear(w.unsaved)
 	w.mu.Unlock()
-	var saving sync.WaitGroup // so that the records can share a disk write
+	var puts sync.WaitGroup // so that the records can share a disk write
 	for log, e := range changed {
-		saving.Go(func() { putAppend(w.bucket, log, e) })
+		puts.Go(func() { putAppend(w.bucket, log, e) })
 	}
-	saving.Wait()
+	puts.Wait()
 }
