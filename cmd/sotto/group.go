@@ -137,6 +137,7 @@ func groupAction(least, most int, parse func(*cli.Context, *group.Options) (work
 				return parseGroupAccount(cmd, relay, key)
 			},
 			Console: cmd.Console, Book: book(cmd), JSON: cmd.Bool("json"),
+			IsForOneRelay: slices.ContainsFunc([]string{"relay", "token", "header", "relay-key"}, cmd.Given),
 		}
 		if strings.HasPrefix(cmd.ArgsUsage, "GROUP") {
 			if o.Group, err = group.ParseGroup(cmd.Args().First()); err != nil {

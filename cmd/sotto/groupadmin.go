@@ -40,9 +40,9 @@ func groupAdminCommands() []*cli.Command {
 	}, {
 		Name: "move", Summary: "move a group to another relay, or follow it there", ArgsUsage: "GROUP URL",
 		Examples: groupExample("Use this relay for the group from now on.", "move team wss://relay.example.org"),
-		Description: "The owner runs this first, and then each member and each other device. It also repairs a group\n" +
-			"whose relay has a new key. The former relay need not be running; if it is, the owner leaves\n" +
-			"a message there. Messages, files and invitation links are not copied.",
+		Description: "The owner runs this, and leaves the new URL at the former relay, where the members' commands\n" +
+			"find it. If that relay is gone, each member and each other device then runs this too. It also repairs\n" +
+			"a group whose relay has a new key. Messages, files and invitation links are not copied.",
 		Action: groupAction(2, 2, parseGroupMove),
 	}}
 }
@@ -89,6 +89,5 @@ func parseGroupMove(cmd *cli.Context, o *group.Options) (work, error) {
 		return nil, err
 	}
 	target.Source = "URL"
-	mayUseFormer := !slices.ContainsFunc([]string{"token", "header", "relay-key", "ca"}, cmd.Given)
-	return func(ctx context.Context) error { return group.Move(ctx, o, target, mayUseFormer) }, nil
+	return func(ctx context.Context) error { return group.Move(ctx, o, target) }, nil
 }

@@ -154,19 +154,39 @@ func TestMoveGroup(t *testing.T) {
 	ann, bob, _ := teamOfTwo(t)
 	laptop := ann.otherMachine()
 	laptop.runs("post team -m before")
-	bob.runs("read team")
-	url := runRelay(t).url
+	phone, job := bob.otherMachine(), bob.job()
+	live := phone.start("read", "team", "--follow")
+	live.wants(&live.out, "before")
+	former, url := ann.env["SOTTO_RELAY"], runRelay(t).url
 	assert.Contains(t, bob.exits(cli.ExitFailed, "group move team", url).errOut, "its owner must")
-	assert.Equal(t, "team: moved\n", ann.runs("group move team", url).out)
+	assert.Equal(t, "team: moved\n", ann.runs("group move team --token not-for-the-former-relay", url).out)
+
 	ann.runs("post team -m after")
-	bob.follow(bob.runs("read team").out, `group move GROUP \S+`)
-	laptop.runs("post team -m laptop --relay", url) // which is remembered
-	laptop.runs("post team -m again")
-	job := bob.job()
-	job.env["SOTTO_RELAY"] = url
+	assert.Contains(t, laptop.pipes("laptop\n", 0, "post team").errOut, "has moved to "+url)
+	assert.Empty(t, laptop.runs("post team -m again").errOut, "the new relay is remembered")
 	job.runs("post team -m job")
-	assert.Equal(t, []string{"(gap)", "after", "laptop", "again", "job"}, postsIn(t, bob.runs("read team --json").out))
+	assert.Contains(t, job.exits(cli.ExitFailed, "post team -m lost --relay", former).errOut, "--relay "+url)
+	want := []string{"before", "This group has moved to the relay " + url, "(gap)", "after", "laptop", "again", "job"}
+	assert.Equal(t, want, bob.newPosts())
 	assert.Equal(t, url, bob.runs("group list --json").field(t, "relay"))
+	live.wants(&live.out, ": job\n")
+
+	ann.runs("group move team", former)
+	laptop.runs("post team -m back")
+	job.runs("post team -m home")
+	assert.Equal(t, []string{"back", "home"}, postsIn(t, ann.runs("read team --last 2 --json").out))
+}
+
+func TestOnlyTheOwnerForwardsAGroup(t *testing.T) {
+	t.Parallel()
+	home(t)
+	ann, bob, team := teamOfTwo(t)
+	elsewhere := runRelay(t)
+	item := `{"version":1,"relay":"` + elsewhere.url + `","relay_key":"` + elsewhere.key + `"}`
+	require.NoError(t, logOf(bob, team, "forward").Append(t.Context(), []byte(item)))
+	assert.Empty(t, ann.runs("post team -m here").errOut)
+	require.NoError(t, logOf(ann, team, "forward").Append(t.Context(), []byte(item)))
+	assert.Contains(t, bob.exits(cli.ExitFailed, "post team -m there").errOut, "has moved to "+elsewhere.url)
 }
 
 func TestMoveGroupToARelayWithANewKey(t *testing.T) {

@@ -50,7 +50,10 @@ func TestMemberNamesAsTyped(t *testing.T) {
 		assert.Contains(t, ann.runs("read team").out, shown+"hello\n")
 		assert.Contains(t, ann.runs("group members team").out, shown+"member\n")
 	}
-	for name, shown := range map[string]string{"Ann (1a2b3c4d)": ` "Ann 1a2b3c4d"`, "x”: y": ` "x y"`, ann.address: ""} {
+	changed := map[string]string{
+		"Ann (1a2b3c4d)": ` "Ann 1a2b3c4d"`, "x”: y": ` "x y"`, ann.address + ".": "", ann.address: ` "` + ann.address[:12] + `…"`,
+	}
+	for name, shown := range changed {
 		bob.runs("post team -m hello --as", name)
 		assert.Contains(t, ann.runs("read team").out, bob.address[:8]+shown+": hello\n")
 	}

@@ -172,3 +172,11 @@ func TestLinksOfSeveralProcesses(t *testing.T) {
 	assert.Equal(t, link, page.Request.URL.String())
 	assert.NotContains(t, relay.errOut.String(), link[len(link)-100:])
 }
+
+func TestPastedLinkAfterADash(t *testing.T) {
+	t.Parallel()
+	ann := ownerOfTeam(t)
+	link := ann.runs("share --link", fileWith(t, "notes")).out
+	assert.Equal(t, "notes", ann.runs("get --stdout --yes", "-----Original Message-----\n"+link).out)
+	assert.Contains(t, ann.runs("group revoke team", "- "+ann.link(""), "--json").out, "ended")
+}

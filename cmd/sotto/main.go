@@ -39,6 +39,7 @@ func rootCommand() *cli.Command {
 			"sotto --version prints the version.",
 		Version:   version(),
 		Names:     contactNames,
+		Protect:   protectPastedText,
 		NoCommand: misplacedCode,
 		Commands: slices.Concat(
 			cli.CommandGroup("For users", idCommand(), shareCommand(), getCommand(), sendCommand(), recvCommand(), groupCommand(), postCommand(), readCommand(),

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -102,3 +103,19 @@ func prepend(ctx context.Context, first console.Line, rest <-chan console.Line) 
 	}()
 	return all
 }
+
+// protectPastedText quotes a pasted link's text as a mail does, if it begins with a dash, as lists do.
+func protectPastedText(args []string) []string {
+	if len(args) < 2 || !slices.Contains([]string{"get", "group", "groups"}, args[1]) {
+		return args
+	}
+	args = slices.Clone(args)
+	for i, arg := range args {
+		if strings.HasPrefix(arg, "-") && !flagWithValue.MatchString(arg) && pasted.Misplaced(arg) != nil {
+			args[i] = "> " + arg
+		}
+	}
+	return args
+}
+
+var flagWithValue = regexp.MustCompile(`^--?[\w-]+=`)

@@ -68,8 +68,12 @@ func parsePost(cmd *cli.Context, shared *group.Options) (_ work, err error) {
 		o.ReadsLines = !o.ReadsText
 	}
 	return func(ctx context.Context) error {
-		if o.Text != "" && !o.ReadsInput() {
-			defer cmd.Console.WarnOfUnreadInput("to post it below that text, use --subject instead of -m", o.Quiet)
+		switch {
+		case o.ReadsInput():
+		case len(o.Files) > 0:
+			defer cmd.Console.WarnOfUnreadInput("to post it too, add the argument -", o.Quiet || o.Text == "")
+		default:
+			defer cmd.Console.WarnOfUnreadInput("to post it below the text, use --subject instead of -m", o.Quiet)
 		}
 		return group.Post(ctx, o)
 	}, nil

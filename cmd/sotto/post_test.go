@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"net/http"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -114,8 +115,33 @@ func TestPostSplitsALongTextWithoutFiles(t *testing.T) {
 	assert.Contains(t, ann.pipes(report, 0, "post team -m -").errOut, "in parts")
 	assert.True(t, strings.Join(ann.newPosts(), "\n")+"\n" == report)
 
-	assert.Contains(t, ann.pipes(strings.Repeat(report, 13), cli.ExitIncomplete, "post team -m - --quiet").errOut, "only the first 32 parts")
-	assert.True(t, strings.HasSuffix(ann.reads("--last", "1")[0].Text, "\n[The rest is missing.]"))
+	log := "started\n" + strings.Repeat(report, output.MaxLine/len(report)+2) + "failed\n"
+	assert.Contains(t, ann.pipes(log, cli.ExitIncomplete, "post team -m - --quiet").errOut, "the middle of a long text was left out")
+	arrived := strings.Join(ann.newPosts(), "\n")
+	assert.True(t, strings.HasPrefix(arrived, "started\n") && strings.HasSuffix(arrived, "\nfailed"))
+	assert.Contains(t, arrived, "\n[The middle is left out.]\n")
+	assert.Less(t, len(arrived), 500_000)
+}
+
+func TestAlertArrivesWithoutWhatCannotBePosted(t *testing.T) {
+	t.Parallel()
+	ann := ownerOfTeam(t)
+	missing := filepath.Join(t.TempDir(), "backup.log")
+	ann.exits(cli.ExitFailed, "post team -m mistyped", missing)
+	assert.Contains(t, ann.exits(cli.ExitIncomplete, "post team -q -m crashed", missing, fileWith(t, "x")).errOut, "backup.log")
+	assert.Contains(t, ann.pipes("\x1f\x8b\x08\x00\x03", cli.ExitIncomplete, "post team --subject dumped").errOut, "binary")
+	assert.Equal(t, []string{"crashed", "(file)", "dumped"}, ann.newPosts())
+}
+
+func TestPostWaitsForAProxyToFindTheRelay(t *testing.T) {
+	simulate(t, func(t *testing.T, ann, _ *user) {
+		ann.succeeds("group", "create", "team")
+		ann.status.Store(http.StatusNotFound)
+		post := ann.start("up\n", "post", "team")
+		time.Sleep(10 * time.Second)
+		ann.status.Store(0)
+		assert.Contains(t, post.exits(0).errOut, "404")
+	})
 }
 
 func TestQuietPost(t *testing.T) {
@@ -183,6 +209,7 @@ func TestUnreadInputIsReported(t *testing.T) {
 	assert.False(t, warns("", true, "post team -m subject --quiet"))
 	assert.False(t, warns("", false, "post team -m subject"))
 	assert.True(t, warns("body\n", false, "send -m subject "+ann.address))
+	assert.True(t, warns("body\n", false, "post team "+fileWith(t, "x")))
 	assert.True(t, warns("body\n", false, "pub topic text"))
 }
 

@@ -14,8 +14,8 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/history"
 )
 
-// chatOf opens the chat of a group as a program with the member's identity does.
-func chatOf(m *member, group string) *history.Log {
+// logOf opens a log of a group as a program with the member's identity does.
+func logOf(m *member, group, name string) *history.Log {
 	id, err := crypto.LoadIdentity(m.env["SOTTO_IDENTITY"])
 	require.NoError(m.t, err)
 	c, err := dial.Connect(m.t.Context(), m.env["SOTTO_RELAY"], id, nil)
@@ -23,7 +23,7 @@ func chatOf(m *member, group string) *history.Log {
 	m.t.Cleanup(func() { _ = c.Close() })
 	owner, groupID, err := client.ParseGroupName(group)
 	require.NoError(m.t, err)
-	log, err := history.Open(m.t.Context(), c.Group(owner, groupID), "chat", nil)
+	log, err := history.Open(m.t.Context(), c.Group(owner, groupID), name, nil)
 	require.NoError(m.t, err)
 	return log
 }
@@ -33,7 +33,7 @@ func TestReadResumesAtEachLine(t *testing.T) {
 	home(t)
 	ann, bob, team := teamOfTwo(t)
 	ann.pipes("one\ntwo\n", 0, "post team")
-	chat := chatOf(bob, team)
+	chat := logOf(bob, team, "chat")
 	regret, err := chat.Post(t.Context(), []byte("regret"))
 	require.NoError(t, err)
 	require.NoError(t, chat.Append(t.Context(), []byte("first of two"), []byte("second of two")))

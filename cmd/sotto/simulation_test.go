@@ -46,7 +46,7 @@ func simulate(t *testing.T, test func(t *testing.T, ann, bob *user)) {
 			_ = srv.Close()
 			time.Sleep(time.Minute) // for connections that linger
 		})
-		handler := ws.Handler(srv.Speak(brep.Dialect{Identity: id, Durable: true}), nil)
+		handler := ws.Handler(srv.Speak(brep.Dialect{Identity: id, Durable: true, Logs: true}), nil)
 		test(t, newUser(t, handler), newUser(t, handler))
 	})
 }

@@ -5,9 +5,13 @@ package retry
 import (
 	"cmp"
 	"context"
+	"errors"
 	"math/rand/v2"
 	"time"
 )
+
+// ErrDeliberate is wrapped by the reason for a reconnect that a client has chosen, and that is no fault.
+var ErrDeliberate = errors.New("logging in again")
 
 // A Jitter says how much of a delay is random. Random delays keep clients that lost their
 // server together from returning together.

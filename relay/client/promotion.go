@@ -2,7 +2,7 @@ package client
 
 import (
 	"context"
-	"errors"
+	"fmt"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -29,8 +29,8 @@ const (
 )
 
 var (
-	errPromoted = errors.New("client: logging in again, because the relay or the recipient of a file is an older version")
-	errDemoted  = errors.New("client: logging in as an additional session again")
+	errPromoted = fmt.Errorf("client: %w, because the relay or the recipient of a file is an older version", retry.ErrDeliberate)
+	errDemoted  = fmt.Errorf("client: %w, as an additional session", retry.ErrDeliberate)
 )
 
 // A promotion passes the request for a primary session to the reconnector. It is safe for

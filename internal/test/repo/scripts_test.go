@@ -79,7 +79,7 @@ func TestScriptExamples(t *testing.T) {
 		assert.Equal(t, "team: messages stored: 1\ndeploy[bot]|Build 7 has failed\nFAIL: TestX\n", run(t, script))
 	})
 	t.Run("bot", func(t *testing.T) {
-		bot := "sh -c " + shellWord(snippet(t, "docs/cli.md", "bash")) + " || echo died\n"
+		bot := "bash -c " + shellWord(snippet(t, "docs/cli.md", "bash")) + " || echo died\n"
 		script := "seq 3 | sotto post team --quiet\n" +
 			"program handle 'jq -r .text | grep -v 2'\n" + bot + "program handle 'jq -r .text'\n" + bot + bot
 		assert.Equal(t, "1\ndied\n2\n3\n", run(t, script))

@@ -23,7 +23,7 @@ type Account struct {
 	*Remote
 	Console       *console.Console
 	RelayKey      *crypto.PublicKey // if nil, the key in KnownRelays is required, or learned
-	RecordedKey   *crypto.PublicKey // for MayLackState: required if no file of known relays can take a key; may be nil
+	RecordedKey   *crypto.PublicKey // from an earlier login, or nil; for MayLackState, required if no file can take a key
 	IdentityFile  string            // empty for the default
 	Identity      *crypto.Identity  // if not nil, it takes the place of IdentityFile, and there is no state directory
 	KnownRelays   string            // a file; empty for the default

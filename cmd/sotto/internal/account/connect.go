@@ -14,6 +14,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/internal/wire"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client"
@@ -163,6 +164,7 @@ func (a *Account) trace(cancel context.CancelCauseFunc, persist func(error) bool
 				cancel(&connError{err})
 			case err == net.ErrClosed && a.Receiver != nil: // by the client itself
 				a.Console.Warnf("logging in again to fetch a file that was left at the relay")
+			case errors.Is(err, retry.ErrDeliberate):
 			default:
 				if cause := a.whyDisconnected(err); lastCause.Swap(cause) != cause {
 					a.Console.Warnf("no connection to %s, retrying: %s", a.Address, cause)
@@ -262,8 +264,8 @@ func (a *Account) WorthRetrying(err error, offline bool) bool {
 	switch {
 	case a.Status().Logins > 0:
 		return true
-	case errors.Is(err, transport.ErrRejected):
-		return false
+	case errors.Is(err, transport.ErrRejected): // a proxy may answer 404 until the relay behind it has started
+		return a.WaitsForRelay && a.RecordedKey != nil
 	}
 	return a.WaitsForRelay || offline && a.StateDir != "" || !isNoRelay(err)
 }

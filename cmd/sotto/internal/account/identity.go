@@ -119,7 +119,7 @@ func IdentityPath(con *console.Console, file string) (string, error) {
 		err = files.MakeDir(filepath.Dir(file))
 	}
 	if err != nil {
-		return "", fmt.Errorf("%w; choose a file with --identity", err)
+		return "", fmt.Errorf("%w; choose a file with --identity", WithRemedy(err))
 	}
 	return file, nil
 }

@@ -18,6 +18,8 @@ import (
 // read what was sealed to them.
 const StateSuffix = ".state"
 
+const statelessCommands = "post, read --last, read --after, and group list, members, posts and delete work"
+
 // StatePath returns the identity's state directory, which need not exist. It is empty for an identity without a file.
 func (a *Account) StatePath() (string, error) {
 	if a.Identity != nil {
@@ -36,7 +38,7 @@ func (a *Account) openState(ctx context.Context) (_ inbox.State, closeIt func(),
 	case dir == "" && a.KeepState && !a.MayLackState:
 		return nil, nil, errors.New("this command keeps state next to the identity's file, and SOTTO_IDENTITY_KEY has none; " +
 			"save the identity in a file, and name that with --identity. " +
-			"Without a file, post, read --last, read --after, and group list, members, posts and delete work")
+			"Without a file, " + statelessCommands)
 	case dir == "":
 		return nil, func() {}, nil
 	}
@@ -46,6 +48,9 @@ func (a *Account) openState(ctx context.Context) (_ inbox.State, closeIt func(),
 	db, err := a.OpenState(ctx, dir)
 	if a.MayLackState && IsUnwritable(err) {
 		return nil, func() {}, nil
+	}
+	if a.KeepState && IsUnwritable(err) {
+		return nil, nil, fmt.Errorf("cannot open the identity's state directory, without which only %s: %w", statelessCommands, WithRemedy(err))
 	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("cannot open the identity's state directory: %w", WithRemedy(err))

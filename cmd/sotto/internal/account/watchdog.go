@@ -22,6 +22,9 @@ const (
 // A Watchdog implements --timeout. Waiting uses the time up, and traffic earns it back at the
 // minimum rate, so heartbeats earn next to nothing. It is safe for concurrent use.
 type Watchdog struct {
+	// IsPaused, if set before connecting, reports whether the command waits for something other than the relay.
+	IsPaused func() bool
+
 	conns   *connTracker
 	timeout time.Duration
 
@@ -32,7 +35,6 @@ type Watchdog struct {
 	waited  time.Duration
 	transit time.Duration // for bytes that were written and may still be in a buffer
 	retries int
-	pauses  int
 }
 
 // watch makes the watchdog allow for the pending messages of c.
@@ -50,19 +52,6 @@ func (w *Watchdog) Allow(limit time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.limit, w.waited, w.retries = limit, 0, 0
-}
-
-// Pause stops the clock while the command waits for something other than the relay. The step then has its whole time again.
-func (w *Watchdog) Pause() (resume func()) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.pauses++
-	return func() {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.pauses--
-		w.waited, w.retries = 0, 0
-	}
 }
 
 // Answered records that the relay is alive, although it has not completed the step. That does not count once the
@@ -90,7 +79,8 @@ func (w *Watchdog) expired() bool {
 	defer w.mu.Unlock()
 	before, now := w.seen, w.conns.status()
 	w.seen = now
-	if w.pauses > 0 {
+	if w.IsPaused != nil && w.IsPaused() {
+		w.waited, w.retries = 0, 0
 		return false
 	}
 	w.retries += now.Logins - before.Logins

@@ -34,6 +34,7 @@ type Command struct {
 	Version     string    // only of the program
 
 	Names     func(*console.Console) []string // only of the program; completes the placeholders of users
+	Protect   func(args []string) []string    // only of the program; changes arguments that would be taken for flags
 	NoCommand func(args []string) error       // may explain arguments that name no subcommand; otherwise it returns nil
 
 	Flags    []Flag // subcommands inherit them
@@ -152,6 +153,9 @@ func Parse(ctx context.Context, program *Command, con *console.Console, args []s
 	root.Version, root.Writer, root.ErrWriter, root.HideHelpCommand = program.Version, con.Stdout, con.Stderr, true
 	root.Before, root.CommandNotFound = nil, nil
 	root.ExitErrHandler = func(context.Context, *urfave.Command, error) {} // Run decides
+	if program.Protect != nil {
+		args = program.Protect(args)
+	}
 	if err := root.Run(ctx, args); err != nil || c.Command == nil {
 		return nil, err
 	}

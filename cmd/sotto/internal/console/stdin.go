@@ -29,12 +29,12 @@ func (c *Console) CheckStdin() error {
 	return nil
 }
 
-// WarnOfUnreadInput warns if something is piped into a command that has its text from an argument. Reading it instead could wait
-// for ever, or take the input of a loop around the command. With isQuiet, a pipe that has brought nothing so far is no reason.
-func (c *Console) WarnOfUnreadInput(remedy string, isQuiet bool) {
+// WarnOfUnreadInput warns if something is piped into a command that has its content from arguments. Reading it instead could wait
+// for ever, or take the input of a loop around the command. With onlyIfCertain, a pipe that has brought nothing so far is no reason.
+func (c *Console) WarnOfUnreadInput(remedy string, onlyIfCertain bool) {
 	state := terminal.PeekInput(c.Stdin)
-	if state == terminal.WaitingInput || state == terminal.PossibleInput && !isQuiet {
-		c.Warnf("warning: standard input is not read, because the text is an argument; %s, or else redirect it from %s", remedy, os.DevNull)
+	if state == terminal.WaitingInput || state == terminal.PossibleInput && !onlyIfCertain {
+		c.Warnf("warning: standard input is not read; %s, or else redirect it from %s", remedy, os.DevNull)
 	}
 }
 

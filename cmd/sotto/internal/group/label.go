@@ -26,6 +26,9 @@ const doubleQuotes = "\"“”„‟″‶＂〃〝〞ʺ˝ˮ״❝❞"
 // likeAddress matches a whole address, and a shortened one as it follows the name of a contact.
 var likeAddress = regexp.MustCompile(`(?i)[0-9a-f]{64}|\( ?[0-9a-f]{8} ?\)`)
 
+// longID matches the whole ID of a container, which looks like an address, and its usual short form.
+var longID = regexp.MustCompile(`^([0-9a-f]{12})[0-9a-f]{52}$`)
+
 // ParseLabel checks a member's name, and returns it without quotes and extra space.
 func ParseLabel(text string) (string, error) {
 	label := strings.Join(input.Fields(input.Unquote(text)), " ")
@@ -65,6 +68,7 @@ func ParseTitle(text string) (string, error) {
 // cleanLabel returns another member's label as it was typed, unless it could mislead the reader. It then returns only its
 // words, which may be none.
 func cleanLabel(text string) string {
+	text = longID.ReplaceAllString(text, "$1…")
 	label, err := ParseLabel(text)
 	hasHiddenPart := strings.ContainsFunc(label, func(r rune) bool { return unicode.Is(unicode.Cf, r) })
 	hasQuotes := strings.ContainsAny(label, doubleQuotes) || strings.Contains(label, "''")

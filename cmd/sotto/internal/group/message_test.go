@@ -6,6 +6,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/internal/testenv"
 )
 
 func FuzzParseMessage(f *testing.F) {
@@ -16,6 +18,17 @@ func FuzzParseMessage(f *testing.F) {
 		m := parseMessage(item)
 		if again, _ := json.Marshal(m); utf8.ValidString(m.Text) && len(again) <= maxItem {
 			require.Equal(t, m, parseMessage(again))
+		}
+	})
+}
+
+func FuzzParseForward(f *testing.F) {
+	f.Add([]byte(`{"version":1,"relay":"wss://relay.example.org","relay_key":"` + testenv.NumberedIdentity(1).String() + `"}`))
+	f.Add([]byte(`{"version":2,"relay":"a"}`))
+	f.Fuzz(func(t *testing.T, item []byte) {
+		if parsed := parseForward(item); parsed != nil {
+			require.Equal(t, forwardVersion, parsed.Version)
+			require.NotEmpty(t, parsed.Relay)
 		}
 	})
 }

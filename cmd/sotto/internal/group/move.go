@@ -8,6 +8,7 @@ import (
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
+	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/history"
 )
@@ -15,9 +16,8 @@ import (
 // farewellWait is how long the owner tries to leave word at the former relay, which is often gone.
 const farewellWait = 5 * time.Second
 
-// Move moves a group to the relay of target, if the user owns it. Anybody else only follows it there. If mayUseFormer is
-// false, the command's credentials must not be shown to the former relay.
-func Move(ctx context.Context, o *Options, target *account.Account, mayUseFormer bool) error {
+// Move moves a group to the relay of target, if the user owns it. Anybody else only follows it there.
+func Move(ctx context.Context, o *Options, target *account.Account) error {
 	s, err := o.newSession()
 	if err != nil {
 		return err
@@ -52,41 +52,53 @@ func Move(ctx context.Context, o *Options, target *account.Account, mayUseFormer
 	if err != nil || !hasMoved {
 		return err
 	}
-	command := "sotto group move GROUP " + console.ShellWord(target.Address)
-	o.Console.Warnf("members and your other devices must run %s, and jobs need the new URL; "+
-		"earlier messages, files and invitation links have not moved", command)
-	if mayUseFormer && former.Relay != "" && !target.IsAt(former.Relay) {
-		err = o.leaveWord(ctx, &former, "This group has moved to another relay. To follow it, run: "+command)
-		if err == nil {
-			o.Console.Warnf("the chat at %s now says so too", former.Relay)
-		}
+	o.Console.Warnf("earlier messages, files and invitation links have not moved")
+	status := target.Status()
+	if former.Relay != "" && !target.IsAt(former.Relay) && o.leaveWord(ctx, &former, target.Address, status.RelayKey) == nil {
+		o.Console.Warnf("members and jobs find the new URL at %s, so keep that running until each has connected, "+
+			"and change SOTTO_RELAY in jobs", former.Relay)
+		return nil
 	}
+	o.Console.Warnf("the new URL could not be left at the former relay, so members and your other devices must run "+
+		"sotto group move %s %s, and jobs need it in SOTTO_RELAY", s.record.Group, console.ShellWord(target.Address))
 	return nil
 }
 
 func (s *session) moveHere(ctx context.Context) (*history.Log, error) {
 	err := s.group.Move(ctx)
+	if err == nil {
+		err = eraseForward(ctx, s.group)
+	}
 	if err != nil {
 		return nil, err
 	}
 	return s.open(ctx)
 }
 
-// leaveWord posts a text at a group's former relay. Its client has no state, since that knows of the move.
-func (o *Options) leaveWord(ctx context.Context, former *record, text string) error {
+// leaveWord names a group's new relay at its former one, for programs and in the chat. Its client has no state, since that knows
+// of the move.
+func (o *Options) leaveWord(ctx context.Context, former *record, relay string, key crypto.PublicKey) error {
 	a, err := o.Account(former.Relay, former.RelayKey)
+	if err == nil && o.IsForOneRelay { // the credentials are for the new relay
+		a.Remote, err = account.ParseRemote("the former relay", former.Relay, "")
+	}
 	if err != nil {
 		return err
 	}
-	a.NoState, a.NoNewRelays = true, true
+	a.RelayKey, a.NoState, a.NoNewRelays = &former.RelayKey, true, true
 	ctx, cancel := context.WithTimeout(ctx, farewellWait)
 	defer cancel()
 	return a.RunWithTimeout(ctx, farewellWait, false, func(ctx context.Context, c *client.Client) error {
-		log, err := history.Open(ctx, c.Group(former.owner, former.id), chatLog, nil)
+		g := c.Group(former.owner, former.id)
+		err := (&forward{forwardVersion, relay, key}).leaveIn(ctx, g)
 		if err != nil {
 			return err
 		}
-		return log.Append(ctx, (&session{record: former}).encode(text, nil))
+		log, err := history.Open(ctx, g, chatLog, nil)
+		if err != nil {
+			return err
+		}
+		return log.Append(ctx, (&session{record: former}).encode(movedText+relay, nil))
 	})
 }
 

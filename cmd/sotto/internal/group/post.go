@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/output"
 )
 
@@ -38,27 +39,26 @@ func Post(ctx context.Context, o *PostOptions) error {
 		defer unmute()
 	}
 	s, err := o.newSession()
-	if err == nil {
-		err = o.checkSources()
-	}
-	if err == nil {
-		err = s.findAccount()
-	}
 	if err != nil {
 		return err
 	}
-	s.isAboutChat, s.mayLackState, s.account.WaitsForRelay = true, true, true
+	p := &poster{session: s, inputs: &inputs{console: o.Console}}
+	err = o.checkSources(p)
+	if err != nil {
+		return err
+	}
+	s.isAboutChat, s.mayLackState = true, true
+	s.prepare = func(a *account.Account) { a.WaitsForRelay, a.Watchdog.IsPaused = true, p.inputs.isWaiting }
 	ctx, stopReading := context.WithCancel(ctx)
 	defer stopReading()
 
-	p := &poster{session: s}
 	if o.ReadsLines {
 		err = o.postLines(ctx, p)
 	} else {
 		err = o.postTextAndFiles(ctx, p)
 	}
 	if err == nil {
-		err = p.shortened
+		err = p.omission
 	}
 	switch {
 	case err == errNoInput && o.Quiet:
@@ -71,26 +71,40 @@ func Post(ctx context.Context, o *PostOptions) error {
 	return s.print(nil, "%s: messages stored: %d", s.record.Name, p.stored)
 }
 
-// checkSources finds mistakes before anything is posted.
-func (o *PostOptions) checkSources() error {
+// checkSources finds mistakes before anything is posted. An alert goes without a file that is missing, as after a crash.
+func (o *PostOptions) checkSources(p *poster) error {
+	isAlert := o.Subject != "" || o.Quiet && (o.Text != "" || o.ReadsText)
+	var usable []string
 	for _, path := range o.Files {
-		if path == "-" {
-			continue
-		}
-		info, err := os.Stat(path)
+		err := checkFile(path)
 		switch {
-		case errors.Is(err, os.ErrNotExist):
-			return fmt.Errorf("there is no file %q; to post a text, give it with -m", path)
-		case err != nil:
+		case err == nil:
+			usable = append(usable, path)
+		case isAlert:
+			p.omit(err)
+		default:
 			return err
-		case info.IsDir():
-			return fmt.Errorf("%q is a folder; post its files, or an archive of it", path)
 		}
 	}
+	o.Files = usable
 	if o.ReadsInput() && !o.Quiet && o.Subject == "" { // otherwise an empty input has a meaning
 		return o.Console.CheckStdin()
 	}
 	return nil
+}
+
+func checkFile(path string) error {
+	if path == "-" {
+		return nil
+	}
+	info, err := os.Stat(path)
+	switch {
+	case errors.Is(err, os.ErrNotExist):
+		return fmt.Errorf("there is no file %q; to post a text, give it with -m", path)
+	case err == nil && info.IsDir():
+		return fmt.Errorf("%q is a folder; post its files, or an archive of it", path)
+	}
+	return err
 }
 
 // postLines posts each line of standard input as it arrives. A fault in the input is reported once the lines before it
@@ -98,7 +112,7 @@ func (o *PostOptions) checkSources() error {
 func (o *PostOptions) postLines(ctx context.Context, p *poster) error {
 	ctx, abandon := context.WithCancelCause(ctx)
 	defer abandon(nil)
-	lines := queueLines(ctx, output.NewReader(standardInput(ctx, p.account)), abandon)
+	lines := queueLines(ctx, output.NewReader(p.inputs.stdin(ctx)), abandon)
 	err := p.run(ctx, func(ctx context.Context) error {
 		for {
 			if len(lines.slots) == 0 && len(p.inFlight) > 0 {
@@ -138,13 +152,17 @@ func (o *PostOptions) postTextAndFiles(ctx context.Context, p *poster) (err erro
 	var report *output.Reader
 	switch {
 	case o.ReadsText:
-		report = output.NewReader(standardInput(ctx, p.account))
+		report = output.NewReader(p.inputs.stdin(ctx))
 		message, err = readText(report)
 		if err == errNoInput && report.Omitted() > 0 {
-			err = explainInput(output.ErrBinary)
+			err = errBinaryInput
+		}
+		if err == errBinaryInput && o.Subject != "" {
+			p.omit(err)
+			err = nil
 		}
 	case o.ReadsInput():
-		piped, err = awaitContent(standardInput(ctx, p.account))
+		piped, err = awaitContent(p.inputs.stdin(ctx))
 	}
 	if err != nil && (err != errNoInput || o.Quiet || o.Subject == "" && len(o.Files) == 0) {
 		return err
@@ -175,7 +193,7 @@ func (o *PostOptions) postFile(ctx context.Context, p *poster, path string, pipe
 	name := cmp.Or(o.Name, filepath.Base(path))
 	info, err := os.Stat(path)
 	if err == nil && !info.Mode().IsRegular() {
-		return p.postFile(ctx, name, newStream(ctx, p.account, func() (io.ReadCloser, error) { return os.Open(path) }))
+		return p.postFile(ctx, name, p.inputs.stream(ctx, func() (io.ReadCloser, error) { return os.Open(path) }))
 	}
 	f, err := os.Open(path)
 	if err != nil {

@@ -24,18 +24,19 @@ const (
 	longTextName = "message.txt"
 	previewBytes = 1000
 
-	// If the relay refuses the file, the text is posted in parts. JSON makes one at most twice as long.
+	// If the relay refuses the file, the beginning and the end are posted in parts. JSON makes one at most twice as long.
+	keptBytes = 200_000 // of each
 	partBytes = 15_000
-	maxParts  = 32
 )
 
 // A poster appends messages to a group's chat, in order.
 type poster struct {
 	*session
-	log       *history.Log
-	inFlight  []*history.Pending // the oldest first
-	stored    int
-	shortened error // says that a text has not arrived whole
+	inputs   *inputs
+	log      *history.Log
+	inFlight []*history.Pending // the oldest first
+	stored   int
+	omission error // says what has not been posted
 }
 
 // run calls post when the chat is open, and waits until the relay has stored what that has posted, also after an error.
@@ -49,6 +50,9 @@ func (p *poster) run(ctx context.Context, post func(context.Context) error) erro
 		return cmp.Or(err, p.confirmAll(ctx))
 	})
 }
+
+// omit notes why something is not posted, although the rest is.
+func (p *poster) omit(why error) { p.omission = fmt.Errorf("%w: %w", console.ErrIncomplete, why) }
 
 // post queues an item.
 func (p *poster) post(ctx context.Context, item []byte) error {
@@ -101,32 +105,48 @@ func (p *poster) postText(ctx context.Context, t text) error {
 	}
 	content := io.MultiReader(strings.NewReader(t.start), cmp.Or(t.rest, io.Reader(strings.NewReader("\n"))))
 	preview, _ := cutText(strings.TrimSpace(t.start), previewBytes)
+	end := new(tail)
+	content = io.TeeReader(content, end)
 	err := p.attach(ctx, preview+"…", &files.Options{Name: longTextName, Type: "text/plain"}, content)
 	refusal, isRefusal := errors.AsType[*fileRefusal](err)
 	if !isRefusal {
 		return err
 	}
-	return p.postParts(ctx, t, refusal)
+	p.Console.Warnf("posting a long text in parts, because it cannot be attached: %s", withoutPackage(refusal))
+	if len(t.start) <= 2*keptBytes {
+		return p.postParts(ctx, t.start)
+	}
+	_, err = io.Copy(io.Discard, content)
+	if err != nil {
+		return err
+	}
+	p.omit(fmt.Errorf("the middle of a long text was left out, because it cannot be attached: %s", withoutPackage(refusal)))
+	beginning, _ := cutText(t.start, keptBytes)
+	return p.postParts(ctx, beginning+"\n[The middle is left out.]\n"+end.text())
 }
 
-// postParts posts as much of a long text as a chat can bear.
-func (p *poster) postParts(ctx context.Context, t text, refusal error) error {
-	p.Console.Warnf("posting a long text in parts, because it cannot be attached: %s", withoutPackage(refusal))
-	rest := t.start
-	for n := 1; rest != ""; n++ {
+func (p *poster) postParts(ctx context.Context, text string) (err error) {
+	for text != "" && err == nil {
 		var part string
-		part, rest = cutText(rest, partBytes)
-		if n == maxParts && rest != "" {
-			part, rest = part+"\n[The rest is missing.]", ""
-			p.shortened = fmt.Errorf("%w: only the first %d parts of a long text were posted, because it cannot be attached: %s",
-				console.ErrIncomplete, maxParts, withoutPackage(refusal))
-		}
-		err := p.post(ctx, p.encode(part, nil))
-		if err != nil {
-			return err
-		}
+		part, text = cutText(text, partBytes)
+		err = p.post(ctx, p.encode(part, nil))
 	}
-	return nil
+	return err
+}
+
+// A tail keeps the end of what is written to it.
+type tail struct{ data []byte }
+
+func (t *tail) Write(b []byte) (int, error) {
+	if len(t.data) > 2*keptBytes {
+		t.data = append(t.data[:0], t.data[len(t.data)-keptBytes:]...)
+	}
+	t.data = append(t.data, b...)
+	return len(b), nil
+}
+
+func (t *tail) text() string {
+	return strings.TrimSpace(strings.ToValidUTF8(string(t.data[max(len(t.data)-keptBytes, 0):]), ""))
 }
 
 // cutText cuts a text after at most size bytes, at a line break if there is one in the second half.

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync/atomic"
 
-	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/output"
 )
@@ -20,37 +20,49 @@ const (
 	bytesPerSlot = 4 << 10
 )
 
-var errNoInput = errors.New("nothing was posted, because standard input has no text; with --quiet, that is no error")
+var (
+	errNoInput     = errors.New("nothing was posted, because standard input has no text; with --quiet, that is no error")
+	errBinaryInput = errors.New("standard input is binary data, not text; post it as a file, with sotto post GROUP - --name NAME")
+)
 
-// A stream is an input whose writer may take its time. Waiting for it does not count against --timeout, and can be interrupted.
-type stream struct {
-	pipe     *io.PipeReader
-	watchdog *account.Watchdog
+// inputs opens the inputs whose writers may take their time. Waiting for one does not count against --timeout, and can be
+// interrupted.
+type inputs struct {
+	console *console.Console
+	waiting atomic.Int32 // calls of Read
 }
 
-// newStream reads what open returns until ctx ends. Since neither that call nor a read can be interrupted, they may outlast ctx.
-func newStream(ctx context.Context, a *account.Account, open func() (io.ReadCloser, error)) *stream {
+func (in *inputs) isWaiting() bool { return in.waiting.Load() > 0 }
+
+// stream reads what open returns until ctx ends. Since neither that call nor a read can be interrupted, they may outlast ctx.
+func (in *inputs) stream(ctx context.Context, open func() (io.ReadCloser, error)) io.Reader {
 	r, w := io.Pipe()
 	context.AfterFunc(ctx, func() { w.CloseWithError(console.ErrInterrupted) })
 	go func() {
 		source, err := open()
 		if err == nil {
 			defer source.Close()
-			_, err = io.Copy(w, a.Console.Confirming(ctx, source))
+			_, err = io.Copy(w, in.console.Confirming(ctx, source))
 		}
 		w.CloseWithError(err)
 	}()
-	return &stream{r, &a.Watchdog}
+	return &countedReader{r, &in.waiting}
 }
 
-func standardInput(ctx context.Context, a *account.Account) *stream {
-	return newStream(ctx, a, func() (io.ReadCloser, error) { return io.NopCloser(a.Console.Stdin), nil })
+func (in *inputs) stdin(ctx context.Context) io.Reader {
+	return in.stream(ctx, func() (io.ReadCloser, error) { return io.NopCloser(in.console.Stdin), nil })
 }
 
-func (s *stream) Read(p []byte) (int, error) {
-	resume := s.watchdog.Pause()
-	defer resume()
-	return s.pipe.Read(p)
+// A countedReader counts the calls of Read that are under way.
+type countedReader struct {
+	source io.Reader
+	calls  *atomic.Int32
+}
+
+func (r *countedReader) Read(p []byte) (int, error) {
+	r.calls.Add(1)
+	defer r.calls.Add(-1)
+	return r.source.Read(p)
 }
 
 // awaitContent waits for the first byte of r, and returns a reader of all of it. If there is none, the error is errNoInput.
@@ -89,7 +101,7 @@ func readText(r *output.Reader) (text, error) {
 func explainInput(err error) error {
 	switch err {
 	case output.ErrBinary:
-		return errors.New("standard input is binary data, not text; post it as a file, with sotto post GROUP - --name NAME")
+		return errBinaryInput
 	case console.ErrInterrupted:
 		return err
 	}
@@ -122,7 +134,7 @@ func queueLines(ctx context.Context, r *output.Reader, abandon context.CancelCau
 		case count > 0:
 			q.err = checkOmitted(r)
 		case r.Omitted() > 0:
-			q.err = explainInput(output.ErrBinary)
+			q.err = errBinaryInput
 		default:
 			q.err = errNoInput
 		}

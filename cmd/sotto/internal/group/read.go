@@ -69,34 +69,49 @@ func Read(ctx context.Context, o *ReadOptions) error {
 		return err
 	}
 	s.isAboutChat, s.isEndless, s.mayLackState = true, o.Follow, o.Last >= 0 || o.After != nil
+	s.readsRest = o.Last < 0 || o.IsForOneRelay
 	r := &reader{session: s, folder: o.Files}
+	hasStarted := false // at a relay that the group has left
 	err = s.run(ctx, func(ctx context.Context, s *session) error {
 		log, err := s.open(ctx)
-		if err == nil {
+		if err == nil && !hasStarted {
+			hasStarted = true
 			err = r.start(ctx, log, o)
 		}
 		if err != nil || o.Last >= 0 && !o.Follow {
 			return err
 		}
-		for e, err := range log.Read(ctx, r.position) {
-			if err == nil {
-				err = r.show(ctx, e, 0)
-			}
-			if err != nil {
-				return err
-			}
-			if r.position, r.unsaved = e.Cursor(), r.unsaved+1; e.CaughtUp || r.unsaved >= saveEvery {
-				if err := r.savePosition(); err != nil || e.CaughtUp && !o.Follow {
-					return err
-				}
-			}
-		}
-		return nil
+		return r.readOn(ctx, log, o.Follow)
 	})
 	if err = cmp.Or(err, r.savePosition()); err == nil && r.missed > 0 && !o.Follow {
 		return fmt.Errorf("%w: files that were not saved: %d; --last reads them again", console.ErrIncomplete, r.missed)
 	}
 	return err
+}
+
+// readOn prints the entries after the position.
+func (r *reader) readOn(ctx context.Context, log *history.Log, follows bool) error {
+	mayHaveMoved := r.checksForwardLater() // otherwise opening the chat has checked that
+	for e, err := range log.Read(ctx, r.position) {
+		if err == nil {
+			err = r.show(ctx, e, 0)
+		}
+		if err != nil {
+			return err
+		}
+		r.position, r.unsaved = e.Cursor(), r.unsaved+1
+		mayHaveMoved = mayHaveMoved || e.From == r.group.Owner() && slices.ContainsFunc(e.Items, announcesMove)
+		if e.CaughtUp || r.unsaved >= saveEvery {
+			err = r.savePosition()
+		}
+		if err == nil && e.CaughtUp && mayHaveMoved {
+			mayHaveMoved, err = false, r.checkForward(ctx)
+		}
+		if err != nil || e.CaughtUp && !follows {
+			return err
+		}
+	}
+	return nil
 }
 
 // start finds the position, and prints the last messages before it if they are asked for. Any other start than the
@@ -175,7 +190,7 @@ func (r *reader) show(ctx context.Context, e *history.Entry, skip int) (err erro
 	defer r.account.Watchdog.Reset()
 	if e.Gap {
 		err = r.print(line{Type: "gap", Resume: resumeAt(r.position)},
-			"gap: messages may be missing here, because they have expired or the relay has lost them")
+			"gap: messages may be missing here, because they have expired, the relay has lost them, or the group has moved")
 	}
 	base := line{From: e.From.String(), Contact: r.Book.ByKey(e.From).Name, Former: e.Former, Time: console.JSONTime(e.Time)}
 	if l := base; err == nil && e.Deleted != "" {

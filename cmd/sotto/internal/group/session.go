@@ -34,6 +34,8 @@ type Options struct {
 	As      string // the user's name in the group; empty for the remembered one
 	JSON    bool
 	Timeout time.Duration
+
+	IsForOneRelay bool // the command line names a relay or has credentials, which no other relay may get
 }
 
 // A session is one run of a command.
@@ -51,6 +53,10 @@ type session struct {
 	takesUnnamed bool // Options.Group may be the OWNER/ID of a group without a record
 	isAboutChat  bool // it only posts or reads, and opening the chat brings the group up to date
 	mayLackState bool // it also works where nothing can be written
+
+	readsRest bool // it is to read what a former relay has before it follows the group
+
+	prepare func(*account.Account) // if not nil, it is called before each login
 
 	account  *account.Account
 	identity *crypto.Identity
@@ -105,8 +111,20 @@ func (s *session) findAccount() (err error) {
 	return err
 }
 
-// run logs in, and calls do.
-func (s *session) run(ctx context.Context, do func(context.Context, *session) error) (err error) {
+// run logs in, and calls do. If the group turns out to have moved, it does so again at the new relay.
+func (s *session) run(ctx context.Context, do func(context.Context, *session) error) error {
+	for followed := 0; ; followed++ {
+		err := s.runHere(ctx, do)
+		f, hasMoved := errors.AsType[*forward](err)
+		if !hasMoved || s.IsForOneRelay || followed == maxForwards {
+			return err
+		}
+		s.Console.Warnf("the group has moved to %s", f.Relay)
+		s.relay, s.relayKey, s.account = f.Relay, f.RelayKey, nil
+	}
+}
+
+func (s *session) runHere(ctx context.Context, do func(context.Context, *session) error) (err error) {
 	if s.account == nil {
 		if err = s.findAccount(); err != nil {
 			return err
@@ -114,6 +132,9 @@ func (s *session) run(ctx context.Context, do func(context.Context, *session) er
 	}
 	s.account.KeepState, s.account.MayLackState = true, s.mayLackState
 	s.configure()
+	if s.prepare != nil {
+		s.prepare(s.account)
+	}
 	defer func() { err = s.withMoveHint(err) }()
 	work := func(ctx context.Context, c *client.Client) error {
 		s.client, s.shelf.isReadOnly = c, !s.hasState()
@@ -172,6 +193,9 @@ func (s *session) open(ctx context.Context) (*history.Log, error) {
 		return nil, errors.New(keyIsMissing)
 	}
 	log, err := history.Open(ctx, s.group, chatLog, nil)
+	if err == nil && !s.isMoving && !s.checksForwardLater() {
+		err = s.checkForward(ctx)
+	}
 	status := s.account.Status()
 	if err == nil && status.Lost == nil && status.RelayKey != s.record.RelayKey { // the group has moved here
 		err = s.rememberRelay()
@@ -194,7 +218,7 @@ func (s *session) name() string { return console.ShellWord(s.record.Name) }
 // explain says what err means for the user. The client's errors name remedies for programmers.
 func (s *session) explain(ctx context.Context, err error) error {
 	switch {
-	case err == nil, errors.Is(err, console.ErrIncomplete):
+	case err == nil, errors.Is(err, console.ErrIncomplete), errors.As(err, new(*forward)):
 		return err
 	case errors.Is(err, client.ErrRemoved):
 		return errors.New("you are no longer a member of this group, because you were removed or have left it on another device; " +

@@ -35,7 +35,7 @@ func Publish(ctx context.Context, o *PubOptions) error {
 		}
 		o.Text = &text
 	} else if *o.Text != "" {
-		defer o.Console.WarnOfUnreadInput("to publish it, leave that text out", false)
+		defer o.Console.WarnOfUnreadInput("to publish it, leave the text out", false)
 	}
 	var options []client.SendOption
 	switch {

@@ -37,8 +37,8 @@ type SendOptions struct {
 
 // Send sends the text and the files, and prints a receipt for each.
 func Send(ctx context.Context, o *SendOptions) error {
-	if o.Text != nil && !slices.Contains(o.Files, "-") {
-		defer o.Console.WarnOfUnreadInput("to send it as a file, add the argument -", false)
+	if !o.Stdin && !slices.Contains(o.Files, "-") {
+		defer o.Console.WarnOfUnreadInput("to send it as a file, add the argument -", o.Text == nil)
 	}
 	return (&sender{SendOptions: o}).run(ctx)
 }
