@@ -123,6 +123,13 @@ func TestEndlessProgressIsOneLine(t *testing.T) {
 	assert.Equal(t, "done\n", got)
 }
 
+func TestLongTextWithCarriageReturnsAsBreaks(t *testing.T) {
+	input := strings.Repeat(strings.Repeat("x", 49)+"\r", MaxLine/40)
+	got, err := Text(input)
+	require.NoError(t, err)
+	assert.True(t, got == strings.ReplaceAll(input, "\r", "\n"))
+}
+
 func TestLineThatAnErrorHasCutIsDropped(t *testing.T) {
 	got, err := io.ReadAll(NewReader(io.MultiReader(strings.NewReader("whole\nhal"), iotest.ErrReader(io.ErrClosedPipe))))
 	assert.ErrorIs(t, err, io.ErrClosedPipe)

@@ -31,8 +31,10 @@ type Reader struct {
 	isInBinary bool
 	omitted    int
 
-	hasLineFeed bool
-	unread      string // see Read
+	hasLineFeed     bool
+	breaksAtReturns bool // the text has carriage returns in place of line feeds
+
+	unread string // see Read
 }
 
 // NewReader returns a Reader that reads from r only as far as it is asked to.
@@ -75,24 +77,31 @@ func (r *Reader) Next() (Line, error) {
 
 // split is a bufio.SplitFunc whose lines include their breaks.
 func (r *Reader) split(data []byte, atEnd bool) (advance int, line []byte, err error) {
-	end := bytes.IndexByte(data, '\n') + 1
-	switch {
-	case end > 0:
-		r.hasLineFeed = true
-	case len(data) >= MaxLine:
-		end = partLength(data)
-		if bytes.IndexByte(data[:end], '\r') >= 0 && isProgress(data) {
-			return bytes.LastIndexByte(data[:end], '\r') + 1, nil, nil // it has been overwritten
+	if r.breaksAtReturns {
+		if i := bytes.IndexAny(data, "\r\n"); i >= 0 {
+			return i + 1, append(data[:i:i], '\n'), nil
 		}
-	case !atEnd || len(data) == 0 || r.scanner.Err() != nil:
+	}
+	if i := bytes.IndexByte(data, '\n'); i >= 0 {
+		r.hasLineFeed = true
+		return i + 1, data[:i+1], nil
+	}
+	isFull := len(data) >= MaxLine
+	isLast := atEnd && len(data) > 0 && r.scanner.Err() == nil
+	if !isFull && !isLast {
 		return 0, nil, nil
-	default:
-		end = len(data)
 	}
-	// In a text without any line feed, carriage returns end the lines.
-	if i := bytes.IndexByte(data[:end], '\r'); i >= 0 && !r.hasLineFeed && !isProgress(data) {
-		return i + 1, append(data[:i:i], '\n'), nil
+	lastReturn := bytes.LastIndexByte(data, '\r')
+	switch {
+	case lastReturn >= 0 && !r.hasLineFeed && !isProgress(data):
+		r.breaksAtReturns = true
+		return r.split(data, atEnd)
+	case isLast:
+		return len(data), data, nil
+	case lastReturn >= 0 && isProgress(data):
+		return lastReturn + 1, nil, nil // it has been overwritten
 	}
+	end := partLength(data)
 	return end, data[:end], nil
 }
 
