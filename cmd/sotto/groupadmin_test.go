@@ -2,6 +2,8 @@ package main
 
 import (
 	"encoding/json"
+	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -175,6 +177,49 @@ func TestMoveGroup(t *testing.T) {
 	laptop.runs("post team -m back")
 	job.runs("post team -m home")
 	assert.Equal(t, []string{"back", "home"}, postsIn(t, ann.runs("read team --last 2 --json").out))
+}
+
+func TestMoveLosesNoAlert(t *testing.T) {
+	t.Parallel()
+	home(t)
+	ann, bob, team := teamOfTwo(t)
+	in, w := io.Pipe()
+	defer w.Close()
+	tail := startWith(t, in, bob.job().env, "post", "team", "--json")
+	fmt.Fprint(w, "handled\nunread\n")
+	tail.wants(&tail.out, `(?s)stored.*stored`)
+	position := bob.reads("--after", "")[0].Resume
+	junk := logOf(bob, team, "forward")
+
+	url := runRelay(t).url
+	ann.runs("group move team", url)
+	require.NoError(t, junk.Append(t.Context(), []byte("in front of the forward")))
+	tail.wants(&tail.errOut, "has moved")
+	fmt.Fprint(w, "later\n")
+	w.Close()
+	tail.exits(0)
+	bob.runs("post team -m reply")
+
+	want := []string{"handled", "unread", "This group has moved to the relay " + url, "(gap)", "later", "reply"}
+	for _, bot := range []*member{bob, bob.job()} {
+		assert.Equal(t, want[1:], postsIn(t, bot.runs("read team --json --after", position).out))
+		assert.Empty(t, bot.reads("--after", bot.reads("--last", "1")[0].Resume))
+	}
+	assert.Equal(t, want, ann.newPosts(), "the owner's own")
+	assert.Empty(t, ann.newPosts())
+}
+
+func TestMoveBackBesideAListener(t *testing.T) {
+	t.Parallel()
+	home(t)
+	ann, bob, _ := teamOfTwo(t)
+	bob.start("recv", "--follow")
+	ann.runs("group move team", runRelay(t).url)
+	bob.runs("read team")
+	ann.runs("group move team", ann.env["SOTTO_RELAY"])
+	ann.runs("send -m ping --until read", bob.address) // by now the listener knows of the move
+	bob.runs("post team -m back")
+	assert.Equal(t, "back", ann.reads("--last", "1")[0].Text)
 }
 
 func TestOnlyTheOwnerForwardsAGroup(t *testing.T) {

@@ -3,6 +3,7 @@ package main
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -62,4 +63,25 @@ func TestReadResumesAtEachLine(t *testing.T) {
 	assert.Contains(t, ann.exits(cli.ExitFailed, "read other --after", lines[4].Resume).errOut, "another")
 	ann.exits(cli.ExitUsage, "read team --after null")
 	ann.exits(cli.ExitUsage, "read team --last 1 --after", lines[0].ID)
+}
+
+// A slowWriter is the input of a handler that takes a minute for each message.
+type slowWriter struct{ strings.Builder }
+
+func (w *slowWriter) Write(b []byte) (int, error) {
+	time.Sleep(time.Minute)
+	return w.Builder.Write(b)
+}
+
+func TestSlowHandlerIsNoTimeout(t *testing.T) {
+	simulate(t, func(t *testing.T, ann, _ *user) {
+		ann.succeeds("group", "create", "team")
+		ann.start("one\ntwo\n", "post", "team").exits(0)
+		var out slowWriter
+		var errOut syncBuffer
+		con := newConsole(t, nil, &out, &errOut, environment{"SOTTO_IDENTITY": ann.identity})
+		con.Dial = ann.dial
+		require.Zero(t, cli.Run(t.Context(), program, con, []string{"sotto", "read", "team", "--json"}), errOut.String())
+		assert.Equal(t, []string{"one", "two"}, postsIn(t, out.String()))
+	})
 }

@@ -148,12 +148,13 @@ func RelayLimits(ctx context.Context, c *client.Client) (frame.CapabilitiesLimit
 // trace returns the hooks that report the client's events to the user.
 func (a *Account) trace(cancel context.CancelCauseFunc, persist func(error) bool) *client.Trace {
 	var lastRevoked, lastCause atomic.Value
+	var isDeliberate atomic.Bool // the client has ended its last connection itself
 	warnOfGroupKey := sync.OnceFunc(func() { a.Console.Warnf("skipped messages that need a group key that you do not have") })
 	return &client.Trace{
 		Connected: func(r handshake.Relay) {
 			a.conns.connected(r)
 			lastCause.Store("")
-			if a.Status().Logins > 1 {
+			if wasDeliberate := isDeliberate.Swap(false); a.Status().Logins > 1 && !wasDeliberate {
 				a.Console.Warnf("connected again")
 			}
 		},
@@ -165,6 +166,7 @@ func (a *Account) trace(cancel context.CancelCauseFunc, persist func(error) bool
 			case err == net.ErrClosed && a.Receiver != nil: // by the client itself
 				a.Console.Warnf("logging in again to fetch a file that was left at the relay")
 			case errors.Is(err, retry.ErrDeliberate):
+				isDeliberate.Store(true)
 			default:
 				if cause := a.whyDisconnected(err); lastCause.Swap(cause) != cause {
 					a.Console.Warnf("no connection to %s, retrying: %s", a.Address, cause)

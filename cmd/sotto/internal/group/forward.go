@@ -4,9 +4,14 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"math"
+	"slices"
+	"sync"
 	"time"
 
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay/client"
@@ -19,6 +24,7 @@ const (
 	forwardLog     = "forward"
 	forwardVersion = 1
 	forwardWait    = 5 * time.Second // any member can fill that log
+	visitWait      = 5 * time.Second // without progress at a former relay, which is often gone
 	maxForwards    = 4               // that one command follows
 
 	movedText = "This group has moved to the relay "
@@ -26,7 +32,12 @@ const (
 
 // A forward is what the owner leaves at a group's former relay. As an error, it ends the session there.
 type forward struct {
-	Version  int              `json:"version"`
+	Version int `json:"version"`
+	place
+}
+
+// A place is a relay at which a group is, or has been.
+type place struct {
 	Relay    string           `json:"relay"`
 	RelayKey crypto.PublicKey `json:"relay_key"`
 }
@@ -44,9 +55,17 @@ func parseForward(item []byte) *forward {
 	return f
 }
 
-// checksForwardLater reports whether the command calls checkForward itself, after reading. A job without state comes to the former
-// relay on every run, with a position that is soon one of the new relay's, so it follows at once.
-func (s *session) checksForwardLater() bool { return s.readsRest && (s.hasState() || s.IsForOneRelay) }
+// forwardIn returns the forward in an entry, or nil unless the owner has made it and it leads away from the session's relay.
+func (s *session) forwardIn(e *history.Entry) *forward {
+	if e.From != s.group.Owner() || len(e.Items) == 0 {
+		return nil
+	}
+	f := parseForward(e.Items[0])
+	if f == nil || f.RelayKey == s.account.Status().RelayKey {
+		return nil
+	}
+	return f
+}
 
 // checkForward returns a *forward if the group has left the session's relay. Nothing else is a reason to fail.
 func (s *session) checkForward(ctx context.Context) error {
@@ -58,19 +77,73 @@ func (s *session) checkForward(ctx context.Context) error {
 	if err != nil {
 		return nil
 	}
-	page, err := log.Latest(ctx, 1)
-	if err != nil || len(page.Entries) == 0 {
-		return nil
+	for page, err := log.Latest(ctx, 1); err == nil; page, err = page.Earlier(ctx, searchPage) {
+		for _, e := range slices.Backward(page.Entries) {
+			if f := s.forwardIn(e); f != nil {
+				return f
+			}
+		}
+		if !page.More {
+			break
+		}
 	}
-	e := page.Entries[0]
-	if e.From != s.group.Owner() || len(e.Items) == 0 {
-		return nil
+	return nil
+}
+
+// awaitForward returns a channel that gets the forward if the group moves before ctx ends.
+func (s *session) awaitForward(ctx context.Context) (_ <-chan *forward, stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	found := make(chan *forward, 1)
+	var reading sync.WaitGroup
+	reading.Go(func() {
+		log, err := history.Open(ctx, s.group, forwardLog, nil)
+		if err != nil {
+			return
+		}
+		for e, err := range log.Read(ctx, history.Cursor{}) {
+			if err != nil {
+				return
+			}
+			if f := s.forwardIn(e); f != nil {
+				found <- f
+				return
+			}
+		}
+	})
+	return found, func() {
+		cancel()
+		reading.Wait()
 	}
-	f := parseForward(e.Items[0])
-	if f == nil || f.RelayKey == s.account.Status().RelayKey {
-		return nil
+}
+
+// visit calls do in another session, at a relay that the group has left. Its client has no state, since that may know of the move.
+func (s *session) visit(ctx context.Context, at place, do func(context.Context, *session) error) error {
+	a, err := s.Account(at.Relay, at.RelayKey)
+	if err == nil && s.IsForOneRelay && !s.account.IsAt(at.Relay) {
+		a.Remote, err = account.ParseRemote("the former relay", at.Relay, "") // without the credentials for the other one
 	}
-	return f
+	if err != nil {
+		return err
+	}
+	a.RelayKey, a.NoState, a.NoNewRelays = &at.RelayKey, true, true
+	a.Watchdog.IsPaused = s.isPrinting.Load
+	v := &session{Options: s.Options, shelf: s.shelf, record: s.record, account: a}
+	s.account.Watchdog.Allow(math.MaxInt64) // the other session has its own
+	defer s.account.Watchdog.Reset()
+	return a.RunWithTimeout(ctx, min(s.Timeout, visitWait), false, func(ctx context.Context, c *client.Client) error {
+		v.client, v.group = c, c.Group(s.record.owner, s.record.id)
+		return v.explain(ctx, do(ctx, v))
+	})
+}
+
+// findForward returns the *forward at the session's relay, for a client that already knows that the group is not there.
+func (s *session) findForward(ctx context.Context) error {
+	here := place{s.account.Address, s.account.Status().RelayKey}
+	err := s.visit(ctx, here, func(ctx context.Context, v *session) error { return v.checkForward(ctx) })
+	if errors.As(err, new(*forward)) {
+		return err
+	}
+	return client.ErrGroupElsewhere
 }
 
 func (f *forward) leaveIn(ctx context.Context, g *client.Group) error {

@@ -56,6 +56,9 @@ func (s *session) configure() {
 			return
 		}
 		attend(c)
+		if s.isMoving { // the new relay cannot have the members' cards yet
+			c.Trace.Card = nil
+		}
 		c.Secondary, c.Standby, c.GroupsOnly = false, true, true
 		if s.isAboutChat && s.record != nil { // anybody can send invitations, and looking at them takes time
 			c.AcceptGroup, c.Trace.Dropped = nil, nil

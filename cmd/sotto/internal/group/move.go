@@ -4,27 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
-	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/history"
 )
-
-// farewellWait is how long the owner tries to leave word at the former relay, which is often gone.
-const farewellWait = 5 * time.Second
 
 // Move moves a group to the relay of target, if the user owns it. Anybody else only follows it there.
 func Move(ctx context.Context, o *Options, target *account.Account) error {
 	s, err := o.newSession()
 	if err != nil {
 		return err
-	}
-	var former record
-	if s.record != nil {
-		former = *s.record
 	}
 	s.account, s.isMoving = target, true
 	hasMoved := false
@@ -53,14 +44,15 @@ func Move(ctx context.Context, o *Options, target *account.Account) error {
 		return err
 	}
 	o.Console.Warnf("earlier messages, files and invitation links have not moved")
-	status := target.Status()
-	if former.Relay != "" && !target.IsAt(former.Relay) && o.leaveWord(ctx, &former, target.Address, status.RelayKey) == nil {
-		o.Console.Warnf("members and jobs find the new URL at %s, so keep that running until each has connected, "+
-			"and change SOTTO_RELAY in jobs", former.Relay)
-		return nil
+	err = s.leaveWord(ctx)
+	if err != nil {
+		o.Console.Warnf("the new URL was not left at a former relay: %v", err)
+		o.Console.Warnf("members and your other devices must run sotto group move %s %s", s.record.Group, console.ShellWord(target.Address))
+	} else {
+		o.Console.Warnf("members and jobs find the new URL at %s, so keep that running for a while; "+
+			"browsers and earlier releases of sotto do not follow, and go on posting there", s.record.Former.Relay)
 	}
-	o.Console.Warnf("the new URL could not be left at the former relay, so members and your other devices must run "+
-		"sotto group move %s %s, and jobs need it in SOTTO_RELAY", s.record.Group, console.ShellWord(target.Address))
+	o.Console.Warnf("give jobs SOTTO_RELAY=%s and SOTTO_RELAY_KEY=%v", console.ShellWord(target.Address), s.record.RelayKey)
 	return nil
 }
 
@@ -75,30 +67,21 @@ func (s *session) moveHere(ctx context.Context) (*history.Log, error) {
 	return s.open(ctx)
 }
 
-// leaveWord names a group's new relay at its former one, for programs and in the chat. Its client has no state, since that knows
-// of the move.
-func (o *Options) leaveWord(ctx context.Context, former *record, relay string, key crypto.PublicKey) error {
-	a, err := o.Account(former.Relay, former.RelayKey)
-	if err == nil && o.IsForOneRelay { // the credentials are for the new relay
-		a.Remote, err = account.ParseRemote("the former relay", former.Relay, "")
+// leaveWord names the session's relay at the group's former one, for programs and in the chat.
+func (s *session) leaveWord(ctx context.Context) error {
+	if s.record.Former == nil {
+		return errors.New("this device knows of none")
 	}
-	if err != nil {
-		return err
-	}
-	a.RelayKey, a.NoState, a.NoNewRelays = &former.RelayKey, true, true
-	ctx, cancel := context.WithTimeout(ctx, farewellWait)
-	defer cancel()
-	return a.RunWithTimeout(ctx, farewellWait, false, func(ctx context.Context, c *client.Client) error {
-		g := c.Group(former.owner, former.id)
-		err := (&forward{forwardVersion, relay, key}).leaveIn(ctx, g)
+	return s.visit(ctx, *s.record.Former, func(ctx context.Context, v *session) error {
+		err := (&forward{forwardVersion, place{s.record.Relay, s.record.RelayKey}}).leaveIn(ctx, v.group)
 		if err != nil {
 			return err
 		}
-		log, err := history.Open(ctx, g, chatLog, nil)
+		log, err := history.Open(ctx, v.group, chatLog, nil)
 		if err != nil {
 			return err
 		}
-		return log.Append(ctx, (&session{record: former}).encode(movedText+relay, nil))
+		return log.Append(ctx, v.encode(movedText+s.record.Relay, nil))
 	})
 }
 

@@ -48,7 +48,10 @@ func Post(ctx context.Context, o *PostOptions) error {
 		return err
 	}
 	s.isAboutChat, s.mayLackState = true, true
-	s.prepare = func(a *account.Account) { a.WaitsForRelay, a.Watchdog.IsPaused = true, p.inputs.isWaiting }
+	s.prepare = func(a *account.Account) {
+		a.WaitsForRelay = true
+		a.Watchdog.IsPaused = func() bool { return p.inputs.isWaiting() || o.isPrinting.Load() }
+	}
 	ctx, stopReading := context.WithCancel(ctx)
 	defer stopReading()
 
@@ -76,7 +79,7 @@ func (o *PostOptions) checkSources(p *poster) error {
 	isAlert := o.Subject != "" || o.Quiet && (o.Text != "" || o.ReadsText)
 	var usable []string
 	for _, path := range o.Files {
-		err := checkFile(path)
+		err := o.checkFile(path)
 		switch {
 		case err == nil:
 			usable = append(usable, path)
@@ -93,12 +96,14 @@ func (o *PostOptions) checkSources(p *poster) error {
 	return nil
 }
 
-func checkFile(path string) error {
+func (o *PostOptions) checkFile(path string) error {
 	if path == "-" {
 		return nil
 	}
 	info, err := os.Stat(path)
 	switch {
+	case errors.Is(err, os.ErrNotExist) && (o.Text != "" || o.Subject != ""):
+		return fmt.Errorf("there is no file %q; if that is part of the text, put all of it in quotes", path)
 	case errors.Is(err, os.ErrNotExist):
 		return fmt.Errorf("there is no file %q; to post a text, give it with -m", path)
 	case err == nil && info.IsDir():
@@ -114,6 +119,8 @@ func (o *PostOptions) postLines(ctx context.Context, p *poster) error {
 	defer abandon(nil)
 	lines := queueLines(ctx, output.NewReader(p.inputs.stdin(ctx)), abandon)
 	err := p.run(ctx, func(ctx context.Context) error {
+		moved, stop := p.awaitForward(ctx)
+		defer stop()
 		for {
 			if len(lines.slots) == 0 && len(p.inFlight) > 0 {
 				err := p.confirmOldest(ctx)
@@ -131,6 +138,8 @@ func (o *PostOptions) postLines(ctx context.Context, p *poster) error {
 				if err != nil {
 					return err
 				}
+			case f := <-moved:
+				return cmp.Or(p.confirmAll(ctx), error(f))
 			case <-ctx.Done():
 				return ctx.Err()
 			}

@@ -41,9 +41,10 @@ type reader struct {
 	*session
 	folder   mail.Folder
 	position history.Cursor
-	keeps    bool // the position is remembered
-	unsaved  int  // entries since it was last written
-	missed   int  // files that could not be saved
+	after    *Position // what the user has called the position, until that moves
+	keeps    bool      // the position is remembered
+	unsaved  int       // entries since it was last written
+	missed   int       // files that could not be saved
 }
 
 // A line is the JSON form of a message, a file, a deletion or a gap.
@@ -69,7 +70,6 @@ func Read(ctx context.Context, o *ReadOptions) error {
 		return err
 	}
 	s.isAboutChat, s.isEndless, s.mayLackState = true, o.Follow, o.Last >= 0 || o.After != nil
-	s.readsRest = o.Last < 0 || o.IsForOneRelay
 	r := &reader{session: s, folder: o.Files}
 	hasStarted := false // at a relay that the group has left
 	err = s.run(ctx, func(ctx context.Context, s *session) error {
@@ -91,8 +91,12 @@ func Read(ctx context.Context, o *ReadOptions) error {
 
 // readOn prints the entries after the position.
 func (r *reader) readOn(ctx context.Context, log *history.Log, follows bool) error {
-	mayHaveMoved := r.checksForwardLater() // otherwise opening the chat has checked that
+	isFirst, mayHaveMoved := true, false
 	for e, err := range log.Read(ctx, r.position) {
+		if err == nil && isFirst && (e.Gap || resumeAt(r.position) == "") {
+			err = r.readFormer(ctx)
+		}
+		isFirst, r.after = false, nil
 		if err == nil {
 			err = r.show(ctx, e, 0)
 		}
@@ -114,6 +118,47 @@ func (r *reader) readOn(ctx context.Context, log *history.Log, follows bool) err
 	return nil
 }
 
+// readFormer prints what follows the position at the relay that the group has left, if there is one and the position is of its chat.
+func (r *reader) readFormer(ctx context.Context) error {
+	former := cmp.Or(r.left, r.record.Former)
+	if former == nil {
+		return nil
+	}
+	var printErr error
+	err := r.visit(ctx, *former, func(ctx context.Context, v *session) error {
+		there := &reader{session: v, folder: r.folder, position: r.position}
+		defer func() { r.missed += there.missed }()
+		log, err := history.Open(ctx, v.group, chatLog, nil)
+		if err == nil && r.after != nil {
+			there.position, err = r.after.cursorIn(ctx, log)
+		}
+		if err != nil {
+			return err
+		}
+		needsAnchor := resumeAt(there.position) != ""
+		for e, err := range log.Read(ctx, there.position) {
+			if err != nil || needsAnchor && e.Gap {
+				return err
+			}
+			printErr = there.show(ctx, e, 0)
+			if printErr != nil {
+				return printErr
+			}
+			needsAnchor, there.position, r.position = false, e.Cursor(), e.Cursor()
+			r.unsaved++
+			if e.CaughtUp {
+				break
+			}
+		}
+		return nil
+	})
+	if err != nil && printErr == nil && ctx.Err() == nil {
+		r.Console.Warnf("any unread messages at the group's former relay are skipped: %v", err)
+		return nil
+	}
+	return err
+}
+
 // start finds the position, and prints the last messages before it if they are asked for. Any other start than the
 // remembered position leaves that alone, because it passes over unread messages.
 func (r *reader) start(ctx context.Context, log *history.Log, o *ReadOptions) (err error) {
@@ -121,6 +166,7 @@ func (r *reader) start(ctx context.Context, log *history.Log, o *ReadOptions) (e
 	case o.Last >= 0:
 		return r.showLast(ctx, log, o.Last)
 	case o.After != nil:
+		r.after = o.After
 		r.position, err = o.After.cursorIn(ctx, log)
 		if errors.Is(err, history.ErrNotFound) {
 			return fmt.Errorf("--after: %s has never had a message with this id; check the group, and copy the id from sotto read --json", r.name())
@@ -235,6 +281,8 @@ func (r *reader) printLine(e *history.Entry, l line, text string) error {
 	if l.Former {
 		from += " [former member]"
 	}
+	r.isPrinting.Store(true)
+	defer r.isPrinting.Store(false)
 	_, err := fmt.Fprintf(r.Console.Stdout, "%s %s%s\n", e.Time.Local().Format(minuteLayout), from, text)
 	return err
 }

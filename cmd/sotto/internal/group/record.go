@@ -31,6 +31,7 @@ type record struct {
 	As       string           `json:"as"` // the user's name in the group
 	Relay    string           `json:"relay"`
 	RelayKey crypto.PublicKey `json:"relay_key"`
+	Former   *place           `json:"former,omitempty"` // the relay before the latest move
 
 	owner crypto.PublicKey
 	id    crypto.GroupID
@@ -120,10 +121,17 @@ type naming struct {
 
 // add stores the record of a group at the relay of a. If there is one already, it keeps its names.
 func (s *shelf) add(a *account.Account, owner crypto.PublicKey, id crypto.GroupID, n naming) (*record, error) {
-	r := &record{recordVersion, fullName(owner, id), "", n.title, n.as, a.Address, a.Status().RelayKey, owner, id}
+	r := &record{
+		Version: recordVersion, Group: fullName(owner, id), Title: n.title, As: n.as,
+		Relay: a.Address, RelayKey: a.Status().RelayKey, owner: owner, id: id,
+	}
 	all, _ := s.all()
 	if i := slices.IndexFunc(all, func(o *record) bool { return o.Group == r.Group }); i >= 0 {
 		r.Name, r.Title, r.As = all[i].Name, cmp.Or(all[i].Title, n.title), cmp.Or(n.as, all[i].As)
+		r.Former = all[i].Former
+		if all[i].RelayKey != r.RelayKey && all[i].Relay != r.Relay {
+			r.Former = &place{all[i].Relay, all[i].RelayKey}
+		}
 	} else if _, err := readRecord(s.path(r.Group, ".json")); !s.isReadOnly && !errors.Is(err, fs.ErrNotExist) && err != nil {
 		return nil, err
 	} else {

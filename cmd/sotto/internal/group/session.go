@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
@@ -36,6 +37,8 @@ type Options struct {
 	Timeout time.Duration
 
 	IsForOneRelay bool // the command line names a relay or has credentials, which no other relay may get
+
+	isPrinting atomic.Bool // a slow reader of the output does not count against --timeout
 }
 
 // A session is one run of a command.
@@ -54,8 +57,7 @@ type session struct {
 	isAboutChat  bool // it only posts or reads, and opening the chat brings the group up to date
 	mayLackState bool // it also works where nothing can be written
 
-	readsRest bool // it is to read what a former relay has before it follows the group
-
+	left    *place                 // from which the command has followed the group; may be nil
 	prepare func(*account.Account) // if not nil, it is called before each login
 
 	account  *account.Account
@@ -115,11 +117,15 @@ func (s *session) findAccount() (err error) {
 func (s *session) run(ctx context.Context, do func(context.Context, *session) error) error {
 	for followed := 0; ; followed++ {
 		err := s.runHere(ctx, do)
+		if followed > 0 && account.IsRefusedLogin(err) {
+			return fmt.Errorf("%w; with --token, also give --relay %s", err, console.ShellWord(s.relay))
+		}
 		f, hasMoved := errors.AsType[*forward](err)
 		if !hasMoved || s.IsForOneRelay || followed == maxForwards {
 			return err
 		}
 		s.Console.Warnf("the group has moved to %s", f.Relay)
+		s.left = &place{s.account.Address, s.account.Status().RelayKey}
 		s.relay, s.relayKey, s.account = f.Relay, f.RelayKey, nil
 	}
 }
@@ -132,6 +138,7 @@ func (s *session) runHere(ctx context.Context, do func(context.Context, *session
 	}
 	s.account.KeepState, s.account.MayLackState = true, s.mayLackState
 	s.configure()
+	s.account.Watchdog.IsPaused = s.isPrinting.Load
 	if s.prepare != nil {
 		s.prepare(s.account)
 	}
@@ -193,8 +200,12 @@ func (s *session) open(ctx context.Context) (*history.Log, error) {
 		return nil, errors.New(keyIsMissing)
 	}
 	log, err := history.Open(ctx, s.group, chatLog, nil)
-	if err == nil && !s.isMoving && !s.checksForwardLater() {
+	switch {
+	case s.isMoving:
+	case err == nil:
 		err = s.checkForward(ctx)
+	case errors.Is(err, client.ErrGroupElsewhere):
+		err = s.findForward(ctx)
 	}
 	status := s.account.Status()
 	if err == nil && status.Lost == nil && status.RelayKey != s.record.RelayKey { // the group has moved here
@@ -230,7 +241,8 @@ func (s *session) explain(ctx context.Context, err error) error {
 	case errors.Is(err, client.ErrNotOwner):
 		return errors.New("only the group's owner and admins can do that; sotto group members shows who they are")
 	case errors.Is(err, client.ErrNoGroupKey):
-		return errors.New("the relay does not list you in this group, or its key has not arrived; try again when the owner has been online, or ask for a new invitation")
+		return errors.New("the relay does not list you in this group, as after a removal, or its key has not arrived; " +
+			"try again when the owner has been online, or ask for a new invitation")
 	}
 	err = s.account.Explain(ctx, err)
 	if text := withoutPackage(err); text != err.Error() {
@@ -253,6 +265,8 @@ func withoutPackage(err error) string {
 
 // print writes a result: value with --json, and otherwise a line, whose arguments may be untrusted.
 func (o *Options) print(value any, format string, args ...any) error {
+	o.isPrinting.Store(true)
+	defer o.isPrinting.Store(false)
 	if o.JSON {
 		return console.WriteJSON(o.Console.Stdout, value)
 	}
