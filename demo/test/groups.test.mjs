@@ -192,7 +192,7 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
     await ann.sees('the end', 'Eve');
     const lines = await said(ann);
     assert.equal(lines.length, 1000);
-    assert.deepEqual(lines.slice(-5), ['spam', 'claim', 'null', `${'y'.repeat(3999)}…`, 'the end']);
+    assert.deepEqual(lines.slice(-5), ['spam', 'claim', 'null', 'y'.repeat(32 << 10), 'the end']);
     assert.equal(await ann.page.locator('.talk h2').textContent(), title);
 
     const doc = new sdk.Doc();
