@@ -21,7 +21,8 @@ import (
 type work = func(context.Context) error
 
 func groupCommand() *cli.Command {
-	create, invite := groupExample("Make a group.", "create team"), groupExample("Print a link that admits one person.", "invite team")
+	create := groupExample("Make a group.", "create team")
+	invite := groupExample("Print a link that admits one person.", "invite team")
 	list := groupAction(0, 0, func(cmd *cli.Context, o *group.Options) (work, error) {
 		hasCredentials := cmd.Given("token") || cmd.Given("header")
 		return func(ctx context.Context) error { return group.List(ctx, o, hasOwnRelay(cmd), hasCredentials) }, nil
@@ -64,16 +65,20 @@ func groupCommand() *cli.Command {
 			Examples: groupExample("Show the links and their IDs.", "links team"), Action: groupAction(1, 1, parseGroupLinks),
 		}, {
 			Name: "revoke", Summary: "end a link, given itself or its ID", ArgsUsage: "GROUP LINK",
-			Examples: groupExample("End the link with this ID.", "revoke team 5f0c2a9e41d7b386"), Action: groupAction(2, 2, parseGroupLinks),
+			Examples: groupExample("End the link with this ID.", "revoke team 5f0c2a9e41d7b386"),
+			Action:   groupAction(2, 2, parseGroupLinks),
 		}, {
 			Name: "approve", Summary: "admit somebody who waits for approval", ArgsUsage: "GROUP WHO",
-			Examples: groupExample("Admit a user whom sotto group members shows as waiting.", "approve team 1a2b3c4d"), Action: groupDecision(true),
+			Examples: groupExample("Admit a user whom sotto group members shows as waiting.", "approve team 1a2b3c4d"),
+			Action:   groupDecision(true),
 		}, {
 			Name: "decline", Summary: "refuse somebody who waits for approval", ArgsUsage: "GROUP WHO",
-			Examples: groupExample("Refuse a user whom sotto group members shows as waiting.", "decline team 1a2b3c4d"), Action: groupDecision(false),
+			Examples: groupExample("Refuse a user whom sotto group members shows as waiting.", "decline team 1a2b3c4d"),
+			Action:   groupDecision(false),
 		}, {
 			Name: "join", Summary: "join a group by a link, or accept an invitation", ArgsUsage: "LINK",
-			Examples: groupExample("Accept a stranger's invitation; a link in quotes works the same way.", `join "$KEY/000102030405060708090a0b0c0d0e0f" --as Bob`),
+			Examples: groupExample("Accept a stranger's invitation; a link in quotes works the same way.",
+				`join "$KEY/000102030405060708090a0b0c0d0e0f" --as Bob`),
 			Description: "LINK is an invitation link, or the OWNER/ID of a group to which you have been added.\n" +
 				"If the link's maker does not answer within 3 seconds, the command prints \"waiting\" and\n" +
 				"succeeds. The request is kept and repeated, and sotto group leave withdraws it.",

@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -10,16 +11,19 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/dial"
 	"github.com/sotto-relay/sotto/relay/client/files"
 	"github.com/sotto-relay/sotto/relay/client/history"
+	"github.com/sotto-relay/sotto/relay/relaytest"
 )
 
 // chat connects to a group as a program of the member's own.
@@ -207,6 +211,37 @@ func TestMoveLosesNoAlert(t *testing.T) {
 	}
 	assert.Equal(t, want, ann.newPosts(), "the owner's own")
 	assert.Empty(t, ann.newPosts())
+}
+
+func TestFormerRelayShowsARemovedMemberAsSuch(t *testing.T) {
+	t.Parallel()
+	home(t)
+	ann, bob, team := teamOfTwo(t)
+	atFormer := logOf(bob, team, "chat")
+	ann.runs("group move team", runRelay(t).url)
+	ann.runs("group remove team", bob.address)
+	require.NoError(t, atFormer.Append(t.Context(), []byte("still here")))
+	assert.Contains(t, ann.runs("read team").out, "[former member]: still here")
+}
+
+func TestPostFindsAForwardOnASlowLink(t *testing.T) {
+	simulate(t, func(t *testing.T, ann, _ *user) {
+		group := ann.succeeds("group", "create", "team", "--json").field(t, "group")
+		id, err := crypto.LoadIdentity(ann.identity)
+		require.NoError(t, err)
+		c, err := client.New(t.Context(), &client.Config{Identity: id, Dial: ann.dial, Relay: &ann.relayKey})
+		require.NoError(t, err)
+		owner, groupID, err := client.ParseGroupName(group)
+		require.NoError(t, err)
+		log, err := history.Open(t.Context(), c.Group(owner, groupID), "forward", nil)
+		require.NoError(t, err)
+		item := `{"version":1,"relay":"wss://new.example","relay_key":"` + ann.address + `"}`
+		require.NoError(t, errors.Join(log.Append(t.Context(), []byte(item)), c.Close()))
+
+		slow := relaytest.Faults{Delay: 1500 * time.Millisecond}
+		ann.net.Set(slow, slow)
+		assert.Contains(t, ann.fails("post", "team", "-m", "lost", "--relay", account.DefaultRelay).errOut, "has moved to")
+	})
 }
 
 func TestMoveBackBesideAListener(t *testing.T) {

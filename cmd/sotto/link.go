@@ -118,12 +118,14 @@ func parseRevoked(cmd *cli.Context) (files.Token, *account.SentLink, error) {
 	if isCode { // which needs no list
 		return code, nil, nil
 	}
-	return code, nil, cmp.Or(err, errors.New("sotto share --list has no such link: it has expired, was revoked, or was made elsewhere; "+
+	return code, nil, cmp.Or(err, errors.New("sotto share --list has no such link: "+
+		"it has expired, was revoked, or was made elsewhere; "+
 		"revoke it where it was made, or give the code that sotto share --link has printed"))
 }
 
 func listAction(cmd *cli.Context) (func(context.Context) error, error) {
-	err := refuseWith(cmd, "list", "revoke", "link", "once", "expire", "qr", "message", "exclude", "name", "local", "listen", "direct")
+	err := refuseWith(cmd, "list",
+		"revoke", "link", "once", "expire", "qr", "message", "exclude", "name", "local", "listen", "direct")
 	if err != nil {
 		return nil, err
 	}

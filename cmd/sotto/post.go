@@ -19,7 +19,7 @@ func postCommand() *cli.Command {
 		Examples: []cli.Example{
 			{Comment: "Post a text and a file.", Line: "sotto post team -m 'The minutes' minutes.pdf"},
 			{Comment: "Post each new line of a file.", Line: "tail -f app.log | sotto post team"},
-			{Comment: "Post a report as one message, if there is any.", Line: "tail errors.log | sotto post team --subject Errors --quiet"},
+			{Comment: "Post a report, if there is one.", Line: "tail errors.log | sotto post team --subject Errors --quiet"},
 		},
 		Description: "Posts the text of -m, and then each FILE. Without either, it posts each line of standard " +
 			"input as it arrives, except empty ones. With -m - or --subject, all of that input is one message. " +

@@ -128,7 +128,8 @@ func TestAlertArrivesWithoutWhatCannotBePosted(t *testing.T) {
 	ann := ownerOfTeam(t)
 	missing := filepath.Join(t.TempDir(), "backup.log")
 	ann.exits(cli.ExitFailed, "post team -m mistyped", missing)
-	assert.Contains(t, ann.exits(cli.ExitIncomplete, "post team -q -m crashed", missing, fileWith(t, "x")).errOut, "backup.log")
+	failure := ann.exits(cli.ExitIncomplete, "post team -q -m crashed", missing, fileWith(t, "x"), t.TempDir()).errOut
+	assert.Regexp(t, "backup.log.*is a folder", failure)
 	assert.Contains(t, ann.pipes("\x1f\x8b\x08\x00\x03", cli.ExitIncomplete, "post team --subject dumped").errOut, "binary")
 	assert.Equal(t, []string{"crashed", "(file)", "dumped"}, ann.newPosts())
 }

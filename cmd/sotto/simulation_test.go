@@ -18,6 +18,7 @@ import (
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
+	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
@@ -31,6 +32,7 @@ import (
 type user struct {
 	t                      *testing.T
 	identity, address, dir string
+	relayKey               crypto.PublicKey
 	net                    *relaytest.Network
 	dial                   transport.Dialer
 	status                 atomic.Int32 // if not zero, a proxy answers with this HTTP status
@@ -47,7 +49,9 @@ func simulate(t *testing.T, test func(t *testing.T, ann, bob *user)) {
 			time.Sleep(time.Minute) // for connections that linger
 		})
 		handler := ws.Handler(srv.Speak(brep.Dialect{Identity: id, Durable: true, Logs: true}), nil)
-		test(t, newUser(t, handler), newUser(t, handler))
+		ann, bob := newUser(t, handler), newUser(t, handler)
+		ann.relayKey, bob.relayKey = id.Public(), id.Public()
+		test(t, ann, bob)
 	})
 }
 

@@ -220,7 +220,9 @@ export class GroupChat {
     const tokens = await Promise.all(withFiles.map(({ from, file, erase }) => findToken(identity, from, file!.ref, erase)));
     await (this.log ?? (await openLog(client, this.group!, chatLog))).delete(line.entry!);
     for (const token of tokens) this.outgoing.giveUp(token);
-    if (tokens.includes(undefined)) alert('The message is deleted, but you cannot erase its file. That may stay at the relay until it expires.');
+    if (tokens.includes(undefined)) {
+      alert('The message is deleted, but you cannot erase its file. That may stay at the relay until it expires.');
+    }
   }
 
   /** Tells the group the user's name, if it has another. */

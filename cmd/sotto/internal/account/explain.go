@@ -96,7 +96,8 @@ func (a *Account) Explain(ctx context.Context, err error) error {
 	case errors.Is(err, context.DeadlineExceeded) && a.Receiver != nil:
 		return fmt.Errorf("no answer from %s within --timeout; mail may still be waiting, so run sotto recv again", a.Address)
 	case errors.Is(err, context.DeadlineExceeded) && lost != nil:
-		return fmt.Errorf("no connection to %s within --timeout: %w; anything sent may still have arrived; %s", a.Address, lost, a.timeoutRemedy())
+		return fmt.Errorf("no connection to %s within --timeout: %w; anything sent may still have arrived; %s",
+			a.Address, lost, a.timeoutRemedy())
 	case errors.Is(err, context.DeadlineExceeded):
 		return fmt.Errorf("no answer from %s within --timeout; anything sent may still have arrived; %s", a.Address, a.timeoutRemedy())
 	case errors.Is(err, context.Canceled):

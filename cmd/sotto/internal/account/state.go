@@ -50,7 +50,8 @@ func (a *Account) openState(ctx context.Context) (_ inbox.State, closeIt func(),
 		return nil, func() {}, nil
 	}
 	if a.KeepState && IsUnwritable(err) {
-		return nil, nil, fmt.Errorf("cannot open the identity's state directory, without which only %s: %w", statelessCommands, WithRemedy(err))
+		return nil, nil, fmt.Errorf("this command needs the identity's state directory (%s without it), "+
+			"but cannot open it: %w", statelessCommands, WithRemedy(err))
 	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("cannot open the identity's state directory: %w", WithRemedy(err))

@@ -30,7 +30,8 @@ func (c *Console) CheckStdin() error {
 }
 
 // WarnOfUnreadInput warns if something is piped into a command that has its content from arguments. Reading it instead could wait
-// for ever, or take the input of a loop around the command. With onlyIfCertain, a pipe that has brought nothing so far is no reason.
+// for ever, or take the input of a loop around the command.
+// With onlyIfCertain, it does not warn of a pipe that is open but still empty.
 func (c *Console) WarnOfUnreadInput(remedy string, onlyIfCertain bool) {
 	state := terminal.PeekInput(c.Stdin)
 	if state == terminal.WaitingInput || state == terminal.PossibleInput && !onlyIfCertain {
@@ -153,6 +154,7 @@ var ErrTooLarge = errors.New("too large")
 
 // TooLarge returns the error for a text of more than limit bytes.
 func TooLarge(what string, limit int) error {
-	return fmt.Errorf("%s is %w: a text is limited to %d MiB, including padding; send it as a file (standard input with sotto send TO -)",
+	return fmt.Errorf("%s is %w: a text is limited to %d MiB, including padding; "+
+		"send it as a file (standard input with sotto send TO -)",
 		what, ErrTooLarge, limit>>20)
 }

@@ -23,9 +23,9 @@ import (
 const (
 	forwardLog     = "forward"
 	forwardVersion = 1
-	forwardWait    = 5 * time.Second // any member can fill that log
-	visitWait      = 5 * time.Second // without progress at a former relay, which is often gone
-	maxForwards    = 4               // that one command follows
+	forwardWait    = 15 * time.Second // for searching that log, which any member can fill
+	visitWait      = 5 * time.Second  // without progress at a former relay, which is often gone
+	maxForwards    = 4                // that one command follows
 
 	movedText = "This group has moved to the relay "
 )
@@ -67,27 +67,47 @@ func (s *session) forwardIn(e *history.Entry) *forward {
 	return f
 }
 
-// checkForward returns a *forward if the group has left the session's relay. Nothing else is a reason to fail.
+// checkForward returns a *forward if the group has left the session's relay. Whether the log is empty is awaited like any answer,
+// because a slow link must not pass for a group that has stayed.
 func (s *session) checkForward(ctx context.Context) error {
-	s.account.Watchdog.Allow(forwardWait + s.Timeout)
 	defer s.account.Watchdog.Reset()
+	log, err := history.Open(ctx, s.group, forwardLog, nil)
+	var end *history.Page
+	if err == nil {
+		end, err = log.Latest(ctx, 0)
+	}
+	var f *forward
+	if err == nil && end.More {
+		f, err = s.searchForward(ctx, log)
+	}
+	switch {
+	case f != nil:
+		return f
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case err != nil: // a member may have caused it, and must not be able to stop the command
+		s.Console.Warnf("could not find out whether the group has moved: %s", withoutPackage(err))
+	}
+	return nil
+}
+
+// searchForward returns the owner's latest forward in a log, or nil.
+func (s *session) searchForward(ctx context.Context, log *history.Log) (*forward, error) {
+	s.account.Watchdog.Allow(forwardWait + s.Timeout)
 	ctx, cancel := context.WithTimeout(ctx, forwardWait)
 	defer cancel()
-	log, err := history.Open(ctx, s.group, forwardLog, nil)
-	if err != nil {
-		return nil
-	}
-	for page, err := log.Latest(ctx, 1); err == nil; page, err = page.Earlier(ctx, searchPage) {
+	page, err := log.Latest(ctx, 1)
+	for ; err == nil; page, err = page.Earlier(ctx, searchPage) {
 		for _, e := range slices.Backward(page.Entries) {
 			if f := s.forwardIn(e); f != nil {
-				return f
+				return f, nil
 			}
 		}
 		if !page.More {
-			break
+			return nil, nil
 		}
 	}
-	return nil
+	return nil, err
 }
 
 // awaitForward returns a channel that gets the forward if the group moves before ctx ends.
@@ -116,7 +136,8 @@ func (s *session) awaitForward(ctx context.Context) (_ <-chan *forward, stop fun
 	}
 }
 
-// visit calls do in another session, at a relay that the group has left. Its client has no state, since that may know of the move.
+// visit calls do in another session, at a relay that the group has left. Its client does without the state directory, which may
+// already know of the move.
 func (s *session) visit(ctx context.Context, at place, do func(context.Context, *session) error) error {
 	a, err := s.Account(at.Relay, at.RelayKey)
 	if err == nil && s.IsForOneRelay && !s.account.IsAt(at.Relay) {

@@ -47,7 +47,8 @@ func Move(ctx context.Context, o *Options, target *account.Account) error {
 	err = s.leaveWord(ctx)
 	if err != nil {
 		o.Console.Warnf("the new URL was not left at a former relay: %v", err)
-		o.Console.Warnf("members and your other devices must run sotto group move %s %s", s.record.Group, console.ShellWord(target.Address))
+		o.Console.Warnf("members and your other devices must run sotto group move %s %s",
+			s.record.Group, console.ShellWord(target.Address))
 	} else {
 		o.Console.Warnf("members and jobs find the new URL at %s, so keep that running for a while; "+
 			"browsers and earlier releases of sotto do not follow, and go on posting there", s.record.Former.Relay)
@@ -70,7 +71,7 @@ func (s *session) moveHere(ctx context.Context) (*history.Log, error) {
 // leaveWord names the session's relay at the group's former one, for programs and in the chat.
 func (s *session) leaveWord(ctx context.Context) error {
 	if s.record.Former == nil {
-		return errors.New("this device knows of none")
+		return errors.New("this device has no earlier URL for the group")
 	}
 	return s.visit(ctx, *s.record.Former, func(ctx context.Context, v *session) error {
 		err := (&forward{forwardVersion, place{s.record.Relay, s.record.RelayKey}}).leaveIn(ctx, v.group)

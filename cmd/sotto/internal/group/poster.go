@@ -18,7 +18,8 @@ import (
 )
 
 const (
-	maxInFlight = 64 // entries that are posted ahead of the relay's confirmations
+	maxInFlight  = 64 // entries that are posted ahead of the relay's confirmations
+	maxOmissions = 10 // that the error names
 
 	// A text that is too long for a message is attached as a file, and the message has its beginning.
 	longTextName = "message.txt"
@@ -32,11 +33,12 @@ const (
 // A poster appends messages to a group's chat, in order.
 type poster struct {
 	*session
-	inputs   *inputs
-	log      *history.Log
-	inFlight []*history.Pending // the oldest first
-	stored   int
-	omission error // says what has not been posted
+	inputs    *inputs
+	log       *history.Log
+	inFlight  []*history.Pending // the oldest first
+	stored    int
+	omissions int
+	omission  error // says what has not been posted
 }
 
 // run calls post when the chat is open, and waits until the relay has stored what that has posted, also after an error.
@@ -52,7 +54,14 @@ func (p *poster) run(ctx context.Context, post func(context.Context) error) erro
 }
 
 // omit notes why something is not posted, although the rest is.
-func (p *poster) omit(why error) { p.omission = fmt.Errorf("%w: %w", console.ErrIncomplete, why) }
+func (p *poster) omit(why error) {
+	if p.omission == nil {
+		p.omission = fmt.Errorf("%w: %w", console.ErrIncomplete, why)
+	} else if p.omissions < maxOmissions {
+		p.omission = fmt.Errorf("%w. Also, %w", p.omission, why)
+	}
+	p.omissions++
+}
 
 // post queues an item.
 func (p *poster) post(ctx context.Context, item []byte) error {

@@ -113,7 +113,8 @@ func checkOmitted(r *output.Reader) error {
 	if r.Omitted() == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w: lines of binary data that were left out: %d; to post all of it as a file, use sotto post GROUP - --name NAME",
+	return fmt.Errorf("%w: lines of binary data that were left out: %d; "+
+		"to post all of it as a file, use sotto post GROUP - --name NAME",
 		console.ErrIncomplete, r.Omitted())
 }
 
@@ -123,7 +124,8 @@ type lineQueue struct {
 	err   error       // set before slots is closed
 }
 
-// queueLines reads the lines of r in the background, except for blank ones. If r ends or fails before the first, it calls abandon.
+// queueLines reads the lines of r in the background, except for blank ones. If r ends or fails before the first line,
+// it calls abandon.
 func queueLines(ctx context.Context, r *output.Reader, abandon context.CancelCauseFunc) *lineQueue {
 	q := &lineQueue{slots: make(chan string, queueSlots)}
 	go func() {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/mail"
+	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	disk "github.com/sotto-relay/sotto/internal/files"
 	"github.com/sotto-relay/sotto/relay/client"
@@ -71,7 +72,7 @@ func Read(ctx context.Context, o *ReadOptions) error {
 	}
 	s.isAboutChat, s.isEndless, s.mayLackState = true, o.Follow, o.Last >= 0 || o.After != nil
 	r := &reader{session: s, folder: o.Files}
-	hasStarted := false // at a relay that the group has left
+	hasStarted := false // if the group moves, the function below runs again, and goes on from the position
 	err = s.run(ctx, func(ctx context.Context, s *session) error {
 		log, err := s.open(ctx)
 		if err == nil && !hasStarted {
@@ -118,7 +119,8 @@ func (r *reader) readOn(ctx context.Context, log *history.Log, follows bool) err
 	return nil
 }
 
-// readFormer prints what follows the position at the relay that the group has left, if there is one and the position is of its chat.
+// readFormer prints the unread entries at the relay that the group has left, if there is one. It prints nothing if the position
+// belongs to another relay.
 func (r *reader) readFormer(ctx context.Context) error {
 	former := cmp.Or(r.left, r.record.Former)
 	if former == nil {
@@ -140,6 +142,7 @@ func (r *reader) readFormer(ctx context.Context) error {
 			if err != nil || needsAnchor && e.Gap {
 				return err
 			}
+			e.Former = e.Former || !r.isMember(e.From) // the former relay learns of no later removal
 			printErr = there.show(ctx, e, 0)
 			if printErr != nil {
 				return printErr
@@ -159,6 +162,10 @@ func (r *reader) readFormer(ctx context.Context) error {
 	return err
 }
 
+func (r *reader) isMember(key crypto.PublicKey) bool {
+	return key == r.group.Owner() || slices.Contains(r.group.Members(), key)
+}
+
 // start finds the position, and prints the last messages before it if they are asked for. Any other start than the
 // remembered position leaves that alone, because it passes over unread messages.
 func (r *reader) start(ctx context.Context, log *history.Log, o *ReadOptions) (err error) {
@@ -169,7 +176,8 @@ func (r *reader) start(ctx context.Context, log *history.Log, o *ReadOptions) (e
 		r.after = o.After
 		r.position, err = o.After.cursorIn(ctx, log)
 		if errors.Is(err, history.ErrNotFound) {
-			return fmt.Errorf("--after: %s has never had a message with this id; check the group, and copy the id from sotto read --json", r.name())
+			return fmt.Errorf("--after: %s has never had a message with this id; "+
+				"check the group, and copy the id from sotto read --json", r.name())
 		}
 		return err
 	}

@@ -13,7 +13,7 @@ const (
 	// MaxLine is the most bytes of input that one Line stands for. A longer line comes in parts.
 	MaxLine = 4 << 20
 
-	// shortestAfterBinary is the length of the first line that is taken for text after binary data. Shorter ones occur in it by chance.
+	// shortestAfterBinary is how long a line must be to end a stretch of binary data, which has shorter lines of text by chance.
 	shortestAfterBinary = 3
 )
 

@@ -40,7 +40,8 @@ type uploader struct {
 func Upload(ctx context.Context, o *UploadOptions) error {
 	sources, err := findSources(o.SendOptions)
 	if missing, ok := errors.AsType[*noSourceError](err); ok { // --link takes no -m
-		return fmt.Errorf("cannot share: %w; the arguments are files or folders; for a text, pipe it into sotto share --link -", missing.err)
+		return fmt.Errorf("cannot share: %w; the arguments are files or folders; "+
+			"for a text, pipe it into sotto share --link -", missing.err)
 	}
 	if err != nil {
 		return fmt.Errorf("cannot share: %w", err)
