@@ -85,7 +85,9 @@ func parseServe(cmd *cli.Context) (o serve.Options, err error) {
 		STUN:           input.Token(cmd.String("stun")),
 		UDPTrusted:     cmd.StringSlice("udp-trusted"),
 		Keepalive:      cmd.Duration("keepalive"),
-		FileLinks:      cmd.Bool("file-links"),
+
+		FileLinks:       cmd.Bool("file-links") || cmd.Bool("public-file-links"),
+		PublicFileLinks: cmd.Bool("public-file-links"),
 
 		Data:       cmd.String("data"),
 		Files:      input.Token(cmd.String("files")),

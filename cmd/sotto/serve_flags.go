@@ -19,6 +19,8 @@ func serveFlags() []cli.Flag {
 			cli.String("data", "", "`DIR` for persistent state: stored messages, aliases, retained values, cards and the identity (default: keep everything in memory)").HoldsData(serve.HoldsData),
 			cli.Bool("demo", "serve a web page with chat, rooms and games at /demo/"),
 			cli.Bool("file-links", "serve the page at /file/ on which browsers download what sotto share --link has stored"),
+			cli.Bool("public-file-links", "let anybody who has a link of sotto share --link download its file, "+
+				"also from a private relay; implies --file-links"),
 			cli.String("files", "", "keep the contents of stored files in the bucket at `URL`, as s3://BUCKET[/PREFIX][?endpoint=https://HOST]; requires --data or --cluster").Once(),
 			cli.String("admin", "", "create a Unix socket for sotto admin as this `FILE`; only this user can open it"),
 			cli.Config("config", "read flags from `FILE`, one NAME = VALUE per line; the command line and environment take precedence"),

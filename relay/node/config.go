@@ -71,6 +71,14 @@ type Config struct {
 	// Backups do not include a store that is set here. Brep.NoFiles turns files off.
 	Files blob.Store
 
+	// PublicFileLinks lets anybody who has the reference of a file that was uploaded as a link fetch it by HTTP, without
+	// a session, and erase it if the reference has the token. Access is not asked about such a request. Bans and
+	// blocks of its source apply, and the Policy is asked: Connect with the dialect "public-files", and then Join for a
+	// download or Publish for an erasure, both in relay.RealmFile and with a zero From.
+	//
+	// The route is part of [Node.Handler]. For browsers, also mount demo.FileHandler and set Brep.FileLinks.
+	PublicFileLinks bool
+
 	// Durable declares that the Store's inbox survives a crash. It is needed only for an inbox
 	// that is no [inbox.DurabilityReporter], and is an error if the inbox reports otherwise.
 	Durable bool
@@ -220,6 +228,8 @@ func (c *Config) checkFields() error {
 		return errors.New("Config.Durable is set, but the inbox does not survive a crash; use a Store such as that of package inbox/disk")
 	case c.Mailbox.Strict && c.Contacts == nil:
 		return errors.New("Config.Mailbox.Strict requires Config.Contacts")
+	case c.PublicFileLinks && (c.Files == nil || c.Brep.NoFiles):
+		return errors.New("Config.PublicFileLinks requires stored files; set Config.Files, and not Config.Brep.NoFiles")
 	case c.Brep.RequireV2 && len(c.ForgetV2) > 0:
 		return errors.New("Config.ForgetV2 cannot be combined with Config.Brep.RequireV2")
 	case c.ProxyProtocol && (len(c.TrustedProxies) == 0 || len(c.Listeners) == 0):

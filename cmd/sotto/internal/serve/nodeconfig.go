@@ -30,6 +30,7 @@ func (s *Service) nodeConfig(id *crypto.Identity, res *resources) (node.Config, 
 	c.JSON.RequireProof, c.JSON.InUse = s.JSONRequireProof, s.jsonInUse
 	c.Blind.Rotate, c.Blind.Audit = s.rotate, res.audit
 	c.UDP.Trusted = s.udpTrusted
+	c.PublicFileLinks = s.PublicFileLinks
 	for _, e := range s.endpoints {
 		l, err := s.loadListener(e, res)
 		if err != nil {

@@ -40,6 +40,7 @@ type Options struct {
 	Demo            bool
 	DemoRelays      []string
 	FileLinks       bool
+	PublicFileLinks bool
 	Origins         []string
 	TrustedProxies  []string
 	ProxyProtocol   bool
@@ -192,6 +193,10 @@ func (s *Service) checkFiles() error {
 		return errors.New("--wake-entries requires --wake-url")
 	case len(s.Push.Allow) > 0 && s.Push.Contact == "":
 		return errors.New("--push-allow requires --push-contact")
+	case s.PublicFileLinks && s.limits.noFiles:
+		return errors.New("--public-file-links cannot be combined with --limit file-ttl=0, which turns files off")
+	case s.PublicFileLinks && s.Cluster.URL != "" && s.Files == "":
+		return errors.New("--public-file-links requires --files s3://BUCKET in a cluster, which otherwise has no stored files")
 	case s.FileLinks && s.limits.noFiles:
 		return errors.New("--file-links cannot be combined with --limit file-ttl=0, which turns files off")
 	case s.FileLinks && s.Cluster.URL != "" && s.Files == "":
