@@ -2,12 +2,16 @@ package input
 
 import (
 	"errors"
+	"fmt"
 	"regexp"
 	"strings"
 	"time"
 )
 
-const day = 24 * time.Hour
+const (
+	day  = 24 * time.Hour
+	year = 365 * day
+)
 
 var (
 	durationTerm  = regexp.MustCompile(`^(\d+\.?\d*|\.\d+) ?(\pL*)(?:,? )?`)
@@ -19,11 +23,12 @@ var (
 		"h": time.Hour, "hr": time.Hour, "hour": time.Hour,
 		"d": day, "day": day,
 		"w": 7 * day, "wk": 7 * day, "week": 7 * day,
+		"y": year, "yr": year, "year": year,
 	}
 )
 
-// Duration parses what [time.ParseDuration] does, and also days, weeks, unit names, spaces and upper
-// case: 7d, 1d12h, "30 seconds". Every number but 0 needs a unit. The result may be negative.
+// Duration parses what [time.ParseDuration] does, and also days, weeks, years of 365 days, unit names, spaces
+// and upper case: 7d, 1d12h, "30 seconds". Every number but 0 needs a unit. The result may be negative.
 func Duration(s string) (time.Duration, error) {
 	s = strings.Join(Fields(Token(s)), " ")
 	if d, err := time.ParseDuration(s); err == nil {
@@ -52,14 +57,14 @@ func Duration(s string) (time.Duration, error) {
 		case term[2] == "M" && first:
 			return 0, errors.New("the unit M could mean minutes or months; write m for minutes, or give days, as in 30d")
 		case durationUnits[name] == 0:
-			return 0, errors.New("unknown unit of time; use ms, s, m, h, d or w, as in 30s or 7d")
+			return 0, errors.New("unknown unit of time; use ms, s, m, h, d, w or y, as in 30s or 7d")
 		}
 		n, err := scale(term[1], int64(durationUnits[name]))
-		if err != nil {
+		total += time.Duration(n)
+		if errors.Is(err, errTooLarge) || total < 0 {
+			return 0, fmt.Errorf("%w; the longest duration is 292y", errTooLarge)
+		} else if err != nil {
 			return 0, err
-		}
-		if total += time.Duration(n); total < 0 {
-			return 0, errTooLarge
 		}
 	}
 	if negative {

@@ -9,7 +9,7 @@ import (
 // FormatDuration returns d as one word that [Duration] reads, in the largest unit that divides it:
 // 90d, 10m or 90s.
 func FormatDuration(d time.Duration) string {
-	for _, name := range []string{"d", "h", "m", "s"} {
+	for _, name := range []string{"y", "d", "h", "m", "s"} {
 		if unit := durationUnits[name]; d != 0 && d%unit == 0 {
 			return fmt.Sprintf("%d%s", d/unit, name)
 		}

@@ -49,9 +49,10 @@ func TestDuration(t *testing.T) {
 	check(t, Duration, map[time.Duration]string{
 		0: "0|0d", 7 * day: "7d|7D|1w|7 days|168h|\"7d\"", 36 * time.Hour: "1d12h|1.5d|1 day, 12 hours",
 		90 * time.Minute: "1H30M|90 mins|1h 30m", time.Millisecond: "1ms|1 MS|1000 µs", -day: "-1d",
+		36_500 * day: "100y|100 Years|100yrs|99y 52w 1d", 292 * year: "292y",
 	}, map[string]string{
-		"needs a unit": "30|1h30|1:30|1 000s", "months": "1M", "unknown unit": "1y|1 month", "ambiguous": "1,5h",
-		"too large": "999999d|100000d100000d", "expected a duration": "|soon|1d-1h|-",
+		"needs a unit": "30|1h30|1:30|1 000s", "months": "1M", "unknown unit": "1mo|1 month", "ambiguous": "1,5h",
+		"longest duration is 292y": "293y|1000 years|999999d|100000d100000d", "expected a duration": "|soon|1d-1h|-",
 	})
 }
 
