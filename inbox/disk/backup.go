@@ -18,7 +18,8 @@ import (
 // file system, the two share their immutable files through hard links. None of these has the former data
 // of an entry that was replaced before the call.
 //
-// The segments of [DB.Files] are copied after the database. Those that are deleted meanwhile may be missing.
+// The segments of [DB.Files] are copied after the database. Their deletion waits meanwhile, so the copy has all
+// segments that its database refers to, provided that a record is changed before its segments are deleted.
 //
 // After an error, dir is removed. If the process ends during the call, Open refuses the copy. A
 // failure of the destination does not affect the store.
@@ -47,6 +48,8 @@ func (db *DB) Backup(ctx context.Context, dir string) (err error) {
 	if err := db.scrub(target.ctx); err != nil {
 		return err
 	}
+	release := db.files().holdDeletions()
+	defer release()
 	if _, err := fsys.Stat(incompleteFile(dir)); err != nil { // otherwise the caller has made it, and removes it
 		defer func() { _ = fsys.Remove(incompleteFile(dir)) }()
 		if err := markIncomplete(fsys, dir); err != nil {

@@ -24,6 +24,9 @@ type fileStore struct {
 	dir     string // of the DB
 	o       *Options
 	writing atomic.Int64 // the bytes of running Puts, which the free space may not reflect yet
+
+	// backupDone is closed at the end of the running backup. It is nil if there is none.
+	backupDone atomic.Pointer[chan struct{}]
 }
 
 func newFileStore(dir string, o *Options) *fileStore {
@@ -50,6 +53,28 @@ func (s *fileStore) Put(ctx context.Context, name string, data []byte) error {
 		return fmt.Errorf("%w: the rest of the disk of %s is reserved for messages; free some space", blob.ErrFull, s.dir)
 	}
 	return s.Store.Put(ctx, name, data)
+}
+
+// Delete waits for a running backup, whose copy of the database may still refer to the segments.
+func (s *fileStore) Delete(ctx context.Context, names []string) error {
+	if done := s.backupDone.Load(); done != nil {
+		select {
+		case <-*done:
+		case <-ctx.Done():
+			return fmt.Errorf("files cannot be deleted until the running backup has finished: %w", ctx.Err())
+		}
+	}
+	return s.Store.Delete(ctx, names)
+}
+
+// holdDeletions makes later calls of Delete wait until release is called. Only one backup at a time may call it.
+func (s *fileStore) holdDeletions() (release func()) {
+	done := make(chan struct{})
+	s.backupDone.Store(&done)
+	return func() {
+		s.backupDone.Store(nil)
+		close(done)
+	}
 }
 
 // backup copies the segments to target, unless they are in memory.

@@ -4,7 +4,9 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/stretchr/testify/assert"
@@ -103,4 +105,39 @@ func TestBackupFailsWithItsFiles(t *testing.T) {
 	left, err := os.ReadDir(parent)
 	assert.NoError(t, err)
 	assert.Empty(t, left)
+}
+
+// A checkpointFS calls a function when a backup has copied the database, and has yet to copy the files.
+type checkpointFS struct {
+	vfs.FS
+	copied func()
+}
+
+func (c checkpointFS) List(dir string) ([]string, error) {
+	if filepath.Base(filepath.Dir(dir)) == "backup" {
+		c.copied()
+	}
+	return c.FS.List(dir)
+}
+
+func TestBackupHasFilesThatAreDeletedMeanwhile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var db *DB
+		deleted := make(chan error, 1)
+		erase := sync.OnceFunc(func() {
+			go func() { deleted <- db.Files().Delete(t.Context(), []string{"a/b/0"}) }()
+			synctest.Wait()
+		})
+		dir, backup := t.TempDir(), filepath.Join(t.TempDir(), "backup")
+		db, err := Open(dir, &Options{FS: checkpointFS{vfs.Default, erase}, Reserve: 1 << 20})
+		require.NoError(t, err)
+		defer db.Close()
+		db.files().Store = blob.NewDir(filepath.Join(dir, filesName))
+		require.NoError(t, db.Files().Put(t.Context(), "a/b/0", []byte("segment")))
+
+		require.NoError(t, db.Backup(t.Context(), backup))
+		require.NoError(t, <-deleted)
+		assert.ErrorIs(t, db.Files().Get(t.Context(), "a/b/0", 0, make([]byte, 1)), blob.ErrNotFound)
+		assert.FileExists(t, filepath.Join(backup, filesName, "a", "b", "0"))
+	})
 }

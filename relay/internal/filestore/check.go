@@ -5,6 +5,7 @@ import (
 
 	"github.com/sotto-relay/sotto/blob"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/wire/fileframe"
 )
 
 // Check counts the complete files whose segments are all in the store with the right sizes, and the others.
@@ -18,7 +19,7 @@ func Check(ctx context.Context, state inbox.State, store blob.Store) (whole, dam
 			continue
 		}
 		if err == nil {
-			err = checkSegments(ctx, store, r.folderOf(id), r.size)
+			err = checkStored(ctx, store, id, r)
 		}
 		switch err {
 		case nil:
@@ -30,6 +31,24 @@ func Check(ctx context.Context, state inbox.State, store blob.Store) (whole, dam
 		}
 	}
 	return whole, damaged, nil
+}
+
+// checkStored returns errNoUpload if a segment of a complete file is missing or has the wrong size. It ignores surplus
+// segments, because a backup or a crash can come before Finish has deleted them.
+func checkStored(ctx context.Context, store blob.Store, id fileframe.ID, r record) error {
+	missing := r.size
+	for s, err := range store.List(ctx, r.folderOf(id)) {
+		if err != nil {
+			return err
+		}
+		if isPart(s, r.size) {
+			missing -= s.Size
+		}
+	}
+	if missing != 0 {
+		return errNoUpload
+	}
+	return nil
 }
 
 // sampleSize is how many files MissesFiles looks at. Their ids are random, so the first ones are a fair sample.
@@ -47,7 +66,7 @@ func MissesFiles(ctx context.Context, state inbox.State, store blob.Store) bool 
 		if err != nil || !r.is(complete) {
 			continue
 		}
-		err = checkSegments(ctx, store, r.folderOf(id), r.size)
+		err = checkStored(ctx, store, id, r)
 		if err != nil {
 			return err == errNoUpload
 		}
