@@ -154,9 +154,14 @@ func adminCommand() *cli.Command {
 			Name: "backup", Summary: "write a copy of the store and the identity, for serve --data DIR", ArgsUsage: "DIR",
 			Examples: []cli.Example{
 				{Comment: "Back up a relay that runs with --data.", Line: "sotto admin backup relay-backup --admin admin.sock"},
+				{Comment: "Add a dated backup, check it, and keep the last seven.", Line: "sotto admin backup backups --keep 7 --admin admin.sock"},
 			},
-			Description: "DIR must be new or empty. The relay's process writes it, and keeps serving meanwhile.\nThe bucket of serve --files is not included.",
-			Action:      adminAction((*manage.Admin).Backup),
+			Description: "DIR must be new or empty, except with --keep. The relay's process writes it, and keeps serving\n" +
+				"meanwhile. The bucket of serve --files is not included.",
+			Flags: []cli.Flag{
+				cli.Int("keep", 0, "write a dated backup below DIR, check it, and only then remove all but the last `N`").NoEnv(),
+			},
+			Action: adminAction((*manage.Admin).Backup),
 		}},
 	}
 }
@@ -180,6 +185,7 @@ func parseAdmin(cmd *cli.Context) (a *manage.Admin, err error) {
 		Report: parseReport(cmd), Console: cmd.Console, Relay: admin.Client{Socket: cmd.String("admin")},
 		Max: cmd.Int("max"), By: cmd.String("by"), Dialect: cmd.String("dialect"), Subject: cmd.String("subject"), For: optional[string](cmd, "for"),
 		DiscardUnreadable: cmd.Bool("discard-unreadable"), Interval: cmd.Duration("interval"), Count: cmd.Int("count"),
+		Keep: optional[int](cmd, "keep"),
 	}
 	name, want, n := strings.TrimPrefix(cmd.FullName(), "sotto "), cmd.ArgsUsage, cmd.NArg()
 	switch {
@@ -191,6 +197,8 @@ func parseAdmin(cmd *cli.Context) (a *manage.Admin, err error) {
 		return nil, errors.New("--admin FILE or SOTTO_ADMIN is required; start the relay with the same --admin FILE")
 	case a.Max < 0 || a.Count < 0:
 		return nil, errors.New("--max and --count must not be negative")
+	case a.Keep != nil && *a.Keep < 1:
+		return nil, errors.New("--keep must be at least 1")
 	case n == 1:
 		a.Arg = new(cmd.Args().First())
 	}

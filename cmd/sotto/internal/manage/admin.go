@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
@@ -35,6 +34,7 @@ type Admin struct {
 	By                string        // of logs list
 	Interval          time.Duration // of top
 	Count             int           // of top
+	Keep              *int          // of backup; nil for a single one
 }
 
 // A UsageError is an error of a subcommand that is due to its arguments.
@@ -331,22 +331,4 @@ func (a *Admin) Purge(ctx context.Context) error {
 		return err
 	}
 	return a.deleted(deleted, "messages")
-}
-
-// Backup makes the relay write a copy of its store and identity.
-func (a *Admin) Backup(ctx context.Context) error {
-	if *a.Arg == "" {
-		return UsageError{errors.New("DIR must not be empty")}
-	}
-	dir, err := filepath.Abs(console.ArgumentPath(*a.Arg))
-	if err == nil {
-		err = a.Relay.Backup(ctx, dir)
-	}
-	if err != nil {
-		return err
-	}
-	return a.print(struct {
-		Dir string `json:"dir"`
-	}{dir}, "the backup is complete; to restore it, run sotto serve --data "+console.ShellWord(dir)+
-		"\nif the relay runs with --files, back up that bucket separately")
 }
